@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/kernels"
 )
 
@@ -38,25 +39,30 @@ type Call struct {
 func (g *Group) Do(c Call) error {
 	g.begun.Store(int64(time.Since(g.joined)) + 1)
 	defer g.begun.Store(0)
+	return c.Run(g.comm)
+}
+
+// Run runs the operation on a communicator.
+func (c Call) Run(comm *collective.Comm) error {
 	switch c.Kind {
 	case AllReduce:
-		return g.comm.AllReduce(c.Dst, c.Op)
+		return comm.AllReduce(c.Dst, c.Op)
 	case Reduce:
-		return g.comm.Reduce(c.Dst, c.Op, c.Root)
+		return comm.Reduce(c.Dst, c.Op, c.Root)
 	case Broadcast:
-		return g.comm.Broadcast(c.Dst, c.Root)
+		return comm.Broadcast(c.Dst, c.Root)
 	case AllGather:
-		return g.comm.AllGather(c.Dst, c.Src)
+		return comm.AllGather(c.Dst, c.Src)
 	case Gather:
-		return g.comm.Gather(c.Dst, c.Src, c.Root)
+		return comm.Gather(c.Dst, c.Src, c.Root)
 	case Scatter:
-		return g.comm.Scatter(c.Dst, c.Src, c.Root)
+		return comm.Scatter(c.Dst, c.Src, c.Root)
 	case ReduceScatter:
-		return g.comm.ReduceScatter(c.Dst, c.Src, c.Op)
+		return comm.ReduceScatter(c.Dst, c.Src, c.Op)
 	case AllToAllV:
-		return g.comm.AllToAllV(c.Dst, c.DstCounts, c.Src, c.SrcCounts)
+		return comm.AllToAllV(c.Dst, c.DstCounts, c.Src, c.SrcCounts)
 	case Barrier:
-		return g.comm.Barrier()
+		return comm.Barrier()
 	}
 	return fmt.Errorf("there is no operation %d", c.Kind)
 }

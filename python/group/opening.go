@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/address"
@@ -59,13 +58,6 @@ func OpenFrom(text []byte, lookup func(string) (string, bool)) (*Group, error) {
 	return Open(c)
 }
 
-// inherited is the job's secret, which can be read once a process.
-var inherited struct {
-	sync.Once
-	secret []byte
-	err    error
-}
-
 // jobSecret is nil where the program was not started by gorun itself: a process in between passes on the
 // environment, and not the secret.
 func jobSecret(lookup func(string) (string, bool)) ([]byte, error) {
@@ -73,17 +65,13 @@ func jobSecret(lookup func(string) (string, bool)) ([]byte, error) {
 	if !launched {
 		return nil, nil
 	}
-	inherited.Do(func() {
-		fd, err := strconv.Atoi(text)
-		if err != nil {
-			inherited.err = fmt.Errorf("GORUN_SECRET_FD=%q is no descriptor", text)
-			return
-		}
-		if secret, err := control.ReadSecret(fd); err != nil {
-			inherited.err = err
-		} else {
-			inherited.secret = secret[:]
-		}
-	})
-	return inherited.secret, inherited.err
+	fd, err := strconv.Atoi(text)
+	if err != nil {
+		return nil, fmt.Errorf("GORUN_SECRET_FD=%q is no descriptor", text)
+	}
+	secret, err := control.InheritedSecret(fd)
+	if err != nil {
+		return nil, err
+	}
+	return secret[:], nil
 }

@@ -1,24 +1,24 @@
-"""gorun for PyTorch: ``torch.distributed.init_process_group("gorun")``.
+"""Distributed training with gorun's all-reduce and recovery.
 
-Importing this package makes the backend known to torch. Since torch 2.5 that happens by itself.
+Importing this package, before or after torch, makes the backend ``gorun`` known to ``torch.distributed``.
+Since torch 2.5 that happens without the import. The package itself imports no framework.
 """
 
 from __future__ import annotations
+
+import importlib
+
+from gorun._imports import after_import
 
 __all__ = ["register"]
 
 
 def register() -> None:
     """Makes the backend ``gorun`` known to ``torch.distributed``. Calling it again does nothing."""
-    from gorun import distributed
+    if importlib.import_module("torch.distributed").is_available():
+        importlib.import_module("gorun.distributed")
 
-    distributed.register()
 
-
-try:
-    import torch.distributed as _distributed
-except ImportError:  # nothing to register with
-    pass
-else:
-    if _distributed.is_available():
-        register()
+# Two steps, because gorun.distributed is incomplete while it is the first to import torch.
+after_import("gorun.distributed", lambda module: module.register())
+after_import("torch", lambda _: register())

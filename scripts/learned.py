@@ -23,8 +23,22 @@ from onnxmltools.convert.common.data_types import FloatTensorType as Floats
 from skl2onnx import to_onnx
 from skl2onnx.common.data_types import FloatTensorType, Int64TensorType, StringTensorType
 from sklearn import (
-    calibration, cluster, compose, decomposition, discriminant_analysis, ensemble, gaussian_process, impute,
-    linear_model, mixture, naive_bayes, neighbors, neural_network, preprocessing, svm, tree,
+    calibration,
+    cluster,
+    compose,
+    decomposition,
+    discriminant_analysis,
+    ensemble,
+    gaussian_process,
+    impute,
+    linear_model,
+    mixture,
+    naive_bayes,
+    neighbors,
+    neural_network,
+    preprocessing,
+    svm,
+    tree,
 )
 from sklearn.pipeline import make_pipeline
 from xgboost import XGBClassifier, XGBRegressor
@@ -61,11 +75,13 @@ def boosted(convert, model, target, data):
 
 def columned(model, categories):
     """A pipeline of a table with columns of several types."""
-    prepared = compose.ColumnTransformer([
-        ("numbers", preprocessing.StandardScaler(), [0, 1, 2, 3, 4]),
-        ("categories", categories, [5]),
-        ("sizes", preprocessing.OneHotEncoder(handle_unknown="ignore"), [6]),
-    ])
+    prepared = compose.ColumnTransformer(
+        [
+            ("numbers", preprocessing.StandardScaler(), [0, 1, 2, 3, 4]),
+            ("categories", categories, [5]),
+            ("sizes", preprocessing.OneHotEncoder(handle_unknown="ignore"), [6]),
+        ]
+    )
     model = make_pipeline(prepared, model).fit(np.concatenate([x.astype(object), colour, size], 1), two)
     types = [("x", FloatTensorType([None, 5])), ("colour", StringTensorType([None, 1])), ("size", Int64TensorType([None, 1]))]
     return to_onnx(model, initial_types=types, target_opset=SETS), {"x": x, "colour": colour, "size": size}
@@ -164,7 +180,12 @@ others = {
     "median": (scikit, impute.SimpleImputer(strategy="median", add_indicator=False), None, gaps),
     "newest": (functools.partial(scikit, sets=None), make_pipeline(scaled(), linear_model.LogisticRegression()), names),
     "newest_forest": (functools.partial(scikit, sets=None), ensemble.RandomForestClassifier(**FEW), names),
-    "newest_neighbours": (functools.partial(scikit, sets=None), neighbors.KNeighborsClassifier(3), names, x + 0.01 * random.normal(size=x.shape).astype(np.float32)),
+    "newest_neighbours": (
+        functools.partial(scikit, sets=None),
+        neighbors.KNeighborsClassifier(3),
+        names,
+        x + 0.01 * random.normal(size=x.shape).astype(np.float32),
+    ),
     "newest_means": (functools.partial(scikit, sets=None), cluster.KMeans(3, n_init=1, random_state=1)),
     "newest_bayes": (functools.partial(scikit, sets=None), naive_bayes.GaussianNB(), three),
     "newest_vectors": (functools.partial(scikit, sets=None), svm.SVC(probability=True, random_state=1), names),
@@ -208,11 +229,17 @@ def trees(classes, weights, **more):
     leaves = [(tree, leaf) for tree in (0, 1) for leaf in (1, 2)]
     votes = [(tree, leaf, c, w) for (tree, leaf), w in zip(leaves, weights) for c in classes]
     return more | {
-        "nodes_treeids": [0, 0, 0, 1, 1, 1], "nodes_nodeids": [0, 1, 2] * 2, "nodes_featureids": [0, 0, 0, 1, 0, 0],
-        "nodes_modes": ["BRANCH_LEQ", "LEAF", "LEAF", "BRANCH_LT", "LEAF", "LEAF"], "nodes_values": [0.0] * 6,
-        "nodes_truenodeids": [1, 0, 0] * 2, "nodes_falsenodeids": [2, 0, 0] * 2,
-        "class_treeids": [v[0] for v in votes], "class_nodeids": [v[1] for v in votes],
-        "class_ids": [v[2] for v in votes], "class_weights": [float(v[3]) * (1 + v[2]) for v in votes],
+        "nodes_treeids": [0, 0, 0, 1, 1, 1],
+        "nodes_nodeids": [0, 1, 2] * 2,
+        "nodes_featureids": [0, 0, 0, 1, 0, 0],
+        "nodes_modes": ["BRANCH_LEQ", "LEAF", "LEAF", "BRANCH_LT", "LEAF", "LEAF"],
+        "nodes_values": [0.0] * 6,
+        "nodes_truenodeids": [1, 0, 0] * 2,
+        "nodes_falsenodeids": [2, 0, 0] * 2,
+        "class_treeids": [v[0] for v in votes],
+        "class_nodeids": [v[1] for v in votes],
+        "class_ids": [v[2] for v in votes],
+        "class_weights": [float(v[3]) * (1 + v[2]) for v in votes],
     }
 
 
@@ -242,22 +269,40 @@ nodes = {
     "one_hot_whole": (node, "OneHotEncoder", {"cats_int64s": [2, 0, 3]}, whole_rows),
     "one_hot_floats": (node, "OneHotEncoder", {"cats_int64s": [2, 0, 3]}, few_rows[:3]),
 }
+
+
 def tensor(values, kind=np.float32):
     return numpy_helper.from_array(np.array(values, kind))
 
 
 newest = functools.partial(node, version=5)
 splits = {  # below −0.5, one of 0 and 3, and two leaves for others
-    "nodes_featureids": [0, 0, 1], "nodes_splits": tensor([-0.5, 0, 0.25]), "nodes_modes": tensor([1, 6, 2], np.uint8),
-    "nodes_truenodeids": [0, 1, 2], "nodes_trueleafs": [1, 1, 1], "nodes_falsenodeids": [1, 2, 3], "nodes_falseleafs": [0, 0, 1],
-    "nodes_missing_value_tracks_true": [0, 1, 0], "membership_values": tensor([0, 3, np.nan]), "tree_roots": [0],
-    "leaf_targetids": [0, 1, 0, 1], "leaf_weights": tensor([0.5, 0.25, -1, 2]), "n_targets": 2,
+    "nodes_featureids": [0, 0, 1],
+    "nodes_splits": tensor([-0.5, 0, 0.25]),
+    "nodes_modes": tensor([1, 6, 2], np.uint8),
+    "nodes_truenodeids": [0, 1, 2],
+    "nodes_trueleafs": [1, 1, 1],
+    "nodes_falsenodeids": [1, 2, 3],
+    "nodes_falseleafs": [0, 0, 1],
+    "nodes_missing_value_tracks_true": [0, 1, 0],
+    "membership_values": tensor([0, 3, np.nan]),
+    "tree_roots": [0],
+    "leaf_targetids": [0, 1, 0, 1],
+    "leaf_weights": tensor([0.5, 0.25, -1, 2]),
+    "n_targets": 2,
 }
 for transform in range(3):
     nodes[f"ensemble_{transform}"] = (newest, "TreeEnsemble", splits | {"post_transform": transform, "aggregate_function": 1}, few_rows)
-nodes["encoder_tensors"] = (newest, "LabelEncoder", {
-    "keys_tensor": tensor([5, 2], np.int64), "values_tensor": tensor([7, 8], np.int64), "default_tensor": tensor([-3], np.int64),
-}, whole_rows)
+nodes["encoder_tensors"] = (
+    newest,
+    "LabelEncoder",
+    {
+        "keys_tensor": tensor([5, 2], np.int64),
+        "values_tensor": tensor([7, 8], np.int64),
+        "default_tensor": tensor([-3], np.int64),
+    },
+    whole_rows,
+)
 nodes["encoder_missing"] = (newest, "LabelEncoder", {"keys_floats": [0.0, float("nan")], "values_strings": ["zero", "none"]}, few_rows)
 for one_class in 0, 1:
     about = {"coefficients": [0.5, 0.25], "rho": [0.1], "kernel_params": [0.0, 0.0, 0.0], "one_class": one_class}

@@ -171,7 +171,9 @@ def export(folder, name, operators, rows, lengths, new):
     names = [f"x{i}" for i in range(len(model.inputs))]
     axes = {}
     if rows == "any":
-        axes = {n: {0: "rows", **({a: f"length{a}" for a in ([1] if isinstance(s[0], str) else [2, 3])} if lengths else {})} for n, s in zip(names, model.inputs)}
+        axes = {
+            n: {0: "rows", **({a: f"length{a}" for a in ([1] if isinstance(s[0], str) else [2, 3])} if lengths else {})} for n, s in zip(names, model.inputs)
+        }
     count = 3 if rows == "any" else int(rows)
     given = [numbers(random, s, count, 0) for s in model.inputs]
     folder.mkdir(parents=True)

@@ -47,9 +47,7 @@ def main():
             g = torch.randn_like(out)
 
             def backward(mask):
-                return torch.ops.aten.convolution_backward(
-                    g, x, w, None, [stride] * 2, [padding] * 2, [1, 1], False, [0, 0], 1, mask
-                )
+                return torch.ops.aten.convolution_backward(g, x, w, None, [stride] * 2, [padding] * 2, [1, 1], False, [0, 0], 1, mask)
 
             flops = 2.0 * out.numel() * cin * k * k
             for name, f in [
@@ -59,8 +57,7 @@ def main():
             ]:
                 took = shortest(args.t, f)
                 print(
-                    f"torch,{model},{cin},{cout},{size},{k},{stride},{args.batch},{name},"
-                    f"{took * 1e3:.3f},{flops / took / 1e9:.1f}",
+                    f"torch,{model},{cin},{cout},{size},{k},{stride},{args.batch},{name},{took * 1e3:.3f},{flops / took / 1e9:.1f}",
                     flush=True,
                 )
 

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """What bin/gpu measures, done by torch with NVIDIA's libraries. It prints the same lines."""
+
 import json
 import sys
 

@@ -1,6 +1,5 @@
 # torchrun and its ranks, for benchmarks/recovery: started without RANK it is torchrun.
 import os
-import sys
 import time
 
 
@@ -9,7 +8,7 @@ def launch():
     from torch.distributed.run import main
 
     try:
-        api.Std.from_str("0").value
+        _ = api.Std.from_str("0").value
     except AttributeError:  # torch 1.13 can't parse its own default with Python 3.11
         api.Std.from_str = classmethod(lambda cls, text: cls(int(text)))
     main()

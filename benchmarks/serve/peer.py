@@ -4,6 +4,7 @@
 /v1/models/typed:predict is as FastAPI's guide has it: a pydantic model, a function that runs in
 the pool of threads. /v1/models/lean:predict leaves out both: the fastest that was found.
 """
+
 import json
 import struct
 import sys

@@ -8,6 +8,7 @@ glibc gives large tensors back to the system and asks for them anew at every ste
 take longer than what is computed, unless MALLOC_MMAP_MAX_=0 and
 MALLOC_TRIM_THRESHOLD_=4294967295 are in the environment.
 """
+
 import argparse
 import json
 import struct
@@ -256,12 +257,22 @@ def main():
     if a.losses:
         with open(a.losses, "w") as f:
             f.writelines(f"{v:.6f}\n" for v in losses)
-    warm = sorted(took[min(len(took) // 4, 5):])
+    warm = sorted(took[min(len(took) // 4, 5) :])
     median = warm[len(warm) // 2]
     r = {
-        "model": a.model, "build": "torch " + torch.__version__ + " compiled" * a.compile + " ddp" * a.ddp, "device": torch.cuda.get_device_name() if a.device != "cpu" else "cpu", "tf32": a.tf32, "bfloat16": a.bfloat16, "ranks": size, "batch": a.batch,
-        "ms_median": round(median, 3), "ms_p90": round(warm[len(warm) * 9 // 10], 3), "samples_per_s": round(a.batch / median * 1e3, 1),
-        "alloc_bytes": asked, "loss_first": losses[0], "loss_last": losses[-1],
+        "model": a.model,
+        "build": "torch " + torch.__version__ + " compiled" * a.compile + " ddp" * a.ddp,
+        "device": torch.cuda.get_device_name() if a.device != "cpu" else "cpu",
+        "tf32": a.tf32,
+        "bfloat16": a.bfloat16,
+        "ranks": size,
+        "batch": a.batch,
+        "ms_median": round(median, 3),
+        "ms_p90": round(warm[len(warm) * 9 // 10], 3),
+        "samples_per_s": round(a.batch / median * 1e3, 1),
+        "alloc_bytes": asked,
+        "loss_first": losses[0],
+        "loss_last": losses[-1],
     }
     print(json.dumps(r) if a.json else line(r))
 

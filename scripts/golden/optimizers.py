@@ -5,7 +5,9 @@
 
 LAMB and LARS, which torch lacks, follow their papers' algorithms in float64. Parameters and
 gradients come from a generator that the tests have too."""
+
 import json
+
 import torch
 
 SHAPES = [("w", [5, 4]), ("b", [7]), ("s", [1])]
@@ -84,21 +86,21 @@ def grouped(params):
     ]
 
 
-O = torch.optim
+optim = torch.optim
 CASES = {
-    "sgd": lambda p: O.SGD(p, lr=0.1),
-    "sgd decay": lambda p: O.SGD(p, lr=0.1, weight_decay=0.05),
-    "momentum": lambda p: O.SGD(p, lr=0.1, momentum=0.9, weight_decay=0.05),
-    "dampening": lambda p: O.SGD(p, lr=0.1, momentum=0.9, dampening=0.3),
-    "nesterov": lambda p: O.SGD(p, lr=0.1, momentum=0.8, weight_decay=0.05, nesterov=True),
-    "adam": lambda p: O.Adam(p, lr=0.01),
-    "adam decay": lambda p: O.Adam(p, lr=0.01, betas=(0.8, 0.95), eps=1e-3, weight_decay=0.1),
-    "adamw": lambda p: O.AdamW(p, lr=0.01),
-    "adamw excluded": lambda p: O.AdamW(grouped(p), lr=0.01, betas=(0.8, 0.95), eps=1e-3, weight_decay=0.3),
-    "rmsprop": lambda p: O.RMSprop(p, lr=0.01),
-    "rmsprop decay": lambda p: O.RMSprop(p, lr=0.01, alpha=0.9, eps=1e-3, weight_decay=0.1),
-    "adagrad": lambda p: O.Adagrad(p, lr=0.05),
-    "adagrad decay": lambda p: O.Adagrad(p, lr=0.05, lr_decay=0.1, weight_decay=0.1, initial_accumulator_value=0.5, eps=1e-4),
+    "sgd": lambda p: optim.SGD(p, lr=0.1),
+    "sgd decay": lambda p: optim.SGD(p, lr=0.1, weight_decay=0.05),
+    "momentum": lambda p: optim.SGD(p, lr=0.1, momentum=0.9, weight_decay=0.05),
+    "dampening": lambda p: optim.SGD(p, lr=0.1, momentum=0.9, dampening=0.3),
+    "nesterov": lambda p: optim.SGD(p, lr=0.1, momentum=0.8, weight_decay=0.05, nesterov=True),
+    "adam": lambda p: optim.Adam(p, lr=0.01),
+    "adam decay": lambda p: optim.Adam(p, lr=0.01, betas=(0.8, 0.95), eps=1e-3, weight_decay=0.1),
+    "adamw": lambda p: optim.AdamW(p, lr=0.01),
+    "adamw excluded": lambda p: optim.AdamW(grouped(p), lr=0.01, betas=(0.8, 0.95), eps=1e-3, weight_decay=0.3),
+    "rmsprop": lambda p: optim.RMSprop(p, lr=0.01),
+    "rmsprop decay": lambda p: optim.RMSprop(p, lr=0.01, alpha=0.9, eps=1e-3, weight_decay=0.1),
+    "adagrad": lambda p: optim.Adagrad(p, lr=0.05),
+    "adagrad decay": lambda p: optim.Adagrad(p, lr=0.05, lr_decay=0.1, weight_decay=0.1, initial_accumulator_value=0.5, eps=1e-4),
     "lamb": lambda p: LAMB(p, lr=0.02, weight_decay=0.1),
     "lamb excluded": lambda p: LAMB(grouped(p), lr=0.02, betas=(0.8, 0.95), weight_decay=0.1),
     "lars": lambda p: LARS(p, lr=1.0, trust=0.02, weight_decay=0.05),

@@ -17,7 +17,7 @@ ALL := ./launcher/gorun ./collective ./...
 # Most tests wait, for each other or for time to pass: twice as many run at once as there are processors.
 AT_ONCE := $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
 
-.PHONY: build gpu onnxruntime python train test race racing bench openblas soak simulate lint fmt generate help clean
+.PHONY: build gpu onnxruntime python wheel train test race racing bench openblas soak simulate lint fmt generate help clean
 
 build: ## build bin/gorun
 	$(BUILD) -o bin/gorun ./launcher/gorun
@@ -65,6 +65,9 @@ openblas: ## the benchmarks of steps and products with OpenBLAS, into bin/openbl
 python: ## build the library of the Python package, into python/gorun; needs a C compiler
 	CGO_ENABLED=1 $(BUILD) -trimpath -ldflags '-s -w' -buildmode c-shared -o python/gorun/libgorun.so ./python/lib
 	@rm python/gorun/libgorun.h
+
+wheel: ## build the Python package's wheels for amd64 and arm64, into dist/; needs pip
+	scripts/wheel $(VERSION)
 
 soak: ## break a job FAULTS times at random, by SEED
 	$(GO) test ./launcher/gorun -run '^TestSoak' -count 1 -timeout 4h -v -args -faults $(or $(FAULTS),1000) -seed $(or $(SEED),1)

@@ -202,6 +202,9 @@ func (l *launch) absolute() error {
 
 // build makes the program executable. A signal ends it.
 func (l *launch) build(folder string, signals <-chan os.Signal) (binary, error) {
+	if path, err := l.interpret(); path != "" || err != nil {
+		return binary{path: path, name: l.Program}, err
+	}
 	ctx, done := untilSignal(signals)
 	ctx = l.manner().Logger(l.Stderr).WithContext(ctx)
 	var to *journal.Sink

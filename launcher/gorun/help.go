@@ -11,10 +11,10 @@ import (
 )
 
 const long = `Start PROGRAM on several ranks, connect them and keep them alive. PROGRAM is a
-.go file, a Go package or any executable; ARGS go to it untouched. For example:`
+.go or .py file, a Go package or any executable; ARGS go to it untouched:`
 
 const examples = `  gorun -np 4 train.go --epochs 3      built once, trained by 4 ranks
-  gorun -np 4 python3 script.py        any program that reads RANK, WORLD_SIZE`
+  gorun -np 4 train.py                 Python, with RANK and WORLD_SIZE set`
 
 const helpTemplate = `{{if .HasParent}}{{or .Long .Short}}
 

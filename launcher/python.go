@@ -1,0 +1,93 @@
+package launcher
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+
+	"github.com/gorun-ml/gorun/launcher/words"
+)
+
+// python is the interpreter's name in environments and in PATH.
+const python = "python3"
+
+// interpret rewrites "train.py ARGS" to "python3 train.py ARGS", and returns that Python's path.
+// It returns "" for other programs, and for executable scripts that name their own interpreter.
+func (o *Options) interpret() (string, error) {
+	script := o.Program
+	if filepath.Ext(script) != ".py" {
+		return "", nil
+	}
+	local := script
+	if !strings.ContainsRune(script, filepath.Separator) {
+		if _, err := exec.LookPath(script); err == nil {
+			return "", nil
+		}
+		local = "./" + script
+	}
+	if info, err := os.Stat(script); err == nil && !info.Mode().IsRegular() {
+		return "", nil
+	}
+	switch alone, err := runsAlone(local); {
+	case errors.Is(err, fs.ErrNotExist):
+		return "", refuse("%s: no such file", script)
+	case err != nil:
+		return "", refuse("%s: %v", script, words.Reason(err))
+	case alone:
+		o.Program = local
+		return "", nil
+	}
+	self, _ := os.Executable() // without it, no environment is gorun's own
+	path, err := findPython(self, o.Environ)
+	if err != nil {
+		return "", refuse("%s: %v", script, err)
+	}
+	// The bare name lets a host that lacks this Python use its own.
+	o.Program, o.Args = python, append([]string{script}, o.Args...)
+	return path, nil
+}
+
+// runsAlone reports whether a script is executable and starts with #!.
+func runsAlone(script string) (bool, error) {
+	f, err := os.Open(script)
+	if err != nil {
+		return false, err
+	}
+	defer func() { _ = f.Close() }() // only read from
+	start, err := io.ReadAll(io.LimitReader(f, 2))
+	_, forbidden := exec.LookPath(script)
+	return string(start) == "#!" && forbidden == nil, err
+}
+
+// findPython returns the Python of gorun's own environment, of the active one, or of PATH, in this order.
+func findPython(self string, environ []string) (string, error) {
+	// Only environments count, because /usr/bin/gorun must not prefer the system's Python to the active one.
+	root := filepath.Dir(filepath.Dir(self))
+	for _, mark := range []string{"pyvenv.cfg", "conda-meta"} {
+		if _, err := os.Stat(filepath.Join(root, mark)); err == nil && self != "" {
+			return pythonIn(root)
+		}
+	}
+	for _, variable := range environ {
+		if active, ok := strings.CutPrefix(variable, "VIRTUAL_ENV="); ok && active != "" {
+			return pythonIn(active)
+		}
+	}
+	path, err := exec.LookPath(python)
+	if err != nil {
+		return "", errors.New("python3 is not in PATH: install Python, or activate a virtual environment")
+	}
+	return path, nil
+}
+
+func pythonIn(environment string) (string, error) {
+	path, err := exec.LookPath(filepath.Join(environment, "bin", python))
+	if err != nil {
+		return "", errors.New("the environment " + environment + " has no working bin/python3: create it again, or name a Python before the script")
+	}
+	return filepath.Abs(path)
+}

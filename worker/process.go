@@ -43,6 +43,7 @@ type process struct {
 	guards   control.Guards
 	network  Network        // from the environment, then with what the program says
 	elastic  bool           // a lost rank may be replaced
+	fixed    bool           // but not now: the program needs the ranks that it has
 	stall    time.Duration  // without a sign of life, until this rank is taken for hung; 0: never
 	patience time.Duration  // for which the job may wait for others to start, or for hosts to come
 	grace    time.Duration  // in which the launcher wants this rank to end when it is asked to; 0 without one
@@ -145,11 +146,16 @@ func (p *process) fail(ctx context.Context, err error) (status int) {
 }
 
 func (p *process) close(ctx context.Context) error {
+	return errors.Join(p.rest(ctx), p.fabric.Close(), p.job.Close())
+}
+
+// rest ends the process's goroutines.
+func (p *process) rest(ctx context.Context) error {
 	close(p.ended)
 	var err error
 	if p.saver != nil {
 		err = p.saver.Close(ctx)
 	}
 	p.joined.Wait()
-	return errors.Join(err, p.fabric.Close(), p.job.Close())
+	return err
 }

@@ -76,7 +76,7 @@ func (p *process) run(ctx context.Context, st *State, train func(context.Context
 	if st == nil {
 		st = &State{}
 	}
-	if err := st.prepare(); err != nil {
+	if err := cmp.Or(p.checkForeign(st), st.prepare()); err != nil {
 		return err
 	}
 	if err := p.connect(st.Network); err != nil {
@@ -183,7 +183,7 @@ func (p *process) generation(ctx context.Context, gen rendezvous.Generation, ran
 	}()
 	err := p.session(session, gen, rank, st, train, planned, &following)
 	close(over)
-	if err != nil && !(p.elastic && lost(err)) {
+	if err != nil && !(p.elastic && !p.fixed && lost(err)) {
 		end(err)
 		<-next
 		return gen, err
@@ -316,11 +316,18 @@ func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank i
 func (s *Session) live(train func(context.Context, *Session) error) (err error) {
 	err = errPanicked // until it returns
 	defer func() { s.recordFailure(err) }()
+	s.st.rollBack()
 	if err := synchronise(s.comm, s.st, s.st.layout()+s.p.common(), s.first); err != nil {
 		return s.fail(err)
 	}
 	s.p.at.Store(int64(s.st.step))
 	s.resumes, s.st.after.led = s.st.after.stage, s.rank == 0
+	if s.st.Foreign != nil {
+		s.foreignBill.at = time.Now()
+		if err := s.beginSaving(); err != nil {
+			return s.fail(err)
+		}
+	}
 	s.p.doing.set(works)
 	err = train(s.ctx, s)
 	if s.err != nil {
@@ -369,7 +376,7 @@ func (s *Session) first() error {
 	if err := s.st.restoreAftermath(meta); err != nil {
 		return fmt.Errorf("%s: what followed its step: %w", path, err)
 	}
-	if meta.Step > 0 {
+	if meta.Step > 0 && s.st.Foreign == nil {
 		b := Sampler{Seed: meta.Seed}
 		b.Samples, _ = strconv.Atoi(meta.Extra["samples"])
 		b.Batch, _ = strconv.Atoi(meta.Extra["batch"])
@@ -437,6 +444,9 @@ func (s *Session) finish() error {
 func (s *Session) over() bool {
 	ctx, cancel := context.WithTimeout(s.ctx, endNews)
 	defer cancel()
+	if s.p.fixed { // it can't begin that generation, however long the others take
+		ctx = s.ctx
+	}
 	g, err := s.p.job.Watch(ctx, s.next.ID)
 	if err != nil || !g.Done {
 		return false

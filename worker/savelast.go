@@ -21,7 +21,7 @@ func (s *Session) saveLast(epoch int) error {
 	if err := w.Wait(s.ctx); err != nil {
 		return err
 	}
-	if err := s.st.placement.look(); err != nil {
+	if err := s.expose(); err != nil {
 		return err
 	}
 	v.meta = s.meta(epoch)

@@ -37,6 +37,7 @@ type saving struct {
 	meta  checkpoint.Meta
 	sums  []checkpoint.Sum // on rank 0: of the newest that it has begun to publish
 	owed  bool             // one is due
+	stale bool             // a foreign state has no snapshot of this step, so what is due has to wait
 	taken int              // checkpoints, behind the training
 	held  time.Duration    // steps, by all of them
 }
@@ -189,7 +190,10 @@ func (s *Session) checkpoint(step Step, all word) error {
 	if v.open {
 		return s.settle() // and rank 0 is busy until it has published
 	}
-	if err := s.st.placement.look(); err != nil {
+	if v.stale {
+		return nil
+	}
+	if err := s.expose(); err != nil {
 		return err
 	}
 	v.owed, v.open, v.meta = false, true, s.meta(step.Epoch)

@@ -49,6 +49,8 @@ type Session struct {
 	loop       int   // Epochs of the last loop over Steps that has ended; 0 for none, or in a loop
 	calls      int   // of Evaluate since
 	err        error
+
+	foreignBill bill // of the step under way, where the state is Foreign
 }
 
 // Rank is this rank, from 0.

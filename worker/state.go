@@ -50,9 +50,13 @@ type State struct {
 	Extra []Tensor
 	// Notes are kept in every checkpoint, for whoever reads them. It is called for each.
 	Notes func() map[string]string
+	// Foreign takes the place of Model, Optimizer and Extra where another framework trains.
+	Foreign Foreign
 
 	step      int      // steps applied
 	ready     bool     // holds a trajectory: from rank 0, a checkpoint, or its own steps
+	source    int      // the rank with the newest state when the generation began
+	inherited bool     // that rank held a trajectory
 	torn      bool     // holds a part of another rank's state: nothing that could be begun from
 	optimizer []Tensor // what it keeps, but where that is sharded
 	sharded   *sharded
@@ -158,6 +162,9 @@ func (st *State) tensors() []checkpoint.Tensor { return stored(st.all) }
 
 // restore takes over the tensors of a checkpoint.
 func (st *State) restore(got []checkpoint.Tensor) error {
+	if st.Foreign != nil {
+		return st.Foreign.Restore(loaded(got))
+	}
 	if st.sharded == nil {
 		return checkpoint.Restore(st.tensors(), got)
 	}

@@ -52,6 +52,7 @@ func synchronise(c *collective.Comm, st *State, layout string, first func() erro
 		return err
 	}
 	from, behind := newest(all)
+	st.source, st.inherited = from, all[from].ready
 	if st.sharded != nil && !st.sharded.apart && st.ready && st.step < all[from].step {
 		// It gets parameters first and what their optimizers keep then. Who sends them may be lost between.
 		restore := st.backup()

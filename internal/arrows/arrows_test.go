@@ -75,7 +75,7 @@ var layout = rules{
 	"worker/nn":           {"worker/op"},
 	"worker/model":        {"internal/autodiff", "worker", "kernels", "worker/op", "worker/program", "worker/nn"},
 	"worker/graph":        {"internal/autodiff", "internal/ports", "worker", "kernels", "worker/model", "worker/op", "worker/program", "worker/nn"},
-	"python":              {"collective", "collective/transport", "internal/address", "internal/control", "kernels", "topology", "worker/probe"},
+	"python":              {"collective", "collective/transport", "internal/address", "internal/control", "kernels", "topology", "worker", "worker/checkpoint", "worker/probe"},
 	"launcher/hosts":      {"internal/text/bom"},
 	"launcher/membership": {"internal/rendezvous"},
 	"launcher/queue":      {"launcher/hosts", "launcher/words"},

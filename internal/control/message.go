@@ -18,6 +18,7 @@ type Report struct {
 	StepsPerEpoch int     `json:"steps_per_epoch"`      //
 	Loss          float64 `json:"loss"`                 // 0 where it is not finite, which JSON can't say
 	NotFinite     bool    `json:"not_finite,omitempty"` // the loss
+	NoLoss        bool    `json:"no_loss,omitempty"`    // beside NotFinite: the program tells of none
 	GradNorm      float64 `json:"grad_norm,omitempty"`  // of the averaged gradients, where it was computed
 	Samples       int     `json:"samples"`
 	// Where the time went since the step before was reported: all of it.

@@ -16,6 +16,8 @@ type Member struct {
 	Addr string `json:"addr"` // where its fabric listens
 	Slot int    `json:"slot"` // its place in the launch: the rank it would have in generation 1
 	PID  int    `json:"pid"`
+	// Fixed says that its program can't go on with other ranks. A member registers again when that changes.
+	Fixed bool `json:"fixed,omitempty"`
 }
 
 // Generation is the membership at one time. Members[r] is rank r. ID 0 is "none yet".

@@ -20,6 +20,7 @@ type candidate struct {
 	registered bool
 	record     rendezvous.Member // what it registered as
 	generation uint64            // newest that it is part of
+	fixed      bool              // its program can't go on with other ranks
 	holds      bool              // the job's state, for all that is known
 	stranded   uint64            // the generation in which it has lost its connections
 	finished   uint64            // the generation it has sent a finish record for

@@ -48,6 +48,8 @@ func (j *Job) MayDrain(host string) (done bool, err error) {
 		return false, errEnding
 	case j.gen.ID == 0:
 		return false, fmt.Errorf("its ranks have not begun to train, or never call worker.Run: only a job that trains can leave a host")
+	case j.fixed():
+		return false, errFixed
 	}
 	s := j.stayAt(site)
 	if err := j.fits(site); err != nil && !j.Joins { // else hosts may join

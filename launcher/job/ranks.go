@@ -88,7 +88,11 @@ func (j *Job) startAll(now time.Time) {
 
 func (j *Job) register(m rendezvous.Member, now time.Time) {
 	c := j.members[m.ID]
-	if c == nil || c.exited || c.registered || j.phase >= restarting {
+	if c == nil || c.exited || j.phase >= restarting {
+		return
+	}
+	if c.registered {
+		c.fixed = m.Fixed
 		return
 	}
 	if j.Gang {
@@ -303,7 +307,7 @@ func (j *Job) replace(c *candidate, now time.Time) {
 			return
 		}
 	}
-	if j.restarts >= j.Restarts && c.end.lost == "" {
+	if j.restarts >= j.Restarts && c.end.lost == "" || j.fixed() && !j.dispensable(c) {
 		if f != nil && f.Kind == control.KindLost {
 			if j.suspect == nil {
 				cause, status := causeOf(c, j.steps)
@@ -377,7 +381,7 @@ func (j *Job) mustRegister(c *candidate) time.Time {
 
 // regroup commits the next generation if there is to be one.
 func (j *Job) regroup(now time.Time) (committed bool) {
-	if j.phase != training || !j.hasJoined() || now.Before(j.fenced) {
+	if j.phase != training || !j.hasJoined() || now.Before(j.fenced) || j.fixed() {
 		return false
 	}
 	leave := j.drains() && j.moved()

@@ -30,6 +30,8 @@ func (j *Job) MayResize(np int) error {
 		return errEnding
 	case j.gen.ID == 0:
 		return fmt.Errorf("its ranks have not begun to train, or never call worker.Run: only a job that trains can be resized")
+	case j.fixed():
+		return errFixed
 	case known && np+j.Spares > total && !j.Oversubscribe && !j.Joins:
 		return fmt.Errorf("%s: its hosts have slots for %d: only a job that was started with --oversubscribe may have more", words.Plural(np, "rank"), total-j.Spares)
 	}

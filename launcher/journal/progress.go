@@ -86,7 +86,7 @@ func (p *Progress) Line() string {
 	}
 	if loss := p.now.Loss; loss != nil {
 		fmt.Fprintf(&b, " · loss %.3g", *loss)
-	} else {
+	} else if !r.NoLoss {
 		b.WriteString(" · loss not finite")
 	}
 	p.shares(&b)

@@ -1,0 +1,17 @@
+package job
+
+import "errors"
+
+// errFixed is why a job with fixed ranks is neither resized nor moved.
+var errFixed = errors.New("its program needs the ranks that it has: a Python program can change them only inside hvd.elastic.run")
+
+// fixed says whether the program can't go on with other ranks. Then no generation follows, and a lost rank
+// ends the job.
+func (j *Job) fixed() bool {
+	for _, c := range j.members {
+		if c.fixed {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,126 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"math"
+	"time"
+
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/kernels"
+)
+
+// ErrResized is what EndStep returns on all ranks when the job changes its size: the training function
+// should return it.
+var ErrResized = errPlanned
+
+// Outcome is what a rank with a Foreign state knows of the step that it has applied.
+type Outcome struct {
+	// Snapshot says that the newest snapshot is of this step. Only after such a step is a checkpoint
+	// taken, or the job resized.
+	Snapshot bool
+	// Loss is the mean over this rank's samples. It counts by Weight, which is 0 where no loss is known.
+	Loss, Weight float64
+	Samples      int // of this rank
+	Epoch        int // from 1; 0 if unknown
+	Steps        int // of the whole run; 0 if unknown
+	// Comm and Optimizer are the parts of the step that were spent on them. The rest counts as computing.
+	Comm, Optimizer time.Duration
+}
+
+// totals are what the ranks add up after a step.
+type totals [4]float64
+
+const (
+	totalLoss = iota
+	totalWeight
+	totalSamples
+	totalSnapshots
+)
+
+func (o Outcome) totals() totals {
+	t := totals{totalLoss: o.Loss * o.Weight, totalWeight: o.Weight, totalSamples: float64(o.Samples)}
+	if o.Snapshot {
+		t[totalSnapshots] = 1
+	}
+	return t
+}
+
+// EndStep counts and reports a step of a Foreign state, and does what is due after it: a checkpoint, a
+// resize (ErrResized) or a stop (ErrStopped). It is collective.
+//
+// meet runs first, and is the program's way to find out whether all ranks are at the end of a step. A step
+// with a snapshot is reported also where a rank is lost now, with this rank's loss, because it isn't repeated.
+func (s *Session) EndStep(o Outcome, meet func() error) error {
+	if s.err != nil {
+		return s.err
+	}
+	if s.st.Foreign == nil {
+		return s.fail(errors.New("EndStep needs a State that is Foreign"))
+	}
+	s.st.step++
+	s.st.after.epoch = max(o.Epoch-1, 0)
+	s.p.at.Store(int64(s.st.step))
+	s.comm.At(s.st.step + 1)
+	b := &s.foreignBill
+	b.charge(&b.compute)
+	b.comm, b.optimizer, b.compute = o.Comm, o.Optimizer, max(b.compute-o.Comm-o.Optimizer, 0)
+
+	all, sums, err := s.exchangeOutcome(o, meet)
+	b.charge(&b.wait)
+	if err != nil {
+		if o.Snapshot {
+			o.Samples *= s.size
+			s.reportOutcome(o, o.totals())
+		}
+		return s.fail(err)
+	}
+	s.saving.stale = int(sums[totalSnapshots]) < s.size
+	if all[wordStop] != 0 {
+		err = s.SaveHeld()
+	} else {
+		err = s.checkpoint(Step{Epoch: s.st.after.epoch}, all)
+	}
+	b.charge(&b.save)
+	s.reportOutcome(o, sums)
+	switch {
+	case err != nil:
+		return s.fail(err)
+	case all[wordStop] != 0:
+		return s.fail(ErrStopped)
+	case all[wordGeneration] > int64(s.gen.ID) && !s.saving.stale:
+		s.abreast = true
+		return s.fail(ErrResized)
+	}
+	return nil
+}
+
+// exchangeOutcome returns the world's control word and totals.
+func (s *Session) exchangeOutcome(o Outcome, meet func() error) (all word, sums totals, err error) {
+	if s.ctx.Err() != nil { // a rank alone has no peers to hear it from
+		return all, sums, context.Cause(s.ctx)
+	}
+	all, sums = s.word(), o.totals()
+	s.Waiting(true)
+	defer s.Waiting(false)
+	if err = meet(); err == nil {
+		err = s.comm.AllReduce(kernels.Of(all[:]), kernels.Max)
+	}
+	if err == nil {
+		err = s.comm.AllReduce(kernels.Of(sums[:]), kernels.Sum)
+	}
+	return all, sums, err
+}
+
+func (s *Session) reportOutcome(o Outcome, sums totals) {
+	r := control.Report{
+		Member: s.p.self.ID, Rank: s.rank, Generation: s.gen.ID, Size: s.size, T: float64(time.Now().UnixMicro()) / 1e6,
+		Step: s.st.step, Steps: o.Steps, Epoch: o.Epoch, Samples: int(sums[totalSamples]), NoLoss: sums[totalWeight] == 0,
+	}
+	loss := sums[totalLoss] / sums[totalWeight]
+	if r.NotFinite = math.IsNaN(loss) || math.IsInf(loss, 0); !r.NotFinite {
+		r.Loss = loss
+	}
+	s.foreignBill.close(&r)
+	s.p.job.Report(r) // a lost report costs a line of metrics, not the step
+}

@@ -1,0 +1,96 @@
+"""Arrays of numpy and tensors of torch behind the same few functions. Neither library is imported here."""
+
+from __future__ import annotations
+
+import ctypes
+import importlib
+import math
+import sys
+from collections.abc import Sequence
+from typing import Any
+
+Array = Any
+
+# The element types that the library computes with, by its numbers.
+TYPES = {"float32": 1, "float64": 2, "float16": 3, "bfloat16": 4, "int8": 5, "int32": 6, "int64": 7, "uint8": 8}
+BYTES = TYPES["uint8"]
+
+
+def is_tensor(x: object) -> bool:
+    torch = sys.modules.get("torch")
+    return torch is not None and isinstance(x, torch.Tensor)
+
+
+def dtype(x: Array) -> str:
+    return str(x.dtype).removeprefix("torch.")
+
+
+def describe(x: Array, any_rows: bool = False) -> str:
+    """Returns ``float32[3, 5]``, or ``float32[*, 5]``."""
+    return f"{dtype(x)}[{', '.join('*' if any_rows and axis == 0 else str(n) for axis, n in enumerate(x.shape))}]"
+
+
+def memory(x: Array) -> tuple[int, int]:
+    """Returns the address and the bytes of a contiguous array on the host, or of one of ctypes."""
+    if is_tensor(x):
+        return x.data_ptr(), x.numel() * x.element_size()
+    if isinstance(x, ctypes.Array):
+        return ctypes.addressof(x), ctypes.sizeof(x)
+    return x.ctypes.data, x.nbytes
+
+
+def row_bytes(x: Array) -> int:
+    return int(math.prod(x.shape[1:]) * (x.element_size() if is_tensor(x) else x.itemsize))
+
+
+def on_host(x: Array, copy: bool) -> Array:
+    """Returns ``x`` contiguous in the host's memory. Without ``copy``, that may be its own memory."""
+    if not is_tensor(x):
+        numpy = importlib.import_module("numpy")
+        x = numpy.asarray(x)
+        if x.dtype.hasobject:
+            raise TypeError("an array of Python objects can't be sent: use broadcast_object or allgather_object")
+        return x.astype(x.dtype.newbyteorder("="), order="C", copy=copy or not x.flags.aligned)
+    if x.is_sparse:
+        raise TypeError("a sparse tensor can't be sent as it is: use sparse_allreduce_async, or to_dense()")
+    x = x.detach()
+    if not copy and x.device.type == "cpu" and x.is_contiguous() and not (x.is_conj() or x.is_neg()):
+        return x
+    return sys.modules["torch"].empty(x.shape, dtype=x.dtype, device="cpu", pin_memory=x.is_cuda).copy_(x)
+
+
+def beside(x: Array, other: Array) -> Array:
+    """Returns ``x`` on the device of ``other``."""
+    return x.to(other.device) if is_tensor(other) else x
+
+
+def empty(tensor: bool, element: str, shape: Sequence[int]) -> Array:
+    """Returns new memory on the host: a tensor of torch, or an array of numpy."""
+    if not tensor:
+        return importlib.import_module("numpy").empty(shape, element)
+    torch = importlib.import_module("torch")
+    return torch.empty(shape, dtype=getattr(torch, element), device="cpu")
+
+
+def rows_like(x: Array, rows: int) -> Array:
+    return empty(is_tensor(x), dtype(x), (rows, *x.shape[1:]))
+
+
+def cast(x: Array, element: str) -> Array:
+    return x.to(getattr(sys.modules["torch"], element)) if is_tensor(x) else x.astype(element)
+
+
+def assign(dst: Array, src: Array) -> Array:
+    """Copies ``src`` into ``dst``, unseen by autograd, and returns ``dst``."""
+    if is_tensor(dst):
+        dst.data.copy_(src.detach())
+    else:
+        dst[...] = src
+    return dst
+
+
+def scale(x: Array, factor: float) -> None:
+    """Multiplies in place. Integers are truncated."""
+    if factor != 1:
+        exact = dtype(x) in ("float32", "float64", "complex64", "complex128")
+        assign(x, (x if exact else cast(x, "float32" if "float" in dtype(x) else "float64")) * factor)

@@ -1,0 +1,93 @@
+"""Who this rank is, and what it tells the launcher."""
+
+from __future__ import annotations
+
+import operator
+from collections.abc import Iterable
+from typing import Any
+
+from gorun._rank import arrays
+from gorun._rank.job import job
+from gorun._rank.sets import ProcessSet, add_process_set
+
+
+def init(comm: None = None, process_sets: Iterable[ProcessSet] | str | None = None) -> None:
+    """Prepares this process to be a rank. Without a launcher it is a job of one rank."""
+    if comm:
+        raise ValueError("init(comm=...): there are no MPI communicators: name ranks with process_sets=[hvd.ProcessSet([...])]")
+    job.init()
+    for process_set in () if isinstance(process_sets, str) else process_sets or ():  # "dynamic", which they always are
+        if process_set.process_set_id is None:
+            add_process_set(process_set)
+
+
+def shutdown() -> None:
+    """Undoes ``init``. The process stays in its job until it exits."""
+    job.initialized = False
+
+
+def is_initialized() -> bool:
+    """Says whether ``init`` was called."""
+    return job.initialized
+
+
+def rank() -> int:
+    """Returns this rank, from 0. It may change when ``elastic.run`` recovers."""
+    return job.place.rank
+
+
+def size() -> int:
+    """Returns the number of ranks."""
+    return job.place.size
+
+
+def local_rank() -> int:
+    """Returns this rank among those of its host."""
+    return job.place.local_rank
+
+
+def local_size() -> int:
+    """Returns the number of ranks on this host."""
+    return job.place.local_size
+
+
+def cross_rank() -> int:
+    """Returns this rank among those with the same local rank."""
+    return job.place.cross_rank
+
+
+def cross_size() -> int:
+    """Returns the number of ranks with the same local rank."""
+    return job.place.cross_size
+
+
+def is_homogeneous() -> bool:
+    """Says whether all hosts have as many ranks."""
+    return job.place.homogeneous
+
+
+def report(loss: Any = None, samples: int = 0, steps: int = 0) -> None:
+    """Tells of this rank's part in a step, for the progress line and ``--metrics``.
+
+    ``loss`` is the mean over ``samples``, and ``steps`` the length of the whole run. In a program with
+    neither a ``DistributedOptimizer`` nor ``elastic.run``, each call is a step, and all ranks have to make it.
+    """
+    try:
+        mean = None if loss is None else float(loss.detach() if arrays.is_tensor(loss) else loss)
+    except (TypeError, ValueError, RuntimeError):
+        raise TypeError(f"report(loss=...) is a {type(loss).__name__} that is not one number: pass the mean of the batch") from None
+    if operator.index(samples) < 0 or operator.index(steps) < 0:
+        raise ValueError(f"report(samples={samples}, steps={steps}): want no negative numbers")
+    job.steps.report(mean, int(samples), int(steps))
+    if not job.elastic and not job.steps.optimized:
+        job.steps.applied()
+        job.steps.end()
+
+
+def _absent() -> bool:
+    """Returns False: gorun uses none of the libraries that Horovod can be built with."""
+    return False
+
+
+mpi_built = mpi_enabled = mpi_threads_supported = gloo_built = gloo_enabled = _absent
+nccl_built = ddl_built = ccl_built = cuda_built = rocm_built = _absent

@@ -1,0 +1,169 @@
+"""This process's membership in its job, from the first collective to the interpreter's exit."""
+
+from __future__ import annotations
+
+import atexit
+import enum
+import os
+import sys
+import threading
+from collections.abc import Sequence
+from typing import Any
+
+from gorun._rank import binding, environment
+from gorun._rank.binding import HorovodInternalError, MismatchError, UsageError
+from gorun._rank.environment import Place
+from gorun._rank.steps import Steps
+from gorun._rank.team import Team
+
+
+class Reason(enum.IntEnum):
+    """Why a generation is left, by the library's number."""
+
+    FINISHED = 0
+    INTERRUPTED = 1
+    FAILED = 2
+    DISAGREED = 3
+    MISUSED = 4
+
+
+class Job:
+    """A process joins at its first collective and not in ``init``, so that a spare waits with its model built."""
+
+    def __init__(self) -> None:
+        self.initialized = False
+        self.elastic = False  # inside elastic.run
+        self.late = False  # the others train, and this process has yet to receive their state
+        self.exiting = False  # elastic.run was left by sys.exit with a status
+        self.restored: list[Any] = []  # the tensors of a checkpoint, on the source rank
+        self.steps = Steps(self.team)
+        self._place: Place | None = None
+        self._pid = 0
+        self._teams: dict[int, Team] = {}  # empty between generations
+        self._fixed = False
+        self._ended = False
+        self._lock = threading.RLock()
+
+    def init(self) -> None:
+        if not self._place:
+            self._place, self._pid = environment.promised(os.environ), os.getpid()
+            binding.function("next")  # a missing library is told at once
+            atexit.register(self._exit)
+        self.initialized = True
+
+    @property
+    def place(self) -> Place:
+        if not self.initialized or not self._place:
+            raise ValueError("gorun has not been initialized: call hvd.init() first")
+        return self._place
+
+    @property
+    def forked(self) -> bool:
+        return os.getpid() != self._pid
+
+    def join(self) -> Place:
+        """Returns this rank's place, once it is in a generation."""
+        place = self.place
+        if self.forked:
+            raise UsageError("this process was forked from a rank and is none: only the rank itself can take part in collectives")
+        with self._lock:
+            if self._ended:
+                raise UsageError("this rank has left its job: collectives can't follow")
+            if not self._teams:
+                processes = sys.modules.get("multiprocessing")
+                if processes and processes.parent_process() and "GORUN_SECRET_FD" in os.environ:
+                    raise UsageError("this process was spawned by a rank and is none: only the rank itself can take part in collectives")
+                if not place.generation and (port := environment.port_beside_torchrun(os.environ)):
+                    binding.call("setenv", b"MASTER_PORT", port)
+                self._enter(self._next())
+        return self.place
+
+    def team(self, number: int = 0, ranks: Sequence[int] = ()) -> Team:
+        """Returns all ranks, or those of a process set, which connect when they first use it."""
+        place = self.join()
+        if self.late and not self.elastic:
+            raise UsageError("a collective before hvd.elastic.run, in a rank that joins while the others train: move it into the training function")
+        with self._lock:
+            if not self.elastic:
+                self.fix(True)
+            if number not in self._teams:
+                if ranks[-1] >= place.size:
+                    raise UsageError(f"a process set has rank {ranks[-1]}, and the job {place.size} ranks: make sets anew after a resize")
+                binding.call("group", number, binding.integers(ranks), len(ranks))
+                self._teams[number] = Team(number, ranks, place.rank)
+            return self._teams[number]
+
+    def disband(self, number: int) -> None:
+        with self._lock:
+            if number in self._teams:
+                self._teams.pop(number).close()
+                binding.call("ungroup", number)
+
+    def fix(self, fixed: bool) -> None:
+        """Tells the launcher whether a lost rank ends the job, as it does outside ``elastic.run``."""
+        if fixed != self._fixed:
+            self._fixed = fixed
+            binding.call("fix", fixed)
+
+    def leave(self, why: Reason, text: str = "") -> None:
+        """Leaves the generation. ``join`` waits for the next."""
+        teams, self._teams = self._teams, {}
+        if why <= Reason.INTERRUPTED:
+            for team in teams.values():
+                team.close()
+        self.restored = []
+        self.steps.drop()
+        binding.call("leave", why, text.encode(errors="replace"))
+
+    def _next(self) -> dict[str, Any]:
+        news: dict[str, Any] = {}
+        while not news:  # signals are handled between the calls
+            news = binding.decode(binding.function("next")())
+        return news
+
+    def _enter(self, news: dict[str, Any]) -> None:
+        if "end" in news:
+            raise SystemExit(self._end(news["end"]))
+        self._place = place = Place(**news["place"])
+        self.late, self.restored = place.late, news.get("restored", [])
+        self._teams = {0: Team(0, range(place.size), place.rank)}
+
+    def _end(self, end: dict[str, Any]) -> int:
+        self._ended = True
+        if end["error"]:
+            print("gorun: " + end["error"], file=sys.stderr)
+        return int(end["status"])
+
+    def _exit(self) -> None:
+        """Tells the job how the program has ended, and waits until all ranks have."""
+        error = _uncaught()
+        if self.forked or not self._teams or self.exiting or isinstance(error, KeyboardInterrupt):
+            return
+        self.initialized = True
+        if error is None:
+            try:
+                self.fix(True)
+                self.steps.end()
+            except (RuntimeError, binding.Stopped):
+                pass  # the library keeps the cause, and ends with it
+            self.leave(Reason.FINISHED)
+            news = self._next()
+            if status := self._end(news["end"]) if "end" in news else 1:
+                sys.stdout.flush()
+                os._exit(status)  # the only way to set a status this late
+            return
+        reasons: dict[type, Reason] = {HorovodInternalError: Reason.INTERRUPTED, MismatchError: Reason.DISAGREED, UsageError: Reason.MISUSED}
+        why = reasons.get(type(error), Reason.FAILED)
+        self.leave(why, f"{type(error).__name__}: {error}" if why == Reason.FAILED else str(error))
+        self._ended = True
+        self._next()
+
+
+def _uncaught() -> BaseException | None:
+    """Returns the exception that ends the program. Debuggers and test runners note theirs in the same place."""
+    error: BaseException | None = getattr(sys, "last_value", None)
+    trace = getattr(sys, "last_traceback", None)
+    return error if trace and trace.tb_frame.f_back is None and not hasattr(sys, "ps1") else None
+
+
+job = Job()

@@ -1,0 +1,171 @@
+"""Collectives of one array. Each function checks its arguments at once, and returns what a team runs later."""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from gorun._rank import arrays, binding
+from gorun._rank.arrays import Array
+from gorun._rank.team import Kind, Team
+
+Operation = Callable[[Team], Any]
+
+
+class ReduceOp(enum.IntEnum):
+    """A reduction, by the library's number."""
+
+    Sum = 1
+    Product = 2
+    Min = 3
+    Max = 4
+    Average = 5
+    Adasum = 6  # refused; many scripts name it behind a flag
+
+
+_HALVES = {"complex64": "float32", "complex128": "float64"}
+_WIDENED = ("bool", "int16", "uint16", "uint32")
+
+
+def reduction(op: ReduceOp | None, average: bool | None = None) -> ReduceOp:
+    """Returns the reduction that ``op``, or the older ``average``, asks for."""
+    if op is None:
+        return ReduceOp.Average if average is None or average else ReduceOp.Sum
+    if average is not None:
+        raise ValueError("both op and average are given: leave out average")
+    if op == ReduceOp.Adasum:
+        raise binding.UsageError("there is no Adasum: use op=hvd.Average")
+    if not isinstance(op, ReduceOp):
+        raise ValueError(f"op={op!r}: want hvd.Average, Sum, Min, Max or Product")
+    return op
+
+
+def _about(what: str, name: str | None, x: Array, any_rows: bool = False) -> str:
+    return f"{what} of {name + ' ' if name else ''}{arrays.describe(x, any_rows)}"
+
+
+def _reducible(x: Array, op: ReduceOp) -> tuple[Array, int]:
+    """Returns ``x`` in a type that the library reduces, and the number of that type."""
+    element = arrays.dtype(x)
+    if element in _WIDENED or op == ReduceOp.Average and element in ("int8", "uint8"):
+        return arrays.cast(x, "int64"), arrays.TYPES["int64"]
+    if op in (ReduceOp.Sum, ReduceOp.Average):
+        element = _HALVES.get(element, element)
+    if element not in arrays.TYPES:
+        raise TypeError(f"there is no {op.name} of {element}: convert it first, such as to int64 or float32")
+    return x, arrays.TYPES[element]
+
+
+def _target(x: Array, in_place: bool) -> Array:
+    if in_place and not arrays.is_tensor(x) and not getattr(getattr(x, "flags", None), "writeable", False):
+        raise TypeError(f"this {type(x).__name__} can't be written in place: call the function without the last underscore")
+    return arrays.on_host(x, copy=not in_place)
+
+
+def _result(x: Array, host: Array, in_place: bool) -> Array:
+    if not in_place:
+        return arrays.beside(host, x)
+    return x if arrays.memory(x) == arrays.memory(host) else arrays.assign(x, host)
+
+
+def allreduce(x: Array, name: str | None, op: ReduceOp, before: float = 1, after: float = 1, in_place: bool = False) -> Operation:
+    host = _target(x, in_place)
+    wide, element = _reducible(host, op)
+
+    def run(team: Team) -> Array:
+        arrays.scale(wide, before)
+        team.do(_about(f"allreduce ({op.name})", name, host), Kind.ALL_REDUCE, wide, element=element, op=op)
+        arrays.scale(wide, after)
+        return _result(x, host if wide is host else arrays.assign(host, wide), in_place)
+
+    return run
+
+
+def broadcast(x: Array, name: str | None, root: int, in_place: bool = False) -> Operation:
+    host = _target(x, in_place)
+
+    def run(team: Team) -> Array:
+        team.do(_about(f"broadcast from rank {root}", name, host), Kind.BROADCAST, host, root=root_in(team, root))
+        return _result(x, host, in_place)
+
+    return run
+
+
+def root_in(team: Team, root: int) -> int:
+    """Returns the number within a team of a rank of the job."""
+    if root not in team.ranks:
+        raise ValueError(f"root_rank={root!r}: want one of the ranks {list(team.ranks)}")
+    return team.ranks.index(root)
+
+
+def allgather(x: Array, name: str | None) -> Operation:
+    """Its result is the rows of all ranks, and how many each has."""
+    host = arrays.on_host(x, copy=False)
+    host = host if host.shape else host.reshape(1)
+
+    def run(team: Team) -> tuple[Array, list[int]]:
+        rows = team.gather_counts(_about("allgather", name, host, any_rows=True), len(host))
+        out = arrays.rows_like(host, sum(rows))
+        team.do("", Kind.ALL_GATHER, out, host, dst_counts=[n * arrays.row_bytes(host) for n in rows])
+        return arrays.beside(out, x), rows
+
+    return run
+
+
+def _rows(x: Array, what: str, copy: bool) -> Array:
+    host = arrays.on_host(x, copy)
+    if not host.shape:
+        raise ValueError(f"{what} of a scalar: want a first axis to divide")
+    return host
+
+
+def alltoall(x: Array, name: str | None, splits: Any, ranks: int) -> Operation:
+    """Its result is the rows that came, and how many came from each rank."""
+    host = _rows(x, "alltoall", copy=False)
+    if splits is None and len(host) % ranks:
+        raise ValueError(f"alltoall of {len(host)} rows, which {ranks} ranks can't share evenly: give splits")
+    sent = [len(host) // ranks] * ranks if splits is None else splits.tolist() if hasattr(splits, "tolist") else list(splits)
+    if len(sent) != ranks or not all(hasattr(n, "__index__") and n >= 0 for n in sent) or sum(sent) != len(host):
+        raise ValueError(f"alltoall with splits {sent}: want {ranks} whole numbers that add up to the {len(host)} rows")
+
+    def run(team: Team) -> tuple[Array, Array]:
+        come, ones, row = binding.integers(sent), [1] * ranks, arrays.row_bytes(host)
+        about = _about("alltoall", name, host, any_rows=True)
+        team.do(about, Kind.ALL_TO_ALL, come, binding.integers(sent), element=arrays.TYPES["int64"], dst_counts=ones, src_counts=ones)
+        out = arrays.rows_like(host, sum(come))
+        team.do("", Kind.ALL_TO_ALL, out, host, dst_counts=[n * row for n in come], src_counts=[n * row for n in sent])
+        counts = arrays.empty(arrays.is_tensor(x), "int32", (ranks,))
+        for rank, n in enumerate(come):
+            counts[rank] = n
+        return arrays.beside(out, x), counts
+
+    return run
+
+
+def reducescatter(x: Array, name: str | None, op: ReduceOp, before: float, after: float) -> Operation:
+    """Where the rows can't be shared evenly, the first ranks get one more."""
+    host = _rows(x, "reducescatter", copy=before != 1)
+    wide, element = _reducible(host, op)
+
+    def run(team: Team) -> Array:
+        arrays.scale(wide, before)
+        each, more = divmod(len(host), team.size)
+        parts = wide
+        if more:  # short parts repeat a row, which is dropped below
+            parts = wide[[min(r * each + min(r, more) + i, len(host) - 1) for r in range(team.size) for i in range(each + 1)]]
+        out = arrays.rows_like(wide, len(parts) // team.size)
+        team.do(_about(f"reducescatter ({op.name})", name, host), Kind.REDUCE_SCATTER, out, parts, element=element, op=op)
+        arrays.scale(out, after)
+        return arrays.beside(arrays.cast(out[: each + (team.rank < more)], arrays.dtype(host)), x)
+
+    return run
+
+
+def first(operation: Operation) -> Operation:
+    """Drops the counts from a result."""
+    return lambda team: operation(team)[0]
+
+
+def grouped(operations: Sequence[Operation]) -> Operation:
+    return lambda team: [operation(team) for operation in operations]

@@ -1,0 +1,106 @@
+"""Ranks that compute together in one generation."""
+
+from __future__ import annotations
+
+import enum
+import queue
+import threading
+from collections.abc import Callable, Sequence
+from concurrent.futures import Future
+from typing import Any, TypeVar
+
+from gorun._rank import arrays, binding
+from gorun._rank.arrays import Array
+
+T = TypeVar("T")
+
+
+class Kind(enum.IntEnum):
+    """An operation, by the library's number."""
+
+    ALL_REDUCE = 0
+    BROADCAST = 2
+    ALL_GATHER = 3
+    REDUCE_SCATTER = 6
+    ALL_TO_ALL = 7
+    BARRIER = 8
+
+
+class Team:
+    """Runs the operations of all ranks, or of a process set, in the order in which they are called."""
+
+    def __init__(self, number: int, ranks: Sequence[int], own: int) -> None:
+        self.number, self.ranks, self.rank, self.size = number, ranks, ranks.index(own), len(ranks)
+        self._turn = threading.Lock()
+        self._queue: queue.Queue[tuple[Callable[[Team], Any], Future[Any]] | None] = queue.Queue()
+        self._thread: threading.Thread | None = None
+
+    def run(self, operation: Callable[[Team], T]) -> T:
+        """Runs an operation on the caller's thread, after those that were started."""
+        with self._turn:
+            if self._thread:
+                self._queue.join()
+            return operation(self)
+
+    def start(self, operation: Callable[[Team], T]) -> Future[T]:
+        """Runs an operation while the program goes on."""
+        future: Future[T] = Future()
+        with self._turn:
+            if not self._thread:
+                # A daemon, because a rank that fails must not wait for the others at its exit.
+                self._thread = threading.Thread(target=self._work, name="gorun", daemon=True)
+                self._thread.start()
+            self._queue.put((operation, future))
+        return future
+
+    def _work(self) -> None:
+        for operation, future in iter(self._queue.get, None):
+            try:
+                future.set_result(operation(self))
+            except BaseException as error:
+                future.set_exception(error)
+            del operation, future  # and the arrays that they hold
+            self._queue.task_done()
+        self._queue.task_done()
+
+    def close(self) -> None:
+        """Returns when all operations have ended."""
+        with self._turn:
+            if self._thread:
+                self._queue.put(None)
+                self._thread.join()
+                self._thread = None
+
+    def do(
+        self,
+        about: str,
+        kind: Kind,
+        dst: Array = None,
+        src: Array = None,
+        *,
+        element: int = arrays.BYTES,
+        op: int = 0,
+        root: int = 0,
+        dst_counts: Sequence[int] = (),
+        src_counts: Sequence[int] = (),
+    ) -> None:
+        """Calls the library, from inside an operation. Ranks compare ``about`` first, unless it is empty."""
+        binding.call(
+            "do",
+            self.number,
+            about.encode(errors="replace"),
+            kind,
+            element,
+            op,
+            root,
+            *((0, 0) if dst is None else arrays.memory(dst)),
+            *((0, 0) if src is None else arrays.memory(src)),
+            binding.integers(dst_counts) if dst_counts else None,
+            binding.integers(src_counts) if src_counts else None,
+        )
+
+    def gather_counts(self, about: str, own: int) -> list[int]:
+        """Tells every rank the count of each, from inside an operation."""
+        counts = binding.integers([0] * self.size)
+        self.do(about, Kind.ALL_GATHER, counts, binding.integers([own]))
+        return list(counts)

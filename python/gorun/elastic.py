@@ -1,0 +1,118 @@
+"""Training that goes on in the same processes when ranks are lost, come or go."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import signal
+import threading
+from collections.abc import Callable, Iterator
+from typing import Any, TypeVar
+
+from gorun._rank import binding
+from gorun._rank.binding import HorovodInternalError, HostsUpdatedInterrupt, UsageError
+from gorun._rank.job import Reason, job
+from gorun._rank.state import ObjectState, State
+from gorun._rank.team import Kind
+
+__all__ = ["ObjectState", "State", "run"]
+
+T = TypeVar("T")
+
+
+def run(func: Callable[..., T]) -> Callable[..., T]:
+    """Makes a training function, whose first argument is a ``State``, survive changes of the ranks.
+
+    The function is called anew after each change, on all ranks, with the newest state that any of them has.
+    """
+    name = getattr(func, "__name__", "the training function")
+
+    @functools.wraps(func)
+    def elastic(state: State, *args: Any, **kwargs: Any) -> T:
+        if not isinstance(state, State):
+            raise TypeError(f"the first argument of {name} is a {type(state).__name__}: want an hvd.elastic.TorchState or ObjectState")
+        if job.elastic:
+            raise UsageError(f"{name} is called inside another hvd.elastic.run: decorate the outer function only")
+        job.join()
+        with _running(state):
+            result = _until_done(state, name, lambda: func(state, *args, **kwargs))
+        job.fix(True)
+        state.save()
+        job.steps.end(state._hold())
+        job.team().run(lambda _: binding.call("save"))
+        return result
+
+    return elastic
+
+
+def _until_done(state: State, name: str, train: Callable[[], T]) -> T:
+    again = False
+    while True:
+        try:
+            _begin(state, again)
+            _meet("the start of " + name)
+            with state._watch():
+                result = train()
+            job.steps.end()
+            _meet("the end of " + name)  # until all have finished, any may be needed again
+            return result
+        except (HorovodInternalError, HostsUpdatedInterrupt) as error:
+            job.leave(Reason.INTERRUPTED, str(error))
+        job.join()
+        again = True
+
+
+def _meet(where: str) -> None:
+    job.team().run(lambda team: team.do(where, Kind.BARRIER))
+
+
+def _begin(state: State, again: bool) -> None:
+    """Brings all ranks of a generation to the same state."""
+    job.steps.end()
+    if again:
+        state._recover()
+    if job.restored:
+        state._resume(job.restored)
+        job.restored = []
+    if again:
+        state.on_reset()
+    job.fix(False)
+    state._share()
+    job.steps.end(state._hold())
+    job.late = False
+
+
+@contextlib.contextmanager
+def _running(state: State) -> Iterator[None]:
+    def epoch() -> int:
+        number = getattr(state, "epoch", None)
+        return number + 1 if isinstance(number, int) else 0
+
+    job.steps.epoch = epoch  # which also keeps the memory of the state's snapshot
+    job.elastic = state._running = True
+    heeds = threading.current_thread() is threading.main_thread() and signal.getsignal(signal.SIGTERM) == signal.SIG_DFL
+    if heeds:
+        signal.signal(signal.SIGTERM, _stop)
+    try:
+        yield
+    except SystemExit as error:
+        job.exiting = bool(error.code) and not isinstance(error, binding.Stopped)
+        raise
+    finally:
+        job.elastic = state._running = False
+        if heeds:
+            _unheed()
+
+
+def _stop(*_: object) -> None:
+    """Has all ranks end after the same step."""
+    binding.call("stop")
+
+
+def _unheed() -> None:
+    if signal.getsignal(signal.SIGTERM) is _stop:
+        signal.signal(signal.SIGTERM, signal.SIG_DFL)
+
+
+os.register_at_fork(after_in_child=_unheed)

@@ -1,0 +1,130 @@
+"""Collectives that autograd can differentiate. Their gradients are scaled as Horovod's are."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any
+
+import torch
+from torch import Tensor
+
+from gorun._rank import blocking, operations
+from gorun._rank.job import job
+from gorun._rank.operations import ReduceOp
+from gorun._rank.sets import ProcessSet, global_process_set, team_of
+from gorun.torch._compression import Compression, Compressor
+
+Step = Callable[[Tensor], Tensor]
+
+
+class _Collective(torch.autograd.Function):  # type: ignore[misc]
+    @staticmethod
+    def forward(ctx: Any, tensor: Tensor, forward: Step, backward: Step) -> Tensor:
+        ctx.gradient = backward
+        return forward(tensor)
+
+    @staticmethod
+    def backward(ctx: Any, grad: Tensor) -> tuple[Tensor, None, None]:
+        return ctx.gradient(grad), None, None
+
+
+def _apply(tensor: Tensor, forward: Step, backward: Step, compression: Compressor = Compression.none) -> Tensor:
+    if not isinstance(tensor, Tensor):
+        raise TypeError(f"a {type(tensor).__name__} is no tensor: wrap it in torch.tensor(...)")
+    if compression is Compression.none:
+        return _Collective.apply(tensor, forward, backward) if tensor.requires_grad else forward(tensor)
+    small, ctx = compression.compress(tensor)
+    return compression.decompress(_apply(small, forward, backward), ctx)
+
+
+def _linear(op: ReduceOp) -> ReduceOp:
+    if op not in (ReduceOp.Sum, ReduceOp.Average):
+        raise NotImplementedError(f"{op.name} over ranks has no gradient: detach the tensor first")
+    return op
+
+
+def allreduce(
+    tensor: Tensor,
+    average: bool | None = None,
+    name: str | None = None,
+    compression: Compressor = Compression.none,
+    op: ReduceOp | None = None,
+    prescale_factor: float = 1.0,
+    postscale_factor: float = 1.0,
+    process_set: ProcessSet = global_process_set,
+) -> Tensor:
+    """Returns the average over the ranks, or what ``op`` says."""
+    how, rest = operations.reduction(op, average), (prescale_factor, postscale_factor, process_set)
+    return _apply(
+        tensor,
+        lambda x: blocking.allreduce(x, None, name, how, *rest),
+        lambda grad: allreduce(grad, None, name, Compression.none, _linear(how), *rest),
+        compression,
+    )
+
+
+def grouped_allreduce(tensors: Sequence[Tensor], *args: Any, **kwargs: Any) -> list[Tensor]:
+    """Does ``allreduce`` of each tensor, with the same further arguments."""
+    return [allreduce(tensor, *args, **kwargs) for tensor in tensors]
+
+
+def allgather(tensor: Tensor, name: str | None = None, process_set: ProcessSet = global_process_set) -> Tensor:
+    """Joins the tensors of all ranks along the first axis, in which they may differ."""
+    team = team_of(process_set)
+    rows: list[int] = []
+
+    def forward(x: Tensor) -> Tensor:
+        out, rows[:] = team.run(operations.allgather(x, name))
+        return out
+
+    return _apply(tensor, forward, lambda grad: allreduce(grad, name=name, process_set=process_set).split(rows)[team.rank].reshape(tensor.shape))
+
+
+def grouped_allgather(tensors: Sequence[Tensor], name: str | None = None, process_set: ProcessSet = global_process_set) -> list[Tensor]:
+    """Does ``allgather`` of each tensor."""
+    return [allgather(tensor, name, process_set) for tensor in tensors]
+
+
+def broadcast(tensor: Tensor, root_rank: int, name: str | None = None, process_set: ProcessSet = global_process_set) -> Tensor:
+    """Returns the tensor of ``root_rank``."""
+    return _apply(
+        tensor,
+        lambda x: blocking.broadcast(x, root_rank, name, process_set),
+        lambda grad: allreduce(grad, name=name, process_set=process_set) * (job.place.rank == root_rank),
+    )
+
+
+def alltoall(tensor: Tensor, splits: Any = None, name: str | None = None, process_set: ProcessSet = global_process_set) -> Any:
+    """Sends ``splits[r]`` rows to rank r, or equal parts. With ``splits`` it also returns how many came from each."""
+    team, come = team_of(process_set), None
+
+    def forward(x: Tensor) -> Tensor:
+        nonlocal come
+        out, come = team.run(operations.alltoall(x, name, splits, team.size))
+        return out
+
+    out = _apply(tensor, forward, lambda grad: alltoall(grad, come, name, process_set)[0])
+    return out if splits is None else (out, come)
+
+
+def reducescatter(
+    tensor: Tensor,
+    name: str | None = None,
+    compression: Compressor = Compression.none,
+    op: ReduceOp = ReduceOp.Average,
+    process_set: ProcessSet = global_process_set,
+    prescale_factor: float = 1.0,
+    postscale_factor: float = 1.0,
+) -> Tensor:
+    """Returns this rank's rows of the reduction. The first ranks get one more where rows are left over."""
+
+    def backward(grad: Tensor) -> Tensor:
+        ranks = len(process_set.ranks) if _linear(op) == ReduceOp.Sum else 1
+        return allgather(grad * (ranks * prescale_factor * postscale_factor), name, process_set)
+
+    return _apply(tensor, lambda x: blocking.reducescatter(x, name, op, process_set, prescale_factor, postscale_factor), backward, compression)
+
+
+def grouped_reducescatter(tensors: Sequence[Tensor], *args: Any, **kwargs: Any) -> list[Tensor]:
+    """Does ``reducescatter`` of each tensor, with the same further arguments."""
+    return [reducescatter(tensor, *args, **kwargs) for tensor in tensors]

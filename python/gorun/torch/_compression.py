@@ -1,0 +1,34 @@
+"""Fewer bits for what travels."""
+
+from __future__ import annotations
+
+from typing import Any, Protocol
+
+import torch
+from torch import Tensor
+
+
+class Compressor(Protocol):
+    """Turns a tensor into one that can be summed, and the sum back."""
+
+    def compress(self, tensor: Tensor) -> tuple[Tensor, Any]: ...
+    def decompress(self, tensor: Tensor, ctx: Any) -> Tensor: ...
+
+
+class _Rounding:
+    def __init__(self, dtype: torch.dtype | None) -> None:
+        self._dtype = dtype
+
+    def compress(self, tensor: Tensor) -> tuple[Tensor, Any]:
+        return tensor.to(self._dtype) if self._dtype and tensor.is_floating_point() else tensor, tensor.dtype
+
+    def decompress(self, tensor: Tensor, ctx: Any) -> Tensor:
+        return tensor.to(ctx)
+
+
+class Compression:
+    """What floating-point numbers are rounded to while they are summed."""
+
+    none: Compressor = _Rounding(None)
+    fp16: Compressor = _Rounding(torch.float16)
+    bf16: Compressor = _Rounding(torch.bfloat16)

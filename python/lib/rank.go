@@ -1,0 +1,165 @@
+package main
+
+// #include <stdint.h>
+import "C"
+
+import (
+	"encoding/json"
+	"errors"
+	"os"
+	"sync"
+	"time"
+	"unsafe"
+
+	"github.com/gorun-ml/gorun/collective/transport"
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/python/group"
+	"github.com/gorun-ml/gorun/python/rank"
+	"github.com/gorun-ml/gorun/worker"
+)
+
+// The functions here are the methods of package rank. Those that can fail return NULL, or the JSON of a
+// failure for gorun_free.
+
+// self is this process in its job, which it joins at the first call.
+var self = sync.OnceValue(rank.Start)
+
+// shared is the memory that gorun_rank_alloc has given out, by address.
+var shared sync.Map
+
+func encoded(v any) *C.char {
+	text, err := json.Marshal(v)
+	if err != nil {
+		panic("gorun: " + err.Error()) // words and numbers
+	}
+	return C.CString(string(text))
+}
+
+// failure is an error's kind, which chooses the exception, and its text.
+func failure(err error) *C.char {
+	kind := "interrupted"
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, transport.ErrMismatch):
+		kind = "disagreed"
+	case errors.Is(err, worker.ErrStopped):
+		kind = "stopped"
+	case errors.Is(err, worker.ErrResized):
+		kind = "resized"
+	}
+	return encoded([]string{kind, err.Error()})
+}
+
+func ints(p *C.int64_t, n int) (all []int) {
+	if p != nil {
+		for _, v := range unsafe.Slice(p, n) {
+			all = append(all, int(v))
+		}
+	}
+	return all
+}
+
+func bytesAt(p unsafe.Pointer, n C.int64_t) []byte { return unsafe.Slice((*byte)(p), int(n)) }
+
+// gorun_rank_setenv sets a variable for Go, which has copied the environment when the library was loaded.
+//
+//export gorun_rank_setenv
+func gorun_rank_setenv(name, value *C.char) *C.char {
+	return failure(os.Setenv(C.GoString(name), C.GoString(value)))
+}
+
+// gorun_rank_next returns the JSON of rank.News.
+//
+//export gorun_rank_next
+func gorun_rank_next() *C.char { return encoded(self().Next(100 * time.Millisecond)) }
+
+//export gorun_rank_leave
+func gorun_rank_leave(why C.int64_t, text *C.char) { self().Leave(rank.Reason(why), C.GoString(text)) }
+
+//export gorun_rank_stop
+func gorun_rank_stop() { self().Stop() }
+
+//export gorun_rank_fix
+func gorun_rank_fix(fixed C.int64_t) *C.char {
+	return failure(self().Generation().Session().FixRanks(fixed != 0))
+}
+
+//export gorun_rank_group
+func gorun_rank_group(number C.int64_t, ranks *C.int64_t, n C.int64_t) *C.char {
+	g := self().Generation()
+	err := g.Group(int(number), ints(ranks, int(n)))
+	if err != nil && g.Err() == nil {
+		return encoded([]string{"refused", "a rank uses at most 5 process sets at once: remove those that are not needed"})
+	}
+	return failure(err)
+}
+
+//export gorun_rank_ungroup
+func gorun_rank_ungroup(number C.int64_t) *C.char {
+	return failure(self().Generation().Ungroup(int(number)))
+}
+
+//export gorun_rank_do
+func gorun_rank_do(number C.int64_t, about *C.char, kind, element, op, root C.int64_t, dst unsafe.Pointer, dstBytes C.int64_t, src unsafe.Pointer, srcBytes C.int64_t, dstCounts, srcCounts *C.int64_t) *C.char {
+	g := self().Generation()
+	comm, err := g.Comm(int(number))
+	if err != nil {
+		return failure(err)
+	}
+	return failure(g.Do(comm, C.GoString(about), group.Call{
+		Kind: group.Kind(kind), Op: kernels.Op(op), Root: int(root),
+		Dst: kernels.Vector{Type: kernels.Type(element), Bytes: bytesAt(dst, dstBytes)}, DstCounts: ints(dstCounts, comm.Size()),
+		Src: kernels.Vector{Type: kernels.Type(element), Bytes: bytesAt(src, srcBytes)}, SrcCounts: ints(srcCounts, comm.Size()),
+	}))
+}
+
+// gorun_rank_idle also tells how many steps have ended meanwhile.
+//
+//export gorun_rank_idle
+func gorun_rank_idle(last, steps *C.int64_t) *C.char {
+	g := self().Generation()
+	before := g.Session().StepsDone()
+	r, err := g.Idle()
+	*last, *steps = C.int64_t(r), C.int64_t(g.Session().StepsDone()-before)
+	return failure(err)
+}
+
+//export gorun_rank_hold
+func gorun_rank_hold(table unsafe.Pointer, bytes C.int64_t) {
+	self().Generation().Hold(bytesAt(table, bytes))
+}
+
+//export gorun_rank_save
+func gorun_rank_save() *C.char { return failure(self().Generation().Session().SaveHeld()) }
+
+//export gorun_rank_end_step
+func gorun_rank_end_step(table unsafe.Pointer, bytes C.int64_t, loss, weight C.double, samples, epoch, steps, commNS, optimizerNS C.int64_t) *C.char {
+	return failure(self().Generation().EndStep(worker.Outcome{
+		Loss: float64(loss), Weight: float64(weight), Samples: int(samples), Epoch: int(epoch), Steps: int(steps),
+		Comm: time.Duration(commNS), Optimizer: time.Duration(optimizerNS),
+	}, bytesAt(table, bytes)))
+}
+
+// gorun_rank_alloc returns the address of memory that the ranks of this host share; 0 if there is none.
+//
+//export gorun_rank_alloc
+func gorun_rank_alloc(bytes C.int64_t) uintptr {
+	s := self().Generation().Session()
+	if how := s.Transport(); how == "none" || how == worker.TransportTCP {
+		return 0
+	}
+	memory, err := s.Comm().Alloc(int(bytes))
+	if err != nil {
+		return 0 // the program's own memory does too
+	}
+	at := uintptr(unsafe.Pointer(unsafe.SliceData(memory)))
+	shared.Store(at, memory)
+	return at
+}
+
+//export gorun_rank_release
+func gorun_rank_release(at uintptr) *C.char {
+	memory, _ := shared.LoadAndDelete(at)
+	return failure(self().Generation().Session().Comm().Free(memory.([]byte)))
+}

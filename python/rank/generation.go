@@ -1,0 +1,129 @@
+package rank
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/gorun-ml/gorun/collective"
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/python/group"
+	"github.com/gorun-ml/gorun/worker"
+)
+
+// Generation is what a rank can do between Next and Leave. Each group runs one operation at a time, and
+// group 0 is all ranks.
+type Generation struct {
+	session *worker.Session
+	state   *state
+	groups  sync.Map // *collective.Comm by number
+}
+
+// Session is the worker's side of the generation.
+func (g *Generation) Session() *worker.Session { return g.session }
+
+// Err is what has ended the generation, nil while it lasts.
+func (g *Generation) Err() error { return cmp.Or(g.session.Err(), g.session.Comm().Err()) }
+
+// Group connects some ranks under a number. All of them call it.
+func (g *Generation) Group(number int, ranks []int) error {
+	g.session.Waiting(true)
+	defer g.session.Waiting(false)
+	comm, err := g.session.Comm().Sub(ranks)
+	if err == nil {
+		g.groups.Store(number, comm)
+	}
+	return err
+}
+
+// Ungroup gives a group's connections back.
+func (g *Generation) Ungroup(number int) error {
+	if comm, ok := g.groups.LoadAndDelete(number); ok {
+		return comm.(*collective.Comm).Close()
+	}
+	return nil
+}
+
+func (g *Generation) closeGroups() (err error) {
+	for number := range g.groups.Range {
+		err = errors.Join(err, g.Ungroup(number.(int)))
+	}
+	return err
+}
+
+// Comm is the communicator of a group.
+func (g *Generation) Comm(number int) (*collective.Comm, error) {
+	if number == 0 {
+		return g.session.Comm(), nil
+	}
+	comm, ok := g.groups.Load(number)
+	if !ok {
+		return nil, fmt.Errorf("this rank is in no group %d", number)
+	}
+	return comm.(*collective.Comm), nil
+}
+
+// Do runs an operation. about describes it, and has to be the same on all ranks, or they get a Disagreement.
+// It is "" for the later parts of an operation that the ranks have agreed on. An AllGather with DstCounts
+// has parts of those lengths.
+func (g *Generation) Do(comm *collective.Comm, about string, c group.Call) error {
+	g.session.Waiting(true)
+	defer g.session.Waiting(false)
+	if about != "" {
+		if _, err := agree(comm, about, intentOf(about, c)); err != nil || c.Kind == group.Barrier {
+			return err
+		}
+	}
+	if c.Kind == group.AllGather && c.DstCounts != nil {
+		return comm.AllGatherV(c.Dst, c.DstCounts, c.Src)
+	}
+	return c.Run(comm)
+}
+
+// Hold notes a new snapshot, by the JSON of its tensors. Their memory stays as it is until the next.
+func (g *Generation) Hold(table []byte) { g.state.hold(g.session.StepsDone(), table) }
+
+// EndStep is Session.EndStep. table is as for Hold where the step has a snapshot, else nil.
+func (g *Generation) EndStep(o worker.Outcome, table []byte) error {
+	if o.Snapshot = table != nil; o.Snapshot {
+		g.state.hold(g.session.StepsDone()+1, table)
+	}
+	return g.session.EndStep(o, func() error {
+		const about = "the end of a step"
+		_, err := agree(g.session.Comm(), about, intentOf(about, group.Call{Kind: endOfStep}))
+		return err
+	})
+}
+
+// Idle is for a rank that has run out of data. It adds zeros to the others' sums until all ranks are idle,
+// and returns the rank that was last.
+func (g *Generation) Idle() (last int, err error) {
+	s, comm := g.session, g.session.Comm()
+	defer s.Waiting(false)
+	var zeros []byte
+	for served := 0; ; served++ {
+		s.Waiting(true)
+		all, err := agree(comm, "join, which takes part in sums and averages only", idling())
+		switch {
+		case errors.As(err, new(Disagreement)): // the others raise it
+			continue
+		case err != nil:
+		case all == idling():
+			latest := []int64{-1}
+			if served == 0 {
+				latest[0] = int64(comm.Rank())
+			}
+			err := comm.AllReduce(kernels.Of(latest), kernels.Max)
+			return int(latest[0]), err
+		case all.kind() == endOfStep:
+			err = s.EndStep(worker.Outcome{}, func() error { return nil })
+		case all.kind() == group.AllReduce:
+			zeros = append(zeros[:0], make([]byte, all[intentBytes])...)
+			err = comm.AllReduce(kernels.Vector{Type: kernels.Type(all[intentType]), Bytes: zeros}, kernels.Op(all[intentOp]))
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+}

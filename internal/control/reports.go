@@ -24,6 +24,7 @@ func (r *Report) floats() [10]*float64 {
 const (
 	bitNotFinite = 1 << iota
 	bitSkipped
+	bitNoLoss
 )
 
 // appendReport adds r to a row.
@@ -40,6 +41,9 @@ func appendReport(row []byte, r *Report) []byte {
 	}
 	if r.Skipped {
 		truths |= bitSkipped
+	}
+	if r.NoLoss {
+		truths |= bitNoLoss
 	}
 	row = append(row, truths)
 	for _, x := range r.floats() {
@@ -75,6 +79,7 @@ func cutReport(row []byte, former string) (r Report, rest []byte, ok bool) {
 		return r, nil, false
 	}
 	r.NotFinite, r.Skipped = row[0]&bitNotFinite != 0, row[0]&bitSkipped != 0
+	r.NoLoss = row[0]&bitNoLoss != 0
 	row = row[1:]
 	for _, to := range floats {
 		*to = math.Float64frombits(binary.LittleEndian.Uint64(row))

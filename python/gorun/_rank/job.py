@@ -154,7 +154,7 @@ class Job:
             return
         reasons: dict[type, Reason] = {HorovodInternalError: Reason.INTERRUPTED, MismatchError: Reason.DISAGREED, UsageError: Reason.MISUSED}
         why = reasons.get(type(error), Reason.FAILED)
-        self.leave(why, f"{type(error).__name__}: {error}" if why == Reason.FAILED else str(error))
+        self.leave(why, f"{type(error).__name__}: {error}".removesuffix(": ") if why == Reason.FAILED else str(error))
         self._ended = True
         self._next()
 

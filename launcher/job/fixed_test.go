@@ -1,0 +1,36 @@
+package job
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/rendezvous"
+)
+
+func (p *play) fix(member string, fixed bool) *play {
+	return p.tell(Registered{rendezvous.Member{ID: member, Fixed: fixed}})
+}
+
+func TestADeathEndsAJobWithFixedRanks(t *testing.T) {
+	p := spared(t, nil).fix("0.1", true)
+	// A survivor may end before the death is known.
+	p.tell(Failed{control.Failure{Member: "2.1", Generation: 1, Kind: control.KindLost, Status: control.StatusTemporary}})
+	p.exit("2.1", Ending{Status: 1}).want()
+	p.exit("1.1", killed).want("command stop=true checkpoint=false", "SIGTERM 0.1", "SIGTERM 3.1")
+	p.exit("0.1", well).exit("3.1", well)
+	p.wantCause(137, control.KindSignal, "rank 1 ")
+}
+
+func TestFixedRanksAreNotResizedUntilAllLetGo(t *testing.T) {
+	p := started(t, nil).fix("0.1", true).fix("1.1", true).fix("0.1", false)
+	if err := p.job.MayResize(2); !errors.Is(err, errFixed) {
+		t.Errorf("resize: %v, want %v", err, errFixed)
+	}
+	if _, err := p.job.MayDrain("h"); !errors.Is(err, errFixed) {
+		t.Errorf("drain: %v, want %v", err, errFixed)
+	}
+	if err := p.fix("1.1", false).job.MayResize(2); err != nil {
+		t.Error(err)
+	}
+}

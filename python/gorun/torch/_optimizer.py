@@ -121,7 +121,8 @@ def DistributedOptimizer(
         return [p for group in optimizer.param_groups for p in group["params"]]
 
     names, passes = _names(named_parameters, params()), _checked(backward_passes_per_step)
-    vars(optimizer)["_reducer"] = Reducer(params, Settings(names, compression, passes, op, gradient_predivide_factor, sparse_as_dense, process_set))
+    sparse_only = isinstance(optimizer, torch.optim.SparseAdam)
+    vars(optimizer)["_reducer"] = Reducer(params, Settings(names, compression, passes, op, gradient_predivide_factor, sparse_as_dense, process_set, sparse_only))
     inner = optimizer.step
     vars(optimizer).pop("step", None)  # a scheduler's wrapper, which inner calls
 

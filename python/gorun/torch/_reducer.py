@@ -19,7 +19,7 @@ from gorun._rank import arrays, blocking, objects, operations
 from gorun._rank.binding import MismatchError, UsageError
 from gorun._rank.job import job
 from gorun._rank.operations import Operation, ReduceOp
-from gorun._rank.sets import ProcessSet, team_of
+from gorun._rank.sets import ProcessSet, global_process_set, team_of
 from gorun._rank.team import Team
 from gorun.torch import _bucket
 from gorun.torch._bucket import Bucket
@@ -53,6 +53,7 @@ class Settings:
     predivide: float
     sparse_as_dense: bool
     process_set: ProcessSet
+    sparse_only: bool  # the optimizer takes no dense gradients
 
 
 class Reducer:
@@ -113,7 +114,7 @@ class Reducer:
         if not self._ending:
             self._ending = True
             torch.autograd.Variable._execution_engine.queue_callback(lambda: self._guarded(self._reduce))
-            job.steps.end()
+            self._end_step()
             # Within one host the sums need the cores that the backward pass has.
             self._overlaps = job.place.local_size < job.place.size and self._planned == self._key(self._trained())
         while self._overlaps and len(self._started) < len(self._buckets) - 1:
@@ -122,8 +123,18 @@ class Reducer:
                 break
             self._started.append(team_of(self.settings.process_set).start(self._sum(bucket)))
 
+    def _end_step(self) -> None:
+        """Ends the job's previous step, which takes all ranks."""
+        if self.settings.process_set is global_process_set:
+            job.steps.end()
+
     def _key(self, params: list[Tensor]) -> Any:
         return job.place.generation, _bucket.key(params)
+
+    def _sparse_axes(self, p: Tensor) -> int:
+        if p.grad is None:
+            return int(self.settings.sparse_only)
+        return p.grad.sparse_dim() if p.grad.is_sparse and not self.settings.sparse_as_dense else 0
 
     def _plan(self, params: list[Tensor]) -> None:
         """Lays out the buckets, once the ranks know which gradients are sparse on any of them."""
@@ -131,7 +142,7 @@ class Reducer:
         names = {id(p): s.names.get(id(p), f"parameter {i}") for i, p in enumerate(params)}
         layout = [f"{names[id(p)]} {arrays.describe(p)}" for p in params]
         axes = torch.tensor(
-            [p.grad.sparse_dim() if p.grad is not None and p.grad.is_sparse and not s.sparse_as_dense else 0 for p in params], dtype=torch.int64, device="cpu"
+            [self._sparse_axes(p) for p in params], dtype=torch.int64, device="cpu"
         )
         name = f"{_LAYOUT} {zlib.crc32(str(layout).encode()):08x}"
         try:
@@ -163,7 +174,7 @@ class Reducer:
         if self._reduced:
             return
         s, team, params = self.settings, team_of(self.settings.process_set), self._trained()
-        job.steps.end()
+        self._end_step()
         began = time.perf_counter_ns()
         if self._planned != self._key(params):
             self._plan(params)

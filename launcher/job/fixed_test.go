@@ -3,6 +3,7 @@ package job
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
@@ -33,4 +34,10 @@ func TestFixedRanksAreNotResizedUntilAllLetGo(t *testing.T) {
 	if err := p.fix("1.1", false).job.MayResize(2); err != nil {
 		t.Error(err)
 	}
+}
+
+func TestInterpretersHaveAMinuteToExit(t *testing.T) {
+	p := started(t, nil).fix("0.1", true).finish(1, "0.1", "1.1", "2.1").want("commit 2: 0.1 1.1 2.1 done")
+	p.exit("1.1", well).exit("2.1", well).wait(59 * time.Second).want()
+	p.wait(time.Second).want("note rank 0 (pid 4711) had not ended 1m0s after every rank had finished: killed; --grace allows more time", "SIGKILL 0.1")
 }

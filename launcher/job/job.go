@@ -338,7 +338,7 @@ func (j *Job) clock(now time.Time) {
 		if j.phase == finishing {
 			for _, c := range j.candidates() {
 				if c.alive() && j.ranked(c) {
-					j.about(c).warn("rank %d (pid %d) had not ended %v after every rank had finished: killed; --grace allows more time", c.rank, c.pid, j.Grace)
+					j.about(c).warn("rank %d (pid %d) had not ended %v after every rank had finished: killed; --grace allows more time", c.rank, c.pid, j.exitGrace())
 				}
 			}
 		}

@@ -235,7 +235,7 @@ func (j *Job) finish(f control.Finish, now time.Time) {
 	j.gen, j.earlier = next, nil
 	j.phase = finishing
 	j.dropStarts()
-	j.killAt = now.Add(j.Grace)
+	j.killAt = now.Add(j.exitGrace())
 	for _, c := range j.candidates() {
 		if c.alive() && !c.registered { // it was to join, and hears of nothing yet
 			c.killAt = now.Add(min(j.Grace, uselessFor))

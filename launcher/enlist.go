@@ -49,6 +49,8 @@ type Reach struct {
 	Hosts []string // that may keep one beside those with ranks
 	// Roster finds the hosts that could keep a job now, for one that has lost some; nil for none.
 	Roster func(ctx context.Context) ([]string, error)
+	// Census asks all hosts what they have of a job, and fails if one doesn't tell; nil where Roster is.
+	Census func(ctx context.Context, job string) (map[string]Presence, error)
 	// Vacated waits until a job has no slots of some hosts any more; nil where nobody counts them.
 	Vacated func(ctx context.Context, job string, hosts []string)
 	// On is the same way to hosts with some labels alone, but for those that only keep a job; nil where

@@ -41,6 +41,7 @@ type keeper struct {
 	knows  atomic.Bool  // it was one of the first, or has what they knew
 
 	present  atomic.Pointer[keeperAddrs] // all that aren't known to be gone
+	orphaned atomic.Bool                 // no keeper that it reaches has a leader, so none has its place
 	entered  bool                        // all that come from now on are news to it; only Apply and Restore use it
 	clients  func() int                  // of this host's broker
 	changes  sync.WaitGroup              // of keepers
@@ -239,7 +240,7 @@ func (k *keeper) run(a JobAgent, l agentConfig, secret [control.SecretBytes]byte
 	k.present.Store(&k.spec.Keepers)
 	k.l = &launch{
 		Options: k.spec.Options, job: l.Job, host: keepersName, began: k.spec.Began, out: out,
-		brokers: func(host string) string { return k.present.Load().brokers(host) },
+		brokers: k.brokers,
 		bin:     binary{source: k.spec.Source}, task: k.spec.Task,
 		sites: &sites{names: k.spec.Names, capacity: k.spec.Capacity, placed: k.spec.Placed, hello: k.hello},
 	}
@@ -274,6 +275,9 @@ func (k *keeper) run(a JobAgent, l agentConfig, secret [control.SecretBytes]byte
 	}
 	defer func() { _ = group.Close() }() // the others go on
 	k.group.Store(group)
+	if err := k.answerRoll(); err != nil {
+		return err
+	}
 	if err := hosts.Join(ctx, k.others(k.spec.Keepers.list(func(o keeperAddr) int { return o.Gossip }), hosts.Addr())...); err != nil && len(k.spec.Keepers) > 1 {
 		return err
 	}
@@ -302,6 +306,7 @@ func (k *keeper) run(a JobAgent, l agentConfig, secret [control.SecretBytes]byte
 		letter := agentConfig{Job: l.Job, Gossip: k.spec.Keepers.gossip(), Secret: secret[:], Version: l.Version, NICs: l.NICs, Lasting: true}
 		scouts.Go(func() { remote.scout(scouting, k.recruits, letter) })
 		scouts.Go(func() { k.refresh(scouting, letter) })
+		scouts.Go(func() { k.outlive(scouting) })
 	}
 	return k.attend(ctx, a, hosts)
 }
@@ -362,7 +367,7 @@ func (k *keeper) attend(ctx context.Context, a JobAgent, hosts *membership.Membe
 				led, alone = now, now
 			case linger != nil, !k.knows.Load() && k.sees(), k.clients() > 1: // one is this keeper
 				led, alone = now, now
-			case !k.sees():
+			case !k.sees(), k.orphaned.Load():
 				alone = now
 			}
 			if time.Since(led) > lonelyFor || time.Since(alone) > replacedFor {

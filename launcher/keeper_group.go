@@ -210,6 +210,16 @@ func (k *keeper) sees() bool {
 	return slices.ContainsFunc(*k.present.Load(), func(o keeperAddr) bool { return o.Host != k.self && !k.isGone(keeperPrefix+o.Host) })
 }
 
+// brokers is where the agents and ranks of a host connect to. A broker that is alone for the moment is
+// named twice, because only a client of several brokers ends when nobody leads.
+func (k *keeper) brokers(host string) string {
+	there := *k.present.Load()
+	if len(there) == 1 && k.spec.Wanted > 1 {
+		there = slices.Repeat(there, 2)
+	}
+	return there.brokers(host)
+}
+
 // keepers tells who keeps the job.
 func (k *keeper) keepers() control.Keepers {
 	all := control.Keepers{End: k.server.EventLog.Ending()}

@@ -41,5 +41,11 @@ func (*Group) Remove(context.Context, string) error { return errNone }
 // Transfer refuses.
 func (*Group) Transfer(context.Context) error { return errNone }
 
+// Position is that of no log.
+func (*Group) Position() Position { return Position{} }
+
+// Recover refuses.
+func (*Group) Recover() error { return errNone }
+
 // Close has nothing to end.
 func (*Group) Close() error { return nil }

@@ -185,6 +185,25 @@ func exchange(ctx context.Context, t *tls.Conn, r request) (a answer, took time.
 	return a, took, nil
 }
 
+// reach connects to the daemon of a host, by its name.
+func (c *Client) reach(ctx context.Context, host string) (*tls.Conn, error) {
+	i := slices.IndexFunc(c.hosts, func(h HostInfo) bool { return h.Name == host })
+	if i < 0 {
+		return nil, c.unknown(host)
+	}
+	return c.connect(ctx, c.hosts[i])
+}
+
+// call asks the daemon of a host one thing.
+func (c *Client) call(ctx context.Context, host string, r request) (answer, error) {
+	t, err := c.reach(ctx, host)
+	if err != nil {
+		return answer{}, err
+	}
+	a, _, err := exchange(ctx, t, r)
+	return a, err
+}
+
 // query asks a daemon for what it knows, and closes the connection.
 func query(ctx context.Context, t *tls.Conn) (*status, error) {
 	a, took, err := exchange(ctx, t, request{Status: true})

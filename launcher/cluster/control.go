@@ -129,6 +129,10 @@ func (d *Daemon) talk(ctx context.Context, t *tls.Conn) {
 			if !d.say(t, d.past(r.Past)) {
 				return
 			}
+		case r.Census != "":
+			if !d.say(t, answer{Presence: d.presence(r.Census)}) {
+				return
+			}
 		case r.Program != nil:
 			if err := d.receive(t, *r.Program); err != nil {
 				d.say(t, refuse(err))

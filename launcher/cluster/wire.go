@@ -21,6 +21,8 @@ type request struct {
 	Wait *queue.Ticket `json:"wait,omitempty"`
 	// Past is a job that has ended, whose story is asked for.
 	Past string `json:"past,omitempty"`
+	// Census is a job whose processes on this host are asked for.
+	Census string `json:"census,omitempty"`
 	// Program is followed by a gorun that the daemon lacks.
 	Program *programRequest `json:"program,omitempty"`
 	End     bool            `json:"end,omitempty"`   // the job agent that was started on this connection
@@ -39,14 +41,15 @@ type startRequest struct {
 
 // answer is what a daemon says: one of them, but for Queue, which comes with Status. Ended comes by itself.
 type answer struct {
-	Refused *refusal  `json:"refused,omitempty"`
-	Bring   bool      `json:"bring,omitempty"` // it was refused for the client's gorun, which may be sent
-	Status  *status   `json:"status,omitempty"`
-	Queue   *accounts `json:"queue,omitempty"`
-	Jobs    *jobList  `json:"jobs,omitempty"`
-	Past    []byte    `json:"past,omitempty"`
-	Started bool      `json:"started,omitempty"` // the job agent is ready, or the place taken
-	Ended   *ended    `json:"ended,omitempty"`
+	Refused  *refusal  `json:"refused,omitempty"`
+	Bring    bool      `json:"bring,omitempty"` // it was refused for the client's gorun, which may be sent
+	Status   *status   `json:"status,omitempty"`
+	Queue    *accounts `json:"queue,omitempty"`
+	Jobs     *jobList  `json:"jobs,omitempty"`
+	Past     []byte    `json:"past,omitempty"`
+	Presence *Presence `json:"presence,omitempty"`
+	Started  bool      `json:"started,omitempty"` // the job agent is ready, or the place taken
+	Ended    *ended    `json:"ended,omitempty"`
 }
 
 // status is all hosts that a daemon knows, and which of them it is.

@@ -95,6 +95,19 @@ func (r *roster) undrained(ctx context.Context) (names []string, err error) {
 	return names, err
 }
 
+// census asks all hosts what they have of a job.
+func (r *roster) census(ctx context.Context, job string) (map[string]launcher.Presence, error) {
+	if _, err := r.all(ctx); err != nil {
+		return nil, err
+	}
+	told, err := r.known().Census(ctx, job)
+	all := map[string]launcher.Presence{}
+	for host, p := range told {
+		all[host] = launcher.Presence(p)
+	}
+	return all, err
+}
+
 // vacated waits until a job has no slots of some hosts any more.
 func (r *roster) vacated(ctx context.Context, job string, hosts []string) {
 	if _, err := r.all(ctx); err == nil { // else there is nobody to have slots from
@@ -172,5 +185,5 @@ func (r *roster) lasting() launcher.Reach {
 		r.on = labels
 		return r.lasting()
 	}
-	return launcher.Reach{Look: r.look, Spare: r.spare, Each: r.each(true), Keep: r.each(true), Roster: r.undrained, Vacated: r.vacated, On: on}
+	return launcher.Reach{Look: r.look, Spare: r.spare, Each: r.each(true), Keep: r.each(true), Roster: r.undrained, Census: r.census, Vacated: r.vacated, On: on}
 }

@@ -1,0 +1,39 @@
+package launcher
+
+import (
+	"testing"
+
+	"github.com/gorun-ml/gorun/internal/replica"
+)
+
+func TestWhoGoesOnWithoutAQuorum(t *testing.T) {
+	type hosts = map[string]Presence
+	at := func(name string, term, index uint64, more ...string) standing {
+		return standing{Name: name, Log: replica.Position{Term: term, Index: index, Voters: append(more, "a", "b", "c~1")}}
+	}
+	c, standby, one := at("c~1", 2, 9), standing{Name: "d"}, Presence{Keepers: 1}
+	for _, x := range []struct {
+		what   string
+		roll   []standing
+		census hosts
+		want   string
+	}{
+		{"two have died", []standing{c}, hosts{"a": {}, "b": {}, "c": one, "d": {}}, "c~1"},
+		{"a standby lives", []standing{c, standby}, hosts{"a": {}, "b": {}, "c": one, "d": one}, "c~1"},
+		{"two of four live", []standing{at("c~1", 3, 8, "d"), at("d", 2, 9, "d")}, hosts{"a": {}, "b": {}, "c": one, "d": one}, "c~1"},
+		{"only a standby lives", []standing{standby}, hosts{"a": {}, "b": {}, "c": {}, "d": one}, ""},
+		{"a quorum lives", []standing{c, at("b", 2, 9)}, hosts{"a": {}, "b": one, "c": one, "d": {}}, ""},
+		{"one stands still", []standing{c}, hosts{"a": {}, "b": one, "c": one, "d": {}}, ""},
+		{"a voter's host is cut off", []standing{c}, hosts{"a": {}, "c": one, "d": {}}, ""},
+		{"another host is cut off", []standing{c}, hosts{"a": {}, "b": {}, "c": one}, ""},
+		{"a new host has a keeper", []standing{c}, hosts{"a": {}, "b": {}, "c": one, "d": {}, "e": one}, ""},
+		{"another is led", []standing{c, {Name: "d", Led: true}}, hosts{"a": {}, "b": {}, "c": one, "d": one}, ""},
+		{"ranks may live", []standing{c}, hosts{"a": {Slots: 1}, "b": {}, "c": one, "d": {}}, ""},
+		{"the job has ended", []standing{c}, hosts{"a": {Ended: true}, "b": {}, "c": one, "d": {}}, ""},
+		{"nobody answers", nil, hosts{"d": {}}, ""},
+	} {
+		if got := heir(x.roll, x.census, []string{"d"}); got != x.want {
+			t.Errorf("%s: %q goes on, want %q", x.what, got, x.want)
+		}
+	}
+}

@@ -43,7 +43,9 @@ type Reach struct {
 	Look func(ctx context.Context) ([]hosts.Host, error)
 	// Spare is Look without the slots that others wait for, for a job that only grows; nil for Look.
 	Spare func(ctx context.Context) ([]hosts.Host, error)
-	Queue Queue // where the job waits for its slots; nil for one that doesn't
+	// Shrink frees all but so many of the slots that an agent of a job has; nil where nobody counts them.
+	Shrink func(ctx context.Context, host, job, agent string, slots int) error
+	Queue  Queue // where the job waits for its slots; nil for one that doesn't
 
 	Keep  Boot     // keepers of a detached job, that take no slots
 	Hosts []string // that may keep one beside those with ranks

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"encoding/json"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -44,7 +45,9 @@ func (c *remoteAgents) scout(ctx context.Context, recruits func() job.Recruiting
 		case <-ctx.Done():
 			return
 		}
-		switch want := recruits(); {
+		want := recruits()
+		s.shrink(ctx, want.Shrunk)
+		switch {
 		case want.Slots > 0 && want.Grows:
 			s.look(ctx, spare, want)
 		case want.Slots > 0:
@@ -57,10 +60,29 @@ func (c *remoteAgents) scout(ctx context.Context, recruits func() job.Recruiting
 type scout struct {
 	remote *remoteAgents
 	config agentConfig
+	told   []job.Share // that hosts know of
+	retell time.Time   // when the others are tried again
 
 	mu    sync.Mutex
 	again map[string]time.Time // when a host is tried next
 	tries map[string]int       // in vain
+}
+
+// shrink tells hosts which slots the job has given back. It takes little time from the search for hosts.
+func (s *scout) shrink(ctx context.Context, shares []job.Share) {
+	l := s.remote.launch
+	if l.Reach.Shrink == nil || time.Now().Before(s.retell) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookWithin)
+	defer cancel()
+	s.told = slices.DeleteFunc(shares, func(share job.Share) bool {
+		failed := !slices.Contains(s.told, share) && l.Reach.Shrink(ctx, share.Host, l.job, share.Agent, share.Slots) != nil
+		if failed {
+			s.retell = time.Now().Add(scoutPause)
+		}
+		return failed
+	})
 }
 
 // look has agents started where there are slots. One that could not be is left alone for a

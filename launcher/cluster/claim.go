@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
@@ -30,7 +31,8 @@ type claims struct {
 // claim is what a job agent has of its host.
 type claim struct {
 	queue.Hold
-	Lasting bool `json:"lasting"`
+	Agent   string `json:"agent,omitempty"` // its name among those of its job
+	Lasting bool   `json:"lasting"`
 	started
 
 	since time.Time
@@ -116,7 +118,27 @@ func (l *claim) leave(pid int) {
 	}
 }
 
-// readClaim reads what a job agent has. It was written in two parts.
+// agentOf is the name that a job agent's letter gives it.
+func agentOf(letter []byte) string {
+	var of struct{ Agent, Host string }
+	_ = json.Unmarshal(letter, &of) // else it has none
+	return cmp.Or(of.Agent, of.Host)
+}
+
+// shrink notes that the job agent has fewer slots from now on.
+func (l *claim) shrink(slots int) error {
+	l.Slots = slots
+	if l.path == "" {
+		return nil
+	}
+	f, err := os.OpenFile(l.path, os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
+		return err
+	}
+	return errors.Join(json.NewEncoder(f).Encode(map[string]int{"slots": slots}), f.Close())
+}
+
+// readClaim reads what a job agent has. It was written in parts, of which later ones count.
 func readClaim(path string) *claim {
 	l := &claim{path: path}
 	f, err := os.Open(path)
@@ -127,7 +149,7 @@ func readClaim(path string) *claim {
 	if info, err := f.Stat(); err == nil {
 		l.since = info.ModTime()
 	}
-	for d := json.NewDecoder(io.LimitReader(f, 4096)); d.Decode(l) == nil; {
+	for d := json.NewDecoder(io.LimitReader(f, maxFrame)); d.Decode(l) == nil; {
 		continue
 	}
 	return l

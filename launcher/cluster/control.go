@@ -133,6 +133,10 @@ func (d *Daemon) talk(ctx context.Context, t *tls.Conn) {
 			if !d.say(t, answer{Presence: d.presence(r.Census)}) {
 				return
 			}
+		case r.Shrink != nil:
+			if !d.say(t, d.shrink(*r.Shrink)) {
+				return
+			}
 		case r.Program != nil:
 			if err := d.receive(t, *r.Program); err != nil {
 				d.say(t, refuse(err))
@@ -187,7 +191,7 @@ func (d *Daemon) run(ctx context.Context, t *tls.Conn, r startRequest, command [
 		d.say(t, refuse(err))
 		return
 	}
-	held := &claim{Hold: holdOf(r.Letter, r.Slots), Lasting: r.Lasting}
+	held := &claim{Hold: holdOf(r.Letter, r.Slots), Agent: agentOf(r.Letter), Lasting: r.Lasting}
 	if err := d.claims.add(held); err != nil {
 		d.o.Warn(fmt.Sprintf("%v: if this agent is killed, the next one takes %s for free that a job uses", err, words.Plural(r.Slots, "slot")))
 	}

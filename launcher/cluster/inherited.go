@@ -67,12 +67,12 @@ func (c *child) lives() bool {
 
 // leftBy gives the slots of a job agent back that has ended. Who hears that none are held finds them free.
 func (d *Daemon) leftBy(c *child) {
+	d.mu.Lock()
+	delete(d.children, c) // so its claim shrinks no more
+	d.mu.Unlock()
 	c.claim.drop()
 	d.give(c.claim.Slots)
 	c.giveUp()
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	delete(d.children, c)
 }
 
 // finish ends a job agent, and says whether it is gone.

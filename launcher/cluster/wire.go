@@ -11,10 +11,11 @@ import (
 
 // request is what a client says: one of them, but for Queue.
 type request struct {
-	Status bool          `json:"status,omitempty"`
-	Jobs   bool          `json:"jobs,omitempty"`
-	Drain  *drainRequest `json:"drain,omitempty"`
-	Start  *startRequest `json:"start,omitempty"`
+	Status bool           `json:"status,omitempty"`
+	Jobs   bool           `json:"jobs,omitempty"`
+	Drain  *drainRequest  `json:"drain,omitempty"`
+	Shrink *shrinkRequest `json:"shrink,omitempty"`
+	Start  *startRequest  `json:"start,omitempty"`
 	// Queue asks with Status for this host alone, and who has its slots or waits. Older daemons see Status.
 	Queue bool `json:"queue,omitempty"`
 	// Wait holds a place in the queue for as long as the connection lasts.

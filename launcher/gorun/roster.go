@@ -95,6 +95,14 @@ func (r *roster) undrained(ctx context.Context) (names []string, err error) {
 	return names, err
 }
 
+// shrink frees slots that a job has given back.
+func (r *roster) shrink(ctx context.Context, host, job, agent string, slots int) error {
+	if _, err := r.all(ctx); err != nil {
+		return err
+	}
+	return r.known().Shrink(ctx, host, job, agent, slots)
+}
+
 // census asks all hosts what they have of a job.
 func (r *roster) census(ctx context.Context, job string) (map[string]launcher.Presence, error) {
 	if _, err := r.all(ctx); err != nil {
@@ -185,5 +193,8 @@ func (r *roster) lasting() launcher.Reach {
 		r.on = labels
 		return r.lasting()
 	}
-	return launcher.Reach{Look: r.look, Spare: r.spare, Each: r.each(true), Keep: r.each(true), Roster: r.undrained, Census: r.census, Vacated: r.vacated, On: on}
+	return launcher.Reach{
+		Look: r.look, Spare: r.spare, Shrink: r.shrink, Each: r.each(true),
+		Keep: r.each(true), Roster: r.undrained, Census: r.census, Vacated: r.vacated, On: on,
+	}
 }

@@ -227,7 +227,7 @@ func (c *command) byAgents(ctx context.Context) error {
 		w := &waiter{roster: roster, bound: c.where.wait, spread: o.Spread}
 		o.Reach.Queue, roster.refused = w, w.refused
 	}
-	o.Reach.Look, o.Reach.Spare = roster.look, roster.spare
+	o.Reach.Look, o.Reach.Spare, o.Reach.Shrink = roster.look, roster.spare, roster.shrink
 	o.Reach.Each = roster.each(o.Detach)
 	o.Reach.Keep = func(ctx context.Context, names []string, _ []int, config []byte) (launcher.Booted, error) {
 		a, err := roster.known().StartLasting(ctx, names[0], 0, config)

@@ -129,6 +129,11 @@ func (c *cluster) committed() {
 // recruit has agents started where the job looks for hosts, as keepers do.
 func (c *cluster) recruit() {
 	want := c.job.Recruits(c.now)
+	for _, s := range want.Shrunk {
+		if held := c.at[s.Host].agents; held[s.Agent] > s.Slots {
+			held[s.Agent] = s.Slots
+		}
+	}
 	for _, host := range c.hosts {
 		o := c.at[host]
 		if want.Slots == 0 || o.free() == 0 || want.Except[host] || c.now.Before(o.again) {

@@ -40,8 +40,9 @@ type hostRecord struct {
 	told     bool      // that it has none
 	roomBy   time.Time // when its ranks stay, or the job ends, unless there is room elsewhere; zero where there is
 	cramped  bool      // there was none, and they move all the same
-	idle     time.Time // since when it has no ranks, and the job needs no slots of it; zero where that isn't so
-	holders  []string  // agents that hold more of its slots for the job
+	idle     time.Time // since when the job has slots of it that it doesn't need; zero where that isn't so
+	holders  []Share   // agents that hold more of its slots for the job
+	shrunk   bool      // its agents were started with more slots than they hold
 }
 
 // cool is when a host that was lost may be used again.
@@ -246,7 +247,7 @@ func (j *Job) hostUp(e HostUp, now time.Time) {
 		return
 	}
 	if present {
-		j.stayAt(site).holders = append(j.stayAt(site).holders, e.agent)
+		j.stayAt(site).holders = append(j.stayAt(site).holders, Share{e.host, e.agent, e.slots})
 		j.Capacity[site] += e.slots
 		j.do(UseAgent{e.agent, e.agent, e.hello})
 		j.at(e.host).note("host %s has %s more for the job", e.host, words.Plural(e.slots, "slot"))
@@ -321,6 +322,7 @@ type Recruiting struct {
 	Slots  int
 	Grows  bool            // it goes on well without them
 	Except map[string]bool // hosts that it has, or wants to leave alone
+	Shrunk []Share         // what it still holds, where hosts are to free the rest
 }
 
 // Recruits says what hosts the job looks for now: none where it has what it may have.
@@ -328,7 +330,7 @@ func (j *Job) Recruits(now time.Time) (r Recruiting) {
 	if j.phase != training || !j.elastic() && !j.Joins || j.gen.ID == 0 || j.closing > 0 {
 		return r
 	}
-	r.Slots = j.missing()
+	r.Slots, r.Shrunk = j.missing(), j.shrunk()
 	r.Grows = j.elastic() && j.short.IsZero() || !j.elastic() && j.room() >= j.NP // of a fixed size: it lacks spares
 	r.Except = map[string]bool{}
 	for site, host := range j.Sites {
@@ -338,35 +340,6 @@ func (j *Job) Recruits(now time.Time) (r Recruiting) {
 		}
 	}
 	return r
-}
-
-// idleFor is how long a job keeps slots that it doesn't need.
-const idleFor = 3 * time.Second
-
-// giveBack lets others have the slots of hosts of a cluster that the job does without. They may join again.
-func (j *Job) giveBack(now time.Time) {
-	if !j.Joins || j.phase != training || j.gen.ID == 0 || !j.short.IsZero() {
-		return
-	}
-	for site, host := range j.Sites {
-		s := j.stayAt(site)
-		_, gone := j.lost[site]
-		spare := !j.usable(site) && s.told || j.usable(site) && j.room()-j.Capacity[site] >= max(j.top, j.NP)+j.Spares
-		if gone || host == j.Host || j.Capacity[site] == 0 || !spare || j.occupied(site) {
-			s.idle = time.Time{}
-			continue
-		}
-		if s.idle.IsZero() {
-			s.idle = now
-		}
-		if now.Sub(s.idle) < idleFor {
-			continue
-		}
-		j.lost[site] = hasLeft
-		s.idle, s.lost, s.losses = time.Time{}, now, 0
-		j.endAgents(site)
-		j.at(host).note("host %s has none of the job's ranks: its slots are free for others", host)
-	}
 }
 
 // occupied says whether a candidate of the job is on a host.
@@ -381,10 +354,10 @@ func (j *Job) missing() int { return j.Lacks(max(j.top, j.NP)) }
 func (j *Job) endAgents(site int) {
 	j.do(EndAgent{j.Sites[site]})
 	if s := j.stays[site]; s != nil {
-		for _, agent := range s.holders {
-			j.do(DismissAgent{agent})
+		for _, h := range s.holders {
+			j.do(DismissAgent{h.Agent})
 		}
-		s.holders = nil
+		s.holders, s.shrunk = nil, false
 	}
 }
 

@@ -323,8 +323,8 @@ func (c *cluster) rest() {
 			c.fail("%d ranks are on %s, which offers nothing", ranks[host], host)
 		case ranks[host] > held:
 			c.fail("%d ranks are on %s, and the job holds %d slots there", ranks[host], host, held)
-		case ranks[host] == 0 && held > 0:
-			c.fail("the job holds %d slots of %s, and has no rank there", held, host)
+		case ranks[host] < held:
+			c.fail("the job holds %d slots of %s, and has %d ranks there", held, host, ranks[host])
 		}
 	}
 	c.target = c.done + 10

@@ -1,0 +1,98 @@
+package job
+
+import (
+	"slices"
+	"time"
+
+	"github.com/gorun-ml/gorun/launcher/words"
+)
+
+// idleFor is how long a job keeps slots that it doesn't need.
+const idleFor = 3 * time.Second
+
+// A Share is the slots of a host that one agent holds for the job. It never grows: more slots take another agent.
+type Share struct {
+	Host, Agent string
+	Slots       int
+}
+
+// giveBack lets others have the slots of a cluster that the job does without. It may take them again.
+func (j *Job) giveBack(now time.Time) {
+	if !j.Joins || j.phase != training || j.gen.ID == 0 || !j.short.IsZero() {
+		return
+	}
+	for site, host := range j.Sites {
+		s, surplus := j.stayAt(site), j.surplus(site)
+		switch {
+		case surplus == 0:
+			s.idle = time.Time{}
+		case s.idle.IsZero():
+			s.idle = now
+		case now.Sub(s.idle) < idleFor:
+		case surplus < j.Capacity[site]:
+			s.idle = time.Time{}
+			j.shrink(site, surplus)
+			j.at(host).note("the job gives back %s of host %s", words.Plural(surplus, "slot"), host)
+		default:
+			j.lost[site] = hasLeft
+			s.idle, s.lost, s.losses = time.Time{}, now, 0
+			j.endAgents(site)
+			j.at(host).note("host %s has none of the job's ranks: its slots are free for others", host)
+		}
+	}
+}
+
+// surplus is how many slots of a host the job has and doesn't need.
+func (j *Job) surplus(site int) int {
+	if _, gone := j.lost[site]; gone || j.Sites[site] == j.Host {
+		return 0
+	}
+	spare, has := j.room()-max(j.top, j.NP)-j.Spares, j.Capacity[site]
+	if !j.occupied(site) {
+		if j.usable(site) && spare >= has || !j.usable(site) && j.stayAt(site).told {
+			return has
+		}
+		return 0
+	}
+	if j.Oversubscribe || j.drains() {
+		return 0
+	}
+	for _, s := range j.slots {
+		if c := s.current; s.site == site && (!s.retired || c != nil && !(c.exited && c.drained)) {
+			has--
+		}
+	}
+	return max(min(has, spare), 0)
+}
+
+// shrink gives up slots of a host, those of its newest agents first.
+func (j *Job) shrink(site, by int) {
+	s := j.stayAt(site)
+	j.Capacity[site] -= by
+	s.shrunk = true
+	for by > 0 && len(s.holders) > 0 {
+		last := &s.holders[len(s.holders)-1]
+		n := min(by, last.Slots)
+		by, last.Slots = by-n, last.Slots-n
+		if last.Slots == 0 {
+			j.do(DismissAgent{last.Agent})
+			s.holders = s.holders[:len(s.holders)-1]
+		}
+	}
+}
+
+// shrunk is what the job's agents still hold, on the hosts of which it has given back some slots.
+func (j *Job) shrunk() (shares []Share) {
+	for site, host := range j.Sites {
+		s := j.stays[site]
+		if s == nil || !s.shrunk {
+			continue
+		}
+		first := Share{host, j.agentOf(host), j.Capacity[site]}
+		for _, h := range s.holders {
+			first.Slots -= h.Slots
+		}
+		shares = slices.Concat(shares, []Share{first}, s.holders)
+	}
+	return shares
+}

@@ -165,10 +165,14 @@ func (c *Client) ask(ctx context.Context, t *tls.Conn) error {
 // exchange asks a daemon one thing, and closes the connection. took is how long it was on
 // its way there and back.
 func exchange(ctx context.Context, t *tls.Conn, r request) (a answer, took time.Duration, err error) {
+	return exchangeWithin(ctx, t, r, statusBound)
+}
+
+func exchangeWithin(ctx context.Context, t *tls.Conn, r request, bound time.Duration) (a answer, took time.Duration, err error) {
 	defer func() { _ = t.Close() }() // all was said
 	stop := context.AfterFunc(ctx, func() { _ = t.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
-	_ = t.SetDeadline(time.Now().Add(statusBound))
+	_ = t.SetDeadline(time.Now().Add(bound))
 	asked := time.Now()
 	if err = writeFrame(t, r); err == nil {
 		a, err = readFrame[answer](t)

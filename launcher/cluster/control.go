@@ -150,11 +150,15 @@ func (d *Daemon) talk(ctx context.Context, t *tls.Conn) {
 				return
 			}
 		case r.Wait != nil:
-			if err := d.ledger.wait(t, *r.Wait); err != nil {
+			if err := d.ledger.wait(t, *r.Wait, r.Stoppable); err != nil {
 				d.say(t, refuse(err))
 				return
 			}
 			if !d.say(t, answer{Started: true}) {
+				return
+			}
+		case r.Stop != nil:
+			if !d.say(t, d.stopWaiting(ctx, *r.Stop)) {
 				return
 			}
 		case r.Status:

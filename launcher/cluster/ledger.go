@@ -35,7 +35,9 @@ type used struct {
 
 type waiting struct {
 	queue.Ticket
-	since time.Time
+	since     time.Time
+	stoppable bool
+	stop      *stopping // nil unless it was asked for
 }
 
 // accounts is a ledger as others are told of it.
@@ -89,7 +91,7 @@ func (l *ledger) remember(u queue.Use) {
 }
 
 // wait takes a ticket in, or says again that its gorun still waits.
-func (l *ledger) wait(by any, t queue.Ticket) error {
+func (l *ledger) wait(by any, t queue.Ticket, stoppable bool) error {
 	t.User, t.Job = cut(plain(t.User), maxName), cut(plain(t.Job), maxName)
 	data, err := json.Marshal(t)
 	if err != nil || len(data) > ticketBytes || t.ID == "" || t.Slots < 1 || t.Waited < 0 {
@@ -97,13 +99,17 @@ func (l *ledger) wait(by any, t queue.Ticket) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if s := l.tickets[by].stop; s != nil {
+		s.heard = true
+		return told{ErrStopped, "stopped by gorun stop (" + s.by + ") while it waited"}
+	}
 	if _, again := l.tickets[by]; !again && len(l.tickets) == maxTickets {
 		return usage("%d jobs wait here already", maxTickets)
 	}
 	if l.tickets == nil {
 		l.tickets = map[any]waiting{}
 	}
-	l.tickets[by] = waiting{t, time.Now().Add(-t.Waited)}
+	l.tickets[by] = waiting{Ticket: t, since: time.Now().Add(-t.Waited), stoppable: stoppable}
 	return nil
 }
 
@@ -111,6 +117,9 @@ func (l *ledger) wait(by any, t queue.Ticket) error {
 func (l *ledger) withdraw(by any) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if s := l.tickets[by].stop; s != nil {
+		close(s.over)
+	}
 	delete(l.tickets, by)
 }
 

@@ -145,7 +145,7 @@ func asked(h HostInfo, self string) int {
 func (p *Place) Renew(t queue.Ticket) error {
 	_ = p.conn.SetDeadline(time.Now().Add(statusBound))
 	a := answer{}
-	err := writeFrame(p.conn, request{Wait: &t})
+	err := writeFrame(p.conn, request{Wait: &t, Stoppable: true})
 	if err == nil {
 		a, err = readFrame[answer](p.conn)
 	}

@@ -86,18 +86,45 @@ func TestTicketsAreBounded(t *testing.T) {
 	for _, ticket := range []queue.Ticket{
 		{Slots: 1}, {ID: "1"}, {ID: "1", Slots: 1, Waited: -1}, {ID: "1", Slots: 1, On: strings.Fields(strings.Repeat("rack=3 ", 100))},
 	} {
-		wants(t, l.wait(0, ticket), ErrUsage, "want at most 512 bytes, and 1 slot")
+		wants(t, l.wait(0, ticket, true), ErrUsage, "want at most 512 bytes, and 1 slot")
 	}
 	for i := range maxTickets {
-		if err := l.wait(i, queue.Ticket{ID: fmt.Sprint(i), Slots: 1, User: strings.Repeat("é", 100)}); err != nil {
+		if err := l.wait(i, queue.Ticket{ID: fmt.Sprint(i), Slots: 1, User: strings.Repeat("é", 100)}, true); err != nil {
 			t.Fatal(err)
 		}
 	}
-	wants(t, l.wait(-1, queue.Ticket{ID: "one more", Slots: 1}), ErrUsage, "500 jobs wait here already")
-	if err := l.wait(7, queue.Ticket{ID: "7", Slots: 2}); err != nil {
+	wants(t, l.wait(-1, queue.Ticket{ID: "one more", Slots: 1}, true), ErrUsage, "500 jobs wait here already")
+	if err := l.wait(7, queue.Ticket{ID: "7", Slots: 2}, true); err != nil {
 		t.Errorf("one that waits says so again: %v", err)
 	}
 	if user := l.accounts().Tickets[0].User; len(user) > maxName || strings.Contains(user, "é") {
 		t.Errorf("user %q, want %d printable characters at most", user, maxName)
 	}
+}
+
+// A stop counts only if the job's gorun has heard of it: one that leaves the queue before has begun.
+func TestAStopOfAJobThatWaits(t *testing.T) {
+	var l ledger
+	ticket, stop := queue.Ticket{ID: "1", Slots: 1}, stopRequest{"1", "ann@h1"}
+	for _, renews := range []bool{true, false} {
+		if err := l.wait(0, ticket, true); err != nil {
+			t.Fatal(err)
+		}
+		s, err := l.stop(stop)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if renews {
+			wants(t, l.wait(0, ticket, true), ErrStopped, "ann@h1")
+		}
+		l.withdraw(0)
+		if <-s.over; s.heard != renews {
+			t.Errorf("heard: %v, want %v", s.heard, renews)
+		}
+	}
+	if err := l.wait(0, ticket, false); err != nil {
+		t.Fatal(err)
+	}
+	_, err := l.stop(stop)
+	wants(t, err, ErrVersion, "older")
 }

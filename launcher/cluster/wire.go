@@ -20,6 +20,9 @@ type request struct {
 	Queue bool `json:"queue,omitempty"`
 	// Wait holds a place in the queue for as long as the connection lasts.
 	Wait *queue.Ticket `json:"wait,omitempty"`
+	// Stoppable says with Wait that the client ends when it is refused with ErrStopped. Older ones would queue again.
+	Stoppable bool         `json:"stoppable,omitempty"`
+	Stop      *stopRequest `json:"stop,omitempty"`
 	// Past is a job that has ended, whose story is asked for.
 	Past string `json:"past,omitempty"`
 	// Census is a job whose processes on this host are asked for.
@@ -50,6 +53,7 @@ type answer struct {
 	Past     []byte    `json:"past,omitempty"`
 	Presence *Presence `json:"presence,omitempty"`
 	Started  bool      `json:"started,omitempty"` // the job agent is ready, or the place taken
+	Stopped  bool      `json:"stopped,omitempty"` // the job waits no more, and won't begin
 	Ended    *ended    `json:"ended,omitempty"`
 }
 
@@ -93,7 +97,7 @@ type refusal struct {
 }
 
 // kinds are the errors that have a name on the wire.
-var kinds = map[string]error{"version": ErrVersion, "slots": ErrSlots, "child": ErrChild, "usage": ErrUsage}
+var kinds = map[string]error{"version": ErrVersion, "slots": ErrSlots, "child": ErrChild, "usage": ErrUsage, "stopped": ErrStopped}
 
 func refuse(err error) answer {
 	for kind, cause := range kinds {

@@ -26,6 +26,7 @@ type jobFinder struct {
 	key  string   // file with the cluster's key
 
 	client *cluster.Client // once all has found the cluster; nil for none
+	found  []steer.Found   // the jobs that ran there then
 }
 
 func (l *jobFinder) flags(f *pflag.FlagSet) {
@@ -64,7 +65,8 @@ func (l *jobFinder) all(cmd *cobra.Command) ([]steer.Found, error) {
 	for _, j := range others {
 		found = append(found, steer.Found{Entry: j.Entry, Host: j.Host, Here: own[j.Addr]})
 	}
-	return steer.Add(jobs, found), nil
+	l.found = steer.Add(jobs, found)
+	return l.found, nil
 }
 
 // waiting is who waits for slots of the cluster whose jobs were looked for: those whose job's name begins

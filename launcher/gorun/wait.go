@@ -8,6 +8,7 @@ import (
 	mathrand "math/rand/v2"
 	"slices"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
@@ -67,6 +68,8 @@ func (w *waiter) Wait(ctx context.Context, want launcher.Wanted, say func(string
 			return nil, nil, &launcher.Refusal{Status: control.StatusTemporary, Text: queue.Late(w.bound, stands)}
 		case ctx.Err() != nil:
 			return nil, nil, context.Cause(ctx)
+		case errors.Is(err, cluster.ErrStopped):
+			return nil, nil, &launcher.Refusal{Status: 128 + int(syscall.SIGTERM), Text: err.Error()}
 		case err != nil && time.Since(heard) > silentFor:
 			return nil, nil, err
 		case err != nil:
@@ -88,7 +91,12 @@ func (w *waiter) look(ctx context.Context, want launcher.Wanted) (turn queue.Tur
 	}
 	client := w.roster.known()
 	own := queue.Ticket{ID: w.id, User: person(), Job: want.Job, Slots: want.Slots, On: w.roster.on, Spread: w.spread, Waited: time.Since(w.since)}
-	if w.place == nil || w.place.Renew(own) != nil {
+	if w.place != nil {
+		if err = w.place.Renew(own); errors.Is(err, cluster.ErrStopped) {
+			return turn, nil, nil, err
+		}
+	}
+	if w.place == nil || err != nil {
 		w.Leave()
 		if w.place, err = client.Enqueue(ctx, own); errors.Is(err, cluster.ErrUsage) {
 			err = nil // agents are older, and keep no places: it waits without one

@@ -87,8 +87,11 @@ func (l *launch) place(s *sites) (err error) {
 		}
 	}
 	policy := hosts.Pack
-	if l.Spread {
+	switch {
+	case l.Spread:
 		policy = hosts.Spread
+	case l.Reach.Look != nil: // nobody has put the hosts of a cluster in order
+		policy = hosts.Fewest
 	}
 	placed, err := hosts.Place(s.listed, l.NP, policy, l.Oversubscribe)
 	if err != nil {

@@ -16,10 +16,11 @@ type Policy uint8
 const (
 	Pack   Policy = iota // fill a host before the next
 	Spread               // give every host as many, as far as its slots go
+	Fewest               // use as few hosts as possible, where their order means nothing
 )
 
 // Place gives each rank its host, as an index of hosts. Ranks of a host are neighbours,
-// under either policy: most of what a rank sends goes to its neighbours.
+// under any policy: most of what a rank sends goes to its neighbours.
 //
 // If there are fewer slots than ranks, and oversubscribe allows it, all hosts get more than
 // their slots in the same proportion.
@@ -47,6 +48,8 @@ func Place(hosts []Host, np int, p Policy, oversubscribe bool) ([]int, error) {
 		shares = proportional(hosts, np, slots)
 	case p == Spread:
 		shares = level(hosts, np)
+	case p == Fewest:
+		shares = fewest(hosts, np)
 	default:
 		shares = fill(hosts, np)
 	}
@@ -85,6 +88,22 @@ func fill(hosts []Host, np int) []int {
 	for i, h := range hosts {
 		shares[i] = min(h.Slots, np)
 		np -= shares[i]
+	}
+	return shares
+}
+
+// fewest fills the largest hosts, until the first that takes all ranks that are left.
+func fewest(hosts []Host, np int) []int {
+	shares := make([]int, len(hosts))
+	for np > 0 {
+		best, most := 0, 0
+		for i, h := range hosts {
+			if n := min(h.Slots, np); shares[i] == 0 && n > most {
+				best, most = i, n
+			}
+		}
+		shares[best] = most
+		np -= most
 	}
 	return shares
 }

@@ -144,3 +144,12 @@ func TestMerge(t *testing.T) {
 		t.Errorf("%v, want %v", got, want)
 	}
 }
+
+func TestFewestHosts(t *testing.T) {
+	all := []Host{{Name: "a", Slots: 1}, {Name: "b", Slots: 2}, {Name: "c", Slots: 4}}
+	for _, want := range [][]int{{0}, {1, 1}, {2, 2, 2}, {0, 2, 2, 2, 2}, {1, 1, 2, 2, 2, 2}, {0, 1, 1, 2, 2, 2, 2}} {
+		if got, err := Place(all, len(want), Fewest, false); err != nil || !slices.Equal(got, want) {
+			t.Errorf("%d ranks are on hosts %v (%v), want %v", len(want), got, err, want)
+		}
+	}
+}

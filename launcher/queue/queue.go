@@ -114,7 +114,7 @@ func (t Ticket) keep(open []Host) (kept map[string]int, enough bool) {
 	if total == 0 {
 		return kept, false
 	}
-	policy := hosts.Pack
+	policy := hosts.Fewest
 	if t.Spread {
 		policy = hosts.Spread
 	}

@@ -69,7 +69,7 @@ func (l *jobFinder) drain(cmd *cobra.Command, host string, undo bool) error {
 	}
 	var failed error
 	for _, f := range jobs {
-		err := steer.Drain(cmd.Context(), f, control.DrainRequest{Host: host, Undo: undo, Closed: closed, By: myself()}, os.Stdout, os.Stderr)
+		err := l.drainJob(cmd, f, control.DrainRequest{Host: host, Undo: undo, Closed: closed, By: myself()})
 		switch {
 		case errors.Is(err, steer.ErrAbsent):
 		case err != nil && failed != nil:
@@ -97,4 +97,20 @@ func (l *jobFinder) drain(cmd *cobra.Command, host string, undo bool) error {
 		_, failed = fmt.Fprintf(os.Stdout, "host %s %s\n", host, state)
 	}
 	return failed
+}
+
+// drainJob asks one job. An undo that fails is looked into, because the job may have ended since it was found.
+func (l *jobFinder) drainJob(cmd *cobra.Command, f steer.Found, q control.DrainRequest) error {
+	err := steer.Drain(cmd.Context(), f, q, os.Stdout, os.Stderr)
+	if err == nil || !q.Undo || errors.Is(err, steer.ErrAbsent) {
+		return err
+	}
+	jobs, unlisted := l.all(cmd)
+	switch {
+	case unlisted != nil:
+		return err
+	case !slices.ContainsFunc(jobs, func(g steer.Found) bool { return g.Seed == f.Seed }):
+		return steer.ErrAbsent
+	}
+	return steer.Drain(cmd.Context(), f, q, os.Stdout, os.Stderr) // keepers stay listed, and tell of the end
 }

@@ -19,6 +19,7 @@ const measure = "measure"
 // decides, so that all choose algorithms alike:
 //
 //	--deterministic          what is usual
+//	a link has changed       it is measured, and kept
 //	known in this process    that: generations with the same hosts choose alike
 //	known from another job   that: so do jobs with the same hosts, for a week
 //	first generation         it is measured, and kept; if it can't be kept, what is usual:
@@ -26,6 +27,8 @@ const measure = "measure"
 //	later, fewer hosts       what was taken before, without the hosts that have left
 //	later                    what is usual: a recovery has no time to measure
 func (p *process) costs(mesh transport.Mesh, w topology.World, gen rendezvous.Generation, rank int) (topology.Links, error) {
+	outdated := p.outdated
+	p.outdated = false
 	if w.Size() == 1 {
 		return probe.Usual(w), nil
 	}
@@ -39,7 +42,11 @@ func (p *process) costs(mesh transport.Mesh, w topology.World, gen rendezvous.Ge
 	var kept *costsFile
 	said := []byte(nil)
 	if rank == 0 {
-		links, found, kept = p.known(key, gen.ID == 1, order)
+		if outdated {
+			kept = newCostsFile(p.cache, key, true)
+		} else {
+			links, found, kept = p.known(key, gen.ID == 1, order)
+		}
 		if !found && kept == nil {
 			links, found = p.before.among(hostNames(w, gen.Members))
 		}

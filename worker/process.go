@@ -63,6 +63,9 @@ type process struct {
 	fits   map[string]topology.Links // what communication costs, by hosts and transport
 	before *fitted                   // what it was taken to cost in the last generation
 
+	rates    linkRecords // of the links between hosts
+	outdated bool        // a link has changed since costs were measured
+
 	stopOnce sync.Once
 	stopped  chan struct{} // closed once the job was asked to stop
 	save     atomic.Bool   // asked for, not yet done

@@ -89,6 +89,7 @@ func (s *Session) completed() {
 		s.abreast = true
 		s.fail(errPlanned)
 	}
+	s.replan()
 }
 
 // leftLoop notes that a loop over Steps has ended, which has so many steps in all. What follows it

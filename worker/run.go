@@ -288,9 +288,6 @@ func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank i
 	if r := apart(mesh, gen.Members, rank); r >= 0 && p.network.Transport == TransportAuto {
 		s.Log("warning: ranks %d and %d can't share memory (%s): they use tcp", rank, r, whyApart(mesh))
 	}
-	if slow := slowLink(links, w, gen.Members); slow != "" && gen.ID == 1 {
-		s.Log("warning: %s", slow)
-	}
 	err = s.live(train)
 	cause := err
 	if agreed(err) {
@@ -317,6 +314,9 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 	err = errPanicked // until it returns
 	defer func() { s.recordFailure(err) }()
 	s.st.rollBack()
+	if err := s.watchLinks(); err != nil {
+		return s.fail(err)
+	}
 	if err := synchronise(s.comm, s.st, s.st.layout()+s.p.common(), s.first); err != nil {
 		return s.fail(err)
 	}

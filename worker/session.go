@@ -34,6 +34,7 @@ type Session struct {
 	mesh       transport.Mesh
 	comm       *collective.Comm
 	links      topology.Links
+	watch      *linkWatch // nil on one host
 	st         *State
 	shares     *shares
 	repeated   []int // samples of the step that comes again
@@ -293,6 +294,8 @@ func (s *Session) Train(step Step, read ...Row) (loss float64, err error) {
 		s.fail(ErrStopped)
 	case all[wordGeneration] > int64(s.gen.ID):
 		s.leaving = true
+	case all[wordLinks] != 0:
+		s.checkLinks()
 	}
 	return loss, nil
 }
@@ -332,6 +335,7 @@ func (s *Session) word() word {
 		mine[wordStop] = 1
 	}
 	s.markSaving(&mine)
+	s.markLinks(&mine)
 	s.verifier.mark(&mine, s.st.step)
 	return mine
 }

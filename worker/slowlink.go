@@ -1,46 +1,82 @@
 package worker
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
+	"strings"
 
-	"github.com/gorun-ml/gorun/internal/rendezvous"
-	"github.com/gorun-ml/gorun/topology"
+	"github.com/gorun-ml/gorun/worker/probe"
 )
 
-// slowTimes is how many times as fast as it another link is for one to be called slow. Less is
-// noise on hosts that have something else to do.
+// slowTimes is how many times as fast as it another link is, or it was itself, for one to be called slow.
 const slowTimes = 5
 
-// slowLink says which link between hosts holds all others up, by what was measured; nothing
-// where none does. Every rank's data crosses each link of a ring in turn, so that the slowest
-// bounds an all-reduce.
-func slowLink(l topology.Links, w topology.World, members []rendezvous.Member) string {
-	var slow, fast [2]int
-	most, least := 0.0, 0.0
-	for pair, link := range l.Pairs {
-		if pair[0] > pair[1] || link.GBps <= 0 {
-			continue
-		}
-		if least == 0 || link.GBps < least || link.GBps == least && less(pair, slow) {
-			slow, least = pair, link.GBps
-		}
-		if link.GBps > most || link.GBps == most && less(pair, fast) {
-			fast, most = pair, link.GBps
-		}
-	}
-	if least == 0 || most < slowTimes*least {
-		return ""
-	}
-	byHost := w.ByHost()
-	name := func(h int) string { return members[byHost[h][0]].Host }
-	return fmt.Sprintf("the link between %s and %s is %.0f x slower than that between %s and %s (%s instead of %s): it bounds how fast all ranks are",
-		name(slow[0]), name(slow[1]), most/least, name(fast[0]), name(fast[1]), rateOf(least), rateOf(most))
+// linkRecord is what is known of a link between two hosts, in GB/s.
+type linkRecord struct {
+	Best float64 // that it has carried
+	Slow float64 // that it had when it was called slow; 0 if it isn't
 }
 
-func less(a, b [2]int) bool { return a[0] < b[0] || a[0] == b[0] && a[1] < b[1] }
+// linkRecords are those of a job, by linkName.
+type linkRecords map[string]linkRecord
+
+func linkName(r probe.Rate, hosts []string) string {
+	a, b := hosts[r.Hosts[0]], hosts[r.Hosts[1]]
+	return min(a, b) + " and " + max(a, b)
+}
+
+func byRate(a, b probe.Rate) int { return cmp.Compare(a.Least, b.Least) }
+
+// doubts says whether a link may be slow. One that a short measurement finds fast is fast.
+func (known linkRecords) doubts(rates []probe.Rate, hosts []string) bool {
+	return slices.ContainsFunc(rates, func(r probe.Rate) bool {
+		return slowTimes*r.Least <= max(known[linkName(r, hosts)].Best, slices.MaxFunc(rates, byRate).Least)
+	})
+}
+
+// judge takes in rates. It names the slowest of the links that have become slow, and of those that were mended.
+// A link is slow only if its upper bound is far below another lower bound, which a busy host can't bring about.
+func (known linkRecords) judge(rates []probe.Rate, hosts []string) (slowed, mended string) {
+	rates = slices.SortedStableFunc(slices.Values(rates), byRate)
+	for _, r := range rates {
+		name, fastest := linkName(r, hosts), rates[len(rates)-1]
+		link := known[name]
+		usual, than := fastest.Least, "that between "+linkName(fastest, hosts)
+		if slowTimes*r.Most > usual {
+			usual, than = link.Best, "it was"
+		}
+		switch slow := slowTimes*r.Most <= usual; {
+		case slow && (link.Slow == 0 || slowTimes*r.Most <= link.Slow):
+			link.Slow = r.Most
+			slowed = cmp.Or(slowed, fmt.Sprintf("the link between %s is %.0f x slower than %s (%s instead of %s): it bounds how fast all ranks are",
+				name, usual/r.Least, than, rateOf(r.Least), rateOf(usual)))
+		case !slow && link.Slow > 0 && r.Least > 2*link.Slow: // a link at the threshold doesn't go to and fro
+			link.Slow = 0
+			mended = cmp.Or(mended, fmt.Sprintf("the link between %s is fast again (%s)", name, rateOf(r.Least)))
+		}
+		link.Best = max(link.Best, r.Least)
+		known[name] = link
+	}
+	return slowed, mended
+}
+
+// among says whether each of the hosts has a link to another that was measured, and whether such a link is slow.
+func (known linkRecords) among(hosts []string) (measured, slow bool) {
+	met := map[string]bool{}
+	for name, link := range known {
+		if a, b, _ := strings.Cut(name, " and "); slices.Contains(hosts, a) && slices.Contains(hosts, b) {
+			met[a], met[b], slow = true, true, slow || link.Slow > 0
+		}
+	}
+	return len(met) == len(hosts), slow
+}
 
 func rateOf(gbps float64) string {
-	if gbps < 1 {
+	switch {
+	case gbps < 0.01:
+		return fmt.Sprintf("%.1f MB/s", 1000*gbps)
+	case gbps < 1:
 		return fmt.Sprintf("%.0f MB/s", 1000*gbps)
 	}
 	return fmt.Sprintf("%.1f GB/s", gbps)

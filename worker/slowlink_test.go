@@ -1,35 +1,151 @@
 package worker
 
 import (
+	"context"
+	"errors"
+	"math"
+	"regexp"
+	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
-	"github.com/gorun-ml/gorun/internal/rendezvous"
-	"github.com/gorun-ml/gorun/topology"
+	"github.com/gorun-ml/gorun/collective/transport"
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/worker/probe"
 )
 
+// One job measures again and again.
 func TestSlowLink(t *testing.T) {
-	members := []rendezvous.Member{{Host: "n1"}, {Host: "n2"}, {Host: "n2"}, {Host: "n3"}}
-	w := topology.World{Hosts: []int{0, 1, 1, 2}}
-	links := func(n1n2, n1n3, n2n3 float64) topology.Links {
-		l := topology.Links{Pairs: map[[2]int]topology.Link{}}
-		for pair, gbps := range map[[2]int]float64{{0, 1}: n1n2, {0, 2}: n1n3, {1, 2}: n2n3} {
-			l.Pairs[pair] = topology.Link{GBps: gbps}
-			l.Pairs[[2]int{pair[1], pair[0]}] = topology.Link{GBps: gbps}
-		}
-		return l
-	}
-	for _, x := range []struct {
-		links topology.Links
+	const bounds = ": it bounds how fast all ranks are"
+	known := linkRecords{}
+	for i, x := range []struct {
+		gbps  [3]float64
+		noise float64 // from the lower bound to the upper
 		want  string
 	}{
-		{topology.Links{}, ""},
-		{links(0.11, 0.11, 0.11), ""},
-		{links(1.2, 0.3, 0.9), ""},
-		{links(0.11, 0.1, 0.012), "the link between n2 and n3 is 9 x slower than that between n1 and n2 (12 MB/s instead of 110 MB/s): it bounds how fast all ranks are"},
-		{links(0.12, 0.12, 1.2), "the link between n1 and n2 is 10 x slower than that between n2 and n3 (120 MB/s instead of 1.2 GB/s): it bounds how fast all ranks are"},
+		{[3]float64{1.2, 0.3, 0.9}, 1, ""},
+		{[3]float64{1.2, 0.01, 0.1}, math.Inf(1), ""},
+		{[3]float64{1.2, 1, 0.12}, 1, "the link between n2 and n3 is 10 x slower than that between n1 and n2 (120 MB/s instead of 1.2 GB/s)" + bounds},
+		{[3]float64{1.2, 1, 0.11}, 1, ""},
+		{[3]float64{1.2, 1, 0.13}, 10, ""},
+		{[3]float64{1.2, 1, 0.8}, 1, "the link between n2 and n3 is fast again (800 MB/s)"},
+		{[3]float64{0.0012, 0.002, 0.002}, 1, "the link between n1 and n2 is 1000 x slower than it was (1.2 MB/s instead of 1.2 GB/s)" + bounds},
 	} {
-		if got := slowLink(x.links, w, members); got != x.want {
-			t.Errorf("said %q, want %q", got, x.want)
+		var rates []probe.Rate
+		for k, hosts := range [][2]int{{0, 1}, {0, 2}, {1, 2}} {
+			rates = append(rates, probe.Rate{Hosts: hosts, Least: x.gbps[k], Most: x.gbps[k] * x.noise})
+		}
+		if slowed, mended := known.judge(rates, []string{"n1", "n2", "n3"}); slowed+mended != x.want {
+			t.Errorf("measurement %d: said %q, want %q", i, slowed+mended, x.want)
 		}
 	}
+}
+
+// Measuring costs a job next to nothing whose links are as they were.
+func TestLinksAreSeldomMeasuredInVain(t *testing.T) {
+	const ms, took = time.Millisecond, 100 * time.Millisecond
+	for what, x := range map[string]struct {
+		waits []time.Duration
+		share float64
+	}{
+		"as predicted":       {[]time.Duration{10 * ms}, 0},
+		"late now and then":  {[]time.Duration{10 * ms, 900 * ms}, 0},
+		"a rank that's slow": {[]time.Duration{100 * ms}, 0.005},
+	} {
+		w := linkWatch{predict: func() time.Duration { return 10 * ms }}
+		began, spent := time.Unix(0, 0), time.Duration(0)
+		for now, i := began, 0; now.Sub(began) < time.Hour; i++ {
+			now = now.Add(x.waits[i%len(x.waits)])
+			if w.step(x.waits[i%len(x.waits)], now); w.due {
+				now, spent = now.Add(took), spent+took
+				w.measured(false, took, now)
+			}
+		}
+		if spent.Hours() > x.share {
+			t.Errorf("%s: %v of an hour go into measuring, want a share of %g at most", what, spent, x.share)
+		}
+	}
+}
+
+// paced is a fabric whose frames take their time.
+type paced struct {
+	transport.Fabric
+	takes func(from, to, bytes int) time.Duration
+}
+
+type pacedMesh struct {
+	transport.Mesh
+	fabric paced
+	self   int
+}
+
+type pacedConn struct {
+	transport.Conn
+	mesh pacedMesh
+	peer int
+}
+
+func (f paced) Mesh(ctx context.Context, gen uint64, self int, peers []transport.Peer) (transport.Mesh, error) {
+	m, err := f.Fabric.Mesh(ctx, gen, self, peers)
+	return pacedMesh{m, f, self}, err
+}
+
+func (m pacedMesh) Conn(peer, lane int) (transport.Conn, error) {
+	c, err := m.Mesh.Conn(peer, lane)
+	return &pacedConn{c, m, peer}, err
+}
+
+func (c *pacedConn) Send(t transport.Tag, p []byte) error {
+	<-time.After(c.mesh.fabric.takes(c.mesh.self, c.peer, len(p))) // in simulated time
+	return c.Conn.Send(t, p)
+}
+
+// The links of a host get slow while a job trains, and are mended. Each time the job says so and plans anew.
+func TestLinksChangeWhileAJobTrains(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		var slow atomic.Bool
+		takes := func(from, to, bytes int) time.Duration {
+			if slow.Load() && (from == 2 || to == 2) {
+				bytes *= 1000
+			}
+			return 10*time.Microsecond + time.Duration(bytes)
+		}
+		p := Sampler{Samples: 60, Batch: 6, Epochs: 9, Seed: 1}
+		data := newWaves(p.Samples, 5)
+		var planned []float64
+		bodies := 0
+		errs, c := RunCluster(t, 3, control.Checkpointing{}, func(r *Rank) error {
+			r.P.cache, r.P.self.Host, r.P.fabric = dir, string(rune('a'+r.Slot)), paced{r.P.fabric, takes}
+			st := &State{Model: newRegression(5, 1024, 1), Optimizer: &heavyBall{}, Rate: Constant(1e-5)}
+			return r.Run(st, func(_ context.Context, s *Session) error {
+				if s.Rank() == 0 {
+					planned = append(planned, s.Links().Pairs[[2]int{0, 2}].GBps)
+				}
+				for step := range s.Steps(p) {
+					if _, err := s.Train(step, data.row); err != nil {
+						return err
+					}
+					<-time.After(100 * time.Millisecond)
+					if s.Rank() == 0 {
+						bodies++
+						slow.Store(step.Number/30 == 1)
+					}
+				}
+				return s.Err()
+			})
+		}, nil)
+		if len(errs) > 0 {
+			t.Fatal(errors.Join(errs...))
+		}
+		want := `^warning: the link between [ab] and c is \d+ x slower than that between a and b \(1.0 MB/s instead of 9\d\d MB/s\).*\nthe link between [ab] and c is fast again \(9\d\d MB/s\)$`
+		if said := strings.Join(c.said, "\n"); !regexp.MustCompile(want).MatchString(said) {
+			t.Errorf("said:\n%s\nwant %s", said, want)
+		}
+		if len(planned) != 3 || planned[0] < 0.5 || planned[1] > 0.01 || planned[2] < 0.5 || bodies != 90 {
+			t.Errorf("%d steps, planned for %v GB/s; want 90, for about 1, 0.001 and 1", bodies, planned)
+		}
+	})
 }

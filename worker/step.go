@@ -26,6 +26,7 @@ const (
 	wordHash              // of a part of the state
 	wordInverse           // its complement
 	wordWork              // longest work of a rank in this step, in nanoseconds
+	wordLinks             // 1: measure the links between hosts after this step
 	words
 )
 
@@ -312,6 +313,7 @@ func (s *Session) report(step Step, loss float64, skipped bool) {
 	if !math.IsInf(s.stepper.norm, 0) && !math.IsNaN(s.stepper.norm) {
 		r.GradNorm = s.stepper.norm
 	}
+	s.timeLinks(&s.stepper.bill)
 	s.stepper.bill.close(&r)
 	s.p.job.Report(r) // a lost report costs a line of metrics, not the step
 }

@@ -61,6 +61,7 @@ var shown = []struct{ fault, file, words string }{
 	{"connections break and all processes live", "worker/run_test.go", "func TestBrokenConnectionsAreMadeAnew"},
 	{"two hosts don't reach each other, or one of them not the other, and everybody else reaches both", "launcher/job/links_test.go", "func TestAHostIsLeftForABrokenLink"},
 	{"a link between two hosts is slow", "scripts/clusters", "ssh: a link that is slow"},
+	{"a link gets slow while a job runs, or is mended", "worker/slowlink_test.go", "func TestLinksChangeWhileAJobTrains"},
 	{"packets take 50 ms more, come in another order, or are lost now and then", "launcher/membership/doubt_test.go", "func TestABadLinkIsNoDeath"},
 	{"a peer acknowledges nothing", "scripts/clusters", "want less than 4 s"},
 	{"bytes change on the way between hosts", "collective/transport/faulty/faulty_test.go", "func flipped"},

@@ -1,0 +1,131 @@
+package worker
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"time"
+
+	"github.com/gorun-ml/gorun/topology"
+	"github.com/gorun-ml/gorun/worker/probe"
+)
+
+// Links get slow and are mended while a job runs:
+//
+//	steps wait far longer, or no more ──► control word ──► all ranks measure ──► a line names the link
+//	                                                        └─► the next generation measures all costs anew
+
+// efforts are a glance at the links, and a look that outlasts what else a host does.
+var efforts = []probe.Effort{{Least: 1, Most: 3, For: 5 * time.Millisecond}, {Least: 2, Most: 64, For: 250 * time.Millisecond}}
+
+// linkFinding is what rank 0 makes of a measurement, for all ranks.
+type linkFinding struct {
+	Doubts  bool // it takes more effort
+	Changed bool
+	Known   linkRecords
+}
+
+// watchLinks begins to watch the links between hosts, and names a slow one in a job that begins. It is collective.
+func (s *Session) watchLinks() error {
+	hosts := hostNames(s.comm.World(), s.gen.Members)
+	if len(hosts) == 1 {
+		return nil
+	}
+	measured, slow := s.p.rates.among(hosts)
+	s.watch = &linkWatch{predict: s.predictSums, unknown: !measured, slow: slow, again: time.Now().Add(againLeast)}
+	if s.gen.ID > 1 || len(s.links.Pairs) == 0 {
+		return nil
+	}
+	_, err := s.measureLinks() // the costs are as new
+	return err
+}
+
+// predictSums is how long it should take to sum all gradients.
+func (s *Session) predictSums() time.Duration {
+	return topology.Select(s.comm.World(), topology.Collective{Kind: topology.AllReduce}, int64(bucketBytes(s.st)), s.links).Time
+}
+
+// markLinks asks all ranks to measure after the step to come, if that is due.
+func (s *Session) markLinks(w *word) {
+	if s.watch != nil && s.watch.due {
+		w[wordLinks] = 1
+	}
+}
+
+// timeLinks tells the watch how long the step at hand has waited.
+func (s *Session) timeLinks(b *bill) {
+	if s.watch != nil && s.rank == 0 {
+		s.watch.step(b.wait+b.comm, b.at)
+	}
+}
+
+// checkLinks measures the links between two steps. Where one has changed, and plans follow from
+// measured costs, the session ends with the loop's body. It is collective.
+func (s *Session) checkLinks() {
+	s.p.doing.set(waits)
+	defer s.p.doing.set(works)
+	changed, err := s.measureLinks()
+	if err != nil {
+		s.fail(err)
+	}
+	if changed {
+		s.p.outdated, s.p.fits, s.p.before = true, nil, nil
+	}
+}
+
+// replan ends the session if its costs are outdated. It is collective.
+func (s *Session) replan() {
+	if !s.p.outdated || s.err != nil {
+		return
+	}
+	s.p.doing.set(waits)
+	err := s.comm.Barrier() // the next generation would interrupt a rank that is still in the loop's body
+	if err == nil {
+		err = restartError{"a link has changed: the ranks choose their algorithms anew"}
+	}
+	s.fail(err)
+}
+
+// measureLinks has all ranks measure, and says whether they are to plan anew.
+func (s *Session) measureLinks() (changed bool, err error) {
+	began, hosts := time.Now(), hostNames(s.comm.World(), s.gen.Members)
+	found := linkFinding{Doubts: true}
+	for i := 0; found.Doubts && i < len(efforts); i++ {
+		rates, err := probe.Rates(s.mesh, s.comm.World(), s.rank, efforts[i])
+		if err != nil {
+			return false, err
+		}
+		var said []byte
+		if s.rank == 0 {
+			if found.Doubts = i+1 < len(efforts) && s.p.rates.doubts(rates, hosts); !found.Doubts {
+				found = s.judgeLinks(rates, hosts)
+			}
+			said, _ = json.Marshal(found) // the rates that are kept are finite
+		}
+		if said, err = probe.Tell(s.mesh, s.rank, s.size, said); err == nil {
+			err = json.Unmarshal(said, &found)
+		}
+		if err != nil {
+			return false, fmt.Errorf("agreeing on the links between hosts: %w", err)
+		}
+	}
+	s.p.rates = found.Known // any rank may be rank 0 later
+	_, slow := found.Known.among(hosts)
+	s.watch.measured(slow, time.Since(began), time.Now())
+	return found.Changed, nil
+}
+
+// judgeLinks tells people which links have changed.
+func (s *Session) judgeLinks(rates []probe.Rate, hosts []string) linkFinding {
+	known := linkRecords{}
+	maps.Copy(known, s.p.rates)
+	slowed, mended := known.judge(rates, hosts)
+	if slowed != "" {
+		s.Log("warning: %s", slowed)
+	}
+	if mended != "" {
+		s.Log("%s", mended)
+	}
+	replans := s.p.elastic && s.p.cache != "" && !s.p.network.Deterministic
+	return linkFinding{Changed: replans && slowed+mended != "", Known: known}
+}

@@ -1,0 +1,101 @@
+package probe
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/gorun-ml/gorun/collective/transport"
+	"github.com/gorun-ml/gorun/topology"
+)
+
+// Rate is what a link between two hosts carries, in GB/s. A busy host delays messages, so that a
+// measurement gives bounds: the busier the hosts, the wider.
+type Rate struct {
+	Hosts [2]int  // as numbered in the world, the lower first
+	Least float64 // it has carried so much
+	Most  float64 // with all delays taken off that short messages suffer too; may be infinite
+}
+
+// Effort is how long a link is tried: for so many round trips at least and at most, and between these for a time.
+type Effort struct {
+	Least, Most int
+	For         time.Duration
+}
+
+// rateBytes is the size of a long message. What shapes traffic lets shorter ones through at full speed.
+const rateBytes = 256 << 10
+
+// Where a rank's times have what Rates measures: half round trips.
+const (
+	fastestLong = iota
+	delay
+)
+
+// Rates measures the same links between hosts as Measure, and returns them on rank 0. Every rank calls it,
+// while no operation is under way on the first lane.
+func Rates(mesh transport.Mesh, w topology.World, rank int, e Effort) (rates []Rate, err error) {
+	p := &prober{mesh: mesh, rank: rank, tree: newTree(mesh, rank, w.Size()), hosts: w.ByHost()}
+	all, err := p.tryAll(e)
+	if err != nil {
+		return nil, fmt.Errorf("measuring the links between hosts: %w", err)
+	}
+	for round, differ := range rounds(len(p.hosts)) {
+		for h := 0; rank == 0 && h < len(p.hosts); h++ {
+			t := all[p.hosts[h][0]][remote+round]
+			if long := t[fastestLong]; long > 0 {
+				rates = append(rates, Rate{[2]int{h, h ^ differ}, rateBytes / long / 1e9, rateBytes / max(long-t[delay], 0) / 1e9})
+			}
+		}
+	}
+	return rates, nil
+}
+
+// tryAll tries the links round by round, and returns the times of all ranks on rank 0.
+func (p *prober) tryAll(e Effort) ([]times, error) {
+	mine := slices.IndexFunc(p.hosts, func(ranks []int) bool { return ranks[0] == p.rank })
+	if mine >= 0 {
+		p.send, p.recv = make([]byte, rateBytes), make([]byte, rateBytes)
+	}
+	for round, differ := range rounds(len(p.hosts)) {
+		if _, err := p.tree.barrier(0); err != nil {
+			return nil, err
+		}
+		if other := mine ^ differ; mine >= 0 && other < len(p.hosts) {
+			if err := p.try(remote+round, p.hosts[other][0], mine < other, e); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return p.tree.gather(&p.times)
+}
+
+// try sends long and short messages to and fro in turn. The leader's short one says whether more follow.
+func (p *prober) try(kind, peer int, leads bool, e Effort) error {
+	if _, err := p.ping(peer, leads, few, 1); err != nil { // connects
+		return err
+	}
+	began, fastest, shortest, sum := time.Now(), math.Inf(1), math.Inf(1), 0.0
+	for n := 1; ; n++ {
+		long, err := p.ping(peer, leads, rateBytes, 1)
+		if err != nil {
+			return err
+		}
+		p.send[0] = 0
+		if leads && (n >= e.Most || n >= e.Least && time.Since(began) >= e.For) {
+			p.send[0] = 1
+		}
+		short, err := p.ping(peer, leads, few, 1)
+		if err != nil {
+			return err
+		}
+		fastest, shortest, sum = min(fastest, long), min(shortest, short), sum+short
+		if p.send[0] == 1 || p.recv[0] == 1 {
+			// A long message travels in pieces, and may wait for a processor with each.
+			const pieces = 4
+			p.times[kind][fastestLong], p.times[kind][delay] = fastest, shortest+pieces*(sum/float64(n)-shortest)
+			return nil
+		}
+	}
+}

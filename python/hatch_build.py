@@ -14,7 +14,7 @@ from hatchling.metadata.plugin.interface import MetadataHookInterface
 NEXT_RELEASE = "0.1.0"
 
 
-class Version(MetadataHookInterface):
+class Version(MetadataHookInterface):  # type: ignore[misc]
     """Names a release by WHEEL_VERSION, and any other build by its commit, so that pip upgrades to later commits."""
 
     def update(self, metadata: dict[str, Any]) -> None:
@@ -28,7 +28,7 @@ class Version(MetadataHookInterface):
             return "0"
 
 
-class Binaries(BuildHookInterface):  # type: ignore[type-arg]
+class Binaries(BuildHookInterface):  # type: ignore[misc]
     """Packs what scripts/wheel has built in WHEEL_BINARIES, or else the library of `make python`."""
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:

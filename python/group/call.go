@@ -37,7 +37,7 @@ type Call struct {
 
 // Do runs an operation. One that fails ends the group: all later ones return its error.
 func (g *Group) Do(c Call) error {
-	g.begun.Store(int64(time.Since(g.joined)) + 1)
+	g.begin()
 	defer g.begun.Store(0)
 	return c.Run(g.comm)
 }
@@ -67,19 +67,29 @@ func (c Call) Run(comm *collective.Comm) error {
 	return fmt.Errorf("there is no operation %d", c.Kind)
 }
 
+func (g *Group) begin() { g.begun.Store(int64(time.Since(g.joined)) + 1) }
+
+// Patience is how long an operation may take.
+func (g *Group) Patience() time.Duration { return time.Duration(g.patience.Load()) }
+
+// SetPatience changes how long an operation may take, once the group has joined.
+func (g *Group) SetPatience(d time.Duration) {
+	g.patience.Store(int64(d))
+	g.look.Reset(max(d/16, time.Millisecond))
+}
+
 // watch ends the mesh where an operation takes too long. A timer for each would cost more than a short
 // operation does.
 func (g *Group) watch() {
-	look := time.NewTicker(max(g.c.Patience/16, time.Millisecond))
-	defer look.Stop()
+	defer g.look.Stop()
 	for {
 		select {
 		case <-g.left:
 			return
-		case <-look.C:
+		case <-g.look.C:
 		}
-		if begun := g.begun.Load(); begun != 0 && time.Since(g.joined)-time.Duration(begun) > g.c.Patience {
-			_ = g.mesh.Close(fmt.Errorf("an operation has not ended within %v: some ranks don't take part", g.c.Patience)) // Do says so
+		if begun := g.begun.Load(); begun != 0 && time.Since(g.joined)-time.Duration(begun) > g.Patience() {
+			g.Abort(fmt.Errorf("an operation has not ended within %v: some ranks don't take part", g.Patience()))
 			return
 		}
 	}

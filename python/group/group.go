@@ -24,7 +24,7 @@ import (
 )
 
 // protocol is the version that the processes must have in common.
-const protocol = "gorun/python/1"
+const protocol = "gorun/python/2"
 
 // Config is a process's part of a group.
 type Config struct {
@@ -53,10 +53,13 @@ type Group struct {
 	fabric *shm.Fabric
 	mesh   transport.Mesh
 	comm   *collective.Comm
+	mail   *mailbox
 	end    sync.Once
 
 	joined   time.Time
 	begun    atomic.Int64 // when the operation under way has begun, since joined; 0 for none
+	patience atomic.Int64 // a time.Duration
+	look     *time.Ticker
 	left     chan struct{}
 	watching sync.WaitGroup
 }
@@ -110,6 +113,8 @@ func (g *Group) Join(rank int, peers []Peer) error {
 	}
 	g.mesh, g.joined, g.left = mesh, time.Now(), make(chan struct{})
 	g.comm = collective.New(mesh, w, rank, collective.Options{Lanes: 1, Links: &links})
+	g.mail, g.look = newMailbox(mesh, rank, len(peers)), time.NewTicker(time.Hour)
+	g.SetPatience(g.c.Patience)
 	g.watching.Go(g.watch)
 	return nil
 }
@@ -142,13 +147,21 @@ func (g *Group) Near() int {
 	return n
 }
 
-// Close leaves the group.
+// Abort makes all operations and messages fail with cause, on all ranks. Any goroutine may call it once
+// the group has joined. The group must still be closed.
+func (g *Group) Abort(cause error) {
+	_ = g.mesh.Close(cause) // the operations report it
+}
+
+// Close leaves the group. Messages that are under way fail.
 func (g *Group) Close() (err error) {
 	g.end.Do(func() {
 		if g.comm != nil {
+			g.begin() // leaving waits for an answer, which a stopped peer doesn't give
+			err = errors.Join(g.comm.Close(), g.mesh.Close(nil))
 			close(g.left)
 			g.watching.Wait()
-			err = errors.Join(g.comm.Close(), g.mesh.Close(nil))
+			g.mail.close()
 		}
 		err = errors.Join(err, g.fabric.Close())
 	})

@@ -60,7 +60,7 @@ def main() -> None:
             loss = nn.functional.cross_entropy(model(images), labels)
             loss.backward()
             optimizer.step()
-            total += torch.tensor([float(loss), 1.0])
+            total += torch.tensor([loss.item(), 1.0])
         dist.all_reduce(total)
         if rank == 0:
             print(f"epoch {epoch + 1}: loss {total[0] / total[1]:.4f}, {time.perf_counter() - began:.1f} s", flush=True)
@@ -71,6 +71,8 @@ def main() -> None:
     dist.all_reduce(right)
     if rank == 0:
         print(f"test accuracy {100 * int(right) / len(test):.2f} %")
+    dist.destroy_process_group()
 
 
-main()
+if __name__ == "__main__":
+    main()

@@ -3,294 +3,177 @@
 from __future__ import annotations
 
 import collections
-import json
+import inspect
 import os
-import secrets
-import weakref
 from datetime import timedelta
-from typing import Any, Callable, Deque, List, Optional, Sequence, Tuple
+from typing import Any, Sequence
 
-import torch
 import torch.distributed as dist
 from torch import Tensor
+from torch._C import _distributed_c10d
+from torch.autograd import Variable
 
-from gorun._library import Group, Kind, Op
-from gorun._line import Line, Work
+from gorun._backend import moves, reductions
+from gorun._backend.callers import OLDER_TORCH, caller, is_backward, is_join, only_waits
+from gorun._backend.library import ANYONE, Kind, refuse_forked
+from gorun._backend.member import Member
+from gorun._backend.moves import Run
+from gorun._backend.reductions import OPS, code_of
+from gorun._backend.staging import TYPES, await_devices, is_plain, span
+from gorun._backend.work import Done, Work
 
-_TYPES = {
-    torch.float32: 1,
-    torch.float64: 2,
-    torch.float16: 3,
-    torch.bfloat16: 4,
-    torch.int8: 5,
-    torch.int32: 6,
-    torch.int64: 7,
-    torch.uint8: 8,
-}
-_BYTES = _TYPES[torch.uint8]
-
-# A program waits for a longer operation with less harm than for a thread to wake up.
-_SHORT = 64 << 10
-
-# torch has at most two operations under way whose Python half it doesn't hold.
-_KEPT = 4
+_KEPT = 8  # more than the operations that torch's C++ has begun and not waited for
+_DONE = Done([])
+_ALL_REDUCE = Kind.ALL_REDUCE  # looking it up in the enum is slow
 
 
 def register() -> None:
     """Makes the backend known to torch. Calling it again does nothing."""
     if not hasattr(dist.Backend, "GORUN"):
-        dist.Backend.register_backend("gorun", _create)
+        takes_devices = "devices" in inspect.signature(dist.Backend.register_backend).parameters
+        dist.Backend.register_backend("gorun", ProcessGroup, **({"devices": ["cpu", "cuda"]} if takes_devices else {}))
 
 
-def _create(store: Any, rank: int, size: int, timeout: timedelta) -> "ProcessGroup":
-    return ProcessGroup(store, rank, size, timeout)
-
-
-_OPS = (
-    (dist.ReduceOp.SUM, Op.SUM),
-    (dist.ReduceOp.AVG, Op.AVERAGE),
-    (dist.ReduceOp.PRODUCT, Op.PRODUCT),
-    (dist.ReduceOp.MIN, Op.MIN),
-    (dist.ReduceOp.MAX, Op.MAX),
-)
-
-
-def _op(opts: Any) -> Op:
-    if opts is None:
-        return Op.SUM
-    for name, op in _OPS:
-        if opts.reduceOp == name:
-            return op
-    raise ValueError("gorun: it reduces by SUM, AVG, PRODUCT, MIN and MAX, and by nothing else")
-
-
-def _one(tensors: Sequence[Any], what: str) -> Any:
+def _one(tensors: Any) -> Any:
+    if isinstance(tensors, Tensor):
+        return tensors
     if len(tensors) != 1:
-        raise ValueError(f"gorun: {len(tensors)} {what} in one call: want one a process")
+        raise ValueError(f"gorun: {len(tensors)} tensors or lists of them in one call: want one a process")
     return tensors[0]
 
 
-def _plain(t: Tensor) -> Tensor:
-    """``t`` where the library can read it: itself, or a copy."""
-    if t.device.type != "cpu":
-        raise ValueError(f"gorun: a tensor on {t.device}: the backend takes those of the CPU, and nccl those of GPUs")
-    if t.is_sparse:
-        raise ValueError("gorun: a sparse tensor: make it dense first")
-    return t.detach().contiguous()
+def _root(opts: Any) -> int:
+    return int(getattr(opts, "rootRank", opts) or 0)
 
 
-def _summed(t: Tensor, op: Op) -> int:
-    """The number of the type of a tensor that is reduced."""
-    if t.dtype in _TYPES:
-        return _TYPES[t.dtype]
-    if t.dtype == torch.bool and op in (Op.MIN, Op.MAX, Op.PRODUCT):
-        return _BYTES
-    raise ValueError(f"gorun: {op.name} of {t.dtype}: convert it first, such as to int32 or float32")
+def _each(runs: Sequence[Run]) -> Run:
+    def run_all() -> None:
+        for run in runs:
+            run()
+
+    return run_all
 
 
-def _at(t: Tensor) -> Tuple[int, int]:
-    return t.data_ptr(), t.numel() * t.element_size()
+class ProcessGroup(Member):
+    """Ranks that found each other by torch's store, and talk by shared memory and TCP.
 
-
-def _leave(line: Line, group: Group, pid: int) -> None:
-    if os.getpid() == pid:
-        line.end()
-        group.close()
-
-
-class ProcessGroup(dist.ProcessGroup):  # type: ignore[misc]
-    """Ranks that found each other by torch's store, and talk by shared memory and TCP."""
+    The methods are those that torch calls. Some have several names, because torch has renamed them.
+    """
 
     def __init__(self, store: Any, rank: int, size: int, timeout: timedelta) -> None:
-        super().__init__(rank, size)
-        self._rank, self._size = rank, size
-        if rank == 0:
-            store.set("key", secrets.token_hex(32))
-        towards = f"{os.environ.get('MASTER_ADDR', '127.0.0.1')}:{os.environ.get('MASTER_PORT', '1')}"
-        self._group = Group(store.get("key").decode(), towards, timeout.total_seconds())
-        store.set(f"peer {rank}", json.dumps(self._group.peer))
-        self._group.join(rank, [json.loads(store.get(f"peer {r}")) for r in range(size)])
-        self._line = Line()
-        self._kept: Deque[Work] = collections.deque(maxlen=_KEPT)
-        # At its end, a process that just vanished would look lost to the others.
-        self._end = weakref.finalize(self, _leave, self._line, self._group, os.getpid())
+        super().__init__(store, rank, size, timeout)
+        self._kept: collections.deque[Work] = collections.deque(maxlen=_KEPT)
+        # Without a network to wait for or a core to spare, a sum behind the backward pass only takes turns with it.
+        self._overlaps = self._group.hosts > 1 or size < len(os.sched_getaffinity(0))
 
-    def getBackendName(self) -> str:
-        return "gorun"
+    def _start(self, run: Run, opts: Any, outputs: Sequence[Tensor], inputs: Sequence[Tensor] = (), after_backward: bool = False) -> Work:
+        refuse_forked()
+        if not self._line.todo and only_waits(caller(2), opts):
+            with self._line.turn:
+                run()
+            return _DONE
+        await_devices([*outputs, *inputs])
+        work = Work(list(outputs))
+        if OLDER_TORCH:
+            work.keep_in(self._kept)
+        if after_backward:
+            Variable._execution_engine.queue_callback(self._line.drain)  # ahead of the reducer's own, which waits for the sums
+            self._line.defer(run, work)
+        else:
+            self._line.put(run, work)
+        return work
 
-    def name(self) -> str:
-        return "gorun"
+    def allreduce(self, tensors: list[Tensor], opts: Any = None) -> Any:
+        t, code, line = _one(tensors), code_of(opts), self._line
+        type, op = TYPES.get(t.dtype), OPS.get(code)
+        if type and op and not line.todo and only_waits(caller(1), opts) and is_plain(t):
+            # The usual case goes straight to the library, because a short sum takes less time than a few calls of Python.
+            refuse_forked()
+            address, length = span(t)
+            with line.turn:
+                self._group.do(_ALL_REDUCE, type, op, 0, address, length)
+            return _DONE
+        after_backward = not self._overlaps and t.is_cpu and is_backward(caller(1))
+        work = self._start(reductions.all_reduce(self._group, t, code), opts, [t], after_backward=after_backward)
+        if is_join(caller(1)):
+            return _distributed_c10d._create_work_from_future(work.get_future())
+        return work
 
-    def shutdown(self) -> None:
-        """Leaves the group, after what was begun has ended."""
-        self._end()
+    def allreduce_coalesced(self, tensors: list[Tensor], opts: Any = None) -> Work:
+        return self._start(_each([reductions.all_reduce(self._group, t, code_of(opts)) for t in tensors]), opts, tensors)
 
-    # What runs later, and its result.
+    def reduce(self, tensors: list[Tensor], opts: Any = None) -> Work:
+        t, opts = _one(tensors), opts or dist.ReduceOptions()
+        return self._start(reductions.reduce(self._group, t, code_of(opts), opts.rootRank), opts, [t])
 
-    def _work(self, do: Callable[[], None], result: Any, size: int) -> Work:
-        return self._line.put(Work(do, result, self._kept), size <= _SHORT)
+    def broadcast(self, tensors: list[Tensor], opts: Any = None) -> Work:
+        t = _one(tensors)
+        return self._start(moves.broadcast(self._group, t, _root(opts)), opts, [t])
 
-    def _reduce(self, kind: Kind, t: Tensor, op: Op, root: int = 0) -> None:
-        p = _plain(t)
-        if kind == Kind.REDUCE and self._rank != root and p.data_ptr() == t.data_ptr():
-            p = p.clone()  # the library computes in it, and torch leaves it as it was
-        self._group.do(kind, _summed(t, op), *_at(p), op=op, root=root)
-        if (kind != Kind.REDUCE or self._rank == root) and p.data_ptr() != t.data_ptr():
-            t.copy_(p)
+    def allgather(self, outputs: list[list[Tensor]], inputs: list[Tensor], opts: Any = None) -> Work:
+        parts = list(_one(outputs))
+        return self._start(moves.gather(self._group, Kind.ALL_GATHER, parts, _one(inputs)), opts, parts, inputs)
 
-    def _move(self, kind: Kind, dst: Optional[Tensor], src: Optional[Tensor], root: int = 0) -> None:
-        """Moves bytes, of any type, into ``dst``."""
-        into = None if dst is None else _plain(dst)
-        out = None if src is None else _plain(src)
-        a = (0, 0) if into is None else _at(into)
-        b = (0, 0) if out is None else _at(out)
-        self._group.do(kind, _BYTES, *a, *b, root=root)
-        if dst is not None and into is not None and into.data_ptr() != dst.data_ptr():
-            dst.copy_(into)
+    def allgather_coalesced(self, outputs: list[list[Tensor]], inputs: list[Tensor], opts: Any = None) -> Work:
+        runs = [moves.gather(self._group, Kind.ALL_GATHER, [of_rank[i] for of_rank in outputs], t) for i, t in enumerate(inputs)]
+        return self._start(_each(runs), opts, [t for of_rank in outputs for t in of_rank], inputs)
 
-    def _parts(self, parts: Sequence[Tensor], like: Tensor, what: str) -> Tensor:
-        """Memory for a part like ``like`` for each rank."""
-        if len(parts) != self._size:
-            raise ValueError(f"gorun: {len(parts)} {what}: want one for each of {self._size} ranks")
-        for r, p in enumerate(parts):
-            if p.numel() != like.numel() or p.dtype != like.dtype:
-                mine, theirs = f"{like.numel()} elements of {like.dtype}", f"{p.numel()} of {p.dtype}"
-                raise ValueError(f"gorun: rank {self._rank} has {mine}, and the tensor for rank {r} {theirs}: want them alike")
-        return torch.empty((self._size, like.numel()), dtype=like.dtype)
+    def all_gather_single(self, output: Tensor, input: Tensor, opts: Any = None) -> Work:
+        return self._start(moves.gather_single(self._group, Kind.ALL_GATHER, output, input), opts, [output], [input])
 
-    # What torch calls.
+    def all_gather_single_coalesced(self, outputs: list[Tensor], inputs: list[Tensor], opts: Any = None) -> Work:
+        runs = [moves.gather_single(self._group, Kind.ALL_GATHER, output, input) for output, input in zip(outputs, inputs)]
+        return self._start(_each(runs), opts, outputs, inputs)
 
-    def allreduce(self, tensors: List[Tensor], opts: Any = None) -> Any:
-        t, op = _one(tensors, "tensors"), _op(opts)
-        _summed(t, op)
-        return self._work(lambda: self._reduce(Kind.ALL_REDUCE, t, op), tensors, t.numel() * t.element_size())
+    def gather(self, outputs: list[list[Tensor]], inputs: list[Tensor], opts: Any = None) -> Work:
+        parts = list(_one(outputs)) if outputs else []
+        return self._start(moves.gather(self._group, Kind.GATHER, parts, _one(inputs), _root(opts)), opts, parts, inputs)
 
-    def allreduce_coalesced(self, tensors: List[Tensor], opts: Any = None) -> Any:
-        op = _op(opts)
+    def gather_single(self, output: Tensor, input: Tensor, opts: Any = None) -> Work:
+        return self._start(moves.gather_single(self._group, Kind.GATHER, output, input, _root(opts)), opts, [output], [input])
 
-        def do() -> None:
-            for t in tensors:
-                self._reduce(Kind.ALL_REDUCE, t, op)
+    def scatter(self, outputs: list[Tensor], inputs: list[list[Tensor]], opts: Any = None) -> Work:
+        parts = list(_one(inputs)) if inputs else []
+        return self._start(moves.scatter(self._group, _one(outputs), parts, _root(opts)), opts, outputs, parts)
 
-        return self._work(do, tensors, sum(t.numel() * t.element_size() for t in tensors))
+    def reduce_scatter(self, outputs: list[Tensor], inputs: list[list[Tensor]], opts: Any = None) -> Work:
+        parts = list(_one(inputs))
+        return self._start(reductions.reduce_scatter(self._group, _one(outputs), parts, code_of(opts)), opts, outputs, parts)
 
-    def reduce(self, tensors: List[Tensor], opts: Any) -> Any:
-        t, op, root = _one(tensors, "tensors"), _op(opts), opts.rootRank
-        _summed(t, op)
-        return self._work(lambda: self._reduce(Kind.REDUCE, t, op, root), tensors, t.numel() * t.element_size())
+    def reduce_scatter_single(self, output: Tensor, input: Tensor, opts: Any = None) -> Work:
+        return self._start(reductions.reduce_scatter_single(self._group, output, input, code_of(opts)), opts, [output], [input])
 
-    def broadcast(self, tensors: List[Tensor], opts: Any) -> Any:
-        t, root = _one(tensors, "tensors"), opts.rootRank
-        return self._work(lambda: self._move(Kind.BROADCAST, t, None, root), tensors, t.numel() * t.element_size())
+    def reduce_scatter_single_coalesced(self, outputs: list[Tensor], inputs: list[Tensor], opts: Any = None) -> Work:
+        runs = [reductions.reduce_scatter_single(self._group, output, input, code_of(opts)) for output, input in zip(outputs, inputs)]
+        return self._start(_each(runs), opts, outputs, inputs)
 
-    def allgather(self, outputs: List[List[Tensor]], inputs: List[Tensor], opts: Any = None) -> Any:
-        outs, t = _one(outputs, "lists of outputs"), _one(inputs, "inputs")
-        all_ = self._parts(outs, t, "outputs")
+    def alltoall(self, outputs: list[Tensor], inputs: list[Tensor], opts: Any = None) -> Work:
+        return self._start(moves.all_to_all(self._group, list(outputs), list(inputs)), opts, outputs, inputs)
 
-        def do() -> None:
-            self._move(Kind.ALL_GATHER, all_, t)
-            for out, part in zip(outs, all_):
-                out.copy_(part.view_as(out))
+    def all_to_all_single(self, output: Tensor, input: Tensor, output_sizes: list[int], input_sizes: list[int], opts: Any = None) -> Work:
+        return self._start(moves.all_to_all_single(self._group, output, input, output_sizes, input_sizes), opts, [output], [input])
 
-        return self._work(do, outputs, all_.numel() * all_.element_size())
+    _allgather_base = all_gather_single
+    allgather_into_tensor_coalesced = all_gather_single_coalesced
+    gather_into_tensor = gather_single
+    _reduce_scatter_base = reduce_scatter_single
+    reduce_scatter_tensor_coalesced = reduce_scatter_single_coalesced
+    alltoall_base = all_to_all_single
 
-    def _allgather_base(self, output: Tensor, input: Tensor, opts: Any = None) -> Any:
-        return self._work(lambda: self._move(Kind.ALL_GATHER, output, input), [output], output.numel() * output.element_size())
+    def barrier(self, opts: Any = None) -> Work:
+        return self._start(moves.barrier(self._group, opts.timeout.total_seconds() if opts else 0), opts, [])
 
-    def gather(self, outputs: List[List[Tensor]], inputs: List[Tensor], opts: Any) -> Any:
-        t, root = _one(inputs, "inputs"), opts.rootRank
-        outs = _one(outputs, "lists of outputs") if self._rank == root else []
-        all_ = self._parts(outs, t, "outputs") if self._rank == root else None
+    def monitored_barrier(self, timeout: timedelta | None = None, wait_all_ranks: bool = False) -> None:
+        """Names all ranks that are late, whatever ``wait_all_ranks`` says."""
+        self._mailbox.monitored_barrier(self._group.seconds if timeout is None else timeout.total_seconds())
 
-        def do() -> None:
-            self._move(Kind.GATHER, all_, t, root)
-            if all_ is not None:
-                for out, part in zip(outs, all_):
-                    out.copy_(part.view_as(out))
+    def send(self, tensors: list[Tensor], rank: int, tag: int = 0) -> Work:
+        return self._mailbox.post(_one(tensors), True, rank, tag)
 
-        return self._work(do, outputs, self._size * t.numel() * t.element_size())
+    def recv(self, tensors: list[Tensor], rank: int, tag: int = 0) -> Work:
+        return self._mailbox.post(_one(tensors), False, rank, tag)
 
-    def scatter(self, outputs: List[Tensor], inputs: List[List[Tensor]], opts: Any) -> Any:
-        t, root = _one(outputs, "outputs"), opts.rootRank
-        ins = _one(inputs, "lists of inputs") if self._rank == root else []
-        all_ = self._parts(ins, t, "inputs") if self._rank == root else None
+    def recv_anysource(self, tensors: list[Tensor], tag: int = 0) -> Work:
+        return self._mailbox.post(_one(tensors), False, ANYONE, tag)
 
-        def do() -> None:
-            if all_ is not None:
-                for x, part in zip(ins, all_):
-                    part.copy_(x.reshape(-1))
-            self._move(Kind.SCATTER, t, all_, root)
-
-        return self._work(do, outputs, self._size * t.numel() * t.element_size())
-
-    def reduce_scatter(self, outputs: List[Tensor], inputs: List[List[Tensor]], opts: Any = None) -> Any:
-        t, ins = _one(outputs, "outputs"), _one(inputs, "lists of inputs")
-        all_ = self._parts(ins, t, "inputs")
-
-        def fill() -> None:
-            for x, part in zip(ins, all_):
-                part.copy_(x.reshape(-1))
-
-        return self._scattered(t, all_, _op(opts), fill, outputs)
-
-    def _reduce_scatter_base(self, output: Tensor, input: Tensor, opts: Any = None) -> Any:
-        return self._scattered(output, input, _op(opts), lambda: None, [output])
-
-    def _scattered(self, t: Tensor, parts: Tensor, op: Op, fill: Callable[[], None], result: Any) -> Any:
-        number = _summed(t, op)
-
-        def do() -> None:
-            fill()
-            into, out = _plain(t), _plain(parts)
-            self._group.do(Kind.REDUCE_SCATTER, number, *_at(into), *_at(out), op=op)
-            if into.data_ptr() != t.data_ptr():
-                t.copy_(into)
-
-        return self._work(do, result, parts.numel() * parts.element_size())
-
-    def alltoall(self, outputs: List[Tensor], inputs: List[Tensor], opts: Any = None) -> Any:
-        for name, all_ in (("outputs", outputs), ("inputs", inputs)):
-            if len(all_) != self._size:
-                raise ValueError(f"gorun: {len(all_)} {name}: want one for each of {self._size} ranks")
-
-        def do() -> None:
-            src = torch.cat([_plain(x).reshape(-1) for x in inputs])
-            counts = [x.numel() for x in outputs]
-            dst = torch.empty(sum(counts), dtype=src.dtype)
-            self._exchange(dst, src, counts, [x.numel() for x in inputs])
-            for out, part in zip(outputs, dst.split(counts)):
-                out.copy_(part.view_as(out))
-
-        return self._work(do, outputs, sum(x.numel() * x.element_size() for x in inputs))
-
-    def alltoall_base(self, output: Tensor, input: Tensor, output_sizes: List[int], input_sizes: List[int], opts: Any = None) -> Any:
-        def counts(t: Tensor, sizes: List[int]) -> List[int]:
-            rows = max(t.shape[0], 1) if t.dim() else 1
-            if not sizes:
-                if rows % self._size:
-                    raise ValueError(f"gorun: {rows} rows, which {self._size} ranks can't share evenly: say how many each gets")
-                sizes = [rows // self._size] * self._size
-            return [n * (t.numel() // rows) for n in sizes]
-
-        to, of = counts(output, output_sizes), counts(input, input_sizes)
-
-        def do() -> None:
-            into = _plain(output)
-            self._exchange(into, _plain(input), to, of)
-            if into.data_ptr() != output.data_ptr():
-                output.copy_(into)
-
-        return self._work(do, [output], input.numel() * input.element_size())
-
-    def _exchange(self, dst: Tensor, src: Tensor, to: List[int], of: List[int]) -> None:
-        n = src.element_size()
-        self._group.do(Kind.ALL_TO_ALL_V, _BYTES, *_at(dst), *_at(src), dst_counts=[n * c for c in to], src_counts=[n * c for c in of])
-
-    def barrier(self, opts: Any = None) -> Any:
-        return self._work(lambda: self._group.do(Kind.BARRIER, _BYTES, 0, 0), [], 0)
-
-    def send(self, tensors: List[Tensor], rank: int, tag: int) -> Any:
-        raise NotImplementedError("gorun: it has no messages between two ranks: make a group for them by new_group(backend='gloo')")
-
-    recv = send
-    recv_anysource = send
+    recvAnysource = recv_anysource

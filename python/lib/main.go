@@ -17,9 +17,11 @@ import "C"
 
 import (
 	"encoding/json"
+	"errors"
 	"os"
 	"runtime"
 	"sync"
+	"time"
 	"unsafe"
 
 	"github.com/gorun-ml/gorun/kernels"
@@ -66,6 +68,14 @@ func fail(failed **C.char, err error) {
 	}
 }
 
+// lookupEnv asks C, because Go's copy of the environment lacks what Python has changed.
+func lookupEnv(name string) (string, bool) {
+	key := C.CString(name)
+	defer C.free(unsafe.Pointer(key))
+	value := C.getenv(key)
+	return C.GoString(value), value != nil
+}
+
 //export gorun_free
 func gorun_free(text *C.char) { C.free(unsafe.Pointer(text)) }
 
@@ -74,7 +84,7 @@ func gorun_free(text *C.char) { C.free(unsafe.Pointer(text)) }
 //
 //export gorun_open
 func gorun_open(text *C.char, peer, failed **C.char) C.int64_t {
-	g, err := group.OpenFrom([]byte(C.GoString(text)), os.LookupEnv)
+	g, err := group.OpenFrom([]byte(C.GoString(text)), lookupEnv)
 	if err != nil {
 		fail(failed, err)
 		return 0
@@ -107,9 +117,18 @@ func gorun_join(number C.int64_t, rank C.int32_t, text *C.char, failed **C.char)
 	}
 }
 
+var errDestroyed = errors.New("the process group was destroyed")
+
+// gorun_do runs an operation. It returns the text of a failure, or NULL, because each argument costs
+// Python time. For the same reason the group's number is a plain int.
+//
 //export gorun_do
-func gorun_do(number C.int64_t, c *C.gorun_call, failed **C.char) {
-	g := get(number)
+func gorun_do(number C.int, c *C.gorun_call) (failed *C.char) {
+	g := get(C.int64_t(number))
+	if g.Group == nil {
+		fail(&failed, errDestroyed)
+		return failed
+	}
 	counts := func(p *C.int64_t) (all []int) {
 		if p != nil {
 			for _, n := range unsafe.Slice((*int64)(p), g.size) {
@@ -121,19 +140,63 @@ func gorun_do(number C.int64_t, c *C.gorun_call, failed **C.char) {
 	vector := func(p unsafe.Pointer, bytes C.int64_t) kernels.Vector {
 		return kernels.Vector{Type: kernels.Type(c._type), Bytes: unsafe.Slice((*byte)(p), int(bytes))}
 	}
-	fail(failed, g.Do(group.Call{
+	fail(&failed, g.Do(group.Call{
 		Kind: group.Kind(c.kind), Dst: vector(c.dst, c.dst_bytes), Src: vector(c.src, c.src_bytes), Op: kernels.Op(c.op), Root: int(c.root),
 		DstCounts: counts(c.dst_counts), SrcCounts: counts(c.src_counts),
 	}))
+	return failed
+}
+
+// gorun_post begins to send or receive a message. data is in use until gorun_finished has returned id.
+//
+//export gorun_post
+func gorun_post(number, id, send, peer, tag, element C.int64_t, data unsafe.Pointer, bytes C.int64_t, failed **C.char) {
+	g := get(number)
+	if g.Group == nil {
+		fail(failed, errDestroyed)
+		return
+	}
+	fail(failed, g.Post(group.Message{
+		ID: int64(id), Send: send != 0, Peer: int(peer), Tag: int64(tag),
+		Data: kernels.Vector{Type: kernels.Type(element), Bytes: unsafe.Slice((*byte)(data), int(bytes))},
+	}))
+}
+
+// gorun_finished waits for a message to end, and returns its id. It returns 0 once the group is closed
+// and uses no message's data.
+//
+//export gorun_finished
+func gorun_finished(number C.int64_t, peer *C.int64_t, failed **C.char) C.int64_t {
+	g := get(number)
+	if g.Group == nil {
+		return 0
+	}
+	r, _ := g.Finished()
+	*peer = C.int64_t(r.Peer)
+	fail(failed, r.Err)
+	return C.int64_t(r.ID)
+}
+
+//export gorun_set_timeout
+func gorun_set_timeout(number, nanoseconds C.int64_t) {
+	if g := get(number); g.Group != nil {
+		g.SetPatience(time.Duration(nanoseconds))
+	}
+}
+
+//export gorun_abort_group
+func gorun_abort_group(number C.int64_t, cause *C.char) {
+	if g := get(number); g.Group != nil {
+		g.Abort(errors.New(C.GoString(cause)))
+	}
 }
 
 //export gorun_close
 func gorun_close(number C.int64_t, failed **C.char) {
-	g := get(number)
-	groups.Lock()
-	delete(groups.all, int64(number))
-	groups.Unlock()
-	if g.Group != nil {
+	if g := get(number); g.Group != nil {
 		fail(failed, g.Close())
 	}
+	groups.Lock()
+	defer groups.Unlock()
+	delete(groups.all, int64(number))
 }

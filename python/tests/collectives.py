@@ -142,10 +142,7 @@ class Collectives(unittest.TestCase):
 
     def test_refused(self):
         for want, call in {
-            "SUM, AVG": lambda: dist.all_reduce(torch.ones(1, dtype=torch.int32), dist.ReduceOp.BAND),
-            "int16": lambda: dist.all_reduce(torch.ones(1, dtype=torch.int16)),
             "alike": lambda: dist.all_gather([torch.ones(2)] * self.size, torch.ones(3)),
-            "gloo": lambda: dist.send(torch.ones(1), (self.rank + 1) % self.size),
         }.items():
             with self.subTest(want), self.assertRaisesRegex(Exception, want):
                 call()

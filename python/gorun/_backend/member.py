@@ -1,0 +1,140 @@
+"""How a process group begins and ends, and what torch asks about it."""
+
+from __future__ import annotations
+
+import json
+import multiprocessing.util
+import os
+import secrets
+import sys
+import threading
+import weakref
+from datetime import timedelta
+from typing import Any
+
+import torch
+import torch.distributed as dist
+
+from gorun._backend import ctrl_c
+from gorun._backend.library import Group, refuse_forked
+from gorun._backend.line import Line
+from gorun._backend.messages import Mailbox
+
+_lines: dict[Group, Line] = {}  # of the groups that this process is in
+
+
+def _towards(store: Any) -> str:
+    """Returns HOST:PORT of a machine that all ranks reach. The route there decides where this rank listens."""
+    while hasattr(store, "underlying_store"):
+        store = store.underlying_store
+    host = os.environ.get("MASTER_ADDR") or str(getattr(store, "host", "127.0.0.1"))
+    return f"[{host.strip('[]')}]:1" if ":" in host else f"{host}:1"
+
+
+def _join(store: Any, rank: int, size: int, seconds: float) -> Group:
+    refuse_forked()
+    # A store may outlive a group and serve another of the same name, as torchrun's does.
+    prefix = f"gorun {store.add('gorun groups', 0)}"
+    if rank == 0:
+        store.set(f"{prefix} key", secrets.token_hex(32))
+    group = Group(rank, size, store.get(f"{prefix} key").decode(), _towards(store), seconds)
+    try:
+        store.set(f"{prefix} peer {rank}", json.dumps(group.peer))
+        peers = [json.loads(store.get(f"{prefix} peer {r}")) for r in range(size)]
+        if rank == 0:
+            store.add("gorun groups", 1)  # all ranks have read it, and none gets past join without this one
+        group.join(peers)
+    except BaseException:
+        group.close()
+        raise
+    return group
+
+
+def _interrupt() -> None:
+    for group, line in list(_lines.items()):
+        if line.busy():
+            group.abort(f"rank {group.rank} was interrupted by Ctrl-C")
+
+
+def _leave(group: Group, line: Line, mailbox: Mailbox, pid: int) -> None:
+    if os.getpid() != pid:
+        return
+    if threading.current_thread() in (line.thread, mailbox.thread):  # by a callback or the garbage collector
+        threading.Thread(target=_leave, args=(group, line, mailbox, pid), daemon=False).start()
+        return
+    error = sys.exc_info()[1] or getattr(sys, "last_value", None)
+    if error is not None and not (isinstance(error, SystemExit) and not error.code) and line.busy():
+        group.abort(f"rank {group.rank} ends with {error!r}")  # the others may never come
+    try:
+        line.end()
+    except BaseException as e:
+        group.abort(f"rank {group.rank} ends with {e!r}")
+        raise
+    finally:
+        with line.turn:
+            group.close()
+        mailbox.end()
+        del _lines[group]
+
+
+class Member(dist.ProcessGroup):  # type: ignore[misc]
+    """A process group without its operations."""
+
+    # torch 2 asks a group for the C++ backend of a device, and the backend for these. This group answers for both.
+    supports_coalescing = False
+    supports_splitting = False
+
+    def __init__(self, store: Any, rank: int, size: int, timeout: timedelta) -> None:
+        super().__init__(rank, size)
+        self._store, self._name, self._description = store, "", ""
+        self._group = _join(store, rank, size, timeout.total_seconds())
+        self._line = _lines[self._group] = Line()
+        self._mailbox = Mailbox(self._group)
+        # A process that just vanished at its end would look lost to ranks that are still in the last operation.
+        self._end = weakref.finalize(self, _leave, self._group, self._line, self._mailbox, os.getpid())
+        multiprocessing.util.Finalize(self, self._end, exitpriority=0)  # its forked processes skip atexit
+        ctrl_c.watch(_interrupt)
+
+    def shutdown(self) -> None:
+        """Leaves the group, after the collectives that were begun have ended."""
+        self._end()
+
+    def abort(self) -> None:
+        """Leaves the group at once. Operations fail on all ranks."""
+        self._group.abort(f"rank {self._group.rank} has aborted the process group")
+        self._end()
+
+    def set_timeout(self, timeout: timedelta) -> None:
+        self._group.set_timeout(timeout.total_seconds())
+
+    def getBackendName(self) -> str:
+        return "gorun"
+
+    name = _get_backend_name = getBackendName
+
+    def getGroupName(self) -> str:
+        return self._name
+
+    def setGroupName(self, name: str) -> None:
+        self._name = name
+
+    def getGroupDesc(self) -> str:
+        return self._description
+
+    def setGroupDesc(self, description: str) -> None:
+        self._description = description
+
+    # The same for Python's callers, because not every torch passes their calls on to a subclass.
+    group_name, group_desc = property(getGroupName), property(getGroupDesc)
+    _set_group_name, _set_group_desc = setGroupName, setGroupDesc
+
+    def get_group_store(self) -> Any:
+        return self._store
+
+    @property
+    def _device_types(self) -> list[torch.device]:
+        # While torch sets up a group that has devices, it attaches a flight recorder, which needs a C++ backend.
+        return [torch.device("cpu")] if self in dist.distributed_c10d._pg_map else []
+
+    def _get_backend(self, device: torch.device) -> Member:
+        return self

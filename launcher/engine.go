@@ -117,6 +117,7 @@ func (e *engine) supervise(ctx context.Context, j *job.Job) job.Verdict {
 // begin starts the first ranks of its job. It is called with mu held.
 func (e *engine) begin(j *job.Job, at time.Time) {
 	e.job, e.progress = j, journal.NewProgress(j.Started)
+	e.metrics.Begin(j.Started)
 	e.passes(at)
 	e.act(j.Begin(at), at)
 }
@@ -262,8 +263,28 @@ func (e *engine) isOver() bool {
 	}
 }
 
-// passes notes when the newest event was. It is called with mu held.
-func (e *engine) passes(at time.Time) { e.at, e.applied = at, e.clock.now() }
+const (
+	// drift is how much faster than another a host's clock may run: by one part in so many.
+	drift = 1000
+	// leap is how far the job's time may jump until the hosts' clocks are compared with it anew.
+	leap = 50 * time.Millisecond
+)
+
+// passes notes when the newest event was. An event that took long to be agreed on doesn't set the job's
+// time back: a follower gives way only as far as clocks drift. It is called with mu held.
+func (e *engine) passes(at time.Time) {
+	now, took := e.clock.now(), time.Duration(0)
+	if !e.at.IsZero() {
+		took = e.at.Add(now.Sub(e.applied)).Sub(at)
+		if !e.decides() {
+			took -= at.Sub(e.at) / drift
+		}
+	}
+	if took < -leap {
+		clear(e.clocks)
+	}
+	e.at, e.applied = at, now.Add(-max(took, 0))
+}
 
 // now is the job's time: that of the newest event, and what has passed since. Clocks of
 // different hosts don't agree.

@@ -153,3 +153,41 @@ func TestEngineEndsWhereTheLauncherCanNotGoOn(t *testing.T) {
 		t.Errorf("verdict %+v, cause %v", v, v.Cause)
 	}
 }
+
+// Keepers take long to agree on some events, and the follower's clock is a little fast.
+func TestTheJobsTimeIsNotSetBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		leader, follower, start := newEngine(), newEngine(), time.Now()
+		follower.share = func(job.Event) error { return nil }
+		leader.share = follower.share
+		leader.leads.Store(true)
+		slower := func(at time.Time) time.Time { return at.Add(-time.Hour - at.Sub(start)/10_000) }
+		for i := range 1000 {
+			at := leader.now()
+			<-time.After(time.Duration(i%2) * 350 * time.Millisecond)
+			leader.passes(at)
+			follower.passes(slower(at))
+			if off := time.Until(leader.now()); off != 0 {
+				t.Fatalf("event %d: the leader's time is %v off", i, off)
+			}
+			if off := follower.now().Sub(slower(time.Now())); off.Abs() > 2*time.Millisecond {
+				t.Fatalf("event %d: the follower's time is %v off", i, off)
+			}
+			<-time.After(time.Second)
+		}
+	})
+}
+
+// A keeper hears a rank while it catches up on events of a minute ago.
+func TestClocksAreComparedAnewAfterCatchingUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e, now := newEngine(), time.Now()
+		want := float64(now.Unix())
+		e.passes(now.Add(-time.Minute))
+		e.clocks.Job("h", want, e.now())
+		e.passes(now)
+		if got := e.clocks.Job("h", want, e.now()); got != want {
+			t.Errorf("a step's time is %g s off", got-want)
+		}
+	})
+}

@@ -1,6 +1,7 @@
 package launcher
 
 import (
+	"cmp"
 	"maps"
 	"time"
 
@@ -44,7 +45,7 @@ func (e *engine) explain(ev job.Event) job.Event {
 func (e *engine) reported(r control.Report) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.job == nil {
+	if e.job == nil || e.stale {
 		return false
 	}
 	e.report(r)
@@ -82,9 +83,7 @@ func (e *engine) report(r control.Report) {
 	if r.Size < 1 || r.Step < 0 {
 		return
 	}
-	if !e.stale {
-		r.T = e.clocks.Job(r.Member, r.T, e.shown(e.time()))
-	}
+	r.T = e.clocks.Job(cmp.Or(e.job.HostOfMember(r.Member), r.Member), r.T, e.shown(e.time()))
 	e.paces.Hear(r)
 	e.completed(e.reports.Add(r))
 }

@@ -78,6 +78,7 @@ type keeperAddr struct {
 	Host                             string // its name: the host's, and more where it isn't the first there
 	Addr                             string
 	Broker, Brokers, Replica, Gossip int // ports
+	PID                              int
 }
 
 func (a keeperAddr) at(port int) string { return net.JoinHostPort(a.Addr, fmt.Sprint(port)) }
@@ -150,7 +151,7 @@ func (a JobAgent) keep(l agentConfig) error {
 	if err != nil {
 		return err
 	}
-	at := keeperAddr{Host: l.known(), Addr: addr, Broker: brokers[0], Brokers: brokers[1], Replica: ear.Addr().(*net.TCPAddr).Port}
+	at := keeperAddr{Host: l.known(), Addr: addr, PID: os.Getpid(), Broker: brokers[0], Brokers: brokers[1], Replica: ear.Addr().(*net.TCPAddr).Port}
 	_, _ = fmt.Sscan(gossip, &at.Gossip) // it is a number
 	spec, err := a.spec(l, secret, at, folder)
 	held()
@@ -347,7 +348,6 @@ func (k *keeper) attend(ctx context.Context, a JobAgent, hosts *membership.Membe
 	for {
 		select {
 		case lead := <-turns:
-			k.write(lead)
 			if lead {
 				k.succeed(ctx)
 			}

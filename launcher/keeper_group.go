@@ -91,6 +91,7 @@ func (k *keeper) follow(ctx context.Context, turns chan<- bool) {
 		if err != nil {
 			return // the keeper ends
 		}
+		k.write(true) // before any record, because the first to lead empties the file
 		k.leads.Store(true)
 		_ = k.hub.Turn() // else who waits asks again after its bound
 		if !tell(true) {
@@ -102,6 +103,7 @@ func (k *keeper) follow(ctx context.Context, turns chan<- bool) {
 			return
 		}
 		k.leads.Store(false)
+		k.write(false)
 		if !tell(false) {
 			return
 		}
@@ -229,6 +231,22 @@ func (k *keeper) keepers() control.Keepers {
 			all.Hosts = append(all.Hosts, hostOfKeeper(name))
 		}
 		slices.Sort(all.Hosts)
+		all.PIDs = k.pids()
 	}
 	return all
+}
+
+// pids are the processes of the keepers that vote and aren't known to be gone, unless one is being replaced.
+func (k *keeper) pids() map[string]int {
+	if !k.changing.TryLock() {
+		return nil
+	}
+	defer k.changing.Unlock()
+	pids, members := map[string]int{}, k.group.Load().Members()
+	for _, o := range *k.present.Load() {
+		if _, votes := members[o.Host]; votes {
+			pids[hostOfKeeper(o.Host)] = o.PID
+		}
+	}
+	return pids
 }

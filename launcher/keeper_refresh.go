@@ -94,6 +94,7 @@ func (k *keeper) startKeeper(ctx context.Context, there []string, again map[stri
 		if host := hostOfKeeper(o.Host); slices.Contains(there, host) && !kept[host] {
 			kept[host] = true
 			missing--
+			delete(again, host) // its next restart is no failure
 		}
 	}
 	for _, host := range there {

@@ -35,7 +35,11 @@ func (l *launch) open(e *engine, b *broker, folder string, role func() control.R
 		return nil, err
 	}
 	store := rendezvous.NewMemory()
-	if d.hub, err = control.NewSharedHub(d.nc, l.job, store, workerEvents{ranks}, role); err != nil {
+	var handler control.Handler = workerEvents{ranks}
+	if e.share != nil {
+		handler = keptEvents{workerEvents{ranks}, e}
+	}
+	if d.hub, err = control.NewSharedHub(d.nc, l.job, store, handler, role); err != nil {
 		return nil, err
 	}
 	d.server, err = journal.NewServer(outputIn(folder), l.job, l.out, l.Grace, people, e.mayResize, e.mayDrain)

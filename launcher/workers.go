@@ -38,3 +38,19 @@ func (v workerEvents) Current() error { return v.tell(job.Tick{}) }
 func (v workerEvents) Said(member, line string) error {
 	return v.tell(job.Said{Member: member, Line: line})
 }
+
+// keptEvents is workerEvents for one of several engines: a control.Recorder.
+type keptEvents struct {
+	workerEvents
+	e *engine
+}
+
+// Recorded tells ranks which reports another keeper may still need.
+func (v keptEvents) Recorded() (written control.Receipt, ready bool) {
+	v.e.mu.Lock()
+	defer v.e.mu.Unlock()
+	if v.e.job == nil || v.e.stale {
+		return written, false
+	}
+	return v.e.metrics.Receipt(), true
+}

@@ -112,6 +112,11 @@ func (c *Client) attempt(ctx context.Context, subject string, body []byte, withi
 
 // once sends a request, and returns the message that answers it.
 func (c *Client) once(ctx context.Context, subject string, body []byte, within time.Duration) (*nats.Msg, error) {
+	return c.exchange(ctx, &nats.Msg{Subject: c.prefix + subject, Data: body}, within)
+}
+
+// exchange waits for the answer to m as long as it can come: on this connection, and in this hub's turn.
+func (c *Client) exchange(ctx context.Context, m *nats.Msg, within time.Duration) (*nats.Msg, error) {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	stop := context.AfterFunc(c.link.current(), cancel)
@@ -125,7 +130,7 @@ func (c *Client) once(ctx context.Context, subject string, body []byte, within t
 		case <-answered:
 		}
 	}(c.turned.over())
-	return c.nc.RequestWithContext(ctx, c.prefix+subject, body)
+	return c.nc.RequestMsgWithContext(ctx, m)
 }
 
 // pauseUnlessUp waits a little before the next attempt, or until the link comes up again.

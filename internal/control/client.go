@@ -75,7 +75,7 @@ func dial(ctx context.Context, e Env, secret [SecretBytes]byte, lease time.Durat
 		c.link.close()
 		return nil, err
 	}
-	c.reports = newReporter(c.nc, p+subjectReport)
+	c.reports = newReporter(c.link.life, c.sendReports)
 	c.joined.Go(c.reports.run)
 	if err := c.listen(ctx); err != nil {
 		return nil, errors.Join(err, c.Close())
@@ -161,6 +161,11 @@ func (c *Client) listen(ctx context.Context) error {
 	}
 	if _, err := c.nc.Subscribe(c.prefix+subjectTurn, func(*nats.Msg) { c.turned.next() }); err != nil {
 		return fmt.Errorf("control: listening for turns: %w", err)
+	}
+	for _, subject := range []string{subjectTurn, subjectAgain + c.from} {
+		if _, err := c.nc.ChanSubscribe(c.prefix+subject, c.reports.again); err != nil {
+			return fmt.Errorf("control: listening for hubs that miss reports: %w", err)
+		}
 	}
 	o, err := c.order(ctx)
 	if err != nil {
@@ -251,7 +256,7 @@ func (c *Client) Commit(ctx context.Context, prev uint64, next rendezvous.Genera
 }
 
 // Report tells of a completed step. It never blocks: where the control plane is away or
-// slow, reports are dropped.
+// slow, reports wait, and are dropped only when thousands do.
 func (c *Client) Report(r Report) error {
 	if c.link.life.Err() != nil {
 		return c.link.err()
@@ -311,8 +316,8 @@ func (c *Client) close() error {
 	ctx, cancel := awake.WithTimeoutCause(context.Background(), closeWithin, context.DeadlineExceeded)
 	defer cancel()
 	var err error
-	if c.nc.IsConnected() {
-		if err = c.reports.drain(ctx); err == nil {
+	if c.nc.IsConnected() || strings.Contains(c.env.Broker, ",") && c.link.life.Err() == nil { // another broker may take them
+		if err = c.reports.drain(ctx); err == nil && c.nc.IsConnected() {
 			flushing, over := context.WithTimeout(ctx, time.Hour) // the library wants to know a deadline
 			err = c.nc.FlushWithContext(flushing)
 			over()
@@ -320,7 +325,6 @@ func (c *Client) close() error {
 	}
 	c.link.close()
 	c.nc.Close()
-	c.reports.stop()
 	c.joined.Wait()
 	if err != nil {
 		return fmt.Errorf("control: closing: %w", err)

@@ -134,7 +134,7 @@ func TestClientSurvivesARestartOfTheBroker(t *testing.T) {
 		result <- seen{g, err}
 	}()
 	j.stop()
-	// While the broker is away: reports are dropped, letters wait, commands are kept.
+	// While the broker is away: reports and letters wait, commands are kept.
 	if err := c.Report(Report{Step: 1}); err != nil {
 		t.Errorf("report while the broker is away: %v", err)
 	}
@@ -150,6 +150,9 @@ func TestClientSurvivesARestartOfTheBroker(t *testing.T) {
 		t.Error(err)
 	}
 	t.Logf("letter acknowledged %v after the broker's restart", time.Since(restarted))
+	if n := len(j.log.reports); n != 1 {
+		t.Errorf("%d reports arrived before the letter, want 1", n)
+	}
 	if line := <-j.log.lines; line != "m0: still here" {
 		t.Errorf("the line arrived as %q", line)
 	}
@@ -281,7 +284,8 @@ func TestCloseFlushes(t *testing.T) {
 // Steps that fill messages are told without the pauses in which fewer are gathered.
 func TestShortStepsAreAllTold(t *testing.T) {
 	j := startJob(t)
-	p := newReporter(j.connect(), "gorun.j1."+subjectReport)
+	life, stop := context.WithCancel(t.Context())
+	p := newReporter(life, j.dial("m0").sendReports)
 	p.pace = time.Hour
 	for step := range maxReports {
 		p.add(Report{Step: step})
@@ -289,7 +293,7 @@ func TestShortStepsAreAllTold(t *testing.T) {
 	var ended sync.WaitGroup
 	ended.Go(p.run)
 	defer ended.Wait()
-	defer p.stop()
+	defer stop()
 	for step := range maxReports {
 		select {
 		case r := <-j.log.reports:
@@ -393,7 +397,7 @@ func TestLongTextsAreCut(t *testing.T) {
 }
 
 func TestReportAllocatesNothing(t *testing.T) {
-	p := newReporter(nil, "") // nobody sends: the queue fills, then reports are dropped
+	p := newReporter(t.Context(), nil) // nobody sends: the queue fills, then reports are dropped
 	r := Report{Member: "m0", Step: 3, Loss: 0.5}
 	if n := testing.AllocsPerRun(1000, func() { p.add(r) }); n > 0 {
 		t.Errorf("a report allocates %.1f times", n)

@@ -56,8 +56,9 @@ type Hub struct {
 	joined   sync.WaitGroup
 	watchers chan struct{} // one token a watch that is held
 
-	heard heard // used by the loop of subjectUp only
-	long  longAnswers
+	heard   heard             // used by the loop of subjectUp only
+	reports map[string]uint64 // so is this: the number of each sender's next report
+	long    longAnswers
 
 	mu   sync.Mutex
 	subs []*nats.Subscription
@@ -92,6 +93,7 @@ func NewSharedHub(nc *nats.Conn, job string, store rendezvous.Store, h Handler, 
 		nc: nc, prefix: p, store: store, handler: h, role: role, poll: pollFor,
 		watchers: make(chan struct{}, maxWatchers),
 		heard:    make(heard),
+		reports:  map[string]uint64{},
 		long:     longAnswers{subject: subjectLong + nuid.Next(), held: map[string]longAnswer{}},
 	}
 	hub.ctx, hub.cancel = context.WithCancel(context.Background())
@@ -206,23 +208,6 @@ func (h *Hub) current(m *nats.Msg) {
 		r.Generation = &g
 	}
 	h.answer(m, r)
-}
-
-// reported takes reports, of one rank and in order. What is malformed is lost, with what follows it.
-// Of several hubs one says that more may come.
-func (h *Hub) reported(m *nats.Msg) {
-	member := ""
-	for row := m.Data; len(row) > 0; {
-		r, rest, ok := cutReport(row, member)
-		if !ok {
-			break
-		}
-		h.handler.Reported(r)
-		member, row = r.Member, rest
-	}
-	if role := h.role(); m.Reply != "" && (role == Leads || role == Leaderless) {
-		_ = m.Respond(nil) // its sender doesn't wait for long
-	}
 }
 
 // heard is the number of the last letter by sender.

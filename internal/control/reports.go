@@ -83,9 +83,20 @@ func cutReport(row []byte, former string) (r Report, rest []byte, ok bool) {
 	row = row[1:]
 	for _, to := range floats {
 		*to = math.Float64frombits(binary.LittleEndian.Uint64(row))
-		if row = row[8:]; math.IsNaN(*to) || math.IsInf(*to, 0) {
-			return r, nil, false
-		}
+		row = row[8:]
+	}
+	if !r.finite() {
+		return r, nil, false
 	}
 	return r, row, true
+}
+
+// finite says whether JSON can say all numbers of r.
+func (r *Report) finite() bool {
+	for _, x := range r.floats() {
+		if math.IsNaN(*x) || math.IsInf(*x, 0) {
+			return false
+		}
+	}
+	return true
 }

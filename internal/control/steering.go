@@ -49,6 +49,8 @@ type Keepers struct {
 	Hosts  []string `json:"hosts"`
 	Leader string   `json:"leader"` // "" while there is none
 	End    *End     `json:"end,omitempty"`
+	// PIDs are the keepers' processes by host. There are none while the keeper that answers replaces one.
+	PIDs map[string]int `json:"pids,omitempty"`
 }
 
 // End is how a job has ended.

@@ -13,7 +13,7 @@ import (
 // The subjects of a job, after "gorun.JOB.":
 //
 //	up.register up.fail up.finish up.saved up.say   a letter, answered when it was handled
-//	up.report                                       Reports of a rank in a row; answered when they were taken
+//	up.report                                       Reports of a rank in a row; answered with a Receipt
 //	up.pulse                                        a Pulse, not answered
 //	up.current                                      asks for the generation that counts, of who leads
 //	news                                            a letter of a host's agent
@@ -32,6 +32,7 @@ import (
 //	leave    the name of a follower that asks no more; not answered
 //	orders   a host and the last order its agent has; answered with later ones, or with none yet
 //	file     a digest and an offset; answered with bytes
+//	again.ID asks a rank for all reports that it keeps
 //	long.HUB the same, of an answer that is longer than a message and stays with that hub
 const (
 	subjectRegister = "up.register"
@@ -62,6 +63,7 @@ const (
 	subjectOrders   = "orders"
 	subjectFile     = "file"
 	subjectNews     = "news"
+	subjectAgain    = "again."
 	subjectLong     = "long."
 )
 

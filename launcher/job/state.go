@@ -62,6 +62,14 @@ func (j *Job) HostOf(agent string) string {
 	return ""
 }
 
+// HostOfMember is the host of a candidate; "" where the job has none.
+func (j *Job) HostOfMember(member string) string {
+	if c := j.members[member]; c != nil {
+		return c.host
+	}
+	return ""
+}
+
 // Hear notes for people how far a rank is, on which nothing is decided, and says whether something
 // is to be decided on it.
 func (j *Job) Hear(r control.Report) (decides bool) {

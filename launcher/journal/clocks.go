@@ -9,7 +9,7 @@ const (
 	trusted = 30.0
 )
 
-// Clocks is how far the clocks of ranks are behind the job's, by member. What a report takes to come counts
+// Clocks is how far the clocks of hosts are behind the job's, by name. What a report takes to come counts
 // too: the least of it in a while.
 type Clocks map[string]*lag
 
@@ -18,18 +18,18 @@ type lag struct {
 	since         float64
 }
 
-// Job is when something was by the job's clock, that was at t by a rank's. It is told at now.
-func (c Clocks) Job(member string, t float64, now time.Time) float64 {
+// Job is when something was by the job's clock, that was at t by a host's. It is told at now.
+func (c Clocks) Job(host string, t float64, now time.Time) float64 {
 	at := unixSeconds(now)
 	behind := at - t
-	l := c[member]
+	l := c[host]
 	switch {
 	case l == nil:
-		if len(c) >= maxOpen { // of ranks that are no more
+		if len(c) >= maxOpen { // of hosts that are no more
 			clear(c)
 		}
 		l = &lag{least: behind, before: behind, since: at}
-		c[member] = l
+		c[host] = l
 	case at-l.since > trusted:
 		*l = lag{least: behind, before: l.least, since: at}
 	}

@@ -78,7 +78,8 @@ func NewStepReports() *StepReports { return &StepReports{open: map[StepID]*stepR
 
 // Add takes one rank's report and returns the steps that it closes, in order. A step is
 // closed when all ranks of its generation have reported it. Since the reports of a rank
-// arrive in order, what older steps and generations still miss then will not come any more.
+// arrive in order, what older steps and generations still miss then will not come any more,
+// unless all ranks that did a step have left: that step is waited for.
 func (l *StepReports) Add(r control.Report) []Metrics {
 	id := StepOf(r)
 	if id.Compare(l.last) <= 0 {
@@ -106,7 +107,7 @@ func (l *StepReports) Add(r control.Report) []Metrics {
 	}
 	t.m.last = r
 	switch {
-	case len(t.members) >= r.Size:
+	case len(t.members) >= r.Size && !l.awaits(t):
 		return l.closeUpTo(id)
 	case len(l.open) > maxOpen:
 		oldest := id
@@ -118,6 +119,30 @@ func (l *StepReports) Add(r control.Report) []Metrics {
 		return l.closeUpTo(oldest)
 	}
 	return nil
+}
+
+// lateSeconds is how long the reports of a rank that has left may take: it may have to find another broker.
+const lateSeconds = 3
+
+// awaits says whether a step before t's generation is unheard of, and its reports may still come.
+func (l *StepReports) awaits(t *stepReport) bool {
+	if l.last == (StepID{}) || t.id.generation == l.last.generation {
+		return false
+	}
+	first, before := t, map[int]bool{}
+	for id, o := range l.open {
+		switch {
+		case id.generation < t.id.generation:
+			before[id.step] = true
+		case id.Compare(first.id) < 0:
+			first = o
+		}
+	}
+	step := l.last.step + 1
+	for before[step] {
+		step++
+	}
+	return step < first.id.step && t.m.T-first.m.T < lateSeconds
 }
 
 // Rest closes everything: no more reports will come.

@@ -1,17 +1,14 @@
 package journal
 
 import (
-	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
 	"os"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
@@ -35,6 +32,7 @@ type MetricsFile struct {
 	over   chan struct{}  // closed when the newest writer has ended
 	told   bool           // that steps are missing
 	held   []Metrics
+	began  float64 // the job, in Unix seconds
 }
 
 // OpenMetrics empties the file, or goes on with it.
@@ -44,7 +42,7 @@ func OpenMetrics(path string, goOn bool) (*MetricsFile, error) {
 		return nil, err
 	}
 	w := newMetricsWriter()
-	go w.run(func() (*os.File, StepID, error) { return f, StepID{}, nil })
+	go w.run(func() (metricsTail, error) { return metricsTail{f: f}, nil })
 	return &MetricsFile{writer: w}, nil
 }
 
@@ -61,23 +59,41 @@ func (m *MetricsFile) Take(path string, anew bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	w, before := newMetricsWriter(), m.over
-	_ = w.add(m.held) // that few have room
+	_ = w.add(m.held, m.began) // that few have room
 	m.writer, m.over, m.told, m.held = w, w.ended, false, nil
-	go w.run(func() (f *os.File, last StepID, err error) {
+	go w.run(func() (metricsTail, error) {
 		if before != nil {
 			<-before // it may just be writing what was held
 		}
-		torn := false
-		if !anew {
-			if last, torn, err = lastStep(path); err != nil {
-				return nil, last, err
-			}
-		}
-		if f, err = openLines(path, !anew); err == nil && torn {
-			_, err = f.WriteString("\n")
-		}
-		return f, last, err
+		f, err := openLines(path, !anew)
+		return metricsTail{f: f, shared: true}, err
 	})
+}
+
+// Begin says when the job began: older lines in the file are another job's.
+func (m *MetricsFile) Begin(at time.Time) {
+	if m == nil {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.began = unixSeconds(at)
+}
+
+// Receipt tells ranks which reports to keep, because their steps are not in the file yet.
+func (m *MetricsFile) Receipt() control.Receipt {
+	if m == nil {
+		return control.Receipt{}
+	}
+	m.mu.Lock()
+	w := m.writer
+	m.mu.Unlock()
+	if w == nil {
+		return control.Receipt{Keep: true}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return control.Receipt{Keep: w.err == nil, Generation: w.written.generation, Step: w.written.step}
 }
 
 // Yield leaves the writing to another, with what is not written yet.
@@ -127,7 +143,7 @@ func (m *MetricsFile) Write(steps []Metrics) error {
 		m.hold(steps)
 		return nil
 	}
-	err := m.writer.add(steps)
+	err := m.writer.add(steps, m.began)
 	if err == nil || m.told {
 		return nil
 	}
@@ -168,6 +184,8 @@ type metricsWriter struct {
 	changed *sync.Cond
 	steps   []Metrics // that are not written, those that just are being included
 	missing int       // steps between those that were added
+	written StepID    // the newest in the file
+	began   float64
 	err     error
 	stopped bool
 	ended   chan struct{} // closed when run returns
@@ -179,7 +197,7 @@ func newMetricsWriter() *metricsWriter {
 	return w
 }
 
-func (w *metricsWriter) add(steps []Metrics) error {
+func (w *metricsWriter) add(steps []Metrics, began float64) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
@@ -188,16 +206,15 @@ func (w *metricsWriter) add(steps []Metrics) error {
 	case len(w.steps)+len(steps) > maxUnwritten:
 		return errUnwritten
 	}
-	w.steps = append(w.steps, steps...)
+	w.steps, w.began = append(w.steps, steps...), began
 	w.changed.Broadcast()
 	return nil
 }
 
-// run opens the file, whose last step may be known already, and writes until stop.
-func (w *metricsWriter) run(open func() (*os.File, StepID, error)) {
+// run opens the file, and writes until stop.
+func (w *metricsWriter) run(open func() (metricsTail, error)) {
 	defer close(w.ended)
-	f, last, err := open()
-	before := last
+	tail, err := open()
 	for {
 		w.mu.Lock()
 		if w.err = err; err != nil {
@@ -207,36 +224,17 @@ func (w *metricsWriter) run(open func() (*os.File, StepID, error)) {
 			w.changed.Broadcast() // to who waits for all to be written
 			w.changed.Wait()
 		}
-		steps, stopped := w.steps, w.stopped
+		steps, began, stopped := w.steps, w.began, w.stopped
 		w.mu.Unlock()
 		if stopped {
-			if f != nil {
-				_ = f.Close() // all of it was written, or is another's to write
+			if tail.f != nil {
+				_ = tail.f.Close() // all of it was written, or is another's to write
 			}
 			return
 		}
-		var lines []byte
-		missing := 0
-		for _, m := range steps {
-			id := StepID{m.Generation, m.Step}
-			if id.Compare(last) <= 0 {
-				continue
-			}
-			if before != (StepID{}) {
-				missing += max(id.step-before.step-1, 0)
-			}
-			before = id
-			var line []byte
-			if line, err = m.line(); err != nil {
-				break
-			}
-			lines = append(lines, line...)
-		}
-		if err == nil {
-			_, err = f.Write(lines)
-		}
+		err = tail.append(steps, began)
 		w.mu.Lock()
-		w.missing += missing
+		w.missing, w.written, w.err = tail.missing, tail.last, err
 		w.steps = slices.Delete(w.steps, 0, min(len(steps), len(w.steps)))
 		w.mu.Unlock()
 	}
@@ -274,32 +272,4 @@ func (w *metricsWriter) stop() []Metrics {
 	w.steps, w.stopped = nil, true
 	w.changed.Broadcast()
 	return steps
-}
-
-// lastStep is the step of a file's last whole line, none where there is no file yet, and
-// whether less than a line follows it.
-func lastStep(path string) (last StepID, torn bool, err error) {
-	f, err := os.Open(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return last, false, nil
-	}
-	if err != nil {
-		return last, false, err
-	}
-	defer func() { _ = f.Close() }() // only read from
-	size, err := f.Seek(0, io.SeekEnd)
-	if err != nil {
-		return last, false, err
-	}
-	data := make([]byte, min(size, 4096)) // a line takes some 200 bytes
-	if _, err := f.ReadAt(data, size-int64(len(data))); err != nil && !errors.Is(err, io.EOF) {
-		return last, false, err
-	}
-	for line := range bytes.Lines(data) {
-		var m Metrics
-		if bytes.HasSuffix(line, []byte("\n")) && json.Unmarshal(line, &m) == nil {
-			last = StepID{m.Generation, m.Step}
-		}
-	}
-	return last, len(data) > 0 && data[len(data)-1] != '\n', nil
 }

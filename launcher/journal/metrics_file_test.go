@@ -52,7 +52,7 @@ func TestTooManyStepsForAReader(t *testing.T) {
 		t.Fatal(err)
 	}
 	w := newMetricsWriter()
-	go w.run(func() (*os.File, StepID, error) { return write, StepID{}, nil })
+	go w.run(func() (metricsTail, error) { return metricsTail{f: write}, nil })
 	m := &MetricsFile{writer: w}
 	errs := 0
 	for step := 1; step <= 3*maxUnwritten/100; step++ {

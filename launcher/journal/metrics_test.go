@@ -194,3 +194,15 @@ func TestKeepersWriteMetricsInTurn(t *testing.T) {
 	<-a.over
 	<-b.over // or it opens the file while its folder is removed
 }
+
+// The only rank has moved, and the reports of its last steps come after its successor's, or never.
+func TestStepsOfARankThatHasLeftAreWaitedFor(t *testing.T) {
+	l := NewStepReports()
+	var got []Metrics
+	for _, id := range []StepID{{1, 1}, {2, 3}, {1, 2}, {2, 4}, {3, 6}, {3, 7}, {3, 8}, {3, 9}, {3, 10}} { // a step a second
+		got = append(got, l.Add(Reported(id.generation, 1, int(id.generation), id.step))...)
+	}
+	if want := []StepID{{1, 1}, {1, 2}, {2, 3}, {2, 4}, {3, 6}, {3, 7}, {3, 8}, {3, 9}, {3, 10}}; !slices.Equal(ids(got), want) {
+		t.Errorf("closed %v, want %v", ids(got), want)
+	}
+}

@@ -33,6 +33,7 @@ type candidate struct {
 	end        Ending
 	tail       Tail
 	stalled    string    // why it is taken for hung
+	stalledIn  uint64    // and in which generation: it may be part of later ones until it has ended
 	late       bool      // it has kept others waiting for long, which has been told
 	killAt     time.Time // when it is killed, if it has not ended; zero for never
 	slow       bool      // it works much longer than others, which has been told

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -300,7 +301,7 @@ func (j *Job) replace(c *candidate, now time.Time) {
 		return
 	}
 	if !j.dispensable(c) && c.ownFault() {
-		if n := j.repeated.fails(c.generation, j.slots[c.slot].started, j.steps, now); n >= mostAgain {
+		if n := j.repeated.fails(cmp.Or(c.stalledIn, c.generation), j.slots[c.slot].started, j.steps, now); n >= mostAgain {
 			cause, status := causeOf(c, j.steps)
 			cause.Times = n
 			j.fail(cause, status, now)

@@ -136,3 +136,19 @@ func TestWhatFailsAtOneStepIsNotStartedForEver(t *testing.T) {
 		}
 	})
 }
+
+// They end one by one, and the job goes on without each in a new generation.
+func TestRanksThatHangTogetherFailOnce(t *testing.T) {
+	p := newPlay(t, func(r *Rules) { r.NP, r.Spares, r.Restarts = 4, 3, 100 })
+	p.register("0.1", "1.1", "2.1", "3.1", "4.1", "5.1", "6.1").tell(step("0.1", 1, 7))
+	hung := []string{"1.1", "2.1", "3.1"}
+	for _, m := range hung {
+		p.tell(Stalled{member: m, why: "is silent", silent: true})
+	}
+	for _, m := range hung {
+		p.exit(m, killed)
+	}
+	if p.job.cause != nil || p.job.gen.ID != 4 {
+		t.Errorf("generation %d, cause %v: want it to go on in generation 4", p.job.gen.ID, p.job.cause)
+	}
+}

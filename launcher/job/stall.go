@@ -86,6 +86,9 @@ func (s *Stalls) Find(j *Job, now time.Time) []Event {
 			}
 		}
 	}
+	if left := s.lingering(j, now); len(left) > 0 {
+		return left
+	}
 	var silent []hanging
 	var busy, late hanging
 	for _, m := range j.gen.Members {
@@ -94,7 +97,7 @@ func (s *Stalls) Find(j *Job, now time.Time) []Event {
 		kept := min(h.pulse.For()+quiet, waited)
 		switch {
 		case quiet >= s.limit*8/10: // it is to be named within the limit
-			silent = append(silent, hanging{Stalled{m.ID, fmt.Sprintf("gave no sign of life for %v (is it stopped?)", round(quiet)), true, false}, quiet})
+			silent = append(silent, hanging{Stalled{m.ID, silentFor(quiet), true, false}, quiet})
 		case h.pulse.Doing == control.Works && kept >= control.StallWorks*s.limit, h.pulse.Doing == control.Saves && kept >= stallSaves*s.limit:
 			if kept > busy.since {
 				busy = hanging{Stalled{m.ID, keeps("kept", kept, h.pulse.Doing), false, false}, kept}
@@ -112,6 +115,35 @@ func (s *Stalls) Find(j *Job, now time.Time) []Event {
 		return []Event{late.Stalled}
 	}
 	return nil
+}
+
+// lingering finds ranks that the job has released, and that neither end nor give a sign of life. The others
+// may wait for one in their last common step. Else it has longer, because it may finish a checkpoint in silence.
+func (s *Stalls) lingering(j *Job, now time.Time) (all []Event) {
+	for _, c := range j.candidates() {
+		if !c.departs() || c.stalled != "" {
+			continue
+		}
+		limit := stallSaves * s.limit
+		for _, m := range j.gen.Members {
+			if p := s.heard[m.ID].pulse; p.Generation > 0 && p.Generation <= c.generation && p.Doing == control.Waits && p.For() >= s.limit/2 {
+				limit = s.limit
+			}
+		}
+		if h, known := s.heard[c.member]; !known {
+			s.heard[c.member] = heartbeat{at: now, assumed: true}
+		} else if quiet := now.Sub(h.at); quiet >= limit {
+			all = append(all, Stalled{c.member, silentFor(quiet), true, false})
+		}
+	}
+	return all
+}
+
+// departs says whether a candidate was a rank, is released, and has not ended yet.
+func (c *candidate) departs() bool { return c != nil && c.released && !c.exited && c.generation > 0 }
+
+func silentFor(d time.Duration) string {
+	return fmt.Sprintf("gave no sign of life for %v (is it stopped?)", round(d))
 }
 
 // Explain says of a rank that could not connect for whom it has waited: one that lives, and
@@ -162,14 +194,14 @@ func (s *Stalls) sparing(j *Job, silent []hanging) (all []Event) {
 	return all
 }
 
-// forget leaves out who is in the newest generation no more.
+// forget leaves out who is in the newest generation no more, unless it has yet to end.
 func (s *Stalls) forget(j *Job) {
 	if s.gen == j.gen.ID {
 		return
 	}
 	s.gen = j.gen.ID
 	maps.DeleteFunc(s.heard, func(member string, _ heartbeat) bool {
-		return !slices.ContainsFunc(j.gen.Members, func(m rendezvous.Member) bool { return m.ID == member })
+		return !j.members[member].departs() && !slices.ContainsFunc(j.gen.Members, func(m rendezvous.Member) bool { return m.ID == member })
 	})
 }
 
@@ -186,6 +218,10 @@ func round(d time.Duration) time.Duration {
 // another's fault.
 func (j *Job) stall(e Stalled, now time.Time) {
 	c := j.members[e.member]
+	if c.departs() && e.silent && c.stalled == "" {
+		c.stalled, c.killAt = e.why, now
+		return
+	}
 	if c == nil || c.exited || c.released || c.stalled != "" || c.generation != j.gen.ID || j.phase != training {
 		return
 	}
@@ -197,7 +233,7 @@ func (j *Job) stall(e Stalled, now time.Time) {
 		}
 		return
 	}
-	c.stalled, c.killAt = e.why, now
+	c.stalled, c.stalledIn, c.killAt = e.why, c.generation, now
 	j.outage.begin(j.gen.ID, now)
 	if !e.silent {
 		cause, _ := causeOf(c, j.steps)

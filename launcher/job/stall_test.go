@@ -167,3 +167,29 @@ func TestALateRankIsNamed(t *testing.T) {
 	p.tell(late).want("note rank 1 (host h, pid 4712) keeps others waiting for 4s (it is in its own code): all ranks write down where they are, in /f", "command stop=false checkpoint=false")
 	p.tell(late).want()
 }
+
+// Two ranks are released: one is stopped, the other still writes a file.
+func TestAReleasedRankThatIsSilentIsKilled(t *testing.T) {
+	for _, waits := range []bool{true, false} { // the rank that stays, for the stopped one
+		p, s := started(t, nil), NewStalls(time.Second)
+		p.tell(step("0.1", 1, 7), ResizeAsked{NP: 1, By: "ann"})
+		began, want := p.now, time.Second
+		if !waits {
+			p.tell(step("0.1", 2, 8))
+			want *= stallSaves
+		}
+		for p.did = nil; len(p.did) == 0 && p.now.Sub(began) < time.Hour; p.wait(100 * time.Millisecond) {
+			stays := control.Pulse{Member: "0.1", Generation: 2, Doing: control.Waits}
+			if waits {
+				stays.Generation, stays.ForMS = 1, float64(p.now.Sub(began).Milliseconds())
+			}
+			s.Hear(stays, p.now)
+			s.Hear(control.Pulse{Member: "1.1", Doing: control.Saves}, p.now)
+			p.tell(s.Find(p.job, p.now)...)
+		}
+		p.want("SIGKILL 2.1").exit("2.1", killed).want()
+		if took := p.now.Sub(began) - 100*time.Millisecond; took != want {
+			t.Errorf("it was killed after %v, want %v", took, want)
+		}
+	}
+}

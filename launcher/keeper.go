@@ -53,6 +53,7 @@ type keeper struct {
 	told    bool              // metrics and verdict are written, and nobody's any more
 	ended   time.Time         // when the job has, by its own clock
 	seq     uint64            // of the newest record
+	sighted map[string]bool   // keepers that gossip has told of
 	gone    map[string]string // hosts that gossip takes for dead, and why
 }
 
@@ -159,7 +160,8 @@ func (a JobAgent) keep(l agentConfig) error {
 		return err
 	}
 	k := &keeper{
-		engine: newEngine(), spec: spec, self: l.known(), entered: l.Agent == "", hello: map[string]control.AgentHello{}, gone: map[string]string{},
+		engine: newEngine(), spec: spec, self: l.known(), entered: l.Agent == "", hello: map[string]control.AgentHello{},
+		gone: map[string]string{}, sighted: map[string]bool{},
 	}
 	k.stale = !k.entered
 	return k.run(a, l, secret, at, ear, hosts, folder)

@@ -134,6 +134,9 @@ func (k *keeper) sight(ctx context.Context, h membership.Sighting) {
 		why = agentLeft
 	}
 	k.mu.Lock()
+	if name, keeps := strings.CutPrefix(h.Host, keeperPrefix); keeps {
+		k.sighted[name] = true
+	}
 	if why != "" {
 		k.gone[h.Host] = why
 	} else {

@@ -3,6 +3,7 @@ package launcher
 import (
 	"context"
 	"encoding/json"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -38,12 +39,36 @@ func (k *keeper) refresh(ctx context.Context, letter agentConfig) {
 			continue
 		}
 		asked = time.Now()
+		k.missUnsighted(ctx)
 		within, cancel := context.WithTimeout(ctx, changeWithin)
 		if there, err := k.l.Reach.Roster(within); err == nil { // else there is another time
 			k.renew(within, there)
 			k.startKeeper(within, there, again, letter)
 		}
 		cancel()
+	}
+}
+
+// missUnsighted takes keepers for gone that gossip has never told of and that don't listen. Gossip can't
+// miss one that died between its hello and its joining, or before this one joined.
+func (k *keeper) missUnsighted(ctx context.Context) {
+	for _, o := range *k.present.Load() {
+		k.mu.Lock()
+		known := k.sighted[o.Host] || o.Host == k.self
+		k.mu.Unlock()
+		if known {
+			continue
+		}
+		if c, err := (&net.Dialer{Timeout: proposeWithin}).DialContext(ctx, "tcp", o.at(o.Gossip)); err == nil {
+			_ = c.Close() // it may still fetch the job's files
+			continue
+		}
+		k.mu.Lock()
+		if !k.sighted[o.Host] {
+			k.gone[keeperPrefix+o.Host] = "it doesn't answer"
+			k.meet()
+		}
+		k.mu.Unlock()
 	}
 }
 

@@ -27,7 +27,7 @@ func leaveTrace(dir string, t trace) (remove func(), err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	if err := private.Folder(dir); err != nil {
+	if _, err := traces(dir); err != nil { // it checks the folder, and removes what a killed daemon has left
 		return nil, err
 	}
 	data, err := json.Marshal(t)

@@ -51,7 +51,7 @@ func (e *engine) mayResize(np int) (was int, err error) {
 	defer cancel()
 	found, err := look(ctx)
 	if err != nil {
-		return was, fmt.Errorf("%s: whether there is room can't be told: %w", words.Plural(np, "rank"), err)
+		return was, fmt.Errorf("%s: whether there is room can't be told: %w: %w", words.Plural(np, "rank"), err, control.ErrLater)
 	}
 	free := 0
 	for _, h := range found {

@@ -13,6 +13,9 @@ import (
 // maxVisits is how many requests of commands are held at once.
 const maxVisits = 1 << 10
 
+// ErrLater means that a request can't be decided at the moment. The command repeats it for some seconds.
+var ErrLater = errors.New("try again")
+
 // Steering is what a launcher does for the commands that ask its job. Log and Events may
 // hold a request for as long as it says, until ctx ends.
 type Steering struct {
@@ -88,7 +91,7 @@ func visits[Q, R any](h *Hub, held chan struct{}, f func(context.Context, Q) (R,
 				body, err = encodeWithin(r, maxAnswer)
 			}
 			switch {
-			case errors.Is(err, ErrElsewhere):
+			case errors.Is(err, ErrElsewhere), errors.Is(err, ErrLater):
 				h.respond(m, steered{Code: codeBusy, Error: err.Error()})
 			case err != nil:
 				h.respond(m, steered{Code: codeBad, Error: err.Error()})

@@ -122,6 +122,9 @@ func (d *Server) stop(q control.StopRequest) (control.StopReply, error) {
 // resize passes on that somebody wants another number of ranks.
 func (d *Server) resize(q control.ResizeRequest) (control.ResizeReply, error) {
 	was, err := d.may(q.Ranks)
+	if errors.Is(err, control.ErrLater) {
+		return control.ResizeReply{}, err
+	}
 	if err != nil {
 		return control.ResizeReply{Ranks: was, Refused: words.Line(err.Error())}, nil
 	}

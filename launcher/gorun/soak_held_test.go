@@ -38,7 +38,7 @@ func (h held) grew(before held) bool {
 
 func (s *soaked) holds() held {
 	h := held{gorun: s.holding(s.job.Process.Pid)}
-	for _, r := range s.state().Ranks {
+	for _, r := range s.ranks {
 		p := s.holding(r.PID)
 		s.until("a rank's word how many goroutines it has", func() bool {
 			text, err := os.ReadFile(filepath.Join(s.dir, "goroutines-"+strconv.Itoa(r.PID)))

@@ -1,19 +1,18 @@
 package main
 
 import (
-	"cmp"
-	"errors"
+	"bytes"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
-	"testing"
 	"time"
+
+	"github.com/gorun-ml/gorun/launcher/cluster"
 )
 
 // soakedHost is an address of this machine, with an agent that offers slots there.
@@ -21,93 +20,24 @@ type soakedHost struct {
 	name, bind string
 	port       string // "0" before its first start
 	kills      int
-	slots      int      // 0: one
-	gorun      string   // "": the one that is tested
-	env        []string // nil: the job's
-	dir        string   // its folders, where it has its own
-	away       bool     // it has no agent
+	slots      int
+	gorun      string
+	env        []string
+	dir        string // its folders
+	away       bool   // it has no agent
 	drained    bool
 	agent      *exec.Cmd
 	gone       chan struct{}
 }
 
-// mostKills bounds how often a host is killed: each time it is left alone for twice as long.
-const mostKills = 5
-
-// TestSoakHosts breaks an elastic job at random: hosts are killed with all that runs there, or
-// asked to end, and are back; ranks are killed or stopped for good. Each step must be done, of all
-// its samples.
-func TestSoakHosts(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it breaks jobs again and again")
-	}
-	if runtime.GOOS != "linux" {
-		t.Skip("addresses of this machine beside 127.0.0.1, and processes of a host, need Linux")
-	}
-	s := newSoaked(t)
-	s.env = append(s.env, "XDG_CONFIG_HOME="+s.dir)
-	var hosts []*soakedHost
-	for i := range 3 {
-		h := &soakedHost{name: fmt.Sprintf("soak%d", i+1), bind: fmt.Sprintf("127.0.0.%d", i+21), port: "0"}
-		s.offer(h, hosts)
-		hosts = append(hosts, h)
-	}
-	s.await("all hosts to know each other", func() bool {
-		ask := exec.Command(s.gorun, "hosts", "--join", hosts[0].addr())
-		ask.Env = s.env
-		out, err := ask.Output()
-		return err == nil && strings.Count(string(out), "\n") == len(hosts)+1 // one line is the header
-	})
-	metrics := filepath.Join(s.dir, "m.jsonl")
-	s.start("--join", hosts[0].addr(), "--spread", "-np", "3", "--min-np", "1", "--elastic-timeout", "10m",
-		"--restarts", "1000000", "--stall", "1s", "--metrics", metrics, s.train, "--hidden", "1000", "--rate", "1e-4", "--epochs", "10000000")
-	s.advance(3, 20)
-	random := rand.New(rand.NewPCG(*soakSeed, 1))
-	for i := range (*soakFaults + 1) / 2 {
-		h := hosts[random.IntN(len(hosts))]
-		ranks := s.state().Ranks
-		victim := ranks[random.IntN(len(ranks))]
-		switch what := random.IntN(4); {
-		case what == 0:
-			s.signal(victim.PID, syscall.SIGKILL)
-		case what == 1:
-			s.signal(victim.PID, syscall.SIGSTOP)
-		case what == 2 && h.kills < mostKills:
-			h.kills++
-			for _, pid := range h.processes(t) {
-				s.signal(pid, syscall.SIGKILL)
-			}
-			<-h.gone
-			s.offer(h, hosts)
-		default:
-			s.signal(h.agent.Process.Pid, syscall.SIGTERM)
-			select {
-			case <-h.gone:
-			case <-time.After(time.Minute):
-				t.Fatalf("fault %d of seed %d: the agent of %s has not ended a minute after SIGTERM", i, *soakSeed, h.name)
-			}
-			s.offer(h, hosts)
-		}
-		s.advance(3, 20) // the host is used again, and no other fault finds the last copy of the state
-	}
-	s.signal(s.job.Process.Pid, syscall.SIGINT)
-	select {
-	case <-s.gone:
-	case <-time.After(time.Minute):
-		t.Fatal("the job has not ended a minute after SIGINT")
-	}
-	if status := s.job.ProcessState.ExitCode(); status != 130 {
-		t.Errorf("status %d, want 130:\n%s", status, s.said.String())
-	}
-	checkSteps(t, metrics)
-}
-
 func (h *soakedHost) addr() string { return h.bind + ":" + h.port }
+
+func (h *soakedHost) runtime() string { return filepath.Join(h.dir, "run", "gorun") }
 
 // offer starts a host's agent, and waits until it has said where it listens.
 func (s *soaked) offer(h *soakedHost, others []*soakedHost) {
 	s.Helper()
-	args := []string{"agent", "--name", h.name, "--bind", h.bind, "--port", h.port, "--slots", strconv.Itoa(max(h.slots, 1))}
+	args := []string{"agent", "--name", h.name, "--bind", h.bind, "--port", h.port, "--slots", strconv.Itoa(h.slots)}
 	for _, o := range others {
 		if o != h {
 			args = append(args, "--join", o.addr())
@@ -120,12 +50,9 @@ func (s *soaked) offer(h *soakedHost, others []*soakedHost) {
 		s.Fatal(err)
 	}
 	defer log.Close()
-	h.agent, h.gone = exec.Command(cmp.Or(h.gorun, s.gorun), args...), make(chan struct{})
+	h.agent, h.gone = exec.Command(h.gorun, args...), make(chan struct{})
 	h.agent.Env, h.agent.Stdout, h.agent.Stderr = h.env, log, log
-	if h.env == nil {
-		h.agent.Env = s.env
-	}
-	h.agent.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	h.agent.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // as a service: Linux shares a busy machine out by sessions
 	if err := h.agent.Start(); err != nil {
 		s.Fatal(err)
 	}
@@ -159,28 +86,87 @@ func (s *soaked) offer(h *soakedHost, others []*soakedHost) {
 	})
 }
 
-// processes are a host's agent and all below it.
-func (h *soakedHost) processes(t *testing.T) []int {
-	t.Helper()
-	all := []int{h.agent.Process.Pid}
-	for i := 0; i < len(all); i++ {
-		lists, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", all[i]))
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, list := range lists {
-			text, err := os.ReadFile(list)
-			if err != nil && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, syscall.ESRCH) {
-				t.Fatal(err)
-			}
-			for _, word := range strings.Fields(string(text)) {
-				pid, err := strconv.Atoi(word)
-				if err != nil {
-					t.Fatal(err)
-				}
-				all = append(all, pid)
-			}
+// living are the processes of a host, whoever has started them.
+func (h *soakedHost) living() (all []int) {
+	own := []byte("XDG_RUNTIME_DIR=" + h.dir + "/run\x00")
+	files, _ := filepath.Glob("/proc/[0-9]*/environ") // no bad pattern
+	for _, file := range files {
+		if text, err := os.ReadFile(file); err == nil && bytes.Contains(append(text, 0), own) {
+			pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(file))) // a number
+			all = append(all, pid)
 		}
 	}
 	return all
+}
+
+// join adds a host.
+func (c *soakedCluster) join() {
+	n := len(c.hosts) + 1
+	h := &soakedHost{name: fmt.Sprintf("soak%d", n), bind: fmt.Sprintf("127.0.0.%d", n+30), port: "0", slots: 2, gorun: c.gorun}
+	h.dir = filepath.Join(c.dir, h.name)
+	for _, sub := range []string{"run", "cache", "state", "tmp"} {
+		if err := os.MkdirAll(filepath.Join(h.dir, sub), 0o700); err != nil {
+			c.Fatal(err)
+		}
+	}
+	h.env = append(slices.Clone(c.env), "XDG_RUNTIME_DIR="+h.dir+"/run", "XDG_CACHE_HOME="+h.dir+"/cache", "XDG_STATE_HOME="+h.dir+"/state", "TMPDIR="+h.dir+"/tmp")
+	c.hosts, c.lists = append(c.hosts, h), append(c.lists, h.runtime())
+	c.Cleanup(func() { c.wipe(h) })
+	c.up(h)
+}
+
+// up starts the agent of a host, and waits until the others know it.
+func (c *soakedCluster) up(h *soakedHost) {
+	c.offer(h, slices.DeleteFunc(slices.Clone(c.hosts), func(o *soakedHost) bool { return o.away }))
+	h.away, h.drained = false, false
+	c.known()
+}
+
+// known waits until all hosts that are there know all others.
+func (c *soakedCluster) known() {
+	c.Helper()
+	there := c.there()
+	for _, h := range there {
+		c.await(h.name+" to know the others", func() bool { return len(c.look(h)) == len(there) })
+	}
+}
+
+// there is the hosts that have an agent.
+func (c *soakedCluster) there() []*soakedHost {
+	return slices.DeleteFunc(slices.Clone(c.hosts), func(h *soakedHost) bool { return h.away })
+}
+
+// look is what a host knows of all.
+func (c *soakedCluster) look(h *soakedHost) (all []cluster.HostInfo) {
+	found, err := find(c.Context(), []string{h.addr()}, filepath.Join(c.dir, "gorun", "cluster.key"), "")
+	if err != nil {
+		return nil
+	}
+	all = found.Hosts()
+	return slices.DeleteFunc(all, func(o cluster.HostInfo) bool {
+		return !slices.ContainsFunc(c.there(), func(h *soakedHost) bool { return h.name == o.Name })
+	})
+}
+
+// end has an agent end, with all that runs there.
+func (c *soakedCluster) end(h *soakedHost) {
+	c.Helper()
+	c.signal(h.agent.Process.Pid, syscall.SIGTERM)
+	select {
+	case <-h.gone:
+	case <-time.After(time.Minute):
+		c.Fatalf("the agent of %s has not ended a minute after SIGTERM", h.name)
+	}
+	h.away = true
+}
+
+// wipe kills all that runs on a host.
+func (c *soakedCluster) wipe(h *soakedHost) {
+	c.await("the end of all on "+h.name, func() bool {
+		all := h.living()
+		for _, pid := range all {
+			c.signal(pid, syscall.SIGKILL)
+		}
+		return len(all) == 0
+	})
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -12,29 +11,43 @@ import (
 	"path/filepath"
 	"runtime"
 	"strconv"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/gorun-ml/gorun/launcher/steer"
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/launcher/job"
 )
 
 var (
-	soakFaults = flag.Int("faults", 6, "of TestSoak")
-	soakSeed   = flag.Uint64("seed", 1, "of TestSoak's faults")
+	soakFaults = flag.Int("faults", 6, "of each soak")
+	soakSeed   = flag.Uint64("seed", 1, "of their faults")
+	soakEach   = flag.Duration("each", 0, "how long their steps take at least; 0: 20 ms in a cluster, else no time")
+	soakStall  = flag.Duration("stall", time.Second, "of their jobs: on an overloaded machine healthy ranks are silent for longer")
+	soakFor    = flag.Duration("for", 0, "after which they begin no further fault; 0: no bound")
+	soakTrain  = flag.String("train", "", "testdata/train, where it is built already")
 )
 
 // soaked is a job that has to survive one fault after the other.
 type soaked struct {
 	*testing.T
-	dir   string
-	env   []string
-	gorun string
-	train string
-	job   *exec.Cmd
-	gone  chan struct{}
-	said  bytes.Buffer // to be read once it is gone
+	dir              string
+	env              []string
+	gorun, train     string
+	metrics, verdict string
+	lists            []string // runtime folders that may list the job
+	doing            string   // the newest fault
+
+	// Of an attached job.
+	job  *exec.Cmd
+	gone chan struct{}
+	said bytes.Buffer // to be read once it is gone
+
+	// What the job has told last.
+	visitor *control.Visitor
+	name    string
+	ranks   []job.RankState
+	keepers control.Keepers
 }
 
 // TestSoak breaks a job at random: ranks are killed, or stopped, for a while or for good, and
@@ -42,67 +55,46 @@ type soaked struct {
 // Each step must be done, of all its samples, and what gorun's process and the ranks hold must not
 // grow.
 func TestSoak(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it breaks jobs again and again")
-	}
-	if runtime.GOOS != "linux" {
-		t.Skip("what processes hold is read from /proc")
-	}
 	s := newSoaked(t)
-	metrics := filepath.Join(s.dir, "m.jsonl")
-	s.start("-np", "4", "--restarts", "1000000", "--stall", "1s", "--metrics", metrics, s.train, "--hidden", "1000", "--rate", "1e-4", "--epochs", "10000000", "--shard", "--census", s.dir)
+	defer s.tell()
+	s.start(append(s.flags(), s.train, "--hidden", "1000", "--rate", "1e-4", "--epochs", "10000000", "--shard", "--census", s.dir, "--each", soakEach.String())...)
 	s.advance(4, 20)
 	before := s.holds()
 	random := rand.New(rand.NewPCG(*soakSeed, 0))
 	size := 4
-	for i := range *soakFaults {
-		ranks := s.state().Ranks
-		victim := ranks[random.IntN(len(ranks))]
-		switch what := random.IntN(4); what {
-		case 0:
-			s.signal(victim.PID, syscall.SIGKILL)
-		case 1:
+	s.suffer(func() string {
+		victim := s.ranks[random.IntN(len(s.ranks))]
+		switch s.doing = []string{"rank killed", "rank paused", "rank stopped", "resize"}[random.IntN(4)]; s.doing {
+		case "rank killed":
+			s.finish(victim.PID, syscall.SIGKILL)
+		case "rank paused":
 			s.signal(victim.PID, syscall.SIGSTOP)
 			<-time.After(time.Duration(random.IntN(100)) * time.Millisecond) // how long it is stopped is the fault
 			s.signal(victim.PID, syscall.SIGCONT)
-		case 2:
-			s.signal(victim.PID, syscall.SIGSTOP) // until it is replaced
-			s.until("the end of a rank that hangs", func() bool { return errors.Is(syscall.Kill(victim.PID, 0), syscall.ESRCH) })
+		case "rank stopped":
+			s.finish(victim.PID, syscall.SIGSTOP)
 		default:
 			size = 9 - size
-			resize := exec.Command(s.gorun, "resize", s.state().Job, strconv.Itoa(size))
+			resize := exec.Command(s.gorun, "resize", s.name, strconv.Itoa(size))
 			resize.Env = s.env
 			if out, err := resize.CombinedOutput(); err != nil {
-				t.Fatalf("fault %d of seed %d: resize to %d: %v: %s", i, *soakSeed, size, err, out)
+				t.Fatalf("resize to %d: %v: %s", size, err, out)
 			}
 		}
-		s.advance(size, 20)
-	}
+		s.advance(size, 2)
+		return s.doing
+	})
+	s.advance(size, 20)
 	after := s.holds()
-	t.Logf("%v after %d faults, %v before", after, *soakFaults, before)
+	t.Logf("%v after the faults, %v before", after, before)
 	if after.grew(before) {
-		t.Errorf("%v after %d faults, %v before", after, *soakFaults, before)
+		t.Errorf("%v after the faults, %v before", after, before)
 	}
-	pids := []int{}
-	for _, r := range s.state().Ranks {
-		pids = append(pids, r.PID)
-	}
-	if len(pids) != size {
-		t.Errorf("%d ranks, want %d", len(pids), size)
-	}
-	s.signal(s.job.Process.Pid, syscall.SIGINT)
-	select {
-	case <-s.gone:
-	case <-time.After(time.Minute):
-		t.Fatal("the job has not ended a minute after SIGINT")
-	}
-	if status := s.job.ProcessState.ExitCode(); status != 130 {
-		t.Errorf("status %d, want 130:\n%s", status, s.said.String())
-	}
-	checkSteps(t, metrics)
-	for _, pid := range pids {
-		if err := syscall.Kill(pid, 0); err == nil {
-			t.Errorf("rank's process %d is left", pid)
+	s.interrupt()
+	s.checkSteps()
+	for _, r := range s.ranks {
+		if err := syscall.Kill(r.PID, 0); err == nil {
+			t.Errorf("rank's process %d is left", r.PID)
 		}
 	}
 }
@@ -110,19 +102,48 @@ func TestSoak(t *testing.T) {
 // newSoaked builds what is to train.
 func newSoaked(t *testing.T) *soaked {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("it breaks jobs again and again")
+	}
+	if runtime.GOOS != "linux" {
+		t.Skip("/proc, and addresses of this machine beside 127.0.0.1, need Linux")
+	}
 	gorun, err := exec.LookPath("gorun") // this program, as TestMain has put it there
 	if err != nil {
 		t.Fatal(err)
 	}
 	s := &soaked{T: t, dir: t.TempDir(), gorun: gorun, gone: make(chan struct{})}
-	s.env = append(os.Environ(), "XDG_RUNTIME_DIR="+s.dir, "GORACE="+os.Getenv("GORACE")+" atexit_sleep_ms=0")
+	s.env = append(os.Environ(), "XDG_RUNTIME_DIR="+s.dir, "XDG_CONFIG_HOME="+s.dir, "XDG_STATE_HOME="+s.dir+"/state", "GORACE="+os.Getenv("GORACE")+" atexit_sleep_ms=0")
+	s.metrics, s.verdict, s.lists = filepath.Join(s.dir, "m.jsonl"), filepath.Join(s.dir, "v.json"), []string{filepath.Join(s.dir, "gorun")}
+	t.Cleanup(s.hangUp)
+	if s.train = *soakTrain; s.train != "" {
+		return s
+	}
 	if s.train, err = program("launcher/gorun/testdata/train"); err != nil {
 		t.Fatal(err)
 	}
 	return s
 }
 
-// start starts the job.
+// flags are those of each job.
+func (s *soaked) flags() []string {
+	return []string{"-np", "4", "--restarts", "1000000", "--stall", soakStall.String(), "--metrics", s.metrics, "--verdict", s.verdict}
+}
+
+// suffer counts the faults that the job has recovered from. One without a name has not happened.
+func (s *soaked) suffer(fault func() (name string)) {
+	n, did, began := 0, map[string]int{}, time.Now()
+	defer func() { s.Logf("%d faults, seed %d: %v", n, *soakSeed, did) }()
+	for n < *soakFaults && (*soakFor == 0 || time.Since(began) < *soakFor) {
+		if name := fault(); name != "" {
+			n++
+			did[name]++
+			s.Logf("%.1f s, generation %d: %s", time.Since(began).Seconds(), s.ranks[0].Generation, name)
+		}
+	}
+}
+
+// start starts an attached job.
 func (s *soaked) start(args ...string) {
 	s.Helper()
 	s.job = exec.Command(s.gorun, args...)
@@ -141,102 +162,33 @@ func (s *soaked) start(args ...string) {
 	})
 }
 
-// state is the only job's, once its launcher answers.
-func (s *soaked) state() steer.JobState {
-	s.Helper()
-	var state steer.JobState
-	s.until("the job's state", func() bool {
-		jobs, err := steer.Jobs(filepath.Join(s.dir, "gorun"))
-		if err != nil || len(jobs) != 1 || len(jobs[0].Ranks) == 0 {
-			return false
-		}
-		state = jobs[0]
-		return true
-	})
-	return state
-}
-
-// advance waits until a generation of so many ranks has done some more steps.
-func (s *soaked) advance(size, steps int) {
-	s.Helper()
-	began := -1
-	s.until(fmt.Sprintf("%d more steps on %d ranks", steps, size), func() bool {
-		ranks := s.state().Ranks
-		if len(ranks) != size {
-			return false
-		}
-		slowest := ranks[0].Step
-		for _, r := range ranks {
-			if r.Generation == 0 || r.Step == 0 {
-				return false
-			}
-			slowest = min(slowest, r.Step)
-		}
-		if began < 0 {
-			began = slowest
-		}
-		return slowest >= began+steps
-	})
-}
-
-// until is await while the job lives.
-func (s *soaked) until(what string, seen func() bool) {
-	s.Helper()
-	s.await(what, func() bool {
-		select {
-		case <-s.gone:
-			s.Fatalf("%s: the job has ended:\n%s", what, s.said.String())
-		default:
-		}
-		return seen()
-	})
-}
-
-// await waits for something that has to be so within two minutes.
-func (s *soaked) await(what string, seen func() bool) {
-	s.Helper()
-	again := time.NewTicker(lookEvery)
-	defer again.Stop()
-	late := time.NewTimer(2 * time.Minute)
-	defer late.Stop()
-	for !seen() {
-		select {
-		case <-again.C:
-		case <-late.C:
-			s.Fatalf("%s: not within two minutes (seed %d)", what, *soakSeed)
-		}
-	}
-}
-
 // signal sends a signal to a process, which may just have ended.
 func (s *soaked) signal(pid int, what syscall.Signal) {
+	if pid <= 0 {
+		s.Fatalf("%v to process %d", what, pid)
+	}
 	if err := syscall.Kill(pid, what); err != nil && !errors.Is(err, syscall.ESRCH) {
 		s.Fatalf("%v to %d: %v", what, pid, err)
 	}
 }
 
-// checkSteps wants each step of a job once in each generation that did it, none left out, and of 16 samples.
-// It returns the last.
-func checkSteps(t *testing.T, metrics string) (last int) {
-	t.Helper()
-	text, err := os.ReadFile(metrics)
-	if err != nil {
-		t.Fatal(err)
+// finish sends a signal after which a process ends, or is ended, and waits for that.
+func (s *soaked) finish(pid int, what syscall.Signal) {
+	s.Helper()
+	s.signal(pid, what)
+	s.until(fmt.Sprintf("the end of process %d", pid), func() bool { return !runs(pid) })
+}
+
+// interrupt ends an attached job.
+func (s *soaked) interrupt() {
+	s.Helper()
+	s.signal(s.job.Process.Pid, syscall.SIGINT)
+	select {
+	case <-s.gone:
+	case <-time.After(time.Minute):
+		s.Fatal("the job has not ended a minute after SIGINT")
 	}
-	samples := map[int]int{}
-	for line := range strings.Lines(string(text)) {
-		var m struct{ Step, Samples int }
-		if err := json.Unmarshal([]byte(line), &m); err != nil {
-			t.Fatalf("%v in %s", err, line)
-		}
-		samples[m.Step] = m.Samples // of the newest generation
-		last = max(last, m.Step)
+	if status := s.job.ProcessState.ExitCode(); status != 130 {
+		s.Errorf("status %d, want 130:\n%s", status, s.said.String())
 	}
-	for step := 1; step <= last; step++ {
-		if samples[step] != 16 {
-			t.Errorf("step %d of %d was done with %d samples, want 16", step, last, samples[step])
-		}
-	}
-	t.Logf("%d steps", last)
-	return last
 }

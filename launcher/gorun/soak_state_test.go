@@ -1,0 +1,132 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/launcher/job"
+	"github.com/gorun-ml/gorun/launcher/journal"
+	"github.com/gorun-ml/gorun/launcher/steer"
+)
+
+// ask asks the job over a connection that lasts, and says whether it has answered.
+func (s *soaked) ask(question func(context.Context, *control.Visitor) error) bool {
+	ctx, cancel := context.WithTimeout(s.Context(), time.Second)
+	defer cancel()
+	for i := 0; s.visitor == nil && i < len(s.lists); i++ {
+		if jobs, err := steer.FindHere(s.lists[i]); err == nil && len(jobs) == 1 {
+			s.name = jobs[0].Job
+			s.visitor, _ = jobs[0].Visit(ctx) // else by another list
+		}
+	}
+	if s.visitor != nil && question(ctx, s.visitor) != nil {
+		s.hangUp()
+	}
+	return s.visitor != nil
+}
+
+func (s *soaked) hangUp() {
+	if s.visitor != nil {
+		s.visitor.Close()
+		s.visitor = nil
+	}
+}
+
+// advance waits for some more steps, the last of which is of the newest generation, with so many living ranks.
+func (s *soaked) advance(size, steps int) {
+	s.Helper()
+	ps := func(ctx context.Context, v *control.Visitor) error {
+		text, err := v.PS(ctx)
+		if err != nil {
+			return err
+		}
+		return json.Unmarshal(text, &s.ranks)
+	}
+	began := s.newest().Step
+	s.until(fmt.Sprintf("%d more steps on %d ranks", steps, size), func() bool {
+		m := s.newest()
+		if m.Step < began+steps || m.Size != size || !s.ask(ps) || len(s.ranks) != size {
+			return false
+		}
+		return !slices.ContainsFunc(s.ranks, func(r job.RankState) bool { return r.Generation != m.Generation || !runs(r.PID) })
+	})
+}
+
+// newest is the last step in the metrics, if there is one.
+func (s *soaked) newest() (m journal.Metrics) {
+	f, err := os.Open(s.metrics)
+	if err != nil {
+		return m
+	}
+	defer f.Close()
+	_, _ = f.Seek(-1024, io.SeekEnd) // a shorter file is read whole
+	text, _ := io.ReadAll(f)
+	if all := bytes.Split(text, []byte("\n")); len(all) > 1 {
+		_ = json.Unmarshal(all[len(all)-2], &m) // checkSteps tells of bad lines
+	}
+	return m
+}
+
+// runs says whether a process is there, and no zombie.
+func runs(pid int) bool {
+	_, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid))
+	return err == nil
+}
+
+// tell says what is known of the job, if the test has failed.
+func (s *soaked) tell() {
+	if !s.Failed() {
+		return
+	}
+	s.ask(func(context.Context, *control.Visitor) error { return nil }) // for its name
+	s.Logf("seed %d, at or after %q: ranks %+v, keepers %+v", *soakSeed, s.doing, s.ranks, s.keepers)
+	for _, list := range s.lists {
+		ask := exec.Command(s.gorun, "events", s.name)
+		ask.Env = append(slices.Clone(s.env), "XDG_RUNTIME_DIR="+filepath.Dir(list))
+		if out, err := ask.Output(); err == nil {
+			s.Logf("its events:\n%s", out)
+			return
+		}
+	}
+}
+
+// until is await while the job lives.
+func (s *soaked) until(what string, seen func() bool) {
+	s.Helper()
+	s.await(what, func() bool {
+		select {
+		case <-s.gone:
+			s.Fatalf("%s: the job has ended:\n%s", what, s.said.String())
+		default:
+		}
+		if v, err := os.ReadFile(s.verdict); err == nil {
+			s.Fatalf("%s: the job has ended: %s", what, v)
+		}
+		return seen()
+	})
+}
+
+// await waits for something that has to be so within two minutes.
+func (s *soaked) await(what string, seen func() bool) {
+	s.Helper()
+	again := time.NewTicker(50 * time.Millisecond) // as often as ranks report
+	defer again.Stop()
+	late := time.NewTimer(2 * time.Minute)
+	defer late.Stop()
+	for !seen() {
+		select {
+		case <-again.C:
+		case <-late.C:
+			s.Fatalf("%s: not within two minutes", what)
+		}
+	}
+}

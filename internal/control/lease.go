@@ -20,22 +20,28 @@ const (
 
 // keepLease renews the lease until it can't be renewed, which ends the client.
 func (c *Client) keepLease(term time.Duration) {
+	holdLease(c.link.life, term, func(ctx context.Context) error {
+		_, err := c.once(ctx, subjectLease, nil, answerWithin)
+		return err
+	})
+	// It may have ended before.
+	c.link.end(fmt.Errorf("%w: nobody who leads the job was within reach for %v, and it may go on elsewhere", ErrLost, term))
+	c.nc.Close()
+}
+
+// holdLease returns when life or the lease has ended. A term counts from the attempt that was answered:
+// later is not certain, and earlier would charge an election to the next term too.
+func holdLease(life context.Context, term time.Duration, renew func(context.Context) error) {
 	renewed := time.Now() // Dial was answered
-	for {
-		lapsed := fmt.Errorf("%w: nobody who leads the job was within reach for %v, and it may go on elsewhere", ErrLost, term)
-		ctx, cancel := context.WithDeadlineCause(c.link.life, renewed.Add(term), lapsed)
-		asked := time.Now()
-		_, err := c.ask(ctx, subjectLease, nil, answerWithin)
+	for try := 1; life.Err() == nil && time.Since(renewed) < term; try++ {
+		ctx, cancel := context.WithDeadline(life, renewed.Add(term))
+		if asked := time.Now(); renew(ctx) == nil {
+			renewed, try = asked, 0
+			_ = wait(life, min(leaseEvery, term/10)) // the loop sees its end
+		} else {
+			_ = wait(ctx, pause(try))
+		}
 		cancel()
-		if err == nil {
-			renewed = asked // later is not certain
-			err = wait(c.link.life, min(leaseEvery, term/10))
-		}
-		if err != nil {
-			c.link.end(lapsed) // it may have ended before
-			c.nc.Close()
-			return
-		}
 	}
 }
 

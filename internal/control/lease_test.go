@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -61,4 +62,21 @@ func TestALeaseEndsWithTheLast(t *testing.T) {
 	if took := time.Since(start); took > 10*time.Second { // the broker's own bound, and a poll
 		t.Errorf("it took %v", took)
 	}
+}
+
+// Nobody leads for most of a term. Then one attempt is answered, and no other.
+func TestALeaseIsWholeAfterAnElection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start, answered := time.Now(), time.Time{}
+		holdLease(t.Context(), leaseFor, func(context.Context) error {
+			if time.Since(start) < leaseFor*9/10 || !answered.IsZero() {
+				return ErrSilent
+			}
+			answered = time.Now()
+			return nil
+		})
+		if held := time.Since(answered); held != leaseFor {
+			t.Errorf("it ended %v after the answer, want %v", held, leaseFor)
+		}
+	})
 }

@@ -61,6 +61,9 @@ func (s *EventLog) over(v job.Verdict, now time.Time) {
 	end, e := s.ended(v, now)
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.end != nil {
+		return // a keeper concludes again when it begins to lead
+	}
 	s.end, s.lasted = end, v.Seconds
 	s.append(e)
 }

@@ -36,3 +36,13 @@ func TestTheEndWaitsForNobodyWhoSleeps(t *testing.T) {
 		t.Errorf("the end took %v, want %v", took, StayFor)
 	}
 }
+
+func TestAJobEndsOnce(t *testing.T) {
+	log := newEventLog("j1")
+	for range 2 {
+		log.over(job.Verdict{Job: "j1", OK: true}, time.Now())
+	}
+	if got := log.read(t.Context(), 0).Events; len(got) != 1 {
+		t.Errorf("events %+v, want one", got)
+	}
+}

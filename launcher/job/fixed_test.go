@@ -41,3 +41,21 @@ func TestInterpretersHaveAMinuteToExit(t *testing.T) {
 	p.exit("1.1", well).exit("2.1", well).wait(59 * time.Second).want()
 	p.wait(time.Second).want("note rank 0 (pid 4711) had not ended 1m0s after every rank had finished: killed; --grace allows more time", "SIGKILL 0.1")
 }
+
+func TestAFixedRankMayWorkAloneForLong(t *testing.T) {
+	for _, c := range []struct {
+		alone          time.Duration
+		finished, lost bool
+	}{{29 * time.Minute, false, false}, {31 * time.Minute, false, true}, {31 * time.Minute, true, false}} {
+		p, s := started(t, nil).fix("0.1", true).wait(time.Hour), NewStalls(5*time.Second)
+		if c.finished {
+			p.finish(1, "1.1", "2.1")
+		}
+		for i, doing := range []control.Doing{control.Works, control.Waits, control.Waits} {
+			s.Hear(control.Pulse{Member: memberID(i, 1), Doing: doing, ForMS: float64(c.alone.Milliseconds())}, p.now)
+		}
+		if found := s.Find(p.job, p.now); (len(found) > 0 && !found[0].(Stalled).early) != c.lost {
+			t.Errorf("%+v: found %v", c, found)
+		}
+	}
+}

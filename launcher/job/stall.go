@@ -67,6 +67,10 @@ func (s *Stalls) Find(j *Job, now time.Time) []Event {
 	if s.limit <= 0 || j.phase != training || j.gen.ID == 0 {
 		return nil
 	}
+	fixed, works := j.fixed(), control.StallWorks*s.limit
+	if fixed {
+		works = stallFixed * s.limit
+	}
 	heldUp, waited := false, time.Duration(0) // and for how long the most patient one has
 	for _, m := range j.gen.Members {
 		c := j.members[m.ID]
@@ -81,7 +85,7 @@ func (s *Stalls) Find(j *Job, now time.Time) []Event {
 		if quiet := now.Sub(h.at); quiet < s.limit/2 {
 			held := h.pulse.For() + quiet
 			heldUp = heldUp || held >= s.limit/2
-			if c.holds && h.pulse.Doing == control.Waits {
+			if c.holds && h.pulse.Doing == control.Waits && !(fixed && c.finished == j.gen.ID) {
 				waited = max(waited, held)
 			}
 		}
@@ -98,7 +102,7 @@ func (s *Stalls) Find(j *Job, now time.Time) []Event {
 		switch {
 		case quiet >= s.limit*8/10: // it is to be named within the limit
 			silent = append(silent, hanging{Stalled{m.ID, silentFor(quiet), true, false}, quiet})
-		case h.pulse.Doing == control.Works && kept >= control.StallWorks*s.limit, h.pulse.Doing == control.Saves && kept >= stallSaves*s.limit:
+		case h.pulse.Doing == control.Works && kept >= works, h.pulse.Doing == control.Saves && kept >= stallSaves*s.limit:
 			if kept > busy.since {
 				busy = hanging{Stalled{m.ID, keeps("kept", kept, h.pulse.Doing), false, false}, kept}
 			}

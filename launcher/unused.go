@@ -22,5 +22,9 @@ func (o *Options) unused() string {
 	if flags == nil {
 		return ""
 	}
-	return strings.Join(flags, ", ") + ": no rank has called worker.Run, so that the program has to do this itself"
+	line := strings.Join(flags, ", ") + ": no rank has called worker.Run, so that the program has to do this itself"
+	if o.Encrypt {
+		line += `; torch's backend "gorun" does encrypt`
+	}
+	return line
 }

@@ -61,6 +61,7 @@ type engine struct {
 	metrics  *journal.MetricsFile
 	reports  *journal.StepReports
 	clocks   journal.Clocks
+	values   *control.Values           // the last of each name that was reported
 	news     map[string]control.Report // the newest of each rank that others don't know yet
 	progress *journal.Progress
 	moved    bool // since the live line was written

@@ -19,6 +19,9 @@ func (e *engine) hear(ev job.Event) error {
 		e.mu.Lock()
 		defer e.mu.Unlock()
 		e.stalls.Hear(ev.Pulse, e.time())
+		if e.job != nil && ev.Pulse.Step > 0 {
+			e.job.Hear(control.Report{Member: ev.Pulse.Member, Step: ev.Pulse.Step}) // for gorun ps
+		}
 		return nil
 	case job.Reported:
 		if !e.reported(ev.Report) {
@@ -52,6 +55,7 @@ func (e *engine) reported(r control.Report) bool {
 	if e.share == nil {
 		return true
 	}
+	e.values = control.Merged(e.values, r.Values)
 	e.news[r.Member] = r
 	return e.job.Hear(r)
 }
@@ -63,7 +67,7 @@ func (e *engine) tellReports() {
 	var last *control.Report
 	for _, r := range e.news {
 		if last == nil || journal.StepOf(r).Compare(journal.StepOf(*last)) > 0 {
-			last = &r
+			last, r.Values = &r, e.values // it stands for all reports before it
 		}
 	}
 	e.mu.Unlock()

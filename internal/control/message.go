@@ -30,6 +30,8 @@ type Report struct {
 	SaveMS      float64 `json:"save_ms"`           // a checkpoint held the step up
 	OtherMS     float64 `json:"other_ms"`          // the program's own between the steps, and the rest
 	Skipped     bool    `json:"skipped,omitempty"` // it was not finite, and not applied
+	// Values are the program's own numbers.
+	Values *Values `json:"values,omitempty"`
 }
 
 // Failure is why a rank gives up, said before it exits.
@@ -87,6 +89,8 @@ type Finish struct {
 	Generation uint64   `json:"generation"`
 	Step       int      `json:"step"`
 	Summary    []string `json:"summary,omitempty"` // phrases for the last line, from rank 0
+	// Values are the program's own numbers at its end, from rank 0.
+	Values *Values `json:"values,omitempty"`
 }
 
 // Saved is the word that a checkpoint is durable.

@@ -18,6 +18,8 @@ type Pulse struct {
 	Generation uint64  `json:"generation"`
 	Doing      Doing   `json:"doing"`
 	ForMS      float64 `json:"for_ms"` // since when it has been doing just that
+	// Step is done, and its report waits for the program's values; 0 for none.
+	Step int `json:"step,omitempty"`
 }
 
 // For is since when the rank has been doing what it does.

@@ -25,6 +25,7 @@ const (
 	bitNotFinite = 1 << iota
 	bitSkipped
 	bitNoLoss
+	bitValues
 )
 
 // appendReport adds r to a row.
@@ -45,9 +46,15 @@ func appendReport(row []byte, r *Report) []byte {
 	if r.NoLoss {
 		truths |= bitNoLoss
 	}
+	if r.Values != nil {
+		truths |= bitValues
+	}
 	row = append(row, truths)
 	for _, x := range r.floats() {
 		row = binary.LittleEndian.AppendUint64(row, math.Float64bits(*x))
+	}
+	if r.Values != nil {
+		row = appendValues(row, *r.Values)
 	}
 	return row
 }
@@ -80,6 +87,7 @@ func cutReport(row []byte, former string) (r Report, rest []byte, ok bool) {
 	}
 	r.NotFinite, r.Skipped = row[0]&bitNotFinite != 0, row[0]&bitSkipped != 0
 	r.NoLoss = row[0]&bitNoLoss != 0
+	hasValues := row[0]&bitValues != 0
 	row = row[1:]
 	for _, to := range floats {
 		*to = math.Float64frombits(binary.LittleEndian.Uint64(row))
@@ -87,6 +95,10 @@ func cutReport(row []byte, former string) (r Report, rest []byte, ok bool) {
 	}
 	if !r.finite() {
 		return r, nil, false
+	}
+	if hasValues {
+		r.Values, row, ok = cutValues(row)
+		return r, row, ok
 	}
 	return r, row, true
 }

@@ -25,6 +25,10 @@ func TestReportsInARow(t *testing.T) {
 				f.SetFloat(r.NormFloat64())
 			case reflect.Bool:
 				f.SetBool(r.IntN(2) == 0)
+			case reflect.Pointer:
+				if i%3 == 0 {
+					f.Set(reflect.ValueOf(&Values{"é": r.NormFloat64(), "b": 0}))
+				}
 			case reflect.String:
 			default:
 				t.Fatalf("reports have no place for a %v", f.Kind())
@@ -39,7 +43,7 @@ func TestReportsInARow(t *testing.T) {
 			if !ok {
 				break
 			}
-			if got != want[n] {
+			if !reflect.DeepEqual(got, want[n]) {
 				t.Fatalf("report %d of a row cut to %d bytes is %+v, want %+v", n, end, got, want[n])
 			}
 			rest = left
@@ -48,7 +52,7 @@ func TestReportsInARow(t *testing.T) {
 	rest, n := row, 0
 	for ok := true; ok; n++ {
 		var got Report
-		if got, rest, ok = cutReport(rest, ""); ok && got != want[n] {
+		if got, rest, ok = cutReport(rest, ""); ok && !reflect.DeepEqual(got, want[n]) {
 			t.Fatalf("report %d is %+v, want %+v", n, got, want[n])
 		}
 	}

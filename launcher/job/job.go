@@ -69,18 +69,20 @@ const (
 // Job is one job from first rank to verdict.
 type Job struct {
 	Rules
-	Started time.Time
-	handled time.Time // of the last event
-	phase   phase
-	slots   []slot
-	members map[string]*candidate   // by member ID, dead ones too
-	gen     rendezvous.Generation   // the newest committed
-	since   time.Time               // of that
-	held    bool                    // all its ranks have the job's state
-	earlier []rendezvous.Generation // before gen, whose ranks may still be in them
-	fenced  time.Time               // until when ranks out of sight may train, and no generation follows
-	joined  time.Time               // when the first rank registered; zero if none has
-	attempt int                     // of a gang, from 1
+	Started             time.Time
+	handled             time.Time // of the last event
+	phase               phase
+	slots               []slot
+	members             map[string]*candidate   // by member ID, dead ones too
+	gen                 rendezvous.Generation   // the newest committed
+	since               time.Time               // of that
+	held                bool                    // all its ranks have the job's state
+	earlier             []rendezvous.Generation // before gen, whose ranks may still be in them
+	fenced              time.Time               // until when ranks out of sight may train, and no generation follows
+	joined              time.Time               // when the first rank registered; zero if none has
+	values, finalValues *control.Values         // of reports, and of rank 0's finish
+
+	attempt int // of a gang, from 1
 
 	lost      map[int]string // hosts that are gone, and why
 	stays     map[int]*hostRecord
@@ -393,6 +395,7 @@ func (j *Job) Verdict(now time.Time) Verdict {
 	v := Verdict{
 		Job: j.Job, OK: j.cause == nil, Status: j.status, Cause: j.cause,
 		Generations: j.generations(), Steps: j.steps, Restarts: j.restarts + j.forgiven, Saved: j.saved, Run: j.savedRun,
+		Values:  control.Merged(j.values, j.finalValues),
 		Seconds: now.Sub(j.Started).Seconds(), Started: float64(j.Started.UnixMicro()) / 1e6,
 	}
 	if j.stopped != 0 && j.stopped != syscall.SIGINT && j.Checkpoint && j.saved != "" {

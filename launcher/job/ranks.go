@@ -124,6 +124,7 @@ func (j *Job) Count(r control.Report) {
 	}
 	j.steps = max(j.steps, r.Step)
 	j.epochs = max(j.epochs, r.Epoch)
+	j.values = control.Merged(j.values, r.Values)
 }
 
 func (j *Job) report(r control.Report) {
@@ -222,6 +223,7 @@ func (j *Job) finish(f control.Finish, now time.Time) {
 		return // it was sent before the one that is known, and has come late
 	}
 	c.finished, c.summary, c.since, c.holds = f.Generation, f.Summary, now, true
+	j.finalValues = control.Merged(j.finalValues, f.Values)
 	j.steps = max(j.steps, f.Step)
 	c.step = max(c.step, f.Step)
 	if j.phase != training || j.gen.ID == 0 {

@@ -21,6 +21,8 @@ type Verdict struct {
 	Resume      string  `json:"resume,omitempty"` // the command that goes on from it
 	Summary     string  `json:"summary,omitempty"`
 	Flight      string  `json:"flight,omitempty"` // folder of what ranks did last before a failure
+	// Values are the last of the program's own numbers or, once it has finished, those of the model it keeps.
+	Values *control.Values `json:"values,omitempty"`
 
 	unfit bool
 }

@@ -30,6 +30,8 @@ type Metrics struct {
 	OtherMS     float64 `json:"other_ms"`
 	Slowest     *int    `json:"slowest,omitempty"` // the rank that waited least, where the others did for it
 	Skipped     bool    `json:"skipped,omitempty"` // it was not finite, and not applied
+	// Values are the program's own numbers, and those of a validation.
+	Values *control.Values `json:"values,omitempty"`
 
 	last control.Report // for progress
 }
@@ -98,6 +100,7 @@ func (l *StepReports) Add(r control.Report) []Metrics {
 	}
 	t.members = append(t.members, r.Member)
 	t.m.T = max(t.m.T, r.T)
+	t.m.Values = control.Merged(t.m.Values, r.Values)
 	told := times(&r)
 	for i, part := range parts(&t.m) {
 		*part += told[i]

@@ -74,8 +74,8 @@ func (t *metricsTail) catchUp(began float64) (end []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = f.Close() }()        // only read from
-	data := make([]byte, min(t.size, 4096)) // a line takes some 200 bytes
+	defer func() { _ = f.Close() }()          // only read from
+	data := make([]byte, min(t.size, 64<<10)) // two lines with all the values that they may have
 	n, err := f.ReadAt(data, t.size-int64(len(data)))
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
@@ -95,11 +95,13 @@ func (t *metricsTail) catchUp(began float64) (end []byte, err error) {
 // lock keeps other keepers from writing until unlock, where the file system has locks.
 func lock(f *os.File) (unlock func()) {
 	fd := int(f.Fd())
+	again := time.NewTicker(lockEvery) // flock has no timeout
+	defer again.Stop()
 	for waited := time.Duration(0); waited < lockWithin; waited += lockEvery {
 		if !errors.Is(syscall.Flock(fd, syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
 			break
 		}
-		time.Sleep(lockEvery)
+		<-again.C
 	}
 	return func() { _ = syscall.Flock(fd, syscall.LOCK_UN) } // else it ends with the file
 }

@@ -2,8 +2,12 @@ package journal
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/control"
 )
 
 // PlainEvery is how often progress is said where there is no live line, beside once an epoch.
@@ -25,6 +29,9 @@ type Progress struct {
 	times      [len(partNames)]float64
 	lastT      float64
 
+	losses, weight float64         // of the epoch so far
+	values         *control.Values // the last of each name in it
+
 	said  time.Time // when the last line to keep was said
 	lines int       // how many
 	none  bool      // no line so far
@@ -37,6 +44,7 @@ func NewProgress(now time.Time) *Progress { return &Progress{said: now, none: tr
 // Add takes the next completed step. It returns the line to keep, if this is a moment for
 // one: the end of an epoch, or, where plain is set, of ten seconds.
 func (p *Progress) Add(m Metrics, now time.Time, plain bool) (keep string) {
+	p.average(m)
 	if m.Epoch != p.epoch || m.Generation != p.generation {
 		p.samples, p.times = 0, [len(partNames)]float64{}
 		// Steps follow each other without a pause except at the start of a generation, where
@@ -63,7 +71,39 @@ func (p *Progress) Add(m Metrics, now time.Time, plain bool) (keep string) {
 	}
 	p.said = now
 	p.lines++
-	return p.Line()
+	return p.Line() + p.named()
+}
+
+// average adds a step to its epoch's loss and values. Without epochs, the loss is the last step's.
+func (p *Progress) average(m Metrics) {
+	if m.Epoch != p.epoch || m.Epoch == 0 || m.Step < p.now.Step {
+		p.losses, p.weight, p.values = 0, 0, nil
+	}
+	if m.Loss != nil {
+		weight := float64(max(m.Samples, 1))
+		p.losses, p.weight = p.losses+*m.Loss*weight, p.weight+weight
+	}
+	p.values = control.Merged(p.values, m.Values)
+}
+
+// shownValues is how many of the program's numbers a line has room for.
+const shownValues = 6
+
+// named is the program's own numbers, for the end of a line.
+func (p *Progress) named() string {
+	if p.values == nil {
+		return ""
+	}
+	values := *p.values
+	var b strings.Builder
+	for i, name := range slices.Sorted(maps.Keys(values)) {
+		if i == shownValues {
+			fmt.Fprintf(&b, " · %d more", len(values)-i)
+			break
+		}
+		fmt.Fprintf(&b, " · %s %.4g", name, values[name])
+	}
+	return b.String()
 }
 
 // Line is the progress so far.
@@ -84,8 +124,8 @@ func (p *Progress) Line() string {
 	if span := p.lastT - p.from; span > 0 && p.samples > 0 {
 		fmt.Fprintf(&b, " · %s samples/s", grouped(float64(p.samples)/span))
 	}
-	if loss := p.now.Loss; loss != nil {
-		fmt.Fprintf(&b, " · loss %.3g", *loss)
+	if p.now.Loss != nil || r.NoLoss && p.weight > 0 {
+		fmt.Fprintf(&b, " · loss %.3g", p.losses/p.weight)
 	} else if !r.NoLoss {
 		b.WriteString(" · loss not finite")
 	}

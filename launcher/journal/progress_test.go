@@ -104,3 +104,17 @@ func TestNumbersForPeople(t *testing.T) {
 		}
 	}
 }
+
+func TestAnEpochEndsWithItsMeanLossAndValues(t *testing.T) {
+	now := time.Unix(0, 0)
+	p, line := NewProgress(now), ""
+	for step := 1; step <= 200; step++ {
+		m := trained(step, float64(step))
+		*m.Loss, m.Generation = float64(2*step), uint64(1+step/170)
+		m.Values = map[int]*control.Values{50: {"old": 1}, 150: {"b": 1, "a": 1}, 200: {"a": 0.5}}[step]
+		line = p.Add(m, now, false)
+	}
+	if !strings.Contains(line, " · loss 301 · ") || !strings.HasSuffix(line, " % · a 0.5 · b 1") {
+		t.Errorf("%q: want loss 301, a 0.5 and b 1", line)
+	}
+}

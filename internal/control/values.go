@@ -1,0 +1,57 @@
+package control
+
+import (
+	"encoding/binary"
+	"maps"
+	"math"
+	"slices"
+	"unicode/utf8"
+)
+
+// Values are a program's own numbers by name, all finite. Nobody changes them once they are sent. Structs
+// hold them by pointer, nil for none, in order to stay comparable.
+type Values map[string]float64
+
+// appendValues adds a program's own numbers to a row of reports: how many, then each name and value.
+func appendValues(row []byte, values Values) []byte {
+	row = binary.AppendUvarint(row, uint64(len(values)))
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		row = append(binary.AppendUvarint(row, uint64(len(name))), name...)
+		row = binary.LittleEndian.AppendUint64(row, math.Float64bits(values[name]))
+	}
+	return row
+}
+
+// cutValues takes them off a row, unless that is malformed.
+func cutValues(row []byte) (_ *Values, rest []byte, ok bool) {
+	count, n := binary.Uvarint(row)
+	if n <= 0 {
+		return nil, nil, false
+	}
+	row, values := row[n:], Values{}
+	for range count {
+		size, n := binary.Uvarint(row)
+		if row = row[max(n, 0):]; n <= 0 || len(row) < 8 || size > uint64(len(row)-8) {
+			return nil, nil, false
+		}
+		value := math.Float64frombits(binary.LittleEndian.Uint64(row[size:]))
+		if math.IsNaN(value) || math.IsInf(value, 0) || !utf8.Valid(row[:size]) {
+			return nil, nil, false
+		}
+		values[string(row[:size])], row = value, row[size+8:]
+	}
+	return &values, row, true
+}
+
+// Merged has the values of both, those of newer where both have one. It changes neither.
+func Merged(older, newer *Values) *Values {
+	switch {
+	case newer == nil:
+		return older
+	case older == nil || len(*older) == 0:
+		return newer
+	}
+	both := maps.Clone(*older)
+	maps.Copy(both, *newer)
+	return &both
+}

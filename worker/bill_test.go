@@ -61,6 +61,7 @@ func TestBill(t *testing.T) {
 					walls[s.Rank()] = float64(time.Since(began)) / 1e6
 					lapse(ms, nil)
 				}
+				s.release() // as the return does
 				heard[s.Rank()] = reports
 				return nil
 			})

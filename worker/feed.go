@@ -47,6 +47,15 @@ func newFeed(m Model) (*feed, error) {
 	return f, nil
 }
 
+// target is a row of the last input.
+func (f *feed) target(row int) []float32 {
+	if len(f.inputs) == 0 {
+		return nil
+	}
+	in := f.inputs[len(f.inputs)-1]
+	return in.data[row*in.width:][:in.width]
+}
+
 // widths are those of the inputs.
 func (f *feed) widths() (w []int) {
 	for _, in := range f.inputs {

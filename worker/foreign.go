@@ -95,6 +95,17 @@ func (p *process) checkForeign(st *State) error {
 	return nil
 }
 
+// checkHeld refuses checkpoints of a program that takes no snapshots: it would neither save nor resume.
+func (s *Session) checkHeld() error {
+	if s.st.Foreign == nil || s.p.saves.Dir == "" {
+		return nil
+	}
+	if _, ok := s.st.Foreign.Held(); ok {
+		return nil
+	}
+	return BadInput(errors.New("--checkpoint: this program neither saves nor resumes, because it trains outside hvd.elastic.run"))
+}
+
 // expose makes the state ready to be saved. It is collective. Rank 0 writes all of a foreign state,
 // because ranks may differ in it, as in the running statistics of batch normalisation.
 func (s *Session) expose() (err error) {

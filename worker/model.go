@@ -55,6 +55,13 @@ type Observer interface {
 	Absorb(sum []float32, samples int)
 }
 
+// Scorer is a Model that computes its loss without training, for a Validation.
+type Scorer interface {
+	Model
+	// Score is Forward with the loss of each row.
+	Score() (outputs Tensor, losses []float32, err error)
+}
+
 // GradientBinder is a Model that can leave its gradients where they are sent from. Gradients
 // of any other model are copied there.
 type GradientBinder interface {

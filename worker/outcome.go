@@ -58,6 +58,9 @@ func (s *Session) EndStep(o Outcome, meet func() error) error {
 	if s.st.Foreign == nil {
 		return s.fail(errors.New("EndStep needs a State that is Foreign"))
 	}
+	if err := s.checkHeld(); err != nil {
+		return s.fail(err)
+	}
 	s.st.step++
 	s.st.after.epoch = max(o.Epoch-1, 0)
 	s.p.at.Store(int64(s.st.step))
@@ -122,5 +125,6 @@ func (s *Session) reportOutcome(o Outcome, sums totals) {
 		r.Loss = loss
 	}
 	s.foreignBill.close(&r)
-	s.p.job.Report(r) // a lost report costs a line of metrics, not the step
+	s.held = r
+	s.release()
 }

@@ -75,6 +75,8 @@ type process struct {
 	gen      atomic.Uint64
 	saved    atomic.Pointer[control.Saved]
 
+	unreported atomic.Int64 // the step whose report is held; 0 for none
+
 	flying  atomic.Bool         // a flight record is being written
 	archive *checkpoint.Archive // nil before it was needed, as is saver
 	saver   *checkpoint.Saver

@@ -32,8 +32,11 @@ func passed(was []stepRange, next stepRange) []stepRange {
 }
 
 // Trained is the model's parameters and running statistics, in their own memory: they change
-// with the next step.
+// with the next step. They are the averaged or the best ones where the State keeps those.
 func (s *Session) Trained() []checkpoint.Tensor {
+	if w := s.chosen(); w != nil {
+		return stored(w)
+	}
 	if err := s.st.placement.look(); err != nil {
 		s.fail(err)
 	}
@@ -44,6 +47,9 @@ func (s *Session) Trained() []checkpoint.Tensor {
 // generations and their ranks, and what the steps consumed.
 func (s *Session) Provenance() map[string]string {
 	p := map[string]string{"job": s.p.name, "run": s.p.mark, "steps": strconv.Itoa(s.st.step)}
+	if s.usesBest() {
+		p["best_step"] = strconv.FormatInt(s.st.record.counts[bestStep], 10)
+	}
 	var worlds []string
 	for _, w := range s.st.worlds {
 		worlds = append(worlds, fmt.Sprintf("%d: from step %d, %d ranks", w.generation, w.from, w.ranks))

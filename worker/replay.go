@@ -73,7 +73,7 @@ func (s *Session) again(total int) (step Step, ok bool) {
 // moveOn notes that the program has completed what follows the last step, where the loop at hand has
 // further ones.
 func (s *Session) moveOn(total int) {
-	if _, again := s.again(total); !again && s.st.step < total {
+	if _, again := s.again(total); !again && s.st.step < total && !s.st.record.exhausted() {
 		s.st.after.stage = nextStep
 	}
 }

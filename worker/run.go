@@ -212,6 +212,10 @@ func (p *process) generation(ctx context.Context, gen rendezvous.Generation, ran
 	tooLate := make(chan struct{})
 	late := awake.AfterFunc(within, func() { close(tooLate) })
 	defer late.Stop()
+	stopped := p.stopped
+	if errors.Is(err, errPlanned) {
+		stopped = nil // the next generation is known, and stops with a checkpoint
+	}
 	for {
 		select {
 		case w := <-next:
@@ -219,7 +223,7 @@ func (p *process) generation(ctx context.Context, gen rendezvous.Generation, ran
 				w.err = fmt.Errorf("%w, after: %w", w.err, err)
 			}
 			return w.gen, w.err
-		case <-p.stopped:
+		case <-stopped:
 			end(ErrStopped)
 			<-next
 			return gen, fmt.Errorf("%w, after: %w", ErrStopped, err)
@@ -329,11 +333,13 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 		}
 	}
 	s.p.doing.set(works)
+	defer s.release() // also after a panic
 	err = train(s.ctx, s)
+	s.release()
 	if s.err != nil {
 		err = s.err // what train made of it may hide the cause
 	}
-	if err != nil {
+	if err = cmp.Or(err, s.checkHeld()); err != nil {
 		return s.fail(err)
 	}
 	return s.finish()
@@ -415,7 +421,7 @@ func (s *Session) finish() error {
 	odd := s.comm.Leave()
 	f := control.Finish{Member: s.p.self.ID, Rank: s.rank, Generation: s.gen.ID, Step: s.st.step}
 	if s.rank == 0 {
-		f.Summary = s.summary
+		f.Summary, f.Values = s.summary, s.finalValues()
 	}
 	// The end of the job may overtake the answer.
 	if err := s.p.job.Finish(s.ctx, f); err != nil && !errors.Is(context.Cause(s.ctx), errSuperseded) {

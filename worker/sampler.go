@@ -30,6 +30,15 @@ type Step struct {
 	Again   bool  // it was applied before, and comes for the rest of the loop's body
 }
 
+// Steps is how many steps all epochs have, for a Schedule. With ScaleBatch, that holds for one rank.
+func (p Sampler) Steps() int {
+	p, err := p.sized()
+	if err != nil || p.check() != nil {
+		return 0 // Session.Steps says what is wrong
+	}
+	return p.total(position{}, 1)
+}
+
 // check says what is wrong with p, if anything.
 func (p Sampler) check() error {
 	for _, f := range []struct {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/collective/transport"
+	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/topology"
@@ -51,7 +52,8 @@ type Session struct {
 	calls      int   // of Evaluate since
 	err        error
 
-	foreignBill bill // of the step under way, where the state is Foreign
+	held        control.Report // of the last step, until it is sent
+	foreignBill bill           // of the step under way, where the state is Foreign
 }
 
 // Rank is this rank, from 0.
@@ -102,6 +104,10 @@ func (s *Session) Steps(p Sampler) iter.Seq[Step] {
 			return
 		}
 		defer s.home()
+		if err := s.resumeValidation(); err != nil {
+			s.fail(err)
+			return
+		}
 		total := s.shares.total(s.st.position, s.size)
 		if step, ok := s.again(total); ok {
 			s.repeats = true
@@ -112,7 +118,8 @@ func (s *Session) Steps(p Sampler) iter.Seq[Step] {
 			s.resumes = afterBody
 			s.completed()
 		}
-		for s.err == nil && s.st.step < total {
+		for s.err == nil && s.st.step < total && !s.st.record.exhausted() {
+			s.release()
 			before := s.st.step
 			step, err := s.share(before)
 			if err != nil {
@@ -130,6 +137,16 @@ func (s *Session) Steps(p Sampler) iter.Seq[Step] {
 		s.leftLoop(p.Epochs, total)
 		s.tellProfile()
 	}
+}
+
+// Fit trains all steps that are left, on the sampler's Data.
+func (s *Session) Fit(p Sampler) error {
+	for step := range s.Steps(p) {
+		if _, err := s.Train(step); err != nil {
+			return err
+		}
+	}
+	return s.err
 }
 
 // begin compiles the model for this rank's share and lays out the buckets.
@@ -197,6 +214,11 @@ func (s *Session) begin(p Sampler) error {
 			return err
 		}
 	}
+	if r := s.st.record; s.st.step == 0 && r != nil {
+		if err := s.stepper.feed.match(r.Data); err != nil {
+			return fmt.Errorf("worker.Validation: %w", err)
+		}
+	}
 	// Ranks that share memory send nothing: their cores add up, and are all busy with the model.
 	s.stepper.late = s.st.placement == nil && s.size >= s.p.cores && len(sharing(s.mesh, s.rank)) == s.size
 	s.tellRoute()
@@ -249,6 +271,7 @@ func (s *Session) Train(step Step, read ...Row) (loss float64, err error) {
 	if step.Number != s.st.step {
 		return 0, s.fail(fmt.Errorf("step %d was passed to Train after %d were applied: pass the one that Steps gave", step.Number, s.st.step))
 	}
+	s.release()
 	s.st.after.stage = nextStep
 	if s.ctx.Err() != nil { // a rank alone has no peers to hear it from
 		return 0, s.fail(context.Cause(s.ctx))
@@ -282,6 +305,14 @@ func (s *Session) Train(step Step, read ...Row) (loss float64, err error) {
 	s.applied(step, loss)
 	s.p.at.Store(int64(s.st.step))
 	stop := all[wordStop] != 0
+	s.scheduleValidation()
+	if err = s.st.follow(); err == nil && !stop && s.st.record.pending() {
+		err = s.validate()
+	}
+	if err != nil {
+		return 0, s.fail(err) // the generation that completes the validation reports the step
+	}
+	s.stepper.bill.charge(&s.stepper.bill.other)
 	err = s.checkpoint(step, all)
 	s.confine(true)
 	s.stepper.bill.charge(&s.stepper.bill.save)
@@ -356,10 +387,11 @@ func (s *Session) Save(path string) error {
 	}
 	s.p.doing.set(saves)
 	defer s.p.doing.set(works)
-	if err := s.st.placement.look(); err != nil {
-		return s.fail(err)
+	trained := s.Trained()
+	if s.err != nil {
+		return s.err
 	}
-	if err := checkpoint.WriteModel(path, stored(s.st.model), map[string]string{"format": "pt", "job": s.p.name, "step": strconv.Itoa(s.st.step)}); err != nil {
+	if err := checkpoint.WriteModel(path, trained, map[string]string{"format": "pt", "job": s.p.name, "step": strconv.Itoa(s.st.step)}); err != nil {
 		return s.fail(fmt.Errorf("saving the model: %w", err))
 	}
 	s.Summary("model saved to %s", path)
@@ -394,66 +426,4 @@ func (s *Session) Mean(value, weight float64) (float64, error) {
 		return 0, nil
 	}
 	return x[0] / x[1], nil
-}
-
-// Evaluate runs the model over samples 0 … samples-1, split over the ranks, and returns the
-// mean of score over them. It is collective. Where a new generation repeats what followed an
-// earlier epoch, it returns what it returned then: the model has changed since.
-func (s *Session) Evaluate(samples int, read Row, score func(sample int, output []float32) float64) (float64, error) {
-	if s.err != nil {
-		return 0, s.err
-	}
-	call := s.calls
-	s.calls++
-	if s.past {
-		if value, known, err := s.recall(call); known || err != nil {
-			return value, err
-		}
-	}
-	value, err := s.evaluate(samples, read, score)
-	if err == nil && !s.past {
-		s.remember(call, value)
-	}
-	return value, err
-}
-
-func (s *Session) evaluate(samples int, read Row, score func(sample int, output []float32) float64) (float64, error) {
-	m := s.st.Model
-	if m.Rows() == 0 {
-		const evaluationRows = 64
-		if err := m.Compile(evaluationRows); err != nil {
-			return 0, s.fail(fmt.Errorf("compiling the model for %d rows: %w", evaluationRows, err))
-		}
-	}
-	f, err := newFeed(m)
-	if err == nil {
-		err = s.st.placement.lend()
-	}
-	if err != nil {
-		return 0, s.fail(err)
-	}
-	lo, hi := samples*s.rank/s.size, samples*(s.rank+1)/s.size
-	sum, part := 0.0, make([]int, 0, m.Rows())
-	for at := lo; at < hi; at += len(part) {
-		s.p.doing.set(works)
-		part = part[:0]
-		for i := at; i < min(at+m.Rows(), hi); i++ {
-			part = append(part, i)
-		}
-		if err := f.fill(part, read); err != nil {
-			return 0, s.fail(err)
-		}
-		out, err := m.Forward()
-		if err != nil {
-			return 0, s.fail(err)
-		}
-		values, width := kernels.As[float32](out.Data), out.Data.Len()/m.Rows()
-		for i, sample := range part {
-			sum += score(sample, values[i*width:(i+1)*width])
-		}
-	}
-	if hi == lo {
-		return s.Mean(0, 0)
-	}
-	return s.Mean(sum/float64(hi-lo), float64(hi-lo))
 }

@@ -16,6 +16,11 @@ type State struct {
 	Model     Model
 	Optimizer Optimizer
 	Rate      Schedule
+	// Validation evaluates the model while it trains, keeps the best one, and stops early.
+	Validation Validation
+	// Average is the decay of an exponential moving average of the weights, such as 0.999; 0 means none.
+	// Validations, Evaluate, Save and Trained use that average.
+	Average float64
 	// Accumulate splits a rank's share of a batch into so many parts, one after the other,
 	// so that the model is compiled for fewer rows. 0 means 1.
 	Accumulate int
@@ -71,6 +76,10 @@ type State struct {
 	lineage   string      // the run that it belongs to, as checkpoints have it
 	after     aftermath   // of the last step
 	scores    []score     // of evaluations between loops over Steps
+	record    *record     // nil without a Validation
+	average   weights
+	best      weights
+	reported  values
 	bad       badSteps
 	scaling   scaling // where Wire is float16
 	shares    *shares // that the last session dealt from
@@ -136,7 +145,15 @@ func (st *State) prepare() error {
 		t.Name = "optimizer." + t.Name
 		st.all = append(st.all, t)
 	}
-	st.all = append(st.all, extra(st.Extra)...)
+	validated, err := st.prepareValidation()
+	if err != nil {
+		return err
+	}
+	copies, err := st.prepareWeights()
+	if err != nil {
+		return err
+	}
+	st.all = append(st.all, extra(slices.Concat(st.Extra, validated, copies))...)
 	seen := map[string]bool{}
 	for _, t := range st.all {
 		if seen[t.Name] {

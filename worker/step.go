@@ -315,5 +315,5 @@ func (s *Session) report(step Step, loss float64, skipped bool) {
 	}
 	s.timeLinks(&s.stepper.bill)
 	s.stepper.bill.close(&r)
-	s.p.job.Report(r) // a lost report costs a line of metrics, not the step
+	s.hold(r)
 }

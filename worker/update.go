@@ -20,7 +20,7 @@ func (x *stepper) apply(weight int) (loss float64, err error) {
 	if at := x.st.position; at.World > 0 {
 		ranks = at.ranks(x.st.step, x.st.Ramp)
 	}
-	rate := x.st.Rate.at(x.st.step, ranks)
+	rate := x.st.Rate.at(x.st.step, ranks) * x.st.record.factor()
 	if x.st.scales {
 		rate *= ranks
 	}

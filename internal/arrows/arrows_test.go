@@ -73,7 +73,7 @@ var layout = rules{
 	"worker/program":      {"worker/op"},
 	"worker/translate":    {"kernels", "serving", "serving/onnx", "worker/op", "worker/program"},
 	"worker/nn":           {"worker/op"},
-	"worker/model":        {"internal/autodiff", "worker", "kernels", "worker/op", "worker/program", "worker/nn"},
+	"worker/model":        {"internal/autodiff", "worker", "worker/checkpoint", "kernels", "worker/op", "worker/program", "worker/nn"},
 	"worker/graph":        {"internal/autodiff", "internal/ports", "worker", "kernels", "worker/model", "worker/op", "worker/program", "worker/nn"},
 	"python":              {"collective", "collective/transport", "internal/address", "internal/control", "kernels", "topology", "worker", "worker/checkpoint", "worker/probe"},
 	"launcher/hosts":      {"internal/text/bom"},

@@ -52,6 +52,16 @@ func (s *Schedule[N]) Want(n N) (int, error) {
 	return len(s.Wanted) - 1, s.list(n)
 }
 
+// WantAll is Want of each node, in order.
+func (s *Schedule[N]) WantAll(nodes ...N) error {
+	for _, n := range nodes {
+		if _, err := s.Want(n); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // announce lists what n needs, and that n is final then.
 func (s *Schedule[N]) announce(n N, param int) error {
 	err := s.list(n)

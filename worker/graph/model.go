@@ -62,12 +62,14 @@ var describing sync.Mutex
 // as errors.
 func New(build func(g *G.ExprGraph, rows int) (Net, error)) (*Model, error) {
 	installProducts()
-	m, err := model.New(func(rows int, params, states []worker.Tensor) (b *model.Batch, err error) {
-		err = drawing(func() error {
-			b, err = describeBatch(build, rows, params, states)
-			return err
-		})
-		return b, err
+	m, err := model.Freezable(func(frozen func(string) bool) model.Source {
+		return func(rows int, params, states []worker.Tensor) (b *model.Batch, err error) {
+			err = drawing(func() error {
+				b, err = describeBatch(freezing(build, frozen), rows, params, states)
+				return err
+			})
+			return b, err
+		}
 	})
 	if err != nil {
 		return nil, err
@@ -159,6 +161,21 @@ func describeBatch(build func(*G.ExprGraph, int) (Net, error), rows int, params,
 			return err
 		})
 		return t, p, err
+	}
+	b.Scoring = func(on program.Device) (p model.Pass, err error) {
+		err = drawing(func() error {
+			score := newSchedule()
+			if err := score.WantAll(net.Outputs, net.Losses); err != nil {
+				return err
+			}
+			if on == nil {
+				p = interpret(score, newMemory())
+				return nil
+			}
+			p, err = plan(score, memory, on)
+			return err
+		})
+		return p, err
 	}
 	b.Otherwise = func(cause error) (t, p model.Pass, notice string, err error) {
 		err = drawing(func() error {

@@ -44,7 +44,10 @@ func (t trained) Tensor(k nn.Kind, name string, s nn.Shape, initial func([]float
 func (m *Model) replay(to nn.Backend, rows int) (built nn.Built, err error) {
 	g := G.NewGraph()
 	params, states := m.Params(), m.Buffers()
-	net, err := describe(m.build, g, rows)
+	untrained := func(name string) bool {
+		return !slices.ContainsFunc(params, func(t worker.Tensor) bool { return t.Name == name })
+	}
+	net, err := describe(freezing(m.build, untrained), g, rows)
 	if err != nil {
 		return built, err
 	}

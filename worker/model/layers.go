@@ -16,8 +16,12 @@ import (
 // Of is a model of a network that is described by layers. Its inputs are one of the
 // network's Input and one of its Loss's targets.
 func Of(net nn.Net) (*Model, error) {
-	return New(func(rows int, params, states []worker.Tensor) (*Batch, error) {
-		t := &tape{known: params != nil, applied: make(map[call]*node)}
+	return Freezable(func(frozen func(string) bool) Source { return described(net, frozen) })
+}
+
+func described(net nn.Net, frozen func(string) bool) Source {
+	return func(rows int, params, states []worker.Tensor) (*Batch, error) {
+		t := &tape{known: params != nil, frozen: frozen, applied: make(map[call]*node)}
 		t.mask = t.node(node{name: "mask", shape: op.Shape{rows}, data: make([]float32, rows)})
 		t.params.given, t.states.given = params, states
 		built, err := net.Build(t, rows)
@@ -25,7 +29,7 @@ func Of(net nn.Net) (*Model, error) {
 			return nil, err
 		}
 		return t.batch(built)
-	})
+	}
 }
 
 // batch schedules the passes of what the tape holds.
@@ -62,6 +66,13 @@ func (t *tape) batch(built nn.Built) (*Batch, error) {
 		return nil, err
 	}
 	b.Shape, b.Sparse = outputs.shape, train.Sparse()
+	b.Scoring = func(on program.Device) (Pass, error) {
+		score := autodiff.New(t)
+		if err := score.WantAll(outputs, losses); err != nil {
+			return nil, err
+		}
+		return plan(score, on)
+	}
 	b.Load = func(on program.Device) (Pass, Pass, error) {
 		first, err := plan(train, on)
 		if err != nil {

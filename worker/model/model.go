@@ -32,6 +32,8 @@ type Model struct {
 	device program.Device // that Compile prepares for
 	host   program.CPU    // where that can't do it
 
+	freezer   Freezer  // nil where nothing can be frozen
+	frozen    []string // patterns
 	profiling bool
 	sum       func(x []float32) error
 }
@@ -55,6 +57,9 @@ type Batch struct {
 
 	// Load prepares both passes to run on a device.
 	Load func(on program.Device) (train, predict Pass, err error)
+	// Scoring prepares a third pass, which reads the outputs as 0 and the losses as 1. The device is nil
+	// where Otherwise stands in.
+	Scoring func(on program.Device) (Pass, error)
 	// Otherwise stands in where no program can be made, for the reason that it is given; nil
 	// for nothing.
 	Otherwise func(cause error) (train, predict Pass, notice string, err error)
@@ -75,6 +80,7 @@ type batch struct {
 	rows    int
 	train   Pass
 	predict Pass
+	score   Pass // nil until it is needed
 	notice  string
 	draw    op.Draw  // of the next Backward
 	times   *profile // nil where nobody asked for it
@@ -193,7 +199,11 @@ func (b *batch) close() error {
 	if b == nil || b.train == nil {
 		return nil
 	}
-	return errors.Join(b.train.Close(), b.predict.Close())
+	err := errors.Join(b.train.Close(), b.predict.Close())
+	if b.score != nil {
+		err = errors.Join(err, b.score.Close())
+	}
+	return err
 }
 
 // Backward runs the network forwards and backwards. The gradient that ready gets is for

@@ -33,6 +33,7 @@ type call struct {
 type tape struct {
 	params, states leaves
 	known          bool // parameters have values
+	frozen         func(name string) bool
 	mask           *node
 	nodes          int
 	learn          []Learning
@@ -49,6 +50,9 @@ func (t *tape) node(n node) *node {
 // Tensor is memory of the network.
 func (t *tape) Tensor(k nn.Kind, name string, s nn.Shape, initial func(to []float32)) (any, error) {
 	n := t.node(node{name: name, shape: s})
+	if k == nn.Param && t.frozen(name) {
+		k = nn.State
+	}
 	switch k {
 	case nn.Mask:
 		return t.mask, nil
@@ -64,6 +68,9 @@ func (t *tape) Tensor(k nn.Kind, name string, s nn.Shape, initial func(to []floa
 	return n, nil
 }
 
+// Frozen says whether a tensor stays as it is.
+func (t *tape) Frozen(name string) bool { return t.frozen(name) }
+
 // Op is an operator's result.
 func (t *tape) Op(o op.Op, _ nn.Shape, operands []nn.Value) (any, error) {
 	return t.apply(o, none, nodesOf(operands))
@@ -73,6 +80,9 @@ func (t *tape) Op(o op.Op, _ nn.Shape, operands []nn.Value) (any, error) {
 func (t *tape) Learn(seen nn.Value, states []nn.Value, u nn.Update) error {
 	l := Learning{Size: seen.Shape.Size(), Update: u}
 	for _, n := range nodesOf(states) {
+		if t.frozen(n.name) {
+			return nil
+		}
 		l.States = append(l.States, n.data)
 	}
 	t.learn, t.seen = append(t.learn, l), append(t.seen, seen.Of.(*node))

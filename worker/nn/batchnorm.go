@@ -1,6 +1,10 @@
 package nn
 
-import "github.com/gorun-ml/gorun/worker/op"
+import (
+	"cmp"
+
+	"github.com/gorun-ml/gorun/worker/op"
+)
 
 // BatchNorm2D normalises each channel of rows × channels × height × width over the batch,
 // then multiplies it by a weight and adds a bias (Ioffe and Szegedy 2015). In evaluation it
@@ -25,6 +29,9 @@ func (l BatchNorm2D) Apply(b *Builder, x Value) Value {
 	}
 	weight, bias := b.Param("weight", Ones, channels), b.Param("bias", Zeros, channels)
 	mean, variance := b.State("running_mean", Zeros, channels), b.State("running_var", Ones, channels)
+	if b.Frozen("running_mean") || b.Frozen("running_var") {
+		return l.frozen(b, x, weight, bias, mean, variance)
+	}
 	mask := b.Mask()
 	moments := b.Op(op.BatchMoments{}, x, mask, mean)
 	b.Learn(moments, func(states [][]float32, sum []float32, samples int) {
@@ -34,6 +41,22 @@ func (l BatchNorm2D) Apply(b *Builder, x Value) Value {
 		moments = b.Op(op.AllSum{}, moments)
 	}
 	return b.Op(op.BatchNorm{Eps: l.Eps, ReLU: l.relu, Sync: b.sync}, x, mask, moments, weight, bias, mean, variance)
+}
+
+// frozen normalises by the running statistics, in training too.
+func (l BatchNorm2D) frozen(b *Builder, x, weight, bias, mean, variance Value) Value {
+	of, err := b.to.Tensor(Constant, b.name("eps"), Shape{1}, func(to []float32) { to[0] = cmp.Or(l.Eps, 1e-5) })
+	deviation := b.Op(op.Pointwise{F: "sqrt"}, b.Op(op.Pairwise{F: "+"}, variance, b.value(Shape{1}, of, err)))
+	scale := b.Op(op.Pairwise{F: "/"}, weight, deviation)
+	shift := b.Op(op.Pairwise{F: "-"}, bias, b.Op(op.Mul{}, mean, scale))
+	spread := func(channels Value) Value {
+		return b.Op(op.Broadcast{To: op.DimsOf(x.Shape...)}, b.Op(op.Reshape{To: op.DimsOf(1, -1, 1, 1)}, channels))
+	}
+	y := b.Op(op.Add{}, b.Op(op.Mul{}, x, spread(scale)), spread(shift))
+	if l.relu {
+		return b.Op(op.ReLU{}, y)
+	}
+	return y
 }
 
 func (l BatchNorm2D) withReLU() Layer {

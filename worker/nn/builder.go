@@ -34,7 +34,7 @@ const (
 	Mask                 // one weight a row: 1 for a sample, 0 for padding
 	Param                // trained
 	State                // learnt from what is seen, without gradients
-	Constant             // never changes; no layer makes one, a graph that is replayed may
+	Constant             // never changes
 )
 
 // Update changes states by what all ranks have seen in a step, summed over so many samples.
@@ -96,6 +96,12 @@ func (b *Builder) Param(name string, initial Init, shape ...int) Value {
 // State is a tensor of the layer that is not trained. Learn says what changes it.
 func (b *Builder) State(name string, initial Init, shape ...int) Value {
 	return b.own(State, name, initial, shape)
+}
+
+// Frozen says whether a tensor of the layer stays as it is while the network is trained.
+func (b *Builder) Frozen(name string) bool {
+	f, ok := b.to.(interface{ Frozen(name string) bool })
+	return ok && f.Frozen(b.name(name))
 }
 
 func (b *Builder) own(k Kind, name string, initial Init, s Shape) Value {

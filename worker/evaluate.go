@@ -1,0 +1,123 @@
+package worker
+
+import (
+	"fmt"
+
+	"github.com/gorun-ml/gorun/kernels"
+)
+
+// Evaluate runs the model over samples 0 … samples-1, split over the ranks, and returns the
+// mean of score over them. It is collective. Where a new generation repeats what followed an
+// earlier epoch, it returns what it returned then: the model has changed since.
+func (s *Session) Evaluate(samples int, read Row, score func(sample int, output []float32) float64) (float64, error) {
+	if s.err != nil {
+		return 0, s.err
+	}
+	call := s.calls
+	s.calls++
+	if s.past {
+		if value, known, err := s.recall(call); known || err != nil {
+			return value, err
+		}
+	}
+	means, err := s.means(sweep{samples: samples, read: read, weights: s.chosen(), values: 1, add: func(sums []float64, of scored) {
+		sums[0] += score(of.sample, of.output)
+	}})
+	if err != nil {
+		return 0, s.fail(err)
+	}
+	if !s.past {
+		s.remember(call, means[0])
+	}
+	return means[0], nil
+}
+
+// sweep is a forward pass over a data set.
+type sweep struct {
+	samples int
+	read    Row
+	weights weights // in place of the model's; may be nil
+	losses  bool    // are wanted, of a Scorer
+	values  int     // that add sums up
+	add     func(sums []float64, of scored)
+}
+
+// scored is what the model has made of a sample.
+type scored struct {
+	sample         int
+	output, target []float32
+	loss           float64
+}
+
+// means is the values of a sweep, averaged over the samples of all ranks. It is collective.
+func (s *Session) means(w sweep) ([]float64, error) {
+	if m := s.st.Model; m.Rows() == 0 {
+		const evaluationRows = 64
+		if err := m.Compile(evaluationRows); err != nil {
+			return nil, fmt.Errorf("compiling the model for %d rows: %w", evaluationRows, err)
+		}
+	}
+	if w.weights != nil {
+		if err := s.st.placement.back(); err != nil {
+			return nil, err
+		}
+		w.weights.swap(s.st.model)
+		defer w.weights.swap(s.st.model)
+	}
+	sums, err := s.sums(w)
+	if err != nil {
+		return nil, err
+	}
+	s.Waiting(true)
+	defer s.Waiting(false)
+	if err := s.comm.AllReduce(kernels.Of(sums), kernels.Sum); err != nil {
+		return nil, err
+	}
+	for i := range w.values {
+		sums[i] /= max(sums[w.values], 1)
+	}
+	return sums[:w.values], nil
+}
+
+// sums is the values of this rank's samples, followed by their number.
+func (s *Session) sums(w sweep) ([]float64, error) {
+	m := s.st.Model
+	f, err := newFeed(m)
+	if err == nil {
+		err = s.st.placement.lend()
+	}
+	if err != nil {
+		return nil, err
+	}
+	lo, hi := w.samples*s.rank/s.size, w.samples*(s.rank+1)/s.size
+	sums, part := append(make([]float64, w.values), float64(hi-lo)), make([]int, 0, m.Rows())
+	for at := lo; at < hi; at += len(part) {
+		s.p.doing.set(works)
+		part = part[:0]
+		for i := at; i < min(at+m.Rows(), hi); i++ {
+			part = append(part, i)
+		}
+		if err := f.fill(part, w.read); err != nil {
+			return nil, err
+		}
+		var out Tensor
+		var losses []float32
+		if w.losses {
+			out, losses, err = m.(Scorer).Score()
+		} else {
+			out, err = m.Forward()
+		}
+		if err != nil {
+			return nil, err
+		}
+		values, width := kernels.As[float32](out.Data), out.Data.Len()/m.Rows()
+		for i, sample := range part {
+			of := scored{sample: sample, output: values[i*width : (i+1)*width], target: f.target(i)}
+			if w.losses {
+				of.loss = float64(losses[i])
+			}
+			w.add(sums, of)
+		}
+	}
+	return sums, nil
+}

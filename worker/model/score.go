@@ -1,0 +1,37 @@
+package model
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/op"
+)
+
+// Score is Forward with the loss of each row. Its pass is made at the first call, because most programs
+// need none.
+func (m *Model) Score() (outputs worker.Tensor, losses []float32, err error) {
+	b := m.batch
+	switch {
+	case b.rows == 0:
+		return outputs, nil, errNotCompiled
+	case b.Scoring == nil:
+		return outputs, nil, errors.New("the model's Batch has no Scoring")
+	case b.score == nil:
+		pass, err := b.Scoring(b.device)
+		if err != nil {
+			return outputs, nil, fmt.Errorf("compiling the model's losses: %w", err)
+		}
+		b.score = pass
+	}
+	if err := b.score.Run(op.Draw{}, nil); err != nil {
+		return outputs, nil, err
+	}
+	data, err := b.score.Read(0)
+	if err == nil {
+		losses, err = b.score.Read(1)
+	}
+	return worker.Tensor{Name: "outputs", Shape: slices.Clone(b.Shape), Data: kernels.Of(data)}, losses, err
+}

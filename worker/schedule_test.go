@@ -1,0 +1,27 @@
+package worker
+
+import (
+	"math"
+	"testing"
+)
+
+// The rates are those of torch's CosineAnnealingLR, PolynomialLR and OneCycleLR.
+func TestSchedulesAreTorchs(t *testing.T) {
+	for name, c := range map[string]struct {
+		Schedule
+		want []float64
+	}{
+		"cosine":     {Cosine(10, Constant(2)), []float64{2, 1.95105652, 1.80901699, 1.58778525, 1.30901699, 1, 0.690983006, 0.412214748, 0.190983006, 0.0489434837}},
+		"polynomial": {Polynomial(8, 2, Constant(2)), []float64{2, 1.53125, 1.125, 0.78125, 0.5, 0.28125, 0.125, 0.03125, 0, 0}},
+		"one cycle":  {OneCycle(10, Constant(2)), []float64{0.08, 1.04, 2, 1.90096926, 1.62349131, 1.22252404, 0.777483956, 0.376516692, 0.099038736, 8e-06}},
+	} {
+		for step, want := range c.want {
+			if got := c.Schedule(step, 1); !(math.Abs(got-want) < 1e-8) {
+				t.Errorf("%s, step %d: %v, want %v", name, step, got, want)
+			}
+		}
+		if got := c.Schedule(15, 1); !(got >= 0 && got < 1e-5) {
+			t.Errorf("%s after its end: %v, want about 0", name, got)
+		}
+	}
+}

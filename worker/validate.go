@@ -1,0 +1,130 @@
+package worker
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/gorun-ml/gorun/kernels"
+)
+
+// prepareValidation makes the record, and returns its tensors.
+func (st *State) prepareValidation() ([]Tensor, error) {
+	if !st.Validation.used() {
+		return nil, nil
+	}
+	_, hasLoss := st.Model.(Scorer)
+	names, err := st.Validation.names(hasLoss)
+	if err != nil {
+		return nil, BadInput(fmt.Errorf("worker.Validation: %w", err))
+	}
+	r := &record{&st.Validation, names, make([]int64, recordCounts), make([]float64, len(names)), make([]float64, len(names))}
+	st.record = r
+	// The names keep a checkpoint from being resumed with other metrics, or another goal.
+	tensors := []Tensor{{"validation.by." + r.goal(), []int{recordCounts}, kernels.Of(r.counts)}}
+	for i, name := range names {
+		tensors = append(tensors,
+			Tensor{"validation.last." + name, []int{1}, kernels.Of(r.last[i : i+1])},
+			Tensor{"validation.best." + name, []int{1}, kernels.Of(r.best[i : i+1])})
+	}
+	return tensors, nil
+}
+
+// Validated returns the metrics of the last validation or, where Evaluate uses the best weights, theirs.
+// It is empty before the first.
+func (s *Session) Validated() map[string]float64 {
+	r, named := s.st.record, map[string]float64{}
+	if r == nil || r.counts[doneStep] == 0 {
+		return named
+	}
+	values := r.last
+	if s.usesBest() {
+		values = r.best
+	}
+	for i, name := range r.names {
+		named[name] = values[i]
+	}
+	return named
+}
+
+// scheduleValidation notes whether one is due after the step that was just applied.
+func (s *Session) scheduleValidation() {
+	r, done := s.st.record, s.st.step
+	if r == nil {
+		return
+	}
+	_, used, _ := s.shares.find(s.st.position, done, s.size)
+	if r.Every == 0 && used == 0 || r.Every > 0 && done%r.Every == 0 || done == s.shares.total(s.st.position, s.size) {
+		r.counts[dueStep] = int64(done)
+	}
+}
+
+// validate does the validation that is pending. It is collective.
+func (s *Session) validate() error {
+	r := s.st.record
+	_, hasLoss := s.st.Model.(Scorer)
+	values, err := s.means(sweep{
+		samples: r.Data.Len(), read: r.Data.Row, weights: s.st.averaged(), losses: hasLoss, values: len(r.names),
+		add: func(sums []float64, of scored) {
+			for i, name := range r.names {
+				if hasLoss && i == 0 {
+					sums[i] += of.loss
+				} else {
+					sums[i] += r.Metrics[name](of.output, of.target)
+				}
+			}
+		},
+	})
+	if err != nil {
+		return fmt.Errorf("validating: %w", err)
+	}
+	for i, name := range r.names {
+		s.note(name, values[i])
+	}
+	return s.conclude(values)
+}
+
+// conclude changes the state by the results of a validation.
+func (s *Session) conclude(values []float64) error {
+	r := s.st.record
+	before := r.factor()
+	if r.absorb(values) && r.KeepBest {
+		return s.st.keepBest()
+	}
+	switch {
+	case r.exhausted():
+		s.Log("stopping early after step %d: %s was best after step %d", s.st.step, r.goal(), r.counts[bestStep])
+	case r.factor() != before:
+		s.Log("%s was best after step %d: the learning rate falls to %.3g of the schedule's", r.goal(), r.counts[bestStep], r.factor())
+	}
+	return nil
+}
+
+// resumeValidation completes a validation that a lost rank or a stop has interrupted. It is collective.
+// Some ranks may have received its results and others not: then the others take them over.
+func (s *Session) resumeValidation() error {
+	r := s.st.record
+	if r == nil {
+		return nil
+	}
+	knows := []int64{int64(s.rank)}
+	if r.pending() {
+		knows[0] = -1
+	}
+	s.Waiting(true)
+	defer s.Waiting(false)
+	if err := s.comm.AllReduce(kernels.Of(knows), kernels.Max); err != nil {
+		return err
+	}
+	if knows[0] < 0 {
+		if err := s.validate(); err != nil {
+			return err
+		}
+		s.report(Step{Number: s.st.step - 1, Epoch: s.st.after.epoch, Weight: s.st.after.weight}, s.st.after.loss, false)
+		return nil
+	}
+	values := slices.Clone(r.last)
+	if err := s.comm.Broadcast(kernels.Of(values), int(knows[0])); err != nil || !r.pending() {
+		return err
+	}
+	return s.conclude(values)
+}

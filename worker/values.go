@@ -1,0 +1,119 @@
+package worker
+
+import (
+	"fmt"
+	"math"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/gorun-ml/gorun/internal/control"
+)
+
+// Bounds on the program's own numbers.
+const (
+	mostValues    = 64 // names
+	mostNameBytes = 64
+)
+
+// values are the program's own numbers, as far as this process has seen them.
+type values struct {
+	latest map[string]float64
+	step   control.Values  // that go with the next report
+	warned map[string]bool // by mistake
+}
+
+// Report adds a number of the program's own to the loop's step or, after the loop, to its last. It
+// appears in the metrics, at the end of an epoch and in the verdict. Only rank 0's count: Mean averages one
+// over the ranks first. A value that can't be reported is left out with a warning.
+func (s *Session) Report(name string, value float64) {
+	if s.rank == 0 && !s.past {
+		s.note(name, value)
+	}
+}
+
+func checkValueName(name string) error {
+	if name == "" || len(name) > mostNameBytes || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) {
+		return fmt.Errorf("%.80q is no name for a metric: want 1 to %d bytes of text in one line", name, mostNameBytes)
+	}
+	if name == "loss" {
+		return fmt.Errorf("%q is the training loss: give the metric another name", name)
+	}
+	return nil
+}
+
+// note keeps a value for the next report.
+func (s *Session) note(name string, value float64) {
+	v := &s.st.reported
+	if v.latest == nil {
+		v.latest, v.warned = map[string]float64{}, map[string]bool{}
+	}
+	first := func(mistake string) bool {
+		was := v.warned[mistake]
+		v.warned[mistake] = true
+		return !was
+	}
+	_, known := v.latest[name]
+	switch {
+	case math.IsNaN(value) || math.IsInf(value, 0):
+		if first("value") {
+			s.Log("warning: %.80q is %v after step %d: values that are not finite are left out", name, value, s.st.step)
+		}
+		return
+	case !known && len(v.latest) == mostValues:
+		if first("number") {
+			s.Log("warning: %.80q and further metrics are left out: a job reports %d names at most", name, mostValues)
+		}
+		return
+	case !known && checkValueName(name) != nil:
+		if first("name") {
+			s.Log("warning: %v", checkValueName(name))
+		}
+		return
+	}
+	if _, twice := v.step[name]; twice && first("twice") {
+		s.Log("warning: %q is reported twice after step %d: the last value counts; give each metric a name of its own", name, s.st.step)
+	}
+	if v.step == nil {
+		v.step = control.Values{}
+	}
+	v.latest[name], v.step[name] = value, value
+}
+
+// hold has rank 0 keep a step's report until the next step begins, because the program may add values to it.
+func (s *Session) hold(r control.Report) {
+	if s.held = r; s.rank != 0 {
+		s.release()
+		return
+	}
+	s.p.unreported.Store(int64(r.Step))
+}
+
+// release sends the report that is held, if any.
+func (s *Session) release() {
+	if s.held.Size == 0 {
+		return
+	}
+	if len(s.st.reported.step) > 0 {
+		s.held.Values, s.st.reported.step = new(s.st.reported.step), nil
+	}
+	s.p.job.Report(s.held) // a lost report costs a line of metrics, not the step
+	s.held = control.Report{}
+	s.p.unreported.Store(0)
+}
+
+// finalValues is the last value of each name, and the metrics of the model that training has ended with.
+func (s *Session) finalValues() *control.Values {
+	final := control.Values{}
+	for _, from := range []map[string]float64{s.st.reported.latest, s.Validated()} {
+		for name, value := range from {
+			if !math.IsNaN(value) && !math.IsInf(value, 0) {
+				final[name] = value
+			}
+		}
+	}
+	if len(final) == 0 {
+		return nil
+	}
+	return &final
+}

@@ -1,0 +1,101 @@
+package worker
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/gorun-ml/gorun/kernels"
+)
+
+// weights are other values for the model's tensors, in the same order: their average, or the best.
+type weights []Tensor
+
+// prepareWeights makes room for the averaged and the best weights, and returns their tensors.
+func (st *State) prepareWeights() (tensors []Tensor, err error) {
+	if !(st.Average >= 0 && st.Average < 1) {
+		return nil, BadInput(fmt.Errorf("worker.State: Average is %v: want a decay below 1, such as 0.999", st.Average))
+	}
+	like := func(prefix string) (w weights) {
+		for _, t := range st.model {
+			t.Data.Bytes = kernels.Of(make([]int64, (len(t.Data.Bytes)+7)/8)).Bytes[:len(t.Data.Bytes)] // aligned for any type
+			w, tensors = append(w, t), append(tensors, Tensor{prefix + t.Name, t.Shape, t.Data})
+		}
+		return w
+	}
+	if st.Average > 0 {
+		st.average = like("average.")
+	}
+	if st.Validation.KeepBest {
+		st.best = like("best.")
+	}
+	return tensors, nil
+}
+
+// follow moves the average towards the weights after a step. Its bias is corrected as Adam's moments
+// are, so that the initial weights have no part in it.
+func (st *State) follow() error {
+	if st.average == nil {
+		return nil
+	}
+	if err := st.placement.look(); err != nil {
+		return err
+	}
+	share := float32((1 - st.Average) / (1 - math.Pow(st.Average, float64(st.step))))
+	for i, t := range st.model {
+		if t.Data.Type != kernels.Float32 {
+			copy(st.average[i].Data.Bytes, t.Data.Bytes)
+			continue
+		}
+		mean, now := kernels.As[float32](st.average[i].Data), kernels.As[float32](t.Data)
+		for j, x := range now {
+			mean[j] += float32(share * (x - mean[j])) // rounded first, so that no processor fuses the two
+		}
+	}
+	return nil
+}
+
+// averaged is the averaged weights, nil where there are none yet.
+func (st *State) averaged() weights {
+	if st.step == 0 {
+		return nil
+	}
+	return st.average
+}
+
+// keepBest copies the weights that were validated.
+func (st *State) keepBest() error {
+	from := st.averaged()
+	if from == nil {
+		from = st.model
+	}
+	err := st.placement.look()
+	for i, t := range from {
+		copy(st.best[i].Data.Bytes, t.Data.Bytes)
+	}
+	return err
+}
+
+func (s *Session) usesBest() bool {
+	return s.loop > 0 && s.st.best != nil && s.st.record.counts[bestStep] > 0
+}
+
+// chosen is the weights that Evaluate, Save and Trained use; nil for those that are trained.
+func (s *Session) chosen() weights {
+	if s.usesBest() {
+		return s.st.best
+	}
+	return s.st.averaged()
+}
+
+// swap exchanges w with the values of the model's tensors. A second call undoes it.
+func (w weights) swap(model []Tensor) {
+	var between [4096]byte
+	for i, t := range w {
+		for a, b := t.Data.Bytes, model[i].Data.Bytes; len(a) > 0; {
+			n := copy(between[:], a)
+			copy(a, b[:n])
+			copy(b, between[:n])
+			a, b = a[n:], b[n:]
+		}
+	}
+}

@@ -33,55 +33,48 @@ func main() {
 }
 
 // lenet is two convolutions and two layers of units (LeCun et al. 1998), in today's form.
-func lenet() nn.Net {
-	return nn.Net{
-		Input: nn.Shape{1, 28, 28},
-		Layer: nn.Sequential{
-			nn.Name("conv1", nn.Conv2D{Out: 20, Kernel: 5}),
-			nn.ReLU{},
-			nn.MaxPool2D{Kernel: 2},
-			nn.Name("conv2", nn.Conv2D{Out: 50, Kernel: 5}),
-			nn.ReLU{},
-			nn.MaxPool2D{Kernel: 2},
-			nn.Flatten{},
-			nn.Name("fc1", nn.Linear{Out: 500}),
-			nn.ReLU{},
-			nn.Name("fc2", nn.Linear{Out: clothes.Classes}),
-		},
-		Loss: nn.CrossEntropy{OneHot: true},
-		Seed: *seed,
-	}
+var lenet = nn.Sequential{
+	nn.Name("conv1", nn.Conv2D{Out: 20, Kernel: 5}),
+	nn.ReLU{},
+	nn.MaxPool2D{Kernel: 2},
+	nn.Name("conv2", nn.Conv2D{Out: 50, Kernel: 5}),
+	nn.ReLU{},
+	nn.MaxPool2D{Kernel: 2},
+	nn.Flatten{},
+	nn.Name("fc1", nn.Linear{Out: 500}),
+	nn.ReLU{},
+	nn.Name("fc2", nn.Linear{Out: clothes.Classes}),
 }
 
 func train(ctx context.Context) error {
-	data, test, err := files.Load()
+	all, test, err := files.Load()
 	if err != nil {
 		return worker.BadInput(err)
 	}
-	net := lenet()
+	net := nn.Net{Input: nn.Shape{1, 28, 28}, Layer: lenet, Loss: nn.CrossEntropy{OneHot: true}, Seed: *seed}
 	model, err := model.Of(net)
 	if err != nil {
 		return worker.BadInput(err)
 	}
+	data, validation := all.Split(0.05, 1)
 	sampler := worker.Sampler{Data: data, Batch: *batch, Epochs: *epochs, Seed: *seed}
-	steps := float64(data.Len()) / float64(*batch) * float64(*epochs)
-	trained := export.Trained{Net: net, Samples: data, Digest: data.Digest, Preprocessing: pictures.Preprocessing(clothes.Names[:]...)}
+	trained := export.Trained{Net: net, Samples: data, Digest: all.Digest, Preprocessing: pictures.Preprocessing(clothes.Names[:]...)}
 	state := &worker.State{
-		Model:     model,
-		Notes:     export.Notes(trained),
-		Optimizer: &optimizer.SGD{Momentum: 0.9},
-		Rate:      func(step, _ int) float64 { return *rate * max(0, 1-float64(step)/steps) },
+		Model:      model,
+		Notes:      export.Notes(trained),
+		Optimizer:  &optimizer.SGD{Momentum: 0.9},
+		Rate:       worker.Polynomial(sampler.Steps(), 1, worker.Constant(*rate)),
+		Validation: worker.Validation{Data: validation, Metrics: worker.Metrics{"val_accuracy": worker.Accuracy}, Maximize: "val_accuracy", KeepBest: true},
 	}
 	return worker.Run(ctx, state, func(ctx context.Context, s *worker.Session) error {
-		for step := range s.Steps(sampler) {
-			if _, err := s.Train(step); err != nil {
-				return err
-			}
+		if err := s.Fit(sampler); err != nil {
+			return err
 		}
 		accuracy, err := s.Evaluate(test.Len(), test.Row, test.Right)
 		if err != nil {
 			return err
 		}
+		s.Report("accuracy", accuracy)
 		s.Summary("test accuracy %.2f %%", 100*accuracy)
 		if *save != "" {
 			trained.Metrics = map[string]float64{"accuracy": accuracy}

@@ -11,7 +11,7 @@ import (
 
 // TestTrain goes through a few steps, the evaluation and the export.
 func TestTrain(t *testing.T) {
-	files = clothes.Files{Files: picturestest.Files(t, 5)}
+	files = clothes.Files{Files: picturestest.Files(t, 20)}
 	*batch, *epochs, *save = 2, 1, filepath.Join(t.TempDir(), "model")
 	if err := train(t.Context()); err != nil {
 		t.Fatal(err)

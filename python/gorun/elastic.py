@@ -6,6 +6,7 @@ import contextlib
 import functools
 import os
 import signal
+import sys
 import threading
 from collections.abc import Callable, Iterator
 from typing import Any, TypeVar
@@ -35,7 +36,7 @@ def run(func: Callable[..., T]) -> Callable[..., T]:
         if job.elastic:
             raise UsageError(f"{name} is called inside another hvd.elastic.run: decorate the outer function only")
         job.join()
-        with _running(state):
+        with _running(state), _reminded(name):
             result = _until_done(state, name, lambda: func(state, *args, **kwargs))
         job.fix(True)
         state.save()
@@ -103,6 +104,26 @@ def _running(state: State) -> Iterator[None]:
         job.elastic = state._running = False
         if heeds:
             _unheed()
+
+
+@contextlib.contextmanager
+def _reminded(name: str) -> Iterator[None]:
+    """Warns of a function that takes no snapshots: after a minute, or at its end. One that resumes may have nothing left to do."""
+    pending = [name] if not job.restored and not job.late else []
+
+    def remind() -> None:
+        if pending and not job.steps.covered and job.initialized and job.place.rank == 0:
+            advice = "call state.commit() after each step, or a lost rank or a stop loses its progress"
+            print(f"gorun: warning: {pending.pop()} has taken no snapshot: {advice}", file=sys.stderr)
+
+    timer = threading.Timer(60, remind)
+    timer.daemon = True
+    timer.start()
+    try:
+        yield
+    finally:
+        timer.cancel()
+    remind()
 
 
 def _stop(*_: object) -> None:

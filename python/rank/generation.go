@@ -90,7 +90,7 @@ func (g *Generation) EndStep(o worker.Outcome, table []byte) error {
 		g.state.hold(g.session.StepsDone()+1, table)
 	}
 	return g.session.EndStep(o, func() error {
-		const about = "the end of a step"
+		const about = "the end of a step (commit, report or the optimizer's next)"
 		_, err := agree(g.session.Comm(), about, intentOf(about, group.Call{Kind: endOfStep}))
 		return err
 	})

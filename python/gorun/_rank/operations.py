@@ -30,6 +30,8 @@ _WIDENED = ("bool", "int16", "uint16", "uint32")
 
 def reduction(op: ReduceOp | None, average: bool | None = None) -> ReduceOp:
     """Returns the reduction that ``op``, or the older ``average``, asks for."""
+    if average is not None and type(average) not in (bool, int):
+        raise TypeError(f"the second argument is average, and got {average!r}: name the reduction, as in op=hvd.Sum")
     if op is None:
         return ReduceOp.Average if average is None or average else ReduceOp.Sum
     if average is not None:

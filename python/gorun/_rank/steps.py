@@ -29,6 +29,7 @@ class Steps:
         self.coming = Figures()
         self.optimized = False  # an optimizer says when steps are applied
         self.epoch: Callable[[], int] = lambda: 0
+        self.covered = False  # a step has ended with a snapshot
         self._world = world
         self._open: Figures | None = None
         self._reports_first = False
@@ -52,6 +53,7 @@ class Steps:
         """Ends the open step with all ranks. ``snapshot`` lists the tensors of one that was just taken."""
         f, self._open = self._open, None
         if f:
+            self.covered |= bool(snapshot)
             figures = f.loss / (f.weight or 1), f.weight, f.samples, f.epoch, f.steps, f.comm_ns, f.optimizer_ns
             self._world().run(lambda _: binding.call("end_step", snapshot, len(snapshot or b""), *figures))
         elif snapshot:

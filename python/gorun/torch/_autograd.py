@@ -30,7 +30,7 @@ class _Collective(torch.autograd.Function):  # type: ignore[misc]
 
 def _apply(tensor: Tensor, forward: Step, backward: Step, compression: Compressor = Compression.none) -> Tensor:
     if not isinstance(tensor, Tensor):
-        raise TypeError(f"a {type(tensor).__name__} is no tensor: wrap it in torch.tensor(...)")
+        raise TypeError(f"want a tensor, got {type(tensor).__name__}: wrap it in torch.tensor(...)")
     if compression is Compression.none:
         return _Collective.apply(tensor, forward, backward) if tensor.requires_grad else forward(tensor)
     small, ctx = compression.compress(tensor)

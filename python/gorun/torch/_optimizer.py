@@ -122,7 +122,9 @@ def DistributedOptimizer(
 
     names, passes = _names(named_parameters, params()), _checked(backward_passes_per_step)
     sparse_only = isinstance(optimizer, torch.optim.SparseAdam)
-    vars(optimizer)["_reducer"] = Reducer(params, Settings(names, compression, passes, op, gradient_predivide_factor, sparse_as_dense, process_set, sparse_only))
+    vars(optimizer)["_reducer"] = Reducer(
+        params, Settings(names, compression, passes, op, gradient_predivide_factor, sparse_as_dense, process_set, sparse_only)
+    )
     inner = optimizer.step
     vars(optimizer).pop("step", None)  # a scheduler's wrapper, which inner calls
 

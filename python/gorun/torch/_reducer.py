@@ -134,16 +134,14 @@ class Reducer:
     def _sparse_axes(self, p: Tensor) -> int:
         if p.grad is None:
             return int(self.settings.sparse_only)
-        return p.grad.sparse_dim() if p.grad.is_sparse and not self.settings.sparse_as_dense else 0
+        return p.grad.sparse_dim() if p.grad.is_sparse and (self.settings.sparse_only or not self.settings.sparse_as_dense) else 0
 
     def _plan(self, params: list[Tensor]) -> None:
         """Lays out the buckets, once the ranks know which gradients are sparse on any of them."""
         s = self.settings
         names = {id(p): s.names.get(id(p), f"parameter {i}") for i, p in enumerate(params)}
         layout = [f"{names[id(p)]} {arrays.describe(p)}" for p in params]
-        axes = torch.tensor(
-            [self._sparse_axes(p) for p in params], dtype=torch.int64, device="cpu"
-        )
+        axes = torch.tensor([self._sparse_axes(p) for p in params], dtype=torch.int64, device="cpu")
         name = f"{_LAYOUT} {zlib.crc32(str(layout).encode()):08x}"
         try:
             total, ranks = blocking.allreduce(torch.stack([axes, axes.sign()]), name=name, op=ReduceOp.Sum, process_set=s.process_set).tolist()
@@ -186,7 +184,8 @@ class Reducer:
             bucket.deliver()
         for p, name, axes in self._sparse:
             own = p.grad if p.grad is not None else torch.sparse_coo_tensor(torch.empty(axes, 0), p.new_empty(0, *p.shape[axes:]), p.shape)
-            p.grad = sparse_allreduce_async(own if own.is_sparse else own.to_sparse(axes), name, s.op, s.process_set)()
+            total = sparse_allreduce_async(own if own.is_sparse else own.to_sparse(axes), name, s.op, s.process_set)()
+            p.grad = total if total._nnz() else None  # older optimizers fail on a gradient without entries
         job.steps.coming.comm_ns += time.perf_counter_ns() - began
         self._started, self._ending, self._reduced = [], False, True
 

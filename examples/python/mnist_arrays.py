@@ -1,4 +1,4 @@
-"""Reads MNIST into arrays of NumPy, for the examples with JAX and Keras."""
+"""Reads MNIST into arrays of NumPy, for the examples."""
 
 from __future__ import annotations
 

@@ -80,3 +80,10 @@ func TestRanksFinishWhereTheyTrain(t *testing.T) {
 	p.finish(2, "0.1", "2.1").want()
 	p.finish(2, "1.2").want("commit 3: 0.1 2.1 1.2 done")
 }
+
+func TestAnEndThatOvertakesItsStartIsToldWithItsPID(t *testing.T) {
+	p := newPlay(t, func(r *Rules) { r.NP = 2 })
+	p.job.members["1.1"].pid = 0
+	p.exit("1.1", Ending{Status: 3}).tell(Started{"1.1", 99}).exit("0.1", killed)
+	p.wantCause(3, control.KindExit, "rank 1 (host h, pid 99) exited")
+}

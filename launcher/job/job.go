@@ -157,6 +157,9 @@ func (j *Job) Handle(e Event, now time.Time) []Act {
 		if c := j.members[e.Member]; c != nil {
 			c.pid = e.PID
 		}
+		if j.cause != nil && j.cause.member == e.Member { // it has ended before its start was told
+			j.cause.PID = e.PID
+		}
 	case NotStarted:
 		c := j.members[e.Member]
 		if c == nil || c.exited {

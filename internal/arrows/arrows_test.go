@@ -87,6 +87,7 @@ var layout = rules{
 	"launcher/cgroup":     {},
 	"launcher/process":    {"launcher/cgroup", "launcher/job", "launcher/words"},
 	"launcher/journal":    {"internal/control", "internal/logs", "launcher/job", "launcher/words"},
+	"launcher/view":       {"internal/control", "launcher/job", "launcher/journal", "launcher/words"},
 	"launcher/job":        {"internal/rendezvous", "internal/control", "launcher/words"},
 	"launcher/joblist":    {"launcher/private"},
 	"launcher/cluster":    {"internal/address", "internal/checksum", "launcher/hosts", "internal/rendezvous", "internal/control", "internal/pinned", "internal/gate", "launcher/joblist", "launcher/membership", "launcher/private", "launcher/queue", "launcher/words"},

@@ -160,7 +160,7 @@ func (l *launch) keeperHosts() []string {
 func (l *launch) keepSpec(c *remoteAgents, names []string, offered *launch) (keepSpec, error) {
 	s := keepSpec{
 		Options: l.Options, First: min(len(names), firstKeepers), Wanted: len(names), Source: l.bin.source, Task: offered.task,
-		Names: l.sites.names, Capacity: l.sites.capacity, Placed: l.sites.placed, Began: l.began,
+		Names: l.sites.names, Capacity: l.sites.capacity, Placed: l.sites.placed, Began: l.began, Run: l.described(l.began),
 		Shown: words.Plural(l.NP, "rank") + " on " + words.Plural(len(l.sites.names), "host") + l.means() + " · job " + l.job,
 	}
 	s.Options.Hosts, s.Options.Args, s.Options.Files, s.Options.Forward = nil, nil, nil, nil // the task has what they mean

@@ -14,6 +14,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/journal"
 	"github.com/gorun-ml/gorun/launcher/process"
+	"github.com/gorun-ml/gorun/launcher/view"
 )
 
 // starter starts and ends candidates: the boundary between decisions and processes. An
@@ -59,6 +60,7 @@ type engine struct {
 	stalls   *job.Stalls
 	paces    *job.Paces
 	metrics  *journal.MetricsFile
+	views    *view.Set
 	reports  *journal.StepReports
 	clocks   journal.Clocks
 	values   *control.Values           // the last of each name that was reported

@@ -99,6 +99,7 @@ func (e *engine) completed(steps []journal.Metrics) {
 	if err := e.metrics.Write(steps); err != nil {
 		e.out.Warn("--metrics: " + err.Error() + ": steps are missing there; the job goes on")
 	}
+	e.views.Steps(steps)
 	for _, m := range steps {
 		if line := e.progress.Add(m, time.Now(), e.plain); line != "" {
 			e.out.Log.Info().Str(logs.Kind, logs.Progress).Uint64("generation", m.Generation).Int("epoch", m.Epoch).Int("step", m.Step).Msg(line)

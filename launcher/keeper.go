@@ -23,6 +23,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/joblist"
 	"github.com/gorun-ml/gorun/launcher/journal"
 	"github.com/gorun-ml/gorun/launcher/membership"
+	"github.com/gorun-ml/gorun/launcher/view"
 )
 
 // A keeper is one of the processes that a detached job is left to, each on another host. All
@@ -50,11 +51,12 @@ type keeper struct {
 	// The engine's mu guards these too.
 	hello   map[string]control.AgentHello
 	history job.History
-	told    bool              // metrics and verdict are written, and nobody's any more
-	ended   time.Time         // when the job has, by its own clock
-	seq     uint64            // of the newest record
-	sighted map[string]bool   // keepers that gossip has told of
-	gone    map[string]string // hosts that gossip takes for dead, and why
+	told    bool                // metrics and verdict are written, and nobody's any more
+	ended   time.Time           // when the job has, by its own clock
+	seq     uint64              // of the newest record
+	marks   map[string]job.Mark // of the views, as all keepers know them
+	sighted map[string]bool     // keepers that gossip has told of
+	gone    map[string]string   // hosts that gossip takes for dead, and why
 }
 
 // keepSpec is all that keepers have to know of a job.
@@ -69,6 +71,7 @@ type keepSpec struct {
 	Capacity []int
 	Placed   []int
 	Began    time.Time
+	Run      view.Run
 	Shown    string // the job's first line
 
 	offers []string // files that agents may fetch
@@ -248,7 +251,7 @@ func (k *keeper) run(a JobAgent, l agentConfig, secret [control.SecretBytes]byte
 		sites: &sites{names: k.spec.Names, capacity: k.spec.Capacity, placed: k.spec.Placed, hello: k.hello},
 	}
 	k.l.State = journal.StateFolder(lookIn(a.Environ)) // of this host, not of the one that started the job
-	k.share = k.propose
+	k.l.own, k.share = a.Environ, k.propose
 	if k.desk, err = k.l.open(k.engine, b, folder, k.role, k.hear, k.agree); err != nil {
 		return err
 	}
@@ -292,6 +295,7 @@ func (k *keeper) run(a JobAgent, l agentConfig, secret [control.SecretBytes]byte
 		return err
 	}
 	defer entry.Leave()
+	defer k.views.Close()
 	defer k.write(false)
 	if a.Reach != nil {
 		k.l.Reach = a.Reach()
@@ -362,6 +366,7 @@ func (k *keeper) attend(ctx context.Context, a JobAgent, hosts *membership.Membe
 			}
 		case <-reports.C:
 			k.tellReports()
+			k.tellShown()
 			k.now() // also where this keeper has nothing to decide
 			switch now := time.Now(); {
 			case k.group.Load().Leader() != "":

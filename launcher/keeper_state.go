@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/gorun-ml/gorun/internal/control"
@@ -45,6 +46,7 @@ func (k *keeper) conclude() {
 			k.l.out.Warn(fmt.Sprintf("%v: gorun explain won't know this job on host %s for long", err, hostOfKeeper(k.self)))
 		}
 	}
+	k.l.endViews(k.engine, v, at)
 	k.server.Finish(v, at)
 	if err := k.metrics.Flush(); err != nil {
 		k.l.out.Warn("--metrics: " + err.Error())
@@ -71,17 +73,29 @@ func (k *keeper) verdict() job.Verdict {
 	return k.job.Verdict(k.ended)
 }
 
-// write has this keeper, and no other, write the metrics, or leaves it to another.
+// write has this keeper, and no other, write the metrics and show the views, or leaves it to another.
 func (k *keeper) write(lead bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.views.Lead(lead && !k.told)
 	if k.l.Metrics == "" {
 		return
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
 	k.metrics.Yield()
 	if lead && !k.told { // the file may be another job's by now
 		begins := k.seq == 0 && !k.l.Checkpoint.Resume
 		k.metrics.Take(k.l.Metrics, begins)
+	}
+}
+
+// tellShown has the other keepers know how far the views are, if this one leads.
+func (k *keeper) tellShown() {
+	k.mu.Lock()
+	marks := k.views.Marks()
+	known := k.told || maps.Equal(marks, k.marks)
+	k.mu.Unlock()
+	if !known {
+		_ = k.record(job.Record{At: k.now(), Shown: marks}) // else the next leader shows more again
 	}
 }
 
@@ -159,6 +173,12 @@ func (k *keeper) apply(r job.Record) {
 	k.seq++
 	r.Seq = max(r.Seq, k.seq)
 	k.seq = r.Seq
+	if r.Shown != nil {
+		k.marks = r.Shown
+		k.views.Shown(r.Shown)
+		k.history.Add(r, false)
+		return
+	}
 	if r.Told { // nothing of the job itself
 		k.told = true
 		k.history.Add(r, false)
@@ -188,6 +208,9 @@ func (k *keeper) apply(r job.Record) {
 		if len(k.waitsFor()) == 0 {
 			k.l.out.Note(k.spec.Shown)
 			k.eventLog.Begin(k.spec.Options.NP, len(k.spec.Names), k.command(), r.At)
+			run := k.spec.Run
+			run.Started, run.Inherited = r.At, !slices.ContainsFunc(k.spec.Keepers[:k.spec.First], func(o keeperAddr) bool { return o.Host == k.self })
+			k.views.Begin(run)
 			k.begin(job.New(k.l.rules(), r.At), r.At)
 			decided = true
 		}

@@ -52,6 +52,8 @@ func (l *launch) open(e *engine, b *broker, folder string, role func() control.R
 	e.store, e.command, e.order, e.joined = store, d.hub.Command, l.order, l.joined
 	e.look = l.Reach.spare()
 	e.out, e.plain, e.eventLog = l.out, !l.out.Live(), d.server.EventLog
+	e.views = l.newViews(e, d)
+	e.eventLog.Also = e.views.Event
 	e.mu.Unlock()
 	return d, errors.Join(d.hub.ServeSteering(d.server.Steering()), d.hub.ServePS(e.ps))
 }

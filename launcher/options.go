@@ -18,6 +18,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/machine"
 	"github.com/gorun-ml/gorun/launcher/steer"
+	"github.com/gorun-ml/gorun/launcher/view"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
@@ -40,6 +41,7 @@ type Options struct {
 	Verdict        string        // file
 	Metrics        string        // file
 	Flight         string        // folder for what ranks did last before a failure; "" for that of State
+	Views          Views         // that show the run
 	Checkpoint     control.Checkpointing
 	Guards         control.Guards
 	StartTimeout   time.Duration
@@ -301,9 +303,9 @@ func (o *Options) resume(run string) string {
 // longestCommand is how much of a command line is kept to show a job by: arguments may have megabytes.
 const longestCommand = 4 << 10
 
-// commandLine is what a job was started with, to show it by.
+// commandLine is what a job was started with, to show it by. It has no secrets.
 func commandLine(typed []string) string {
-	s := words.Quote(append([]string{"gorun"}, typed...))
+	s := words.Quote(append([]string{"gorun"}, view.Masked(typed)...))
 	if len(s) > longestCommand {
 		s = strings.ToValidUTF8(s[:longestCommand], "") + "…"
 	}

@@ -66,8 +66,10 @@ type launch struct {
 	ports   map[int]int              // by attempt of a gang
 	out     *journal.Output
 	sites   *sites
-	task    string // digest of what other hosts start ranks with
-	dir     string // that ranks run in
+	code    string   // the program's commit or digest
+	own     []string // a keeper's environment
+	task    string   // digest of what other hosts start ranks with
+	dir     string   // that ranks run in
 }
 
 // run does all of Run but telling the verdict.
@@ -76,6 +78,9 @@ func (l *launch) run(signals <-chan os.Signal) (job.Verdict, error) {
 		return job.Verdict{}, err
 	}
 	if err := l.absolute(); err != nil {
+		return job.Verdict{}, err
+	}
+	if err := l.checkViews(); err != nil {
 		return job.Verdict{}, err
 	}
 	var err error
@@ -96,6 +101,7 @@ func (l *launch) run(signals <-chan os.Signal) (job.Verdict, error) {
 	if err != nil {
 		return job.Verdict{}, err
 	}
+	l.code = l.codeVersion()
 	l.out, err = journal.NewOutput(journal.NewSink(l.Stdout), journal.NewSink(l.Stderr), l.manner())
 	if err != nil {
 		return job.Verdict{}, refuse("--output: %v", err)
@@ -309,6 +315,8 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 	}
 	defer entry.Leave()
 	desk.server.EventLog.Begin(l.NP, len(l.sites.names), command, j.Started)
+	e.views.Lead(true)
+	e.views.Begin(l.described(j.Started))
 
 	scouted := make(chan struct{})
 	scouting, endScouting := context.WithCancel(ctx)
@@ -356,6 +364,7 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 	forgetFlights(l.State)
 	told := v
 	told.Resume = l.resumeAfter(v)
+	l.endViews(e, v, time.Now())
 	if err := journal.KeepPast(l.State, desk.server.EventLog.Whole(told, time.Now())); err != nil {
 		l.out.Warn(fmt.Sprintf("%v: gorun explain won't know this job; XDG_STATE_HOME names another folder for that", err))
 	}

@@ -52,5 +52,5 @@ func (v keptEvents) Recorded() (written control.Receipt, ready bool) {
 	if v.e.job == nil || v.e.stale {
 		return written, false
 	}
-	return v.e.metrics.Receipt(), true
+	return v.e.views.Receipt(v.e.metrics.Receipt()), true
 }

@@ -81,6 +81,7 @@ func (c *command) root() *cobra.Command {
 	f.StringVar(&o.Device, "device", "", "compute on `DEVICE`: auto, cpu, cuda or cuda:N")
 	f.BoolVar(&o.Profile, "profile", false, "say which operators took the time of a step")
 	f.BoolVar(&o.ScaleBatch, "scale-batch", false, "give each rank the program's batch, and scale its learning rate")
+	viewFlags(f, &o.Views)
 	c.where.flags(f, o)
 	f.BoolVar(&o.Detach, "detach", false, "leave the job to agents of its hosts")
 	f.BoolVar(&o.Oversubscribe, "oversubscribe", false, "allow more than 64 ranks a core")

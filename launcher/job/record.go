@@ -34,7 +34,8 @@ type Record struct {
 	HostUp     *hostUp            `json:"host_up,omitempty"`
 	Drain      *drainRecord       `json:"drain,omitempty"`
 	Broken     string             `json:"broken,omitempty"`
-	Told       bool               `json:"told,omitempty"` // how the job has ended is where it was to be written
+	Shown      map[string]Mark    `json:"shown,omitempty"` // how far the views are, by name
+	Told       bool               `json:"told,omitempty"`  // how the job has ended is where it was to be written
 }
 
 type said struct {
@@ -193,6 +194,8 @@ type History []Record
 func (h *History) Add(r Record, decided bool) {
 	r.decided = decided
 	switch {
+	case r.Shown != nil:
+		h.forget(func(o Record) bool { return o.Shown != nil }, 1)
 	case r.Event() == Event(Tick{}) && !decided && !r.Told:
 		return // time has passed, as the next record says too
 	case r.Said != nil:
@@ -238,9 +241,9 @@ func (h *History) forget(kind func(Record) bool, most int) {
 }
 
 // idle says whether nothing was decided on this record.
-func (r Record) idle() bool { return r.Reported != nil && !r.decided }
+func (r Record) idle() bool { return r.Reported != nil && !r.decided || r.Shown != nil }
 
 // voids says whether nothing is known from another, earlier record that isn't from this one.
 func (r Record) voids(o Record) bool {
-	return o.Reported != nil && o.Reported.Member == r.Reported.Member && o.Reported.Step <= r.Reported.Step && o.Reported.Epoch <= r.Reported.Epoch
+	return r.Reported != nil && o.Reported != nil && o.Reported.Member == r.Reported.Member && o.Reported.Step <= r.Reported.Step && o.Reported.Epoch <= r.Reported.Epoch
 }

@@ -22,6 +22,8 @@ const (
 // elsewhere. Events are numbered from 0. A nil EventLog takes nothing down.
 type EventLog struct {
 	job string
+	// Also is told of each event but the end, and must not wait. It is set before the first, or nil.
+	Also func(control.Event)
 
 	mu     sync.Mutex
 	began  float64 // Unix seconds
@@ -114,6 +116,9 @@ func (s *EventLog) Add(e control.Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.append(e)
+	if s.Also != nil {
+		s.Also(e)
+	}
 }
 
 // append adds an event, under mu.

@@ -1,0 +1,123 @@
+package launcher
+
+import (
+	"context"
+	"debug/buildinfo"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/gorun-ml/gorun/internal/checksum"
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/launcher/view"
+)
+
+const (
+	codeDigits = 12              // of a commit or a digest
+	gitWithin  = 2 * time.Second // for git to say which commit a script is of
+)
+
+// typed is the program and its arguments as the user gave them, without a script's interpreter.
+func (o *Options) typed() (program string, args []string) {
+	if o.ProgramAt < len(o.Command) {
+		return o.Command[o.ProgramAt], o.Command[o.ProgramAt+1:]
+	}
+	return o.Program, o.Args
+}
+
+// described is what views know of the job before its first step.
+func (l *launch) described(started time.Time) view.Run {
+	program, args := l.typed()
+	run := view.Run{
+		Job: l.job, User: l.User, Command: commandLine(l.Command), Program: program, Code: l.code, Settings: view.SettingsOf(args),
+		Ranks: l.NP, Hosts: slices.Clone(l.sites.names), Started: started, Resumed: l.Checkpoint.Resume,
+	}
+	for _, s := range []struct {
+		name, value string
+		asked       bool
+	}{
+		{"np", strconv.Itoa(l.NP), true},
+		{"scale-batch", "true", l.ScaleBatch},
+		{"deterministic", "true", l.Deterministic},
+		{"device", l.Device, l.Device != ""},
+		{"on-nan", l.Guards.OnNaN, l.Guards.OnNaN != "" && l.Guards.OnNaN != control.OnNaNStop},
+	} {
+		if s.asked {
+			run.Settings = append(run.Settings, view.Setting{Name: "gorun." + s.name, Value: s.value})
+		}
+	}
+	return run
+}
+
+// codeVersion is the program's commit, or else its digest. Code that differs from its commit has both,
+// so that two such runs can be told apart.
+func (l *launch) codeVersion() string {
+	if l.Own {
+		return ""
+	}
+	file, _ := l.typed()
+	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
+		file = l.bin.path
+	}
+	commit, modified, built := builtFrom(l.bin.path)
+	if !built {
+		commit, modified = checkedOut(file)
+	}
+	if commit = commit[:min(len(commit), codeDigits)]; commit != "" && !modified {
+		return commit
+	}
+	digestOf := checksum.Program // which remembers what it has read
+	if l.bin.source || !built {
+		digestOf = checksum.File
+	}
+	digest, err := digestOf(file)
+	switch {
+	case err != nil:
+		return ""
+	case commit != "":
+		return commit + "-modified-" + digest[:codeDigits/2]
+	}
+	return "sha256:" + digest[:codeDigits]
+}
+
+// builtFrom is the commit that the go command has noted in a program, and whether it is a Go program at all.
+func builtFrom(path string) (commit string, modified, built bool) {
+	info, err := buildinfo.ReadFile(path)
+	if err != nil {
+		return "", false, false
+	}
+	for _, s := range info.Settings {
+		switch s.Key {
+		case "vcs.revision":
+			commit = s.Value
+		case "vcs.modified":
+			modified = s.Value == "true"
+		}
+	}
+	return commit, modified, true
+}
+
+// checkedOut is the commit of the git repository that has a file; "" for none.
+func checkedOut(file string) (commit string, modified bool) {
+	ctx, cancel := context.WithTimeout(context.Background(), gitWithin)
+	defer cancel()
+	git := func(args ...string) (string, error) {
+		cmd := exec.CommandContext(ctx, "git", append([]string{"--no-optional-locks", "--literal-pathspecs", "-C", filepath.Dir(file)}, args...)...)
+		cmd.WaitDelay = gitWithin
+		out, err := cmd.Output()
+		return strings.TrimSpace(string(out)), err
+	}
+	if _, err := git("ls-files", "--error-unmatch", "--", filepath.Base(file)); err != nil {
+		return "", false
+	}
+	commit, err := git("rev-parse", "HEAD")
+	if err != nil {
+		return "", false
+	}
+	changes, err := git("status", "--porcelain", "--untracked-files=no")
+	return commit, changes != "" || err != nil
+}

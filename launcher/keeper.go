@@ -45,6 +45,7 @@ type keeper struct {
 	orphaned atomic.Bool                 // no keeper that it reaches has a leader, so none has its place
 	entered  bool                        // all that come from now on are news to it; only Apply and Restore use it
 	clients  func() int                  // of this host's broker
+	routes   func() int                  // of that broker to those of other keepers
 	changes  sync.WaitGroup              // of keepers
 	changing sync.Mutex                  // held by the one that is made
 
@@ -242,7 +243,7 @@ func (k *keeper) run(a JobAgent, l agentConfig, secret [control.SecretBytes]byte
 		return err
 	}
 	defer b.close()
-	k.clients = b.server.NumClients
+	k.clients, k.routes = b.server.NumClients, b.server.NumRoutes
 	k.present.Store(&k.spec.Keepers)
 	k.l = &launch{
 		Options: k.spec.Options, job: l.Job, host: keepersName, began: k.spec.Began, out: out,

@@ -169,27 +169,16 @@ func (k *keeper) lost(ctx context.Context, host, why string) {
 	})
 }
 
-// supersede has a keeper that is not one of the group yet take the place of another. Without
-// one that other stays if it has died: it may come back, and the group is no worse off with
-// it. One that leaves is taken out, and before it who has died: those that are left are to be
-// a majority. Where hosts are named, the other is on one of them.
-func (k *keeper) supersede(ctx context.Context, name string, leaves bool, on ...string) {
+// supersede has a keeper that is not one of the group yet take the place of another. One that leaves is
+// taken out even without a successor, and before it who has died: those that are left are to be a majority.
+func (k *keeper) supersede(ctx context.Context, name string, leaves bool) {
 	g := k.group.Load()
-	members := g.Members()
-	if _, is := members[name]; !is {
+	if _, is := g.Members()[name]; !is {
 		return
 	}
-	for _, o := range *k.present.Load() {
-		if _, is := members[o.Host]; is || o.Host == name || len(on) > 0 && !slices.Contains(on, hostOfKeeper(o.Host)) {
-			continue
-		}
-		if g.Add(ctx, o.Host, o.at(o.Replica)) == nil {
-			k.tellReports()         // it has heard none, and may soon lead
-			_ = g.Remove(ctx, name) // else the next to lead does
-			return
-		}
-	}
-	if !leaves {
+	k.reseat(ctx, nil, name)
+	members := g.Members()
+	if _, is := members[name]; !is || !leaves {
 		return
 	}
 	for other := range members {
@@ -210,9 +199,9 @@ func (k *keeper) isGone(name string) bool {
 	return gone
 }
 
-// sees says whether another keeper is there.
+// sees says whether another keeper is there. After a partition their brokers meet again before gossip does.
 func (k *keeper) sees() bool {
-	return slices.ContainsFunc(*k.present.Load(), func(o keeperAddr) bool { return o.Host != k.self && !k.isGone(keeperPrefix+o.Host) })
+	return k.routes() > 0 || slices.ContainsFunc(*k.present.Load(), func(o keeperAddr) bool { return o.Host != k.self && !k.isGone(keeperPrefix+o.Host) })
 }
 
 // brokers is where the agents and ranks of a host connect to. A broker that is alone for the moment is
@@ -230,7 +219,7 @@ func (k *keeper) keepers() control.Keepers {
 	all := control.Keepers{End: k.server.EventLog.Ending()}
 	if g := k.group.Load(); g != nil {
 		all.Leader = hostOfKeeper(g.Leader())
-		for name := range g.Members() {
+		for _, name := range g.Voters() {
 			all.Hosts = append(all.Hosts, hostOfKeeper(name))
 		}
 		slices.Sort(all.Hosts)
@@ -245,9 +234,9 @@ func (k *keeper) pids() map[string]int {
 		return nil
 	}
 	defer k.changing.Unlock()
-	pids, members := map[string]int{}, k.group.Load().Members()
+	pids, voters := map[string]int{}, k.group.Load().Voters()
 	for _, o := range *k.present.Load() {
-		if _, votes := members[o.Host]; votes {
+		if slices.Contains(voters, o.Host) {
 			pids[hostOfKeeper(o.Host)] = o.PID
 		}
 	}

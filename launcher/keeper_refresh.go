@@ -42,7 +42,9 @@ func (k *keeper) refresh(ctx context.Context, letter agentConfig) {
 		k.missUnsighted(ctx)
 		within, cancel := context.WithTimeout(ctx, changeWithin)
 		if there, err := k.l.Reach.Roster(within); err == nil { // else there is another time
-			k.renew(within, there)
+			k.changing.Lock()
+			k.reseat(within, there, "")
+			k.changing.Unlock()
 			k.startKeeper(within, there, again, letter)
 		}
 		cancel()
@@ -70,46 +72,6 @@ func (k *keeper) missUnsighted(ctx context.Context) {
 		}
 		k.mu.Unlock()
 	}
-}
-
-// renew has keepers that wait take the places of those that are gone, or whose hosts are drained.
-func (k *keeper) renew(ctx context.Context, there []string) {
-	k.changing.Lock()
-	defer k.changing.Unlock()
-	g := k.group.Load()
-	members := g.Members()
-	for name := range members {
-		if k.isGone(keeperPrefix+name) || !slices.Contains(there, hostOfKeeper(name)) {
-			k.supersede(ctx, name, false, there...)
-			return // what is next, the next look shows
-		}
-	}
-	for name := range members {
-		// One that was taken for lost, and another was started there: with that host two would go.
-		if other := k.beside(name, members); other && name != k.self {
-			_ = g.Remove(ctx, name) // else the next look does
-			return
-		}
-	}
-	if len(members) >= min(firstKeepers, k.spec.Wanted) {
-		return
-	}
-	for _, o := range *k.present.Load() {
-		if _, is := members[o.Host]; !is && slices.Contains(there, hostOfKeeper(o.Host)) && g.Add(ctx, o.Host, o.at(o.Replica)) == nil {
-			k.tellReports()
-			return
-		}
-	}
-}
-
-// beside says whether another member is on the host of one.
-func (k *keeper) beside(name string, members map[string]string) bool {
-	for other := range members {
-		if other != name && hostOfKeeper(other) == hostOfKeeper(name) {
-			return true
-		}
-	}
-	return false
 }
 
 // startKeeper starts a keeper where one is missing.

@@ -285,6 +285,20 @@ func (g *Group) Members() map[string]string {
 	return members
 }
 
+// Voters returns the names of those members that count for the majority, sorted.
+func (g *Group) Voters() (names []string) {
+	if g.alone != nil {
+		return []string{g.self}
+	}
+	for _, s := range g.raft.GetConfiguration().Configuration().Servers {
+		if s.Suffrage == raft.Voter {
+			names = append(names, string(s.ID))
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
 // Close ends this member's part. The others miss it as if it had died: a leader that leaves
 // on purpose calls Transfer before, one that won't be back is removed. What waits returns
 // ErrLost or ErrClosed. It takes 0.7 s at most, and as long as the machine needs for

@@ -32,6 +32,9 @@ func (*Group) Leader() string { return "" }
 // Members are none.
 func (*Group) Members() map[string]string { return nil }
 
+// Voters are none.
+func (*Group) Voters() []string { return nil }
+
 // Add refuses.
 func (*Group) Add(context.Context, string, string) error { return errNone }
 

@@ -22,11 +22,7 @@ func (g *Group) Position() (p Position) {
 			p.Term, _ = strconv.ParseUint(stats[last+"_term"], 10, 64) // raft wrote a number
 		}
 	}
-	for _, s := range g.raft.GetConfiguration().Configuration().Servers {
-		if s.Suffrage == raft.Voter {
-			p.Voters = append(p.Voters, string(s.ID))
-		}
-	}
+	p.Voters = g.Voters()
 	return p
 }
 

@@ -43,6 +43,7 @@ type keeper struct {
 
 	present  atomic.Pointer[keeperAddrs] // all that aren't known to be gone
 	orphaned atomic.Bool                 // no keeper that it reaches has a leader, so none has its place
+	spare    atomic.Bool                 // the job has ended without this standby
 	entered  bool                        // all that come from now on are news to it; only Apply and Restore use it
 	clients  func() int                  // of this host's broker
 	routes   func() int                  // of that broker to those of other keepers
@@ -369,11 +370,15 @@ func (k *keeper) attend(ctx context.Context, a JobAgent, hosts *membership.Membe
 			k.tellReports()
 			k.tellShown()
 			k.now() // also where this keeper has nothing to decide
+			if linger == nil && k.spare.Load() {
+				linger = time.After(stay - wayward) // it can't answer without the others
+			}
 			switch now := time.Now(); {
 			case k.group.Load().Leader() != "":
+				k.orphaned.Store(false)
 				k.led.Store(now.UnixNano())
 				led, alone = now, now
-			case linger != nil, !k.knows.Load() && k.sees(), k.clients() > 1: // one is this keeper
+			case linger != nil, !k.knows.Load() && k.sees() && !k.orphaned.Load(), k.clients() > 1: // one is this keeper
 				led, alone = now, now
 			case !k.sees(), k.orphaned.Load():
 				alone = now

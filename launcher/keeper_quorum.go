@@ -34,9 +34,10 @@ type Presence struct {
 
 // standing is a keeper's answer to the roll call.
 type standing struct {
-	Name string
-	Led  bool // it knows of a leader
-	Log  replica.Position
+	Name  string
+	Led   bool // it knows of a leader
+	Ended bool // it knows that the job has
+	Log   replica.Position
 }
 
 // heir is the keeper that may go on without a quorum; "" for none. hosts are those that may have a keeper.
@@ -73,11 +74,20 @@ func anyLed(roll []standing) bool {
 	return slices.ContainsFunc(roll, func(s standing) bool { return s.Led })
 }
 
+// awaited says what a roll call means to a standby, which has no log to tell it: whether a member is left
+// that could add it, and whether the job has ended.
+func awaited(roll []standing) (member, ended bool) {
+	for _, s := range roll {
+		member, ended = member || s.Log.Index > 0, ended || s.Ended
+	}
+	return member, ended
+}
+
 // answerRoll has this keeper answer roll calls as long as its connection lasts.
 func (k *keeper) answerRoll() error {
 	_, err := k.nc.Subscribe(rollSubject, func(m *nats.Msg) {
 		g := k.group.Load()
-		if own, err := json.Marshal(standing{k.self, g.Leader() != "", g.Position()}); err == nil {
+		if own, err := json.Marshal(standing{k.self, g.Leader() != "", k.isOver(), g.Position()}); err == nil {
 			_ = m.Respond(own) // else the caller asks again
 		}
 	})
@@ -105,7 +115,7 @@ func (k *keeper) callRoll(ctx context.Context) (roll []standing) {
 	}
 }
 
-// outlive has the job go on if its quorum dies, until ctx ends.
+// outlive has the job go on if its quorum dies, and a standby find out that it is not needed, until ctx ends.
 func (k *keeper) outlive(ctx context.Context) {
 	if k.l.Reach.Census == nil || k.spec.Wanted < 2 {
 		return
@@ -122,6 +132,9 @@ func (k *keeper) outlive(ctx context.Context) {
 		within, cancel := context.WithTimeout(ctx, changeWithin)
 		switch g := k.group.Load(); {
 		case !k.knows.Load():
+			member, ended := awaited(k.callRoll(within))
+			k.orphaned.Store(!member)
+			k.spare.Store(ended || k.spare.Load())
 		case g.Leader() != "" && time.Since(asked) > rosterEvery:
 			if there, err := k.l.Reach.Roster(within); err == nil && g.Leader() != "" {
 				hosts, asked = there, time.Now()

@@ -37,3 +37,20 @@ func TestWhoGoesOnWithoutAQuorum(t *testing.T) {
 		}
 	}
 }
+
+func TestWhatAStandbyWaitsFor(t *testing.T) {
+	log := replica.Position{Term: 1, Index: 9}
+	for _, x := range []struct {
+		what          string
+		roll          []standing
+		member, ended bool
+	}{
+		{"the job runs", []standing{{Name: "a", Log: log}, {Name: "d"}}, true, false},
+		{"it has ended", []standing{{Name: "a", Log: log, Ended: true}, {Name: "d"}}, true, true},
+		{"two standbys are left", []standing{{Name: "d"}, {Name: "e"}}, false, false},
+	} {
+		if member, ended := awaited(x.roll); member != x.member || ended != x.ended {
+			t.Errorf("%s: a member is left: %v, ended: %v; want %v and %v", x.what, member, ended, x.member, x.ended)
+		}
+	}
+}

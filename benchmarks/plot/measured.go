@@ -108,7 +108,7 @@ func (m *Measured) Lines(ours string) []Line {
 		l := Line{Name: peer, Ours: isOurs(peer, ours), Marked: isOurs(peer, ours)}
 		for _, bytes := range m.Sizes {
 			if us, ok := m.Time(peer, bytes); ok {
-				l.Points = append(l.Points, Point{float64(bytes), us})
+				l.Points = append(l.Points, Point{X: float64(bytes), Y: us})
 			}
 		}
 		lines = append(lines, l)
@@ -128,7 +128,7 @@ type Limit struct {
 func (l Limit) Line() Line {
 	line := Line{Name: l.Name, Dashed: true}
 	for bytes, us := range l.Times {
-		line.Points = append(line.Points, Point{float64(bytes), us})
+		line.Points = append(line.Points, Point{X: float64(bytes), Y: us})
 	}
 	slices.SortFunc(line.Points, func(a, b Point) int { return int(a.X/4) - int(b.X/4) })
 	return line

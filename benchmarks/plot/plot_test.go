@@ -2,10 +2,8 @@ package plot
 
 import (
 	"bytes"
-	"encoding/xml"
 	"errors"
 	"flag"
-	"io"
 	"math"
 	"os"
 	"path/filepath"
@@ -72,72 +70,6 @@ func TestDrawingsAndTablesLookAsTheyDid(t *testing.T) {
 	}
 	golden(t, "raw.svg", svg.Bytes())
 	golden(t, "raw.md", table.Bytes())
-	wellFormed(t, &svg)
-}
-
-func wellFormed(t *testing.T, svg io.Reader) {
-	t.Helper()
-	for d := xml.NewDecoder(svg); ; {
-		if _, err := d.Token(); errors.Is(err, io.EOF) {
-			return
-		} else if err != nil {
-			t.Fatalf("the SVG is not XML: %v", err)
-		}
-	}
-}
-
-func TestNamesOfLinesKeepApart(t *testing.T) {
-	c := Chart{X: Axis{Name: "x"}, Y: Axis{Name: "y"}}
-	for range 20 {
-		c.Lines = append(c.Lines, Line{Name: "<a & b>", Points: []Point{{0, 1}, {1, 1}}})
-	}
-	_, y, err := c.frame()
-	if err != nil {
-		t.Fatal(err)
-	}
-	at := c.places(y)
-	for i := range at {
-		if i > 0 && at[i]-at[i-1] < apart-1e-9 || at[i] > height-bottom {
-			t.Errorf("names at %v", at)
-		}
-	}
-	var svg bytes.Buffer
-	if err := DrawSVG(&svg, c); err != nil {
-		t.Fatal(err)
-	}
-	wellFormed(t, &svg)
-}
-
-func TestAxesAreMarkedAtRoundNumbers(t *testing.T) {
-	for _, c := range []struct {
-		axis   Axis
-		values []float64
-		want   string
-	}{
-		{Axis{Log: true, Unit: Micros}, []float64{3, 20000}, "1 µs 10 µs 100 µs 1 ms 10 ms 100 ms"},
-		{Axis{Log: true, Unit: Powers}, []float64{1, 6}, "1 2 4 8"},
-		{Axis{Log: true, Unit: Bytes}, []float64{1024}, "1 KiB 2 KiB"},
-		{Axis{Unit: Percent, To: 1}, []float64{0.93, 0.99}, "0 % 20 % 40 % 60 % 80 % 100 %"},
-		{Axis{}, []float64{0, 7}, "0 1 2 3 4 5 6 7"},
-		{Axis{}, []float64{5}, "0 1 2 3 4 5"},
-	} {
-		s, err := c.axis.scale(c.values, 0, 100)
-		if err != nil {
-			t.Fatal(err)
-		}
-		var names []string
-		for _, tick := range s.ticks {
-			names = append(names, tick.name)
-		}
-		if got := strings.Join(names, " "); got != c.want {
-			t.Errorf("%v: %s, want %s", c.values, got, c.want)
-		}
-	}
-	for _, bad := range []float64{0, -1, math.NaN(), math.Inf(1)} {
-		if _, err := (Axis{Name: "time", Log: true}).scale([]float64{1, bad}, 0, 1); err == nil || !strings.Contains(err.Error(), "time: can't draw") {
-			t.Errorf("%v on a logarithmic axis: %v", bad, err)
-		}
-	}
 }
 
 func TestBadFilesAreRefused(t *testing.T) {

@@ -24,6 +24,7 @@ var layout = rules{
 	"internal/interrupt":   {},
 	"internal/location":    {},
 	"internal/platform":    {},
+	"internal/plot":        {},
 	"internal/ports":       {},
 	"internal/startup":     {},
 	"internal/text":        {"internal/text/bom"},
@@ -87,7 +88,7 @@ var layout = rules{
 	"launcher/cgroup":     {},
 	"launcher/process":    {"launcher/cgroup", "launcher/job", "launcher/words"},
 	"launcher/journal":    {"internal/control", "internal/logs", "launcher/job", "launcher/words"},
-	"launcher/view":       {"internal/control", "launcher/job", "launcher/journal", "launcher/words"},
+	"launcher/view":       {"internal/control", "internal/plot", "launcher/job", "launcher/journal", "launcher/words"},
 	"launcher/job":        {"internal/rendezvous", "internal/control", "launcher/words"},
 	"launcher/joblist":    {"launcher/private"},
 	"launcher/cluster":    {"internal/address", "internal/checksum", "launcher/hosts", "internal/rendezvous", "internal/control", "internal/pinned", "internal/gate", "launcher/joblist", "launcher/membership", "launcher/private", "launcher/queue", "launcher/words"},
@@ -101,7 +102,7 @@ var layout = rules{
 	"benchmarks/allreduce/bench": {"worker", "collective", "collective/transport", "kernels", "topology"},
 	"benchmarks/onnx":            {"kernels", "serving", "serving/engine", "serving/export", "serving/onnx", "serving/v2", "worker/model", "worker/nn"},
 	"benchmarks/serve":           {"kernels", "serving/bundle", "serving/export", "worker/checkpoint", "worker/model", "worker/nn"},
-	"benchmarks":                 {"benchmarks/allreduce/bench", "worker", "worker/graph", "worker/model", "worker/nn", "worker/optimizer", "collective", "collective/transport", "kernels", "topology"},
+	"benchmarks":                 {"internal/plot", "benchmarks/allreduce/bench", "worker", "worker/graph", "worker/model", "worker/nn", "worker/optimizer", "collective", "collective/transport", "kernels", "topology"},
 }
 
 // forTests are folders that tests of any folder may import, and nothing else.

@@ -25,7 +25,11 @@ const (
 	Micros              // microseconds, as 1 µs 1 ms 1 s
 	Percent             // of 1
 	Powers              // 1 2 4 8, marked at powers of two
+	Count               // 500 20k 1.5M
 )
+
+// Largest bounds the numbers that can be drawn.
+const Largest = 1e300
 
 // scale puts values on the page.
 type scale struct {
@@ -54,7 +58,7 @@ func (a Axis) scale(values []float64, from, to float64) (scale, error) {
 		s.lo, s.hi = a.From, a.To
 	}
 	for _, v := range values {
-		if math.IsNaN(v) || math.IsInf(v, 0) || a.Log && v <= 0 {
+		if math.IsNaN(v) || math.Abs(v) > Largest || a.Log && v <= 0 {
 			return s, fmt.Errorf("plot: %s: can't draw %v", a.Name, v)
 		}
 		s.lo, s.hi = min(s.lo, v), max(s.hi, v)
@@ -93,7 +97,10 @@ func (a Axis) steps(s *scale) {
 	if s.lo > 0 && s.lo < s.hi/2 || s.lo == s.hi {
 		s.lo = min(0, s.lo)
 	}
-	if s.hi <= s.lo {
+	if size := max(-s.lo, s.hi); s.hi-s.lo < size/200 { // marks have four digits
+		s.lo, s.hi = s.lo-size/100, s.hi+size/100
+	}
+	if s.hi-s.lo < 1/Largest {
 		s.hi = s.lo + 1
 	}
 	step := math.Pow(10, math.Floor(math.Log10(s.hi-s.lo)))
@@ -104,8 +111,8 @@ func (a Axis) steps(s *scale) {
 		}
 	}
 	s.lo, s.hi = step*math.Floor(s.lo/step+1e-9), step*math.Ceil(s.hi/step-1e-9)
-	for n := math.Round(s.lo / step); n*step <= s.hi*(1+1e-9); n++ {
-		s.ticks = append(s.ticks, tick{n * step, a.Unit.text(n * step)})
+	for n := math.Round(s.lo / step); n <= math.Round(s.hi/step); n++ {
+		s.ticks = append(s.ticks, tick{n * step, a.Unit.text(n*step + 0)})
 	}
 }
 
@@ -122,6 +129,13 @@ func (u Unit) text(v float64) string {
 			return short(v/1e3) + " ms"
 		}
 		return short(v) + " µs"
+	case Count:
+		switch {
+		case v >= 1e6:
+			return short(v/1e6) + "M"
+		case v >= 1e4:
+			return short(v/1e3) + "k"
+		}
 	case Percent:
 		return short(100*v) + " %"
 	case Powers:

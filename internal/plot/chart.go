@@ -1,14 +1,15 @@
-// Package plot draws what was measured as SVG: lines over logarithmic axes, each with its
-// name at its end, legible on light and on dark pages.
+// Package plot draws numbers: as SVG that is legible on light and on dark pages, or as text for a terminal.
 package plot
 
 import (
-	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
 	"html"
 	"io"
 	"math"
+	"strings"
+	"unicode"
 )
 
 // Point is one measurement.
@@ -16,11 +17,12 @@ type Point struct{ X, Y float64 }
 
 // Line is the measurements of one thing, by rising X.
 type Line struct {
-	Name   string
-	Points []Point
-	Ours   bool // thick, in the first colour
-	Dashed bool // a bound or a prediction
-	Marked bool // a mark for each point, as a lone one has in any case
+	Name      string // stands at its end; may be empty
+	Points    []Point
+	Ours      bool // thick, in the first colour
+	Dashed    bool // a bound or a prediction
+	Marked    bool // a mark for each point, as a lone one has in any case
+	Scattered bool // only marks, in any order
 }
 
 // Chart is lines over the same axes.
@@ -39,17 +41,56 @@ const (
 )
 
 // DrawSVG draws a chart.
-func DrawSVG(out io.Writer, c Chart) error {
+func DrawSVG(out io.Writer, c Chart) error { return DrawGrid(out, 1, c) }
+
+// DrawGrid draws charts into one SVG, row by row. It writes nothing if one of them can't be drawn.
+func DrawGrid(out io.Writer, columns int, charts ...Chart) error {
+	if len(charts) == 0 {
+		return errNothing
+	}
+	w, h := width*columns, height*((len(charts)+columns-1)/columns)
+	b := new(bytes.Buffer)
+	fmt.Fprintf(b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" width="%d" height="%d" font-family="system-ui, sans-serif" font-size="12">`+"\n", w, h, w, h)
+	fmt.Fprint(b, style)
+	fmt.Fprintf(b, `<rect class="page" width="%d" height="%d"/>`+"\n", w, h)
+	for i, c := range charts {
+		if i > 0 {
+			fmt.Fprintf(b, `<g transform="translate(%d %d)">`+"\n", i%columns*width, i/columns*height)
+		}
+		if err := c.draw(b); err != nil {
+			return err
+		}
+		if i > 0 {
+			fmt.Fprint(b, "</g>\n")
+		}
+	}
+	fmt.Fprint(b, "</svg>\n")
+	_, err := b.WriteTo(out)
+	return err
+}
+
+var errNothing = errors.New("plot: there is nothing to draw")
+
+// printable leaves out what neither XML nor a terminal takes as text.
+func printable(s string) string {
+	return strings.Map(func(r rune) rune {
+		if !unicode.IsGraphic(r) {
+			return -1
+		}
+		return r
+	}, s)
+}
+
+func escaped(s string) string { return html.EscapeString(printable(s)) }
+
+// draw draws a chart at the origin.
+func (c Chart) draw(b io.Writer) error {
 	x, y, err := c.frame()
 	if err != nil {
 		return err
 	}
-	b := bufio.NewWriter(out)
-	fmt.Fprintf(b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" width="%d" height="%d" font-family="system-ui, sans-serif" font-size="12">`+"\n", width, height, width, height)
-	fmt.Fprint(b, style)
-	fmt.Fprintf(b, `<rect class="page" width="%d" height="%d"/>`+"\n", width, height)
-	fmt.Fprintf(b, `<text x="%d" y="28" font-size="17" class="ink">%s</text>`+"\n", left, html.EscapeString(c.Title))
-	fmt.Fprintf(b, `<text x="%d" y="48" class="soft">%s</text>`+"\n", left, html.EscapeString(c.Note))
+	fmt.Fprintf(b, `<text x="%d" y="28" font-size="17" class="ink">%s</text>`+"\n", left, escaped(c.Title))
+	fmt.Fprintf(b, `<text x="%d" y="48" class="soft">%s</text>`+"\n", left, escaped(c.Note))
 	for _, t := range x.ticks {
 		fmt.Fprintf(b, `<path class="grid" d="M%.1f %dV%d"/><text class="soft" x="%.1f" y="%d" text-anchor="middle">%s</text>`+"\n",
 			x.at(t.value), top, height-bottom, x.at(t.value), height-bottom+18, t.name)
@@ -58,11 +99,10 @@ func DrawSVG(out io.Writer, c Chart) error {
 		fmt.Fprintf(b, `<path class="grid" d="M%d %.1fH%d"/><text class="soft" x="%d" y="%.1f" text-anchor="end">%s</text>`+"\n",
 			left, y.at(t.value), width-right, left-8, y.at(t.value)+4, t.name)
 	}
-	fmt.Fprintf(b, `<text class="soft" x="%d" y="%d" text-anchor="middle">%s</text>`+"\n", (left+width-right)/2, height-14, html.EscapeString(c.X.Name))
-	fmt.Fprintf(b, `<text class="soft" transform="translate(20 %d) rotate(-90)" text-anchor="middle">%s</text>`+"\n", (top+height-bottom)/2, html.EscapeString(c.Y.Name))
+	fmt.Fprintf(b, `<text class="soft" x="%d" y="%d" text-anchor="middle">%s</text>`+"\n", (left+width-right)/2, height-14, escaped(c.X.Name))
+	fmt.Fprintf(b, `<text class="soft" transform="translate(20 %d) rotate(-90)" text-anchor="middle">%s</text>`+"\n", (top+height-bottom)/2, escaped(c.Y.Name))
 	c.lines(b, x, y)
-	fmt.Fprint(b, "</svg>\n")
-	return b.Flush()
+	return nil
 }
 
 // frame is both axes, made for all points.
@@ -74,7 +114,7 @@ func (c Chart) frame() (x, y scale, err error) {
 		}
 	}
 	if len(xs) == 0 {
-		return x, y, errors.New("plot: there is nothing to draw")
+		return x, y, errNothing
 	}
 	if x, err = c.X.scale(xs, left, width-right); err != nil {
 		return x, y, err
@@ -99,19 +139,24 @@ func (c Chart) lines(b io.Writer, x, y scale) {
 			if l.Dashed {
 				class += " dashed"
 			}
-			fmt.Fprintf(b, `<path class="%s" d="`, class)
-			for k, p := range l.Points {
-				command := 'L'
-				if k == 0 {
-					command = 'M'
+			if !l.Scattered {
+				fmt.Fprintf(b, `<path class="%s" d="`, class)
+				for k, p := range l.Points {
+					command := 'L'
+					if k == 0 {
+						command = 'M'
+					}
+					fmt.Fprintf(b, "%c%.1f %.1f", command, x.at(p.X), y.at(p.Y))
 				}
-				fmt.Fprintf(b, "%c%.1f %.1f", command, x.at(p.X), y.at(p.Y))
+				fmt.Fprint(b, `"/>`)
 			}
-			fmt.Fprint(b, `"/>`)
-			if l.Marked || len(l.Points) == 1 {
+			if l.Marked || l.Scattered || len(l.Points) == 1 {
 				for _, p := range l.Points {
 					fmt.Fprintf(b, `<circle class="mark c%d" cx="%.1f" cy="%.1f" r="3"/>`, colours[i], x.at(p.X), y.at(p.Y))
 				}
+			}
+			if l.Name == "" {
+				continue
 			}
 			end := l.Points[len(l.Points)-1]
 			weight := ""
@@ -119,7 +164,7 @@ func (c Chart) lines(b io.Writer, x, y scale) {
 				weight = ` font-weight="bold"`
 			}
 			fmt.Fprintf(b, `<path class="leader c%d" d="M%.1f %.1fL%d %.1f"/>`, colours[i], x.at(end.X)+3, y.at(end.Y), width-right+16, places[i])
-			fmt.Fprintf(b, `<text class="name c%d" x="%d" y="%.1f"%s>%s</text>`+"\n", colours[i], width-right+20, places[i]+4, weight, html.EscapeString(l.Name))
+			fmt.Fprintf(b, `<text class="name c%d" x="%d" y="%.1f"%s>%s</text>`+"\n", colours[i], width-right+20, places[i]+4, weight, escaped(l.Name))
 		}
 	}
 }
@@ -149,7 +194,7 @@ func (c Chart) places(y scale) []float64 {
 	at := make([]float64, len(c.Lines))
 	order := make([]int, 0, len(c.Lines))
 	for i, l := range c.Lines {
-		if n := len(l.Points); n > 0 {
+		if n := len(l.Points); n > 0 && l.Name != "" {
 			at[i] = y.at(l.Points[n-1].Y)
 			k := len(order)
 			order = append(order, i)

@@ -64,7 +64,7 @@ func (l *launch) codeVersion() string {
 		file = l.bin.path
 	}
 	commit, modified, built := builtFrom(l.bin.path)
-	if !built {
+	if !built || commit == "" && strings.HasSuffix(file, ".go") { // the go command notes none for a single file
 		commit, modified = checkedOut(file)
 	}
 	if commit = commit[:min(len(commit), codeDigits)]; commit != "" && !modified {

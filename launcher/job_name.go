@@ -6,6 +6,7 @@ import (
 
 	"github.com/gorun-ml/gorun/launcher/joblist"
 	"github.com/gorun-ml/gorun/launcher/journal"
+	"github.com/gorun-ml/gorun/launcher/view/runs"
 )
 
 // mostDraws bounds the search for a free name. Where nearly all are taken, one is used again.
@@ -29,7 +30,7 @@ func drawName(id string, known map[string]bool, random io.Reader) (name string) 
 }
 
 // knownJobs is the names of jobs that run on this host, and of those that have ended and that gorun
-// explain still knows. What can't be read has no names: a job starts without it too.
+// explain or gorun runs still knows. What can't be read has no names: a job starts without it too.
 func knownJobs(runtime, state string) map[string]bool {
 	known := map[string]bool{}
 	running, _ := joblist.Read(runtime)
@@ -40,6 +41,9 @@ func knownJobs(runtime, state string) map[string]bool {
 		for _, file := range journal.PastFiles(state) {
 			known[journal.PastName(file)] = true
 		}
+	}
+	for _, job := range runs.Names(state) {
+		known[job] = true
 	}
 	return known
 }

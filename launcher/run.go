@@ -353,7 +353,8 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 	<-relayed
 	endScouting()
 	<-scouted
-	others.close() // before this host's agent ends all that is left, what reaches them too
+	others.close()               // before this host's agent ends all that is left, what reaches them too
+	l.endViews(e, v, time.Now()) // and the commands of views
 	if left := agent.Close(job.DrainWithin); left > 0 {
 		l.out.Warn(fmt.Sprintf("processes that can't be killed, waiting in the kernel: %d", left))
 	}
@@ -364,7 +365,6 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 	forgetFlights(l.State)
 	told := v
 	told.Resume = l.resumeAfter(v)
-	l.endViews(e, v, time.Now())
 	if err := journal.KeepPast(l.State, desk.server.EventLog.Whole(told, time.Now())); err != nil {
 		l.out.Warn(fmt.Sprintf("%v: gorun explain won't know this job; XDG_STATE_HOME names another folder for that", err))
 	}

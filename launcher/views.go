@@ -14,6 +14,7 @@ import (
 
 // Views says how a run is shown. Keepers get it as JSON.
 type Views struct {
+	Notify []string // webhooks and commands that hear of losses and of the end
 	// Environ has the variables of Options.Environ that views read. Run fills it.
 	Environ []string
 }
@@ -34,7 +35,10 @@ type viewKind struct {
 
 // viewKinds is the table of views. Each row's function stands in a file view_NAME.go.
 func viewKinds() []viewKind {
-	return []viewKind{}
+	return []viewKind{
+		runsView(),
+		notifyView(),
+	}
 }
 
 // viewing is what a view may ask about the job. The engine's mutex is not held while it does.
@@ -123,7 +127,7 @@ func (l *launch) newViews(e *engine, d *desk) *view.Set {
 func (l *launch) endViews(e *engine, v job.Verdict, at time.Time) {
 	public := l.Options
 	public.Command = view.Masked(l.Command)
-	v.Resume = public.resumeAfter(v)
+	v.Resume, v.Flight = public.resumeAfter(v), l.flown()
 	events := e.eventLog.Whole(v, at)
 	e.views.End(events[len(events)-1], v)
 }

@@ -13,10 +13,12 @@ type (
 	Axis  = plot.Axis
 	Line  = plot.Line
 	Point = plot.Point
+	Unit  = plot.Unit
 )
 
 // The units of axes.
 const (
+	Number  = plot.Number
 	Bytes   = plot.Bytes
 	Micros  = plot.Micros
 	Percent = plot.Percent

@@ -39,7 +39,7 @@ var style = func() string {
 	return "<style>" +
 		".page{fill:#fff}.ink{fill:#111827}.soft{fill:#4b5563}.grid{stroke:#e5e7eb}" + light.String() +
 		".line{fill:none;stroke:currentColor;stroke-width:1.6}.ours{stroke-width:3.2}.dashed{stroke-dasharray:6 4}" +
-		".leader{fill:none;stroke:currentColor;stroke-width:.6}.name,.mark{fill:currentColor}" +
+		".leader{fill:none;stroke:currentColor;stroke-width:.6;stroke-dasharray:1 3}.name,.mark{fill:currentColor}" +
 		"@media (prefers-color-scheme:dark){.page{fill:#0d1117}.ink{fill:#f3f4f6}.soft{fill:#9ca3af}.grid{stroke:#21262d}" + dark.String() + "}" +
 		"</style>\n"
 }()

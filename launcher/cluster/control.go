@@ -129,6 +129,10 @@ func (d *Daemon) talk(ctx context.Context, t *tls.Conn) {
 			if !d.say(t, d.past(r.Past)) {
 				return
 			}
+		case r.Runs != nil:
+			if !d.say(t, d.runs(*r.Runs)) {
+				return
+			}
 		case r.Census != "":
 			if !d.say(t, answer{Presence: d.presence(r.Census)}) {
 				return

@@ -31,6 +31,8 @@ type Options struct {
 
 	// Past is the story of a job that has ended, if this host keeps it; nil for a host that keeps none.
 	Past func(job string) []byte
+	// Runs is a run that this host keeps, or with no job a list of them in so many bytes. It may be nil.
+	Runs func(job string, room int) []byte
 
 	Cores       int
 	MemoryBytes uint64

@@ -15,6 +15,16 @@ func (d *Daemon) past(job string) (a answer) {
 
 // Past is the story of a job that has ended, from the host that knows most of it; nil where none does.
 func (c *Client) Past(ctx context.Context, job string) (story []byte) {
+	for _, one := range c.recall(ctx, request{Past: job}) {
+		if len(one) > len(story) {
+			story = one
+		}
+	}
+	return story
+}
+
+// recall asks all hosts for something that they keep.
+func (c *Client) recall(ctx context.Context, r request) [][]byte {
 	ctx, cancel := context.WithTimeout(ctx, jobsBound)
 	defer cancel()
 	told := make([][]byte, len(c.hosts))
@@ -23,14 +33,9 @@ func (c *Client) Past(ctx context.Context, job string) (story []byte) {
 		if err != nil {
 			return // others may know
 		}
-		if a, _, err := exchange(ctx, t, request{Past: job}); err == nil {
+		if a, _, err := exchange(ctx, t, r); err == nil {
 			told[i] = a.Past
 		}
 	})
-	for _, one := range told {
-		if len(one) > len(story) {
-			story = one
-		}
-	}
-	return story
+	return told
 }

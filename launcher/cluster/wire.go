@@ -25,6 +25,8 @@ type request struct {
 	Stop      *stopRequest `json:"stop,omitempty"`
 	// Past is a job that has ended, whose story is asked for.
 	Past string `json:"past,omitempty"`
+	// Runs is answered in Past too.
+	Runs *runsRequest `json:"runs,omitempty"`
 	// Census is a job whose processes on this host are asked for.
 	Census string `json:"census,omitempty"`
 	// Program is followed by a gorun that the daemon lacks.

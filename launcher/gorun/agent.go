@@ -142,6 +142,7 @@ func (c *command) agent(cmd *cobra.Command, o cluster.Options, keyFile string) e
 	o.Key, o.Version, o.Runtime, o.Log = key, version(), steer.RuntimeFolder(os.LookupEnv), say
 	o.Warn = func(line string) { log.Warn().Msg(line) }
 	o.Gossip = logs.Library(log, "memberlist")
+	o.Runs = ownRuns
 	o.Past = func(job string) []byte {
 		story, _ := ownPast(job) // else another host has it
 		return story

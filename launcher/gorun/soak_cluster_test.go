@@ -141,7 +141,7 @@ func (c *soakedCluster) kept() bool {
 	}
 	n := 0
 	for _, h := range c.there() {
-		if !h.drained && runs(c.keepers.PIDs[h.name]) {
+		if !h.drained && isRunning(c.keepers.PIDs[h.name]) {
 			n++
 		}
 	}

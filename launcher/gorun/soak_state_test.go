@@ -57,7 +57,7 @@ func (s *soaked) advance(size, steps int) {
 		if m.Step < began+steps || m.Size != size || !s.ask(ps) || len(s.ranks) != size {
 			return false
 		}
-		return !slices.ContainsFunc(s.ranks, func(r job.RankState) bool { return r.Generation != m.Generation || !runs(r.PID) })
+		return !slices.ContainsFunc(s.ranks, func(r job.RankState) bool { return r.Generation != m.Generation || !isRunning(r.PID) })
 	})
 }
 
@@ -76,8 +76,8 @@ func (s *soaked) newest() (m journal.Metrics) {
 	return m
 }
 
-// runs says whether a process is there, and no zombie.
-func runs(pid int) bool {
+// isRunning says whether a process is there, and no zombie.
+func isRunning(pid int) bool {
 	_, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid))
 	return err == nil
 }

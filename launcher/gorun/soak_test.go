@@ -176,7 +176,7 @@ func (s *soaked) signal(pid int, what syscall.Signal) {
 func (s *soaked) finish(pid int, what syscall.Signal) {
 	s.Helper()
 	s.signal(pid, what)
-	s.until(fmt.Sprintf("the end of process %d", pid), func() bool { return !runs(pid) })
+	s.until(fmt.Sprintf("the end of process %d", pid), func() bool { return !isRunning(pid) })
 }
 
 // interrupt ends an attached job.

@@ -10,6 +10,7 @@ import (
 func viewFlags(all *pflag.FlagSet, v *launcher.Views) {
 	f := pflag.NewFlagSet("views", pflag.ContinueOnError)
 	f.SortFlags = false
+	f.StringArrayVar(&v.Notify, "notify", nil, "tell a `URL` or a command of losses, failures and the end")
 
 	f.VisitAll(func(flag *pflag.Flag) { flag.Hidden = true })
 	all.AddFlagSet(f)

@@ -38,9 +38,6 @@ func KeepPast(dir string, events []control.Event) error {
 	if dir == "" || len(events) == 0 {
 		return nil
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return err
-	}
 	events = Shorten(events, pastEvents)
 	var text bytes.Buffer
 	lines := json.NewEncoder(&text)
@@ -50,21 +47,33 @@ func KeepPast(dir string, events []control.Event) error {
 			return err
 		}
 	}
-	f, err := os.CreateTemp(dir, ".new-*") // 0600
-	if err != nil {
+	if err := Replace(filepath.Join(dir, events[0].Job+".jsonl"), text.Bytes()); err != nil {
 		return err
-	}
-	_, err = f.Write(text.Bytes())
-	err = errors.Join(err, f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), filepath.Join(dir, events[0].Job+".jsonl"))
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
 	}
 	files := PastFiles(dir)
 	for _, old := range files[:max(0, len(files)-pastJobs)] {
 		_ = os.Remove(old) // else the next job does
+	}
+	return nil
+}
+
+// Replace writes a file that only this user reads, whole or not at all, and makes its folder.
+func Replace(path string, data []byte) error {
+	dir := filepath.Dir(path)
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	f, err := os.CreateTemp(dir, ".new-*") // 0600
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(data)
+	err = errors.Join(err, f.Close())
+	if err == nil {
+		err = os.Rename(f.Name(), path)
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(f.Name()))
 	}
 	return nil
 }

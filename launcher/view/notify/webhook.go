@@ -1,0 +1,64 @@
+package notify
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strings"
+)
+
+var scheme = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9+.-]*://`)
+
+func isAddress(target string) bool { return scheme.MatchString(target) }
+
+// webhook is a URL that takes messages by POST. Its path is a secret: errors name only its host.
+type webhook string
+
+func (w webhook) check() error {
+	u, err := url.Parse(string(w))
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
+		return errors.New("want an address such as https://HOST/PATH, or a command")
+	}
+	return nil
+}
+
+// markup escapes what Slack and its like read as links and mentions.
+var markup = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
+
+func (w webhook) send(ctx context.Context, m message) error {
+	m.Text = markup.Replace(m.Text)
+	body, err := json.Marshal(m)
+	if err != nil {
+		return final{err}
+	}
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, string(w), bytes.NewReader(body))
+	if err != nil {
+		return final{w.check()}
+	}
+	r.Header.Set("Content-Type", "application/json")
+	r.Close = true // messages are rare
+	// A redirect would turn the POST into a GET, which delivers nothing.
+	client := http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	answer, err := client.Do(r)
+	if whole, ok := errors.AsType[*url.Error](err); ok {
+		err = whole.Err
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", r.URL.Host, err)
+	}
+	_ = answer.Body.Close() // the status says all
+	code := answer.StatusCode
+	err = fmt.Errorf("%s answers %d %s", r.URL.Host, code, http.StatusText(code))
+	switch {
+	case code/100 == 2:
+		return nil
+	case code/100 == 5, code == http.StatusTooManyRequests, code == http.StatusRequestTimeout:
+		return err
+	}
+	return final{fmt.Errorf("%w: check the address", err)}
+}

@@ -1,0 +1,87 @@
+package runs
+
+import (
+	"io"
+	"math"
+	"slices"
+
+	"github.com/gorun-ml/gorun/internal/plot"
+)
+
+const (
+	// Curves are thinned to so many points, because the mean of more steps has less noise.
+	drawnPoints = 128
+	// markedPoints is how few points get a mark each.
+	markedPoints = 32
+	// nameWidth is the room for a line's name.
+	nameWidth = 23
+	// logarithmic is the ratio of the largest loss to the smallest from which the axis is so.
+	logarithmic = 30
+)
+
+// DrawSVG draws each metric over steps, and beside that over time.
+func (c Comparison) DrawSVG(w io.Writer) error {
+	var all []plot.Chart
+	for _, m := range c.Metrics {
+		all = append(all, c.charts(m.Name)...)
+	}
+	return plot.DrawGrid(w, 2, all...)
+}
+
+// DrawText draws one metric over steps, and below that over time.
+func (c Comparison) DrawText(w io.Writer, metric string, s plot.Screen) error {
+	for _, chart := range c.charts(metric) {
+		if _, err := io.WriteString(w, "\n"); err != nil {
+			return err
+		}
+		if err := plot.DrawText(w, chart, s); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// charts are a metric over steps and over time, or none where no run has a curve of it.
+func (c Comparison) charts(metric string) []plot.Chart {
+	least, most, longest := math.Inf(1), math.Inf(-1), 0.0
+	curves := make([]Curve, len(c.Runs))
+	for i, k := range c.Runs {
+		curves[i] = slices.Clone(k.Curves[metric]).thinned(drawnPoints)
+		for _, p := range curves[i] {
+			least, most, longest = min(least, p.Value), max(most, p.Value), max(longest, p.Seconds)
+		}
+	}
+	if least > most {
+		return nil
+	}
+	unit, each := "seconds", 1.0
+	switch {
+	case longest > 5*3600:
+		unit, each = "hours", 3600
+	case longest > 5*60:
+		unit, each = "minutes", 60
+	}
+	y := plot.Axis{Name: metric, Log: metric == lossName && least > 0 && most > logarithmic*least}
+	return []plot.Chart{
+		{Title: metric + " over steps", X: plot.Axis{Name: "step", Unit: plot.Count}, Y: y, Lines: c.lines(curves, steps)},
+		{Title: metric + " over time", X: plot.Axis{Name: unit + " since the start"}, Y: y, Lines: c.lines(curves, func(p Point) float64 { return p.Seconds / each })},
+	}
+}
+
+// lines are named by their jobs, and by as many of the settings that differ as have room.
+func (c Comparison) lines(curves []Curve, on axis) (all []plot.Line) {
+	for i, curve := range curves {
+		l := plot.Line{Name: c.Runs[i].Job, Marked: len(curve) <= markedPoints}
+		for _, d := range c.Settings {
+			if v := d.Values[i]; v != nil && len(l.Name)+len(d.Name)+len(*v)+2 <= nameWidth {
+				l.Name += " " + d.Name + "=" + *v
+			}
+		}
+		l.Name = shortened(l.Name, nameWidth)
+		for _, p := range curve {
+			l.Points = append(l.Points, plot.Point{X: on(p), Y: p.Value})
+		}
+		all = append(all, l)
+	}
+	return all
+}

@@ -1,0 +1,134 @@
+package runs
+
+import (
+	"maps"
+	"math"
+	"slices"
+	"strings"
+)
+
+const (
+	// marks is at how many steps, and at how many times, runs are compared.
+	marks = 4
+	// smoothing is the part of the common stretch over which the loss is averaged at a mark.
+	smoothing = 0.05
+)
+
+// Comparison says how runs differ. Each list of values has one for each run, in order; null where a run has none.
+type Comparison struct {
+	Runs     []Kept       `json:"runs"`
+	Settings []Difference `json:"settings"` // that differ
+	Metrics  []Metric     `json:"metrics"`  // the loss first
+}
+
+// Difference is a setting that not all runs have alike.
+type Difference struct {
+	Name   string    `json:"name"`
+	Values []*string `json:"values"`
+}
+
+// Metric is the loss or a number that a program reports. Runs that have no step in common have no marks by steps.
+type Metric struct {
+	Name      string     `json:"name"`
+	AtSteps   []Mark     `json:"at_steps"`
+	AtSeconds []Mark     `json:"at_seconds"`
+	Final     []*float64 `json:"final"`
+}
+
+// Mark is the values of a metric at a step or a time that all runs have reached.
+type Mark struct {
+	At     float64    `json:"at"`
+	Values []*float64 `json:"values"`
+}
+
+// Compare compares runs.
+func Compare(all []Kept) Comparison {
+	c := Comparison{Runs: all, Settings: differences(all), Metrics: []Metric{}}
+	firstStep, lastStep, lastTime := 0.0, math.Inf(1), math.Inf(1)
+	for _, k := range all {
+		firstStep, lastStep = max(firstStep, float64(k.FirstStep-1)), min(lastStep, float64(k.Steps))
+		lastTime = min(lastTime, k.lastPoint())
+	}
+	for _, name := range metricNames(all) {
+		m := Metric{
+			Name:      name,
+			AtSteps:   marksOf(all, name, steps, firstStep, lastStep, 1),
+			AtSeconds: marksOf(all, name, seconds, 0, lastTime, 1000),
+		}
+		for _, k := range all {
+			value, ok := k.Values[name]
+			m.Final = append(m.Final, optional(value, ok))
+		}
+		c.Metrics = append(c.Metrics, m)
+	}
+	return c
+}
+
+// lastPoint is the seconds until a run's last step with a value.
+func (k Kept) lastPoint() (last float64) {
+	for _, c := range k.Curves {
+		if len(c) > 0 {
+			last = max(last, c[len(c)-1].Seconds)
+		}
+	}
+	return last
+}
+
+// marksOf divides a stretch of an axis evenly. Marks are rounded to so many parts of 1.
+func marksOf(all []Kept, name string, on axis, from, to, parts float64) []Mark {
+	found, window := []Mark{}, 0.0
+	if name == lossName { // of a single batch it says little
+		window = smoothing * (to - from)
+	}
+	for i := 1.0; i <= marks && from < to; i++ {
+		m, some := Mark{At: math.Round((from+(to-from)*i/marks)*parts) / parts}, false
+		for _, k := range all {
+			value := k.Curves[name].at(on, m.At, window)
+			m.Values, some = append(m.Values, optional(value, !math.IsNaN(value))), some || !math.IsNaN(value)
+		}
+		if some && (len(found) == 0 || found[len(found)-1].At < m.At) {
+			found = append(found, m)
+		}
+	}
+	return found
+}
+
+func optional[T any](value T, there bool) *T {
+	if !there {
+		return nil
+	}
+	return &value
+}
+
+// metricNames has the loss first.
+func metricNames(all []Kept) []string {
+	seen := map[string]float64{}
+	for _, k := range all {
+		maps.Copy(seen, k.Values)
+	}
+	names := slices.Sorted(maps.Keys(seen))
+	if at := slices.Index(names, lossName); at > 0 {
+		names = slices.Insert(slices.Delete(names, at, at+1), 0, lossName)
+	}
+	return names
+}
+
+// differences are in the order in which they were typed, but gorun's come after the program's.
+func differences(all []Kept) []Difference {
+	found := []Difference{}
+	for i, k := range all {
+		for _, s := range k.Settings {
+			at := slices.IndexFunc(found, func(d Difference) bool { return d.Name == s.Name })
+			if at < 0 {
+				at, found = len(found), append(found, Difference{s.Name, make([]*string, len(all))})
+			}
+			found[at].Values[i] = &s.Value
+		}
+	}
+	found = slices.DeleteFunc(found, func(d Difference) bool {
+		return !slices.ContainsFunc(d.Values, func(v *string) bool { return v == nil || d.Values[0] == nil || *v != *d.Values[0] })
+	})
+	gorun := func(d Difference) bool { return strings.HasPrefix(d.Name, "gorun.") }
+	others := slices.DeleteFunc(slices.Clone(found), gorun)
+	return append(others, slices.DeleteFunc(found, func(d Difference) bool { return !gorun(d) })...)
+}

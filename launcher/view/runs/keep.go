@@ -1,0 +1,163 @@
+package runs
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/plot"
+	"github.com/gorun-ml/gorun/launcher/job"
+	"github.com/gorun-ml/gorun/launcher/journal"
+	"github.com/gorun-ml/gorun/launcher/view"
+)
+
+const (
+	maxCurves  = 24               // the loss, and the first names that a program reports
+	writeEvery = 10 * time.Second // while a job runs
+)
+
+// recorder is the view that keeps a run.
+type recorder struct {
+	state   string
+	run     Kept
+	epoch   int
+	losses  Point // of that epoch
+	changed bool
+	written time.Time
+}
+
+// Keep is a view that keeps a run below a state folder, from its first step on.
+func Keep(state string, run view.Run) view.View {
+	return &recorder{state: state, run: Kept{
+		Summary: Summary{Format: format, Run: run, State: Unfinished, Values: map[string]float64{}},
+		Curves:  map[string]Curve{lossName: nil},
+	}}
+}
+
+// Show never fails, because all that it could not write is written the next time.
+func (r *recorder) Show(_ context.Context, b view.Batch) error {
+	for _, m := range b.Steps {
+		r.step(m)
+	}
+	if b.End != nil && r.run.Steps > 0 {
+		r.end(*b.End)
+	} else if r.changed && time.Since(r.written) >= writeEvery {
+		_ = r.write() // Close tells
+	}
+	return nil
+}
+
+// step takes in a step. One that is done again voids itself and all after it.
+func (r *recorder) step(m journal.Metrics) {
+	k := &r.run
+	if m.Step <= k.Steps {
+		for name, c := range k.Curves {
+			k.Curves[name] = c.before(m.Step)
+		}
+	}
+	if k.FirstStep == 0 || m.Step < k.FirstStep {
+		k.FirstStep = m.Step
+	}
+	if m.Epoch != r.epoch {
+		r.epoch, r.losses = m.Epoch, Point{}
+	}
+	k.Steps, k.Seconds, r.changed = m.Step, max(k.Seconds, m.T-float64(k.Started.UnixMicro())/1e6), true
+	if m.Loss != nil && r.note(lossName, *m.Loss) {
+		r.losses = r.losses.with(Point{Value: *m.Loss, Count: 1})
+		k.Values[lossName] = r.losses.Value
+	}
+	r.values(m.Values, func(name string, value float64) {
+		if r.note(name, value) {
+			k.Values[name] = value
+		}
+	})
+}
+
+// values takes a program's numbers in order, so that all keepers keep the same names.
+func (r *recorder) values(all *control.Values, take func(name string, value float64)) {
+	if all == nil {
+		return
+	}
+	names := maps.Keys(*all)
+	if len(r.run.Curves) < maxCurves && len(r.run.Curves)+len(*all) > maxCurves {
+		names = slices.Values(slices.Sorted(names))
+	}
+	for name := range names {
+		if name != lossName {
+			take(name, (*all)[name])
+		}
+	}
+}
+
+// note adds a value of the newest step to its curve, and says whether that had room.
+func (r *recorder) note(name string, value float64) bool {
+	k := &r.run
+	c, known := k.Curves[name]
+	if !known && len(k.Curves) >= maxCurves || math.Abs(value) > plot.Largest {
+		return false
+	}
+	k.Curves[name] = c.add(Point{Step: k.Steps, Seconds: k.Seconds, Value: value, Count: 1})
+	return true
+}
+
+func (r *recorder) end(v job.Verdict) {
+	k := &r.run
+	k.State, k.Status, k.Seconds, r.changed = Failed, &v.Status, max(k.Seconds, v.Seconds), true
+	switch {
+	case v.OK:
+		k.State = Finished
+	case v.Cause != nil && v.Cause.Kind == control.KindStopped:
+		k.State = Stopped
+	}
+	r.values(v.Values, func(name string, value float64) {
+		if _, known := k.Values[name]; known || len(k.Values) < maxCurves {
+			k.Values[name] = value
+		}
+	})
+}
+
+func (r *recorder) write() error {
+	if r.written.IsZero() {
+		defer forgetOldest(r.state, MostKept)
+	}
+	r.written = time.Now()
+	err := r.whole().write(r.state)
+	r.changed = err != nil
+	return err
+}
+
+// whole is the run with the steps before this keeper came, where the folder has them from another.
+func (r *recorder) whole() Kept {
+	k := r.run
+	if !k.Inherited {
+		return k
+	}
+	file, _ := File(r.state, k.Job) // without it, Parse fails
+	before, err := Parse(file)
+	if err != nil || !before.Started.Equal(k.Started) || before.FirstStep >= k.FirstStep {
+		return k
+	}
+	k.Curves = maps.Clone(k.Curves)
+	for name, c := range before.Curves {
+		k.Curves[name] = slices.Concat(c.before(k.FirstStep), k.Curves[name]).thinned(2 * maxPoints)
+	}
+	k.FirstStep = before.FirstStep
+	return k
+}
+
+// Close writes the run. Where the whole state folder can't be written, the launcher says so already.
+func (r *recorder) Close(context.Context) error {
+	if !r.changed {
+		return nil
+	}
+	if err := r.write(); err != nil && unix.Access(r.state, unix.W_OK|unix.X_OK) == nil {
+		return fmt.Errorf("won't know this job: %w", err)
+	}
+	return nil
+}

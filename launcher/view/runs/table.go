@@ -1,0 +1,138 @@
+package runs
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/gorun-ml/gorun/launcher/words"
+)
+
+const (
+	none        = "-" // stands for a value that a run lacks
+	cellWidth   = 40
+	longestLine = 100 // of a program and its settings
+)
+
+// table aligns rows of cells. Users' text can't move the cursor, or shift a column.
+type table struct {
+	text bytes.Buffer
+	rows *tabwriter.Writer
+}
+
+func newTable() *table {
+	t := new(table)
+	t.rows = tabwriter.NewWriter(&t.text, 0, 0, 2, ' ', 0)
+	return t
+}
+
+func (t *table) row(cells ...string) {
+	for i, cell := range cells {
+		cells[i] = words.Line(cell)
+	}
+	_, _ = fmt.Fprintln(t.rows, strings.Join(cells, "\t")) // into memory
+}
+
+func (t *table) writeTo(w io.Writer) error {
+	_ = t.rows.Flush() // into memory
+	var text strings.Builder
+	for line := range strings.Lines(t.text.String()) {
+		text.WriteString(strings.TrimRight(line, " \n") + "\n")
+	}
+	_, err := io.WriteString(w, text.String())
+	return err
+}
+
+// WriteList shows runs, a line each, with times as they are in a zone.
+func WriteList(w io.Writer, all []Summary, zone *time.Location) error {
+	t := newTable()
+	t.row("job", "started", "state", "steps", "time", "loss", "code", "program")
+	for _, s := range all {
+		loss, ok := s.Values[lossName]
+		line := s.Program
+		for _, setting := range s.Settings {
+			line += " " + setting.Name + "=" + setting.Value
+		}
+		t.row(s.Job, s.started(zone), s.state(), strconv.Itoa(s.Steps), words.Lasted(duration(s.Seconds)),
+			number(optional(loss, ok)), cmp.Or(s.Code, none), shortened(line, longestLine))
+	}
+	return t.writeTo(w)
+}
+
+func (s Summary) started(zone *time.Location) string {
+	return s.Started.In(zone).Format("2006-01-02 15:04")
+}
+
+func (s Summary) state() string {
+	if s.State == Failed && s.Status != nil {
+		return fmt.Sprintf("%s (%d)", s.State, *s.Status)
+	}
+	return s.State
+}
+
+// shortened leaves out the middle of a text with too many letters, because paths differ at their ends.
+func shortened(text string, most int) string {
+	letters := []rune(text)
+	if len(letters) <= most {
+		return text
+	}
+	return string(letters[:most/2]) + "…" + string(letters[len(letters)-(most-1)/2:])
+}
+
+func number(v *float64) string {
+	if v == nil {
+		return none
+	}
+	return strconv.FormatFloat(*v, 'g', 4, 64)
+}
+
+// WriteTable shows a comparison, with a column for each run.
+func (c Comparison) WriteTable(w io.Writer, zone *time.Location) error {
+	t := newTable()
+	row := func(name string, cell func(i int, k Kept) string) {
+		cells := []string{shortened(name, 2*cellWidth)}
+		for i, k := range c.Runs {
+			cells = append(cells, shortened(cell(i, k), cellWidth))
+		}
+		t.row(cells...)
+	}
+	heading := func(name string) { row(name, func(int, Kept) string { return "" }) }
+	numbers := func(name string, values []*float64) {
+		row(name, func(i int, _ Kept) string { return number(values[i]) })
+	}
+	row("job", func(_ int, k Kept) string { return k.Job })
+	row("program", func(_ int, k Kept) string { return k.Program })
+	row("code", func(_ int, k Kept) string { return cmp.Or(k.Code, none) })
+	row("started", func(_ int, k Kept) string { return k.started(zone) })
+	row("state", func(_ int, k Kept) string { return k.state() })
+	row("steps", func(_ int, k Kept) string {
+		if k.FirstStep > 1 {
+			return fmt.Sprintf("%d to %d", k.FirstStep, k.Steps)
+		}
+		return strconv.Itoa(k.Steps)
+	})
+	row("time", func(_ int, k Kept) string { return words.Lasted(duration(k.Seconds)) })
+	heading("")
+	if len(c.Settings) == 0 {
+		heading("no settings differ")
+	}
+	for _, d := range c.Settings {
+		row(d.Name, func(i int, _ Kept) string { return *cmp.Or(d.Values[i], new(none)) })
+	}
+	for _, m := range c.Metrics {
+		heading("")
+		for _, at := range m.AtSteps {
+			numbers(fmt.Sprintf("%s at step %.0f", m.Name, at.At), at.Values)
+		}
+		for _, at := range m.AtSeconds {
+			numbers(m.Name+" after "+words.Moment(at.At), at.Values)
+		}
+		numbers(m.Name+" at the end", m.Final)
+	}
+	return t.writeTo(w)
+}

@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
@@ -21,6 +20,7 @@ const (
 	scoutWithin = 15 * time.Second       // for one to be looked up, or for its agent to be ready
 	scoutPause  = 2 * time.Second        // after a host could not be used; it doubles each time
 	scoutMost   = time.Minute
+	scoutNext   = time.Second            // for a host to be ready, until the next is tried beside it
 	helloWithin = 5 * time.Second // for an agent that is ready to be part of the job
 )
 
@@ -39,6 +39,7 @@ func (c *remoteAgents) scout(ctx context.Context, recruits func() job.Recruiting
 	tick := time.NewTicker(scoutEvery)
 	defer tick.Stop()
 	s := scout{remote: c, config: l, again: map[string]time.Time{}, tries: map[string]int{}}
+	defer s.busy.Wait()
 	for {
 		select {
 		case <-tick.C:
@@ -62,6 +63,7 @@ type scout struct {
 	config agentConfig
 	told   []job.Share // that hosts know of
 	retell time.Time   // when the others are tried again
+	busy   sync.WaitGroup
 
 	mu    sync.Mutex
 	again map[string]time.Time // when a host is tried next
@@ -86,7 +88,7 @@ func (s *scout) shrink(ctx context.Context, shares []job.Share) {
 }
 
 // look has agents started where there are slots. One that could not be is left alone for a
-// while. Each host has its own time: one that doesn't answer takes none from those after it.
+// while. Each host has its own time: one that is slow or doesn't answer takes little from those after it.
 func (s *scout) look(ctx context.Context, look func(context.Context) ([]hosts.Host, error), want job.Recruiting) {
 	within, cancel := context.WithTimeout(ctx, scoutWithin)
 	found, err := look(within)
@@ -100,36 +102,52 @@ func (s *scout) look(ctx context.Context, look func(context.Context) ([]hosts.Ho
 }
 
 // some has agents started on as many of the first hosts as there are slots wanted, at once, and returns the rest.
+// Slots of hosts that are late are still wanted, because ranks whose host goes can't wait. The job gives back
+// what it gets twice.
 func (s *scout) some(ctx context.Context, found []hosts.Host, want *job.Recruiting) (rest []hosts.Host) {
-	var busy sync.WaitGroup
-	var missing atomic.Int64 // slots of hosts that could not be used
-	for rest = found; len(rest) > 0 && want.Slots > 0; rest = rest[1:] {
+	ready := make(chan int, len(found)) // a host's slots; 0 if it could not be used
+	asked, slots := 0, want.Slots
+	for rest = found; len(rest) > 0 && slots > 0; rest = rest[1:] {
 		h := rest[0]
 		if h.Slots == 0 || want.Except[h.Name] || h.Name == s.remote.launch.host || !s.may(h.Name) {
 			continue
 		}
 		l := s.config
-		l.Host, l.Agent, l.Slots = h.Name, h.Name+"+"+nonce(), min(h.Slots, want.Slots)
-		want.Slots -= l.Slots
-		busy.Go(func() {
+		l.Host, l.Agent, l.Slots = h.Name, h.Name+"+"+nonce(), min(h.Slots, slots)
+		asked, slots = asked+1, slots-l.Slots
+		s.busy.Go(func() {
 			within, cancel := context.WithTimeout(ctx, scoutWithin)
 			defer cancel()
 			well := s.remote.enlistOne(within, h.Name, l) == nil
 			if s.tried(h.Name, well); !well {
-				missing.Add(int64(l.Slots))
+				l.Slots = 0
 			}
+			ready <- l.Slots
 		})
 	}
-	busy.Wait()
-	want.Slots += int(missing.Load())
+	late := time.NewTimer(scoutNext)
+	defer late.Stop()
+	for range asked {
+		select {
+		case n := <-ready:
+			want.Slots -= n
+		case <-late.C:
+			return rest
+		}
+	}
 	return rest
 }
 
-// may says whether a host may be tried now.
+// may says whether a host may be tried now, and leaves it to the caller until tried.
 func (s *scout) may(host string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return !time.Now().Before(s.again[host])
+	now := time.Now()
+	if now.Before(s.again[host]) {
+		return false
+	}
+	s.again[host] = now.Add(scoutMost)
+	return true
 }
 
 // tried notes what came of it.

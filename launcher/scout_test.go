@@ -57,6 +57,27 @@ func TestAHostAfterUnreachableOnesIsUsed(t *testing.T) {
 	})
 }
 
+// Ranks whose host is about to go have six seconds to find another. A host that is sent a gorun may take longer.
+func TestASlowHostDelaysTheNextByASecond(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		began, slow := time.Now(), 0
+		scouted(ctx, func(ctx context.Context, host string) error {
+			if host == "slow" {
+				slow++
+				<-ctx.Done()
+				return context.Cause(ctx)
+			}
+			cancel()
+			return nil
+		}, "slow", "good")
+		if took := time.Since(began); took != scoutEvery+scoutNext || slow != 1 {
+			t.Errorf("the second host was tried after %v and the first %d times, want %v and once", took, slow, scoutEvery+scoutNext)
+		}
+	})
+}
+
 // The pause begins when a host has failed, not when it was tried: else there is none.
 func TestAnUnreachableHostIsLeftAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -227,7 +227,8 @@ func fromLauncher(ctx context.Context, env control.Env) (*process, error) {
 	}
 	return &process{
 		name: env.Job, mark: markOf(secret), job: client, fabric: fabric, saves: env.Checkpoint, stall: env.Stall, patience: env.Patience, grace: env.Grace, flight: env.Flight, elastic: true, quiet: true, cores: cores, share: !set,
-		self: rendezvous.Member{ID: env.Member, Host: env.Host, Addr: fabric.Addr(), Slot: env.Slot, PID: os.Getpid()},
+		histograms: histogramPace{every: env.Histograms},
+		self:       rendezvous.Member{ID: env.Member, Host: env.Host, Addr: fabric.Addr(), Slot: env.Slot, PID: os.Getpid()},
 	}, nil
 }
 

@@ -124,6 +124,7 @@ func (s *Session) reportOutcome(o Outcome, sums totals) {
 	if r.NotFinite = math.IsNaN(loss) || math.IsInf(loss, 0); !r.NotFinite {
 		r.Loss = loss
 	}
+	r.Histograms = s.histograms()
 	s.foreignBill.close(&r)
 	s.held = r
 	s.release()

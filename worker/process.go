@@ -63,6 +63,8 @@ type process struct {
 	fits   map[string]topology.Links // what communication costs, by hosts and transport
 	before *fitted                   // what it was taken to cost in the last generation
 
+	histograms histogramPace
+
 	rates    linkRecords // of the links between hosts
 	outdated bool        // a link has changed since costs were measured
 

@@ -421,7 +421,7 @@ func (s *Session) finish() error {
 	odd := s.comm.Leave()
 	f := control.Finish{Member: s.p.self.ID, Rank: s.rank, Generation: s.gen.ID, Step: s.st.step}
 	if s.rank == 0 {
-		f.Summary, f.Values = s.summary, s.finalValues()
+		f.Summary, f.Values, f.Bundle = s.summary, s.finalValues(), s.bundle
 	}
 	// The end of the job may overtake the answer.
 	if err := s.p.job.Finish(s.ctx, f); err != nil && !errors.Is(context.Cause(s.ctx), errSuperseded) {

@@ -3,6 +3,7 @@ package worker
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
@@ -15,6 +16,10 @@ func (s *Session) saveLast(epoch int) error {
 	s.p.doing.set(saves)
 	defer s.p.doing.set(works)
 	under := v.open && v.meta.Step == s.st.step // this very step is under way
+	began := time.Now()
+	if under {
+		began = s.p.took
+	}
 	if v.open && !under {
 		w.Drop() // it would only hold up the last one
 	}
@@ -51,7 +56,7 @@ func (s *Session) saveLast(epoch int) error {
 	if s.rank == 0 {
 		s.p.doing.set(saves)
 		if path, err = s.p.archive.Publish(s.ctx, v.meta, all, s.p.current(s.gen.ID)); err == nil {
-			s.p.durable(path, v.meta)
+			s.p.durable(path, v.meta, began)
 		}
 	}
 	fenced, lost := s.tell(0, errors.Is(err, checkpoint.ErrFenced))

@@ -292,6 +292,7 @@ func (p *process) notSaved(step int, err error, then string) {
 
 // published tells what has become of a checkpoint behind the training.
 func (p *process) published(m checkpoint.Meta) func(path string, err error) {
+	began := p.took
 	return func(path string, err error) {
 		switch {
 		case errors.Is(err, checkpoint.ErrFenced): // nobody waits for it
@@ -300,7 +301,7 @@ func (p *process) published(m checkpoint.Meta) func(path string, err error) {
 		case err != nil:
 			p.notSaved(m.Step, err, goesOn)
 		default:
-			p.durable(path, m)
+			p.durable(path, m, began)
 		}
 	}
 }
@@ -312,8 +313,8 @@ func (p *process) isSaved(m checkpoint.Meta) bool {
 }
 
 // durable tells the job what it can be resumed from.
-func (p *process) durable(path string, m checkpoint.Meta) {
-	s := control.Saved{Generation: m.Generation, Step: m.Step, Path: path, Run: m.Lineage}
+func (p *process) durable(path string, m checkpoint.Meta, began time.Time) {
+	s := control.Saved{Generation: m.Generation, Step: m.Step, Path: path, Run: m.Lineage, Seconds: time.Since(began).Round(time.Microsecond).Seconds()}
 	p.saved.Store(&s)
 	p.job.Saved(context.Background(), s) // a lost word costs a hint in the verdict
 }

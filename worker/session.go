@@ -43,13 +43,14 @@ type Session struct {
 	saving     saving
 	verifier   *stateVerifier // nil where the state is not verified
 	summary    []string
-	abreast    bool  // all ranks end after the same step
-	leaving    bool  // they do so once the loop's body is completed
-	resumes    stage // where earlier generations have left off; beyond nextStep once this one has applied a step
-	repeats    bool  // the step at hand is one that comes again
-	past       bool  // the program repeats what an earlier generation has completed
-	loop       int   // Epochs of the last loop over Steps that has ended; 0 for none, or in a loop
-	calls      int   // of Evaluate since
+	bundle     *control.Bundle // that was exported last
+	abreast    bool            // all ranks end after the same step
+	leaving    bool            // they do so once the loop's body is completed
+	resumes    stage           // where earlier generations have left off; beyond nextStep once this one has applied a step
+	repeats    bool            // the step at hand is one that comes again
+	past       bool            // the program repeats what an earlier generation has completed
+	loop       int             // Epochs of the last loop over Steps that has ended; 0 for none, or in a loop
+	calls      int             // of Evaluate since
 	err        error
 
 	held        control.Report // of the last step, until it is sent
@@ -401,6 +402,12 @@ func (s *Session) Save(path string) error {
 // Summary adds a phrase to the job's last line. Only rank 0's count.
 func (s *Session) Summary(format string, args ...any) {
 	s.summary = append(s.summary, fmt.Sprintf(format, args...))
+}
+
+// Exported tells the job where its model was exported to: the folder of a bundle's version, and the SHA-256
+// of the model's file in it. export.FromSession calls it. Only rank 0's last call counts.
+func (s *Session) Exported(folder, sha256 string) {
+	s.bundle = &control.Bundle{Host: s.p.self.Host, Path: folder, SHA256: sha256}
 }
 
 // Log says a line once for the whole job: rank 0's. Where a new generation repeats what followed an

@@ -313,6 +313,7 @@ func (s *Session) report(step Step, loss float64, skipped bool) {
 	if !math.IsInf(s.stepper.norm, 0) && !math.IsNaN(s.stepper.norm) {
 		r.GradNorm = s.stepper.norm
 	}
+	r.Histograms = s.histograms()
 	s.timeLinks(&s.stepper.bill)
 	s.stepper.bill.close(&r)
 	s.hold(r)

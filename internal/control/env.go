@@ -27,6 +27,7 @@ type Env struct {
 	Checkpoint Checkpointing
 	Guards     Guards
 	Flight     string // folder for the last operations of ranks whose generation fails; "" for none
+	Histograms int    // steps between two histograms of the parameters; 0 for none
 
 	// For programs that don't know gorun.
 	Rank, LocalRank, WorldSize, LocalWorldSize int
@@ -56,7 +57,7 @@ func (e Env) Environ() []string {
 		"GORUN_SECRET_FD=" + n(e.SecretFD), "GORUN_STALL=" + e.Stall.String(), "GORUN_PATIENCE=" + e.Patience.String(), "GORUN_GRACE=" + e.Grace.String(),
 		"GORUN_CHECKPOINT_DIR=" + e.Checkpoint.Dir, "GORUN_CHECKPOINT_EVERY=" + n(e.Checkpoint.Every), "GORUN_CHECKPOINT_INTERVAL=" + e.Checkpoint.Interval.String(),
 		"GORUN_CHECKPOINT_KEEP=" + n(e.Checkpoint.Keep), "GORUN_CHECKPOINT_KEEP_FOR=" + e.Checkpoint.KeepFor.String(), "GORUN_RESUME=" + strconv.FormatBool(e.Checkpoint.Resume), "GORUN_RESUME_RUN=" + e.Checkpoint.Run,
-		"GORUN_FLIGHT=" + e.Flight,
+		"GORUN_FLIGHT=" + e.Flight, "GORUN_HISTOGRAMS=" + n(e.Histograms),
 		"RANK=" + n(e.Rank), "LOCAL_RANK=" + n(e.LocalRank), "WORLD_SIZE=" + n(e.WorldSize),
 		"LOCAL_WORLD_SIZE=" + n(e.LocalWorldSize),
 		"MASTER_ADDR=" + e.MasterAddr, "MASTER_PORT=" + n(e.MasterPort),
@@ -92,6 +93,9 @@ func ParseEnv(lookup func(string) (string, bool)) (e Env, ok bool, err error) {
 	}
 	e.Broker, e.Member, e.Host, e.Bind = text("GORUN_BROKER"), text("GORUN_MEMBER"), text("GORUN_HOST"), text("GORUN_BIND")
 	e.Flight = text("GORUN_FLIGHT")
+	if text("GORUN_HISTOGRAMS") != "" { // an older gorun doesn't set it
+		e.Histograms = number("GORUN_HISTOGRAMS")
+	}
 	e.Slot, e.SecretFD = number("GORUN_SLOT"), number("GORUN_SECRET_FD")
 	e.Stall, e.Patience, e.Grace = duration("GORUN_STALL"), duration("GORUN_PATIENCE"), duration("GORUN_GRACE")
 	e.Checkpoint = Checkpointing{

@@ -32,6 +32,8 @@ type Report struct {
 	Skipped     bool    `json:"skipped,omitempty"` // it was not finite, and not applied
 	// Values are the program's own numbers.
 	Values *Values `json:"values,omitempty"`
+	// Histograms of the parameters come from rank 0, now and then. Keepers don't replicate them.
+	Histograms *Histograms `json:"-"`
 }
 
 // Failure is why a rank gives up, said before it exits.
@@ -91,6 +93,15 @@ type Finish struct {
 	Summary    []string `json:"summary,omitempty"` // phrases for the last line, from rank 0
 	// Values are the program's own numbers at its end, from rank 0.
 	Values *Values `json:"values,omitempty"`
+	// Bundle is what rank 0 has exported last.
+	Bundle *Bundle `json:"bundle,omitempty"`
+}
+
+// Bundle is where a job has exported its model to: one version of a bundle.
+type Bundle struct {
+	Host   string `json:"host"`
+	Path   string `json:"path"`   // of the version's folder there, absolute
+	SHA256 string `json:"sha256"` // of its model.onnx
 }
 
 // Saved is the word that a checkpoint is durable.
@@ -100,6 +111,8 @@ type Saved struct {
 	Path       string `json:"path"`
 	Resumed    bool   `json:"resumed,omitempty"` // it was there, and the job goes on from it
 	Run        string `json:"run,omitempty"`     // that it belongs to
+	// Seconds is the time from its snapshot until it was durable.
+	Seconds float64 `json:"seconds,omitempty"`
 }
 
 // Stranded is a living rank's word that its connections of a generation have failed and

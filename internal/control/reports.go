@@ -26,6 +26,7 @@ const (
 	bitSkipped
 	bitNoLoss
 	bitValues
+	bitHistograms
 )
 
 // appendReport adds r to a row.
@@ -49,12 +50,18 @@ func appendReport(row []byte, r *Report) []byte {
 	if r.Values != nil {
 		truths |= bitValues
 	}
+	if r.Histograms != nil {
+		truths |= bitHistograms
+	}
 	row = append(row, truths)
 	for _, x := range r.floats() {
 		row = binary.LittleEndian.AppendUint64(row, math.Float64bits(*x))
 	}
 	if r.Values != nil {
 		row = appendValues(row, *r.Values)
+	}
+	if r.Histograms != nil {
+		row = appendHistograms(row, *r.Histograms)
 	}
 	return row
 }
@@ -87,7 +94,7 @@ func cutReport(row []byte, former string) (r Report, rest []byte, ok bool) {
 	}
 	r.NotFinite, r.Skipped = row[0]&bitNotFinite != 0, row[0]&bitSkipped != 0
 	r.NoLoss = row[0]&bitNoLoss != 0
-	hasValues := row[0]&bitValues != 0
+	hasValues, hasHistograms := row[0]&bitValues != 0, row[0]&bitHistograms != 0
 	row = row[1:]
 	for _, to := range floats {
 		*to = math.Float64frombits(binary.LittleEndian.Uint64(row))
@@ -96,11 +103,13 @@ func cutReport(row []byte, former string) (r Report, rest []byte, ok bool) {
 	if !r.finite() {
 		return r, nil, false
 	}
-	if hasValues {
+	if ok = true; hasValues {
 		r.Values, row, ok = cutValues(row)
-		return r, row, ok
 	}
-	return r, row, true
+	if ok && hasHistograms {
+		r.Histograms, row, ok = cutHistograms(row)
+	}
+	return r, row, ok
 }
 
 // finite says whether JSON can say all numbers of r.

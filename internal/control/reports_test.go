@@ -27,7 +27,10 @@ func TestReportsInARow(t *testing.T) {
 				f.SetBool(r.IntN(2) == 0)
 			case reflect.Pointer:
 				if i%3 == 0 {
-					f.Set(reflect.ValueOf(&Values{"é": r.NormFloat64(), "b": 0}))
+					one.Values = &Values{"é": r.NormFloat64(), "b": 0}
+				}
+				if i%2 == 0 {
+					one.Histograms = &Histograms{{"é", -1, 2, 3, r.NormFloat64(), [Bins]uint16{1, 29: 4096}}, {}}
 				}
 			case reflect.String:
 			default:

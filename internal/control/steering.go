@@ -87,7 +87,7 @@ type Event struct {
 	Rank       int     `json:"rank"` // -1 where it isn't about one
 	Host       string  `json:"host"` // "" where it isn't about one
 	Status     *int    `json:"status,omitempty"`
-	Seconds    float64 `json:"seconds,omitempty"` // without a step, where it says that training goes on
+	Seconds    float64 `json:"seconds,omitempty"` // that a checkpoint took; or without a step, where training goes on
 	Flight     string  `json:"flight,omitempty"`  // at the end: folder of what ranks did last before failures
 	Detail     string  `json:"detail"`
 }

@@ -81,6 +81,7 @@ type Job struct {
 	fenced              time.Time               // until when ranks out of sight may train, and no generation follows
 	joined              time.Time               // when the first rank registered; zero if none has
 	values, finalValues *control.Values         // of reports, and of rank 0's finish
+	bundle              *control.Bundle         // of rank 0's finish
 
 	attempt int // of a gang, from 1
 
@@ -398,7 +399,7 @@ func (j *Job) Verdict(now time.Time) Verdict {
 	v := Verdict{
 		Job: j.Job, OK: j.cause == nil, Status: j.status, Cause: j.cause,
 		Generations: j.generations(), Steps: j.steps, Restarts: j.restarts + j.forgiven, Saved: j.saved, Run: j.savedRun,
-		Values:  control.Merged(j.values, j.finalValues),
+		Values: control.Merged(j.values, j.finalValues), Bundle: j.bundle,
 		Seconds: now.Sub(j.Started).Seconds(), Started: float64(j.Started.UnixMicro()) / 1e6,
 	}
 	if j.stopped != 0 && j.stopped != syscall.SIGINT && j.Checkpoint && j.saved != "" {

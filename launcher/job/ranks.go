@@ -223,7 +223,7 @@ func (j *Job) finish(f control.Finish, now time.Time) {
 		return // it was sent before the one that is known, and has come late
 	}
 	c.finished, c.summary, c.since, c.holds = f.Generation, f.Summary, now, true
-	j.finalValues = control.Merged(j.finalValues, f.Values)
+	j.finalValues, j.bundle = control.Merged(j.finalValues, f.Values), cmp.Or(f.Bundle, j.bundle)
 	j.steps = max(j.steps, f.Step)
 	c.step = max(c.step, f.Step)
 	if j.phase != training || j.gen.ID == 0 {

@@ -59,7 +59,9 @@ func (j *Job) Story(e Event, acts []Act) (told []control.Event) {
 		}
 	case Saved:
 		if !e.Saved.Resumed {
-			add(control.EventSaved, func(s *control.Event) { s.Step, s.Detail = e.Saved.Step, words.Line(e.Saved.Path) })
+			add(control.EventSaved, func(s *control.Event) {
+				s.Step, s.Seconds, s.Detail = e.Saved.Step, e.Saved.Seconds, words.Line(e.Saved.Path)
+			})
 		}
 	case ResizeAsked:
 		if asked := noteAfter(acts, "gorun resize "); asked != "" {

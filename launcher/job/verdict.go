@@ -23,6 +23,8 @@ type Verdict struct {
 	Flight      string  `json:"flight,omitempty"` // folder of what ranks did last before a failure
 	// Values are the last of the program's own numbers or, once it has finished, those of the model it keeps.
 	Values *control.Values `json:"values,omitempty"`
+	// Bundle is where the program has exported its model to, if it has finished.
+	Bundle *control.Bundle `json:"bundle,omitempty"`
 
 	unfit bool
 }

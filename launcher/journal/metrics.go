@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"math"
@@ -32,6 +33,8 @@ type Metrics struct {
 	Skipped     bool    `json:"skipped,omitempty"` // it was not finite, and not applied
 	// Values are the program's own numbers, and those of a validation.
 	Values *control.Values `json:"values,omitempty"`
+	// Histograms of the parameters are for views: they are in no line.
+	Histograms *control.Histograms `json:"-"`
 
 	last control.Report // for progress
 }
@@ -101,6 +104,7 @@ func (l *StepReports) Add(r control.Report) []Metrics {
 	t.members = append(t.members, r.Member)
 	t.m.T = max(t.m.T, r.T)
 	t.m.Values = control.Merged(t.m.Values, r.Values)
+	t.m.Histograms = cmp.Or(t.m.Histograms, r.Histograms)
 	told := times(&r)
 	for i, part := range parts(&t.m) {
 		*part += told[i]

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path/filepath"
 	"runtime/debug"
 
 	"github.com/gorun-ml/gorun/serving/bundle"
@@ -36,6 +37,9 @@ func FromSession(s Session, dir string, t Trained) error {
 	if err == nil && !done {
 		version, err = Save(dir, t)
 	}
+	if err == nil {
+		err = announce(s, dir, version)
+	}
 	if err != nil {
 		if disk := (*fs.PathError)(nil); errors.As(err, &disk) && !errors.As(err, new(*checkpoint.IOError)) {
 			err = &checkpoint.IOError{What: "bundle " + dir, Err: disk}
@@ -44,6 +48,23 @@ func FromSession(s Session, dir string, t Trained) error {
 	}
 	s.Summary("model saved to %s, version %d", dir, version)
 	return nil
+}
+
+// announce tells a session that wants to know it, as a worker.Session does, where a version is.
+func announce(s Session, dir string, version int) error {
+	job, ok := s.(interface{ Exported(folder, sha256 string) })
+	if !ok {
+		return nil
+	}
+	model, err := filepath.Abs(filepath.Join(dir, bundle.ModelFile(version)))
+	if err != nil {
+		return err
+	}
+	digest, err := bundle.FileDigest(model)
+	if err == nil {
+		job.Exported(filepath.Dir(model), digest)
+	}
+	return err
 }
 
 // saved is the newest version of dir if this very run has made it, even if the rank that did so

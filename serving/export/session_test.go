@@ -19,7 +19,10 @@ import (
 type session struct {
 	rank, steps int
 	said        []string
+	folder, sum string
 }
+
+func (s *session) Exported(folder, sha256 string) { s.folder, s.sum = folder, sha256 }
 
 func (s *session) Rank() int { return s.rank }
 
@@ -61,6 +64,9 @@ func TestASessionSavesOnceWhatItHasTrained(t *testing.T) {
 	}
 	if want := []string{"model saved to pair, version 1", "model saved to pair, version 1", "model saved to pair, version 2"}; !slices.Equal(s.said, want) {
 		t.Errorf("said %q, want %q", s.said, want)
+	}
+	if sum, err := bundle.FileDigest(filepath.Join(s.folder, "model.onnx")); s.folder != filepath.Join(dir, "2") || sum != s.sum {
+		t.Errorf("the job was told of %s with digest %s, want version 2 with %s: %v", s.folder, s.sum, sum, err)
 	}
 	if err := bundle.Verify(dir); err != nil {
 		t.Error(err)

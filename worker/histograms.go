@@ -1,0 +1,114 @@
+package worker
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"time"
+
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/kernels"
+)
+
+// Bounds on histograms. Those of one step read a million values at most, whatever the model.
+const (
+	mostHistograms = 256  // parameters of a step
+	mostSampled    = 4096 // values of a parameter
+	freeHistograms = 100  // steps that have them before they are limited to one a second
+)
+
+// histogramPace says which steps have histograms.
+type histogramPace struct {
+	every  int // steps; 0 for never
+	taken  int
+	last   time.Time
+	warned bool
+}
+
+// due says whether a step has histograms. warn is true the first time that one goes without for the limit.
+func (p *histogramPace) due(step int, now time.Time) (due, warn bool) {
+	if p.every == 0 || step != 1 && step%p.every != 0 {
+		return false, false
+	}
+	if p.taken >= freeHistograms && now.Sub(p.last) < time.Second {
+		warn, p.warned = !p.warned, true
+		return false, warn
+	}
+	p.taken, p.last = p.taken+1, now
+	return true, false
+}
+
+// histograms describes the parameters on rank 0, where that is due after the step that was just applied.
+func (s *Session) histograms() *control.Histograms {
+	pace := &s.p.histograms
+	if s.rank != 0 || pace.every == 0 {
+		return nil
+	}
+	if s.st.Foreign != nil {
+		pace.every = 0
+		s.Log("warning: --histograms: there are none, because this program keeps its parameters in another framework")
+		return nil
+	}
+	due, warn := pace.due(s.st.step, time.Now())
+	if warn {
+		s.Log("warning: --histograms %d: from step %d on they are taken once a second at most: give more steps", pace.every, s.st.step)
+	}
+	if !due {
+		return nil
+	}
+	params := s.st.Model.Params()
+	n := min(len(params), mostHistograms)
+	all := make(control.Histograms, 0, n)
+	for i := range n {
+		t := params[i*len(params)/n]
+		s.st.placement.glance(t, 0, len(t.Data.Bytes))
+		if h, ok := histogramOf(kernels.As[float32](t.Data)); ok {
+			h.Name = histogramName(t.Name)
+			all = append(all, h)
+		}
+	}
+	return &all
+}
+
+// histogramName is a parameter's name as valid text of bounded length.
+func histogramName(name string) string {
+	const most = 128
+	letters := []rune(name)
+	if len(letters) <= most {
+		return string(letters)
+	}
+	return fmt.Sprintf("%s…%s", string(letters[:most/2]), string(letters[len(letters)-most/2:]))
+}
+
+// histogramOf counts the finite values of x, if it has any. Of a long x it takes one value from each of
+// mostSampled stretches. The places are random, because a fixed stride could stay in one column of a matrix.
+// They are the same each time, so that histograms change only where values do.
+func histogramOf(x []float32) (h control.Histogram, ok bool) {
+	var (
+		room   [mostSampled]float32
+		sample = room[:0]
+		places rand.PCG
+	)
+	n := min(len(x), mostSampled)
+	low, high := float32(math.MaxFloat32), float32(-math.MaxFloat32)
+	for i := range n {
+		from, to := i*len(x)/n, (i+1)*len(x)/n
+		if v := x[from+int(places.Uint64()%uint64(to-from))]; v >= -math.MaxFloat32 && v <= math.MaxFloat32 {
+			sample, low, high = append(sample, v), min(low, v), max(high, v)
+		}
+	}
+	if len(sample) == 0 {
+		return h, false
+	}
+	h.Min, h.Max = float64(low), float64(high)
+	scale := 0.0
+	if h.Max > h.Min {
+		scale = control.Bins / (h.Max - h.Min)
+	}
+	for _, value := range sample {
+		v := float64(value)
+		h.Sum, h.Squares = h.Sum+v, h.Squares+v*v
+		h.Counts[min(int((v-h.Min)*scale), control.Bins-1)]++
+	}
+	return h, true
+}

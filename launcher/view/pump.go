@@ -19,7 +19,7 @@ const (
 	lastPause  = 30 * time.Second
 	endTries   = 3 // errors in a row after which a job that has ended gives a view up
 
-	// EndWithin is how long all views together may take at the end of a job.
+	// EndWithin is how long all views together may take at the end of a job, unless one calls Extend.
 	EndWithin = 5 * time.Second
 )
 
@@ -32,6 +32,8 @@ type feed struct {
 	warn  func(string)
 	told  atomic.Bool // the user has read of an error
 	slow  atomic.Bool // and of drops
+
+	leeway leeway
 }
 
 // complain tells the user of a view's first error, and of no other.
@@ -79,7 +81,7 @@ func startPump(f *feed, run Run, before *pump) *pump {
 			return
 		}
 		p.run(turn)
-		closing, cancel := context.WithTimeout(life, EndWithin)
+		closing, cancel := p.leeway.within(life, EndWithin, context.DeadlineExceeded)
 		defer cancel()
 		if err := p.view.Close(closing); err != nil && life.Err() == nil {
 			p.complain("%v", err)
@@ -142,7 +144,7 @@ func (p *pump) show(ctx context.Context, b Batch) bool {
 func (p *pump) insist(ctx context.Context, call func(context.Context) error) bool {
 	for failures, pause := 0, firstPause; ctx.Err() == nil; pause = min(2*pause, lastPause) {
 		ended := p.queue.ended()
-		within, cancel := context.WithTimeoutCause(ctx, callWithin, errHangs)
+		within, cancel := p.leeway.within(ctx, callWithin, errHangs)
 		err := call(within)
 		if err != nil && within.Err() != nil {
 			err = context.Cause(within)

@@ -120,19 +120,17 @@ func (s *Set) Close() {
 func (s *Set) wait() {
 	var pumps []*pump
 	s.change(func() { pumps = append(pumps, s.pumps...) })
-	late, cancel := context.WithTimeout(context.Background(), EndWithin)
-	defer cancel()
+	began := time.Now()
 	for _, p := range pumps {
 		if p == nil {
 			continue
 		}
-		select {
-		case <-p.life.Done():
-		case <-late.Done():
-		}
+		late, cancel := p.leeway.within(p.life, EndWithin-time.Since(began), nil)
+		<-late.Done()
+		cancel()
 		if p.life.Err() == nil {
 			p.abort()
-			p.complain("not finished within %s: the end of the job may be missing there", words.Lasted(EndWithin))
+			p.complain("not finished within %s: the end of the job may be missing there", words.Lasted(max(EndWithin, p.leeway.end().Sub(began))))
 		}
 	}
 }

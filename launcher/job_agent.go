@@ -58,9 +58,10 @@ const (
 // orders, and ends all of them when its standard input ends or the launcher can't be reached
 // any more. Signals it passes on.
 type JobAgent struct {
-	Version string   // of gorun
-	Environ []string // that candidates inherit
-	Runtime string   // folder that gorun ps looks into
+	Version string                         // of gorun
+	Environ []string                       // that candidates inherit
+	Setenv  func(name, value string) error // changes this process's environment, for libraries that read it
+	Runtime string                         // folder that gorun ps looks into
 	In      io.Reader
 	Out     io.Writer
 	Err     io.Writer

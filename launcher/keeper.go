@@ -253,7 +253,7 @@ func (k *keeper) run(a JobAgent, l agentConfig, secret [control.SecretBytes]byte
 		sites: &sites{names: k.spec.Names, capacity: k.spec.Capacity, placed: k.spec.Placed, hello: k.hello},
 	}
 	k.l.State = journal.StateFolder(lookIn(a.Environ)) // of this host, not of the one that started the job
-	k.l.own, k.share = a.Environ, k.propose
+	k.l.own, k.l.setenv, k.share = a.Environ, a.Setenv, k.propose
 	if k.desk, err = k.l.open(k.engine, b, folder, k.role, k.hear, k.agree); err != nil {
 		return err
 	}

@@ -198,6 +198,9 @@ func (o *Options) check() error {
 	case net.ParseIP(o.Bind) == nil:
 		return refuse("--bind %s: want an IP address of this machine, such as 127.0.0.1", o.Bind)
 	}
+	if err := o.checkHistograms(); err != nil {
+		return err
+	}
 	if len(o.NICs) > 0 && o.BindSet {
 		return refuse("--bind and --nic: choose one of them")
 	}

@@ -66,10 +66,11 @@ type launch struct {
 	ports   map[int]int              // by attempt of a gang
 	out     *journal.Output
 	sites   *sites
-	code    string   // the program's commit or digest
-	own     []string // a keeper's environment
-	task    string   // digest of what other hosts start ranks with
-	dir     string   // that ranks run in
+	code    string                         // the program's commit or digest
+	own     []string                       // a keeper's environment
+	setenv  func(name, value string) error // changes that of a keeper's process
+	task    string                         // digest of what other hosts start ranks with
+	dir     string                         // that ranks run in
 }
 
 // run does all of Run but telling the verdict.
@@ -354,7 +355,10 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 	endScouting()
 	<-scouted
 	others.close()               // before this host's agent ends all that is left, what reaches them too
+	ending, ended := untilSignal(signals)
+	context.AfterFunc(ending, e.views.Hurry)
 	l.endViews(e, v, time.Now()) // and the commands of views
+	_ = ended() // the job has its status already
 	if left := agent.Close(job.DrainWithin); left > 0 {
 		l.out.Warn(fmt.Sprintf("processes that can't be killed, waiting in the kernel: %d", left))
 	}

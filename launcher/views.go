@@ -10,11 +10,16 @@ import (
 
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/view"
+	"github.com/gorun-ml/gorun/launcher/words"
 )
 
 // Views says how a run is shown. Keepers get it as JSON.
 type Views struct {
-	Notify []string // webhooks and commands that hear of losses and of the end
+	Notify      []string // webhooks and commands that hear of losses and of the end
+	TensorBoard string   // a folder, or s3://bucket/prefix
+	Histograms  int      // steps between two histograms of the parameters; 0 for none
+	NoMLflow    bool     // MLFLOW_TRACKING_URI is the program's alone
+
 	// Environ has the variables of Options.Environ that views read. Run fills it.
 	Environ []string
 }
@@ -38,6 +43,9 @@ func viewKinds() []viewKind {
 	return []viewKind{
 		runsView(),
 		notifyView(),
+		tensorboardView(false), tensorboardView(true),
+		mlflowView(),
+		otelView(),
 	}
 }
 
@@ -63,6 +71,23 @@ func (l *launch) viewVariable(name string) (string, bool) {
 	}
 	return lookIn(l.own)(name)
 }
+
+// viewSetting is a variable without the space around it; "" where it is not set.
+func (l *launch) viewSetting(name string) string {
+	value, _ := l.viewVariable(name)
+	return strings.TrimSpace(value)
+}
+
+// warner has a view warn the user under its name.
+func (l *launch) warner(name string) func(line string) {
+	return func(line string) { l.out.Warn(name + ": " + words.Line(line)) }
+}
+
+// unseen stands for a view that can't work, once the user has read why.
+type unseen struct{}
+
+func (unseen) Show(context.Context, view.Batch) error { return nil }
+func (unseen) Close(context.Context) error            { return nil }
 
 // checkViews takes the views' variables from the environment, and refuses what a view can't do.
 func (l *launch) checkViews() error {

@@ -92,7 +92,12 @@ var layout = rules{
 	"launcher/job":        {"internal/rendezvous", "internal/control", "launcher/words"},
 	"launcher/joblist":    {"launcher/private"},
 	"launcher/cluster":    {"internal/address", "internal/checksum", "launcher/hosts", "internal/rendezvous", "internal/control", "internal/pinned", "internal/gate", "launcher/joblist", "launcher/membership", "launcher/private", "launcher/queue", "launcher/words"},
-	"launcher":            {"internal/awake", "internal/address", "internal/logs", "internal/ports", "internal/checksum", "internal/location", "internal/rendezvous", "internal/control", "internal/pinned", "internal/replica", "kernels", "topology", "launcher/cgroup", "launcher/hosts", "internal/s3", "launcher/job", "launcher/journal", "launcher/process", "launcher/joblist", "launcher/machine", "launcher/membership", "launcher/private", "launcher/steer", "launcher/view", "launcher/words"},
+	"launcher":            {"internal/awake", "internal/address", "internal/logs", "internal/ports", "internal/checksum", "internal/location", "internal/rendezvous", "internal/control", "internal/pinned", "internal/replica", "kernels", "topology", "launcher/cgroup", "launcher/hosts", "internal/s3", "launcher/job", "launcher/journal", "launcher/process", "launcher/joblist", "launcher/machine", "launcher/membership", "launcher/private", "launcher/steer", "launcher/view", "launcher/view/mlflow", "launcher/view/otel", "launcher/view/tensorboard", "launcher/words"},
+	// Views that other programs read.
+	"launcher/view/scalars":     {"internal/control", "launcher/job", "launcher/journal"},
+	"launcher/view/tensorboard": {"internal/control", "internal/location", "internal/s3", "launcher/job", "launcher/journal", "launcher/view", "launcher/view/scalars", "launcher/words"},
+	"launcher/view/mlflow":      {"internal/checksum", "internal/control", "launcher/job", "launcher/view", "launcher/view/scalars"},
+	"launcher/view/otel":        {"internal/control", "launcher/job", "launcher/journal", "launcher/view", "launcher/view/scalars"},
 	// What all transports are tested with.
 	"collective/transport/transporttest": {"collective/transport", "internal/late"},
 	// gorun is its own benchmark, so that whoever has it can measure: it starts itself anew
@@ -121,6 +126,7 @@ var outside = rules{
 	"github.com/mmcloughlin/avo/":     {"kernels"},
 	"github.com/johannesboyne/":       {"internal/s3/s3test"},
 	"github.com/coreos/go-oidc":       {"serving/server"},
+	"go.opentelemetry.io/":            {"launcher/view/otel"},
 	"oras.land/":                      {"serving/registry"},
 	// launcher/gorun: its tests, which run a registry.
 	"github.com/google/go-containerregistry": {"serving/registry", "serving/image", "launcher/gorun"},

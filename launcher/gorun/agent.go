@@ -94,7 +94,7 @@ func (c *command) jobAgent(keyFile string) error {
 	c.listen(syscall.SIGUSR1) // the host is about to go
 	syscall.CloseOnExec(3)    // where the host's agent has left a lock that is this process's alone
 	c.status = launcher.JobAgent{
-		Version: version, Reach: func() launcher.Reach { return newRoster(nil, keyFile).lasting() }, Environ: os.Environ(), Runtime: steer.RuntimeFolder(os.LookupEnv), In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Signals: c.signals,
+		Version: version, Reach: func() launcher.Reach { return newRoster(nil, keyFile).lasting() }, Environ: os.Environ(), Setenv: os.Setenv, Runtime: steer.RuntimeFolder(os.LookupEnv), In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Signals: c.signals,
 	}.Run()
 	return nil
 }

@@ -100,6 +100,7 @@ func TestScript(t *testing.T) {
 			"port":      port,
 			"smalldisk": smalldisk,
 			"bucket":    bucket,
+			"refuser":   refuser,
 			"besiege":   besiege,
 			"heard":     heard,
 			"confine":   confine,

@@ -1,0 +1,104 @@
+package mlflow
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/gorun-ml/gorun/internal/checksum"
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/launcher/view"
+)
+
+const (
+	// A file's upload may take so long, and a second for each slowestRate bytes.
+	uploadWithin = 30 * time.Second
+	slowestRate  = 1 << 20
+	// largeFile is from how many bytes on the user reads that an upload is under way.
+	largeFile = 32 << 20
+)
+
+// upload makes a version of a bundle the run's artifact "model". Such a folder is an MLflow model as it is.
+func (l *logger) upload(ctx context.Context, b *control.Bundle) error {
+	to, ok := l.server.artifacts(l.run.Info.Artifacts)
+	if !ok {
+		return fmt.Errorf("the run keeps artifacts at %s, and gorun uploads only through the server: start that with --serve-artifacts", redacted(l.run.Info.Artifacts))
+	}
+	model := filepath.Join(b.Path, "model.onnx")
+	if info, err := os.Stat(model); err == nil && info.Mode().IsRegular() {
+		view.Extend(ctx, timeFor(info.Size()))
+	}
+	// This host may have another model at the same path.
+	if digest, err := checksum.File(model); err != nil || digest != b.SHA256 {
+		return fmt.Errorf("it is on host %s, and not at that path on this one: save it to a file system that they share", b.Host)
+	}
+	return fs.WalkDir(os.DirFS(b.Path), ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || !entry.Type().IsRegular() {
+			return err
+		}
+		u := to
+		u.Path += "/model/" + name
+		return l.put(ctx, u.String(), filepath.Join(b.Path, name))
+	})
+}
+
+func timeFor(bytes int64) time.Duration {
+	return uploadWithin + time.Duration(bytes/slowestRate)*time.Second
+}
+
+func (l *logger) put(ctx context.Context, to, path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	if info.Size() >= largeFile {
+		l.Note(fmt.Sprintf("uploading %s to MLflow, %d MB", info.Name(), info.Size()/1e6))
+	}
+	view.Extend(ctx, timeFor(info.Size()))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPut, to, f)
+	if err != nil {
+		return err
+	}
+	if req.ContentLength = info.Size(); req.ContentLength == 0 {
+		req.Body = http.NoBody
+	}
+	return l.server.do(req, nil)
+}
+
+// artifacts is where this server takes the files of an artifact URI, if it does. Credentials go to no other.
+func (s *server) artifacts(uri string) (to url.URL, ok bool) {
+	u, err := url.Parse(uri)
+	switch to = s.base; {
+	case err != nil || u.Host != "" && u.Host != s.base.Host:
+		return to, false
+	case u.Scheme == "mlflow-artifacts":
+		to.Path += "/api/2.0/mlflow-artifacts/artifacts"
+	case u.Scheme == s.base.Scheme:
+		to.Path = ""
+	default:
+		return to, false
+	}
+	to.Path += strings.TrimRight(u.Path, "/")
+	return to, true
+}
+
+// redacted is a URI without its credentials.
+func redacted(uri string) string {
+	u, err := url.Parse(uri)
+	if err != nil {
+		return "another place"
+	}
+	u.User, u.RawQuery = nil, ""
+	return u.String()
+}

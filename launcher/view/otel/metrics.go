@@ -1,0 +1,120 @@
+package otel
+
+import (
+	"context"
+	"errors"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
+	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
+	"go.opentelemetry.io/otel/sdk/metric/metricdata"
+	"go.opentelemetry.io/otel/sdk/resource"
+
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/launcher/journal"
+	"github.com/gorun-ml/gorun/launcher/view"
+	"github.com/gorun-ml/gorun/launcher/view/scalars"
+)
+
+// totals are what the instruments observe when metrics are sent, so that a step costs a few additions.
+type totals struct {
+	steps, samples, lost int
+	ms                   [len(scalars.Parts)]float64
+	last                 journal.Metrics
+	values               *control.Values
+	ranks                int
+	generation           uint64
+}
+
+func (t *totals) add(b view.Batch) {
+	for i := range b.Steps {
+		m := &b.Steps[i]
+		t.steps, t.samples, t.last, t.values = t.steps+1, t.samples+m.Samples, *m, control.Merged(t.values, m.Values)
+		for part, ms := range scalars.Bill(m) {
+			t.ms[part] += ms
+		}
+		t.enter(m.Generation, m.Size)
+	}
+	for _, e := range b.Events {
+		switch e.Event {
+		case control.EventRankLost:
+			t.lost++
+		case control.EventGeneration:
+			t.enter(e.Generation, e.Size)
+		}
+	}
+	if b.End != nil {
+		t.values = control.Merged(t.values, b.End.Values)
+	}
+}
+
+func (t *totals) enter(generation uint64, ranks int) {
+	if generation > t.generation {
+		t.generation, t.ranks = generation, ranks
+	}
+}
+
+// instruments makes the metrics. They have the names that Prometheus gets.
+func (t *totals) instruments(meter metric.Meter) (err error) {
+	callback := func(observe func(metric.Float64Observer)) metric.Float64ObservableOption {
+		return metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
+			observe(o)
+			return nil
+		})
+	}
+	counter := func(name, help string, observe func(metric.Float64Observer)) {
+		_, bad := meter.Float64ObservableCounter(name, metric.WithDescription(help), callback(observe))
+		err = errors.Join(err, bad)
+	}
+	gauge := func(name, help string, observe func(metric.Float64Observer)) {
+		_, bad := meter.Float64ObservableGauge(name, metric.WithDescription(help), callback(observe))
+		err = errors.Join(err, bad)
+	}
+	number := func(n *int) func(metric.Float64Observer) {
+		return func(o metric.Float64Observer) { o.Observe(float64(*n)) }
+	}
+	counter("gorun_steps_total", "Steps that were completed.", number(&t.steps))
+	counter("gorun_samples_total", "Samples of those steps.", number(&t.samples))
+	counter("gorun_ranks_lost_total", "Ranks that were lost.", number(&t.lost))
+	counter("gorun_step_seconds_total", "Where the time of steps went, as the mean over the ranks.", func(o metric.Float64Observer) {
+		for i, part := range scalars.Parts {
+			o.Observe(t.ms[i]/1e3, metric.WithAttributes(attribute.String("part", part)))
+		}
+	})
+	gauge("gorun_step", "The number of the last step.", number(&t.last.Step))
+	gauge("gorun_ranks", "Ranks of the newest generation.", number(&t.ranks))
+	gauge("gorun_generation", "The newest generation.", func(o metric.Float64Observer) { o.Observe(float64(t.generation)) })
+	gauge("gorun_loss", "The loss of the last step, if it is finite.", func(o metric.Float64Observer) {
+		if t.last.Loss != nil {
+			o.Observe(*t.last.Loss)
+		}
+	})
+	gauge("gorun_value", "The last of each of the program's own numbers.", func(o metric.Float64Observer) {
+		if t.values != nil {
+			for name, value := range *t.values {
+				o.Observe(value, metric.WithAttributes(attribute.String("name", name)))
+			}
+		}
+	})
+	return err
+}
+
+// meter sends totals.
+type meter struct {
+	totals
+	reader   *sdkmetric.ManualReader
+	exporter sdkmetric.Exporter
+}
+
+func newMeter(exporter sdkmetric.Exporter, of *resource.Resource) (*meter, error) {
+	m := &meter{exporter: exporter, reader: sdkmetric.NewManualReader(sdkmetric.WithTemporalitySelector(exporter.Temporality))}
+	return m, m.instruments(sdkmetric.NewMeterProvider(sdkmetric.WithReader(m.reader), sdkmetric.WithResource(of)).Meter(scope))
+}
+
+func (m *meter) send(ctx context.Context) error {
+	var now metricdata.ResourceMetrics
+	if err := m.reader.Collect(ctx, &now); err != nil {
+		return err
+	}
+	return m.exporter.Export(ctx, &now)
+}

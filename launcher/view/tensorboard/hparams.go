@@ -1,0 +1,52 @@
+package tensorboard
+
+import (
+	"math"
+	"strconv"
+
+	"github.com/gorun-ml/gorun/launcher/job"
+	"github.com/gorun-ml/gorun/launcher/view"
+)
+
+// The hparams plugin reads the metadata of two tags, a HParamsPluginData of its plugin_data.proto each.
+// There is no Experiment, so that the plugin takes its columns from all runs of a folder.
+
+// withSettings adds a run's hyper-parameters to a Summary.
+func (m message) withSettings(run view.Run) message {
+	var info message
+	for _, s := range run.Settings {
+		info = info.inner(1, message{}.text(1, s.Name).inner(2, typed(s.Value))) // hparams: key, value
+	}
+	info = info.double(5, float64(run.Started.UnixMicro())/1e6) // start_time_secs
+	return m.withHParams("session_start_info", 3, info)
+}
+
+// withOutcome adds to a Summary how the run has ended.
+func (m message) withOutcome(v *job.Verdict) message {
+	const success, failure = 1, 2
+	status := failure
+	if v.OK {
+		status = success
+	}
+	return m.withHParams("session_end_info", 4, message{}.whole(1, status).double(2, v.Started+v.Seconds)) // status, end_time_secs
+}
+
+func (m message) withHParams(name string, field int, info message) message {
+	const dtFloat = 1
+	return m.withPlugin("_hparams_/"+name, "hparams", message{}.inner(field, info), message{}.whole(1, dtFloat).float(5, 0))
+}
+
+// typed is a google.protobuf.Value: a number where the text is one, so that the plugin can sort and plot it.
+// Seeds beyond 2^53 stay text, because they would lose digits.
+func typed(text string) message {
+	if x, err := strconv.ParseFloat(text, 64); err == nil && math.Abs(x) < 1<<53 {
+		return message{}.double(2, x)
+	}
+	switch text {
+	case "false":
+		return message{}.whole(4, 0)
+	case "true":
+		return message{}.whole(4, 1)
+	}
+	return message{}.text(3, text)
+}

@@ -1,0 +1,14 @@
+//go:build train
+
+package launcher
+
+import (
+	"context"
+	"errors"
+
+	"github.com/gorun-ml/gorun/launcher/view"
+)
+
+func (*launch) openOTel(context.Context, func(string), view.Run) (view.View, error) {
+	return nil, errors.New("this binary only trains; make build makes bin/gorun, which has all views")
+}

@@ -1,0 +1,57 @@
+package launcher
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/gorun-ml/gorun/internal/s3"
+	"github.com/gorun-ml/gorun/launcher/view"
+	"github.com/gorun-ml/gorun/launcher/view/tensorboard"
+)
+
+// tensorboardView is --tensorboard with a folder or, where store is true, with an object store.
+// Only that needs credentials, and keeps steps waiting.
+func tensorboardView(store bool) viewKind {
+	kind := viewKind{
+		name: "--tensorboard",
+		count: func(l *launch) int {
+			return one(l.Views.TensorBoard != "" && strings.HasPrefix(l.Views.TensorBoard, s3.Scheme) == store)
+		},
+		check: func(l *launch) error {
+			dir := l.Views.TensorBoard
+			if err := tensorboard.Check(dir, l.viewVariable); err != nil || store {
+				return err
+			}
+			if info, err := os.Stat(dir); err == nil && !info.IsDir() {
+				return refuse("--tensorboard %s: is a file, want a folder", dir)
+			}
+			if l.Detach && !filepath.IsAbs(dir) {
+				return refuse("--tensorboard of a detached job is written on one of its hosts: give an absolute path on a file system that they share, or s3://BUCKET/PREFIX")
+			}
+			return nil
+		},
+		open: func(_ context.Context, at viewing, run view.Run) (view.View, error) {
+			return tensorboard.Open(at.Views.TensorBoard, at.viewVariable, run)
+		},
+	}
+	if store {
+		kind.variables, kind.holds = s3.Variables(), tensorboard.Holds+2*time.Second
+	}
+	return kind
+}
+
+// checkHistograms refuses histograms that nobody would take, or see.
+func (o *Options) checkHistograms() error {
+	switch n := o.Views.Histograms; {
+	case n < 0:
+		return refuse("--histograms %d: want a number of steps, such as 100", n)
+	case n > 0 && o.Views.TensorBoard == "":
+		return refuse("--histograms %d: where to? name the folder with --tensorboard DIR", n)
+	case n > 0 && o.Gang:
+		return refuse("--histograms and --gang: choose one: gorun sees no parameters of a program that does not call worker.Run")
+	}
+	return nil
+}

@@ -13,7 +13,8 @@ from torch import Tensor
 from torch._C import _distributed_c10d
 from torch.autograd import Variable
 
-from gorun._backend import moves, reductions
+from gorun import _nccl
+from gorun._backend import moves, reductions, routing
 from gorun._backend.callers import OLDER_TORCH, caller, is_backward, is_join, only_waits
 from gorun._backend.library import ANYONE, Kind, refuse_forked
 from gorun._backend.member import Member
@@ -31,7 +32,11 @@ def register() -> None:
     """Makes the backend known to torch. Calling it again does nothing."""
     if not hasattr(dist.Backend, "GORUN"):
         takes_devices = "devices" in inspect.signature(dist.Backend.register_backend).parameters
-        dist.Backend.register_backend("gorun", ProcessGroup, **({"devices": ["cpu", "cuda"]} if takes_devices else {}))
+        dist.Backend.register_backend("gorun", _create, **({"devices": ["cpu", "cuda"]} if takes_devices else {}))
+
+
+def _create(store: Any, rank: int, size: int, timeout: timedelta) -> Member:
+    return (routing.with_nccl(ProcessGroup) if _nccl.usable() else ProcessGroup)(store, rank, size, timeout)
 
 
 def _one(tensors: Any) -> Any:

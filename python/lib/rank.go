@@ -114,6 +114,12 @@ func gorun_rank_do(number C.int64_t, about *C.char, kind, element, op, root C.in
 	}))
 }
 
+//export gorun_rank_waiting
+func gorun_rank_waiting(on C.int64_t) { self().Generation().Session().Waiting(on != 0) }
+
+//export gorun_rank_check
+func gorun_rank_check() *C.char { return failure(self().Generation().Check()) }
+
 // gorun_rank_idle also tells how many steps have ended meanwhile.
 //
 //export gorun_rank_idle

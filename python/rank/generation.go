@@ -2,6 +2,7 @@ package rank
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"sync"
@@ -15,6 +16,7 @@ import (
 // Generation is what a rank can do between Next and Leave. Each group runs one operation at a time, and
 // group 0 is all ranks.
 type Generation struct {
+	ctx     context.Context // ends with the generation
 	session *worker.Session
 	state   *state
 	groups  sync.Map // *collective.Comm by number
@@ -25,6 +27,9 @@ func (g *Generation) Session() *worker.Session { return g.session }
 
 // Err is what has ended the generation, nil while it lasts.
 func (g *Generation) Err() error { return cmp.Or(g.session.Err(), g.session.Comm().Err()) }
+
+// Check is Err for a rank that waits outside of gorun's operations, as in NCCL. Any goroutine may call it.
+func (g *Generation) Check() error { return cmp.Or(context.Cause(g.ctx), g.session.Comm().Err()) }
 
 // Group connects some ranks under a number. All of them call it.
 func (g *Generation) Group(number int, ranks []int) error {

@@ -26,7 +26,7 @@ type Rank struct {
 	// Stop has training end after the step under way, on all ranks.
 	Stop func()
 
-	begun    chan *worker.Session
+	begun    chan *Generation
 	verdicts chan error
 	ended    chan struct{} // closed when end is set
 	end      End
@@ -65,12 +65,12 @@ type News struct {
 // Start begins to join the job that the environment names.
 func Start() *Rank {
 	stop := make(chan struct{})
-	r := &Rank{Stop: sync.OnceFunc(func() { close(stop) }), begun: make(chan *worker.Session), verdicts: make(chan error), ended: make(chan struct{})}
+	r := &Rank{Stop: sync.OnceFunc(func() { close(stop) }), begun: make(chan *Generation), verdicts: make(chan error), ended: make(chan struct{})}
 	go func() { // joined by Next
 		defer close(r.ended)
 		status, err := worker.Embed(stop, func(ctx context.Context) error {
-			return worker.Run(ctx, &worker.State{Foreign: &r.state}, func(_ context.Context, s *worker.Session) error {
-				r.begun <- s
+			return worker.Run(ctx, &worker.State{Foreign: &r.state}, func(ctx context.Context, s *worker.Session) error {
+				r.begun <- &Generation{ctx: ctx, session: s, state: &r.state}
 				return <-r.verdicts
 			})
 		})
@@ -85,8 +85,9 @@ func Start() *Rank {
 // can handle signals.
 func (r *Rank) Next(patience time.Duration) News {
 	select {
-	case s := <-r.begun:
-		r.current.Store(&Generation{session: s, state: &r.state})
+	case g := <-r.begun:
+		r.current.Store(g)
+		s := g.session
 		p := placeOf(s.Comm().World().ByHost(), s.Rank())
 		source, held := s.Source()
 		p.Generation, p.Source, p.Late = s.Generation(), source, held && !r.state.held
@@ -138,7 +139,7 @@ func (r *Rank) Leave(why Reason, text string) {
 	case Finished:
 		err = g.closeGroups()
 	case Interrupted:
-		err = cmp.Or(g.Err(), g.closeGroups(), fmt.Errorf("%w: %s", transport.ErrLost, text))
+		err = cmp.Or(g.Err(), g.Check(), g.closeGroups(), fmt.Errorf("%w: %s", transport.ErrLost, text))
 	case Disagreed:
 		err = Disagreement(text)
 	case Misused:

@@ -15,7 +15,7 @@ import pytest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 CASES = ROOT / "python/tests/ranks/backend"
-GORUN = [str(ROOT / "bin/gorun"), "--oversubscribe"]
+GORUN = [str(ROOT / "bin/gorun"), "--oversubscribe", "--grace", "1m"]
 # On Python 3.11, torch 1.13 fails on its own defaults of --redirects and --tee.
 TORCHRUN = [
     sys.executable,
@@ -30,7 +30,7 @@ TORCHRUN = [
 
 # By name: the command, its ranks, and its modules of cases.
 LAUNCHES = {
-    "gorun": ([*GORUN, "-np", "3", sys.executable], 3, ["endings", "collectives", "messages", "faults", "training", "sharding"]),
+    "gorun": ([*GORUN, "-np", "3", sys.executable], 3, ["endings", "collectives", "messages", "faults", "training", "routes", "sharding"]),
     "encrypted": ([*GORUN, "-np", "2", "--transport", "tcp", "--encrypt", sys.executable], 2, ["collectives", "messages"]),
     "torchrun": ([*TORCHRUN, "--nproc_per_node=2"], 2, ["beginnings"]),
 }
@@ -51,8 +51,9 @@ def run(launch: str) -> tuple[int, str, list[dict[str, str]]]:
         metadata.mkdir()
         (metadata / "METADATA").write_text("Name: gorun\nVersion: 0\n")
         (metadata / "entry_points.txt").write_text("[torch.backends]\n" + declared[1].replace('"', ""))
-        path = [folder, *([str(ROOT / "python")] if (ROOT / "python/gorun/libgorun.so").exists() else []), os.environ.get("PYTHONPATH", "")]
+        path = [folder, str(CASES.parent), *([str(ROOT / "python")] if (ROOT / "python/gorun/libgorun.so").exists() else []), os.environ.get("PYTHONPATH", "")]
         environment = {**os.environ, "PYTHONPATH": os.pathsep.join(filter(None, path)), "OMP_NUM_THREADS": "1", "GLOO_SOCKET_IFNAME": "lo", "TMPDIR": folder}
+        environment.update(XDG_RUNTIME_DIR=folder, XDG_STATE_HOME=folder, XDG_CONFIG_HOME=folder)
         command = ["timeout", "900", *LAUNCHES[launch][0], str(CASES / "main.py"), folder, *cases(launch)]
         done = subprocess.run(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
         return done.returncode, done.stdout, [json.loads(file.read_text()) for file in pathlib.Path(folder).glob("outcomes-*")]

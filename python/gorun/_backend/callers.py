@@ -18,9 +18,10 @@ _BACKWARD = {("torch.autograd", "backward"), ("torch.autograd.graph", "_engine_r
 def caller(depth: int) -> FrameType | None:
     """Returns the frame that is ``depth`` calls above the function that asks. A thread of torch's C++ has none."""
     try:
-        return sys._getframe(depth + 1)
+        frame = sys._getframe(depth + 1)
     except ValueError:
         return None
+    return frame.f_back if frame.f_code.co_name == "routed" else frame  # see routing.py
 
 
 def only_waits(frame: FrameType | None, opts: Any) -> bool:

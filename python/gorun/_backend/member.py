@@ -31,10 +31,7 @@ def _towards(store: Any) -> str:
     return f"[{host.strip('[]')}]:1" if ":" in host else f"{host}:1"
 
 
-def _join(store: Any, rank: int, size: int, seconds: float) -> Group:
-    refuse_forked()
-    # A store may outlive a group and serve another of the same name, as torchrun's does.
-    prefix = f"gorun {store.add('gorun groups', 0)}"
+def _join(store: Any, prefix: str, rank: int, size: int, seconds: float) -> Group:
     if rank == 0:
         store.set(f"{prefix} key", secrets.token_hex(32))
     group = Group(rank, size, store.get(f"{prefix} key").decode(), _towards(store), seconds)
@@ -87,7 +84,10 @@ class Member(dist.ProcessGroup):  # type: ignore[misc]
     def __init__(self, store: Any, rank: int, size: int, timeout: timedelta) -> None:
         super().__init__(rank, size)
         self._store, self._name, self._description = store, "", ""
-        self._group = _join(store, rank, size, timeout.total_seconds())
+        refuse_forked()
+        # A store may outlive a group and serve another of the same name, as torchrun's does.
+        self._prefix = f"gorun {store.add('gorun groups', 0)}"
+        self._group = _join(store, self._prefix, rank, size, timeout.total_seconds())
         self._line = _lines[self._group] = Line()
         self._mailbox = Mailbox(self._group)
         # A process that just vanished at its end would look lost to ranks that are still in the last operation.

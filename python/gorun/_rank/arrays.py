@@ -9,6 +9,8 @@ import sys
 from collections.abc import Sequence
 from typing import Any
 
+from gorun import _nccl
+
 Array = Any
 
 # The element types that the library computes with, by its numbers.
@@ -59,6 +61,17 @@ def on_host(x: Array, copy: bool) -> Array:
     return sys.modules["torch"].empty(x.shape, dtype=x.dtype, device="cpu", pin_memory=x.is_cuda).copy_(x)
 
 
+def staged(x: Array, copy: bool) -> Array:
+    """Is ``on_host``, but a tensor that NCCL takes stays on its GPU."""
+    if not _nccl.takes(x):
+        return on_host(x, copy)
+    x = x.detach()
+    if copy or not x.is_contiguous() or x.is_conj() or x.is_neg():
+        x = x.new_empty(x.shape).copy_(x)
+    _nccl.settle(x.device)
+    return x
+
+
 def beside(x: Array, other: Array) -> Array:
     """Returns ``x`` on the device of ``other``."""
     return x.to(other.device) if is_tensor(other) else x
@@ -73,7 +86,8 @@ def empty(tensor: bool, element: str, shape: Sequence[int]) -> Array:
 
 
 def rows_like(x: Array, rows: int) -> Array:
-    return empty(is_tensor(x), dtype(x), (rows, *x.shape[1:]))
+    shape = (rows, *x.shape[1:])
+    return x.new_empty(shape) if is_tensor(x) else empty(False, dtype(x), shape)
 
 
 def cast(x: Array, element: str) -> Array:

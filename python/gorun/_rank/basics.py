@@ -6,6 +6,7 @@ import operator
 from collections.abc import Iterable
 from typing import Any
 
+from gorun import _nccl
 from gorun._rank import arrays
 from gorun._rank.job import job
 from gorun._rank.sets import ProcessSet, add_process_set
@@ -84,10 +85,15 @@ def report(loss: Any = None, samples: int = 0, steps: int = 0) -> None:
         job.steps.end()
 
 
+def nccl_built() -> bool:
+    """Says whether CUDA tensors of torch go to NCCL."""
+    return _nccl.usable()
+
+
 def _absent() -> bool:
-    """Returns False: gorun uses none of the libraries that Horovod can be built with."""
+    """Returns False: gorun is built with none of the libraries that Horovod can be built with."""
     return False
 
 
 mpi_built = mpi_enabled = mpi_threads_supported = gloo_built = gloo_enabled = _absent
-nccl_built = ddl_built = ccl_built = cuda_built = rocm_built = _absent
+ddl_built = ccl_built = cuda_built = rocm_built = _absent

@@ -44,6 +44,8 @@ _ARGUMENTS: dict[str, list[Any]] = {
     "group": [_INT, _ADDRESS, _INT],
     "ungroup": [_INT],
     "do": [_INT, _TEXT, _INT, _INT, _INT, _INT, _ADDRESS, _INT, _ADDRESS, _INT, _ADDRESS, _ADDRESS],
+    "waiting": [_INT],
+    "check": [],
     "idle": [_ADDRESS, _ADDRESS],
     "hold": [_TEXT, _INT],
     "save": [],
@@ -51,7 +53,7 @@ _ARGUMENTS: dict[str, list[Any]] = {
     "alloc": [_INT],
     "release": [_ADDRESS],
 }
-_VOID = ("leave", "stop", "hold")
+_VOID = ("leave", "stop", "waiting", "hold")
 
 
 @functools.cache

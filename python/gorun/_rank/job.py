@@ -108,9 +108,11 @@ class Job:
     def leave(self, why: Reason, text: str = "") -> None:
         """Leaves the generation. ``join`` waits for the next."""
         teams, self._teams = self._teams, {}
-        if why <= Reason.INTERRUPTED:
-            for team in teams.values():
+        for team in teams.values():
+            if why <= Reason.INTERRUPTED:
                 team.close()
+            else:
+                team.abort()
         self.restored = []
         self.steps.drop()
         binding.call("leave", why, text.encode(errors="replace"))

@@ -6,6 +6,7 @@ import enum
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from gorun import _nccl
 from gorun._rank import arrays, binding
 from gorun._rank.arrays import Array
 from gorun._rank.team import Kind, Team
@@ -44,7 +45,7 @@ def reduction(op: ReduceOp | None, average: bool | None = None) -> ReduceOp:
 
 
 def _about(what: str, name: str | None, x: Array, any_rows: bool = False) -> str:
-    return f"{what} of {name + ' ' if name else ''}{arrays.describe(x, any_rows)}"
+    return f"{what} of {name + ' ' if name else ''}{arrays.describe(x, any_rows)}{' by NCCL' if _nccl.takes(x) else ''}"
 
 
 def _reducible(x: Array, op: ReduceOp) -> tuple[Array, int]:
@@ -62,34 +63,34 @@ def _reducible(x: Array, op: ReduceOp) -> tuple[Array, int]:
 def _target(x: Array, in_place: bool) -> Array:
     if in_place and not arrays.is_tensor(x) and not getattr(getattr(x, "flags", None), "writeable", False):
         raise TypeError(f"this {type(x).__name__} can't be written in place: call the function without the last underscore")
-    return arrays.on_host(x, copy=not in_place)
+    return arrays.staged(x, copy=not in_place)
 
 
-def _result(x: Array, host: Array, in_place: bool) -> Array:
+def _result(x: Array, own: Array, in_place: bool) -> Array:
     if not in_place:
-        return arrays.beside(host, x)
-    return x if arrays.memory(x) == arrays.memory(host) else arrays.assign(x, host)
+        return arrays.beside(own, x)
+    return x if arrays.memory(x) == arrays.memory(own) else arrays.assign(x, own)
 
 
 def allreduce(x: Array, name: str | None, op: ReduceOp, before: float = 1, after: float = 1, in_place: bool = False) -> Operation:
-    host = _target(x, in_place)
-    wide, element = _reducible(host, op)
+    own = _target(x, in_place)
+    wide, element = _reducible(own, op)
 
     def run(team: Team) -> Array:
         arrays.scale(wide, before)
-        team.do(_about(f"allreduce ({op.name})", name, host), Kind.ALL_REDUCE, wide, element=element, op=op)
+        team.do(_about(f"allreduce ({op.name})", name, own), Kind.ALL_REDUCE, wide, element=element, op=op)
         arrays.scale(wide, after)
-        return _result(x, host if wide is host else arrays.assign(host, wide), in_place)
+        return _result(x, own if wide is own else arrays.assign(own, wide), in_place)
 
     return run
 
 
 def broadcast(x: Array, name: str | None, root: int, in_place: bool = False) -> Operation:
-    host = _target(x, in_place)
+    own = _target(x, in_place)
 
     def run(team: Team) -> Array:
-        team.do(_about(f"broadcast from rank {root}", name, host), Kind.BROADCAST, host, root=root_in(team, root))
-        return _result(x, host, in_place)
+        team.do(_about(f"broadcast from rank {root}", name, own), Kind.BROADCAST, own, root=root_in(team, root))
+        return _result(x, own, in_place)
 
     return run
 
@@ -103,40 +104,40 @@ def root_in(team: Team, root: int) -> int:
 
 def allgather(x: Array, name: str | None) -> Operation:
     """Its result is the rows of all ranks, and how many each has."""
-    host = arrays.on_host(x, copy=False)
-    host = host if host.shape else host.reshape(1)
+    own = arrays.staged(x, copy=False)
+    own = own if own.shape else own.reshape(1)
 
     def run(team: Team) -> tuple[Array, list[int]]:
-        rows = team.gather_counts(_about("allgather", name, host, any_rows=True), len(host))
-        out = arrays.rows_like(host, sum(rows))
-        team.do("", Kind.ALL_GATHER, out, host, dst_counts=[n * arrays.row_bytes(host) for n in rows])
+        rows = team.gather_counts(_about("allgather", name, own, any_rows=True), len(own))
+        out = arrays.rows_like(own, sum(rows))
+        team.do("", Kind.ALL_GATHER, out, own, dst_counts=[n * arrays.row_bytes(own) for n in rows])
         return arrays.beside(out, x), rows
 
     return run
 
 
 def _rows(x: Array, what: str, copy: bool) -> Array:
-    host = arrays.on_host(x, copy)
-    if not host.shape:
+    own = arrays.staged(x, copy)
+    if not own.shape:
         raise ValueError(f"{what} of a scalar: want a first axis to divide")
-    return host
+    return own
 
 
 def alltoall(x: Array, name: str | None, splits: Any, ranks: int) -> Operation:
     """Its result is the rows that came, and how many came from each rank."""
-    host = _rows(x, "alltoall", copy=False)
-    if splits is None and len(host) % ranks:
-        raise ValueError(f"alltoall of {len(host)} rows, which {ranks} ranks can't share evenly: give splits")
-    sent = [len(host) // ranks] * ranks if splits is None else splits.tolist() if hasattr(splits, "tolist") else list(splits)
-    if len(sent) != ranks or not all(hasattr(n, "__index__") and n >= 0 for n in sent) or sum(sent) != len(host):
-        raise ValueError(f"alltoall with splits {sent}: want {ranks} whole numbers that add up to the {len(host)} rows")
+    own = _rows(x, "alltoall", copy=False)
+    if splits is None and len(own) % ranks:
+        raise ValueError(f"alltoall of {len(own)} rows, which {ranks} ranks can't share evenly: give splits")
+    sent = [len(own) // ranks] * ranks if splits is None else splits.tolist() if hasattr(splits, "tolist") else list(splits)
+    if len(sent) != ranks or not all(hasattr(n, "__index__") and n >= 0 for n in sent) or sum(sent) != len(own):
+        raise ValueError(f"alltoall with splits {sent}: want {ranks} whole numbers that add up to the {len(own)} rows")
 
     def run(team: Team) -> tuple[Array, Array]:
-        come, ones, row = binding.integers(sent), [1] * ranks, arrays.row_bytes(host)
-        about = _about("alltoall", name, host, any_rows=True)
+        come, ones, row = binding.integers(sent), [1] * ranks, arrays.row_bytes(own)
+        about = _about("alltoall", name, own, any_rows=True)
         team.do(about, Kind.ALL_TO_ALL, come, binding.integers(sent), element=arrays.TYPES["int64"], dst_counts=ones, src_counts=ones)
-        out = arrays.rows_like(host, sum(come))
-        team.do("", Kind.ALL_TO_ALL, out, host, dst_counts=[n * row for n in come], src_counts=[n * row for n in sent])
+        out = arrays.rows_like(own, sum(come))
+        team.do("", Kind.ALL_TO_ALL, out, own, dst_counts=[n * row for n in come], src_counts=[n * row for n in sent])
         counts = arrays.empty(arrays.is_tensor(x), "int32", (ranks,))
         for rank, n in enumerate(come):
             counts[rank] = n
@@ -147,19 +148,19 @@ def alltoall(x: Array, name: str | None, splits: Any, ranks: int) -> Operation:
 
 def reducescatter(x: Array, name: str | None, op: ReduceOp, before: float, after: float) -> Operation:
     """Where the rows can't be shared evenly, the first ranks get one more."""
-    host = _rows(x, "reducescatter", copy=before != 1)
-    wide, element = _reducible(host, op)
+    own = _rows(x, "reducescatter", copy=before != 1)
+    wide, element = _reducible(own, op)
 
     def run(team: Team) -> Array:
         arrays.scale(wide, before)
-        each, more = divmod(len(host), team.size)
+        each, more = divmod(len(own), team.size)
         parts = wide
         if more:  # short parts repeat a row, which is dropped below
-            parts = wide[[min(r * each + min(r, more) + i, len(host) - 1) for r in range(team.size) for i in range(each + 1)]]
+            parts = wide[[min(r * each + min(r, more) + i, len(own) - 1) for r in range(team.size) for i in range(each + 1)]]
         out = arrays.rows_like(wide, len(parts) // team.size)
-        team.do(_about(f"reducescatter ({op.name})", name, host), Kind.REDUCE_SCATTER, out, parts, element=element, op=op)
+        team.do(_about(f"reducescatter ({op.name})", name, own), Kind.REDUCE_SCATTER, out, parts, element=element, op=op)
         arrays.scale(out, after)
-        return arrays.beside(arrays.cast(out[: each + (team.rank < more)], arrays.dtype(host)), x)
+        return arrays.beside(arrays.cast(out[: each + (team.rank < more)], arrays.dtype(own)), x)
 
     return run
 

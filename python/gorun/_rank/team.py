@@ -7,12 +7,18 @@ import queue
 import threading
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
+from gorun import _nccl
 from gorun._rank import arrays, binding
 from gorun._rank.arrays import Array
 
+if TYPE_CHECKING:
+    from gorun._rank.devices import Devices
+
 T = TypeVar("T")
+
+_SUM = 1
 
 
 class Kind(enum.IntEnum):
@@ -34,6 +40,7 @@ class Team:
         self._turn = threading.Lock()
         self._queue: queue.Queue[tuple[Callable[[Team], Any], Future[Any]] | None] = queue.Queue()
         self._thread: threading.Thread | None = None
+        self._devices: Devices | None = None
 
     def run(self, operation: Callable[[Team], T]) -> T:
         """Runs an operation on the caller's thread, after those that were started."""
@@ -56,12 +63,17 @@ class Team:
     def _work(self) -> None:
         for operation, future in iter(self._queue.get, None):
             try:
-                future.set_result(operation(self))
+                future.set_result(self._settled(operation(self)))
             except BaseException as error:
                 future.set_exception(error)
             del operation, future  # and the arrays that they hold
             self._queue.task_done()
         self._queue.task_done()
+
+    def _settled(self, result: T) -> T:
+        if self._devices:
+            _nccl.settle(self._devices.device)
+        return result
 
     def close(self) -> None:
         """Returns when all operations have ended."""
@@ -70,6 +82,12 @@ class Team:
                 self._queue.put(None)
                 self._thread.join()
                 self._thread = None
+            self.abort()
+
+    def abort(self) -> None:
+        """Ends NCCL's group, which would keep the process from exiting."""
+        if self._devices:
+            self._devices.close()
 
     def do(
         self,
@@ -84,7 +102,43 @@ class Team:
         dst_counts: Sequence[int] = (),
         src_counts: Sequence[int] = (),
     ) -> None:
-        """Calls the library, from inside an operation. Ranks compare ``about`` first, unless it is empty."""
+        """Moves arrays, from inside an operation. Ranks compare ``about`` first, unless it is empty."""
+        how = element, op, root, dst_counts, src_counts
+        if not _nccl.takes(dst):
+            self.on_host(about, kind, dst, src, *how)
+        elif devices := self._agreed(about, dst):
+            devices.do(kind, dst, src, *how)
+        else:
+            host = arrays.on_host(dst, copy=True)
+            self.on_host(about, kind, host, None if src is None else arrays.on_host(src, copy=False), *how)
+            arrays.assign(dst, host)
+
+    def _agreed(self, about: str, like: Array) -> Devices | None:
+        """Returns the GPUs if all ranks can use NCCL now. One that waits in ``join`` can't: it adds a zero to the count."""
+        if about:
+            count = binding.integers([1])
+            self.on_host(about, Kind.ALL_REDUCE, count, element=arrays.TYPES["int64"], op=_SUM)
+            if count[0] < self.size:
+                return None
+        if not self._devices:
+            from gorun._rank.devices import Devices  # which imports torch
+
+            self._devices = Devices(self, like)
+        return self._devices if self._devices.distinct else None
+
+    def on_host(
+        self,
+        about: str,
+        kind: Kind,
+        dst: Array = None,
+        src: Array = None,
+        element: int = arrays.BYTES,
+        op: int = 0,
+        root: int = 0,
+        dst_counts: Sequence[int] = (),
+        src_counts: Sequence[int] = (),
+    ) -> None:
+        """Is ``do`` by the library, for the host's memory."""
         binding.call(
             "do",
             self.number,

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 import torch
 from torch import Tensor
 
+from gorun import _nccl
 from gorun._rank import binding
 from gorun._rank.job import job
 
@@ -22,7 +23,9 @@ def _release(address: int) -> None:
 
 
 def _memory(elements: int, like: Tensor) -> Tensor:
-    """Returns memory that the host's other ranks read without a copy, or pinned memory for a GPU."""
+    """Returns memory that the host's other ranks read without a copy, or for a GPU its own or pinned memory."""
+    if _nccl.takes(like):
+        return like.new_empty(elements)
     size = elements * like.element_size()
     address = size and not like.is_cuda and binding.function("alloc")(size)
     if not address:

@@ -1,0 +1,68 @@
+"""Hands collectives of CUDA tensors to torch's NCCL."""
+
+from __future__ import annotations
+
+import threading
+from datetime import timedelta
+from typing import Any, Callable
+
+import torch.distributed as dist
+
+from gorun import _nccl
+from gorun._backend.library import refuse_forked
+from gorun._backend.member import Member
+
+# Messages are not among them: those of a batch would wait for each other in NCCL, because torch groups them only in C++.
+_COLLECTIVES = """allreduce allreduce_coalesced reduce broadcast allgather all_gather_single all_gather_single_coalesced gather gather_single
+    scatter reduce_scatter reduce_scatter_single reduce_scatter_single_coalesced alltoall all_to_all_single""".split()  # noqa: SIM905
+
+
+def _first(value: Any) -> Any:
+    """Returns the first tensor of nested arguments."""
+    if not isinstance(value, (list, tuple)):
+        return value
+    return next((found for found in map(_first, value) if found is not None), None)
+
+
+class Routes(Member):
+    """Connects NCCL at the first collective that needs it, and ends it with the group."""
+
+    def __init__(self, store: Any, rank: int, size: int, timeout: timedelta) -> None:
+        super().__init__(store, rank, size, timeout)
+        self._nccl: Any = None
+        self._connecting = threading.Lock()
+
+    def _connected(self) -> Any:
+        refuse_forked()
+        with self._connecting:
+            if self._nccl is None:
+                store, group = dist.PrefixStore(self._prefix + " nccl", self._store), self._group
+                self._nccl = dist.ProcessGroupNCCL(store, group.rank, group.size, timedelta(seconds=group.seconds))
+            return self._nccl
+
+    def shutdown(self) -> None:
+        if self._nccl is not None:
+            self._nccl.shutdown()
+        super().shutdown()
+
+    def abort(self) -> None:
+        if self._nccl is not None:
+            self._nccl.abort()
+        super().abort()
+
+
+def _route(own: Callable[..., Any], name: str) -> Callable[..., Any]:
+    def routed(self: Routes, *args: Any, **kwargs: Any) -> Any:
+        return getattr(self._connected(), name)(*args, **kwargs) if _nccl.takes(_first(args)) else own(self, *args, **kwargs)
+
+    return routed
+
+
+def with_nccl(group: type[Member]) -> type[Member]:
+    """Returns a subclass of a process group, in which NCCL has each collective that it knows by any of its names."""
+    methods = {}
+    for own in (vars(group)[name] for name in _COLLECTIVES):
+        names = [name for name, method in vars(group).items() if method is own]
+        if known := [name for name in names if hasattr(dist.ProcessGroupNCCL, name)]:
+            methods.update(dict.fromkeys(names, _route(own, known[0])))
+    return type(group.__name__, (Routes, group), methods)

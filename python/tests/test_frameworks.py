@@ -19,7 +19,7 @@ def launch(script: str, folder: pathlib.Path, needs: list[str], backend: str = "
             pytest.skip(f"{name} is not installed")
     path = os.pathsep.join(filter(None, [str(ROOT / "python"), os.environ.get("PYTHONPATH")]))
     environment = {**os.environ, "PYTHONPATH": path, "KERAS_BACKEND": backend, "KERAS_HOME": str(folder), "XDG_STATE_HOME": str(folder)}
-    environment.update(JAX_PLATFORMS="cpu", JAX_DISABLE_MOST_OPTIMIZATIONS="1")
+    environment.update(XDG_RUNTIME_DIR=str(folder), XDG_CONFIG_HOME=str(folder), JAX_PLATFORMS="cpu", JAX_DISABLE_MOST_OPTIMIZATIONS="1")
     command = [str(ROOT / "bin/gorun"), "-np", "2", "--restarts", "1", "--grace", "1m", sys.executable, str(ROOT / "python/tests/ranks/frameworks" / script)]
     done = subprocess.run(command, cwd=folder, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=600)
     assert done.returncode == 0, done.stdout

@@ -1,18 +1,25 @@
 """Jobs of programs that use Horovod's API. The programs are in ranks/hvd."""
 
 import contextlib
+import importlib.util
 import json
 import os
 import pathlib
 import re
+import signal
 import subprocess
 import sys
+import threading
+import time
 
 import pytest
 
 HERE = pathlib.Path(__file__).resolve().parent
 GORUN = HERE.parents[1] / "bin" / "gorun"
+SECONDS = 600  # that anything may take
 KILL = "os.kill(os.getpid(), signal.SIGKILL)"
+
+with_torch = pytest.mark.skipif(not importlib.util.find_spec("torch"), reason="torch is not installed")
 
 
 @pytest.fixture(autouse=True)
@@ -20,12 +27,14 @@ def folder(tmp_path_factory, monkeypatch):
     own = tmp_path_factory.mktemp("job")  # short, because sockets lie in it
     monkeypatch.chdir(own)
     monkeypatch.setenv("PYTHONPATH", str(HERE.parent), prepend=os.pathsep)
-    for name in ("XDG_RUNTIME_DIR", "XDG_STATE_HOME"):
+    monkeypatch.setenv("PYTHONPATH", str(HERE / "ranks"), prepend=os.pathsep)
+    monkeypatch.setenv("GLOO_SOCKET_IFNAME", "lo")
+    for name in ("XDG_RUNTIME_DIR", "XDG_STATE_HOME", "XDG_CONFIG_HOME"):
         monkeypatch.setenv(name, str(own))
 
 
 def run(*words, status=0):
-    done = subprocess.run(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=600)
+    done = subprocess.run(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=SECONDS)
     assert done.returncode == status, done.stdout
     return done.stdout
 
@@ -59,18 +68,46 @@ def verdict():
     return json.loads(pathlib.Path("v.json").read_text())
 
 
+def until(condition):
+    deadline = time.monotonic() + SECONDS
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.05)
+
+
+@contextlib.contextmanager
+def running(*words):
+    """Yields a process, and stops it. One that hangs is killed, which ends its output."""
+    with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
+        timer = threading.Timer(SECONDS, process.kill)
+        timer.start()
+        try:
+            yield process
+        finally:
+            process.terminate()
+            print(process.communicate()[0])
+            timer.cancel()
+
+
+def found(pattern, lines):
+    for line in lines:
+        print(line, end="")
+        if match := re.search(pattern, line):
+            return match
+    pytest.fail(f"the output has ended without {pattern!r}")
+
+
+def ps(name):
+    return json.loads(run(GORUN, "ps", "--json", name))
+
+
 @contextlib.contextmanager
 def training(flags, *arguments):
     """Yields the name and the output of a job without end once it trains, and stops it."""
-    words = command(flags, "counting.py", "steps=1000000000", "2=print('trains')", *arguments)
-    with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
-        try:
-            name = re.search(r"job (\w+)", process.stdout.readline())[1]
-            assert any("trains" in line for line in process.stdout)
-            yield name, process.stdout
-        finally:
-            process.terminate()
-            print(process.communicate(timeout=600)[0])
+    with running(*command(flags, "counting.py", "steps=1000000000", "2=print('trains')", *arguments)) as process:
+        name = found(r"job (\w+)", process.stdout)[1]
+        found("trains", process.stdout)
+        yield name, process.stdout
 
 
 @pytest.mark.parametrize("flags", ["", "--transport tcp --encrypt"])
@@ -78,16 +115,31 @@ def test_arrays(flags):
     assert job("-np 3 " + flags, "arrays.py").count("checked") == 3
 
 
+@with_torch
 def test_tensors():
     assert job("-np 2", "tensors.py").count("checked") == 2
 
 
+@with_torch
 def test_a_kill_in_every_step_changes_no_bit():
     want = re.findall("result.*", job("-np 2", "killed.py"))
     assert len(want) == 2 and want[0] == want[1]
     assert re.findall("result.*", job("-np 2 --restarts 4", "killed.py", "kill")) == want
     assert verdict()["restarts"] == 4
     assert metrics("step", "epoch", "samples") == [(1, 1, 8), (2, 1, 8), (3, 2, 8), (4, 2, 8)]
+
+
+@with_torch
+def test_nccl_is_aborted_and_made_anew():
+    out = job("-np 2 --restarts 2", "devices.py")
+    assert "[0] groups: connect abort connect connect\n" in out and "[1] groups: connect\n" in out, out
+    assert out.count("checked") == 2 and out.count("ranks share a GPU") == 1, out
+
+
+@with_torch
+def test_a_broken_nccl_ends_the_job():
+    job("-np 1", "devices.py", "broken", status=75)
+    assert "NCCL has failed: unhandled system error: GORUN_NCCL=0" in verdict()["cause"]["detail"]
 
 
 def test_alone():
@@ -104,11 +156,12 @@ def test_losses_are_weighted_by_samples():
     assert metrics("step", "loss", "samples") == [(step, 0.75, 4) for step in range(1, 11)]
 
 
-@pytest.mark.parametrize("flags, fault", [("--spares 1", KILL), ("", "1/0"), ("--stall 3s", "os.kill(os.getpid(), signal.SIGSTOP)")])
+@pytest.mark.parametrize("flags, fault", [("--spares 1", KILL), ("", "1/0"), ("--stall 5s", "os.kill(os.getpid(), signal.SIGSTOP)")])
 def test_survivors_keep_their_process(flags, fault):
     out = job("-np 2 " + flags, "counting.py", "4=" + fault)
     assert out.count("total 45 45 45") == 2, out
-    assert len(set(re.findall(r"begins 0 of 2 pid (\d+)", out)) & set(re.findall(r"begins 4 of 2 pid (\d+)", out))) == 1, out
+    kept = set(re.findall(r"begins 0 of 2 pid (\d+)", out)) & set(re.findall(r"begins 4 of 2 pid (\d+)", out))
+    assert len(kept) == 1 and f"is reset in pid {kept.pop()}\n" in out, out
     assert metrics("step") == [(step,) for step in range(1, 11)]
 
 
@@ -131,7 +184,7 @@ def test_resized_stopped_and_resumed():
     with training("-np 2 --oversubscribe --checkpoint saved --checkpoint-every 500") as (name, lines):
         for ranks in (1, 3):
             run(GORUN, "resize", name, str(ranks))
-            assert any(f" of {ranks} pid" in line for line in lines)
+            found(f" of {ranks} pid", lines)
         run(GORUN, "resize", name, "2")  # the stop may come between the generations
     steps = verdict()["steps"]
     assert verdict()["status"] == 75
@@ -142,6 +195,60 @@ def test_resized_stopped_and_resumed():
     assert "the checkpoint has ['step', 'total']" in job(
         "-np 1 --checkpoint saved --resume", "counting.py", "early=state = hvd.elastic.ObjectState(step=0)", status=64
     )
+
+
+def test_ps_names_the_process_and_min_np_goes_on_without_it():
+    with training("-np 2 --min-np 1") as (name, lines):
+        until(lambda: all(rank["step"] for rank in ps(name)))
+        victim, survivor = (rank["pid"] for rank in ps(name))
+        os.kill(victim, signal.SIGKILL)
+        found(f" of 1 pid {survivor}$", lines)
+        found(f" of 2 pid {survivor}$", lines)
+    assert verdict()["restarts"] == 1
+    assert metrics("step") == [(step,) for step in range(1, verdict()["steps"] + 1)]
+
+
+def test_a_drained_host_hands_its_state_over():
+    def hosts():
+        return json.loads(run(GORUN, "hosts", "--json"))
+
+    agent = [GORUN, "agent", "--port", "0", "--slots", "1", "--name"]
+    with running(*agent, "h1", "--bind", "127.0.0.1") as first:
+        found("offers", first.stdout)
+        address = hosts()[0]["addr"]
+        with running(*agent, "h2", "--bind", "127.0.0.2", "--join", address):
+            until(lambda: len(hosts()) == 2)
+            with training(f"-np 1 --join {address}") as (name, lines):
+                before = ps(name)[0]["host"]
+                run(GORUN, "drain", before)
+                found(r"begins [1-9]\d* of 1 pid", lines)
+                assert [rank["host"] for rank in ps(name)] == list({"h1", "h2"} - {before})
+    assert verdict()["restarts"] == 0
+    assert metrics("step") == [(step,) for step in range(1, verdict()["steps"] + 1)]
+
+
+def test_ctrl_c_ends_a_program_without_a_launcher():
+    handler = "early=signal.signal(signal.SIGINT, signal.default_int_handler)"  # a shell's background jobs ignore it
+    with running(sys.executable, "-u", HERE / "ranks/hvd/counting.py", "steps=1000000000", handler, "2=print('trains')") as process:
+        found("trains", process.stdout)
+        process.send_signal(signal.SIGINT)
+        found("^KeyboardInterrupt", process.stdout)
+        assert process.wait() == -signal.SIGINT
+
+
+def test_ctrl_c_stops_a_job_with_a_checkpoint():
+    with running(*command("-np 2 --checkpoint saved", "counting.py", "steps=1000000000", "2=print('trains')")) as process:
+        found("trains", process.stdout)
+        process.send_signal(signal.SIGINT)
+        assert process.wait() == 130
+    steps = verdict()["steps"]
+    assert job("-np 2 --checkpoint saved --resume", "counting.py", f"steps={steps + 1}").count(f"begins {steps} ") == 2
+
+
+@with_torch
+def test_under_torchrun():
+    flags = ["--rdzv_backend=c10d", "--rdzv_endpoint=127.0.0.1:0", "--redirects=1", "--tee=1", "--monitor_interval=1", "--nproc_per_node=2"]
+    assert run(sys.executable, "-m", "torch.distributed.run", *flags, HERE / "ranks/hvd/counting.py").count("total 45 45 45") == 2
 
 
 def test_fixed_ranks_are_not_resized():

@@ -1,5 +1,6 @@
 """Every collective of gorun.numpy, against what each rank computes alone from all ranks' inputs."""
 
+import multiprocessing
 import os
 import re
 import threading
@@ -111,6 +112,21 @@ def forked():
     hvd.barrier()
 
 
-for check in (reductions, views, moves, order, sets, uneven, mistakes, forked):
-    check()
-print("checked")
+def in_child():
+    refused(RuntimeError, "spawned", hvd.barrier)
+
+
+def spawned():
+    """The child imports this file again, as a worker of a DataLoader does."""
+    if RANK == 0:
+        child = multiprocessing.get_context("spawn").Process(target=in_child)
+        child.start()
+        child.join()
+        assert child.exitcode == 0
+    hvd.barrier()
+
+
+if __name__ == "__main__":
+    for check in (reductions, views, moves, order, sets, uneven, mistakes, forked, spawned):
+        check()
+    print("checked")

@@ -31,6 +31,7 @@ def train(state):
 
 hvd.init()
 state = hvd.elastic.ObjectState(step=0, total=np.full(3, hvd.rank()))
+state.register_reset_callbacks([lambda: print("is reset in pid", os.getpid())])
 if "early" in PLAN:
     exec(PLAN["early"])
 (train if "plain" in PLAN else hvd.elastic.run(train))(state)

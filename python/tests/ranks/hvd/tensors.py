@@ -137,6 +137,20 @@ def views():
     assert hvd.allreduce(torch.tensor([RANK == 0, False]), op=hvd.Sum).tolist() == [True, False]
 
 
+def grouped_and_started():
+    """Each form of an operation gives what the plain one gives."""
+    xs = [torch.arange(4.0) + RANK, torch.ones(2, 2) * RANK]
+    for name, args in {"allreduce": (), "allgather": (), "reducescatter": (), "alltoall": (), "broadcast": (1,)}.items():
+        want = [getattr(hvd, name)(x, *args) for x in xs]
+        for mark in ("", "_") if name in ("allreduce", "broadcast") else ("",):
+            assert_close([getattr(hvd, name + mark)(x.clone(), *args) for x in xs], want)
+            assert_close([hvd.synchronize(getattr(hvd, f"{name}_async{mark}")(x.clone(), *args)) for x in xs], want)
+            if name not in ("alltoall", "broadcast"):
+                assert_close(getattr(hvd, f"grouped_{name}{mark}")([x.clone() for x in xs]), want)
+                assert_close(hvd.synchronize(getattr(hvd, f"grouped_{name}_async{mark}")([x.clone() for x in xs])), want)
+    assert (hvd.size(), hvd.local_rank(), hvd.local_size(), hvd.cross_rank(), hvd.cross_size()) == (2, RANK, 2, 0, 1)
+
+
 def uneven():
     model = nn.Linear(1, 1, bias=False)
     optimizer, seen = distributed(model), []
@@ -176,6 +190,19 @@ def sampler():
     assert sorted(seen) == list(range(107)) != seen
 
 
-for check in (like_gloo, behind_the_backward_pass, gradients, without_gradients, scheduled, batch_norm, differentiated, views, uneven, other_models, sampler):
+for check in (
+    like_gloo,
+    behind_the_backward_pass,
+    gradients,
+    without_gradients,
+    scheduled,
+    batch_norm,
+    differentiated,
+    views,
+    grouped_and_started,
+    uneven,
+    other_models,
+    sampler,
+):
     check()
 print("checked")

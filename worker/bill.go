@@ -18,17 +18,49 @@ import (
 type bill struct {
 	input, compute, wait, comm, optimizer, save, other time.Duration
 
-	at    time.Time // up to which it is written
-	freed time.Time // when this rank last knew that all had arrived; zero before the first step
+	opened time.Time // when its step began
+	at     time.Time // up to which it is written
+	freed  time.Time // when this rank last knew that all had arrived; zero before the first step
+	line   *timeline // is told of each entry
+}
+
+// open begins the first bill of a generation.
+func (b *bill) open(line *timeline) {
+	b.at, b.line = time.Now(), line
+	b.opened = b.at
 }
 
 // charge enters the time since the last entry, and returns it.
 func (b *bill) charge(entry *time.Duration) time.Duration {
-	now := time.Now()
-	d := now.Sub(b.at)
+	return b.enter(entry, time.Now())
+}
+
+// enter is charge for the time up to a moment that has passed.
+func (b *bill) enter(entry *time.Duration, until time.Time) time.Duration {
+	d := until.Sub(b.at)
 	*entry += d
-	b.at = now
+	b.line.add(stretch{part: b.name(entry), begun: b.at, ended: until})
+	b.at = until
 	return d
+}
+
+// name is what people call an entry.
+func (b *bill) name(entry *time.Duration) string {
+	switch entry {
+	case &b.input:
+		return "input"
+	case &b.compute:
+		return "compute"
+	case &b.wait:
+		return "wait"
+	case &b.comm:
+		return "comm"
+	case &b.optimizer:
+		return "optimizer"
+	case &b.save:
+		return "save"
+	}
+	return "other"
 }
 
 // work is how long this rank needed to the end of its backward pass, since all ranks were
@@ -45,14 +77,13 @@ func (b *bill) work() int64 {
 // arrived. longest is the work of the slowest, mine this rank's. Where there is none to
 // compare, in the first step of a generation, all of it is waiting.
 func (b *bill) settle(longest, mine int64) {
-	waited := b.charge(&b.wait)
-	b.freed = b.at
-	if longest == 0 {
-		return
+	b.freed = time.Now()
+	wait := b.freed.Sub(b.at)
+	if longest != 0 {
+		wait = min(time.Duration(longest-mine), wait)
 	}
-	wait := min(time.Duration(longest-mine), waited)
-	b.wait -= waited - wait
-	b.comm += waited - wait
+	b.enter(&b.wait, b.at.Add(wait))
+	b.enter(&b.comm, b.freed)
 }
 
 // close fills a report in, and begins the next bill.
@@ -60,7 +91,8 @@ func (b *bill) close(r *control.Report) {
 	b.charge(&b.other)
 	r.InputMS, r.ComputeMS, r.WaitMS, r.CommMS = ms(b.input), ms(b.compute), ms(b.wait), ms(b.comm)
 	r.OptimizerMS, r.SaveMS, r.OtherMS = ms(b.optimizer), ms(b.save), ms(b.other)
-	*b = bill{at: b.at, freed: b.freed}
+	b.line.add(stretch{step: r.Step, begun: b.opened, ended: b.at})
+	*b = bill{opened: b.at, at: b.at, freed: b.freed, line: b.line}
 }
 
 func ms(d time.Duration) float64 { return float64(d.Microseconds()) / 1e3 }

@@ -12,40 +12,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gorun-ml/gorun/collective"
+	"github.com/gorun-ml/gorun/internal/control"
 )
 
 // mostFlights is how many records of one job are kept on a host: the newest.
 const mostFlights = 128
-
-// flightHead is the first line of a flight record: whose it is, and why it was written.
-type flightHead struct {
-	Job        string  `json:"job"`
-	T          float64 `json:"t"` // Unix seconds
-	Rank       int     `json:"rank"`
-	Size       int     `json:"size"`
-	Generation uint64  `json:"generation"`
-	Member     string  `json:"member"`
-	Host       string  `json:"host"`
-	PID        int     `json:"pid"`
-	Steps      int     `json:"steps"` // done
-	Why        string  `json:"why"`
-}
-
-// flightLine is one operation. Times are seconds since the process began.
-type flightLine struct {
-	Operation  string   `json:"operation"`
-	Name       string   `json:"name,omitempty"`
-	Type       string   `json:"type,omitempty"`
-	Bytes      int64    `json:"bytes"`
-	Group      uint64   `json:"group,omitempty"`
-	Lane       int      `json:"lane"`
-	Seq        uint32   `json:"seq"`
-	Step       int      `json:"step"`
-	Generation uint64   `json:"generation"`
-	Begun      float64  `json:"begun"`
-	Ended      *float64 `json:"ended"` // null where it has not ended, or failed
-}
 
 // errPanicked is how a function ends that has not returned.
 var errPanicked = errors.New("panicked")
@@ -61,10 +32,10 @@ func (s *Session) recordFailure(err error) {
 	}
 	// The next generation does not wait for a disk.
 	if s.p.flying.CompareAndSwap(false, true) {
-		head, ops := s.flight(err.Error())
+		f := s.flight(err.Error())
 		s.p.joined.Go(func() {
 			defer s.p.flying.Store(false)
-			s.p.say(writeFlight(s.p.flight, head, ops, s.p.doing.began))
+			s.p.say(writeFlight(s.p.flight, f))
 		})
 	}
 }
@@ -74,16 +45,22 @@ func (s *Session) leaveFlight(why string) {
 	if s.p.flight == "" {
 		return
 	}
-	head, ops := s.flight(why)
-	s.p.say(writeFlight(s.p.flight, head, ops, s.p.doing.began))
+	s.p.say(writeFlight(s.p.flight, s.flight(why)))
 }
 
 // flight is what is recorded.
-func (s *Session) flight(why string) (flightHead, []collective.Flown) {
-	return flightHead{
-		Job: s.p.name, T: float64(time.Now().UnixMicro()) / 1e6, Rank: s.rank, Size: s.size, Generation: s.gen.ID,
-		Member: s.p.self.ID, Host: s.p.self.Host, PID: s.p.self.PID, Steps: s.st.step, Why: why,
-	}, s.comm.Flight()
+func (s *Session) flight(why string) control.Flight {
+	f := control.Flight{Head: s.p.flightHead(s.gen.ID, s.rank, s.size), Operations: operations(s.comm, s.gen.ID, s.p.doing.began)}
+	f.Head.Steps, f.Head.Why = s.st.step, why
+	s.p.complete(&f)
+	return f
+}
+
+// flightHead says who this rank is.
+func (p *process) flightHead(generation uint64, rank, size int) control.FlightHead {
+	return control.FlightHead{
+		Job: p.name, Rank: rank, Size: size, Generation: generation, Member: p.self.ID, Host: p.self.Host, PID: p.self.PID,
+	}
 }
 
 // say tells people of a record that could not be written: training doesn't depend on it.
@@ -94,46 +71,50 @@ func (p *process) say(err error) {
 }
 
 // writeFlight writes a record, whole or not at all, and removes the oldest of too many.
-func writeFlight(dir string, head flightHead, ops []collective.Flown, began time.Time) error {
-	if len(ops) == 0 {
+func writeFlight(dir string, f control.Flight) error {
+	if len(f.Operations) == 0 {
 		return nil
-	}
-	var text bytes.Buffer
-	lines := json.NewEncoder(&text)
-	lines.SetEscapeHTML(false)
-	if err := lines.Encode(head); err != nil {
-		return err
-	}
-	since := func(t time.Time) float64 { return float64(t.Sub(began).Microseconds()) / 1e6 }
-	for _, o := range ops {
-		line := flightLine{
-			Operation: o.Operation, Name: o.Name, Type: o.Type, Bytes: o.Bytes, Group: o.Group, Lane: o.Lane,
-			Seq: o.Seq, Step: o.Step, Generation: head.Generation, Begun: since(o.Begun),
-		}
-		if !o.Ended.IsZero() {
-			ended := since(o.Ended)
-			line.Ended = &ended
-		}
-		if err := lines.Encode(line); err != nil {
-			return err
-		}
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(dir, ".new-*") // 0600
+	name := filepath.Join(dir, fmt.Sprintf("rank-%d-generation-%d", f.Head.Rank, f.Head.Generation))
+	if err := writeLines(name+control.FlightFile, &f.Head, f.Operations); err != nil {
+		return err
+	}
+	defer trimFlights(dir)
+	if len(f.Spans) == 0 {
+		return nil
+	}
+	return writeLines(name+control.SpansFile, nil, f.Spans)
+}
+
+// writeLines writes a file of an object a line, whole or not at all. The head may be nil.
+func writeLines[T any](path string, head *control.FlightHead, all []T) error {
+	var text bytes.Buffer
+	lines := json.NewEncoder(&text)
+	lines.SetEscapeHTML(false)
+	if head != nil {
+		if err := lines.Encode(head); err != nil {
+			return err
+		}
+	}
+	for _, line := range all {
+		if err := lines.Encode(line); err != nil {
+			return err
+		}
+	}
+	f, err := os.CreateTemp(filepath.Dir(path), ".new-*") // 0600
 	if err != nil {
 		return err
 	}
 	_, err = f.Write(text.Bytes())
-	err = errors.Join(err, f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), filepath.Join(dir, fmt.Sprintf("rank-%d-generation-%d.jsonl", head.Rank, head.Generation)))
+	if err = errors.Join(err, f.Close()); err == nil {
+		err = os.Rename(f.Name(), path)
 	}
 	if err != nil {
 		return errors.Join(err, os.Remove(f.Name()))
 	}
-	trimFlights(dir)
 	return nil
 }
 
@@ -171,12 +152,13 @@ func trimFlights(dir string) {
 	}
 	var files []file
 	for _, e := range entries {
-		if info, err := e.Info(); err == nil && strings.HasPrefix(e.Name(), "rank-") && strings.HasSuffix(e.Name(), ".jsonl") {
+		if info, err := e.Info(); err == nil && strings.HasPrefix(e.Name(), "rank-") && strings.HasSuffix(e.Name(), control.FlightFile) {
 			files = append(files, file{e.Name(), info.ModTime()})
 		}
 	}
 	slices.SortFunc(files, func(a, b file) int { return a.at.Compare(b.at) })
 	for _, old := range files[:max(0, len(files)-mostFlights)] {
+		_ = os.Remove(filepath.Join(dir, strings.TrimSuffix(old.name, control.FlightFile)+control.SpansFile))
 		_ = os.Remove(filepath.Join(dir, old.name))
 	}
 }

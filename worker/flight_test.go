@@ -6,28 +6,34 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"github.com/gorun-ml/gorun/collective"
+	"github.com/gorun-ml/gorun/internal/control"
 )
 
 // Records are whole, private, and bounded: the oldest of a job go.
 func TestFlightRecords(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "job")
-	began := time.Unix(1000, 0)
-	ops := []collective.Flown{
-		{Operation: "all-reduce", Name: "bucket w", Type: "float32", Bytes: 12, Lane: 1, Step: 7, Begun: began.Add(time.Second), Ended: began.Add(1500 * time.Millisecond)},
-		{Operation: "barrier", Seq: 9, Step: 7, Begun: began.Add(2 * time.Second)},
+	record := control.Flight{
+		Head: control.FlightHead{Job: "7f3a", Rank: 2, Why: "rank 1 is lost"},
+		Operations: []control.FlightOperation{
+			{Operation: "all-reduce", Name: "bucket w", Type: "float32", Bytes: 12, Lane: 1, Step: 7, Generation: 137, Begun: 1, Ended: new(1.5)},
+			{Operation: "barrier", Seq: 9, Step: 7, Generation: 137, Begun: 2},
+		},
+		Spans: []control.FlightSpan{{Step: 6, Begun: 0.5, Ended: 1}},
 	}
-	if err := writeFlight(dir, flightHead{}, nil, began); err != nil {
+	if err := writeFlight(dir, control.Flight{}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(dir); err == nil {
 		t.Error("a rank that has done nothing leaves a record")
 	}
 	for g := range mostFlights + 10 {
-		if err := writeFlight(dir, flightHead{Job: "7f3a", Rank: 2, Generation: uint64(g), Why: "rank 1 is lost"}, ops, began); err != nil {
+		record.Head.Generation = uint64(g)
+		if err := writeFlight(dir, record); err != nil {
 			t.Fatal(err)
 		}
 		old := time.Unix(int64(g), 0) // files of the same instant have no order
@@ -36,8 +42,8 @@ func TestFlightRecords(t *testing.T) {
 		}
 	}
 	entries, err := os.ReadDir(dir)
-	if err != nil || len(entries) != mostFlights {
-		t.Errorf("%d records are kept, %v: want %d", len(entries), err, mostFlights)
+	if err != nil || len(entries) != 2*mostFlights {
+		t.Errorf("%d files are kept, %v: want two for each of %d records", len(entries), err, mostFlights)
 	}
 	newest := filepath.Join(dir, fmt.Sprintf("rank-2-generation-%d.jsonl", mostFlights+9))
 	info, err := os.Stat(newest)
@@ -60,7 +66,7 @@ func TestFlightRecords(t *testing.T) {
 	if len(lines) != 3 || lines[2] != want {
 		t.Errorf("record %q, want 3 lines, the last %q", lines, want)
 	}
-	var line flightLine
+	var line control.FlightOperation
 	if err := json.Unmarshal([]byte(lines[1]), &line); err != nil || line.Begun != 1 || line.Ended == nil || *line.Ended != 1.5 {
 		t.Errorf("%s: %+v, %v: want begun after 1 s, ended after 1.5 s", lines[1], line, err)
 	}
@@ -71,7 +77,51 @@ func TestFlightRecordThatCantBeWritten(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := writeFlight(filepath.Join(file, "job"), flightHead{}, make([]collective.Flown, 1), time.Time{}); err == nil {
+	if err := writeFlight(filepath.Join(file, "job"), control.Flight{Operations: make([]control.FlightOperation, 1)}); err == nil {
 		t.Error("a record was written below a file")
+	}
+}
+
+// The parts of a step follow each other without a gap, fill it, and are what its report says.
+func TestTimelineIsTheBill(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var line timeline
+		var b bill
+		began := time.Now()
+		b.open(&line)
+		for step := 1; step <= timelineSpans; step++ {
+			for _, entry := range []*time.Duration{&b.input, &b.compute, &b.compute} {
+				<-time.After(time.Second)
+				b.charge(entry)
+			}
+			<-time.After(4 * time.Second)
+			b.settle(int64(5*time.Second), int64(2*time.Second))
+			b.close(&control.Report{Step: step})
+		}
+		spans, forgot := line.since(began)
+		at := 7.0 * (timelineSpans - 1)
+		want := []control.FlightSpan{
+			{Part: "input", Begun: at, Ended: at + 1},
+			{Part: "compute", Begun: at + 1, Ended: at + 3},
+			{Part: "wait", Begun: at + 3, Ended: at + 6},
+			{Part: "comm", Begun: at + 6, Ended: at + 7},
+			{Step: timelineSpans, Begun: at, Ended: at + 7},
+		}
+		if got := spans[len(spans)-len(want):]; !forgot || len(spans) != timelineSpans || !slices.Equal(got, want) {
+			t.Errorf("%d spans, the last %v: want %d, the last %v", len(spans), got, timelineSpans, want)
+		}
+	})
+}
+
+// BenchmarkTimeline is what a step pays for gorun trace: seven parts and the step itself.
+func BenchmarkTimeline(b *testing.B) {
+	var line timeline
+	begun := time.Now()
+	ended := begun.Add(time.Millisecond)
+	b.ReportAllocs()
+	for b.Loop() {
+		for _, part := range [...]string{"other", "input", "compute", "wait", "comm", "optimizer", "save", ""} {
+			line.add(stretch{part: part, begun: begun, ended: ended})
+		}
 	}
 }

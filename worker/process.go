@@ -79,13 +79,14 @@ type process struct {
 
 	unreported atomic.Int64 // the step whose report is held; 0 for none
 
-	flying  atomic.Bool         // a flight record is being written
-	archive *checkpoint.Archive // nil before it was needed, as is saver
-	saver   *checkpoint.Saver
-	told    bool          // that checkpoints were left out
-	took    time.Time     // when the last checkpoint was taken
-	ended   chan struct{} // closed by close
-	joined  sync.WaitGroup
+	recorder recorder
+	flying   atomic.Bool         // a flight record is being written
+	archive  *checkpoint.Archive // nil before it was needed, as is saver
+	saver    *checkpoint.Saver
+	told     bool          // that checkpoints were left out
+	took     time.Time     // when the last checkpoint was taken
+	ended    chan struct{} // closed by close
+	joined   sync.WaitGroup
 }
 
 // start begins to listen to commands.
@@ -118,6 +119,9 @@ func (p *process) start() *process {
 	})
 	if j, ok := p.job.(interface{ Pulse(control.Pulse) error }); ok {
 		p.joined.Go(func() { p.pulse(control.PulseEvery(p.stall), j.Pulse) })
+	}
+	if c, ok := p.job.(*control.Client); ok {
+		p.say(c.ServeFlight(p.flightNow))
 	}
 	return p
 }

@@ -12,6 +12,7 @@ import (
 type activity struct {
 	began time.Time
 	word  atomic.Int64 // nanoseconds since began, and the activity in the low bits
+	past  timeline
 }
 
 var activities = [...]control.Doing{control.Works, control.Waits, control.Saves}

@@ -164,6 +164,7 @@ func (p *process) await(ctx context.Context, after uint64) (rendezvous.Generatio
 func (p *process) generation(ctx context.Context, gen rendezvous.Generation, rank int, st *State, train func(context.Context, *Session) error) (rendezvous.Generation, error) {
 	p.rank.Store(int64(rank))
 	p.gen.Store(gen.ID)
+	p.recorder.enter(p, gen, rank)
 	session, end := context.WithCancelCause(ctx)
 	next := make(chan watchResult, 1)
 	planned, over := make(chan struct{}), make(chan struct{})
@@ -292,7 +293,9 @@ func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank i
 	if r := apart(mesh, gen.Members, rank); r >= 0 && p.network.Transport == TransportAuto {
 		s.Log("warning: ranks %d and %d can't share memory (%s): they use tcp", rank, r, whyApart(mesh))
 	}
+	p.recorder.begin(comm)
 	err = s.live(train)
+	p.recorder.end()
 	cause := err
 	if agreed(err) {
 		cause = nil
@@ -327,7 +330,7 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 	s.p.at.Store(int64(s.st.step))
 	s.resumes, s.st.after.led = s.st.after.stage, s.rank == 0
 	if s.st.Foreign != nil {
-		s.foreignBill.at = time.Now()
+		s.foreignBill.open(&s.p.doing.past)
 		if err := s.beginSaving(); err != nil {
 			return s.fail(err)
 		}

@@ -99,7 +99,7 @@ func newStepper(c *collective.Comm, st *State, l limits, m memory, doing *activi
 		x.owned = st.sharded.owned(b, c.Size())
 	}
 	x.ready = x.gradient
-	x.bill.at = time.Now()
+	x.bill.open(&doing.past)
 	x.release = func() {}
 	if binds {
 		x.release = b.bind(binder)

@@ -83,7 +83,8 @@ var layout = rules{
 	"launcher/reach":      {"internal/checksum"},
 	"launcher/private":    {},
 	"launcher/words":      {"internal/control"},
-	"launcher/steer":      {"internal/control", "launcher/job", "launcher/joblist", "launcher/journal", "launcher/process", "launcher/words"},
+	"launcher/steer":      {"internal/control", "launcher/job", "launcher/joblist", "launcher/journal", "launcher/process", "launcher/words", "launcher/trace"},
+	"launcher/trace":      {"internal/control", "launcher/journal"},
 	"launcher/machine":    {"internal/address", "internal/control", "kernels", "launcher/cgroup", "launcher/words"},
 	"launcher/cgroup":     {},
 	"launcher/process":    {"launcher/cgroup", "launcher/job", "launcher/words"},
@@ -102,7 +103,7 @@ var layout = rules{
 	"collective/transport/transporttest": {"collective/transport", "internal/late"},
 	// gorun is its own benchmark, so that whoever has it can measure: it starts itself anew
 	// for the ranks, which alone use the worker.
-	"launcher/gorun":             {"internal/plot", "internal/logs", "internal/ports", "internal/startup", "internal/text", "internal/text/bom", "launcher", "internal/checksum", "internal/interrupt", "internal/platform", "internal/control", "launcher/cluster", "launcher/hosts", "launcher/journal", "launcher/machine", "launcher/queue", "launcher/reach", "launcher/steer", "launcher/view", "launcher/words", "topology", "worker", "worker/checkpoint", "benchmarks/allreduce/bench", "serving/baseline", "serving/bundle", "serving/engine", "serving/export", "serving/image", "serving/loader", "serving/predict", "serving/quantize", "serving/registry", "serving/repository", "serving/server", "serving/signature", "serving/trace"},
+	"launcher/gorun":             {"internal/plot", "internal/logs", "internal/ports", "internal/startup", "internal/text", "internal/text/bom", "launcher", "internal/checksum", "internal/interrupt", "internal/platform", "internal/control", "launcher/cluster", "launcher/hosts", "launcher/journal", "launcher/machine", "launcher/queue", "launcher/reach", "launcher/steer", "launcher/view", "launcher/words", "topology", "worker", "worker/checkpoint", "benchmarks/allreduce/bench", "serving/baseline", "serving/bundle", "serving/engine", "serving/export", "serving/image", "serving/loader", "serving/predict", "serving/quantize", "serving/registry", "serving/repository", "serving/server", "serving/signature", "serving/trace", "launcher/trace"},
 	"examples":                   {"worker", "worker/graph", "worker/model", "worker/nn", "worker/op", "kernels", "worker/optimizer", "worker/data", "worker/checkpoint", "internal/ports", "serving/bundle", "serving/export", "serving/texts"},
 	"benchmarks/allreduce/bench": {"worker", "collective", "collective/transport", "kernels", "topology"},
 	"benchmarks/onnx":            {"kernels", "serving", "serving/engine", "serving/export", "serving/onnx", "serving/v2", "worker/model", "worker/nn"},

@@ -22,6 +22,7 @@ import (
 //	command  the launcher's Order, to everybody who listens
 //	order    asks for the current Order
 //	ps       asks for the state of the job
+//	flight   asks all ranks what they did last; each answers where that is held
 //	turn     says that another hub of the job takes letters from now on
 //	keepers  asks who keeps the job
 //	begun    asks for the hosts without which the job can't begin
@@ -50,6 +51,7 @@ const (
 	subjectCommand  = "command"
 	subjectOrder    = "order"
 	subjectPS       = "ps"
+	subjectFlight   = "flight"
 	subjectBegun    = "begun"
 	subjectKeepers  = "keepers"
 	subjectTurn     = "turn"

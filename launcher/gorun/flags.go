@@ -106,7 +106,7 @@ func (c *command) root() *cobra.Command {
 	_ = root.RegisterFlagCompletionFunc("log-level", cobra.FixedCompletions(logs.Levels(), cobra.ShellCompDirectiveNoFileComp))
 	_ = root.RegisterFlagCompletionFunc("on-nan", cobra.FixedCompletions(control.OnNaNs(), cobra.ShellCompDirectiveNoFileComp))
 	root.AddCommand(versionCommand(), c.doctorCommand(), psCommand(), topologyCommand(), c.agentCommand(), hostsCommand(), c.benchCommand(), rankCommand(),
-		logsCommand(), eventsCommand(), explainCommand(), stopCommand(), resizeCommand(), drainCommand(), c.attachCommand(),
+		logsCommand(), eventsCommand(), explainCommand(), traceCommand(), stopCommand(), resizeCommand(), drainCommand(), c.attachCommand(),
 		runsCommand(), compareCommand(),
 		checkpointsCommand())
 	root.AddCommand(c.servingCommands()...)

@@ -175,26 +175,28 @@ func Explain(ctx context.Context, f Found, asJSON bool, w io.Writer) error {
 		return err
 	}
 	defer v.Close()
-	var all []control.Event
-	missed := uint64(0)
-	for q := (control.EventsRequest{}); ; {
-		r, err := v.Events(ctx, q)
-		if err != nil {
-			return f.unanswered(err)
+	all, last, err := allEvents(ctx, v)
+	told := account(all, last.Missed)
+	if err == nil && !told.Ended {
+		told.Steps, err = newest(ctx, v, told.Steps)
+	}
+	if err != nil {
+		return f.unanswered(err)
+	}
+	return told.tell(w, asJSON)
+}
+
+// allEvents asks for all that has happened so far. The last answer counts all events that were missed.
+func allEvents(ctx context.Context, v *control.Visitor) (all []control.Event, last control.EventsReply, err error) {
+	for {
+		missed := last.Missed
+		if last, err = v.Events(ctx, control.EventsRequest{From: last.Next}); err != nil {
+			return nil, last, err
 		}
-		missed += r.Missed
-		all = append(all, r.Events...)
-		if r.End != nil || len(r.Events) < journal.StoryAnswer {
-			told := account(all, missed)
-			if !told.Ended {
-				told.Steps, err = newest(ctx, v, told.Steps)
-			}
-			if err != nil {
-				return f.unanswered(err)
-			}
-			return told.tell(w, asJSON)
+		all, last.Missed = append(all, last.Events...), last.Missed+missed
+		if last.End != nil || len(last.Events) < journal.StoryAnswer {
+			return all, last, nil
 		}
-		q.From = r.Next
 	}
 }
 

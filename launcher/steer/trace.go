@@ -1,0 +1,107 @@
+package steer
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"io/fs"
+	"math"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/launcher/job"
+	"github.com/gorun-ml/gorun/launcher/trace"
+	"github.com/gorun-ml/gorun/launcher/words"
+)
+
+// flightsWithin is how long ranks have to answer with what they did last.
+const flightsWithin = 5 * time.Second
+
+// Trace asks a job's ranks what they did lately. Of a job that has ended it reads the records that
+// they have left, below the state folder of this host unless the job says where.
+func Trace(ctx context.Context, f Found, state string) (trace.Job, error) {
+	v, err := f.Visit(ctx)
+	if err != nil {
+		return trace.Job{}, err
+	}
+	defer v.Close()
+	j, err := askFlights(ctx, v)
+	switch {
+	case err != nil:
+		return j, f.unanswered(err)
+	case len(j.Flights) > 0:
+		j.Name = f.Job
+		return j, nil
+	case len(j.Events) > 0 && account(j.Events, 0).Ended:
+		return traceEnded(j.Events, state)
+	}
+	return j, &words.Refusal{Status: control.StatusTemporary, Text: "job " + f.Job +
+		": no rank has told what it does: ask again once it trains; ranks that don't call worker.Run, or are of an older release, never tell"}
+}
+
+// askFlights asks for the records, and for the job's clock before and after.
+func askFlights(ctx context.Context, v *control.Visitor) (j trace.Job, err error) {
+	var ranks []job.RankState
+	data, err := v.PS(ctx)
+	if err == nil {
+		err = json.Unmarshal(data, &ranks)
+	}
+	if err != nil {
+		return j, err
+	}
+	before, err := v.Events(ctx, control.EventsRequest{From: math.MaxUint64})
+	if err != nil {
+		return j, err
+	}
+	if j.Flights, err = v.Flights(ctx, len(ranks), flightsWithin); err != nil {
+		return j, err
+	}
+	var after control.EventsReply
+	if j.Events, after, err = allEvents(ctx, v); err == nil && len(j.Events) > 0 && j.Events[0].Event == control.EventStarted && after.End == nil {
+		j.Asked, j.Answered = j.Events[0].T+before.Age, j.Events[0].T+after.Age
+	}
+	return j, err
+}
+
+// TracePast reads the records of a job that has ended, whose events come from a place.
+func TracePast(place string, from io.Reader, state string) (trace.Job, error) {
+	events, err := readEvents(place, from)
+	if err != nil {
+		return trace.Job{}, err
+	}
+	return traceEnded(events, state)
+}
+
+func traceEnded(events []control.Event, state string) (j trace.Job, err error) {
+	a := account(events, 0)
+	j = trace.Job{Name: a.Job, Events: events}
+	j.Flights, err = trace.Read(cmp.Or(a.Flight, filepath.Join(state, "flight", a.Job)))
+	switch {
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return j, words.Refuse("job %s: %v", a.Job, err)
+	case len(j.Flights) > 0:
+		return j, nil
+	case a.Status != nil && *a.Status == 0 && a.RanksLost+a.HostsLost == 0:
+		return j, words.Refuse("job %s has ended well, and only a failure leaves records: type gorun trace while a job runs", a.Job)
+	}
+	return j, words.Refuse("job %s has ended, and its ranks have left no records on this host: ask on a host of theirs, or while a job runs", a.Job)
+}
+
+// TraceFolder reads the records in a folder.
+func TraceFolder(dir string) (j trace.Job, err error) {
+	if j.Flights, err = trace.Read(dir); err != nil {
+		return j, words.Refuse("%s: %v", dir, words.Reason(err))
+	}
+	if len(j.Flights) == 0 {
+		return j, words.Refuse("%s has no flight records: name the folder of one job, with its rank-N-generation-G.jsonl", dir)
+	}
+	j.Name = j.Flights[0].Head.Job
+	if slices.ContainsFunc(j.Flights, func(f control.Flight) bool { return f.Head.Job != j.Name }) {
+		return j, words.Refuse("%s has flight records of several jobs: give each a folder", dir)
+	}
+	return j, nil
+}

@@ -1,0 +1,183 @@
+// Package trace draws the flight records of a job's ranks on one clock, in Chrome's trace event format,
+// which Perfetto opens.
+//
+//	job      │ generation 1                    ▲ saved       │ generation 2
+//	rank 0   │ step 41                 │ step 42
+//	 steps   │ input│compute│wait│comm │ input│compute│…
+//	 lane 1  │          │ all-reduce w │
+package trace
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/launcher/journal"
+)
+
+// Job is what a trace is made of.
+type Job struct {
+	Name    string
+	Flights []control.Flight // a process may have several, of different generations
+	Events  []control.Event  // by the job's clock
+	// Asked and Answered enclose when the records were taken, in Unix seconds by the job's clock. They are 0 where unknown.
+	Asked, Answered float64
+}
+
+// Summary is what a trace has.
+type Summary struct {
+	Ranks       []int // in order
+	First, Last int   // whole steps; 0 for none
+	Seconds     float64
+}
+
+// event is one of the format. Times are microseconds.
+type event struct {
+	Phase    string         `json:"ph"` // X a slice, i an instant, M a name
+	Name     string         `json:"name"`
+	Category string         `json:"cat,omitempty"`
+	Process  int            `json:"pid"`
+	Thread   int            `json:"tid"`
+	At       int64          `json:"ts"`
+	Lasts    *int64         `json:"dur,omitempty"`
+	Scope    string         `json:"s,omitempty"`
+	Args     map[string]any `json:"args,omitempty"`
+}
+
+// track is a row of the viewer.
+type track struct {
+	process int
+	name    string
+}
+
+// drawing is a trace while it is made.
+type drawing struct {
+	names    []event
+	events   []event
+	threads  map[track]int
+	from, to int64
+	summary  Summary
+}
+
+// jobProcess has the job's own tracks. Ranks follow it.
+const jobProcess = 1
+
+// Write writes a job's trace.
+func Write(w io.Writer, j Job) (Summary, error) {
+	d := &drawing{threads: map[track]int{}, from: math.MaxInt64, to: math.MinInt64}
+	d.name(jobProcess, "job "+j.Name)
+	for i, p := range align(j) {
+		d.rank(jobProcess+1+i, p)
+	}
+	if len(d.events) > 0 {
+		d.to = max(d.to, micros(j.Asked)) // ranks may have stood still since
+		d.summary.Seconds = float64(d.to-d.from) / 1e6
+		d.story(j.Events)
+	}
+	for i := range d.events {
+		d.events[i].At -= d.from
+	}
+	// A slice comes before those that it contains.
+	slices.SortStableFunc(d.events, func(a, b event) int {
+		return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(b.length(), a.length()))
+	})
+	slices.Sort(d.summary.Ranks)
+	d.summary.Ranks = slices.Compact(d.summary.Ranks)
+	return d.summary, json.NewEncoder(w).Encode(struct {
+		Events []event `json:"traceEvents"`
+	}{append(d.names, d.events...)})
+}
+
+func (e event) length() int64 {
+	if e.Lasts == nil {
+		return 0
+	}
+	return *e.Lasts
+}
+
+// name names a process, and has viewers keep the order of their numbers.
+func (d *drawing) name(process int, name string) {
+	d.names = append(d.names,
+		event{Phase: "M", Name: "process_name", Process: process, Args: map[string]any{"name": name}},
+		event{Phase: "M", Name: "process_sort_index", Process: process, Args: map[string]any{"sort_index": process}})
+}
+
+// thread is the number of a track. No two tracks have the same, because Perfetto wants that.
+func (d *drawing) thread(t track) int {
+	if d.threads[t] == 0 {
+		d.threads[t] = len(d.threads) + 1_000_000 // beyond all processes, each of which is its own first thread
+		d.names = append(d.names, event{Phase: "M", Name: "thread_name", Process: t.process, Thread: d.threads[t], Args: map[string]any{"name": t.name}})
+	}
+	return d.threads[t]
+}
+
+// slice adds what went on from one moment to another.
+func (d *drawing) slice(t track, category, name string, from, to int64, args map[string]any) {
+	to = max(from, to)
+	d.from, d.to = min(d.from, from), max(d.to, to)
+	d.events = append(d.events, event{Phase: "X", Name: name, Category: category, Process: t.process, Thread: d.thread(t), At: from, Lasts: new(to - from), Args: args})
+}
+
+// rank draws a process.
+func (d *drawing) rank(id int, p *process) {
+	d.name(id, fmt.Sprintf("rank %d · %s · pid %d", p.head.Rank, p.head.Host, p.head.PID))
+	d.summary.Ranks = append(d.summary.Ranks, p.head.Rank)
+	steps := track{id, "steps"}
+	for _, s := range p.spans { // steps first: a part may be as long as its step
+		if s.Part == "" {
+			d.slice(steps, "step", fmt.Sprintf("step %d", s.Step), p.at(s.Begun), p.at(s.Ended), map[string]any{"step": s.Step})
+			d.summary.First, d.summary.Last = min(cmp.Or(d.summary.First, s.Step), s.Step), max(d.summary.Last, s.Step)
+		}
+	}
+	for _, s := range p.spans {
+		if s.Part != "" && p.at(s.Ended) > p.at(s.Begun) {
+			d.slice(steps, "part", s.Part, p.at(s.Begun), p.at(s.Ended), nil)
+		}
+	}
+	for _, o := range p.operations {
+		lane := track{id, fmt.Sprintf("lane %d", o.Lane)}
+		if o.Group != 0 {
+			lane.name = fmt.Sprintf("group %x lane %d", o.Group, o.Lane)
+		}
+		name := strings.TrimSpace(o.Operation + " " + o.Name)
+		args := map[string]any{"step": o.Step, "generation": o.Generation, "bytes": o.Bytes, "type": o.Type, "seq": o.Seq}
+		ended := o.Ended
+		if ended == nil {
+			name, ended = name+" (unfinished)", new(p.until(o))
+		}
+		d.slice(lane, "operation", name, p.at(o.Begun), p.at(*ended), args)
+	}
+}
+
+// story draws generations and events, as far as they fall into the time that the records cover.
+func (d *drawing) story(events []control.Event) {
+	generations, happened := track{jobProcess, "generations"}, track{jobProcess, "events"}
+	from, to := d.from, d.to
+	for i, e := range events {
+		at := micros(e.T)
+		if e.Event == control.EventGeneration {
+			until := to
+			if next := slices.IndexFunc(events[i+1:], func(e control.Event) bool { return e.Event == control.EventGeneration }); next >= 0 {
+				until = min(to, micros(events[i+1+next].T))
+			}
+			if until > max(at, from) {
+				d.slice(generations, "generation", fmt.Sprintf("generation %d", e.Generation), max(at, from), until, map[string]any{"ranks": e.Size, "why": e.Detail})
+			}
+		} else if at >= from && at <= to+aftermath {
+			d.events = append(d.events, event{
+				Phase: "i", Scope: "t", Name: e.Event, Category: "event", Process: jobProcess, Thread: d.thread(happened), At: at,
+				Args: map[string]any{"step": e.Step, "detail": journal.EventLine(e)},
+			})
+		}
+	}
+}
+
+// aftermath is how long after the last record events are still drawn, in microseconds: the launcher learns of a loss later than the ranks.
+const aftermath = 2_000_000
+
+func micros(seconds float64) int64 { return int64(math.Round(seconds * 1e6)) }

@@ -1,0 +1,85 @@
+package worker
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/gorun-ml/gorun/collective"
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/rendezvous"
+)
+
+// recorder has the operations of a rank's newest two generations, for whoever asks from another goroutine.
+type recorder struct {
+	mu     sync.Mutex
+	head   control.FlightHead
+	comm   *collective.Comm // nil between generations
+	before []control.FlightOperation
+	began  time.Time
+}
+
+// enter says who this rank is in a generation, before it has connected.
+func (r *recorder) enter(p *process, gen rendezvous.Generation, rank int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.head, r.began = p.flightHead(gen.ID, rank, len(gen.Members)), p.doing.began
+}
+
+// begin follows a session's operations.
+func (r *recorder) begin(c *collective.Comm) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.comm = c
+}
+
+// end keeps the session's operations, which its communicator forgets when it is closed.
+func (r *recorder) end() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.before, r.comm = operations(r.comm, r.head.Generation, r.began), nil
+}
+
+// flightNow is what this rank did lately; nil before its first generation. Any goroutine may call it.
+func (p *process) flightNow() *control.Flight {
+	r := &p.recorder
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.head.Size == 0 {
+		return nil
+	}
+	f := &control.Flight{Head: r.head, Operations: slices.Clone(r.before)}
+	if r.comm != nil {
+		f.Operations = append(f.Operations, operations(r.comm, r.head.Generation, r.began)...)
+	}
+	f.Head.Steps, f.Head.Why = int(p.at.Load()), "asked for"
+	if p.complete(f) { // the generation before may have ended long ago
+		f.Operations = slices.DeleteFunc(f.Operations, func(o control.FlightOperation) bool {
+			return o.Generation != r.head.Generation && o.Begun < f.Spans[0].Begun
+		})
+	}
+	return f
+}
+
+// complete adds the spans and the time to a record, and says whether older spans were forgotten.
+func (p *process) complete(f *control.Flight) (forgot bool) {
+	f.Spans, forgot = p.doing.past.since(p.doing.began)
+	now := time.Now()
+	f.Head.T, f.Head.Age = float64(now.UnixMicro())/1e6, secondsSince(p.doing.began, now)
+	return forgot
+}
+
+// operations are the last of a communicator, in seconds after began.
+func operations(c *collective.Comm, generation uint64, began time.Time) (all []control.FlightOperation) {
+	for _, o := range c.Flight() {
+		op := control.FlightOperation{
+			Operation: o.Operation, Name: o.Name, Type: o.Type, Bytes: o.Bytes, Group: o.Group, Lane: o.Lane,
+			Seq: o.Seq, Step: o.Step, Generation: generation, Begun: secondsSince(began, o.Begun),
+		}
+		if !o.Ended.IsZero() {
+			op.Ended = new(secondsSince(began, o.Ended))
+		}
+		all = append(all, op)
+	}
+	return all
+}

@@ -89,6 +89,7 @@ func (l *launch) detach(signals <-chan os.Signal) (job.Verdict, error) {
 		c.leave()
 	}
 	l.out.Note(l.bin.describe() + words.Plural(l.NP, "rank") + " on " + words.Plural(len(l.sites.names), "host") + l.means() + " · job " + l.job + ": see gorun logs -f " + l.job)
+	l.tellPages()
 	return job.Verdict{Job: l.job, OK: true}, nil
 }
 

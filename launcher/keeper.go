@@ -202,6 +202,11 @@ func (a JobAgent) spec(l agentConfig, secret [control.SecretBytes]byte, at keepe
 	if err := json.Unmarshal(orders[0].Keep, &spec); err != nil {
 		return spec, fmt.Errorf("what to keep: %w", err)
 	}
+	if l.Agent == "" { // one of the first, for which the user still waits
+		if err := pagePort(spec.Options.Views); err != nil {
+			return spec, err
+		}
+	}
 	// Files may take long. The launcher waits, and without it the connection ends.
 	stock := newSupplies(folder, "", func(digest string, w io.Writer) error { return c.Fetch(context.Background(), digest, w) })
 	if spec.offers, err = stock.all(spec.Task); err != nil {

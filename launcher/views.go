@@ -22,6 +22,10 @@ type Views struct {
 
 	// Environ has the variables of Options.Environ that views read. Run fills it.
 	Environ []string
+
+	Listen    string // address of the live page; "" for none
+	TokenFile string // has what the page asks for
+	Token     string // Run reads it from TokenFile
 }
 
 // viewKind is a row of the table of views.
@@ -46,6 +50,7 @@ func viewKinds() []viewKind {
 		tensorboardView(false), tensorboardView(true),
 		mlflowView(),
 		otelView(),
+		pageView(),
 	}
 }
 

@@ -18,6 +18,7 @@ var layout = rules{
 	"collective":           {"topology", "kernels", "collective/transport"},
 	"internal/rendezvous":  {},
 	"internal/gate":        {},
+	"internal/browser":     {},
 	"internal/late":        {},
 	"internal/logs":        {},
 	"internal/awake":       {},
@@ -90,10 +91,11 @@ var layout = rules{
 	"launcher/process":    {"launcher/cgroup", "launcher/job", "launcher/words"},
 	"launcher/journal":    {"internal/control", "internal/logs", "launcher/job", "launcher/words"},
 	"launcher/view":       {"internal/control", "internal/plot", "launcher/job", "launcher/journal", "launcher/words"},
+	"launcher/view/page":  {"internal/control", "internal/gate", "launcher/job", "launcher/journal", "launcher/view"},
 	"launcher/job":        {"internal/rendezvous", "internal/control", "launcher/words"},
 	"launcher/joblist":    {"launcher/private"},
 	"launcher/cluster":    {"internal/address", "internal/checksum", "launcher/hosts", "internal/rendezvous", "internal/control", "internal/pinned", "internal/gate", "launcher/joblist", "launcher/membership", "launcher/private", "launcher/queue", "launcher/words"},
-	"launcher":            {"internal/awake", "internal/address", "internal/logs", "internal/ports", "internal/checksum", "internal/location", "internal/rendezvous", "internal/control", "internal/pinned", "internal/replica", "kernels", "topology", "launcher/cgroup", "launcher/hosts", "internal/s3", "launcher/job", "launcher/journal", "launcher/process", "launcher/joblist", "launcher/machine", "launcher/membership", "launcher/private", "launcher/steer", "launcher/view", "launcher/view/mlflow", "launcher/view/otel", "launcher/view/tensorboard", "launcher/words"},
+	"launcher":            {"internal/awake", "internal/address", "internal/logs", "internal/ports", "internal/checksum", "internal/location", "internal/rendezvous", "internal/control", "internal/pinned", "internal/replica", "kernels", "topology", "launcher/cgroup", "launcher/hosts", "internal/s3", "launcher/job", "launcher/journal", "launcher/process", "launcher/joblist", "launcher/machine", "launcher/membership", "launcher/private", "launcher/steer", "launcher/view", "launcher/view/mlflow", "launcher/view/otel", "launcher/view/tensorboard", "launcher/words", "launcher/view/page", "internal/text/bom"},
 	// Views that other programs read.
 	"launcher/view/scalars":     {"internal/control", "launcher/job", "launcher/journal"},
 	"launcher/view/tensorboard": {"internal/control", "internal/location", "internal/s3", "launcher/job", "launcher/journal", "launcher/view", "launcher/view/scalars", "launcher/words"},
@@ -112,7 +114,7 @@ var layout = rules{
 }
 
 // forTests are folders that tests of any folder may import, and nothing else.
-var forTests = []string{"collective/transport/transporttest", "internal/late", "internal/s3/s3test", "internal/stranger", "worker/op/optest"}
+var forTests = []string{"collective/transport/transporttest", "internal/browser", "internal/late", "internal/s3/s3test", "internal/stranger", "worker/op/optest"}
 
 // outside says who may import modules that would otherwise spread.
 var outside = rules{

@@ -110,6 +110,7 @@ func TestScript(t *testing.T) {
 			"registry":  ociRegistry,
 			"unpacked":  unpacked,
 			"post":      post,
+			"shows":     shows,
 		},
 		Condition: func(name string) (bool, error) {
 			switch name {

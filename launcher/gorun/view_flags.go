@@ -14,6 +14,8 @@ func viewFlags(all *pflag.FlagSet, v *launcher.Views) {
 	f.StringVar(&v.TensorBoard, "tensorboard", "", "write the run for TensorBoard below `DIR`, or s3://BUCKET/PREFIX")
 	f.IntVar(&v.Histograms, "histograms", 0, "with histograms of the parameters every `STEPS`")
 	f.BoolVar(&v.NoMLflow, "no-mlflow", false, "don't log the run to the server that MLFLOW_TRACKING_URI names")
+	f.StringVar(&v.Listen, "listen", "", "serve a live page and /metrics at `[IP]:PORT`")
+	f.StringVar(&v.TokenFile, "token-file", "", "the page asks for the token in `FILE`, and serves other hosts too")
 
 	f.VisitAll(func(flag *pflag.Flag) { flag.Hidden = true })
 	all.AddFlagSet(f)

@@ -192,7 +192,19 @@ func parts(m *Metrics) [7]*float64 {
 	return [...]*float64{&m.ComputeMS, &m.CommMS, &m.WaitMS, &m.InputMS, &m.OptimizerMS, &m.SaveMS, &m.OtherMS}
 }
 
-var partNames = [...]string{"compute", "comm", "wait", "input", "optimizer", "save", "other"}
+// PartNames says where a step's time goes, in the order of Parts.
+var PartNames = [...]string{"compute", "comm", "wait", "input", "optimizer", "save", "other"}
+
+// Parts is the milliseconds that the step has spent on each of PartNames.
+func (m *Metrics) Parts() (ms [len(PartNames)]float64) {
+	for i, part := range parts(m) {
+		ms[i] = *part
+	}
+	return ms
+}
+
+// Planned is how many steps and epochs the whole run has; 0 for what is unknown.
+func (m *Metrics) Planned() (steps, epochs int) { return m.last.Steps, m.last.Epochs }
 
 // times are the same of one rank.
 func times(r *control.Report) [7]float64 {

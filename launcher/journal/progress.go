@@ -26,7 +26,7 @@ type Progress struct {
 	from       float64 // time at which counting began
 	counting   bool
 	samples    int // since from
-	times      [len(partNames)]float64
+	times      [len(PartNames)]float64
 	lastT      float64
 
 	losses, weight float64         // of the epoch so far
@@ -46,7 +46,7 @@ func NewProgress(now time.Time) *Progress { return &Progress{said: now, none: tr
 func (p *Progress) Add(m Metrics, now time.Time, plain bool) (keep string) {
 	p.average(m)
 	if m.Epoch != p.epoch || m.Generation != p.generation {
-		p.samples, p.times = 0, [len(partNames)]float64{}
+		p.samples, p.times = 0, [len(PartNames)]float64{}
 		// Steps follow each other without a pause except at the start of a generation, where
 		// the first step only starts the clock.
 		p.counting = m.Generation == p.generation
@@ -142,7 +142,7 @@ func (p *Progress) shares(b *strings.Builder) {
 	sep := " · "
 	for i, t := range p.times {
 		if share := 100 * t / all; share >= 0.5 {
-			fmt.Fprintf(b, "%s%s %.0f %%", sep, partNames[i], share)
+			fmt.Fprintf(b, "%s%s %.0f %%", sep, PartNames[i], share)
 			sep = " "
 		}
 	}

@@ -1,0 +1,58 @@
+package page
+
+import (
+	"math"
+	"math/rand/v2"
+	"slices"
+	"testing"
+)
+
+// Each point is what a dumb look at all values of its steps gives, and patches rebuild the curve.
+func TestCurve(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	var (
+		c      curve
+		cursor seen
+		shown  []point
+	)
+	values := []float64{0} // by step
+	for range 30_000 {
+		if random.IntN(3000) == 0 {
+			values = values[:1+random.IntN(len(values))]
+			c.rollBack(len(values))
+		}
+		values = append(values, random.NormFloat64())
+		c.add(len(values)-1, 0, values[len(values)-1])
+		if random.IntN(50) > 0 {
+			continue
+		}
+		p, _ := c.since(&cursor)
+		if shown = append(shown[:p.From], p.Points...); !slices.Equal(shown, c.points) || len(shown) > mostPoints {
+			t.Fatalf("after step %d the page has %d points that differ from the curve's %d", len(values)-1, len(shown), len(c.points))
+		}
+		if _, changed := c.since(&cursor); changed {
+			t.Fatal("a curve is sent again without a change")
+		}
+	}
+	before := 0
+	for _, p := range c.points {
+		some, sum := values[p.first:p.last+1], 0.0
+		for _, v := range some {
+			sum += v
+		}
+		if p.first <= before || p.count == len(some) && (p.low != slices.Min(some) || p.high != slices.Max(some) || math.Abs(p.mean-sum/float64(len(some))) > 1e-9) {
+			t.Fatalf("after step %d comes %+v, for values %v", before, p, some)
+		}
+		before = p.last
+	}
+}
+
+func TestHugeValuesStayFinite(t *testing.T) {
+	var c curve
+	for step := range 10 * mostPoints {
+		c.add(step, 0, math.MaxFloat64*float64(1-step%3))
+	}
+	if slices.ContainsFunc(c.points, func(p point) bool { return math.IsInf(p.mean, 0) || math.IsNaN(p.mean) }) {
+		t.Errorf("points %v", c.points)
+	}
+}

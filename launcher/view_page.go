@@ -1,0 +1,111 @@
+package launcher
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/gorun-ml/gorun/internal/text/bom"
+	"github.com/gorun-ml/gorun/launcher/job"
+	"github.com/gorun-ml/gorun/launcher/view"
+	"github.com/gorun-ml/gorun/launcher/view/page"
+	"github.com/gorun-ml/gorun/launcher/words"
+)
+
+// pageView is the live page. Every keeper serves it, so that it outlives any of them.
+func pageView() viewKind {
+	return viewKind{
+		name: "--listen", everywhere: true, check: (*launch).checkPage, open: openPage,
+		count: func(l *launch) int { return one(l.Views.Listen != "" || l.Views.TokenFile != "") },
+	}
+}
+
+// checkPage reads the token, completes the address, and refuses a port that is taken.
+func (l *launch) checkPage() (err error) {
+	v := &l.Views
+	if v.Listen == "" {
+		return refuse("--token-file is for the live page: add --listen :9400")
+	}
+	if v.TokenFile != "" {
+		if v.Token, err = readToken(v.TokenFile); err != nil {
+			return refuse("--token-file %s: %v", v.TokenFile, words.Reason(err))
+		}
+	}
+	address, err := page.Address(v.Listen, v.Token != "")
+	switch {
+	case err != nil:
+	case !l.Detach:
+		err = page.Free(address)
+	case strings.HasSuffix(address, ":0"):
+		err = errors.New("the keepers of a detached job need a port that you know, such as :9400")
+	}
+	if err != nil {
+		return refuse("--listen %s: %v", words.Line(v.Listen), err)
+	}
+	v.Listen = address
+	return nil
+}
+
+// Bounds on the length of a token. Nothing limits how often it can be guessed.
+const shortestToken, longestToken = 16, 1024
+
+func readToken(path string) (string, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = f.Close() }() // only read from
+	text, err := io.ReadAll(io.LimitReader(f, 4*longestToken))
+	if err != nil {
+		return "", err
+	}
+	token := strings.TrimSpace(string(bom.Decode(text)))
+	if len(token) < shortestToken || len(token) > longestToken || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
+		return "", fmt.Errorf("want one word of %d to %d ASCII characters, as openssl rand -hex 16 writes it", shortestToken, longestToken)
+	}
+	return token, nil
+}
+
+// pagePort says why a keeper can't have the page's port. It tries for a while, because other keepers of its host try too.
+func pagePort(v Views) (err error) {
+	if v.Listen == "" {
+		return nil
+	}
+	again := time.NewTicker(50 * time.Millisecond)
+	defer again.Stop()
+	for range 40 {
+		if err = page.Free(v.Listen); err == nil {
+			return nil
+		}
+		<-again.C
+	}
+	return refuse("--listen %s: %v", v.Listen, err)
+}
+
+func openPage(_ context.Context, at viewing, run view.Run) (view.View, error) {
+	return page.Open(page.Config{
+		Address: at.Views.Listen, Token: at.Views.Token, Log: at.desk.server.Steering().Log,
+		Ranks: func() []job.RankState { return at.engine.ps().([]job.RankState) },
+		Listening: func(url string, err error) {
+			if err != nil {
+				at.out.Warn(fmt.Sprintf("--listen: %v; the job goes on, and its page comes when the port is free", err))
+				return
+			}
+			at.out.Note("live page at " + url)
+		},
+	}, run), nil
+}
+
+// tellPages says where the keepers of a detached job serve its page.
+func (l *launch) tellPages() {
+	if l.Views.Listen == "" {
+		return
+	}
+	hosts := l.keeperHosts()
+	hosts = hosts[:min(len(hosts), firstKeepers)]
+	l.out.Note("live page at " + page.URL(l.Views.Listen, hosts[0]) + ", on each host that keeps the job: " + strings.Join(hosts, ", "))
+}

@@ -20,10 +20,10 @@ type process struct {
 // at is a time of the records on the common clock.
 func (p *process) at(seconds float64) int64 { return p.began + micros(seconds) }
 
-// until is how long an operation that never ended is drawn: until the next generation, or the record.
+// until is how long an operation that never ended is drawn: until the next on its lane, the next generation, or the record.
 func (p *process) until(o control.FlightOperation) float64 {
 	for _, later := range p.operations {
-		if later.Generation > o.Generation {
+		if later.Generation > o.Generation || later.Generation == o.Generation && later.Group == o.Group && later.Lane == o.Lane && later.Seq > o.Seq {
 			return later.Begun
 		}
 	}

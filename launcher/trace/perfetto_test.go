@@ -32,14 +32,18 @@ func TestPerfettoReadsIt(t *testing.T) {
 	}
 	routes := http.NewServeMux()
 	routes.Handle("/", http.FileServer(http.Dir(*perfetto)))
-	routes.HandleFunc("/trace.json", func(w http.ResponseWriter, _ *http.Request) { w.Write(text) })
-	server := httptest.NewServer(routes)
+	// VizTracer's copy opens /localtrace of a server that answers /vizviewer_info.
+	for path, answer := range map[string][]byte{"/localtrace": text, "/vizviewer_info": []byte("{}"), "/file_info": []byte("{}")} {
+		routes.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) { w.Write(answer) })
+	}
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Security-Policy", "connect-src 'self' blob: data:") // else it looks for helpers on other ports
+		routes.ServeHTTP(w, r)
+	}))
 	defer server.Close()
 	b := browser.Open(t, server.URL+"/?testing=1")
 	b.Resize(1400, 900)
-	b.Until(`window.app`)
-	b.Do(`fetch('trace.json').then((r) => r.blob()).then((text) => { app.openTraceFromFile(new File([text], 'trace.json')) })`)
-	b.Until(`app.trace`)
+	b.Until(`window.app?.trace && !app.isLoadingTrace`)
 	count := func(from string) int {
 		n, _ := b.Do(fmt.Sprintf(`app.trace.engine.query(%q).then((r) => r.firstRow({ n: 0 }).n)`, "select count(*) as n from "+from)).(float64)
 		return int(n)

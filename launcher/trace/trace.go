@@ -139,6 +139,7 @@ func (d *drawing) rank(id int, p *process) {
 			d.slice(steps, "part", s.Part, p.at(s.Begun), p.at(s.Ended), nil)
 		}
 	}
+	free := map[track]int64{}
 	for _, o := range p.operations {
 		lane := track{id, fmt.Sprintf("lane %d", o.Lane)}
 		if o.Group != 0 {
@@ -150,7 +151,10 @@ func (d *drawing) rank(id int, p *process) {
 		if ended == nil {
 			name, ended = name+" (unfinished)", new(p.until(o))
 		}
-		d.slice(lane, "operation", name, p.at(o.Begun), p.at(*ended), args)
+		// Operations of one microsecond are drawn one after the other, or viewers would nest them.
+		from := max(p.at(o.Begun), free[lane])
+		free[lane] = max(p.at(*ended), from+1)
+		d.slice(lane, "operation", name, from, free[lane], args)
 	}
 }
 

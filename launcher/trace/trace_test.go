@@ -123,7 +123,7 @@ func TestStoryIsClipped(t *testing.T) {
 
 func TestRecordsOfOneProcessAreJoined(t *testing.T) {
 	first, second := flown(0, "a", 0, 1, 10), flown(0, "a", 0, 5, 20)
-	first.Operations[9].Ended = nil
+	first.Operations[8].Ended, first.Operations[9].Ended = nil, nil
 	second.Head.Generation, second.Operations = 2, second.Operations[6:]
 	for i := range second.Operations {
 		second.Operations[i].Generation = 2
@@ -132,8 +132,21 @@ func TestRecordsOfOneProcessAreJoined(t *testing.T) {
 	if len(named["step 10"]) != 1 || len(named["compute"]) != 20 || len(named["process_name"]) != 2 {
 		t.Errorf("%d of step 10, %d of compute, %d processes: want 1, 20, and 2 with the job", len(named["step 10"]), len(named["compute"]), len(named["process_name"]))
 	}
-	if open := named[`all-reduce <w"> (unfinished)`]; len(open) != 1 || open[0].length() != 1e6 {
-		t.Errorf("unfinished: %+v, want one until the next generation", open)
+	if open := named[`all-reduce <w"> (unfinished)`]; len(open) != 2 || open[0].length() != 1e6 || open[1].length() != 1e6 {
+		t.Errorf("unfinished: %+v, want one until the next on its lane, and one until the next generation", open)
+	}
+}
+
+func TestShortOperationsDontNest(t *testing.T) {
+	f := flown(0, "a", 0, 1, 3)
+	for i := range f.Operations {
+		f.Operations[i].Begun, f.Operations[i].Ended = 1, new(1.0)
+	}
+	named, _ := draw(t, Job{Flights: []control.Flight{f}})
+	for i, e := range named[`all-reduce <w">`] {
+		if e.At != int64(i) || e.length() != 1 {
+			t.Errorf("operation %d at %d µs for %d", i, e.At, e.length())
+		}
 	}
 }
 

@@ -13,13 +13,12 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/launcher/journal"
 	"github.com/gorun-ml/gorun/launcher/view"
-	"github.com/gorun-ml/gorun/launcher/view/scalars"
 )
 
 // totals are what the instruments observe when metrics are sent, so that a step costs a few additions.
 type totals struct {
 	steps, samples, lost int
-	ms                   [len(scalars.Parts)]float64
+	ms                   [len(journal.PartNames)]float64
 	last                 journal.Metrics
 	values               *control.Values
 	ranks                int
@@ -30,7 +29,7 @@ func (t *totals) add(b view.Batch) {
 	for i := range b.Steps {
 		m := &b.Steps[i]
 		t.steps, t.samples, t.last, t.values = t.steps+1, t.samples+m.Samples, *m, control.Merged(t.values, m.Values)
-		for part, ms := range scalars.Bill(m) {
+		for part, ms := range m.Parts() {
 			t.ms[part] += ms
 		}
 		t.enter(m.Generation, m.Size)
@@ -77,7 +76,7 @@ func (t *totals) instruments(meter metric.Meter) (err error) {
 	counter("gorun_samples_total", "Samples of those steps.", number(&t.samples))
 	counter("gorun_ranks_lost_total", "Ranks that were lost.", number(&t.lost))
 	counter("gorun_step_seconds_total", "Where the time of steps went, as the mean over the ranks.", func(o metric.Float64Observer) {
-		for i, part := range scalars.Parts {
+		for i, part := range journal.PartNames {
 			o.Observe(t.ms[i]/1e3, metric.WithAttributes(attribute.String("part", part)))
 		}
 	})

@@ -18,14 +18,6 @@ type Point struct {
 	Value float64
 }
 
-// Parts names where a step's time goes, in the order of Bill.
-var Parts = [...]string{"compute", "comm", "wait", "input", "optimizer", "save", "other"}
-
-// Bill is the milliseconds that a step has spent on each of Parts.
-func Bill(m *journal.Metrics) [len(Parts)]float64 {
-	return [...]float64{m.ComputeMS, m.CommMS, m.WaitMS, m.InputMS, m.OptimizerMS, m.SaveMS, m.OtherMS}
-}
-
 // windowSeconds is over how long times are averaged. Those of single short steps are noise, and would
 // take five times the room of the loss.
 const windowSeconds = 1
@@ -37,7 +29,7 @@ type Curves struct {
 
 	// These are sums over the window.
 	steps, samples, skipped int
-	bill                    [len(Parts)]float64
+	bill                    [len(journal.PartNames)]float64
 }
 
 // Step appends the points of a step. Loss, norm and the program's values have one at each step where they
@@ -65,7 +57,7 @@ func (c *Curves) Step(points []Point, m *journal.Metrics) []Point {
 	if m.Skipped {
 		c.skipped++
 	}
-	for i, ms := range Bill(m) {
+	for i, ms := range m.Parts() {
 		c.bill[i] += ms
 	}
 	if m.T-c.closed >= windowSeconds {
@@ -81,7 +73,7 @@ func (c *Curves) Flush(points []Point) []Point {
 	}
 	total := 0.0
 	for i, ms := range c.bill {
-		points, total = c.add(points, "gorun.step_ms/"+Parts[i], ms/float64(c.steps)), total+ms
+		points, total = c.add(points, "gorun.step_ms/"+journal.PartNames[i], ms/float64(c.steps)), total+ms
 	}
 	if c.samples > 0 && total > 0 {
 		points = c.add(points, "gorun/samples_per_second", float64(c.samples)/total*1e3)

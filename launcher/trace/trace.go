@@ -125,7 +125,7 @@ func (d *drawing) slice(t track, category, name string, from, to int64, args map
 
 // rank draws a process.
 func (d *drawing) rank(id int, p *process) {
-	d.name(id, fmt.Sprintf("rank %d · %s · pid %d", p.head.Rank, p.head.Host, p.head.PID))
+	d.name(id, fmt.Sprintf("rank %d (host %s, pid %d)", p.head.Rank, p.head.Host, p.head.PID))
 	d.summary.Ranks = append(d.summary.Ranks, p.head.Rank)
 	steps := track{id, "steps"}
 	for _, s := range p.spans { // steps first: a part may be as long as its step

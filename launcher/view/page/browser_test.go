@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -40,6 +41,8 @@ func TestInABrowser(t *testing.T) {
 	}
 	b.Until(`/step 3.001.*loss not finite/.test($('tiles').innerText.replaceAll('\n', ' ')) && $('bill').innerText.includes('compute\t1.24\t63 %')`)
 	b.Until(`$('loss').querySelector('.mean')?.getAttribute('d').split('L').length === 375`)
+	s.out.Add(control.FromStdout, 0, []byte(strings.Repeat("more\n", 100)+"last\n"))
+	b.Until(`$('logs').lastChild.textContent === 'last' && $('logs').getBoundingClientRect().bottom < $('logs').parentNode.getBoundingClientRect().bottom + 1`)
 	b.Do(`$('axis').querySelector('[value=time]').click(), $('log').click()`)
 	b.Until(`$('loss').textContent.includes('4 s')`)
 

@@ -63,7 +63,7 @@ func (p *Page) samples() (all []prometheus.Metric) {
 	}
 	add("ranks", "Ranks of the newest generation.", float64(s.size))
 	add("generation", "Number of the newest generation.", float64(s.generation))
-	add("ranks_lost_total", "Ranks that were lost while their host was not.", float64(s.counts[control.EventRankLost]+s.counts[control.EventStalled]))
+	add("ranks_lost_total", "Ranks that were lost, as gorun events tells them.", float64(s.counts[control.EventRankLost]))
 	add("hosts_lost_total", "Hosts that were lost.", float64(s.counts[control.EventHostLost]))
 	add("checkpoints_total", "Checkpoints that were saved.", float64(s.counts[control.EventSaved]))
 	return all

@@ -36,13 +36,10 @@ function fill(parent, children) {
 	while (parent.childNodes.length > children.length) parent.lastChild.remove()
 }
 
-// extend adds to a list, and follows its end unless the reader has scrolled away from there.
+// extend adds to a list, and forgets its oldest entries.
 function extend(list, children) {
-	if (children.length === 0) return
-	const box = list.closest('.scroll'), follows = box.scrollTop + box.clientHeight > box.scrollHeight - 8
 	list.append(...children)
 	while (list.childElementCount > KEPT) list.firstChild.remove()
-	if (follows) box.scrollTop = box.scrollHeight
 }
 
 function say(text, tone) {
@@ -127,7 +124,7 @@ function showBill({ lately, whole }) {
 function showRanks({ ranks }) {
 	const few = ranks.length <= 12
 	const chip = (r) => {
-		const waited = r.waited >= 0.05 ? ` · others wait for it ${percent(r.waited)} of the time` : ''
+		const waited = r.waited >= 0.1 ? ` · others wait for it ${percent(r.waited)} of the time` : ''
 		const e = element('span', `rank ${r.state}`, few ? `rank ${r.rank} ${r.state}` : r.rank, element('small', '', `step ${grouped(r.step)}${waited}`))
 		e.title = `rank ${r.rank} ${r.state} · pid ${r.pid} · generation ${r.generation}${waited}`
 		return e
@@ -148,14 +145,14 @@ function showStory(u) {
 	extend($('logs'), (u.lines ?? []).map((l) => element('div', l.origin === 2 ? 'gorun' : '', l.text.replace(ESCAPES, '') || ' ')))
 }
 
-function showVerdict({ end, age }) {
+function showVerdict({ end }) {
 	ended = Boolean(end)
 	$('verdict').hidden = !end
 	if (!end) return
 	const values = Object.entries(end.values ?? {}).map(([name, value]) => `${name} ${number(value)}`)
 	const how = end.ok ? 'Finished' : `${end.stopped ? 'Stopped' : 'Failed'} with status ${end.status}`
 	$('verdict').className = `banner ${end.ok ? 'good' : end.stopped ? 'warn' : 'bad'}`
-	$('verdict').replaceChildren(element('b', '', `${how} after ${lasted(age)}. `), element('span', '', [end.line, ...values].filter(Boolean).join(' · ')))
+	$('verdict').replaceChildren(element('b', '', `${how}. `), element('span', '', [end.line, ...values].filter(Boolean).join(' · ')))
 }
 
 function show(u) {

@@ -354,11 +354,11 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 	<-relayed
 	endScouting()
 	<-scouted
-	others.close()               // before this host's agent ends all that is left, what reaches them too
+	others.close() // before this host's agent ends all that is left, what reaches them too
 	ending, ended := untilSignal(signals)
 	context.AfterFunc(ending, e.views.Hurry)
 	l.endViews(e, v, time.Now()) // and the commands of views
-	_ = ended() // the job has its status already
+	_ = ended()                  // the job has its status already
 	if left := agent.Close(job.DrainWithin); left > 0 {
 		l.out.Warn(fmt.Sprintf("processes that can't be killed, waiting in the kernel: %d", left))
 	}

@@ -91,7 +91,9 @@ def taken_over(*flags: str, shown: Callable[[], Any]) -> list[tuple[int, float]]
     with ExitStack() as agents:
         join: list[str] = []
         for i in (1, 2, 3):
-            agent = agents.enter_context(started(f"h{i}.log", GORUN, "agent", "--name", f"h{i}", "--bind", f"127.0.0.{i}", "--port", "0", "--slots", "1", *join))
+            agent = agents.enter_context(
+                started(f"h{i}.log", GORUN, "agent", "--name", f"h{i}", "--bind", f"127.0.0.{i}", "--port", "0", "--slots", "1", *join)
+            )
             agents.callback(agent.wait, PATIENCE)
             agents.callback(agent.terminate)
             join = join or ["--join", until("an agent", lambda: re.findall(r'"addr":"([^"]+)"', gorun("hosts", "--json", status=None))[0])]
@@ -119,7 +121,21 @@ def end_keepers() -> None:
 def tensorboard() -> None:
     gorun("-np", "2", "--tensorboard", "logs/table", "--histograms", "10", "--metrics", "table.jsonl", *TABLE)
     faulty = ["../train", "--epochs", "2", "--victim", "1", "--at", "25", "--fault", "nan-once", "--save", "<b>*x*"]
-    gorun("-np", "2", "--tensorboard", "logs/restored", "--metrics", "restored.jsonl", "--checkpoint", "ck", "--checkpoint-every", "10", "--on-nan", "restore", *faulty)
+    gorun(
+        "-np",
+        "2",
+        "--tensorboard",
+        "logs/restored",
+        "--metrics",
+        "restored.jsonl",
+        "--checkpoint",
+        "ck",
+        "--checkpoint-every",
+        "10",
+        "--on-nan",
+        "restore",
+        *faulty,
+    )
     expect("steps were done twice", len(Path("restored.jsonl").read_text().splitlines()) > 40, True)
     kept = taken_over("--tensorboard", f"{Path.cwd()}/logs/kept", shown=lambda: b"loss" in next(Path("logs/kept").glob("*/*")).read_bytes())
     expect("two keepers have written", len(list(Path("logs/kept").glob("*/*"))) >= 2 and len(kept) == 200, True)

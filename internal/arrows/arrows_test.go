@@ -99,7 +99,7 @@ var layout = rules{
 	// Views that other programs read.
 	"launcher/view/scalars":     {"internal/control", "launcher/job", "launcher/journal"},
 	"launcher/view/tensorboard": {"internal/control", "internal/location", "internal/s3", "launcher/job", "launcher/journal", "launcher/view", "launcher/view/scalars", "launcher/words"},
-	"launcher/view/mlflow":      {"internal/checksum", "internal/control", "launcher/job", "launcher/view", "launcher/view/scalars"},
+	"launcher/view/mlflow":      {"internal/checksum", "internal/control", "launcher/job", "launcher/view", "launcher/view/scalars", "launcher/words"},
 	"launcher/view/otel":        {"internal/control", "launcher/job", "launcher/journal", "launcher/view", "launcher/view/scalars"},
 	// What all transports are tested with.
 	"collective/transport/transporttest": {"collective/transport", "internal/late"},

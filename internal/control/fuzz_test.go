@@ -22,7 +22,7 @@ func FuzzHub(f *testing.F) {
 		f.Add(subject, []byte(`{"from":"a","body":null}`))
 		f.Add(subject, []byte(strings.Repeat("[", 20000)))
 	}
-	row := appendReport(appendReport(nil, &Report{Member: "m", Step: 1, Loss: 0.5}), &Report{Member: "m", Step: -2, Skipped: true, Values: &Values{"a": 1}})
+	row := appendReport(appendReport(nil, &Report{Member: "m", Step: 1, Loss: 0.5}), &Report{Member: "m", Step: -2, Skipped: true, Values: &Values{"a": 1}, Histograms: &Histograms{{Name: "w", Max: 1}}})
 	f.Add(subjectReport, row)
 	f.Add(subjectReport, row[:len(row)-1])
 	f.Fuzz(func(t *testing.T, subject string, data []byte) {

@@ -14,6 +14,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/checksum"
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/launcher/view"
+	"github.com/gorun-ml/gorun/launcher/words"
 )
 
 const (
@@ -65,7 +66,10 @@ func (l *logger) put(ctx context.Context, to, path string) error {
 	if info.Size() >= largeFile {
 		l.Note(fmt.Sprintf("uploading %s to MLflow, %d MB", info.Name(), info.Size()/1e6))
 	}
-	view.Extend(ctx, timeFor(info.Size()))
+	within := timeFor(info.Size())
+	view.Extend(ctx, within+view.EndWithin) // the run's status is set also after an upload that hangs
+	ctx, cancel := context.WithTimeoutCause(ctx, within, fmt.Errorf("%s took more than %s", info.Name(), words.Lasted(within)))
+	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPut, to, f)
 	if err != nil {
 		return err

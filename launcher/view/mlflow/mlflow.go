@@ -23,8 +23,8 @@ const (
 
 const (
 	// After a round of requests the server rests for as long as that took, within these bounds.
-	leastRest = time.Second
-	mostRest  = 4 * time.Second
+	leastRest = 5 * time.Second
+	mostRest  = 10 * time.Second
 	// Holds is how long points wait for the next round at most.
 	Holds = mostRest + 2*time.Second
 )
@@ -161,7 +161,7 @@ func (l *logger) end(ctx context.Context, v *job.Verdict) error {
 		return err
 	}
 	if v.Bundle != nil && !l.uploaded {
-		if err := l.upload(ctx, v.Bundle); err != nil {
+		if err := l.upload(ctx, v.Bundle); err != nil && ctx.Err() == nil { // else the next request tells
 			l.Warn(fmt.Sprintf("the bundle %s is not uploaded: %v", v.Bundle.Path, err))
 		}
 		l.uploaded = true

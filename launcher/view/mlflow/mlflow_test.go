@@ -307,6 +307,20 @@ func TestABundleOutOfReachCostsOneLine(t *testing.T) {
 	}
 }
 
+func TestAnUploadThatIsCutOffCostsNoLineOfItsOwn(t *testing.T) {
+	s := newTracker(t)
+	ctx, giveUp := context.WithCancel(t.Context())
+	s.disturb(func(route string) int {
+		if strings.HasPrefix(route, "-artifacts") {
+			giveUp()
+		}
+		return 0
+	})
+	if err := s.open(run).Show(ctx, view.Batch{End: &job.Verdict{OK: true, Bundle: bundle(t)}}); err == nil || len(s.warnings) > 0 {
+		t.Errorf("the error is %v, with the warnings %q", err, s.warnings)
+	}
+}
+
 func TestCredentialsGoToTheServerAndIntoNoLine(t *testing.T) {
 	s := newTracker(t)
 	s.disturb(func(string) int { return 401 })

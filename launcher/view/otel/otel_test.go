@@ -174,8 +174,10 @@ var (
 	first = view.Batch{
 		Steps: []journal.Metrics{{T: 102, Generation: 1, Size: 3, Step: 1, Loss: new(2.0), Samples: 8, ComputeMS: 500, Values: &control.Values{"a": 1}}},
 		Events: []control.Event{
-			{T: 101, Event: control.EventGeneration, Generation: 1, Size: 3}, {T: 104, Event: control.EventSaved, Seconds: 2},
-			{T: 105, Event: control.EventRankLost, Detail: "\xff"}, {T: 106, Event: control.EventGeneration, Generation: 2, Size: 2},
+			{T: 101, Event: control.EventGeneration, Generation: 1, Size: 3},
+			{T: 104, Event: control.EventSaved, Seconds: 2},
+			{T: 105, Event: control.EventRankLost, Detail: "\xff"},
+			{T: 106, Event: control.EventGeneration, Generation: 2, Size: 2},
 		},
 	}
 	last = view.Batch{

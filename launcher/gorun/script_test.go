@@ -105,6 +105,7 @@ func TestScript(t *testing.T) {
 			"heard":     heard,
 			"confine":   confine,
 			"bundled":   bundled,
+			"charted":   charted,
 			"matrix":    matrix,
 			"infer":     infer,
 			"registry":  ociRegistry,

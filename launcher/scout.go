@@ -20,7 +20,7 @@ const (
 	scoutWithin = 15 * time.Second       // for one to be looked up, or for its agent to be ready
 	scoutPause  = 2 * time.Second        // after a host could not be used; it doubles each time
 	scoutMost   = time.Minute
-	scoutNext   = time.Second            // for a host to be ready, until the next is tried beside it
+	scoutNext   = time.Second     // for a host to be ready, until the next is tried beside it
 	helloWithin = 5 * time.Second // for an agent that is ready to be part of the job
 )
 

@@ -36,7 +36,13 @@ type Metrics struct {
 	// Histograms of the parameters are for views: they are in no line.
 	Histograms *control.Histograms `json:"-"`
 
-	last control.Report // for progress
+	last position // for progress
+}
+
+// position is where a step stands in its run. It is less than a report, because each view gets a copy of every step.
+type position struct {
+	Step, Steps, Epoch, Epochs, StepOfEpoch, StepsPerEpoch int
+	NoLoss                                                 bool
 }
 
 // StepReports puts the reports of all ranks together, step by step.
@@ -112,7 +118,7 @@ func (l *StepReports) Add(r control.Report) []Metrics {
 	if len(t.members) == 1 || r.WaitMS < t.least {
 		t.slowest, t.least = r.Rank, r.WaitMS
 	}
-	t.m.last = r
+	t.m.last = position{r.Step, r.Steps, r.Epoch, r.Epochs, r.StepOfEpoch, r.StepsPerEpoch, r.NoLoss}
 	switch {
 	case len(t.members) >= r.Size && !l.awaits(t):
 		return l.closeUpTo(id)

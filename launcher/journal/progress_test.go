@@ -14,7 +14,7 @@ func trained(step int, t float64) Metrics {
 	return Metrics{
 		T: t, Generation: 1, Size: 4, Step: step, Epoch: (step-1)/100 + 1, Loss: &loss, Samples: 64,
 		ComputeMS: 71, CommMS: 12, WaitMS: 7, InputMS: 9.6, OptimizerMS: 0.4,
-		last: control.Report{Step: step, Steps: 300, Epoch: (step-1)/100 + 1, Epochs: 3, StepOfEpoch: (step-1)%100 + 1, StepsPerEpoch: 100},
+		last: position{Step: step, Steps: 300, Epoch: (step-1)/100 + 1, Epochs: 3, StepOfEpoch: (step-1)%100 + 1, StepsPerEpoch: 100},
 	}
 }
 
@@ -65,7 +65,7 @@ func TestShortEpochsShareLines(t *testing.T) {
 		now = now.Add(time.Millisecond)
 		m := trained(epoch, float64(epoch)/1000)
 		m.Epoch = epoch
-		m.last = control.Report{Step: epoch, Steps: epochs, Epoch: epoch, Epochs: epochs, StepOfEpoch: 1, StepsPerEpoch: 1}
+		m.last = position{Step: epoch, Steps: epochs, Epoch: epoch, Epochs: epochs, StepOfEpoch: 1, StepsPerEpoch: 1}
 		if line := p.Add(m, now, false); line != "" {
 			kept = append(kept, line)
 		}
@@ -80,7 +80,7 @@ func TestShortEpochsShareLines(t *testing.T) {
 
 func TestProgressWithoutEpochsOrLoss(t *testing.T) {
 	p := NewProgress(time.Unix(0, 0))
-	m := Metrics{T: 5, Generation: 1, Step: 7, Samples: 2, last: control.Report{Step: 7}}
+	m := Metrics{T: 5, Generation: 1, Step: 7, Samples: 2, last: position{Step: 7}}
 	p.Add(m, time.Unix(0, 0), false)
 	if got := p.Line(); got != "step 7 · loss not finite" {
 		t.Errorf("line %q", got)

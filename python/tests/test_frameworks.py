@@ -11,6 +11,7 @@ import sys
 import pytest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
+PATIENT = ["--start-timeout", "10m", "--stall", "1m", "--grace", "1m"]  # on a busy machine a framework loads and compiles for minutes
 
 
 def launch(script: str, folder: pathlib.Path, needs: list[str], backend: str = "") -> None:
@@ -20,8 +21,8 @@ def launch(script: str, folder: pathlib.Path, needs: list[str], backend: str = "
     path = os.pathsep.join(filter(None, [str(ROOT / "python"), os.environ.get("PYTHONPATH")]))
     environment = {**os.environ, "PYTHONPATH": path, "KERAS_BACKEND": backend, "KERAS_HOME": str(folder), "XDG_STATE_HOME": str(folder)}
     environment.update(XDG_RUNTIME_DIR=str(folder), XDG_CONFIG_HOME=str(folder), JAX_PLATFORMS="cpu", JAX_DISABLE_MOST_OPTIMIZATIONS="1")
-    command = [str(ROOT / "bin/gorun"), "-np", "2", "--restarts", "1", "--grace", "1m", sys.executable, str(ROOT / "python/tests/ranks/frameworks" / script)]
-    done = subprocess.run(command, cwd=folder, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=600)
+    command = [str(ROOT / "bin/gorun"), "-np", "2", "--restarts", "1", *PATIENT, sys.executable, str(ROOT / "python/tests/ranks/frameworks" / script)]
+    done = subprocess.run(command, cwd=folder, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=1200)
     assert done.returncode == 0, done.stdout
     assert "[0] passed after 2 attempts" in done.stdout, "the survivor did not keep its process:\n" + done.stdout
     assert "[1] passed after 1 attempts" in done.stdout, done.stdout

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ctypes
+import functools
 import importlib
 import math
 import sys
@@ -16,6 +17,9 @@ Array = Any
 # The element types that the library computes with, by its numbers.
 TYPES = {"float32": 1, "float64": 2, "float16": 3, "bfloat16": 4, "int8": 5, "int32": 6, "int64": 7, "uint8": 8}
 BYTES = TYPES["uint8"]
+
+# Before Python 3.11 each import_module runs a callback of a weak reference, which would swallow Ctrl-C.
+_imported = functools.cache(importlib.import_module)
 
 
 def is_tensor(x: object) -> bool:
@@ -48,7 +52,7 @@ def row_bytes(x: Array) -> int:
 def on_host(x: Array, copy: bool) -> Array:
     """Returns ``x`` contiguous in the host's memory. Without ``copy``, that may be its own memory."""
     if not is_tensor(x):
-        numpy = importlib.import_module("numpy")
+        numpy = _imported("numpy")
         x = numpy.asarray(x)
         if x.dtype.hasobject:
             raise TypeError("an array of Python objects can't be sent: use broadcast_object or allgather_object")
@@ -80,8 +84,8 @@ def beside(x: Array, other: Array) -> Array:
 def empty(tensor: bool, element: str, shape: Sequence[int]) -> Array:
     """Returns new memory on the host: a tensor of torch, or an array of numpy."""
     if not tensor:
-        return importlib.import_module("numpy").empty(shape, element)
-    torch = importlib.import_module("torch")
+        return _imported("numpy").empty(shape, element)
+    torch = _imported("torch")
     return torch.empty(shape, dtype=getattr(torch, element), device="cpu")
 
 

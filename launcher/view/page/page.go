@@ -1,6 +1,6 @@
 // Package page serves a live page of a run, and the run's numbers for Prometheus.
 //
-//	Show ──► state: thinned curves, totals, events ──► /live     what has changed, five times a second
+//	Show ──► state: thinned curves, totals, events ──► /live     what has changed, after each batch
 //	                                               └─► /metrics
 //
 // The state is bounded, however long a job runs. Ranks and logs are asked for only while somebody watches.
@@ -50,12 +50,13 @@ type Page struct {
 
 	mu    sync.Mutex
 	state state
+	shown chan struct{} // closed by the next batch
 }
 
 // Open begins to serve the page of a run.
 func Open(c Config, run view.Run) *Page {
 	p := &Page{
-		config: c, run: run, closing: make(chan struct{}), state: newState(run),
+		config: c, run: run, closing: make(chan struct{}), shown: make(chan struct{}), state: newState(run),
 		gate: gate.Gate{Strangers: mostStrangers, Members: mostWatchers},
 	}
 	p.listen()
@@ -66,6 +67,8 @@ func Open(c Config, run view.Run) *Page {
 func (p *Page) Show(_ context.Context, b view.Batch) error {
 	p.mu.Lock()
 	p.state.add(b)
+	close(p.shown)
+	p.shown = make(chan struct{})
 	p.mu.Unlock()
 	if p.server == nil && b.End == nil {
 		p.listen()

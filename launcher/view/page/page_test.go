@@ -309,7 +309,7 @@ func TestPrometheus(t *testing.T) {
 	}
 }
 
-// BenchmarkStep is what the page costs the launcher for each step.
+// BenchmarkStep is what the page costs the launcher for a batch of one step.
 func BenchmarkStep(b *testing.B) {
 	s := open(b, "127.0.0.1:0", "", 64)
 	steps := s.steps(1, 1, 1)

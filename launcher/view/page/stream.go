@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	updateEvery = 200 * time.Millisecond
-	mostLines   = 200  // of the logs in one update: the newest
-	lineBytes   = 2000 // of a line are shown
+	updateEvery = 400 * time.Millisecond // without a batch: ranks and logs change too
+	mostLines   = 200                    // of the logs in one update: the newest
+	lineBytes   = 2000                   // of a line are shown
 )
 
 // update is one server-sent event: how the job stands, and what is new of curves, events and logs.
@@ -74,6 +74,7 @@ type cursor struct {
 	events     int
 	generation uint64
 	line       uint64
+	outdated   <-chan struct{} // closed when there is more
 }
 
 // stream sends updates until the page is closed, at either end. A slow reader gets fewer, and holds up nobody.
@@ -103,8 +104,10 @@ func (p *Page) stream(w http.ResponseWriter, r *http.Request) {
 		if err != nil || out.Flush() != nil || last || u.End != nil {
 			return
 		}
+		tick.Reset(updateEvery)
 		select {
 		case <-tick.C:
+		case <-c.outdated:
 		case <-p.closing:
 			last = true
 		case <-r.Context().Done():
@@ -131,6 +134,7 @@ func (p *Page) update(ctx context.Context, c *cursor) update {
 	living := p.config.Ranks()
 	p.mu.Lock()
 	s := &p.state
+	c.outdated = p.shown
 	u := update{Step: s.last.Step, Epoch: s.last.Epoch, Loss: s.last.Loss, Skipped: s.last.Skipped, Generation: s.generation, Whole: s.whole, Dropped: s.dropped}
 	u.Steps, u.Epochs = s.last.Planned()
 	u.Stepped = max(0, s.last.T-s.started)

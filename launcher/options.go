@@ -183,6 +183,10 @@ func (o *Options) check() error {
 		return refuse("--on-nan and --gang: choose one: gorun sees no values of a program that does not call worker.Run")
 	case o.Guards.VerifyEvery < 0:
 		return refuse("--verify-every %d: want a number of steps, or 0 for never", o.Guards.VerifyEvery)
+	case o.Guards.StopAfter < 0:
+		return refuse("--stop-after %d: want a number of epochs, or 0 for never", o.Guards.StopAfter)
+	case o.Guards.StopAfter > 0 && o.Gang:
+		return refuse("--stop-after and --gang: choose one: gorun sees no epochs of a program that does not call worker.Run")
 	case o.Transport != "" && !slices.Contains(Transports(), o.Transport):
 		return refuse("--transport %s: want one of %s", o.Transport, strings.Join(Transports(), ", "))
 	case !isDevice(o.Device):
@@ -280,7 +284,25 @@ func (o *Options) resumeAfter(v job.Verdict) string {
 	if v.OK || v.Saved == "" || v.Unfit() {
 		return ""
 	}
+	if v.Cause.Kind == control.KindPaused {
+		return o.withoutPause().resume(v.Run)
+	}
 	return o.resume(v.Run)
+}
+
+// withoutPause is the options as if --stop-after had not been typed.
+func (o Options) withoutPause() *Options {
+	var flags []string
+	for i := 0; i < o.ProgramAt; i++ {
+		name, _, joined := strings.Cut(strings.ReplaceAll(o.Command[i], "_", "-"), "=")
+		if name != "--stop-after" && name != "-stop-after" {
+			flags = append(flags, o.Command[i])
+		} else if !joined {
+			i++
+		}
+	}
+	o.Command, o.ProgramAt = append(flags, o.Command[o.ProgramAt:]...), len(flags)
+	return &o
 }
 
 // resume is the command that goes on from the newest checkpoint of a run, "" for the latest.

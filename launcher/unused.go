@@ -12,6 +12,7 @@ func (o *Options) unused() string {
 		flag, task string
 	}{
 		{o.Checkpoint.Dir != "", "--checkpoint", "save"},
+		{o.Guards.StopAfter > 0, "--stop-after", "count"},
 		{o.Metrics != "", "--metrics", "measure"},
 		{o.Encrypt, "--encrypt", "encrypt"},
 	} {

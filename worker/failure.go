@@ -148,6 +148,8 @@ func mended(err error) bool {
 func classify(err error) (control.Kind, int) {
 	var nonFinite *NonFiniteError
 	switch {
+	case errors.As(err, new(paused)):
+		return control.KindPaused, control.StatusTemporary
 	case errors.Is(err, ErrStopped):
 		return control.KindStopped, control.StatusTemporary
 	case errors.As(err, new(inputError)), mended(err):

@@ -29,19 +29,23 @@ type Outcome struct {
 }
 
 // totals are what the ranks add up after a step.
-type totals [4]float64
+type totals [5]float64
 
 const (
 	totalLoss = iota
 	totalWeight
 	totalSamples
 	totalSnapshots
+	totalBeyond // ranks whose step was of an epoch beyond --stop-after
 )
 
-func (o Outcome) totals() totals {
+func (s *Session) totals(o Outcome) totals {
 	t := totals{totalLoss: o.Loss * o.Weight, totalWeight: o.Weight, totalSamples: float64(o.Samples)}
 	if o.Snapshot {
 		t[totalSnapshots] = 1
+	}
+	if s.beyond(o.Epoch) {
+		t[totalBeyond] = 1
 	}
 	return t
 }
@@ -74,14 +78,16 @@ func (s *Session) EndStep(o Outcome, meet func() error) error {
 	if err != nil {
 		if o.Snapshot {
 			o.Samples *= s.size
-			s.reportOutcome(o, o.totals())
+			s.reportOutcome(o, s.totals(o))
 		}
 		return s.fail(err)
 	}
 	s.saving.stale = int(sums[totalSnapshots]) < s.size
-	if all[wordStop] != 0 {
+	pauses := sums[totalBeyond] > 0 // only a step of the next epoch shows that one is over
+	switch {
+	case all[wordStop] != 0:
 		err = s.SaveHeld()
-	} else {
+	case !pauses:
 		err = s.checkpoint(Step{Epoch: s.st.after.epoch}, all)
 	}
 	b.charge(&b.save)
@@ -91,6 +97,8 @@ func (s *Session) EndStep(o Outcome, meet func() error) error {
 		return s.fail(err)
 	case all[wordStop] != 0:
 		return s.fail(ErrStopped)
+	case pauses:
+		return s.fail(s.pause())
 	case all[wordGeneration] > int64(s.gen.ID) && !s.saving.stale:
 		s.abreast = true
 		return s.fail(ErrResized)
@@ -103,7 +111,7 @@ func (s *Session) exchangeOutcome(o Outcome, meet func() error) (all word, sums 
 	if s.ctx.Err() != nil { // a rank alone has no peers to hear it from
 		return all, sums, context.Cause(s.ctx)
 	}
-	all, sums = s.word(), o.totals()
+	all, sums = s.word(), s.totals(o)
 	s.Waiting(true)
 	defer s.Waiting(false)
 	if err = meet(); err == nil {

@@ -149,6 +149,9 @@ func (p *process) fail(ctx context.Context, err error) (status int) {
 		Member: p.self.ID, Rank: int(p.rank.Load()), Generation: p.gen.Load(),
 		Kind: kind, Detail: detail, Step: int(p.at.Load()), Status: status, Blame: culprit(err),
 	}
+	if e, ok := errors.AsType[paused](err); ok {
+		f.Detail, f.Values = e.Error(), e.values
+	}
 	if s := p.saved.Load(); s != nil {
 		f.Saved, f.SavedRun = s.Path, s.Run
 	}

@@ -122,6 +122,10 @@ func (s *Session) Steps(p Sampler) iter.Seq[Step] {
 		for s.err == nil && s.st.step < total && !s.st.record.exhausted() {
 			s.release()
 			before := s.st.step
+			if epoch, _, _ := s.shares.find(s.st.position, before, s.size); s.beyond(epoch + 1) {
+				s.fail(s.pause())
+				return
+			}
 			step, err := s.share(before)
 			if err != nil {
 				s.fail(err)

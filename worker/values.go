@@ -20,6 +20,7 @@ const (
 type values struct {
 	latest map[string]float64
 	step   control.Values  // that go with the next report
+	odd    control.Values  // names that go with it, of values that were not finite
 	warned map[string]bool // by mistake
 }
 
@@ -55,11 +56,6 @@ func (s *Session) note(name string, value float64) {
 	}
 	_, known := v.latest[name]
 	switch {
-	case math.IsNaN(value) || math.IsInf(value, 0):
-		if first("value") {
-			s.Log("warning: %.80q is %v after step %d: values that are not finite are left out", name, value, s.st.step)
-		}
-		return
 	case !known && len(v.latest) == mostValues:
 		if first("number") {
 			s.Log("warning: %.80q and further metrics are left out: a job reports %d names at most", name, mostValues)
@@ -69,6 +65,15 @@ func (s *Session) note(name string, value float64) {
 		if first("name") {
 			s.Log("warning: %v", checkValueName(name))
 		}
+		return
+	case math.IsNaN(value) || math.IsInf(value, 0):
+		if first("value") {
+			s.Log("warning: %.80q is %v after step %d: values that are not finite are left out", name, value, s.st.step)
+		}
+		if v.odd == nil {
+			v.odd = control.Values{}
+		}
+		v.latest[name], v.odd[name] = value, 0
 		return
 	}
 	if _, twice := v.step[name]; twice && first("twice") {
@@ -96,6 +101,9 @@ func (s *Session) release() {
 	}
 	if len(s.st.reported.step) > 0 {
 		s.held.Values, s.st.reported.step = new(s.st.reported.step), nil
+	}
+	if len(s.st.reported.odd) > 0 {
+		s.held.LeftOut, s.st.reported.odd = new(s.st.reported.odd), nil
 	}
 	s.p.job.Report(s.held) // a lost report costs a line of metrics, not the step
 	s.held = control.Report{}

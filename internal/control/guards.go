@@ -23,14 +23,19 @@ func OnNaNs() []string { return []string{OnNaNStop, OnNaNSkip, OnNaNRestore} }
 // hundredth of a step.
 const DefaultVerifyEvery = 100
 
-// Guards is what is done against training that goes wrong without a death.
+// Guards is what is done against training that goes wrong without a death, or goes on for too long.
 type Guards struct {
 	OnNaN       string // one of OnNaNs; "" for stop
 	VerifyEvery int    // steps in which ranks compare the whole of their state; 0: never
+	StopAfter   int    // epochs after which ranks save and end; 0: never
 }
 
 func (g Guards) environ() []string {
-	return []string{"GORUN_ON_NAN=" + cmp.Or(g.OnNaN, OnNaNStop), "GORUN_VERIFY_EVERY=" + strconv.Itoa(g.VerifyEvery)}
+	return []string{
+		"GORUN_ON_NAN=" + cmp.Or(g.OnNaN, OnNaNStop),
+		"GORUN_VERIFY_EVERY=" + strconv.Itoa(g.VerifyEvery),
+		"GORUN_STOP_AFTER=" + strconv.Itoa(g.StopAfter),
+	}
 }
 
 // ParseGuards reads guards from an environment, which may be set by hand where gorun did not
@@ -43,12 +48,19 @@ func ParseGuards(lookup func(string) (string, bool)) (Guards, error) {
 	if !slices.Contains(OnNaNs(), g.OnNaN) {
 		return g, fmt.Errorf("GORUN_ON_NAN=%s: want one of %s", g.OnNaN, strings.Join(OnNaNs(), ", "))
 	}
-	if v, _ := lookup("GORUN_VERIFY_EVERY"); v != "" {
+	for _, count := range []struct {
+		name, unit string
+		to         *int
+	}{{"GORUN_VERIFY_EVERY", "steps", &g.VerifyEvery}, {"GORUN_STOP_AFTER", "epochs", &g.StopAfter}} {
+		v, _ := lookup(count.name)
+		if v == "" {
+			continue
+		}
 		n, err := strconv.Atoi(v)
 		if err != nil || n < 0 {
-			return g, fmt.Errorf("GORUN_VERIFY_EVERY=%s: want a number of steps, or 0 for never", v)
+			return g, fmt.Errorf("%s=%s: want a number of %s, or 0 for never", count.name, v, count.unit)
 		}
-		g.VerifyEvery = n
+		*count.to = n
 	}
 	return g, nil
 }

@@ -11,13 +11,14 @@ func TestGuardsInEnvironment(t *testing.T) {
 		want Guards
 		bad  string
 	}{
-		{"", Guards{OnNaNStop, DefaultVerifyEvery}, ""},
-		{"GORUN_ON_NAN=skip", Guards{OnNaNSkip, DefaultVerifyEvery}, ""},
-		{"GORUN_VERIFY_EVERY=0", Guards{OnNaNStop, 0}, ""},
-		{strings.Join(Guards{OnNaNRestore, 7}.environ(), " "), Guards{OnNaNRestore, 7}, ""},
-		{strings.Join(Guards{}.environ(), " "), Guards{OnNaNStop, 0}, ""},
+		{"", Guards{OnNaNStop, DefaultVerifyEvery, 0}, ""},
+		{"GORUN_ON_NAN=skip", Guards{OnNaNSkip, DefaultVerifyEvery, 0}, ""},
+		{"GORUN_VERIFY_EVERY=0", Guards{OnNaNStop, 0, 0}, ""},
+		{strings.Join(Guards{OnNaNRestore, 7, 3}.environ(), " "), Guards{OnNaNRestore, 7, 3}, ""},
+		{strings.Join(Guards{}.environ(), " "), Guards{OnNaNStop, 0, 0}, ""},
 		{"GORUN_ON_NAN=ignore", Guards{}, "GORUN_ON_NAN=ignore: want one of stop, skip, restore"},
 		{"GORUN_VERIFY_EVERY=-1", Guards{}, "GORUN_VERIFY_EVERY=-1: want a number of steps, or 0 for never"},
+		{"GORUN_STOP_AFTER=-1", Guards{}, "GORUN_STOP_AFTER=-1: want a number of epochs, or 0 for never"},
 		{"GORUN_VERIFY_EVERY=1s", Guards{}, "GORUN_VERIFY_EVERY=1s: want a number of steps, or 0 for never"},
 	} {
 		got, err := ParseGuards(func(name string) (string, bool) {

@@ -34,6 +34,8 @@ type Report struct {
 	Values *Values `json:"values,omitempty"`
 	// Histograms of the parameters come from rank 0, now and then. Keepers don't replicate them.
 	Histograms *Histograms `json:"-"`
+	// LeftOut has the names of those that were not finite, each with 0.
+	LeftOut *Values `json:"left_out,omitempty"`
 }
 
 // Failure is why a rank gives up, said before it exits.
@@ -49,6 +51,8 @@ type Failure struct {
 	SavedRun   string `json:"saved_run,omitempty"` // as Saved.Run
 	// Blame is the rank at fault where all ranks end for it; nil for the one that says so.
 	Blame *int `json:"blame,omitempty"`
+	// Values are the program's own numbers where it pauses, from rank 0.
+	Values *Values `json:"values,omitempty"`
 }
 
 // Kind classifies a cause. It is what tools branch on.
@@ -71,6 +75,7 @@ const (
 	KindTimeout    Kind = "timeout"    // something did not happen within its bound
 	KindHelp       Kind = "help"       // a rank told how its program is used, which is no failure
 	KindStopped    Kind = "stopped"    // somebody asked for it
+	KindPaused     Kind = "paused"     // the epochs of --stop-after are done
 	KindLaunch     Kind = "launch"     // the program could not be started or built
 )
 

@@ -27,6 +27,7 @@ const (
 	bitNoLoss
 	bitValues
 	bitHistograms
+	bitLeftOut
 )
 
 // appendReport adds r to a row.
@@ -53,6 +54,9 @@ func appendReport(row []byte, r *Report) []byte {
 	if r.Histograms != nil {
 		truths |= bitHistograms
 	}
+	if r.LeftOut != nil {
+		truths |= bitLeftOut
+	}
 	row = append(row, truths)
 	for _, x := range r.floats() {
 		row = binary.LittleEndian.AppendUint64(row, math.Float64bits(*x))
@@ -62,6 +66,9 @@ func appendReport(row []byte, r *Report) []byte {
 	}
 	if r.Histograms != nil {
 		row = appendHistograms(row, *r.Histograms)
+	}
+	if r.LeftOut != nil {
+		row = appendValues(row, *r.LeftOut)
 	}
 	return row
 }
@@ -94,7 +101,7 @@ func cutReport(row []byte, former string) (r Report, rest []byte, ok bool) {
 	}
 	r.NotFinite, r.Skipped = row[0]&bitNotFinite != 0, row[0]&bitSkipped != 0
 	r.NoLoss = row[0]&bitNoLoss != 0
-	hasValues, hasHistograms := row[0]&bitValues != 0, row[0]&bitHistograms != 0
+	hasValues, hasHistograms, hasLeftOut := row[0]&bitValues != 0, row[0]&bitHistograms != 0, row[0]&bitLeftOut != 0
 	row = row[1:]
 	for _, to := range floats {
 		*to = math.Float64frombits(binary.LittleEndian.Uint64(row))
@@ -108,6 +115,9 @@ func cutReport(row []byte, former string) (r Report, rest []byte, ok bool) {
 	}
 	if ok && hasHistograms {
 		r.Histograms, row, ok = cutHistograms(row)
+	}
+	if ok && hasLeftOut {
+		r.LeftOut, row, ok = cutValues(row)
 	}
 	return r, row, ok
 }

@@ -29,6 +29,9 @@ func TestReportsInARow(t *testing.T) {
 				if i%3 == 0 {
 					one.Values = &Values{"é": r.NormFloat64(), "b": 0}
 				}
+				if i%5 < 2 {
+					one.LeftOut = &Values{"c": 0}
+				}
 				if i%2 == 0 {
 					one.Histograms = &Histograms{{"é", -1, 2, 3, r.NormFloat64(), [Bins]uint16{1, 29: 4096}}, {}}
 				}

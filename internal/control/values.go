@@ -43,6 +43,15 @@ func cutValues(row []byte) (_ *Values, rest []byte, ok bool) {
 	return &values, row, true
 }
 
+// Has reports whether there is a value of that name. Nil has none.
+func (v *Values) Has(name string) bool {
+	if v == nil {
+		return false
+	}
+	_, has := (*v)[name]
+	return has
+}
+
 // Merged has the values of both, those of newer where both have one. It changes neither.
 func Merged(older, newer *Values) *Values {
 	switch {

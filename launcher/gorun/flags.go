@@ -64,6 +64,8 @@ func (c *command) root() *cobra.Command {
 	f.IntVar(&o.Guards.VerifyEvery, "verify-every", control.DefaultVerifyEvery, "compare ranks' state every `STEPS`; 0: never")
 	f.Var(resumption{&o.Checkpoint}, "resume", "go on from the newest checkpoint; =RUN: of RUN")
 	f.Lookup("resume").NoOptDefVal = "true"
+	f.IntVar(&o.Guards.StopAfter, "stop-after", 0, "save and stop after so many `EPOCHS`")
+	_ = f.MarkHidden("stop-after") // the flag exists
 	f.StringVar(&o.Output, "output", "", "keep what ranks write in `DIR`/rank-N.log")
 	f.StringVar(&o.Metrics, "metrics", "", "write a line of JSON a step to `FILE`")
 	f.StringVar(&o.Verdict, "verdict", "", "write how the job ended to `FILE`, as JSON")
@@ -143,6 +145,9 @@ func (c *command) run(cmd *cobra.Command, args []string) error {
 	}
 	err := c.hosts(cmd)
 	if err != nil || c.waits {
+		return err
+	}
+	if o.Hosts, err = narrowed(o.Hosts, c.where.only); err != nil {
 		return err
 	}
 	if o.NP, err = c.np(cmd); err != nil {

@@ -23,6 +23,7 @@ import (
 // where is which hosts a job is to use, as typed.
 type where struct {
 	list, file string
+	only       string // of those hosts
 	script     string // that prints hosts
 	ssh        string
 	join       []string      // agents to ask for hosts
@@ -52,6 +53,8 @@ func (w *where) flags(f *pflag.FlagSet, o *launcher.Options) {
 	f.Var(patience{&w.wait}, "wait", "with --join, start when it is this job's turn; =TIME: within TIME")
 	f.Lookup("wait").NoOptDefVal = longestWait
 	f.StringVar(&w.key, "key", "", "the cluster's key, from `FILE`")
+	f.StringVar(&w.only, "only", "", "of all hosts, start on these `HOSTS` and slots, as in h2:1")
+	_ = f.MarkHidden("only") // the flag exists
 	f.BoolVar(&o.Spread, "spread", false, "use all hosts, where a few have the slots")
 }
 

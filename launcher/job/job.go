@@ -82,6 +82,7 @@ type Job struct {
 	joined              time.Time               // when the first rank registered; zero if none has
 	values, finalValues *control.Values         // of reports, and of rank 0's finish
 	bundle              *control.Bundle         // of rank 0's finish
+	leftOut             []string                // names whose last value was not finite
 
 	attempt int // of a gang, from 1
 
@@ -401,6 +402,7 @@ func (j *Job) Verdict(now time.Time) Verdict {
 		Generations: j.generations(), Steps: j.steps, Restarts: j.restarts + j.forgiven, Saved: j.saved, Run: j.savedRun,
 		Values: control.Merged(j.values, j.finalValues), Bundle: j.bundle,
 		Seconds: now.Sub(j.Started).Seconds(), Started: float64(j.Started.UnixMicro()) / 1e6,
+		NotFinite: slices.DeleteFunc(slices.Clone(j.leftOut), j.finalValues.Has),
 	}
 	if j.stopped != 0 && j.stopped != syscall.SIGINT && j.Checkpoint && j.saved != "" {
 		v.Status = control.StatusTemporary

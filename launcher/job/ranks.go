@@ -3,6 +3,7 @@ package job
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"syscall"
@@ -125,6 +126,14 @@ func (j *Job) Count(r control.Report) {
 	j.steps = max(j.steps, r.Step)
 	j.epochs = max(j.epochs, r.Epoch)
 	j.values = control.Merged(j.values, r.Values)
+	if r.Values != nil {
+		j.leftOut = slices.DeleteFunc(j.leftOut, r.Values.Has)
+	}
+	if r.LeftOut != nil {
+		j.leftOut = slices.AppendSeq(j.leftOut, maps.Keys(*r.LeftOut))
+		slices.Sort(j.leftOut)
+		j.leftOut = slices.Compact(j.leftOut)
+	}
 }
 
 func (j *Job) report(r control.Report) {
@@ -172,6 +181,13 @@ func (j *Job) failed(f control.Failure, now time.Time) {
 	}
 	if f.Saved != "" {
 		j.saved, j.savedRun = f.Saved, f.SavedRun
+	}
+	if f.Kind == control.KindPaused {
+		j.finalValues, j.steps = control.Merged(j.finalValues, f.Values), max(j.steps, f.Step)
+		if j.phase == training {
+			j.fare(Cause{Rank: -1, Host: j.Host, Kind: f.Kind, Detail: f.Detail}, now)
+		}
+		return
 	}
 	if deterministic(f) && !j.dispensable(c) { // else its end says so
 		j.blame(c, now)

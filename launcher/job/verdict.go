@@ -23,6 +23,8 @@ type Verdict struct {
 	Flight      string  `json:"flight,omitempty"` // folder of what ranks did last before a failure
 	// Values are the last of the program's own numbers or, once it has finished, those of the model it keeps.
 	Values *control.Values `json:"values,omitempty"`
+	// NotFinite names those whose last value was left out of Values for that reason.
+	NotFinite []string `json:"not_finite,omitempty"`
 	// Bundle is where the program has exported its model to, if it has finished.
 	Bundle *control.Bundle `json:"bundle,omitempty"`
 
@@ -33,6 +35,11 @@ type Verdict struct {
 // resumed from: the same command would fail again.
 func (v Verdict) Unfit() bool { return v.unfit }
 
+// Stopped says whether the job has ended early because it was asked to, and not by a failure.
+func (v Verdict) Stopped() bool {
+	return v.Cause != nil && (v.Cause.Kind == control.KindStopped || v.Cause.Kind == control.KindPaused)
+}
+
 // Line is the verdict as one line for people, without "gorun:". It is empty for a success
 // that has nothing to say.
 func (v Verdict) Line() string {
@@ -40,7 +47,7 @@ func (v Verdict) Line() string {
 		return v.Summary
 	}
 	how := "failed: "
-	if v.Cause.Kind == control.KindStopped {
+	if v.Stopped() {
 		how = ""
 	}
 	line := "job " + v.Job + " " + how + words.Line(v.Cause.String())

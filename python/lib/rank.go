@@ -136,6 +136,11 @@ func gorun_rank_hold(table unsafe.Pointer, bytes C.int64_t) {
 	self().Generation().Hold(bytesAt(table, bytes))
 }
 
+//export gorun_rank_report
+func gorun_rank_report(name *C.char, value C.double) {
+	self().Generation().Session().Report(C.GoString(name), float64(value))
+}
+
 //export gorun_rank_save
 func gorun_rank_save() *C.char { return failure(self().Generation().Session().SaveHeld()) }
 

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/view"
 	"github.com/gorun-ml/gorun/launcher/view/scalars"
@@ -169,7 +168,7 @@ func (l *logger) end(ctx context.Context, v *job.Verdict) error {
 	status := "FAILED"
 	if v.OK {
 		status = "FINISHED"
-	} else if v.Cause != nil && v.Cause.Kind == control.KindStopped {
+	} else if v.Stopped() {
 		status = "KILLED"
 	}
 	return l.server.post(ctx, "runs/update", object{"run_id": l.run.Info.ID, "status": status, "end_time": int64((v.Started + v.Seconds) * 1e3)}, nil)

@@ -154,7 +154,7 @@ func (p *Page) update(ctx context.Context, c *cursor) update {
 	}
 	if v := s.end; v != nil {
 		u.Age = v.Seconds
-		u.End = &ending{control.End{OK: v.OK, Status: v.Status, Line: v.Line()}, v.Cause != nil && v.Cause.Kind == control.KindStopped, v.Values}
+		u.End = &ending{control.End{OK: v.OK, Status: v.Status, Line: v.Line()}, v.Stopped(), v.Values}
 	}
 	p.mu.Unlock()
 	if !c.begun {

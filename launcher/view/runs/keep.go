@@ -112,7 +112,7 @@ func (r *recorder) end(v job.Verdict) {
 	switch {
 	case v.OK:
 		k.State = Finished
-	case v.Cause != nil && v.Cause.Kind == control.KindStopped:
+	case v.Stopped():
 		k.State = Stopped
 	}
 	r.values(v.Values, func(name string, value float64) {

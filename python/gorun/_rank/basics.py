@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import operator
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from gorun import _nccl
-from gorun._rank import arrays
+from gorun._rank import arrays, binding
 from gorun._rank.job import job
 from gorun._rank.sets import ProcessSet, add_process_set
 
@@ -67,22 +67,34 @@ def is_homogeneous() -> bool:
     return job.place.homogeneous
 
 
-def report(loss: Any = None, samples: int = 0, steps: int = 0) -> None:
+def report(loss: Any = None, samples: int = 0, steps: int = 0, values: Mapping[str, Any] | None = None) -> None:
     """Tells of this rank's part in a step, for the progress line and ``--metrics``.
 
     ``loss`` is the mean over ``samples``, and ``steps`` the length of the whole run. In a program with
     neither a ``DistributedOptimizer`` nor ``elastic.run``, each call is a step, and all ranks have to make it.
+
+    ``values`` are numbers of the program's own by name, of which rank 0's count. A call with nothing else is no step.
     """
-    try:
-        mean = None if loss is None else float(loss.detach() if arrays.is_tensor(loss) else loss)
-    except (TypeError, ValueError, RuntimeError):
-        raise TypeError(f"report(loss=...) is a {type(loss).__name__} that is not one number: pass the mean of the batch") from None
+    for name, value in (values or {}).items():
+        number = _number(value, f"values={{{name!r}: ...}}", "its mean")
+        job.join()
+        binding.call("report", str(name).encode(errors="replace"), number)
+    if values is not None and loss is None and not samples and not steps:
+        return
+    mean = None if loss is None else _number(loss, "loss=...", "the mean of the batch")
     if operator.index(samples) < 0 or operator.index(steps) < 0:
         raise ValueError(f"report(samples={samples}, steps={steps}): want no negative numbers")
     job.steps.report(mean, int(samples), int(steps))
     if not job.elastic and not job.steps.optimized:
         job.steps.applied()
         job.steps.end()
+
+
+def _number(value: Any, argument: str, instead: str) -> float:
+    try:
+        return float(value.detach() if arrays.is_tensor(value) else value)
+    except (TypeError, ValueError, RuntimeError):
+        raise TypeError(f"report({argument}) is a {type(value).__name__} that is not one number: pass {instead}") from None
 
 
 def nccl_built() -> bool:

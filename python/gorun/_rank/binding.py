@@ -48,12 +48,13 @@ _ARGUMENTS: dict[str, list[Any]] = {
     "check": [],
     "idle": [_ADDRESS, _ADDRESS],
     "hold": [_TEXT, _INT],
+    "report": [_TEXT, _REAL],
     "save": [],
     "end_step": [_TEXT, _INT, _REAL, _REAL, _INT, _INT, _INT, _INT, _INT],
     "alloc": [_INT],
     "release": [_ADDRESS],
 }
-_VOID = ("leave", "stop", "waiting", "hold")
+_VOID = ("leave", "stop", "waiting", "hold", "report")
 
 
 @functools.cache

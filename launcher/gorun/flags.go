@@ -111,6 +111,7 @@ func (c *command) root() *cobra.Command {
 		logsCommand(), eventsCommand(), explainCommand(), traceCommand(), stopCommand(), resizeCommand(), drainCommand(), c.attachCommand(),
 		runsCommand(), compareCommand(),
 		checkpointsCommand())
+	root.AddCommand(c.sweepCommand(f))
 	root.AddCommand(c.servingCommands()...)
 	root.SetHelpCommand(helpCommand())
 	root.InitDefaultCompletionCmd()

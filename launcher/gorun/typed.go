@@ -29,7 +29,7 @@ func normalise(cmd *cobra.Command, args []string) []string {
 	for len(args) > 0 && args[0] != "--" {
 		a := args[0]
 		switch name, _, _ := strings.Cut(a, "="); {
-		case !strings.HasPrefix(a, "-") && cmd.HasParent(): // a command's flags may come after its arguments
+		case !strings.HasPrefix(a, "-") && cmd.HasParent() && cmd.Annotations[takesProgram] == "": // a command's flags may come after its arguments
 			known, args = append(known, a), args[1:]
 			continue
 		case !strings.HasPrefix(a, "-"):

@@ -130,6 +130,20 @@ def test_a_broken_nccl_ends_the_job():
     assert "NCCL has failed: unhandled system error: GORUN_NCCL=0" in verdict()["cause"]["detail"]
 
 
+def test_a_job_pauses_with_its_values():
+    job("-np 2 --checkpoint saved --stop-after 1", "parabola.py", "0.25", status=75)
+    assert (verdict()["cause"]["kind"], verdict()["values"]) == ("paused", {"distance": 0.25})
+    job("-np 1 --checkpoint saved --resume", "parabola.py", "0.25")
+    assert metrics("step", "loss") == [(step + 1, 0.25**step) for step in range(6)]
+
+
+def test_a_sweep():
+    words = GORUN, "sweep", "--json", "--minimize", "distance", "--asha", "1:3", sys.executable, HERE / "ranks/hvd/parabola.py", "0.125,0.25,nan"
+    result = json.loads(run(*words).splitlines()[-1])
+    assert (result["best"]["value"], result["best"]["epochs"]) == (0.5**6, 3)
+    assert {trial["args"][-1]: trial["state"] for trial in result["trials"]} == {"0.125": "paused", "0.25": "complete", "nan": "diverged"}
+
+
 def test_alone():
     assert "total 45 45 45" in run(sys.executable, HERE / "ranks/hvd" / "counting.py")
 

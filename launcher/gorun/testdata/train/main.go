@@ -23,7 +23,7 @@ var (
 	epochs = flag.Int("epochs", 10, "")
 	hidden = flag.Int("hidden", 16, "")
 	rate   = flag.Float64("rate", 0.01, "")
-	fault  = flag.String("fault", "", "shape, panic, exit, kill, memory, stop, hang, slow, wait, nan, nan-once, nans, flip, alone, late, test or wide")
+	fault  = flag.String("fault", "", "shape, panic, exit, kill, memory, stop, hang, slow, wait, nan, nan-once, nans, flip, alone, late, test, wide or infinite")
 	always = flag.Bool("always", false, "it does in each generation, not only in the first")
 	gate   = flag.String("gate", "", "what to wait for: a FIFO that somebody writes to")
 	victim = flag.String("victim", "2", "RANK that goes wrong")
@@ -159,6 +159,9 @@ func train(ctx context.Context) error {
 			}
 			if _, err := s.Train(step, read); err != nil {
 				return err
+			}
+			if *fault == "infinite" { // from the step on, and for a rate of 0
+				s.Report("inverse", 1/(*rate+float64(max(*at-step.Number, 0))))
 			}
 			if steps != nil && !step.Again {
 				if _, err := fmt.Fprintf(steps, "%.6f %d %d %d\n", float64(time.Now().UnixMicro())/1e6, s.Generation(), s.Size(), step.Number); err != nil {

@@ -1,0 +1,155 @@
+package sweep
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// axis is the values that one argument may take: a list, or the numbers between two ends.
+// Samplers see each axis as the interval from 0 to 1.
+type axis struct {
+	choices []string // nil for a range
+	ordered bool     // neighbours are alike, as numbers are
+
+	low, high  float64
+	whole, log bool
+}
+
+// mostWhole bounds whole numbers to those that a float64 counts one by one.
+const mostWhole = 1e15
+
+var (
+	// meantAsRange finds two dots beside a number, in a word that is no path.
+	meantAsRange = regexp.MustCompile(`^([-+]?\.?\d[^/\\]*\.\.[^/]*|\.\.[-+]?\d[^/]*)$`)
+	rangeParts   = regexp.MustCompile(`^(` + number + `)\.\.(` + number + `)(log)?$`)
+	wholeNumber  = regexp.MustCompile(`^[-+]?\d+$`)
+)
+
+const number = `[-+]?\d+(?:\.\d+)?(?:[eE][-+]?\d+)?`
+
+// parseAxis reads a word. One that is neither a range nor a list comes back as literal, without its escapes.
+func parseAxis(word string) (a *axis, literal string, err error) {
+	items := splitList(word)
+	switch {
+	case len(items) > 1:
+		a, err = parseList(items)
+	case meantAsRange.MatchString(word):
+		a, err = parseRange(word)
+	default:
+		literal = unescaped(word)
+	}
+	return a, literal, err
+}
+
+// splitList cuts a word at the commas that have no backslash before them.
+func splitList(word string) (items []string) {
+	from := 0
+	for i := range len(word) {
+		if word[i] == ',' && (i == 0 || word[i-1] != '\\') {
+			items, from = append(items, word[from:i]), i+1
+		}
+	}
+	return append(items, word[from:])
+}
+
+func unescaped(word string) string { return strings.NewReplacer(`\,`, ",", `\..`, "..").Replace(word) }
+
+func parseList(items []string) (*axis, error) {
+	const instead = `for a comma that the program gets, type \, inside quotes`
+	a, seen := &axis{}, map[string]bool{}
+	var numbers []float64
+	for _, item := range items {
+		choice := unescaped(item)
+		switch {
+		case item == "":
+			return nil, errors.New("a value of the list is empty; " + instead)
+		case meantAsRange.MatchString(item):
+			return nil, errors.New("is both a list and a range: choose one")
+		case seen[choice]:
+			return nil, fmt.Errorf("the list has %s twice; %s", choice, instead)
+		}
+		a.choices, seen[choice] = append(a.choices, choice), true
+		if x, err := strconv.ParseFloat(choice, 64); err == nil && finite(x) {
+			numbers = append(numbers, x)
+		}
+	}
+	rises := slices.IsSorted(numbers)
+	slices.Reverse(numbers)
+	a.ordered = len(numbers) == len(items) && (rises || slices.IsSorted(numbers))
+	return a, nil
+}
+
+func parseRange(word string) (*axis, error) {
+	parts := rangeParts.FindStringSubmatch(word)
+	if parts == nil {
+		return nil, errors.New(`is no range: want two numbers, as in 1..8, 0.0..0.5 or 1e-4..1log; for dots that the program gets, type \.. inside quotes`)
+	}
+	a := &axis{ordered: true, whole: wholeNumber.MatchString(parts[1]) && wholeNumber.MatchString(parts[2]), log: parts[3] != ""}
+	a.low, _ = strconv.ParseFloat(parts[1], 64) // one that is too large is infinite
+	a.high, _ = strconv.ParseFloat(parts[2], 64)
+	switch largest := max(-a.low, a.high); {
+	case a.low >= a.high:
+		return nil, errors.New("want a first number that is less than the second")
+	case math.IsInf(largest, 0), a.whole && largest > mostWhole:
+		return nil, fmt.Errorf("is too large: want finite numbers, and whole ones up to %g", mostWhole)
+	case a.log && a.low <= 0:
+		return nil, errors.New("a logarithmic range must begin above 0")
+	}
+	return a, nil
+}
+
+// size is how many values there are: infinite for real numbers.
+func (a *axis) size() float64 {
+	switch {
+	case a.choices != nil:
+		return float64(len(a.choices))
+	case a.whole:
+		return a.high - a.low + 1
+	}
+	return math.Inf(1)
+}
+
+// choice is the item of a list at u.
+func (a *axis) choice(u float64) int { return min(int(u*a.size()), len(a.choices)-1) }
+
+// value is the argument at u, from 0 to 1.
+func (a *axis) value(u float64) string {
+	if a.choices != nil {
+		return a.choices[a.choice(u)]
+	}
+	low, high := a.low, a.high
+	if a.whole { // so that both ends are as likely as their neighbours
+		low, high = low-0.5, high+0.5
+	}
+	x := low*(1-u) + high*u
+	if a.log {
+		x = math.Exp(math.Log(low)*(1-u) + math.Log(high)*u)
+	}
+	if a.whole {
+		return strconv.FormatInt(int64(min(max(math.Round(x), a.low), a.high)), 10)
+	}
+	// People read and type it: it gets the digits that tell a thousand places of the range apart.
+	narrow := math.Log10(max(-low, high) / (high - low))
+	x, _ = strconv.ParseFloat(strconv.FormatFloat(x, 'g', 3+int(math.Ceil(min(max(narrow, 0), 14))), 64), 64)
+	return strconv.FormatFloat(min(max(x, low), high), 'g', -1, 64)
+}
+
+// String says how the word was understood.
+func (a *axis) String() string {
+	if a.choices != nil {
+		return "one of " + strings.Join(a.choices, " | ")
+	}
+	text := fmt.Sprintf("%g to %g", a.low, a.high)
+	if a.whole {
+		text = fmt.Sprintf("whole numbers from %.0f to %.0f", a.low, a.high)
+	}
+	if a.log {
+		text += ", logarithmic"
+	}
+	return text
+}

@@ -1,0 +1,110 @@
+package sweep
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/gorun-ml/gorun/internal/plot"
+	"github.com/gorun-ml/gorun/launcher/words"
+)
+
+const plotName = "sweep.svg"
+
+// How many of the best trials are drawn, and have their names beside them.
+const (
+	drawnCurves = 50
+	namedCurves = 4
+)
+
+// draw writes the charts of a sweep to its folder, and shows the best curves on a terminal.
+func (r *runner) draw() (path string, err error) {
+	var text, svg bytes.Buffer
+	if r.screen.to.Terminal {
+		plain, _ := r.lookup("NO_COLOR")
+		room := plot.Screen{Columns: min(r.screen.to.Width()-1, 100), Rows: 12, Colour: plain == ""}
+		if err := plot.DrawText(&text, r.study.curves(namedCurves), room); err != nil {
+			return "", err
+		}
+		r.screen.print(strings.TrimSuffix(text.String(), "\n"))
+	}
+	charts := []plot.Chart{r.study.curves(drawnCurves)}
+	for i, d := range r.study.space.dims {
+		charts = append(charts, r.study.effect(i, d))
+	}
+	if err := plot.DrawGrid(&svg, 2, charts...); err != nil {
+		return "", err
+	}
+	path = filepath.Join(r.Dir, plotName)
+	return path, os.WriteFile(path, svg.Bytes(), 0o644)
+}
+
+// curves is the metric over the epochs, of so many of the best trials.
+func (s *study) curves(most int) plot.Chart {
+	c := plot.Chart{Title: s.Metric + " of the best trials", X: plot.Axis{Name: "epoch"}}
+	ranking := s.ranking()
+	for i, t := range ranking[:min(len(ranking), most)] {
+		line := plot.Line{Ours: i == 0}
+		if i < namedCurves {
+			line.Name = "trial " + strconv.Itoa(t.number)
+		}
+		for _, at := range t.curve {
+			line.Points = append(line.Points, plot.Point{X: float64(at.Epoch), Y: at.Value})
+		}
+		c.Lines = append(c.Lines, line)
+	}
+	c.Y = s.metricAxis(c.Lines)
+	return c
+}
+
+// effect is the newest value of each trial over one dimension, with a colour for each rung.
+func (s *study) effect(i int, d dimension) plot.Chart {
+	c := plot.Chart{Title: s.Metric + " by " + d.name, X: plot.Axis{Name: d.name, Log: d.log}}
+	if !d.ordered {
+		var legend []string
+		for k, choice := range d.choices {
+			legend = append(legend, strconv.Itoa(k+1)+": "+choice)
+		}
+		c.Note = strings.Join(legend, " · ")
+	}
+	ranking := s.ranking()
+	for rung, epochs := range s.rungs {
+		line := plot.Line{Scattered: true, Ours: rung == len(ranking[0].values)-1}
+		if epochs > 0 {
+			line.Name = "up to " + words.Plural(epochs, "epoch")
+		}
+		for _, t := range ranking {
+			if len(t.values) == rung+1 {
+				line.Points = append(line.Points, plot.Point{X: d.place(t.point[i]), Y: t.value()})
+			}
+		}
+		if line.Points != nil {
+			c.Lines = append(c.Lines, line)
+		}
+	}
+	c.Y = s.metricAxis(c.Lines)
+	return c
+}
+
+// place is where the value at u lies on a chart: a number, or an item's count from 1.
+func (a *axis) place(u float64) float64 {
+	if !a.ordered {
+		return float64(a.choice(u) + 1)
+	}
+	x, _ := strconv.ParseFloat(a.value(u), 64) // that is what ordered says
+	return x
+}
+
+// metricAxis is logarithmic where bad values would leave no room for good ones.
+func (s *study) metricAxis(lines []plot.Line) plot.Axis {
+	var all []float64
+	for _, l := range lines {
+		for _, p := range l.Points {
+			all = append(all, p.Y)
+		}
+	}
+	return plot.Axis{Name: s.Metric, Log: !s.Maximize && slices.Min(all) > 0 && slices.Max(all) > 5*slices.Min(all)}
+}

@@ -1,0 +1,138 @@
+package sweep
+
+import (
+	"bytes"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/gorun-ml/gorun/launcher/private"
+	"github.com/gorun-ml/gorun/launcher/words"
+)
+
+// stateName is the file of a sweep's folder that has a header, and then an event a line.
+const stateName = "sweep.jsonl"
+
+const stateFormat = 1
+
+// header is the first line of the state.
+type header struct {
+	Format int    `json:"format"`
+	Run    string `json:"run"` // keeps checkpoints apart from those of an earlier sweep in the same place
+	Plan   Plan   `json:"plan"`
+}
+
+// state is the file of a sweep, locked as long as it is open.
+type state struct {
+	header
+	file *os.File
+}
+
+// openState gives an empty study what its folder knows. An earlier sweep there that has no value to lose
+// is given up if it has failed or had another plan, because its user has mended something since.
+func openState(dir string, s *study) (_ *state, err error) {
+	path := filepath.Join(dir, stateName)
+	entries, _ := os.ReadDir(dir) // the next calls say what is wrong
+	if len(entries) > 0 && !slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == stateName }) {
+		return nil, errors.New("has other files: name a new or empty folder with --dir")
+	}
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return nil, fmt.Errorf("%w: name another folder with --dir", words.Reason(err))
+	}
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR|os.O_APPEND, 0o600)
+	if err != nil {
+		return nil, fmt.Errorf("%w: name another folder with --dir", words.Reason(err))
+	}
+	defer func() {
+		if err != nil {
+			_ = f.Close() // the first error counts
+		}
+	}()
+	if err := private.Lock(f); errors.Is(err, syscall.EWOULDBLOCK) {
+		return nil, errors.New("another sweep is running there: wait for its end, or name another folder with --dir")
+	} else if err != nil {
+		return nil, fmt.Errorf("can't be locked: %w: name another folder with --dir", err)
+	}
+	text, err := io.ReadAll(f)
+	if err != nil {
+		return nil, err
+	}
+	h, events, whole, err := parseState(text)
+	if err != nil {
+		return nil, err
+	}
+	has := func(kind string) bool {
+		return slices.ContainsFunc(events, func(e event) bool { return e.Event == kind })
+	}
+	st, same := &state{h, f}, h.Plan.id() == s.id()
+	switch {
+	case !has(reached) && (!same || has(failed)):
+		return st, st.begin(dir, s.Plan)
+	case !same:
+		return nil, fmt.Errorf("has another sweep, of %s: name another folder with --dir", words.Quote(append([]string{h.Plan.Program}, h.Plan.Args...)))
+	}
+	for i, e := range events {
+		if err := s.apply(e); err != nil {
+			return nil, damaged(i+2, err)
+		}
+	}
+	return st, f.Truncate(int64(whole))
+}
+
+// parseState reads the lines of a state, and says how many bytes they are. A last line without its end is
+// left out: its writer has died.
+func parseState(text []byte) (h header, events []event, whole int, err error) {
+	whole = bytes.LastIndexByte(text, '\n') + 1
+	for i, line := range slices.Collect(bytes.Lines(text[:whole])) {
+		var into any = &h
+		if i > 0 {
+			events = append(events, event{})
+			into = &events[i-1]
+		}
+		if err := json.Unmarshal(line, into); err != nil {
+			return h, nil, 0, damaged(i+1, err)
+		}
+		if h.Format != stateFormat {
+			return h, nil, 0, fmt.Errorf("%s has format %d, and this gorun reads %d: use the gorun that wrote it, or another --dir", stateName, h.Format, stateFormat)
+		}
+	}
+	return h, events, whole, nil
+}
+
+func damaged(line int, err error) error {
+	return fmt.Errorf("line %d of %s is damaged: %w: remove the lines from there on", line, stateName, err)
+}
+
+// begin empties the folder of an earlier sweep's files, and writes the header.
+func (st *state) begin(dir string, p Plan) error {
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), trialPrefix) || e.Name() == checkpointsName {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, e.Name())))
+		}
+	}
+	if err = errors.Join(err, st.file.Truncate(0)); err != nil {
+		return err
+	}
+	st.header = header{stateFormat, strings.ToLower(rand.Text()[:8]), p}
+	return st.append(st.header)
+}
+
+// append adds a line, and returns when it is on the disk.
+func (st *state) append(v any) error {
+	line, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	if _, err := st.file.Write(append(line, '\n')); err != nil {
+		return err
+	}
+	return st.file.Sync()
+}

@@ -1,0 +1,121 @@
+package sweep
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/gorun-ml/gorun/launcher/words"
+)
+
+// Rows of the table: so many of the best trials, and so many more that run.
+const (
+	bestRows    = 8
+	runningRows = 8
+)
+
+// introduce says how the command was understood.
+func (r *runner) introduce() {
+	s := r.study
+	head := fmt.Sprintf("sweep of %s in %s", words.Plural(s.most, "trial"), r.Dir)
+	if s.most < r.Trials {
+		head += " · there are no more combinations"
+	}
+	if r.ASHA != "" {
+		head += " · compared after " + strings.ReplaceAll(strings.Trim(fmt.Sprint(s.rungs), "[]"), " ", ", ") + " epochs"
+	}
+	if len(s.trials) > 0 {
+		head += fmt.Sprintf(" · going on after %d", len(s.trials))
+	}
+	r.screen.say("%s", head)
+	for _, d := range s.space.dims {
+		r.screen.say("%s: %v", d.name, d.axis)
+	}
+}
+
+// tell says how a leg has ended. A terminal has results in its table.
+func (r *runner) tell(t *trial) {
+	name := fmt.Sprintf("trial %d of %d (%s)", t.number, r.study.most, r.study.space.describe(t.point))
+	switch {
+	case t.failed():
+		r.screen.say("%s %s: %s", name, r.study.stateOf(t), t.cause)
+	case !r.screen.to.Terminal:
+		r.screen.say("%s: %s", name, r.score(t))
+	}
+}
+
+// score is a trial's value, and how long it has trained for it.
+func (r *runner) score(t *trial) string {
+	text := r.Metric + " " + figure(t.value())
+	if t.epochs > 0 {
+		text += " after " + words.Plural(t.epochs, "epoch")
+	}
+	return text
+}
+
+func figure(x float64) string { return strconv.FormatFloat(x, 'g', 5, 64) }
+
+// show draws the live table on a terminal.
+func (r *runner) show() {
+	if !r.screen.to.Terminal {
+		return
+	}
+	running := r.study.sorted(func(t *trial) bool { return r.legs[t] != nil }, func(a, b *trial) int { return b.rung - a.rung })
+	others := slices.DeleteFunc(r.study.ranking(), func(t *trial) bool { return r.legs[t] != nil })
+	rows := r.table(slices.Concat(others[:min(len(others), bestRows)], running[:min(len(running), runningRows)]))
+	r.screen.draw(append(rows, r.tally()))
+}
+
+// tally counts the trials by their state.
+func (r *runner) tally() string {
+	counts := map[string]int{}
+	for _, t := range r.study.trials {
+		counts[r.study.stateOf(t)]++
+	}
+	counts["running"], counts[stateWaiting] = len(r.legs), counts[stateWaiting]-len(r.legs)
+	text := fmt.Sprintf("%d of %s", len(r.study.trials), words.Plural(r.study.most, "trial"))
+	for _, state := range []string{"running", stateWaiting, stateComplete, statePaused, stateDiverged, stateFailed} {
+		if counts[state] > 0 {
+			text += fmt.Sprintf(" · %d %s", counts[state], state)
+		}
+	}
+	return text
+}
+
+// table is a head, and a row for each of some trials.
+func (r *runner) table(trials []*trial) []string {
+	var text strings.Builder
+	w := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+	row := func(cells ...string) {
+		for i := range cells {
+			cells[i] = words.Line(cells[i])
+		}
+		_, _ = fmt.Fprintln(w, strings.Join(cells, "\t")) // into memory
+	}
+	head := []string{"trial", r.Metric, "epochs"}
+	for _, d := range r.study.space.dims {
+		head = append(head, d.name)
+	}
+	row(append(head, "state")...)
+	for _, t := range trials {
+		value, epochs, state := "–", strconv.Itoa(t.epochs), r.study.stateOf(t)
+		if len(t.values) > 0 {
+			value = figure(t.value())
+		}
+		if l := r.legs[t]; l != nil {
+			l.follow()
+			if all := l.curve.samples(0); len(all) > 0 {
+				value = figure(all[len(all)-1].Value)
+			}
+			epochs, state = strconv.Itoa(l.curve.epoch), "runs on "+l.slots.String()
+			if _, alone := l.slots[""]; alone {
+				state = "runs on " + words.Plural(l.slots.total(), "rank")
+			}
+		}
+		row(slices.Concat([]string{strconv.Itoa(t.number), value, epochs}, r.study.space.values(t.point), []string{state})...)
+	}
+	_ = w.Flush() // into memory
+	return strings.Split(strings.TrimSuffix(text.String(), "\n"), "\n")
+}

@@ -3,7 +3,6 @@ package worker
 import (
 	"encoding/json"
 	"fmt"
-	"maps"
 	"time"
 
 	"github.com/gorun-ml/gorun/topology"
@@ -15,8 +14,13 @@ import (
 //	steps wait far longer, or no more ──► control word ──► all ranks measure ──► a line names the link
 //	                                                        └─► the next generation measures all costs anew
 
-// efforts are a glance at the links, and a look that outlasts what else a host does.
-var efforts = []probe.Effort{{Least: 1, Most: 3, For: 5 * time.Millisecond}, {Least: 2, Most: 64, For: 250 * time.Millisecond}}
+// efforts are a glance at the links, a look that outlasts what else a host does, and a second opinion before
+// a link is called slow: on an overloaded host a look has few round trips, and all of them may be late.
+var efforts = []probe.Effort{
+	{Least: 1, Most: 3, For: 5 * time.Millisecond},
+	{Least: 2, Most: 64, For: 250 * time.Millisecond},
+	{Least: 2, Most: 256, For: time.Second},
+}
 
 // linkFinding is what rank 0 makes of a measurement, for all ranks.
 type linkFinding struct {
@@ -97,7 +101,7 @@ func (s *Session) measureLinks() (changed bool, err error) {
 		}
 		var said []byte
 		if s.rank == 0 {
-			if found.Doubts = i+1 < len(efforts) && s.p.rates.doubts(rates, hosts); !found.Doubts {
+			if found.Doubts = i == 0 && s.p.rates.doubts(rates, hosts) || i == 1 && s.p.rates.accuses(rates, hosts); !found.Doubts {
 				found = s.judgeLinks(rates, hosts)
 			}
 			said, _ = json.Marshal(found) // the rates that are kept are finite
@@ -117,8 +121,7 @@ func (s *Session) measureLinks() (changed bool, err error) {
 
 // judgeLinks tells people which links have changed.
 func (s *Session) judgeLinks(rates []probe.Rate, hosts []string) linkFinding {
-	known := linkRecords{}
-	maps.Copy(known, s.p.rates)
+	known := s.p.rates.clone()
 	slowed, mended := known.judge(rates, hosts)
 	if slowed != "" {
 		s.Log("warning: %s", slowed)

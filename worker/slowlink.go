@@ -3,6 +3,7 @@ package worker
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -33,6 +34,19 @@ func (known linkRecords) doubts(rates []probe.Rate, hosts []string) bool {
 	return slices.ContainsFunc(rates, func(r probe.Rate) bool {
 		return slowTimes*r.Least <= max(known[linkName(r, hosts)].Best, slices.MaxFunc(rates, byRate).Least)
 	})
+}
+
+// accuses says whether judge would call a link slow.
+func (known linkRecords) accuses(rates []probe.Rate, hosts []string) bool {
+	slowed, _ := known.clone().judge(rates, hosts)
+	return slowed != ""
+}
+
+// clone is a copy that is never nil.
+func (known linkRecords) clone() linkRecords {
+	other := linkRecords{}
+	maps.Copy(other, known)
+	return other
 }
 
 // judge takes in rates. It names the slowest of the links that have become slow, and of those that were mended.

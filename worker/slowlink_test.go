@@ -149,3 +149,32 @@ func TestLinksChangeWhileAJobTrains(t *testing.T) {
 		}
 	})
 }
+
+// A host that is busy while links are measured delays a few long messages. That makes no link slow.
+func TestAMomentOfLoadMakesNoLinkSlow(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		var until atomic.Int64 // of the load, which begins with the first measurement of rates
+		takes := func(from, to, bytes int) time.Duration {
+			if bytes == 256<<10 && until.Load() == -1 {
+				until.CompareAndSwap(-1, time.Now().Add(1500*time.Millisecond).UnixNano())
+			}
+			if bytes == 256<<10 && (from == 2 || to == 2) && time.Now().UnixNano() < until.Load() {
+				return 40 * time.Millisecond
+			}
+			return 10*time.Microsecond + time.Duration(bytes)
+		}
+		errs, c := RunCluster(t, 3, control.Checkpointing{}, func(r *Rank) error {
+			r.P.cache, r.P.self.Host, r.P.fabric = dir, string(rune('a'+r.Slot)), paced{r.P.fabric, takes}
+			st := &State{Model: newRegression(5, 8, 1), Optimizer: &heavyBall{}, Rate: Constant(1e-5)}
+			return r.Run(st, func(_ context.Context, s *Session) error {
+				until.CompareAndSwap(0, -1)
+				s.checkLinks()
+				return s.Err()
+			})
+		}, nil)
+		if len(errs) > 0 || len(c.said) > 0 || until.Load() <= 0 {
+			t.Errorf("errors %v, said %q, load until %d; want only a load", errs, c.said, until.Load())
+		}
+	})
+}

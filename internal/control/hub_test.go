@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"errors"
 	"net"
 	"strconv"
 	"sync"
@@ -191,8 +192,16 @@ func TestReportsHoldUpNobody(t *testing.T) {
 		all = append(all, c)
 	}
 	newcomer := b.dial("n")
+	witness := b.connect()
+	letters, err := witness.SubscribeSync(hub.prefix + subjectRegister)
+	if err = errors.Join(err, witness.Flush()); err != nil {
+		t.Fatal(err)
+	}
 	told := make(chan error, 1)
 	go func() { told <- newcomer.Register(t.Context(), rendezvous.Member{ID: "n", Host: "h", Addr: "1"}) }()
+	if _, err := letters.NextMsg(30 * time.Second); err != nil { // reports count from when the broker has it
+		t.Fatal(err)
+	}
 	taken := 0
 	for registered := false; !registered; {
 		select {

@@ -220,7 +220,7 @@ func TestTrainIsToldOnceHowToRead(t *testing.T) {
 		{Sampler{Samples: 50}, []Row{nil}, "give it one Row, or the sampler its Data"},
 		{Sampler{Data: read{50, data.row}}, []Row{data.row}, "leave one of the two out"},
 		{Sampler{Data: read{50, data.row}, Samples: 51}, nil, "Samples is 51, and Data has 50"},
-		{Sampler{Data: read{0, data.row}}, nil, "Samples is 0"},
+		{Sampler{Data: read{0, data.row}}, nil, "its Data has no samples"},
 		{Sampler{Data: read{50, data.row}, Readers: -1}, nil, "Readers is -1"},
 	} {
 		c.p.Batch, c.p.Epochs = 10, 1

@@ -1,6 +1,9 @@
 package worker
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+)
 
 // Sampler says which samples a step consumes. The global batch is constant: step t consumes
 // the same samples whatever the number of ranks, each sample exactly once an epoch, in an
@@ -41,6 +44,9 @@ func (p Sampler) Steps() int {
 
 // check says what is wrong with p, if anything.
 func (p Sampler) check() error {
+	if p.Data != nil && p.Samples == 0 {
+		return BadInput(errors.New("sampler: its Data has no samples: check its file, and that a Split takes a share between 0 and 1"))
+	}
 	for _, f := range []struct {
 		name  string
 		value int

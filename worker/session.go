@@ -166,6 +166,9 @@ func (s *Session) begin(p Sampler) error {
 	if err := p.check(); err != nil {
 		return err
 	}
+	if err := s.checkRate(); err != nil {
+		return err
+	}
 	if s.p.scale && !p.ScaleBatch {
 		p = s.st.scaleBatch(p, s.size)
 	}

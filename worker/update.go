@@ -93,3 +93,17 @@ func (x *stepper) skip(weight int) (loss float64) {
 	x.st.step++
 	return float64(*x.buckets.loss) / float64(weight)
 }
+
+// checkRate names a first learning rate that can't be meant, which else shows only in the steps after it.
+func (s *Session) checkRate() error {
+	if s.st.step > 0 {
+		return nil
+	}
+	switch rate := s.st.Rate.at(0, float64(s.size)); {
+	case math.IsNaN(rate) || math.IsInf(rate, 0):
+		return BadInput(fmt.Errorf("the learning rate is %v: want a number above 0, such as 0.01", rate))
+	case rate < 0:
+		s.Log("warning: the learning rate is %v: below 0 the loss grows", rate)
+	}
+	return nil
+}

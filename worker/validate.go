@@ -92,9 +92,9 @@ func (s *Session) conclude(values []float64) error {
 	}
 	switch {
 	case r.exhausted():
-		s.Log("stopping early after step %d: %s was best after step %d", s.st.step, r.goal(), r.counts[bestStep])
+		s.Log("stopping early after step %d: %s", s.st.step, r.peak())
 	case r.factor() != before:
-		s.Log("%s was best after step %d: the learning rate falls to %.3g of the schedule's", r.goal(), r.counts[bestStep], r.factor())
+		s.Log("%s: the learning rate falls to %.3g of the schedule's", r.peak(), r.factor())
 	}
 	return nil
 }

@@ -125,6 +125,14 @@ func (r *record) absorb(values []float64) (better bool) {
 	return false
 }
 
+// peak tells people when the best validation was.
+func (r *record) peak() string {
+	if r.counts[bestStep] == 0 {
+		return r.goal() + " was never a number, so no model is best"
+	}
+	return fmt.Sprintf("%s was best after step %d", r.goal(), r.counts[bestStep])
+}
+
 // pending says whether a validation is due and not done. Like the next two, it takes a nil record.
 func (r *record) pending() bool { return r != nil && r.counts[doneStep] < r.counts[dueStep] }
 

@@ -21,6 +21,7 @@ type values struct {
 	latest map[string]float64
 	step   control.Values  // that go with the next report
 	odd    control.Values  // names that go with it, of values that were not finite
+	fresh  map[string]bool // names since the step at hand began: step may have older ones, of a body that came again
 	warned map[string]bool // by mistake
 }
 
@@ -47,7 +48,7 @@ func checkValueName(name string) error {
 func (s *Session) note(name string, value float64) {
 	v := &s.st.reported
 	if v.latest == nil {
-		v.latest, v.warned = map[string]float64{}, map[string]bool{}
+		v.latest, v.fresh, v.warned = map[string]float64{}, map[string]bool{}, map[string]bool{}
 	}
 	first := func(mistake string) bool {
 		was := v.warned[mistake]
@@ -76,13 +77,13 @@ func (s *Session) note(name string, value float64) {
 		v.latest[name], v.odd[name] = value, 0
 		return
 	}
-	if _, twice := v.step[name]; twice && first("twice") {
+	if v.fresh[name] && first("twice") {
 		s.Log("warning: %q is reported twice after step %d: the last value counts; give each metric a name of its own", name, s.st.step)
 	}
 	if v.step == nil {
 		v.step = control.Values{}
 	}
-	v.latest[name], v.step[name] = value, value
+	v.latest[name], v.step[name], v.fresh[name] = value, value, true
 }
 
 // hold has rank 0 keep a step's report until the next step begins, because the program may add values to it.
@@ -96,6 +97,7 @@ func (s *Session) hold(r control.Report) {
 
 // release sends the report that is held, if any.
 func (s *Session) release() {
+	clear(s.st.reported.fresh)
 	if s.held.Size == 0 {
 		return
 	}

@@ -37,14 +37,14 @@ var verbs = []verb{
 // meant is the command that a word in the place of PROGRAM is likely to stand for; "" for none.
 // direct says that the word follows gorun at once, where commands stand: only there a typing
 // mistake, or a word that may well be a program, counts. A first letter is rarely mistyped, and
-// train is not drain.
+// train is not drain. Nor is sleep a mistyped sweep.
 func meant(word string, direct bool, commands []string) string {
 	for _, v := range verbs {
 		if slices.Contains(v.words, word) && (direct || !v.program) {
 			return v.instead
 		}
 	}
-	if !direct || word == "" {
+	if !direct || word == "" || word == "sleep" {
 		return ""
 	}
 	alike := slices.DeleteFunc(slices.Clone(commands), func(name string) bool { return name[0] != word[0] })

@@ -3,6 +3,7 @@ package job
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/gorun-ml/gorun/internal/control"
@@ -95,9 +96,22 @@ func causeOf(c *candidate, steps int) (Cause, int) {
 		cause.Kind, cause.Detail = control.KindNoFinish, "ended with status 0 without having called worker.Run: nothing was trained; pass --gang if it isn't meant to"
 		return cause, control.StatusDisagree
 	default:
-		cause.Kind, cause.Detail = control.KindExit, fmt.Sprintf("exited with status %d", c.end.Status)
+		cause.Kind, cause.Detail = control.KindExit, fmt.Sprintf("exited with status %d", c.end.Status)+raised(c.tail.Lines)
 	}
 	return cause, c.end.Status
+}
+
+// exception is the line with which a traceback of Python ends. torch puts the rank before it.
+var exception = regexp.MustCompile(`^(?:\[rank\d+\]: )?([\w.]+(?:Error|Exception): .+)`)
+
+// raised is the last exception that a rank has written, to follow its status; "" for none.
+func raised(stderr []string) string {
+	for _, line := range slices.Backward(stderr) {
+		if m := exception.FindStringSubmatch(line); m != nil {
+			return ": " + words.Line(m[1])
+		}
+	}
+	return ""
 }
 
 // starved says why a rank was killed for memory.

@@ -41,6 +41,9 @@ func (j *Job) stop(now time.Time, c control.Command) {
 	}
 	// A tenth of the grace is left for the killing, so that all are gone within it.
 	j.killAt = now.Add(j.Grace - min(j.Grace/10, 500*time.Millisecond))
+	if c.Checkpoint && j.gen.ID > 0 {
+		j.saveBy = j.killAt
+	}
 }
 
 // dropStarts forgets candidates that were to be started.

@@ -2,6 +2,8 @@ package job
 
 import (
 	"errors"
+	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -86,4 +88,34 @@ func TestAnEndThatOvertakesItsStartIsToldWithItsPID(t *testing.T) {
 	p.job.members["1.1"].pid = 0
 	p.exit("1.1", Ending{Status: 3}).tell(Started{"1.1", 99}).exit("0.1", killed)
 	p.wantCause(3, control.KindExit, "rank 1 (host h, pid 99) exited")
+}
+
+func TestAStopSaysThatItsCheckpointIsMissing(t *testing.T) {
+	const missing = "note ranks had saved no checkpoint 5s after the stop, and are killed: --grace allows more time"
+	stop := StopAsked{Signal: syscall.SIGTERM, By: "ann"}
+	for what, x := range map[string]struct {
+		events []Event
+		said   bool
+	}{
+		"ranks are late":  {[]Event{stop}, true},
+		"they have saved": {[]Event{stop, Saved{control.Saved{Path: "ck/step-9"}}}, false},
+		"--now":           {[]Event{stop, StopAsked{Signal: syscall.SIGTERM, By: "ann", Now: true}}, false},
+	} {
+		p := started(t, func(r *Rules) { r.Checkpoint = true }).tell(x.events...).wait(5 * time.Second)
+		if !slices.Contains(p.did, "SIGKILL 0.1") || slices.Contains(p.did, missing) != x.said {
+			t.Errorf("%s: decided %q; want a kill, and the warning: %v", what, p.did, x.said)
+		}
+	}
+}
+
+func TestTheCauseNamesAnExceptionOfPython(t *testing.T) {
+	for want, stderr := range map[string][]string{
+		": NameError: name 'x' is not defined": {"KeyError: 1", `  File "a.py", line 3`, "NameError: name 'x' is not defined"},
+		": torch.DistError: no peer":           {"[rank1]: torch.DistError: no peer", "a warning at the exit"},
+		"":                                     {"Error: of another language", "    raise ValueError: quoted"},
+	} {
+		if cause, _ := causeOf(&candidate{end: Ending{Status: 1}, tail: Tail{Lines: stderr}}, 0); cause.Detail != "exited with status 1"+want {
+			t.Errorf("%q: the cause is %q, want %q after the status", stderr, cause.Detail, want)
+		}
+	}
 }

@@ -120,6 +120,7 @@ type Job struct {
 	stopped   syscall.Signal
 	asked     bool      // by a signal to gorun itself
 	killAt    time.Time // when what remains is killed; zero for no plan to
+	saveBy    time.Time // the same, as long as ranks owe the checkpoint of a stop
 	giveUpAt  time.Time // when waiting for the killed ends
 
 	acts []Act
@@ -191,7 +192,7 @@ func (j *Job) Handle(e Event, now time.Time) []Act {
 	case Stranded:
 		j.stranded(e, now)
 	case Saved:
-		j.saved, j.savedRun = e.Saved.Path, e.Saved.Run
+		j.saved, j.savedRun, j.saveBy = e.Saved.Path, e.Saved.Run, time.Time{}
 		if e.Saved.Resumed {
 			j.resumed = e.Saved
 		}
@@ -348,6 +349,9 @@ func (j *Job) clock(now time.Time) {
 					j.about(c).warn("rank %d (pid %d) had not ended %v after every rank had finished: killed; --grace allows more time", c.rank, c.pid, j.exitGrace())
 				}
 			}
+		}
+		if j.killAt.Equal(j.saveBy) {
+			j.at("").warn("ranks had saved no checkpoint %v after the stop, and are killed: --grace allows more time", j.Grace)
 		}
 		j.killAt = time.Time{}
 		j.giveUpAt = now.Add(DrainWithin)

@@ -68,8 +68,10 @@ func (l *jobFinder) drain(cmd *cobra.Command, host string, undo bool) error {
 		return err
 	}
 	var failed error
+	stays := false // a job can't leave it
 	for _, f := range jobs {
 		err := l.drainJob(cmd, f, control.DrainRequest{Host: host, Undo: undo, Closed: closed, By: myself()})
+		stays = stays || isUsage(err)
 		switch {
 		case errors.Is(err, steer.ErrAbsent):
 		case err != nil && failed != nil:
@@ -81,8 +83,8 @@ func (l *jobFinder) drain(cmd *cobra.Command, host string, undo bool) error {
 			known = true
 		}
 	}
-	if refused := new(launcher.Refusal); errors.As(failed, &refused) && refused.Status == control.StatusUsage {
-		if err := reopen(); err != nil { // a job can't leave it
+	if stays {
+		if err := reopen(); err != nil {
 			return errors.Join(failed, clusterRefusal(err))
 		}
 	}
@@ -99,10 +101,16 @@ func (l *jobFinder) drain(cmd *cobra.Command, host string, undo bool) error {
 	return failed
 }
 
-// drainJob asks one job. An undo that fails is looked into, because the job may have ended since it was found.
+// isUsage says whether a job has refused what it was asked.
+func isUsage(err error) bool {
+	refused, ok := errors.AsType[*launcher.Refusal](err)
+	return ok && refused.Status == control.StatusUsage
+}
+
+// drainJob asks one job. One that doesn't answer is looked for again, because the job may have ended since it was found.
 func (l *jobFinder) drainJob(cmd *cobra.Command, f steer.Found, q control.DrainRequest) error {
 	err := steer.Drain(cmd.Context(), f, q, os.Stdout, os.Stderr)
-	if err == nil || !q.Undo || errors.Is(err, steer.ErrAbsent) {
+	if err == nil || isUsage(err) || errors.Is(err, steer.ErrAbsent) {
 		return err
 	}
 	jobs, unlisted := l.all(cmd)
@@ -111,6 +119,8 @@ func (l *jobFinder) drainJob(cmd *cobra.Command, f steer.Found, q control.DrainR
 		return err
 	case !slices.ContainsFunc(jobs, func(g steer.Found) bool { return g.Seed == f.Seed }):
 		return steer.ErrAbsent
+	case !q.Undo: // it may have waited for long
+		return err
 	}
 	return steer.Drain(cmd.Context(), f, q, os.Stdout, os.Stderr) // keepers stay listed, and tell of the end
 }

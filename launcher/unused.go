@@ -24,6 +24,9 @@ func (o *Options) unused() string {
 		return ""
 	}
 	line := strings.Join(flags, ", ") + ": no rank has called worker.Run, so that the program has to do this itself"
+	if strings.HasSuffix(o.Program, ".py") {
+		line += ", or to train in elastic.run of gorun's Python package"
+	}
 	if o.Encrypt {
 		line += `; torch's backend "gorun" does encrypt`
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -44,7 +45,7 @@ func explainCommand() *cobra.Command {
 			}
 			story, err := look.past(cmd, name)
 			if err != nil {
-				return err
+				return cmp.Or(look.unbegun(cmd.Context(), name), err)
 			}
 			return steer.ExplainPast(name, bytes.NewReader(story), asJSON, w)
 		},

@@ -93,7 +93,20 @@ func (l *jobFinder) one(cmd *cobra.Command, name string) (steer.Found, error) {
 	if err != nil {
 		return steer.Found{}, err
 	}
-	return steer.Pick(all, name)
+	f, err := steer.Pick(all, name)
+	if err != nil && len(steer.Match(all, name)) == 0 {
+		err = cmp.Or(l.unbegun(cmd.Context(), name), err)
+	}
+	return f, err
+}
+
+// unbegun refuses a job that waits for slots; nil if none of the name does.
+func (l *jobFinder) unbegun(ctx context.Context, name string) error {
+	turns := l.waiting(ctx, name)
+	if len(turns) == 0 {
+		return nil
+	}
+	return launcher.Usage(fmt.Sprintf("job %s waits for slots, and has not begun: gorun ps shows its place", turns[0].Job))
 }
 
 // past is the story of a job that has ended, from this host or another of the cluster.

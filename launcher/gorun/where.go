@@ -215,7 +215,7 @@ func (c *command) byAgents(ctx context.Context) error {
 	if len(o.Hosts) == 0 {
 		text, instead := "no host of the cluster has a free slot for this gorun", ""
 		if len(o.On) > 0 {
-			text = "no host of the cluster that has the label " + strings.Join(o.On, " and ") + " has a free slot"
+			text = "no host of the cluster has both the label " + strings.Join(o.On, " and ") + " and a free slot"
 		}
 		if slices.ContainsFunc(q.Hosts, func(h cluster.HostInfo) bool { return client.Suits(h) && !h.Drained && h.Has(o.On) }) {
 			instead = "; with --wait the job starts when there are enough"

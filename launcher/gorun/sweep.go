@@ -23,7 +23,7 @@ const takesProgram = "program"
 // flagsOfTrials are those of a job that a sweep passes on to each of its own.
 var flagsOfTrials = []string{
 	"host", "hostfile", "join", "key", "on", "ssh", "nic", "bind", "env", "file", "device", "transport", "encrypt", "deterministic",
-	"restarts", "checkpoint-every", "on-nan", "verify-every", "stall", "start-timeout", "grace",
+	"restarts", "checkpoint-every", "on-nan", "verify-every", "stall", "start-timeout", "grace", "tensorboard", "histograms", "no-mlflow",
 }
 
 // search is gorun sweep, as typed.
@@ -107,6 +107,7 @@ func (c *command) sweep(cmd *cobra.Command, s search, args []string) (err error)
 		}
 		return program, err
 	}
+	s.Digest = launcher.ProgramDigest(cmd.Context(), s.Program, s.Args)
 	c.listen()
 	return sweep.Run(cmd.Context(), s.Config, c.signals)
 }

@@ -22,7 +22,7 @@ func traceCommand() *cobra.Command {
 		Use: "trace [-o FILE] [--join HOST[:PORT],...] {JOB|DIR}", Short: "Write what a job's ranks did lately, for Perfetto", Args: oneJob, DisableFlagsInUseLine: true, ValidArgsFunction: jobNames,
 		Long: "Write what all ranks of a job did lately, on one clock, in Chrome's trace format, which\n" +
 			"Perfetto opens: steps and their parts, buckets, waits, saves, generations.\n" +
-			"JOB runs, or has failed and left flight records; DIR, with a dot or a slash in its name,\n" +
+			"JOB runs, or has left flight records at a failure; DIR, with a dot or a slash in its name,\n" +
 			"has the flight records of a job.",
 		Example: "  gorun trace 7f3a -o trace.json",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -75,6 +75,9 @@ const mostNamed = 8
 // traced says what a trace has, and lacks.
 func traced(j trace.Job, s trace.Summary) string {
 	line := words.Moment(s.Seconds) + " of " + words.Plural(len(s.Ranks), "rank")
+	if j.Left {
+		line = "the records left at a failure: " + line
+	}
 	if s.Last > 0 {
 		line += fmt.Sprintf(", steps %d to %d", s.First, s.Last)
 	}

@@ -78,7 +78,7 @@ func TracePast(place string, from io.Reader, state string) (trace.Job, error) {
 
 func traceEnded(events []control.Event, state string) (j trace.Job, err error) {
 	a := account(events, 0)
-	j = trace.Job{Name: a.Job, Events: events}
+	j = trace.Job{Name: a.Job, Events: events, Left: true}
 	j.Flights, err = trace.Read(cmp.Or(a.Flight, filepath.Join(state, "flight", a.Job)))
 	switch {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
@@ -99,7 +99,7 @@ func TraceFolder(dir string) (j trace.Job, err error) {
 	if len(j.Flights) == 0 {
 		return j, words.Refuse("%s has no flight records: name the folder of one job, with its rank-N-generation-G.jsonl", dir)
 	}
-	j.Name = j.Flights[0].Head.Job
+	j.Name, j.Left = j.Flights[0].Head.Job, true
 	if slices.ContainsFunc(j.Flights, func(f control.Flight) bool { return f.Head.Job != j.Name }) {
 		return j, words.Refuse("%s has flight records of several jobs: give each a folder", dir)
 	}

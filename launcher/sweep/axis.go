@@ -64,6 +64,7 @@ func parseList(items []string) (*axis, error) {
 	a, seen := &axis{}, map[string]bool{}
 	var numbers []float64
 	for _, item := range items {
+		item = strings.TrimSpace(item)
 		choice := unescaped(item)
 		switch {
 		case item == "":

@@ -71,7 +71,7 @@ func (s *study) summary(t *trial) summary {
 
 // conclude tells the result of a sweep whose trials are all done, and keeps only the best one's checkpoint.
 func (r *runner) conclude(ctx context.Context) error {
-	ranking, best := r.study.ranking(), r.study.best()
+	best := r.study.best()
 	r.tidy(ctx, map[*trial]bool{best: true})
 	if best == nil {
 		first := r.study.trials[0]
@@ -87,7 +87,7 @@ func (r *runner) conclude(ctx context.Context) error {
 		all.Plot = ""
 		r.screen.say("there is no plot: %v", err)
 	}
-	r.screen.print(append(r.table(ranking[:min(len(ranking), bestRows)]), r.tally())...)
+	r.screen.print(r.finalTable()...)
 	line := fmt.Sprintf("trial %d is best: %s", best.number, r.score(best))
 	if best.saved != "" {
 		line += " · checkpoint " + best.saved

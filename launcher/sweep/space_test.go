@@ -33,12 +33,20 @@ func TestArguments(t *testing.T) {
 	}
 }
 
+func TestSpacesAroundItemsAreDropped(t *testing.T) {
+	for word, want := range map[string]string{"0.01, 0.1": "one of 0.01 | 0.1", ` a b ,c\, d `: "one of a b | c, d"} {
+		if a, _, err := parseAxis(word); err != nil || a.String() != want {
+			t.Errorf("%q: %v, %v; want %s", word, a, err, want)
+		}
+	}
+}
+
 func TestRangesThatMakeNoSense(t *testing.T) {
 	for word, want := range map[string]string{
 		"1..1": "less than", "2..1": "less than", "0..1log": "above 0", "-1.0..1log": "above 0",
 		"1..": "no range", "..5": "no range", "1...5": "no range", ".1...5": "no range", "0.1..1lg": "no range", "1..2..3": "no range", "1..inf": "no range",
 		"1..1e999": "too large", "1..9999999999999999": "too large",
-		"1,,2": "empty", "1,": "empty", "64,64": "twice", "1..3,5": "both", "fixed": "nothing to search",
+		"1,,2": "empty", "1,": "empty", "1, ": "empty", "1, 1": "twice", "5, 1..3": "both", "64,64": "twice", "1..3,5": "both", "fixed": "nothing to search",
 	} {
 		if _, err := parseSpace([]string{"--x", word}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", word, err, want)

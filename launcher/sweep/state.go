@@ -27,6 +27,7 @@ type header struct {
 	Format int    `json:"format"`
 	Run    string `json:"run"` // keeps checkpoints apart from those of an earlier sweep in the same place
 	Plan   Plan   `json:"plan"`
+	Digest string `json:"digest,omitempty"` // of the program that the sweep began with
 }
 
 // state is the file of a sweep, locked as long as it is open.
@@ -37,7 +38,7 @@ type state struct {
 
 // openState gives an empty study what its folder knows. An earlier sweep there that has no value to lose
 // is given up if it has failed or had another plan, because its user has mended something since.
-func openState(dir string, s *study) (_ *state, err error) {
+func openState(dir string, s *study, digest string) (_ *state, err error) {
 	path := filepath.Join(dir, stateName)
 	entries, _ := os.ReadDir(dir) // the next calls say what is wrong
 	if len(entries) > 0 && !slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == stateName }) {
@@ -73,8 +74,8 @@ func openState(dir string, s *study) (_ *state, err error) {
 	}
 	st, same := &state{h, f}, h.Plan.id() == s.id()
 	switch {
-	case !has(reached) && (!same || has(failed)):
-		return st, st.begin(dir, s.Plan)
+	case !has(reached) && (!same || has(failed) || !has(created)):
+		return st, st.begin(dir, s.Plan, digest)
 	case !same:
 		return nil, fmt.Errorf("has another sweep, of %s: name another folder with --dir", words.Quote(append([]string{h.Plan.Program}, h.Plan.Args...)))
 	}
@@ -111,7 +112,7 @@ func damaged(line int, err error) error {
 }
 
 // begin empties the folder of an earlier sweep's files, and writes the header.
-func (st *state) begin(dir string, p Plan) error {
+func (st *state) begin(dir string, p Plan, digest string) error {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
 		if strings.HasPrefix(e.Name(), trialPrefix) || e.Name() == checkpointsName {
@@ -121,7 +122,7 @@ func (st *state) begin(dir string, p Plan) error {
 	if err = errors.Join(err, st.file.Truncate(0)); err != nil {
 		return err
 	}
-	st.header = header{stateFormat, strings.ToLower(rand.Text()[:8]), p}
+	st.header = header{stateFormat, strings.ToLower(rand.Text()[:8]), p, digest}
 	return st.append(st.header)
 }
 

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/gorun-ml/gorun/launcher/journal"
 )
 
 var keptPlan = Plan{Program: "train.go", Args: []string{"--lr", "0.0..1"}, Metric: "loss", ASHA: "1:3", Sampler: "random"}
@@ -20,7 +22,7 @@ func written(t testing.TB) []byte {
 			t.Fatal(err)
 		}
 	}
-	line(header{stateFormat, "run", keptPlan})
+	line(header{stateFormat, "run", keptPlan, "first"})
 	simulate(t, newStudy(t, keptPlan, 3), 1, func(tr *trial) event {
 		return valued([]float64{2, math.NaN(), 1}[tr.number-1])
 	}, func(e event) { line(e) })
@@ -33,7 +35,7 @@ func reopened(t *testing.T, text []byte, p Plan) (s *study, dir string, st *stat
 	if err := os.WriteFile(filepath.Join(dir, stateName), text, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if st, err = openState(dir, s); err == nil {
+	if st, err = openState(dir, s, "second"); err == nil {
 		t.Cleanup(func() { _ = st.file.Close() })
 	}
 	return s, dir, st, err
@@ -66,8 +68,8 @@ func TestFoldersThatAreRefused(t *testing.T) {
 	text, other := written(t), keptPlan
 	other.Seed++
 	_, running, _, _ := reopened(t, text, keptPlan)
-	_, locked := openState(running, newStudy(t, keptPlan, 3))
-	_, foreign := openState(filepath.Dir(running), newStudy(t, keptPlan, 3))
+	_, locked := openState(running, newStudy(t, keptPlan, 3), "")
+	_, foreign := openState(filepath.Dir(running), newStudy(t, keptPlan, 3), "")
 	_, _, _, another := reopened(t, text, other)
 	changed := func(old, new string) error {
 		_, _, _, err := reopened(t, bytes.Replace(text, []byte(old), []byte(new), 1), keptPlan)
@@ -80,6 +82,32 @@ func TestFoldersThatAreRefused(t *testing.T) {
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
+		}
+	}
+}
+
+func TestAChangedProgramIsTold(t *testing.T) {
+	text := written(t)
+	for _, x := range []struct {
+		name, digest string
+		state        []byte
+		told         bool
+	}{
+		{"changed", "second", text, true},
+		{"the same", "first", text, false},
+		{"unknown now", "", text, false},
+		{"unknown then", "second", bytes.Replace(text, []byte(`,"digest":"first"`), nil, 1), false},
+		{"no trial yet", "second", text[:bytes.IndexByte(text, '\n')+1], false},
+	} {
+		s, dir, st, err := reopened(t, x.state, keptPlan)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var shown strings.Builder
+		r := &runner{Config: Config{Dir: dir, Digest: x.digest}, study: s, state: st, screen: &screen{to: &journal.Sink{W: &shown}}}
+		r.introduce()
+		if strings.Contains(shown.String(), "to begin anew, remove "+dir) != x.told {
+			t.Errorf("%s: %q, want a warning: %t", x.name, shown.String(), x.told)
 		}
 	}
 }

@@ -30,6 +30,7 @@ type Config struct {
 
 	// Build returns what trials run in the place of the plan's program.
 	Build   func() (program string, err error)
+	Digest  string   // changes with the program; "" where it is unknown
 	Gorun   string   // the executable
 	Flags   []string // of each job
 	Typed   []string // what precedes the program in the best command line
@@ -51,7 +52,7 @@ func Run(ctx context.Context, c Config, signals <-chan os.Signal) error {
 		return err
 	}
 	c.Dir = cmp.Or(c.Dir, c.folder())
-	st, err := openState(c.Dir, s)
+	st, err := openState(c.Dir, s, c.Digest)
 	if err != nil {
 		return words.Refuse("%s: %v", c.Dir, err)
 	}

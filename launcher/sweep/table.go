@@ -30,6 +30,9 @@ func (r *runner) introduce() {
 		head += fmt.Sprintf(" · going on after %d", len(s.trials))
 	}
 	r.screen.say("%s", head)
+	if was := r.state.Digest; was != "" && r.Digest != "" && was != r.Digest {
+		r.screen.say("the program has changed since this sweep began, and old and new trials are ranked together: to begin anew, remove %s or name another --dir", r.Dir)
+	}
 	for _, d := range s.space.dims {
 		r.screen.say("%s: %v", d.name, d.axis)
 	}
@@ -66,6 +69,17 @@ func (r *runner) show() {
 	others := slices.DeleteFunc(r.study.ranking(), func(t *trial) bool { return r.legs[t] != nil })
 	rows := r.table(slices.Concat(others[:min(len(others), bestRows)], running[:min(len(running), runningRows)]))
 	r.screen.draw(append(rows, r.tally()))
+}
+
+// finalTable has the best trials, and says how many it leaves out.
+func (r *runner) finalTable() []string {
+	ranking := r.study.ranking()
+	shown := ranking[:min(len(ranking), bestRows)]
+	rows := r.table(shown)
+	if more := len(r.study.trials) - len(shown); more > 0 {
+		rows = append(rows, words.Line(fmt.Sprintf("… and %d more, in %s; --json lists all", more, r.Dir)))
+	}
+	return append(rows, r.tally())
 }
 
 // tally counts the trials by their state.

@@ -30,3 +30,14 @@ func TestTheLiveTableIsDrawnInPlace(t *testing.T) {
 		t.Errorf("shown:\n%q\nwant:\n%q", shown.String(), want)
 	}
 }
+
+func TestTheFinalTableCountsWhatItLeavesOut(t *testing.T) {
+	p := Plan{Args: []string{"--lr", "0.0..1"}, Metric: "loss", Sampler: "random"}
+	for trials, want := range map[int]string{8: "8 ", 12: "… and 4 more, in there;"} {
+		r := &runner{Config: Config{Plan: p, Dir: "there"}, study: newStudy(t, p, trials)}
+		simulate(t, r.study, 1, func(tr *trial) event { return valued(float64(tr.number)) }, func(event) {})
+		if rows := r.finalTable(); !strings.HasPrefix(rows[len(rows)-2], want) {
+			t.Errorf("%d trials: %q, want %q before the tally", trials, rows, want)
+		}
+	}
+}

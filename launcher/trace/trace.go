@@ -27,6 +27,8 @@ type Job struct {
 	Events  []control.Event  // by the job's clock
 	// Asked and Answered enclose when the records were taken, in Unix seconds by the job's clock. They are 0 where unknown.
 	Asked, Answered float64
+	// Left says that ranks wrote the records at a failure, and were not asked for them.
+	Left bool
 }
 
 // Summary is what a trace has.

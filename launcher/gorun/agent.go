@@ -185,6 +185,7 @@ func (c *command) agent(cmd *cobra.Command, o cluster.Options, keyFile string) e
 	err = d.Serve(ctx)
 	close(over)
 	<-heard
+	_, _ = steer.FindHere(o.Runtime) // which removes what killed keepers have left: no further job may come to do it
 	return clusterRefusal(err)
 }
 

@@ -17,12 +17,16 @@ func workFolder(job string) (path string, remove func(), err error) {
 	if path, err = os.MkdirTemp("", "gorun-"+job+"-"); err != nil { // 0700
 		return "", nil, err
 	}
-	held, err := os.OpenFile(filepath.Join(path, heldFile), os.O_CREATE|os.O_RDWR, 0o600)
-	if err == nil {
-		err = private.Lock(held)
-	}
+	held, err := os.CreateTemp(path, ".new-*") // 0600
 	if err != nil {
 		return "", nil, errors.Join(err, os.RemoveAll(path))
+	}
+	// Locked before it has its name, or another process would take the folder for left behind.
+	if err = private.Lock(held); err == nil {
+		err = os.Rename(held.Name(), filepath.Join(path, heldFile))
+	}
+	if err != nil {
+		return "", nil, errors.Join(err, held.Close(), os.RemoveAll(path))
 	}
 	return path, func() {
 		_ = os.RemoveAll(path) // what stays is in the system's folder for such files

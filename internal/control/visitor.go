@@ -20,6 +20,9 @@ const (
 	visitWithin = 2 * time.Second  // for a launcher to answer a command for the first time
 	visitAgain  = 10 * time.Second // afterwards, and for one of several: another may take over
 	leaveWithin = time.Second
+	// visitElsewhere is the silence after which another broker is tried. Brokers pass a request on only once,
+	// so the leader is out of reach where the link between its host and this broker's is lost.
+	visitElsewhere = 3 * time.Second
 )
 
 var (
@@ -213,6 +216,8 @@ func (v *Visitor) ask(ctx context.Context, subject string, body []byte, hold tim
 			return nil, v.link.err()
 		case now.Sub(silent) >= patience:
 			return nil, fmt.Errorf("%w (%w)", ErrSilent, err)
+		case now.Sub(silent) > visitElsewhere && errors.Is(err, context.DeadlineExceeded) && len(v.nc.Servers()) > 1:
+			_ = v.nc.ForceReconnect() // else this broker is asked again
 		}
 		if err := wait(ctx, pause(try)); err != nil {
 			return nil, err

@@ -62,6 +62,9 @@ var (
 func linear(o op.Linear) write {
 	return func(w *writer, in []string, operands []nn.Value) string {
 		var y string
+		if o.TransB { // which runtimes do once, as they load
+			in[1] = w.add("Transpose", in[1:2], "", onnx.Attribute{Name: "perm", Value: []int64{1, 0}})
+		}
 		if len(operands[0].Shape) == 2 && o.Bias {
 			y = w.add("Gemm", in, "")
 		} else {

@@ -37,7 +37,7 @@ type step struct {
 // hangs from Bind.
 func (g *GPU) Load(p *program.Program) (_ program.Step, err error) {
 	for _, c := range p.Code {
-		if _, ok := c.Op.(op.Launcher); !ok && c.Op != nil {
+		if c.Op != nil && !op.Launches(c.Op) {
 			return nil, &program.UnsupportedError{Op: c.Op}
 		}
 	}

@@ -33,6 +33,7 @@ type call struct {
 type tape struct {
 	params, states leaves
 	known          bool // parameters have values
+	stored         bool // some tensors are those of a Base
 	frozen         func(name string) bool
 	mask           *node
 	nodes          int
@@ -66,6 +67,13 @@ func (t *tape) Tensor(k nn.Kind, name string, s nn.Shape, initial func(to []floa
 		initial(n.data)
 	}
 	return n, nil
+}
+
+// Stored is a frozen tensor of the network's Base. It is neither parameter nor state: every rank has
+// it from the same file.
+func (t *tape) Stored(name string, v op.View) (any, error) {
+	t.stored = true
+	return t.node(node{name: name, shape: v.Shape, data: v.Data}), nil
 }
 
 // Frozen says whether a tensor stays as it is.

@@ -45,8 +45,8 @@ func (l BatchNorm2D) Apply(b *Builder, x Value) Value {
 
 // frozen normalises by the running statistics, in training too.
 func (l BatchNorm2D) frozen(b *Builder, x, weight, bias, mean, variance Value) Value {
-	of, err := b.to.Tensor(Constant, b.name("eps"), Shape{1}, func(to []float32) { to[0] = cmp.Or(l.Eps, 1e-5) })
-	deviation := b.Op(op.Pointwise{F: "sqrt"}, b.Op(op.Pairwise{F: "+"}, variance, b.value(Shape{1}, of, err)))
+	eps := b.Constant("eps", func(to []float32) { to[0] = cmp.Or(l.Eps, 1e-5) }, 1)
+	deviation := b.Op(op.Pointwise{F: "sqrt"}, b.Op(op.Pairwise{F: "+"}, variance, eps))
 	scale := b.Op(op.Pairwise{F: "/"}, weight, deviation)
 	shift := b.Op(op.Pairwise{F: "-"}, bias, b.Op(op.Mul{}, mean, scale))
 	spread := func(channels Value) Value {

@@ -42,12 +42,20 @@ type Update func(states [][]float32, sum []float32, samples int)
 
 // Builder is what a layer describes itself to.
 type Builder struct {
-	to    Backend
-	seed  uint64
-	rows  int
-	sync  bool // batch norms are those of all ranks' rows
-	path  string
-	names map[string]bool // of the parameters, states and dropouts so far
+	*description
+	path string
+}
+
+// description is what the builders of a network's layers share.
+type description struct {
+	to       Backend
+	seed     uint64
+	rows     int
+	sync     bool              // batch norms are those of all ranks' rows
+	names    map[string]bool   // of the parameters, states and dropouts so far
+	tables   map[string]matrix // of embeddings, for the heads that are tied to them
+	start    start
+	adapters adapters
 }
 
 // failure is how the first error ends a description. Only Build sees it.
@@ -101,17 +109,60 @@ func (b *Builder) State(name string, initial Init, shape ...int) Value {
 // Frozen says whether a tensor of the layer stays as it is while the network is trained.
 func (b *Builder) Frozen(name string) bool {
 	f, ok := b.to.(interface{ Frozen(name string) bool })
-	return ok && f.Frozen(b.name(name))
+	return ok && f.Frozen(b.name(name)) || b.start.keeps(b.name(name))
 }
 
 func (b *Builder) own(k Kind, name string, initial Init, s Shape) Value {
+	return b.tensor(k, name, initial, s, false).Value
+}
+
+// matrix is the weight of a Linear or an Embedding, which may be bfloat16 where it is frozen.
+type matrix struct {
+	Value
+	whole Shape // where half is set, Value.Shape counts pairs
+	half  bool
+}
+
+func (b *Builder) matrix(name string, initial Init, rows, columns int) matrix {
+	return b.tensor(Param, name, initial, Shape{rows, columns}, true)
+}
+
+func (b *Builder) tensor(k Kind, name string, initial Init, s Shape, takesHalf bool) matrix {
 	full := b.name(name)
 	b.claim(full)
 	if s.Size() < 1 {
-		return b.Fail("parameter %s would have shape %v: every dimension must be at least 1", name, s)
+		b.Fail("parameter %s would have shape %v: every dimension must be at least 1", name, s)
 	}
-	of, err := b.to.Tensor(k, full, s, func(to []float32) { initial(Random(b.seed, full), s, to) })
-	return b.value(s, of, err)
+	fill := func(to []float32) { initial(Random(b.seed, full), s, to) }
+	if b.start.has(full, s) {
+		if b.Frozen(name) {
+			return b.stored(full, s, takesHalf)
+		}
+		fill = func(to []float32) { b.start.Weights.Read(full, to) }
+	}
+	of, err := b.to.Tensor(k, full, s, fill)
+	return matrix{Value: b.value(s, of, err), whole: s}
+}
+
+// Constant is a tensor of the layer that never changes, and is not saved.
+func (b *Builder) Constant(name string, fill func(to []float32), shape ...int) Value {
+	of, err := b.to.Tensor(Constant, b.name(name), shape, fill)
+	return b.value(shape, of, err)
+}
+
+// Places is rows × length: each token's place in its sequence, 0, 1, 2 and so on. A Backend that
+// continues sequences gives its own, by a method Places(Shape) (any, error).
+func (b *Builder) Places(length int) Value {
+	s := Shape{b.rows, length}
+	if own, ok := b.to.(interface{ Places(Shape) (any, error) }); ok {
+		of, err := own.Places(s)
+		return b.value(s, of, err)
+	}
+	return b.Constant("places", func(to []float32) {
+		for i := range to {
+			to[i] = float32(i % length)
+		}
+	}, s...)
 }
 
 // claim takes a name, from which initial values or random bits follow, for one layer.

@@ -15,7 +15,11 @@ type Embedding struct {
 
 // Apply looks up.
 func (l Embedding) Apply(b *Builder, x Value) Value {
-	return b.Op(op.Embedding{Sparse: l.Sparse}, b.Param("weight", l.Init.or(Normal(1)), l.Vocabulary, l.Width), x)
+	table := b.matrix("weight", l.Init.or(Normal(1)), l.Vocabulary, l.Width)
+	if !l.Sparse {
+		b.tables[b.name("weight")] = table
+	}
+	return b.Op(op.Embedding{Sparse: l.Sparse, Half: table.half}, table.Value, x)
 }
 
 // Position adds to each place of a sequence, rows × places × width, numbers of its own.

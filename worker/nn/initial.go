@@ -74,6 +74,18 @@ func Random(seed uint64, name string) *rand.Rand {
 	return rand.New(rand.NewPCG(seed, h.Sum64()))
 }
 
+// transposed is initial for a matrix that is out × in.
+func (initial Init) transposed() Init {
+	return func(random *rand.Rand, shape Shape, to []float32) {
+		out, in := shape[0], shape[1]
+		plain := make([]float32, len(to))
+		initial(random, Shape{in, out}, plain)
+		for i, x := range plain {
+			to[i%out*in+i/out] = x
+		}
+	}
+}
+
 // or is initial, or what stands in for one that was not given.
 func (initial Init) or(otherwise Init) Init {
 	if initial == nil {

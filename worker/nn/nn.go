@@ -27,6 +27,11 @@ type Net struct {
 	// SyncBatchNorm has batch norms take mean and variance of all ranks' rows: two small
 	// all-reduces for each, one forward and one backward, for which all ranks wait.
 	SyncBatchNorm bool
+
+	// Base is a model that exists, from whose weights the network starts; nil for none.
+	Base *Base
+	// Adapters are trained in the place of the Base's weights, which are frozen then.
+	Adapters []LoRA
 }
 
 // Built is what Build hands to who asked for it, as the backend's own values.
@@ -34,6 +39,8 @@ type Built struct {
 	Input, Target Value
 	Output        Value
 	Loss          Value // one number a row
+
+	Adapted []Adapted // the layers that have an adapter
 }
 
 // Build describes n to to, for batches of rows rows.
@@ -46,7 +53,13 @@ func (n Net) Build(to Backend, rows int) (built Built, err error) {
 	case n.Input.Size() < 1:
 		return Built{}, fmt.Errorf("the network's Input is %v: every dimension must be at least 1", n.Input)
 	}
-	b := &Builder{to: to, seed: n.Seed, rows: rows, sync: n.SyncBatchNorm, names: make(map[string]bool)}
+	b := &Builder{description: &description{
+		to: to, seed: n.Seed, rows: rows, sync: n.SyncBatchNorm,
+		names: make(map[string]bool), tables: make(map[string]matrix), start: startOf(n),
+	}}
+	if b.adapters, err = adaptersOf(n.Adapters); err != nil {
+		return Built{}, err
+	}
 	defer func() {
 		if cause := recover(); cause != nil {
 			failed, ok := cause.(failure)
@@ -60,5 +73,9 @@ func (n Net) Build(to Backend, rows int) (built Built, err error) {
 	built.Output = n.Layer.Apply(b, built.Input)
 	built.Target = b.input("target", n.Loss.Target(built.Output.Shape[1:]))
 	built.Loss = n.Loss.Apply(b, built.Output, built.Target)
-	return built, nil
+	built.Adapted = b.adapters.applied
+	if err := b.adapters.unused(); err != nil {
+		return Built{}, err
+	}
+	return built, b.start.differences()
 }

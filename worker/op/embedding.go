@@ -3,24 +3,30 @@ package op
 import (
 	"fmt"
 
+	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
 // Embedding takes a row of a table, rows × n, for each of the ids: whole numbers from 0.
 type Embedding struct {
 	Sparse bool // the table's gradient is the rows that were taken, not the whole of it
+	Half   bool // the table is bfloat16, as the weight of a Linear may be, and has no gradient
 }
 
 // Shape is the ids' and n.
-func (Embedding) Shape(in []Shape) (Shape, error) {
+func (e Embedding) Shape(in []Shape) (Shape, error) {
 	if len(in) != 2 || len(in[0]) != 2 || len(in[1]) == 0 {
 		return nil, fmt.Errorf("embedding of %v: want a table, rows × n, and ids", in)
 	}
-	return append(append(Shape{}, in[1]...), in[0][1]), nil
+	_, n, _ := layout{Half: e.Half}.sizes(in[0])
+	return append(append(Shape{}, in[1]...), n), nil
 }
 
 // Backward is for the table only.
 func (e Embedding) Backward(in []Shape) Backward {
+	if e.Half {
+		return constant(in)
+	}
 	var gradient Op = embeddingGradient{Rows: in[0][0]}
 	if e.Sparse {
 		gradient = embeddingRows{Rows: in[0][0]}
@@ -29,10 +35,15 @@ func (e Embedding) Backward(in []Shape) Backward {
 }
 
 // Run copies rows. It panics at an id that the table hasn't.
-func (Embedding) Run(c *Call) {
-	rows, n := c.In[0].Shape[0], c.In[0].Shape[1]
+func (e Embedding) Run(c *Call) {
+	rows, stride, n := c.In[0].Shape[0], c.In[0].Shape[1], last(c.Out.Shape)
 	for i, id := range c.In[1].Data {
-		copy(c.Out.Data[i*n:][:n], c.In[0].Data[row(id, i, rows)*n:])
+		to, from := c.Out.Data[i*n:][:n], c.In[0].Data[row(id, i, rows)*stride:][:stride]
+		if e.Half {
+			kernels.Convert(kernels.Of(to), kernels.Vector{Type: kernels.BFloat16, Bytes: kernels.Of(from).Bytes})
+		} else {
+			copy(to, from)
+		}
 	}
 }
 

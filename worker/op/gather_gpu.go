@@ -16,6 +16,9 @@ func (s Scatter) Launch(c *Launch) error {
 	return cuda.Scatter(c.On, c.Out.At, c.In[0].At, c.In[1].At, c.In[1].Shape.Size(), tableOf(c.Out.Shape, s.Axis))
 }
 
+// Launches is false for a table in bfloat16.
+func (e Embedding) Launches() bool { return !e.Half }
+
 // Launch is Run.
 func (Embedding) Launch(c *Launch) error {
 	return cuda.Gather(c.On, c.Out.At, c.In[0].At, c.In[1].At, c.In[1].Shape.Size(), tableOf(c.In[0].Shape, 0))

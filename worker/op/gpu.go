@@ -11,6 +11,14 @@ type Launcher interface {
 	Launch(c *Launch) error
 }
 
+// Launches reports whether a GPU runs o. A Launcher that has a kernel for some of its attributes only
+// says for which by a method of this name.
+func Launches(o Op) bool {
+	_, launcher := o.(Launcher)
+	some, partly := o.(interface{ Launches() bool })
+	return launcher && (!partly || some.Launches())
+}
+
 // Keyed is a Launcher that is Random.
 type Keyed interface {
 	Launcher

@@ -11,8 +11,37 @@ import (
 // Linear is x·w + b: x is rows × in (the rows may have several dimensions), w is in × out, b
 // has out elements. Bias and activation are applied while the product is in registers.
 type Linear struct {
-	Bias bool // there is a third operand
-	ReLU bool
+	Bias   bool // there is a third operand
+	ReLU   bool
+	TransB bool // w is out × in, as torch keeps it
+	// Half says that w is bfloat16: two numbers in each float32 of its View, whose last dimension
+	// is half of w's. Such a w has no gradient.
+	Half bool
+}
+
+// layout is how the weight of a Linear lies.
+type layout struct{ TransB, Half bool }
+
+func (l Linear) layout() layout { return layout{l.TransB, l.Half} }
+
+// sizes are those of a weight whose View has the shape w, and how far its rows are apart.
+func (l layout) sizes(w Shape) (in, out, stride int) {
+	stride = w[1]
+	if l.Half {
+		stride *= 2
+	}
+	in, out = exchanged(w[0], stride, l.TransB)
+	return in, out, stride
+}
+
+// times makes the weight p's second factor.
+func (l layout) times(p *gemm.Product, w []float32) {
+	if l.Half {
+		p.B = make([]float32, 2*len(w))
+		kernels.Convert(kernels.Of(p.B), kernels.Vector{Type: kernels.BFloat16, Bytes: kernels.Of(w).Bytes})
+	} else {
+		p.B = w
+	}
 }
 
 // Shape is rows × out.
@@ -24,11 +53,16 @@ func (l Linear) Shape(in []Shape) (Shape, error) {
 	if len(in) != operands {
 		return nil, fmt.Errorf("linear: %d operands, want %d", len(in), operands)
 	}
-	x, w := in[0], in[1]
-	if len(x) < 2 || len(w) != 2 || x[len(x)-1] != w[0] || l.Bias && (len(in[2]) != 1 || in[2][0] != w[1]) {
-		return nil, fmt.Errorf("linear of %v: want rows × in, in × out and out", in)
+	if x, w := in[0], in[1]; len(x) >= 2 && len(w) == 2 {
+		inner, out, _ := l.layout().sizes(w)
+		if last(x) == inner && (!l.Bias || in[2].Equal(Shape{out})) {
+			return append(append(Shape{}, x[:len(x)-1]...), out), nil
+		}
 	}
-	return append(append(Shape{}, x[:len(x)-1]...), w[1]), nil
+	if l.TransB {
+		return nil, fmt.Errorf("linear of %v: want rows × in, out × in and out", in)
+	}
+	return nil, fmt.Errorf("linear of %v: want rows × in, in × out and out", in)
 }
 
 // Backward is a product for each of x and w, and a sum for b.
@@ -39,23 +73,32 @@ func (l Linear) Backward([]Shape) Backward {
 		b.Steps = append(b.Steps, Step{ReLUGradient{}, []Ref{Result, Given}})
 		grad = Earlier(0)
 	}
-	at := len(b.Steps)
-	b.Steps = append(b.Steps, Step{linearGradX{}, []Ref{grad, 1}}, Step{linearGradW{}, []Ref{0, grad}})
-	b.Of = []int{at, at + 1}
+	add := func(o Op, to ...Ref) {
+		b.Steps, b.Of = append(b.Steps, Step{o, to}), append(b.Of, len(b.Steps))
+	}
+	add(linearGradX(l.layout()), grad, 1)
+	switch {
+	case l.Half:
+		b.Of = append(b.Of, None)
+	case l.TransB:
+		add(linearGradW{}, grad, 0)
+	default:
+		add(linearGradW{}, 0, grad)
+	}
 	if l.Bias {
-		b.Steps = append(b.Steps, Step{SumRows{}, []Ref{grad}})
-		b.Of = append(b.Of, at+2)
+		add(SumRows{}, grad)
 	}
 	return b
 }
 
 // Run is one product.
 func (l Linear) Run(c *Call) {
-	rows, inner, cols := matrix(c.In[0].Shape), c.In[1].Shape[0], c.In[1].Shape[1]
+	inner, cols, stride := l.layout().sizes(c.In[1].Shape)
 	p := gemm.Product{
-		M: rows, N: cols, K: inner, Alpha: 1, ReLU: l.ReLU,
-		A: c.In[0].Data, LDA: inner, B: c.In[1].Data, LDB: cols, C: c.Out.Data, LDC: cols,
+		M: matrix(c.In[0].Shape), N: cols, K: inner, TransB: l.TransB, Alpha: 1, ReLU: l.ReLU,
+		A: c.In[0].Data, LDA: inner, LDB: stride, C: c.Out.Data, LDC: cols,
 	}
+	l.layout().times(&p, c.In[1].Data)
 	if l.Bias {
 		p.Bias = c.In[2].Data
 	}
@@ -63,21 +106,23 @@ func (l Linear) Run(c *Call) {
 }
 
 // linearGradX is g·wᵀ.
-type linearGradX struct{}
+type linearGradX layout
 
-func (linearGradX) Shape(in []Shape) (Shape, error) {
-	g, w := in[0], in[1]
-	return append(append(Shape{}, g[:len(g)-1]...), w[0]), nil
+func (l linearGradX) Shape(in []Shape) (Shape, error) {
+	inner, _, _ := layout(l).sizes(in[1])
+	return append(append(Shape{}, in[0][:len(in[0])-1]...), inner), nil
 }
 
 func (linearGradX) Backward(in []Shape) Backward { return constant(in) }
 
-func (linearGradX) Run(c *Call) {
-	rows, inner, cols := matrix(c.In[0].Shape), c.In[1].Shape[0], c.In[1].Shape[1]
-	gemm.Multiply(&c.Work.Product, gemm.Product{
-		M: rows, N: inner, K: cols, TransB: true, Alpha: 1,
-		A: c.In[0].Data, LDA: cols, B: c.In[1].Data, LDB: cols, C: c.Out.Data, LDC: inner,
-	})
+func (l linearGradX) Run(c *Call) {
+	inner, cols, stride := layout(l).sizes(c.In[1].Shape)
+	p := gemm.Product{
+		M: matrix(c.In[0].Shape), N: inner, K: cols, TransB: !l.TransB, Alpha: 1,
+		A: c.In[0].Data, LDA: cols, LDB: stride, C: c.Out.Data, LDC: inner,
+	}
+	layout(l).times(&p, c.In[1].Data)
+	gemm.Multiply(&c.Work.Product, p)
 }
 
 // linearGradW is xᵀ·g.

@@ -2,12 +2,15 @@ package op
 
 import "github.com/gorun-ml/gorun/kernels/cuda"
 
+// Launches is false for weights in bfloat16.
+func (l Linear) Launches() bool { return !l.Half }
+
 // Launch is one product.
 func (l Linear) Launch(c *Launch) error {
-	rows, inner, cols := matrix(c.In[0].Shape), c.In[1].Shape[0], c.In[1].Shape[1]
+	inner, cols, stride := l.layout().sizes(c.In[1].Shape)
 	p := cuda.Product{
-		M: rows, N: cols, K: inner, Alpha: 1, ReLU: l.ReLU,
-		A: c.In[0].At, LDA: inner, B: c.In[1].At, LDB: cols, C: c.Out.At, LDC: cols,
+		M: matrix(c.In[0].Shape), N: cols, K: inner, TransB: l.TransB, Alpha: 1, ReLU: l.ReLU,
+		A: c.In[0].At, LDA: inner, B: c.In[1].At, LDB: stride, C: c.Out.At, LDC: cols,
 	}
 	if l.Bias {
 		p.Bias = c.In[2].At
@@ -15,11 +18,13 @@ func (l Linear) Launch(c *Launch) error {
 	return cuda.Multiply(c.On, p)
 }
 
-func (linearGradX) Launch(c *Launch) error {
-	rows, inner, cols := matrix(c.In[0].Shape), c.In[1].Shape[0], c.In[1].Shape[1]
+func (l linearGradX) Launches() bool { return !l.Half }
+
+func (l linearGradX) Launch(c *Launch) error {
+	inner, cols, stride := layout(l).sizes(c.In[1].Shape)
 	return cuda.Multiply(c.On, cuda.Product{
-		M: rows, N: inner, K: cols, TransB: true, Alpha: 1,
-		A: c.In[0].At, LDA: cols, B: c.In[1].At, LDB: cols, C: c.Out.At, LDC: inner,
+		M: matrix(c.In[0].Shape), N: inner, K: cols, TransB: !l.TransB, Alpha: 1,
+		A: c.In[0].At, LDA: cols, B: c.In[1].At, LDB: stride, C: c.Out.At, LDC: inner,
 	})
 }
 

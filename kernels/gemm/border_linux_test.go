@@ -10,9 +10,9 @@ import (
 )
 
 // atBorder copies x to memory that ends where no other may be read.
-func atBorder(t *testing.T, x []float32) []float32 {
+func atBorder[T float32 | uint16](t *testing.T, x []T) []T {
 	page := os.Getpagesize()
-	bytes := 4 * len(x)
+	bytes := int(unsafe.Sizeof(x[0])) * len(x)
 	pages := (bytes + page - 1) / page * page
 	m, err := unix.Mmap(-1, 0, pages+page, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON)
 	if err != nil {
@@ -22,7 +22,7 @@ func atBorder(t *testing.T, x []float32) []float32 {
 	if err := unix.Mprotect(m[pages:], unix.PROT_NONE); err != nil {
 		t.Fatal(err)
 	}
-	y := unsafe.Slice((*float32)(unsafe.Pointer(&m[pages-bytes])), len(x))
+	y := unsafe.Slice((*T)(unsafe.Pointer(&m[pages-bytes])), len(x))
 	copy(y, x)
 	return y
 }
@@ -36,6 +36,11 @@ func TestNothingBehindIsRead(t *testing.T) {
 				p := random(r, 1+r.IntN(20), n, k)
 				p.A, p.B = atBorder(t, p.A), atBorder(t, p.B)
 				check(t, l.multiply, new(Workspace), p)
+				check(t, l.multiply, &Workspace{FewRows: true}, p)
+				p = halved(p)
+				p.B16 = atBorder(t, p.B16)
+				check(t, l.multiply, new(Workspace), p)
+				check(t, l.multiply, &Workspace{FewRows: true}, p)
 			}
 		}
 	}

@@ -4,7 +4,8 @@
 // A product is cut into tiles whose sums stay in registers (Goto and van de Geijn, Anatomy
 // of High-Performance Matrix Multiplication, 2008). Unlike there, A is never packed: a tile
 // broadcasts its numbers one by one, from any stride. B is packed only where it is
-// transposed, or where so many rows of C use it that packing is cheap beside them.
+// transposed, or where so many rows of C use it that packing is cheap beside them. A B of
+// bfloat16 is widened as it is packed. Products of few rows read B where it lies (few.go).
 //
 // Results differ by rounding between instruction sets. Built with the tag openblas, larger
 // products are left to that library.
@@ -23,6 +24,26 @@ type Product struct {
 	LDA, LDB, LDC  int
 	Bias           []float32 // one a column, or nil
 	ReLU           bool
+	B16            []uint16 // if not nil, it stands in the place of B: numbers of bfloat16
+}
+
+// Columns is the part of p that computes the columns of C from first up to end. Threads with a
+// Workspace each may compute such parts, and the results are those of the whole.
+func (p Product) Columns(first, end int) Product {
+	at := first
+	if p.TransB {
+		at *= p.LDB
+	}
+	if p.B16 != nil {
+		p.B16 = p.B16[at:]
+	} else {
+		p.B = p.B[at:]
+	}
+	if p.Bias != nil {
+		p.Bias = p.Bias[first:]
+	}
+	p.N, p.C = end-first, p.C[first:]
+	return p
 }
 
 // Workspace is the memory that products pack B into. It grows to what they need and is kept
@@ -32,18 +53,21 @@ type Workspace struct {
 	// bfloat16, which has 8 bits. Sums have those of float32.
 	BFloat16 bool
 
+	// FewRows is for products whose A mostly has few rows, as in generating text. A transposed B is
+	// then read where it lies. A row's result is the same bits whichever rows are beside it.
+	FewRows bool
+
 	panel []float32
-	a, b  []float32 // rounded
+	a, b  []float32 // rounded, or widened
+	sums  []float32
 }
 
 // Multiply computes p. It panics if a matrix doesn't fit into its slice.
 func Multiply(w *Workspace, p Product) {
-	if w.BFloat16 && multiplyPairs(w, &p) {
+	if p.B16 == nil && !w.FewRows && (w.BFloat16 && multiplyPairs(w, &p) || delegate(&p)) {
 		return
 	}
-	if !delegate(&p) {
-		MultiplyUnaided(w, p)
-	}
+	MultiplyUnaided(w, p)
 }
 
 // MultiplyUnaided is Multiply without the library that a build may have, to be compared with it.
@@ -52,9 +76,14 @@ func MultiplyUnaided(w *Workspace, p Product) { fastest.multiply(w, &p) }
 // MultiplyBatch computes p for count matrices that lie stepA, stepB and stepC numbers apart,
 // the first of which p describes. A step of 0 uses the same A or B for all.
 func MultiplyBatch(w *Workspace, p Product, count, stepA, stepB, stepC int) {
-	a, b, c := p.A, p.B, p.C
+	a, b, b16, c := p.A, p.B, p.B16, p.C
 	for i := range count {
-		p.A, p.B, p.C = a[i*stepA:], b[i*stepB:], c[i*stepC:]
+		p.A, p.C = a[i*stepA:], c[i*stepC:]
+		if b16 != nil {
+			p.B16 = b16[i*stepB:]
+		} else {
+			p.B = b[i*stepB:]
+		}
 		Multiply(w, p)
 	}
 }
@@ -80,6 +109,9 @@ func (l *level) multiply(w *Workspace, p *Product) {
 		p.withoutProduct()
 		return
 	}
+	if l.few(w, p) {
+		return
+	}
 	block := p.M
 	if !p.TransA { // else rows lie beside each other
 		block = min(block, blockBytes/4/min(depth, p.K)/l.rows*l.rows)
@@ -97,7 +129,7 @@ func (l *level) multiply(w *Workspace, p *Product) {
 // block takes B panel by panel, as wide as a tile, and all rows of A for each.
 func (l *level) block(w *Workspace, p *Product) {
 	width := l.lanes * l.vectors
-	pack := p.TransB || p.M >= packFrom*l.rows && p.N > width
+	pack := p.TransB || p.B16 != nil || p.M >= packFrom*l.rows && p.N > width
 	if size := min(depth, p.K) * width; pack && len(w.panel) < size {
 		w.panel = make([]float32, size)
 	}
@@ -118,11 +150,16 @@ func (l *level) block(w *Workspace, p *Product) {
 		for j := 0; j < p.N; j += width {
 			cols := min(width, p.N-j)
 			l.columns(&t, cols)
-			if pack {
+			switch {
+			case p.B16 != nil:
+				l.packHalves(w, p, k, t.depth, j, cols)
+			case pack:
 				l.pack(w.panel, p, k, t.depth, j, cols)
-				t.b, t.bStep = &w.panel[0], width*4
-			} else {
+			default:
 				t.b = &p.B[k*p.LDB+j]
+			}
+			if pack {
+				t.b, t.bStep = &w.panel[0], width*4
 			}
 			l.load(&t)
 			if last && p.Bias != nil {
@@ -166,12 +203,12 @@ func (p *Product) check() {
 	if p.M < 0 || p.N < 0 || p.K < 0 {
 		panic(fmt.Sprintf("gemm: product of %d×%d by %d×%d: a dimension is negative", p.M, p.K, p.K, p.N))
 	}
-	fits := func(name string, x []float32, ld, rows, cols int) {
+	fits := func(name string, has, ld, rows, cols int) {
 		if ld < cols {
 			panic(fmt.Sprintf("gemm: rows of %s lie %d numbers apart and hold %d", name, ld, cols))
 		}
-		if rows > 0 && cols > 0 && len(x) < (rows-1)*ld+cols {
-			panic(fmt.Sprintf("gemm: %s has %d numbers, want %d", name, len(x), (rows-1)*ld+cols))
+		if rows > 0 && cols > 0 && has < (rows-1)*ld+cols {
+			panic(fmt.Sprintf("gemm: %s has %d numbers, want %d", name, has, (rows-1)*ld+cols))
 		}
 	}
 	turned := func(turned bool, rows, cols int) (int, int) {
@@ -181,10 +218,14 @@ func (p *Product) check() {
 		return rows, cols
 	}
 	rows, cols := turned(p.TransA, p.M, p.K)
-	fits("A", p.A, p.LDA, rows, cols)
+	fits("A", len(p.A), p.LDA, rows, cols)
 	rows, cols = turned(p.TransB, p.K, p.N)
-	fits("B", p.B, p.LDB, rows, cols)
-	fits("C", p.C, p.LDC, p.M, p.N)
+	if p.B16 != nil {
+		fits("B16", len(p.B16), p.LDB, rows, cols)
+	} else {
+		fits("B", len(p.B), p.LDB, rows, cols)
+	}
+	fits("C", len(p.C), p.LDC, p.M, p.N)
 	if p.Bias != nil && len(p.Bias) < p.N {
 		panic(fmt.Sprintf("gemm: the bias has %d numbers, want %d", len(p.Bias), p.N))
 	}

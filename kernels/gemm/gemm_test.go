@@ -14,18 +14,21 @@ func reference(p Product) []float32 {
 		for j := range p.N {
 			sum := 0.0
 			for k := range p.K {
-				a, b := p.A, p.B
+				a := p.A
 				if p.TransA {
 					a = a[k*p.LDA+i:]
 				} else {
 					a = a[i*p.LDA+k:]
 				}
+				at := k*p.LDB + j
 				if p.TransB {
-					b = b[j*p.LDB+k:]
-				} else {
-					b = b[k*p.LDB+j:]
+					at = j*p.LDB + k
 				}
-				sum += float64(a[0]) * float64(b[0])
+				if p.B16 != nil {
+					sum += float64(a[0]) * float64(math.Float32frombits(uint32(p.B16[at])<<16))
+				} else {
+					sum += float64(a[0]) * float64(p.B[at])
+				}
 			}
 			sum *= float64(p.Alpha)
 			if p.Beta != 0 {

@@ -62,3 +62,11 @@ func (l *level) copyRows(dst, src []float32, dstStep, srcStep, rows int) {
 	}
 	copyRowsAVX2(&dst[0], &src[0], 4*dstStep, 4*srcStep, rows)
 }
+
+// widenRows copies rows of whole vectors of bfloat16 as float32.
+func widenRows(dst []float32, src []uint16, dstStep, srcStep, rows, vectors int) {
+	widenRowsAVX2(&dst[0], &src[0], 4*dstStep, 2*srcStep, rows, vectors)
+}
+
+func (s *strip) sweep() { sweepAVX2((*byte)(unsafe.Pointer(s))) }
+func (s *strip) dots()  { dotsAVX2((*byte)(unsafe.Pointer(s))) }

@@ -16,3 +16,8 @@ func (l *level) run(t *tile) { t.plain() }
 func (l *level) turn(dst, src []float32, dstStep, srcStep, fours int) {}
 
 func (l *level) copyRows(dst, src []float32, dstStep, srcStep, rows int) {}
+
+func widenRows(dst []float32, src []uint16, dstStep, srcStep, rows, vectors int) {}
+
+func (s *strip) sweep() {}
+func (s *strip) dots()  {}

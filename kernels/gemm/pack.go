@@ -1,5 +1,7 @@
 package gemm
 
+import "math"
+
 // pack copies a panel of op(B), from row k and column j: row after row, as far apart as a tile
 // is wide.
 func (l *level) pack(panel []float32, p *Product, k, depth, j, cols int) {
@@ -43,3 +45,31 @@ func (l *level) pack(panel []float32, p *Product, k, depth, j, cols int) {
 		}
 	}
 }
+
+// packHalves is pack for a B of bfloat16. What is transposed is widened first, and then turned.
+func (l *level) packHalves(w *Workspace, p *Product, k, depth, j, cols int) {
+	if !p.TransB {
+		l.widen(w.panel, p.B16[k*p.LDB+j:], l.lanes*l.vectors, p.LDB, depth, cols)
+		return
+	}
+	wide := Product{TransB: true, B: grown(&w.b, cols*depth), LDB: depth}
+	l.widen(wide.B, p.B16[j*p.LDB+k:], depth, p.LDB, cols, depth)
+	l.pack(w.panel, &wide, 0, depth, 0, cols)
+}
+
+// widen copies rows of bfloat16 as float32.
+func (l *level) widen(dst []float32, src []uint16, dstStep, srcStep, rows, cols int) {
+	done := 0
+	if l.kind != portable && cols >= stripLanes {
+		done = cols / stripLanes * stripLanes
+		widenRows(dst, src, dstStep, srcStep, rows, cols/stripLanes)
+	}
+	for r := 0; r < rows && done < cols; r++ {
+		to := dst[r*dstStep:][done:cols]
+		for c, v := range src[r*srcStep:][done:cols] {
+			to[c] = widened(v)
+		}
+	}
+}
+
+func widened(v uint16) float32 { return math.Float32frombits(uint32(v) << 16) }

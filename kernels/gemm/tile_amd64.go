@@ -19,6 +19,21 @@ func turnAVX2(dst *float32, src *float32, dstStep int, srcStep int, fours int)
 //go:noescape
 func copyRowsAVX2(dst *float32, src *float32, dstStep int, srcStep int, rows int)
 
+// widenRowsAVX2 widens rows of bfloat16; steps are in bytes.
+//
+//go:noescape
+func widenRowsAVX2(dst *float32, src *uint16, dstStep int, srcStep int, rows int, vectors int)
+
+// dotsAVX2 multiplies at most 4 rows of A by 3 rows of a transposed B.
+//
+//go:noescape
+func dotsAVX2(t *byte)
+
+// sweepAVX2 adds to sums the products of at most 4 rows of A and some rows of B.
+//
+//go:noescape
+func sweepAVX2(t *byte)
+
 // tileAVX512 computes one tile of at most 8 rows and 3 vectors.
 //
 //go:noescape

@@ -2325,6 +2325,1038 @@ row:
 	VZEROUPPER
 	RET
 
+// func widenRowsAVX2(dst *float32, src *uint16, dstStep int, srcStep int, rows int, vectors int)
+// Requires: AVX, AVX2
+TEXT ·widenRowsAVX2(SB), NOSPLIT, $0-48
+	MOVQ   dst+0(FP), AX
+	MOVQ   src+8(FP), CX
+	MOVQ   dstStep+16(FP), DX
+	MOVQ   srcStep+24(FP), BX
+	MOVQ   rows+32(FP), SI
+	MOVQ   vectors+40(FP), DI
+	IMUL3Q $0x08, DI, DI
+
+row:
+	XORQ R8, R8
+
+vector:
+	VPMOVZXWD (CX)(R8*2), Y0
+	VPSLLD    $0x10, Y0, Y0
+	VMOVUPS   Y0, (AX)(R8*4)
+	ADDQ      $0x08, R8
+	CMPQ      R8, DI
+	JB        vector
+	ADDQ      BX, CX
+	ADDQ      DX, AX
+	DECQ      SI
+	JNZ       row
+	VZEROUPPER
+	RET
+
+// func dotsAVX2(t *byte)
+// Requires: AVX, AVX2, FMA3, MMX+
+TEXT ·dotsAVX2(SB), NOSPLIT, $0-8
+	MOVQ   t+0(FP), AX
+	CMPB   88(AX), $0x00
+	JE     not_2_bytes
+	CMPQ   48(AX), $0x04
+	JNE    not_4_rows_2_bytes
+	MOVQ   (AX), CX
+	MOVQ   24(AX), DX
+	LEAQ   (CX)(DX*2), BX
+	ADDQ   DX, BX
+	MOVQ   8(AX), SI
+	MOVQ   32(AX), DI
+	MOVQ   56(AX), R8
+	MOVQ   72(AX), R9
+	MOVQ   80(AX), R10
+	VXORPS Y0, Y0, Y0
+	VXORPS Y1, Y1, Y1
+	VXORPS Y2, Y2, Y2
+	VXORPS Y3, Y3, Y3
+	VXORPS Y4, Y4, Y4
+	VXORPS Y5, Y5, Y5
+	VXORPS Y6, Y6, Y6
+	VXORPS Y7, Y7, Y7
+	VXORPS Y8, Y8, Y8
+	VXORPS Y9, Y9, Y9
+	VXORPS Y10, Y10, Y10
+	VXORPS Y11, Y11, Y11
+
+depth_4_rows_2_bytes:
+	PREFETCHT0   (R9)
+	VPMOVZXWD    (SI), Y12
+	VPSLLD       $0x10, Y12, Y12
+	VPMOVZXWD    (SI)(DI*1), Y13
+	VPSLLD       $0x10, Y13, Y13
+	VPMOVZXWD    (SI)(DI*2), Y14
+	VPSLLD       $0x10, Y14, Y14
+	VMOVUPS      (CX), Y15
+	VFMADD231PS  Y12, Y15, Y0
+	VFMADD231PS  Y13, Y15, Y1
+	VFMADD231PS  Y14, Y15, Y2
+	VMOVUPS      (CX)(DX*1), Y15
+	VFMADD231PS  Y12, Y15, Y3
+	VFMADD231PS  Y13, Y15, Y4
+	VFMADD231PS  Y14, Y15, Y5
+	VMOVUPS      (CX)(DX*2), Y15
+	VFMADD231PS  Y12, Y15, Y6
+	VFMADD231PS  Y13, Y15, Y7
+	VFMADD231PS  Y14, Y15, Y8
+	VMOVUPS      (BX), Y15
+	VFMADD231PS  Y12, Y15, Y9
+	VFMADD231PS  Y13, Y15, Y10
+	VFMADD231PS  Y14, Y15, Y11
+	ADDQ         $0x20, CX
+	ADDQ         $0x20, BX
+	ADDQ         $0x10, SI
+	ADDQ         R10, R9
+	DECQ         R8
+	JNZ          depth_4_rows_2_bytes
+	MOVQ         16(AX), CX
+	MOVQ         40(AX), AX
+	LEAQ         (CX)(AX*2), DX
+	ADDQ         AX, DX
+	VHADDPS      Y1, Y0, Y0
+	VHADDPS      Y2, Y2, Y2
+	VHADDPS      Y2, Y0, Y0
+	VEXTRACTF128 $0x01, Y0, X1
+	VADDPS       X1, X0, X0
+	VMOVUPS      X0, (CX)
+	VHADDPS      Y4, Y3, Y3
+	VHADDPS      Y5, Y5, Y5
+	VHADDPS      Y5, Y3, Y3
+	VEXTRACTF128 $0x01, Y3, X4
+	VADDPS       X4, X3, X3
+	VMOVUPS      X3, (CX)(AX*1)
+	VHADDPS      Y7, Y6, Y6
+	VHADDPS      Y8, Y8, Y8
+	VHADDPS      Y8, Y6, Y6
+	VEXTRACTF128 $0x01, Y6, X7
+	VADDPS       X7, X6, X6
+	VMOVUPS      X6, (CX)(AX*2)
+	VHADDPS      Y10, Y9, Y9
+	VHADDPS      Y11, Y11, Y11
+	VHADDPS      Y11, Y9, Y9
+	VEXTRACTF128 $0x01, Y9, X10
+	VADDPS       X10, X9, X9
+	VMOVUPS      X9, (DX)
+	VZEROUPPER
+	RET
+
+not_4_rows_2_bytes:
+	CMPQ   48(AX), $0x03
+	JNE    not_3_rows_2_bytes
+	MOVQ   (AX), CX
+	MOVQ   24(AX), DX
+	MOVQ   8(AX), BX
+	MOVQ   32(AX), SI
+	MOVQ   56(AX), DI
+	MOVQ   72(AX), R8
+	MOVQ   80(AX), R9
+	VXORPS Y0, Y0, Y0
+	VXORPS Y1, Y1, Y1
+	VXORPS Y2, Y2, Y2
+	VXORPS Y3, Y3, Y3
+	VXORPS Y4, Y4, Y4
+	VXORPS Y5, Y5, Y5
+	VXORPS Y6, Y6, Y6
+	VXORPS Y7, Y7, Y7
+	VXORPS Y8, Y8, Y8
+
+depth_3_rows_2_bytes:
+	PREFETCHT0   (R8)
+	VPMOVZXWD    (BX), Y9
+	VPSLLD       $0x10, Y9, Y9
+	VPMOVZXWD    (BX)(SI*1), Y10
+	VPSLLD       $0x10, Y10, Y10
+	VPMOVZXWD    (BX)(SI*2), Y11
+	VPSLLD       $0x10, Y11, Y11
+	VMOVUPS      (CX), Y12
+	VFMADD231PS  Y9, Y12, Y0
+	VFMADD231PS  Y10, Y12, Y1
+	VFMADD231PS  Y11, Y12, Y2
+	VMOVUPS      (CX)(DX*1), Y12
+	VFMADD231PS  Y9, Y12, Y3
+	VFMADD231PS  Y10, Y12, Y4
+	VFMADD231PS  Y11, Y12, Y5
+	VMOVUPS      (CX)(DX*2), Y12
+	VFMADD231PS  Y9, Y12, Y6
+	VFMADD231PS  Y10, Y12, Y7
+	VFMADD231PS  Y11, Y12, Y8
+	ADDQ         $0x20, CX
+	ADDQ         $0x10, BX
+	ADDQ         R9, R8
+	DECQ         DI
+	JNZ          depth_3_rows_2_bytes
+	MOVQ         16(AX), CX
+	MOVQ         40(AX), AX
+	VHADDPS      Y1, Y0, Y0
+	VHADDPS      Y2, Y2, Y2
+	VHADDPS      Y2, Y0, Y0
+	VEXTRACTF128 $0x01, Y0, X1
+	VADDPS       X1, X0, X0
+	VMOVUPS      X0, (CX)
+	VHADDPS      Y4, Y3, Y3
+	VHADDPS      Y5, Y5, Y5
+	VHADDPS      Y5, Y3, Y3
+	VEXTRACTF128 $0x01, Y3, X4
+	VADDPS       X4, X3, X3
+	VMOVUPS      X3, (CX)(AX*1)
+	VHADDPS      Y7, Y6, Y6
+	VHADDPS      Y8, Y8, Y8
+	VHADDPS      Y8, Y6, Y6
+	VEXTRACTF128 $0x01, Y6, X7
+	VADDPS       X7, X6, X6
+	VMOVUPS      X6, (CX)(AX*2)
+	VZEROUPPER
+	RET
+
+not_3_rows_2_bytes:
+	CMPQ   48(AX), $0x02
+	JNE    not_2_rows_2_bytes
+	MOVQ   (AX), CX
+	MOVQ   24(AX), DX
+	MOVQ   8(AX), BX
+	MOVQ   32(AX), SI
+	MOVQ   56(AX), DI
+	MOVQ   72(AX), R8
+	MOVQ   80(AX), R9
+	VXORPS Y0, Y0, Y0
+	VXORPS Y1, Y1, Y1
+	VXORPS Y2, Y2, Y2
+	VXORPS Y3, Y3, Y3
+	VXORPS Y4, Y4, Y4
+	VXORPS Y5, Y5, Y5
+
+depth_2_rows_2_bytes:
+	PREFETCHT0   (R8)
+	VPMOVZXWD    (BX), Y6
+	VPSLLD       $0x10, Y6, Y6
+	VPMOVZXWD    (BX)(SI*1), Y7
+	VPSLLD       $0x10, Y7, Y7
+	VPMOVZXWD    (BX)(SI*2), Y8
+	VPSLLD       $0x10, Y8, Y8
+	VMOVUPS      (CX), Y9
+	VFMADD231PS  Y6, Y9, Y0
+	VFMADD231PS  Y7, Y9, Y1
+	VFMADD231PS  Y8, Y9, Y2
+	VMOVUPS      (CX)(DX*1), Y9
+	VFMADD231PS  Y6, Y9, Y3
+	VFMADD231PS  Y7, Y9, Y4
+	VFMADD231PS  Y8, Y9, Y5
+	ADDQ         $0x20, CX
+	ADDQ         $0x10, BX
+	ADDQ         R9, R8
+	DECQ         DI
+	JNZ          depth_2_rows_2_bytes
+	MOVQ         16(AX), CX
+	MOVQ         40(AX), AX
+	VHADDPS      Y1, Y0, Y0
+	VHADDPS      Y2, Y2, Y2
+	VHADDPS      Y2, Y0, Y0
+	VEXTRACTF128 $0x01, Y0, X1
+	VADDPS       X1, X0, X0
+	VMOVUPS      X0, (CX)
+	VHADDPS      Y4, Y3, Y3
+	VHADDPS      Y5, Y5, Y5
+	VHADDPS      Y5, Y3, Y3
+	VEXTRACTF128 $0x01, Y3, X4
+	VADDPS       X4, X3, X3
+	VMOVUPS      X3, (CX)(AX*1)
+	VZEROUPPER
+	RET
+
+not_2_rows_2_bytes:
+	MOVQ   (AX), CX
+	MOVQ   24(AX), DX
+	MOVQ   8(AX), DX
+	MOVQ   32(AX), BX
+	MOVQ   56(AX), SI
+	MOVQ   72(AX), DI
+	MOVQ   80(AX), R8
+	VXORPS Y0, Y0, Y0
+	VXORPS Y1, Y1, Y1
+	VXORPS Y2, Y2, Y2
+
+depth_1_rows_2_bytes:
+	PREFETCHT0   (DI)
+	VPMOVZXWD    (DX), Y3
+	VPSLLD       $0x10, Y3, Y3
+	VPMOVZXWD    (DX)(BX*1), Y4
+	VPSLLD       $0x10, Y4, Y4
+	VPMOVZXWD    (DX)(BX*2), Y5
+	VPSLLD       $0x10, Y5, Y5
+	VMOVUPS      (CX), Y6
+	VFMADD231PS  Y3, Y6, Y0
+	VFMADD231PS  Y4, Y6, Y1
+	VFMADD231PS  Y5, Y6, Y2
+	ADDQ         $0x20, CX
+	ADDQ         $0x10, DX
+	ADDQ         R8, DI
+	DECQ         SI
+	JNZ          depth_1_rows_2_bytes
+	MOVQ         16(AX), CX
+	MOVQ         40(AX), AX
+	VHADDPS      Y1, Y0, Y0
+	VHADDPS      Y2, Y2, Y2
+	VHADDPS      Y2, Y0, Y0
+	VEXTRACTF128 $0x01, Y0, X1
+	VADDPS       X1, X0, X0
+	VMOVUPS      X0, (CX)
+	VZEROUPPER
+	RET
+
+not_2_bytes:
+	CMPQ   48(AX), $0x04
+	JNE    not_4_rows_4_bytes
+	MOVQ   (AX), CX
+	MOVQ   24(AX), DX
+	LEAQ   (CX)(DX*2), BX
+	ADDQ   DX, BX
+	MOVQ   8(AX), SI
+	MOVQ   32(AX), DI
+	MOVQ   56(AX), R8
+	MOVQ   72(AX), R9
+	MOVQ   80(AX), R10
+	VXORPS Y0, Y0, Y0
+	VXORPS Y1, Y1, Y1
+	VXORPS Y2, Y2, Y2
+	VXORPS Y3, Y3, Y3
+	VXORPS Y4, Y4, Y4
+	VXORPS Y5, Y5, Y5
+	VXORPS Y6, Y6, Y6
+	VXORPS Y7, Y7, Y7
+	VXORPS Y8, Y8, Y8
+	VXORPS Y9, Y9, Y9
+	VXORPS Y10, Y10, Y10
+	VXORPS Y11, Y11, Y11
+
+depth_4_rows_4_bytes:
+	PREFETCHT0   (R9)
+	PREFETCHT0   64(R9)
+	VMOVUPS      (SI), Y12
+	VMOVUPS      (SI)(DI*1), Y13
+	VMOVUPS      (SI)(DI*2), Y14
+	VMOVUPS      (CX), Y15
+	VFMADD231PS  Y12, Y15, Y0
+	VFMADD231PS  Y13, Y15, Y1
+	VFMADD231PS  Y14, Y15, Y2
+	VMOVUPS      (CX)(DX*1), Y15
+	VFMADD231PS  Y12, Y15, Y3
+	VFMADD231PS  Y13, Y15, Y4
+	VFMADD231PS  Y14, Y15, Y5
+	VMOVUPS      (CX)(DX*2), Y15
+	VFMADD231PS  Y12, Y15, Y6
+	VFMADD231PS  Y13, Y15, Y7
+	VFMADD231PS  Y14, Y15, Y8
+	VMOVUPS      (BX), Y15
+	VFMADD231PS  Y12, Y15, Y9
+	VFMADD231PS  Y13, Y15, Y10
+	VFMADD231PS  Y14, Y15, Y11
+	ADDQ         $0x20, CX
+	ADDQ         $0x20, BX
+	ADDQ         $0x20, SI
+	ADDQ         R10, R9
+	DECQ         R8
+	JNZ          depth_4_rows_4_bytes
+	MOVQ         16(AX), CX
+	MOVQ         40(AX), AX
+	LEAQ         (CX)(AX*2), DX
+	ADDQ         AX, DX
+	VHADDPS      Y1, Y0, Y0
+	VHADDPS      Y2, Y2, Y2
+	VHADDPS      Y2, Y0, Y0
+	VEXTRACTF128 $0x01, Y0, X1
+	VADDPS       X1, X0, X0
+	VMOVUPS      X0, (CX)
+	VHADDPS      Y4, Y3, Y3
+	VHADDPS      Y5, Y5, Y5
+	VHADDPS      Y5, Y3, Y3
+	VEXTRACTF128 $0x01, Y3, X4
+	VADDPS       X4, X3, X3
+	VMOVUPS      X3, (CX)(AX*1)
+	VHADDPS      Y7, Y6, Y6
+	VHADDPS      Y8, Y8, Y8
+	VHADDPS      Y8, Y6, Y6
+	VEXTRACTF128 $0x01, Y6, X7
+	VADDPS       X7, X6, X6
+	VMOVUPS      X6, (CX)(AX*2)
+	VHADDPS      Y10, Y9, Y9
+	VHADDPS      Y11, Y11, Y11
+	VHADDPS      Y11, Y9, Y9
+	VEXTRACTF128 $0x01, Y9, X10
+	VADDPS       X10, X9, X9
+	VMOVUPS      X9, (DX)
+	VZEROUPPER
+	RET
+
+not_4_rows_4_bytes:
+	CMPQ   48(AX), $0x03
+	JNE    not_3_rows_4_bytes
+	MOVQ   (AX), CX
+	MOVQ   24(AX), DX
+	MOVQ   8(AX), BX
+	MOVQ   32(AX), SI
+	MOVQ   56(AX), DI
+	MOVQ   72(AX), R8
+	MOVQ   80(AX), R9
+	VXORPS Y0, Y0, Y0
+	VXORPS Y1, Y1, Y1
+	VXORPS Y2, Y2, Y2
+	VXORPS Y3, Y3, Y3
+	VXORPS Y4, Y4, Y4
+	VXORPS Y5, Y5, Y5
+	VXORPS Y6, Y6, Y6
+	VXORPS Y7, Y7, Y7
+	VXORPS Y8, Y8, Y8
+
+depth_3_rows_4_bytes:
+	PREFETCHT0   (R8)
+	PREFETCHT0   64(R8)
+	VMOVUPS      (BX), Y9
+	VMOVUPS      (BX)(SI*1), Y10
+	VMOVUPS      (BX)(SI*2), Y11
+	VMOVUPS      (CX), Y12
+	VFMADD231PS  Y9, Y12, Y0
+	VFMADD231PS  Y10, Y12, Y1
+	VFMADD231PS  Y11, Y12, Y2
+	VMOVUPS      (CX)(DX*1), Y12
+	VFMADD231PS  Y9, Y12, Y3
+	VFMADD231PS  Y10, Y12, Y4
+	VFMADD231PS  Y11, Y12, Y5
+	VMOVUPS      (CX)(DX*2), Y12
+	VFMADD231PS  Y9, Y12, Y6
+	VFMADD231PS  Y10, Y12, Y7
+	VFMADD231PS  Y11, Y12, Y8
+	ADDQ         $0x20, CX
+	ADDQ         $0x20, BX
+	ADDQ         R9, R8
+	DECQ         DI
+	JNZ          depth_3_rows_4_bytes
+	MOVQ         16(AX), CX
+	MOVQ         40(AX), AX
+	VHADDPS      Y1, Y0, Y0
+	VHADDPS      Y2, Y2, Y2
+	VHADDPS      Y2, Y0, Y0
+	VEXTRACTF128 $0x01, Y0, X1
+	VADDPS       X1, X0, X0
+	VMOVUPS      X0, (CX)
+	VHADDPS      Y4, Y3, Y3
+	VHADDPS      Y5, Y5, Y5
+	VHADDPS      Y5, Y3, Y3
+	VEXTRACTF128 $0x01, Y3, X4
+	VADDPS       X4, X3, X3
+	VMOVUPS      X3, (CX)(AX*1)
+	VHADDPS      Y7, Y6, Y6
+	VHADDPS      Y8, Y8, Y8
+	VHADDPS      Y8, Y6, Y6
+	VEXTRACTF128 $0x01, Y6, X7
+	VADDPS       X7, X6, X6
+	VMOVUPS      X6, (CX)(AX*2)
+	VZEROUPPER
+	RET
+
+not_3_rows_4_bytes:
+	CMPQ   48(AX), $0x02
+	JNE    not_2_rows_4_bytes
+	MOVQ   (AX), CX
+	MOVQ   24(AX), DX
+	MOVQ   8(AX), BX
+	MOVQ   32(AX), SI
+	MOVQ   56(AX), DI
+	MOVQ   72(AX), R8
+	MOVQ   80(AX), R9
+	VXORPS Y0, Y0, Y0
+	VXORPS Y1, Y1, Y1
+	VXORPS Y2, Y2, Y2
+	VXORPS Y3, Y3, Y3
+	VXORPS Y4, Y4, Y4
+	VXORPS Y5, Y5, Y5
+
+depth_2_rows_4_bytes:
+	PREFETCHT0   (R8)
+	PREFETCHT0   64(R8)
+	VMOVUPS      (BX), Y6
+	VMOVUPS      (BX)(SI*1), Y7
+	VMOVUPS      (BX)(SI*2), Y8
+	VMOVUPS      (CX), Y9
+	VFMADD231PS  Y6, Y9, Y0
+	VFMADD231PS  Y7, Y9, Y1
+	VFMADD231PS  Y8, Y9, Y2
+	VMOVUPS      (CX)(DX*1), Y9
+	VFMADD231PS  Y6, Y9, Y3
+	VFMADD231PS  Y7, Y9, Y4
+	VFMADD231PS  Y8, Y9, Y5
+	ADDQ         $0x20, CX
+	ADDQ         $0x20, BX
+	ADDQ         R9, R8
+	DECQ         DI
+	JNZ          depth_2_rows_4_bytes
+	MOVQ         16(AX), CX
+	MOVQ         40(AX), AX
+	VHADDPS      Y1, Y0, Y0
+	VHADDPS      Y2, Y2, Y2
+	VHADDPS      Y2, Y0, Y0
+	VEXTRACTF128 $0x01, Y0, X1
+	VADDPS       X1, X0, X0
+	VMOVUPS      X0, (CX)
+	VHADDPS      Y4, Y3, Y3
+	VHADDPS      Y5, Y5, Y5
+	VHADDPS      Y5, Y3, Y3
+	VEXTRACTF128 $0x01, Y3, X4
+	VADDPS       X4, X3, X3
+	VMOVUPS      X3, (CX)(AX*1)
+	VZEROUPPER
+	RET
+
+not_2_rows_4_bytes:
+	MOVQ   (AX), CX
+	MOVQ   24(AX), DX
+	MOVQ   8(AX), DX
+	MOVQ   32(AX), BX
+	MOVQ   56(AX), SI
+	MOVQ   72(AX), DI
+	MOVQ   80(AX), R8
+	VXORPS Y0, Y0, Y0
+	VXORPS Y1, Y1, Y1
+	VXORPS Y2, Y2, Y2
+
+depth_1_rows_4_bytes:
+	PREFETCHT0   (DI)
+	PREFETCHT0   64(DI)
+	VMOVUPS      (DX), Y3
+	VMOVUPS      (DX)(BX*1), Y4
+	VMOVUPS      (DX)(BX*2), Y5
+	VMOVUPS      (CX), Y6
+	VFMADD231PS  Y3, Y6, Y0
+	VFMADD231PS  Y4, Y6, Y1
+	VFMADD231PS  Y5, Y6, Y2
+	ADDQ         $0x20, CX
+	ADDQ         $0x20, DX
+	ADDQ         R8, DI
+	DECQ         SI
+	JNZ          depth_1_rows_4_bytes
+	MOVQ         16(AX), CX
+	MOVQ         40(AX), AX
+	VHADDPS      Y1, Y0, Y0
+	VHADDPS      Y2, Y2, Y2
+	VHADDPS      Y2, Y0, Y0
+	VEXTRACTF128 $0x01, Y0, X1
+	VADDPS       X1, X0, X0
+	VMOVUPS      X0, (CX)
+	VZEROUPPER
+	RET
+
+// func sweepAVX2(t *byte)
+// Requires: AVX, AVX2, FMA3, MMX+
+TEXT ·sweepAVX2(SB), NOSPLIT, $0-8
+	MOVQ t+0(FP), AX
+	CMPB 88(AX), $0x00
+	JE   not_2_bytes
+	CMPQ 48(AX), $0x04
+	JNE  not_4_rows_2_bytes
+	MOVQ 16(AX), CX
+	MOVQ 40(AX), DX
+	LEAQ (CX)(DX*2), BX
+	ADDQ DX, BX
+	MOVQ 24(AX), SI
+	MOVQ 32(AX), DI
+	MOVQ 8(AX), R8
+	MOVQ 64(AX), R9
+
+columns_4_rows_2_bytes:
+	VMOVUPS (CX), Y0
+	VMOVUPS 32(CX), Y1
+	VMOVUPS 64(CX), Y2
+	VMOVUPS (CX)(DX*1), Y3
+	VMOVUPS 32(CX)(DX*1), Y4
+	VMOVUPS 64(CX)(DX*1), Y5
+	VMOVUPS (CX)(DX*2), Y6
+	VMOVUPS 32(CX)(DX*2), Y7
+	VMOVUPS 64(CX)(DX*2), Y8
+	VMOVUPS (BX), Y9
+	VMOVUPS 32(BX), Y10
+	VMOVUPS 64(BX), Y11
+	MOVQ    (AX), R10
+	LEAQ    (R10)(SI*2), R11
+	ADDQ    SI, R11
+	MOVQ    72(AX), R13
+	MOVQ    56(AX), R14
+	MOVQ    R8, R12
+
+depth_4_rows_2_bytes:
+	PREFETCHT0   (R13)
+	VPMOVZXWD    (R12), Y12
+	VPSLLD       $0x10, Y12, Y12
+	VPMOVZXWD    16(R12), Y13
+	VPSLLD       $0x10, Y13, Y13
+	VPMOVZXWD    32(R12), Y14
+	VPSLLD       $0x10, Y14, Y14
+	VBROADCASTSS (R10), Y15
+	VFMADD231PS  Y12, Y15, Y0
+	VFMADD231PS  Y13, Y15, Y1
+	VFMADD231PS  Y14, Y15, Y2
+	VBROADCASTSS (R10)(SI*1), Y15
+	VFMADD231PS  Y12, Y15, Y3
+	VFMADD231PS  Y13, Y15, Y4
+	VFMADD231PS  Y14, Y15, Y5
+	VBROADCASTSS (R10)(SI*2), Y15
+	VFMADD231PS  Y12, Y15, Y6
+	VFMADD231PS  Y13, Y15, Y7
+	VFMADD231PS  Y14, Y15, Y8
+	VBROADCASTSS (R11), Y15
+	VFMADD231PS  Y12, Y15, Y9
+	VFMADD231PS  Y13, Y15, Y10
+	VFMADD231PS  Y14, Y15, Y11
+	ADDQ         $0x04, R10
+	ADDQ         $0x04, R11
+	ADDQ         DI, R12
+	ADDQ         DI, R13
+	DECQ         R14
+	JNZ          depth_4_rows_2_bytes
+	VMOVUPS      Y0, (CX)
+	VMOVUPS      Y1, 32(CX)
+	VMOVUPS      Y2, 64(CX)
+	VMOVUPS      Y3, (CX)(DX*1)
+	VMOVUPS      Y4, 32(CX)(DX*1)
+	VMOVUPS      Y5, 64(CX)(DX*1)
+	VMOVUPS      Y6, (CX)(DX*2)
+	VMOVUPS      Y7, 32(CX)(DX*2)
+	VMOVUPS      Y8, 64(CX)(DX*2)
+	VMOVUPS      Y9, (BX)
+	VMOVUPS      Y10, 32(BX)
+	VMOVUPS      Y11, 64(BX)
+	ADDQ         $0x60, CX
+	ADDQ         $0x60, BX
+	ADDQ         $0x30, R8
+	MOVQ         80(AX), R10
+	ADDQ         R10, 72(AX)
+	DECQ         R9
+	JNZ          columns_4_rows_2_bytes
+	VZEROUPPER
+	RET
+
+not_4_rows_2_bytes:
+	CMPQ 48(AX), $0x03
+	JNE  not_3_rows_2_bytes
+	MOVQ 16(AX), CX
+	MOVQ 40(AX), DX
+	MOVQ 24(AX), BX
+	MOVQ 32(AX), SI
+	MOVQ 8(AX), DI
+	MOVQ 64(AX), R8
+
+columns_3_rows_2_bytes:
+	VMOVUPS (CX), Y0
+	VMOVUPS 32(CX), Y1
+	VMOVUPS 64(CX), Y2
+	VMOVUPS (CX)(DX*1), Y3
+	VMOVUPS 32(CX)(DX*1), Y4
+	VMOVUPS 64(CX)(DX*1), Y5
+	VMOVUPS (CX)(DX*2), Y6
+	VMOVUPS 32(CX)(DX*2), Y7
+	VMOVUPS 64(CX)(DX*2), Y8
+	MOVQ    (AX), R9
+	MOVQ    72(AX), R11
+	MOVQ    56(AX), R12
+	MOVQ    DI, R10
+
+depth_3_rows_2_bytes:
+	PREFETCHT0   (R11)
+	VPMOVZXWD    (R10), Y9
+	VPSLLD       $0x10, Y9, Y9
+	VPMOVZXWD    16(R10), Y10
+	VPSLLD       $0x10, Y10, Y10
+	VPMOVZXWD    32(R10), Y11
+	VPSLLD       $0x10, Y11, Y11
+	VBROADCASTSS (R9), Y12
+	VFMADD231PS  Y9, Y12, Y0
+	VFMADD231PS  Y10, Y12, Y1
+	VFMADD231PS  Y11, Y12, Y2
+	VBROADCASTSS (R9)(BX*1), Y12
+	VFMADD231PS  Y9, Y12, Y3
+	VFMADD231PS  Y10, Y12, Y4
+	VFMADD231PS  Y11, Y12, Y5
+	VBROADCASTSS (R9)(BX*2), Y12
+	VFMADD231PS  Y9, Y12, Y6
+	VFMADD231PS  Y10, Y12, Y7
+	VFMADD231PS  Y11, Y12, Y8
+	ADDQ         $0x04, R9
+	ADDQ         SI, R10
+	ADDQ         SI, R11
+	DECQ         R12
+	JNZ          depth_3_rows_2_bytes
+	VMOVUPS      Y0, (CX)
+	VMOVUPS      Y1, 32(CX)
+	VMOVUPS      Y2, 64(CX)
+	VMOVUPS      Y3, (CX)(DX*1)
+	VMOVUPS      Y4, 32(CX)(DX*1)
+	VMOVUPS      Y5, 64(CX)(DX*1)
+	VMOVUPS      Y6, (CX)(DX*2)
+	VMOVUPS      Y7, 32(CX)(DX*2)
+	VMOVUPS      Y8, 64(CX)(DX*2)
+	ADDQ         $0x60, CX
+	ADDQ         $0x30, DI
+	MOVQ         80(AX), R9
+	ADDQ         R9, 72(AX)
+	DECQ         R8
+	JNZ          columns_3_rows_2_bytes
+	VZEROUPPER
+	RET
+
+not_3_rows_2_bytes:
+	CMPQ 48(AX), $0x02
+	JNE  not_2_rows_2_bytes
+	MOVQ 16(AX), CX
+	MOVQ 40(AX), DX
+	MOVQ 24(AX), BX
+	MOVQ 32(AX), SI
+	MOVQ 8(AX), DI
+	MOVQ 64(AX), R8
+
+columns_2_rows_2_bytes:
+	VMOVUPS (CX), Y0
+	VMOVUPS 32(CX), Y1
+	VMOVUPS 64(CX), Y2
+	VMOVUPS (CX)(DX*1), Y3
+	VMOVUPS 32(CX)(DX*1), Y4
+	VMOVUPS 64(CX)(DX*1), Y5
+	MOVQ    (AX), R9
+	MOVQ    72(AX), R11
+	MOVQ    56(AX), R12
+	MOVQ    DI, R10
+
+depth_2_rows_2_bytes:
+	PREFETCHT0   (R11)
+	VPMOVZXWD    (R10), Y6
+	VPSLLD       $0x10, Y6, Y6
+	VPMOVZXWD    16(R10), Y7
+	VPSLLD       $0x10, Y7, Y7
+	VPMOVZXWD    32(R10), Y8
+	VPSLLD       $0x10, Y8, Y8
+	VBROADCASTSS (R9), Y9
+	VFMADD231PS  Y6, Y9, Y0
+	VFMADD231PS  Y7, Y9, Y1
+	VFMADD231PS  Y8, Y9, Y2
+	VBROADCASTSS (R9)(BX*1), Y9
+	VFMADD231PS  Y6, Y9, Y3
+	VFMADD231PS  Y7, Y9, Y4
+	VFMADD231PS  Y8, Y9, Y5
+	ADDQ         $0x04, R9
+	ADDQ         SI, R10
+	ADDQ         SI, R11
+	DECQ         R12
+	JNZ          depth_2_rows_2_bytes
+	VMOVUPS      Y0, (CX)
+	VMOVUPS      Y1, 32(CX)
+	VMOVUPS      Y2, 64(CX)
+	VMOVUPS      Y3, (CX)(DX*1)
+	VMOVUPS      Y4, 32(CX)(DX*1)
+	VMOVUPS      Y5, 64(CX)(DX*1)
+	ADDQ         $0x60, CX
+	ADDQ         $0x30, DI
+	MOVQ         80(AX), R9
+	ADDQ         R9, 72(AX)
+	DECQ         R8
+	JNZ          columns_2_rows_2_bytes
+	VZEROUPPER
+	RET
+
+not_2_rows_2_bytes:
+	MOVQ 16(AX), CX
+	MOVQ 40(AX), DX
+	MOVQ 24(AX), DX
+	MOVQ 32(AX), DX
+	MOVQ 8(AX), BX
+	MOVQ 64(AX), SI
+
+columns_1_rows_2_bytes:
+	VMOVUPS (CX), Y0
+	VMOVUPS 32(CX), Y1
+	VMOVUPS 64(CX), Y2
+	MOVQ    (AX), DI
+	MOVQ    72(AX), R9
+	MOVQ    56(AX), R10
+	MOVQ    BX, R8
+
+depth_1_rows_2_bytes:
+	PREFETCHT0   (R9)
+	VPMOVZXWD    (R8), Y3
+	VPSLLD       $0x10, Y3, Y3
+	VPMOVZXWD    16(R8), Y4
+	VPSLLD       $0x10, Y4, Y4
+	VPMOVZXWD    32(R8), Y5
+	VPSLLD       $0x10, Y5, Y5
+	VBROADCASTSS (DI), Y6
+	VFMADD231PS  Y3, Y6, Y0
+	VFMADD231PS  Y4, Y6, Y1
+	VFMADD231PS  Y5, Y6, Y2
+	ADDQ         $0x04, DI
+	ADDQ         DX, R8
+	ADDQ         DX, R9
+	DECQ         R10
+	JNZ          depth_1_rows_2_bytes
+	VMOVUPS      Y0, (CX)
+	VMOVUPS      Y1, 32(CX)
+	VMOVUPS      Y2, 64(CX)
+	ADDQ         $0x60, CX
+	ADDQ         $0x30, BX
+	MOVQ         80(AX), DI
+	ADDQ         DI, 72(AX)
+	DECQ         SI
+	JNZ          columns_1_rows_2_bytes
+	VZEROUPPER
+	RET
+
+not_2_bytes:
+	CMPQ 48(AX), $0x04
+	JNE  not_4_rows_4_bytes
+	MOVQ 16(AX), CX
+	MOVQ 40(AX), DX
+	LEAQ (CX)(DX*2), BX
+	ADDQ DX, BX
+	MOVQ 24(AX), SI
+	MOVQ 32(AX), DI
+	MOVQ 8(AX), R8
+	MOVQ 64(AX), R9
+
+columns_4_rows_4_bytes:
+	VMOVUPS (CX), Y0
+	VMOVUPS 32(CX), Y1
+	VMOVUPS 64(CX), Y2
+	VMOVUPS (CX)(DX*1), Y3
+	VMOVUPS 32(CX)(DX*1), Y4
+	VMOVUPS 64(CX)(DX*1), Y5
+	VMOVUPS (CX)(DX*2), Y6
+	VMOVUPS 32(CX)(DX*2), Y7
+	VMOVUPS 64(CX)(DX*2), Y8
+	VMOVUPS (BX), Y9
+	VMOVUPS 32(BX), Y10
+	VMOVUPS 64(BX), Y11
+	MOVQ    (AX), R10
+	LEAQ    (R10)(SI*2), R11
+	ADDQ    SI, R11
+	MOVQ    72(AX), R13
+	MOVQ    56(AX), R14
+	MOVQ    R8, R12
+
+depth_4_rows_4_bytes:
+	PREFETCHT0   (R13)
+	PREFETCHT0   64(R13)
+	VMOVUPS      (R12), Y12
+	VMOVUPS      32(R12), Y13
+	VMOVUPS      64(R12), Y14
+	VBROADCASTSS (R10), Y15
+	VFMADD231PS  Y12, Y15, Y0
+	VFMADD231PS  Y13, Y15, Y1
+	VFMADD231PS  Y14, Y15, Y2
+	VBROADCASTSS (R10)(SI*1), Y15
+	VFMADD231PS  Y12, Y15, Y3
+	VFMADD231PS  Y13, Y15, Y4
+	VFMADD231PS  Y14, Y15, Y5
+	VBROADCASTSS (R10)(SI*2), Y15
+	VFMADD231PS  Y12, Y15, Y6
+	VFMADD231PS  Y13, Y15, Y7
+	VFMADD231PS  Y14, Y15, Y8
+	VBROADCASTSS (R11), Y15
+	VFMADD231PS  Y12, Y15, Y9
+	VFMADD231PS  Y13, Y15, Y10
+	VFMADD231PS  Y14, Y15, Y11
+	ADDQ         $0x04, R10
+	ADDQ         $0x04, R11
+	ADDQ         DI, R12
+	ADDQ         DI, R13
+	DECQ         R14
+	JNZ          depth_4_rows_4_bytes
+	VMOVUPS      Y0, (CX)
+	VMOVUPS      Y1, 32(CX)
+	VMOVUPS      Y2, 64(CX)
+	VMOVUPS      Y3, (CX)(DX*1)
+	VMOVUPS      Y4, 32(CX)(DX*1)
+	VMOVUPS      Y5, 64(CX)(DX*1)
+	VMOVUPS      Y6, (CX)(DX*2)
+	VMOVUPS      Y7, 32(CX)(DX*2)
+	VMOVUPS      Y8, 64(CX)(DX*2)
+	VMOVUPS      Y9, (BX)
+	VMOVUPS      Y10, 32(BX)
+	VMOVUPS      Y11, 64(BX)
+	ADDQ         $0x60, CX
+	ADDQ         $0x60, BX
+	ADDQ         $0x60, R8
+	MOVQ         80(AX), R10
+	ADDQ         R10, 72(AX)
+	DECQ         R9
+	JNZ          columns_4_rows_4_bytes
+	VZEROUPPER
+	RET
+
+not_4_rows_4_bytes:
+	CMPQ 48(AX), $0x03
+	JNE  not_3_rows_4_bytes
+	MOVQ 16(AX), CX
+	MOVQ 40(AX), DX
+	MOVQ 24(AX), BX
+	MOVQ 32(AX), SI
+	MOVQ 8(AX), DI
+	MOVQ 64(AX), R8
+
+columns_3_rows_4_bytes:
+	VMOVUPS (CX), Y0
+	VMOVUPS 32(CX), Y1
+	VMOVUPS 64(CX), Y2
+	VMOVUPS (CX)(DX*1), Y3
+	VMOVUPS 32(CX)(DX*1), Y4
+	VMOVUPS 64(CX)(DX*1), Y5
+	VMOVUPS (CX)(DX*2), Y6
+	VMOVUPS 32(CX)(DX*2), Y7
+	VMOVUPS 64(CX)(DX*2), Y8
+	MOVQ    (AX), R9
+	MOVQ    72(AX), R11
+	MOVQ    56(AX), R12
+	MOVQ    DI, R10
+
+depth_3_rows_4_bytes:
+	PREFETCHT0   (R11)
+	PREFETCHT0   64(R11)
+	VMOVUPS      (R10), Y9
+	VMOVUPS      32(R10), Y10
+	VMOVUPS      64(R10), Y11
+	VBROADCASTSS (R9), Y12
+	VFMADD231PS  Y9, Y12, Y0
+	VFMADD231PS  Y10, Y12, Y1
+	VFMADD231PS  Y11, Y12, Y2
+	VBROADCASTSS (R9)(BX*1), Y12
+	VFMADD231PS  Y9, Y12, Y3
+	VFMADD231PS  Y10, Y12, Y4
+	VFMADD231PS  Y11, Y12, Y5
+	VBROADCASTSS (R9)(BX*2), Y12
+	VFMADD231PS  Y9, Y12, Y6
+	VFMADD231PS  Y10, Y12, Y7
+	VFMADD231PS  Y11, Y12, Y8
+	ADDQ         $0x04, R9
+	ADDQ         SI, R10
+	ADDQ         SI, R11
+	DECQ         R12
+	JNZ          depth_3_rows_4_bytes
+	VMOVUPS      Y0, (CX)
+	VMOVUPS      Y1, 32(CX)
+	VMOVUPS      Y2, 64(CX)
+	VMOVUPS      Y3, (CX)(DX*1)
+	VMOVUPS      Y4, 32(CX)(DX*1)
+	VMOVUPS      Y5, 64(CX)(DX*1)
+	VMOVUPS      Y6, (CX)(DX*2)
+	VMOVUPS      Y7, 32(CX)(DX*2)
+	VMOVUPS      Y8, 64(CX)(DX*2)
+	ADDQ         $0x60, CX
+	ADDQ         $0x60, DI
+	MOVQ         80(AX), R9
+	ADDQ         R9, 72(AX)
+	DECQ         R8
+	JNZ          columns_3_rows_4_bytes
+	VZEROUPPER
+	RET
+
+not_3_rows_4_bytes:
+	CMPQ 48(AX), $0x02
+	JNE  not_2_rows_4_bytes
+	MOVQ 16(AX), CX
+	MOVQ 40(AX), DX
+	MOVQ 24(AX), BX
+	MOVQ 32(AX), SI
+	MOVQ 8(AX), DI
+	MOVQ 64(AX), R8
+
+columns_2_rows_4_bytes:
+	VMOVUPS (CX), Y0
+	VMOVUPS 32(CX), Y1
+	VMOVUPS 64(CX), Y2
+	VMOVUPS (CX)(DX*1), Y3
+	VMOVUPS 32(CX)(DX*1), Y4
+	VMOVUPS 64(CX)(DX*1), Y5
+	MOVQ    (AX), R9
+	MOVQ    72(AX), R11
+	MOVQ    56(AX), R12
+	MOVQ    DI, R10
+
+depth_2_rows_4_bytes:
+	PREFETCHT0   (R11)
+	PREFETCHT0   64(R11)
+	VMOVUPS      (R10), Y6
+	VMOVUPS      32(R10), Y7
+	VMOVUPS      64(R10), Y8
+	VBROADCASTSS (R9), Y9
+	VFMADD231PS  Y6, Y9, Y0
+	VFMADD231PS  Y7, Y9, Y1
+	VFMADD231PS  Y8, Y9, Y2
+	VBROADCASTSS (R9)(BX*1), Y9
+	VFMADD231PS  Y6, Y9, Y3
+	VFMADD231PS  Y7, Y9, Y4
+	VFMADD231PS  Y8, Y9, Y5
+	ADDQ         $0x04, R9
+	ADDQ         SI, R10
+	ADDQ         SI, R11
+	DECQ         R12
+	JNZ          depth_2_rows_4_bytes
+	VMOVUPS      Y0, (CX)
+	VMOVUPS      Y1, 32(CX)
+	VMOVUPS      Y2, 64(CX)
+	VMOVUPS      Y3, (CX)(DX*1)
+	VMOVUPS      Y4, 32(CX)(DX*1)
+	VMOVUPS      Y5, 64(CX)(DX*1)
+	ADDQ         $0x60, CX
+	ADDQ         $0x60, DI
+	MOVQ         80(AX), R9
+	ADDQ         R9, 72(AX)
+	DECQ         R8
+	JNZ          columns_2_rows_4_bytes
+	VZEROUPPER
+	RET
+
+not_2_rows_4_bytes:
+	MOVQ 16(AX), CX
+	MOVQ 40(AX), DX
+	MOVQ 24(AX), DX
+	MOVQ 32(AX), DX
+	MOVQ 8(AX), BX
+	MOVQ 64(AX), SI
+
+columns_1_rows_4_bytes:
+	VMOVUPS (CX), Y0
+	VMOVUPS 32(CX), Y1
+	VMOVUPS 64(CX), Y2
+	MOVQ    (AX), DI
+	MOVQ    72(AX), R9
+	MOVQ    56(AX), R10
+	MOVQ    BX, R8
+
+depth_1_rows_4_bytes:
+	PREFETCHT0   (R9)
+	PREFETCHT0   64(R9)
+	VMOVUPS      (R8), Y3
+	VMOVUPS      32(R8), Y4
+	VMOVUPS      64(R8), Y5
+	VBROADCASTSS (DI), Y6
+	VFMADD231PS  Y3, Y6, Y0
+	VFMADD231PS  Y4, Y6, Y1
+	VFMADD231PS  Y5, Y6, Y2
+	ADDQ         $0x04, DI
+	ADDQ         DX, R8
+	ADDQ         DX, R9
+	DECQ         R10
+	JNZ          depth_1_rows_4_bytes
+	VMOVUPS      Y0, (CX)
+	VMOVUPS      Y1, 32(CX)
+	VMOVUPS      Y2, 64(CX)
+	ADDQ         $0x60, CX
+	ADDQ         $0x60, BX
+	MOVQ         80(AX), DI
+	ADDQ         DI, 72(AX)
+	DECQ         SI
+	JNZ          columns_1_rows_4_bytes
+	VZEROUPPER
+	RET
+
 // func tileAVX512(t *byte)
 // Requires: AVX, AVX512F
 TEXT ·tileAVX512(SB), NOSPLIT, $0-8

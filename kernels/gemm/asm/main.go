@@ -27,6 +27,11 @@ func generate() (assembly.Files, error) {
 		w.tile()
 		w.turn()
 		w.copyRows()
+		if !w.Wide() {
+			w.widenRows()
+			w.few("dots", "multiplies at most 4 rows of A by 3 rows of a transposed B.", w.dots)
+			w.few("sweep", "adds to sums the products of at most 4 rows of A and some rows of B.", w.sweep)
+		}
 	}
 	w.paired = true
 	w.tile()

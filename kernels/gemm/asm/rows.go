@@ -19,3 +19,23 @@ func (w *writer) copyRows() {
 	w.JNZ(operand.LabelRef("row"))
 	w.End()
 }
+
+// widenRows writes the copy of rows of bfloat16 as float32.
+func (w *writer) widenRows() {
+	w.Begin("widenRows", "func(dst *float32, src *uint16, dstStep, srcStep, rows, vectors int)", "widens rows of bfloat16; steps are in bytes.")
+	dst, src, dstStep, srcStep := w.Argument("dst"), w.Argument("src"), w.Argument("dstStep"), w.Argument("srcStep")
+	rows, numbers, at := w.Argument("rows"), w.Argument("vectors"), w.GP64()
+	w.IMUL3Q(operand.U8(w.Width/4), numbers, numbers)
+	w.Label("row")
+	w.XORQ(at, at)
+	w.Label("vector")
+	w.VMOVUPS(w.numbers(operand.Mem{Base: src, Index: at, Scale: 2}, 2), operand.Mem{Base: dst, Index: at, Scale: 4})
+	w.ADDQ(operand.U8(w.Width/4), at)
+	w.CMPQ(at, numbers)
+	w.JB(operand.LabelRef("vector"))
+	w.ADDQ(srcStep, src)
+	w.ADDQ(dstStep, dst)
+	w.DECQ(rows)
+	w.JNZ(operand.LabelRef("row"))
+	w.End()
+}

@@ -1,0 +1,187 @@
+package gemm
+
+import (
+	"unsafe"
+
+	"github.com/gorun-ml/gorun/kernels/vec"
+)
+
+// A product of few rows takes as long as B needs to come from memory. So B is read once, where it
+// lies and in its own order, and what comes next is prefetched at an even pace. AVX2 keeps up
+// with memory, so processors with AVX-512 run the same code.
+
+// strip is up to stripRows rows of A, and a part of B. The assembly knows where the fields lie;
+// steps are in bytes.
+type strip struct {
+	a                       *float32
+	b                       unsafe.Pointer
+	sums                    *float32
+	rowStep, bStep, sumStep int
+	rows, depth, count      int
+	ahead                   uintptr // what to prefetch, which may lie behind B
+	aheadStep               int
+	half                    bool // B is bfloat16
+}
+
+const (
+	stripRows    = 4
+	stripVectors = 3
+	stripLanes   = 8
+	stripCols    = stripVectors * stripLanes
+
+	fewRows    = 16             // up to which packing costs more than it saves
+	largeB     = 1 << 16        // numbers from which B is not expected in a near cache
+	sweepDepth = 8              // rows of B that are read side by side
+	sweepCols  = 32 * stripCols // whose sums stay in the first-level cache
+	dotCols    = 64 * stripVectors
+	dotsAhead  = 4096 // bytes
+)
+
+// few computes p without packing B, if that is faster.
+func (l *level) few(w *Workspace, p *Product) bool {
+	switch {
+	case p.TransA || p.Alpha != 1 || p.Beta != 0 && p.Beta != 1:
+		return false
+	case p.TransB && w.FewRows:
+		l.dots(w, p)
+		return true
+	case p.TransB || l.kind != avx2 && l.kind != avx512 || p.M > fewRows || p.N < stripCols || p.N*p.K < largeB && p.B16 == nil:
+		return false
+	}
+	whole := p.N / stripCols * stripCols
+	for j := 0; j < whole; j += sweepCols {
+		part := p.Columns(j, min(j+sweepCols, whole))
+		sweep(w, &part)
+	}
+	if whole < p.N {
+		rest := p.Columns(whole, p.N)
+		l.block(w, &rest)
+	}
+	return true
+}
+
+// start is a strip of p with sums that lie cols apart, and the size of B's numbers.
+func (p *Product) start(cols int) (s strip, size int) {
+	size = 4
+	if p.B16 != nil {
+		size = 2
+	}
+	return strip{rowStep: 4 * p.LDA, bStep: size * p.LDB, sumStep: 4 * cols, half: p.B16 != nil}, size
+}
+
+// address is where number i of B lies.
+func (p *Product) address(i int) unsafe.Pointer {
+	if p.B16 != nil {
+		return unsafe.Pointer(&p.B16[i])
+	}
+	return unsafe.Pointer(&p.B[i])
+}
+
+// sweep multiplies by a B that is not transposed. It adds in the order of the tiles, so its
+// results are theirs, bit for bit.
+func sweep(w *Workspace, p *Product) {
+	sums := grown(&w.sums, p.M*p.N)
+	s, size := p.start(p.N)
+	passes := (p.M + stripRows - 1) / stripRows
+	s.count, s.aheadStep = p.N/stripCols, stripCols*size/passes
+	for from := 0; from < p.K; from += depth {
+		to := min(from+depth, p.K)
+		clear(sums)
+		for k := from; k < to; k += sweepDepth {
+			s.b, s.depth = p.address(k*p.LDB), min(sweepDepth, to-k)
+			s.ahead = uintptr(s.b) + uintptr(sweepDepth*s.bStep)
+			for i := 0; i < p.M; i += stripRows {
+				s.a, s.sums, s.rows = &p.A[i*p.LDA+k], &sums[i*p.N], min(stripRows, p.M-i)
+				s.sweep()
+			}
+		}
+		p.take(sums, p.N, from == 0, to == p.K)
+	}
+}
+
+// dots multiplies by a transposed B: each number of C is the product of two rows.
+func (l *level) dots(w *Workspace, p *Product) {
+	block := max(stripRows, blockBytes/4/p.K/stripRows*stripRows)
+	for i := 0; i < p.M; i += block {
+		for j := 0; j < p.N; j += dotCols {
+			part := p.Columns(j, min(j+dotCols, p.N))
+			part.M, part.A, part.C = min(block, p.M-i), part.A[i*p.LDA:], part.C[i*p.LDC:]
+			step := part.N + stripVectors // a strip stores four numbers
+			sums, done := grown(&w.sums, part.M*step), 0
+			if l.kind == portable || p.K < stripLanes {
+				clear(sums)
+			} else {
+				done = part.vectorDots(sums, step)
+			}
+			if done < p.K {
+				part.plainDots(sums, step, done)
+			}
+			part.take(sums, step, true, true)
+		}
+	}
+}
+
+// vectorDots sets sums to the products of the rows' whole vectors, and says how many numbers those have.
+func (p *Product) vectorDots(sums []float32, step int) int {
+	s, size := p.start(step)
+	passes := (p.M + stripRows - 1) / stripRows
+	s.depth, s.aheadStep = p.K/stripLanes, stripCols*size/passes
+	for j, cols := 0, stripVectors; j < p.N; j += cols {
+		if p.N-j < stripVectors {
+			cols, s.bStep = 1, 0
+		}
+		s.b = p.address(j * p.LDB)
+		s.ahead = uintptr(s.b) + uintptr(stripVectors*s.bStep+dotsAhead)
+		for i := 0; i < p.M; i += stripRows {
+			s.a, s.sums, s.rows = &p.A[i*p.LDA], &sums[i*step+j], min(stripRows, p.M-i)
+			s.dots()
+			s.ahead += uintptr(s.depth * s.aheadStep)
+		}
+	}
+	return s.depth * stripLanes
+}
+
+// plainDots adds the products of the rows' numbers from the given one on.
+func (p *Product) plainDots(sums []float32, step, from int) {
+	for j := range p.N {
+		for i := range p.M {
+			a, sum := p.A[i*p.LDA:][from:p.K], sums[i*step+j]
+			if p.B16 != nil {
+				for k, b := range p.B16[j*p.LDB:][from:p.K] {
+					sum += a[k] * widened(b)
+				}
+			} else {
+				for k, b := range p.B[j*p.LDB:][from:p.K] {
+					sum += a[k] * b
+				}
+			}
+			sums[i*step+j] = sum
+		}
+	}
+}
+
+// take adds to C the sums over a part of the depth, whose rows lie step apart.
+func (p *Product) take(sums []float32, step int, first, last bool) {
+	for i := range p.M {
+		c, row := p.C[i*p.LDC:][:p.N], sums[i*step:][:p.N]
+		if first && p.Beta == 0 {
+			copy(c, row)
+		} else {
+			vec.Add(c, c, row)
+		}
+		if last && p.Bias != nil {
+			vec.Add(c, c, p.Bias[:p.N])
+		}
+	}
+	if last {
+		p.finish(nil)
+	}
+}
+
+// grown is n numbers of memory, which is replaced if it has fewer.
+func grown(memory *[]float32, n int) []float32 {
+	if len(*memory) < n {
+		*memory = make([]float32, n)
+	}
+	return (*memory)[:n]
+}

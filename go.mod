@@ -3,6 +3,7 @@ module github.com/gorun-ml/gorun
 go 1.26.0
 
 require (
+	github.com/ardanlabs/jinja v1.8.0
 	github.com/bufbuild/protocompile v0.14.1
 	github.com/chewxy/hm v1.0.0
 	github.com/coreos/go-oidc/v3 v3.21.0

@@ -49,6 +49,7 @@ var layout = rules{
 	"serving/rpc":          {"serving", "serving/queue", "serving/repository"},
 	"serving/texts":        {"serving", "serving/bundle", "serving/v2"},
 	"serving/trace":        {},
+	"serving/chat":         {},
 	// serving/bundle and serving/texts: its tests, of models that take texts.
 	"serving/server":      {"internal/text/bom", "serving", "serving/bundle", "serving/queue", "serving/repository", "serving/rows", "serving/rpc", "serving/texts", "serving/trace", "serving/v2"},
 	"serving/engine":      {"serving", "serving/onnx", "kernels", "worker/op", "worker/program", "worker/translate"},
@@ -132,6 +133,7 @@ var outside = rules{
 	"github.com/johannesboyne/":       {"internal/s3/s3test"},
 	"github.com/coreos/go-oidc":       {"serving/server"},
 	"go.opentelemetry.io/":            {"launcher/view/otel"},
+	"github.com/ardanlabs/jinja":      {"serving/chat"},
 	"oras.land/":                      {"serving/registry"},
 	// launcher/gorun: its tests, which run a registry.
 	"github.com/google/go-containerregistry": {"serving/registry", "serving/image", "launcher/gorun"},

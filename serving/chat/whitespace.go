@@ -1,0 +1,116 @@
+package chat
+
+import (
+	"fmt"
+	"strings"
+	"unicode"
+
+	"github.com/ardanlabs/jinja"
+)
+
+// textsName is the variable that holds the texts between a template's tags.
+const textsName = "_gorun_texts"
+
+// tag is one of {{ … }}, {% … %} and {# … #}.
+type tag struct {
+	kind          byte // the second character
+	body          string
+	before, after byte // the sign inside each delimiter: '-', '+' or 0
+}
+
+// liftTexts applies Jinja's rules for whitespace, with trim_blocks and lstrip_blocks, and returns a
+// template of tags alone. The texts between them become elements of a variable.
+//
+// The library can't be left to do this, because it trims texts that don't touch the tag. It drops
+// the newline of "{% if x %}{{ y }}\n", and one newline changes what a model writes.
+func liftTexts(source string) (lifted string, texts []jinja.Value) {
+	source = strings.TrimSuffix(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(source), "\n")
+	var out strings.Builder
+	last := tag{kind: '{'}
+	for first := true; ; first = false {
+		text, next, rest, found := cutTag(source)
+		if text = trim(text, last, next, first); text != "" {
+			fmt.Fprintf(&out, "{{ %s[%d] }}", textsName, len(texts))
+			texts = append(texts, jinja.NewString(text))
+		}
+		if !found {
+			return out.String() + rest, texts // of a tag that never ends, the library says so
+		}
+		if next.kind != '#' {
+			fmt.Fprintf(&out, "{%c %s %s", next.kind, next.body, closer(next.kind))
+		}
+		last, source = next, rest
+	}
+}
+
+// trim takes from a text what the tags on its sides ask for.
+func trim(text string, left, right tag, first bool) string {
+	switch line := strings.LastIndexByte(text, '\n') + 1; {
+	case right.before == '-':
+		text = strings.TrimRightFunc(text, unicode.IsSpace)
+	case right.before == 0 && right.kind != '{' && (line > 0 || first) && strings.TrimSpace(text[line:]) == "":
+		text = text[:line]
+	}
+	switch {
+	case left.after == '-':
+		text = strings.TrimLeftFunc(text, unicode.IsSpace)
+	case left.after == 0 && left.kind != '{':
+		text = strings.TrimPrefix(text, "\n")
+	}
+	return text
+}
+
+func closer(kind byte) string {
+	if kind == '{' {
+		return "}}"
+	}
+	return string(kind) + "}"
+}
+
+// cutTag cuts source around its first tag. If none is found, t trims nothing, and rest is the tag that
+// never ends, if any.
+func cutTag(source string) (text string, t tag, rest string, found bool) {
+	for i := 0; i+1 < len(source); i++ {
+		if source[i] != '{' || !strings.ContainsRune("{%#", rune(source[i+1])) {
+			continue
+		}
+		t.kind, rest = source[i+1], source[i+2:]
+		end := tagEnd(rest, t.kind)
+		if end < 0 {
+			return source[:i], tag{kind: '{'}, source[i:], false
+		}
+		t.body = rest[:end]
+		if strings.HasPrefix(t.body, "-") || strings.HasPrefix(t.body, "+") {
+			t.before, t.body = t.body[0], t.body[1:]
+		}
+		if n := len(t.body) - 1; n >= 0 && (t.body[n] == '-' || t.body[n] == '+') {
+			t.after, t.body = t.body[n], t.body[:n]
+		}
+		return source[:i], t, rest[end+2:], true
+	}
+	return source, tag{kind: '{'}, "", false
+}
+
+// tagEnd is where the closing delimiter begins, outside of strings; -1 if there is none.
+func tagEnd(inside string, kind byte) int {
+	if kind == '#' {
+		return strings.Index(inside, "#}")
+	}
+	var quote byte
+	end := closer(kind)
+	for i := 0; i < len(inside); i++ {
+		switch c := inside[i]; {
+		case quote != 0 && c == '\\':
+			i++
+		case quote != 0:
+			if c == quote {
+				quote = 0
+			}
+		case c == '"' || c == '\'':
+			quote = c
+		case strings.HasPrefix(inside[i:], end):
+			return i
+		}
+	}
+	return -1
+}

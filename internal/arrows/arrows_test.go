@@ -33,6 +33,7 @@ var layout = rules{
 	"internal/elsewhere":   {},
 	"internal/stranger":    {},
 	"internal/control":     {"internal/awake", "internal/address", "internal/checksum", "internal/rendezvous", "internal/pinned", "internal/ports", "internal/wiretap", "internal/gate"},
+	"internal/family":      {"worker/nn", "worker/op"},
 	"internal/address":     {},
 	"internal/checksum":    {},
 	"internal/arrows":      {},

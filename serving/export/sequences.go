@@ -54,7 +54,7 @@ func writeSequenceOp(o op.Op) (write, bool) {
 			return w.add("Gather", []string{in[0], ids}, "")
 		}, true
 	case op.Attention:
-		return attention(o), true
+		return attention(o), o == op.Attention{Heads: o.Heads, Causal: o.Causal}
 	}
 	return nil, false
 }

@@ -9,52 +9,91 @@ import (
 )
 
 // Attention is softmax(q·kᵀ/√d)·v for each row and each of so many heads of d numbers
-// (Vaswani et al. 2017). Its operand, rows × T × 3D, holds at each of T places the queries of
-// all heads, then the keys, then the values; its result is rows × T × D. If it is Causal, a
-// place sees none that come after it.
+// (Vaswani et al. 2017). Its operand, rows × T × (Heads + 2·Groups)·d, holds at each of T places
+// the queries of all heads, then the keys, then the values. Its result is rows × T × Heads·d.
+// A place that sees none gets zeros.
 //
 // Neither pass holds more of the T × T scores than those of a block of queries: what is saved
 // is the logarithm of each one's sum, by which the other pass has them back (Dao et al. 2022,
 // FlashAttention).
 type Attention struct {
 	Heads  int
-	Causal bool
+	Causal bool // a place sees none that come after it
+	Groups int  // heads of keys and values, each shared by neighbouring heads (Ainslie et al. 2023); 0 means Heads
+	Window int  // a Causal place sees so many, itself among them; 0 means all
+	Masked bool // a second operand, rows × T, is 0 at the places that none sees: padding
+
+	Dropout Dropout // of the probabilities, if its P is above 0
 }
 
-// Shape is rows × T × D.
+// Shape is rows × T × Heads·d.
 func (a Attention) Shape(in []Shape) (Shape, error) {
-	if len(in) != 1 || len(in[0]) != 3 || a.Heads < 1 || in[0][2]%(3*a.Heads) != 0 {
-		return nil, fmt.Errorf("attention of %v with %d heads: want one operand, rows × places × (3 · heads · size)", in, a.Heads)
+	operands := 1
+	if a.Masked {
+		operands++
 	}
-	return Shape{in[0][0], in[0][1], in[0][2] / 3}, nil
+	switch {
+	case a.Heads < 1 || a.Groups < 0 || a.Heads%a.groups() != 0:
+		return nil, fmt.Errorf("attention with %d heads in %d groups: want 1 or more heads, as many in each group", a.Heads, a.Groups)
+	case a.Window < 0 || a.Window > 0 && !a.Causal:
+		return nil, fmt.Errorf("attention with a window of %d: want 0, or more where it is causal", a.Window)
+	case len(in) != operands || len(in[0]) != 3 || in[0][2]%(a.Heads+2*a.groups()) != 0:
+		return nil, fmt.Errorf("attention of %v with %d heads: want rows × places × (%d · size), and a mask only if it is masked", in, a.Heads, a.Heads+2*a.groups())
+	case a.Masked && !in[1].Equal(in[0][:2]):
+		return nil, fmt.Errorf("attention of %v: want a mask of rows × places", in)
+	}
+	if a.Dropout.P != 0 {
+		if _, err := a.Dropout.Shape(in[:1]); err != nil {
+			return nil, err
+		}
+	}
+	return Shape{in[0][0], in[0][1], a.heads(in[0]).width}, nil
+}
+
+func (a Attention) groups() int {
+	if a.Groups == 0 {
+		return a.Heads
+	}
+	return a.Groups
 }
 
 // Saved is a logarithm for each row, head and place.
 func (a Attention) Saved(in []Shape) int { return in[0][0] * a.Heads * in[0][1] }
 
-// Backward needs the operand and what was saved.
+// Backward needs the operands and what was saved.
 func (a Attention) Backward([]Shape) Backward {
+	if a.Masked {
+		return Backward{[]Step{{attentionGradient(a), []Ref{0, Result, Given, 1}}}, []int{0, None}}
+	}
 	return Backward{[]Step{{attentionGradient(a), []Ref{0, Result, Given}}}, []int{0}}
 }
 
-// queries is how many of them make a block.
-const queries = 64
-
 // Run is two products for each block.
 func (a Attention) Run(c *Call) {
-	h := a.heads(c.In[0])
-	scores := c.Work.Floats(min(queries, h.places) * h.places)
-	h.each(c, func(q, k, v []float32, at int, saved []float32) {
-		for first := 0; first < h.places; first += queries {
-			h.probabilities(c, scores, q, k, first, func(i int, row []float32) {
-				saved[i] = vec.Softmax(row, row)
-			})
-			n, seen := h.block(first)
-			gemm.Multiply(&c.Work.Product, gemm.Product{
-				M: n, N: h.size, K: seen, Alpha: 1,
-				A: scores, LDA: seen, B: v, LDB: h.step, C: c.Out.Data[at+first*h.width:], LDC: h.width,
-			})
+	h := a.heads(c.In[0].Shape)
+	floats := c.Work.Floats(h.room() + h.places)
+	qkv, p := c.In[0].Data, floats[:h.room()]
+	h.each(c, floats[h.room():], func(b block) {
+		out := c.Out.Data[b.out:]
+		if b.seen == 0 {
+			for i := range b.n {
+				clear(out[i*h.width:][:h.size])
+			}
+			clear(b.saved)
+			return
 		}
+		h.probabilities(c, p, b, func(i int, row []float32) {
+			if b.bias != nil && math.IsInf(float64(vec.Max(row)), -1) {
+				b.saved[i] = 0
+				clear(row)
+				return
+			}
+			b.saved[i] = vec.Softmax(row, row)
+		})
+		gemm.Multiply(&c.Work.Product, gemm.Product{
+			M: b.n, N: h.size, K: b.seen, Alpha: 1,
+			A: b.drop(p, p), LDA: b.seen, B: qkv[b.v:], LDB: h.step, C: out, LDC: h.width,
+		})
 	})
 }
 
@@ -67,105 +106,39 @@ func (attentionGradient) Shape(in []Shape) (Shape, error) { return in[0], nil }
 func (attentionGradient) Backward(in []Shape) Backward { return constant(in) }
 
 func (a attentionGradient) Run(c *Call) {
-	h := Attention(a).heads(c.In[0])
-	room := min(queries, h.places) * h.places
-	floats := c.Work.Floats(2 * room)
-	p, s := floats[:room], floats[room:]
-	given := c.In[2].Data
-	h.each(c, func(q, k, v []float32, at int, saved []float32) {
-		to := c.Out.Data[len(c.Out.Data)-len(q):]
-		toK, toV := to[h.width:], to[2*h.width:]
-		// The last block sees all keys: it writes where the others add.
-		beta := float32(0)
-		for first := (h.places - 1) / queries * queries; first >= 0; first -= queries {
-			h.probabilities(c, p, q, k, first, func(i int, row []float32) { vec.ExpShifted(row, row, saved[i]) })
-			n, seen := h.block(first)
-			g := given[at+first*h.width:]
-			product := gemm.Product{M: seen, N: h.size, K: n, TransA: true, Alpha: 1, Beta: beta}
-			product.A, product.LDA, product.B, product.LDB = p, seen, g, h.width
-			product.C, product.LDC = toV, h.step
-			gemm.Multiply(&c.Work.Product, product)
-
-			gemm.Multiply(&c.Work.Product, gemm.Product{
-				M: n, N: seen, K: h.size, TransB: true, Alpha: 1,
-				A: g, LDA: h.width, B: v, LDB: h.step, C: s, LDC: seen,
-			})
-			for i := range n {
-				row := s[i*seen:][:h.visible(first+i)]
-				vec.SoftmaxGradient(row, p[i*seen:], row)
-				clear(s[i*seen+len(row) : (i+1)*seen])
+	h := Attention(a).heads(c.In[0].Shape)
+	room := h.room()
+	floats := c.Work.Floats(2*room + h.places)
+	p, s := floats[:room], floats[room:2*room]
+	qkv, to := c.In[0].Data, c.Out.Data
+	clear(to)
+	h.each(c, floats[2*room:], func(b block) {
+		if b.seen == 0 {
+			return
+		}
+		h.probabilities(c, p, b, func(i int, row []float32) { vec.ExpShifted(row, row, b.saved[i]) })
+		g := c.In[2].Data[b.out:]
+		gemm.Multiply(&c.Work.Product, gemm.Product{
+			M: b.seen, N: h.size, K: b.n, TransA: true, Alpha: 1, Beta: 1,
+			A: b.drop(s, p), LDA: b.seen, B: g, LDB: h.width, C: to[b.v:], LDC: h.step,
+		})
+		gemm.Multiply(&c.Work.Product, gemm.Product{
+			M: b.n, N: b.seen, K: h.size, TransB: true, Alpha: 1,
+			A: g, LDA: h.width, B: qkv[b.v:], LDB: h.step, C: s, LDC: b.seen,
+		})
+		b.drop(s, s)
+		for i := range b.n {
+			if row, from := h.visible(s, b, i); len(row) > 0 {
+				vec.SoftmaxGradient(row, p[i*b.seen+from:], row)
 			}
-			product.Alpha = h.scale
-			product.A, product.B, product.LDB = s, q[first*h.step:], h.step
-			product.C = toK
-			gemm.Multiply(&c.Work.Product, product)
-			gemm.Multiply(&c.Work.Product, gemm.Product{
-				M: n, N: h.size, K: seen, Alpha: h.scale,
-				A: s, LDA: seen, B: k, LDB: h.step, C: to[first*h.step:], LDC: h.step,
-			})
-			beta = 1
 		}
+		gemm.Multiply(&c.Work.Product, gemm.Product{
+			M: b.seen, N: h.size, K: b.n, TransA: true, Alpha: h.scale, Beta: 1,
+			A: s, LDA: b.seen, B: qkv[b.q:], LDB: h.step, C: to[b.k:], LDC: h.step,
+		})
+		gemm.Multiply(&c.Work.Product, gemm.Product{
+			M: b.n, N: h.size, K: b.seen, Alpha: h.scale,
+			A: s, LDA: b.seen, B: qkv[b.k:], LDB: h.step, C: to[b.q:], LDC: h.step,
+		})
 	})
-}
-
-// heads are the sizes of an attention.
-type heads struct {
-	rows, count, places int
-	size                int // of a head
-	width, step         int // of all heads; from a place to the next where three lie there
-	causal              bool
-	scale               float32
-}
-
-func (a Attention) heads(qkv View) heads {
-	width := qkv.Shape[2] / 3
-	size := width / a.Heads
-	return heads{
-		rows: qkv.Shape[0], count: a.Heads, places: qkv.Shape[1], size: size, width: width, step: 3 * width,
-		causal: a.Causal, scale: float32(1 / math.Sqrt(float64(size))),
-	}
-}
-
-// each calls f for each row's heads: with the queries, keys and values, where the result
-// starts, and what is saved.
-func (h heads) each(c *Call, f func(q, k, v []float32, at int, saved []float32)) {
-	for r := range h.rows {
-		for i := range h.count {
-			qkv := c.In[0].Data[r*h.places*h.step+i*h.size:]
-			f(qkv, qkv[h.width:], qkv[2*h.width:], r*h.places*h.width+i*h.size, c.Saved[(r*h.count+i)*h.places:][:h.places])
-		}
-	}
-}
-
-// block is how many queries the block has that starts with first, and how many keys they see.
-func (h heads) block(first int) (n, seen int) {
-	n = min(queries, h.places-first)
-	if h.causal {
-		return n, first + n
-	}
-	return n, h.places
-}
-
-// visible is how many keys a query sees.
-func (h heads) visible(query int) int {
-	if h.causal {
-		return query + 1
-	}
-	return h.places
-}
-
-// probabilities fills p with a block's scores, of which normalise makes probabilities, row by
-// row.
-func (h heads) probabilities(c *Call, p, q, k []float32, first int, normalise func(query int, row []float32)) {
-	n, seen := h.block(first)
-	gemm.Multiply(&c.Work.Product, gemm.Product{
-		M: n, N: seen, K: h.size, TransB: true, Alpha: h.scale,
-		A: q[first*h.step:], LDA: h.step, B: k, LDB: h.step, C: p, LDC: seen,
-	})
-	for i := range n {
-		row := p[i*seen:][:seen]
-		visible := h.visible(first + i)
-		normalise(first+i, row[:visible])
-		clear(row[visible:])
-	}
 }

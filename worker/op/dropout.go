@@ -48,16 +48,23 @@ func (d Dropout) Run(c *Call) {
 		return
 	}
 	rows := c.Out.Shape[0]
-	if rows > 0 && c.Draw.Samples == nil {
-		panic(fmt.Sprintf("dropout of %s: the step has not said which samples its rows are", d.Layer))
+	if rows == 0 {
+		return
 	}
-	key := d.key(c.Draw)
-	n := len(out) / max(rows, 1)
-	for _, sample := range c.Draw.Samples[:min(rows, len(c.Draw.Samples))] {
+	key, samples, n := d.key(c.Draw), d.samples(c.Draw), len(out)/rows
+	for _, sample := range samples[:min(rows, len(samples))] {
 		vec.Dropout(out[:n], x, mix(key, uint64(sample)), d.P)
 		out, x = out[n:], x[n:]
 	}
 	clear(out)
+}
+
+// samples are those of a step's rows.
+func (d Dropout) samples(of Draw) []int {
+	if of.Samples == nil {
+		panic(fmt.Sprintf("dropout of %s: the step has not said which samples its rows are", d.Layer))
+	}
+	return of.Samples
 }
 
 // key is what a step's bits in this layer hang from.

@@ -1,0 +1,33 @@
+package family
+
+import "github.com/gorun-ml/gorun/worker/nn"
+
+// decoder is a network in which a place sees those before it. Padding is at the end of a row,
+// where no token sees it.
+type decoder struct {
+	names
+	layer nn.Func // the body
+	table string  // the weight that a tied head uses; "" if the head has its own
+}
+
+// describe puts a head on the body: for the next token at each place, or for the class after the
+// last token.
+func (c decoder) describe(d *Description, t Task, traits Traits) {
+	classes := len(t.Classes)
+	if classes > 0 || c.table != "" {
+		c.unused = append(c.unused, "lm_head")
+	}
+	if classes > 0 {
+		d.Head = []string{"score"}
+	}
+	d.Name = c.of
+	d.Layer = nn.Func(func(b *nn.Builder, ids nn.Value) nn.Value {
+		x := b.Apply(c.body, c.layer, ids)
+		if classes > 0 {
+			return b.Apply("score", dense(classes, false), last(b, x, ids, traits.Pad))
+		}
+		head := dense(traits.Vocabulary, false)
+		head.Tied = c.table
+		return b.Apply("lm_head", head, x)
+	})
+}

@@ -1,0 +1,115 @@
+package family
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// head is what all families' config.json say about the last layers.
+type head struct {
+	Architectures []string       `json:"architectures"`
+	Names         map[int]string `json:"id2label"`
+	Count         int            `json:"num_labels"`
+	Problem       string         `json:"problem_type"`
+	Quantization  map[string]any `json:"quantization_config"`
+	Pruned        map[string]any `json:"pruned_heads"`
+}
+
+// is reports whether the model's class in transformers ends in one of the suffixes.
+func (h head) is(suffixes ...string) bool {
+	return len(h.Architectures) > 0 && slices.ContainsFunc(suffixes, func(s string) bool { return strings.HasSuffix(h.Architectures[0], s) })
+}
+
+// traits gives a classifier its labels.
+func (h head) traits(t *Traits) error {
+	switch {
+	case len(h.Quantization) > 0:
+		return errors.New("quantization_config is set, and quantized weights are not supported: take the model that they were made from")
+	case len(h.Pruned) > 0:
+		return errors.New("pruned_heads is not supported: take the model that was pruned")
+	case !h.is("ForSequenceClassification", "ForImageClassification"):
+		t.Writes = t.Writes && h.ofTokens()
+		return nil
+	}
+	t.Writes = false
+	if len(h.Names) == 0 {
+		if h.Count == 0 {
+			h.Count = 2 // transformers leaves its default out
+		}
+		if err := within(mostUnits, sizes{"num_labels": h.Count}); err != nil {
+			return err
+		}
+		t.Labels = numbered(h.Count)
+	}
+	for i := range len(h.Names) {
+		name, ok := h.Names[i]
+		if !ok {
+			return fmt.Errorf("id2label has %d classes, but none with the number %d: number them from 0", len(h.Names), i)
+		}
+		t.Labels = append(t.Labels, name)
+	}
+	return nil
+}
+
+// ofTokens reports whether the model's own head predicts tokens. A bare decoder's table serves as one.
+func (h head) ofTokens() bool {
+	return len(h.Architectures) == 0 || h.is("ForCausalLM", "LMHeadModel", "ForMaskedLM", "ForPreTraining", "GPT2Model")
+}
+
+// usable refuses a model's own head if it is for a task that no family here has.
+func (h head) usable(t Traits) error {
+	switch {
+	case t.Labels != nil && h.Problem == "multi_label_classification":
+		return errors.New("the model's head gives several labels at once, which is not supported: set Classes for one that picks a class")
+	case t.Labels == nil && (t.Image != nil || !h.ofTokens()):
+		return fmt.Errorf("this %s has no head that gorun knows (its architectures are %q): set Classes for a new classifier", t.Type, h.Architectures)
+	}
+	return nil
+}
+
+// regression reports whether the model's own head predicts numbers.
+func (h head) regression(t Traits) bool {
+	return len(t.Labels) == 1 || t.Labels != nil && h.Problem == "regression"
+}
+
+// numbered is transformers' names for classes that have none.
+func numbered(n int) []string {
+	names := make([]string, n)
+	for i := range names {
+		names[i] = "LABEL_" + strconv.Itoa(i)
+	}
+	return names
+}
+
+// classifier is the model's config.json with a head for other classes.
+func (f *Family) classifier(architecture string, classes []string) ([]byte, error) {
+	var stored map[string]json.RawMessage
+	if err := decode(f.config, &stored); err != nil {
+		return nil, err
+	}
+	config := make(map[string]any)
+	for key, value := range stored {
+		config[key] = value
+	}
+	if f.Type == "timm" {
+		delete(config, "label_descriptions")
+		config["num_classes"], config["label_names"] = len(classes), classes
+	} else {
+		names, numbers := make(map[int]string), make(map[string]int)
+		for i, name := range classes {
+			names[i], numbers[name] = name, i
+		}
+		delete(config, "num_labels")
+		config["architectures"], config["problem_type"] = []string{architecture}, "single_label_classification"
+		config["id2label"], config["label2id"] = names, numbers
+	}
+	if f.Pad >= 0 {
+		config["pad_token_id"] = f.Pad
+	}
+	text, err := json.MarshalIndent(config, "", "  ")
+	return append(text, '\n'), err
+}

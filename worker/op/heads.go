@@ -1,0 +1,142 @@
+package op
+
+import (
+	"math"
+
+	"github.com/gorun-ml/gorun/kernels/gemm"
+	"github.com/gorun-ml/gorun/kernels/vec"
+)
+
+// queries is how many of them make a block.
+const queries = 64
+
+// heads are an attention and its sizes.
+type heads struct {
+	Attention
+	rows, places int
+	size         int // of a head
+	width, step  int // of all heads' queries; from one place of the operand to the next
+	scale        float32
+}
+
+func (a Attention) heads(qkv Shape) heads {
+	size := qkv[2] / (a.Heads + 2*a.groups())
+	return heads{
+		Attention: a, rows: qkv[0], places: qkv[1], size: size, width: a.Heads * size, step: qkv[2],
+		scale: float32(1 / math.Sqrt(float64(size))),
+	}
+}
+
+// room is how many scores a block has at most.
+func (h heads) room() int { return min(queries, h.places) * h.places }
+
+// block is some queries of one row and head, and the keys that any of them sees.
+type block struct {
+	first, n     int       // the place of the first query, and how many there are
+	from, seen   int       // the same of the keys
+	q, k, v, out int       // where the first of each lies in the operand, or in the result
+	saved        []float32 // of the queries
+	bias         []float32 // -∞ for the places that are padding, else 0; nil if none of the keys is
+
+	p   float32 // of dropout; 0 in evaluation
+	key uint64
+}
+
+// each calls f for all blocks. bias is room for a number a place.
+func (h heads) each(c *Call, bias []float32, f func(block)) {
+	groups := h.groups()
+	for r := range h.rows {
+		var b block
+		end := h.places
+		if h.Masked {
+			end, b.bias = padding(bias, c.In[len(c.In)-1].Data[r*h.places:][:h.places])
+		}
+		var key uint64
+		if h.Dropout.P > 0 && c.Draw.Train {
+			if samples := h.Dropout.samples(c.Draw); r < len(samples) {
+				b.p, key = h.Dropout.P, mix(h.Dropout.key(c.Draw), uint64(samples[r]))
+			}
+		}
+		for i := range h.Heads {
+			for b.first = 0; b.first < h.places; b.first += queries {
+				b.n = min(queries, h.places-b.first)
+				b.from, _ = h.span(b.first)
+				_, to := h.span(b.first + b.n - 1)
+				b.seen = max(min(to, end)-b.from, 0)
+				b.q = (r*h.places+b.first)*h.step + i*h.size
+				b.k = (r*h.places+b.from)*h.step + h.width + i/(h.Heads/groups)*h.size
+				b.v = b.k + groups*h.size
+				b.out = (r*h.places+b.first)*h.width + i*h.size
+				b.saved = c.Saved[(r*h.Heads+i)*h.places+b.first:][:b.n]
+				b.key = mix(key, uint64(i*h.places+b.first))
+				f(b)
+			}
+		}
+	}
+}
+
+// padding is where the padding at the end of a row begins, which costs nothing then. If there is
+// some before that, bias is what hides it, in room.
+func padding(room, mask []float32) (end int, bias []float32) {
+	end = len(mask)
+	for end > 0 && mask[end-1] == 0 {
+		end--
+	}
+	for i, m := range mask[:end] {
+		if room[i] = 0; m == 0 {
+			room[i], bias = float32(math.Inf(-1)), room
+		}
+	}
+	return end, bias
+}
+
+// span is the places that a query sees, padding aside.
+func (h heads) span(query int) (from, to int) {
+	switch {
+	case h.Window > 0:
+		return max(query+1-h.Window, 0), query + 1
+	case h.Causal:
+		return 0, query + 1
+	}
+	return 0, h.places
+}
+
+// visible is the part of row i of a block's scores that its query sees, and where in the row it
+// begins. It clears the rest.
+func (h heads) visible(scores []float32, b block, i int) (part []float32, from int) {
+	row := scores[i*b.seen:][:b.seen]
+	from, to := h.span(b.first + i)
+	from, to = min(from-b.from, b.seen), min(to-b.from, b.seen)
+	clear(row[:from])
+	clear(row[to:])
+	return row[from:to], from
+}
+
+// probabilities fills p with a block's scores, of which normalise makes probabilities, row by
+// row.
+func (h heads) probabilities(c *Call, p []float32, b block, normalise func(i int, row []float32)) {
+	qkv := c.In[0].Data
+	gemm.Multiply(&c.Work.Product, gemm.Product{
+		M: b.n, N: b.seen, K: h.size, TransB: true, Alpha: h.scale,
+		A: qkv[b.q:], LDA: h.step, B: qkv[b.k:], LDB: h.step, C: p, LDC: b.seen,
+	})
+	for i := range b.n {
+		row, from := h.visible(p, b, i)
+		if len(row) == 0 {
+			continue
+		}
+		if b.bias != nil {
+			vec.Add(row, row, b.bias[b.from+from:])
+		}
+		normalise(i, row)
+	}
+}
+
+// drop is a block's scores after dropout: in dst, or x itself where nothing is dropped.
+func (b block) drop(dst, x []float32) []float32 {
+	if b.p == 0 {
+		return x
+	}
+	vec.Dropout(dst[:b.n*b.seen], x, b.key, b.p)
+	return dst
+}

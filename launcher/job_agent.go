@@ -13,9 +13,9 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/cgroup"
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/ports"
-	"github.com/gorun-ml/gorun/launcher/cgroup"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/journal"
 	"github.com/gorun-ml/gorun/launcher/machine"

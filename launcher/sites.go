@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/gorun-ml/gorun/internal/address"
+	"github.com/gorun-ml/gorun/internal/cgroup"
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/launcher/cgroup"
 	"github.com/gorun-ml/gorun/launcher/hosts"
 	"github.com/gorun-ml/gorun/launcher/words"
 )

@@ -1,8 +1,6 @@
 package worker
 
 import (
-	"fmt"
-
 	"github.com/gorun-ml/gorun/kernels"
 )
 
@@ -53,8 +51,8 @@ type scored struct {
 func (s *Session) means(w sweep) ([]float64, error) {
 	if m := s.st.Model; m.Rows() == 0 {
 		const evaluationRows = 64
-		if err := m.Compile(evaluationRows); err != nil {
-			return nil, fmt.Errorf("compiling the model for %d rows: %w", evaluationRows, err)
+		if err := s.compile(evaluationRows); err != nil {
+			return nil, err
 		}
 	}
 	if w.weights != nil {

@@ -19,6 +19,7 @@ import (
 type placement struct {
 	gpu     *device.GPU
 	tensors []Tensor // which have mirrors there
+	frozen  []Tensor // which have mirrors too, and go there once
 	away    bool
 	barred  error // why not all GPUs reach each other's memory, or nil
 }
@@ -39,6 +40,16 @@ func reside(gpu *device.GPU, st *State) (*placement, error) {
 			return nil, errors.Join(err, r.close())
 		}
 		r.tensors = append(r.tensors, t)
+	}
+	frozen, _ := st.base()
+	for _, t := range frozen {
+		if err := gpu.Hold(t.Data.Bytes); err != nil {
+			return nil, errors.Join(err, r.close())
+		}
+		r.frozen = append(r.frozen, t)
+		if err := gpu.Upload(kernels.As[float32](t.Data)); err != nil {
+			return nil, errors.Join(err, r.close())
+		}
 	}
 	o.RunOn(gpu)
 	return r, nil
@@ -111,9 +122,9 @@ func (r *placement) close() error {
 		return nil
 	}
 	var errs []error
-	for _, t := range r.tensors {
+	for _, t := range slices.Concat(r.tensors, r.frozen) {
 		errs = append(errs, r.gpu.Release(t.Data.Bytes))
 	}
-	r.tensors = nil
+	r.tensors, r.frozen = nil, nil
 	return errors.Join(errs...)
 }

@@ -378,6 +378,9 @@ func (s *Session) first() error {
 		return err
 	}
 	meta, tensors, path := found.Meta, found.Tensors, found.Path
+	if err := s.st.checkBase(meta); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
 	if err := s.st.restore(tensors); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}

@@ -324,6 +324,9 @@ func (s *Session) meta(epoch int) checkpoint.Meta {
 	if s.st.Notes != nil {
 		maps.Copy(m.Extra, s.st.Notes())
 	}
+	if _, base := s.st.base(); base != "" {
+		m.Extra[baseNote] = base
+	}
 	m.Model = strconv.FormatUint(digest(s.st.layout()), 16)
 	m.Extra["links"] = string(probe.Encode(s.links)) // for who wants to know in which order was summed
 	if b := s.st.batches; b != nil {

@@ -195,8 +195,8 @@ func (s *Session) begin(p Sampler) error {
 	}
 	rows := (p.rows(s.size) + s.st.Accumulate - 1) / s.st.Accumulate
 	if s.st.Model.Rows() != rows {
-		if err := s.st.Model.Compile(rows); err != nil {
-			return fmt.Errorf("compiling the model for %d rows: %w", rows, err)
+		if err := s.compile(rows); err != nil {
+			return err
 		}
 	}
 	if m, ok := s.st.Model.(Profiler); ok && s.p.profile {

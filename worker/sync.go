@@ -316,6 +316,9 @@ func (st *State) layout() string {
 		return b.String()
 	}
 	fmt.Fprintf(&b, "backward order %v in buckets of %d bytes, %d parts a step\n", st.Model.BackwardOrder(), st.BucketBytes, st.Accumulate)
+	if _, base := st.base(); base != "" {
+		fmt.Fprintf(&b, "the frozen weights %s\n", base)
+	}
 	if sparse := sparseParams(st.Model); len(sparse) > 0 {
 		fmt.Fprintf(&b, "sparse gradients of %v\n", sparse)
 	}

@@ -14,7 +14,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gorun-ml/gorun/launcher/cgroup"
+	"github.com/gorun-ml/gorun/internal/cgroup"
+	"github.com/gorun-ml/gorun/internal/ram"
 )
 
 // Health is what this machine can do for a job.
@@ -103,7 +104,7 @@ const gpuBound = 5 * time.Second
 func Examine(ctx context.Context, environ []string) Health {
 	h := Health{
 		OS: runtime.GOOS, Arch: runtime.GOARCH, Cores: runtime.NumCPU(), UsableCores: cgroup.Processors(), GoProcs: runtime.GOMAXPROCS(0),
-		MemoryBytes: totalMemory(), FreeMemoryBytes: meminfo("MemAvailable"), GPUs: gpus(ctx), Device: computesOn(environ), Engine: answersWith(environ), Problems: []string{},
+		MemoryBytes: ram.Total(), FreeMemoryBytes: ram.Info("MemAvailable"), GPUs: gpus(ctx), Device: computesOn(environ), Engine: answersWith(environ), Problems: []string{},
 		Now: float64(time.Now().UnixMicro()) / 1e6,
 	}
 	h.Host, _ = os.Hostname() // an empty name says as much

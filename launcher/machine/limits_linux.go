@@ -3,19 +3,18 @@ package machine
 import (
 	"fmt"
 	"os"
-	"strconv"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/gorun-ml/gorun/launcher/cgroup"
+	"github.com/gorun-ml/gorun/internal/cgroup"
+	"github.com/gorun-ml/gorun/internal/ram"
 )
 
 // Here is the limits of this machine.
 func Here() Limits {
 	return Limits{
 		Cores:     cgroup.Processors(),
-		memory:    totalMemory(),
+		memory:    ram.Total(),
 		processes: processLimit(),
 		Files:     softLimit(unix.RLIMIT_NOFILE),
 	}
@@ -36,33 +35,6 @@ func softLimit(resource int) uint64 {
 		return 0
 	}
 	return l.Cur
-}
-
-// totalMemory is what this process and its children may use: the machine's memory, or less
-// where a control group says so. 0 if unknown.
-func totalMemory() uint64 {
-	total := meminfo("MemTotal")
-	if limit, _ := cgroup.Own("memory").Memory(); limit > 0 && (total == 0 || limit < total) {
-		return limit
-	}
-	return total
-}
-
-// meminfo reads one line of /proc/meminfo, in bytes. 0 if unknown.
-func meminfo(name string) uint64 {
-	data, err := os.ReadFile("/proc/meminfo")
-	if err != nil {
-		return 0
-	}
-	for line := range strings.Lines(string(data)) {
-		if rest, ok := strings.CutPrefix(line, name+":"); ok {
-			kib, err := strconv.ParseUint(strings.TrimSuffix(strings.TrimSpace(rest), " kB"), 10, 64)
-			if err == nil {
-				return kib << 10
-			}
-		}
-	}
-	return 0
 }
 
 // limits fills in what the system bounds.

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/gorun-ml/gorun/launcher/cgroup"
+	"github.com/gorun-ml/gorun/internal/cgroup"
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 

@@ -6,6 +6,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/nn"
 )
 
 // Trained is a network with what training has made of it.
@@ -34,6 +35,9 @@ type Samples interface {
 
 // Save adds the network to the bundle dir, or makes one, and returns the version's number.
 func Save(dir string, t Trained) (version int, err error) {
+	if err := t.merge(); err != nil {
+		return 0, err
+	}
 	m, err := Network(t.Net, bundle.Name(dir), among(t.Tensors))
 	if err != nil {
 		return 0, err
@@ -49,6 +53,32 @@ func Save(dir string, t Trained) (version int, err error) {
 	return bundle.Write(dir, bundle.Version{
 		Model: m, Weights: t.Tensors, Metrics: t.Metrics, Provenance: t.provenance(), Baseline: like, Preprocessing: t.Preprocessing,
 	})
+}
+
+// merge makes a plain network of one with frozen weights or adapters.
+func (t *Trained) merge() error {
+	net, ok := t.Net.(nn.Net)
+	if m, is := t.Net.(interface{ Layers() (nn.Net, bool) }); is {
+		net, ok = m.Layers()
+	}
+	if !ok || net.Base == nil && len(net.Adapters) == 0 {
+		return nil
+	}
+	trained := make(map[string][]float32)
+	for _, w := range t.Tensors {
+		if w.Data.Type == kernels.Float32 {
+			trained[w.Name] = kernels.As[float32](w.Data)
+		}
+	}
+	plain, weights, err := net.Merged(trained)
+	if err != nil {
+		return fmt.Errorf("export: %w", err)
+	}
+	t.Net, t.Tensors = plain, nil
+	for _, w := range weights {
+		t.Tensors = append(t.Tensors, checkpoint.Tensor{Name: w.Name, Shape: w.Shape, Data: kernels.Of(w.Numbers())})
+	}
+	return nil
 }
 
 // among finds weights by name.

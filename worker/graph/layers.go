@@ -14,3 +14,11 @@ func Of(net nn.Net) (*Model, error) {
 	}
 	return &Model{Model: m, net: &net}, nil
 }
+
+// Layers is the network that Of was given; false for a model that gorgonia describes.
+func (m *Model) Layers() (nn.Net, bool) {
+	if m.net == nil {
+		return nn.Net{}, false
+	}
+	return *m.net, true
+}

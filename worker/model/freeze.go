@@ -25,6 +25,7 @@ func Freezable(f Freezer) (*Model, error) {
 
 // Freeze keeps layers or single tensors as they are: "conv1", "blocks.*.norm", "*.running_*". They get no
 // gradients, and become Buffers. A batch norm with frozen statistics normalises by them, as in evaluation.
+// Those of an nn.Base stay in its file instead.
 // Call it before worker.Run: tensors keep their values, and get new memory.
 func (m *Model) Freeze(patterns ...string) error {
 	switch {
@@ -32,6 +33,8 @@ func (m *Model) Freeze(patterns ...string) error {
 		return errors.New("freezing: this model was made by model.New: use model.Freezable")
 	case m.Rows() > 0:
 		return worker.BadInput(errors.New("freezing: the model is compiled already: call Freeze before worker.Run"))
+	case m.base != nil && m.changed:
+		return worker.BadInput(errors.New("freezing: what is frozen is read from the network's Base, and not from what Load has read: call Freeze before Load"))
 	}
 	if err := m.checkPatterns(patterns); err != nil {
 		return worker.BadInput(fmt.Errorf("freezing: %w", err))

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -16,7 +17,11 @@ import (
 // Of is a model of a network that is described by layers. Its inputs are one of the
 // network's Input and one of its Loss's targets.
 func Of(net nn.Net) (*Model, error) {
-	return Freezable(func(frozen func(string) bool) Source { return described(net, frozen) })
+	m, err := Freezable(func(frozen func(string) bool) Source { return described(net, frozen) })
+	if net.Base != nil { // which comes from files that the user has named
+		err = worker.BadInput(cmp.Or(errors.Unwrap(err), err))
+	}
+	return m, err
 }
 
 func described(net nn.Net, frozen func(string) bool) Source {
@@ -28,7 +33,12 @@ func described(net nn.Net, frozen func(string) bool) Source {
 		if err != nil {
 			return nil, err
 		}
-		return t.batch(built)
+		b, err := t.batch(built)
+		if err != nil {
+			return nil, err
+		}
+		b.Base, err = t.base(net.Base)
+		return b, err
 	}
 }
 

@@ -60,6 +60,7 @@ func (m *Model) load(path string, part Part) error {
 	if found := differences(wanted, maps.Clone(given)); len(found) > 0 {
 		return fmt.Errorf("%s; model.Part renames, transposes and leaves out layers", strings.Join(found, "; "))
 	}
+	m.changed = true
 	for _, t := range wanted {
 		kernels.Convert(t.Data, given[t.Name].Data)
 	}

@@ -34,6 +34,9 @@ type Model struct {
 
 	freezer   Freezer  // nil where nothing can be frozen
 	frozen    []string // patterns
+	changed   bool     // by Load
+	base      *Base
+	room      int64 // bytes that a step may take; 0 for any
 	profiling bool
 	sum       func(x []float32) error
 }
@@ -54,6 +57,7 @@ type Batch struct {
 	Shape          []int // of the outputs
 	Order          []int // in which gradients become final
 	Sparse         []int // parameters whose gradients are
+	Base           *Base // nil where the network starts from none
 
 	// Load prepares both passes to run on a device.
 	Load func(on program.Device) (train, predict Pass, err error)
@@ -154,7 +158,7 @@ func (m *Model) compile(rows int) error {
 	for i := range rows {
 		b.Mask[i], b.draw.Samples[i] = 1, i
 	}
-	if err := b.prepare(m.device, m.host); err != nil {
+	if err := b.prepare(m.device, m.host, m.room); err != nil {
 		return err
 	}
 	if err := m.batch.close(); err != nil {
@@ -165,6 +169,7 @@ func (m *Model) compile(rows int) error {
 		b.profile()
 	}
 	m.params, m.states, m.order, m.sparse, m.batch = b.Params, b.States, b.Order, b.Sparse, b
+	m.base = b.Base
 	seen := 0
 	for _, l := range b.Learn {
 		seen += l.Size
@@ -175,13 +180,13 @@ func (m *Model) compile(rows int) error {
 
 // prepare makes programs of the passes. Where the device lacks an operator, all runs on the
 // processor.
-func (b *batch) prepare(on program.Device, host program.CPU) (err error) {
+func (b *batch) prepare(on program.Device, host program.CPU, room int64) (err error) {
 	b.device = on
-	b.train, b.predict, err = b.Load(on)
+	b.train, b.predict, err = b.Load(within(on, room))
 	if lacks := (*program.UnsupportedError)(nil); errors.As(err, &lacks) {
 		b.notice = fmt.Sprintf("the whole step runs on the processor and none of it on the GPU: %v", lacks)
 		b.device = host
-		b.train, b.predict, err = b.Load(host)
+		b.train, b.predict, err = b.Load(within(host, room))
 	}
 	if b.device == program.Device(program.CPU{BFloat16: true}) && !gemm.Rounds() {
 		b.notice = "this processor has no instructions for bfloat16 (AVX512-BF16): products are those of float32"

@@ -32,8 +32,8 @@ type call struct {
 // tape is the nn.Backend that writes a network down, and the graph that is differentiated.
 type tape struct {
 	params, states leaves
+	stored         leaves
 	known          bool // parameters have values
-	stored         bool // some tensors are those of a Base
 	frozen         func(name string) bool
 	mask           *node
 	nodes          int
@@ -72,8 +72,9 @@ func (t *tape) Tensor(k nn.Kind, name string, s nn.Shape, initial func(to []floa
 // Stored is a frozen tensor of the network's Base. It is neither parameter nor state: every rank has
 // it from the same file.
 func (t *tape) Stored(name string, v op.View) (any, error) {
-	t.stored = true
-	return t.node(node{name: name, shape: v.Shape, data: v.Data}), nil
+	n := t.node(node{name: name, shape: v.Shape, data: v.Data})
+	t.stored.nodes = append(t.stored.nodes, n)
+	return n, nil
 }
 
 // Frozen says whether a tensor stays as it is.

@@ -3,6 +3,7 @@ package op
 import (
 	"fmt"
 	"math"
+	"unsafe"
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/kernels/gemm"
@@ -37,8 +38,7 @@ func (l layout) sizes(w Shape) (in, out, stride int) {
 // times makes the weight p's second factor.
 func (l layout) times(p *gemm.Product, w []float32) {
 	if l.Half {
-		p.B = make([]float32, 2*len(w))
-		kernels.Convert(kernels.Of(p.B), kernels.Vector{Type: kernels.BFloat16, Bytes: kernels.Of(w).Bytes})
+		p.B16 = unsafe.Slice((*uint16)(unsafe.Pointer(unsafe.SliceData(w))), 2*len(w))
 	} else {
 		p.B = w
 	}

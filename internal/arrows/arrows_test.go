@@ -41,6 +41,8 @@ var layout = rules{
 	"internal/pinned":      {"internal/gate"},
 	"internal/replica":     {"internal/pinned"},
 	"internal/wiretap":     {},
+	"internal/disk":        {},
+	"internal/weights":     {"internal/disk", "kernels", "worker/checkpoint", "worker/data"},
 	"serving":              {},
 	"serving/onnx":         {"serving"},
 	"serving/queue":        {"serving"},

@@ -1,6 +1,7 @@
 package checkpoint
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 
@@ -43,4 +44,31 @@ func headerBytes(begin []byte, size int64) (int, error) {
 		return 0, fmt.Errorf("a header of %d bytes in a file of %d", n, size)
 	}
 	return int(n), nil
+}
+
+// Header is what a safetensors file begins with whose tensors follow in the order of places.
+// It serves writers that hold one tensor at a time. Begin and End are not read. The header is
+// a multiple of 64 bytes long, so that the first tensor begins a cache line.
+func Header(places []Place, metadata map[string]string) ([]byte, error) {
+	entries := make([]entry, len(places))
+	var at int64
+	for i, p := range places {
+		size, err := sizeOf(p.Type, p.Shape)
+		if err != nil {
+			return nil, fmt.Errorf("tensor %q: %w", p.Name, err)
+		}
+		entries[i] = entry{name: p.Name, kind: p.Type, shape: p.Shape, begin: at, end: at + size}
+		at += size
+	}
+	header, err := encodeHeader(entries, metadata)
+	if err != nil {
+		return nil, err
+	}
+	header = append(header, bytes.Repeat([]byte{' '}, -len(header)&63)...)
+	binary.LittleEndian.PutUint64(header, uint64(len(header)-8))
+	// The reader knows which names are allowed.
+	if _, _, err := decodeHeader(header[8:], at); err != nil {
+		return nil, err
+	}
+	return header, nil
 }

@@ -1,0 +1,9 @@
+//go:build !(linux || darwin || freebsd)
+
+package disk
+
+import "os"
+
+func tryLock(*os.File) bool { return true }
+
+func free(string) (bytes int64, known bool) { return 0, false }

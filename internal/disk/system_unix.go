@@ -1,0 +1,23 @@
+//go:build linux || darwin || freebsd
+
+package disk
+
+import (
+	"os"
+	"syscall"
+)
+
+func tryLock(f *os.File) bool {
+	err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+	return err != syscall.EWOULDBLOCK && err != syscall.EINTR
+}
+
+func free(dir string) (bytes int64, known bool) {
+	var s syscall.Statfs_t
+	// Some network file systems report no blocks at all.
+	if syscall.Statfs(dir, &s) != nil || s.Blocks == 0 {
+		return 0, false
+	}
+	bytes = int64(s.Bavail) * int64(s.Bsize)
+	return bytes, bytes >= 0
+}

@@ -1,0 +1,159 @@
+package weights
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gorun-ml/gorun/internal/disk"
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/checkpoint"
+)
+
+const (
+	// Up to this many converted bytes stay in each rank's memory, and need no cache folder.
+	smallCopy = 1 << 20
+	// A converted copy that nobody has opened for this long is removed when another is written.
+	unused = 30 * 24 * time.Hour
+	// A process that converts for longer than this is taken to be stuck.
+	patience = 30 * time.Minute
+)
+
+// As returns the set with its matrices in type t, which is Float32 or BFloat16, and all other
+// floating-point tensors in float32. A matrix has two dimensions, of which the last is even.
+// These tensors are aligned for float32. Integers stay as they are stored.
+//
+// Tensors that already are so stay in their file. The others are written once to a file in
+// cacheDir, which all ranks of a host map. An empty cacheDir is gorun/weights in the user's cache.
+func (s *Set) As(t kernels.Type, cacheDir string) (*Set, error) {
+	if t != kernels.Float32 && t != kernels.BFloat16 {
+		return nil, fmt.Errorf("weights can be float32 or bfloat16, not %s", t)
+	}
+	out := &Set{tensors: maps.Clone(s.tensors), sources: s.sources}
+	var (
+		changed []pending
+		size    int64
+	)
+	for _, name := range s.Names() {
+		x := s.tensors[name]
+		want := kernels.Float32
+		if len(x.Shape) == 2 && x.Shape[1]%2 == 0 {
+			want = t
+		}
+		if isFloat(x.Data.Type) && (x.Data.Type != want || x.begin%4 != 0) {
+			p := pending{checkpoint.Place{Name: name, Type: want, Shape: x.Shape}, x.convert(want)}
+			changed, size = append(changed, p), size+p.bytes()
+		}
+	}
+	if size <= smallCopy {
+		return out, out.hold(changed)
+	}
+	if cacheDir == "" {
+		cacheDir = defaultCache()
+	}
+	digest, err := s.Digest()
+	if err != nil {
+		return nil, err
+	}
+	f, err := cached(filepath.Join(cacheDir, digest+"."+t.String()+".safetensors"), changed, size)
+	if err != nil {
+		return nil, fmt.Errorf("keeping the weights in %s: %w: make room there, or set XDG_CACHE_HOME to another folder", t, err)
+	}
+	out.owned = []*file{f}
+	for _, p := range f.places {
+		out.tensors[p.Name] = f.tensor(p)
+	}
+	return out, nil
+}
+
+// convert returns a function that writes the tensor in another type.
+func (x tensor) convert(to kernels.Type) func(*encoder) error {
+	return func(e *encoder) error {
+		var from io.ReaderAt = bytes.NewReader(x.Data.Bytes)
+		if x.file != nil {
+			from = io.NewSectionReader(x.file, x.begin, int64(len(x.Data.Bytes)))
+		}
+		return e.copy(to, x.Data.Type, from, x.Data.Len())
+	}
+}
+
+// hold converts tensors into this process's memory.
+func (s *Set) hold(tensors []pending) error {
+	var e encoder
+	for _, p := range tensors {
+		data := alignedBytes(int(p.bytes()))
+		e.w = bytes.NewBuffer(data[:0])
+		if err := p.write(&e); err != nil {
+			return err
+		}
+		s.tensors[p.Name] = tensor{Tensor: checkpoint.Tensor{Name: p.Name, Shape: p.Shape, Data: kernels.Vector{Type: p.Type, Bytes: data}}}
+	}
+	return nil
+}
+
+// cached opens the copy at path, after writing it if no other process has.
+func cached(path string, tensors []pending, size int64) (*file, error) {
+	if f := openCopy(path, tensors); f != nil {
+		return f, nil
+	}
+	dir := filepath.Dir(path)
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeoutCause(context.Background(), patience, fmt.Errorf("another process has locked %s for %v", dir, patience))
+	defer cancel()
+	unlock, err := disk.Lock(ctx, dir, nil)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	if f := openCopy(path, tensors); f != nil {
+		return f, nil
+	}
+	evict(dir)
+	if err := disk.Room(dir, size); err != nil {
+		return nil, err
+	}
+	if err := disk.Replace(path, encode(tensors)); err != nil {
+		return nil, err
+	}
+	return openFile(path)
+}
+
+// openCopy returns nil unless the file is whole and has just these tensors.
+func openCopy(path string, tensors []pending) *file {
+	f, err := openFile(path)
+	if err != nil {
+		return nil
+	}
+	if !slices.EqualFunc(f.places, inFileOrder(tensors), func(a checkpoint.Place, b pending) bool {
+		return a.Name == b.Name && a.Type == b.Type && slices.Equal(a.Shape, b.Shape)
+	}) {
+		f.close()
+		return nil
+	}
+	if now := time.Now(); now.Sub(f.info.ModTime()) > time.Hour {
+		_ = os.Chtimes(path, now, now) // a cache that can't be written evicts nothing either
+	}
+	return f
+}
+
+// evict removes drafts and unused copies. A process that has mapped one keeps its pages.
+func evict(dir string) {
+	disk.Sweep(dir, "")
+	entries, _ := os.ReadDir(dir)
+	for _, e := range entries {
+		digest, _, _ := strings.Cut(e.Name(), ".")
+		ours := isDigest(digest) && strings.HasSuffix(e.Name(), ".safetensors")
+		if info, err := e.Info(); ours && err == nil && time.Since(info.ModTime()) > unused {
+			os.Remove(filepath.Join(dir, e.Name()))
+		}
+	}
+}

@@ -1,0 +1,184 @@
+package weights
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/gorun-ml/gorun/internal/disk"
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/checkpoint"
+)
+
+// shardBytes is the most that one of several files holds, unless a single tensor is larger.
+const shardBytes = 5e9
+
+// Source is a tensor to be written. Its data is asked for when its turn comes, so that writing
+// needs no second copy of a model in memory.
+type Source struct {
+	Name  string
+	Shape []int
+	Type  kernels.Type // in the file; floating-point data of another type is converted
+	// Data is called once. Its result may be reused when another Source's Data is called.
+	Data func() (kernels.Vector, error)
+}
+
+// From is the Source of a tensor that is in memory.
+func From(t checkpoint.Tensor) Source {
+	return Source{t.Name, t.Shape, t.Data.Type, func() (kernels.Vector, error) { return t.Data, nil }}
+}
+
+// Write writes a model into dir, which it creates: as ModelFile, or above 5 GB as several files
+// with an index. The weights that dir had stay until all new ones are on the disk, and a reader
+// never finds a mix of both. The sources may be mapped from the files that are replaced.
+func Write(dir string, tensors []Source) error { return write(dir, ModelFile, tensors, shardBytes) }
+
+// WriteAdapters is Write for PEFT's AdapterFile, which is always one file.
+func WriteAdapters(dir string, tensors []Source) error {
+	return write(dir, AdapterFile, tensors, 1<<62)
+}
+
+func write(dir, name string, tensors []Source, limit int64) (err error) {
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("writing weights to %s: %w", dir, err)
+		}
+	}()
+	shards, size, err := split(tensors, limit)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(dir, 0o777); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeoutCause(context.Background(), patience, fmt.Errorf("another process has locked it for %v", patience))
+	defer cancel()
+	unlock, err := disk.Lock(ctx, dir, nil)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	disk.Sweep(dir, "model")
+	disk.Sweep(dir, AdapterFile)
+	if err := disk.Room(dir, size); err != nil {
+		return err
+	}
+	if name == AdapterFile {
+		return disk.Replace(filepath.Join(dir, name), encode(shards[0]))
+	}
+	old, _ := Shards(dir) // none, if there is no index
+	stale := map[string]bool{ModelFile: true, IndexFile: true}
+	for _, name := range old {
+		stale[name] = true
+	}
+	parts := partsOf(shards, size)
+	if err := publish(dir, parts); err != nil {
+		return err
+	}
+	for _, p := range parts {
+		delete(stale, p.name)
+	}
+	for name := range stale {
+		err = errors.Join(err, remove(filepath.Join(dir, name)))
+	}
+	return err
+}
+
+// split deals the tensors to files of at most limit bytes.
+func split(tensors []Source, limit int64) (shards [][]pending, size int64, err error) {
+	shards = [][]pending{nil}
+	seen := map[string]bool{}
+	var filled int64
+	for _, t := range tensors {
+		if seen[t.Name] {
+			return nil, 0, fmt.Errorf("the name %q occurs twice", t.Name)
+		}
+		seen[t.Name] = true
+		p := t.pending()
+		if filled > 0 && filled+p.bytes() > limit {
+			shards, filled = append(shards, nil), 0
+		}
+		shards[len(shards)-1] = append(shards[len(shards)-1], p)
+		filled, size = filled+p.bytes(), size+p.bytes()
+	}
+	return shards, size, nil
+}
+
+func (t Source) pending() pending {
+	p := pending{Place: checkpoint.Place{Name: t.Name, Type: t.Type, Shape: t.Shape}}
+	p.write = func(e *encoder) error {
+		v, err := t.Data()
+		switch {
+		case err != nil:
+			return err
+		case v.Type != t.Type && !(isFloat(v.Type) && isFloat(t.Type)):
+			return fmt.Errorf("%s can't be written as %s", v.Type, t.Type)
+		case v.Len() != p.elements():
+			return fmt.Errorf("%d numbers for the shape %v", v.Len(), t.Shape)
+		}
+		return e.copy(t.Type, v.Type, bytes.NewReader(v.Bytes), v.Len())
+	}
+	return p
+}
+
+// part is one file of a model.
+type part struct {
+	name string
+	fill func(io.Writer) error
+}
+
+// partsOf lists a model's files. The last is the one that readers look for.
+func partsOf(shards [][]pending, size int64) []part {
+	if len(shards) == 1 {
+		return []part{{ModelFile, encode(shards[0])}}
+	}
+	var parts []part
+	x := index{Metadata: map[string]any{"total_size": size}, Files: map[string]string{}}
+	for i, shard := range shards {
+		name := fmt.Sprintf("model-%05d-of-%05d.safetensors", i+1, len(shards))
+		parts = append(parts, part{name, encode(shard)})
+		for _, p := range shard {
+			x.Files[p.Name] = name
+		}
+	}
+	return append(parts, part{IndexFile, func(w io.Writer) error {
+		e := json.NewEncoder(w)
+		e.SetIndent("", "  ")
+		return e.Encode(x)
+	}})
+}
+
+// publish writes all parts as drafts, and then gives them their names.
+func publish(dir string, parts []part) (err error) {
+	defer disk.Sweep(dir, "model")
+	drafts := make([]string, len(parts))
+	for i, p := range parts {
+		if drafts[i], err = disk.Draft(filepath.Join(dir, p.name), p.fill); err != nil {
+			return err
+		}
+	}
+	if len(parts) > 1 { // an old index would list old and new shards while they are renamed
+		if err := remove(filepath.Join(dir, IndexFile)); err != nil {
+			return err
+		}
+	}
+	for i, p := range parts {
+		if err := os.Rename(drafts[i], filepath.Join(dir, p.name)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func remove(path string) error {
+	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}

@@ -1,0 +1,77 @@
+package tokens
+
+import (
+	"strings"
+	"unicode/utf8"
+)
+
+// addedToken is found in a text as it is, before the model sees the rest.
+type addedToken struct {
+	Content    string `json:"content"`
+	SingleWord bool   `json:"single_word"` // not within a word
+	LStrip     bool   `json:"lstrip"`      // takes the white space before it
+	RStrip     bool   `json:"rstrip"`      // takes the white space after it
+	Normalized bool   `json:"normalized"`  // is found after the normalizer, not before
+	Special    bool   `json:"special"`     // is left out of decoded text
+	id         int32
+}
+
+// finder finds added tokens: the leftmost first, and of those the longest.
+type finder struct {
+	tokens []addedToken
+	trie   *trie
+	begins [256]bool
+}
+
+func newFinder(tokens []addedToken) *finder {
+	f := &finder{tokens: tokens}
+	places := map[string]int32{}
+	for i, t := range tokens {
+		if _, taken := places[t.Content]; !taken && t.Content != "" {
+			places[t.Content], f.begins[t.Content[0]] = int32(i), true
+		}
+	}
+	f.trie = newTrie(places)
+	return f
+}
+
+// split calls token for each added token, and text for what is between them, with its offset.
+func (f *finder) split(s string, token func(id int32), text func(s string, at int)) {
+	done, blank := 0, 0 // where the last token ends, and the last white space that one took
+	for at := 0; at < len(s) && len(f.tokens) > 0; {
+		if !f.begins[s[at]] {
+			at++
+			continue
+		}
+		k, n := f.trie.longest(0, s[at:])
+		if n == 0 {
+			at++
+			continue
+		}
+		t, start, end := &f.tokens[k], at, at+n
+		at = end
+		if t.SingleWord {
+			before, _ := utf8.DecodeLastRuneInString(s[:start])
+			if after, _ := head(s[end:]); (classOf(before)|after)&wordly != 0 {
+				continue
+			}
+		}
+		if t.LStrip && done < start {
+			start = done + len(strings.TrimRightFunc(s[done:start], isSpace))
+		}
+		if t.RStrip {
+			blank = while(s, max(end, blank), space, space)
+			end = blank
+		}
+		if done < start {
+			text(s[done:start], done)
+		}
+		if !t.LStrip || done < end { // else the token before it has taken all of it
+			token(t.id)
+		}
+		done = end
+	}
+	if done < len(s) {
+		text(s[done:], done)
+	}
+}

@@ -1,0 +1,175 @@
+package tokens
+
+import (
+	"fmt"
+	"strings"
+	"unicode/utf8"
+)
+
+// bpe is byte-pair encoding (Sennrich, Haddow and Birch 2016). A word begins as its characters, and
+// the neighbours of the lowest rank are merged until no pair has a rank.
+type bpe struct {
+	ids            map[string]int32
+	merges         map[uint64]merge // by pair
+	prefix, suffix string           // of characters but the first, and of the last
+	unknown        int32            // or none: unknown characters are then dropped
+	fuse           bool             // unknown characters in a row are one token
+	whole          bool             // a word of the vocabulary is a token, whatever the merges say
+	fallback       *byteTokens
+	apart          bool // no token reaches over the beginning of a run of ▁
+}
+
+type merge struct{ rank, id int32 }
+
+func pair(a, b int32) uint64 { return uint64(a)<<32 | uint64(b) }
+
+// spaceSign stands for a space in SentencePiece's vocabularies.
+const spaceSign = "▁"
+
+func newBPE(f *modelFile, ids map[string]int32) (*bpe, error) {
+	if f.Dropout != 0 {
+		return nil, unknown("setting of BPE", "dropout")
+	}
+	m := &bpe{
+		ids: ids, merges: make(map[uint64]merge, len(f.Merges)), prefix: or(f.Prefix, ""), suffix: f.Suffix,
+		unknown: none, fuse: f.FuseUnknown, whole: f.IgnoreMerges, fallback: newByteTokens(f, ids),
+	}
+	if f.Unknown != nil {
+		var ok bool
+		if m.unknown, ok = ids[*f.Unknown]; !ok {
+			return nil, lacks("unk_token", *f.Unknown)
+		}
+	}
+	_, m.apart = ids[spaceSign]
+	m.apart = m.apart && !m.whole && m.prefix == "" && m.suffix == ""
+	for rank, p := range f.Merges {
+		var found [3]int32
+		for i, token := range [3]string{p[0], p[1], p[0] + strings.TrimPrefix(p[1], m.prefix)} {
+			var ok bool
+			if found[i], ok = ids[token]; !ok {
+				return nil, lacks(fmt.Sprintf("merge %d", rank+1), token)
+			}
+		}
+		m.merges[pair(found[0], found[1])] = merge{int32(rank), found[2]}
+		if strings.HasPrefix(p[1], spaceSign) && !strings.HasSuffix(p[0], spaceSign) {
+			m.apart = false
+		}
+	}
+	return m, nil
+}
+
+// symbol is a token in a word's linked list, or none if it has been merged into the one before it.
+type symbol struct {
+	id, previous, next int32
+	with               merge // the next one; of rank none if there is no such merge
+}
+
+// encode takes n log n steps for n characters: the merges that are possible wait in a heap.
+func (m *bpe) encode(to []int, word string, w *workspace) []int {
+	if m.whole {
+		if id, ok := m.ids[word]; ok {
+			return append(to, int(id))
+		}
+	}
+	start := len(to)
+	to = m.characters(to, word)
+	n := int32(len(to) - start)
+	if n < 2 {
+		return to
+	}
+	symbols, waiting := sized(&w.symbols, int(n)), sized(&w.waiting, int(n))[:0]
+	offer := func(at int32) {
+		s := &symbols[at]
+		s.with.rank = none
+		if s.next < n {
+			if with, ok := m.merges[pair(s.id, symbols[s.next].id)]; ok {
+				s.with, waiting = with, waiting.push(pair(with.rank, at))
+			}
+		}
+	}
+	for i := n - 1; i >= 0; i-- {
+		symbols[i] = symbol{id: int32(to[start+int(i)]), previous: i - 1, next: i + 1}
+		offer(i)
+	}
+	for len(waiting) > 0 {
+		rank, at := int32(waiting[0]>>32), int32(waiting[0])
+		waiting = waiting.pop()
+		s := &symbols[at]
+		if s.id == none || s.with.rank != rank {
+			continue
+		}
+		gone := &symbols[s.next]
+		s.id, s.next, gone.id = s.with.id, gone.next, none
+		if s.next < n {
+			symbols[s.next].previous = at
+		}
+		if s.previous != none {
+			offer(s.previous)
+		}
+		offer(at)
+	}
+	to = to[:start]
+	for at := int32(0); at < n; at = symbols[at].next {
+		to = append(to, int(symbols[at].id))
+	}
+	return to
+}
+
+// characters appends the tokens that a word begins as.
+func (m *bpe) characters(to []int, word string) []int {
+	owed := false // an unknown token, which waits for others to fuse with
+	for at, r := range word {
+		end := at + utf8.RuneLen(r)
+		c := word[at:end]
+		if at > 0 {
+			c = m.prefix + c
+		}
+		if end == len(word) {
+			c += m.suffix
+		}
+		id, known := m.ids[c]
+		if !known && m.fallback.has(c) {
+			to = m.fallback.encode(to, c)
+			continue
+		}
+		if owed && (known || !m.fuse) {
+			to = append(to, int(m.unknown))
+		}
+		if known {
+			to = append(to, int(id))
+		}
+		owed = !known && m.unknown != none
+	}
+	if owed {
+		to = append(to, int(m.unknown))
+	}
+	return to
+}
+
+// heap has its least number first. container/heap would allocate for each.
+type heap []uint64
+
+func (h heap) push(x uint64) heap {
+	h = append(h, x)
+	i := len(h) - 1
+	for ; i > 0 && h[(i-1)/2] > x; i = (i - 1) / 2 {
+		h[i] = h[(i-1)/2]
+	}
+	h[i] = x
+	return h
+}
+
+func (h heap) pop() heap {
+	n, i := len(h)-1, 0
+	for child := 1; child < n; i, child = child, 2*child+1 {
+		if h[child+1] < h[child] {
+			child++
+		}
+		if h[n] <= h[child] {
+			break
+		}
+		h[i] = h[child]
+	}
+	h[i] = h[n]
+	return h[:n]
+}

@@ -1,0 +1,117 @@
+package tokens
+
+import (
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// class is what Hugging Face's tokenizers take a character for, as a set of bits.
+type class uint16
+
+const (
+	letter      class = 1 << iota // \p{L} in patterns
+	number                        // \p{N} in patterns
+	space                         // \s
+	punctuation                   // with all of ASCII's symbols
+	digit                         // for the step Digits
+	wordly                        // \w
+	control                       // BERT drops it
+	han                           // BERT makes a word of it
+	accent                        // BERT strips it
+	mark                          // the step StripAccents strips it
+	unstable                      // a normal form may decompose or move it
+
+	classBits = iota
+)
+
+// common has the classes of the characters below U+10000.
+var common = func() *[1 << 16]class {
+	var table [1 << 16]class
+	k := 0
+	for r := range table {
+		if int(runs[k+1]>>classBits) == r {
+			k++
+		}
+		table[r] = class(runs[k] & (1<<classBits - 1))
+	}
+	return &table
+}()
+
+func classOf(r rune) class {
+	if int(r) < len(common) {
+		return common[r]
+	}
+	k, _ := slices.BinarySearch(runs[:], uint32(r+1)<<classBits)
+	return class(runs[k-1] & (1<<classBits - 1))
+}
+
+// head is the class and the length of a text's first character. An empty text has neither.
+func head(s string) (class, int) {
+	if s == "" {
+		return 0, 0
+	}
+	r, size := utf8.DecodeRuneInString(s)
+	return classOf(r), size
+}
+
+// while is the end of the characters from at on that have, of the classes in mask, exactly those in want.
+func while(s string, at int, mask, want class) int {
+	for i, r := range s[at:] {
+		if classOf(r)&mask != want {
+			return at + i
+		}
+	}
+	return len(s)
+}
+
+func isSpace(r rune) bool { return classOf(r)&space != 0 }
+
+// without is a text without the characters of a class.
+func without(s string, c class) string {
+	return strings.Map(func(r rune) rune {
+		if classOf(r)&c != 0 {
+			return -1
+		}
+		return r
+	}, s)
+}
+
+// lower makes each character small, whatever stands around it.
+func lower(s string) string {
+	return strings.Map(func(r rune) rune {
+		if r >= 0x1c00 { // no new capital is lower
+			if small, ok := newCases[r]; ok {
+				return small
+			}
+		}
+		return unicode.ToLower(r)
+	}, strings.ReplaceAll(s, "İ", "i\u0307"))
+}
+
+// alphabet has a printable character for each byte, in which byte-level vocabularies are written.
+// Those that Latin-1 prints stand for themselves, and the others are numbered from U+0100 on.
+var alphabet, alphabetBytes = func() (characters [256]rune, bytes map[rune]byte) {
+	bytes = map[rune]byte{}
+	next := rune(0x100)
+	for b := range rune(256) {
+		characters[b] = b
+		if b <= ' ' || b >= 0x7f && b <= 0xa0 || b == 0xad {
+			characters[b] = next
+			next++
+		}
+		bytes[characters[b]] = byte(b)
+	}
+	return characters, bytes
+}()
+
+// spell writes a text's bytes in the alphabet.
+func spell(s string) string {
+	var b strings.Builder
+	b.Grow(2 * len(s))
+	for i := range len(s) {
+		b.WriteRune(alphabet[s[i]])
+	}
+	return b.String()
+}

@@ -1,0 +1,215 @@
+package tokens
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/gorun-ml/gorun/internal/text"
+)
+
+// tokenizerFile is a tokenizer.json. Its truncation and padding are left out, because transformers
+// too applies them only when it is asked to.
+type tokenizerFile struct {
+	Added         []addedToken `json:"added_tokens"`
+	Normalizer    *step        `json:"normalizer"`
+	PreTokenizer  *step        `json:"pre_tokenizer"`
+	Model         modelFile    `json:"model"`
+	PostProcessor *step        `json:"post_processor"`
+	Decoder       *step        `json:"decoder"`
+}
+
+// step is a normalizer, pre-tokenizer, post-processor or decoder, with the settings of all types.
+type step struct {
+	Type string
+
+	Normalizers, PreTokenizers, Processors, Decoders []*step // Sequence
+
+	Pattern  struct{ String, Regex string } // Replace, Split
+	Content  string                         // Replace, Strip
+	Behavior string                         // Split
+	Invert   bool
+
+	Prepend    string
+	Charsmap   []byte `json:"precompiled_charsmap"`
+	StripLeft  bool   `json:"strip_left"`
+	StripRight bool   `json:"strip_right"`
+
+	CleanText    bool  `json:"clean_text"` // BertNormalizer
+	Chinese      bool  `json:"handle_chinese_chars"`
+	StripAccents *bool `json:"strip_accents"`
+	Lowercase    bool
+
+	IndividualDigits bool   `json:"individual_digits"`
+	UseRegex         *bool  `json:"use_regex"`        // ByteLevel
+	AddPrefixSpace   *bool  `json:"add_prefix_space"` // ByteLevel, Metaspace
+	PrependScheme    string `json:"prepend_scheme"`
+	Replacement      string
+	Split            *bool
+
+	CLS, SEP      namedID // post-processors
+	Single, Pair  []templateItem
+	SpecialTokens map[string]struct{ IDs []int } `json:"special_tokens"`
+
+	Prefix      string // decoders
+	Cleanup     bool
+	Start, Stop int
+}
+
+// flat is the steps of a Sequence, or the step itself.
+func (s *step) flat() (steps []step) {
+	if s == nil {
+		return nil
+	}
+	if s.Type != "Sequence" {
+		return []step{*s}
+	}
+	for _, inner := range slices.Concat(s.Normalizers, s.PreTokenizers, s.Processors, s.Decoders) {
+		steps = append(steps, inner.flat()...)
+	}
+	return steps
+}
+
+// or is a setting, or its default where the file has none.
+func or[T any](setting *T, otherwise T) T {
+	if setting == nil {
+		return otherwise
+	}
+	return *setting
+}
+
+func unknown(what, name string) error {
+	return fmt.Errorf("the %s, %#.300q, is not supported: make the tokens with Hugging Face's tokenizers, and read them with tokens.Open", what, name)
+}
+
+func lacks(what, token string) error {
+	return fmt.Errorf("its %s needs the token %.40q, which it lacks: save the tokenizer anew", what, token)
+}
+
+func damaged(err error) error {
+	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		err = fmt.Errorf("%.40s at %.80q", wrong.Value, wrong.Field)
+	}
+	return fmt.Errorf("is cut off or is no tokenizer.json (%w): download or save it again", err)
+}
+
+// withoutPath is the cause of an error whose file the caller names.
+func withoutPath(err error) error {
+	if p, ok := errors.AsType[*fs.PathError](err); ok {
+		return p.Err
+	}
+	return err
+}
+
+// olderFiles are those in which tokenizers were saved before there was tokenizer.json.
+var olderFiles = []string{"vocab.txt", "vocab.json", "tokenizer.model", "spiece.model", "sentencepiece.bpe.model"}
+
+// ReadTokenizer reads Hugging Face's tokenizer.json, or the folder that has it. A step or a pattern
+// that it doesn't know is refused by name.
+func ReadTokenizer(path string) (*Tokenizer, error) {
+	const convert = "write one with transformers, by AutoTokenizer.from_pretrained(folder).save_pretrained(folder)"
+	if info, err := os.Stat(path); err == nil && info.IsDir() {
+		folder := path
+		path = filepath.Join(folder, "tokenizer.json")
+		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+			for _, name := range olderFiles {
+				if _, err := os.Stat(filepath.Join(folder, name)); err == nil {
+					return nil, fmt.Errorf("tokenizer %s: has %s but no tokenizer.json: %s", folder, name, convert)
+				}
+			}
+			return nil, fmt.Errorf("tokenizer %s: has no tokenizer.json: copy that of the model's base into it", folder)
+		}
+	} else if err == nil && slices.Contains(olderFiles, info.Name()) {
+		return nil, fmt.Errorf("tokenizer %s: want a tokenizer.json: %s", path, convert)
+	}
+	file, err := os.ReadFile(path)
+	if err == nil {
+		file, err = text.Decode(file)
+	}
+	var t *Tokenizer
+	if err == nil {
+		t, err = parseTokenizer(file)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("tokenizer %s: %w", path, withoutPath(err))
+	}
+	return t, nil
+}
+
+func parseTokenizer(file []byte) (*Tokenizer, error) {
+	var f tokenizerFile
+	err := json.Unmarshal(file, &f)
+	if err != nil {
+		return nil, damaged(err)
+	}
+	t := &Tokenizer{}
+	if t.normalizer, err = newNormalizer(f.Normalizer.flat()); err != nil {
+		return nil, err
+	}
+	if t.splitter, err = newSplitter(f.PreTokenizer.flat(), len(t.normalizer) > 0); err != nil {
+		return nil, err
+	}
+	if t.decoder, err = newDecoder(f.Decoder); err != nil {
+		return nil, err
+	}
+	if t.model, t.ids, t.size, err = newModel(&f.Model); err != nil {
+		return nil, err
+	}
+	if err = t.number(f.Added); err != nil {
+		return nil, err
+	}
+	if t.single, t.double, err = newTemplates(f.PostProcessor.flat(), t.size); err != nil {
+		return nil, err
+	}
+	// Llama 2 takes a whole text for one word. Short words give the same tokens, and are remembered.
+	if m, ok := t.model.(*bpe); ok && m.apart && !t.splitter.bytes {
+		t.cuts = []cut{{scan: scanBeforeRuns(spaceSign)}}
+	}
+	t.cuts = slices.Concat(t.splitter.cuts, t.cuts)
+	return t, nil
+}
+
+// number gives each id its token. As in Hugging Face's library, an added token that the model lacks
+// gets the next id after the model's entries, whatever the file says.
+func (t *Tokenizer) number(added []addedToken) error {
+	if len(t.ids) == 0 {
+		return errors.New("its vocab is empty: train the tokenizer before it is saved")
+	}
+	next := int32(t.size)
+	t.tokens, t.added, t.special = make(map[int32]string, t.size), map[string]int32{}, map[string]bool{}
+	for token, id := range t.ids {
+		if id < 0 || id >= exact {
+			return fmt.Errorf("the token %.40q has the id %d: want 0 to %d", token, id, exact-1)
+		}
+		if _, taken := t.tokens[id]; taken {
+			return fmt.Errorf("two tokens have the id %d: save the tokenizer anew", id)
+		}
+		t.tokens[id], t.size = token, max(t.size, int(id)+1)
+	}
+	var raw, normalized []addedToken
+	for _, a := range added {
+		if a.Content == "" {
+			continue
+		}
+		id, ok := t.ID(a.Content)
+		if a.id = int32(id); !ok {
+			a.id = next
+			next++
+		}
+		t.added[a.Content], t.size = a.id, max(t.size, int(next))
+		t.special[a.Content] = t.special[a.Content] || a.Special
+		if a.Normalized {
+			a.Content = t.normalizer.apply(a.Content)
+			normalized = append(normalized, a)
+		} else {
+			raw = append(raw, a)
+		}
+		t.tokens[a.id] = a.Content
+	}
+	t.raw, t.normalized = newFinder(raw), newFinder(normalized)
+	return nil
+}

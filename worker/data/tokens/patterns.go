@@ -1,0 +1,119 @@
+package tokens
+
+import (
+	"strings"
+	"unicode/utf8"
+)
+
+// A scanner says how many bytes the first piece of a text has, which is not empty.
+type scanner func(s string) int
+
+// patterns are the regular expressions that are known. They look ahead, which package regexp can't.
+var patterns = map[string]scanner{
+	`'s|'t|'re|'ve|'m|'ll|'d| ?\p{L}+| ?\p{N}+| ?[^\s\p{L}\p{N}]+|\s+(?!\S)|\s+`: scanGPT2,
+
+	`(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?\p{L}+|\p{N}{1,3}| ?[^\s\p{L}\p{N}]+[\r\n]*|\s*[\r\n]+|\s+(?!\S)|\s+`: scanLlama(3),
+
+	`(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?\p{L}+|\p{N}| ?[^\s\p{L}\p{N}]+[\r\n]*|\s*[\r\n]+|\s+(?!\S)|\s+`: scanLlama(1),
+}
+
+// kinds are the classes that patterns tell apart. A character has one at most.
+const kinds = letter | number | space
+
+func scanGPT2(s string) int {
+	if n := contraction(s, false); n > 0 {
+		return n
+	}
+	at := 0
+	if s[0] == ' ' && len(s) > 1 {
+		at = 1
+	}
+	if c, _ := head(s[at:]); c&space == 0 {
+		return while(s, at, kinds, c&kinds)
+	}
+	return spaces(s, while(s, 0, space, space))
+}
+
+// scanLlama is the pattern of Llama 3, whose numbers have up to 3 digits, and of Qwen, with 1.
+func scanLlama(digits int) scanner {
+	return func(s string) int {
+		if n := contraction(s, true); n > 0 {
+			return n
+		}
+		c, at := head(s)
+		next, size := head(s[at:])
+		switch {
+		case c&number != 0:
+			for k := 1; k < digits && next&number != 0; k++ {
+				at += size
+				next, size = head(s[at:])
+			}
+			return at
+		case c&letter != 0, next&letter != 0 && s[0] != '\r' && s[0] != '\n':
+			return while(s, at, letter, letter)
+		case c&space == 0, s[0] == ' ' && size > 0 && next&kinds == 0:
+			return len(s) - len(strings.TrimLeft(s[while(s, at, kinds, 0):], "\r\n"))
+		}
+		end := while(s, 0, space, space)
+		if line := strings.LastIndexAny(s[:end], "\r\n"); line >= 0 {
+			return line + 1
+		}
+		return spaces(s, end)
+	}
+}
+
+// contraction is the length of 's, 't, 're, 've, 'm, 'll or 'd at the beginning of s, or 0.
+func contraction(s string, anyCase bool) int {
+	if s[0] != '\'' {
+		return 0
+	}
+	for _, c := range [...]string{"'s", "'t", "'re", "'ve", "'m", "'ll", "'d"} {
+		if len(s) >= len(c) && (s[:len(c)] == c || anyCase && strings.EqualFold(s[:len(c)], c)) {
+			return len(c)
+		}
+	}
+	if anyCase && strings.HasPrefix(s, "'ſ") { // a case of s, with two bytes
+		return len("'ſ")
+	}
+	return 0
+}
+
+// spaces is \s+(?!\S)|\s+ where white space goes up to end: the last of several is left to the next word.
+func spaces(s string, end int) int {
+	if _, last := utf8.DecodeLastRuneInString(s[:end]); end < len(s) && last < end {
+		return end - last
+	}
+	return end
+}
+
+// scanRuns cuts where the classes in mask change, and around each character of the classes in alone.
+func scanRuns(mask, alone class) scanner {
+	return func(s string) int {
+		c, size := head(s)
+		if c&alone != 0 {
+			return size
+		}
+		return while(s, size, mask|alone, c&mask)
+	}
+}
+
+// scanBefore cuts before each sign.
+func scanBefore(sign string) scanner {
+	return func(s string) int {
+		if i := strings.Index(s[1:], sign); i >= 0 {
+			return 1 + i
+		}
+		return len(s)
+	}
+}
+
+// scanBeforeRuns cuts before each run of signs.
+func scanBeforeRuns(sign string) scanner {
+	return func(s string) int {
+		rest := strings.TrimLeft(s, sign)
+		if i := strings.Index(rest, sign); i >= 0 {
+			return len(s) - len(rest) + i
+		}
+		return len(s)
+	}
+}

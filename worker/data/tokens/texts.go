@@ -1,0 +1,71 @@
+package tokens
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/gorun-ml/gorun/internal/text"
+	"github.com/gorun-ml/gorun/worker/data"
+)
+
+// Text is the tokens of a text file, for Windows, without special ones around them. The file may
+// be in UTF-8, UTF-16 or a code page, and its line ends become \n.
+func (t *Tokenizer) Text(path string) (*data.Array, error) {
+	a := &data.Array{Name: "data file " + path, Kind: data.Uint32}
+	file, err := os.ReadFile(path)
+	if err == nil {
+		file, err = text.Decode(file)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", a.Name, withoutPath(err))
+	}
+	tokens := t.Plain(strings.ReplaceAll(string(file), "\r\n", "\n"))
+	if len(tokens) == 0 {
+		return nil, fmt.Errorf("%s: there is no text in it", a.Name)
+	}
+	a.Shape, a.Bytes = []int{len(tokens)}, make([]byte, 0, 4*len(tokens))
+	for _, id := range tokens {
+		a.Bytes = binary.LittleEndian.AppendUint32(a.Bytes, uint32(id))
+	}
+	return a, nil
+}
+
+// Padded is a column with length tokens for each text, as a classifier takes them. A longer text
+// loses its end but keeps its special tokens. A shorter one is followed by pad, the model's
+// pad_token_id. Texts are encoded when they are read, so they must not change.
+func (t *Tokenizer) Padded(texts []string, length, pad int) (data.Column, error) {
+	special := len(t.Encode(""))
+	switch {
+	case len(texts) == 0:
+		return nil, errors.New("there are no texts to make tokens of")
+	case length <= special:
+		return nil, fmt.Errorf("texts of %d tokens: want at least %d, because %d are special ones", length, special+1, special)
+	case pad < 0 || pad >= exact:
+		return nil, fmt.Errorf("texts padded with token %d: want the model's pad_token_id, or its eos_token_id if it has none", pad)
+	}
+	return padded{t, texts, length, length - special, pad}, nil
+}
+
+type padded struct {
+	t                 *Tokenizer
+	texts             []string
+	length, room, pad int
+}
+
+func (p padded) Len() int       { return len(p.texts) }
+func (p padded) Width() int     { return p.length }
+func (p padded) String() string { return "tokens of texts" }
+
+func (p padded) Read(sample int, to []float32) error {
+	tokens := p.t.Plain(p.texts[sample])
+	tokens = p.t.single.fill(make([]int, 0, p.length), tokens[:min(len(tokens), p.room)], nil)
+	for i := range p.length {
+		if to[i] = float32(p.pad); i < len(tokens) {
+			to[i] = float32(tokens[i])
+		}
+	}
+	return nil
+}

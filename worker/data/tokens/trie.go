@@ -1,0 +1,71 @@
+package tokens
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+)
+
+// trie finds the keys that a text begins with. Nodes are numbered breadth first from the root, 0,
+// so the children of a node follow each other.
+type trie struct {
+	labels   []byte  // the byte that leads to each node
+	children []int32 // node k has those from children[k] up to children[k+1]
+	values   []int32 // of the key that ends at each node, or none
+}
+
+// none stands for a missing id, node or place.
+const none = -1
+
+func newTrie(values map[string]int32) *trie {
+	type entry struct {
+		key   string
+		value int32
+	}
+	entries := make([]entry, 0, len(values))
+	for key, value := range values {
+		entries = append(entries, entry{key, value})
+	}
+	slices.SortFunc(entries, func(a, b entry) int { return strings.Compare(a.key, b.key) })
+	t := &trie{labels: []byte{0}}
+	for depth, level := 0, [][]entry{entries}; len(level) > 0; depth++ {
+		var next [][]entry
+		for _, below := range level {
+			value := int32(none)
+			if len(below) > 0 && len(below[0].key) == depth {
+				value, below = below[0].value, below[1:]
+			}
+			t.values, t.children = append(t.values, value), append(t.children, int32(len(t.labels)))
+			for len(below) > 0 {
+				n, label := 1, below[0].key[depth]
+				for n < len(below) && below[n].key[depth] == label {
+					n++
+				}
+				t.labels, next, below = append(t.labels, label), append(next, below[:n]), below[n:]
+			}
+		}
+		level = next
+	}
+	t.children = append(t.children, int32(len(t.labels)))
+	return t
+}
+
+// child is the node that a byte leads to, or none.
+func (t *trie) child(node int32, b byte) int32 {
+	first := t.children[node]
+	if i := bytes.IndexByte(t.labels[first:t.children[node+1]], b); i >= 0 {
+		return first + int32(i)
+	}
+	return none
+}
+
+// longest is the value and the length of the longest beginning of s that leads from a node to a key.
+// The length is 0 if there is none.
+func (t *trie) longest(node int32, s string) (value int32, length int) {
+	for i := 0; i < len(s) && node != none; i++ {
+		if node = t.child(node, s[i]); node != none && t.values[node] != none {
+			value, length = t.values[node], i+1
+		}
+	}
+	return value, length
+}

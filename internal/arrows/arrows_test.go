@@ -42,6 +42,7 @@ var layout = rules{
 	"internal/replica":     {"internal/pinned"},
 	"internal/wiretap":     {},
 	"internal/disk":        {},
+	"internal/hub":         {"internal/disk", "internal/weights"},
 	"internal/weights":     {"internal/disk", "kernels", "worker/checkpoint", "worker/data"},
 	"serving":              {},
 	"serving/onnx":         {"serving"},

@@ -1,0 +1,130 @@
+package hub
+
+import (
+	"context"
+	"crypto/sha1"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"hash"
+	"io"
+	"net/http"
+	"os"
+	"strings"
+)
+
+const incomplete = ".incomplete"
+
+var errDigest = errors.New("what arrived doesn't have the digest that the hub states, and was discarded: try again, or check the proxy")
+
+// blob brings a file's content into the cache. It resumes what an earlier process left.
+func (d *download) blob(ctx context.Context, f remote) error {
+	unlock, err := d.cache.lock(ctx, f.digest, &d.progress) // huggingface_hub takes the same lock
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	path := d.cache.path("blobs", f.digest)
+	if exists(path) && sizeOf(path) == f.size {
+		return nil
+	}
+	file, err := os.OpenFile(path+incomplete, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o666)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	p := &partial{remote: f, file: file, progress: &d.progress}
+	if err := p.resume(); err != nil {
+		return err
+	}
+	resumed := p.has > 0
+	if err = p.complete(ctx, d.client); errors.Is(err, errDigest) && resumed { // the old part may be the damaged one
+		if err = p.restart(); err == nil {
+			err = p.complete(ctx, d.client)
+		}
+	}
+	if errors.Is(err, errDigest) {
+		os.Remove(file.Name())
+	}
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(file.Sync(), file.Close()); err != nil {
+		return err
+	}
+	return os.Rename(file.Name(), path)
+}
+
+// partial is the beginning of a file, with the hash of that much.
+type partial struct {
+	remote
+	file     *os.File
+	hash     hash.Hash
+	has      int64
+	progress *progress
+}
+
+// newHash is the hash whose sum over the file is its digest.
+func (f remote) newHash() hash.Hash {
+	if sha256Hex.MatchString(f.digest) {
+		return sha256.New()
+	}
+	h := sha1.New()
+	fmt.Fprintf(h, "blob %d\x00", f.size)
+	return h
+}
+
+func (p *partial) resume() (err error) {
+	p.hash = p.newHash()
+	p.has, err = io.Copy(p.hash, p.file)
+	return err
+}
+
+func (p *partial) restart() error {
+	p.progress.total += p.has
+	p.hash, p.has = p.newHash(), 0
+	return p.file.Truncate(0)
+}
+
+func (p *partial) Write(b []byte) (int, error) {
+	n, err := p.file.Write(b)
+	p.hash.Write(b[:n])
+	p.has += int64(n)
+	p.progress.add(n)
+	return n, err
+}
+
+// complete fetches the rest, and checks the whole.
+func (p *partial) complete(ctx context.Context, c *client) error {
+	furthest := p.has
+	err := c.retry(ctx, func() error {
+		if p.has >= p.size {
+			return nil
+		}
+		err := c.ask(ctx, http.MethodGet, p.path, p.has, p.receive)
+		if t := (*transient)(nil); errors.As(err, &t) && p.has > furthest {
+			t.advanced, furthest = true, p.has
+		}
+		return err
+	})
+	if err == nil && fmt.Sprintf("%x", p.hash.Sum(nil)) != p.digest {
+		return errDigest
+	}
+	return err
+}
+
+func (p *partial) receive(answer *http.Response) error {
+	// A server that knows no ranges sends the whole file.
+	if !strings.HasPrefix(answer.Header.Get("Content-Range"), fmt.Sprintf("bytes %d-", p.has)) {
+		if err := p.restart(); err != nil {
+			return err
+		}
+	}
+	if _, err := io.CopyBuffer(p, io.LimitReader(answer.Body, p.size-p.has), make([]byte, 256<<10)); err != nil {
+		return err
+	}
+	if p.has < p.size {
+		return &transient{error: io.ErrUnexpectedEOF}
+	}
+	return nil
+}

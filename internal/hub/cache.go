@@ -1,0 +1,150 @@
+package hub
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/gorun-ml/gorun/internal/disk"
+	"github.com/gorun-ml/gorun/internal/weights"
+)
+
+// cache is one model's part of huggingface_hub's cache:
+//
+//	models--OWNER--NAME/refs/REVISION            the commit
+//	                    blobs/DIGEST             a file's content; DIGEST.incomplete while it arrives
+//	                    snapshots/COMMIT/FILE    a link to its blob
+//	                    .no_exist/COMMIT/FILE    the commit is known to lack the file
+//	.locks/models--OWNER--NAME/DIGEST.lock
+type cache struct {
+	root  string
+	model model
+}
+
+const (
+	configFile    = "config.json"
+	adapterConfig = "adapter_config.json"
+	tokenizerFile = "tokenizer.json"
+	imageConfig   = "preprocessor_config.json"
+)
+
+func (c cache) folder() string { return "models--" + strings.ReplaceAll(c.model.id, "/", "--") }
+
+func (c cache) path(parts ...string) string {
+	return filepath.Join(c.root, c.folder(), filepath.Join(parts...))
+}
+
+func (c cache) snapshot(commit string) string { return c.path("snapshots", commit) }
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+// lookup returns the commit that the cache has for the revision, if any. The error says
+// what keeps it from being used.
+func (c cache) lookup() (commit string, lacks error) {
+	commit = c.model.revision
+	if !sha1Hex.MatchString(commit) {
+		text, _ := os.ReadFile(c.path("refs", commit))
+		commit = strings.TrimSpace(string(text))
+	}
+	dir := c.snapshot(commit)
+	if !sha1Hex.MatchString(commit) || !exists(dir) {
+		return "", errors.New("it is not in the cache")
+	}
+	if !exists(filepath.Join(dir, configFile)) && !exists(filepath.Join(dir, adapterConfig)) {
+		return commit, fmt.Errorf("%s has no %s", dir, configFile)
+	}
+	set, err := weights.Open(dir)
+	if err != nil {
+		return commit, err
+	}
+	return commit, set.Close()
+}
+
+// hasInputFiles reports whether the snapshot has what prepares the model's input, or the hub has
+// nothing of the kind. Python's from_pretrained fetches a model without its tokenizer.
+func (c cache) hasInputFiles(commit string) bool {
+	return exists(c.path("snapshots", commit, tokenizerFile)) || exists(c.path("snapshots", commit, imageConfig)) ||
+		exists(c.path(".no_exist", commit, tokenizerFile))
+}
+
+// put writes a small file of the cache.
+func (c cache) put(text string, parts ...string) error {
+	path := c.path(parts...)
+	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
+		return err
+	}
+	return disk.Replace(path, disk.Text(text))
+}
+
+// link gives a blob its name in a snapshot.
+func (c cache) link(commit string, f remote) error {
+	path, blob := c.path("snapshots", commit, f.name), c.path("blobs", f.digest)
+	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
+		return err
+	}
+	target, err := filepath.Rel(filepath.Dir(path), blob)
+	if err != nil {
+		return err
+	}
+	if now, _ := os.Readlink(path); now == target {
+		return nil
+	}
+	os.Remove(path)
+	// Some file systems have no symbolic links.
+	if err = os.Symlink(target, path); err != nil && os.Link(blob, path) != nil && !exists(path) {
+		return os.Rename(blob, path)
+	}
+	return nil
+}
+
+// stuck is how long a process may hold a lock while the model's blobs don't grow.
+const stuck = 15 * time.Minute
+
+// lock waits for the lock of a name for as long as its holder makes progress.
+func (c cache) lock(ctx context.Context, name string, p *progress) (unlock func(), err error) {
+	path := filepath.Join(c.root, ".locks", c.folder(), name+".lock")
+	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
+		return nil, fmt.Errorf("%w: set HF_HOME to a folder that you can write", err)
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	began := time.Now()
+	grown, had, told := began, int64(0), false
+	return disk.Lock(ctx, path, func() {
+		if has := c.bytes(); has != had {
+			grown, had = time.Now(), has
+		}
+		if !told && time.Since(began) > interval {
+			told = true
+			p.say("waiting for another process that downloads it")
+		}
+		if time.Since(grown) > stuck {
+			cancel(fmt.Errorf("another process has held %s for %v without progress: end it", path, stuck))
+		}
+	})
+}
+
+// bytes is the size of all blobs.
+func (c cache) bytes() (n int64) {
+	entries, _ := os.ReadDir(c.path("blobs"))
+	for _, e := range entries {
+		n += sizeOf(c.path("blobs", e.Name()))
+	}
+	return n
+}
+
+// sizeOf is 0 for a file that doesn't exist.
+func sizeOf(path string) int64 {
+	info, err := os.Stat(path)
+	if err != nil {
+		return 0
+	}
+	return info.Size()
+}

@@ -1,0 +1,197 @@
+package hub
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// client asks the hub.
+type client struct {
+	settings
+	http *http.Client
+}
+
+func newClient(s settings) *client {
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableCompression: true}
+	return &client{s, &http.Client{Transport: transport, CheckRedirect: func(next *http.Request, via []*http.Request) error {
+		// net/http would pass the token on to subdomains and to other ports.
+		if next.URL.Scheme != s.endpoint.Scheme || next.URL.Host != s.endpoint.Host {
+			next.Header.Del("Authorization")
+		}
+		// The hub describes a large file in its redirect. The store behind it has other digests.
+		if h := next.Response.Header; next.Method == http.MethodHead && h.Get("X-Linked-Etag") != "" && h.Get("X-Linked-Size") != "" {
+			return http.ErrUseLastResponse
+		}
+		if len(via) >= 10 {
+			return errors.New("too many redirects")
+		}
+		return nil
+	}}}
+}
+
+// transient is a failure that another attempt may not meet.
+type transient struct {
+	error
+	wait     time.Duration // that the hub asks for
+	advanced bool          // the attempt got further than all before it
+}
+
+// retry calls attempt until it succeeds, fails for good, or has failed too often in a row.
+func (c *client) retry(ctx context.Context, attempt func() error) error {
+	for failures := 1; ; failures++ {
+		err := attempt()
+		var t *transient
+		if err != nil && ctx.Err() != nil {
+			return context.Cause(ctx)
+		} else if !errors.As(err, &t) {
+			return err
+		}
+		if t.advanced {
+			failures = 0
+		}
+		if failures >= c.attempts {
+			return fmt.Errorf("the hub at %s fails (%w): try again, or check the network, HTTPS_PROXY and HF_ENDPOINT", c.endpoint.Host, t.error)
+		}
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-time.After(max(c.pause<<failures/2, t.wait)):
+		}
+	}
+}
+
+// ask makes one request, for the bytes from an offset on, and hands the answer to use.
+// The request ends when the hub has been silent for too long.
+func (c *client) ask(ctx context.Context, method, path string, from int64, use func(*http.Response) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	silence := time.AfterFunc(c.stall, func() { cancel(fmt.Errorf("silent for %v", c.stall)) })
+	defer silence.Stop()
+	request, err := http.NewRequestWithContext(ctx, method, c.endpoint.String()+path, nil)
+	if err != nil {
+		return withoutAddress(err)
+	}
+	request.Header.Set("User-Agent", "gorun")
+	request.Header.Set("Accept-Encoding", "identity")
+	if c.token != "" {
+		request.Header.Set("Authorization", "Bearer "+c.token)
+	}
+	if from > 0 {
+		request.Header.Set("Range", fmt.Sprintf("bytes=%d-", from))
+	}
+	answer, err := c.http.Do(request)
+	if err != nil {
+		return &transient{error: cmp.Or(context.Cause(ctx), withoutAddress(err))}
+	}
+	defer answer.Body.Close()
+	if answer.StatusCode >= 400 {
+		return c.refusal(answer)
+	}
+	answer.Body = watched{answer.Body, ctx, silence, c.stall}
+	return use(answer)
+}
+
+// withoutAddress drops the address from an error, because a signed one is a secret.
+func withoutAddress(err error) error {
+	if u := (*url.Error)(nil); errors.As(err, &u) {
+		return u.Err
+	}
+	return err
+}
+
+// watched is a body whose reads are bounded by a timer, and whose failures are transient.
+type watched struct {
+	io.ReadCloser
+	ctx     context.Context
+	silence *time.Timer
+	stall   time.Duration
+}
+
+func (w watched) Read(p []byte) (int, error) {
+	w.silence.Reset(w.stall)
+	n, err := w.ReadCloser.Read(p)
+	w.silence.Stop()
+	if err != nil && err != io.EOF {
+		err = &transient{error: cmp.Or(context.Cause(w.ctx), err)}
+	}
+	return n, err
+}
+
+// refusal says what a status of 400 or more means for the user.
+func (c *client) refusal(answer *http.Response) error {
+	status := fmt.Sprintf("%d %s", answer.StatusCode, http.StatusText(answer.StatusCode))
+	remedy := "set HF_TOKEN"
+	if c.token != "" {
+		remedy = "check that your token is valid and may read it"
+	}
+	switch code, n := answer.Header.Get("X-Error-Code"), answer.StatusCode; {
+	case n == http.StatusTooManyRequests || n == http.StatusRequestTimeout || n >= 500:
+		seconds, _ := strconv.Atoi(answer.Header.Get("Retry-After"))
+		return &transient{error: errors.New(status), wait: time.Duration(min(seconds, 60)) * time.Second}
+	case code == "GatedRepo":
+		return fmt.Errorf("it is gated: accept its terms on its page at %s, and %s", c.endpoint.Host, remedy)
+	case code == "RevisionNotFound":
+		return errors.New("the hub has no such revision: after @ comes a branch, a tag or a commit")
+	case code == "EntryNotFound":
+		return errors.New("the hub lacks the file: tell the model's owner")
+	case n == http.StatusUnauthorized || n == http.StatusForbidden || n == http.StatusNotFound:
+		return fmt.Errorf("there is no such folder, and %s answers %s: check the name; if the model is private, %s", c.endpoint.Host, status, remedy)
+	}
+	return fmt.Errorf("%s answers %s: check HF_ENDPOINT", c.endpoint.Host, status)
+}
+
+// list returns the commit that a revision stands for, and the names of its files.
+func (c *client) list(ctx context.Context, m model) (commit string, names []string, err error) {
+	var info struct {
+		Commit string `json:"sha"`
+		Files  []struct {
+			Name string `json:"rfilename"`
+		} `json:"siblings"`
+	}
+	err = c.retry(ctx, func() error {
+		return c.ask(ctx, http.MethodGet, "/api/models/"+m.id+"/revision/"+url.PathEscape(m.revision), 0, func(answer *http.Response) error {
+			text, err := io.ReadAll(io.LimitReader(answer.Body, 32<<20))
+			if err == nil && (json.Unmarshal(text, &info) != nil || !sha1Hex.MatchString(info.Commit)) {
+				return fmt.Errorf("%s does not answer as a hub does: check HF_ENDPOINT and HTTPS_PROXY", c.endpoint.Host)
+			}
+			return err
+		})
+	})
+	for _, f := range info.Files {
+		names = append(names, f.Name)
+	}
+	return info.Commit, names, err
+}
+
+// remote is a file on the hub.
+type remote struct {
+	name, path string
+	digest     string // the SHA-256 of a large file, and git's SHA-1 of a small one
+	size       int64
+}
+
+// describe asks for a file's size and digest.
+func (c *client) describe(ctx context.Context, id, commit, name string) (remote, error) {
+	f := remote{name: name, path: (&url.URL{Path: "/" + id + "/resolve/" + commit + "/" + name}).EscapedPath()}
+	err := c.retry(ctx, func() error {
+		return c.ask(ctx, http.MethodHead, f.path, 0, func(answer *http.Response) (err error) {
+			h := answer.Header
+			f.digest = strings.Trim(strings.TrimPrefix(cmp.Or(h.Get("X-Linked-Etag"), h.Get("Etag")), "W/"), `"`)
+			f.size, err = strconv.ParseInt(cmp.Or(h.Get("X-Linked-Size"), h.Get("Content-Length")), 10, 50)
+			if err != nil || f.size < 0 || !sha1Hex.MatchString(f.digest) && !sha256Hex.MatchString(f.digest) {
+				return fmt.Errorf("%s tells no size and digest: check HF_ENDPOINT and HTTPS_PROXY", c.endpoint.Host)
+			}
+			return nil
+		})
+	})
+	return f, err
+}

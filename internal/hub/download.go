@@ -1,0 +1,160 @@
+package hub
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/gorun-ml/gorun/internal/disk"
+	"github.com/gorun-ml/gorun/internal/weights"
+)
+
+// inputFiles say how a model is prompted and its input prepared. The two that hasInputFiles
+// looks for come last, so that the others are there when they are.
+var inputFiles = []string{
+	"generation_config.json", "tokenizer_config.json", "special_tokens_map.json", "added_tokens.json",
+	"chat_template.jinja", "chat_template.json", "vocab.json", "vocab.txt", "merges.txt", "tokenizer.model",
+	imageConfig, tokenizerFile,
+}
+
+// parallel is how many files are described at once.
+const parallel = 4
+
+// download brings one revision of a model into the cache.
+type download struct {
+	cache    cache
+	client   *client
+	check    func(config []byte) error
+	progress progress
+	commit   string
+	listed   []string // the files of the commit
+}
+
+// run returns the commit. It fetches the weights last and then records the revision, so that
+// a process that reads the cache without the lock never takes a part for the whole.
+func (d *download) run(ctx context.Context) (string, error) {
+	unlock, err := d.cache.lock(ctx, "gorun", &d.progress)
+	if err != nil {
+		return "", err
+	}
+	defer unlock()
+	m := d.cache.model
+	had, lacks := d.cache.lookup()
+	if lacks == nil && d.cache.hasInputFiles(had) { // another rank has fetched it
+		return had, nil
+	} else if lacks == nil {
+		m.revision = had
+	}
+	if d.commit, d.listed, err = d.client.list(ctx, m); err != nil {
+		return "", err
+	}
+	if lacks == nil {
+		return had, d.optional(ctx, inputFiles...)
+	}
+	if err := d.model(ctx); err != nil {
+		return "", err
+	}
+	if m.revision == d.commit {
+		return d.commit, nil
+	}
+	return d.commit, d.cache.put(d.commit, "refs", m.revision)
+}
+
+func (d *download) has(name string) bool { return slices.Contains(d.listed, name) }
+
+func (d *download) model(ctx context.Context) error {
+	if !d.has(weights.ModelFile) && !d.has(weights.IndexFile) && !d.has(weights.AdapterFile) {
+		return weights.Absent(d.cache.model.id, d.listed)
+	}
+	if !d.has(configFile) && !d.has(adapterConfig) {
+		return fmt.Errorf("it has no %s: name a model that transformers can load", configFile)
+	}
+	if err := d.optional(ctx, configFile, adapterConfig); err != nil {
+		return err
+	}
+	if d.check != nil && d.has(configFile) {
+		config, err := os.ReadFile(d.cache.path("snapshots", d.commit, configFile))
+		if err != nil {
+			return err
+		}
+		if err := d.check(config); err != nil {
+			return err
+		}
+	}
+	if err := d.optional(ctx, inputFiles...); err != nil {
+		return err
+	}
+	if d.has(weights.ModelFile) || !d.has(weights.IndexFile) {
+		return d.optional(ctx, weights.AdapterFile, weights.ModelFile)
+	}
+	if err := d.optional(ctx, weights.ModelFile, weights.IndexFile); err != nil {
+		return err
+	}
+	shards, err := weights.Shards(d.cache.snapshot(d.commit))
+	if err != nil {
+		return err
+	}
+	if d.has(weights.AdapterFile) {
+		shards = slices.Insert(shards, 0, weights.AdapterFile)
+	}
+	return d.fetch(ctx, shards)
+}
+
+// optional fetches those files that the commit has, and records that it lacks the others.
+func (d *download) optional(ctx context.Context, names ...string) error {
+	if err := d.fetch(ctx, slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !d.has(name) })); err != nil {
+		return err
+	}
+	for _, name := range names {
+		if !d.has(name) {
+			if err := d.cache.put("", ".no_exist", d.commit, name); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// fetch brings files into the snapshot in their order, if the disk has room for all.
+func (d *download) fetch(ctx context.Context, names []string) error {
+	files := make([]remote, len(names))
+	group, asking := errgroup.WithContext(ctx)
+	group.SetLimit(parallel)
+	for i, name := range names {
+		group.Go(func() (err error) {
+			if files[i], err = d.client.describe(asking, d.cache.model.id, d.commit, name); err != nil {
+				return fmt.Errorf("%s: %w", name, err)
+			}
+			return nil
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	var missing int64
+	for _, f := range files {
+		if blob := d.cache.path("blobs", f.digest); sizeOf(blob) != f.size {
+			missing += max(0, f.size-sizeOf(blob+incomplete))
+		}
+	}
+	if err := os.MkdirAll(d.cache.path("blobs"), 0o777); err != nil {
+		return err
+	}
+	if err := disk.Room(d.cache.root, missing); err != nil {
+		return fmt.Errorf("%w: make room, or set HF_HOME to a folder on another disk", err)
+	}
+	d.progress.begin(missing)
+	for _, f := range files {
+		if err := d.blob(ctx, f); err != nil {
+			return fmt.Errorf("%s: %w", f.name, err)
+		}
+		if err := d.cache.link(d.commit, f); err != nil {
+			return err
+		}
+	}
+	d.progress.end()
+	return nil
+}

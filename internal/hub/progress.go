@@ -1,0 +1,53 @@
+package hub
+
+import (
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/gorun-ml/gorun/internal/disk"
+)
+
+const (
+	interval = 3 * time.Second // between two lines
+	// A download of fewer bytes is mentioned only if it is slow.
+	notable = 10e6
+)
+
+// progress tells about a download in whole lines, because a launcher prefixes and merges them.
+type progress struct {
+	w           io.Writer
+	model       string
+	done, total int64
+	began, told time.Time
+}
+
+func (p *progress) say(format string, args ...any) {
+	if p.w != nil {
+		fmt.Fprintf(p.w, "%s: %s\n", p.model, fmt.Sprintf(format, args...))
+	}
+}
+
+func (p *progress) begin(total int64) {
+	now := time.Now()
+	p.done, p.total, p.began, p.told = 0, total, now, now
+	if total >= notable {
+		p.say("downloading %s", disk.Size(total))
+	}
+}
+
+func (p *progress) add(n int) {
+	p.done += int64(n)
+	if now := time.Now(); now.Sub(p.told) >= interval && p.done > 0 {
+		p.told = now
+		rate := float64(p.done) / now.Sub(p.began).Seconds()
+		left := time.Duration(float64(p.total-p.done)/rate) * time.Second
+		p.say("%s of %s, %s/s, %v left", disk.Size(p.done), disk.Size(p.total), disk.Size(int64(rate)), left)
+	}
+}
+
+func (p *progress) end() {
+	if p.total >= notable {
+		p.say("downloaded in %v", time.Since(p.began).Round(100*time.Millisecond))
+	}
+}

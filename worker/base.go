@@ -17,7 +17,8 @@ type Based interface {
 	// digest is empty where there are none.
 	Base() (frozen []Tensor, digest string)
 	// Within has Compile return a *RoomError where a step would need more memory than so many bytes.
-	Within(bytes int64)
+	// 0 means any. It reports whether the model has a base at all: one without takes no bound.
+	Within(bytes int64) bool
 }
 
 // RoomError is where a step needs more memory than it may have.
@@ -47,17 +48,29 @@ func (st *State) checkBase(m checkpoint.Meta) error {
 	return nil
 }
 
-// compile prepares the model for so many rows, unless the host can't hold the steps of its ranks.
-func (s *Session) compile(rows int) error {
-	budget := budget{host: int64(ram.Total()), ranks: s.neighbours()}
-	if m, ok := s.st.Model.(Based); ok && budget.host > 0 {
-		frozen, _ := m.Base()
-		budget.shared, budget.own = bytesIn(frozen), bytesIn(s.st.all)+bytesIn(m.Params()) // and their gradients
-		m.Within(budget.room())
+// fit refuses a state that the host can't hold for all its ranks, before they fill it. It tells the model
+// what is left for a step.
+func (s *Session) fit() error {
+	m, ok := s.st.Model.(Based)
+	if !ok || !m.Within(0) {
+		return nil
 	}
+	frozen, _ := m.Base()
+	own := bytesIn(s.st.all) + bytesIn(m.Params()) // and their gradients
+	b := budget{host: int64(ram.Total()), ranks: s.neighbours(), shared: bytesIn(frozen), own: own}
+	if b.host == 0 {
+		return nil
+	}
+	s.budget = b
+	m.Within(b.room())
+	return BadInput(b.check())
+}
+
+// compile prepares the model for so many rows.
+func (s *Session) compile(rows int) error {
 	err := s.st.Model.Compile(rows)
 	if short := (*RoomError)(nil); errors.As(err, &short) {
-		return BadInput(budget.refuse(short.Needs, rows, s.st.Accumulate))
+		return BadInput(s.budget.refuse(short.Needs, rows, s.st.Accumulate))
 	}
 	if err != nil {
 		return fmt.Errorf("compiling the model for %d rows: %w", rows, err)
@@ -84,6 +97,20 @@ type budget struct {
 
 // room is what a rank has for its step.
 func (b budget) room() int64 { return max((b.host-b.shared)/int64(b.ranks)-b.own, 1) }
+
+// check refuses states that leave no room.
+func (b budget) check() error {
+	needs := b.shared + int64(b.ranks)*b.own
+	if needs <= b.host {
+		return nil
+	}
+	remedy := "train adapters (nn.LoRA), or freeze layers"
+	if fit := (b.host - b.shared) / b.own; fit > 0 {
+		remedy = fmt.Sprintf("start at most %d on a host, or %s", fit, remedy)
+	}
+	return fmt.Errorf("weights, gradients and the optimizer's state need %v for each of %d ranks on this host, which has %v: %s",
+		ram.Bytes(b.own), b.ranks, ram.Bytes(b.host-b.shared), remedy)
+}
 
 // refuse says what would fit in the place of a step of so many bytes and rows.
 func (b budget) refuse(step int64, rows, accumulate int) error {

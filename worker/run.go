@@ -321,6 +321,9 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 	err = errPanicked // until it returns
 	defer func() { s.recordFailure(err) }()
 	s.st.rollBack()
+	if err := s.fit(); err != nil {
+		return s.fail(err)
+	}
 	if err := s.watchLinks(); err != nil {
 		return s.fail(err)
 	}

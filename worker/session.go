@@ -37,6 +37,7 @@ type Session struct {
 	links      topology.Links
 	watch      *linkWatch // nil on one host
 	st         *State
+	budget     budget // of memory, for a model that is Based
 	shares     *shares
 	repeated   []int // samples of the step that comes again
 	stepper    *stepper

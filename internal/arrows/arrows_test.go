@@ -79,6 +79,7 @@ var layout = rules{
 	"worker/op/optest":    {"worker/op"},
 	"worker/program":      {"worker/op"},
 	"worker/translate":    {"kernels", "serving", "serving/onnx", "worker/op", "worker/program"},
+	"worker/pretrained":   {"internal/disk", "internal/family", "internal/hub", "internal/ram", "internal/text/bom", "internal/weights", "kernels", "worker", "worker/checkpoint", "worker/data", "worker/model", "worker/nn", "worker/optimizer"},
 	"worker/nn":           {"worker/op"},
 	"worker/model":        {"internal/autodiff", "worker", "worker/checkpoint", "kernels", "worker/op", "worker/program", "worker/nn"},
 	"worker/graph":        {"internal/autodiff", "internal/ports", "worker", "kernels", "worker/model", "worker/op", "worker/program", "worker/nn"},
@@ -147,7 +148,7 @@ var outside = rules{
 
 // entries are the files outside of main packages that may read the environment and end the
 // process.
-var entries = []string{"worker/main.go"}
+var entries = []string{"worker/main.go", "worker/pretrained/environment.go"}
 
 // TestLayout reads every Go file of the module, whatever it is built for.
 func TestLayout(t *testing.T) {

@@ -136,6 +136,15 @@ func (s *Set) Tensor(name string) (checkpoint.Tensor, bool) {
 	return t.Tensor, ok
 }
 
+// Read copies a tensor of any floating-point type. Its pages don't stay in this process's memory beside the copy.
+func (s *Set) Read(name string, to []float32) {
+	t := s.tensors[name]
+	kernels.Convert(kernels.Of(to), t.Data)
+	if t.file != nil {
+		t.file.mapped.Forget(int(t.begin), int(t.begin)+len(t.Data.Bytes))
+	}
+}
+
 // Close unmaps the files. A set that As returned needs its origin open, and is closed apart.
 func (s *Set) Close() error {
 	var err error

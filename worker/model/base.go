@@ -23,10 +23,12 @@ func (m *Model) Base() (frozen []worker.Tensor, digest string) {
 }
 
 // Within has Compile refuse a step of a network with an nn.Base that needs more than so many bytes.
-func (m *Model) Within(bytes int64) {
+// It reports whether the network has one.
+func (m *Model) Within(bytes int64) bool {
 	if m.base != nil {
 		m.room = bytes
 	}
+	return m.base != nil
 }
 
 // base is what the tape holds of a network's.

@@ -21,7 +21,7 @@ import (
 type LoRA struct {
 	Rank int
 	// Of is a regular expression for the ends of layers' names: "c_attn", "q_proj|v_proj". Empty means
-	// all Linear layers but those of the Base's head. Where several fit a layer, the first counts.
+	// all Linear layers. Where several LoRAs fit a layer, the first counts.
 	Of      string
 	Alpha   float64 // 0 means Rank
 	Dropout float32 // of what the adapter sees
@@ -71,17 +71,17 @@ func adaptersOf(all []LoRA) (adapters, error) {
 }
 
 // adapter is the one of the layer that b describes. A tied head has none, because it could not be
-// merged without changing the embedding too.
+// merged without changing the embedding too. Nor has the Base's Head, which is trained whole.
 func (b *Builder) adapter(l Linear) (Adapted, bool) {
 	a := &b.adapters
-	if len(a.all) == 0 || l.Tied != "" {
+	if len(a.all) == 0 || l.Tied != "" || b.start.Base != nil && within(b.start.Head, b.path) {
 		return Adapted{}, false
 	}
 	if last := b.path[strings.LastIndex(b.path, ".")+1:]; !slices.Contains(a.linear, last) {
 		a.linear = append(a.linear, last)
 	}
 	for i, lora := range a.all {
-		if !a.of[i].MatchString(b.path) || lora.Of == "" && b.start.Base != nil && within(b.start.Head, b.path) {
+		if !a.of[i].MatchString(b.path) {
 			continue
 		}
 		lora.Alpha = cmp.Or(lora.Alpha, float64(lora.Rank))

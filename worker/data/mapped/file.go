@@ -68,6 +68,9 @@ func (f *File) Guard(was bool, err *error) {
 	*err = fmt.Errorf("data file %s: byte %d can't be read any more: the file was cut off while it was in use, or its disk fails", f.Path, fault.Addr()-f.base())
 }
 
+// Forget has the bytes from begin to end no longer count as this process's memory, until they are read again.
+func (f *File) Forget(begin, end int) { forget(f.Bytes[begin:end]) }
+
 func (f *File) base() uintptr { return uintptr(unsafe.Pointer(unsafe.SliceData(f.Bytes))) }
 
 func (f *File) holds(at uintptr) bool {

@@ -8,3 +8,5 @@ func load(path string) (bytes []byte, unmap func([]byte) error, err error) {
 	bytes, err = os.ReadFile(path)
 	return bytes, nil, err
 }
+
+func forget([]byte) {}

@@ -8,6 +8,9 @@ import (
 	"math"
 	"os"
 	"syscall"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
 )
 
 func load(path string) (bytes []byte, unmap func([]byte) error, err error) {
@@ -30,5 +33,13 @@ func load(path string) (bytes []byte, unmap func([]byte) error, err error) {
 	default:
 		bytes, err = syscall.Mmap(int(f.Fd()), 0, int(size), syscall.PROT_READ, syscall.MAP_SHARED)
 		return bytes, syscall.Munmap, os.NewSyscallError("mmap", err)
+	}
+}
+
+func forget(part []byte) {
+	page := uintptr(os.Getpagesize())
+	part = part[min(uintptr(len(part)), -uintptr(unsafe.Pointer(unsafe.SliceData(part)))&(page-1)):]
+	if part = part[:uintptr(len(part))&^(page-1)]; len(part) > 0 {
+		_ = unix.Madvise(part, unix.MADV_DONTNEED) // or it goes on counting
 	}
 }

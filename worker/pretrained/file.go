@@ -1,0 +1,148 @@
+// Package pretrained makes networks of models that exist: folders as transformers saves them, or
+// names on Hugging Face's hub.
+//
+//	file, err := pretrained.Open("openai-community/gpt2")
+//	m, err := model.Of(file.Net(nn.LoRA{Rank: 8, Of: "c_attn"}))
+//	…
+//	err = file.Save(session, "models/mine")
+//
+// Tensors keep transformers' names and layouts, so that transformers and PEFT read what is saved.
+package pretrained
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"github.com/gorun-ml/gorun/internal/family"
+	"github.com/gorun-ml/gorun/internal/text/bom"
+	"github.com/gorun-ml/gorun/internal/weights"
+	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/data/tokens"
+)
+
+const configFile = "config.json"
+
+// File is a model that exists. Its fields say what Net makes of it.
+type File struct {
+	// Length is how many tokens a row has. 0 means 256, or the model's places if it has fewer.
+	Length int
+	// Classes give the model a classifier's head. That is new, unless the file has one of this size.
+	// With none the model keeps its own head.
+	Classes []string
+	// BFloat16 keeps frozen matrices in half the memory. Products and sums stay float32.
+	BFloat16 bool
+
+	name    string // as it was opened
+	dir     string // with config.json and the weights: an adapter's base
+	family  *family.Family
+	weights *weights.Set
+	adapter *adapter // nil for a whole model
+	made    *made    // by the last call of Net
+
+	tokenizer func() (*tokens.Tokenizer, error)
+	mu        sync.Mutex
+	converted map[bool]*weights.Set // by BFloat16
+}
+
+// Traits are what a model's config.json says of its inputs and outputs.
+type Traits = family.Traits
+
+// Open opens a folder, or OWNER/NAME on the hub, with @REVISION for another than the newest. What it
+// downloads goes to the hub's cache, and needs no network from then on. A folder of PEFT's
+// adapters is opened on its base. The weights are mapped, and not read yet.
+func Open(name string) (*File, error) { return OpenContext(context.Background(), name) }
+
+// OpenContext is Open whose download ends with ctx.
+func OpenContext(ctx context.Context, name string) (*File, error) {
+	f := &File{name: name}
+	if err := f.open(ctx); err != nil {
+		if ctx.Err() != nil {
+			return nil, context.Cause(ctx)
+		}
+		return nil, worker.BadInput(errors.Join(err, f.Close()))
+	}
+	f.tokenizer = sync.OnceValues(f.readTokenizer)
+	return f, nil
+}
+
+func (f *File) open(ctx context.Context) (err error) {
+	if f.dir, err = find(ctx, f.name); err != nil {
+		return err
+	}
+	if exists(f.dir, adapterConfigFile) {
+		if f.adapter, err = readAdapter(f.dir); err != nil {
+			return fmt.Errorf("adapters %s: %w", f.name, err)
+		}
+		f.Classes = f.adapter.notes.Classes
+		if f.dir, err = find(ctx, f.adapter.base()); err != nil {
+			return fmt.Errorf("the base of %s, which its %s names: %w", f.name, adapterConfigFile, err)
+		}
+	}
+	config, err := os.ReadFile(filepath.Join(f.dir, configFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%s has no %s: name a folder that transformers or gorun has saved a model to", f.dir, configFile)
+	} else if err != nil {
+		return err
+	}
+	if f.family, err = family.Read(bom.Decode(config)); err != nil {
+		return fmt.Errorf("model %s: %w", f.name, err)
+	}
+	if f.weights, err = weights.Open(f.dir); err != nil || f.adapter == nil {
+		return err
+	}
+	return f.adapter.fits(f.weights)
+}
+
+func exists(dir, name string) bool {
+	_, err := os.Stat(filepath.Join(dir, name))
+	return err == nil
+}
+
+// Family is what the model's config.json says.
+func (f *File) Family() Traits { return f.family.Traits }
+
+// Dir is the folder with the model's tokenizer and settings: that of adapters if it has a tokenizer,
+// else their base's.
+func (f *File) Dir() string {
+	if f.adapter != nil && exists(f.adapter.dir, "tokenizer.json") {
+		return f.adapter.dir
+	}
+	return f.dir
+}
+
+// Tokenizer is the model's own. It is read once.
+func (f *File) Tokenizer() (*tokens.Tokenizer, error) { return f.tokenizer() }
+
+func (f *File) readTokenizer() (*tokens.Tokenizer, error) {
+	if f.family.Vocabulary == 0 {
+		return nil, worker.BadInput(fmt.Errorf("%s is a model of images, and has no tokenizer: take a model of text", f.name))
+	}
+	t, err := tokens.ReadTokenizer(f.Dir())
+	if err == nil && t.Size() > f.family.Vocabulary {
+		err = fmt.Errorf("the tokenizer of %s has %d tokens, and the model %d: put the model's own tokenizer.json into %s",
+			f.name, t.Size(), f.family.Vocabulary, f.Dir())
+	}
+	if err != nil {
+		return nil, worker.BadInput(err)
+	}
+	return t, nil
+}
+
+// Close unmaps the weights. Nothing that was made of the file may be used afterwards.
+func (f *File) Close() (err error) {
+	sets := []*weights.Set{f.converted[false], f.converted[true], f.weights}
+	if f.adapter != nil {
+		sets = append(sets, f.adapter.weights)
+	}
+	for _, s := range sets {
+		if s != nil {
+			err = errors.Join(err, s.Close())
+		}
+	}
+	return err
+}

@@ -1,0 +1,206 @@
+package pretrained
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/gorun-ml/gorun/internal/disk"
+	"github.com/gorun-ml/gorun/internal/weights"
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/nn"
+)
+
+// Session is what is asked of a worker.Session that has trained a file's Net.
+type Session interface {
+	Rank() int
+	Trained() []checkpoint.Tensor
+	Summary(format string, args ...any)
+}
+
+// companions travel with a model's weights.
+var companions = []string{
+	"tokenizer.json", "tokenizer_config.json", "special_tokens_map.json", "chat_template.jinja",
+	"generation_config.json", "preprocessor_config.json",
+}
+
+// Save writes what s has trained of the last Net to a folder, on rank 0 only: adapters as PEFT saves
+// them, else the whole model as transformers does. Open and gorun generate read both.
+func (f *File) Save(s Session, dir string) error {
+	if f.made != nil && len(f.made.net.Adapters) > 0 {
+		return f.save(s, dir, "adapters", f.writeAdapters)
+	}
+	return f.SaveMerged(s, dir)
+}
+
+// SaveMerged is Save that always writes a whole model, with adapters added to their layers' weights.
+func (f *File) SaveMerged(s Session, dir string) error { return f.save(s, dir, "model", f.writeWhole) }
+
+func (f *File) save(s Session, dir, what string, write func(string, []checkpoint.Tensor) error) error {
+	if s.Rank() != 0 {
+		return nil
+	}
+	if f.made == nil {
+		return errors.New("saving a pretrained.File: nothing was trained: train its Net first")
+	}
+	if err := f.checkFolder(dir, what == "adapters"); err != nil {
+		return worker.BadInput(err)
+	}
+	err := write(dir, s.Trained())
+	for _, name := range companions {
+		if err == nil {
+			err = f.copy(name, dir)
+		}
+	}
+	if failed := (*fs.PathError)(nil); errors.As(err, &failed) {
+		return &checkpoint.IOError{What: what + " " + dir, Err: failed}
+	} else if err != nil {
+		return fmt.Errorf("saving the %s: %w", what, err)
+	}
+	s.Summary("%s saved to %s", what, dir)
+	return nil
+}
+
+// CheckFolder says before training what would keep Save from writing the last Net to dir. No folder
+// at all is fine. Where the hosts differ, it speaks for this one.
+func (f *File) CheckFolder(dir string) error {
+	if dir == "" {
+		return nil
+	}
+	return worker.BadInput(f.checkFolder(dir, f.made != nil && len(f.made.net.Adapters) > 0))
+}
+
+func (f *File) checkFolder(dir string, adapters bool) error {
+	own, _ := os.Stat(f.dir)
+	switch there, err := os.Stat(dir); {
+	case strings.Contains(dir, "://"):
+		return fmt.Errorf("%s is no folder: save to one, and copy it from there", dir)
+	case err == nil && os.SameFile(own, there):
+		return fmt.Errorf("%s holds the model that training starts from: save to another folder", dir)
+	case adapters && exists(dir, configFile):
+		return fmt.Errorf("%s holds a whole model: save the adapters to another folder", dir)
+	case !adapters && exists(dir, adapterConfigFile):
+		return fmt.Errorf("%s holds adapters: save the whole model to another folder", dir)
+	}
+	nearest := filepath.Clean(dir)
+	for !exists(nearest, "") && nearest != filepath.Dir(nearest) {
+		nearest = filepath.Dir(nearest)
+	}
+	probe, err := os.CreateTemp(nearest, ".gorun-probe-*")
+	if err != nil {
+		return fmt.Errorf("can't write to %s: %w: name another folder", dir, errors.Unwrap(err))
+	}
+	return errors.Join(probe.Close(), os.Remove(probe.Name()))
+}
+
+func (f *File) writeWhole(dir string, trained []checkpoint.Tensor) error {
+	numbers := make(map[string][]float32)
+	for _, t := range trained {
+		numbers[t.Name] = kernels.As[float32](t.Data)
+	}
+	_, merged, err := f.made.net.Merged(numbers)
+	if err != nil {
+		return err
+	}
+	var sources []weights.Source
+	var room []float32 // for one tensor at a time
+	for _, w := range merged {
+		sources = append(sources, weights.Source{Name: w.Name, Shape: w.Shape, Type: kernels.Float32, Data: func() (kernels.Vector, error) {
+			room = slices.Grow(room[:0], w.Shape.Size())[:w.Shape.Size()]
+			w.Read(room)
+			return kernels.Of(room), nil
+		}})
+	}
+	var config map[string]json.RawMessage
+	if err := json.Unmarshal(f.made.config, &config); err != nil {
+		return err
+	}
+	for _, key := range []string{"dtype", "torch_dtype"} { // transformers loads in the type that is named
+		if config[key] != nil {
+			config[key] = json.RawMessage(`"float32"`)
+		}
+	}
+	if err := weights.Write(dir, sources); err != nil {
+		return err
+	}
+	return writeJSON(dir, configFile, config)
+}
+
+func (f *File) writeAdapters(dir string, trained []checkpoint.Tensor) error {
+	net := f.made.net
+	all, adapted, err := net.Weights()
+	if err != nil {
+		return err
+	}
+	config, notes := configOf(adapted), adapterNotes{Classes: f.made.classes}
+	if notes.Digest, err = f.weights.Digest(); err != nil {
+		return err
+	}
+	if config.Base, config.Revision, err = f.origin(); err != nil {
+		return err
+	}
+	if f.family.Writes && len(notes.Classes) == 0 {
+		config.Task = new("CAUSAL_LM")
+	}
+	config.Whole = net.Base.Head
+	var sources []weights.Source
+	for _, w := range all {
+		t := checkpoint.Tensor{Name: w.Name, Shape: w.Shape}
+		switch i := slices.IndexFunc(trained, func(t checkpoint.Tensor) bool { return t.Name == w.Name }); {
+		case w.Kind == nn.Constant:
+			continue
+		case i >= 0:
+			t = trained[i]
+		default: // Freeze has kept it as it was
+			t.Data = kernels.Of(w.Numbers())
+		}
+		t.Name = adapterPrefix + t.Name
+		sources = append(sources, weights.From(t))
+	}
+	if err := weights.WriteAdapters(dir, sources); err != nil {
+		return err
+	}
+	return errors.Join(writeJSON(dir, adapterNotesFile, notes), writeJSON(dir, adapterConfigFile, config))
+}
+
+// origin is where PEFT finds the frozen weights: a name on the hub and a commit, or a folder.
+func (f *File) origin() (name, revision string, err error) {
+	switch {
+	case f.adapter != nil:
+		return f.adapter.config.Base, f.adapter.config.Revision, nil
+	case exists(f.name, ""):
+		name, err = filepath.Abs(f.dir)
+		return name, "", err
+	}
+	name, _, _ = strings.Cut(f.name, "@")
+	return name, filepath.Base(f.dir), nil // a snapshot is named by its commit
+}
+
+// copy gives dir a file of the model's, or takes away one that another model has left there.
+func (f *File) copy(name, dir string) error {
+	text, err := os.ReadFile(filepath.Join(f.Dir(), name))
+	if errors.Is(err, fs.ErrNotExist) {
+		if err = os.Remove(filepath.Join(dir, name)); errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		return err
+	} else if err != nil {
+		return err
+	}
+	return disk.Replace(filepath.Join(dir, name), disk.Text(string(text)))
+}
+
+func writeJSON(dir, name string, v any) error {
+	text, err := json.MarshalIndent(v, "", "  ")
+	if err != nil {
+		return err
+	}
+	return disk.Replace(filepath.Join(dir, name), disk.Text(string(text)+"\n"))
+}

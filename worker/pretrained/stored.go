@@ -1,0 +1,95 @@
+package pretrained
+
+import (
+	"fmt"
+
+	"github.com/gorun-ml/gorun/internal/weights"
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/nn"
+)
+
+// stored is a file's tensors under the names of a network. It implements nn.Weights.
+type stored struct {
+	file    *File
+	half    bool
+	shapes  map[string]nn.Shape
+	tensors map[string]checkpoint.Tensor // whose own names are the file's
+	added   map[string]bool              // by a file of adapters
+}
+
+func (f *File) stored(name func(string) (string, bool)) *stored {
+	s := &stored{file: f, half: f.BFloat16, shapes: map[string]nn.Shape{}, tensors: map[string]checkpoint.Tensor{}, added: map[string]bool{}}
+	for _, own := range f.weights.Names() {
+		if name, used := name(own); used {
+			t, _ := f.weights.Tensor(own)
+			s.put(name, t)
+		}
+	}
+	return s
+}
+
+// put adds a tensor. One of whole numbers, as quantized models have, can't be any weight: it is named
+// with its type among those that are left over.
+func (s *stored) put(name string, t checkpoint.Tensor) {
+	switch t.Data.Type {
+	case kernels.Float32, kernels.Float64, kernels.Float16, kernels.BFloat16:
+	default:
+		name = fmt.Sprintf("%s in %v", name, t.Data.Type)
+	}
+	s.shapes[name], s.tensors[name] = t.Shape, t
+}
+
+func (s *stored) Shapes() map[string]nn.Shape { return s.shapes }
+
+func (s *stored) Read(name string, to []float32) {
+	set := s.file.weights
+	if s.added[name] {
+		set = s.file.adapter.weights
+	}
+	set.Read(s.tensors[name].Name, to)
+}
+
+func (s *stored) Share(name string) (x []float32, half bool, err error) {
+	if s.added[name] { // these are small
+		x = make([]float32, s.shapes[name].Size())
+		s.Read(name, x)
+		return x, false, nil
+	}
+	set, err := s.file.shared(s.half)
+	if err != nil {
+		return nil, false, err
+	}
+	t, _ := set.Tensor(s.tensors[name].Name)
+	return kernels.As[float32](kernels.Vector{Type: kernels.Float32, Bytes: t.Data.Bytes}), t.Data.Type == kernels.BFloat16, nil
+}
+
+func (s *stored) Digest() (string, error) {
+	digest, err := s.file.weights.Digest()
+	if s.half {
+		digest = "bfloat16:" + digest
+	}
+	return digest, err
+}
+
+// shared is the weights as operators take them, in memory that the ranks of a host share.
+func (f *File) shared(half bool) (*weights.Set, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if set := f.converted[half]; set != nil {
+		return set, nil
+	}
+	as := kernels.Float32
+	if half {
+		as = kernels.BFloat16
+	}
+	set, err := f.weights.As(as, "")
+	if err != nil {
+		return nil, err
+	}
+	if f.converted == nil {
+		f.converted = make(map[bool]*weights.Set)
+	}
+	f.converted[half] = set
+	return set, nil
+}

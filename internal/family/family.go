@@ -42,6 +42,7 @@ type Traits struct {
 type Task struct {
 	Length  int      // tokens of a row; 0 means Places
 	Classes []string // a classifier's head, new unless the file has one of that size; none: the file's own head
+	Image   nn.Shape // channels × height × width, for a ResNet; nil means the model's own
 
 	// Separator is the token [SEP]. BERT takes what follows the first as the second text of a
 	// pair; with 0, all is the first.
@@ -72,11 +73,16 @@ type network interface {
 
 // networks make each family's settings, with transformers' defaults.
 var networks = map[string]func() network{
-	"gpt2":    newGPT2,
-	"llama":   newLlama,
-	"mistral": newMistral,
-	"qwen2":   newQwen2,
-	"qwen3":   newQwen3,
+	"bert":       newBERT,
+	"distilbert": newDistilBERT,
+	"gpt2":       newGPT2,
+	"llama":      newLlama,
+	"mistral":    newMistral,
+	"qwen2":      newQwen2,
+	"qwen3":      newQwen3,
+	"resnet":     newResNet,
+	"timm":       newTimm,
+	"vit":        newViT,
 }
 
 // Read reads a config.json. It refuses a family that it doesn't know, and a setting that would
@@ -123,6 +129,10 @@ func (f *Family) Describe(t Task) (Description, error) {
 			return Description{}, fmt.Errorf("rows of %d tokens: this %s has %d places, so take a length from 1 to that", t.Length, f.Type, f.Places)
 		}
 		d.Input = nn.Shape{t.Length}
+	} else if t.Image != nil {
+		if d.Input = t.Image; len(t.Image) != 3 || t.Image[0] != f.Image[0] {
+			return Description{}, fmt.Errorf("images of %s: this %s takes %d channels × height × width", t.Image.By(), f.Type, f.Image[0])
+		}
 	}
 	own := len(t.Classes) == 0
 	switch {

@@ -13,6 +13,8 @@ import (
 
 // Bounds on what a config.json may ask for, far above any published model's.
 const (
+	mostStages = 8
+	mostPixels = 1 << 14
 	mostLayers = 1 << 10
 	mostUnits  = 1 << 20
 	mostTokens = 1 << 24 // up to here a float32 holds every whole number
@@ -128,4 +130,19 @@ func (s tokens) text(t *Traits, placesName string, places int) error {
 		t.Pad = t.Ends[0]
 	}
 	return within(mostTokens, sizes{"vocab_size": s.Vocabulary, placesName: places})
+}
+
+// pixels are the settings of all models of images.
+type pixels struct {
+	Channels int     `json:"num_channels"`
+	Size     numbers `json:"image_size"`
+}
+
+// image sets the traits of a model of images.
+func (p pixels) image(t *Traits) error {
+	if len(p.Size) < 1 || len(p.Size) > 2 {
+		return fmt.Errorf("image_size is %v: want one number, or height and width", p.Size)
+	}
+	t.Image = nn.Shape{p.Channels, p.Size[0], p.Size[len(p.Size)-1]}
+	return within(mostPixels, sizes{"num_channels": t.Image[0], "the images' height": t.Image[1], "the images' width": t.Image[2]})
 }

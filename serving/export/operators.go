@@ -27,6 +27,13 @@ func writeOp(o op.Op) (write, bool) {
 		if operator, ok := pairwise[o.F]; ok {
 			return node(operator)
 		}
+		if operator, ok := comparisons[o.F]; ok {
+			return comparison(operator, o.F == "!="), true
+		}
+	case op.Slice:
+		return func(w *writer, in []string, _ []nn.Value) string { return w.slice(in[0], o) }, true
+	case op.Insert:
+		return insert(o), o.At.Step == 1
 	case op.Product:
 		if o == (op.Product{}) {
 			return node("MatMul")
@@ -36,9 +43,7 @@ func writeOp(o op.Op) (write, bool) {
 			return node("Softmax", onnx.Attribute{Name: "axis", Value: int64(o.Axis)})
 		}
 	case op.Reshape:
-		return func(w *writer, in []string, _ []nn.Value) string {
-			return w.add("Reshape", []string{in[0], w.integers(o.To.List()...)}, "")
-		}, true
+		return func(w *writer, in []string, _ []nn.Value) string { return w.reshape(in[0], o.To.List()...) }, true
 	case op.Transpose:
 		return node("Transpose", onnx.Attribute{Name: "perm", Value: wide(o.Axes.List())})
 	case op.Concat:
@@ -56,7 +61,30 @@ var (
 		"tanh": "Tanh", "sigmoid": "Sigmoid", "softplus": "Softplus",
 	}
 	pairwise = map[string]string{"+": "Add", "-": "Sub", "*": "Mul", "/": "Div", "^": "Pow"}
+
+	comparisons = map[string]string{"<": "Less", ">": "Greater", "<=": "LessOrEqual", ">=": "GreaterOrEqual", "==": "Equal", "!=": "Equal"}
 )
+
+// comparison is 1 where an operator holds, or with not where it doesn't, and 0 elsewhere.
+func comparison(operator string, not bool) write {
+	return func(w *writer, in []string, _ []nn.Value) string {
+		holds := w.add(operator, in, "")
+		if not {
+			holds = w.add("Not", []string{holds}, "")
+		}
+		return w.add("Cast", []string{holds}, "", onnx.Attribute{Name: "to", Value: int64(onnx.Float32)})
+	}
+}
+
+// insert pads with zeros.
+func insert(o op.Insert) write {
+	return func(w *writer, in []string, operands []nn.Value) string {
+		axes := len(operands[0].Shape)
+		pads := make([]int, 2*axes)
+		pads[o.At.Axis], pads[axes+o.At.Axis] = o.At.Start, o.Size-o.At.End
+		return w.add("Pad", []string{in[0], w.integers(pads...)}, "")
+	}
+}
 
 // linear is one Gemm for a matrix; of more dimensions ONNX has only the parts.
 func linear(o op.Linear) write {

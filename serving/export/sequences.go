@@ -54,7 +54,11 @@ func writeSequenceOp(o op.Op) (write, bool) {
 			return w.add("Gather", []string{in[0], ids}, "")
 		}, true
 	case op.Attention:
-		return attention(o), o == op.Attention{Heads: o.Heads, Causal: o.Causal}
+		return attention(o), true
+	case op.Rotary:
+		return rotary(o), true
+	case op.SumBefore:
+		return sumBefore(o), true
 	}
 	return nil, false
 }
@@ -91,38 +95,14 @@ func rmsNorm(o op.RMSNorm) write {
 	}
 }
 
-// attention is what op.Attention does, in parts. T is the number of places:
-//
-//	rows × T × 3D ── q, k, v: rows × heads × T × d ── softmax(q·kᵀ/√d + mask)·v ── rows × T × D
-func attention(o op.Attention) write {
+func sumBefore(o op.SumBefore) write {
 	return func(w *writer, in []string, operands []nn.Value) string {
-		s := operands[0].Shape
-		places, size := s[1], s[2]/3
-		axes := w.integers(2)
-		part := func(i int, perm ...int64) string {
-			x := w.add("Slice", []string{in[0], w.integers(i * size), w.integers((i + 1) * size), axes}, "")
-			x = w.add("Reshape", []string{x, w.integers(0, 0, o.Heads, size/o.Heads)}, "")
-			return w.add("Transpose", []string{x}, "", onnx.Attribute{Name: "perm", Value: perm})
+		axis := w.integers(len(operands[0].Shape) - 1)
+		w.tensors[len(w.tensors)-1].Shape = []int{} // CumSum takes a single number
+		reverse := int64(0)
+		if o.Reverse {
+			reverse = 1
 		}
-		q, k, v := part(0, 0, 2, 1, 3), part(1, 0, 2, 3, 1), part(2, 0, 2, 1, 3)
-		scores := w.add("MatMul", []string{q, k}, "")
-		scores = w.add("Mul", []string{scores, w.number(float32(1 / math.Sqrt(float64(size/o.Heads))))}, "")
-		if o.Causal {
-			scores = w.add("Add", []string{scores, w.mask(places)}, "")
-		}
-		weights := w.add("Softmax", []string{scores}, "", onnx.Attribute{Name: "axis", Value: int64(-1)})
-		y := w.add("Transpose", []string{w.add("MatMul", []string{weights, v}, "")}, "", onnx.Attribute{Name: "perm", Value: []int64{0, 2, 1, 3}})
-		return w.add("Reshape", []string{y, w.integers(0, 0, size)}, "")
+		return w.add("CumSum", []string{in[0], axis}, "", onnx.Attribute{Name: "exclusive", Value: int64(1)}, onnx.Attribute{Name: "reverse", Value: reverse})
 	}
-}
-
-// mask is added to scores: what comes later gets a number whose exponential is 0.
-func (w *writer) mask(places int) string {
-	x := make([]float32, places*places)
-	for i := range places {
-		for j := i + 1; j < places; j++ {
-			x[i*places+j] = -1e30
-		}
-	}
-	return w.constant("mask", x, places, places)
 }

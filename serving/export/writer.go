@@ -35,6 +35,17 @@ func (w *writer) Tensor(k nn.Kind, name string, shape nn.Shape, initial func([]f
 	return name, nil
 }
 
+// Places counts along each row, however many the input has.
+func (w *writer) Places(s nn.Shape) (any, error) {
+	places := make([]float32, s[1])
+	for i := range places {
+		places[i] = float32(i)
+	}
+	rows := w.slice(w.add("Shape", []string{Input}, ""), op.Slice{End: 1, Step: 1})
+	shape := w.add("Concat", []string{rows, w.integers(s[1])}, "", onnx.Attribute{Name: "axis", Value: int64(0)})
+	return w.add("Expand", []string{w.constant("places", places, 1, s[1]), shape}, ""), nil
+}
+
 // Learn is nothing: a model that is served learns no more.
 func (w *writer) Learn(nn.Value, []nn.Value, nn.Update) error { return nil }
 
@@ -64,6 +75,16 @@ func (w *writer) add(operator string, in []string, out string, attributes ...onn
 	}
 	w.nodes = append(w.nodes, onnx.Node{Op: operator, Name: name, In: in, Out: []string{out}, Attributes: attributes})
 	return out
+}
+
+// slice is a part of x.
+func (w *writer) slice(x string, s op.Slice) string {
+	return w.add("Slice", []string{x, w.integers(s.Start), w.integers(s.End), w.integers(s.Axis), w.integers(s.Step)}, "")
+}
+
+// reshape is x with other sizes, where 0 is the size that it has.
+func (w *writer) reshape(x string, to ...int) string {
+	return w.add("Reshape", []string{x, w.integers(to...)}, "")
 }
 
 // integers is a constant list, as shapes are given.

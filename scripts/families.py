@@ -135,7 +135,9 @@ def logits(model: Any, batch: dict[str, torch.Tensor]) -> torch.Tensor:
 
 def learn(model: Any, batch: dict[str, torch.Tensor]) -> dict[str, torch.Tensor]:
     """A batch and its logits in evaluation. Each parameter becomes its gradient of the mean of the rows' losses."""
-    out = logits(model.eval(), batch).detach()
+    # No token of a decoder sees the padding after it. Without a mask, the padding's own logits are comparable too.
+    plain = {"input_ids": batch["input_ids"]} if "input_ids" in batch and model.can_generate() else batch
+    out = logits(model.eval(), plain).detach()
     target = torch.randint(out.shape[-1], out.shape[:-1])
     if target.dim() == 2:
         target[batch["attention_mask"] == 0] = -100

@@ -91,7 +91,7 @@ func linear(o op.Linear) write {
 	return func(w *writer, in []string, operands []nn.Value) string {
 		var y string
 		if o.TransB { // which runtimes do once, as they load
-			in[1] = w.add("Transpose", in[1:2], "", onnx.Attribute{Name: "perm", Value: []int64{1, 0}})
+			in[1] = w.add("Transpose", []string{in[1]}, "", onnx.Attribute{Name: "perm", Value: []int64{1, 0}})
 		}
 		if len(operands[0].Shape) == 2 && o.Bias {
 			y = w.add("Gemm", in, "")

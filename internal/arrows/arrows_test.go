@@ -53,6 +53,7 @@ var layout = rules{
 	"serving/rpc":          {"serving", "serving/queue", "serving/repository"},
 	"serving/texts":        {"serving", "serving/bundle", "serving/v2"},
 	"serving/trace":        {},
+	"serving/generate":     {"internal/text/bom", "kernels", "worker/data", "worker/nn", "worker/op", "worker/pretrained", "worker/program"},
 	"serving/chat":         {},
 	// serving/bundle and serving/texts: its tests, of models that take texts.
 	"serving/server":      {"internal/text/bom", "serving", "serving/bundle", "serving/queue", "serving/repository", "serving/rows", "serving/rpc", "serving/texts", "serving/trace", "serving/v2"},
@@ -118,6 +119,7 @@ var layout = rules{
 	"examples":                   {"worker", "worker/graph", "worker/model", "worker/nn", "worker/op", "kernels", "worker/optimizer", "worker/data", "worker/checkpoint", "internal/ports", "serving/bundle", "serving/export", "serving/texts"},
 	"benchmarks/allreduce/bench": {"worker", "collective", "collective/transport", "kernels", "topology"},
 	"benchmarks/onnx":            {"kernels", "serving", "serving/engine", "serving/export", "serving/onnx", "serving/v2", "worker/model", "worker/nn"},
+	"benchmarks/generate":        {"serving/generate", "worker/pretrained"},
 	"benchmarks/sweep":           {"worker", "worker/data", "worker/data/idx", "worker/model", "worker/nn", "worker/optimizer"},
 	"benchmarks/serve":           {"kernels", "serving/bundle", "serving/export", "worker/checkpoint", "worker/model", "worker/nn"},
 	"benchmarks":                 {"internal/plot", "benchmarks/allreduce/bench", "worker", "worker/graph", "worker/model", "worker/nn", "worker/optimizer", "collective", "collective/transport", "kernels", "topology"},

@@ -92,7 +92,10 @@ func (l Linear) Backward([]Shape) Backward {
 }
 
 // Run is one product.
-func (l Linear) Run(c *Call) {
+func (l Linear) Run(c *Call) { gemm.Multiply(&c.Work.Product, l.Product(c)) }
+
+// Product is what Run computes, for a caller that shares it among threads.
+func (l Linear) Product(c *Call) gemm.Product {
 	inner, cols, stride := l.layout().sizes(c.In[1].Shape)
 	p := gemm.Product{
 		M: matrix(c.In[0].Shape), N: cols, K: inner, TransB: l.TransB, Alpha: 1, ReLU: l.ReLU,
@@ -102,7 +105,7 @@ func (l Linear) Run(c *Call) {
 	if l.Bias {
 		p.Bias = c.In[2].Data
 	}
-	gemm.Multiply(&c.Work.Product, p)
+	return p
 }
 
 // linearGradX is g·wᵀ.

@@ -1,0 +1,96 @@
+package generate
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/gorun-ml/gorun/worker/nn"
+	"github.com/gorun-ml/gorun/worker/op"
+	"github.com/gorun-ml/gorun/worker/pretrained"
+	"github.com/gorun-ml/gorun/worker/program"
+)
+
+// code is a model's program for one token.
+type code struct {
+	*program.Program
+	token, place, output program.Value
+	layers               map[int]*attention // by instruction
+	lastLayer            int                // its instruction
+	pageSize             int                // numbers
+}
+
+func (c *code) vocabulary() int { return c.Tensors[c.output].Shape.Size() }
+
+// describe has f describe itself for one row of one token.
+func describe(f *pretrained.File) (*code, error) {
+	length := f.Length
+	f.Length = 1
+	defer func() { f.Length = length }()
+	to := new(backend)
+	to.place = to.External("places", op.Shape{1, 1})
+	built, err := f.Frozen().Build(to, 1)
+	if err != nil {
+		return nil, err
+	}
+	c := &code{token: built.Input.Of.(program.Value), place: to.place, output: built.Output.Of.(program.Value), layers: make(map[int]*attention)}
+	to.Want(c.output)
+	if c.Program, err = to.Compile(); err != nil {
+		return nil, err
+	}
+	for i, instruction := range c.Code {
+		if a, ok := instruction.Op.(op.Attention); ok {
+			if !a.Causal || len(instruction.In) != 1 {
+				return nil, errors.New("this model's tokens look at later ones, so it does not write text: take a language model")
+			}
+			layer := attentionOf(a, c.Tensors[instruction.Out].Shape.Size(), c.pageSize)
+			c.layers[i], c.lastLayer = layer, i
+			c.pageSize += layer.groups * 2 * pagePlaces * layer.size
+		}
+	}
+	if len(c.layers) == 0 {
+		return nil, errors.New("this model has no attention, so it does not write text: take a language model")
+	}
+	return c, nil
+}
+
+// backend collects a program in which all weights are constants.
+type backend struct {
+	program.Builder
+	place program.Value
+}
+
+// Tensor is an input or a constant.
+func (b *backend) Tensor(k nn.Kind, name string, shape nn.Shape, initial func([]float32)) (any, error) {
+	switch k {
+	case nn.Input:
+		return b.External(name, shape), nil
+	case nn.Mask:
+		return b.Constant(op.View{Shape: shape, Data: []float32{1}}), nil
+	}
+	data := make([]float32, shape.Size())
+	initial(data)
+	return b.Constant(op.View{Shape: shape, Data: data}), nil
+}
+
+// Stored is a weight in the file's memory.
+func (b *backend) Stored(_ string, v op.View) (any, error) { return b.Constant(v), nil }
+
+// Places is an input: each row has its own.
+func (b *backend) Places(shape nn.Shape) (any, error) {
+	if !shape.Equal(b.Shape(b.place)) {
+		return nil, fmt.Errorf("places of %s for one token", shape.By())
+	}
+	return b.place, nil
+}
+
+// Op adds an operator.
+func (b *backend) Op(o op.Op, _ nn.Shape, operands []nn.Value) (any, error) {
+	in := make([]program.Value, len(operands))
+	for i, v := range operands {
+		in[i] = v.Of.(program.Value)
+	}
+	return b.Apply(o, in...)
+}
+
+// Learn has nothing to do, because nothing is trained.
+func (b *backend) Learn(nn.Value, []nn.Value, nn.Update) error { return nil }

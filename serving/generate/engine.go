@@ -1,0 +1,161 @@
+package generate
+
+import (
+	"github.com/gorun-ml/gorun/kernels/gemm"
+	"github.com/gorun-ml/gorun/worker/op"
+	"github.com/gorun-ml/gorun/worker/program"
+)
+
+// engine runs the program of one token for many rows. Each tensor of the program's plan has room for
+// all rows, one after the other. Products take the rows together, because then the weights come from
+// memory once. Other operators take them one by one, so their shapes never change.
+type engine struct {
+	*code
+	mostRows       int
+	arena          []float32
+	tokens, places []float32 // by row
+	instructions   []instruction
+	pool           pool
+	team           *team
+	work           []op.Workspace // by thread
+
+	rows  int
+	spans []span
+
+	// What the team is working on, and its jobs, which are made once so that a step allocates nothing.
+	product           gemm.Product
+	columns           int // of a part of it
+	current           *instruction
+	multiply, attends func(part, thread int)
+}
+
+// instruction is an operator with the memory of its operands.
+type instruction struct {
+	op    op.Op
+	layer *attention // or nil
+	in    []operand
+	out   operand
+	call  op.Call
+}
+
+// operand is a tensor whose rows lie step numbers apart. All rows share a constant, whose step is 0.
+type operand struct {
+	data       []float32
+	size, step int
+}
+
+func (o operand) row(r int) []float32 { return o.data[r*o.step:][:o.size:o.size] }
+
+// span is rows that hold consecutive tokens of one request.
+type span struct {
+	cache             *cache
+	row, place, count int
+}
+
+// spanRows bounds the scores that attention holds at a time.
+const spanRows = 16
+
+func newEngine(c *code, rows, threads int) *engine {
+	e := &engine{
+		code: c, mostRows: rows, arena: make([]float32, c.Arena*rows), tokens: make([]float32, rows), places: make([]float32, rows),
+		pool: pool{size: c.pageSize}, team: newTeam(threads), work: make([]op.Workspace, threads),
+	}
+	for i := range e.work {
+		e.work[i].Product.FewRows = true
+	}
+	for i, from := range c.Code {
+		to := instruction{op: from.Op, layer: c.layers[i], out: e.operand(from.Out)}
+		to.call = op.Call{Out: op.View{Shape: c.Tensors[from.Out].Shape}, Saved: make([]float32, from.Saved.Len), Work: &e.work[0]}
+		for _, v := range from.In {
+			to.in, to.call.In = append(to.in, e.operand(v)), append(to.call.In, op.View{Shape: c.Tensors[v].Shape})
+		}
+		e.instructions = append(e.instructions, to)
+	}
+	e.multiply = func(part, thread int) {
+		first := part * e.columns
+		gemm.Multiply(&e.work[thread].Product, e.product.Columns(first, min(first+e.columns, e.product.N)))
+	}
+	e.attends = func(part, thread int) {
+		i := e.current
+		i.layer.attend(&e.work[thread], e.spans[part%len(e.spans)], part/len(e.spans), i.in[0], i.out)
+	}
+	return e
+}
+
+func (e *engine) operand(v program.Value) operand {
+	t := &e.Tensors[v]
+	size := t.Shape.Size()
+	switch {
+	case t.Place == program.Constant:
+		return operand{t.Data, size, 0}
+	case t.Root == e.token:
+		return operand{e.tokens, 1, 1}
+	case t.Root == e.place:
+		return operand{e.places, 1, 1}
+	}
+	return operand{e.arena[t.Offset*e.mostRows:][:size*e.mostRows], size, size}
+}
+
+// add gives the next run a row for each of a request's tokens from first up to end.
+func (e *engine) add(c *cache, tokens []int, first, end int) {
+	e.pool.extend(c, end)
+	for place := first; place < end; place++ {
+		if (place-first)%spanRows == 0 {
+			e.spans = append(e.spans, span{c, e.rows, place, min(spanRows, end-place)})
+		}
+		e.tokens[e.rows], e.places[e.rows] = float32(tokens[place]), float32(place)
+		e.rows++
+	}
+}
+
+// run puts the rows that were added into their caches, and computes the logits of the first few.
+// Those must end where a call of add has ended. The others stop at the last attention.
+func (e *engine) run(wanted int) {
+	for at := range e.instructions {
+		i := &e.instructions[at]
+		if i.layer == nil {
+			e.apply(i)
+			continue
+		}
+		for _, s := range e.spans {
+			i.layer.store(s, i.in[0])
+		}
+		if at == e.lastLayer {
+			e.rows = wanted
+			for len(e.spans) > 0 && e.spans[len(e.spans)-1].row >= wanted {
+				e.spans = e.spans[:len(e.spans)-1]
+			}
+		}
+		e.current = i
+		e.team.each(len(e.spans)*i.layer.groups, e.attends)
+	}
+	e.rows, e.spans = 0, e.spans[:0]
+}
+
+// logits are those of a row of the last run. The caller may overwrite them.
+func (e *engine) logits(row int) []float32 { return e.operand(e.output).row(row) }
+
+func (e *engine) apply(i *instruction) {
+	linear, isLinear := i.op.(op.Linear)
+	for r := range e.rows {
+		for j, o := range i.in {
+			i.call.In[j].Data = o.row(r)
+		}
+		i.call.Out.Data = i.out.row(r)
+		if isLinear && i.in[0].step > 0 && i.in[1].step == 0 && (!linear.Bias || i.in[2].step == 0) {
+			e.product = linear.Product(&i.call)
+			e.product.M, e.product.A, e.product.C = e.product.M*e.rows, i.in[0].data, i.out.data
+			e.columns = partColumns(&e.product, len(e.work))
+			e.team.each((e.product.N+e.columns-1)/e.columns, e.multiply)
+			return
+		}
+		i.op.Run(&i.call)
+	}
+}
+
+// partColumns is how many columns of p a thread takes: whole tiles, and enough to be worth waking it.
+func partColumns(p *gemm.Product, threads int) int {
+	const tile, worth = 48, 1 << 16
+	columns := max((p.N+threads-1)/threads, worth/(p.M*p.K), 1)
+	return (columns + tile - 1) / tile * tile
+}

@@ -1,0 +1,97 @@
+package generate
+
+import (
+	"errors"
+	"slices"
+)
+
+var errNotFinite = errors.New("the model has computed a NaN or an infinity: its weights are damaged, or its training has diverged")
+
+// loop computes steps while there are requests, until the model is closed.
+func (m *Model) loop(e *engine) {
+	defer close(m.stopped)
+	defer e.team.close()
+	b := newBatch(e)
+	for m.gather(b) {
+		if len(b.requests) == 0 {
+			<-m.wake
+			continue
+		}
+		b.step(m.limits)
+		m.publish(b)
+	}
+}
+
+// batch is the loop's memory, which serves step after step.
+type batch struct {
+	*engine
+	requests []*sequence
+	progress []progress
+	rows     []int
+	drawing  []*sequence // those whose next token this step draws, by row
+	drawn    []int       // by row; -1 where the logits are not finite
+	samplers []sampler   // by thread
+	draw     func(row, thread int)
+}
+
+func newBatch(e *engine) *batch {
+	b := &batch{engine: e, drawn: make([]int, e.mostRows), samplers: make([]sampler, len(e.work))}
+	b.draw = func(row, thread int) { b.drawn[row] = b.samplers[thread].draw(e.logits(row), b.drawing[row].choice) }
+	return b
+}
+
+// gather takes back the pages of requests that have ended, and looks who is there now.
+func (m *Model) gather(b *batch) (open bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, s := range b.requests {
+		if s.ended {
+			b.pool.release(&s.cache)
+		}
+	}
+	clear(b.requests)
+	b.requests = append(b.requests[:0], m.live...)
+	return !m.closed
+}
+
+// step computes the rows that schedule has chosen, and draws tokens.
+func (b *batch) step(l limits) {
+	b.progress = b.progress[:0]
+	for _, s := range b.requests {
+		b.progress = append(b.progress, progress{len(s.tokens), s.cache.places})
+	}
+	b.rows = schedule(b.rows[:0], b.progress, l)
+	for _, s := range b.requests[len(b.rows):] {
+		b.pool.release(&s.cache)
+	}
+	b.drawing = b.drawing[:0]
+	for i, n := range b.rows {
+		if s := b.requests[i]; s.cache.places+n == len(s.tokens) {
+			b.drawing = append(b.drawing, s)
+			b.add(&s.cache, s.tokens, len(s.tokens)-1, len(s.tokens))
+		}
+	}
+	for i, n := range b.rows {
+		s, from := b.requests[i], b.progress[i].cached
+		b.add(&s.cache, s.tokens, from, min(from+n, len(s.tokens)-1))
+	}
+	b.run(len(b.drawing))
+	b.team.each(len(b.drawing), b.draw)
+}
+
+// publish gives the requests their new tokens.
+func (m *Model) publish(b *batch) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for row, s := range b.drawing {
+		switch token := b.drawn[row]; {
+		case s.ended:
+		case token < 0:
+			m.end(s, errNotFinite)
+		case s.accept(token, slices.Contains(m.ends, token)):
+			m.end(s, nil)
+		default:
+			signal(s.news)
+		}
+	}
+}

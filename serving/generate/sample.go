@@ -1,0 +1,117 @@
+package generate
+
+import (
+	"math"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/gorun-ml/gorun/kernels/vec"
+)
+
+// choice is how a request draws its tokens.
+type choice struct {
+	temperature, topP float64
+	topK              int
+	random            *rand.Rand
+}
+
+// coldest is the temperature below which only the likeliest token has a chance.
+const coldest = 1e-6
+
+// candidate is a token and its probability, but for a factor.
+type candidate struct {
+	weight float32
+	token  int32
+}
+
+// before orders the likeliest first, and equals by their tokens.
+func (c candidate) before(d candidate) bool {
+	return c.weight > d.weight || c.weight == d.weight && c.token < d.token
+}
+
+// sampler is one thread's memory for drawing.
+type sampler struct{ candidates []candidate }
+
+// draw chooses a token, or -1 if the logits are not finite. It overwrites them. As in transformers,
+// the temperature comes first, then top-k, then top-p among what is left.
+func (s *sampler) draw(logits []float32, c choice) int {
+	if sum := float64(vec.Sum(logits)); math.IsNaN(sum) || math.IsInf(sum, 0) {
+		return -1
+	}
+	most := vec.Max(logits)
+	if c.temperature < coldest || c.topK == 1 {
+		return slices.Index(logits, most)
+	}
+	weights := logits
+	vec.Affine(weights, logits, 1, -most)
+	vec.Scale(weights, weights, float32(1/c.temperature))
+	total := float64(vec.ExpShifted(weights, weights, 0))
+	byCount, byMass := c.topK > 0 && c.topK < len(weights), c.topP > 0 && c.topP < 1
+	least := float32(0)
+	if byMass && !byCount {
+		// All that are this unlikely have less together than top-p leaves out.
+		least = float32((1 - c.topP) * total / float64(2*len(weights)))
+	}
+	kept := slices.Grow(s.candidates[:0], len(weights))
+	for token, w := range weights {
+		if w > least {
+			kept = append(kept, candidate{w, int32(token)})
+		}
+	}
+	s.candidates = kept
+	if byCount {
+		kept = likeliest(kept, float64(c.topK), count)
+		total = mass(kept)
+	}
+	if byMass {
+		kept = likeliest(kept, c.topP*total, mass)
+	}
+	left := c.random.Float64() * mass(kept)
+	for _, k := range kept {
+		if left -= float64(k.weight); left < 0 {
+			return int(k.token)
+		}
+	}
+	return int(kept[len(kept)-1].token)
+}
+
+func count(all []candidate) float64 { return float64(len(all)) }
+
+func mass(all []candidate) (sum float64) {
+	for _, c := range all {
+		sum += float64(c.weight)
+	}
+	return sum
+}
+
+// likeliest moves to the front the fewest of the likeliest whose measure is enough, and returns them in
+// no order. It takes linear time (Hoare 1961, Find).
+func likeliest(all []candidate, enough float64, measure func([]candidate) float64) []candidate {
+	in, out := 0, len(all) // all[:in] are kept, and all[out:] are not
+	for in < out {
+		at := in + partition(all[in:out])
+		if ahead := measure(all[in:at]); ahead >= enough && at > in {
+			out = at
+		} else if enough -= ahead + measure(all[at:at+1]); enough > 0 {
+			in = at + 1
+		} else {
+			return all[:at+1]
+		}
+	}
+	return all[:in]
+}
+
+// partition moves the middle candidate to where sorting would, with the likelier ones before it, and says where.
+func partition(all []candidate) (at int) {
+	last := len(all) - 1
+	all[last/2], all[last] = all[last], all[last/2]
+	pivot := all[last]
+	for i, c := range all[:last] {
+		if c.before(pivot) {
+			all[i], all[at] = all[at], c
+			at++
+		}
+	}
+	all[at], all[last] = pivot, all[at]
+	return at
+}

@@ -16,6 +16,34 @@ type addedToken struct {
 	id         int32
 }
 
+// addTokens numbers added tokens as Hugging Face's library does. One that the model lacks gets the
+// next id after the model's entries, whatever the file says.
+func (t *Tokenizer) addTokens(added []addedToken) {
+	next := int32(len(t.tokens))
+	t.added, t.special = map[string]int32{}, map[string]bool{}
+	var raw, normalized []addedToken
+	for _, a := range added {
+		if a.Content == "" {
+			continue
+		}
+		id, ok := t.ID(a.Content)
+		if a.id = int32(id); !ok {
+			a.id = next
+			next++
+		}
+		t.added[a.Content], t.size = a.id, max(t.size, int(next))
+		t.special[a.Content] = t.special[a.Content] || a.Special
+		if a.Normalized {
+			a.Content = t.normalizer.apply(a.Content)
+			normalized = append(normalized, a)
+		} else {
+			raw = append(raw, a)
+		}
+		t.tokens[a.id] = a.Content
+	}
+	t.raw, t.normalized = newFinder(raw), newFinder(normalized)
+}
+
 // finder finds added tokens: the leftmost first, and of those the longest.
 type finder struct {
 	tokens []addedToken

@@ -1,8 +1,6 @@
 package tokens
 
-import (
-	"strings"
-)
+import "strings"
 
 // decoder is the steps that turn tokens into text. They come in this order, and each may be missing.
 type decoder struct {

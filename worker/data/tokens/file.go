@@ -156,12 +156,13 @@ func parseTokenizer(file []byte) (*Tokenizer, error) {
 	if t.decoder, err = newDecoder(f.Decoder); err != nil {
 		return nil, err
 	}
-	if t.model, t.ids, t.size, err = newModel(&f.Model); err != nil {
+	if t.model, err = newModel(&f.Model, &t.vocabulary); err != nil {
 		return nil, err
 	}
-	if err = t.number(f.Added); err != nil {
-		return nil, err
+	if t.size == 0 {
+		return nil, errors.New("its vocab is empty: train the tokenizer before it is saved")
 	}
+	t.addTokens(f.Added)
 	if t.single, t.double, err = newTemplates(f.PostProcessor.flat(), t.size); err != nil {
 		return nil, err
 	}
@@ -171,45 +172,4 @@ func parseTokenizer(file []byte) (*Tokenizer, error) {
 	}
 	t.cuts = slices.Concat(t.splitter.cuts, t.cuts)
 	return t, nil
-}
-
-// number gives each id its token. As in Hugging Face's library, an added token that the model lacks
-// gets the next id after the model's entries, whatever the file says.
-func (t *Tokenizer) number(added []addedToken) error {
-	if len(t.ids) == 0 {
-		return errors.New("its vocab is empty: train the tokenizer before it is saved")
-	}
-	next := int32(t.size)
-	t.tokens, t.added, t.special = make(map[int32]string, t.size), map[string]int32{}, map[string]bool{}
-	for token, id := range t.ids {
-		if id < 0 || id >= exact {
-			return fmt.Errorf("the token %.40q has the id %d: want 0 to %d", token, id, exact-1)
-		}
-		if _, taken := t.tokens[id]; taken {
-			return fmt.Errorf("two tokens have the id %d: save the tokenizer anew", id)
-		}
-		t.tokens[id], t.size = token, max(t.size, int(id)+1)
-	}
-	var raw, normalized []addedToken
-	for _, a := range added {
-		if a.Content == "" {
-			continue
-		}
-		id, ok := t.ID(a.Content)
-		if a.id = int32(id); !ok {
-			a.id = next
-			next++
-		}
-		t.added[a.Content], t.size = a.id, max(t.size, int(next))
-		t.special[a.Content] = t.special[a.Content] || a.Special
-		if a.Normalized {
-			a.Content = t.normalizer.apply(a.Content)
-			normalized = append(normalized, a)
-		} else {
-			raw = append(raw, a)
-		}
-		t.tokens[a.id] = a.Content
-	}
-	t.raw, t.normalized = newFinder(raw), newFinder(normalized)
-	return nil
 }

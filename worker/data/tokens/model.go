@@ -57,35 +57,58 @@ func (f *modelFile) kind() string {
 	return "WordLevel"
 }
 
-// newModel is a file's model, the ids of its tokens, and the number of its entries.
-func newModel(f *modelFile) (m model, ids map[string]int32, entries int, err error) {
-	if len(f.Vocabulary) == 0 {
-		return nil, nil, 0, errors.New("has no model with a vocab: want a tokenizer.json as transformers saves it")
+// vocabulary is a model's tokens, both ways. Unigram may have a token twice: its id is the later one.
+type vocabulary struct {
+	ids    map[string]int32
+	tokens map[int32]string
+	size   int
+}
+
+func (v *vocabulary) add(token string, id int32) error {
+	if id < 0 || id >= exact {
+		return fmt.Errorf("the token %.40q has the id %d: want 0 to %d", token, id, exact-1)
 	}
+	if _, taken := v.tokens[id]; taken {
+		return fmt.Errorf("two tokens have the id %d: save the tokenizer anew", id)
+	}
+	v.tokens[id], v.size = token, max(v.size, int(id)+1)
+	return nil
+}
+
+// newModel is a file's model. It fills v.
+func newModel(f *modelFile, v *vocabulary) (model, error) {
+	if len(f.Vocabulary) == 0 {
+		return nil, errors.New("has no model with a vocab: want a tokenizer.json as transformers saves it")
+	}
+	v.ids, v.tokens = map[string]int32{}, map[int32]string{}
 	switch kind := f.kind(); kind {
 	case "BPE", "WordPiece":
-		if err := json.Unmarshal(f.Vocabulary, &ids); err != nil {
-			return nil, nil, 0, damaged(err)
+		if err := json.Unmarshal(f.Vocabulary, &v.ids); err != nil {
+			return nil, damaged(err)
+		}
+		for token, id := range v.ids {
+			if err := v.add(token, id); err != nil {
+				return nil, err
+			}
 		}
 		if kind == "BPE" {
-			m, err = newBPE(f, ids)
-		} else {
-			m, err = newWordPiece(f, ids)
+			return newBPE(f, v.ids)
 		}
-		return m, ids, len(ids), err
+		return newWordPiece(f, v.ids)
 	case "Unigram":
 		var tokens []scored
 		if err := json.Unmarshal(f.Vocabulary, &tokens); err != nil {
-			return nil, nil, 0, damaged(err)
+			return nil, damaged(err)
 		}
-		ids = make(map[string]int32, len(tokens))
 		for id, t := range tokens {
-			ids[t.text] = int32(id)
+			v.ids[t.text] = int32(id)
+			if err := v.add(t.text, int32(id)); err != nil {
+				return nil, err
+			}
 		}
-		m, err = newUnigram(f, tokens, ids)
-		return m, ids, len(tokens), err
+		return newUnigram(f, tokens, v.ids)
 	default:
-		return nil, nil, 0, unknown("model", kind)
+		return nil, unknown("model", kind)
 	}
 }
 

@@ -20,10 +20,9 @@ type Tokenizer struct {
 	single, double  template
 	decoder         decoder
 
-	ids, added map[string]int32
-	tokens     map[int32]string
-	special    map[string]bool
-	size       int
+	vocabulary
+	added   map[string]int32
+	special map[string]bool
 
 	workspaces sync.Pool
 }

@@ -1,12 +1,15 @@
-// Package tokens cuts a long sequence of tokens into windows, as a language model is trained: it
-// sees some, and is to say after each which one follows.
+// Package tokens turns text into tokens, and cuts a long sequence of them into windows. A language
+// model sees a window, and is to say after each token which one follows.
 //
 //	text, vocabulary, err := tokens.Text("opticks.txt")
 //	seen, next, err := tokens.Windows{Tokens: text, Length: 64, Vocabulary: vocabulary.Size()}.Columns()
 //	set, err := data.New(seen, next)
 //
-// The sequence may also be a flat file of token numbers, made by a tokenizer, or any array of one
-// dimension.
+// The sequence may also be a flat file of token numbers, or any array of one dimension. A pretrained
+// model needs the tokens that it was trained on, which its Tokenizer makes:
+//
+//	tokenizer, err := tokens.ReadTokenizer("gpt2/tokenizer.json")
+//	text, err := tokenizer.Text("opticks.txt")
 package tokens
 
 import (

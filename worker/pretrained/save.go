@@ -117,6 +117,9 @@ func (f *File) writeWhole(dir string, trained []checkpoint.Tensor) error {
 			w.Read(room)
 			return kernels.Of(room), nil
 		}})
+		if norm, ok := strings.CutSuffix(w.Name, ".running_var"); ok { // torch misses its counter, though a momentum needs none
+			sources = append(sources, weights.From(checkpoint.Tensor{Name: norm + ".num_batches_tracked", Data: kernels.Of([]int64{0})}))
+		}
 	}
 	var config map[string]json.RawMessage
 	if err := json.Unmarshal(f.made.config, &config); err != nil {

@@ -1,0 +1,79 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/gorun-ml/gorun/internal/control"
+)
+
+// based is a regression beside frozen weights that only have a digest.
+type based struct {
+	*regression
+	digest string
+}
+
+func (m based) Base() ([]Tensor, string) { return nil, m.digest }
+func (m based) Within(int64) bool        { return true }
+
+type descent struct{}
+
+func (descent) Init([]Tensor) ([]Tensor, error)        { return nil, nil }
+func (descent) Step(float64, []Tensor, []Tensor) error { return nil }
+
+// beside trains with a digest for each rank.
+func beside(t *testing.T, saves control.Checkpointing, digests ...string) error {
+	errs, _ := RunCluster(t, len(digests), saves, func(r *Rank) error {
+		st := &State{Model: based{newRegression(2, 2, 1), digests[r.Slot]}, Optimizer: descent{}, Rate: Constant(1)}
+		return r.Run(st, func(_ context.Context, s *Session) error {
+			for step := range s.Steps(Sampler{Samples: 4, Batch: 2, Epochs: 1}) {
+				if _, err := s.Train(step, func(int, ...[]float32) error { return nil }); err != nil {
+					return err
+				}
+			}
+			return s.Err()
+		})
+	}, nil)
+	return errors.Join(errs...)
+}
+
+func TestRanksHaveOneBase(t *testing.T) {
+	err := beside(t, control.Checkpointing{}, "aaaa", "bbbb")
+	if want := "rank 1 has the frozen weights bbbb, rank 0 has the frozen weights aaaa"; err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("%v, want %q", err, want)
+	}
+}
+
+func TestACheckpointKnowsItsBase(t *testing.T) {
+	saves := control.Checkpointing{Dir: t.TempDir(), Keep: 1, Resume: true}
+	for range 2 {
+		if err := beside(t, saves, "aaaa"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	err := beside(t, saves, "bbbb")
+	if want := "trained with the frozen weights aaaa, and the model has bbbb"; !errors.As(err, new(inputError)) || !strings.Contains(err.Error(), want) {
+		t.Errorf("%v, want bad input that says %q", err, want)
+	}
+}
+
+func TestWhatWouldFit(t *testing.T) {
+	const GiB = 1 << 30
+	b := budget{host: 24 * GiB, ranks: 4, shared: 4 * GiB, own: 2 * GiB}
+	if err := b.check(); err != nil || b.room() != 3*GiB {
+		t.Errorf("%v, and room for %d bytes: want 3 GiB", err, b.room())
+	}
+	many := b
+	many.ranks = 11
+	for want, err := range map[string]error{
+		"need 2.0 GiB for each of 11 ranks on this host, which has 20.0 GiB: start at most 10 on a host":                  many.check(),
+		"need 52.0 GiB on this host, which has 24.0 GiB: 4 rows would fit: take a smaller batch, or State.Accumulate = 8": b.refuse(10*GiB, 16, 2),
+		"take shorter samples": b.refuse(10*GiB, 2, 1),
+	} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v, want %q", err, want)
+		}
+	}
+}

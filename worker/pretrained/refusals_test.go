@@ -1,0 +1,113 @@
+package pretrained
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/model"
+	"github.com/gorun-ml/gorun/worker/nn"
+)
+
+func refused(t *testing.T, err error, want ...string) {
+	t.Helper()
+	for _, part := range want {
+		if err == nil || !strings.Contains(err.Error(), part) || strings.Contains(err.Error(), "\n") {
+			t.Errorf("%v, want a line with %q", err, part)
+		}
+	}
+}
+
+// edited is a copy of a folder, in one of whose files texts are replaced.
+func edited(t *testing.T, from, name string, oldnew ...string) string {
+	dir := t.TempDir()
+	fine(t, os.CopyFS(dir, os.DirFS(from)))
+	text, err := os.ReadFile(filepath.Join(dir, name))
+	fine(t, err)
+	fine(t, os.WriteFile(filepath.Join(dir, name), []byte(strings.NewReplacer(oldnew...).Replace(string(text))), 0o600))
+	return dir
+}
+
+func failure(net nn.Net) error {
+	_, err := model.Of(net)
+	return err
+}
+
+func TestAllDifferencesComeInOneError(t *testing.T) {
+	dir := edited(t, tiny("llama"), configFile,
+		`"num_hidden_layers": 2`, `"num_hidden_layers": 1`, `"intermediate_size": 24`, `"intermediate_size": 20`, `"attention_bias": false`, `"attention_bias": true`)
+	refused(t, failure(opened(t, dir).Net()),
+		"they lack model.layers.0.self_attn.q_proj.bias", "no place for model.layers.1.input_layernorm.weight", "and 4 more",
+		"model.layers.0.mlp.up_proj.weight is 24×16 and not 20×16")
+}
+
+func TestWrongNets(t *testing.T) {
+	f := opened(t, tiny("gpt2"))
+	for want, l := range map[string]nn.LoRA{
+		"the Linear layers are called c_attn, c_proj, c_fc": {Rank: 2, Of: "q_proj"},
+		"no regular expression":                             {Rank: 2, Of: "*.c_attn"},
+		"want at least 1":                                   {},
+		"want a rank of at most 16":                         {Rank: 17},
+		"a Dropout from 0 to below 1":                       {Rank: 1, Dropout: 1},
+	} {
+		refused(t, failure(f.Net(l)), want)
+	}
+	f.Length = 129
+	refused(t, failure(f.Net()), "has 128 places")
+	_, err := Open(t.TempDir())
+	refused(t, err, "has no config.json")
+	_, err = opened(t, tiny("vit")).Tokenizer()
+	refused(t, err, "a model of images")
+}
+
+func TestWrongAdapters(t *testing.T) {
+	dir := t.TempDir()
+	tunings["distilbert lora"].save(t, dir)
+	saved := filepath.Join(dir, "saved")
+	for want, oldnew := range map[string][]string{
+		"use_dora is set":                 {`"r":`, `"use_dora": true, "r":`},
+		`their peft_type is "IA3"`:        {`"LORA"`, `"IA3"`},
+		"adapter_config.json is damaged":  {`"r":`, `"r"`},
+		"were trained beside the weights": {`testdata/distilbert"`, `testdata/distilbert-classifier"`},
+		"the base of":                     {`testdata/distilbert"`, `testdata/gone"`},
+	} {
+		_, err := Open(edited(t, saved, adapterConfigFile, oldnew...))
+		refused(t, err, want)
+	}
+	f := opened(t, saved)
+	refused(t, failure(f.Net(nn.LoRA{Rank: 1})), "has adapters already")
+	f.Classes = []string{"a", "b", "c"}
+	refused(t, failure(f.Net()), "classifier.weight is 2×16 and not 3×16")
+
+	f = opened(t, tiny("distilbert"))
+	f.Net(nn.LoRA{Rank: 1})
+	refused(t, f.CheckFolder(filepath.Join(dir, "merged")), "holds a whole model")
+	f.Net()
+	refused(t, f.CheckFolder(saved), "holds adapters")
+	refused(t, f.CheckFolder(tiny("distilbert")), "that training starts from")
+	refused(t, f.CheckFolder(filepath.Join(saved, adapterConfigFile, "below")), "can't write to")
+	fine(t, f.CheckFolder(filepath.Join(dir, "new", "deep")))
+}
+
+// The tiny Llama has 8,272 numbers: 33 KiB.
+func TestMoreMemoryThanThereIs(t *testing.T) {
+	f := opened(t, tiny("llama"))
+	whole, adapted := f.Net(), f.Net(nn.LoRA{Rank: 1, Of: "v_proj"})
+	fine(t, f.fits(whole, 70<<10, 1))
+	fine(t, f.fits(adapted, 40<<10, 8))
+	refused(t, f.fits(whole, 200<<10, 4), "at least 259 KiB for 4 ranks, and this host has 200 KiB: at most 3 would fit")
+	refused(t, f.fits(whole, 40<<10, 1), "with LoRA it needs 33 KiB")
+	refused(t, f.fits(whole, 20<<10, 1), "with LoRA and bfloat16 it needs 17 KiB")
+	refused(t, f.fits(adapted, 20<<10, 1), "in bfloat16 it needs 17 KiB")
+	refused(t, f.fits(adapted, 1<<10, 1), "take a smaller model")
+
+	m := built(t, adapted)
+	m.Within(1 << 20)
+	fine(t, m.Compile(4))
+	if err := m.Compile(400); !errors.As(err, new(*worker.RoomError)) || m.Rows() != 4 {
+		t.Errorf("400 rows in a MiB: %v", err)
+	}
+}

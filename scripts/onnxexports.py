@@ -233,4 +233,5 @@ def main():
                 export(o.to / f"{name}-{rows}-{operators}", name, operators, rows, o.lengths, o.new)
 
 
-main()
+if __name__ == "__main__":
+    main()

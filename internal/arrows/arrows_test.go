@@ -81,6 +81,7 @@ var layout = rules{
 	"worker/program":      {"worker/op"},
 	"worker/translate":    {"kernels", "serving", "serving/onnx", "worker/op", "worker/program"},
 	"worker/pretrained":   {"internal/disk", "internal/family", "internal/hub", "internal/ram", "internal/text/bom", "internal/weights", "kernels", "worker", "worker/checkpoint", "worker/data", "worker/model", "worker/nn", "worker/optimizer"},
+	"worker/imported":     {"kernels", "serving", "serving/engine", "serving/export", "serving/onnx", "worker", "worker/checkpoint", "worker/model", "worker/nn", "worker/op", "worker/optimizer", "worker/program", "worker/translate"},
 	"worker/nn":           {"worker/op"},
 	"worker/model":        {"internal/autodiff", "worker", "worker/checkpoint", "kernels", "worker/op", "worker/program", "worker/nn"},
 	"worker/graph":        {"internal/autodiff", "internal/ports", "worker", "kernels", "worker/model", "worker/op", "worker/program", "worker/nn"},

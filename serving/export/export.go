@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"reflect"
+	"slices"
 
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/worker/nn"
@@ -93,28 +94,14 @@ func describe(n Source, rows int) (*onnx.Model, error) {
 	}
 	last := built.Output.Of.(string)
 	w.add("Identity", []string{last}, Output)
-	needed := map[string]bool{Output: true}
-	var nodes []onnx.Node
-	for i := len(w.nodes) - 1; i >= 0; i-- {
-		if node := w.nodes[i]; needed[node.Out[0]] {
-			if why := w.unknown[node.Out[0]]; why != nil {
-				return nil, why
-			}
-			for _, in := range node.In {
-				needed[in] = true
-			}
-			nodes = append(nodes, node)
+	m.Nodes, m.Tensors = w.nodes, w.tensors
+	m = m.Until(m.Outputs[0])
+	for _, node := range slices.Backward(m.Nodes) {
+		if why := w.unknown[node.Out[0]]; why != nil {
+			return nil, why
 		}
 	}
-	for i := len(nodes) - 1; i >= 0; i-- {
-		m.Nodes = append(m.Nodes, nodes[i])
-	}
-	for _, t := range w.tensors {
-		if needed[t.Name] {
-			m.Tensors = append(m.Tensors, t)
-		}
-	}
-	return m, nil
+	return m, w.adopt(m)
 }
 
 // dims is a shape whose first dimension is the rows.

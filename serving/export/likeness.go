@@ -12,7 +12,7 @@ import (
 
 // likeness is what m is asked and answers, by a thousand samples from all over the data set.
 func likeness(m *onnx.Model, s Samples, steps []data.Scaling) ([]baseline.Distribution, error) {
-	if s == nil {
+	if s == nil || !plain(m) {
 		return nil, nil
 	}
 	e, err := engine.Load(m)

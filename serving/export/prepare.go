@@ -1,6 +1,7 @@
 package export
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -50,6 +51,9 @@ func (t *Trained) prepare(m *onnx.Model) (*bundle.Preprocessing, error) {
 	if len(steps) == 0 {
 		return &p, nil
 	}
+	if !plain(m) {
+		return nil, errors.New("export: the samples are scaled, and the ONNX file in the network takes several inputs or whole numbers: scale them in the file")
+	}
 	p.InModel = true
 	row := op.Shape{}
 	for _, d := range m.Inputs[0].Shape[1:] {
@@ -92,6 +96,9 @@ func (t *Trained) prepare(m *onnx.Model) (*bundle.Preprocessing, error) {
 	m.Nodes = append(nodes, m.Nodes...)
 	return &p, nil
 }
+
+// plain reports whether m takes the network's input, and not those of an ONNX file in it.
+func plain(m *onnx.Model) bool { return len(m.Inputs) == 1 && m.Inputs[0].Type == onnx.Float32 }
 
 // perChannel is one number, or as many as a row has, where each holds for an equal part.
 func perChannel(row op.Shape, by []float32) (onnx.Tensor, error) {

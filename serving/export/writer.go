@@ -15,6 +15,12 @@ type writer struct {
 	tensors []onnx.Tensor
 	begun   bool             // the input is there
 	unknown map[string]error // results of operators that can't be written, by name
+
+	// What ONNX files among the layers have brought:
+	foreign map[string]bool // the names of their nodes
+	sets    []onnx.Set
+	inputs  []onnx.Value // nil where they take the network's
+	rows    *onnx.Dim    // nil where they are open
 }
 
 // Tensor declares an input or a weight.

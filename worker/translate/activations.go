@@ -23,72 +23,55 @@ func activations() family {
 			return g.function(n, nil, swish(n), nil)
 		},
 	}
-	for name, of := range map[string]func(n *onnx.Node) func(x float64) float64{
-		"LeakyRelu": func(n *onnx.Node) func(x float64) float64 {
-			return below0(float64(float(n, "alpha", 0.01)), func(x float64) float64 { return x })
-		},
-		"Elu": func(n *onnx.Node) func(x float64) float64 {
-			return below0(float64(float(n, "alpha", 1)), math.Expm1)
-		},
-		"Celu": func(n *onnx.Node) func(x float64) float64 {
+	for name, of := range map[string]func(n *onnx.Node) curve{
+		"LeakyRelu": func(n *onnx.Node) curve { return leaky(float64(float(n, "alpha", 0.01))) },
+		"Elu":       func(n *onnx.Node) curve { return elu(float64(float(n, "alpha", 1))) },
+		"Celu": func(n *onnx.Node) curve {
 			alpha := float64(float(n, "alpha", 1))
-			return below0(alpha, func(x float64) float64 { return math.Expm1(x / alpha) })
+			return below0(alpha, curve{
+				func(x float64) float64 { return math.Expm1(x / alpha) }, func(x float64) float64 { return math.Exp(x/alpha) / alpha },
+			})
 		},
-		"Selu": func(n *onnx.Node) func(x float64) float64 {
+		"Selu": func(n *onnx.Node) curve {
 			alpha, gamma := float64(float(n, "alpha", 1.67326319217681884765625)), float64(float(n, "gamma", 1.05070102214813232421875))
-			elu := below0(alpha, math.Expm1)
-			return func(x float64) float64 { return gamma * elu(x) }
+			f := elu(alpha)
+			return curve{func(x float64) float64 { return gamma * f.of(x) }, func(x float64) float64 { return gamma * f.slope(x) }}
 		},
-		"ThresholdedRelu": func(n *onnx.Node) func(x float64) float64 {
+		"ThresholdedRelu": func(n *onnx.Node) curve {
 			alpha := float64(float(n, "alpha", 1))
-			return func(x float64) float64 {
-				if x > alpha {
-					return x
-				}
-				return 0
+			return curve{func(x float64) float64 { return either(x > alpha, x, 0) }, func(x float64) float64 { return either(x > alpha, 1, 0) }}
+		},
+		"HardSigmoid": func(n *onnx.Node) curve {
+			return hardSigmoid(float64(float(n, "alpha", 0.2)), float64(float(n, "beta", 0.5)))
+		},
+		"HardSwish": func(*onnx.Node) curve {
+			return curve{
+				func(x float64) float64 { return x * max(0, min(1, x/6+0.5)) },
+				func(x float64) float64 { return either(x <= -3, 0, either(x < 3, x/3+0.5, 1)) },
 			}
 		},
-		"HardSigmoid": func(n *onnx.Node) func(x float64) float64 {
-			alpha, beta := float64(float(n, "alpha", 0.2)), float64(float(n, "beta", 0.5))
-			return func(x float64) float64 { return max(0, min(1, alpha*x+beta)) }
-		},
-		"HardSwish": func(*onnx.Node) func(x float64) float64 {
-			return func(x float64) float64 { return x * max(0, min(1, x/6+0.5)) }
-		},
-		"Mish": func(*onnx.Node) func(x float64) float64 {
-			return func(x float64) float64 {
-				return x * math.Tanh(max(x, 0)+math.Log1p(math.Exp(-math.Abs(x))))
+		"Mish": func(*onnx.Node) curve {
+			return curve{
+				func(x float64) float64 { return x * math.Tanh(softplus.of(x)) },
+				func(x float64) float64 {
+					return math.Tanh(softplus.of(x)) + x*tanh.slope(softplus.of(x))*softplus.slope(x)
+				},
 			}
 		},
-		"Shrink": func(n *onnx.Node) func(x float64) float64 {
+		"Shrink": func(n *onnx.Node) curve {
 			lambda, bias := float64(float(n, "lambd", 0.5)), float64(float(n, "bias", 0))
-			return func(x float64) float64 {
-				switch {
-				case x < -lambda:
-					return x + bias
-				case x > lambda:
-					return x - bias
-				}
-				return 0
+			return curve{
+				func(x float64) float64 { return either(x < -lambda, x+bias, either(x > lambda, x-bias, 0)) },
+				func(x float64) float64 { return either(x < -lambda || x > lambda, 1, 0) },
 			}
 		},
 	} {
 		f[name] = func(g *graph, n *onnx.Node) error {
-			of := of(n)
-			return g.function(n, nil, of, func(x int64) int64 { return int64(of(float64(x))) })
+			f := of(n)
+			return g.function(n, nil, f, func(x int64) int64 { return int64(f.of(float64(x))) })
 		}
 	}
 	return f
-}
-
-// below0 is x above 0, and alpha times f of it below.
-func below0(alpha float64, f func(x float64) float64) func(x float64) float64 {
-	return func(x float64) float64 {
-		if x < 0 {
-			return alpha * f(x)
-		}
-		return x
-	}
 }
 
 // clip has its bounds as attributes before operator set 11.
@@ -141,20 +124,32 @@ func sloped[T number](x, slope T) T {
 	return x
 }
 
-func gelu(n *onnx.Node) func(x float64) float64 {
+func gelu(n *onnx.Node) curve {
 	if text(n, "approximate", "none") == "tanh" {
-		return func(x float64) float64 { return x / 2 * (1 + math.Tanh(math.Sqrt(2/math.Pi)*(x+0.044715*x*x*x))) }
+		inner := func(x float64) float64 { return math.Sqrt(2/math.Pi) * (x + 0.044715*x*x*x) }
+		return curve{
+			func(x float64) float64 { return x / 2 * (1 + math.Tanh(inner(x))) },
+			func(x float64) float64 {
+				return (1+math.Tanh(inner(x)))/2 + x/2*tanh.slope(inner(x))*math.Sqrt(2/math.Pi)*(1+3*0.044715*x*x)
+			},
+		}
 	}
-	return func(x float64) float64 { return x / 2 * (1 + math.Erf(x/math.Sqrt2)) }
+	return curve{
+		func(x float64) float64 { return x / 2 * (1 + math.Erf(x/math.Sqrt2)) },
+		func(x float64) float64 { return (1+math.Erf(x/math.Sqrt2))/2 + x*math.Exp(-x*x/2)/math.Sqrt(2*math.Pi) },
+	}
 }
 
-func swish(n *onnx.Node) func(x float64) float64 {
+func swish(n *onnx.Node) curve {
 	alpha := float64(float(n, "alpha", 1))
-	return func(x float64) float64 { return x / (1 + math.Exp(-alpha*x)) }
+	return curve{
+		func(x float64) float64 { return x / (1 + math.Exp(-alpha*x)) },
+		func(x float64) float64 { return logistic.of(alpha*x) + alpha*x*logistic.slope(alpha*x) },
+	}
 }
 
 // gated is f of the first operand times the second.
-func (g *graph) gated(n *onnx.Node, f func(x float64) float64) error {
+func (g *graph) gated(n *onnx.Node, f curve) error {
 	in, err := g.operands(n, 2)
 	if err != nil {
 		return err

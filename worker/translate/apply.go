@@ -70,6 +70,7 @@ func (g *graph) run(o op.Op, out Value, ties [][]int, in ...Value) (Value, error
 	operands := make([]program.Value, len(in))
 	for i, v := range in {
 		operands[i] = g.enter(v).of
+		out.learns = out.learns || v.learns && out.fraction()
 	}
 	if g.rows > 1 {
 		out.rows = g.meet(o, out.Shape, ties, in)
@@ -124,28 +125,4 @@ func compute(o op.Op, out Value, in []Value) []float32 {
 	}
 	o.Run(&c)
 	return c.Out.Data
-}
-
-// kernel is an operator that the translation makes for one place of a graph. It is for inference.
-type kernel struct {
-	name string
-	out  op.Shape // as it is stored
-	run  func(c *op.Call)
-}
-
-func (k *kernel) Shape([]op.Shape) (op.Shape, error) { return k.out, nil }
-
-func (k *kernel) Backward(in []op.Shape) op.Backward {
-	of := make([]int, len(in))
-	for i := range of {
-		of[i] = op.None
-	}
-	return op.Backward{Of: of}
-}
-
-func (k *kernel) Run(c *op.Call) { k.run(c) }
-
-// compute has run make out, whose type, kind and shape are set, of operands as they are held.
-func (g *graph) compute(name string, out Value, ties [][]int, run func(c *op.Call), in ...Value) (Value, error) {
-	return g.run(&kernel{name: name, out: out.stored(), run: run}, out, ties, in...)
 }

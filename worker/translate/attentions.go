@@ -95,7 +95,8 @@ func attention(g *graph, n *onnx.Node) error {
 	}
 	shown := []Value{scores}
 	if soft := float64(float(n, "softcap", 0)); soft != 0 {
-		if scores, err = g.each(scores, nil, func(x float64) float64 { return soft * math.Tanh(x/soft) }, nil); err != nil {
+		capped := curve{func(x float64) float64 { return soft * math.Tanh(x/soft) }, func(x float64) float64 { return tanh.slope(x / soft) }}
+		if scores, err = g.each(scores, nil, capped, nil); err != nil {
 			return err
 		}
 	}
@@ -239,7 +240,7 @@ func (g *graph) masked(n *onnx.Node, scores Value, past int) (Value, error) {
 // softmaxOrNothing is 0 where nothing may be seen.
 func (g *graph) softmaxOrNothing(scores Value) (Value, error) {
 	last := len(scores.Shape) - 1
-	top, err := g.reduce(scores, []int{last}, true, reduction{join: func(sum, x float64) float64 { return max(sum, x) }, from: math.Inf(-1)})
+	top, err := g.reduce(scores, []int{last}, true, greatest)
 	if err != nil {
 		return scores, err
 	}

@@ -26,7 +26,7 @@ func bitwise() family {
 				v, err = g.mapped(v, "not", v.Type, unary[uint64, uint64](func(x uint64) uint64 { return ^x }), Natural)
 				return g.result(n, v, err)
 			}
-			v, err = g.each(v, nil, nil, func(x int64) int64 { return ^x })
+			v, err = g.each(v, nil, curve{}, func(x int64) int64 { return ^x })
 			return g.result(n, v, err)
 		},
 	}

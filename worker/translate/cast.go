@@ -26,7 +26,7 @@ func (g *graph) as(v Value, h Held) (Value, error) {
 	default:
 		run = converted[uint64](v.Held)
 	}
-	return g.compute("as", out, fromTheEnd([]op.Shape{v.Shape}), run, v)
+	return g.derive("as", out, fromTheEnd([]op.Shape{v.Shape}), run, rewidened(v.Held, h), v)
 }
 
 func converted[To number](from Held) func(c *op.Call) {

@@ -70,7 +70,7 @@ func (g *graph) choose(by, a, b Value) (Value, error) {
 		run = chosen[uint64]
 	}
 	shapes := []op.Shape{by.Shape, a.Shape, b.Shape}
-	return g.compute("where", Value{Type: a.Type, Held: h, Shape: to}, fromTheEnd(shapes), run(to, shapes), by, a, b)
+	return g.copy("where", Value{Type: a.Type, Held: h, Shape: to}, fromTheEnd(shapes), run(to, shapes), []int{1, 2}, by, a, b)
 }
 
 func chosen[T number](to op.Shape, in []op.Shape) func(c *op.Call) {

@@ -60,7 +60,7 @@ func (g *graph) elements(x, ids Value, a int) (Value, error) {
 		})
 	}
 	ties := identity(len(x.Shape), a)
-	return g.compute("elements", Value{Type: x.Type, Held: x.Held, Shape: ids.Shape}, [][]int{ties, identity(len(ids.Shape))}, run, x, ids)
+	return g.copy("elements", Value{Type: x.Type, Held: x.Held, Shape: ids.Shape}, [][]int{ties, identity(len(ids.Shape))}, run, []int{0}, x, ids)
 }
 
 // positions calls f for each number of a tensor of shape s with where that is in another one, whose
@@ -110,7 +110,7 @@ func gatherND(g *graph, n *onnx.Node) error {
 	for i := range batch {
 		ties[0][i] = i
 	}
-	v, err := g.compute("gather parts", Value{Type: x.Type, Held: x.Held, Shape: to}, ties, run, x, ids)
+	v, err := g.copy("gather parts", Value{Type: x.Type, Held: x.Held, Shape: to}, ties, run, []int{0}, x, ids)
 	return g.result(n, v, err)
 }
 
@@ -180,7 +180,11 @@ func (g *graph) scatter(n *onnx.Node, x, ids, updates Value, ties [][]int, at fu
 			}
 		})
 	}
-	v, err := g.compute("scatter", Value{Type: t, Held: h, Shape: x.Shape}, ties, run, x, ids, updates)
+	out, back := Value{Type: t, Held: h, Shape: x.Shape}, gradient(nil)
+	if join == nil {
+		back = copied(run, out, []Value{x, ids, updates}, 0, 2)
+	}
+	v, err := g.derive("scatter", out, ties, run, back, x, ids, updates)
 	if err == nil && join != nil {
 		v.Type = onnx.Float64
 		v, err = g.cast(v, t)

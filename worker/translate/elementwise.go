@@ -13,6 +13,12 @@ func (g *graph) mapped(v Value, name string, t onnx.Type, run func(c *op.Call), 
 	return g.compute(name, Value{Type: t, Held: h, Shape: v.Shape}, fromTheEnd([]op.Shape{v.Shape}), run, v)
 }
 
+// bent has run compute f of each of v's fractions, which are held as h.
+func (g *graph) bent(v Value, f curve, run func(c *op.Call), h Held) (Value, error) {
+	out := Value{Type: v.Type, Held: h, Shape: v.Shape}
+	return g.derive("function", out, fromTheEnd([]op.Shape{v.Shape}), run, f.gradient(h), v)
+}
+
 // unary computes f of each number.
 func unary[From, To number](f func(x From) To) func(c *op.Call) {
 	return func(c *op.Call) {
@@ -212,5 +218,5 @@ func (g *graph) pair(name string, a, b Value, f pairs, t onnx.Type) (Value, erro
 			run = fast
 		}
 	}
-	return g.compute(name, out, fromTheEnd([]op.Shape{a.Shape, b.Shape}), run, a, b)
+	return g.derive(name, out, fromTheEnd([]op.Shape{a.Shape, b.Shape}), run, paired(name, h, a.Shape, b.Shape, to), a, b)
 }

@@ -11,34 +11,42 @@ import (
 // functions are operators of one number.
 func functions() family {
 	f := family{
-		"Relu": func(g *graph, n *onnx.Node) error {
-			return g.function(n, op.ReLU{}, func(x float64) float64 { return max(x, 0) }, func(x int64) int64 { return max(x, 0) })
-		},
-		"Neg":        sameOfWhole(op.Pointwise{F: "neg"}, func(x float64) float64 { return -x }, func(x int64) int64 { return -x }),
-		"Abs":        sameOfWhole(op.Pointwise{F: "abs"}, math.Abs, func(x int64) int64 { return max(x, -x) }),
-		"Sign":       sameOfWhole(op.Pointwise{F: "sign"}, sign, func(x int64) int64 { return int64(sign(float64(x))) }),
-		"Tanh":       fractional(op.Tanh{}, math.Tanh),
-		"Sigmoid":    fractional(op.Sigmoid{}, func(x float64) float64 { return 1 / (1 + math.Exp(-x)) }),
-		"Exp":        fractional(op.Pointwise{F: "exp"}, math.Exp),
-		"Log":        fractional(op.Pointwise{F: "ln"}, math.Log),
-		"Sqrt":       fractional(op.Pointwise{F: "sqrt"}, math.Sqrt),
-		"Erf":        fractional(op.Pointwise{F: "erf"}, math.Erf),
-		"Softplus":   fractional(op.Pointwise{F: "softplus"}, func(x float64) float64 { return max(x, 0) + math.Log1p(math.Exp(-math.Abs(x))) }),
-		"Reciprocal": fractional(op.Pointwise{F: "inv"}, func(x float64) float64 { return 1 / x }),
-		"Ceil":       fractional(op.Pointwise{F: "ceil"}, math.Ceil),
-		"Floor":      fractional(op.Pointwise{F: "floor"}, math.Floor),
-		"Sin":        fractional(op.Pointwise{F: "sin"}, math.Sin),
-		"Cos":        fractional(op.Pointwise{F: "cos"}, math.Cos),
+		"Relu":       sameOfWhole(op.ReLU{}, rectified, func(x int64) int64 { return max(x, 0) }),
+		"Neg":        sameOfWhole(op.Pointwise{F: "neg"}, curve{of: func(x float64) float64 { return -x }}, func(x int64) int64 { return -x }),
+		"Abs":        sameOfWhole(op.Pointwise{F: "abs"}, curve{math.Abs, sign}, func(x int64) int64 { return max(x, -x) }),
+		"Sign":       sameOfWhole(op.Pointwise{F: "sign"}, curve{sign, level}, func(x int64) int64 { return int64(sign(float64(x))) }),
+		"Tanh":       fractional(op.Tanh{}, tanh),
+		"Sigmoid":    fractional(op.Sigmoid{}, logistic),
+		"Exp":        fractional(op.Pointwise{F: "exp"}, curve{math.Exp, math.Exp}),
+		"Log":        fractional(op.Pointwise{F: "ln"}, curve{of: math.Log}),
+		"Sqrt":       fractional(op.Pointwise{F: "sqrt"}, root),
+		"Erf":        fractional(op.Pointwise{F: "erf"}, curve{of: math.Erf}),
+		"Softplus":   fractional(op.Pointwise{F: "softplus"}, softplus),
+		"Reciprocal": fractional(op.Pointwise{F: "inv"}, curve{of: func(x float64) float64 { return 1 / x }}),
+		"Ceil":       fractional(op.Pointwise{F: "ceil"}, curve{math.Ceil, level}),
+		"Floor":      fractional(op.Pointwise{F: "floor"}, curve{math.Floor, level}),
+		"Sin":        fractional(op.Pointwise{F: "sin"}, curve{math.Sin, math.Cos}),
+		"Cos":        fractional(op.Pointwise{F: "cos"}, curve{of: math.Cos}),
 		"IsNaN":      func(g *graph, n *onnx.Node) error { return g.test(n, math.IsNaN) },
 		"IsInf": func(g *graph, n *onnx.Node) error {
 			up, down := integer(n, "detect_positive", 1) != 0, integer(n, "detect_negative", 1) != 0
 			return g.test(n, func(x float64) bool { return up && math.IsInf(x, 1) || down && math.IsInf(x, -1) })
 		},
 	}
-	for name, of := range map[string]func(float64) float64{
-		"Tan": math.Tan, "Asin": math.Asin, "Acos": math.Acos, "Atan": math.Atan,
-		"Sinh": math.Sinh, "Cosh": math.Cosh, "Asinh": math.Asinh, "Acosh": math.Acosh, "Atanh": math.Atanh,
-		"Log1p": math.Log1p, "Expm1": math.Expm1, "Round": math.RoundToEven, "Softsign": func(x float64) float64 { return x / (1 + math.Abs(x)) },
+	for name, of := range map[string]curve{
+		"Tan":      {math.Tan, func(x float64) float64 { return 1 / (math.Cos(x) * math.Cos(x)) }},
+		"Asin":     {math.Asin, func(x float64) float64 { return 1 / math.Sqrt(1-x*x) }},
+		"Acos":     {math.Acos, func(x float64) float64 { return -1 / math.Sqrt(1-x*x) }},
+		"Atan":     {math.Atan, func(x float64) float64 { return 1 / (1 + x*x) }},
+		"Sinh":     {math.Sinh, math.Cosh},
+		"Cosh":     {math.Cosh, math.Sinh},
+		"Asinh":    {math.Asinh, func(x float64) float64 { return 1 / math.Sqrt(x*x+1) }},
+		"Acosh":    {math.Acosh, func(x float64) float64 { return 1 / math.Sqrt(x*x-1) }},
+		"Atanh":    {math.Atanh, func(x float64) float64 { return 1 / (1 - x*x) }},
+		"Log1p":    {math.Log1p, func(x float64) float64 { return 1 / (1 + x) }},
+		"Expm1":    {math.Expm1, math.Exp},
+		"Round":    {math.RoundToEven, level},
+		"Softsign": softsign,
 	} {
 		f[name] = fractional(nil, of)
 	}
@@ -57,16 +65,16 @@ func sign(x float64) float64 {
 
 // fractional is a function that whole numbers don't have. Fast, if not nil, is gorun's own operator
 // for float32.
-func fractional(fast op.Op, f func(x float64) float64) func(g *graph, n *onnx.Node) error {
+func fractional(fast op.Op, f curve) func(g *graph, n *onnx.Node) error {
 	return func(g *graph, n *onnx.Node) error { return g.function(n, fast, f, nil) }
 }
 
 // sameOfWhole is a function that whole numbers have too.
-func sameOfWhole(fast op.Op, f func(x float64) float64, ofWhole func(x int64) int64) func(g *graph, n *onnx.Node) error {
+func sameOfWhole(fast op.Op, f curve, ofWhole func(x int64) int64) func(g *graph, n *onnx.Node) error {
 	return func(g *graph, n *onnx.Node) error { return g.function(n, fast, f, ofWhole) }
 }
 
-func (g *graph) function(n *onnx.Node, fast op.Op, f func(x float64) float64, ofWhole func(x int64) int64) error {
+func (g *graph) function(n *onnx.Node, fast op.Op, f curve, ofWhole func(x int64) int64) error {
 	v, err := g.in(n, 0)
 	if err != nil {
 		return err
@@ -76,14 +84,15 @@ func (g *graph) function(n *onnx.Node, fast op.Op, f func(x float64) float64, of
 }
 
 // each computes a function of each number, in the type that they have.
-func (g *graph) each(v Value, fast op.Op, f func(x float64) float64, ofWhole func(x int64) int64) (Value, error) {
+func (g *graph) each(v Value, fast op.Op, f curve, ofWhole func(x int64) int64) (Value, error) {
 	switch {
 	case v.Type == onnx.Float32 && fast != nil:
 		return g.apply(fast, v)
 	case v.Type == onnx.Float64:
-		return g.mapped(v, "function", v.Type, unary[float64, float64](f), Double)
+		return g.bent(v, f, unary[float64, float64](f.of), Double)
 	case floating(v.Type):
-		out, err := g.mapped(v, "function", v.Type, unary[float32, float32](func(x float32) float32 { return float32(f(float64(x))) }), Float)
+		of := f.of
+		out, err := g.bent(v, f, unary[float32, float32](func(x float32) float32 { return float32(of(float64(x))) }), Float)
 		if err != nil {
 			return out, err
 		}

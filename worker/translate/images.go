@@ -2,7 +2,6 @@ package translate
 
 import (
 	"fmt"
-	"math"
 	"slices"
 
 	"github.com/gorun-ml/gorun/kernels/conv"
@@ -13,17 +12,13 @@ import (
 // images are operators with a window that slides over height and width.
 func images() family {
 	return family{
-		"Conv":          convNode,
-		"ConvTranspose": convTranspose,
-		"MaxPool":       maxPool,
-		"AveragePool":   averagePool,
-		"LpPool":        lpPool,
-		"GlobalAveragePool": func(g *graph, n *onnx.Node) error {
-			return g.global(n, reduction{join: func(sum, x float64) float64 { return sum + x }}, true)
-		},
-		"GlobalMaxPool": func(g *graph, n *onnx.Node) error {
-			return g.global(n, reduction{join: func(sum, x float64) float64 { return max(sum, x) }, from: math.Inf(-1)}, false)
-		},
+		"Conv":              convNode,
+		"ConvTranspose":     convTranspose,
+		"MaxPool":           maxPool,
+		"AveragePool":       averagePool,
+		"LpPool":            lpPool,
+		"GlobalAveragePool": func(g *graph, n *onnx.Node) error { return g.global(n, true) },
+		"GlobalMaxPool":     func(g *graph, n *onnx.Node) error { return g.global(n, false) },
 	}
 }
 
@@ -212,8 +207,8 @@ func transposed(n *onnx.Node, x, filter op.Shape) (whole []int, cut []cutOut, er
 	return whole, cut, nil
 }
 
-// global makes one number of each channel, in axes that stay.
-func (g *graph) global(n *onnx.Node, r reduction, mean bool) error {
+// global makes one number of each channel, its mean or its largest, in axes that stay.
+func (g *graph) global(n *onnx.Node, mean bool) error {
 	x, err := g.in(n, 0)
 	if err != nil {
 		return err
@@ -232,8 +227,9 @@ func (g *graph) global(n *onnx.Node, r reduction, mean bool) error {
 	for i := range axes {
 		axes[i] = 2 + i
 	}
-	if size := float64(x.Shape[2:].Size()); mean {
-		r.after = func(sum float64) float64 { return sum / size }
+	r := greatest
+	if mean {
+		r = sumBy(x.Shape[2:].Size())
 	}
 	v, err := g.reduce(x, axes, true, r)
 	return g.result(n, v, err)

@@ -41,7 +41,8 @@ func (g *graph) moments(x Value, axes []int) (mean, centred, variance Value, err
 
 // rate is 1/√(variance + eps).
 func (g *graph) rate(variance Value, eps float32) (Value, error) {
-	return g.each(variance, nil, func(v float64) float64 { return 1 / math.Sqrt(v+float64(eps)) }, nil)
+	of := func(v float64) float64 { return 1 / math.Sqrt(v+float64(eps)) }
+	return g.each(variance, nil, curve{of, func(v float64) float64 { return -of(v) / (2 * (v + float64(eps))) }}, nil)
 }
 
 func layerNorm(g *graph, n *onnx.Node) error {
@@ -154,6 +155,9 @@ func batchNorm(g *graph, n *onnx.Node) error {
 	if len(s) < 2 {
 		return fmt.Errorf("an operand of shape %v: want rows × channels", s)
 	}
+	if g.training && x.Type == onnx.Float32 {
+		return g.frozenNorm(n, in)
+	}
 	if x.Type != onnx.Float32 || len(s) > 4 {
 		return g.normalized(n, in)
 	}
@@ -168,6 +172,30 @@ func batchNorm(g *graph, n *onnx.Node) error {
 		return g.absorb(n, next, v, err)
 	}
 	v, err := g.apply(o, in...)
+	return g.result(n, v, err)
+}
+
+// frozenNorm is a batchNorm that goes by its running statistics in training too: a factor and a term
+// for each channel.
+func (g *graph) frozenNorm(n *onnx.Node, in []Value) error {
+	var shift Value
+	v := in[0]
+	scale, err := g.rate(in[4], float(n, "epsilon", 1e-5))
+	if err == nil {
+		scale, err = combinations["*"](g, scale, in[1])
+	}
+	if err == nil {
+		shift, err = combinations["*"](g, scale, in[3])
+	}
+	if err == nil {
+		shift, err = combinations["-"](g, in[2], shift)
+	}
+	if err == nil {
+		v, err = g.perChannel("*", v, scale)
+	}
+	if err == nil {
+		v, err = g.perChannel("+", v, shift)
+	}
 	return g.result(n, v, err)
 }
 
@@ -271,7 +299,7 @@ func meanVariance(g *graph, n *onnx.Node) error {
 		return err
 	}
 	eps := float64(float(n, "epsilon", 1e-9))
-	deviation, err := g.each(variance, nil, func(v float64) float64 { return math.Sqrt(v) + eps }, nil)
+	deviation, err := g.each(variance, nil, curve{func(v float64) float64 { return math.Sqrt(v) + eps }, root.slope}, nil)
 	if err == nil {
 		v, err = combinations["/"](g, v, deviation)
 	}
@@ -287,17 +315,14 @@ func lpNorm(g *graph, n *onnx.Node) error {
 	if err != nil {
 		return err
 	}
-	r := reduction{join: func(sum, x float64) float64 { return sum + x*x }, after: math.Sqrt}
+	r := norm2
 	if integer(n, "p", 2) == 1 {
-		r = reduction{join: func(sum, x float64) float64 { return sum + math.Abs(x) }}
+		r = norm1
 	}
 	norm, err := g.reduce(x, []int{a}, true, r)
 	if err == nil {
-		norm, err = g.each(norm, nil, func(v float64) float64 { // of nothing, nothing is left
-			if v == 0 {
-				return 1
-			}
-			return v
+		norm, err = g.each(norm, nil, curve{ // of nothing, nothing is left
+			func(v float64) float64 { return either(v == 0, 1, v) }, func(v float64) float64 { return either(v == 0, 0, 1) },
 		}, nil)
 	}
 	if err != nil {
@@ -330,6 +355,22 @@ func localResponse(g *graph, n *onnx.Node) error {
 			out[i] = float32(float64(v) / math.Pow(bias+alpha/float64(size)*sum, beta))
 		}
 	}
-	v, err := g.compute("local response", Value{Type: x.Type, Shape: slices.Clone(x.Shape)}, [][]int{identity(len(x.Shape), 1)}, run, x)
+	back := only(func(c *op.Call) {
+		given, x := c.In[0].Data, c.In[1].Data
+		for i, v := range x {
+			k, sum := i/inner%channels, 0.
+			from, to := i+(max(0, k-(size-1)/2)-k)*inner, i+(min(channels-1, k+size/2)-k)*inner
+			for at := from; at <= to; at += inner {
+				sum += float64(x[at]) * float64(x[at])
+			}
+			base := bias + alpha/float64(size)*sum
+			part := float64(given[i]) / math.Pow(base, beta)
+			c.Out.Data[i] += float32(part)
+			for at := from; at <= to; at += inner {
+				c.Out.Data[at] -= float32(part * float64(v) * 2 * beta * alpha / float64(size) / base * float64(x[at]))
+			}
+		}
+	}, 0)
+	v, err := g.derive("local response", Value{Type: x.Type, Shape: slices.Clone(x.Shape)}, [][]int{identity(len(x.Shape), 1)}, run, back, x)
 	return g.result(n, v, err)
 }

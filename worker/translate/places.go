@@ -319,7 +319,7 @@ func reverseSequence(g *graph, n *onnx.Node) error {
 			}
 		}
 	}
-	v, err := g.compute("reverse", Value{Type: x.Type, Held: x.Held, Shape: x.Shape}, [][]int{identity(len(x.Shape), times), {batch}}, run, x, lengths)
+	v, err := g.copy("reverse", Value{Type: x.Type, Held: x.Held, Shape: x.Shape}, [][]int{identity(len(x.Shape), times), {batch}}, run, []int{0}, x, lengths)
 	return g.result(n, v, err)
 }
 

@@ -21,7 +21,12 @@ func maxPool(g *graph, n *onnx.Node) error {
 	}
 	size, stride, padding, dilation, ok := w.plain()
 	if ok && x.Type == onnx.Float32 && !w.partial && dilation == [2]int{1, 1} && !g.wants(n, 1) && 2*padding[0] <= size[0] && 2*padding[1] <= size[1] {
-		v, err := g.highest(x, op.MaxPool2D{Kernel: size, Stride: stride, Padding: padding})
+		o := op.MaxPool2D{Kernel: size, Stride: stride, Padding: padding}
+		if g.training {
+			v, err := g.pool(x, o)
+			return g.result(n, v, err)
+		}
+		v, err := g.highest(x, o)
 		return g.result(n, v, err)
 	}
 	// What comes out is where the largest number of each place is, and then that number.
@@ -33,7 +38,7 @@ func maxPool(g *graph, n *onnx.Node) error {
 			}
 		}
 		return float64(top)
-	})
+	}, nil)
 	if err != nil {
 		return err
 	}
@@ -137,19 +142,22 @@ func averagePool(g *graph, n *onnx.Node) error {
 		v, err := g.pool(x, op.AvgPool2D{Kernel: size, Stride: stride, Padding: padding})
 		return g.result(n, v, err)
 	}
-	v, err := g.slide(x, w, Double, func(plane []float64, covered []int, size int) float64 {
-		sum := 0.
-		for _, c := range covered {
-			sum += plane[c]
-		}
+	count := func(covered []int, size int) float64 {
 		switch {
 		case !all:
 			size = len(covered)
 		case g.model.Set("") >= 22: // which counts what is beyond the padding too
 			size = op.Shape(w.size).Size()
 		}
-		return sum / float64(size)
-	})
+		return float64(size)
+	}
+	v, err := g.slide(x, w, Double, func(plane []float64, covered []int, size int) float64 {
+		sum := 0.
+		for _, c := range covered {
+			sum += plane[c]
+		}
+		return sum / count(covered, size)
+	}, w.spread(x.Shape[2:], count))
 	if err == nil {
 		v, err = g.cast(v, x.Type)
 	}
@@ -172,7 +180,7 @@ func lpPool(g *graph, n *onnx.Node) error {
 			sum += math.Pow(math.Abs(plane[c]), p)
 		}
 		return math.Pow(sum, 1/p)
-	})
+	}, nil)
 	if err == nil {
 		v, err = g.cast(v, x.Type)
 	}
@@ -191,7 +199,7 @@ func (g *graph) pool(x Value, o op.Op) (Value, error) {
 }
 
 // slide makes a number of all that each place of a window covers, in float64 or as a whole number.
-func (g *graph) slide(x Value, w *window, h Held, f func(plane []float64, covered []int, size int) float64) (Value, error) {
+func (g *graph) slide(x Value, w *window, h Held, f func(plane []float64, covered []int, size int) float64, back gradient) (Value, error) {
 	if !floating(x.Type) && !whole(x.Type) {
 		return x, fmt.Errorf("an operand of %v is not supported", x.Type)
 	}
@@ -217,5 +225,20 @@ func (g *graph) slide(x Value, w *window, h Held, f func(plane []float64, covere
 	}
 	ties := none(len(x.Shape))
 	ties[0], ties[1] = 0, 1
-	return g.compute("slide", out, [][]int{ties}, run, x)
+	return g.derive("slide", out, [][]int{ties}, run, back, x)
+}
+
+// spread is the gradient of means in float64, each of so many numbers of a plane as count says.
+func (w *window) spread(plane op.Shape, count func(covered []int, size int) float64) gradient {
+	size, places := plane.Size(), op.Shape(w.out).Size()
+	return only(func(c *op.Call) {
+		w.places(plane, func(place int, covered []int, under int) {
+			part := float32(1 / count(covered, under))
+			for k := range len(c.Out.Data) / 2 / size {
+				for _, at := range covered {
+					c.Out.Data[2*(k*size+at)] += part * c.In[0].Data[2*(k*places+place)]
+				}
+			}
+		})
+	})
 }

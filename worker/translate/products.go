@@ -42,19 +42,24 @@ func gemmNode(g *graph, n *onnx.Node) error {
 			return err
 		}
 	}
-	if integer(n, "transB", 0) != 0 { // of a constant that is done once
-		if w, err = g.transpose(w, 1, 0); err != nil {
+	alpha, beta := float(n, "alpha", 1), float(n, "beta", 1)
+	if integer(n, "transB", 0) != 0 {
+		if w.parameter && alpha == 1 && beta == 1 {
+			if done, err := g.turned(n, x, w); done || err != nil {
+				return err
+			}
+		}
+		if w, err = g.transpose(w, 1, 0); err != nil { // of a constant that is done once
 			return err
 		}
 	}
-	alpha, beta := float(n, "alpha", 1), float(n, "beta", 1)
 	if has(n, 2) && beta != 0 {
 		bias, err := g.in(n, 2)
 		if err != nil {
 			return err
 		}
-		if x.Type == onnx.Float32 && alpha == 1 && beta == 1 && bias.isConstant() && bias.Shape.Size() == w.Shape[1] {
-			return g.linear(n, x, w, bias)
+		if x.Type == onnx.Float32 && alpha == 1 && beta == 1 && bias.weight() && bias.Shape.Size() == w.Shape[1] {
+			return g.linear(n, op.Linear{}, x, w, bias)
 		}
 		v, err := g.matmul(x, w)
 		if err == nil {
@@ -69,7 +74,7 @@ func gemmNode(g *graph, n *onnx.Node) error {
 		return g.result(n, v, err)
 	}
 	if x.Type == onnx.Float32 && alpha == 1 {
-		return g.linear(n, x, w)
+		return g.linear(n, op.Linear{}, x, w)
 	}
 	v, err := g.matmul(x, w)
 	if err == nil {
@@ -78,11 +83,23 @@ func gemmNode(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
+// turned multiplies by a parameter as it lies, out × in: it would be transposed in each step.
+func (g *graph) turned(n *onnx.Node, x, w Value) (done bool, err error) {
+	if !has(n, 2) {
+		return true, g.linear(n, op.Linear{TransB: true}, x, w)
+	}
+	bias, err := g.in(n, 2)
+	if err != nil || !bias.Shape.Equal(w.Shape[:1]) {
+		return false, err
+	}
+	return true, g.linear(n, op.Linear{TransB: true}, x, w, bias)
+}
+
 // linear takes in the activation that follows.
-func (g *graph) linear(n *onnx.Node, x, w Value, bias ...Value) error {
-	o, in := op.Linear{}, []Value{x, w}
+func (g *graph) linear(n *onnx.Node, o op.Linear, x, w Value, bias ...Value) error {
+	in := []Value{x, w}
 	for _, b := range bias {
-		b, err := g.reshape(b, op.Shape{w.Shape[1]})
+		b, err := g.reshape(b, op.Shape{b.Shape.Size()})
 		if err != nil {
 			return err
 		}
@@ -101,7 +118,7 @@ func (g *graph) scale(v Value, by float32) (Value, error) {
 	if by == 1 {
 		return v, nil
 	}
-	return g.each(v, op.Scale{By: by}, func(x float64) float64 { return x * float64(by) }, nil)
+	return g.each(v, op.Scale{By: by}, times(float64(by)), nil)
 }
 
 // matmul is a Linear where the right side is one matrix, else as many products as there are pairs.
@@ -229,7 +246,7 @@ func (g *graph) biased(n *onnx.Node, x, w Value) (done bool, err error) {
 		return false, nil
 	}
 	bias, err := g.value(plus.In[1-slices.Index(plus.In, n.Out[0])])
-	if err != nil || !bias.isConstant() || !bias.Shape.Equal(op.Shape{w.Shape[1]}) || bias.Type != onnx.Float32 {
+	if err != nil || !bias.weight() || !bias.Shape.Equal(op.Shape{w.Shape[1]}) || bias.Type != onnx.Float32 {
 		return false, nil
 	}
 	o := op.Linear{Bias: true}

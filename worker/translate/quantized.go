@@ -12,7 +12,7 @@ import (
 // quantized are operators of whole numbers of 8 bits that stand for others. They are computed with
 // as float32, which holds them and their products: a sum of them is rounded only beyond 2²⁴.
 func quantized() family {
-	return family{
+	all := family{
 		"QuantizeLinear":        quantizeLinear,
 		"DequantizeLinear":      dequantizeLinear,
 		"DynamicQuantizeLinear": dynamicQuantizeLinear,
@@ -25,6 +25,18 @@ func quantized() family {
 			return g.requantized(n, 1, 0, func(x, w Value) (Value, error) { return g.convolve(n, x, w, nil, false) })
 		},
 	}
+	for name, translate := range all {
+		all[name] = func(g *graph, n *onnx.Node) error {
+			// Whole numbers would end the gradient without a word, though they stand for fractions.
+			for i := range n.In {
+				if v, err := g.in(n, i); err == nil && v.learns {
+					return errors.New("it is quantised and has no gradient: train the file of float32, or keep the weights before it as they are")
+				}
+			}
+			return translate(g, n)
+		}
+	}
+	return all
 }
 
 // even rounds, and halves to even numbers.

@@ -31,6 +31,7 @@ type direction struct {
 	bias          []float32 // of the state
 	peepholes     []float32
 	activations   []func(x float32) float32
+	curves        []curve // the activations with their slopes
 	linearBefore  bool
 	clip          float32
 	coupled       bool
@@ -87,7 +88,12 @@ func (g *graph) recur(n *onnx.Node, gates int, newCell func(d *direction) cell) 
 	out := Value{Type: onnx.Float32, Shape: op.Shape{s.steps + 2, s.directions, s.rows, s.hidden}}
 	ties := [][]int{{free, 2, free}, none(3), none(3), none(2), {2}, {free, 2, free}, {free, 2, free}, none(2)}
 	run := func(c *op.Call) { s.run(c, cells, newCell) }
-	v, err := g.compute(n.Op, out, ties, run, append([]Value{x, w, r}, optional...)...)
+	var v Value
+	if in = append([]Value{x, w, r}, optional...); g.training {
+		v, err = g.unroll(n, s, cells, in)
+	} else {
+		v, err = g.compute(n.Op, out, ties, run, in...)
+	}
 	if err != nil {
 		return err
 	}
@@ -178,45 +184,47 @@ func (s sequences) settings(n *onnx.Node) ([]direction, error) {
 			if err != nil {
 				return nil, err
 			}
-			all[i].activations = append(all[i].activations, f)
+			all[i].activations = append(all[i].activations, func(x float32) float32 { return float32(f.of(float64(x))) })
+			all[i].curves = append(all[i].curves, f)
 		}
 	}
 	return all, nil
 }
 
-func activation(name string, at int, alphas, betas []float32) (func(x float32) float32, error) {
+func activation(name string, at int, alphas, betas []float32) (curve, error) {
 	or := func(list []float32, otherwise float64) float64 {
 		if at < len(list) {
 			return float64(list[at])
 		}
 		return otherwise
 	}
-	var f func(x float64) float64
 	switch name {
 	case "Tanh":
-		f = math.Tanh
+		return tanh, nil
 	case "Sigmoid":
-		f = func(x float64) float64 { return 1 / (1 + math.Exp(-x)) }
+		return logistic, nil
 	case "Relu":
-		f = func(x float64) float64 { return max(x, 0) }
+		return rectified, nil
 	case "Softsign":
-		f = func(x float64) float64 { return x / (1 + math.Abs(x)) }
+		return softsign, nil
 	case "Softplus":
-		f = func(x float64) float64 { return max(x, 0) + math.Log1p(math.Exp(-math.Abs(x))) }
+		return softplus, nil
 	case "LeakyRelu":
-		f = below0(or(alphas, 0.01), func(x float64) float64 { return x })
+		return leaky(or(alphas, 0.01)), nil
 	case "Elu":
-		f = below0(or(alphas, 1), math.Expm1)
+		return elu(or(alphas, 1)), nil
 	case "HardSigmoid":
-		f = func(x float64) float64 { return max(0, min(1, or(alphas, 0.2)*x+or(betas, 0.5))) }
+		return hardSigmoid(or(alphas, 0.2), or(betas, 0.5)), nil
 	case "Affine":
-		f = func(x float64) float64 { return or(alphas, 1)*x + or(betas, 0) }
+		alpha, beta := or(alphas, 1), or(betas, 0)
+		return curve{func(x float64) float64 { return alpha*x + beta }, times(alpha).slope}, nil
 	case "ScaledTanh":
-		f = func(x float64) float64 { return or(alphas, 1) * math.Tanh(or(betas, 1)*x) }
-	default:
-		return nil, fmt.Errorf("the activation %s is not supported", name)
+		alpha, beta := or(alphas, 1), or(betas, 1)
+		return curve{
+			func(x float64) float64 { return alpha * math.Tanh(beta*x) }, func(x float64) float64 { return alpha * beta * tanh.slope(beta*x) },
+		}, nil
 	}
-	return func(x float32) float32 { return float32(f(float64(x))) }, nil
+	return curve{}, fmt.Errorf("the activation %s is not supported", name)
 }
 
 // run goes through all sequences. What the input contributes to a direction is one product.

@@ -12,13 +12,13 @@ import (
 func reductions() family {
 	f := family{"ReduceMean": reduceMean, "ReduceSum": reduceSum}
 	for name, r := range map[string]reduction{
-		"ReduceMax":       {join: func(sum, x float64) float64 { return max(sum, x) }, from: math.Inf(-1)},
-		"ReduceMin":       {join: func(sum, x float64) float64 { return min(sum, x) }, from: math.Inf(1)},
+		"ReduceMax":       greatest,
+		"ReduceMin":       {join: func(sum, x float64) float64 { return min(sum, x) }, from: math.Inf(1), slope: greatest.slope, picks: true},
 		"ReduceProd":      {join: func(sum, x float64) float64 { return sum * x }, from: 1},
-		"ReduceL1":        {join: func(sum, x float64) float64 { return sum + math.Abs(x) }},
-		"ReduceL2":        {join: func(sum, x float64) float64 { return sum + x*x }, after: math.Sqrt},
-		"ReduceSumSquare": {join: func(sum, x float64) float64 { return sum + x*x }},
-		"ReduceLogSum":    {join: func(sum, x float64) float64 { return sum + x }, after: math.Log},
+		"ReduceL1":        norm1,
+		"ReduceL2":        norm2,
+		"ReduceSumSquare": {join: norm2.join, slope: func(x, _ float64) float64 { return 2 * x }},
+		"ReduceLogSum":    logSum,
 	} {
 		f[name] = func(g *graph, n *onnx.Node) error {
 			x, axes, keep, err := g.reduced(n)
@@ -37,6 +37,33 @@ type reduction struct {
 	join  func(sum, x float64) float64
 	from  float64
 	after func(sum float64) float64
+	slope func(x, result float64) float64 // nil where it isn't known
+	picks bool                            // the result is one of the numbers, and equal ones share its gradient
+}
+
+// Reductions that several operators use.
+var (
+	greatest = reduction{
+		join: larger[float64], from: math.Inf(-1), picks: true,
+		slope: func(x, result float64) float64 { return either(x == result, 1, 0) },
+	}
+	norm1 = reduction{
+		join:  func(sum, x float64) float64 { return sum + math.Abs(x) },
+		slope: func(x, _ float64) float64 { return sign(x) },
+	}
+	norm2 = reduction{
+		join: func(sum, x float64) float64 { return sum + x*x }, after: math.Sqrt,
+		slope: func(x, norm float64) float64 { return either(norm == 0, 0, x/norm) },
+	}
+	logSum = reduction{join: add[float64], after: math.Log, slope: func(_, log float64) float64 { return math.Exp(-log) }}
+)
+
+// sumBy is the sum, divided by a count.
+func sumBy(count int) reduction {
+	return reduction{
+		join: add[float64], after: func(sum float64) float64 { return sum / float64(count) },
+		slope: func(_, _ float64) float64 { return 1 / float64(count) },
+	}
 }
 
 // reduced is what a reduction is asked for: no axes are all.
@@ -70,7 +97,7 @@ func (g *graph) sum(x Value, axes []int, keep bool) (Value, error) {
 	if x.Type == onnx.Float32 && len(axes) > 0 {
 		return g.apply(op.Sum{Axes: op.DimsOf(axes...), Keep: keep}, x)
 	}
-	return g.reduce(x, axes, keep, reduction{join: func(sum, x float64) float64 { return sum + x }})
+	return g.reduce(x, axes, keep, sumBy(1))
 }
 
 func reduceMean(g *graph, n *onnx.Node) error {
@@ -94,9 +121,7 @@ func (g *graph) mean(x Value, axes []int, keep bool) (Value, error) {
 		}
 		return g.apply(op.Scale{By: 1 / float32(count)}, sum)
 	}
-	return g.reduce(x, axes, keep, reduction{
-		join: func(sum, x float64) float64 { return sum + x }, after: func(sum float64) float64 { return sum / float64(count) },
-	})
+	return g.reduce(x, axes, keep, sumBy(count))
 }
 
 // reduce joins x along axes in float64. Whole numbers have to stay below 2⁵³ there.
@@ -150,7 +175,7 @@ func (g *graph) reduce(x Value, axes []int, keep bool, r reduction) (Value, erro
 		}
 	}
 	x.Type = onnx.Float64
-	v, err := g.compute("reduce", out, [][]int{ties}, run, x)
+	v, err := g.derive("reduce", out, [][]int{ties}, run, r.gradient(whole, steps), x)
 	if err != nil {
 		return v, err
 	}

@@ -96,7 +96,7 @@ func (g *graph) resize(n *onnx.Node, first int) error {
 		}
 	}
 	if whole(t) && r.mode != "nearest" {
-		if x, err = g.each(x, nil, math.RoundToEven, nil); err != nil {
+		if x, err = g.each(x, nil, curve{math.RoundToEven, level}, nil); err != nil {
 			return err
 		}
 	}
@@ -304,7 +304,20 @@ func (g *graph) resample(x Value, a int, taps [][]tap, outside float32) (Value, 
 			}
 		}
 	}
-	return g.compute("resample", out, [][]int{identity(len(x.Shape), a)}, run, x)
+	back := only(func(c *op.Call) {
+		given := c.In[0].Data
+		for to := c.Out.Data; len(to) > 0; to = to[size*inner:] {
+			for _, list := range taps {
+				for _, t := range list {
+					for i, v := range given[:inner] {
+						to[t.from*inner+i] += float32(t.part) * v
+					}
+				}
+				given = given[inner:]
+			}
+		}
+	})
+	return g.derive("resample", out, [][]int{identity(len(x.Shape), a)}, run, back, x)
 }
 
 // reals are operand i of n, numbers that have to be known before a run.

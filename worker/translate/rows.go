@@ -72,6 +72,11 @@ func (g *graph) meet(o op.Op, out op.Shape, ties [][]int, in []Value) place {
 	return at
 }
 
+// apart reports whether each row of v, its first dimension, hangs from that row of the inputs alone.
+func (g *graph) apart(v Value) bool {
+	return v.rows == first && len(v.Shape) > 0 && v.Shape[0] == g.rows
+}
+
 // follow is where the rows of v are in a result of shape out.
 func (g *graph) follow(v Value, out op.Shape, ties []int) place {
 	a, within := g.axis(v.Shape, v.rows)
@@ -116,6 +121,26 @@ func (g *graph) alike(v Value, out op.Shape, p place, ties []int) bool {
 	return true
 }
 
+// withinRows reports whether a kernel that copies from its first operand, at constant places, takes the
+// same places of each row for that row. So masks are indexed by row and position. They are returned.
+func (g *graph) withinRows(run func(c *op.Call), out Value, in []Value) (places []float32, ok bool) {
+	x, size := in[0].stored(), out.stored().Size()
+	if in[0].rows != first || size%g.rows != 0 || slices.ContainsFunc(in[1:], func(v Value) bool { return !v.isConstant() }) {
+		return nil, false
+	}
+	numbered := slices.Clone(in)
+	numbered[0].data = memory(in[0].Shape.Size(), in[0].Held)
+	enumerate(numbered[0].data)
+	places = compute(&kernel{run: run}, out, numbered)
+	from, each, row := bits(places), size/g.rows, uint32(x.Size()/g.rows)
+	for i, place := range from {
+		if there := from[i%each]; there == 0 || there > row || place != there+uint32(i/each)*row {
+			return nil, false
+		}
+	}
+	return places[:each], true
+}
+
 // same compares bits: constants may have a NaN.
 func same(a, b []float32) bool {
 	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0] || slices.Equal(bits(a), bits(b)))
@@ -127,8 +152,10 @@ func bits(x []float32) []uint32 {
 
 // SameRows reports whether p and q, for other numbers of rows, compute the same of each row: whether
 // no constant hangs from how many there are.
-func (p *Program) SameRows(q *Program) bool {
-	return slices.EqualFunc(p.counted, q.counted, func(a, b constant) bool {
+func (p *Program) SameRows(q *Program) bool { return sameRows(p.counted, q.counted) }
+
+func sameRows(p, q []constant) bool {
+	return slices.EqualFunc(p, q, func(a, b constant) bool {
 		if a.apart == 0 || b.apart == 0 {
 			return a.apart == b.apart && same(a.data, b.data)
 		}

@@ -117,7 +117,7 @@ var transforms = []transform{ // as a TreeEnsemble numbers them
 	{"SOFTMAX", func(scores []float64) { shares(scores, func(float64) bool { return false }) }},
 	{"LOGISTIC", func(scores []float64) {
 		for i, x := range scores {
-			scores[i] = logistic(x)
+			scores[i] = sigmoid(x)
 		}
 	}},
 	// A score of 0 stays one.
@@ -144,14 +144,12 @@ func transformOf(n *onnx.Node) (transform, error) {
 func (t transform) second(sum float64, probable bool) []float64 {
 	switch {
 	case t.name == "LOGISTIC":
-		return []float64{logistic(-sum), logistic(sum)}
+		return []float64{sigmoid(-sum), sigmoid(sum)}
 	case probable:
 		return []float64{1 - sum, sum}
 	}
 	return []float64{-sum, sum}
 }
-
-func logistic(x float64) float64 { return 1 / (1 + math.Exp(-x)) }
 
 // probit is the inverse of the normal distribution as ONNX has it, after S. Winitzki, "A handy
 // approximation for the error function and its inverse".

@@ -115,7 +115,7 @@ func (g *graph) take(x Value, a int, places []int) (Value, error) {
 			}
 		}
 	}
-	return g.compute("take", out, [][]int{identity(len(x.Shape), a)}, run, x)
+	return g.copy("take", out, [][]int{identity(len(x.Shape), a)}, run, []int{0}, x)
 }
 
 func split(g *graph, n *onnx.Node) error {
@@ -262,7 +262,16 @@ func (g *graph) lookUp(x, ids Value, a int, to op.Shape) (Value, error) {
 	for i := range ids.Shape {
 		ties[1][i] = a + i
 	}
-	return g.compute("gather", Value{Type: x.Type, Held: x.Held, Shape: to}, ties, run, x, ids)
+	back := only(func(c *op.Call) { // tables are large: only the parts that were taken are touched
+		given := c.In[0].Data
+		for to := c.Out.Data; len(given) > 0; to = to[size*inner:] {
+			for _, k := range numbers[int64](c.In[1].Data) {
+				addScaled(to[op.Position(k, size)*inner:], 1, given[:inner], 1)
+				given = given[inner:]
+			}
+		}
+	}, 1)
+	return g.derive("gather", Value{Type: x.Type, Held: x.Held, Shape: to}, ties, run, back, x, ids)
 }
 
 func total(sizes []int) (sum int) {

@@ -21,6 +21,9 @@ func shapes() family {
 			if err != nil {
 				return err
 			}
+			if v, err := g.in(n, 0); err == nil && g.widen && v.rows == first && len(to) > 0 && to[0] == 1 {
+				to[0] = g.rows
+			}
 			return g.shaped(n, func(s op.Shape) (op.Shape, error) { return reshaped(s, to, integer(n, "allowzero", 0) != 0) })
 		},
 		"Flatten": func(g *graph, n *onnx.Node) error {

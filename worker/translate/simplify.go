@@ -19,10 +19,19 @@ type simplification struct {
 
 // Simplify is m with fewer nodes that compute the same. Exporters take apart what an operator set has
 // no operator for, such as a normalisation, and leave to a node what the filters before it could do.
-func Simplify(m *onnx.Model) *onnx.Model {
+func Simplify(m *onnx.Model) *onnx.Model { return simplify(m, true) }
+
+// Join is Simplify for a model that is to be trained: each weight stays what it is, under its name.
+func Join(m *onnx.Model) *onnx.Model { return simplify(m, false) }
+
+func simplify(m *onnx.Model, fold bool) *onnx.Model {
 	s := &simplification{made: make(map[string]*onnx.Node), constants: make(map[string]onnx.Tensor), uses: uses(m)}
 	for _, t := range m.Tensors {
 		s.constants[t.Name] = t
+	}
+	joins := []func(n *onnx.Node) *onnx.Node{s.gelu, s.layerNorm}
+	if fold {
+		joins = append(joins, s.filter)
 	}
 	small := *m
 	small.Nodes = slices.Clone(m.Nodes)
@@ -31,7 +40,7 @@ func Simplify(m *onnx.Model) *onnx.Model {
 		if t, ok := n.Attribute("value").(onnx.Tensor); ok && n.Op == "Constant" && len(n.Out) == 1 {
 			s.constants[n.Out[0]] = t
 		}
-		for _, join := range []func(n *onnx.Node) *onnx.Node{s.gelu, s.layerNorm, s.filter} {
+		for _, join := range joins {
 			if one := join(n); one != nil {
 				one.Name, one.Out = n.Name, n.Out
 				*n = *one

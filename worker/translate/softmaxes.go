@@ -76,6 +76,9 @@ func (g *graph) logSoftmax(v Value, a int) (Value, error) {
 	if err != nil {
 		return v, err
 	}
+	if g.training && h == Float {
+		return g.apply(op.SoftmaxAlong{Axis: a, Log: true}, v)
+	}
 	s := v.Shape
 	run := func(c *op.Call) {
 		lines(s, a, func(_, begin, step int) {

@@ -41,8 +41,9 @@ func cumSum(g *graph, n *onnx.Node) error {
 	if x, err = g.as(x, h); err != nil {
 		return err
 	}
-	f := run(x.Shape, a, integer(n, "reverse", 0) != 0, integer(n, "exclusive", 0) != 0)
-	v, err := g.compute("cumulate", Value{Type: t, Held: h, Shape: x.Shape}, [][]int{identity(len(x.Shape), a)}, f, x)
+	reverse, exclusive := integer(n, "reverse", 0) != 0, integer(n, "exclusive", 0) != 0
+	f, back := run(x.Shape, a, reverse, exclusive), only(cumulated[float32](x.stored(), a, !reverse, exclusive))
+	v, err := g.derive("cumulate", Value{Type: t, Held: h, Shape: x.Shape}, [][]int{identity(len(x.Shape), a)}, f, back, x)
 	if err == nil && floating(t) {
 		v.Type = onnx.Float64
 		v, err = g.cast(v, t)
@@ -81,19 +82,19 @@ func logSumExp(g *graph, n *onnx.Node) error {
 	if x, err = g.cast(x, onnx.Float64); err != nil {
 		return err
 	}
-	top, err := g.reduce(x, axes, true, reduction{join: func(sum, x float64) float64 { return max(sum, x) }, from: math.Inf(-1)})
+	top, err := g.reduce(x, axes, true, greatest)
 	if err != nil {
 		return err
 	}
-	if top, err = g.each(top, nil, finite, nil); err != nil {
+	if top, err = g.each(top, nil, curve{finite, level}, nil); err != nil { // the result doesn't change with it
 		return err
 	}
 	v, err := combinations["-"](g, x, top)
 	if err == nil {
-		v, err = g.each(v, nil, math.Exp, nil)
+		v, err = g.each(v, nil, curve{math.Exp, math.Exp}, nil)
 	}
 	if err == nil {
-		v, err = g.reduce(v, axes, true, reduction{join: func(sum, x float64) float64 { return sum + x }, after: math.Log})
+		v, err = g.reduce(v, axes, true, logSum)
 	}
 	if err == nil {
 		v, err = combinations["+"](g, v, top)
@@ -155,7 +156,7 @@ func einsum(g *graph, n *onnx.Node) error {
 			}
 		})
 	}
-	v, err := g.compute("einsum", Value{Type: onnx.Float64, Held: Double, Shape: e.out}, e.ties, run, in...)
+	v, err := g.derive("einsum", Value{Type: onnx.Float64, Held: Double, Shape: e.out}, e.ties, run, e.gradient, in...)
 	if err == nil {
 		v, err = g.cast(v, t)
 	}
@@ -172,6 +173,28 @@ type summation struct {
 	steps [][]int
 	out   op.Shape
 	ties  [][]int
+}
+
+// gradient is the same sum, where the result and operand i have changed places.
+func (e *summation) gradient(i int) *derivative {
+	result, last := len(e.steps)-1, len(e.sizes)-1
+	var others []op.Ref
+	for k := range result {
+		if k != i {
+			others = append(others, op.Ref(k))
+		}
+	}
+	return &derivative{others, func(c *op.Call) {
+		rows(e.sizes, e.steps, func(at []int) {
+			for k := range e.sizes[last] {
+				product := float64(c.In[0].Data[2*(at[result]+k*e.steps[result][last])])
+				for j, other := range others {
+					product *= Double.at(c.In[1+j].Data, at[other]+k*e.steps[other][last])
+				}
+				c.Out.Data[2*(at[i]+k*e.steps[i][last])] += float32(product)
+			}
+		})
+	}}
 }
 
 func parseEinsum(equation string, shapes []op.Shape) (*summation, error) {

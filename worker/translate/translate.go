@@ -4,6 +4,9 @@
 // Shapes are known while a graph is translated, so that whatever hangs from them and from constants
 // only is computed here. The rest becomes a program. Each number is computed in the type that the
 // graph gives it, and the program knows whether the rows of a batch stay apart.
+//
+// Serving and training share the table. For training, some tensors are parameters instead of
+// constants, and the operators have gradients.
 package translate
 
 import (
@@ -48,11 +51,7 @@ const longest = 1 << 24
 // Translate makes a program of a model. Constants are the model's, and may serve several programs.
 // With rows over 1, the first dimension of every input is that many rows of a batch.
 func Translate(m *onnx.Model, constants *Constants, inputs []Input, rows int) (*Program, error) {
-	g := &graph{
-		operators: operators, model: m, to: &program.Builder{}, constants: constants, values: make(map[string]Value), uses: uses(m), done: make(map[*onnx.Node]bool),
-		readers: make(map[string]*onnx.Node),
-		rows:    rows, most: max(rows, 1) * Numbers, entered: make(map[*float32]program.Value),
-	}
+	g := newGraph(m, constants, rows)
 	p := &Program{}
 	for _, in := range inputs {
 		v, err := g.input(in)
@@ -73,12 +72,20 @@ func Translate(m *onnx.Model, constants *Constants, inputs []Input, rows int) (*
 		v = g.enter(v)
 		g.to.Want(v.of)
 		p.Out = append(p.Out, v)
-		p.Apart = p.Apart && v.rows == first && len(v.Shape) > 0 && v.Shape[0] == rows
+		p.Apart = p.Apart && g.apart(v)
 	}
 	p.counted = g.counted
 	var err error
 	p.Program, err = g.to.Compile()
 	return p, err
+}
+
+func newGraph(m *onnx.Model, constants *Constants, rows int) *graph {
+	return &graph{
+		operators: operators, model: m, to: &program.Builder{}, constants: constants, values: make(map[string]Value), uses: uses(m), done: make(map[*onnx.Node]bool),
+		readers: make(map[string]*onnx.Node),
+		rows:    rows, most: max(rows, 1) * Numbers, entered: make(map[*float32]program.Value),
+	}
 }
 
 // nodes enters all of the model's.
@@ -114,6 +121,10 @@ type graph struct {
 	most      int
 	entered   map[*float32]program.Value // constants that are in the program
 	counted   []constant
+
+	training bool       // operators need their gradients
+	widen    bool       // as Training says
+	at       *onnx.Node // the one that is being entered
 }
 
 func (g *graph) input(in Input) (Value, error) {
@@ -152,6 +163,7 @@ func (g *graph) node(n *onnx.Node) (err error) {
 			err = fmt.Errorf("%v", why)
 		}
 	}()
+	g.at = n
 	return translate(g, n)
 }
 

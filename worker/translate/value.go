@@ -19,6 +19,9 @@ type Value struct {
 	rows place
 	data []float32 // of a constant, nil for what is computed in a run
 	kept bool      // a constant of the model, which other programs have too
+
+	parameter bool // it is trained
+	learns    bool // it changes with a parameter
 }
 
 // Program is where the tensor is in the program that it belongs to.
@@ -142,7 +145,10 @@ func (e *UnknownError) Error() string {
 // known is operand i of n, whose numbers are needed now.
 func (g *graph) known(n *onnx.Node, i int) (Value, error) {
 	v, err := g.in(n, i)
-	if err == nil && !v.isConstant() {
+	switch {
+	case err == nil && v.learns:
+		err = fmt.Errorf("input %d (%s) has to be known in advance, and hangs from a weight that is trained: keep that as it is", i, n.In[i])
+	case err == nil && !v.isConstant():
 		err = &UnknownError{i, n.In[i]}
 	}
 	return v, err

@@ -225,7 +225,7 @@ func (d *duels) probabilities(sums []float64) []float64 {
 	at := 0
 	for i := range k {
 		for j := i + 1; j < k; j++ {
-			p := logistic(-(sums[at]*float64(d.a[at]) + float64(d.b[at])))
+			p := sigmoid(-(sums[at]*float64(d.a[at]) + float64(d.b[at])))
 			r[i][j] = min(max(p, 1e-7), 1-1e-7)
 			r[j][i] = 1 - r[i][j]
 			at++

@@ -1,0 +1,131 @@
+package export
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/gorun-ml/gorun/serving/onnx"
+	"github.com/gorun-ml/gorun/worker/nn"
+)
+
+// Whole writes a graph that came from an ONNX file as it is. Its inputs are the file's, for which the
+// first operand stands, and then the other operands.
+func (w *writer) Whole(piece any, operands []nn.Value) (any, error) {
+	m, ok := piece.(*onnx.Model)
+	if !ok {
+		return nil, fmt.Errorf("a layer of type %T has no form in ONNX that gorun writes", piece)
+	}
+	if w.foreign != nil && !slices.Equal(w.sets, m.Sets) {
+		return nil, errors.New("the network has ONNX files of different operator sets, which can't be one file: export them for the same")
+	}
+	own := m.Inputs[:len(m.Inputs)-len(operands)+1]
+	outer := make(map[string]string)
+	for i, v := range m.Inputs[len(own):] {
+		outer[v.Name] = operands[1+i].Of.(string)
+	}
+	switch x := operands[0].Of.(string); {
+	case len(own) == 1 && own[0].Type == onnx.Float32:
+		outer[own[0].Name] = x
+	case x != Input:
+		return nil, errors.New("an ONNX file that takes several inputs or whole numbers can be exported only as the first layer")
+	default: // clients go on sending what the file takes
+		w.inputs = own
+		for _, v := range own {
+			outer[v.Name] = v.Name
+		}
+	}
+	if rows := own[0].Shape[0]; rows.Name == "" {
+		w.rows = &rows
+	}
+	prefix := fmt.Sprintf("file_%d/", len(w.nodes))
+	m = m.Renamed(func(name string) string {
+		if name, ok := outer[name]; ok {
+			return name
+		}
+		return prefix + name
+	})
+	if w.foreign == nil {
+		w.foreign = make(map[string]bool)
+	}
+	for _, n := range m.Nodes {
+		n.Name = prefix + n.Name
+		w.nodes, w.foreign[n.Name] = append(w.nodes, n), true
+	}
+	for _, t := range m.Tensors {
+		if t.Data == nil { // which would be a weight that waits for its numbers
+			t.Data = []byte{}
+		}
+		w.tensors = append(w.tensors, t)
+	}
+	w.sets = m.Sets
+	return w.add("Cast", []string{m.Outputs[0].Name}, "", onnx.Attribute{Name: "to", Value: int64(onnx.Float32)}), nil
+}
+
+// adopt gives m the inputs, the rows and the operator sets of the ONNX files in it.
+func (w *writer) adopt(m *onnx.Model) error {
+	if w.foreign == nil {
+		return nil
+	}
+	if w.inputs != nil {
+		takes := func(v onnx.Value) bool { return v.Name == Input }
+		if !slices.ContainsFunc(w.inputs, takes) && slices.ContainsFunc(m.Nodes, func(n onnx.Node) bool { return slices.Contains(n.In, Input) }) {
+			return errors.New("an ONNX file that takes several inputs or whole numbers can be exported only where no other layer reads the input")
+		}
+		m.Inputs = w.inputs
+	}
+	if w.rows != nil {
+		m.Inputs[0].Shape[0], m.Outputs[0].Shape[0] = *w.rows, *w.rows
+	}
+	m.Sets = w.sets
+	for i := range m.Nodes {
+		if n := &m.Nodes[i]; !w.foreign[n.Name] {
+			if err := restate(m, n); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// since is the operator set from which on a node means what is written here. For others it is 13.
+var since = map[string]int{
+	"Add": 7, "Sub": 7, "Mul": 7, "Div": 7, "Pow": 7, "Gemm": 7, "MatMul": 7, "Conv": 7, "Relu": 7, "Tanh": 7, "Sigmoid": 7, "Sqrt": 7,
+	"Exp": 7, "Log": 7, "Abs": 7, "Neg": 7, "Softplus": 7, "Identity": 7, "Cast": 7, "Reshape": 7, "Flatten": 7, "Transpose": 7, "Concat": 7,
+	"Gather": 7, "GlobalAveragePool": 7, "MaxPool": 7, "AveragePool": 7, "BatchNormalization": 7, "ReduceSum": 7, "ReduceMean": 7,
+	"Erf": 9, "Slice": 10, "LayerNormalization": 17,
+}
+
+// restate has a node of gorun's own layers mean the same in m's operator set.
+func restate(m *onnx.Model, n *onnx.Node) error {
+	set := m.Set("")
+	first, ok := since[n.Op]
+	switch {
+	case n.Op == "Softmax" && n.Attribute("axis") == int64(-1):
+		first = 11
+	case !ok:
+		first = 13
+	}
+	switch axes, _ := n.Attribute("axes").([]int64); {
+	case set < first:
+		return fmt.Errorf("a layer needs %s of operator set %d, and the ONNX file beside it has set %d: convert the file to a newer one", n.Op, first, set)
+	case n.Op == "ReduceSum" && set < 13:
+		list := m.Tensor(n.In[1])
+		axes = make([]int64, list.Shape[0])
+		if _, err := binary.Decode(list.Data, binary.LittleEndian, axes); err != nil {
+			return err
+		}
+		m.Tensors = slices.DeleteFunc(m.Tensors, func(t onnx.Tensor) bool { return t.Name == n.In[1] })
+		n.In, n.Attributes = n.In[:1], append(n.Attributes, onnx.Attribute{Name: "axes", Value: axes})
+	case n.Op == "ReduceMean" && set >= 18 && axes != nil:
+		data, err := binary.Append(nil, binary.LittleEndian, axes)
+		if err != nil {
+			return err
+		}
+		m.Tensors = append(m.Tensors, onnx.Tensor{Name: n.Name + "_axes", Type: onnx.Int64, Shape: []int{len(axes)}, Data: data})
+		n.In = append(n.In[:1:1], n.Name+"_axes")
+		n.Attributes = slices.DeleteFunc(n.Attributes, func(a onnx.Attribute) bool { return a.Name == "axes" })
+	}
+	return nil
+}

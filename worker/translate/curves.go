@@ -1,0 +1,59 @@
+package translate
+
+import "math"
+
+// curve is a function of one number, and its derivative if that is known.
+type curve struct{ of, slope func(x float64) float64 }
+
+// level is the slope of a function that is constant between its steps.
+func level(float64) float64 { return 0 }
+
+// Curves that several operators use.
+var (
+	rectified = curve{func(x float64) float64 { return max(x, 0) }, func(x float64) float64 { return either(x > 0, 1, 0) }}
+	tanh      = curve{math.Tanh, func(x float64) float64 { y := math.Tanh(x); return 1 - y*y }}
+	logistic  = curve{sigmoid, func(x float64) float64 { y := sigmoid(x); return y * (1 - y) }}
+	root      = curve{math.Sqrt, func(x float64) float64 { return 1 / (2 * math.Sqrt(x)) }}
+	softplus  = curve{func(x float64) float64 { return max(x, 0) + math.Log1p(math.Exp(-math.Abs(x))) }, sigmoid}
+	softsign  = curve{
+		func(x float64) float64 { return x / (1 + math.Abs(x)) },
+		func(x float64) float64 { return 1 / ((1 + math.Abs(x)) * (1 + math.Abs(x))) },
+	}
+)
+
+func sigmoid(x float64) float64 { return 1 / (1 + math.Exp(-x)) }
+
+// times is by·x.
+func times(by float64) curve {
+	return curve{func(x float64) float64 { return x * by }, func(float64) float64 { return by }}
+}
+
+// below0 is x above 0, and alpha times f of it below.
+func below0(alpha float64, f curve) curve {
+	of, slope := f.of, f.slope
+	return curve{
+		func(x float64) float64 {
+			if x < 0 {
+				return alpha * of(x)
+			}
+			return x
+		},
+		func(x float64) float64 {
+			if x <= 0 {
+				return alpha * slope(x)
+			}
+			return 1
+		},
+	}
+}
+
+func leaky(alpha float64) curve { return below0(alpha, times(1)) }
+
+func elu(alpha float64) curve { return below0(alpha, curve{math.Expm1, math.Exp}) }
+
+func hardSigmoid(alpha, beta float64) curve {
+	return curve{
+		func(x float64) float64 { return max(0, min(1, alpha*x+beta)) },
+		func(x float64) float64 { return either(alpha*x+beta > 0 && alpha*x+beta < 1, alpha, 0) },
+	}
+}

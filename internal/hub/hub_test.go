@@ -297,7 +297,7 @@ func TestProgressAndAStuckHolder(t *testing.T) {
 		p := &progress{w: &out, model: "me/tiny"}
 		p.begin(100e6)
 		for range 5 {
-			time.Sleep(time.Second)
+			<-time.After(time.Second)
 			p.add(20e6)
 		}
 		p.end()

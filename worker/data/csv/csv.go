@@ -202,6 +202,22 @@ func (t *Table) Classes(column string, names ...string) (*data.Classes, error) {
 	return c, nil
 }
 
+// Texts are the fields of a column as they are written, for a tokenizer.
+func (t *Table) Texts(column string) ([]string, error) {
+	at, err := t.find([]string{column})
+	if err != nil {
+		return nil, err
+	}
+	var texts []string
+	if err := t.rows(func(_ *text.Rows, fields []string) error {
+		texts = append(texts, strings.Clone(fields[at[0]]))
+		return nil
+	}); err != nil {
+		return nil, err
+	}
+	return texts, nil
+}
+
 // find is the columns' places.
 func (t *Table) find(columns []string) (at []int, err error) {
 	for _, name := range columns {

@@ -168,3 +168,20 @@ func FuzzTable(f *testing.F) {
 		}
 	})
 }
+
+func TestTextsStayAsTheyAreWritten(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "texts.csv")
+	if err := os.WriteFile(path, []byte("label,sentence\n1,\"Good, \"\"very\"\"\nindeed\"\n0,n/a\n1,\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	table, err := Open(path, Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := table.Texts("sentence"); !slices.Equal(got, []string{"Good, \"very\"\nindeed", "n/a", ""}) {
+		t.Errorf("%q, %v", got, err)
+	}
+	if _, err := table.Texts("text"); err == nil || !strings.Contains(err.Error(), `no column "text"`) {
+		t.Errorf("a column that isn't there: %v", err)
+	}
+}

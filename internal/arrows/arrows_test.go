@@ -117,10 +117,11 @@ var layout = rules{
 	// gorun is its own benchmark, so that whoever has it can measure: it starts itself anew
 	// for the ranks, which alone use the worker.
 	"launcher/gorun":             {"internal/location", "launcher/sweep", "internal/plot", "internal/logs", "internal/ports", "internal/startup", "internal/text", "internal/text/bom", "launcher", "internal/checksum", "internal/interrupt", "internal/platform", "internal/control", "launcher/cluster", "launcher/hosts", "launcher/journal", "launcher/machine", "launcher/queue", "launcher/reach", "launcher/steer", "launcher/view", "launcher/words", "topology", "worker", "worker/checkpoint", "benchmarks/allreduce/bench", "serving/baseline", "serving/bundle", "serving/engine", "serving/export", "serving/image", "serving/loader", "serving/predict", "serving/quantize", "serving/registry", "serving/repository", "serving/server", "serving/signature", "serving/trace", "launcher/trace"},
-	"examples":                   {"worker", "worker/graph", "worker/model", "worker/nn", "worker/op", "kernels", "worker/optimizer", "worker/data", "worker/checkpoint", "internal/ports", "serving/bundle", "serving/export", "serving/texts"},
+	"examples":                   {"worker", "worker/graph", "worker/model", "worker/nn", "worker/op", "kernels", "worker/optimizer", "worker/data", "worker/checkpoint", "internal/ports", "serving/bundle", "serving/export", "serving/texts", "worker/pretrained", "serving/generate"},
 	"benchmarks/allreduce/bench": {"worker", "collective", "collective/transport", "kernels", "topology"},
 	"benchmarks/onnx":            {"kernels", "serving", "serving/engine", "serving/export", "serving/onnx", "serving/v2", "worker/model", "worker/nn"},
 	"benchmarks/generate":        {"serving/generate", "worker/pretrained"},
+	"benchmarks/finetune":        {"internal/plot", "worker", "worker/checkpoint", "worker/data", "worker/model", "worker/nn", "worker/optimizer", "worker/pretrained"},
 	"benchmarks/sweep":           {"worker", "worker/data", "worker/data/idx", "worker/model", "worker/nn", "worker/optimizer"},
 	"benchmarks/serve":           {"kernels", "serving/bundle", "serving/export", "worker/checkpoint", "worker/model", "worker/nn"},
 	"benchmarks":                 {"internal/plot", "benchmarks/allreduce/bench", "worker", "worker/graph", "worker/model", "worker/nn", "worker/optimizer", "collective", "collective/transport", "kernels", "topology"},

@@ -24,13 +24,19 @@ const (
 
 // Load is a text as one token a character. Without a path it is the Opticks.
 func Load(path string) (*data.Array, *tokens.Vocabulary, error) {
-	if path == "" {
-		var err error
-		if path, err = opticks(); err != nil {
-			return nil, nil, err
-		}
+	path, err := Path(path)
+	if err != nil {
+		return nil, nil, err
 	}
 	return tokens.Text(path)
+}
+
+// Path is the given path or, without one, that of the Opticks.
+func Path(given string) (string, error) {
+	if given != "" {
+		return given, nil
+	}
+	return opticks()
 }
 
 // opticks is where the book lies: in the user's cache, where it is put on the first call. Ranks

@@ -1,0 +1,83 @@
+package main
+
+import (
+	"errors"
+	"io"
+	"math"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+)
+
+// TestMain makes this program a rank of the job that a test measures.
+func TestMain(m *testing.M) {
+	if len(os.Args) == 3 && os.Args[1] == "rank" {
+		main()
+	}
+	os.Exit(m.Run())
+}
+
+// TestTinyClassifier also runs the peer, if GORUN_TEST_PYTHON names a Python with transformers.
+func TestTinyClassifier(t *testing.T) {
+	dir := t.TempDir()
+	b := bench{
+		gorun: filepath.Join(dir, "gorun"), python: os.Getenv("GORUN_TEST_PYTHON"), model: filepath.Join(dir, "tiny"), data: filepath.Join(dir, "data.csv"),
+		length: 8, batch: 2, steps: 4, test: 5, rounds: 2,
+	}.withDefaults()
+	build := exec.Command("go", "build", "-ldflags", "-s -w", "-o", b.gorun, "../../launcher/gorun")
+	build.Env, build.Stderr = append(os.Environ(), "CGO_ENABLED=0"), t.Output()
+	if err := errors.Join(
+		build.Run(),
+		os.CopyFS(b.model, os.DirFS("../../internal/family/testdata/distilbert")),
+		os.CopyFS(b.model, os.DirFS("../../examples/sentiment/testdata")),
+		os.WriteFile(b.data, []byte("sentence,label\n"+strings.Repeat("a good film,yes\nbad,no\n", 10)), 0o600),
+	); err != nil {
+		t.Fatal(err)
+	}
+	results, err := b.run(t.Context(), io.Discard, io.Discard)
+	if err != nil || len(results) < 2 {
+		t.Fatalf("%d results, %v", len(results), err)
+	}
+	for _, r := range results {
+		if len(r.Losses) != b.steps || r.Accuracy == nil || *r.Accuracy != *results[0].Accuracy {
+			t.Fatalf("%+v, want %d losses and the accuracy of the first run", r, b.steps)
+		}
+		for i, loss := range r.Losses {
+			if want := results[0].Losses[i]; loss <= 0 || math.Abs(loss-want) > 2e-4 {
+				t.Errorf("%s, step %d: loss %v, and %v in the first run", r.Trainer, i+1, loss, want)
+			}
+		}
+	}
+	var svg strings.Builder
+	if err := draw(&svg, results); err != nil || !strings.Contains(svg.String(), "tiny, all weights") {
+		t.Errorf("the plot: %v", err)
+	}
+}
+
+func TestCostOfAKill(t *testing.T) {
+	seen := &trial{killed: 9.5}
+	for _, r := range [][4]float64{ // generation, size, began, ended
+		{1, 2, 0, 4}, {1, 2, 4, 7}, {1, 2, 7, 8}, {1, 2, 8, 9},
+		{2, 1, 9.75, 12}, {3, 2, 12.5, 13.5},
+	} {
+		one := record{Generation: uint64(r[0]), Size: int(r[1]), Began: r[2], Ended: r[3]}
+		seen.records = append(seen.records, one, record{Rank: 1})
+	}
+	r := result{Ranks: 2}.measured(seen)
+	if k := r.Kill; r.Step != 1 || k.Resumed != 0.25 || *k.Whole != 3 || k.Lost != 2.5 {
+		t.Errorf("step %v, %+v, whole after %v; want 1, resumed 0.25, lost 2.5, whole 3", r.Step, *k, *k.Whole)
+	}
+}
+
+func TestMemoryIsRead(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("memory is measured on Linux only")
+	}
+	seen := &trial{records: []record{{PID: os.Getpid(), Step: warm - 1}}}
+	if seen.watch(0); seen.rss < 1e6 || seen.pss < 1e5 {
+		t.Errorf("RSS %d, PSS %d", seen.rss, seen.pss)
+	}
+}

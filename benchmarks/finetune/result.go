@@ -1,0 +1,105 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"math"
+	"slices"
+
+	"github.com/gorun-ml/gorun/internal/plot"
+)
+
+// result is one line of the output.
+type result struct {
+	Trainer  string    `json:"trainer"` // gorun or torch
+	Model    string    `json:"model"`
+	LoRA     int       `json:"lora"` // 0 for all weights
+	Length   int       `json:"length"`
+	Batch    int       `json:"batch"` // a rank
+	Ranks    int       `json:"ranks"`
+	Dropout  bool      `json:"dropout"`
+	Step     float64   `json:"step_s"` // the median, after warming up and before a kill
+	RSS      int64     `json:"rss_mb"` // of all ranks together
+	PSS      int64     `json:"pss_mb"`
+	Accuracy *float64  `json:"accuracy,omitempty"`
+	Kill     *kill     `json:"kill,omitempty"`
+	Seconds  []float64 `json:"steps_s"` // from the end of one step to the end of the next
+	Losses   []float64 `json:"losses"`
+}
+
+// kill is what a killed rank has cost.
+type kill struct {
+	// Resumed is from the kill until the survivor begins a step again.
+	Resumed float64 `json:"resumed_s"`
+	// Whole is from the kill until a step begins on as many ranks as before, if one does.
+	Whole *float64 `json:"whole_s"`
+	// Lost is how much later the job ended than the median step predicts.
+	Lost float64 `json:"lost_s"`
+}
+
+func rounded(x float64) float64 { return math.Round(x*1e4) / 1e4 }
+
+// measured adds what a trial shows.
+func (r result) measured(t *trial) result {
+	r.RSS, r.PSS = t.rss/1e6, t.pss/1e6
+	var steps []record // of rank 0, which survives
+	for _, one := range t.records {
+		if one.Accuracy != nil {
+			r.Accuracy = one.Accuracy
+		} else if one.Rank == 0 {
+			steps = append(steps, one)
+		}
+	}
+	undisturbed, before := 0, steps[0].Began
+	for _, s := range steps {
+		r.Seconds, r.Losses = append(r.Seconds, rounded(s.Ended-before)), append(r.Losses, rounded(s.Loss))
+		if before = s.Ended; s.Generation == steps[0].Generation {
+			undisturbed++
+		}
+	}
+	sorted := slices.Sorted(slices.Values(r.Seconds[min(warm, undisturbed-1):undisturbed]))
+	r.Step = rounded((sorted[len(sorted)/2] + sorted[(len(sorted)-1)/2]) / 2)
+	if after := steps[undisturbed:]; t.killed != 0 && len(after) > 0 {
+		took := after[len(after)-1].Ended - steps[undisturbed-1].Ended
+		r.Kill = &kill{Resumed: rounded(after[0].Began - t.killed), Lost: rounded(took - float64(len(after))*r.Step)}
+		if i := slices.IndexFunc(after, func(s record) bool { return s.Size == r.Ranks }); i >= 0 {
+			r.Kill.Whole = new(rounded(after[i].Began - t.killed))
+		}
+	}
+	return r
+}
+
+// draw has a row for each way to train, with the steps' times and their losses.
+func draw(out io.Writer, results []result) error {
+	var charts []plot.Chart
+	rows := map[int]int{}
+	for _, r := range results {
+		if _, ok := rows[r.LoRA]; !ok {
+			rows[r.LoRA] = len(charts)
+			title := fmt.Sprintf("%s, all weights", r.Model)
+			if r.LoRA > 0 {
+				title = fmt.Sprintf("%s, LoRA %d", r.Model, r.LoRA)
+			}
+			note, x := fmt.Sprintf("%d × %d tokens and one thread a rank", r.Batch, r.Length), plot.Axis{Name: "step", Unit: plot.Count}
+			charts = append(charts,
+				plot.Chart{Title: title, Note: note, X: x, Y: plot.Axis{Name: "seconds", To: r.Step}},
+				plot.Chart{Title: title, Note: note, X: x, Y: plot.Axis{Name: "loss"}})
+		}
+		name, row := r.Trainer, charts[rows[r.LoRA]:]
+		if r.Ranks > 1 {
+			name = fmt.Sprintf("%d ranks, a kill", r.Ranks)
+		} else {
+			row[1].Lines = append(row[1].Lines, line(name, r.Losses))
+		}
+		row[0].Lines = append(row[0].Lines, line(name, r.Seconds))
+	}
+	return plot.DrawGrid(out, 2, charts...)
+}
+
+func line(name string, values []float64) plot.Line {
+	l := plot.Line{Name: name, Ours: name == "gorun"}
+	for i, y := range values {
+		l.Points = append(l.Points, plot.Point{X: float64(i + 1), Y: y})
+	}
+	return l
+}

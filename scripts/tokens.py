@@ -4,7 +4,7 @@
 tiny   trains small tokenizers of every structure into its testdata, with digests of their answers to fuzzed texts
 real   writes such digests for tokenizers on the hub
 show   prints the answers of a tokenizer to block N of the texts, where a test finds a difference
-speed  is the other side of BenchmarkReal
+speed  is the other side of BenchmarkParagraphs
 
 Run it in the repository's root. Needs go, and pip install tokenizers huggingface_hub."""
 
@@ -235,17 +235,20 @@ def speed() -> None:
             t, start = load(name), time.process_time()
             t.encode_batch_fast(paragraphs, add_special_tokens=False)
             times.append(time.process_time() - start)
-        print(f"{name} {len(text.encode()) / 1e6 / min(times):.1f} MB/s")
+        print(f"{name} {len(''.join(paragraphs).encode()) / 1e6 / min(times):.1f} MB/s")
 
 
-match sys.argv[1:]:
-    case ["tiny"]:
-        tiny()
-    case ["real"]:
-        (DATA / "real.txt").write_text("".join(f"{name} {digests(load(name))}\n" for name in REAL))
-    case ["show", file_name, block_number]:
-        print("\n".join(answers(load(file_name), int(block_number))))
-    case ["speed"]:
-        speed()
-    case _:
-        sys.exit(__doc__)
+def real() -> None:
+    """Writes the digests of the hub's tokenizers."""
+    (DATA / "real.txt").write_text("".join(f"{name} {digests(load(name))}\n" for name in REAL))
+
+
+def show(name: str, block: str) -> None:
+    """Prints what a digest is made of."""
+    print("\n".join(answers(load(name), int(block))))
+
+
+COMMANDS: dict[str, Any] = {"tiny": tiny, "real": real, "show": show, "speed": speed}
+if len(sys.argv) < 2 or sys.argv[1] not in COMMANDS:
+    sys.exit(__doc__)
+COMMANDS[sys.argv[1]](*sys.argv[2:])

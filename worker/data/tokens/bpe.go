@@ -11,6 +11,7 @@ import (
 type bpe struct {
 	ids            map[string]int32
 	merges         map[uint64]merge // by pair
+	ranks          int
 	prefix, suffix string           // of characters but the first, and of the last
 	unknown        int32            // or none: unknown characters are then dropped
 	fuse           bool             // unknown characters in a row are one token
@@ -31,7 +32,8 @@ func newBPE(f *modelFile, ids map[string]int32) (*bpe, error) {
 		return nil, unknown("setting of BPE", "dropout")
 	}
 	m := &bpe{
-		ids: ids, merges: make(map[uint64]merge, len(f.Merges)), prefix: or(f.Prefix, ""), suffix: f.Suffix,
+		ids: ids, merges: make(map[uint64]merge, len(f.Merges)), ranks: len(f.Merges),
+		prefix: or(f.Prefix, ""), suffix: f.Suffix,
 		unknown: none, fuse: f.FuseUnknown, whole: f.IgnoreMerges, fallback: newByteTokens(f, ids),
 	}
 	if f.Unknown != nil {
@@ -64,7 +66,7 @@ type symbol struct {
 	with               merge // the next one; of rank none if there is no such merge
 }
 
-// encode takes n log n steps for n characters: the merges that are possible wait in a heap.
+// encode takes n log n steps for n characters.
 func (m *bpe) encode(to []int, word string, w *workspace) []int {
 	if m.whole {
 		if id, ok := m.ids[word]; ok {
@@ -77,23 +79,27 @@ func (m *bpe) encode(to []int, word string, w *workspace) []int {
 	if n < 2 {
 		return to
 	}
-	symbols, waiting := sized(&w.symbols, int(n)), sized(&w.waiting, int(n))[:0]
+	symbols, waiting := sized(&w.symbols, int(n)), queue{heap: w.waiting[:0]}
+	if int(n) > m.ranks/8 {
+		waiting.later = make([][]int32, m.ranks)
+	}
 	offer := func(at int32) {
 		s := &symbols[at]
 		s.with.rank = none
 		if s.next < n {
 			if with, ok := m.merges[pair(s.id, symbols[s.next].id)]; ok {
-				s.with, waiting = with, waiting.push(pair(with.rank, at))
+				s.with = with
+				waiting.push(with.rank, at)
 			}
 		}
 	}
-	for i := n - 1; i >= 0; i-- {
+	for i := range n {
 		symbols[i] = symbol{id: int32(to[start+int(i)]), previous: i - 1, next: i + 1}
+	}
+	for i := range n {
 		offer(i)
 	}
-	for len(waiting) > 0 {
-		rank, at := int32(waiting[0]>>32), int32(waiting[0])
-		waiting = waiting.pop()
+	for rank, at := waiting.pop(); rank != none; rank, at = waiting.pop() {
 		s := &symbols[at]
 		if s.id == none || s.with.rank != rank {
 			continue
@@ -144,32 +150,4 @@ func (m *bpe) characters(to []int, word string) []int {
 		to = append(to, int(m.unknown))
 	}
 	return to
-}
-
-// heap has its least number first. container/heap would allocate for each.
-type heap []uint64
-
-func (h heap) push(x uint64) heap {
-	h = append(h, x)
-	i := len(h) - 1
-	for ; i > 0 && h[(i-1)/2] > x; i = (i - 1) / 2 {
-		h[i] = h[(i-1)/2]
-	}
-	h[i] = x
-	return h
-}
-
-func (h heap) pop() heap {
-	n, i := len(h)-1, 0
-	for child := 1; child < n; i, child = child, 2*child+1 {
-		if h[child+1] < h[child] {
-			child++
-		}
-		if h[n] <= h[child] {
-			break
-		}
-		h[i] = h[child]
-	}
-	h[i] = h[n]
-	return h[:n]
 }

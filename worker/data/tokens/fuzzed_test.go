@@ -141,6 +141,9 @@ func digest(answers []byte) string { return fmt.Sprintf("%.4x", sha256.Sum256(an
 func compare(t *testing.T, k *Tokenizer, digests []string) {
 	f := newFuzzer(t)
 	for b := range fuzzedTexts / block {
+		if raceEnabled && b > 2 {
+			break
+		}
 		var answers []byte
 		for i := b * block; i < (b+1)*block; i++ {
 			f.seed(i)
@@ -170,6 +173,9 @@ func TestFuzzedTextsAsHuggingFace(t *testing.T) {
 
 // Each character of the first two planes, and some of the others, is normalized and cut alike.
 func TestEachCharacterAsHuggingFace(t *testing.T) {
+	if raceEnabled {
+		t.Skip("one goroutine, and slow with the detector")
+	}
 	for name, digests := range golden(t, "characters.txt") {
 		k := tiny(t, name)
 		for _, d := range digests {

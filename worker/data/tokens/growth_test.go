@@ -1,14 +1,14 @@
 package tokens
 
 import (
-	"flag"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 )
 
-var long = flag.Int("long", 1<<18, "`bytes` of the texts of TestLongTexts")
+// long is the length of the texts of TestLongTexts.
+const long = 1 << 18
 
 func processorTime(t testing.TB) time.Duration {
 	var u syscall.Rusage
@@ -21,12 +21,15 @@ func processorTime(t testing.TB) time.Duration {
 // One long text costs about as much as its bytes in 256 short ones. Time that grew with the square of
 // the length would be 256 times as much.
 func TestLongTexts(t *testing.T) {
+	if raceEnabled {
+		t.Skip("the detector distorts times")
+	}
 	for _, name := range []string{"gpt2", "qwen", "llama2", "t5", "uncased"} {
 		k := tiny(t, name)
 		var slowest time.Duration
 		for _, unit := range []string{"thelight", " ", "1", "\u0301\u0323", "🇩", "<tool", " <mask>"} {
 			cost := func(parts int) time.Duration {
-				text, start := strings.Repeat(unit, *long/parts/len(unit)), processorTime(t)
+				text, start := strings.Repeat(unit, long/parts/len(unit)), processorTime(t)
 				for range parts {
 					k.Decode(k.Encode(text)...)
 				}
@@ -34,7 +37,7 @@ func TestLongTexts(t *testing.T) {
 			}
 			short, whole := cost(256), cost(1)
 			if slowest = max(slowest, whole); whole > 30*short+100*time.Millisecond {
-				t.Errorf("%s: %d bytes of %q take %v as one text, and %v as 256", name, *long, unit, whole, short)
+				t.Errorf("%s: %d bytes of %q take %v as one text, and %v as 256", name, long, unit, whole, short)
 			}
 		}
 		t.Logf("%s: %v at most", name, slowest)

@@ -7,7 +7,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 )
@@ -44,9 +46,7 @@ func TestRealTokenizers(t *testing.T) {
 	}
 }
 
-// BenchmarkReal encodes the paragraphs of Newton's Opticks, of which a tokenizer has seen no word.
-// scripts/tokens.py speed does the same with Hugging Face's library.
-func BenchmarkReal(b *testing.B) {
+func opticks(b *testing.B) string {
 	root, err := exec.Command("go", "env", "GOROOT").Output()
 	if err != nil {
 		b.Fatal(err)
@@ -55,20 +55,33 @@ func BenchmarkReal(b *testing.B) {
 	if err != nil {
 		b.Skip(err)
 	}
-	paragraphs := strings.Split(string(book), "\n\n")
+	return string(book)
+}
+
+// measure encodes texts with each real tokenizer, which has seen none of their words.
+func measure(b *testing.B, texts ...string) {
+	size := len(strings.Join(texts, ""))
 	for name := range golden(b, "real.txt") {
 		b.Run(name, func(b *testing.B) {
 			k := parsed(b, realFile(b, name))
-			b.SetBytes(int64(len(book)))
+			runtime.GC()
 			start := processorTime(b)
 			for b.Loop() {
-				for k.workspaces.Get() != nil { // forgets all words
-				}
-				for _, p := range paragraphs {
-					k.Plain(p)
+				k.workspaces = sync.Pool{}
+				for _, text := range texts {
+					k.Plain(text)
 				}
 			}
-			b.ReportMetric(float64(b.N*len(book))/1e6/(processorTime(b)-start).Seconds(), "MB/cpu-s")
+			b.ReportMetric(float64(b.N*size)/1e6/(processorTime(b)-start).Seconds(), "MB/cpu-s")
 		})
 	}
+}
+
+// scripts/tokens.py speed does the same with Hugging Face's library.
+func BenchmarkParagraphs(b *testing.B) { measure(b, strings.Split(opticks(b), "\n\n")...) }
+
+// The text is 10 MB of letters, without a space.
+func BenchmarkOneWord(b *testing.B) {
+	letters := strings.Join(strings.FieldsFunc(opticks(b), func(r rune) bool { return r < 'a' || r > 'z' }), "")
+	measure(b, strings.Repeat(letters, 30)[:10_000_000])
 }

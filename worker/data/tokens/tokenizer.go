@@ -101,14 +101,14 @@ const wordsKept, longestKept = 1 << 15, 48
 type workspace struct {
 	words   map[string][]int
 	symbols []symbol
-	waiting heap
+	waiting [256]uint64
 	paths   []path
 }
 
 // sized is n elements of any value: those of kept, unless they are too many to keep.
-func sized[S ~[]E, E any](kept *S, n int) S {
+func sized[E any](kept *[]E, n int) []E {
 	if n > 1<<16 {
-		return make(S, n)
+		return make([]E, n)
 	}
 	*kept = slices.Grow((*kept)[:0], n)
 	return (*kept)[:n]

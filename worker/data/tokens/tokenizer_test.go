@@ -288,3 +288,11 @@ func FuzzEncode(f *testing.F) {
 		}
 	})
 }
+
+// A merge may make a pair whose rank is lower than its own, which then goes before all that wait.
+func TestLowerRankGoesFirstInALongWord(t *testing.T) {
+	k := parsed(t, small(t, `"model": {"vocab": {"a": 0, "b": 1, "ab": 2, "aba": 3}, "merges": ["ab a", "a b"]}`))
+	if got, want := k.Plain(strings.Repeat("abab", 500)), slices.Repeat([]int{3, 1}, 500); !slices.Equal(got, want) {
+		t.Errorf("tokens %v, want 3 and 1 in turn", got)
+	}
+}

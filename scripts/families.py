@@ -201,6 +201,10 @@ def real(file: Path, most: int) -> None:
             out = logits(model.eval(), batch).flatten()
         every = len(out) // most + 1 if most else 1
         tensors |= {f"{name}:logits": out[::every].clone(), f"{name}:every": torch.tensor([float(every)])}
+        if "gpt2" in name:  # whose logits are so large that torch's own rounding is about 1e-4
+            with torch.no_grad():
+                exact = logits(model.double(), batch).flatten()
+            tensors[f"{name}:rounding"] = (out - exact).abs().max().float().reshape(1)
     save_file(tensors, file)
 
 

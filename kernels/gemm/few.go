@@ -55,7 +55,7 @@ func (l *level) few(w *Workspace, p *Product) bool {
 	}
 	if whole < p.N {
 		rest := p.Columns(whole, p.N)
-		l.block(w, &rest)
+		l.block(w, &rest, false)
 	}
 	return true
 }

@@ -2,8 +2,8 @@
 // training step is made of, for processors with AVX-512 or AVX2, and in Go for others.
 //
 // A product is cut into tiles whose sums stay in registers (Goto and van de Geijn, Anatomy
-// of High-Performance Matrix Multiplication, 2008). Unlike there, A is never packed: a tile
-// broadcasts its numbers one by one, from any stride. B is packed only where it is
+// of High-Performance Matrix Multiplication, 2008). Unlike there, A is packed only where it is
+// large and transposed: a tile broadcasts its numbers from any stride. B is packed only where it is
 // transposed, or where so many rows of C use it that packing is cheap beside them. A B of
 // bfloat16 is widened as it is packed. Products of few rows read B where it lies (few.go).
 //
@@ -60,6 +60,8 @@ type Workspace struct {
 	panel []float32
 	a, b  []float32 // rounded, or widened
 	sums  []float32
+
+	gathered []float32 // a block of a transposed A
 }
 
 // Multiply computes p. It panics if a matrix doesn't fit into its slice.
@@ -95,6 +97,10 @@ const depth = 384
 // packFrom is how many times a panel of B must be used to be packed if it needn't be.
 const packFrom = 6
 
+// gatherFrom is how many columns of C must use a large transposed A for it to be copied. Where it lies,
+// each number that a tile reads of a row is in another line of the cache, and often in another page.
+const gatherFrom = 384
+
 // blockBytes is how much of A passes all of B before the next: so much stays in the second-level cache,
 // and a processor knows the places of its pages, and of those of C.
 const blockBytes = 256 << 10
@@ -112,22 +118,25 @@ func (l *level) multiply(w *Workspace, p *Product) {
 	if l.few(w, p) {
 		return
 	}
-	block := p.M
-	if !p.TransA { // else rows lie beside each other
-		block = min(block, blockBytes/4/min(depth, p.K)/l.rows*l.rows)
+	block := blockBytes / 4 / min(depth, p.K) / l.rows * l.rows
+	gather := p.TransA && p.M > block && p.N >= gatherFrom
+	// Each block packs all of B again, which a small last one isn't worth.
+	if p.TransA && !gather || p.M <= block+2*block/3 {
+		block = p.M
 	}
 	for i := 0; i < p.M; i += block {
 		part := *p
 		part.M, part.C = min(block, p.M-i), p.C[i*p.LDC:]
-		if !p.TransA {
+		if part.A = p.A[i:]; !p.TransA {
 			part.A = p.A[i*p.LDA:]
 		}
-		l.block(w, &part)
+		l.block(w, &part, gather)
 	}
 }
 
-// block takes B panel by panel, as wide as a tile, and all rows of A for each.
-func (l *level) block(w *Workspace, p *Product) {
+// block takes B panel by panel, as wide as a tile, and all rows of A for each. With gather, it
+// first copies a transposed A in the order in which tiles read it.
+func (l *level) block(w *Workspace, p *Product, gather bool) {
 	width := l.lanes * l.vectors
 	pack := p.TransB || p.B16 != nil || p.M >= packFrom*l.rows && p.N > width
 	if size := min(depth, p.K) * width; pack && len(w.panel) < size {
@@ -142,6 +151,10 @@ func (l *level) block(w *Workspace, p *Product) {
 		t.beta = p.Beta
 		if k > 0 {
 			t.beta = 1
+		}
+		if gather {
+			l.gather(w, p, k, t.depth)
+			t.depthStep = 4 * l.rows
 		}
 		last := k+t.depth == p.K
 		if last && p.ReLU {
@@ -167,9 +180,12 @@ func (l *level) block(w *Workspace, p *Product) {
 			}
 			for i := 0; i < p.M; i += l.rows {
 				t.rows = min(l.rows, p.M-i)
-				if p.TransA {
+				switch {
+				case gather:
+					t.a = &w.gathered[i*t.depth]
+				case p.TransA:
 					t.a = &p.A[k*p.LDA+i]
-				} else {
+				default:
 					t.a = &p.A[i*p.LDA+k]
 				}
 				t.c = &p.C[i*p.LDC+j]

@@ -147,6 +147,19 @@ func TestLarge(t *testing.T) {
 	})
 }
 
+// TestGathered has a transposed A of two blocks and a part of a tile, in two depths.
+func TestGathered(t *testing.T) {
+	r := rand.New(rand.NewPCG(3, 6))
+	p := random(r, 2*blockBytes/4/depth-45, gatherFrom+1, depth+11)
+	p.TransA, p.LDA, p.Alpha = true, p.M, 1
+	eachLevel(t, func(t *testing.T, l *level) {
+		var w Workspace
+		if check(t, l.multiply, &w, p); w.gathered == nil {
+			t.Error("A was read where it lies")
+		}
+	})
+}
+
 // Multiply may leave some of it to a library.
 func TestMultiply(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 5))

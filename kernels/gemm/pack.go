@@ -46,6 +46,21 @@ func (l *level) pack(panel []float32, p *Product, k, depth, j, cols int) {
 	}
 }
 
+// gather copies so many rows of a transposed A, from row k: each tile's columns after those of the
+// tile before.
+func (l *level) gather(w *Workspace, p *Product, k, depth int) {
+	to := grown(&w.gathered, (p.M+l.rows)*depth)
+	const together = 8 // rows, so that whole lines of the cache are written at once
+	for first := 0; first < depth; first += together {
+		for i := 0; i < p.M; i += l.rows {
+			n := min(l.rows, p.M-i)
+			for r := first; r < min(first+together, depth); r++ {
+				copy(to[i*depth+r*l.rows:][:n], p.A[(k+r)*p.LDA+i:])
+			}
+		}
+	}
+}
+
 // packHalves is pack for a B of bfloat16. What is transposed is widened first, and then turned.
 func (l *level) packHalves(w *Workspace, p *Product, k, depth, j, cols int) {
 	if !p.TransB {

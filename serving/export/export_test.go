@@ -93,6 +93,15 @@ func TestTheEngineAnswersWhatWasTrained(t *testing.T) {
 			Input: nn.Shape{3, 8, 8}, Loss: nn.SquaredError{}, Seed: 4,
 			Layer: nn.Sequential{nn.AvgPool2D{Kernel: 3, Stride: 2, Padding: 1}, nn.BatchNorm2D{Eps: 1e-3}, nn.GlobalAvgPool2D{}, nn.Linear{Out: 2}},
 		},
+		"rotary places and masks": {
+			Input: nn.Shape{6, 8}, Loss: nn.SquaredError{}, Seed: 6,
+			Layer: nn.Func(func(b *nn.Builder, x nn.Value) nn.Value {
+				sums := b.Op(op.Sum{Axes: op.DimsOf(2)}, x)
+				mask := b.Op(op.Pairwise{F: ">="}, sums, b.Op(op.SumBefore{Reverse: true}, sums))
+				x = b.Op(op.Rotary{Heads: 3, Size: 4, Base: 9, Pairs: true}, b.Apply("qkv", nn.Linear{Out: 16}, x), b.Places(6))
+				return b.Op(op.Attention{Heads: 2, Groups: 1, Causal: true, Window: 2, Masked: true}, x, mask)
+			}),
+		},
 		"attention": {
 			Input: nn.Shape{6, 8}, Loss: nn.SquaredError{}, Seed: 5,
 			Layer: nn.Sequential{

@@ -33,6 +33,27 @@ func listed(t *testing.T, net nn.Net) names {
 	return n
 }
 
+// The sizes are those of torchvision's networks of these depths.
+func TestResNetsHaveTorchvisionsSizes(t *testing.T) {
+	const smaller = 64 * 3 * (7*7 - 3*3) // is the first convolution
+	for want, layer := range map[int]nn.Layer{
+		21797672 - smaller: nn.ResNet34(1000),
+		25557032 - smaller: nn.ResNet50(1000),
+		25557032:           nn.ResNet{Blocks: []int{3, 4, 6, 3}, Bottleneck: true, Classes: 1000},
+	} {
+		all, _, err := nn.Net{Input: nn.Shape{3, 64, 64}, Layer: layer, Loss: nn.CrossEntropy{}}.Weights()
+		got := 0
+		for _, w := range all {
+			if w.Kind == nn.Param {
+				got += w.Shape.Size()
+			}
+		}
+		if err != nil || got != want {
+			t.Errorf("%d parameters, %v; want %d", got, err, want)
+		}
+	}
+}
+
 // Names and shapes are torchvision's, but for the matrix of fc, which is transposed.
 func TestResNet18IsTorchvisions(t *testing.T) {
 	got := listed(t, nn.Net{Input: nn.Shape{3, 32, 32}, Layer: nn.ResNet18(10), Loss: nn.CrossEntropy{}})

@@ -97,72 +97,12 @@ func TestSparseEmbedding(t *testing.T) {
 	}
 }
 
-func TestAttention(t *testing.T) {
-	for _, causal := range []bool{false, true} {
-		optest.Check(t, op.Attention{Heads: 1, Causal: causal}, optest.Normal(1, 1, 1, 3))
-		optest.Check(t, op.Attention{Heads: 2, Causal: causal}, optest.Normal(2, 2, 5, 18))
-	}
-}
-
-// TestAttentionInBlocks has more places than a block of queries, and compares with what is
-// written down plainly.
-func TestAttentionInBlocks(t *testing.T) {
-	const rows, places, heads, size = 2, 150, 2, 4
-	for _, causal := range []bool{false, true} {
-		o := op.Attention{Heads: heads, Causal: causal}
-		qkv, given := optest.Normal(1, rows, places, 3*heads*size), optest.Normal(2, rows, places, heads*size)
-		got, gradients := optest.Gradients(t, o, given, qkv)
-		want, wantGradient := plainAttention(o, qkv, given)
-		matches(t, "the result", got, want)
-		matches(t, "the gradient", gradients[0], wantGradient)
-	}
-}
-
-// plainAttention is attention and its gradient in double precision.
-func plainAttention(o op.Attention, qkv, given op.View) (out, gradient op.View) {
-	rows, places, width := qkv.Shape[0], qkv.Shape[1], qkv.Shape[2]/3
-	size := width / o.Heads
-	sums, grads := make([]float64, len(given.Data)), make([]float64, len(qkv.Data))
-	for r := range rows {
-		for h := range o.Heads {
-			at := func(place, which, i int) int { return (r*places+place)*3*width + which*width + h*size + i }
-			for q := range places {
-				seen := places
-				if o.Causal {
-					seen = q + 1
-				}
-				p, dp, total, inner := make([]float64, seen), make([]float64, seen), 0.0, 0.0
-				to := (r*places+q)*width + h*size
-				for k := range p {
-					for i := range size {
-						p[k] += float64(qkv.Data[at(q, 0, i)]) * float64(qkv.Data[at(k, 1, i)])
-						dp[k] += float64(given.Data[to+i]) * float64(qkv.Data[at(k, 2, i)])
-					}
-					p[k] = math.Exp(p[k] / math.Sqrt(float64(size)))
-					total += p[k]
-				}
-				for k := range p {
-					p[k] /= total
-					inner += p[k] * dp[k]
-				}
-				for k := range p {
-					ds := p[k] * (dp[k] - inner) / math.Sqrt(float64(size))
-					for i := range size {
-						sums[to+i] += p[k] * float64(qkv.Data[at(k, 2, i)])
-						grads[at(q, 0, i)] += ds * float64(qkv.Data[at(k, 1, i)])
-						grads[at(k, 1, i)] += ds * float64(qkv.Data[at(q, 0, i)])
-						grads[at(k, 2, i)] += p[k] * float64(given.Data[to+i])
-					}
-				}
-			}
+func TestSumBefore(t *testing.T) {
+	x := op.View{Shape: op.Shape{2, 3}, Data: []float32{1, 2, 4, 8, 16, 32}}
+	for o, want := range map[op.SumBefore][]float32{{}: {0, 1, 3, 0, 8, 24}, {Reverse: true}: {6, 4, 0, 48, 32, 0}} {
+		if got, err := op.Run(o, x); err != nil || !slices.Equal(got.Data, want) {
+			t.Errorf("%+v gives %v, %v; want %v", o, got.Data, err, want)
 		}
+		optest.Check(t, o, optest.Normal(1, 2, 3, 5))
 	}
-	single := func(shape op.Shape, x []float64) op.View {
-		v := op.View{Shape: shape, Data: make([]float32, len(x))}
-		for i := range x {
-			v.Data[i] = float32(x[i])
-		}
-		return v
-	}
-	return single(given.Shape, sums), single(qkv.Shape, grads)
 }

@@ -53,8 +53,9 @@ var layout = rules{
 	"serving/rpc":          {"serving", "serving/queue", "serving/repository"},
 	"serving/texts":        {"serving", "serving/bundle", "serving/v2"},
 	"serving/trace":        {},
-	"serving/generate":     {"internal/text/bom", "kernels", "worker/data", "worker/nn", "worker/op", "worker/pretrained", "worker/program"},
-	"serving/chat":         {},
+	// internal/weights: its tests, of models in bfloat16.
+	"serving/generate": {"internal/text/bom", "internal/weights", "kernels", "worker/data", "worker/nn", "worker/op", "worker/pretrained", "worker/program"},
+	"serving/chat":     {},
 	// serving/bundle and serving/texts: its tests, of models that take texts.
 	"serving/server":      {"internal/text/bom", "serving", "serving/bundle", "serving/queue", "serving/repository", "serving/rows", "serving/rpc", "serving/texts", "serving/trace", "serving/v2"},
 	"serving/engine":      {"serving", "serving/onnx", "kernels", "worker/op", "worker/program", "worker/translate"},

@@ -30,7 +30,8 @@ const (
 	stripCols    = stripVectors * stripLanes
 
 	fewRows    = 16             // up to which packing costs more than it saves
-	largeB     = 1 << 16        // numbers from which B is not expected in a near cache
+	largeB     = 1 << 21        // numbers from which B is not expected in a cache
+	smallB     = 1 << 14        // below which it is, even with Workspace.FewRows
 	sweepDepth = 8              // rows of B that are read side by side
 	sweepCols  = 32 * stripCols // whose sums stay in the first-level cache
 	dotCols    = 64 * stripVectors
@@ -45,7 +46,9 @@ func (l *level) few(w *Workspace, p *Product) bool {
 	case p.TransB && w.FewRows:
 		l.dots(w, p)
 		return true
-	case p.TransB || l.kind != avx2 && l.kind != avx512 || p.M > fewRows || p.N < stripCols || p.N*p.K < largeB && p.B16 == nil:
+	case p.TransB || l.kind != avx2 && l.kind != avx512 || p.M > fewRows || p.N < stripCols:
+		return false
+	case p.B16 == nil && (p.N*p.K < smallB || p.N*p.K < largeB && !w.FewRows): // tiles are faster in a cache
 		return false
 	}
 	whole := p.N / stripCols * stripCols

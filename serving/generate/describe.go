@@ -21,11 +21,12 @@ type code struct {
 
 func (c *code) vocabulary() int { return c.Tensors[c.output].Shape.Size() }
 
-// describe has f describe itself for one row of one token.
+// describe has f describe itself for one row of one token. Weights that are stored in bfloat16
+// stay so, because the results are the same and half the bytes come twice as fast.
 func describe(f *pretrained.File) (*code, error) {
-	length := f.Length
-	f.Length = 1
-	defer func() { f.Length = length }()
+	length, half := f.Length, f.BFloat16
+	f.Length, f.BFloat16 = 1, half || f.InBFloat16()
+	defer func() { f.Length, f.BFloat16 = length, half }()
 	to := new(backend)
 	to.place = to.External("places", op.Shape{1, 1})
 	built, err := f.Frozen().Build(to, 1)

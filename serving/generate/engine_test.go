@@ -9,6 +9,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/weights"
+	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/nn"
 	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/pretrained"
@@ -135,6 +137,36 @@ func TestCachedLogits(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestStoredBFloat16StaysSo(t *testing.T) {
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	dir := folder(t, "mistral", letters)
+	halves := func() bool {
+		c, err := describe(open(t, dir))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return c.Code[len(c.Code)-1].Op.(op.Linear).Half
+	}
+	if halves() {
+		t.Error("weights of float32 are rounded unasked")
+	}
+	set, err := weights.Open(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer set.Close()
+	var sources []weights.Source
+	for _, name := range set.Names() {
+		tensor, _ := set.Tensor(name)
+		source := weights.From(tensor)
+		source.Type = kernels.BFloat16
+		sources = append(sources, source)
+	}
+	if err := weights.Write(dir, sources); err != nil || !halves() {
+		t.Errorf("weights of bfloat16 are widened; error %v", err)
 	}
 }
 

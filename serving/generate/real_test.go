@@ -22,11 +22,8 @@ func TestRealGreedyText(t *testing.T) {
 	if err != nil || json.Unmarshal(file, &cases) != nil {
 		t.Fatal("testdata/greedy.json can't be read: ", err)
 	}
-	// SmolLM2 is stored in bfloat16, so it loses nothing there.
-	for name, half := range map[string]bool{"openai-community/gpt2": false, "HuggingFaceTB/SmolLM2-135M-Instruct": true} {
-		f := open(t, name)
-		f.BFloat16 = half
-		m, err := Load(f, Options{})
+	for _, name := range []string{"openai-community/gpt2", "HuggingFaceTB/SmolLM2-135M-Instruct"} {
+		m, err := Load(open(t, name), Options{})
 		if err != nil {
 			t.Fatal(err)
 		}

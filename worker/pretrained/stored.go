@@ -72,6 +72,16 @@ func (s *stored) Digest() (string, error) {
 	return digest, err
 }
 
+// InBFloat16 reports whether the file's matrices are stored so. Then File.BFloat16 rounds nothing.
+func (f *File) InBFloat16() bool {
+	for _, name := range f.weights.Names() {
+		if t, _ := f.weights.Tensor(name); len(t.Shape) == 2 && t.Data.Type != kernels.BFloat16 {
+			return false
+		}
+	}
+	return true
+}
+
 // shared is the weights as operators take them, in memory that the ranks of a host share.
 func (f *File) shared(half bool) (*weights.Set, error) {
 	f.mu.Lock()

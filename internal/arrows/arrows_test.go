@@ -25,6 +25,7 @@ var layout = rules{
 	"internal/interrupt":   {},
 	"internal/location":    {},
 	"internal/platform":    {},
+	"internal/openai":      {"serving/chat"},
 	"internal/plot":        {},
 	"internal/ports":       {},
 	"internal/startup":     {},
@@ -57,7 +58,7 @@ var layout = rules{
 	"serving/generate": {"internal/text/bom", "internal/weights", "kernels", "worker/data", "worker/nn", "worker/op", "worker/pretrained", "worker/program"},
 	"serving/chat":     {},
 	// serving/bundle and serving/texts: its tests, of models that take texts.
-	"serving/server":      {"internal/text/bom", "serving", "serving/bundle", "serving/queue", "serving/repository", "serving/rows", "serving/rpc", "serving/texts", "serving/trace", "serving/v2"},
+	"serving/server":      {"internal/openai", "serving/chat", "serving/generate", "internal/text/bom", "serving", "serving/bundle", "serving/queue", "serving/repository", "serving/rows", "serving/rpc", "serving/texts", "serving/trace", "serving/v2"},
 	"serving/engine":      {"serving", "serving/onnx", "kernels", "worker/op", "worker/program", "worker/translate"},
 	"serving/export":      {"kernels", "worker/data", "serving", "serving/baseline", "serving/bundle", "serving/onnx", "worker/checkpoint", "worker/nn", "worker/op", "worker/graph", "worker/model", "serving/engine"},
 	"serving/baseline":    {"serving"},
@@ -117,7 +118,7 @@ var layout = rules{
 	"collective/transport/transporttest": {"collective/transport", "internal/late"},
 	// gorun is its own benchmark, so that whoever has it can measure: it starts itself anew
 	// for the ranks, which alone use the worker.
-	"launcher/gorun":             {"internal/location", "launcher/sweep", "internal/plot", "internal/logs", "internal/ports", "internal/startup", "internal/text", "internal/text/bom", "launcher", "internal/checksum", "internal/interrupt", "internal/platform", "internal/control", "launcher/cluster", "launcher/hosts", "launcher/journal", "launcher/machine", "launcher/queue", "launcher/reach", "launcher/steer", "launcher/view", "launcher/words", "topology", "worker", "worker/checkpoint", "benchmarks/allreduce/bench", "serving/baseline", "serving/bundle", "serving/engine", "serving/export", "serving/image", "serving/loader", "serving/predict", "serving/quantize", "serving/registry", "serving/repository", "serving/server", "serving/signature", "serving/trace", "launcher/trace"},
+	"launcher/gorun":             {"internal/location", "launcher/sweep", "internal/plot", "internal/logs", "internal/ports", "internal/startup", "internal/text", "internal/text/bom", "launcher", "internal/checksum", "internal/interrupt", "internal/platform", "internal/control", "launcher/cluster", "launcher/hosts", "launcher/journal", "launcher/machine", "launcher/queue", "launcher/reach", "launcher/steer", "launcher/view", "launcher/words", "topology", "worker", "worker/checkpoint", "benchmarks/allreduce/bench", "serving/baseline", "serving/bundle", "serving/chat", "serving/generate", "worker/pretrained", "serving/engine", "serving/export", "serving/image", "serving/loader", "serving/predict", "serving/quantize", "serving/registry", "serving/repository", "serving/server", "serving/signature", "serving/trace", "launcher/trace"},
 	"examples":                   {"worker", "worker/graph", "worker/model", "worker/nn", "worker/op", "kernels", "worker/optimizer", "worker/data", "worker/checkpoint", "internal/ports", "serving/bundle", "serving/export", "serving/texts", "worker/pretrained", "serving/generate"},
 	"benchmarks/allreduce/bench": {"worker", "collective", "collective/transport", "kernels", "topology"},
 	"benchmarks/onnx":            {"kernels", "serving", "serving/engine", "serving/export", "serving/onnx", "serving/v2", "worker/model", "worker/nn"},

@@ -30,6 +30,11 @@ var errBodies = errors.New("too many bytes of requests are under way: try again 
 // read reads a request's body, into memory that may be used until give is called. Until then its
 // client is attended.
 func (b *bodies) read(r *http.Request) (body []byte, give func(), err error) {
+	return b.readUpTo(r, b.each)
+}
+
+// readUpTo is read with a bound of its own for the request; 0 for none.
+func (b *bodies) readUpTo(r *http.Request, each int64) (body []byte, give func(), err error) {
 	encoding := r.Header.Get("Content-Encoding")
 	from, err := unpacked(encoding, r.Body)
 	if err != nil {
@@ -68,8 +73,8 @@ func (b *bodies) read(r *http.Request) (body []byte, give func(), err error) {
 		}
 		n, err := from.Read(body[len(body):cap(body)])
 		body = body[:len(body)+n]
-		if b.each > 0 && int64(len(body)) > b.each {
-			err = &http.MaxBytesError{Limit: b.each}
+		if each > 0 && int64(len(body)) > each {
+			err = &http.MaxBytesError{Limit: each}
 		}
 		if errors.Is(err, io.EOF) {
 			done, err := met(r.Context()).attend()

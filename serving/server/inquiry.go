@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/openai"
 	"github.com/gorun-ml/gorun/serving/repository"
 	"github.com/gorun-ml/gorun/serving/trace"
 )
@@ -13,9 +14,10 @@ import (
 // inquiry is what the log and the metrics tell of a request, as far as it is known.
 type inquiry struct {
 	begin          time.Time
-	model, version string // that was asked; empty for all that is no inference
-	id, trace      string // by which its client knows it
-	rows           int
+	model, version string        // that was asked; empty for all that is no inference
+	id, trace      string        // by which its client knows it
+	rows           int           // or choices of text
+	tokens         openai.Usage  // of a request for text
 	took           time.Duration // by the model, waiting included
 	why            error         // it failed
 }
@@ -51,6 +53,9 @@ func (q *inquiry) log(ctx context.Context, to *slog.Logger, facts ...slog.Attr) 
 	}
 	if q.rows > 0 {
 		facts = append(facts, slog.Int("rows", q.rows))
+	}
+	if q.tokens.Prompt > 0 {
+		facts = append(facts, slog.Int("prompt_tokens", q.tokens.Prompt), slog.Int("completion_tokens", q.tokens.Completion))
 	}
 	if q.why != nil {
 		facts = append(facts, slog.String("error", q.why.Error()))

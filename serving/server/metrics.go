@@ -28,6 +28,9 @@ type metrics struct {
 	waited     *prometheus.CounterVec
 	computed   *prometheus.CounterVec
 	latency    *prometheus.HistogramVec
+	read       *prometheus.CounterVec
+	written    *prometheus.CounterVec
+	firstToken *prometheus.HistogramVec
 }
 
 func newMetrics(models *repository.Repository) *metrics {
@@ -49,8 +52,14 @@ func newMetrics(models *repository.Repository) *metrics {
 			Name: "gorun_request_seconds", Help: "Time of answered requests, waiting included",
 			Buckets: prometheus.ExponentialBuckets(0.0001, 2, 18),
 		}, labels),
+		read:    counter("gorun_prompt_tokens_total", "Tokens of prompts that were read", labels...),
+		written: counter("gorun_completion_tokens_total", "Tokens that were written", labels...),
+		firstToken: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+			Name: "gorun_first_token_seconds", Help: "Time from a request for text until its first token, waiting included",
+			Buckets: prometheus.ExponentialBuckets(0.005, 2, 16),
+		}, labels),
 	}
-	m.registry.MustRegister(m.answers, m.succeeded, m.failed, m.rows, m.executions, m.duration, m.waited, m.computed, m.latency, pending{models})
+	m.registry.MustRegister(m.answers, m.succeeded, m.failed, m.rows, m.executions, m.duration, m.waited, m.computed, m.latency, m.read, m.written, m.firstToken, pending{models})
 	for _, code := range statuses {
 		m.answers.WithLabelValues("http", strconv.Itoa(code))
 	}
@@ -81,6 +90,10 @@ func (m *metrics) handler() http.Handler {
 func (m *metrics) request(q *inquiry, failure reason) {
 	if q.version == "" {
 		return
+	}
+	if q.tokens.Prompt > 0 { // also of a request that its client has left
+		m.read.WithLabelValues(q.model, q.version).Add(float64(q.tokens.Prompt))
+		m.written.WithLabelValues(q.model, q.version).Add(float64(q.tokens.Completion))
 	}
 	if failure != "" {
 		m.failed.WithLabelValues(q.model, q.version, string(failure)).Inc()
@@ -137,8 +150,8 @@ func reasonOfRPC(code codes.Code) reason {
 	return other
 }
 
-// batches counts what goes through a model at once.
-func (m *metrics) batches(model, version string) func(queue.Work) {
+// begin counts a version's requests from 0 on.
+func (m *metrics) begin(model, version string) {
 	for _, r := range []reason{rejected, full, cancelled, other} {
 		m.failed.WithLabelValues(model, version, string(r))
 	}
@@ -146,6 +159,19 @@ func (m *metrics) batches(model, version string) func(queue.Work) {
 	m.rows.WithLabelValues(model, version)
 	m.duration.WithLabelValues(model, version)
 	m.latency.WithLabelValues(model, version)
+}
+
+// writer counts a writer's requests and tokens from 0 on.
+func (m *metrics) writer(model, version string) {
+	m.begin(model, version)
+	m.read.WithLabelValues(model, version)
+	m.written.WithLabelValues(model, version)
+	m.firstToken.WithLabelValues(model, version)
+}
+
+// batches counts what goes through a model at once.
+func (m *metrics) batches(model, version string) func(queue.Work) {
+	m.begin(model, version)
 	executions, waited, computed := m.executions.WithLabelValues(model, version), m.waited.WithLabelValues(model, version), m.computed.WithLabelValues(model, version)
 	return func(w queue.Work) {
 		executions.Inc()

@@ -30,6 +30,8 @@ func (s *Server) routes() {
 	s.mux.HandleFunc("GET /v1/models/{model}", s.modelReadyV1)
 	s.mux.HandleFunc("POST /v1/models/{verb}", s.predictV1)
 
+	s.writerRoutes()
+
 	// SageMaker, Azure ML.
 	s.mux.HandleFunc("GET /ping", s.ready)
 	s.mux.HandleFunc("POST /invocations", s.predictDefault)

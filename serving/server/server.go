@@ -1,5 +1,5 @@
 // Package server answers inference requests over HTTP: the Open Inference Protocol, version 2,
-// and what platforms speak, on one mux.
+// what platforms speak, and OpenAI's routes for text, on one mux.
 package server
 
 import (
@@ -16,7 +16,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/openai"
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/generate"
 	"github.com/gorun-ml/gorun/serving/queue"
 	"github.com/gorun-ml/gorun/serving/repository"
 	"github.com/gorun-ml/gorun/serving/trace"
@@ -39,6 +41,7 @@ type Config struct {
 	Routes      Routes          // of Vertex AI
 	Log         *slog.Logger    // a line a request; nil for none
 	Traces      *trace.Exporter // nil for none
+	Writers     []Writer        // models that write text; Time bounds only the reading of their requests, and each write
 }
 
 // Routes are paths that a platform chooses.
@@ -53,6 +56,7 @@ type Server struct {
 	draining atomic.Bool
 	after    func(time.Duration) <-chan time.Time
 	bodies   bodies
+	began    time.Time
 }
 
 // New makes a server for models.
@@ -72,7 +76,10 @@ func New(models *repository.Repository, c Config) *Server {
 	if c.Header == 0 {
 		c.Header = 10 * time.Second
 	}
-	s := &Server{config: c, models: models, metrics: newMetrics(models), mux: http.NewServeMux(), after: time.After}
+	s := &Server{config: c, models: models, metrics: newMetrics(models), mux: http.NewServeMux(), after: time.After, began: time.Now()}
+	for _, w := range c.Writers {
+		s.metrics.writer(w.Name, writerVersion)
+	}
 	s.bodies.most, s.bodies.each = c.Bodies, c.Body
 	s.routes()
 	return s
@@ -92,10 +99,13 @@ func (s *Server) Handler() http.Handler {
 		traceparent := r.Header.Get("traceparent")
 		ctx, span := s.config.Traces.Serve(r.Context(), r.Method, traceparent)
 		ctx, q := inquire(ctx, r.Header.Get("X-Request-Id"), traceparent)
-		seen := &recorder{ResponseWriter: w, status: http.StatusOK, about: q}
+		seen := &recorder{ResponseWriter: w, status: http.StatusOK, about: q, writes: writes(r)}
 		if err := s.allowed(r); err == nil {
-			ctx, cancel := context.WithTimeout(ctx, s.config.Time)
-			defer cancel()
+			if !seen.writes {
+				var cancel context.CancelFunc
+				ctx, cancel = context.WithTimeout(ctx, s.config.Time)
+				defer cancel()
+			}
 			r = r.WithContext(ctx)
 			r.Body = http.MaxBytesReader(seen, r.Body, s.config.Body)
 			s.handler(r).ServeHTTP(seen, r)
@@ -105,7 +115,7 @@ func (s *Server) Handler() http.Handler {
 		}
 		tell(span, r, seen.status)
 		s.metrics.answers.WithLabelValues("http", strconv.Itoa(seen.status)).Inc()
-		s.metrics.request(q, reasonOf(seen.status, q.why))
+		s.metrics.request(q, reasonOf(seen.outcome(), q.why))
 		if s.config.Log != nil && (seen.status != http.StatusOK || !s.routine(r)) {
 			q.log(r.Context(), s.config.Log, slog.String("method", r.Method), slog.String("path", r.URL.Path),
 				slog.Int("status", seen.status), slog.Int64("bytes", seen.bytes), slog.String("from", r.RemoteAddr))
@@ -194,13 +204,13 @@ func status(err error) int {
 		return http.StatusRequestEntityTooLarge
 	case errors.Is(err, errPacked):
 		return http.StatusUnsupportedMediaType
-	case errors.As(err, &bad), errors.As(err, new(*v2.NoOutputError)):
+	case errors.As(err, &bad), errors.As(err, new(*v2.NoOutputError)), errors.As(err, new(*openai.Error)), errors.As(err, new(*generate.RequestError)):
 		return http.StatusBadRequest
 	case errors.Is(err, repository.ErrUnknown):
 		return http.StatusNotFound
 	case errors.As(err, new(*v2.NotFiniteError)):
 		return http.StatusUnprocessableEntity
-	case errors.Is(err, queue.ErrFull), errors.Is(err, queue.ErrClosed), errors.Is(err, errBodies), errors.Is(err, errCrowd):
+	case passing(err), errors.Is(err, queue.ErrClosed):
 		return http.StatusServiceUnavailable
 	case errors.Is(err, context.DeadlineExceeded):
 		return http.StatusGatewayTimeout
@@ -210,12 +220,26 @@ func status(err error) int {
 	return http.StatusInternalServerError
 }
 
+// passing tells whether an error is from more requests than there is room for.
+func passing(err error) bool {
+	return errors.Is(err, queue.ErrFull) || errors.Is(err, errBodies) || errors.Is(err, errCrowd) || errors.Is(err, generate.ErrBusy)
+}
+
 // recorder remembers what was answered.
 type recorder struct {
 	http.ResponseWriter
 	status int
 	bytes  int64
 	about  *inquiry
+	writes bool // the request is for text
+}
+
+// outcome is the status that was answered, or that a stream would have had, had it failed earlier.
+func (r *recorder) outcome() int {
+	if r.status == http.StatusOK && r.about.why != nil {
+		return status(r.about.why)
+	}
+	return r.status
 }
 
 // WriteHeader remembers the status.

@@ -23,11 +23,16 @@ func (s *Server) list(w http.ResponseWriter, _ *http.Request) {
 	for _, v := range s.models.List() {
 		names = append(names, v.Model)
 	}
-	answer(w, map[string]any{"models": slices.Compact(names)})
+	list := map[string]any{"models": slices.Compact(names)}
+	s.listWriters(list)
+	answer(w, list)
 }
 
 func (s *Server) modelReadyV1(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("model")
+	if s.describe(w, name) {
+		return
+	}
 	if strings.HasSuffix(name, ":predict") {
 		w.Header().Set("Allow", http.MethodPost)
 		fail(w, http.StatusMethodNotAllowed, fmt.Errorf("%s answers a POST with {\"instances\": [row, ...]}", r.URL.Path))

@@ -11,8 +11,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/openai"
 	"github.com/gorun-ml/gorun/serving"
-	"github.com/gorun-ml/gorun/serving/queue"
 	"github.com/gorun-ml/gorun/serving/repository"
 	"github.com/gorun-ml/gorun/serving/trace"
 	"github.com/gorun-ml/gorun/serving/v2"
@@ -57,6 +57,9 @@ func (s *Server) preprocessing(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Server) modelReady(w http.ResponseWriter, r *http.Request) {
+	if r.PathValue("version") == "" && s.describe(w, r.PathValue("model")) {
+		return
+	}
 	v, err := s.models.Lookup(r.PathValue("model"), r.PathValue("version"))
 	if err != nil {
 		fail(w, status(err), err)
@@ -172,12 +175,15 @@ func answer(w http.ResponseWriter, v any) {
 
 // fail answers with an error as the protocol wants it.
 func fail(w http.ResponseWriter, code int, err error) {
+	out, _ := json.Marshal(map[string]string{"error": err.Error()})
 	if seen, ok := w.(*recorder); ok {
 		seen.about.why = err
+		if seen.writes {
+			out = openai.Failure(code, err)
+		}
 	}
-	out, _ := json.Marshal(map[string]string{"error": err.Error()})
 	w.Header().Set("Content-Type", "application/json")
-	if errors.Is(err, queue.ErrFull) || errors.Is(err, errBodies) || errors.Is(err, errCrowd) {
+	if passing(err) {
 		w.Header().Set("Retry-After", "1")
 	}
 	w.WriteHeader(code)

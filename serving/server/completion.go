@@ -1,0 +1,168 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	cryptorand "crypto/rand"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/gorun-ml/gorun/internal/openai"
+	"github.com/gorun-ml/gorun/serving/chat"
+	"github.com/gorun-ml/gorun/serving/generate"
+	"github.com/gorun-ml/gorun/serving/repository"
+)
+
+// completion is a request for text while it is answered.
+type completion struct {
+	openai.Request
+	writer *Writer
+	answer openai.Answer
+	stream *stream // nil unless the answer is streamed
+	first  func()  // notes the time of the first token
+}
+
+// complete answers both routes for text.
+func (s *Server) complete(w http.ResponseWriter, r *http.Request) {
+	if len(s.config.Writers) == 0 {
+		fail(w, http.StatusNotFound, fmt.Errorf("a model that writes text: %w: start gorun serve with one", repository.ErrUnknown))
+		return
+	}
+	body, give, err := s.bodies.readUpTo(r, s.mostText())
+	if err != nil {
+		fail(w, s.unread(err), err)
+		return
+	}
+	defer give()
+	// The server's deadlines are for answers that take no time. The model's places bound this one.
+	out := newStream(w, s.config.Time)
+	defer out.hurry() // for what is left in buffers
+	c, err := s.prepare(r.Context(), body, r.URL.Path == chatPath)
+	if err != nil {
+		out.fail(err)
+		return
+	}
+	if c.Stream {
+		c.stream = out
+	}
+	q, began := about(r.Context()), time.Now()
+	choices, err := c.write(r.Context(), &q.tokens)
+	q.rows, q.took = len(choices), time.Since(began)
+	switch {
+	case err != nil:
+		out.fail(err)
+	case c.Stream && c.Usage:
+		q.why = out.send(c.answer.Total(q.tokens), []byte(openai.Done))
+	case c.Stream:
+		q.why = out.send([]byte(openai.Done))
+	default:
+		out.hurry()
+		send(w, r, "application/json", c.answer.Whole(choices, q.tokens))
+	}
+}
+
+// prepare reads a request, finds its model, and makes a prompt of a conversation.
+func (s *Server) prepare(ctx context.Context, body []byte, chats bool) (*completion, error) {
+	parse := openai.ParseCompletion
+	if chats {
+		parse = openai.ParseChat
+	}
+	request, wrong := parse(body)
+	writer, err := s.writer(request.Model)
+	q := about(ctx)
+	if err == nil {
+		q.model, q.version = writer.Name, writerVersion
+	}
+	if err = cmp.Or(wrong, err); err != nil {
+		return nil, err
+	}
+	if chats {
+		tokens, err := writer.prompt(ctx, request.Messages)
+		if err != nil {
+			return nil, err
+		}
+		request.Prompts = []openai.Prompt{{Tokens: tokens}}
+	}
+	return &completion{
+		Request: request, writer: writer,
+		answer: openai.Answer{ID: cryptorand.Text(), Model: writer.Name, Created: q.begin.Unix(), Chat: chats},
+		first: sync.OnceFunc(func() {
+			s.metrics.firstToken.WithLabelValues(q.model, q.version).Observe(time.Since(q.begin).Seconds())
+		}),
+	}, nil
+}
+
+// prompt is the tokens of a conversation.
+func (w *Writer) prompt(ctx context.Context, messages []chat.Message) ([]int, error) {
+	if w.Chat == nil {
+		return nil, &openai.Error{Param: "model", Message: fmt.Sprintf("%s: %v: send a prompt to %s", w.Name, chat.ErrNone, completionsPath)}
+	}
+	tokens, err := w.Chat(ctx, messages)
+	if errors.As(err, new(*chat.Rejection)) {
+		return nil, &openai.Error{Param: "messages", Message: err.Error()}
+	}
+	return tokens, err
+}
+
+// choicesAtOnce is how many places of a model one request may take.
+const choicesAtOnce = 8
+
+// write has the model write all choices, n for each prompt, and counts their tokens. The first that
+// fails ends the others.
+func (c *completion) write(ctx context.Context, usage *openai.Usage) ([]openai.Choice, error) {
+	seed := rand.Uint64()
+	if c.Seed != nil {
+		seed = uint64(*c.Seed)
+	}
+	results := make([]generate.Result, len(c.Prompts)*c.N)
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(choicesAtOnce)
+	for i := range results {
+		group.Go(func() (err error) {
+			results[i], err = c.choose(ctx, i, seed+uint64(i%c.N))
+			return err
+		})
+	}
+	err := group.Wait()
+	choices := make([]openai.Choice, len(results))
+	for i, r := range results {
+		choices[i] = openai.Choice{Text: r.Text, Reason: r.Reason}
+		usage.Completion += len(r.Tokens)
+		if i%c.N == 0 {
+			usage.Prompt += r.PromptTokens
+		}
+	}
+	return choices, err
+}
+
+// choose writes choice i, and streams it if that is wanted.
+func (c *completion) choose(ctx context.Context, i int, seed uint64) (generate.Result, error) {
+	if ctx.Err() != nil {
+		return generate.Result{}, context.Cause(ctx)
+	}
+	first := true
+	tell := func(piece openai.Choice) error {
+		c.first()
+		if c.stream == nil {
+			return nil
+		}
+		event := c.answer.Piece(i, piece, first)
+		first = false
+		return c.stream.send(event)
+	}
+	prompt := c.Prompts[i/c.N]
+	result, err := c.writer.Generate(ctx, generate.Request{
+		Prompt: prompt.Text, Tokens: prompt.Tokens, MaxTokens: c.MaxTokens,
+		Temperature: c.Temperature, TopP: c.TopP, TopK: c.TopK, Stop: c.Stop, Seed: seed,
+	}, func(text string) error { return tell(openai.Choice{Text: text}) })
+	if err != nil {
+		return result, err
+	}
+	return result, tell(openai.Choice{Reason: result.Reason})
+}

@@ -1,0 +1,108 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+
+	"github.com/gorun-ml/gorun/internal/openai"
+	"github.com/gorun-ml/gorun/serving/chat"
+	"github.com/gorun-ml/gorun/serving/generate"
+	"github.com/gorun-ml/gorun/serving/repository"
+)
+
+// Writer is a model that writes text. It answers on the routes that OpenAI's clients speak.
+type Writer struct {
+	Name   string
+	Places int // tokens of a prompt and its answer together
+	// Generate is that of a [generate.Model].
+	Generate func(ctx context.Context, r generate.Request, piece func(text string) error) (generate.Result, error)
+	// Chat gives the tokens of the prompt for a conversation. It is nil without a chat template.
+	Chat func(ctx context.Context, messages []chat.Message) ([]int, error)
+}
+
+// writerVersion is what metrics and the log call a writer's only version.
+const writerVersion = "1"
+
+const (
+	completionsPath = "/v1/completions"
+	chatPath        = "/v1/chat/completions"
+)
+
+// writes tells whether a request is for text. Its errors have OpenAI's shape, and its answer takes
+// as long as its tokens do.
+func writes(r *http.Request) bool { return r.URL.Path == completionsPath || r.URL.Path == chatPath }
+
+func (s *Server) writerRoutes() {
+	s.mux.HandleFunc("POST "+completionsPath, s.complete)
+	s.mux.HandleFunc("POST "+chatPath, s.complete)
+	if len(s.config.Writers) > 0 { // names on the hub have a slash
+		s.mux.HandleFunc("GET /v1/models/{owner}/{model}", func(w http.ResponseWriter, r *http.Request) {
+			r.SetPathValue("model", r.PathValue("owner")+"/"+r.PathValue("model"))
+			s.modelReadyV1(w, r)
+		})
+	}
+}
+
+// named is the writer of that name, or nil.
+func (s *Server) named(name string) *Writer {
+	for i := range s.config.Writers {
+		if w := &s.config.Writers[i]; w.Name == name {
+			return w
+		}
+	}
+	return nil
+}
+
+// writer is the one that a request names, or else the default, or the only one.
+func (s *Server) writer(name string) (*Writer, error) {
+	all := s.config.Writers
+	if w := s.named(cmp.Or(name, s.config.Default)); w != nil {
+		return w, nil
+	}
+	if name == "" && len(all) == 1 {
+		return &all[0], nil
+	}
+	var names []string
+	for _, w := range all {
+		names = append(names, w.Name)
+	}
+	if name == "" {
+		return nil, &openai.Error{Param: "model", Message: fmt.Sprintf("model: it is missing: want one of %q", names)}
+	}
+	return nil, fmt.Errorf("model %.100q: %w: those that write text are %q", name, repository.ErrUnknown, names)
+}
+
+// describe answers for a writer what OpenAI's clients and KServe's probes ask, and tells whether name is one.
+func (s *Server) describe(w http.ResponseWriter, name string) bool {
+	if s.named(name) == nil {
+		return false
+	}
+	model := openai.Model(name, s.began.Unix())
+	model["name"], model["ready"] = name, true
+	answer(w, model)
+	return true
+}
+
+// listWriters adds to KServe's list of models the fields of OpenAI's.
+func (s *Server) listWriters(list map[string]any) {
+	var data []any
+	for _, w := range s.config.Writers {
+		data = append(data, openai.Model(w.Name, s.began.Unix()))
+	}
+	if data != nil {
+		list["object"], list["data"] = "list", data
+	}
+}
+
+// mostText is the bytes of a request for text: far more than the largest model has places for.
+// Parsing and tokenizing all that a body may have would take seconds.
+func (s *Server) mostText() int64 {
+	const beside, perPlace = 1 << 20, 32
+	places := 0
+	for _, w := range s.config.Writers {
+		places = max(places, w.Places)
+	}
+	return min(beside+perPlace*int64(places), s.config.Body)
+}

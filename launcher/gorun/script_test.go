@@ -106,6 +106,8 @@ func TestScript(t *testing.T) {
 			"confine":   confine,
 			"bundled":   bundled,
 			"charted":   charted,
+			"tiny":      tiny,
+			"quoted":    quoted,
 			"matrix":    matrix,
 			"infer":     infer,
 			"registry":  ociRegistry,

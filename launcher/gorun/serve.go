@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,6 +44,7 @@ type serving struct {
 	trusted   string
 	container bool
 	engine    choice
+	text      textEngine
 	workers   int
 	rows      int
 	waiting   int
@@ -64,7 +66,9 @@ func (c *command) serveCommand() *cobra.Command {
 		Use: "serve BUNDLE...", Short: "Answer inference requests with trained models", Args: cobra.ArbitraryArgs, DisableFlagsInUseLine: true,
 		Long: "Answer inference requests over HTTP with the models of bundles, which a program's\n" +
 			"--save writes: the Open Inference Protocol v2 (Triton, KServe; also over gRPC), KServe v1,\n" +
-			"Vertex AI, SageMaker and Azure ML. A bundle that changes on disk is loaded again.",
+			"Vertex AI, SageMaker and Azure ML. A bundle that changes on disk is loaded again.\n" +
+			"In the place of a bundle, a language model's folder or its name on Hugging Face's hub\n" +
+			"answers OpenAI's clients, on /v1/completions and /v1/chat/completions.",
 		Example: "  gorun serve out/mnist --port 8080",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
@@ -102,6 +106,9 @@ func (c *command) serveCommand() *cobra.Command {
 	f.IntVar(&o.workers, "workers", 0, "batches that a version computes at once (default: one a core, but one is left to the network)")
 	f.IntVar(&o.rows, "max-batch", 256, "rows of a batch; a request of more is computed in parts")
 	f.IntVar(&o.waiting, "max-waiting", 1024, "requests that may wait for a version")
+	o.text.flags(f)
+	f.IntVar(&o.text.Streams, "max-streams", 16, "texts that a text model writes at once")
+	f.Int64Var(&o.text.CacheBytes, "max-cache", 2<<30, "bytes of a text model's keys and values")
 	f.Int64Var(&o.body, "max-body", 64<<20, "bytes of a request")
 	f.Int64Var(&o.bodies, "max-bodies", 1<<30, "bytes of all requests that are under way")
 	durationVar(f, &o.grace, "grace", 30*time.Second, "when told to stop, time for requests that are under way")
@@ -117,9 +124,12 @@ func (c *command) serveCommand() *cobra.Command {
 // kubernetesNotice is for how long all nodes of a cluster may send requests to a pod that ends.
 const kubernetesNotice = 5 * time.Second
 
-func (c *command) serve(ctx context.Context, o serving, bundles []string, portGiven bool) error {
+func (c *command) serve(ctx context.Context, o serving, args []string, portGiven bool) error {
 	if o.rows < 1 || o.waiting < 1 || o.body < 1 || o.bodies < 1 || o.reload <= 0 || o.workers < 0 || o.grace < 0 || o.notice < 0 {
 		return launcher.Usage("serve: --max-batch, --max-waiting, --max-body, --max-bodies and --reload must be above 0, --workers, --grace and --notice not below")
+	}
+	if o.text.Streams < 1 || o.text.CacheBytes < 1 || o.text.Threads < 0 {
+		return launcher.Usage("serve: --max-streams and --max-cache must be above 0, --threads not below")
 	}
 	for _, port := range []int{o.port, o.rpc} {
 		if port < 0 || port > mostPort {
@@ -147,6 +157,12 @@ func (c *command) serve(ctx context.Context, o serving, bundles []string, portGi
 	if err != nil {
 		return refused("serve", err)
 	}
+	texts, bundles, err := o.openWriters(ctx, args)
+	defer texts.close()
+	if err != nil {
+		return refused("serve", err)
+	}
+	config.Writers = texts.served
 	models := new(repository.Repository)
 	defer models.Close()
 	s := server.New(models, config)
@@ -164,16 +180,24 @@ func (c *command) serve(ctx context.Context, o serving, bundles []string, portGi
 			return refused("serve", err)
 		}
 		if err != nil {
-			failed = append(failed, err)
+			failed = append(failed, cmp.Or(texts.failed[dir], err))
+		}
+	}
+	for _, arg := range args {
+		if err := texts.failed[arg]; err != nil && !slices.Contains(bundles, arg) {
+			if len(models.List())+len(texts.served) == 0 {
+				return refused("serve", err)
+			}
+			o.say("not served: " + err.Error())
 		}
 	}
 	for i, err := range failed { // whatever is wrong with one model, the others are needed
-		if i == len(failed)-1 && len(models.List()) == 0 {
+		if i == len(failed)-1 && len(models.List())+len(texts.served) == 0 {
 			return refused("serve", err)
 		}
 		o.say("not served until it is mended: " + err.Error())
 	}
-	if o.model != "" && !slices.ContainsFunc(bundles, func(dir string) bool { return bundle.Name(dir) == o.model }) {
+	if o.model != "" && !texts.has(o.model) && !slices.ContainsFunc(bundles, func(dir string) bool { return bundle.Name(dir) == o.model }) {
 		return refused("serve: --default", fmt.Errorf("model %s: %w", o.model, repository.ErrUnknown))
 	}
 	for _, split := range o.split {

@@ -7,5 +7,5 @@ import "github.com/spf13/cobra"
 // servingCommands are those for what comes after training. They take a third of the time that
 // gorun takes to compile; build tag train leaves them out.
 func (c *command) servingCommands() []*cobra.Command {
-	return []*cobra.Command{c.bundleCommand(), exportCommand(), c.serveCommand(), c.predictCommand(), predictRankCommand()}
+	return []*cobra.Command{c.bundleCommand(), exportCommand(), c.serveCommand(), c.predictCommand(), predictRankCommand(), c.generateCommand(), templateCommand()}
 }

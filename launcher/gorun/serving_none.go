@@ -10,7 +10,7 @@ import (
 
 // servingCommands say where they are.
 func (c *command) servingCommands() (all []*cobra.Command) {
-	for _, name := range []string{"bundle", "export", "serve", "predict"} {
+	for _, name := range []string{"bundle", "export", "serve", "predict", "generate"} {
 		all = append(all, &cobra.Command{
 			Use: name, Short: "Not in this binary", DisableFlagParsing: true,
 			RunE: func(*cobra.Command, []string) error {

@@ -28,6 +28,7 @@ func TestABinaryThatOnlyTrains(t *testing.T) {
 		{"-np 2 --min-np 1 echo trained", 0, "trained"},
 		{"--detach -np 2 echo trained", control.StatusUsage, "make build makes bin/gorun, "},
 		{"agent", control.StatusUsage, "make build makes bin/gorun, "},
+		{"generate", control.StatusUsage, "make build makes bin/gorun, "},
 		{"serve", control.StatusUsage, "make build makes bin/gorun, "},
 	} {
 		cmd := exec.Command(binary, strings.Fields(c.args)...)

@@ -1,0 +1,85 @@
+//go:build !train
+
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/gorun-ml/gorun/serving/generate"
+)
+
+// printer shows text on standard output as a model writes it.
+type printer struct {
+	quiet    bool // only the time is noted
+	terminal bool
+	began    time.Time
+	first    time.Duration // until the first piece
+	open     bool          // a line has begun
+}
+
+func (p *printer) print(text string) error {
+	if p.first == 0 {
+		p.first = time.Since(p.began)
+	}
+	if p.terminal {
+		text = strings.Map(harmless, text)
+	}
+	if p.quiet || text == "" {
+		return nil
+	}
+	p.open = !strings.HasSuffix(text, "\n")
+	_, err := os.Stdout.WriteString(text)
+	return err
+}
+
+// harmless drops the characters by which a model could steer a terminal.
+func harmless(r rune) rune {
+	if unicode.IsControl(r) && r != '\n' && r != '\t' {
+		return -1
+	}
+	return r
+}
+
+// end ends the last line.
+func (p *printer) end() error {
+	if !p.open {
+		return nil
+	}
+	return p.print("\n")
+}
+
+// report says what was written: as JSON, or in a line on standard error.
+func (o *generating) report(r generate.Result, p *printer) error {
+	took := time.Since(p.began)
+	if o.json {
+		out := json.NewEncoder(os.Stdout)
+		out.SetEscapeHTML(false)
+		return out.Encode(struct {
+			Text         string  `json:"text"`
+			Tokens       []int   `json:"tokens"`
+			PromptTokens int     `json:"prompt_tokens"`
+			Reason       string  `json:"finish_reason"`
+			Seed         uint64  `json:"seed"`
+			First        float64 `json:"first_token_seconds"`
+			Seconds      float64 `json:"seconds"`
+		}{r.Text, r.Tokens, r.PromptTokens, r.Reason, o.Seed, cmp.Or(p.first, took).Seconds(), took.Seconds()})
+	}
+	line := fmt.Sprintf("gorun: %d tokens · %.1f s · %.0f tokens/s", len(r.Tokens), took.Seconds(), float64(len(r.Tokens))/took.Seconds())
+	if o.Temperature > 0 {
+		line += fmt.Sprintf(" · seed %d", o.Seed)
+	}
+	switch {
+	case r.Reason == "length" && len(r.Tokens) == o.MaxTokens:
+		line += " · ended by --max-tokens"
+	case r.Reason == "length":
+		line += " · no more tokens fit"
+	}
+	fmt.Fprintln(os.Stderr, line)
+	return nil
+}

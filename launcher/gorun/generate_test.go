@@ -1,0 +1,50 @@
+package main
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/rogpeppe/go-internal/testscript"
+)
+
+// tiny DIR writes a Llama with random weights and 128 places. Each of its tokens is one character.
+func tiny(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) != 1 {
+		ts.Fatalf("usage: tiny DIR")
+	}
+	dir := ts.MkAbs(args[0])
+	ts.Check(os.CopyFS(dir, os.DirFS(filepath.Join(ts.Getenv("REPO"), "internal", "family", "testdata", "llama"))))
+	vocabulary := make(map[string]int)
+	for id := range 272 {
+		character := rune(id)
+		if id < ' ' || id > '~' {
+			character += 'Ѐ'
+		}
+		vocabulary[string(character)] = id
+	}
+	text, err := json.Marshal(map[string]any{
+		"model":   map[string]any{"type": "BPE", "vocab": vocabulary, "merges": []string{}},
+		"decoder": map[string]string{"type": "Fuse"},
+	})
+	ts.Check(err)
+	ts.Check(os.WriteFile(filepath.Join(dir, "tokenizer.json"), text, 0o600))
+}
+
+func TestAModelCannotSteerATerminal(t *testing.T) {
+	if got, want := strings.Map(harmless, "a\x1b]0;b\a\r\u009b\n\tü"), "a]0;b\n\tü"; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+}
+
+// quoted NAME FILE sets a variable to the line of a file, as a string in JSON.
+func quoted(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) != 2 {
+		ts.Fatalf("usage: quoted NAME FILE")
+	}
+	text, err := json.Marshal(strings.TrimSuffix(ts.ReadFile(args[1]), "\n"))
+	ts.Check(err)
+	ts.Setenv(args[0], string(text))
+}

@@ -60,6 +60,9 @@ type Description struct {
 	// Name is the network's name for a tensor of a file. Buffers, the heads of other tasks and
 	// copies of a tied head are not used.
 	Name func(stored string) (name string, used bool)
+	// Module is what transformers calls a layer or tensor of the network once it is loaded, which is
+	// PEFT's name for it. Name takes it back.
+	Module func(name string) string
 }
 
 // network is the settings of one family.
@@ -123,7 +126,7 @@ func read(config []byte) (*Family, error) {
 
 // Describe is the network for a task.
 func (f *Family) Describe(t Task) (Description, error) {
-	d := Description{Input: f.Image, Loss: nn.CrossEntropy{}, Config: f.config}
+	d := Description{Input: f.Image, Loss: nn.CrossEntropy{}, Config: f.config, Module: func(name string) string { return name }}
 	if f.Image == nil {
 		if t.Length = cmp.Or(t.Length, f.Places); t.Length < 1 || t.Length > f.Places {
 			return Description{}, fmt.Errorf("rows of %d tokens: this %s has %d places, so take a length from 1 to that", t.Length, f.Type, f.Places)

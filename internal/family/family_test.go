@@ -95,6 +95,21 @@ func TestNames(t *testing.T) {
 	}
 }
 
+// transformers renames ViT's layers as it loads them.
+func TestModules(t *testing.T) {
+	d := must(must(family.Read(configOf("vit", "{}"))).Describe(family.Task{}))
+	for name, want := range map[string]string{
+		"vit.encoder.layer.1.attention.attention.query":     "vit.layers.1.attention.q_proj",
+		"vit.encoder.layer.0.attention.output.dense.weight": "vit.layers.0.attention.o_proj.weight",
+		"vit.encoder.layer.0.output.dense.lora_A.weight":    "vit.layers.0.mlp.fc2.lora_A.weight",
+		"classifier": "classifier",
+	} {
+		if back, _ := d.Name(want); d.Module(name) != want || back != name {
+			t.Errorf("%s is %s there, and %s is %s here", name, d.Module(name), want, back)
+		}
+	}
+}
+
 // Whatever a config.json says, it is refused or described.
 func FuzzRead(f *testing.F) {
 	for _, config := range must(filepath.Glob("testdata/*/config.json")) {

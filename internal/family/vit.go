@@ -3,6 +3,7 @@ package family
 import (
 	"cmp"
 	"fmt"
+	"strings"
 
 	"github.com/gorun-ml/gorun/worker/nn"
 	"github.com/gorun-ml/gorun/worker/op"
@@ -33,12 +34,33 @@ func (v *vit) describe(d *Description, t Task, traits Traits) (string, error) {
 		return "", fmt.Errorf("images of %s: this vit has learnt the places of %s, so bring them to that size", d.Input.By(), traits.Image.By())
 	}
 	n := names{body: "vit", parts: []string{"embeddings", "encoder", "layernorm", "pooler"}, unused: []string{"vit.pooler", "vit.embeddings.mask_token"}}
-	d.Name, d.Head = n.of, []string{"classifier"}
+	d.Head = []string{"classifier"}
+	d.Name = func(stored string) (string, bool) { return n.of(respell(stored, 1, 0)) }
+	d.Module = func(name string) string { return respell(name, 0, 1) }
 	d.Layer = nn.Func(func(b *nn.Builder, x nn.Value) nn.Value {
 		x = stack(b, "vit.encoder.layer", v.Layers, b.Apply("vit.embeddings", nn.Func(v.embed), x), v.block)
 		return b.Apply("classifier", dense(len(t.Classes), true), v.norm(b, "vit.layernorm", first(b, x)))
 	})
 	return "ViTForImageClassification", nil
+}
+
+// vitSpellings are parts of names in files, and in the memory of today's transformers.
+var vitSpellings = [][2]string{
+	{"vit.encoder.layer.", "vit.layers."},
+	{".attention.attention.query", ".attention.q_proj"},
+	{".attention.attention.key", ".attention.k_proj"},
+	{".attention.attention.value", ".attention.v_proj"},
+	{".attention.output.dense", ".attention.o_proj"},
+	{".intermediate.dense", ".mlp.fc1"},
+	{".output.dense", ".mlp.fc2"},
+}
+
+// respell takes a name from one column of vitSpellings to the other.
+func respell(name string, from, to int) string {
+	for _, s := range vitSpellings {
+		name = strings.Replace(name, s[from], s[to], 1)
+	}
+	return name
 }
 
 // embed makes rows × (1 + patches) × width of images.

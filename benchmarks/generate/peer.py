@@ -10,6 +10,7 @@ import json
 import subprocess
 import sys
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 PROMPT, TOKENS, STREAMS = 16, 24, (1, 8)
@@ -92,12 +93,7 @@ def llama(program: str, file: str) -> None:
 
 
 if __name__ == "__main__":
-    match sys.argv[1:]:
-        case ["transformers", folder]:
-            transformers(folder)
-        case ["gguf", folder, to]:
-            convert(folder, to)
-        case ["llama", program, file]:
-            llama(program, file)
-        case _:
-            sys.exit(__doc__)
+    commands: dict[str, Callable[..., None]] = {"transformers": transformers, "gguf": convert, "llama": llama}
+    if len(sys.argv) < 3 or sys.argv[1] not in commands:
+        sys.exit(__doc__)
+    commands[sys.argv[1]](*sys.argv[2:])

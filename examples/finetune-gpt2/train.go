@@ -7,9 +7,9 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
-	"os"
 
 	"github.com/gorun-ml/gorun/examples/opticks/book"
 	"github.com/gorun-ml/gorun/serving/generate"
@@ -32,14 +32,14 @@ var (
 	rate   = flag.Float64("rate", 0, "highest learning rate; 0 means 2e-3 for adapters, and 1e-4 for all weights")
 	half   = flag.Bool("bfloat16", false, "keep frozen weights in half the memory")
 	prompt = flag.String("prompt", "The light of the sun", "`text` that the trained model continues")
-	save   = flag.String("save", "", "`folder` for the adapters, or for the model if all weights are trained")
+	save   = flag.String("save", "out/finetune-gpt2", "`folder` for the adapters, or for the model if all weights are trained")
 )
 
 func main() { worker.Main(train) }
 
 func train(ctx context.Context) error {
-	if min(*length, *steps, *batch) < 1 {
-		return worker.BadInput(fmt.Errorf("--length %d --steps %d --batch %d: each must be at least 1", *length, *steps, *batch))
+	if min(*length, *steps, *batch) < 1 || *save == "" {
+		return worker.BadInput(errors.New("--length, --steps and --batch must be at least 1, and --save must name a folder"))
 	}
 	file, err := pretrained.OpenContext(ctx, *name)
 	if err != nil {
@@ -65,7 +65,8 @@ func train(ctx context.Context) error {
 		return worker.BadInput(err)
 	}
 	state := &worker.State{Model: m, Optimizer: &optimizer.AdamW{}, Rate: worker.OneCycle(sampler.Steps(), worker.Constant(highest)), ClipNorm: 1}
-	return worker.Run(ctx, state, func(ctx context.Context, s *worker.Session) error {
+	saved := false // by this rank
+	err = worker.Run(ctx, state, func(_ context.Context, s *worker.Session) error {
 		for step := range s.Steps(sampler) {
 			loss, err := s.Train(step)
 			if err != nil {
@@ -78,12 +79,13 @@ func train(ctx context.Context) error {
 		if s.Err() != nil || s.Rank() != 0 {
 			return s.Err()
 		}
-		written, err := write(ctx, s, file)
-		if err == nil {
-			s.Log("%s%s", *prompt, written)
-		}
-		return err
+		saved = true
+		return file.Save(s, *save)
 	})
+	if err != nil || !saved {
+		return err
+	}
+	return write(ctx)
 }
 
 // windows are n samples that are spread evenly over the text. In a short text they overlap, or repeat.
@@ -112,29 +114,22 @@ func windows(file *pretrained.File, n int) (p worker.Sampler, err error) {
 	return worker.Sampler{Data: set, Samples: samples, Batch: *batch, Epochs: n / samples, Seed: 1}, nil
 }
 
-// write saves what was trained, opens it as gorun generate would, and continues the prompt.
-func write(ctx context.Context, s *worker.Session, file *pretrained.File) (written string, err error) {
-	folder := *save
-	if folder == "" {
-		if folder, err = os.MkdirTemp("", "finetune-"); err != nil {
-			return "", err
-		}
-		defer os.RemoveAll(folder)
-	}
-	if err := file.Save(s, folder); err != nil {
-		return "", err
-	}
-	trained, err := pretrained.OpenContext(ctx, folder)
+// write opens what was saved, as gorun generate would, and continues the prompt.
+func write(ctx context.Context) error {
+	file, err := pretrained.OpenContext(ctx, *save)
 	if err != nil {
-		return "", err
+		return err
 	}
-	defer trained.Close()
-	trained.BFloat16 = *half
-	writer, err := generate.Load(trained, generate.Options{})
+	defer file.Close()
+	file.BFloat16 = *half
+	writer, err := generate.Load(file, generate.Options{})
 	if err != nil {
-		return "", err
+		return err
 	}
 	defer writer.Close()
 	result, err := writer.Generate(ctx, generate.Request{Prompt: *prompt, MaxTokens: 80, Temperature: 0.8, TopK: 40, Seed: 1}, nil)
-	return result.Text, err
+	if err == nil {
+		fmt.Println(*prompt + result.Text)
+	}
+	return err
 }

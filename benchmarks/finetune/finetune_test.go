@@ -60,8 +60,12 @@ func TestTinyClassifier(t *testing.T) {
 func TestCostOfAKill(t *testing.T) {
 	seen := &trial{killed: 9.5}
 	for _, r := range [][4]float64{ // generation, size, began, ended
-		{1, 2, 0, 4}, {1, 2, 4, 7}, {1, 2, 7, 8}, {1, 2, 8, 9},
-		{2, 1, 9.75, 12}, {3, 2, 12.5, 13.5},
+		{1, 2, 0, 4},
+		{1, 2, 4, 7},
+		{1, 2, 7, 8},
+		{1, 2, 8, 9},
+		{2, 1, 9.75, 12},
+		{3, 2, 12.5, 13.5},
 	} {
 		one := record{Generation: uint64(r[0]), Size: int(r[1]), Began: r[2], Ended: r[3]}
 		seen.records = append(seen.records, one, record{Rank: 1})

@@ -12,25 +12,37 @@ import (
 	"testing"
 )
 
-// TestMain makes this program a rank of the job that a test measures.
+// gorun is the launcher, which TestMain builds.
+var gorun string
+
+// TestMain also makes this program a rank of the job that a test measures.
 func TestMain(m *testing.M) {
 	if len(os.Args) == 3 && os.Args[1] == "rank" {
 		main()
+		return
 	}
-	os.Exit(m.Run())
+	dir, err := os.MkdirTemp("", "finetune-test-")
+	if err != nil {
+		panic(err)
+	}
+	defer os.RemoveAll(dir)
+	gorun = filepath.Join(dir, "gorun")
+	build := exec.Command("go", "build", "-ldflags", "-s -w", "-o", gorun, "../../launcher/gorun")
+	build.Env, build.Stderr = append(os.Environ(), "CGO_ENABLED=0"), os.Stderr
+	if err := build.Run(); err != nil {
+		panic(err)
+	}
+	m.Run()
 }
 
 // TestTinyClassifier also runs the peer, if GORUN_TEST_PYTHON names a Python with transformers.
 func TestTinyClassifier(t *testing.T) {
 	dir := t.TempDir()
 	b := bench{
-		gorun: filepath.Join(dir, "gorun"), python: os.Getenv("GORUN_TEST_PYTHON"), model: filepath.Join(dir, "tiny"), data: filepath.Join(dir, "data.csv"),
+		gorun: gorun, python: os.Getenv("GORUN_TEST_PYTHON"), model: filepath.Join(dir, "tiny"), data: filepath.Join(dir, "data.csv"),
 		length: 8, batch: 2, steps: 4, test: 5, rounds: 2,
 	}.withDefaults()
-	build := exec.Command("go", "build", "-ldflags", "-s -w", "-o", b.gorun, "../../launcher/gorun")
-	build.Env, build.Stderr = append(os.Environ(), "CGO_ENABLED=0"), t.Output()
 	if err := errors.Join(
-		build.Run(),
 		os.CopyFS(b.model, os.DirFS("../../internal/family/testdata/distilbert")),
 		os.CopyFS(b.model, os.DirFS("../../examples/sentiment/testdata")),
 		os.WriteFile(b.data, []byte("sentence,label\n"+strings.Repeat("a good film,yes\nbad,no\n", 10)), 0o600),

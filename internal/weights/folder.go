@@ -108,7 +108,7 @@ func Absent(model string, names []string) error {
 	}
 	for _, name := range names {
 		if slices.Contains([]string{".bin", ".pt", ".pth", ".ckpt"}, filepath.Ext(name)) && name != "training_args.bin" {
-			return pickleError(model + "/" + name)
+			return pickleError(name + " in " + model)
 		}
 	}
 	return fmt.Errorf("%s has no weights: it needs %s, or %s with its files", model, ModelFile, IndexFile)

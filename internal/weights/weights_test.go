@@ -157,6 +157,15 @@ func TestBadFolders(t *testing.T) {
 	}
 }
 
+func TestStoredMasksAreBytes(t *testing.T) {
+	header := `{"attn.bias":{"dtype":"BOOL","shape":[2],"data_offsets":[0,2]}}`
+	path := filepath.Join(t.TempDir(), ModelFile)
+	must(t, os.WriteFile(path, append(binary.LittleEndian.AppendUint64(nil, uint64(len(header))), header+"\x01\x00"...), 0o600))
+	if x, _ := open(t, path).Tensor("attn.bias"); x.Data.Type != kernels.Uint8 || !bytes.Equal(x.Data.Bytes, []byte{1, 0}) {
+		t.Errorf("got %v", x.Data)
+	}
+}
+
 // misalign lengthens a file's header by a byte, as early writers of the format left it.
 func misalign(t *testing.T, path string) {
 	content, err := os.ReadFile(path)

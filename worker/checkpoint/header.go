@@ -199,6 +199,9 @@ func decodeEntry(dec *json.Decoder) (entry, error) {
 		}
 		return entry{}, err
 	}
+	if e.Dtype == "BOOL" { // bytes of 0 and 1, such as the masks that some of torch's models store
+		e.Dtype = dtypes[kernels.Uint8]
+	}
 	kind := slices.Index(dtypes[:], e.Dtype)
 	if kind < int(kernels.Float32) {
 		return entry{}, fmt.Errorf("unknown dtype %q", e.Dtype)

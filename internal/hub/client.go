@@ -45,6 +45,9 @@ type transient struct {
 	advanced bool          // the attempt got further than all before it
 }
 
+// errFails means that all attempts have failed.
+var errFails = errors.New("the hub fails")
+
 // retry calls attempt until it succeeds, fails for good, or has failed too often in a row.
 func (c *client) retry(ctx context.Context, attempt func() error) error {
 	for failures := 1; ; failures++ {
@@ -59,7 +62,7 @@ func (c *client) retry(ctx context.Context, attempt func() error) error {
 			failures = 0
 		}
 		if failures >= c.attempts {
-			return fmt.Errorf("the hub at %s fails (%w): try again, or check the network, HTTPS_PROXY and HF_ENDPOINT", c.endpoint.Host, t.error)
+			return fmt.Errorf("%w (%s: %w): try again, or check the network, HTTPS_PROXY and HF_ENDPOINT", errFails, c.endpoint.Host, t.error)
 		}
 		select {
 		case <-ctx.Done():

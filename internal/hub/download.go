@@ -2,6 +2,7 @@ package hub
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -48,7 +49,10 @@ func (d *download) run(ctx context.Context) (string, error) {
 	} else if lacks == nil {
 		m.revision = had
 	}
-	if d.commit, d.listed, err = d.client.list(ctx, m); err != nil {
+	d.commit, d.listed, err = d.client.list(ctx, m)
+	if errors.Is(err, errFails) && had == "" { // the name may be a mistyped folder's
+		return "", fmt.Errorf("there is no such folder, and %w", err)
+	} else if err != nil {
 		return "", err
 	}
 	if lacks == nil {
@@ -67,7 +71,7 @@ func (d *download) has(name string) bool { return slices.Contains(d.listed, name
 
 func (d *download) model(ctx context.Context) error {
 	if !d.has(weights.ModelFile) && !d.has(weights.IndexFile) && !d.has(weights.AdapterFile) {
-		return weights.Absent(d.cache.model.id, d.listed)
+		return weights.Absent("the hub's repository", d.listed)
 	}
 	if !d.has(configFile) && !d.has(adapterConfig) {
 		return fmt.Errorf("it has no %s: name a model that transformers can load", configFile)

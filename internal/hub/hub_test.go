@@ -199,8 +199,8 @@ func TestFailures(t *testing.T) {
 		"it is gated": func(_ *testHub, w http.ResponseWriter, r *http.Request) bool {
 			return r.Method == http.MethodHead && refuse(w, 403, "GatedRepo")
 		},
-		"fails (502 Bad Gateway)": func(_ *testHub, w http.ResponseWriter, _ *http.Request) bool { return refuse(w, 502, "") },
-		"fails (EOF)": func(_ *testHub, _ http.ResponseWriter, r *http.Request) bool {
+		"no such folder, and the hub fails": func(_ *testHub, w http.ResponseWriter, _ *http.Request) bool { return refuse(w, 502, "") },
+		"EOF): try again": func(_ *testHub, _ http.ResponseWriter, r *http.Request) bool {
 			if inStore(r) {
 				panic(http.ErrAbortHandler)
 			}

@@ -12,10 +12,10 @@ type bpe struct {
 	ids            map[string]int32
 	merges         map[uint64]merge // by pair
 	ranks          int
-	prefix, suffix string           // of characters but the first, and of the last
-	unknown        int32            // or none: unknown characters are then dropped
-	fuse           bool             // unknown characters in a row are one token
-	whole          bool             // a word of the vocabulary is a token, whatever the merges say
+	prefix, suffix string // of characters but the first, and of the last
+	unknown        int32  // or none: unknown characters are then dropped
+	fuse           bool   // unknown characters in a row are one token
+	whole          bool   // a word of the vocabulary is a token, whatever the merges say
 	fallback       *byteTokens
 	apart          bool // no token reaches over the beginning of a run of ▁
 }

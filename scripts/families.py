@@ -209,10 +209,9 @@ def real(file: Path, most: int) -> None:
 
 
 if __name__ == "__main__":
-    match sys.argv[1:]:
-        case ["tiny", path]:
-            tiny(Path(path))
-        case ["real", path, *count]:
-            real(Path(path), int(count[0]) if count else 2000)
-        case _:
-            sys.exit(__doc__)
+    if len(sys.argv) == 3 and sys.argv[1] == "tiny":
+        tiny(Path(sys.argv[2]))
+    elif len(sys.argv) in (3, 4) and sys.argv[1] == "real":
+        real(Path(sys.argv[2]), int(sys.argv[3]) if sys.argv[3:] else 2000)
+    else:
+        sys.exit(__doc__)

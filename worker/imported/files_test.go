@@ -54,7 +54,9 @@ func tensor(name string, shape []int, x ...float32) onnx.Tensor {
 }
 
 // whole is the network of all of a file, trained by its squared error.
-func whole(f *File) nn.Net { return nn.Net{Input: f.Input(), Layer: f.Layer(), Loss: nn.SquaredError{}} }
+func whole(f *File) nn.Net {
+	return nn.Net{Input: f.Input(), Layer: f.Layer(), Loss: nn.SquaredError{}}
+}
 
 // fed is a model for so many rows that has its input, and its target if one is given.
 func fed(net nn.Net, rows int, batch ...[]float32) (*model.Model, error) {

@@ -74,6 +74,7 @@ func (o Options) of(m *onnx.Model) (f *File, err error) {
 	if err := f.size(o.Sizes); err != nil {
 		return nil, err
 	}
+	lift(m)
 	untie(m)
 	f.renamed = nameWeights(m)
 	f.trained, err = o.choose(m)

@@ -52,7 +52,6 @@ func TestNodesWithoutAGradientAreRefusedByName(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "\n") {
 			t.Errorf("%v: want one line with %q", err, want)
 		}
-		t.Log(err)
 		kept := must(Options{Keep: []string{"v"}}.of(written(nodes...)))
 		if m, err := model.Of(whole(kept)); err != nil || !slices.Equal(names(m), []string{"w"}) {
 			t.Errorf("where v is kept: %v", err)
@@ -106,6 +105,14 @@ func TestConstantsAreNotTrained(t *testing.T) {
 	}
 	if got := names(must(model.Of(whole(must(Options{Train: []string{"scale"}}.of(m)))))); !slices.Equal(got, []string{"v", "scale"}) {
 		t.Errorf("%q are trained, where scale is asked for", got)
+	}
+}
+
+func TestWeightsInConstantNodesAreTrained(t *testing.T) {
+	m := written(node("Constant", "v"), node("MatMul", "y", "x", "v"))
+	m.Nodes[0].Attributes, m.Tensors = []onnx.Attribute{{Name: "value", Value: m.Tensors[0]}}, nil
+	if got := names(must(model.Of(whole(must(Options{}.of(m)))))); !slices.Equal(got, []string{"v"}) {
+		t.Errorf("%q are trained", got)
 	}
 }
 

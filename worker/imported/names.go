@@ -8,6 +8,21 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
+// lift makes tensors of the Constant nodes of a file that keeps all its weights there.
+func lift(m *onnx.Model) {
+	if slices.ContainsFunc(m.Tensors, func(t onnx.Tensor) bool { return t.Type == onnx.Float32 }) {
+		return
+	}
+	m.Nodes = slices.DeleteFunc(m.Nodes, func(n onnx.Node) bool {
+		t, ok := n.Attribute("value").(onnx.Tensor)
+		if ok = ok && n.Op == "Constant" && t.Type == onnx.Float32; ok {
+			t.Name = n.Out[0]
+			m.Tensors = append(m.Tensors, t)
+		}
+		return ok
+	})
+}
+
 // untie gives weights their own tensors again. Of those that happen to be equal, such as biases of
 // zeros, torch writes one, and an Identity for each of the others.
 func untie(m *onnx.Model) {

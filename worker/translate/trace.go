@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/gorun-ml/gorun/serving/onnx"
-	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
@@ -28,15 +27,18 @@ type Trace struct {
 	counted    []constant
 }
 
+// roomier is how many times Numbers the results of a row may have in training: the file is the user's own.
+const roomier = 16
+
 // Trace translates m as Translate does, by the same table.
 func (t Training) Trace(m *onnx.Model, constants *Constants, inputs []Input, rows int) (*Trace, error) {
 	g := newGraph(m, constants, rows)
 	g.training, g.widen, g.at = true, t.Widen, &onnx.Node{}
+	g.most *= roomier
 	trace := &Trace{Builder: g.to}
 	for _, p := range t.Parameters {
 		v := Value{Type: onnx.Float32, Shape: p.Shape, learns: true, parameter: true, of: g.to.External(p.Name, p.Shape)}
 		g.values[p.Name], trace.Parameters = v, append(trace.Parameters, v.of)
-		g.most += 2 * op.Shape(p.Shape).Size() // it may be transposed in each step
 	}
 	for _, in := range inputs {
 		v, err := g.input(Input{Name: in.Name, Type: onnx.Float32, Shape: in.Shape})

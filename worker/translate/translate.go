@@ -146,7 +146,7 @@ func (g *graph) input(in Input) (Value, error) {
 func (g *graph) fits(v Value) error {
 	n, err := onnx.Elements(v.stored())
 	if err != nil || g.size+n > g.most {
-		return fmt.Errorf("the shape %v: all results may have %d numbers a row", v.Shape, Numbers)
+		return fmt.Errorf("the shape %v: all results may have %d numbers a row", v.Shape, g.most/max(g.rows, 1))
 	}
 	g.size += n
 	return nil

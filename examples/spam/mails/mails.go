@@ -69,7 +69,6 @@ func (m *Mails) Set(buckets, most int) (*data.Set, error) {
 		return nil, fmt.Errorf("%d n-grams of %d buckets: want at least 1 of 2", most, buckets)
 	}
 	grams := &data.Numbers{Each: most, Values: make([]float32, len(m.Texts)*most)}
-	classes := &data.Numbers{Each: 1, Values: make([]float32, len(m.Texts))}
 	hashing, row := *Hashing(buckets, most), make([]int, most)
 	for i, text := range m.Texts {
 		clear(row)
@@ -77,11 +76,19 @@ func (m *Mails) Set(buckets, most int) (*data.Set, error) {
 		for k, gram := range row {
 			grams.Values[i*most+k] = float32(gram)
 		}
-		if m.Spam[i] {
+	}
+	return data.New(grams, m.Classes())
+}
+
+// Classes is 1 for each mail that is spam, and 0 for the others.
+func (m *Mails) Classes() data.Column {
+	classes := &data.Numbers{Each: 1, Values: make([]float32, len(m.Spam))}
+	for i, spam := range m.Spam {
+		if spam {
 			classes.Values[i] = 1
 		}
 	}
-	return data.New(grams, classes)
+	return classes
 }
 
 // Digest identifies the mails and what they are.

@@ -2,6 +2,7 @@ package imported
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"math"
 	"os"
@@ -69,6 +70,10 @@ func TestBadFilesAndOptionsGetOneLine(t *testing.T) {
 	product := node("MatMul", "h", "x", "v")
 	over := node("Softmax", "y", "h")
 	over.Attributes = []onnx.Attribute{{Name: "axis", Value: int64(0)}}
+	reversed := written(product, node("Slice", "y", "h", "last", "far", "rows", "last"))
+	for name, k := range map[string]int64{"last": -1, "far": math.MinInt32, "rows": 0} {
+		reversed.Tensors = append(reversed.Tensors, onnx.Tensor{Name: name, Type: onnx.Int64, Shape: []int{1}, Data: binary.LittleEndian.AppendUint64(nil, uint64(k))})
+	}
 	open := written(product, node("Relu", "y", "h"))
 	open.Inputs[0].Shape = []onnx.Dim{{Name: "rows"}, {Name: "length"}, {Name: "?"}}
 	for want, c := range map[string]struct {
@@ -77,6 +82,7 @@ func TestBadFilesAndOptionsGetOneLine(t *testing.T) {
 		until string
 	}{
 		"the rows of a batch don't stay apart":                  {written(product, over), Options{}, "y"},
+		"don't stay apart up to y":                              {reversed, Options{}, "y"},
 		"node y (Unheard): the operator Unheard":                {written(product, node("Unheard", "y", "h")), Options{}, "y"},
 		`makes "pooled": its last values are "h" (MatMul), "y"`: {written(product, over), Options{}, "pooled"},
 		`"u" names no tensor`:                                   {written(product, over), Options{Keep: []string{"u"}}, "h"},

@@ -32,8 +32,10 @@ def whole(folder: Path) -> torch.nn.Module:
 def adapted(folder: Path) -> torch.nn.Module:
     base = json.loads((folder / "adapter_config.json").read_text())["base_model_name_or_path"]
     classes = json.loads((folder / "gorun.json").read_text()).get("classes")
-    model = hf.AutoModelForSequenceClassification.from_pretrained(base, num_labels=len(classes)) if classes else whole(Path(base))
-    return peft.PeftModel.from_pretrained(model, folder)
+    if not classes:
+        return peft.PeftModel.from_pretrained(whole(Path(base)), folder)
+    kind = hf.AutoModelForImageClassification if base.endswith("vit") else hf.AutoModelForSequenceClassification
+    return peft.PeftModel.from_pretrained(kind.from_pretrained(base, num_labels=len(classes), ignore_mismatched_sizes=True), folder)
 
 
 def answer(model: Any, numbers: list[float]) -> list[float]:

@@ -23,6 +23,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/weights"
 	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/data/tokens"
+	"github.com/gorun-ml/gorun/worker/nn"
 )
 
 const configFile = "config.json"
@@ -34,6 +35,8 @@ type File struct {
 	// Classes give the model a classifier's head. That is new, unless the file has one of this size.
 	// With none the model keeps its own head.
 	Classes []string
+	// Image is channels × height × width of a sample, for a ResNet. Nil means the model's own.
+	Image nn.Shape
 	// BFloat16 keeps frozen matrices in half the memory. Products and sums stay float32.
 	BFloat16 bool
 

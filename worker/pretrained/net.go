@@ -18,6 +18,7 @@ type made struct {
 	net     nn.Net
 	config  []byte
 	classes []string
+	module  func(name string) string // PEFT's name
 }
 
 // Net is the model as a network that starts from the file's weights. With adapters only these and a
@@ -51,7 +52,7 @@ func (f *File) Frozen() nn.Net {
 }
 
 func (f *File) describe(adapters []nn.LoRA, frozen bool) (made, error) {
-	task := family.Task{Length: cmp.Or(f.Length, min(defaultLength, f.family.Places)), Classes: slices.Clone(f.Classes)}
+	task := family.Task{Length: cmp.Or(f.Length, min(defaultLength, f.family.Places)), Classes: slices.Clone(f.Classes), Image: f.Image}
 	if f.family.Type == "bert" {
 		if t, err := f.Tokenizer(); err == nil { // without one, nobody makes pairs
 			task.Separator, _ = t.ID("[SEP]")
@@ -73,7 +74,7 @@ func (f *File) describe(adapters []nn.LoRA, frozen bool) (made, error) {
 		base.New = nil // a head that doesn't fit would be lost without a word
 		adapters, base.Head = a.overlay(stored, d.Name)
 	}
-	return made{nn.Net{Input: d.Input, Layer: d.Layer, Loss: d.Loss, Base: base, Adapters: adapters}, d.Config, task.Classes}, nil
+	return made{nn.Net{Input: d.Input, Layer: d.Layer, Loss: d.Loss, Base: base, Adapters: adapters}, d.Config, task.Classes, d.Module}, nil
 }
 
 // failing is a network whose description ends with err.

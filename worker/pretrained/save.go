@@ -142,6 +142,9 @@ func (f *File) writeAdapters(dir string, trained []checkpoint.Tensor) error {
 	if err != nil {
 		return err
 	}
+	for i := range adapted {
+		adapted[i].Layer = f.made.module(adapted[i].Layer)
+	}
 	config, notes := configOf(adapted), adapterNotes{Classes: f.made.classes}
 	if notes.Digest, err = f.weights.Digest(); err != nil {
 		return err
@@ -164,7 +167,7 @@ func (f *File) writeAdapters(dir string, trained []checkpoint.Tensor) error {
 		default: // Freeze has kept it as it was
 			t.Data = kernels.Of(w.Numbers())
 		}
-		t.Name = adapterPrefix + t.Name
+		t.Name = adapterPrefix + f.made.module(t.Name)
 		sources = append(sources, weights.From(t))
 	}
 	if err := weights.WriteAdapters(dir, sources); err != nil {

@@ -111,6 +111,7 @@ var tunings = map[string]tuning{
 	"distilbert":      {"distilbert", []string{"no", "yes"}, nil},
 	"distilbert lora": {"distilbert", []string{"no", "yes"}, []nn.LoRA{{Rank: 2, Of: "q_lin"}}},
 	"vit":             {"vit", []string{"cat", "dog"}, nil},
+	"vit lora":        {"vit", []string{"cat", "dog"}, []nn.LoRA{{Rank: 2}}},
 	"resnet":          {"resnet", []string{"cat", "dog"}, nil},
 }
 
@@ -176,14 +177,16 @@ func TestOnlyAdaptersAreState(t *testing.T) {
 
 func TestFrozenLayersStayInTheFile(t *testing.T) {
 	f, dir := opened(t, tiny("resnet")), t.TempDir()
-	f.Classes = []string{"cat", "dog"}
+	f.Classes, f.Image = []string{"cat", "dog"}, nn.Shape{3, 20, 24}
 	m := built(t, f.Net())
 	fine(t, m.Freeze("resnet"))
 	if frozen, _ := m.Base(); len(m.Params()) != 2 || len(m.Buffers()) != 0 || len(frozen) == 0 {
 		t.Errorf("%d parameters, %d buffers, %d frozen: want the head's two alone in the state", len(m.Params()), len(m.Buffers()), len(frozen))
 	}
 	trained(t, m, func(s *worker.Session) error { return f.Save(s, dir) })
-	if d := apart(answers(t, built(t, opened(t, dir).Net())), answers(t, m)); !(d < 1e-5) {
+	saved := opened(t, dir)
+	saved.Image = f.Image
+	if d := apart(answers(t, built(t, saved.Net())), answers(t, m)); !(d < 1e-5) {
 		t.Errorf("the saved model's answers differ by %g", d)
 	}
 }

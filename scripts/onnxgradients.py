@@ -40,9 +40,7 @@ models = {name: onnxexports.models[name] for name in shared} | {
     "llama": llama,
     "resnet": lambda: pictures(resnet.BasicBlock(8, 8), resnet.Bottleneck(8, 2)),
     "mobilenet2": lambda: pictures(mobilenetv2.InvertedResidual(8, 8, 1, 2)),
-    "mobilenet3": lambda: pictures(
-        mobilenetv3.InvertedResidual(mobilenetv3.InvertedResidualConfig(8, 3, 16, 8, True, "HS", 1, 1, 1), nn.BatchNorm2d)
-    ),
+    "mobilenet3": lambda: pictures(mobilenetv3.InvertedResidual(mobilenetv3.InvertedResidualConfig(8, 3, 16, 8, True, "HS", 1, 1, 1), nn.BatchNorm2d)),
     "efficientnet": lambda: pictures(efficientnet.MBConv(efficientnet.MBConvConfig(2, 3, 1, 8, 8, 1), 0.1, nn.BatchNorm2d)),
     "mixed": lambda: pictures(
         nn.GroupNorm(2, 8),

@@ -42,7 +42,7 @@ func (p *pipes) Addr() net.Addr { return &net.UnixAddr{Name: "pipes"} }
 type slowServer struct {
 	post  func(body string) *http.Response
 	ended chan error // what each text has ended with
-	stop  func() error
+	stop  func()     // tells the server to end
 }
 
 // slowly runs a test against a slowServer, over HTTP/1.1 and HTTP/2.
@@ -76,7 +76,7 @@ func slowly(t *testing.T, piece string, test func(*testing.T, slowServer)) {
 				ctx, stop := context.WithCancel(t.Context())
 				served := make(chan error, 1)
 				go func() { served <- New(new(repository.Repository), config).Serve(ctx, l, time.Hour) }()
-				s.stop = sync.OnceValue(func() error { stop(); return <-served })
+				s.stop = stop
 				transport := &http.Transport{
 					ForceAttemptHTTP2: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true},
 					DialContext: func(context.Context, string, string) (net.Conn, error) {
@@ -94,7 +94,8 @@ func slowly(t *testing.T, piece string, test func(*testing.T, slowServer)) {
 				}
 				test(t, s)
 				transport.CloseIdleConnections()
-				if err := s.stop(); err != nil {
+				stop()
+				if err := <-served; err != nil {
 					t.Error(err)
 				}
 			})
@@ -115,7 +116,7 @@ func TestLongTextsOutlastTimeoutsAndTheEnd(t *testing.T) {
 		if took := time.Since(began); took != 5*time.Minute {
 			t.Errorf("the first piece came after %v, and was written after 5m", took)
 		}
-		go s.stop()
+		s.stop()
 		got, err := io.ReadAll(r.Body)
 		if err != nil || strings.Count(string(got), `"piece"`) != 3 || !strings.HasSuffix(string(got), "[DONE]\n\n") {
 			t.Errorf("%v: %s", err, got)

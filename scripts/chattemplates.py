@@ -29,9 +29,7 @@ def cases(template: str) -> list[dict[str, object]]:
     for turns in CONVERSATIONS:
         messages = [{"role": role, "content": content} for role, content in turns]
         try:
-            prompt = tokenizer.apply_chat_template(
-                messages, chat_template=template, tokenize=False, add_generation_prompt=True
-            )
+            prompt = tokenizer.apply_chat_template(messages, chat_template=template, tokenize=False, add_generation_prompt=True)
             found.append({"messages": messages, "prompt": prompt})
         except TemplateError as error:
             found.append({"messages": messages, "rejection": str(error)})

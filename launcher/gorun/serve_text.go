@@ -68,7 +68,10 @@ func (o *serving) openWriters(ctx context.Context, args []string) (w *writers, b
 }
 
 func (o *serving) openWriter(ctx context.Context, w *writers, arg, name string) error {
-	if o.trusted != "" {
+	switch {
+	case o.trusted != "" && hubName(arg):
+		return fmt.Errorf("%s: there is no such folder, and with --key the hub is not asked: name a signed bundle", arg)
+	case o.trusted != "":
 		return fmt.Errorf("%s is no signed bundle, and --key admits nothing else: serve text models by a server without --key", arg)
 	}
 	file, err := pretrained.OpenContext(ctx, arg)

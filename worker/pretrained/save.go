@@ -27,7 +27,7 @@ type Session interface {
 
 // companions travel with a model's weights.
 var companions = []string{
-	"tokenizer.json", "tokenizer_config.json", "special_tokens_map.json", "chat_template.jinja",
+	"tokenizer.json", "vocab.txt", "tokenizer_config.json", "special_tokens_map.json", "chat_template.jinja",
 	"generation_config.json", "preprocessor_config.json",
 }
 

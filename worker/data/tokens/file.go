@@ -108,14 +108,21 @@ func withoutPath(err error) error {
 // olderFiles are those in which tokenizers were saved before there was tokenizer.json.
 var olderFiles = []string{"vocab.txt", "vocab.json", "tokenizer.model", "spiece.model", "sentencepiece.bpe.model"}
 
-// ReadTokenizer reads Hugging Face's tokenizer.json, or the folder that has it. A step or a pattern
-// that it doesn't know is refused by name.
+// ReadTokenizer reads Hugging Face's tokenizer.json, or the folder that has it or BERT's vocab.txt. A step or a
+// pattern that it doesn't know is refused by name.
 func ReadTokenizer(path string) (*Tokenizer, error) {
 	const convert = "write one with transformers, by AutoTokenizer.from_pretrained(folder).save_pretrained(folder)"
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
 		folder := path
 		path = filepath.Join(folder, "tokenizer.json")
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+			if file := wordList(folder); file != nil {
+				t, err := parseTokenizer(file)
+				if err != nil {
+					return nil, fmt.Errorf("tokenizer %s: %w", filepath.Join(folder, "vocab.txt"), err)
+				}
+				return t, nil
+			}
 			for _, name := range olderFiles {
 				if _, err := os.Stat(filepath.Join(folder, name)); err == nil {
 					return nil, fmt.Errorf("tokenizer %s: has %s but no tokenizer.json: %s", folder, name, convert)

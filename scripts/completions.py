@@ -79,7 +79,8 @@ def chats(client: openai.OpenAI, name: str, alone: dict[str, Any]) -> None:
     got = streamed.choices[0]
     expect("streamed, it is the same", (got.message.role, got.message.content), ("assistant", message.content))
     expect("with its end and usage", (got.finish_reason, streamed.usage), (whole.choices[0].finish_reason, whole.usage))
-    again = client.chat.completions.create(messages=[*QUESTION, message, *QUESTION], **settings)
+    turns: list[Any] = [*QUESTION, message, *QUESTION]
+    again = client.chat.completions.create(messages=turns, **settings)
     expect("an answer can be sent back", again.choices[0].message.role, "assistant")
 
 

@@ -230,7 +230,14 @@ func (r *Rows) Read() ([]string, error) {
 			}
 			fields = fields[:r.width]
 		}
-		if _, err := r.in.Peek(1); errors.Is(err, io.EOF) && totals(fields) {
+		if !totals(fields) {
+			return fields, nil
+		}
+		// Looking ahead may refill the buffer in which the fields lie.
+		for i, field := range fields {
+			fields[i] = strings.Clone(field)
+		}
+		if _, err := r.in.Peek(1); errors.Is(err, io.EOF) {
 			return nil, &ParseError{Line: r.Line(0), Err: fmt.Errorf("has totals (%s), not data: remove it", fields[0])}
 		}
 		return fields, nil

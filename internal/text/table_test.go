@@ -156,3 +156,28 @@ func TestNumbers(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// TestRowsThatEndWithTheBuffer has rows of 16 bytes, so that some end where the reader's buffer does.
+func TestRowsThatEndWithTheBuffer(t *testing.T) {
+	for _, name := range []string{"apple", "total"} {
+		var file strings.Builder
+		for i := range 2000 {
+			fmt.Fprintf(&file, "%s,%09d\n", name, i)
+		}
+		file.WriteString("the end,0\n")
+		in := strings.NewReader(file.String())
+		table, err := SurveyTable(in, "", ',')
+		if err != nil {
+			t.Fatal(err)
+		}
+		rows, err := table.Rows(in, Place{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i := range 2000 {
+			if got, err := rows.Read(); err != nil || strings.Join(got, ",") != fmt.Sprintf("%s,%09d", name, i) {
+				t.Fatalf("row %d of %s is %q, %v", i, name, got, err)
+			}
+		}
+	}
+}

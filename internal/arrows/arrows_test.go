@@ -69,7 +69,7 @@ var layout = rules{
 	"serving/loader":      {"internal/text/bom", "serving", "serving/baseline", "serving/texts", "serving/bundle", "serving/engine", "serving/queue", "serving/repository", "serving/signature"},
 	"serving/quantize":    {"kernels", "serving", "serving/baseline", "serving/bundle", "serving/engine", "serving/export", "serving/onnx", "serving/predict", "worker/nn", "worker/op"},
 	"serving/predict":     {"internal/location", "internal/text", "serving", "serving/texts", "serving/baseline", "serving/bundle", "serving/engine", "serving/signature", "serving/rows", "serving/v2", "worker/data", "worker/data/parquet"},
-	"worker/data":         {"internal/text", "kernels", "worker/checkpoint"},
+	"worker/data":         {"internal/text", "internal/text/bom", "kernels", "worker/checkpoint"},
 	"internal/s3":         {},
 	"internal/s3/s3test":  {},
 	"worker/checkpoint":   {"kernels", "internal/location", "internal/s3"},

@@ -66,7 +66,7 @@ type partial struct {
 
 // newHash is the hash whose sum over the file is its digest.
 func (f remote) newHash() hash.Hash {
-	if sha256Hex.MatchString(f.digest) {
+	if isHex(f.digest, 64) {
 		return sha256.New()
 	}
 	h := sha1.New()

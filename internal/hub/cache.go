@@ -49,12 +49,12 @@ func exists(path string) bool {
 // what keeps it from being used.
 func (c cache) lookup() (commit string, lacks error) {
 	commit = c.model.revision
-	if !sha1Hex.MatchString(commit) {
+	if !isHex(commit, 40) {
 		text, _ := os.ReadFile(c.path("refs", commit))
 		commit = strings.TrimSpace(string(text))
 	}
 	dir := c.snapshot(commit)
-	if !sha1Hex.MatchString(commit) || !exists(dir) {
+	if !isHex(commit, 40) || !exists(dir) {
 		return "", errors.New("it is not in the cache")
 	}
 	if !exists(filepath.Join(dir, configFile)) && !exists(filepath.Join(dir, adapterConfig)) {

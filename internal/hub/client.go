@@ -163,7 +163,7 @@ func (c *client) list(ctx context.Context, m model) (commit string, names []stri
 	err = c.retry(ctx, func() error {
 		return c.ask(ctx, http.MethodGet, "/api/models/"+m.id+"/revision/"+url.PathEscape(m.revision), 0, func(answer *http.Response) error {
 			text, err := io.ReadAll(io.LimitReader(answer.Body, 32<<20))
-			if err == nil && (json.Unmarshal(text, &info) != nil || !sha1Hex.MatchString(info.Commit)) {
+			if err == nil && (json.Unmarshal(text, &info) != nil || !isHex(info.Commit, 40)) {
 				return fmt.Errorf("%s does not answer as a hub does: check HF_ENDPOINT and HTTPS_PROXY", c.endpoint.Host)
 			}
 			return err
@@ -190,7 +190,7 @@ func (c *client) describe(ctx context.Context, id, commit, name string) (remote,
 			h := answer.Header
 			f.digest = strings.Trim(strings.TrimPrefix(cmp.Or(h.Get("X-Linked-Etag"), h.Get("Etag")), "W/"), `"`)
 			f.size, err = strconv.ParseInt(cmp.Or(h.Get("X-Linked-Size"), h.Get("Content-Length")), 10, 50)
-			if err != nil || f.size < 0 || !sha1Hex.MatchString(f.digest) && !sha256Hex.MatchString(f.digest) {
+			if err != nil || f.size < 0 || !isHex(f.digest, 40) && !isHex(f.digest, 64) {
 				return fmt.Errorf("%s tells no size and digest: check HF_ENDPOINT and HTTPS_PROXY", c.endpoint.Host)
 			}
 			return nil

@@ -87,12 +87,19 @@ type model struct {
 	revision string
 }
 
+// Lengths are checked apart: counted repetitions would cost each start of a program most of a millisecond.
 var (
-	modelName = regexp.MustCompile(`^(\w[\w.-]{0,95}/)?\w[\w.-]{0,95}$`)
-	revision  = regexp.MustCompile(`^\w[\w.+/-]{0,199}$`)
-	sha1Hex   = regexp.MustCompile(`^[0-9a-f]{40}$`)
-	sha256Hex = regexp.MustCompile(`^[0-9a-f]{64}$`)
+	modelName = regexp.MustCompile(`^(\w[\w.-]*/)?\w[\w.-]*$`)
+	revision  = regexp.MustCompile(`^\w[\w.+/-]*$`)
 )
+
+// longestName bounds a model's name and its revision, which become names of files.
+const longestName = 200
+
+// isHex reports whether s is a digest of so many digits.
+func isHex(s string, digits int) bool {
+	return len(s) == digits && strings.Trim(s, "0123456789abcdef") == ""
+}
 
 // parse accepts only names that stay inside the cache, and that no other name shares a folder with.
 func parse(name string) (m model, ok bool) {
@@ -100,7 +107,7 @@ func parse(name string) (m model, ok bool) {
 	if !found {
 		rev = "main"
 	}
-	ok = modelName.MatchString(id) && revision.MatchString(rev) && filepath.IsLocal(rev) &&
+	ok = max(len(id), len(rev)) <= longestName && modelName.MatchString(id) && revision.MatchString(rev) && filepath.IsLocal(rev) &&
 		!strings.Contains(id, "--") && !strings.Contains(name, "..") && !slices.Contains(strings.Split(rev, "/"), "")
 	return model{id, rev}, ok
 }

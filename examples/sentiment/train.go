@@ -2,6 +2,7 @@
 //
 //	examples/sentiment/reviews.sh
 //	gorun -np 2 examples/sentiment/train.go --data reviews.tsv --save models/sentiment
+//	gorun predict models/sentiment reviews.tsv --columns sentence --answers label -o judged.csv
 //
 // The first run downloads the model, 270 MB. Any table with a column of texts and one of classes will do.
 package main
@@ -9,7 +10,9 @@ package main
 import (
 	"context"
 	"flag"
+	"fmt"
 
+	"github.com/gorun-ml/gorun/serving/export"
 	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/data"
 	"github.com/gorun-ml/gorun/worker/data/csv"
@@ -28,7 +31,8 @@ var (
 	epochs  = flag.Int("epochs", 1, "passes over them")
 	batch   = flag.Int("batch", 16, "samples a step, over all ranks")
 	rate    = flag.Float64("rate", 1e-4, "highest learning rate")
-	save    = flag.String("save", "", "`folder` for the trained model")
+	save    = export.Flag("save", "`folder` of a bundle, which gorun serve and gorun predict take")
+	weights = flag.String("weights", "", "`folder` for the trained model as transformers reads it")
 )
 
 func main() { worker.Main(train) }
@@ -43,11 +47,12 @@ func train(ctx context.Context) error {
 		return err
 	}
 	file.Length, file.Classes = *length, classes.Names
-	m, err := model.Of(file.Net())
+	net := file.Net()
+	m, err := model.Of(net)
 	if err != nil {
 		return worker.BadInput(err)
 	}
-	if err := file.CheckFolder(*save); err != nil {
+	if err := file.CheckFolder(*weights); err != nil {
 		return err
 	}
 	set, err := encode(file, texts, classes)
@@ -66,10 +71,17 @@ func train(ctx context.Context) error {
 			return err
 		}
 		s.Summary("%.1f %% of %d other texts are judged right", 100*accuracy, test.Len())
-		if *save == "" {
-			return nil
+		if *weights != "" {
+			err = file.Save(s, *weights)
 		}
-		return file.Save(s, *save)
+		if err != nil || *save == "" {
+			return err
+		}
+		prepared, err := file.Preprocessing()
+		if err != nil {
+			return err
+		}
+		return export.FromSession(s, *save, export.Trained{Net: net, Preprocessing: prepared, Metrics: map[string]float64{"accuracy": accuracy}})
 	})
 }
 
@@ -84,6 +96,9 @@ func read() ([]string, *data.Classes, error) {
 		return nil, nil, err
 	}
 	classes, err := table.Classes(*label)
+	if err == nil && 2*len(classes.Names) > len(texts) {
+		err = fmt.Errorf("--label %s: its %d rows have %d classes: name the column of the classes", *label, len(texts), len(classes.Names))
+	}
 	return texts, classes, err
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/binary"
 	"errors"
 	"os"
 	"path/filepath"
@@ -9,6 +10,11 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/bundle"
+	"github.com/gorun-ml/gorun/serving/engine"
+	"github.com/gorun-ml/gorun/serving/export"
+	"github.com/gorun-ml/gorun/serving/texts"
 	"github.com/gorun-ml/gorun/worker/model"
 	"github.com/gorun-ml/gorun/worker/pretrained"
 )
@@ -22,7 +28,8 @@ func must(t *testing.T, err error) {
 
 func TestSavedModelTellsPraiseFromBlame(t *testing.T) {
 	dir := t.TempDir()
-	*name, *path, *save = filepath.Join(dir, "tiny"), filepath.Join(dir, "reviews.csv"), filepath.Join(dir, "trained")
+	*save = filepath.Join(dir, "bundle")
+	*name, *path, *weights = filepath.Join(dir, "tiny"), filepath.Join(dir, "reviews.csv"), filepath.Join(dir, "trained")
 	*length, *epochs, *batch, *rate = 8, 10, 8, 0.01
 	must(t, errors.Join(
 		os.CopyFS(*name, os.DirFS("../../internal/family/testdata/distilbert")),
@@ -31,7 +38,7 @@ func TestSavedModelTellsPraiseFromBlame(t *testing.T) {
 	))
 	must(t, train(t.Context()))
 
-	file, err := pretrained.Open(*save)
+	file, err := pretrained.Open(*weights)
 	must(t, err)
 	defer file.Close()
 	file.Length, file.Classes = *length, file.Family().Labels
@@ -50,5 +57,25 @@ func TestSavedModelTellsPraiseFromBlame(t *testing.T) {
 		if got := file.Classes[slices.Index(logits, slices.Max(logits))]; got != want {
 			t.Errorf("%q is judged %s, want %s", sentence, got, want)
 		}
+		if got := served(t, sentence); got != want {
+			t.Errorf("the bundle judges %q %s, want %s", sentence, got, want)
+		}
 	}
+}
+
+// served is the class that the bundle gives a sentence.
+func served(t *testing.T, sentence string) string {
+	prepared, err := bundle.Prepared(*save, 1)
+	must(t, err)
+	graph, err := bundle.Load(*save, 1)
+	must(t, err)
+	e, err := engine.Load(graph)
+	must(t, err)
+	text := binary.LittleEndian.AppendUint32(nil, uint32(len(sentence)))
+	out, err := texts.Engine{Engine: e, Reader: texts.For(prepared, e.Inputs())}.Run([]serving.Tensor{
+		{Name: export.Input, Type: serving.BYTES, Shape: []int{1}, Data: append(text, sentence...)},
+	})
+	must(t, err)
+	logits := kernels.As[float32](kernels.Vector{Type: kernels.Float32, Bytes: out[0].Data})
+	return prepared.Labels[slices.Index(logits, slices.Max(logits))]
 }

@@ -52,7 +52,7 @@ var layout = rules{
 	"serving/v2":           {"kernels", "serving"},
 	"serving/rows":         {"internal/text", "internal/text/bom", "serving", "serving/v2"},
 	"serving/rpc":          {"serving", "serving/queue", "serving/repository"},
-	"serving/texts":        {"serving", "serving/bundle", "serving/v2"},
+	"serving/texts":        {"worker/data", "serving", "serving/bundle", "serving/v2"},
 	"serving/trace":        {},
 	// internal/weights: its tests, of models in bfloat16.
 	"serving/generate": {"internal/text/bom", "internal/weights", "kernels", "worker/data", "worker/nn", "worker/op", "worker/pretrained", "worker/program"},
@@ -82,7 +82,7 @@ var layout = rules{
 	"worker/op/optest":    {"worker/op"},
 	"worker/program":      {"worker/op"},
 	"worker/translate":    {"kernels", "serving", "serving/onnx", "worker/op", "worker/program"},
-	"worker/pretrained":   {"internal/disk", "internal/family", "internal/hub", "internal/ram", "internal/text/bom", "internal/weights", "kernels", "worker", "worker/checkpoint", "worker/data", "worker/model", "worker/nn", "worker/optimizer"},
+	"worker/pretrained":   {"internal/disk", "internal/family", "internal/hub", "internal/ram", "internal/text/bom", "internal/weights", "kernels", "serving/bundle", "worker", "worker/checkpoint", "worker/data", "worker/model", "worker/nn", "worker/optimizer"},
 	"worker/imported":     {"internal/ports", "kernels", "serving", "serving/engine", "serving/export", "serving/onnx", "worker", "worker/checkpoint", "worker/model", "worker/nn", "worker/op", "worker/optimizer", "worker/program", "worker/translate"},
 	"worker/nn":           {"worker/op"},
 	"worker/model":        {"internal/autodiff", "worker", "worker/checkpoint", "kernels", "worker/op", "worker/program", "worker/nn"},
@@ -119,7 +119,7 @@ var layout = rules{
 	// gorun is its own benchmark, so that whoever has it can measure: it starts itself anew
 	// for the ranks, which alone use the worker.
 	"launcher/gorun":             {"internal/location", "launcher/sweep", "internal/plot", "internal/logs", "internal/ports", "internal/startup", "internal/text", "internal/text/bom", "launcher", "internal/checksum", "internal/interrupt", "internal/platform", "internal/control", "launcher/cluster", "launcher/hosts", "launcher/journal", "launcher/machine", "launcher/queue", "launcher/reach", "launcher/steer", "launcher/view", "launcher/words", "topology", "worker", "worker/checkpoint", "benchmarks/allreduce/bench", "serving/baseline", "serving/bundle", "serving/chat", "serving/generate", "worker/pretrained", "serving/engine", "serving/export", "serving/image", "serving/loader", "serving/predict", "serving/quantize", "serving/registry", "serving/repository", "serving/server", "serving/signature", "serving/trace", "launcher/trace"},
-	"examples":                   {"worker", "worker/graph", "worker/model", "worker/nn", "worker/op", "kernels", "worker/optimizer", "worker/data", "worker/checkpoint", "internal/ports", "serving/bundle", "serving/export", "serving/onnx", "worker/imported", "serving/texts", "worker/pretrained", "serving/generate"},
+	"examples":                   {"serving", "serving/engine", "worker", "worker/graph", "worker/model", "worker/nn", "worker/op", "kernels", "worker/optimizer", "worker/data", "worker/checkpoint", "internal/ports", "serving/bundle", "serving/export", "serving/onnx", "worker/imported", "serving/texts", "worker/pretrained", "serving/generate"},
 	"benchmarks/allreduce/bench": {"worker", "collective", "collective/transport", "kernels", "topology"},
 	"benchmarks/onnx":            {"kernels", "serving", "serving/engine", "serving/export", "serving/onnx", "serving/v2", "worker/model", "worker/nn"},
 	"benchmarks/generate":        {"serving/generate", "worker/pretrained"},

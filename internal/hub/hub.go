@@ -47,6 +47,9 @@ func Find(ctx context.Context, name string, o Options) (dir string, err error) {
 	if !ok {
 		return "", fmt.Errorf("model %q: there is no such folder, and names on the hub have the form OWNER/NAME[@REVISION]", name)
 	}
+	if owner, _, owned := strings.Cut(m.id, "/"); owned && isFolder(owner) && !strings.Contains(name, "@") {
+		return "", fmt.Errorf("model %s: the folder %s has no such model: check the name, or write %s@main for the one on the hub", name, owner, name)
+	}
 	s, err := readSettings(o.Getenv)
 	if err == nil {
 		dir, err = find(ctx, m, s, o)
@@ -79,6 +82,11 @@ func find(ctx context.Context, m model, s settings, o Options) (string, error) {
 		return c.snapshot(had), nil
 	}
 	return c.snapshot(commit), err
+}
+
+func isFolder(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.IsDir()
 }
 
 // model is a name on the hub.

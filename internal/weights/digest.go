@@ -22,8 +22,7 @@ const (
 // Digest names the model's content, wherever its files are: the SHA-256 of its file in
 // hexadecimal, or that of the digests of its files. A set that As returned has its origin's.
 //
-// A file is hashed once at most. In the hub's cache its name is its digest. Other digests are
-// remembered in the user's cache folder, by path, size and time of change.
+// A file is hashed once: its digest is remembered in the user's cache folder, by path, size and time of change.
 func (s *Set) Digest() (string, error) {
 	sums := make([]string, len(s.sources))
 	for i, f := range s.sources {
@@ -38,6 +37,25 @@ func (s *Set) Digest() (string, error) {
 	return hashOf(strings.Join(sums, "\n")), nil
 }
 
+// Verify refuses files of the hub's cache that have changed since their download. There a file's name is
+// its digest.
+func (s *Set) Verify() error {
+	for _, f := range s.sources {
+		path, err := filepath.EvalSymlinks(f.Name())
+		if err != nil || !isDigest(filepath.Base(path)) || filepath.Base(filepath.Dir(path)) != "blobs" {
+			continue
+		}
+		sum, err := f.digest()
+		if err != nil {
+			return err
+		}
+		if sum != filepath.Base(path) {
+			return fmt.Errorf("%s is damaged, because its digest is %.12s: remove it, and it is downloaded again", path, sum)
+		}
+	}
+	return nil
+}
+
 func (f *file) digest() (string, error) {
 	path, err := filepath.EvalSymlinks(f.Name())
 	if err == nil {
@@ -46,9 +64,6 @@ func (f *file) digest() (string, error) {
 	// Since it was opened, the file may have been removed or replaced.
 	if now, _ := os.Stat(path); err != nil || now == nil || !os.SameFile(now, f.info) {
 		return f.hash()
-	}
-	if name := filepath.Base(path); isDigest(name) && filepath.Base(filepath.Dir(path)) == "blobs" {
-		return name, nil
 	}
 	if f.info.Size() < smallFile || time.Since(f.info.ModTime()).Abs() < youngFile {
 		return f.hash()

@@ -275,9 +275,14 @@ func TestDigestIsRemembered(t *testing.T) {
 	check("with the same size and time, it is not read", first)
 	check("after a change", change(then.Add(time.Minute)))
 
-	blob := filepath.Join(dir, "blobs", hashOf("its name"))
+	named := change(then)
+	blob := filepath.Join(dir, "blobs", named)
 	must(t, os.Mkdir(filepath.Dir(blob), 0o700))
 	must(t, os.Rename(path, blob))
 	must(t, os.Symlink(blob, path))
-	check("in the hub's cache", hashOf("its name"))
+	must(t, open(t, dir).Verify())
+	check("in the hub's cache", change(then.Add(time.Minute)))
+	if err := open(t, dir).Verify(); err == nil || !strings.Contains(err.Error(), named+" is damaged") {
+		t.Errorf("a file of the hub's cache that has changed: %v", err)
+	}
 }

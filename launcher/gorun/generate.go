@@ -71,10 +71,13 @@ func (o *generating) settle(f *pflag.FlagSet) error {
 	switch {
 	case o.piped && term.IsTerminal(int(os.Stdin.Fd())):
 		return launcher.Usage("generate: what is the prompt? give --prompt TEXT, or pipe it in")
-	case o.MaxTokens < 0 || o.TopK < 0 || o.engine.Threads < 0 || !(o.Temperature >= 0):
-		return launcher.Usage("generate: --max-tokens, --temperature, --top-k and --threads must not be below 0")
 	case !(o.TopP > 0 && o.TopP <= 1):
 		return launcher.Usage(fmt.Sprintf("generate: --top-p %v: want a probability above 0 and up to 1, such as 0.9", o.TopP))
+	}
+	for name, n := range map[string]float64{"max-tokens": float64(o.MaxTokens), "top-k": float64(o.TopK), "threads": float64(o.engine.Threads), "temperature": o.Temperature} {
+		if !(n >= 0) {
+			return launcher.Usage(fmt.Sprintf("generate: --%s %v: want a number from 0", name, n))
+		}
 	}
 	if !f.Changed("temperature") && (f.Changed("top-k") || f.Changed("top-p") || f.Changed("seed")) {
 		o.Temperature = 1

@@ -1,6 +1,9 @@
 package bundle
 
-import "strconv"
+import (
+	"encoding/json"
+	"strconv"
+)
 
 // Preprocessing is how raw data becomes a model's input, and what its answers stand for.
 type Preprocessing struct {
@@ -15,8 +18,16 @@ type Preprocessing struct {
 	Tokens []string `json:"tokens,omitempty"`
 	// Hashing is how words become numbers, where that is done.
 	Hashing *Hashing `json:"hashing,omitempty"`
+	// Tokenizer is how texts become the tokens of a pretrained model.
+	Tokenizer *Tokenizer `json:"tokenizer,omitempty"`
 	// Labels are what a classifier's answers stand for, in their order.
 	Labels []string `json:"labels,omitempty"`
+}
+
+// Tokenizer makes a row of each text. A long one loses its end, but keeps its special tokens.
+type Tokenizer struct {
+	Pad  int             `json:"pad"`  // follows a short text
+	File json.RawMessage `json:"file"` // Hugging Face's tokenizer.json
 }
 
 // Hashing numbers n-grams of words: 1 + hash % (Buckets-1), each once, and zeros after the last.

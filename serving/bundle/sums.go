@@ -32,6 +32,10 @@ var ErrDamaged = errors.New("the bundle is not what was written")
 type missingError struct{ dir string }
 
 func (e *missingError) Error() string {
+	_, config := os.Stat(filepath.Join(e.dir, "config.json"))
+	if _, model := os.Stat(filepath.Join(e.dir, "model.onnx")); config == nil && model != nil {
+		return e.dir + " holds no bundle, but a model for transformers: make a bundle of it with export.FromSession, as examples/sentiment does"
+	}
 	return fmt.Sprintf("%s holds no bundle: %s is missing: make one with a program's --save, or gorun bundle add MODEL.onnx BUNDLE", e.dir, sums)
 }
 

@@ -72,7 +72,7 @@ func prepare(f *pretrained.File, o Options) (*Model, *engine, error) {
 		return nil, nil, fmt.Errorf("%d threads, %d streams, a queue of %d and a cache of %d bytes: want none below 0, and at most %d threads and streams",
 			o.Threads, o.Streams, o.Queue, o.CacheBytes, mostStreams)
 	case !traits.Writes || len(f.Classes) > 0:
-		return nil, nil, fmt.Errorf("this %s model does not write text: take a language model, such as openai-community/gpt2", traits.Type)
+		return nil, nil, fmt.Errorf("this %s model does not write text: take a language model, such as openai-community/gpt2, or serve a classifier as a bundle", traits.Type)
 	}
 	tokenizer, err := f.Tokenizer()
 	if err != nil {

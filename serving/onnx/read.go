@@ -29,7 +29,7 @@ func domain(name string) string {
 func Parse(file []byte) (*Model, error) {
 	var p onnxpb.ModelProto
 	if err := proto.Unmarshal(file, &p); err != nil {
-		return nil, fmt.Errorf("not an ONNX model: %w", err)
+		return nil, fmt.Errorf("not an ONNX model, or one that is cut off (%w): export or download it again", err)
 	}
 	g := p.GetGraph()
 	if g == nil {

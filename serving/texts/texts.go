@@ -30,6 +30,8 @@ func For(p *bundle.Preprocessing, inputs []serving.Spec) *Reader {
 			Hash(text, *p.Hashing, to)
 			return nil
 		}
+	case p.Tokenizer != nil:
+		r.numbers = tokenized(*p.Tokenizer)
 	case len(p.Tokens) > 0:
 		r.numbers = vocabularyOf(p.Tokens).number
 	default:

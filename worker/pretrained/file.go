@@ -16,6 +16,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 
 	"github.com/gorun-ml/gorun/internal/family"
@@ -95,7 +96,10 @@ func (f *File) open(ctx context.Context) (err error) {
 	if f.family, err = family.Read(bom.Decode(config)); err != nil {
 		return fmt.Errorf("model %s: %w", f.name, err)
 	}
-	if f.weights, err = weights.Open(f.dir); err != nil || f.adapter == nil {
+	if f.weights, err = weights.Open(f.dir); err != nil {
+		return err
+	}
+	if err := f.weights.Verify(); err != nil || f.adapter == nil {
 		return err
 	}
 	return f.adapter.fits(f.weights)
@@ -126,7 +130,7 @@ func (f *File) readTokenizer() (*tokens.Tokenizer, error) {
 		return nil, worker.BadInput(fmt.Errorf("%s is a model of images, and has no tokenizer: take a model of text", f.name))
 	}
 	t, err := tokens.ReadTokenizer(f.Dir())
-	if err == nil && t.Size() > f.family.Vocabulary {
+	if err == nil && !suits(t.Size(), f.family.Traits) {
 		err = fmt.Errorf("the tokenizer of %s has %d tokens, and the model %d: put the model's own tokenizer.json into %s",
 			f.name, t.Size(), f.family.Vocabulary, f.Dir())
 	}
@@ -134,6 +138,14 @@ func (f *File) readTokenizer() (*tokens.Tokenizer, error) {
 		return nil, worker.BadInput(err)
 	}
 	return t, nil
+}
+
+// suits reports whether a tokenizer of so many tokens can be a model's. Models round their vocabulary up,
+// by some hundreds at most, but know their end of text as a token.
+func suits(size int, model Traits) bool {
+	const spare = 2048
+	beyond := func(end int) bool { return end >= size && end < model.Vocabulary }
+	return size <= model.Vocabulary && size+spare >= model.Vocabulary && !slices.ContainsFunc(model.Ends, beyond)
 }
 
 // Close unmaps the weights. Nothing that was made of the file may be used afterwards.

@@ -111,3 +111,13 @@ func TestMoreMemoryThanThereIs(t *testing.T) {
 		t.Errorf("400 rows in a MiB: %v", err)
 	}
 }
+
+func TestWhichTokenizersSuit(t *testing.T) {
+	gpt2, qwen := Traits{Vocabulary: 50257, Ends: []int{50256}}, Traits{Vocabulary: 152064, Ends: []int{151645}}
+	if !suits(50257, gpt2) || !suits(151665, qwen) {
+		t.Error("a model's own tokenizer is refused")
+	}
+	if suits(50265, gpt2) || suits(49152, gpt2) || suits(28996, Traits{Vocabulary: 119547}) {
+		t.Error("another model's tokenizer is taken")
+	}
+}

@@ -117,7 +117,7 @@ func ReadTokenizer(path string) (*Tokenizer, error) {
 		path = filepath.Join(folder, "tokenizer.json")
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 			if file := wordList(folder); file != nil {
-				t, err := parseTokenizer(file)
+				t, err := ParseTokenizer(file)
 				if err != nil {
 					return nil, fmt.Errorf("tokenizer %s: %w", filepath.Join(folder, "vocab.txt"), err)
 				}
@@ -139,7 +139,7 @@ func ReadTokenizer(path string) (*Tokenizer, error) {
 	}
 	var t *Tokenizer
 	if err == nil {
-		t, err = parseTokenizer(file)
+		t, err = ParseTokenizer(file)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("tokenizer %s: %w", path, withoutPath(err))
@@ -147,13 +147,17 @@ func ReadTokenizer(path string) (*Tokenizer, error) {
 	return t, nil
 }
 
-func parseTokenizer(file []byte) (*Tokenizer, error) {
+// JSON is the tokenizer as a tokenizer.json. It must not be changed.
+func (t *Tokenizer) JSON() []byte { return t.file }
+
+// ParseTokenizer is ReadTokenizer for the content of a tokenizer.json, which it keeps.
+func ParseTokenizer(file []byte) (*Tokenizer, error) {
 	var f tokenizerFile
 	err := json.Unmarshal(file, &f)
 	if err != nil {
 		return nil, damaged(err)
 	}
-	t := &Tokenizer{}
+	t := &Tokenizer{file: file}
 	if t.normalizer, err = newNormalizer(f.Normalizer.flat()); err != nil {
 		return nil, err
 	}

@@ -46,7 +46,7 @@ func tinyFile(t testing.TB, name string) []byte {
 
 func parsed(t testing.TB, file []byte) *Tokenizer {
 	t.Helper()
-	k, err := parseTokenizer(file)
+	k, err := ParseTokenizer(file)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -24,6 +24,7 @@ type Tokenizer struct {
 	added   map[string]int32
 	special map[string]bool
 
+	file       []byte
 	workspaces sync.Pool
 }
 

@@ -67,11 +67,11 @@ func refused(t *testing.T, err error, want string) {
 
 func TestWhatIsNotKnownIsRefused(t *testing.T) {
 	for _, c := range refusals {
-		_, err := parseTokenizer(small(t, c[0]))
+		_, err := ParseTokenizer(small(t, c[0]))
 		refused(t, err, c[1])
 	}
 	for _, c := range [][3]string{{"Isolated", "Removed", "behavior of Split, `Removed`"}, {`"invert":false`, `"invert":true`, "`invert`"}} {
-		_, err := parseTokenizer([]byte(strings.Replace(string(tinyFile(t, "qwen")), c[0], c[1], 1)))
+		_, err := ParseTokenizer([]byte(strings.Replace(string(tinyFile(t, "qwen")), c[0], c[1], 1)))
 		refused(t, err, c[2])
 	}
 }
@@ -255,7 +255,7 @@ func FuzzTokenizerFile(f *testing.F) {
 	f.Add(small(f, `"model": {"type": "WordPiece", "vocab": {"[UNK]": 0, "a": 1, "##b": 2}}, "decoder": {"type": "WordPiece"}`), "abb")
 	f.Add(small(f, `"added_tokens": [{"content": " ", "lstrip": true, "rstrip": true}], "pre_tokenizer": {"type": "ByteLevel"}`), "a  b")
 	f.Fuzz(func(t *testing.T, file []byte, text string) {
-		if k, err := parseTokenizer(file); err == nil {
+		if k, err := ParseTokenizer(file); err == nil {
 			inRange(t, k, text)
 		} else {
 			refused(t, err, "")

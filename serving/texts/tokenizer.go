@@ -1,0 +1,30 @@
+package texts
+
+import (
+	"fmt"
+	"sync"
+
+	"github.com/gorun-ml/gorun/serving/bundle"
+	"github.com/gorun-ml/gorun/worker/data/tokens"
+)
+
+// tokenized numbers a text as Tokenizer.Padded did for training. The tokenizer is read when the first comes.
+func tokenized(by bundle.Tokenizer) func(text string, to []int) error {
+	read := sync.OnceValues(func() (*tokens.Tokenizer, error) { return tokens.ParseTokenizer(by.File) })
+	return func(text string, to []int) error {
+		tokenizer, err := read()
+		if err != nil {
+			return fmt.Errorf("the bundle's tokenizer: %w", err)
+		}
+		column, err := tokenizer.Padded([]string{text}, len(to), by.Pad)
+		if err != nil {
+			return err
+		}
+		row := make([]float32, len(to))
+		err = column.Read(0, row)
+		for i, token := range row {
+			to[i] = int(token)
+		}
+		return err
+	}
+}

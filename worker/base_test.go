@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -27,14 +28,7 @@ func (descent) Step(float64, []Tensor, []Tensor) error { return nil }
 func beside(t *testing.T, saves control.Checkpointing, digests ...string) error {
 	errs, _ := RunCluster(t, len(digests), saves, func(r *Rank) error {
 		st := &State{Model: based{newRegression(2, 2, 1), digests[r.Slot]}, Optimizer: descent{}, Rate: Constant(1)}
-		return r.Run(st, func(_ context.Context, s *Session) error {
-			for step := range s.Steps(Sampler{Samples: 4, Batch: 2, Epochs: 1}) {
-				if _, err := s.Train(step, func(int, ...[]float32) error { return nil }); err != nil {
-					return err
-				}
-			}
-			return s.Err()
-		})
+		return r.Run(st, func(_ context.Context, s *Session) error { return idleSteps(s) })
 	}, nil)
 	return errors.Join(errs...)
 }
@@ -76,4 +70,52 @@ func TestWhatWouldFit(t *testing.T) {
 			t.Errorf("%v, want %q", err, want)
 		}
 	}
+}
+
+// endless is a regression whose Backward waits until it is given up, if it is told to.
+type endless struct {
+	*regression
+	ended func() error
+	waits func() <-chan struct{} // nil where this Backward doesn't
+}
+
+func (m *endless) EndBy(ended func() error) { m.ended = ended }
+
+func (m *endless) Backward(ready func(int, []float32)) (float64, error) {
+	if m.waits == nil {
+		return m.regression.Backward(ready)
+	}
+	<-m.waits()
+	return 0, cmp.Or(m.ended(), errors.New("the step goes on after its generation's end"))
+}
+
+func TestSurvivorsGiveUpTheirStep(t *testing.T) {
+	computing := make(chan struct{})
+	errs, _ := RunCluster(t, 2, control.Checkpointing{}, func(r *Rank) error {
+		m := &endless{regression: newRegression(2, 2, 1)}
+		return r.Run(&State{Model: m, Optimizer: descent{}, Rate: Constant(1)}, func(ctx context.Context, s *Session) error {
+			if m.waits = nil; s.Generation() == 1 && s.Rank() == 0 {
+				m.waits = func() <-chan struct{} {
+					close(computing)
+					return ctx.Done()
+				}
+			}
+			return idleSteps(s)
+		})
+	}, func(c *Cluster) {
+		<-computing
+		c.Kill(1)
+	})
+	if err := errors.Join(errs...); err != nil {
+		t.Error(err)
+	}
+}
+
+func idleSteps(s *Session) error {
+	for step := range s.Steps(Sampler{Samples: 4, Batch: 2, Epochs: 1}) {
+		if _, err := s.Train(step, func(int, ...[]float32) error { return nil }); err != nil {
+			return err
+		}
+	}
+	return s.Err()
 }

@@ -123,6 +123,14 @@ type Summer interface {
 	SumBy(sum func(x []float32) error)
 }
 
+// Interruptible is a Model whose Backward can be given up. Where a rank dies, the others need not
+// compute a step to its end that can't be applied any more.
+type Interruptible interface {
+	Model
+	// EndBy has Backward call ended now and then from now on, and return its error; nil for never.
+	EndBy(ended func() error)
+}
+
 // Portable is a Model that can compute on a GPU.
 type Portable interface {
 	Model

@@ -293,6 +293,10 @@ func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank i
 	if r := apart(mesh, gen.Members, rank); r >= 0 && p.network.Transport == TransportAuto {
 		s.Log("warning: ranks %d and %d can't share memory (%s): they use tcp", rank, r, whyApart(mesh))
 	}
+	if m, ok := st.Model.(Interruptible); ok {
+		m.EndBy(s.superseded)
+		defer m.EndBy(nil)
+	}
 	p.recorder.begin(comm)
 	err = s.live(train)
 	p.recorder.end()
@@ -314,6 +318,14 @@ func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank i
 		return err // the rest is its echo
 	}
 	return errors.Join(err, closed)
+}
+
+// superseded is an error once another generation has ended this one, whose steps can't be summed any more.
+func (s *Session) superseded() error {
+	if s.size > 1 && s.ctx.Err() != nil && errors.Is(context.Cause(s.ctx), errSuperseded) {
+		return errSuperseded
+	}
+	return nil
 }
 
 // live synchronises, trains and finishes.

@@ -39,6 +39,7 @@ type Model struct {
 	room      int64 // bytes that a step may take; 0 for any
 	profiling bool
 	sum       func(x []float32) error
+	ended     func() error
 }
 
 // Source describes one network for batches of any size. Params and states are nil at first,
@@ -219,7 +220,7 @@ func (m *Model) Backward(ready func(param int, grad []float32)) (loss float64, e
 		return 0, errNotCompiled
 	}
 	d := b.draw
-	d.Sum = m.sum
+	d.Sum, d.Ended = m.sum, m.ended
 	if err = b.train.Run(d, ready); err != nil {
 		return 0, err
 	}
@@ -277,6 +278,9 @@ func (m *Model) Draw(seed uint64, epoch int, samples []int) {
 
 // SumBy says how Backward adds up numbers over all ranks.
 func (m *Model) SumBy(sum func(x []float32) error) { m.sum = sum }
+
+// EndBy has Backward ask between its operators whether to go on.
+func (m *Model) EndBy(ended func() error) { m.ended = ended }
 
 // Notice is what whoever runs the model should know: why it is slower than it could be, or
 // nothing.

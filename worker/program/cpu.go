@@ -106,6 +106,11 @@ func (s *step) Run(d op.Draw, ready func(hook int)) (err error) {
 			ready(c.Hook)
 			continue
 		}
+		if d.Ended != nil {
+			if err := d.Ended(); err != nil {
+				return err
+			}
+		}
 		current, s.last = c, i
 		call := &s.calls[i]
 		call.Draw = d

@@ -10,7 +10,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/checksum"
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/s3"
+	"github.com/gorun-ml/gorun/internal/store"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
@@ -110,7 +110,7 @@ func (l *launch) forwarded() []string {
 	var env []string
 	names := l.Forward
 	if l.remoteCheckpoints() {
-		names = slices.Concat(s3.Variables(), names)
+		names = slices.Concat(store.Variables(), names)
 	}
 	for _, v := range names {
 		if strings.Contains(v, "=") {
@@ -125,12 +125,12 @@ func (l *launch) forwarded() []string {
 }
 
 // remoteCheckpoints says whether they go to an object store.
-func (l *launch) remoteCheckpoints() bool { return strings.HasPrefix(l.Checkpoint.Dir, s3.Scheme) }
+func (l *launch) remoteCheckpoints() bool { return store.IsAddress(l.Checkpoint.Dir) }
 
 // checkBucket refuses an object store that can't be reached with what is known of it, before
 // anything is started. It sends nothing.
 func (l *launch) checkBucket() error {
-	b, err := s3.Open(l.Checkpoint.Dir, func(name string) (string, bool) {
+	b, err := store.Open(l.Checkpoint.Dir, func(name string) (string, bool) {
 		for _, kv := range slices.Backward(l.Environ) {
 			if value, ok := strings.CutPrefix(kv, name+"="); ok {
 				return value, true

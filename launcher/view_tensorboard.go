@@ -4,25 +4,24 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/s3"
+	"github.com/gorun-ml/gorun/internal/store"
 	"github.com/gorun-ml/gorun/launcher/view"
 	"github.com/gorun-ml/gorun/launcher/view/tensorboard"
 )
 
-// tensorboardView is --tensorboard with a folder or, where store is true, with an object store.
+// tensorboardView is --tensorboard with a folder or, where remote is true, with an object store.
 // Only that needs credentials, and keeps steps waiting.
-func tensorboardView(store bool) viewKind {
+func tensorboardView(remote bool) viewKind {
 	kind := viewKind{
 		name: "--tensorboard",
 		count: func(l *launch) int {
-			return one(l.Views.TensorBoard != "" && strings.HasPrefix(l.Views.TensorBoard, s3.Scheme) == store)
+			return one(l.Views.TensorBoard != "" && store.IsAddress(l.Views.TensorBoard) == remote)
 		},
 		check: func(l *launch) error {
 			dir := l.Views.TensorBoard
-			if err := tensorboard.Check(dir, l.viewVariable); err != nil || store {
+			if err := tensorboard.Check(dir, l.viewVariable); err != nil || remote {
 				return err
 			}
 			if info, err := os.Stat(dir); err == nil && !info.IsDir() {
@@ -37,8 +36,8 @@ func tensorboardView(store bool) viewKind {
 			return tensorboard.Open(at.Views.TensorBoard, at.viewVariable, run)
 		},
 	}
-	if store {
-		kind.variables, kind.holds = s3.Variables(), tensorboard.Holds+2*time.Second
+	if remote {
+		kind.variables, kind.holds = store.Variables(), tensorboard.Holds+2*time.Second
 	}
 	return kind
 }

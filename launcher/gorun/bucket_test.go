@@ -6,8 +6,8 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/gorun-ml/gorun/internal/s3"
-	"github.com/gorun-ml/gorun/internal/s3/s3test"
+	"github.com/gorun-ml/gorun/internal/store"
+	"github.com/gorun-ml/gorun/internal/store/storetest"
 )
 
 // bucket N starts an object store, which fails with every Nth request, and points the
@@ -18,16 +18,16 @@ func bucket(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	every, err := strconv.Atoi(args[0])
 	ts.Check(err)
-	server := s3test.New()
+	server := storetest.New()
 	ts.Defer(server.Close)
-	faults := []s3test.Fault{s3test.Busy, s3test.Lost, s3test.Broken}
-	server.Disturb(func(n int, _ *http.Request) s3test.Fault {
+	faults := []storetest.Fault{storetest.Busy, storetest.Lost, storetest.Broken}
+	server.Disturb(func(n int, _ *http.Request) storetest.Fault {
 		if n%every != 0 {
-			return s3test.None
+			return storetest.None
 		}
 		return faults[n/every%len(faults)]
 	})
-	for _, name := range s3.Variables() {
+	for _, name := range store.Variables() {
 		if value, ok := server.Lookup(name); ok {
 			ts.Setenv(name, value)
 		}

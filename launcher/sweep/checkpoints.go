@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/s3"
+	"github.com/gorun-ml/gorun/internal/store"
 )
 
 // removeWithin bounds the wait for an object store.
@@ -40,12 +40,12 @@ func (r *runner) tidy(ctx context.Context, kept map[*trial]bool) {
 }
 
 func (r *runner) remove(ctx context.Context, address string) error {
-	if !strings.HasPrefix(address, s3.Scheme) {
+	if !store.IsAddress(address) {
 		return os.RemoveAll(address)
 	}
 	ctx, cancel := context.WithTimeout(ctx, removeWithin)
 	defer cancel()
-	bucket, err := s3.Open(address, r.lookup)
+	bucket, err := store.Open(address, r.lookup)
 	if err != nil {
 		return err
 	}

@@ -9,13 +9,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/s3/s3test"
+	"github.com/gorun-ml/gorun/internal/store/storetest"
 )
 
-func openBucket(t *testing.T) (*Archive, *s3test.Server) {
+func openBucket(t *testing.T) (*Archive, *storetest.Server) {
 	t.Helper()
-	server := s3test.New()
-	a, err := Open("s3://"+s3test.Bucket+"/runs/7", server.Lookup)
+	server := storetest.New()
+	a, err := Open("s3://"+storetest.Bucket+"/runs/7", server.Lookup)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,7 +38,7 @@ func TestBucket(t *testing.T) {
 		publish(t, a, ranked(step, 3), sample(step), mostShard)
 	}
 	f, err := a.Latest(ctx, run)
-	if err != nil || f.Meta.Step != 3 || !same(named(f.Tensors), named(sample(3))) || f.Path != "s3://"+s3test.Bucket+"/runs/7/step-000000003" {
+	if err != nil || f.Meta.Step != 3 || !same(named(f.Tensors), named(sample(3))) || f.Path != "s3://"+storetest.Bucket+"/runs/7/step-000000003" {
 		t.Fatalf("%+v, %v", f, err)
 	}
 	m, err := a.manifest(ctx, 3)
@@ -109,8 +109,8 @@ func TestBucketIsPublishedToOnce(t *testing.T) {
 func TestUnreliableBucket(t *testing.T) {
 	a, server := openBucket(t)
 	r := rand.New(rand.NewPCG(3, 4))
-	server.Disturb(func(int, *http.Request) s3test.Fault {
-		return []s3test.Fault{s3test.None, s3test.None, s3test.None, s3test.None, s3test.None, s3test.None, s3test.Busy, s3test.Lost, s3test.Broken}[r.IntN(9)]
+	server.Disturb(func(int, *http.Request) storetest.Fault {
+		return []storetest.Fault{storetest.None, storetest.None, storetest.None, storetest.None, storetest.None, storetest.None, storetest.Busy, storetest.Lost, storetest.Broken}[r.IntN(9)]
 	})
 	for step := range 3 {
 		publish(t, a, ranked(step, 2), sample(step), mostShard)
@@ -123,7 +123,7 @@ func TestUnreliableBucket(t *testing.T) {
 // A store that hangs ends with the caller's patience.
 func TestHangingBucket(t *testing.T) {
 	a, server := openBucket(t)
-	server.Disturb(func(int, *http.Request) s3test.Fault { return s3test.Hangs })
+	server.Disturb(func(int, *http.Request) storetest.Fault { return storetest.Hangs })
 	shard, err := Cut(sample(5), Own{}, 0, 1)
 	if err != nil {
 		t.Fatal(err)

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/gorun-ml/gorun/internal/s3"
+	"github.com/gorun-ml/gorun/internal/store"
 )
 
 const stepPrefix = "step-"
@@ -25,7 +25,7 @@ func parseStep(name string) (step int, ok bool) {
 func Split(address string) (archive string, step int, ok bool) {
 	address = strings.TrimRight(address, "/")
 	at := strings.LastIndex(address, "/") + 1
-	if step, ok = parseStep(address[at:]); !ok || address[:at] == s3.Scheme {
+	if step, ok = parseStep(address[at:]); !ok || address[:at] == store.Scheme {
 		return "", 0, false
 	}
 	if archive = strings.TrimRight(address[:at], "/"); archive == "" {

@@ -6,16 +6,15 @@ import (
 	"fmt"
 	"io"
 	"path"
-	"strings"
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/location"
-	"github.com/gorun-ml/gorun/internal/s3"
+	"github.com/gorun-ml/gorun/internal/store"
 )
 
-// store keeps objects under names such as step-000000120/manifest.json: in a folder, or in a
+// storage keeps objects under names such as step-000000120/manifest.json: in a folder, or in a
 // bucket. Errors for an object that is not there wrap fs.ErrNotExist.
-type store interface {
+type storage interface {
 	// put makes an object durable, whole or not at all, in the place of one of its name.
 	put(ctx context.Context, name string, b blob) error
 	// publish is put for an object whose version is still was, as stat gave it, where the
@@ -66,12 +65,14 @@ func newBlob(ctx context.Context, pieces ...[]byte) (blob, error) {
 }
 
 // remote says whether an address is that of a bucket, and not a folder's.
-func remote(address string) bool { return strings.HasPrefix(address, s3.Scheme) }
+func remote(address string) bool { return store.IsAddress(address) }
 
 // bucket is a store in an object store.
-type bucket struct{ *s3.Bucket }
+type bucket struct{ *store.Bucket }
 
-func (b bucket) body(x blob) s3.Body { return s3.Body{Pieces: x.pieces, Bytes: x.bytes, SHA256: x.sum} }
+func (b bucket) body(x blob) store.Body {
+	return store.Body{Pieces: x.pieces, Bytes: x.bytes, SHA256: x.sum}
+}
 
 func (b bucket) put(ctx context.Context, name string, x blob) error {
 	return b.Put(ctx, name, b.body(x))
@@ -110,7 +111,7 @@ func (b bucket) close() { b.Close() }
 
 // Archive is the checkpoints of one folder or bucket.
 type Archive struct {
-	store   store
+	store   storage
 	address string // as errors and paths name it
 }
 
@@ -119,14 +120,14 @@ type Archive struct {
 // before the first write.
 func Open(address string, lookup func(name string) (string, bool)) (*Archive, error) {
 	if remote(address) {
-		b, err := s3.Open(address, lookup)
+		b, err := store.Open(address, lookup)
 		if err != nil {
 			return nil, err
 		}
 		return &Archive{bucket{b}, b.Address}, nil
 	}
 	if address == "" {
-		return nil, fmt.Errorf("checkpoints: want a folder or %sBUCKET/PREFIX", s3.Scheme)
+		return nil, fmt.Errorf("checkpoints: want a folder or %sBUCKET/PREFIX", store.Scheme)
 	}
 	if err := location.CheckStore(address); err != nil {
 		return nil, fmt.Errorf("checkpoints: %w", err)

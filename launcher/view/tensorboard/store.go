@@ -11,12 +11,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/s3"
+	"github.com/gorun-ml/gorun/internal/store"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// store keeps the event files of a run.
-type store interface {
+// storage keeps the event files of a run.
+type storage interface {
 	// write adds whole records. After an error it is called again with the same, and maybe more behind them.
 	write(ctx context.Context, records []byte) error
 	close() error
@@ -97,7 +97,7 @@ func (f *folder) close() error {
 
 // bucket puts a new file each time, because objects can't grow.
 type bucket struct {
-	*s3.Bucket
+	*store.Bucket
 	next int64 // the number of the next file; 0 before the first
 }
 
@@ -115,7 +115,7 @@ func (b *bucket) write(ctx context.Context, records []byte) error {
 	}
 	file := slices.Concat(firstRecord(), records)
 	// An attempt whose answer was lost is replaced by the next, which has the same name.
-	if err := b.Put(ctx, fileName(b.next), s3.Body{Pieces: [][]byte{file}, Bytes: int64(len(file)), SHA256: sha256.Sum256(file)}); err != nil {
+	if err := b.Put(ctx, fileName(b.next), store.Body{Pieces: [][]byte{file}, Bytes: int64(len(file)), SHA256: sha256.Sum256(file)}); err != nil {
 		return err
 	}
 	b.next++

@@ -12,7 +12,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/location"
-	"github.com/gorun-ml/gorun/internal/s3"
+	"github.com/gorun-ml/gorun/internal/store"
 	"github.com/gorun-ml/gorun/launcher/journal"
 	"github.com/gorun-ml/gorun/launcher/view"
 	"github.com/gorun-ml/gorun/launcher/view/scalars"
@@ -27,7 +27,7 @@ const (
 
 // writer is the view.
 type writer struct {
-	to      store
+	to      storage
 	holds   time.Duration
 	held    []byte // records that are not written
 	written time.Time
@@ -42,10 +42,10 @@ type writer struct {
 
 // Check refuses what Open would: an address that is neither a folder nor a bucket, or a bucket without credentials.
 func Check(dir string, lookup func(string) (string, bool)) error {
-	if !strings.HasPrefix(dir, s3.Scheme) {
+	if !store.IsAddress(dir) {
 		return location.CheckStore(dir)
 	}
-	_, err := s3.Open(dir, lookup)
+	_, err := store.Open(dir, lookup)
 	return err
 }
 
@@ -54,8 +54,8 @@ func Check(dir string, lookup func(string) (string, bool)) error {
 func Open(dir string, lookup func(string) (string, bool), run view.Run) (view.View, error) {
 	name := run.Started.UTC().Format("20060102-150405-") + run.Job // the same on all keepers
 	w := &writer{to: &folder{path: filepath.Join(dir, name)}}
-	if strings.HasPrefix(dir, s3.Scheme) {
-		b, err := s3.Open(strings.TrimRight(dir, "/")+"/"+name, lookup)
+	if store.IsAddress(dir) {
+		b, err := store.Open(strings.TrimRight(dir, "/")+"/"+name, lookup)
 		if err != nil {
 			return nil, err
 		}

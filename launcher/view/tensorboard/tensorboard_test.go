@@ -18,8 +18,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/s3"
-	"github.com/gorun-ml/gorun/internal/s3/s3test"
+	"github.com/gorun-ml/gorun/internal/store"
+	"github.com/gorun-ml/gorun/internal/store/storetest"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/journal"
 	"github.com/gorun-ml/gorun/launcher/view"
@@ -215,12 +215,12 @@ func TestNothingIsLostWhileAFolderCannotBeWritten(t *testing.T) {
 }
 
 func TestAStoreGetsWholeFilesNowAndThen(t *testing.T) {
-	server := s3test.New()
+	server := storetest.New()
 	defer server.Close()
-	dir := "s3://" + s3test.Bucket + "/board/"
+	dir := "s3://" + storetest.Bucket + "/board/"
 	check := func(files int, want string) {
 		t.Helper()
-		bucket, b := must(s3.Open(dir+runName, server.Lookup)), board{}
+		bucket, b := must(store.Open(dir+runName, server.Lookup)), board{}
 		defer bucket.Close()
 		objects := must(bucket.List(t.Context()))
 		for _, o := range objects {
@@ -240,12 +240,12 @@ func TestAStoreGetsWholeFilesNowAndThen(t *testing.T) {
 	check(1, " 1:101")
 
 	hung, giveUp := context.WithCancel(t.Context())
-	server.Disturb(func(int, *http.Request) s3test.Fault { giveUp(); return s3test.Hangs })
+	server.Disturb(func(int, *http.Request) storetest.Fault { giveUp(); return storetest.Hangs })
 	w.written = time.Now().Add(-Holds)
 	if first, second := v.Show(hung, steps(1, 4, 4)), v.Show(hung, steps(1, 5, 5)); first != nil || second == nil {
 		t.Errorf("a store that hangs gave %v and %v, want an error for the batch that was not taken", first, second)
 	}
-	server.Disturb(func(int, *http.Request) s3test.Fault { return s3test.None })
+	server.Disturb(func(int, *http.Request) storetest.Fault { return storetest.None })
 	finish(t, v, steps(1, 5, 5))
 	check(3, " 1:101 2:102 3:103 4:104 5:105")
 

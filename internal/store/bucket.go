@@ -1,7 +1,7 @@
-// Package s3 is a small client of object stores that speak the protocol of Amazon S3: put,
+// Package store is a small client of object stores that speak the protocol of Amazon S3: put,
 // get, list and delete, signed with Signature Version 4. Every request is bounded in time and
 // tried again where that may help.
-package s3
+package store
 
 import (
 	"cmp"
@@ -114,3 +114,8 @@ func validName(name string) bool {
 
 // Close lets go of idle connections.
 func (b *Bucket) Close() { b.client.CloseIdleConnections() }
+
+// IsAddress says whether s names objects in a store, and not a folder.
+func IsAddress(s string) bool {
+	return strings.HasPrefix(s, Scheme) || strings.HasPrefix(s, "gs://") || strings.HasPrefix(s, "az://")
+}

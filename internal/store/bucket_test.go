@@ -1,4 +1,4 @@
-package s3
+package store
 
 import (
 	"bytes"
@@ -16,16 +16,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/s3/s3test"
+	"github.com/gorun-ml/gorun/internal/store/storetest"
 )
 
 // hasty has the bounds of a test.
 var hasty = policy{tries: 6, pause: time.Millisecond, most: 4 * time.Millisecond, idle: 100 * time.Millisecond}
 
-func open(t *testing.T, prefix string) (*Bucket, *s3test.Server) {
+func open(t *testing.T, prefix string) (*Bucket, *storetest.Server) {
 	t.Helper()
-	server := s3test.New()
-	b, err := Open("s3://"+s3test.Bucket+"/"+prefix, server.Lookup)
+	server := storetest.New()
+	b, err := Open("s3://"+storetest.Bucket+"/"+prefix, server.Lookup)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,11 +63,11 @@ func content(t *testing.T, b *Bucket, name string) string {
 
 func TestObjects(t *testing.T) {
 	b, server := open(t, "my runs/a+b/")
-	if b.Address != "s3://"+s3test.Bucket+"/my runs/a+b" {
+	if b.Address != "s3://"+storetest.Bucket+"/my runs/a+b" {
 		t.Errorf("address %s", b.Address)
 	}
 	ctx := t.Context()
-	other, err := Open("s3://"+s3test.Bucket+"/my runs/a+bc", server.Lookup)
+	other, err := Open("s3://"+storetest.Bucket+"/my runs/a+bc", server.Lookup)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -137,11 +137,11 @@ func TestConditions(t *testing.T) {
 		t.Errorf("%v, want ErrChanged", err)
 	}
 	// The answer is lost, and the next try finds what the first has done.
-	server.Disturb(func(n int, _ *http.Request) s3test.Fault {
+	server.Disturb(func(n int, _ *http.Request) storetest.Fault {
 		if n == 1 {
-			return s3test.Lost
+			return storetest.Lost
 		}
-		return s3test.None
+		return storetest.None
 	})
 	if err := b.Replace(ctx, "new", "", body("mine")); err != nil {
 		t.Error(err)
@@ -223,11 +223,11 @@ func TestUnreliableStore(t *testing.T) {
 	b, server := open(t, "run")
 	b.policy.tries = 20
 	r := rand.New(rand.NewPCG(1, 2))
-	server.Disturb(func(int, *http.Request) s3test.Fault {
+	server.Disturb(func(int, *http.Request) storetest.Fault {
 		if r.IntN(2) == 0 {
-			return s3test.None
+			return storetest.None
 		}
-		return []s3test.Fault{s3test.Busy, s3test.Busy, s3test.Lost, s3test.Lost, s3test.Broken, s3test.Broken, s3test.Broken, s3test.Hangs}[r.IntN(8)]
+		return []storetest.Fault{storetest.Busy, storetest.Busy, storetest.Lost, storetest.Lost, storetest.Broken, storetest.Broken, storetest.Broken, storetest.Hangs}[r.IntN(8)]
 	})
 	want := strings.Repeat("0123456789", 20000)
 	for i := range 8 {
@@ -245,12 +245,12 @@ func TestUnreliableStore(t *testing.T) {
 }
 
 func TestAStoreThatAlwaysFails(t *testing.T) {
-	for fault, want := range map[s3test.Fault]string{
-		s3test.Busy:  "503 Service Unavailable: SlowDown: later (tried 6 times)",
-		s3test.Hangs: "nothing was sent or received for 100ms (tried 6 times)",
+	for fault, want := range map[storetest.Fault]string{
+		storetest.Busy:  "503 Service Unavailable: SlowDown: later (tried 6 times)",
+		storetest.Hangs: "nothing was sent or received for 100ms (tried 6 times)",
 	} {
 		b, server := open(t, "")
-		server.Disturb(func(int, *http.Request) s3test.Fault { return fault })
+		server.Disturb(func(int, *http.Request) storetest.Fault { return fault })
 		if err := b.Put(t.Context(), "x", body("y")); err == nil || err.Error() != want {
 			t.Errorf("%v, want %s", err, want)
 		}
@@ -272,11 +272,11 @@ func TestRefusals(t *testing.T) {
 	}
 	// Half of that answer would say that an object is not there.
 	for broken, want := range map[int]string{1: "404 Not Found: NoSuchBucket", 1000: "404 Not Found, cut short: "} {
-		server.Disturb(func(n int, _ *http.Request) s3test.Fault {
+		server.Disturb(func(n int, _ *http.Request) storetest.Fault {
 			if n <= broken {
-				return s3test.Broken
+				return storetest.Broken
 			}
-			return s3test.None
+			return storetest.None
 		})
 		if err := b.Put(t.Context(), "x", body("y")); errors.Is(err, fs.ErrNotExist) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %s", err, want)
@@ -296,7 +296,7 @@ func TestRefusals(t *testing.T) {
 		strangers = append(strangers, "AWS_SECRET_ACCESS_KEY")
 	}
 	for _, name := range strangers {
-		stranger, err := Open("s3://"+s3test.Bucket, other(name, "stranger"))
+		stranger, err := Open("s3://"+storetest.Bucket, other(name, "stranger"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -307,11 +307,11 @@ func TestRefusals(t *testing.T) {
 	}
 	lookup := other("AWS_ACCESS_KEY_ID", "")
 	for address, want := range map[string]string{
-		"s3://" + s3test.Bucket: "AWS_ACCESS_KEY_ID is not set",
-		"s3://B/x":              "want s3://BUCKET/PREFIX",
-		"s3://":                 "want s3://BUCKET/PREFIX",
-		"s3://abc/../x":         "dotted part",
-		"s3://abc/a//x":         "empty",
+		"s3://" + storetest.Bucket: "AWS_ACCESS_KEY_ID is not set",
+		"s3://B/x":                 "want s3://BUCKET/PREFIX",
+		"s3://":                    "want s3://BUCKET/PREFIX",
+		"s3://abc/../x":            "dotted part",
+		"s3://abc/a//x":            "empty",
 	} {
 		if _, err := Open(address, lookup); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", address, err, want)
@@ -356,13 +356,13 @@ func TestAmazonsOwnAddresses(t *testing.T) {
 func TestRetriesSendTheSame(t *testing.T) {
 	b, server := open(t, "")
 	var bodies [][]byte
-	server.Disturb(func(n int, r *http.Request) s3test.Fault {
+	server.Disturb(func(n int, r *http.Request) storetest.Fault {
 		if n > 2 {
-			return s3test.None
+			return storetest.None
 		}
 		all, _ := io.ReadAll(r.Body)
 		bodies = append(bodies, all)
-		return s3test.Busy
+		return storetest.Busy
 	})
 	if err := b.Put(t.Context(), "x", body("first ", "second")); err != nil {
 		t.Fatal(err)

@@ -1,6 +1,6 @@
-// Package s3test is an object store for tests, which fails on demand: one in this process, or,
+// Package storetest is an object store for tests, which fails on demand: one in this process, or,
 // with the flag -versitygw, a real one.
-package s3test
+package storetest
 
 import (
 	"fmt"
@@ -88,7 +88,7 @@ func known(store http.Handler) http.Handler {
 // must is for what only a broken machine does: a test can't go on without its store.
 func must(err error) {
 	if err != nil {
-		panic(fmt.Sprintf("s3test: %v", err))
+		panic(fmt.Sprintf("storetest: %v", err))
 	}
 }
 

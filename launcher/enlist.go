@@ -39,6 +39,10 @@ type Reach struct {
 	Addr  func(host string) (string, error) // address to connect to; nil for the name itself
 	Route func(host string) Route           // where ssh connects to; nil where each host has one name
 
+	// Arrived is the hosts that have come by themselves and have no agent, and a channel that is closed
+	// when that changes; nil where hosts are asked instead.
+	Arrived func() (idle []hosts.Host, changed <-chan struct{})
+
 	// Look finds the hosts that can take ranks now, for a job that lacks some; nil for those of the list.
 	Look func(ctx context.Context) ([]hosts.Host, error)
 	// Spare is Look without the slots that others wait for, for a job that only grows; nil for Look.

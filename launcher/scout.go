@@ -31,9 +31,16 @@ func (c *remoteAgents) scout(ctx context.Context, recruits func() job.Recruiting
 	if !c.launch.elastic() && look == nil {
 		return
 	}
-	if look == nil {
+	arrived := c.launch.Reach.Arrived
+	if arrived == nil {
 		listed := c.launch.sites.listed
-		look = func(context.Context) ([]hosts.Host, error) { return listed, nil }
+		arrived = func() ([]hosts.Host, <-chan struct{}) { return listed, nil }
+	}
+	if look == nil {
+		look = func(context.Context) ([]hosts.Host, error) {
+			found, _ := arrived()
+			return found, nil
+		}
 		spare = look
 	}
 	tick := time.NewTicker(scoutEvery)
@@ -41,7 +48,9 @@ func (c *remoteAgents) scout(ctx context.Context, recruits func() job.Recruiting
 	s := scout{remote: c, config: l, again: map[string]time.Time{}, tries: map[string]int{}}
 	defer s.busy.Wait()
 	for {
+		_, changed := arrived()
 		select {
+		case <-changed:
 		case <-tick.C:
 		case <-ctx.Done():
 			return

@@ -23,6 +23,7 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 	"github.com/gorun-ml/gorun/collective/transport/inproc"
 	"github.com/gorun-ml/gorun/collective/transport/tcp"
+	"github.com/gorun-ml/gorun/internal/address"
 	"github.com/gorun-ml/gorun/internal/awake"
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/interrupt"
@@ -155,6 +156,7 @@ func (nothing) Write(p []byte) (int, error) { return len(p), nil }
 
 // fromEnvironment opens the way to the job that this process was started for.
 func fromEnvironment(ctx context.Context) (*process, error) {
+	outer := ctx
 	ctx, cancel := awake.WithTimeoutCause(ctx, joinTimeout, fmt.Errorf("no answer within %v", joinTimeout))
 	defer cancel()
 	env, launched, err := control.ParseEnv(os.LookupEnv)
@@ -174,10 +176,7 @@ func fromEnvironment(ctx context.Context) (*process, error) {
 	case ranked:
 		p, err = fromBare(ctx)
 	default:
-		if others, found := platform.Promised(os.Environ(), os.ReadFile); found {
-			return nil, BadInput(fmt.Errorf("%v: set RANK, WORLD_SIZE, MASTER_ADDR and MASTER_PORT for each, or train alone with gorun -H localhost:N", others))
-		}
-		p, err = alone()
+		p, err = fromPlatform(outer)
 	}
 	if err != nil {
 		return nil, err
@@ -252,6 +251,43 @@ func fromBare(ctx context.Context) (*process, error) {
 	if err != nil {
 		return nil, err
 	}
+	return bareRank(bare, rank)
+}
+
+// fromPlatform joins the other nodes that a platform has started, as a rank each. Without any it
+// trains alone.
+func fromPlatform(ctx context.Context) (*process, error) {
+	host, _ := os.Hostname() // few platforms need it, and they say so
+	nodes, err := platform.Find(platform.Here{Environ: os.Environ(), Read: os.ReadFile, Names: address.Names(host)})
+	switch {
+	case err != nil:
+		return nil, BadInput(err)
+	case nodes.Count == 0:
+		if others, found := platform.Promised(os.Environ(), os.ReadFile); found {
+			return nil, BadInput(fmt.Errorf("%v: set RANK, WORLD_SIZE, MASTER_ADDR and MASTER_PORT for each, or train alone with gorun -H localhost:N", others))
+		}
+		return alone()
+	case nodes.Count == 1:
+		return alone()
+	}
+	key, err := platform.ReadKey(nodes.KeyFile)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", control.ErrAuth, err)
+	}
+	if program := filepath.Base(os.Args[0]); nodes.Index == 0 && nodes.KeyFile == "" {
+		fmt.Fprintf(os.Stderr, "%s: %s\n", program, nodes.Trusted())
+	}
+	ctx, cancel := awake.WithTimeoutCause(ctx, platform.ArriveWithin, fmt.Errorf("no answer within %v", platform.ArriveWithin))
+	defer cancel()
+	bare, err := control.DialNodes(ctx, control.Node{Job: nodes.Name(), Index: nodes.Index, Count: nodes.Count, First: nodes.First, Port: nodes.Port, Key: key})
+	if err != nil {
+		return nil, err
+	}
+	return bareRank(bare, nodes.Index)
+}
+
+// bareRank is a process that has joined others without a launcher.
+func bareRank(bare *control.Bare, rank int) (*process, error) {
 	cores := usable()
 	fabric, err := listen(bare.Bind(), bare.Job(), bare.Secret(), cores)
 	if err != nil {

@@ -52,17 +52,33 @@ func DialBare(ctx context.Context, rank, size int, masterAddr string, masterPort
 	if seen := address.Seen(ctx, masterAddr, net.DefaultResolver.LookupNetIP, address.Outward); seen != masterAddr {
 		masterAddr, listen = seen, "" // the name may lead others to any address of this host
 	}
-	b := &Bare{commands: make(chan Command), open: make(map[uint64]chan bareReply)}
-	b.life, b.end = context.WithCancelCause(context.Background())
+	var server *bareServer
 	if rank == 0 {
 		var err error
-		if b.server, err = serveBare(ctx, size, listen, masterPort); err != nil {
+		if server, err = serveBare(ctx, size, listen, masterPort); err != nil {
 			return nil, err
 		}
 	}
-	at, self := net.JoinHostPort(masterAddr, strconv.Itoa(masterPort)), rand.Text()
+	at := net.JoinHostPort(masterAddr, strconv.Itoa(masterPort))
+	b, err := joinBare(ctx, server, hello{Rank: rank, Size: size}, func(ctx context.Context) (net.Conn, error) { return dialOnce(ctx, at) })
+	if err != nil && !errors.Is(err, errRefused) {
+		return nil, fmt.Errorf("control: rank %d can't reach rank 0 at %s: %w (%w): is rank 0 running, and MASTER_ADDR right?",
+			rank, at, err, context.Cause(ctx))
+	}
+	return b, err
+}
+
+// joinBare connects until rank 0 has let this rank in, or refuses it, or ctx ends. It takes over
+// the server, which is nil on other ranks.
+func joinBare(ctx context.Context, server *bareServer, h hello, connect func(context.Context) (net.Conn, error)) (*Bare, error) {
+	b := &Bare{server: server, commands: make(chan Command), open: make(map[uint64]chan bareReply)}
+	b.life, b.end = context.WithCancelCause(context.Background())
+	h.Self = rand.Text()
 	for try := 1; ; try++ {
-		err := b.dial(ctx, at, hello{Rank: rank, Size: size, Self: self})
+		raw, err := connect(ctx)
+		if err == nil {
+			err = b.enter(ctx, raw, h)
+		}
 		if err == nil {
 			b.joined.Go(b.read)
 			return b, nil
@@ -73,27 +89,20 @@ func DialBare(ctx context.Context, rank, size int, masterAddr string, masterPort
 		if b.server != nil {
 			b.server.close()
 		}
-		if errors.Is(err, errRefused) {
-			return nil, err
-		}
-		return nil, fmt.Errorf("control: rank %d can't reach rank 0 at %s: %w (%w): is rank 0 running, and MASTER_ADDR right?",
-			rank, at, err, context.Cause(ctx))
+		return nil, err
 	}
 }
 
-// dial makes one attempt to connect and be let in.
-func (b *Bare) dial(ctx context.Context, at string, h hello) error {
+// dialOnce makes one attempt to connect.
+func dialOnce(ctx context.Context, at string) (net.Conn, error) {
+	d := net.Dialer{Timeout: helloWithin, KeepAliveConfig: keepAlive}
+	return address.Dial(ctx, d, at)
+}
+
+// enter asks to be let in, and closes a connection on which that fails.
+func (b *Bare) enter(ctx context.Context, raw net.Conn, h hello) error {
 	ctx, cancel := context.WithTimeout(ctx, helloWithin)
 	defer cancel()
-	d := net.Dialer{KeepAliveConfig: keepAlive}
-	raw, err := d.DialContext(ctx, "tcp", at)
-	if err != nil {
-		return err
-	}
-	if tcp, ok := raw.(*net.TCPConn); ok && selfConnected(tcp) {
-		_ = raw.Close()
-		return errors.New("nobody listens there yet")
-	}
 	c := newLineConn(raw)
 	stop := context.AfterFunc(ctx, func() { _ = raw.Close() })
 	w, err := greet(c, h)
@@ -107,10 +116,6 @@ func (b *Bare) dial(ctx context.Context, at string, h hello) error {
 	b.conn, b.welcome = c, w
 	return nil
 }
-
-// selfConnected says whether a connection to a port that nobody listens on has met itself,
-// which TCP allows where the port is one that the kernel hands out.
-func selfConnected(c *net.TCPConn) bool { return c.LocalAddr().String() == c.RemoteAddr().String() }
 
 func greet(c *lineConn, h hello) (welcome, error) {
 	body, err := encode(h)

@@ -37,7 +37,8 @@ type bareReply struct {
 type hello struct {
 	Rank int    `json:"rank"`
 	Size int    `json:"size"`
-	Self string `json:"self"` // drawn by the process, which may have to say hello again
+	Self string `json:"self"`          // drawn by the process, which may have to say hello again
+	Job  string `json:"job,omitempty"` // as a platform calls it
 }
 
 // welcome answers it. Without a launcher nobody else could have brought the secret: who

@@ -29,6 +29,7 @@ const (
 // generation of training and one that says all is done: nobody could replace a lost rank.
 type bareServer struct {
 	size     int
+	job      string // as a platform calls it; "" without one
 	welcome  welcome
 	store    *rendezvous.Memory
 	listener net.Listener
@@ -91,8 +92,13 @@ func serveBare(ctx context.Context, size int, addr string, port int) (*bareServe
 	case err != nil:
 		return nil, fmt.Errorf("control: rank 0 listening on %s: %w", at, err)
 	}
+	return serveBareOn(l, size, ""), nil
+}
+
+// serveBareOn takes over a listener, for the ranks of the job that a platform calls so.
+func serveBareOn(l net.Listener, size int, job string) *bareServer {
 	s := &bareServer{
-		size: size, store: rendezvous.NewMemory(), listener: l,
+		size: size, job: job, store: rendezvous.NewMemory(), listener: l,
 		gate: gate.Gate{Strangers: maxStrangers, Members: 2 * size}, // one that comes back may be seen before it is seen to have gone
 		left: make(chan struct{}, 1), conns: make(map[*bareConn]bool),
 		ranks: make(map[int]*bareConn), finished: make(map[int]bool),
@@ -103,7 +109,7 @@ func serveBare(ctx context.Context, size int, addr string, port int) (*bareServe
 	s.welcome.Job = hex.EncodeToString(id[:])
 	s.life, s.end = context.WithCancelCause(context.Background())
 	s.joined.Go(s.accept)
-	return s, nil
+	return s
 }
 
 // keepAlive finds a dead peer in about three seconds.
@@ -198,6 +204,8 @@ func (s *bareServer) hello(c *bareConn, q bareRequest) bareReply {
 	switch other := s.ranks[h.Rank]; {
 	case err != nil || q.Op != opHello:
 		return refuse(codeBad, "the first request must be a hello")
+	case h.Job != s.job:
+		return refuse(codeBad, "rank %d belongs to job %q, and rank 0 to job %q: give each job a name or a port of its own", h.Rank, h.Job, s.job)
 	case h.Size != s.size:
 		return refuse(codeBad, "rank %d has WORLD_SIZE=%d, rank 0 has %d: set it alike on all ranks", h.Rank, h.Size, s.size)
 	case h.Rank < 0 || h.Rank >= s.size:

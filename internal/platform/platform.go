@@ -1,5 +1,5 @@
-// Package platform reads what platforms say about the nodes that they have started. gorun can't
-// join nodes by these variables yet, so that a program on each would train by itself.
+// Package platform reads what platforms say about the nodes that they have started: how many there
+// are, which one this is, and where the first is.
 package platform
 
 import (
@@ -34,15 +34,11 @@ const resources = "/opt/ml/input/config/resourceconfig.json"
 // Promised finds the first promise of more than one node or process in an environment, and in
 // the file that SageMaker leaves. One node alone is no promise.
 func Promised(environ []string, read func(path string) ([]byte, error)) (Promise, bool) {
-	env := make(map[string]string, len(environ))
-	for _, kv := range environ {
-		name, value, _ := strings.Cut(kv, "=")
-		env[name] = value
-	}
+	env := variablesOf(environ)
 	for _, p := range []Promise{
 		{"PET_NNODES", "Kubeflow's trainer", most(env["PET_NNODES"]), "nodes"},
-		{"TF_CONFIG", "TensorFlow's platform", members(env["TF_CONFIG"]), "nodes"},
 		{"CLUSTER_SPEC", "Vertex AI", members(env["CLUSTER_SPEC"]), "nodes"},
+		{"TF_CONFIG", "TensorFlow's platform", members(env["TF_CONFIG"]), "nodes"},
 		{"SM_HOSTS", "SageMaker", names(env["SM_HOSTS"]), "nodes"},
 		{"AZ_BATCH_HOST_LIST", "Azure Batch", listed(env["AZ_BATCH_HOST_LIST"]), "nodes"},
 		{"AZ_BATCH_NODE_LIST", "Azure Batch", listed(env["AZ_BATCH_NODE_LIST"]), "nodes"},
@@ -68,6 +64,16 @@ func Promised(environ []string, read func(path string) ([]byte, error)) (Promise
 		}
 	}
 	return Promise{}, false
+}
+
+// variablesOf is an environment by name.
+func variablesOf(environ []string) map[string]string {
+	env := make(map[string]string, len(environ))
+	for _, kv := range environ {
+		name, value, _ := strings.Cut(kv, "=")
+		env[name] = value
+	}
+	return env
 }
 
 // most reads N, or the greater number of torchrun's MIN:MAX; 0 if it is neither.
@@ -103,9 +109,13 @@ func names(s string) int {
 
 // listed counts different words between commas or semicolons.
 func listed(s string) int {
-	all := strings.FieldsFunc(s, func(r rune) bool { return strings.ContainsRune(",; ", r) })
+	all := split(s)
 	slices.Sort(all)
 	return len(slices.Compact(all))
+}
+
+func split(s string) []string {
+	return strings.FieldsFunc(s, func(r rune) bool { return strings.ContainsRune(",; ", r) })
 }
 
 // volcano adds up the hosts of all tasks, each of which has a variable.

@@ -12,8 +12,10 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/logs"
+	"github.com/gorun-ml/gorun/internal/platform"
 	"github.com/gorun-ml/gorun/launcher"
 	"github.com/gorun-ml/gorun/launcher/journal"
+	"github.com/gorun-ml/gorun/launcher/reach"
 	"github.com/gorun-ml/gorun/launcher/steer"
 )
 
@@ -25,9 +27,11 @@ type command struct {
 	signals <-chan os.Signal
 	listen  func(more ...os.Signal) // begins to take signals instead of dying from them
 	status  int
-	kept    int      // free slots that are kept for others, who wait
-	waits   bool     // another task of the same step launches
-	vigil   *os.File // its end tells the other tasks of this step that this one's has come
+	kept    int          // free slots that are kept for others, who wait
+	waits   bool         // another task of the same step launches, or another node
+	arrives bool         // it joins the other nodes of a platform, as a job does and a sweep doesn't
+	lobby   *reach.Lobby // where those arrive, on the first
+	vigil   *os.File     // its end tells the other tasks of this step that this one's has come
 }
 
 func (c *command) root() *cobra.Command {
@@ -111,7 +115,7 @@ func (c *command) root() *cobra.Command {
 		logsCommand(), eventsCommand(), explainCommand(), traceCommand(), stopCommand(), resizeCommand(), drainCommand(), c.attachCommand(),
 		runsCommand(), compareCommand(),
 		checkpointsCommand())
-	root.AddCommand(c.sweepCommand(f))
+	root.AddCommand(c.sweepCommand(f), c.nodeCommand(f))
 	root.AddCommand(c.servingCommands()...)
 	root.SetHelpCommand(helpCommand())
 	root.InitDefaultCompletionCmd()
@@ -130,7 +134,7 @@ func (c *command) root() *cobra.Command {
 }
 
 // run is gorun with a program.
-func (c *command) run(cmd *cobra.Command, args []string) error {
+func (c *command) run(cmd *cobra.Command, args []string) (err error) {
 	o := &c.options
 	o.RestartsSet = cmd.Flags().Changed("restarts")
 	if len(args) > 0 {
@@ -144,8 +148,12 @@ func (c *command) run(cmd *cobra.Command, args []string) error {
 	if err := c.mistaken(cmd, args); err != nil {
 		return err
 	}
-	err := c.hosts(cmd)
-	if err != nil || c.waits {
+	if cmd.HasParent() {
+		o.Args = platform.Arguments(o.Args, os.ReadFile)
+	}
+	c.arrives = true
+	defer func() { c.dismissNodes(err) }()
+	if err = c.hosts(cmd); err != nil || c.waits {
 		return err
 	}
 	if o.Hosts, err = narrowed(o.Hosts, c.where.only); err != nil {
@@ -177,6 +185,9 @@ func (c *command) run(cmd *cobra.Command, args []string) error {
 
 // np is how many ranks were asked for.
 func (c *command) np(cmd *cobra.Command) (int, error) {
+	if c.options.NP > 0 {
+		return c.options.NP, nil // a platform's nodes have settled it
+	}
 	if len(c.options.Hosts) > 0 && !cmd.Flags().Changed("np") {
 		return 0, nil // all that they take
 	}

@@ -82,8 +82,8 @@ func listening(ts *testscript.TestScript, network string, pids []int) (addrs []s
 			inode = strings.TrimSuffix(inode, "]")
 			for line := range strings.Lines(table) {
 				f := strings.Fields(line)
-				if len(f) > 9 && f[9] == inode && f[3] == state && !slices.Contains(addrs, address(ts, f[1])) {
-					addrs = append(addrs, address(ts, f[1]))
+				if len(f) > 9 && f[9] == inode && f[3] == state && !slices.Contains(addrs, addressOf(ts, f[1])) {
+					addrs = append(addrs, addressOf(ts, f[1]))
 				}
 			}
 		}
@@ -91,8 +91,8 @@ func listening(ts *testscript.TestScript, network string, pids []int) (addrs []s
 	return addrs
 }
 
-// address reads 0100007F:1F90, which is 127.0.0.1:8080.
-func address(ts *testscript.TestScript, s string) string {
+// addressOf reads 0100007F:1F90, which is 127.0.0.1:8080.
+func addressOf(ts *testscript.TestScript, s string) string {
 	ip, port, _ := strings.Cut(s, ":")
 	b, err := hex.DecodeString(ip)
 	ts.Check(err)

@@ -118,7 +118,7 @@ func (c *command) hosts(cmd *cobra.Command) (err error) {
 	case w.wait > 0:
 		return launcher.Usage("--wait: waits for the slots of a cluster: name one of its agents with --join")
 	case len(c.options.Hosts) == 0:
-		return c.allocation()
+		return c.allocation(cmd)
 	}
 	return c.bySSH()
 }
@@ -247,14 +247,16 @@ func (c *command) byAgents(ctx context.Context) error {
 }
 
 // allocation takes the hosts from a scheduler, where one has given some to this process.
-func (c *command) allocation() error {
+func (c *command) allocation(cmd *cobra.Command) error {
 	a, found, err := hosts.FromScheduler(os.LookupEnv, os.ReadFile)
 	_, rank := os.LookupEnv("GORUN_JOB") // which starts a job of its own
 	switch {
 	case err != nil:
 		return launcher.Usage(err.Error() + ", or this one alone with -H localhost:N")
+	case !found && !rank && c.arrives:
+		return c.onPlatform(cmd)
 	case !found && !rank:
-		return promised()
+		return promised("run gorun agent on each and gorun --join HOST on one")
 	case !found || len(a.Hosts) == 0:
 		return nil
 	}
@@ -292,7 +294,7 @@ func (c *command) allocation() error {
 
 // promised refuses to train on this host alone where a platform has started others for the same
 // job: each of them would do so, and report success.
-func promised() error {
+func promised(remedy string) error {
 	p, found := platform.Promised(os.Environ(), os.ReadFile)
 	switch {
 	case !found:
@@ -300,7 +302,7 @@ func promised() error {
 	case p.Variable == platform.Ranked:
 		return launcher.Usage(p.String() + ": run the program without gorun, since it finds the others by RANK, or train on this host alone with -H localhost:N")
 	}
-	return launcher.Usage(p.String() + ": run gorun agent on each and gorun --join HOST on one, or train on this host alone with -H localhost:N")
+	return launcher.Usage(p.String() + ": " + remedy + ", or train on this host alone with -H localhost:N")
 }
 
 // sameVersion has other hosts prove that their gorun is this one.

@@ -157,6 +157,10 @@ func (j *Job) drain(e DrainAsked, now time.Time) {
 	case err != nil && j.gen.ID == 0:
 		j.endAgents(site) // as if it were lost
 		return
+	case errors.Is(err, errFixed) && j.occupied(site):
+		e.Host = host
+		j.goWith(e, "its program needs the ranks that it has", now)
+		return
 	case err != nil && !j.cramp(site, e, now):
 		return
 	}

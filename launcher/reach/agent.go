@@ -1,4 +1,5 @@
-// Package reach starts one process of gorun on other hosts, by ssh or by srun, and ends it.
+// Package reach starts one process of gorun on other hosts, and ends it: by ssh, by srun, or on the
+// nodes of a platform, which arrive by themselves.
 package reach
 
 import (

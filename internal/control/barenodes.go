@@ -1,0 +1,61 @@
+package control
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+
+	"github.com/gorun-ml/gorun/internal/address"
+	"github.com/gorun-ml/gorun/internal/pinned"
+)
+
+// nodesProtocol is the version of what ranks without a launcher say to each other on a platform.
+const nodesProtocol = "gorun-bare-1"
+
+// Node is one of the nodes that a platform has started, each with one rank and no launcher.
+type Node struct {
+	Job          string // as the platform calls it
+	Index, Count int
+	First        string // host of node 0
+	Port         int
+	Key          []byte // that all nodes hold, as pinned takes it
+}
+
+// DialNodes is DialBare for a platform's nodes. The name of node 0 may resolve late, also on node 0.
+// All is said in TLS between those who hold the key.
+func DialNodes(ctx context.Context, n Node) (*Bare, error) {
+	ends, port := pinned.New(n.Key, nodesProtocol), strconv.Itoa(n.Port)
+	var server *bareServer
+	if n.Index == 0 {
+		l, err := net.Listen("tcp", net.JoinHostPort(address.ToListen(n.First), port))
+		if err != nil {
+			return nil, fmt.Errorf("control: node 0: %w: choose another port by GORUN_FIRST_NODE=HOST:PORT", err)
+		}
+		server = serveBareOn(ends.Listen(l, nil), n.Count, n.Job)
+	}
+	at := net.JoinHostPort(address.Seen(ctx, n.First, net.DefaultResolver.LookupNetIP, address.Outward), port)
+	b, err := joinBare(ctx, server, hello{Rank: n.Index, Size: n.Count, Job: n.Job}, func(ctx context.Context) (net.Conn, error) {
+		raw, err := address.Await(ctx, net.Dialer{KeepAliveConfig: keepAlive}, at)
+		if err != nil {
+			return nil, err
+		}
+		ctx, cancel := context.WithTimeout(ctx, helloWithin)
+		defer cancel()
+		c := tls.Client(raw, ends.Client)
+		if err = c.HandshakeContext(ctx); err == nil {
+			return c, nil
+		}
+		_ = raw.Close() // nothing was said
+		if errors.Is(err, pinned.ErrOther) {
+			err = fmt.Errorf("%w node %d (%w): %s holds another key, or only one of them has a key: give all nodes the same GORUN_KEY_FILE", errRefused, n.Index, ErrAuth, at)
+		}
+		return nil, err
+	})
+	if err != nil && !errors.Is(err, errRefused) {
+		return nil, fmt.Errorf("control: node %d can't reach node 0 at %s: %w (%w): has the platform started it?", n.Index, at, err, context.Cause(ctx))
+	}
+	return b, err
+}

@@ -1,0 +1,91 @@
+package reach
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gorun-ml/gorun/internal/awake"
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/launcher/hosts"
+	"github.com/gorun-ml/gorun/launcher/words"
+)
+
+const (
+	stragglers = 5 * time.Second // for which a job that has enough nodes waits for the rest
+	mostNamed  = 8               // of the nodes that are missing
+)
+
+// Idle is the nodes that can take an agent now, in order, each with its cores for slots. The channel
+// is closed when that may have changed.
+func (l *Lobby) Idle() (idle []hosts.Host, changed <-chan struct{}) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, i := range slices.Sorted(maps.Keys(l.nodes)) {
+		if g := l.nodes[i]; g.idle() {
+			idle = append(idle, hosts.Host{Name: NodeName(i), Slots: g.cores})
+		}
+	}
+	return idle, l.changed
+}
+
+func (g *guest) idle() bool { return g != nil && g.agent == nil && !g.leaving }
+
+// Gather waits until all nodes are there, and returns the others. Once there are enough it waits for
+// the rest only briefly, since they can join later.
+func (l *Lobby) Gather(ctx context.Context, within time.Duration, enough func(others []hosts.Host) bool) ([]hosts.Host, error) {
+	late, cancel := awake.WithTimeoutCause(context.Background(), within, nil)
+	defer cancel()
+	say := time.NewTimer(sayFirst)
+	defer say.Stop()
+	var settled <-chan time.Time
+	for last := false; ; {
+		there, changed := l.Idle()
+		switch suffice := enough(there); {
+		case len(there) == l.Nodes.Count-1:
+			return there, nil
+		case suffice && (last || late.Err() != nil):
+			l.Log.Warn().Msgf("beginning without %s, which may join later", l.missing(there))
+			return there, nil
+		case late.Err() != nil:
+			return nil, &words.Refusal{Status: control.StatusTemporary, Text: fmt.Sprintf(
+				"node-0 has waited %v for %s: see whether the platform has started them, and whether they reach %s; --start-timeout allows more time, --min-np fewer",
+				within, l.missing(there), l.first())}
+		case !suffice:
+			settled, last = nil, false
+		case settled == nil:
+			settled = time.After(stragglers)
+		}
+		select {
+		case <-changed:
+		case <-late.Done():
+		case <-settled:
+			last = true
+		case <-say.C:
+			l.Log.Info().Msgf("node-0 waits for %s: %d of %d nodes are there; for %v at most", l.missing(there), len(there)+1, l.Nodes.Count, within)
+			say.Reset(sayEvery)
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
+}
+
+// missing names the nodes that are not there.
+func (l *Lobby) missing(there []hosts.Host) string {
+	lack := l.Nodes.Count - 1 - len(there)
+	var names []string
+	for i := 1; i < l.Nodes.Count && len(names) < mostNamed; i++ {
+		if len(there) > 0 && there[0].Name == NodeName(i) {
+			there = there[1:]
+			continue
+		}
+		names = append(names, NodeName(i))
+	}
+	if lack > len(names) {
+		return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), lack-len(names))
+	}
+	return strings.Join(names, ", ")
+}

@@ -50,7 +50,7 @@ func DialNodes(ctx context.Context, n Node) (*Bare, error) {
 		}
 		_ = raw.Close() // nothing was said
 		if errors.Is(err, pinned.ErrOther) {
-			err = fmt.Errorf("%w node %d (%w): %s holds another key, or only one of them has a key: give all nodes the same GORUN_KEY_FILE", errRefused, n.Index, ErrAuth, at)
+			err = fmt.Errorf("%w node %d: %s holds another key, or only one of them has a key: give all nodes the same GORUN_KEY_FILE (%w)", errRefused, n.Index, at, ErrAuth)
 		}
 		return nil, err
 	})

@@ -4,14 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"os"
 	"sync"
 	"syscall"
 	"time"
 
-	"github.com/rs/zerolog"
 	"github.com/spf13/cobra"
 
 	"github.com/gorun-ml/gorun/internal/address"
@@ -72,11 +70,13 @@ func (c *command) arrive(cmd *cobra.Command, nodes platform.Nodes) (err error) {
 	if a.Key, err = platform.ReadKey(nodes.KeyFile); err != nil {
 		return &launcher.Refusal{Status: control.StatusAuth, Text: err.Error()}
 	}
-	if a.Log, err = c.logger(); err != nil {
+	log, err := c.logger()
+	if err != nil {
 		return err
 	}
+	a.Say, a.Warn = func(line string) { log.Info().Msg(line) }, func(line string) { log.Warn().Msg(line) }
 	if o.Quiet {
-		a.Log = a.Log.Level(max(a.Log.GetLevel(), zerolog.WarnLevel))
+		a.Say = func(string) {}
 	}
 	s := shares{nodes: nodes, options: *o}
 	if cmd.Flags().Changed("np") {
@@ -148,7 +148,7 @@ func (c *command) lead(cmd *cobra.Command, a reach.Arrival, s shares) error {
 		return err
 	}
 	if a.Nodes.KeyFile == "" {
-		a.Log.Warn().Msg(a.Nodes.Trusted())
+		a.Warn(a.Nodes.Trusted())
 	}
 	self := hosts.Host{Name: reach.NodeName(0), Slots: a.Cores}
 	all := func(others []hosts.Host) []hosts.Host { return s.slots(append([]hosts.Host{self}, others...)) }
@@ -205,47 +205,4 @@ func (c *command) dismissNodes(err error) {
 	default:
 		c.lobby.End(statusOf(err), err.Error())
 	}
-}
-
-// byHostFile takes the workers of an MPIJob, which are reached by ssh once their names resolve.
-func (c *command) byHostFile(cmd *cobra.Command, file string) (err error) {
-	o := &c.options
-	if o.Hosts, err = (&where{file: file}).read(); err != nil {
-		return err
-	}
-	log, err := c.logger()
-	if err != nil {
-		return err
-	}
-	if err := c.bySSH(); err != nil {
-		return err
-	}
-	c.listen()
-	ctx, done := c.untilSignal(cmd.Context())
-	defer done()
-	within := c.startWithin(cmd)
-	late, cancel := context.WithTimeout(ctx, within)
-	defer cancel()
-	for _, h := range o.Hosts {
-		way := o.Reach.Route(h.Name)
-		if way.Via != "" {
-			continue // only ssh finds it
-		}
-		at := net.JoinHostPort(way.Host, cmp.Or(way.Port, "22"))
-		say := time.AfterFunc(2*time.Second, func() {
-			log.Info().Msgf("waiting for the sshd of %s, a worker in %s; for %v at most", at, file, within)
-		})
-		conn, err := address.Await(late, net.Dialer{}, at)
-		say.Stop()
-		switch {
-		case ctx.Err() != nil:
-			return context.Cause(ctx)
-		case err != nil:
-			return &launcher.Refusal{Status: control.StatusTemporary, Text: fmt.Sprintf(
-				"waited %v for the sshd of %s, a worker in %s: %v; --start-timeout allows more time", within, at, file, err)}
-		}
-		_ = conn.Close() // nothing was sent
-	}
-	o.HostsFrom = "the MPIJob (" + file + ")"
-	return nil
 }

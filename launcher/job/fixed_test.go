@@ -36,6 +36,14 @@ func TestFixedRanksAreNotResizedUntilAllLetGo(t *testing.T) {
 	}
 }
 
+func TestFixedRanksSaveWhenAHostIsAboutToGo(t *testing.T) {
+	p := elastic(t, func(r *Rules) { r.Checkpoint = true }).fix("0.1", true)
+	p.tell(DrainAsked{Host: "h3", By: "its agent was asked to end", Leaves: true}).wantNote("its program needs the ranks that it has: ranks end after the same step")
+	if last := p.did[len(p.did)-1]; last != "command stop=true checkpoint=true" {
+		t.Errorf("decided %q", p.did)
+	}
+}
+
 func TestInterpretersHaveAMinuteToExit(t *testing.T) {
 	p := started(t, nil).fix("0.1", true).finish(1, "0.1", "1.1", "2.1").want("commit 2: 0.1 1.1 2.1 done")
 	p.exit("1.1", well).exit("2.1", well).wait(59 * time.Second).want()

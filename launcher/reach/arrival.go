@@ -11,8 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rs/zerolog"
-
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/pinned"
 	"github.com/gorun-ml/gorun/internal/platform"
@@ -35,7 +33,8 @@ type Arrival struct {
 	Command []string // the program and its arguments, which nodes have in common
 	Version string   // of gorun, likewise
 	Cores   int      // of this node
-	Log     zerolog.Logger
+
+	Say, Warn func(line string)
 }
 
 const (

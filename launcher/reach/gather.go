@@ -48,7 +48,7 @@ func (l *Lobby) Gather(ctx context.Context, within time.Duration, enough func(ot
 		case len(there) == l.Nodes.Count-1:
 			return there, nil
 		case suffice && (last || late.Err() != nil):
-			l.Log.Warn().Msgf("beginning without %s, which may join later", l.missing(there))
+			l.Warn(fmt.Sprintf("beginning without %s, which may join later", l.missing(there)))
 			return there, nil
 		case late.Err() != nil:
 			return nil, &words.Refusal{Status: control.StatusTemporary, Text: fmt.Sprintf(
@@ -65,7 +65,7 @@ func (l *Lobby) Gather(ctx context.Context, within time.Duration, enough func(ot
 		case <-settled:
 			last = true
 		case <-say.C:
-			l.Log.Info().Msgf("node-0 waits for %s: %d of %d nodes are there; for %v at most", l.missing(there), len(there)+1, l.Nodes.Count, within)
+			l.Say(fmt.Sprintf("node-0 waits for %s: %d of %d nodes are there; for %v at most", l.missing(there), len(there)+1, l.Nodes.Count, within))
 			say.Reset(sayEvery)
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)

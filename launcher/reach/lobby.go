@@ -100,7 +100,7 @@ func (l *Lobby) refused(name string, from net.Addr, why string) {
 	}
 	l.mu.Unlock()
 	if news {
-		l.Log.Warn().Str("host", name).Msg(line)
+		l.Warn(line)
 	}
 }
 

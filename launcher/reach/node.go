@@ -45,11 +45,11 @@ func (n Node) Serve(ctx, leave context.Context) error {
 			_ = l.Close() // all is said
 			return verdict(answer)
 		}
-		n.Log.Info().Msgf("%s has arrived at node-0 (%s), which shows what the job does", n.name(), n.first())
+		n.Say(fmt.Sprintf("%s has arrived at node-0 (%s), which shows what the job does", n.name(), n.first()))
 		if err = n.obey(ctx, leave, l); !errors.Is(err, errGone) {
 			return err
 		}
-		n.Log.Warn().Msgf("%v: the ranks of %s have ended; waiting up to %v for it to return", err, n.name(), n.Return)
+		n.Warn(fmt.Sprintf("%v: the ranks of %s have ended; waiting up to %v for it to return", err, n.name(), n.Return))
 	}
 }
 
@@ -105,7 +105,7 @@ func (n Node) arrive(leave context.Context, within time.Duration, again bool) (*
 			return nil, message{}, &words.Refusal{Status: control.StatusTemporary, Text: fmt.Sprintf(
 				"%s has waited %v for node-0 at %s: %v; %s allows more time", n.name(), within, n.first(), why, flag)}
 		}
-		n.Log.Info().Msgf("%s waits for node-0 at %s: %v; for %v at most", n.name(), n.first(), why, within)
+		n.Say(fmt.Sprintf("%s waits for node-0 at %s: %v; for %v at most", n.name(), n.first(), why, within))
 	}
 }
 
@@ -211,7 +211,7 @@ func (n Node) start(ctx context.Context, l *link, letter []byte) *Agent {
 		err = a.within(ctx, func() error { return a.serve(letter, 1) })
 	}
 	if err != nil {
-		n.Log.Warn().Msg(words.Line(err.Error()))
+		n.Warn(words.Line(err.Error()))
 		l.send(endedBy(err))
 		return nil
 	}

@@ -1,0 +1,58 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/gorun-ml/gorun/internal/address"
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/launcher"
+)
+
+// byHostFile takes the workers of an MPIJob, which are reached by ssh once their names resolve.
+func (c *command) byHostFile(cmd *cobra.Command, file string) (err error) {
+	o := &c.options
+	if o.Hosts, err = (&where{file: file}).read(); err != nil {
+		return err
+	}
+	log, err := c.logger()
+	if err != nil {
+		return err
+	}
+	if err := c.bySSH(); err != nil {
+		return err
+	}
+	c.listen()
+	ctx, done := c.untilSignal(cmd.Context())
+	defer done()
+	within := c.startWithin(cmd)
+	late, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	for _, h := range o.Hosts {
+		way := o.Reach.Route(h.Name)
+		if way.Via != "" {
+			continue // only ssh finds it
+		}
+		at := net.JoinHostPort(way.Host, cmp.Or(way.Port, "22"))
+		say := time.AfterFunc(2*time.Second, func() {
+			log.Info().Msgf("waiting for the sshd of %s, a worker in %s; for %v at most", at, file, within)
+		})
+		conn, err := address.Await(late, net.Dialer{}, at)
+		say.Stop()
+		switch {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case err != nil:
+			return &launcher.Refusal{Status: control.StatusTemporary, Text: fmt.Sprintf(
+				"waited %v for the sshd of %s, a worker in %s: %v; --start-timeout allows more time", within, at, file, err)}
+		}
+		_ = conn.Close() // nothing was sent
+	}
+	o.HostsFrom = "the MPIJob (" + file + ")"
+	return nil
+}

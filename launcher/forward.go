@@ -110,7 +110,7 @@ func (l *launch) forwarded() []string {
 	var env []string
 	names := l.Forward
 	if l.remoteCheckpoints() {
-		names = slices.Concat(store.Variables(), names)
+		names = slices.Concat(store.Variables(l.Checkpoint.Dir), names)
 	}
 	for _, v := range names {
 		if strings.Contains(v, "=") {

@@ -211,6 +211,7 @@ func (o *Options) check() error {
 	if err := machine.CheckNICs(o.NICs); err != nil {
 		return err
 	}
+	o.Checkpoint.Dir, o.Views.TensorBoard = location.Path(o.Checkpoint.Dir), location.Path(o.Views.TensorBoard)
 	if err := location.CheckStore(o.Checkpoint.Dir); err != nil {
 		return refuse("--checkpoint %v", err)
 	}

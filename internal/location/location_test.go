@@ -17,15 +17,15 @@ func TestCheck(t *testing.T) {
 		{"s3://b/p", "can't use s3:// yet: want a path", ""},
 		{"s3:/b/p", "can't use s3:// yet", "two slashes and small letters: s3://b/p"},
 		{"S3://b/p", "can't use S3:// yet", "two slashes and small letters: s3://b/p"},
-		{"gs://b/p", "can't use gs:// yet", "can't use gs:// yet: want a folder"},
-		{"gs:/b/p", "can't use gs:// yet", "can't use gs:// yet"},
-		{"az://c/p", "can't use az:// yet", "can't use az:// yet"},
-		{"abfss://c@account.dfs.core.windows.net/p", "abfss:// yet", "abfss:// yet"},
-		{"hdfs:///p", "hdfs:// yet", "hdfs:// yet"},
-		{"https://h/p", "https:// yet", "https:// yet"},
+		{"gs://b/p", "can't use gs:// yet", ""},
+		{"gs:/b/p", "can't use gs:// yet", "two slashes and small letters: gs://b/p"},
+		{"az://c/p", "can't use az:// yet", ""},
+		{"abfss://c@account.dfs.core.windows.net/p", "abfss:// yet", "abfss://: want a folder"},
+		{"hdfs:///p", "hdfs:// yet", "hdfs://: want a folder"},
+		{"https://h/p", "https:// yet", "https://: want a folder"},
 		{"nas:/export/ck", "nas:// yet", "such as that of a mounted store"},
-		{"file:///data/ck", "want the path alone: /data/ck", "want the path alone: /data/ck"},
-		{"file:/data/ck", "want the path alone: /data/ck", "want the path alone: /data/ck"},
+		{"file:///data/ck", "want the path alone: /data/ck", ""},
+		{"file:/data/ck", "want the path alone: /data/ck", "want three slashes, or the path alone: /data/ck"},
 	} {
 		for _, kind := range []struct {
 			err  error
@@ -34,6 +34,24 @@ func TestCheck(t *testing.T) {
 			if (kind.err == nil) != (kind.want == "") || kind.err != nil && !(strings.HasPrefix(kind.err.Error(), c.address+": ") && strings.Contains(kind.err.Error(), kind.want)) {
 				t.Errorf("%s: %v, want %q", c.address, kind.err, kind.want)
 			}
+		}
+	}
+}
+
+func TestPath(t *testing.T) {
+	for address, want := range map[string]string{
+		"file:///a%20b": "/a b", "file://localhost/a": "/a", "file:///100%": "/100%", "file://host/a": "file://host/a", "a%20b": "a%20b",
+	} {
+		if got := Path(address); got != want {
+			t.Errorf("%s is %s, want %s", address, got, want)
+		}
+	}
+}
+
+func TestARefusalShowsNoSecret(t *testing.T) {
+	for _, address := range []string{"https://a.blob.invalid/c?sig=hidden", "ftp://ann:hidden@host/a", "AZ://c/p?sig=hidden"} {
+		if said := CheckStore(address).Error() + CheckFile(address).Error(); strings.Contains(said, "hidden") {
+			t.Error(said)
 		}
 	}
 }

@@ -1,36 +1,51 @@
-// Package store is a small client of object stores that speak the protocol of Amazon S3: put,
-// get, list and delete, signed with Signature Version 4. Every request is bounded in time and
-// tried again where that may help.
+// Package store is a small client of object stores: Amazon S3 and those that speak its protocol,
+// Google Cloud Storage, and Azure Blob Storage. Every request is bounded in time and tried again
+// where that may help. A dialect says only how one store spells a request and its answer.
 package store
 
 import (
-	"cmp"
-	"errors"
+	"context"
 	"fmt"
+	"net"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"strings"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/location"
+	"github.com/gorun-ml/gorun/internal/store/credentials"
 )
 
-// Scheme begins the address of a bucket: s3://bucket/prefix.
-const Scheme = "s3://"
+// Bucket is the objects of a bucket whose keys begin with a prefix; names are keys without it.
+// The name "" is the object whose key is the prefix itself. Several goroutines may use a Bucket.
+type Bucket struct {
+	Address string // such as s3://bucket/prefix, without a slash at its end
 
-// Variables are what Open looks up.
-func Variables() []string {
-	return []string{"AWS_ENDPOINT_URL", "AWS_REGION", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"}
+	root    string // Address without the prefix
+	prefix  string // with a slash at its end, unless it is empty
+	kind    kind
+	dialect dialect
+	source  *credentials.Source
+	client  http.RoundTripper // follows no redirect, which would take credentials elsewhere
+	policy  policy
 }
 
-// Bucket is the objects of a bucket whose keys begin with a prefix; names are keys without it.
-// It may be used by several goroutines.
-type Bucket struct {
-	Address string // s3://bucket/prefix, without a slash at its end
+// dialect is a store's protocol.
+type dialect interface {
+	spelling
+	// put stores an object, where was is nil or its version; "" is the version of no object.
+	put(ctx context.Context, key string, c content, was *string) error
+	stat(ctx context.Context, key string) (bytes int64, version string, err error)
+	// page gives a part of a list, with whole keys as names. token is "" for the first, next after the last.
+	page(ctx context.Context, prefix, token string) (objects []Object, next string, err error)
+}
 
-	base   url.URL // of the bucket
-	prefix string  // with a slash at its end, unless it is empty
-	signer signer
-	client *http.Client
-	policy policy
+// spelling is how a store wants one request, and how it refuses it.
+type spelling interface {
+	url(q request) string
+	sign(r *http.Request, q request, s credentials.Secret)
+	fault(resp *http.Response, text []byte) fault
 }
 
 // policy bounds a request.
@@ -39,83 +54,58 @@ type policy struct {
 	pause time.Duration // after the first; doubled with each
 	most  time.Duration // that a pause grows to
 	idle  time.Duration // without a byte sent or received, until a try has failed
+	part  int64         // bytes, where an object is sent in parts
+	page  int           // objects in a part of a list
 }
 
-var patient = policy{tries: 6, pause: 200 * time.Millisecond, most: 5 * time.Second, idle: 20 * time.Second}
-
-// errUsage is what the user has to mend.
-var errUsage = errors.New("object store")
+var patient = policy{tries: 6, pause: 200 * time.Millisecond, most: 5 * time.Second, idle: 20 * time.Second, part: 32 << 20, page: 1000}
 
 // Open reads an address and, by lookup, the variables that say where the store is and whose
 // requests they are. It sends nothing.
 func Open(address string, lookup func(name string) (string, bool)) (*Bucket, error) {
-	rest, ok := strings.CutPrefix(address, Scheme)
-	name, prefix, _ := strings.Cut(rest, "/")
-	if !ok || !validName(name) {
-		return nil, fmt.Errorf("%w %s: want s3://BUCKET/PREFIX", errUsage, address)
+	// HTTP/1.1, because parts travel faster on a connection each, and a retry never meets a dead one.
+	transport := &http.Transport{
+		Proxy: proxy, DialContext: (&net.Dialer{}).DialContext, DisableCompression: true,
+		MaxIdleConnsPerHost: 2 * partsAtOnce, IdleConnTimeout: time.Minute, ExpectContinueTimeout: time.Second,
 	}
-	prefix = strings.Trim(prefix, "/")
-	for part := range strings.SplitSeq(prefix, "/") {
-		if prefix != "" && (part == "" || part == "." || part == "..") {
-			return nil, fmt.Errorf("%w %s: its prefix has an empty or dotted part", errUsage, address)
-		}
+	return openOn(address, credentials.Host{Lookup: lookup, Firmware: "/sys/class/dmi/id", Transport: transport})
+}
+
+func openOn(address string, h credentials.Host) (*Bucket, error) {
+	k, name, prefix, err := parse(address)
+	b := &Bucket{root: k.scheme + name, kind: k, client: h.Transport, policy: patient}
+	if err == nil {
+		b.dialect, b.source, err = k.open(b, h, name)
 	}
-	text := func(name string) string { v, _ := lookup(name); return strings.TrimSpace(v) }
-	b := &Bucket{
-		Address: strings.TrimSuffix(Scheme+name+"/"+prefix, "/"), policy: patient,
-		signer: signer{key: text("AWS_ACCESS_KEY_ID"), secret: text("AWS_SECRET_ACCESS_KEY"), token: text("AWS_SESSION_TOKEN"), region: cmp.Or(text("AWS_REGION"), "us-east-1")},
+	if err != nil {
+		return nil, fmt.Errorf("object store %s: %w", location.Shown(address), err)
 	}
-	if prefix != "" {
-		b.prefix = prefix + "/"
+	if b.Address = b.root; prefix != "" {
+		b.Address, b.prefix = b.root+"/"+prefix, prefix+"/"
 	}
-	for _, v := range []struct{ name, value string }{{"AWS_ACCESS_KEY_ID", b.signer.key}, {"AWS_SECRET_ACCESS_KEY", b.signer.secret}} {
-		if v.value == "" {
-			return nil, fmt.Errorf("%w %s: %s is not set", errUsage, address, v.name)
-		}
-	}
-	if err := b.place(name, text("AWS_ENDPOINT_URL")); err != nil {
-		return nil, err
-	}
-	// Redirects lead to another region, where the signature is wrong.
-	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	transport := http.DefaultTransport.(*http.Transport).Clone() // the default is one
-	transport.DisableCompression = true
-	b.client = &http.Client{Transport: transport, CheckRedirect: stay}
 	return b, nil
 }
 
-// place finds the bucket's own URL: below an endpoint, or Amazon's.
-func (b *Bucket) place(name, endpoint string) error {
-	if endpoint == "" {
-		store := "s3." + b.signer.region + "." + domain(b.signer.region)
-		b.base = url.URL{Scheme: "https", Host: name + "." + store, Path: "/"}
-		if strings.Contains(name, ".") { // which certificates for *.s3 don't cover
-			b.base.Host, b.base.Path = store, "/"+name+"/"
-		}
-		return nil
+// proxy is the environment's, but for metadata services: through a proxy they would be the proxy's own.
+func proxy(r *http.Request) (*url.URL, error) {
+	host := r.URL.Hostname()
+	if ip, _ := netip.ParseAddr(host); ip.IsLinkLocalUnicast() || strings.HasPrefix(host, "fd00:ec2:") || host == "metadata.google.internal" {
+		return nil, nil
 	}
-	u, err := url.Parse(endpoint)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.RawQuery != "" || u.User != nil {
-		return fmt.Errorf("%w: AWS_ENDPOINT_URL=%s: want http://HOST:PORT or https://HOST", errUsage, endpoint)
-	}
-	b.base = url.URL{Scheme: u.Scheme, Host: u.Host, Path: strings.TrimSuffix(u.Path, "/") + "/" + name + "/"}
-	return nil
+	return http.ProxyFromEnvironment(r)
 }
 
-// validName says whether a bucket can have this name, so that it is safe in a URL.
-func validName(name string) bool {
-	if len(name) < 3 || len(name) > 63 || strings.Contains(name, "..") {
-		return false
+// key is that of the object with this name.
+func (b *Bucket) key(name string) (string, error) {
+	key := b.prefix + name
+	if name == "" {
+		key = strings.TrimSuffix(key, "/")
 	}
-	return !strings.ContainsFunc(name, func(r rune) bool {
-		return !(r >= 'a' && r <= 'z' || r >= '0' && r <= '9' || r == '-' || r == '.')
-	})
+	if !validKey(strings.TrimSuffix(key, "/")) { // consoles mark a folder by an object that ends so
+		return "", fmt.Errorf("%s/%s: an object's name has no empty or dotted part", b.root, key)
+	}
+	return key, nil
 }
 
 // Close lets go of idle connections.
-func (b *Bucket) Close() { b.client.CloseIdleConnections() }
-
-// IsAddress says whether s names objects in a store, and not a folder.
-func IsAddress(s string) bool {
-	return strings.HasPrefix(s, Scheme) || strings.HasPrefix(s, "gs://") || strings.HasPrefix(s, "az://")
-}
+func (b *Bucket) Close() { (&http.Client{Transport: b.client}).CloseIdleConnections() }

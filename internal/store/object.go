@@ -1,21 +1,19 @@
 package store
 
 import (
+	"bytes"
 	"context"
-	"encoding/xml"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"net/http"
-	"net/url"
-	"strconv"
+	"os"
+	"slices"
 	"strings"
 	"time"
 )
-
-// MostBytes bounds an object: it is put by one request, which stores limit to 5 GiB.
-const MostBytes = 5 << 30
 
 // Object is one entry of a list.
 type Object struct {
@@ -26,191 +24,132 @@ type Object struct {
 
 // Put stores an object. When it returns without an error the object is there, whole.
 func (b *Bucket) Put(ctx context.Context, name string, body Body) error {
-	return b.put(ctx, name, body, nil)
+	return b.put(ctx, name, body.content(), nil)
 }
 
-// Replace stores an object where its version is still was, as Version gave it: "" where there
+// Upload is Put for the file at a path. It needs little memory, whatever the file's size.
+func (b *Bucket) Upload(ctx context.Context, name, file string) error {
+	info, err := os.Stat(file)
+	if err != nil {
+		return err
+	}
+	if !info.Mode().IsRegular() {
+		return fmt.Errorf("%s is not a regular file", file)
+	}
+	f, err := os.Open(file)
+	if err != nil {
+		return err
+	}
+	defer f.Close()                       // only read from
+	if info, err = f.Stat(); err != nil { // the path may name another file by now
+		return err
+	}
+	return b.put(ctx, name, content{from: f, bytes: info.Size()}, nil)
+}
+
+// Replace stores an object where its version is still was, as Stat gave it: "" where there
 // was none. Else it returns ErrChanged. Stores that know no conditions store it in any case.
 func (b *Bucket) Replace(ctx context.Context, name, was string, body Body) error {
-	condition := map[string]string{"If-None-Match": "*"}
-	if was != "" {
-		condition = map[string]string{"If-Match": was}
+	err := b.put(ctx, name, body.content(), &was)
+	if errors.Is(err, errUnsupported) {
+		err = b.Put(ctx, name, body)
 	}
-	err := b.put(ctx, name, body, condition)
-	if errors.As(err, new(errUnknown)) {
-		err = b.put(ctx, name, body, nil)
+	return err
+}
+
+func (b *Bucket) put(ctx context.Context, name string, c content, was *string) error {
+	key, err := b.key(name)
+	if err != nil {
+		return err
 	}
-	if errors.Is(err, ErrChanged) && b.holds(ctx, name, body) {
+	err = b.dialect.put(ctx, key, c, was)
+	if errors.Is(err, ErrChanged) && b.holds(ctx, name, c) {
 		return nil // an earlier try has done it, and its answer was lost
 	}
 	return err
 }
 
-func (b *Bucket) put(ctx context.Context, name string, body Body, header map[string]string) error {
-	if body.Bytes > MostBytes {
-		return fmt.Errorf("%d bytes, and an object has %d at most", body.Bytes, int64(MostBytes))
-	}
-	if body.Pieces == nil {
-		body.Pieces = [][]byte{}
-	}
-	a, err := b.do(ctx, request{method: http.MethodPut, name: name, header: header, body: body})
-	if err != nil {
-		return err
-	}
-	return a.ReadCloser.Close()
-}
-
-// holds says whether an object is body.
-func (b *Bucket) holds(ctx context.Context, name string, body Body) bool {
+// holds says whether an object is c.
+func (b *Bucket) holds(ctx context.Context, name string, c content) bool {
 	r, size, err := b.Get(ctx, name)
 	if err != nil {
 		return false
 	}
 	defer r.Close() // only read from
-	if size != body.Bytes {
+	if size != c.bytes {
 		return false
 	}
-	got, err := io.ReadAll(io.LimitReader(r, size+1))
-	if err != nil {
+	got := sha256.New()
+	if _, err := io.Copy(got, r); err != nil {
 		return false
 	}
-	want, err := io.ReadAll(body.reader())
-	return err == nil && string(got) == string(want)
+	want, err := c.digest(ctx, sha256.New())
+	return err == nil && bytes.Equal(got.Sum(nil), want)
 }
 
-// Get reads an object. A connection that breaks on the way is made anew.
-func (b *Bucket) Get(ctx context.Context, name string) (io.ReadCloser, int64, error) {
-	a, err := b.do(ctx, request{method: http.MethodGet, name: name})
-	if err != nil {
-		return nil, 0, err
+// conditional adds HTTP's own condition on a version to headers.
+func conditional(header map[string]string, was *string) map[string]string {
+	if was != nil && *was == "" {
+		header["If-None-Match"] = "*"
+	} else if was != nil {
+		header["If-Match"] = *was
 	}
-	if a.ContentLength < 0 {
-		return nil, 0, errors.Join(fmt.Errorf("%s: an answer without a length", name), a.ReadCloser.Close())
-	}
-	return &download{ctx: ctx, bucket: b, name: name, version: a.Header.Get("Etag"), bytes: a.ContentLength, now: a.ReadCloser}, a.ContentLength, nil
+	return header
 }
 
 // Stat gives an object's size and version.
 func (b *Bucket) Stat(ctx context.Context, name string) (bytes int64, version string, err error) {
-	a, err := b.do(ctx, request{method: http.MethodHead, name: name})
+	key, err := b.key(name)
 	if err != nil {
 		return 0, "", err
 	}
-	return a.ContentLength, a.Header.Get("Etag"), a.ReadCloser.Close()
+	return b.dialect.stat(ctx, key)
+}
+
+// head is stat as HTTP itself has it.
+func (b *Bucket) head(ctx context.Context, key string) (int64, string, error) {
+	resp, err := b.call(ctx, request{verb: looking, method: http.MethodHead, key: key})
+	if err != nil {
+		return 0, "", err
+	}
+	return resp.ContentLength, resp.Header.Get(b.kind.version), nil
 }
 
 // Delete removes an object; one that is not there is removed already.
 func (b *Bucket) Delete(ctx context.Context, name string) error {
-	a, err := b.do(ctx, request{method: http.MethodDelete, name: name})
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
+	key, err := b.key(name)
 	if err != nil {
 		return err
 	}
-	return a.ReadCloser.Close()
-}
-
-// page is a part of a list.
-type page struct {
-	Contents []struct {
-		Key          string
-		Size         int64
-		LastModified time.Time
+	if _, err = b.call(ctx, request{verb: removing, method: http.MethodDelete, key: key}); errors.Is(err, fs.ErrNotExist) {
+		return nil
 	}
-	IsTruncated           bool
-	NextContinuationToken string
+	return err
 }
 
 // List gives all objects below the prefix, in the order of their names.
 func (b *Bucket) List(ctx context.Context) ([]Object, error) {
-	const mostPages = 1000 // of a thousand objects
+	const mostObjects, mostPages = 1_000_000, 10_000 // a page may be short, or empty
 	var all []Object
-	query := url.Values{"list-type": {"2"}, "prefix": {b.prefix}}
-	for range mostPages {
-		p, err := b.page(ctx, query)
+	token, seen := "", map[string]bool{}
+	for len(all) < mostObjects && len(seen) < mostPages {
+		objects, next, err := b.dialect.page(ctx, b.prefix, token)
 		if err != nil {
 			return nil, err
 		}
-		for _, c := range p.Contents {
-			if name, ok := strings.CutPrefix(c.Key, b.prefix); ok && name != "" {
-				all = append(all, Object{name, c.Size, c.LastModified})
+		for _, o := range objects {
+			if name, ok := strings.CutPrefix(o.Name, b.prefix); ok && name != "" {
+				all = append(all, Object{name, o.Bytes, o.Modified})
 			}
 		}
-		if !p.IsTruncated || p.NextContinuationToken == "" {
+		if next == "" {
+			slices.SortFunc(all, func(a, b Object) int { return strings.Compare(a.Name, b.Name) })
 			return all, nil
 		}
-		query.Set("continuation-token", p.NextContinuationToken)
+		if seen[next] {
+			return nil, errors.New("the store gives the same page of a list again: a cache may be in the way")
+		}
+		token, seen[next] = next, true
 	}
-	return nil, fmt.Errorf("over %d objects: give each job a prefix of its own", 1000*mostPages)
+	return nil, fmt.Errorf("no end of the list after %d objects: give each job a prefix of its own", len(all))
 }
-
-// page asks for a part of a list until it has come whole.
-func (b *Bucket) page(ctx context.Context, query url.Values) (p page, err error) {
-	const most = 16 << 20
-	for range b.policy.tries {
-		var a *answer
-		if a, err = b.do(ctx, request{method: http.MethodGet, query: query}); err != nil {
-			return page{}, err
-		}
-		p = page{}
-		err = xml.NewDecoder(io.LimitReader(a.ReadCloser, most)).Decode(&p)
-		if err = errors.Join(err, a.ReadCloser.Close()); err == nil || ctx.Err() != nil {
-			break
-		}
-	}
-	if err != nil {
-		return page{}, fmt.Errorf("a list of objects: %w", err)
-	}
-	return p, nil
-}
-
-// download is an object on its way. Where the connection breaks it goes on with the rest, of
-// the same version.
-type download struct {
-	ctx       context.Context
-	bucket    *Bucket
-	name      string
-	version   string
-	at, bytes int64
-	now       io.ReadCloser
-	breaks    int
-}
-
-func (d *download) Read(p []byte) (int, error) {
-	for {
-		n, err := d.now.Read(p)
-		d.at += int64(n)
-		if n > 0 || err == nil || d.at == d.bytes {
-			if n > 0 {
-				err = nil
-			}
-			return n, err
-		}
-		if d.ctx.Err() != nil {
-			return 0, context.Cause(d.ctx)
-		}
-		if d.breaks++; d.breaks == d.bucket.policy.tries {
-			if err == io.EOF {
-				err = io.ErrUnexpectedEOF
-			}
-			return 0, fmt.Errorf("%w (tried %d times)", err, d.breaks)
-		}
-		_ = d.now.Close() // it is broken
-		header := map[string]string{"Range": "bytes=" + strconv.FormatInt(d.at, 10) + "-"}
-		if d.version != "" {
-			header["If-Match"] = d.version
-		}
-		a, err := d.bucket.do(d.ctx, request{method: http.MethodGet, name: d.name, header: header})
-		if err != nil {
-			d.now = io.NopCloser(strings.NewReader(""))
-			return 0, err
-		}
-		d.now = a.ReadCloser
-		if a.StatusCode != http.StatusPartialContent || a.ContentLength != d.bytes-d.at {
-			return 0, fmt.Errorf("%s: asked for the bytes from %d, got %s of %d", d.name, d.at, a.Status, a.ContentLength)
-		}
-	}
-}
-
-func (d *download) Close() error { return d.now.Close() }

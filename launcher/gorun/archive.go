@@ -5,9 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"strings"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/location"
+	"github.com/gorun-ml/gorun/internal/store"
 	"github.com/gorun-ml/gorun/launcher"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
@@ -15,10 +16,10 @@ import (
 // oneCheckpoint says whether an address is that of a checkpoint, and which archive has it. It sees
 // through "." and links, because ranks would write into the checkpoint all the same.
 func oneCheckpoint(address string) (archive string, ok bool) {
-	if archive, _, ok = checkpoint.Split(address); ok || isBucket(address) {
+	if archive, _, ok = checkpoint.Split(address); ok || store.IsAddress(address) {
 		return archive, ok
 	}
-	real, err := filepath.EvalSymlinks(address)
+	real, err := filepath.EvalSymlinks(location.Path(address))
 	if err == nil {
 		real, err = filepath.Abs(real)
 	}
@@ -28,8 +29,6 @@ func oneCheckpoint(address string) (archive string, ok bool) {
 	archive, _, ok = checkpoint.Split(real)
 	return archive, ok
 }
-
-func isBucket(address string) bool { return strings.HasPrefix(address, "s3://") }
 
 // checkArchive refuses a place for checkpoints that a job can't use as it was asked to, before the
 // program is built. local says that all ranks see the folders of this host.
@@ -45,7 +44,7 @@ func checkArchive(ctx context.Context, c control.Checkpointing, local bool) erro
 		return launcher.Usage(fmt.Sprintf("--checkpoint %s: is one checkpoint, want the folder that has it: to resume from the newest there, type %s",
 			c.Dir, launcher.Quote([]string{"--checkpoint", archive, resume})))
 	}
-	if c.Run == "" || !local || isBucket(c.Dir) {
+	if c.Run == "" || !local || store.IsAddress(c.Dir) {
 		return nil
 	}
 	a, err := checkpoint.Open(c.Dir, func(string) (string, bool) { return "", false })

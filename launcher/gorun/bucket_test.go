@@ -6,30 +6,34 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/gorun-ml/gorun/internal/store"
 	"github.com/gorun-ml/gorun/internal/store/storetest"
 )
 
-// bucket N starts an object store, which fails with every Nth request, and points the
-// environment to it.
+// bucket N [SCHEME LOGIN] starts an object store, which fails with every Nth request, and points
+// the environment to it. With a scheme it is also killed twice.
 func bucket(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 1 {
-		ts.Fatalf("usage: bucket N")
+	if neg || len(args) != 1 && len(args) != 3 {
+		ts.Fatalf("usage: bucket N [SCHEME LOGIN]")
 	}
 	every, err := strconv.Atoi(args[0])
 	ts.Check(err)
-	server := storetest.New()
+	scheme, login, killed := "s3", "", len(args) == 3
+	if killed {
+		scheme, login = args[1], args[2]
+	}
+	server := storetest.Start(scheme)
 	ts.Defer(server.Close)
 	faults := []storetest.Fault{storetest.Busy, storetest.Lost, storetest.Broken}
 	server.Disturb(func(n int, _ *http.Request) storetest.Fault {
-		if n%every != 0 {
+		switch {
+		case killed && (n == 6 || n == 30):
+			return storetest.Killed
+		case n%every != 0:
 			return storetest.None
 		}
 		return faults[n/every%len(faults)]
 	})
-	for _, name := range store.Variables() {
-		if value, ok := server.Lookup(name); ok {
-			ts.Setenv(name, value)
-		}
+	for name, value := range server.Login(login) {
+		ts.Setenv(name, value)
 	}
 }

@@ -15,6 +15,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/location"
+	"github.com/gorun-ml/gorun/internal/store"
 	"github.com/gorun-ml/gorun/launcher"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
@@ -70,10 +72,10 @@ func listable(address string) error {
 	if archive, one := oneCheckpoint(address); one {
 		return launcher.Usage(fmt.Sprintf("%s: is one checkpoint: type %s", address, launcher.Quote([]string{"gorun", "checkpoints", archive})))
 	}
-	if isBucket(address) {
+	if store.IsAddress(address) {
 		return nil
 	}
-	if _, err := os.Stat(address); errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(location.Path(address)); errors.Is(err, fs.ErrNotExist) {
 		return launcher.Usage(address + ": no such folder")
 	}
 	return nil

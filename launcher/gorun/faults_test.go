@@ -94,7 +94,7 @@ var shown = []struct{ fault, file, words string }{
 	{"all ranks die at once beside an older run's checkpoints", "worker/saving_test.go", "func TestAllRanksDieBesideAnotherRunsCheckpoints"},
 	{"a rank that was replaced has one half written", "worker/checkpoint/shard_test.go", "func TestFencedRanksPublishNothing"},
 	{"a rank's file of several is lost or altered", "worker/checkpoint/shard_test.go", "func TestDamagedShards"},
-	{"`--checkpoint` names a store that gorun can't use, such as `gs://`", "launcher/gorun/testdata/script/platforms.txtar", "What is no path of a file would become a folder of that name."},
+	{"`--checkpoint` names a store that gorun can't use, such as `hdfs://`", "launcher/gorun/testdata/script/platforms.txtar", "What is no path of a file would become a folder of that name."},
 	{"the object store fails or hangs now and then", "worker/checkpoint/bucket_test.go", "func TestUnreliableBucket"},
 	{"two jobs publish one step in an object store", "worker/checkpoint/bucket_test.go", "func TestBucketIsPublishedToOnce"},
 	{"hosts don't share the folder", "worker/checkpoint/shard_test.go", "func TestFoldersThatAreNotShared"},

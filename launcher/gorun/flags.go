@@ -60,7 +60,7 @@ func (c *command) root() *cobra.Command {
 	f.IntVar(&o.MaxNP, "max-np", 0, "grow to `N` ranks as hosts have slots (default: -np)")
 	durationVar(f, &o.ElasticTimeout, "elastic-timeout", launcher.DefaultElasticTimeout, "`TIME` to wait for hosts below --min-np")
 	f.IntVar(&o.Spares, "spares", 0, "keep `N` more ready to take a dead rank's place")
-	f.StringVar(&o.Checkpoint.Dir, "checkpoint", "", "keep checkpoints in `DIR` or s3://BUCKET/PREFIX")
+	f.StringVar(&o.Checkpoint.Dir, "checkpoint", "", "keep checkpoints in `DIR`, s3://, gs:// or az://")
 	f.Var(every{&o.Checkpoint}, "checkpoint-every", "one every `STEPS` or time; 0: one at the end")
 	f.IntVar(&o.Checkpoint.Keep, "checkpoint-keep", launcher.DefaultKeep, "keep the newest `N`")
 	durationVar(f, &o.Checkpoint.KeepFor, "checkpoint-keep-for", 0, "keep each for `TIME` at least")

@@ -15,6 +15,8 @@ import (
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/gorun-ml/gorun/internal/store/storetest"
 )
 
 func TestMain(m *testing.M) {
@@ -72,6 +74,9 @@ func TestScript(t *testing.T) {
 				return err
 			}
 			e.Setenv("REPO", repo)
+			for name, value := range storetest.Nowhere() {
+				e.Setenv(name, value)
+			}
 			// What scripts build is built as all else is, and no gorun stays for a second at its end.
 			e.Setenv("CGO_ENABLED", "0")
 			e.Setenv("GORACE", os.Getenv("GORACE")+" atexit_sleep_ms=0")

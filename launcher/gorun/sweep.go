@@ -54,7 +54,7 @@ func (c *command) sweepCommand(ofJobs *pflag.FlagSet) *cobra.Command {
 	f.StringVar(&s.Sampler, "sampler", sweep.Samplers()[0], "`NAME`: "+strings.Join(sweep.Samplers(), " or "))
 	f.Uint64Var(&s.Seed, "seed", 1, "the sampler's seed, `N`")
 	f.StringVar(&s.Dir, "dir", "", "keep the sweep in `DIR` (default: below sweeps)")
-	f.StringVar(&s.Checkpoint, "checkpoint", "", "checkpoints in `DIR` or s3://BUCKET/PREFIX")
+	f.StringVar(&s.Checkpoint, "checkpoint", "", "checkpoints in `DIR`, s3://, gs:// or az://")
 	f.IntVarP(&s.NP, "np", "n", 1, "`N` ranks a trial")
 	f.IntVar(&s.MaxNP, "max-np", 0, "winners grow to `N` ranks where slots are free")
 	f.BoolVar(&s.JSON, "json", false, "the result for machines")
@@ -72,7 +72,7 @@ func (c *command) sweep(cmd *cobra.Command, s search, args []string) (err error)
 	if err := s.check(args); err != nil {
 		return err
 	}
-	s.Program, s.Args = args[0], args[1:]
+	s.Program, s.Args, s.Checkpoint = args[0], args[1:], location.Path(s.Checkpoint)
 	s.Metric, s.Maximize = s.minimize+s.maximize, s.maximize != ""
 	s.Patience = cmp.Or(s.Patience, launcher.DefaultElasticTimeout)
 	if s.MaxNP == 0 && !launcher.IsPython(s.Program) { // whose batch grows with its ranks, which changes its results

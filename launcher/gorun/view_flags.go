@@ -11,7 +11,7 @@ func viewFlags(all *pflag.FlagSet, v *launcher.Views) {
 	f := pflag.NewFlagSet("views", pflag.ContinueOnError)
 	f.SortFlags = false
 	f.StringArrayVar(&v.Notify, "notify", nil, "tell a `URL` or a command of losses, failures and the end")
-	f.StringVar(&v.TensorBoard, "tensorboard", "", "write the run for TensorBoard below `DIR`, or s3://BUCKET/PREFIX")
+	f.StringVar(&v.TensorBoard, "tensorboard", "", "write the run for TensorBoard below `DIR`, s3://, gs:// or az://")
 	f.IntVar(&v.Histograms, "histograms", 0, "with histograms of the parameters every `STEPS`")
 	f.BoolVar(&v.NoMLflow, "no-mlflow", false, "don't log the run to the server that MLFLOW_TRACKING_URI names")
 	f.StringVar(&v.Listen, "listen", "", "serve a live page and /metrics at `[IP]:PORT`")

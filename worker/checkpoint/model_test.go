@@ -9,7 +9,7 @@ import (
 // An address of a store that gorun can't use would become a folder of that name.
 func TestAnAddressIsNoFolder(t *testing.T) {
 	t.Chdir(t.TempDir())
-	for _, address := range []string{"gs://bucket/run", "s3:/bucket/run", "file:///data/run"} {
+	for _, address := range []string{"oss://bucket/run", "s3:/bucket/run", "file://data/run"} {
 		if err := WriteModel(address, nil, nil); err == nil || !strings.Contains(err.Error(), address) {
 			t.Errorf("%s: %v", address, err)
 		}

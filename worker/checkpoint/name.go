@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gorun-ml/gorun/internal/location"
 	"github.com/gorun-ml/gorun/internal/store"
 )
 
@@ -23,9 +24,9 @@ func parseStep(name string) (step int, ok bool) {
 // Split takes the path of a checkpoint apart: the address of its archive, and its step. ok is
 // false for any other address.
 func Split(address string) (archive string, step int, ok bool) {
-	address = strings.TrimRight(address, "/")
+	address = strings.TrimRight(location.Path(address), "/")
 	at := strings.LastIndex(address, "/") + 1
-	if step, ok = parseStep(address[at:]); !ok || address[:at] == store.Scheme {
+	if step, ok = parseStep(address[at:]); !ok || store.IsAddress(address) && strings.Count(address, "/") == 2 {
 		return "", 0, false
 	}
 	if archive = strings.TrimRight(address[:at], "/"); archive == "" {

@@ -13,6 +13,8 @@ func TestSplit(t *testing.T) {
 		"step-000000007":            {".", 7, true},
 		"/step-000000007":           {"/.", 7, true},
 		"s3://b/run/step-000000001": {"s3://b/run", 1, true},
+		"az://step-000000001":       {},
+		"file:///ck/step-000000001": {"/ck", 1, true},
 		"s3://step-000000001":       {}, // a bucket's name
 		"ck":                        {},
 		"ck/step-12":                {},

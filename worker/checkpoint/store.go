@@ -3,6 +3,7 @@ package checkpoint
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"io"
 	"path"
@@ -115,9 +116,9 @@ type Archive struct {
 	address string // as errors and paths name it
 }
 
-// Open gives the archive at an address: a folder's path, or s3://bucket/prefix. lookup tells
-// the variables of the environment that say where an object store is. Nothing is created
-// before the first write.
+// Open gives the archive at an address: a folder's path, file:///path, or bucket/prefix after
+// s3://, gs:// or az://. lookup tells the variables of the environment that say where an object
+// store is. Nothing is created before the first write.
 func Open(address string, lookup func(name string) (string, bool)) (*Archive, error) {
 	if remote(address) {
 		b, err := store.Open(address, lookup)
@@ -127,12 +128,12 @@ func Open(address string, lookup func(name string) (string, bool)) (*Archive, er
 		return &Archive{bucket{b}, b.Address}, nil
 	}
 	if address == "" {
-		return nil, fmt.Errorf("checkpoints: want a folder or %sBUCKET/PREFIX", store.Scheme)
+		return nil, errors.New("checkpoints: want a folder, or an address such as s3://BUCKET/PREFIX")
 	}
 	if err := location.CheckStore(address); err != nil {
 		return nil, fmt.Errorf("checkpoints: %w", err)
 	}
-	return openFolder(address, osDisk{}), nil
+	return openFolder(location.Path(address), osDisk{}), nil
 }
 
 // Close lets go of what writing holds.

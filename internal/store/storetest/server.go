@@ -1,14 +1,15 @@
-// Package storetest is an object store for tests, which fails on demand: one in this process, or,
-// with the flag -versitygw, a real one.
+// Package storetest is an object store for tests, which checks every request and fails on demand.
+// Behind the checks is a store in this process, or a real one if the flag -emulators is given.
 package storetest
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"log"
 	"net/http"
 	"net/http/httptest"
-	"strings"
+	"os"
 	"sync"
 
 	"github.com/johannesboyne/gofakes3"
@@ -18,72 +19,65 @@ import (
 // Bucket is the one that a Server has.
 const Bucket = "ckpt"
 
-// Who may use it, and where it is.
-const key, secret, region = "key", "secret", "eu-test-1"
+// Schemes are those of the stores that Start knows.
+func Schemes() []string { return []string{"s3", "gs", "az"} }
 
 // Fault is what goes wrong with a request.
 type Fault int
 
 // The faults.
 const (
-	None   Fault = iota
-	Busy         // it is refused with 503, unseen
-	Lost         // it is done, and the answer is lost with the connection
-	Broken       // the connection breaks in the middle of the answer
-	Hangs        // there is no answer, until the client leaves
+	None      Fault = iota
+	Busy            // it is refused with 503, unseen
+	Lost            // it is done, and the answer is lost with the connection
+	Broken          // the connection breaks in the middle of the answer
+	Hangs           // there is no answer, until the client leaves
+	Garbled         // a bit of its body flips on the way
+	Forbidden       // its sender lacks the permission
+	Killed          // the store is killed while it has the request, and starts anew
 )
 
-// Server is a store with one bucket.
+// Server is a store with one bucket, and the services that issue credentials for it.
 type Server struct {
 	*httptest.Server
-	put     func(key string) error // an empty object, from behind
-	gateway *gateway               // the real one, if any
+	*issuer
+	scheme   string
+	store    http.Handler // never fails, and asks nobody who it is
+	emulator *emulator    // the real one, if any
 
 	mu    sync.Mutex
 	fault func(n int, r *http.Request) Fault
 	n     int
 }
 
-// New starts a store. The caller closes it.
-func New() *Server {
-	s := &Server{}
-	store := s.open()
-	s.Server = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.serve(store, w, r) }))
+// New starts a store that speaks S3's protocol. The caller closes it.
+func New() *Server { return Start("s3") }
+
+// Start starts a store for addresses of a scheme. The caller closes it.
+func Start(scheme string) *Server {
+	dir, err := os.MkdirTemp("", "store")
+	must(err)
+	s := &Server{scheme: scheme, issuer: newIssuer(dir)}
+	switch {
+	case *emulators != "":
+		s.emulator = startEmulator(scheme, dir)
+		s.store = s.emulator.handler()
+	case scheme == "gs":
+		s.store = newMemory().gcs()
+	case scheme == "az":
+		s.store = newMemory().azure()
+	default:
+		backend := s3mem.New()
+		must(backend.CreateBucket(Bucket))
+		s.store = gofakes3.New(backend, gofakes3.WithLogger(gofakes3.StdLog(quiet()))).Server()
+	}
+	s.Server = httptest.NewUnstartedServer(s)
 	s.Config.ErrorLog = quiet()
 	s.Start()
 	return s
 }
 
 func quiet() *log.Logger { return log.New(io.Discard, "", 0) }
-
-// open gives the store itself, which never fails.
-func (s *Server) open() http.Handler {
-	if *program != "" {
-		g, err := newGateway()
-		must(err)
-		must(g.start())
-		s.gateway, s.put = g, g.put
-		return g.handler()
-	}
-	backend := s3mem.New()
-	must(backend.CreateBucket(Bucket))
-	s.put = func(key string) error {
-		_, err := backend.PutObject(Bucket, key, nil, strings.NewReader(""), 0, nil)
-		return err
-	}
-	return known(gofakes3.New(backend, gofakes3.WithLogger(gofakes3.StdLog(quiet()))).Server())
-}
-
-// known refuses strangers, as versitygw does: gofakes3 doesn't ask who it is.
-func known(store http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !strings.Contains(r.Header.Get("Authorization"), " Credential="+key+"/") {
-			http.Error(w, "<Error><Code>XAdminUserNotFound</Code><Message>unknown</Message></Error>", http.StatusNotFound)
-			return
-		}
-		store.ServeHTTP(w, r)
-	})
-}
 
 // must is for what only a broken machine does: a test can't go on without its store.
 func must(err error) {
@@ -92,11 +86,13 @@ func must(err error) {
 	}
 }
 
+// Address is that of a prefix in its bucket.
+func (s *Server) Address(prefix string) string { return s.scheme + "://" + Bucket + "/" + prefix }
+
 // Restart kills the store in the middle of what it does, and starts it anew.
 func (s *Server) Restart() {
-	if s.gateway != nil {
-		must(s.gateway.kill())
-		must(s.gateway.start())
+	if s.emulator != nil {
+		s.emulator.restart()
 	}
 	s.CloseClientConnections()
 }
@@ -105,53 +101,44 @@ func (s *Server) Restart() {
 func (s *Server) Close() {
 	s.CloseClientConnections()
 	s.Server.Close()
-	if s.gateway != nil {
-		must(s.gateway.remove())
+	if s.emulator != nil {
+		s.emulator.kill(os.Kill)
 	}
+	must(os.RemoveAll(s.dir))
 }
 
-// Real says whether it is a real store, which looks at signatures.
-func (s *Server) Real() bool { return s.gateway != nil }
+// Real says whether a real store is behind the checks.
+func (s *Server) Real() bool { return s.emulator != nil }
 
-// Fill stores empty objects, whose keys begin with prefix.
-func (s *Server) Fill(prefix string, objects int) {
-	for i := range objects {
-		must(s.put(fmt.Sprint(prefix, i)))
-	}
-}
-
-// Disturb has fault say what goes wrong with a request; n counts them from 1.
+// Disturb has fault say what goes wrong with a request for objects; n counts them from 1.
 func (s *Server) Disturb(fault func(n int, r *http.Request) Fault) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.n, s.fault = 0, fault
 }
 
-// Lookup is the environment of a client of it.
-func (s *Server) Lookup(name string) (string, bool) {
-	value, ok := map[string]string{
-		"AWS_ENDPOINT_URL": s.URL, "AWS_REGION": region, "AWS_ACCESS_KEY_ID": key, "AWS_SECRET_ACCESS_KEY": secret,
-	}[name]
-	return value, ok
-}
-
-func (s *Server) serve(store http.Handler, w http.ResponseWriter, r *http.Request) {
-	s.mu.Lock()
-	fault := None
-	if s.fault != nil {
-		s.n++
-		fault = s.fault(s.n, r)
+// ServeHTTP lets a test in simulated time do without the network.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if h, pattern := s.routes.Handler(r); pattern != "" {
+		h.ServeHTTP(w, r)
+		return
 	}
-	s.mu.Unlock()
-	switch fault {
+	switch fault := s.next(r); fault {
 	case Busy:
-		http.Error(w, "<Error><Code>SlowDown</Code><Message>later</Message></Error>", http.StatusServiceUnavailable)
+		s.refuse(w, busy)
+	case Forbidden:
+		s.refuse(w, forbidden)
 	case Lost:
-		store.ServeHTTP(httptest.NewRecorder(), r)
+		s.serve(httptest.NewRecorder(), r)
 		panic(http.ErrAbortHandler)
+	case Killed:
+		var restart sync.WaitGroup
+		defer restart.Wait()
+		restart.Go(s.Restart)
+		s.serve(w, r)
 	case Broken:
 		answer := httptest.NewRecorder()
-		store.ServeHTTP(answer, r)
+		s.serve(answer, r)
 		for name, values := range answer.Header() {
 			w.Header()[name] = values
 		}
@@ -163,7 +150,33 @@ func (s *Server) serve(store http.Handler, w http.ResponseWriter, r *http.Reques
 	case Hangs:
 		_, _ = io.Copy(io.Discard, r.Body) // or it isn't noticed that the client leaves
 		<-r.Context().Done()
+	case Garbled:
+		body := readBody(r)
+		if len(body) > 0 {
+			body[len(body)/2] ^= 1
+		}
+		s.serve(w, r)
 	default:
-		store.ServeHTTP(w, r)
+		s.serve(w, r)
 	}
+}
+
+func (s *Server) next(r *http.Request) Fault {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.fault == nil {
+		return None
+	}
+	s.n++
+	return s.fault(s.n, r)
+}
+
+// readBody returns the bytes that r.Body gives from now on.
+func readBody(r *http.Request) []byte {
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		panic(http.ErrAbortHandler)
+	}
+	r.Body = io.NopCloser(bytes.NewReader(body))
+	return body
 }

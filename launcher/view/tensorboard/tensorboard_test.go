@@ -254,8 +254,8 @@ func TestAStoreGetsWholeFilesNowAndThen(t *testing.T) {
 }
 
 func TestCheck(t *testing.T) {
-	for dir, want := range map[string]string{"logs": "<nil>", "gs://b/p": "can't use gs://", "s3://bucket/p": "AWS_ACCESS_KEY_ID is not set", "s3://": "want s3://BUCKET/PREFIX"} {
-		if err := Check(dir, func(string) (string, bool) { return "", false }); !strings.Contains(fmt.Sprint(err), want) {
+	for dir, want := range map[string]string{"logs": "<nil>", "oss://b/p": "can't use oss://", "gs://bucket/p": "no credentials", "s3://bucket/p": "AWS_ACCESS_KEY_ID is not set", "s3://": "want s3://BUCKET/PREFIX"} {
+		if err := Check(dir, storetest.Nowhere().Lookup); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: %v, want %s", dir, err, want)
 		}
 	}

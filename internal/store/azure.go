@@ -1,0 +1,175 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"crypto/md5"
+	"encoding/base64"
+	"encoding/binary"
+	"encoding/xml"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/gorun-ml/gorun/internal/store/credentials"
+)
+
+// azure is the protocol of Azure Blob Storage. A version is an ETag; the digest is MD5.
+type azure struct {
+	*Bucket
+	account   string
+	container string // its URL
+}
+
+func openAzure(b *Bucket, h credentials.Host, name string) (dialect, *credentials.Source, error) {
+	container, account, named := strings.Cut(name, "@")
+	if container == "" || named && account == "" {
+		return nil, nil, fmt.Errorf("want %s", b.kind.form)
+	}
+	a, err := credentials.Azure(h, account)
+	return azure{b, a.Name, a.Endpoint + "/" + container}, a.Source, err
+}
+
+func (a azure) url(q request) string {
+	if q.verb == listing {
+		return a.container
+	}
+	return a.container + "/" + escape(q.key, true)
+}
+
+func (a azure) sign(r *http.Request, _ request, s credentials.Secret) {
+	r.Header.Set("X-Ms-Version", "2021-12-02")
+	r.Header.Set("X-Ms-Date", time.Now().UTC().Format(http.TimeFormat))
+	switch {
+	case s.SAS != "":
+		r.URL.RawQuery = strings.TrimPrefix(r.URL.RawQuery+"&"+s.SAS, "&")
+	case s.Token != "":
+		r.Header.Set("Authorization", "Bearer "+s.Token)
+	default:
+		r.Header.Set("Authorization", "SharedKey "+a.account+":"+base64.StdEncoding.EncodeToString(keyed([]byte(s.Key), a.signed(r))))
+	}
+}
+
+// signed is the text that an account's key signs
+// (https://learn.microsoft.com/rest/api/storageservices/authorize-with-shared-key).
+func (a azure) signed(r *http.Request) string {
+	length := ""
+	if r.ContentLength > 0 {
+		length = strconv.FormatInt(r.ContentLength, 10)
+	}
+	h := r.Header.Get
+	lines := []string{
+		r.Method, h("Content-Encoding"), h("Content-Language"), length, h("Content-Md5"), h("Content-Type"), h("Date"),
+		h("If-Modified-Since"), h("If-Match"), h("If-None-Match"), h("If-Unmodified-Since"), h("Range"),
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.Header)) {
+		if strings.HasPrefix(name, "X-Ms-") {
+			lines = append(lines, strings.ToLower(name)+":"+h(name))
+		}
+	}
+	lines = append(lines, "/"+a.account+r.URL.EscapedPath())
+	query := r.URL.Query()
+	for _, name := range slices.Sorted(maps.Keys(query)) {
+		lines = append(lines, name+":"+query.Get(name))
+	}
+	return strings.Join(lines, "\n")
+}
+
+var azureCauses = map[string]cause{
+	"BlobNotFound": missing, "AuthenticationFailed": stranger, "Md5Mismatch": passing,
+	"BlobAlreadyExists": changed, // 409, where others say 412
+	"InvalidBlockList":  changed, // another writer's commit has discarded the blocks
+	"LeaseIdMissing":    other,
+}
+
+func (a azure) fault(resp *http.Response, text []byte) fault {
+	var said struct{ Code, Message string }
+	_ = xml.Unmarshal(text, &said) // an answer to HEAD has the code in a header
+	f := fault{byStatus(resp.StatusCode), cmp.Or(said.Code, resp.Header.Get("X-Ms-Error-Code")), said.Message}
+	if cause, known := azureCauses[f.code]; known {
+		f.cause = cause
+	}
+	return f
+}
+
+func (a azure) stat(ctx context.Context, key string) (int64, string, error) { return a.head(ctx, key) }
+
+// put sends a large object in blocks, because MD5 is about as slow as a network.
+func (a azure) put(ctx context.Context, key string, c content, was *string) error {
+	q := request{verb: writing, method: http.MethodPut, key: key, header: conditional(map[string]string{}, was), body: c}
+	if c.bytes <= a.policy.part {
+		q.header["X-Ms-Blob-Type"] = "BlockBlob"
+	} else {
+		const mostBlocks = 50_000
+		ids, err := c.inParts(ctx, a.policy.part, mostBlocks, func(ctx context.Context, i int, part content) (string, error) {
+			return a.putBlock(ctx, key, i, part)
+		})
+		if err != nil {
+			return err
+		}
+		q.query = url.Values{"comp": {"blocklist"}}
+		q.body = small([]byte(xml.Header + "<BlockList><Latest>" + strings.Join(ids, "</Latest><Latest>") + "</Latest></BlockList>"))
+	}
+	sum, err := q.body.digest(ctx, md5.New())
+	if err != nil {
+		return err
+	}
+	q.header["Content-Md5"] = base64.StdEncoding.EncodeToString(sum)
+	_, err = a.call(ctx, q)
+	return err
+}
+
+// putBlock names a block by its place and digest, so that two writers of one object never mix their bytes.
+func (a azure) putBlock(ctx context.Context, key string, i int, block content) (id string, err error) {
+	sum, err := block.digest(ctx, md5.New())
+	if err != nil {
+		return "", err
+	}
+	id = base64.StdEncoding.EncodeToString(append(binary.BigEndian.AppendUint16(nil, uint16(i)), sum...))
+	_, err = a.call(ctx, request{
+		verb: writing, method: http.MethodPut, key: key, query: url.Values{"comp": {"block"}, "blockid": {id}},
+		header: map[string]string{"Content-Md5": base64.StdEncoding.EncodeToString(sum)}, body: block,
+	})
+	return id, err
+}
+
+func (a azure) page(ctx context.Context, prefix, token string) (objects []Object, next string, err error) {
+	query := url.Values{"restype": {"container"}, "comp": {"list"}, "maxresults": {strconv.Itoa(a.policy.page)}}
+	for name, value := range map[string]string{"prefix": prefix, "marker": token} {
+		if value != "" {
+			query.Set(name, value)
+		}
+	}
+	_, err = a.call(ctx, request{verb: listing, method: http.MethodGet, key: prefix, query: query, decode: func(text []byte) error {
+		var said struct {
+			XMLName xml.Name `xml:"EnumerationResults"`
+			Blobs   []struct {
+				Name     string
+				Bytes    int64  `xml:"Properties>Content-Length"`
+				Modified string `xml:"Properties>Last-Modified"`
+				Type     string `xml:"Properties>ResourceType"`
+			} `xml:"Blobs>Blob"`
+			NextMarker string
+		}
+		if err := xml.Unmarshal(text, &said); err != nil {
+			return err
+		}
+		objects, next = nil, said.NextMarker
+		for _, blob := range said.Blobs {
+			modified, err := http.ParseTime(blob.Modified)
+			if err != nil {
+				return err
+			}
+			if blob.Type != "directory" { // of an account with a hierarchical namespace
+				objects = append(objects, Object{blob.Name, blob.Bytes, modified})
+			}
+		}
+		return nil
+	}})
+	return objects, next, err
+}

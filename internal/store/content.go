@@ -1,0 +1,106 @@
+package store
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"hash"
+	"io"
+	"sort"
+	"sync"
+)
+
+// Body is what is put, in pieces that stay as they are meanwhile. The store is told its
+// digest, and refuses other bytes.
+type Body struct {
+	Pieces [][]byte
+	Bytes  int64
+	SHA256 [sha256.Size]byte
+}
+
+// content is bytes to send, which can be read again for each try.
+type content struct {
+	from   io.ReaderAt
+	bytes  int64
+	sha256 []byte // nil if not known
+}
+
+func (b Body) content() content {
+	p := pieces{all: b.Pieces, ends: make([]int64, len(b.Pieces))}
+	var end int64
+	for i, piece := range b.Pieces {
+		end += int64(len(piece))
+		p.ends[i] = end
+	}
+	return content{p, b.Bytes, b.SHA256[:]}
+}
+
+// small is the content of a request that is no object.
+func small(text []byte) content {
+	sum := sha256.Sum256(text)
+	return content{bytes.NewReader(text), int64(len(text)), sum[:]}
+}
+
+func (c content) reader() io.Reader { return io.NewSectionReader(c.from, 0, c.bytes) }
+
+// digest hashes the content; it ends with its context.
+func (c content) digest(ctx context.Context, h hash.Hash) ([]byte, error) {
+	buffer := make([]byte, min(c.bytes, 128<<10))
+	for at := int64(0); at < c.bytes; {
+		if ctx.Err() != nil {
+			return nil, context.Cause(ctx)
+		}
+		p := buffer[:min(c.bytes-at, int64(len(buffer)))]
+		if n, err := c.from.ReadAt(p, at); n < len(p) {
+			return nil, fmt.Errorf("reading byte %d of %d to send: %w", at+int64(n), c.bytes, err)
+		}
+		h.Write(p)
+		at += int64(len(p))
+	}
+	return h.Sum(nil), nil
+}
+
+// partsAtOnce is how many parts of an object travel together, so that hashing and sending overlap.
+const partsAtOnce = 4
+
+// inParts calls send for parts of size bytes, or for larger ones if they would be more than most.
+// It returns what send has called each, in their order.
+func (c content) inParts(ctx context.Context, size, most int64, send func(ctx context.Context, i int, part content) (string, error)) ([]string, error) {
+	size = max(size, (c.bytes+most-1)/most)
+	names := make([]string, (c.bytes+size-1)/size)
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	var senders sync.WaitGroup
+	for first := range partsAtOnce {
+		senders.Go(func() {
+			for i := first; i < len(names) && ctx.Err() == nil; i += partsAtOnce {
+				at := int64(i) * size
+				n := min(size, c.bytes-at)
+				var err error
+				if names[i], err = send(ctx, i, content{from: io.NewSectionReader(c.from, at, n), bytes: n}); err != nil {
+					fail(err)
+				}
+			}
+		})
+	}
+	senders.Wait()
+	return names, context.Cause(ctx)
+}
+
+// pieces reads slices as if they were one.
+type pieces struct {
+	all  [][]byte
+	ends []int64
+}
+
+func (p pieces) ReadAt(to []byte, at int64) (n int, err error) {
+	for i := sort.Search(len(p.ends), func(i int) bool { return p.ends[i] > at }); n < len(to); i++ {
+		if i == len(p.all) {
+			return n, io.EOF
+		}
+		left := p.ends[i] - at - int64(n)
+		n += copy(to[n:], p.all[i][int64(len(p.all[i]))-left:])
+	}
+	return n, nil
+}

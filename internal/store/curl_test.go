@@ -1,0 +1,56 @@
+package store
+
+import (
+	"crypto/sha256"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/gorun-ml/gorun/internal/store/storetest"
+)
+
+// BenchmarkBesideCurl puts a checkpoint's file of 128 MiB into each real store, by turns with
+// curl, which sends no digest. The SHA-256 that every checkpoint has is timed apart.
+func BenchmarkBesideCurl(b *testing.B) {
+	data := make([]byte, 128<<20)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(data)
+	file := filepath.Join(b.TempDir(), "data")
+	check(b, os.WriteFile(file, data, 0o600))
+	for _, scheme := range storetest.Schemes() {
+		b.Run(scheme, func(b *testing.B) {
+			server := storetest.Start(scheme)
+			defer server.Close()
+			if !server.Real() {
+				b.Skip("needs -emulators: type scripts/stores speed")
+			}
+			env, curl := server.Bare("run/x")
+			bucket := open(b, server.Address("run"), env.Lookup)
+			bucket.policy = patient
+			var hashing, ours, theirs []float64
+			timed := func(all *[]float64, do func()) {
+				began := time.Now()
+				do()
+				*all = append(*all, time.Since(began).Seconds())
+				check(b, bucket.Delete(b.Context(), "x"))
+			}
+			x := Body{Pieces: [][]byte{data}, Bytes: int64(len(data))}
+			for b.Loop() {
+				timed(&hashing, func() { x.SHA256 = sha256.Sum256(data) })
+				timed(&ours, func() { check(b, bucket.Put(b.Context(), "x", x)) })
+				timed(&theirs, func() {
+					check(b, exec.Command("curl", append(curl, "--fail", "--silent", "--upload-file", file)...).Run())
+				})
+			}
+			median := func(all []float64) float64 { slices.Sort(all); return all[len(all)/2] }
+			b.ReportMetric(0, "ns/op")
+			b.ReportMetric(float64(len(data))/1e6/median(ours), "MB/s")
+			b.ReportMetric(float64(len(data))/1e6/median(theirs), "curl-MB/s")
+			b.ReportMetric(100*median(theirs)/median(ours), "%")
+			b.ReportMetric(100*median(theirs)/(median(ours)+median(hashing)), "%-with-SHA-256")
+		})
+	}
+}

@@ -1,0 +1,114 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"net/url"
+
+	"github.com/gorun-ml/gorun/internal/store/credentials"
+)
+
+// What callers branch on, beside fs.ErrNotExist for an object that is not there.
+var (
+	// ErrChanged means that an object is not what the request was to replace.
+	ErrChanged = errors.New("changed meanwhile")
+	// ErrRefused means that the store knows the request and does not serve it: credentials,
+	// rights, or the bucket's name.
+	ErrRefused = errors.New("refused")
+
+	errUnsupported = errors.New("not supported")
+)
+
+// cause is why a request has failed, in the same terms for all stores.
+type cause int
+
+const (
+	other       cause = iota
+	passing           // the store is busy, or bytes were damaged on their way
+	moved             // the bucket is in another region, which the next try goes to
+	missing           // the object, and not its bucket
+	changed           // a condition does not hold
+	expired           // the credentials
+	stranger          // the credentials are wrong
+	forbidden         // the credentials are right, and lack a permission
+	unexplained       // one of the last three: an answer to HEAD has no text
+	unsupported
+)
+
+// fault is a store's answer that is no success.
+type fault struct {
+	cause         cause
+	code, message string
+}
+
+// byStatus is what a status means where a store's own code says no more.
+func byStatus(status int) cause {
+	switch {
+	case status == http.StatusUnauthorized:
+		return stranger
+	case status == http.StatusForbidden:
+		return forbidden
+	case status == http.StatusPreconditionFailed:
+		return changed
+	case status == http.StatusNotImplemented:
+		return unsupported
+	case status >= 500, status == http.StatusRequestTimeout, status == http.StatusTooManyRequests:
+		return passing
+	}
+	return other
+}
+
+// refusal is a fault as an error.
+type refusal struct {
+	cause cause
+	error
+}
+
+func (r *refusal) Unwrap() error { return r.error }
+
+// refuse says what a store has answered, and what the user can do about it.
+func (b *Bucket) refuse(q request, resp *http.Response, f fault, s credentials.Secret) error {
+	sas, _ := url.ParseQuery(s.SAS) // it was parsed before
+	said := credentials.Line([]string{resp.Status, f.code, f.message}, s.Key, s.Token, sas.Get("sig"))
+	if f.cause == missing && q.verb == writing && q.header["If-Match"] != "" {
+		f.cause = changed
+	} else if f.cause == missing && (q.verb == writing || q.verb == listing) {
+		f.cause = other // these need no object
+	}
+	var err error
+	switch f.cause {
+	case passing, moved:
+		err = errors.New(said)
+	case missing:
+		err = fmt.Errorf("%s: %w", said, fs.ErrNotExist)
+	case changed:
+		err = fmt.Errorf("%s: %w", said, ErrChanged)
+	case unsupported:
+		err = fmt.Errorf("%s: %w", said, errUnsupported)
+	case expired:
+		err = fmt.Errorf("%s: %w: renew %s", said, ErrRefused, b.source.Name)
+	case stranger:
+		err = fmt.Errorf("%s: %w: check %s", said, ErrRefused, b.source.Name)
+	case forbidden, unexplained:
+		need := "needs"
+		if f.cause == unexplained {
+			need = "is not valid, or needs"
+		}
+		err = fmt.Errorf("%s: %w: %s %s %s on %s/%s", said, ErrRefused, b.source.Name, need, b.kind.actions[q.verb], b.root, q.key)
+	default:
+		err = fmt.Errorf("%s: %w", said, ErrRefused)
+	}
+	return &refusal{f.cause, err}
+}
+
+// foreign is the error for a web page. Its status says nothing about objects: 404 is not "no
+// checkpoint yet". Its text is left out, because such pages repeat the URL.
+func foreign(resp *http.Response) error {
+	said := fmt.Sprintf("%s: %s answers with a web page, not as an object store", credentials.Line([]string{resp.Status}), resp.Request.URL.Host)
+	if byStatus(resp.StatusCode) == passing {
+		return &refusal{passing, errors.New(said)}
+	}
+	return &refusal{other, fmt.Errorf("%s: %w: check the endpoint, HTTPS_PROXY and NO_PROXY", said, ErrRefused)}
+}

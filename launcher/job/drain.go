@@ -31,6 +31,16 @@ func (j *Job) drains() bool {
 	return j.evicts()
 }
 
+// hostGoes says whether ranks are to leave a host that is about to go.
+func (j *Job) hostGoes() bool {
+	for site, s := range j.stays {
+		if _, gone := j.lost[site]; s.draining && s.leaves && !gone {
+			return true
+		}
+	}
+	return false
+}
+
 // MayReturn says whether the job keeps off a host because it was asked to.
 func (j *Job) MayReturn(host string) bool {
 	site := slices.Index(j.Sites, host)

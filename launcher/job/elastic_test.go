@@ -273,6 +273,14 @@ func TestAHostThatIsAboutToGoIsLeft(t *testing.T) {
 	}
 }
 
+func TestHostsThatGoAtOnceAreLeftOneGenerationAtATime(t *testing.T) {
+	p := elastic(t, func(r *Rules) { r.MinNP = 1 })
+	for _, host := range []string{"h3", "h2"} {
+		p.tell(DrainAsked{Host: host, By: "its agent was asked to end", Leaves: true}).wantMembers("0.1 1.1 2.1 3.1 6.1 7.1")
+	}
+	p.tell(Reported{control.Report{Member: "0.1", Generation: 2, Step: 9}}).wantMembers("0.1 1.1 6.1 7.1")
+}
+
 func TestTheLastHostIsAboutToGo(t *testing.T) {
 	p := started(t, func(r *Rules) { r.Checkpoint = true })
 	p.tell(DrainAsked{Host: "h", By: "its agent was asked to end", Leaves: true}).wantNote("there is no room elsewhere: ranks end after the same step")

@@ -429,7 +429,9 @@ func (j *Job) regroup(now time.Time) (committed bool) {
 		policy.Min, policy.Max = 2, 2
 	}
 	next, why, ok := rendezvous.Next(j.gen, seen, now, policy)
-	if !ok {
+	// Ranks follow one planned generation at a time. Two ahead, they would be fenced from the checkpoint
+	// of a stop, which comes just then where a platform ends all hosts at once.
+	if !ok || next.Planned && j.gen.Planned && !j.held && j.hostGoes() {
 		return false
 	}
 	switch {

@@ -32,7 +32,7 @@ func TestConformance(t *testing.T) {
 			for name, test := range map[string]func(*testing.T, *Bucket, *storetest.Server){
 				"objects": testObjects, "names": testNames, "conditions": testConditions, "writers": testConcurrentWriters, "pages": testPages,
 				"files": testFiles, "replaced": testReplacedWhileRead, "unreliable": testUnreliableStore, "restarted": testRestartedStore,
-				"logins": testLogins, "permissions": testPermissions, "bucket": testMissingBucket,
+				"logins": testLogins, "permissions": testPermissions, "bucket": testMissingBucket, "early": testEarlyRefusal,
 			} {
 				t.Run(name, func(t *testing.T) {
 					server.Disturb(nil)
@@ -376,6 +376,18 @@ func testPermissions(t *testing.T, b *Bucket, server *storetest.Server) {
 			t.Errorf("%v, want one line that names %s and the object", err, needs[verb])
 		}
 	}
+}
+
+// A store may refuse a large object before it has read any of it.
+func testEarlyRefusal(t *testing.T, b *Bucket, server *storetest.Server) {
+	b.policy.part = patient.part
+	large := body(strings.Repeat("x", 2<<20))
+	server.Disturb(first(1, storetest.Forbidden))
+	if err := b.Put(t.Context(), "x", large); !errors.Is(err, ErrRefused) {
+		t.Errorf("%v, want the refusal", err)
+	}
+	server.Disturb(first(2, storetest.Busy))
+	check(t, b.Put(t.Context(), "x", large))
 }
 
 // A missing bucket is not a missing object, even where half of the answer would say so.

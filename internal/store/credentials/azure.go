@@ -45,13 +45,14 @@ func Azure(h Host, name string) (a Account, err error) {
 	}
 	key, sas := fields["accountkey"], fields["sharedaccesssignature"]
 	keyIn, sasIn := "AZURE_STORAGE_CONNECTION_STRING", "AZURE_STORAGE_CONNECTION_STRING"
-	if key+sas == "" && cmp.Or(usual, a.Name) == a.Name {
+	meant := cmp.Or(usual, a.Name) == a.Name // by the single variables
+	if key+sas == "" && meant {
 		keyIn, sasIn = "AZURE_STORAGE_KEY", "AZURE_STORAGE_SAS_TOKEN"
 		key, sas = h.Variable(keyIn), h.Variable(sasIn)
 	}
 	if at := fields["blobendpoint"]; at != "" {
 		a.Endpoint, err = endpoint("BlobEndpoint", at)
-	} else {
+	} else if meant {
 		a.Endpoint, err = h.Endpoint("AZURE_STORAGE_SERVICE_ENDPOINT")
 	}
 	if err != nil {

@@ -104,6 +104,13 @@ func TestWhichAreFound(t *testing.T) {
 	}
 }
 
+func TestAnotherAccountsEndpointIsNotUsed(t *testing.T) {
+	a, err := Azure(host(t, "AZURE_STORAGE_ACCOUNT=other", "AZURE_STORAGE_SERVICE_ENDPOINT=https://other.invalid", "chassis_asset_tag:"+azureAssetTag), "mine")
+	if err != nil || a.Endpoint != "https://mine.blob.core.windows.net" {
+		t.Errorf("the account is at %s, %v", a.Endpoint, err)
+	}
+}
+
 // While one caller waits for a slow issuer, the others go on with what is still valid.
 func TestARefreshHoldsUpOneCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -38,6 +38,8 @@ type target struct {
 	pkg        string // else what go build is given
 	dir        string // where go build runs; "" for here
 	name       string // for people
+
+	env, flags []string // of go build, for a program that is to run elsewhere
 }
 
 // resolve says what PROGRAM names: a .go file, an executable, or a package, in this order.
@@ -204,9 +206,14 @@ func build(ctx context.Context, program, folder string, gpu bool, to *journal.Si
 	if err := mayRun(folder); err != nil {
 		return binary{}, err
 	}
+	return t.build(ctx, program, folder, gpu, to)
+}
+
+// build compiles a target that is source, which its user calls program.
+func (t target) build(ctx context.Context, program, folder string, gpu bool, to *journal.Sink) (binary, error) {
 	began := time.Now()
 	b := binary{path: filepath.Join(folder, "bin", t.command()), source: true, name: t.name}
-	var flags []string
+	flags := slices.Clone(t.flags)
 	if gpu {
 		flags = append(flags, withTag(ctx, t.dir, "gpu"))
 	}
@@ -246,9 +253,9 @@ func build(ctx context.Context, program, folder string, gpu bool, to *journal.Si
 // compile runs go build, and returns what it says is wrong.
 func compile(ctx context.Context, t target, path string, to *journal.Sink, flags ...string) (said string, err error) {
 	shown := &builder{to: to, now: building{name: t.name, done: map[string]bool{}}}
-	var env []string
+	env := slices.Clone(t.env)
 	if goSetting(ctx, t.dir, "GOTMPDIR") == "" { // a go command that is killed leaves its files
-		env = []string{"GOTMPDIR=" + filepath.Dir(filepath.Dir(path))}
+		env = append(env, "GOTMPDIR="+filepath.Dir(filepath.Dir(path)))
 	}
 	cmd := goCommand(ctx, t.dir, env, slices.Concat([]string{"build", "-v", "-o", path}, flags, []string{"--", t.source()})...)
 	cmd.Stdout, cmd.Stderr = shown, shown

@@ -116,7 +116,7 @@ func (c *command) root() *cobra.Command {
 		runsCommand(), compareCommand(),
 		checkpointsCommand())
 	root.AddCommand(c.sweepCommand(f), c.nodeCommand(f))
-	root.AddCommand(c.servingCommands()...)
+	root.AddCommand(c.servingCommands(f)...)
 	root.SetHelpCommand(helpCommand())
 	root.InitDefaultCompletionCmd()
 	if completion, _, err := root.Find([]string{"completion"}); err == nil {

@@ -2,10 +2,16 @@
 
 package main
 
-import "github.com/spf13/cobra"
+import (
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
 
-// servingCommands are those for what comes after training. They take a third of the time that
-// gorun takes to compile; build tag train leaves them out.
-func (c *command) servingCommands() []*cobra.Command {
-	return []*cobra.Command{c.bundleCommand(), exportCommand(), c.serveCommand(), c.predictCommand(), predictRankCommand(), c.generateCommand(), templateCommand()}
+// servingCommands are those for what comes after training, and for images. They take a third of
+// the time that gorun takes to compile; build tag train leaves them out.
+func (c *command) servingCommands(ofJobs *pflag.FlagSet) []*cobra.Command {
+	return []*cobra.Command{
+		c.bundleCommand(), exportCommand(), c.serveCommand(), c.predictCommand(), predictRankCommand(), c.generateCommand(), templateCommand(),
+		c.trainingImageCommand(), c.kubeCommand(ofJobs),
+	}
 }

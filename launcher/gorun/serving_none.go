@@ -4,13 +4,14 @@ package main
 
 import (
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/gorun-ml/gorun/launcher"
 )
 
 // servingCommands say where they are.
-func (c *command) servingCommands() (all []*cobra.Command) {
-	for _, name := range []string{"bundle", "export", "serve", "predict", "generate"} {
+func (c *command) servingCommands(*pflag.FlagSet) (all []*cobra.Command) {
+	for _, name := range []string{"bundle", "export", "serve", "predict", "generate", "image", "kube"} {
 		all = append(all, &cobra.Command{
 			Use: name, Short: "Not in this binary", DisableFlagParsing: true,
 			RunE: func(*cobra.Command, []string) error {

@@ -7,7 +7,8 @@
 //	/tmp                    for who mounts something there
 //	/models/digits/…        the bundle, 0644
 //
-// The same program and the same bundle give the same digest: there are no times in it.
+// The same program and the same bundle give the same digest: there are no times in it. Training
+// is an image that trains, made in the same way.
 package image
 
 import (
@@ -29,6 +30,7 @@ import (
 const (
 	programPath = "usr/local/bin/gorun"
 	modelsPath  = "models"
+	passwdPath  = "etc/passwd"
 	user        = "65532:65532"
 	passwd      = "root:x:0:0:root:/:/sbin/nologin\nnonroot:x:65532:65532:nonroot:/:/sbin/nologin\n"
 	port        = "8080/tcp"
@@ -37,7 +39,7 @@ const (
 // Image is one that was written.
 type Image struct {
 	Digest   string // of its manifest
-	Tag      string // the newest version of the model
+	Tag      string // the newest version of the model; latest for one that trains
 	Platform string // linux/amd64
 	Bytes    int64  // of its layers, compressed
 }
@@ -97,17 +99,26 @@ func Write(ctx context.Context, to, dir string, trusted signature.Keys, program 
 	if err != nil {
 		return made, err
 	}
+	err = l.seal(&made, platform, config, []ocispec.Descriptor{base.blob, models.blob}, labels)
+	return made, err
+}
+
+// seal writes the manifest, completes what is known of the image, and moves the layout to its place.
+func (l *layout) seal(made *Image, platform ocispec.Platform, config ocispec.Descriptor, layers []ocispec.Descriptor, labels map[string]string) error {
 	manifest, err := l.document(ocispec.MediaTypeImageManifest, ocispec.Manifest{
 		Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: ocispec.MediaTypeImageManifest,
-		Config: config, Layers: []ocispec.Descriptor{base.blob, models.blob}, Annotations: labels,
+		Config: config, Layers: layers, Annotations: labels,
 	})
 	if err != nil {
-		return made, err
+		return err
 	}
-	made.Digest, made.Bytes = manifest.Digest.String(), base.blob.Size+models.blob.Size
+	made.Digest = manifest.Digest.String()
+	for _, layer := range layers {
+		made.Bytes += layer.Size
+	}
 	manifest.Platform = &platform
 	manifest.Annotations = map[string]string{ocispec.AnnotationRefName: made.Tag}
-	return made, l.finish(manifest)
+	return l.finish(manifest)
 }
 
 // labelsOf is what the image says of itself.

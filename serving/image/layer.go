@@ -35,7 +35,7 @@ type entry struct {
 func programFiles(program string) []entry {
 	return []entry{
 		{name: "etc/", mode: 0o755},
-		{name: "etc/passwd", mode: 0o644, text: passwd},
+		{name: passwdPath, mode: 0o644, text: passwd},
 		{name: "etc/ssl/", mode: 0o755},
 		{name: "etc/ssl/certs/", mode: 0o755},
 		{name: authoritiesPath, mode: 0o644, text: authorities()},

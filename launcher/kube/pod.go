@@ -1,0 +1,217 @@
+package kube
+
+import (
+	"cmp"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Nobody is the user that gorun's images have beside root.
+const Nobody = 65532
+
+// Pod is what the pods of jobs and of servers have in common.
+type Pod struct {
+	Name      string // of the objects; "" for one that is derived
+	Namespace string // "" for that of kubectl's context
+	Labels    []string
+
+	Image       string
+	PullSecrets []string
+	Args        []string
+	User        int64
+	Account     string        // the service account
+	Grace       time.Duration // between SIGTERM and SIGKILL; 0 for what suits the nodes
+
+	Env        []string          // NAME=VALUE
+	Hidden     map[string]string // variables whose values go into a Secret
+	EnvSecrets []string          // Secrets whose entries all become variables
+	Volumes    []string          // [secret/|configmap/]NAME:/PATH[:ro]
+
+	CPU, Memory string // of each pod, as Kubernetes writes them
+	GPUs        int
+	Spot        string   // whose spot nodes: one of Spots
+	Selectors   []string // KEY=VALUE
+	Tolerations []string // KEY or KEY=VALUE
+}
+
+// Labels that gorun sets.
+const (
+	instanceLabel  = "app.kubernetes.io/instance"
+	componentLabel = "app.kubernetes.io/component"
+	managerLabel   = "app.kubernetes.io/managed-by"
+)
+
+// workload is a Pod that was checked, and has its name.
+type workload struct {
+	Pod
+	selector Object // finds its pods, and no others
+	labels   Object
+	volumes  []volume
+	placing  Object // fields of a pod's spec
+}
+
+// newWorkload checks p, which has a name. Volumes may not hide the paths that are taken.
+func newWorkload(p Pod, component string, taken ...string) (w workload, err error) {
+	w = workload{Pod: p, selector: Object{instanceLabel: p.Name, componentLabel: component}}
+	if err := p.check(); err != nil {
+		return w, err
+	}
+	if w.labels, err = pairs("--label", p.Labels); err != nil {
+		return w, err
+	}
+	for _, own := range []string{instanceLabel, componentLabel} {
+		if w.labels[own] != nil {
+			return w, fmt.Errorf("--label %s: gorun finds its pods by this label: choose another", own)
+		}
+	}
+	w.labels[managerLabel] = cmp.Or(w.labels[managerLabel], any("gorun"))
+	maps.Copy(w.labels, w.selector)
+	if w.volumes, err = parseVolumes(p.Volumes, taken); err != nil {
+		return w, err
+	}
+	w.Grace = cmp.Or(p.Grace, spots[p.Spot].grace, defaultGrace).Round(time.Second)
+	w.placing, err = p.placement()
+	return w, err
+}
+
+func (p Pod) check() error {
+	switch {
+	case p.Image == "":
+		return errors.New("which image? name it with --image HOST/NAME:TAG")
+	case !has(imageForm, p.Image) || strings.Contains(p.Image, "://"):
+		return fmt.Errorf("--image %q: want HOST/NAME:TAG, as in ghcr.io/me/digits:1", p.Image)
+	case p.Namespace != "" && !has(labelForm, p.Namespace):
+		return fmt.Errorf("--namespace %q: want at most 63 small letters, digits and -", p.Namespace)
+	case p.CPU != "" && !has(quantityForm+`|[1-9][0-9]*m`, p.CPU):
+		return fmt.Errorf("--cpu %q: want the cores of a pod, as in 4, 0.5 or 500m", p.CPU)
+	case p.Memory != "" && !has(quantityForm+`[MGT]i?`, p.Memory):
+		return fmt.Errorf("--memory %q: want the memory of a pod, as in 512Mi or 16Gi", p.Memory)
+	case p.GPUs < 0:
+		return fmt.Errorf("--gpus %d: want 0 or more", p.GPUs)
+	case p.User < 0 || p.User >= 1<<31:
+		return fmt.Errorf("--user %d: want the number of a user, 0 for root", p.User)
+	case p.Grace != 0 && p.Grace < time.Second:
+		return fmt.Errorf("--grace %v: want 1s at least", p.Grace)
+	}
+	wrong := []error{checkName(p.Name), checkTexts(p.Args...), checkTexts(p.Env...), checkTexts(p.Volumes...)}
+	if p.Account != "" {
+		wrong = append(wrong, checkReference("--service-account", p.Account))
+	}
+	for _, name := range p.PullSecrets {
+		wrong = append(wrong, checkReference("--pull-secret", name))
+	}
+	for _, name := range p.EnvSecrets {
+		wrong = append(wrong, checkReference("--env-from", name))
+	}
+	for _, name := range p.variables() {
+		if !has(variableForm, name) {
+			wrong = append(wrong, fmt.Errorf("--env %q: want a name of letters, digits and _, as in -x SEED=1", name))
+		}
+	}
+	return cmp.Or(wrong...)
+}
+
+// variables are the names of those that the user sets.
+func (p Pod) variables() []string {
+	names := slices.Sorted(maps.Keys(p.Hidden))
+	for _, pair := range p.Env {
+		name, _, _ := strings.Cut(pair, "=")
+		names = append(names, name)
+	}
+	return names
+}
+
+// object is a resource of the workload, without its spec.
+func (w workload) object(version, kind, name string) Object {
+	return Object{
+		"apiVersion": version, "kind": kind,
+		"metadata": Object{"name": name, "labels": maps.Clone(w.labels)}.with("namespace", w.Namespace),
+	}
+}
+
+// secret holds entries.
+func (w workload) secret(name string, entries map[string]string) Object {
+	data := Object{}
+	for key, value := range entries {
+		data[key] = text(base64.StdEncoding.EncodeToString([]byte(value)))
+	}
+	return w.object("v1", "Secret", name).with("data", data)
+}
+
+// hiddenName is that of the Secret with the hidden variables.
+func (w workload) hiddenName() string { return w.Name + "-env" }
+
+// hidden is that Secret, if there are any.
+func (w workload) hidden() []Object {
+	if len(w.Hidden) == 0 {
+		return nil
+	}
+	return []Object{w.secret(w.hiddenName(), w.Hidden)}
+}
+
+// environment is gorun's variables and the user's, each once. Of two values the later counts.
+func (w workload) environment(own []string) (env []Object) {
+	all := map[string]Object{}
+	for _, pair := range slices.Concat(own, w.Env) {
+		name, value, _ := strings.Cut(pair, "=")
+		all[name] = Object{"name": name, "value": verbatim(value)}
+	}
+	for name := range w.Hidden {
+		all[name] = Object{"name": name, "valueFrom": Object{"secretKeyRef": Object{"name": w.hiddenName(), "key": name}}}
+	}
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		env = append(env, all[name])
+	}
+	return env
+}
+
+// resources are requested and limited alike, because gorun sizes its threads by the limit, and
+// the slowest rank sets the pace of all.
+func (w workload) resources() Object {
+	amounts := Object{"cpu": text(cmp.Or(w.CPU, "1"))}.with("memory", w.Memory)
+	if w.GPUs > 0 {
+		amounts[gpuResource] = w.GPUs
+	}
+	return Object{"requests": amounts, "limits": amounts}
+}
+
+// spec is a pod around a container, to which it adds what all have. Unless its user is root, it
+// meets the Pod Security Standard "restricted".
+func (w workload) spec(container Object, env []string, own ...volume) Object {
+	var volumes, mounts, from, pulls []Object
+	for _, v := range slices.Concat(own, w.volumes) {
+		if !slices.ContainsFunc(volumes, func(o Object) bool { return o["name"] == v.name }) {
+			volumes = append(volumes, Object{"name": v.name, v.kind: v.source})
+		}
+		mounts = append(mounts, v.mount())
+	}
+	for _, name := range w.EnvSecrets {
+		from = append(from, Object{"secretRef": Object{"name": name}})
+	}
+	for _, name := range w.PullSecrets {
+		pulls = append(pulls, Object{"name": name})
+	}
+	security := Object{"runAsUser": w.User, "runAsGroup": w.User, "seccompProfile": Object{"type": "RuntimeDefault"}}
+	if w.User != 0 {
+		security["runAsNonRoot"] = true
+		security["fsGroup"] = w.User                       // may read Secrets and write to claims
+		security["fsGroupChangePolicy"] = "OnRootMismatch" // else each start walks the whole data set
+		container["securityContext"] = Object{"allowPrivilegeEscalation": false, "capabilities": Object{"drop": []string{"ALL"}}}
+	}
+	container.with("image", text(w.Image)).with("args", allVerbatim(w.Args)).with("resources", w.resources()).
+		with("env", w.environment(env)).with("envFrom", from).with("volumeMounts", mounts).
+		with("terminationMessagePolicy", "FallbackToLogsOnError")
+	spec := Object{
+		"containers": []Object{container}, "securityContext": security,
+		"terminationGracePeriodSeconds": int64(w.Grace / time.Second),
+		"automountServiceAccountToken":  w.Account != "",
+		"enableServiceLinks":            false, // a Service called gorun would set GORUN_* variables
+	}.with("volumes", volumes).with("imagePullSecrets", pulls).with("serviceAccountName", w.Account)
+	maps.Copy(spec, w.placing)
+	return spec
+}

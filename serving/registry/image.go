@@ -1,0 +1,26 @@
+package registry
+
+import (
+	"context"
+
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+	"oras.land/oras-go/v2"
+	"oras.land/oras-go/v2/content/oci"
+)
+
+// PullImage fetches a container image for Linux on an architecture into a new OCI layout. All
+// digests are compared.
+func PullImage(ctx context.Context, from *Repository, architecture, layout string) error {
+	store, err := oci.NewWithContext(ctx, layout)
+	if err != nil {
+		return err
+	}
+	ctx, watch := newWatch(ctx)
+	defer watch.end()
+	options := oras.DefaultCopyOptions
+	options.WithTargetPlatform(&ocispec.Platform{OS: "linux", Architecture: architecture})
+	if _, err := oras.Copy(ctx, watched{from.remote, watch}, from.ref.Reference, store, "base", options); err != nil {
+		return from.explain(ctx, err)
+	}
+	return nil
+}

@@ -11,7 +11,6 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/logs"
 	"github.com/gorun-ml/gorun/launcher/job"
-	"github.com/gorun-ml/gorun/launcher/journal"
 	"github.com/gorun-ml/gorun/launcher/process"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
@@ -41,6 +40,9 @@ func (l *launch) conclude(v job.Verdict, refused error) int {
 	v.Resume = l.resumeAfter(v)
 	var last logs.Lines
 	log := l.manner().Logger(&last)
+	for _, err := range l.uploads.end() { // before the verdict, which others wait for
+		log.Warn().Msg(err.Error())
+	}
 	switch {
 	case refused != nil:
 		tellRefusal(log, refused, v.Status)
@@ -53,11 +55,16 @@ func (l *launch) conclude(v job.Verdict, refused error) int {
 		l.tellFailure(log, v)
 	}
 	if l.Verdict != "" && !(l.Detach && v.OK) { // which is how the job began, not how it ended
-		if err := journal.WriteVerdict(v, l.Verdict); err != nil {
+		if err := l.writeVerdict(v); err != nil {
 			log.Error().Msg(err.Error())
 			if v.OK {
-				v.Status = control.StatusCheckpoint
+				v.Status, v.OK, v.Cause = control.StatusCheckpoint, false, &job.Cause{Rank: -1, Host: l.host, Kind: control.KindLaunch, Detail: err.Error()}
 			}
+		}
+	}
+	if l.Failure != "" && v.Cause != nil {
+		if err := writeFailure(v, l.Failure); err != nil {
+			log.Warn().Msg("the platform won't show why: " + err.Error())
 		}
 	}
 	if l.out == nil {

@@ -77,7 +77,7 @@ func (l *launch) detach(signals <-chan os.Signal) (job.Verdict, error) {
 	l.brokers = spec.Keepers.brokers
 	agents := newRemoteAgents(l, ended, map[string]control.AgentHello{}, len(l.sites.others))
 	defer agents.close()
-	failed := agents.boot(ctx, l.sites.others, agentConfig{Job: l.job, Broker: spec.Keepers.brokers(""), Gossip: spec.Keepers.gossip(), Secret: secret[:], Version: l.Version, NICs: l.NICs, Lasting: true})
+	failed := agents.boot(ctx, l.sites.others, agentConfig{Job: l.job, Broker: spec.Keepers.brokers(""), Gossip: spec.Keepers.gossip(), Secret: secret[:], Version: l.Version, NICs: l.NICs, Spot: l.Spot, Lasting: true})
 	if len(failed) > 0 {
 		return job.Verdict{}, first(ctx, failed.refusal())
 	}

@@ -178,7 +178,7 @@ func (l *launch) enlist(ctx context.Context, hub *control.Hub, s *sites, gossip 
 	if len(s.others) == 0 {
 		return c, nil
 	}
-	failed := c.boot(within, s.others, agentConfig{Job: l.job, Broker: l.broker, Gossip: gossip, Secret: secret, Version: l.Version, NICs: l.NICs})
+	failed := c.boot(within, s.others, agentConfig{Job: l.job, Broker: l.broker, Gossip: gossip, Secret: secret, Version: l.Version, NICs: l.NICs, Spot: l.Spot})
 	if len(failed) == 0 {
 		failed = c.await(within, s.others)
 	}

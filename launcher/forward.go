@@ -105,12 +105,17 @@ func offerFile(agents *control.Agents, t *control.Task, name string, within []os
 }
 
 // forwarded is the variables that ranks on other hosts get beside gorun's own: those asked
-// for by -x, and those of an object store for checkpoints, with the values that they have here.
+// for by -x, and those of an object store that the job uses, with the values that they have here.
 func (l *launch) forwarded() []string {
 	var env []string
 	names := l.Forward
-	if l.remoteCheckpoints() {
-		names = slices.Concat(store.Variables(l.Checkpoint.Dir), names)
+	for _, arg := range append(slices.Clone(l.Args), l.Checkpoint.Dir) {
+		if _, value, _ := strings.Cut(arg, "="); !store.IsAddress(arg) {
+			arg = value
+		}
+		if store.IsAddress(arg) {
+			names = slices.Concat(store.Variables(arg), names)
+		}
 	}
 	for _, v := range names {
 		if strings.Contains(v, "=") {

@@ -40,6 +40,7 @@ type agentConfig struct {
 	NICs    []string `json:"nics,omitempty"`    // interfaces or subnets to use
 	Agent   string   `json:"agent,omitempty"`   // the agent's name, where it is not the first of its host
 	Slots   int      `json:"slots,omitempty"`   // that it takes, where the job runs already
+	Spot    bool     `json:"spot,omitempty"`    // it asks its cloud whether the host is about to go
 	Keeper  bool     `json:"keeper,omitempty"`  // it is to keep the job, not to run ranks
 	User    string   `json:"user,omitempty"`    // whose job it is: the host's agent reads it, and tells who asks
 }
@@ -235,6 +236,8 @@ func (a JobAgent) serve(l agentConfig, rest io.Reader) error {
 		for range hosts.Sightings() {
 		}
 	}()
+	warn := func(line string) { _, _ = fmt.Fprintln(a.Err, line) } // there is nowhere else to say it
+	defer heedNotice(l.Spot, a.Environ, warn, func(notice string) { h.tell(job.DrainAsked{By: notice, Leaves: true}) })()
 	err = h.obey()
 	if errors.Is(err, errDismissed) {
 		defer func() { _ = hosts.Vanish() }() // its slots are wanted

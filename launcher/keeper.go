@@ -317,7 +317,7 @@ func (k *keeper) run(a JobAgent, l agentConfig, secret [control.SecretBytes]byte
 		defer scouts.Wait()
 		defer end()
 		remote := newRemoteAgents(k.l, func(job.Event) {}, nil, 0)
-		letter := agentConfig{Job: l.Job, Gossip: k.spec.Keepers.gossip(), Secret: secret[:], Version: l.Version, NICs: l.NICs, Lasting: true}
+		letter := agentConfig{Job: l.Job, Gossip: k.spec.Keepers.gossip(), Secret: secret[:], Version: l.Version, NICs: l.NICs, Spot: l.Spot, Lasting: true}
 		scouts.Go(func() { remote.scout(scouting, k.recruits, letter) })
 		scouts.Go(func() { k.refresh(scouting, letter) })
 		scouts.Go(func() { k.outlive(scouting) })

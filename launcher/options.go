@@ -39,6 +39,8 @@ type Options struct {
 	Gang           bool          // the ranks never join
 	Output         string        // folder for one file a rank
 	Verdict        string        // file
+	Failure        string        // file in which a platform looks for the cause of a failure
+	Spot           bool          // hosts ask their cloud whether they are about to go
 	Metrics        string        // file
 	Flight         string        // folder for what ranks did last before a failure; "" for that of State
 	Views          Views         // that show the run
@@ -193,7 +195,7 @@ func (o *Options) check() error {
 		return refuse("--device %s: want one of %s", o.Device, strings.Join(control.Devices(), ", "))
 	case o.Detach && o.Output != "":
 		return refuse("--output and --detach: choose one: gorun logs shows what the ranks of a detached job write")
-	case o.Detach && (o.Metrics != "" && !filepath.IsAbs(o.Metrics) || o.Verdict != "" && !filepath.IsAbs(o.Verdict)):
+	case o.Detach && (o.Metrics != "" && !filepath.IsAbs(strings.TrimPrefix(o.Metrics, "file://")) || o.Verdict != "" && !filepath.IsAbs(strings.TrimPrefix(o.Verdict, "file://"))):
 		return refuse("--metrics and --verdict of a detached job are written on one of its hosts: give absolute paths, on a file system that they share")
 	case o.ScaleBatch && o.Gang:
 		return refuse("--scale-batch and --gang: choose one: only ranks that call worker.Run share a batch")
@@ -215,13 +217,11 @@ func (o *Options) check() error {
 	if err := location.CheckStore(o.Checkpoint.Dir); err != nil {
 		return refuse("--checkpoint %v", err)
 	}
-	for _, f := range []struct{ flag, path string }{{"--output", o.Output}, {"--flight", o.Flight}, {"--verdict", o.Verdict}, {"--metrics", o.Metrics}} {
-		if err := location.CheckFile(f.path); err != nil {
-			if f.path == o.Verdict {
-				o.Verdict = "" // there is nowhere to write it to
-			}
-			return refuse("%s %v", f.flag, err)
-		}
+	if err := o.resolve(); err != nil {
+		return err
+	}
+	if err := location.CheckFile(o.Flight); err != nil {
+		return refuse("--flight %v", err)
 	}
 	for _, f := range []struct{ flag, path string }{{"--output", o.Output}, {"--checkpoint", o.Checkpoint.Dir}, {"--flight", o.Flight}} {
 		if info, err := os.Stat(f.path); f.path != "" && err == nil && !info.IsDir() {

@@ -20,6 +20,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/logs"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/internal/store"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/joblist"
 	"github.com/gorun-ml/gorun/launcher/journal"
@@ -65,6 +66,7 @@ type launch struct {
 	brokers func(host string) string // of which there are several; nil where there is one
 	ports   map[int]int              // by attempt of a gang
 	out     *journal.Output
+	uploads uploads
 	sites   *sites
 	code    string                         // the program's commit or digest
 	own     []string                       // a keeper's environment
@@ -103,10 +105,16 @@ func (l *launch) run(signals <-chan os.Signal) (job.Verdict, error) {
 		return job.Verdict{}, err
 	}
 	l.code = l.codeVersion()
+	staging, staged := untilSignal(signals)
+	err = l.stage(staging)
+	if err = cmp.Or(staged(), err); err != nil {
+		return job.Verdict{}, err
+	}
 	l.out, err = journal.NewOutput(journal.NewSink(l.Stdout), journal.NewSink(l.Stderr), l.manner())
 	if err != nil {
 		return job.Verdict{}, refuse("--output: %v", err)
 	}
+	l.uploads.follow(uploadEvery, l.out.Warn)
 	if l.Reach.Queue != nil {
 		return l.inTurn(folder, signals)
 	}
@@ -180,7 +188,7 @@ func (l *launch) absolute() error {
 		l.Flight = dir
 	}
 	for _, f := range []struct{ flag, path string }{{"--verdict", l.Verdict}, {"--metrics", l.Metrics}} {
-		if f.path == "" || l.Detach { // whose hosts write them
+		if f.path == "" || store.IsAddress(f.path) || l.Detach { // whose hosts write them
 			continue
 		}
 		if err := os.MkdirAll(filepath.Dir(f.path), 0o755); err != nil { // known now, not at the end
@@ -324,7 +332,7 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 	defer endScouting()
 	go func() {
 		defer close(scouted)
-		others.scout(scouting, e.recruits, agentConfig{Job: l.job, Broker: l.broker, Gossip: hosts.Addr(), Secret: secret[:], Version: l.Version, NICs: l.NICs})
+		others.scout(scouting, e.recruits, agentConfig{Job: l.job, Broker: l.broker, Gossip: hosts.Addr(), Secret: secret[:], Version: l.Version, NICs: l.NICs, Spot: l.Spot})
 	}()
 	relayed := make(chan struct{})
 	go func() {
@@ -346,7 +354,11 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 	}()
 	l.out.Note(l.bin.describe() + words.Plural(l.NP, "rank") + " on " + words.Plural(len(l.sites.names), "host") + l.means() + " · job " + l.job)
 	endUserSignals := sendOnUserSignals(e)
+	unheeded := heedNotice(l.Spot, l.Environ, l.out.Warn, func(notice string) {
+		e.tell(job.DrainAsked{Host: l.host, By: notice, Leaves: true, Last: true})
+	})
 	v := e.supervise(ctx, j)
+	unheeded()
 	endUserSignals()
 	if unused := l.unused(); unused != "" && j.Idle(v) {
 		l.out.Note(unused)

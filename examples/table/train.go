@@ -23,7 +23,7 @@ import (
 )
 
 var (
-	file   = flag.String("table", "examples/table/iris.csv", "CSV `file` with a header")
+	file   = flag.String("table", data.Channel("train/iris.csv", "examples/table/iris.csv"), "CSV `file` with a header")
 	target = flag.String("target", "species", "the column with the classes")
 	hidden = flag.Int("hidden", 32, "units of the hidden layer")
 	rate   = flag.Float64("rate", 0.01, "learning rate of the first step")

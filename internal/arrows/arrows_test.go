@@ -24,10 +24,12 @@ var layout = rules{
 	"internal/awake":       {},
 	"internal/interrupt":   {},
 	"internal/location":    {},
+	"internal/mirror":      {"internal/disk", "internal/location", "internal/store"},
 	"internal/platform":    {},
 	"internal/openai":      {"serving/chat"},
 	"internal/plot":        {},
 	"internal/ports":       {},
+	"internal/spot":        {},
 	"internal/startup":     {},
 	"internal/text":        {"internal/text/bom"},
 	"internal/text/bom":    {},
@@ -60,21 +62,21 @@ var layout = rules{
 	// serving/bundle and serving/texts: its tests, of models that take texts.
 	"serving/server":             {"internal/openai", "serving/chat", "serving/generate", "internal/text/bom", "serving", "serving/bundle", "serving/queue", "serving/repository", "serving/rows", "serving/rpc", "serving/texts", "serving/trace", "serving/v2"},
 	"serving/engine":             {"serving", "serving/onnx", "kernels", "worker/op", "worker/program", "worker/translate"},
-	"serving/export":             {"kernels", "worker/data", "serving", "serving/baseline", "serving/bundle", "serving/onnx", "worker/checkpoint", "worker/nn", "worker/op", "worker/graph", "worker/model", "serving/engine"},
+	"serving/export":             {"internal/platform", "internal/mirror", "internal/store", "kernels", "worker/data", "serving", "serving/baseline", "serving/bundle", "serving/onnx", "worker/checkpoint", "worker/nn", "worker/op", "worker/graph", "worker/model", "serving/engine"},
 	"serving/baseline":           {"serving"},
-	"serving/bundle":             {"internal/location", "serving", "serving/baseline", "serving/onnx", "worker/checkpoint"},
+	"serving/bundle":             {"internal/mirror", "internal/store", "serving", "serving/baseline", "serving/onnx", "worker/checkpoint"},
 	"serving/signature":          {"internal/text/bom", "serving/bundle"},
-	"serving/registry":           {"serving/bundle", "serving/signature"},
+	"serving/registry":           {"internal/location", "serving/bundle", "serving/signature"},
 	"serving/image":              {"serving/bundle", "serving/signature"},
 	"serving/loader":             {"internal/text/bom", "serving", "serving/baseline", "serving/texts", "serving/bundle", "serving/engine", "serving/queue", "serving/repository", "serving/signature"},
 	"serving/quantize":           {"kernels", "serving", "serving/baseline", "serving/bundle", "serving/engine", "serving/export", "serving/onnx", "serving/predict", "worker/nn", "worker/op"},
 	"serving/predict":            {"internal/location", "internal/text", "serving", "serving/texts", "serving/baseline", "serving/bundle", "serving/engine", "serving/signature", "serving/rows", "serving/v2", "worker/data", "worker/data/parquet"},
-	"worker/data":                {"internal/text", "internal/text/bom", "kernels", "worker/checkpoint"},
+	"worker/data":                {"internal/platform", "internal/mirror", "internal/text", "internal/text/bom", "kernels", "worker/checkpoint"},
 	"internal/store":             {"internal/disk", "internal/location", "internal/store/credentials"},
 	"internal/store/credentials": {},
 	"internal/store/storetest":   {},
 	"worker/checkpoint":          {"kernels", "internal/location", "internal/store"},
-	"worker/data/parquet":        {"internal/text", "kernels", "worker/data"},
+	"worker/data/parquet":        {"internal/mirror", "internal/text", "kernels", "worker/data"},
 	"worker":                     {"internal/address", "internal/ram", "internal/awake", "internal/startup", "internal/interrupt", "collective", "collective/transport", "internal/platform", "internal/rendezvous", "internal/control", "kernels", "topology", "worker/checkpoint", "worker/device", "worker/probe", "worker/program"},
 	"worker/device":              {"kernels", "worker/op", "worker/program"},
 	"worker/probe":               {"collective/transport", "kernels", "topology"},
@@ -83,7 +85,7 @@ var layout = rules{
 	"worker/op/optest":           {"worker/op"},
 	"worker/program":             {"worker/op"},
 	"worker/translate":           {"kernels", "serving", "serving/onnx", "worker/op", "worker/program"},
-	"worker/pretrained":          {"internal/disk", "internal/family", "internal/hub", "internal/ram", "internal/text/bom", "internal/weights", "kernels", "serving/bundle", "worker", "worker/checkpoint", "worker/data", "worker/model", "worker/nn", "worker/optimizer"},
+	"worker/pretrained":          {"internal/mirror", "internal/store", "internal/disk", "internal/family", "internal/hub", "internal/ram", "internal/text/bom", "internal/weights", "kernels", "serving/bundle", "worker", "worker/checkpoint", "worker/data", "worker/model", "worker/nn", "worker/optimizer"},
 	"worker/imported":            {"internal/ports", "kernels", "serving", "serving/engine", "serving/export", "serving/onnx", "worker", "worker/checkpoint", "worker/model", "worker/nn", "worker/op", "worker/optimizer", "worker/program", "worker/translate"},
 	"worker/nn":                  {"worker/op"},
 	"worker/model":               {"internal/autodiff", "worker", "worker/checkpoint", "kernels", "worker/op", "worker/program", "worker/nn"},
@@ -110,17 +112,17 @@ var layout = rules{
 	"launcher/sweep":             {"internal/control", "internal/plot", "internal/store", "launcher/hosts", "launcher/job", "launcher/journal", "launcher/private", "launcher/process", "launcher/words"},
 	"launcher/joblist":           {"launcher/private"},
 	"launcher/cluster":           {"internal/address", "internal/checksum", "launcher/hosts", "internal/rendezvous", "internal/control", "internal/pinned", "internal/gate", "launcher/joblist", "launcher/membership", "launcher/private", "launcher/queue", "launcher/words"},
-	"launcher":                   {"internal/awake", "internal/address", "internal/logs", "internal/ports", "internal/checksum", "internal/location", "internal/rendezvous", "internal/control", "internal/pinned", "internal/replica", "kernels", "topology", "internal/cgroup", "launcher/hosts", "internal/store", "launcher/job", "launcher/journal", "launcher/process", "launcher/joblist", "launcher/machine", "launcher/membership", "launcher/private", "launcher/steer", "launcher/view", "launcher/view/mlflow", "launcher/view/otel", "launcher/view/tensorboard", "launcher/words", "launcher/view/page", "internal/text/bom"},
+	"launcher":                   {"internal/platform", "internal/disk", "internal/spot", "internal/mirror", "internal/awake", "internal/address", "internal/logs", "internal/ports", "internal/checksum", "internal/location", "internal/rendezvous", "internal/control", "internal/pinned", "internal/replica", "kernels", "topology", "internal/cgroup", "launcher/hosts", "internal/store", "launcher/job", "launcher/journal", "launcher/process", "launcher/joblist", "launcher/machine", "launcher/membership", "launcher/private", "launcher/steer", "launcher/view", "launcher/view/mlflow", "launcher/view/otel", "launcher/view/tensorboard", "launcher/words", "launcher/view/page", "internal/text/bom"},
 	// Views that other programs read.
 	"launcher/view/scalars":     {"internal/control", "launcher/job", "launcher/journal"},
 	"launcher/view/tensorboard": {"internal/control", "internal/location", "internal/store", "launcher/job", "launcher/journal", "launcher/view", "launcher/view/scalars", "launcher/words"},
-	"launcher/view/mlflow":      {"internal/checksum", "internal/control", "launcher/job", "launcher/view", "launcher/view/scalars", "launcher/words"},
+	"launcher/view/mlflow":      {"internal/mirror", "internal/checksum", "internal/control", "launcher/job", "launcher/view", "launcher/view/scalars", "launcher/words"},
 	"launcher/view/otel":        {"internal/control", "launcher/job", "launcher/journal", "launcher/view", "launcher/view/scalars"},
 	// What all transports are tested with.
 	"collective/transport/transporttest": {"collective/transport", "internal/late"},
 	// gorun is its own benchmark, so that whoever has it can measure: it starts itself anew
 	// for the ranks, which alone use the worker.
-	"launcher/gorun":             {"launcher/kube", "internal/store", "internal/address", "internal/location", "launcher/sweep", "internal/plot", "internal/logs", "internal/ports", "internal/startup", "internal/text", "internal/text/bom", "launcher", "internal/checksum", "internal/interrupt", "internal/platform", "internal/control", "launcher/cluster", "launcher/hosts", "launcher/journal", "launcher/machine", "launcher/queue", "launcher/reach", "launcher/steer", "launcher/view", "launcher/words", "topology", "worker", "worker/checkpoint", "benchmarks/allreduce/bench", "serving/baseline", "serving/bundle", "serving/chat", "serving/generate", "worker/pretrained", "serving/engine", "serving/export", "serving/image", "serving/loader", "serving/predict", "serving/quantize", "serving/registry", "serving/repository", "serving/server", "serving/signature", "serving/trace", "launcher/trace"},
+	"launcher/gorun":             {"internal/mirror", "launcher/kube", "internal/store", "internal/address", "internal/location", "launcher/sweep", "internal/plot", "internal/logs", "internal/ports", "internal/startup", "internal/text", "internal/text/bom", "launcher", "internal/checksum", "internal/interrupt", "internal/platform", "internal/control", "launcher/cluster", "launcher/hosts", "launcher/journal", "launcher/machine", "launcher/queue", "launcher/reach", "launcher/steer", "launcher/view", "launcher/words", "topology", "worker", "worker/checkpoint", "benchmarks/allreduce/bench", "serving/baseline", "serving/bundle", "serving/chat", "serving/generate", "worker/pretrained", "serving/engine", "serving/export", "serving/image", "serving/loader", "serving/predict", "serving/quantize", "serving/registry", "serving/repository", "serving/server", "serving/signature", "serving/trace", "launcher/trace"},
 	"examples":                   {"serving", "serving/engine", "worker", "worker/graph", "worker/model", "worker/nn", "worker/op", "kernels", "worker/optimizer", "worker/data", "worker/checkpoint", "internal/ports", "serving/bundle", "serving/export", "serving/onnx", "worker/imported", "serving/texts", "worker/pretrained", "serving/generate"},
 	"benchmarks/allreduce/bench": {"worker", "collective", "collective/transport", "kernels", "topology"},
 	"benchmarks/onnx":            {"kernels", "serving", "serving/engine", "serving/export", "serving/onnx", "serving/v2", "worker/model", "worker/nn"},
@@ -156,7 +158,7 @@ var outside = rules{
 
 // entries are the files outside of main packages that may read the environment and end the
 // process.
-var entries = []string{"worker/main.go", "worker/pretrained/environment.go"}
+var entries = []string{"internal/mirror/environment.go", "internal/platform/environment.go", "worker/main.go", "worker/pretrained/environment.go"}
 
 // TestLayout reads every Go file of the module, whatever it is built for.
 func TestLayout(t *testing.T) {

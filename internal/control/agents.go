@@ -59,6 +59,7 @@ type AgentNews struct {
 	Signalled  int              `json:"signalled,omitempty"` // the agent was sent this signal
 	Kept       bool             `json:"kept,omitempty"`      // the host keeps the job
 	Leaves     bool             `json:"leaves,omitempty"`    // the host is about to go
+	Notice     string           `json:"notice,omitempty"`    // with Leaves: what its cloud has said
 	Paused     bool             `json:"paused,omitempty"`    // its candidates stand still
 }
 

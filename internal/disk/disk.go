@@ -99,6 +99,18 @@ func Room(dir string, bytes int64) error {
 	return nil
 }
 
+// Private makes a folder in a place that all users share. It refuses one that another has made.
+func Private(dir string) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	info, err := os.Lstat(dir)
+	if err == nil && (!info.IsDir() || !own(info)) {
+		err = fmt.Errorf("%s is not this user's alone", dir)
+	}
+	return err
+}
+
 // Size is a number of bytes as people read it.
 func Size(bytes int64) string {
 	switch n := float64(bytes); {

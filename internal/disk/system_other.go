@@ -7,3 +7,5 @@ import "os"
 func tryLock(*os.File) bool { return true }
 
 func free(string) (bytes int64, known bool) { return 0, false }
+
+func own(os.FileInfo) bool { return true }

@@ -21,3 +21,8 @@ func free(dir string) (bytes int64, known bool) {
 	bytes = int64(s.Bavail) * int64(s.Bsize)
 	return bytes, bytes >= 0
 }
+
+func own(info os.FileInfo) bool {
+	s, ok := info.Sys().(*syscall.Stat_t)
+	return ok && int(s.Uid) == os.Geteuid() && info.Mode().Perm()&0o077 == 0
+}

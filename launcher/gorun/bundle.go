@@ -4,6 +4,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -67,7 +68,11 @@ func verifyCommand() *cobra.Command {
 			if err != nil {
 				return refused("bundle verify", err)
 			}
-			for _, dir := range args {
+			for _, name := range args {
+				dir, err := bundle.Fetch(cmd.Context(), name)
+				if err != nil {
+					return refused("bundle verify", err)
+				}
 				if _, err := signature.Verify(dir, keys); err != nil {
 					return refused("bundle verify", err)
 				}
@@ -79,7 +84,7 @@ func verifyCommand() *cobra.Command {
 				if key != "" {
 					is = "whole and signed"
 				}
-				fmt.Fprintf(cmd.OutOrStdout(), "%s is %s: sha256:%s\n", dir, is, digest)
+				fmt.Fprintf(cmd.OutOrStdout(), "%s is %s: sha256:%s\n", name, is, digest)
 			}
 			return nil
 		},
@@ -161,7 +166,8 @@ func dropCommand() *cobra.Command {
 			if !named {
 				return launcher.Usage("bundle drop: which version? gorun bundle drop BUNDLE:VERSION")
 			}
-			dir, version, err := pick(args[0], 1)
+			dir, _, _ := versioned(args[0])
+			_, version, err := pick(args[0], 1)
 			if err == nil {
 				err = bundle.Drop(dir, version)
 			}
@@ -174,11 +180,14 @@ func dropCommand() *cobra.Command {
 	}
 }
 
-// pick takes BUNDLE[:VERSION] apart and verifies the bundle. Without a version it is the last
-// one, or the one so many places from the end.
+// pick takes BUNDLE[:VERSION] apart and verifies the bundle, or this host's copy of it. Without a
+// version it is the last one, or the one so many places from the end.
 func pick(arg string, fromEnd int) (dir string, version int, err error) {
-	dir, version, named := versioned(arg)
-	if err := bundle.Verify(dir); err != nil {
+	name, version, named := versioned(arg)
+	if dir, err = bundle.Fetch(context.Background(), name); err == nil {
+		err = bundle.Verify(dir)
+	}
+	if err != nil {
 		return "", 0, err
 	}
 	numbers, err := bundle.Versions(dir)
@@ -187,11 +196,11 @@ func pick(arg string, fromEnd int) (dir string, version int, err error) {
 	}
 	switch {
 	case named && !slices.Contains(numbers, version):
-		return "", 0, fmt.Errorf("bundle %s has no version %d: it has %v", dir, version, numbers)
+		return "", 0, fmt.Errorf("bundle %s has no version %d: it has %v", name, version, numbers)
 	case named:
 		return dir, version, nil
 	case len(numbers) < fromEnd:
-		return "", 0, fmt.Errorf("bundle %s has %d of the %d versions that are needed: name another bundle", dir, len(numbers), fromEnd)
+		return "", 0, fmt.Errorf("bundle %s has %d of the %d versions that are needed: name another bundle", name, len(numbers), fromEnd)
 	}
 	return dir, numbers[len(numbers)-fromEnd], nil
 }

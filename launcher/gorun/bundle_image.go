@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gorun-ml/gorun/launcher"
+	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/image"
 	"github.com/gorun-ml/gorun/serving/registry"
 )
@@ -40,6 +41,10 @@ func (c *command) imageCommand() *cobra.Command {
 					return refused("bundle image", err)
 				}
 			}
+			dir, err := bundle.Fetch(cmd.Context(), args[0])
+			if err != nil {
+				return refused("bundle image", err)
+			}
 			layout, to := output, (*registry.Repository)(nil)
 			if inRegistry(output) {
 				if to, err = registry.Open(output, plainly(cmd, plain)); err != nil {
@@ -55,7 +60,7 @@ func (c *command) imageCommand() *cobra.Command {
 					defer func() { err = errors.Join(err, os.RemoveAll(temp)) }()
 					layout = filepath.Join(temp, "layout")
 				}
-				made, err := image.Write(ctx, layout, args[0], keys, program)
+				made, err := image.Write(ctx, layout, dir, keys, program)
 				if err == nil && to != nil {
 					_, err = registry.PushImage(ctx, layout, made.Tag, to)
 				}

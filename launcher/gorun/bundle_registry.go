@@ -14,6 +14,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/launcher"
+	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/registry"
 )
 
@@ -37,7 +38,11 @@ func (c *command) pushCommand() *cobra.Command {
 				return refused("bundle push", err)
 			}
 			return c.untilSignalled(cmd, "bundle push", func(ctx context.Context) error {
-				digest, err := registry.Push(ctx, args[0], keys, to)
+				dir, err := bundle.Fetch(ctx, args[0])
+				if err != nil {
+					return err
+				}
+				digest, err := registry.Push(ctx, dir, keys, to)
 				if err != nil {
 					return err
 				}

@@ -3,12 +3,16 @@
 package main
 
 import (
+	"context"
+	"crypto/ecdsa"
 	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/gorun-ml/gorun/internal/store"
 	"github.com/gorun-ml/gorun/launcher"
+	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/signature"
 )
 
@@ -50,7 +54,7 @@ func signCommand() *cobra.Command {
 				return refused("bundle sign: --key", err)
 			}
 			for _, dir := range args {
-				if err := signature.Sign(dir, key); err != nil {
+				if err := sign(cmd.Context(), dir, key); err != nil {
 					return refused("bundle sign", err)
 				}
 				fmt.Fprintf(cmd.OutOrStdout(), "%s is signed by the key %.16s\n", dir, hint)
@@ -72,4 +76,20 @@ func trusted(path string) (signature.Keys, error) {
 		return nil, fmt.Errorf("--key: %w", err)
 	}
 	return keys, nil
+}
+
+// sign signs a bundle in a folder, or in a store by this host's copy of it.
+func sign(ctx context.Context, name string, key *ecdsa.PrivateKey) error {
+	dir, err := bundle.Fetch(ctx, name)
+	if err == nil {
+		err = signature.Sign(dir, key)
+	}
+	if err != nil || !store.IsAddress(name) {
+		return err
+	}
+	text, err := bundle.Signature(dir)
+	if err != nil {
+		return err
+	}
+	return bundle.WriteSignature(name, text)
 }

@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -33,7 +34,9 @@ func exportCommand() *cobra.Command {
 				return &launcher.Refusal{Status: control.StatusCheckpoint, Text: "export: " + err.Error()}
 			}
 			version, added, err := export.Checkpoint(output, meta, tensors)
-			if err != nil {
+			if errors.As(err, new(*checkpoint.IOError)) {
+				return &launcher.Refusal{Status: control.StatusCheckpoint, Text: "export: " + err.Error()}
+			} else if err != nil {
 				return refused("export", fmt.Errorf("%s: %w", path, err))
 			}
 			was := "is"
@@ -44,7 +47,7 @@ func exportCommand() *cobra.Command {
 			return err
 		},
 	}
-	cmd.Flags().StringVarP(&output, "output", "o", "", "`FOLDER` of the bundle, which names the model")
+	cmd.Flags().StringVarP(&output, "output", "o", "", "`FOLDER` or address of the bundle, which names the model")
 	cmd.Flags().StringVar(&run, "run", "", "`RUN` whose newest checkpoint it is (default: the latest)")
 	return cmd
 }

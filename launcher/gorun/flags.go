@@ -80,6 +80,8 @@ func (c *command) root() *cobra.Command {
 	f.Float64Var(&o.EvictSlow, "evict-slow", 0, "replace a rank that works `FACTOR` times as long as others; 0: never")
 	durationVar(f, &o.StartTimeout, "start-timeout", launcher.DefaultStartTimeout, "`TIME` until worker.Run is called")
 	durationVar(f, &o.Grace, "grace", launcher.DefaultGrace, "`TIME` for ranks to end")
+	f.BoolVar(&o.Spot, "spot", false, "leave a host whose cloud gives notice")
+	_ = f.MarkHidden("spot") // the flag exists
 	f.StringVar(&o.Bind, "bind", launcher.DefaultBind, "listen on this `IP`")
 	f.StringVar(&o.Transport, "transport", "", "between ranks of a host: auto, shm or tcp")
 	f.BoolVar(&o.Encrypt, "encrypt", false, "encrypt what ranks send to other hosts")
@@ -163,6 +165,9 @@ func (c *command) run(cmd *cobra.Command, args []string) (err error) {
 		return err
 	}
 	if err := c.yields(o.NP); err != nil {
+		return err
+	}
+	if err := c.adopt(cmd); err != nil {
 		return err
 	}
 	if err := checkArchive(cmd.Context(), o.Checkpoint, len(o.Hosts) == 0); err != nil {

@@ -20,7 +20,7 @@ func run(args []string) int {
 	cmd := &command{signals: signals, listen: func(more ...os.Signal) { listen(signals, more...) }}
 	root := cmd.root()
 	root.SetArgs(normalise(root, args))
-	err := root.Execute()
+	ran, err := root.ExecuteC()
 	if err == nil {
 		return cmd.status
 	}
@@ -28,6 +28,7 @@ func run(args []string) int {
 	if !errors.As(err, &r) {
 		r = usage(err)
 	}
-	cmd.options.Stderr = os.Stderr
+	cmd.options.Stderr, cmd.options.Environ = os.Stderr, os.Environ()
+	cmd.options.Failure = failureFile(ran)
 	return cmd.options.Refuse(r)
 }

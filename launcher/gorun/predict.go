@@ -98,6 +98,9 @@ func (c *command) predict(cmd *cobra.Command, o predicting, bundle, input string
 	if named && version == 0 { // which is the newest in a request
 		return refused("predict", fmt.Errorf("bundle %s has no version 0", dir))
 	}
+	if dir, input, err = c.fetchFor(cmd.Context(), dir, input); err != nil {
+		return refused("predict", err)
+	}
 	begun := time.Now() // reading the input is a part of the work
 	plan, err := predict.New(predict.Request{
 		Bundle: dir, Version: version, Trusted: keys, Input: input, Columns: o.columns, Output: o.output, Batch: o.batch, Engine: string(o.engine), Answers: o.answers, Keep: o.keep,

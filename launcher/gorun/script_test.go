@@ -105,6 +105,8 @@ func TestScript(t *testing.T) {
 			"port":      port,
 			"smalldisk": smalldisk,
 			"bucket":    bucket,
+			"object":    object,
+			"preempts":  preempts,
 			"refuser":   refuser,
 			"besiege":   besiege,
 			"heard":     heard,

@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/store"
 	"github.com/gorun-ml/gorun/launcher"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/loader"
@@ -54,6 +55,7 @@ type serving struct {
 	grace     time.Duration
 	notice    time.Duration
 	reload    time.Duration
+	refresh   time.Duration // between two looks at a store
 	log       bool
 	own       zerolog.Logger // what the server says of itself
 }
@@ -83,6 +85,9 @@ func (c *command) serveCommand() *cobra.Command {
 			}
 			if os.Getenv("KUBERNETES_SERVICE_HOST") != "" && !cmd.Flags().Changed("notice") {
 				o.notice = kubernetesNotice
+			}
+			if o.refresh = storesEvery; cmd.Flags().Changed("reload") {
+				o.refresh = o.reload
 			}
 			return c.serve(cmd.Context(), o, args, cmd.Flags().Changed("port"))
 		},
@@ -155,6 +160,10 @@ func (c *command) serve(ctx context.Context, o serving, args []string, portGiven
 	}
 	keys, err := trusted(o.trusted)
 	if err != nil {
+		return refused("serve", err)
+	}
+	typed := args
+	if args, err = fetchAll(ctx, typed); err != nil {
 		return refused("serve", err)
 	}
 	texts, bundles, err := o.openWriters(ctx, args)
@@ -241,6 +250,11 @@ func (c *command) serve(ctx context.Context, o serving, args []string, portGiven
 	defer stop()
 	again := make(chan struct{})
 	background.Go(func() { l.Watch(ctx, o.reload, again) })
+	for _, address := range typed {
+		if store.IsAddress(address) {
+			background.Go(func() { o.follow(ctx, address) })
+		}
+	}
 	c.listen()
 	go func() {
 		for {

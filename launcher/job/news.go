@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"errors"
 	"syscall"
 
@@ -21,7 +22,7 @@ func EventOf(n control.AgentNews) Event {
 	case n.Hello != nil && n.Hello.Slots > 0:
 		return HostUp{n.Hello.Host, n.Host, n.Hello.Slots, *n.Hello}
 	case n.Leaves:
-		return DrainAsked{Host: n.Host, By: "its agent was asked to end", Leaves: true}
+		return DrainAsked{Host: n.Host, By: cmp.Or(n.Notice, "its agent was asked to end"), Leaves: true}
 	case n.Signalled != 0:
 		return StopAsked{Signal: syscall.Signal(n.Signalled), Relayed: true}
 	}
@@ -40,7 +41,7 @@ func NewsOf(e Event) *control.AgentNews {
 	case Drained:
 		return &control.AgentNews{Drained: &control.AgentDrained{Member: e.Member, Lines: e.Tail.Lines, Panic: e.Tail.Panic}}
 	case DrainAsked:
-		return &control.AgentNews{Leaves: true}
+		return &control.AgentNews{Leaves: true, Notice: e.By}
 	case StopAsked:
 		return &control.AgentNews{Signalled: int(e.Signal)}
 	}

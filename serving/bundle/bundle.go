@@ -15,10 +15,12 @@
 //	digits/SHA256SUMS              of all those, as sha256sum writes it
 //	digits/model.sig               who vouches for all the others, if somebody does
 //
+// Write, Drop and WriteSignature take the address of an object store too, and Fetch makes a folder of one.
 // The same model gives the same bytes: nothing in a bundle says when it was made.
 package bundle
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -29,7 +31,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/gorun-ml/gorun/internal/location"
+	"github.com/gorun-ml/gorun/internal/store"
 	"github.com/gorun-ml/gorun/serving/baseline"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
@@ -58,8 +60,9 @@ func ValidName(name string) bool { return nameForm.MatchString(name) && !numberF
 
 // CheckName says what is wrong with the name of a bundle's folder, if anything is.
 func CheckName(dir string) error {
-	if err := location.CheckFile(dir); err != nil {
-		return fmt.Errorf("bundle %w", err)
+	dir, err := resolve(dir)
+	if err != nil {
+		return err
 	}
 	if !ValidName(Name(dir)) {
 		return fmt.Errorf("bundle %s: the folder's name is the model's and must be letters, digits, dots, _ and -, the first a letter or digit, and no number", dir)
@@ -68,12 +71,18 @@ func CheckName(dir string) error {
 }
 
 // Versions are the numbers of the versions in dir, in order.
-func Versions(dir string) ([]int, error) {
+func Versions(dir string) (numbers []int, err error) {
+	if store.IsAddress(dir) {
+		err = withStored(context.Background(), dir, func(s *stored) error {
+			numbers = s.versions()
+			return nil
+		})
+		return numbers, err
+	}
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, fmt.Errorf("bundle %s: %w", dir, err)
 	}
-	var numbers []int
 	for _, e := range entries {
 		if n, err := strconv.Atoi(e.Name()); err == nil && n > 0 && e.IsDir() && strconv.Itoa(n) == e.Name() {
 			numbers = append(numbers, n)

@@ -142,9 +142,9 @@ func TestAFolderMayBeALink(t *testing.T) {
 	}
 }
 
-func TestABundleIsNoAddress(t *testing.T) {
+func TestAnUnknownSchemeIsNoFolder(t *testing.T) {
 	t.Chdir(t.TempDir())
-	for _, address := range []string{"gs://bucket/digits", "s3://bucket/digits", "https://host/digits", "file:///models/digits"} {
+	for _, address := range []string{"hdfs://bucket/digits", "s3:/bucket/digits", "https://host/digits"} {
 		if n, err := Write(address, doubled()); err == nil || !strings.Contains(err.Error(), address) {
 			t.Errorf("%s: version %d, %v", address, n, err)
 		}

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
-	"path/filepath"
 	"strconv"
 
 	"github.com/gorun-ml/gorun/serving/baseline"
@@ -42,8 +40,8 @@ func Prepared(dir string, number int) (p *Preprocessing, err error) {
 
 // read reads a document of a version, if it is there: bundles that other programs have made lack some.
 func read(dir string, number int, name string, to any) error {
-	path := filepath.Join(dir, strconv.Itoa(number), name)
-	text, err := os.ReadFile(path)
+	name = strconv.Itoa(number) + "/" + name
+	text, err := readFile(dir, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -51,7 +49,7 @@ func read(dir string, number int, name string, to any) error {
 		return fmt.Errorf("bundle %s: %w", dir, err)
 	}
 	if err := json.Unmarshal(text, to); err != nil {
-		return fmt.Errorf("%s: %w", path, err)
+		return fmt.Errorf("%s/%s: %w", dir, name, err)
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package bundle
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -9,6 +10,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/gorun-ml/gorun/internal/mirror"
+	"github.com/gorun-ml/gorun/internal/store"
 )
 
 // SignatureFile is the file that says who vouches for all the others. It is not listed in the list
@@ -47,6 +51,12 @@ func Signature(dir string) ([]byte, error) {
 
 // WriteSignature replaces the bundle's signature.
 func WriteSignature(dir string, text []byte) error {
+	if store.IsAddress(dir) {
+		ctx := context.Background() // the store bounds each request
+		return withStored(ctx, dir, func(s *stored) error {
+			return storeFailure(dir, s.Put(ctx, SignatureFile, mirror.Body(text)))
+		})
+	}
 	unlock, err := lock(dir)
 	if err != nil {
 		return fmt.Errorf("bundle %s: %w", dir, err)

@@ -64,15 +64,21 @@ func readSums(dir string) (listed map[string]string, digest string, err error) {
 		return nil, "", fmt.Errorf("bundle %s: %w", dir, err)
 	}
 	own := sha256.Sum256(file)
-	listed = make(map[string]string)
+	listed, err = parseSums(dir, file)
+	return listed, hex.EncodeToString(own[:]), err
+}
+
+// parseSums is the digests of a list, by name.
+func parseSums(dir string, file []byte) (map[string]string, error) {
+	listed := make(map[string]string)
 	for lines := bufio.NewScanner(bytes.NewReader(file)); lines.Scan(); {
 		sum, name, ok := strings.Cut(lines.Text(), "  ")
 		if !ok || len(sum) != 2*sha256.Size || !filepath.IsLocal(name) || name != filepath.ToSlash(filepath.Clean(name)) {
-			return nil, "", fmt.Errorf("bundle %s: %s has the line %q: %w", dir, sums, lines.Text(), ErrDamaged)
+			return nil, fmt.Errorf("bundle %s: %s has the line %q: %w", dir, sums, lines.Text(), ErrDamaged)
 		}
 		listed[name] = sum
 	}
-	return listed, hex.EncodeToString(own[:]), nil
+	return listed, nil
 }
 
 // sumsOf is the text of the list.

@@ -1,6 +1,7 @@
 package bundle
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/gorun-ml/gorun/internal/store"
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
@@ -84,6 +86,17 @@ func lock(dir string) (unlock func(), err error) {
 
 // CheckFolder says why no bundle can be written to dir: it is a file, or holds something else.
 func CheckFolder(dir string) error {
+	dir, err := resolve(dir)
+	if err != nil {
+		return err
+	}
+	if store.IsAddress(dir) {
+		ctx := context.Background() // the store bounds each request
+		return withStored(ctx, dir, func(s *stored) error {
+			_, _, err := s.survey(ctx)
+			return err
+		})
+	}
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

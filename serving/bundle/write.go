@@ -8,8 +8,11 @@ import (
 	"path"
 	"path/filepath"
 	"runtime/debug"
+	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/gorun-ml/gorun/internal/store"
 )
 
 // Write adds a version to the bundle dir, or makes one; the model is named after the folder.
@@ -18,9 +21,20 @@ import (
 func Write(dir string, v Version) (number int, err error) { return write(dir, v, func() {}) }
 
 func write(dir string, v Version, step func()) (number int, err error) {
-	if err := CheckName(dir); err != nil {
-		return 0, err
+	if dir, err = resolve(dir); err == nil {
+		err = CheckName(dir)
 	}
+	switch {
+	case err != nil:
+		return 0, err
+	case store.IsAddress(dir):
+		return writeStored(dir, v)
+	}
+	return writeAfter(dir, v, 0, step)
+}
+
+// writeAfter adds a version to a folder, with a number above taken.
+func writeAfter(dir string, v Version, taken int, step func()) (number int, err error) {
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			return 0, fmt.Errorf("bundle %s: %w", dir, err)
@@ -40,9 +54,7 @@ func write(dir string, v Version, step func()) (number int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	if number = 1; len(numbers) > 0 {
-		number = numbers[len(numbers)-1] + 1
-	}
+	number = slices.Max(append(numbers, taken)) + 1
 	folder := filepath.Join(u.temp, strconv.Itoa(number))
 	if err := os.Mkdir(folder, 0o755); err != nil {
 		return 0, fmt.Errorf("bundle %s: %w", dir, err)
@@ -66,7 +78,16 @@ func write(dir string, v Version, step func()) (number int, err error) {
 
 // Drop takes a version out of the bundle dir. The newest of those that are left takes its
 // place, as the one that is served and described.
-func Drop(dir string, number int) error { return drop(dir, number, func() {}) }
+func Drop(dir string, number int) error {
+	dir, err := resolve(dir)
+	switch {
+	case err != nil:
+		return err
+	case store.IsAddress(dir):
+		return dropStored(dir, number)
+	}
+	return drop(dir, number, func() {})
+}
 
 func drop(dir string, number int, step func()) (err error) {
 	u, err := begin(dir, step)

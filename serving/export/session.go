@@ -8,7 +8,11 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"strconv"
+	"strings"
 
+	"github.com/gorun-ml/gorun/internal/mirror"
+	"github.com/gorun-ml/gorun/internal/store"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
@@ -56,13 +60,16 @@ func announce(s Session, dir string, version int) error {
 	if !ok {
 		return nil
 	}
-	model, err := filepath.Abs(filepath.Join(dir, bundle.ModelFile(version)))
+	dir, err := mirror.Resolve(dir)
+	if err == nil && !store.IsAddress(dir) {
+		dir, err = filepath.Abs(dir)
+	}
 	if err != nil {
 		return err
 	}
-	digest, err := bundle.FileDigest(model)
+	digest, err := bundle.ModelDigest(dir, version)
 	if err == nil {
-		job.Exported(filepath.Dir(model), digest)
+		job.Exported(strings.TrimRight(dir, "/")+"/"+strconv.Itoa(version), digest)
 	}
 	return err
 }
@@ -70,11 +77,16 @@ func announce(s Session, dir string, version int) error {
 // saved is the newest version of dir if this very run has made it, even if the rank that did so
 // was killed before it had ended.
 func saved(dir string, p map[string]string) (version int, ok bool, err error) {
-	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
-		return 0, false, nil
+	if dir, err = mirror.Resolve(dir); err != nil {
+		return 0, false, fmt.Errorf("bundle %w", err)
 	}
-	if err := bundle.Finish(dir); err != nil {
-		return 0, false, err
+	if !store.IsAddress(dir) {
+		if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
+			return 0, false, nil
+		}
+		if err := bundle.Finish(dir); err != nil {
+			return 0, false, err
+		}
 	}
 	numbers, err := bundle.Versions(dir)
 	if err != nil || len(numbers) == 0 {

@@ -6,11 +6,15 @@ import (
 	"io/fs"
 	"os"
 
+	"github.com/gorun-ml/gorun/internal/location"
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
 
 // free says whether a bundle may be put to dir: there is nothing, or a bundle to replace.
 func free(dir string, replace bool) error {
+	if err := location.CheckFile(dir); err != nil {
+		return fmt.Errorf("bundle %w", err)
+	}
 	if err := bundle.CheckName(dir); err != nil {
 		return err
 	}

@@ -2,16 +2,22 @@ package pretrained
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"strconv"
 
 	"github.com/gorun-ml/gorun/internal/family"
 	"github.com/gorun-ml/gorun/internal/hub"
+	"github.com/gorun-ml/gorun/internal/mirror"
 )
 
 // find is a model's folder. The weights of a family that isn't known are not downloaded.
 func find(ctx context.Context, name string) (string, error) {
-	return hub.Find(ctx, name, hub.Options{Getenv: os.Getenv, Progress: os.Stderr, Check: func(config []byte) error {
+	local, err := mirror.Here().Local(ctx, name)
+	if err != nil {
+		return "", fmt.Errorf("model %s: %w", name, err)
+	}
+	return hub.Find(ctx, local, hub.Options{Getenv: os.Getenv, Progress: os.Stderr, Check: func(config []byte) error {
 		_, err := family.Read(config)
 		return err
 	}})

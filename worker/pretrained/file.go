@@ -56,7 +56,7 @@ type File struct {
 // Traits are what a model's config.json says of its inputs and outputs.
 type Traits = family.Traits
 
-// Open opens a folder, or OWNER/NAME on the hub, with @REVISION for another than the newest. What it
+// Open opens a folder, a prefix of an object store, or OWNER/NAME on the hub, with @REVISION for another than the newest. What it
 // downloads goes to the hub's cache, and needs no network from then on. A folder of PEFT's
 // adapters is opened on its base. The weights are mapped, and not read yet.
 func Open(name string) (*File, error) { return OpenContext(context.Background(), name) }

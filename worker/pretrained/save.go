@@ -1,6 +1,7 @@
 package pretrained
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,6 +12,8 @@ import (
 	"strings"
 
 	"github.com/gorun-ml/gorun/internal/disk"
+	"github.com/gorun-ml/gorun/internal/mirror"
+	"github.com/gorun-ml/gorun/internal/store"
 	"github.com/gorun-ml/gorun/internal/weights"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
@@ -31,8 +34,8 @@ var companions = []string{
 	"generation_config.json", "preprocessor_config.json",
 }
 
-// Save writes what s has trained of the last Net to a folder, on rank 0 only: adapters as PEFT saves
-// them, else the whole model as transformers does. Open and gorun generate read both.
+// Save writes what s has trained of the last Net to a folder or an object store, on rank 0 only: adapters
+// as PEFT saves them, else the whole model as transformers does. Open and gorun generate read both.
 func (f *File) Save(s Session, dir string) error {
 	if f.made != nil && len(f.made.net.Adapters) > 0 {
 		return f.save(s, dir, "adapters", f.writeAdapters)
@@ -50,14 +53,26 @@ func (f *File) save(s Session, dir, what string, write func(string, []checkpoint
 	if f.made == nil {
 		return errors.New("saving a pretrained.File: nothing was trained: train its Net first")
 	}
-	if err := f.checkFolder(dir, what == "adapters"); err != nil {
+	dir, err := mirror.Resolve(dir)
+	if err == nil {
+		err = f.checkFolder(dir, what == "adapters")
+	}
+	if err != nil {
 		return worker.BadInput(err)
 	}
-	err := write(dir, s.Trained())
-	for _, name := range companions {
-		if err == nil {
-			err = f.copy(name, dir)
+	fill := func(dir string) error {
+		err := write(dir, s.Trained())
+		for _, name := range companions {
+			if err == nil {
+				err = f.copy(name, dir)
+			}
 		}
+		return err
+	}
+	if store.IsAddress(dir) {
+		err = f.upload(dir, what == "adapters", fill)
+	} else {
+		err = fill(dir)
 	}
 	if failed := (*fs.PathError)(nil); errors.As(err, &failed) {
 		return &checkpoint.IOError{What: what + " " + dir, Err: failed}
@@ -77,17 +92,35 @@ func (f *File) CheckFolder(dir string) error {
 	return worker.BadInput(f.checkFolder(dir, f.made != nil && len(f.made.net.Adapters) > 0))
 }
 
-func (f *File) checkFolder(dir string, adapters bool) error {
-	own, _ := os.Stat(f.dir)
-	switch there, err := os.Stat(dir); {
-	case strings.Contains(dir, "://"):
-		return fmt.Errorf("%s is no folder: save to one, and copy it from there", dir)
-	case err == nil && os.SameFile(own, there):
+// conflict refuses a place that holds the model's base, or a model of the other kind.
+func conflict(dir string, adapters, base bool, has func(name string) bool) error {
+	switch {
+	case base:
 		return fmt.Errorf("%s holds the model that training starts from: save to another folder", dir)
-	case adapters && exists(dir, configFile):
+	case adapters && has(configFile):
 		return fmt.Errorf("%s holds a whole model: save the adapters to another folder", dir)
-	case !adapters && exists(dir, adapterConfigFile):
+	case !adapters && has(adapterConfigFile):
 		return fmt.Errorf("%s holds adapters: save the whole model to another folder", dir)
+	}
+	return nil
+}
+
+func (f *File) checkFolder(dir string, adapters bool) error {
+	dir, err := mirror.Resolve(dir)
+	if err != nil {
+		return err
+	}
+	if store.IsAddress(dir) {
+		b, _, err := f.openPrefix(context.Background(), dir, adapters)
+		if err == nil {
+			b.Close()
+		}
+		return err
+	}
+	own, _ := os.Stat(f.dir)
+	there, err := os.Stat(dir)
+	if err := conflict(dir, adapters, err == nil && os.SameFile(own, there), func(name string) bool { return exists(dir, name) }); err != nil {
+		return err
 	}
 	nearest := filepath.Clean(dir)
 	for !exists(nearest, "") && nearest != filepath.Dir(nearest) {
@@ -181,7 +214,9 @@ func (f *File) origin() (name, revision string, err error) {
 	switch {
 	case f.adapter != nil:
 		return f.adapter.config.Base, f.adapter.config.Revision, nil
-	case exists(f.name, ""):
+	case store.IsAddress(f.name):
+		return f.name, "", nil
+	case exists(f.name, ""), strings.HasPrefix(f.name, "file:"):
 		name, err = filepath.Abs(f.dir)
 		return name, "", err
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/checksum"
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/mirror"
 	"github.com/gorun-ml/gorun/launcher/view"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
@@ -31,7 +32,13 @@ func (l *logger) upload(ctx context.Context, b *control.Bundle) error {
 	if !ok {
 		return fmt.Errorf("the run keeps artifacts at %s, and gorun uploads only through the server: start that with --serve-artifacts", redacted(l.run.Info.Artifacts))
 	}
-	model := filepath.Join(b.Path, "model.onnx")
+	host := mirror.Here()
+	host.Progress = nil
+	dir, err := host.Local(ctx, b.Path)
+	if err != nil {
+		return err
+	}
+	model := filepath.Join(dir, "model.onnx")
 	if info, err := os.Stat(model); err == nil && info.Mode().IsRegular() {
 		view.Extend(ctx, timeFor(info.Size()))
 	}
@@ -39,13 +46,13 @@ func (l *logger) upload(ctx context.Context, b *control.Bundle) error {
 	if digest, err := checksum.File(model); err != nil || digest != b.SHA256 {
 		return fmt.Errorf("it is on host %s, and not at that path on this one: save it to a file system that they share", b.Host)
 	}
-	return fs.WalkDir(os.DirFS(b.Path), ".", func(name string, entry fs.DirEntry, err error) error {
+	return fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.Type().IsRegular() {
 			return err
 		}
 		u := to
 		u.Path += "/model/" + name
-		return l.put(ctx, u.String(), filepath.Join(b.Path, name))
+		return l.put(ctx, u.String(), filepath.Join(dir, name))
 	})
 }
 

@@ -19,6 +19,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gorun-ml/gorun/internal/mirror"
 	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/worker/data"
 )
@@ -37,6 +38,7 @@ type Options struct {
 // Table is a file whose columns have names.
 type Table struct {
 	path    string
+	local   string // where it is on this host
 	options Options
 	form    text.Table
 	names   []string
@@ -45,6 +47,10 @@ type Table struct {
 // Open reads the header of a file.
 func Open(path string, o Options) (*Table, error) {
 	t := &Table{path: path, options: o, names: slices.Clone(o.Names)}
+	var err error
+	if t.local, err = mirror.Local(path); err != nil {
+		return nil, t.fail(err)
+	}
 	if err := t.open(t.survey); err != nil {
 		return nil, err
 	}
@@ -263,7 +269,7 @@ func (t *Table) rows(do func(rows *text.Rows, fields []string) error) error {
 
 // open opens the file for do. Errors name it.
 func (t *Table) open(do func(f *os.File) error) error {
-	f, err := os.Open(t.path)
+	f, err := os.Open(t.local)
 	if err == nil {
 		defer f.Close()
 		err = do(f)

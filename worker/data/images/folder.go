@@ -22,6 +22,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gorun-ml/gorun/internal/mirror"
 	"github.com/gorun-ml/gorun/worker/data"
 )
 
@@ -48,6 +49,11 @@ func Open(path string, o Options) (*Folder, error) {
 	if o.Width < 1 || o.Height < 1 {
 		return nil, fmt.Errorf("data folder %s: pictures of %d × %d pixels: want at least 1 × 1", path, o.Width, o.Height)
 	}
+	local, err := mirror.Local(path)
+	if err != nil {
+		return nil, fmt.Errorf("data folder %s: %w", path, err)
+	}
+	path = local
 	names := o.Names
 	if len(names) == 0 {
 		entries, err := list(path)
@@ -81,7 +87,6 @@ func Open(path string, o Options) (*Folder, error) {
 			return nil, fmt.Errorf("data folder %s: has no pictures (%s)", filepath.Join(path, name), strings.Join(suffixes, ", "))
 		}
 	}
-	var err error
 	if f.Classes, _, err = data.NewClasses(classes, names); err != nil {
 		return nil, fmt.Errorf("data folder %s: %w", path, err)
 	}

@@ -9,6 +9,8 @@ import (
 	"runtime"
 	"runtime/debug"
 	"unsafe"
+
+	"github.com/gorun-ml/gorun/internal/mirror"
 )
 
 // File is a file's bytes, for reading only. They stay mapped until Close; a data set never
@@ -19,11 +21,15 @@ type File struct {
 	unmap func([]byte) error
 }
 
-// Open maps a file, or reads it where files can't be mapped. Its error names the file.
+// Open maps a file, or reads it where files can't be mapped. An object of a store is fetched
+// first. Its error names the file.
 func Open(path string) (*File, error) {
 	f := &File{Path: path}
-	var err error
-	if f.Bytes, f.unmap, err = load(path); err != nil {
+	local, err := mirror.Local(path)
+	if err == nil {
+		f.Bytes, f.unmap, err = load(local)
+	}
+	if err != nil {
 		var p *os.PathError
 		if errors.As(err, &p) {
 			err = p.Err

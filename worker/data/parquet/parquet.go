@@ -20,6 +20,7 @@ import (
 	"github.com/parquet-go/parquet-go/compress"
 	"github.com/parquet-go/parquet-go/format"
 
+	"github.com/gorun-ml/gorun/internal/mirror"
 	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/worker/data"
 )
@@ -27,6 +28,7 @@ import (
 // Table is a file whose columns have names. One inside of another is called outer.inner.
 type Table struct {
 	path  string
+	local string // where it is on this host
 	names []string
 	rows  int
 }
@@ -34,7 +36,11 @@ type Table struct {
 // Open reads what a file says of itself.
 func Open(path string) (*Table, error) {
 	t := &Table{path: path}
-	err := t.open(func(f *parquet.File) error {
+	var err error
+	if t.local, err = mirror.Local(path); err != nil {
+		return nil, t.fail(err)
+	}
+	err = t.open(func(f *parquet.File) error {
 		for _, c := range columnsOf(f) {
 			t.names = append(t.names, c.name)
 		}
@@ -265,7 +271,7 @@ func (t *Table) open(read func(*parquet.File) error) (err error) {
 			err = t.fail(fmt.Errorf("is damaged: %v", p))
 		}
 	}()
-	file, err := os.Open(t.path)
+	file, err := os.Open(t.local)
 	if err != nil {
 		var p *os.PathError
 		if errors.As(err, &p) {

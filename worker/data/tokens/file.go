@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/gorun-ml/gorun/internal/mirror"
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
@@ -112,6 +113,11 @@ var olderFiles = []string{"vocab.txt", "vocab.json", "tokenizer.model", "spiece.
 // pattern that it doesn't know is refused by name.
 func ReadTokenizer(path string) (*Tokenizer, error) {
 	const convert = "write one with transformers, by AutoTokenizer.from_pretrained(folder).save_pretrained(folder)"
+	local, err := mirror.Local(path)
+	if err != nil {
+		return nil, fmt.Errorf("tokenizer %s: %w", path, err)
+	}
+	path = local
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
 		folder := path
 		path = filepath.Join(folder, "tokenizer.json")

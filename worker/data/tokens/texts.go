@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/gorun-ml/gorun/internal/mirror"
 	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/worker/data"
 )
@@ -15,7 +16,7 @@ import (
 // be in UTF-8, UTF-16 or a code page, and its line ends become \n.
 func (t *Tokenizer) Text(path string) (*data.Array, error) {
 	a := &data.Array{Name: "data file " + path, Kind: data.Uint32}
-	file, err := os.ReadFile(path)
+	file, err := readFile(path)
 	if err == nil {
 		file, err = text.Decode(file)
 	}
@@ -68,4 +69,13 @@ func (p padded) Read(sample int, to []float32) error {
 		}
 	}
 	return nil
+}
+
+// readFile reads a file, or an object of a store.
+func readFile(path string) ([]byte, error) {
+	local, err := mirror.Local(path)
+	if err != nil {
+		return nil, err
+	}
+	return os.ReadFile(local)
 }

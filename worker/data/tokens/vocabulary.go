@@ -69,7 +69,7 @@ func (v *Vocabulary) Decode(tokens ...int) string {
 
 // Text reads a file of UTF-8, of which each character is a token.
 func Text(path string) (*data.Array, *Vocabulary, error) {
-	text, err := os.ReadFile(path)
+	text, err := readFile(path)
 	if err != nil {
 		var p *os.PathError
 		if errors.As(err, &p) {

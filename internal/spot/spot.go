@@ -1,0 +1,121 @@
+// Package spot waits for a cloud's notice that it is about to take this machine away. Each cloud
+// has a metadata server that only the machine itself reaches, and that has to be asked.
+package spot
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"time"
+)
+
+// Every is the time between two questions. The shortest notice, Google's and Azure's, is 30 s.
+const Every = time.Second
+
+// Cloud is the metadata server of the cloud that a machine is on.
+type Cloud struct {
+	Name string
+	URL  string
+	ask  func(ctx context.Context, s *server) (notice string, err error)
+}
+
+// Find tells the cloud by the provider's own variable for its server's address, or else by the
+// machine's firmware. It sends nothing.
+func Find(lookup func(name string) (string, bool), read func(path string) ([]byte, error)) (Cloud, bool) {
+	const linkLocal = "http://169.254.169.254"
+	clouds := []struct {
+		Cloud
+		variable, file, mark string
+	}{
+		{Cloud{"AWS", linkLocal, askAWS}, "AWS_EC2_METADATA_SERVICE_ENDPOINT", "sys_vendor", "Amazon EC2"},
+		{Cloud{"Google Cloud", linkLocal, askGoogle}, "GCE_METADATA_HOST", "product_name", "Google Compute Engine"},
+		{Cloud{"Azure", linkLocal, askAzure}, "AZURE_POD_IDENTITY_AUTHORITY_HOST", "chassis_asset_tag", "7783-7084-3265-9085-8269-3286-77"},
+	}
+	if off, _ := lookup("AWS_EC2_METADATA_DISABLED"); strings.EqualFold(off, "true") {
+		clouds = clouds[1:]
+	}
+	for _, c := range clouds {
+		if address, _ := lookup(c.variable); address != "" {
+			if c.URL = strings.TrimRight(address, "/"); !strings.Contains(address, "://") {
+				c.URL = "http://" + c.URL
+			}
+			return c.Cloud, true
+		}
+	}
+	for _, c := range clouds {
+		if text, _ := read("/sys/class/dmi/id/" + c.file); strings.TrimSpace(string(text)) == c.mark {
+			return c.Cloud, true
+		}
+	}
+	return Cloud{}, false
+}
+
+// Wait asks every so often until there is a notice, which it returns in words; "" when ctx ends.
+// It warns once if the server fails several times in a row, and goes on.
+func (c Cloud) Wait(ctx context.Context, every time.Duration, warn func(line string)) string {
+	const patience = 3
+	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	s := &server{url: c.URL, client: http.Client{Transport: new(http.Transport), Timeout: 5 * time.Second, CheckRedirect: stay}} // by no proxy
+	defer s.client.CloseIdleConnections()
+	for failed, warned := 0, false; ; {
+		notice, err := c.ask(ctx, s)
+		switch {
+		case ctx.Err() != nil:
+			return ""
+		case notice != "":
+			return c.Name + " " + notice
+		case err == nil:
+			failed = 0
+		default:
+			if failed++; failed == patience && !warned {
+				warned = true
+				warn(fmt.Sprintf("--spot: %s's metadata server tells no notices: %v", c.Name, err))
+			}
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(every):
+		}
+	}
+}
+
+// server is a metadata server, and what is remembered between two questions.
+type server struct {
+	url    string
+	client http.Client
+	token  string // of AWS's session
+	name   string // of the machine, on Azure
+}
+
+// errAbsent is an entry that the server doesn't have.
+var errAbsent = errors.New("404 Not Found")
+
+// do is the answer to a request with one header.
+func (s *server) do(ctx context.Context, method, path, header, value string) (string, error) {
+	q, err := http.NewRequestWithContext(ctx, method, s.url+path, nil)
+	if err != nil {
+		return "", err
+	}
+	q.Header.Set(header, value)
+	a, err := s.client.Do(q)
+	if err != nil {
+		return "", err
+	}
+	defer a.Body.Close() // only read from
+	text, err := io.ReadAll(io.LimitReader(a.Body, 1<<20))
+	switch a.StatusCode {
+	case http.StatusOK:
+	case http.StatusNotFound:
+		err = fmt.Errorf("%s: %w", path, errAbsent)
+	default:
+		err = cmp.Or(err, fmt.Errorf("%s: %s", path, a.Status))
+	}
+	if err != nil {
+		return "", err
+	}
+	return strings.TrimSpace(string(text)), nil
+}

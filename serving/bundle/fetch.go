@@ -1,0 +1,160 @@
+package bundle
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+
+	"github.com/gorun-ml/gorun/internal/mirror"
+	"github.com/gorun-ml/gorun/internal/store"
+)
+
+// Fetch is the folder of a bundle that a path or an address names. One in an object store is copied
+// to this host's cache, to the same folder each time; only files that differ are downloaded.
+func Fetch(ctx context.Context, address string) (dir string, err error) {
+	return fetch(ctx, address, true)
+}
+
+// Refresh brings the copy that Fetch has made up to date. It reads no file of a bundle that is as it was.
+func Refresh(ctx context.Context, address string) error {
+	_, err := fetch(ctx, address, false)
+	return err
+}
+
+func fetch(ctx context.Context, address string, check bool) (dir string, err error) {
+	if address, err = resolve(address); err != nil || !store.IsAddress(address) {
+		return address, err
+	}
+	if err := CheckName(address); err != nil {
+		return "", err
+	}
+	if dir, err = mirror.Here().Folder(address); err == nil {
+		dir = filepath.Join(dir, "bundle", Name(address))
+		err = os.MkdirAll(dir, 0o700)
+	}
+	if err != nil {
+		return "", storeFailure(address, err)
+	}
+	unlock, err := lock(dir)
+	if err != nil {
+		return "", storeFailure(address, err)
+	}
+	defer unlock()
+	return dir, withStored(ctx, address, func(s *stored) error {
+		if has, _ := os.ReadFile(filepath.Join(dir, sums)); check || s.list == nil || !bytes.Equal(has, s.list) {
+			if err := s.copyTo(ctx, dir); err != nil {
+				return err
+			}
+		}
+		return storeFailure(address, s.copySignature(ctx, dir))
+	})
+}
+
+// resolve is dir as a path, or as an address of a store.
+func resolve(dir string) (string, error) {
+	dir, err := mirror.Resolve(dir)
+	if err != nil {
+		return "", fmt.Errorf("bundle %w", err)
+	}
+	return dir, nil
+}
+
+// copyTo gives dir the listed files and no others. Nothing changes there until all have come.
+func (s *stored) copyTo(ctx context.Context, dir string) error {
+	if s.list == nil {
+		return &missingError{s.Address}
+	}
+	temp := filepath.Join(dir, unfinished+"fetched")
+	defer os.RemoveAll(temp)
+	has, err := digests(dir)
+	if err == nil {
+		err = os.MkdirAll(temp, 0o700)
+	}
+	if err != nil {
+		return storeFailure(s.Address, err)
+	}
+	lacking := slices.DeleteFunc(slices.Sorted(maps.Keys(s.listed)), func(name string) bool { return has[name] == s.listed[name] })
+	for i, name := range lacking {
+		if err := s.download(ctx, name, filepath.Join(temp, strconv.Itoa(i))); errors.Is(err, ErrDamaged) {
+			return fmt.Errorf("bundle %s: %w", s.Address, err)
+		} else if err != nil {
+			return storeFailure(s.Address, err)
+		}
+	}
+	for name := range has {
+		if s.listed[name] == "" {
+			file := filepath.Join(dir, filepath.FromSlash(name))
+			err = errors.Join(err, os.Remove(file))
+			_ = os.Remove(filepath.Dir(file)) // with a version's last file
+		}
+	}
+	for i, name := range lacking {
+		file := filepath.Join(dir, filepath.FromSlash(name))
+		err = errors.Join(err, os.MkdirAll(filepath.Dir(file), 0o755), os.Rename(filepath.Join(temp, strconv.Itoa(i)), file))
+	}
+	if err == nil {
+		err = replace(filepath.Join(dir, sums), s.list)
+	}
+	return storeFailure(s.Address, err)
+}
+
+// download writes a listed file, from its place or from the copy that its writer has left.
+func (s *stored) download(ctx context.Context, name, file string) error {
+	for _, object := range []string{name, unfinished + s.listed[name]} {
+		err := s.Download(ctx, object, file)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		} else if err != nil {
+			return err
+		}
+		if sum, err := FileDigest(file); err != nil || sum == s.listed[name] {
+			return err
+		}
+	}
+	return fmt.Errorf("%s is missing, or has another digest than %s says: %w", name, sums, ErrDamaged)
+}
+
+// copySignature gives dir the bundle's signature, or none.
+func (s *stored) copySignature(ctx context.Context, dir string) error {
+	file := filepath.Join(dir, SignatureFile)
+	text, err := mirror.Read(ctx, s.Bucket, SignatureFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return os.RemoveAll(file)
+	}
+	if has, _ := os.ReadFile(file); err != nil || bytes.Equal(has, text) {
+		return err
+	}
+	return replace(file, text)
+}
+
+// ModelDigest is the SHA-256 of a version's model, in hexadecimal.
+func ModelDigest(dir string, number int) (sum string, err error) {
+	if !store.IsAddress(dir) {
+		return FileDigest(filepath.Join(dir, ModelFile(number)))
+	}
+	err = withStored(context.Background(), dir, func(s *stored) error {
+		sum = s.listed[ModelFile(number)]
+		return nil
+	})
+	return sum, err
+}
+
+// readFile is a small file of a bundle, in a folder or in a store.
+func readFile(dir, name string) (text []byte, err error) {
+	if !store.IsAddress(dir) {
+		return os.ReadFile(filepath.Join(dir, filepath.FromSlash(name)))
+	}
+	ctx := context.Background()
+	err = withStored(ctx, dir, func(s *stored) (err error) {
+		text, err = mirror.Read(ctx, s.Bucket, name)
+		return err
+	})
+	return text, err
+}

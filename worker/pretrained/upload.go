@@ -1,0 +1,84 @@
+package pretrained
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/gorun-ml/gorun/internal/mirror"
+	"github.com/gorun-ml/gorun/internal/store"
+)
+
+// openPrefix opens a place in an object store for a model, and names what is there. The caller closes it.
+func (f *File) openPrefix(ctx context.Context, address string, adapters bool) (*store.Bucket, []string, error) {
+	b, err := store.Open(address, mirror.Here().Lookup)
+	if err != nil {
+		return nil, nil, err
+	}
+	objects, err := b.List(ctx)
+	var names []string
+	for _, o := range objects {
+		names = append(names, o.Name)
+	}
+	if err != nil {
+		err = fmt.Errorf("%s: %w", address, err)
+	} else {
+		err = conflict(address, adapters, b.Address == strings.TrimRight(f.name, "/"), func(name string) bool { return slices.Contains(names, name) })
+	}
+	if err != nil {
+		b.Close()
+		return nil, nil, err
+	}
+	return b, names, nil
+}
+
+// upload sends what write makes of a folder to an object store. The configuration of a model that was there
+// goes first, and the new one comes last: without it nothing is a model, so that none is read half written.
+func (f *File) upload(address string, adapters bool, write func(dir string) error) error {
+	ctx := context.Background() // the store bounds each request
+	dir, err := os.MkdirTemp("", "gorun-model-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	if err := write(dir); err != nil {
+		return err
+	}
+	files, err := os.ReadDir(dir)
+	if err != nil {
+		return err
+	}
+	last := configFile
+	if adapters {
+		last = adapterConfigFile
+	}
+	b, before, err := f.openPrefix(ctx, address, adapters)
+	if err != nil {
+		return &os.PathError{Op: "list", Path: address, Err: err}
+	}
+	defer b.Close()
+	if slices.Contains(before, last) {
+		err = b.Delete(ctx, last)
+	}
+	for _, name := range before {
+		weights := strings.HasPrefix(name, "model") && strings.Contains(name, ".safetensors") && !strings.Contains(name, "/")
+		if err == nil && !exists(dir, name) && (weights && !adapters || slices.Contains(companions, name)) {
+			err = b.Delete(ctx, name)
+		}
+	}
+	for _, file := range files {
+		if err == nil && file.Name() != last {
+			err = b.Upload(ctx, file.Name(), filepath.Join(dir, file.Name()))
+		}
+	}
+	if err == nil {
+		err = b.Upload(ctx, last, filepath.Join(dir, last))
+	}
+	if err != nil {
+		return &os.PathError{Op: "upload", Path: address, Err: err}
+	}
+	return nil
+}

@@ -16,8 +16,8 @@ const module = "github.com/gorun-ml/gorun"
 // Portable builds programs for Linux on another machine: without cgo, and without this machine's
 // paths, so that the same source gives the same bytes.
 type Portable struct {
-	Architecture string    // as GOARCH
-	Folder       string    // takes what is built
+	Architecture string   // as GOARCH
+	Folder       string   // takes what is built
 	Progress     *os.File // hears how far a long build is
 }
 

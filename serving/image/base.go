@@ -25,7 +25,9 @@ func (l *layout) adopt(base string, platform ocispec.Platform) (config ocispec.I
 	if len(index.Manifests) != 1 {
 		return config, nil, fmt.Errorf("the base has %d images, want one", len(index.Manifests))
 	}
-	blob := func(d digest.Digest) string { return filepath.Join(base, "blobs", "sha256", filepath.Base(d.Encoded())) }
+	blob := func(d digest.Digest) string {
+		return filepath.Join(base, "blobs", "sha256", filepath.Base(d.Encoded()))
+	}
 	if err := readJSON(blob(index.Manifests[0].Digest), &manifest); err != nil {
 		return config, nil, err
 	}

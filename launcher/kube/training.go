@@ -151,9 +151,14 @@ func (t Training) environment(w workload) []string {
 func (t Training) pod(w workload) Object {
 	command := slices.Concat([]string{"gorun", "node", "--np=" + strconv.Itoa(t.Ranks)}, t.Flags, []string{"--", t.Program})
 	key := Object{"secretName": t.KeySecret, "defaultMode": 0o400, "items": []Object{{"key": keyEntry, "path": keyEntry}}}
-	return w.spec(Object{"name": nodeName, "command": allVerbatim(command)}, t.environment(w),
+	container := Object{"name": nodeName, "command": allVerbatim(command)}
+	spec := w.spec(container, t.environment(w),
 		volume{name: "key", kind: "secret", source: key, path: keyFolder, readOnly: true},
 		volume{name: "shm", kind: "emptyDir", source: Object{"medium": "Memory"}, path: "/dev/shm"}, // else it has 64 MB
 		volume{name: "tmp", kind: "emptyDir", source: Object{}, path: "/tmp"},
-	).with("restartPolicy", "Never") // a failure policy needs that
+	)
+	// The pods of a Job that was deleted may still run when another of its name begins.
+	uid := Object{"fieldRef": Object{"fieldPath": "metadata.labels['batch.kubernetes.io/controller-uid']"}}
+	container["env"] = append(container["env"].([]Object), Object{"name": "GORUN_JOB_ID", "valueFrom": uid})
+	return spec.with("restartPolicy", "Never") // a failure policy needs that
 }

@@ -115,6 +115,10 @@ spec:
                   name: all-env
             - name: "Y"
               value: "012"
+            - name: GORUN_JOB_ID
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['batch.kubernetes.io/controller-uid']
           envFrom:
             - secretRef:
                 name: aws

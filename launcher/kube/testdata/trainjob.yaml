@@ -86,6 +86,10 @@ spec:
                           value: "4"
                         - name: HOME
                           value: "/tmp"
+                        - name: GORUN_JOB_ID
+                          valueFrom:
+                            fieldRef:
+                              fieldPath: metadata.labels['batch.kubernetes.io/controller-uid']
                       image: "ghcr.io/me/train:1"
                       name: node
                       resources:

@@ -51,7 +51,7 @@ func (s sent) due(bytes int64, now time.Time) bool {
 type uploads struct {
 	all  []*upload
 	stop context.CancelFunc // nil until they are followed
-	busy sync.WaitGroup
+	busy *sync.WaitGroup
 }
 
 // resolve turns file:// into paths, and refuses addresses that gorun can't write to.
@@ -202,6 +202,7 @@ func (us *uploads) follow(every time.Duration, warn func(string)) {
 	var ctx context.Context
 	ctx, us.stop = context.WithCancel(context.Background())
 	for _, u := range us.all {
+		us.busy = new(sync.WaitGroup)
 		us.busy.Go(func() {
 			for warned := false; ; {
 				select {

@@ -377,7 +377,7 @@ func (s *Session) first() error {
 	s.st.lineage = s.p.mark
 	s.p.archive.Sweep(s.ctx) // nobody writes yet, unless others have begun before
 	if !c.Resume && s.gen.ID == 1 {
-		return nil
+		return s.p.archive.Check(s.ctx)
 	}
 	found, err := s.p.newest(s.ctx, s.gen.ID == 1)
 	for _, why := range found.Skipped {

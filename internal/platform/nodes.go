@@ -2,6 +2,7 @@ package platform
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -87,6 +88,11 @@ func Find(here Here) (Nodes, error) {
 			return Nodes{}, fmt.Errorf("GORUN_NODES=%s: %w", h.env["GORUN_NODES"], err)
 		}
 		return n, nil
+	}
+	for _, name := range []string{"CLUSTER_SPEC", "TF_CONFIG", "SM_HOSTS"} {
+		if text := h.env[name]; text != "" && !json.Valid([]byte(text)) {
+			return Nodes{}, fmt.Errorf("%s is no JSON, so that this node can't find the others: mend it, or train alone with GORUN_NODES=1", name)
+		}
 	}
 	p, found := Promised(h.Environ, h.Read)
 	first := h.env["GORUN_FIRST_NODE"]

@@ -74,6 +74,7 @@ func TestFindRefuses(t *testing.T) {
 		"PET_NNODES=2 PET_NODE_RANK=0":                                            "has started 2 nodes for one job, but PET_MASTER_ADDR is not set",
 		pools + `{"type":"workerpool2","index":0}}`:                               `of type "workerpool2"`,
 		pools + `{"type":"workerpool1","index":2}}`:                               "this node is workerpool1 2, and 2 of them are listed",
+		`TF_CONFIG={"cluster":`:                                                   "TF_CONFIG is no JSON",
 		`SM_HOSTS=["a","b"]`:                                                      "is none of them",
 		"AZUREML_NODE_COUNT=2":                                                    "set the job's distribution",
 		"AZUREML_NODE_COUNT=2 NODE_RANK=0 WORLD_SIZE=8 MASTER_ADDR=m":             "process_count_per_instance",

@@ -63,6 +63,12 @@ func kindOf(address string) (kind, bool) {
 	return kind{}, false
 }
 
+// CheckAddress refuses an address of a store that Open would refuse for its form.
+func CheckAddress(address string) error {
+	_, _, _, err := parse(address)
+	return err
+}
+
 // IsAddress says whether s names objects in a store, and not a folder.
 func IsAddress(s string) bool {
 	_, ok := kindOf(s)

@@ -99,6 +99,9 @@ func (b *Bucket) refuse(q request, resp *http.Response, f fault, s credentials.S
 		err = fmt.Errorf("%s: %w: %s %s %s on %s/%s", said, ErrRefused, b.source.Name, need, b.kind.actions[q.verb], b.root, q.key)
 	default:
 		err = fmt.Errorf("%s: %w", said, ErrRefused)
+		if resp.StatusCode == http.StatusNotFound {
+			err = fmt.Errorf("%w: check the name of %s, or create the bucket", err, b.root)
+		}
 	}
 	return &refusal{f.cause, err}
 }

@@ -128,8 +128,8 @@ func TestRevokedCredentials(t *testing.T) {
 func TestWrongCredentials(t *testing.T) {
 	const wrong = "d3Jvbmcgd3Jvbmcgd3Jvbmcg"
 	for _, c := range [][5]string{
-		{"s3", "keys", "AWS_SECRET_ACCESS_KEY", wrong, "SignatureDoesNotMatch: said the store: refused: check the key in AWS_ACCESS_KEY_ID"},
-		{"s3", "keys", "AWS_SESSION_TOKEN", wrong, "ExpiredToken: said the store: refused: renew the key in AWS_ACCESS_KEY_ID"},
+		{"s3", "keys", "AWS_SECRET_ACCESS_KEY", wrong, "SignatureDoesNotMatch: said the store: refused: check the key in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"},
+		{"s3", "keys", "AWS_SESSION_TOKEN", wrong, "ExpiredToken: said the store: refused: renew the key in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"},
 		{"s3", "web", "AWS_ROLE_ARN", "arn:other", "no credentials from the role arn:other: "},
 		{"s3", "container", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", "/no/token", "/no/token: no such file"},
 		{"gs", "metadata", "CLOUDSDK_AUTH_ACCESS_TOKEN", wrong, "check the token in CLOUDSDK_AUTH_ACCESS_TOKEN"},

@@ -122,6 +122,9 @@ func (c *command) describe(cmd *cobra.Command, t *kube.Training) error {
 	}
 	t.MostRanks = max(o.MaxNP, t.Ranks) + o.Spares
 	t.Checkpoint, t.InStore = strings.TrimPrefix(o.Checkpoint.Dir, "file://"), store.IsAddress(o.Checkpoint.Dir)
+	if err := store.CheckAddress(o.Checkpoint.Dir); t.InStore && err != nil {
+		return launcher.Usage(fmt.Sprintf("kube: --checkpoint: %v", err))
+	}
 	if t.KeySecret != "" {
 		return nil
 	}

@@ -83,7 +83,7 @@ func (p Pod) check() error {
 	switch {
 	case p.Image == "":
 		return errors.New("which image? name it with --image HOST/NAME:TAG")
-	case !has(imageForm, p.Image) || strings.Contains(p.Image, "://"):
+	case !has(imageForm, p.Image) || strings.Contains(p.Image, "://") || strings.HasSuffix(p.Image, ".tar"):
 		return fmt.Errorf("--image %q: want HOST/NAME:TAG, as in ghcr.io/me/digits:1", p.Image)
 	case p.Namespace != "" && !has(labelForm, p.Namespace):
 		return fmt.Errorf("--namespace %q: want at most 63 small letters, digits and -", p.Namespace)

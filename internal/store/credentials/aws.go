@@ -25,7 +25,7 @@ func AWS(h Host, sts string) (*Source, error) {
 	case keys.ID == "" && keys.Key != "":
 		return nil, errors.New("AWS_ACCESS_KEY_ID is not set")
 	case keys.ID != "":
-		return fixed("the key in AWS_ACCESS_KEY_ID", keys), nil
+		return fixed("the key in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", keys), nil
 	case h.Variable("AWS_WEB_IDENTITY_TOKEN_FILE") != "":
 		return webIdentity(h, sts)
 	}

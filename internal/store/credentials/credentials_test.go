@@ -66,7 +66,7 @@ func TestWhichAreFound(t *testing.T) {
 		{"aws", "the container's role", ec2, container},
 		{"aws", "the profile default in", container, shared},
 		{"aws", "the role r", shared, web, "AWS_ROLE_ARN=r"},
-		{"aws", "the key in AWS_ACCESS_KEY_ID", web, "AWS_ACCESS_KEY_ID=a", "AWS_SECRET_ACCESS_KEY=hidden"},
+		{"aws", "the key in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", web, "AWS_ACCESS_KEY_ID=a", "AWS_SECRET_ACCESS_KEY=hidden"},
 		{"aws", "AWS_SECRET_ACCESS_KEY is not set", ec2, "AWS_ACCESS_KEY_ID=a"},
 		{"aws", "AWS_ROLE_ARN is not", web},
 		{"aws", "has no keys for it", ec2, shared, "AWS_PROFILE=sso"},

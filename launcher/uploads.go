@@ -201,8 +201,8 @@ func (u *upload) sendFile(ctx context.Context, name string, bytes int64) error {
 func (us *uploads) follow(every time.Duration, warn func(string)) {
 	var ctx context.Context
 	ctx, us.stop = context.WithCancel(context.Background())
+	us.busy = new(sync.WaitGroup)
 	for _, u := range us.all {
-		us.busy = new(sync.WaitGroup)
 		us.busy.Go(func() {
 			for warned := false; ; {
 				select {

@@ -171,10 +171,9 @@ func (c *command) serve(ctx context.Context, o serving, args []string, portGiven
 	if err != nil {
 		return refused("serve", err)
 	}
-	config.Writers = texts.served
 	models := new(repository.Repository)
 	defer models.Close()
-	s := server.New(models, config)
+	s := server.NewWriting(models, config, texts.served...)
 	l := &loader.Loader{
 		Models: models, Open: open, Workers: o.workers, Rows: o.rows, Waiting: o.waiting, Observe: s.Observe,
 		Trusted: keys, Say: o.say,

@@ -30,7 +30,7 @@ type completion struct {
 
 // complete answers both routes for text.
 func (s *Server) complete(w http.ResponseWriter, r *http.Request) {
-	if len(s.config.Writers) == 0 {
+	if len(s.writers) == 0 {
 		fail(w, http.StatusNotFound, fmt.Errorf("a model that writes text: %w: start gorun serve with one", repository.ErrUnknown))
 		return
 	}

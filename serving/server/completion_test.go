@@ -50,7 +50,7 @@ var parrots = []Writer{{Name: "a/chatty", Places: 8, Generate: parrot, Chat: len
 var changing = regexp.MustCompile(`"created":\d+,|"id":"(chat)?cmpl-\w+",`)
 
 func TestRoutesForText(t *testing.T) {
-	h, _ := start(t, Config{Writers: parrots, Token: "secret"})
+	h, _ := start(t, Config{Token: "secret"}, parrots...)
 	const (
 		complete, converse = "POST " + completionsPath, "POST " + chatPath
 		hello              = `{"model":"a/chatty","seed":5,"messages":[{"role":"user","content":"hello"}]`
@@ -104,7 +104,7 @@ func TestRoutesForText(t *testing.T) {
 
 func TestTextIsCountedAndLogged(t *testing.T) {
 	var log bytes.Buffer
-	h := New(new(repository.Repository), Config{Writers: parrots[1:], Log: slog.New(slog.NewJSONHandler(&log, nil))}).Handler()
+	h := NewWriting(new(repository.Repository), Config{Log: slog.New(slog.NewJSONHandler(&log, nil))}, parrots[1:]...).Handler()
 	do := func(method, path, body string) *httptest.ResponseRecorder {
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, httptest.NewRequest(method, path, strings.NewReader(body)))

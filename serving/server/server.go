@@ -41,7 +41,6 @@ type Config struct {
 	Routes      Routes          // of Vertex AI
 	Log         *slog.Logger    // a line a request; nil for none
 	Traces      *trace.Exporter // nil for none
-	Writers     []Writer        // models that write text; Time bounds only the reading of their requests, and each write
 }
 
 // Routes are paths that a platform chooses.
@@ -57,10 +56,15 @@ type Server struct {
 	after    func(time.Duration) <-chan time.Time
 	bodies   bodies
 	began    time.Time
+	writers  []Writer
 }
 
 // New makes a server for models.
-func New(models *repository.Repository, c Config) *Server {
+func New(models *repository.Repository, c Config) *Server { return NewWriting(models, c) }
+
+// NewWriting is New for models that write text too. For these, Config.Time bounds only the reading of a
+// request, and each write.
+func NewWriting(models *repository.Repository, c Config, writers ...Writer) *Server {
 	if c.Body == 0 {
 		c.Body = 64 << 20
 	}
@@ -76,8 +80,8 @@ func New(models *repository.Repository, c Config) *Server {
 	if c.Header == 0 {
 		c.Header = 10 * time.Second
 	}
-	s := &Server{config: c, models: models, metrics: newMetrics(models), mux: http.NewServeMux(), after: time.After, began: time.Now()}
-	for _, w := range c.Writers {
+	s := &Server{config: c, models: models, metrics: newMetrics(models), mux: http.NewServeMux(), after: time.After, began: time.Now(), writers: writers}
+	for _, w := range writers {
 		s.metrics.writer(w.Name, writerVersion)
 	}
 	s.bodies.most, s.bodies.each = c.Bodies, c.Body

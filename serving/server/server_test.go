@@ -44,11 +44,11 @@ func version(number int) *repository.Version {
 	return &repository.Version{Model: "sum", Number: number, Queue: queue.New([]serving.Model{sum{float32(number)}}, 8, 64, nil)}
 }
 
-func start(t *testing.T, c Config) (*httptest.Server, *repository.Repository) {
+func start(t *testing.T, c Config, writers ...Writer) (*httptest.Server, *repository.Repository) {
 	models := new(repository.Repository)
 	models.Put(version(100))
 	models.Put(version(200))
-	h := httptest.NewServer(New(models, c).Handler())
+	h := httptest.NewServer(NewWriting(models, c, writers...).Handler())
 	t.Cleanup(models.Close)
 	t.Cleanup(h.Close)
 	return h, models

@@ -57,7 +57,8 @@ func slowly(t *testing.T, piece string, test func(*testing.T, slowServer)) {
 		t.Run(scheme, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := slowServer{ended: make(chan error, 1)}
-				config := Config{Writers: []Writer{{Name: "slow", Generate: func(ctx context.Context, r generate.Request, tell func(string) error) (_ generate.Result, err error) {
+				var config Config
+				slow := Writer{Name: "slow", Generate: func(ctx context.Context, r generate.Request, tell func(string) error) (_ generate.Result, err error) {
 					for i := 0; i < r.MaxTokens && err == nil; i++ {
 						select {
 						case <-time.After(5 * time.Minute):
@@ -68,14 +69,14 @@ func slowly(t *testing.T, piece string, test func(*testing.T, slowServer)) {
 					}
 					s.ended <- err
 					return generate.Result{Reason: "length"}, err
-				}}}}
+				}}
 				if major == 2 {
 					config.TLS = &tls.Config{Certificates: []tls.Certificate{pair}}
 				}
 				l := &pipes{conns: make(chan net.Conn), closed: make(chan struct{})}
 				ctx, stop := context.WithCancel(t.Context())
 				served := make(chan error, 1)
-				go func() { served <- New(new(repository.Repository), config).Serve(ctx, l, time.Hour) }()
+				go func() { served <- NewWriting(new(repository.Repository), config, slow).Serve(ctx, l, time.Hour) }()
 				s.stop = stop
 				transport := &http.Transport{
 					ForceAttemptHTTP2: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true},

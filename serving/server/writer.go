@@ -37,7 +37,7 @@ func writes(r *http.Request) bool { return r.URL.Path == completionsPath || r.UR
 func (s *Server) writerRoutes() {
 	s.mux.HandleFunc("POST "+completionsPath, s.complete)
 	s.mux.HandleFunc("POST "+chatPath, s.complete)
-	if len(s.config.Writers) > 0 { // names on the hub have a slash
+	if len(s.writers) > 0 { // names on the hub have a slash
 		s.mux.HandleFunc("GET /v1/models/{owner}/{model}", func(w http.ResponseWriter, r *http.Request) {
 			r.SetPathValue("model", r.PathValue("owner")+"/"+r.PathValue("model"))
 			s.modelReadyV1(w, r)
@@ -47,8 +47,8 @@ func (s *Server) writerRoutes() {
 
 // named is the writer of that name, or nil.
 func (s *Server) named(name string) *Writer {
-	for i := range s.config.Writers {
-		if w := &s.config.Writers[i]; w.Name == name {
+	for i := range s.writers {
+		if w := &s.writers[i]; w.Name == name {
 			return w
 		}
 	}
@@ -57,7 +57,7 @@ func (s *Server) named(name string) *Writer {
 
 // writer is the one that a request names, or else the default, or the only one.
 func (s *Server) writer(name string) (*Writer, error) {
-	all := s.config.Writers
+	all := s.writers
 	if w := s.named(cmp.Or(name, s.config.Default)); w != nil {
 		return w, nil
 	}
@@ -88,7 +88,7 @@ func (s *Server) describe(w http.ResponseWriter, name string) bool {
 // listWriters adds to KServe's list of models the fields of OpenAI's.
 func (s *Server) listWriters(list map[string]any) {
 	var data []any
-	for _, w := range s.config.Writers {
+	for _, w := range s.writers {
 		data = append(data, openai.Model(w.Name, s.began.Unix()))
 	}
 	if data != nil {
@@ -101,7 +101,7 @@ func (s *Server) listWriters(list map[string]any) {
 func (s *Server) mostText() int64 {
 	const beside, perPlace = 1 << 20, 32
 	places := 0
-	for _, w := range s.config.Writers {
+	for _, w := range s.writers {
 		places = max(places, w.Places)
 	}
 	return min(beside+perPlace*int64(places), s.config.Body)

@@ -47,6 +47,7 @@ var layout = rules{
 	"internal/disk":        {},
 	"internal/hub":         {"internal/disk", "internal/weights"},
 	"internal/weights":     {"internal/disk", "kernels", "worker/checkpoint", "worker/data"},
+	"learn":                {"learn/learntest", "learn/table", "serving", "serving/baseline", "serving/bundle", "serving/engine", "serving/export", "serving/onnx", "serving/predict", "worker"},
 	"serving":              {},
 	"serving/onnx":         {"serving"},
 	"serving/queue":        {"serving"},

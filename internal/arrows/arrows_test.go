@@ -17,6 +17,7 @@ var layout = rules{
 	"collective/transport": {"internal/pinned", "internal/wiretap"},
 	"collective":           {"topology", "kernels", "collective/transport"},
 	"internal/rendezvous":  {},
+	"internal/forest":      {"serving", "serving/engine", "serving/onnx"}, // the first two for its tests
 	"internal/gate":        {},
 	"internal/browser":     {},
 	"internal/late":        {},

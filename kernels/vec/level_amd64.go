@@ -58,6 +58,8 @@ var inAVX2 = &level{
 	sumsAbout:        sumsAboutAVX2,
 	combine:          combineAVX2,
 	dropout:          dropoutAVX2,
+	dots:             dotsAVX2,
+	squaredDistances: squaredDistancesAVX2,
 }
 
 var inAVX512 = &level{
@@ -103,4 +105,6 @@ var inAVX512 = &level{
 	sumsAbout:        sumsAboutAVX512,
 	combine:          combineAVX512,
 	dropout:          dropoutAVX512,
+	dots:             dotsAVX512,
+	squaredDistances: squaredDistancesAVX512,
 }

@@ -56,6 +56,9 @@ var inGo = &level{
 		}
 	},
 
+	dots:             portableChosen(portableDot),
+	squaredDistances: portableChosen(portableSquaredDistance),
+
 	sum:           portableSum,
 	sumSquares:    func(x *float32, n int) float32 { return portableSumDeviations(x, 0, n) },
 	sumDeviations: portableSumDeviations,

@@ -209,6 +209,16 @@ func combineAVX2(dst *float32, x *float32, y *float32, a float32, b float32, c f
 //go:noescape
 func dropoutAVX2(dst *float32, x *float32, key0 uint32, key1 uint32, keep float32, scale float32, n int)
 
+// dotsAVX2 adds up x·row for each chosen row.
+//
+//go:noescape
+func dotsAVX2(dst *float32, x *float32, rows *float32, which *int32, count int, n int)
+
+// squaredDistancesAVX2 adds up (x − row)² for each chosen row.
+//
+//go:noescape
+func squaredDistancesAVX2(dst *float32, x *float32, rows *float32, which *int32, count int, n int)
+
 // expAVX512 is eˣ.
 //
 //go:noescape
@@ -413,3 +423,13 @@ func combineAVX512(dst *float32, x *float32, y *float32, a float32, b float32, c
 //
 //go:noescape
 func dropoutAVX512(dst *float32, x *float32, key0 uint32, key1 uint32, keep float32, scale float32, n int)
+
+// dotsAVX512 adds up x·row for each chosen row.
+//
+//go:noescape
+func dotsAVX512(dst *float32, x *float32, rows *float32, which *int32, count int, n int)
+
+// squaredDistancesAVX512 adds up (x − row)² for each chosen row.
+//
+//go:noescape
+func squaredDistancesAVX512(dst *float32, x *float32, rows *float32, which *int32, count int, n int)

@@ -4747,6 +4747,486 @@ GLOBL bits_00000003<>(SB), RODATA|NOPTR, $4
 DATA bits_00000008<>+0(SB)/4, $0x00000008
 GLOBL bits_00000008<>(SB), RODATA|NOPTR, $4
 
+// func dotsAVX2(dst *float32, x *float32, rows *float32, which *int32, count int, n int)
+// Requires: AVX, CMOV, FMA3, MMX+
+TEXT ·dotsAVX2(SB), NOSPLIT, $0-48
+	MOVQ x+8(FP), AX
+	XORQ CX, CX
+
+more_199:
+	MOVQ    count+32(FP), BX
+	DECQ    BX
+	LEAQ    (CX), DX
+	CMPQ    DX, BX
+	CMOVQGT BX, DX
+	MOVQ    which+24(FP), BX
+	MOVLQSX (BX)(DX*4), DX
+	IMULQ   n+40(FP), DX
+	MOVQ    rows+16(FP), BX
+	LEAQ    (BX)(DX*4), DX
+	MOVQ    count+32(FP), SI
+	DECQ    SI
+	LEAQ    1(CX), BX
+	CMPQ    BX, SI
+	CMOVQGT SI, BX
+	MOVQ    which+24(FP), SI
+	MOVLQSX (SI)(BX*4), BX
+	IMULQ   n+40(FP), BX
+	MOVQ    rows+16(FP), SI
+	LEAQ    (SI)(BX*4), BX
+	MOVQ    count+32(FP), DI
+	DECQ    DI
+	LEAQ    2(CX), SI
+	CMPQ    SI, DI
+	CMOVQGT DI, SI
+	MOVQ    which+24(FP), DI
+	MOVLQSX (DI)(SI*4), SI
+	IMULQ   n+40(FP), SI
+	MOVQ    rows+16(FP), DI
+	LEAQ    (DI)(SI*4), SI
+	MOVQ    count+32(FP), R8
+	DECQ    R8
+	LEAQ    3(CX), DI
+	CMPQ    DI, R8
+	CMOVQGT R8, DI
+	MOVQ    which+24(FP), R8
+	MOVLQSX (R8)(DI*4), DI
+	IMULQ   n+40(FP), DI
+	MOVQ    rows+16(FP), R8
+	LEAQ    (R8)(DI*4), DI
+	MOVQ    count+32(FP), R9
+	DECQ    R9
+	LEAQ    4(CX), R8
+	CMPQ    R8, R9
+	CMOVQGT R9, R8
+	MOVQ    which+24(FP), R9
+	MOVLQSX (R9)(R8*4), R8
+	IMULQ   n+40(FP), R8
+	MOVQ    rows+16(FP), R9
+	LEAQ    (R9)(R8*4), R8
+	MOVQ    count+32(FP), R10
+	DECQ    R10
+	LEAQ    5(CX), R9
+	CMPQ    R9, R10
+	CMOVQGT R10, R9
+	MOVQ    which+24(FP), R10
+	MOVLQSX (R10)(R9*4), R9
+	IMULQ   n+40(FP), R9
+	MOVQ    rows+16(FP), R10
+	LEAQ    (R10)(R9*4), R9
+	MOVQ    count+32(FP), R11
+	DECQ    R11
+	LEAQ    6(CX), R10
+	CMPQ    R10, R11
+	CMOVQGT R11, R10
+	MOVQ    which+24(FP), R11
+	MOVLQSX (R11)(R10*4), R10
+	IMULQ   n+40(FP), R10
+	MOVQ    rows+16(FP), R11
+	LEAQ    (R11)(R10*4), R10
+	MOVQ    count+32(FP), R12
+	DECQ    R12
+	LEAQ    7(CX), R11
+	CMPQ    R11, R12
+	CMOVQGT R12, R11
+	MOVQ    which+24(FP), R12
+	MOVLQSX (R12)(R11*4), R11
+	IMULQ   n+40(FP), R11
+	MOVQ    rows+16(FP), R12
+	LEAQ    (R12)(R11*4), R11
+	VXORPS  Y0, Y0, Y0
+	VMOVAPS Y0, Y1
+	VMOVAPS Y0, Y2
+	VMOVAPS Y0, Y3
+	VMOVAPS Y0, Y4
+	VMOVAPS Y0, Y5
+	VMOVAPS Y0, Y6
+	VMOVAPS Y0, Y7
+	VMOVAPS Y0, Y0
+	MOVQ    n+40(FP), R12
+	XORQ    R13, R13
+
+more_200:
+	CMPQ        R12, $+16
+	JL          enough_201
+	VMOVUPS     (AX)(R13*4), Y8
+	PREFETCHT0  (R8)(R13*4)
+	VMOVUPS     (DX)(R13*4), Y9
+	VFMADD231PS Y8, Y9, Y1
+	PREFETCHT0  (R9)(R13*4)
+	VMOVUPS     (BX)(R13*4), Y9
+	VFMADD231PS Y8, Y9, Y3
+	PREFETCHT0  (R10)(R13*4)
+	VMOVUPS     (SI)(R13*4), Y9
+	VFMADD231PS Y8, Y9, Y5
+	PREFETCHT0  (R11)(R13*4)
+	VMOVUPS     (DI)(R13*4), Y9
+	VFMADD231PS Y8, Y9, Y7
+	VMOVUPS     32(AX)(R13*4), Y8
+	VMOVUPS     32(DX)(R13*4), Y9
+	VFMADD231PS Y8, Y9, Y2
+	VMOVUPS     32(BX)(R13*4), Y9
+	VFMADD231PS Y8, Y9, Y4
+	VMOVUPS     32(SI)(R13*4), Y9
+	VFMADD231PS Y8, Y9, Y6
+	VMOVUPS     32(DI)(R13*4), Y9
+	VFMADD231PS Y8, Y9, Y0
+	ADDQ        $+16, R13
+	SUBQ        $+16, R12
+	JMP         more_200
+
+enough_201:
+more_202:
+	CMPQ        R12, $+8
+	JL          enough_203
+	VMOVUPS     (AX)(R13*4), Y8
+	PREFETCHT0  (R8)(R13*4)
+	VMOVUPS     (DX)(R13*4), Y9
+	VFMADD231PS Y8, Y9, Y1
+	PREFETCHT0  (R9)(R13*4)
+	VMOVUPS     (BX)(R13*4), Y9
+	VFMADD231PS Y8, Y9, Y3
+	PREFETCHT0  (R10)(R13*4)
+	VMOVUPS     (SI)(R13*4), Y9
+	VFMADD231PS Y8, Y9, Y5
+	PREFETCHT0  (R11)(R13*4)
+	VMOVUPS     (DI)(R13*4), Y9
+	VFMADD231PS Y8, Y9, Y7
+	ADDQ        $+8, R13
+	SUBQ        $+8, R12
+	JMP         more_202
+
+enough_203:
+	TESTQ       R12, R12
+	JZ          done_204
+	LEAQ        steps<>+0(SB), R14
+	NEGQ        R12
+	VMOVUPS     32(R14)(R12*4), Y8
+	VMASKMOVPS  (AX)(R13*4), Y8, Y9
+	PREFETCHT0  (R8)(R13*4)
+	VMASKMOVPS  (DX)(R13*4), Y8, Y10
+	VFMADD231PS Y9, Y10, Y1
+	PREFETCHT0  (R9)(R13*4)
+	VMASKMOVPS  (BX)(R13*4), Y8, Y10
+	VFMADD231PS Y9, Y10, Y3
+	PREFETCHT0  (R10)(R13*4)
+	VMASKMOVPS  (SI)(R13*4), Y8, Y10
+	VFMADD231PS Y9, Y10, Y5
+	PREFETCHT0  (R11)(R13*4)
+	VMASKMOVPS  (DI)(R13*4), Y8, Y8
+	VFMADD231PS Y9, Y8, Y7
+
+done_204:
+	VADDPS     Y2, Y1, Y1
+	VPERM2F128 $0x01, Y1, Y1, Y2
+	VADDPS     Y2, Y1, Y1
+	VSHUFPS    $0x4e, Y1, Y1, Y2
+	VADDPS     Y2, Y1, Y1
+	VSHUFPS    $0xb1, Y1, Y1, Y2
+	VADDPS     Y2, Y1, Y1
+	MOVQ       count+32(FP), BX
+	DECQ       BX
+	LEAQ       (CX), DX
+	CMPQ       DX, BX
+	CMOVQGT    BX, DX
+	MOVQ       dst+0(FP), BX
+	VMOVSS     X1, (BX)(DX*4)
+	VADDPS     Y4, Y3, Y1
+	VPERM2F128 $0x01, Y1, Y1, Y2
+	VADDPS     Y2, Y1, Y1
+	VSHUFPS    $0x4e, Y1, Y1, Y2
+	VADDPS     Y2, Y1, Y1
+	VSHUFPS    $0xb1, Y1, Y1, Y2
+	VADDPS     Y2, Y1, Y1
+	MOVQ       count+32(FP), BX
+	DECQ       BX
+	LEAQ       1(CX), DX
+	CMPQ       DX, BX
+	CMOVQGT    BX, DX
+	MOVQ       dst+0(FP), BX
+	VMOVSS     X1, (BX)(DX*4)
+	VADDPS     Y6, Y5, Y1
+	VPERM2F128 $0x01, Y1, Y1, Y2
+	VADDPS     Y2, Y1, Y1
+	VSHUFPS    $0x4e, Y1, Y1, Y2
+	VADDPS     Y2, Y1, Y1
+	VSHUFPS    $0xb1, Y1, Y1, Y2
+	VADDPS     Y2, Y1, Y1
+	MOVQ       count+32(FP), BX
+	DECQ       BX
+	LEAQ       2(CX), DX
+	CMPQ       DX, BX
+	CMOVQGT    BX, DX
+	MOVQ       dst+0(FP), BX
+	VMOVSS     X1, (BX)(DX*4)
+	VADDPS     Y0, Y7, Y0
+	VPERM2F128 $0x01, Y0, Y0, Y1
+	VADDPS     Y1, Y0, Y0
+	VSHUFPS    $0x4e, Y0, Y0, Y1
+	VADDPS     Y1, Y0, Y0
+	VSHUFPS    $0xb1, Y0, Y0, Y1
+	VADDPS     Y1, Y0, Y0
+	MOVQ       count+32(FP), BX
+	DECQ       BX
+	LEAQ       3(CX), DX
+	CMPQ       DX, BX
+	CMOVQGT    BX, DX
+	MOVQ       dst+0(FP), BX
+	VMOVSS     X0, (BX)(DX*4)
+	ADDQ       $+4, CX
+	CMPQ       CX, count+32(FP)
+	JL         more_199
+	VZEROUPPER
+	RET
+
+// func squaredDistancesAVX2(dst *float32, x *float32, rows *float32, which *int32, count int, n int)
+// Requires: AVX, CMOV, FMA3, MMX+
+TEXT ·squaredDistancesAVX2(SB), NOSPLIT, $0-48
+	MOVQ x+8(FP), AX
+	XORQ CX, CX
+
+more_205:
+	MOVQ    count+32(FP), BX
+	DECQ    BX
+	LEAQ    (CX), DX
+	CMPQ    DX, BX
+	CMOVQGT BX, DX
+	MOVQ    which+24(FP), BX
+	MOVLQSX (BX)(DX*4), DX
+	IMULQ   n+40(FP), DX
+	MOVQ    rows+16(FP), BX
+	LEAQ    (BX)(DX*4), DX
+	MOVQ    count+32(FP), SI
+	DECQ    SI
+	LEAQ    1(CX), BX
+	CMPQ    BX, SI
+	CMOVQGT SI, BX
+	MOVQ    which+24(FP), SI
+	MOVLQSX (SI)(BX*4), BX
+	IMULQ   n+40(FP), BX
+	MOVQ    rows+16(FP), SI
+	LEAQ    (SI)(BX*4), BX
+	MOVQ    count+32(FP), DI
+	DECQ    DI
+	LEAQ    2(CX), SI
+	CMPQ    SI, DI
+	CMOVQGT DI, SI
+	MOVQ    which+24(FP), DI
+	MOVLQSX (DI)(SI*4), SI
+	IMULQ   n+40(FP), SI
+	MOVQ    rows+16(FP), DI
+	LEAQ    (DI)(SI*4), SI
+	MOVQ    count+32(FP), R8
+	DECQ    R8
+	LEAQ    3(CX), DI
+	CMPQ    DI, R8
+	CMOVQGT R8, DI
+	MOVQ    which+24(FP), R8
+	MOVLQSX (R8)(DI*4), DI
+	IMULQ   n+40(FP), DI
+	MOVQ    rows+16(FP), R8
+	LEAQ    (R8)(DI*4), DI
+	MOVQ    count+32(FP), R9
+	DECQ    R9
+	LEAQ    4(CX), R8
+	CMPQ    R8, R9
+	CMOVQGT R9, R8
+	MOVQ    which+24(FP), R9
+	MOVLQSX (R9)(R8*4), R8
+	IMULQ   n+40(FP), R8
+	MOVQ    rows+16(FP), R9
+	LEAQ    (R9)(R8*4), R8
+	MOVQ    count+32(FP), R10
+	DECQ    R10
+	LEAQ    5(CX), R9
+	CMPQ    R9, R10
+	CMOVQGT R10, R9
+	MOVQ    which+24(FP), R10
+	MOVLQSX (R10)(R9*4), R9
+	IMULQ   n+40(FP), R9
+	MOVQ    rows+16(FP), R10
+	LEAQ    (R10)(R9*4), R9
+	MOVQ    count+32(FP), R11
+	DECQ    R11
+	LEAQ    6(CX), R10
+	CMPQ    R10, R11
+	CMOVQGT R11, R10
+	MOVQ    which+24(FP), R11
+	MOVLQSX (R11)(R10*4), R10
+	IMULQ   n+40(FP), R10
+	MOVQ    rows+16(FP), R11
+	LEAQ    (R11)(R10*4), R10
+	MOVQ    count+32(FP), R12
+	DECQ    R12
+	LEAQ    7(CX), R11
+	CMPQ    R11, R12
+	CMOVQGT R12, R11
+	MOVQ    which+24(FP), R12
+	MOVLQSX (R12)(R11*4), R11
+	IMULQ   n+40(FP), R11
+	MOVQ    rows+16(FP), R12
+	LEAQ    (R12)(R11*4), R11
+	VXORPS  Y0, Y0, Y0
+	VMOVAPS Y0, Y1
+	VMOVAPS Y0, Y2
+	VMOVAPS Y0, Y3
+	VMOVAPS Y0, Y4
+	VMOVAPS Y0, Y5
+	VMOVAPS Y0, Y6
+	VMOVAPS Y0, Y7
+	VMOVAPS Y0, Y0
+	MOVQ    n+40(FP), R12
+	XORQ    R13, R13
+
+more_206:
+	CMPQ        R12, $+16
+	JL          enough_207
+	VMOVUPS     (AX)(R13*4), Y8
+	PREFETCHT0  (R8)(R13*4)
+	VMOVUPS     (DX)(R13*4), Y9
+	VSUBPS      Y8, Y9, Y9
+	VFMADD231PS Y9, Y9, Y1
+	PREFETCHT0  (R9)(R13*4)
+	VMOVUPS     (BX)(R13*4), Y9
+	VSUBPS      Y8, Y9, Y9
+	VFMADD231PS Y9, Y9, Y3
+	PREFETCHT0  (R10)(R13*4)
+	VMOVUPS     (SI)(R13*4), Y9
+	VSUBPS      Y8, Y9, Y9
+	VFMADD231PS Y9, Y9, Y5
+	PREFETCHT0  (R11)(R13*4)
+	VMOVUPS     (DI)(R13*4), Y9
+	VSUBPS      Y8, Y9, Y8
+	VFMADD231PS Y8, Y8, Y7
+	VMOVUPS     32(AX)(R13*4), Y8
+	VMOVUPS     32(DX)(R13*4), Y9
+	VSUBPS      Y8, Y9, Y9
+	VFMADD231PS Y9, Y9, Y2
+	VMOVUPS     32(BX)(R13*4), Y9
+	VSUBPS      Y8, Y9, Y9
+	VFMADD231PS Y9, Y9, Y4
+	VMOVUPS     32(SI)(R13*4), Y9
+	VSUBPS      Y8, Y9, Y9
+	VFMADD231PS Y9, Y9, Y6
+	VMOVUPS     32(DI)(R13*4), Y9
+	VSUBPS      Y8, Y9, Y8
+	VFMADD231PS Y8, Y8, Y0
+	ADDQ        $+16, R13
+	SUBQ        $+16, R12
+	JMP         more_206
+
+enough_207:
+more_208:
+	CMPQ        R12, $+8
+	JL          enough_209
+	VMOVUPS     (AX)(R13*4), Y8
+	PREFETCHT0  (R8)(R13*4)
+	VMOVUPS     (DX)(R13*4), Y9
+	VSUBPS      Y8, Y9, Y9
+	VFMADD231PS Y9, Y9, Y1
+	PREFETCHT0  (R9)(R13*4)
+	VMOVUPS     (BX)(R13*4), Y9
+	VSUBPS      Y8, Y9, Y9
+	VFMADD231PS Y9, Y9, Y3
+	PREFETCHT0  (R10)(R13*4)
+	VMOVUPS     (SI)(R13*4), Y9
+	VSUBPS      Y8, Y9, Y9
+	VFMADD231PS Y9, Y9, Y5
+	PREFETCHT0  (R11)(R13*4)
+	VMOVUPS     (DI)(R13*4), Y9
+	VSUBPS      Y8, Y9, Y8
+	VFMADD231PS Y8, Y8, Y7
+	ADDQ        $+8, R13
+	SUBQ        $+8, R12
+	JMP         more_208
+
+enough_209:
+	TESTQ       R12, R12
+	JZ          done_210
+	LEAQ        steps<>+0(SB), R14
+	NEGQ        R12
+	VMOVUPS     32(R14)(R12*4), Y8
+	VMASKMOVPS  (AX)(R13*4), Y8, Y9
+	PREFETCHT0  (R8)(R13*4)
+	VMASKMOVPS  (DX)(R13*4), Y8, Y10
+	VSUBPS      Y9, Y10, Y10
+	VFMADD231PS Y10, Y10, Y1
+	PREFETCHT0  (R9)(R13*4)
+	VMASKMOVPS  (BX)(R13*4), Y8, Y10
+	VSUBPS      Y9, Y10, Y10
+	VFMADD231PS Y10, Y10, Y3
+	PREFETCHT0  (R10)(R13*4)
+	VMASKMOVPS  (SI)(R13*4), Y8, Y10
+	VSUBPS      Y9, Y10, Y10
+	VFMADD231PS Y10, Y10, Y5
+	PREFETCHT0  (R11)(R13*4)
+	VMASKMOVPS  (DI)(R13*4), Y8, Y8
+	VSUBPS      Y9, Y8, Y8
+	VFMADD231PS Y8, Y8, Y7
+
+done_210:
+	VADDPS     Y2, Y1, Y1
+	VPERM2F128 $0x01, Y1, Y1, Y2
+	VADDPS     Y2, Y1, Y1
+	VSHUFPS    $0x4e, Y1, Y1, Y2
+	VADDPS     Y2, Y1, Y1
+	VSHUFPS    $0xb1, Y1, Y1, Y2
+	VADDPS     Y2, Y1, Y1
+	MOVQ       count+32(FP), BX
+	DECQ       BX
+	LEAQ       (CX), DX
+	CMPQ       DX, BX
+	CMOVQGT    BX, DX
+	MOVQ       dst+0(FP), BX
+	VMOVSS     X1, (BX)(DX*4)
+	VADDPS     Y4, Y3, Y1
+	VPERM2F128 $0x01, Y1, Y1, Y2
+	VADDPS     Y2, Y1, Y1
+	VSHUFPS    $0x4e, Y1, Y1, Y2
+	VADDPS     Y2, Y1, Y1
+	VSHUFPS    $0xb1, Y1, Y1, Y2
+	VADDPS     Y2, Y1, Y1
+	MOVQ       count+32(FP), BX
+	DECQ       BX
+	LEAQ       1(CX), DX
+	CMPQ       DX, BX
+	CMOVQGT    BX, DX
+	MOVQ       dst+0(FP), BX
+	VMOVSS     X1, (BX)(DX*4)
+	VADDPS     Y6, Y5, Y1
+	VPERM2F128 $0x01, Y1, Y1, Y2
+	VADDPS     Y2, Y1, Y1
+	VSHUFPS    $0x4e, Y1, Y1, Y2
+	VADDPS     Y2, Y1, Y1
+	VSHUFPS    $0xb1, Y1, Y1, Y2
+	VADDPS     Y2, Y1, Y1
+	MOVQ       count+32(FP), BX
+	DECQ       BX
+	LEAQ       2(CX), DX
+	CMPQ       DX, BX
+	CMOVQGT    BX, DX
+	MOVQ       dst+0(FP), BX
+	VMOVSS     X1, (BX)(DX*4)
+	VADDPS     Y0, Y7, Y0
+	VPERM2F128 $0x01, Y0, Y0, Y1
+	VADDPS     Y1, Y0, Y0
+	VSHUFPS    $0x4e, Y0, Y0, Y1
+	VADDPS     Y1, Y0, Y0
+	VSHUFPS    $0xb1, Y0, Y0, Y1
+	VADDPS     Y1, Y0, Y0
+	MOVQ       count+32(FP), BX
+	DECQ       BX
+	LEAQ       3(CX), DX
+	CMPQ       DX, BX
+	CMOVQGT    BX, DX
+	MOVQ       dst+0(FP), BX
+	VMOVSS     X0, (BX)(DX*4)
+	ADDQ       $+4, CX
+	CMPQ       CX, count+32(FP)
+	JL         more_205
+	VZEROUPPER
+	RET
+
 // func expAVX512(dst *float32, x *float32, n int)
 // Requires: AVX, AVX512F, BMI2
 TEXT ·expAVX512(SB), NOSPLIT, $0-24
@@ -4755,9 +5235,9 @@ TEXT ·expAVX512(SB), NOSPLIT, $0-24
 	MOVQ n+16(FP), DX
 	XORQ BX, BX
 
-more_199:
+more_211:
 	CMPQ         DX, $+16
-	JL           enough_200
+	JL           enough_212
 	VMOVUPS      (CX)(BX*4), Z0
 	VBROADCASTSS bits_42b20000<>+0(SB), Z1
 	VMINPS       Z0, Z1, Z0
@@ -4789,11 +5269,11 @@ more_199:
 	VMOVUPS      Z0, (AX)(BX*4)
 	ADDQ         $+16, BX
 	SUBQ         $+16, DX
-	JMP          more_199
+	JMP          more_211
 
-enough_200:
+enough_212:
 	TESTQ        DX, DX
-	JZ           done_201
+	JZ           done_213
 	MOVL         $-1, SI
 	BZHIL        DX, SI, SI
 	KMOVW        SI, K1
@@ -4827,7 +5307,7 @@ enough_200:
 	VSCALEFPS    Z1, Z2, Z0
 	VMOVUPS      Z0, K1, (AX)(BX*4)
 
-done_201:
+done_213:
 	VZEROUPPER
 	RET
 
@@ -4839,9 +5319,9 @@ TEXT ·logAVX512(SB), NOSPLIT, $0-24
 	MOVQ n+16(FP), DX
 	XORQ BX, BX
 
-more_202:
+more_214:
 	CMPQ         DX, $+16
-	JL           enough_203
+	JL           enough_215
 	VMOVUPS      (CX)(BX*4), Z0
 	VBROADCASTSS bits_00800000<>+0(SB), Z1
 	VCMPPS       $0x11, Z1, Z0, K1
@@ -4901,11 +5381,11 @@ more_202:
 	VMOVUPS      Z6, (AX)(BX*4)
 	ADDQ         $+16, BX
 	SUBQ         $+16, DX
-	JMP          more_202
+	JMP          more_214
 
-enough_203:
+enough_215:
 	TESTQ        DX, DX
-	JZ           done_204
+	JZ           done_216
 	MOVL         $-1, SI
 	BZHIL        DX, SI, SI
 	KMOVW        SI, K1
@@ -4967,7 +5447,7 @@ enough_203:
 	VBLENDMPS    Z0, Z10, K2, Z11
 	VMOVUPS      Z11, K1, (AX)(BX*4)
 
-done_204:
+done_216:
 	VZEROUPPER
 	RET
 
@@ -4979,9 +5459,9 @@ TEXT ·tanhAVX512(SB), NOSPLIT, $0-24
 	MOVQ n+16(FP), DX
 	XORQ BX, BX
 
-more_205:
+more_217:
 	CMPQ         DX, $+16
-	JL           enough_206
+	JL           enough_218
 	VMOVUPS      (CX)(BX*4), Z0
 	VBROADCASTSS bits_7fffffff<>+0(SB), Z1
 	VANDPS       Z1, Z0, Z1
@@ -5039,11 +5519,11 @@ more_205:
 	VMOVUPS      Z2, (AX)(BX*4)
 	ADDQ         $+16, BX
 	SUBQ         $+16, DX
-	JMP          more_205
+	JMP          more_217
 
-enough_206:
+enough_218:
 	TESTQ        DX, DX
-	JZ           done_207
+	JZ           done_219
 	MOVL         $-1, SI
 	BZHIL        DX, SI, SI
 	KMOVW        SI, K1
@@ -5103,7 +5583,7 @@ enough_206:
 	VBLENDMPS    Z5, Z2, K2, Z3
 	VMOVUPS      Z3, K1, (AX)(BX*4)
 
-done_207:
+done_219:
 	VZEROUPPER
 	RET
 
@@ -5115,9 +5595,9 @@ TEXT ·sigmoidAVX512(SB), NOSPLIT, $0-24
 	MOVQ n+16(FP), DX
 	XORQ BX, BX
 
-more_208:
+more_220:
 	CMPQ         DX, $+16
-	JL           enough_209
+	JL           enough_221
 	VMOVUPS      (CX)(BX*4), Z0
 	VBROADCASTSS bits_80000000<>+0(SB), Z1
 	VORPS        Z1, Z0, Z1
@@ -5158,11 +5638,11 @@ more_208:
 	VMOVUPS      Z0, (AX)(BX*4)
 	ADDQ         $+16, BX
 	SUBQ         $+16, DX
-	JMP          more_208
+	JMP          more_220
 
-enough_209:
+enough_221:
 	TESTQ        DX, DX
-	JZ           done_210
+	JZ           done_222
 	MOVL         $-1, SI
 	BZHIL        DX, SI, SI
 	KMOVW        SI, K1
@@ -5205,7 +5685,7 @@ enough_209:
 	VDIVPS       Z0, Z3, Z0
 	VMOVUPS      Z0, K1, (AX)(BX*4)
 
-done_210:
+done_222:
 	VZEROUPPER
 	RET
 
@@ -5217,9 +5697,9 @@ TEXT ·erfAVX512(SB), NOSPLIT, $0-24
 	MOVQ n+16(FP), DX
 	XORQ BX, BX
 
-more_211:
+more_223:
 	CMPQ         DX, $+16
-	JL           enough_212
+	JL           enough_224
 	VMOVUPS      (CX)(BX*4), Z0
 	VBROADCASTSS bits_7fffffff<>+0(SB), Z1
 	VANDPS       Z1, Z0, Z1
@@ -5293,11 +5773,11 @@ more_211:
 	VMOVUPS      Z2, (AX)(BX*4)
 	ADDQ         $+16, BX
 	SUBQ         $+16, DX
-	JMP          more_211
+	JMP          more_223
 
-enough_212:
+enough_224:
 	TESTQ        DX, DX
-	JZ           done_213
+	JZ           done_225
 	MOVL         $-1, SI
 	BZHIL        DX, SI, SI
 	KMOVW        SI, K1
@@ -5373,7 +5853,7 @@ enough_212:
 	VBLENDMPS    Z0, Z2, K2, Z3
 	VMOVUPS      Z3, K1, (AX)(BX*4)
 
-done_213:
+done_225:
 	VZEROUPPER
 	RET
 
@@ -5385,9 +5865,9 @@ TEXT ·geluAVX512(SB), NOSPLIT, $0-24
 	MOVQ n+16(FP), DX
 	XORQ BX, BX
 
-more_214:
+more_226:
 	CMPQ         DX, $+16
-	JL           enough_215
+	JL           enough_227
 	VMOVUPS      (CX)(BX*4), Z0
 	VBROADCASTSS bits_3f000000<>+0(SB), Z1
 	VBROADCASTSS bits_3f3504f3<>+0(SB), Z2
@@ -5470,11 +5950,11 @@ more_214:
 	VMOVUPS      Z0, (AX)(BX*4)
 	ADDQ         $+16, BX
 	SUBQ         $+16, DX
-	JMP          more_214
+	JMP          more_226
 
-enough_215:
+enough_227:
 	TESTQ        DX, DX
-	JZ           done_216
+	JZ           done_228
 	MOVL         $-1, SI
 	BZHIL        DX, SI, SI
 	KMOVW        SI, K1
@@ -5559,7 +6039,7 @@ enough_215:
 	VMULPS       Z0, Z6, Z0
 	VMOVUPS      Z0, K1, (AX)(BX*4)
 
-done_216:
+done_228:
 	VZEROUPPER
 	RET
 
@@ -5571,9 +6051,9 @@ TEXT ·geluTanhAVX512(SB), NOSPLIT, $0-24
 	MOVQ n+16(FP), DX
 	XORQ BX, BX
 
-more_217:
+more_229:
 	CMPQ         DX, $+16
-	JL           enough_218
+	JL           enough_230
 	VMOVUPS      (CX)(BX*4), Z0
 	VMULPS       Z0, Z0, Z1
 	VBROADCASTSS bits_3d922279<>+0(SB), Z2
@@ -5622,11 +6102,11 @@ more_217:
 	VMOVUPS      Z0, (AX)(BX*4)
 	ADDQ         $+16, BX
 	SUBQ         $+16, DX
-	JMP          more_217
+	JMP          more_229
 
-enough_218:
+enough_230:
 	TESTQ        DX, DX
-	JZ           done_219
+	JZ           done_231
 	MOVL         $-1, SI
 	BZHIL        DX, SI, SI
 	KMOVW        SI, K1
@@ -5677,7 +6157,7 @@ enough_218:
 	VMULPS       Z0, Z1, Z0
 	VMOVUPS      Z0, K1, (AX)(BX*4)
 
-done_219:
+done_231:
 	VZEROUPPER
 	RET
 
@@ -5689,9 +6169,9 @@ TEXT ·siluAVX512(SB), NOSPLIT, $0-24
 	MOVQ n+16(FP), DX
 	XORQ BX, BX
 
-more_220:
+more_232:
 	CMPQ         DX, $+16
-	JL           enough_221
+	JL           enough_233
 	VMOVUPS      (CX)(BX*4), Z0
 	VBROADCASTSS bits_80000000<>+0(SB), Z1
 	VORPS        Z1, Z0, Z1
@@ -5735,11 +6215,11 @@ more_220:
 	VMOVUPS      Z0, (AX)(BX*4)
 	ADDQ         $+16, BX
 	SUBQ         $+16, DX
-	JMP          more_220
+	JMP          more_232
 
-enough_221:
+enough_233:
 	TESTQ        DX, DX
-	JZ           done_222
+	JZ           done_234
 	MOVL         $-1, SI
 	BZHIL        DX, SI, SI
 	KMOVW        SI, K1
@@ -5785,7 +6265,7 @@ enough_221:
 	VMULPS       Z0, Z1, Z0
 	VMOVUPS      Z0, K1, (AX)(BX*4)
 
-done_222:
+done_234:
 	VZEROUPPER
 	RET
 
@@ -5797,9 +6277,9 @@ TEXT ·reluAVX512(SB), NOSPLIT, $0-24
 	MOVQ n+16(FP), DX
 	XORQ BX, BX
 
-more_223:
+more_235:
 	CMPQ    DX, $+64
-	JL      enough_224
+	JL      enough_236
 	VMOVUPS (CX)(BX*4), Z0
 	VXORPS  Z1, Z1, Z1
 	VMAXPS  Z0, Z1, Z0
@@ -5818,23 +6298,23 @@ more_223:
 	VMOVUPS Z0, 192(AX)(BX*4)
 	ADDQ    $+64, BX
 	SUBQ    $+64, DX
-	JMP     more_223
+	JMP     more_235
 
-enough_224:
-more_225:
+enough_236:
+more_237:
 	CMPQ    DX, $+16
-	JL      enough_226
+	JL      enough_238
 	VMOVUPS (CX)(BX*4), Z0
 	VXORPS  Z1, Z1, Z1
 	VMAXPS  Z0, Z1, Z0
 	VMOVUPS Z0, (AX)(BX*4)
 	ADDQ    $+16, BX
 	SUBQ    $+16, DX
-	JMP     more_225
+	JMP     more_237
 
-enough_226:
+enough_238:
 	TESTQ     DX, DX
-	JZ        done_227
+	JZ        done_239
 	MOVL      $-1, SI
 	BZHIL     DX, SI, SI
 	KMOVW     SI, K1
@@ -5843,7 +6323,7 @@ enough_226:
 	VMAXPS    Z0, Z1, Z0
 	VMOVUPS   Z0, K1, (AX)(BX*4)
 
-done_227:
+done_239:
 	VZEROUPPER
 	RET
 
@@ -5856,9 +6336,9 @@ TEXT ·addAVX512(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_228:
+more_240:
 	CMPQ    BX, $+64
-	JL      enough_229
+	JL      enough_241
 	VMOVUPS (CX)(SI*4), Z0
 	VMOVUPS (DX)(SI*4), Z1
 	VADDPS  Z1, Z0, Z0
@@ -5877,23 +6357,23 @@ more_228:
 	VMOVUPS Z0, 192(AX)(SI*4)
 	ADDQ    $+64, SI
 	SUBQ    $+64, BX
-	JMP     more_228
+	JMP     more_240
 
-enough_229:
-more_230:
+enough_241:
+more_242:
 	CMPQ    BX, $+16
-	JL      enough_231
+	JL      enough_243
 	VMOVUPS (CX)(SI*4), Z0
 	VMOVUPS (DX)(SI*4), Z1
 	VADDPS  Z1, Z0, Z0
 	VMOVUPS Z0, (AX)(SI*4)
 	ADDQ    $+16, SI
 	SUBQ    $+16, BX
-	JMP     more_230
+	JMP     more_242
 
-enough_231:
+enough_243:
 	TESTQ     BX, BX
-	JZ        done_232
+	JZ        done_244
 	MOVL      $-1, DI
 	BZHIL     BX, DI, DI
 	KMOVW     DI, K1
@@ -5902,7 +6382,7 @@ enough_231:
 	VADDPS    Z1, Z0, Z0
 	VMOVUPS   Z0, K1, (AX)(SI*4)
 
-done_232:
+done_244:
 	VZEROUPPER
 	RET
 
@@ -5915,9 +6395,9 @@ TEXT ·subAVX512(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_233:
+more_245:
 	CMPQ    BX, $+64
-	JL      enough_234
+	JL      enough_246
 	VMOVUPS (CX)(SI*4), Z0
 	VMOVUPS (DX)(SI*4), Z1
 	VSUBPS  Z1, Z0, Z0
@@ -5936,23 +6416,23 @@ more_233:
 	VMOVUPS Z0, 192(AX)(SI*4)
 	ADDQ    $+64, SI
 	SUBQ    $+64, BX
-	JMP     more_233
+	JMP     more_245
 
-enough_234:
-more_235:
+enough_246:
+more_247:
 	CMPQ    BX, $+16
-	JL      enough_236
+	JL      enough_248
 	VMOVUPS (CX)(SI*4), Z0
 	VMOVUPS (DX)(SI*4), Z1
 	VSUBPS  Z1, Z0, Z0
 	VMOVUPS Z0, (AX)(SI*4)
 	ADDQ    $+16, SI
 	SUBQ    $+16, BX
-	JMP     more_235
+	JMP     more_247
 
-enough_236:
+enough_248:
 	TESTQ     BX, BX
-	JZ        done_237
+	JZ        done_249
 	MOVL      $-1, DI
 	BZHIL     BX, DI, DI
 	KMOVW     DI, K1
@@ -5961,7 +6441,7 @@ enough_236:
 	VSUBPS    Z1, Z0, Z0
 	VMOVUPS   Z0, K1, (AX)(SI*4)
 
-done_237:
+done_249:
 	VZEROUPPER
 	RET
 
@@ -5974,9 +6454,9 @@ TEXT ·mulAVX512(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_238:
+more_250:
 	CMPQ    BX, $+64
-	JL      enough_239
+	JL      enough_251
 	VMOVUPS (CX)(SI*4), Z0
 	VMOVUPS (DX)(SI*4), Z1
 	VMULPS  Z1, Z0, Z0
@@ -5995,23 +6475,23 @@ more_238:
 	VMOVUPS Z0, 192(AX)(SI*4)
 	ADDQ    $+64, SI
 	SUBQ    $+64, BX
-	JMP     more_238
+	JMP     more_250
 
-enough_239:
-more_240:
+enough_251:
+more_252:
 	CMPQ    BX, $+16
-	JL      enough_241
+	JL      enough_253
 	VMOVUPS (CX)(SI*4), Z0
 	VMOVUPS (DX)(SI*4), Z1
 	VMULPS  Z1, Z0, Z0
 	VMOVUPS Z0, (AX)(SI*4)
 	ADDQ    $+16, SI
 	SUBQ    $+16, BX
-	JMP     more_240
+	JMP     more_252
 
-enough_241:
+enough_253:
 	TESTQ     BX, BX
-	JZ        done_242
+	JZ        done_254
 	MOVL      $-1, DI
 	BZHIL     BX, DI, DI
 	KMOVW     DI, K1
@@ -6020,7 +6500,7 @@ enough_241:
 	VMULPS    Z1, Z0, Z0
 	VMOVUPS   Z0, K1, (AX)(SI*4)
 
-done_242:
+done_254:
 	VZEROUPPER
 	RET
 
@@ -6033,9 +6513,9 @@ TEXT ·divAVX512(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_243:
+more_255:
 	CMPQ    BX, $+64
-	JL      enough_244
+	JL      enough_256
 	VMOVUPS (CX)(SI*4), Z0
 	VMOVUPS (DX)(SI*4), Z1
 	VDIVPS  Z1, Z0, Z0
@@ -6054,23 +6534,23 @@ more_243:
 	VMOVUPS Z0, 192(AX)(SI*4)
 	ADDQ    $+64, SI
 	SUBQ    $+64, BX
-	JMP     more_243
+	JMP     more_255
 
-enough_244:
-more_245:
+enough_256:
+more_257:
 	CMPQ    BX, $+16
-	JL      enough_246
+	JL      enough_258
 	VMOVUPS (CX)(SI*4), Z0
 	VMOVUPS (DX)(SI*4), Z1
 	VDIVPS  Z1, Z0, Z0
 	VMOVUPS Z0, (AX)(SI*4)
 	ADDQ    $+16, SI
 	SUBQ    $+16, BX
-	JMP     more_245
+	JMP     more_257
 
-enough_246:
+enough_258:
 	TESTQ     BX, BX
-	JZ        done_247
+	JZ        done_259
 	MOVL      $-1, DI
 	BZHIL     BX, DI, DI
 	KMOVW     DI, K1
@@ -6079,7 +6559,7 @@ enough_246:
 	VDIVPS    Z1, Z0, Z0
 	VMOVUPS   Z0, K1, (AX)(SI*4)
 
-done_247:
+done_259:
 	VZEROUPPER
 	RET
 
@@ -6092,9 +6572,9 @@ TEXT ·reluGradientAVX512(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_248:
+more_260:
 	CMPQ      BX, $+64
-	JL        enough_249
+	JL        enough_261
 	VMOVUPS   (CX)(SI*4), Z0
 	VMOVUPS   (DX)(SI*4), Z1
 	VXORPS    Z2, Z2, Z2
@@ -6121,12 +6601,12 @@ more_248:
 	VMOVUPS   Z0, 192(AX)(SI*4)
 	ADDQ      $+64, SI
 	SUBQ      $+64, BX
-	JMP       more_248
+	JMP       more_260
 
-enough_249:
-more_250:
+enough_261:
+more_262:
 	CMPQ      BX, $+16
-	JL        enough_251
+	JL        enough_263
 	VMOVUPS   (CX)(SI*4), Z0
 	VMOVUPS   (DX)(SI*4), Z1
 	VXORPS    Z2, Z2, Z2
@@ -6135,11 +6615,11 @@ more_250:
 	VMOVUPS   Z0, (AX)(SI*4)
 	ADDQ      $+16, SI
 	SUBQ      $+16, BX
-	JMP       more_250
+	JMP       more_262
 
-enough_251:
+enough_263:
 	TESTQ     BX, BX
-	JZ        done_252
+	JZ        done_264
 	MOVL      $-1, DI
 	BZHIL     BX, DI, DI
 	KMOVW     DI, K1
@@ -6150,7 +6630,7 @@ enough_251:
 	VMOVAPS.Z Z1, K2, Z0
 	VMOVUPS   Z0, K1, (AX)(SI*4)
 
-done_252:
+done_264:
 	VZEROUPPER
 	RET
 
@@ -6163,9 +6643,9 @@ TEXT ·tanhGradientAVX512(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_253:
+more_265:
 	CMPQ         BX, $+64
-	JL           enough_254
+	JL           enough_266
 	VMOVUPS      (CX)(SI*4), Z0
 	VMOVUPS      (DX)(SI*4), Z1
 	VBROADCASTSS bits_3f800000<>+0(SB), Z2
@@ -6196,12 +6676,12 @@ more_253:
 	VMOVUPS      Z0, 192(AX)(SI*4)
 	ADDQ         $+64, SI
 	SUBQ         $+64, BX
-	JMP          more_253
+	JMP          more_265
 
-enough_254:
-more_255:
+enough_266:
+more_267:
 	CMPQ         BX, $+16
-	JL           enough_256
+	JL           enough_268
 	VMOVUPS      (CX)(SI*4), Z0
 	VMOVUPS      (DX)(SI*4), Z1
 	VBROADCASTSS bits_3f800000<>+0(SB), Z2
@@ -6211,11 +6691,11 @@ more_255:
 	VMOVUPS      Z0, (AX)(SI*4)
 	ADDQ         $+16, SI
 	SUBQ         $+16, BX
-	JMP          more_255
+	JMP          more_267
 
-enough_256:
+enough_268:
 	TESTQ        BX, BX
-	JZ           done_257
+	JZ           done_269
 	MOVL         $-1, DI
 	BZHIL        BX, DI, DI
 	KMOVW        DI, K1
@@ -6227,7 +6707,7 @@ enough_256:
 	VMULPS       Z0, Z1, Z0
 	VMOVUPS      Z0, K1, (AX)(SI*4)
 
-done_257:
+done_269:
 	VZEROUPPER
 	RET
 
@@ -6240,9 +6720,9 @@ TEXT ·sigmoidGradientAVX512(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_258:
+more_270:
 	CMPQ         BX, $+64
-	JL           enough_259
+	JL           enough_271
 	VMOVUPS      (CX)(SI*4), Z0
 	VMOVUPS      (DX)(SI*4), Z1
 	VBROADCASTSS bits_3f800000<>+0(SB), Z2
@@ -6273,12 +6753,12 @@ more_258:
 	VMOVUPS      Z0, 192(AX)(SI*4)
 	ADDQ         $+64, SI
 	SUBQ         $+64, BX
-	JMP          more_258
+	JMP          more_270
 
-enough_259:
-more_260:
+enough_271:
+more_272:
 	CMPQ         BX, $+16
-	JL           enough_261
+	JL           enough_273
 	VMOVUPS      (CX)(SI*4), Z0
 	VMOVUPS      (DX)(SI*4), Z1
 	VBROADCASTSS bits_3f800000<>+0(SB), Z2
@@ -6288,11 +6768,11 @@ more_260:
 	VMOVUPS      Z0, (AX)(SI*4)
 	ADDQ         $+16, SI
 	SUBQ         $+16, BX
-	JMP          more_260
+	JMP          more_272
 
-enough_261:
+enough_273:
 	TESTQ        BX, BX
-	JZ           done_262
+	JZ           done_274
 	MOVL         $-1, DI
 	BZHIL        BX, DI, DI
 	KMOVW        DI, K1
@@ -6304,7 +6784,7 @@ enough_261:
 	VMULPS       Z0, Z1, Z0
 	VMOVUPS      Z0, K1, (AX)(SI*4)
 
-done_262:
+done_274:
 	VZEROUPPER
 	RET
 
@@ -6317,9 +6797,9 @@ TEXT ·geluGradientAVX512(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_263:
+more_275:
 	CMPQ         BX, $+16
-	JL           enough_264
+	JL           enough_276
 	VMOVUPS      (CX)(SI*4), Z0
 	VMOVUPS      (DX)(SI*4), Z1
 	VBROADCASTSS bits_7f7fffff<>+0(SB), Z2
@@ -6439,11 +6919,11 @@ more_263:
 	VMOVUPS      Z0, (AX)(SI*4)
 	ADDQ         $+16, SI
 	SUBQ         $+16, BX
-	JMP          more_263
+	JMP          more_275
 
-enough_264:
+enough_276:
 	TESTQ        BX, BX
-	JZ           done_265
+	JZ           done_277
 	MOVL         $-1, DI
 	BZHIL        BX, DI, DI
 	KMOVW        DI, K1
@@ -6565,7 +7045,7 @@ enough_264:
 	VMULPS       Z3, Z1, Z0
 	VMOVUPS      Z0, K1, (AX)(SI*4)
 
-done_265:
+done_277:
 	VZEROUPPER
 	RET
 
@@ -6578,9 +7058,9 @@ TEXT ·geluTanhGradientAVX512(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_266:
+more_278:
 	CMPQ         BX, $+16
-	JL           enough_267
+	JL           enough_279
 	VMOVUPS      (CX)(SI*4), Z0
 	VMOVUPS      (DX)(SI*4), Z1
 	VBROADCASTSS bits_461c4000<>+0(SB), Z2
@@ -6641,11 +7121,11 @@ more_266:
 	VMOVUPS      Z0, (AX)(SI*4)
 	ADDQ         $+16, SI
 	SUBQ         $+16, BX
-	JMP          more_266
+	JMP          more_278
 
-enough_267:
+enough_279:
 	TESTQ        BX, BX
-	JZ           done_268
+	JZ           done_280
 	MOVL         $-1, DI
 	BZHIL        BX, DI, DI
 	KMOVW        DI, K1
@@ -6708,7 +7188,7 @@ enough_267:
 	VMULPS       Z3, Z1, Z0
 	VMOVUPS      Z0, K1, (AX)(SI*4)
 
-done_268:
+done_280:
 	VZEROUPPER
 	RET
 
@@ -6721,9 +7201,9 @@ TEXT ·siluGradientAVX512(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_269:
+more_281:
 	CMPQ         BX, $+16
-	JL           enough_270
+	JL           enough_282
 	VMOVUPS      (CX)(SI*4), Z0
 	VMOVUPS      (DX)(SI*4), Z1
 	VBROADCASTSS bits_7f7fffff<>+0(SB), Z2
@@ -6776,11 +7256,11 @@ more_269:
 	VMOVUPS      Z0, (AX)(SI*4)
 	ADDQ         $+16, SI
 	SUBQ         $+16, BX
-	JMP          more_269
+	JMP          more_281
 
-enough_270:
+enough_282:
 	TESTQ        BX, BX
-	JZ           done_271
+	JZ           done_283
 	MOVL         $-1, DI
 	BZHIL        BX, DI, DI
 	KMOVW        DI, K1
@@ -6835,7 +7315,7 @@ enough_270:
 	VMULPS       Z0, Z1, Z0
 	VMOVUPS      Z0, K1, (AX)(SI*4)
 
-done_271:
+done_283:
 	VZEROUPPER
 	RET
 
@@ -6848,9 +7328,9 @@ TEXT ·scaleAVX512(SB), NOSPLIT, $0-32
 	MOVQ         n+24(FP), DX
 	XORQ         BX, BX
 
-more_272:
+more_284:
 	CMPQ    DX, $+64
-	JL      enough_273
+	JL      enough_285
 	VMOVUPS (CX)(BX*4), Z1
 	VMULPS  Z0, Z1, Z1
 	VMOVUPS Z1, (AX)(BX*4)
@@ -6865,22 +7345,22 @@ more_272:
 	VMOVUPS Z1, 192(AX)(BX*4)
 	ADDQ    $+64, BX
 	SUBQ    $+64, DX
-	JMP     more_272
+	JMP     more_284
 
-enough_273:
-more_274:
+enough_285:
+more_286:
 	CMPQ    DX, $+16
-	JL      enough_275
+	JL      enough_287
 	VMOVUPS (CX)(BX*4), Z1
 	VMULPS  Z0, Z1, Z1
 	VMOVUPS Z1, (AX)(BX*4)
 	ADDQ    $+16, BX
 	SUBQ    $+16, DX
-	JMP     more_274
+	JMP     more_286
 
-enough_275:
+enough_287:
 	TESTQ     DX, DX
-	JZ        done_276
+	JZ        done_288
 	MOVL      $-1, SI
 	BZHIL     DX, SI, SI
 	KMOVW     SI, K1
@@ -6888,7 +7368,7 @@ enough_275:
 	VMULPS    Z0, Z1, Z0
 	VMOVUPS   Z0, K1, (AX)(BX*4)
 
-done_276:
+done_288:
 	VZEROUPPER
 	RET
 
@@ -6901,9 +7381,9 @@ TEXT ·addScaledAVX512(SB), NOSPLIT, $0-32
 	MOVQ         n+24(FP), DX
 	XORQ         BX, BX
 
-more_277:
+more_289:
 	CMPQ        DX, $+64
-	JL          enough_278
+	JL          enough_290
 	VMOVUPS     (CX)(BX*4), Z1
 	VMOVUPS     (AX)(BX*4), Z2
 	VMOVAPS     Z2, Z2
@@ -6926,12 +7406,12 @@ more_277:
 	VMOVUPS     Z2, 192(AX)(BX*4)
 	ADDQ        $+64, BX
 	SUBQ        $+64, DX
-	JMP         more_277
+	JMP         more_289
 
-enough_278:
-more_279:
+enough_290:
+more_291:
 	CMPQ        DX, $+16
-	JL          enough_280
+	JL          enough_292
 	VMOVUPS     (CX)(BX*4), Z1
 	VMOVUPS     (AX)(BX*4), Z2
 	VMOVAPS     Z2, Z2
@@ -6939,11 +7419,11 @@ more_279:
 	VMOVUPS     Z2, (AX)(BX*4)
 	ADDQ        $+16, BX
 	SUBQ        $+16, DX
-	JMP         more_279
+	JMP         more_291
 
-enough_280:
+enough_292:
 	TESTQ       DX, DX
-	JZ          done_281
+	JZ          done_293
 	MOVL        $-1, SI
 	BZHIL       DX, SI, SI
 	KMOVW       SI, K1
@@ -6953,7 +7433,7 @@ enough_280:
 	VFMADD231PS Z1, Z0, Z2
 	VMOVUPS     Z2, K1, (AX)(BX*4)
 
-done_281:
+done_293:
 	VZEROUPPER
 	RET
 
@@ -6965,18 +7445,18 @@ TEXT ·addRowsAVX512(SB), NOSPLIT, $0-32
 	MOVQ rows+16(FP), DX
 	MOVQ n+24(FP), BX
 
-rows_282:
+rows_294:
 	CMPQ DX, $+4
-	JL   no_rows_283
+	JL   no_rows_295
 	LEAQ (CX)(BX*4), SI
 	LEAQ (SI)(BX*4), DI
 	LEAQ (DI)(BX*4), R8
 	XORQ R9, R9
 	MOVQ BX, R10
 
-more_284:
+more_296:
 	CMPQ    R10, $+64
-	JL      enough_285
+	JL      enough_297
 	VMOVUPS (CX)(R9*4), Z0
 	VMOVUPS (SI)(R9*4), Z1
 	VADDPS  Z1, Z0, Z0
@@ -7019,12 +7499,12 @@ more_284:
 	VMOVUPS Z0, 192(AX)(R9*4)
 	ADDQ    $+64, R9
 	SUBQ    $+64, R10
-	JMP     more_284
+	JMP     more_296
 
-enough_285:
-more_286:
+enough_297:
+more_298:
 	CMPQ    R10, $+16
-	JL      enough_287
+	JL      enough_299
 	VMOVUPS (CX)(R9*4), Z0
 	VMOVUPS (SI)(R9*4), Z1
 	VADDPS  Z1, Z0, Z0
@@ -7037,11 +7517,11 @@ more_286:
 	VMOVUPS Z0, (AX)(R9*4)
 	ADDQ    $+16, R9
 	SUBQ    $+16, R10
-	JMP     more_286
+	JMP     more_298
 
-enough_287:
+enough_299:
 	TESTQ     R10, R10
-	JZ        done_288
+	JZ        done_300
 	MOVL      $-1, R11
 	BZHIL     R10, R11, R11
 	KMOVW     R11, K1
@@ -7056,21 +7536,21 @@ enough_287:
 	VADDPS    Z0, Z2, Z0
 	VMOVUPS   Z0, K1, (AX)(R9*4)
 
-done_288:
+done_300:
 	LEAQ (R8)(BX*4), CX
 	SUBQ $+4, DX
-	JMP  rows_282
+	JMP  rows_294
 
-no_rows_283:
-rows_289:
+no_rows_295:
+rows_301:
 	CMPQ DX, $+1
-	JL   no_rows_290
+	JL   no_rows_302
 	XORQ SI, SI
 	MOVQ BX, DI
 
-more_291:
+more_303:
 	CMPQ    DI, $+64
-	JL      enough_292
+	JL      enough_304
 	VMOVUPS (AX)(SI*4), Z0
 	VMOVUPS (CX)(SI*4), Z1
 	VADDPS  Z1, Z0, Z0
@@ -7089,23 +7569,23 @@ more_291:
 	VMOVUPS Z0, 192(AX)(SI*4)
 	ADDQ    $+64, SI
 	SUBQ    $+64, DI
-	JMP     more_291
+	JMP     more_303
 
-enough_292:
-more_293:
+enough_304:
+more_305:
 	CMPQ    DI, $+16
-	JL      enough_294
+	JL      enough_306
 	VMOVUPS (AX)(SI*4), Z0
 	VMOVUPS (CX)(SI*4), Z1
 	VADDPS  Z1, Z0, Z0
 	VMOVUPS Z0, (AX)(SI*4)
 	ADDQ    $+16, SI
 	SUBQ    $+16, DI
-	JMP     more_293
+	JMP     more_305
 
-enough_294:
+enough_306:
 	TESTQ     DI, DI
-	JZ        done_295
+	JZ        done_307
 	MOVL      $-1, R8
 	BZHIL     DI, R8, R8
 	KMOVW     R8, K1
@@ -7114,12 +7594,12 @@ enough_294:
 	VADDPS    Z1, Z0, Z0
 	VMOVUPS   Z0, K1, (AX)(SI*4)
 
-done_295:
+done_307:
 	LEAQ (CX)(BX*4), CX
 	SUBQ $+1, DX
-	JMP  rows_289
+	JMP  rows_301
 
-no_rows_290:
+no_rows_302:
 	VZEROUPPER
 	RET
 
@@ -7135,9 +7615,9 @@ TEXT ·sumAVX512(SB), NOSPLIT, $0-20
 	MOVQ    n+8(FP), CX
 	XORQ    DX, DX
 
-more_296:
+more_308:
 	CMPQ    CX, $+64
-	JL      enough_297
+	JL      enough_309
 	VMOVUPS (AX)(DX*4), Z4
 	VADDPS  Z4, Z1, Z1
 	VMOVUPS 64(AX)(DX*4), Z4
@@ -7148,28 +7628,28 @@ more_296:
 	VADDPS  Z4, Z0, Z0
 	ADDQ    $+64, DX
 	SUBQ    $+64, CX
-	JMP     more_296
+	JMP     more_308
 
-enough_297:
-more_298:
+enough_309:
+more_310:
 	CMPQ    CX, $+16
-	JL      enough_299
+	JL      enough_311
 	VMOVUPS (AX)(DX*4), Z4
 	VADDPS  Z4, Z1, Z1
 	ADDQ    $+16, DX
 	SUBQ    $+16, CX
-	JMP     more_298
+	JMP     more_310
 
-enough_299:
+enough_311:
 	TESTQ     CX, CX
-	JZ        done_300
+	JZ        done_312
 	MOVL      $-1, BX
 	BZHIL     CX, BX, BX
 	KMOVW     BX, K1
 	VMOVUPS.Z (AX)(DX*4), K1, Z4
 	VADDPS    Z4, Z1, Z1
 
-done_300:
+done_312:
 	VADDPS     Z3, Z1, Z1
 	VADDPS     Z0, Z2, Z0
 	VADDPS     Z0, Z1, Z0
@@ -7197,9 +7677,9 @@ TEXT ·sumSquaresAVX512(SB), NOSPLIT, $0-20
 	MOVQ    n+8(FP), CX
 	XORQ    DX, DX
 
-more_301:
+more_313:
 	CMPQ        CX, $+64
-	JL          enough_302
+	JL          enough_314
 	VMOVUPS     (AX)(DX*4), Z4
 	VFMADD231PS Z4, Z4, Z1
 	VMOVUPS     64(AX)(DX*4), Z4
@@ -7210,28 +7690,28 @@ more_301:
 	VFMADD231PS Z4, Z4, Z0
 	ADDQ        $+64, DX
 	SUBQ        $+64, CX
-	JMP         more_301
+	JMP         more_313
 
-enough_302:
-more_303:
+enough_314:
+more_315:
 	CMPQ        CX, $+16
-	JL          enough_304
+	JL          enough_316
 	VMOVUPS     (AX)(DX*4), Z4
 	VFMADD231PS Z4, Z4, Z1
 	ADDQ        $+16, DX
 	SUBQ        $+16, CX
-	JMP         more_303
+	JMP         more_315
 
-enough_304:
+enough_316:
 	TESTQ       CX, CX
-	JZ          done_305
+	JZ          done_317
 	MOVL        $-1, BX
 	BZHIL       CX, BX, BX
 	KMOVW       BX, K1
 	VMOVUPS.Z   (AX)(DX*4), K1, Z4
 	VFMADD231PS Z4, Z4, Z1
 
-done_305:
+done_317:
 	VADDPS     Z3, Z1, Z1
 	VADDPS     Z0, Z2, Z0
 	VADDPS     Z0, Z1, Z0
@@ -7260,9 +7740,9 @@ TEXT ·sumDeviationsAVX512(SB), NOSPLIT, $0-28
 	MOVQ         n+16(FP), CX
 	XORQ         DX, DX
 
-more_306:
+more_318:
 	CMPQ        CX, $+64
-	JL          enough_307
+	JL          enough_319
 	VMOVUPS     (AX)(DX*4), Z5
 	VSUBPS      Z0, Z5, Z5
 	VFMADD231PS Z5, Z5, Z2
@@ -7277,22 +7757,22 @@ more_306:
 	VFMADD231PS Z5, Z5, Z1
 	ADDQ        $+64, DX
 	SUBQ        $+64, CX
-	JMP         more_306
+	JMP         more_318
 
-enough_307:
-more_308:
+enough_319:
+more_320:
 	CMPQ        CX, $+16
-	JL          enough_309
+	JL          enough_321
 	VMOVUPS     (AX)(DX*4), Z5
 	VSUBPS      Z0, Z5, Z5
 	VFMADD231PS Z5, Z5, Z2
 	ADDQ        $+16, DX
 	SUBQ        $+16, CX
-	JMP         more_308
+	JMP         more_320
 
-enough_309:
+enough_321:
 	TESTQ       CX, CX
-	JZ          done_310
+	JZ          done_322
 	MOVL        $-1, BX
 	BZHIL       CX, BX, BX
 	KMOVW       BX, K1
@@ -7301,7 +7781,7 @@ enough_309:
 	VMOVAPS.Z   Z0, K1, Z0
 	VFMADD231PS Z0, Z0, Z2
 
-done_310:
+done_322:
 	VADDPS     Z4, Z2, Z0
 	VADDPS     Z1, Z3, Z1
 	VADDPS     Z1, Z0, Z0
@@ -7330,9 +7810,9 @@ TEXT ·dotAVX512(SB), NOSPLIT, $0-28
 	MOVQ    n+16(FP), DX
 	XORQ    BX, BX
 
-more_311:
+more_323:
 	CMPQ        DX, $+64
-	JL          enough_312
+	JL          enough_324
 	VMOVUPS     (CX)(BX*4), Z4
 	VMOVUPS     (AX)(BX*4), Z5
 	VFMADD231PS Z4, Z5, Z1
@@ -7347,22 +7827,22 @@ more_311:
 	VFMADD231PS Z4, Z5, Z0
 	ADDQ        $+64, BX
 	SUBQ        $+64, DX
-	JMP         more_311
+	JMP         more_323
 
-enough_312:
-more_313:
+enough_324:
+more_325:
 	CMPQ        DX, $+16
-	JL          enough_314
+	JL          enough_326
 	VMOVUPS     (CX)(BX*4), Z4
 	VMOVUPS     (AX)(BX*4), Z5
 	VFMADD231PS Z4, Z5, Z1
 	ADDQ        $+16, BX
 	SUBQ        $+16, DX
-	JMP         more_313
+	JMP         more_325
 
-enough_314:
+enough_326:
 	TESTQ       DX, DX
-	JZ          done_315
+	JZ          done_327
 	MOVL        $-1, SI
 	BZHIL       DX, SI, SI
 	KMOVW       SI, K1
@@ -7370,7 +7850,7 @@ enough_314:
 	VMOVUPS.Z   (AX)(BX*4), K1, Z5
 	VFMADD231PS Z4, Z5, Z1
 
-done_315:
+done_327:
 	VADDPS     Z3, Z1, Z1
 	VADDPS     Z0, Z2, Z0
 	VADDPS     Z0, Z1, Z0
@@ -7398,9 +7878,9 @@ TEXT ·largestAVX512(SB), NOSPLIT, $0-20
 	VMOVAPS      Z0, Z4
 	XORQ         DX, DX
 
-more_316:
+more_328:
 	CMPQ      CX, $+64
-	JL        enough_317
+	JL        enough_329
 	VMOVUPS   (AX)(DX*4), Z5
 	VCMPPS    $0x03, Z1, Z5, K1
 	VADDPS    Z1, Z5, Z6
@@ -7427,12 +7907,12 @@ more_316:
 	VMOVAPS   Z10, Z4
 	ADDQ      $+64, DX
 	SUBQ      $+64, CX
-	JMP       more_316
+	JMP       more_328
 
-enough_317:
-more_318:
+enough_329:
+more_330:
 	CMPQ      CX, $+16
-	JL        enough_319
+	JL        enough_331
 	VMOVUPS   (AX)(DX*4), Z5
 	VCMPPS    $0x03, Z1, Z5, K1
 	VADDPS    Z1, Z5, Z6
@@ -7441,11 +7921,11 @@ more_318:
 	VMOVAPS   Z11, Z1
 	ADDQ      $+16, DX
 	SUBQ      $+16, CX
-	JMP       more_318
+	JMP       more_330
 
-enough_319:
+enough_331:
 	TESTQ     CX, CX
-	JZ        done_320
+	JZ        done_332
 	MOVL      $-1, BX
 	BZHIL     CX, BX, BX
 	KMOVW     BX, K1
@@ -7457,7 +7937,7 @@ enough_319:
 	VBLENDMPS Z0, Z1, K1, Z13
 	VMOVAPS   Z13, Z1
 
-done_320:
+done_332:
 	VCMPPS     $0x03, Z3, Z1, K1
 	VADDPS     Z3, Z1, Z0
 	VMAXPS     Z1, Z3, Z1
@@ -7508,9 +7988,9 @@ TEXT ·softmaxAVX512(SB), NOSPLIT, $0-32
 	XORQ         BX, BX
 	MOVQ         DX, SI
 
-more_321:
+more_333:
 	CMPQ      SI, $+64
-	JL        enough_322
+	JL        enough_334
 	VMOVUPS   (CX)(BX*4), Z5
 	VCMPPS    $0x03, Z1, Z5, K1
 	VADDPS    Z1, Z5, Z6
@@ -7537,12 +8017,12 @@ more_321:
 	VMOVAPS   Z10, Z4
 	ADDQ      $+64, BX
 	SUBQ      $+64, SI
-	JMP       more_321
+	JMP       more_333
 
-enough_322:
-more_323:
+enough_334:
+more_335:
 	CMPQ      SI, $+16
-	JL        enough_324
+	JL        enough_336
 	VMOVUPS   (CX)(BX*4), Z5
 	VCMPPS    $0x03, Z1, Z5, K1
 	VADDPS    Z1, Z5, Z6
@@ -7551,11 +8031,11 @@ more_323:
 	VMOVAPS   Z11, Z1
 	ADDQ      $+16, BX
 	SUBQ      $+16, SI
-	JMP       more_323
+	JMP       more_335
 
-enough_324:
+enough_336:
 	TESTQ     SI, SI
-	JZ        done_325
+	JZ        done_337
 	MOVL      $-1, DI
 	BZHIL     SI, DI, DI
 	KMOVW     DI, K1
@@ -7567,7 +8047,7 @@ enough_324:
 	VBLENDMPS Z0, Z1, K1, Z13
 	VMOVAPS   Z13, Z1
 
-done_325:
+done_337:
 	VCMPPS     $0x03, Z3, Z1, K1
 	VADDPS     Z3, Z1, Z0
 	VMAXPS     Z1, Z3, Z1
@@ -7605,9 +8085,9 @@ done_325:
 	XORQ       BX, BX
 	MOVQ       DX, SI
 
-more_326:
+more_338:
 	CMPQ         SI, $+16
-	JL           enough_327
+	JL           enough_339
 	VMOVUPS      (CX)(BX*4), Z1
 	VSUBPS       Z20, Z1, Z1
 	VBROADCASTSS bits_42b20000<>+0(SB), Z2
@@ -7641,11 +8121,11 @@ more_326:
 	VADDPS       Z1, Z0, Z0
 	ADDQ         $+16, BX
 	SUBQ         $+16, SI
-	JMP          more_326
+	JMP          more_338
 
-enough_327:
+enough_339:
 	TESTQ        SI, SI
-	JZ           done_328
+	JZ           done_340
 	MOVL         $-1, DI
 	BZHIL        SI, DI, DI
 	KMOVW        DI, K1
@@ -7682,7 +8162,7 @@ enough_327:
 	VMOVAPS.Z    Z1, K1, Z1
 	VADDPS       Z1, Z0, Z0
 
-done_328:
+done_340:
 	VSHUFF32X4   $0x4e, Z0, Z0, Z1
 	VADDPS       Z1, Z0, Z0
 	VSHUFF32X4   $0xb1, Z0, Z0, Z1
@@ -7696,9 +8176,9 @@ done_328:
 	VDIVPS       Z0, Z1, Z0
 	XORQ         CX, CX
 
-more_329:
+more_341:
 	CMPQ    DX, $+64
-	JL      enough_330
+	JL      enough_342
 	VMOVUPS (AX)(CX*4), Z1
 	VMULPS  Z0, Z1, Z1
 	VMOVUPS Z1, (AX)(CX*4)
@@ -7713,22 +8193,22 @@ more_329:
 	VMOVUPS Z1, 192(AX)(CX*4)
 	ADDQ    $+64, CX
 	SUBQ    $+64, DX
-	JMP     more_329
+	JMP     more_341
 
-enough_330:
-more_331:
+enough_342:
+more_343:
 	CMPQ    DX, $+16
-	JL      enough_332
+	JL      enough_344
 	VMOVUPS (AX)(CX*4), Z1
 	VMULPS  Z0, Z1, Z1
 	VMOVUPS Z1, (AX)(CX*4)
 	ADDQ    $+16, CX
 	SUBQ    $+16, DX
-	JMP     more_331
+	JMP     more_343
 
-enough_332:
+enough_344:
 	TESTQ     DX, DX
-	JZ        done_333
+	JZ        done_345
 	MOVL      $-1, BX
 	BZHIL     DX, BX, BX
 	KMOVW     BX, K1
@@ -7736,7 +8216,7 @@ enough_332:
 	VMULPS    Z0, Z1, Z0
 	VMOVUPS   Z0, K1, (AX)(CX*4)
 
-done_333:
+done_345:
 	VZEROUPPER
 	RET
 
@@ -7750,9 +8230,9 @@ TEXT ·expShiftedAVX512(SB), NOSPLIT, $0-36
 	MOVQ         n+24(FP), DX
 	XORQ         BX, BX
 
-more_334:
+more_346:
 	CMPQ         DX, $+16
-	JL           enough_335
+	JL           enough_347
 	VMOVUPS      (CX)(BX*4), Z2
 	VSUBPS       Z0, Z2, Z2
 	VBROADCASTSS bits_42b20000<>+0(SB), Z3
@@ -7786,11 +8266,11 @@ more_334:
 	VADDPS       Z2, Z1, Z1
 	ADDQ         $+16, BX
 	SUBQ         $+16, DX
-	JMP          more_334
+	JMP          more_346
 
-enough_335:
+enough_347:
 	TESTQ        DX, DX
-	JZ           done_336
+	JZ           done_348
 	MOVL         $-1, SI
 	BZHIL        DX, SI, SI
 	KMOVW        SI, K1
@@ -7827,7 +8307,7 @@ enough_335:
 	VMOVAPS.Z    Z0, K1, Z0
 	VADDPS       Z0, Z1, Z1
 
-done_336:
+done_348:
 	VSHUFF32X4 $0x4e, Z1, Z1, Z0
 	VADDPS     Z0, Z1, Z0
 	VSHUFF32X4 $0xb1, Z0, Z0, Z1
@@ -7849,9 +8329,9 @@ TEXT ·sumExpAVX512(SB), NOSPLIT, $0-28
 	MOVQ         n+16(FP), CX
 	XORQ         DX, DX
 
-more_337:
+more_349:
 	CMPQ         CX, $+16
-	JL           enough_338
+	JL           enough_350
 	VMOVUPS      (AX)(DX*4), Z2
 	VSUBPS       Z0, Z2, Z2
 	VBROADCASTSS bits_42b20000<>+0(SB), Z3
@@ -7884,11 +8364,11 @@ more_337:
 	VADDPS       Z2, Z1, Z1
 	ADDQ         $+16, DX
 	SUBQ         $+16, CX
-	JMP          more_337
+	JMP          more_349
 
-enough_338:
+enough_350:
 	TESTQ        CX, CX
-	JZ           done_339
+	JZ           done_351
 	MOVL         $-1, BX
 	BZHIL        CX, BX, BX
 	KMOVW        BX, K1
@@ -7924,7 +8404,7 @@ enough_338:
 	VMOVAPS.Z    Z0, K1, Z0
 	VADDPS       Z0, Z1, Z1
 
-done_339:
+done_351:
 	VSHUFF32X4 $0x4e, Z1, Z1, Z0
 	VADDPS     Z0, Z1, Z0
 	VSHUFF32X4 $0xb1, Z0, Z0, Z1
@@ -7952,9 +8432,9 @@ TEXT ·softmaxGradientAVX512(SB), NOSPLIT, $0-32
 	XORQ    SI, SI
 	MOVQ    BX, DI
 
-more_340:
+more_352:
 	CMPQ        DI, $+64
-	JL          enough_341
+	JL          enough_353
 	VMOVUPS     (CX)(SI*4), Z4
 	VMOVUPS     (DX)(SI*4), Z5
 	VFMADD231PS Z4, Z5, Z1
@@ -7969,22 +8449,22 @@ more_340:
 	VFMADD231PS Z4, Z5, Z0
 	ADDQ        $+64, SI
 	SUBQ        $+64, DI
-	JMP         more_340
+	JMP         more_352
 
-enough_341:
-more_342:
+enough_353:
+more_354:
 	CMPQ        DI, $+16
-	JL          enough_343
+	JL          enough_355
 	VMOVUPS     (CX)(SI*4), Z4
 	VMOVUPS     (DX)(SI*4), Z5
 	VFMADD231PS Z4, Z5, Z1
 	ADDQ        $+16, SI
 	SUBQ        $+16, DI
-	JMP         more_342
+	JMP         more_354
 
-enough_343:
+enough_355:
 	TESTQ       DI, DI
-	JZ          done_344
+	JZ          done_356
 	MOVL        $-1, R8
 	BZHIL       DI, R8, R8
 	KMOVW       R8, K1
@@ -7992,7 +8472,7 @@ enough_343:
 	VMOVUPS.Z   (DX)(SI*4), K1, Z5
 	VFMADD231PS Z4, Z5, Z1
 
-done_344:
+done_356:
 	VADDPS     Z3, Z1, Z1
 	VADDPS     Z0, Z2, Z0
 	VADDPS     Z0, Z1, Z0
@@ -8006,9 +8486,9 @@ done_344:
 	VADDPS     Z1, Z0, Z0
 	XORQ       SI, SI
 
-more_345:
+more_357:
 	CMPQ    BX, $+64
-	JL      enough_346
+	JL      enough_358
 	VMOVUPS (CX)(SI*4), Z1
 	VMOVUPS (DX)(SI*4), Z2
 	VSUBPS  Z0, Z2, Z2
@@ -8031,12 +8511,12 @@ more_345:
 	VMOVUPS Z1, 192(AX)(SI*4)
 	ADDQ    $+64, SI
 	SUBQ    $+64, BX
-	JMP     more_345
+	JMP     more_357
 
-enough_346:
-more_347:
+enough_358:
+more_359:
 	CMPQ    BX, $+16
-	JL      enough_348
+	JL      enough_360
 	VMOVUPS (CX)(SI*4), Z1
 	VMOVUPS (DX)(SI*4), Z2
 	VSUBPS  Z0, Z2, Z2
@@ -8044,11 +8524,11 @@ more_347:
 	VMOVUPS Z1, (AX)(SI*4)
 	ADDQ    $+16, SI
 	SUBQ    $+16, BX
-	JMP     more_347
+	JMP     more_359
 
-enough_348:
+enough_360:
 	TESTQ     BX, BX
-	JZ        done_349
+	JZ        done_361
 	MOVL      $-1, DI
 	BZHIL     BX, DI, DI
 	KMOVW     DI, K1
@@ -8058,7 +8538,7 @@ enough_348:
 	VMULPS    Z0, Z1, Z0
 	VMOVUPS   Z0, K1, (AX)(SI*4)
 
-done_349:
+done_361:
 	VZEROUPPER
 	RET
 
@@ -8074,9 +8554,9 @@ TEXT ·normalizeAVX512(SB), NOSPLIT, $0-48
 	MOVQ         n+40(FP), SI
 	XORQ         DI, DI
 
-more_350:
+more_362:
 	CMPQ        SI, $+64
-	JL          enough_351
+	JL          enough_363
 	VMOVUPS     (CX)(DI*4), Z2
 	VSUBPS      Z0, Z2, Z2
 	VMULPS      Z1, Z2, Z2
@@ -8111,12 +8591,12 @@ more_350:
 	VMOVUPS     Z4, 192(AX)(DI*4)
 	ADDQ        $+64, DI
 	SUBQ        $+64, SI
-	JMP         more_350
+	JMP         more_362
 
-enough_351:
-more_352:
+enough_363:
+more_364:
 	CMPQ        SI, $+16
-	JL          enough_353
+	JL          enough_365
 	VMOVUPS     (CX)(DI*4), Z2
 	VSUBPS      Z0, Z2, Z2
 	VMULPS      Z1, Z2, Z2
@@ -8127,11 +8607,11 @@ more_352:
 	VMOVUPS     Z4, (AX)(DI*4)
 	ADDQ        $+16, DI
 	SUBQ        $+16, SI
-	JMP         more_352
+	JMP         more_364
 
-enough_353:
+enough_365:
 	TESTQ       SI, SI
-	JZ          done_354
+	JZ          done_366
 	MOVL        $-1, R8
 	BZHIL       SI, R8, R8
 	KMOVW       R8, K1
@@ -8144,7 +8624,7 @@ enough_353:
 	VFMADD231PS Z0, Z1, Z2
 	VMOVUPS     Z2, K1, (AX)(DI*4)
 
-done_354:
+done_366:
 	VZEROUPPER
 	RET
 
@@ -8158,9 +8638,9 @@ TEXT ·normalizeGainAVX512(SB), NOSPLIT, $0-40
 	MOVQ         n+32(FP), BX
 	XORQ         SI, SI
 
-more_355:
+more_367:
 	CMPQ    BX, $+64
-	JL      enough_356
+	JL      enough_368
 	VMOVUPS (CX)(SI*4), Z1
 	VMULPS  Z0, Z1, Z1
 	VMOVUPS (DX)(SI*4), Z2
@@ -8183,12 +8663,12 @@ more_355:
 	VMOVUPS Z1, 192(AX)(SI*4)
 	ADDQ    $+64, SI
 	SUBQ    $+64, BX
-	JMP     more_355
+	JMP     more_367
 
-enough_356:
-more_357:
+enough_368:
+more_369:
 	CMPQ    BX, $+16
-	JL      enough_358
+	JL      enough_370
 	VMOVUPS (CX)(SI*4), Z1
 	VMULPS  Z0, Z1, Z1
 	VMOVUPS (DX)(SI*4), Z2
@@ -8196,11 +8676,11 @@ more_357:
 	VMOVUPS Z1, (AX)(SI*4)
 	ADDQ    $+16, SI
 	SUBQ    $+16, BX
-	JMP     more_357
+	JMP     more_369
 
-enough_358:
+enough_370:
 	TESTQ     BX, BX
-	JZ        done_359
+	JZ        done_371
 	MOVL      $-1, DI
 	BZHIL     BX, DI, DI
 	KMOVW     DI, K1
@@ -8210,7 +8690,7 @@ enough_358:
 	VMULPS    Z1, Z0, Z0
 	VMOVUPS   Z0, K1, (AX)(SI*4)
 
-done_359:
+done_371:
 	VZEROUPPER
 	RET
 
@@ -8231,9 +8711,9 @@ TEXT ·normSumsAVX512(SB), NOSPLIT, $0-48
 	MOVQ         n+32(FP), BX
 	XORQ         SI, SI
 
-more_360:
+more_372:
 	CMPQ        BX, $+32
-	JL          enough_361
+	JL          enough_373
 	VMOVUPS     (DX)(SI*4), Z6
 	VMOVUPS     (CX)(SI*4), Z7
 	VMULPS      Z7, Z6, Z6
@@ -8250,12 +8730,12 @@ more_360:
 	VFMADD231PS Z6, Z7, Z4
 	ADDQ        $+32, SI
 	SUBQ        $+32, BX
-	JMP         more_360
+	JMP         more_372
 
-enough_361:
-more_362:
+enough_373:
+more_374:
 	CMPQ        BX, $+16
-	JL          enough_363
+	JL          enough_375
 	VMOVUPS     (DX)(SI*4), Z6
 	VMOVUPS     (CX)(SI*4), Z7
 	VMULPS      Z7, Z6, Z6
@@ -8265,11 +8745,11 @@ more_362:
 	VFMADD231PS Z6, Z7, Z5
 	ADDQ        $+16, SI
 	SUBQ        $+16, BX
-	JMP         more_362
+	JMP         more_374
 
-enough_363:
+enough_375:
 	TESTQ       BX, BX
-	JZ          done_364
+	JZ          done_376
 	MOVL        $-1, DI
 	BZHIL       BX, DI, DI
 	KMOVW       DI, K1
@@ -8281,7 +8761,7 @@ enough_363:
 	VSUBPS      Z0, Z7, Z0
 	VFMADD231PS Z6, Z0, Z5
 
-done_364:
+done_376:
 	VADDPS     Z2, Z3, Z0
 	VSHUFF32X4 $0x4e, Z0, Z0, Z2
 	VADDPS     Z2, Z0, Z0
@@ -8323,9 +8803,9 @@ TEXT ·normGradientAVX512(SB), NOSPLIT, $0-56
 	MOVQ         n+48(FP), SI
 	XORQ         DI, DI
 
-more_365:
+more_377:
 	CMPQ         SI, $+32
-	JL           enough_366
+	JL           enough_378
 	VMOVUPS      (BX)(DI*4), Z4
 	VMOVUPS      (DX)(DI*4), Z5
 	VBROADCASTSS bits_80000000<>+0(SB), Z6
@@ -8352,12 +8832,12 @@ more_365:
 	VMOVUPS      Z4, 64(AX)(DI*4)
 	ADDQ         $+32, DI
 	SUBQ         $+32, SI
-	JMP          more_365
+	JMP          more_377
 
-enough_366:
-more_367:
+enough_378:
+more_379:
 	CMPQ         SI, $+16
-	JL           enough_368
+	JL           enough_380
 	VMOVUPS      (BX)(DI*4), Z4
 	VMOVUPS      (DX)(DI*4), Z5
 	VBROADCASTSS bits_80000000<>+0(SB), Z6
@@ -8372,11 +8852,11 @@ more_367:
 	VMOVUPS      Z4, (AX)(DI*4)
 	ADDQ         $+16, DI
 	SUBQ         $+16, SI
-	JMP          more_367
+	JMP          more_379
 
-enough_368:
+enough_380:
 	TESTQ        SI, SI
-	JZ           done_369
+	JZ           done_381
 	MOVL         $-1, R8
 	BZHIL        SI, R8, R8
 	KMOVW        R8, K1
@@ -8393,7 +8873,7 @@ enough_368:
 	VMULPS       Z2, Z1, Z0
 	VMOVUPS      Z0, K1, (AX)(DI*4)
 
-done_369:
+done_381:
 	VZEROUPPER
 	RET
 
@@ -8408,9 +8888,9 @@ TEXT ·addNormalizedAVX512(SB), NOSPLIT, $0-40
 	MOVQ         n+32(FP), BX
 	XORQ         SI, SI
 
-more_370:
+more_382:
 	CMPQ        BX, $+64
-	JL          enough_371
+	JL          enough_383
 	VMOVUPS     (CX)(SI*4), Z2
 	VSUBPS      Z0, Z2, Z2
 	VMULPS      Z1, Z2, Z2
@@ -8445,12 +8925,12 @@ more_370:
 	VMOVUPS     Z4, 192(AX)(SI*4)
 	ADDQ        $+64, SI
 	SUBQ        $+64, BX
-	JMP         more_370
+	JMP         more_382
 
-enough_371:
-more_372:
+enough_383:
+more_384:
 	CMPQ        BX, $+16
-	JL          enough_373
+	JL          enough_385
 	VMOVUPS     (CX)(SI*4), Z2
 	VSUBPS      Z0, Z2, Z2
 	VMULPS      Z1, Z2, Z2
@@ -8461,11 +8941,11 @@ more_372:
 	VMOVUPS     Z4, (AX)(SI*4)
 	ADDQ        $+16, SI
 	SUBQ        $+16, BX
-	JMP         more_372
+	JMP         more_384
 
-enough_373:
+enough_385:
 	TESTQ       BX, BX
-	JZ          done_374
+	JZ          done_386
 	MOVL        $-1, DI
 	BZHIL       BX, DI, DI
 	KMOVW       DI, K1
@@ -8478,7 +8958,7 @@ enough_373:
 	VFMADD231PS Z0, Z1, Z2
 	VMOVUPS     Z2, K1, (AX)(SI*4)
 
-done_374:
+done_386:
 	VZEROUPPER
 	RET
 
@@ -8492,9 +8972,9 @@ TEXT ·affineAVX512(SB), NOSPLIT, $0-32
 	MOVQ         n+24(FP), DX
 	XORQ         BX, BX
 
-more_375:
+more_387:
 	CMPQ        DX, $+64
-	JL          enough_376
+	JL          enough_388
 	VMOVUPS     (CX)(BX*4), Z2
 	VMOVAPS     Z1, Z3
 	VFMADD231PS Z2, Z0, Z3
@@ -8513,23 +8993,23 @@ more_375:
 	VMOVUPS     Z3, 192(AX)(BX*4)
 	ADDQ        $+64, BX
 	SUBQ        $+64, DX
-	JMP         more_375
+	JMP         more_387
 
-enough_376:
-more_377:
+enough_388:
+more_389:
 	CMPQ        DX, $+16
-	JL          enough_378
+	JL          enough_390
 	VMOVUPS     (CX)(BX*4), Z2
 	VMOVAPS     Z1, Z3
 	VFMADD231PS Z2, Z0, Z3
 	VMOVUPS     Z3, (AX)(BX*4)
 	ADDQ        $+16, BX
 	SUBQ        $+16, DX
-	JMP         more_377
+	JMP         more_389
 
-enough_378:
+enough_390:
 	TESTQ       DX, DX
-	JZ          done_379
+	JZ          done_391
 	MOVL        $-1, SI
 	BZHIL       DX, SI, SI
 	KMOVW       SI, K1
@@ -8538,7 +9018,7 @@ enough_378:
 	VFMADD231PS Z2, Z0, Z1
 	VMOVUPS     Z1, K1, (AX)(BX*4)
 
-done_379:
+done_391:
 	VZEROUPPER
 	RET
 
@@ -8552,9 +9032,9 @@ TEXT ·affineReLUAVX512(SB), NOSPLIT, $0-32
 	MOVQ         n+24(FP), DX
 	XORQ         BX, BX
 
-more_380:
+more_392:
 	CMPQ        DX, $+64
-	JL          enough_381
+	JL          enough_393
 	VMOVUPS     (CX)(BX*4), Z2
 	VMOVAPS     Z1, Z3
 	VFMADD231PS Z2, Z0, Z3
@@ -8581,12 +9061,12 @@ more_380:
 	VMOVUPS     Z2, 192(AX)(BX*4)
 	ADDQ        $+64, BX
 	SUBQ        $+64, DX
-	JMP         more_380
+	JMP         more_392
 
-enough_381:
-more_382:
+enough_393:
+more_394:
 	CMPQ        DX, $+16
-	JL          enough_383
+	JL          enough_395
 	VMOVUPS     (CX)(BX*4), Z2
 	VMOVAPS     Z1, Z3
 	VFMADD231PS Z2, Z0, Z3
@@ -8595,11 +9075,11 @@ more_382:
 	VMOVUPS     Z2, (AX)(BX*4)
 	ADDQ        $+16, BX
 	SUBQ        $+16, DX
-	JMP         more_382
+	JMP         more_394
 
-enough_383:
+enough_395:
 	TESTQ       DX, DX
-	JZ          done_384
+	JZ          done_396
 	MOVL        $-1, SI
 	BZHIL       DX, SI, SI
 	KMOVW       SI, K1
@@ -8610,7 +9090,7 @@ enough_383:
 	VMAXPS      Z1, Z0, Z0
 	VMOVUPS     Z0, K1, (AX)(BX*4)
 
-done_384:
+done_396:
 	VZEROUPPER
 	RET
 
@@ -8633,9 +9113,9 @@ TEXT ·sumsAboutAVX512(SB), NOSPLIT, $0-40
 	MOVQ         n+24(FP), DX
 	XORQ         BX, BX
 
-more_385:
+more_397:
 	CMPQ        DX, $+64
-	JL          enough_386
+	JL          enough_398
 	VMOVUPS     (CX)(BX*4), Z9
 	VADDPS      Z9, Z2, Z2
 	VMOVUPS     (AX)(BX*4), Z10
@@ -8658,12 +9138,12 @@ more_385:
 	VFMADD231PS Z9, Z10, Z5
 	ADDQ        $+64, BX
 	SUBQ        $+64, DX
-	JMP         more_385
+	JMP         more_397
 
-enough_386:
-more_387:
+enough_398:
+more_399:
 	CMPQ        DX, $+16
-	JL          enough_388
+	JL          enough_400
 	VMOVUPS     (CX)(BX*4), Z9
 	VADDPS      Z9, Z2, Z2
 	VMOVUPS     (AX)(BX*4), Z10
@@ -8671,11 +9151,11 @@ more_387:
 	VFMADD231PS Z9, Z10, Z6
 	ADDQ        $+16, BX
 	SUBQ        $+16, DX
-	JMP         more_387
+	JMP         more_399
 
-enough_388:
+enough_400:
 	TESTQ       DX, DX
-	JZ          done_389
+	JZ          done_401
 	MOVL        $-1, SI
 	BZHIL       DX, SI, SI
 	KMOVW       SI, K1
@@ -8685,7 +9165,7 @@ enough_388:
 	VSUBPS      Z0, Z10, Z0
 	VFMADD231PS Z9, Z0, Z6
 
-done_389:
+done_401:
 	VADDPS     Z4, Z2, Z0
 	VADDPS     Z1, Z3, Z1
 	VADDPS     Z1, Z0, Z0
@@ -8725,9 +9205,9 @@ TEXT ·combineAVX512(SB), NOSPLIT, $0-48
 	MOVQ         n+40(FP), BX
 	XORQ         SI, SI
 
-more_390:
+more_402:
 	CMPQ        BX, $+64
-	JL          enough_391
+	JL          enough_403
 	VMOVUPS     (CX)(SI*4), Z3
 	VMOVUPS     (DX)(SI*4), Z4
 	VMOVAPS     Z2, Z5
@@ -8758,12 +9238,12 @@ more_390:
 	VMOVUPS     Z4, 192(AX)(SI*4)
 	ADDQ        $+64, SI
 	SUBQ        $+64, BX
-	JMP         more_390
+	JMP         more_402
 
-enough_391:
-more_392:
+enough_403:
+more_404:
 	CMPQ        BX, $+16
-	JL          enough_393
+	JL          enough_405
 	VMOVUPS     (CX)(SI*4), Z3
 	VMOVUPS     (DX)(SI*4), Z4
 	VMOVAPS     Z2, Z5
@@ -8773,11 +9253,11 @@ more_392:
 	VMOVUPS     Z4, (AX)(SI*4)
 	ADDQ        $+16, SI
 	SUBQ        $+16, BX
-	JMP         more_392
+	JMP         more_404
 
-enough_393:
+enough_405:
 	TESTQ       BX, BX
-	JZ          done_394
+	JZ          done_406
 	MOVL        $-1, DI
 	BZHIL       BX, DI, DI
 	KMOVW       DI, K1
@@ -8789,7 +9269,7 @@ enough_393:
 	VFMADD231PS Z3, Z0, Z1
 	VMOVUPS     Z1, K1, (AX)(SI*4)
 
-done_394:
+done_406:
 	VZEROUPPER
 	RET
 
@@ -8809,9 +9289,9 @@ TEXT ·dropoutAVX512(SB), NOSPLIT, $0-40
 	XORQ         DX, DX
 	MOVQ         n+32(FP), BX
 
-rows_395:
+rows_407:
 	CMPQ         BX, $+32
-	JL           no_rows_396
+	JL           no_rows_408
 	VPADDD       Z0, Z5, Z6
 	VMOVAPS      Z1, Z7
 	VPADDD       Z7, Z6, Z6
@@ -8883,11 +9363,515 @@ rows_395:
 	VPADDD       Z6, Z5, Z5
 	ADDQ         $+32, DX
 	SUBQ         $+32, BX
-	JMP          rows_395
+	JMP          rows_407
 
-no_rows_396:
+no_rows_408:
 	VZEROUPPER
 	RET
 
 DATA bits_00000010<>+0(SB)/4, $0x00000010
 GLOBL bits_00000010<>(SB), RODATA|NOPTR, $4
+
+// func dotsAVX512(dst *float32, x *float32, rows *float32, which *int32, count int, n int)
+// Requires: AVX, AVX512DQ, AVX512F, BMI2, CMOV, MMX+
+TEXT ·dotsAVX512(SB), NOSPLIT, $0-48
+	MOVQ x+8(FP), AX
+	XORQ CX, CX
+
+more_409:
+	MOVQ    count+32(FP), BX
+	DECQ    BX
+	LEAQ    (CX), DX
+	CMPQ    DX, BX
+	CMOVQGT BX, DX
+	MOVQ    which+24(FP), BX
+	MOVLQSX (BX)(DX*4), DX
+	IMULQ   n+40(FP), DX
+	MOVQ    rows+16(FP), BX
+	LEAQ    (BX)(DX*4), DX
+	MOVQ    count+32(FP), SI
+	DECQ    SI
+	LEAQ    1(CX), BX
+	CMPQ    BX, SI
+	CMOVQGT SI, BX
+	MOVQ    which+24(FP), SI
+	MOVLQSX (SI)(BX*4), BX
+	IMULQ   n+40(FP), BX
+	MOVQ    rows+16(FP), SI
+	LEAQ    (SI)(BX*4), BX
+	MOVQ    count+32(FP), DI
+	DECQ    DI
+	LEAQ    2(CX), SI
+	CMPQ    SI, DI
+	CMOVQGT DI, SI
+	MOVQ    which+24(FP), DI
+	MOVLQSX (DI)(SI*4), SI
+	IMULQ   n+40(FP), SI
+	MOVQ    rows+16(FP), DI
+	LEAQ    (DI)(SI*4), SI
+	MOVQ    count+32(FP), R8
+	DECQ    R8
+	LEAQ    3(CX), DI
+	CMPQ    DI, R8
+	CMOVQGT R8, DI
+	MOVQ    which+24(FP), R8
+	MOVLQSX (R8)(DI*4), DI
+	IMULQ   n+40(FP), DI
+	MOVQ    rows+16(FP), R8
+	LEAQ    (R8)(DI*4), DI
+	MOVQ    count+32(FP), R9
+	DECQ    R9
+	LEAQ    4(CX), R8
+	CMPQ    R8, R9
+	CMOVQGT R9, R8
+	MOVQ    which+24(FP), R9
+	MOVLQSX (R9)(R8*4), R8
+	IMULQ   n+40(FP), R8
+	MOVQ    rows+16(FP), R9
+	LEAQ    (R9)(R8*4), R8
+	MOVQ    count+32(FP), R10
+	DECQ    R10
+	LEAQ    5(CX), R9
+	CMPQ    R9, R10
+	CMOVQGT R10, R9
+	MOVQ    which+24(FP), R10
+	MOVLQSX (R10)(R9*4), R9
+	IMULQ   n+40(FP), R9
+	MOVQ    rows+16(FP), R10
+	LEAQ    (R10)(R9*4), R9
+	MOVQ    count+32(FP), R11
+	DECQ    R11
+	LEAQ    6(CX), R10
+	CMPQ    R10, R11
+	CMOVQGT R11, R10
+	MOVQ    which+24(FP), R11
+	MOVLQSX (R11)(R10*4), R10
+	IMULQ   n+40(FP), R10
+	MOVQ    rows+16(FP), R11
+	LEAQ    (R11)(R10*4), R10
+	MOVQ    count+32(FP), R12
+	DECQ    R12
+	LEAQ    7(CX), R11
+	CMPQ    R11, R12
+	CMOVQGT R12, R11
+	MOVQ    which+24(FP), R12
+	MOVLQSX (R12)(R11*4), R11
+	IMULQ   n+40(FP), R11
+	MOVQ    rows+16(FP), R12
+	LEAQ    (R12)(R11*4), R11
+	VXORPS  Z0, Z0, Z0
+	VMOVAPS Z0, Z1
+	VMOVAPS Z0, Z2
+	VMOVAPS Z0, Z3
+	VMOVAPS Z0, Z4
+	VMOVAPS Z0, Z5
+	VMOVAPS Z0, Z6
+	VMOVAPS Z0, Z7
+	VMOVAPS Z0, Z0
+	MOVQ    n+40(FP), R12
+	XORQ    R13, R13
+
+more_410:
+	CMPQ        R12, $+32
+	JL          enough_411
+	VMOVUPS     (AX)(R13*4), Z8
+	PREFETCHT0  (R8)(R13*4)
+	VMOVUPS     (DX)(R13*4), Z9
+	VFMADD231PS Z8, Z9, Z1
+	PREFETCHT0  (R9)(R13*4)
+	VMOVUPS     (BX)(R13*4), Z9
+	VFMADD231PS Z8, Z9, Z3
+	PREFETCHT0  (R10)(R13*4)
+	VMOVUPS     (SI)(R13*4), Z9
+	VFMADD231PS Z8, Z9, Z5
+	PREFETCHT0  (R11)(R13*4)
+	VMOVUPS     (DI)(R13*4), Z9
+	VFMADD231PS Z8, Z9, Z7
+	VMOVUPS     64(AX)(R13*4), Z8
+	PREFETCHT0  64(R8)(R13*4)
+	VMOVUPS     64(DX)(R13*4), Z9
+	VFMADD231PS Z8, Z9, Z2
+	PREFETCHT0  64(R9)(R13*4)
+	VMOVUPS     64(BX)(R13*4), Z9
+	VFMADD231PS Z8, Z9, Z4
+	PREFETCHT0  64(R10)(R13*4)
+	VMOVUPS     64(SI)(R13*4), Z9
+	VFMADD231PS Z8, Z9, Z6
+	PREFETCHT0  64(R11)(R13*4)
+	VMOVUPS     64(DI)(R13*4), Z9
+	VFMADD231PS Z8, Z9, Z0
+	ADDQ        $+32, R13
+	SUBQ        $+32, R12
+	JMP         more_410
+
+enough_411:
+more_412:
+	CMPQ        R12, $+16
+	JL          enough_413
+	VMOVUPS     (AX)(R13*4), Z8
+	PREFETCHT0  (R8)(R13*4)
+	VMOVUPS     (DX)(R13*4), Z9
+	VFMADD231PS Z8, Z9, Z1
+	PREFETCHT0  (R9)(R13*4)
+	VMOVUPS     (BX)(R13*4), Z9
+	VFMADD231PS Z8, Z9, Z3
+	PREFETCHT0  (R10)(R13*4)
+	VMOVUPS     (SI)(R13*4), Z9
+	VFMADD231PS Z8, Z9, Z5
+	PREFETCHT0  (R11)(R13*4)
+	VMOVUPS     (DI)(R13*4), Z9
+	VFMADD231PS Z8, Z9, Z7
+	ADDQ        $+16, R13
+	SUBQ        $+16, R12
+	JMP         more_412
+
+enough_413:
+	TESTQ       R12, R12
+	JZ          done_414
+	MOVL        $-1, R14
+	BZHIL       R12, R14, R14
+	KMOVW       R14, K1
+	VMOVUPS.Z   (AX)(R13*4), K1, Z8
+	PREFETCHT0  (R8)(R13*4)
+	VMOVUPS.Z   (DX)(R13*4), K1, Z9
+	VFMADD231PS Z8, Z9, Z1
+	PREFETCHT0  (R9)(R13*4)
+	VMOVUPS.Z   (BX)(R13*4), K1, Z9
+	VFMADD231PS Z8, Z9, Z3
+	PREFETCHT0  (R10)(R13*4)
+	VMOVUPS.Z   (SI)(R13*4), K1, Z9
+	VFMADD231PS Z8, Z9, Z5
+	PREFETCHT0  (R11)(R13*4)
+	VMOVUPS.Z   (DI)(R13*4), K1, Z9
+	VFMADD231PS Z8, Z9, Z7
+
+done_414:
+	VADDPS     Z2, Z1, Z1
+	VSHUFF32X4 $0x4e, Z1, Z1, Z2
+	VADDPS     Z2, Z1, Z1
+	VSHUFF32X4 $0xb1, Z1, Z1, Z2
+	VADDPS     Z2, Z1, Z1
+	VSHUFPS    $0x4e, Z1, Z1, Z2
+	VADDPS     Z2, Z1, Z1
+	VSHUFPS    $0xb1, Z1, Z1, Z2
+	VADDPS     Z2, Z1, Z1
+	MOVQ       count+32(FP), BX
+	DECQ       BX
+	LEAQ       (CX), DX
+	CMPQ       DX, BX
+	CMOVQGT    BX, DX
+	MOVQ       dst+0(FP), BX
+	VMOVSS     X1, (BX)(DX*4)
+	VADDPS     Z4, Z3, Z1
+	VSHUFF32X4 $0x4e, Z1, Z1, Z2
+	VADDPS     Z2, Z1, Z1
+	VSHUFF32X4 $0xb1, Z1, Z1, Z2
+	VADDPS     Z2, Z1, Z1
+	VSHUFPS    $0x4e, Z1, Z1, Z2
+	VADDPS     Z2, Z1, Z1
+	VSHUFPS    $0xb1, Z1, Z1, Z2
+	VADDPS     Z2, Z1, Z1
+	MOVQ       count+32(FP), BX
+	DECQ       BX
+	LEAQ       1(CX), DX
+	CMPQ       DX, BX
+	CMOVQGT    BX, DX
+	MOVQ       dst+0(FP), BX
+	VMOVSS     X1, (BX)(DX*4)
+	VADDPS     Z6, Z5, Z1
+	VSHUFF32X4 $0x4e, Z1, Z1, Z2
+	VADDPS     Z2, Z1, Z1
+	VSHUFF32X4 $0xb1, Z1, Z1, Z2
+	VADDPS     Z2, Z1, Z1
+	VSHUFPS    $0x4e, Z1, Z1, Z2
+	VADDPS     Z2, Z1, Z1
+	VSHUFPS    $0xb1, Z1, Z1, Z2
+	VADDPS     Z2, Z1, Z1
+	MOVQ       count+32(FP), BX
+	DECQ       BX
+	LEAQ       2(CX), DX
+	CMPQ       DX, BX
+	CMOVQGT    BX, DX
+	MOVQ       dst+0(FP), BX
+	VMOVSS     X1, (BX)(DX*4)
+	VADDPS     Z0, Z7, Z0
+	VSHUFF32X4 $0x4e, Z0, Z0, Z1
+	VADDPS     Z1, Z0, Z0
+	VSHUFF32X4 $0xb1, Z0, Z0, Z1
+	VADDPS     Z1, Z0, Z0
+	VSHUFPS    $0x4e, Z0, Z0, Z1
+	VADDPS     Z1, Z0, Z0
+	VSHUFPS    $0xb1, Z0, Z0, Z1
+	VADDPS     Z1, Z0, Z0
+	MOVQ       count+32(FP), BX
+	DECQ       BX
+	LEAQ       3(CX), DX
+	CMPQ       DX, BX
+	CMOVQGT    BX, DX
+	MOVQ       dst+0(FP), BX
+	VMOVSS     X0, (BX)(DX*4)
+	ADDQ       $+4, CX
+	CMPQ       CX, count+32(FP)
+	JL         more_409
+	VZEROUPPER
+	RET
+
+// func squaredDistancesAVX512(dst *float32, x *float32, rows *float32, which *int32, count int, n int)
+// Requires: AVX, AVX512DQ, AVX512F, BMI2, CMOV, MMX+
+TEXT ·squaredDistancesAVX512(SB), NOSPLIT, $0-48
+	MOVQ x+8(FP), AX
+	XORQ CX, CX
+
+more_415:
+	MOVQ    count+32(FP), BX
+	DECQ    BX
+	LEAQ    (CX), DX
+	CMPQ    DX, BX
+	CMOVQGT BX, DX
+	MOVQ    which+24(FP), BX
+	MOVLQSX (BX)(DX*4), DX
+	IMULQ   n+40(FP), DX
+	MOVQ    rows+16(FP), BX
+	LEAQ    (BX)(DX*4), DX
+	MOVQ    count+32(FP), SI
+	DECQ    SI
+	LEAQ    1(CX), BX
+	CMPQ    BX, SI
+	CMOVQGT SI, BX
+	MOVQ    which+24(FP), SI
+	MOVLQSX (SI)(BX*4), BX
+	IMULQ   n+40(FP), BX
+	MOVQ    rows+16(FP), SI
+	LEAQ    (SI)(BX*4), BX
+	MOVQ    count+32(FP), DI
+	DECQ    DI
+	LEAQ    2(CX), SI
+	CMPQ    SI, DI
+	CMOVQGT DI, SI
+	MOVQ    which+24(FP), DI
+	MOVLQSX (DI)(SI*4), SI
+	IMULQ   n+40(FP), SI
+	MOVQ    rows+16(FP), DI
+	LEAQ    (DI)(SI*4), SI
+	MOVQ    count+32(FP), R8
+	DECQ    R8
+	LEAQ    3(CX), DI
+	CMPQ    DI, R8
+	CMOVQGT R8, DI
+	MOVQ    which+24(FP), R8
+	MOVLQSX (R8)(DI*4), DI
+	IMULQ   n+40(FP), DI
+	MOVQ    rows+16(FP), R8
+	LEAQ    (R8)(DI*4), DI
+	MOVQ    count+32(FP), R9
+	DECQ    R9
+	LEAQ    4(CX), R8
+	CMPQ    R8, R9
+	CMOVQGT R9, R8
+	MOVQ    which+24(FP), R9
+	MOVLQSX (R9)(R8*4), R8
+	IMULQ   n+40(FP), R8
+	MOVQ    rows+16(FP), R9
+	LEAQ    (R9)(R8*4), R8
+	MOVQ    count+32(FP), R10
+	DECQ    R10
+	LEAQ    5(CX), R9
+	CMPQ    R9, R10
+	CMOVQGT R10, R9
+	MOVQ    which+24(FP), R10
+	MOVLQSX (R10)(R9*4), R9
+	IMULQ   n+40(FP), R9
+	MOVQ    rows+16(FP), R10
+	LEAQ    (R10)(R9*4), R9
+	MOVQ    count+32(FP), R11
+	DECQ    R11
+	LEAQ    6(CX), R10
+	CMPQ    R10, R11
+	CMOVQGT R11, R10
+	MOVQ    which+24(FP), R11
+	MOVLQSX (R11)(R10*4), R10
+	IMULQ   n+40(FP), R10
+	MOVQ    rows+16(FP), R11
+	LEAQ    (R11)(R10*4), R10
+	MOVQ    count+32(FP), R12
+	DECQ    R12
+	LEAQ    7(CX), R11
+	CMPQ    R11, R12
+	CMOVQGT R12, R11
+	MOVQ    which+24(FP), R12
+	MOVLQSX (R12)(R11*4), R11
+	IMULQ   n+40(FP), R11
+	MOVQ    rows+16(FP), R12
+	LEAQ    (R12)(R11*4), R11
+	VXORPS  Z0, Z0, Z0
+	VMOVAPS Z0, Z1
+	VMOVAPS Z0, Z2
+	VMOVAPS Z0, Z3
+	VMOVAPS Z0, Z4
+	VMOVAPS Z0, Z5
+	VMOVAPS Z0, Z6
+	VMOVAPS Z0, Z7
+	VMOVAPS Z0, Z0
+	MOVQ    n+40(FP), R12
+	XORQ    R13, R13
+
+more_416:
+	CMPQ        R12, $+32
+	JL          enough_417
+	VMOVUPS     (AX)(R13*4), Z8
+	PREFETCHT0  (R8)(R13*4)
+	VMOVUPS     (DX)(R13*4), Z9
+	VSUBPS      Z8, Z9, Z9
+	VFMADD231PS Z9, Z9, Z1
+	PREFETCHT0  (R9)(R13*4)
+	VMOVUPS     (BX)(R13*4), Z9
+	VSUBPS      Z8, Z9, Z9
+	VFMADD231PS Z9, Z9, Z3
+	PREFETCHT0  (R10)(R13*4)
+	VMOVUPS     (SI)(R13*4), Z9
+	VSUBPS      Z8, Z9, Z9
+	VFMADD231PS Z9, Z9, Z5
+	PREFETCHT0  (R11)(R13*4)
+	VMOVUPS     (DI)(R13*4), Z9
+	VSUBPS      Z8, Z9, Z8
+	VFMADD231PS Z8, Z8, Z7
+	VMOVUPS     64(AX)(R13*4), Z8
+	PREFETCHT0  64(R8)(R13*4)
+	VMOVUPS     64(DX)(R13*4), Z9
+	VSUBPS      Z8, Z9, Z9
+	VFMADD231PS Z9, Z9, Z2
+	PREFETCHT0  64(R9)(R13*4)
+	VMOVUPS     64(BX)(R13*4), Z9
+	VSUBPS      Z8, Z9, Z9
+	VFMADD231PS Z9, Z9, Z4
+	PREFETCHT0  64(R10)(R13*4)
+	VMOVUPS     64(SI)(R13*4), Z9
+	VSUBPS      Z8, Z9, Z9
+	VFMADD231PS Z9, Z9, Z6
+	PREFETCHT0  64(R11)(R13*4)
+	VMOVUPS     64(DI)(R13*4), Z9
+	VSUBPS      Z8, Z9, Z8
+	VFMADD231PS Z8, Z8, Z0
+	ADDQ        $+32, R13
+	SUBQ        $+32, R12
+	JMP         more_416
+
+enough_417:
+more_418:
+	CMPQ        R12, $+16
+	JL          enough_419
+	VMOVUPS     (AX)(R13*4), Z8
+	PREFETCHT0  (R8)(R13*4)
+	VMOVUPS     (DX)(R13*4), Z9
+	VSUBPS      Z8, Z9, Z9
+	VFMADD231PS Z9, Z9, Z1
+	PREFETCHT0  (R9)(R13*4)
+	VMOVUPS     (BX)(R13*4), Z9
+	VSUBPS      Z8, Z9, Z9
+	VFMADD231PS Z9, Z9, Z3
+	PREFETCHT0  (R10)(R13*4)
+	VMOVUPS     (SI)(R13*4), Z9
+	VSUBPS      Z8, Z9, Z9
+	VFMADD231PS Z9, Z9, Z5
+	PREFETCHT0  (R11)(R13*4)
+	VMOVUPS     (DI)(R13*4), Z9
+	VSUBPS      Z8, Z9, Z8
+	VFMADD231PS Z8, Z8, Z7
+	ADDQ        $+16, R13
+	SUBQ        $+16, R12
+	JMP         more_418
+
+enough_419:
+	TESTQ       R12, R12
+	JZ          done_420
+	MOVL        $-1, R14
+	BZHIL       R12, R14, R14
+	KMOVW       R14, K1
+	VMOVUPS.Z   (AX)(R13*4), K1, Z8
+	PREFETCHT0  (R8)(R13*4)
+	VMOVUPS.Z   (DX)(R13*4), K1, Z9
+	VSUBPS      Z8, Z9, Z9
+	VFMADD231PS Z9, Z9, Z1
+	PREFETCHT0  (R9)(R13*4)
+	VMOVUPS.Z   (BX)(R13*4), K1, Z9
+	VSUBPS      Z8, Z9, Z9
+	VFMADD231PS Z9, Z9, Z3
+	PREFETCHT0  (R10)(R13*4)
+	VMOVUPS.Z   (SI)(R13*4), K1, Z9
+	VSUBPS      Z8, Z9, Z9
+	VFMADD231PS Z9, Z9, Z5
+	PREFETCHT0  (R11)(R13*4)
+	VMOVUPS.Z   (DI)(R13*4), K1, Z9
+	VSUBPS      Z8, Z9, Z8
+	VFMADD231PS Z8, Z8, Z7
+
+done_420:
+	VADDPS     Z2, Z1, Z1
+	VSHUFF32X4 $0x4e, Z1, Z1, Z2
+	VADDPS     Z2, Z1, Z1
+	VSHUFF32X4 $0xb1, Z1, Z1, Z2
+	VADDPS     Z2, Z1, Z1
+	VSHUFPS    $0x4e, Z1, Z1, Z2
+	VADDPS     Z2, Z1, Z1
+	VSHUFPS    $0xb1, Z1, Z1, Z2
+	VADDPS     Z2, Z1, Z1
+	MOVQ       count+32(FP), BX
+	DECQ       BX
+	LEAQ       (CX), DX
+	CMPQ       DX, BX
+	CMOVQGT    BX, DX
+	MOVQ       dst+0(FP), BX
+	VMOVSS     X1, (BX)(DX*4)
+	VADDPS     Z4, Z3, Z1
+	VSHUFF32X4 $0x4e, Z1, Z1, Z2
+	VADDPS     Z2, Z1, Z1
+	VSHUFF32X4 $0xb1, Z1, Z1, Z2
+	VADDPS     Z2, Z1, Z1
+	VSHUFPS    $0x4e, Z1, Z1, Z2
+	VADDPS     Z2, Z1, Z1
+	VSHUFPS    $0xb1, Z1, Z1, Z2
+	VADDPS     Z2, Z1, Z1
+	MOVQ       count+32(FP), BX
+	DECQ       BX
+	LEAQ       1(CX), DX
+	CMPQ       DX, BX
+	CMOVQGT    BX, DX
+	MOVQ       dst+0(FP), BX
+	VMOVSS     X1, (BX)(DX*4)
+	VADDPS     Z6, Z5, Z1
+	VSHUFF32X4 $0x4e, Z1, Z1, Z2
+	VADDPS     Z2, Z1, Z1
+	VSHUFF32X4 $0xb1, Z1, Z1, Z2
+	VADDPS     Z2, Z1, Z1
+	VSHUFPS    $0x4e, Z1, Z1, Z2
+	VADDPS     Z2, Z1, Z1
+	VSHUFPS    $0xb1, Z1, Z1, Z2
+	VADDPS     Z2, Z1, Z1
+	MOVQ       count+32(FP), BX
+	DECQ       BX
+	LEAQ       2(CX), DX
+	CMPQ       DX, BX
+	CMOVQGT    BX, DX
+	MOVQ       dst+0(FP), BX
+	VMOVSS     X1, (BX)(DX*4)
+	VADDPS     Z0, Z7, Z0
+	VSHUFF32X4 $0x4e, Z0, Z0, Z1
+	VADDPS     Z1, Z0, Z0
+	VSHUFF32X4 $0xb1, Z0, Z0, Z1
+	VADDPS     Z1, Z0, Z0
+	VSHUFPS    $0x4e, Z0, Z0, Z1
+	VADDPS     Z1, Z0, Z0
+	VSHUFPS    $0xb1, Z0, Z0, Z1
+	VADDPS     Z1, Z0, Z0
+	MOVQ       count+32(FP), BX
+	DECQ       BX
+	LEAQ       3(CX), DX
+	CMPQ       DX, BX
+	CMOVQGT    BX, DX
+	MOVQ       dst+0(FP), BX
+	VMOVSS     X0, (BX)(DX*4)
+	ADDQ       $+4, CX
+	CMPQ       CX, count+32(FP)
+	JL         more_415
+	VZEROUPPER
+	RET

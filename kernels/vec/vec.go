@@ -16,6 +16,7 @@ type (
 	affine   func(dst, x *float32, scale, shift float32, n int)
 	sum      func(x *float32, n int) float32
 	sumAbout func(x *float32, about float32, n int) float32
+	chosen   func(dst, x, rows *float32, which *int32, count, n int)
 )
 
 // level is everything this package computes, in the form that suits one kind of processor.
@@ -29,6 +30,7 @@ type level struct {
 	affine, affineReLU                                              affine
 	sum, sumSquares, largest                                        sum
 	sumDeviations, sumExp                                           sumAbout
+	dots, squaredDistances                                          chosen
 	addRows                                                         func(dst, x *float32, rows, n int)
 	dot                                                             func(x, y *float32, n int) float32
 	softmax                                                         func(dst, x *float32, n int) (most, sum float32)

@@ -26,6 +26,7 @@ func generate() (assembly.Files, error) {
 		w.norms()
 		w.channels()
 		w.dropout()
+		w.chosen()
 	}
 	return w.Files("vec", "simd")
 }

@@ -1,0 +1,63 @@
+package main
+
+import (
+	"github.com/mmcloughlin/avo/operand"
+	"github.com/mmcloughlin/avo/reg"
+)
+
+// together is how many chosen rows a kernel reads at once. They share the loads of x, and wait for
+// memory at the same time.
+const together = 4
+
+// chosen writes what compares one array with rows that lie anywhere in a matrix.
+func (w *writer) chosen() {
+	w.eachChosen("dots", "adds up x·row for each chosen row.", func(x, row, acc vector) { w.VFMADD231PS(x, row, acc) })
+	w.eachChosen("squaredDistances", "adds up (x − row)² for each chosen row.", func(x, row, acc vector) {
+		d := w.sub(row, x)
+		w.VFMADD231PS(d, d, acc)
+	})
+}
+
+// eachChosen writes a function that adds up a term for each chosen row. It prefetches the next rows
+// meanwhile. The last row stands in for those beyond it, so that all are summed in the same order.
+func (w *writer) eachChosen(name, doc string, term func(x, row, acc vector)) {
+	w.Begin(name, "func(dst, x, rows *float32, which *int32, count, n int)", doc)
+	x, first := w.Argument("x"), w.GP64()
+	w.XORQ(first, first)
+	element := func(array string, i int) operand.Mem { // array[min(first+i, count−1)]
+		at, last := w.GP64(), w.Argument("count")
+		w.DECQ(last)
+		w.LEAQ(operand.Mem{Base: first, Disp: i}, at)
+		w.CMPQ(at, last)
+		w.CMOVQGT(last, at)
+		return operand.Mem{Base: w.Argument(array), Index: at, Scale: 4}
+	}
+
+	more := w.label("more")
+	w.Label(more)
+	var rows [2 * together]reg.GPVirtual
+	for i := range rows {
+		row := w.GP64()
+		w.MOVLQSX(element("which", i), row)
+		w.IMULQ(w.Address(w.Param("n")), row)
+		rows[i] = w.after(w.Argument("rows"), row)
+	}
+	const unroll, cacheLine = 2, 64
+	acc := w.accumulators(unroll*together, w.zero())
+	w.loop(w.Argument("n"), unroll, func(p place) {
+		v := w.load(x, p)
+		for i := range together {
+			if p.i*w.Width%cacheLine == 0 {
+				w.PREFETCHT0(w.memory(rows[together+i], p))
+			}
+			term(v, w.load(rows[i], p), acc[unroll*i+p.i])
+		}
+	})
+	for i := range together {
+		w.VMOVSS(w.combine(acc[unroll*i:][:unroll], w.add).AsX(), element("dst", i))
+	}
+	w.ADDQ(operand.I32(together), first)
+	w.CMPQ(first, w.Address(w.Param("count")))
+	w.JL(operand.LabelRef(more))
+	w.End()
+}

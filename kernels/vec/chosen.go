@@ -1,0 +1,50 @@
+package vec
+
+import "unsafe"
+
+// Dots sets dst[i] to the sum of x·row, for row which[i] of rows, which are as long as x. A row's
+// result doesn't depend on which others are chosen.
+func Dots(dst, x, rows []float32, which []int32) { fastest.dots.on(dst, x, rows, which) }
+
+// SquaredDistances is like Dots, but adds up (x − row)².
+func SquaredDistances(dst, x, rows []float32, which []int32) {
+	fastest.squaredDistances.on(dst, x, rows, which)
+}
+
+func (f chosen) on(dst, x, rows []float32, which []int32) {
+	if which = which[:len(dst)]; len(x) == 0 {
+		clear(dst)
+		return
+	}
+	for _, row := range which {
+		_ = rows[int(row)*len(x)+len(x)-1]
+	}
+	for len(dst) > 0 {
+		count := len(dst)
+		if count*len(x) > atOnce {
+			count = max(atOnce/len(x), 1)
+			pause()
+		}
+		f(&dst[0], &x[0], &rows[0], &which[0], count, len(x))
+		dst, which = dst[count:], which[count:]
+	}
+}
+
+// portableChosen makes a kernel of what compares x with one row.
+func portableChosen(compare func(x, y *float32, n int) float32) chosen {
+	return func(dst, x, rows *float32, which *int32, count, n int) {
+		out := slice(dst, count)
+		for i, row := range unsafe.Slice(which, count) {
+			out[i] = compare(x, &slice(rows, (int(row)+1)*n)[int(row)*n], n)
+		}
+	}
+}
+
+func portableSquaredDistance(x, y *float32, n int) float32 {
+	sum, ys := 0.0, slice(y, n)
+	for i, v := range slice(x, n) {
+		d := float64(v) - float64(ys[i])
+		sum += d * d
+	}
+	return float32(sum)
+}

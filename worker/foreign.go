@@ -109,6 +109,9 @@ func (s *Session) checkHeld() error {
 // expose makes the state ready to be saved. It is collective. Rank 0 writes all of a foreign state,
 // because ranks may differ in it, as in the running statistics of batch normalisation.
 func (s *Session) expose() (err error) {
+	if len(s.st.kept) > 0 { // its sizes have changed
+		return s.beginSaving()
+	}
 	if s.st.Foreign == nil {
 		return s.st.placement.look()
 	}

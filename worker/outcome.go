@@ -69,7 +69,7 @@ func (s *Session) EndStep(o Outcome, meet func() error) error {
 	s.st.after.epoch = max(o.Epoch-1, 0)
 	s.p.at.Store(int64(s.st.step))
 	s.comm.At(s.st.step + 1)
-	b := &s.foreignBill
+	b := &s.ownBill
 	b.charge(&b.compute)
 	b.comm, b.optimizer, b.compute = o.Comm, o.Optimizer, max(b.compute-o.Comm-o.Optimizer, 0)
 
@@ -133,7 +133,7 @@ func (s *Session) reportOutcome(o Outcome, sums totals) {
 		r.Loss = loss
 	}
 	r.Histograms = s.histograms()
-	s.foreignBill.close(&r)
+	s.ownBill.close(&r)
 	s.held = r
 	s.release()
 }

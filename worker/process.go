@@ -11,30 +11,16 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/internal/seat"
 	"github.com/gorun-ml/gorun/topology"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 	"github.com/gorun-ml/gorun/worker/device"
 )
 
-// job is a rank's line to the rest of its job: the launcher's control plane, the bare
-// rendezvous of rank 0, or nobody.
-type job interface {
-	Register(ctx context.Context, m rendezvous.Member) error
-	Watch(ctx context.Context, after uint64) (rendezvous.Generation, error)
-	Report(r control.Report) error
-	Fail(ctx context.Context, f control.Failure) error
-	Finish(ctx context.Context, f control.Finish) error
-	Saved(ctx context.Context, s control.Saved) error
-	Stranded(ctx context.Context, s control.Stranded) error
-	Say(ctx context.Context, line string) error
-	Commands() <-chan control.Command
-	Close() error
-}
-
 // process is what outlives generations in one rank's process.
 type process struct {
 	name     string // the job's
-	job      job
+	job      seat.Job
 	fabric   transport.Fabric
 	self     rendezvous.Member
 	mark     string // what no other job is called

@@ -16,6 +16,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/awake"
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/internal/seat"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/topology"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
@@ -58,8 +59,10 @@ func Run(ctx context.Context, st *State, train func(ctx context.Context, s *Sess
 	if ok {
 		return p.run(ctx, st, train)
 	}
-	p, err := fromEnvironment(ctx)
-	if err != nil {
+	var err error
+	if at, ok := seat.Of(ctx); ok {
+		p = (&process{name: at.Name, mark: at.Name, job: at.Job, fabric: at.Fabric, self: at.Self, saves: at.Saves, elastic: true}).start()
+	} else if p, err = fromEnvironment(ctx); err != nil {
 		return err
 	}
 	err = p.run(ctx, st, train)
@@ -344,8 +347,8 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 	}
 	s.p.at.Store(int64(s.st.step))
 	s.resumes, s.st.after.led = s.st.after.stage, s.rank == 0
+	s.ownBill.open(&s.p.doing.past)
 	if s.st.Foreign != nil {
-		s.foreignBill.open(&s.p.doing.past)
 		if err := s.beginSaving(); err != nil {
 			return s.fail(err)
 		}
@@ -396,6 +399,9 @@ func (s *Session) first() error {
 	if err := s.st.checkBase(meta); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
+	if s.st.kept, tensors, err = keptIn(meta, tensors); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
 	if err := s.st.restore(tensors); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
@@ -403,7 +409,7 @@ func (s *Session) first() error {
 	if err := s.st.restoreAftermath(meta); err != nil {
 		return fmt.Errorf("%s: what followed its step: %w", path, err)
 	}
-	if meta.Step > 0 && s.st.Foreign == nil {
+	if meta.Step > 0 && s.st.Model != nil {
 		b := Sampler{Seed: meta.Seed}
 		b.Samples, _ = strconv.Atoi(meta.Extra["samples"])
 		b.Batch, _ = strconv.Atoi(meta.Extra["batch"])
@@ -433,10 +439,8 @@ func (s *Session) first() error {
 // is committed or a new generation needs this rank's state.
 func (s *Session) finish() error {
 	s.p.doing.set(saves)
-	if s.p.saves.Dir != "" && s.shares != nil && !s.st.sharded.gone() {
-		if err := s.saveLast(s.shares.Epochs - 1); err != nil {
-			return s.fail(err)
-		}
+	if err := s.saveEnd(); err != nil {
+		return s.fail(err)
 	}
 	s.p.doing.set(waits)
 	odd := s.comm.Leave()

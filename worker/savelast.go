@@ -9,6 +9,21 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
+// saveEnd saves the state that the program has ended with, if it has trained. It is collective.
+func (s *Session) saveEnd() error {
+	switch {
+	case s.p.saves.Dir == "":
+	case s.shares != nil && !s.st.sharded.gone():
+		return s.saveLast(s.shares.Epochs - 1)
+	case s.st.Model == nil && s.st.Foreign == nil && s.st.step > 0:
+		if err := s.beginSaving(); err != nil {
+			return err
+		}
+		return s.saveLast(0)
+	}
+	return nil
+}
+
 // saveLast writes a checkpoint that must not be missed: training ends with it. Nothing changes
 // the state meanwhile, so it is written where it lies. It is collective.
 func (s *Session) saveLast(epoch int) error {

@@ -327,6 +327,9 @@ func (s *Session) meta(epoch int) checkpoint.Meta {
 	if _, base := s.st.base(); base != "" {
 		m.Extra[baseNote] = base
 	}
+	if len(s.st.kept) > 0 {
+		m.Extra[keptNote] = string(s.st.kept.names())
+	}
 	m.Model = strconv.FormatUint(digest(s.st.layout()), 16)
 	m.Extra["links"] = string(probe.Encode(s.links)) // for who wants to know in which order was summed
 	if b := s.st.batches; b != nil {

@@ -54,8 +54,11 @@ type Session struct {
 	calls      int             // of Evaluate since
 	err        error
 
-	held        control.Report // of the last step, until it is sent
-	foreignBill bill           // of the step under way, where the state is Foreign
+	held     control.Report // of the last step, until it is sent
+	ownBill  bill           // of the step under way, where the state has no Model
+	asked    []string       // names that Kept was called with
+	applying bool           // within the apply of Sum
+	counts   bool           // Sum has applied a step
 }
 
 // Rank is this rank, from 0.

@@ -11,7 +11,7 @@ import (
 
 // State is what every rank holds alike. It lives as long as the process and is carried from
 // generation to generation: survivors keep theirs, newcomers receive it. One without a Model
-// and an Optimizer trains nothing and is for programs that use the collectives alone.
+// and an Optimizer is for programs that learn by Session.Sum, or use the collectives alone.
 type State struct {
 	Model     Model
 	Optimizer Optimizer
@@ -65,7 +65,8 @@ type State struct {
 	torn      bool     // holds a part of another rank's state: nothing that could be begun from
 	optimizer []Tensor // what it keeps, but where that is sharded
 	sharded   *sharded
-	least     int         // leastSharded; tests have less
+	least     int // leastSharded; tests have less
+	kept      kept
 	model     []Tensor    // parameters, then an Observer's buffers
 	all       []Tensor    // the model's, then the optimizer's, then Extra
 	batches   *Sampler    // that step counts in; nil before the first
@@ -175,7 +176,7 @@ func extra(ts []Tensor) []Tensor {
 }
 
 // tensors is what all ranks hold alike, as checkpoints have it, aliasing the live memory.
-func (st *State) tensors() []checkpoint.Tensor { return stored(st.all) }
+func (st *State) tensors() []checkpoint.Tensor { return append(stored(st.all), st.kept.tensors()...) }
 
 // restore takes over the tensors of a checkpoint.
 func (st *State) restore(got []checkpoint.Tensor) error {
@@ -183,7 +184,7 @@ func (st *State) restore(got []checkpoint.Tensor) error {
 		return st.Foreign.Restore(loaded(got))
 	}
 	if st.sharded == nil {
-		return checkpoint.Restore(st.tensors(), got)
+		return checkpoint.Restore(stored(st.all), got)
 	}
 	kept, _ := st.sharded.distinct()
 	if err := checkpoint.Restore(slices.Concat(st.tensors(), stored(kept)), got); err != nil {

@@ -176,6 +176,11 @@ func stream(c *collective.Comm, st *State, root int, spared bool) error {
 			return fmt.Errorf("state %s: %w", t.Name, err)
 		}
 	}
+	kept, err := st.kept.broadcast(c, root, int(counts[len(counts)-1]))
+	if err != nil {
+		return fmt.Errorf("what steps have kept: %w", err)
+	}
+	st.kept = kept
 	if apart {
 		for i, t := range st.all {
 			copy(t.Data.Bytes, fresh[i].Bytes)
@@ -194,7 +199,7 @@ func stream(c *collective.Comm, st *State, root int, spared bool) error {
 // counts are what of a state isn't in its tensors.
 func (st *State) counts() []int64 {
 	k := st.bad
-	return slices.Concat([]int64{int64(st.step), int64(k.row), int64(k.skipped), int64(k.returns), int64(k.bad), int64(st.scaling.exponent), int64(st.scaling.held)}, st.position.words(), st.after.words(), wordsOf(st.lineage))
+	return slices.Concat([]int64{int64(st.step), int64(k.row), int64(k.skipped), int64(k.returns), int64(k.bad), int64(st.scaling.exponent), int64(st.scaling.held)}, st.position.words(), st.after.words(), wordsOf(st.lineage), []int64{int64(len(st.kept))})
 }
 
 // nameWords is how many words hold the name of a run.

@@ -21,6 +21,9 @@ var layout = rules{
 	"internal/gate":        {},
 	"internal/browser":     {},
 	"internal/late":        {},
+	"internal/exact":       {"collective", "kernels", "worker"}, // the last for its tests
+	"internal/seat":        {"collective/transport", "internal/control", "internal/rendezvous"},
+	"learn/learntest":      {"internal/control", "internal/seat", "worker"},
 	"internal/logs":        {},
 	"internal/awake":       {},
 	"internal/interrupt":   {},
@@ -79,7 +82,7 @@ var layout = rules{
 	"internal/store/storetest":   {},
 	"worker/checkpoint":          {"kernels", "internal/location", "internal/store"},
 	"worker/data/parquet":        {"internal/mirror", "internal/text", "kernels", "worker/data"},
-	"worker":                     {"internal/address", "internal/ram", "internal/awake", "internal/startup", "internal/interrupt", "collective", "collective/transport", "internal/platform", "internal/rendezvous", "internal/control", "kernels", "topology", "worker/checkpoint", "worker/device", "worker/probe", "worker/program"},
+	"worker":                     {"internal/seat", "internal/address", "internal/ram", "internal/awake", "internal/startup", "internal/interrupt", "collective", "collective/transport", "internal/platform", "internal/rendezvous", "internal/control", "kernels", "topology", "worker/checkpoint", "worker/device", "worker/probe", "worker/program"},
 	"worker/device":              {"kernels", "worker/op", "worker/program"},
 	"worker/probe":               {"collective/transport", "kernels", "topology"},
 	"worker/optimizer":           {"worker", "kernels"},
@@ -136,7 +139,7 @@ var layout = rules{
 }
 
 // forTests are folders that tests of any folder may import, and nothing else.
-var forTests = []string{"collective/transport/transporttest", "internal/browser", "internal/late", "internal/store/storetest", "internal/stranger", "worker/op/optest"}
+var forTests = []string{"collective/transport/transporttest", "internal/browser", "internal/late", "learn/learntest", "internal/store/storetest", "internal/stranger", "worker/op/optest"}
 
 // outside says who may import modules that would otherwise spread.
 var outside = rules{

@@ -16,6 +16,7 @@ type Report struct {
 	Epochs        int     `json:"epochs"`
 	StepOfEpoch   int     `json:"step_of_epoch"`        // from 1
 	StepsPerEpoch int     `json:"steps_per_epoch"`      //
+	What          string  `json:"what,omitempty"`       // those two count in place of an epoch's steps: "trees"
 	Loss          float64 `json:"loss"`                 // 0 where it is not finite, which JSON can't say
 	NotFinite     bool    `json:"not_finite,omitempty"` // the loss
 	NoLoss        bool    `json:"no_loss,omitempty"`    // beside NotFinite: the program tells of none

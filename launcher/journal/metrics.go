@@ -42,6 +42,7 @@ type Metrics struct {
 // position is where a step stands in its run. It is less than a report, because each view gets a copy of every step.
 type position struct {
 	Step, Steps, Epoch, Epochs, StepOfEpoch, StepsPerEpoch int
+	What                                                   string
 	NoLoss                                                 bool
 }
 
@@ -118,7 +119,7 @@ func (l *StepReports) Add(r control.Report) []Metrics {
 	if len(t.members) == 1 || r.WaitMS < t.least {
 		t.slowest, t.least = r.Rank, r.WaitMS
 	}
-	t.m.last = position{r.Step, r.Steps, r.Epoch, r.Epochs, r.StepOfEpoch, r.StepsPerEpoch, r.NoLoss}
+	t.m.last = position{r.Step, r.Steps, r.Epoch, r.Epochs, r.StepOfEpoch, r.StepsPerEpoch, r.What, r.NoLoss}
 	switch {
 	case len(t.members) >= r.Size && !l.awaits(t):
 		return l.closeUpTo(id)

@@ -45,7 +45,7 @@ func NewProgress(now time.Time) *Progress { return &Progress{said: now, none: tr
 // one: the end of an epoch, or, where plain is set, of ten seconds.
 func (p *Progress) Add(m Metrics, now time.Time, plain bool) (keep string) {
 	p.average(m)
-	if m.Epoch != p.epoch || m.Generation != p.generation {
+	if m.Epoch != p.epoch || m.Generation != p.generation || m.last.What != p.now.last.What {
 		p.samples, p.times = 0, [len(PartNames)]float64{}
 		// Steps follow each other without a pause except at the start of a generation, where
 		// the first step only starts the clock.
@@ -64,7 +64,7 @@ func (p *Progress) Add(m Metrics, now time.Time, plain bool) (keep string) {
 	p.lastT, p.now = m.T, m
 	p.none = false
 	r, since := m.last, now.Sub(p.said)
-	epoch := r.StepsPerEpoch > 0 && r.StepOfEpoch == r.StepsPerEpoch &&
+	epoch := r.StepsPerEpoch > 0 && r.StepOfEpoch == r.StepsPerEpoch && (r.What == "" || !r.NoLoss) &&
 		(p.lines < epochLines || since >= epochEvery || r.Epoch == r.Epochs)
 	if !epoch && !(plain && since >= PlainEvery) {
 		return ""
@@ -114,6 +114,10 @@ func (p *Progress) Line() string {
 	r := p.now.last
 	var b strings.Builder
 	switch {
+	case r.What != "" && r.StepsPerEpoch > 0:
+		fmt.Fprintf(&b, "%s %s %d/%d", r.What, bar(r.StepOfEpoch, r.StepsPerEpoch), r.StepOfEpoch, r.StepsPerEpoch)
+	case r.What != "":
+		fmt.Fprintf(&b, "%s %d", r.What, r.StepOfEpoch)
 	case r.StepsPerEpoch > 0 && r.Epochs > 0:
 		fmt.Fprintf(&b, "epoch %d/%d %s %d/%d", r.Epoch, r.Epochs, bar(r.StepOfEpoch, r.StepsPerEpoch), r.StepOfEpoch, r.StepsPerEpoch)
 	case r.Steps > 0:

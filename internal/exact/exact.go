@@ -1,0 +1,165 @@
+// Package exact adds up floating-point numbers so that the total doesn't depend on their order, nor on which
+// rank adds which.
+//
+// Numbers are cut into digits of 40 bits at places that are the same for all, and digits are added as
+// integers, without carries. A Sum keeps the three highest digits that any of its numbers reaches: a larger
+// number drops the lowest, whenever it comes (Demmel and Nguyen 2015, "Parallel reproducible summation").
+// So at least 80 bits below the largest number count, and a total takes 2²³ numbers.
+package exact
+
+import (
+	"math"
+
+	"github.com/gorun-ml/gorun/collective"
+	"github.com/gorun-ml/gorun/kernels"
+)
+
+const (
+	digitBits = 40
+	digits    = 3
+	// Beyond these places a digit's unit or its inverse is no float64. Numbers below 2⁻¹⁰⁰⁰ count as 0.
+	lowestTop  = -22
+	highestTop = 25
+)
+
+// Sum is a vector of totals that share a scale. Use it from one goroutine.
+type Sum struct {
+	digits []int64 // of each total, the highest first
+	top    int     // all numbers were below 2^(top·digitBits)
+	bound  float64 // which is this
+	unit   float64 // times a number, it has the highest digit before the point
+	broken bool    // a number was not finite, or beyond 2¹⁰⁰⁰
+}
+
+// New returns n totals of 0.
+func New(n int) *Sum {
+	s := &Sum{digits: make([]int64, digits*n)}
+	s.place(lowestTop)
+	return s
+}
+
+// Reset sets all totals to 0.
+func (s *Sum) Reset() {
+	clear(s.digits)
+	s.broken = false
+	s.place(lowestTop)
+}
+
+func (s *Sum) place(top int) {
+	s.top, s.bound, s.unit = top, math.Ldexp(1, top*digitBits), math.Ldexp(1, (1-top)*digitBits)
+}
+
+// raise makes room for higher digits.
+func (s *Sum) raise(top int) {
+	by := min(top-s.top, digits)
+	if by <= 0 {
+		return
+	}
+	for d := s.digits; len(d) > 0; d = d[digits:] {
+		copy(d[by:digits], d)
+		clear(d[:by])
+	}
+	s.place(top)
+}
+
+// admit makes room for x, and reports whether there can be any.
+func (s *Sum) admit(x float64) bool {
+	_, exponent := math.Frexp(x)
+	top := (exponent-lowestTop*digitBits+digitBits-1)/digitBits + lowestTop
+	if math.IsNaN(x) || math.IsInf(x, 0) || top > highestTop {
+		s.broken = true
+		return false
+	}
+	s.raise(top)
+	return true
+}
+
+// Add adds x to the totals from number at on.
+func (s *Sum) Add(at int, x []float64) { add(s, at, x) }
+
+// Add32 is Add for float32.
+func (s *Sum) Add32(at int, x []float32) { add(s, at, x) }
+
+// AddAt adds x to total i.
+func (s *Sum) AddAt(i int, x float64) { add(s, i, []float64{x}) }
+
+func add[T float32 | float64](s *Sum, at int, xs []T) {
+	to := s.digits[digits*at : digits*(at+len(xs))]
+	for i, v := range xs {
+		x := float64(v)
+		if x == 0 || !(math.Abs(x) < s.bound) && !s.admit(x) {
+			continue
+		}
+		// Each operation is exact: a power of two, or a number less its whole part.
+		x *= s.unit
+		high := int64(x)
+		x = (x - float64(high)) * (1 << digitBits)
+		middle := int64(x)
+		d := (*[digits]int64)(to[digits*i:])
+		d[0] += high
+		d[1] += middle
+		d[2] += int64((x - float64(middle)) * (1 << digitBits))
+	}
+}
+
+// Merge adds another's totals, which are as many. It may raise the other's scale.
+func (s *Sum) Merge(other *Sum) {
+	s.raise(other.top)
+	other.raise(s.top)
+	s.broken = s.broken || other.broken
+	for i, d := range other.digits {
+		s.digits[i] += d
+	}
+}
+
+// Read writes the totals to out; all are NaN if a number was not finite.
+func (s *Sum) Read(out []float64) {
+	const mask = 1<<digitBits - 1
+	for i := range out {
+		d := (*[digits]int64)(s.digits[digits*i:])
+		sign := 1.0
+		high, middle, low := carried(d[0], d[1], d[2])
+		if high < 0 { // digits of one sign don't cancel when they are rounded
+			sign = -1
+			high, middle, low = carried(-d[0], -d[1], -d[2])
+		}
+		fraction := (float64(middle&mask) + float64(low&mask)/(1<<digitBits)) / (1 << digitBits)
+		if out[i] = sign * (float64(high) + fraction) / s.unit; s.broken {
+			out[i] = math.NaN()
+		}
+	}
+}
+
+// carried moves what is beyond 40 bits of each digit into the next.
+func carried(high, middle, low int64) (h, m, l int64) {
+	middle += low >> digitBits
+	return high + middle>>digitBits, middle, low
+}
+
+// Ranks is the part of a worker.Session that adds up.
+type Ranks interface {
+	Comm() *collective.Comm
+	Waiting(on bool)
+	AllSum(vectors ...kernels.Vector) error
+}
+
+// Total writes the totals over all ranks to out, and leaves them in s. It is collective.
+func (s *Sum) Total(r Ranks, out []float64) error {
+	agreed := []int64{int64(s.top), 0}
+	if s.broken {
+		agreed[1] = 1
+	}
+	r.Waiting(true)
+	err := r.Comm().AllReduce(kernels.Of(agreed), kernels.Max)
+	r.Waiting(false)
+	if err != nil {
+		return err
+	}
+	s.raise(int(agreed[0]))
+	s.broken = agreed[1] != 0
+	if err := r.AllSum(kernels.Of(s.digits)); err != nil {
+		return err
+	}
+	s.Read(out)
+	return nil
+}

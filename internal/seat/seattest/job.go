@@ -1,0 +1,197 @@
+// Package seattest plays the launcher for ranks that are goroutines of a test: it starts them, kills them
+// and resizes their job. Loop, rendezvous and collectives are the real ones.
+package seattest
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/gorun-ml/gorun/collective/transport"
+	"github.com/gorun-ml/gorun/collective/transport/inproc"
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/internal/seat"
+)
+
+// Job is one job. Its methods may be called from its ranks and from Heard.
+type Job struct {
+	Ranks int
+	// Main is a rank's program, which passes ctx to worker.Run.
+	Main  func(ctx context.Context) error
+	Saves control.Checkpointing
+	// Heard is told of each report of a living rank, on that rank's goroutine.
+	Heard func(j *Job, r control.Report)
+
+	name    string
+	network *inproc.Network
+	store   *rendezvous.Memory
+	running sync.WaitGroup
+
+	mu       sync.Mutex
+	current  rendezvous.Generation
+	all      map[string]*rank
+	finished int // in the current generation
+	err      error
+	said     []string
+}
+
+// rank is one process of a job.
+type rank struct {
+	job    *Job
+	self   rendezvous.Member
+	fabric *inproc.Fabric
+	end    context.CancelCauseFunc
+	gone   bool // killed or released: nothing that it says counts
+}
+
+// Run returns when all ranks have ended, with the first error of one that was neither killed nor released.
+func (j *Job) Run() error {
+	j.name, j.network, j.store = strings.ToLower(rand.Text()[:12]), inproc.NewNetwork(), rendezvous.NewMemory()
+	j.all = map[string]*rank{}
+	j.mu.Lock()
+	j.commit(j.filled(nil, j.Ranks), false)
+	j.mu.Unlock()
+	j.running.Wait()
+	return j.err
+}
+
+// Kill ends a rank of the current generation as kill -9 would. Its replacement becomes the last rank.
+func (j *Job) Kill(number int) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	members := j.current.Members
+	if j.current.Done || j.err != nil {
+		return
+	}
+	number %= len(members)
+	r := j.all[members[number].ID]
+	r.gone = true
+	r.fabric.Kill()
+	r.end(errors.New("killed"))
+	j.commit(j.filled(slices.Delete(slices.Clone(members), number, number+1), len(members)), false)
+}
+
+// Resize has the job go on with n ranks after the step under way. The last ones leave.
+func (j *Job) Resize(n int) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	members := j.current.Members
+	if j.current.Done || j.err != nil || j.finished > 0 {
+		return
+	}
+	for _, m := range members[min(n, len(members)):] {
+		j.all[m.ID].gone = true
+	}
+	j.commit(j.filled(slices.Clone(members[:min(n, len(members))]), n), true)
+}
+
+// Generation is the number of the newest one.
+func (j *Job) Generation() uint64 {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.current.ID
+}
+
+// Said is what ranks have logged.
+func (j *Job) Said() []string {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return slices.Clone(j.said)
+}
+
+// filled starts ranks until there are n.
+func (j *Job) filled(members []rendezvous.Member, n int) []rendezvous.Member {
+	for len(members) < n {
+		id := fmt.Sprint("rank-", len(j.all))
+		ctx, end := context.WithCancelCause(context.Background())
+		r := &rank{job: j, self: rendezvous.Member{ID: id, Host: "h", Addr: id, Slot: len(j.all)}, fabric: j.network.Fabric(id), end: end}
+		j.all[id], members = r, append(members, r.self)
+		j.running.Go(func() {
+			r.ended(j.Main(seat.With(ctx, seat.Seat{Name: j.name, Job: r, Fabric: r.fabric, Self: r.self, Saves: j.Saves})))
+		})
+	}
+	return members
+}
+
+func (j *Job) commit(members []rendezvous.Member, planned bool) {
+	j.begin(rendezvous.Generation{ID: j.current.ID + 1, Members: members, Planned: planned})
+}
+
+func (j *Job) begin(next rendezvous.Generation) {
+	if err := j.store.Commit(context.Background(), j.current.ID, next); err != nil {
+		panic(err) // nobody else commits
+	}
+	j.current, j.finished = next, 0
+}
+
+// ended ends the job with its first failure.
+func (r *rank) ended(err error) {
+	r.end(nil)
+	r.heard(func(j *Job) {
+		if err == nil || j.err != nil {
+			return
+		}
+		j.err = err
+		for _, other := range j.all {
+			other.end(fmt.Errorf("another rank has failed: %w", transport.ErrClosed))
+		}
+	})
+}
+
+func (r *rank) heard(do func(j *Job)) {
+	r.job.mu.Lock()
+	defer r.job.mu.Unlock()
+	if !r.gone {
+		do(r.job)
+	}
+}
+
+func (r *rank) Watch(ctx context.Context, after uint64) (rendezvous.Generation, error) {
+	return r.job.store.Watch(ctx, after)
+}
+
+func (r *rank) Report(report control.Report) error {
+	lives := false
+	r.heard(func(*Job) { lives = true })
+	if lives && r.job.Heard != nil {
+		r.job.Heard(r.job, report)
+	}
+	return nil
+}
+
+func (r *rank) Finish(_ context.Context, f control.Finish) error {
+	r.heard(func(j *Job) {
+		if f.Generation != j.current.ID {
+			return
+		}
+		if j.finished++; j.finished == len(j.current.Members) {
+			j.begin(rendezvous.Generation{ID: j.current.ID + 1, Members: j.current.Members, Done: true})
+		}
+	})
+	return nil
+}
+
+func (r *rank) Stranded(_ context.Context, s control.Stranded) error {
+	r.heard(func(j *Job) {
+		if s.Generation == j.current.ID && j.err == nil {
+			j.commit(j.current.Members, false)
+		}
+	})
+	return nil
+}
+
+func (r *rank) Say(_ context.Context, line string) error {
+	r.heard(func(j *Job) { j.said = append(j.said, line) })
+	return nil
+}
+
+func (r *rank) Register(context.Context, rendezvous.Member) error { return nil }
+func (r *rank) Fail(context.Context, control.Failure) error       { return nil }
+func (r *rank) Saved(context.Context, control.Saved) error        { return nil }
+func (r *rank) Commands() <-chan control.Command                  { return nil }
+func (r *rank) Close() error                                      { return nil }

@@ -1,0 +1,67 @@
+// Package learntest runs the training function of a learner on ranks that are goroutines of a test.
+package learntest
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync"
+	"testing"
+
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/seat/seattest"
+	"github.com/gorun-ml/gorun/worker"
+)
+
+// Run calls f on n ranks, and fails the test with the first error.
+func Run(t testing.TB, n int, f func(s *worker.Session) error) {
+	t.Helper()
+	if err := Try(t, n, f); err != nil {
+		t.Fatalf("%d ranks: %v", n, err)
+	}
+}
+
+// Try calls f on n ranks, and returns the first error.
+func Try(t testing.TB, n int, f func(s *worker.Session) error) error {
+	t.Helper()
+	return job(n, f).Run()
+}
+
+// Bounds on what Disturbed does.
+const (
+	mostRanks        = 8
+	mostDisturbances = 6
+)
+
+// Disturbed calls f on a random number of ranks, of which some are killed while the job is resized.
+// The first disturbance comes within three steps. As under gorun, f is called anew in each generation,
+// and returns the session's errors. Killed ranks run on until their next collective fails.
+func Disturbed(t testing.TB, seed uint64, f func(s *worker.Session) error) {
+	t.Helper()
+	random := rand.New(rand.NewPCG(seed, 1))
+	j := job(2+random.IntN(mostRanks-1), f)
+	var mu sync.Mutex
+	next, left := 1+random.IntN(3), mostDisturbances
+	j.Heard = func(j *seattest.Job, r control.Report) {
+		mu.Lock()
+		defer mu.Unlock()
+		// A step of the newest generation shows that all of its ranks hold the state.
+		if left == 0 || r.Step < next || r.Generation != j.Generation() {
+			return
+		}
+		next, left = r.Step+1+random.IntN(4), left-1
+		if r.Size > 1 && random.IntN(2) == 0 {
+			j.Kill(random.IntN(r.Size))
+		} else {
+			j.Resize(1 + random.IntN(mostRanks))
+		}
+	}
+	if err := j.Run(); err != nil {
+		t.Fatalf("seed %d, generation %d: %v", seed, j.Generation(), err)
+	}
+}
+
+func job(n int, f func(s *worker.Session) error) *seattest.Job {
+	return &seattest.Job{Ranks: n, Main: func(ctx context.Context) error {
+		return worker.Run(ctx, nil, func(_ context.Context, s *worker.Session) error { return f(s) })
+	}}
+}

@@ -1,0 +1,189 @@
+package forest
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/gorun-ml/gorun/serving/onnx"
+)
+
+// ErrNoTrees says that a model is of another kind.
+var ErrNoTrees = errors.New("the model has no trees")
+
+// FromONNX recovers the forest that ONNX wrote, without its gains. Other models may stand before
+// and after it in m, which has passed Check. input names the value that holds the forest's rows:
+// m.Until(input) computes them.
+func FromONNX(m *onnx.Model) (f *Forest, input onnx.Value, err error) {
+	r := reader{model: m, makers: map[string]*onnx.Node{}}
+	var trees []*onnx.Node
+	for i := range m.Nodes {
+		n := &m.Nodes[i]
+		for _, name := range n.Out {
+			r.makers[name] = n
+		}
+		if n.Op == ensemble {
+			trees = append(trees, n)
+		}
+	}
+	if len(trees) == 0 {
+		return nil, input, ErrNoTrees
+	}
+	if len(trees) > 1 {
+		return nil, input, fmt.Errorf("the model has %d forests: want one", len(trees))
+	}
+	if input.Name, err = r.read(trees[0]); err != nil {
+		return nil, onnx.Value{}, fmt.Errorf("the trees aren't as gorun writes them: %w", err)
+	}
+	input.Type, input.Shape = onnx.Float32, []onnx.Dim{{Name: "N"}, {Size: r.forest.Columns}}
+	return &r.forest, input, nil
+}
+
+// mostColumns bounds what a few bytes of a file can ask for. Beyond it float32 doesn't count exactly either.
+const mostColumns = 1 << 24
+
+// reader follows the graph back from the trees, because names change in a chain of models.
+type reader struct {
+	model  *onnx.Model
+	makers map[string]*onnx.Node
+	forest Forest
+	splits []Node // for the columns that follow the forest's own
+}
+
+// maker is the node that makes a value, if it is such an operator with so many operands.
+func (r *reader) maker(value, op string, operands int) *onnx.Node {
+	if n := r.makers[value]; n != nil && n.Op == op && len(n.In) == operands {
+		return n
+	}
+	return nil
+}
+
+// integer is the last of a constant's count numbers, or -1.
+func (r *reader) integer(name string, count int) int64 {
+	t := r.model.Tensor(name)
+	if t == nil || t.Type != onnx.Int64 || len(t.Data) != 8*count {
+		return -1
+	}
+	return int64(binary.LittleEndian.Uint64(t.Data[8*count-8:]))
+}
+
+func (r *reader) read(trees *onnx.Node) (input string, err error) {
+	if len(trees.In) != 1 {
+		return "", fmt.Errorf("they have %d operands", len(trees.In))
+	}
+	parts := trees.In
+	if n := r.makers[parts[0]]; n != nil && n.Op == "Concat" && len(n.In) > 0 {
+		parts = n.In
+	}
+	shaped := r.maker(parts[0], "Reshape", 2)
+	if shaped == nil {
+		return "", errors.New("the number of columns is unknown")
+	}
+	columns := r.integer(shaped.In[1], 2)
+	if columns < 1 || columns > mostColumns {
+		return "", fmt.Errorf("%d columns: want 1 to %d", columns, mostColumns)
+	}
+	r.forest.Columns = int(columns)
+	for _, part := range parts[1:] {
+		if !r.readSides(part, parts[0]) {
+			return "", fmt.Errorf("%s isn't looked up by a column's categories", part)
+		}
+	}
+	l, err := listsOf(trees)
+	if err != nil {
+		return "", err
+	}
+	if err := r.readTrees(l); err != nil {
+		return "", err
+	}
+	return shaped.In[0], r.forest.check()
+}
+
+// readSides undoes addSides, and reports whether it could.
+func (r *reader) readSides(sides, columns string) bool {
+	gather := r.maker(sides, "Gather", 2)
+	if gather == nil {
+		return false
+	}
+	cast, encoder := r.maker(gather.In[0], "Cast", 1), r.maker(gather.In[1], lookUp, 1)
+	if cast == nil || encoder == nil {
+		return false
+	}
+	table, cells := r.model.Tensor(cast.In[0]), r.maker(encoder.In[0], "Gather", 2)
+	if table == nil || table.Type != onnx.Uint8 || len(table.Shape) != 2 || len(table.Data) == 0 || cells == nil || cells.In[0] != columns {
+		return false
+	}
+	f, column := &r.forest, r.integer(cells.In[1], 1)
+	if f.Categories == nil {
+		f.Categories = make([]int, f.Columns)
+	}
+	if column < 0 || column >= int64(f.Columns) || f.Categories[column] != 0 {
+		return false
+	}
+	rows, _ := encoder.Attribute("values_int64s").([]int64)
+	f.Categories[column] = len(rows)
+	splits, taken := make([]Node, table.Shape[1]), make([]bool, table.Shape[0])
+	for i := range splits {
+		splits[i] = Node{Feature: int32(column), MissingLeft: table.Data[i] == 0}
+	}
+	for c, row := range rows {
+		if row == 1 {
+			continue
+		}
+		if row < 1 || row >= int64(len(taken)) || taken[row] {
+			return false
+		}
+		taken[row] = true
+		for i, side := range table.Data[int(row)*len(splits):][:len(splits)] {
+			if side == 0 {
+				splits[i].Set = append(splits[i].Set, int32(c))
+			}
+		}
+	}
+	r.splits = append(r.splits, splits...)
+	return !slices.ContainsFunc(splits, func(n Node) bool { return len(n.Set) == 0 })
+}
+
+func (r *reader) readTrees(l *lists) error {
+	f := &r.forest
+	for _, b := range l.base {
+		f.Base = append(f.Base, float64(b))
+	}
+	leaf := 0
+	for i, mode := range l.modes {
+		if l.nodes[i] == 0 || i == 0 {
+			f.Trees = append(f.Trees, Tree{Output: -1})
+		}
+		t := &f.Trees[len(f.Trees)-1]
+		if l.trees[i] != int64(len(f.Trees)-1) || l.nodes[i] != int64(len(t.Nodes)) {
+			return fmt.Errorf("node %d of tree %d is out of order", l.nodes[i], l.trees[i])
+		}
+		n := Node{Feature: -1}
+		switch feature := l.features[i]; {
+		case mode == "LEAF":
+			if leaf == len(l.leaves) || l.leafTrees[leaf] != l.trees[i] || l.leaves[leaf] != l.nodes[i] ||
+				l.outputs[leaf] < 0 || t.Output >= 0 && int64(t.Output) != l.outputs[leaf] {
+				return fmt.Errorf("the leaves of tree %d don't add to one score, in order", l.trees[i])
+			}
+			t.Output, n.Value = int(l.outputs[leaf]), float64(l.values[leaf])
+			leaf++
+		case mode != "BRANCH_LEQ" || feature < 0 || feature >= int64(f.Columns+len(r.splits)):
+			return fmt.Errorf("node %d of tree %d is a %s by column %d", l.nodes[i], l.trees[i], mode, feature)
+		case feature < int64(f.Columns):
+			n = Node{Feature: int32(feature), Threshold: l.thresholds[i], MissingLeft: l.missingLeft[i] != 0}
+		default:
+			n = r.splits[int(feature)-f.Columns]
+		}
+		n.Left, n.Right, n.Cover = narrow(l.left[i]), narrow(l.right[i]), float64(l.covers[i])
+		t.Nodes = append(t.Nodes, n)
+	}
+	if leaf != len(l.leaves) {
+		return fmt.Errorf("%d values for %d leaves", len(l.leaves), leaf)
+	}
+	return nil
+}
+
+// narrow keeps a node's number that is out of range so.
+func narrow(i int64) int32 { return int32(min(max(i, -1), math.MaxInt32)) }

@@ -1,0 +1,140 @@
+package forest
+
+import "slices"
+
+// SHAP writes how much each column adds to each score of rows, as XGBoost's pred_contribs has it.
+// For each row and score, values gets Columns+1 numbers that sum to the score. The last one is
+// the score to expect of a row of which nothing is known.
+//
+// They are the Shapley values of the game in which a split by an absent column sends a row both
+// ways, in proportion to the covers. A row costs leaves × depth² for each tree.
+func (f *Forest) SHAP(rows []float32, values []float64) {
+	width := f.Columns + 1
+	expected := slices.Clone(f.Base)
+	for i := range f.Trees {
+		expected[f.Trees[i].Output] += f.Trees[i].expected(0)
+	}
+	clear(values)
+	w := walk{forest: f}
+	for ; len(rows) > 0; rows, values = rows[f.Columns:], values[len(f.Base)*width:] {
+		for k, e := range expected {
+			values[k*width+f.Columns] = e
+		}
+		for i := range f.Trees {
+			t := &f.Trees[i]
+			w.tree, w.row, w.values = t, rows[:f.Columns], values[t.Output*width:][:width]
+			w.visit(0, 0, nil, step{feature: -1, absent: 1, present: 1})
+		}
+	}
+}
+
+// expected is the mean of the leaves below a node, weighted by their covers.
+func (t *Tree) expected(node int32) float64 {
+	n := &t.Nodes[node]
+	if n.Feature < 0 {
+		return n.Value
+	}
+	left, right := t.shares(n)
+	return left*t.expected(n.Left) + right*t.expected(n.Right)
+}
+
+// shares are the fractions of a split's cover that went each way. They sum to 1 even where covers are rounded.
+func (t *Tree) shares(n *Node) (left, right float64) {
+	left, right = t.Nodes[n.Left].Cover, t.Nodes[n.Right].Cover
+	if left+right == 0 {
+		return 0.5, 0.5
+	}
+	return left / (left + right), right / (left + right)
+}
+
+// step is all that the way from the root to a node asks of one column.
+type step struct {
+	feature int32
+	absent  float64 // the fraction of rows that pass if the column is absent
+	present float64 // 1 if the explained row passes, else 0
+	weight  float64 // in step i: Shapley's weight of all subsets of i columns of the path, each times what passes
+}
+
+// path has a step for each column, after a first one that stands for none.
+type path []step
+
+// extend is EXTEND of the paper's algorithm 2.
+func (p path) extend(s step) path {
+	n := len(p)
+	if s.weight = 0; n == 0 {
+		s.weight = 1
+	}
+	p = append(p, s)
+	per := 1 / float64(n+1)
+	for i := n - 1; i >= 0; i-- {
+		p[i+1].weight += s.present * p[i].weight * float64(i+1) * per
+		p[i].weight *= s.absent * float64(n-i) * per
+	}
+	return p
+}
+
+// unwound is the sum of the weights that p would have without step k. It writes them to into, unless that is nil.
+func (p path) unwound(k int, into path) (sum float64) {
+	n, s := len(p)-1, p[k]
+	rest, all := p[n].weight, float64(n+1)
+	for i := n - 1; i >= 0; i-- {
+		var w float64
+		if s.present != 0 {
+			w = rest * (all / float64(i+1))
+			rest = p[i].weight - w*(s.absent*float64(n-i)/all)
+		} else {
+			w = p[i].weight * all / (s.absent * float64(n-i))
+		}
+		if sum += w; into != nil {
+			into[i].weight = w
+		}
+	}
+	return sum
+}
+
+// unwind undoes the extension by step k.
+func (p path) unwind(k int) path {
+	p.unwound(k, p)
+	for i := k; i < len(p)-1; i++ {
+		weight := p[i].weight
+		p[i] = p[i+1]
+		p[i].weight = weight
+	}
+	return p[:len(p)-1]
+}
+
+// walk explains one row by one tree.
+type walk struct {
+	forest *Forest
+	tree   *Tree
+	row    []float32
+	values []float64
+	paths  []path // memory for each depth
+}
+
+func (w *walk) visit(node int32, depth int, above path, s step) {
+	if s.absent == 0 && s.present == 0 { // no subset of columns comes here
+		return
+	}
+	if depth == len(w.paths) {
+		w.paths = append(w.paths, nil)
+	}
+	p := append(w.paths[depth][:0], above...).extend(s)
+	w.paths[depth] = p
+	n := &w.tree.Nodes[node]
+	if n.Feature < 0 {
+		for k := 1; k < len(p); k++ {
+			w.values[p[k].feature] += p.unwound(k, nil) * (p[k].present - p[k].absent) * n.Value
+		}
+		return
+	}
+	before := step{absent: 1, present: 1}
+	if k := slices.IndexFunc(p, func(s step) bool { return s.feature == n.Feature }); k >= 0 {
+		before = p[k]
+		p = p.unwind(k)
+	}
+	left, right := w.tree.shares(n)
+	goesLeft := float64(bit(w.forest.goesLeft(n, w.row[n.Feature])))
+	w.visit(n.Left, depth+1, p, step{feature: n.Feature, absent: before.absent * left, present: before.present * goesLeft})
+	w.visit(n.Right, depth+1, p, step{feature: n.Feature, absent: before.absent * right, present: before.present * (1 - goesLeft)})
+}

@@ -35,7 +35,8 @@ type Job struct {
 	mu       sync.Mutex
 	current  rendezvous.Generation
 	all      map[string]*rank
-	finished int // in the current generation
+	before   []rendezvous.Member // of the generation before
+	finished map[uint64]int      // ranks, by generation
 	err      error
 	said     []string
 }
@@ -52,7 +53,7 @@ type rank struct {
 // Run returns when all ranks have ended, with the first error of one that was neither killed nor released.
 func (j *Job) Run() error {
 	j.name, j.network, j.store = strings.ToLower(rand.Text()[:12]), inproc.NewNetwork(), rendezvous.NewMemory()
-	j.all = map[string]*rank{}
+	j.all, j.finished = map[string]*rank{}, map[uint64]int{}
 	j.mu.Lock()
 	j.commit(j.filled(nil, j.Ranks), false)
 	j.mu.Unlock()
@@ -81,7 +82,7 @@ func (j *Job) Resize(n int) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	members := j.current.Members
-	if j.current.Done || j.err != nil || j.finished > 0 {
+	if j.current.Done || j.err != nil {
 		return
 	}
 	for _, m := range members[min(n, len(members)):] {
@@ -126,7 +127,7 @@ func (j *Job) begin(next rendezvous.Generation) {
 	if err := j.store.Commit(context.Background(), j.current.ID, next); err != nil {
 		panic(err) // nobody else commits
 	}
-	j.current, j.finished = next, 0
+	j.current, j.before = next, j.current.Members
 }
 
 // ended ends the job with its first failure.
@@ -164,15 +165,24 @@ func (r *rank) Report(report control.Report) error {
 	return nil
 }
 
+// Finish ends the job with its last rank, also where a planned generation was to begin after another step.
 func (r *rank) Finish(_ context.Context, f control.Finish) error {
-	r.heard(func(j *Job) {
-		if f.Generation != j.current.ID {
-			return
-		}
-		if j.finished++; j.finished == len(j.current.Members) {
-			j.begin(rendezvous.Generation{ID: j.current.ID + 1, Members: j.current.Members, Done: true})
-		}
-	})
+	j := r.job
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	members := j.current.Members
+	if j.current.Planned && f.Generation == j.current.ID-1 {
+		members = j.before
+	} else if f.Generation != j.current.ID {
+		return nil
+	}
+	if j.finished[f.Generation]++; j.finished[f.Generation] < len(members) {
+		return nil
+	}
+	for _, other := range j.all {
+		other.gone = !slices.Contains(members, other.self)
+	}
+	j.begin(rendezvous.Generation{ID: j.current.ID + 1, Members: members, Done: true})
 	return nil
 }
 

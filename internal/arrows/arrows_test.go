@@ -49,6 +49,8 @@ var layout = rules{
 	"internal/replica":     {"internal/pinned"},
 	"internal/wiretap":     {},
 	"internal/disk":        {},
+	"internal/hnsw":        {"kernels"},
+	"internal/nearest":     {"internal/hnsw", "kernels", "serving", "serving/onnx"},
 	"internal/hub":         {"internal/disk", "internal/weights"},
 	"internal/weights":     {"internal/disk", "kernels", "worker/checkpoint", "worker/data"},
 	"learn":                {"learn/learntest", "learn/table", "serving", "serving/baseline", "serving/bundle", "serving/engine", "serving/export", "serving/onnx", "serving/predict", "worker"},
@@ -66,7 +68,7 @@ var layout = rules{
 	"serving/chat":     {},
 	// serving/bundle and serving/texts: its tests, of models that take texts.
 	"serving/server":             {"internal/openai", "serving/chat", "serving/generate", "internal/text/bom", "serving", "serving/bundle", "serving/queue", "serving/repository", "serving/rows", "serving/rpc", "serving/texts", "serving/trace", "serving/v2"},
-	"serving/engine":             {"serving", "serving/onnx", "kernels", "worker/op", "worker/program", "worker/translate"},
+	"serving/engine":             {"internal/nearest", "serving", "serving/onnx", "kernels", "worker/op", "worker/program", "worker/translate"},
 	"serving/export":             {"internal/platform", "internal/mirror", "internal/store", "kernels", "worker/data", "serving", "serving/baseline", "serving/bundle", "serving/onnx", "worker/checkpoint", "worker/nn", "worker/op", "worker/graph", "worker/model", "serving/engine"},
 	"serving/baseline":           {"serving"},
 	"serving/bundle":             {"internal/mirror", "internal/store", "serving", "serving/baseline", "serving/onnx", "worker/checkpoint"},

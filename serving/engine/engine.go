@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math/bits"
 
+	"github.com/gorun-ml/gorun/internal/nearest"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/worker/op"
@@ -22,11 +23,16 @@ type Engine struct {
 // Opener makes an engine, this one or another library's, of a model's file.
 type Opener func(file []byte) (serving.Engine, error)
 
-// Open is the Opener of this one.
+// Open is the Opener of this one. A search for neighbours is answered by the graph that its model carries.
 func Open(file []byte) (serving.Engine, error) {
 	m, err := onnx.Parse(file)
 	if err != nil {
 		return nil, err
+	}
+	if index, err := nearest.Read(m); err != nil {
+		return nil, err
+	} else if index != nil {
+		return index.Engine(), nil
 	}
 	e, err := Load(m)
 	if err != nil {

@@ -1,0 +1,200 @@
+package hnsw
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+)
+
+// The rows of a batch don't see each other, so a batch is a small fraction of what is inserted. Its
+// bound keeps a step short.
+const (
+	batchFraction = 16
+	largestBatch  = 1024
+)
+
+// Share is one rank's part of the work.
+type Share struct {
+	Rank, Size int
+	Threads    int
+	Err        func() error // ends the work; only the caller's goroutine asks it
+}
+
+// Builder inserts batches. For each batch, all ranks call Search, Prune and Commit on equal graphs.
+// The first two return their share's numbers among zeros, which the caller sums over the ranks in place.
+// Only Commit changes the graph.
+type Builder struct {
+	graph     *Graph
+	share     Share
+	effort    int
+	order     []int32
+	searchers []*Searcher
+
+	batch  []int32   // its rows, which are all in the same layers
+	levels int       // the number of those layers
+	found  []int32   // for each row and level, a list with room for Links
+	back   []reverse // in order
+	full   [][]reverse
+	pruned []int32 // for each of full, a list with the room of the lowest layer
+}
+
+// reverse is a link back to a row of the batch: a level, the row that gets the link, and a position in the batch.
+type reverse uint64
+
+func newReverse(level int, owner int32, i int) reverse {
+	return reverse(level)<<48 | reverse(owner)<<16 | reverse(i)
+}
+
+func (r reverse) list() (level int, owner int32) { return int(r >> 48), int32(r >> 16) }
+
+func (r reverse) position() int { return int(uint16(r)) }
+
+// Builder goes on where the graph stands. A search for a row's links keeps effort candidates.
+func (g *Graph) Builder(effort int, share Share) *Builder {
+	return &Builder{graph: g, share: share, effort: effort, order: g.order(), searchers: g.searchers(share)}
+}
+
+// Search begins the next batch, and finds the links of its rows.
+func (b *Builder) Search() ([]int32, error) {
+	g := b.graph
+	from := g.Inserted()
+	to := from + min(max(from/batchFraction, 1), largestBatch)
+	for b.levels = 0; b.levels < len(g.layers) && from < g.layers[b.levels].nodes; b.levels++ {
+		to = min(to, g.layers[b.levels].nodes)
+	}
+	b.batch = b.order[from:to]
+	b.found = zeros(b.found, len(b.batch)*b.levels*(1+int(g.words[linksAt])))
+	if from == 0 {
+		return b.found, nil
+	}
+	return b.found, b.share.each(len(b.batch), b.searchers, func(s *Searcher, i int) {
+		x := g.vectors.Row(int(b.batch[i]))
+		s.descend(x, b.levels-1, nobody)
+		for level := b.levels - 1; level >= 0; level-- {
+			s.walk(x, level, b.effort, nobody)
+			s.spare = append(s.spare[:0], s.best...)
+			s.choose(b.foundList(i, level), s.spare)
+		}
+	})
+}
+
+// Prune chooses the links of those nodes whose lists have no room for all links back to the batch.
+func (b *Builder) Prune() ([]int32, error) {
+	g := b.graph
+	b.back, b.full = b.back[:0], b.full[:0]
+	for i := range b.batch {
+		for level := range b.levels {
+			for _, row := range linked(b.foundList(i, level)) {
+				b.back = append(b.back, newReverse(level, row, i))
+			}
+		}
+	}
+	slices.Sort(b.back)
+	b.eachList(func(list []int32, more []reverse) {
+		if !fit(list, more) {
+			b.full = append(b.full, more)
+		}
+	})
+	b.pruned = zeros(b.pruned, len(b.full)*(1+g.layers[0].room))
+	return b.pruned, b.share.each(len(b.full), b.searchers, func(s *Searcher, i int) {
+		level, owner := b.full[i][0].list()
+		list := g.list(level, owner)
+		s.best, s.rows = s.best[:0], append(s.rows[:0], linked(list)...)
+		for _, r := range b.full[i] {
+			s.rows = append(s.rows, b.batch[r.position()])
+		}
+		s.consider(g.vectors.Row(int(owner)), s.rows, len(s.rows))
+		s.choose(b.prunedList(i)[:len(list)], s.best)
+	})
+}
+
+// Commit puts the batch into the graph, and returns the number of its rows.
+func (b *Builder) Commit() int {
+	for i, row := range b.batch {
+		for level := range b.levels {
+			copy(b.graph.list(level, row), b.foundList(i, level))
+		}
+	}
+	full := 0
+	b.eachList(func(list []int32, more []reverse) {
+		if !fit(list, more) {
+			copy(list, b.prunedList(full))
+			full++
+			return
+		}
+		for _, r := range more {
+			list[0]++
+			list[list[0]] = b.batch[r.position()]
+		}
+	})
+	b.graph.words[insertedAt] += int32(len(b.batch))
+	return len(b.batch)
+}
+
+// eachList calls f for each list that gets links back to the batch.
+func (b *Builder) eachList(f func(list []int32, more []reverse)) {
+	for rest := b.back; len(rest) > 0; {
+		n := 1
+		for n < len(rest) && rest[n]>>16 == rest[0]>>16 {
+			n++
+		}
+		f(b.graph.list(rest[0].list()), rest[:n])
+		rest = rest[n:]
+	}
+}
+
+func fit(list []int32, more []reverse) bool { return int(list[0])+len(more) < len(list) }
+
+func (b *Builder) foundList(i, level int) []int32 {
+	n := 1 + int(b.graph.words[linksAt])
+	return b.found[(i*b.levels+level)*n:][:n]
+}
+
+func (b *Builder) prunedList(i int) []int32 {
+	n := 1 + b.graph.layers[0].room
+	return b.pruned[i*n:][:n]
+}
+
+// zeros are n of them, in old's memory if they fit.
+func zeros(old []int32, n int) []int32 {
+	x := slices.Grow(old[:0], n)[:n]
+	clear(x)
+	return x
+}
+
+// searchers are one for each of a share's threads.
+func (g *Graph) searchers(share Share) []*Searcher {
+	all := make([]*Searcher, max(share.Threads, 1))
+	for i := range all {
+		all[i] = g.Searcher()
+	}
+	return all
+}
+
+// each calls f for the share's part of n tasks, with one goroutine for each searcher.
+func (p Share) each(n int, searchers []*Searcher, f func(s *Searcher, i int)) error {
+	mine := (n - p.Rank + p.Size - 1) / p.Size
+	var begun atomic.Int64
+	work := func(s *Searcher) bool {
+		k := int(begun.Add(1)) - 1
+		if k < mine {
+			f(s, p.Rank+k*p.Size)
+		}
+		return k < mine
+	}
+	var threads sync.WaitGroup
+	defer threads.Wait()
+	for _, s := range searchers[1:max(min(len(searchers), mine), 1)] {
+		threads.Go(func() {
+			for work(s) {
+			}
+		})
+	}
+	for work(searchers[0]) {
+		if err := p.Err(); err != nil {
+			begun.Store(int64(mine))
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,124 @@
+package hnsw
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/gorun-ml/gorun/kernels"
+)
+
+// A graph is stored as it lies in memory, in little-endian words of 32 bits. After this header come
+// each row's place, each row's next copy, and the lists of all layers, the lowest first.
+const (
+	magicAt = iota
+	formatAt
+	rowsAt
+	nodesAt
+	linksAt
+	insertedAt
+	header
+)
+
+const (
+	magic  = 'H' | 'N'<<8 | 'S'<<16 | 'W'<<24
+	format = 1
+)
+
+// size is the number of words of a graph.
+func size(rows, nodes, links int) int64 {
+	words := header + int64(rows)*int64(2+1+2*links)
+	for n := nodes / links; n > 0; n /= links {
+		words += int64(n) * int64(1+links)
+	}
+	return words
+}
+
+// Size is the most bytes that a graph of so many rows and links has.
+func Size(rows, links int) int64 { return 4 * size(rows, rows, links) }
+
+// divide finds the parts of the words, whose header fits their number.
+func (g *Graph) divide() {
+	rest, rows, links := g.words[header:], int(g.words[rowsAt]), int(g.words[linksAt])
+	take := func(n int) (part []int32) {
+		part, rest = rest[:n:n], rest[n:]
+		return part
+	}
+	g.place, g.next = take(rows), take(rows)
+	g.layers = []layer{{g.Nodes(), 2 * links, take(rows * (1 + 2*links))}}
+	for n := g.Nodes() / links; n > 0; n /= links {
+		g.layers = append(g.layers, layer{n, links, take(n * (1 + links))})
+	}
+}
+
+// Bytes is the graph as it is stored, without its vectors. It is the graph's own memory, which a
+// builder's Commit changes.
+func (g *Graph) Bytes() []byte { return kernels.Of(g.words).Bytes }
+
+// Read checks what Bytes gave for these vectors. The graph keeps v's numbers, and none of data.
+func Read(data []byte, v Vectors) (*Graph, error) {
+	g := &Graph{vectors: v, words: make([]int32, len(data)/4)}
+	copy(g.Bytes(), data)
+	if len(g.words) < header || g.words[magicAt] != magic {
+		return nil, errors.New("not a graph of neighbours: build it again")
+	}
+	if is := g.words[formatAt]; is != format {
+		return nil, fmt.Errorf("the graph of neighbours has format %d, and this gorun reads format %d: use a newer gorun", is, format)
+	}
+	if err := g.check(len(data)); err != nil {
+		return nil, fmt.Errorf("the graph of neighbours is damaged (%w): build it again", err)
+	}
+	return g, nil
+}
+
+// check makes sure that no search or builder leaves the graph, loops, or finds a row twice.
+func (g *Graph) check(bytes int) error {
+	rows, nodes, links := int(g.words[rowsAt]), g.Nodes(), int(g.words[linksAt])
+	switch {
+	case rows != g.vectors.Rows():
+		return fmt.Errorf("it has %d rows for %d vectors", rows, g.vectors.Rows())
+	case nodes < 1 || nodes > rows || g.Inserted() < 0 || g.Inserted() > nodes:
+		return fmt.Errorf("%d of %d nodes are inserted, for %d rows", g.Inserted(), nodes, rows)
+	case links < FewestLinks || links > MostLinks:
+		return fmt.Errorf("a node has %d links", links)
+	case int64(bytes) != 4*size(rows, nodes, links):
+		return fmt.Errorf("it has %d bytes, want %d", bytes, 4*size(rows, nodes, links))
+	}
+	g.divide()
+	if err := g.checkRows(); err != nil {
+		return err
+	}
+	for level, l := range g.layers {
+		for lists := l.lists; len(lists) > 0; lists = lists[1+l.room:] {
+			if lists[0] < 0 || int(lists[0]) > l.room {
+				return fmt.Errorf("a list of layer %d has %d links", level, lists[0])
+			}
+			for _, row := range linked(lists) {
+				if row < 0 || int(row) >= rows || int(g.place[row]) >= min(l.nodes, g.Inserted()) {
+					return fmt.Errorf("layer %d has a link to row %d, which is not in it", level, row)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// checkRows checks that each row has its own place, and that each copy is in one chain. It finds the entry.
+func (g *Graph) checkRows() error {
+	rows := len(g.place)
+	taken, chained := make([]bool, rows), make([]bool, rows)
+	for row, place := range g.place {
+		if place < 0 || int(place) >= rows || taken[place] || chained[row] != (int(place) >= g.Nodes()) {
+			return fmt.Errorf("row %d can't have place %d", row, place)
+		}
+		if taken[place] = true; place == 0 {
+			g.entry = int32(row)
+		}
+		if next := int(g.next[row]); next != 0 {
+			if next <= row || next >= rows || chained[next] {
+				return fmt.Errorf("row %d can't have row %d as its copy", row, next)
+			}
+			chained[next] = true
+		}
+	}
+	return nil
+}

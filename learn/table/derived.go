@@ -1,0 +1,128 @@
+package table
+
+import (
+	"fmt"
+	"sync"
+
+	"github.com/gorun-ml/gorun/worker"
+)
+
+// Map is a table with other features. f makes them of one block at a time, never concurrently, when a
+// share is asked for. Targets, weights and groups carry over. name must tell f from every other function.
+//
+// A dense out comes with zeros in Dense. A sparse one comes with empty Starts, Index and Values, which f
+// appends to or replaces.
+func (t *Table) Map(s *worker.Session, name string, columns []Column, sparse bool, f func(in Block, out *Block)) (*Table, error) {
+	if err := s.Err(); err != nil {
+		return nil, err
+	}
+	m := *t
+	m.id, m.columns, m.sparse = digest(t.id, "map", name, len(columns), sparse), columns, sparse
+	var alone sync.Mutex
+	m.derive(t, func(in Block, _ int) (Block, error) {
+		out := Block{First: in.First, Rows: in.Rows, Target: in.Target, Weight: in.Weight, Group: in.Group}
+		if !sparse {
+			out.Dense = make([]float32, in.Rows*len(columns))
+		}
+		alone.Lock()
+		defer alone.Unlock()
+		f(in, &out)
+		if sparse && (len(out.Starts) != in.Rows+1 || out.Starts[0] != 0 || int(out.Starts[in.Rows]) != len(out.Index) || len(out.Index) != len(out.Values)) ||
+			!sparse && len(out.Dense) != in.Rows*len(columns) {
+			return out, fmt.Errorf("table: %s has not made %d rows of %d columns", name, in.Rows, len(columns))
+		}
+		return out, nil
+	})
+	return &m, nil
+}
+
+// Split holds out about a fraction of the rows, or of the groups where there are any. A hash of their
+// number and seed chooses them. Each of the two tables numbers its rows anew, and may have none.
+// Their columns are described as those of t are.
+func (t *Table) Split(fraction float64, seed uint64) (train, held *Table) {
+	return t.side(fraction, seed, false), t.side(fraction, seed, true)
+}
+
+func (t *Table) side(fraction float64, seed uint64, held bool) *Table {
+	seed = mix(seed)
+	chosen := func(first int) bool { return float64(mix(seed+uint64(first))>>11) < fraction*(1<<53) == held }
+	m := *t
+	m.id, m.groups, m.firsts = digest(t.id, "split", fraction, seed, held), nil, make([]int, len(t.firsts))
+	groups := t.groups
+	for k := range len(t.firsts) - 1 {
+		rows := 0
+		for row := t.firsts[k]; row < t.firsts[k+1]; {
+			size := 1
+			if t.groups != nil {
+				size, groups = int(groups[0]), groups[1:]
+			}
+			if chosen(row) {
+				if rows += size; t.groups != nil {
+					m.groups = append(m.groups, int32(size))
+				}
+			}
+			row += size
+		}
+		m.firsts[k+1] = m.firsts[k] + rows
+	}
+	m.derive(t, func(in Block, k int) (Block, error) {
+		out := Block{First: m.firsts[k], Rows: m.firsts[k+1] - m.firsts[k]}
+		width := len(t.columns)
+		if t.sparse {
+			out.Starts = []int32{0}
+		} else {
+			out.Dense = make([]float32, 0, out.Rows*width)
+		}
+		take := false
+		for i := range in.Rows {
+			if in.Group == nil || i == 0 || in.Group[i] != in.Group[i-1] {
+				take = chosen(in.First + i)
+			}
+			if take {
+				out.appendRow(&in, i, width)
+			}
+		}
+		return out, nil
+	})
+	return &m
+}
+
+// appendRow appends row i of from to b's slices.
+func (b *Block) appendRow(from *Block, i, columns int) {
+	if from.Starts == nil {
+		b.Dense = append(b.Dense, from.Dense[i*columns:][:columns]...)
+	} else {
+		b.Index = append(b.Index, from.Index[from.Starts[i]:from.Starts[i+1]]...)
+		b.Values = append(b.Values, from.Values[from.Starts[i]:from.Starts[i+1]]...)
+		b.Starts = append(b.Starts, int32(len(b.Index)))
+	}
+	b.Target = append(b.Target, within(from.Target, i, i+1)...)
+	b.Weight = append(b.Weight, within(from.Weight, i, i+1)...)
+	b.Group = append(b.Group, within(from.Group, i, i+1)...)
+}
+
+// derive has t make its block k of that of another table.
+func (t *Table) derive(from *Table, f func(in Block, k int) (Block, error)) {
+	made := make([]func() ([]Block, error), len(t.parts)-1)
+	for part := range made {
+		made[part] = sync.OnceValues(func() ([]Block, error) {
+			in, err := from.load(part)
+			out := make([]Block, len(in))
+			for i := 0; i < len(in) && err == nil; i++ {
+				if in[i].Rows > 0 {
+					out[i], err = f(in[i], t.parts[part]+i)
+				}
+			}
+			return out, err
+		})
+	}
+	t.load = func(part int) ([]Block, error) { return made[part]() }
+}
+
+// mix is the finaliser of SplitMix64.
+func mix(x uint64) uint64 {
+	x += 0x9e3779b97f4a7c15
+	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
+	x = (x ^ x>>27) * 0x94d049bb133111eb
+	return x ^ x>>31
+}

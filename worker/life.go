@@ -1,0 +1,187 @@
+package worker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/gorun-ml/gorun/collective"
+	"github.com/gorun-ml/gorun/collective/transport"
+	"github.com/gorun-ml/gorun/internal/awake"
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/topology"
+	"github.com/gorun-ml/gorun/worker/device"
+)
+
+// session is the straight walk through one generation. Its mesh stays up, serving peers
+// that are behind, until the generation ends.
+func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank int, st *State, train func(context.Context, *Session) error, planned <-chan struct{}, next *rendezvous.Generation) error {
+	peers := make([]transport.Peer, len(gen.Members))
+	for r, m := range gen.Members {
+		peers[r] = transport.Peer{Rank: r, ID: m.ID, Host: m.Host, Addr: m.Addr}
+	}
+	// The mesh lives under its context; the bound is for connecting only.
+	connected, giveUp := context.WithCancelCause(ctx)
+	defer giveUp(nil)
+	bound := awake.AfterFunc(meshTimeout, func() {
+		giveUp(fmt.Errorf("not all ranks connected within %v: %w", meshTimeout, transport.ErrLost))
+	})
+	p.doing.stay(waits)
+	mesh, err := p.fabric.Mesh(connected, gen.ID, rank, peers)
+	bound.Stop()
+	if err != nil {
+		return fmt.Errorf("connecting to the ranks of generation %d: %w", gen.ID, err)
+	}
+	if err := p.network.satisfied(mesh, gen.Members, rank); err != nil {
+		mesh.Close(err)
+		return err
+	}
+	w := world(gen)
+	links, err := p.costs(mesh, w, gen, rank)
+	if err != nil {
+		mesh.Close(err)
+		return err
+	}
+	comm := collective.New(mesh, w, rank, collective.Options{Lanes: lanes, Algorithm: p.network.Algorithm, Links: &links})
+	s := &Session{p: p, ctx: ctx, planned: planned, next: next, gen: gen, rank: rank, size: len(peers), mesh: mesh, comm: comm, links: links, st: st}
+	if r := apart(mesh, gen.Members, rank); r >= 0 && p.network.Transport == TransportAuto {
+		s.Log("warning: ranks %d and %d can't share memory (%s): they use tcp", rank, r, whyApart(mesh))
+	}
+	if m, ok := st.Model.(Interruptible); ok {
+		m.EndBy(s.superseded)
+		defer m.EndBy(nil)
+	}
+	p.recorder.begin(comm)
+	err = s.live(train)
+	p.recorder.end()
+	cause := err
+	if agreed(err) {
+		cause = nil
+	}
+	s.endSaving(err)
+	if s.abreast {
+		p.doing.set(waits)
+		if s.handOver() == nil && comm.Barrier() == nil {
+			cause = err // which overtakes nothing now: ranks that give up keep their connections
+		}
+	}
+	mesh.Close(cause) // a peer that waits for this rank learns why it gave up
+	// What lives on a device comes back, or this rank can't go on.
+	closed := errors.Join(s.stepper.leave(), comm.Close(), s.stepper.free(), st.placement.back())
+	if device.Gone(err) {
+		return err // the rest is its echo
+	}
+	return errors.Join(err, closed)
+}
+
+// superseded is an error once another generation has ended this one, whose steps can't be summed any more.
+func (s *Session) superseded() error {
+	if s.size > 1 && s.ctx.Err() != nil && errors.Is(context.Cause(s.ctx), errSuperseded) {
+		return errSuperseded
+	}
+	return nil
+}
+
+// live synchronises, trains and finishes.
+func (s *Session) live(train func(context.Context, *Session) error) (err error) {
+	err = errPanicked // until it returns
+	defer func() { s.recordFailure(err) }()
+	s.st.rollBack()
+	if err := s.fit(); err != nil {
+		return s.fail(err)
+	}
+	if err := s.watchLinks(); err != nil {
+		return s.fail(err)
+	}
+	if err := synchronise(s.comm, s.st, s.st.layout()+s.p.common(), s.first); err != nil {
+		return s.fail(err)
+	}
+	s.p.at.Store(int64(s.st.step))
+	s.resumes, s.st.after.led = s.st.after.stage, s.rank == 0
+	s.ownBill.open(&s.p.doing.past)
+	if s.st.Foreign != nil {
+		if err := s.beginSaving(); err != nil {
+			return s.fail(err)
+		}
+	}
+	s.p.doing.set(works)
+	defer s.release() // also after a panic
+	err = train(s.ctx, s)
+	s.release()
+	if s.err != nil {
+		err = s.err // what train made of it may hide the cause
+	}
+	if err = cmp.Or(err, s.checkHeld()); err != nil {
+		return s.fail(err)
+	}
+	return s.finish()
+}
+
+// finish makes the end durable, tells the job, and keeps serving until every rank's finish
+// is committed or a new generation needs this rank's state.
+func (s *Session) finish() error {
+	s.p.doing.set(saves)
+	if err := s.saveEnd(); err != nil {
+		return s.fail(err)
+	}
+	s.p.doing.set(waits)
+	odd := s.comm.Leave()
+	f := control.Finish{Member: s.p.self.ID, Rank: s.rank, Generation: s.gen.ID, Step: s.st.step}
+	if s.rank == 0 {
+		f.Summary, f.Values, f.Bundle = s.summary, s.finalValues(), s.bundle
+	}
+	// The end of the job may overtake the answer.
+	if err := s.p.job.Finish(s.ctx, f); err != nil && !errors.Is(context.Cause(s.ctx), errSuperseded) {
+		return s.fail(fmt.Errorf("saying that this rank has finished: %w", err))
+	}
+	select {
+	case <-s.ctx.Done(): // the watch of generation ends it; its own wait is bounded by the launcher's life
+	case <-odd:
+		return s.fail(s.comm.Err())
+	case <-s.planned:
+		if s.over() {
+			return nil
+		}
+		return s.fail(errPlanned)
+	case <-s.p.stopped:
+		return s.fail(ErrStopped)
+	}
+	if cause := context.Cause(s.ctx); !errors.Is(cause, errSuperseded) {
+		return cause
+	}
+	return nil
+}
+
+// over waits for the job's word on a planned generation that was to begin after a step that
+// never comes. Where all ranks finish, it says that the job is done.
+func (s *Session) over() bool {
+	ctx, cancel := context.WithTimeout(s.ctx, endNews)
+	defer cancel()
+	if s.p.fixed { // it can't begin that generation, however long the others take
+		ctx = s.ctx
+	}
+	g, err := s.p.job.Watch(ctx, s.next.ID)
+	if err != nil || !g.Done {
+		return false
+	}
+	*s.next = g
+	return true
+}
+
+// world numbers the hosts of a generation in order of their first rank.
+func world(gen rendezvous.Generation) topology.World {
+	var w topology.World
+	var hosts []string
+	for _, m := range gen.Members {
+		h := slices.Index(hosts, m.Host)
+		if h < 0 {
+			h = len(hosts)
+			hosts = append(hosts, m.Host)
+		}
+		w.Hosts = append(w.Hosts, h)
+	}
+	return w
+}

@@ -1,0 +1,81 @@
+package worker
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/checkpoint"
+)
+
+// first begins the trajectory: from the newest good checkpoint where the job resumes, from the
+// newest of its own where all ranks were lost, else from the values that the model was built
+// with.
+func (s *Session) first() error {
+	c := s.p.saves
+	if c.Dir == "" {
+		return nil
+	}
+	if err := s.p.openArchive(); err != nil {
+		return err
+	}
+	s.st.lineage = s.p.mark
+	s.p.archive.Sweep(s.ctx) // nobody writes yet, unless others have begun before
+	if !c.Resume && s.gen.ID == 1 {
+		return s.p.archive.Check(s.ctx)
+	}
+	found, err := s.p.newest(s.ctx, s.gen.ID == 1)
+	for _, why := range found.Skipped {
+		s.Log("warning: skipped a checkpoint: %v", why)
+	}
+	if errors.Is(err, checkpoint.ErrNone) {
+		if s.gen.ID == 1 { // a mistyped folder must not pass for a resumed job
+			s.Log("no checkpoint in %s yet: starting from the beginning", c.Dir)
+		}
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	meta, tensors, path := found.Meta, found.Tensors, found.Path
+	if err := s.st.checkBase(meta); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	if s.st.kept, tensors, err = keptIn(meta, tensors); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	if err := s.st.restore(tensors); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	s.st.step, s.st.torn = meta.Step, false
+	if err := s.st.restoreAftermath(meta); err != nil {
+		return fmt.Errorf("%s: what followed its step: %w", path, err)
+	}
+	if meta.Step > 0 && s.st.Model != nil {
+		b := Sampler{Seed: meta.Seed}
+		b.Samples, _ = strconv.Atoi(meta.Extra["samples"])
+		b.Batch, _ = strconv.Atoi(meta.Extra["batch"])
+		b.ScaleBatch = meta.Extra["scale_batch"] == "true"
+		s.st.batches = &b
+		s.st.world, _ = strconv.Atoi(meta.Extra["world"])
+		if s.st.position, err = positionOf(meta, s.st.world); err != nil {
+			return fmt.Errorf("%s: where in its epoch it was saved: %w", path, err)
+		}
+	}
+	if s.st.Wire == kernels.Float16 {
+		if s.st.scaling, err = scalingOf(meta); err != nil {
+			return fmt.Errorf("%s: what its gradients were multiplied by: %w", path, err)
+		}
+	}
+	s.st.lineage = cmp.Or(meta.Lineage, meta.Run)
+	among, run := "", s.p.shared(s.st.lineage)
+	if run != "" {
+		among = ", of run " + run + "; there are others, which gorun checkpoints lists"
+	}
+	s.Log("resumed from %s: %d steps done%s", path, meta.Step, among)
+	s.p.job.Saved(s.ctx, control.Saved{Generation: s.gen.ID, Step: meta.Step, Path: path, Resumed: true, Run: s.st.lineage}) // a lost word costs a hint in the verdict
+	return nil
+}

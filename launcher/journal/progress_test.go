@@ -40,6 +40,20 @@ func TestProgressLine(t *testing.T) {
 	}
 }
 
+func TestProgressNamesWhatIsCounted(t *testing.T) {
+	now := time.Unix(0, 0)
+	p := NewProgress(now)
+	loss := 0.25
+	bins := Metrics{Generation: 1, Step: 1, last: position{Step: 1, StepOfEpoch: 1, StepsPerEpoch: 1, What: "bins", NoLoss: true}}
+	if line := p.Add(bins, now, true); line != "" {
+		t.Errorf("a step that only prepares is kept: %q", line)
+	}
+	trees := Metrics{Generation: 1, Step: 2, Loss: &loss, last: position{Step: 2, StepOfEpoch: 1, StepsPerEpoch: 1, What: "trees"}}
+	if got, want := p.Add(trees, now, true), "trees ━━━━━━━━━━━━━━━━━━ 1/1 · loss 0.25"; got != want {
+		t.Errorf("kept %q, want %q", got, want)
+	}
+}
+
 func TestPlainProgressIsSaidEveryTenSeconds(t *testing.T) {
 	now := time.Unix(0, 0)
 	p := NewProgress(now)

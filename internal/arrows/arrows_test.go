@@ -24,6 +24,7 @@ var layout = rules{
 	"internal/exact":       {"collective", "kernels", "worker"}, // the last for its tests
 	"internal/seat":        {"collective/transport", "internal/control", "internal/rendezvous"},
 	"learn/learntest":      {"internal/control", "internal/seat", "worker"},
+	"learn/neighbours":     {"internal/hnsw", "internal/nearest", "kernels", "learn/table", "serving", "serving/baseline", "serving/bundle", "serving/export", "serving/onnx", "worker"},
 	"learn/table":          {"internal/disk", "internal/mirror", "internal/text", "kernels", "worker", "worker/data", "worker/data/parquet"},
 	"internal/logs":        {},
 	"internal/awake":       {},

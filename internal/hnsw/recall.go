@@ -29,11 +29,9 @@ func (g *Graph) Recall(k, effort int, share Share) (found, nearest int, err erro
 	}
 	s.best = nil
 	for i, row := range mine {
-		x := g.vectors.Row(int(row))
-		s.descend(x, 0, row)
-		s.walk(x, 0, max(effort, k), row)
+		s.find(g.vectors.Row(int(row)), max(effort, k), row)
 		bound := slices.DeleteFunc(exact[i], func(c candidate) bool { return c.row() == row })[k-1].gap()
-		for _, c := range s.best[:min(k, len(s.best))] {
+		for _, c := range s.best[:k] {
 			if c.gap() <= bound {
 				found++
 			}

@@ -60,12 +60,7 @@ func (s *Searcher) Search(query []float32, k, effort int) ([]Neighbour, error) {
 	if err := g.vectors.Metric.Prepare(s.query); err != nil {
 		return nil, err
 	}
-	effort = max(effort, k, 1)
-	s.descend(s.query, 0, nobody)
-	s.walk(s.query, 0, effort, nobody)
-	if len(s.best) < min(effort, g.Nodes()) { // pruning has cut nodes off
-		s.sweep(s.query, effort)
-	}
+	s.find(s.query, max(effort, k, 1), nobody)
 	s.found = s.found[:0]
 	for _, c := range s.best {
 		for row := c.row(); len(s.found) < k; {
@@ -80,6 +75,15 @@ func (s *Searcher) Search(query []float32, k, effort int) ([]Neighbour, error) {
 
 // nobody is the row that is left out of a walk that leaves out none.
 const nobody = -1
+
+// find leaves effort nodes near x in best, or all. It passes over one row, which is not the entry.
+func (s *Searcher) find(x []float32, effort int, without int32) {
+	s.descend(x, 0, without)
+	s.walk(x, 0, effort, without)
+	if len(s.best) < min(effort, s.graph.Nodes()) { // pruning has cut nodes off
+		s.sweep(x, effort)
+	}
+}
 
 // descend goes greedily from the entry through the layers above a level.
 func (s *Searcher) descend(x []float32, level int, without int32) {

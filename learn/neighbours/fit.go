@@ -1,0 +1,100 @@
+// Package neighbours finds the rows of a table that are nearest to a vector, by a hierarchical navigable
+// small world (HNSW; Malkov and Yashunin, 2018).
+//
+// Every rank holds all vectors and the whole graph. A step inserts a batch, whose searches and pruning
+// the ranks divide, as ParlayANN's threads do (Manohar and others, 2024). The graph is the same bits
+// on any number of ranks.
+package neighbours
+
+import (
+	"fmt"
+	"runtime"
+
+	"github.com/gorun-ml/gorun/internal/hnsw"
+	"github.com/gorun-ml/gorun/internal/nearest"
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/learn/table"
+	"github.com/gorun-ml/gorun/worker"
+)
+
+// Fit links the rows of t, whose columns must be numbers without missing values. It is collective.
+func Fit(s *worker.Session, t *table.Table, o Options) (*Model, error) {
+	if err := o.Check(); err != nil {
+		return nil, worker.BadInput(err)
+	}
+	o = o.filled()
+	l, err := newLayout(t, o)
+	if err != nil {
+		return nil, worker.BadInput(err)
+	}
+	name := fmt.Sprintf("neighbours-%s-%d-%d-%d-%d-%s", o.Metric, o.Links, o.BuildEffort, o.Seed, l.idAt, t.ID())
+	kept, err := s.Kept(name)
+	if err != nil {
+		return nil, err
+	}
+	numbers, ids, err := l.gather(s, t)
+	if err != nil {
+		return nil, err
+	}
+	m := &Model{index: nearest.Index{K: min(o.K, t.Rows()), Effort: o.SearchEffort}, columns: l.columns, sparse: t.Sparse(), data: t.ID()}
+	v := hnsw.Vectors{Metric: hnsw.Metric(o.Metric), Width: len(l.columns), Numbers: numbers}
+	m.sample = sample(&v)
+	if err = l.prepare(&v); err == nil {
+		err = l.name(&m.index, ids)
+	}
+	if err == nil && kept != nil {
+		m.index.Graph, err = hnsw.Read(kept, v)
+	} else if err == nil {
+		m.index.Graph = hnsw.New(v, o.Links, o.Seed)
+	}
+	if err != nil {
+		return nil, worker.BadInput(err)
+	}
+	lost := func() error { return s.AllSum() } // a sum of nothing waits for nobody, but notices the generation's end
+	share := hnsw.Share{Rank: s.Rank(), Size: s.Size(), Threads: runtime.GOMAXPROCS(0), Err: lost}
+	if err := build(s, name, m.index.Graph, m.index.Graph.Builder(o.BuildEffort, share)); err != nil {
+		return nil, err
+	}
+	if m.recall, err = recall(s, &m.index, share); err != nil {
+		return nil, err
+	}
+	return m, nil
+}
+
+// build inserts the batches that are left, one a step. The state is the graph's own memory.
+func build(s *worker.Session, name string, g *hnsw.Graph, b *hnsw.Builder) error {
+	for g.Inserted() < g.Nodes() {
+		links, err := b.Search()
+		if err != nil {
+			return err
+		}
+		if err := s.AllSum(kernels.Of(links)); err != nil {
+			return err
+		}
+		pruned, err := b.Prune()
+		if err != nil {
+			return err
+		}
+		if err := s.Sum([]kernels.Vector{kernels.Of(pruned)}, func() worker.Progress {
+			rows := b.Commit()
+			s.Keep(name, g.Bytes())
+			return worker.Progress{What: "rows", Done: g.Inserted(), Of: g.Nodes(), NoLoss: true, Samples: rows}
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// recall estimates the fraction of the true neighbours that answers have. It is collective.
+func recall(s *worker.Session, x *nearest.Index, share hnsw.Share) (float64, error) {
+	found, all, err := x.Graph.Recall(x.K, x.Effort, share)
+	if err != nil {
+		return 0, err
+	}
+	counts := []int64{int64(found), int64(all)}
+	if err := s.AllSum(kernels.Of(counts)); err != nil || counts[1] == 0 {
+		return 1, err // all rows are equal
+	}
+	return float64(counts[0]) / float64(counts[1]), nil
+}

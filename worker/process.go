@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -50,6 +51,7 @@ type process struct {
 	before *fitted                   // what it was taken to cost in the last generation
 
 	histograms histogramPace
+	holds      map[string]io.Closer // for the program, by Session.Hold
 
 	rates    linkRecords // of the links between hosts
 	outdated bool        // a link has changed since costs were measured
@@ -157,5 +159,8 @@ func (p *process) rest(ctx context.Context) error {
 		err = p.saver.Close(ctx)
 	}
 	p.joined.Wait()
+	for _, c := range p.holds {
+		err = errors.Join(err, c.Close())
+	}
 	return err
 }

@@ -12,6 +12,16 @@ func tryLock(f *os.File) bool {
 	return err != syscall.EWOULDBLOCK && err != syscall.EINTR
 }
 
+func lockShared(f *os.File) {
+	for syscall.Flock(int(f.Fd()), syscall.LOCK_SH) == syscall.EINTR {
+	}
+}
+
+// unused is tryLock where a file system without locks grants none.
+func unused(f *os.File) bool {
+	return syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil
+}
+
 func free(dir string) (bytes int64, known bool) {
 	var s syscall.Statfs_t
 	// Some network file systems report no blocks at all.

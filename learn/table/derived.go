@@ -103,20 +103,46 @@ func (b *Block) appendRow(from *Block, i, columns int) {
 
 // derive has t make its block k of that of another table.
 func (t *Table) derive(from *Table, f func(in Block, k int) (Block, error)) {
-	made := make([]func() ([]Block, error), len(t.parts)-1)
-	for part := range made {
-		made[part] = sync.OnceValues(func() ([]Block, error) {
-			in, err := from.load(part)
-			out := make([]Block, len(in))
-			for i := 0; i < len(in) && err == nil; i++ {
-				if in[i].Rows > 0 {
-					out[i], err = f(in[i], t.parts[part]+i)
-				}
+	arrays := from.made(t.id, blockArrays, func(in Block, k int) ([][]byte, error) {
+		out, err := f(in, k)
+		return out.arrays(), err
+	})
+	t.load = func(part int) ([]Block, error) {
+		all, err := arrays(part)
+		if err != nil {
+			return nil, err
+		}
+		return t.view(part, all), nil
+	}
+}
+
+// made returns a function that gives, for each block of a part, so many arrays that f makes of it. They are
+// made once: for this host where t is cached, else for this table.
+func (t *Table) made(id string, each int, f func(in Block, k int) ([][]byte, error)) func(part int) ([][]byte, error) {
+	fill := func(part int, add func(arrays [][]byte)) error {
+		blocks, err := t.load(part)
+		for i := 0; i < len(blocks) && err == nil; i++ {
+			arrays := make([][]byte, each)
+			if blocks[i].Rows > 0 {
+				arrays, err = f(blocks[i], t.parts[part]+i)
 			}
-			return out, err
+			add(arrays)
+		}
+		return err
+	}
+	if t.cache != nil {
+		return func(part int) ([][]byte, error) {
+			return t.cache.get(id, part, func(d *draft) error { return fill(part, d.add) })
+		}
+	}
+	once := make([]func() ([][]byte, error), len(t.parts)-1)
+	for part := range once {
+		once[part] = sync.OnceValues(func() (all [][]byte, err error) {
+			err = fill(part, func(arrays [][]byte) { all = append(all, arrays...) })
+			return all, err
 		})
 	}
-	t.load = func(part int) ([]Block, error) { return made[part]() }
+	return func(part int) ([][]byte, error) { return once[part]() }
 }
 
 // mix is the finaliser of SplitMix64.

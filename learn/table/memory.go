@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
 )
 
@@ -175,14 +174,6 @@ func within[T any](x []T, from, to int) []T {
 		return nil
 	}
 	return x[from:to:to]
-}
-
-// arrays are the bytes of b's slices.
-func (b Block) arrays() [][]byte {
-	return [][]byte{
-		kernels.Of(b.Dense).Bytes, kernels.Of(b.Starts).Bytes, kernels.Of(b.Index).Bytes, kernels.Of(b.Values).Bytes,
-		kernels.Of(b.Target).Bytes, kernels.Of(b.Weight).Bytes, kernels.Of(b.Group).Bytes,
-	}
 }
 
 // appendRuns appends the lengths of the runs of equal numbers in group.

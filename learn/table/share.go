@@ -2,21 +2,37 @@ package table
 
 import (
 	"sort"
+	"unsafe"
 
+	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Share is this rank's blocks, in order. There may be none. It is collective.
+// Share is this rank's blocks, in order. There may be none. Those of files are mapped from a cache on this
+// host, and are valid until worker.Run returns. Share is collective, and fails alike on all ranks.
 func (t *Table) Share(s *worker.Session) ([]Block, error) {
+	return shareOf(s, t, "preparing rows", t.load)
+}
+
+// shareOf is what load has for each of this rank's blocks that has rows.
+func shareOf[T any](s *worker.Session, t *Table, what string, load func(part int) ([]T, error)) ([]T, error) {
 	from, to := t.dealt(s.Rank(), s.Size()), t.dealt(s.Rank()+1, s.Size())
-	var share []Block
-	for part := sort.SearchInts(t.parts, from+1) - 1; t.parts[part] < to; part++ {
-		blocks, err := t.load(part)
-		if err != nil {
-			return nil, err
-		}
+	first, end := 0, 0
+	if from < to {
+		first, end = sort.SearchInts(t.parts, from+1)-1, sort.SearchInts(t.parts, to)
+	}
+	parts := make([][]T, end-first)
+	err := together(s, what, first, end, threads(), func(_, part int) (err error) {
+		parts[part-first], err = load(part)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	var share []T
+	for part, blocks := range parts {
 		for i, b := range blocks {
-			if k := t.parts[part] + i; k >= from && k < to && b.Rows > 0 {
+			if k := t.parts[first+part] + i; k >= from && k < to && t.firsts[k+1] > t.firsts[k] {
 				share = append(share, b)
 			}
 		}
@@ -32,4 +48,43 @@ func (t *Table) dealt(rank, size int) int {
 		return k - 1
 	}
 	return k
+}
+
+// blockArrays is how many arrays a block is stored as.
+const blockArrays = 7
+
+// arrays are the bytes of b's slices.
+func (b Block) arrays() [][]byte {
+	return [][]byte{
+		kernels.Of(b.Dense).Bytes, kernels.Of(b.Starts).Bytes, kernels.Of(b.Index).Bytes, kernels.Of(b.Values).Bytes,
+		kernels.Of(b.Target).Bytes, kernels.Of(b.Weight).Bytes, kernels.Of(b.Group).Bytes,
+	}
+}
+
+// blockOf is the inverse of arrays.
+func blockOf(a [][]byte) Block {
+	return Block{
+		Dense: as[float32](a[0]), Starts: as[int32](a[1]), Index: as[int32](a[2]), Values: as[float32](a[3]),
+		Target: as[float32](a[4]), Weight: as[float32](a[5]), Group: as[int32](a[6]),
+	}
+}
+
+// view is the blocks of a part, in the memory of its arrays.
+func (t *Table) view(part int, arrays [][]byte) []Block {
+	blocks := make([]Block, len(arrays)/blockArrays)
+	for i := range blocks {
+		b, k := blockOf(arrays[i*blockArrays:]), t.parts[part]+i
+		b.First, b.Rows = t.firsts[k], t.firsts[k+1]-t.firsts[k]
+		b.Dense = within(b.Dense, 0, b.Rows*len(t.columns)) // columns that were left out leave room behind
+		blocks[i] = b
+	}
+	return blocks
+}
+
+// as views aligned bytes as numbers; nil if there is none.
+func as[T float32 | int32](b []byte) []T {
+	if len(b) == 0 {
+		return nil
+	}
+	return unsafe.Slice((*T)(unsafe.Pointer(unsafe.SliceData(b))), len(b)/4)
 }

@@ -61,8 +61,9 @@ type Table struct {
 	sparse  bool
 	groups  []int32 // how many rows each has
 
-	firsts []int // the first row of each block, and then the number of rows; blocks may be empty
-	parts  []int // the first block of each part, and then their number; a part is made and cached whole
+	firsts []int  // the first row of each block, and then the number of rows; blocks may be empty
+	parts  []int  // the first block of each part, and then their number; a part is made and cached whole
+	cache  *cache // nil where the table is in memory
 	// load returns the blocks of a part. It may be called concurrently.
 	load func(part int) ([]Block, error)
 }
@@ -90,8 +91,13 @@ func (t *Table) Groups() int { return len(t.groups) }
 // ID is a digest of the table's content, alike on all ranks.
 func (t *Table) ID() string { return t.id }
 
-// Close gives back the memory of the table's blocks.
-func (t *Table) Close() error { return nil }
+// Close gives back the memory that blocks take. Their files stay for later generations, until the job ends.
+func (t *Table) Close() error {
+	if t.cache != nil {
+		t.cache.forget(t.id)
+	}
+	return nil
+}
 
 // digest is a short name for what the values say.
 func digest(values ...any) string {

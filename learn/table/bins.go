@@ -1,0 +1,190 @@
+package table
+
+import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/gorun-ml/gorun/worker"
+)
+
+// Bins divide the values of each column. Column c has Counts[c] bins for values, from 1 to 255, and then
+// one for missing values, whose number is Counts[c].
+type Bins struct {
+	Counts []int
+	// Edges ascend to +Inf: a number v is in the first bin b with v <= Edges[c][b]. Nil for categories.
+	Edges [][]float32
+	// Categories has the bin of each category, the most frequent one first. Where there are too
+	// many, the rarest share the last bin. Nil for numbers.
+	Categories [][]uint8
+}
+
+// Bin is the bin of a value of column c.
+func (b *Bins) Bin(c int, v float32) uint8 {
+	if missing(v) {
+		return uint8(b.Counts[c])
+	}
+	edges := b.Edges[c]
+	if edges == nil {
+		return b.Categories[c][int(v)]
+	}
+	from, to := 0, len(edges)-1
+	for from < to {
+		if middle := (from + to) / 2; v <= edges[middle] {
+			to = middle
+		} else {
+			from = middle + 1
+		}
+	}
+	return uint8(from)
+}
+
+// Bins finds at most so many bins for each column, from 2 to 256, of which one is for missing values.
+// Few different values get a bin each, as do frequent ones; the other bins have about equally many rows.
+// Of a dense table it counts about a million rows at most, chosen by their numbers. Bins is collective,
+// and a step the first time.
+func (t *Table) Bins(s *worker.Session, most int) (*Bins, error) {
+	if most < 2 || most > 256 {
+		return nil, worker.BadInput(fmt.Errorf("%d bins: use 2 to 256", most))
+	}
+	name := "bins " + digest(t.id, most)
+	kept, err := s.Kept(name)
+	if err != nil {
+		return nil, err
+	}
+	if kept != nil {
+		return decodeBins(kept, t.columns)
+	}
+	h, err := t.histogram(s, most-1)
+	if err != nil {
+		return nil, err
+	}
+	b := newBins(len(t.columns))
+	var cells []cell
+	for c, column := range t.columns {
+		if cells, _ = h.leaves(c, cells[:0], nil); column.Categories == nil {
+			b.Edges[c] = edges(cells, most-1)
+			b.Counts[c] = len(b.Edges[c])
+		} else {
+			b.Categories[c], b.Counts[c] = byFrequency(cells, len(column.Categories), most-1)
+		}
+	}
+	kept = b.encode()
+	return b, s.Sum(nil, func() worker.Progress {
+		s.Keep(name, kept)
+		return worker.Progress{What: "columns binned", Done: len(t.columns), Of: len(t.columns), NoLoss: true, Samples: t.Rows()}
+	})
+}
+
+func newBins(columns int) *Bins {
+	return &Bins{Counts: make([]int, columns), Edges: make([][]float32, columns), Categories: make([][]uint8, columns)}
+}
+
+// even is how many rows a bin should have, once each cell with at least as many has one of its own.
+func even(cells []cell, bins int) float64 {
+	size := math.Inf(1)
+	for {
+		rest, left := 0.0, bins
+		for _, c := range cells {
+			if float64(c.n) >= size {
+				left--
+			} else {
+				rest += float64(c.n)
+			}
+		}
+		if left < 1 || rest == 0 || rest/float64(left) >= size {
+			return size
+		}
+		size = rest / float64(left)
+	}
+}
+
+// edges divides ascending cells among bins.
+func edges(cells []cell, bins int) []float32 {
+	size := 0.0
+	if len(cells) > bins {
+		size = even(cells, bins)
+	}
+	heavy := func(i int) bool { return float64(cells[i].n) >= size }
+	var rest, open int64 // rows of light cells: that are in no bin yet, and in the bin at hand
+	heavies := 0
+	for i, c := range cells {
+		if heavy(i) {
+			heavies++
+		} else {
+			rest += c.n
+		}
+	}
+	left := bins - heavies // bins for light cells
+	var out []float32
+	for i := 0; i+1 < len(cells) && len(out)+1 < bins; i++ {
+		if heavy(i) {
+			heavies--
+		} else {
+			open += cells[i].n
+			want := float64(rest) / float64(max(left, 1))
+			full := float64(2*open+cells[i+1].n) >= 2*want
+			if heavy(i + 1) {
+				full = 2*float64(open) >= want || left > 2*heavies
+			}
+			if !full || left <= 1 {
+				continue
+			}
+			left--
+		}
+		rest, open = rest-open, 0
+		below, above := valueOf(cells[i].greatest), valueOf(cells[i+1].least)
+		if middle := float32((float64(below) + float64(above)) / 2); middle < above {
+			below = middle
+		}
+		out = append(out, below)
+	}
+	return append(out, float32(math.Inf(1)))
+}
+
+// byFrequency is the bin of each category, and the number of bins. It sorts cells.
+func byFrequency(cells []cell, categories, bins int) ([]uint8, int) {
+	slices.SortStableFunc(cells, func(a, b cell) int { return cmp.Compare(b.n, a.n) })
+	count := min(bins, categories, len(cells)+1)
+	of := slices.Repeat([]uint8{uint8(max(count-1, 0))}, categories)
+	for bin, c := range cells[:min(count, len(cells))] {
+		of[int(valueOf(c.least))] = uint8(bin)
+	}
+	return of, max(count, 1)
+}
+
+// encode writes for each column its count, and its edges or the bins of its categories.
+func (b *Bins) encode() (out []byte) {
+	for c, count := range b.Counts {
+		out = append(append(out, byte(count)), b.Categories[c]...)
+		for _, e := range b.Edges[c] {
+			out = binary.LittleEndian.AppendUint32(out, math.Float32bits(e))
+		}
+	}
+	return out
+}
+
+func decodeBins(in []byte, columns []Column) (*Bins, error) {
+	b := newBins(len(columns))
+	for c, column := range columns {
+		n := len(column.Categories)
+		if len(in) > 0 && column.Categories == nil {
+			n = 4 * int(in[0])
+		}
+		if len(in) <= n {
+			return nil, fmt.Errorf("the bins that were kept end before column %q: start without --resume", column.Name)
+		}
+		if b.Counts[c] = int(in[0]); column.Categories != nil {
+			b.Categories[c] = in[1 : 1+n : 1+n]
+		} else {
+			b.Edges[c] = make([]float32, b.Counts[c])
+			for i := range b.Edges[c] {
+				b.Edges[c][i] = math.Float32frombits(binary.LittleEndian.Uint32(in[1+4*i:]))
+			}
+		}
+		in = in[1+n:]
+	}
+	return b, nil
+}

@@ -1,0 +1,221 @@
+package table
+
+import (
+	"bufio"
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/gorun-ml/gorun/internal/disk"
+	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/data/mapped"
+)
+
+// cache is the parts of tables that the ranks of one job have made on this host. A part is a file:
+//
+//	arrays, each padded to 64 bytes │ their lengths, 8 bytes each │ their number, 8 bytes
+//
+// It appears whole, and never changes. The last rank to end removes the folder. If that rank is killed,
+// the next job on the host does.
+type cache struct {
+	dir     string
+	release func()
+
+	mu     sync.Mutex
+	arrays map[string][][]byte // by path
+	mapped []*mapped.File
+}
+
+// cacheOf is the cache of a session's process.
+func cacheOf(s *worker.Session) (*cache, error) {
+	held, err := s.Hold("tables", func() (io.Closer, error) {
+		job := s.Provenance()
+		return openCache(job["job"] + job["run"])
+	})
+	if err != nil {
+		return nil, fmt.Errorf("the cache of tables: %w: set XDG_CACHE_HOME to a folder on a disk", err)
+	}
+	return held.(*cache), nil
+}
+
+func openCache(job string) (*cache, error) {
+	root, err := cacheRoot()
+	if err != nil {
+		return nil, err
+	}
+	// Hosts may share a home, and not its locks.
+	host, _ := os.Hostname()
+	prefix := digest(host)[:8] + "-"
+	c := &cache{dir: filepath.Join(root, prefix+digest(job)), arrays: map[string][][]byte{}}
+	if c.release, err = disk.Use(c.dir); err != nil {
+		return nil, err
+	}
+	entries, _ := os.ReadDir(root)
+	for _, e := range entries {
+		if dir := filepath.Join(root, e.Name()); strings.HasPrefix(e.Name(), prefix) && dir != c.dir {
+			disk.RemoveUnused(dir)
+		}
+	}
+	return c, nil
+}
+
+// cacheRoot is in the user's folder for caches. The user of a container often has none, and /tmp is often memory.
+func cacheRoot() (dir string, err error) {
+	if dir, err = os.UserCacheDir(); err == nil {
+		dir = filepath.Join(dir, "gorun", "tables")
+		if err = os.MkdirAll(dir, 0o700); err == nil {
+			return dir, nil
+		}
+	}
+	for _, shared := range []string{"/var/tmp", os.TempDir()} {
+		dir = filepath.Join(shared, "gorun-tables-"+strconv.Itoa(os.Getuid()))
+		if err = disk.Private(dir); err == nil {
+			break
+		}
+	}
+	return dir, err
+}
+
+// Close unmaps all parts.
+func (c *cache) Close() (err error) {
+	for _, f := range c.mapped {
+		err = errors.Join(err, f.Close())
+	}
+	c.release()
+	disk.RemoveUnused(c.dir)
+	return err
+}
+
+func (c *cache) path(id string, part int) string {
+	return filepath.Join(c.dir, id+"."+strconv.Itoa(part))
+}
+
+// get is the arrays of a table's part, which fill makes unless this host has them.
+func (c *cache) get(id string, part int, fill func(*draft) error) ([][]byte, error) {
+	path := c.path(id, part)
+	c.mu.Lock()
+	arrays, ok := c.arrays[path]
+	c.mu.Unlock()
+	if ok {
+		return arrays, nil
+	}
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		d, err := c.write(fill)
+		if err != nil {
+			return nil, err
+		}
+		if err := os.Rename(d.path, path); err != nil {
+			return nil, c.failed(err)
+		}
+	}
+	f, err := mapped.Open(path)
+	if err != nil {
+		return nil, c.failed(err)
+	}
+	whole := f.Bytes
+	if len(whole) < 64<<10 { // a process has only so many mappings, and a table may be many small files
+		whole = slices.Clone(whole)
+		f.Close()
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mapped = append(c.mapped, f)
+	if arrays, ok = unpack(whole); !ok {
+		return nil, fmt.Errorf("%s, in the cache of tables, is damaged: start the job again", path)
+	}
+	c.arrays[path] = arrays
+	return arrays, nil
+}
+
+// forget has the parts of a table no longer count as this process's memory.
+func (c *cache) forget(id string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, f := range c.mapped {
+		if strings.HasPrefix(filepath.Base(f.Path), id) {
+			f.Forget(0, len(f.Bytes))
+		}
+	}
+}
+
+func (c *cache) failed(err error) error {
+	return fmt.Errorf("the cache of tables in %s: %w: make room there, or set XDG_CACHE_HOME to a folder on another disk", c.dir, cause(err))
+}
+
+// cause is an error without the path and the system call.
+func cause(err error) error {
+	if p, ok := errors.AsType[*fs.PathError](err); ok {
+		return p.Err
+	}
+	return err
+}
+
+// draft is a part that only its writer knows of.
+type draft struct {
+	path    string
+	lengths []int
+	to      *bufio.Writer // keeps its first error
+}
+
+func padded(n int) int { return (n + 63) &^ 63 }
+
+// write makes a draft. It leaves nothing behind if it fails.
+func (c *cache) write(fill func(*draft) error) (*draft, error) {
+	f, err := os.CreateTemp(c.dir, "draft")
+	if err != nil {
+		return nil, c.failed(err)
+	}
+	d := &draft{path: f.Name(), to: bufio.NewWriterSize(f, 64<<10)}
+	err = fill(d)
+	for _, n := range append(d.lengths, len(d.lengths)) {
+		d.to.Write(binary.LittleEndian.AppendUint64(d.to.AvailableBuffer(), uint64(n)))
+	}
+	if failed := cmp.Or(d.to.Flush(), f.Close()); err == nil && failed != nil {
+		err = c.failed(failed)
+	}
+	if d.to = nil; err != nil {
+		os.Remove(d.path)
+		return nil, err
+	}
+	return d, nil
+}
+
+// add appends arrays, whose memory is free again when it returns.
+func (d *draft) add(arrays [][]byte) {
+	var zeros [64]byte
+	for _, a := range arrays {
+		d.lengths = append(d.lengths, len(a))
+		d.to.Write(a)
+		d.to.Write(zeros[:padded(len(a))-len(a)])
+	}
+}
+
+// unpack views the arrays of a part's file.
+func unpack(file []byte) (arrays [][]byte, ok bool) {
+	if len(file) < 8 {
+		return nil, false
+	}
+	count := binary.LittleEndian.Uint64(file[len(file)-8:])
+	if count >= uint64(len(file)/8) {
+		return nil, false
+	}
+	end := len(file) - 8 - 8*int(count)
+	rest := file[:end]
+	for i := range int(count) {
+		n := binary.LittleEndian.Uint64(file[end+8*i:])
+		if n > uint64(len(rest)) || padded(int(n)) > len(rest) {
+			return nil, false
+		}
+		arrays, rest = append(arrays, rest[:n:n]), rest[padded(int(n)):]
+	}
+	return arrays, len(rest) == 0
+}

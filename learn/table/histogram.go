@@ -1,0 +1,247 @@
+package table
+
+import (
+	"math"
+	"sync"
+
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker"
+)
+
+// histogram counts the values of all columns, as finely as their bins need. A value's key is an integer
+// in the same order, so cells of keys are equally fine at every magnitude. Each pass over the rows divides
+// the cells that have too many:
+//
+//	pass 1   [    negative    ][              positive              ]
+//	pass 2   [  ][  ][  ][  ]  [   ][   ][       ][       ][   ][   ]
+//	pass 3                               [][][][] [][][][]
+//
+// A cell knows its least and its greatest key, so ties are seen at once. Zeros are what is left of the
+// rows, which makes dense and sparse tables alike. All sums are of integers.
+type histogram struct {
+	nodes  []node // the first are the columns' roots
+	cells  []cell
+	below  []int32 // for each cell, the node that divides it; 0 for none
+	fresh  int     // the cells from here on are being counted
+	open   []bool  // for each column, whether it has any of those
+	absent []int64 // for each column, missing values; and then the rows that are counted
+	first  bool    // pass
+}
+
+// node is cells of 1<<shift keys each. Key k is in cell base + k>>shift.
+type node struct {
+	base       int64
+	shift      uint8
+	first, end int32
+}
+
+type cell struct {
+	n               int64
+	least, greatest int32
+}
+
+const (
+	mostCounted = 1 << 20 // rows of a dense table
+	mostFresh   = 1 << 21 // cells in a pass, unless each division has only two
+	mostPasses  = 12
+)
+
+func keyOf(v float32) int32 {
+	bits := int32(math.Float32bits(v))
+	sign := bits >> 31
+	return (bits&math.MaxInt32 ^ sign) - sign
+}
+
+func valueOf(key int32) float32 {
+	if key < 0 {
+		return -math.Float32frombits(uint32(-key))
+	}
+	return math.Float32frombits(uint32(key))
+}
+
+// histogram is fine enough for so many bins. It is collective.
+func (t *Table) histogram(s *worker.Session, bins int) (*histogram, error) {
+	blocks, err := t.Share(s)
+	if err != nil {
+		return nil, err
+	}
+	h := &histogram{open: make([]bool, len(t.columns)), absent: make([]int64, len(t.columns)+1), first: true}
+	for c := range t.columns {
+		h.divide(cell{least: -1, greatest: 0}, 31)
+		h.open[c] = true
+	}
+	fraction := float64(mostCounted) / float64(max(t.Rows(), 1))
+	const batch = 8
+	for pass := 1; ; pass++ {
+		if err := together(s, "finding bins", 0, (len(blocks)+batch-1)/batch, 1, func(_, i int) error {
+			h.count(blocks[i*batch:min((i+1)*batch, len(blocks))], fraction)
+			return nil
+		}); err != nil {
+			return nil, err
+		}
+		if err := h.total(s); err != nil {
+			return nil, err
+		}
+		if pass == mostPasses || !h.refine(t.columns, bins) {
+			return h, nil
+		}
+	}
+}
+
+// divide adds a node for the keys of a cell.
+func (h *histogram) divide(c cell, shift uint8) {
+	first, from, to := len(h.cells), c.least>>shift, c.greatest>>shift
+	for range to - from + 1 {
+		h.cells, h.below = append(h.cells, cell{least: math.MaxInt32, greatest: math.MinInt32}), append(h.below, 0)
+	}
+	h.nodes = append(h.nodes, node{base: int64(first) - int64(from), shift: shift, first: int32(first), end: int32(len(h.cells))})
+}
+
+// add counts a value that is not 0.
+func (h *histogram) add(column int, v float32) {
+	if missing(v) {
+		if h.first {
+			h.absent[column]++
+		}
+		return
+	}
+	key := keyOf(v)
+	for n := &h.nodes[column]; ; {
+		at := int(n.base + int64(key>>(n.shift&31)))
+		if at >= h.fresh {
+			c := &h.cells[at]
+			c.n, c.least, c.greatest = c.n+1, min(c.least, key), max(c.greatest, key)
+			return
+		}
+		if h.below[at] == 0 {
+			return
+		}
+		n = &h.nodes[h.below[at]]
+	}
+}
+
+// count counts sparse blocks, or a fraction of the rows of dense ones. Threads have columns of their own.
+func (h *histogram) count(blocks []Block, fraction float64) {
+	columns, counted := len(h.open), 0
+	var dense [][]float32
+	for _, b := range blocks {
+		for k, c := range b.Index {
+			if v := b.Values[k]; v != 0 && h.open[c] {
+				h.add(int(c), v)
+			}
+		}
+		if b.Starts != nil {
+			counted += b.Rows
+			continue
+		}
+		for i := range b.Rows {
+			if fraction >= 1 || float64(mix(uint64(b.First+i))>>11) < fraction*(1<<53) {
+				dense = append(dense, b.Dense[i*columns:][:columns])
+			}
+		}
+	}
+	if h.first {
+		h.absent[columns] += int64(counted + len(dense))
+	}
+	var all sync.WaitGroup
+	n := min(threads(), columns, len(dense))
+	for thread := range n {
+		all.Go(func() {
+			const tile = 16 // columns, whose cells stay in the processor's cache
+			for from, end := columns*thread/n, columns*(thread+1)/n; from < end; from += tile {
+				open := h.open[from:min(from+tile, end)]
+				for _, row := range dense {
+					for c, v := range row[from:][:len(open)] {
+						if open[c] && v != 0 {
+							h.add(from+c, v)
+						}
+					}
+				}
+			}
+		})
+	}
+	all.Wait()
+}
+
+// total ends a pass: the fresh cells become those of all ranks.
+func (h *histogram) total(s *worker.Session) error {
+	fresh := h.cells[h.fresh:]
+	n, least, greatest := make([]int64, len(fresh)), make([]int32, len(fresh)), make([]int32, len(fresh))
+	for i, c := range fresh {
+		n[i], least[i], greatest[i] = c.n, c.least, c.greatest
+	}
+	sums := []kernels.Vector{kernels.Of(n)}
+	if h.first {
+		sums = append(sums, kernels.Of(h.absent))
+	}
+	if err := s.AllSum(sums...); err != nil {
+		return err
+	}
+	if err := extremes(s, kernels.Of(least), kernels.Of(greatest)); err != nil {
+		return err
+	}
+	for i := range fresh {
+		fresh[i] = cell{n[i], least[i], greatest[i]}
+	}
+	h.fresh, h.first = len(h.cells), false
+	return nil
+}
+
+// leaves appends a column's undivided cells that have rows, in ascending order, and where they are in h.cells.
+func (h *histogram) leaves(column int, cells []cell, places []int32) ([]cell, []int32) {
+	root := h.nodes[column].first
+	cells, places = h.under(root, cells, places)
+	if zeros := h.absent[len(h.open)] - h.absent[column] - h.cells[root].n - h.cells[root+1].n; zeros > 0 {
+		cells, places = append(cells, cell{n: zeros}), append(places, -1)
+	}
+	return h.under(root+1, cells, places)
+}
+
+func (h *histogram) under(at int32, cells []cell, places []int32) ([]cell, []int32) {
+	if below := h.below[at]; below != 0 {
+		for i := h.nodes[below].first; i < h.nodes[below].end; i++ {
+			cells, places = h.under(i, cells, places)
+		}
+	} else if h.cells[at].n > 0 {
+		return append(cells, h.cells[at]), append(places, at)
+	}
+	return cells, places
+}
+
+// refine divides cells with several values: those with more than a quarter of a bin's rows, and all
+// where each value may get a bin. It says whether there was any.
+func (h *histogram) refine(columns []Column, bins int) bool {
+	type division struct{ at, ways int32 }
+	var divisions []division
+	var cells []cell
+	var places []int32
+	total := 0
+	for column := range columns {
+		if !h.open[column] {
+			continue
+		}
+		cells, places = h.leaves(column, cells[:0], places[:0])
+		all := len(cells) <= bins || columns[column].Categories != nil
+		size := even(cells, bins)
+		h.open[column] = false
+		for i, c := range cells {
+			if c.least < c.greatest && (all || 4*float64(c.n) > size) {
+				ways := int32(min(4*float64(c.n), max(32, 16*float64(c.n)/size), 1024))
+				if len(cells) <= 3 { // nothing is known yet of how the values lie
+					ways = int32(min(4*c.n, 1024))
+				}
+				divisions, total = append(divisions, division{places[i], ways}), total+int(ways)
+				h.open[column] = true
+			}
+		}
+	}
+	for _, d := range divisions {
+		c, ways, shift := h.cells[d.at], max(2, d.ways/int32(1+total/mostFresh)), uint8(0)
+		for c.greatest>>shift-c.least>>shift >= ways {
+			shift++
+		}
+		h.below[d.at] = int32(len(h.nodes))
+		h.divide(c, shift)
+	}
+	return len(divisions) > 0
+}

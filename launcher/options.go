@@ -71,6 +71,7 @@ type Options struct {
 	Detach         bool         // the job is left to agents of its hosts
 	User           string       // whose job it is, for those who share a cluster
 	Own            bool         // the program is gorun's own: it joins, and what it writes is shown as it is
+	Learns         bool         // with Own: the job is a run all the same, and its standard output is its result
 	Quiet          bool
 	LogFormat      string // of what gorun and ranks write: text or json; "" for text
 	LogLevel       string // the least important of gorun's own lines: trace, debug, info, warn or error; "" for info

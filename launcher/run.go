@@ -142,7 +142,7 @@ func (l *launch) start(folder string, signals <-chan os.Signal) (job.Verdict, er
 
 // manner is how this process shows the job.
 func (l *launch) manner() journal.Manner {
-	return journal.Manner{Files: l.Output, Append: l.Checkpoint.Resume, Quiet: l.Quiet, Bare: l.Own, Style: l.style(), Job: l.job}
+	return journal.Manner{Files: l.Output, Append: l.Checkpoint.Resume, Quiet: l.Quiet, Bare: l.Own, Result: l.Learns, Style: l.style(), Job: l.job}
 }
 
 // room says what to do where there is none for the job's own files.

@@ -97,7 +97,7 @@ func (unseen) Close(context.Context) error            { return nil }
 // checkViews takes the views' variables from the environment, and refuses what a view can't do.
 func (l *launch) checkViews() error {
 	l.Views.Environ = nil
-	if l.Own { // gorun's own programs are no runs
+	if l.Own && !l.Learns { // gorun's other programs are no runs
 		return nil
 	}
 	for _, kind := range viewKinds() {
@@ -135,7 +135,7 @@ func variablesIn(environ, names []string) []string {
 func (l *launch) newViews(e *engine, d *desk) *view.Set {
 	var sources []view.Source
 	for _, kind := range viewKinds() {
-		if l.Own || kind.open == nil {
+		if l.Own && !l.Learns || kind.open == nil {
 			continue
 		}
 		n := kind.count(l)

@@ -18,6 +18,7 @@ type Manner struct {
 	Append bool       // to the files that are there, instead of emptying them
 	Quiet  bool       // nothing is shown but the last lines
 	Bare   bool       // ranks' lines are shown without their numbers
+	Result bool       // what ranks write to standard output is shown in spite of Quiet
 	Waits  bool       // a terminal that takes nothing makes ranks wait too
 	Style  logs.Style // of gorun's own lines, and of ranks' unless they are bare
 	Job    string     // that records are about

@@ -132,7 +132,7 @@ func (o *Output) Rank(to *Sink, rank int, raw, prefixed []byte) {
 	if !o.inPlace(to) {
 		shown = fresh
 	}
-	if o.manner.Quiet || !asLine || len(shown) == 0 {
+	if hidden := o.manner.Quiet && !(o.manner.Result && to == o.Stdout); hidden || !asLine || len(shown) == 0 {
 		return
 	}
 	c := chunk{to, append([]byte(nil), shown...)}

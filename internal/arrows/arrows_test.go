@@ -23,6 +23,7 @@ var layout = rules{
 	"internal/late":        {},
 	"internal/exact":       {"collective", "kernels", "worker"}, // the last for its tests
 	"internal/seat":        {"collective/transport", "internal/control", "internal/rendezvous"},
+	"learn/encode":         {"internal/exact", "kernels", "learn", "learn/table", "learn/trees", "serving", "serving/engine", "serving/onnx", "worker"},
 	"learn/learntest":      {"internal/control", "internal/seat", "worker"},
 	"learn/neighbours":     {"internal/hnsw", "internal/nearest", "kernels", "learn/table", "serving", "serving/baseline", "serving/bundle", "serving/export", "serving/onnx", "worker"},
 	"learn/table":          {"internal/disk", "internal/mirror", "internal/text", "kernels", "worker", "worker/data", "worker/data/parquet"},

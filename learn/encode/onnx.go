@@ -1,0 +1,99 @@
+package encode
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/serving/onnx"
+)
+
+// ONNX returns the encoder as a graph that does what Apply does to new rows. A cell of categories
+// holds an index, or NaN for one that is missing or unknown.
+func (e *Encoder) ONNX() (*onnx.Model, error) {
+	g := &graph{
+		Name: "encoder", Producer: "gorun",
+		Sets:    []onnx.Set{{Version: onnx.OperatorSet}, {Domain: "ai.onnx.ml", Version: 3}},
+		Inputs:  []onnx.Value{{Name: "input", Type: onnx.Float32, Shape: []onnx.Dim{{Name: "N"}, {Size: len(e.from)}}}},
+		Outputs: []onnx.Value{{Name: "output", Type: onnx.Float32, Shape: []onnx.Dim{{Name: "N"}, {Size: e.width}}}},
+	}
+	var parts []string
+	var run []int64 // columns of numbers that follow each other in the output
+	for c, r := range e.rules {
+		switch {
+		case r.width == 0:
+		case r.coding == nil:
+			run = append(run, int64(c))
+		default:
+			parts, run = append(e.addNumbers(g, parts, run), e.addCategories(g, c)), nil
+		}
+	}
+	g.add("Concat", e.addNumbers(g, parts, run), across)
+	g.Nodes[len(g.Nodes)-1].Out[0] = "output"
+	m := (*onnx.Model)(g)
+	return m, m.Check()
+}
+
+// addNumbers adds the nodes for some columns, if any, and appends the name of their result to parts.
+func (e *Encoder) addNumbers(g *graph, parts []string, columns []int64) []string {
+	if len(columns) == 0 {
+		return parts
+	}
+	x := "input"
+	if len(columns) < len(e.from) {
+		x = g.add("Gather", []string{x, g.constant(onnx.Int64, kernels.Of(columns), len(columns))}, across)
+	}
+	var fills, offsets, factors []float32
+	for _, c := range columns {
+		r := e.rules[c]
+		fills, offsets, factors = append(fills, r.fill), append(offsets, r.offset), append(factors, r.factor)
+	}
+	if e.options.Impute {
+		x = g.add("ai.onnx.ml.Imputer", []string{x},
+			onnx.Attribute{Name: "imputed_value_floats", Value: fills}, onnx.Attribute{Name: "replaced_value_float", Value: float32(math.NaN())})
+	}
+	if e.options.Scale {
+		x = g.add("ai.onnx.ml.Scaler", []string{x}, onnx.Attribute{Name: "offset", Value: offsets}, onnx.Attribute{Name: "scale", Value: factors})
+	}
+	return append(parts, x)
+}
+
+// addCategories adds the nodes for one column, and returns the name of their result.
+func (e *Encoder) addCategories(g *graph, c int) string {
+	r, categories := e.rules[c], len(e.from[c].Categories)
+	keys, values := make([]float32, categories+1), make([]int64, categories+1)
+	for l := range keys {
+		if keys[l], values[l] = float32(l), int64(l); r.slots != nil {
+			values[l] = int64(r.slots[l])
+		}
+	}
+	x := g.add("Gather", []string{"input", g.constant(onnx.Int64, kernels.Of([]int64{int64(c)}))}, across)
+	x = g.add("ai.onnx.ml.LabelEncoder", []string{x}, onnx.Attribute{Name: "keys_floats", Value: keys},
+		onnx.Attribute{Name: "values_int64s", Value: values}, onnx.Attribute{Name: "default_int64", Value: values[categories]})
+	if r.slots == nil {
+		return g.add("Gather", []string{g.constant(onnx.Float32, kernels.Of(r.means[e.options.Folds]), categories+1, r.width), x})
+	}
+	slots := make([]int64, r.width)
+	for i := range slots {
+		slots[i] = int64(i)
+	}
+	return g.add("ai.onnx.ml.OneHotEncoder", []string{x}, onnx.Attribute{Name: "cats_int64s", Value: slots}, onnx.Attribute{Name: "zeros", Value: int64(1)})
+}
+
+// across is the axis of columns.
+var across = onnx.Attribute{Name: "axis", Value: int64(1)}
+
+// graph is a model whose values are named by counting.
+type graph onnx.Model
+
+func (g *graph) add(op string, in []string, attributes ...onnx.Attribute) string {
+	name := fmt.Sprint("value", len(g.Nodes))
+	g.Nodes = append(g.Nodes, onnx.Node{Op: op, Name: name, In: in, Out: []string{name}, Attributes: attributes})
+	return name
+}
+
+func (g *graph) constant(t onnx.Type, data kernels.Vector, shape ...int) string {
+	name := fmt.Sprint("constant", len(g.Tensors))
+	g.Tensors = append(g.Tensors, onnx.Tensor{Name: name, Type: t, Shape: shape, Data: data.Bytes})
+	return name
+}

@@ -1,0 +1,137 @@
+package encode
+
+import (
+	"cmp"
+	"math"
+	"slices"
+)
+
+// scores has one for each column, or is nil where all are kept.
+func (f *fitting) scores() ([]float64, error) {
+	find := map[Criterion]func() ([]float64, error){
+		Variance: f.variances, Correlation: f.correlations, Information: f.informations,
+	}[f.options.Select]
+	if find == nil {
+		return nil, nil
+	}
+	return f.kept("scores", len(f.t.Columns()), find)
+}
+
+// best lists the columns to keep, in order. Of two with one score the earlier is better.
+func best(scores []float64, columns, most int) (kept []int) {
+	for c := range columns {
+		if scores == nil || scores[c] > 0 {
+			kept = append(kept, c)
+		}
+	}
+	if most > 0 && most < len(kept) {
+		slices.SortStableFunc(kept, func(a, b int) int { return cmp.Compare(scores[b], scores[a]) })
+		kept = kept[:most]
+		slices.Sort(kept)
+	}
+	return kept
+}
+
+func (f *fitting) variances() ([]float64, error) {
+	scores := make([]float64, len(f.moments))
+	for c, m := range f.moments {
+		scores[c] = m.variance
+		for _, w := range f.weights[c] {
+			scores[c] += w / f.weight * (1 - w/f.weight)
+		}
+	}
+	return scores, nil
+}
+
+// pools has for each level of a column its place among count groups. Rare categories share one, because
+// each alone would seem to tell the target. It is nil for numbers.
+func (f *fitting) pools(c, classes int) (places []int32, count int) {
+	if f.rows[c] == nil {
+		return nil, 0
+	}
+	k := oneHot(f.t.Columns()[c], f.rows[c], 5*classes, math.MaxInt)
+	for l := range k.slots {
+		k.slots[l]++ // place 0 is for missing values
+	}
+	return k.slots, len(k.names) + 1
+}
+
+// correlations takes one pass. Record 0 is of all rows. Each pool of categories has one too.
+// In that of a column of numbers, the response is multiplied by the number, or by the mean if it is missing.
+func (f *fitting) correlations() ([]float64, error) {
+	columns, y := f.t.Columns(), f.response()
+	units, pools, first := make([]unit, len(columns)), make([][]int32, len(columns)), make([]int, len(columns)+1)
+	first[0] = 1
+	for c, column := range columns {
+		var count int
+		pools[c], count = f.pools(c, y.width())
+		units[c], first[c+1] = unitOf(column), first[c]+max(count, 1)
+	}
+	width := 1 + y.width()
+	sums, err := f.pass("selection by correlation", first[len(columns)], width, func(to *tally, r *row) {
+		y.add(to.at(0), r)
+		class, value := y.of(r.target)
+		for k, c := range r.index {
+			if pool := pools[c]; pool != nil {
+				y.add(to.at(first[c]+int(pool[level(r.values[k], len(pool)-1)])), r)
+				continue
+			}
+			x := float64(r.values[k])
+			if x != x {
+				x = f.moments[c].mean
+			}
+			to.at(first[c])[1+class] += r.weight * value * units[c].of(x)
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	all := sums[:width]
+	spread := f.weight * f.target.variance * y.per * y.per // the sum of the response's squared deviations
+	if y.classes != nil {
+		spread = f.weight - squaredMean(all)
+	}
+	scores := make([]float64, len(columns))
+	for c := range columns {
+		records := sums[first[c]*width : first[c+1]*width]
+		explained, terms := explainedByPools(records, all)
+		if pools[c] == nil {
+			explained, terms = explainedByNumber(records, all, f.moments[c], units[c]), 1
+		}
+		if n := f.t.Rows(); terms > 0 && terms < n-1 && f.target.variance > 0 {
+			adjusted := 1 - (1-explained/spread)*float64(n-1)/float64(n-1-terms)
+			scores[c] = math.Sqrt(min(max(adjusted, 0), 1))
+		}
+	}
+	return scores, nil
+}
+
+// squaredMean is a record's weight times the squared length of its mean response.
+func squaredMean(record []float64) (sum float64) {
+	for _, v := range record[1:] {
+		sum += v * v / record[0]
+	}
+	return sum
+}
+
+// explainedByPools is the sum of squares between pools, and its degrees of freedom.
+func explainedByPools(records, all []float64) (sum float64, terms int) {
+	for record := range slices.Chunk(records, len(all)) {
+		if record[0] > 0 {
+			sum, terms = sum+squaredMean(record), terms+1
+		}
+	}
+	return sum - squaredMean(all), terms - 1
+}
+
+// explainedByNumber is the sum of squares that a line through a column explains.
+func explainedByNumber(products, all []float64, m moment, u unit) (sum float64) {
+	if m.variance == 0 {
+		return 0
+	}
+	for k := 1; k < len(all); k++ {
+		covariance := products[k] - u.of(m.mean)*all[k]
+		sum += covariance * covariance
+	}
+	return sum / (m.weight * m.variance * u.per * u.per)
+}

@@ -1,0 +1,66 @@
+package encode
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"github.com/gorun-ml/gorun/learn/table"
+)
+
+// oneHot gives each category that has the least rows a column, the most frequent first where
+// width doesn't suffice. The others share the last one. rows has the count of each level.
+func oneHot(column table.Column, rows []float64, least, width int) *coding {
+	var seen []int
+	for c := range column.Categories {
+		if rows[c] > 0 {
+			seen = append(seen, c)
+		}
+	}
+	slices.SortStableFunc(seen, func(a, b int) int { return cmp.Compare(rows[b], rows[a]) })
+	own := len(seen)
+	for own > 0 && rows[seen[own-1]] < float64(least) {
+		own--
+	}
+	if own < len(seen) || own > width {
+		own = min(own, width-1)
+	}
+	slices.Sort(seen[:own])
+	k := &coding{slots: slices.Repeat([]int32{-1}, len(rows))}
+	for i, c := range seen {
+		if k.slots[c] = int32(min(i, own)); i < own {
+			k.names = append(k.names, column.Name+"="+column.Categories[c])
+		}
+	}
+	if own < len(seen) {
+		k.names = append(k.names, column.Name+" (rare)")
+	}
+	return k
+}
+
+// hashed deals categories into width buckets by their names. Only buckets that have rows become columns.
+func hashed(column table.Column, rows []float64, width int) *coding {
+	buckets := make([]uint64, len(column.Categories))
+	var used []uint64
+	for c, name := range column.Categories {
+		if rows[c] > 0 {
+			sum := sha256.Sum256([]byte(name))
+			buckets[c] = binary.LittleEndian.Uint64(sum[:]) % uint64(width)
+			used = append(used, buckets[c])
+		}
+	}
+	slices.Sort(used)
+	used = slices.Compact(used)
+	k := &coding{slots: slices.Repeat([]int32{-1}, len(rows))}
+	for c, bucket := range buckets {
+		if slot, _ := slices.BinarySearch(used, bucket); rows[c] > 0 {
+			k.slots[c] = int32(slot)
+		}
+	}
+	for _, bucket := range used {
+		k.names = append(k.names, fmt.Sprintf("%s#%d", column.Name, bucket))
+	}
+	return k
+}

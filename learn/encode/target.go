@@ -1,0 +1,142 @@
+package encode
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+)
+
+// response is a target as a vector: one number in its unit, or classes one-hot.
+type response struct {
+	unit
+	classes []string
+}
+
+func (f *fitting) response() response {
+	target, _ := f.t.Target()
+	if target.Categories != nil {
+		return response{unit{size: 1, per: 1}, target.Categories}
+	}
+	return response{unit: unitOf(target)}
+}
+
+func (y response) width() int { return max(len(y.classes), 1) }
+
+// of is the one element of a target's vector that may differ from 0, and its place.
+func (y response) of(target float32) (k int, value float64) {
+	if y.classes != nil {
+		return int(target), 1
+	}
+	return 0, y.unit.of(float64(target))
+}
+
+// add adds a row to a record: its weight, and then its weighted vector.
+func (y response) add(record []float64, r *row) {
+	k, value := y.of(r.target)
+	record[0] += r.weight
+	record[1+k] += r.weight * value
+}
+
+// fold is that of a row of the training table.
+func (o *Options) fold(row int) int {
+	var random rand.PCG
+	random.Seed(o.Seed, uint64(row))
+	return int(random.Uint64() % uint64(o.Folds))
+}
+
+// byTarget finds the mean response of each level of a column: without each fold, and of all rows.
+func (f *fitting) byTarget(c int) (*coding, error) {
+	column, y, folds := f.t.Columns()[c], f.response(), f.options.Folds
+	k := &coding{}
+	switch len(y.classes) {
+	case 0, 1, 2: // of two classes the first says nothing new
+		k.names = []string{column.Name}
+	default:
+		for _, class := range y.classes {
+			k.names = append(k.names, column.Name+":"+class)
+		}
+	}
+	levels := len(column.Categories) + 1
+	means, err := f.kept(fmt.Sprint("target", c), (folds+1)*levels*len(k.names), func() ([]float64, error) {
+		what := fmt.Sprintf("encoding column %q by the target", column.Name)
+		sums, err := f.pass(what, folds*levels, 1+y.width(), func(to *tally, r *row) {
+			y.add(to.at(f.options.fold(r.number)*levels+level(r.category(c), levels-1)), r)
+		})
+		if err != nil {
+			return nil, err
+		}
+		return f.means(sums, y, len(k.names)), nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	for part := range slices.Chunk(means, levels*len(k.names)) {
+		rounded := make([]float32, len(part))
+		for i := range part {
+			l := i / len(k.names)
+			if f.rows[c][l] == 0 { // a category without training rows is unknown
+				l = levels - 1
+			}
+			rounded[i] = float32(part[l*len(k.names)+i%len(k.names)])
+		}
+		k.means = append(k.means, rounded)
+	}
+	return k, nil
+}
+
+// means turns the records of each fold and level into the last width elements of their smoothed means.
+// Even the mean that they are drawn to leaves the fold out.
+func (f *fitting) means(sums []float64, y response, width int) (means []float64) {
+	folds, record := f.options.Folds, 1+y.width()
+	smoothing := f.options.Smoothing * (f.weight / float64(f.t.Rows()))
+	offsets, factors := f.standard(sums, y)
+	others := make([]float64, len(sums)/folds)
+	for fold := range folds + 1 {
+		clear(others)
+		for other := range folds {
+			if other != fold {
+				addRecords(others, sums[other*len(others):][:len(others)])
+			}
+		}
+		overall := addRecords(make([]float64, record), others)
+		for sum := range slices.Chunk(others, record) {
+			for k := record - width; k < record; k++ {
+				prior := 0.0
+				if overall[0] > 0 {
+					prior = overall[k] / overall[0]
+				}
+				mean := y.shift + y.size*(sum[k]+smoothing*prior)/(sum[0]+smoothing)
+				means = append(means, (mean-offsets[k])*factors[k])
+			}
+		}
+	}
+	return means
+}
+
+// standard is how Options.Scale changes each element of a record's mean. It uses the target's
+// spread, not that of the means, which would blow up the noise of a column that says nothing.
+func (f *fitting) standard(sums []float64, y response) (offsets, factors []float64) {
+	all := addRecords(make([]float64, 1+y.width()), sums)
+	offsets, factors = make([]float64, len(all)), slices.Repeat([]float64{1}, len(all))
+	for k := 1; k < len(all) && f.options.Scale; k++ {
+		m := f.target
+		if share := all[k] / all[0]; y.classes != nil {
+			m = moment{mean: share, variance: share * (1 - share)}
+		}
+		if offsets[k] = m.mean; m.variance > 0 {
+			factors[k] = 1 / math.Sqrt(m.variance)
+		}
+	}
+	return offsets, factors
+}
+
+// addRecords adds to sum each stretch of its length in records, and returns it.
+func addRecords(sum, records []float64) []float64 {
+	for record := range slices.Chunk(records, len(sum)) {
+		for i, v := range record {
+			sum[i] += v
+		}
+	}
+	return sum
+}

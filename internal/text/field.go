@@ -49,6 +49,9 @@ func Find(names []string, name string) int {
 	return found
 }
 
+// Fold is the same for names that Find takes for each other.
+func Fold(name string) string { return strings.ToLower(spaced.Replace(Clean(name))) }
+
 // NoClass says whether a field stands for no value where texts are classes. NA may be one.
 func NoClass(field string) bool {
 	return field == "" || field == "#N/A" || strings.EqualFold(field, "NaN")

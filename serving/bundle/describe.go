@@ -20,6 +20,7 @@ type Description struct {
 	Bytes         int64                   `json:"bytes"`  // of the version's files
 	SHA256        string                  `json:"sha256"` // of model.onnx
 	Parameters    int                     `json:"parameters"`
+	Trees         int                     `json:"trees,omitempty"` // of decisions
 	Inputs        []Port                  `json:"inputs"`
 	Outputs       []Port                  `json:"outputs"`
 	Metrics       map[string]float64      `json:"metrics"`
@@ -64,7 +65,7 @@ func Describe(dir string, number int) (Description, error) {
 	if err != nil {
 		return d, err
 	}
-	d.Inputs, d.Outputs = ports(m.Inputs), ports(m.Outputs)
+	d.Inputs, d.Outputs, d.Trees = ports(m.Inputs), ports(m.Outputs), trees(m)
 	for _, t := range m.Tensors {
 		if t.Type == onnx.Float32 || t.Type == onnx.Float16 || t.Type == onnx.Int8 {
 			n, err := onnx.Elements(t.Shape)

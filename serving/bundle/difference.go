@@ -14,11 +14,12 @@ import (
 type Difference struct {
 	From       Description `json:"from"`
 	To         Description `json:"to"`
-	Graph      bool        `json:"graph"`      // nodes, inputs or outputs are others
-	Weights    []Change    `json:"weights"`    // those that differ
-	Metrics    []Measure   `json:"metrics"`    // those that differ
-	Provenance []Fact      `json:"provenance"` // those that differ
-	Modules    []Fact      `json:"modules"`    // Go's that wrote them, where versions differ
+	Graph      bool        `json:"graph"`             // nodes, inputs or outputs are others
+	Weights    []Change    `json:"weights"`           // those that differ
+	Metrics    []Measure   `json:"metrics"`           // those that differ
+	Provenance []Fact      `json:"provenance"`        // those that differ
+	Modules    []Fact      `json:"modules"`           // Go's that wrote them, where versions differ
+	Columns    []Fact      `json:"columns,omitempty"` // of a table that one model lacks, or reads otherwise
 }
 
 // Change is a tensor that differs. Norms are L2; Why is set where the numbers can't be
@@ -79,6 +80,7 @@ func Compare(from string, fromVersion int, to string, toVersion int) (d Differen
 	}
 	d.Provenance = facts(d.From.Provenance, d.To.Provenance)
 	d.Modules = facts(d.From.Modules, d.To.Modules)
+	d.Columns = columnChanges(d.From.Preprocessing, d.To.Preprocessing)
 	return d, nil
 }
 

@@ -14,6 +14,8 @@ type Preprocessing struct {
 	InModel bool `json:"in_model,omitempty"`
 	// Columns are the names that the numbers of a row have in tables, in their order.
 	Columns []string `json:"columns,omitempty"`
+	// Table is how their cells become numbers, for a model that was learnt from a table.
+	Table *Table `json:"table,omitempty"`
 	// Tokens are what the numbers of a text stand for, from 0.
 	Tokens []string `json:"tokens,omitempty"`
 	// Hashing is how words become numbers, where that is done.

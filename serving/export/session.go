@@ -37,9 +37,27 @@ func FromSession(s Session, dir string, t Trained) error {
 	provenance := s.Provenance()
 	maps.Copy(provenance, t.provenance())
 	t.Provenance, t.Digest = provenance, nil
+	return once(s, dir, provenance, func() (int, error) { return Save(dir, t) })
+}
+
+// Finished is FromSession for a model that is a graph already. v's Provenance is added to what the
+// session and the program's build know.
+func Finished(s Session, dir string, v bundle.Version) error {
+	if s.Rank() != 0 {
+		return nil
+	}
+	provenance := s.Provenance()
+	build(provenance)
+	maps.Copy(provenance, v.Provenance)
+	v.Provenance = provenance
+	return once(s, dir, provenance, func() (int, error) { return bundle.Write(dir, v) })
+}
+
+// once calls write unless this run has saved the version already, and tells the job where it is.
+func once(s Session, dir string, provenance map[string]string, write func() (int, error)) error {
 	version, done, err := saved(dir, provenance)
 	if err == nil && !done {
-		version, err = Save(dir, t)
+		version, err = write()
 	}
 	if err == nil {
 		err = announce(s, dir, version)

@@ -18,6 +18,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/queue"
 	"github.com/gorun-ml/gorun/serving/repository"
 	"github.com/gorun-ml/gorun/serving/signature"
+	"github.com/gorun-ml/gorun/serving/tabular"
 	"github.com/gorun-ml/gorun/serving/texts"
 )
 
@@ -214,10 +215,14 @@ func (l *Loader) put(k *known, number int, sum string) error {
 	if l.Observe != nil {
 		observe = l.Observe(k.name, strconv.Itoa(number))
 	}
-	v := &repository.Version{Model: k.name, Number: number, Digest: sum, Queue: queue.New(engines, l.Rows, l.Waiting, observe)}
-	if before != nil {
-		v.First = baseline.NewFirst(before, func(why string) { l.Say(fmt.Sprintf("warning: %s, version %d: %s", k.name, number, why)) })
+	warn := func(why string) { l.Say(fmt.Sprintf("warning: %s, version %d: %s", k.name, number, why)) }
+	v, rows := &repository.Version{Model: k.name, Number: number, Digest: sum}, l.Rows
+	if table := tabular.For(prepared, e.Inputs()); table != nil {
+		table.Say, v.Texts, rows = warn, table, table.Batch(rows)
+	} else if before != nil {
+		v.First = baseline.NewFirst(before, warn)
 	}
+	v.Queue = queue.New(engines, rows, l.Waiting, observe)
 	if texts := texts.For(prepared, e.Inputs()); texts != nil {
 		v.Texts = texts
 	}

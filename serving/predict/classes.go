@@ -5,8 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/bundle"
+	"github.com/gorun-ml/gorun/serving/tabular"
 )
 
 // Classes reads the class of each row of a file: of its only column, or of the named one.
@@ -29,4 +32,22 @@ func Classes(path string, columns []string) ([]int, error) {
 		}
 	}
 	return classes, nil
+}
+
+// Labels reads the class of each row from a column of a table, as it is spelt among labels. It is empty
+// where it is none of them. The column of a libsvm file is its label.
+func Labels(path, column string, labels []string) (found []string, err error) {
+	about := &bundle.Preprocessing{Columns: []string{column}, Table: &bundle.Table{Target: column, Categories: map[string][]string{column: labels}}}
+	input := []serving.Spec{{Name: column, Type: serving.FP32, Shape: []int{serving.Open, 1}}}
+	err = Cells(path, nil, about, input, func(_ *tabular.Reader, rows *tabular.Rows) error {
+		for cell := range slices.Chunk(rows.Input(0, rows.Len(), nil)[0].Data, 4) {
+			label := ""
+			if class := real(serving.FP32, cell); !math.IsNaN(class) {
+				label = labels[int(class)]
+			}
+			found = append(found, label)
+		}
+		return nil
+	})
+	return found, err
 }

@@ -19,7 +19,7 @@ type csvSource struct {
 	plan  *Plan
 	specs []serving.Spec
 	names []string
-	at    []int // of the columns that go to the model
+	at    []int // of the columns that go to the model; for a table's model, where each column goes
 }
 
 // counted reports whether all names are numbers that only count the columns, as some tools name
@@ -82,7 +82,7 @@ func (p *Plan) countCSV(f io.ReadSeeker, specs []serving.Spec) (err error) {
 	if err := p.adopt(names, specs); err != nil {
 		return err
 	}
-	named := len(p.Columns) > 0 || includes(names, called(specs))
+	named := p.Tabular || len(p.Columns) > 0 || includes(names, called(specs))
 	var marks []text.Decimals
 	var at []int
 	for {
@@ -94,7 +94,7 @@ func (p *Plan) countCSV(f io.ReadSeeker, specs []serving.Spec) (err error) {
 			if !named && headless(names, fields) {
 				return fmt.Errorf("%s begins with a row of numbers: name the columns in a line above it", p.Input)
 			}
-			if at, err = choose(p.Input, names, p.Columns, specs); err != nil {
+			if at, err = p.numeric(names, specs); err != nil {
 				return err
 			}
 			p.Counted = !named && counted(names)
@@ -142,38 +142,66 @@ func openCSV(p *Plan, specs []serving.Spec) (*csvSource, error) {
 	if s.names, err = rows.Header(); err != nil {
 		return nil, err
 	}
+	if p.Tabular {
+		s.at, err = p.reader.Find(s.names)
+		return s, p.absent(err)
+	}
 	s.at, err = choose(p.Input, s.names, p.Columns, specs)
 	return s, err
 }
 
-func (s *csvSource) read(part int) ([]serving.Tensor, error) {
+// each calls do for the rows of a part.
+func (s *csvSource) each(part int, do func(fields []string) error) error {
 	f, err := os.Open(s.plan.Input)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer f.Close()
 	rows, err := s.plan.Table.Rows(f, s.plan.place(part))
 	if err != nil {
-		return nil, err
+		return err
 	}
 	rows.Expect(len(s.names))
+	for row, hi := s.plan.span(part); row < hi; row++ {
+		fields, err := rows.Read()
+		if err == nil {
+			err = do(fields)
+		}
+		if err != nil {
+			return s.plan.inRow(row, err)
+		}
+	}
+	return nil
+}
+
+func (s *csvSource) read(part int) ([]serving.Tensor, error) {
 	lo, hi := s.plan.span(part)
 	in := empty(s.specs, hi-lo)
-	for row := lo; row < hi; row++ {
-		fields, err := rows.Read()
-		if err != nil {
-			return nil, fmt.Errorf("%s, row %d: %w", s.plan.Input, row+1, err)
-		}
+	return in, s.each(part, func(fields []string) (err error) {
 		column := 0
 		for k, spec := range s.specs {
 			for range spec.Row() {
 				field := strings.TrimSpace(fields[s.at[column]])
 				if in[k].Data, err = s.plan.appendField(in[k].Data, field, column, spec.Type); err != nil {
-					return nil, fmt.Errorf("%s, row %d, column %q: %w", s.plan.Input, row+1, s.names[s.at[column]], err)
+					return fmt.Errorf("column %q: %w", s.names[s.at[column]], err)
 				}
 				column++
 			}
 		}
+		return nil
+	})
+}
+
+// numeric are the places of a table's columns from which the model takes numbers.
+func (p *Plan) numeric(names []string, specs []serving.Spec) (at []int, err error) {
+	if !p.Tabular {
+		return choose(p.Input, names, p.Columns, specs)
 	}
-	return in, nil
+	columns, err := p.reader.Find(names)
+	for k, c := range columns {
+		if c >= 0 && !p.reader.Categorical(c) {
+			at = append(at, k)
+		}
+	}
+	return at, p.absent(err)
 }

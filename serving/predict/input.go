@@ -21,8 +21,8 @@ type source interface {
 // survey counts the rows of the input and finds where its parts begin. It reads all of it, so
 // that what can't be read is known before anything is computed.
 func (p *Plan) survey(specs []serving.Spec) (err error) {
-	if info, err := os.Stat(p.Input); err == nil && !info.Mode().IsRegular() { // a pipe can be read once
-		return fmt.Errorf("%s: the input must be a plain file", p.Input)
+	if err := p.plainFile(); err != nil {
+		return err
 	}
 	switch ext := strings.ToLower(filepath.Ext(p.Input)); ext {
 	case ".csv", ".tsv", ".tab":
@@ -42,6 +42,14 @@ func (p *Plan) survey(specs []serving.Spec) (err error) {
 		err = fmt.Errorf("%s has no rows", p.Input)
 	}
 	return err
+}
+
+// plainFile refuses a folder, and a pipe, which can be read once.
+func (p *Plan) plainFile() error {
+	if info, err := os.Stat(p.Input); err == nil && !info.Mode().IsRegular() {
+		return fmt.Errorf("%s: the input must be a plain file", p.Input)
+	}
+	return nil
 }
 
 // Rows reads all rows of a file as a model takes them, in batches of PartRows.
@@ -166,7 +174,7 @@ func empty(specs []serving.Spec, rows int) []serving.Tensor {
 // those that it lacks are missed by name. Where the bundle names none, columns that are only kept don't go
 // to the model.
 func (p *Plan) adopt(names []string, specs []serving.Spec) error {
-	if len(p.Columns) > 0 || names == nil || includes(names, called(specs)) {
+	if p.Tabular || len(p.Columns) > 0 || names == nil || includes(names, called(specs)) {
 		return nil
 	}
 	there := func(c string) bool { return text.Find(names, c) >= 0 }

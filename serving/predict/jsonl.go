@@ -1,10 +1,8 @@
 package predict
 
 import (
-	"bufio"
 	"bytes"
 	"encoding/binary"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,13 +11,9 @@ import (
 	"os"
 	"slices"
 
-	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/rows"
 )
-
-// longestLine bounds what a line of JSON may take.
-const longestLine = 64 << 20
 
 // jsonlSource reads text with a row of JSON a line: an array, an object of a model's inputs, or one
 // of columns that feed them.
@@ -28,81 +22,16 @@ type jsonlSource struct {
 	specs []serving.Spec
 }
 
-// lines are the lines of a text that are not empty.
-type lines struct {
-	scan *bufio.Scanner
-	at   int64 // where the line begins
-	next int64
-}
-
-func newLines(r io.Reader) *lines {
-	l := &lines{scan: bufio.NewScanner(r)}
-	l.scan.Buffer(make([]byte, 1<<16), longestLine)
-	l.scan.Split(func(data []byte, end bool) (int, []byte, error) { // as ScanLines, with the line's end
-		if i := bytes.IndexByte(data, '\n'); i >= 0 {
-			return i + 1, data[:i+1], nil
-		}
-		if end && len(data) > 0 {
-			return len(data), data, nil
-		}
-		return 0, nil, nil
-	})
-	return l
-}
-
-// read is the next line, valid until the one after it; io.EOF after the last.
-func (l *lines) read() ([]byte, error) {
-	for l.scan.Scan() {
-		l.at, l.next = l.next, l.next+int64(len(l.scan.Bytes()))
-		if line := bytes.TrimSpace(l.scan.Bytes()); len(line) > 0 {
-			return line, nil
-		}
-	}
-	if err := l.scan.Err(); err != nil {
-		if errors.Is(err, bufio.ErrTooLong) {
-			err = fmt.Errorf("the line at byte %d is longer than %d bytes", l.next, longestLine)
-		}
-		return nil, err
-	}
-	return nil, io.EOF
-}
-
 func (p *Plan) surveyJSONL(specs []serving.Spec) error {
-	f, err := os.Open(p.Input)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	file := newHashed(f)
-	if p.Table.Form, err = text.Survey(file, p.encoding); err != nil {
-		return fmt.Errorf("%s: %w", p.Input, err)
-	}
-	in, err := p.Table.Open(file, text.Place{})
-	if err != nil {
-		return err
-	}
-	for l := newLines(in); ; p.Rows++ {
-		line, err := l.read()
-		if errors.Is(err, io.EOF) {
-			break
-		}
-		if err != nil {
-			return fmt.Errorf("%s: %w", p.Input, err)
-		}
-		if !json.Valid(line) {
+	return p.surveyLines(nil, func(line []byte) error {
+		switch {
+		case !json.Valid(line):
 			return p.notJSON(line)
+		case p.Rows == 0 && !p.Tabular:
+			return p.chooseKeys(line, specs)
 		}
-		if p.Rows == 0 {
-			if err := p.chooseKeys(line, specs); err != nil {
-				return err
-			}
-		}
-		if p.Rows%PartRows == 0 {
-			p.begins(in.Place(l.at))
-		}
-	}
-	p.Digest = hex.EncodeToString(file.digest.Sum(nil))
-	return nil
+		return nil
+	})
 }
 
 // notJSON says why a row is none.

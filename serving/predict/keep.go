@@ -18,12 +18,15 @@ type keeper interface {
 }
 
 // checkKeep refuses columns that can't be kept, before anything is computed.
-func (p *Plan) checkKeep(s source) error {
+func (p *Plan) checkKeep(s any) error {
 	if len(p.Keep) == 0 {
 		return nil
 	}
 	k, ok := s.(keeper)
 	if !ok {
+		if p.Tabular {
+			return fmt.Errorf("%s: an array has no columns to keep", p.Input)
+		}
 		return fmt.Errorf("%s: columns are kept of .csv, .tsv and .jsonl files only", p.Input)
 	}
 	_, err := k.keep(0, p.Keep)
@@ -53,28 +56,14 @@ func (s *csvSource) keep(part int, columns []string) ([]serving.Tensor, error) {
 			return nil, fmt.Errorf("%s has no column %q to keep: it has %q", s.plan.Input, name, s.names)
 		}
 	}
-	f, err := os.Open(s.plan.Input)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	rows, err := s.plan.Table.Rows(f, s.plan.place(part))
-	if err != nil {
-		return nil, err
-	}
-	rows.Expect(len(s.names))
 	lo, hi := s.plan.span(part)
 	list := textColumns(columns, hi-lo)
-	for row := lo; row < hi; row++ {
-		fields, err := rows.Read()
-		if err != nil {
-			return nil, fmt.Errorf("%s, row %d: %w", s.plan.Input, row+1, err)
-		}
+	return list, s.each(part, func(fields []string) error {
 		for i, k := range at {
 			list[i].Data = serving.AppendString(list[i].Data, fields[k])
 		}
-	}
-	return list, nil
+		return nil
+	})
 }
 
 func (s *jsonlSource) keep(part int, columns []string) ([]serving.Tensor, error) {

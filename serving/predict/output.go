@@ -11,6 +11,7 @@ import (
 
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/rows"
+	"github.com/gorun-ml/gorun/serving/tabular"
 	"github.com/gorun-ml/gorun/serving/v2"
 )
 
@@ -28,14 +29,29 @@ func (p *Plan) encoder(outputs []serving.Spec) (*answers, encoder, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	specs := append(p.kept(), a.specs(outputs)...)
+	specs := p.kept()
+	for _, s := range a.specs(outputs) {
+		s.Name = p.answerName(s.Name)
+		specs = append(specs, s)
+	}
 	for i, s := range specs {
 		if slices.ContainsFunc(specs[:i], func(other serving.Spec) bool { return other.Name == s.Name }) {
 			return nil, nil, fmt.Errorf("two columns would be called %q: leave one out of --keep and --answers, or rename it in the input", s.Name)
 		}
 	}
 	e, err := newEncoder(p.Output, specs)
+	if _, ok := e.(jsonlOutput); ok && p.Tabular {
+		e = objectOutput{p.reader}
+	}
 	return a, e, err
+}
+
+// answerName is what an answer is called beside the kept columns. A table's target is often called label.
+func (p *Plan) answerName(name string) string {
+	if p.Tabular && slices.Contains(p.Keep, name) {
+		return "predicted_" + name
+	}
+	return name
 }
 
 func newEncoder(path string, specs []serving.Spec) (encoder, error) {
@@ -60,6 +76,9 @@ func newEncoder(path string, specs []serving.Spec) (encoder, error) {
 	case ".npy":
 		if len(specs) != 1 {
 			return nil, fmt.Errorf("%s: an array holds one output and the model has %d: write .csv or .jsonl", path, len(specs))
+		}
+		if descriptions[specs[0].Type] == "" {
+			return nil, fmt.Errorf("%s: %s is %s, which arrays don't hold here: write .csv or .jsonl", path, specs[0].Name, specs[0].Type)
 		}
 		return npyOutput(specs[0]), nil
 	}
@@ -105,6 +124,16 @@ func (jsonlOutput) appendRow(out []byte, outputs []serving.Tensor, i int) ([]byt
 	if e := (*v2.NotFiniteError)(nil); errors.As(err, &e) {
 		return nil, fmt.Errorf("output %s has %v, which JSON can't carry: write .csv or .npy", e.Output, e.Value)
 	}
+	return append(out, '\n'), err
+}
+
+// objectOutput is a line of JSON a row, as a table has it: an object of plain values.
+type objectOutput struct{ reader *tabular.Reader }
+
+func (objectOutput) head(int) []byte { return nil }
+
+func (o objectOutput) appendRow(out []byte, outputs []serving.Tensor, i int) ([]byte, error) {
+	out, err := o.reader.AppendJSON(out, outputs, i)
 	return append(out, '\n'), err
 }
 

@@ -23,12 +23,18 @@ func load(p *Plan, open engine.Opener) (serving.Engine, error) {
 	if err != nil {
 		return nil, fmt.Errorf("bundle %s, version %d: %w", p.Bundle, p.Version, err)
 	}
-	if !p.Texts {
+	if !p.Texts && (!p.Tabular || p.reader != nil) {
 		return m, nil
 	}
 	prepared, err := bundle.Prepared(p.Bundle, p.Version)
 	if err != nil {
 		return nil, err
+	}
+	if p.Tabular {
+		if err := p.adoptTable(prepared, m.Inputs()); err != nil || p.Tabular {
+			return m, err
+		}
+		return nil, fmt.Errorf("bundle %s, version %d, takes no table any more: begin anew", p.Bundle, p.Version)
 	}
 	reader := texts.For(prepared, m.Inputs())
 	if reader == nil {
@@ -41,7 +47,8 @@ func load(p *Plan, open engine.Opener) (serving.Engine, error) {
 type Worker struct {
 	plan    *Plan
 	model   serving.Engine
-	source  source
+	source  source // nil for the model of a table, which reads
+	cells   cells
 	encode  encoder
 	answers *answers
 }
@@ -53,7 +60,12 @@ func NewWorker(p *Plan, open engine.Opener) (*Worker, error) {
 		return nil, err
 	}
 	w := &Worker{plan: p, model: m}
-	if w.source, err = openInput(p, m.Inputs()); err != nil {
+	if p.Tabular {
+		w.cells, err = openCells(p)
+	} else {
+		w.source, err = openInput(p, m.Inputs())
+	}
+	if err != nil {
 		return nil, err
 	}
 	w.answers, w.encode, err = p.encoder(m.Outputs())
@@ -86,26 +98,46 @@ func (w *Worker) Part(part int) error {
 	return write(w.plan.partFile(part), answers)
 }
 
+// read reads a part, and returns what makes a batch of some of its rows, which is valid until the next one.
+func (w *Worker) read(part int) (func(from, to int) []serving.Tensor, error) {
+	var batch []serving.Tensor
+	if w.cells != nil {
+		rows, err := w.plan.collect(w.cells, part)
+		return func(from, to int) []serving.Tensor {
+			batch = rows.Input(from, to, batch)
+			return batch
+		}, err
+	}
+	in, err := w.source.read(part)
+	return func(from, to int) []serving.Tensor {
+		batch = batch[:0]
+		for _, t := range in {
+			batch = append(batch, t.Part(from, to))
+		}
+		return batch
+	}, err
+}
+
 // answer is the answers to a part's rows, as they are written.
 func (w *Worker) answer(part int) (out []byte, err error) {
-	in, err := w.source.read(part)
+	batch, err := w.read(part)
 	if err != nil {
 		return nil, err
 	}
 	lo, hi := w.plan.span(part)
 	var kept []serving.Tensor
 	if len(w.plan.Keep) > 0 {
-		if kept, err = w.source.(keeper).keep(part, w.plan.Keep); err != nil {
+		from, ok := w.cells.(keeper)
+		if !ok {
+			from = w.source.(keeper)
+		}
+		if kept, err = from.keep(part, w.plan.Keep); err != nil {
 			return nil, err
 		}
 	}
-	batch := make([]serving.Tensor, len(in))
 	for at := 0; at < hi-lo; at += w.plan.Batch {
 		rows := min(w.plan.Batch, hi-lo-at)
-		for k, t := range in {
-			batch[k] = t.Part(at, at+rows)
-		}
-		outputs, err := w.model.Run(batch)
+		outputs, err := w.model.Run(batch(at, at+rows))
 		if err != nil {
 			return nil, fmt.Errorf("rows %d to %d: %w", lo+at+1, lo+at+rows, err)
 		}
@@ -113,6 +145,9 @@ func (w *Worker) answer(part int) (out []byte, err error) {
 			return nil, err
 		}
 		if kept != nil {
+			for i := range outputs {
+				outputs[i].Name = w.plan.answerName(outputs[i].Name)
+			}
 			beside := make([]serving.Tensor, len(kept), len(kept)+len(outputs))
 			for i := range kept {
 				beside[i] = kept[i].Part(at, at+rows)

@@ -22,6 +22,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/engine"
 	"github.com/gorun-ml/gorun/serving/signature"
+	"github.com/gorun-ml/gorun/serving/tabular"
 	"github.com/gorun-ml/gorun/serving/texts"
 )
 
@@ -50,8 +51,14 @@ type Plan struct {
 	Skips   []int64    `json:"skips,omitempty"`   // bytes of UTF-8 from the offsets of parts to their rows, in other encodings
 	Keys    []string   `json:"keys,omitempty"`    // of JSON objects, whose values go to the model, in order
 	Texts   bool       `json:"texts,omitempty"`   // the rows are texts, of which the bundle says how they are read
+	Tabular bool       `json:"tabular,omitempty"` // the model is a table's, and its bundle says how cells are read
 
-	trained []string // columns that the bundle names
+	// Unseen is what the input has that the training of a table's model never saw.
+	Unseen []*tabular.Unseen `json:"-"`
+
+	reader  *tabular.Reader // of a table's model
+	cells   cells           // by surveyCells, for a worker in the same process
+	trained []string        // columns that the bundle names
 
 	// Counted says that the input's header only counts the columns: it may be a row of numbers.
 	Counted bool `json:"-"`
@@ -80,6 +87,8 @@ type Request struct {
 	// any, a missing value is an error.
 	Missing  []string
 	Encoding string // of a text, where it isn't found out
+	// Strict refuses a category that training never saw, which is a missing value otherwise.
+	Strict bool
 }
 
 // New plans it. Open is the engine's.
@@ -125,8 +134,14 @@ func New(r Request, open engine.Opener) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := p.adoptTable(prepared, m.Inputs()); err != nil {
+		return nil, err
+	}
 	p.Keep = r.Keep
 	if p.Answers = r.Answers; prepared != nil {
+		if p.Tabular && len(p.Answers) == 0 && len(prepared.Labels) > 0 {
+			p.Answers = []string{Label, Probabilities}
+		}
 		p.trained = prepared.Columns
 		if len(p.Answers) > 0 {
 			p.Labels = prepared.Labels
@@ -137,6 +152,9 @@ func New(r Request, open engine.Opener) (*Plan, error) {
 	}
 	if err := checkMissing(p.Missing, m.Inputs()); err != nil {
 		return nil, err
+	}
+	if p.Tabular {
+		return p, p.planTable(r.Strict)
 	}
 	m, err = p.surveyFor(m, texts.For(prepared, m.Inputs()))
 	if err != nil || len(p.Keep) == 0 {

@@ -6,9 +6,9 @@ import (
 )
 
 // Strange says what about the first rows is far from what the model was trained with, if they are
-// still to be computed.
+// still to be computed. It says nothing of a table, whose first rows are seldom like all: it may be sorted.
 func (w *Worker) Strange() (string, error) {
-	if w.plan.Rows == 0 || w.plan.Done(0) {
+	if w.plan.Tabular || w.plan.Rows == 0 || w.plan.Done(0) {
 		return "", nil
 	}
 	before, err := bundle.Baseline(w.plan.Bundle, w.plan.Version)

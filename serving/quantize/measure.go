@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/engine"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/serving/predict"
@@ -48,6 +49,15 @@ func (t *Trial) Measure(variants ...Variant) ([]Measured, error) {
 		return nil, err
 	}
 	return t.compare(variants, test, labels)
+}
+
+// MeasureBundles is Measure for variants whose bundles say how their input is prepared, as one that was
+// learnt from a table needs it.
+func (t *Trial) MeasureBundles(variants []Variant, prepared []*bundle.Preprocessing) ([]Measured, error) {
+	if slices.ContainsFunc(prepared, ofTable) {
+		return t.tables(variants, prepared)
+	}
+	return t.Measure(variants...)
 }
 
 // read reads rows as m takes them, and their labels if there are any.

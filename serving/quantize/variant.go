@@ -24,6 +24,13 @@ type Request struct {
 // Make measures the variant beside the original, which it tells, and writes it unless it is
 // right too seldom.
 func (r *Request) Make(tell func([]Measured) error) error {
+	prepared, err := bundle.Prepared(r.Bundle, r.Version)
+	if err != nil {
+		return err
+	}
+	if ofTable(prepared) {
+		return fmt.Errorf("bundle %s, version %d, was learnt from a table, and only networks are quantized: for a smaller model, learn fewer trees or take fewer columns", r.Bundle, r.Version)
+	}
 	m, err := bundle.Load(r.Bundle, r.Version)
 	if err != nil {
 		return err

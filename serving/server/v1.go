@@ -12,6 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/repository"
 	"github.com/gorun-ml/gorun/serving/rows"
+	"github.com/gorun-ml/gorun/serving/tabular"
 	"github.com/gorun-ml/gorun/serving/v2"
 )
 
@@ -86,7 +87,7 @@ func (s *Server) predict(w http.ResponseWriter, r *http.Request, name string) {
 	}
 	defer give()
 	asked, answered := formats(r.Header)
-	outputs, err := s.foretell(r.Context(), name, body, asked)
+	outputs, answered, err := s.foretell(r.Context(), name, body, asked, answered)
 	if err != nil {
 		fail(w, status(err), err)
 		return
@@ -103,14 +104,22 @@ func (s *Server) predict(w http.ResponseWriter, r *http.Request, name string) {
 	send(w, r, answered.media, out)
 }
 
-// foretell has a version answer the rows of a request: the one whose inputs they were read for.
-func (s *Server) foretell(ctx context.Context, name string, body []byte, f format) ([]serving.Tensor, error) {
+// foretell has a version answer the rows of a request: the one whose inputs they were read for. It
+// returns the format of that version's answers.
+func (s *Server) foretell(ctx context.Context, name string, body []byte, f, answered format) ([]serving.Tensor, format, error) {
 	for {
 		v, err := s.models.Lookup(name, "")
 		if err != nil {
-			return nil, err
+			return nil, answered, err
 		}
 		about(ctx).asks(v)
+		if reader, ok := v.Texts.(*tabular.Reader); ok {
+			outputs, named, err := s.foretellTable(ctx, v, reader, body, f, answered)
+			if errors.Is(err, repository.ErrUnknown) {
+				continue
+			}
+			return outputs, named, err
+		}
 		in, err := f.parse(body, v.Inputs())
 		if err != nil && v.Texts != nil {
 			if texts, bad := f.parse(body, v.Texts.Specs()); bad == nil {
@@ -118,11 +127,11 @@ func (s *Server) foretell(ctx context.Context, name string, body []byte, f forma
 			}
 		}
 		if err != nil {
-			return nil, &serving.BadRequest{Err: err}
+			return nil, answered, &serving.BadRequest{Err: err}
 		}
 		_, outputs, err := s.run(ctx, name, v.Name(), in)
 		if !errors.Is(err, repository.ErrUnknown) { // else it was taken away since
-			return outputs, err
+			return outputs, answered, err
 		}
 	}
 }
@@ -170,6 +179,18 @@ func instances(body []byte, specs []serving.Spec) ([]serving.Tensor, error) {
 		}
 	}
 	// It is not plain rows of numbers, or not right: say what is wrong, if anything is.
+	instances, err := listed(body)
+	if err != nil {
+		return nil, err
+	}
+	return rows.Parse(instances, specs)
+}
+
+// listed is the rows of a request in JSON.
+func listed(body []byte) ([]json.RawMessage, error) {
+	var request struct {
+		Instances json.RawMessage `json:"instances"`
+	}
 	if err := json.Unmarshal(body, &request); err != nil && !errors.As(err, new(*json.UnmarshalTypeError)) {
 		return nil, fmt.Errorf("not JSON: %w", err)
 	}
@@ -177,7 +198,7 @@ func instances(body []byte, specs []serving.Spec) ([]serving.Tensor, error) {
 	if err := json.Unmarshal(request.Instances, &instances); err != nil || len(instances) == 0 {
 		return nil, errors.New(`want {"instances": [row, ...]} with one row at least`)
 	}
-	return rows.Parse(instances, specs)
+	return instances, nil
 }
 
 // lines is the rows of the answer, a line each.

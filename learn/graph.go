@@ -1,0 +1,126 @@
+package learn
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/onnx"
+)
+
+// rows is the first dimension of all inputs and outputs.
+var rows = onnx.Dim{Name: "rows"}
+
+// matrix declares so many numbers a row.
+func matrix(name string, width int) onnx.Value {
+	return onnx.Value{Name: name, Type: onnx.Float32, Shape: []onnx.Dim{rows, {Size: width}}}
+}
+
+// widthOf is how many numbers a row has, or 0 where values are not one such matrix.
+func widthOf(values []onnx.Value) int {
+	if len(values) != 1 || values[0].Type != onnx.Float32 || len(values[0].Shape) != 2 {
+		return 0
+	}
+	return values[0].Shape[1].Size
+}
+
+// join makes one graph of a chain, whose output is the last model's scores. Names get the number of
+// their model before them.
+func join(columns int, chain []Model) (*onnx.Model, error) {
+	if len(chain) == 0 {
+		return nil, errors.New("there is no model to save: give one at least")
+	}
+	whole := &onnx.Model{Inputs: []onnx.Value{matrix("input", columns)}}
+	last := whole.Inputs[0]
+	for i, model := range chain {
+		m, err := model.ONNX()
+		if err != nil {
+			return nil, fmt.Errorf("model %d of the chain: %w", i+1, err)
+		}
+		switch takes, given := widthOf(m.Inputs), last.Shape[1].Size; {
+		case takes == 0 || widthOf(m.Outputs) == 0:
+			return nil, fmt.Errorf("model %d of the chain must take one matrix of float32 and answer one, each with a fixed number of columns", i+1)
+		case takes != given:
+			return nil, fmt.Errorf("model %d of the chain takes %d columns and is given %d: save the table as it was opened, and all that prepared it, in order", i+1, takes, given)
+		}
+		prefix, input := fmt.Sprintf("%d/", i+1), m.Inputs[0].Name
+		m = m.Renamed(func(name string) string {
+			if name == input {
+				return last.Name
+			}
+			return prefix + name
+		})
+		for k, n := range m.Nodes {
+			n.Name = prefix + cmp.Or(n.Name, fmt.Sprintf("%s_%d", n.Op, k))
+			whole.Nodes = append(whole.Nodes, n)
+		}
+		whole.Tensors = append(whole.Tensors, m.Tensors...)
+		if whole.Sets, err = merged(whole.Sets, m); err != nil {
+			return nil, fmt.Errorf("model %d of the chain: %w", i+1, err)
+		}
+		last = matrix(m.Outputs[0].Name, widthOf(m.Outputs))
+	}
+	whole.Outputs = []onnx.Value{last}
+	return whole, whole.Check()
+}
+
+// merged adds the operator sets of m to those of the models before it.
+func merged(sets []onnx.Set, m *onnx.Model) ([]onnx.Set, error) {
+	for _, s := range append([]onnx.Set{{Version: m.Set("")}}, m.Sets...) {
+		switch at := slices.IndexFunc(sets, func(other onnx.Set) bool { return other.Domain == s.Domain }); {
+		case at < 0:
+			sets = append(sets, s)
+		case sets[at] != s:
+			return nil, fmt.Errorf("it has version %d of the operators %q, and one before it has %d: one file holds one", s.Version, s.Domain, sets[at].Version)
+		}
+	}
+	return sets, nil
+}
+
+// linked is a graph of scores with the nodes that make answers of them. Its outputs are "label" and
+// "probabilities", or "cluster", or "prediction" where it has one score for a target, or "components".
+func linked(scores *onnx.Model, link Link, labels []string, targeted bool) (*onnx.Model, error) {
+	m := *scores
+	m.Nodes, m.Tensors = slices.Clone(m.Nodes), slices.Clone(m.Tensors)
+	x, width := m.Outputs[0].Name, widthOf(m.Outputs)
+	add := func(op, out string, in []string, attributes ...onnx.Attribute) string {
+		m.Nodes = append(m.Nodes, onnx.Node{Op: op, Name: "link/" + op, In: in, Out: []string{out}, Attributes: attributes})
+		return out
+	}
+	across, flat := onnx.Attribute{Name: "axis", Value: int64(1)}, onnx.Attribute{Name: "keepdims", Value: int64(0)}
+	switch {
+	case link == Logistic && width == 1 && len(labels) == 2:
+		// The sigmoid of −x is exact where 1 − sigmoid(x) would round to 0.
+		x = add("Concat", "link/logits", []string{add("Neg", "link/against", []string{x}), x}, across)
+		add("Sigmoid", "probabilities", []string{x})
+	case link == Softmax && width == len(labels):
+		add("Softmax", "probabilities", []string{x}, across)
+	case link == Logistic || link == Softmax:
+		return nil, fmt.Errorf("the model has %d scores for the table's %d classes: save it with the table that it was learnt from", width, len(labels))
+	case link == Nearest:
+		m.Outputs = []onnx.Value{{Name: add("ArgMax", "cluster", []string{x}, across, flat), Type: onnx.Int64, Shape: []onnx.Dim{rows}}}
+		return &m, nil
+	case link == Exp:
+		m.Outputs = []onnx.Value{matrix(add("Exp", "prediction", []string{x}), width)}
+		return &m, nil
+	case link == None:
+		name := "components"
+		if targeted && width == 1 {
+			name = "prediction"
+		}
+		m.Outputs = []onnx.Value{matrix(add("Identity", name, []string{x}), width)}
+		return &m, nil
+	default:
+		return nil, fmt.Errorf("there is no link %d", link)
+	}
+	names := onnx.Tensor{Name: "link/labels", Type: onnx.String, Shape: []int{len(labels)}}
+	for _, label := range labels {
+		names.Data = serving.AppendString(names.Data, label)
+	}
+	m.Tensors = append(m.Tensors, names)
+	add("Gather", "label", []string{names.Name, add("ArgMax", "link/class", []string{x}, across, flat)})
+	m.Outputs = []onnx.Value{{Name: "label", Type: onnx.String, Shape: []onnx.Dim{rows}}, matrix("probabilities", len(labels))}
+	return &m, nil
+}

@@ -1,0 +1,117 @@
+package learn
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/gorun-ml/gorun/learn/table"
+	"github.com/gorun-ml/gorun/serving/bundle"
+	"github.com/gorun-ml/gorun/serving/export"
+	"github.com/gorun-ml/gorun/worker"
+)
+
+// Check says why Save would refuse dir: no model can have its name, or it holds something else. Call
+// it before training. The folder may be an address of an object store.
+func Check(dir string) error {
+	if err := bundle.CheckName(dir); err != nil {
+		return worker.BadInput(err)
+	}
+	return worker.BadInput(bundle.CheckFolder(dir))
+}
+
+// Save adds a version to the bundle dir, or makes one. t is the table as it was opened, and chain is
+// all that was applied to it, in order: an encoder, a PCA and trees, for one. The bundle takes t's
+// columns by their names, and answers by the last model's Link.
+//
+// Save is collective, and rank 0 writes. A later generation that comes here again adds no second version.
+func Save(s *worker.Session, dir string, t *table.Table, chain ...Model) error {
+	cells, err := sample(s, t)
+	if err != nil || s.Rank() != 0 {
+		return err
+	}
+	v, err := version(bundle.Name(dir), t, cells, chain)
+	if err != nil {
+		return worker.BadInput(fmt.Errorf("saving the model: %w", err))
+	}
+	return export.Finished(s, dir, v)
+}
+
+// version is what a bundle holds of a chain.
+func version(name string, t *table.Table, sample []float32, chain []Model) (v bundle.Version, err error) {
+	columns := t.Columns()
+	scores, err := join(len(columns), chain)
+	if err != nil {
+		return v, err
+	}
+	link, p := chain[len(chain)-1].Link(), preprocessing(columns, t.Sparse())
+	target, targeted := t.Target()
+	if targeted && link != Nearest {
+		p.Table.Target = target.Name
+	}
+	if link == Logistic || link == Softmax {
+		if p.Labels = target.Categories; p.Labels == nil { // the target was read as numbers
+			for class := range max(2, widthOf(scores.Outputs)) {
+				p.Labels = append(p.Labels, strconv.Itoa(class))
+			}
+		}
+	}
+	m, err := linked(scores, link, p.Labels, targeted)
+	if err != nil {
+		return v, err
+	}
+	m.Name, m.Producer = name, "gorun learn"
+	if !slices.ContainsFunc(columns, func(c table.Column) bool { return c.Missing > 0 }) {
+		if p.Table.Complete, err = needsAll(scores); err != nil {
+			return v, err
+		}
+	}
+	v = bundle.Version{Model: m, Preprocessing: p, Metrics: metrics(chain), Provenance: map[string]string{"data": t.ID(), "samples": strconv.Itoa(t.Rows())}}
+	v.Baseline, err = likeness(m, sample, p)
+	return v, err
+}
+
+// preprocessing says how cells become the input of a model with these columns.
+func preprocessing(columns []table.Column, sparse bool) *bundle.Preprocessing {
+	p := &bundle.Preprocessing{Table: &bundle.Table{Sparse: sparse, Categories: make(map[string][]string), Kinds: make(map[string]string)}}
+	if p.Table.Numbered = numbered(columns); sparse && p.Table.Numbered != nil {
+		return p
+	}
+	p.Table.Numbered = nil
+	for _, c := range columns {
+		p.Columns = append(p.Columns, c.Name)
+		if c.Categories != nil {
+			p.Table.Categories[c.Name] = c.Categories
+		} else if c.Kind != table.Number {
+			p.Table.Kinds[c.Name] = string(c.Kind)
+		}
+	}
+	return p
+}
+
+// numbered is the columns in short, if they hold numbers and their names only count them.
+func numbered(columns []table.Column) *bundle.Numbered {
+	prefix := strings.TrimRight(columns[0].Name, "0123456789")
+	from, _ := strconv.Atoi(columns[0].Name[len(prefix):]) // without a number, the first name fits none
+	for i, c := range columns {
+		if c.Categories != nil || c.Kind != table.Number || c.Name != prefix+strconv.Itoa(from+i) {
+			return nil
+		}
+	}
+	return &bundle.Numbered{Prefix: prefix, From: from, Count: len(columns)}
+}
+
+// metrics are those of all models that JSON can carry. Of two with one name the later one counts.
+func metrics(chain []Model) map[string]float64 {
+	all := make(map[string]float64)
+	for _, m := range chain {
+		for name, v := range m.Metrics() {
+			if !math.IsNaN(v) && !math.IsInf(v, 0) {
+				all[name] = v
+			}
+		}
+	}
+	return all
+}

@@ -1,0 +1,167 @@
+package predict
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/bundle"
+	"github.com/gorun-ml/gorun/serving/tabular"
+)
+
+// cells is an input as the model of a table reads it: by the names of its columns.
+type cells interface {
+	// add adds the rows of a part.
+	add(part int, to *tabular.Rows) error
+}
+
+// adoptTable has the plan read its input as the table of a model, if the model is a table's.
+func (p *Plan) adoptTable(prepared *bundle.Preprocessing, inputs []serving.Spec) error {
+	p.reader = tabular.For(prepared, inputs)
+	if p.Tabular = p.reader != nil; p.Tabular && len(p.Columns) > 0 {
+		return p.reader.Rename(p.Columns)
+	}
+	return nil
+}
+
+// isLibsvm says whether a file is called like one of libsvm's.
+func isLibsvm(path string) bool {
+	ext := strings.ToLower(filepath.Ext(path))
+	return ext == ".svm" || ext == ".libsvm" || ext == ".svmlight"
+}
+
+// openCells opens the input, which has been surveyed unless it is Parquet or an array.
+func openCells(p *Plan) (cells, error) {
+	if p.cells != nil {
+		return p.cells, nil
+	}
+	switch ext := strings.ToLower(filepath.Ext(p.Input)); {
+	case ext == ".parquet":
+		return openParquetCells(p)
+	case ext == ".npy":
+		return openArrayCells(p)
+	case ext == ".jsonl" || ext == ".ndjson":
+		return &jsonlSource{plan: p}, nil
+	case isLibsvm(p.Input):
+		return libsvmSource{p}, nil
+	}
+	return openCSV(p, nil)
+}
+
+// surveyCells counts the rows, and finds the columns that none has and the categories that training never saw.
+func (p *Plan) surveyCells() (err error) {
+	if err := p.plainFile(); err != nil {
+		return err
+	}
+	switch ext := strings.ToLower(filepath.Ext(p.Input)); {
+	case ext == ".csv" || ext == ".tsv" || ext == ".tab":
+		err = p.surveyCSV(nil)
+	case ext == ".jsonl" || ext == ".ndjson":
+		err = p.surveyJSONL(nil)
+	case isLibsvm(p.Input):
+		err = p.surveyLibsvm()
+	case ext == ".npy" || ext == ".parquet":
+		p.Digest, err = bundle.FileDigest(p.Input)
+	default:
+		err = fmt.Errorf("%s: the input must be a .csv, .jsonl, .npy, .parquet or .svm file", p.Input)
+	}
+	if err != nil {
+		return err
+	}
+	in, err := openCells(p)
+	if err != nil {
+		return err
+	}
+	if p.cells = in; p.Rows == 0 {
+		return fmt.Errorf("%s has no rows", p.Input)
+	}
+	all := p.reader.Survey()
+	all.Fill = p.filling()
+	for part := range p.Parts() {
+		if err := in.add(part, all); err != nil {
+			return err
+		}
+	}
+	p.Unseen = all.Unseen()
+	return p.absent(all.Absent())
+}
+
+// planTable surveys the input of a table's model. strict refuses what training never saw.
+func (p *Plan) planTable(strict bool) error {
+	p.Batch = p.reader.Batch(p.Batch)
+	if err := p.surveyCells(); err != nil {
+		return err
+	}
+	if strict && len(p.Unseen) > 0 {
+		return fmt.Errorf("%s, %s: correct it, or leave out --strict", p.Input, p.Unseen[0].Where())
+	}
+	return p.checkKeep(p.cells)
+}
+
+// absent says what to do about columns that the input lacks.
+func (p *Plan) absent(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.As(err, new(*tabular.AbsentError)) && len(p.Columns) > 0:
+		return fmt.Errorf("%s %w: correct --columns", p.Input, err)
+	case errors.As(err, new(*tabular.AbsentError)):
+		return fmt.Errorf("%s %w: add or rename columns, or list all of the model's by --columns, as the file calls them", p.Input, err)
+	}
+	return fmt.Errorf("%s %w", p.Input, err)
+}
+
+// filling is the numbers that stand for missing values, which checkMissing has passed.
+func (p *Plan) filling() (fill []float32) {
+	for _, m := range p.Missing {
+		v, _ := strconv.ParseFloat(m, 32)
+		fill = append(fill, float32(v))
+	}
+	return fill
+}
+
+// collect is the rows of a part.
+func (p *Plan) collect(in cells, part int) (*tabular.Rows, error) {
+	rows := p.reader.Rows()
+	rows.Fill = p.filling()
+	return rows, in.add(part, rows)
+}
+
+// inRow is an error in a row of the input, from 0.
+func (p *Plan) inRow(row int, err error) error {
+	if strings.HasPrefix(err.Error(), "column ") {
+		return fmt.Errorf("%s, row %d, %w", p.Input, row+1, err)
+	}
+	return fmt.Errorf("%s, row %d: %w", p.Input, row+1, err)
+}
+
+func (s *csvSource) add(part int, to *tabular.Rows) error {
+	return s.each(part, func(fields []string) error { return to.Fields(s.at, fields) })
+}
+
+func (s *jsonlSource) add(part int, to *tabular.Rows) error {
+	return s.plan.eachLine(part, nil, to.JSON)
+}
+
+// Cells calls do for each part of a file, with its rows as the model of a table takes them. columns are
+// the file's names for the model's, if they differ.
+func Cells(path string, columns []string, prepared *bundle.Preprocessing, inputs []serving.Spec, do func(*tabular.Reader, *tabular.Rows) error) error {
+	p := &Plan{Input: path, Columns: columns}
+	if err := p.adoptTable(prepared, inputs); err != nil {
+		return err
+	}
+	if !p.Tabular {
+		return errors.New("the model was not learnt from a table")
+	}
+	err := p.surveyCells()
+	for part := 0; err == nil && part < p.Parts(); part++ {
+		var rows *tabular.Rows
+		if rows, err = p.collect(p.cells, part); err == nil {
+			err = do(p.reader, rows)
+		}
+	}
+	return err
+}

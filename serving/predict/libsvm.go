@@ -1,0 +1,51 @@
+package predict
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+
+	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/tabular"
+)
+
+// libsvmSource reads text with a sparse row a line: label index:value index:value …
+type libsvmSource struct{ plan *Plan }
+
+func comment(line []byte) bool { return line[0] == '#' }
+
+func (p *Plan) surveyLibsvm() error {
+	return p.surveyLines(comment, func([]byte) error { return nil })
+}
+
+func (s libsvmSource) add(part int, to *tabular.Rows) error {
+	return s.plan.eachLine(part, comment, func(line []byte) error { return to.Libsvm(string(line)) })
+}
+
+// keep keeps a row's label, its qid, or what follows its #, as "comment".
+func (s libsvmSource) keep(part int, columns []string) ([]serving.Tensor, error) {
+	for _, name := range columns {
+		if name != "label" && name != "qid" && name != "comment" {
+			return nil, fmt.Errorf("%s has no column %q to keep: a libsvm file has label, qid and comment", s.plan.Input, name)
+		}
+	}
+	lo, hi := s.plan.span(part)
+	list := textColumns(columns, hi-lo)
+	return list, s.plan.eachLine(part, comment, func(line []byte) error {
+		line, note, _ := bytes.Cut(line, []byte("#"))
+		has := map[string]string{"comment": string(bytes.TrimSpace(note))}
+		for field := range strings.FieldsSeq(string(line)) {
+			if key, value, pair := strings.Cut(field, ":"); !pair {
+				has["label"] = field
+			} else if key == "qid" {
+				has[key] = value
+			} else {
+				break
+			}
+		}
+		for i, name := range columns {
+			list[i].Data = serving.AppendString(list[i].Data, has[name])
+		}
+		return nil
+	})
+}

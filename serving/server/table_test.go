@@ -1,0 +1,117 @@
+package server
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"io"
+	"math"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/gorun-ml/gorun/internal/browser"
+	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/bundle"
+	"github.com/gorun-ml/gorun/serving/queue"
+	"github.com/gorun-ml/gorun/serving/repository"
+	"github.com/gorun-ml/gorun/serving/tabular"
+)
+
+// delays is a classifier of so many columns. Each of the first two adds a quarter of its value to the
+// probability of being late, or an eighth where it is missing.
+type delays int
+
+func (d delays) Inputs() []serving.Spec {
+	return []serving.Spec{{Name: "input", Type: serving.FP32, Shape: []int{serving.Open, int(d)}}}
+}
+
+func (delays) Outputs() []serving.Spec {
+	return []serving.Spec{{Name: "label", Type: serving.BYTES, Shape: []int{serving.Open}}, {Name: "probabilities", Type: serving.FP32, Shape: []int{serving.Open, 2}}}
+}
+
+func (d delays) Run(in []serving.Tensor) ([]serving.Tensor, error) {
+	out := []serving.Tensor{{Name: "label", Type: serving.BYTES, Shape: []int{in[0].Rows()}}, {Name: "probabilities", Type: serving.FP32, Shape: []int{in[0].Rows(), 2}}}
+	for row := range slices.Chunk(in[0].Data, 4*int(d)) {
+		late := float32(0)
+		for cell := range slices.Chunk(row[:8], 4) {
+			if v := math.Float32frombits(binary.LittleEndian.Uint32(cell)); v == v {
+				late += v / 4
+			} else {
+				late += 0.125
+			}
+		}
+		out[0].Data = serving.AppendString(out[0].Data, map[bool]string{false: "on time", true: "late"}[late > 0.5])
+		out[1].Data, _ = binary.Append(out[1].Data, binary.LittleEndian, []float32{1 - late, late})
+	}
+	return out, nil
+}
+
+// tableVersion serves delays with a number and a category, or with a million sparse columns.
+func tableVersion(name string, sparse bool) *repository.Version {
+	p := &bundle.Preprocessing{Columns: []string{"stops", "carrier"}, Table: &bundle.Table{Categories: map[string][]string{"carrier": {"AA", "<b>U, A"}}}}
+	if sparse {
+		p = &bundle.Preprocessing{Table: &bundle.Table{Sparse: true, Numbered: &bundle.Numbered{From: 1, Count: 1 << 20}}}
+	}
+	p.Labels = []string{"on time", "late"}
+	m := delays(p.Width())
+	about, _ := json.Marshal(p)
+	return &repository.Version{
+		Model: name, Number: 1, Queue: queue.New([]serving.Model{m}, 2, 64, nil), Texts: tabular.For(p, m.Inputs()),
+		Data: &repository.Data{Labels: p.Labels, Columns: p.Columns, Preprocessing: about},
+	}
+}
+
+// The model of a table is asked by the names of its columns, over each protocol.
+func TestTablesAreAskedFor(t *testing.T) {
+	h, models := start(t, Config{})
+	models.Put(tableVersion("delays", false))
+	models.Put(tableVersion("clicks", true))
+	const v1, v2, wide = "/v1/models/delays:predict", "/v2/models/delays/infer", "/v1/models/clicks:predict"
+	const late = `{"label":"late","probabilities":{"on time":0.25,"late":0.75}}`
+	for _, c := range []struct {
+		path, body string
+		status     int
+		want       string
+	}{
+		{v1, `{"instances":[{"carrier":"<b>U, A","id":[7],"Stops":2},["3","AA"]]}`, 200, `{"predictions":[` + late + `,` + late + `]}`},
+		{v1, `{"instances":[{"carrier":"ZZ","stops":null}]}`, 200, `"late":0.25}}],"warnings":["row 1, column \"carrier\": training never saw \"ZZ\": taken as missing, in 1 row"]}`},
+		{v1, `{"instances":[{"stops":1}]}`, 400, `the request has no column \"carrier\"`},
+		{v1, `{"instances":[[1,"AA"],{"stops":"many","carrier":"AA"}]}`, 400, `row 2: column \"stops\": \"many\" is no number`},
+		{v1, "id,carrier,stops\r\n1,\"<b>U, A\",2\r\n2,,NA\r\n", 200, "label,probability.on time,probability.late\nlate,0.25,0.75\non time,0.75,0.25\n"},
+		{v1, "3,AA\n", 200, "late,0.25,0.75\n"},
+		{v1, "stops,airline\n3,AA\n", 400, `first line has no column \"carrier\"`},
+		{v1, "stops,carrier\n", 400, "no rows"},
+		{v2, `{"inputs":[{"name":"carrier","datatype":"BYTES","shape":[2],"data":["AA",""]},{"name":"stops","datatype":"FP64","shape":[2,1],"data":[3,null]}]}`, 200, `"data":[0.25,0.75,0.75,0.25]`},
+		{v2, `{"inputs":[{"name":"input","datatype":"FP32","shape":[1,2],"data":[2,1]}]}`, 200, `"data":["late"]`},
+		{v2, `{"inputs":[{"name":"carrier","datatype":"BYTES","shape":[1],"data":["AA"]}]}`, 400, `has no column \"stops\"`},
+		{v2, `{"inputs":[{"name":"carrier","datatype":"BYTES","shape":[1],"data":["AA"]},{"name":"stops","datatype":"INT64","shape":[2],"data":[3,4]}]}`, 400, `input stops has 2 values`},
+		{wide, `{"instances":[{"2":3,"999999":1},{"1":1,"2":2},{"1":3}]}`, 200, `{"predictions":[` + late + `,` + late + `,` + late + `]}`},
+		{wide, `{"instances":[{"1":1}` + strings.Repeat(",{}", 16) + `]}`, 400, "a request takes 16 rows at most"},
+	} {
+		media := map[bool]string{true: "application/json", false: "text/csv"}[c.body[0] == '{']
+		r, err := http.Post(h.URL+c.path, media, strings.NewReader(c.body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, _ := io.ReadAll(r.Body)
+		r.Body.Close()
+		if r.StatusCode != c.status || !strings.Contains(string(got), c.want) || c.status == 200 && media == "text/csv" && string(got) != c.want {
+			t.Errorf("%s: %d %s\nwant %d %s", c.body, r.StatusCode, got, c.status, c.want)
+		}
+	}
+}
+
+// TestThePageOfATable has a person fill in a row, with a category of the list and with another.
+func TestThePageOfATable(t *testing.T) {
+	h, models := start(t, Config{})
+	models.Put(tableVersion("trips", false))
+	b := browser.Open(t, h.URL)
+	b.Until(`$('which').textContent === 'trips, version 1' && $('row').value === '{"stops":null,"carrier":null}'`)
+	b.Do(`window.fill = (...texts) => { $('fields').querySelectorAll('input').forEach((f, i) => { f.value = texts[i]; f.oninput() }); $('ask').click() }`)
+	b.Do(`fill('2', $('fields').querySelectorAll('option')[1].value)`)
+	b.Until(`$('answer').innerText.replace(/\s+/g, ' ') === 'label late probabilities late 75.0 % on time 25.0 %' && !$('fields').querySelector('b')`)
+	b.Shoot("table")
+	b.Do(`fill('', 'ZZ')`)
+	b.Until(`$('answer').innerText.includes('25.0 %') && $('says').textContent.includes('“ZZ” is none of the categories of carrier')`)
+}

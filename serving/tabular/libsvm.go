@@ -1,0 +1,49 @@
+package tabular
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// Libsvm adds a line of a libsvm file, whose label may be left out. An index is the name of its column.
+// One that the model has no column for is left out, and Unseen.
+func (b *Rows) Libsvm(line string) error {
+	r := b.reader
+	if r.Width() == 1 && r.Name(0) == r.Target() { // which reads the labels alone
+		b.Next()
+		return b.Text(0, append(strings.Fields(line), "")[0])
+	}
+	if _, err := strconv.Atoi(strings.TrimPrefix(r.Name(0), r.prefix())); err != nil {
+		return fmt.Errorf("the model takes columns by their names, as %q, and a libsvm file has none: give it CSV, Parquet or JSONL", r.Name(0))
+	}
+	line, _, _ = strings.Cut(line, "#")
+	b.Next()
+	first := true
+	for field := range strings.FieldsSeq(line) {
+		index, value, pair := strings.Cut(field, ":")
+		label := first && !pair
+		if first = false; label || index == "qid" {
+			continue
+		}
+		number, err := strconv.ParseUint(index, 10, 63)
+		if err != nil || value == "" {
+			return fmt.Errorf("has %.40q: want index:value", field)
+		}
+		index = strconv.FormatUint(number, 10)
+		if c, _ := r.column(r.prefix() + index); c < 0 {
+			b.note(-1, index)
+		} else if err := b.Text(c, value); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// prefix is what stands before the number in the names of numbered columns.
+func (r *Reader) prefix() string {
+	if n := r.about.Table.Numbered; n != nil {
+		return n.Prefix
+	}
+	return ""
+}

@@ -80,6 +80,11 @@ func likeness(m *onnx.Model, cells []float32, p *bundle.Preprocessing) ([]baseli
 	if err != nil {
 		return nil, err
 	}
+	return measure(e, cells, p)
+}
+
+// measure is likeness, by a model that is ready to answer.
+func measure(e serving.Model, cells []float32, p *bundle.Preprocessing) ([]baseline.Distribution, error) {
 	var batches [][]serving.Tensor
 	const batch = 16 // small, because a chain may widen a row by far
 	for part := range slices.Chunk(cells, batch*p.Width()) {

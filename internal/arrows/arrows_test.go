@@ -25,7 +25,7 @@ var layout = rules{
 	"internal/seat":        {"collective/transport", "internal/control", "internal/rendezvous"},
 	"learn/encode":         {"internal/exact", "kernels", "learn", "learn/table", "learn/trees", "serving", "serving/engine", "serving/onnx", "worker"},
 	"learn/learntest":      {"internal/control", "internal/seat", "worker"},
-	"learn/neighbours":     {"internal/hnsw", "internal/nearest", "kernels", "learn/table", "serving", "serving/baseline", "serving/bundle", "serving/export", "serving/onnx", "worker"},
+	"learn/neighbours":     {"internal/hnsw", "internal/nearest", "kernels", "learn", "learn/table", "serving/loader", "serving/onnx", "serving/server", "worker"}, // loader and server: its tests,
 	"learn/table":          {"internal/disk", "internal/mirror", "internal/text", "kernels", "worker", "worker/data", "worker/data/parquet"},
 	"internal/logs":        {},
 	"internal/awake":       {},

@@ -24,6 +24,10 @@ var layout = rules{
 	"internal/exact":       {"collective", "kernels", "worker"}, // the last for its tests
 	"internal/seat":        {"collective/transport", "internal/control", "internal/rendezvous"},
 	"learn/encode":         {"internal/exact", "kernels", "learn", "learn/table", "learn/trees", "serving", "serving/engine", "serving/onnx", "worker"},
+	"learn/internal":       {"internal/exact", "kernels", "learn/table", "serving/onnx", "worker"},
+	"learn/linear":         {"kernels", "learn", "learn/internal/matrix", "learn/table", "serving/onnx", "worker"},
+	"learn/cluster":        {"kernels", "learn", "learn/internal/matrix", "learn/table", "serving/onnx", "worker"},
+	"learn/factors":        {"kernels", "learn", "learn/internal/matrix", "learn/table", "serving/onnx", "worker"},
 	"learn/learntest":      {"internal/control", "internal/seat", "worker"},
 	"learn/neighbours":     {"internal/hnsw", "internal/nearest", "kernels", "learn", "learn/table", "serving/loader", "serving/onnx", "serving/server", "worker"}, // loader and server: its tests,
 	"learn/table":          {"internal/disk", "internal/mirror", "internal/text", "kernels", "worker", "worker/data", "worker/data/parquet"},

@@ -1,0 +1,133 @@
+// Package cluster finds k-means clusters in tables.
+//
+// The first centres come from k-means|| (Bahmani, Moseley, Vattani, Kumar and Vassilvitskii 2012, "Scalable k-means++").
+// Lloyd's iterations then move them, and skip rows that can't have changed their cluster (Hamerly 2010,
+// "Making k-means even faster"). A row goes to the centre that is nearest in float64, and clusters are summed as integers.
+// So neither skipping nor the number of ranks changes a bit of the result.
+package cluster
+
+import (
+	"cmp"
+	"math"
+
+	"github.com/gorun-ml/gorun/learn/internal/matrix"
+	"github.com/gorun-ml/gorun/learn/table"
+	"github.com/gorun-ml/gorun/worker"
+)
+
+// Options say how many clusters Fit looks for, and for how long. The zero value works.
+type Options struct {
+	// K is the number of clusters; 0 means 8. A table with fewer distinct rows gets a cluster for each.
+	K int
+	// Iterations is the most that are done; 0 means 300. A job that resumes may ask for more.
+	Iterations int
+	// Tolerance ends the iterations when the centres' squared moves add up to no more than this share
+	// of a column's mean variance. 0 means 1e-4.
+	Tolerance float64
+	// Seed decides the first centres.
+	Seed uint64
+}
+
+// Check refuses options that no table can be clustered with.
+func (o Options) Check() error {
+	switch {
+	case o.K < 0 || o.K > mostClusters:
+		return matrix.Refuse("k is %d: want 1 to %d clusters", o.K, mostClusters)
+	case o.Iterations < 0:
+		return matrix.Refuse("iterations is %d: want at least 1", o.Iterations)
+	case !(o.Tolerance >= 0) || math.IsInf(o.Tolerance, 0):
+		return matrix.Refuse("tolerance is %v: want a finite number that is not negative", o.Tolerance)
+	}
+	return nil
+}
+
+// Limits on the clusters, and on their product with the columns.
+const (
+	mostClusters = 1 << 16
+	mostNumbers  = 1 << 27
+)
+
+// position is the part of the state that has a fixed size.
+type position struct {
+	Clusters, Iterations int64
+	Measured             int64 // the iterations after which the inertia was taken
+	Inertia              float64
+	Converged            bool
+}
+
+// Fit returns the clusters of a table of numbers, which minimise the weighted squared distances of rows to their centres.
+// It is collective. Choosing the first centres is a step, and so is each iteration.
+// The model has the same bits on any number of ranks.
+func Fit(s *worker.Session, t *table.Table, o Options) (*Model, error) {
+	if err := cmp.Or(o.Check(), matrix.Check(t, "k-means")); err != nil {
+		return nil, err
+	}
+	o.K, o.Iterations, o.Tolerance = cmp.Or(o.K, 8), cmp.Or(o.Iterations, 300), cmp.Or(o.Tolerance, 1e-4)
+	k, d := min(o.K, t.Rows()), len(t.Columns())
+	if k*d > mostNumbers {
+		return nil, matrix.Refuse("%d centres of %d columns have %d numbers, and the limit is %d: ask for fewer clusters, or reduce the columns by PCA", k, d, k*d, mostNumbers)
+	}
+	state := matrix.Resume(s, "kmeans", t, o.K, o.Tolerance, o.Seed)
+	at := &matrix.Array[position](state, "position", 1)[0]
+	kept, sizes := matrix.Array[float32](state, "centres", k*d), matrix.Array[float64](state, "sizes", k)
+	rows, err := matrix.Share(s, t)
+	if err != nil {
+		return nil, err
+	}
+	moments, err := state.Moments(rows)
+	if err != nil {
+		return nil, err
+	}
+	space := newSpace(rows, moments)
+	if at.Clusters == 0 {
+		first, err := space.seed(k, o.Seed)
+		if err != nil {
+			return nil, err
+		}
+		if found := len(first) / d; found < o.K {
+			s.Log("the table has only %d distinct rows, so there are %d clusters and not %d", found, found, o.K)
+		}
+		err = state.Step(func() worker.Progress {
+			at.Clusters = int64(copy(kept, first) / d)
+			return worker.Progress{What: "first centres", Done: 1, Of: 1, NoLoss: true, Samples: t.Rows()}
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	kept, sizes = kept[:int(at.Clusters)*d], sizes[:at.Clusters]
+	done := func() bool { return at.Converged || int(at.Iterations) >= o.Iterations }
+	if !done() || at.Measured < at.Iterations {
+		l := newLloyd(space, kept)
+		for !done() {
+			moved, inertia, err := l.iterate()
+			if err != nil {
+				return nil, err
+			}
+			err = state.Step(func() worker.Progress {
+				copy(kept, l.centres.rows)
+				at.Iterations, at.Converged = at.Iterations+1, moved <= o.Tolerance*space.variance
+				return worker.Progress{What: "iterations", Done: int(at.Iterations), Of: o.Iterations, Loss: inertia / space.weight, Samples: t.Rows()}
+			})
+			if err != nil {
+				return nil, err
+			}
+		}
+		weights, inertia, err := l.measure()
+		if err != nil {
+			return nil, err
+		}
+		if !at.Converged {
+			s.Log("k-means has not converged in %d iterations: allow more iterations, or raise the tolerance", at.Iterations)
+		}
+		err = state.Step(func() worker.Progress {
+			copy(sizes, weights)
+			at.Measured, at.Inertia = at.Iterations, inertia
+			return worker.Progress{What: "iterations", Done: int(at.Iterations), Of: int(at.Iterations), Loss: inertia / space.weight, Samples: t.Rows()}
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return space.model(at, kept, sizes), nil
+}

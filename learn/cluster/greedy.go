@@ -1,0 +1,109 @@
+package cluster
+
+import (
+	"math"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/gorun-ml/gorun/learn/internal/matrix"
+	"github.com/gorun-ml/gorun/learn/table"
+)
+
+// Bounds on the work on the candidates.
+const (
+	mostStarts      = 20
+	localIterations = 30
+)
+
+// around returns the space of a block that every rank has, and whose weights add up to those of s.
+func (s *space) around(b table.Block) *space {
+	rows := *s.Rows
+	rows.Blocks = []table.Block{b}
+	local := &space{Rows: &rows, local: true, weight: s.weight, scale: slices.Clone(s.scale)}
+	// A sparse candidate may be far larger than the rows that it stands for, so the scales are found anew.
+	sizes := make([]float64, s.Columns)
+	for i := range b.Rows {
+		index, values := matrix.Row(&b, s.Columns, i)
+		for j, v := range values {
+			if matrix.Sparse(&b) {
+				j = int(index[j])
+			}
+			sizes[j] += float64(b.Weight[i]) * math.Abs(float64(v))
+			local.squares += float64(b.Weight[i]) * float64(v) * float64(v)
+		}
+	}
+	for j, size := range sizes {
+		local.scale[j] = fitting(size)
+	}
+	return local
+}
+
+// best clusters the candidates several times, and returns the centres with the least inertia.
+// All starts together cost about as much as a few iterations over the table.
+func (s *space) best(k int, random *rand.Rand) (best []float32, err error) {
+	b := &s.Blocks[0]
+	values := float64(len(b.Dense) + len(b.Values))
+	budget := max(values/float64(b.Rows)*float64(s.Table.Rows()), 1<<24/float64(k))
+	least := math.Inf(1)
+	for range max(1, int(min(mostStarts, budget/(20*(values+8*float64(s.Columns)))))) {
+		first, err := s.greedy(k, random)
+		if err != nil {
+			return nil, err
+		}
+		l := newLloyd(s, first)
+		moved, inertia := 1.0, 0.0
+		for i := 0; i < localIterations && moved > 0; i++ {
+			if moved, inertia, err = l.iterate(); err != nil {
+				return nil, err
+			}
+		}
+		if best == nil || inertia < least {
+			best, least = l.centres.rows, inertia
+		}
+	}
+	return best, nil
+}
+
+// greedy is weighted k-means++ that tries several rows for each centre, and takes the one that lowers the inertia most
+// (Arthur and Vassilvitskii 2007). It returns fewer than k centres where no row is left.
+func (s *space) greedy(k int, random *rand.Rand) (chosen []float32, err error) {
+	b, d := &s.Blocks[0], s.Columns
+	trials := 2 + int(math.Log(float64(k)))
+	var t matrix.Thread
+	var c centres
+	tried, chances := make([]float32, trials*d), make([]float64, b.Rows)
+	distances, after := slices.Repeat([]float64{math.MaxFloat64}, b.Rows), make([]float64, trials*b.Rows)
+	for len(chosen) < k*d && err == nil {
+		sum, n := 0.0, trials
+		for i, distance := range distances {
+			if chosen == nil {
+				distance, n = 1, 1
+			}
+			sum += float64(b.Weight[i]) * distance
+			chances[i] = sum
+		}
+		if sum == 0 {
+			break
+		}
+		for trial := range n {
+			row, _ := slices.BinarySearch(chances, (1-random.Float64())*sum)
+			index, values := matrix.Row(b, d, row)
+			s.spread(tried[trial*d:], index, values)
+		}
+		c.set(tried[:n*d], d)
+		scores, inertias := c.scores(&t, b), make([]float64, n)
+		for i, distance := range distances {
+			square, terms := length(b, d, i)
+			for trial := range n {
+				nearer := min(distance, c.estimate(b, i, trial, square, terms, scores[i*n+trial]))
+				after[trial*b.Rows+i] = nearer
+				inertias[trial] += float64(b.Weight[i]) * nearer
+			}
+		}
+		winner := slices.Index(inertias, slices.Min(inertias))
+		copy(distances, after[winner*b.Rows:])
+		chosen = append(chosen, tried[winner*d:][:d]...)
+		err = s.Err()
+	}
+	return chosen, err
+}

@@ -1,0 +1,216 @@
+package cluster
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/kernels/vec"
+	"github.com/gorun-ml/gorun/learn/internal/matrix"
+	"github.com/gorun-ml/gorun/learn/table"
+)
+
+// member is what is known of a row.
+type member struct {
+	cluster int32   // −1 for none yet
+	margin  float32 // all other centres are further by at least so much
+}
+
+// lloyd moves centres to the means of their rows. Nothing in it is state: from the centres alone, another finds the same bits.
+type lloyd struct {
+	*space
+	centres centres
+	next    []float32
+	shrink  []float64 // by how much the last move may have cut the margins of a cluster's rows
+	members [][]member
+	threads []*matrix.Thread
+	parts   [][]int64     // each thread's sums
+	doubted []table.Block // each thread's rows whose margin is used up
+	total   []int64
+}
+
+func newLloyd(s *space, first []float32) *lloyd {
+	k := len(first) / s.Columns
+	l := &lloyd{space: s, next: make([]float32, len(first)), shrink: make([]float64, k), total: make([]int64, len(first)+k)}
+	l.centres.set(slices.Clone(first), s.Columns)
+	l.threads = s.Threads(len(l.total))
+	l.doubted = make([]table.Block, len(l.threads))
+	for range l.threads {
+		l.parts = append(l.parts, make([]int64, len(l.total)))
+	}
+	for _, b := range s.Blocks {
+		l.members = append(l.members, slices.Repeat([]member{{cluster: -1}}, b.Rows))
+	}
+	return l
+}
+
+// caution makes margins a little smaller than they are, for the rounding of their own arithmetic.
+const caution = 1e-6
+
+// assign puts a block's rows into the clusters of their nearest centres.
+func (l *lloyd) assign(t *matrix.Thread, block int) {
+	b, members, k := &l.Blocks[block], l.members[block], l.centres.k
+	var room [table.BlockRows]int32
+	doubted := room[:0]
+	for i := range members {
+		m := &members[i]
+		if m.margin > 0 {
+			m.margin = float32((float64(m.margin) - l.shrink[m.cluster]) * (1 - caution))
+		}
+		if !(m.margin > 0) {
+			doubted = append(doubted, int32(i))
+		}
+	}
+	if len(doubted) == 0 {
+		return
+	}
+	if len(doubted) < b.Rows {
+		b = l.take(&l.doubted[t.Number], b, doubted)
+	}
+	b = t.Shifted(b, l.shift)
+	scores := l.centres.scores(t, b)
+	for row, i := range doubted {
+		square, terms := length(b, l.Columns, row)
+		cluster, margin := l.centres.nearest(b, row, square, terms, scores[row*k:][:k])
+		if was := int(members[i].cluster); was != cluster {
+			if was >= 0 {
+				l.add(l.parts[t.Number], was, b, row, -1)
+			}
+			l.add(l.parts[t.Number], cluster, b, row, 1)
+		}
+		members[i] = member{int32(cluster), float32(margin * (1 - caution))}
+	}
+}
+
+// take copies some rows of a block.
+func (s *space) take(to, b *table.Block, rows []int32) *table.Block {
+	empty(to, matrix.Sparse(b))
+	for _, i := range rows {
+		index, values := matrix.Row(b, s.Columns, int(i))
+		extend(to, index, values, matrix.Weight(b, int(i)))
+	}
+	return to
+}
+
+// empty removes a block's rows, and keeps its memory.
+func empty(b *table.Block, sparse bool) {
+	*b = table.Block{Dense: b.Dense[:0], Starts: b.Starts[:0], Index: b.Index[:0], Values: b.Values[:0], Weight: b.Weight[:0]}
+	if sparse {
+		b.Starts = append(b.Starts, 0)
+	}
+}
+
+// extend adds a row to a block.
+func extend(b *table.Block, index []int32, values []float32, weight float64) {
+	b.Rows, b.Weight = b.Rows+1, append(b.Weight, float32(weight))
+	if !matrix.Sparse(b) {
+		b.Dense = append(b.Dense, values...)
+		return
+	}
+	b.Index, b.Values = append(b.Index, index...), append(b.Values, values...)
+	b.Starts = append(b.Starts, int32(len(b.Index)))
+}
+
+// iterate assigns all rows, and moves the centres. It returns the sum of their squared moves, and the inertia after them.
+// It is collective, unless the rows are local.
+func (l *lloyd) iterate() (moved, inertia float64, err error) {
+	if err := l.Each(l.threads, l.assign); err != nil {
+		return 0, 0, err
+	}
+	merged(l.total, l.parts)
+	if !l.local {
+		if err := l.Session.AllSum(kernels.Of(l.total)); err != nil {
+			return 0, 0, err
+		}
+	}
+	d, last := l.Columns, l.centres.rows
+	var vacant []int
+	inertia = l.squares
+	for c := range l.centres.k {
+		weight, square := l.mean(l.total, c, l.next[c*d:])
+		if inertia -= weight * square; weight == 0 {
+			vacant = append(vacant, c)
+			copy(l.next[c*d:][:d], last[c*d:])
+		}
+	}
+	l.centres.set(l.next, d)
+	if len(vacant) > 0 && !l.local {
+		if err := l.refill(vacant); err != nil {
+			return 0, 0, err
+		}
+	}
+	var first, second float64 // the longest moves
+	for c := range l.shrink {
+		square := between(last[c*d:][:d], l.next[c*d:])
+		moved, l.shrink[c] = moved+square, math.Sqrt(square)*(1+caution)
+		first, second = max(first, l.shrink[c]), max(second, min(first, l.shrink[c]))
+	}
+	for c, own := range l.shrink {
+		if l.shrink[c] = own + first; own == first {
+			l.shrink[c] = own + second
+		}
+	}
+	l.next = last
+	return moved, max(inertia, 0), nil
+}
+
+// refill moves the centres of empty clusters to the rows that are furthest from their own. It is collective.
+func (l *lloyd) refill(vacant []int) error {
+	furthest := func(picks []pick) []pick {
+		slices.SortFunc(picks, func(a, b pick) int { return cmp.Or(cmp.Compare(b.Distance, a.Distance), a.Row-b.Row) })
+		return picks[:min(len(picks), len(vacant))]
+	}
+	var picks []pick
+	err := l.Each(l.threads[:1], func(t *matrix.Thread, block int) {
+		b := t.Shifted(&l.Blocks[block], l.shift)
+		for i, m := range l.members[block] {
+			far := l.centres.distance(b, i, int(m.cluster))
+			if far > 0 && matrix.Weight(b, i) > 0 && (len(picks) < len(vacant) || far >= picks[len(vacant)-1].Distance) {
+				picks = furthest(append(picks, l.pick(b, i, far)))
+			}
+		}
+	})
+	if err == nil {
+		picks, err = l.gather(picks)
+	}
+	for i, p := range furthest(picks) {
+		l.spread(l.next[vacant[i]*l.Columns:], p.Index, p.Values)
+	}
+	l.centres.set(l.next, l.Columns)
+	return err
+}
+
+// measure assigns all rows, and returns the clusters' weights and the inertia. It is collective.
+func (l *lloyd) measure() (weights []float64, inertia float64, err error) {
+	if err := l.Each(l.threads, l.assign); err != nil {
+		return nil, 0, err
+	}
+	d, k := l.Columns, l.centres.k
+	totals, err := l.Pass(1).Run(func(t *matrix.Thread, block int) {
+		b, off, sum := t.Shifted(&l.Blocks[block], l.shift), matrix.Grown(&t.Spare, d), 0.0
+		for i, m := range l.members[block] {
+			if matrix.Sparse(b) {
+				sum += matrix.Weight(b, i) * l.centres.distance(b, i, int(m.cluster))
+				continue
+			}
+			vec.Sub(off, b.Dense[i*d:], l.centres.rows[int(m.cluster)*d:])
+			sum += matrix.Weight(b, i) * float64(vec.SumSquares(off))
+		}
+		t.Sum.AddAt(0, sum)
+	})
+	if err != nil {
+		return nil, 0, err
+	}
+	sums := make([]int64, k)
+	for c := range sums {
+		for _, part := range l.parts {
+			sums[c] += part[c*(d+1)+d]
+		}
+	}
+	err = l.Session.AllSum(kernels.Of(sums))
+	for _, sum := range sums {
+		weights = append(weights, float64(sum)/l.scale[d])
+	}
+	return weights, totals[0], err
+}

@@ -1,0 +1,62 @@
+package cluster
+
+import (
+	"slices"
+
+	"github.com/gorun-ml/gorun/learn"
+	"github.com/gorun-ml/gorun/learn/internal/matrix"
+	"github.com/gorun-ml/gorun/learn/table"
+	"github.com/gorun-ml/gorun/serving/onnx"
+)
+
+// Model is the clusters of a table. Its fields describe it: changing them changes no answer.
+type Model struct {
+	Columns    []string
+	Sizes      []float64 // the weight of each cluster's rows
+	Inertia    float64   // the weighted sum of the rows' squared distances to their nearest centres
+	Iterations int
+	Converged  bool
+
+	affine matrix.Affine
+}
+
+func (s *space) model(at *position, rows []float32, sizes []float64) *Model {
+	var c centres
+	c.set(rows, s.Columns)
+	return &Model{
+		Columns: matrix.Names(s.Table), Sizes: slices.Clone(sizes), Inertia: at.Inertia, Iterations: int(at.Iterations), Converged: at.Converged,
+		affine: matrix.Affine{Shift: s.shift, Weights: c.turned, Bias: c.bias},
+	}
+}
+
+// Outputs is the number of clusters.
+func (m *Model) Outputs() int { return len(m.affine.Bias) }
+
+// Centre returns the centre of a cluster, with a number for each column.
+func (m *Model) Centre(cluster int) []float64 {
+	k := m.Outputs()
+	centre := make([]float64, len(m.affine.Weights)/k)
+	for j := range centre {
+		centre[j] = m.affine.Shift.At(j) + float64(m.affine.Weights[j*k:][:k][cluster])
+	}
+	return centre
+}
+
+// Predict writes a score for each row and cluster, row after row. Two scores of a row differ by half as much as its
+// squared distances, and the largest is that of the nearest centre. It is safe for concurrent use.
+func (m *Model) Predict(b table.Block, scores []float32) { m.affine.Predict(&b, scores) }
+
+// ONNX returns a graph that computes what Predict does.
+func (m *Model) ONNX() (*onnx.Model, error) { return m.affine.ONNX("kmeans") }
+
+// Link says that the answer is the nearest cluster.
+func (m *Model) Link() learn.Link { return learn.Nearest }
+
+// Metrics returns inertia, clusters, iterations and converged (1 or 0).
+func (m *Model) Metrics() map[string]float64 {
+	metrics := map[string]float64{"inertia": m.Inertia, "clusters": float64(m.Outputs()), "iterations": float64(m.Iterations), "converged": 0}
+	if m.Converged {
+		metrics["converged"] = 1
+	}
+	return metrics
+}

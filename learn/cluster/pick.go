@@ -1,0 +1,71 @@
+package cluster
+
+import (
+	"bytes"
+	"encoding/gob"
+	"fmt"
+	"slices"
+
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/learn/internal/matrix"
+	"github.com/gorun-ml/gorun/learn/table"
+)
+
+// A pick is a shifted row that may become a centre, as it travels to all ranks.
+type pick struct {
+	Row      int
+	Distance float64
+	Index    []int32
+	Values   []float32
+}
+
+func (s *space) pick(b *table.Block, row int, distance float64) pick {
+	index, values := matrix.Row(b, s.Columns, row)
+	return pick{Row: b.First + row, Distance: distance, Index: slices.Clone(index), Values: slices.Clone(values)}
+}
+
+// spread writes a row with all of its columns.
+func (s *space) spread(to []float32, index []int32, values []float32) {
+	if !s.Table.Sparse() {
+		copy(to, values)
+		return
+	}
+	clear(to[:s.Columns])
+	for at, j := range index {
+		to[j] = values[at]
+	}
+}
+
+// gather returns the picks of all ranks, in the order of their rows. It is collective.
+func (s *space) gather(own []pick) ([]pick, error) {
+	var message bytes.Buffer
+	if err := gob.NewEncoder(&message).Encode(own); err != nil {
+		return nil, err
+	}
+	sizes := make([]int64, s.Session.Size())
+	sizes[s.Session.Rank()] = int64(message.Len())
+	if err := s.Session.AllSum(kernels.Of(sizes)); err != nil {
+		return nil, err
+	}
+	counts, total := make([]int, len(sizes)), 0
+	for rank, size := range sizes {
+		counts[rank], total = int(size), total+int(size)
+	}
+	messages := make([]byte, total)
+	s.Session.Waiting(true)
+	err := s.Session.Comm().AllGatherV(kernels.Of(messages), counts, kernels.Of(message.Bytes()))
+	s.Session.Waiting(false)
+	if err != nil {
+		return nil, err
+	}
+	var all []pick
+	for rank, count := range counts {
+		var picks []pick
+		if err := gob.NewDecoder(bytes.NewReader(messages[:count])).Decode(&picks); err != nil {
+			return nil, fmt.Errorf("the rows that rank %d has picked: %w", rank, err)
+		}
+		all, messages = append(all, picks...), messages[count:]
+	}
+	slices.SortFunc(all, func(a, b pick) int { return a.Row - b.Row })
+	return all, nil
+}

@@ -1,0 +1,147 @@
+package cluster
+
+import (
+	"math"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/learn/internal/matrix"
+	"github.com/gorun-ml/gorun/learn/table"
+)
+
+// rounds is how often k-means|| draws candidates, unless they are still too few then.
+const rounds = 5
+
+// drawing is k-means|| under way. Each round draws rows with a chance that grows with their squared distance
+// from the candidates so far.
+type drawing struct {
+	*space
+	candidates []pick
+	owners     [][]int32   // each row's nearest candidate
+	distances  [][]float32 // and its squared distance from it; 1 at first
+	threads    []*matrix.Thread
+}
+
+// seed returns the first centres: k, or all distinct rows if those are fewer. It is collective.
+func (s *space) seed(k int, seed uint64) ([]float32, error) {
+	w := &drawing{space: s, threads: s.Threads(0)}
+	for _, b := range s.Blocks {
+		w.owners, w.distances = append(w.owners, make([]int32, b.Rows)), append(w.distances, slices.Repeat([]float32{1}, b.Rows))
+	}
+	for round, potential := 0, s.weight; potential > 0 && (round < rounds || len(w.candidates) < k); round++ {
+		fresh, err := w.draw(seed, round, float64(2*k+10)/potential)
+		// The distances to k candidates at a time take no more memory than those to centres.
+		for part := range slices.Chunk(fresh, max(k, min(64, 1<<20/s.Columns))) {
+			if err == nil {
+				potential, err = w.admit(part)
+			}
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	summary, err := w.summary()
+	if err != nil {
+		return nil, err
+	}
+	return summary.best(k, rand.New(rand.NewPCG(seed, math.MaxUint64)))
+}
+
+// draw returns distinct rows, each with a chance of rate times its weight and its squared distance.
+func (w *drawing) draw(seed uint64, round int, rate float64) ([]pick, error) {
+	var picks []pick
+	err := w.Each(w.threads[:1], func(t *matrix.Thread, block int) {
+		b := &w.Blocks[block]
+		random := rand.New(rand.NewPCG(seed, uint64(round)<<48^uint64(b.First)))
+		for i, distance := range w.distances[block] {
+			if random.Float64() < rate*matrix.Weight(b, i)*float64(distance) {
+				one := w.take(new(table.Block), b, []int32{int32(i)})
+				one.First = b.First + i
+				picks = append(picks, w.pick(t.Shifted(one, w.shift), 0, 0))
+			}
+		}
+	})
+	if err == nil {
+		picks, err = w.gather(picks)
+	}
+	seen := make(map[string]bool)
+	return slices.DeleteFunc(picks, func(p pick) bool {
+		key := string(kernels.Of(p.Index).Bytes) + string(kernels.Of(p.Values).Bytes)
+		again := seen[key]
+		seen[key] = true
+		return again
+	}), err
+}
+
+// admit adds candidates, and returns the weighted sum of all rows' squared distances.
+func (w *drawing) admit(fresh []pick) (float64, error) {
+	d, before := w.Columns, len(w.candidates)
+	rows := make([]float32, len(fresh)*d)
+	for i, p := range fresh {
+		w.spread(rows[i*d:], p.Index, p.Values)
+	}
+	var c centres
+	c.set(rows, d)
+	w.candidates = append(w.candidates, fresh...)
+	totals, err := w.Pass(1).Run(func(t *matrix.Thread, block int) {
+		b := t.Shifted(&w.Blocks[block], w.shift)
+		scores, distances, sum := c.scores(t, b), w.distances[block], 0.0
+		for i := range distances {
+			own := scores[i*c.k:][:c.k]
+			square, terms := length(b, d, i)
+			nearest, _ := c.nearest(b, i, square, terms, own)
+			if distance := float32(c.estimate(b, i, nearest, square, terms, own[nearest])); before == 0 || distance < distances[i] {
+				distances[i], w.owners[block][i] = distance, int32(before+nearest)
+			}
+			sum += matrix.Weight(b, i) * float64(distances[i])
+		}
+		t.Sum.AddAt(0, sum)
+	})
+	if err != nil {
+		return 0, err
+	}
+	return totals[0], nil
+}
+
+// summary returns the candidates as rows that every rank has, each with the weight of the rows that it is nearest to.
+// In a dense table the mean of those rows stands for a candidate, which describes them better. Sparse ones stay sparse.
+func (w *drawing) summary() (*space, error) {
+	d, sparse := w.Columns, w.Table.Sparse()
+	width := d + 1
+	if sparse {
+		width = 1
+	}
+	total := make([]int64, len(w.candidates)*width)
+	threads := w.Threads(len(total))
+	parts := make([][]int64, len(threads))
+	for i := range parts {
+		parts[i] = make([]int64, len(total))
+	}
+	err := w.Each(threads, func(t *matrix.Thread, block int) {
+		b := t.Shifted(&w.Blocks[block], w.shift)
+		for i, owner := range w.owners[block] {
+			if sparse {
+				parts[t.Number][owner] += int64(matrix.Weight(b, i) * w.scale[d])
+			} else {
+				w.add(parts[t.Number], int(owner), b, i, 1)
+			}
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	merged(total, parts)
+	if err := w.Session.AllSum(kernels.Of(total)); err != nil {
+		return nil, err
+	}
+	var all table.Block
+	empty(&all, sparse)
+	for i, p := range w.candidates {
+		if !sparse {
+			w.mean(total, i, p.Values)
+		}
+		extend(&all, p.Index, p.Values, float64(total[(i+1)*width-1])/w.scale[d])
+	}
+	return w.around(all), nil
+}

@@ -1,0 +1,86 @@
+package cluster
+
+import (
+	"math"
+
+	"github.com/gorun-ml/gorun/learn/internal/matrix"
+	"github.com/gorun-ml/gorun/learn/table"
+)
+
+// space is rows to be clustered, with what is known of their columns. Centres lie in the shifted columns.
+type space struct {
+	*matrix.Rows
+	shift    matrix.Shift
+	local    bool      // the blocks are all rows, and each rank has them
+	weight   float64   // of all rows
+	squares  float64   // the weighted sum of the rows' squared lengths
+	variance float64   // of a column, on average
+	scale    []float64 // makes integers of weighted values, for each column, and last of weights
+}
+
+// newSpace scales each column so that no sum of its values exceeds 2⁶¹, by the inequality of Cauchy and Schwarz.
+func newSpace(rows *matrix.Rows, m matrix.Moments) *space {
+	d := rows.Columns
+	s := &space{Rows: rows, weight: m.Weight, scale: make([]float64, d+1)}
+	var mean []float64
+	s.shift, mean = m.Shift()
+	for j, variance := range m.Variance {
+		square := variance + mean[j]*mean[j]
+		s.squares += square * m.Weight
+		s.variance += variance / float64(d)
+		// The shift's share covers a variance that was too small to be told from 0.
+		s.scale[j] = fitting(m.Weight * (math.Sqrt(square) + 1e-6*math.Abs(s.shift.At(j))))
+	}
+	s.scale[d] = fitting(m.Weight)
+	return s
+}
+
+// fitting returns the largest power of two whose product with a number stays below 2⁶¹.
+func fitting(most float64) float64 {
+	_, exponent := math.Frexp(most)
+	return math.Ldexp(1, 61-exponent)
+}
+
+// add adds a row, times a sign, to a cluster's sums: one for each column, then the weight.
+// Sums of integers have no order, and a row that leaves a cluster leaves no trace.
+func (s *space) add(sums []int64, cluster int, b *table.Block, row int, sign float64) {
+	d, w := s.Columns, sign*matrix.Weight(b, row)
+	to := sums[cluster*(d+1):][:d+1]
+	to[d] += int64(w * s.scale[d])
+	index, values := matrix.Row(b, d, row)
+	if matrix.Sparse(b) {
+		for at, j := range index {
+			to[j] += int64(float64(values[at]) * w * s.scale[j])
+		}
+		return
+	}
+	to, scale := to[:len(values)], s.scale[:len(values)]
+	for j, v := range values {
+		to[j] += int64(float64(v) * w * scale[j])
+	}
+}
+
+// mean returns a cluster's weight and the squared length of its mean, which it writes to centre unless the weight is 0.
+func (s *space) mean(sums []int64, cluster int, centre []float32) (weight, square float64) {
+	d := s.Columns
+	from := sums[cluster*(d+1):][:d+1]
+	if from[d] == 0 {
+		return 0, 0
+	}
+	weight = float64(from[d]) / s.scale[d]
+	for j := range centre[:d] {
+		v := float64(from[j]) / (s.scale[j] * weight)
+		centre[j], square = float32(v), square+v*v
+	}
+	return weight, square
+}
+
+// merged sets total to the sum of the threads' sums.
+func merged(total []int64, parts [][]int64) {
+	copy(total, parts[0])
+	for _, part := range parts[1:] {
+		for i, v := range part {
+			total[i] += v
+		}
+	}
+}

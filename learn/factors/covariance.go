@@ -1,0 +1,115 @@
+package factors
+
+import (
+	"math"
+
+	"gonum.org/v1/gonum/floats"
+
+	"github.com/gorun-ml/gorun/kernels/gemm"
+	"github.com/gorun-ml/gorun/kernels/vec"
+	"github.com/gorun-ml/gorun/learn/internal/matrix"
+	"github.com/gorun-ml/gorun/learn/table"
+	"github.com/gorun-ml/gorun/worker"
+)
+
+// exact finds the components as eigenvectors of the covariance matrix, in one step. It is collective.
+func (p *problem) exact() error {
+	d, k := p.rows.Columns, p.Components
+	covariance, err := p.covariance()
+	if err != nil {
+		return err
+	}
+	decomposed := covariance
+	if p.Uncentred {
+		decomposed = make([]float64, d*d)
+		for i, mean := range p.moments.Mean {
+			floats.AddScaledTo(decomposed[i*d:][:d], covariance[i*d:][:d], mean, p.moments.Mean)
+		}
+	}
+	values, vectors, err := leading(decomposed, d, k)
+	if err != nil {
+		return err
+	}
+	if p.Uncentred {
+		image := make([]float64, d)
+		for c, v := range vectors {
+			multiply(image, covariance, v)
+			values[c] = floats.Dot(image, v)
+		}
+	}
+	return p.state.Step(func() worker.Progress {
+		for c, v := range vectors {
+			for j := range v {
+				p.axes[j*k+c] = float32(v[j])
+			}
+		}
+		copy(p.variances, values)
+		*p.position = position{Passes: 1, Finished: true, Converged: true}
+		return p.progress(values)
+	})
+}
+
+// covariance returns the weighted covariance matrix of the columns. It is collective.
+func (p *problem) covariance() ([]float64, error) {
+	d := p.rows.Columns
+	totals, err := p.rows.Pass(diagonal(d, d)).Run(func(t *matrix.Thread, block int) {
+		if b := t.Shifted(&p.rows.Blocks[block], p.shift); matrix.Sparse(b) {
+			addSparse(t, b, d)
+		} else {
+			addDense(t, b, d)
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	if math.IsNaN(totals[0]) {
+		return nil, tooLarge()
+	}
+	c := make([]float64, d*d)
+	for i := range d {
+		for at, total := range totals[diagonal(d, i):diagonal(d, i+1)] {
+			j := i + at
+			v := total/p.moments.Weight - p.mean[i]*p.mean[j]
+			c[i*d+j], c[j*d+i] = v, v
+		}
+	}
+	return c, nil
+}
+
+// diagonal is where row i begins in an upper triangle of d columns that is stored without gaps.
+func diagonal(d, i int) int { return i*d - i*(i-1)/2 }
+
+// panel is how many rows of the triangle one product computes. The part below the diagonal is wasted.
+const panel = 96
+
+// addDense adds the upper triangle of bᵀ·weights·b to the thread's Sum.
+func addDense(t *matrix.Thread, b *table.Block, d int) {
+	for first := 0; first < d; first += panel {
+		m, n := min(panel, d-first), d-first
+		left, part := matrix.Grown(&t.Spare, b.Rows*m), matrix.Grown(&t.Scores, m*n)
+		for i := range b.Rows {
+			vec.Scale(left[i*m:][:m], b.Dense[i*d+first:], float32(matrix.Weight(b, i)))
+		}
+		gemm.Multiply(&t.Space, gemm.Product{M: m, N: n, K: b.Rows, TransA: true, Alpha: 1, A: left, LDA: m, B: b.Dense[first:], LDB: d, C: part, LDC: n})
+		for i := range m {
+			t.Sum.Add32(diagonal(d, first+i), part[i*n:][i:n])
+		}
+	}
+}
+
+// addSparse is addDense for sparse rows, which cost the square of their values.
+func addSparse(t *matrix.Thread, b *table.Block, d int) {
+	part := matrix.Grown(&t.Scores, diagonal(d, d))
+	clear(part)
+	for row := range b.Rows {
+		index, values := matrix.Row(b, d, row)
+		for at, i := range index {
+			factor := float32(matrix.Weight(b, row)) * values[at]
+			for other := at; other < len(index); other++ {
+				low, high := int(min(i, index[other])), int(max(i, index[other]))
+				part[diagonal(d, low)+high-low] += factor * values[other]
+			}
+		}
+	}
+	t.Sum.Add32(0, part)
+}

@@ -1,0 +1,125 @@
+package factors
+
+import (
+	"errors"
+	"math"
+	"math/rand/v2"
+	"slices"
+
+	"gonum.org/v1/gonum/floats"
+	"gonum.org/v1/gonum/lapack"
+	"gonum.org/v1/gonum/lapack/gonum"
+	"gonum.org/v1/gonum/mat"
+)
+
+// leading returns the k largest eigenvalues of a symmetric d × d matrix without negative ones, and their vectors.
+// Where they are few, Lanczos' method finds them in a fraction of the time that all take.
+func leading(a []float64, d, k int) (values []float64, vectors [][]float64, err error) {
+	if 5*k+100 > d {
+		return decompose(a, d, k)
+	}
+	random := rand.New(rand.NewPCG(1, 1))
+	if l := lanczos(a, d, k, nil, random); l != nil {
+		values, vectors = l.values[:k], l.vectors(k)
+	}
+	if vectors != nil {
+		// The method may miss copies of a repeated eigenvalue. Then one beside the found vectors is larger than the last.
+		if rest := lanczos(a, d, 1, vectors, random); rest != nil && rest.values[0] <= values[k-1]*(1+1e-7)+values[0]*1e-14 {
+			return values, vectors, nil
+		}
+	}
+	return decompose(a, d, k)
+}
+
+// decompose is leading by the whole decomposition. It reads the upper triangle.
+func decompose(a []float64, d, k int) (values []float64, vectors [][]float64, err error) {
+	var eigen mat.EigenSym
+	if !eigen.Factorize(mat.NewSymDense(d, a), true) {
+		return nil, nil, errors.New("the eigenvalues of the covariance matrix have not converged")
+	}
+	var all mat.Dense
+	eigen.VectorsTo(&all)
+	for c := d - 1; c >= d-k; c-- {
+		values, vectors = append(values, eigen.RawValues()[c]), append(vectors, mat.Col(nil, c, &all))
+	}
+	return values, vectors, nil
+}
+
+// multiply sets to to a·x for a square a.
+func multiply(to, a, x []float64) {
+	for i := range to {
+		to[i] = floats.Dot(a[i*len(x):][:len(x)], x)
+	}
+}
+
+// krylov is an orthonormal basis in which a matrix is tridiagonal.
+type krylov struct {
+	basis          [][]float64
+	diagonal, side []float64
+	values         []float64 // the largest first
+}
+
+// lanczos extends a basis that is orthogonal to some vectors, until the k largest eigenvalues in it stand still.
+// It returns nil if that takes too long (Golub and Van Loan, Matrix Computations, 10.3: complete reorthogonalisation).
+func lanczos(a []float64, d, k int, beside [][]float64, random *rand.Rand) *krylov {
+	const stride = 8 // steps between two looks at the eigenvalues
+	l := new(krylov)
+	orthogonal := func(v []float64) float64 {
+		for range 2 {
+			for _, u := range slices.Concat(beside, l.basis) {
+				floats.AddScaled(v, -floats.Dot(u, v), u)
+			}
+		}
+		return math.Sqrt(floats.Dot(v, v))
+	}
+	trace := 0.0
+	for i := range d {
+		trace += math.Abs(a[i*d+i])
+	}
+	v, length := make([]float64, d), 0.0
+	for step := 1; step <= (d-len(beside))*2/3; step++ {
+		if length <= 1e-16*trace { // the basis has all that its start leads to
+			for j := range v {
+				v[j] = random.NormFloat64()
+			}
+			length = orthogonal(v)
+		}
+		floats.Scale(1/length, v)
+		next := make([]float64, d)
+		multiply(next, a, v)
+		l.basis, l.diagonal = append(l.basis, v), append(l.diagonal, floats.Dot(next, v))
+		v, length = next, orthogonal(next)
+		l.side = append(l.side, length)
+		if step < k || step%stride != 0 {
+			continue
+		}
+		before := l.values
+		l.values = slices.Clone(l.diagonal)
+		if !(gonum.Implementation{}).Dsterf(step, l.values, slices.Clone(l.side)) {
+			return nil
+		}
+		slices.Reverse(l.values)
+		still := func(was, is float64) bool { return is-was <= 1e-12*is+1e-15*trace }
+		if before != nil && slices.EqualFunc(before[:k], l.values[:k], still) {
+			return l
+		}
+	}
+	return nil
+}
+
+// vectors returns the eigenvectors of the k largest values, or nil if they aren't found.
+func (l *krylov) vectors(k int) (vectors [][]float64) {
+	n := len(l.basis)
+	small := make([]float64, n*n)
+	if !(gonum.Implementation{}).Dsteqr(lapack.EVTridiag, n, l.diagonal, l.side, small, n, make([]float64, 2*n)) {
+		return nil
+	}
+	for c := n - 1; c >= n-k; c-- {
+		v := make([]float64, len(l.basis[0]))
+		for i, u := range l.basis {
+			floats.AddScaled(v, small[i*n+c], u)
+		}
+		vectors = append(vectors, v)
+	}
+	return vectors
+}

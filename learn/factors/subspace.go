@@ -1,0 +1,179 @@
+package factors
+
+import (
+	"math"
+	"math/rand/v2"
+	"slices"
+
+	"gonum.org/v1/gonum/floats"
+
+	"github.com/gorun-ml/gorun/kernels/vec"
+	"github.com/gorun-ml/gorun/learn/internal/matrix"
+	"github.com/gorun-ml/gorun/worker"
+)
+
+// oversampling is the least number of directions that are carried beyond the components. They speed the iterations up.
+const oversampling = 10
+
+// subspace is an orthonormal basis on its way to the leading eigenvectors.
+type subspace struct {
+	*problem
+	basis       tall
+	image, room tall      // the matrix times the basis, and memory of the same size
+	last        []float64 // the eigenvalues that the pass before has found
+	pass        *matrix.Pass
+}
+
+// randomised finds the components by subspace iteration, with a step for each pass. It is collective.
+func (p *problem) randomised() error {
+	d, k := p.rows.Columns, p.Components
+	width := min((k+oversampling+7)/8*8, d) // whole vectors cost no more
+	s := &subspace{
+		problem: p, pass: p.rows.Pass((d + 1) * width), last: matrix.Array[float64](p.state, "values", k),
+		basis: tall{matrix.Array[float32](p.state, "basis", d*width), width},
+		image: tall{make([]float32, d*width), width}, room: tall{make([]float32, d*width), width},
+	}
+	if err := p.state.Err(); err != nil {
+		return err
+	}
+	if p.Passes == 0 {
+		random := rand.NewPCG(p.Seed, 0)
+		for i := range s.image.numbers {
+			s.image.numbers[i] = float32(int32(random.Uint64())) / (1 << 31)
+		}
+		s.image, s.room = orthonormal(s.image, s.room)
+		copy(s.basis.numbers, s.image.numbers)
+	}
+	for !p.Finished {
+		if err := s.iterate(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// iterate finds the best components within the basis (Rayleigh and Ritz). If they still improve, the image is the next basis.
+func (s *subspace) iterate() error {
+	k, width := s.Components, s.basis.width
+	if err := s.multiply(); err != nil {
+		return err
+	}
+	covariance := s.basis.inner(s.image)
+	decomposed := covariance
+	if s.Uncentred {
+		decomposed = s.uncentre(covariance)
+	}
+	values, vectors, err := decompose(decomposed, width, width)
+	if err != nil {
+		return err
+	}
+	variances, image, gain := make([]float64, k), make([]float64, width), 0.0
+	for c, v := range vectors[:k] {
+		multiply(image, covariance, v)
+		variances[c] = floats.Dot(image, v)
+		if values[c] > 1e-12*values[0] {
+			gain += (values[c] - s.last[c]) / values[c] / float64(k)
+		}
+	}
+	converged := gain <= s.Tolerance
+	finished := converged || int(s.Passes) >= s.Iterations
+	if finished {
+		turn := make([]float32, width*k)
+		for c, v := range vectors[:k] {
+			for i := range v {
+				turn[i*k+c] = float32(v[i])
+			}
+		}
+		s.basis.times(turn, tall{s.room.numbers[:len(s.axes)], k})
+	} else {
+		s.advance(max(values[width-1], 0) / 2)
+	}
+	if finished && !converged {
+		s.rows.Session.Log("the components have not converged in %d iterations (gain %.2g, tolerance %g): allow more iterations", s.Iterations, gain, s.Tolerance)
+	}
+	return s.state.Step(func() worker.Progress {
+		*s.position = position{Passes: s.Passes + 1, Finished: finished, Converged: converged}
+		if finished {
+			copy(s.axes, s.room.numbers)
+			copy(s.variances, variances)
+			s.state.Drop("basis")
+		} else {
+			copy(s.basis.numbers, s.image.numbers)
+			copy(s.last, values)
+		}
+		return s.progress(variances)
+	})
+}
+
+// multiply sets the image to the covariance matrix times the basis. It is collective.
+func (s *subspace) multiply() error {
+	d, width := s.rows.Columns, s.basis.width
+	bias := make([]float32, width)
+	for c, v := range s.basis.project(s.mean) {
+		bias[c] = float32(-v)
+	}
+	totals, err := s.pass.Run(func(t *matrix.Thread, block int) {
+		b := t.Shifted(&s.rows.Blocks[block], s.shift)
+		projected := matrix.Grown(&t.Scores, b.Rows*width)
+		t.Times(b, s.basis.numbers, width, bias, projected)
+		for i, w := range b.Weight {
+			vec.Scale(projected[i*width:][:width], projected[i*width:], w)
+		}
+		t.AddProduct(b, d, projected, width)
+	})
+	if err != nil {
+		return err
+	}
+	if math.IsNaN(totals[0]) {
+		return tooLarge()
+	}
+	share := 1 / s.moments.Weight
+	for j, mean := range s.mean {
+		for c, total := range totals[d*width:] {
+			s.image.numbers[j*width+c] = float32((totals[j*width+c] - mean*total) * share)
+		}
+	}
+	return nil
+}
+
+// uncentre adds the outer product of the means: to the image, and to a copy of the covariances within the basis.
+func (s *subspace) uncentre(covariance []float64) []float64 {
+	width, along := s.basis.width, s.basis.project(s.moments.Mean)
+	for j, mean := range s.moments.Mean {
+		for c, v := range along {
+			s.image.numbers[j*width+c] += float32(mean * v)
+		}
+	}
+	moments := slices.Clone(covariance)
+	for c, v := range along {
+		floats.AddScaled(moments[c*width:][:width], v, along)
+	}
+	return moments
+}
+
+// advance makes an orthonormal basis of the image. It first lowers all eigenvalues, which widens the ratios between them
+// (Feng, Yu, Xie and Tang 2024, "dashSVD"). A trace of the old basis keeps the directions apart where the table's rank is low.
+func (s *subspace) advance(lower float64) {
+	const trace = 1e-5
+	width := s.basis.width
+	squares := make([]float64, width)
+	for row := range slices.Chunk(s.image.numbers, width) {
+		for c, v := range row {
+			squares[c] += float64(v) * float64(v)
+		}
+	}
+	fresh, old := make([]float32, width), slices.Repeat([]float32{1}, width)
+	for c, square := range squares {
+		if length := math.Sqrt(square); length > 1e-36 {
+			fresh[c], old[c] = float32(1/length), float32(trace-lower/length)
+		}
+	}
+	part := make([]float32, width)
+	for at := 0; at < len(s.image.numbers); at += width {
+		row := s.image.numbers[at:][:width]
+		vec.Mul(row, row, fresh)
+		vec.Mul(part, s.basis.numbers[at:], old)
+		vec.Add(row, row, part)
+	}
+	s.image, s.room = orthonormal(s.image, s.room)
+}

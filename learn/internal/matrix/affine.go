@@ -1,0 +1,49 @@
+package matrix
+
+import (
+	"encoding/binary"
+	"math"
+
+	"github.com/gorun-ml/gorun/learn/table"
+	"github.com/gorun-ml/gorun/serving/onnx"
+)
+
+// Affine maps a row x to (x − Shift)·Weights + Bias. Linear models, the scores of clusters and projections are such maps.
+type Affine struct {
+	Shift   Shift
+	Weights []float32 // columns × len(Bias)
+	Bias    []float32
+}
+
+// Predict maps a block's rows to out. It is safe for concurrent use.
+func (a *Affine) Predict(b *table.Block, out []float32) {
+	var t Thread
+	t.Times(t.Shifted(b, a.Shift), a.Weights, len(a.Bias), a.Bias, out)
+}
+
+// ONNX returns the map as a graph from "input" to "output".
+func (a *Affine) ONNX(name string) (*onnx.Model, error) {
+	k := len(a.Bias)
+	d := len(a.Weights) / k
+	value := func(name string, width int) []onnx.Value {
+		return []onnx.Value{{Name: name, Type: onnx.Float32, Shape: []onnx.Dim{{Name: "N"}, {Size: width}}}}
+	}
+	m := &onnx.Model{Name: name, Inputs: value("input", d), Outputs: value("output", k)}
+	rows := "input"
+	if a.Shift.by != nil {
+		rows = "shifted"
+		m.Tensors = append(m.Tensors, tensor("shift", a.Shift.by, d))
+		m.Nodes = append(m.Nodes, onnx.Node{Op: "Sub", Name: "subtract", In: []string{"input", "shift"}, Out: []string{rows}})
+	}
+	m.Tensors = append(m.Tensors, tensor("weights", a.Weights, d, k), tensor("bias", a.Bias, k))
+	m.Nodes = append(m.Nodes, onnx.Node{Op: "Gemm", Name: "multiply", In: []string{rows, "weights", "bias"}, Out: []string{"output"}})
+	return m, m.Check()
+}
+
+func tensor(name string, x []float32, shape ...int) onnx.Tensor {
+	data := make([]byte, 0, 4*len(x))
+	for _, v := range x {
+		data = binary.LittleEndian.AppendUint32(data, math.Float32bits(v))
+	}
+	return onnx.Tensor{Name: name, Type: onnx.Float32, Shape: shape, Data: data}
+}

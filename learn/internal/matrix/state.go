@@ -1,0 +1,74 @@
+package matrix
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"unsafe"
+
+	"github.com/gorun-ml/gorun/learn/table"
+	"github.com/gorun-ml/gorun/worker"
+)
+
+// State is the arrays that a learner carries from step to step. The session keeps them where they lie, without a copy.
+// Once a step has kept an array, only a later step may change it.
+type State struct {
+	session *worker.Session
+	name    string
+	parts   []part
+	err     error
+}
+
+type part struct {
+	name string
+	data []byte
+}
+
+// Resume returns the state of a kind of learner for a table. The settings are all else that decides its steps.
+func Resume(s *worker.Session, kind string, t *table.Table, settings ...any) *State {
+	digest := sha256.Sum256(fmt.Appendln([]byte(t.ID()+" "), settings...))
+	return &State{session: s, name: fmt.Sprintf("%s-%x", kind, digest[:8])}
+}
+
+// Err is the first error of Array.
+func (st *State) Err() error { return st.err }
+
+// Array returns n values as the last step left them, or zeros. T must hold no pointers.
+func Array[T any](st *State, name string, n int) []T {
+	name = st.name + "." + name
+	kept, err := st.session.Kept(name)
+	if st.err == nil {
+		st.err = err
+	}
+	var zero T
+	size := n * int(unsafe.Sizeof(zero))
+	if st.err == nil && kept != nil && len(kept) != size {
+		st.err = Refuse("the checkpoint has %d bytes for %s, want %d: start without --resume", len(kept), name, size)
+	}
+	if at := unsafe.Pointer(unsafe.SliceData(kept)); len(kept) == size && uintptr(at)%unsafe.Alignof(zero) == 0 {
+		st.parts = append(st.parts, part{name, kept})
+		return unsafe.Slice((*T)(at), n)
+	}
+	array := make([]T, n)
+	data := unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(array))), size)
+	copy(data, kept)
+	st.parts = append(st.parts, part{name, data})
+	return array
+}
+
+// Drop leaves an array out of the state, because no later step needs it. Call it within a step.
+func (st *State) Drop(name string) {
+	st.parts[slices.IndexFunc(st.parts, func(p part) bool { return p.name == st.name+"."+name })].data = nil
+}
+
+// Step calls apply, which changes the arrays alike on all ranks, and keeps them. It is collective.
+func (st *State) Step(apply func() worker.Progress) error {
+	return st.session.Sum(nil, func() worker.Progress {
+		progress := apply()
+		// The session tells other settings by the name that was kept last, which must be the first to be asked for.
+		for _, p := range slices.Backward(st.parts) {
+			st.session.Keep(p.name, p.data)
+		}
+		return progress
+	})
+}

@@ -1,0 +1,158 @@
+// Package linear fits linear models to tables: regression, logistic and softmax classifiers, Poisson and Huber regression.
+//
+// Fit minimises
+//
+//	Σ weight·loss(x·w + b, y) / Σ weight  +  L1·Σ|w|  +  L2/2·Σw²
+//
+// where the intercept b is not penalised. It uses L-BFGS (Liu and Nocedal 1989), and with L1 its orthant-wise form OWL-QN
+// (Andrew and Gao 2007, "Scalable training of L1-regularized log-linear models"). The search runs on centred and scaled
+// columns, which shortens it and leaves the objective as it is.
+package linear
+
+import (
+	"cmp"
+	"math"
+
+	"github.com/gorun-ml/gorun/learn/internal/matrix"
+	"github.com/gorun-ml/gorun/learn/table"
+	"github.com/gorun-ml/gorun/worker"
+)
+
+// Options say what Fit minimises, and for how long. The zero value works.
+type Options struct {
+	// Loss is by default Squared for numbers, Logistic for two classes and Softmax for more.
+	Loss Loss
+	// L1 and L2 weigh the penalties; 0 means none. Both together are the elastic net.
+	L1, L2 float64
+	// Delta is the residual from which Huber's loss is linear; 0 means 1.
+	Delta float64
+	// Iterations is the most that are done; 0 means 500. A job that resumes may ask for more.
+	Iterations int
+	// Tolerance ends the search when no column's correlation with the residuals, less the penalties' pull, is larger.
+	// 0 means 1e-4.
+	Tolerance float64
+	// Validation is a table with the same columns, on which the model is measured at the end. It may be nil.
+	Validation *table.Table
+}
+
+// Check refuses options that no table can be fitted with.
+func (o Options) Check() error {
+	if _, err := ParseLoss(string(o.Loss)); err != nil {
+		return worker.BadInput(err)
+	}
+	for _, n := range []struct {
+		name  string
+		value float64
+	}{{"l1", o.L1}, {"l2", o.L2}, {"delta", o.Delta}, {"iterations", float64(o.Iterations)}, {"tolerance", o.Tolerance}} {
+		if !(n.value >= 0) || math.IsInf(n.value, 0) {
+			return matrix.Refuse("%s is %v: want a finite number that is not negative", n.name, n.value)
+		}
+	}
+	if o.Delta != 0 && o.Loss != Huber {
+		return matrix.Refuse("delta is %v, which only the loss huber has: choose that loss, or leave delta out", o.Delta)
+	}
+	return nil
+}
+
+// complete fills in the defaults, and refuses tables that don't suit the options.
+func (o Options) complete(t *table.Table) (Options, error) {
+	if err := cmp.Or(o.Check(), matrix.Check(t, "a linear model")); err != nil {
+		return o, err
+	}
+	target, ok := t.Target()
+	if !ok {
+		return o, matrix.Refuse("the table has no target: name the column that the linear model should predict")
+	}
+	var err error
+	if o.Loss, err = o.Loss.suiting(target); err != nil {
+		return o, err
+	}
+	o.Delta, o.Iterations, o.Tolerance = cmp.Or(o.Delta, 1), cmp.Or(o.Iterations, 500), cmp.Or(o.Tolerance, 1e-4)
+	if o.Validation == nil {
+		return o, nil
+	}
+	return o, checkValidation(o.Validation, t)
+}
+
+// outcome is what a fit knows of itself beside its search.
+type outcome struct {
+	Target          spread
+	Measured        int64 // one more than the iterations after which the scores were taken
+	Training, Valid scores
+}
+
+// Fit returns the linear model of a table of numbers. It is collective, and each iteration is a step.
+// The model has the same bits on any number of ranks. Where the search has not converged, Fit logs so and returns the model.
+func Fit(s *worker.Session, t *table.Table, o Options) (*Model, error) {
+	o, err := o.complete(t)
+	if err != nil {
+		return nil, err
+	}
+	validation := ""
+	if o.Validation != nil {
+		validation = o.Validation.ID()
+	}
+	state := matrix.Resume(s, "linear", t, o.Loss, o.L1, o.L2, o.Delta, o.Tolerance, validation)
+	out := &matrix.Array[outcome](state, "outcome", 1)[0]
+	p, err := newProblem(s, t, o, state, &out.Target)
+	if err != nil {
+		return nil, err
+	}
+	n := p.size()
+	search := &search{
+		position: &matrix.Array[position](state, "position", 1)[0], f: p.evaluate, l1: p.l1(), tolerance: o.Tolerance,
+		x: matrix.Array[float64](state, "point", n), gradient: matrix.Array[float64](state, "gradient", n),
+		history: matrix.Array[float32](state, "history", 2*memory*n),
+	}
+	if err := state.Err(); err != nil {
+		return nil, err
+	}
+	progress := func() worker.Progress {
+		return worker.Progress{What: "iterations", Done: int(search.Iterations), Of: o.Iterations, Loss: search.Value * p.worth, Samples: t.Rows()}
+	}
+	if search.Status == fresh {
+		if err := p.begin(search); err != nil {
+			return nil, err
+		}
+	}
+	for search.Status == searching && int(search.Iterations) < o.Iterations {
+		if err := search.propose(); err != nil {
+			return nil, err
+		}
+		if err := state.Step(func() worker.Progress { search.accept(); return progress() }); err != nil {
+			return nil, err
+		}
+	}
+	if out.Measured <= search.Iterations {
+		training, valid, err := p.scores(search.x)
+		if err != nil {
+			return nil, err
+		}
+		warn(s, search, o)
+		err = state.Step(func() worker.Progress {
+			out.Measured, out.Training, out.Valid = search.Iterations+1, training, valid
+			if search.Status != searching {
+				state.Drop("gradient")
+				state.Drop("history")
+			}
+			last := progress()
+			last.Of = last.Done
+			return last
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return p.model(search, out), nil
+}
+
+func warn(s *worker.Session, search *search, o Options) {
+	switch search.Status {
+	case searching:
+		s.Log("the linear model has not converged in %d iterations (gradient %.2g, tolerance %g): allow more iterations, or raise l2",
+			search.Iterations, search.Steepest, o.Tolerance)
+	case stalled:
+		s.Log("the linear model has not converged: after %d iterations rounding hides all progress (gradient %.2g, tolerance %g): raise the tolerance or l2",
+			search.Iterations, search.Steepest, o.Tolerance)
+	}
+}

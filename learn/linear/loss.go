@@ -1,0 +1,153 @@
+package linear
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+
+	"github.com/gorun-ml/gorun/kernels/vec"
+	"github.com/gorun-ml/gorun/learn/internal/matrix"
+	"github.com/gorun-ml/gorun/learn/table"
+)
+
+// A Loss says what it costs that a row with the target y gets the score z.
+type Loss string
+
+// The losses.
+const (
+	// Squared is (z − y)²/2.
+	Squared Loss = "squared"
+	// Logistic is the cross-entropy of two classes, where z is the logit of the second.
+	Logistic Loss = "logistic"
+	// Softmax is the cross-entropy of any number of classes, each with a score.
+	Softmax Loss = "softmax"
+	// Poisson is half the deviance of counts, eᶻ − y − y·(z − log y).
+	Poisson Loss = "poisson"
+	// Huber is Squared up to |z − y| = Delta, and Delta·(|z − y| − Delta/2) beyond.
+	Huber Loss = "huber"
+)
+
+// ParseLoss returns the loss of that name. The empty name leaves the choice to Fit.
+func ParseLoss(name string) (Loss, error) {
+	switch l := Loss(name); l {
+	case "", Squared, Logistic, Softmax, Poisson, Huber:
+		return l, nil
+	}
+	return "", fmt.Errorf("there is no loss %q: want squared, logistic, softmax, poisson or huber", name)
+}
+
+// Classifies reports whether the loss needs a target of classes.
+func (l Loss) Classifies() bool { return l == Logistic || l == Softmax }
+
+// suiting returns the loss for a target.
+func (l Loss) suiting(target table.Column) (Loss, error) {
+	classes := len(target.Categories)
+	switch {
+	case classes == 0 && l.Classifies():
+		return l, matrix.Refuse("the loss %s needs classes, and the target %q was read as numbers: read it as classes, or choose squared, poisson or huber", l, target.Name)
+	case classes == 0:
+		return cmp.Or(l, Squared), nil
+	case l != "" && !l.Classifies():
+		return l, matrix.Refuse("the loss %s needs numbers, and the target %q was read as %d classes: read it as numbers, or choose softmax", l, target.Name, classes)
+	case classes > 2 && l == Logistic:
+		return l, matrix.Refuse("the loss logistic needs 2 classes, and the target %q has %d: choose softmax", target.Name, classes)
+	case classes == 2:
+		return cmp.Or(l, Logistic), nil
+	}
+	return Softmax, nil
+}
+
+// derive returns the weighted sum of a block's losses, and replaces the scores in z by its derivatives.
+// The scores lack the intercept, which is added in float64 because a target may lie far from 0.
+func (l Loss) derive(t *matrix.Thread, b *table.Block, z []float32, intercept []float64, delta float64) (sum float64) {
+	switch l {
+	case Logistic:
+		return logistic(t, b, z, intercept[0])
+	case Softmax:
+		return softmax(t, b, z, intercept)
+	}
+	for i, score := range z {
+		w, y, score := matrix.Weight(b, i), float64(b.Target[i]), float64(score)+intercept[0]
+		slope := score - y
+		loss := slope * slope / 2
+		switch {
+		case w == 0:
+			loss, slope = 0, 0
+		case l == Poisson:
+			slope = math.Exp(score) - y
+			if loss = slope; y > 0 {
+				loss -= y * (score - math.Log(y))
+			}
+		case l == Huber && math.Abs(slope) > delta:
+			loss, slope = delta*(math.Abs(slope)-delta/2), math.Copysign(delta, slope)
+		}
+		sum += w * loss
+		z[i] = float32(w * slope)
+	}
+	return sum
+}
+
+// faint is a score's distance from the largest beyond which it counts no less. Further out, derivatives would be
+// denormal numbers, which are slow.
+const faint = -50
+
+func logistic(t *matrix.Thread, b *table.Block, z []float32, intercept float64) (sum float64) {
+	n := len(z)
+	spare := matrix.Grown(&t.Spare, 2*n)
+	odds, logs := spare[:n], spare[n:]
+	for i, score := range z {
+		odds[i] = float32(max(-math.Abs(float64(score)+intercept), faint))
+	}
+	vec.Exp(odds, odds)
+	vec.Affine(logs, odds, 1, 1)
+	vec.Log(logs, logs)
+	for i, score := range z {
+		sign := 1 - 2*float64(b.Target[i])
+		wrong, e := sign*(float64(score)+intercept), float64(odds[i]) // wrong is the logit of the other class
+		share := [2]float64{1, e}[math.Float64bits(wrong)>>63]
+		w := matrix.Weight(b, i)
+		sum += w * ((wrong+math.Abs(wrong))/2 + log1p(odds[i], logs[i]))
+		z[i] = float32(w * sign * share / (1 + e))
+	}
+	return sum
+}
+
+// log1p returns log(1 + x), given the logarithm of that sum as float32 rounds it.
+func log1p(x, rounded float32) float64 {
+	sum := 1 + x
+	return float64(rounded) + float64((x-(sum-1))/sum)
+}
+
+func softmax(t *matrix.Thread, b *table.Block, z []float32, intercept []float64) (sum float64) {
+	k := len(intercept)
+	for i := range b.Rows {
+		row, top := z[i*k:][:k], float32(math.Inf(-1))
+		for c := range row {
+			row[c] += float32(intercept[c])
+			top = max(top, row[c])
+		}
+		sum += matrix.Weight(b, i) * (float64(top) - float64(row[int(b.Target[i])]))
+		for c := range row {
+			row[c] = max(row[c]-top, faint)
+		}
+	}
+	vec.Exp(z, z)
+	spare := matrix.Grown(&t.Spare, 2*b.Rows)
+	others, logs := spare[:b.Rows], spare[b.Rows:]
+	for i := range b.Rows {
+		row, total := z[i*k:][:k], 0.0
+		for _, e := range row {
+			total += float64(e)
+		}
+		w, class := matrix.Weight(b, i), int(b.Target[i])
+		own := w * (float64(row[class]) - total) / total
+		vec.Scale(row, row, float32(w/total))
+		row[class], others[i] = float32(own), float32(total-1)
+	}
+	vec.Affine(logs, others, 1, 1)
+	vec.Log(logs, logs)
+	for i := range b.Rows {
+		sum += matrix.Weight(b, i) * log1p(others[i], logs[i])
+	}
+	return sum
+}

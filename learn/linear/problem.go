@@ -1,0 +1,156 @@
+package linear
+
+import (
+	"math"
+
+	"github.com/gorun-ml/gorun/learn/internal/matrix"
+	"github.com/gorun-ml/gorun/learn/table"
+	"github.com/gorun-ml/gorun/worker"
+)
+
+// problem is the objective in the units of the search. A point has k numbers for each column, then k intercepts.
+// Its columns are centred and scaled, and the value is scaled, so that gradients and curvatures are of the order of 1.
+type problem struct {
+	Options
+	rows, valid *matrix.Rows // valid may be nil
+	k           int
+	weight      float64 // of all rows
+	shift       matrix.Shift
+	mean        []float64 // of the shifted columns
+	start       []float64 // the best intercepts without columns
+
+	unit  []float64 // a coefficient, or last the intercept, is a point's number times this
+	worth float64   // the objective is the search's value times this
+
+	pass         *matrix.Pass
+	coefficients []float32
+	intercept    []float64 // for shifted rows
+}
+
+// flattening is how much less a classifier's loss curves near its minimum than at the start. Where columns are scaled
+// for the start, rare ones take too long steps later (compare Hsia, Chiang and Lin 2018).
+const flattening = 0.05
+
+// newProblem measures the table, unless the state has done so. It is collective.
+func newProblem(s *worker.Session, t *table.Table, o Options, state *matrix.State, target *spread) (p *problem, err error) {
+	p = &problem{Options: o, k: 1}
+	if column, _ := t.Target(); o.Loss == Softmax {
+		p.k = len(column.Categories)
+	}
+	if size := p.k * len(t.Columns()); size > mostCoefficients {
+		return nil, matrix.Refuse("%d columns and %d classes make %d coefficients, and the limit is %d: select or hash the columns", len(t.Columns()), p.k, size, mostCoefficients)
+	}
+	if p.rows, err = matrix.Share(s, t); err != nil {
+		return nil, err
+	}
+	if o.Validation != nil {
+		if p.valid, err = matrix.Share(s, o.Validation); err != nil {
+			return nil, err
+		}
+	}
+	moments, err := state.Moments(p.rows)
+	if err != nil {
+		return nil, err
+	}
+	p.weight, p.start = moments.Weight, matrix.Array[float64](state, "start", p.k)
+	p.shift, p.mean = moments.Shift()
+	if target.Curvature == 0 {
+		if *target, err = p.survey(); err != nil {
+			return nil, err
+		}
+	}
+	score, curvature := target.Slope/target.Curvature, target.Curvature
+	if o.Loss.Classifies() {
+		curvature *= flattening
+	}
+	p.worth, p.unit = target.Slope*score, make([]float64, p.rows.Columns+1)
+	for j, variance := range moments.Variance {
+		if variance > 0 { // a constant column keeps the coefficient 0
+			p.unit[j] = score / math.Sqrt(variance+o.L2/curvature)
+		}
+	}
+	p.unit[p.rows.Columns] = score
+	p.coefficients, p.intercept = make([]float32, p.rows.Columns*p.k), make([]float64, p.k)
+	return p, nil
+}
+
+// mostCoefficients keeps a mistake, such as an identifier for a target, from taking all memory.
+const mostCoefficients = 1 << 27
+
+func (p *problem) size() int { return len(p.unit) * p.k }
+
+// l1 returns the weight of each number of a point in the L1 penalty, or nil.
+func (p *problem) l1() []float64 {
+	if p.L1 == 0 {
+		return nil
+	}
+	weights := make([]float64, p.size())
+	for i := range p.coefficients {
+		weights[i] = p.L1 * p.unit[i/p.k] / p.worth
+	}
+	return weights
+}
+
+// begin starts a search at the best model without columns.
+func (p *problem) begin(s *search) error {
+	if err := s.begin(); err != nil {
+		return err
+	}
+	if math.IsNaN(s.Value) {
+		return matrix.Refuse("the products of columns, weights and target are too large for float32: scale them")
+	}
+	return nil
+}
+
+// place sets the coefficients and the intercept to those of a point.
+func (p *problem) place(x []float64) {
+	d, k := p.rows.Columns, p.k
+	for c := range k {
+		p.intercept[c] = p.start[c] + x[d*k+c]*p.unit[d]
+	}
+	for j, unit := range p.unit[:d] {
+		for c := range k {
+			w := float32(x[j*k+c] * unit)
+			p.coefficients[j*k+c] = w
+			p.intercept[c] -= p.mean[j] * float64(w)
+		}
+	}
+}
+
+// score returns a block as it is multiplied, and its scores without the intercept.
+func (p *problem) score(t *matrix.Thread, b *table.Block) (*table.Block, []float32) {
+	b = t.Shifted(b, p.shift)
+	z := matrix.Grown(&t.Scores, b.Rows*p.k)
+	t.Times(b, p.coefficients, p.k, nil, z)
+	return b, z
+}
+
+// evaluate returns the objective without its L1 penalty, and sets its gradient. It is collective.
+func (p *problem) evaluate(x, gradient []float64) (float64, error) {
+	d, k, n := p.rows.Columns, p.k, p.size()
+	if p.pass == nil {
+		p.pass = p.rows.Pass(n + 1)
+	}
+	p.place(x)
+	totals, err := p.pass.Run(func(t *matrix.Thread, block int) {
+		b, z := p.score(t, &p.rows.Blocks[block])
+		t.Sum.AddAt(n, p.Loss.derive(t, b, z, p.intercept, p.Delta))
+		t.AddProduct(b, d, z, k)
+	})
+	if err != nil {
+		return 0, err
+	}
+	residuals, squares, share := totals[d*k:n], 0.0, 1/p.weight
+	for j, unit := range p.unit[:d] {
+		factor := unit / p.worth
+		for c, residual := range residuals {
+			w := x[j*k+c] * unit
+			squares += w * w
+			gradient[j*k+c] = ((totals[j*k+c]-p.mean[j]*residual)*share + p.L2*w) * factor
+		}
+	}
+	for c, residual := range residuals {
+		gradient[d*k+c] = residual * share * p.unit[d] / p.worth
+	}
+	return (totals[n]*share + p.L2/2*squares) / p.worth, nil
+}

@@ -224,10 +224,11 @@ func indented(w io.Writer, v any) error {
 func showBundle(w io.Writer, d bundle.Description) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(t, "model\t%s, version %d\n", d.Model, d.Version)
-	fmt.Fprintf(t, "size\t%s, %d parameters\n", inBytes(d.Bytes), d.Parameters)
+	fmt.Fprintf(t, "size\t%s, %s\n", inBytes(d.Bytes), learnt(d))
 	for _, p := range d.Inputs {
 		fmt.Fprintf(t, "takes\t%v\n", p)
 	}
+	showColumns(t, d.Preprocessing)
 	for _, p := range d.Outputs {
 		fmt.Fprintf(t, "answers\t%v\n", p)
 	}
@@ -262,14 +263,17 @@ const seen = 0.1
 func spread(b baseline.Distribution) string { return fmt.Sprintf("%.3g ± %.2g", b.Mean, b.Deviation) }
 
 func showDifference(w io.Writer, d bundle.Difference) error {
-	if !d.Graph && len(d.Weights)+len(d.Metrics)+len(d.Provenance)+len(d.Modules) == 0 && d.From.Signed == d.To.Signed {
+	if !d.Graph && len(d.Weights)+len(d.Metrics)+len(d.Provenance)+len(d.Modules)+len(d.Columns) == 0 && d.From.Signed == d.To.Signed {
 		_, err := fmt.Fprintln(w, "no difference")
 		return err
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(t, "\t%s, version %d\t%s, version %d\n", d.From.Model, d.From.Version, d.To.Model, d.To.Version)
 	if d.Graph {
-		fmt.Fprintf(t, "graph\t%d parameters\tanother, %d parameters\n", d.From.Parameters, d.To.Parameters)
+		fmt.Fprintf(t, "graph\t%s\tanother, %s\n", learnt(d.From), learnt(d.To))
+	}
+	for _, f := range d.Columns {
+		fmt.Fprintf(t, "column %q\t%s\t%s\n", f.Name, cmp.Or(f.From, "-"), cmp.Or(f.To, "-"))
 	}
 	for _, c := range d.Weights {
 		if c.Why != "" {

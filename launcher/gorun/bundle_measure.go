@@ -57,7 +57,8 @@ func measureCommand() *cobra.Command {
 		Use: "measure BUNDLE[:VERSION]... --test FILE", Short: "Compare sizes, accuracies and times", DisableFlagsInUseLine: true,
 		Long: "Compare versions that take the same, of one bundle or several, as a pruned model and the one\n" +
 			"that has all its weights: the size of model.onnx, also packed by gzip, the share of --test's\n" +
-			"rows that are answered right, and the time that one row and 32 take on one core.",
+			"rows that are answered right, and the time that one row and 32 take on one core. A classifier\n" +
+			"of gorun learn finds the right classes in --test's target column.",
 		Example: "  gorun bundle measure out/mnist:1 out/mnist:2 --test test.csv",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 || t.test == "" {
@@ -80,6 +81,7 @@ func (t *trial) measure(w io.Writer, names []string) error {
 		return err
 	}
 	var variants []quantize.Variant
+	var prepared []*bundle.Preprocessing
 	for _, name := range names {
 		dir, version, err := pick(name, 1)
 		if err != nil {
@@ -89,9 +91,13 @@ func (t *trial) measure(w io.Writer, names []string) error {
 		if err != nil {
 			return err
 		}
-		variants = append(variants, quantize.Variant{Kind: name, Model: m})
+		p, err := bundle.Prepared(dir, version)
+		if err != nil {
+			return err
+		}
+		variants, prepared = append(variants, quantize.Variant{Kind: name, Model: m}), append(prepared, p)
 	}
-	all, err := of.Measure(variants...)
+	all, err := of.MeasureBundles(variants, prepared)
 	if err != nil {
 		return err
 	}

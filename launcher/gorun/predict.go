@@ -33,6 +33,7 @@ type predicting struct {
 	answers []string
 	keep    []string
 	missing []string
+	strict  bool
 	charset string
 	key     string
 	engine  choice
@@ -47,7 +48,8 @@ func (c *command) predictCommand() *cobra.Command {
 		Long: "Answer the rows of INPUT (.csv, .jsonl, .parquet or .npy) with a version of BUNDLE's model,\n" +
 			"the newest if none is named, in their order, to OUTPUT (.csv, .jsonl, .npy or .parquet). What was\n" +
 			"interrupted goes on where it was: give the same command again. With -np, ranks share the\n" +
-			"rows; one that is lost is replaced.",
+			"rows; one that is lost is replaced. A model of gorun learn finds its columns by their names,\n" +
+			"and reads .svm files too.",
 		Example: "  gorun predict out/mnist rows.csv -o answers.csv",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 2 || o.output == "" {
@@ -64,8 +66,9 @@ func (c *command) predictCommand() *cobra.Command {
 	f.StringVarP(&o.output, "output", "o", "", "write the answers to `FILE`")
 	f.StringSliceVar(&o.columns, "columns", nil, "`NAMES` of a table's columns that go to the model, in its order")
 	f.StringSliceVar(&o.missing, "missing", nil, "`NUMBERS` that stand for missing values: one, or one for each column")
+	f.BoolVar(&o.strict, "strict", false, "refuse a category that training never saw (default: take it as missing, and warn)")
 	f.StringVar(&o.charset, "encoding", "", "the input's `ENCODING`, such as windows-1252, where it isn't found out")
-	f.StringSliceVar(&o.answers, "answers", nil, "what to write of each answer, a `LIST` of "+predict.AnswerNames()+" (default output)")
+	f.StringSliceVar(&o.answers, "answers", nil, "what to write of each answer, a `LIST` of "+predict.AnswerNames()+" (default output; label,probabilities for a table's classes)")
 	f.StringSliceVar(&o.keep, "keep", nil, "`NAMES` of columns of INPUT to write before the answers, as an id")
 	f.StringVar(&o.key, "key", "", "the bundle must be signed by a public key in `FILE`, PEM: see gorun bundle sign")
 	o.engine.flag(f)
@@ -104,7 +107,7 @@ func (c *command) predict(cmd *cobra.Command, o predicting, bundle, input string
 	begun := time.Now() // reading the input is a part of the work
 	plan, err := predict.New(predict.Request{
 		Bundle: dir, Version: version, Trusted: keys, Input: input, Columns: o.columns, Output: o.output, Batch: o.batch, Engine: string(o.engine), Answers: o.answers, Keep: o.keep,
-		Missing: o.missing, Encoding: o.charset,
+		Missing: o.missing, Encoding: o.charset, Strict: o.strict,
 	}, open)
 	if err != nil {
 		return refused("predict", err)
@@ -114,6 +117,9 @@ func (c *command) predict(cmd *cobra.Command, o predicting, bundle, input string
 	}
 	if len(plan.Guessed) > 0 {
 		fmt.Fprintf(os.Stderr, "gorun: warning: these go to the model, in this order: %q; if it wants another, give it by --columns\n", plan.Guessed)
+	}
+	for _, u := range plan.Unseen {
+		fmt.Fprintf(os.Stderr, "gorun: warning: %s, %s\n", input, u)
 	}
 	w, err := predict.NewWorker(plan, open)
 	if err != nil {

@@ -1,0 +1,43 @@
+//go:build !train
+
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+
+	"github.com/gorun-ml/gorun/serving/bundle"
+)
+
+// learnt is how much a model has learnt: its trees, or else its parameters.
+func learnt(d bundle.Description) string {
+	if d.Trees > 0 {
+		return fmt.Sprintf("%d trees", d.Trees)
+	}
+	return fmt.Sprintf("%d parameters", d.Parameters)
+}
+
+// shownColumns is how many columns get a line each; --json has them all.
+const shownColumns = 32
+
+// showColumns tells which columns a table's model takes, and which it answers.
+func showColumns(w io.Writer, p *bundle.Preprocessing) {
+	if p == nil || p.Table == nil || p.Width() == 0 {
+		return
+	}
+	if p.Width() > shownColumns {
+		fmt.Fprintf(w, "columns\t%d: %q … %q, %d of them with categories\n", p.Width(), p.Column(0), p.Column(p.Width()-1), len(p.Table.Categories))
+	} else {
+		for at := range p.Width() {
+			holds := cmp.Or(p.Table.Kinds[p.Column(at)], "number") + "s"
+			if list := p.Table.Categories[p.Column(at)]; len(list) > 0 {
+				holds = fmt.Sprintf("%d categories, %.40q … %.40q", len(list), list[0], list[len(list)-1])
+			}
+			fmt.Fprintf(w, "column\t%q: %s\n", p.Column(at), holds)
+		}
+	}
+	if p.Table.Target != "" {
+		fmt.Fprintf(w, "target\t%q\n", p.Table.Target)
+	}
+}

@@ -18,8 +18,14 @@ type BinnedBlock struct {
 // Binned is the blocks of Share with their bins, which are cached as those are. b is of a table with the
 // same columns. Binned is collective.
 func (t *Table) Binned(s *worker.Session, b *Bins) ([]BinnedBlock, error) {
+	return t.Arranged(s, b, "", func(in BinnedBlock) []uint8 { return in.Bins })
+}
+
+// Arranged is Binned for a learner with a layout of its own: Bins are what arrange makes of a block.
+// It may be called concurrently, and name must tell it from every other function.
+func (t *Table) Arranged(s *worker.Session, b *Bins, name string, arrange func(BinnedBlock) []uint8) ([]BinnedBlock, error) {
 	searches := sync.OnceValue(b.searches)
-	made := t.made(t.id+"-"+digest(checksumOf(b.encode())), 1, func(in Block, _ int) ([][]byte, error) {
+	made := t.made(t.id+"-"+digest(name, checksumOf(b.encode())), 1, func(in Block, _ int) ([][]byte, error) {
 		out := make([]uint8, len(in.Dense)+len(in.Values))
 		for k, c := range in.Index {
 			out[k] = b.Bin(int(c), in.Values[k])
@@ -34,7 +40,7 @@ func (t *Table) Binned(s *worker.Session, b *Bins) ([]BinnedBlock, error) {
 				to[i] = b.Bin(c, in.Dense[i*len(t.columns)+c])
 			}
 		}
-		return [][]byte{out}, nil
+		return [][]byte{arrange(BinnedBlock{in, out})}, nil
 	})
 	return shareOf(s, t, "binning rows", func(part int) ([]BinnedBlock, error) {
 		blocks, err := t.load(part)
@@ -51,6 +57,15 @@ func (t *Table) Binned(s *worker.Session, b *Bins) ([]BinnedBlock, error) {
 		}
 		return binned, nil
 	})
+}
+
+// Folder is where a learner may keep files about the table, for all ranks of this host, until the job
+// ends. It is empty for a table in memory.
+func (t *Table) Folder() string {
+	if t.cache == nil {
+		return ""
+	}
+	return t.cache.dir
 }
 
 // search is the keys of a column's edges, filled up for a binary search without branches.

@@ -1,0 +1,110 @@
+package trees
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/gorun-ml/gorun/kernels"
+)
+
+// exchange adds up the histograms of all ranks. Each rank owns some columns: it alone gets their
+// sums, keeps them, and searches them.
+//
+//	buffer:  | for rank 0: node 0, node 1, … | for rank 1: node 0, node 1, … |
+//	a node:  | plane 0: the owner's cells, padded to part | plane 1, if rows are counted |
+type exchange struct {
+	team
+	firstColumn, firstCell []int // of each rank, and the ends
+	part, planes           int
+	batch                  int // the most nodes in the buffer
+	buffer                 []int64
+	free                   [][]int64 // parts that were kept before
+	room                   int       // how many more may be made
+}
+
+// newExchange divides the columns so that all ranks own about as many cells.
+func newExchange(t team, g *grid, planes int, b budget) (*exchange, error) {
+	x := &exchange{team: t, planes: planes, part: 1}
+	column, cell := 0, 0
+	for rank := range t.Size() + 1 {
+		for column < len(g.columns) && 2*cell+g.columns[column].bins < 2*g.cells*rank/t.Size() {
+			column, cell = column+1, g.columns[column].end()
+		}
+		x.firstColumn, x.firstCell = append(x.firstColumn, column), append(x.firstCell, cell)
+		x.part = max(x.part, cell-x.firstCell[max(rank-1, 0)])
+	}
+	bytes := 8 * planes * x.part
+	x.batch, x.room = min(max(1, b.batch/(bytes*t.Size())), 256), b.kept/bytes
+	memory, err := t.Comm().Alloc(x.batch * bytes * t.Size())
+	if err != nil {
+		return nil, fmt.Errorf("memory for histograms: %w", err)
+	}
+	x.buffer = kernels.As[int64](kernels.Vector{Type: kernels.Int64, Bytes: memory})
+	return x, nil
+}
+
+func (x *exchange) close() error { return x.Comm().Free(kernels.Of(x.buffer).Bytes) }
+
+// owner is the rank that owns a column.
+func (x *exchange) owner(column int) int {
+	next, _ := slices.BinarySearch(x.firstColumn, column+1)
+	return next - 1
+}
+
+// cells are an owner's cells in a plane of one node of a batch.
+func (x *exchange) cells(owner, node, batch, plane int) []int64 {
+	return x.buffer[((owner*batch+node)*x.planes+plane)*x.part:][:x.part]
+}
+
+// own is this rank's part of one node of a batch, with all planes.
+func (x *exchange) own(node, batch int) []int64 {
+	return x.cells(x.Rank(), node, batch, 0)[:x.planes*x.part]
+}
+
+// reduce leaves the sums over all ranks in this rank's own parts. It is collective.
+func (x *exchange) reduce(batch int) error {
+	if x.Size() == 1 {
+		return nil
+	}
+	n := batch * x.planes * x.part
+	return x.waitIn(func() error {
+		return x.Comm().ReduceScatter(kernels.Of(x.buffer[x.Rank()*n:][:n]), kernels.Of(x.buffer[:x.Size()*n]), kernels.Sum)
+	})
+}
+
+// take returns memory in which to keep a part, or nil where the budget is spent. All ranks get
+// the same answer.
+func (x *exchange) take() (part []int64) {
+	if last := len(x.free) - 1; last >= 0 {
+		part, x.free = x.free[last], x.free[:last]
+	} else if x.room > 0 {
+		part, x.room = make([]int64, x.planes*x.part), x.room-1
+	}
+	return part
+}
+
+// release takes back a leaf's part, if it has one.
+func (x *exchange) release(l *leaf) {
+	if l.kept != nil {
+		x.free, l.kept = append(x.free, l.kept), nil
+	}
+}
+
+// agree gives each leaf the best of all ranks' splits. It is collective.
+func (x *exchange) agree(leaves []*leaf) error {
+	if x.Size() == 1 {
+		return nil
+	}
+	var own []int64
+	for _, l := range leaves {
+		own = l.best.appendTo(own)
+	}
+	all := make([]int64, x.Size()*len(own))
+	if err := x.waitIn(func() error { return x.Comm().AllGather(kernels.Of(all), kernels.Of(own)) }); err != nil {
+		return err
+	}
+	for i := range x.Size() * len(leaves) {
+		leaves[i%len(leaves)].best.consider(splitOf(all[i*splitWords:]))
+	}
+	return nil
+}

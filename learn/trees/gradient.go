@@ -1,0 +1,171 @@
+package trees
+
+import (
+	"math"
+
+	"github.com/gorun-ml/gorun/internal/exact"
+	"github.com/gorun-ml/gorun/kernels"
+)
+
+// A cell is an int64 with a sum of gradients in its upper half, and one of hessians in its lower.
+// Cells add up as integers, so no order matters.
+//
+// Each tree has its own units. They are the smallest powers of two in which the sums of all rows
+// fit the halves, so no sum of some rows overflows, on any rank or between them. A row's values
+// are rounded up or down at random, without bias (Shi et al. 2022, "Quantized training of gradient
+// boosting decision trees"). A mean gradient is some 1,000 units at 2 million rows, and one at 2³¹.
+func halves(cell int64) (g, h float64) { return float64(cell >> 32), float64(uint32(cell)) }
+
+// scale is how many units a gradient of 1 has, and a hessian of 1.
+type scale struct{ g, h float64 }
+
+// scaleFor returns the largest power of two by which sum stays a sixteenth below limit. Rounding
+// adds that much with a chance below exp(-2⁵⁵/rows), by Hoeffding's inequality.
+func scaleFor(sum, limit float64) float64 {
+	if sum == 0 {
+		return 1
+	}
+	_, exponent := math.Frexp(limit * 15 / 16 / sum)
+	return math.Ldexp(1, exponent-1)
+}
+
+// measure is the mean loss and the mean second measure of a table.
+type measure struct{ loss, second float64 }
+
+// derive measures the scores on all ranks' rows. Where the rows are trained on, it leaves their
+// pairs, and the scales for those. It is collective.
+func (r *rows) derive(t team, o *objective) (measure, []scale, error) {
+	k := len(o.base)
+	tallies, sizes := make([]tally, len(r.blocks)), make([]float64, 3*k*len(r.blocks))
+	spare := make([][]int64, t.threads)
+	err := t.each(len(r.blocks), func(i, thread int) {
+		b := &r.blocks[i]
+		if r.pairs == nil {
+			if len(spare[thread]) < k*b.Rows {
+				spare[thread] = make([]int64, k*b.Rows)
+			}
+			tallies[i] = o.derive(&b.Block, b.scores, spare[thread])
+			return
+		}
+		tallies[i] = o.derive(&b.Block, b.scores, b.pairs)
+		for output := range k {
+			sizesOf(b.pairs[output*b.Rows:][:b.Rows], sizes[3*(i*k+output):])
+		}
+	})
+	if err != nil {
+		return measure{}, nil, err
+	}
+	// Sums that may differ by many powers of ten don't share a scale.
+	losses, gradients, weights := exact.New(2), exact.New(2*k), exact.New(1+k)
+	for i, tally := range tallies {
+		losses.Add(0, []float64{tally.loss, tally.second})
+		weights.AddAt(k, tally.weight)
+		for output := range k {
+			s := sizes[3*(i*k+output):]
+			gradients.Add(2*output, s[:2])
+			weights.AddAt(output, s[2])
+		}
+	}
+	l, g, h := make([]float64, 2), make([]float64, 2*k), make([]float64, 1+k)
+	if err := losses.Total(t, l); err != nil {
+		return measure{}, nil, err
+	}
+	if err := weights.Total(t, h); err != nil {
+		return measure{}, nil, err
+	}
+	if err := gradients.Total(t, g); err != nil {
+		return measure{}, nil, err
+	}
+	scales := make([]scale, k)
+	for output := range scales {
+		// Half of this is the sum of the gradients of one sign, whichever is larger.
+		larger := g[2*output] + math.Abs(g[2*output+1])
+		scales[output] = scale{scaleFor(larger/2, 1<<31), scaleFor(h[output], 1<<32)}
+	}
+	if math.IsNaN(g[0]) {
+		l[0] = g[0]
+	}
+	return measure{l[0] / h[k], l[1] / h[k]}, scales, nil
+}
+
+// sizesOf writes the sums of the gradients' sizes, of the gradients, and of the hessians.
+func sizesOf(pairs []int64, to []float64) {
+	var sizes, gradients, hessians float64
+	for _, p := range pairs {
+		g, h := unpair(p)
+		sizes, gradients, hessians = sizes+math.Abs(g), gradients+g, hessians+h
+	}
+	to[0], to[1], to[2] = sizes, gradients, hessians
+}
+
+// sum is what all ranks' rows in a node add up to.
+type sum struct{ cell, rows int64 }
+
+func (s sum) minus(other sum) sum { return sum{s.cell - other.cell, s.rows - other.rows} }
+
+// draw says how the rows of one tree are chosen and rounded.
+type draw struct {
+	scale
+	output           int
+	rounding, sample uint64 // keys
+	fraction         float64
+}
+
+// quantise makes cells of an output's pairs, and puts the rows of the sample first in each
+// stretch's order. It returns their spans and their sum. It is collective.
+func (r *rows) quantise(t team, d draw) ([]span, sum, error) {
+	spans, cells := make([]span, len(r.stretches)), make([]int64, len(r.stretches))
+	err := t.each(len(r.stretches), func(i, _ int) {
+		s := &r.stretches[i]
+		for j := range s.blocks {
+			b := &s.blocks[j]
+			cells[i] += round(b.pairs[d.output*b.Rows:][:b.Rows], b.First, d)
+		}
+		if d.fraction == 1 {
+			spans[i] = s.reset(s.all())
+		} else {
+			spans[i], cells[i] = s.sample(d)
+		}
+	})
+	if err != nil {
+		return nil, sum{}, err
+	}
+	total := []int64{0, rowsIn(spans)}
+	for _, cell := range cells {
+		total[0] += cell
+	}
+	err = t.AllSum(kernels.Of(total))
+	return spans, sum{total[0], total[1]}, err
+}
+
+// round turns the pairs of the rows from number first on into cells, and returns their sum.
+func round(pairs []int64, first int, d draw) (total int64) {
+	const fraction = 24 // bits
+	gs, hs, key := d.g*(1<<fraction), d.h*(1<<fraction), d.rounding
+	for i, p := range pairs {
+		g, h := unpair(p)
+		bits := random(key, first+i)
+		cell := (int64(g*gs)+int64(bits>>(64-fraction)))>>fraction<<32 + (int64(h*hs)+int64(bits&(1<<fraction-1)))>>fraction
+		pairs[i] = cell
+		total += cell
+	}
+	return total
+}
+
+// sample orders a stretch's rows so that those drawn come first. It returns their span and their sum.
+func (s *stretch) sample(d draw) (in span, total int64) {
+	bound := int64(d.fraction * (1 << 53))
+	drawn, others := 0, s.spare
+	for j := range s.blocks {
+		b := &s.blocks[j]
+		for i, cell := range b.pairs[d.output*b.Rows:][:b.Rows] {
+			row := b.begin + uint32(i)
+			taken := (int64(random(d.sample, b.First+i)>>11) - bound) >> 63 // -1 or 0
+			s.order[drawn], others[int(row)-drawn] = row, row
+			drawn -= int(taken)
+			total += cell & taken
+		}
+	}
+	copy(s.order[drawn:], others)
+	return span{0, uint32(drawn)}, total
+}

@@ -1,0 +1,107 @@
+package trees
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/learn/table"
+)
+
+// grid is the bins of all columns. A histogram has a cell for each, column after column.
+type grid struct {
+	columns []column
+	cells   int
+}
+
+// column has bins for values, and after them one for missing values.
+type column struct {
+	first, bins int       // its first cell, and how many are for values
+	edges       []float32 // of numbers: the largest of each bin
+	binOf       []uint8   // of categories; nil for numbers
+	zero        uint8     // the bin of 0
+	direction   int8      // 1 where scores only rise with it, -1 where they only fall
+}
+
+func (c *column) end() int { return c.first + c.bins + 1 }
+
+func newGrid(b *table.Bins, columns []table.Column, o Options) (*grid, error) {
+	g := &grid{columns: make([]column, len(columns))}
+	for i := range g.columns {
+		c := &g.columns[i]
+		*c = column{first: g.cells, bins: b.Counts[i], edges: b.Edges[i], binOf: b.Categories[i]}
+		if len(c.edges)+len(c.binOf) > 0 {
+			c.zero = b.Bin(i, 0)
+		}
+		if slices.Contains(o.Increasing, columns[i].Name) {
+			c.direction = 1
+		} else if slices.Contains(o.Decreasing, columns[i].Name) {
+			c.direction = -1
+		}
+		if g.cells = c.end(); g.cells > math.MaxInt32 {
+			return nil, fmt.Errorf("the %d columns have more than 2³¹ bins together: use fewer bins or columns", len(columns))
+		}
+	}
+	return g, nil
+}
+
+// panelColumns is how many columns are counted together.
+const panelColumns = 32
+
+// binned is a block's bins. A dense block has them twice, because a split reads one column
+// of many rows, and a histogram many columns of few rows.
+type binned struct {
+	byColumn []uint8 // column after column
+	panels   []uint8 // panel after panel, each row after row; then panelColumns bytes to spare
+	cells    []int32 // of a sparse block: the cell of each of its Values
+}
+
+// arrange returns the bytes that view takes.
+func (g *grid) arrange(b table.BinnedBlock) []byte {
+	if b.Starts != nil {
+		cells := make([]int32, len(b.Bins))
+		for i, bin := range b.Bins {
+			cells[i] = int32(g.columns[b.Index[i]].first + int(bin))
+		}
+		return kernels.Of(cells).Bytes
+	}
+	all := make([]byte, 2*len(b.Bins)+panelColumns)
+	panels := all[copy(all, b.Bins):]
+	for first := 0; first < len(g.columns); first += panelColumns {
+		transpose(panels[first*b.Rows:], b.Bins[first*b.Rows:], b.Rows, min(panelColumns, len(g.columns)-first))
+	}
+	return all
+}
+
+// transpose writes row after row what lies column after column, four columns at a time.
+func transpose(to, from []uint8, rows, width int) {
+	c := 0
+	for ; c+4 <= width; c += 4 {
+		c0, c1, c2, c3 := from[c*rows:][:rows], from[(c+1)*rows:][:rows], from[(c+2)*rows:][:rows], from[(c+3)*rows:][:rows]
+		for r := range c0 {
+			at := r*width + c
+			binary.LittleEndian.PutUint32(to[at:at+4], uint32(c0[r])|uint32(c1[r])<<8|uint32(c2[r])<<16|uint32(c3[r])<<24)
+		}
+	}
+	for ; c < width; c++ {
+		for r, bin := range from[c*rows:][:rows] {
+			to[r*width+c] = bin
+		}
+	}
+}
+
+// view finds a block's bins in the bytes of arrange. A dense block that is never counted needs no panels.
+func (g *grid) view(b table.BinnedBlock) binned {
+	if b.Starts != nil {
+		return binned{cells: kernels.As[int32](kernels.Vector{Type: kernels.Int32, Bytes: b.Bins})}
+	}
+	n := b.Rows * len(g.columns)
+	return binned{byColumn: b.Bins[:n], panels: b.Bins[n:]}
+}
+
+// cellsOf are the ascending cells of a sparse row, by its number in the stretch.
+func (b *block) cellsOf(row uint32) []int32 {
+	return b.cells[b.Starts[row-b.begin]:b.Starts[row-b.begin+1]]
+}

@@ -1,0 +1,215 @@
+package trees
+
+import (
+	"sync"
+
+	"github.com/gorun-ml/gorun/kernels"
+)
+
+const (
+	// gatheredRows is how many rows are copied together before they are counted. The copy waits for
+	// many misses of the cache at once. Eight columns of it then fit the first cache beside their cells.
+	gatheredRows = 1024
+	// taskRows is about how many of a node's rows one thread counts at a time.
+	taskRows = 32 << 10
+)
+
+// counter is one thread's memory for histograms. Its cells are 0 between tasks.
+type counter struct {
+	cells  [panelColumns / 8][8][256]int64
+	bins   [panelColumns / 8][gatheredRows][8]uint8
+	values [gatheredRows]int64
+	sparse []int64 // the cells of all columns
+}
+
+// A job is the counting of one panel of one plane of a node's histogram. Plane 0 adds up the
+// rows' cells, and plane 1, if there is one, the number of rows.
+type job struct {
+	node, plane, panel int
+	mu                 sync.Mutex
+	begun              bool // somebody has written its cells, so that others add to them
+}
+
+// count writes this rank's histograms of some nodes to the exchange.
+func (g *grower) count(nodes []*leaf) error {
+	type task struct {
+		*job
+		first, end int // stretches
+	}
+	panels, least := (len(g.grid.columns)+panelColumns-1)/panelColumns, int64(taskRows)
+	if g.rows.sparse {
+		panels, least = 1, max(least, int64(g.grid.cells))
+	}
+	var tasks []task
+	for i, n := range nodes {
+		ends, rows := []int{0}, int64(0)
+		for j, s := range n.spans {
+			if rows >= least {
+				ends, rows = append(ends, j), 0
+			}
+			rows += int64(s.end - s.begin)
+		}
+		ends = append(ends, len(n.spans))
+		jobs := make([]job, g.planes*panels)
+		for j := range jobs {
+			jobs[j].node, jobs[j].plane, jobs[j].panel = i, j/panels, j%panels
+			for k, end := range ends[1:] {
+				tasks = append(tasks, task{&jobs[j], ends[k], end})
+			}
+		}
+	}
+	return g.each(len(tasks), func(i, thread int) {
+		t := tasks[i]
+		if g.counters[thread] == nil {
+			g.counters[thread] = new(counter)
+		}
+		c, stretches, spans := g.counters[thread], g.rows.stretches[t.first:t.end], nodes[t.node].spans[t.first:t.end]
+		if g.rows.sparse {
+			g.countSparse(c, t.job, stretches, spans, len(nodes))
+		} else {
+			g.countDense(c, t.job, stretches, spans, len(nodes))
+		}
+	})
+}
+
+// hand moves a thread's cells to the exchange. The caller holds the job's lock.
+func (j *job) hand(to, cells []int64) {
+	if j.begun {
+		kernels.Fold(kernels.Sum, kernels.Int64, kernels.Of(to[:len(cells)]).Bytes, kernels.Of(cells).Bytes)
+	} else {
+		copy(to, cells)
+	}
+	clear(cells)
+}
+
+func (g *grower) countDense(c *counter, j *job, stretches []stretch, spans []span, batch int) {
+	first := j.panel * panelColumns
+	columns := g.grid.columns[first:min(first+panelColumns, len(g.grid.columns))]
+	held := 0
+	for i := range stretches {
+		s := &stretches[i]
+		order := s.order[spans[i].begin:spans[i].end]
+		for k := 0; len(order) > 0; {
+			b := &s.blocks[k]
+			if order[0] >= b.end {
+				k++
+				continue
+			}
+			n := c.gather(held, order, b.begin, b.panels[first*b.Rows:], len(columns), b.pairs[g.output*b.Rows:][:b.Rows])
+			if order, held = order[n:], held+n; held == gatheredRows {
+				c.add(held, len(columns), j.plane)
+				held = 0
+			}
+		}
+	}
+	c.add(held, len(columns), j.plane)
+
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for i := range columns {
+		column := &columns[i]
+		owner := g.exchange.owner(first + i)
+		to := g.exchange.cells(owner, j.node, batch, j.plane)[column.first-g.exchange.firstCell[owner]:]
+		j.hand(to, c.cells[i/8][i%8][:column.bins+1])
+	}
+	for i := len(columns); i%4 != 0; i++ { // these have counted bytes of the next row
+		clear(c.cells[i/8][i%8][:])
+	}
+	j.begun = true
+}
+
+// gather copies rows of a panel, from place at on, until the block ends or there is no room.
+// It returns how many it has taken.
+//
+//go:noinline
+func (c *counter) gather(at int, order []uint32, begin uint32, panel []uint8, width int, values []int64) int {
+	order = order[:min(len(order), gatheredRows-at)]
+	for i, row := range order {
+		r, to := int(row-begin), (at+i)&(gatheredRows-1)
+		if r >= len(values) {
+			return i
+		}
+		from := (*[panelColumns]uint8)(panel[r*width : r*width+panelColumns])
+		c.values[to] = values[r]
+		c.bins[0][to], c.bins[1][to] = [8]uint8(from[0:]), [8]uint8(from[8:])
+		c.bins[2][to], c.bins[3][to] = [8]uint8(from[16:]), [8]uint8(from[24:])
+	}
+	return len(order)
+}
+
+// add counts the first n gathered rows.
+func (c *counter) add(n, width, plane int) {
+	values := c.values[:n]
+	if plane == 1 {
+		for i := range values {
+			values[i] = 1
+		}
+	}
+	for i := 0; 8*i < width; i++ {
+		if width-8*i > 4 {
+			addEight(&c.cells[i], c.bins[i][:n], values)
+		} else {
+			addFour(&c.cells[i], c.bins[i][:n], values)
+		}
+	}
+}
+
+// addEight is where the time goes: a load and an addition to memory for each value of the table.
+//
+//go:noinline
+func addEight(cells *[8][256]int64, bins [][8]uint8, values []int64) {
+	bins = bins[:len(values)]
+	for i, v := range values {
+		b := &bins[i]
+		cells[0][b[0]] += v
+		cells[1][b[1]] += v
+		cells[2][b[2]] += v
+		cells[3][b[3]] += v
+		cells[4][b[4]] += v
+		cells[5][b[5]] += v
+		cells[6][b[6]] += v
+		cells[7][b[7]] += v
+	}
+}
+
+//go:noinline
+func addFour(cells *[8][256]int64, bins [][8]uint8, values []int64) {
+	bins = bins[:len(values)]
+	for i, v := range values {
+		b := &bins[i]
+		cells[0][b[0]] += v
+		cells[1][b[1]] += v
+		cells[2][b[2]] += v
+		cells[3][b[3]] += v
+	}
+}
+
+// countSparse leaves out the zeros. The search finds their cell from the node's sum.
+func (g *grower) countSparse(c *counter, j *job, stretches []stretch, spans []span, batch int) {
+	if c.sparse == nil {
+		c.sparse = make([]int64, g.grid.cells)
+	}
+	cells := c.sparse
+	for i := range stretches {
+		s, k := &stretches[i], 0
+		for _, row := range s.order[spans[i].begin:spans[i].end] {
+			for row >= s.blocks[k].end {
+				k++
+			}
+			b, v := &s.blocks[k], int64(1)
+			if j.plane == 0 {
+				v = b.pairs[g.output*b.Rows+int(row-b.begin)]
+			}
+			for _, cell := range b.cellsOf(row) {
+				cells[cell] += v
+			}
+		}
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	x := g.exchange
+	for owner := range g.Size() {
+		j.hand(x.cells(owner, j.node, batch, j.plane), cells[x.firstCell[owner]:x.firstCell[owner+1]])
+	}
+	j.begun = true
+}

@@ -1,0 +1,138 @@
+package trees
+
+import (
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"math"
+	"slices"
+)
+
+// lesson is what one round has learnt, and how good the model is with it.
+type lesson struct {
+	trees                []tree // by output
+	training, validation measure
+	stamp                uint32 // a checksum of the history up to here
+}
+
+// history is the rounds so far. Its bytes are all of the state that ranks share and checkpoints hold:
+//
+//	head:   float64 of Huber's delta, and of the base of each output
+//	round:  four float64 of measures, then a tree for each output
+//	tree:   uint32 number of nodes, then the nodes
+//	leaf:   int32 -1, float32 cover, float32 value
+//	split:  int32 column, float32 cover, float32 gain, int32 left child, 256 bits of bins
+type history struct {
+	objective
+	lessons []lesson
+	bytes   []byte
+	best    int // the number of rounds with the lowest validation loss
+}
+
+func (h *history) add(l lesson) {
+	le, b := binary.LittleEndian, h.bytes
+	numbers := []float64{l.training.loss, l.training.second, l.validation.loss, l.validation.second}
+	if len(b) == 0 {
+		numbers = slices.Concat([]float64{h.delta}, h.base, numbers)
+	}
+	for _, x := range numbers {
+		b = le.AppendUint64(b, math.Float64bits(x))
+	}
+	for _, t := range l.trees {
+		b = le.AppendUint32(b, uint32(len(t)))
+		for _, n := range t {
+			b = le.AppendUint32(le.AppendUint32(b, uint32(n.column)), math.Float32bits(n.cover))
+			if n.column < 0 {
+				b = le.AppendUint32(b, math.Float32bits(n.value))
+				continue
+			}
+			b = le.AppendUint32(le.AppendUint32(b, math.Float32bits(n.gain)), uint32(n.left))
+			for _, word := range n.set {
+				b = le.AppendUint64(b, word)
+			}
+		}
+	}
+	h.note(l, b)
+}
+
+// note takes up a lesson with which the history has these bytes.
+func (h *history) note(l lesson, bytes []byte) {
+	if n := len(h.lessons); n > 0 {
+		l.stamp = h.lessons[n-1].stamp
+	}
+	l.stamp = crc32.Update(l.stamp, crc32.IEEETable, bytes[len(h.bytes):])
+	h.lessons, h.bytes = append(h.lessons, l), bytes
+	if h.best == 0 || l.validation.loss < h.lessons[h.best-1].validation.loss {
+		h.best = len(h.lessons)
+	}
+}
+
+// over reports whether no more rounds are wanted.
+func (h *history) over(o Options) bool {
+	return len(h.lessons) >= o.Trees || o.Patience > 0 && len(h.lessons)-h.best >= o.Patience
+}
+
+// readHistory reads the rounds of kept that the options want. It never writes to kept.
+func readHistory(kept []byte, outputs, columns int, o Options) (*history, error) {
+	h, r := &history{objective: objective{o.Objective, make([]float64, outputs), o.Delta}}, reader{rest: kept}
+	if len(kept) == 0 {
+		return h, nil
+	}
+	h.delta = r.float64()
+	for output := range h.base {
+		h.base[output] = r.float64()
+	}
+	for len(h.lessons) == 0 || len(r.rest) > 0 && !h.over(o) {
+		l := lesson{training: measure{r.float64(), r.float64()}, validation: measure{r.float64(), r.float64()}}
+		for range outputs {
+			l.trees = append(l.trees, r.tree(columns))
+		}
+		if r.broken {
+			return nil, errors.New("the saved trees are damaged: resume from another checkpoint, or begin anew")
+		}
+		end := len(kept) - len(r.rest)
+		h.note(l, kept[:end:end])
+	}
+	return h, nil
+}
+
+// reader takes numbers from bytes, and zeros beyond their end.
+type reader struct {
+	rest   []byte
+	broken bool
+}
+
+func (r *reader) uint32() (x uint32) {
+	if len(r.rest) < 4 {
+		r.broken = true
+		return 0
+	}
+	x, r.rest = binary.LittleEndian.Uint32(r.rest), r.rest[4:]
+	return x
+}
+
+func (r *reader) uint64() uint64   { return uint64(r.uint32()) | uint64(r.uint32())<<32 }
+func (r *reader) float32() float32 { return math.Float32frombits(r.uint32()) }
+func (r *reader) float64() float64 { return math.Float64frombits(r.uint64()) }
+
+func (r *reader) tree(columns int) tree {
+	const leafBytes = 12
+	size := int(r.uint32())
+	if size <= 0 || size > len(r.rest)/leafBytes {
+		r.broken = true
+		return nil
+	}
+	t := make(tree, size)
+	for i := range t {
+		n := &t[i]
+		if n.column, n.cover = int32(r.uint32()), r.float32(); n.column == -1 {
+			n.value = r.float32()
+			continue
+		}
+		n.gain, n.left, n.set = r.float32(), int32(r.uint32()), set{r.uint64(), r.uint64(), r.uint64(), r.uint64()}
+		if n.column < 0 || int(n.column) >= columns || int(n.left) <= i || int(n.left) >= size-1 {
+			r.broken = true
+		}
+	}
+	return t
+}

@@ -1,0 +1,112 @@
+package trees
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/gorun-ml/gorun/learn/table"
+)
+
+const (
+	bestGrade = 31
+	// measuredPlaces is how many of a group's first rows its NDCG looks at.
+	measuredPlaces = 10
+	// learntPlaces bounds the pairs: one row of each is in so many first places. A group then
+	// costs time in proportion to its rows.
+	learntPlaces = 32
+)
+
+// ranker has the memory for one group at a time.
+type ranker struct {
+	order              []int     // the rows, the highest score first
+	gains, ideal, g, h []float64 // by place
+	discounts          []float64
+}
+
+// lambdas derives LambdaMART's gradients (Burges 2010, "From RankNet to LambdaRank to LambdaMART").
+// The loss is 1 - NDCG. A group weighs what its first row does, and one without gains counts as perfect.
+func lambdas(b *table.Block, scores []float32, pairs []int64) (t tally) {
+	var r ranker
+	for first, end := 0, 0; first < b.Rows; first = end {
+		for end < b.Rows && b.Group[end] == b.Group[first] {
+			end++
+		}
+		w := weightOf(b, first)
+		r.sort(b.Target[first:end], scores[first:end])
+		ndcg := 1.0
+		if best := r.dcg(r.ideal, measuredPlaces); best > 0 {
+			ndcg = r.dcg(r.gains, measuredPlaces) / best
+		}
+		scale := w * r.pull(scores[first:end])
+		for place, row := range r.order {
+			pairs[first+row] = pair(scale*r.g[place], scale*r.h[place])
+		}
+		t.loss += float64(w * (1 - ndcg))
+		t.second += float64(w * ndcg)
+		t.weight += w
+	}
+	return t
+}
+
+// sort takes up a group.
+func (r *ranker) sort(grades, scores []float32) {
+	r.order, r.gains, r.g, r.h = r.order[:0], r.gains[:0], r.g[:0], r.h[:0]
+	for row := range grades {
+		r.order, r.g, r.h = append(r.order, row), append(r.g, 0), append(r.h, 0)
+	}
+	for place := len(r.discounts); place < len(grades); place++ {
+		r.discounts = append(r.discounts, math.Ln2/log(float64(place+2)))
+	}
+	// Of equal scores the lower grade comes first, so that a file sorted by grade earns nothing.
+	slices.SortFunc(r.order, func(a, b int) int {
+		return cmp.Or(cmp.Compare(scores[b], scores[a]), cmp.Compare(grades[a], grades[b]), a-b)
+	})
+	for _, row := range r.order {
+		r.gains = append(r.gains, float64(int64(1)<<int(grades[row])-1))
+	}
+	r.ideal = append(r.ideal[:0], r.gains...)
+	slices.Sort(r.ideal)
+	slices.Reverse(r.ideal)
+}
+
+// dcg is the discounted sum of the first gains.
+func (r *ranker) dcg(gains []float64, places int) (sum float64) {
+	for place, gain := range gains[:min(places, len(gains))] {
+		sum += float64(gain * r.discounts[place])
+	}
+	return sum
+}
+
+// pull has each pair of rows push the better one up, by what their swap does to the NDCG.
+// It returns a factor for g and h that keeps groups of many pairs from drowning the others.
+func (r *ranker) pull(scores []float32) float64 {
+	best, total := r.dcg(r.ideal, learntPlaces), 0.0
+	spread := scores[r.order[0]] != scores[r.order[len(r.order)-1]]
+	for i := range min(learntPlaces, len(r.order)) {
+		for j := i + 1; j < len(r.order); j++ {
+			if r.gains[i] == r.gains[j] {
+				continue
+			}
+			better, worse := i, j
+			if r.gains[i] < r.gains[j] {
+				better, worse = j, i
+			}
+			lead := float64(scores[r.order[better]]) - float64(scores[r.order[worse]])
+			swap := (r.gains[better] - r.gains[worse]) * (r.discounts[i] - r.discounts[j]) / best
+			if spread { // close pairs are the ones that a tree can swap
+				swap /= 0.01 + math.Abs(lead)
+			}
+			p := 1 / (1 + exp(lead))
+			g := float64(swap * p)
+			h := float64(g * (1 - p))
+			r.g[better], r.g[worse] = r.g[better]-g, r.g[worse]+g
+			r.h[better], r.h[worse] = r.h[better]+h, r.h[worse]+h
+			total += g + g
+		}
+	}
+	if total < 1e-9 {
+		return math.Log2E
+	}
+	return log(1+total) * math.Log2E / total
+}

@@ -1,0 +1,169 @@
+package trees
+
+import (
+	"slices"
+
+	"github.com/gorun-ml/gorun/learn/table"
+)
+
+// stretchRows is about how many rows are sorted into nodes together. Their scores and their order
+// stay in the cache, so a row costs the same in a table of any length.
+const stretchRows = 16 << 10
+
+// rows are a rank's share of a table, in bins, with their scores.
+type rows struct {
+	grid      *grid
+	sparse    bool
+	blocks    []block
+	stretches []stretch
+	scores    []float32 // block after block
+	pairs     []int64   // likewise; nil for rows that are only measured
+	snapshots snapshots
+}
+
+// block is a table's block with what is derived from it.
+type block struct {
+	table.Block
+	binned
+	begin, end uint32    // its rows' numbers within the stretch
+	scores     []float32 // output after output, without the base
+	pairs      []int64   // likewise: pairs, and then cells
+}
+
+// stretch is some blocks that follow each other.
+type stretch struct {
+	blocks []block
+	order  []uint32 // its rows, those of a node together and ascending
+	spare  []uint32 // as long
+}
+
+// span is a node's part of a stretch's order.
+type span struct{ begin, end uint32 }
+
+func rowsIn(spans []span) (n int64) {
+	for _, s := range spans {
+		n += int64(s.end - s.begin)
+	}
+	return n
+}
+
+// newRows arranges blocks and their bins. Only rows that are trained on get pairs.
+func newRows(g *grid, sparse bool, share []table.BinnedBlock, outputs int, trained bool) *rows {
+	n := 0
+	for _, b := range share {
+		n += b.Rows
+	}
+	r := &rows{grid: g, sparse: sparse, blocks: make([]block, len(share)), scores: make([]float32, n*outputs)}
+	if trained {
+		r.pairs = make([]int64, n*outputs)
+	}
+	at, first, length := 0, 0, 0
+	for i, in := range share {
+		b := &r.blocks[i]
+		*b = block{Block: in.Block, binned: g.view(in), begin: uint32(length), end: uint32(length + in.Rows)}
+		b.scores = r.scores[at:][:in.Rows*outputs]
+		if trained {
+			b.pairs = r.pairs[at:][:in.Rows*outputs]
+		}
+		at, length = at+in.Rows*outputs, length+in.Rows
+		if length >= stretchRows || i == len(share)-1 {
+			r.stretches = append(r.stretches, stretch{r.blocks[first : i+1], make([]uint32, length), make([]uint32, length)})
+			first, length = i+1, 0
+		}
+	}
+	return r
+}
+
+func (s *stretch) all() span { return span{0, uint32(len(s.order))} }
+
+// reset puts the rows with these numbers into one node.
+func (s *stretch) reset(in span) span {
+	order := s.order[in.begin:in.end]
+	for i := range order {
+		order[i] = in.begin + uint32(i)
+	}
+	return in
+}
+
+// partition divides a node's rows by a split, and keeps their order on both sides.
+func (r *rows) partition(s *stretch, in span, n *node) (left, right span) {
+	order, done, lefts := s.order[in.begin:in.end], 0, 0
+	for j := 0; done < len(order); j++ {
+		b := &s.blocks[j]
+		switch {
+		case order[done] >= b.end:
+		case r.sparse:
+			done, lefts = r.grid.partitionSparse(b, n, order, s.spare, done, lefts)
+		default:
+			done, lefts = partitionDense(b.byColumn[int(n.column)*b.Rows:][:b.Rows], b.begin, &n.set, order, s.spare, done, lefts)
+		}
+	}
+	copy(order[lefts:], s.spare)
+	middle := in.begin + uint32(lefts)
+	return span{in.begin, middle}, span{middle, in.end}
+}
+
+// partitionDense goes on from order[done] to the end of a block, whose first row is begin.
+// It writes each row to both sides and advances one, because a branch would be guessed wrong.
+//
+//go:noinline
+func partitionDense(bins []uint8, begin uint32, left *set, order, right []uint32, done, lefts int) (int, int) {
+	for ; done < len(order); done++ {
+		row := order[done]
+		at := uint(row - begin)
+		if at >= uint(len(bins)) {
+			break
+		}
+		order[lefts], right[done-lefts] = row, row
+		lefts += left.bit(bins[at])
+	}
+	return done, lefts
+}
+
+// partitionSparse is partitionDense for rows that list only some of their columns.
+func (g *grid) partitionSparse(b *block, n *node, order, right []uint32, done, lefts int) (int, int) {
+	c := &g.columns[n.column]
+	for ; done < len(order) && order[done] < b.end; done++ {
+		row, bin := order[done], c.zero
+		cells := b.cellsOf(row)
+		if i, _ := slices.BinarySearch(cells, int32(c.first)); i < len(cells) && int(cells[i]) < c.end() {
+			bin = uint8(int(cells[i]) - c.first)
+		}
+		order[lefts], right[done-lefts] = row, row
+		lefts += n.set.bit(bin)
+	}
+	return done, lefts
+}
+
+// raise adds a leaf's value to an output's scores of its rows.
+func (s *stretch) raise(in span, output int, value float32) {
+	order := s.order[in.begin:in.end]
+	for j := 0; len(order) > 0; j++ {
+		b := &s.blocks[j]
+		scores, begin, i := b.scores[output*b.Rows:][:b.Rows], b.begin, 0
+		for ; i < len(order) && uint(order[i]-begin) < uint(len(scores)); i++ {
+			scores[order[i]-begin] += value
+		}
+		order = order[i:]
+	}
+}
+
+// descend sends some rows down a tree from one of its nodes, and raises their scores.
+func (r *rows) descend(s *stretch, in span, t tree, at int32, output int) {
+	switch n := &t[at]; {
+	case in.begin == in.end:
+	case n.column < 0:
+		s.raise(in, output, n.value)
+	default:
+		left, right := r.partition(s, in, n)
+		r.descend(s, left, t, n.left, output)
+		r.descend(s, right, t, n.left+1, output)
+	}
+}
+
+// apply adds a round's trees to the scores of the rows with these numbers.
+func (r *rows) apply(s *stretch, in span, trees []tree) {
+	for output, t := range trees {
+		r.descend(s, s.reset(in), t, 0, output)
+	}
+}

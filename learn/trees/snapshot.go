@@ -1,0 +1,118 @@
+package trees
+
+import (
+	"fmt"
+	"hash/crc32"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/gorun-ml/gorun/kernels"
+)
+
+// snapshots are a rank's scores as files in the host's cache. They spare a new generation from
+// sending all rows down all trees. They are no state: without them it takes longer, and that is all.
+type snapshots struct {
+	folder, prefix string // no folder, no files
+	every          int    // rounds
+	last           snapshot
+}
+
+// snapshot is what a file's name says about it.
+type snapshot struct {
+	rounds, first, end int    // end is the number of the row after its last
+	stamp, checksum    uint32 // of the history, and of the file
+}
+
+const snapshotName = "%d-%d-%d-%x-%x"
+
+func (s *snapshots) path(f snapshot) string {
+	return filepath.Join(s.folder, s.prefix+fmt.Sprintf(snapshotName, f.rounds, f.first, f.end, f.stamp, f.checksum))
+}
+
+// list returns the files of all ranks of this host, the newest first.
+func (s *snapshots) list() (files []snapshot) {
+	entries, _ := os.ReadDir(s.folder)
+	for _, e := range entries {
+		if name, ok := strings.CutPrefix(e.Name(), s.prefix); ok {
+			var f snapshot
+			if _, err := fmt.Sscanf(name, snapshotName, &f.rounds, &f.first, &f.end, &f.stamp, &f.checksum); err == nil {
+				files = append(files, f)
+			}
+		}
+	}
+	slices.SortFunc(files, func(a, b snapshot) int { return b.rounds - a.rounds })
+	return files
+}
+
+// save writes the scores, which are those of the whole history, if it is time to.
+func (s *snapshots) save(r *rows, h *history) {
+	rounds := len(h.lessons)
+	if s.folder == "" || len(r.blocks) == 0 || rounds == 0 || rounds%s.every != 0 {
+		return
+	}
+	bytes, last := kernels.Of(r.scores).Bytes, &r.blocks[len(r.blocks)-1]
+	f := snapshot{rounds, r.blocks[0].First, last.First + last.Rows, h.lessons[rounds-1].stamp, crc32.ChecksumIEEE(bytes)}
+	if os.WriteFile(s.path(f), bytes, 0o600) != nil { // a reader knows a part of a file by its checksum
+		os.Remove(s.path(f))
+		return
+	}
+	// All ranks have had their turn to write the one before, so what is older is of no use.
+	os.Remove(s.path(s.last))
+	s.drop(s.last.rounds)
+	s.last = f
+}
+
+// drop removes the files of fewer rounds.
+func (s *snapshots) drop(rounds int) {
+	for _, f := range s.list() {
+		if f.rounds < rounds {
+			os.Remove(s.path(f))
+		}
+	}
+}
+
+// load fills in the newest scores that this host has of each block, and returns of how many rounds they are.
+func (s *snapshots) load(r *rows, h *history) []int {
+	rounds, outputs := make([]int, len(r.blocks)), len(h.base)
+	for _, f := range s.list() {
+		if f.rounds < 1 || f.rounds > len(h.lessons) || f.stamp != h.lessons[f.rounds-1].stamp {
+			continue
+		}
+		var bytes []byte
+		for i := range r.blocks {
+			b := &r.blocks[i]
+			if rounds[i] > 0 || b.First < f.first || b.First+b.Rows > f.end {
+				continue
+			}
+			if bytes == nil {
+				if bytes, _ = os.ReadFile(s.path(f)); len(bytes) != 4*outputs*(f.end-f.first) || crc32.ChecksumIEEE(bytes) != f.checksum {
+					break
+				}
+			}
+			copy(kernels.Of(b.scores).Bytes, bytes[4*outputs*(b.First-f.first):])
+			rounds[i] = f.rounds
+		}
+	}
+	return rounds
+}
+
+// replay brings scores of so many rounds, by block, up to the end of the history.
+func (r *rows) replay(t team, rounds []int, h *history) error {
+	byStretch := make([][]int, len(r.stretches))
+	for i, s := range r.stretches {
+		byStretch[i], rounds = rounds[:len(s.blocks)], rounds[len(s.blocks):]
+	}
+	return t.each(len(r.stretches), func(i, _ int) {
+		s, rounds := &r.stretches[i], byStretch[i]
+		for first, end := 0, 0; first < len(rounds); first = end {
+			for end < len(rounds) && rounds[end] == rounds[first] {
+				end++
+			}
+			for _, l := range h.lessons[rounds[first]:] {
+				r.apply(s, span{s.blocks[first].begin, s.blocks[end-1].end}, l.trees)
+			}
+		}
+	})
+}

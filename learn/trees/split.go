@@ -1,0 +1,184 @@
+package trees
+
+import (
+	"cmp"
+	"math"
+	"slices"
+)
+
+// split is a way to divide a node. Its gain is in the tree's units, and 0 where there is none.
+type split struct {
+	gain   float64
+	column int
+	left   int64 // the cell of the rows that go left
+	set    set
+}
+
+// consider keeps the better of two splits. The order in which they come doesn't matter.
+func (s *split) consider(other split) {
+	if other.gain > s.gain || other.gain == s.gain && other.column < s.column {
+		*s = other
+	}
+}
+
+// splitWords is the length of a split between ranks.
+const splitWords = 7
+
+func (s *split) appendTo(words []int64) []int64 {
+	return append(words, int64(math.Float64bits(s.gain)), int64(s.column), s.left, int64(s.set[0]), int64(s.set[1]), int64(s.set[2]), int64(s.set[3]))
+}
+
+func splitOf(w []int64) split {
+	return split{math.Float64frombits(uint64(w[0])), int(w[1]), w[2], set{uint64(w[3]), uint64(w[4]), uint64(w[5]), uint64(w[6])}}
+}
+
+// rules are the options that judge splits, in a tree's units.
+type rules struct {
+	l1, l2, leastWeight, leastGain float64
+	leastRows                      int64 // where rows are counted
+}
+
+// bounds are the least and the most that a leaf's value may be.
+type bounds struct{ low, high float64 }
+
+// value returns the best value of a leaf, and twice the loss that it saves.
+func (r *rules) value(cell int64, b bounds) (value, score float64) {
+	g, h := halves(cell)
+	if h += r.l2; h == 0 || math.Abs(g) <= r.l1 {
+		value = min(max(0, b.low), b.high)
+	} else {
+		value = min(max((math.Copysign(r.l1, g)-g)/h, b.low), b.high)
+	}
+	linear := float64(g*value) + float64(r.l1*math.Abs(value))
+	return value, -(linear + linear + float64(h*value*value))
+}
+
+// searcher finds the best split of one leaf among some columns, which come in ascending order.
+type searcher struct {
+	*rules
+	*leaf
+	score float64 // of the leaf as it is
+	least float64 // the gain to beat
+	found split
+}
+
+func newSearcher(r *rules, l *leaf) searcher {
+	value, score := r.value(l.cell, l.bounds)
+	_, h := halves(l.cell)
+	// Rounding makes equal rows differ, by a variance of up to ¼. A gain must be above what that explains.
+	noise := float64(8*(1+float64(value*value))*float64(l.rows)/max(h, 1)) + float64(1e-12*math.Abs(score))
+	return searcher{rules: r, leaf: l, score: score, least: max(r.leastGain, noise)}
+}
+
+// numbers searches a column of numbers. Its last cell is that of the missing values, which try
+// both sides. Counts is nil where rows are not counted.
+func (s *searcher) numbers(index int, c *column, cells, counts []int64) {
+	missing := sum{cell: cells[c.bins]}
+	if counts != nil {
+		missing.rows = counts[c.bins]
+	}
+	if last, left := s.scan(cells[:c.bins], counts, sum{}, c.direction); last >= 0 {
+		s.found = split{s.least, index, left, firstBins(last + 1)}
+		if missing == (sum{}) && s.heavier(left) {
+			s.found.set.add(c.bins)
+		}
+	}
+	if missing == (sum{}) {
+		return
+	}
+	if last, left := s.scan(cells[:c.bins], counts, missing, c.direction); last >= 0 {
+		s.found = split{s.least, index, left, firstBins(last + 1)}
+		s.found.set.add(c.bins)
+	}
+}
+
+// heavier reports whether the left side weighs more. It then gets what the node has never seen.
+func (s *searcher) heavier(left int64) bool { return uint32(left) > uint32(s.cell-left) }
+
+// categories searches a column of categories. In the order of their mean gradients, the best set
+// is some first ones (Fisher 1958). A mean counts ten more rows of the node's own, so that rare
+// categories stand in the middle. Missing values are one more category.
+func (s *searcher) categories(index int, c *column, cells, counts []int64) {
+	var means [256]float64
+	var absent set
+	g, h := halves(s.cell)
+	bins, mean, prior := make([]uint8, 0, 256), g/h, 10*h/float64(s.rows)
+	for bin, cell := range cells {
+		if cell == 0 && (counts == nil || counts[bin] == 0) {
+			absent.add(bin)
+			continue
+		}
+		g, h := halves(cell)
+		bins, means[bin] = append(bins, uint8(bin)), (g-float64(mean*h))/(h+prior)
+	}
+	slices.SortFunc(bins, func(a, b uint8) int { return cmp.Or(cmp.Compare(means[a], means[b]), cmp.Compare(a, b)) })
+	var sorted, sortedCounts [256]int64
+	for i, bin := range bins {
+		if sorted[i] = cells[bin]; counts != nil {
+			sortedCounts[i] = counts[bin]
+		}
+	}
+	if counts != nil {
+		counts = sortedCounts[:]
+	}
+	last, left := s.scan(sorted[:len(bins)], counts, sum{}, 0)
+	if last < 0 {
+		return
+	}
+	var goLeft set
+	if s.heavier(left) {
+		goLeft = absent
+	}
+	for _, bin := range bins[:last+1] {
+		goLeft.add(int(bin))
+	}
+	if goLeft.last(c.bins) < 0 { // a forest's set is never empty
+		goLeft, left = firstBins(c.bins), s.cell-left
+	}
+	s.found = split{s.least, index, left, goLeft}
+}
+
+// scan moves one cell after another to the left side. It returns the last cell and the left
+// side of the best split that beats all before, or -1.
+func (s *searcher) scan(cells, counts []int64, left sum, direction int8) (last int, best int64) {
+	last = -1
+	counted := 0
+	for i := 0; ; i++ {
+		if i, left.cell = promising(cells, i, left.cell, s.cell, s.l2, s.leastWeight, (s.score+s.least)*(1-1e-9)); i == len(cells) {
+			return last, best
+		}
+		if counts != nil {
+			for ; counted <= i; counted++ {
+				left.rows += counts[counted]
+			}
+			if min(left.rows, s.rows-left.rows) < s.leastRows {
+				continue
+			}
+		}
+		a, scoreA := s.value(left.cell, s.bounds)
+		b, scoreB := s.value(s.cell-left.cell, s.bounds)
+		if gain := scoreA + scoreB - s.score; gain > s.least && float64(direction)*(b-a) >= 0 {
+			last, best, s.least = i, left.cell, gain
+		}
+	}
+}
+
+// promising adds cells to left, from i on, until both sides weigh enough and may score above bar.
+// It returns that cell, or the end. It needs no division, and it decides nothing: L1 and bounds only
+// lower a score, and bar has a margin for the rounding.
+//
+//go:noinline
+func promising(cells []int64, i int, left, total int64, l2, leastWeight, bar float64) (int, int64) {
+	g, h := halves(total)
+	h += l2 + l2
+	for ; uint(i) < uint(len(cells)); i++ {
+		left += cells[i]
+		gl, hl := halves(left)
+		hl += l2
+		gr, hr := g-gl, h-hl
+		if gl*gl*hr+hl*(gr*gr-bar*hr) > 0 && float64(min(uint32(left), uint32(total-left))) >= leastWeight {
+			break
+		}
+	}
+	return i, left
+}

@@ -1,0 +1,72 @@
+package trees
+
+import (
+	"math"
+	"math/bits"
+
+	"github.com/gorun-ml/gorun/internal/forest"
+)
+
+// set is some of a column's bins.
+type set [4]uint64
+
+// firstBins is the set of the bins below n.
+func firstBins(n int) (s set) {
+	for i := range s {
+		s[i] = 1<<min(max(n-64*i, 0), 64) - 1
+	}
+	return s
+}
+
+func (s *set) add(bin int) { s[bin>>6] |= 1 << (bin & 63) }
+
+// bit is 1 for a bin of the set, and else 0.
+func (s *set) bit(bin uint8) int { return int(s[bin>>6] >> (bin & 63) & 1) }
+
+// last is the set's highest bin below n, or -1.
+func (s *set) last(n int) int {
+	below := firstBins(n)
+	for i := len(s) - 1; i >= 0; i-- {
+		if word := s[i] & below[i]; word != 0 {
+			return 64*i + bits.Len64(word) - 1
+		}
+	}
+	return -1
+}
+
+// node is a split by bins, or a leaf.
+type node struct {
+	column             int32 // -1 in a leaf
+	left               int32 // the right child follows it
+	set                set   // the bins that go left
+	value, cover, gain float32
+}
+
+// tree has its root first, and children after their parent.
+type tree []node
+
+// unbin returns a tree that splits by values as t does by bins.
+func (g *grid) unbin(t tree, output int) forest.Tree {
+	nodes := make([]forest.Node, len(t))
+	for i, n := range t {
+		to := &nodes[i]
+		*to = forest.Node{Feature: n.column, Value: float64(n.value), Cover: float64(n.cover), Gain: float64(n.gain)}
+		if n.column < 0 {
+			continue
+		}
+		c := &g.columns[n.column]
+		to.Left, to.Right, to.MissingLeft = n.left, n.left+1, n.set.bit(uint8(c.bins)) == 1
+		for category, bin := range c.binOf {
+			if n.set.bit(bin) == 1 {
+				to.Set = append(to.Set, int32(category))
+			}
+		}
+		if last := n.set.last(c.bins); c.binOf == nil && last >= 0 {
+			to.Threshold = float32(math.Inf(1))
+			if last < len(c.edges) {
+				to.Threshold = c.edges[last]
+			}
+		}
+	}
+	return forest.Tree{Nodes: nodes, Output: output}
+}

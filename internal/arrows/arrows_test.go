@@ -70,7 +70,7 @@ var layout = rules{
 	"serving/rows":         {"internal/text", "internal/text/bom", "serving", "serving/v2"},
 	"serving/rpc":          {"serving", "serving/queue", "serving/repository"},
 	"serving/texts":        {"worker/data", "serving", "serving/bundle", "serving/v2"},
-	"serving/tabular":      {"internal/text", "serving", "serving/bundle", "serving/v2"},
+	"serving/tabular":      {"internal/text", "serving", "serving/bundle", "serving/v2", "serving/engine", "serving/onnx"}, // the engine: its tests
 	"serving/trace":        {},
 	// internal/weights: its tests, of models in bfloat16.
 	"serving/generate": {"internal/text/bom", "internal/weights", "kernels", "worker/data", "worker/nn", "worker/op", "worker/pretrained", "worker/program"},
@@ -86,7 +86,7 @@ var layout = rules{
 	"serving/image":              {"serving/bundle", "serving/signature"},
 	"serving/loader":             {"internal/text/bom", "serving", "serving/baseline", "serving/texts", "serving/bundle", "serving/engine", "serving/queue", "serving/repository", "serving/signature", "serving/tabular"},
 	"serving/quantize":           {"kernels", "serving", "serving/baseline", "serving/bundle", "serving/engine", "serving/export", "serving/onnx", "serving/predict", "worker/nn", "worker/op", "serving/tabular"},
-	"serving/predict":            {"internal/location", "internal/text", "serving", "serving/texts", "serving/baseline", "serving/bundle", "serving/engine", "serving/signature", "serving/rows", "serving/v2", "worker/data", "worker/data/parquet", "serving/tabular"},
+	"serving/predict":            {"internal/location", "internal/text", "serving", "serving/texts", "serving/baseline", "serving/bundle", "serving/engine", "serving/signature", "serving/rows", "serving/v2", "worker/data", "worker/data/parquet", "serving/tabular", "serving/onnx"},
 	"worker/data":                {"internal/platform", "internal/mirror", "internal/text", "internal/text/bom", "kernels", "worker/checkpoint"},
 	"internal/store":             {"internal/disk", "internal/location", "internal/store/credentials"},
 	"internal/store/credentials": {},

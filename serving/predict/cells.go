@@ -9,6 +9,8 @@ import (
 
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
+	"github.com/gorun-ml/gorun/serving/engine"
+	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/serving/tabular"
 )
 
@@ -128,6 +130,30 @@ func (p *Plan) collect(in cells, part int) (*tabular.Rows, error) {
 	rows := p.reader.Rows()
 	rows.Fill = p.filling()
 	return rows, in.add(part, rows)
+}
+
+// split has a wide model multiply sparse rows as they are, if it begins with a product. Another engine
+// than gorun's own gets the whole model, because that is what the user has asked for.
+func (w *Worker) split(open engine.Opener) error {
+	p := w.plan
+	if !p.reader.Wide() || p.Engine != "" {
+		return nil
+	}
+	file, err := bundle.ReadExact(p.Bundle, p.Version, p.Model)
+	if err != nil {
+		return err
+	}
+	m, err := onnx.Parse(file)
+	if err != nil {
+		return err
+	}
+	if w.product, m = p.reader.Split(m); w.product == nil {
+		return nil
+	}
+	if file, err = m.Marshal(); err == nil {
+		w.model, err = open(file)
+	}
+	return err
 }
 
 // inRow is an error in a row of the input, from 0.

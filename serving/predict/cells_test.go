@@ -132,9 +132,14 @@ func TestARankReadsATable(t *testing.T) {
 	}
 }
 
-// Sparse rows are made dense a few at a time.
+// Sparse rows are made dense a few at a time, or never where the model begins with a Gemm.
 func TestWideSparseRows(t *testing.T) {
-	const width, rows = 1 << 18, 300
+	wideSparseRows(t, onnx.Node{Op: "MatMul", In: []string{"x", "w"}, Out: []string{"dot"}}, 300)
+	wideSparseRows(t, onnx.Node{Op: "Gemm", In: []string{"x", "w", "b"}, Out: []string{"dot"}}, 3000)
+}
+
+func wideSparseRows(t *testing.T, product onnx.Node, rows int) {
+	const width = 1 << 18
 	weights := make([]float32, width)
 	weights[0], weights[width-1] = 1, 10
 	dir := filepath.Join(t.TempDir(), "wide")
@@ -144,8 +149,8 @@ func TestWideSparseRows(t *testing.T) {
 			Name:    "wide",
 			Inputs:  []onnx.Value{{Name: "x", Type: onnx.Float32, Shape: []onnx.Dim{{Name: "rows"}, {Size: width}}}},
 			Outputs: []onnx.Value{{Name: "y", Type: onnx.Float32, Shape: []onnx.Dim{{Name: "rows"}, {Size: 1}}}},
-			Tensors: []onnx.Tensor{{Name: "w", Type: onnx.Float32, Shape: []int{width, 1}, Data: floats(weights...)}},
-			Nodes:   []onnx.Node{{Op: "MatMul", Name: "dot", In: []string{"x", "w"}, Out: []string{"y"}}},
+			Tensors: []onnx.Tensor{{Name: "w", Type: onnx.Float32, Shape: []int{width, 1}, Data: floats(weights...)}, {Name: "b", Type: onnx.Float32, Shape: []int{1}, Data: floats(0)}},
+			Nodes:   []onnx.Node{product, {Op: "Identity", In: []string{"dot"}, Out: []string{"y"}}},
 		},
 	})
 	if err != nil {
@@ -166,7 +171,7 @@ func TestWideSparseRows(t *testing.T) {
 		t.Errorf("%.60q", got)
 	}
 	p, err := predict.New(r, engine.Open)
-	if want := fmt.Sprintf("[row 2: training never saw the index %d: left out, 100 in all]", width+1); err != nil || fmt.Sprint(p.Unseen) != want {
+	if want := fmt.Sprintf("[row 2: training never saw the index %d: left out, %d in all]", width+1, rows/3); err != nil || fmt.Sprint(p.Unseen) != want {
 		t.Errorf("%v, %v; want %s", p.Unseen, err, want)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/engine"
+	"github.com/gorun-ml/gorun/serving/tabular"
 	"github.com/gorun-ml/gorun/serving/texts"
 )
 
@@ -49,6 +50,7 @@ type Worker struct {
 	model   serving.Engine
 	source  source // nil for the model of a table, which reads
 	cells   cells
+	product *tabular.Product // what comes before model, if that is only the rest of one
 	encode  encoder
 	answers *answers
 }
@@ -61,7 +63,9 @@ func NewWorker(p *Plan, open engine.Opener) (*Worker, error) {
 	}
 	w := &Worker{plan: p, model: m}
 	if p.Tabular {
-		w.cells, err = openCells(p)
+		if w.cells, err = openCells(p); err == nil {
+			err = w.split(open)
+		}
 	} else {
 		w.source, err = openInput(p, m.Inputs())
 	}
@@ -104,6 +108,9 @@ func (w *Worker) read(part int) (func(from, to int) []serving.Tensor, error) {
 	if w.cells != nil {
 		rows, err := w.plan.collect(w.cells, part)
 		return func(from, to int) []serving.Tensor {
+			if w.product != nil {
+				return w.product.Of(rows, from, to)
+			}
 			batch = rows.Input(from, to, batch)
 			return batch
 		}, err

@@ -2,6 +2,7 @@ package tabular
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -20,6 +21,7 @@ func (b *Rows) Libsvm(line string) error {
 	line, _, _ = strings.Cut(line, "#")
 	b.Next()
 	first := true
+	var indices []uint64
 	for field := range strings.FieldsSeq(line) {
 		index, value, pair := strings.Cut(field, ":")
 		label := first && !pair
@@ -30,11 +32,17 @@ func (b *Rows) Libsvm(line string) error {
 		if err != nil || value == "" {
 			return fmt.Errorf("has %.40q: want index:value", field)
 		}
-		index = strconv.FormatUint(number, 10)
+		index, indices = strconv.FormatUint(number, 10), append(indices, number)
 		if c, _ := r.column(r.prefix() + index); c < 0 {
 			b.note(-1, index)
 		} else if err := b.Text(c, value); err != nil {
 			return err
+		}
+	}
+	slices.Sort(indices)
+	for i := 1; i < len(indices); i++ {
+		if indices[i] == indices[i-1] {
+			return fmt.Errorf("has the index %d twice: remove one", indices[i])
 		}
 	}
 	return nil

@@ -133,15 +133,19 @@ func (b *Rows) Input(from, to int, reuse []serving.Tensor) []serving.Tensor {
 	t.Data = slices.Grow(t.Data, (to-from)*row)[:(to-from)*row]
 	clear(t.Data)
 	for i := from; i < to; i++ {
-		end := len(b.sparse)
-		if i+1 < b.rows {
-			end = b.starts[i+1]
-		}
-		for _, e := range b.sparse[b.starts[i]:end] {
+		for _, e := range b.entries(i) {
 			binary.LittleEndian.PutUint32(t.Data[(i-from)*row+4*e.column:], math.Float32bits(e.value))
 		}
 	}
 	return []serving.Tensor{t}
+}
+
+// entries are those of a sparse row.
+func (b *Rows) entries(row int) []entry {
+	if row+1 < b.rows {
+		return b.sparse[b.starts[row]:b.starts[row+1]]
+	}
+	return b.sparse[b.starts[row]:]
 }
 
 // Unseen tells of a column's categories that training never saw. They count as missing.

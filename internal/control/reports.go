@@ -28,6 +28,7 @@ const (
 	bitValues
 	bitHistograms
 	bitLeftOut
+	bitWhat
 )
 
 // appendReport adds r to a row.
@@ -57,9 +58,15 @@ func appendReport(row []byte, r *Report) []byte {
 	if r.LeftOut != nil {
 		truths |= bitLeftOut
 	}
+	if r.What != "" {
+		truths |= bitWhat
+	}
 	row = append(row, truths)
 	for _, x := range r.floats() {
 		row = binary.LittleEndian.AppendUint64(row, math.Float64bits(*x))
+	}
+	if r.What != "" {
+		row = append(binary.AppendUvarint(row, uint64(len(r.What))), r.What...)
 	}
 	if r.Values != nil {
 		row = appendValues(row, *r.Values)
@@ -101,6 +108,7 @@ func cutReport(row []byte, former string) (r Report, rest []byte, ok bool) {
 	}
 	r.NotFinite, r.Skipped = row[0]&bitNotFinite != 0, row[0]&bitSkipped != 0
 	r.NoLoss = row[0]&bitNoLoss != 0
+	hasWhat := row[0]&bitWhat != 0
 	hasValues, hasHistograms, hasLeftOut := row[0]&bitValues != 0, row[0]&bitHistograms != 0, row[0]&bitLeftOut != 0
 	row = row[1:]
 	for _, to := range floats {
@@ -109,6 +117,12 @@ func cutReport(row []byte, former string) (r Report, rest []byte, ok bool) {
 	}
 	if !r.finite() {
 		return r, nil, false
+	}
+	if hasWhat {
+		if size, n = binary.Uvarint(row); n <= 0 || size > uint64(len(row)-n) {
+			return r, nil, false
+		}
+		r.What, row = string(row[n:][:size]), row[n+int(size):]
 	}
 	if ok = true; hasValues {
 		r.Values, row, ok = cutValues(row)

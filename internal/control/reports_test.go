@@ -13,7 +13,7 @@ func TestReportsInARow(t *testing.T) {
 	var want []Report
 	var row []byte
 	for i := range 20 {
-		one := Report{Member: []string{"m1", "m1", "", "another"}[i%4]}
+		var one Report
 		fields := reflect.ValueOf(&one).Elem()
 		for k := range fields.NumField() {
 			switch f := fields.Field(k); f.Kind() {
@@ -36,6 +36,7 @@ func TestReportsInARow(t *testing.T) {
 					one.Histograms = &Histograms{{"é", -1, 2, 3, r.NormFloat64(), [Bins]uint16{1, 29: 4096}}, {}}
 				}
 			case reflect.String:
+				f.SetString([]string{"trees", "trees", "", "é", "other"}[(i+k)%5])
 			default:
 				t.Fatalf("reports have no place for a %v", f.Kind())
 			}

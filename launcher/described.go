@@ -23,6 +23,9 @@ const (
 
 // typed is the program and its arguments as the user gave them, without a script's interpreter.
 func (o *Options) typed() (program string, args []string) {
+	if o.Learns { // its arguments are the ranks' command, the kind, and the rest
+		return "learn " + o.Args[1], o.Args[2:]
+	}
 	if o.ProgramAt < len(o.Command) {
 		return o.Command[o.ProgramAt], o.Command[o.ProgramAt+1:]
 	}

@@ -31,7 +31,7 @@ var layout = rules{
 	"learn/learntest":      {"internal/control", "internal/seat", "worker"},
 	"learn/neighbours":     {"internal/hnsw", "internal/nearest", "kernels", "learn", "learn/table", "serving/loader", "serving/onnx", "serving/server", "worker"}, // loader and server: its tests,
 	"learn/table":          {"internal/disk", "internal/mirror", "internal/text", "kernels", "worker", "worker/data", "worker/data/parquet"},
-	"learn/trees":          {"internal/exact", "internal/forest", "kernels", "learn", "learn/learntest", "learn/table", "serving/onnx", "worker"},
+	"learn/trees":          {"internal/exact", "internal/forest", "kernels", "learn", "learn/learntest", "learn/table", "serving", "serving/engine", "serving/onnx", "worker"}, // the engine for its tests
 	"internal/logs":        {},
 	"internal/awake":       {},
 	"internal/interrupt":   {},

@@ -1,14 +1,15 @@
 package trees
 
 import (
+	"encoding/binary"
 	"sync"
 
 	"github.com/gorun-ml/gorun/kernels"
 )
 
 const (
-	// gatheredRows is how many rows are copied together before they are counted. The copy waits for
-	// many misses of the cache at once. Eight columns of it then fit the first cache beside their cells.
+	// gatheredRows is how many rows are copied together before they are counted.
+	// Eight columns of the copy fit the first cache beside their cells.
 	gatheredRows = 1024
 	// taskRows is about how many of a node's rows one thread counts at a time.
 	taskRows = 32 << 10
@@ -95,7 +96,9 @@ func (g *grower) countDense(c *counter, j *job, stretches []stretch, spans []spa
 				k++
 				continue
 			}
-			n := c.gather(held, order, b.begin, b.panels[first*b.Rows:], len(columns), b.pairs[g.output*b.Rows:][:b.Rows])
+			panel, values := b.panels[first*b.Rows:], b.pairs[g.output*b.Rows:][:b.Rows]
+			n, _ := fetch(order[:min(len(order), gatheredRows-held)], b.begin, panel, len(columns), values)
+			c.gather(held, order[:n], b.begin, panel, len(columns), values)
 			if order, held = order[n:], held+n; held == gatheredRows {
 				c.add(held, len(columns), j.plane)
 				held = 0
@@ -118,23 +121,35 @@ func (g *grower) countDense(c *counter, j *job, stretches []stretch, spans []spa
 	j.begun = true
 }
 
-// gather copies rows of a panel, from place at on, until the block ends or there is no room.
-// It returns how many it has taken.
+// fetch returns how many of the first rows are a block's, and reads a little of each. In so short a
+// loop the processor waits for many misses of the cache at once. The sum only keeps the reads alive.
 //
 //go:noinline
-func (c *counter) gather(at int, order []uint32, begin uint32, panel []uint8, width int, values []int64) int {
-	order = order[:min(len(order), gatheredRows-at)]
+func fetch(order []uint32, begin uint32, panel []uint8, width int, values []int64) (n int, sum int64) {
+	for i, row := range order {
+		r := int(row - begin)
+		if r >= len(values) {
+			return i, sum
+		}
+		sum += int64(panel[r*width+panelColumns/2]) + values[r]
+	}
+	return len(order), sum
+}
+
+// gather copies some rows of a panel, to the places from at on.
+//
+//go:noinline
+func (c *counter) gather(at int, order []uint32, begin uint32, panel []uint8, width int, values []int64) {
+	le := binary.LittleEndian
 	for i, row := range order {
 		r, to := int(row-begin), (at+i)&(gatheredRows-1)
-		if r >= len(values) {
-			return i
-		}
 		from := (*[panelColumns]uint8)(panel[r*width : r*width+panelColumns])
 		c.values[to] = values[r]
-		c.bins[0][to], c.bins[1][to] = [8]uint8(from[0:]), [8]uint8(from[8:])
-		c.bins[2][to], c.bins[3][to] = [8]uint8(from[16:]), [8]uint8(from[24:])
+		le.PutUint64(c.bins[0][to][:], le.Uint64(from[0:]))
+		le.PutUint64(c.bins[1][to][:], le.Uint64(from[8:]))
+		le.PutUint64(c.bins[2][to][:], le.Uint64(from[16:]))
+		le.PutUint64(c.bins[3][to][:], le.Uint64(from[24:]))
 	}
-	return len(order)
 }
 
 // add counts the first n gathered rows.

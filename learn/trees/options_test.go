@@ -7,8 +7,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/learn/learntest"
 	"github.com/gorun-ml/gorun/learn/table"
+	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/engine"
 )
 
 func TestMetricsAreThoseOfThePredictions(t *testing.T) {
@@ -171,6 +174,31 @@ func TestSHAPValuesAddUpToTheScore(t *testing.T) {
 		}
 		if !near(sum, float64(score), 1e-5) {
 			t.Fatalf("score %d is %v, and its SHAP values add up to %v", i, score, sum)
+		}
+	}
+}
+
+func TestTheEngineComputesTheSameFromONNX(t *testing.T) {
+	for _, objective := range []string{Squared, Softmax} {
+		model, m := alone(t, shape{objective, 1000, 5, false}.make(1), Options{Trees: 5}), shape{objective, 300, 5, false}.make(2)
+		m.Dense[0], m.Dense[5+2], m.Dense[10+1] = float32(math.NaN()), 6, float32(math.Inf(1)) // training has seen none of these
+		graph, err := model.ONNX()
+		if err != nil {
+			t.Fatal(err)
+		}
+		loaded, err := engine.Load(graph)
+		if err != nil {
+			t.Fatal(err)
+		}
+		out, err := loaded.Run([]serving.Tensor{{Name: "input", Type: serving.FP32, Shape: []int{300, 5}, Data: kernels.Of(m.Dense).Bytes}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := kernels.As[float32](kernels.Vector{Type: kernels.Float32, Bytes: out[0].Data})
+		for i, want := range scoresOf(model, m) {
+			if !near(float64(got[i]), float64(want), 1e-5) {
+				t.Fatalf("%s: score %d is %v, want %v", objective, i, got[i], want)
+			}
 		}
 	}
 }

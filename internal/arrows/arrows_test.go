@@ -25,9 +25,9 @@ var layout = rules{
 	"internal/seat":        {"collective/transport", "internal/control", "internal/rendezvous"},
 	"learn/encode":         {"internal/exact", "kernels", "learn", "learn/table", "learn/trees", "serving", "serving/engine", "serving/onnx", "worker"},
 	"learn/internal":       {"internal/exact", "kernels", "learn/table", "serving/onnx", "worker"},
-	"learn/linear":         {"kernels", "learn", "learn/internal/matrix", "learn/table", "serving/onnx", "worker"},
-	"learn/cluster":        {"kernels", "learn", "learn/internal/matrix", "learn/table", "serving/onnx", "worker"},
-	"learn/factors":        {"kernels", "learn", "learn/internal/matrix", "learn/table", "serving/onnx", "worker"},
+	"learn/linear":         {"kernels", "learn", "learn/internal", "learn/table", "serving/onnx", "worker"},
+	"learn/cluster":        {"kernels", "learn", "learn/internal", "learn/table", "serving/onnx", "worker"},
+	"learn/factors":        {"kernels", "learn", "learn/internal", "learn/table", "serving/onnx", "worker"},
 	"learn/learntest":      {"internal/control", "internal/seat", "worker"},
 	"learn/neighbours":     {"internal/hnsw", "internal/nearest", "kernels", "learn", "learn/table", "serving/loader", "serving/onnx", "serving/server", "worker"}, // loader and server: its tests,
 	"learn/table":          {"internal/disk", "internal/mirror", "internal/text", "kernels", "worker", "worker/data", "worker/data/parquet"},
@@ -134,6 +134,8 @@ var layout = rules{
 	"launcher/view/tensorboard": {"internal/control", "internal/location", "internal/store", "launcher/job", "launcher/journal", "launcher/view", "launcher/view/scalars", "launcher/words"},
 	"launcher/view/mlflow":      {"internal/mirror", "internal/checksum", "internal/control", "launcher/job", "launcher/view", "launcher/view/scalars", "launcher/words"},
 	"launcher/view/otel":        {"internal/control", "launcher/job", "launcher/journal", "launcher/view", "launcher/view/scalars"},
+	// What linear models, k-means and PCA are tested with.
+	"learn/internal/matrixtest": {"kernels", "learn", "learn/learntest", "learn/table", "serving", "serving/engine", "worker"},
 	// What all transports are tested with.
 	"collective/transport/transporttest": {"collective/transport", "internal/late"},
 	// gorun is its own benchmark, so that whoever has it can measure: it starts itself anew
@@ -150,7 +152,7 @@ var layout = rules{
 }
 
 // forTests are folders that tests of any folder may import, and nothing else.
-var forTests = []string{"collective/transport/transporttest", "internal/browser", "internal/late", "learn/learntest", "internal/store/storetest", "internal/stranger", "worker/op/optest"}
+var forTests = []string{"collective/transport/transporttest", "internal/browser", "internal/late", "learn/internal/matrixtest", "learn/learntest", "internal/store/storetest", "internal/stranger", "worker/op/optest"}
 
 // outside says who may import modules that would otherwise spread.
 var outside = rules{

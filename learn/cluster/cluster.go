@@ -19,11 +19,13 @@ import (
 type Options struct {
 	// K is the number of clusters; 0 means 8. A table with fewer distinct rows gets a cluster for each.
 	K int
-	// Iterations is the most that are done; 0 means 300. A job that resumes may ask for more.
+	// Iterations is the most that are done; 0 means 300. With one start, a job that resumes may ask for more.
 	Iterations int
 	// Tolerance ends the iterations when the centres' squared moves add up to no more than this share
 	// of a column's mean variance. 0 means 1e-4.
 	Tolerance float64
+	// Starts is how often the search is run, with Seed and the seeds after it; 0 means once. The least inertia wins.
+	Starts int
 	// Seed decides the first centres.
 	Seed uint64
 }
@@ -35,6 +37,8 @@ func (o Options) Check() error {
 		return matrix.Refuse("k is %d: want 1 to %d clusters", o.K, mostClusters)
 	case o.Iterations < 0:
 		return matrix.Refuse("iterations is %d: want at least 1", o.Iterations)
+	case o.Starts < 0:
+		return matrix.Refuse("starts is %d: want at least 1", o.Starts)
 	case !(o.Tolerance >= 0) || math.IsInf(o.Tolerance, 0):
 		return matrix.Refuse("tolerance is %v: want a finite number that is not negative", o.Tolerance)
 	}
@@ -63,6 +67,21 @@ func Fit(s *worker.Session, t *table.Table, o Options) (*Model, error) {
 		return nil, err
 	}
 	o.K, o.Iterations, o.Tolerance = cmp.Or(o.K, 8), cmp.Or(o.Iterations, 300), cmp.Or(o.Tolerance, 1e-4)
+	var best *Model
+	for range max(o.Starts, 1) {
+		m, err := search(s, t, o)
+		if err != nil {
+			return nil, err
+		}
+		if o.Seed++; best == nil || m.Inertia < best.Inertia {
+			best = m
+		}
+	}
+	return best, nil
+}
+
+// search is one start of Fit.
+func search(s *worker.Session, t *table.Table, o Options) (*Model, error) {
 	k, d := min(o.K, t.Rows()), len(t.Columns())
 	if k*d > mostNumbers {
 		return nil, matrix.Refuse("%d centres of %d columns have %d numbers, and the limit is %d: ask for fewer clusters, or reduce the columns by PCA", k, d, k*d, mostNumbers)

@@ -163,6 +163,16 @@ func TestSmallDistantGroupsAreFound(t *testing.T) {
 	})
 }
 
+func TestWideSparseRowsStaySparse(t *testing.T) {
+	const d = 500
+	m := table.Memory{Columns: make([]table.Column, d), Starts: []int32{0}}
+	for i := range int32(400) {
+		m.Index, m.Values, m.Starts = append(m.Index, i%2, 2+i), append(m.Values, 10, 1), append(m.Starts, 2*i+2)
+	}
+	model := matrixtest.Fit(t, Fit, matrixtest.Table(t, m), Options{K: 2})
+	matrixtest.Near(t, "inertia", model.Inertia, 2*199, 1e-3)
+}
+
 func TestEmptyClustersGetTheFurthestRows(t *testing.T) {
 	m := matrixtest.Random(3, 2100, 2, 1, 0)
 	m.Dense[2*5], m.Dense[2*2050+1], m.Dense[2*7] = 100, 200, 300
@@ -214,6 +224,17 @@ func TestMoreIterationsGoOn(t *testing.T) {
 		t.Errorf("metrics %v after 1 iteration, and %v after all", short.Metrics(), resumed.Metrics())
 	}
 	matrixtest.Same(t, resumed, matrixtest.Fit(t, Fit, rows, Options{}), "resumed")
+}
+
+func TestTheBestStartWins(t *testing.T) {
+	rows := matrixtest.Table(t, matrixtest.Random(6, 300, 5, 1, 0))
+	var inertias []float64
+	for seed := range uint64(3) {
+		inertias = append(inertias, matrixtest.Fit(t, Fit, rows, Options{Seed: 1 + seed}).Inertia)
+	}
+	if got := matrixtest.Fit(t, Fit, rows, Options{Seed: 1, Starts: 3}).Inertia; got != slices.Min(inertias) || got == slices.Max(inertias) {
+		t.Errorf("inertia %v, want the least of the different %v", got, inertias)
+	}
 }
 
 func TestRefusals(t *testing.T) {

@@ -33,17 +33,17 @@ func (s *space) around(b table.Block) *space {
 		}
 	}
 	for j, size := range sizes {
-		local.scale[j] = fitting(size)
+		local.scale[j] = matrix.Fitting(size)
 	}
 	return local
 }
 
 // best clusters the candidates several times, and returns the centres with the least inertia.
-// All starts together cost about as much as a few iterations over the table.
-func (s *space) best(k int, random *rand.Rand) (best []float32, err error) {
+// All starts together cost about as much as a few iterations over a table with so many values.
+func (s *space) best(k int, tableValues float64, random *rand.Rand) (best []float32, err error) {
 	b := &s.Blocks[0]
 	values := float64(len(b.Dense) + len(b.Values))
-	budget := max(values/float64(b.Rows)*float64(s.Table.Rows()), 1<<24/float64(k))
+	budget := max(tableValues, 1<<24/float64(k))
 	least := math.Inf(1)
 	for range max(1, int(min(mostStarts, budget/(20*(values+8*float64(s.Columns)))))) {
 		first, err := s.greedy(k, random)
@@ -103,7 +103,7 @@ func (s *space) greedy(k int, random *rand.Rand) (chosen []float32, err error) {
 		winner := slices.Index(inertias, slices.Min(inertias))
 		copy(distances, after[winner*b.Rows:])
 		chosen = append(chosen, tried[winner*d:][:d]...)
-		err = s.Err()
+		err = s.Rows.Err()
 	}
 	return chosen, err
 }

@@ -24,9 +24,8 @@ type lloyd struct {
 	next    []float32
 	shrink  []float64 // by how much the last move may have cut the margins of a cluster's rows
 	members [][]member
-	threads []*matrix.Thread
-	parts   [][]int64     // each thread's sums
-	doubted []table.Block // each thread's rows whose margin is used up
+	sums    matrix.Integers // of the rank's rows in each cluster
+	doubted []table.Block   // each thread's rows whose margin is used up
 	total   []int64
 }
 
@@ -34,11 +33,8 @@ func newLloyd(s *space, first []float32) *lloyd {
 	k := len(first) / s.Columns
 	l := &lloyd{space: s, next: make([]float32, len(first)), shrink: make([]float64, k), total: make([]int64, len(first)+k)}
 	l.centres.set(slices.Clone(first), s.Columns)
-	l.threads = s.Threads(len(l.total))
-	l.doubted = make([]table.Block, len(l.threads))
-	for range l.threads {
-		l.parts = append(l.parts, make([]int64, len(l.total)))
-	}
+	l.sums = s.Integers(len(l.total))
+	l.doubted = make([]table.Block, len(l.sums.Threads))
 	for _, b := range s.Blocks {
 		l.members = append(l.members, slices.Repeat([]member{{cluster: -1}}, b.Rows))
 	}
@@ -75,9 +71,9 @@ func (l *lloyd) assign(t *matrix.Thread, block int) {
 		cluster, margin := l.centres.nearest(b, row, square, terms, scores[row*k:][:k])
 		if was := int(members[i].cluster); was != cluster {
 			if was >= 0 {
-				l.add(l.parts[t.Number], was, b, row, -1)
+				l.add(l.sums.Parts[t.Number], was, b, row, -1)
 			}
-			l.add(l.parts[t.Number], cluster, b, row, 1)
+			l.add(l.sums.Parts[t.Number], cluster, b, row, 1)
 		}
 		members[i] = member{int32(cluster), float32(margin * (1 - caution))}
 	}
@@ -115,10 +111,10 @@ func extend(b *table.Block, index []int32, values []float32, weight float64) {
 // iterate assigns all rows, and moves the centres. It returns the sum of their squared moves, and the inertia after them.
 // It is collective, unless the rows are local.
 func (l *lloyd) iterate() (moved, inertia float64, err error) {
-	if err := l.Each(l.threads, l.assign); err != nil {
+	if err := l.Each(l.sums.Threads, l.assign); err != nil {
 		return 0, 0, err
 	}
-	merged(l.total, l.parts)
+	l.sums.Merge(l.total)
 	if !l.local {
 		if err := l.Session.AllSum(kernels.Of(l.total)); err != nil {
 			return 0, 0, err
@@ -162,7 +158,7 @@ func (l *lloyd) refill(vacant []int) error {
 		return picks[:min(len(picks), len(vacant))]
 	}
 	var picks []pick
-	err := l.Each(l.threads[:1], func(t *matrix.Thread, block int) {
+	err := l.Each(l.sums.Threads[:1], func(t *matrix.Thread, block int) {
 		b := t.Shifted(&l.Blocks[block], l.shift)
 		for i, m := range l.members[block] {
 			far := l.centres.distance(b, i, int(m.cluster))
@@ -183,7 +179,7 @@ func (l *lloyd) refill(vacant []int) error {
 
 // measure assigns all rows, and returns the clusters' weights and the inertia. It is collective.
 func (l *lloyd) measure() (weights []float64, inertia float64, err error) {
-	if err := l.Each(l.threads, l.assign); err != nil {
+	if err := l.Each(l.sums.Threads, l.assign); err != nil {
 		return nil, 0, err
 	}
 	d, k := l.Columns, l.centres.k
@@ -204,7 +200,7 @@ func (l *lloyd) measure() (weights []float64, inertia float64, err error) {
 	}
 	sums := make([]int64, k)
 	for c := range sums {
-		for _, part := range l.parts {
+		for _, part := range l.sums.Parts {
 			sums[c] += part[c*(d+1)+d]
 		}
 	}

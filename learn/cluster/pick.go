@@ -24,9 +24,9 @@ func (s *space) pick(b *table.Block, row int, distance float64) pick {
 	return pick{Row: b.First + row, Distance: distance, Index: slices.Clone(index), Values: slices.Clone(values)}
 }
 
-// spread writes a row with all of its columns.
+// spread writes a dense or sparse row with all of its columns.
 func (s *space) spread(to []float32, index []int32, values []float32) {
-	if !s.Table.Sparse() {
+	if len(index) < len(values) {
 		copy(to, values)
 		return
 	}

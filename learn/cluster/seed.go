@@ -13,6 +13,10 @@ import (
 // rounds is how often k-means|| draws candidates, unless they are still too few then.
 const rounds = 5
 
+// mostMeans bounds the candidates times the columns for which sparse rows are summed up in dense means.
+// Nor may those have over 16 times as many numbers as the table.
+const mostMeans = 1 << 25
+
 // drawing is k-means|| under way. Each round draws rows with a chance that grows with their squared distance
 // from the candidates so far.
 type drawing struct {
@@ -30,7 +34,7 @@ func (s *space) seed(k int, seed uint64) ([]float32, error) {
 		w.owners, w.distances = append(w.owners, make([]int32, b.Rows)), append(w.distances, slices.Repeat([]float32{1}, b.Rows))
 	}
 	for round, potential := 0, s.weight; potential > 0 && (round < rounds || len(w.candidates) < k); round++ {
-		fresh, err := w.draw(seed, round, float64(2*k+10)/potential)
+		fresh, err := w.draw(seed, round, float64(2*k+30)/potential)
 		// The distances to k candidates at a time take no more memory than those to centres.
 		for part := range slices.Chunk(fresh, max(k, min(64, 1<<20/s.Columns))) {
 			if err == nil {
@@ -45,7 +49,16 @@ func (s *space) seed(k int, seed uint64) ([]float32, error) {
 	if err != nil {
 		return nil, err
 	}
-	return summary.best(k, rand.New(rand.NewPCG(seed, math.MaxUint64)))
+	return summary.best(k, w.values(), rand.New(rand.NewPCG(seed, math.MaxUint64)))
+}
+
+// values estimates how many the table has, from the candidates.
+func (w *drawing) values() float64 {
+	values := 0
+	for _, p := range w.candidates {
+		values += len(p.Values)
+	}
+	return float64(values) / float64(len(w.candidates)) * float64(w.Table.Rows())
 }
 
 // draw returns distinct rows, each with a chance of rate times its weight and its squared distance.
@@ -105,41 +118,42 @@ func (w *drawing) admit(fresh []pick) (float64, error) {
 }
 
 // summary returns the candidates as rows that every rank has, each with the weight of the rows that it is nearest to.
-// In a dense table the mean of those rows stands for a candidate, which describes them better. Sparse ones stay sparse.
+// The mean of those rows stands for a candidate, which describes them better, unless the means of sparse rows are too large.
 func (w *drawing) summary() (*space, error) {
-	d, sparse := w.Columns, w.Table.Sparse()
+	d, sparse := w.Columns, w.Table.Sparse() && float64(len(w.candidates)*w.Columns) > min(mostMeans, 16*w.values())
 	width := d + 1
 	if sparse {
 		width = 1
 	}
-	total := make([]int64, len(w.candidates)*width)
-	threads := w.Threads(len(total))
-	parts := make([][]int64, len(threads))
-	for i := range parts {
-		parts[i] = make([]int64, len(total))
-	}
-	err := w.Each(threads, func(t *matrix.Thread, block int) {
+	sums := w.Integers(len(w.candidates) * width)
+	err := w.Each(sums.Threads, func(t *matrix.Thread, block int) {
 		b := t.Shifted(&w.Blocks[block], w.shift)
 		for i, owner := range w.owners[block] {
 			if sparse {
-				parts[t.Number][owner] += int64(matrix.Weight(b, i) * w.scale[d])
+				sums.Parts[t.Number][owner] += int64(matrix.Weight(b, i) * w.scale[d])
 			} else {
-				w.add(parts[t.Number], int(owner), b, i, 1)
+				w.add(sums.Parts[t.Number], int(owner), b, i, 1)
 			}
 		}
 	})
 	if err != nil {
 		return nil, err
 	}
-	merged(total, parts)
-	if err := w.Session.AllSum(kernels.Of(total)); err != nil {
+	total, err := sums.Total(w.Rows)
+	if err != nil {
 		return nil, err
 	}
 	var all table.Block
 	empty(&all, sparse)
+	mean := make([]float32, d)
+	if !sparse {
+		all.Dense = make([]float32, 0, len(w.candidates)*d)
+	}
 	for i, p := range w.candidates {
 		if !sparse {
-			w.mean(total, i, p.Values)
+			w.spread(mean, p.Index, p.Values)
+			w.mean(total, i, mean)
+			p.Values = mean
 		}
 		extend(&all, p.Index, p.Values, float64(total[(i+1)*width-1])/w.scale[d])
 	}

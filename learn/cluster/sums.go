@@ -1,8 +1,6 @@
 package cluster
 
 import (
-	"math"
-
 	"github.com/gorun-ml/gorun/learn/internal/matrix"
 	"github.com/gorun-ml/gorun/learn/table"
 )
@@ -28,17 +26,12 @@ func newSpace(rows *matrix.Rows, m matrix.Moments) *space {
 		square := variance + mean[j]*mean[j]
 		s.squares += square * m.Weight
 		s.variance += variance / float64(d)
-		// The shift's share covers a variance that was too small to be told from 0.
-		s.scale[j] = fitting(m.Weight * (math.Sqrt(square) + 1e-6*math.Abs(s.shift.At(j))))
 	}
-	s.scale[d] = fitting(m.Weight)
+	for j, size := range m.Sizes() {
+		s.scale[j] = matrix.Fitting(m.Weight * size)
+	}
+	s.scale[d] = matrix.Fitting(m.Weight)
 	return s
-}
-
-// fitting returns the largest power of two whose product with a number stays below 2⁶¹.
-func fitting(most float64) float64 {
-	_, exponent := math.Frexp(most)
-	return math.Ldexp(1, 61-exponent)
 }
 
 // add adds a row, times a sign, to a cluster's sums: one for each column, then the weight.
@@ -73,14 +66,4 @@ func (s *space) mean(sums []int64, cluster int, centre []float32) (weight, squar
 		centre[j], square = float32(v), square+v*v
 	}
 	return weight, square
-}
-
-// merged sets total to the sum of the threads' sums.
-func merged(total []int64, parts [][]int64) {
-	copy(total, parts[0])
-	for _, part := range parts[1:] {
-		for i, v := range part {
-			total[i] += v
-		}
-	}
 }

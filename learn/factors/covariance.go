@@ -52,24 +52,35 @@ func (p *problem) exact() error {
 // covariance returns the weighted covariance matrix of the columns. It is collective.
 func (p *problem) covariance() ([]float64, error) {
 	d := p.rows.Columns
-	totals, err := p.rows.Pass(diagonal(d, d)).Run(func(t *matrix.Thread, block int) {
+	sums, scale := p.rows.Integers(diagonal(d, d)), make([]float64, d)
+	for j, size := range p.sizes {
+		scale[j] = matrix.Fitting(math.Sqrt(p.moments.Weight)*size) / (1 << 31) // two of them scale a sum of products
+	}
+	err := p.rows.Each(sums.Threads, func(t *matrix.Thread, block int) {
+		add := func(i int, row []float32) {
+			to, scale := sums.Parts[t.Number][diagonal(d, i):][:len(row)], scale[i:][:len(row)]
+			for j, v := range row {
+				to[j] += int64(float64(v) * scale[0] * scale[j])
+			}
+		}
 		if b := t.Shifted(&p.rows.Blocks[block], p.shift); matrix.Sparse(b) {
-			addSparse(t, b, d)
+			sparseTriangle(t, b, d, add)
 		} else {
-			addDense(t, b, d)
+			denseTriangle(t, b, d, add)
 		}
 	})
 	if err != nil {
 		return nil, err
 	}
-	if math.IsNaN(totals[0]) {
-		return nil, tooLarge()
+	totals, err := sums.Total(p.rows)
+	if err != nil {
+		return nil, err
 	}
 	c := make([]float64, d*d)
 	for i := range d {
 		for at, total := range totals[diagonal(d, i):diagonal(d, i+1)] {
 			j := i + at
-			v := total/p.moments.Weight - p.mean[i]*p.mean[j]
+			v := float64(total)/(scale[i]*scale[j]*p.moments.Weight) - p.mean[i]*p.mean[j]
 			c[i*d+j], c[j*d+i] = v, v
 		}
 	}
@@ -82,8 +93,8 @@ func diagonal(d, i int) int { return i*d - i*(i-1)/2 }
 // panel is how many rows of the triangle one product computes. The part below the diagonal is wasted.
 const panel = 96
 
-// addDense adds the upper triangle of bᵀ·weights·b to the thread's Sum.
-func addDense(t *matrix.Thread, b *table.Block, d int) {
+// denseTriangle passes the rows of bᵀ·weights·b to add, each from its diagonal on.
+func denseTriangle(t *matrix.Thread, b *table.Block, d int, add func(i int, row []float32)) {
 	for first := 0; first < d; first += panel {
 		m, n := min(panel, d-first), d-first
 		left, part := matrix.Grown(&t.Spare, b.Rows*m), matrix.Grown(&t.Scores, m*n)
@@ -92,13 +103,13 @@ func addDense(t *matrix.Thread, b *table.Block, d int) {
 		}
 		gemm.Multiply(&t.Space, gemm.Product{M: m, N: n, K: b.Rows, TransA: true, Alpha: 1, A: left, LDA: m, B: b.Dense[first:], LDB: d, C: part, LDC: n})
 		for i := range m {
-			t.Sum.Add32(diagonal(d, first+i), part[i*n:][i:n])
+			add(first+i, part[i*n:][i:n])
 		}
 	}
 }
 
-// addSparse is addDense for sparse rows, which cost the square of their values.
-func addSparse(t *matrix.Thread, b *table.Block, d int) {
+// sparseTriangle is denseTriangle for sparse rows, which cost the square of their values.
+func sparseTriangle(t *matrix.Thread, b *table.Block, d int, add func(i int, row []float32)) {
 	part := matrix.Grown(&t.Scores, diagonal(d, d))
 	clear(part)
 	for row := range b.Rows {
@@ -111,5 +122,7 @@ func addSparse(t *matrix.Thread, b *table.Block, d int) {
 			}
 		}
 	}
-	t.Sum.Add32(0, part)
+	for i := range d {
+		add(i, part[diagonal(d, i):diagonal(d, i+1)])
+	}
 }

@@ -9,6 +9,8 @@ import (
 	"cmp"
 	"math"
 
+	"gonum.org/v1/gonum/floats"
+
 	"github.com/gorun-ml/gorun/learn/internal/matrix"
 	"github.com/gorun-ml/gorun/learn/table"
 	"github.com/gorun-ml/gorun/worker"
@@ -103,6 +105,9 @@ type problem struct {
 	moments matrix.Moments
 	shift   matrix.Shift
 	mean    []float64 // of the shifted columns
+	// sizes are their root mean squares. No weighted mean of products exceeds the product of two sizes (Cauchy and Schwarz),
+	// so sums can be scaled to integers.
+	sizes []float64
 
 	state     *matrix.State
 	axes      []float32 // columns × components
@@ -128,8 +133,11 @@ func Fit(s *worker.Session, t *table.Table, o Options) (*Model, error) {
 		return nil, err
 	}
 	p.shift, p.mean = p.moments.Shift()
+	p.sizes = p.moments.Sizes()
 	switch {
 	case p.Finished:
+	case floats.Dot(p.sizes, p.sizes)*max(1, p.moments.Weight*min(1, table.BlockRows/float64(t.Rows()))) > math.MaxFloat32/1024:
+		err = matrix.Refuse("the products of columns and weights are too large for float32: scale them")
 	case o.Method == Exact:
 		err = p.exact()
 	default:
@@ -151,10 +159,6 @@ func (p *problem) progress(variances []float64) worker.Progress {
 		progress.Loss = max(1-sum(variances)/total, 0)
 	}
 	return progress
-}
-
-func tooLarge() error {
-	return matrix.Refuse("the products of columns and weights are too large for float32: scale them")
 }
 
 // sum adds in one order. That of floats.Sum depends on where x lies in memory.

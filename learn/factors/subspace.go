@@ -21,7 +21,8 @@ type subspace struct {
 	basis       tall
 	image, room tall      // the matrix times the basis, and memory of the same size
 	last        []float64 // the eigenvalues that the pass before has found
-	pass        *matrix.Pass
+	sums        matrix.Integers
+	scale       []float64 // makes integers of the sums in a row of the image, and last of those of the projections
 }
 
 // randomised finds the components by subspace iteration, with a step for each pass. It is collective.
@@ -29,12 +30,16 @@ func (p *problem) randomised() error {
 	d, k := p.rows.Columns, p.Components
 	width := min((k+oversampling+7)/8*8, d) // whole vectors cost no more
 	s := &subspace{
-		problem: p, pass: p.rows.Pass((d + 1) * width), last: matrix.Array[float64](p.state, "values", k),
+		problem: p, sums: p.rows.Integers((d + 1) * width), last: matrix.Array[float64](p.state, "values", k),
 		basis: tall{matrix.Array[float32](p.state, "basis", d*width), width},
 		image: tall{make([]float32, d*width), width}, room: tall{make([]float32, d*width), width},
 	}
 	if err := p.state.Err(); err != nil {
 		return err
+	}
+	row := math.Sqrt(floats.Dot(p.sizes, p.sizes)) // bounds the size of a projection
+	for _, size := range append(slices.Clone(p.sizes), 1) {
+		s.scale = append(s.scale, matrix.Fitting(p.moments.Weight*size*row))
 	}
 	if p.Passes == 0 {
 		random := rand.NewPCG(p.Seed, 0)
@@ -112,28 +117,43 @@ func (s *subspace) multiply() error {
 	for c, v := range s.basis.project(s.mean) {
 		bias[c] = float32(-v)
 	}
-	totals, err := s.pass.Run(func(t *matrix.Thread, block int) {
+	for _, part := range s.sums.Parts {
+		clear(part)
+	}
+	err := s.rows.Each(s.sums.Threads, func(t *matrix.Thread, block int) {
 		b := t.Shifted(&s.rows.Blocks[block], s.shift)
 		projected := matrix.Grown(&t.Scores, b.Rows*width)
 		t.Times(b, s.basis.numbers, width, bias, projected)
 		for i, w := range b.Weight {
 			vec.Scale(projected[i*width:][:width], projected[i*width:], w)
 		}
-		t.AddProduct(b, d, projected, width)
+		t.Transposed(b, d, projected, width, func(at int, rows []float32) {
+			for j := at / width; len(rows) > 0; j, rows = j+1, rows[width:] {
+				addIntegers(s.sums.Parts[t.Number][j*width:], rows[:width], s.scale[j])
+			}
+		})
 	})
 	if err != nil {
 		return err
 	}
-	if math.IsNaN(totals[0]) {
-		return tooLarge()
+	totals, err := s.sums.Total(s.rows)
+	if err != nil {
+		return err
 	}
-	share := 1 / s.moments.Weight
 	for j, mean := range s.mean {
+		unit, pull := 1/s.scale[j]/s.moments.Weight, mean/s.scale[d]/s.moments.Weight
 		for c, total := range totals[d*width:] {
-			s.image.numbers[j*width+c] = float32((totals[j*width+c] - mean*total) * share)
+			s.image.numbers[j*width+c] = float32(float64(totals[j*width+c])*unit - float64(total)*pull)
 		}
 	}
 	return nil
+}
+
+func addIntegers(to []int64, x []float32, scale float64) {
+	to = to[:len(x)]
+	for i, v := range x {
+		to[i] += int64(float64(v) * scale)
+	}
 }
 
 // uncentre adds the outer product of the means: to the image, and to a copy of the covariances within the basis.

@@ -135,7 +135,7 @@ func (p *problem) evaluate(x, gradient []float64) (float64, error) {
 	totals, err := p.pass.Run(func(t *matrix.Thread, block int) {
 		b, z := p.score(t, &p.rows.Blocks[block])
 		t.Sum.AddAt(n, p.Loss.derive(t, b, z, p.intercept, p.Delta))
-		t.AddProduct(b, d, z, k)
+		t.Transposed(b, d, z, k, t.Sum.Add32)
 	})
 	if err != nil {
 		return 0, err

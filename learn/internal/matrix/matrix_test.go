@@ -64,7 +64,7 @@ func TestProductsAreThoseOfLoops(t *testing.T) {
 				got, err = r.Pass((d + 1) * k).Run(func(t *Thread, block int) {
 					z := Grown(&t.Scores, r.Blocks[block].Rows*k)
 					t.Times(&r.Blocks[block], w, k, w[:k], z)
-					t.AddProduct(&r.Blocks[block], d, z, k)
+					t.Transposed(&r.Blocks[block], d, z, k, t.Sum.Add32)
 				})
 				return err
 			})

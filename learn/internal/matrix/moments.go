@@ -137,6 +137,15 @@ func (m Moments) Shift() (s Shift, rest []float64) {
 	return s, rest
 }
 
+// Sizes returns the root mean square of each shifted column, or a little more, for a variance that rounding hides.
+func (m Moments) Sizes() []float64 {
+	shift, sizes := m.Shift()
+	for j, mean := range sizes {
+		sizes[j] = math.Sqrt(m.Variance[j]+mean*mean) + 1e-6*math.Abs(shift.At(j))
+	}
+	return sizes
+}
+
 // At is the shift of a column.
 func (s Shift) At(column int) float64 {
 	if s.by == nil {

@@ -17,6 +17,7 @@ type Thread struct {
 	Scores, Spare []float32 // are the caller's, for Grown
 
 	shifted table.Block
+	chosen  []float32 // the rows of a matrix that a sparse row meets
 	part    []float32 // a block's share of a total; all 0 between blocks
 	touched []uint64  // a bit for each column; all 0 between blocks
 }
@@ -65,12 +66,14 @@ func (t *Thread) Times(b *table.Block, w []float32, k int, bias, out []float32) 
 			}
 		}
 	default:
-		clear(out)
+		// Copies of w's rows come from memory side by side, and then their sum stays in registers.
 		for i := range b.Rows {
 			index, values := Row(b, d, i)
+			chosen := Grown(&t.chosen, len(index)*k)
 			for at, j := range index {
-				vec.AddScaled(out[i*k:][:k], w[int(j)*k:], values[at])
+				copy(chosen[at*k:][:k], w[int(j)*k:])
 			}
+			gemm.MultiplyUnaided(&t.Space, gemm.Product{M: 1, N: k, K: len(index), Alpha: 1, A: values, LDA: len(index), B: chosen, LDB: k, C: out[i*k:], LDC: k})
 		}
 	}
 	if bias != nil {
@@ -93,8 +96,9 @@ func scatter(to []float32, step int, index []int32, values []float32, factor flo
 	}
 }
 
-// AddProduct adds bᵀ·r to the thread's Sum, where r is rows × k: a matrix of columns × k, and after it the k sums of r's columns.
-func (t *Thread) AddProduct(b *table.Block, columns int, r []float32, k int) {
+// Transposed computes bᵀ·r, where r is rows × k: a matrix of columns × k, and after it the k sums of r's columns.
+// It passes whole rows of that to add, with the place of their first number, and may leave out those that are 0.
+func (t *Thread) Transposed(b *table.Block, columns int, r []float32, k int, add func(at int, rows []float32)) {
 	d := columns
 	part := Grown(&t.part, (d+1)*k)
 	switch {
@@ -120,7 +124,7 @@ func (t *Thread) AddProduct(b *table.Block, columns int, r []float32, k int) {
 		}
 	}
 	flush := func(from, to int) {
-		t.Sum.Add32(from*k, part[from*k:to*k])
+		add(from*k, part[from*k:to*k])
 		clear(part[from*k : to*k])
 	}
 	t.used(b, d, k, flush)

@@ -1,0 +1,45 @@
+package matrix
+
+import (
+	"math"
+
+	"github.com/gorun-ml/gorun/kernels"
+)
+
+// Fitting returns the largest power of two whose product with a number stays below 2⁶¹.
+// Where a sum has a known bound, that scales its terms to integers, which have no order and cost less than a Pass.
+func Fitting(bound float64) float64 {
+	_, exponent := math.Frexp(bound)
+	return math.Ldexp(1, 61-exponent)
+}
+
+// Integers are sums, with a part for each thread.
+type Integers struct {
+	Threads []*Thread
+	Parts   [][]int64
+}
+
+// Integers returns n sums of 0.
+func (r *Rows) Integers(n int) Integers {
+	sums := Integers{Threads: r.Threads(n)}
+	for range sums.Threads {
+		sums.Parts = append(sums.Parts, make([]int64, n))
+	}
+	return sums
+}
+
+// Merge sets total, which may be the first part, to the sum of all parts.
+func (s Integers) Merge(total []int64) {
+	copy(total, s.Parts[0])
+	for _, part := range s.Parts[1:] {
+		for i, v := range part {
+			total[i] += v
+		}
+	}
+}
+
+// Total returns the sums over all threads and ranks, in the memory of the first part. It is collective.
+func (s Integers) Total(r *Rows) ([]int64, error) {
+	s.Merge(s.Parts[0])
+	return s.Parts[0], r.Session.AllSum(kernels.Of(s.Parts[0]))
+}

@@ -52,7 +52,7 @@ func (c *centres) distance(b *table.Block, row, centre int) (sum float64) {
 		off := float64(values[at]) - v
 		sum, rest = sum+off*off, rest-v*v
 	}
-	if rest < 1e-14*c.squares[centre] { // rounding: the centre has no other columns
+	if rest < float64(len(index)+8)*0x1p-51*c.squares[centre] { // rounding: the centre has no other columns
 		return sum
 	}
 	return sum + rest

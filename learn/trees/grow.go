@@ -68,6 +68,7 @@ func (g *grower) grow(round, output, outputs int, s scale) (tree, error) {
 	if err != nil {
 		return nil, err
 	}
+	g.rules.treeRows = total.rows
 	most := g.step / g.o.Rate * s.g / s.h
 	leaves, err := g.branch(&leaf{sum: total, bounds: bounds{-most, most}, spans: slices.Clone(sample)})
 	if err != nil {

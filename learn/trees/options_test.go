@@ -4,6 +4,7 @@ import (
 	"math"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -120,6 +121,34 @@ func TestScoresAreMonotoneWhereAsked(t *testing.T) {
 	}
 	if up, down := moves(model, 4); up > 0 || down == 0 {
 		t.Errorf("with a decreasing column the score rises %d times and falls %d times", up, down)
+	}
+}
+
+// Of the first column only its categories tell something, of the second nothing, of the third that it is missing.
+func TestManyCategories(t *testing.T) {
+	rows := func(n, categories int, key uint64) table.Memory {
+		names := make([]string, categories)
+		for i := range names {
+			names[i] = strconv.Itoa(1000 + i)
+		}
+		m := table.Memory{Columns: []table.Column{{Categories: names}, {Categories: names}, {Categories: names[:2]}}}
+		for r := range n {
+			told, other, third := random(key, 2*r)%20, random(key, 2*r+1)%uint64(categories), float32(r%2)
+			y := float32(told * 7 % 5)
+			if r%3 == 0 {
+				third, y = float32(math.NaN()), y+4
+			}
+			m.Dense, m.Target = append(m.Dense, float32(told), float32(other), third), append(m.Target, y)
+		}
+		return m
+	}
+	for n, categories := range map[int]int{400: 20, 4000: 300} {
+		model, held := alone(t, rows(n, categories, 1), Options{Trees: 20, Depth: 2, Rate: 0.5}), rows(500, categories, 2)
+		for r, score := range scoresOf(model, held) {
+			if !near(float64(score-held.Target[r]), 0, 0.3) {
+				t.Fatalf("%d rows: %v gets %v, want %v", n, held.Dense[3*r:][:3], score, held.Target[r])
+			}
+		}
 	}
 }
 

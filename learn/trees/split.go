@@ -1,10 +1,6 @@
 package trees
 
-import (
-	"cmp"
-	"math"
-	"slices"
-)
+import "math"
 
 // split is a way to divide a node. Its gain is in the tree's units, and 0 where there is none.
 type split struct {
@@ -36,6 +32,7 @@ func splitOf(w []int64) split {
 type rules struct {
 	l1, l2, leastWeight, leastGain float64
 	leastRows                      int64 // where rows are counted
+	treeRows                       int64 // of the root
 }
 
 // bounds are the least and the most that a leaf's value may be.
@@ -94,49 +91,6 @@ func (s *searcher) numbers(index int, c *column, cells, counts []int64) {
 
 // heavier reports whether the left side weighs more. It then gets what the node has never seen.
 func (s *searcher) heavier(left int64) bool { return uint32(left) > uint32(s.cell-left) }
-
-// categories searches a column of categories. In the order of their mean gradients, the best set
-// is some first ones (Fisher 1958). A mean counts ten more rows of the node's own, so that rare
-// categories stand in the middle. Missing values are one more category.
-func (s *searcher) categories(index int, c *column, cells, counts []int64) {
-	var means [256]float64
-	var absent set
-	g, h := halves(s.cell)
-	bins, mean, prior := make([]uint8, 0, 256), g/h, 10*h/float64(s.rows)
-	for bin, cell := range cells {
-		if cell == 0 && (counts == nil || counts[bin] == 0) {
-			absent.add(bin)
-			continue
-		}
-		g, h := halves(cell)
-		bins, means[bin] = append(bins, uint8(bin)), (g-float64(mean*h))/(h+prior)
-	}
-	slices.SortFunc(bins, func(a, b uint8) int { return cmp.Or(cmp.Compare(means[a], means[b]), cmp.Compare(a, b)) })
-	var sorted, sortedCounts [256]int64
-	for i, bin := range bins {
-		if sorted[i] = cells[bin]; counts != nil {
-			sortedCounts[i] = counts[bin]
-		}
-	}
-	if counts != nil {
-		counts = sortedCounts[:]
-	}
-	last, left := s.scan(sorted[:len(bins)], counts, sum{}, 0)
-	if last < 0 {
-		return
-	}
-	var goLeft set
-	if s.heavier(left) {
-		goLeft = absent
-	}
-	for _, bin := range bins[:last+1] {
-		goLeft.add(int(bin))
-	}
-	if goLeft.last(c.bins) < 0 { // a forest's set is never empty
-		goLeft, left = firstBins(c.bins), s.cell-left
-	}
-	s.found = split{s.least, index, left, goLeft}
-}
 
 // scan moves one cell after another to the left side. It returns the last cell and the left
 // side of the best split that beats all before, or -1.

@@ -1,0 +1,74 @@
+package trees
+
+import (
+	"cmp"
+	"slices"
+)
+
+// Among many categories some set always fits the noise. These bounds keep it from winning.
+const (
+	fewCategories = 8  // so many in a node are split in any way
+	largestSet    = 32 // of more, the left side has at most so many
+	commonRows    = 30 // and each of those has about so many rows, or in a small table half of the average
+	priorRows     = 10 // that a category's mean is smoothed by
+)
+
+// categories searches a column of categories, of which missing values are one more. In the order
+// of their mean gradients, the best set is some first or last ones (Fisher 1958). A mean counts
+// some more rows of the node's own, so that rare categories stand in the middle.
+func (s *searcher) categories(index int, c *column, cells, counts []int64) {
+	var means [256]float64
+	var absent set
+	g, h := halves(s.cell)
+	bins, mean, row := make([]uint8, 0, 256), g/h, h/float64(s.rows)
+	for bin, cell := range cells {
+		if cell == 0 && (counts == nil || counts[bin] == 0) {
+			absent.add(bin)
+			continue
+		}
+		g, h := halves(cell)
+		bins, means[bin] = append(bins, uint8(bin)), (g-float64(mean*h))/(h+float64(priorRows*row))
+	}
+	many := len(bins) > fewCategories
+	if many {
+		common := row * min(commonRows, float64(s.treeRows)/float64(2*c.bins))
+		bins = slices.DeleteFunc(bins, func(bin uint8) bool { return float64(uint32(cells[bin])) < common })
+	}
+	slices.SortFunc(bins, func(a, b uint8) int { return cmp.Or(cmp.Compare(means[a], means[b]), cmp.Compare(a, b)) })
+	if !many {
+		s.firstOf(bins, index, c, cells, counts, absent)
+		return
+	}
+	n := min(len(bins), largestSet)
+	s.firstOf(bins[:n], index, c, cells, counts, absent)
+	slices.Reverse(bins)
+	s.firstOf(bins[:n], index, c, cells, counts, absent)
+}
+
+// firstOf tries the first bins as the left side, from one to all.
+func (s *searcher) firstOf(bins []uint8, index int, c *column, cells, counts []int64, absent set) {
+	var ordered, orderedCounts [256]int64
+	for i, bin := range bins {
+		if ordered[i] = cells[bin]; counts != nil {
+			orderedCounts[i] = counts[bin]
+		}
+	}
+	if counts != nil {
+		counts = orderedCounts[:]
+	}
+	last, left := s.scan(ordered[:len(bins)], counts, sum{}, 0)
+	if last < 0 {
+		return
+	}
+	var goLeft set
+	if s.heavier(left) {
+		goLeft = absent
+	}
+	for _, bin := range bins[:last+1] {
+		goLeft.add(int(bin))
+	}
+	if goLeft.last(c.bins) < 0 { // a forest's set is never empty
+		goLeft, left = firstBins(c.bins), s.cell-left
+	}
+	s.found = split{s.least, index, left, goLeft}
+}

@@ -1,7 +1,6 @@
 package trees
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/gorun-ml/gorun/kernels"
@@ -18,12 +17,13 @@ type exchange struct {
 	part, planes           int
 	batch                  int // the most nodes in the buffer
 	buffer                 []int64
+	shared                 bool      // the buffer is the communicator's
 	free                   [][]int64 // parts that were kept before
 	room                   int       // how many more may be made
 }
 
 // newExchange divides the columns so that all ranks own about as many cells.
-func newExchange(t team, g *grid, planes int, b budget) (*exchange, error) {
+func newExchange(t team, g *grid, planes int, b budget) *exchange {
 	x := &exchange{team: t, planes: planes, part: 1}
 	column, cell := 0, 0
 	for rank := range t.Size() + 1 {
@@ -36,14 +36,20 @@ func newExchange(t team, g *grid, planes int, b budget) (*exchange, error) {
 	bytes := 8 * planes * x.part
 	x.batch, x.room = min(max(1, b.batch/(bytes*t.Size())), 256), b.kept/bytes
 	memory, err := t.Comm().Alloc(x.batch * bytes * t.Size())
-	if err != nil {
-		return nil, fmt.Errorf("memory for histograms: %w", err)
+	if x.shared = err == nil; x.shared {
+		x.buffer = kernels.As[int64](kernels.Vector{Type: kernels.Int64, Bytes: memory})
+	} else { // a host short of shared memory pays with a copy
+		x.buffer = make([]int64, x.batch*bytes*t.Size()/8)
 	}
-	x.buffer = kernels.As[int64](kernels.Vector{Type: kernels.Int64, Bytes: memory})
-	return x, nil
+	return x
 }
 
-func (x *exchange) close() error { return x.Comm().Free(kernels.Of(x.buffer).Bytes) }
+func (x *exchange) close() error {
+	if !x.shared {
+		return nil
+	}
+	return x.Comm().Free(kernels.Of(x.buffer).Bytes)
+}
 
 // owner is the rank that owns a column.
 func (x *exchange) owner(column int) int {

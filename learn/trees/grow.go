@@ -40,19 +40,16 @@ type leaf struct {
 
 // newGrower returns a grower, whose exchange the caller closes. Where each row's hessian is 1,
 // hessians count the rows.
-func newGrower(t team, o Options, r *rows, step float64, unitHessians bool, b budget) (*grower, error) {
+func newGrower(t team, o Options, r *rows, step float64, unitHessians bool, b budget) *grower {
 	g := &grower{team: t, o: o, grid: r.grid, rows: r, planes: 1, step: step, counters: make([]*counter, t.threads)}
 	if unitHessians {
 		g.o.LeastWeight = max(o.LeastWeight, float64(o.LeastRows))
 	} else if o.LeastRows > 1 {
 		g.planes = 2
 	}
-	var err error
-	if g.exchange, err = newExchange(t, r.grid, g.planes, b); err != nil {
-		return nil, err
-	}
+	g.exchange = newExchange(t, r.grid, g.planes, b)
 	g.tasks = g.ownTasks()
-	return g, nil
+	return g
 }
 
 // grow grows the tree of one output from the rows' pairs, and adds it to their scores. It is collective.

@@ -144,10 +144,12 @@ func TestManyCategories(t *testing.T) {
 	}
 	for n, categories := range map[int]int{400: 20, 4000: 300} {
 		model, held := alone(t, rows(n, categories, 1), Options{Trees: 20, Depth: 2, Rate: 0.5}), rows(500, categories, 2)
+		mae := 0.0
 		for r, score := range scoresOf(model, held) {
-			if !near(float64(score-held.Target[r]), 0, 0.3) {
-				t.Fatalf("%d rows: %v gets %v, want %v", n, held.Dense[3*r:][:3], score, held.Target[r])
-			}
+			mae += math.Abs(float64(score-held.Target[r])) / 500
+		}
+		if mae > 0.12 {
+			t.Errorf("%d rows: a mean error of %v, want a tenth of the 1.2 without the first column", n, mae)
 		}
 	}
 }

@@ -107,6 +107,9 @@ func (g *grower) searchColumns(s *searcher, part []int64, first, end int) {
 		}
 		c := &g.grid.columns[i]
 		cells := part[c.first-offset : c.end()-offset]
+		if float64(uint32(s.cell-cells[c.zero])) < s.leastWeight { // as most columns of a sparse table
+			continue
+		}
 		var counts []int64
 		if g.planes == 2 {
 			counts = part[g.exchange.part+c.first-offset:][:len(cells)]

@@ -1,8 +1,6 @@
 package trees
 
-import (
-	"testing"
-)
+import "testing"
 
 // BenchmarkRound grows trees of depth 6, on one rank. The bins are a part of the time.
 func BenchmarkRound(b *testing.B) {

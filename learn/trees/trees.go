@@ -148,10 +148,7 @@ func (f *fitting) run() (err error) {
 	if err != nil {
 		return err
 	}
-	g, err := newGrower(f.team, f.o, training, h.largestStep(), !weighted && (h.name == Squared || h.name == Huber), f.budget)
-	if err != nil {
-		return err
-	}
+	g := newGrower(f.team, f.o, training, h.largestStep(), !weighted && (h.name == Squared || h.name == Huber), f.budget)
 	defer func() {
 		if failed := g.exchange.close(); err == nil {
 			err = failed

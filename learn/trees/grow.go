@@ -56,8 +56,9 @@ func newGrower(t team, o Options, r *rows, step float64, unitHessians bool, b bu
 func (g *grower) grow(round, output, outputs int, s scale) (tree, error) {
 	number := round*outputs + output
 	g.output, g.scale, g.tree = output, s, tree{{}}
+	// With 16 bits after the point, L2 adds to a sum of hessians without rounding, as promising needs.
 	g.rules = rules{
-		l1: float64(g.o.L1 * s.g), l2: float64(g.o.L2 * s.h), leastWeight: max(g.o.LeastWeight*s.h, 1),
+		l1: float64(g.o.L1 * s.g), l2: math.Round(g.o.L2*s.h*0x1p16) / 0x1p16, leastWeight: max(g.o.LeastWeight*s.h, 1),
 		leastGain: g.o.LeastGain * s.g / s.h * s.g, leastRows: int64(g.o.LeastRows),
 	}
 	g.leftOut = leaveOut(len(g.grid.columns), g.o.SampleColumns, key(g.o.Seed, forColumns, number))

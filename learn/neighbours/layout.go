@@ -33,7 +33,7 @@ func newLayout(t *table.Table, o Options) (*layout, error) {
 		} else if target, ok := t.Target(); ok && target.Name == o.ID {
 			l.id = &target
 		} else {
-			return nil, fmt.Errorf("the table has no column %q to take ids from: name one that it has", o.ID)
+			return nil, fmt.Errorf("the table has no column %q to take ids from: name one that it has, and read texts as categories", o.ID)
 		}
 	}
 	if len(l.columns) == 0 {

@@ -91,6 +91,27 @@ func TestWhatIsKeptResumes(t *testing.T) {
 	}
 }
 
+func TestErrTellsOfALostRankBetweenCollectives(t *testing.T) {
+	j := &seattest.Job{Ranks: 2}
+	j.Main = func(ctx context.Context) error {
+		return Run(ctx, nil, func(ctx context.Context, s *Session) error {
+			if s.Generation() > 1 {
+				return nil
+			}
+			if s.Rank() == 0 {
+				j.Kill(1)
+			}
+			if <-ctx.Done(); s.Rank() == 0 && s.Err() == nil {
+				t.Error("the generation has ended, and Err is nil")
+			}
+			return s.Err()
+		})
+	}
+	if err := j.Run(); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestKeepBetweenStepsIsRefused(t *testing.T) {
 	j := seattest.Job{Ranks: 1, Main: func(ctx context.Context) error {
 		return Run(ctx, nil, func(_ context.Context, s *Session) error {

@@ -76,8 +76,14 @@ func (s *Session) StepsDone() int { return s.st.step }
 // Comm is for collectives of the program's own; lane 0 is free between calls of Train.
 func (s *Session) Comm() *collective.Comm { return s.comm }
 
-// Err is the error that ended the session, if any.
-func (s *Session) Err() error { return s.err }
+// Err is the error that ended the session, if any. Long work between collectives may ask it, because
+// it also tells of a lost rank that no collective has met yet.
+func (s *Session) Err() error {
+	if s.err != nil {
+		return s.err
+	}
+	return s.superseded()
+}
 
 // fail ends the session with its first error. Where the generation has ended, that is the
 // cause, whatever call noticed it.

@@ -62,7 +62,17 @@ var missing = []string{"", "na", "n/a", "#n/a", "nan", "null", "none", "?", "-",
 
 // Missing says whether a number's place holds a word for none.
 func Missing(field string) bool {
-	return len(field) < 5 && slices.Contains(missing, strings.ToLower(field))
+	return len(field) < 5 && among(missing, field)
+}
+
+// among says whether a field is one of some words in ASCII, in any case.
+func among(words []string, field string) bool {
+	for _, word := range words {
+		if len(word) == len(field) && strings.EqualFold(word, field) {
+			return true
+		}
+	}
+	return false
 }
 
 // Headless says whether a table's first row is data, where names should be. Names can be numbers

@@ -3,9 +3,11 @@ package text
 import (
 	"bufio"
 	"bytes"
+	"encoding/binary"
 	"encoding/csv"
 	"errors"
 	"io"
+	"math/bits"
 	"strings"
 	"unicode"
 	"unsafe"
@@ -59,6 +61,9 @@ func (r *records) read() ([]string, error) {
 		if quotes > 0 {
 			return r.unquote(strings.ReplaceAll(record, "\r\n", "\n"))
 		}
+		if len(r.comma) == 1 {
+			record = r.split(raw, record)
+		}
 		for more := true; more; {
 			var field string
 			field, record, more = strings.Cut(record, r.comma)
@@ -66,6 +71,22 @@ func (r *records) read() ([]string, error) {
 		}
 		return r.fields, nil
 	}
+}
+
+// split takes the fields that end within whole words of a record without quotes, and returns the rest.
+// It looks at eight bytes at once, because fields of numbers are too short for a search each.
+func (r *records) split(raw []byte, record string) (rest string) {
+	const ones, low = 0x0101010101010101, 0x7f7f7f7f7f7f7f7f
+	fields, commas, begin := r.fields, ones*uint64(r.comma[0]), 0
+	for at := 0; at+8 <= len(raw); at += 8 {
+		word := binary.LittleEndian.Uint64(raw[at:]) ^ commas
+		for found := ^(word&low + low | word | low); found != 0; found &= found - 1 {
+			end := at + bits.TrailingZeros64(found)/8
+			fields, begin = append(fields, record[begin:end]), end+1
+		}
+	}
+	r.fields = fields
+	return record[begin:]
 }
 
 // raw is the bytes of a record, with its line end: those up to a line end that is not in quotes.

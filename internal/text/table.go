@@ -250,7 +250,7 @@ var sums = []string{"total", "totals", "grand total", "sum", "gesamt", "summe", 
 // totals says whether a last row holds the sums of the others: it is called so, and has numbers, or gaps
 // where there is nothing to sum.
 func totals(fields []string) bool {
-	return len(fields) > 1 && slices.Contains(sums, strings.ToLower(strings.TrimSpace(fields[0]))) &&
+	return len(fields) > 1 && among(sums, strings.TrimSpace(fields[0])) &&
 		!slices.ContainsFunc(fields[1:], func(field string) bool { return strings.TrimSpace(field) != "" && !numeric(field) })
 }
 

@@ -199,6 +199,31 @@ func (d *draft) add(arrays [][]byte) {
 	}
 }
 
+// revise has f change the blocks of a draft in place. It gets only the slices that which has too.
+func (d *draft) revise(which Block, f func(Block)) error {
+	file, err := os.OpenFile(d.path, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	wanted, arrays := which.arrays(), make([][]byte, blockArrays)
+	var places [blockArrays]int64
+	at := 0
+	for k, n := range d.lengths {
+		i := k % blockArrays
+		if places[i], at = int64(at), at+padded(n); len(wanted[i]) > 0 && err == nil {
+			arrays[i] = slices.Grow(arrays[i][:0], padded(n))[:n]
+			_, err = file.ReadAt(arrays[i], places[i])
+		}
+		if i == blockArrays-1 && err == nil {
+			f(blockOf(arrays))
+			for i := 0; i < blockArrays && err == nil; i++ {
+				_, err = file.WriteAt(arrays[i], places[i])
+			}
+		}
+	}
+	return cmp.Or(err, file.Close())
+}
+
 // unpack views the arrays of a part's file.
 func unpack(file []byte) (arrays [][]byte, ok bool) {
 	if len(file) < 8 {

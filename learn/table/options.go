@@ -34,4 +34,6 @@ type Options struct {
 	Encoding string   // of a text, such as windows-1252, where it isn't found out
 	Comma    rune     // between the fields of a text; 0 for the one that it has
 	Names    []string // of the columns, where a text has no header
+
+	pieceBytes int64 // for tests
 }

@@ -1,6 +1,11 @@
 package table
 
-import "math"
+import (
+	"math"
+
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker"
+)
 
 // ranges is the least and the greatest value of each column, and how many are missing.
 type ranges struct {
@@ -65,4 +70,23 @@ func (r *ranges) describe(to *Column, c, rows int) {
 	if least <= greatest && greatest != 0 {
 		to.Max = greatest
 	}
+}
+
+// merge adds the ranges of fewer or as many columns.
+func (r *ranges) merge(other *ranges) {
+	for c := range other.least {
+		r.least[c], r.greatest[c] = min(r.least[c], other.least[c]), max(r.greatest[c], other.greatest[c])
+		r.absent[c] += other.absent[c]
+	}
+	for c, n := range other.stored {
+		r.stored[c] += n
+	}
+}
+
+// total makes the ranges those of all ranks. It is collective.
+func (r *ranges) total(s *worker.Session) error {
+	if err := s.AllSum(kernels.Of(r.absent), kernels.Of(r.stored)); err != nil {
+		return err
+	}
+	return extremes(s, kernels.Of(r.least), kernels.Of(r.greatest))
 }

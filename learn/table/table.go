@@ -61,9 +61,10 @@ type Table struct {
 	sparse  bool
 	groups  []int32 // how many rows each has
 
-	firsts []int  // the first row of each block, and then the number of rows; blocks may be empty
-	parts  []int  // the first block of each part, and then their number; a part is made and cached whole
-	cache  *cache // nil where the table is in memory
+	firsts []int   // the first row of each block, and then the number of rows; blocks may be empty
+	parts  []int   // the first block of each part, and then their number; a part is made and cached whole
+	cache  *cache  // nil where the table is in memory
+	files  *source // nil where it comes from no files
 	// load returns the blocks of a part. It may be called concurrently.
 	load func(part int) ([]Block, error)
 }
@@ -94,6 +95,7 @@ func (t *Table) ID() string { return t.id }
 // Close gives back the memory that blocks take. Their files stay for later generations, until the job ends.
 func (t *Table) Close() error {
 	if t.cache != nil {
+		t.files.rest()
 		t.cache.forget(t.id)
 	}
 	return nil

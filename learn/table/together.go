@@ -96,6 +96,32 @@ func together(s *worker.Session, what string, first, end, threads int, do func(t
 	}
 }
 
+// everywhere has each rank do something that may take long without any progress to show, such as a
+// download. All ranks return the first one's error. It is collective.
+func everywhere(s *worker.Session, do func() error) error {
+	var beats sync.WaitGroup
+	done := make(chan struct{})
+	beats.Go(func() {
+		tick := time.NewTicker(10 * meetEvery)
+		defer tick.Stop()
+		for {
+			select {
+			case <-done:
+				return
+			case <-tick.C:
+				s.Waiting(false)
+			}
+		}
+	})
+	err := do()
+	close(done)
+	beats.Wait()
+	return together(s, "waiting for other ranks", 0, 1, 1, func(_, _ int) error { return err })
+}
+
+// portion is this rank's part of n items.
+func portion(rank, size, n int) (first, end int) { return n * rank / size, n * (rank + 1) / size }
+
 // blame returns one rank's error on all.
 func blame(s *worker.Session, rank int, failure error) error {
 	var message []byte

@@ -264,38 +264,57 @@ func (e empties) Decode(to, from []byte) ([]byte, error) {
 	return e.Codec.Decode(to, from)
 }
 
-// open opens the file for read. A damaged file may make the format's reader panic.
-func (t *Table) open(read func(*parquet.File) error) (err error) {
+// open opens the file for read.
+func (t *Table) open(read func(*parquet.File) error) error {
+	file, f, err := openFile(t.local)
+	if err == nil {
+		defer file.Close()
+		err = guarded(func() error { return read(f) })
+	}
+	if err != nil {
+		return t.fail(err)
+	}
+	return nil
+}
+
+// guarded calls do. A damaged file may make the format's reader panic.
+func guarded(do func() error) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			err = t.fail(fmt.Errorf("is damaged: %v", p))
+			err = fmt.Errorf("is damaged: %v", p)
 		}
 	}()
-	file, err := os.Open(t.local)
-	if err != nil {
+	return do()
+}
+
+// openFile reads what a file says of itself. The caller closes it.
+func openFile(path string) (file *os.File, f *parquet.File, err error) {
+	if file, err = os.Open(path); err != nil {
 		var p *os.PathError
 		if errors.As(err, &p) {
 			err = p.Err
 		}
-		return t.fail(err)
+		return nil, nil, err
 	}
-	defer file.Close()
-	info, err := file.Stat()
-	if err != nil {
-		return err
+	if err := guarded(func() error {
+		info, err := file.Stat()
+		if err != nil {
+			return err
+		}
+		var codecs []compress.Codec
+		for _, c := range []format.CompressionCodec{format.Snappy, format.Gzip, format.Brotli, format.Zstd, format.Lz4, format.Lz4Raw} {
+			codecs = append(codecs, empties{parquet.LookupCompressionCodec(c)})
+		}
+		f, err = parquet.OpenFile(file, info.Size(), parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true), parquet.FileCompressionCodecs(codecs...))
+		if err != nil {
+			return fmt.Errorf("is no Parquet file, or damaged: %w", err)
+		}
+		return nil
+	}); err != nil {
+		file.Close()
+		return nil, nil, err
 	}
-	var codecs []compress.Codec
-	for _, c := range []format.CompressionCodec{format.Snappy, format.Gzip, format.Brotli, format.Zstd, format.Lz4, format.Lz4Raw} {
-		codecs = append(codecs, empties{parquet.LookupCompressionCodec(c)})
-	}
-	f, err := parquet.OpenFile(file, info.Size(), parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true), parquet.FileCompressionCodecs(codecs...))
-	if err != nil {
-		return t.fail(fmt.Errorf("is no Parquet file, or damaged: %w", err))
-	}
-	if err := read(f); err != nil {
-		return t.fail(err)
-	}
-	return nil
+	return file, f, nil
 }
 
 func (t *Table) fail(err error) error { return fmt.Errorf("data file %s: %w", t.path, err) }

@@ -1,0 +1,119 @@
+package table
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"math"
+	"slices"
+	"strconv"
+)
+
+// manifest is what the ranks keep of a table that they have read. With it, any rank makes any part again.
+type manifest struct {
+	Sums     []string // of the files
+	Copied   []int    // files that are read from a plain copy
+	Encoding string
+	Schema   schema
+	Pieces   []piece
+	Found    []found // in each piece
+	Groups   []int32 // their rows
+	Ranges   []byte  // for each feature and the target: missing values, least and greatest, in 16 bytes
+}
+
+// found is what a piece has.
+type found struct {
+	Blocks []int32 // their rows
+	Group  int32   // number of the first
+}
+
+// complete fills in what reading has found.
+func (m *manifest) complete(r *reading, final []field) {
+	m.Schema, m.Pieces, m.Found, m.Groups = *r.schema, r.pieces, r.found, r.groups
+	sc, seen := &m.Schema, r.seen
+	add := func(from *ranges, at int, f field) {
+		var c Column
+		if from.describe(&c, at, seen.rows); f.Text {
+			c.Min, c.Max = 0, float32(len(f.Categories)-1)
+		}
+		m.Ranges = binary.LittleEndian.AppendUint64(m.Ranges, uint64(c.Missing))
+		m.Ranges = binary.LittleEndian.AppendUint32(m.Ranges, math.Float32bits(c.Min))
+		m.Ranges = binary.LittleEndian.AppendUint32(m.Ranges, math.Float32bits(c.Max))
+	}
+	if sc.Sparse && sc.Width == 0 {
+		if seen.sparse.stored[0] > 0 {
+			sc.Base = 0
+		}
+		sc.Width = len(seen.sparse.least) - sc.Base
+	}
+	for c := range sc.Width {
+		add(&seen.sparse, sc.Base+c, field{})
+	}
+	sc.Fields = nil
+	for k, f := range final {
+		if k >= r.schema.features() || f.settled {
+			sc.Fields = append(sc.Fields, f)
+			add(&seen.fields, k, f)
+		}
+	}
+}
+
+// table is what the manifest describes. kept is the manifest's text.
+func (m *manifest) table(src *source, c *cache, kept []byte) *Table {
+	sc := &m.Schema
+	t := &Table{id: digest(sha256.Sum256(kept)), sparse: sc.Sparse, groups: m.Groups, cache: c, files: src, firsts: []int{0}, parts: []int{0}}
+	ranges := m.Ranges
+	column := func(f field) Column {
+		c := Column{Name: f.Name, Kind: f.Kind, Categories: f.Categories, Missing: int(binary.LittleEndian.Uint64(ranges))}
+		c.Min, c.Max = math.Float32frombits(binary.LittleEndian.Uint32(ranges[8:])), math.Float32frombits(binary.LittleEndian.Uint32(ranges[12:]))
+		ranges = ranges[16:]
+		return c
+	}
+	t.columns = make([]Column, 0, sc.Width+sc.features())
+	for i := range sc.Width {
+		t.columns = append(t.columns, column(field{Name: strconv.Itoa(sc.Base + i)}))
+	}
+	for k := range sc.Fields {
+		f := &sc.Fields[k]
+		if f.Text && f.codes == nil {
+			f.know(f.Categories)
+		}
+		if k < sc.features() {
+			t.columns = append(t.columns, column(*f))
+		} else if k == sc.features() && sc.Target {
+			target := column(*f)
+			t.target = &target
+		}
+	}
+	for _, piece := range m.Found {
+		for _, rows := range piece.Blocks {
+			t.firsts = append(t.firsts, t.Rows()+int(rows))
+		}
+		t.parts = append(t.parts, len(t.firsts)-1)
+	}
+	src.pieces = m.Pieces
+	t.load = func(part int) ([]Block, error) {
+		arrays, err := c.get(t.id, part, func(d *draft) error { return m.parse(src, part, d) })
+		if err != nil {
+			return nil, err
+		}
+		return t.view(part, arrays), nil
+	}
+	return t
+}
+
+// parse reads a piece that this host has not read before.
+func (m *manifest) parse(src *source, piece int, d *draft) error {
+	var blocks []int32
+	err := src.read(newScanner(&m.Schema), piece, func(b Block) error {
+		for i := range b.Group {
+			b.Group[i] += m.Found[piece].Group
+		}
+		blocks = append(blocks, int32(b.Rows))
+		d.add(b.arrays())
+		return nil
+	})
+	if err == nil && !slices.Equal(blocks, m.Found[piece].Blocks) {
+		err = src.files[m.Pieces[piece].File].fail(errChanged)
+	}
+	return err
+}

@@ -1,0 +1,181 @@
+package table
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker"
+)
+
+// Open reads a table from files of CSV, Parquet, libsvm or NPY, which may be packed by gzip. A path may be
+// a folder, a pattern with stars, or an address in a store. Every host must have the same content.
+//
+// Each rank parses its share into a cache on its host. Open is collective, and a step the first time:
+// later generations parse nothing that their host has parsed before.
+func Open(s *worker.Session, o Options, paths ...string) (*Table, error) {
+	settings, like := o, ""
+	if settings.Like = nil; o.Like != nil {
+		like = o.Like.id
+	}
+	name := "table " + digest(settings, like, paths)
+	kept, err := s.Kept(name)
+	if err != nil {
+		return nil, err
+	}
+	src := &source{o: &o}
+	var c *cache
+	if err := everywhere(s, func() (err error) {
+		if c, err = cacheOf(s); err == nil {
+			src.files, err = list(paths)
+		}
+		return err
+	}); err != nil {
+		return nil, err
+	}
+	if kept != nil {
+		return src.reopen(s, c, kept)
+	}
+	t, kept, err := src.readAll(s, c)
+	if err != nil {
+		return nil, err
+	}
+	return t, s.Sum(nil, func() worker.Progress {
+		s.Keep(name, kept)
+		return worker.Progress{What: "rows read", Done: t.Rows(), Of: t.Rows(), NoLoss: true, Samples: t.Rows()}
+	})
+}
+
+// readAll returns the table, and its manifest as it is kept.
+func (src *source) readAll(s *worker.Session, c *cache) (*Table, []byte, error) {
+	mark := src.mark(c)
+	m, sc, notes, err := src.survey(s, c)
+	if err != nil {
+		return nil, nil, err
+	}
+	r := &reading{source: src, cache: c, schema: sc, found: make([]found, len(src.pieces))}
+	defer r.discard()
+	r.guess()
+	for again := true; again; again = sc.retype(r.seen, src.o.Task) {
+		if err := r.scan(s); err != nil {
+			return nil, nil, err
+		}
+	}
+	v := &verdict{schema: sc, seen: r.seen, o: src.o, files: src.files}
+	switch {
+	case r.seen.rows == 0:
+		return nil, nil, worker.BadInput(v.whole(errNoRows))
+	case sc.Sparse && len(r.seen.sparse.least) == 1 && r.seen.sparse.stored[0] == 0 && sc.Width == 0:
+		return nil, nil, worker.BadInput(v.whole(errors.New("has no index:value in any line: is it libsvm?")))
+	}
+	final, err := v.judge()
+	if err != nil {
+		return nil, nil, worker.BadInput(err)
+	}
+	for _, note := range slices.Concat(notes, v.notes) {
+		s.Log("note: %s: %s", title(src.files), note)
+	}
+	m.complete(r, final)
+	kept, err := json.Marshal(m)
+	if err != nil {
+		return nil, nil, err
+	}
+	t := m.table(src, c, kept)
+	if err := r.publish(s, t.id, final, m.Schema.Base < sc.Base); err != nil {
+		return nil, nil, err
+	}
+	_ = os.WriteFile(mark+t.id, nil, 0o600) // or the files are checked again
+	return t, kept, nil
+}
+
+// survey finds out all that needs no parsing of rows. It is collective.
+func (src *source) survey(s *worker.Session, c *cache) (m *manifest, sc *schema, notes []string, err error) {
+	counted, err := takeCensus(s, src.files, src.o)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	m = &manifest{Sums: counted.sums(), Encoding: src.o.Encoding}
+	if err := everywhere(s, func() error {
+		for i, f := range src.files {
+			if plain, err := f.isPlain(counted.spans[i], m.Encoding); err != nil {
+				return f.fail(err)
+			} else if !plain {
+				m.Copied = append(m.Copied, i)
+			}
+		}
+		if err := src.copy(s, c, m); err != nil {
+			return err
+		}
+		sc, notes, err = src.choose()
+		return err
+	}); err != nil {
+		return nil, nil, nil, err
+	}
+	if m.Copied != nil {
+		if counted, err = takeCensus(s, src.files, src.o); err != nil {
+			return nil, nil, nil, err
+		}
+	}
+	src.pieces, err = divide(s, src.files, counted, src.o)
+	return m, sc, notes, err
+}
+
+// copy has this host's plain copies stand for the files that need one. Ranks begin with different files.
+func (src *source) copy(s *worker.Session, c *cache, m *manifest) error {
+	first, _ := portion(s.Rank(), s.Size(), len(m.Copied))
+	for _, i := range slices.Concat(m.Copied[first:], m.Copied[:first]) {
+		f := src.files[i]
+		if f.size > 100e6 {
+			s.Log("unpacking %s", f.name)
+		}
+		if err := f.makePlain(c, m.Sums[i], m.Encoding); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// mark begins the name of a file which says that this host's files, as they are now, are those of a table.
+func (src *source) mark(c *cache) string { return filepath.Join(c.dir, "checked-"+stampOf(src.files)) }
+
+// reopen is the table of an earlier generation or job. Files are checked again where a host is new, or
+// they have been touched.
+func (src *source) reopen(s *worker.Session, c *cache, kept []byte) (*Table, error) {
+	m := new(manifest)
+	if err := json.Unmarshal(kept, m); err != nil {
+		return nil, fmt.Errorf("what was kept of the table: %w", err)
+	}
+	t := m.table(src, c, kept)
+	mark, unchecked := src.mark(c)+t.id, []int64{0}
+	if _, err := os.Stat(mark); err != nil {
+		unchecked[0] = 1
+	}
+	if err := s.AllSum(kernels.Of(unchecked)); err != nil {
+		return nil, err
+	}
+	if unchecked[0] > 0 {
+		counted, err := takeCensus(s, src.files, src.o)
+		if err != nil {
+			return nil, err
+		}
+		if len(src.files) != len(m.Sums) {
+			return nil, worker.BadInput(fmt.Errorf("the table was %d files when the job began, and is %d now: put them back, or start anew without --resume", len(m.Sums), len(src.files)))
+		}
+		for i, sum := range counted.sums() {
+			if sum != m.Sums[i] {
+				return nil, worker.BadInput(src.files[i].fail(errChanged))
+			}
+		}
+		_ = os.WriteFile(mark, nil, 0o600) // or the files are checked again
+	}
+	if m.Copied != nil {
+		if err := everywhere(s, func() error { return src.copy(s, c, m) }); err != nil {
+			return nil, err
+		}
+	}
+	return t, nil
+}

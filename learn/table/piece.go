@@ -1,0 +1,141 @@
+package table
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker"
+)
+
+// piece is rows of one file that one thread reads, and that become a part of the table.
+//
+// It begins at a multiple of BlockRows records, so that the same rows make the same blocks in every format.
+// Empty lines count as records. A ranking group that has a piece's first row belongs to the piece before.
+type piece struct {
+	File     int
+	From, To int64 // bytes of a text, else rows
+	Line     int   // of From, in a text
+}
+
+// mostPieces bounds the files and mappings of a table of few files.
+const mostPieces = 4096
+
+// piece is about how many bytes one has, unless there would be too many.
+func (o *Options) piece() int64 { return cmp.Or(o.pieceBytes, 2<<20) }
+
+// cut is where a text's piece begins: after so many of a span's line feeds that end a record.
+type cut struct {
+	piece  int
+	at     int64 // of the span
+	lines  int64 // before it
+	parity int64 // of the span's quotes before such a line feed
+	ends   int64
+}
+
+// divide cuts files into pieces. It is collective.
+func divide(s *worker.Session, files []*file, c *census, o *Options) (pieces []piece, err error) {
+	total := int64(0)
+	for _, f := range files {
+		total += f.weight()
+	}
+	target := max(o.piece(), total/mostPieces)
+	each := func(f *file, rows int64) int64 {
+		return BlockRows * max(1, target/(f.weight()/max(rows, 1)+1)/BlockRows)
+	}
+	var cuts []cut
+	if err := everywhere(s, func() error {
+		for i, f := range files {
+			if !f.format.text() {
+				rows := int64(f.rows)
+				for from, step := int64(0), each(f, rows); from < rows; from += step {
+					pieces = append(pieces, piece{File: i, From: from, To: min(from+step, rows)})
+				}
+				continue
+			}
+			if f.start >= f.size {
+				continue
+			}
+			above, err := f.read(nil, 0, f.start)
+			if err != nil {
+				return f.fail(err)
+			}
+			lines := int64(0)
+			for _, s := range c.spans[i] {
+				lines += s.lines()
+			}
+			pieces = append(pieces, piece{File: i, From: f.start, To: f.size, Line: f.line})
+			for _, at := range f.cuts(countLines(above), c.spans[i], c.length, each(f, lines)) {
+				at.piece = len(pieces)
+				cuts, pieces = append(cuts, at), append(pieces, piece{File: i, To: f.size})
+			}
+		}
+		return nil
+	}); err != nil {
+		return nil, err
+	}
+
+	found := make([]int64, 2*len(cuts))
+	buffers := make([][]byte, threads())
+	first, end := portion(s.Rank(), s.Size(), len(cuts))
+	if err := together(s, "dividing "+title(files), first, end, len(buffers), func(thread, i int) (err error) {
+		f := files[pieces[cuts[i].piece].File]
+		if buffers[thread], err = f.read(buffers[thread], cuts[i].at, c.length); err == nil {
+			found[2*i], found[2*i+1], err = cuts[i].find(buffers[thread], f.format == formatCSV)
+		}
+		return f.fail(err)
+	}); err != nil {
+		return nil, err
+	}
+	if err := s.AllSum(kernels.Of(found)); err != nil {
+		return nil, err
+	}
+	for i, at := range cuts {
+		pieces[at.piece-1].To, pieces[at.piece].From, pieces[at.piece].Line = found[2*i], found[2*i], int(found[2*i+1])
+	}
+	return pieces, nil
+}
+
+// weight is the bytes that reading a file goes through.
+func (f *file) weight() int64 {
+	if f.format.text() {
+		return f.size
+	}
+	return 4 * int64(f.rows) * int64(len(f.names))
+}
+
+// cuts are after each so many records of a text, below what stands above them.
+func (f *file) cuts(above span, spans []span, length, each int64) (cuts []cut) {
+	ends := func(s span, parity int64) int64 {
+		if f.format == formatCSV {
+			return s[spanEvenEnds+parity]
+		}
+		return s.lines()
+	}
+	parity, lines := above[spanQuotes], int64(0)
+	next := ends(above, parity) + each // counted from the span at hand
+	for i, s := range spans {
+		for ; next <= ends(s, parity); next += each {
+			cuts = append(cuts, cut{at: int64(i) * length, lines: lines, parity: parity, ends: next})
+		}
+		next, parity, lines = next-ends(s, parity), parity^s[spanQuotes], lines+s.lines()
+	}
+	return cuts
+}
+
+var errChanged = errors.New("has changed since the job began to read it: put it back, or start anew without --resume")
+
+// find is the byte and the line of a cut in its file.
+func (c cut) find(span []byte, quoting bool) (at, line int64, err error) {
+	at, line = c.at, c.lines+1
+	for text := range bytes.Lines(span) {
+		at, line = at+int64(len(text)), line+1
+		if c.parity ^= int64(bytes.Count(text, []byte(`"`)) & 1); c.parity == 0 || !quoting {
+			if c.ends--; c.ends == 0 {
+				return at, line, nil
+			}
+		}
+	}
+	return 0, 0, errChanged
+}

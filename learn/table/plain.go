@@ -1,0 +1,123 @@
+package table
+
+import (
+	"bytes"
+	"cmp"
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"unicode/utf8"
+
+	"github.com/gorun-ml/gorun/internal/disk"
+	"github.com/gorun-ml/gorun/internal/text"
+)
+
+const gzipMagic = "\x1f\x8b"
+
+// isPlain says whether ranks can read parts of a file as it is. A text must be UTF-8 with line feeds for that.
+func (f *file) isPlain(spans []span, encoding string) (bool, error) {
+	head, err := f.read(nil, 0, headBytes)
+	if err != nil || bytes.HasPrefix(head, []byte(gzipMagic)) {
+		return false, err
+	}
+	if format, err := binaryFormat(head, f.name); format != "" || err != nil {
+		return true, err
+	}
+	form, err := text.Survey(bytes.NewReader(wholeRunes(head)), encoding)
+	return err == nil && form.Encoding == "" && !form.CR && !slices.ContainsFunc(spans, func(s span) bool { return s[spanInvalid] != 0 }), nil
+}
+
+// wholeRunes is the beginning of a text without a character that its end cuts off.
+func wholeRunes(b []byte) []byte {
+	for i := len(b) - 1; i >= 0 && i > len(b)-utf8.UTFMax; i-- {
+		if utf8.RuneStart(b[i]) && !utf8.FullRune(b[i:]) {
+			return b[:i]
+		}
+	}
+	return b
+}
+
+// makePlain has f mean a plain copy in the cache, which one rank of the host writes. sum is of its content.
+func (f *file) makePlain(c *cache, sum, encoding string) error {
+	path := filepath.Join(c.dir, "plain-"+digest(sum, encoding))
+	unlock, err := disk.Lock(context.Background(), path+".lock", nil)
+	if err != nil {
+		return c.failed(err)
+	}
+	defer unlock()
+	info, err := os.Stat(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		if err = f.convert(path, encoding); err == nil {
+			info, err = os.Stat(path)
+		}
+	}
+	if p, ok := errors.AsType[*fs.PathError](err); ok && p.Path != f.path {
+		return c.failed(err)
+	}
+	if err != nil {
+		return f.fail(err)
+	}
+	f.path, f.size = path, info.Size()
+	return nil
+}
+
+// convert unpacks and decodes the file. The copy appears whole.
+func (f *file) convert(path, encoding string) error {
+	unpacked, decoded := path+".unpacked", path+".decoded"
+	defer os.Remove(unpacked)
+	defer os.Remove(decoded)
+	in, err := os.Open(f.path)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	if packed, err := gzip.NewReader(in); err == nil {
+		if err := save(unpacked, packed); errors.As(err, new(*fs.PathError)) {
+			return err
+		} else if err != nil {
+			return fmt.Errorf("is cut off or damaged (%v): copy it again", err)
+		}
+		if in, err = os.Open(unpacked); err != nil {
+			return err
+		}
+		defer in.Close()
+	}
+	head := make([]byte, 8)
+	n, _ := in.ReadAt(head, 0)
+	format, err := binaryFormat(head[:n], f.name)
+	var form text.Form
+	if err == nil && format == "" {
+		if _, err = in.Seek(0, io.SeekStart); err == nil {
+			form, err = text.Survey(in, encoding)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if in.Name() == unpacked && form == (text.Form{}) {
+		return os.Rename(unpacked, path)
+	}
+	plain, err := form.Open(in, text.Place{})
+	if err == nil {
+		err = save(decoded, plain)
+	}
+	if err != nil {
+		return err
+	}
+	return os.Rename(decoded, path)
+}
+
+func save(path string, from io.Reader) error {
+	to, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(struct{ io.Writer }{to}, from) // so that an error of reading doesn't name this file
+	return cmp.Or(err, to.Close())
+}

@@ -1,0 +1,129 @@
+package table
+
+import (
+	"encoding/json"
+	"os"
+
+	"github.com/gorun-ml/gorun/worker"
+)
+
+// reading is the one time that the ranks parse all rows. Each writes its pieces as drafts, with codes of
+// its own for categories. When all have been seen, it revises the drafts in place and makes them parts.
+type reading struct {
+	*source
+	cache  *cache
+	schema *schema
+
+	first    int // this rank's first piece
+	scanners []*scanner
+	drafts   []*draft
+	by       []int // for each draft, its scanner
+
+	seen   *findings
+	found  []found // in each piece
+	groups []int32
+}
+
+// report is what a rank tells the others.
+type report struct {
+	Tallies []tally
+	Blocks  [][]int32 // for each piece, the rows of its blocks
+	Groups  [][]int32 // and of its groups
+	Indices int
+}
+
+// guess gives the fields the types of the first block, so that few tables are read twice.
+func (r *reading) guess() {
+	for changed := true; changed; {
+		sc := newScanner(r.schema)
+		_ = r.read(sc, 0, func(Block) error { return errEnough }) // the reading meets each error again
+		changed = r.schema.retype(&findings{tallies: sc.tallies, fields: sc.fields, rows: sc.rows}, r.o.Task)
+	}
+}
+
+// discard removes the drafts that have not become parts.
+func (r *reading) discard() {
+	for _, d := range r.drafts {
+		if d != nil {
+			os.Remove(d.path)
+		}
+	}
+	r.drafts = nil
+	r.rest()
+}
+
+// scan reads all pieces, and finds out what they have together. It is collective.
+func (r *reading) scan(s *worker.Session) error {
+	r.discard()
+	first, end := portion(s.Rank(), s.Size(), len(r.pieces))
+	r.first, r.drafts, r.by, r.scanners = first, make([]*draft, end-first), make([]int, end-first), nil
+	for range min(threads(), end-first) {
+		r.scanners = append(r.scanners, newScanner(r.schema))
+	}
+	mine := report{Tallies: make([]tally, len(r.schema.Fields)), Blocks: make([][]int32, end-first), Groups: make([][]int32, end-first)}
+	if err := together(s, "reading "+title(r.files), first, end, len(r.scanners), func(thread, piece int) (err error) {
+		i := piece - first
+		r.by[i] = thread
+		r.drafts[i], err = r.cache.write(func(d *draft) error {
+			return r.read(r.scanners[thread], piece, func(b Block) error {
+				mine.Blocks[i], mine.Groups[i] = append(mine.Blocks[i], int32(b.Rows)), appendRuns(mine.Groups[i], b.Group)
+				d.add(b.arrays())
+				return nil
+			})
+		})
+		return err
+	}); err != nil {
+		return err
+	}
+	r.rest()
+	for _, sc := range r.scanners {
+		for k := range sc.tallies {
+			mine.Tallies[k].add(&sc.tallies[k])
+		}
+		mine.Indices = max(mine.Indices, len(sc.sparse.least))
+	}
+	return r.exchange(s, mine)
+}
+
+// exchange adds up what all ranks have seen.
+func (r *reading) exchange(s *worker.Session, mine report) error {
+	sent, err := json.Marshal(mine)
+	if err != nil {
+		return err
+	}
+	all, err := gather(s, sent)
+	if err != nil {
+		return err
+	}
+	seen := &findings{tallies: make([]tally, len(mine.Tallies))}
+	r.seen, r.groups = seen, nil
+	piece, indices := 0, r.schema.Base+r.schema.Width
+	for _, text := range all {
+		var theirs report
+		if err := json.Unmarshal(text, &theirs); err != nil {
+			return err
+		}
+		for k := range theirs.Tallies {
+			seen.tallies[k].add(&theirs.Tallies[k])
+		}
+		for i, blocks := range theirs.Blocks {
+			r.found[piece] = found{blocks, int32(len(r.groups))}
+			r.groups, piece = append(r.groups, theirs.Groups[i]...), piece+1
+			for _, rows := range blocks {
+				seen.rows += int(rows)
+			}
+		}
+		indices = max(indices, theirs.Indices)
+	}
+	seen.sparse.stored = []int64{}
+	seen.fields.grow(len(mine.Tallies))
+	seen.sparse.grow(indices)
+	for _, sc := range r.scanners {
+		seen.fields.merge(&sc.fields)
+		seen.sparse.merge(&sc.sparse)
+	}
+	if err := seen.fields.total(s); err != nil {
+		return err
+	}
+	return seen.sparse.total(s)
+}

@@ -1,0 +1,89 @@
+package table
+
+import (
+	"os"
+
+	"github.com/gorun-ml/gorun/worker"
+)
+
+// revision turns the blocks of one scanner into final ones.
+type revision struct {
+	which   Block       // has the slices that change
+	columns []int       // the features that stay
+	codes   [][]float32 // for each field, the final code of each of the scanner's; nil for none
+	classes map[float32]float32
+}
+
+func (r *reading) revision(sc *scanner, final []field, shift bool) *revision {
+	features := r.schema.features()
+	v := &revision{codes: make([][]float32, len(final))}
+	for k, f := range final {
+		for _, name := range sc.tallies[k].names {
+			v.codes[k] = append(v.codes[k], float32(f.codes[name]))
+		}
+		if k < features && f.settled {
+			v.columns = append(v.columns, k)
+		}
+		if k < features && (!f.settled || v.codes[k] != nil) {
+			v.which.Dense = []float32{0}
+		}
+	}
+	if r.schema.Target && final[features].Text && r.schema.Fields[features].codes == nil {
+		v.which.Target, v.classes = []float32{0}, map[float32]float32{}
+		for code, to := range v.codes[features] {
+			v.classes[float32(code)] = to
+		}
+		for _, value := range r.seen.tallies[features].Wholes {
+			v.classes[value] = float32(final[features].codes[r.schema.Fields[features].class(value)])
+		}
+	}
+	if shift {
+		v.which.Index = []int32{0}
+	}
+	if r.schema.Group != "" {
+		v.which.Group = []int32{0}
+	}
+	return v
+}
+
+func (v *revision) apply(b Block, features int, firstGroup int32) {
+	to := 0
+	for from := 0; from < len(b.Dense); from += features {
+		for _, k := range v.columns {
+			x := b.Dense[from+k]
+			if codes := v.codes[k]; codes != nil && !missing(x) {
+				x = codes[int(x)]
+			}
+			b.Dense[to], to = x, to+1
+		}
+	}
+	for i, x := range b.Target {
+		b.Target[i] = v.classes[x]
+	}
+	for i := range b.Index {
+		b.Index[i]++
+	}
+	for i := range b.Group {
+		b.Group[i] += firstGroup
+	}
+}
+
+// publish makes the drafts the parts of a table. shift says that indices begin at 0 after all. It is collective.
+func (r *reading) publish(s *worker.Session, id string, final []field, shift bool) error {
+	var revisions []*revision
+	for _, sc := range r.scanners {
+		revisions = append(revisions, r.revision(sc, final, shift))
+	}
+	return together(s, "storing "+title(r.files), 0, len(r.drafts), threads(), func(_, i int) error {
+		d, v, piece := r.drafts[i], revisions[r.by[i]], r.first+i
+		err := d.revise(v.which, func(b Block) { v.apply(b, r.schema.features(), r.found[piece].Group) })
+		if err == nil {
+			err = os.Rename(d.path, r.cache.path(id, piece))
+		}
+		if err != nil {
+			return r.cache.failed(err)
+		}
+		r.drafts[i] = nil
+		return nil
+	})
+}

@@ -1,0 +1,240 @@
+package table
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"math/bits"
+	"strconv"
+	"strings"
+
+	"github.com/gorun-ml/gorun/internal/text"
+)
+
+// rows reads a file from the beginning of a piece on.
+type rows interface {
+	// next goes to the next row, and says whether that is beyond the piece. It returns io.EOF after the file's last.
+	next() (beyond bool, err error)
+	// line is the row's line in a text, else its number.
+	line() int
+	// key is the row's group. It is valid until next.
+	key() string
+	// fill has sc.row hold the row's fields, and appends its sparse values to sc.block.
+	fill(sc *scanner) error
+	close()
+}
+
+// scanner makes blocks of rows, and tallies their cells. One thread uses it, for ascending pieces.
+type scanner struct {
+	*schema
+	tallies []tally
+	fields  ranges
+	sparse  ranges // by the indices that the files have
+	rows    int
+
+	at    place
+	row   []float32
+	block Block
+}
+
+func newScanner(of *schema) *scanner {
+	sc := &scanner{schema: of, tallies: make([]tally, len(of.Fields)), row: make([]float32, len(of.Fields))}
+	sc.fields.grow(len(of.Fields))
+	sc.sparse.stored = []int64{}
+	for k, f := range of.Fields {
+		sc.tallies[k].numeric = !f.Text && f.Kind == Number
+	}
+	return sc
+}
+
+// errEnough ends a scan early.
+var errEnough = errors.New("enough rows")
+
+// scan hands the blocks of a piece to emit, whose memory is used again afterwards. Groups are numbered from
+// 0 on. begins says whether the piece is the first of its file.
+func (sc *scanner) scan(r rows, p piece, begins bool, emit func(Block) error) error {
+	b, grouped := &sc.block, sc.Group != ""
+	reset := func() {
+		*b = Block{Dense: b.Dense[:0], Starts: b.Starts[:0], Index: b.Index[:0], Values: b.Values[:0], Target: b.Target[:0], Weight: b.Weight[:0], Group: b.Group[:0]}
+		if sc.Sparse {
+			b.Starts = append(b.Starts, 0)
+		}
+	}
+	reset()
+	sc.at = place{File: p.File}
+	groups := grouping{number: -1, skipping: !begins}
+	for {
+		beyond, err := r.next()
+		if errors.Is(err, io.EOF) || err == nil && beyond && !grouped {
+			break
+		}
+		if err != nil {
+			return err
+		}
+		sc.at.Line = r.line()
+		mayCut := true
+		if grouped {
+			if mayCut, err = groups.next(r.key(), beyond); errors.Is(err, io.EOF) {
+				break
+			} else if err != nil {
+				return &cellError{sc.at, sc.Group, err}
+			} else if groups.skipping {
+				continue
+			}
+		}
+		if b.Rows >= BlockRows && mayCut {
+			if err := emit(*b); err != nil {
+				return err
+			}
+			reset()
+		}
+		if err := r.fill(sc); err != nil {
+			return err
+		}
+		if sc.add(); grouped {
+			b.Group = append(b.Group, groups.number)
+		}
+	}
+	if b.Rows == 0 {
+		return nil
+	}
+	return emit(*b)
+}
+
+// grouping follows the groups of a piece.
+type grouping struct {
+	key      string
+	number   int32
+	seen     map[string]bool
+	skipping bool // the first group, which the piece before has
+	ending   bool // the group at hand has the first row of the next piece
+}
+
+// next takes a row's key, and says whether it begins a group. It returns io.EOF if the piece has ended.
+func (g *grouping) next(key string, beyond bool) (begins bool, err error) {
+	if text.NoClass(key) {
+		return false, errors.New("has no group: fill it in, or remove the row")
+	}
+	if begins = key != g.key; begins {
+		if g.ending {
+			return false, io.EOF
+		}
+		if g.seen[key] {
+			return false, fmt.Errorf("the group %q comes again after others: sort the rows by this column", short(key))
+		}
+		if g.seen == nil {
+			g.seen = map[string]bool{}
+		} else {
+			g.skipping = false
+		}
+		g.key = strings.Clone(key)
+		if g.seen[g.key] = true; !g.skipping {
+			g.number++
+		}
+	}
+	if g.ending = beyond; beyond && g.skipping {
+		return false, io.EOF
+	}
+	return begins, nil
+}
+
+// add appends the row at hand to the block.
+func (sc *scanner) add() {
+	least, greatest := sc.fields.least[:len(sc.row)], sc.fields.greatest[:len(sc.row)]
+	for k, v := range sc.row {
+		if !(v >= least[k] && v <= greatest[k]) {
+			sc.outside(k, v)
+		}
+	}
+	b, features := &sc.block, sc.features()
+	b.Dense = append(b.Dense, sc.row[:features]...)
+	if sc.Sparse {
+		b.Starts = append(b.Starts, int32(len(b.Index)))
+	}
+	if sc.Target {
+		if b.Target = append(b.Target, sc.row[features]); !sc.Fields[features].Text {
+			sc.tallies[features].whole(sc.row[features])
+		}
+	}
+	if sc.Weight {
+		b.Weight = append(b.Weight, sc.row[len(sc.row)-1])
+	}
+	b.Rows++
+	sc.rows++
+}
+
+// outside notes a value that is not between those before it, as the first of each fault is.
+func (sc *scanner) outside(k int, v float32) {
+	switch t := &sc.tallies[k]; {
+	case missing(v) && sc.fields.absent[k] == 0:
+		t.see(sawMissing, sc.at)
+	case math.IsInf(float64(v), 0):
+		t.see(sawInfinite, sc.at)
+	case v < 0 && sc.Weight && k == len(sc.row)-1:
+		sc.see(k, sawNegative, spell(v))
+	}
+	sc.fields.see(k, v)
+}
+
+func (sc *scanner) see(k int, what sight, cell string) {
+	sc.tallies[k].see(what, place{sc.at.File, sc.at.Line, cell})
+}
+
+// cell is the value that a text gives field k; NaN for none, and for a stray.
+func (sc *scanner) cell(k int, cell string) float32 {
+	f, t := &sc.Fields[k], &sc.tallies[k]
+	if f.Text {
+		return sc.category(k, cell)
+	}
+	if v, mark, ok := f.Kind.read(cell); ok {
+		if mark&^t.marks != 0 {
+			t.marks |= mark
+			sc.see(k, sawPoint+sight(bits.TrailingZeros8(uint8(mark))), cell)
+		}
+		return v
+	}
+	if cell = text.Clean(cell); !text.Missing(cell) && cell != "NaT" {
+		if t.Strays++; t.Strays == 1 {
+			sc.see(k, sawStray, cell)
+		}
+		t.spelled(cell)
+	}
+	return nan()
+}
+
+// read is the number that a text stands for.
+func (k Kind) read(cell string) (v float32, mark text.Mark, ok bool) {
+	switch k {
+	case Number:
+		return text.Float(cell)
+	case Boolean:
+		is, ok := text.Boolean(cell)
+		if is {
+			v = 1
+		}
+		return v, 0, ok
+	}
+	seconds, _, ok := text.Moment(cell)
+	if k == Date {
+		seconds /= 24 * 60 * 60
+	}
+	return float32(seconds), 0, ok
+}
+
+func nan() float32 { return float32(math.NaN()) }
+
+// spell is the shortest text of a number.
+func spell(v float32) string {
+	if v == 0 {
+		return "0"
+	}
+	return strconv.FormatFloat(float64(v), 'f', -1, 32)
+}
+
+// cellError is a fault of one cell, before its file is named.
+type cellError struct {
+	at     place
+	column string
+	error
+}

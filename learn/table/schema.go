@@ -1,0 +1,279 @@
+package table
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/gorun-ml/gorun/internal/text"
+)
+
+// schema says which columns of the files are read, and as what.
+type schema struct {
+	Fields         []field // the features of a dense table, then the target and the weight, if there are any
+	Target, Weight bool
+	Group          string // name of its column
+
+	Sparse      bool
+	Base, Width int // the first index, and the number of columns once it is known
+}
+
+// field is a column that is read.
+type field struct {
+	Name       string
+	Kind       Kind     `json:",omitempty"`
+	Text       bool     `json:",omitempty"` // it has categories or classes
+	Categories []string `json:",omitempty"` // once they are known
+
+	settled bool             // reading doesn't change Kind or Text
+	named   bool             // the user wants it, so that it isn't left out
+	codes   map[string]int32 // of Categories
+}
+
+// features is how many of the fields are.
+func (sc *schema) features() int {
+	n := len(sc.Fields)
+	if sc.Weight {
+		n--
+	}
+	if sc.Target {
+		n--
+	}
+	return n
+}
+
+// know settles a field's categories.
+func (f *field) know(categories []string) {
+	f.Kind, f.Text, f.Categories, f.settled, f.codes = Number, true, categories, true, make(map[string]int32, len(categories))
+	for i, name := range categories {
+		f.codes[name] = int32(i)
+	}
+}
+
+// fieldLike reads a column as another table has.
+func fieldLike(c Column) field {
+	f := field{Name: c.Name, Kind: c.Kind, settled: true}
+	if c.Categories != nil {
+		f.know(c.Categories)
+	}
+	return f
+}
+
+func (o *Options) targetField(name string, kind Kind) field {
+	switch {
+	case o.Like != nil:
+		f := fieldLike(*o.Like.target)
+		f.Name = name
+		return f
+	case o.Task == Classes:
+		return field{Name: name, Text: true, settled: true}
+	}
+	return field{Name: name, Kind: kind}
+}
+
+// index finds the columns of a file by their names.
+type index struct {
+	names  []string
+	places map[string]int
+}
+
+func indexOf(names []string) (index, error) {
+	x := index{names, make(map[string]int, len(names))}
+	for at, name := range names {
+		if _, twice := x.places[name]; twice && name != "" {
+			return x, fmt.Errorf("two columns are called %q: give each a name of its own", name)
+		}
+		x.places[name] = at
+	}
+	return x, nil
+}
+
+// find is the place of a column, or those of all numbers of a list. The error suggests what was meant.
+func (x index) find(name, wanted string) ([]int, error) {
+	if at, ok := x.places[name]; ok {
+		return []int{at}, nil
+	}
+	if at := text.Find(x.names, name); at >= 0 {
+		return []int{at}, nil
+	}
+	var list []int
+	for {
+		at, ok := x.places[name+"["+strconv.Itoa(len(list))+"]"]
+		if !ok {
+			break
+		}
+		list = append(list, at)
+	}
+	if list != nil {
+		return list, nil
+	}
+	if near := text.Nearest(name, x.names, 1+len(name)/4); near != "" {
+		return nil, fmt.Errorf("has no column %q, %s: did you mean %q?", name, wanted, near)
+	}
+	return nil, fmt.Errorf("has no column %q, %s: its columns are %s", name, wanted, some(x.names))
+}
+
+// one is the place of a column that is no list.
+func (x index) one(name, wanted string) (int, error) {
+	places, err := x.find(name, wanted)
+	if err != nil {
+		return 0, err
+	}
+	if len(places) > 1 {
+		return 0, fmt.Errorf("column %q, %s, has lists: want one value a row", name, wanted)
+	}
+	return places[0], nil
+}
+
+// all marks the columns that a flag names, and lists them in its order.
+func (x index) all(names []string, flag string) (marked []bool, places []int, err error) {
+	marked = make([]bool, len(x.names))
+	for _, name := range names {
+		found, err := x.find(name, "which "+flag+" names")
+		if err != nil {
+			return nil, nil, err
+		}
+		for _, at := range found {
+			if !marked[at] {
+				marked[at], places = true, append(places, at)
+			}
+		}
+	}
+	return marked, places, nil
+}
+
+// rowNumbers are what pandas and R call a column that only numbers the rows.
+var rowNumbers = []string{"", "Unnamed: 0", "__index_level_0__"}
+
+// schemaOf chooses among the columns of a file. The notes are for the user.
+func schemaOf(f *file, o *Options) (sc *schema, notes []string, err error) {
+	if f.format == formatLibsvm {
+		sc, err = libsvmSchema(f, o)
+		return sc, nil, err
+	}
+	x, err := indexOf(f.names)
+	if err != nil {
+		return nil, nil, err
+	}
+	kind := func(at int) Kind {
+		if f.kinds == nil || f.kinds[at] == written {
+			return Number
+		}
+		return f.kinds[at]
+	}
+	target := o.Target
+	if o.Like != nil && o.Like.target != nil {
+		target = cmp.Or(target, o.Like.target.Name)
+	}
+	sc = &schema{Target: target != "" && o.Task != NoTarget && (o.Like == nil || o.Like.target != nil), Weight: o.Weight != ""}
+	roles := map[int]string{}
+	var last []field
+	for _, role := range [][2]string{{"--target", target}, {"--weight", o.Weight}, {"--group", o.Group}} {
+		flag, name := role[0], role[1]
+		if name == "" {
+			continue
+		}
+		at, err := x.one(name, "which "+flag+" names")
+		if err != nil {
+			return nil, nil, err
+		}
+		if other, taken := roles[at]; taken {
+			return nil, nil, fmt.Errorf("%s and %s name the same column, %q: give each its own", other, flag, name)
+		}
+		switch roles[at] = flag; {
+		case flag == "--group":
+			sc.Group = f.names[at]
+		case flag == "--weight":
+			last = append(last, field{Name: f.names[at], settled: true})
+		case sc.Target:
+			last = append(last, o.targetField(f.names[at], kind(at)))
+		}
+	}
+	if o.Like != nil {
+		if o.Like.sparse {
+			return nil, nil, fmt.Errorf("is %s, and the table that it validates is sparse: give both the same format", f.format)
+		}
+		for _, c := range o.Like.columns {
+			sc.Fields = append(sc.Fields, fieldLike(c))
+		}
+		sc.Fields = append(sc.Fields, last...)
+		return sc, nil, nil
+	}
+
+	named, chosen, err := x.all(o.Columns, "--columns")
+	ignored, _, ignoring := x.all(o.Ignore, "--ignore")
+	categorical, _, categorising := x.all(o.Categories, "--categories")
+	if err := cmp.Or(err, ignoring, categorising); err != nil {
+		return nil, nil, err
+	}
+	for at := 0; len(o.Columns) == 0 && at < len(f.names); at++ {
+		chosen = append(chosen, at)
+	}
+	for _, at := range chosen {
+		switch name := f.names[at]; {
+		case roles[at] == "--target" && categorical[at] && sc.Target:
+			last[0] = field{Name: name, Text: true, settled: true, named: true}
+		case roles[at] != "" || ignored[at]:
+		case !named[at] && slices.Contains(rowNumbers, name):
+			notes = append(notes, fmt.Sprintf("column %d is left out, because it has no name of its own (%q)", at+1, name))
+		case categorical[at]:
+			sc.Fields = append(sc.Fields, field{Name: name, Text: true, settled: true, named: true})
+		default:
+			sc.Fields = append(sc.Fields, field{Name: name, Kind: kind(at), named: named[at]})
+		}
+	}
+	if len(sc.Fields) == 0 {
+		return nil, nil, errNoFeatures
+	}
+	sc.Fields = append(sc.Fields, last...)
+	return sc, notes, nil
+}
+
+var errNoFeatures = errors.New("has no column left to learn from")
+
+// places are where a file has the fields and the group. wanted says why it should have them.
+func (sc *schema) places(f *file, wanted string) (places []int, group int, err error) {
+	x, err := indexOf(f.names)
+	if err != nil {
+		return nil, 0, err
+	}
+	for _, field := range sc.Fields {
+		at, err := x.one(field.Name, wanted)
+		if err != nil {
+			return nil, 0, err
+		}
+		if f.kinds != nil && !field.Text && f.kinds[at] != written && f.kinds[at] != field.Kind && f.format == formatParquet {
+			return nil, 0, fmt.Errorf("column %q holds %s here, and %s in the other files: give it one type", field.Name, f.kinds[at].plural(), field.Kind.plural())
+		}
+		places = append(places, at)
+	}
+	if sc.Group != "" {
+		group, err = x.one(sc.Group, wanted)
+	}
+	return places, group, err
+}
+
+func (k Kind) plural() string { return cmp.Or(string(k), "number") + "s" }
+
+// some names the first few of a list.
+func some(names []string) string {
+	var quoted []string
+	for _, name := range names[:min(len(names), 12)] {
+		quoted = append(quoted, strconv.Quote(short(name)))
+	}
+	if more := len(names) - len(quoted); more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(quoted, ", "), more)
+	}
+	return strings.Join(quoted, ", ")
+}
+
+// short keeps a message in a line. The result has memory of its own.
+func short(s string) string {
+	if len(s) > 40 {
+		return strings.ToValidUTF8(s[:40], "") + " …"
+	}
+	return strings.Clone(strings.ToValidUTF8(s, "?"))
+}

@@ -1,0 +1,165 @@
+package table
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+)
+
+// source is a table's files on this host.
+type source struct {
+	o      *Options
+	files  []*file
+	pieces []piece
+
+	mu     sync.Mutex
+	parked map[int]seeker // by the piece that they stand before
+}
+
+// seeker is rows that go on with the next piece faster than others would begin it.
+type seeker interface {
+	rows
+	seek(piece) error
+}
+
+// wanted says why a file should have a column.
+func (src *source) wanted() string {
+	if src.o.Like != nil {
+		return "which the training table has"
+	}
+	return "which " + src.files[0].name + " has"
+}
+
+// choose reads all headers, and refuses files that don't fit together.
+func (src *source) choose() (sc *schema, notes []string, err error) {
+	var first *file
+	for _, f := range src.files {
+		if err := f.describe(src.o); err != nil {
+			return nil, nil, err
+		}
+		switch {
+		case f.rows == 0 && (!f.format.text() || f.start >= f.size): // writers leave such parts
+			continue
+		case first == nil:
+			first = f
+			sc, notes, err = schemaOf(f, src.o)
+		case (f.format == formatLibsvm) != sc.Sparse:
+			err = fmt.Errorf("is %s, and %s is %s: give all files of a table one format", f.format, first.name, first.format)
+		}
+		if err == nil {
+			_, _, err = sc.places(f, src.wanted())
+		}
+		if err == nil && src.o.Like == nil && !sc.Sparse && !slices.Equal(f.names, first.names) {
+			err = src.surplus(f, first)
+		}
+		if err != nil {
+			return nil, nil, f.fail(err)
+		}
+	}
+	if first == nil {
+		return nil, nil, src.files[0].fail(errNoRows)
+	}
+	return sc, notes, nil
+}
+
+var errNoRows = errors.New("has no rows")
+
+// surplus refuses a column that would be a feature if the first file had it.
+func (src *source) surplus(f, first *file) error {
+	if len(src.o.Columns) > 0 {
+		return nil
+	}
+	x, err := indexOf(f.names)
+	if err != nil {
+		return err
+	}
+	known := make([]bool, len(f.names))
+	for _, name := range slices.Concat(first.names, src.o.Ignore, rowNumbers) {
+		places, _ := x.find(name, "")
+		for _, at := range places {
+			known[at] = true
+		}
+	}
+	if at := slices.Index(known, false); at >= 0 {
+		return fmt.Errorf("has the column %q, which %s has not: give all files the same columns, or choose some by --columns", f.names[at], first.name)
+	}
+	return nil
+}
+
+// open begins to read piece i.
+func (src *source) open(sc *schema, i int) (rows, error) {
+	p := src.pieces[i]
+	f := src.files[p.File]
+	src.mu.Lock()
+	r, ok := src.parked[i]
+	delete(src.parked, i)
+	src.mu.Unlock()
+	if !ok {
+		places, group, err := sc.places(f, src.wanted())
+		switch {
+		case err != nil:
+		case f.format == formatCSV:
+			return f.openCSV(p, places, group)
+		case f.format == formatLibsvm:
+			return f.openLibsvm(p)
+		case f.format == formatParquet:
+			r, err = f.openParquet(sc, places, group)
+		default:
+			r, err = f.openNPY(places, group)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if err := r.seek(p); err != nil {
+		r.close()
+		return nil, err
+	}
+	return r, nil
+}
+
+// read has a scanner read piece i. Its errors name the file.
+func (src *source) read(sc *scanner, i int, emit func(Block) error) error {
+	p := src.pieces[i]
+	f := src.files[p.File]
+	if err := f.describe(src.o); err != nil {
+		return err
+	}
+	r, err := src.open(sc.schema, i)
+	if err != nil {
+		return f.fail(err)
+	}
+	err = sc.scan(r, p, i == 0 || src.pieces[i-1].File != p.File, emit)
+	if s, ok := r.(seeker); ok && err == nil && i+1 < len(src.pieces) && src.pieces[i+1].File == p.File {
+		src.park(s, i+1)
+	} else {
+		r.close()
+	}
+	if e, ok := errors.AsType[*cellError](err); ok {
+		return f.cell(e)
+	}
+	return f.fail(err)
+}
+
+func (src *source) park(r seeker, before int) {
+	src.mu.Lock()
+	defer src.mu.Unlock()
+	if other, ok := src.parked[before]; ok {
+		other.close()
+	}
+	if src.parked == nil {
+		src.parked = map[int]seeker{}
+	}
+	src.parked[before] = r
+}
+
+// rest closes all files.
+func (src *source) rest() {
+	src.mu.Lock()
+	defer src.mu.Unlock()
+	for _, r := range src.parked {
+		r.close()
+	}
+	src.parked = nil
+}

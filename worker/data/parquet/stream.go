@@ -1,0 +1,229 @@
+package parquet
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"strconv"
+
+	"github.com/parquet-go/parquet-go"
+)
+
+// stream unpacks one column, page by page.
+type stream struct {
+	column
+	width int // values a row
+	texts bool
+
+	groups []parquet.RowGroup // that are yet to begin
+	pages  parquet.Pages      // of the one at hand; nil between two
+
+	numbers  []float32
+	words    []string
+	from, to int // the rows of those that were read last
+	ready    int // whole rows among them
+	row      int // number in the file of the one after those
+
+	listed bool // a row of lists has begun
+	length int  // values that it has so far
+
+	asNumbers decoder[float32]
+	asWords   decoder[string]
+}
+
+func (s *stream) close() {
+	if s.pages != nil {
+		s.pages.Close() // it was only read
+		s.pages = nil
+	}
+}
+
+// advance has from and to mean the next rows.
+func (s *stream) advance(rows int) error {
+	if s.to+rows > s.ready {
+		if s.texts {
+			s.words = append(s.words[:0], s.words[s.to:]...)
+		} else {
+			s.numbers = append(s.numbers[:0], s.numbers[s.to*s.width:]...)
+		}
+		s.ready, s.to = s.ready-s.to, 0
+	}
+	for s.to+rows > s.ready {
+		if s.pages == nil {
+			if len(s.groups) == 0 {
+				return fmt.Errorf("ends after %d rows: the file is damaged", s.row)
+			}
+			group := s.groups[0]
+			if s.groups = s.groups[1:]; group.NumRows() == 0 {
+				continue
+			}
+			s.pages = group.ColumnChunks()[s.leaf.Index()].Pages()
+		}
+		page, err := s.pages.ReadPage()
+		if errors.Is(err, io.EOF) {
+			s.close()
+			err = s.endList()
+		} else if err == nil {
+			err = s.take(page)
+			parquet.Release(page)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	s.from, s.to = s.to, s.to+rows
+	return nil
+}
+
+// take appends the values of a page.
+func (s *stream) take(page parquet.Page) error {
+	levels, full := page.DefinitionLevels(), byte(s.leaf.MaxDefinitionLevel())
+	none := float32(math.NaN())
+	if s.texts {
+		present, err := s.asWords.decode(page, s.word)
+		if err != nil {
+			return err
+		}
+		s.words = spread(s.words, present, levels, full, "")
+		s.row, s.ready = s.row+len(s.words)-s.ready, len(s.words)
+		return nil
+	}
+	present, err := s.pageNumbers(page)
+	if err != nil {
+		return err
+	}
+	if s.leaf.MaxRepetitionLevel() == 0 {
+		s.numbers = spread(s.numbers, present, levels, full, none)
+		s.row, s.ready = s.row+len(s.numbers)-s.ready, len(s.numbers)
+		return nil
+	}
+	for i, repetition := range page.RepetitionLevels() {
+		if repetition == 0 {
+			if err := s.endList(); err != nil {
+				return err
+			}
+			s.listed = true
+		}
+		if levels[i] == full {
+			s.numbers, present, s.length = append(s.numbers, present[0]), present[1:], s.length+1
+		} else if int(levels[i]) >= s.element {
+			s.numbers, s.length = append(s.numbers, none), s.length+1
+		}
+	}
+	return nil
+}
+
+// endList ends a row. One without a list has as many missing numbers as the others have.
+func (s *stream) endList() error {
+	switch {
+	case !s.listed:
+		return nil
+	case s.length == 0:
+		s.numbers = append(s.numbers, nans(s.width)...)
+	case s.length != s.width:
+		return fmt.Errorf("row %d has a list of %d values, and the first list has %d", s.row, s.length, s.width)
+	}
+	s.listed, s.length, s.ready, s.row = false, 0, s.ready+1, s.row+1
+	return nil
+}
+
+// spread appends values to out, and none for each level that isn't full.
+func spread[T any](out, values []T, levels []byte, full byte, none T) []T {
+	if len(levels) <= len(values) {
+		return append(out, values...)
+	}
+	for _, level := range levels {
+		if level == full {
+			out, values = append(out, values[0]), values[1:]
+		} else {
+			out = append(out, none)
+		}
+	}
+	return out
+}
+
+// pageNumbers are the values of a page that are not null. Floats need no look at each.
+func (s *stream) pageNumbers(page parquet.Page) ([]float32, error) {
+	kind := s.leaf.Type().Kind()
+	if page.Dictionary() != nil || kind != parquet.Float && kind != parquet.Double {
+		return s.asNumbers.decode(page, s.float)
+	}
+	data := page.Data()
+	if kind == parquet.Float {
+		return data.Float(), nil
+	}
+	out := s.asNumbers.values[:0]
+	for _, x := range data.Double() {
+		out = append(out, float32(x))
+	}
+	s.asNumbers.values = out
+	return out, nil
+}
+
+// float is number, which may be infinite.
+func (s *stream) float(v parquet.Value) (float32, error) {
+	switch v.Kind() {
+	case parquet.Float:
+		return v.Float(), nil
+	case parquet.Double:
+		return float32(v.Double()), nil
+	}
+	return s.number(v, true)
+}
+
+// word is text, also of a float.
+func (s *stream) word(v parquet.Value) (string, error) {
+	switch v.Kind() {
+	case parquet.Float:
+		return strconv.FormatFloat(float64(v.Float()), 'f', -1, 32), nil
+	case parquet.Double:
+		return strconv.FormatFloat(v.Double(), 'f', -1, 64), nil
+	}
+	return s.text(v)
+}
+
+// decoder converts the values of pages, and those of a dictionary only once.
+type decoder[T any] struct {
+	dictionary      parquet.Dictionary
+	entries, values []T
+	buffer          []parquet.Value
+}
+
+// decode returns the values that are not null. They are valid until the next call.
+func (d *decoder[T]) decode(page parquet.Page, convert func(parquet.Value) (T, error)) ([]T, error) {
+	d.values = d.values[:0]
+	if page.NumNulls() == page.NumValues() {
+		return nil, nil
+	}
+	dictionary := page.Dictionary()
+	if dictionary == nil {
+		if d.buffer == nil {
+			d.buffer = make([]parquet.Value, 256)
+		}
+		err := pageValues(page.Values(), d.buffer, func(v parquet.Value) error {
+			if v.IsNull() {
+				return nil
+			}
+			x, err := convert(v)
+			d.values = append(d.values, x)
+			return err
+		})
+		return d.values, err
+	}
+	if dictionary != d.dictionary {
+		d.dictionary, d.entries = dictionary, d.entries[:0]
+		for i := range int32(dictionary.Len()) {
+			x, err := convert(dictionary.Index(i))
+			if err != nil {
+				return nil, err
+			}
+			d.entries = append(d.entries, x)
+		}
+	}
+	indices := page.Data()
+	for _, i := range indices.Int32() {
+		d.values = append(d.values, d.entries[i])
+	}
+	return d.values, nil
+}

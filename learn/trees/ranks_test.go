@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"reflect"
 	"runtime"
 	"slices"
+	"sync/atomic"
 	"testing"
 
 	"github.com/gorun-ml/gorun/learn/learntest"
@@ -70,6 +72,38 @@ func TestTheSameBitsAfterKillsAndResizes(t *testing.T) {
 		learntest.Run(t, 1, got.of(tb, o, usualBudget))
 		learntest.Disturbed(t, seed, got.of(tb, o, usualBudget))
 		got.alike(t, fmt.Sprint("seed ", seed))
+	}
+}
+
+func TestANewGenerationTakesScoresFromTheHostsCache(t *testing.T) {
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	m, path := shape{Logistic, 5000, 4, false}.make(1), filepath.Join(t.TempDir(), "rows.csv")
+	text := []byte("a,b,y\n")
+	for r, y := range m.Target {
+		text = fmt.Appendf(text, "%v,%v,%v\n", m.Dense[4*r], m.Dense[4*r+3], y)
+	}
+	if err := os.WriteFile(path, text, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var got models
+	var found atomic.Bool
+	train := func(s *worker.Session) error {
+		all, err := table.Open(s, table.Options{Target: "y"}, path)
+		if err != nil {
+			return err
+		}
+		if files, _ := filepath.Glob(filepath.Join(all.Folder(), "scores-*")); len(files) > 0 {
+			found.Store(true)
+		}
+		training, validation := all.Split(0.2, 1)
+		b := usualBudget
+		b.replayed = 0
+		return got.of(training, Options{Trees: 25, Depth: 2, Bins: 16, Validation: validation}, b)(s)
+	}
+	learntest.Run(t, 1, train)
+	learntest.Disturbed(t, 1, train)
+	if got.alike(t, "files"); !found.Load() {
+		t.Error("no generation has found scores")
 	}
 }
 

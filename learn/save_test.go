@@ -1,6 +1,7 @@
 package learn_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -15,10 +16,12 @@ import (
 	"github.com/gorun-ml/gorun/learn"
 	"github.com/gorun-ml/gorun/learn/learntest"
 	"github.com/gorun-ml/gorun/learn/table"
+	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/engine"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/serving/predict"
+	"github.com/gorun-ml/gorun/serving/tabular"
 	"github.com/gorun-ml/gorun/worker"
 )
 
@@ -169,6 +172,46 @@ func TestWhatCantBeSaved(t *testing.T) {
 	for dir, ok := range map[string]bool{taken: false, taken + " 2": false, taken + "-2": true} {
 		if err := learn.Check(dir); (err == nil) != ok {
 			t.Errorf("Check(%s): %v", dir, err)
+		}
+	}
+}
+
+// Each spelling becomes the same number for gorun predict as it did for training.
+func TestCellsAreReadAsInTraining(t *testing.T) {
+	for _, rows := range []string{
+		"a,b\n1.5,UA\nNA, AA \nnull,\n-2e3,NA\n?,NaN\n\"1,234.5\",UA\n",
+		"a;b\n1,5;TRUE\n2,125;false\n;True\n7;NA\n",
+		"a,b\n2024-01-31,2024-01-31T10:00:00+02:00\nNaT,1969-12-31 23:59\n1999/12/31,\n",
+	} {
+		path, dir := filepath.Join(t.TempDir(), "rows.csv"), filepath.Join(t.TempDir(), "model")
+		if err := os.WriteFile(path, []byte(rows), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		t.Setenv("XDG_CACHE_HOME", t.TempDir())
+		var trained, predicted []byte
+		learntest.Run(t, 1, func(s *worker.Session) error {
+			from, err := table.Open(s, table.Options{}, path)
+			if err != nil {
+				return err
+			}
+			defer from.Close()
+			blocks, err := from.Share(s)
+			if err != nil {
+				return err
+			}
+			trained = bytes.Clone(kernels.Of(blocks[0].Dense).Bytes)
+			return learn.Save(s, dir, from, swap)
+		})
+		prepared, err := bundle.Prepared(dir, 1)
+		if err == nil {
+			input := []serving.Spec{{Name: "input", Type: serving.FP32, Shape: []int{serving.Open, 2}}}
+			err = predict.Cells(path, nil, prepared, input, func(_ *tabular.Reader, read *tabular.Rows) error {
+				predicted = read.Input(0, read.Len(), nil)[0].Data
+				return nil
+			})
+		}
+		if err != nil || !bytes.Equal(trained, predicted) {
+			t.Errorf("%q: training has %x, prediction %x: %v", rows, trained, predicted, err)
 		}
 	}
 }

@@ -29,10 +29,21 @@ func (p *Plan) adoptTable(prepared *bundle.Preprocessing, inputs []serving.Spec)
 	return nil
 }
 
-// isLibsvm says whether a file is called like one of libsvm's.
-func isLibsvm(path string) bool {
-	ext := strings.ToLower(filepath.Ext(path))
-	return ext == ".svm" || ext == ".libsvm" || ext == ".svmlight"
+// format is the usual extension of the input's format. A sparse model takes a name that has none for
+// libsvm's, as its data sets are often called.
+func (p *Plan) format() string {
+	switch ext := strings.ToLower(filepath.Ext(p.Input)); {
+	case ext == ".tsv" || ext == ".tab":
+		return ".csv"
+	case ext == ".ndjson":
+		return ".jsonl"
+	case ext == ".pq":
+		return ".parquet"
+	case ext == ".libsvm" || ext == ".svmlight" || p.reader.Sparse() && (ext == "" || ext == ".t" || ext == ".txt"):
+		return ".svm"
+	default:
+		return ext
+	}
 }
 
 // openCells opens the input, which has been surveyed unless it is Parquet or an array.
@@ -40,14 +51,14 @@ func openCells(p *Plan) (cells, error) {
 	if p.cells != nil {
 		return p.cells, nil
 	}
-	switch ext := strings.ToLower(filepath.Ext(p.Input)); {
-	case ext == ".parquet":
+	switch p.format() {
+	case ".parquet":
 		return openParquetCells(p)
-	case ext == ".npy":
+	case ".npy":
 		return openArrayCells(p)
-	case ext == ".jsonl" || ext == ".ndjson":
+	case ".jsonl":
 		return &jsonlSource{plan: p}, nil
-	case isLibsvm(p.Input):
+	case ".svm":
 		return libsvmSource{p}, nil
 	}
 	return openCSV(p, nil)
@@ -58,14 +69,14 @@ func (p *Plan) surveyCells() (err error) {
 	if err := p.plainFile(); err != nil {
 		return err
 	}
-	switch ext := strings.ToLower(filepath.Ext(p.Input)); {
-	case ext == ".csv" || ext == ".tsv" || ext == ".tab":
+	switch p.format() {
+	case ".csv":
 		err = p.surveyCSV(nil)
-	case ext == ".jsonl" || ext == ".ndjson":
+	case ".jsonl":
 		err = p.surveyJSONL(nil)
-	case isLibsvm(p.Input):
+	case ".svm":
 		err = p.surveyLibsvm()
-	case ext == ".npy" || ext == ".parquet":
+	case ".npy", ".parquet":
 		p.Digest, err = bundle.FileDigest(p.Input)
 	default:
 		err = fmt.Errorf("%s: the input must be a .csv, .jsonl, .npy, .parquet or .svm file", p.Input)
@@ -128,7 +139,7 @@ func (p *Plan) filling() (fill []float32) {
 // collect is the rows of a part.
 func (p *Plan) collect(in cells, part int) (*tabular.Rows, error) {
 	rows := p.reader.Rows()
-	rows.Fill = p.filling()
+	rows.Fill, rows.Commas = p.filling(), p.Commas
 	return rows, in.add(part, rows)
 }
 

@@ -60,7 +60,7 @@ func TestTheRowsOfATable(t *testing.T) {
 	const warning = `[row 2, column "carrier": training never saw "ZZ", nor "YY": taken as missing, in 2 rows]`
 	for _, input := range []string{
 		file(t, "in.csv", "day,id,Carrier,late,air_time,night\n1970-01-03,a,UA,,1.5,true\nnull,b,ZZ,x,NA,False\n1970-01-02,c,7.0,,2,0\n1970-01-02,d,YY,,3,TRUE\n"),
-		file(t, "german.csv", "day;id;carrier;air time;night\n1970-01-03;a; UA ;1,5;true\n;b;ZZ;;false\n1970-01-02;c;7;2;false\n1970-01-02;d;YY;3;true\n"),
+		file(t, "german.csv", "day;id;carrier;air time;night\n1970-01-03;a; UA ;1,5;true\n;b;ZZ;;false\n1970-01-02;c;7;2,000;false\n1970/01/02;d;YY;3;true\n"),
 		file(t, "in.jsonl", `{"id":"a","day":"1970-01-03","carrier":"UA","air time":1.5,"night":true,"more":[1]}
 			{"id":"b","carrier":"ZZ","air time":null,"night":false}
 			{"id":"c","day":"1970-01-02","carrier":7,"air time":"2","night":false}
@@ -90,6 +90,9 @@ func TestBadRowsOfATable(t *testing.T) {
 		{"in.csv", head, "in.csv has no rows"},
 		{"in.csv", head + strings.Repeat(row, 1500) + "long,AA,true,\n", `in.csv, row 1501, column "air time": "long" is no number`},
 		{"in.csv", head + "1e99,AA,true,\n", `row 1, column "air time": "1e99" is no`},
+		{"in.csv", head + `"1,234",AA,true,`, `"1,234" may be thousands or a fraction`},
+		{"in.csv", head + "1,AA,2,\n", `"2" is no boolean`},
+		{"in.csv", head + "1,AA,true,20240131\n", `"20240131" is no date`},
 		{"in.csv", head + "1,AA,true,soon\n", `row 1, column "day": "soon" is no date`},
 		{"in.csv", head + strings.Repeat(row, 1500) + "1,ZZ,true,\n", `in.csv, row 1501, column "carrier": training never saw "ZZ": correct it, or leave out --strict`},
 		{"in.jsonl", `{"air time":1,"carrier":"AA"}` + "\n" + `{"day":null}`, `in.jsonl has no column "night"`},
@@ -102,6 +105,21 @@ func TestBadRowsOfATable(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%.60q: %v, want %s", c.text, err, c.want)
 		}
+	}
+}
+
+// Workers take the parts of a Parquet file in any order.
+func TestPartsOfATableInParquet(t *testing.T) {
+	var cells [][]any
+	want := "id,y.0,y.1\n"
+	for i := range int64(rows + 3*predict.PartRows) {
+		cells = append(cells, []any{i, float64(i % 2), float32(i)})
+		want += fmt.Sprintf("%d,%d,%d\n", i, 2*i, 2*(1-i%2))
+	}
+	dir := doubles(t, 2, &bundle.Preprocessing{Columns: []string{"x", "zone"}, Table: &bundle.Table{Categories: map[string][]string{"zone": {"1", "0"}}}})
+	input := parquetFile(t, []parquet.Column{{Name: "id", Zero: int64(0)}, {Name: "zone", Zero: 0.0}, {Name: "x", Zero: float32(0)}}, cells...)
+	if got, _, err := answered(t, predict.Request{Bundle: dir, Input: input, Keep: []string{"id"}}, "out.csv"); err != nil || got != want {
+		t.Errorf("%d bytes, want %d: %.50q, %v", len(got), len(want), got, err)
 	}
 }
 

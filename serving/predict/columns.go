@@ -3,7 +3,7 @@ package predict
 import (
 	"fmt"
 	"slices"
-	"sync"
+	"strconv"
 
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/tabular"
@@ -46,84 +46,101 @@ func (a arrayCells) add(part int, to *tabular.Rows) error {
 	return nil
 }
 
-// parquetCells is the columns of a Parquet file that go to the model, unpacked.
+// parquetCells is the columns of a Parquet file that go to the model. A list of numbers is a column for
+// each: x[0], x[1] and so on.
 type parquetCells struct {
 	plan    *Plan
-	file    *parquet.Table
-	columns []unpacked
-	kept    sync.Map // of []string, by name
+	columns []parquetColumn
+	model   cursors
+	kept    cursors
 }
 
-// unpacked has numbers or texts.
-type unpacked struct {
-	at      int // in the model's input
-	numbers []float32
-	texts   []string
+// parquetColumn says where the values of one of the model's columns are.
+type parquetColumn struct {
+	at            int // in the model's input
+	selected      int // among the cursor's
+	offset, width int // in a list
+}
+
+// kinds are those of the model's columns that take a leaf's numbers as they are. Others read its texts.
+var kinds = map[parquet.Holds][]string{
+	parquet.HoldsNumbers: {""}, parquet.HoldsBooleans: {"", "boolean"}, parquet.HoldsDates: {"date"}, parquet.HoldsTimes: {"time"},
 }
 
 func openParquetCells(p *Plan) (cells, error) {
-	file, err := parquet.Open(p.Input)
+	c, err := parquet.OpenCursor(p.Input)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%s: %w", p.Input, err)
 	}
-	names := file.Names()
+	defer c.Close()
+	var names []string
+	for _, leaf := range c.Leaves {
+		if leaf.List == 0 {
+			names = append(names, leaf.Name)
+		}
+		for i := range leaf.List {
+			names = append(names, leaf.Name+"["+strconv.Itoa(i)+"]")
+		}
+	}
 	found, err := p.reader.Find(names)
 	if err != nil {
 		return nil, p.absent(err)
 	}
-	s := &parquetCells{plan: p, file: file}
-	for k, c := range found {
-		if c < 0 {
-			continue
-		}
-		u := unpacked{at: c}
-		if !p.reader.Categorical(c) {
-			if n, err := file.NumbersOrNaN(names[k]); err == nil && n.Each == 1 {
-				u.numbers = n.Values
+	s := &parquetCells{plan: p}
+	for k, leaf := range c.Leaves {
+		width, before := max(leaf.List, 1), len(s.columns)
+		for offset, at := range found[:width] {
+			if at >= 0 {
+				s.columns = append(s.columns, parquetColumn{at, len(s.model.chosen), offset, width})
 			}
 		}
-		if u.numbers == nil {
-			if u.texts, err = file.Spelt(names[k]); err != nil {
-				return nil, err
-			}
+		if found = found[width:]; len(s.columns) > before {
+			at := s.columns[before].at
+			texts := leaf.List == 0 && (p.reader.Categorical(at) || !slices.Contains(kinds[leaf.Holds], p.reader.Kind(at)))
+			s.model.chosen = append(s.model.chosen, choice{k, texts})
 		}
-		p.Rows, s.columns = len(u.numbers)+len(u.texts), append(s.columns, u)
 	}
+	for _, name := range p.Keep {
+		k := slices.IndexFunc(c.Leaves, func(l parquet.Leaf) bool { return l.Name == name })
+		if k < 0 {
+			return nil, fmt.Errorf("%s has no column %q to keep", p.Input, name)
+		}
+		s.kept.chosen = append(s.kept.chosen, choice{k, true})
+	}
+	p.Rows = c.Rows
 	return s, nil
 }
 
-func (s *parquetCells) add(part int, to *tabular.Rows) (err error) {
-	for row, hi := s.plan.span(part); row < hi; row++ {
-		to.Next()
-		for _, u := range s.columns {
-			if u.numbers != nil {
-				err = to.Number(u.at, u.numbers[row])
-			} else {
-				err = to.Text(u.at, u.texts[row])
-			}
-			if err != nil {
-				return s.plan.inRow(row, err)
+func (s *parquetCells) add(part int, to *tabular.Rows) error {
+	lo, hi := s.plan.span(part)
+	return s.model.read(s.plan.Input, lo, hi, func(c *parquet.Cursor) (err error) {
+		for i := range hi - lo {
+			to.Next()
+			for _, column := range s.columns {
+				if s.model.chosen[column.selected].texts {
+					err = to.Text(column.at, c.Texts(column.selected)[i])
+				} else {
+					err = to.Number(column.at, c.Numbers(column.selected)[i*column.width+column.offset])
+				}
+				if err != nil {
+					return s.plan.inRow(lo+i, err)
+				}
 			}
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
+// keep keeps the columns of the plan's Keep.
 func (s *parquetCells) keep(part int, columns []string) ([]serving.Tensor, error) {
 	lo, hi := s.plan.span(part)
 	list := textColumns(columns, hi-lo)
-	for i, name := range columns {
-		if names := s.file.Names(); !slices.Contains(names, name) {
-			return nil, fmt.Errorf("%s has no column %q to keep: it has %q", s.plan.Input, name, names)
+	return list, s.kept.read(s.plan.Input, lo, hi, func(c *parquet.Cursor) error {
+		for i := range list {
+			for _, field := range c.Texts(i) {
+				list[i].Data = serving.AppendString(list[i].Data, field)
+			}
 		}
-		read, _ := s.kept.LoadOrStore(name, sync.OnceValues(func() ([]string, error) { return s.file.Spelt(name) }))
-		texts, err := read.(func() ([]string, error))()
-		if err != nil {
-			return nil, err
-		}
-		for _, field := range texts[lo:hi] {
-			list[i].Data = serving.AppendString(list[i].Data, field)
-		}
-	}
-	return list, nil
+		return nil
+	})
 }

@@ -114,6 +114,12 @@ func (p *Plan) countCSV(f io.ReadSeeker, specs []serving.Spec) (err error) {
 				marks[i].See(fields[k], rows.Line(k))
 			}
 		}
+		for i := 0; p.Tabular && !p.Commas && i < len(at); i++ {
+			if field := fields[at[i]]; strings.IndexByte(field, ',') >= 0 {
+				_, mark, _ := text.Float(field)
+				p.Commas = mark == text.Comma
+			}
+		}
 		p.Rows++
 	}
 	for i, m := range marks {

@@ -52,6 +52,7 @@ type Plan struct {
 	Keys    []string   `json:"keys,omitempty"`    // of JSON objects, whose values go to the model, in order
 	Texts   bool       `json:"texts,omitempty"`   // the rows are texts, of which the bundle says how they are read
 	Tabular bool       `json:"tabular,omitempty"` // the model is a table's, and its bundle says how cells are read
+	Commas  bool       `json:"commas,omitempty"`  // numbers of such a table have decimal commas
 
 	// Unseen is what the input has that the training of a table's model never saw.
 	Unseen []*tabular.Unseen `json:"-"`

@@ -2,50 +2,51 @@ package tabular
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"math"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
 // number is what a field says in a column of numbers, or of a kind that bundle.Table names. It is NaN
-// where it is missing.
-func number(field, kind string) (float32, error) {
-	v, err := strconv.ParseFloat(field, 32)
-	if err != nil {
-		v, err = spelt(text.Clean(field), kind)
-	}
-	if math.IsInf(v, 0) {
-		err = fmt.Errorf("%.40q is no number that float32 has", field)
-	}
-	return float32(v), err
-}
-
-func spelt(field, kind string) (float64, error) {
+// where it is missing. commas says that the input has decimal commas.
+func number(field, kind string, commas bool) (float32, error) {
+	v, mark, ok := read(field, kind)
 	switch {
-	case text.Missing(field):
-		return math.NaN(), nil
-	case kind == "boolean" && strings.EqualFold(field, "true"):
-		return 1, nil
-	case kind == "boolean" && strings.EqualFold(field, "false"):
-		return 0, nil
-	case kind == "date":
-		if t, err := time.Parse(time.DateOnly, field); err == nil {
-			return float64(t.Unix() / 86400), nil
-		}
+	case ok && mark == text.CommaOrThousands && !commas:
+		return 0, fmt.Errorf("%.40q may be thousands or a fraction: write it without a comma", field)
+	case ok && math.IsInf(float64(v), 0):
+		return 0, fmt.Errorf("%.40q is no number that float32 has: correct it, or leave it empty", field)
+	case ok:
+		return v, nil
 	}
-	plain, err := new(text.Decimals).Number(field, 0)
-	if err == nil {
-		return strconv.ParseFloat(plain, 32)
-	}
-	if errors.Is(err, text.ErrAmbiguous) {
-		return 0, err
+	if field = text.Clean(field); text.Missing(field) || field == "NaT" {
+		return missing, nil
 	}
 	return 0, fmt.Errorf("%.40q is no %s, as training had here: correct it, or leave it empty", field, cmp.Or(kind, "number"))
+}
+
+// read is the number that a field spells. A plain number is no date, because it may count anything.
+func read(field, kind string) (v float32, mark text.Mark, ok bool) {
+	switch kind {
+	case "date":
+		seconds, _, ok := text.Moment(field)
+		return float32(seconds / (24 * 60 * 60)), 0, ok
+	case "time":
+		seconds, _, ok := text.Moment(field)
+		return float32(seconds), 0, ok
+	case "boolean":
+		if is, ok := text.Boolean(field); is {
+			return 1, 0, true
+		} else if ok {
+			return 0, 0, true
+		}
+		v, _, ok = text.Float(field)
+		return v, 0, ok && (v == 0 || v == 1)
+	}
+	return text.Float(field)
 }
 
 // categories finds those of a column.
@@ -68,10 +69,10 @@ func categoriesOf(list []string) *categories {
 // plain is the one spelling of a number or a boolean, which programs write in several: 7 and 7.0, true
 // and True. It is empty for other texts.
 func plain(field string) string {
-	if strings.EqualFold(field, "true") || strings.EqualFold(field, "false") {
+	if _, ok := text.Boolean(field); ok {
 		return strings.ToLower(field)
 	}
-	if v, err := strconv.ParseFloat(field, 64); err == nil && math.Abs(v) < 1<<53 {
+	if v, err := strconv.ParseFloat(field, 64); err == nil && math.Abs(v) < 1<<53 && !strings.ContainsAny(field, "_xXeE") {
 		return strconv.FormatFloat(v, 'f', -1, 64)
 	}
 	return ""
@@ -80,7 +81,7 @@ func plain(field string) string {
 // index is that of the category which a field names, or NaN. known is false where that isn't because
 // the field says that it is missing.
 func (c *categories) index(field string) (at float32, known bool) {
-	field = text.Clean(field)
+	field = strings.ToValidUTF8(text.Clean(field), "\ufffd")
 	if i, ok := c.exact[field]; ok {
 		return float32(i), true
 	}

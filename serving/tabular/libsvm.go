@@ -24,7 +24,7 @@ func (b *Rows) Libsvm(line string) error {
 	var indices []uint64
 	for field := range strings.FieldsSeq(line) {
 		index, value, pair := strings.Cut(field, ":")
-		label := first && !pair
+		label := first && !pair && !strings.ContainsAny(field, ",;") // which a line of CSV has
 		if first = false; label || index == "qid" {
 			continue
 		}

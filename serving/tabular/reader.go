@@ -89,6 +89,12 @@ func (r *Reader) Name(column int) string { return r.about.Column(column) }
 // Categorical says whether a column holds categories.
 func (r *Reader) Categorical(column int) bool { return r.categories[column] != nil }
 
+// Kind is what a column's numbers stand for, as bundle.Table names it; empty for plain ones.
+func (r *Reader) Kind(column int) string { return r.kinds[column] }
+
+// Sparse says whether a column that a row doesn't name is 0.
+func (r *Reader) Sparse() bool { return r.about.Table.Sparse }
+
 // Labels are the names of a classifier's classes.
 func (r *Reader) Labels() []string { return r.about.Labels }
 

@@ -16,6 +16,8 @@ import (
 type Rows struct {
 	// Fill is what stands for a missing number: one for all columns, or one for each. It may be nil.
 	Fill []float32
+	// Commas says that the input has decimal commas, so that 1,234 has one too.
+	Commas bool
 
 	reader *Reader
 	survey bool
@@ -67,7 +69,7 @@ func (b *Rows) Text(column int, field string) error {
 	}
 	known := b.reader.categories[column]
 	if known == nil {
-		v, err := number(field, b.reader.kinds[column])
+		v, err := number(field, b.reader.kinds[column], b.Commas)
 		if err != nil {
 			return fmt.Errorf("column %q: %w", b.reader.Name(column), err)
 		}

@@ -1,0 +1,62 @@
+package table
+
+import (
+	"bytes"
+	"compress/gzip"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/gorun-ml/gorun/learn/learntest"
+	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/data/parquet"
+)
+
+func TestFormatsAgreeWhileRanksChange(t *testing.T) {
+	var columns, packed bytes.Buffer
+	w, err := parquet.NewWriter(&columns, []parquet.Column{{Name: "x", Zero: 0.0}, {Name: "town", Zero: ""}, {Name: "y", Zero: false}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	z := gzip.NewWriter(&packed)
+	fmt.Fprint(z, "\ufeffx;town;y\r\n")
+	var want []string
+	for i := range 2500 {
+		x, town, y := float64(i)/4, []string{"Köln", "Aue"}[i/1500], i%3 == 0
+		if err := w.Write([]any{x, town, y}); err != nil {
+			t.Fatal(err)
+		}
+		fmt.Fprintf(z, "%s;%s;%v\r\n", strings.Replace(fmt.Sprint(x), ".", ",", 1), town, y)
+		want = append(want, fmt.Sprintf("%v|%v|%s", y, x, town))
+	}
+	if w.Close() != nil || z.Close() != nil {
+		t.Fatal("the files were not written")
+	}
+	for name, content := range map[string]string{"a.parquet": columns.String(), "a.csv.gz": packed.String()} {
+		path, got := saved(t, name, content), make([]string, len(want))
+		var mu sync.Mutex
+		learntest.Disturbed(t, 3, func(s *worker.Session) error {
+			table, err := Open(s, Options{Target: "y", pieceBytes: 8 << 10}, path)
+			for most := 4; most < 10 && err == nil; most++ {
+				_, err = table.Bins(s, most)
+			}
+			if err != nil {
+				return err
+			}
+			table.id += "new" // which no host has parts of
+			mine := make([]string, len(want))
+			err = spelledRows(s, table, mine)
+			mu.Lock()
+			defer mu.Unlock()
+			for i, row := range mine {
+				got[i] = max(got[i], row)
+			}
+			return err
+		})
+		if !slices.Equal(got, want) {
+			t.Errorf("%s has other rows than were written: %q, want %q", name, got[:2], want[:2])
+		}
+	}
+}

@@ -136,3 +136,16 @@ func FuzzFromONNX(f *testing.F) {
 		}
 	})
 }
+
+// BenchmarkEngine answers 100 rows by 300 trees of depth 6, of whose splits two in five have sets.
+func BenchmarkEngine(b *testing.B) {
+	f, rows := random(0, 300, 6)
+	m := must(f.ONNX())
+	e := must(engine.Load(m))
+	in := []serving.Tensor{{Name: "input", Type: serving.FP32, Shape: []int{100, f.Columns}, Data: must(binary.Append(nil, binary.LittleEndian, rows))}}
+	must(e.Run(in))
+	for b.Loop() {
+		must(e.Run(in))
+	}
+	b.ReportMetric(float64(len(must(m.Marshal()))), "file-bytes")
+}

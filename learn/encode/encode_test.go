@@ -275,3 +275,13 @@ func TestBadInput(t *testing.T) {
 		}
 	}
 }
+
+// BenchmarkFitAndApply prepares 100,000 rows of 6 columns on one rank.
+func BenchmarkFitAndApply(b *testing.B) {
+	m := mixed(100_000, 2)
+	o := Numeric()
+	o.Methods = map[string]Method{"id": Target}
+	for b.Loop() {
+		learntest.Run(b, 1, func(s *worker.Session) error { return new(result).fitAndApply(s, new(sync.Mutex), m, m, o) })
+	}
+}

@@ -22,9 +22,7 @@ def nodes(tree: dict[str, Any]) -> list[dict[str, object]]:
     """XGBoost's nodes as those of internal/forest."""
     sets = {
         node: tree["categories"][start : start + size]
-        for node, start, size in zip(
-            tree["categories_nodes"], tree["categories_segments"], tree["categories_sizes"], strict=True
-        )
+        for node, start, size in zip(tree["categories_nodes"], tree["categories_segments"], tree["categories_sizes"], strict=True)
     }
     out: list[dict[str, object]] = []
     for i, (left, right) in enumerate(zip(tree["left_children"], tree["right_children"], strict=True)):

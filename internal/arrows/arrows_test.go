@@ -23,7 +23,7 @@ var layout = rules{
 	"internal/late":        {},
 	"internal/exact":       {"collective", "kernels", "worker"}, // the last for its tests
 	"internal/seat":        {"collective/transport", "internal/control", "internal/rendezvous"},
-	"learn/encode":         {"internal/exact", "kernels", "learn", "learn/table", "learn/trees", "serving", "serving/engine", "serving/onnx", "worker"},
+	"learn/encode":         {"internal/exact", "internal/forest", "kernels", "learn", "learn/table", "learn/trees", "serving", "serving/bundle", "serving/engine", "serving/onnx", "worker"},
 	"learn/internal":       {"internal/exact", "kernels", "learn/table", "serving/onnx", "worker"},
 	"learn/linear":         {"kernels", "learn", "learn/internal", "learn/table", "serving/onnx", "worker"},
 	"learn/cluster":        {"kernels", "learn", "learn/internal", "learn/table", "serving/onnx", "worker"},

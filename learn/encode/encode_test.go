@@ -215,7 +215,7 @@ func TestHashingGoesByNames(t *testing.T) {
 
 func TestSameBitsOnAnyRanks(t *testing.T) {
 	m := mixed(3500, 3)
-	for i, criterion := range []Criterion{Correlation, Information} {
+	for i, criterion := range []Criterion{Correlation, Information, Gain} {
 		o := Options{Impute: true, Scale: true, Categories: Target, Methods: map[string]Method{"sign": OneHot}, Select: criterion}
 		want := encoded(t, m, m, o)
 		for how, run := range map[string]func(f func(s *worker.Session) error){

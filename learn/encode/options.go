@@ -40,6 +40,8 @@ const (
 	// Information is the mutual information with the target in nats, less Miller's estimate of its bias.
 	// Numbers are cut into 16 bins.
 	Information Criterion = "information"
+	// Gain is how much the splits by a column gain in 50 rounds of boosted trees.
+	Gain Criterion = "gain"
 )
 
 const mostFolds = 20
@@ -88,12 +90,12 @@ func (o Options) Check() error {
 		}
 	}
 	switch {
-	case !slices.Contains([]Criterion{"", Variance, Correlation, Information}, o.Select):
-		return fmt.Errorf("selection by %q is unknown: use %s, %s or %s", o.Select, Variance, Correlation, Information)
+	case !slices.Contains([]Criterion{"", Variance, Correlation, Information, Gain}, o.Select):
+		return fmt.Errorf("selection by %q is unknown: use %s, %s, %s or %s", o.Select, Variance, Correlation, Information, Gain)
 	case o.Best < 0:
 		return fmt.Errorf("the best %d columns are asked for: use 1 or more", o.Best)
 	case o.Best > 0 && o.Select == "":
-		return fmt.Errorf("the best %d columns are asked for: select by %s, %s or %s", o.Best, Variance, Correlation, Information)
+		return fmt.Errorf("the best %d columns are asked for: select by %s, %s, %s or %s", o.Best, Variance, Correlation, Information, Gain)
 	case o.Width < 0 || o.Width == 1:
 		return fmt.Errorf("width is %d: use 2 or more", o.Width)
 	case o.LeastRows < 0:

@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"math"
 	"slices"
+
+	"github.com/gorun-ml/gorun/learn/trees"
 )
 
 // scores has one for each column, or is nil where all are kept.
 func (f *fitting) scores() ([]float64, error) {
 	find := map[Criterion]func() ([]float64, error){
-		Variance: f.variances, Correlation: f.correlations, Information: f.informations,
+		Variance: f.variances, Correlation: f.correlations, Information: f.informations, Gain: f.gains,
 	}[f.options.Select]
 	if find == nil {
 		return nil, nil
@@ -39,6 +41,18 @@ func (f *fitting) variances() ([]float64, error) {
 		for _, w := range f.weights[c] {
 			scores[c] += w / f.weight * (1 - w/f.weight)
 		}
+	}
+	return scores, nil
+}
+
+func (f *fitting) gains() ([]float64, error) {
+	m, err := trees.Fit(f.s, f.t, trees.Options{Trees: 50, L2: 1, Seed: f.options.Seed})
+	if err != nil {
+		return nil, err
+	}
+	var scores []float64
+	for _, i := range m.Importance() {
+		scores = append(scores, i.Gain)
 	}
 	return scores, nil
 }

@@ -11,13 +11,15 @@ import (
 func TestSelectionFindsWhatMatters(t *testing.T) {
 	for _, classes := range []int{0, 3} {
 		m := mixed(2000, classes)
-		for _, criterion := range []Criterion{Correlation, Information} {
+		for _, criterion := range []Criterion{Correlation, Information, Gain} {
 			o, name := Options{Select: criterion, Best: 2}, fmt.Sprint(criterion, " with ", classes, " classes")
 			r := encoded(t, m, m, o)
 			if r.names() != "kind, signal" {
 				t.Errorf("%s keeps %s by the scores %.3f, want kind and signal", name, r.names(), r.Scores())
 			}
-			near(t, name+", sparse", encoded(t, sparse(m), sparse(m), o).Scores(), r.Scores(), 1e-9)
+			if criterion != Gain {
+				near(t, name+", sparse", encoded(t, sparse(m), sparse(m), o).Scores(), r.Scores(), 1e-9)
+			}
 		}
 	}
 }

@@ -34,16 +34,15 @@ const screenWidth = 80
 // usageOfAll names all commands, on as many lines as that takes.
 func usageOfAll(root *cobra.Command) string {
 	var text strings.Builder
-	const begin, end = "       gorun {", "}\n"
-	line := begin
+	line := "       gorun {"
 	for _, name := range commandNames(root) {
-		if len(line)+len(name)+len(end) > screenWidth {
-			text.WriteString(strings.TrimSuffix(line, "|") + end)
-			line = begin
+		if len(line+name+"|") > screenWidth {
+			text.WriteString(line + "\n")
+			line = "         "
 		}
 		line += name + "|"
 	}
-	return text.String() + strings.TrimSuffix(line, "|") + end
+	return text.String() + strings.TrimSuffix(line, "|") + "}\n"
 }
 
 // helpCommand is gorun help COMMAND, the same as gorun COMMAND --help.

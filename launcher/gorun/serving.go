@@ -12,6 +12,6 @@ import (
 func (c *command) servingCommands(ofJobs *pflag.FlagSet) []*cobra.Command {
 	return []*cobra.Command{
 		c.bundleCommand(), exportCommand(), c.serveCommand(), c.predictCommand(), predictRankCommand(), c.generateCommand(), templateCommand(),
-		c.trainingImageCommand(), c.kubeCommand(ofJobs),
+		c.trainingImageCommand(), c.kubeCommand(ofJobs), c.learnCommand(ofJobs), learnRankCommand(),
 	}
 }

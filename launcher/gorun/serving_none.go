@@ -11,7 +11,7 @@ import (
 
 // servingCommands say where they are.
 func (c *command) servingCommands(*pflag.FlagSet) (all []*cobra.Command) {
-	for _, name := range []string{"bundle", "export", "serve", "predict", "generate", "image", "kube"} {
+	for _, name := range []string{"bundle", "export", "serve", "predict", "generate", "image", "kube", "learn"} {
 		all = append(all, &cobra.Command{
 			Use: name, Short: "Not in this binary", DisableFlagParsing: true,
 			RunE: func(*cobra.Command, []string) error {

@@ -29,6 +29,7 @@ func TestABinaryThatOnlyTrains(t *testing.T) {
 		{"--detach -np 2 echo trained", control.StatusUsage, "make build makes bin/gorun, "},
 		{"agent", control.StatusUsage, "make build makes bin/gorun, "},
 		{"generate", control.StatusUsage, "make build makes bin/gorun, "},
+		{"learn trees", control.StatusUsage, "make build makes bin/gorun, "},
 		{"serve", control.StatusUsage, "make build makes bin/gorun, "},
 	} {
 		cmd := exec.Command(binary, strings.Fields(c.args)...)

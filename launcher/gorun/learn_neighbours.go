@@ -1,0 +1,47 @@
+//go:build !train
+
+package main
+
+import (
+	"slices"
+
+	"github.com/spf13/pflag"
+
+	"github.com/gorun-ml/gorun/learn/neighbours"
+	"github.com/gorun-ml/gorun/learn/table"
+	"github.com/gorun-ml/gorun/worker"
+)
+
+// neighboursLearner is the flags of gorun learn neighbours.
+type neighboursLearner struct {
+	neighbours.Options
+	table *table.Options
+}
+
+func (o *neighboursLearner) flags(f *pflag.FlagSet, t *table.Options) {
+	o.table = t
+	f.IntVarP(&o.K, "k", "k", 10, "`N` neighbours in an answer")
+	f.StringVar(&o.Metric, "metric", neighbours.L2, "`NAME`: l2, cosine or dot")
+	f.StringVar(&o.ID, "id", "", "the `COLUMN` that names rows in answers")
+	f.IntVar(&o.Links, "links", 16, "`N` links a row: HNSW's M")
+	f.IntVar(&o.BuildEffort, "build-effort", 100, "`N` candidates for links")
+	f.IntVar(&o.SearchEffort, "search-effort", 50, "`N` candidates for an answer")
+}
+
+func (o *neighboursLearner) check(bool) (table.Task, error) {
+	t := o.table
+	if t.Naming = o.ID; o.ID != "" && len(t.Columns) > 0 && !slices.Contains(t.Columns, o.ID) {
+		t.Columns = append(t.Columns, o.ID)
+	}
+	return table.NoTarget, o.Check()
+}
+
+func (o *neighboursLearner) fit(s *worker.Session, in *study) error {
+	o.Seed = in.seed
+	m, err := neighbours.Fit(s, in.train, o.Options)
+	if err != nil {
+		return err
+	}
+	in.result.Metrics = m.Metrics()
+	return neighbours.Save(s, in.result.Bundle, m)
+}

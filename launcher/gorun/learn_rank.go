@@ -1,0 +1,110 @@
+//go:build !train
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/gorun-ml/gorun/learn/table"
+	"github.com/gorun-ml/gorun/worker"
+)
+
+// learnName is the command that gorun starts itself with, for each rank that learns.
+const learnName = "learn-rank"
+
+// learnRankCommand is what those ranks run. It doesn't return.
+func learnRankCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: learnName, Hidden: true, DisableFlagParsing: true, Args: cobra.MinimumNArgs(1),
+		Run: func(_ *cobra.Command, args []string) {
+			worker.Main(func(ctx context.Context) error { return learnAsRank(ctx, args[0], args[1:]) })
+		},
+	}
+}
+
+func learnAsRank(ctx context.Context, name string, args []string) error {
+	at := slices.IndexFunc(kinds, func(k kind) bool { return k.name == name })
+	if at < 0 {
+		return worker.BadInput(fmt.Errorf("there is no kind %q", name))
+	}
+	l := newLesson(kinds[at])
+	quiet, elsewhere := l.flags.Bool("quiet", false, ""), l.flags.Bool("elsewhere", false, "")
+	if err := l.flags.Parse(args); err != nil {
+		return worker.BadInput(err)
+	}
+	l.files = l.flags.Args()
+	if err := l.check(); err != nil {
+		return worker.BadInput(err)
+	}
+	var result report
+	first := false
+	err := worker.Run(ctx, nil, func(_ context.Context, s *worker.Session) (err error) {
+		first = s.Rank() == 0
+		result, err = l.learn(s)
+		return err
+	})
+	if *elsewhere {
+		result.Host, _ = os.Hostname() // the verdict has it too
+	}
+	switch { // after Run, so that no further generation says it again
+	case err != nil || !first:
+		return err
+	case l.json:
+		return result.writeJSON(os.Stdout)
+	case *quiet:
+		return nil
+	}
+	return result.writeText(os.Stdout)
+}
+
+// learn is the training function: each generation goes through it, and finds done what is done.
+func (l *lesson) learn(s *worker.Session) (r report, err error) {
+	if err := l.checkOutput(s); err != nil {
+		return r, err
+	}
+	opened, err := table.Open(s, l.table, l.files...)
+	if err != nil {
+		return r, err
+	}
+	defer opened.Close()
+	if _, ok := opened.Target(); l.predicts && !ok {
+		return r, worker.BadInput(errors.New("which column is to be predicted? name it with --target"))
+	}
+	train, held := opened, (*table.Table)(nil)
+	switch file, fraction := l.validation(); {
+	case file != "":
+		like := l.table
+		like.Like = opened
+		if held, err = table.Open(s, like, file); err != nil {
+			return r, err
+		}
+		defer held.Close()
+	case fraction > 0:
+		if train, held = opened.Split(fraction, l.seed); train.Rows() == 0 || held.Rows() == 0 {
+			return r, worker.BadInput(fmt.Errorf("--validate %v leaves %d rows to learn from and %d to validate with: give another fraction", fraction, train.Rows(), held.Rows()))
+		}
+	}
+	in := &study{opened: opened, train: train, held: held, seed: l.seed}
+	in.result = report{Kind: l.name, Bundle: l.output, Rows: train.Rows(), Columns: len(opened.Columns())}
+	if held != nil {
+		in.result.Held = held.Rows()
+	}
+	if err = l.preparing.apply(s, in); err == nil {
+		err = l.learner.fit(s, in)
+	}
+	return in.result, err
+}
+
+// checkOutput has the rank that will save look at the folder first, which the launcher may not see.
+func (l *lesson) checkOutput(s *worker.Session) error {
+	if s.Rank() != 0 || s.Generation() > 1 {
+		return nil
+	}
+	return worker.BadInput(checkBundle(l.output))
+}

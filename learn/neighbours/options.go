@@ -28,7 +28,7 @@ type Options struct {
 	K int
 	// ID is a column, or the target, whose values name the rows in answers. It is no part of the
 	// vectors. Without it, answers have the rows' numbers, from 0.
-	// A column of texts must be among the Categories of the table's options, or it is left out.
+	// A column of texts must be the Naming of the table's options, or it is left out.
 	ID   string
 	Seed uint64 // of the order in which rows are inserted
 }

@@ -27,6 +27,7 @@ type Options struct {
 	Columns    []string // the features, in this order; all others if there is none
 	Ignore     []string // no features
 	Categories []string // read as categories, although they are numbers or have hardly a value twice
+	Naming     string   // names the rows: it stays, although its texts have hardly a value twice
 
 	// Like is the table that this one validates. It decides on the columns, categories and classes.
 	Like *Table

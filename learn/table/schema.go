@@ -222,7 +222,7 @@ func schemaOf(f *file, o *Options) (sc *schema, notes []string, err error) {
 		case categorical[at]:
 			sc.Fields = append(sc.Fields, field{Name: name, Text: true, settled: true, named: true})
 		default:
-			sc.Fields = append(sc.Fields, field{Name: name, Kind: kind(at), named: named[at]})
+			sc.Fields = append(sc.Fields, field{Name: name, Kind: kind(at), named: named[at] || name == o.Naming})
 		}
 	}
 	if len(sc.Fields) == 0 {

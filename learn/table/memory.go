@@ -97,7 +97,7 @@ func (m Memory) rows() (int, error) {
 	case m.Starts != nil && m.Dense != nil:
 		return 0, errors.New("has Dense and Starts: leave one of them out")
 	case m.Starts != nil && (m.Starts[0] != 0 || !slices.IsSorted(m.Starts) || int(m.Starts[rows]) != len(m.Index) || len(m.Index) != len(m.Values)):
-		return 0, errors.New("Starts must rise from 0 to the length of Index and of Values")
+		return 0, errors.New("has Starts that do not rise from 0 to the length of Index and of Values")
 	case m.Target != nil && len(m.Target) != rows, m.Weight != nil && len(m.Weight) != rows, m.Group != nil && len(m.Group) != rows:
 		return 0, fmt.Errorf("has %d rows, %d targets, %d weights and %d in Group: want one for each row, or none", rows, len(m.Target), len(m.Weight), len(m.Group))
 	}

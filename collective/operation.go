@@ -27,12 +27,16 @@ const (
 	grouping // members of a new group agree on its lanes
 	watching // reports of ranks that wait for others
 	leaving  // no operation follows
+	transfer // a message of a pipe, as its frames have it
+	sending  // the same, as the flight records of its two ends have it
+	receiving
 )
 
 var kindNames = [...]string{
 	allReduce: "all-reduce", reduceScatter: "reduce-scatter", allGather: "all-gather", broadcast: "broadcast",
 	reduce: "reduce", gather: "gather", scatter: "scatter", allToAll: "all-to-all", allGatherV: "all-gather of uneven parts",
 	allToAllV: "all-to-all of uneven parts", barrier: "barrier", grouping: "group", watching: "watch", leaving: "leave",
+	transfer: "transfer", sending: "send", receiving: "receive",
 }
 
 func (k kind) String() string {

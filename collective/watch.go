@@ -50,6 +50,7 @@ const memory = 256
 type record struct {
 	key   recordKey
 	where string // for error texts
+	alone bool   // no other rank runs the same, so none is told
 
 	mu    sync.Mutex
 	tags  [memory]transport.Tag // by sequence number
@@ -91,7 +92,11 @@ func newWatch(c *core, size int) *watch {
 
 // add makes the record of a lane.
 func (w *watch) add(group uint64, lane int, where string) *record {
-	r := &record{key: recordKey{group, uint32(lane)}, where: where}
+	return w.keep(&record{key: recordKey{group, uint32(lane)}, where: where})
+}
+
+// keep has the watch and Flight look at r, until remove.
+func (w *watch) keep(r *record) *record {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.records[r.key] = r
@@ -165,7 +170,7 @@ func (w *watch) look() bool {
 			r.ticks++
 		}
 		// The first tick may come right after the beginning.
-		late := r.busy && r.ticks >= 2 && r.ticks&(r.ticks-1) == 0
+		late := r.busy && !r.alone && r.ticks >= 2 && r.ticks&(r.ticks-1) == 0
 		due := report{rank: w.core.rank, key: r.key, tag: r.tags[(r.begun-1)%memory]}
 		r.mu.Unlock()
 		if late {

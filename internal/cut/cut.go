@@ -102,7 +102,7 @@ func (c Cut) Runs(from, to int) iter.Seq[Run] {
 		if from >= to {
 			return
 		}
-		if c.IsZero() || c.To-c.From == c.Length() {
+		if c.Full() {
 			yield(Run{from, from, to - from})
 			return
 		}

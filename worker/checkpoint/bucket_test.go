@@ -47,7 +47,7 @@ func TestBucket(t *testing.T) {
 	}
 	// The same try again damages nothing, whatever it would put.
 	publish(t, a, ranked(3, 3), sample(3), mostShard)
-	other, err := cut(sample(9), Own{}, 1, 3, mostShard)
+	other, err := cutAlike(sample(9), Own{}, 1, 3, mostShard)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,6 +14,8 @@
 // nobody ever writes other bytes over a file that a manifest vouches for. Without a manifest
 // there is no checkpoint. Whatever kills writers, at any byte, the newest checkpoint that
 // verifies is the previous one or the new one.
+//
+// Where a model is divided, ranks write the cuts that they hold. Readers see whole tensors all the same.
 package checkpoint
 
 import (
@@ -42,6 +44,7 @@ type Meta struct {
 	Seed        uint64
 	Model       string // digest of the model's names, shapes and types
 	Extra       map[string]string
+	Divided     bool // its ranks held different parts of the state
 }
 
 // What callers branch on. Errors of reading wrap one of these or, where the disk itself

@@ -156,11 +156,11 @@ func TestNewerFormatEndsTheSearch(t *testing.T) {
 	dir := t.TempDir()
 	mustWrite(t, dir, 110)
 	rewrite(t, mustWrite(t, dir, 120), func(f map[string]any) {
-		f["format"] = 3
+		f["format"] = 4
 		f["replicas"] = []string{"what only the future knows"}
 	})
 	_, _, _, _, err := Latest(dir)
-	want := dir + ": step-000000120: manifest.json: format 3, this gorun reads 2: written by a newer gorun"
+	want := dir + ": step-000000120: manifest.json: format 4, this gorun reads 3: written by a newer gorun"
 	if !errors.Is(err, ErrNewer) || err.Error() != want {
 		t.Errorf("got  %v\nwant %s", err, want)
 	}
@@ -174,7 +174,7 @@ func TestEditedFormat(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(file, bytes.Replace(raw, []byte(`"format": 2`), []byte(`"format": 3`), 1), 0o600); err != nil {
+	if err := os.WriteFile(file, bytes.Replace(raw, []byte(`"format": 2`), []byte(`"format": 4`), 1), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if _, _, _, _, err := Latest(dir); !errors.Is(err, ErrNewer) || !errors.Is(err, ErrDamaged) {

@@ -3,8 +3,6 @@ package checkpoint
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -89,6 +87,22 @@ type Found struct {
 // wraps the reason of the newest. One that a newer gorun wrote ends the search with ErrNewer:
 // going on from an older one would drop what it holds. Skipped is filled in any case.
 func (a *Archive) Latest(ctx context.Context, run string) (Found, error) {
+	return a.search(ctx, run, a.load)
+}
+
+// Stream is Latest for a state that need not fit into memory. It hands the checkpoint to take piece by
+// piece, and the tensors that it returns have no bytes. An error of take ends it.
+//
+// Pieces come before their file is verified. Where a checkpoint turns out to be damaged, all pieces
+// of an older one follow. So what was taken may be used only after Stream has succeeded.
+func (a *Archive) Stream(ctx context.Context, run string, take func(Piece) error) (Found, error) {
+	return a.search(ctx, run, func(ctx context.Context, p published) (Meta, []Tensor, error) { return a.stream(ctx, p, take) })
+}
+
+// reading reads one checkpoint.
+type reading func(context.Context, published) (Meta, []Tensor, error)
+
+func (a *Archive) search(ctx context.Context, run string, read reading) (Found, error) {
 	// A writer may take checkpoints away while this reads: then the list is old, and the
 	// newer list has something newer in it.
 	const relists = 16
@@ -98,7 +112,7 @@ func (a *Archive) Latest(ctx context.Context, run string) (Found, error) {
 		if err != nil {
 			return Found{}, err
 		}
-		f, stale, err := a.latest(ctx, run, found)
+		f, stale, err := a.latest(ctx, run, found, read)
 		if errors.Is(err, ErrNone) && (try == 1 || !slices.EqualFunc(found, before, candidate.equal)) {
 			stale = true // a list is not of one moment
 		}
@@ -109,7 +123,7 @@ func (a *Archive) Latest(ctx context.Context, run string) (Found, error) {
 	}
 }
 
-func (a *Archive) latest(ctx context.Context, run string, found []candidate) (f Found, stale bool, err error) {
+func (a *Archive) latest(ctx context.Context, run string, found []candidate, read reading) (f Found, stale bool, err error) {
 	var usable int
 	var reason error
 	all, latest := a.published(ctx, found), run == ""
@@ -127,12 +141,12 @@ func (a *Archive) latest(ctx context.Context, run string, found []candidate) (f 
 			}
 			continue
 		}
-		f.Meta, f.Tensors, err = a.load(ctx, p)
+		f.Meta, f.Tensors, err = read(ctx, p)
 		switch {
 		case err == nil:
 			f.Path = a.path(p.step)
 			return f, false, nil
-		case ctx.Err() != nil:
+		case ctx.Err() != nil, errors.As(err, new(notTaken)):
 			return f, false, err
 		case errors.Is(err, ErrNewer) && !errors.Is(err, ErrDamaged):
 			return f, stale, fmt.Errorf("%s: %w", a.address, err)
@@ -174,25 +188,6 @@ func (a *Archive) Read(ctx context.Context, step int) (Meta, []Tensor, error) {
 	return a.load(ctx, p)
 }
 
-// load reads the files of a checkpoint.
-func (a *Archive) load(ctx context.Context, p published) (Meta, []Tensor, error) {
-	m, err := p.manifest, p.err
-	w := whole{most: m.bytes()}
-	if err == nil {
-		err = a.files(ctx, p.file, m, w.add)
-	}
-	var tensors []Tensor
-	if err == nil {
-		if tensors, err = w.end(); err != nil {
-			err = fmt.Errorf("%w: %w", err, ErrDamaged)
-		}
-	}
-	if err != nil {
-		return Meta{}, nil, fmt.Errorf("%s: %w", stepName(p.step), err)
-	}
-	return m.meta(), tensors, nil
-}
-
 // manifest reads that of a step.
 func (a *Archive) manifest(ctx context.Context, step int) (manifest, error) {
 	return a.manifestAt(ctx, step, manifestName)
@@ -221,89 +216,6 @@ func (a *Archive) rawManifest(ctx context.Context, step int, file string) ([]byt
 	}
 	defer r.Close() // only read from
 	return io.ReadAll(io.LimitReader(r, maxManifest+1))
-}
-
-// files reads all files of a manifest, verified, one after the other. None is used before all are
-// known to be as long as it says: memory is taken for tensors that lie in several.
-func (a *Archive) files(ctx context.Context, file string, m manifest, use func([]Tensor, map[string]string) error) (err error) {
-	for _, f := range m.Files {
-		if err == nil {
-			err = a.sized(ctx, m.Step, f)
-		}
-	}
-	for _, f := range m.Files {
-		if err != nil {
-			break
-		}
-		var tensors []Tensor
-		var metadata map[string]string
-		if tensors, metadata, err = a.file(ctx, m.Step, f); err != nil {
-			break
-		}
-		if err = use(tensors, metadata); err != nil {
-			err = fmt.Errorf("%s: %w: %w", f.Name, err, ErrDamaged)
-		}
-	}
-	if err == nil {
-		return nil
-	}
-	if now, e := a.manifestAt(ctx, m.Step, file); e == nil && now.Files[0].Name != m.Files[0].Name {
-		return fmt.Errorf("%w: %w", errChanged, err)
-	}
-	return err
-}
-
-// sized is whether a file is as long as the manifest says.
-func (a *Archive) sized(ctx context.Context, step int, want fileSum) error {
-	size, _, err := a.store.stat(ctx, objectName(step, want.Name))
-	if err != nil {
-		return missing(want.Name, err)
-	}
-	if size != want.Bytes {
-		return fmt.Errorf("%s: %d bytes, the manifest says %d: %w", want.Name, size, want.Bytes, ErrDamaged)
-	}
-	return nil
-}
-
-func (a *Archive) file(ctx context.Context, step int, want fileSum) ([]Tensor, map[string]string, error) {
-	f, size, err := a.store.get(ctx, objectName(step, want.Name))
-	if err != nil {
-		return nil, nil, missing(want.Name, err)
-	}
-	defer f.Close() // only read from
-	if size != want.Bytes {
-		return nil, nil, fmt.Errorf("%s: %d bytes, the manifest says %d: %w", want.Name, size, want.Bytes, ErrDamaged)
-	}
-	hash := sha256.New()
-	r := io.TeeReader(&ending{ctx, f}, hash)
-	tensors, metadata, err := decodeModel(r, want.Bytes)
-	if _, e := io.Copy(io.Discard, r); e != nil {
-		if ctx.Err() != nil {
-			return nil, nil, context.Cause(ctx)
-		}
-		return nil, nil, &IOError{What: want.Name, Err: e}
-	}
-	// The digest speaks first: what decoding stumbled over is only its consequence.
-	if got := hex.EncodeToString(hash.Sum(nil)); got != want.SHA256 {
-		return nil, nil, fmt.Errorf("%s: SHA-256 differs (%.8s…, the manifest says %.8s…): %w", want.Name, got, want.SHA256, ErrDamaged)
-	}
-	if err != nil {
-		return nil, nil, fmt.Errorf("%s: %w: %w", want.Name, err, ErrDamaged)
-	}
-	return tensors, metadata, nil
-}
-
-// ending is a reader that ends with its context.
-type ending struct {
-	ctx context.Context
-	r   io.Reader
-}
-
-func (e *ending) Read(p []byte) (int, error) {
-	if e.ctx.Err() != nil {
-		return 0, context.Cause(e.ctx)
-	}
-	return e.r.Read(p)
 }
 
 var errMissing = fmt.Errorf("is missing: %w", ErrDamaged)

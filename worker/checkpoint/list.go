@@ -87,5 +87,6 @@ func (a *Archive) entry(ctx context.Context, c published, verify bool) (Entry, e
 	if !verify {
 		return e, nil
 	}
-	return e, a.files(ctx, c.file, m, func([]Tensor, map[string]string) error { return nil })
+	_, err = a.files(ctx, c.file, m, func(Piece) error { return nil })
+	return e, err
 }

@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	format       = 2
+	formatAlike  = 2                   // of a state that all ranks hold alike
+	format       = 3                   // the newest, of a divided state: its files have cuts
 	modelName    = "model.safetensors" // of format 1, which has one file
 	manifestName = "manifest.json"
 	maxManifest  = 8 << 20 // some 40,000 files
@@ -42,7 +43,7 @@ type fileSum struct {
 }
 
 func (m manifest) meta() Meta {
-	out := Meta{Job: m.Job, Run: m.Run, Generation: m.Generation, Ranks: m.Ranks, Step: m.Step, Epoch: m.Epoch, Seed: m.Seed, Model: m.Model, Extra: maps.Clone(m.Extra)}
+	out := Meta{Job: m.Job, Run: m.Run, Generation: m.Generation, Ranks: m.Ranks, Step: m.Step, Epoch: m.Epoch, Seed: m.Seed, Model: m.Model, Extra: maps.Clone(m.Extra), Divided: m.Format > formatAlike}
 	if delete(out.Extra, lineageKey); m.lineage() != m.Run {
 		out.Lineage = m.lineage()
 	}

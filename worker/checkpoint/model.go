@@ -47,19 +47,7 @@ func (m model) blob() (blob, error) {
 
 // decodeModel reads a file of size bytes. It allocates nothing that size does not cover.
 func decodeModel(r io.Reader, size int64) ([]Tensor, map[string]string, error) {
-	var prefix [8]byte
-	if _, err := io.ReadFull(r, prefix[:]); err != nil {
-		return nil, nil, fmt.Errorf("%d bytes are too few for a safetensors file: %w", size, err)
-	}
-	n, err := headerBytes(prefix[:], size)
-	if err != nil {
-		return nil, nil, err
-	}
-	header := make([]byte, n)
-	if _, err := io.ReadFull(r, header); err != nil {
-		return nil, nil, err
-	}
-	entries, metadata, err := decodeHeader(header, size-8-int64(n))
+	entries, metadata, err := readHeader(r, size)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -73,6 +61,23 @@ func decodeModel(r io.Reader, size int64) ([]Tensor, map[string]string, error) {
 		tensors[i] = Tensor{Name: e.name, Shape: e.shape, Data: kernels.Vector{Type: e.kind, Bytes: data}}
 	}
 	return tensors, metadata, nil
+}
+
+// readHeader reads a file of size bytes as far as its first tensor.
+func readHeader(r io.Reader, size int64) ([]entry, map[string]string, error) {
+	var prefix [8]byte
+	if _, err := io.ReadFull(r, prefix[:]); err != nil {
+		return nil, nil, fmt.Errorf("%d bytes are too few for a safetensors file: %w", size, err)
+	}
+	n, err := headerBytes(prefix[:], size)
+	if err != nil {
+		return nil, nil, err
+	}
+	header := make([]byte, n)
+	if _, err := io.ReadFull(r, header); err != nil {
+		return nil, nil, err
+	}
+	return decodeHeader(header, size-8-int64(n))
 }
 
 // aligned is memory for any elements.

@@ -64,8 +64,11 @@ func (a *Archive) Publish(ctx context.Context, m Meta, sums []Sum, current func(
 		return "", fmt.Errorf("%s: a step is never negative", a.what(m.Step))
 	}
 	out := manifest{
-		Format: format, Job: m.Job, Run: m.Run, Generation: m.Generation, Ranks: m.Ranks, Step: m.Step, Epoch: m.Epoch, Seed: m.Seed, Model: m.Model, Extra: m.Extra,
+		Format: formatAlike, Job: m.Job, Run: m.Run, Generation: m.Generation, Ranks: m.Ranks, Step: m.Step, Epoch: m.Epoch, Seed: m.Seed, Model: m.Model, Extra: m.Extra,
 		Created: created(time.Now()),
+	}
+	if m.Divided {
+		out.Format = format
 	}
 	if m.Lineage != "" && m.Lineage != m.Run {
 		out.Extra = maps.Clone(out.Extra)

@@ -2,8 +2,8 @@ package checkpoint
 
 import (
 	"encoding/json"
-	"fmt"
 
+	"github.com/gorun-ml/gorun/internal/cut"
 	"github.com/gorun-ml/gorun/kernels"
 )
 
@@ -36,7 +36,31 @@ type part struct {
 type fraction struct {
 	Name  string `json:"name"`
 	Shape []int  `json:"shape"` // of the whole tensor
-	At    int64  `json:"at"`    // elements in front of these
+	At    int64  `json:"at"`    // elements in front of these, in the cut where there is one
+	Cut   *rows  `json:"cut,omitempty"`
+}
+
+// rows is a cut.Cut of a fraction's shape. Only format 3 has them.
+type rows struct {
+	Axis   int `json:"axis"`
+	Blocks int `json:"blocks"`
+	From   int `json:"from"`
+	To     int `json:"to"`
+}
+
+func newFraction(p Part, at int64) fraction {
+	c := p.Cut
+	if c.IsZero() {
+		return fraction{Name: p.Name, Shape: p.Shape, At: at}
+	}
+	return fraction{p.Name, c.Whole, at, &rows{c.Axis, max(c.Blocks, 1), c.From, c.To}}
+}
+
+func (f fraction) cut() cut.Cut {
+	if f.Cut == nil {
+		return cut.Cut{}
+	}
+	return cut.Cut{Whole: f.Shape, Axis: f.Cut.Axis, Blocks: f.Cut.Blocks, From: f.Cut.From, To: f.Cut.To}
 }
 
 const fractionKey = "gorun.fractions"
@@ -50,30 +74,49 @@ type Own struct {
 // Cut finds the part of a rank in tensors, which keep their memory: a Saver copies or writes
 // what is in it then.
 func Cut(tensors []Tensor, own Own, rank, ranks int) (*Shard, error) {
-	return cut(tensors, own, rank, ranks, mostShard)
+	return cutAlike(tensors, own, rank, ranks, mostShard)
 }
 
-func cut(tensors []Tensor, own Own, rank, ranks int, most int64) (*Shard, error) {
-	common, err := newRow(tensors)
-	if err != nil {
-		return nil, err
+func cutAlike(tensors []Tensor, own Own, rank, ranks int, most int64) (*Shard, error) {
+	var bytes int64
+	for _, t := range tensors {
+		bytes += int64(len(t.Data.Bytes))
 	}
-	apart, err := newRow(own.Tensors)
-	if err != nil {
-		return nil, err
-	}
-	share := (common.bytes+int64(ranks)-1)/int64(ranks) + own.Most
+	groups := []Group{{uncut(tensors), rank, ranks}, {uncut(own.Tensors), 0, 1}}
+	return cutGroups(groups, (bytes+int64(ranks)-1)/int64(ranks)+own.Most, rank, ranks, most)
+}
+
+// Group is parts that some ranks hold alike. They share the writing evenly.
+type Group struct {
+	Parts           []Part
+	Holder, Holders int // which of those ranks this one is, in their order, and how many they are
+}
+
+// CutGroups is Cut for a state that is divided among the ranks, of which none writes more than share bytes.
+// Each element must be in the groups of one set of holders. The checkpoint's Meta must say Divided.
+func CutGroups(groups []Group, share int64, rank, ranks int) (*Shard, error) {
+	return cutGroups(groups, share, rank, ranks, mostShard)
+}
+
+func cutGroups(groups []Group, share int64, rank, ranks int, most int64) (*Shard, error) {
 	each := int(max(1, (share+most-1)/most)) // files of a rank
+	files := make([]pieces, each)
+	for _, g := range groups {
+		r, err := newRow(g.Parts)
+		if err != nil {
+			return nil, err
+		}
+		for k := range files {
+			files[k].add(r.cut(g.Holder*each+k, g.Holders*each))
+		}
+	}
 	s := &Shard{of: each * ranks}
-	for k := range each {
-		i := rank*each + k
-		pieces := common.cut(i, s.of)
-		pieces.add(apart.cut(k, each))
+	for k, pieces := range files {
 		p, err := newPart(pieces)
 		if err != nil {
 			return nil, err
 		}
-		p.number = i + 1
+		p.number = rank*each + k + 1
 		s.parts = append(s.parts, p)
 		s.bytes += pieces.bytes
 	}
@@ -82,13 +125,20 @@ func cut(tensors []Tensor, own Own, rank, ranks int, most int64) (*Shard, error)
 
 // row is tensors as they would lie in one file.
 type row struct {
-	tensors []Tensor
+	parts   []Part
 	entries []entry
 	bytes   int64
 }
 
-func newRow(tensors []Tensor) (r row, err error) {
-	r.tensors = tensors
+func newRow(parts []Part) (r row, err error) {
+	tensors := make([]Tensor, len(parts))
+	for i, p := range parts {
+		if err := p.Check(); err != nil {
+			return row{}, err
+		}
+		tensors[i] = p.Tensor
+	}
+	r.parts = parts
 	r.entries, err = layout(tensors)
 	for _, e := range r.entries {
 		r.bytes = max(r.bytes, e.end)
@@ -123,19 +173,18 @@ func (r row) cut(i, n int) pieces {
 	p := pieces{bytes: hi - lo}
 	for k, e := range r.entries {
 		from, to := max(lo, e.begin), min(hi, e.end)
-		t := r.tensors[k]
+		t := r.parts[k]
 		switch {
-		case e.begin == e.end:
-			if i == 0 {
-				p.tensors = append(p.tensors, t)
+		case e.begin == e.end && i == 0, from < to && from == e.begin && to == e.end:
+			p.tensors = append(p.tensors, t.Tensor)
+			if !t.Cut.IsZero() {
+				p.fractions = append(p.fractions, newFraction(t, 0))
 			}
 		case from >= to:
-		case from == e.begin && to == e.end:
-			p.tensors = append(p.tensors, t)
 		default:
 			width := int64(e.kind.Size())
 			p.tensors = append(p.tensors, Tensor{Name: t.Name, Shape: []int{int((to - from) / width)}, Data: kernels.Vector{Type: e.kind, Bytes: t.Data.Bytes[from-e.begin : to-e.begin]}})
-			p.fractions = append(p.fractions, fraction{t.Name, t.Shape, (from - e.begin) / width})
+			p.fractions = append(p.fractions, newFraction(t, (from-e.begin)/width))
 		}
 	}
 	return p
@@ -160,85 +209,4 @@ func newPart(of pieces) (part, error) {
 		p.data = append(p.data, d.Bytes)
 	}
 	return p, nil
-}
-
-// whole puts the tensors of a checkpoint's files together.
-type whole struct {
-	most    int64 // bytes of all files
-	tensors []Tensor
-	index   map[string]int
-	filled  map[int]int64 // bytes there are of tensors that come in several files
-}
-
-// add takes the next file's tensors.
-func (w *whole) add(tensors []Tensor, metadata map[string]string) error {
-	var fractions []fraction
-	if text, ok := metadata[fractionKey]; ok {
-		if err := json.Unmarshal([]byte(text), &fractions); err != nil {
-			return fmt.Errorf("%s: %w", fractionKey, err)
-		}
-	}
-	of := make(map[string]fraction, len(fractions))
-	for _, f := range fractions {
-		of[f.Name] = f
-	}
-	for _, t := range tensors {
-		i, known := w.index[t.Name]
-		f, cut := of[t.Name]
-		switch {
-		case known && !cut:
-			return fmt.Errorf("tensor %q is in an earlier file too", t.Name)
-		case !cut:
-			w.grow(t)
-		default:
-			if !known {
-				size, err := sizeOf(t.Data.Type, f.Shape)
-				if err != nil {
-					return fmt.Errorf("tensor %q: %w", t.Name, err)
-				}
-				if size > w.most {
-					return fmt.Errorf("tensor %q: it has %d bytes, all files %d", t.Name, size, w.most)
-				}
-				i = w.grow(Tensor{Name: t.Name, Shape: f.Shape, Data: kernels.Vector{Type: t.Data.Type, Bytes: aligned(size)}})
-				w.filled[i] = 0
-			}
-			if err := w.fill(i, t, f); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-func (w *whole) grow(t Tensor) int {
-	if w.index == nil {
-		w.index, w.filled = map[string]int{}, map[int]int64{}
-	}
-	w.index[t.Name] = len(w.tensors)
-	w.tensors = append(w.tensors, t)
-	return len(w.tensors) - 1
-}
-
-// fill appends a file's elements of a tensor to those of the files before.
-func (w *whole) fill(i int, t Tensor, f fraction) error {
-	have := &w.tensors[i]
-	at, open := w.filled[i]
-	if !open || have.Data.Type != t.Data.Type || f.At < 0 || f.At > w.most || at != f.At*int64(t.Data.Type.Size()) || len(t.Data.Bytes) > len(have.Data.Bytes)-int(at) {
-		return fmt.Errorf("tensor %q: elements from %d don't continue what the files before have", t.Name, f.At)
-	}
-	w.filled[i] += int64(copy(have.Data.Bytes[at:], t.Data.Bytes))
-	if w.filled[i] == int64(len(have.Data.Bytes)) {
-		delete(w.filled, i)
-	}
-	return nil
-}
-
-// end is the tensors once all files were added.
-func (w *whole) end() ([]Tensor, error) {
-	for i := range w.tensors {
-		if have, open := w.filled[i]; open {
-			return nil, fmt.Errorf("tensor %q: the files have only %d of its bytes", w.tensors[i].Name, have)
-		}
-	}
-	return w.tensors, nil
 }

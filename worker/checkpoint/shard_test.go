@@ -42,7 +42,7 @@ func publish(t *testing.T, a *Archive, m Meta, tensors []Tensor, most int64) {
 	t.Helper()
 	var sums []Sum
 	for rank := range m.Ranks {
-		shard, err := cut(tensors, Own{}, rank, m.Ranks, most)
+		shard, err := cutAlike(tensors, Own{}, rank, m.Ranks, most)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -92,7 +92,7 @@ func TestAnyNumberOfRanks(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, f := range man.Files {
-			tensors, _, err := a.file(t.Context(), step, f)
+			tensors, _, err := ReadModel(filepath.Join(dir, objectName(step, f.Name)))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -1,0 +1,51 @@
+package cut
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// Full says whether the part is all of the tensor.
+func (c Cut) Full() bool { return c.IsZero() || c.To-c.From == c.Length() }
+
+// Before is how many of the part's elements come before an element of the whole tensor. So a range of
+// the whole tensor holds one range of the part.
+func (c Cut) Before(element int) int {
+	if c.Full() || element == 0 {
+		return element
+	}
+	inner := c.Inner()
+	have, stride := (c.To-c.From)*inner, c.Length()*inner
+	return element/stride*have + min(max(element%stride-c.From*inner, 0), have)
+}
+
+// Cover says why cuts of one tensor don't have each of its elements exactly once.
+func Cover(cuts []Cut) error {
+	if len(cuts) == 0 {
+		return errors.New("no part has any of it")
+	}
+	if len(cuts) == 1 && cuts[0].Full() {
+		return nil
+	}
+	cuts = slices.SortedFunc(slices.Values(cuts), func(a, b Cut) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To)) })
+	first, row := cuts[0], 0
+	for _, c := range cuts {
+		switch {
+		case c.IsZero() || !slices.Equal(c.Whole, first.Whole) || c.Axis != first.Axis || c.blocks() != first.blocks():
+			return errors.New("its parts are cut in different ways")
+		case c.From == c.To:
+			continue
+		case c.From < row:
+			return fmt.Errorf("two parts have its rows %d to %d", c.From, min(row, c.To))
+		case c.From > row:
+			return fmt.Errorf("no part has its rows %d to %d", row, c.From)
+		}
+		row = c.To
+	}
+	if row < first.Length() {
+		return fmt.Errorf("no part has its rows %d to %d", row, first.Length())
+	}
+	return nil
+}

@@ -57,7 +57,7 @@ func (d *simulatedLauncher) enters(s *simulatedRank, session *Session) {
 	if s.applied > 0 && session.StepsDone() > s.applied {
 		d.seen.caught++
 	}
-	if !d.plan.loses && session.st.sharded.gone() { // the last that had the state has died while it gave it away
+	if !d.plan.loses && session.st.gone() { // the last that had the state has died while it gave it away
 		if s.applied > 0 {
 			d.broken("rank %s had applied %d steps, and lacks a part of the state in generation %d", s.id, s.applied, session.Generation())
 		}

@@ -28,7 +28,7 @@ type placement struct {
 // parameters stay with the host, and the model fetches them for each step.
 func reside(gpu *device.GPU, st *State) (*placement, error) {
 	o, ok := st.Optimizer.(Movable)
-	if !ok || st.sharded != nil {
+	if !ok || st.held != nil {
 		return nil, nil
 	}
 	r := &placement{gpu: gpu}

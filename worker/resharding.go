@@ -66,6 +66,56 @@ func (d *sharded) survey(c *collective.Comm, worth bool) (holders, error) {
 	return h, c.AllGather(kernels.Of(h.has), kernels.Of(own))
 }
 
+// join gives all ranks the newest parameters, and each its parts of that step.
+func (d *sharded) join(c *collective.Comm, st *State, all []syncStatus, from int, first func() error) (err error) {
+	behind := st.step < all[from].step
+	if !d.apart && st.ready && behind {
+		// It gets parameters first and what their optimizers keep then. Who sends them may be lost between.
+		restore := st.backup()
+		defer func() {
+			if err != nil {
+				restore()
+			}
+		}()
+	}
+	has, err := d.settle(c, st.ready, behind)
+	if err != nil {
+		return err
+	}
+	err = st.joinAlike(c, all, from, func() error {
+		if err := d.renew(); err != nil {
+			return err
+		}
+		return first()
+	})
+	if err != nil {
+		return err
+	}
+	if !all[from].ready {
+		has.only(from)
+	}
+	return d.spread(c, has, st.step)
+}
+
+// backup keeps a state whose optimizer is sharded, though each rank has all of it.
+func (st *State) backup() (restore func()) {
+	before, parts := *st, slices.Clone(st.sharded.parts)
+	for i := range parts {
+		parts[i].tensors = slices.Clone(parts[i].tensors)
+	}
+	data := make([][]byte, len(st.all))
+	for i, t := range st.all {
+		data[i] = bytes.Clone(t.Data.Bytes)
+	}
+	return func() {
+		*st = before
+		st.sharded.parts = parts
+		for i, t := range st.all {
+			copy(t.Data.Bytes, data[i])
+		}
+	}
+}
+
 // settle has the parts that are here be of the step that all ranks go on from, and tells all which
 // those are. behind is whether another rank has applied a step that this one hasn't. It is
 // collective.
@@ -219,63 +269,19 @@ func (d *sharded) round(c *collective.Comm, moves []move, fresh map[int]part) er
 	return nil
 }
 
-// handOver has the ranks that the next generation is without give the others what only they have of
-// the state. It is collective.
-func (s *Session) handOver() error {
-	d := s.st.sharded
-	if d == nil || d.gone() {
-		return nil
-	}
-	knows := []int64{-1} // a rank that has heard of that generation
-	select {
-	case <-s.planned:
-		knows[0] = int64(s.rank)
-	default:
-	}
-	if err := s.comm.AllReduce(kernels.Of(knows), kernels.Max); err != nil {
-		return err
-	}
-	stays := make([]byte, s.size)
-	if int(knows[0]) == s.rank {
-		for r, m := range s.gen.Members {
-			if _, ok := s.next.Rank(m.ID); ok {
-				stays[r] = 1
-			}
-		}
-	}
-	if err := s.comm.Broadcast(kernels.Of(stays), int(knows[0])); err != nil {
-		return err
-	}
-	var left []int
-	for r, yes := range stays {
-		if yes != 0 {
-			left = append(left, r)
-		}
-	}
-	if len(left) == 0 || len(left) == s.size {
-		return nil
-	}
-	has, err := d.survey(s.comm, true)
+// handOver lets departing ranks send the parts that only they hold.
+func (d *sharded) handOver(c *collective.Comm, staying []int) error {
+	has, err := d.survey(c, true)
 	if err != nil {
 		return err
 	}
-	d.assign(left, s.comm.World().Hosts)
-	return d.exchange(s.comm, d.moves(has))
+	d.assign(staying, c.World().Hosts)
+	return d.exchange(c, d.moves(has))
 }
 
-// gone reports whether a part of the state is lost.
-func (d *sharded) gone() bool { return d != nil && d.lost >= 0 }
-
-// incomplete has all ranks go back to a checkpoint where a part of the state is lost, if there are
-// steps to do. It is collective.
-func (s *Session) incomplete(steps int) error {
-	if s.st.step >= steps {
-		return nil
+func (d *sharded) missing() string {
+	if d.lost < 0 {
+		return ""
 	}
-	s.st.ready, s.st.torn = false, true // whatever becomes of the others, none of which leaves before
-	if err := s.comm.Barrier(); err != nil {
-		return err
-	}
-	d := s.st.sharded
-	return restartError{fmt.Sprintf("what the optimizer had for %s was lost with the ranks that had it: all ranks go back to the newest checkpoint", d.params[d.lost].Name)}
+	return "what the optimizer had for " + d.params[d.lost].Name
 }

@@ -13,7 +13,7 @@ import (
 func (s *Session) saveEnd() error {
 	switch {
 	case s.p.saves.Dir == "":
-	case s.shares != nil && !s.st.sharded.gone():
+	case s.shares != nil && !s.st.gone():
 		return s.saveLast(s.shares.Epochs - 1)
 	case s.st.Model == nil && s.st.Foreign == nil && s.st.step > 0:
 		if err := s.beginSaving(); err != nil {

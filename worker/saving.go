@@ -127,7 +127,7 @@ func (s *Session) beginSaving() (err error) {
 	if s.p.saver == nil {
 		s.p.saver = checkpoint.NewSaver(s.p.archive, checkpoint.Retention{Keep: max(c.Keep, 1), For: c.KeepFor, Run: s.st.lineage})
 	}
-	s.saving.shard, err = checkpoint.Cut(s.st.tensors(), s.st.sharded.own(s.rank, s.size), s.rank, s.size)
+	s.saving.shard, err = s.st.shard(s.rank, s.size)
 	return err
 }
 

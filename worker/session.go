@@ -200,7 +200,7 @@ func (s *Session) begin(p Sampler) error {
 	if _, again := s.again(s.shares.total(s.st.position, s.size)); again {
 		s.repeated = s.shares.last(s.st.step, s.st.after.weight, s.rank, s.size)
 	}
-	if s.st.sharded.gone() {
+	if s.st.gone() {
 		return s.incomplete(s.shares.total(s.st.position, s.size))
 	}
 	rows := (p.rows(s.size) + s.st.Accumulate - 1) / s.st.Accumulate

@@ -3,6 +3,8 @@ package worker
 import (
 	"cmp"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
@@ -246,11 +248,32 @@ func (d *sharded) unify() {
 	}
 }
 
-// own is what a rank writes of a checkpoint beside its share of what all ranks have.
-func (d *sharded) own(rank, ranks int) (own checkpoint.Own) {
-	if d == nil {
-		return own
+func (d *sharded) layout() string {
+	var b strings.Builder
+	kept, _ := d.distinct()
+	for _, t := range kept {
+		fmt.Fprintf(&b, "%s %v%v, sharded\n", t.Name, t.Data.Type, t.Shape)
 	}
+	return b.String()
+}
+
+func (d *sharded) equip(x *stepper) error {
+	x.owned = d.owned(x.buckets, x.comm.Size())
+	return nil
+}
+
+func (d *sharded) restore(st *State, got []checkpoint.Tensor) error {
+	kept, _ := d.distinct()
+	if err := checkpoint.Restore(slices.Concat(st.tensors(), stored(kept)), got); err != nil {
+		return err
+	}
+	d.unify()
+	return nil
+}
+
+// shard has the parts that a rank owns beside its share of what all ranks have.
+func (d *sharded) shard(st *State, rank, ranks int) (*checkpoint.Shard, error) {
+	var own checkpoint.Own
 	bytes := make([]int64, ranks)
 	tensors, of := d.distinct()
 	for k, t := range tensors {
@@ -261,5 +284,5 @@ func (d *sharded) own(rank, ranks int) (own checkpoint.Own) {
 		bytes[owner] += size(t)
 		own.Most = max(own.Most, bytes[owner])
 	}
-	return own
+	return checkpoint.Cut(st.tensors(), own, rank, ranks)
 }

@@ -35,6 +35,13 @@ type State struct {
 	// part is on two of them, of two hosts where there are more, in two versions: with 16 ranks each
 	// needs a quarter of the memory. It takes an Optimizer that is Divisible.
 	ShardOptimizer bool
+	// Split is how many ranks share the tensors of each layer (tensor parallelism), and Stages how many
+	// runs of layers are on ranks of their own (a pipeline). Split × Stages ranks hold one replica of the
+	// model, which must be Splittable; the Optimizer must be Divisible. 0 means 1.
+	Split, Stages int
+	// SecondCopy has ranks keep and update a copy of another rank's Role where that has no twin. A lost rank
+	// then costs no step, and each rank needs twice the memory for parameters, gradients and moments.
+	SecondCopy bool
 	// BucketBytes is the size at which gradients are sent; 0 has it follow from what
 	// communication costs.
 	BucketBytes int
@@ -64,8 +71,10 @@ type State struct {
 	inherited bool     // that rank held a trajectory
 	torn      bool     // holds a part of another rank's state: nothing that could be begun from
 	optimizer []Tensor // what it keeps, but where that is sharded
-	sharded   *sharded
-	least     int // leastSharded; tests have less
+	held      holding  // nil where all ranks hold everything alike
+	heldBy    string   // the field that asks for it
+	sharded   *sharded // held, where it is that
+	least     int      // leastSharded; tests have less
 	kept      kept
 	model     []Tensor    // parameters, then an Observer's buffers
 	all       []Tensor    // the model's, then the optimizer's, then Extra
@@ -117,6 +126,11 @@ func (st *State) prepare() error {
 	if st.Ramp == 0 {
 		st.Ramp = defaultRamp
 	}
+	return st.furnish()
+}
+
+// furnish lists the model's tensors, and makes those that go with them.
+func (st *State) furnish() error {
 	params := st.Model.Params()
 	for _, p := range params {
 		if p.Data.Type != kernels.Float32 {
@@ -130,7 +144,9 @@ func (st *State) prepare() error {
 	}
 	var err error
 	if st.ShardOptimizer {
-		st.sharded, err = newSharded(st, params)
+		if st.sharded, err = newSharded(st, params); err == nil {
+			err = st.hold(st.sharded, "ShardOptimizer")
+		}
 	} else if st.optimizer, err = st.Optimizer.Init(params); err != nil {
 		err = fmt.Errorf("optimizer: %w", err)
 	}
@@ -183,15 +199,10 @@ func (st *State) restore(got []checkpoint.Tensor) error {
 	if st.Foreign != nil {
 		return st.Foreign.Restore(loaded(got))
 	}
-	if st.sharded == nil {
-		return checkpoint.Restore(stored(st.all), got)
+	if st.held != nil {
+		return st.held.restore(st, got)
 	}
-	kept, _ := st.sharded.distinct()
-	if err := checkpoint.Restore(slices.Concat(st.tensors(), stored(kept)), got); err != nil {
-		return err
-	}
-	st.sharded.unify()
-	return nil
+	return checkpoint.Restore(stored(st.all), got)
 }
 
 func stored(ts []Tensor) []checkpoint.Tensor {

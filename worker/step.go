@@ -95,8 +95,10 @@ func newStepper(c *collective.Comm, st *State, l limits, m memory, doing *activi
 		return nil, errors.Join(err, b.free())
 	}
 	x.hidden, _ = x.route.(inspector)
-	if st.sharded != nil {
-		x.owned = st.sharded.owned(b, c.Size())
+	if st.held != nil {
+		if err := st.held.equip(x); err != nil {
+			return nil, errors.Join(err, x.route.close(), b.free())
+		}
 	}
 	x.ready = x.gradient
 	x.bill.open(&doing.past)

@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
@@ -43,7 +42,7 @@ func newest(all []syncStatus) (rank int, behind bool) {
 //
 // A step is applied on all ranks or on none that failed before it, so survivors of a loss
 // differ by one step at most, and the newest of them has the whole of it.
-func synchronise(c *collective.Comm, st *State, layout string, first func() error) (err error) {
+func synchronise(c *collective.Comm, st *State, layout string, first func() error) error {
 	all, err := gather(c, syncStatus{ready: st.ready, torn: st.torn, step: st.step, digest: digest(layout), at: st.position, after: st.after})
 	if err != nil {
 		return err
@@ -51,70 +50,31 @@ func synchronise(c *collective.Comm, st *State, layout string, first func() erro
 	if err := agree(c, all, layout); err != nil {
 		return err
 	}
-	from, behind := newest(all)
+	from, _ := newest(all)
 	st.source, st.inherited = from, all[from].ready
-	if st.sharded != nil && !st.sharded.apart && st.ready && st.step < all[from].step {
-		// It gets parameters first and what their optimizers keep then. Who sends them may be lost between.
-		restore := st.backup()
-		defer func() {
-			if err != nil {
-				restore()
-			}
-		}()
+	if st.held != nil {
+		return st.held.join(c, st, all, from, first)
 	}
-	var has holders
-	if st.sharded != nil {
-		if has, err = st.sharded.settle(c, st.ready, st.step < all[from].step); err != nil {
-			return err
-		}
-	}
+	return st.joinAlike(c, all, from, first)
+}
+
+// joinAlike gives all ranks what rank from has of the state that they hold alike. It is collective.
+func (st *State) joinAlike(c *collective.Comm, all []syncStatus, from int, first func() error) error {
 	if st.ready && st.step == all[from].step {
 		// Ranks may have met different worlds in which no step was done. Who takes another's
 		// state has its position with the rest, or not at all.
 		st.position = all[from].at
 		st.after.stage = agreedStage(all, st.step)
 	}
-	if behind {
-		if err := catchUp(c, st, all, from, first); err != nil {
-			return err
-		}
+	if _, behind := newest(all); behind {
+		return catchUp(c, st, all, from, first)
 	}
-	if st.sharded == nil {
-		return nil
-	}
-	if !all[from].ready {
-		has.only(from)
-	}
-	return st.sharded.spread(c, has, st.step)
-}
-
-// backup keeps a state whose optimizer is sharded, though each rank has all of it.
-func (st *State) backup() (restore func()) {
-	before, parts := *st, slices.Clone(st.sharded.parts)
-	for i := range parts {
-		parts[i].tensors = slices.Clone(parts[i].tensors)
-	}
-	data := make([][]byte, len(st.all))
-	for i, t := range st.all {
-		data[i] = bytes.Clone(t.Data.Bytes)
-	}
-	return func() {
-		*st = before
-		st.sharded.parts = parts
-		for i, t := range st.all {
-			copy(t.Data.Bytes, data[i])
-		}
-	}
+	return nil
 }
 
 // catchUp gives the state of rank from to all who lack it. It is collective.
 func catchUp(c *collective.Comm, st *State, all []syncStatus, from int, first func() error) (err error) {
 	if c.Rank() == from && !st.ready {
-		if st.sharded != nil {
-			if err := st.sharded.renew(); err != nil {
-				return err
-			}
-		}
 		if err := first(); err != nil {
 			return err
 		}
@@ -327,11 +287,8 @@ func (st *State) layout() string {
 	if sparse := sparseParams(st.Model); len(sparse) > 0 {
 		fmt.Fprintf(&b, "sparse gradients of %v\n", sparse)
 	}
-	if st.sharded != nil {
-		kept, _ := st.sharded.distinct()
-		for _, t := range kept {
-			fmt.Fprintf(&b, "%s %v%v, sharded\n", t.Name, t.Data.Type, t.Shape)
-		}
+	if st.held != nil {
+		b.WriteString(st.held.layout())
 	}
 	if st.Wire != 0 && st.Wire != kernels.Float32 {
 		fmt.Fprintf(&b, "gradients sent as %v\n", st.Wire)

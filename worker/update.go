@@ -28,8 +28,8 @@ func (x *stepper) apply(weight int) (loss float64, err error) {
 		if err = x.st.Optimizer.(Lazy).StepRows(rate, factor, x.params, x.buckets.grads, rows); err != nil {
 			err = fmt.Errorf("optimizer: %w", err)
 		}
-	} else if x.st.sharded != nil {
-		err = x.st.sharded.apply(x, rate, factor)
+	} else if x.st.held != nil {
+		err = x.st.held.apply(x, rate, factor)
 	} else {
 		err = update(x.st.Optimizer, rate, factor, x.params, x.buckets.grads)
 	}

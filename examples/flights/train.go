@@ -43,7 +43,7 @@ func train(_ context.Context, s *worker.Session) error {
 		return err
 	}
 	most := slices.MaxFunc(model.Importance(), func(a, b trees.Importance) int { return cmp.Compare(a.Gain, b.Gain) })
-	s.Summary("%d trees · validation accuracy %.1f %% · %s tells most", model.Rounds(), 100*model.Metrics()["validation_accuracy"], most.Column)
+	s.Summary("%d trees · validation accuracy %.1f %% · %s tells most", model.Rounds(), 100*model.Metrics()["val_accuracy"], most.Column)
 	if *save == "" {
 		return nil
 	}

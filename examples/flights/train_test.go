@@ -25,7 +25,7 @@ func TestDelaysAreLearnt(t *testing.T) {
 		t.Fatal(err)
 	}
 	learntest.Run(t, 2, func(s *worker.Session) error { return train(t.Context(), s) })
-	if metrics, err := bundle.Metrics(*save, 1); err != nil || metrics["validation_accuracy"] != 1 {
+	if metrics, err := bundle.Metrics(*save, 1); err != nil || metrics["val_accuracy"] != 1 {
 		t.Errorf("metrics %v, %v: want a validation accuracy of 1", metrics, err)
 	}
 }

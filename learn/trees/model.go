@@ -26,7 +26,7 @@ func (m *Model) Link() learn.Link { return m.link }
 
 // Metrics has "trees", the number of rounds, and "loss" on the training rows. Beside it stand
 // "accuracy" for classes, "ndcg" of the first 10 for ranking, and else "mae". Squared also has
-// "rmse". The same of a validation table begin with "validation_".
+// "rmse". The same of a validation table begin with "val_".
 func (m *Model) Metrics() map[string]float64 { return maps.Clone(m.metrics) }
 
 // Outputs is the number of scores of a row: the number of classes for Softmax, and else 1.
@@ -120,7 +120,7 @@ func (f *fitting) model() *Model {
 	}
 	last := lessons[len(lessons)-1]
 	if note("", last.training); f.o.Validation != nil {
-		note("validation_", last.validation)
+		note("val_", last.validation)
 	}
 	return m
 }

@@ -19,7 +19,7 @@ func TestMetricsAreThoseOfThePredictions(t *testing.T) {
 	for _, objective := range []string{Squared, Poisson, Logistic, Softmax} {
 		training, validation := shape{objective, 1500, 5, true}.make(1), shape{objective, 700, 5, true}.make(2)
 		model := alone(t, training, Options{Objective: objective, Trees: 8, Depth: 4, Rate: 0.4, SampleRows: 0.6, Validation: tableOf(t, validation)})
-		for prefix, m := range map[string]table.Memory{"": training, "validation_": validation} {
+		for prefix, m := range map[string]table.Memory{"": training, "val_": validation} {
 			scores, k := scoresOf(model, m), model.Outputs()
 			var loss, second, weight float64
 			for r, target := range m.Target {
@@ -68,7 +68,7 @@ func TestRankingLearnsTheOrder(t *testing.T) {
 		}
 		ndcg += dcg / ideal / 40
 	}
-	if got := model.Metrics()["validation_ndcg"]; !near(got, ndcg, 1e-3) || ndcg < 0.88 {
+	if got := model.Metrics()["val_ndcg"]; !near(got, ndcg, 1e-3) || ndcg < 0.88 {
 		t.Errorf("the model says an NDCG of %v and has %v, want 0.88 or more", got, ndcg)
 	}
 }
@@ -83,7 +83,7 @@ func TestPatienceEndsTheModelWithItsBestRound(t *testing.T) {
 	}
 	for o.Trees, o.Patience = 1, 0; o.Trees <= best+4; o.Trees++ {
 		model := alone(t, m, o)
-		if model.metrics["validation_loss"] < stopped.metrics["validation_loss"] || o.Trees == best && !reflect.DeepEqual(model, stopped) {
+		if model.metrics["val_loss"] < stopped.metrics["val_loss"] || o.Trees == best && !reflect.DeepEqual(model, stopped) {
 			t.Errorf("round %d has %v, and the best is to be %v", o.Trees, model.metrics, stopped.metrics)
 		}
 	}

@@ -208,8 +208,8 @@ func (f *fitting) round(g *grower, scales []scale, validation *rows) (next []sca
 		h.add(l)
 		f.Keep(f.name(), h.bytes)
 		if validation != nil {
-			f.Report("validation_loss", l.validation.loss)
-			f.Report("validation_"+h.second(), l.validation.second)
+			f.Report("val_loss", l.validation.loss)
+			f.Report("val_"+h.second(), l.validation.second)
 		}
 		p := worker.Progress{What: "trees", Done: len(h.lessons), Of: f.o.Trees, Loss: l.training.loss, Samples: f.table.Rows()}
 		if h.over(f.o) {

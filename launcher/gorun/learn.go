@@ -15,6 +15,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/location"
 	"github.com/gorun-ml/gorun/internal/store"
+	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/launcher"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
@@ -40,13 +41,13 @@ func (c *command) learnCommand(ofJobs *pflag.FlagSet) *cobra.Command {
 		Use: "learn KIND FILE... -o BUNDLE [flags]", Short: "Learn trees, linear models, clusters and more from a table", Example: kinds[0].example,
 		Args: cobra.ArbitraryArgs, DisableFlagsInUseLine: true, FParseErrWhitelist: cobra.FParseErrWhitelist{UnknownFlags: true}, // they are the kind's
 		RunE: func(_ *cobra.Command, args []string) error {
-			text := "learn: what? type gorun learn {" + strings.Join(names, "|") + "} FILE... -o BUNDLE"
+			line := "learn: what? type gorun learn {" + strings.Join(names, "|") + "} FILE... -o BUNDLE"
 			if len(args) > 0 {
-				if name := nearest(args[0], names, 2); name != "" {
-					text = fmt.Sprintf("learn %s: there is no such kind: type gorun learn %s", args[0], name)
+				if name := text.Nearest(args[0], names, 2); name != "" {
+					line = fmt.Sprintf("learn %s: there is no such kind: type gorun learn %s", args[0], name)
 				}
 			}
-			return launcher.Usage(text)
+			return launcher.Usage(line)
 		},
 	}
 	for _, k := range kinds {

@@ -133,27 +133,6 @@ func TestMeant(t *testing.T) {
 	}
 }
 
-func TestMistakes(t *testing.T) {
-	for _, c := range []struct {
-		a, b string
-		want int
-	}{
-		{"", "", 0},
-		{"", "np", 2},
-		{"stop", "stop", 0},
-		{"stpo", "stop", 1},
-		{"checkpont", "checkpoint", 1},
-		{"hlep", "help", 1},
-		{"Stop", "stop", 0},
-		{"train", "drain", 1},
-		{"stall", "nic", 5},
-	} {
-		if got, back := mistakes(c.a, c.b), mistakes(c.b, c.a); got != c.want || back != c.want {
-			t.Errorf("%q, %q: %d and %d, want %d", c.a, c.b, got, back, c.want)
-		}
-	}
-}
-
 func TestDuration(t *testing.T) {
 	for text, want := range map[string]time.Duration{
 		"5": 5 * time.Second, "0": 0, "0.5": 500 * time.Millisecond, "5s": 5 * time.Second, "1h30m": 90 * time.Minute, "-1": -time.Second, "300ms": 300 * time.Millisecond,

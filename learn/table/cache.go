@@ -42,7 +42,7 @@ func cacheOf(s *worker.Session) (*cache, error) {
 		return openCache(job["job"] + job["run"])
 	})
 	if err != nil {
-		return nil, fmt.Errorf("the cache of tables: %w: set XDG_CACHE_HOME to a folder on a disk", err)
+		return nil, fmt.Errorf("the cache of tables: %w: set XDG_CACHE_HOME to a folder on a disk that you may write to", err)
 	}
 	return held.(*cache), nil
 }
@@ -69,7 +69,12 @@ func openCache(job string) (*cache, error) {
 }
 
 // cacheRoot is in the user's folder for caches. The user of a container often has none, and /tmp is often memory.
+// Nothing stands in for a folder that the user has chosen.
 func cacheRoot() (dir string, err error) {
+	if chosen := os.Getenv("XDG_CACHE_HOME"); chosen != "" {
+		dir = filepath.Join(chosen, "gorun", "tables")
+		return dir, os.MkdirAll(dir, 0o700)
+	}
 	if dir, err = os.UserCacheDir(); err == nil {
 		dir = filepath.Join(dir, "gorun", "tables")
 		if err = os.MkdirAll(dir, 0o700); err == nil {

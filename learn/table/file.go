@@ -131,6 +131,8 @@ func expand(path string) (found []string, err error) {
 		switch {
 		case err != nil || at == root:
 			return err
+		case d.IsDir() && (d.Name() == "_delta_log" || d.Name() == ".hoodie"):
+			return fmt.Errorf("has %s, so its files may hold rows that were deleted or replaced: export the table as plain Parquet", d.Name())
 		case d.IsDir() && aside(d.Name()):
 			return fs.SkipDir
 		case d.IsDir() || aside(d.Name()):

@@ -58,6 +58,14 @@ func of(m Memory) (*Table, error) {
 		return nil, fmt.Errorf("row %d has the weight %v: want a number from 0 on", row, m.Weight[row])
 	}
 
+	begun := map[int32]bool{}
+	for row, g := range m.Group {
+		if row > 0 && g != m.Group[row-1] && begun[g] {
+			return nil, fmt.Errorf("row %d: the group %d comes again after others: sort the rows by Group", row, g)
+		}
+		begun[g] = true
+	}
+
 	var blocks []Block
 	for first := 0; first < rows; {
 		end := min(first+BlockRows, rows)

@@ -29,6 +29,7 @@ type report struct {
 	Tallies []tally
 	Blocks  [][]int32 // for each piece, the rows of its blocks
 	Groups  [][]int32 // and of its groups
+	Heads   []heads
 	Indices int
 }
 
@@ -60,7 +61,7 @@ func (r *reading) scan(s *worker.Session) error {
 	for range min(threads(), end-first) {
 		r.scanners = append(r.scanners, newScanner(r.schema))
 	}
-	mine := report{Tallies: make([]tally, len(r.schema.Fields)), Blocks: make([][]int32, end-first), Groups: make([][]int32, end-first)}
+	mine := report{Tallies: make([]tally, len(r.schema.Fields)), Blocks: make([][]int32, end-first), Groups: make([][]int32, end-first), Heads: make([]heads, end-first)}
 	if err := together(s, "reading "+title(r.files), first, end, len(r.scanners), func(thread, piece int) (err error) {
 		i := piece - first
 		r.by[i] = thread
@@ -71,6 +72,7 @@ func (r *reading) scan(s *worker.Session) error {
 				return nil
 			})
 		})
+		mine.Heads[i] = r.scanners[thread].heads
 		return err
 	}); err != nil {
 		return err
@@ -98,6 +100,7 @@ func (r *reading) exchange(s *worker.Session, mine report) error {
 	seen := &findings{tallies: make([]tally, len(mine.Tallies))}
 	r.seen, r.groups = seen, nil
 	piece, indices := 0, r.schema.Base+r.schema.Width
+	var begun []heads
 	for _, text := range all {
 		var theirs report
 		if err := json.Unmarshal(text, &theirs); err != nil {
@@ -113,7 +116,10 @@ func (r *reading) exchange(s *worker.Session, mine report) error {
 				seen.rows += int(rows)
 			}
 		}
-		indices = max(indices, theirs.Indices)
+		indices, begun = max(indices, theirs.Indices), append(begun, theirs.Heads...)
+	}
+	if err := r.apart(r.schema.Group, begun); err != nil {
+		return worker.BadInput(err)
 	}
 	seen.sparse.stored = []int64{}
 	seen.fields.grow(len(mine.Tallies))

@@ -2,12 +2,10 @@ package table
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"math"
 	"math/bits"
 	"strconv"
-	"strings"
 
 	"github.com/gorun-ml/gorun/internal/text"
 )
@@ -36,6 +34,7 @@ type scanner struct {
 	at    place
 	row   []float32
 	block Block
+	heads heads // of the piece at hand
 }
 
 func newScanner(of *schema) *scanner {
@@ -62,7 +61,7 @@ func (sc *scanner) scan(r rows, p piece, begins bool, emit func(Block) error) er
 		}
 	}
 	reset()
-	sc.at = place{File: p.File}
+	sc.at, sc.heads = place{File: p.File}, heads{}
 	groups := grouping{number: -1, skipping: !begins}
 	for {
 		beyond, err := r.next()
@@ -82,6 +81,9 @@ func (sc *scanner) scan(r rows, p piece, begins bool, emit func(Block) error) er
 			} else if groups.skipping {
 				continue
 			}
+			if mayCut {
+				sc.heads.Keys, sc.heads.Lines = append(sc.heads.Keys, []byte(groups.key)), append(sc.heads.Lines, sc.at.Line)
+			}
 		}
 		if b.Rows >= BlockRows && mayCut {
 			if err := emit(*b); err != nil {
@@ -100,43 +102,6 @@ func (sc *scanner) scan(r rows, p piece, begins bool, emit func(Block) error) er
 		return nil
 	}
 	return emit(*b)
-}
-
-// grouping follows the groups of a piece.
-type grouping struct {
-	key      string
-	number   int32
-	seen     map[string]bool
-	skipping bool // the first group, which the piece before has
-	ending   bool // the group at hand has the first row of the next piece
-}
-
-// next takes a row's key, and says whether it begins a group. It returns io.EOF if the piece has ended.
-func (g *grouping) next(key string, beyond bool) (begins bool, err error) {
-	if text.NoClass(key) {
-		return false, errors.New("has no group: fill it in, or remove the row")
-	}
-	if begins = key != g.key; begins {
-		if g.ending {
-			return false, io.EOF
-		}
-		if g.seen[key] {
-			return false, fmt.Errorf("the group %q comes again after others: sort the rows by this column", short(key))
-		}
-		if g.seen == nil {
-			g.seen = map[string]bool{}
-		} else {
-			g.skipping = false
-		}
-		g.key = strings.Clone(key)
-		if g.seen[g.key] = true; !g.skipping {
-			g.number++
-		}
-	}
-	if g.ending = beyond; beyond && g.skipping {
-		return false, io.EOF
-	}
-	return begins, nil
 }
 
 // add appends the row at hand to the block.

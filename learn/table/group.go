@@ -1,0 +1,78 @@
+package table
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/gorun-ml/gorun/internal/text"
+)
+
+// grouping follows the groups of a piece.
+type grouping struct {
+	key      string
+	number   int32
+	seen     map[string]bool
+	skipping bool // the first group, which the piece before has
+	ending   bool // the group at hand has the first row of the next piece
+}
+
+// next takes a row's key, and says whether it begins a group. It returns io.EOF if the piece has ended.
+func (g *grouping) next(key string, beyond bool) (begins bool, err error) {
+	if text.NoClass(key) {
+		return false, errors.New("has no group: fill it in, or remove the row")
+	}
+	if begins = key != g.key; begins {
+		if g.ending {
+			return false, io.EOF
+		}
+		if g.seen[key] {
+			return false, comesAgain(key)
+		}
+		if g.seen == nil {
+			g.seen = map[string]bool{}
+		} else {
+			g.skipping = false
+		}
+		g.key = strings.Clone(key)
+		if g.seen[g.key] = true; !g.skipping {
+			g.number++
+		}
+	}
+	if g.ending = beyond; beyond && g.skipping {
+		return false, io.EOF
+	}
+	return begins, nil
+}
+
+func comesAgain(key string) error {
+	return fmt.Errorf("the group %q comes again after others: sort the rows by this column", short(key))
+}
+
+// heads are the first rows of a piece's groups.
+type heads struct {
+	Keys  [][]byte
+	Lines []int
+}
+
+// apart refuses a group that is in two pieces, which neither of them can see. all has the heads of each piece.
+func (src *source) apart(column string, all []heads) error {
+	fileOf := map[string]int{}
+	for i, h := range all {
+		here := src.pieces[i].File
+		for k, key := range h.Keys {
+			there, seen := fileOf[string(key)]
+			if !seen {
+				fileOf[string(key)] = here
+				continue
+			}
+			err := comesAgain(string(key))
+			if there != here {
+				err = fmt.Errorf("the group %q is in %s too: put its rows in one file, or give different groups different names", short(string(key)), src.files[there].name)
+			}
+			return src.files[here].cell(&cellError{place{File: here, Line: h.Lines[k]}, column, err})
+		}
+	}
+	return nil
+}

@@ -129,7 +129,7 @@ func edges(cells []cell, bins int) []float32 {
 			if heavy(i + 1) {
 				full = 2*float64(open) >= want || left > 2*heavies
 			}
-			if !full || left <= 1 {
+			if !full || left < 1 || left == 1 && open < rest { // the last of these bins waits for the last light cell
 				continue
 			}
 			left--

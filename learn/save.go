@@ -32,7 +32,7 @@ func Save(s *worker.Session, dir string, t *table.Table, chain ...Model) error {
 	if err != nil || s.Rank() != 0 {
 		return err
 	}
-	v, err := version(bundle.Name(dir), t, cells, chain)
+	v, err := version(t, cells, chain)
 	if err != nil {
 		return worker.BadInput(fmt.Errorf("saving the model: %w", err))
 	}
@@ -40,7 +40,7 @@ func Save(s *worker.Session, dir string, t *table.Table, chain ...Model) error {
 }
 
 // version is what a bundle holds of a chain.
-func version(name string, t *table.Table, sample []float32, chain []Model) (v bundle.Version, err error) {
+func version(t *table.Table, sample []float32, chain []Model) (v bundle.Version, err error) {
 	columns := t.Columns()
 	scores, err := join(len(columns), chain)
 	if err != nil {
@@ -62,7 +62,7 @@ func version(name string, t *table.Table, sample []float32, chain []Model) (v bu
 	if err != nil {
 		return v, err
 	}
-	m.Name, m.Producer = name, "gorun learn"
+	m.Name, m.Producer = "table", "gorun learn" // not the bundle's name, so that equal models are equal files
 	if !slices.ContainsFunc(columns, func(c table.Column) bool { return c.Missing > 0 }) {
 		if p.Table.Complete, err = needsAll(scores); err != nil {
 			return v, err

@@ -12,15 +12,11 @@ func Boolean(field string) (value, ok bool) {
 	return value, value || strings.EqualFold(field, "false")
 }
 
-// Moment reads a date that begins with its year, as 2024-01-31 or 2024/01/31, and a time of day behind it,
-// as in ISO 8601. It returns the seconds since 1970. A time without a zone is in UTC.
+// Moment reads a date, as 2024-01-31, 2024/01/31 or 31.01.2024, and a time of day behind it, as in ISO 8601.
+// It takes no 01/02/2024, which countries read in two ways. It returns the seconds since 1970. A time without a zone is in UTC.
 func Moment(field string) (seconds float64, clock, ok bool) {
 	r := digits{rest: strings.TrimSpace(field)}
-	year := r.number(4, 9999)
-	r.need("-/")
-	month := r.number(2, 12)
-	r.need("-/")
-	day := r.number(2, 31)
+	year, month, day := r.date()
 	date := time.Date(year, time.Month(month), day, 0, 0, 0, 0, time.UTC)
 	if r.wrong || month == 0 || date.Day() != day {
 		return 0, false, false
@@ -35,6 +31,21 @@ func Moment(field string) (seconds float64, clock, ok bool) {
 type digits struct {
 	rest  string
 	wrong bool
+}
+
+func (r *digits) date() (year, month, day int) {
+	if len(r.rest) > 2 && r.rest[2] == '.' {
+		day = r.number(2, 31)
+		r.need(".")
+		month = r.number(2, 12)
+		r.need(".")
+		return r.number(4, 9999), month, day
+	}
+	year = r.number(4, 9999)
+	r.need("-/")
+	month = r.number(2, 12)
+	r.need("-/")
+	return year, month, r.number(2, 31)
 }
 
 // clock reads a time of day with its zone, as seconds after midnight in UTC.

@@ -74,7 +74,7 @@ func (l *lesson) learn(s *worker.Session) (r report, err error) {
 	}
 	defer opened.Close()
 	if _, ok := opened.Target(); l.predicts && !ok {
-		return r, worker.BadInput(errors.New("which column is to be predicted? name it with --target"))
+		return r, worker.BadInput(errors.New("no column was named by --target, to be predicted"))
 	}
 	train, held := opened, (*table.Table)(nil)
 	switch file, fraction := l.validation(); {

@@ -52,7 +52,10 @@ func (c *command) predictCommand() *cobra.Command {
 			"and reads .svm files too.",
 		Example: "  gorun predict out/mnist rows.csv -o answers.csv",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(args) != 2 || o.output == "" {
+			if len(args) == 2 && o.output == "" {
+				return launcher.Usage("predict: name a file for the answers, as in -o answers.csv")
+			}
+			if len(args) != 2 {
 				return launcher.Usage("predict: of what, to where? gorun predict BUNDLE[:VERSION] INPUT -o OUTPUT")
 			}
 			if o.batch < 1 || o.workers < 0 {

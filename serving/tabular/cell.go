@@ -25,7 +25,8 @@ func number(field, kind string, commas bool) (float32, error) {
 	if field = text.Clean(field); text.Missing(field) || field == "NaT" {
 		return missing, nil
 	}
-	return 0, fmt.Errorf("%.40q is no %s, as training had here: correct it, or leave it empty", field, cmp.Or(kind, "number"))
+	example := map[string]string{"date": "2024-01-31", "time": "2024-01-31 18:30", "boolean": "true"}[kind]
+	return 0, fmt.Errorf("%.40q is no %s: the model takes one like %s here, or an empty cell", field, cmp.Or(kind, "number"), cmp.Or(example, "1.5"))
 }
 
 // read is the number that a field spells. A plain number is no date, because it may count anything.

@@ -73,6 +73,7 @@ func (s *Session) Sum(vectors []kernels.Vector, apply func() Progress) error {
 
 // AllSum adds up vectors over all ranks, in place, in the midst of a step of Sum. It is collective.
 func (s *Session) AllSum(vectors ...kernels.Vector) error {
+	s.offerWhole(false)
 	return s.meet(func() error {
 		for _, v := range vectors {
 			if len(v.Bytes) == 0 {

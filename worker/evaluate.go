@@ -8,9 +8,10 @@ import (
 // mean of score over them. It is collective. Where a new generation repeats what followed an
 // earlier epoch, it returns what it returned then: the model has changed since.
 func (s *Session) Evaluate(samples int, read Row, score func(sample int, output []float32) float64) (float64, error) {
-	if s.err != nil {
+	if s.offerWhole(false); s.err != nil {
 		return 0, s.err
 	}
+	defer s.working(s.working(true))
 	call := s.calls
 	s.calls++
 	if s.past {

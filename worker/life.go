@@ -89,6 +89,7 @@ func (s *Session) superseded() error {
 func (s *Session) live(train func(context.Context, *Session) error) (err error) {
 	err = errPanicked // until it returns
 	defer func() { s.recordFailure(err) }()
+	s.lendWhole(false)
 	s.st.rollBack()
 	if err := s.fit(); err != nil {
 		return s.fail(err)
@@ -109,6 +110,7 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 	}
 	s.p.doing.set(works)
 	defer s.release() // also after a panic
+	s.beginWhole()
 	err = train(s.ctx, s)
 	s.release()
 	if s.err != nil {
@@ -123,6 +125,9 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 // finish makes the end durable, tells the job, and keeps serving until every rank's finish
 // is committed or a new generation needs this rank's state.
 func (s *Session) finish() error {
+	if s.offerWhole(true); s.err != nil { // the program may use its model after Run
+		return s.err
+	}
 	s.p.doing.set(saves)
 	if err := s.saveEnd(); err != nil {
 		return s.fail(err)

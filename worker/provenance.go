@@ -33,7 +33,13 @@ func passed(was []stepRange, next stepRange) []stepRange {
 
 // Trained is the model's parameters and running statistics, in their own memory: they change
 // with the next step. They are the averaged or the best ones where the State keeps those.
+//
+// Of a divided model they are a whole copy, which rank 0 has outside of loops over Steps. Elsewhere
+// Trained ends the session, and returns nil.
 func (s *Session) Trained() []checkpoint.Tensor {
+	if s.st.inParts() {
+		return s.trainedWhole()
+	}
 	if w := s.chosen(); w != nil {
 		return stored(w)
 	}

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"strconv"
@@ -15,6 +16,11 @@ import (
 // newest of its own where all ranks were lost, else from the values that the model was built
 // with.
 func (s *Session) first() error {
+	return s.firstBy(func(ctx context.Context, run string) (checkpoint.Found, error) { return s.p.archive.Latest(ctx, run) }, s.st.restore)
+}
+
+// firstBy is first with a way to read a checkpoint, and one to take over its tensors.
+func (s *Session) firstBy(read latest, restore func([]checkpoint.Tensor) error) error {
 	c := s.p.saves
 	if c.Dir == "" {
 		return nil
@@ -27,7 +33,7 @@ func (s *Session) first() error {
 	if !c.Resume && s.gen.ID == 1 {
 		return s.p.archive.Check(s.ctx)
 	}
-	found, err := s.p.newest(s.ctx, s.gen.ID == 1)
+	found, err := s.p.newest(s.ctx, s.gen.ID == 1, read)
 	for _, why := range found.Skipped {
 		s.Log("warning: skipped a checkpoint: %v", why)
 	}
@@ -47,7 +53,7 @@ func (s *Session) first() error {
 	if s.st.kept, tensors, err = keptIn(meta, tensors); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	if err := s.st.restore(tensors); err != nil {
+	if err := restore(tensors); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	s.st.step, s.st.torn = meta.Step, false

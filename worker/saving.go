@@ -58,9 +58,9 @@ func (p *process) openArchive() (err error) {
 // newest reads the newest checkpoint that this job goes on from: one that it has written itself or,
 // where it was asked to resume, of the run that it continues. first says whether the job has only
 // begun.
-func (p *process) newest(ctx context.Context, first bool) (checkpoint.Found, error) {
+func (p *process) newest(ctx context.Context, first bool, read latest) (checkpoint.Found, error) {
 	if !p.saves.Resume || !first {
-		found, err := p.archive.Latest(ctx, p.mark)
+		found, err := read(ctx, p.mark)
 		if !p.saves.Resume || !errors.Is(err, checkpoint.ErrNone) {
 			return found, err
 		}
@@ -74,8 +74,11 @@ func (p *process) newest(ctx context.Context, first bool) (checkpoint.Found, err
 			return checkpoint.Found{}, err
 		}
 	}
-	return p.archive.Latest(ctx, run)
+	return read(ctx, run)
 }
+
+// latest reads the newest checkpoint of a run, as Archive.Latest does.
+type latest func(ctx context.Context, run string) (checkpoint.Found, error)
 
 // shared is a run where its place for checkpoints has others' too, else "".
 func (p *process) shared(run string) string {
@@ -126,6 +129,10 @@ func (s *Session) beginSaving() (err error) {
 	}
 	if s.p.saver == nil {
 		s.p.saver = checkpoint.NewSaver(s.p.archive, checkpoint.Retention{Keep: max(c.Keep, 1), For: c.KeepFor, Run: s.st.lineage})
+	}
+	if s.st.inParts() {
+		s.saving.shard, err = s.shardOfParts()
+		return err
 	}
 	s.saving.shard, err = s.st.shard(s.rank, s.size)
 	return err
@@ -320,7 +327,7 @@ func (p *process) durable(path string, m checkpoint.Meta, began time.Time) {
 }
 
 func (s *Session) meta(epoch int) checkpoint.Meta {
-	m := checkpoint.Meta{Job: s.p.name, Run: s.p.mark, Lineage: s.st.lineage, Generation: s.gen.ID, Ranks: s.size, Step: s.st.step, Epoch: epoch, Extra: map[string]string{}}
+	m := checkpoint.Meta{Job: s.p.name, Run: s.p.mark, Lineage: s.st.lineage, Generation: s.gen.ID, Ranks: s.size, Step: s.st.step, Epoch: epoch, Extra: map[string]string{}, Divided: s.st.inParts()}
 	if s.st.Notes != nil {
 		maps.Copy(m.Extra, s.st.Notes())
 	}

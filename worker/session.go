@@ -42,6 +42,8 @@ type Session struct {
 	repeated   []int // samples of the step that comes again
 	stepper    *stepper
 	saving     saving
+	catalog    *catalog // of a divided state, once it was needed
+	whole      wholeWeights
 	verifier   *stateVerifier // nil where the state is not verified
 	summary    []string
 	bundle     *control.Bundle // that was exported last
@@ -107,7 +109,8 @@ func (s *Session) fail(err error) error {
 // nothing, and the rest of the body is done.
 func (s *Session) Steps(p Sampler) iter.Seq[Step] {
 	return func(yield func(Step) bool) {
-		if s.err != nil {
+		defer s.exitLoop()
+		if yield = s.enterLoop(yield); s.err != nil {
 			return
 		}
 		if err := s.begin(p); err != nil {
@@ -151,6 +154,7 @@ func (s *Session) Steps(p Sampler) iter.Seq[Step] {
 		}
 		s.leftLoop(p.Epochs, total)
 		s.tellProfile()
+		s.endLoop()
 	}
 }
 
@@ -280,6 +284,7 @@ func (s *Session) Train(step Step, read ...Row) (loss float64, err error) {
 	if s.err != nil {
 		return 0, s.err
 	}
+	defer s.working(s.working(true))
 	if s.stepper == nil {
 		return 0, s.fail(errors.New("Train needs a step from Steps"))
 	}
@@ -437,7 +442,7 @@ func (s *Session) Log(format string, args ...any) {
 
 // Mean averages a metric over all ranks, each with its weight. It is collective.
 func (s *Session) Mean(value, weight float64) (float64, error) {
-	if s.err != nil {
+	if s.offerWhole(false); s.err != nil {
 		return 0, s.err
 	}
 	s.p.doing.set(waits)

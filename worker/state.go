@@ -95,7 +95,8 @@ type State struct {
 	shares    *shares // that the last session dealt from
 	noticed   bool    // the model's Notice was said
 	placement *placement
-	meets     bool // the ranks may add up gradients on their GPUs: the same on all
+	copies    *[2]wholeCopy // on rank 0 of a divided model: of the weights that are trained, and of the chosen ones
+	meets     bool          // the ranks may add up gradients on their GPUs: the same on all
 }
 
 // defaultRamp is State.Ramp where that is 0.

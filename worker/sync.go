@@ -146,6 +146,12 @@ func stream(c *collective.Comm, st *State, root int, spared bool) error {
 			copy(t.Data.Bytes, fresh[i].Bytes)
 		}
 	}
+	st.adopt(counts)
+	return nil
+}
+
+// adopt takes over the counts of a state whose tensors this rank has received.
+func (st *State) adopt(counts []int64) {
 	st.step, st.ready, st.torn = int(counts[0]), true, false
 	k := &st.bad
 	k.row, k.skipped, k.returns, k.bad = int(counts[1]), int(counts[2]), int(counts[3]), int(counts[4])
@@ -153,7 +159,6 @@ func stream(c *collective.Comm, st *State, root int, spared bool) error {
 	st.position = positionFrom(counts[7:])
 	st.after = aftermathFrom(counts[13:])
 	st.lineage = textOf(counts[17:])
-	return nil
 }
 
 // counts are what of a state isn't in its tensors.

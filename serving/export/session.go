@@ -34,6 +34,9 @@ func FromSession(s Session, dir string, t Trained) error {
 		return nil
 	}
 	t.Tensors = s.Trained()
+	if failed, ok := s.(interface{ Err() error }); ok && t.Tensors == nil && failed.Err() != nil {
+		return failed.Err()
+	}
 	provenance := s.Provenance()
 	maps.Copy(provenance, t.provenance())
 	t.Provenance, t.Digest = provenance, nil

@@ -63,28 +63,20 @@ func (p Part) Fill(from Piece) {
 	}
 }
 
-// Wholes puts pieces together, by the names of their tensors.
-type Wholes map[string]Tensor
+// wholes puts the pieces of one checkpoint together, by the names of their tensors.
+type wholes map[string]Tensor
 
-// Take copies a piece to its place. A tensor gets its memory with its first piece, and anew where
-// its size changes.
-func (w Wholes) Take(p Piece) error {
-	size, err := sizeOf(p.Data.Type, p.Shape)
-	if err != nil {
-		return err
+// take copies a piece to its place. A tensor gets its memory with its first piece.
+func (w wholes) take(p Piece) error {
+	t, known := w[p.Name]
+	if !known {
+		size, err := sizeOf(p.Data.Type, p.Shape)
+		if err != nil {
+			return err
+		}
+		t = Tensor{p.Name, p.Shape, kernels.Vector{Type: p.Data.Type, Bytes: aligned(size)}}
+		w[p.Name] = t
 	}
-	t := Tensor{p.Name, p.Shape, kernels.Vector{Type: p.Data.Type, Bytes: w[p.Name].Data.Bytes}}
-	if int64(len(t.Data.Bytes)) != size {
-		t.Data.Bytes = aligned(size)
-	}
-	w[p.Name] = t
 	Part{Tensor: t}.Fill(p)
 	return nil
-}
-
-// Give has tensors use the memory of those that were put together.
-func (w Wholes) Give(tensors []Tensor) {
-	for i, t := range tensors {
-		tensors[i].Data.Bytes = w[t.Name].Data.Bytes
-	}
 }

@@ -117,8 +117,8 @@ func TestLargeTensorsComeInPieces(t *testing.T) {
 	a, w := openFolder(t.TempDir(), &crashDisk{cut: -1}), matrix(1000, 701)
 	defer a.Close()
 	publishParts(t, a, 1, 1, [][]Part{{partOf(w, cut.Even(w.Shape, 1, 1, 1, 0, 2))}, {partOf(w, cut.Even(w.Shape, 1, 1, 1, 1, 2))}}, mostShard)
-	got, pieces := Wholes{}, 0
-	if _, err := a.Stream(t.Context(), "", func(p Piece) error { pieces++; return got.Take(p) }); err != nil || pieces != 4 || !same([]Tensor{got["w"]}, []Tensor{w}) {
+	got, pieces := wholes{}, 0
+	if _, err := a.Stream(t.Context(), "", func(p Piece) error { pieces++; return got.take(p) }); err != nil || pieces != 4 || !same([]Tensor{got["w"]}, []Tensor{w}) {
 		t.Errorf("other numbers, or %d pieces and not 4: %v", pieces, err)
 	}
 	lost := errors.New("a rank was lost")
@@ -180,8 +180,8 @@ func FuzzFractions(f *testing.F) {
 	f.Add(`[{"name":"w","shape":[18],"at":0}]`, `[{"name":"w","shape":[18],"at":6}]`)
 	f.Add(`[{"name":"w","shape":[0,6],"at":-1,"cut":{}}]`, `[{"name":"w","cut":{"to":3}}]`)
 	f.Fuzz(func(t *testing.T, first, second string) {
-		numbers, got := matrix(1, 19).Data.Bytes[4:], Wholes{}
-		r := reader{ledger: ledger{left: 1000}, room: aligned(16), take: got.Take}
+		numbers, got := matrix(1, 19).Data.Bytes[4:], wholes{}
+		r := reader{ledger: ledger{left: 1000}, room: aligned(16), take: got.take}
 		for i, data := range [][]byte{numbers[:24], numbers[24:]} {
 			m, err := newModel([]Tensor{{"w", []int{len(data) / 4}, kernels.Vector{Type: kernels.Float32, Bytes: data}}}, map[string]string{fractionKey: []string{first, second}[i]})
 			if err != nil || r.read(bytes.NewReader(append(m.header, data...)), m.bytes) != nil {

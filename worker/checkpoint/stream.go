@@ -19,9 +19,11 @@ func (e notTaken) Unwrap() error { return e.error }
 
 // load reads a checkpoint into memory.
 func (a *Archive) load(ctx context.Context, p published) (Meta, []Tensor, error) {
-	w := Wholes{}
-	meta, tensors, err := a.stream(ctx, p, w.Take)
-	w.Give(tensors)
+	w := wholes{}
+	meta, tensors, err := a.stream(ctx, p, w.take)
+	for i, t := range tensors {
+		tensors[i].Data.Bytes = w[t.Name].Data.Bytes
+	}
 	return meta, tensors, err
 }
 

@@ -60,8 +60,12 @@ func (f *File) save(s Session, dir, what string, write func(string, []checkpoint
 	if err != nil {
 		return worker.BadInput(err)
 	}
+	trained := s.Trained()
+	if failed, ok := s.(interface{ Err() error }); ok && trained == nil && failed.Err() != nil {
+		return failed.Err()
+	}
 	fill := func(dir string) error {
-		err := write(dir, s.Trained())
+		err := write(dir, trained)
 		for _, name := range companions {
 			if err == nil {
 				err = f.copy(name, dir)

@@ -1,0 +1,148 @@
+package worker
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/checkpoint"
+)
+
+// resumeParts is first for a divided state. Rank 0 reads a checkpoint and broadcasts it piece by piece, and
+// each rank keeps what is in its cuts. So nobody holds more than a piece beside its own, and only rank 0
+// has to see the folder. Where there is nothing to resume, the tensors stay as they are. It is collective.
+func (s *Session) resumeParts() (resumed bool, err error) {
+	st := s.st
+	if s.p.saves.Dir == "" {
+		return false, nil
+	}
+	parts, c, err := s.catalogued()
+	if err != nil {
+		return false, err
+	}
+	s.p.doing.stay(waits)
+	d := dealer{s: s, catalog: c, own: make([]*checkpoint.Part, len(c.tensors))}
+	for i, p := range parts {
+		d.own[c.index[p.Name]] = &parts[i]
+	}
+	if s.rank == 0 {
+		err = d.deal()
+	} else {
+		err = d.receive()
+	}
+	if err != nil {
+		return false, err
+	}
+	counts := st.counts()
+	if err := s.comm.Broadcast(kernels.Of(counts), 0); err != nil {
+		return false, err
+	}
+	if !d.resumed {
+		st.lineage = textOf(counts[len(counts)-1-nameWords:])
+		return false, nil
+	}
+	st.adopt(counts)
+	return true, nil
+}
+
+// dealer hands the pieces of a checkpoint to the ranks.
+type dealer struct {
+	s       *Session
+	catalog *catalog
+	own     []*checkpoint.Part // of each of its tensors; nil where this rank has nothing
+	dealt   bool               // some piece
+	resumed bool
+}
+
+// A piece is announced by these words. The last announcement has no tensor.
+const (
+	pieceTensor = iota // its number in the catalog, noCheckpoint or checkpointDealt
+	pieceAxis
+	pieceBlocks // 0 for the zero Cut
+	pieceFrom
+	pieceTo
+	pieceAt
+	pieceBytes
+	pieceWords
+
+	noCheckpoint, checkpointDealt = -1, -2
+)
+
+// deal is rank 0's side.
+func (d *dealer) deal() error {
+	want, err := d.catalog.whole()
+	if err != nil {
+		return err
+	}
+	read := func(ctx context.Context, run string) (checkpoint.Found, error) {
+		return d.s.p.archive.Stream(ctx, run, d.send)
+	}
+	err = d.s.firstBy(read, func(got []checkpoint.Tensor) error {
+		d.resumed = true
+		return checkpoint.Check(want, got)
+	})
+	last := [pieceWords]int64{pieceTensor: noCheckpoint}
+	switch {
+	case err != nil:
+		return err
+	case d.resumed:
+		last[pieceTensor], d.s.st.torn = checkpointDealt, true // until all ranks have all of it
+	case d.dealt: // of a checkpoint that was removed meanwhile
+		return errTorn
+	}
+	return d.s.comm.Broadcast(kernels.Of(last[:]), 0)
+}
+
+// send broadcasts a piece. One of another model is left out: once all is verified, that is said.
+func (d *dealer) send(p checkpoint.Piece) error {
+	i, ok := d.catalog.index[p.Name]
+	if !ok || d.catalog.tensors[i].Data.Type != p.Data.Type || !slices.Equal(d.catalog.tensors[i].Shape, p.Shape) {
+		return nil
+	}
+	words := [pieceWords]int64{int64(i), int64(p.Cut.Axis), 0, int64(p.Cut.From), int64(p.Cut.To), int64(p.At), int64(len(p.Data.Bytes))}
+	if !p.Cut.IsZero() {
+		words[pieceBlocks] = int64(max(p.Cut.Blocks, 1))
+	}
+	if err := d.s.comm.Broadcast(kernels.Of(words[:]), 0); err != nil {
+		return err
+	}
+	return d.share(i, p)
+}
+
+// receive is the other ranks' side.
+func (d *dealer) receive() error {
+	var w [pieceWords]int64
+	var room []int64 // aligned for any type
+	for {
+		if err := d.s.comm.Broadcast(kernels.Of(w[:]), 0); err != nil {
+			return err
+		}
+		if w[pieceTensor] < 0 {
+			d.resumed = w[pieceTensor] == checkpointDealt
+			return nil
+		}
+		t, n := d.catalog.tensors[w[pieceTensor]], int(w[pieceBytes]+7)/8
+		room = slices.Grow(room[:0], n)[:n]
+		p := checkpoint.Piece{At: int(w[pieceAt]), Data: kernels.Vector{Type: t.Data.Type, Bytes: kernels.Of(room).Bytes[:w[pieceBytes]]}}
+		if w[pieceBlocks] > 0 {
+			p.Cut = Cut{Whole: t.Shape, Axis: int(w[pieceAxis]), Blocks: int(w[pieceBlocks]), From: int(w[pieceFrom]), To: int(w[pieceTo])}
+		}
+		if err := d.share(int(w[pieceTensor]), p); err != nil {
+			return err
+		}
+	}
+}
+
+// share gives all ranks the bytes of a piece that was announced, and keeps this rank's.
+func (d *dealer) share(tensor int, p checkpoint.Piece) error {
+	d.dealt, d.s.st.ready, d.s.st.torn = true, false, true
+	d.s.p.doing.set(waits) // anew, because the job has moved
+	if err := d.s.comm.Broadcast(p.Data, 0); err != nil {
+		return fmt.Errorf("state %s: %w", d.catalog.tensors[tensor].Name, err)
+	}
+	if own := d.own[tensor]; own != nil {
+		own.Fill(p)
+	}
+	return nil
+}

@@ -50,7 +50,8 @@ func (s *Session) share(t int) (Step, error) {
 	if a := s.stepper.ahead; a != nil {
 		return a.step(t)
 	}
-	return s.shares.step(t, s.rank, s.size), nil
+	replica, replicas := s.Replica()
+	return s.shares.step(t, replica, replicas), nil
 }
 
 // row is how Train is to read: nil for ahead.

@@ -26,6 +26,10 @@ func (p *process) equip(st *State) error {
 	switch {
 	case st.Model == nil || p.device.Kind == control.DeviceCPU || p.device.Kind == "":
 		return nil
+	case st.roles != nil && required:
+		return clash(st.roles.String(), "--device cuda")
+	case st.roles != nil:
+		return nil
 	case !portable && required:
 		return BadInput(fmt.Errorf("--device cuda: a %T can't compute on a GPU: leave out --device (or GORUN_DEVICE)", st.Model))
 	case !portable:

@@ -88,8 +88,9 @@ func (s *Session) sums(w sweep) ([]float64, error) {
 	if err != nil {
 		return nil, err
 	}
-	lo, hi := w.samples*s.rank/s.size, w.samples*(s.rank+1)/s.size
-	sums, part := append(make([]float64, w.values), float64(hi-lo)), make([]int, 0, m.Rows())
+	replica, replicas := s.Replica()
+	lo, hi := w.samples*replica/replicas, w.samples*min(replica+1, replicas)/replicas
+	sums, part := make([]float64, w.values+1), make([]int, 0, m.Rows())
 	for at := lo; at < hi; at += len(part) {
 		s.p.doing.set(works)
 		part = part[:0]
@@ -109,6 +110,10 @@ func (s *Session) sums(w sweep) ([]float64, error) {
 		if err != nil {
 			return nil, err
 		}
+		if !s.team.scores() {
+			continue
+		}
+		sums[w.values] += float64(len(part))
 		values, width := kernels.As[float32](out.Data), out.Data.Len()/m.Rows()
 		for i, sample := range part {
 			of := scored{sample: sample, output: values[i*width : (i+1)*width], target: f.target(i)}

@@ -135,7 +135,8 @@ func culprit(err error) *int {
 // that is done leaves quietly: word that it gave up would overtake what slower ranks have
 // yet to read.
 func agreed(err error) bool {
-	return errors.Is(err, ErrStopped) || errors.Is(err, errPlanned) || errors.As(err, new(restartError)) || errors.As(err, new(*NonFiniteError)) || errors.As(err, new(disagreement)) || errors.As(err, new(unsaved))
+	return errors.Is(err, ErrStopped) || errors.Is(err, errPlanned) || errors.As(err, new(restartError)) || errors.As(err, new(*NonFiniteError)) || errors.As(err, new(disagreement)) || errors.As(err, new(unsaved)) ||
+		errors.As(err, new(lostRole)) || errors.As(err, new(tooFew))
 }
 
 // mended reports whether a data set says of its error that the user can mend it.

@@ -70,7 +70,7 @@ func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank i
 	}
 	mesh.Close(cause) // a peer that waits for this rank learns why it gave up
 	// What lives on a device comes back, or this rank can't go on.
-	closed := errors.Join(s.stepper.leave(), comm.Close(), s.stepper.free(), st.placement.back())
+	closed := errors.Join(s.stepper.leave(), st.roles.disband(), comm.Close(), s.stepper.free(), st.placement.back())
 	if device.Gone(err) {
 		return err // the rest is its echo
 	}
@@ -91,13 +91,16 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 	defer func() { s.recordFailure(err) }()
 	s.lendWhole(false)
 	s.st.rollBack()
+	if err := s.enough(); err != nil {
+		return s.fail(err)
+	}
 	if err := s.fit(); err != nil {
 		return s.fail(err)
 	}
 	if err := s.watchLinks(); err != nil {
 		return s.fail(err)
 	}
-	if err := synchronise(s.comm, s.st, s.st.layout()+s.p.common(), s.first); err != nil {
+	if err := s.synchronise(); err != nil {
 		return s.fail(err)
 	}
 	s.p.at.Store(int64(s.st.step))

@@ -192,6 +192,14 @@ type Divisible interface {
 	Another() Optimizer
 }
 
+// Normed is an Optimizer that moves a tensor by its norm. A part of the tensor has another, so
+// State.Split refuses it.
+type Normed interface {
+	Optimizer
+	// NeedsWholeTensors only marks such an Optimizer.
+	NeedsWholeTensors()
+}
+
 // Movable is an Optimizer whose updates can run elsewhere than on the host's processor, on
 // other memory in the place of parameters, gradients and what Init has returned.
 type Movable interface {

@@ -86,6 +86,10 @@ func (s *Session) completed() {
 	}
 	s.st.after.stage = afterBody
 	if s.leaving {
+		if err := s.shrinksTooFar(); err != nil {
+			s.fail(err)
+			return
+		}
 		s.abreast = true
 		s.fail(errPlanned)
 	}

@@ -97,6 +97,7 @@ func newShares(p Sampler, from position, was *shares) *shares {
 }
 
 // step is step number t's share of rank. Shares of one step differ by at most one sample.
+// A spare, whose rank is size, has none.
 func (s *shares) step(t, rank, size int) Step {
 	step := s.deal(s.mine[:0], t, rank, size)
 	s.mine = step.Samples
@@ -116,7 +117,7 @@ func (s *shares) last(t, weight, rank, size int) []int {
 	if s.order == nil || s.order.epoch != epoch {
 		s.order = shuffle(s.order, s.Samples, s.Seed, epoch)
 	}
-	return s.order.deal(nil, end-weight+weight*rank/size, end-weight+weight*(rank+1)/size)
+	return s.order.deal(nil, end-weight+weight*rank/size, end-weight+weight*min(rank+1, size)/size)
 }
 
 // deal is step with its samples appended to mine.
@@ -127,6 +128,6 @@ func (s *shares) deal(mine []int, t, rank, size int) Step {
 	}
 	hi := min(lo+s.global(size), s.Samples)
 	n := hi - lo
-	mine = s.order.deal(mine, lo+n*rank/size, lo+n*(rank+1)/size)
+	mine = s.order.deal(mine, lo+n*rank/size, lo+n*min(rank+1, size)/size)
 	return Step{Number: t, Epoch: epoch, Weight: n, Samples: mine}
 }

@@ -34,6 +34,7 @@ type Session struct {
 	rank, size int
 	mesh       transport.Mesh
 	comm       *collective.Comm
+	team       *team // nil where each rank holds the whole model
 	links      topology.Links
 	watch      *linkWatch // nil on one host
 	st         *State
@@ -122,7 +123,7 @@ func (s *Session) Steps(p Sampler) iter.Seq[Step] {
 			s.fail(err)
 			return
 		}
-		total := s.shares.total(s.st.position, s.size)
+		total := s.shares.total(s.st.position, s.replicas())
 		if step, ok := s.again(total); ok {
 			s.repeats = true
 			more := yield(step)
@@ -135,7 +136,7 @@ func (s *Session) Steps(p Sampler) iter.Seq[Step] {
 		for s.err == nil && s.st.step < total && !s.st.record.exhausted() {
 			s.release()
 			before := s.st.step
-			if epoch, _, _ := s.shares.find(s.st.position, before, s.size); s.beyond(epoch + 1) {
+			if epoch, _, _ := s.shares.find(s.st.position, before, s.replicas()); s.beyond(epoch + 1) {
 				s.fail(s.pause())
 				return
 			}
@@ -183,8 +184,9 @@ func (s *Session) begin(p Sampler) error {
 	if err := s.checkRate(); err != nil {
 		return err
 	}
+	replica, replicas := s.Replica()
 	if s.p.scale && !p.ScaleBatch {
-		p = s.st.scaleBatch(p, s.size)
+		p = s.st.scaleBatch(p, replicas)
 	}
 	if was := s.st.batches; was != nil && !sameTrajectory(*was, p) && s.st.step > 0 {
 		return BadInput(fmt.Errorf("step %d was reached with %s, and this run has %s: resume with the same, or start without --resume", s.st.step, describe(*was), describe(p)))
@@ -195,19 +197,22 @@ func (s *Session) begin(p Sampler) error {
 		return err
 	}
 	s.past, s.loop = false, 0
-	s.st.batches, s.st.world = &p, s.size
+	s.st.batches, s.st.world = &p, replicas
 	s.st.worlds = passed(s.st.worlds, stepRange{s.gen.ID, s.size, s.st.step})
-	s.st.position = p.moved(s.st.position, s.st.step, s.size, s.st.Ramp)
+	s.st.position = p.moved(s.st.position, s.st.step, replicas, s.st.Ramp)
 	s.shares = newShares(p, s.st.position, s.st.shares)
 	s.st.shares = s.shares
-	s.moveOn(s.shares.total(s.st.position, s.size))
-	if _, again := s.again(s.shares.total(s.st.position, s.size)); again {
-		s.repeated = s.shares.last(s.st.step, s.st.after.weight, s.rank, s.size)
+	s.moveOn(s.shares.total(s.st.position, replicas))
+	if _, again := s.again(s.shares.total(s.st.position, replicas)); again {
+		s.repeated = s.shares.last(s.st.step, s.st.after.weight, replica, replicas)
 	}
 	if s.st.gone() {
-		return s.incomplete(s.shares.total(s.st.position, s.size))
+		return s.incomplete(s.shares.total(s.st.position, replicas))
 	}
-	rows := (p.rows(s.size) + s.st.Accumulate - 1) / s.st.Accumulate
+	if r := s.st.roles; r != nil {
+		s.st.Accumulate = r.microBatches(p.rows(replicas))
+	}
+	rows := (p.rows(replicas) + s.st.Accumulate - 1) / s.st.Accumulate
 	if s.st.Model.Rows() != rows {
 		if err := s.compile(rows); err != nil {
 			return err
@@ -228,7 +233,7 @@ func (s *Session) begin(p Sampler) error {
 	}
 	s.verifier = newStateVerifier(s.st, s.p.guards.VerifyEvery, s.size)
 	s.st.meets = s.mayMeet()
-	if s.stepper, err = newStepper(s.comm, s.st, s.limits(), s.p.buckets, &s.p.doing); err != nil {
+	if s.stepper, err = newStepper(s.twins(), s.st, s.limits(), s.p.buckets, &s.p.doing); err != nil {
 		return err
 	}
 	if s.st.step == 0 && p.Data != nil {
@@ -245,7 +250,7 @@ func (s *Session) begin(p Sampler) error {
 	s.stepper.late = s.st.placement == nil && s.size >= s.p.cores && len(sharing(s.mesh, s.rank)) == s.size
 	s.tellRoute()
 	if p.Data != nil {
-		s.stepper.ahead = newPrefetch(s.ctx, s.shares, s.rank, s.size, s.st.step, s.stepper.feed)
+		s.stepper.ahead = newPrefetch(s.ctx, s.shares, replica, replicas, s.st.step, s.stepper.feed)
 	}
 	s.confine(true)
 	return s.p.buckets.clear()

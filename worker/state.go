@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/topology"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
@@ -22,7 +23,7 @@ type State struct {
 	// Validations, Evaluate, Save and Trained use that average.
 	Average float64
 	// Accumulate splits a rank's share of a batch into so many parts, one after the other,
-	// so that the model is compiled for fewer rows. 0 means 1.
+	// so that the model is compiled for fewer rows. 0 means 1, and with Stages up to 4 for each stage.
 	Accumulate int
 	// Ramp is over how many steps the rate follows a world that has grown, where the batch
 	// grows with it (Sampler.ScaleBatch). 0 means 100; less, that it follows at once.
@@ -39,6 +40,8 @@ type State struct {
 	// runs of layers are on ranks of their own (a pipeline). Split × Stages ranks hold one replica of the
 	// model, which must be Splittable; the Optimizer must be Divisible. 0 means 1.
 	Split, Stages int
+	// Pipeline is the order in which Stages work on the micro-batches, of which there are Accumulate.
+	Pipeline topology.PipelineKind
 	// SecondCopy has ranks keep and update a copy of another rank's Role where that has no twin. A lost rank
 	// then costs no step, and each rank needs twice the memory for parameters, gradients and moments.
 	SecondCopy bool
@@ -74,6 +77,7 @@ type State struct {
 	held      holding  // nil where all ranks hold everything alike
 	heldBy    string   // the field that asks for it
 	sharded   *sharded // held, where it is that
+	roles     *roles   // the same
 	least     int      // leastSharded; tests have less
 	kept      kept
 	model     []Tensor    // parameters, then an Observer's buffers
@@ -87,6 +91,7 @@ type State struct {
 	after     aftermath   // of the last step
 	scores    []score     // of evaluations between loops over Steps
 	record    *record     // nil without a Validation
+	validated []Tensor    // its tensors
 	average   weights
 	best      weights
 	reported  values
@@ -107,6 +112,9 @@ func (st *State) prepare() error {
 	if st.all != nil {
 		return nil
 	}
+	if err := st.checkDivision(); err != nil {
+		return err
+	}
 	if st.Model == nil && st.Optimizer == nil {
 		st.all = extra(st.Extra)
 		return nil
@@ -123,10 +131,17 @@ func (st *State) prepare() error {
 	if st.Wire == kernels.Float16 {
 		st.scaling = scaling{exponent: firstExponent}
 	}
-	st.Accumulate = max(st.Accumulate, 1)
 	if st.Ramp == 0 {
 		st.Ramp = defaultRamp
 	}
+	var err error
+	if st.validated, err = st.prepareValidation(); err != nil {
+		return err
+	}
+	if st.divided() {
+		return st.prepareRoles()
+	}
+	st.Accumulate = max(st.Accumulate, 1)
 	return st.furnish()
 }
 
@@ -163,15 +178,11 @@ func (st *State) furnish() error {
 		t.Name = "optimizer." + t.Name
 		st.all = append(st.all, t)
 	}
-	validated, err := st.prepareValidation()
-	if err != nil {
-		return err
-	}
 	copies, err := st.prepareWeights()
 	if err != nil {
 		return err
 	}
-	st.all = append(st.all, extra(slices.Concat(st.Extra, validated, copies))...)
+	st.all = append(st.all, extra(slices.Concat(st.Extra, st.validated, copies))...)
 	seen := map[string]bool{}
 	for _, t := range st.all {
 		if seen[t.Name] {

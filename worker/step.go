@@ -39,6 +39,8 @@ const oddSum = math.MaxInt64
 type stepper struct {
 	sums
 	route   route
+	limits  limits    // of the buckets
+	team    *team     // nil where each rank holds the whole model
 	hidden  inspector // the route, where the host doesn't see gradients
 	doing   *activity
 	st      *State
@@ -89,7 +91,7 @@ func newStepper(c *collective.Comm, st *State, l limits, m memory, doing *activi
 	if err != nil {
 		return nil, err
 	}
-	x := &stepper{doing: doing, st: st, sees: sees, params: params, sparse: rows, feed: f}
+	x := &stepper{limits: l, doing: doing, st: st, sees: sees, params: params, sparse: rows, feed: f}
 	x.sums = sums{comm: c, buckets: b, handles: make([]*collective.Handle, len(b.list))}
 	if x.route, err = x.findRoute(binds, carried.apart); err != nil {
 		return nil, errors.Join(err, b.free())
@@ -188,6 +190,9 @@ func (x *stepper) reduce(step Step, read Row, w word) (word, error) {
 	x.begin()
 	x.sparse.begin()
 	x.st.placement.scale(x.scaling)
+	if x.team != nil {
+		return x.team.reduce(x, step, read, w)
+	}
 	loss, err := x.pass(step, read)
 	if err == nil {
 		err = x.judge(loss)
@@ -292,7 +297,9 @@ func (x *stepper) nonFinite(w word) *NonFiniteError {
 		return &NonFiniteError{Step: x.st.step + 1, What: fmt.Sprintf("the sum of gradients in %v", x.buckets.wire)}
 	}
 	e := &NonFiniteError{Step: x.st.step + 1, Rank: int(odd >> 32), What: "the loss"}
-	if param := odd&(1<<32-1) - 2; param >= 0 {
+	if param := odd&(1<<32-1) - 2; param >= 0 && x.team != nil {
+		e.What = "the gradient of " + x.team.catalogue[x.team.roster.posts[e.Rank].role].Tensors[param].Name
+	} else if param >= 0 {
 		e.What = "the gradient of " + x.buckets.grads[param].Name
 	}
 	return e
@@ -301,12 +308,12 @@ func (x *stepper) nonFinite(w word) *NonFiniteError {
 // report turns a step that was applied, or skipped, into what the launcher is told.
 func (s *Session) report(step Step, loss float64, skipped bool) {
 	from := s.shares.from
-	_, _, done := s.shares.find(from, step.Number, s.size)
+	_, _, done := s.shares.find(from, step.Number, s.replicas())
 	r := control.Report{
 		Member: s.p.self.ID, Rank: s.rank, Generation: s.gen.ID, Size: s.size,
-		T: float64(time.Now().UnixMicro()) / 1e6, Step: step.Number + 1, Steps: s.shares.total(from, s.size),
+		T: float64(time.Now().UnixMicro()) / 1e6, Step: step.Number + 1, Steps: s.shares.total(from, s.replicas()),
 		Epoch: step.Epoch + 1, Epochs: s.shares.Epochs,
-		StepOfEpoch: done + 1, StepsPerEpoch: s.shares.ofEpoch(from, step.Epoch, s.size), Samples: step.Weight,
+		StepOfEpoch: done + 1, StepsPerEpoch: s.shares.ofEpoch(from, step.Epoch, s.replicas()), Samples: step.Weight,
 		Skipped: skipped,
 	}
 	if r.NotFinite = math.IsNaN(loss) || math.IsInf(loss, 0); !r.NotFinite {

@@ -31,7 +31,7 @@ func (s *sums) start(k int) {
 }
 
 // lane is that of bucket k.
-func (s *sums) lane(k int) *collective.Lane { return s.comm.Lane(1 + k%(lanes-1)) }
+func (s *sums) lane(k int) *collective.Lane { return s.comm.Lane(1 + k%(s.comm.Lanes()-1)) }
 
 // wait is for what was started, whatever becomes of it. Each sum is handed to arrived, if there is one.
 func (s *sums) wait(arrived func(b *bucket) error) (err error) {

@@ -152,7 +152,13 @@ func stream(c *collective.Comm, st *State, root int, spared bool) error {
 
 // adopt takes over the counts of a state whose tensors this rank has received.
 func (st *State) adopt(counts []int64) {
-	st.step, st.ready, st.torn = int(counts[0]), true, false
+	st.ready, st.torn = true, false
+	st.takeCounts(counts)
+}
+
+// takeCounts takes over what counts has returned on another rank.
+func (st *State) takeCounts(counts []int64) {
+	st.step = int(counts[0])
 	k := &st.bad
 	k.row, k.skipped, k.returns, k.bad = int(counts[1]), int(counts[2]), int(counts[3]), int(counts[4])
 	st.scaling = scaling{int(counts[5]), int(counts[6])}
@@ -278,6 +284,9 @@ func orNothing(s string) string {
 // layout writes down all that ranks must have in common: a tensor a line, then the order of
 // the gradients.
 func (st *State) layout() string {
+	if st.roles != nil {
+		return st.roles.layout() // twins compare their tensors once they have a role
+	}
 	var b strings.Builder
 	for _, t := range st.all {
 		fmt.Fprintf(&b, "%s %v%v\n", t.Name, t.Data.Type, t.Shape)

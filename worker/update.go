@@ -17,6 +17,9 @@ func (x *stepper) apply(weight int) (loss float64, err error) {
 	loss = float64(*x.buckets.loss) * factor
 	factor *= x.clip(factor)
 	ranks := float64(x.comm.Size())
+	if x.team != nil {
+		ranks = float64(x.team.replicas)
+	}
 	if at := x.st.position; at.World > 0 {
 		ranks = at.ranks(x.st.step, x.st.Ramp)
 	}
@@ -76,6 +79,9 @@ func (x *stepper) clip(factor float64) float64 {
 
 // length is the norm of all gradients: of those that the host has, and of the others.
 func (x *stepper) length() float64 {
+	if x.team != nil {
+		return x.team.length
+	}
 	x.squares = optim.Squares{}
 	elsewhere := x.route.measure(&x.squares)
 	for _, r := range x.sparse.rows() {
@@ -99,7 +105,7 @@ func (s *Session) checkRate() error {
 	if s.st.step > 0 {
 		return nil
 	}
-	switch rate := s.st.Rate.at(0, float64(s.size)); {
+	switch rate := s.st.Rate.at(0, float64(s.replicas())); {
 	case math.IsNaN(rate) || math.IsInf(rate, 0):
 		return BadInput(fmt.Errorf("the learning rate is %v: want a number above 0, such as 0.01", rate))
 	case rate < 0:

@@ -30,10 +30,10 @@ type stateVerifier struct {
 
 // newStateVerifier is nil where there is nothing to compare.
 func newStateVerifier(st *State, every, size int) *stateVerifier {
-	if every == 0 || size == 1 {
+	if every == 0 || size == 1 || st.roles != nil && size == st.roles.count() {
 		return nil
 	}
-	v := &stateVerifier{tensors: st.all[:len(st.all)-len(st.Extra)], at: st.placement, every: every}
+	v := &stateVerifier{tensors: st.without(extra(st.Extra)), at: st.placement, every: every}
 	for _, t := range v.tensors {
 		v.bytes += len(t.Data.Bytes)
 	}
@@ -127,17 +127,12 @@ func (s *Session) mend() (mended bool, err error) {
 			err = s.st.placement.leave()
 		}
 	}()
-	own := make([]int64, len(v.tensors))
-	for i, t := range v.tensors {
-		own[i] = int64(kernels.CRC32C(0, t.Data.Bytes))
-	}
-	all := make([]int64, len(own)*s.size)
 	s.p.doing.set(waits)
 	defer s.p.doing.set(works)
-	if err := s.comm.AllGather(kernels.Of(all), kernels.Of(own)); err != nil {
+	splits, err := s.splits()
+	if err != nil {
 		return false, err
 	}
-	splits := compare(all, s.size)
 	for _, x := range splits {
 		if _, ok := x.from(); !ok {
 			return false, s.undecided(x)
@@ -150,9 +145,10 @@ func (s *Session) mend() (mended bool, err error) {
 	}
 	for _, x := range splits {
 		from, _ := x.from()
-		t := v.tensors[x.tensor]
-		if err := s.comm.Broadcast(t.Data, from); err != nil {
-			return false, fmt.Errorf("state %s: %w", t.Name, err)
+		if ranks := append([]int{from}, x.odd()...); slices.Contains(ranks, s.rank) {
+			if err := broadcastAmong(s.comm, ranks, v.tensors[x.tensor:][:1]); err != nil {
+				return false, fmt.Errorf("state %w", err)
+			}
 		}
 	}
 	s.st.ready, s.st.torn = true, false
@@ -160,6 +156,61 @@ func (s *Session) mend() (mended bool, err error) {
 		s.Log("warning: before step %d, %s: replaced by what the other ranks hold; if it happens again, test the memory there", s.st.step+1, s.difference(splits))
 	}
 	return len(splits) > 0, nil
+}
+
+// alike lists the groups of ranks that must hold the same: all ranks, or the twins of each role.
+func (s *Session) alike() (groups [][]int) {
+	if s.team == nil {
+		all := make([]int, s.size)
+		for r := range all {
+			all[r] = r
+		}
+		return [][]int{all}
+	}
+	for role := range s.team.count() {
+		groups = append(groups, s.team.roster.twins(role))
+	}
+	return groups
+}
+
+// splits tells all ranks which tensors differ between ranks that must hold the same. It is collective.
+func (s *Session) splits() (splits []split, err error) {
+	most := len(s.verifier.tensors)
+	if s.team != nil {
+		for _, d := range s.team.catalogue {
+			most = max(most, len(d.Tensors))
+		}
+	}
+	own, all := make([]int64, most), make([]int64, most*s.size)
+	for i, t := range s.verifier.tensors {
+		own[i] = int64(kernels.CRC32C(0, t.Data.Bytes))
+	}
+	if err := s.comm.AllGather(kernels.Of(all), kernels.Of(own)); err != nil {
+		return nil, err
+	}
+	for _, ranks := range s.alike() {
+		var sums []int64
+		for _, r := range ranks {
+			sums = append(sums, all[r*most:][:most]...)
+		}
+		for _, x := range compare(sums, len(ranks)) {
+			for _, g := range x.groups {
+				for i := range g {
+					g[i] = ranks[g[i]]
+				}
+			}
+			splits = append(splits, x)
+		}
+	}
+	return splits, nil
+}
+
+// nameOf is the name of the tensor that differs.
+func (s *Session) nameOf(x split) string {
+	if t := s.team; t != nil {
+		return t.catalogue[t.roster.posts[x.groups[0][0]].role].Tensors[x.tensor].Name
+	}
+	return s.verifier.tensors[x.tensor].Name
 }
 
 // difference says which ranks held other bits, and where.
@@ -174,7 +225,7 @@ func (s *Session) difference(splits []split) string {
 	for _, r := range who {
 		names = append(names, fmt.Sprintf("rank %d (host %s)", r, s.gen.Members[r].Host))
 	}
-	what := s.verifier.tensors[splits[0].tensor].Name
+	what := s.nameOf(splits[0])
 	if more := len(splits) - 1; more > 0 {
 		what += fmt.Sprintf(" and %d more tensors", more)
 	}
@@ -192,5 +243,5 @@ func (s *Session) undecided(x split) error {
 		groups = append(groups, strings.Join(ranks, ", "))
 	}
 	return disagreement{x.odd()[0], fmt.Errorf("before step %d, %s is not the same on ranks %s, and no majority says which is right: test the memory of their hosts, and resume from a checkpoint",
-		s.st.step+1, s.verifier.tensors[x.tensor].Name, strings.Join(groups, " and "))}
+		s.st.step+1, s.nameOf(x), strings.Join(groups, " and "))}
 }

@@ -17,7 +17,7 @@ func (st *State) prepareWeights() (tensors []Tensor, err error) {
 	}
 	like := func(prefix string) (w weights) {
 		for _, t := range st.model {
-			t.Data.Bytes = kernels.Of(make([]int64, (len(t.Data.Bytes)+7)/8)).Bytes[:len(t.Data.Bytes)] // aligned for any type
+			t.Data.Bytes = aligned(len(t.Data.Bytes))
 			w, tensors = append(w, t), append(tensors, Tensor{prefix + t.Name, t.Shape, t.Data})
 		}
 		return w
@@ -31,9 +31,18 @@ func (st *State) prepareWeights() (tensors []Tensor, err error) {
 	return tensors, nil
 }
 
+// aligned is memory for numbers of any type.
+func aligned(bytes int) []byte { return kernels.Of(make([]int64, (bytes+7)/8)).Bytes[:bytes] }
+
 // follow moves the average towards the weights after a step. Its bias is corrected as Adam's moments
 // are, so that the initial weights have no part in it.
 func (st *State) follow() error {
+	for _, second := range st.seconds() {
+		if second != nil {
+			second.step = st.step
+			_ = second.follow() // only a GPU can fail
+		}
+	}
 	if st.average == nil {
 		return nil
 	}
@@ -64,6 +73,11 @@ func (st *State) averaged() weights {
 
 // keepBest copies the weights that were validated.
 func (st *State) keepBest() error {
+	for _, second := range st.seconds() {
+		if second != nil {
+			_ = second.keepBest() // only a GPU can fail
+		}
+	}
 	from := st.averaged()
 	if from == nil {
 		from = st.model
@@ -89,13 +103,18 @@ func (s *Session) chosen() weights {
 
 // swap exchanges w with the values of the model's tensors. A second call undoes it.
 func (w weights) swap(model []Tensor) {
-	var between [4096]byte
 	for i, t := range w {
-		for a, b := t.Data.Bytes, model[i].Data.Bytes; len(a) > 0; {
-			n := copy(between[:], a)
-			copy(a, b[:n])
-			copy(b, between[:n])
-			a, b = a[n:], b[n:]
-		}
+		exchangeBytes(t.Data.Bytes, model[i].Data.Bytes)
+	}
+}
+
+// exchangeBytes exchanges a with the beginning of b.
+func exchangeBytes(a, b []byte) {
+	var between [4096]byte
+	for len(a) > 0 {
+		n := copy(between[:], a)
+		copy(a, b[:n])
+		copy(b, between[:n])
+		a, b = a[n:], b[n:]
 	}
 }

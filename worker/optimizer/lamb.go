@@ -17,6 +17,9 @@ func (o *LAMB) Init(params []worker.Tensor) ([]worker.Tensor, error) {
 	return (*Adam)(o).init("optimizer.LAMB", params, 1e-6)
 }
 
+// NeedsWholeTensors makes it a worker.Normed.
+func (o *LAMB) NeedsWholeTensors() {}
+
 // Another has the same settings, and is before its Init.
 func (o *LAMB) Another() worker.Optimizer {
 	c := *o

@@ -28,6 +28,9 @@ func (o *LARS) Init(params []worker.Tensor) ([]worker.Tensor, error) {
 	return o.create(name, params, o.Exclude, "momentum")
 }
 
+// NeedsWholeTensors makes it a worker.Normed.
+func (o *LARS) NeedsWholeTensors() {}
+
 // Another has the same settings, and is before its Init.
 func (o *LARS) Another() worker.Optimizer {
 	c := *o

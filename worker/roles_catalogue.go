@@ -1,0 +1,113 @@
+package worker
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/gorun-ml/gorun/collective"
+	"github.com/gorun-ml/gorun/kernels"
+)
+
+// roleTensors describes a role to ranks that have another.
+type roleTensors struct {
+	Tensors       []described // all but State.Extra: parameters first, then buffers
+	Params, Model int         // how many are parameters, and parameters or buffers
+	Order         []int       // of the backward pass
+}
+
+// described is a tensor without its memory.
+type described struct {
+	Name  string
+	Shape []int
+	Type  int
+	Bytes int
+	IsCut bool // the parts of its stage hold different rows of it
+}
+
+// describe is the role that the model has taken.
+func (r *roles) describe(st *State) roleTensors {
+	d, cuts := roleTensors{Params: len(r.model.Params()), Model: len(st.model), Order: r.model.BackwardOrder()}, r.model.Cuts()
+	for i, t := range st.without(extra(st.Extra)) {
+		d.Tensors = append(d.Tensors, described{t.Name, t.Shape, int(t.Data.Type), len(t.Data.Bytes), i < len(cuts) && !cuts[i].IsZero()})
+	}
+	return d
+}
+
+// find is the index of the model's tensor with a name, or -1.
+func (d roleTensors) find(name string) int {
+	return slices.IndexFunc(d.Tensors[:d.Model], func(t described) bool { return t.Name == name })
+}
+
+// list tells all ranks the tensors of all roles, and refuses twins that differ in them. It is collective.
+func (r *roles) list(c *collective.Comm, st *State) error {
+	own, err := json.Marshal(r.describe(st))
+	if err != nil {
+		return err
+	}
+	all := make([]int64, 2*c.Size())
+	if err := c.AllGather(kernels.Of(all), kernels.Of([]int64{int64(len(own)), int64(digest(string(own)))})); err != nil {
+		return err
+	}
+	counts, total := make([]int, c.Size()), 0
+	for rank, p := range r.roster.posts {
+		first := r.roster.ranks[0][p.role]
+		if all[2*rank+1] != all[2*first+1] {
+			return disagreement{rank, fmt.Errorf("ranks %d and %d have other tensors for %v: start all ranks with the same program and flags", rank, first, r.numbered(p.role))}
+		}
+		if rank == first {
+			counts[rank] = int(all[2*rank])
+			total += counts[rank]
+		}
+	}
+	joined := make([]byte, total)
+	if err := c.AllGatherV(kernels.Of(joined), counts, kernels.Of(own[:counts[c.Rank()]])); err != nil {
+		return err
+	}
+	r.catalogue = make([]roleTensors, r.count())
+	texts := json.NewDecoder(bytes.NewReader(joined))
+	for _, p := range r.roster.posts {
+		if p.replica == 0 {
+			if err := texts.Decode(&r.catalogue[p.role]); err != nil {
+				return fmt.Errorf("the tensors of %v: %w", r.numbered(p.role), err)
+			}
+		}
+	}
+	return nil
+}
+
+// ties has, for each name of a model's tensor, the stages in which a part has it.
+func (r *roles) ties(part int) map[string][]int {
+	stages := map[string][]int{}
+	for stage := range r.stages {
+		d := r.catalogue[stage*r.parts+part]
+		for _, t := range d.Tensors[:d.Model] {
+			stages[t.Name] = append(stages[t.Name], stage)
+		}
+	}
+	return stages
+}
+
+// shelved is the model of a role that a rank holds and doesn't compute. It has tensors and nothing else.
+type shelved struct {
+	Observer        // nil
+	params, buffers []Tensor
+}
+
+func (m shelved) Params() []Tensor  { return m.params }
+func (m shelved) Buffers() []Tensor { return m.buffers }
+
+// shelve makes room for a copy of a role's state.
+func (r *roles) shelve(st *State, role int) (*State, error) {
+	d := r.catalogue[role]
+	var tensors []Tensor
+	for _, t := range d.Tensors[:d.Model] {
+		tensors = append(tensors, Tensor{t.Name, t.Shape, kernels.Vector{Type: kernels.Type(t.Type), Bytes: aligned(t.Bytes)}})
+	}
+	second := &State{
+		Model: shelved{params: tensors[:d.Params], buffers: tensors[d.Params:]}, Optimizer: r.settings.Another(),
+		Average: st.Average, Validation: Validation{KeepBest: st.Validation.KeepBest}, step: st.step,
+	}
+	return second, second.furnish()
+}

@@ -1,0 +1,149 @@
+package worker
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/gorun-ml/gorun/collective"
+	"github.com/gorun-ml/gorun/kernels"
+)
+
+// join deals the roles, and gives each rank the state of its own. Where a role is lost, or there is no
+// trajectory yet, all ranks begin one by first, which is collective here.
+func (r *roles) join(c *collective.Comm, st *State, all []syncStatus, from int, first func() error) error {
+	step := 0
+	if all[from].ready {
+		step = all[from].step
+	}
+	if step > 0 {
+		if err := r.advance(c, st, all, step); err != nil {
+			return err
+		}
+	}
+	r.pending = r.pending[:0]
+	if st.ready = st.ready && step > 0; !st.ready {
+		clear(r.copies)
+	}
+	has, err := r.survey(c, st)
+	if err != nil {
+		return err
+	}
+	r.lost = ""
+	if role := has.missing(); role >= 0 && step > 0 {
+		r.lost = r.numbered(role).String()
+		if !r.resumable {
+			return lostRole{r.lost, step}
+		}
+	}
+	holds := make([]int, c.Size())
+	for rank := range holds {
+		holds[rank] = slices.Index(has.of(rank), heldInModel)
+	}
+	r.roster = dealRoles(r.parts, r.stages, holds, c.World().Hosts, r.second)
+	anew := has.missing() >= 0
+	if anew {
+		st.ready = false
+		clear(r.copies)
+		// No rank may have an older state while another still has this one.
+		if err := c.Barrier(); err != nil {
+			return err
+		}
+	}
+	if role := r.roster.posts[c.Rank()].role; !st.ready || role != r.role {
+		if err := r.take(st, role); err != nil {
+			return err
+		}
+	}
+	if err := r.list(c, st); err != nil {
+		return err
+	}
+	if r.team, err = newTeam(c, r); err != nil {
+		return err
+	}
+	if anew {
+		if err := r.begin(c, st, first); err != nil {
+			return err
+		}
+	}
+	return r.spread(c, st)
+}
+
+// advance brings what all roles have alike to the newest step. A rank that has missed the control word of that
+// step applies it now. It is collective.
+func (r *roles) advance(c *collective.Comm, st *State, all []syncStatus, step int) error {
+	abreast := st.ready && st.step == step
+	lead := []int64{math.MinInt64} // the first rank that has concluded the newest validation
+	if abreast {
+		st.after.stage = agreedStage(all, step)
+		if lead[0] = int64(c.Size() - c.Rank()); !st.record.pending() {
+			lead[0] += 1 << 32
+		}
+	}
+	if err := c.AllReduce(kernels.Of(lead), kernels.Max); err != nil {
+		return err
+	}
+	behind, led := st.ready && st.step == step-1 && len(r.pending) > 0, abreast && st.after.led
+	if err := r.adopt(c, st, c.Size()-int(int32(lead[0])), abreast); err != nil {
+		return err
+	}
+	st.ready, st.after.led = abreast || behind, led
+	if behind {
+		if err := r.rollForward(st); err != nil {
+			return err
+		}
+	}
+	if st.ready && st.best != nil && st.record.counts[bestStep] == int64(step) {
+		return st.keepBest() // this rank may have missed the results
+	}
+	return nil
+}
+
+// adopt gives all ranks root's counts and common tensors: all of them or, where it fails, nothing. A rank
+// that is abreast keeps its State.Extra, as it does without roles. It is collective.
+func (r *roles) adopt(c *collective.Comm, st *State, root int, abreast bool) error {
+	counts, last, common := st.counts(), r.last, st.common()
+	var data []byte
+	for _, t := range common {
+		data = append(data, t.Data.Bytes...)
+	}
+	for _, v := range []kernels.Vector{kernels.Of(counts), kernels.Of(last[:]), kernels.Of(data)} {
+		if err := c.Broadcast(v, root); err != nil {
+			return err
+		}
+	}
+	kept, err := st.kept.broadcast(c, root, int(counts[len(counts)-1]))
+	if err != nil {
+		return fmt.Errorf("what steps have kept: %w", err)
+	}
+	for i, t := range common {
+		if !abreast || i >= len(st.Extra) {
+			copy(t.Data.Bytes, data)
+		}
+		data = data[len(t.Data.Bytes):]
+	}
+	st.kept, r.last = kept, last
+	st.takeCounts(counts)
+	return nil
+}
+
+// begin starts the trajectory: from a checkpoint, or else from the initial values of the first replica.
+// It is collective.
+func (r *roles) begin(c *collective.Comm, st *State, first func() error) error {
+	st.step, st.position, st.after, st.scores, st.kept = 0, position{}, aftermath{}, nil, nil
+	for _, t := range st.validated {
+		clear(t.Data.Bytes)
+	}
+	if err := first(); err != nil {
+		return err
+	}
+	resumed := st.ready
+	if err := r.adopt(c, st, 0, resumed); err != nil || resumed || r.team.replica != 0 {
+		return err
+	}
+	if err := r.team.align(st.model); err != nil {
+		return err
+	}
+	st.ready = true
+	return nil
+}

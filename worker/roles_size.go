@@ -1,0 +1,109 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/gorun-ml/gorun/worker/checkpoint"
+)
+
+// replacedWithin is how long ranks that have become too few for a replica wait for others.
+const replacedWithin = time.Minute
+
+// lostRole ends a job of which no rank holds a role any more, and which keeps no checkpoints.
+type lostRole struct {
+	role string
+	step int
+}
+
+func (e lostRole) Error() string {
+	return fmt.Sprintf("%s was lost after step %d with all ranks that held it, and there is no checkpoint: start with --checkpoint DIR, with ranks for a second replica, or with State.SecondCopy", e.role, e.step)
+}
+
+func (e lostRole) Unwrap() error { return checkpoint.ErrNone }
+
+// tooFew ends a job that has fewer ranks than a replica.
+type tooFew struct{ error }
+
+func (e tooFew) Unwrap() error { return e.error }
+
+// enough refuses a generation that can't hold the model. A later one waits first, because it may be
+// what is left until a lost rank is replaced.
+func (s *Session) enough() error {
+	r := s.st.roles
+	if r == nil || s.size >= r.count() {
+		return nil
+	}
+	if s.gen.ID == 1 {
+		return tooFew{BadInput(fmt.Errorf("worker.State: %s needs %d ranks, and the job has %d: start it with -np %[2]d or more, or divide the model less", r, r.count(), s.size))}
+	}
+	s.Log("%d ranks are left, and %s needs %d: waiting %v for more", s.size, r, r.count(), replacedWithin)
+	select {
+	case <-s.planned:
+		return errPlanned
+	case <-s.ctx.Done():
+		return context.Cause(s.ctx)
+	case <-s.p.stopped:
+		return ErrStopped
+	case <-time.After(replacedWithin):
+	}
+	return tooFew{BadInput(fmt.Errorf("%d ranks are left, and %s needs %d: resume with more, and a --min-np of %[3]d or more", s.size, r, r.count()))}
+}
+
+// shrinksTooFar ends the job, with a checkpoint, where the planned generation can't hold the model. It is collective.
+func (s *Session) shrinksTooFar() error {
+	r := s.st.roles
+	if r == nil {
+		return nil
+	}
+	s.Waiting(true)
+	_, size, err := s.successors()
+	if err != nil || size >= r.count() {
+		return err
+	}
+	then := "nothing is saved without --checkpoint"
+	if r.resumable {
+		if err := s.saveLast(s.st.after.epoch); err != nil {
+			return err
+		}
+		then = fmt.Sprintf("step %d is saved: resume with %d ranks or more", s.st.step, r.count())
+	}
+	return tooFew{BadInput(fmt.Errorf("the job was resized to %d ranks, and %s needs %d: %s", size, r, r.count(), then))}
+}
+
+// synchronise brings this rank to the newest state and, where the model is divided, into its team.
+func (s *Session) synchronise() error {
+	layout, r := s.st.layout()+s.p.common(), s.st.roles
+	if r == nil {
+		return synchronise(s.comm, s.st, layout, s.first)
+	}
+	r.resumable = s.p.saves.Dir != ""
+	if err := synchronise(s.comm, s.st, layout, s.firstOfRoles); err != nil {
+		return err
+	}
+	s.team = r.team
+	s.team.doing = &s.p.doing
+	if s.team.parts != nil {
+		r.model.SumParts(s.team.sumParts)
+	}
+	if spares := s.size % r.count(); spares > 0 {
+		s.Log("note: %s takes ranks in groups of %d, so %d of %d are spares: they take no samples, and keep a copy of a role", r, r.count(), spares, s.size)
+	}
+	return nil
+}
+
+// firstOfRoles begins the trajectory from a checkpoint, if there is one. It is collective.
+func (s *Session) firstOfRoles() error {
+	if lost := s.st.roles.lost; lost != "" {
+		s.Log("warning: %s was lost with all ranks that held it: all ranks go back to the newest checkpoint, or to the beginning if there is none yet", lost)
+	}
+	_, err := s.resumeParts()
+	return err
+}
+
+// A Session writes and reads the checkpoints of roles as those of any state in parts.
+
+func (r *roles) shard(*State, int, int) (*checkpoint.Shard, error) { return nil, errors.ErrUnsupported }
+func (r *roles) restore(*State, []checkpoint.Tensor) error         { return errors.ErrUnsupported }

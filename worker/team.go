@@ -1,0 +1,186 @@
+package worker
+
+import (
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/gorun-ml/gorun/collective"
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/topology"
+)
+
+// team is the ranks that one rank works with in a generation, where the model is divided:
+//
+//	            replica 0        replica 1
+//	stage 0     0 ─parts─ 1      4 ─────── 5      twins: 0 and 4, 1 and 5, …
+//	            │ stages  │      │         │
+//	stage 1     2 ─────── 3      6 ─────── 7      8, a spare: rank 0 sends it its sums
+type team struct {
+	*roles
+	role              Role
+	replica, replicas int
+	world             *collective.Comm
+	twins             *collective.Comm // the active ones; a spare is alone in it
+	parts, stages     *collective.Comm // nil where there is one only, and on a spare
+	tied              *collective.Comm // the stages that have tied tensors; nil on others
+	ties              []tie
+	alike             []int // the model's tensors that all parts have whole
+	counted           []int // the parameters that this role adds to the norm
+
+	pipe  *collective.Pipe // from active to passive twins; nil where there are none
+	feeds bool             // this rank sends its sums into it
+	feed  int              // the role whose sums it receives, or nobody
+
+	doing *activity
+	bill  *bill // during a pass, else nil
+	teamStep
+}
+
+// tie is a tensor of the model that several stages have.
+type tie struct {
+	index   int   // among this role's, or -1
+	stages  []int // ranks of team.tied
+	tensor  described
+	trained bool
+}
+
+// newTeam makes a rank's communicators. It is collective.
+func newTeam(c *collective.Comm, r *roles) (t *team, err error) {
+	d := r.roster
+	p := d.posts[c.Rank()]
+	t = &team{roles: r, role: r.numbered(p.role), replica: p.replica, replicas: len(d.ranks), world: c}
+	twins := []int{c.Rank()}
+	var parts, stages, tied []int
+	if !t.spare() {
+		twins, parts = d.twins(p.role)[:t.replicas], d.ranks[p.replica][t.role.Stage*r.parts:][:r.parts]
+		for stage := range r.stages {
+			stages = append(stages, d.ranks[p.replica][stage*r.parts+t.role.Part])
+		}
+		for _, stage := range t.findTies(r.catalogue[p.role]) {
+			tied = append(tied, stages[stage])
+		}
+	}
+	if t.twins, err = c.Sub(twins); err != nil {
+		return t, err
+	}
+	for _, g := range []struct {
+		comm  **collective.Comm
+		ranks []int
+	}{{&t.parts, parts}, {&t.stages, stages}, {&t.tied, tied}} {
+		if len(g.ranks) > 1 {
+			if *g.comm, err = c.Sub(g.ranks); err != nil {
+				return t, err
+			}
+		}
+	}
+	if t.feed = slices.Index(d.passive, c.Rank()); slices.Max(d.passive) == nobody {
+		return t, nil
+	}
+	to, from := topology.None, topology.None
+	if t.feeds = p.replica == 0 && d.passive[p.role] != nobody; t.feeds {
+		to = d.passive[p.role]
+	}
+	if t.feed != nobody {
+		from = d.ranks[0][t.feed]
+	}
+	t.pipe, err = c.Pipe("sums for a passive twin", to, from, 2)
+	return t, err
+}
+
+// spare reports whether this rank is in no replica.
+func (t *team) spare() bool { return t.replica == t.replicas }
+
+// scores reports whether this rank stands for its replica's outputs. Without a team each rank does.
+func (t *team) scores() bool {
+	return t == nil || t.role.Part == 0 && t.role.Stage == t.role.Stages-1
+}
+
+// findTies sorts out which tensors other roles have too. It returns the stages with tied ones, if this is among them.
+func (t *team) findTies(own roleTensors) (among []int) {
+	stages := t.roles.ties(t.role.Part)
+	for i, x := range own.Tensors[:own.Model] {
+		if !x.IsCut {
+			t.alike = append(t.alike, i)
+		}
+		if i < own.Params && (x.IsCut || t.role.Part == 0) && stages[x.Name][0] == t.role.Stage {
+			t.counted = append(t.counted, i)
+		}
+	}
+	maps.DeleteFunc(stages, func(_ string, in []int) bool { return len(in) == 1 })
+	among = slices.Compact(slices.Sorted(slices.Values(slices.Concat(slices.Collect(maps.Values(stages))...))))
+	if !slices.Contains(among, t.role.Stage) {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(stages)) {
+		first := t.catalogue[stages[name][0]*t.role.Parts+t.role.Part]
+		at := first.find(name)
+		x := tie{index: own.find(name), tensor: first.Tensors[at], trained: at < first.Params}
+		for _, stage := range stages[name] {
+			x.stages = append(x.stages, slices.Index(among, stage))
+		}
+		t.ties = append(t.ties, x)
+	}
+	return among
+}
+
+// align gives a replica the same initial values in the tensors that several of its ranks have.
+func (t *team) align(model []Tensor) error {
+	if err := t.fromFirstPart(model); err != nil {
+		return err
+	}
+	for _, x := range t.ties {
+		v := kernels.Vector{Type: kernels.Type(x.tensor.Type)}
+		if x.index >= 0 {
+			v = model[x.index].Data
+		} else {
+			v.Bytes = aligned(x.tensor.Bytes)
+		}
+		if err := t.tied.Broadcast(v, x.stages[0]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// fromFirstPart gives all parts the first one's values of those tensors that each has whole.
+func (t *team) fromFirstPart(tensors []Tensor) error {
+	for _, i := range t.alike {
+		if t.parts != nil && i < len(tensors) {
+			if err := t.parts.Broadcast(tensors[i].Data, 0); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// sumParts adds up numbers over the parts of this stage.
+func (t *team) sumParts(numbers []float32) error {
+	if b := t.bill; b != nil {
+		b.charge(&b.compute)
+		defer b.charge(&b.comm)
+	}
+	t.doing.set(waits)
+	defer t.doing.set(works)
+	return t.parts.AllReduce(kernels.Of(numbers), kernels.Sum)
+}
+
+// disband closes the team's communicators, once the mesh is closed. Nil roles have none.
+func (r *roles) disband() (err error) {
+	if r == nil || r.team == nil {
+		return nil
+	}
+	t := r.team
+	r.team = nil
+	r.model.SumParts(nil)
+	if t.pipe != nil {
+		err = t.pipe.Close()
+	}
+	for _, c := range []*collective.Comm{t.twins, t.parts, t.stages, t.tied} {
+		if c != nil {
+			err = errors.Join(err, c.Close())
+		}
+	}
+	return errors.Join(err, t.freeCopy())
+}

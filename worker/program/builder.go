@@ -21,6 +21,8 @@ type instruction struct {
 	out   Value
 	saver Value // the value whose operator has saved what this one reads, or none
 	hook  int   // with a nil op: the ID that is announced
+	lent  bool  // what is announced stays in the arena
+	pause bool  // with a nil op: a phase ends, and nothing is announced
 }
 
 // External adds a tensor in the caller's memory, which may hold something else at each run.

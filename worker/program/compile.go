@@ -134,11 +134,17 @@ func (b *Builder) detach() ([]Hook, error) {
 	var hooks []Hook
 	var code []instruction
 	for i, c := range b.code {
-		if c.op != nil {
+		if c.op != nil || c.pause {
 			code = append(code, c)
 			continue
 		}
 		v := c.in[0]
+		if c.lent {
+			hooks = append(hooks, Hook{Value: v, ID: c.hook})
+			c.hook = len(hooks) - 1
+			code = append(code, c)
+			continue
+		}
 		t := b.tensors[v]
 		if own := t.Place == Arena && last[t.Root] == i; !own {
 			v = b.add(Tensor{Name: "copy", Shape: t.Shape}, -1)

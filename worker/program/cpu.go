@@ -17,36 +17,54 @@ type CPU struct {
 // Load allocates all that a run needs: runs themselves allocate nothing, but for the
 // workspace at the first.
 func (c CPU) Load(p *Program) (Step, error) {
-	s := &step{program: p, arena: aligned(p.Arena), external: make([][]float32, len(p.Tensors)), calls: make([]op.Call, len(p.Code))}
-	s.work.Product.BFloat16 = c.BFloat16
+	arena := aligned(p.Arena)
+	return load(p, arena[:p.Kept], arena[p.Kept:], c.workspace()), nil
+}
+
+func (c CPU) workspace() *op.Workspace {
+	work := new(op.Workspace)
+	work.Product.BFloat16 = c.BFloat16
+	return work
+}
+
+func load(p *Program, kept, scratch []float32, work *op.Workspace) *step {
+	s := &step{program: p, kept: kept, scratch: scratch, external: make([][]float32, len(p.Tensors)), calls: make([]op.Call, len(p.Code))}
 	for i := range p.Code {
 		c, call := &p.Code[i], &s.calls[i]
 		if c.Op == nil {
 			continue
 		}
-		call.Work = &s.work
-		call.Saved = s.arena[c.Saved.Offset : c.Saved.Offset+c.Saved.Len : c.Saved.Offset+c.Saved.Len]
+		call.Work = work
+		call.Saved = s.arena(c.Saved.Offset, c.Saved.Len)
 		call.In = make([]op.View, len(c.In))
 		for j, v := range c.In {
 			call.In[j] = s.view(v)
 		}
 		call.Out = s.view(c.Out)
 	}
-	return s, nil
+	return s
 }
 
 type step struct {
 	program  *Program
-	arena    []float32
+	kept     []float32   // the arena up to Program.Kept
+	scratch  []float32   // and the rest of it
 	external [][]float32 // by root
 	calls    []op.Call
-	work     op.Workspace
 	spent    []time.Duration // by instruction, or nil
 	last     int             // instruction that was run
 }
 
 // Time has Run add to spent.
 func (s *step) Time(spent []time.Duration) { s.spent = spent }
+
+// arena is n numbers of the planned memory.
+func (s *step) arena(offset, n int) []float32 {
+	if offset < s.program.Kept {
+		return s.kept[offset:][:n:n]
+	}
+	return s.scratch[offset-s.program.Kept:][:n:n]
+}
 
 // view is where v lies; nowhere where it is not bound yet.
 func (s *step) view(v Value) op.View {
@@ -56,7 +74,7 @@ func (s *step) view(v Value) op.View {
 	case Constant:
 		return op.View{Shape: t.Shape, Data: t.Data}
 	case Arena:
-		return op.View{Shape: t.Shape, Data: s.arena[t.Offset : t.Offset+n : t.Offset+n]}
+		return op.View{Shape: t.Shape, Data: s.arena(t.Offset, n)}
 	}
 	return op.View{Shape: t.Shape, Data: s.external[t.Root]}
 }
@@ -85,10 +103,15 @@ func (s *step) Bind(v Value, data []float32) {
 }
 
 // Run runs the operators. Their panics become errors; those of ready are the caller's.
-func (s *step) Run(d op.Draw, ready func(hook int)) (err error) {
+func (s *step) Run(d op.Draw, ready func(hook int)) error {
+	return s.run(0, len(s.program.Code), d, ready)
+}
+
+// run runs the instructions from one up to another.
+func (s *step) run(from, to int, d op.Draw, ready func(hook int)) (err error) {
 	for _, h := range s.program.Hooks {
-		if s.external[s.program.Tensors[h.Value].Root] == nil {
-			s.Bind(h.Value, make([]float32, s.program.Tensors[h.Value].Shape.Size()))
+		if t := &s.program.Tensors[h.Value]; t.Place == External && s.external[t.Root] == nil {
+			s.Bind(h.Value, make([]float32, t.Shape.Size()))
 		}
 	}
 	var current *Instruction
@@ -100,7 +123,7 @@ func (s *step) Run(d op.Draw, ready func(hook int)) (err error) {
 			err = failed(s.program.describe(current), cause)
 		}
 	}()
-	for i := range s.program.Code {
+	for i := from; i < to; i++ {
 		c := &s.program.Code[i]
 		if c.Op == nil {
 			ready(c.Hook)

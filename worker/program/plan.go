@@ -54,7 +54,7 @@ func (b *Builder) plan(p *Program) {
 		}
 		of[t.Root].to = max(i, last[t.Root])
 	}
-	p.Arena = arrange(lives)
+	p.Kept, p.Arena = b.arrangePhases(lives)
 	for v := range b.tensors {
 		t := &b.tensors[v]
 		if t.Place == Arena {
@@ -63,6 +63,10 @@ func (b *Builder) plan(p *Program) {
 	}
 	p.Tensors = b.tensors
 	for _, c := range b.code {
+		if c.pause {
+			p.Pauses = append(p.Pauses, len(p.Code))
+			continue
+		}
 		i := Instruction{Op: c.op, In: c.in, Out: c.out, Hook: c.hook}
 		if l := saved[c.out]; c.op != nil && l != nil {
 			i.Saved = Span{l.offset, l.size}

@@ -39,8 +39,12 @@ type Program struct {
 	Code    []Instruction
 	// Arena is how many numbers the planned memory has.
 	Arena int
-	// Hooks are the tensors that a run announces, in this order. Each has memory of its own,
-	// which is External, and which nobody reads after the announcement.
+	// Pauses are the places in Code at which phases end, if there are any.
+	Pauses []int
+	// Kept is how many numbers at the arena's start hold what one phase leaves to a later one.
+	Kept int
+	// Hooks are the tensors that a run announces, in this order. Unless it is lent, each has memory
+	// of its own, which is External, and which nobody reads after the announcement.
 	Hooks []Hook
 	// Wanted are the values that are read after a run.
 	Wanted []Value

@@ -70,9 +70,14 @@ func (f *feed) take(p *rowBuffers, lo, hi int) {
 		copy(in.data, p.inputs[k][lo*in.width:hi*in.width])
 		in.pad(hi - lo)
 	}
+	f.count(hi - lo)
+}
+
+// count masks all rows but the first n.
+func (f *feed) count(n int) {
 	for i := range f.mask {
 		f.mask[i] = 0
-		if i < hi-lo {
+		if i < n {
 			f.mask[i] = 1
 		}
 	}

@@ -9,9 +9,9 @@ type Staged interface {
 	Model
 	// Tied are the tensors that several stages have, the same list on all ranks.
 	Tied() []Tie
-	// Reserve prepares for so many micro-batches in flight, until the next Compile. Apart leaves the
-	// gradients of the weights to BackwardWeights.
-	Reserve(slots int, apart bool) error
+	// Reserve prepares for so many micro-batches in flight in each chunk, until the next Compile. Apart
+	// leaves the gradients of the weights to BackwardWeights.
+	Reserve(slots []int, apart bool) error
 	// Chunk describes one of this stage's chunks, as it is since the last Compile.
 	Chunk(chunk int) Chunk
 	// ForwardChunk begins a micro-batch: that of Inputs, Mask and Draw, of which the chunk before has made in.
@@ -33,6 +33,7 @@ type Chunk struct {
 	// GradIn and GradOut are the same for gradients; 0 also where all before that border is frozen.
 	GradIn, GradOut int
 	Params          []int // whose gradients it computes
+	Reads           bool  // it needs Inputs, and not only Mask
 }
 
 // Tie is a tensor that several stages have, such as an embedding's table that is the head's weight too.
@@ -47,5 +48,5 @@ type Recomputer interface {
 	Model
 	// Recompute has Backward keep only what passes between the network's blocks, and compute the rest
 	// again, from the next Compile on. No bit of the result changes.
-	Recompute()
+	Recompute() error
 }

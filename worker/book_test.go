@@ -26,6 +26,9 @@ func (d *simulatedLauncher) whole(s *simulatedRank, steps int) {
 	if !d.plan.sampler.ScaleBatch {
 		want = d.want[steps]
 	}
+	if s.state.scattered != nil {
+		got = s.state.scattered.account(want)
+	}
 	want.origin = got.origin
 	if h := s.state.sharded; h != nil {
 		for i, p := range h.parts {
@@ -170,6 +173,11 @@ func (d *simulatedLauncher) finishes(s *simulatedRank) {
 		d.broken("rank %s has finished after %d steps", s.id, s.applied)
 	}
 	origin := s.model.account(s.state).origin
+	if s.state.scattered != nil {
+		if origin = s.state.scattered.account(account{}).origin; !s.updates() {
+			return
+		}
+	}
 	if d.book.origin == nil {
 		d.book.origin = &origin
 	}

@@ -222,7 +222,7 @@ func (s *Session) shardOfParts() (*checkpoint.Shard, error) {
 	}
 	owners := ownersOf(s.st.model)
 	for _, p := range parts {
-		if name, ok := strings.CutPrefix(p.Name, optimizerPrefix); ok && p.Cut.IsZero() && p.Data.Len() > 1 && owners.of(Tensor(p.Tensor)) < 0 {
+		if name, ok := strings.CutPrefix(p.Name, optimizerPrefix); ok && s.st.scattered == nil && p.Cut.IsZero() && p.Data.Len() > 1 && owners.of(Tensor(p.Tensor)) < 0 {
 			return nil, BadInput(fmt.Errorf("a checkpoint can't tell whose the optimizer's %s is in a divided model: give it the shape of its parameter, and a name that ends in that one's", name))
 		}
 	}

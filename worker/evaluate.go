@@ -63,7 +63,7 @@ func (s *Session) means(w sweep) ([]float64, error) {
 		w.weights.swap(s.st.model)
 		defer w.weights.swap(s.st.model)
 	}
-	sums, err := s.sums(w)
+	sums, err := s.sweep(w)
 	if err != nil {
 		return nil, err
 	}

@@ -49,6 +49,11 @@ func (s *Session) histograms() *control.Histograms {
 		s.Log("warning: --histograms: there are none, because this program keeps its parameters in another framework")
 		return nil
 	}
+	if s.st.scattered != nil {
+		pace.every = 0
+		s.Log("warning: --histograms: there are none, because with ShardParameters no rank has all parameters")
+		return nil
+	}
 	due, warn := pace.due(s.st.step, time.Now())
 	if warn {
 		s.Log("warning: --histograms %d: from step %d on they are taken once a second at most: give more steps", pace.every, s.st.step)

@@ -70,7 +70,7 @@ func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank i
 	}
 	mesh.Close(cause) // a peer that waits for this rank learns why it gave up
 	// What lives on a device comes back, or this rank can't go on.
-	closed := errors.Join(s.stepper.leave(), st.roles.disband(), comm.Close(), s.stepper.free(), st.placement.back())
+	closed := errors.Join(s.stepper.leave(), st.roles.disband(), comm.Close(), s.stepper.free(), s.endLending(), st.placement.back())
 	if device.Gone(err) {
 		return err // the rest is its echo
 	}
@@ -100,7 +100,13 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 	if err := s.watchLinks(); err != nil {
 		return s.fail(err)
 	}
+	if err := s.beginLending(); err != nil {
+		return s.fail(err)
+	}
 	if err := s.synchronise(); err != nil {
+		return s.fail(err)
+	}
+	if err := s.lend(); err != nil {
 		return s.fail(err)
 	}
 	s.p.at.Store(int64(s.st.step))

@@ -173,10 +173,7 @@ func (d *sharded) spread(c *collective.Comm, has holders, step int) (err error) 
 
 // assign says which of some ranks each part belongs to.
 func (d *sharded) assign(ranks, hosts []int) {
-	sizes, theirs := make([]int, len(d.params)), make([]int, len(ranks))
-	for i, p := range d.params {
-		sizes[i] = p.Data.Len()
-	}
+	sizes, theirs := d.sizes(), make([]int, len(ranks))
 	for k, r := range ranks {
 		theirs[k] = hosts[r]
 	}
@@ -185,9 +182,18 @@ func (d *sharded) assign(ranks, hosts []int) {
 	for i := range sizes {
 		d.owner[i], d.homes[i] = ranks[owner[i]], ranks
 		if d.apart {
-			d.homes[i] = []int{ranks[owner[i]], ranks[second[i]]}
+			d.homes[i] = slices.Compact([]int{ranks[owner[i]], ranks[second[i]]})
 		}
 	}
+}
+
+// sizes are those of the parameters, in numbers.
+func (d *sharded) sizes() []int {
+	sizes := make([]int, len(d.params))
+	for i, p := range d.params {
+		sizes[i] = p.Data.Len()
+	}
+	return sizes
 }
 
 // wants reports whether part i belongs on a rank.

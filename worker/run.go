@@ -116,7 +116,7 @@ func (p *process) run(ctx context.Context, st *State, train func(context.Context
 // prefault gives a joining process the pages of its state and gradients while it waits for the
 // others. What it returns ends that.
 func (p *process) prefault(st *State) (end func()) {
-	if st.Model == nil || st.placement != nil || st.roles != nil {
+	if st.Model == nil || st.placement != nil || st.roles != nil || st.scattered != nil {
 		return func() {}
 	}
 	var state [][]byte

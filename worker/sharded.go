@@ -38,6 +38,7 @@ type sharded struct {
 	homes    [][]int  // the ranks that have it
 	ahead    bool     // the optimizers that are here have done a step that wasn't applied
 	scratch  []Tensor // a parameter while it is updated
+	versions []string // prefixes of the copies of its parameter that each part has, before the optimizer's tensors
 	lost     int      // a part that no rank has any more, or -1: the same on all
 }
 
@@ -78,6 +79,10 @@ func (d *sharded) begin(i int) (part, error) {
 	tensors, err := p.optimizer.Init(d.params[i : i+1])
 	if err != nil {
 		return p, fmt.Errorf("optimizer: %w", err)
+	}
+	for _, prefix := range d.versions {
+		p.tensors = append(p.tensors, zerosLike(d.params[i], prefix))
+		p.bytes += len(d.params[i].Data.Bytes)
 	}
 	for _, t := range tensors {
 		t.Name = "optimizer." + t.Name
@@ -241,7 +246,7 @@ func (d *sharded) unify() {
 		for _, t := range p.tensors {
 			if data, seen := first[t.Name]; seen {
 				copy(t.Data.Bytes, data)
-			} else {
+			} else if p.optimizer != nil {
 				first[t.Name] = t.Data.Bytes
 			}
 		}

@@ -85,6 +85,7 @@ func (s *simulatedRank) live() error {
 	s.state = &State{
 		Model: s.model, Optimizer: s.notes, Rate: Scaled(Constant(1)), Ramp: 3, BucketBytes: 8,
 		Network: Network{Algorithm: s.launcher.plan.algorithm}, ShardOptimizer: s.launcher.plan.sharded, least: s.launcher.plan.least,
+		ShardParameters: s.launcher.plan.scattered,
 	}
 	return s.p.run(s.ctx, s.state, func(_ context.Context, session *Session) error {
 		s.launcher.enters(s, session)
@@ -113,7 +114,11 @@ func (s *simulatedRank) live() error {
 
 // updates reports whether this rank updates any parameter.
 func (s *simulatedRank) updates() bool {
-	return s.state.sharded == nil || slices.ContainsFunc(s.state.sharded.parts, func(p part) bool { return p.optimizer != nil })
+	d := s.state.sharded
+	if s.state.scattered != nil {
+		d = s.state.scattered.sharded
+	}
+	return d == nil || slices.ContainsFunc(d.parts, func(p part) bool { return p.optimizer != nil })
 }
 
 // numbered is Data that are the samples' numbers. For a rank, to read one takes time.

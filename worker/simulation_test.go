@@ -41,6 +41,7 @@ type schedule struct {
 	settle        time.Duration
 	reading       time.Duration // of a sample, at most, where samples are read ahead
 	sharded       bool          // each rank has a part of the optimizer's memory
+	scattered     bool          // and of the parameters
 	least         int           // where there are as many ranks
 	loses         bool          // it may lose both copies of a part, and begins anew then
 	ambush        int           // when the first rank has applied so many steps, it or another is killed

@@ -36,6 +36,10 @@ type State struct {
 	// part is on two of them, of two hosts where there are more, in two versions: with 16 ranks each
 	// needs a quarter of the memory. It takes an Optimizer that is Divisible.
 	ShardOptimizer bool
+	// ShardParameters divides parameters and gradients too (ZeRO-3). Each is on two ranks, and the others
+	// have it only while they use it: with Adam, n ranks each need 2/n of the memory. It takes a Model
+	// that is a Borrower and an Optimizer that is Divisible. Model.Params holds no values afterwards.
+	ShardParameters bool
 	// Split is how many ranks share the tensors of each layer (tensor parallelism), and Stages how many
 	// runs of layers are on ranks of their own (a pipeline). Split × Stages ranks hold one replica of the
 	// model, which must be Splittable; the Optimizer must be Divisible. 0 means 1.
@@ -100,6 +104,7 @@ type State struct {
 	shares    *shares // that the last session dealt from
 	noticed   bool    // the model's Notice was said
 	placement *placement
+	scattered *scattered
 	copies    *[2]wholeCopy // on rank 0 of a divided model: of the weights that are trained, and of the chosen ones
 	meets     bool          // the ranks may add up gradients on their GPUs: the same on all
 }
@@ -126,6 +131,9 @@ func (st *State) prepare() error {
 		return BadInput(fmt.Errorf("worker.State: ClipNorm is %v: want a number that is not negative", st.ClipNorm))
 	}
 	if err := checkWire(st.Wire); err != nil {
+		return err
+	}
+	if err := st.checkScattered(); err != nil {
 		return err
 	}
 	if st.Wire == kernels.Float16 {
@@ -159,7 +167,9 @@ func (st *State) furnish() error {
 		}
 	}
 	var err error
-	if st.ShardOptimizer {
+	if st.ShardParameters {
+		err = st.scatter(params)
+	} else if st.ShardOptimizer {
 		if st.sharded, err = newSharded(st, params); err == nil {
 			err = st.hold(st.sharded, "ShardOptimizer")
 		}
@@ -190,6 +200,7 @@ func (st *State) furnish() error {
 		}
 		seen[t.Name] = true
 	}
+	st.scattered.exclude(st)
 	return nil
 }
 

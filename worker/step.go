@@ -82,6 +82,9 @@ func newStepper(c *collective.Comm, st *State, l limits, m memory, doing *activi
 	}
 	binder, binds := st.Model.(GradientBinder)
 	binds = binds && st.Accumulate == 1
+	if st.scattered != nil { // its lender has the gradients, and the buckets only the loss
+		carried.sparse, binds = carried.order, false
+	}
 	if st.meets && binds {
 		if carried.apart, err = unanimous(c, st.placement != nil); err != nil {
 			return nil, err
@@ -139,7 +142,7 @@ func (x *stepper) gradient(param int, grad []float32) {
 	if here := sparse || x.hidden == nil; x.odd == 0 && here && !(x.sure != nil && x.sure.FiniteGradient()) && !kernels.Finite(grad) {
 		x.odd = int64(param) + 2
 	}
-	if sparse {
+	if x.buckets.of[param] < 0 {
 		return
 	}
 	x.buckets.add(param, grad, x.first)

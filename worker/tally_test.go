@@ -15,6 +15,8 @@ type tally struct {
 	x, mask []float32
 	params  [3][]float32
 	grads   [3][]float32
+	lender  func(Loan) error
+	loan    *tallyLoan
 	pause   func() // computing takes time
 }
 
@@ -61,6 +63,10 @@ func (m *tally) Inputs() []Tensor {
 }
 
 func (m *tally) Backward(ready func(int, []float32)) (float64, error) {
+	if m.lender != nil {
+		m.loan.ready = ready
+		return 0, m.lender(m.loan)
+	}
 	for _, i := range m.BackwardOrder() {
 		m.pause()
 		clear(m.grads[i])
@@ -131,6 +137,7 @@ func (m *tally) account(st *State) (a account) {
 			n++
 		}
 		switch {
+		case st.scattered != nil: // which has an account of its own
 		case st.sharded == nil:
 			a.digest[i] = st.Optimizer.(*chronicle).entries[i]
 		case st.sharded.parts[i].optimizer != nil:

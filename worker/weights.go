@@ -82,6 +82,7 @@ func (st *State) keepBest() error {
 	if from == nil {
 		from = st.model
 	}
+	st.scattered.keepBest(st)
 	err := st.placement.look()
 	for i, t := range from {
 		copy(st.best[i].Data.Bytes, t.Data.Bytes)

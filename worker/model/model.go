@@ -40,6 +40,7 @@ type Model struct {
 	profiling bool
 	sum       func(x []float32) error
 	ended     func() error
+	lender    func(pass worker.Loan) error
 }
 
 // Source describes one network for batches of any size. Params and states are nil at first,
@@ -221,7 +222,7 @@ func (m *Model) Backward(ready func(param int, grad []float32)) (loss float64, e
 	}
 	d := b.draw
 	d.Sum, d.Ended = m.sum, m.ended
-	if err = b.train.Run(d, ready); err != nil {
+	if err = m.run(b.train, d, ready); err != nil {
 		return 0, err
 	}
 	if b.times != nil {
@@ -249,7 +250,7 @@ func (m *Model) Forward() (outputs worker.Tensor, err error) {
 	if b.rows == 0 {
 		return worker.Tensor{}, errNotCompiled
 	}
-	if err := b.predict.Run(op.Draw{}, nil); err != nil {
+	if err := m.run(b.predict, op.Draw{}, nil); err != nil {
 		return worker.Tensor{}, err
 	}
 	data, err := b.predict.Read(b.Outputs)

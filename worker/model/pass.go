@@ -25,6 +25,8 @@ type Planned struct {
 
 	step   program.Step
 	wanted []program.Value
+	memory map[program.Value][]float32
+	loan   *loan                           // nil until parameters are borrowed
 	ready  func(param int, grad []float32) // of the run under way
 	heard  func(hook int)
 	now    program.Value // what is announced
@@ -44,7 +46,7 @@ func Plan(b *program.Builder, memory map[program.Value][]float32, wanted []progr
 	for v, data := range memory {
 		step.Bind(v, data)
 	}
-	x := &Planned{Program: p, step: step, wanted: wanted}
+	x := &Planned{Program: p, step: step, wanted: wanted, memory: memory}
 	x.heard = func(hook int) {
 		h := p.Hooks[hook]
 		x.now = h.Value

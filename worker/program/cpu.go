@@ -51,8 +51,9 @@ type step struct {
 	scratch  []float32   // and the rest of it
 	external [][]float32 // by root
 	calls    []op.Call
-	spent    []time.Duration // by instruction, or nil
-	last     int             // instruction that was run
+	spent    []time.Duration             // by instruction, or nil
+	before   func(instruction int) error // or nil
+	last     int                         // instruction that was run
 }
 
 // Time has Run add to spent.
@@ -124,6 +125,11 @@ func (s *step) run(from, to int, d op.Draw, ready func(hook int)) (err error) {
 		}
 	}()
 	for i := from; i < to; i++ {
+		if s.before != nil {
+			if err := s.before(i); err != nil {
+				return err
+			}
+		}
 		c := &s.program.Code[i]
 		if c.Op == nil {
 			ready(c.Hook)

@@ -162,6 +162,12 @@ func (l *Links) between(from, to int) Link {
 	return l.Remote
 }
 
+// Message is how long one message takes from a host to another, or inside one, while all else is quiet.
+func (l *Links) Message(from, to int, bytes int64) time.Duration {
+	link := l.between(from, to)
+	return link.Latency + 2*l.Overhead + duration(over(bytes, link.GBps))
+}
+
 // rack is the rack of a host, 0 where nothing is said.
 func (l *Links) rack(host int) int {
 	if host < len(l.Racks) {

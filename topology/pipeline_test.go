@@ -1,6 +1,9 @@
 package topology
 
 import (
+	"bytes"
+	"encoding/xml"
+	"errors"
 	"math"
 	"slices"
 	"strings"
@@ -153,4 +156,22 @@ func FuzzPipeline(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestPipelinesLookAsTheyDid(t *testing.T) {
+	for kind := range ZeroBubble + 1 {
+		s := pipelineOf(t, kind, 3, 0, 4)
+		p, err := s.Price(slices.Repeat([]Work{{Forward: time.Second, BackwardInput: time.Second, BackwardWeights: time.Second}}, 3*s.Chunks))
+		var text, svg bytes.Buffer
+		if err := errors.Join(err, p.Describe(&text), p.DrawSVG(&svg)); err != nil {
+			t.Fatal(err)
+		}
+		golden(t, kind.String()+".txt", text.Bytes())
+		var drawn struct {
+			Bars []string `xml:"rect>title"`
+		}
+		if err := xml.Unmarshal(svg.Bytes(), &drawn); err != nil || len(drawn.Bars) != 3*len(p.Passes[0]) {
+			t.Errorf("%v: %d bars and %v, want one for each of %d passes", s, len(drawn.Bars), err, 3*len(p.Passes[0]))
+		}
+	}
 }

@@ -2,11 +2,13 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/gorun-ml/gorun/launcher"
 	"github.com/gorun-ml/gorun/topology"
@@ -24,13 +26,14 @@ type plan struct {
 	bytes        string
 	root         int
 	svg          string
+	pipeline     pipeline
 }
 
 func topologyCommand() *cobra.Command {
 	p := &plan{}
 	cmd := &cobra.Command{
 		Use: "topology [flags]", Short: "Show who sends what to whom, and how long it takes", Args: arguments(0, 0), DisableFlagsInUseLine: true,
-		Long:    "Show who sends what to whom in a collective operation, step by step, and how long\nthat is predicted to take.",
+		Long:    "Show who sends what to whom in a collective operation, step by step, and how long\nthat is predicted to take. With --pipeline, show what each stage computes when.",
 		Example: "  gorun topology -np 8 --hosts 2",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return p.show(cmd) },
 	}
@@ -43,6 +46,7 @@ func topologyCommand() *cobra.Command {
 	f.StringVar(&p.bytes, "bytes", "1MiB", "`SIZE` of the data, such as 4096, 64KiB or 16MiB")
 	f.IntVar(&p.root, "root", 0, "`RANK` that sends or collects, where there is one")
 	f.StringVar(&p.network, "network", "10g", "between hosts: 1g or 10g, or loopback")
+	p.pipeline.flags(f)
 	f.StringVar(&p.svg, "svg", "", "draw to `FILE` instead")
 	return cmd
 }
@@ -60,19 +64,32 @@ func operations() []string {
 	return names
 }
 
+// figure is something that can be written as text or drawn.
+type figure interface {
+	Title() string
+	Describe(out io.Writer) error
+	DrawSVG(out io.Writer) error
+}
+
+// operation is the figure of a collective operation.
+type operation struct{ topology.Picture }
+
+func (o operation) Describe(out io.Writer) error { return topology.Describe(out, o.Picture) }
+func (o operation) DrawSVG(out io.Writer) error  { return topology.DrawSVG(out, o.Picture) }
+
 func (p *plan) show(cmd *cobra.Command) error {
-	picture, err := p.picture()
+	picture, err := p.picture(cmd.Flags())
 	if err != nil {
 		return launcher.Usage(err.Error())
 	}
 	if p.svg == "" {
-		return topology.Describe(cmd.OutOrStdout(), picture)
+		return picture.Describe(cmd.OutOrStdout())
 	}
 	f, err := os.Create(p.svg)
 	if err != nil {
 		return refused("--svg", err)
 	}
-	err = topology.DrawSVG(f, picture)
+	err = picture.DrawSVG(f)
 	if bad := f.Close(); err == nil {
 		err = bad
 	}
@@ -83,28 +100,38 @@ func (p *plan) show(cmd *cobra.Command) error {
 	return err
 }
 
-func (p *plan) picture() (topology.Picture, error) {
-	none := topology.Picture{}
+func (p *plan) picture(f *pflag.FlagSet) (figure, error) {
+	if err := p.pipeline.check(f); err != nil {
+		return nil, err
+	}
 	switch {
 	case p.ranks < 1 || p.ranks > mostDrawn:
-		return none, fmt.Errorf("-np %d: want 1 to %d ranks", p.ranks, mostDrawn)
+		return nil, fmt.Errorf("-np %d: want 1 to %d ranks", p.ranks, mostDrawn)
 	case p.hosts < 1 || p.hosts > p.ranks:
-		return none, fmt.Errorf("--hosts %d: want 1 to %d, one a rank", p.hosts, p.ranks)
+		return nil, fmt.Errorf("--hosts %d: want 1 to %d, one a rank", p.hosts, p.ranks)
 	}
 	bytes, err := parseBytes(p.bytes)
 	if err != nil {
-		return none, err
+		return nil, err
 	}
 	links, err := topology.Network(p.network)
 	if err != nil {
-		return none, fmt.Errorf("--network %s: %w", p.network, err)
+		return nil, fmt.Errorf("--network %s: %w", p.network, err)
+	}
+	world := topology.Uniform(p.ranks, p.hosts)
+	if f.Changed("pipeline") {
+		if !f.Changed("bytes") {
+			bytes = 0 // messages cost nothing, as in the papers
+		}
+		return p.pipeline.priced(world, bytes, links)
 	}
 	for _, n := range topology.Algorithms() {
 		if n.Kind.String() == p.operation {
-			return topology.NewPicture(topology.Uniform(p.ranks, p.hosts), topology.Collective{Kind: n.Kind, Root: p.root}, p.algorithm, bytes, links)
+			picture, err := topology.NewPicture(world, topology.Collective{Kind: n.Kind, Root: p.root}, p.algorithm, bytes, links)
+			return operation{picture}, err
 		}
 	}
-	return none, fmt.Errorf("--operation %s: want one of %s", p.operation, strings.Join(operations(), ", "))
+	return nil, fmt.Errorf("--operation %s: want one of %s", p.operation, strings.Join(operations(), ", "))
 }
 
 // parseBytes reads a size: a number, perhaps with KiB, MiB or GiB.

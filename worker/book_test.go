@@ -37,6 +37,12 @@ func (d *simulatedLauncher) whole(s *simulatedRank, steps int) {
 			}
 		}
 	}
+	for i, at := 0, 0; i < len(tallySizes); i, at = i+1, at+tallySizes[i] {
+		if !s.model.has(i) {
+			clear(want.added[at:][:tallySizes[i]])
+			want.digest[i][0] = 0
+		}
+	}
 	for i, sum := range got.added { // exact unless a batch is no power of two
 		if math.Abs(float64(sum-want.added[i])) < 0.01 {
 			want.added[i] = sum
@@ -86,7 +92,9 @@ func (d *simulatedLauncher) begins(s *simulatedRank, session *Session, step Step
 	if d.book.begun[key]++; d.book.begun[key] > session.Size() {
 		d.broken("step %d was begun by %d ranks in generation %d of %d", step.Number, d.book.begun[key], g, session.Size())
 	}
-	d.book.steps.tried[key] = append(d.book.steps.tried[key], step.Samples...)
+	if session.Role().Part == 0 {
+		d.book.steps.tried[key] = append(d.book.steps.tried[key], step.Samples...)
+	}
 	if d.book.steps.applied[step.Number] > 0 {
 		d.seen.redone++
 	} else if d.book.begun[[2]int{step.Number, int(g) - 1}] > 0 {
@@ -131,7 +139,7 @@ func (d *simulatedLauncher) applies(s *simulatedRank, session *Session, step Ste
 	if s.appliedIn == d.gen.ID {
 		d.earlier = nil // its ranks have left it: that they had finished there, if they had, is no end of the job
 	}
-	s.spot = d.spots.apply(d.plan.sampler, step.Number, key[1], session.Size())
+	s.spot = d.spots.apply(d.plan.sampler, step.Number, key[1], session.replicas())
 	if s.updates() {
 		took := *s.notes.rate
 		if rate, ok := d.rates[key]; ok && rate != took {

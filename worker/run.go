@@ -80,6 +80,9 @@ func (p *process) run(ctx context.Context, st *State, train func(context.Context
 		}
 	}()
 	defer p.prefault(st)()
+	if st.roles != nil {
+		p.self.Least = st.roles.count()
+	}
 	if err := p.job.Register(ctx, p.self); err != nil {
 		return fmt.Errorf("joining the job: %w", err)
 	}

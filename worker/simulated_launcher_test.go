@@ -217,6 +217,9 @@ func (d *simulatedLauncher) calm() {
 	d.mu.Unlock()
 	for {
 		d.mu.Lock()
+		if d.plan.parts > len(d.gen.Members) {
+			d.decide() // the ranks wait for newcomers, which may have settled
+		}
 		calm := !d.training() || d.left == 0
 		if g := d.gen; g.ID > 0 && len(g.Members) == d.np {
 			applied := 0

@@ -44,6 +44,7 @@ type schedule struct {
 	scattered     bool          // and of the parameters
 	least         int           // where there are as many ranks
 	loses         bool          // it may lose both copies of a part, and begins anew then
+	parts         int           // State.Split, with second copies
 	ambush        int           // when the first rank has applied so many steps, it or another is killed
 	raid          bool          // and one more when the first rank is ready to go on
 	disturbances  []disturbance

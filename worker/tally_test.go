@@ -18,7 +18,10 @@ type tally struct {
 	lender  func(Loan) error
 	loan    *tallyLoan
 	pause   func() // computing takes time
+	role    Role
 }
+
+var tallySizes = []int{3, 2, 1}
 
 // originStep is between the initial values of two incarnations, and more than training adds.
 const originStep = 1024
@@ -26,7 +29,7 @@ const originStep = 1024
 // newTally has initial values that tell whose they are.
 func newTally(incarnation int, pause func()) *tally {
 	m := &tally{pause: pause}
-	for i, n := range []int{3, 2, 1} {
+	for i, n := range tallySizes {
 		m.params[i], m.grads[i] = make([]float32, n), make([]float32, n)
 		for k := range m.params[i] {
 			m.params[i][k] = float32(incarnation * originStep)
@@ -132,10 +135,11 @@ type account struct {
 func (m *tally) account(st *State) (a account) {
 	n := 0
 	for i, p := range m.params {
-		for _, v := range p {
-			a.added[n] = v
-			n++
+		copy(a.added[n:], p)
+		for k := len(p); k < tallySizes[i]; k++ { // another part's
+			a.added[n+k] = originStep
 		}
+		n += tallySizes[i]
 		switch {
 		case st.scattered != nil: // which has an account of its own
 		case st.sharded == nil:
@@ -165,7 +169,7 @@ func undisturbed(p Sampler) []account {
 // consume is a step with these samples.
 func (a *account) consume(samples []int) {
 	n := 0
-	for i, size := range []int{3, 2, 1} {
+	for i, size := range tallySizes {
 		for k := range size {
 			var g float32
 			for _, sample := range samples {

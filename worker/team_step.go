@@ -54,12 +54,20 @@ func (r *roles) equip(x *stepper) (err error) {
 	x.team = t
 	t.teamStep = teamStep{words: make([]int64, words+roleWords*r.count()), own: pendingSums{st: st, grads: x.buckets.grads, seen: x.buckets.seen}}
 	if t.feeds {
-		t.ahead = make([]byte, bytesIn(st.model[len(x.params):]))
+		if x.sees != nil { // else its buffers never change
+			t.ahead = make([]byte, bytesIn(st.model[len(x.params):]))
+		}
+		if err := t.pipe.Send(kernels.Of([]int64{int64(len(t.ahead))})); err != nil {
+			return err
+		}
 	}
 	if t.feed == nobody {
 		return nil
 	}
-	d := r.catalogue[t.feed]
+	d, ahead := r.catalogue[t.feed], []int64{0}
+	if err := t.pipe.Receive(kernels.Of(ahead)); err != nil {
+		return err
+	}
 	if t.spare() {
 		t.fed, x.sees = x.buckets, nil
 	} else {
@@ -68,7 +76,7 @@ func (r *roles) equip(x *stepper) (err error) {
 			return err
 		}
 	}
-	t.passive = pendingSums{st: st, grads: t.fed.grads, buffers: make([]byte, bytesIn(st.model[d.Params:]))}
+	t.passive = pendingSums{st: st, grads: t.fed.grads, buffers: make([]byte, ahead[0])}
 	return nil
 }
 
@@ -205,9 +213,6 @@ func (t *team) foresee(x *stepper, weight int) {
 	buffers, at := x.st.model[len(x.params):], 0
 	for _, b := range buffers {
 		at += copy(t.ahead[at:], b.Data.Bytes)
-	}
-	if x.sees == nil {
-		return
 	}
 	x.sees.Absorb(x.buckets.seen, weight)
 	at = 0

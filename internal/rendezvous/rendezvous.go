@@ -18,6 +18,8 @@ type Member struct {
 	PID  int    `json:"pid"`
 	// Fixed says that its program can't go on with other ranks. A member registers again when that changes.
 	Fixed bool `json:"fixed,omitempty"`
+	// Least is how many ranks hold its model together; 0 where one does.
+	Least int `json:"least,omitempty"`
 }
 
 // Generation is the membership at one time. Members[r] is rank r. ID 0 is "none yet".

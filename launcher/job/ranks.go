@@ -106,6 +106,7 @@ func (j *Job) register(m rendezvous.Member, now time.Time) {
 		m.PID = c.pid
 	}
 	c.registered, c.record, c.since = true, m, now
+	j.needs(m.Least)
 	if j.hasJoined() {
 		return
 	}

@@ -32,10 +32,28 @@ func (j *Job) MayResize(np int) error {
 		return fmt.Errorf("its ranks have not begun to train, or never call worker.Run: only a job that trains can be resized")
 	case j.fixed():
 		return errFixed
+	case np < j.least():
+		return fmt.Errorf("%s: its model is divided among %d, so want at least as many", words.Plural(np, "rank"), j.least())
 	case known && np+j.Spares > total && !j.Oversubscribe && !j.Joins:
 		return fmt.Errorf("%s: its hosts have slots for %d: only a job that was started with --oversubscribe may have more", words.Plural(np, "rank"), total-j.Spares)
 	}
 	return nil
+}
+
+// least is how many ranks hold the program's model together; 0 where one does.
+func (j *Job) least() (n int) {
+	for _, m := range j.gen.Members {
+		n = max(n, m.Least)
+	}
+	return n
+}
+
+// needs raises --min-np to the ranks that hold the model. A job that has fewer is refused by its ranks.
+func (j *Job) needs(least int) {
+	if j.elastic() && j.MinNP < least && least <= j.NP {
+		j.note("the model is divided among %d ranks: --min-np is %[1]d instead of %d", least, j.MinNP)
+		j.MinNP = least
+	}
 }
 
 // resize makes the job bigger or smaller, after a step that all of its ranks complete.

@@ -1,0 +1,74 @@
+package worker
+
+import (
+	"testing"
+	"testing/synctest"
+)
+
+// Take leaves a tally the parameters of one part; it has no rows of the others. All begin with the same values.
+func (m *tally) Take(r Role) error {
+	*m = *newTally(1, m.pause)
+	for i := range m.params {
+		if m.role = r; !m.has(i) {
+			m.params[i], m.grads[i] = nil, nil
+		}
+	}
+	return nil
+}
+
+func (m *tally) has(param int) bool { return m.role.Parts == 0 || param%m.role.Parts == m.role.Part }
+
+func (m *tally) Cuts() (cuts []Cut) {
+	for i, n := range tallySizes {
+		cuts = append(cuts, Cut{Whole: []int{n}, To: len(m.params[i])})
+	}
+	return cuts
+}
+
+func (m *tally) SumParts(func([]float32) error) {}
+
+// divided is a schedule whose ranks hold parts, each on two ranks at least, and are lost one at a time.
+func divided(seed uint64, parts, ranks int) schedule {
+	s := newSchedule(seed)
+	s.sharded, s.parts, s.ranks, s.hosts = false, parts, ranks, []int{1, 99}[seed%2]
+	for i := range s.disturbances {
+		e := &s.disturbances[i]
+		if e.calm = true; e.what == "resize" {
+			e.n += parts - 1
+		}
+	}
+	return s
+}
+
+// TestEveryRoleIsLostAtEveryStep kills each rank in the very moment in which the first rank has applied a step. Others
+// may have applied it or not. The roles are on twins, on a spare, or in second copies.
+func TestEveryRoleIsLostAtEveryStep(t *testing.T) {
+	const steps = 4
+	var all tallies
+	for _, x := range []struct{ parts, ranks int }{{2, 4}, {2, 3}, {3, 3}, {2, 7}} {
+		for step := range steps {
+			for victim := range x.ranks {
+				s := divided(uint64(2*(x.ranks*step+victim)+step%2), x.parts, x.ranks)
+				s.sampler = Sampler{Samples: 8 * steps, Batch: 8, Epochs: 1, Seed: s.seed}
+				s.disturbances, s.ambush, s.raid = nil, 1+step, victim%2 == 1
+				synctest.Test(t, func(t *testing.T) { all.add(s.play(t)) })
+			}
+		}
+	}
+	if t.Logf("%+v", all); all.lost < 17*steps || all.caught == 0 || all.redone == 0 {
+		t.Errorf("want a loss in each job, steps that were rolled forward, and steps that were done again: %+v", all)
+	}
+}
+
+// TestRolesOutliveAnySchedule plays deaths, broken connections, silences, resizes and stops.
+func TestRolesOutliveAnySchedule(t *testing.T) {
+	var all tallies
+	n := (*seeds + 9) / 10
+	for k := range n {
+		s := divided(*seedFrom+4e6+uint64(k), 2+k/2%2, 3+k%5)
+		synctest.Test(t, func(t *testing.T) { all.add(s.play(t)) })
+	}
+	if t.Logf("%d schedules: %+v", n, all); n >= 40 && (all.lost < n/4 || all.planned < n/20) {
+		t.Errorf("the schedules are too dull to prove anything: %+v", all)
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
 func TestAJobGrowsOnce(t *testing.T) {
@@ -142,4 +143,20 @@ func TestRanksThatAreShown(t *testing.T) {
 	shown("0 4711 g2", "1 4713 g2", "2 4714 g0")
 	p.tell(ResizeAsked{NP: 1, By: "ann"}) // whose processes take a moment to end
 	shown("0 4711 g3")
+}
+
+func TestADividedModelKeepsItsRanks(t *testing.T) {
+	p := newPlay(t, func(r *Rules) { r.MinNP, r.MaxNP = 1, 3 })
+	for _, id := range []string{"0.1", "1.1", "2.1"} {
+		p.tell(Registered{rendezvous.Member{ID: id, Host: "h", Addr: "a:" + id, Least: 2}})
+	}
+	if err := p.job.MayResize(1); err == nil || !strings.Contains(err.Error(), "1 rank: its model is divided among 2") {
+		t.Errorf("a resize to 1 rank: %v", err)
+	}
+	if err := p.job.MayResize(2); err != nil {
+		t.Errorf("a resize to 2 ranks: %v", err)
+	}
+	if least := p.job.policy().Min; least != 2 {
+		t.Errorf("a generation may have %d ranks, want 2 at least", least)
+	}
 }

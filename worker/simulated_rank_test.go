@@ -86,7 +86,7 @@ func (s *simulatedRank) live() error {
 		Model: s.model, Optimizer: s.notes, Rate: Scaled(Constant(1)), Ramp: 3, BucketBytes: 8,
 		Network: Network{Algorithm: s.launcher.plan.algorithm}, ShardOptimizer: s.launcher.plan.sharded, least: s.launcher.plan.least,
 		ShardParameters: s.launcher.plan.scattered,
-		Split: s.launcher.plan.parts, SecondCopy: true,
+		Split:           s.launcher.plan.parts, SecondCopy: true,
 	}
 	return s.p.run(s.ctx, s.state, func(_ context.Context, session *Session) error {
 		s.launcher.enters(s, session)

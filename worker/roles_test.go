@@ -1,0 +1,104 @@
+package worker
+
+import (
+	"context"
+	"math"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/gorun-ml/gorun/collective"
+	"github.com/gorun-ml/gorun/collective/collectivetest"
+	"github.com/gorun-ml/gorun/internal/control"
+)
+
+// tallyInParts trains a tally in two parts, and checks each rank's parameters against the steps that are to count.
+func tallyInParts(t *testing.T, ranks int, guards control.Guards, skipped int, before func(s *Session, m *tally)) (said string) {
+	p := Sampler{Samples: 48, Batch: 8, Epochs: 1}
+	var want account
+	for step := range p.Steps() {
+		if step != skipped {
+			want.consume(newShares(p, position{}, nil).step(step, 0, 1).Samples)
+		}
+	}
+	errs, c := RunCluster(t, ranks, control.Checkpointing{}, func(r *Rank) error {
+		r.P.guards = guards
+		m := newTally(1, func() {})
+		st := &State{Model: m, Optimizer: &chronicle{}, Rate: Constant(1), Split: 2}
+		return r.Run(st, func(_ context.Context, s *Session) error {
+			for step := range s.Steps(p) {
+				before(s, m)
+				if _, err := s.Train(step, numbered{}.Row); err != nil {
+					return err
+				}
+			}
+			got, at := m.account(st), 0
+			for i, n := range tallySizes {
+				if m.has(i) && (!slices.Equal(got.added[at:at+n], want.added[at:at+n]) || got.digest[i] != want.digest[i]) {
+					t.Errorf("rank %d, with %v, has %+v, want its parameters of %+v", s.Rank(), s.Role(), got, want)
+				}
+				at += n
+			}
+			return nil
+		})
+	}, nil)
+	if len(errs) > 0 {
+		t.Fatal(errs)
+	}
+	return strings.Join(c.said, "\n")
+}
+
+func TestTwinsMendAFlippedBit(t *testing.T) {
+	said := tallyInParts(t, 6, control.Guards{VerifyEvery: 1}, -1, func(s *Session, m *tally) {
+		if replica, _ := s.Replica(); replica == 1 && s.Role().Part == 1 && s.StepsDone() == 2 {
+			m.params[1][0]++
+		}
+	})
+	if !strings.Contains(said, "before step 3, rank ") || !strings.Contains(said, "held other bits in p1") {
+		t.Errorf("the job said:\n%s", said)
+	}
+}
+
+func TestAllRolesSkipAStepThatIsNotFiniteInOne(t *testing.T) {
+	said := tallyInParts(t, 5, control.Guards{OnNaN: control.OnNaNSkip}, 2, func(s *Session, m *tally) {
+		m.pause = func() {}
+		if replica, _ := s.Replica(); replica == 1 && s.Role().Part == 1 && s.StepsDone() == 2 {
+			m.pause = func() { m.mask[0] = float32(math.NaN()) }
+		}
+	})
+	if !strings.Contains(said, "step 3 is skipped on all ranks: the gradient of p1 on rank ") {
+		t.Errorf("the job said:\n%s", said)
+	}
+}
+
+// TestARoleIsKeptForANewcomer has the only rank with a role leave, and another come in its place, as when a host is drained.
+func TestARoleIsKeptForANewcomer(t *testing.T) {
+	collectivetest.Run(t, 2, func(t testing.TB, rank int, c *collective.Comm) {
+		must := func(err error) {
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		var st *State
+		var m *tally
+		start := func() {
+			m = newTally(1, nil)
+			st = &State{Model: m, Optimizer: &chronicle{}, Rate: Constant(1), Split: 2}
+			must(st.prepare())
+		}
+		join := func() { must(synchronise(c, st, st.layout(), func() error { return nil })) }
+		start()
+		join()
+		st.step, m.params[rank][0] = 5, 42
+		must(st.roles.handOver(c, []int{0}))
+		must(st.roles.disband())
+		if rank == 1 {
+			start()
+		}
+		join()
+		if st.step != 5 || m.params[rank][0] != 42 || slices.ContainsFunc(st.seconds(), func(o *State) bool { return o != nil }) {
+			t.Errorf("rank %d has %v after %d steps, and the copies %v: want 42 after 5, and none", rank, m.params[rank], st.step, st.seconds())
+		}
+		must(st.roles.disband())
+	})
+}

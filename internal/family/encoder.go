@@ -45,7 +45,7 @@ func (e encoder) norm(b *nn.Builder, name string, x nn.Value) nn.Value {
 func (e encoder) attend(b *nn.Builder, layers [3]string, bias bool, x nn.Value, mask ...nn.Value) nn.Value {
 	var qkv []nn.Value
 	for _, name := range layers {
-		qkv = append(qkv, b.Apply(name, dense(e.Width, bias), x))
+		qkv = append(qkv, b.Apply(name, headed(e.Width, e.Heads, bias), x))
 	}
 	attention := op.Attention{Heads: e.Heads, Masked: len(mask) > 0, Dropout: dropout(b, e.DropAttention)}
 	return b.Op(attention, append([]nn.Value{b.Op(op.Concat{Axis: 2}, qkv...)}, mask...)...)

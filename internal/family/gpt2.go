@@ -71,7 +71,8 @@ func (g *gpt2) block(b *nn.Builder, _ int, x nn.Value) nn.Value {
 	linear := func(name string, out int, x nn.Value) nn.Value {
 		return b.Apply(name, nn.Linear{Out: out, Init: nn.Normal(0.02)}, x)
 	}
-	y := linear("attn.c_attn", 3*g.Width, b.Apply("ln_1", nn.LayerNorm{Eps: g.Eps}, x))
+	qkv := nn.Linear{Out: 3 * g.Width, Heads: g.Heads, Blocks: 3, Init: nn.Normal(0.02)}
+	y := b.Apply("attn.c_attn", qkv, b.Apply("ln_1", nn.LayerNorm{Eps: g.Eps}, x))
 	y = b.Op(op.Attention{Heads: g.Heads, Causal: true, Dropout: dropout(b, g.DropAttention)}, y)
 	x = add(b, drop(b, "attn.resid_dropout", g.DropAdded, linear("attn.c_proj", g.Width, y)), x)
 

@@ -12,6 +12,13 @@ func dense(out int, bias bool) nn.Linear {
 	return nn.Linear{Out: out, NoBias: !bias, Transposed: true, Init: nn.Normal(0.02)}
 }
 
+// headed is dense for queries, keys or values, which a divided model cuts between so many groups of heads.
+func headed(out, groups int, bias bool) nn.Linear {
+	l := dense(out, bias)
+	l.Heads = groups
+	return l
+}
+
 // table is an embedding.
 func table(rows, width int) nn.Embedding {
 	return nn.Embedding{Vocabulary: rows, Width: width, Init: nn.Normal(0.02)}

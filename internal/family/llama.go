@@ -133,7 +133,7 @@ func (l *llama) body(b *nn.Builder, ids nn.Value) nn.Value {
 func (l *llama) attend(b *nn.Builder, x, places nn.Value, window int) nn.Value {
 	bias := l.Bias && (l.kind == "Llama" || l.kind == "Qwen3")
 	project := func(name string, heads int) nn.Value {
-		y := b.Apply("self_attn."+name+"_proj", dense(heads*l.Size, bias || l.kind == "Qwen2"), x)
+		y := b.Apply("self_attn."+name+"_proj", headed(heads*l.Size, *l.Groups, bias || l.kind == "Qwen2"), x)
 		if l.kind != "Qwen3" || name == "v" {
 			return y
 		}

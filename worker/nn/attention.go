@@ -22,7 +22,7 @@ func (l MultiHeadAttention) Apply(b *Builder, x Value) Value {
 		return b.Fail("MultiHeadAttention wants rows × places × width, the width a multiple of its %d heads, and gets %v", l.Heads, x.Shape)
 	}
 	width, initial := x.Shape[2], l.Init.or(Normal(0.02))
-	qkv := b.Apply("qkv", Linear{Out: 3 * width, Init: initial}, x)
+	qkv := b.Apply("qkv", Linear{Out: 3 * width, Heads: l.Heads, Blocks: 3, Init: initial}, x)
 	y := b.Op(op.Attention{Heads: l.Heads, Causal: l.Causal}, qkv)
 	return b.Apply("out", Linear{Out: width, Init: l.Out.or(initial)}, y)
 }

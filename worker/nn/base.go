@@ -91,28 +91,42 @@ func (s *start) differences() error {
 	return fmt.Errorf("the weights are another network's: %s", strings.Join(found, "; "))
 }
 
-// stored is a frozen tensor of the base. A Backend with a method Stored gets the base's own memory.
-func (b *Builder) stored(name string, s Shape, takesHalf bool) matrix {
-	if to, ok := b.to.(interface {
+// stored is a frozen tensor of the base. A Backend with a method Stored gets the base's own memory, or a
+// copy of this part where that is not one run of it.
+func (b *Builder) stored(name string, s Shape, takesHalf bool, l layout) matrix {
+	to, ok := b.to.(interface {
 		Stored(name string, v op.View) (any, error)
-	}); ok {
-		x, half, err := b.start.Weights.Share(name)
-		if err != nil {
-			b.Fail("%w", err)
-		}
-		v := op.View{Shape: s, Data: x}
-		switch {
-		case half && takesHalf:
-			v.Shape = Shape{s[0], s[1] / 2}
-		case half:
-			v.Data, half = make([]float32, s.Size()), false
-			b.start.Weights.Read(name, v.Data)
-		}
-		of, err := to.Stored(name, v)
-		return matrix{b.value(v.Shape, of, err), s, half}
+	})
+	if !ok {
+		return matrix{Value: b.piece(Constant, name, s, l, func(to []float32) { b.start.Weights.Read(name, to) }), whole: s}
 	}
-	of, err := b.to.Tensor(Constant, name, s, func(to []float32) { b.start.Weights.Read(name, to) })
-	return matrix{Value: b.value(s, of, err), whole: s}
+	x, half, err := b.start.Weights.Share(name)
+	if err != nil {
+		b.Fail("%w", err)
+	}
+	v := op.View{Shape: s, Data: x}
+	c := b.cut(l, s)
+	switch {
+	case half && takesHalf && (l.axis == 0 || c.Length()%2+c.From%2+c.To%2 == 0):
+		v.Shape = Shape{s[0], s[1] / 2}
+		if c.Axis == 1 {
+			c.From, c.To = c.From/2, c.To/2
+		}
+	case half: // also where a part would begin or end within a pair
+		v.Data, half = make([]float32, s.Size()), false
+		b.start.Weights.Read(name, v.Data)
+	}
+	whole := v.Shape
+	if l.divided() {
+		c.Whole = whole
+		if v.Shape = c.Shape(); l.plain(0) {
+			v.Data = v.Data[c.From*c.Inner() : c.To*c.Inner()]
+		} else {
+			v.Data = c.Take(v.Data)
+		}
+	}
+	of, err := to.Stored(name, v)
+	return matrix{b.value(v.Shape, of, err).partOf(whole, l), s, half}
 }
 
 // within reports whether name is one of layers, or in one.

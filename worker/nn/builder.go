@@ -2,7 +2,9 @@ package nn
 
 import (
 	"fmt"
+	"slices"
 
+	"github.com/gorun-ml/gorun/internal/cut"
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
@@ -10,10 +12,14 @@ import (
 type Value struct {
 	Shape Shape // with the rows of a batch in front, unless it is a parameter
 	Of    any   // the backend's own
+
+	layout layout // across the parts of a divided model
+	has    Shape  // of this part, if it is divided
 }
 
 // Backend is what a network is described to: a gorgonia graph, a table of shapes, a file. It
-// gets a tensor or an operator at a time, operands before what uses them.
+// gets a tensor or an operator at a time, operands before what uses them. One with a method
+// Part() (part, parts int) gets that part of a divided network, in the shapes that the part has.
 type Backend interface {
 	// Tensor is one that no operator makes. The initial values of a Param or State depend on
 	// the network's seed and the name only.
@@ -56,6 +62,10 @@ type description struct {
 	tables   map[string]matrix // of embeddings, for the heads that are tied to them
 	start    start
 	adapters adapters
+
+	part, parts int                // of a divided model
+	cuts        map[string]cut.Cut // of its divided tensors
+	uncut       []string           // layers that stay whole
 }
 
 // failure is how the first error ends a description. Only Build sees it.
@@ -113,7 +123,7 @@ func (b *Builder) Frozen(name string) bool {
 }
 
 func (b *Builder) own(k Kind, name string, initial Init, s Shape) Value {
-	return b.tensor(k, name, initial, s, false).Value
+	return b.tensor(k, name, initial, s, false, layout{}).Value
 }
 
 // matrix is the weight of a Linear or an Embedding, which may be bfloat16 where it is frozen.
@@ -123,25 +133,27 @@ type matrix struct {
 	half  bool
 }
 
-func (b *Builder) matrix(name string, initial Init, rows, columns int) matrix {
-	return b.tensor(Param, name, initial, Shape{rows, columns}, true)
+func (b *Builder) matrix(name string, initial Init, rows, columns int, l layout) matrix {
+	return b.tensor(Param, name, initial, Shape{rows, columns}, true, l)
 }
 
-func (b *Builder) tensor(k Kind, name string, initial Init, s Shape, takesHalf bool) matrix {
+func (b *Builder) tensor(k Kind, name string, initial Init, s Shape, takesHalf bool, l layout) matrix {
 	full := b.name(name)
 	b.claim(full)
 	if s.Size() < 1 {
 		b.Fail("parameter %s would have shape %v: every dimension must be at least 1", name, s)
 	}
+	if !l.divided() {
+		b.noteWhole(name, s)
+	}
 	fill := func(to []float32) { initial(Random(b.seed, full), s, to) }
 	if b.start.has(full, s) {
 		if b.Frozen(name) {
-			return b.stored(full, s, takesHalf)
+			return b.stored(full, s, takesHalf, l)
 		}
 		fill = func(to []float32) { b.start.Weights.Read(full, to) }
 	}
-	of, err := b.to.Tensor(k, full, s, fill)
-	return matrix{Value: b.value(s, of, err), whole: s}
+	return matrix{Value: b.piece(k, full, s, l, fill), whole: s}
 }
 
 // Constant is a tensor of the layer that never changes, and is not saved.
@@ -176,7 +188,7 @@ func (b *Builder) claim(full string) {
 // Learn has states follow seen, a sum over the rows of the batches that are trained with. No
 // gradient flows there.
 func (b *Builder) Learn(seen Value, u Update, states ...Value) {
-	if err := b.to.Learn(seen, states, u); err != nil {
+	if err := b.to.Learn(b.Gather(seen), states, u); err != nil {
 		b.Fail("%w", err)
 	}
 }
@@ -188,18 +200,40 @@ func (b *Builder) Mask() Value {
 	return b.value(s, of, err)
 }
 
-// Op is the result of an operator.
+// Op is the result of an operator. In a divided model it stays in parts where there is a rule for the
+// operator. Else its operands are gathered, which is slower and computes the same.
 func (b *Builder) Op(o op.Op, operands ...Value) Value {
+	if !layoutOf(operands).divided() {
+		return b.emit(o, operands...)
+	}
+	if y, ok := b.inParts(o, b.shape(o, operands), operands); ok {
+		return y
+	}
+	operands = slices.Clone(operands)
+	for i, v := range operands {
+		operands[i] = b.Gather(v)
+	}
+	return b.emit(o, operands...)
+}
+
+// emit hands the backend an operator, none of whose operands is divided.
+func (b *Builder) emit(o op.Op, operands ...Value) Value {
+	s := b.shape(o, operands)
+	of, err := b.to.Op(o, s, operands)
+	return b.value(s, of, err)
+}
+
+// shape is that of an operator's result.
+func (b *Builder) shape(o op.Op, operands []Value) Shape {
 	shapes := make([]Shape, len(operands))
 	for i, v := range operands {
 		shapes[i] = v.Shape
 	}
 	s, err := o.Shape(shapes)
 	if err != nil {
-		return b.Fail("%w", err)
+		b.Fail("%w", err)
 	}
-	of, err := b.to.Op(o, s, operands)
-	return b.value(s, of, err)
+	return s
 }
 
 func (b *Builder) input(name string, sample Shape) Value {
@@ -212,7 +246,7 @@ func (b *Builder) value(s Shape, of any, err error) Value {
 	if err != nil {
 		return b.Fail("%w", err)
 	}
-	return Value{s, of}
+	return Value{Shape: s, Of: of}
 }
 
 func (b *Builder) name(last string) string {

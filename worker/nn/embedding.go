@@ -2,7 +2,8 @@ package nn
 
 import "github.com/gorun-ml/gorun/worker/op"
 
-// Embedding looks up a row of a table for each number: rows × … becomes rows × … × Width.
+// Embedding looks up a row of a table for each number: rows × … becomes rows × … × Width. In a
+// divided model each part has some of the rows, unless the table is Sparse.
 type Embedding struct {
 	Vocabulary int  // numbers go from 0 to Vocabulary-1
 	Width      int  // of a row of the table
@@ -15,7 +16,11 @@ type Embedding struct {
 
 // Apply looks up.
 func (l Embedding) Apply(b *Builder, x Value) Value {
-	table := b.matrix("weight", l.Init.or(Normal(1)), l.Vocabulary, l.Width)
+	var rows layout
+	if !l.Sparse {
+		rows = b.layout("weight", Division{}, Shape{l.Vocabulary})
+	}
+	table := b.matrix("weight", l.Init.or(Normal(1)), l.Vocabulary, l.Width, rows)
 	if !l.Sparse {
 		b.tables[b.name("weight")] = table
 	}
@@ -32,5 +37,5 @@ func (l Position) Apply(b *Builder, x Value) Value {
 	if len(x.Shape) != 3 {
 		return b.Fail("Position wants rows × places × width, and gets %v", x.Shape)
 	}
-	return b.Op(op.Add{}, x, b.Param("weight", l.Init.or(Normal(0.02)), x.Shape[1:]...))
+	return b.Op(op.Add{}, x, b.Part("weight", l.Init.or(Normal(0.02)), Division{Axis: 1}, x.Shape[1:]...))
 }

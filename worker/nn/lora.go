@@ -100,8 +100,8 @@ func (a *adapters) unused() error {
 	return nil
 }
 
-// apply is what the adapter adds.
-func (a Adapted) apply(b *Builder, x Value, out int) Value {
+// apply is what the adapter adds. A is divided as its layer's inputs are, and B as its outputs.
+func (a Adapted) apply(b *Builder, x Value, out int, inputs, outputs layout) Value {
 	in := x.Shape[len(x.Shape)-1]
 	if a.Rank > min(in, out) {
 		b.Fail("LoRA of rank %d for a weight of %d × %d: want a rank of at most %d", a.Rank, in, out, min(in, out))
@@ -115,11 +115,11 @@ func (a Adapted) apply(b *Builder, x Value, out int) Value {
 		}
 	}
 	product := op.Linear{TransB: true}
-	low := b.Op(product, x, b.Param(AdapterA[1:], uniform, a.Rank, in))
+	low := b.Op(product, x, b.tensor(Param, AdapterA[1:], uniform, Shape{a.Rank, in}, false, inputs.along(1)).Value)
 	if a.scale() != 1 {
 		low = b.Op(op.Scale{By: a.scale()}, low)
 	}
-	return b.Op(product, low, b.Param(AdapterB[1:], Zeros, out, a.Rank))
+	return b.Op(product, low, b.tensor(Param, AdapterB[1:], Zeros, Shape{out, a.Rank}, false, outputs).Value)
 }
 
 func (a Adapted) scale() float32 { return float32(a.Alpha / float64(a.Rank)) }

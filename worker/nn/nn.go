@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/gorun-ml/gorun/internal/cut"
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
@@ -41,6 +42,10 @@ type Built struct {
 	Loss          Value // one number a row
 
 	Adapted []Adapted // the layers that have an adapter
+
+	// Of one part of a divided network, whose Output and Loss are whole:
+	Cuts  map[string]cut.Cut // what it has of each divided tensor, as a worker.Cut
+	Uncut []string           // the layers that each part has all of
 }
 
 // Build describes n to to, for batches of rows rows.
@@ -57,6 +62,10 @@ func (n Net) Build(to Backend, rows int) (built Built, err error) {
 		to: to, seed: n.Seed, rows: rows, sync: n.SyncBatchNorm,
 		names: make(map[string]bool), tables: make(map[string]matrix), start: startOf(n),
 	}}
+	if divided, ok := to.(interface{ Part() (part, parts int) }); ok {
+		b.part, b.parts = divided.Part()
+		b.cuts = make(map[string]cut.Cut)
+	}
 	if b.adapters, err = adaptersOf(n.Adapters); err != nil {
 		return Built{}, err
 	}
@@ -72,8 +81,9 @@ func (n Net) Build(to Backend, rows int) (built Built, err error) {
 	built.Input = b.input("input", n.Input)
 	built.Output = n.Layer.Apply(b, built.Input)
 	built.Target = b.input("target", n.Loss.Target(built.Output.Shape[1:]))
-	built.Loss = n.Loss.Apply(b, built.Output, built.Target)
-	built.Adapted = b.adapters.applied
+	built.Loss = b.Gather(n.Loss.Apply(b, built.Output, built.Target))
+	built.Output = b.Gather(built.Output)
+	built.Adapted, built.Cuts, built.Uncut = b.adapters.applied, b.cuts, b.uncut
 	if err := b.adapters.unused(); err != nil {
 		return Built{}, err
 	}

@@ -19,6 +19,7 @@ func (l SwiGLU) Apply(b *Builder, x Value) Value {
 	if l.Gate == nil {
 		l.Gate = SiLU{}
 	}
+	x = b.Gather(x) // so that a divided model cuts the hidden units
 	gate := b.Apply("act_fn", l.Gate, linear("gate_proj", l.Hidden, x))
 	return linear("down_proj", x.Shape[len(x.Shape)-1], b.Op(op.Mul{}, gate, linear("up_proj", l.Hidden, x)))
 }

@@ -24,6 +24,7 @@ type Attention struct {
 	Masked bool // a second operand, rows × T, is 0 at the places that none sees: padding
 
 	Dropout Dropout // of the probabilities, if its P is above 0
+	First   int     // heads of the same layer before these, which other parts have: Dropout draws by a head's number
 }
 
 // Shape is rows × T × Heads·d.

@@ -38,12 +38,16 @@ func (e Embedding) Backward(in []Shape) Backward {
 func (e Embedding) Run(c *Call) {
 	rows, stride, n := c.In[0].Shape[0], c.In[0].Shape[1], last(c.Out.Shape)
 	for i, id := range c.In[1].Data {
-		to, from := c.Out.Data[i*n:][:n], c.In[0].Data[row(id, i, rows)*stride:][:stride]
-		if e.Half {
-			kernels.Convert(kernels.Of(to), kernels.Vector{Type: kernels.BFloat16, Bytes: kernels.Of(from).Bytes})
-		} else {
-			copy(to, from)
-		}
+		copyRow(c.Out.Data[i*n:][:n], c.In[0].Data[row(id, i, rows)*stride:][:stride], e.Half)
+	}
+}
+
+// copyRow copies a row of a table, which is bfloat16 if half is set.
+func copyRow(to, from []float32, half bool) {
+	if half {
+		kernels.Convert(kernels.Of(to), kernels.Vector{Type: kernels.BFloat16, Bytes: kernels.Of(from).Bytes})
+	} else {
+		copy(to, from)
 	}
 }
 

@@ -68,7 +68,7 @@ func (h heads) each(c *Call, bias []float32, f func(block)) {
 				b.v = b.k + groups*h.size
 				b.out = (r*h.places+b.first)*h.width + i*h.size
 				b.saved = c.Saved[(r*h.Heads+i)*h.places+b.first:][:b.n]
-				b.key = mix(key, uint64(i*h.places+b.first))
+				b.key = mix(key, uint64((h.First+i)*h.places+b.first))
 				f(b)
 			}
 		}

@@ -67,13 +67,7 @@ func (crossEntropyIndexGradient) Run(c *Call) {
 			clear(out)
 			continue
 		}
-		var counted int
-		for _, y := range labels {
-			if y >= 0 {
-				counted++
-			}
-		}
-		g /= float32(max(counted, 1))
+		g /= float32(max(counting(labels), 1))
 		for j, y := range labels {
 			z, d := logits[j*classes:(j+1)*classes], out[j*classes:(j+1)*classes]
 			if y < 0 {
@@ -85,6 +79,16 @@ func (crossEntropyIndexGradient) Run(c *Call) {
 			d[class(y, classes)] -= g
 		}
 	}
+}
+
+// counting is how many labels are not left out.
+func counting(labels []float32) (n int) {
+	for _, y := range labels {
+		if y >= 0 {
+			n++
+		}
+	}
+	return n
 }
 
 // class is the class that a label names.

@@ -154,6 +154,8 @@ type Draw struct {
 	Samples []int // of the rows; rows beyond are padding, all where a rank has none; nil means nobody has said
 	// Sum adds up numbers over all ranks, in place; nil where there is one.
 	Sum func(x []float32) error
+	// SumParts adds up numbers over the parts of a divided model, in place, in evaluation too.
+	SumParts func(x []float32) error
 	// Ended says why the step is of no use any more, if so. The processor asks between operators. It may be nil.
 	Ended func() error
 }

@@ -1,0 +1,117 @@
+package op
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/gorun-ml/gorun/kernels/vec"
+)
+
+// CrossEntropyPart is CrossEntropyIndex where each part of a model has the logits of some classes. All
+// parts get the same losses, by one Draw.SumParts of 2·Parts + 1 numbers a position:
+//
+//	[ largest logit, Σ exp(logit − largest) | the same of the next part | … | the label's logit ]
+//
+// A part fills in its own two, and the last if the label is one of its classes. The gradient needs no sum.
+type CrossEntropyPart struct {
+	Part, Parts int
+	Classes     int // of all parts
+	From        int // the class of the operand's first logit
+}
+
+// Shape is the rows.
+func (e CrossEntropyPart) Shape(in []Shape) (Shape, error) {
+	s, err := CrossEntropyIndex{}.Shape(in)
+	if err == nil && (e.Part < 0 || e.Part >= e.Parts || e.From < 0 || e.From+last(in[0]) > e.Classes) {
+		return nil, fmt.Errorf("cross-entropy of %d classes from class %d on, as part %d of %d: there are %d classes", last(in[0]), e.From, e.Part, e.Parts, e.Classes)
+	}
+	return s, err
+}
+
+// Saved is the largest logit and the sum of each position, over all classes.
+func (CrossEntropyPart) Saved(in []Shape) int { return 2 * in[1].Size() }
+
+// Backward is for the logits only.
+func (e CrossEntropyPart) Backward([]Shape) Backward {
+	return Backward{[]Step{{crossEntropyPartGradient(e), []Ref{0, 1, Given, Result}}}, []int{0, None}}
+}
+
+// Random says that it hangs from the step.
+func (CrossEntropyPart) Random() {}
+
+// Run goes over the logits twice, and waits for all parts. It panics with the error of Draw.SumParts.
+func (e CrossEntropyPart) Run(c *Call) {
+	classes, positions := layers(c.In[0].Shape)
+	labels, width := c.In[1].Data, 2*e.Parts+1
+	slots := c.Work.Floats(len(labels) * width)
+	clear(slots)
+	for j, y := range labels {
+		if y < 0 {
+			continue
+		}
+		z, slot := c.In[0].Data[j*classes:][:classes], slots[j*width:][:width]
+		top := vec.Max(z)
+		if slot[2*e.Part] = top; !math.IsInf(float64(top), -1) { // a part's classes may all be ruled out
+			slot[2*e.Part+1] = vec.SumExp(z, top)
+		}
+		if k := class(y, e.Classes) - e.From; k >= 0 && k < classes {
+			slot[width-1] = z[k]
+		}
+	}
+	c.Draw.sumParts(slots)
+	for i := range c.Out.Data {
+		var loss float64
+		var counted int
+		for j := i * positions; j < (i+1)*positions; j++ {
+			if labels[j] < 0 {
+				continue
+			}
+			slot := slots[j*width:][:width]
+			top, sum := joined(slot[:width-1])
+			c.Saved[2*j], c.Saved[2*j+1] = float32(top), float32(sum)
+			loss += top + math.Log(sum) - float64(slot[width-1])
+			counted++
+		}
+		c.Out.Data[i] = float32(loss / float64(max(counted, 1)))
+	}
+}
+
+// joined is the largest logit and Σ exp(logit − largest) of all parts, given those of each.
+func joined(pairs []float32) (top, sum float64) {
+	top = math.Inf(-1)
+	for p := 0; p < len(pairs); p += 2 {
+		top = max(top, float64(pairs[p]))
+	}
+	for p := 0; p < len(pairs); p += 2 {
+		sum += float64(pairs[p+1]) * math.Exp(float64(pairs[p])-top)
+	}
+	return top, sum
+}
+
+// crossEntropyPartGradient is the part's columns of crossEntropyIndexGradient. Of the result, its last
+// operand, only what was saved is read.
+type crossEntropyPartGradient CrossEntropyPart
+
+func (crossEntropyPartGradient) Shape(in []Shape) (Shape, error) { return in[0], nil }
+
+func (crossEntropyPartGradient) Backward(in []Shape) Backward { return constant(in) }
+
+func (e crossEntropyPartGradient) Run(c *Call) {
+	classes, positions := layers(c.In[0].Shape)
+	labels := c.In[1].Data
+	for i, g := range c.In[2].Data {
+		g /= float32(max(counting(labels[i*positions:][:positions]), 1))
+		for j := i * positions; j < (i+1)*positions; j++ {
+			d := c.Out.Data[j*classes:][:classes]
+			if g == 0 || labels[j] < 0 { // the logits of padding may be anything
+				clear(d)
+				continue
+			}
+			vec.ExpShifted(d, c.In[0].Data[j*classes:], c.Saved[2*j])
+			vec.Scale(d, d, g/c.Saved[2*j+1])
+			if k := class(labels[j], e.Classes) - e.From; k >= 0 && k < classes {
+				d[k] -= g
+			}
+		}
+	}
+}

@@ -29,37 +29,57 @@ func Freezable(f Freezer) (*Model, error) {
 // Call it before worker.Run: tensors keep their values, and get new memory.
 func (m *Model) Freeze(patterns ...string) error {
 	switch {
-	case m.freezer == nil:
+	case m.freezer == nil && m.network == nil:
 		return errors.New("freezing: this model was made by model.New: use model.Freezable")
 	case m.Rows() > 0:
 		return worker.BadInput(errors.New("freezing: the model is compiled already: call Freeze before worker.Run"))
 	case m.base != nil && m.changed:
 		return worker.BadInput(errors.New("freezing: what is frozen is read from the network's Base, and not from what Load has read: call Freeze before Load"))
 	}
-	if err := m.checkPatterns(patterns); err != nil {
+	all, err := m.outlines()
+	if err != nil {
+		return err
+	}
+	if err := checkPatterns(all, patterns); err != nil {
 		return worker.BadInput(fmt.Errorf("freezing: %w", err))
 	}
 	frozen := slices.Concat(m.frozen, patterns)
 	if !slices.ContainsFunc(m.params, func(t worker.Tensor) bool { return !matches(frozen, t.Name) }) {
 		return worker.BadInput(fmt.Errorf("freezing %s leaves nothing to train", strings.Join(frozen, ", ")))
 	}
-	next, err := New(m.freezer(func(name string) bool { return matches(frozen, name) }))
+	next, err := m.freezing(frozen)
 	if err != nil {
 		return err
 	}
-	values := map[string][]byte{}
-	for _, t := range m.tensors() {
-		values[t.Name] = t.Data.Bytes
-	}
-	for _, t := range next.tensors() {
-		copy(t.Data.Bytes, values[t.Name])
+	if m.unfilled == nil {
+		values := map[string][]byte{}
+		for _, t := range m.tensors() {
+			values[t.Name] = t.Data.Bytes
+		}
+		for _, t := range next.tensors() {
+			copy(t.Data.Bytes, values[t.Name])
+		}
 	}
 	next.freezer, next.frozen, next.device, next.host, next.profiling = m.freezer, frozen, m.device, m.host, m.profiling
+	next.sumParts = m.sumParts
 	*m = *next
 	return nil
 }
 
-func (m *Model) tensors() []worker.Tensor { return slices.Concat(m.params, m.states) }
+// freezing is a new model of the same network and role, in which what the patterns name is frozen.
+func (m *Model) freezing(patterns []string) (*Model, error) {
+	if m.network == nil {
+		return New(m.freezer(func(name string) bool { return matches(patterns, name) }))
+	}
+	next, n := new(Model), *m.network
+	n.frozen = patterns
+	return next, next.become(n)
+}
+
+func (m *Model) tensors() []worker.Tensor {
+	m.fill()
+	return slices.Concat(m.params, m.states)
+}
 
 // matches says whether a pattern names a tensor, or a layer that it is in.
 func matches(patterns []string, name string) bool {
@@ -71,15 +91,15 @@ func matches(patterns []string, name string) bool {
 }
 
 // checkPatterns refuses a pattern that names nothing, which is most likely mistyped.
-func (m *Model) checkPatterns(patterns []string) error {
+func checkPatterns(all []worker.Tensor, patterns []string) error {
 	var layers []string
-	for _, t := range m.tensors() {
+	for _, t := range all {
 		if layer, _, _ := strings.Cut(t.Name, "."); !slices.Contains(layers, layer) {
 			layers = append(layers, layer)
 		}
 	}
 	for _, pattern := range patterns {
-		if !slices.ContainsFunc(m.tensors(), func(t worker.Tensor) bool { return matches([]string{pattern}, t.Name) }) {
+		if !slices.ContainsFunc(all, func(t worker.Tensor) bool { return matches([]string{pattern}, t.Name) }) {
 			return fmt.Errorf("%q names nothing in the model, whose layers are %s", pattern, strings.Join(layers, ", "))
 		}
 	}

@@ -11,7 +11,11 @@ func (m *Model) Indices() []worker.Index { return m.batch.Indices }
 // Index is what an operator takes its second operand for, given the shape of the first: numbers of
 // something, or any numbers.
 func Index(o op.Op, first op.Shape) worker.Index {
-	switch o.(type) {
+	switch o := o.(type) {
+	case op.CrossEntropyPart:
+		return Index(op.CrossEntropyIndex{}, op.Shape{o.Classes})
+	case op.EmbeddingPart:
+		return Index(op.Embedding{}, op.Shape{o.Rows})
 	case op.CrossEntropyIndex:
 		return worker.Index{Below: first[len(first)-1], Negative: true, What: "classes, the model's outputs"}
 	case op.Embedding:

@@ -15,31 +15,57 @@ import (
 )
 
 // Of is a model of a network that is described by layers. Its inputs are one of the
-// network's Input and one of its Loss's targets.
+// network's Input and one of its Loss's targets. Parameters get their memory and their initial values
+// when they are first asked for, so that a rank that takes a part never holds the whole.
 func Of(net nn.Net) (*Model, error) {
-	m, err := Freezable(func(frozen func(string) bool) Source { return described(net, frozen) })
-	if net.Base != nil { // which comes from files that the user has named
-		err = worker.BadInput(cmp.Or(errors.Unwrap(err), err))
+	m := &Model{device: program.CPU{}}
+	err := m.become(network{Net: net, given: map[string][]float32{}})
+	switch {
+	case err == nil:
+		return m, nil
+	case net.Base != nil: // which comes from files that the user has named
+		return nil, worker.BadInput(cause(err))
 	}
-	return m, err
+	return nil, err
 }
 
-func described(net nn.Net, frozen func(string) bool) Source {
-	return func(rows int, params, states []worker.Tensor) (*Batch, error) {
-		t := &tape{known: params != nil, frozen: frozen, applied: make(map[call]*node)}
-		t.mask = t.node(node{name: "mask", shape: op.Shape{rows}, data: make([]float32, rows)})
-		t.params.given, t.states.given = params, states
-		built, err := net.Build(t, rows)
-		if err != nil {
-			return nil, err
-		}
-		b, err := t.batch(built)
-		if err != nil {
-			return nil, err
-		}
-		b.Base, err = t.base(net.Base)
-		return b, err
+// cause is an error of outline without its number of rows, which nobody has asked for.
+func cause(err error) error { return cmp.Or(errors.Unwrap(err), err) }
+
+// describe is a Source whose tensors have no memory at first.
+func (n network) describe(rows int, params, states []worker.Tensor) (*Batch, error) {
+	frozen := func(name string) bool { return matches(n.frozen, name) }
+	t := &tape{known: params != nil, frozen: frozen, role: n.role, applied: make(map[call]*node)}
+	t.mask = t.node(node{name: "mask", shape: op.Shape{rows}, data: make([]float32, rows)})
+	t.params.given, t.states.given = params, states
+	built, err := n.Build(t, rows)
+	if err != nil {
+		return nil, err
 	}
+	b, err := t.batch(built)
+	if err != nil {
+		return nil, err
+	}
+	b.cuts, b.uncut = built.Cuts, built.Uncut
+	b.leaves = slices.Concat(t.params.nodes, t.states.nodes)
+	b.Base, err = t.base(n.Base)
+	return b, err
+}
+
+// fill is the parameters and states of an outline with memory, and with their initial values unless others
+// are given.
+func (b *Batch) fill(given map[string][]float32) (params, states []worker.Tensor) {
+	all := slices.Concat(b.Params, b.States)
+	for i, n := range b.leaves {
+		if whole, ok := given[n.name]; ok {
+			all[i].Data = kernels.Of(b.cuts[n.name].Take(whole))
+			continue
+		}
+		data := make([]float32, n.shape.Size())
+		n.initial(data)
+		all[i].Data = kernels.Of(data)
+	}
+	return slices.Clip(all[:len(b.Params)]), all[len(b.Params):]
 }
 
 // batch schedules the passes of what the tape holds.
@@ -149,13 +175,12 @@ func (l *leaves) tensors() []worker.Tensor {
 	return tensors
 }
 
-// add gives the next leaf its memory. That is what an earlier description had there, if any.
+// add gives the next leaf its memory. That is what an earlier description had there; the first has none.
 func (l *leaves) add(n *node, known bool, initial func([]float32)) error {
 	i := len(l.nodes)
 	l.nodes = append(l.nodes, n)
 	if !known {
-		n.data = make([]float32, n.shape.Size())
-		initial(n.data)
+		n.initial = initial
 		return nil
 	}
 	if i >= len(l.given) || l.given[i].Name != n.name || !slices.Equal(l.given[i].Shape, n.shape) {

@@ -20,7 +20,10 @@ func (b *batch) look(seen []float32) error {
 }
 
 // Buffers are the tensors that are learnt without gradients.
-func (m *Model) Buffers() []worker.Tensor { return copied(m.states) }
+func (m *Model) Buffers() []worker.Tensor {
+	m.fill()
+	return copied(m.states)
+}
 
 // Observed is what the last Backward has seen of all that states are learnt from.
 func (m *Model) Observed() []float32 { return m.seen }

@@ -34,8 +34,12 @@ func (m *Model) load(path string, part Part) error {
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
 		return fmt.Errorf("it is a folder: name a file, such as %s/1/model.safetensors of a bundle", strings.TrimSuffix(path, "/"))
 	}
+	all, err := m.outlines()
+	if err != nil {
+		return err
+	}
 	if part.Into != "" {
-		if err := m.checkPatterns([]string{part.Into}); err != nil {
+		if err := checkPatterns(all, []string{part.Into}); err != nil {
 			return err
 		}
 	}
@@ -54,7 +58,7 @@ func (m *Model) load(path string, part Part) error {
 			given[name] = t
 		}
 	}
-	wanted := slices.DeleteFunc(m.tensors(), func(t worker.Tensor) bool {
+	wanted := slices.DeleteFunc(all, func(t worker.Tensor) bool {
 		return !strings.HasPrefix(t.Name, prefix(part.Into)) || matches(part.Except, t.Name)
 	})
 	if found := differences(wanted, maps.Clone(given)); len(found) > 0 {
@@ -62,7 +66,7 @@ func (m *Model) load(path string, part Part) error {
 	}
 	m.changed = true
 	for _, t := range wanted {
-		kernels.Convert(t.Data, given[t.Name].Data)
+		m.set(t.Name, given[t.Name].Data)
 	}
 	return nil
 }

@@ -41,6 +41,11 @@ type Model struct {
 	sum       func(x []float32) error
 	ended     func() error
 	lender    func(pass worker.Loan) error
+
+	network  *network                                                          // nil where it is not described by layers
+	unfilled func(given map[string][]float32) (params, states []worker.Tensor) // nil once they have memory
+	cuts     map[string]worker.Cut
+	sumParts func(x []float32) error
 }
 
 // Source describes one network for batches of any size. Params and states are nil at first,
@@ -69,6 +74,11 @@ type Batch struct {
 	// Otherwise stands in where no program can be made, for the reason that it is given; nil
 	// for nothing.
 	Otherwise func(cause error) (train, predict Pass, notice string, err error)
+
+	// Of a network of layers:
+	leaves []*node // of Params, then States
+	cuts   map[string]worker.Cut
+	uncut  []string
 }
 
 // Learning is how states follow what a step has seen: a batch's mean and variance, for a batch
@@ -107,7 +117,10 @@ func New(s Source) (*Model, error) {
 }
 
 // Params are the trainable tensors, in the order in which they were described.
-func (m *Model) Params() []worker.Tensor { return copied(m.params) }
+func (m *Model) Params() []worker.Tensor {
+	m.fill()
+	return copied(m.params)
+}
 
 func copied(tensors []worker.Tensor) []worker.Tensor {
 	tensors = append([]worker.Tensor{}, tensors...)
@@ -149,6 +162,7 @@ func (m *Model) Compile(rows int) error {
 }
 
 func (m *Model) compile(rows int) error {
+	m.fill()
 	described, err := m.source(rows, m.params, m.states)
 	if err != nil {
 		return err
@@ -170,14 +184,20 @@ func (m *Model) compile(rows int) error {
 	if m.profiling {
 		b.profile()
 	}
-	m.params, m.states, m.order, m.sparse, m.batch = b.Params, b.States, b.Order, b.Sparse, b
-	m.base = b.Base
+	m.adopt(described)
+	m.batch = b
+	return nil
+}
+
+// adopt takes over what a description says for any number of rows.
+func (m *Model) adopt(b *Batch) {
+	m.params, m.states, m.order, m.sparse = b.Params, b.States, b.Order, b.Sparse
+	m.base, m.cuts = b.Base, b.cuts
 	seen := 0
 	for _, l := range b.Learn {
 		seen += l.Size
 	}
 	m.seen = make([]float32, seen)
-	return nil
 }
 
 // prepare makes programs of the passes. Where the device lacks an operator, all runs on the
@@ -221,7 +241,7 @@ func (m *Model) Backward(ready func(param int, grad []float32)) (loss float64, e
 		return 0, errNotCompiled
 	}
 	d := b.draw
-	d.Sum, d.Ended = m.sum, m.ended
+	d.Sum, d.SumParts, d.Ended = m.sum, m.sumParts, m.ended
 	if err = m.run(b.train, d, ready); err != nil {
 		return 0, err
 	}
@@ -250,7 +270,7 @@ func (m *Model) Forward() (outputs worker.Tensor, err error) {
 	if b.rows == 0 {
 		return worker.Tensor{}, errNotCompiled
 	}
-	if err := m.run(b.predict, op.Draw{}, nil); err != nil {
+	if err := m.run(b.predict, op.Draw{SumParts: m.sumParts}, nil); err != nil {
 		return worker.Tensor{}, err
 	}
 	data, err := b.predict.Read(b.Outputs)
@@ -285,7 +305,13 @@ func (m *Model) EndBy(ended func() error) { m.ended = ended }
 
 // Notice is what whoever runs the model should know: why it is slower than it could be, or
 // nothing.
-func (m *Model) Notice() string { return m.batch.notice }
+func (m *Model) Notice() string {
+	own, uncut := m.batch.notice, uncutNotice(m.batch.uncut)
+	if own != "" && uncut != "" {
+		return own + "; " + uncut
+	}
+	return own + uncut
+}
 
 // ComputeOn has Compile prepare for a device from now on. What was compiled before is gone:
 // call Compile.

@@ -26,7 +26,7 @@ func (m *Model) Score() (outputs worker.Tensor, losses []float32, err error) {
 		}
 		b.score = pass
 	}
-	if err := m.run(b.score, op.Draw{}, nil); err != nil {
+	if err := m.run(b.score, op.Draw{SumParts: m.sumParts}, nil); err != nil {
 		return outputs, nil, err
 	}
 	data, err := b.score.Read(0)

@@ -3,6 +3,7 @@ package model
 import (
 	"fmt"
 
+	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/nn"
 	"github.com/gorun-ml/gorun/worker/op"
 )
@@ -16,6 +17,8 @@ type node struct {
 	name  string
 	shape op.Shape
 	data  []float32
+
+	initial func(to []float32) // of a parameter or a state that has no memory yet
 
 	op    op.Op
 	in    []*node
@@ -35,6 +38,7 @@ type tape struct {
 	stored         leaves
 	known          bool // parameters have values
 	frozen         func(name string) bool
+	role           worker.Role
 	mask           *node
 	nodes          int
 	learn          []Learning

@@ -105,7 +105,7 @@ var layout = rules{
 	"worker/pretrained":          {"internal/mirror", "internal/store", "internal/disk", "internal/family", "internal/hub", "internal/ram", "internal/text/bom", "internal/weights", "kernels", "serving/bundle", "worker", "worker/checkpoint", "worker/data", "worker/model", "worker/nn", "worker/optimizer"},
 	"worker/imported":            {"internal/ports", "kernels", "serving", "serving/engine", "serving/export", "serving/onnx", "worker", "worker/checkpoint", "worker/model", "worker/nn", "worker/op", "worker/optimizer", "worker/program", "worker/translate"},
 	"worker/nn":                  {"internal/cut", "worker/op"},
-	"worker/model":               {"internal/cut", "internal/autodiff", "worker", "worker/checkpoint", "kernels", "worker/op", "worker/program", "worker/nn", "internal/control", "internal/seat", "worker/optimizer"},
+	"worker/model":               {"collective", "internal/cut", "internal/autodiff", "worker", "worker/checkpoint", "kernels", "worker/op", "worker/program", "worker/nn", "internal/control", "internal/seat", "worker/optimizer"},
 	"worker/graph":               {"internal/autodiff", "internal/ports", "worker", "kernels", "worker/model", "worker/op", "worker/program", "worker/nn"},
 	"python":                     {"collective", "collective/transport", "internal/address", "internal/control", "kernels", "topology", "worker", "worker/checkpoint", "worker/probe"},
 	"launcher/hosts":             {"internal/text/bom"},

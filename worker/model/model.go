@@ -46,6 +46,8 @@ type Model struct {
 	unfilled func(given map[string][]float32) (params, states []worker.Tensor) // nil once they have memory
 	cuts     map[string]worker.Cut
 	sumParts func(x []float32) error
+	wholeBy  func() ([]worker.Tensor, error)
+	gathered *Model // the whole of a divided model, once the program has used it
 }
 
 // Source describes one network for batches of any size. Params and states are nil at first,
@@ -138,19 +140,27 @@ func (m *Model) BackwardOrder() []int { return slices.Clone(m.order) }
 func (m *Model) SparseParams() []int { return slices.Clone(m.sparse) }
 
 // Rows is the number of rows a batch has now; 0 before Compile.
-func (m *Model) Rows() int { return m.batch.rows }
+func (m *Model) Rows() int {
+	if m.gathered != nil {
+		return m.shown().batch.rows
+	}
+	return m.batch.rows
+}
 
 // Inputs are the tensors to fill before Backward or Forward; Compile replaces them.
-func (m *Model) Inputs() []worker.Tensor { return m.batch.Inputs }
+func (m *Model) Inputs() []worker.Tensor { return m.shown().batch.Inputs }
 
 // Mask weighs the rows' losses; Compile sets it to ones.
-func (m *Model) Mask() []float32 { return m.batch.Mask }
+func (m *Model) Mask() []float32 { return m.shown().batch.Mask }
 
 // Compile describes the network for batches of rows rows. Parameters keep their values and
 // their memory. If it fails, the model stays as it was.
 func (m *Model) Compile(rows int) error {
 	if rows < 1 {
 		return fmt.Errorf("compile graph for %d rows: need at least 1", rows)
+	}
+	if w, err := m.whole(rows); w != nil || err != nil {
+		return err
 	}
 	if m.batch != nil && m.batch.rows == rows {
 		return nil
@@ -236,6 +246,9 @@ func (b *batch) close() error {
 // Backward runs the network forwards and backwards. The gradient that ready gets is for
 // reading, and gone when ready returns, unless BindGradients says where it lies.
 func (m *Model) Backward(ready func(param int, grad []float32)) (loss float64, err error) {
+	if m, err = m.meant(); err != nil {
+		return 0, err
+	}
 	b := m.batch
 	if b.rows == 0 {
 		return 0, errNotCompiled
@@ -266,6 +279,9 @@ func (m *Model) FiniteGradient() bool { return m.batch.train.Finite() }
 
 // Forward computes the outputs only. They are valid until the next call of the model.
 func (m *Model) Forward() (outputs worker.Tensor, err error) {
+	if m, err = m.meant(); err != nil {
+		return outputs, err
+	}
 	b := m.batch
 	if b.rows == 0 {
 		return worker.Tensor{}, errNotCompiled

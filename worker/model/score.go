@@ -13,6 +13,9 @@ import (
 // Score is Forward with the loss of each row. Its pass is made at the first call, because most programs
 // need none.
 func (m *Model) Score() (outputs worker.Tensor, losses []float32, err error) {
+	if m, err = m.meant(); err != nil {
+		return outputs, nil, err
+	}
 	b := m.batch
 	switch {
 	case b.rows == 0:

@@ -106,9 +106,6 @@ func newBuckets(c contents, l limits, m memory) (*buckets, error) {
 		sizes[last] += n
 		b.list[last].left++
 	}
-	if len(order) == 0 {
-		return nil, fmt.Errorf("the model has no parameters")
-	}
 	if len(dense) == 0 || c.wire != 0 || c.apart { // one for the loss
 		sizes, b.list = append(sizes, 0), append(b.list, bucket{name: "loss"})
 	}

@@ -102,9 +102,12 @@ func (s *Session) sums(w sweep) ([]float64, error) {
 		}
 		var out Tensor
 		var losses []float32
-		if w.losses {
+		switch {
+		case s.team != nil && s.team.pipeline != nil:
+			out, losses, err = s.team.pipeline.predict(w.losses)
+		case w.losses:
 			out, losses, err = m.(Scorer).Score()
-		} else {
+		default:
 			out, err = m.Forward()
 		}
 		if err != nil {

@@ -3,6 +3,7 @@ package worker
 import (
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/kernels"
@@ -16,16 +17,15 @@ import (
 //	               ◄── gradients
 type pipeline struct {
 	model                  Staged
-	schedule               topology.Schedule
+	schedule               topology.Schedule // for which the model has its slots, if any
 	stage                  int
 	activations, gradients *collective.Pipe
-	doing                  *activity
+	team                   *team
 
-	chunks   []Chunk   // of the model, as it is compiled for rows
-	rows     int       // 0 before the first pass
-	reserved bool      // the model has its slots
-	inbox    []float32 // takes a message
-	message  []float32 // what the last action has left to the next
+	chunks  []Chunk   // of the model, as it is compiled for rows
+	rows    int       // 0 before the first pass
+	inbox   []float32 // takes a message
+	message []float32 // what the last action has left to the next
 
 	x       *stepper // of the pass under way
 	terms   []int    // of each parameter's gradient in a step: one for each micro-batch and chunk that has it
@@ -33,23 +33,25 @@ type pipeline struct {
 	ready   func(param int, grad []float32)
 }
 
-// newPipeline connects a stage with its neighbours. The ranks of c are the stages of one replica and part, in
-// order. It is collective.
-func newPipeline(c *collective.Comm, m Staged, s topology.Schedule, doing *activity) (*pipeline, error) {
-	p := &pipeline{model: m, schedule: s, stage: c.Rank(), doing: doing}
+// newPipeline connects a rank with its neighbours among the team's stages. It is collective.
+func newPipeline(t *team) (*pipeline, error) {
+	r := t.role
+	p := &pipeline{model: t.model.(Staged), stage: r.Stage, team: t}
 	p.ready = p.gradient
-	next, before := (p.stage+1)%s.Stages, (p.stage+s.Stages-1)%s.Stages
-	if s.Chunks == 1 && p.stage == s.Stages-1 {
+	next, before := (r.Stage+1)%r.Stages, (r.Stage+r.Stages-1)%r.Stages
+	if r.Chunks == 1 && r.Stage == r.Stages-1 {
 		next = topology.None
 	}
-	if s.Chunks == 1 && p.stage == 0 {
+	if r.Chunks == 1 && r.Stage == 0 {
 		before = topology.None
 	}
+	// No schedule has more messages on their way. A pipe takes memory only for those that are.
+	buffers := r.Chunks * t.microBatches(math.MaxInt)
 	var err error
-	if p.activations, err = c.Pipe("activations", next, before, s.Buffers); err != nil {
+	if p.activations, err = t.stages.Pipe("activations", next, before, buffers); err != nil {
 		return nil, err
 	}
-	if p.gradients, err = c.Pipe("gradients", before, next, s.Buffers); err != nil {
+	if p.gradients, err = t.stages.Pipe("gradients", before, next, buffers); err != nil {
 		return nil, errors.Join(err, p.activations.Close())
 	}
 	return p, nil
@@ -68,39 +70,42 @@ func (p *pipeline) follow() {
 	if p.rows == p.model.Rows() {
 		return
 	}
-	p.rows, p.reserved, p.chunks = p.model.Rows(), false, nil
-	p.terms = make([]int, len(p.model.Params()))
-	p.arrived = make([]int, len(p.terms))
+	p.rows, p.schedule, p.chunks = p.model.Rows(), topology.Schedule{}, nil
 	largest := 0
-	for i := range p.schedule.Chunks {
+	for i := range p.team.role.Chunks {
 		c := p.model.Chunk(i)
 		p.chunks, largest = append(p.chunks, c), max(largest, c.In, c.Out)
-		for _, param := range c.Params {
-			p.terms[param] += p.schedule.MicroBatches
-		}
 	}
 	p.inbox = make([]float32, largest)
 }
 
-// reserve has the model plan its memory for training, unless it has.
-func (p *pipeline) reserve() error {
-	if p.follow(); p.reserved {
+// reserve makes the schedule of a stepper's steps, and has the model plan its memory for it, unless it has.
+func (p *pipeline) reserve(x *stepper) error {
+	if p.follow(); p.schedule.MicroBatches == x.st.Accumulate {
 		return nil
 	}
-	slots := make([]int, p.schedule.Chunks)
-	for i := range slots {
-		slots[i] = p.schedule.SlotsOf(p.stage, i)
+	s, err := topology.Pipeline(x.st.Pipeline, p.team.role.Stages, len(p.chunks), x.st.Accumulate)
+	if err != nil {
+		return BadInput(fmt.Errorf("worker.State: %w", err))
 	}
-	if err := p.model.Reserve(slots, p.schedule.Kind == topology.ZeroBubble); err != nil {
-		return fmt.Errorf("planning the memory of stage %d: %w", p.stage, err)
+	slots := make([]int, s.Chunks)
+	p.terms, p.arrived = make([]int, len(x.params)), make([]int, len(x.params))
+	for i, c := range p.chunks {
+		slots[i] = s.SlotsOf(p.stage, i)
+		for _, param := range c.Params {
+			p.terms[param] += s.MicroBatches
+		}
 	}
-	p.reserved = true
+	if err := p.model.Reserve(slots, s.Kind == topology.ZeroBubble); err != nil {
+		return fmt.Errorf("planning the memory of %v: %w", p.team.role, err)
+	}
+	p.schedule = s
 	return nil
 }
 
 // pass runs this stage over the replica's share of a step. The loss is 0 on all stages but the last.
 func (p *pipeline) pass(x *stepper, step Step, read Row) (loss float64, err error) {
-	if err := p.reserve(); err != nil {
+	if err := p.reserve(x); err != nil {
 		return 0, err
 	}
 	p.x, p.message = x, nil
@@ -122,7 +127,7 @@ func (p *pipeline) pass(x *stepper, step Step, read Row) (loss float64, err erro
 func (p *pipeline) act(a topology.Action, step Step, read Row) (loss float64, err error) {
 	bill, c := &p.x.bill, p.chunks[a.Chunk]
 	entry := &bill.compute
-	p.doing.set(works)
+	p.team.doing.set(works)
 	switch a.Verb {
 	case topology.ReceiveActivation:
 		entry, err = &bill.wait, p.receive(p.activations, c.In)
@@ -175,8 +180,8 @@ func (p *pipeline) receive(from *collective.Pipe, n int) error {
 	if p.message = p.inbox[:n]; n == 0 {
 		return nil
 	}
-	p.doing.set(waits)
-	defer p.doing.set(works)
+	p.team.doing.set(waits)
+	defer p.team.doing.set(works)
 	return from.Receive(kernels.Of(p.message))
 }
 
@@ -185,25 +190,25 @@ func (p *pipeline) send(to *collective.Pipe) error {
 	if len(p.message) == 0 {
 		return nil
 	}
-	p.doing.set(waits)
-	defer p.doing.set(works)
+	p.team.doing.set(waits)
+	defer p.team.doing.set(works)
 	return to.Send(kernels.Of(p.message))
 }
 
 // predict takes the batch that the model has through this stage. Only the last stage gets outputs, and losses if
 // scored is set. The others go on to their next batch meanwhile.
-func (p *pipeline) predict(scored bool) (outputs, losses []float32, err error) {
+func (p *pipeline) predict(scored bool) (outputs Tensor, losses []float32, err error) {
 	p.follow()
 	for i, c := range p.chunks {
 		if err := p.receive(p.activations, c.In); err != nil {
-			return nil, nil, err
+			return outputs, nil, err
 		}
 		if p.message, losses, err = p.model.PredictChunk(i, p.message, scored); err != nil || c.Out == 0 {
-			return p.message, losses, err
+			return Tensor{Name: "outputs", Data: kernels.Of(p.message)}, losses, err
 		}
 		if err := p.send(p.activations); err != nil {
-			return nil, nil, err
+			return outputs, nil, err
 		}
 	}
-	return nil, nil, nil
+	return outputs, nil, nil
 }

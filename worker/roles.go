@@ -64,9 +64,10 @@ func (st *State) prepareRoles() error {
 		return BadInput(fmt.Errorf("worker.State: %s: a %T is not Divisible: take another optimizer, such as optimizer.AdamW", r, st.Optimizer))
 	}
 	_, normed := st.Optimizer.(Normed)
+	_, staged := st.Model.(Staged)
 	switch {
-	case r.stages > 1: // pipeline.go puts its check of the model here
-		return BadInput(errors.New("worker.State: Stages needs the executor of pipelines, which this build lacks"))
+	case r.stages > 1 && !staged:
+		return BadInput(fmt.Errorf("worker.State: %s: a %T is not Staged: build the model of the layers of package nn, or leave that out", r, st.Model))
 	case r.parts > 1 && normed:
 		return clash("Split", fmt.Sprintf("%T, which needs the norms of whole tensors", st.Optimizer))
 	case st.ShardOptimizer:

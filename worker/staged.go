@@ -1,14 +1,14 @@
 package worker
 
+import "fmt"
+
 // Staged is a Model of which a rank can have one stage of a pipeline. The network is cut into runs of layers,
 // the chunks, which are dealt to the stages in turn: chunk c of stage s is run c × Stages + s.
 //
 // What a micro-batch leaves to its backward pass lies in a slot. What the methods return is valid until the
 // next call of one of them. What they are given may be reused when they return.
 type Staged interface {
-	Model
-	// Tied are the tensors that several stages have, the same list on all ranks.
-	Tied() []Tie
+	Splittable
 	// Reserve prepares for so many micro-batches in flight in each chunk, until the next Compile. Apart
 	// leaves the gradients of the weights to BackwardWeights.
 	Reserve(slots []int, apart bool) error
@@ -36,17 +36,25 @@ type Chunk struct {
 	Reads           bool  // it needs Inputs, and not only Mask
 }
 
-// Tie is a tensor that several stages have, such as an embedding's table that is the head's weight too.
-// They hold it alike: a parameter's gradient is the sum of theirs.
-type Tie struct {
-	Name   string // of a parameter or a buffer
-	Stages []int  // in rising order
-}
-
 // Recomputer is a Model that can trade time for memory.
 type Recomputer interface {
 	Model
 	// Recompute has Backward keep only what passes between the network's blocks, and compute the rest
 	// again, from the next Compile on. No bit of the result changes.
 	Recompute() error
+}
+
+// prepareRecompute passes State.Recompute on to the model.
+func (st *State) prepareRecompute() error {
+	if !st.Recompute {
+		return nil
+	}
+	m, ok := st.Model.(Recomputer)
+	if !ok {
+		return BadInput(fmt.Errorf("worker.State: Recompute: a %T is no Recomputer: build the model of the layers of package nn, or leave that out", st.Model))
+	}
+	if err := m.Recompute(); err != nil {
+		return BadInput(fmt.Errorf("worker.State: Recompute: %w", err))
+	}
+	return nil
 }

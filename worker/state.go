@@ -46,6 +46,9 @@ type State struct {
 	Split, Stages int
 	// Pipeline is the order in which Stages work on the micro-batches, of which there are Accumulate.
 	Pipeline topology.PipelineKind
+	// Recompute keeps only what passes between the network's blocks, and has the backward pass compute the
+	// rest again. It takes far less memory and more time, and changes no bit. See nn.Recompute for single layers.
+	Recompute bool
 	// SecondCopy has ranks keep and update a copy of another rank's Role where that has no twin. A lost rank
 	// then costs no step, and each rank needs twice the memory for parameters, gradients and moments.
 	SecondCopy bool
@@ -144,6 +147,9 @@ func (st *State) prepare() error {
 	}
 	var err error
 	if st.validated, err = st.prepareValidation(); err != nil {
+		return err
+	}
+	if err := st.prepareRecompute(); err != nil {
 		return err
 	}
 	if st.divided() {

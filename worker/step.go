@@ -72,6 +72,9 @@ func newStepper(c *collective.Comm, st *State, l limits, m memory, doing *activi
 	}
 	sees, seen := observer(st.Model)
 	params := st.Model.Params()
+	if len(params) == 0 && st.Stages < 2 { // a stage may be frozen
+		return nil, errors.New("the model has no parameters")
+	}
 	rows, err := newSparseRows(st.Model, c.Size())
 	if err != nil {
 		return nil, err
@@ -208,6 +211,9 @@ func (x *stepper) reduce(step Step, read Row, w word) (word, error) {
 
 // pass runs the model over this rank's share, part by part. Buckets begin to travel in the last part.
 func (x *stepper) pass(step Step, read Row) (loss float64, err error) {
+	if x.team != nil && x.team.pipeline != nil {
+		return x.team.pipeline.pass(x, step, read)
+	}
 	m, parts := x.st.Model, x.st.Accumulate
 	for part := range parts {
 		x.doing.set(works)

@@ -24,6 +24,7 @@ type team struct {
 	twins             *collective.Comm // the active ones; a spare is alone in it
 	parts, stages     *collective.Comm // nil where there is one only, and on a spare
 	tied              *collective.Comm // the stages that have tied tensors; nil on others
+	pipeline          *pipeline        // nil where stages is
 	ties              []tie
 	alike             []int // the model's tensors that all parts have whole
 	counted           []int // the parameters that this role adds to the norm
@@ -72,6 +73,11 @@ func newTeam(c *collective.Comm, r *roles) (t *team, err error) {
 			if *g.comm, err = c.Sub(g.ranks); err != nil {
 				return t, err
 			}
+		}
+	}
+	if t.stages != nil {
+		if t.pipeline, err = newPipeline(t); err != nil {
+			return t, err
 		}
 	}
 	if t.feed = slices.Index(d.passive, c.Rank()); slices.Max(d.passive) == nobody {
@@ -177,6 +183,7 @@ func (r *roles) disband() (err error) {
 	if t.pipe != nil {
 		err = t.pipe.Close()
 	}
+	err = errors.Join(err, t.pipeline.close())
 	for _, c := range []*collective.Comm{t.twins, t.parts, t.stages, t.tied} {
 		if c != nil {
 			err = errors.Join(err, c.Close())

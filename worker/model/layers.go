@@ -34,15 +34,22 @@ func cause(err error) error { return cmp.Or(errors.Unwrap(err), err) }
 
 // describe is a Source whose tensors have no memory at first.
 func (n network) describe(rows int, params, states []worker.Tensor) (*Batch, error) {
-	frozen := func(name string) bool { return matches(n.frozen, name) }
-	t := &tape{known: params != nil, frozen: frozen, role: n.role, applied: make(map[call]*node)}
-	t.mask = t.node(node{name: "mask", shape: op.Shape{rows}, data: make([]float32, rows)})
-	t.params.given, t.states.given = params, states
-	built, err := n.Build(t, rows)
+	t, built, err := n.record(rows, params, states)
 	if err != nil {
 		return nil, err
 	}
-	b, err := t.batch(built)
+	if n.recompute {
+		t.outline(built).markBlocks()
+	}
+	var b *Batch
+	if n.role.Stages > 1 {
+		var first []segment
+		if first, err = n.beginnings(); err == nil {
+			b, err = t.stage(built, first, params, states)
+		}
+	} else {
+		b, err = t.batch(built)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -50,6 +57,16 @@ func (n network) describe(rows int, params, states []worker.Tensor) (*Batch, err
 	b.leaves = slices.Concat(t.params.nodes, t.states.nodes)
 	b.Base, err = t.base(n.Base)
 	return b, err
+}
+
+// record writes the network on a tape. A stage's tensors get their memory later, once it is known which they are.
+func (n network) record(rows int, params, states []worker.Tensor) (*tape, nn.Built, error) {
+	frozen := func(name string) bool { return matches(n.frozen, name) }
+	t := &tape{known: params != nil && n.role.Stages < 2, frozen: frozen, role: n.role, applied: make(map[call]*node)}
+	t.mask = t.node(node{name: "mask", shape: op.Shape{rows}, data: make([]float32, rows)})
+	t.params.given, t.states.given = params, states
+	built, err := n.Build(t, rows)
+	return t, built, err
 }
 
 // fill is the parameters and states of an outline with memory, and with their initial values unless others
@@ -73,23 +90,16 @@ func (t *tape) batch(built nn.Built) (*Batch, error) {
 	if len(t.params.nodes) == 0 {
 		return nil, errors.New("the network has no parameters: there is nothing to train")
 	}
-	b := &Batch{Params: t.params.tensors(), States: t.states.tensors(), Mask: t.mask.data, Learn: t.learn}
-	for _, v := range []nn.Value{built.Input, built.Target} {
-		n := v.Of.(*node)
-		b.Inputs = append(b.Inputs, worker.Tensor{Name: n.name, Shape: n.shape, Data: kernels.Of(n.data)})
-	}
-	b.Indices = t.indices(built.Input.Of.(*node), built.Target.Of.(*node))
+	b := t.bare(built)
+	b.Learn = t.learn
 	losses, outputs := built.Loss.Of.(*node), built.Output.Of.(*node)
-	seed := t.mask
-	if !losses.shape.Equal(seed.shape) {
-		seed = t.node(node{name: "mask", shape: losses.shape, data: t.mask.data})
-	}
 	var err error
 	train := autodiff.New(t)
 	if b.Losses, err = train.Want(losses); err != nil {
 		return nil, err
 	}
-	if b.Order, err = train.Backward(losses, seed, t.params.nodes); err != nil {
+	forward := len(train.Entries)
+	if b.Order, err = train.Backward(losses, t.seed(losses), t.params.nodes); err != nil {
 		return nil, err
 	}
 	for i, from := range t.seen {
@@ -97,6 +107,7 @@ func (t *tape) batch(built nn.Built) (*Batch, error) {
 			return nil, err
 		}
 	}
+	train.Entries = slices.Concat(train.Entries[:forward], recomputed(train, forward))
 	predict := autodiff.New(t)
 	if b.Outputs, err = predict.Want(outputs); err != nil {
 		return nil, err
@@ -123,42 +134,12 @@ func (t *tape) batch(built nn.Built) (*Batch, error) {
 	return b, nil
 }
 
-// plan makes a program of a schedule.
-func plan(s *autodiff.Schedule[*node], on program.Device) (*Planned, error) {
-	var b program.Builder
-	values := make(map[*node]program.Value)
-	memory := make(map[program.Value][]float32)
-	for _, e := range s.Entries {
-		n := e.Node
-		if e.Announce {
-			b.Announce(values[n], e.Param)
-			continue
-		}
-		if n.op == nil {
-			values[n] = b.External(n.name, n.shape)
-			memory[values[n]] = n.data
-			continue
-		}
-		in := make([]program.Value, len(n.in))
-		for i, o := range n.in {
-			in[i] = values[o]
-		}
-		var err error
-		if n.saver == none {
-			values[n], err = b.Apply(n.op, in...)
-		} else {
-			values[n], err = b.ApplyTo(n.op, in[n.saver], in...)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", n.place(), err)
-		}
+// seed is the gradient of the losses: the mask, in their shape.
+func (t *tape) seed(losses *node) *node {
+	if losses.shape.Equal(t.mask.shape) {
+		return t.mask
 	}
-	var wanted []program.Value
-	for _, n := range s.Wanted {
-		b.Want(values[n])
-		wanted = append(wanted, values[n])
-	}
-	return Plan(&b, memory, wanted, on)
+	return t.node(node{name: "mask", shape: losses.shape, data: t.mask.data})
 }
 
 // leaves are the parameters, or the states, of a network.

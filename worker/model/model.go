@@ -81,6 +81,7 @@ type Batch struct {
 	leaves []*node // of Params, then States
 	cuts   map[string]worker.Cut
 	uncut  []string
+	chunks []*chunk // where it is a stage
 }
 
 // Learning is how states follow what a step has seen: a batch's mean and variance, for a batch
@@ -265,12 +266,17 @@ func (m *Model) Backward(ready func(param int, grad []float32)) (loss float64, e
 	if err != nil {
 		return 0, fmt.Errorf("losses: %w", err)
 	}
+	return b.weighed(losses), b.look(m.seen)
+}
+
+// weighed is the sum of the rows' losses, each times its mask.
+func (b *batch) weighed(losses []float32) (loss float64) {
 	for i, w := range b.Mask {
 		if w != 0 { // the loss of padding may be anything, NaN too
 			loss += float64(w) * float64(losses[i])
 		}
 	}
-	return loss, b.look(m.seen)
+	return loss
 }
 
 // FiniteGradient reports whether the gradient that ready is being called with is known to be

@@ -19,6 +19,8 @@ type network struct {
 	nn.Net
 	frozen []string // patterns
 	role   worker.Role
+	// recompute has all blocks computed again in the backward pass.
+	recompute bool
 	// given are the whole tensors that the program has set, by Load or through Params. They take the
 	// place of initial values in every role.
 	given map[string][]float32

@@ -23,6 +23,7 @@ type node struct {
 	op    op.Op
 	in    []*node
 	saver int // the operand that is the result of the operator whose Saved this one reads, or none
+	block int // that the backward pass computes again, or 0
 }
 
 // call is an operator and its operands. What is applied twice is computed once.
@@ -42,7 +43,9 @@ type tape struct {
 	mask           *node
 	nodes          int
 	learn          []Learning
-	seen           []*node // what each of learn sees
+	seen           []*node   // what each of learn sees
+	learnt         [][]*node // and its states
+	block          int       // that is being described, or 0
 	applied        map[call]*node
 }
 
@@ -99,6 +102,7 @@ func (t *tape) Learn(seen nn.Value, states []nn.Value, u nn.Update) error {
 		l.States = append(l.States, n.data)
 	}
 	t.learn, t.seen = append(t.learn, l), append(t.seen, seen.Of.(*node))
+	t.learnt = append(t.learnt, nodesOf(states))
 	return nil
 }
 
@@ -123,7 +127,7 @@ func (t *tape) apply(o op.Op, saver int, in []*node) (*node, error) {
 	if err != nil {
 		return nil, err
 	}
-	n := t.node(node{shape: s, op: o, in: in, saver: saver})
+	n := t.node(node{shape: s, op: o, in: in, saver: saver, block: t.block})
 	t.applied[key] = n
 	return n, nil
 }

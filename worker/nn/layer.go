@@ -53,6 +53,9 @@ type named struct {
 func (n named) Apply(b *Builder, x Value) Value { return b.Apply(n.name, n.layer, x) }
 
 func unwrap(l Layer, name string) (string, Layer) {
+	if r, ok := l.(Recompute); ok {
+		return r.unwrap(name)
+	}
 	if n, ok := l.(named); ok {
 		return n.name, n.layer
 	}

@@ -65,6 +65,9 @@ func (t *table) applied(path string, l Layer, out Shape) {
 
 // title is a layer's type, and the activation that it ends in.
 func title(l Layer) string {
+	if r, ok := l.(Recompute); ok {
+		return title(r.Layer)
+	}
 	name := strings.TrimPrefix(fmt.Sprintf("%T", l), "nn.")
 	if f, ok := l.(fusing); ok && f.endsInReLU() {
 		name += " + ReLU"

@@ -1,0 +1,136 @@
+package model
+
+import (
+	"fmt"
+
+	"github.com/gorun-ml/gorun/internal/autodiff"
+	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/op"
+	"github.com/gorun-ml/gorun/worker/program"
+)
+
+var _ worker.Staged = (*Model)(nil)
+
+// slot holds one micro-batch of a chunk, from its forward pass to its last gradient.
+type slot struct {
+	step  program.Phased
+	draw  op.Draw
+	ready func(param int, grad []float32) // of the phase under way
+	heard func(hook int)
+}
+
+// Chunk describes one of this stage's runs of layers.
+func (m *Model) Chunk(chunk int) worker.Chunk { return m.batch.chunks[chunk].Chunk }
+
+// Reserve plans the memory of a stage for so many micro-batches in flight in each chunk, until the next Compile.
+// Apart leaves the gradients of the weights to BackwardWeights.
+func (m *Model) Reserve(slots []int, apart bool) error {
+	chunks := m.batch.chunks
+	if len(slots) != len(chunks) {
+		return fmt.Errorf("slots for %d chunks, and the model is compiled with %d", len(slots), len(chunks))
+	}
+	all, writers := program.Slots{Counts: slots}, []*writer{}
+	for _, c := range chunks {
+		w, err := c.write(apart)
+		if err != nil {
+			return err
+		}
+		p, err := w.Compile()
+		if err != nil {
+			return err
+		}
+		all.Programs, writers, c.slots = append(all.Programs, p), append(writers, w), nil
+	}
+	if needs := int64(all.Bytes()); m.room > 0 && needs > m.room {
+		return worker.BadInput(fmt.Errorf("%w: raise Accumulate, or set Recompute", &worker.RoomError{Needs: needs}))
+	}
+	for i, steps := range m.host.LoadSlots(all) {
+		c, hooks := chunks[i], all.Programs[i].Hooks
+		c.values, c.slots = writers[i].values, make([]slot, len(steps))
+		for j, step := range steps {
+			for v, data := range writers[i].memory {
+				step.Bind(v, data)
+			}
+			s := &c.slots[j]
+			s.step, s.heard = step, func(hook int) { s.ready(hooks[hook].ID, step.Read(hooks[hook].Value)) }
+		}
+	}
+	return nil
+}
+
+// ForwardChunk begins the micro-batch of Inputs, Mask and Draw, of which the chunk before has made in.
+// The network's last chunk returns its loss, and any other its output.
+func (m *Model) ForwardChunk(chunk, slot int, in []float32) (out []float32, loss float64, err error) {
+	c := m.batch.chunks[chunk]
+	s := &c.slots[slot]
+	if c.in != nil {
+		copy(c.in.data, in)
+	}
+	s.draw = m.batch.draw
+	s.draw.Sum, s.draw.SumParts, s.draw.Ended = m.sum, m.sumParts, m.ended
+	if err := s.step.RunPhase(forwardPhase, s.draw, nil); err != nil {
+		return nil, 0, err
+	}
+	clear(m.seen)
+	at := c.seenAt
+	for _, n := range c.seen {
+		at += copy(m.seen[at:], s.step.Read(c.values[n]))
+	}
+	if c.out != nil {
+		return s.step.Read(c.values[c.out]), 0, nil
+	}
+	return nil, m.batch.weighed(s.step.Read(c.values[c.losses])), nil
+}
+
+// BackwardChunk computes the gradient of a chunk's input, and those of its weights unless they are apart.
+func (m *Model) BackwardChunk(chunk, slot int, gradOut []float32, ready func(param int, grad []float32)) (gradIn []float32, err error) {
+	c := m.batch.chunks[chunk]
+	s := &c.slots[slot]
+	if c.gradOut != nil {
+		copy(c.gradOut.data, gradOut)
+	}
+	s.ready = ready
+	if err := s.step.RunPhase(backwardPhase, s.draw, s.heard); err != nil || c.gradIn == nil {
+		return nil, err
+	}
+	return s.step.Read(c.values[c.gradIn]), nil
+}
+
+// BackwardWeights computes the gradients that BackwardChunk has left.
+func (m *Model) BackwardWeights(chunk, slot int, ready func(param int, grad []float32)) error {
+	s := &m.batch.chunks[chunk].slots[slot]
+	s.ready = ready
+	return s.step.RunPhase(weightsPhase, s.draw, s.heard)
+}
+
+// PredictChunk is ForwardChunk without training. The network's last chunk returns the outputs, and each row's
+// loss if scored is set.
+func (m *Model) PredictChunk(chunk int, in []float32, scored bool) (out, losses []float32, err error) {
+	c := m.batch.chunks[chunk]
+	pass, wanted := &c.predict[0], []*node{c.out}
+	switch {
+	case c.out == nil && scored:
+		pass, wanted = &c.predict[1], []*node{c.outputs, c.losses}
+	case c.out == nil:
+		wanted[0] = c.outputs
+	}
+	if *pass == nil {
+		s := autodiff.New(c.tape)
+		if err := s.WantAll(wanted...); err != nil {
+			return nil, nil, err
+		}
+		if *pass, err = plan(s, m.host); err != nil {
+			return nil, nil, err
+		}
+	}
+	if c.in != nil {
+		copy(c.in.data, in)
+	}
+	if err := (*pass).Run(op.Draw{SumParts: m.sumParts}, nil); err != nil {
+		return nil, nil, err
+	}
+	if out, err = (*pass).Read(0); err == nil && len(wanted) > 1 {
+		losses, err = (*pass).Read(1)
+	}
+	return out, losses, err
+}

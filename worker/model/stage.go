@@ -1,0 +1,144 @@
+package model
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/nn"
+	"github.com/gorun-ml/gorun/worker/op"
+	"github.com/gorun-ml/gorun/worker/program"
+)
+
+// beginnings are the first segments of all runs of layers. They are chosen in the whole network, for two rows,
+// so that all ranks choose alike.
+func (n network) beginnings() ([]segment, error) {
+	t, built, err := n.whole().record(2, nil, nil)
+	if err != nil {
+		return nil, err
+	}
+	o, chunks := t.outline(built), max(n.role.Chunks, 1)
+	if most := len(o.segments); n.role.Stages*chunks > most {
+		asked := fmt.Sprintf("%d stages", n.role.Stages)
+		if chunks > 1 {
+			asked += fmt.Sprintf(" of %d chunks each", chunks)
+		}
+		return nil, fmt.Errorf("%s are too many for a network that falls into %d runs of layers with one value between them: set Stages to at most %d",
+			asked, most, max(most/chunks, 1))
+	}
+	var first []segment
+	for _, at := range balance(o.loads(), n.role.Stages*chunks) {
+		first = append(first, o.segments[at])
+	}
+	return first, nil
+}
+
+// runs joins the segments of a description to runs that begin as the given ones do.
+func (o outline) runs(first []segment) ([]segment, error) {
+	runs, to := make([]segment, len(first)), len(o.segments)
+	for i, like := range slices.Backward(first) {
+		from := 0
+		if i > 0 {
+			if from = o.find(like); from < 1 || from >= to {
+				return nil, fmt.Errorf("no stage can begin at %s with this Split and these rows: choose another number of Stages", like.first)
+			}
+		}
+		runs[i].in = o.segments[from].in
+		for _, s := range o.segments[from:to] {
+			runs[i].ops = append(runs[i].ops, s.ops...)
+		}
+		to = from
+	}
+	return runs, nil
+}
+
+// stage is the Batch of the tape's role, of which the tape has the whole description. Only this stage's
+// tensors get memory, which is that of params and states.
+func (t *tape) stage(built nn.Built, first []segment, params, states []worker.Tensor) (*Batch, error) {
+	o := t.outline(built)
+	runs, err := o.runs(first)
+	if err != nil {
+		return nil, err
+	}
+	held := t.held(runs)
+	for l, given := range map[*leaves][]worker.Tensor{&t.params: params, &t.states: states} {
+		if err := l.narrow(held, given, params != nil); err != nil {
+			return nil, err
+		}
+	}
+	b := t.bare(built)
+	b.Shape = built.Output.Shape
+	b.Load = func(program.Device) (Pass, Pass, error) { return partial{}, partial{}, nil }
+	b.Scoring = func(program.Device) (Pass, error) { return partial{}, nil }
+	for run := t.role.Stage; run < len(runs); run += t.role.Stages {
+		c := &chunk{in: runs[run].in}
+		if run+1 < len(runs) {
+			c.out = runs[run+1].in
+		}
+		if err := t.schedule(c, b, built, o, runs[run].ops); err != nil {
+			return nil, err
+		}
+		b.chunks = append(b.chunks, c)
+	}
+	for _, c := range slices.Backward(b.chunks) { // a gradient is final in the first chunk that has it
+		b.Order = slices.DeleteFunc(b.Order, func(p int) bool { return slices.Contains(c.Params, p) })
+		b.Order = append(b.Order, c.Params...)
+	}
+	return b, nil
+}
+
+// held says which weights this stage has: those that its runs read. The first stage has what nobody reads.
+func (t *tape) held(runs []segment) func(*node) bool {
+	mine := map[*node]bool{}
+	for i, run := range runs {
+		reads, _ := t.readers(run.ops)
+		for _, operands := range reads {
+			for _, x := range operands {
+				mine[x] = mine[x] || i%t.role.Stages == t.role.Stage
+			}
+		}
+	}
+	return func(n *node) bool {
+		own, read := mine[n]
+		return own || !read && t.role.Stage == 0
+	}
+}
+
+// narrow forgets the leaves that are not held, and gives the others their memory if that is known.
+func (l *leaves) narrow(held func(*node) bool, given []worker.Tensor, known bool) error {
+	all := l.nodes
+	l.given, l.nodes = given, nil
+	for _, n := range all {
+		if !held(n) {
+			continue
+		}
+		if err := l.add(n, known, n.initial); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// partial is a pass through the whole network, where the model is a stage of it.
+type partial struct{}
+
+var errPartial = errors.New("the model is one stage of a network, and computes nothing alone: use Session.Train and Session.Evaluate on all ranks")
+
+func (partial) Run(op.Draw, func(int, []float32)) error { return errPartial }
+func (partial) Read(int) ([]float32, error)             { return nil, errPartial }
+func (partial) Finite() bool                            { return false }
+func (partial) Bind([][]float32)                        {}
+func (partial) Close() error                            { return nil }
+
+// bare is a Batch of the tape's tensors, without passes.
+func (t *tape) bare(built nn.Built) *Batch {
+	b := &Batch{Params: t.params.tensors(), States: t.states.tensors(), Mask: t.mask.data}
+	for _, v := range []nn.Value{built.Input, built.Target} {
+		n := v.Of.(*node)
+		b.Inputs = append(b.Inputs, worker.Tensor{Name: n.name, Shape: n.shape, Data: kernels.Of(n.data)})
+	}
+	b.Indices = t.indices(built.Input.Of.(*node), built.Target.Of.(*node))
+	return b
+}

@@ -49,7 +49,7 @@ var layout = rules{
 	"internal/elsewhere":   {},
 	"internal/stranger":    {},
 	"internal/control":     {"internal/awake", "internal/address", "internal/checksum", "internal/rendezvous", "internal/pinned", "internal/ports", "internal/wiretap", "internal/gate"},
-	"internal/family":      {"worker/nn", "worker/op", "worker/model", "serving/export"}, // the last two for its tests
+	"internal/family":      {"worker/nn", "worker/op", "collective", "worker", "worker/model", "serving/export"}, // the last four for its tests
 	"internal/address":     {},
 	"internal/checksum":    {},
 	"internal/arrows":      {},

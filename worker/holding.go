@@ -22,12 +22,16 @@ type holding interface {
 	apply(x *stepper, rate, factor float64) error
 	// handOver lets departing ranks send what only they hold to those that stay. It is collective.
 	handOver(c *collective.Comm, staying []int) error
+	// missing names what no rank has any more, the same on all; "" for nothing.
+	missing() string
+}
+
+// savedApart is a holding that adds whole tensors of its own to checkpoints. Cuts of tensors need none.
+type savedApart interface {
 	// shard is what a rank writes of a checkpoint.
 	shard(st *State, rank, ranks int) (*checkpoint.Shard, error)
 	// restore takes over the tensors of a checkpoint.
 	restore(st *State, got []checkpoint.Tensor) error
-	// missing names what no rank has any more, the same on all; "" for nothing.
-	missing() string
 }
 
 // hold gives the state its holding, which a field of State asks for.
@@ -49,8 +53,8 @@ func (st *State) gone() bool { return st.held != nil && st.held.missing() != "" 
 
 // shard is what a rank writes of a checkpoint.
 func (st *State) shard(rank, ranks int) (*checkpoint.Shard, error) {
-	if st.held != nil {
-		return st.held.shard(st, rank, ranks)
+	if h, ok := st.held.(savedApart); ok {
+		return h.shard(st, rank, ranks)
 	}
 	return checkpoint.Cut(st.tensors(), checkpoint.Own{}, rank, ranks)
 }

@@ -15,6 +15,7 @@ type roleTensors struct {
 	Tensors       []described // all but State.Extra: parameters first, then buffers
 	Params, Model int         // how many are parameters, and parameters or buffers
 	Order         []int       // of the backward pass
+	Base          string      // the digest of frozen weights
 }
 
 // described is a tensor without its memory.
@@ -29,6 +30,7 @@ type described struct {
 // describe is the role that the model has taken.
 func (r *roles) describe(st *State) roleTensors {
 	d, cuts := roleTensors{Params: len(r.model.Params()), Model: len(st.model), Order: r.model.BackwardOrder()}, r.model.Cuts()
+	_, d.Base = st.base()
 	for i, t := range st.without(extra(st.Extra)) {
 		d.Tensors = append(d.Tensors, described{t.Name, t.Shape, int(t.Data.Type), len(t.Data.Bytes), i < len(cuts) && !cuts[i].IsZero()})
 	}
@@ -72,6 +74,11 @@ func (r *roles) list(c *collective.Comm, st *State) error {
 			if err := texts.Decode(&r.catalogue[p.role]); err != nil {
 				return fmt.Errorf("the tensors of %v: %w", r.numbered(p.role), err)
 			}
+		}
+	}
+	for role, d := range r.catalogue {
+		if first := r.roster.ranks[0]; d.Base != r.catalogue[0].Base {
+			return disagreement{first[role], fmt.Errorf("ranks %d and %d have other frozen weights: start all ranks with the same model and revision", first[role], first[0])}
 		}
 	}
 	return nil

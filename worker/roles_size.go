@@ -2,7 +2,6 @@ package worker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -102,8 +101,3 @@ func (s *Session) firstOfRoles() error {
 	_, err := s.resumeParts()
 	return err
 }
-
-// A Session writes and reads the checkpoints of roles as those of any state in parts.
-
-func (r *roles) shard(*State, int, int) (*checkpoint.Shard, error) { return nil, errors.ErrUnsupported }
-func (r *roles) restore(*State, []checkpoint.Tensor) error         { return errors.ErrUnsupported }

@@ -228,8 +228,8 @@ func (st *State) restore(got []checkpoint.Tensor) error {
 	if st.Foreign != nil {
 		return st.Foreign.Restore(loaded(got))
 	}
-	if st.held != nil {
-		return st.held.restore(st, got)
+	if h, ok := st.held.(savedApart); ok {
+		return h.restore(st, got)
 	}
 	return checkpoint.Restore(stored(st.all), got)
 }

@@ -6,6 +6,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -191,4 +192,16 @@ func BenchmarkVerify(b *testing.B) {
 			}
 		}
 	})
+}
+
+func TestTheProgramsOwnTensorsAreNotCompared(t *testing.T) {
+	own := Tensor{Name: "own", Shape: []int{1}, Data: kernels.Of([]float32{1})}
+	st := &State{Model: newRegression(5, 8, 1), Optimizer: &heavyBall{}, Rate: Constant(1), Average: 0.9, Extra: []Tensor{own}}
+	if err := st.prepare(); err != nil {
+		t.Fatal(err)
+	}
+	compared := newStateVerifier(st, 1, 2).tensors
+	if len(compared) != len(st.all)-1 || slices.ContainsFunc(compared, func(x Tensor) bool { return x.Name == "extra.own" }) {
+		t.Errorf("%d of %d tensors are compared, want all but the program's own", len(compared), len(st.all))
+	}
 }

@@ -24,6 +24,7 @@ var shown = []struct{ fault, file, words string }{
 	{"a loss or gradient is not finite", "launcher/gorun/testdata/script/train.txtar", "A gradient that is not a number is never applied."},
 	{"both ranks with a part of a [sharded optimizer](worker.md#an-optimizers-memory-on-many-ranks) are lost at once", "worker/sharded_test.go", "func TestBothWithAPartAreLost"},
 	{"a rank with a part or a stage of a [divided model](parallelism.md#lost-ranks-and-other-sizes) is lost", "worker/roles_simulation_test.go", "func TestEveryRoleIsLostAtEveryStep"},
+	{"all ranks with one role of a divided model are lost", "worker/model/roles_test.go", "func TestARoleWithoutATwinIsLost"},
 	{"a job is to have fewer ranks than its divided model needs", "launcher/job/resize_test.go", "func TestADividedModelKeepsItsRanks"},
 	{"a rank that was replaced wakes up", "launcher/gorun/testdata/script/fenced.txtar", "the rank ends by itself, and writes nothing"},
 	{"a rank is slower than the others", "launcher/gorun/testdata/script/slow.txtar", "A rank that works much longer than the others"},

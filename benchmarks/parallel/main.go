@@ -37,6 +37,8 @@ type part struct {
 func parts() []part {
 	return []part{
 		// name, measure, rank
+		{"idle", measureIdle, idleRank},
+		{"recompute", measureRecompute, nil},
 	}
 }
 

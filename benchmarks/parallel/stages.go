@@ -1,0 +1,121 @@
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"runtime"
+	"strconv"
+	"time"
+
+	"github.com/gorun-ml/gorun/topology"
+	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/model"
+	"github.com/gorun-ml/gorun/worker/nn"
+	"github.com/gorun-ml/gorun/worker/optimizer"
+)
+
+// stagedWords is few, so that the blocks are nearly all the work, and stages can be even.
+const stagedWords = 64
+
+func stagedModel() (*model.Model, error) {
+	return model.Of(nn.Net{Input: nn.Shape{64}, Loss: nn.CrossEntropy{}, Layer: nn.GPT{Vocabulary: stagedWords, Width: 128, Heads: 4, Blocks: 8}})
+}
+
+// measureIdle is the share of a step, without the optimizer, in which 2 stages don't compute.
+func measureIdle(ctx context.Context, b *bench) ([][]string, error) {
+	rows, steps := [][]string{row("schedule", "micro-batches", "step ms", "idle", "(p-1)/(m+p-1)")}, "16"
+	cases := [][2]string{{"1f1b", "2"}, {"1f1b", "4"}, {"1f1b", "8"}, {"gpipe", "4"}, {"interleaved", "4"}, {"zero-bubble", "4"}}
+	if b.quick {
+		cases, steps = cases[:1], "3"
+	}
+	for _, c := range cases {
+		o, err := b.job(ctx, []string{"-np", "2"}, "-pipeline", c[0], "-micro", c[1], "-steps", steps)
+		if err != nil {
+			return nil, err
+		}
+		// The metrics have the means of the stages' times.
+		var idle []float64
+		for _, s := range o.steps[len(o.steps)/4:] {
+			idle = append(idle, (s.WaitMS+s.CommMS)/(s.WaitMS+s.CommMS+s.ComputeMS))
+		}
+		ms, err := o.stepMS()
+		if err != nil {
+			return nil, err
+		}
+		micro, _ := strconv.Atoi(c[1])
+		rows = append(rows, row(c[0], micro, ms, median(idle), 1/float64(micro+1)))
+	}
+	return rows, nil
+}
+
+// idleRank trains as one of 2 stages, with micro-batches of 4 rows.
+func idleRank(ctx context.Context, args []string) error {
+	state := &worker.State{Optimizer: &optimizer.SGD{}, Rate: worker.Constant(1e-4), Stages: 2}
+	flags := flag.NewFlagSet("idle", flag.ContinueOnError)
+	flags.TextVar(&state.Pipeline, "pipeline", topology.OneForwardOneBackward, "the schedule")
+	flags.IntVar(&state.Accumulate, "micro", 4, "micro-batches")
+	steps := flags.Int("steps", 16, "steps")
+	err := flags.Parse(args)
+	if err == nil {
+		state.Model, err = stagedModel()
+	}
+	if err != nil {
+		return err
+	}
+	read := func(sample int, inputs ...[]float32) error {
+		for k, in := range inputs {
+			for i := range in {
+				in[i] = float32((sample + i + k) % stagedWords)
+			}
+		}
+		return nil
+	}
+	batch := 4 * state.Accumulate
+	return worker.Run(ctx, state, func(_ context.Context, s *worker.Session) error {
+		for step := range s.Steps(worker.Sampler{Samples: batch * *steps, Batch: batch, Epochs: 1}) {
+			if _, err := s.Train(step, read); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// measureRecompute is the memory and the time of a backward pass over 16 rows, without and with recomputation.
+func measureRecompute(_ context.Context, b *bench) ([][]string, error) {
+	rows, passes := [][]string{row("recompute", "planned MB", "pass ms")}, 9
+	if b.quick {
+		passes = 1
+	}
+	heap := func() float64 {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		return float64(stats.HeapAlloc) / 1e6
+	}
+	for _, recompute := range []bool{false, true} {
+		m, err := stagedModel()
+		if err == nil && recompute {
+			err = m.Recompute()
+		}
+		if err != nil {
+			return nil, err
+		}
+		m.Params() // which get their memory now
+		before := heap()
+		if err := m.Compile(16); err != nil {
+			return nil, err
+		}
+		planned, times := heap()-before, []float64{}
+		for range passes {
+			began := time.Now()
+			if _, err := m.Backward(func(int, []float32) {}); err != nil {
+				return nil, fmt.Errorf("a pass: %w", err)
+			}
+			times = append(times, 1000*time.Since(began).Seconds())
+		}
+		rows = append(rows, row(recompute, planned, median(times)))
+	}
+	return rows, nil
+}

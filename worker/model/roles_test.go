@@ -150,7 +150,7 @@ func resizing(n int) func(*seattest.Job)   { return func(j *seattest.Job) { j.Re
 
 func TestDivisionsFollowOneRank(t *testing.T) {
 	alone := onOneRank(t, poet(), 100)
-	for _, x := range []struct{ ranks, split, stages, accumulate int }{{2, 2, 1, 2}, {3, 3, 1, 0}, {7, 2, 1, 0}} {
+	for _, x := range []struct{ ranks, split, stages, accumulate int }{{2, 2, 1, 2}, {3, 3, 1, 0}, {7, 2, 1, 0}, {3, 1, 3, 0}, {4, 2, 2, 0}} {
 		t.Run(fmt.Sprintf("%+v", x), func(t *testing.T) {
 			(&troupe{ranks: x.ranks, steps: 100, net: poet(), state: func(st *worker.State) {
 				st.Split, st.Stages, st.Accumulate = x.split, x.stages, x.accumulate
@@ -162,7 +162,7 @@ func TestDivisionsFollowOneRank(t *testing.T) {
 // TestRolesFollowOneRankThroughLossesAndResizes has ranks change their roles, and become spares and second copies.
 func TestRolesFollowOneRankThroughLossesAndResizes(t *testing.T) {
 	alone := onOneRank(t, poet(), 40)
-	for _, x := range []struct{ split, stages int }{{2, 1}} {
+	for _, x := range []struct{ split, stages int }{{2, 1}, {2, 2}} {
 		t.Run(fmt.Sprintf("%+v", x), func(t *testing.T) {
 			n := x.split * x.stages
 			p := &troupe{ranks: 2 * n, steps: 40, net: poet(), state: dividedIn(x.split, x.stages, true), after: map[int]func(*seattest.Job){
@@ -174,6 +174,12 @@ func TestRolesFollowOneRankThroughLossesAndResizes(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestATensorIsTiedInThreeStages(t *testing.T) {
+	net, head := poet(), nn.Linear{Out: 7, NoBias: true, Transposed: true, Tied: "0.weight"}
+	net.Layer = nn.Sequential{nn.Embedding{Vocabulary: 7, Width: 6, Init: nn.Normal(0.3)}, head, nn.Linear{Out: 6}, head}
+	(&troupe{ranks: 4, steps: 12, net: net, state: dividedIn(1, 4, false)}).follows(t, onOneRank(t, net, 12))
 }
 
 // TestSecondCopiesHaveRunningStatistics loses each rank of a lone replica in turn.

@@ -97,3 +97,18 @@ func TestASessionThatCanNotSaveSaysWhere(t *testing.T) {
 		t.Errorf("%v, want an IOError", err)
 	}
 }
+
+// refusing is a session whose model is divided, within a loop over its steps.
+type refusing struct{ session }
+
+func (*refusing) Trained() []checkpoint.Tensor { return nil }
+
+func (*refusing) Err() error { return errors.ErrUnsupported }
+
+func TestASessionWithoutWeightsSaysWhy(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "never")
+	err := export.FromSession(&refusing{}, dir, export.Trained{})
+	if _, saved := os.Stat(dir); !errors.Is(err, errors.ErrUnsupported) || saved == nil {
+		t.Errorf("%v, want the session's error and no folder", err)
+	}
+}

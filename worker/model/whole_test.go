@@ -134,8 +134,8 @@ func newestOf(t *testing.T, dir string) checkpoint.Found {
 // One run goes through many divisions, an epoch in each, and keeps to the losses and the state of one rank.
 func TestCheckpointsResumeInAnyDivision(t *testing.T) {
 	jobs := []*tale{
-		{ranks: 4, split: 2}, {ranks: 1}, {ranks: 4, split: 2}, {ranks: 3, split: 3},
-		{ranks: 16, split: 2}, {ranks: 3}, {ranks: 3, split: 2},
+		{ranks: 8, split: 2, stages: 2}, {ranks: 1}, {ranks: 8, split: 2, stages: 2}, {ranks: 3, split: 3},
+		{ranks: 16, split: 2, stages: 2}, {ranks: 3}, {ranks: 3, stages: 3}, {ranks: 3, split: 2},
 	}
 	one, dir := (&tale{ranks: 1, dir: t.TempDir()}).until(t, len(jobs)), t.TempDir()
 	for i, j := range jobs {
@@ -193,7 +193,7 @@ func predicted(m *model.Model) (checkpoint.Tensor, error) {
 // Before, between and after loops, and after a break, rank 0 saves and predicts what one rank does.
 func TestRankZeroHasTheWholeModel(t *testing.T) {
 	var want []checkpoint.Tensor
-	for _, j := range []*tale{{ranks: 1}, {ranks: 3, split: 3}, {ranks: 4, split: 2}} {
+	for _, j := range []*tale{{ranks: 1}, {ranks: 3, split: 3}, {ranks: 8, split: 2, stages: 2}} {
 		path := filepath.Join(t.TempDir(), "model.safetensors")
 		var got []checkpoint.Tensor
 		var first *model.Model

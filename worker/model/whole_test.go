@@ -134,8 +134,14 @@ func newestOf(t *testing.T, dir string) checkpoint.Found {
 // One run goes through many divisions, an epoch in each, and keeps to the losses and the state of one rank.
 func TestCheckpointsResumeInAnyDivision(t *testing.T) {
 	jobs := []*tale{
-		{ranks: 8, split: 2, stages: 2}, {ranks: 1}, {ranks: 8, split: 2, stages: 2}, {ranks: 3, split: 3},
-		{ranks: 16, split: 2, stages: 2}, {ranks: 3}, {ranks: 3, stages: 3}, {ranks: 3, split: 2},
+		{ranks: 8, split: 2, stages: 2},
+		{ranks: 1},
+		{ranks: 8, split: 2, stages: 2},
+		{ranks: 3, split: 3},
+		{ranks: 16, split: 2, stages: 2},
+		{ranks: 3},
+		{ranks: 3, stages: 3},
+		{ranks: 3, split: 2},
 	}
 	one, dir := (&tale{ranks: 1, dir: t.TempDir()}).until(t, len(jobs)), t.TempDir()
 	for i, j := range jobs {

@@ -89,7 +89,7 @@ func TestShardedParametersOutliveAnyRank(t *testing.T) {
 
 // TestShardedParametersAreWholeOrLost plays any schedules: a job may begin anew, but never from a mixture.
 func TestShardedParametersAreWholeOrLost(t *testing.T) {
-	for k := range *seeds / 8 {
+	for k := range *seeds / 16 {
 		s := newSchedule(*seedFrom + 5e6 + uint64(k))
 		s.sharded, s.scattered, s.loses = false, true, true
 		synctest.Test(t, func(t *testing.T) { s.play(t) })

@@ -39,6 +39,7 @@ func parts() []part {
 		// name, measure, rank
 		{"idle", measureIdle, idleRank},
 		{"recompute", measureRecompute, nil},
+		{"sharded", measureSharded, shardedRank},
 	}
 }
 

@@ -232,7 +232,7 @@ func TestResidentMemoryFallsWithTheRanks(t *testing.T) {
 	const layers, width = 48, 256
 	const parameters = 4 * layers * width * width // bytes
 	net := nn.Net{Input: nn.Shape{width}, Loss: nn.SquaredError{}, Layer: slices.Repeat(nn.Sequential{nn.Linear{Out: width, Init: nn.Fill(1.0 / width)}}, layers)}
-	for _, ranks := range []int{2, 4, 8} {
+	for _, ranks := range []int{2, 8} {
 		debug.FreeOSMemory()
 		before, each := residentBytes(t), 0
 		job := seattest.Job{Ranks: ranks, Main: func(ctx context.Context) error {

@@ -46,7 +46,7 @@ func (o *scattered) borrow(pass Loan) error {
 	if l := o.lender; l != nil && l.s.whole.working {
 		return l.run(pass)
 	}
-	return BadInput(errors.New("with ShardParameters no rank has all parameters: use Session.Evaluate, or save the model after the loop over Steps"))
+	return BadInput(errors.New("with ShardParameters no rank has all parameters: use Session.Evaluate, or call the model on rank 0 after the loop over Steps"))
 }
 
 // endLending gives back the window when a session ends.

@@ -76,7 +76,12 @@ func (r *lentRun) run(t *testing.T) *lentRun {
 		if r.change != nil {
 			r.change(st)
 		}
-		return worker.Run(ctx, st, r.train)
+		return worker.Run(ctx, st, func(ctx context.Context, s *worker.Session) error {
+			if err := r.train(ctx, s); err != nil || s.Rank() != 0 {
+				return err
+			}
+			return r.predict(m)
+		})
 	}
 	if err := r.job.Run(); err != nil {
 		t.Fatal(err)
@@ -106,6 +111,19 @@ func (r *lentRun) train(_ context.Context, s *worker.Session) error {
 	return s.Err()
 }
 
+// predict calls the model itself, as a program may on rank 0 after its loop.
+func (r *lentRun) predict(m *model.Model) error {
+	if err := m.Compile(1); err != nil {
+		return err
+	}
+	clear(m.Inputs()[0].Data.Bytes)
+	out, err := m.Forward()
+	if err == nil {
+		r.note(float64(kernels.As[float32](out.Data)[0]), "the prediction")
+	}
+	return err
+}
+
 // follows compares all numbers but those of so many steps that an earlier job has done.
 func (r *lentRun) follows(t *testing.T, want *lentRun, earlier int) {
 	t.Helper()
@@ -129,7 +147,7 @@ func TestShardedParametersFollowOneRank(t *testing.T) {
 			t.Run(fmt.Sprint(name, " on ", ranks), func(t *testing.T) {
 				r := &lentRun{net: net, epochs: 3, sharded: true, job: seattest.Job{Ranks: ranks}}
 				if name == "GPT" && ranks == 3 {
-					r.change = func(st *worker.State) { st.Accumulate = 2 }
+					r.change = func(st *worker.State) { st.Accumulate, st.Recompute = 2, true }
 				}
 				r.run(t).follows(t, want, 0)
 			})

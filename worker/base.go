@@ -58,6 +58,10 @@ func (s *Session) fit() error {
 	frozen, _ := m.Base()
 	own := bytesIn(s.st.all) + bytesIn(m.Params()) // and their gradients
 	b := budget{host: int64(ram.Total()), ranks: s.neighbours(), shared: bytesIn(frozen), own: own}
+	if h := s.st.host; h != nil {
+		once := bytesIn(s.st.all) - bytesIn(h.own)
+		b.shared, b.own = b.shared+once, b.own-once
+	}
 	if b.host == 0 {
 		return nil
 	}

@@ -24,6 +24,10 @@ func (p *process) equip(st *State) error {
 	}
 	required := p.device.Kind == control.DeviceCUDA
 	switch {
+	case st.ShareState && required:
+		return clash("ShareState", "--device cuda")
+	case st.ShareState:
+		return nil
 	case st.Model == nil || p.device.Kind == control.DeviceCPU || p.device.Kind == "":
 		return nil
 	case st.roles != nil && required:

@@ -49,7 +49,7 @@ type scored struct {
 }
 
 // means is the values of a sweep, averaged over the samples of all ranks. It is collective.
-func (s *Session) means(w sweep) ([]float64, error) {
+func (s *Session) means(w sweep) (_ []float64, err error) {
 	if m := s.st.Model; m.Rows() == 0 {
 		const evaluationRows = 64
 		if err := s.compile(evaluationRows); err != nil {
@@ -60,8 +60,14 @@ func (s *Session) means(w sweep) ([]float64, error) {
 		if err := s.st.placement.back(); err != nil {
 			return nil, err
 		}
-		w.weights.swap(s.st.model)
-		defer w.weights.swap(s.st.model)
+		defer func() {
+			if failed := s.st.substitute(w.weights, true); failed != nil {
+				err = failed
+			}
+		}()
+		if err := s.st.substitute(w.weights, false); err != nil {
+			return nil, err
+		}
 	}
 	sums, err := s.sweep(w)
 	if err != nil {

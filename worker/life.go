@@ -70,7 +70,7 @@ func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank i
 	}
 	mesh.Close(cause) // a peer that waits for this rank learns why it gave up
 	// What lives on a device comes back, or this rank can't go on.
-	closed := errors.Join(s.stepper.leave(), st.roles.disband(), comm.Close(), s.stepper.free(), s.endLending(), st.placement.back())
+	closed := errors.Join(s.stepper.leave(), st.roles.disband(), st.host.leave(), comm.Close(), s.stepper.free(), s.endLending(), st.placement.back())
 	if device.Gone(err) {
 		return err // the rest is its echo
 	}
@@ -91,6 +91,7 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 	defer func() { s.recordFailure(err) }()
 	s.lendWhole(false)
 	s.st.rollBack()
+	s.st.host.enter(s)
 	if err := s.enough(); err != nil {
 		return s.fail(err)
 	}

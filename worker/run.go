@@ -75,7 +75,7 @@ func (p *process) run(ctx context.Context, st *State, train func(context.Context
 	}
 	p.buckets = &bucketPool{memory: p.fabric}
 	defer func() {
-		if e := errors.Join(p.unequip(st), p.buckets.close()); err == nil {
+		if e := errors.Join(st.host.close(st), p.unequip(st), p.buckets.close()); err == nil {
 			err = e
 		}
 	}()
@@ -123,8 +123,10 @@ func (p *process) prefault(st *State) (end func()) {
 		return func() {}
 	}
 	var state [][]byte
-	for _, t := range st.all {
-		state = append(state, t.Data.Bytes)
+	for i, t := range st.all {
+		if st.host == nil || st.host.at[i] < 0 {
+			state = append(state, t.Data.Bytes)
+		}
 	}
 	over := make(chan struct{})
 	p.buckets.reserve(bucketBytes(st), over)

@@ -323,6 +323,9 @@ func (s *Session) Train(step Step, read ...Row) (loss float64, err error) {
 		if err := s.endure(s.stepper.nonFinite(all)); err != nil {
 			return 0, s.fail(err)
 		}
+		if err := s.st.host.skip(s.st); err != nil {
+			return 0, s.fail(err)
+		}
 		loss = s.stepper.skip(step.Weight)
 	} else {
 		if loss, err = s.stepper.apply(step.Weight); err != nil {
@@ -338,6 +341,9 @@ func (s *Session) Train(step Step, read ...Row) (loss float64, err error) {
 		err = s.validate()
 	}
 	if err != nil {
+		if s.st.host.broken() != nil && !s.st.record.pending() {
+			s.report(step, loss, skipped)
+		}
 		return 0, s.fail(err) // the generation that completes the validation reports the step
 	}
 	s.stepper.bill.charge(&s.stepper.bill.other)

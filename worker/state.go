@@ -52,6 +52,9 @@ type State struct {
 	// SecondCopy has ranks keep and update a copy of another rank's Role where that has no twin. A lost rank
 	// then costs no step, and each rank needs twice the memory for parameters, gradients and moments.
 	SecondCopy bool
+	// ShareState keeps parameters and moments once a host, in shared memory, and each rank updates its share.
+	// Model and Optimizer must be Relocatable. While Run lasts, the program must not write to parameters.
+	ShareState bool
 	// BucketBytes is the size at which gradients are sent; 0 has it follow from what
 	// communication costs.
 	BucketBytes int
@@ -75,17 +78,18 @@ type State struct {
 	// Foreign takes the place of Model, Optimizer and Extra where another framework trains.
 	Foreign Foreign
 
-	step      int      // steps applied
-	ready     bool     // holds a trajectory: from rank 0, a checkpoint, or its own steps
-	source    int      // the rank with the newest state when the generation began
-	inherited bool     // that rank held a trajectory
-	torn      bool     // holds a part of another rank's state: nothing that could be begun from
-	optimizer []Tensor // what it keeps, but where that is sharded
-	held      holding  // nil where all ranks hold everything alike
-	heldBy    string   // the field that asks for it
-	sharded   *sharded // held, where it is that
-	roles     *roles   // the same
-	least     int      // leastSharded; tests have less
+	step      int        // steps applied
+	ready     bool       // holds a trajectory: from rank 0, a checkpoint, or its own steps
+	source    int        // the rank with the newest state when the generation began
+	inherited bool       // that rank held a trajectory
+	torn      bool       // holds a part of another rank's state: nothing that could be begun from
+	optimizer []Tensor   // what it keeps, but where that is sharded
+	held      holding    // nil where all ranks hold everything alike
+	heldBy    string     // the field that asks for it
+	sharded   *sharded   // held, where it is that
+	roles     *roles     // the same
+	least     int        // leastSharded; tests have less
+	host      *hostState // held, where it is that
 	kept      kept
 	model     []Tensor    // parameters, then an Observer's buffers
 	all       []Tensor    // the model's, then the optimizer's, then Extra
@@ -119,6 +123,9 @@ const defaultRamp = 100
 func (st *State) prepare() error {
 	if st.all != nil {
 		return nil
+	}
+	if err := st.checkShared(); err != nil {
+		return err
 	}
 	if err := st.checkDivision(); err != nil {
 		return err
@@ -207,7 +214,7 @@ func (st *State) furnish() error {
 		seen[t.Name] = true
 	}
 	st.scattered.exclude(st)
-	return nil
+	return st.shareAmongHost()
 }
 
 // extra gives the program's own tensors a name space of their own.

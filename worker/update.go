@@ -27,7 +27,7 @@ func (x *stepper) apply(weight int) (loss float64, err error) {
 	if x.st.scales {
 		rate *= ranks
 	}
-	if rows := x.sparse.rows(); rows != nil {
+	if rows := x.sparse.rows(); rows != nil && x.st.host == nil {
 		if err = x.st.Optimizer.(Lazy).StepRows(rate, factor, x.params, x.buckets.grads, rows); err != nil {
 			err = fmt.Errorf("optimizer: %w", err)
 		}

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -87,8 +88,11 @@ func (s *Session) validate() error {
 func (s *Session) conclude(values []float64) error {
 	r := s.st.record
 	before := r.factor()
+	if err := s.st.host.keepBest(s.st, values); err != nil {
+		return err
+	}
 	if r.absorb(values) && r.KeepBest {
-		return s.st.keepBest()
+		return cmp.Or(s.st.keepBest(), s.st.host.broken())
 	}
 	switch {
 	case r.exhausted():

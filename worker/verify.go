@@ -130,6 +130,9 @@ func (s *Session) mend() (mended bool, err error) {
 	s.p.doing.set(waits)
 	defer s.p.doing.set(works)
 	splits, err := s.splits()
+	if err == nil {
+		splits, err = s.outvote(splits)
+	}
 	if err != nil {
 		return false, err
 	}

@@ -44,23 +44,33 @@ func (st *State) follow() error {
 		}
 	}
 	if st.average == nil {
-		return nil
+		return st.host.broken()
 	}
 	if err := st.placement.look(); err != nil {
 		return err
 	}
-	share := float32((1 - st.Average) / (1 - math.Pow(st.Average, float64(st.step))))
-	for i, t := range st.model {
+	share := st.averageShare(st.step)
+	for i := st.host.shared(); i < len(st.model); i++ {
+		t := st.model[i]
 		if t.Data.Type != kernels.Float32 {
 			copy(st.average[i].Data.Bytes, t.Data.Bytes)
 			continue
 		}
-		mean, now := kernels.As[float32](st.average[i].Data), kernels.As[float32](t.Data)
-		for j, x := range now {
-			mean[j] += float32(share * (x - mean[j])) // rounded first, so that no processor fuses the two
-		}
+		approach(kernels.As[float32](st.average[i].Data), kernels.As[float32](t.Data), share)
 	}
-	return nil
+	return st.host.broken()
+}
+
+// averageShare is the part that the weights after a step have in the average.
+func (st *State) averageShare(step int) float32 {
+	return float32((1 - st.Average) / (1 - math.Pow(st.Average, float64(step))))
+}
+
+// approach moves mean a share of the way to now.
+func approach(mean, now []float32, share float32) {
+	for j, x := range now {
+		mean[j] += float32(share * (x - mean[j])) // rounded first, so that no processor fuses the two
+	}
 }
 
 // averaged is the averaged weights, nil where there are none yet.
@@ -84,8 +94,8 @@ func (st *State) keepBest() error {
 	}
 	st.scattered.keepBest(st)
 	err := st.placement.look()
-	for i, t := range from {
-		copy(st.best[i].Data.Bytes, t.Data.Bytes)
+	for i := st.host.shared(); i < len(from); i++ {
+		copy(st.best[i].Data.Bytes, from[i].Data.Bytes)
 	}
 	return err
 }

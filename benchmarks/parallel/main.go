@@ -37,6 +37,7 @@ type part struct {
 func parts() []part {
 	return []part{
 		// name, measure, rank
+		{"host", measureHost, hostRank},
 		{"idle", measureIdle, idleRank},
 		{"recompute", measureRecompute, nil},
 		{"sharded", measureSharded, shardedRank},

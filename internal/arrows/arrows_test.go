@@ -19,6 +19,7 @@ var layout = rules{
 	"internal/rendezvous":  {},
 	"internal/forest":      {"serving", "serving/engine", "serving/onnx"}, // the first two for its tests
 	"internal/cut":         {},
+	"internal/segment":     {},
 	"internal/gate":        {},
 	"internal/browser":     {},
 	"internal/late":        {},
@@ -94,7 +95,7 @@ var layout = rules{
 	"internal/store/storetest":   {},
 	"worker/checkpoint":          {"internal/cut", "kernels", "internal/location", "internal/store"},
 	"worker/data/parquet":        {"internal/mirror", "internal/text", "kernels", "worker/data"},
-	"worker":                     {"internal/cut", "internal/seat", "internal/address", "internal/ram", "internal/awake", "internal/startup", "internal/interrupt", "collective", "collective/transport", "internal/platform", "internal/rendezvous", "internal/control", "kernels", "topology", "worker/checkpoint", "worker/device", "worker/probe", "worker/program"},
+	"worker":                     {"internal/segment", "internal/cut", "internal/seat", "internal/address", "internal/ram", "internal/awake", "internal/startup", "internal/interrupt", "collective", "collective/transport", "internal/platform", "internal/rendezvous", "internal/control", "kernels", "topology", "worker/checkpoint", "worker/device", "worker/probe", "worker/program"},
 	"worker/device":              {"kernels", "worker/op", "worker/program"},
 	"worker/probe":               {"collective/transport", "kernels", "topology"},
 	"worker/optimizer":           {"worker", "kernels"},

@@ -94,11 +94,14 @@ type Direction struct {
 	Moments
 }
 
+// directionLength is how many numbers a Direction takes at once: 32 KiB in four slices.
+const directionLength = 2048
+
 // Update replaces g and moves the moments m and v. It adds the squares of p and of the new
 // g to two sums, while both are in the cache.
 func (u Direction) Update(p, g, m, v []float32, ofP, ofG *Squares) {
 	check("direction", len(p), len(g), len(m), len(v))
-	for lo, hi := range pieces(len(p), 2048) { // of four slices: 32 KiB
+	for lo, hi := range pieces(len(p), directionLength) {
 		active.direction(u, p[lo:hi], g[lo:hi], m[lo:hi], v[lo:hi])
 		ofP.Add(p[lo:hi])
 		ofG.Add(g[lo:hi])

@@ -42,14 +42,24 @@ func (*Processor) Adaptive(u Adaptive, p []float32, g Gradient, v []float32) {
 func (c *Processor) LAMB(u Direction, rate float32, p, g, m, v []float32) {
 	c.ofP, c.ofG = Squares{}, Squares{}
 	u.Update(p, g, m, v, &c.ofP, &c.ofG)
+	c.descent(rate).Update(p, g)
+}
+
+// descent is the second pass of LAMB, after the first has summed the squares.
+func (c *Processor) descent(rate float32) SGD {
 	if p, g := c.ofP.Norm(), c.ofG.Norm(); p > 0 && g > 0 {
 		rate = float32(float64(rate) * (p / g))
 	}
-	SGD{Factor: 1, Rate: rate}.Update(p, g)
+	return SGD{Factor: 1, Rate: rate}
 }
 
 // LARS is two passes.
 func (c *Processor) LARS(u Momentum, trust float32, p, g, m []float32) {
+	c.trusted(u, trust, p, g).Update(p, g, m)
+}
+
+// trusted is the first pass of LARS, and returns the second.
+func (c *Processor) trusted(u Momentum, trust float32, p, g []float32) Momentum {
 	c.ofP, c.ofG = Squares{}, Squares{}
 	c.ofP.Add(p)
 	c.ofG.Add(g)
@@ -57,5 +67,5 @@ func (c *Processor) LARS(u Momentum, trust float32, p, g, m []float32) {
 	if all := c.ofG.Norm()*float64(u.Factor) + float64(float64(u.Decay)*norm); norm != 0 && all != 0 {
 		u.Fresh = float32(float64(u.Fresh) * float64(trust) * norm / all)
 	}
-	u.Update(p, g, m)
+	return u
 }

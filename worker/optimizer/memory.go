@@ -51,6 +51,16 @@ func (m *memory) another() memory { return memory{unit: m.unit} }
 // next step may run elsewhere than the last.
 func (m *memory) RunOn(u optim.Unit) { m.unit = u }
 
+// Relocate has the moments lie where move says from now on.
+func (m *memory) Relocate(move func([]float32) []float32) error {
+	for _, moments := range m.moments {
+		for i, x := range moments {
+			moments[i] = move(x)
+		}
+	}
+	return nil
+}
+
 // begin counts a step, after a look at what it is given.
 func (m *memory) begin(params, grads []worker.Tensor, rows []*worker.Rows) error {
 	if m.steps == nil {

@@ -1,0 +1,254 @@
+package worker
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/gorun-ml/gorun/collective"
+	"github.com/gorun-ml/gorun/internal/awake"
+	"github.com/gorun-ml/gorun/internal/segment"
+	"github.com/gorun-ml/gorun/kernels"
+)
+
+const (
+	stragglerWithin = 30 * time.Second // for a killed process to be gone
+	segmentMessage  = 64 << 20         // bytes of a segment that are sent at once
+)
+
+// enter begins a session. A nil hostState has nothing to do here, nor in leave.
+func (h *hostState) enter(s *Session) {
+	if h != nil {
+		h.session, h.interrupted = s, nil
+	}
+}
+
+// leave ends a session whose mesh is closed.
+func (h *hostState) leave() error {
+	if h == nil || h.local == nil {
+		return nil
+	}
+	local := h.local
+	if h.local = nil; local == h.session.comm {
+		return nil
+	}
+	return local.Close()
+}
+
+// fence keeps the ranks of earlier generations from writing.
+func (h *hostState) fence() error {
+	ctx, cancel := awake.WithTimeoutCause(h.session.ctx, stragglerWithin,
+		fmt.Errorf("a replaced rank that was writing the shared state has not ended within %v of being killed", stragglerWithin))
+	defer cancel()
+	return h.segment.Fence(ctx, h.session.gen.ID)
+}
+
+// join first makes the ranks of each host alike, and then the hosts. A rank changes to another segment only
+// once it has the rest of that state, so it holds a whole state whoever is lost meanwhile.
+func (h *hostState) join(c *collective.Comm, st *State, all []syncStatus, _ int, first func() error) (err error) {
+	mates := c.World().ByHost()[c.World().Hosts[c.Rank()]]
+	if h.local = c; len(mates) < c.Size() {
+		if h.local, err = c.Sub(mates); err != nil {
+			return err
+		}
+	}
+	local := make([]syncStatus, len(mates))
+	for i, r := range mates {
+		local[i] = all[r]
+	}
+	if err := h.joinMates(st, local); err != nil {
+		return err
+	}
+	if all, err = gather(c, syncStatus{ready: st.ready, torn: st.torn, step: st.step, at: st.position, after: st.after}); err != nil {
+		return err
+	}
+	from, _ := newest(all)
+	lacks := func(rank int) bool { return !all[rank].ready || all[rank].step != all[from].step }
+	if c.Rank() == from && !st.ready {
+		if err := h.found(st); err != nil {
+			return err
+		}
+		if err := first(); err != nil {
+			return err
+		}
+		if st.torn {
+			return errTorn
+		}
+	}
+	group, owner := []int{from}, max(slices.Index(mates, from), 0)
+	for _, ranks := range c.World().ByHost() {
+		if lacks(ranks[0]) && !slices.Contains(ranks, from) {
+			group = append(group, ranks[0])
+		}
+	}
+	next, err := h.send(c, group)
+	if err == nil && lacks(c.Rank()) {
+		next, err = h.offer(owner, next)
+	}
+	if err != nil {
+		return errors.Join(err, next.Close())
+	}
+	return h.complete(st, next, func() error { return st.joinAlike(c, all, from, func() error { return nil }) })
+}
+
+// joinMates completes what a lost rank has left, and gives the host's state to those of its ranks that lack it.
+func (h *hostState) joinMates(st *State, mates []syncStatus) error {
+	keeper, behind := newest(mates)
+	if !mates[keeper].ready {
+		return nil
+	}
+	if err := h.finish(); err != nil {
+		return err
+	}
+	if h.local.Rank() == keeper && h.segment == nil { // it has its state from an earlier Run
+		if err := h.found(st); err != nil {
+			return err
+		}
+	}
+	next, err := h.offer(keeper, nil)
+	if err != nil {
+		return err
+	}
+	if st.ready && st.step == mates[keeper].step {
+		defer func(after aftermath) { st.after = after }(st.after) // for all hosts to agree on
+		if next != nil {
+			if err, next = h.adopt(st, next), nil; err != nil {
+				return err
+			}
+		}
+	}
+	if !behind {
+		return nil
+	}
+	return h.complete(st, next, func() error { return catchUp(h.local, st, mates, keeper, nil) })
+}
+
+// finish has one rank do what is left of a change that was interrupted. It is collective on the host.
+func (h *hostState) finish() error {
+	if h.segment != nil {
+		if err := h.fence(); err != nil {
+			return err
+		}
+	}
+	knows := []int64{-1}
+	if h.unfinished {
+		knows[0] = int64(h.local.Rank())
+	}
+	if err := h.local.AllReduce(kernels.Of(knows), kernels.Max); err != nil || knows[0] < 0 {
+		return err
+	}
+	if int(knows[0]) == h.local.Rank() {
+		if err := h.segment.Finish(&h.change); err != nil {
+			return fencedOut(err)
+		}
+	}
+	if err := h.local.Barrier(); err != nil {
+		return err
+	}
+	h.unfinished = false
+	return nil
+}
+
+// send gives the segment of the first rank of a group to the others, one for each host, who return theirs.
+func (h *hostState) send(c *collective.Comm, group []int) (next *segment.Segment, err error) {
+	if len(group) == 1 || !slices.Contains(group, c.Rank()) {
+		return nil, nil
+	}
+	if c, err = c.Sub(group); err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, c.Close()) }()
+	broadcast := func(data []byte) error {
+		for message := range slices.Chunk(data, segmentMessage) {
+			if err := c.Broadcast(kernels.Of(message), 0); err != nil {
+				return fmt.Errorf("the shared state: %w", err)
+			}
+		}
+		return nil
+	}
+	if c.Rank() == 0 {
+		return nil, broadcast(h.window.Bytes)
+	}
+	return segment.Create(h.bytes, broadcast)
+}
+
+// offer has the ranks of the host open the owner's segment: fresh, if it has one, else the one that it shows.
+// It returns that, or nil to those who show it already. It is collective on the host.
+func (h *hostState) offer(owner int, fresh *segment.Segment) (next *segment.Segment, err error) {
+	var offer segment.Offer
+	if next = fresh; fresh != nil {
+		offer = fresh.Offer()
+	} else if h.local.Rank() == owner {
+		offer = h.segment.Offer()
+	}
+	var refused error
+	if err = h.local.Broadcast(kernels.Of(offer[:]), owner); err == nil && next == nil && !h.segment.Is(offer) {
+		next, refused = segment.Open(offer)
+	}
+	for range 2 { // an owner that comes to the second has outlived all tries to open it
+		if err == nil {
+			err = h.local.Barrier()
+		}
+	}
+	if err == nil && refused != nil {
+		err = BadInput(fmt.Errorf("worker.State: ShareState: the ranks of a host can't share memory (%w): run them as one user in one container, or leave it out", refused))
+	}
+	if err != nil {
+		return nil, errors.Join(err, next.Close())
+	}
+	return next, nil
+}
+
+// complete has receive move what is each rank's own of a state. A rank that has got it adopts next, if any.
+func (h *hostState) complete(st *State, next *segment.Segment, receive func() error) error {
+	all, ready, step := st.all, st.ready, st.step
+	st.all = h.own
+	err := receive()
+	st.all = all
+	if next == nil || !st.ready || ready && st.step == step {
+		return errors.Join(err, next.Close())
+	}
+	if failed := h.adopt(st, next); failed != nil {
+		return failed
+	}
+	return err
+}
+
+// outvote judges the shared tensors among splits, with one vote a host, and returns the others. Hosts in the
+// minority give up their state, and receive it in the next generation: mending it in place could tear it.
+func (s *Session) outvote(splits []split) (others []split, err error) {
+	h, world := s.st.host, s.comm.World()
+	if h == nil {
+		return splits, nil
+	}
+	var lost []split
+	hosts := world.ByHost()
+	for _, x := range splits {
+		name := s.verifier.tensors[x.tensor].Name
+		if slices.ContainsFunc(h.own, func(t Tensor) bool { return t.Name == name }) {
+			others = append(others, x)
+			continue
+		}
+		for i, g := range x.groups {
+			x.groups[i] = slices.DeleteFunc(g, func(r int) bool { return hosts[world.Hosts[r]][0] != r })
+		}
+		x.groups = slices.DeleteFunc(x.groups, func(g []int) bool { return len(g) == 0 })
+		slices.SortStableFunc(x.groups, func(a, b []int) int { return len(b) - len(a) })
+		if _, ok := x.from(); !ok {
+			return nil, s.undecided(x)
+		}
+		if len(x.groups) > 1 {
+			lost = append(lost, x)
+		}
+	}
+	if lost == nil {
+		return others, nil
+	}
+	for _, x := range lost {
+		if slices.Contains(x.odd(), hosts[world.Hosts[s.rank]][0]) {
+			s.st.ready, s.st.torn = false, true
+		}
+	}
+	return nil, restartError{fmt.Sprintf("before step %d, %s: its host takes the state of the others; if it happens again, test the memory there", s.st.step+1, s.difference(lost))}
+}

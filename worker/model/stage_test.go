@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/seat/seattest"
 	"github.com/gorun-ml/gorun/topology"
 	"github.com/gorun-ml/gorun/worker"
@@ -49,10 +50,20 @@ func (stagedData) Row(sample int, inputs ...[]float32) error {
 }
 
 // stagedCurve is the losses of four steps with padded micro-batches, then an evaluation and a validation.
-func stagedCurve(t *testing.T, net nn.Net, ranks int, st worker.State, frozen ...string) (curve []float64) {
+func stagedCurve(t *testing.T, net nn.Net, ranks int, st worker.State, frozen ...string) []float64 {
+	t.Helper()
+	curve := stagedJob(t, &seattest.Job{Ranks: ranks}, net, st, frozen)
+	if len(curve) != 6 {
+		t.Fatalf("the curve is %v, want 4 losses and 2 scores", curve)
+	}
+	return curve
+}
+
+// stagedJob is that curve, as far as the job's last generation has computed it.
+func stagedJob(t *testing.T, job *seattest.Job, net nn.Net, st worker.State, frozen []string) (curve []float64) {
 	t.Helper()
 	var mu sync.Mutex
-	job := seattest.Job{Ranks: ranks, Main: func(ctx context.Context) error {
+	job.Main = func(ctx context.Context) error {
 		m, err := Of(net)
 		if err == nil && frozen != nil {
 			err = m.Freeze(frozen...)
@@ -75,17 +86,17 @@ func stagedCurve(t *testing.T, net nn.Net, ranks int, st worker.State, frozen ..
 			score, err := s.Evaluate(7, stagedData{}.Row, func(_ int, out []float32) float64 { return float64(out[1]) })
 			mu.Lock()
 			defer mu.Unlock()
+			if err != nil {
+				return err
+			}
 			curve = append(own, score)
 			for _, v := range s.Validated() {
 				curve = append(curve, v)
 			}
-			return err
+			return nil
 		})
-	}}
-	must(t, job.Run())
-	if len(curve) != 6 {
-		t.Fatalf("the curve is %v, want 4 losses and 2 scores", curve)
 	}
+	must(t, job.Run())
 	return curve
 }
 
@@ -113,6 +124,40 @@ func TestStagesHaveTheLossOfOneRank(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func TestStagesSurviveALostRank(t *testing.T) {
+	want := stagedCurve(t, stagedTied(), 1, worker.State{})[5]
+	for _, victim := range []int{0, 3} {
+		var once sync.Once
+		job := &seattest.Job{Ranks: 4, Heard: func(j *seattest.Job, r control.Report) {
+			if r.Step == 1 {
+				once.Do(func() { j.Kill(victim) })
+			}
+		}}
+		got := stagedJob(t, job, stagedTied(), worker.State{Stages: 2}, nil)
+		if job.Generation() < 2 || math.Abs(got[len(got)-1]-want) > 1e-5*want {
+			t.Errorf("without rank %d: %v in generation %d, want %v at the end of a later one", victim, got, job.Generation(), want)
+		}
+	}
+}
+
+func TestStagesAllocateNothing(t *testing.T) {
+	m, err := Of(stagedGPT(3))
+	must(t, err)
+	must(t, m.Take(worker.Role{Stage: 1, Stages: 3}))
+	must(t, m.Compile(2))
+	must(t, m.Reserve([]int{2}, true))
+	x, ready := make([]float32, m.Chunk(0).In), func(int, []float32) {}
+	if n := testing.AllocsPerRun(10, func() {
+		_, _, err := m.ForwardChunk(0, 1, x)
+		must(t, err)
+		_, err = m.BackwardChunk(0, 1, x, ready)
+		must(t, err)
+		must(t, m.BackwardWeights(0, 1, ready))
+	}); n > 0 {
+		t.Errorf("a micro-batch allocates %v times", n)
 	}
 }
 

@@ -49,7 +49,7 @@ func (st *State) claims(parts []checkpoint.Part) ([]byte, error) {
 		if err := p.Check(); err != nil {
 			return nil, err
 		}
-		all[i] = claim{p.Name, int(p.Data.Type), p.Whole().Shape, p.Cut, weights[p.Name]}
+		all[i] = claim{p.Name, int(p.Data.Type), p.Whole().Shape, p.Cut, weights[p.Name] || st.tables.has(p.Name)}
 	}
 	return json.Marshal(all)
 }

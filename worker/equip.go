@@ -32,7 +32,9 @@ func (p *process) equip(st *State) error {
 		return nil
 	case st.roles != nil && required:
 		return clash(st.roles.String(), "--device cuda")
-	case st.roles != nil:
+	case st.tables != nil && required:
+		return clash(dividedTables, "--device cuda")
+	case st.roles != nil || st.tables != nil:
 		return nil
 	case !portable && required:
 		return BadInput(fmt.Errorf("--device cuda: a %T can't compute on a GPU: leave out --device (or GORUN_DEVICE)", st.Model))

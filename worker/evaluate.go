@@ -35,9 +35,10 @@ func (s *Session) Evaluate(samples int, read Row, score func(sample int, output 
 type sweep struct {
 	samples int
 	read    Row
-	weights weights // in place of the model's; may be nil
-	losses  bool    // are wanted, of a Scorer
-	values  int     // that add sums up
+	weights weights      // in place of the model's; may be nil
+	losses  bool         // are wanted, of a Scorer
+	values  int          // that add sums up
+	filled  func() error // is called before each pass; may be nil
 	add     func(sums []float64, of scored)
 }
 
@@ -105,6 +106,11 @@ func (s *Session) sums(w sweep) ([]float64, error) {
 		}
 		if err := f.fill(part, w.read); err != nil {
 			return nil, err
+		}
+		if w.filled != nil {
+			if err := w.filled(); err != nil {
+				return nil, err
+			}
 		}
 		var out Tensor
 		var losses []float32

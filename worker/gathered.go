@@ -43,7 +43,7 @@ type wholeWeights struct {
 // lendWhole has a divided model ask this session for the whole weights, or stop that.
 func (s *Session) lendWhole(on bool) {
 	m, ok := s.st.Model.(Gatherable)
-	if !ok || !s.st.inParts() {
+	if !ok || !s.st.inParts() || s.st.tables != nil {
 		return
 	}
 	if !on {

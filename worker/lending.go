@@ -81,6 +81,9 @@ func (l *lender) deal(from int) error {
 // sweep is Session.sums. Where parameters are sharded, a rank with fewer samples adds passes until it has
 // as many as the others, because each pass is collective.
 func (s *Session) sweep(w sweep) ([]float64, error) {
+	if t := s.st.tables; t != nil {
+		return t.sweep(w)
+	}
 	if s.st.scattered == nil {
 		return s.sums(w)
 	}

@@ -45,7 +45,7 @@ func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank i
 		mesh.Close(err)
 		return err
 	}
-	comm := collective.New(mesh, w, rank, collective.Options{Lanes: lanes, Algorithm: p.network.Algorithm, Links: &links})
+	comm := collective.New(mesh, w, rank, collective.Options{Lanes: st.lanes(), Algorithm: p.network.Algorithm, Links: &links})
 	s := &Session{p: p, ctx: ctx, planned: planned, next: next, gen: gen, rank: rank, size: len(peers), mesh: mesh, comm: comm, links: links, st: st}
 	if r := apart(mesh, gen.Members, rank); r >= 0 && p.network.Transport == TransportAuto {
 		s.Log("warning: ranks %d and %d can't share memory (%s): they use tcp", rank, r, whyApart(mesh))

@@ -74,6 +74,9 @@ func (s *Session) shrinksTooFar() error {
 
 // synchronise brings this rank to the newest state and, where the model is divided, into its team.
 func (s *Session) synchronise() error {
+	if t := s.st.tables; t != nil {
+		t.s = s
+	}
 	layout, r := s.st.layout()+s.p.common(), s.st.roles
 	if r == nil {
 		return synchronise(s.comm, s.st, layout, s.first)

@@ -56,6 +56,7 @@ func (x *stepper) leave() error {
 	if x == nil {
 		return nil
 	}
+	x.tables.join()
 	if r, ok := x.route.(*railRoute); ok {
 		return r.disband()
 	}

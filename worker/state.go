@@ -90,6 +90,7 @@ type State struct {
 	roles     *roles     // the same
 	least     int        // leastSharded; tests have less
 	host      *hostState // held, where it is that
+	tables    *tables    // the same
 	kept      kept
 	model     []Tensor    // parameters, then an Observer's buffers
 	all       []Tensor    // the model's, then the optimizer's, then Extra
@@ -157,6 +158,9 @@ func (st *State) prepare() error {
 		return err
 	}
 	if err := st.prepareRecompute(); err != nil {
+		return err
+	}
+	if err := st.prepareTables(); err != nil {
 		return err
 	}
 	if st.divided() {

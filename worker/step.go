@@ -49,6 +49,7 @@ type stepper struct {
 	params  []Tensor
 	owned   [][]int // numbers of each bucket that belong to each rank, where the optimizer is sharded
 	sparse  *sparseRows
+	tables  *tableStep // nil without divided tables
 	feed    *feed
 	ahead   *prefetch // nil where Train is told how to read a row
 	word    word
@@ -72,7 +73,7 @@ func newStepper(c *collective.Comm, st *State, l limits, m memory, doing *activi
 	}
 	sees, seen := observer(st.Model)
 	params := st.Model.Params()
-	if len(params) == 0 && st.Stages < 2 { // a stage may be frozen
+	if len(params) == 0 && st.Stages < 2 && st.tables == nil { // a stage may be frozen
 		return nil, errors.New("the model has no parameters")
 	}
 	rows, err := newSparseRows(st.Model, c.Size())
@@ -199,6 +200,9 @@ func (x *stepper) reduce(step Step, read Row, w word) (word, error) {
 	if x.team != nil {
 		return x.team.reduce(x, step, read, w)
 	}
+	if err := x.tables.begin(step, read); err != nil {
+		return word{}, err
+	}
 	loss, err := x.pass(step, read)
 	if err == nil {
 		err = x.judge(loss)
@@ -270,7 +274,10 @@ func (x *stepper) agree(w word) (word, error) {
 	w[wordWork] = x.bill.work()
 	x.start(len(x.buckets.list) - 1)
 	x.word = w
-	err := x.comm.AllReduce(kernels.Of(x.word[:]), kernels.Max)
+	err := x.tables.finish()
+	if err == nil {
+		err = x.comm.AllReduce(kernels.Of(x.word[:]), kernels.Max)
+	}
 	x.bill.settle(x.word[wordWork], w[wordWork])
 	if err == nil {
 		err = x.sparse.gather(x.comm)
@@ -289,6 +296,10 @@ func (x *stepper) agree(w word) (word, error) {
 
 // fill puts the samples from lo to hi of a step into the model.
 func (x *stepper) fill(step Step, lo, hi int, read Row) error {
+	if x.tables != nil {
+		x.tables.fill(lo, hi)
+		return nil
+	}
 	if x.ahead == nil {
 		return x.feed.fill(step.Samples[lo:hi], read)
 	}
@@ -308,6 +319,8 @@ func (x *stepper) nonFinite(w word) *NonFiniteError {
 	e := &NonFiniteError{Step: x.st.step + 1, Rank: int(odd >> 32), What: "the loss"}
 	if param := odd&(1<<32-1) - 2; param >= 0 && x.team != nil {
 		e.What = "the gradient of " + x.team.catalogue[x.team.roster.posts[e.Rank].role].Tensors[param].Name
+	} else if k := int(param) - len(x.params); k >= 0 && x.tables != nil {
+		e.What = "the gradient of " + x.tables.list[k].Name
 	} else if param >= 0 {
 		e.What = "the gradient of " + x.buckets.grads[param].Name
 	}

@@ -36,6 +36,9 @@ func (x *stepper) apply(weight int) (loss float64, err error) {
 	} else {
 		err = update(x.st.Optimizer, rate, factor, x.params, x.buckets.grads)
 	}
+	if err == nil {
+		err = x.st.tables.update(rate, factor)
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -83,7 +86,7 @@ func (x *stepper) length() float64 {
 		return x.team.length
 	}
 	x.squares = optim.Squares{}
-	elsewhere := x.route.measure(&x.squares)
+	elsewhere := math.Hypot(x.route.measure(&x.squares), x.tables.norm())
 	for _, r := range x.sparse.rows() {
 		for i := 0; r != nil && i < r.Len(); i++ {
 			_, grad := r.At(i)
@@ -96,6 +99,7 @@ func (x *stepper) length() float64 {
 // skip leaves the gradients out, on all ranks: the step counts, and nothing else changes.
 func (x *stepper) skip(weight int) (loss float64) {
 	x.bill.charge(&x.bill.other)
+	x.st.tables.skip()
 	x.st.step++
 	return float64(*x.buckets.loss) / float64(weight)
 }

@@ -16,6 +16,7 @@ func (st *State) prepareWeights() (tensors []Tensor, err error) {
 		return nil, BadInput(fmt.Errorf("worker.State: Average is %v: want a decay below 1, such as 0.999", st.Average))
 	}
 	like := func(prefix string) (w weights) {
+		w = weights{} // also for a model of divided tables only
 		for _, t := range st.model {
 			t.Data.Bytes = aligned(len(t.Data.Bytes))
 			w, tensors = append(w, t), append(tensors, Tensor{prefix + t.Name, t.Shape, t.Data})
@@ -83,6 +84,7 @@ func (st *State) averaged() weights {
 
 // keepBest copies the weights that were validated.
 func (st *State) keepBest() error {
+	st.tables.keepBest()
 	for _, second := range st.seconds() {
 		if second != nil {
 			_ = second.keepBest() // only a GPU can fail

@@ -38,6 +38,7 @@ func parts() []part {
 	return []part{
 		// name, measure, rank
 		{"host", measureHost, hostRank},
+		{"tables", measureTables, tablesRank},
 		{"idle", measureIdle, idleRank},
 		{"recompute", measureRecompute, nil},
 		{"sharded", measureSharded, shardedRank},

@@ -14,6 +14,10 @@ func (m *Model) Borrow(run func(pass worker.Loan) error) { m.lender = run }
 
 // run runs a pass, or has the lender do so.
 func (m *Model) run(p Pass, d op.Draw, ready func(param int, grad []float32)) error {
+	ready, err := m.batch.lookUps.use(ready)
+	if err != nil {
+		return err
+	}
 	if m.lender == nil {
 		return p.Run(d, ready)
 	}

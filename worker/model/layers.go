@@ -87,7 +87,7 @@ func (b *Batch) fill(given map[string][]float32) (params, states []worker.Tensor
 
 // batch schedules the passes of what the tape holds.
 func (t *tape) batch(built nn.Built) (*Batch, error) {
-	if len(t.params.nodes) == 0 {
+	if len(t.trained()) == 0 {
 		return nil, errors.New("the network has no parameters: there is nothing to train")
 	}
 	b := t.bare(built)
@@ -99,7 +99,10 @@ func (t *tape) batch(built nn.Built) (*Batch, error) {
 		return nil, err
 	}
 	forward := len(train.Entries)
-	if b.Order, err = train.Backward(losses, t.seed(losses), t.params.nodes); err != nil {
+	if b.Order, err = train.Backward(losses, t.seed(losses), t.trained()); err != nil {
+		return nil, err
+	}
+	if err := t.lookUp(b, built.Input, built.Target); err != nil {
 		return nil, err
 	}
 	for i, from := range t.seen {

@@ -21,16 +21,17 @@ import (
 
 // Model is a network that can be trained. It implements worker.Model.
 type Model struct {
-	source Source
-	params []worker.Tensor
-	states []worker.Tensor
-	order  []int
-	sparse []int       // parameters whose gradients are
-	grads  [][]float32 // where Backward writes them, if not in the model's memory
-	seen   []float32   // by all of Batch.Learn, one after the other
-	batch  *batch
-	device program.Device // that Compile prepares for
-	host   program.CPU    // where that can't do it
+	source  Source
+	params  []worker.Tensor
+	states  []worker.Tensor
+	order   []int
+	sparse  []int       // parameters whose gradients are
+	grads   [][]float32 // where Backward writes them, if not in the model's memory
+	seen    []float32   // by all of Batch.Learn, one after the other
+	batch   *batch
+	lookUps *lookUps       // nil without divided tables
+	device  program.Device // that Compile prepares for
+	host    program.CPU    // where that can't do it
 
 	freezer   Freezer  // nil where nothing can be frozen
 	frozen    []string // patterns
@@ -67,6 +68,8 @@ type Batch struct {
 	Order          []int // in which gradients become final
 	Sparse         []int // parameters whose gradients are
 	Base           *Base // nil where the network starts from none
+
+	lookUps *lookUps // nil without divided tables
 
 	// Load prepares both passes to run on a device.
 	Load func(on program.Device) (train, predict Pass, err error)
@@ -204,6 +207,7 @@ func (m *Model) compile(rows int) error {
 func (m *Model) adopt(b *Batch) {
 	m.params, m.states, m.order, m.sparse = b.Params, b.States, b.Order, b.Sparse
 	m.base, m.cuts = b.Base, b.cuts
+	m.lookUps = b.lookUps
 	seen := 0
 	for _, l := range b.Learn {
 		seen += l.Size

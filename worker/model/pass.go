@@ -79,7 +79,7 @@ func (x *Planned) Read(i int) ([]float32, error) { return x.step.Read(x.wanted[i
 func (x *Planned) Bind(grads [][]float32) {
 	for _, h := range x.Program.Hooks {
 		var to []float32
-		if grads != nil {
+		if h.ID < len(grads) {
 			to = grads[h.ID]
 		}
 		x.step.Bind(h.Value, to)

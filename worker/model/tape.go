@@ -37,6 +37,7 @@ type call struct {
 type tape struct {
 	params, states leaves
 	stored         leaves
+	lookUps        lookUps
 	known          bool // parameters have values
 	frozen         func(name string) bool
 	role           worker.Role

@@ -12,10 +12,17 @@ type Embedding struct {
 	// Sparse has a step send, clip and optimise only the rows that it has looked up. It is for
 	// large tables, which nothing else may use.
 	Sparse bool
+	// Divided is Sparse for a table that is too large for one rank: the ranks divide its rows and their
+	// moments among them. It has at most 2²⁴ rows, and the numbers must follow from the input alone.
+	Divided bool
 }
 
 // Apply looks up.
 func (l Embedding) Apply(b *Builder, x Value) Value {
+	if rows, ok := l.divide(b, x); ok {
+		return rows
+	}
+	l.Sparse = l.Sparse || l.Divided
 	var rows layout
 	if !l.Sparse {
 		rows = b.layout("weight", Division{}, Shape{l.Vocabulary})

@@ -1,0 +1,40 @@
+package worker
+
+import "math/bits"
+
+// rowSet numbers distinct rows in the order in which they come. It is a hash table with linear probing,
+// whose memory goes by the rows of a step and not by those of the table.
+type rowSet struct {
+	list  []int32
+	cells []int32 // places in list, from 1; at most half are in use
+	shift int
+}
+
+// reset empties the set, and makes room for so many rows.
+func (s *rowSet) reset(most int) {
+	size := bits.Len(uint(max(2*most-1, 1)))
+	s.list, s.cells, s.shift = s.list[:0], resized(s.cells, 1<<size), 32-size
+	clear(s.cells)
+}
+
+// cell is where a row is, or would be.
+func (s *rowSet) cell(row int32) *int32 {
+	const golden = 0x9E3779B9 // Knuth's multiplicative hashing
+	for i := int(uint32(row) * golden >> s.shift); ; i = (i + 1) & (len(s.cells) - 1) {
+		if c := &s.cells[i]; *c == 0 || s.list[*c-1] == row {
+			return c
+		}
+	}
+}
+
+// add returns the row's place in list.
+func (s *rowSet) add(row int32) int32 {
+	c := s.cell(row)
+	if *c == 0 {
+		s.list = append(s.list, row)
+		*c = int32(len(s.list))
+	}
+	return *c - 1
+}
+
+func (s *rowSet) has(row int32) bool { return *s.cell(row) != 0 }

@@ -1,0 +1,78 @@
+package worker
+
+import (
+	"github.com/gorun-ml/gorun/kernels/optim"
+	"github.com/gorun-ml/gorun/kernels/vec"
+)
+
+// deliver sends the gradients to the holders of their rows, in the order in which those were asked for.
+// Each share has their sums then. It is collective.
+func (l *tableLookUp) deliver() error {
+	l.rows.begin()
+	for peer, parts := range l.holds {
+		coming := 0
+		for c, part := range parts {
+			for k, table := range l.list {
+				for _, place := range l.asked[k].of[part] {
+					l.rows.out = append(l.rows.out, rowAt(l.asked[k].grads, place, table.Width)...)
+				}
+				coming += len(l.served[c][k].to[peer]) * table.Width
+			}
+		}
+		l.rows.seal(coming)
+	}
+	in, err := l.rows.swap(l.lane)
+	if err == nil {
+		l.sum(in)
+	}
+	return err
+}
+
+// sum adds up the gradients that have come, in the order of the ranks.
+func (l *tableLookUp) sum(in []float32) {
+	for c, share := range l.shares {
+		for k, r := range share.ranges {
+			r.sum.Packed = resized(r.sum.Packed, len(l.served[c][k].set.list)*(1+r.sum.Width))
+			clear(r.sum.Packed)
+		}
+	}
+	for peer := range l.holds {
+		for c, share := range l.shares {
+			for k, r := range share.ranges {
+				for _, place := range l.served[c][k].to[peer] {
+					_, sum := r.sum.At(int(place))
+					vec.Add(sum, sum, in[:len(sum)])
+					in = in[len(sum):]
+				}
+			}
+		}
+	}
+	for c, share := range l.shares {
+		for k, r := range share.ranges {
+			r.number(l.served[c][k].set.list)
+		}
+	}
+}
+
+// number says which rows the sums are of. It leaves out sums of zeros, as a rowSum does: they are padding's.
+func (r *rowRange) number(rows []int32) {
+	kept := r.sum.Packed[:0]
+	for place, row := range rows {
+		if _, sum := r.sum.At(place); !zeros(sum) {
+			kept = append(append(kept, float32(row)), sum...)
+		}
+	}
+	r.sum.Packed = kept
+}
+
+// squares is the sum of the squares of the share's gradients.
+func (s *tableShare) squares(squares *optim.Squares) float64 {
+	*squares = optim.Squares{}
+	for _, r := range s.ranges {
+		for i := range r.sum.Len() {
+			_, grad := r.sum.At(i)
+			squares.Add(grad)
+		}
+	}
+	return squares.Sum()
+}

@@ -1,0 +1,269 @@
+package worker
+
+import (
+	"fmt"
+
+	"github.com/gorun-ml/gorun/collective"
+	"github.com/gorun-ml/gorun/kernels/vec"
+)
+
+// When an owner sends a row.
+const (
+	rowEarly byte = iota // during the step before, which doesn't change it
+	rowLate              // when the step begins
+)
+
+// tableLookUp is the rows that the ranks need for one step, or for one batch of an evaluation. Each exchange
+// has all tables in it, and a rank asks for a row once, however often its samples have it.
+type tableLookUp struct {
+	*tables
+	lane   *collective.Lane
+	asked  []askedRows    // by table
+	served [][]servedRows // by share, then by table
+	ids    mail[int32]
+	counts mail[int32]
+	whens  mail[byte]
+	rows   mail[float32]
+}
+
+// askedRows is what this rank needs of a table.
+type askedRows struct {
+	set           rowSet
+	places        []int32   // in set, of each number of each part of the step
+	of            [][]int32 // places, by the part of the table that they are in
+	when          []byte    // by place, like the next two
+	values, grads []float32
+}
+
+// servedRows is what all ranks need of a range that is here. Its rows count from the range's first.
+type servedRows struct {
+	set  rowSet
+	to   [][]int32 // places in set, by rank
+	when []byte    // by place
+}
+
+// newLookUp asks so many holders of each row: gradients go to all of them.
+func (t *tables) newLookUp(lane *collective.Lane, holders int) *tableLookUp {
+	l := &tableLookUp{tables: t, lane: lane, asked: make([]askedRows, len(t.list)), served: make([][]servedRows, holders)}
+	for k := range l.asked {
+		l.asked[k].of = make([][]int32, len(t.holds))
+		for c := range l.served {
+			l.served[c] = append(l.served[c], servedRows{to: make([][]int32, len(t.holds))})
+		}
+	}
+	return l
+}
+
+// forget has this rank ask for nothing.
+func (l *tableLookUp) forget() {
+	for k := range l.asked {
+		l.asked[k].set.reset(0)
+		l.asked[k].places = l.asked[k].places[:0]
+	}
+}
+
+// note adds the rows that the model's inputs look up, which are one of so many parts of a step.
+func (l *tableLookUp) note(part, parts int) error {
+	numbers, err := l.model.Numbers()
+	if err != nil {
+		return err
+	}
+	for k, table := range l.list {
+		a := &l.asked[k]
+		if part == 0 {
+			a.set.reset(parts * len(numbers[k]))
+			a.places = a.places[:0]
+		}
+		for _, v := range numbers[k] {
+			if !(v >= 0 && v < float32(table.Rows)) || v != float32(int32(v)) {
+				return BadInput(fmt.Errorf("%s is asked for row %v, and has the rows 0 to %d: mend the data, or give the table more", table.Name, v, table.Rows-1))
+			}
+			a.places = append(a.places, a.set.add(int32(v)))
+		}
+	}
+	return nil
+}
+
+// ask tells the holders of the rows who needs which. All are late at first. It is collective.
+func (l *tableLookUp) ask() error {
+	for k, table := range l.list {
+		a := &l.asked[k]
+		for part := range a.of {
+			a.of[part] = a.of[part][:0]
+		}
+		for place, row := range a.set.list {
+			part := partOf(int(row), table.Rows, len(a.of))
+			a.of[part] = append(a.of[part], int32(place))
+		}
+		a.when, a.values = allLate(a.when, len(a.set.list)), resized(a.values, len(a.set.list)*table.Width)
+	}
+	counts, err := l.count()
+	if err != nil {
+		return err
+	}
+	each := len(l.served) * len(l.list)
+	l.ids.begin()
+	for peer, parts := range l.holds {
+		for _, part := range parts[:len(l.served)] {
+			for k := range l.asked {
+				for _, place := range l.asked[k].of[part] {
+					l.ids.out = append(l.ids.out, l.asked[k].set.list[place])
+				}
+			}
+		}
+		l.ids.seal(sumEvery(counts[peer*each:][:each], 1))
+	}
+	ids, err := l.ids.swap(l.lane)
+	if err == nil {
+		l.hear(counts, ids)
+	}
+	return err
+}
+
+// count returns how many rows each rank wants of each range that is here. It is collective.
+func (l *tableLookUp) count() ([]int32, error) {
+	l.counts.begin()
+	for _, parts := range l.holds {
+		for _, part := range parts[:len(l.served)] {
+			for k := range l.asked {
+				l.counts.out = append(l.counts.out, int32(len(l.asked[k].of[part])))
+			}
+		}
+		l.counts.seal(len(l.served) * len(l.list))
+	}
+	return l.counts.swap(l.lane)
+}
+
+// hear notes the rows that the ranks have asked this one for.
+func (l *tableLookUp) hear(counts, ids []int32) {
+	each := len(l.served) * len(l.list)
+	for i := range each {
+		l.served[i/len(l.list)][i%len(l.list)].set.reset(sumEvery(counts[i:], each))
+	}
+	for i, n := range counts {
+		peer, c, k := i/each, i%each/len(l.list), i%len(l.list)
+		s, first := &l.served[c][k], int32(l.shares[c].ranges[k].cut.From)
+		s.to[peer] = s.to[peer][:0]
+		for _, row := range ids[:n] {
+			s.to[peer] = append(s.to[peer], s.set.add(row-first))
+		}
+		ids = ids[n:]
+	}
+	for k := range l.list {
+		s := &l.served[0][k]
+		s.when = allLate(s.when, len(s.set.list))
+	}
+}
+
+// advise makes the rows early that the step before doesn't look up, and tells those who need them.
+// It is collective.
+func (l *tableLookUp) advise(before *tableLookUp) error {
+	for k := range l.list {
+		s := &l.served[0][k]
+		for place, row := range s.set.list {
+			if !before.served[0][k].set.has(row) {
+				s.when[place] = rowEarly
+			}
+		}
+	}
+	l.whens.begin()
+	for peer, parts := range l.holds {
+		coming := 0
+		for k := range l.list {
+			for _, place := range l.served[0][k].to[peer] {
+				l.whens.out = append(l.whens.out, l.served[0][k].when[place])
+			}
+			coming += len(l.asked[k].of[parts[0]])
+		}
+		l.whens.seal(coming)
+	}
+	in, err := l.whens.swap(l.lane)
+	for _, parts := range l.holds {
+		for k := range l.asked {
+			for _, place := range l.asked[k].of[parts[0]] {
+				l.asked[k].when[place], in = in[0], in[1:]
+			}
+		}
+	}
+	return err
+}
+
+// fetch has the owners send the early or the late rows, of the best weights or the trained. It is collective.
+func (l *tableLookUp) fetch(when byte, best bool) error {
+	l.rows.begin()
+	for peer, parts := range l.holds {
+		coming := 0
+		for k, table := range l.list {
+			s, values := &l.served[0][k], l.shares[0].ranges[k].weights
+			if best {
+				values = l.shares[0].ranges[k].best
+			}
+			for _, place := range s.to[peer] {
+				if s.when[place] == when {
+					l.rows.out = append(l.rows.out, rowAt(values, s.set.list[place], table.Width)...)
+				}
+			}
+			for _, place := range l.asked[k].of[parts[0]] {
+				if l.asked[k].when[place] == when {
+					coming += table.Width
+				}
+			}
+		}
+		l.rows.seal(coming)
+	}
+	in, err := l.rows.swap(l.lane)
+	for _, parts := range l.holds {
+		for k, table := range l.list {
+			a := &l.asked[k]
+			for _, place := range a.of[parts[0]] {
+				if a.when[place] == when {
+					in = in[copy(rowAt(a.values, place, table.Width), in):]
+				}
+			}
+		}
+	}
+	return err
+}
+
+// supply gives the model the rows of a part of the step.
+func (l *tableLookUp) supply(part int, ready func(table int, grad []float32)) {
+	for k, to := range l.model.Supply(ready) {
+		a, width := &l.asked[k], l.list[k].Width
+		n := len(to) / width
+		for i, place := range a.places[part*n:][:n] {
+			copy(to[i*width:], rowAt(a.values, place, width))
+		}
+	}
+}
+
+// add takes over the gradients of the rows that supply has given.
+func (l *tableLookUp) add(part, table int, grad []float32) {
+	a, width := &l.asked[table], l.list[table].Width
+	if part == 0 {
+		a.grads = resized(a.grads, len(a.values))
+		clear(a.grads)
+	}
+	n := len(grad) / width
+	for i, place := range a.places[part*n:][:n] {
+		sum := rowAt(a.grads, place, width)
+		vec.Add(sum, sum, grad[i*width:][:width])
+	}
+}
+
+func rowAt(matrix []float32, row int32, width int) []float32 { return matrix[int(row)*width:][:width] }
+
+func allLate(when []byte, n int) []byte {
+	when = resized(when, n)
+	for i := range when {
+		when[i] = rowLate
+	}
+	return when
+}
+
+// sumEvery adds up the first number of x and every stride-th after it.
+func sumEvery(x []int32, stride int) (sum int) {
+	for i := 0; i < len(x); i += stride {
+		sum += int(x[i])
+	}
+	return sum
+}

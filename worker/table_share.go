@@ -1,0 +1,120 @@
+package worker
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/gorun-ml/gorun/internal/cut"
+	"github.com/gorun-ml/gorun/kernels"
+)
+
+// portion is one of so many parts of the rows of each table.
+type portion struct{ part, parts int }
+
+// of is which of a table's rows those are.
+func (p portion) of(t Table) (from, to int) { return cut.Share(t.Rows, p.part, p.parts) }
+
+// partOf is the part that a row is in, where so many rows are so many parts.
+func partOf(row, rows, parts int) int {
+	each, longer := rows/parts, rows%parts
+	if row < longer*(each+1) {
+		return row / (each + 1)
+	}
+	return (row - longer) / each
+}
+
+// tableShare is a portion of all tables in memory.
+type tableShare struct {
+	portion
+	ranges []*rowRange // by table
+}
+
+// rowRange is some rows of a table, with an optimizer of their own.
+type rowRange struct {
+	cut           Cut
+	weights, best []float32
+	tensors       []Tensor // all that has a row for each: the weights, their moments, the best weights
+	optimizer     Lazy
+	counters      []Tensor // the rest of what that keeps, which is as in the state's optimizer
+	sum           Rows     // of a step's gradients; its numbers count from the range's first row
+
+	grads [1]Tensor // for StepRows
+	rows  [1]*Rows
+}
+
+// newShare has weights of zero, and moments as before the first step.
+func (t *tables) newShare(p portion) (*tableShare, error) {
+	share := &tableShare{portion: p}
+	for _, table := range t.list {
+		from, to := p.of(table)
+		r := &rowRange{cut: Cut{Whole: []int{table.Rows, table.Width}, From: from, To: to}, sum: Rows{Width: table.Width}}
+		r.weights, r.rows[0] = make([]float32, (to-from)*table.Width), &r.sum
+		r.tensors = []Tensor{{table.Name, r.cut.Shape(), kernels.Of(r.weights)}}
+		r.optimizer = t.st.Optimizer.(Divisible).Another().(Lazy)
+		kept, err := r.optimizer.Init(r.tensors[:1:1])
+		if err != nil {
+			return nil, fmt.Errorf("optimizer: %w", err)
+		}
+		for _, k := range kept {
+			if !slices.Equal(k.Shape, r.tensors[0].Shape) {
+				r.counters = append(r.counters, k)
+				continue
+			}
+			k.Name = optimizerPrefix + k.Name
+			r.tensors = append(r.tensors, k)
+		}
+		if t.st.Validation.KeepBest {
+			r.best = make([]float32, len(r.weights))
+			r.tensors = append(r.tensors, Tensor{bestPrefix + table.Name, r.cut.Shape(), kernels.Of(r.best)})
+		}
+		share.ranges = append(share.ranges, r)
+	}
+	return share, nil
+}
+
+// count gives the share's optimizers the counters of the state's.
+func (s *tableShare) count(st *State) error {
+	for _, r := range s.ranges {
+		for _, c := range r.counters {
+			i := slices.IndexFunc(st.optimizer, func(t Tensor) bool { return t.Name == c.Name && len(t.Data.Bytes) == len(c.Data.Bytes) })
+			if i < 0 {
+				return BadInput(fmt.Errorf("%T keeps %s, which is not in the shape of its table and can't be divided: take another optimizer, or an Embedding that is not Divided", st.Optimizer, c.Name))
+			}
+			copy(c.Data.Bytes, st.optimizer[i].Data.Bytes)
+		}
+	}
+	return nil
+}
+
+// initialise gives the weights the values that they have in the whole tables before the first step.
+func (s *tableShare) initialise(list []Table) {
+	for k, r := range s.ranges {
+		before, to := r.cut.From*list[k].Width, r.weights
+		for run := range list[k].Initial {
+			skipped := min(before, len(run))
+			before -= skipped
+			if to = to[copy(to, run[skipped:]):]; len(to) == 0 {
+				break
+			}
+		}
+	}
+}
+
+// update applies the sums of a step's gradients.
+func (s *tableShare) update(u tableUpdate) error {
+	for _, r := range s.ranges {
+		if err := r.optimizer.StepRows(u.rate, u.factor, r.tensors[:1], r.grads[:], r.rows[:]); err != nil {
+			return fmt.Errorf("optimizer: %w", err)
+		}
+	}
+	return nil
+}
+
+// bytes is the memory of the table's rows from to to, in each of the range's tensors.
+func (r *rowRange) bytes(from, to int) (each [][]byte) {
+	for _, t := range r.tensors {
+		row := t.Data.Type.Bytes(r.sum.Width)
+		each = append(each, t.Data.Bytes[(from-r.cut.From)*row:(to-r.cut.From)*row])
+	}
+	return each
+}

@@ -11,13 +11,14 @@ const confined = 0.1
 
 // confine has Go use one processor while a rank trains on a host whose cores all have a rank.
 // With a second one, whatever wakes up in this process, as readers do in each step, runs on
-// another rank's core, which all ranks then wait for. Who writes a checkpoint gets the second.
+// another rank's core, which all ranks then wait for. Who writes a checkpoint gets the second,
+// and so does a stage, whose messages leave while it computes.
 func (s *Session) confine(trains bool) {
 	if !s.p.share {
 		return
 	}
 	n := processors(s.p.cores, onHost(s.gen.Members, s.p.self.Host))
-	if trains && s.stepper.late && !s.saving.open && s.stepper.ahead.busy() < confined {
+	if trains && s.stepper.late && s.st.Stages < 2 && !s.saving.open && s.stepper.ahead.busy() < confined {
 		n = 1
 	}
 	runtime.GOMAXPROCS(n)

@@ -13,7 +13,7 @@ import (
 // waits for files.
 func TestConfine(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
-	s := &Session{p: &process{cores: 4, share: true, self: rendezvous.Member{Host: "h"}}, stepper: &stepper{sums: sums{late: true}}}
+	s := &Session{st: &State{}, p: &process{cores: 4, share: true, self: rendezvous.Member{Host: "h"}}, stepper: &stepper{sums: sums{late: true}}}
 	s.gen.Members = make([]rendezvous.Member, 4)
 	for i := range s.gen.Members {
 		s.gen.Members[i].Host = "h"

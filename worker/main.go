@@ -29,6 +29,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/interrupt"
 	"github.com/gorun-ml/gorun/internal/platform"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/internal/sizing"
 	"github.com/gorun-ml/gorun/internal/startup"
 	"github.com/gorun-ml/gorun/kernels"
 )
@@ -170,7 +171,10 @@ func fromEnvironment(ctx context.Context) (*process, error) {
 	}
 	var p *process
 	_, ranked := os.LookupEnv("RANK")
-	switch {
+	switch dir := os.Getenv(sizing.Variable); {
+	case dir != "":
+		p, err = alone()
+		p.planning = &planning{dir: dir, exit: exitPlanning}
 	case launched:
 		p, err = fromLauncher(ctx, env)
 	case ranked:
@@ -190,6 +194,15 @@ func fromEnvironment(ctx context.Context) (*process, error) {
 		p.cache = filepath.Join(dir, "gorun")
 	}
 	return p.start(), nil
+}
+
+// exitPlanning ends a process that has described its model to gorun plan, or has failed to.
+func exitPlanning(err error) {
+	if err != nil {
+		fmt.Fprintf(os.Stderr, "%s: %v\n", filepath.Base(os.Args[0]), err)
+		os.Exit(control.StatusUsage)
+	}
+	os.Exit(0)
 }
 
 // switched is whether a variable of the environment is on.
@@ -226,6 +239,7 @@ func fromLauncher(ctx context.Context, env control.Env) (*process, error) {
 	}
 	return &process{
 		name: env.Job, mark: markOf(secret), job: client, fabric: fabric, saves: env.Checkpoint, stall: env.Stall, patience: env.Patience, grace: env.Grace, flight: env.Flight, elastic: true, quiet: true, cores: cores, share: !set,
+		seating:    seating{env.WorldSize, env.LocalWorldSize},
 		histograms: histogramPace{every: env.Histograms},
 		self:       rendezvous.Member{ID: env.Member, Host: env.Host, Addr: fabric.Addr(), Slot: env.Slot, PID: os.Getpid()},
 	}, nil

@@ -47,6 +47,9 @@ type process struct {
 	cores    int            // that the ranks of this host share
 	share    bool           // GOMAXPROCS is to follow from what ranks this host has
 
+	planning *planning // nil where this process trains
+	seating  seating   // as the launcher has begun the job
+
 	fits   map[string]topology.Links // what communication costs, by hosts and transport
 	before *fitted                   // what it was taken to cost in the last generation
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/gorun-ml/gorun/collective"
+	"github.com/gorun-ml/gorun/internal/sizing"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/topology"
 )
@@ -119,14 +120,8 @@ func (r *roles) take(st *State, role int) error {
 	return nil
 }
 
-// microBatches is State.Accumulate for a replica's share of so many rows. A pipeline of p stages idles
-// (p−1)/(m+p−1) of the time, which is below a fifth with 4p micro-batches.
-func (r *roles) microBatches(rows int) int {
-	if r.accumulate > 0 || r.stages == 1 {
-		return max(r.accumulate, 1)
-	}
-	return r.stages * min(max(rows/r.stages, 1), 4)
-}
+// microBatches is State.Accumulate for a replica's share of so many rows.
+func (r *roles) microBatches(rows int) int { return sizing.MicroBatches(r.accumulate, r.stages, rows) }
 
 func (r *roles) layout() string {
 	st := r.state

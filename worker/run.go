@@ -64,6 +64,12 @@ func (p *process) run(ctx context.Context, st *State, train func(context.Context
 	if st == nil {
 		st = &State{}
 	}
+	if p.planning != nil && p.planning.of == nil {
+		return p.plan(ctx, st, train)
+	}
+	if err := p.checkState(st); err != nil {
+		return err
+	}
 	if err := cmp.Or(p.checkForeign(st), st.prepare()); err != nil {
 		return err
 	}

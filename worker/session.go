@@ -171,6 +171,9 @@ func (s *Session) Fit(p Sampler) error {
 
 // begin compiles the model for this rank's share and lays out the buckets.
 func (s *Session) begin(p Sampler) error {
+	if m := s.p.planning; m != nil {
+		m.exit(m.write(p))
+	}
 	if s.st.Model == nil {
 		return errors.New("Steps needs a State with a Model")
 	}
@@ -214,6 +217,9 @@ func (s *Session) begin(p Sampler) error {
 	}
 	rows := (p.rows(replicas) + s.st.Accumulate - 1) / s.st.Accumulate
 	if s.st.Model.Rows() != rows {
+		if err := s.checkSteps(p); err != nil {
+			return err
+		}
 		if err := s.compile(rows); err != nil {
 			return err
 		}

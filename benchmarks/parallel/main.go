@@ -42,6 +42,10 @@ func parts() []part {
 		{"idle", measureIdle, idleRank},
 		{"recompute", measureRecompute, nil},
 		{"sharded", measureSharded, shardedRank},
+		{"loss", measureLoss, transformerRank(nil)},
+		{"memory", measureMemory, transformerRank(tellPeak)},
+		{"kill", measureKill, transformerRank(killOne)},
+		{"predict", measurePredictions, transformerRank(nil)},
 	}
 }
 

@@ -3,7 +3,8 @@
 //
 //	gorun -np 2 examples/opticks/train.go --epochs 3
 //
-// The Opticks are in every Go installation; --text names another book.
+// The Opticks are in every Go installation; --text names another book. Four ranks hold one model
+// together with --split 2 --stages 2.
 package main
 
 import (
@@ -17,6 +18,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/export"
 	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/checkpoint"
 	"github.com/gorun-ml/gorun/worker/data"
 	"github.com/gorun-ml/gorun/worker/data/tokens"
 	"github.com/gorun-ml/gorun/worker/model"
@@ -35,6 +37,10 @@ var (
 	seed   = flag.Uint64("seed", 1, "of the first weights, the samples' order and what is written")
 	length = flag.Int("write", 300, "characters to write at the end")
 	save   = export.Flag("save", "`folder` of a bundle to which the trained model is added")
+
+	split     = flag.Int("split", 1, "ranks that share each layer")
+	stages    = flag.Int("stages", 1, "runs of layers that are on ranks of their own")
+	recompute = flag.Bool("recompute", false, "compute activations again in the backward pass, to save memory")
 )
 
 func main() { worker.Main(train) }
@@ -74,6 +80,9 @@ func train(ctx context.Context) error {
 		Optimizer: &optimizer.AdamW{},
 		Rate:      worker.WarmUp(50, func(step, _ int) float64 { return *rate * max(0, 1-float64(step)/steps) }),
 		ClipNorm:  1,
+		Split:     *split,
+		Stages:    *stages,
+		Recompute: *recompute,
 	}
 	return worker.Run(ctx, state, func(ctx context.Context, s *worker.Session) error {
 		last := 0.0
@@ -83,7 +92,7 @@ func train(ctx context.Context) error {
 			}
 		}
 		if s.Rank() == 0 {
-			written, err := write(model, seen, vocabulary)
+			written, err := write(net, s.Trained(), seen, vocabulary)
 			if err != nil {
 				return err
 			}
@@ -98,10 +107,27 @@ func train(ctx context.Context) error {
 	})
 }
 
+// whole is a model with trained weights, for one row. The one that was trained may be only a part.
+func whole(net nn.Net, trained []checkpoint.Tensor) (*model.Model, error) {
+	m, err := model.Of(net)
+	if err != nil {
+		return nil, err
+	}
+	var params []checkpoint.Tensor
+	for _, p := range m.Params() {
+		params = append(params, checkpoint.Tensor(p))
+	}
+	if err := checkpoint.Restore(params, trained); err != nil {
+		return nil, err
+	}
+	return m, m.Compile(1)
+}
+
 // write has the model go on from how the text begins: each character is drawn by the probabilities
 // that it gives to what comes next.
-func write(model *model.Model, text data.Column, vocabulary *tokens.Vocabulary) (string, error) {
-	if err := model.Compile(1); err != nil {
+func write(net nn.Net, trained []checkpoint.Tensor, text data.Column, vocabulary *tokens.Vocabulary) (string, error) {
+	model, err := whole(net, trained)
+	if err != nil {
 		return "", err
 	}
 	input := kernels.As[float32](model.Inputs()[0].Data)

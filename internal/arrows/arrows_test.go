@@ -23,6 +23,7 @@ var layout = rules{
 	"internal/gate":        {},
 	"internal/browser":     {},
 	"internal/late":        {},
+	"internal/sizing":      {"internal/ram", "topology"},
 	"internal/exact":       {"collective", "kernels", "worker"}, // the last for its tests
 	"internal/seat":        {"collective/transport", "internal/control", "internal/rendezvous"},
 	"learn/encode":         {"internal/exact", "internal/forest", "kernels", "learn", "learn/table", "learn/trees", "serving", "serving/bundle", "serving/engine", "serving/onnx", "worker"},
@@ -95,7 +96,7 @@ var layout = rules{
 	"internal/store/storetest":   {},
 	"worker/checkpoint":          {"internal/cut", "kernels", "internal/location", "internal/store"},
 	"worker/data/parquet":        {"internal/mirror", "internal/text", "kernels", "worker/data"},
-	"worker":                     {"internal/segment", "internal/cut", "internal/seat", "internal/address", "internal/ram", "internal/awake", "internal/startup", "internal/interrupt", "collective", "collective/transport", "internal/platform", "internal/rendezvous", "internal/control", "kernels", "topology", "worker/checkpoint", "worker/device", "worker/probe", "worker/program"},
+	"worker":                     {"internal/sizing", "internal/segment", "internal/cut", "internal/seat", "internal/address", "internal/ram", "internal/awake", "internal/startup", "internal/interrupt", "collective", "collective/transport", "internal/platform", "internal/rendezvous", "internal/control", "kernels", "topology", "worker/checkpoint", "worker/device", "worker/probe", "worker/program"},
 	"worker/device":              {"kernels", "worker/op", "worker/program"},
 	"worker/probe":               {"collective/transport", "kernels", "topology"},
 	"worker/optimizer":           {"worker", "kernels"},
@@ -106,7 +107,7 @@ var layout = rules{
 	"worker/pretrained":          {"internal/mirror", "internal/store", "internal/disk", "internal/family", "internal/hub", "internal/ram", "internal/text/bom", "internal/weights", "kernels", "serving/bundle", "worker", "worker/checkpoint", "worker/data", "worker/model", "worker/nn", "worker/optimizer"},
 	"worker/imported":            {"internal/ports", "kernels", "serving", "serving/engine", "serving/export", "serving/onnx", "worker", "worker/checkpoint", "worker/model", "worker/nn", "worker/op", "worker/optimizer", "worker/program", "worker/translate"},
 	"worker/nn":                  {"internal/cut", "worker/op"},
-	"worker/model":               {"collective", "internal/cut", "internal/autodiff", "worker", "worker/checkpoint", "kernels", "worker/op", "worker/program", "worker/nn", "internal/control", "internal/seat", "worker/optimizer"},
+	"worker/model":               {"internal/sizing", "collective", "internal/cut", "internal/autodiff", "worker", "worker/checkpoint", "kernels", "worker/op", "worker/program", "worker/nn", "internal/control", "internal/seat", "worker/optimizer"},
 	"worker/graph":               {"internal/autodiff", "internal/ports", "worker", "kernels", "worker/model", "worker/op", "worker/program", "worker/nn"},
 	"python":                     {"collective", "collective/transport", "internal/address", "internal/control", "kernels", "topology", "worker", "worker/checkpoint", "worker/probe"},
 	"launcher/hosts":             {"internal/text/bom"},
@@ -142,7 +143,7 @@ var layout = rules{
 	"collective/transport/transporttest": {"collective/transport", "internal/late"},
 	// gorun is its own benchmark, so that whoever has it can measure: it starts itself anew
 	// for the ranks, which alone use the worker.
-	"launcher/gorun":             {"learn", "learn/cluster", "learn/encode", "learn/factors", "learn/linear", "learn/neighbours", "learn/table", "learn/trees", "internal/mirror", "launcher/kube", "internal/store", "internal/address", "internal/location", "launcher/sweep", "internal/plot", "internal/logs", "internal/ports", "internal/startup", "internal/text", "internal/text/bom", "launcher", "internal/checksum", "internal/interrupt", "internal/platform", "internal/control", "launcher/cluster", "launcher/hosts", "launcher/journal", "launcher/machine", "launcher/queue", "launcher/reach", "launcher/steer", "launcher/view", "launcher/words", "topology", "worker", "worker/checkpoint", "benchmarks/allreduce/bench", "serving/baseline", "serving/bundle", "serving/chat", "serving/generate", "worker/pretrained", "serving/engine", "serving/export", "serving/image", "serving/loader", "serving/predict", "serving/quantize", "serving/registry", "serving/repository", "serving/server", "serving/signature", "serving/trace", "launcher/trace"},
+	"launcher/gorun":             {"internal/ram", "internal/sizing", "learn", "learn/cluster", "learn/encode", "learn/factors", "learn/linear", "learn/neighbours", "learn/table", "learn/trees", "internal/mirror", "launcher/kube", "internal/store", "internal/address", "internal/location", "launcher/sweep", "internal/plot", "internal/logs", "internal/ports", "internal/startup", "internal/text", "internal/text/bom", "launcher", "internal/checksum", "internal/interrupt", "internal/platform", "internal/control", "launcher/cluster", "launcher/hosts", "launcher/journal", "launcher/machine", "launcher/queue", "launcher/reach", "launcher/steer", "launcher/view", "launcher/words", "topology", "worker", "worker/checkpoint", "benchmarks/allreduce/bench", "serving/baseline", "serving/bundle", "serving/chat", "serving/generate", "worker/pretrained", "serving/engine", "serving/export", "serving/image", "serving/loader", "serving/predict", "serving/quantize", "serving/registry", "serving/repository", "serving/server", "serving/signature", "serving/trace", "launcher/trace"},
 	"examples":                   {"serving", "serving/engine", "worker", "worker/graph", "worker/model", "worker/nn", "worker/op", "kernels", "worker/optimizer", "worker/data", "worker/checkpoint", "internal/ports", "serving/bundle", "serving/export", "serving/onnx", "worker/imported", "serving/texts", "worker/pretrained", "serving/generate"},
 	"examples/flights":           {"learn", "learn/table", "learn/trees", "serving/bundle", "serving/export", "worker"},
 	"benchmarks/tables":          {"internal/plot", "kernels", "learn/cluster", "learn/factors", "learn/linear", "learn/neighbours", "learn/table", "learn/trees", "serving/onnx", "worker"},
@@ -150,6 +151,7 @@ var layout = rules{
 	"benchmarks/onnx":            {"kernels", "serving", "serving/engine", "serving/export", "serving/onnx", "serving/v2", "worker/model", "worker/nn"},
 	"benchmarks/generate":        {"serving/generate", "worker/pretrained"},
 	"benchmarks/finetune":        {"internal/plot", "worker", "worker/checkpoint", "worker/data", "worker/model", "worker/nn", "worker/optimizer", "worker/pretrained"},
+	"benchmarks/parallel":        {"internal/sizing", "collective", "kernels", "topology", "worker", "worker/model", "worker/nn", "worker/optimizer"},
 	"benchmarks/sweep":           {"worker", "worker/data", "worker/data/idx", "worker/model", "worker/nn", "worker/optimizer"},
 	"benchmarks/serve":           {"kernels", "serving/bundle", "serving/export", "worker/checkpoint", "worker/model", "worker/nn"},
 	"benchmarks":                 {"internal/plot", "benchmarks/allreduce/bench", "worker", "worker/graph", "worker/model", "worker/nn", "worker/optimizer", "collective", "collective/transport", "kernels", "topology"},

@@ -45,13 +45,25 @@ func (c *command) doctorCommand() *cobra.Command {
 
 // survey asks hosts by ssh, and fails where one can't be used.
 func (c *command) survey(cmd *cobra.Command, all []hosts.Host, asJSON bool) error {
-	ssh, err := c.remote(nil)
+	_, found, err := c.examine(cmd, all)
 	if err != nil {
 		return err
 	}
+	if err := found.Write(cmd.OutOrStdout(), asJSON); err != nil || found.OK() {
+		return err
+	}
+	return &launcher.Refusal{Status: control.StatusNoHost, Text: "not all hosts can be used"}
+}
+
+// examine asks hosts by ssh what they can do. It returns each once, and their answers in that order.
+func (c *command) examine(cmd *cobra.Command, all []hosts.Host) ([]hosts.Host, machine.Survey, error) {
+	ssh, err := c.remote(nil)
+	if err != nil {
+		return nil, nil, err
+	}
 	own, _ := os.Hostname()
 	if all, err = launcher.Identify(all, own, routeOf(ssh)); err != nil {
-		return err
+		return nil, nil, err
 	}
 	var names, others []string
 	for _, h := range all {
@@ -68,11 +80,5 @@ func (c *command) survey(cmd *cobra.Command, all []hosts.Host, asJSON bool) erro
 		ssh.Args = args
 		return ssh.Output(ctx, host)
 	})
-	if err != nil {
-		return err
-	}
-	if err := found.Write(cmd.OutOrStdout(), asJSON); err != nil || found.OK() {
-		return err
-	}
-	return &launcher.Refusal{Status: control.StatusNoHost, Text: "not all hosts can be used"}
+	return all, found, err
 }

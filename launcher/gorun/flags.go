@@ -117,7 +117,7 @@ func (c *command) root() *cobra.Command {
 		logsCommand(), eventsCommand(), explainCommand(), traceCommand(), stopCommand(), resizeCommand(), drainCommand(), c.attachCommand(),
 		runsCommand(), compareCommand(),
 		checkpointsCommand())
-	root.AddCommand(c.sweepCommand(f), c.nodeCommand(f))
+	root.AddCommand(c.sweepCommand(f), c.planCommand(), c.nodeCommand(f))
 	root.AddCommand(c.servingCommands(f)...)
 	root.SetHelpCommand(helpCommand())
 	root.InitDefaultCompletionCmd()

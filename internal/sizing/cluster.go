@@ -1,0 +1,86 @@
+package sizing
+
+import (
+	"math"
+	"time"
+
+	"github.com/gorun-ml/gorun/topology"
+)
+
+// Host is a host with ranks of the job.
+type Host struct {
+	Ranks  int
+	Cores  int
+	Memory int64 // bytes
+}
+
+// Cluster is where a job runs.
+type Cluster struct {
+	Hosts []Host
+	Links topology.Links
+}
+
+// Request is what a program has to describe for these hosts.
+func (c Cluster) Request() (r Request) {
+	for _, h := range c.Hosts {
+		r.Ranks, r.OnHost = r.Ranks+h.Ranks, max(r.OnHost, h.Ranks)
+	}
+	return r
+}
+
+// site is a cluster as calculations need it. Any rank may get any role, so the worst host counts.
+type site struct {
+	Request
+	links   topology.Links
+	hosts   int
+	room    int64   // bytes that a rank has
+	crowd   float64 // ranks a core
+	addNS   float64
+	between map[[4]int64]time.Duration // all-reduces over the network, which take long to predict
+}
+
+func newSite(c Cluster, d *Description) *site {
+	s := &site{Request: c.Request(), links: c.Links, hosts: len(c.Hosts), room: math.MaxInt64, addNS: d.AddNS, between: map[[4]int64]time.Duration{}}
+	for _, h := range c.Hosts {
+		s.room = min(s.room, h.Memory/int64(h.Ranks))
+		s.crowd = max(s.crowd, float64(h.Ranks)/float64(h.Cores))
+	}
+	return s
+}
+
+// shared is the nanoseconds of a core for an all-reduce of so many numbers through a host's memory.
+func (s *site) shared(ranks int, numbers float64, copies bool) float64 {
+	// Adding a number reads eight bytes and writes four.
+	l := topology.Links{Memory: topology.Memory{Tick: s.links.Memory.Tick, CoreGBps: 12 / s.addNS}}
+	return float64(topology.SharedTime(ranks, int64(4*numbers), l, copies))
+}
+
+// bucket is the bytes at which an all-reduce over the network is predicted. Longer ones take as long for a byte.
+const bucket = 16 << 20
+
+// allReduce is the nanoseconds in which every group of so many ranks sums so many numbers, all at once.
+// The ranks of a group are stride apart. local says that they are on one host, whose cores do the work.
+func (s *site) allReduce(ranks, stride int, numbers float64, copies bool) (ns float64, local bool) {
+	together := max(1, s.OnHost/stride)
+	if s.hosts == 1 || ranks <= together {
+		return s.shared(ranks, numbers, copies), true
+	}
+	bytes := min(int64(1)<<int(math.Ceil(math.Log2(max(4*numbers, 4)))), bucket)
+	groups := max(1, s.OnHost/together) // that share a host's network
+	key := [4]int64{int64(ranks), int64(together), int64(groups), bytes}
+	if _, known := s.between[key]; !known {
+		l := s.links
+		l.NICGBps, l.HostGBps = l.NICGBps/float64(groups), l.HostGBps/float64(groups)
+		w := topology.Uniform(ranks, (ranks+together-1)/together)
+		s.between[key] = topology.Select(w, topology.Collective{Kind: topology.AllReduce}, bytes, l).Time
+	}
+	return float64(s.between[key]) * 4 * numbers / float64(bytes), false
+}
+
+// message is how long so many numbers take to the next stage, where a replica has so many ranks.
+func (s *site) message(d Division, numbers float64) time.Duration {
+	if d.ranks() <= s.OnHost {
+		return s.links.Memory.Tick // the cores of both ends copy it, which counts as their work
+	}
+	return s.links.Message(0, 1, int64(4*numbers)*int64(min(d.Split, s.OnHost))) // all parts send at once
+}

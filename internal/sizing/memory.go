@@ -1,0 +1,103 @@
+package sizing
+
+import (
+	"slices"
+
+	"github.com/gorun-ml/gorun/topology"
+)
+
+// runtimeBytes is what a rank needs before it has a model: code, stacks, connections and packed operands.
+const runtimeBytes = 24 << 20
+
+// leastSharded is the number of ranks from which ShardOptimizer divides anything.
+const leastSharded = 5
+
+// Memory is what one rank needs, in bytes.
+type Memory struct {
+	Total       int64 `json:"total"` // with what any rank needs for itself
+	Parameters  int64 `json:"parameters"`
+	Gradients   int64 `json:"gradients"`
+	Optimizer   int64 `json:"optimizer"`
+	Activations int64 `json:"activations"`
+}
+
+// job is one division of a model on a site.
+type job struct {
+	Division
+	*site
+	model    *Description
+	replicas int
+	rows     int       // of a micro-batch
+	runs     [][]Layer // as the schedule numbers them
+	schedule topology.Schedule
+}
+
+// chunks are the runs of layers that a stage has.
+func (j *job) chunks(stage int) (runs [][]Layer) {
+	for chunk := range j.schedule.Chunks {
+		runs = append(runs, j.runs[j.schedule.Run(stage, chunk)])
+	}
+	return runs
+}
+
+// recomputes reports whether layer i of a run is computed twice. The last is not, because its backward pass comes first.
+func (j *job) recomputes(run []Layer, i int) bool {
+	return run[i].Recomputes || j.Recompute && i < len(run)-1
+}
+
+// weights are the numbers that a stage trains, and those that are frozen.
+func (j *job) weights(stage int) (params, frozen float64) {
+	for _, l := range slices.Concat(j.chunks(stage)...) {
+		params, frozen = params+l.Params, frozen+l.Frozen
+	}
+	return params, frozen
+}
+
+// memory is that of the rank which needs most.
+func (j *job) memory() (most Memory) {
+	for stage := range j.Stages {
+		params, frozen := j.weights(stage)
+		gradients, moments := params, params*j.model.Moments
+		if j.Accumulate > 1 || j.Stages > 1 {
+			gradients *= 2 // those of a micro-batch, and their sum
+		}
+		if j.ShardOptimizer && j.replicas >= leastSharded {
+			moments *= 4 / float64(j.replicas) // two copies in two versions
+		}
+		weights := params*float64(1+j.model.Copies) + frozen
+		if j.Split == 1 {
+			weights -= frozen * (1 - 1/float64(j.OnHost)) // the ranks of a host map one file
+		}
+		if j.model.SecondCopy && j.replicas == 1 && j.ranks() > 1 {
+			weights, gradients, moments = weights+params, gradients+params, 2*moments
+		}
+		m := Memory{Parameters: int64(4 * weights), Gradients: int64(4 * gradients), Optimizer: int64(4 * moments), Activations: int64(4 * j.activations(stage))}
+		if m.Total = runtimeBytes + m.Parameters + m.Gradients + m.Optimizer + m.Activations; m.Total > most.Total {
+			most = m
+		}
+	}
+	return most
+}
+
+// activations are the numbers that a stage keeps for all its micro-batches in flight, and needs while it computes.
+func (j *job) activations(stage int) (numbers float64) {
+	for chunk, run := range j.chunks(stage) {
+		kept, scratch := 0.0, 0.0
+		for i, l := range run {
+			if j.recomputes(run, i) {
+				kept, scratch = kept+l.In, max(scratch, l.Kept+l.Scratch)
+			} else {
+				kept, scratch = kept+l.Kept, max(scratch, l.Scratch)
+			}
+		}
+		if j.schedule.Kind == topology.ZeroBubble && j.Stages > 1 {
+			kept *= 2 // the gradients of the outputs wait for the weights' pass too
+		}
+		slots := j.schedule.SlotsOf(stage, chunk)
+		if j.schedule.Kind == topology.GPipe && j.Stages > 1 {
+			slots = j.Accumulate
+		}
+		numbers += float64(slots)*kept + scratch
+	}
+	return numbers
+}

@@ -1,0 +1,201 @@
+package sizing
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/gorun-ml/gorun/topology"
+)
+
+// Option is a division and what it costs.
+type Option struct {
+	Replicas int `json:"replicas"`
+	Division
+	Spares int    `json:"spares"` // ranks that are left over
+	Rows   int    `json:"rows"`   // of a micro-batch
+	Fits   bool   `json:"fits"`
+	Memory Memory `json:"memory_bytes"`
+	Step   Step   `json:"step_ms"`
+}
+
+// Plan is the divisions of a model on a cluster.
+type Plan struct {
+	Ranks      int                   `json:"ranks"`
+	Hosts      int                   `json:"hosts"`
+	Crowd      float64               `json:"ranks_per_core"`
+	Room       int64                 `json:"room_bytes"` // that a rank has
+	Parameters int64                 `json:"parameters"`
+	Layers     int                   `json:"layers"`
+	Batch      int                   `json:"batch"`
+	Schedule   topology.PipelineKind `json:"schedule"`
+	Limit      string                `json:"limit,omitempty"`    // why there are no more parts
+	Unpriced   string                `json:"unpriced,omitempty"` // what the program uses, and options don't
+
+	Recommended *Option  `json:"recommended"` // nil where nothing fits
+	Program     *Option  `json:"program"`     // as it is written; nil where these ranks can't be divided so
+	Options     []Option `json:"options"`     // those that fit by their time, then the others by their memory
+}
+
+// margin is how much faster a division must be to be preferred to a plainer one, so that what the
+// prediction leaves out does not decide.
+const margin = 1.1
+
+// Decide prices the divisions of a model, each with its best number of micro-batches, and recommends one.
+func Decide(d *Description, c Cluster) (Plan, error) {
+	s, err := settle(d, c)
+	if err != nil {
+		return Plan{}, err
+	}
+	p := Plan{
+		Ranks: s.Ranks, Hosts: s.hosts, Crowd: s.crowd, Room: s.room, Limit: d.Limit,
+		Parameters: d.parameters(), Layers: len(d.Variants[0].Samples[0].Layers), Batch: d.Batch, Schedule: d.Schedule,
+	}
+	if p.Unpriced = d.Unpriced; p.Unpriced == "" {
+		p.Program = s.price(d, s.own(d))
+	}
+	for _, parts := range s.Splits(d.Own.Split) {
+		for _, stages := range s.Stages(parts, d.Own.Stages) {
+			for _, both := range [][2]bool{{false, false}, {true, false}, {false, true}, {true, true}} {
+				division := Division{Split: parts, Stages: stages, Recompute: both[0], ShardOptimizer: both[1]}
+				if o := s.best(d, division); o != nil {
+					p.Options = append(p.Options, *o)
+				}
+			}
+		}
+	}
+	slices.SortStableFunc(p.Options, better)
+	for i := range p.Options {
+		o := &p.Options[i]
+		if o.Fits && o.Step.Total <= margin*p.Options[0].Step.Total && (p.Recommended == nil || o.intricacy() < p.Recommended.intricacy()) {
+			p.Recommended = o
+		}
+	}
+	return p, nil
+}
+
+// settle checks what calculations are given.
+func settle(d *Description, c Cluster) (*site, error) {
+	if len(c.Hosts) == 0 || slices.ContainsFunc(c.Hosts, func(h Host) bool { return h.Ranks < 1 || h.Cores < 1 || h.Memory < 1 }) {
+		return nil, fmt.Errorf("hosts %+v: want ranks, cores and memory on each", c.Hosts)
+	}
+	return newSite(c, d), d.check()
+}
+
+// own is the program's division, with the micro-batches that it gets on these ranks.
+func (s *site) own(d *Description) Division {
+	own := d.Own
+	own.Accumulate = MicroBatches(own.Accumulate, own.Stages, d.share(s.Ranks/own.ranks()))
+	return own
+}
+
+// better puts options that fit first, the fastest in front, and of the others the smallest.
+func better(a, b Option) int {
+	switch {
+	case a.Fits && b.Fits:
+		return cmp.Compare(a.Step.Total, b.Step.Total)
+	case a.Fits:
+		return -1
+	case b.Fits:
+		return 1
+	}
+	return cmp.Compare(a.Memory.Total, b.Memory.Total)
+}
+
+// intricacy grows with the ranks that depend on each other, and with the fields that are set.
+func (o Option) intricacy() int {
+	n := 4 * o.ranks()
+	for _, set := range []bool{o.Recompute, o.ShardOptimizer} {
+		if set {
+			n++
+		}
+	}
+	return n
+}
+
+// best is a division with the number of micro-batches that suits it; nil where it makes no sense.
+func (s *site) best(d *Description, division Division) (best *Option) {
+	if division.ShardOptimizer && (!d.Divisible || division.ranks() > 1 || s.Ranks < leastSharded) {
+		return nil
+	}
+	share := d.share(s.Ranks / division.ranks())
+	for n := 1; n < 2*share; n *= 2 {
+		division.Accumulate = min(n, share)
+		o := s.price(d, division)
+		if o == nil || best == nil || better(*o, *best) < 0 {
+			best = o
+		}
+		if best == nil || best.Fits && division.Stages == 1 { // smaller micro-batches only pay in a pipeline
+			break
+		}
+	}
+	return best
+}
+
+// share is the rows that each of so many replicas has in a step.
+func (d *Description) share(replicas int) int {
+	if d.ScaleBatch || replicas < 1 {
+		return d.Batch
+	}
+	return (d.Batch + replicas - 1) / replicas
+}
+
+// price is the option of a division; nil where the model or the ranks can't be divided so.
+func (s *site) price(d *Description, division Division) *Option {
+	j := s.job(d, division)
+	if j == nil {
+		return nil
+	}
+	step, err := j.step()
+	if err != nil {
+		return nil
+	}
+	o := &Option{Replicas: j.replicas, Division: division, Spares: s.Ranks % division.ranks(), Rows: j.rows, Memory: j.memory(), Step: step}
+	o.Fits = o.Memory.Total <= s.room
+	return o
+}
+
+// job lays a division out; nil where the model or the ranks can't be divided so.
+func (s *site) job(d *Description, division Division) *job {
+	i := slices.IndexFunc(d.Variants, func(v Variant) bool { return v.Parts == division.Split })
+	if i < 0 || division.Stages < 1 || division.Accumulate < 1 || division.Stages > s.Ranks/division.Split {
+		return nil
+	}
+	// With three micro-batches a stage every pipeline has been full. More would only repeat that.
+	schedule, err := topology.Pipeline(d.Schedule, division.Stages, 0, min(division.Accumulate, 3*division.Stages))
+	if division.Stages == 1 {
+		schedule, err = topology.Pipeline(topology.OneForwardOneBackward, 1, 1, 1)
+	}
+	starts := d.Variants[i].Starts[schedule.Stages*schedule.Chunks]
+	if err != nil || starts == nil {
+		return nil
+	}
+	j := &job{Division: division, site: s, model: d, replicas: s.Ranks / division.ranks(), schedule: schedule}
+	j.rows = (d.share(j.replicas) + division.Accumulate - 1) / division.Accumulate
+	layers := d.Variants[i].at(j.rows)
+	for run, from := range starts {
+		to := len(layers)
+		if run+1 < len(starts) {
+			to = starts[run+1]
+		}
+		if from == to {
+			return nil
+		}
+		j.runs = append(j.runs, layers[from:to])
+	}
+	return j
+}
+
+// Needs is the memory of a rank of the program as it is written, and the room that a rank has. It reports
+// false where that can't be told.
+func Needs(d *Description, c Cluster) (m Memory, room int64, known bool) {
+	s, err := settle(d, c)
+	if err != nil {
+		return m, 0, false
+	}
+	j := s.job(d, s.own(d))
+	if j == nil {
+		return m, 0, false
+	}
+	return j.memory(), s.room, true
+}

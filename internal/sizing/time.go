@@ -1,0 +1,136 @@
+package sizing
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/gorun-ml/gorun/topology"
+)
+
+// Step is how long a step takes, in milliseconds. Total is the sum of the others.
+type Step struct {
+	Total     float64 `json:"total"`
+	Compute   float64 `json:"compute"`   // forward and backward, of the stage that has most
+	Sums      float64 `json:"sums"`      // among the parts of a stage
+	Bubble    float64 `json:"bubble"`    // in which that stage waits for others
+	Gradients float64 `json:"gradients"` // their sum over twins, as far as the backward pass doesn't hide it
+	Update    float64 `json:"update"`    // the optimizer
+}
+
+// unhidden is the share of the gradients' sum that no backward pass can hide: the last bucket's.
+const unhidden = 0.1
+
+// work is what a run of layers costs a core for one micro-batch, and how much of that is sums among parts.
+func (j *job) work(index int) (w topology.Work, sums float64) {
+	run := j.runs[index]
+	sum := func(all []float64) (ns float64) {
+		for _, numbers := range all {
+			took, _ := j.allReduce(j.Split, 1, numbers, true)
+			ns += took
+		}
+		sums += ns
+		return ns
+	}
+	var forward, input, weights float64
+	for i, l := range run {
+		forward, input, weights = forward+l.Forward+sum(l.SumsForward), input+l.Input+sum(l.SumsBackward), weights+l.Weights
+		if j.recomputes(run, i) {
+			input += l.Again
+		}
+		if j.Accumulate > 1 || j.Stages > 1 {
+			weights += l.Params * j.addNS
+		}
+	}
+	borders := run[0].In
+	if index+1 < len(j.runs) {
+		out := j.runs[index+1][0].In
+		borders, w.Message = borders+out, j.message(j.Division, out)
+	}
+	copies := 2 * borders * j.addNS // a message is copied twice at each end
+	w.Forward, w.BackwardInput, w.BackwardWeights = time.Duration(forward+copies), time.Duration(input+copies), time.Duration(weights)
+	return w, sums
+}
+
+// step predicts a step: the passes as the schedule has them, then the sum of gradients, then the update.
+func (j *job) step() (Step, error) {
+	works, sums := make([]topology.Work, len(j.runs)), make([]float64, j.Stages)
+	for i := range works {
+		var ns float64
+		works[i], ns = j.work(i)
+		sums[i%j.Stages] += ns * float64(j.Accumulate)
+	}
+	priced, err := j.schedule.Price(works)
+	if err != nil {
+		return Step{}, err
+	}
+	crowd := j.crowd * float64(j.replicas*j.ranks()) / float64(j.Ranks) // spares rest
+	times := float64(j.Accumulate) / float64(j.schedule.MicroBatches)
+	busy, params := make([]float64, j.Stages), make([]float64, j.Stages)
+	for stage := range busy {
+		busy[stage] = float64(priced.Busy(stage)) * times
+		params[stage], _ = j.weights(stage)
+	}
+	// Micro-batches beyond those of the schedule find the pipeline full, and add no bubble.
+	working := j.together(busy, crowd)
+	bubble := max(0, j.stretched(priced, crowd)-working/times)
+	s := Step{Sums: min(j.together(sums, crowd), working), Bubble: bubble}
+	s.Compute = working - s.Sums
+
+	most := slices.Max(params)
+	onCores := j.together(params, crowd) / max(most, 1) // how many times longer the largest stage's work takes
+	s.Update = most * j.model.UpdateNS * onCores
+	if j.replicas > 1 {
+		took, local := j.allReduce(j.replicas, j.ranks(), most, false)
+		if s.Gradients = took * onCores; !local {
+			first := works[0]
+			s.Gradients = max(took-float64(first.BackwardInput+first.BackwardWeights), unhidden*took)
+		}
+		if j.ShardOptimizer && j.replicas >= leastSharded { // two ranks update each parameter, and all gather and copy it
+			s.Update = s.Update*2/float64(j.replicas) + took/2 + most*j.addNS*onCores
+		}
+	}
+	for _, ns := range []*float64{&s.Compute, &s.Sums, &s.Bubble, &s.Gradients, &s.Update} {
+		*ns /= 1e6
+		s.Total += *ns
+	}
+	return s, nil
+}
+
+// mixed reports whether a host has all stages, so that one which is idle leaves its core to the others.
+func (j *job) mixed() bool { return j.ranks() <= j.OnHost }
+
+// together is how long the stages take for so much work each, all at once, with crowd ranks a core.
+func (j *job) together(work []float64, crowd float64) float64 {
+	most, all := slices.Max(work), 0.0
+	if !j.mixed() {
+		return most * max(1, crowd)
+	}
+	for _, w := range work {
+		all += w
+	}
+	return max(most, crowd*all/float64(len(work)))
+}
+
+// stretched is the nanoseconds of a schedule whose ranks take turns on cores. Each moment of it lasts as
+// many times longer as more ranks compute than there are cores.
+func (j *job) stretched(p topology.Priced, crowd float64) (ns float64) {
+	if crowd <= 1 || !j.mixed() {
+		return float64(p.Time) * max(1, crowd)
+	}
+	type change struct {
+		at     time.Duration
+		stages int
+	}
+	var changes []change
+	for _, pass := range slices.Concat(p.Passes...) {
+		changes = append(changes, change{pass.Start, 1}, change{pass.End, -1})
+	}
+	slices.SortFunc(changes, func(a, b change) int { return cmp.Compare(a.at, b.at) })
+	var now change
+	for _, c := range changes {
+		ns += float64(c.at-now.at) * max(1, crowd*float64(now.stages)/float64(j.Stages))
+		now = change{c.at, now.stages + c.stages}
+	}
+	return ns
+}

@@ -1,0 +1,119 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/ram"
+	"github.com/gorun-ml/gorun/internal/sizing"
+	"github.com/gorun-ml/gorun/launcher"
+	"github.com/gorun-ml/gorun/launcher/hosts"
+	"github.com/gorun-ml/gorun/topology"
+)
+
+// cluster is the hosts that a plan is for, with their ranks.
+func (c *command) cluster(cmd *cobra.Command, p *planning) (all sizing.Cluster, err error) {
+	if all.Links, err = topology.Network(p.network); err != nil {
+		return all, launcher.Usage(fmt.Sprintf("--network %s: %v", p.network, err))
+	}
+	named, err := c.where.read()
+	switch {
+	case err != nil:
+		return all, err
+	case p.hosts < 1 || p.hosts > sizing.MostRanks:
+		return all, launcher.Usage(fmt.Sprintf("--hosts %d: want 1 to %d", p.hosts, sizing.MostRanks))
+	case p.cores < 0 || p.cores > 1<<16:
+		return all, launcher.Usage(fmt.Sprintf("--cores %d: want 1 to %d", p.cores, 1<<16))
+	case len(named) > 0 && cmd.Flags().Changed("hosts"):
+		return all, launcher.Usage("--hosts and -H or --hostfile: choose one of them")
+	}
+	like := sizing.Host{Cores: cmp.Or(p.cores, launcher.Processors()), Memory: int64(ram.Total())}
+	if cmd.Flags().Changed("memory") {
+		if like.Memory, err = parseMemory(p.memory); err != nil {
+			return all, launcher.Usage(err.Error())
+		}
+		like.Cores = p.cores
+	}
+	all.Hosts = slices.Repeat([]sizing.Host{like}, cmp.Or(len(named), p.hosts))
+	if len(named) > 0 && p.memory == "" {
+		if named, all.Hosts, err = c.asked(cmd, named, p.cores); err != nil {
+			return all, err
+		}
+	}
+	if slices.ContainsFunc(all.Hosts, func(h sizing.Host) bool { return h.Memory == 0 }) {
+		return all, launcher.Usage("the memory of a host is not known: say it with --memory")
+	}
+	all.Hosts, err = c.seated(cmd, named, all.Hosts)
+	return all, err
+}
+
+// asked has hosts say what memory and cores they have. Each is then listed once.
+func (c *command) asked(cmd *cobra.Command, named []hosts.Host, cores int) (once []hosts.Host, all []sizing.Host, err error) {
+	once, found, err := c.examine(cmd, named)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, h := range found {
+		if h.Health == nil {
+			return nil, nil, &launcher.Refusal{Status: control.StatusNoHost, Text: fmt.Sprintf("%s: %s: with --memory no host is asked", h.Name, strings.Join(h.Problems, "; "))}
+		}
+		all = append(all, sizing.Host{Cores: cmp.Or(cores, h.Health.UsableCores), Memory: int64(h.Health.MemoryBytes)})
+	}
+	return once, all, nil
+}
+
+// seated deals the ranks to hosts as a job does, or evenly where they have no slots. Hosts without any are left out.
+func (c *command) seated(cmd *cobra.Command, named []hosts.Host, all []sizing.Host) (_ []sizing.Host, err error) {
+	np, slots := 0, true
+	for i, h := range all {
+		if named != nil {
+			h.Cores = cmp.Or(named[i].Slots, h.Cores)
+			named[i].Slots = h.Cores
+		}
+		np, slots = np+h.Cores, slots && h.Cores > 0
+	}
+	if cmd.Flags().Changed("np") {
+		if np, err = launcher.ParseRanks(c.ranks); err != nil {
+			return nil, err
+		}
+	} else if !slots {
+		return nil, launcher.Usage("--memory: how many ranks? Add -np, --cores, or slots as in -H h1:8")
+	}
+	if np > sizing.MostRanks {
+		return nil, launcher.Usage(fmt.Sprintf("-np %d: plans are for 1 to %d ranks", np, sizing.MostRanks))
+	}
+	places := topology.Uniform(np, len(all)).Hosts
+	if named != nil && slots {
+		if places, err = hosts.Place(named, np, hosts.Pack, true); err != nil {
+			return nil, launcher.Usage(err.Error())
+		}
+	}
+	for _, host := range places {
+		all[host].Ranks++
+	}
+	for i := range all {
+		all[i].Cores = cmp.Or(all[i].Cores, all[i].Ranks)
+	}
+	return slices.DeleteFunc(all, func(h sizing.Host) bool { return h.Ranks == 0 }), nil
+}
+
+// parseMemory reads a size with a unit. G and GB are GiB, as they are on memory modules.
+func parseMemory(s string) (int64, error) {
+	text := strings.TrimSuffix(strings.TrimSuffix(strings.ToUpper(strings.TrimSpace(s)), "B"), "I")
+	for i, unit := range []string{"M", "G", "T"} {
+		if number, ok := strings.CutSuffix(text, unit); ok {
+			n, err := strconv.ParseFloat(strings.TrimSpace(number), 64)
+			if n = math.Ldexp(n, 20+10*i); err == nil && n >= 1<<20 && n <= 1<<50 {
+				return int64(n), nil
+			}
+		}
+	}
+	return 0, fmt.Errorf("--memory %s: want a size such as 512MiB or 64GiB, up to 1024TiB", s)
+}

@@ -1,0 +1,241 @@
+package model
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/gorun-ml/gorun/internal/autodiff"
+	"github.com/gorun-ml/gorun/internal/sizing"
+	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/op"
+)
+
+// Bounds on the micro-batches that are described. Larger ones cost as much for a row.
+const (
+	mostRows = 1024
+	mostKept = 64 << 20 // numbers of activations
+)
+
+// Describe adds the sizes and times of the network's layers to d, for gorun plan and for the check of a
+// host's memory. It takes no memory for parameters, and runs only single operators.
+func (m *Model) Describe(r sizing.Request, d *sizing.Description) error {
+	if m.network == nil {
+		return errors.New("only a network of layers (model.Of) can be divided and described")
+	}
+	var splits []int
+	for _, parts := range r.Splits(d.Own.Split) {
+		_, err := m.network.sketch(parts, 2)
+		switch {
+		case err == nil:
+			splits = append(splits, parts)
+		case parts == 1 || parts == d.Own.Split:
+			return err
+		case d.Limit == "":
+			d.Limit = err.Error()
+		}
+	}
+	w := newStopwatch(r.Busy, m.host)
+	d.Variants = make([]sizing.Variant, len(splits))
+	for i, parts := range slices.Backward(splits) { // small operators first, whose pace then stands for large ones
+		w.allow(len(splits))
+		var err error
+		if d.Variants[i], err = m.network.variant(parts, r, d, w); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// variant describes the first of so many parts, for micro-batches of some sizes.
+func (n network) variant(parts int, r sizing.Request, d *sizing.Description, w *stopwatch) (sizing.Variant, error) {
+	v := sizing.Variant{Parts: parts, Starts: map[int][]int{}}
+	sizes := []int{2}
+	if r.Busy > 0 {
+		sizes = []int{1, 2}
+		for rows := 8; rows < 4*d.Batch && rows <= mostRows; rows *= 4 {
+			sizes = append(sizes, max(min(rows, d.Batch), 3))
+		}
+	}
+	for _, rows := range sizes {
+		s, err := n.sketch(parts, rows)
+		if err != nil && rows == 1 { // a batch norm may want two
+			continue
+		} else if err != nil {
+			return v, err
+		}
+		if rows == 2 {
+			s.cut(v.Starts, r.Stages(parts, d.Own.Stages), d.Chunks())
+		}
+		layers, kept := s.layers(w), 0.0
+		v.Samples = append(v.Samples, sizing.Sample{Rows: rows, Layers: layers})
+		for _, l := range layers {
+			kept += l.Kept
+		}
+		if rows > 1 && kept > mostKept {
+			break
+		}
+	}
+	return v, nil
+}
+
+// sketch is a training step whose tensors have no memory. It is the graph that is differentiated, so that it
+// knows which operator each one of the backward pass comes from.
+type sketch struct {
+	*tape
+	network outline
+	forward int            // id of the last node before the backward pass
+	origins []*node        // by a later id less that
+	heavy   map[*node]bool // gradients that cost as much as their origins
+	entries []autodiff.Entry[*node]
+}
+
+func (n network) sketch(parts, rows int) (*sketch, error) {
+	n.role = worker.Role{Parts: parts}
+	t, built, err := n.record(rows, nil, nil)
+	if err != nil {
+		return nil, err
+	}
+	losses := built.Loss.Of.(*node)
+	seed := t.seed(losses)
+	s := &sketch{tape: t, network: t.outline(built), forward: t.nodes, heavy: map[*node]bool{}}
+	train := autodiff.New[*node](s)
+	if _, err := train.Want(losses); err != nil {
+		return nil, err
+	}
+	if _, err := train.Backward(losses, seed, t.params.nodes); err != nil {
+		return nil, err
+	}
+	s.entries = train.Entries
+	return s, nil
+}
+
+// Differentiate notes that the nodes which it makes come from n.
+func (s *sketch) Differentiate(n, grad *node) ([]*node, error) {
+	grads, err := s.tape.Differentiate(n, grad)
+	for s.forward+len(s.origins) < s.nodes {
+		s.origins = append(s.origins, n)
+	}
+	for _, g := range grads[:min(len(grads), 2)] {
+		s.heavy[g] = s.heavy[g] || g != grad
+	}
+	return grads, err
+}
+
+// origin is the forward operator that a node of the backward pass belongs to.
+func (s *sketch) origin(n *node) *node { return s.origins[min(n.id-s.forward, len(s.origins))-1] }
+
+// cut notes where the runs of each number of stages begin.
+func (s *sketch) cut(starts map[int][]int, stages []int, chunks int) {
+	loads := s.network.loads()
+	for _, runs := range stages {
+		if runs > 1 {
+			runs *= chunks
+		}
+		if runs <= len(loads) {
+			starts[runs] = balance(loads, runs)
+		}
+	}
+}
+
+// layers prices the segments.
+func (s *sketch) layers(w *stopwatch) []sizing.Layer {
+	layers := make([]sizing.Layer, len(s.network.segments))
+	of, took, counted := map[*node]*sizing.Layer{}, map[*node]float64{}, map[*node]bool{}
+	trains, final := map[*node]bool{}, map[*node]bool{}
+	for _, e := range s.entries {
+		trains[e.Node], final[root(e.Node)] = true, final[root(e.Node)] || e.Announce
+	}
+	for i, segment := range s.network.segments {
+		l := &layers[i]
+		if segment.in != nil {
+			l.In = numbers(segment.in)
+		}
+		for _, n := range segment.ops {
+			if !trains[n] { // such as what gathers the outputs
+				of[n] = l
+				continue
+			}
+			of[n], took[n] = l, w.time(n, s.network.work(n), s.given)
+			l.Forward, l.SumsForward, l.Recomputes = l.Forward+took[n], summed(l.SumsForward, n), l.Recomputes || n.block > 0
+			if saver, ok := n.op.(op.Saver); ok {
+				l.Kept += float64(saver.Saved(shapesOf(n.in)))
+			}
+			for _, x := range n.in {
+				trained, weight := s.network.weights[x]
+				if first := !counted[x]; first && trained {
+					l.Params += numbers(x)
+				} else if first && weight {
+					l.Frozen += numbers(x)
+				}
+				counted[x] = counted[x] || weight
+			}
+		}
+	}
+	var again func(n *node, l *sizing.Layer)
+	again = func(n *node, l *sizing.Layer) {
+		if ns, left := took[n]; left && of[n] == l {
+			delete(took, n)
+			l.Again += ns
+			for _, x := range n.in {
+				again(x, l)
+			}
+		}
+	}
+	for _, e := range s.entries {
+		n := e.Node
+		if e.Announce || n.id <= s.forward {
+			continue
+		}
+		l, touched := of[s.origin(n)], 0.0
+		ns := w.time(n, s.work(n), s.given)
+		if l.SumsBackward = summed(l.SumsBackward, n); final[n] {
+			l.Weights += ns
+		} else {
+			l.Input, touched = l.Input+ns, numbers(n)
+		}
+		for _, x := range n.in {
+			if x = root(x); x.id > s.forward {
+				touched += numbers(x)
+			} else if again(x, l); x.op != nil && !counted[x] {
+				l.Kept, counted[x] = l.Kept+numbers(x), true
+			}
+		}
+		l.Scratch = max(l.Scratch, touched)
+	}
+	return layers
+}
+
+// work estimates the operations of a node of the backward pass.
+func (s *sketch) work(n *node) int64 {
+	from := s.origin(n)
+	if _, attends := from.op.(op.Attention); attends && s.heavy[n] {
+		return 2 * s.network.work(from)
+	} else if s.heavy[n] {
+		return s.network.work(from)
+	}
+	return s.network.work(n)
+}
+
+// given reports whether a value follows from the inputs alone, and so may be indices.
+func (s *sketch) given(n *node) bool {
+	_, learnt := s.network.trained[n]
+	return n.id <= s.forward && !learnt && n.name != "mask"
+}
+
+// summed adds a node's size to a list if it is a sum among parts.
+func summed(sums []float64, n *node) []float64 {
+	if _, is := n.op.(op.Leave); is {
+		return append(sums, numbers(n))
+	}
+	return sums
+}
+
+// root is the node whose memory n has.
+func root(n *node) *node {
+	if _, alias := n.op.(op.Alias); alias {
+		return root(n.in[0])
+	}
+	return n
+}
+
+func numbers(n *node) float64 { return float64(n.shape.Size()) }

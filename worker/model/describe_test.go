@@ -1,0 +1,53 @@
+package model
+
+import (
+	"testing"
+
+	"github.com/gorun-ml/gorun/internal/sizing"
+	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/nn"
+)
+
+// What is described without memory is what a compiled part has.
+func TestDescriptionsAreThoseOfCompiledModels(t *testing.T) {
+	const blocks = 4
+	for name, net := range map[string]nn.Net{
+		"gpt":    {Input: nn.Shape{16}, Layer: nn.GPT{Vocabulary: 50, Width: 32, Heads: 4, Blocks: blocks}, Loss: nn.CrossEntropy{}},
+		"images": {Input: nn.Shape{3, 16, 16}, Loss: nn.CrossEntropy{}, Layer: nn.Sequential{nn.Conv2D{Out: 8, Kernel: 3}, nn.BatchNorm2D{}, nn.ReLU{}, nn.Conv2D{Out: 8, Kernel: 3}, nn.ReLU{}, nn.Flatten{}, nn.Linear{Out: 10}}},
+	} {
+		m, err := Of(net)
+		if err != nil {
+			t.Fatal(err)
+		}
+		d := sizing.Description{Batch: 2, Own: sizing.Division{Split: 1, Stages: 1}}
+		if err := m.Describe(sizing.Request{Ranks: 2, OnHost: 2}, &d); err != nil || m.unfilled == nil || len(d.Variants) != 2 {
+			t.Fatalf("%s: %v, %d variants, has memory: %v; want two variants and no memory", name, err, len(d.Variants), m.unfilled == nil)
+		}
+		for _, v := range d.Variants {
+			if err := m.Take(worker.Role{Parts: v.Parts}); err != nil {
+				t.Fatal(err)
+			}
+			if err := m.Compile(v.Samples[0].Rows); err != nil {
+				t.Fatal(err)
+			}
+			var params, kept, scratch, sums float64
+			for _, l := range v.Samples[0].Layers {
+				params, kept, scratch = params+l.Params, kept+l.Kept, max(scratch, l.Scratch)
+				for _, n := range append(l.SumsForward, l.SumsBackward...) {
+					sums += n
+				}
+			}
+			for _, p := range m.Params() {
+				params -= float64(p.Data.Len())
+			}
+			if arena := float64(m.batch.train.(*Planned).Program.Arena); params != 0 || kept > arena || kept+scratch < 0.9*arena || kept+scratch > 1.5*arena {
+				t.Errorf("%s in %d parts: %v parameters too many; keeps %v and needs %v more, and the arena has %v", name, v.Parts, params, kept, scratch, arena)
+			}
+			summed := 0.0
+			m.SumParts(func(x []float32) error { summed += float64(len(x)); return nil })
+			if _, err := m.Backward(func(int, []float32) {}); err != nil || sums > summed || sums < 0.98*summed { // the loss sums a few itself
+				t.Errorf("%s in %d parts: %v; sums %v numbers, described as %v", name, v.Parts, err, summed, sums)
+			}
+		}
+	}
+}

@@ -1,0 +1,163 @@
+package model
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/gorun-ml/gorun/worker/op"
+	"github.com/gorun-ml/gorun/worker/program"
+)
+
+// Bounds on what is timed.
+const (
+	timingBudget = 4 * time.Second
+	longestTimed = 40 * time.Millisecond // one run of an operator
+	mostTimed    = 8 << 20               // numbers of an operand or a result
+	mostStretch  = 32                    // times the operations that were timed, for which their pace stands
+	mostBusy     = 8                     // cores
+)
+
+// usualPace is the nanoseconds of an operation where nothing is timed.
+const usualPace = 1.0 / 50
+
+// stopwatch times operators on noise, on several cores at once, as ranks would run them. One that is too
+// large is taken to be as fast for an operation as the largest of its kind, or else as a product.
+type stopwatch struct {
+	benches      []*bench // one a core; none where all is estimated
+	noise, zeros []float32
+	until        time.Time
+	known        map[string]float64 // nanoseconds, by operator and shapes
+	largest      map[string]timing  // by the operator's type
+	product      float64            // pace
+}
+
+// timing is how long an operator of so many operations took.
+type timing struct {
+	operations int64
+	ns         float64
+}
+
+// bench is the memory of one core. Each run takes the next stretch of it, because a step finds little in the cache.
+type bench struct {
+	results       []float32
+	read, written int
+	work          op.Workspace
+}
+
+func newStopwatch(busy int, on program.CPU) *stopwatch {
+	w := &stopwatch{known: map[string]float64{}, largest: map[string]timing{}, product: usualPace}
+	if busy == 0 {
+		return w
+	}
+	w.noise, w.zeros = make([]float32, mostTimed), make([]float32, mostTimed)
+	random := rand.New(rand.NewPCG(1, 1))
+	for i := range w.noise {
+		w.noise[i] = random.Float32() - 0.5
+	}
+	for range min(busy, mostBusy) {
+		b := &bench{results: slices.Clone(w.noise)}
+		b.work.Product.BFloat16 = on.BFloat16
+		w.benches = append(w.benches, b)
+	}
+	const side = 512
+	square := &node{shape: op.Shape{side, side}}
+	if ns, ok := w.measure(&node{op: op.Product{}, in: []*node{square, square}, shape: square.shape, saver: none}, func(*node) bool { return false }); ok {
+		w.product = ns / (2 * side * side * side)
+	}
+	return w
+}
+
+// allow begins one of so many equal shares of the budget.
+func (w *stopwatch) allow(shares int) { w.until = time.Now().Add(timingBudget / time.Duration(shares)) }
+
+// time is the nanoseconds of a node of so many operations. given says which operands may be indices.
+func (w *stopwatch) time(n *node, operations int64, given func(*node) bool) float64 {
+	switch n.op.(type) {
+	case op.Alias, op.Leave:
+		return 0
+	}
+	if w.benches == nil {
+		return float64(operations) * w.product
+	}
+	key, kind := fmt.Sprint(op.Name(n.op), shapesOf(n.in)), fmt.Sprintf("%T", n.op)
+	if ns, ok := w.known[key]; ok {
+		return ns
+	}
+	ns, largest := float64(operations)*w.product, w.largest[kind]
+	if largest.operations > operations/mostStretch {
+		ns = float64(operations) * largest.ns / float64(largest.operations)
+	}
+	if time.Duration(min(ns, float64(operations)*w.product)) <= longestTimed && time.Now().Before(w.until) {
+		if took, ok := w.measure(n, given); ok {
+			if ns = took; operations > largest.operations {
+				w.largest[kind] = timing{operations, took}
+			}
+		}
+	}
+	w.known[key] = ns
+	return ns
+}
+
+// measure is the median of some runs on all benches. It reports false where an operator can't be run here.
+func (w *stopwatch) measure(n *node, given func(*node) bool) (ns float64, ok bool) {
+	saved := 0
+	if saver, is := n.op.(op.Saver); is {
+		saved = saver.Saved(shapesOf(n.in))
+	} else if n.saver != none {
+		saved = n.in[n.saver].op.(op.Saver).Saved(shapesOf(n.in[n.saver].in))
+	}
+	if saved > mostTimed || slices.ContainsFunc(append(slices.Clip(n.in), n), func(x *node) bool { return x.shape.Size() > mostTimed }) {
+		return 0, false
+	}
+	times := make([][]time.Duration, len(w.benches))
+	var all sync.WaitGroup
+	for i, b := range w.benches {
+		all.Go(func() { times[i] = w.runs(b, n, saved, given) })
+	}
+	all.Wait()
+	sorted := slices.Sorted(slices.Values(slices.Concat(times...)))
+	if len(sorted) == 0 {
+		return 0, false
+	}
+	return float64(sorted[(len(sorted)-1)/2]), true
+}
+
+// runs times an operator three times, and a short one more often. It returns nothing where the operator
+// panics, as one may that can't take noise.
+func (w *stopwatch) runs(b *bench, n *node, saved int, given func(*node) bool) (times []time.Duration) {
+	defer func() {
+		if recover() != nil {
+			times = nil
+		}
+	}()
+	alone := func([]float32) error { return nil }
+	c := op.Call{In: make([]op.View, len(n.in)), Saved: make([]float32, saved), Work: &b.work, Draw: op.Draw{Train: true, SumParts: alone}}
+	if len(n.shape) > 0 {
+		c.Draw.Samples = make([]int, n.shape[0])
+	}
+	for start := time.Now(); len(times) < 3 || len(times) < 15 && time.Since(start) < 2*time.Millisecond; {
+		for i, x := range n.in {
+			if c.In[i] = next(w.noise, &b.read, x.shape); given(x) {
+				c.In[i].Data = w.zeros[:x.shape.Size()]
+			}
+		}
+		c.Out = next(b.results, &b.written, n.shape)
+		began := time.Now()
+		n.op.Run(&c)
+		times = append(times, time.Since(began))
+	}
+	return times
+}
+
+// next is the stretch of memory after at, or its beginning where too little is left.
+func next(memory []float32, at *int, s op.Shape) op.View {
+	if *at+s.Size() > len(memory) {
+		*at = 0
+	}
+	v := op.View{Shape: s, Data: memory[*at:][:s.Size():s.Size()]}
+	*at += (s.Size() + 15) &^ 15
+	return v
+}

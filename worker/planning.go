@@ -1,0 +1,138 @@
+package worker
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/gorun-ml/gorun/internal/sizing"
+	"github.com/gorun-ml/gorun/kernels"
+)
+
+// describer is a Model that tells its sizes and times without taking memory for its parameters.
+type describer interface {
+	Describe(r sizing.Request, d *sizing.Description) error
+}
+
+// planning is a process that gorun plan has started. It describes its State instead of training it.
+type planning struct {
+	dir     string      // with the request, and for the description
+	exit    func(error) // ends the process, because what follows training would save an untrained model
+	request sizing.Request
+	of      *State // nil until Run is called
+}
+
+// plan takes the place of training. The batch is known only once the training function asks for its steps, so
+// that is called, with a session that has no model.
+func (p *process) plan(ctx context.Context, st *State, train func(context.Context, *Session) error) error {
+	m := p.planning
+	m.of = st
+	text, err := os.ReadFile(filepath.Join(m.dir, sizing.RequestFile))
+	if err == nil {
+		err = json.Unmarshal(text, &m.request)
+	}
+	_, describes := st.Model.(describer)
+	switch {
+	case err != nil:
+	case !describes || st.Optimizer == nil:
+		err = errors.New("only a State with an Optimizer and a network of layers (model.Of) can be planned")
+	case m.request.Batch > 0:
+		err = m.write(Sampler{Batch: m.request.Batch})
+	default:
+		err = errors.New("the batch is not known, because the program did not get to Session.Steps without its model: say it with --batch")
+		if cause := p.run(ctx, &State{}, train); cause != nil {
+			err = fmt.Errorf("%w (it failed with: %w)", err, cause)
+		}
+	}
+	m.exit(err)
+	return err
+}
+
+// write describes the state, as it would be trained on a sampler's batches.
+func (m *planning) write(p Sampler) error {
+	if p.Batch < 1 {
+		return p.check()
+	}
+	d, err := m.of.description(m.request, p)
+	if err != nil {
+		return err
+	}
+	text, err := json.Marshal(d)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(m.dir, sizing.DescriptionFile), text, 0o600)
+}
+
+// description is what sizing needs to know of a state whose model is a describer.
+func (st *State) description(r sizing.Request, p Sampler) (*sizing.Description, error) {
+	d := &sizing.Description{Batch: p.Batch, ScaleBatch: p.ScaleBatch, Schedule: st.Pipeline, SecondCopy: st.SecondCopy, Unpriced: st.unpriced()}
+	d.Own = sizing.Division{
+		Split: max(st.Split, 1), Stages: max(st.Stages, 1), Accumulate: st.Accumulate,
+		Recompute: st.Recompute, ShardOptimizer: st.ShardOptimizer,
+	}
+	if err := st.checkDivision(); err != nil {
+		return nil, err
+	}
+	for _, copied := range []bool{st.Average > 0, st.Validation.KeepBest} {
+		if copied {
+			d.Copies++
+		}
+	}
+	if err := st.describeOptimizer(d, r.Busy > 0); err != nil {
+		return nil, err
+	}
+	return d, st.Model.(describer).Describe(r, d)
+}
+
+// Nanoseconds for a number where nothing is timed.
+const (
+	usualUpdate = 1.5
+	usualAdd    = 0.5
+)
+
+// describeOptimizer tries the optimizer on one matrix. Only where it is timed may that be the state's own,
+// because nothing is trained then.
+func (st *State) describeOptimizer(d *sizing.Description, timed bool) error {
+	d.UpdateNS, d.AddNS = usualUpdate, usualAdd
+	o, side := st.Optimizer, 32
+	settings, divisible := o.(Divisible)
+	if d.Divisible = divisible; divisible {
+		o = settings.Another()
+	} else if !timed {
+		return nil
+	}
+	if timed {
+		side = 1024
+	}
+	matrix := func() []Tensor {
+		return []Tensor{{"weight", []int{side, side}, kernels.Of(slices.Repeat([]float32{0.01}, side*side))}}
+	}
+	params, grads := matrix(), matrix()
+	kept, err := o.Init(params)
+	if err != nil {
+		return fmt.Errorf("optimizer: %w", err)
+	}
+	if d.Moments = float64(bytesIn(kept)/4/int64(side)) / float64(side); !timed { // without its counters
+		return nil
+	}
+	each := func(work func()) float64 {
+		var times [5]time.Duration
+		for i := range times {
+			began := time.Now()
+			work()
+			times[i] = time.Since(began)
+		}
+		slices.Sort(times[:])
+		return float64(max(times[1], 1)) / float64(side*side)
+	}
+	d.UpdateNS = each(func() { err = cmp.Or(err, o.Step(1e-3, params, grads)) })
+	d.AddNS = each(func() { kernels.Add(kernels.As[float32](params[0].Data), kernels.As[float32](grads[0].Data)) })
+	return err
+}

@@ -1,0 +1,79 @@
+package worker
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/ram"
+	"github.com/gorun-ml/gorun/internal/sizing"
+	"github.com/gorun-ml/gorun/topology"
+)
+
+// seating is the ranks of a job, and how many of them this host has.
+type seating struct{ ranks, here int }
+
+// checkState refuses a state that this host can't hold for all its ranks, before any of it takes memory.
+func (p *process) checkState(st *State) error {
+	if st.all != nil || p.device.Kind != control.DeviceCPU && p.device.Kind != "" {
+		return nil
+	}
+	return p.seating.check(st, nil, int64(ram.Total()))
+}
+
+// checkSteps refuses batches whose activations don't fit beside the state. A GPU and a budget check for themselves.
+func (s *Session) checkSteps(p Sampler) error {
+	if s.p.gpu != nil || s.budget.host > 0 {
+		return nil
+	}
+	return seating{s.size, s.neighbours()}.check(s.st, &p, int64(ram.Total()))
+}
+
+// check says what would fit where ranks need more than a host's bytes. It takes all hosts for like this one.
+// Without a sampler a micro-batch has one row. What can't be described passes.
+func (at seating) check(st *State, p *Sampler, host int64) error {
+	if _, describes := st.Model.(describer); !describes || st.Optimizer == nil || host == 0 || st.unpriced() != "" {
+		return nil
+	}
+	here, batches := max(at.here, 1), Sampler{Batch: 1}
+	if p != nil {
+		batches = *p
+	}
+	c := sizing.Cluster{Links: topology.TenGigabit()}
+	for ranks := range slices.Chunk(make([]struct{}, min(max(at.ranks, here), sizing.MostRanks)), here) {
+		c.Hosts = append(c.Hosts, sizing.Host{Ranks: len(ranks), Cores: len(ranks), Memory: host})
+	}
+	d, err := st.description(sizing.Request{Ranks: 1, OnHost: 1}, batches)
+	if err != nil || at.ranks > sizing.MostRanks {
+		return nil // training says what is wrong with the model
+	}
+	needs, room, known := sizing.Needs(d, c)
+	if !known || needs.Total <= room {
+		return nil
+	}
+	if p == nil {
+		batches.Batch = c.Request().Ranks // so that replicas have work to share
+	}
+	if d, err = st.description(c.Request(), batches); err != nil {
+		return err
+	}
+	plan, err := sizing.Decide(d, c)
+	if err != nil {
+		return err
+	}
+	for i := 0; p == nil && i < len(plan.Options); i++ {
+		plan.Options[i].Accumulate = 0 // which depends on the batch
+	}
+	return BadInput(fmt.Errorf("a rank needs %v, and this host has %v for each: %s; gorun plan compares divisions", needs, ram.Bytes(room), plan.Advice()))
+}
+
+// unpriced is a field that saves memory in a way that sizing doesn't know, if one is set.
+func (st *State) unpriced() string {
+	switch {
+	case st.ShardParameters:
+		return "ShardParameters"
+	case st.ShareState:
+		return "ShareState"
+	}
+	return ""
+}

@@ -1,0 +1,41 @@
+package worker
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/gorun-ml/gorun/internal/sizing"
+)
+
+// sketched is a model of 1 GiB, which keeps 64 MiB for each row. It can only be described.
+type sketched struct{ Model }
+
+func (sketched) Describe(r sizing.Request, d *sizing.Description) error {
+	for _, parts := range r.Splits(d.Own.Split) {
+		n := float64(parts)
+		layers := []sizing.Layer{{Params: (1 << 28) / n, Kept: (1 << 24) / n, Forward: 1e9 / n}}
+		d.Variants = append(d.Variants, sizing.Variant{Parts: parts, Starts: map[int][]int{1: {0}}, Samples: []sizing.Sample{{Rows: 1, Layers: layers}}})
+	}
+	return nil
+}
+
+func TestShortMemoryIsSaidWithWhatWouldFit(t *testing.T) {
+	for _, c := range []struct {
+		split   int
+		sampler *Sampler
+		gib     int64
+		want    string
+	}{
+		{1, nil, 9, ""},
+		{1, nil, 6, "a rank needs 2.1 GiB (parameters 1.0 GiB, gradients 1.0 GiB, optimizer 0 KiB, activations 64 MiB), and this host has 1.5 GiB for each: Split: 4 would need 600 MiB"},
+		{2, nil, 6, ""},
+		{1, &Sampler{Batch: 512}, 20, "Accumulate: 8 would need 4.0 GiB"},
+		{1, nil, 1, "no division of 4 ranks fits, and the smallest (Split: 4) needs"},
+	} {
+		st := &State{Model: sketched{}, Optimizer: struct{ Optimizer }{}, Split: c.split}
+		err := seating{4, 4}.check(st, c.sampler, c.gib<<30)
+		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			t.Errorf("Split %d in %d GiB: got %v, want %q", c.split, c.gib, err, c.want)
+		}
+	}
+}

@@ -80,6 +80,8 @@ type Repository struct {
 	mu     sync.RWMutex
 	models map[string]model
 	splits map[string][]Share // also of what is not there yet; none: all to the newest
+
+	watchers []Watcher
 }
 
 // model is its versions by number.
@@ -187,27 +189,25 @@ func (m model) choose(split []Share) *Version {
 // Run has a request answered, by another version's successor where one was replaced in
 // between.
 func (r *Repository) Run(ctx context.Context, name, version string, in []serving.Tensor) (*Version, []serving.Tensor, error) {
+	return r.RunFor(ctx, "", name, version, in)
+}
+
+// RunFor is Run for a request that has an id, which the watchers are told.
+func (r *Repository) RunFor(ctx context.Context, id, name, version string, in []serving.Tensor) (*Version, []serving.Tensor, error) {
 	for {
 		v, err := r.Lookup(name, version)
 		if err != nil {
 			return nil, nil, err
 		}
-		read := in
-		if v.Texts != nil {
-			if read, err = v.Texts.Read(in); err != nil {
-				return v, nil, &serving.BadRequest{Err: err}
-			}
-		}
-		out, err := v.Queue.Run(ctx, read)
-		if err == nil && v.First != nil {
-			v.First.See(read)
-		}
-		if errors.Is(err, queue.ErrClosed) && ctx.Err() == nil {
+		a := v.Answer(ctx, in)
+		if errors.Is(a.Err, queue.ErrClosed) && ctx.Err() == nil {
 			if again, _ := r.Lookup(name, version); again != v {
 				continue // replaced or removed: the next lookup tells
 			}
 		}
-		return v, out, err
+		a.ID = id
+		r.Tell(a)
+		return v, a.Out, a.Err
 	}
 }
 

@@ -120,7 +120,7 @@ func (s *Server) infer(w http.ResponseWriter, r *http.Request) {
 // run has a request answered, and notes by whom.
 func (s *Server) run(ctx context.Context, name, version string, in []serving.Tensor) (*repository.Version, []serving.Tensor, error) {
 	begin, span, q := time.Now(), trace.Inside(ctx, "infer"), about(ctx)
-	v, out, err := s.models.Run(ctx, name, version, in)
+	v, out, err := s.models.RunFor(ctx, q.id, name, version, in)
 	why := ""
 	if err != nil {
 		why = err.Error()

@@ -76,7 +76,9 @@ func tablesRank(ctx context.Context, args []string) error {
 	m, err := model.Of(nn.Net{Input: nn.Shape{tableLooks}, Loss: nn.CrossEntropy{}, Layer: nn.Sequential{
 		nn.Embedding{Vocabulary: rows, Width: 16, Init: nn.Normal(0.01), Sparse: true, Divided: args[0] == "Divided"},
 		nn.Func(func(b *nn.Builder, x nn.Value) nn.Value { return b.Op(op.Sum{Axes: op.DimsOf(1)}, x) }),
-		nn.Linear{Out: 32}, nn.ReLU{}, nn.Linear{Out: 2},
+		nn.Linear{Out: 32},
+		nn.ReLU{},
+		nn.Linear{Out: 2},
 	}})
 	if err != nil {
 		return worker.BadInput(err)

@@ -151,7 +151,7 @@ var layout = rules{
 	"benchmarks/onnx":            {"kernels", "serving", "serving/engine", "serving/export", "serving/onnx", "serving/v2", "worker/model", "worker/nn"},
 	"benchmarks/generate":        {"serving/generate", "worker/pretrained"},
 	"benchmarks/finetune":        {"internal/plot", "worker", "worker/checkpoint", "worker/data", "worker/model", "worker/nn", "worker/optimizer", "worker/pretrained"},
-	"benchmarks/parallel":        {"internal/sizing", "collective", "kernels", "topology", "worker", "worker/model", "worker/nn", "worker/optimizer"},
+	"benchmarks/parallel":        {"internal/sizing", "collective", "kernels", "topology", "worker", "worker/model", "worker/nn", "worker/op", "worker/optimizer"},
 	"benchmarks/sweep":           {"worker", "worker/data", "worker/data/idx", "worker/model", "worker/nn", "worker/optimizer"},
 	"benchmarks/serve":           {"kernels", "serving/bundle", "serving/export", "worker/checkpoint", "worker/model", "worker/nn"},
 	"benchmarks":                 {"internal/plot", "benchmarks/allreduce/bench", "worker", "worker/graph", "worker/model", "worker/nn", "worker/optimizer", "collective", "collective/transport", "kernels", "topology"},

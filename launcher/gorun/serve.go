@@ -57,6 +57,7 @@ type serving struct {
 	reload    time.Duration
 	refresh   time.Duration // between two looks at a store
 	log       bool
+	notifying notifying
 	own       zerolog.Logger // what the server says of itself
 }
 
@@ -121,6 +122,7 @@ func (c *command) serveCommand() *cobra.Command {
 	durationVar(f, &o.reload, "reload", time.Second, "look at the bundles every `TIME`")
 	f.BoolVar(&o.container, "container", false, "as an image runs it: listen on all addresses; the argument serve, which SageMaker gives, is no bundle")
 	f.StringVar(&o.otlp, "otlp", "", "send traces to the OpenTelemetry collector at `URL`, by HTTP (default from OTEL_EXPORTER_OTLP_ENDPOINT)")
+	o.notifying.flags(f)
 	c.logFlags(f)
 	f.BoolVar(&o.log, "log", false, "a line of JSON for each request on standard output")
 	return cmd
@@ -158,6 +160,10 @@ func (c *command) serve(ctx context.Context, o serving, args []string, portGiven
 	if err != nil {
 		return err
 	}
+	if err := o.notifying.start(o.say); err != nil {
+		return err
+	}
+	defer o.notifying.stop(o.grace)
 	keys, err := trusted(o.trusted)
 	if err != nil {
 		return refused("serve", err)

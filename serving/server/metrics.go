@@ -82,6 +82,9 @@ var (
 	}
 )
 
+// Register adds series to /metrics. It panics if their names are taken.
+func (s *Server) Register(series ...prometheus.Collector) { s.metrics.registry.MustRegister(series...) }
+
 func (m *metrics) handler() http.Handler {
 	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{})
 }

@@ -50,7 +50,7 @@ func (c command) check(here bool) error {
 }
 
 // send runs the command once for a message, because it may have had its effect although it fails.
-func (c command) send(ctx context.Context, m message) error {
+func (c command) send(ctx context.Context, m letter) error {
 	body, err := json.Marshal(m)
 	if err != nil {
 		return final{err}
@@ -58,8 +58,9 @@ func (c command) send(ctx context.Context, m message) error {
 	var said head
 	cmd := exec.CommandContext(ctx, shell, "-c", "--", c.line)
 	cmd.Stdin, cmd.Stderr, cmd.WaitDelay = bytes.NewReader(append(body, '\n')), &said, pipesWithin
-	text := strings.ToValidUTF8(m.Text[:min(len(m.Text), textBytes)], "")
-	cmd.Env = slices.Concat(c.environ, []string{"GORUN_EVENT=" + m.Event.Event, "GORUN_TEXT=" + text})
+	event, text := m.headline()
+	text = strings.ToValidUTF8(text[:min(len(text), textBytes)], "")
+	cmd.Env = slices.Concat(c.environ, []string{"GORUN_EVENT=" + event, "GORUN_TEXT=" + text})
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C is for the job, and its children end with it
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {

@@ -1,4 +1,5 @@
-// Package notify tells a webhook or a command of a job's losses, its failure and its end.
+// Package notify tells a webhook or a command of a job's losses, its failure and its end,
+// and of what happens to the models of a server.
 package notify
 
 import (
@@ -33,12 +34,33 @@ type message struct {
 	Verdict *job.Verdict `json:"verdict,omitempty"` // with the end
 }
 
+func (m message) headline() (event, text string) { return m.Event.Event, m.Text }
+
+func (m message) saying(text string) any {
+	m.Text = text
+	return m
+}
+
+// letter is what a target is sent.
+type letter interface {
+	headline() (event, text string)
+	saying(text string) any // the letter with another text, for JSON
+}
+
+// sender is the way to a target that Check has accepted.
+func sender(target string, environ []string) func(context.Context, letter) error {
+	if isAddress(target) {
+		return webhook(target).send
+	}
+	return command{target, environ}.send
+}
+
 // final is an error that another attempt would only repeat.
 type final struct{ error }
 
 // notifier is the view.
 type notifier struct {
-	send    func(context.Context, message) error
+	send    func(context.Context, letter) error
 	program string
 	handled int       // events of the batch that is shown again after an error
 	sent    []float64 // when the events of the newest messages were
@@ -47,11 +69,7 @@ type notifier struct {
 
 // New tells a target that Check has accepted. A command inherits environ.
 func New(target string, environ []string, run view.Run) view.View {
-	n := &notifier{program: run.Program, send: command{target, environ}.send}
-	if isAddress(target) {
-		n.send = webhook(target).send
-	}
-	return n
+	return &notifier{program: run.Program, send: sender(target, environ)}
 }
 
 // Check says what is wrong with a target. A command is looked for only if it is to run here.

@@ -30,9 +30,9 @@ func (w webhook) check() error {
 // markup escapes what Slack and its like read as links and mentions.
 var markup = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
-func (w webhook) send(ctx context.Context, m message) error {
-	m.Text = markup.Replace(m.Text)
-	body, err := json.Marshal(m)
+func (w webhook) send(ctx context.Context, m letter) error {
+	_, text := m.headline()
+	body, err := json.Marshal(m.saying(markup.Replace(text)))
 	if err != nil {
 		return final{err}
 	}

@@ -89,7 +89,7 @@ func (s *Server) below(r *http.Request, stage string) string {
 		return "/"
 	}
 	for rest := path; len(rest) > 1; {
-		if _, known := s.mux.Handler(&http.Request{Method: r.Method, URL: &url.URL{Path: rest}}); known != elsewhere {
+		if s.mux.pattern(&http.Request{Method: r.Method, URL: &url.URL{Path: rest}}) != elsewhere {
 			return rest
 		}
 		next := strings.IndexByte(rest[1:], '/')

@@ -5,39 +5,41 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+
+	"github.com/gorun-ml/gorun/serving/access"
 )
 
 func (s *Server) routes() {
-	s.mux.HandleFunc("GET /{$}", showPage)
+	s.route("GET /{$}", access.Open, showPage)
 	for _, path := range []string{"/v2", "/v2/{$}"} { // the protocol's text has the one, its OpenAPI the other
-		s.mux.HandleFunc("GET "+path, func(w http.ResponseWriter, _ *http.Request) {
+		s.routeSome("GET "+path, access.Observe, func(w http.ResponseWriter, _ *http.Request) {
 			answer(w, map[string]any{"name": "gorun", "version": s.config.Version, "extensions": []string{"binary_tensor_data", "classification"}})
 		})
 	}
-	s.mux.HandleFunc("GET /v2/health/live", well)
-	s.mux.HandleFunc("GET /v2/health/ready", s.ready)
+	s.route("GET /v2/health/live", access.Open, well)
+	s.route("GET /v2/health/ready", access.Open, s.ready)
 	for _, model := range []string{"/v2/models/{model}", "/v2/models/{model}/versions/{version}"} {
-		s.mux.HandleFunc("GET "+model, s.metadata)
-		s.mux.HandleFunc("GET "+model+"/ready", s.modelReady)
-		s.mux.HandleFunc("GET "+model+"/preprocessing", s.preprocessing)
-		s.mux.HandleFunc("POST "+model+"/infer", s.infer)
+		s.route("GET "+model, access.Observe, s.metadata)
+		s.route("GET "+model+"/ready", access.Observe, s.modelReady)
+		s.route("GET "+model+"/preprocessing", access.Observe, s.preprocessing)
+		s.route("POST "+model+"/infer", access.Predict, s.infer)
 	}
-	s.mux.HandleFunc("POST /v2/repository/index", s.index)
-	s.mux.Handle("GET /metrics", s.metrics.handler())
+	s.routeSome("POST /v2/repository/index", access.Observe, s.index)
+	s.routeSome("GET /metrics", access.Observe, s.metrics.handler().ServeHTTP)
 
 	// KServe's first protocol.
-	s.mux.HandleFunc("GET /v1/models", s.list)
-	s.mux.HandleFunc("GET /v1/models/{model}", s.modelReadyV1)
-	s.mux.HandleFunc("POST /v1/models/{verb}", s.predictV1)
+	s.routeSome("GET /v1/models", access.Observe, s.list)
+	s.route("GET /v1/models/{model}", access.Observe, s.modelReadyV1)
+	s.verb("predict", access.Predict, s.predictV1)
 
 	s.writerRoutes()
 
 	// SageMaker, Azure ML.
-	s.mux.HandleFunc("GET /ping", s.ready)
-	s.mux.HandleFunc("POST /invocations", s.predictDefault)
-	s.mux.HandleFunc("POST /score", s.predictDefault)
+	s.route("GET /ping", access.Open, s.ready)
+	s.routeSome("POST /invocations", access.Predict, s.predictDefault)
+	s.routeSome("POST /score", access.Predict, s.predictDefault)
 
-	s.mux.HandleFunc(elsewhere, s.unknown)
+	s.route(elsewhere, access.Open, s.unknown)
 }
 
 // elsewhere is the pattern of all that no other has.
@@ -47,7 +49,7 @@ const elsewhere = "/"
 func (s *Server) unknown(w http.ResponseWriter, r *http.Request) {
 	var allowed []string
 	for _, method := range []string{http.MethodGet, http.MethodPost} {
-		if _, pattern := s.mux.Handler(&http.Request{Method: method, URL: r.URL, Host: r.Host}); pattern != elsewhere {
+		if s.mux.pattern(&http.Request{Method: method, URL: r.URL, Host: r.Host}) != elsewhere {
 			allowed = append(allowed, method)
 		}
 	}
@@ -69,9 +71,9 @@ func (s *Server) handler(r *http.Request) http.Handler {
 	case r.URL.Path == s.config.Routes.Health && reads(r):
 		return http.HandlerFunc(s.ready)
 	case r.URL.Path == s.config.Routes.Predict && r.Method == http.MethodPost:
-		return http.HandlerFunc(s.predictDefault)
+		return s.guardedSome(access.Predict, s.predictDefault)
 	}
-	return s.mux
+	return s.mux.routes
 }
 
 func reads(r *http.Request) bool { return r.Method == http.MethodGet || r.Method == http.MethodHead }

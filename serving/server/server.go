@@ -18,6 +18,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/openai"
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/audit"
 	"github.com/gorun-ml/gorun/serving/generate"
 	"github.com/gorun-ml/gorun/serving/queue"
 	"github.com/gorun-ml/gorun/serving/repository"
@@ -41,6 +42,7 @@ type Config struct {
 	Routes      Routes          // of Vertex AI
 	Log         *slog.Logger    // a line a request; nil for none
 	Traces      *trace.Exporter // nil for none
+	Audit       *audit.Log      // gets refusals, and requests that explain or promote; nil for none
 }
 
 // Routes are paths that a platform chooses.
@@ -51,7 +53,7 @@ type Server struct {
 	config   Config
 	models   *repository.Repository
 	metrics  *metrics
-	mux      *http.ServeMux
+	mux      *mux
 	draining atomic.Bool
 	after    func(time.Duration) <-chan time.Time
 	bodies   bodies
@@ -80,7 +82,7 @@ func NewWriting(models *repository.Repository, c Config, writers ...Writer) *Ser
 	if c.Header == 0 {
 		c.Header = 10 * time.Second
 	}
-	s := &Server{config: c, models: models, metrics: newMetrics(models), mux: http.NewServeMux(), after: time.After, began: time.Now(), writers: writers}
+	s := &Server{config: c, models: models, metrics: newMetrics(models), mux: newMux(), after: time.After, began: time.Now(), writers: writers}
 	for _, w := range writers {
 		s.metrics.writer(w.Name, writerVersion)
 	}

@@ -19,13 +19,15 @@ import (
 // The first protocol: {"instances": [row, …]} is answered by {"predictions": [row, …]}. A row
 // is an array, or, of a model with several inputs, an object of arrays.
 
-func (s *Server) list(w http.ResponseWriter, _ *http.Request) {
+func (s *Server) list(w http.ResponseWriter, r *http.Request) {
 	names := []string{}
 	for _, v := range s.models.List() {
-		names = append(names, v.Model)
+		if s.sees(r.Context(), v.Model) {
+			names = append(names, v.Model)
+		}
 	}
 	list := map[string]any{"models": slices.Compact(names)}
-	s.listWriters(list)
+	s.listWriters(r.Context(), list)
 	answer(w, list)
 }
 
@@ -48,12 +50,7 @@ func (s *Server) modelReadyV1(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Server) predictV1(w http.ResponseWriter, r *http.Request) {
-	name, verb, _ := strings.Cut(r.PathValue("verb"), ":")
-	if verb != "predict" {
-		fail(w, http.StatusNotFound, fmt.Errorf("%s: want /v1/models/MODEL:predict", r.URL.Path))
-		return
-	}
-	s.predict(w, r, name)
+	s.predict(w, r, r.PathValue("model"))
 }
 
 // predictDefault is for platforms whose path names no model.

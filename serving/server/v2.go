@@ -150,7 +150,7 @@ func (s *Server) unread(err error) int {
 	return http.StatusBadRequest
 }
 
-func (s *Server) index(w http.ResponseWriter, _ *http.Request) {
+func (s *Server) index(w http.ResponseWriter, r *http.Request) {
 	type entry struct {
 		Name    string `json:"name"`
 		Version string `json:"version"`
@@ -158,7 +158,9 @@ func (s *Server) index(w http.ResponseWriter, _ *http.Request) {
 	}
 	list := []entry{}
 	for _, v := range s.models.List() {
-		list = append(list, entry{v.Model, v.Name(), "READY"})
+		if s.sees(r.Context(), v.Model) {
+			list = append(list, entry{v.Model, v.Name(), "READY"})
+		}
 	}
 	answer(w, list)
 }

@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"github.com/gorun-ml/gorun/internal/openai"
+	"github.com/gorun-ml/gorun/serving/access"
 	"github.com/gorun-ml/gorun/serving/chat"
 	"github.com/gorun-ml/gorun/serving/generate"
 	"github.com/gorun-ml/gorun/serving/repository"
@@ -35,12 +36,12 @@ const (
 func writes(r *http.Request) bool { return r.URL.Path == completionsPath || r.URL.Path == chatPath }
 
 func (s *Server) writerRoutes() {
-	s.mux.HandleFunc("POST "+completionsPath, s.complete)
-	s.mux.HandleFunc("POST "+chatPath, s.complete)
+	s.routeSome("POST "+completionsPath, access.Predict, s.complete)
+	s.routeSome("POST "+chatPath, access.Predict, s.complete)
 	if len(s.writers) > 0 { // names on the hub have a slash
-		s.mux.HandleFunc("GET /v1/models/{owner}/{model}", func(w http.ResponseWriter, r *http.Request) {
+		s.routeSome("GET /v1/models/{owner}/{model}", access.Observe, func(w http.ResponseWriter, r *http.Request) {
 			r.SetPathValue("model", r.PathValue("owner")+"/"+r.PathValue("model"))
-			s.modelReadyV1(w, r)
+			s.guarded(access.Observe, s.modelReadyV1)(w, r)
 		})
 	}
 }
@@ -86,12 +87,14 @@ func (s *Server) describe(w http.ResponseWriter, name string) bool {
 }
 
 // listWriters adds to KServe's list of models the fields of OpenAI's.
-func (s *Server) listWriters(list map[string]any) {
-	var data []any
+func (s *Server) listWriters(ctx context.Context, list map[string]any) {
+	data := []any{}
 	for _, w := range s.writers {
-		data = append(data, openai.Model(w.Name, s.began.Unix()))
+		if s.sees(ctx, w.Name) {
+			data = append(data, openai.Model(w.Name, s.began.Unix()))
+		}
 	}
-	if data != nil {
+	if len(s.writers) > 0 {
 		list["object"], list["data"] = "list", data
 	}
 }

@@ -192,20 +192,20 @@ func (l *Loader) load(k *known) error {
 	return failed
 }
 
-func (l *Loader) put(k *known, number int, sum string) error {
+func (l *Loader) open(k *known, number int, sum string) (*repository.Version, error) {
 	file, err := bundle.ReadExact(k.dir, number, sum)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	e, err := l.Open(file)
 	if err != nil {
-		return fmt.Errorf("%s, version %d: %w", k.dir, number, err)
+		return nil, fmt.Errorf("%s, version %d: %w", k.dir, number, err)
 	}
 	prepared, err := bundle.Prepared(k.dir, number)
 	text, err2 := json.Marshal(prepared)
 	before, err3 := bundle.Baseline(k.dir, number)
 	if err := errors.Join(err, err2, err3); err != nil {
-		return err
+		return nil, err
 	}
 	engines := []serving.Model{e}
 	for len(engines) < l.Workers {
@@ -229,6 +229,5 @@ func (l *Loader) put(k *known, number int, sum string) error {
 	if prepared != nil {
 		v.Data = &repository.Data{Labels: prepared.Labels, Preprocessing: text, Columns: prepared.Columns}
 	}
-	l.Models.Put(v)
-	return nil
+	return v, nil
 }

@@ -82,6 +82,7 @@ type Repository struct {
 	splits map[string][]Share // also of what is not there yet; none: all to the newest
 
 	watchers []Watcher
+	trials   sync.Map // of Trial, by the model's name
 }
 
 // model is its versions by number.
@@ -101,7 +102,7 @@ func (r *Repository) Put(v *Version) {
 	old := m[v.Number]
 	m[v.Number] = v
 	r.mu.Unlock()
-	if old != nil {
+	if old != nil && old != v {
 		old.Queue.Close()
 	}
 }
@@ -189,26 +190,8 @@ func (m model) choose(split []Share) *Version {
 // Run has a request answered, by another version's successor where one was replaced in
 // between.
 func (r *Repository) Run(ctx context.Context, name, version string, in []serving.Tensor) (*Version, []serving.Tensor, error) {
-	return r.RunFor(ctx, "", name, version, in)
-}
-
-// RunFor is Run for a request that has an id, which the watchers are told.
-func (r *Repository) RunFor(ctx context.Context, id, name, version string, in []serving.Tensor) (*Version, []serving.Tensor, error) {
-	for {
-		v, err := r.Lookup(name, version)
-		if err != nil {
-			return nil, nil, err
-		}
-		a := v.Answer(ctx, in)
-		if errors.Is(a.Err, queue.ErrClosed) && ctx.Err() == nil {
-			if again, _ := r.Lookup(name, version); again != v {
-				continue // replaced or removed: the next lookup tells
-			}
-		}
-		a.ID = id
-		r.Tell(a)
-		return v, a.Out, a.Err
-	}
+	a := r.Ask(ctx, Request{Model: name, Version: version, In: in})
+	return a.Version, a.Out, a.Err
 }
 
 // List is all versions, by name and number.

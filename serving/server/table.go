@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"strings"
 
 	"github.com/gorun-ml/gorun/serving"
@@ -21,16 +22,7 @@ type table struct {
 
 // foretellTable has a version answer such a request, and returns how to write the answer.
 func (s *Server) foretellTable(ctx context.Context, v *repository.Version, reader *tabular.Reader, body []byte, asked, answered format) ([]serving.Tensor, format, error) {
-	t := table{reader: reader, header: true}
-	var err error
-	if asked.media == inCSV.media {
-		t.rows, t.header, err = reader.CSV(body)
-	} else {
-		var list []json.RawMessage
-		if list, err = listed(body); err == nil {
-			t.rows, err = reader.Objects(list)
-		}
-	}
+	t, err := readTable(reader, body, asked)
 	if err != nil {
 		return nil, answered, &serving.BadRequest{Err: err}
 	}
@@ -40,11 +32,39 @@ func (s *Server) foretellTable(ctx context.Context, v *repository.Version, reade
 	if s.bodies.held.Add(more) > s.bodies.most {
 		return nil, answered, errBodies
 	}
+	var other table // a candidate numbers its own categories, and has its own labels
+	reread := func(candidate *repository.Version) (in []serving.Tensor, err error) {
+		reader, ok := candidate.Texts.(*tabular.Reader)
+		if !ok {
+			return nil, errors.New("the version takes no table")
+		}
+		if other, err = readTable(reader, body, asked); err != nil {
+			return nil, err
+		}
+		return other.rows.Input(0, other.rows.Len(), nil), nil
+	}
+	by, outputs, err := s.ask(ctx, repository.Request{Model: v.Model, In: t.rows.Input(0, t.rows.Len(), nil), ReadFor: v, Reread: reread})
+	if by != v {
+		t = other
+	}
 	if answered.write = t.predictions; answered.media == inCSV.media {
 		answered.write = t.lines
 	}
-	_, outputs, err := s.run(ctx, v.Model, v.Name(), t.rows.Input(0, t.rows.Len(), nil))
 	return outputs, answered, err
+}
+
+// readTable reads the rows of a request for one version.
+func readTable(reader *tabular.Reader, body []byte, asked format) (t table, err error) {
+	t = table{reader: reader, header: true}
+	if asked.media == inCSV.media {
+		t.rows, t.header, err = reader.CSV(body)
+		return t, err
+	}
+	list, err := listed(body)
+	if err == nil {
+		t.rows, err = reader.Objects(list)
+	}
+	return t, err
 }
 
 // predictions is an object for each row, and a warning for each column with unseen categories.

@@ -126,7 +126,7 @@ func (s *Server) foretell(ctx context.Context, name string, body []byte, f, answ
 		if err != nil {
 			return nil, answered, &serving.BadRequest{Err: err}
 		}
-		_, outputs, err := s.run(ctx, name, v.Name(), in)
+		_, outputs, err := s.ask(ctx, repository.Request{Model: name, In: in, ReadFor: v})
 		if !errors.Is(err, repository.ErrUnknown) { // else it was taken away since
 			return outputs, answered, err
 		}

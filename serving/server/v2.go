@@ -119,8 +119,15 @@ func (s *Server) infer(w http.ResponseWriter, r *http.Request) {
 
 // run has a request answered, and notes by whom.
 func (s *Server) run(ctx context.Context, name, version string, in []serving.Tensor) (*repository.Version, []serving.Tensor, error) {
+	return s.ask(ctx, repository.Request{Model: name, Version: version, In: in})
+}
+
+// ask is run for a request that may have been read for one version.
+func (s *Server) ask(ctx context.Context, request repository.Request) (*repository.Version, []serving.Tensor, error) {
 	begin, span, q := time.Now(), trace.Inside(ctx, "infer"), about(ctx)
-	v, out, err := s.models.RunFor(ctx, q.id, name, version, in)
+	request.ID = q.id
+	a := s.models.Ask(ctx, request)
+	v, in, out, err := a.Version, request.In, a.Out, a.Err
 	why := ""
 	if err != nil {
 		why = err.Error()

@@ -1,0 +1,36 @@
+package loader
+
+import (
+	"fmt"
+
+	"github.com/gorun-ml/gorun/serving/bundle"
+	"github.com/gorun-ml/gorun/serving/repository"
+	"github.com/gorun-ml/gorun/serving/signature"
+)
+
+// Load verifies a bundle and makes one version ready, the newest for 0. The caller puts it into the
+// repository, or closes its queue. Load may be called while Watch runs.
+func (l *Loader) Load(dir string, number int) (*repository.Version, error) {
+	contents, err := signature.Verify(dir, l.Trusted)
+	if err != nil {
+		return nil, err
+	}
+	if number == 0 {
+		for name := range contents {
+			number = max(number, bundle.VersionOf(name))
+		}
+	}
+	sum := contents[bundle.ModelFile(number)]
+	if sum == "" {
+		return nil, fmt.Errorf("bundle %s has no version %d", dir, number)
+	}
+	return l.open(&known{dir: dir, name: bundle.Name(dir)}, number, sum)
+}
+
+func (l *Loader) put(k *known, number int, sum string) error {
+	v, err := l.open(k, number, sum)
+	if err == nil {
+		l.Models.Put(v)
+	}
+	return err
+}

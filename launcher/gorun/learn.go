@@ -15,7 +15,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/location"
 	"github.com/gorun-ml/gorun/internal/store"
-	"github.com/gorun-ml/gorun/internal/text"
+	"github.com/gorun-ml/gorun/internal/text/near"
 	"github.com/gorun-ml/gorun/launcher"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
@@ -43,7 +43,7 @@ func (c *command) learnCommand(ofJobs *pflag.FlagSet) *cobra.Command {
 		RunE: func(_ *cobra.Command, args []string) error {
 			line := "learn: what? type gorun learn {" + strings.Join(names, "|") + "} FILE... -o BUNDLE"
 			if len(args) > 0 {
-				if name := text.Nearest(args[0], names, 2); name != "" {
+				if name := near.Nearest(args[0], names, 2); name != "" {
 					line = fmt.Sprintf("learn %s: there is no such kind: type gorun learn %s", args[0], name)
 				}
 			}

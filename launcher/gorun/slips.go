@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/gorun-ml/gorun/internal/text"
+	"github.com/gorun-ml/gorun/internal/text/near"
 	"github.com/gorun-ml/gorun/launcher"
 )
 
@@ -111,7 +111,7 @@ func programLike(word, path string) string {
 			}
 		}
 	}
-	name := text.Nearest(word, names, 1+len(word)/8)
+	name := near.Nearest(word, names, 1+len(word)/8)
 	if _, err := exec.LookPath(name); err != nil {
 		return ""
 	}

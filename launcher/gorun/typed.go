@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/gorun-ml/gorun/internal/text"
+	"github.com/gorun-ml/gorun/internal/text/near"
 	"github.com/gorun-ml/gorun/launcher"
 )
 
@@ -132,10 +132,10 @@ func unknownFlag(cmd *cobra.Command, err *pflag.NotExistError) string {
 	}
 	var names []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
-	if name := text.Nearest(strings.TrimLeft(typed, "-"), names, 2); name != "" {
+	if name := near.Nearest(strings.TrimLeft(typed, "-"), names, 2); name != "" {
 		return fmt.Sprintf("unknown flag: %s: type --%s", typed, name)
 	}
-	if name := strings.TrimLeft(typed, "-"); !cmd.HasParent() && strings.HasPrefix(name, "n") && text.Mistakes(name, "np") == 1 {
+	if name := strings.TrimLeft(typed, "-"); !cmd.HasParent() && strings.HasPrefix(name, "n") && near.Mistakes(name, "np") == 1 {
 		return fmt.Sprintf("unknown flag: %s: type -np", typed)
 	}
 	if cmd.HasParent() {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/gorun-ml/gorun/internal/text"
+	"github.com/gorun-ml/gorun/internal/text/near"
 	"github.com/gorun-ml/gorun/launcher"
 )
 
@@ -49,7 +49,7 @@ func meant(word string, direct bool, commands []string) string {
 		return ""
 	}
 	alike := slices.DeleteFunc(slices.Clone(commands), func(name string) bool { return name[0] != word[0] })
-	return text.Nearest(word, alike, 1)
+	return near.Nearest(word, alike, 1)
 }
 
 // mistaken refuses a PROGRAM that looks like a wrong command of gorun's, although PATH may have one of
@@ -80,7 +80,7 @@ func (c *command) mistaken(cmd *cobra.Command, args []string) error {
 	commands := append(commandNames(cmd.Root()), "help")
 	instead := meant(word, direct, commands)
 	if instead == "" && missing != nil { // nothing could be run: a wider guess does no harm
-		instead = text.Nearest(word, commands, 2)
+		instead = near.Nearest(word, commands, 2)
 	}
 	if instead == "" {
 		return c.slipped(cmd, args)

@@ -68,28 +68,6 @@ func openCache(job string) (*cache, error) {
 	return c, nil
 }
 
-// cacheRoot is in the user's folder for caches. The user of a container often has none, and /tmp is often memory.
-// Nothing stands in for a folder that the user has chosen.
-func cacheRoot() (dir string, err error) {
-	if chosen := os.Getenv("XDG_CACHE_HOME"); chosen != "" {
-		dir = filepath.Join(chosen, "gorun", "tables")
-		return dir, os.MkdirAll(dir, 0o700)
-	}
-	if dir, err = os.UserCacheDir(); err == nil {
-		dir = filepath.Join(dir, "gorun", "tables")
-		if err = os.MkdirAll(dir, 0o700); err == nil {
-			return dir, nil
-		}
-	}
-	for _, shared := range []string{"/var/tmp", os.TempDir()} {
-		dir = filepath.Join(shared, "gorun-tables-"+strconv.Itoa(os.Getuid()))
-		if err = disk.Private(dir); err == nil {
-			break
-		}
-	}
-	return dir, err
-}
-
 // Close unmaps all parts.
 func (c *cache) Close() (err error) {
 	for _, f := range c.mapped {

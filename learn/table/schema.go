@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/gorun-ml/gorun/internal/text"
+	"github.com/gorun-ml/gorun/internal/text/near"
 )
 
 // schema says which columns of the files are read, and as what.
@@ -110,8 +111,8 @@ func (x index) find(name, wanted string) ([]int, error) {
 	if list != nil {
 		return list, nil
 	}
-	if near := text.Nearest(name, x.names, 1+len(name)/4); near != "" {
-		return nil, fmt.Errorf("has no column %q, %s: did you mean %q?", name, wanted, near)
+	if likely := near.Nearest(name, x.names, 1+len(name)/4); likely != "" {
+		return nil, fmt.Errorf("has no column %q, %s: did you mean %q?", name, wanted, likely)
 	}
 	return nil, fmt.Errorf("has no column %q, %s: its columns are %s", name, wanted, some(x.names))
 }

@@ -1,4 +1,5 @@
-package text
+// Package near finds the name that a mistyped word stands for.
+package near
 
 import "strings"
 

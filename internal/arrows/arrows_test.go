@@ -89,6 +89,8 @@ var layout = rules{
 	"serving/bundle":             {"internal/mirror", "internal/store", "serving", "serving/baseline", "serving/onnx", "worker/checkpoint"},
 	"serving/signature":          {"internal/text/bom", "serving/bundle"},
 	"serving/registry":           {"internal/location", "serving/bundle", "serving/signature"},
+	"serving/evaluate":           {"serving", "serving/bundle", "serving/engine", "serving/onnx", "serving/predict", "serving/tabular"},
+	"serving/promotion":          {"serving/bundle", "serving/evaluate", "serving/onnx", "serving/registry", "serving/signature"},
 	"serving/image":              {"serving/bundle", "serving/signature"},
 	"serving/loader":             {"internal/text/bom", "serving", "serving/baseline", "serving/texts", "serving/bundle", "serving/engine", "serving/queue", "serving/repository", "serving/signature", "serving/tabular"},
 	"serving/quantize":           {"kernels", "serving", "serving/baseline", "serving/bundle", "serving/engine", "serving/export", "serving/onnx", "serving/predict", "worker/nn", "worker/op", "serving/tabular"},
@@ -179,8 +181,8 @@ var outside = rules{
 	"go.opentelemetry.io/":            {"launcher/view/otel"},
 	"github.com/ardanlabs/jinja":      {"serving/chat"},
 	"oras.land/":                      {"serving/registry"},
-	// launcher/gorun: its tests, which run a registry.
-	"github.com/google/go-containerregistry": {"serving/registry", "serving/image", "launcher/gorun"},
+	// launcher/gorun and serving/promotion: their tests, which run a registry.
+	"github.com/google/go-containerregistry": {"serving/registry", "serving/image", "serving/promotion", "launcher/gorun"},
 }
 
 // entries are the files outside of main packages that may read the environment and end the

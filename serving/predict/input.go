@@ -58,8 +58,13 @@ func Rows(path string, columns []string, specs []serving.Spec) ([][]serving.Tens
 	if err := p.survey(specs); err != nil {
 		return nil, err
 	}
+	return p.batches(specs)
+}
+
+// batches reads all rows of an input that has been surveyed.
+func (p *Plan) batches(specs []serving.Spec) ([][]serving.Tensor, error) {
 	if len(p.Guessed) > 0 {
-		return nil, fmt.Errorf("%s names none of the model's inputs: say which of its columns go to the model, in its order", path)
+		return nil, fmt.Errorf("%s names none of the model's inputs: say which of its columns go to the model, in its order", p.Input)
 	}
 	s, err := openInput(p, specs)
 	if err != nil {

@@ -63,6 +63,7 @@ func Open(reference string, plain Plain) (*Repository, error) {
 		Cache:      auth.NewCache(),
 		Credential: credentials.Credential(store),
 	}
+	r.SkipReferrersGC = true // many registries let nobody delete a manifest
 	r.PlainHTTP = plain == PlainAlways || plain == PlainLoopback && loopback(ref.Host())
 	return &Repository{r, ref}, nil
 }

@@ -1,0 +1,165 @@
+// Package evaluate says how well a version of a bundle answers each row of a test set.
+package evaluate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/gorun-ml/gorun/serving/bundle"
+	"github.com/gorun-ml/gorun/serving/engine"
+	"github.com/gorun-ml/gorun/serving/predict"
+)
+
+// Metric is what a model is judged by.
+type Metric string
+
+// Classifiers are judged by accuracy, and regressions by the root of the mean squared error.
+const (
+	Accuracy Metric = "accuracy"
+	RMSE     Metric = "rmse"
+)
+
+// mostGroups bounds the groups of one column, because a column of ids makes no groups.
+const mostGroups = 1000
+
+// Set is a test set: rows, their right answers, and the groups that they belong to.
+type Set struct {
+	Test        string        // file of rows
+	Columns     []string      // of that file, which go to the model
+	Labels      string        // file of the right answers; "" for Test
+	LabelColumn string        // of that file; "" for its only one, or a table's target
+	Groups      []string      // each a column of Test, or a file with one column
+	Open        engine.Opener // nil for gorun's own engine
+}
+
+// Scores say how well each row was answered.
+type Scores struct {
+	Metric Metric
+	Rows   []float64 // 1 for right and 0 for wrong, or the squared error
+}
+
+// Of is the metric over a group's rows.
+func (s Scores) Of(g Group) float64 {
+	sum := 0.0
+	for _, row := range g.Rows {
+		sum += s.Rows[row]
+	}
+	mean := sum / float64(len(g.Rows))
+	if s.Metric == RMSE {
+		return math.Sqrt(mean)
+	}
+	return mean
+}
+
+// Group is some rows of a test set.
+type Group struct {
+	Name string // COLUMN=VALUE, or "" for all rows
+	Rows []int
+}
+
+// Score runs a version of a verified bundle on the test set.
+func (s *Set) Score(ctx context.Context, dir string, version int) (Scores, error) {
+	m, err := bundle.Load(dir, version)
+	if err != nil {
+		return Scores{}, err
+	}
+	prepared, err := bundle.Prepared(dir, version)
+	if err != nil {
+		return Scores{}, err
+	}
+	file, err := m.Marshal()
+	if err != nil {
+		return Scores{}, err
+	}
+	open := s.Open
+	if open == nil {
+		open = engine.Open
+	}
+	run, err := open(file)
+	if err != nil {
+		return Scores{}, err
+	}
+	if prepared != nil && prepared.Table != nil && prepared.Table.Target == "" {
+		return Scores{}, errors.New("it was learnt without a target, so no answer is right or wrong: only classifiers and regressions can be tested")
+	}
+	a, err := s.answers(ctx, run, prepared)
+	if err != nil {
+		return Scores{}, err
+	}
+	return s.compare(a, cmp.Or(prepared, &bundle.Preprocessing{}))
+}
+
+// Split returns the group of all rows, and then the named groups. rows is how many the test set has.
+func (s *Set) Split(rows int) ([]Group, error) {
+	groups := []Group{{Rows: make([]int, rows)}}
+	for row := range rows {
+		groups[0].Rows[row] = row
+	}
+	for _, by := range s.Groups {
+		path, column, name := s.Test, by, by
+		if isFile(by) {
+			path, column, name = by, "", strings.TrimSuffix(filepath.Base(by), filepath.Ext(by))
+		}
+		cells, err := predict.Column(path, column)
+		if err != nil {
+			return nil, fmt.Errorf("--group: %w", err)
+		}
+		if len(cells) != rows {
+			return nil, fmt.Errorf("--group: %s has %d rows, and %s has %d: want a group for each", path, len(cells), s.Test, rows)
+		}
+		first, places := len(groups), make(map[string]int)
+		for row, cell := range cells {
+			cell = strings.TrimSpace(cell)
+			if places[cell] == 0 {
+				if len(places) == mostGroups {
+					return nil, fmt.Errorf("--group %s makes more than %d groups: name a column of categories", by, mostGroups)
+				}
+				places[cell] = len(groups)
+				groups = append(groups, Group{Name: fmt.Sprintf("%.80s=%.80s", name, cell)})
+			}
+			g := &groups[places[cell]]
+			g.Rows = append(g.Rows, row)
+		}
+		slices.SortStableFunc(groups[first:], func(a, b Group) int { return strings.Compare(a.Name, b.Name) })
+	}
+	return groups, nil
+}
+
+// isFile tells a file of groups from a column, by its extension.
+func isFile(group string) bool {
+	return slices.Contains([]string{".csv", ".tsv", ".jsonl", ".npy", ".parquet"}, strings.ToLower(filepath.Ext(group)))
+}
+
+// File is a file of a test set.
+type File struct {
+	Role   string `json:"role"` // test, labels or groups
+	Name   string `json:"name"` // without its folder
+	Digest string `json:"digest"`
+}
+
+// Files are those of the test set, with their digests.
+func (s *Set) Files() ([]File, error) {
+	files := []File{{Role: "test", Name: s.Test}}
+	if s.Labels != "" {
+		files = append(files, File{Role: "labels", Name: s.Labels})
+	}
+	for _, by := range s.Groups {
+		if isFile(by) {
+			files = append(files, File{Role: "groups", Name: by})
+		}
+	}
+	for i, f := range files {
+		sum, err := bundle.FileDigest(f.Name)
+		if err != nil {
+			return nil, err
+		}
+		files[i].Name, files[i].Digest = filepath.Base(f.Name), "sha256:"+sum
+	}
+	return files, nil
+}

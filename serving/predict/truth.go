@@ -1,0 +1,116 @@
+package predict
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/bundle"
+	"github.com/gorun-ml/gorun/serving/tabular"
+	"github.com/gorun-ml/gorun/serving/texts"
+)
+
+// RowsFor is Rows for a bundle's model, which may name its columns or take texts. It also returns the
+// engine that takes those rows.
+func RowsFor(path string, columns []string, m serving.Engine, prepared *bundle.Preprocessing) (serving.Engine, [][]serving.Tensor, error) {
+	p := &Plan{Input: path, Columns: columns}
+	if prepared != nil {
+		p.trained = prepared.Columns
+	}
+	m, err := p.surveyFor(m, texts.For(prepared, m.Inputs()))
+	if err != nil {
+		return nil, nil, err
+	}
+	batches, err := p.batches(m.Inputs())
+	return m, batches, err
+}
+
+// Numbers reads a number of each row of a file: of the named column, or else of its only one. A missing
+// value of a named column is NaN.
+func Numbers(path, column string) (numbers []float64, err error) {
+	input := []serving.Spec{{Name: "label", Type: serving.FP32, Shape: []int{serving.Open, 1}}}
+	add := func(t serving.Tensor) {
+		for cell := range slices.Chunk(t.Data, 4) {
+			numbers = append(numbers, real(serving.FP32, cell))
+		}
+	}
+	if column != "" {
+		about := &bundle.Preprocessing{Columns: []string{column}, Table: &bundle.Table{Target: column}}
+		err = Cells(path, nil, about, input, func(_ *tabular.Reader, rows *tabular.Rows) error {
+			add(rows.Input(0, rows.Len(), nil)[0])
+			return nil
+		})
+		return numbers, err
+	}
+	batches, err := Rows(path, nil, input)
+	if e := (*widthError)(nil); errors.As(err, &e) {
+		return nil, fmt.Errorf("%s has %d columns: name that of the labels with --label-column", path, e.columns)
+	}
+	for _, b := range batches {
+		add(b[0])
+	}
+	return numbers, err
+}
+
+// Column reads a cell of each row of a file as text: of the named column, or else of its only one.
+func Column(path, column string) (found []string, err error) {
+	if column == "" {
+		return onlyColumn(path)
+	}
+	p := &Plan{Input: path}
+	about := &bundle.Preprocessing{Columns: []string{column}, Table: &bundle.Table{Categories: map[string][]string{column: {"any"}}}}
+	if err := p.adoptTable(about, []serving.Spec{{Name: column, Type: serving.FP32, Shape: []int{serving.Open, 1}}}); err != nil {
+		return nil, err
+	}
+	if strings.EqualFold(filepath.Ext(path), ".npy") {
+		return nil, fmt.Errorf("%s is an array, and has no column %q", path, column)
+	}
+	if err := p.surveyCells(); errors.As(err, new(*tabular.AbsentError)) {
+		return nil, fmt.Errorf("%s has no column %q", path, column)
+	} else if err != nil {
+		return nil, err
+	}
+	k, ok := p.cells.(keeper)
+	if !ok {
+		return nil, fmt.Errorf("%s has no column %q", path, column)
+	}
+	for part := range p.Parts() {
+		kept, err := k.keep(part, []string{column})
+		if err != nil {
+			return nil, err
+		}
+		cells, err := serving.Strings(kept[0].Data)
+		if err != nil {
+			return nil, err
+		}
+		found = append(found, cells...)
+	}
+	return found, nil
+}
+
+// onlyColumn reads a file of one column: texts, or the numbers of an array or of Parquet.
+func onlyColumn(path string) (found []string, err error) {
+	if ext := strings.ToLower(filepath.Ext(path)); ext == ".npy" || ext == ".parquet" {
+		numbers, err := Numbers(path, "")
+		for _, x := range numbers {
+			found = append(found, strconv.FormatFloat(x, 'f', -1, 32))
+		}
+		return found, err
+	}
+	batches, err := Rows(path, nil, []serving.Spec{{Name: "group", Type: serving.BYTES, Shape: []int{serving.Open}}})
+	if e := (*widthError)(nil); errors.As(err, &e) {
+		return nil, fmt.Errorf("%s has %d columns: want one", path, e.columns)
+	}
+	for _, b := range batches {
+		cells, err := serving.Strings(b[0].Data)
+		if err != nil {
+			return nil, err
+		}
+		found = append(found, cells...)
+	}
+	return found, err
+}

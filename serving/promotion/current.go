@@ -1,0 +1,124 @@
+package promotion
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/gorun-ml/gorun/serving/registry"
+	"github.com/gorun-ml/gorun/serving/signature"
+)
+
+// Mark is the newest record that a follower has seen. The zero value has seen none.
+type Mark struct {
+	Number int    `json:"number"`
+	Digest string `json:"digest"`
+}
+
+// Standing is what an alias stands for.
+type Standing struct {
+	Digest  string  // of the manifest: pull alias.At(Digest), because the tag may move meanwhile
+	Version int     // the one to serve of that bundle; 0 without a record, for the newest
+	Record  *Record // nil only without keys, for a tag that isn't where its newest record says
+	Seen    Mark    // to be kept, also across restarts, and passed to the next call
+}
+
+// A promotion writes its record and then moves the tag. A follower that comes between the two looks
+// again after pauses that double.
+const (
+	firstPause = 50 * time.Millisecond
+	lastPause  = 400 * time.Millisecond
+)
+
+// Current says what an alias, HOST/NAME:ALIAS, stands for. With trusted keys one of them must have signed
+// the newest record, that record must not be older than seen, and the tag must be where it says. Otherwise
+// the error is an ErrRefused. Without keys the tag is taken at its word.
+func Current(ctx context.Context, alias *registry.Repository, trusted signature.Keys, seen Mark) (Standing, error) {
+	if err := CheckAlias(alias.Reference()); err != nil {
+		return Standing{Seen: seen}, err
+	}
+	l := ledger{alias, trusted}
+	for pause := firstPause; ; pause *= 2 {
+		digest, err := alias.Digest(ctx)
+		if err != nil {
+			return Standing{Seen: seen}, err
+		}
+		all, head, err := l.head(ctx, seen)
+		switch {
+		case err == nil && head != nil && head.To.Digest == digest:
+			return Standing{digest, head.To.Version, &head.Record, Mark{head.Number, head.Digest}}, nil
+		case len(trusted) == 0 && (err == nil || errors.Is(err, ErrRefused)):
+			return Standing{Digest: digest, Seen: seen}, nil
+		case err != nil:
+			return Standing{Seen: seen}, err
+		case head == nil || head.Digest == seen.Digest || head.From == nil || head.From.Digest != digest || pause > lastPause:
+			if now, err := alias.Digest(ctx); err != nil || now == digest || pause > lastPause {
+				return Standing{Seen: seen}, l.astray(ctx, all, head, digest)
+			}
+		}
+		if err := sleep(ctx, pause); err != nil {
+			return Standing{Seen: seen}, err
+		}
+	}
+}
+
+// head lists the records and reads the newest, which is nil if there is none.
+func (l ledger) head(ctx context.Context, seen Mark) (all []slot, head *Entry, err error) {
+	if all, err = l.list(ctx); err != nil {
+		return nil, nil, err
+	}
+	heads := newest(all)
+	switch {
+	case len(heads) > 1:
+		return all, nil, l.refuse("its history forks: there are %d records of number %d: promote again to settle it", len(heads), heads[0].number)
+	case len(heads) == 0 && seen.Number > 0:
+		return all, nil, l.refuse("its records are gone, and record %d was seen", seen.Number)
+	case len(heads) == 0:
+		return all, nil, nil
+	}
+	head, err = l.read(ctx, heads[0])
+	switch {
+	case err != nil:
+		return all, nil, err
+	case len(l.trusted) > 0 && !head.Trusted:
+		return all, nil, l.refuse("%s", head.distrust())
+	case head.Number < seen.Number:
+		return all, nil, l.refuse("record %d of the older %v was replayed: record %d was seen", head.Number, head.To, seen.Number)
+	case head.Number == seen.Number && head.Digest != seen.Digest:
+		return all, nil, l.refuse("record %d is another than the one that was seen: its history was rewritten", head.Number)
+	}
+	return all, head, nil
+}
+
+// lookBack is how many records a follower reads for a tag that is astray, because it asks again and again.
+const lookBack = 8
+
+// astray says where a tag was moved to, against the newest record.
+func (l ledger) astray(ctx context.Context, all []slot, head *Entry, digest string) error {
+	earlier, err := l.find(ctx, all[max(0, len(all)-lookBack):], digest)
+	if err != nil {
+		return err
+	}
+	if earlier != nil && head != nil {
+		return l.refuse("the tag is back at the older %v without a record: record %d says %v: gorun bundle promote moves it", earlier.To, head.Number, head.To)
+	}
+	what := "the bundle"
+	switch signed, err := l.alias.At(digest).Signed(ctx); {
+	case errors.Is(err, registry.ErrNoBundle):
+		what = "the artifact"
+	case err != nil:
+		return err
+	case !signed:
+		what = "the unsigned bundle"
+	}
+	return l.refuse("the tag was moved to %s %.19s without a record: gorun bundle promote writes one", what, digest)
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}

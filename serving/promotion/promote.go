@@ -1,0 +1,223 @@
+package promotion
+
+import (
+	"context"
+	"crypto/ecdsa"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/gorun-ml/gorun/serving/bundle"
+	"github.com/gorun-ml/gorun/serving/evaluate"
+	"github.com/gorun-ml/gorun/serving/registry"
+	"github.com/gorun-ml/gorun/serving/signature"
+)
+
+// mostText bounds the bytes of a name or a reason.
+const mostText = 2000
+
+// Request asks for an alias to stand for a version.
+type Request struct {
+	Version *registry.Repository // HOST/NAME:VERSION
+	Alias   string
+	Who     string
+	Reason  string
+	Test    *evaluate.Set // nil for going back, which needs a reason
+	Gate    Gate
+	Key     *ecdsa.PrivateKey // signs the record; nil for nobody
+	Trusted signature.Keys    // others who may have signed the bundle and the records before
+	Doing   func(step string) // is told each long step, unless nil
+}
+
+// Outcome is what a promotion has come to.
+type Outcome struct {
+	Record
+	Digest  string `json:"digest,omitempty"`  // of the record; "" where the gate has refused
+	Already bool   `json:"already,omitempty"` // the newest record said so before, and is the one here
+}
+
+// Promote tests a version, records its promotion and moves the alias. With an ErrGate the outcome has the figures.
+func Promote(ctx context.Context, q Request) (*Outcome, error) {
+	if err := q.check(); err != nil {
+		return nil, err
+	}
+	l := ledger{q.Version.At(q.Alias), q.Trusted}
+	if q.Key != nil {
+		l.trusted = append(slices.Clip(l.trusted), &q.Key.PublicKey)
+	}
+	digest, err := q.Version.Digest(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all, err := l.list(ctx)
+	if err != nil {
+		return nil, err
+	}
+	points, err := l.points(ctx)
+	if err != nil {
+		return nil, err
+	}
+	head, err := l.predecessor(ctx, all, points, q.Key != nil)
+	if err != nil {
+		return nil, err
+	}
+	r := Record{Repository: q.Version.Path(), Alias: q.Alias, Number: 1, Who: q.Who, Reason: q.Reason, To: Model{Digest: digest}}
+	if tag := q.Version.Reference(); tag != digest {
+		r.To.Tag = tag
+	}
+	switch {
+	case head != nil && head.To.Digest == digest && len(newest(all)) == 1 && head.Signed == (q.Key != nil):
+		return &Outcome{head.Record, head.Digest, true}, l.point(ctx, &head.Record)
+	case head != nil:
+		r.Number, r.Before, r.From = head.Number+1, head.Digest, &head.To
+	case points != "" && points != digest: // a tag that was pushed by hand
+		r.From = &Model{Digest: points}
+	}
+	if q.Test == nil {
+		err = l.back(ctx, all, &r)
+	} else if err = q.measure(ctx, l, &r); err == nil {
+		if err := r.verdict(); err != nil {
+			return &Outcome{Record: r}, err
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	r.When = time.Now().UTC()
+	if digest, err = l.commit(ctx, &r, q.Key); err != nil {
+		return nil, err
+	}
+	return &Outcome{Record: r, Digest: digest}, nil
+}
+
+func (q *Request) check() error {
+	switch err := CheckAlias(q.Alias); {
+	case err != nil:
+		return err
+	case q.Version.Reference() == q.Alias:
+		return fmt.Errorf("%v is the alias itself: name a version, as in HOST/NAME:5", q.Version)
+	case q.Test == nil && strings.TrimSpace(q.Reason) == "":
+		return errors.New("a new version needs --test FILE, and going back to an earlier one needs --reason TEXT")
+	case len(q.Reason) > mostText || len(q.Who) > mostText:
+		return fmt.Errorf("--reason and --by may have %d bytes each", mostText)
+	}
+	return q.Gate.check()
+}
+
+// predecessor is the record that the next one follows, nil for none. Of a fork it takes the side that the
+// tag is on. Signing may begin at any record, and never ends.
+func (l ledger) predecessor(ctx context.Context, all []slot, points string, signs bool) (head *Entry, err error) {
+	for _, s := range newest(all) {
+		e, err := l.read(ctx, s)
+		if err != nil {
+			return nil, fmt.Errorf("%w: delete that tag", err)
+		}
+		switch {
+		case e.Signed && !signs:
+			return nil, fmt.Errorf("%v has signed records, and its followers would refuse another kind: give --key NAME.key", l.alias)
+		case e.Signed && !e.Trusted:
+			return nil, l.refuse("%s: give that key with --trust, or delete the tag %s", e.distrust(), s.tag(Done))
+		case !e.Signed && signs:
+			if err := l.neverSigned(ctx, all, s); err != nil {
+				return nil, err
+			}
+		}
+		if head == nil || e.To.Digest == points {
+			head = e
+		}
+	}
+	return head, nil
+}
+
+// neverSigned refuses an unsigned record after signed ones, because it would choose what the gate compares with.
+func (l ledger) neverSigned(ctx context.Context, all []slot, unsigned slot) error {
+	for _, s := range slices.Backward(all) {
+		e, err := l.read(ctx, s)
+		if err != nil && !errors.Is(err, ErrRefused) {
+			return err
+		}
+		if err == nil && e.State == Done && e.Signed {
+			return l.refuse("record %d is not signed, and record %d is: delete the tag %s", unsigned.number, e.Number, unsigned.tag(Done))
+		}
+	}
+	return nil
+}
+
+// back completes the record of going back, which is open only to what has passed the gate before.
+func (l ledger) back(ctx context.Context, all []slot, r *Record) error {
+	earlier, err := l.find(ctx, all, r.To.Digest)
+	if err != nil {
+		return err
+	}
+	if earlier == nil {
+		kind := "record"
+		if len(l.trusted) > 0 {
+			kind = "trusted record"
+		}
+		return fmt.Errorf("no %s says that %v has stood for %.19s, so this is no way back: give --test FILE", kind, l.alias, r.To.Digest)
+	}
+	r.Back, r.To.Version = true, earlier.To.Version
+	return nil
+}
+
+// measure completes the record with the figures of both versions.
+func (q *Request) measure(ctx context.Context, l ledger, r *Record) (err error) {
+	files, err := q.Test.Files()
+	if err != nil {
+		return err
+	}
+	temp, err := os.MkdirTemp("", "gorun-promote-")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(temp)) }()
+	fresh, err := q.score(ctx, q.Version, &r.To, filepath.Join(temp, "new"), l.trusted)
+	if err != nil {
+		return err
+	}
+	groups, err := q.Test.Split(len(fresh.Rows))
+	if err != nil {
+		return err
+	}
+	var old *evaluate.Scores
+	if r.From != nil { // its digest says what it is, whoever has signed it
+		if old, err = q.score(ctx, l.alias, r.From, filepath.Join(temp, "old"), nil); err != nil {
+			return err
+		}
+	}
+	if r.Measured, err = q.Gate.judge(*fresh, old, groups); err == nil {
+		r.Measured.Files = files
+	}
+	return err
+}
+
+// score pulls a model, sets its version and tests it.
+func (q *Request) score(ctx context.Context, named *registry.Repository, m *Model, dir string, trusted signature.Keys) (*evaluate.Scores, error) {
+	if q.Doing != nil {
+		q.Doing(fmt.Sprintf("testing %v", named))
+	}
+	if _, _, err := registry.Pull(ctx, named.At(m.Digest), dir, false, trusted); err != nil {
+		return nil, err
+	}
+	versions, err := bundle.Versions(dir)
+	if err != nil {
+		return nil, err
+	}
+	if len(versions) == 0 {
+		return nil, fmt.Errorf("%v has no version of a model", named)
+	}
+	m.Version = versions[len(versions)-1]
+	if n, err := strconv.Atoi(m.Tag); err == nil && n != m.Version && slices.Contains(versions, n) {
+		return nil, fmt.Errorf("%v has the versions %v, and a tag stands for the newest: push it as :%d, or gorun bundle drop the later ones", named, versions, m.Version)
+	}
+	scores, err := q.Test.Score(ctx, dir, m.Version)
+	if err != nil {
+		return nil, fmt.Errorf("%v: %w", named, err)
+	}
+	return &scores, nil
+}

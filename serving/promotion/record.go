@@ -1,0 +1,140 @@
+// Package promotion moves an alias from one version of a model to another, and keeps the record of it.
+//
+// An alias is a tag of an OCI registry. It stands for one manifest, and for the newest version in that
+// bundle. A record is a DSSE envelope, a referrer of that manifest, and names the record before it.
+//
+//	champion ───────────────────────────────┐
+//	digits:4 ◀── record 1 ◀── record 2 ──▶ digits:5
+//	             promotion.champion.1.9f…   promotion.champion.2.c4…
+//
+// Referrers are found only from their manifest, so each record also has a tag that nobody else writes.
+// The list of those tags says which record is the newest.
+package promotion
+
+import (
+	"crypto/ecdsa"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/gorun-ml/gorun/serving/signature"
+)
+
+// What a record says it is.
+const (
+	artifactType  = "application/vnd.gorun.promotion.v1+json"
+	envelopeType  = "application/vnd.dsse.envelope.v1+json"
+	statementType = "https://in-toto.io/Statement/v1"
+	predicateType = "https://github.com/gorun-ml/gorun/promotion/v1"
+)
+
+var (
+	aliasForm   = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]{0,63}$`)
+	versionForm = regexp.MustCompile(`^([vV]?[0-9]|sha256[-:])`)
+	digestForm  = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
+)
+
+// CheckAlias says why a tag can't be an alias.
+func CheckAlias(name string) error {
+	switch {
+	case versionForm.MatchString(name):
+		return fmt.Errorf("the alias %.80q looks like a version, whose tag must never move: want a word, such as champion", name)
+	case !aliasForm.MatchString(name):
+		return fmt.Errorf("%.80q is no alias: want a word of up to 64 letters, digits, _ and -, such as champion", name)
+	}
+	return nil
+}
+
+// Model is one version of one pushed bundle.
+type Model struct {
+	Tag     string `json:"tag,omitempty"` // by which it was promoted
+	Digest  string `json:"digest"`        // of the manifest
+	Version int    `json:"version"`       // the newest in the bundle
+}
+
+// String names it for people.
+func (m Model) String() string {
+	return fmt.Sprintf("version %d (%.12s)", m.Version, strings.TrimPrefix(m.Digest, "sha256:"))
+}
+
+// Record says who has moved an alias, and why.
+type Record struct {
+	Repository string    `json:"repository"` // without the registry
+	Alias      string    `json:"alias"`
+	Number     int       `json:"number"`           // from 1, for each alias
+	Before     string    `json:"before,omitempty"` // digest of the record before
+	Who        string    `json:"who"`
+	When       time.Time `json:"when"`
+	From       *Model    `json:"from,omitempty"`
+	To         Model     `json:"to"`
+	Back       bool      `json:"back,omitempty"` // to what the alias stood for earlier, without a test
+	Reason     string    `json:"reason,omitempty"`
+	Measured   *Measured `json:"measured,omitempty"`
+}
+
+// statement is in-toto's, about the manifest that was promoted.
+type statement struct {
+	Type          string    `json:"_type"`
+	Subject       []subject `json:"subject"`
+	PredicateType string    `json:"predicateType"`
+	Predicate     Record    `json:"predicate"`
+}
+
+type subject struct {
+	Name   string            `json:"name"`
+	Digest map[string]string `json:"digest"`
+}
+
+// seal returns the record's envelope and digest.
+func (r *Record) seal(key *ecdsa.PrivateKey) (envelope []byte, digest string, err error) {
+	about := subject{r.Repository, map[string]string{"sha256": strings.TrimPrefix(r.To.Digest, "sha256:")}}
+	payload, err := json.Marshal(statement{statementType, []subject{about}, predicateType, *r})
+	if err != nil {
+		return nil, "", err
+	}
+	envelope, err = signature.Enclose(payload, key)
+	return envelope, digestOf(payload), err
+}
+
+// digestOf is a record's digest. It covers the statement alone, because anybody can turn an ECDSA
+// signature into another valid one.
+func digestOf(payload []byte) string { return fmt.Sprintf("sha256:%x", sha256.Sum256(payload)) }
+
+// Entry is a record as it was read.
+type Entry struct {
+	Record
+	Digest  string `json:"digest"`
+	State   State  `json:"state"`
+	Signed  bool   `json:"signed"`
+	Key     string `json:"key,omitempty"` // the hint of the key; only a claim unless Trusted
+	Trusted bool   `json:"trusted"`       // one of the given keys has signed it
+}
+
+// parse reads an envelope.
+func parse(envelope []byte, trusted signature.Keys) (*Entry, error) {
+	e, err := signature.Disclose(envelope, trusted)
+	if err != nil {
+		return nil, err
+	}
+	var s statement
+	if err := json.Unmarshal(e.Statement, &s); err != nil {
+		return nil, fmt.Errorf("no statement: %w", err)
+	}
+	r := s.Predicate
+	if s.Type != statementType || s.PredicateType != predicateType || r.Number < 1 || !digestForm.MatchString(r.To.Digest) {
+		return nil, errors.New("no statement of a promotion")
+	}
+	return &Entry{Record: r, Digest: digestOf(e.Statement), Signed: e.Signed, Key: e.Key, Trusted: e.Trusted}, nil
+}
+
+// distrust says why none of the given keys vouches for the entry.
+func (e *Entry) distrust() string {
+	if !e.Signed {
+		return fmt.Sprintf("record %d is not signed", e.Number)
+	}
+	return fmt.Sprintf("record %d was altered, or signed by the key %.16q and not by a given one", e.Number, e.Key)
+}

@@ -1,0 +1,149 @@
+package registry
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/opencontainers/go-digest"
+	"github.com/opencontainers/image-spec/specs-go"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+	"oras.land/oras-go/v2/content"
+	"oras.land/oras-go/v2/errdef"
+	"oras.land/oras-go/v2/registry/remote/errcode"
+)
+
+// ErrNotFound is in the error about a tag or a digest that the registry doesn't have.
+var ErrNotFound = errdef.ErrNotFound
+
+// ErrNoReferrer is returned for what is in a registry and is not as Attach makes it.
+var ErrNoReferrer = errors.New("no referrer of that type")
+
+// mostTags bounds the tags that are listed.
+const mostTags = 1 << 20
+
+// At is another tag, or a digest, in the same repository.
+func (r *Repository) At(reference string) *Repository {
+	other := *r
+	other.ref.Reference = reference
+	return &other
+}
+
+// Reference is the tag or the digest.
+func (r *Repository) Reference() string { return r.ref.Reference }
+
+// Path is the repository's name without its registry, which a mirror shares.
+func (r *Repository) Path() string { return r.ref.Repository }
+
+// Digest is that of the manifest that the reference stands for now.
+func (r *Repository) Digest(ctx context.Context) (string, error) {
+	d, err := r.remote.Resolve(ctx, r.ref.Reference)
+	if err != nil {
+		return "", r.explain(ctx, err)
+	}
+	return d.Digest.String(), nil
+}
+
+// Signed says whether the bundle has a signature. Only Pull finds out whose it is.
+func (r *Repository) Signed(ctx context.Context) (bool, error) {
+	ctx, watch := newWatch(ctx)
+	defer watch.end()
+	_, m, err := r.manifest(ctx, watch)
+	return slices.ContainsFunc(m.Layers, signs), err
+}
+
+// Tag makes or moves a tag, so that it stands for the same manifest as r.
+func (r *Repository) Tag(ctx context.Context, tag string) error {
+	ctx, watch := newWatch(ctx)
+	defer watch.end()
+	d, err := r.remote.Resolve(ctx, r.ref.Reference)
+	if err == nil {
+		err = r.remote.Tag(ctx, d, tag)
+	}
+	if err != nil {
+		return r.explain(ctx, err)
+	}
+	return nil
+}
+
+// Tags are those of the repository that begin with prefix.
+func (r *Repository) Tags(ctx context.Context, prefix string) (tags []string, err error) {
+	ctx, watch := newWatch(ctx)
+	defer watch.end()
+	listed := 0
+	err = r.remote.Tags(ctx, "", func(page []string) error {
+		watch.moved()
+		if listed += max(len(page), 1); listed > mostTags {
+			return fmt.Errorf("the repository has more than %d tags", mostTags)
+		}
+		tags = append(tags, slices.DeleteFunc(page, func(tag string) bool { return !strings.HasPrefix(tag, prefix) })...)
+		return nil
+	})
+	var refused *errcode.ErrorResponse
+	if errors.As(err, &refused) && refused.StatusCode == http.StatusNotFound {
+		err = fmt.Errorf("the repository is %w", ErrNotFound)
+	}
+	if err != nil {
+		return nil, r.explain(ctx, err)
+	}
+	return tags, nil
+}
+
+// Attach keeps a document as a referrer of r's manifest, and under a tag. A registry without the
+// referrers API gets the index under the tag sha256-…, as the distribution specification has it.
+func (r *Repository) Attach(ctx context.Context, artifactType, mediaType string, document []byte, tag string) error {
+	ctx, watch := newWatch(ctx)
+	defer watch.end()
+	subject, err := r.remote.Resolve(ctx, r.ref.Reference)
+	if err != nil {
+		return r.explain(ctx, err)
+	}
+	// Older registries take the config's type for the artifact's.
+	config, layer := content.NewDescriptorFromBytes(artifactType, []byte("{}")), content.NewDescriptorFromBytes(mediaType, document)
+	a := &artifact{texts: map[digest.Digest][]byte{config.Digest: []byte("{}"), layer.Digest: document}}
+	root, err := a.add(ocispec.MediaTypeImageManifest, ocispec.Manifest{
+		Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: ocispec.MediaTypeImageManifest,
+		ArtifactType: artifactType, Config: config, Layers: []ocispec.Descriptor{layer}, Subject: &subject,
+	})
+	if err != nil {
+		return err
+	}
+	for _, blob := range []ocispec.Descriptor{config, layer} {
+		there, err := r.remote.Exists(ctx, blob)
+		if err == nil && !there {
+			err = r.remote.Push(ctx, blob, bytes.NewReader(a.texts[blob.Digest]))
+		}
+		if err != nil {
+			return r.explain(ctx, err)
+		}
+	}
+	if err := r.remote.PushReference(ctx, root, bytes.NewReader(a.texts[root.Digest]), tag); err != nil {
+		return r.explain(ctx, err)
+	}
+	return nil
+}
+
+// Attached reads the JSON document that Attach has kept under r's tag.
+func (r *Repository) Attached(ctx context.Context, artifactType string, document any) error {
+	ctx, watch := newWatch(ctx)
+	defer watch.end()
+	root, err := r.remote.Resolve(ctx, r.ref.Reference)
+	if err != nil {
+		return r.explain(ctx, err)
+	}
+	var m ocispec.Manifest
+	if err = r.document(ctx, watch, root, &m); err == nil {
+		if m.ArtifactType != artifactType || len(m.Layers) != 1 {
+			return fmt.Errorf("%v: want %s: %w", r, artifactType, ErrNoReferrer)
+		}
+		err = r.document(ctx, watch, m.Layers[0], document)
+	}
+	if errors.Is(err, ErrNoBundle) {
+		return fmt.Errorf("%v: it is too large, or no JSON: %w", r, ErrNoReferrer)
+	}
+	return err
+}

@@ -71,7 +71,7 @@ func input(cells []float32, width int) []serving.Tensor {
 }
 
 // likeness is what m is asked and answers, by the names of columns and classes. Categories are left
-// out, because the mean of their indices says nothing.
+// out, because the mean of their indices says nothing. Their counts go with the next distribution.
 func likeness(m *onnx.Model, cells []float32, p *bundle.Preprocessing) ([]baseline.Distribution, error) {
 	if len(cells) == 0 {
 		return nil, nil
@@ -90,19 +90,26 @@ func measure(e serving.Model, cells []float32, p *bundle.Preprocessing) ([]basel
 	for part := range slices.Chunk(cells, batch*p.Width()) {
 		batches = append(batches, input(part, p.Width()))
 	}
-	all, err := baseline.Measure(e, batches)
+	categorical := make([]bool, p.Width())
+	for at := range categorical {
+		categorical[at] = p.Table.Categories[p.Column(at)] != nil
+	}
+	all, err := baseline.MeasureTable(e, batches, categorical)
 	var kept []baseline.Distribution
+	var counted []baseline.Column // of categories
 	for _, d := range all {
 		of, number, _ := strings.Cut(d.Name, ".")
 		at, pooled := strconv.Atoi(number)
 		switch {
 		case of == "input" && (pooled == nil || p.Width() == 1):
 			if d.Name = p.Column(at); p.Table.Categories[d.Name] != nil {
+				counted = append(counted, d.Columns...)
 				continue
 			}
 		case of == "probabilities" && pooled == nil:
 			d.Name = "probability." + p.Labels[at]
 		}
+		d.Columns, counted = append(counted, d.Columns...), nil
 		kept = append(kept, d)
 	}
 	return kept, err

@@ -21,6 +21,8 @@ type Distribution struct {
 	Deviation float64   `json:"deviation"`
 	Quantiles Quantiles `json:"quantiles"`
 	Histogram []int     `json:"histogram"` // numbers in 20 ranges of the same width, from the least to the most
+	// Columns are what drift is measured against. Each says itself what it is of. Early bundles have none.
+	Columns []Column `json:"columns,omitempty"`
 }
 
 // Quantiles are the numbers below which such a share lies.
@@ -41,7 +43,13 @@ const (
 
 // Measure has m answer samples and describes these and the answers.
 func Measure(m serving.Model, samples [][]serving.Tensor) ([]Distribution, error) {
-	var inputs, outputs collection
+	return MeasureTable(m, samples, nil)
+}
+
+// MeasureTable is Measure for a model whose input is a table. For each column, categorical says whether
+// its numbers stand for categories.
+func MeasureTable(m serving.Model, samples [][]serving.Tensor, categorical []bool) ([]Distribution, error) {
+	inputs, outputs := side{specs: m.Inputs(), table: categorical}, side{specs: m.Outputs(), output: true}
 	for _, in := range samples {
 		inputs.add(in)
 		out, err := m.Run(in)
@@ -64,10 +72,10 @@ func (c *collection) add(tensors []serving.Tensor) {
 		c.values = make(map[string][]float64)
 	}
 	for _, t := range tensors {
-		size := t.Type.Bytes()
-		if size == 0 || t.Type == serving.FP16 || t.Type == serving.BF16 { // strings, and what is only computed with
+		if !Countable(t.Type) {
 			continue
 		}
+		size := t.Type.Bytes()
 		width := len(t.Data) / size / t.Rows()
 		for i := 0; i < len(t.Data); i += size {
 			name := t.Name

@@ -46,16 +46,16 @@ func TestEachColumnIsDescribed(t *testing.T) {
 		return h
 	}
 	want := []Distribution{
-		{"x.0", 5, 0, 3, math.Sqrt2, Quantiles{1, 1, 2, 3, 4, 5, 5}, histogram(0, 5, 10, 15, 19)},
-		{"x.1", 5, 1, 25, math.Sqrt(125), Quantiles{10, 10, 20, 30, 30, 40, 40}, histogram(0, 6, 13, 19)},
-		{"y.0", 5, 0, -3, math.Sqrt2, Quantiles{-5, -5, -4, -3, -2, -1, -1}, histogram(0, 5, 10, 15, 19)},
-		{"y.1", 5, 1, -25, math.Sqrt(125), Quantiles{-40, -40, -30, -20, -20, -10, -10}, histogram(0, 6, 13, 19)},
+		{"x.0", 5, 0, 3, math.Sqrt2, Quantiles{1, 1, 2, 3, 4, 5, 5}, histogram(0, 5, 10, 15, 19), nil},
+		{"x.1", 5, 1, 25, math.Sqrt(125), Quantiles{10, 10, 20, 30, 30, 40, 40}, histogram(0, 6, 13, 19), nil},
+		{"y.0", 5, 0, -3, math.Sqrt2, Quantiles{-5, -5, -4, -3, -2, -1, -1}, histogram(0, 5, 10, 15, 19), nil},
+		{"y.1", 5, 1, -25, math.Sqrt(125), Quantiles{-40, -40, -30, -20, -20, -10, -10}, histogram(0, 6, 13, 19), nil},
 	}
 	for i := range want {
 		if math.Abs(got[i].Mean-want[i].Mean) < 1e-9 && math.Abs(got[i].Deviation-want[i].Deviation) < 1e-9 {
 			got[i].Mean, got[i].Deviation = want[i].Mean, want[i].Deviation
 		}
-		if !reflect.DeepEqual(got[i], want[i]) {
+		if got[i].Columns = nil; !reflect.DeepEqual(got[i], want[i]) {
 			t.Errorf("got %+v\nwant %+v", got[i], want[i])
 		}
 	}

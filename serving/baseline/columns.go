@@ -1,0 +1,122 @@
+package baseline
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/gorun-ml/gorun/serving"
+)
+
+const (
+	apartInTable = 200  // columns of a table that are counted one by one
+	mostClasses  = 1000 // numbers of an answer whose largest is taken for a class
+)
+
+// Countable reports whether rows of a type can be counted: strings can't, nor what is only computed with.
+func Countable(t serving.Type) bool {
+	return t.Bytes() > 0 && t != serving.FP16 && t != serving.BF16
+}
+
+// side is the inputs or the outputs of a model.
+type side struct {
+	specs  []serving.Spec
+	output bool
+	table  []bool // of the first tensor: which columns hold categories; nil where it is no table
+	rows   map[string][]Row
+	collection
+}
+
+func (s *side) add(tensors []serving.Tensor) {
+	s.collection.add(tensors)
+	if s.rows == nil {
+		s.rows = make(map[string][]Row)
+	}
+	for _, t := range tensors {
+		if Countable(t.Type) && len(t.Data) > 0 {
+			for row := range slices.Chunk(slices.Clone(t.Data), len(t.Data)/t.Rows()) { // an engine may reuse its answer
+				s.rows[t.Name] = append(s.rows[t.Name], Row{Type: t.Type, Data: row})
+			}
+		}
+	}
+}
+
+// describe gives each distribution its columns. Those of a whole row go with the row's first distribution.
+func (s *side) describe() []Distribution {
+	all := s.collection.describe()
+	for tensor, rows := range s.rows {
+		for _, c := range s.columns(tensor, rows) {
+			own := fmt.Sprintf("%s.%d", tensor, c.At)
+			if i := slices.IndexFunc(all, func(d Distribution) bool { return d.Name == own || d.Name == tensor }); i >= 0 {
+				all[i].Columns = append(all[i].Columns, c)
+			}
+		}
+	}
+	return all
+}
+
+// columns measures a tensor's rows. Rows of no fixed width have none, because padding would pass for drift.
+func (s *side) columns(tensor string, rows []Row) (columns []Column) {
+	width := rows[0].Width()
+	open := func(p serving.Spec) bool {
+		return p.Name == tensor && len(p.Shape) > 1 && slices.Contains(p.Shape[1:], serving.Open)
+	}
+	if slices.ContainsFunc(s.specs, open) || slices.ContainsFunc(rows, func(r Row) bool { return r.Width() != width }) {
+		return nil
+	}
+	measure := func(of Statistic, at int, categorical bool) {
+		c, x := Column{Tensor: tensor, Output: s.output, Of: of, At: at}, make([]float64, len(rows))
+		for i := range rows {
+			x[i] = rows[i].Take(of, at)
+		}
+		c.count(x, categorical)
+		columns = append(columns, c)
+	}
+	table := len(s.table) == width
+	if width <= apart || table && width <= apartInTable {
+		for at := range width {
+			measure(Number, at, table && s.table[at])
+		}
+	} else {
+		measure(Mean, 0, false)
+		measure(Spread, 0, false)
+	}
+	if s.output && width > 1 && width <= mostClasses {
+		measure(Class, 0, true)
+	}
+	return columns
+}
+
+// Coarse makes a column of the histogram, for a baseline that has no Columns. It joins the histogram's
+// ranges until each holds a tenth. The caller says where the numbers come from.
+func (d Distribution) Coarse() Column {
+	c := Column{Rows: d.Numbers, Mean: d.Mean, Deviation: d.Deviation}
+	least, most := d.Quantiles.Least, d.Quantiles.Most
+	if least == most {
+		c.Edges, c.Counts = deciles([]float64{least}), []int{0, d.Numbers - d.NotFinite, 0, d.NotFinite}
+		return c
+	}
+	held := 0
+	for k, n := range d.Histogram {
+		if k > 0 && 10*held >= d.Numbers-d.NotFinite {
+			c.Edges, c.Counts, held = append(c.Edges, begin(k, least, most)), append(c.Counts, held), 0
+		}
+		held += n
+	}
+	c.Counts = append(c.Counts, held, d.NotFinite)
+	return c
+}
+
+// begin is the least number that a histogram counts in range k. It is found by bisection, because whole
+// numbers often lie on an edge, where rounding decides.
+func begin(k int, least, most float64) float64 {
+	width, below, above := (most-least)/ranges, least, most
+	for range 200 {
+		if middle := below/2 + above/2; math.Floor((middle-least)/width) >= float64(k) {
+			above = middle
+		} else {
+			below = middle
+		}
+	}
+	return above
+}

@@ -58,6 +58,7 @@ type serving struct {
 	refresh   time.Duration // between two looks at a store
 	log       bool
 	notifying notifying
+	drifting  drifting
 	own       zerolog.Logger // what the server says of itself
 }
 
@@ -122,6 +123,7 @@ func (c *command) serveCommand() *cobra.Command {
 	durationVar(f, &o.reload, "reload", time.Second, "look at the bundles every `TIME`")
 	f.BoolVar(&o.container, "container", false, "as an image runs it: listen on all addresses; the argument serve, which SageMaker gives, is no bundle")
 	f.StringVar(&o.otlp, "otlp", "", "send traces to the OpenTelemetry collector at `URL`, by HTTP (default from OTEL_EXPORTER_OTLP_ENDPOINT)")
+	o.drifting.flags(f)
 	o.notifying.flags(f)
 	c.logFlags(f)
 	f.BoolVar(&o.log, "log", false, "a line of JSON for each request on standard output")
@@ -180,6 +182,7 @@ func (c *command) serve(ctx context.Context, o serving, args []string, portGiven
 	models := new(repository.Repository)
 	defer models.Close()
 	s := server.NewWriting(models, config, texts.served...)
+	o.watchDrift(models, s)
 	l := &loader.Loader{
 		Models: models, Open: open, Workers: o.workers, Rows: o.rows, Waiting: o.waiting, Observe: s.Observe,
 		Trusted: keys, Say: o.say,

@@ -226,8 +226,9 @@ func (l *Loader) open(k *known, number int, sum string) (*repository.Version, er
 	if texts := texts.For(prepared, e.Inputs()); texts != nil {
 		v.Texts = texts
 	}
+	v.Data = &repository.Data{Baseline: before}
 	if prepared != nil {
-		v.Data = &repository.Data{Labels: prepared.Labels, Preprocessing: text, Columns: prepared.Columns}
+		v.Data.Labels, v.Data.Preprocessing, v.Data.Columns = prepared.Labels, text, prepared.Columns
 	}
 	return v, nil
 }

@@ -13,6 +13,7 @@ import (
 	"sync"
 
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/baseline"
 	"github.com/gorun-ml/gorun/serving/queue"
 )
 
@@ -46,6 +47,8 @@ type Data struct {
 	Labels        []string // what a classifier's answers stand for, in their order
 	Preprocessing []byte   // how raw data becomes input, as JSON, for whoever asks
 	Columns       []string // that a row had in the table that the model was trained with
+	// Baseline is what the version was asked, and answered, when it was made.
+	Baseline []baseline.Distribution
 }
 
 // Inputs are what the version takes.

@@ -22,6 +22,7 @@ func (s *Server) routes() {
 		s.route("GET "+model, access.Observe, s.metadata)
 		s.route("GET "+model+"/ready", access.Observe, s.modelReady)
 		s.route("GET "+model+"/preprocessing", access.Observe, s.preprocessing)
+		s.route("GET "+model+"/drift", access.Observe, s.drifted)
 		s.route("POST "+model+"/infer", access.Predict, s.infer)
 	}
 	s.routeSome("POST /v2/repository/index", access.Observe, s.index)

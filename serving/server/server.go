@@ -19,6 +19,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/openai"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/audit"
+	"github.com/gorun-ml/gorun/serving/drift"
 	"github.com/gorun-ml/gorun/serving/generate"
 	"github.com/gorun-ml/gorun/serving/queue"
 	"github.com/gorun-ml/gorun/serving/repository"
@@ -59,6 +60,7 @@ type Server struct {
 	bodies   bodies
 	began    time.Time
 	writers  []Writer
+	drift    *drift.Monitor // nil for none
 }
 
 // New makes a server for models.

@@ -1,0 +1,147 @@
+package drift
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/baseline"
+)
+
+const (
+	mostColumns = 256 // of a version
+	nameRunes   = 100
+	leastBefore = 30 // rows of a baseline; the limits don't hold for fewer
+)
+
+// model is what is known of a version's inputs and outputs.
+type model struct {
+	inputs, outputs []serving.Spec
+	columns, labels []string
+	Table           struct { // as the bundle's preprocessing has it
+		Categories map[string][]string
+		Numbered   *struct {
+			Prefix string
+			From   int
+		}
+	}
+}
+
+// watched is the columns of a baseline that the model has, under names that differ.
+func (m *model) watched(before []baseline.Distribution) (columns []column) {
+	var all []baseline.Column
+	for _, d := range before {
+		all = append(all, d.Columns...)
+	}
+	if all == nil {
+		all = m.coarse(before)
+	}
+	taken := make(map[string]bool)
+	for _, b := range all {
+		specs, first := m.inputs, 0
+		if b.Output {
+			specs, first = m.outputs, len(m.inputs)
+		}
+		at := slices.IndexFunc(specs, func(s serving.Spec) bool { return s.Name == b.Tensor })
+		if at < 0 || !b.Valid() || b.Rows < leastBefore || b.At >= width(specs[at]) || len(columns) == mostColumns {
+			continue
+		}
+		c := column{Column: b, tensor: first + at}
+		c.name = distinct(taken, m.name(b, width(specs[at])))
+		c.ranges = m.ranges(b, c.name)
+		c.prepare()
+		columns = append(columns, c)
+	}
+	return columns
+}
+
+// width is the numbers of a row; 0 where rows can't be counted.
+func width(s serving.Spec) int {
+	if len(s.Shape) == 0 || !baseline.Countable(s.Type) || slices.Contains(s.Shape[1:], serving.Open) {
+		return 0
+	}
+	return s.Row()
+}
+
+// coarse makes columns of the histograms of an early baseline. That has one histogram for all numbers of
+// a wide row, so one of them is picked from each row.
+func (m *model) coarse(before []baseline.Distribution) (all []baseline.Column) {
+	const apart = 32 // numbers of a row that have a histogram each
+	for i, s := range slices.Concat(m.inputs, m.outputs) {
+		of, places := baseline.Number, width(s)
+		if places > apart {
+			of, places = baseline.Any, 1
+		}
+		for at := range places {
+			place := baseline.Column{Tensor: s.Name, Output: i >= len(m.inputs), Of: of, At: at}
+			names := []string{m.name(place, width(s)), s.Name + "." + strconv.Itoa(at), s.Name}
+			if s.Name == "probabilities" && at < len(m.labels) {
+				names = append(names, "probability."+m.labels[at])
+			}
+			k := slices.IndexFunc(before, func(d baseline.Distribution) bool { return slices.Contains(names, d.Name) })
+			if k < 0 {
+				continue
+			}
+			c := before[k].Coarse()
+			c.Tensor, c.Output, c.Of, c.At, c.Rows = place.Tensor, place.Output, of, at, c.Rows/(width(s)/places)
+			all = append(all, c)
+		}
+	}
+	return all
+}
+
+// name is what people call a column of a row that is so wide.
+func (m *model) name(c baseline.Column, width int) string {
+	only := !c.Output && len(m.inputs) == 1
+	switch {
+	case c.Of == baseline.Any:
+		return c.Tensor
+	case c.Of != baseline.Number:
+		return c.Tensor + "." + string(c.Of)
+	case only && len(m.columns) == width:
+		return m.columns[c.At]
+	case only && m.Table.Numbered != nil:
+		return m.Table.Numbered.Prefix + strconv.Itoa(m.Table.Numbered.From+c.At)
+	case width == 1:
+		return c.Tensor
+	case c.Output && len(m.labels) == width:
+		return c.Tensor + "." + m.labels[c.At]
+	}
+	return c.Tensor + "." + strconv.Itoa(c.At)
+}
+
+// ranges are the names of a column's ranges.
+func (m *model) ranges(c baseline.Column, name string) (names []string) {
+	texts := m.Table.Categories[name]
+	if c.Of == baseline.Class {
+		texts = m.labels
+	}
+	for _, v := range c.Categories {
+		if v >= 0 && v < float64(len(texts)) {
+			names = append(names, texts[int(v)])
+		} else {
+			names = append(names, fmt.Sprint(v))
+		}
+	}
+	for _, edge := range c.Edges {
+		names = append(names, fmt.Sprintf("below %.6g", edge))
+	}
+	rest := "others"
+	if n := len(c.Edges); n > 0 {
+		rest = fmt.Sprintf("from %.6g", c.Edges[n-1])
+	}
+	return append(names, rest, "missing")
+}
+
+// distinct is a name that is short, valid UTF-8 and not yet taken, as Prometheus needs it for a label.
+func distinct(taken map[string]bool, name string) string {
+	name = fmt.Sprintf("%.*s", nameRunes, strings.ToValidUTF8(name, "?"))
+	free := name
+	for n := 2; taken[free]; n++ {
+		free = fmt.Sprintf("%s (%d)", name, n)
+	}
+	taken[free] = true
+	return free
+}

@@ -21,36 +21,49 @@ func measurePredictions(ctx context.Context, b *bench) ([][]string, error) {
 		{t.on(4, 1, 1), t.on(1, 4, 1), t.on(1, 1, 4), t.on(1, 2, 2)},
 		{t.on(8, 1, 1), t.on(2, 2, 2), t.on(1, 2, 4)},
 	}
+	rounds := 3 // of planning and running in turn, because the machine's speed drifts
 	if b.quick {
-		worlds = [][]transformer{worlds[0][:3]}
+		worlds, rounds = [][]transformer{worlds[0][:3]}, 1
 	}
 	rows := [][]string{{"ranks", "replicas×split×stages", "micro_batches", "predicted_ms", "measured_ms", "error_percent"}}
 	for _, world := range worlds {
-		plan, err := world[0].plan(ctx, b)
-		if err != nil {
-			return nil, err
+		predicted, measured := make([][]float64, len(world)), make([][]float64, len(world))
+		for range rounds {
+			plan, err := world[0].plan(ctx, b)
+			if err != nil {
+				return nil, err
+			}
+			for i := range world {
+				priced, took, err := world[i].asPlanned(ctx, b, plan)
+				if err != nil {
+					return nil, err
+				}
+				predicted[i], measured[i] = append(predicted[i], priced), append(measured[i], took)
+			}
 		}
-		for _, t := range world {
-			i := slices.IndexFunc(plan.Options, func(o sizing.Option) bool {
-				return o.Split == t.Split && o.Stages == t.Stages && o.Recompute == t.Recompute && !o.ShardOptimizer
-			})
-			if i < 0 {
-				return nil, fmt.Errorf("gorun plan has not priced %s", t.division())
-			}
-			t.Accumulate = plan.Options[i].Accumulate
-			o, err := t.run(ctx, b)
-			if err != nil {
-				return nil, err
-			}
-			measured, err := o.stepMS()
-			if err != nil {
-				return nil, err
-			}
-			predicted := plan.Options[i].Step.Total
-			rows = append(rows, row(t.Ranks, t.division(), t.Accumulate, predicted, measured, fmt.Sprintf("%+.1f", 100*(predicted/measured-1))))
+		for i, t := range world {
+			priced, took := median(predicted[i]), median(measured[i])
+			rows = append(rows, row(t.Ranks, t.division(), t.Accumulate, priced, took, fmt.Sprintf("%+.1f", 100*(priced/took-1))))
 		}
 	}
 	return rows, nil
+}
+
+// asPlanned runs t with the plan's micro-batches, and returns the milliseconds of a step.
+func (t *transformer) asPlanned(ctx context.Context, b *bench, plan sizing.Plan) (predicted, measured float64, err error) {
+	i := slices.IndexFunc(plan.Options, func(o sizing.Option) bool {
+		return o.Split == t.Split && o.Stages == t.Stages && o.Recompute == t.Recompute && !o.ShardOptimizer
+	})
+	if i < 0 {
+		return 0, 0, fmt.Errorf("gorun plan has not priced %s", t.division())
+	}
+	t.Accumulate = plan.Options[i].Accumulate
+	o, err := t.run(ctx, b)
+	if err != nil {
+		return 0, 0, err
+	}
+	measured, err = o.stepMS()
+	return plan.Options[i].Step.Total, measured, err
 }
 
 // plan is what gorun plan says about t on this host.

@@ -94,9 +94,12 @@ func measureRecompute(_ context.Context, b *bench) ([][]string, error) {
 		runtime.ReadMemStats(&stats)
 		return float64(stats.HeapAlloc) / 1e6
 	}
-	for _, recompute := range []bool{false, true} {
+	var models [2]*model.Model
+	var planned [2]float64
+	var times [2][]float64
+	for i := range models {
 		m, err := stagedModel()
-		if err == nil && recompute {
+		if err == nil && i == 1 {
 			err = m.Recompute()
 		}
 		if err != nil {
@@ -107,15 +110,19 @@ func measureRecompute(_ context.Context, b *bench) ([][]string, error) {
 		if err := m.Compile(16); err != nil {
 			return nil, err
 		}
-		planned, times := heap()-before, []float64{}
-		for range passes {
+		models[i], planned[i] = m, heap()-before
+	}
+	for range passes { // in turn, because the machine's speed drifts
+		for i, m := range models {
 			began := time.Now()
 			if _, err := m.Backward(func(int, []float32) {}); err != nil {
 				return nil, fmt.Errorf("a pass: %w", err)
 			}
-			times = append(times, 1000*time.Since(began).Seconds())
+			times[i] = append(times[i], 1000*time.Since(began).Seconds())
 		}
-		rows = append(rows, row(recompute, planned, median(times)))
+	}
+	for i := range models {
+		rows = append(rows, row(i == 1, planned[i], median(times[i])))
 	}
 	return rows, nil
 }

@@ -12,6 +12,12 @@ import (
 // Classes are the largest numbers of each row of t, at most so many, as Triton's classification
 // extension tells them: value:index:label, without the label where the index has none.
 func Classes(t Tensor, most int, labels []string) (Tensor, error) {
+	return ClassesBy(t, t, most, labels)
+}
+
+// ClassesBy is Classes for a t that was rounded from exact. That gives the order, so that the first class
+// is the model's choice also where rounding has made a tie.
+func ClassesBy(t, exact Tensor, most int, labels []string) (Tensor, error) {
 	out := Tensor{Name: t.Name, Type: BYTES}
 	if t.Rows() == 0 || t.Type == BYTES || t.Type == BOOL {
 		return out, fmt.Errorf("output %s is %s %v and has no classes", t.Name, t.Type, t.Shape)
@@ -21,9 +27,9 @@ func Classes(t Tensor, most int, labels []string) (Tensor, error) {
 	most = min(most, row)
 	out.Shape = []int{t.Rows(), most}
 	values, order := make([]float64, row), make([]int, row)
-	for data := t.Data; len(data) > 0; data = data[row*size:] {
+	for at := 0; at < len(t.Data); at += row * size {
 		for i := range values {
-			v, ok := number(t.Type, data[i*size:])
+			v, ok := number(t.Type, exact.Data[at+i*size:])
 			if !ok {
 				return out, fmt.Errorf("output %s is %s, of which no classes can be told", t.Name, t.Type)
 			}
@@ -31,9 +37,10 @@ func Classes(t Tensor, most int, labels []string) (Tensor, error) {
 		}
 		slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(values[b], values[a]) })
 		for _, i := range order[:most] {
-			text := strconv.FormatFloat(values[i], 'f', 6, 64)
+			value, _ := number(t.Type, t.Data[at+i*size:])
+			text := strconv.FormatFloat(value, 'f', 6, 64)
 			if t.Type != FP32 && t.Type != FP64 {
-				text = strconv.FormatFloat(values[i], 'f', 0, 64)
+				text = strconv.FormatFloat(value, 'f', 0, 64)
 			}
 			text += ":" + strconv.Itoa(i)
 			if i < len(labels) {

@@ -103,6 +103,8 @@ func Failure(status int, err error) []byte {
 		kind = "server_error"
 	case status == http.StatusUnauthorized:
 		code = "invalid_api_key"
+	case status == http.StatusTooManyRequests:
+		code = "rate_limit_exceeded"
 	case status == http.StatusNotFound:
 		code = "model_not_found"
 	}

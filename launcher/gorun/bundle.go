@@ -23,7 +23,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/signature"
 )
 
-const bundleWords = "add|verify|show|diff|drop|measure|quantize|keygen|sign|push|pull|image"
+const bundleWords = "add|verify|show|diff|drop|measure|quantize|keygen|sign|push|pull|image|audit"
 
 func (c *command) bundleCommand() *cobra.Command {
 	cmd := &cobra.Command{
@@ -40,7 +40,8 @@ func (c *command) bundleCommand() *cobra.Command {
 			"  sign BUNDLE...           vouch for every file\n" +
 			"  push BUNDLE HOST/NAME:TAG   send it to an OCI registry\n" +
 			"  pull HOST/NAME:TAG       fetch it\n" +
-			"  image BUNDLE -o {FOLDER|HOST/NAME:TAG}   make a container image that serves it",
+			"  image BUNDLE -o {FOLDER|HOST/NAME:TAG}   make a container image that serves it\n" +
+			"  audit FILE               check a server's audit log",
 		Example: "  gorun bundle show out/mnist:2",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
@@ -50,7 +51,7 @@ func (c *command) bundleCommand() *cobra.Command {
 		},
 		RunE: func(*cobra.Command, []string) error { return nil },
 	}
-	cmd.AddCommand(addCommand(), verifyCommand(), showCommand(), diffCommand(), dropCommand(), measureCommand(), quantizeCommand(), keygenCommand(), signCommand(), c.pushCommand(), c.pullCommand(), c.imageCommand())
+	cmd.AddCommand(addCommand(), verifyCommand(), showCommand(), diffCommand(), dropCommand(), measureCommand(), quantizeCommand(), keygenCommand(), signCommand(), c.pushCommand(), c.pullCommand(), c.imageCommand(), auditCommand())
 	return cmd
 }
 

@@ -59,6 +59,7 @@ type serving struct {
 	log       bool
 	notifying notifying
 	drifting  drifting
+	guarding  guarding
 	own       zerolog.Logger // what the server says of itself
 }
 
@@ -108,6 +109,7 @@ func (c *command) serveCommand() *cobra.Command {
 	f.StringVar(&o.cert, "tls-cert", "", "answer over TLS with the certificate in `FILE`, PEM; read again when it changes")
 	f.StringVar(&o.key, "tls-key", "", "its key, `FILE`")
 	f.StringVar(&o.clientCA, "client-ca", "", "clients must have a certificate of the authorities in `FILE`")
+	o.guarding.flags(f)
 	f.StringVar(&o.trusted, "key", "", "bundles must be signed by a public key in `FILE`, PEM: see gorun bundle sign")
 	o.engine.flag(f)
 	f.IntVar(&o.workers, "workers", 0, "batches that a version computes at once (default: one a core, but one is left to the network)")
@@ -162,6 +164,11 @@ func (c *command) serve(ctx context.Context, o serving, args []string, portGiven
 	if err != nil {
 		return err
 	}
+	unguard, err := o.guard(ctx, &config)
+	if err != nil {
+		return err
+	}
+	defer unguard()
 	if err := o.notifying.start(o.say); err != nil {
 		return err
 	}
@@ -181,6 +188,7 @@ func (c *command) serve(ctx context.Context, o serving, args []string, portGiven
 	}
 	models := new(repository.Repository)
 	defer models.Close()
+	o.guarding.follow(models)
 	s := server.NewWriting(models, config, texts.served...)
 	o.watchDrift(models, s)
 	l := &loader.Loader{

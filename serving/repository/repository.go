@@ -85,11 +85,15 @@ type Repository struct {
 	splits map[string][]Share // also of what is not there yet; none: all to the newest
 
 	watchers []Watcher
-	trials   sync.Map // of Trial, by the model's name
+	changed  func(v *Version, served bool) // nil for nobody
+	trials   sync.Map                      // of Trial, by the model's name
 }
 
 // model is its versions by number.
 type model map[int]*Version
+
+// OnChange has f told of each version that is added or taken away. It must be called before the first Put.
+func (r *Repository) OnChange(f func(v *Version, served bool)) { r.changed = f }
 
 // Put adds a version or replaces one. Requests that are with the old one end there.
 func (r *Repository) Put(v *Version) {
@@ -105,6 +109,9 @@ func (r *Repository) Put(v *Version) {
 	old := m[v.Number]
 	m[v.Number] = v
 	r.mu.Unlock()
+	if old != v && r.changed != nil {
+		r.changed(v, true)
+	}
 	if old != nil && old != v {
 		old.Queue.Close()
 	}
@@ -125,6 +132,9 @@ func (r *Repository) Remove(name string, number int) error {
 		delete(r.models, name)
 	}
 	r.mu.Unlock()
+	if r.changed != nil {
+		r.changed(old, false)
+	}
 	old.Queue.Close()
 	return nil
 }

@@ -23,6 +23,8 @@ type Service struct {
 	Version string // of gorun
 	// Run has a model answer.
 	Run func(ctx context.Context, model, version string, in []serving.Tensor) (*repository.Version, []serving.Tensor, error)
+	// Exact is what Run has answered to a request before it rounded that. It may be nil, or return nil.
+	Exact func(ctx context.Context) []serving.Tensor
 	// Ready tells whether new requests are wanted.
 	Ready func() bool
 }
@@ -81,6 +83,10 @@ func (s *Service) ModelInfer(ctx context.Context, r *pb.ModelInferRequest) (*pb.
 		return nil, failure(err)
 	}
 	if len(r.Outputs) > 0 {
+		exact := out
+		if s.Exact != nil && s.Exact(ctx) != nil {
+			exact = s.Exact(ctx)
+		}
 		wanted := make([]serving.Tensor, len(r.Outputs))
 		for i, w := range r.Outputs {
 			at := slices.IndexFunc(out, func(t serving.Tensor) bool { return t.Name == w.Name })
@@ -92,7 +98,7 @@ func (s *Service) ModelInfer(ctx context.Context, r *pb.ModelInferRequest) (*pb.
 				if n < 0 {
 					return nil, status.Errorf(codes.InvalidArgument, "output %s: classification is %d: want a number of classes", w.Name, n)
 				}
-				if wanted[i], err = serving.Classes(wanted[i], int(min(n, mostElements)), v.About().Labels); err != nil {
+				if wanted[i], err = serving.ClassesBy(wanted[i], exact[at], int(min(n, mostElements)), v.About().Labels); err != nil {
 					return nil, failure(&serving.BadRequest{Err: err})
 				}
 			}

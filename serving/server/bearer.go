@@ -1,14 +1,18 @@
 package server
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"crypto/subtle"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/coreos/go-oidc/v3/oidc"
+
+	"github.com/gorun-ml/gorun/serving/access"
 )
 
 // Issuer vouches for whoever asks, by tokens of OpenID Connect.
@@ -26,26 +30,42 @@ func NewIssuer(ctx context.Context, url, audience string) (*Issuer, error) {
 
 var errBearer = errors.New("a bearer token is needed: Authorization: Bearer TOKEN")
 
-// bears says why an authorization is not enough, or nil.
-func (s *Server) bears(ctx context.Context, authorization string) error {
+// bears is the caller that an authorization proves, or why it is not enough. Claims are read only if wanted.
+func (s *Server) bears(ctx context.Context, authorization string, claims bool) (c access.Caller, err error) {
 	if s.config.Token == "" && s.config.Issuer == nil {
-		return nil
+		return c, nil
 	}
 	token, ok := strings.CutPrefix(authorization, "Bearer ")
 	if !ok {
-		return errBearer
+		return c, errBearer
 	}
 	if s.config.Token != "" {
 		given, want := sha256.Sum256([]byte(token)), sha256.Sum256([]byte(s.config.Token))
 		if subtle.ConstantTimeCompare(given[:], want[:]) == 1 {
-			return nil
+			return access.Caller{Token: true}, nil
 		}
 	}
 	if s.config.Issuer == nil {
-		return errBearer
+		return c, errBearer
 	}
-	if _, err := s.config.Issuer.verifier.Verify(ctx, token); err != nil {
-		return fmt.Errorf("the bearer token is not accepted: %w", err)
+	verified, err := s.config.Issuer.verifier.Verify(ctx, token)
+	if err == nil && claims {
+		c.Claims, err = claimsOf(verified)
 	}
-	return nil
+	if err != nil {
+		return access.Caller{}, fmt.Errorf("the bearer token is not accepted: %w", err)
+	}
+	return c, nil
+}
+
+// claimsOf keeps numbers as they are written, because large identifiers have no exact float.
+func claimsOf(token *oidc.IDToken) (claims map[string]any, err error) {
+	var text json.RawMessage
+	if err := token.Claims(&text); err != nil {
+		return nil, err
+	}
+	d := json.NewDecoder(bytes.NewReader(text))
+	d.UseNumber()
+	err = d.Decode(&claims)
+	return claims, err
 }

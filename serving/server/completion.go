@@ -74,7 +74,7 @@ func (s *Server) prepare(ctx context.Context, body []byte, chats bool) (*complet
 		parse = openai.ParseChat
 	}
 	request, wrong := parse(body)
-	writer, err := s.writer(request.Model)
+	writer, err := s.writer(ctx, request.Model)
 	q := about(ctx)
 	if err == nil {
 		q.model, q.version = writer.Name, writerVersion

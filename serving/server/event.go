@@ -22,7 +22,11 @@ type event struct {
 		Stage string `json:"stage"`
 		HTTP  struct {
 			Method string `json:"method"`
+			From   string `json:"sourceIp"`
 		} `json:"http"`
+		Old struct {
+			From string `json:"sourceIp"`
+		} `json:"identity"`
 	} `json:"requestContext"`
 	Body   string `json:"body"`
 	Base64 bool   `json:"isBase64Encoded"`
@@ -69,6 +73,7 @@ func (e event) request(ctx context.Context) (*http.Request, error) {
 		path = plain
 	}
 	r.URL = &url.URL{Path: path, RawQuery: e.Query}
+	r.RemoteAddr = e.Context.HTTP.From + e.Context.Old.From
 	for name, value := range e.Headers {
 		r.Header.Set(name, value)
 	}

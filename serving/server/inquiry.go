@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/openai"
+	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/access"
 	"github.com/gorun-ml/gorun/serving/repository"
 	"github.com/gorun-ml/gorun/serving/trace"
 )
@@ -20,6 +22,12 @@ type inquiry struct {
 	tokens         openai.Usage  // of a request for text
 	took           time.Duration // by the model, waiting included
 	why            error         // it failed
+
+	who, from string           // the caller's name, if any, and address
+	roles     access.Roles     // the caller's
+	action    access.Action    // that the request needs
+	subject   string           // the model that it needs it for, which may not exist
+	exact     []serving.Tensor // the outputs before they were rounded; nil if they weren't
 }
 
 type inquiryKey struct{}
@@ -46,7 +54,7 @@ func (q *inquiry) asks(v *repository.Version) { q.model, q.version = v.Model, v.
 func (q *inquiry) log(ctx context.Context, to *slog.Logger, facts ...slog.Attr) {
 	took := time.Since(q.begin)
 	facts = append(facts, slog.Duration("took", took), slog.Float64("took_ms", float64(took.Microseconds())/1e3))
-	for _, f := range []struct{ name, text string }{{"model", q.model}, {"version", q.version}, {"id", q.id}, {"trace", q.trace}} {
+	for _, f := range []struct{ name, text string }{{"who", q.who}, {"model", q.model}, {"version", q.version}, {"id", q.id}, {"trace", q.trace}} {
 		if f.text != "" {
 			facts = append(facts, slog.String(f.name, f.text))
 		}

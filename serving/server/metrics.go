@@ -8,7 +8,6 @@ import (
 	"strconv"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"google.golang.org/grpc/codes"
 	grpcstatus "google.golang.org/grpc/status"
 
@@ -31,6 +30,7 @@ type metrics struct {
 	read       *prometheus.CounterVec
 	written    *prometheus.CounterVec
 	firstToken *prometheus.HistogramVec
+	limited    *prometheus.CounterVec // nil where no rate can be set
 }
 
 func newMetrics(models *repository.Repository) *metrics {
@@ -84,10 +84,6 @@ var (
 
 // Register adds series to /metrics. It panics if their names are taken.
 func (s *Server) Register(series ...prometheus.Collector) { s.metrics.registry.MustRegister(series...) }
-
-func (m *metrics) handler() http.Handler {
-	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{})
-}
 
 // request counts the answer to an inference.
 func (m *metrics) request(q *inquiry, failure reason) {

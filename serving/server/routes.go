@@ -26,7 +26,7 @@ func (s *Server) routes() {
 		s.route("POST "+model+"/infer", access.Predict, s.infer)
 	}
 	s.routeSome("POST /v2/repository/index", access.Observe, s.index)
-	s.routeSome("GET /metrics", access.Observe, s.metrics.handler().ServeHTTP)
+	s.routeSome("GET /metrics", access.Observe, s.showMetrics)
 
 	// KServe's first protocol.
 	s.routeSome("GET /v1/models", access.Observe, s.list)
@@ -93,13 +93,13 @@ func well(w http.ResponseWriter, _ *http.Request) {
 	answer(w, map[string]bool{"live": true, "ready": true})
 }
 
-// allowed says why a request may not be answered, or nil: it bears no token. Health is for
+// allowed says why a request may not be answered, or nil: see identify. Health is for
 // everybody, as those who ask for it seldom have one; so is the page, which says nothing without.
-func (s *Server) allowed(r *http.Request) error {
+func (s *Server) allowed(r *http.Request, q *inquiry) *refusal {
 	if reads(r) && (r.URL.Path == "/" || s.isHealth(r.URL.Path)) {
 		return nil
 	}
-	return s.bears(r.Context(), r.Header.Get("Authorization"))
+	return s.identify(r.Context(), q, "http", r.Header.Get("Authorization"), r.TLS)
 }
 
 // isHealth tells whether a path is for those who ask how the server is.

@@ -17,9 +17,9 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/peer"
 	grpcstatus "google.golang.org/grpc/status"
 
+	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/rpc"
 	pb "github.com/gorun-ml/gorun/serving/rpc/inferencepb"
 )
@@ -53,6 +53,7 @@ func (s *Server) ServeRPC(ctx context.Context, l net.Listener, grace time.Durati
 	g := grpc.NewServer(options...)
 	pb.RegisterGRPCInferenceServiceServer(g, &rpc.Service{
 		Models: s.models, Version: s.config.Version, Run: s.run, Ready: func() bool { return !s.draining.Load() },
+		Exact: func(ctx context.Context) []serving.Tensor { return about(ctx).exact },
 	})
 	alive := health.NewServer()
 	alive.SetServingStatus(pb.GRPCInferenceService_ServiceDesc.ServiceName, healthpb.HealthCheckResponse_SERVING)
@@ -96,7 +97,7 @@ func (s *Server) intercept(ctx context.Context, request any, info *grpc.UnarySer
 			q.id = r.Id
 		}
 	}
-	if err = cmp.Or(s.admit(ctx, info.FullMethod), unpackable(ctx)); err == nil {
+	if err = cmp.Or(s.admit(ctx, info.FullMethod, request), unpackable(ctx)); err == nil {
 		answer, err = attended(ctx, request, handler)
 	}
 	why := ""
@@ -126,23 +127,12 @@ func attended(ctx context.Context, request any, handler grpc.UnaryHandler) (answ
 // interceptStream does so for those who watch the server's health, but for the time.
 func (s *Server) interceptStream(server any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 	ctx, q := inquire(stream.Context(), "", "")
-	err := s.admit(ctx, info.FullMethod)
+	err := s.admit(ctx, info.FullMethod, nil)
 	if err == nil {
 		err = handler(server, stream)
 	}
 	s.logRPC(ctx, q, info.FullMethod, err)
 	return err
-}
-
-// admit asks for the token, but of those who ask for health.
-func (s *Server) admit(ctx context.Context, method string) error {
-	if isHealthRPC(method) {
-		return nil
-	}
-	if err := s.bears(ctx, first(ctx, "authorization")); err != nil {
-		return grpcstatus.Error(codes.Unauthenticated, err.Error())
-	}
-	return nil
 }
 
 func isHealthRPC(method string) bool {
@@ -165,13 +155,9 @@ func (s *Server) logRPC(ctx context.Context, q *inquiry, method string, err erro
 	if s.config.Log == nil || err == nil && isHealthRPC(method) {
 		return
 	}
-	from := ""
-	if p, ok := peer.FromContext(ctx); ok {
-		from = p.Addr.String()
-	}
 	if err != nil {
 		q.why = errors.New(grpcstatus.Convert(err).Message())
 	}
 	q.log(ctx, s.config.Log, slog.String("method", "gRPC"), slog.String("path", method),
-		slog.String("status", grpcstatus.Code(err).String()), slog.String("from", from))
+		slog.String("status", grpcstatus.Code(err).String()), slog.String("from", q.from))
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/openai"
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/access"
 	"github.com/gorun-ml/gorun/serving/audit"
 	"github.com/gorun-ml/gorun/serving/drift"
 	"github.com/gorun-ml/gorun/serving/generate"
@@ -44,6 +45,9 @@ type Config struct {
 	Log         *slog.Logger    // a line a request; nil for none
 	Traces      *trace.Exporter // nil for none
 	Audit       *audit.Log      // gets refusals, and requests that explain or promote; nil for none
+	Roles       *access.File    // nil lets all who are admitted do everything
+	Rate        access.Rate     // of a caller whose roles state none
+	Round       *int            // digits after the point of the floats in answers; nil for all
 }
 
 // Routes are paths that a platform chooses.
@@ -61,6 +65,7 @@ type Server struct {
 	began    time.Time
 	writers  []Writer
 	drift    *drift.Monitor // nil for none
+	limiter  access.Limiter
 }
 
 // New makes a server for models.
@@ -88,6 +93,9 @@ func NewWriting(models *repository.Repository, c Config, writers ...Writer) *Ser
 	for _, w := range writers {
 		s.metrics.writer(w.Name, writerVersion)
 	}
+	if c.Roles != nil || c.Rate != (access.Rate{}) {
+		s.metrics.countRefusals()
+	}
 	s.bodies.most, s.bodies.each = c.Bodies, c.Body
 	s.routes()
 	return s
@@ -108,7 +116,8 @@ func (s *Server) Handler() http.Handler {
 		ctx, span := s.config.Traces.Serve(r.Context(), r.Method, traceparent)
 		ctx, q := inquire(ctx, r.Header.Get("X-Request-Id"), traceparent)
 		seen := &recorder{ResponseWriter: w, status: http.StatusOK, about: q, writes: writes(r)}
-		if err := s.allowed(r); err == nil {
+		q.from = r.RemoteAddr
+		if refused := s.allowed(r, q); refused == nil {
 			if !seen.writes {
 				var cancel context.CancelFunc
 				ctx, cancel = context.WithTimeout(ctx, s.config.Time)
@@ -118,8 +127,11 @@ func (s *Server) Handler() http.Handler {
 			r.Body = http.MaxBytesReader(seen, r.Body, s.config.Body)
 			s.handler(r).ServeHTTP(seen, r)
 		} else {
-			w.Header().Set("WWW-Authenticate", `Bearer realm="gorun"`)
-			fail(seen, http.StatusUnauthorized, err)
+			refused.announce(w.Header())
+			fail(seen, refused.status, refused)
+		}
+		if s.config.Audit != nil {
+			s.account(q, r.Method, r.URL.Path, strconv.Itoa(seen.status))
 		}
 		tell(span, r, seen.status)
 		s.metrics.answers.WithLabelValues("http", strconv.Itoa(seen.status)).Inc()
@@ -207,7 +219,10 @@ func (s *Server) notice(ctx context.Context, failed <-chan error) error {
 func status(err error) int {
 	var bad *serving.BadRequest
 	var large *http.MaxBytesError
+	var refused *refusal
 	switch {
+	case errors.As(err, &refused):
+		return refused.status
 	case errors.As(err, &large):
 		return http.StatusRequestEntityTooLarge
 	case errors.Is(err, errPacked):

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/access"
 	"github.com/gorun-ml/gorun/serving/repository"
 	"github.com/gorun-ml/gorun/serving/rows"
 	"github.com/gorun-ml/gorun/serving/tabular"
@@ -66,6 +67,10 @@ func (s *Server) predictDefault(w http.ResponseWriter, r *http.Request) {
 			fail(w, http.StatusNotFound, fmt.Errorf("%s names no model and several are loaded: start the server with --default MODEL", r.URL.Path))
 			return
 		}
+	}
+	if err := s.may(r.Context(), access.Predict, name); err != nil {
+		fail(w, status(err), err)
+		return
 	}
 	s.predict(w, r, name)
 }

@@ -103,7 +103,7 @@ func (s *Server) infer(w http.ResponseWriter, r *http.Request) {
 		fail(w, status(err), err)
 		return
 	}
-	response := v2.Response{Model: v.Model, Version: v.Name(), ID: request.ID, Outputs: outputs, Labels: v.About().Labels}
+	response := v2.Response{Model: v.Model, Version: v.Name(), ID: request.ID, Outputs: outputs, Exact: q.exact, Labels: v.About().Labels}
 	out, header, err := response.Append(nil, request)
 	if err != nil {
 		fail(w, status(err), err)
@@ -143,6 +143,9 @@ func (s *Server) ask(ctx context.Context, request repository.Request) (*reposito
 		span.Number("rows", q.rows)
 	}
 	span.Done(why)
+	if s.config.Round != nil {
+		q.exact, out = out, s.rounded(out)
+	}
 	return v, out, err
 }
 

@@ -57,20 +57,25 @@ func (s *Server) named(name string) *Writer {
 }
 
 // writer is the one that a request names, or else the default, or the only one.
-func (s *Server) writer(name string) (*Writer, error) {
-	all := s.writers
-	if w := s.named(cmp.Or(name, s.config.Default)); w != nil {
-		return w, nil
+func (s *Server) writer(ctx context.Context, name string) (*Writer, error) {
+	w := s.named(cmp.Or(name, s.config.Default))
+	if w == nil && name == "" && len(s.writers) == 1 {
+		w = &s.writers[0]
 	}
-	if name == "" && len(all) == 1 {
-		return &all[0], nil
+	if w != nil {
+		return w, s.may(ctx, access.Predict, w.Name)
 	}
 	var names []string
-	for _, w := range all {
-		names = append(names, w.Name)
+	for _, w := range s.writers {
+		if s.config.Roles == nil || about(ctx).roles.May(access.Predict, w.Name) {
+			names = append(names, w.Name)
+		}
 	}
 	if name == "" {
 		return nil, &openai.Error{Param: "model", Message: fmt.Sprintf("model: it is missing: want one of %q", names)}
+	}
+	if err := s.may(ctx, access.Predict, name); err != nil {
+		return nil, err
 	}
 	return nil, fmt.Errorf("model %.100q: %w: those that write text are %q", name, repository.ErrUnknown, names)
 }

@@ -13,7 +13,8 @@ import (
 type Response struct {
 	Model, Version, ID string
 	Outputs            []serving.Tensor
-	Labels             []string // of the classes that numbers of a row stand for
+	Exact              []serving.Tensor // the outputs before they were rounded; nil if they weren't
+	Labels             []string         // of the classes that numbers of a row stand for
 }
 
 // Append writes the response to out: JSON, then the outputs that were wanted in binary.
@@ -31,9 +32,12 @@ func (r *Response) Append(out []byte, request *Request) (body []byte, header int
 			if i < 0 {
 				return nil, 0, &NoOutputError{w.Name}
 			}
-			t := r.Outputs[i]
+			t, exact := r.Outputs[i], r.Outputs[i]
+			if r.Exact != nil {
+				exact = r.Exact[i]
+			}
 			if w.Classes > 0 {
-				if t, err = serving.Classes(t, w.Classes, r.Labels); err != nil {
+				if t, err = serving.ClassesBy(t, exact, w.Classes, r.Labels); err != nil {
 					return nil, 0, &serving.BadRequest{Err: err}
 				}
 			}

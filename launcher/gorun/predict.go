@@ -39,6 +39,7 @@ type predicting struct {
 	engine  choice
 	batch   int
 	workers int
+	reasons predict.Reasons
 }
 
 func (c *command) predictCommand() *cobra.Command {
@@ -54,6 +55,9 @@ func (c *command) predictCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 2 && o.output == "" {
 				return launcher.Usage("predict: name a file for the answers, as in -o answers.csv")
+			}
+			if len(args) == 3 && cmd.Flags().Changed("explain") {
+				return launcher.Usage("predict: one argument too many: name a method with =, as in --explain=occlusion")
 			}
 			if len(args) != 2 {
 				return launcher.Usage("predict: of what, to where? gorun predict BUNDLE[:VERSION] INPUT -o OUTPUT")
@@ -73,6 +77,7 @@ func (c *command) predictCommand() *cobra.Command {
 	f.StringVar(&o.charset, "encoding", "", "the input's `ENCODING`, such as windows-1252, where it isn't found out")
 	f.StringSliceVar(&o.answers, "answers", nil, "what to write of each answer, a `LIST` of "+predict.AnswerNames()+" (default output; label,probabilities for a table's classes)")
 	f.StringSliceVar(&o.keep, "keep", nil, "`NAMES` of columns of INPUT to write before the answers, as an id")
+	reasonFlags(f, &o.reasons)
 	f.StringVar(&o.key, "key", "", "the bundle must be signed by a public key in `FILE`, PEM: see gorun bundle sign")
 	o.engine.flag(f)
 	f.IntVar(&o.batch, "batch", 256, "rows that go through the model at once")
@@ -86,6 +91,10 @@ func (c *command) predict(cmd *cobra.Command, o predicting, bundle, input string
 	shared := cmd.Flags().Changed("np") || cmd.Flags().Changed("host") || cmd.Flags().Changed("hostfile")
 	if shared && o.workers != 0 {
 		return launcher.Usage("predict: --workers is for one process: each rank of -np computes one batch at a time")
+	}
+	reasons, err := askedReasons(cmd.Flags(), o.reasons)
+	if err != nil {
+		return err
 	}
 	if shared { // before anything is claimed: of several tasks only the first works
 		if err := c.hosts(cmd); err != nil || c.waits {
@@ -110,10 +119,13 @@ func (c *command) predict(cmd *cobra.Command, o predicting, bundle, input string
 	begun := time.Now() // reading the input is a part of the work
 	plan, err := predict.New(predict.Request{
 		Bundle: dir, Version: version, Trusted: keys, Input: input, Columns: o.columns, Output: o.output, Batch: o.batch, Engine: string(o.engine), Answers: o.answers, Keep: o.keep,
-		Missing: o.missing, Encoding: o.charset, Strict: o.strict,
+		Missing: o.missing, Encoding: o.charset, Strict: o.strict, Reasons: reasons,
 	}, open)
 	if err != nil {
 		return refused("predict", err)
+	}
+	if plan.Reasons != nil {
+		fmt.Fprintf(os.Stderr, "gorun: explaining by %s\n", plan.Reasons.Method)
 	}
 	if plan.Counted {
 		fmt.Fprintf(os.Stderr, "gorun: the first row of %s was taken for a header: if it is data, put a line with the columns' names above it\n", input)

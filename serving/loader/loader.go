@@ -15,6 +15,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/baseline"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/engine"
+	"github.com/gorun-ml/gorun/serving/explain"
 	"github.com/gorun-ml/gorun/serving/queue"
 	"github.com/gorun-ml/gorun/serving/repository"
 	"github.com/gorun-ml/gorun/serving/signature"
@@ -230,5 +231,9 @@ func (l *Loader) open(k *known, number int, sum string) (*repository.Version, er
 	if prepared != nil {
 		v.Data.Labels, v.Data.Preprocessing, v.Data.Columns = prepared.Labels, text, prepared.Columns
 	}
+	subject := explain.Of(e)
+	subject.Prepared, subject.Baseline = prepared, before
+	subject.File = func() ([]byte, error) { return bundle.ReadExact(k.dir, number, sum) }
+	v.Explainer = explain.New(subject)
 	return v, nil
 }

@@ -147,7 +147,7 @@ func (p *Plan) collect(in cells, part int) (*tabular.Rows, error) {
 // than gorun's own gets the whole model, because that is what the user has asked for.
 func (w *Worker) split(open engine.Opener) error {
 	p := w.plan
-	if !p.reader.Wide() || p.Engine != "" {
+	if !p.reader.Wide() || p.Engine != "" || p.Reasons != nil {
 		return nil
 	}
 	file, err := bundle.ReadExact(p.Bundle, p.Version, p.Model)

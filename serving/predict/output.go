@@ -34,6 +34,11 @@ func (p *Plan) encoder(outputs []serving.Spec) (*answers, encoder, error) {
 		s.Name = p.answerName(s.Name)
 		specs = append(specs, s)
 	}
+	if r := p.reasons; r != nil && r.array {
+		specs = r.specs
+	} else if r != nil {
+		specs = append(specs, r.specs...)
+	}
 	for i, s := range specs {
 		if slices.ContainsFunc(specs[:i], func(other serving.Spec) bool { return other.Name == s.Name }) {
 			return nil, nil, fmt.Errorf("two columns would be called %q: leave one out of --keep and --answers, or rename it in the input", s.Name)

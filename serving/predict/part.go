@@ -1,6 +1,7 @@
 package predict
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -61,6 +62,9 @@ func NewWorker(p *Plan, open engine.Opener) (*Worker, error) {
 	if err != nil {
 		return nil, err
 	}
+	if _, err := p.explaining(m); err != nil {
+		return nil, err
+	}
 	w := &Worker{plan: p, model: m}
 	if p.Tabular {
 		if w.cells, err = openCells(p); err == nil {
@@ -94,9 +98,17 @@ func (e *InputError) Error() string { return e.Err.Error() }
 func (e *InputError) Unwrap() error { return e.Err }
 
 // Part computes a part. Whoever else does the same writes the same.
-func (w *Worker) Part(part int) error {
-	answers, err := w.answer(part)
-	if err != nil {
+func (w *Worker) Part(part int) error { return w.part(context.Background(), part) }
+
+// part is Part, whose explanations end with ctx: they may take minutes.
+func (w *Worker) part(ctx context.Context, part int) error {
+	answers, err := w.answer(ctx, part)
+	switch disk := (*diskError)(nil); {
+	case errors.As(err, &disk):
+		return disk.error
+	case err != nil && ctx.Err() != nil:
+		return context.Cause(ctx)
+	case err != nil:
 		return &InputError{err}
 	}
 	return write(w.plan.partFile(part), answers)
@@ -126,7 +138,7 @@ func (w *Worker) read(part int) (func(from, to int) []serving.Tensor, error) {
 }
 
 // answer is the answers to a part's rows, as they are written.
-func (w *Worker) answer(part int) (out []byte, err error) {
+func (w *Worker) answer(ctx context.Context, part int) (out []byte, err error) {
 	batch, err := w.read(part)
 	if err != nil {
 		return nil, err
@@ -144,7 +156,8 @@ func (w *Worker) answer(part int) (out []byte, err error) {
 	}
 	for at := 0; at < hi-lo; at += w.plan.Batch {
 		rows := min(w.plan.Batch, hi-lo-at)
-		outputs, err := w.model.Run(batch(at, at+rows))
+		in := batch(at, at+rows)
+		outputs, err := w.model.Run(in)
 		if err != nil {
 			return nil, fmt.Errorf("rows %d to %d: %w", lo+at+1, lo+at+rows, err)
 		}
@@ -160,6 +173,11 @@ func (w *Worker) answer(part int) (out []byte, err error) {
 				beside[i] = kept[i].Part(at, at+rows)
 			}
 			outputs = append(beside, outputs...)
+		}
+		if r := w.plan.reasons; r != nil {
+			if outputs, err = r.beside(ctx, w.model, in, outputs, lo+at); err != nil {
+				return nil, err
+			}
 		}
 		for i := range rows {
 			if out, err = w.encode.appendRow(out, outputs, i); err != nil {

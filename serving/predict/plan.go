@@ -54,6 +54,9 @@ type Plan struct {
 	Tabular bool       `json:"tabular,omitempty"` // the model is a table's, and its bundle says how cells are read
 	Commas  bool       `json:"commas,omitempty"`  // numbers of such a table have decimal commas
 
+	Reasons *Reasons `json:"reasons,omitempty"` // that are written after the answers; nil for none
+	reasons *reasons
+
 	// Unseen is what the input has that the training of a table's model never saw.
 	Unseen []*tabular.Unseen `json:"-"`
 
@@ -90,10 +93,30 @@ type Request struct {
 	Encoding string // of a text, where it isn't found out
 	// Strict refuses a category that training never saw, which is a missing value otherwise.
 	Strict bool
+	// Reasons are written after the answers; nil for none.
+	Reasons *Reasons
 }
 
 // New plans it. Open is the engine's.
 func New(r Request, open engine.Opener) (*Plan, error) {
+	p, err := plan(r, open)
+	if err != nil || r.Reasons == nil {
+		return p, err
+	}
+	m, err := load(p, open) // only now is it known whether the rows are texts
+	if err != nil {
+		return nil, err
+	}
+	p.Reasons = r.Reasons
+	if _, err := p.explaining(m); err != nil {
+		return nil, err
+	}
+	_, _, err = p.encoder(m.Outputs())
+	return p, err
+}
+
+// plan is New without the reasons.
+func plan(r Request, open engine.Opener) (*Plan, error) {
 	dir, version := r.Bundle, r.Version
 	contents, err := signature.Verify(dir, r.Trusted)
 	if err != nil {
@@ -148,7 +171,7 @@ func New(r Request, open engine.Opener) (*Plan, error) {
 			p.Labels = prepared.Labels
 		}
 	}
-	if _, _, err := p.encoder(m.Outputs()); err != nil {
+	if _, _, err := p.encoder(m.Outputs()); err != nil && r.Reasons == nil { // which change what is written
 		return nil, err
 	}
 	if err := checkMissing(p.Missing, m.Inputs()); err != nil {
@@ -227,6 +250,9 @@ func (p *Plan) Begin() (done int, c *Claim, err error) {
 		if err == nil {
 			err = p.exists()
 		}
+		return 0, nil, err
+	}
+	if err := p.makeHeatMaps(); err != nil {
 		return 0, nil, err
 	}
 	if err := os.MkdirAll(p.folder(), 0o755); err != nil {

@@ -22,7 +22,7 @@ func Run(ctx context.Context, w *Worker, workers int, done func(rows int)) error
 			if w.plan.Done(part) {
 				continue
 			}
-			if err := w.Part(part); err != nil {
+			if err := w.part(ctx, part); err != nil {
 				stop(err)
 				return
 			}
@@ -52,7 +52,7 @@ type Rank interface {
 func Share(ctx context.Context, w *Worker, r Rank, done func(parts int)) error {
 	for first := 0; first < w.plan.Parts(); first += r.Size() {
 		if part := first + r.Rank(); part < w.plan.Parts() && !w.plan.Done(part) {
-			if err := w.Part(part); err != nil {
+			if err := w.part(ctx, part); err != nil {
 				return err
 			}
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/baseline"
+	"github.com/gorun-ml/gorun/serving/explain"
 	"github.com/gorun-ml/gorun/serving/queue"
 )
 
@@ -29,6 +30,8 @@ type Version struct {
 	Data   *Data // what the model is about; nil if nobody has said
 	Texts  Texts // nil where the model takes none
 	First  First // nil where nobody looks
+
+	Explainer *explain.Explainer // nil where no bundle says what the model is
 }
 
 // First looks at the first requests that were answered.

@@ -32,6 +32,7 @@ func (s *Server) routes() {
 	s.routeSome("GET /v1/models", access.Observe, s.list)
 	s.route("GET /v1/models/{model}", access.Observe, s.modelReadyV1)
 	s.verb("predict", access.Predict, s.predictV1)
+	s.verb("explain", access.Explain, s.explain)
 
 	s.writerRoutes()
 

@@ -66,6 +66,8 @@ type Server struct {
 	writers  []Writer
 	drift    *drift.Monitor // nil for none
 	limiter  access.Limiter
+
+	explaining turns
 }
 
 // New makes a server for models.

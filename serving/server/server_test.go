@@ -111,7 +111,7 @@ func TestTheProtocols(t *testing.T) {
 		{"POST /v1/models/sum:predict", `{"instances":[]}`, 400, `one row at least`},
 		{"POST /v1/models/sum:predict", `[[1,2]]`, 400, `{"error":"want {\"instances\": [row, ...]} with one row at least"}`},
 		{"GET /v1/models/sum:predict", "", 405, `answers a POST`},
-		{"POST /v1/models/sum:explain", `{}`, 404, `MODEL:predict`},
+		{"POST /v1/models/sum:guess", `{}`, 404, `MODEL:predict`},
 		{"GET /ping", "", 200, ""},
 		{"POST /invocations", `{"instances":[[1,2]]}`, 200, `203`},
 		{"POST /score", `{"instances":[[1,2]]}`, 200, `203`},

@@ -37,7 +37,7 @@ func (s *Server) modelReadyV1(w http.ResponseWriter, r *http.Request) {
 	if s.describe(w, name) {
 		return
 	}
-	if strings.HasSuffix(name, ":predict") {
+	if strings.HasSuffix(name, ":predict") || strings.HasSuffix(name, ":explain") {
 		w.Header().Set("Allow", http.MethodPost)
 		fail(w, http.StatusMethodNotAllowed, fmt.Errorf("%s answers a POST with {\"instances\": [row, ...]}", r.URL.Path))
 		return

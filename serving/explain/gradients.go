@@ -1,0 +1,105 @@
+package explain
+
+import (
+	"context"
+	"math"
+
+	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/worker/op"
+)
+
+// Integrated gradients average the gradient along the straight path from the reference to the row, and
+// multiply it by their difference (Sundararajan, Taly and Yan, "Axiomatic Attribution for Deep Networks",
+// 2017). The points are the middles of equal steps. A third of the step keeps all points so far:
+//
+//	|        x        |
+//	|  o  |  x  |  o  |
+const (
+	firstSteps = 16
+	mostSteps  = firstSteps * 3 * 3 * 3 * 3 * 3
+	tolerance  = 0.01 // of the difference that the attributions are to add up to
+	rounding   = 1e-6 // of a value: float32 tells no smaller difference
+)
+
+// integrate takes more steps until the attributions add up, or there are mostSteps.
+func (q *question) integrate() error {
+	s, err := q.slopes()
+	if err != nil {
+		return err
+	}
+	w, err := s.walker()
+	if err != nil {
+		return err
+	}
+	defer s.free.Put(w)
+	for r := range s.rows {
+		w.seed[r*s.width+q.place] = 1
+	}
+	defer clear(w.seed)
+
+	from, way := flat(q.reference), flat(q.row)
+	for i := range way {
+		way[i] -= from[i]
+	}
+	x, total := q.found, make([]float64, len(way))
+	x.Attributions = make([]float64, len(way))
+	allowed := max(tolerance*math.Abs(x.Value-x.Base), rounding*math.Abs(x.Value))
+	for x.Steps = firstSteps; ; x.Steps *= 3 {
+		var points []float64
+		for i := range x.Steps {
+			if x.Steps == firstSteps || i%3 != 1 {
+				points = append(points, (float64(i)+0.5)/float64(x.Steps))
+			}
+		}
+		for ; len(points) > 0; points = points[s.rows:] {
+			if err := context.Cause(q.ctx); err != nil {
+				return err
+			}
+			if err := s.add(w, total, from, way, points[:s.rows]); err != nil {
+				return err
+			}
+		}
+		for i := range total {
+			x.Attributions[i] = total[i]/float64(x.Steps)*way[i] + 0 // never −0
+		}
+		if gap := math.Abs(x.Value - x.Base - sum(x.Attributions)); gap <= allowed || math.IsNaN(gap) || x.Steps == mostSteps {
+			return nil
+		}
+	}
+}
+
+// add adds the gradients at from + t·way to total, for each t of a batch.
+func (s *slopes) add(w *walker, total, from, way, points []float64) error {
+	first := 0
+	for _, in := range w.in {
+		size := len(in) / s.rows
+		for r, t := range points {
+			for i := range size {
+				in[r*size+i] = float32(from[first+i] + t*way[first+i])
+			}
+		}
+		first += size
+	}
+	if err := w.step.Run(op.Draw{}, nil); err != nil {
+		return err
+	}
+	for _, v := range s.gradients {
+		all := w.step.Read(v)
+		size := len(all) / s.rows
+		for ; len(all) > 0; all = all[size:] {
+			for i, g := range all[:size] {
+				total[i] += float64(g)
+			}
+		}
+		total = total[size:]
+	}
+	return nil
+}
+
+// flat is the numbers of a row, input after input.
+func flat(row []serving.Tensor) (all []float64) {
+	for _, t := range row {
+		all = append(all, numbers(t)...)
+	}
+	return all
+}

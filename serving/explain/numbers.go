@@ -1,0 +1,87 @@
+package explain
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"math"
+	"slices"
+	"strconv"
+
+	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/v2"
+)
+
+func fractional(t serving.Type) bool {
+	return t == serving.FP32 || t == serving.FP64 || t == serving.FP16 || t == serving.BF16
+}
+
+// open reports whether rows may differ in their shape.
+func open(s serving.Spec) bool {
+	return len(s.Shape) == 0 || slices.Contains(s.Shape[1:], serving.Open)
+}
+
+// rowOf is one row of an input, without data.
+func rowOf(s serving.Spec) serving.Tensor {
+	return serving.Tensor{Name: s.Name, Type: s.Type, Shape: append([]int{1}, s.Shape[1:]...)}
+}
+
+// elements counts those of all tensors, by their shapes.
+func elements(tensors []serving.Tensor) (all int) {
+	for _, t := range tensors {
+		n := 1
+		for _, d := range t.Shape {
+			n *= d
+		}
+		all += n
+	}
+	return all
+}
+
+func isText(row []serving.Tensor) bool {
+	return len(row) == 1 && row[0].Type == serving.BYTES && elements(row) == 1
+}
+
+// numbers are those of a tensor. Of the rare types, all are NaN if one is not finite.
+func numbers(t serving.Tensor) []float64 {
+	all := make([]float64, len(t.Data)/t.Type.Bytes())
+	switch t.Type {
+	case serving.FP32:
+		for i := range all {
+			all[i] = float64(math.Float32frombits(binary.LittleEndian.Uint32(t.Data[4*i:])))
+		}
+	case serving.FP64:
+		for i := range all {
+			all[i] = math.Float64frombits(binary.LittleEndian.Uint64(t.Data[8*i:]))
+		}
+	default:
+		t.Shape = []int{len(all)}
+		if text, err := v2.AppendNumbers(nil, t); err != nil || json.Unmarshal(text, &all) != nil {
+			return slices.Repeat([]float64{math.NaN()}, t.Shape[0])
+		}
+	}
+	return all
+}
+
+// appendNumber appends v as an element of a type. Whole numbers are rounded, and strings are empty.
+func appendNumber(data []byte, v float64, t serving.Type) ([]byte, error) {
+	switch {
+	case t == serving.FP32:
+		return binary.LittleEndian.AppendUint32(data, math.Float32bits(float32(v))), nil
+	case t == serving.FP64:
+		return binary.LittleEndian.AppendUint64(data, math.Float64bits(v)), nil
+	case t == serving.BYTES:
+		return serving.AppendString(data, ""), nil
+	case t == serving.BOOL:
+		return v2.AppendNumber(data, strconv.FormatBool(v >= 0.5), t)
+	case fractional(t):
+		return v2.AppendNumber(data, strconv.FormatFloat(v, 'f', -1, 64), t)
+	}
+	return v2.AppendNumber(data, strconv.FormatInt(int64(math.Round(v)), 10), t)
+}
+
+func sum(x []float64) (total float64) {
+	for _, v := range x {
+		total += v
+	}
+	return total
+}

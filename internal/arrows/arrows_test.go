@@ -75,6 +75,8 @@ var layout = rules{
 	"serving/rpc":          {"serving", "serving/queue", "serving/repository"},
 	"serving/texts":        {"worker/data", "serving", "serving/bundle", "serving/v2"},
 	"serving/tabular":      {"internal/text", "serving", "serving/bundle", "serving/v2", "serving/engine", "serving/onnx"}, // the engine: its tests
+	"serving/canary":       {"serving", "serving/queue", "serving/repository"},
+	"serving/follow":       {"internal/disk", "serving/canary", "serving/loader", "serving/promotion", "serving/registry", "serving/repository", "serving/signature", "serving", "serving/bundle", "serving/engine", "serving/evaluate", "serving/onnx"}, // the last five for its tests
 	"serving/trace":        {},
 	"serving/access":       {"internal/text/bom"},
 	"serving/audit":        {"internal/disk"},
@@ -82,7 +84,7 @@ var layout = rules{
 	"serving/generate": {"internal/text/bom", "internal/weights", "kernels", "worker/data", "worker/nn", "worker/op", "worker/pretrained", "worker/program"},
 	"serving/chat":     {},
 	// serving/bundle and serving/texts: its tests, of models that take texts.
-	"serving/server":             {"serving/baseline", "serving/drift", "kernels", "serving/access", "serving/audit", "internal/openai", "serving/chat", "serving/generate", "internal/text/bom", "serving", "serving/bundle", "serving/queue", "serving/repository", "serving/rows", "serving/rpc", "serving/texts", "serving/trace", "serving/v2", "serving/tabular", "serving/explain"},
+	"serving/server":             {"serving/canary", "serving/baseline", "serving/drift", "kernels", "serving/access", "serving/audit", "internal/openai", "serving/chat", "serving/generate", "internal/text/bom", "serving", "serving/bundle", "serving/queue", "serving/repository", "serving/rows", "serving/rpc", "serving/texts", "serving/trace", "serving/v2", "serving/tabular", "serving/explain"},
 	"serving/engine":             {"internal/nearest", "serving", "serving/onnx", "kernels", "worker/op", "worker/program", "worker/translate"},
 	"serving/export":             {"internal/platform", "internal/mirror", "internal/store", "kernels", "worker/data", "serving", "serving/baseline", "serving/bundle", "serving/onnx", "worker/checkpoint", "worker/nn", "worker/op", "worker/graph", "worker/model", "serving/engine"},
 	"serving/drift":              {"serving", "serving/baseline", "serving/queue", "serving/repository"},
@@ -150,7 +152,7 @@ var layout = rules{
 	"collective/transport/transporttest": {"collective/transport", "internal/late"},
 	// gorun is its own benchmark, so that whoever has it can measure: it starts itself anew
 	// for the ranks, which alone use the worker.
-	"launcher/gorun":             {"serving/drift", "serving/access", "serving/audit", "launcher/view/notify", "internal/ram", "internal/sizing", "learn", "learn/cluster", "learn/encode", "learn/factors", "learn/linear", "learn/neighbours", "learn/table", "learn/trees", "internal/mirror", "launcher/kube", "internal/store", "internal/address", "internal/location", "launcher/sweep", "internal/plot", "internal/logs", "internal/ports", "internal/startup", "internal/text", "internal/text/bom", "launcher", "internal/checksum", "internal/interrupt", "internal/platform", "internal/control", "launcher/cluster", "launcher/hosts", "launcher/journal", "launcher/machine", "launcher/queue", "launcher/reach", "launcher/steer", "launcher/view", "launcher/words", "topology", "worker", "worker/checkpoint", "benchmarks/allreduce/bench", "serving/baseline", "serving/bundle", "serving/chat", "serving/generate", "worker/pretrained", "serving/engine", "serving/export", "serving/image", "serving/loader", "serving/predict", "serving/quantize", "serving/registry", "serving/repository", "serving/server", "serving/signature", "serving/trace", "launcher/trace", "internal/text/near", "serving/explain"},
+	"launcher/gorun":             {"internal/disk", "serving/canary", "serving/follow", "serving/drift", "serving/access", "serving/audit", "launcher/view/notify", "internal/ram", "internal/sizing", "learn", "learn/cluster", "learn/encode", "learn/factors", "learn/linear", "learn/neighbours", "learn/table", "learn/trees", "internal/mirror", "launcher/kube", "internal/store", "internal/address", "internal/location", "launcher/sweep", "internal/plot", "internal/logs", "internal/ports", "internal/startup", "internal/text", "internal/text/bom", "launcher", "internal/checksum", "internal/interrupt", "internal/platform", "internal/control", "launcher/cluster", "launcher/hosts", "launcher/journal", "launcher/machine", "launcher/queue", "launcher/reach", "launcher/steer", "launcher/view", "launcher/words", "topology", "worker", "worker/checkpoint", "benchmarks/allreduce/bench", "serving/baseline", "serving/bundle", "serving/chat", "serving/generate", "worker/pretrained", "serving/engine", "serving/export", "serving/image", "serving/loader", "serving/predict", "serving/quantize", "serving/registry", "serving/repository", "serving/server", "serving/signature", "serving/trace", "launcher/trace", "internal/text/near", "serving/explain"},
 	"examples":                   {"serving", "serving/engine", "worker", "worker/graph", "worker/model", "worker/nn", "worker/op", "kernels", "worker/optimizer", "worker/data", "worker/checkpoint", "internal/ports", "serving/bundle", "serving/export", "serving/onnx", "worker/imported", "serving/texts", "worker/pretrained", "serving/generate"},
 	"examples/flights":           {"learn", "learn/table", "learn/trees", "serving/bundle", "serving/export", "worker"},
 	"benchmarks/tables":          {"internal/plot", "kernels", "learn/cluster", "learn/factors", "learn/linear", "learn/neighbours", "learn/table", "learn/trees", "serving/onnx", "worker"},
@@ -183,8 +185,8 @@ var outside = rules{
 	"go.opentelemetry.io/":            {"launcher/view/otel"},
 	"github.com/ardanlabs/jinja":      {"serving/chat"},
 	"oras.land/":                      {"serving/registry"},
-	// launcher/gorun and serving/promotion: their tests, which run a registry.
-	"github.com/google/go-containerregistry": {"serving/registry", "serving/image", "serving/promotion", "launcher/gorun"},
+	// launcher/gorun, serving/follow and serving/promotion: their tests, which run a registry.
+	"github.com/google/go-containerregistry": {"serving/registry", "serving/image", "serving/follow", "serving/promotion", "launcher/gorun"},
 }
 
 // entries are the files outside of main packages that may read the environment and end the

@@ -120,6 +120,7 @@ func TestScript(t *testing.T) {
 			"registry":  ociRegistry,
 			"unpacked":  unpacked,
 			"post":      post,
+			"insist":    insist,
 			"shows":     shows,
 		},
 		Condition: func(name string) (bool, error) {

@@ -55,7 +55,8 @@ type serving struct {
 	grace     time.Duration
 	notice    time.Duration
 	reload    time.Duration
-	refresh   time.Duration // between two looks at a store
+	refresh   time.Duration // between two looks at a store or a registry
+	following following
 	log       bool
 	notifying notifying
 	drifting  drifting
@@ -72,6 +73,7 @@ func (c *command) serveCommand() *cobra.Command {
 		Long: "Answer inference requests over HTTP with the models of bundles, which a program's\n" +
 			"--save writes: the Open Inference Protocol v2 (Triton, KServe; also over gRPC), KServe v1,\n" +
 			"Vertex AI, SageMaker and Azure ML. A bundle that changes on disk is loaded again.\n" +
+			"HOST/NAME:TAG is a bundle in a registry, which is followed when the tag moves.\n" +
 			"In the place of a bundle, a language model's folder or its name on Hugging Face's hub\n" +
 			"answers OpenAI's clients, on /v1/completions and /v1/chat/completions.",
 		Example: "  gorun serve out/mnist --port 8080",
@@ -85,6 +87,9 @@ func (c *command) serveCommand() *cobra.Command {
 			}
 			if len(args) == 0 {
 				return launcher.Usage("serve: which model? gorun serve BUNDLE...")
+			}
+			if args, err = o.following.take(cmd, args); err != nil {
+				return err
 			}
 			if os.Getenv("KUBERNETES_SERVICE_HOST") != "" && !cmd.Flags().Changed("notice") {
 				o.notice = kubernetesNotice
@@ -103,6 +108,7 @@ func (c *command) serveCommand() *cobra.Command {
 	f.StringVar(&o.model, "default", "", "`MODEL` for requests whose path names none")
 	f.StringArrayVar(&o.split, "split", nil, "`MODEL=VERSION:WEIGHT,...`: share out requests that name no version; the newest gets them if not given")
 	f.StringVar(&o.splitFile, "split-file", "", "the same in `FILE`, a line a model; read again when it changes")
+	o.following.flags(f)
 	f.StringVar(&o.tokenFile, "token-file", "", "requests must bear the token in `FILE`")
 	f.StringVar(&o.issuer, "oidc-issuer", "", "requests may bear tokens of the OpenID Connect issuer at `URL`")
 	f.StringVar(&o.audience, "oidc-audience", "", "that are for `NAME`")
@@ -195,7 +201,10 @@ func (c *command) serve(ctx context.Context, o serving, args []string, portGiven
 		Models: models, Open: open, Workers: o.workers, Rows: o.rows, Waiting: o.waiting, Observe: s.Observe,
 		Trusted: keys, Say: o.say,
 	}
-	var failed []error
+	failed, err := o.startFollowing(ctx, s, l, len(args))
+	if err != nil {
+		return err
+	}
 	for _, dir := range bundles {
 		if whole, version, named := versioned(dir); named && bundle.Verify(whole) == nil {
 			return launcher.Usage(fmt.Sprintf("serve: %s: all versions are served, and requests may name one; for the others: gorun serve --split %s=%d:1 %s", dir, bundle.Name(whole), version, whole))
@@ -222,7 +231,7 @@ func (c *command) serve(ctx context.Context, o serving, args []string, portGiven
 		}
 		o.say("not served until it is mended: " + err.Error())
 	}
-	if o.model != "" && !texts.has(o.model) && !slices.ContainsFunc(bundles, func(dir string) bool { return bundle.Name(dir) == o.model }) {
+	if o.model != "" && !texts.has(o.model) && !o.following.has(o.model) && !slices.ContainsFunc(bundles, func(dir string) bool { return bundle.Name(dir) == o.model }) {
 		return refused("serve: --default", fmt.Errorf("model %s: %w", o.model, repository.ErrUnknown))
 	}
 	for _, split := range o.split {
@@ -266,6 +275,7 @@ func (c *command) serve(ctx context.Context, o serving, args []string, portGiven
 	defer stop()
 	again := make(chan struct{})
 	background.Go(func() { l.Watch(ctx, o.reload, again) })
+	o.keepFollowing(ctx, &background)
 	for _, address := range typed {
 		if store.IsAddress(address) {
 			background.Go(func() { o.follow(ctx, address) })

@@ -1,0 +1,181 @@
+//go:build !train
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/disk"
+	"github.com/gorun-ml/gorun/internal/store"
+	"github.com/gorun-ml/gorun/launcher"
+	"github.com/gorun-ml/gorun/launcher/journal"
+	"github.com/gorun-ml/gorun/serving/bundle"
+	"github.com/gorun-ml/gorun/serving/canary"
+	"github.com/gorun-ml/gorun/serving/follow"
+	"github.com/gorun-ml/gorun/serving/loader"
+	"github.com/gorun-ml/gorun/serving/registry"
+	"github.com/gorun-ml/gorun/serving/server"
+)
+
+// following is the tags that gorun serve follows, and how.
+type following struct {
+	rules                  canary.Rules
+	failures, disagreement float64 // percent
+	state                  string
+	plain                  bool
+	followers              []*follow.Follower
+}
+
+func (t *following) flags(f *pflag.FlagSet) {
+	d := canary.Defaults()
+	f.IntVar(&t.rules.First, "canary", 0, "try a tag's new version on `PERCENT` of the requests, then on half; roll it back if it is worse")
+	f.Float64Var(&t.rules.Shadow, "shadow", 0, "have the canary also compute `PERCENT` of the other requests, to count disagreement")
+	f.IntVar(&t.rules.Answers, "canary-answers", d.Answers, "answers of a canary before its share grows")
+	durationVar(f, &t.rules.Time, "canary-time", d.Time, "least `TIME` before its share grows")
+	f.Float64Var(&t.failures, "canary-failures", 100*d.Failures, "`PERCENT` of requests that it may fail on, beyond the served version")
+	f.Float64Var(&t.rules.Slower, "canary-slower", d.Slower, "most of its answers may take `FACTOR` times as long")
+	f.Float64Var(&t.disagreement, "canary-disagreement", 100*d.Disagreement, "`PERCENT` of shadowed rows that it may answer otherwise")
+	f.Float64Var(&t.rules.Distance, "canary-distance", d.Distance, "rows of numbers without labels disagree beyond this relative `DISTANCE`")
+	f.StringVar(&t.state, "state", "", "keep pulled bundles and rollbacks in `FOLDER` (default ~/.local/state/gorun/serve)")
+	f.BoolVar(&t.plain, "plain-http", false, "speak HTTP without TLS (default: with registries on this machine)")
+}
+
+// isTag tells HOST/NAME:TAG from a folder, a store's address and a name on a hub.
+func isTag(arg string) bool {
+	host, name, _ := strings.Cut(arg, "/")
+	if store.IsAddress(arg) || !inRegistry(arg) || !strings.Contains(name, ":") {
+		return false
+	}
+	_, err := os.Stat(host)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// check refuses flags that mean nothing.
+func (t *following) check(f *pflag.FlagSet, tags bool) (err error) {
+	r := &t.rules
+	r.Failures, r.Disagreement = t.failures/100, t.disagreement/100
+	f.Visit(func(flag *pflag.Flag) {
+		switch name := flag.Name; {
+		case !tags && (name == "canary" || name == "state"):
+			err = launcher.Usage("serve: --" + name + " is for a tag in a registry, HOST/NAME:TAG: for the versions in a folder there is --split")
+		case err == nil && r.First == 0 && (name == "shadow" || strings.HasPrefix(name, "canary-")):
+			err = launcher.Usage("serve: --" + name + " needs --canary PERCENT")
+		}
+	})
+	for _, bound := range []struct {
+		flag, want string
+		holds      bool
+	}{
+		{"canary", "a percentage from 1 to 99", r.First >= 0 && r.First < 100},
+		{"shadow", "a percentage from 0 to 100", r.Shadow >= 0 && r.Shadow <= 100},
+		{"canary-answers", "10 or more", r.Answers >= 10},
+		{"canary-time", "0 or more", r.Time >= 0},
+		{"canary-failures", "a percentage from 0 to 100", r.Failures >= 0 && r.Failures <= 1},
+		{"canary-slower", "a factor of 1 or more", r.Slower >= 1},
+		{"canary-disagreement", "a percentage from 0 to 100", r.Disagreement >= 0 && r.Disagreement <= 1},
+		{"canary-distance", "0 or more", r.Distance >= 0 && !math.IsInf(r.Distance, 0)},
+	} {
+		if !bound.holds {
+			return launcher.Usage(fmt.Sprintf("serve: --%s %s: want %s", bound.flag, f.Lookup(bound.flag).Value, bound.want))
+		}
+	}
+	return err
+}
+
+// take keeps the tags among the arguments, and returns the others.
+func (t *following) take(cmd *cobra.Command, args []string) (others []string, err error) {
+	others = slices.DeleteFunc(slices.Clone(args), isTag)
+	if err := t.check(cmd.Flags(), len(others) < len(args)); err != nil {
+		return nil, err
+	}
+	for _, arg := range args {
+		if !isTag(arg) {
+			continue
+		}
+		tag, err := registry.Open(arg, plainly(cmd, t.plain))
+		if err == nil && t.state == "" {
+			t.state, err = stateFolder()
+		}
+		if err != nil {
+			return nil, refused("serve", err)
+		}
+		f := &follow.Follower{Tag: tag, Rules: t.rules, State: t.state}
+		if t.has(f.Model()) || slices.ContainsFunc(others, func(dir string) bool { return bundle.Name(dir) == f.Model() }) {
+			return nil, launcher.Usage(fmt.Sprintf("serve: %s and another argument are both named %s: give each a server of its own", arg, f.Model()))
+		}
+		t.followers = append(t.followers, f)
+	}
+	return others, nil
+}
+
+// stateFolder is beside gorun's other state. The user of a container often has no home.
+func stateFolder() (string, error) {
+	if dir := journal.StateFolder(os.LookupEnv); dir != "" {
+		if dir = filepath.Join(dir, "serve"); os.MkdirAll(dir, 0o700) == nil {
+			return dir, nil
+		}
+	}
+	dir := filepath.Join(os.TempDir(), "gorun-serve-"+strconv.Itoa(os.Getuid()))
+	return dir, disk.Private(dir)
+}
+
+func (t *following) has(model string) bool {
+	return slices.ContainsFunc(t.followers, func(f *follow.Follower) bool { return f.Model() == model })
+}
+
+// startFollowing serves what the tags stand for, beside so many other models, and returns why it can't for some.
+func (o *serving) startFollowing(ctx context.Context, s *server.Server, l *loader.Loader, others int) (failed []error, err error) {
+	alone := others == 0 && len(o.following.followers) == 1
+	statuses := make(map[string]func() canary.Status)
+	for _, f := range o.following.followers {
+		f.Loader, f.Tell, statuses[f.Model()] = l, o.rolledOut, f.Status
+		switch err := f.Start(ctx); {
+		case errors.Is(err, follow.ErrState):
+			return nil, refused("serve", err)
+		case alone && errors.As(err, new(*registry.TransferError)):
+			return nil, &launcher.Refusal{Status: control.StatusCheckpoint, Text: "serve: " + err.Error()}
+		case err != nil:
+			failed = append(failed, err)
+		}
+	}
+	if len(statuses) > 0 {
+		s.Rollouts(statuses)
+	}
+	return failed, nil
+}
+
+// keepFollowing follows the tags until ctx ends.
+func (o *serving) keepFollowing(ctx context.Context, background *sync.WaitGroup) {
+	for _, f := range o.following.followers {
+		background.Go(func() { f.Run(ctx, o.refresh) })
+	}
+}
+
+// rolledOut says what has happened to a followed model, and notifies of outcomes.
+func (o *serving) rolledOut(e follow.Event) {
+	if e.Kind == follow.Rollback || e.Kind == follow.Refused {
+		o.own.Warn().Msg(e.Text)
+	} else {
+		o.say(e.Text)
+	}
+	if e.Kind == follow.Promoted || e.Kind == follow.Rollback || e.Kind == follow.Refused {
+		o.notifying.tell(e.Kind, e.Model, e.Version, e.Text, struct {
+			Digest string           `json:"digest,omitempty"`
+			Trial  *canary.Progress `json:"trial,omitempty"`
+		}{e.Digest, e.Progress})
+	}
+}

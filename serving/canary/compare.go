@@ -1,0 +1,153 @@
+package canary
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/repository"
+)
+
+// Fits says why the clients of the served version can't ask a candidate, or nil if they can.
+func Fits(served, candidate *repository.Version) error {
+	if was, is := takes(served), takes(candidate); was != is {
+		return fmt.Errorf("it takes other inputs: %s", contrast(is, was))
+	}
+	if was, is := gives(served), gives(candidate); was != is {
+		return fmt.Errorf("it gives other outputs: %s", contrast(is, was))
+	}
+	return nil
+}
+
+func takes(v *repository.Version) string {
+	var list []string
+	for _, s := range v.Inputs() {
+		text := fmt.Sprintf("%s %s %v", s.Name, s.Type, s.Shape)
+		if len(s.Columns) > 0 {
+			text += fmt.Sprintf(" of %q", s.Columns)
+		}
+		list = append(list, text)
+	}
+	if v.Texts != nil {
+		list = append(list, "or text")
+	}
+	return strings.Join(list, ", ")
+}
+
+// gives leaves out the shapes, because a classifier may have learnt another class.
+func gives(v *repository.Version) string {
+	var list []string
+	for _, s := range v.Queue.Outputs() {
+		list = append(list, fmt.Sprintf("%s %s", s.Name, s.Type))
+	}
+	return strings.Join(list, ", ")
+}
+
+// contrast shows two texts around their first difference, because tables have thousands of columns.
+func contrast(is, was string) string {
+	same := 0
+	for same < min(len(is), len(was)) && is[same] == was[same] {
+		same++
+	}
+	from, cut := 0, ""
+	if same > 80 {
+		from, cut = strings.LastIndexByte(is[:same], ' ')+1, "… "
+	}
+	return fmt.Sprintf("%s%.120s, where the served version has %s%.120s", cut, is[from:], cut, was[from:])
+}
+
+// disagreement is the share of rows for which two answers differ in their first output. Labels and whole
+// numbers must be equal, scores of labels must choose the same one, and other rows lie within a distance.
+func disagreement(served, candidate []serving.Tensor, servedLabels, labels []string, distance float64) float64 {
+	if len(served) == 0 || len(candidate) == 0 {
+		return 0
+	}
+	a, b := served[0], candidate[0]
+	if len(a.Shape) == 0 && len(b.Shape) == 0 {
+		a.Shape, b.Shape = []int{1}, []int{1}
+	}
+	rows := a.Rows()
+	if rows != b.Rows() || a.Type != b.Type {
+		return 1
+	}
+	differ := 0
+	var x, y []float64
+	for range rows {
+		var rowA, rowB []byte
+		rowA, a = nextRow(a)
+		rowB, b = nextRow(b)
+		x, y = floats(x[:0], a.Type, rowA), floats(y[:0], b.Type, rowB)
+		var same bool
+		switch {
+		case len(x) == 0 || len(y) == 0:
+			same = bytes.Equal(rowA, rowB)
+		case len(x) > 1 && len(x) == len(servedLabels) && len(y) == len(labels):
+			same = servedLabels[slices.Index(x, slices.Max(x))] == labels[slices.Index(y, slices.Max(y))]
+		default:
+			same = near(x, y, distance)
+		}
+		if !same {
+			differ++
+		}
+	}
+	return float64(differ) / float64(max(rows, 1))
+}
+
+// nextRow cuts the first row off a tensor, so that rows of strings are walked only once.
+func nextRow(t serving.Tensor) (row []byte, rest serving.Tensor) {
+	row = t.Part(0, 1).Data
+	return row, serving.Tensor{Type: t.Type, Shape: append([]int{t.Rows() - 1}, t.Shape[1:]...), Data: t.Data[len(row):]}
+}
+
+// near reports whether two rows are within a Euclidean distance, relative to the longer one.
+func near(x, y []float64, distance float64) bool {
+	if len(x) != len(y) {
+		return false
+	}
+	var xx, yy, apart float64
+	for i := range x {
+		xx, yy, apart = xx+x[i]*x[i], yy+y[i]*y[i], apart+(x[i]-y[i])*(x[i]-y[i])
+	}
+	return apart <= distance*distance*max(xx, yy)
+}
+
+// floats appends finite floating-point numbers, and nothing of other types.
+func floats(to []float64, t serving.Type, data []byte) []float64 {
+	if exponents[t] == 0 {
+		return to
+	}
+	for element := range slices.Chunk(data, t.Bytes()) {
+		switch t {
+		case serving.FP64:
+			to = append(to, math.Float64frombits(binary.LittleEndian.Uint64(element)))
+		case serving.FP32:
+			to = append(to, float64(math.Float32frombits(binary.LittleEndian.Uint32(element))))
+		case serving.BF16:
+			to = append(to, float64(math.Float32frombits(uint32(binary.LittleEndian.Uint16(element))<<16)))
+		default: // FP16 is a float32 with a smaller bias
+			half := uint32(binary.LittleEndian.Uint16(element))
+			to = append(to, 0x1p112*float64(math.Float32frombits(half&0x8000<<16|half&0x7fff<<13)))
+		}
+	}
+	return to
+}
+
+// exponents are the bits of a type's exponent in its last two bytes. NaN and infinity have them all set.
+var exponents = map[serving.Type]uint16{serving.FP16: 0x7c00, serving.BF16: 0x7f80, serving.FP32: 0x7f80, serving.FP64: 0x7ff0}
+
+// finite reports whether JSON can carry all numbers of an answer.
+func finite(out []serving.Tensor) bool {
+	for _, t := range out {
+		mask, size := exponents[t.Type], t.Type.Bytes()
+		for at := size - 2; mask != 0 && at+2 <= len(t.Data); at += size {
+			if binary.LittleEndian.Uint16(t.Data[at:])&mask == mask {
+				return false
+			}
+		}
+	}
+	return true
+}

@@ -1,0 +1,111 @@
+package follow
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/gorun-ml/gorun/serving/canary"
+	"github.com/gorun-ml/gorun/serving/repository"
+)
+
+// name is how people know a release.
+func name(r canary.Release) string {
+	if r.Version == 0 {
+		return fmt.Sprintf("%.19s", r.Digest)
+	}
+	return fmt.Sprintf("version %d (%.19s)", r.Version, r.Digest)
+}
+
+func (f *Follower) tell(kind string, r *release, p *canary.Progress, format string, args ...any) {
+	text := fmt.Sprintf(format, append([]any{f.Model(), name(r.Release)}, args...)...)
+	f.Tell(Event{Kind: kind, Model: f.Model(), Release: r.Release, Text: text, Progress: p})
+}
+
+// takeOver gives a release all requests. Those that are with the one before end there.
+func (f *Follower) takeOver(ctx context.Context, r *release, why string, p *canary.Progress) {
+	models, old := f.Loader.Models, f.served
+	models.Put(r.version)
+	models.Split(f.Model(), repository.Share{Version: r.Version, Weight: 1}) // fails only for other weights
+	models.Try(f.Model(), nil)
+	f.served = r
+	f.remember(ctx, func(m *memory) {
+		if m.Served != nil && !slices.Contains(m.Earlier, *m.Served) {
+			m.Earlier = append(m.Earlier, *m.Served)
+		}
+		m.Served = &r.Release
+	})
+	f.mu.Lock()
+	f.serving, f.candidate = &r.Release, nil
+	f.mu.Unlock()
+	if old == nil {
+		f.sweep()
+		f.tell(Loaded, r, nil, "serving %s, %s, of %v", f.Tag)
+		return
+	}
+	f.tell(Promoted, r, p, "serving %s, %s, in place of %s: %s", name(old.Release), why)
+	f.discard(old)
+}
+
+// beginTrial tries a candidate until that is decided, or endTrial is called.
+func (f *Follower) beginTrial(ctx context.Context, r *release) {
+	models := f.Loader.Models
+	if r.Version != f.served.Version { // clients may ask for it by its number
+		models.Put(r.version)
+	}
+	trial := canary.New(f.served.version, r.version, f.Rules, models.Tell)
+	grew := func(p canary.Progress) { f.tell(Canary, r, &p, "%s, %s, gets %d %% of the requests", p.Weight) }
+	first := trial.Progress()
+	f.mu.Lock()
+	f.candidate, f.trial = r, trial
+	f.mu.Unlock()
+	models.Try(f.Model(), trial)
+	grew(first)
+
+	trying, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	f.stop = func() {
+		cancel()
+		running.Wait()
+	}
+	running.Go(func() {
+		p := trial.Run(trying, grew)
+		if p.Weight == canary.Promoted {
+			f.takeOver(ctx, r, fmt.Sprintf("it was no worse in %d requests", p.Failed.Of), &p)
+			return
+		}
+		models.Try(f.Model(), nil)
+		if p.Weight == canary.RolledBack {
+			f.remember(ctx, func(m *memory) {
+				m.RolledBack = append(m.RolledBack, canary.Rollback{Release: r.Release, When: time.Now().UTC(), Why: p.Why})
+			})
+		}
+		f.mu.Lock()
+		f.candidate = nil
+		f.mu.Unlock()
+		if p.Weight == canary.RolledBack {
+			f.tell(Rollback, r, &p, "%s, %s, is rolled back, and %s goes on: %s", name(f.served.Release), p.Why)
+		} else if ctx.Err() == nil {
+			f.tell(Withdrawn, r, &p, "%s, %s, is no longer tried: the tag has moved")
+		}
+		f.discard(r)
+	})
+}
+
+func (f *Follower) endTrial() {
+	if f.stop != nil {
+		f.stop()
+	}
+}
+
+// discard unloads a release when its requests have ended, and removes its copy.
+func (f *Follower) discard(r *release) {
+	if v, _ := f.Loader.Models.Lookup(f.Model(), r.version.Name()); v == r.version {
+		f.Loader.Models.Remove(f.Model(), r.Version) // it is there
+	}
+	r.version.Queue.Close()
+	r.free()
+	f.sweep()
+}

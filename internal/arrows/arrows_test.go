@@ -93,7 +93,7 @@ var layout = rules{
 	"serving/bundle":             {"internal/mirror", "internal/store", "serving", "serving/baseline", "serving/onnx", "worker/checkpoint"},
 	"serving/signature":          {"internal/text/bom", "serving/bundle"},
 	"serving/registry":           {"internal/location", "serving/bundle", "serving/signature"},
-	"serving/evaluate":           {"serving", "serving/bundle", "serving/engine", "serving/onnx", "serving/predict", "serving/tabular"},
+	"serving/evaluate":           {"serving", "serving/bundle", "serving/engine", "serving/onnx", "serving/predict", "serving/tabular", "serving/texts"},
 	"serving/promotion":          {"serving/bundle", "serving/evaluate", "serving/onnx", "serving/registry", "serving/signature"},
 	"serving/image":              {"serving/bundle", "serving/signature"},
 	"serving/loader":             {"internal/text/bom", "serving", "serving/baseline", "serving/texts", "serving/bundle", "serving/engine", "serving/queue", "serving/repository", "serving/signature", "serving/tabular", "serving/explain"},

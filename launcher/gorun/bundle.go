@@ -23,7 +23,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/signature"
 )
 
-const bundleWords = "add|verify|show|diff|drop|measure|quantize|keygen|sign|push|pull|image|audit"
+const bundleWords = "add|verify|show|diff|drop|measure|quantize|keygen|sign|push|pull|promote|history|image|audit"
 
 func (c *command) bundleCommand() *cobra.Command {
 	cmd := &cobra.Command{
@@ -40,6 +40,8 @@ func (c *command) bundleCommand() *cobra.Command {
 			"  sign BUNDLE...           vouch for every file\n" +
 			"  push BUNDLE HOST/NAME:TAG   send it to an OCI registry\n" +
 			"  pull HOST/NAME:TAG       fetch it\n" +
+			"  promote HOST/NAME:VERSION ALIAS   move an alias to a version that passes a test\n" +
+			"  history HOST/NAME        who has promoted what, when and why\n" +
 			"  image BUNDLE -o {FOLDER|HOST/NAME:TAG}   make a container image that serves it\n" +
 			"  audit FILE               check a server's audit log",
 		Example: "  gorun bundle show out/mnist:2",
@@ -51,7 +53,7 @@ func (c *command) bundleCommand() *cobra.Command {
 		},
 		RunE: func(*cobra.Command, []string) error { return nil },
 	}
-	cmd.AddCommand(addCommand(), verifyCommand(), showCommand(), diffCommand(), dropCommand(), measureCommand(), quantizeCommand(), keygenCommand(), signCommand(), c.pushCommand(), c.pullCommand(), c.imageCommand(), auditCommand())
+	cmd.AddCommand(addCommand(), verifyCommand(), showCommand(), diffCommand(), dropCommand(), measureCommand(), quantizeCommand(), keygenCommand(), signCommand(), c.pushCommand(), c.pullCommand(), c.promoteCommand(), c.historyCommand(), c.imageCommand(), auditCommand())
 	return cmd
 }
 

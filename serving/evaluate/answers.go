@@ -106,13 +106,16 @@ func largest(row []byte) float64 {
 // compare scores answers against the labels.
 func (s *Set) compare(a *answers, p *bundle.Preprocessing) (Scores, error) {
 	path, column := cmp.Or(s.Labels, s.Test), s.LabelColumn
-	if p.Table != nil && (s.Labels == "" || a.names != nil) {
+	if p.Table != nil {
 		column = cmp.Or(column, p.Table.Target)
 	}
 	if s.Labels == "" && column == "" {
 		return Scores{}, fmt.Errorf("nothing says what is right for the rows of %s: give --labels FILE, or --label-column NAME", s.Test)
 	}
 	want, err := a.truth(path, column, p.Labels)
+	if errors.As(err, new(*tabular.AbsentError)) && s.Labels != "" && s.LabelColumn == "" {
+		want, err = a.truth(path, "", p.Labels) // a file of labels may call its only column anything
+	}
 	if errors.As(err, new(*tabular.AbsentError)) {
 		err = fmt.Errorf("%s has no column %q: name that of the labels with --label-column, or their file with --labels", path, column)
 	}
@@ -148,7 +151,7 @@ func (a *answers) truth(path, column string, labels []string) ([]float64, error)
 		if err == nil && a.metric == Accuracy {
 			return want, a.checkClasses(path, want)
 		}
-		if err == nil || a.metric == RMSE || len(labels) == 0 || column == "" {
+		if err == nil || a.metric == RMSE || len(labels) == 0 {
 			return want, err
 		}
 	}
@@ -169,11 +172,15 @@ func (a *answers) truth(path, column string, labels []string) ([]float64, error)
 		}
 		return numbers
 	}
-	a.numbers = append(a.numbers, numbered(a.names)...)
+	if a.names != nil {
+		a.numbers = numbered(a.names)
+	}
 	var names []string
 	var err error
 	if column == "" {
-		names, err = predict.Column(path, "")
+		if names, err = predict.Column(path, ""); err != nil {
+			err = fmt.Errorf("%w, or name that of the labels with --label-column", err)
+		}
 	} else {
 		names, err = predict.Labels(path, column, labels)
 	}

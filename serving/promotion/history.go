@@ -18,9 +18,14 @@ type Chain struct {
 	Faults  []string `json:"faults"`  // forks, broken links, and whatever else a follower should not trust
 }
 
-// History reads the records of all aliases in a repository. With keys, a record that none has signed is a fault.
+// History reads the records of an alias, or of all aliases if the repository has no tag. With keys, a
+// record that none of them has signed is a fault.
 func History(ctx context.Context, repository *registry.Repository, trusted signature.Keys) ([]Chain, error) {
-	tags, err := repository.Tags(ctx, tagPrefix)
+	prefix := tagPrefix
+	if alias := repository.Reference(); alias != "" {
+		prefix += alias + "."
+	}
+	tags, err := repository.Tags(ctx, prefix)
 	if err != nil {
 		return nil, err
 	}

@@ -48,6 +48,15 @@ func Open(reference string, plain Plain) (*Repository, error) {
 	if err != nil || ref.Reference == "" {
 		return nil, fmt.Errorf("%q: want HOST/NAME:TAG, as in ghcr.io/me/digits:1", reference)
 	}
+	return OpenAll(reference, plain)
+}
+
+// OpenAll is Open for HOST/NAME, which needs no tag.
+func OpenAll(reference string, plain Plain) (*Repository, error) {
+	ref, err := orasregistry.ParseReference(reference)
+	if err != nil {
+		return nil, fmt.Errorf("%q: want HOST/NAME, as in ghcr.io/me/digits", reference)
+	}
 	r, err := remote.NewRepository(reference)
 	if err != nil {
 		return nil, fmt.Errorf("%q: %w", reference, err)

@@ -49,6 +49,7 @@ var layout = rules{
 	"internal/text":        {"internal/text/bom"},
 	"internal/text/bom":    {},
 	"internal/text/near":   {},
+	"internal/deployment":  {"examples", "worker/data"},
 	"internal/elsewhere":   {},
 	"internal/stranger":    {},
 	"internal/control":     {"internal/awake", "internal/address", "internal/checksum", "internal/rendezvous", "internal/pinned", "internal/ports", "internal/wiretap", "internal/gate"},
@@ -77,9 +78,11 @@ var layout = rules{
 	"serving/tabular":      {"internal/text", "serving", "serving/bundle", "serving/v2", "serving/engine", "serving/onnx"}, // the engine: its tests
 	"serving/canary":       {"serving", "serving/queue", "serving/repository"},
 	"serving/follow":       {"internal/disk", "serving/canary", "serving/loader", "serving/promotion", "serving/registry", "serving/repository", "serving/signature", "serving", "serving/bundle", "serving/engine", "serving/evaluate", "serving/onnx"}, // the last five for its tests
-	"serving/trace":        {},
-	"serving/access":       {"internal/text/bom"},
-	"serving/audit":        {"internal/disk"},
+	// worker/data/parquet: its tests, which read what is kept.
+	"serving/kept":   {"internal/text", "kernels", "serving", "serving/bundle", "serving/predict", "serving/queue", "serving/repository", "worker/data/parquet"},
+	"serving/trace":  {},
+	"serving/access": {"internal/text/bom"},
+	"serving/audit":  {"internal/disk"},
 	// internal/weights: its tests, of models in bfloat16.
 	"serving/generate": {"internal/text/bom", "internal/weights", "kernels", "worker/data", "worker/nn", "worker/op", "worker/pretrained", "worker/program"},
 	"serving/chat":     {},
@@ -152,7 +155,7 @@ var layout = rules{
 	"collective/transport/transporttest": {"collective/transport", "internal/late"},
 	// gorun is its own benchmark, so that whoever has it can measure: it starts itself anew
 	// for the ranks, which alone use the worker.
-	"launcher/gorun":             {"internal/disk", "serving/canary", "serving/follow", "serving/drift", "serving/access", "serving/audit", "launcher/view/notify", "internal/ram", "internal/sizing", "learn", "learn/cluster", "learn/encode", "learn/factors", "learn/linear", "learn/neighbours", "learn/table", "learn/trees", "internal/mirror", "launcher/kube", "internal/store", "internal/address", "internal/location", "launcher/sweep", "internal/plot", "internal/logs", "internal/ports", "internal/startup", "internal/text", "internal/text/bom", "launcher", "internal/checksum", "internal/interrupt", "internal/platform", "internal/control", "launcher/cluster", "launcher/hosts", "launcher/journal", "launcher/machine", "launcher/queue", "launcher/reach", "launcher/steer", "launcher/view", "launcher/words", "topology", "worker", "worker/checkpoint", "benchmarks/allreduce/bench", "serving/baseline", "serving/bundle", "serving/chat", "serving/generate", "worker/pretrained", "serving/engine", "serving/export", "serving/image", "serving/loader", "serving/predict", "serving/quantize", "serving/registry", "serving/repository", "serving/server", "serving/signature", "serving/trace", "launcher/trace", "internal/text/near", "serving/explain"},
+	"launcher/gorun":             {"internal/disk", "serving/canary", "serving/follow", "serving/drift", "serving/access", "serving/audit", "launcher/view/notify", "internal/ram", "internal/sizing", "learn", "learn/cluster", "learn/encode", "learn/factors", "learn/linear", "learn/neighbours", "learn/table", "learn/trees", "internal/mirror", "launcher/kube", "internal/store", "internal/address", "internal/location", "launcher/sweep", "internal/plot", "internal/logs", "internal/ports", "internal/startup", "internal/text", "internal/text/bom", "launcher", "internal/checksum", "internal/interrupt", "internal/platform", "internal/control", "launcher/cluster", "launcher/hosts", "launcher/journal", "launcher/machine", "launcher/queue", "launcher/reach", "launcher/steer", "launcher/view", "launcher/words", "topology", "worker", "worker/checkpoint", "benchmarks/allreduce/bench", "serving/baseline", "serving/bundle", "serving/chat", "serving/generate", "worker/pretrained", "serving/engine", "serving/export", "serving/image", "serving/kept", "serving/loader", "serving/predict", "serving/quantize", "serving/registry", "serving/repository", "serving/server", "serving/signature", "serving/trace", "launcher/trace", "internal/text/near", "serving/explain"},
 	"examples":                   {"serving", "serving/engine", "worker", "worker/graph", "worker/model", "worker/nn", "worker/op", "kernels", "worker/optimizer", "worker/data", "worker/checkpoint", "internal/ports", "serving/bundle", "serving/export", "serving/onnx", "worker/imported", "serving/texts", "worker/pretrained", "serving/generate"},
 	"examples/flights":           {"learn", "learn/table", "learn/trees", "serving/bundle", "serving/export", "worker"},
 	"benchmarks/tables":          {"internal/plot", "kernels", "learn/cluster", "learn/factors", "learn/linear", "learn/neighbours", "learn/table", "learn/trees", "serving/onnx", "worker"},
@@ -178,15 +181,15 @@ var outside = rules{
 	"github.com/hashicorp/raft":       {"internal/replica"},
 	"github.com/spf13/":               {"launcher/gorun"},
 	"github.com/rs/zerolog":           {"internal/logs", "launcher", "launcher/gorun", "launcher/journal"},
-	"github.com/parquet-go/":          {"worker/data/parquet"},
+	"github.com/parquet-go/":          {"worker/data/parquet", "serving/kept"},
 	"github.com/mmcloughlin/avo/":     {"kernels"},
 	"github.com/johannesboyne/":       {"internal/store/storetest"},
-	"github.com/coreos/go-oidc":       {"serving/server"},
+	"github.com/coreos/go-oidc":       {"serving/server", "internal/deployment"},
 	"go.opentelemetry.io/":            {"launcher/view/otel"},
 	"github.com/ardanlabs/jinja":      {"serving/chat"},
 	"oras.land/":                      {"serving/registry"},
 	// launcher/gorun, serving/follow and serving/promotion: their tests, which run a registry.
-	"github.com/google/go-containerregistry": {"serving/registry", "serving/image", "serving/follow", "serving/promotion", "launcher/gorun"},
+	"github.com/google/go-containerregistry": {"serving/registry", "serving/image", "serving/follow", "serving/promotion", "launcher/gorun", "internal/deployment"},
 }
 
 // entries are the files outside of main packages that may read the environment and end the

@@ -59,6 +59,7 @@ type serving struct {
 	following following
 	log       bool
 	notifying notifying
+	keeping   keeping
 	drifting  drifting
 	guarding  guarding
 	own       zerolog.Logger // what the server says of itself
@@ -133,6 +134,7 @@ func (c *command) serveCommand() *cobra.Command {
 	f.StringVar(&o.otlp, "otlp", "", "send traces to the OpenTelemetry collector at `URL`, by HTTP (default from OTEL_EXPORTER_OTLP_ENDPOINT)")
 	o.drifting.flags(f)
 	o.notifying.flags(f)
+	o.keeping.flags(f)
 	c.logFlags(f)
 	f.BoolVar(&o.log, "log", false, "a line of JSON for each request on standard output")
 	return cmd
@@ -197,6 +199,11 @@ func (c *command) serve(ctx context.Context, o serving, args []string, portGiven
 	o.guarding.follow(models)
 	s := server.NewWriting(models, config, texts.served...)
 	o.watchDrift(models, s)
+	stopKeeping, err := o.keeping.start(models, s, o.say)
+	if err != nil {
+		return err
+	}
+	defer stopKeeping()
 	l := &loader.Loader{
 		Models: models, Open: open, Workers: o.workers, Rows: o.rows, Waiting: o.waiting, Observe: s.Observe,
 		Trusted: keys, Say: o.say,

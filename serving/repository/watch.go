@@ -13,6 +13,7 @@ type Answer struct {
 	// In and Out are as the model took and gave them, in the order of its specs. They are valid during
 	// the call only, and must not be changed. Both are nil if Err is not.
 	In, Out []serving.Tensor
+	Asked   []serving.Tensor // as the caller sent them, perhaps texts or columns; as valid as In
 	Err     error
 	Took    time.Duration // waiting included
 	ID      string        // of the request, if it has one
@@ -37,7 +38,7 @@ func (r *Repository) Tell(a Answer) {
 
 // Answer has the version compute a request, unseen by the watchers.
 func (v *Version) Answer(ctx context.Context, in []serving.Tensor) Answer {
-	begin, a := time.Now(), Answer{Version: v}
+	begin, a := time.Now(), Answer{Version: v, Asked: in}
 	var err error
 	if v.Texts != nil {
 		in, err = v.Texts.Read(in)

@@ -25,6 +25,7 @@ func (s *Server) routes() {
 		s.route("GET "+model+"/drift", access.Observe, s.drifted)
 		s.route("POST "+model+"/infer", access.Predict, s.infer)
 	}
+	s.route("POST /v2/models/{model}/labels", access.Promote, s.label)
 	s.routeSome("POST /v2/repository/index", access.Observe, s.index)
 	s.routeSome("GET /metrics", access.Observe, s.showMetrics)
 

@@ -96,6 +96,7 @@ func (s *Server) intercept(ctx context.Context, request any, info *grpc.UnarySer
 		if r.Id != "" {
 			q.id = r.Id
 		}
+		r.Id = cmp.Or(r.Id, s.giveID(q))
 	}
 	if err = cmp.Or(s.admit(ctx, info.FullMethod, request), unpackable(ctx)); err == nil {
 		answer, err = attended(ctx, request, handler)

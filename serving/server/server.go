@@ -64,6 +64,7 @@ type Server struct {
 	bodies   bodies
 	began    time.Time
 	writers  []Writer
+	labeller Labeller       // nil where no rows are kept
 	drift    *drift.Monitor // nil for none
 	limiter  access.Limiter
 

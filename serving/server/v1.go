@@ -88,6 +88,7 @@ func (s *Server) predict(w http.ResponseWriter, r *http.Request, name string) {
 		return
 	}
 	defer give()
+	s.returnID(w, about(r.Context()))
 	asked, answered := formats(r.Header)
 	outputs, answered, err := s.foretell(r.Context(), name, body, asked, answered)
 	if err != nil {

@@ -98,6 +98,7 @@ func (s *Server) infer(w http.ResponseWriter, r *http.Request) {
 	if request.ID != "" {
 		q.id = request.ID
 	}
+	request.ID = cmp.Or(request.ID, s.returnID(w, q))
 	v, outputs, err := s.run(r.Context(), name, version, request.Inputs)
 	if err != nil {
 		fail(w, status(err), err)

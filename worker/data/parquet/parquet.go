@@ -25,20 +25,30 @@ import (
 	"github.com/gorun-ml/gorun/worker/data"
 )
 
-// Table is a file whose columns have names. One inside of another is called outer.inner.
+// Table is a file, or a folder of files, whose columns have names. One inside of another is called
+// outer.inner.
 type Table struct {
 	path  string
 	local string // where it is on this host
 	names []string
 	rows  int
+	parts []*Table // the files of a folder
 }
 
-// Open reads what a file says of itself.
+var errNoRows = errors.New("has no rows")
+
+// Open reads what a file says of itself. The .parquet files of a folder are one table.
 func Open(path string) (*Table, error) {
 	t := &Table{path: path}
 	var err error
 	if t.local, err = mirror.Local(path); err != nil {
 		return nil, t.fail(err)
+	}
+	if info, err := os.Stat(t.local); err == nil && info.IsDir() {
+		if err := t.openFolder(); err != nil {
+			return nil, err
+		}
+		return t, nil
 	}
 	err = t.open(func(f *parquet.File) error {
 		for _, c := range columnsOf(f) {
@@ -48,7 +58,7 @@ func Open(path string) (*Table, error) {
 			t.rows += int(g.NumRows())
 		}
 		if t.rows < 1 {
-			return errors.New("has no rows")
+			return errNoRows
 		}
 		return nil
 	})
@@ -75,6 +85,9 @@ func (t *Table) NumbersOrNaN(columns ...string) (*data.Numbers, error) {
 func (t *Table) numbers(names []string, gaps bool) (n *data.Numbers, err error) {
 	if len(names) == 0 {
 		names = t.names
+	}
+	if t.parts != nil {
+		return t.joined(names, gaps)
 	}
 	err = t.open(func(f *parquet.File) error {
 		columns, err := t.find(f, names)
@@ -135,8 +148,33 @@ func (t *Table) numbers(names []string, gaps bool) (n *data.Numbers, err error) 
 // in the order of all that occur. Name the training set's classes to read those of a test set. A
 // missing value is a class only if "" is among the names.
 func (t *Table) Classes(column string, names ...string) (*data.Classes, error) {
-	var texts []string
-	if err := t.open(func(f *parquet.File) error {
+	texts, err := t.texts(column, names)
+	if err != nil {
+		return nil, err
+	}
+	if len(names) == 0 {
+		names = data.ClassNames(texts)
+	}
+	c, bad, err := data.NewClasses(texts, names)
+	if err != nil {
+		return nil, t.fail(fmt.Errorf("row %d, column %q: %w", bad, column, err))
+	}
+	return c, nil
+}
+
+// texts are the values of a column that holds classes.
+func (t *Table) texts(column string, names []string) (texts []string, err error) {
+	for _, part := range t.parts {
+		more, err := part.texts(column, names)
+		if err != nil {
+			return nil, err
+		}
+		texts = append(texts, more...)
+	}
+	if t.parts != nil {
+		return texts, nil
+	}
+	err = t.open(func(f *parquet.File) error {
 		found, err := t.find(f, []string{column})
 		if err != nil {
 			return err
@@ -157,17 +195,8 @@ func (t *Table) Classes(column string, names ...string) (*data.Classes, error) {
 			texts = append(texts, value)
 			return nil
 		})
-	}); err != nil {
-		return nil, err
-	}
-	if len(names) == 0 {
-		names = data.ClassNames(texts)
-	}
-	c, bad, err := data.NewClasses(texts, names)
-	if err != nil {
-		return nil, t.fail(fmt.Errorf("row %d, column %q: %w", bad, column, err))
-	}
-	return c, nil
+	})
+	return texts, err
 }
 
 // lists are the numbers of a column whose rows have several each.

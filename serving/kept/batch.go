@@ -1,0 +1,134 @@
+package kept
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/parquet-go/parquet-go"
+
+	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/bundle"
+	"github.com/gorun-ml/gorun/serving/predict"
+	"github.com/gorun-ml/gorun/serving/repository"
+)
+
+// batch is requests that become one file.
+type batch struct{ requests []request }
+
+// batchKey is the same for requests whose rows have the same columns.
+type batchKey struct {
+	version *repository.Version
+	form    string
+}
+
+func keyOf(r request) batchKey {
+	var form []byte
+	for _, t := range slices.Concat(r.in, r.out) {
+		form = strconv.AppendBool(append(form, t.Type...), width(t) == 1)
+	}
+	return batchKey{r.version, string(form)}
+}
+
+func (b *batch) rows() (n int) {
+	for _, r := range b.requests {
+		n += r.rows()
+	}
+	return n
+}
+
+// The first columns of a file of rows. Outputs follow, and then inputs.
+const (
+	idColumn = iota
+	timeColumn
+	versionColumn
+	answerColumn
+	ownColumns
+)
+
+// task is what a file of rows says of its model, so that labels join it when the version has long gone.
+type task struct {
+	Inputs  int      `json:"inputs"` // the last columns
+	Target  string   `json:"target"` // the name of the labels' column
+	Classes []string `json:"classes,omitempty"`
+	Kind    string   `json:"kind,omitempty"` // of the answer; empty where it can't be compared with a label
+}
+
+const (
+	taskKey = "gorun.task"
+	class   = "class"
+	number  = "number"
+)
+
+// encode returns the file, and the id of each of its rows.
+func (b *batch) encode() (content []byte, ids []string, err error) {
+	first := b.requests[0]
+	var about bundle.Preprocessing
+	if text := first.version.About().Preprocessing; len(text) > 0 {
+		if err := json.Unmarshal(text, &about); err != nil {
+			return nil, nil, err
+		}
+	}
+	inputs, outputs := inputColumns(first.in, &about), tensorColumns(first.out)
+	t, answer := task{Inputs: len(inputs), Target: "label"}, parquet.String()
+	if about.Table != nil && about.Table.Target != "" {
+		t.Target = about.Table.Target
+	}
+	chooser := predict.NewChooser(first.version.About().Labels, first.version.Queue.Outputs())
+	if out := first.out; chooser != nil {
+		t.Kind, t.Classes = class, chooser.Classes()
+	} else if len(out) == 1 && width(out[0]) == 1 && (out[0].Type == serving.FP32 || out[0].Type == serving.FP64) {
+		t.Kind, answer = number, parquet.Leaf(parquet.DoubleType)
+	}
+	fields := []field{{"_id", parquet.String()}, {"_time", parquet.Timestamp(parquet.Microsecond)}, {"_version", parquet.Int(64)}, {"_answer", answer}}
+	for _, c := range outputs {
+		fields = append(fields, field{"_" + c.name, c.node})
+	}
+	for _, c := range inputs {
+		fields = append(fields, c.field)
+	}
+	var file bytes.Buffer
+	described, _ := json.Marshal(t) // strings and numbers always have a form
+	w := newWriter(&file, fields, parquet.KeyValueMetadata(taskKey, string(described)))
+	var row parquet.Row
+	for _, r := range b.requests {
+		chosen := make([]string, r.rows())
+		if chooser != nil {
+			if chosen, err = chooser.Choose(r.out); err != nil {
+				return nil, nil, err
+			}
+		}
+		in, out := cellsOf(r.in), cellsOf(r.out)
+		for i := range r.rows() {
+			id := r.id
+			if r.rows() > 1 {
+				id = fmt.Sprintf("%s/%d", id, i)
+			}
+			ids = append(ids, id)
+			answer := parquet.ValueOf(chosen[i])
+			if t.Kind == number {
+				answer = parquet.DoubleValue(out[0].at(i).Double())
+				if r.out[0].Type == serving.FP32 {
+					answer = parquet.DoubleValue(float64(out[0].at(i).Float()))
+				}
+			}
+			row = append(row[:0], parquet.ValueOf(id), parquet.Int64Value(r.time.UnixMicro()), parquet.Int64Value(int64(r.version.Number)), answer)
+			for at := range row {
+				row[at] = row[at].Level(0, 0, at)
+			}
+			for at, c := range outputs {
+				row = c.append(row, ownColumns+at, out, i)
+			}
+			for at, c := range inputs {
+				row = c.append(row, ownColumns+len(outputs)+at, in, i)
+			}
+			if _, err := w.WriteRows([]parquet.Row{row}); err != nil {
+				return nil, nil, err
+			}
+		}
+	}
+	err = w.Close()
+	return file.Bytes(), ids, err
+}

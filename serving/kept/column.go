@@ -1,0 +1,187 @@
+package kept
+
+import (
+	"encoding/binary"
+	"io"
+	"math"
+	"slices"
+
+	"github.com/parquet-go/parquet-go"
+
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/bundle"
+)
+
+// field is a column of a file.
+type field struct {
+	name string
+	node parquet.Node
+}
+
+// ordered is a group whose columns stay in their order, where a Group's are sorted by name.
+type ordered struct {
+	parquet.Group
+	fields []parquet.Field
+}
+
+func (o ordered) Fields() []parquet.Field { return o.fields }
+
+// newWriter begins a file. Where two columns have one name, the earlier one gets underscores before it.
+func newWriter(to io.Writer, fields []field, options ...parquet.WriterOption) *parquet.GenericWriter[any] {
+	o, at := ordered{make(parquet.Group), make([]parquet.Field, len(fields))}, make(map[string]int)
+	for i, f := range slices.Backward(fields) {
+		for o.Group[f.name] != nil {
+			f.name = "_" + f.name
+		}
+		o.Group[f.name], at[f.name] = f.node, i
+	}
+	for _, f := range o.Group.Fields() {
+		o.fields[at[f.Name()]] = f
+	}
+	return parquet.NewGenericWriter[any](to, append(options, parquet.NewSchema("rows", o), parquet.Compression(&parquet.Snappy))...)
+}
+
+// column takes its values from a tensor: a whole row of it as a list, or one element.
+type column struct {
+	field
+	tensor, element int
+	list            bool
+	cell            func(float32) parquet.Value // of a table's column, which may be missing; else nil
+}
+
+// append adds the column's values of a row of the tensors, as column at of the file.
+func (c column) append(to parquet.Row, at int, tensors []cells, row int) parquet.Row {
+	t := tensors[c.tensor]
+	if c.list {
+		if t.width == 0 {
+			return append(to, parquet.NullValue().Level(0, 0, at))
+		}
+		for i := range t.width {
+			to = append(to, t.at(row*t.width+i).Level(min(i, 1), 1, at))
+		}
+		return to
+	}
+	v := t.at(row*t.width + c.element)
+	if c.cell == nil {
+		return append(to, v.Level(0, 0, at))
+	}
+	if x := v.Float(); x == x {
+		if v = c.cell(x); !v.IsNull() {
+			return append(to, v.Level(0, 1, at))
+		}
+	}
+	return append(to, parquet.NullValue().Level(0, 0, at))
+}
+
+// tensorColumns are one for each tensor.
+func tensorColumns(tensors []serving.Tensor) (columns []column) {
+	for i, t := range tensors {
+		c := column{field: field{t.Name, nodeOf(t.Type)}, tensor: i, list: width(t) != 1}
+		if c.list {
+			c.node = parquet.List(c.node)
+		}
+		columns = append(columns, c)
+	}
+	return columns
+}
+
+// inputColumns are those of the table that the model was trained with, if there was one.
+func inputColumns(in []serving.Tensor, about *bundle.Preprocessing) (columns []column) {
+	if len(in) != 1 || in[0].Type != serving.FP32 || len(about.Columns) == 0 || width(in[0]) != len(about.Columns) {
+		return tensorColumns(in)
+	}
+	for i, name := range about.Columns {
+		node, cell := cellOf(about.Table, name)
+		columns = append(columns, column{field: field{name, parquet.Optional(node)}, element: i, cell: cell})
+	}
+	return columns
+}
+
+// cellOf undoes what a server makes of a table's cell. The table may be nil.
+func cellOf(table *bundle.Table, name string) (parquet.Node, func(float32) parquet.Value) {
+	if table == nil {
+		table = new(bundle.Table)
+	}
+	if names, ok := table.Categories[name]; ok {
+		return parquet.String(), func(x float32) parquet.Value {
+			if x < 0 || x >= float32(len(names)) {
+				return parquet.NullValue()
+			}
+			return parquet.ValueOf(names[int(x)])
+		}
+	}
+	switch table.Kinds[name] {
+	case "boolean":
+		return parquet.Leaf(parquet.BooleanType), func(x float32) parquet.Value { return parquet.BooleanValue(x != 0) }
+	case "date":
+		return parquet.Date(), func(x float32) parquet.Value { return parquet.Int32Value(int32(math.Floor(float64(x)))) }
+	case "time":
+		return parquet.Timestamp(parquet.Millisecond), func(x float32) parquet.Value { return parquet.Int64Value(int64(float64(x) * 1e3)) }
+	}
+	return parquet.Leaf(parquet.FloatType), parquet.FloatValue
+}
+
+func nodeOf(t serving.Type) parquet.Node {
+	switch t {
+	case serving.FP16, serving.BF16, serving.FP32:
+		return parquet.Leaf(parquet.FloatType)
+	case serving.FP64:
+		return parquet.Leaf(parquet.DoubleType)
+	case serving.BOOL:
+		return parquet.Leaf(parquet.BooleanType)
+	case serving.BYTES:
+		return parquet.String()
+	case serving.UINT64:
+		return parquet.Uint(64)
+	}
+	return parquet.Int(64)
+}
+
+// width is the number of elements of a tensor's row.
+func width(t serving.Tensor) int { return serving.Spec{Shape: t.Shape}.Row() }
+
+// cells are the elements of a tensor.
+type cells struct {
+	of    serving.Type
+	width int
+	data  []byte
+	texts []string
+}
+
+func cellsOf(tensors []serving.Tensor) []cells {
+	all := make([]cells, len(tensors))
+	for i, t := range tensors {
+		all[i] = cells{of: t.Type, width: width(t), data: t.Data}
+		if t.Type == serving.BYTES {
+			all[i].texts, _ = serving.Strings(t.Data) // the model has taken or given them whole
+		}
+	}
+	return all
+}
+
+// at is an element, with the type that nodeOf says.
+func (c cells) at(i int) parquet.Value {
+	size := c.of.Bytes()
+	var word [8]byte
+	copy(word[:], c.data[i*size:(i+1)*size])
+	bits := binary.LittleEndian.Uint64(word[:])
+	switch c.of {
+	case serving.BYTES:
+		return parquet.ValueOf(c.texts[i])
+	case serving.FP32:
+		return parquet.FloatValue(math.Float32frombits(uint32(bits)))
+	case serving.BF16:
+		return parquet.FloatValue(math.Float32frombits(uint32(bits) << 16))
+	case serving.FP16:
+		return parquet.FloatValue(kernels.F16(bits).Float32())
+	case serving.FP64:
+		return parquet.DoubleValue(math.Float64frombits(bits))
+	case serving.BOOL:
+		return parquet.BooleanValue(bits != 0)
+	case serving.INT8, serving.INT16, serving.INT32:
+		above := 64 - 8*size
+		return parquet.Int64Value(int64(bits) << above >> above)
+	}
+	return parquet.Int64Value(int64(bits))
+}

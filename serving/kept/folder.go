@@ -1,0 +1,234 @@
+package kept
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"io/fs"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+)
+
+// The folders of a model.
+const (
+	rowsFolder     = "rows"
+	labelledFolder = "labelled"
+	labelsFolder   = "labels"
+)
+
+const (
+	stamp       = "20060102T150405.000Z" // begins a file's name: the time of its oldest row
+	draftPrefix = ".draft-"              // readers of folders skip what begins with a dot
+	blockBytes  = 4096
+	rowBytes    = 64 // of memory, for finding a row by its id
+)
+
+// charge is what a file counts towards the bound. Its rows count too, so that the bound holds for memory.
+func charge(bytes int64, rows int) int64 { return max(bytes, blockBytes) + int64(rows)*rowBytes }
+
+// folder knows the files, and where the row of each id is. Other servers may add and remove files too.
+type folder struct {
+	dir   string
+	say   func(string)
+	seed  maphash.Seed
+	files map[file]*entry
+	index map[uint64]place // by key
+}
+
+// file names a file of rows, or a pair of files of labelled rows and their labels.
+type file struct{ model, kind, name string }
+
+type entry struct {
+	file
+	oldest time.Time
+	bytes  int64
+	keys   []uint64 // of a file of rows
+}
+
+type place struct {
+	in       *entry
+	row      int32
+	labelled bool
+}
+
+func openFolder(dir string, say func(string)) (*folder, error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
+	probe, err := os.CreateTemp(dir, draftPrefix)
+	if err != nil {
+		return nil, fmt.Errorf("%s can't be written to: %w", dir, errors.Unwrap(err))
+	}
+	f := &folder{dir: dir, say: say, seed: maphash.MakeSeed(), files: make(map[file]*entry), index: make(map[uint64]place)}
+	return f, errors.Join(probe.Close(), os.Remove(probe.Name()))
+}
+
+func (f *folder) key(model, id string) uint64 {
+	return maphash.Comparable(f.seed, [2]string{model, id})
+}
+
+func (f *folder) path(of file) string { return filepath.Join(f.dir, of.model, of.kind, of.name) }
+
+func (of file) labelled() file { return file{of.model, labelledFolder, of.name} }
+
+func newFile(model, kind string, oldest time.Time) file {
+	return file{model, kind, fmt.Sprintf("%s-%016x.parquet", oldest.UTC().Format(stamp), rand.Uint64())}
+}
+
+// put writes a file that appears whole, and that only its owner can read.
+func (f *folder) put(of file, content []byte) error {
+	path := f.path(of)
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	draft, err := os.CreateTemp(filepath.Dir(path), draftPrefix)
+	if err != nil {
+		return err
+	}
+	_, err = draft.Write(content)
+	if err = cmp.Or(err, draft.Sync(), draft.Close()); err == nil {
+		err = os.Rename(draft.Name(), path)
+	}
+	if err != nil {
+		os.Remove(draft.Name())
+	}
+	return err
+}
+
+func (f *folder) addRows(model string, oldest time.Time, content []byte, ids []string) error {
+	e := &entry{file: newFile(model, rowsFolder, oldest), oldest: oldest, bytes: int64(len(content))}
+	if err := f.put(e.file, content); err != nil {
+		return err
+	}
+	f.enter(e, ids)
+	return nil
+}
+
+// addLabels writes labelled rows that come from a file of rows, and their labels.
+func (f *folder) addLabels(from *entry, labelled, labels []byte, ids []string) error {
+	e := &entry{file: newFile(from.model, labelsFolder, from.oldest), oldest: from.oldest, bytes: int64(len(labelled) + len(labels))}
+	if err := f.put(e.file, labels); err != nil {
+		return err
+	}
+	if err := f.put(e.labelled(), labelled); err != nil {
+		os.Remove(f.path(e.file))
+		return err
+	}
+	f.enter(e, ids)
+	return nil
+}
+
+// enter notes a file. Of rows that have the same id, the newest is found.
+func (f *folder) enter(e *entry, ids []string) {
+	f.files[e.file] = e
+	for row, id := range ids {
+		key := f.key(e.model, id)
+		old, known := f.index[key]
+		if e.kind == rowsFolder {
+			f.index[key], e.keys = place{e, int32(row), old.labelled}, append(e.keys, key)
+		} else if known {
+			f.index[key] = place{old.in, old.row, true}
+		}
+	}
+	e.bytes = charge(e.bytes, len(e.keys))
+}
+
+func (f *folder) forget(e *entry) {
+	delete(f.files, e.file)
+	for _, key := range e.keys {
+		if f.index[key].in == e {
+			delete(f.index, key)
+		}
+	}
+}
+
+// scan learns of the files that others have added or removed, earlier runs of this server among them.
+func (f *folder) scan() {
+	gone := maps.Clone(f.files)
+	models, _ := os.ReadDir(f.dir) // what can't be listed has no files; the next write says why
+	for _, model := range models {
+		for _, kind := range []string{rowsFolder, labelsFolder, labelledFolder} {
+			list, _ := os.ReadDir(filepath.Join(f.dir, model.Name(), kind))
+			for _, found := range list {
+				of := file{model.Name(), kind, found.Name()}
+				if delete(gone, of); f.files[of] == nil {
+					f.meet(of, found)
+				}
+			}
+		}
+	}
+	for _, e := range gone {
+		f.forget(e)
+	}
+}
+
+// meet looks at a file that is not known. It leaves alone what no keeper has written.
+func (f *folder) meet(of file, found fs.DirEntry) {
+	if strings.HasPrefix(of.name, draftPrefix) {
+		if info, err := found.Info(); err == nil && time.Since(info.ModTime()) > time.Hour {
+			os.Remove(f.path(of)) // its writer was killed
+		}
+		return
+	}
+	when, _, _ := strings.Cut(of.name, "-")
+	oldest, err := time.Parse(stamp, when)
+	if err != nil || of.kind == labelledFolder || filepath.Ext(of.name) != ".parquet" {
+		return
+	}
+	e := &entry{file: of, oldest: oldest}
+	for _, path := range f.paths(e) {
+		if info, err := os.Stat(path); err == nil {
+			e.bytes += info.Size()
+		}
+	}
+	ids, err := readIDs(f.path(of))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		f.say(fmt.Sprintf("kept rows: %s: %v; labels don't find its rows", f.path(of), err))
+	}
+	f.enter(e, ids)
+}
+
+func (f *folder) paths(e *entry) []string {
+	if e.kind == labelsFolder {
+		return []string{f.path(e.labelled()), f.path(e.file)}
+	}
+	return []string{f.path(e.file)}
+}
+
+// trim removes the files that began before a time, and the oldest others until most bytes are left. It
+// returns how many are. Labelled rows are worth more: they go only while they take over half.
+func (f *folder) trim(before time.Time, most int64) (total int64) {
+	var labelled int64
+	expired := false
+	for _, e := range f.files {
+		total += e.bytes
+		expired = expired || e.oldest.Before(before)
+		if e.kind == labelsFolder {
+			labelled += e.bytes
+		}
+	}
+	if !expired && total <= most {
+		return total
+	}
+	for _, e := range slices.SortedFunc(maps.Values(f.files), func(a, b *entry) int { return a.oldest.Compare(b.oldest) }) {
+		if !e.oldest.Before(before) && (total <= most || e.kind == labelsFolder && labelled <= most/2) {
+			continue
+		}
+		for _, path := range f.paths(e) {
+			if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				f.say(fmt.Sprintf("kept rows: %v", err))
+			}
+		}
+		f.forget(e)
+		if total -= e.bytes; e.kind == labelsFolder {
+			labelled -= e.bytes
+		}
+	}
+	return total
+}

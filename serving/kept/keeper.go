@@ -1,0 +1,217 @@
+// Package kept keeps the rows that a server has answered, and joins them with labels that arrive later.
+//
+//	DIR/MODEL/rows/      id, time, version, answer, outputs and inputs of each row
+//	DIR/MODEL/labelled/  inputs and label, and nothing else: a table to learn from
+//	DIR/MODEL/labels/    id, time, version, answer and label of the same rows, in files of the same names
+//
+// All are Parquet files that appear whole and never change. Requests only copy their rows into a bounded
+// queue. One goroutine does the rest, so that no disk can delay or fail a request.
+package kept
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/repository"
+)
+
+// Options say what is kept, and for how long.
+type Options struct {
+	Share float64       // of the requests, above 0 and up to 1
+	For   time.Duration // after which a row is removed
+	Bytes int64         // of all files; the oldest make room
+	Say   func(line string)
+}
+
+const (
+	queueRequests = 8192
+	queueBytes    = 64 << 20
+	fileBytes     = 8 << 20 // of tensors, from which on they are written
+	writeEvery    = time.Minute
+	idBytes       = 256
+)
+
+// Keeper keeps rows in a folder. It is a repository's Watcher and a collector for Prometheus.
+type Keeper struct {
+	*metrics
+	options Options
+	queue   chan request
+	queued  atomic.Int64 // bytes
+	joins   chan func()
+	ended   chan struct{}
+
+	// Run's own.
+	folder  *folder
+	batches map[batchKey]*batch
+	pending int64 // bytes of the batches
+	failing bool  // the last write has failed, and that was said
+}
+
+// request is a copy of one that was answered.
+type request struct {
+	version *repository.Version
+	id      string
+	time    time.Time
+	in, out []serving.Tensor
+	bytes   int64
+}
+
+func (r request) rows() int { return r.in[0].Rows() }
+
+// Open makes the folder if it is not there, and checks that it can be written to.
+func Open(dir string, o Options) (*Keeper, error) {
+	f, err := openFolder(dir, o.Say)
+	if err != nil {
+		return nil, err
+	}
+	return &Keeper{
+		metrics: newMetrics(), options: o, folder: f, batches: make(map[batchKey]*batch),
+		queue: make(chan request, queueRequests), joins: make(chan func()), ended: make(chan struct{}),
+	}, nil
+}
+
+// Saw queues the rows of an answer, or counts them as dropped. It never waits.
+func (k *Keeper) Saw(a repository.Answer) {
+	if a.Err != nil || a.Shadow || len(a.In) == 0 || rand.Float64() >= k.options.Share {
+		return
+	}
+	r := request{version: a.Version, id: a.ID, time: time.Now(), in: a.In, out: a.Out}
+	if isText(a) {
+		r.in = a.Asked
+	}
+	apart := r.rows() > 0
+	for _, t := range slices.Concat(r.in, r.out) {
+		r.bytes += int64(len(t.Data))
+		apart = apart && t.Rows() == r.rows()
+	}
+	r.bytes += int64(r.rows() * (rowBytes + len(r.id)))
+	switch {
+	case !apart:
+		k.drop(r, "shape")
+	case r.id == "" || len(r.id) > idBytes:
+		k.drop(r, "id")
+	case k.queued.Add(r.bytes) > queueBytes || !k.offer(r):
+		k.queued.Add(-r.bytes)
+		k.drop(r, "queue")
+	}
+}
+
+func (k *Keeper) offer(r request) bool {
+	r.in, r.out = clone(r.in), clone(r.out)
+	select {
+	case k.queue <- r:
+		return true
+	default:
+		return false
+	}
+}
+
+func clone(tensors []serving.Tensor) []serving.Tensor {
+	tensors = slices.Clone(tensors)
+	for i, t := range tensors {
+		tensors[i].Shape, tensors[i].Data = slices.Clone(t.Shape), slices.Clone(t.Data)
+	}
+	return tensors
+}
+
+// isText says whether the caller sent texts of which the server made numbers. Training needs the texts.
+func isText(a repository.Answer) bool {
+	return len(a.Asked) == 1 && a.Asked[0].Type == serving.BYTES && a.In[0].Type != serving.BYTES &&
+		len(a.Version.About().Columns) == 0
+}
+
+func (k *Keeper) drop(r request, reason string) {
+	k.dropped.WithLabelValues(r.version.Model, reason).Add(float64(max(r.rows(), 1)))
+}
+
+// Run writes rows, joins labels and removes old files until ctx ends. Then it writes what is queued.
+func (k *Keeper) Run(ctx context.Context) {
+	defer close(k.ended)
+	tick := time.NewTicker(min(writeEvery, max(k.options.For/2, time.Second)))
+	defer tick.Stop()
+	k.folder.scan()
+	k.trim(0)
+	for {
+		select {
+		case r := <-k.queue:
+			k.add(r)
+		case join := <-k.joins:
+			join()
+		case <-tick.C:
+			k.flush()
+			k.folder.scan()
+			k.trim(0)
+		case <-ctx.Done():
+			k.flush()
+			return
+		}
+	}
+}
+
+func (k *Keeper) add(r request) {
+	k.queued.Add(-r.bytes)
+	key := keyOf(r)
+	if k.batches[key] == nil {
+		k.batches[key] = new(batch)
+	}
+	k.batches[key].requests = append(k.batches[key].requests, r)
+	if k.pending += r.bytes; k.pending >= min(fileBytes, k.options.Bytes/8) {
+		k.write()
+	}
+}
+
+// flush writes all rows that were answered so far.
+func (k *Keeper) flush() {
+	for range len(k.queue) {
+		k.add(<-k.queue)
+	}
+	k.write()
+}
+
+func (k *Keeper) write() {
+	for _, b := range k.batches {
+		first, rows := b.requests[0], float64(b.rows())
+		err := k.store(b)
+		switch {
+		case err == nil:
+			k.rows.WithLabelValues(first.version.Model, first.version.Name()).Add(rows)
+			if k.failing {
+				k.options.Say("rows are kept again")
+			}
+		case !k.failing:
+			k.options.Say(fmt.Sprintf("rows are not kept: %v; requests are answered as before", err))
+			fallthrough
+		default:
+			k.dropped.WithLabelValues(first.version.Model, "disk").Add(rows)
+		}
+		k.failing = err != nil
+	}
+	clear(k.batches)
+	k.pending = 0
+}
+
+func (k *Keeper) store(b *batch) error {
+	content, ids, err := b.encode()
+	if err != nil {
+		return err
+	}
+	size := charge(int64(len(content)), len(ids))
+	if size > k.options.Bytes {
+		return errors.New("one request is larger than all that may be kept")
+	}
+	k.trim(size)
+	defer k.trim(0)
+	first := b.requests[0]
+	return k.folder.addRows(first.version.Model, first.time, content, ids)
+}
+
+// trim removes what is too old, and makes room for so many bytes.
+func (k *Keeper) trim(room int64) {
+	k.bytes.Set(float64(k.folder.trim(time.Now().Add(-k.options.For), k.options.Bytes-room)))
+}

@@ -1,0 +1,64 @@
+package server
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"net/http"
+)
+
+// Labeller joins labels with the rows that were answered earlier.
+type Labeller interface {
+	// Label takes the body of a request, which is JSON or CSV, and returns the answer in JSON.
+	Label(ctx context.Context, model string, body []byte, csv bool) ([]byte, error)
+}
+
+// TakeLabels has labels go to l, and gives an id to each request that has none, which its answer
+// returns. It must be called before the first request.
+func (s *Server) TakeLabels(l Labeller) { s.labeller = l }
+
+// giveID gives a request an id if labels may arrive for it, and returns that. Else it returns "".
+func (s *Server) giveID(q *inquiry) string {
+	if s.labeller == nil {
+		return ""
+	}
+	if q.id == "" {
+		q.id = rand.Text()
+	}
+	return q.id
+}
+
+// returnID is giveID for a request over HTTP, whose answer names the id in a header.
+func (s *Server) returnID(w http.ResponseWriter, q *inquiry) string {
+	id := s.giveID(q)
+	if id != "" {
+		w.Header().Set("X-Request-Id", id)
+	}
+	return id
+}
+
+// label answers POST /v2/models/M/labels.
+func (s *Server) label(w http.ResponseWriter, r *http.Request) {
+	if s.labeller == nil {
+		fail(w, http.StatusNotFound, errors.New("no rows are kept for labels to join: start the server with --keep-rows DIR"))
+		return
+	}
+	v, err := s.models.Lookup(r.PathValue("model"), "")
+	if err != nil {
+		fail(w, status(err), err)
+		return
+	}
+	body, give, err := s.bodies.read(r)
+	if err != nil {
+		fail(w, s.unread(err), err)
+		return
+	}
+	defer give()
+	asked, _ := formats(r.Header)
+	receipt, err := s.labeller.Label(r.Context(), v.Model, body, asked.media == inCSV.media)
+	if err != nil {
+		fail(w, status(err), err)
+		return
+	}
+	send(w, r, inJSON.media, receipt)
+}

@@ -11,7 +11,8 @@
 // TILED is one of 256 that needs many registers: two blocks share a processor's.
 #define TILED(name, ...) extern "C" __global__ void __launch_bounds__(256, 2) name(__VA_ARGS__)
 // SHARED declares memory of the block: SHARED(float, tile, [16][17]).
-#define SHARED(type, name, dimensions) __shared__ type name dimensions
+// Loads of four numbers at once need its alignment of 16 bytes.
+#define SHARED(type, name, dimensions) __shared__ __align__(16) type name dimensions
 #else
 #include "language.h"
 #define WIDE KERNEL

@@ -39,12 +39,14 @@ func TestConvolve(t *testing.T) {
 		name := fmt.Sprintf("%+v", c)
 
 		want, dst := make([]float32, results), b.room(results)
-		conv.Forward(&w, c, x, filter, bias, true, want)
-		b.must(Convolve(b.stream, dst, px, pf, b.put(bias), true, c))
-		b.near(name, b.get(dst, results), doubles(want), tolerance)
-		conv.Forward(&w, c, x, filter, nil, false, want)
-		b.must(Convolve(b.stream, dst, px, pf, 0, false, c))
-		b.near("without bias "+name, b.get(dst, results), doubles(want), tolerance)
+		for _, relu := range []bool{true, false} {
+			conv.Forward(&w, c, x, filter, bias, relu, want)
+			b.must(Convolve(b.stream, dst, px, pf, b.put(bias), relu, c))
+			b.near(fmt.Sprint(name, ", ReLU ", relu), b.get(dst, results), doubles(want), tolerance)
+			conv.Forward(&w, c, x, filter, nil, relu, want)
+			b.must(Convolve(b.stream, dst, px, pf, 0, relu, c))
+			b.near(fmt.Sprint(name, " without bias, ReLU ", relu), b.get(dst, results), doubles(want), tolerance)
+		}
 
 		want, dst = make([]float32, inputs), b.room(inputs)
 		conv.GradientX(&w, c, g, filter, want)

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -41,7 +42,9 @@ func (p *process) equip(st *State) error {
 	case !portable:
 		return nil
 	}
+	found := false
 	gpu, err := device.Open(p.driver, func(gpus int) (number int, err error) {
+		found = true
 		number, p.sharing, err = p.device.Choose(gpus)
 		return number, err
 	})
@@ -49,6 +52,9 @@ func (p *process) equip(st *State) error {
 	case err != nil && required && !device.Gone(err):
 		return BadInput(fmt.Errorf("--device cuda: %w", err))
 	case errors.Is(err, device.ErrNone) && !required:
+		if found { // the driver shows a GPU, which this rank can't have
+			p.job.Say(context.Background(), fmt.Sprintf("note: a rank on %s trains on the processor: %v", p.self.Host, err)) // a lost line costs nothing
+		}
 		return nil
 	case err != nil:
 		return err

@@ -94,6 +94,9 @@ func (x *stepper) meet(m mirrored) (route, error) {
 		found = &railRoute{peers, comm, x}
 	}
 	all, err := unanimous(x.comm, failed == nil)
+	if all {
+		all, failed, err = m.gpu.Prove(func(ok bool) (bool, error) { return unanimous(x.comm, ok) })
+	}
 	if all && err == nil {
 		return found, nil
 	}

@@ -9,6 +9,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -68,6 +69,42 @@ func TestRanksOnGPU(t *testing.T) {
 	broken.check(t, 2, batch, samples, 1)
 	if !strings.Contains(broken.said, "failed: GPU 0, Fake 0 is lost: ") || !strings.Contains(broken.said, "generation 2: ") {
 		t.Errorf("gorun said nothing of the lost GPU:\n%s", broken.said)
+	}
+}
+
+// Gradients go through the host where GPUs can't map each other's memory, or lose what they write there.
+func TestGPUsThatMissEachOther(t *testing.T) {
+	const batch, samples, steps = 32, 160, 5
+	processors := runJob(t, 2, batch, samples, 1, nil)
+	for order, want := range map[string]string{"iommu": "with the IOMMU on: see gorun doctor", "unmapped": "CUDA error 205"} {
+		t.Run(order, func(t *testing.T) {
+			onGPU(t, "export FAKE_CUDA="+order+"=1")
+			j := runJob(t, 2, batch, samples, 1, nil)
+			j.follows(t, processors, steps, 1e-5)
+			if !strings.Contains(j.said, "gradients are added up by the host") || !strings.Contains(j.said, want) || strings.Contains(j.said, "lost") {
+				t.Errorf("gorun did not say %q, or took a GPU for lost:\n%s", want, j.said)
+			}
+		})
+	}
+}
+
+// A GPU that another process has for itself is not lost: auto takes the processor, and cuda ends the job.
+func TestExclusiveGPU(t *testing.T) {
+	onGPU(t, "export FAKE_CUDA=mode=3")
+	gorun, err := buildGorun()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("GORUN_DEVICE", "auto")
+	if j := runJob(t, 1, 32, 64, 1, nil); !strings.Contains(j.said, "trains on the processor: no GPU: GPU 0 is in compute mode EXCLUSIVE_PROCESS") {
+		t.Errorf("with auto:\n%s", j.said)
+	}
+	t.Setenv("GORUN_DEVICE", "cuda")
+	c := exec.CommandContext(t.Context(), gorun, jobArguments(t, 1, 32, 64, 1)...)
+	c.Env = append(os.Environ(), recordTo+"="+t.TempDir(), "XDG_RUNTIME_DIR="+t.TempDir())
+	said, _ := c.CombinedOutput() // the status tells
+	if c.ProcessState.ExitCode() != 64 || !strings.Contains(string(said), "EXCLUSIVE_PROCESS") || strings.Contains(string(said), "anew") {
+		t.Errorf("with cuda, status %d:\n%s", c.ProcessState.ExitCode(), said)
 	}
 }
 

@@ -25,6 +25,20 @@ type Info struct {
 	Minor   int
 	PCI     string // 0000:3b:00.0
 	Driver  int    // the newest CUDA that the driver knows: 12040 is 12.4
+
+	mode int32 // which processes may use it
+}
+
+// Compute modes, of CUcomputemode.
+const prohibited, exclusiveProcess = 2, 3
+
+// Restriction says why ranks may be unable to use the device, and the remedy; "" if any number of them can.
+func (i Info) Restriction() string {
+	name, ok := map[int32]string{prohibited: "PROHIBITED, which lets no process use it", exclusiveProcess: "EXCLUSIVE_PROCESS, which lets one process use it"}[i.mode]
+	if !ok {
+		return ""
+	}
+	return fmt.Sprintf("GPU %d is in compute mode %s: start no more ranks than there are free GPUs, or run nvidia-smi -c DEFAULT", i.Ordinal, name)
 }
 
 // String is i in a line for people.
@@ -65,7 +79,7 @@ func (d *driver) info(ordinal int) (Info, error) {
 	i := Info{Ordinal: ordinal}
 	var handle, version, major, minor int32
 	var name, pci [64]byte
-	const majorCapability, minorCapability = 75, 76 // of CUdevice_attribute
+	const majorCapability, minorCapability, computeMode = 75, 76, 20 // of CUdevice_attribute
 	for _, ask := range []func() error{
 		func() error { return d.call(driverGetVersion, uintptr(unsafe.Pointer(&version))) },
 		func() error { return d.call(deviceGet, uintptr(unsafe.Pointer(&handle)), uintptr(ordinal)) },
@@ -83,6 +97,9 @@ func (d *driver) info(ordinal int) (Info, error) {
 		},
 		func() error {
 			return d.call(deviceGetAttribute, uintptr(unsafe.Pointer(&minor)), minorCapability, uintptr(handle))
+		},
+		func() error {
+			return d.call(deviceGetAttribute, uintptr(unsafe.Pointer(&i.mode)), computeMode, uintptr(handle))
 		},
 	} {
 		if err := ask(); err != nil {

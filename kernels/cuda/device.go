@@ -2,6 +2,7 @@ package cuda
 
 import (
 	"fmt"
+	"io"
 	"runtime"
 	"strings"
 	"unsafe"
@@ -21,6 +22,7 @@ type Device struct {
 	processors int // how many blocks run at a time, at least
 	context    uintptr
 	module     uintptr
+	owned      map[string]io.Closer
 	wrong      []byte // a mistake, in memory that kernels write and the host reads
 }
 
@@ -47,6 +49,9 @@ func Open(library string, ordinal int) (*Device, error) {
 	}
 	d.processors = int(processors)
 	if err := d.call(primaryCtxRetain, uintptr(unsafe.Pointer(&d.context)), uintptr(ordinal)); err != nil {
+		if why := info.Restriction(); why != "" { // drivers differ in the error that they give for it
+			return nil, fmt.Errorf("%w: %s (%v)", ErrUnavailable, why, err)
+		}
 		return nil, fmt.Errorf("GPU %d: %w", ordinal, err)
 	}
 	if err := d.prepare(); err != nil {
@@ -99,8 +104,11 @@ func (d *Device) Close() error {
 	if d.wrong != nil {
 		free = d.FreeHost(d.wrong)
 	}
+	for _, made := range d.owned {
+		unload = joined(unload, made.Close())
+	}
 	if d.module != 0 {
-		unload = d.call(moduleUnload, d.module)
+		unload = joined(unload, d.call(moduleUnload, d.module))
 	}
 	return joined(free, unload, d.call(primaryCtxRelease, uintptr(d.Ordinal)))
 }

@@ -34,9 +34,9 @@ func (s *Status) Is(target error) bool {
 		return target == ErrMemory
 	case 1, 98, 200, 209, 218, 222, 400, 500, 700, 701, 702, 714, 715, 716, 717, 718, 719, 720:
 		return target == ErrLaunch
-	case 46, 101, 201, 205, 214, 220, 226, 709, 999: // unavailable, invalid, ECC, NVLink, contained, unknown
+	case 101, 201, 214, 220, 226, 709, 999: // invalid, ECC, NVLink, contained, unknown
 		return target == ErrLost
-	case 3, 34, 35, 36, 100, 803, 804: // not initialized, a stub, drivers that don't fit, no device
+	case 3, 34, 35, 36, 46, 100, 803, 804: // not initialized, a stub, drivers that don't fit, taken, no device
 		return target == ErrUnavailable
 	}
 	return false

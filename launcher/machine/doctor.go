@@ -37,9 +37,10 @@ type Health struct {
 	LockedBytes     uint64   `json:"ulimit_memlock"`   // 0: no limit
 	MostRanks       int      `json:"most_ranks"`       // that gorun starts here
 	GPUs            []string `json:"gpus"`
-	Device          string   `json:"device"` // what ranks compute on with --device auto
-	Engine          string   `json:"engine"` // what gorun serve answers with
-	Ports           string   `json:"ports"`  // the system's range of free ports
+	Device          string   `json:"device"`              // what ranks compute on with --device auto
+	GPUNotes        []string `json:"gpu_notes,omitempty"` // what may keep ranks from a GPU, or GPUs from each other
+	Engine          string   `json:"engine"`              // what gorun serve answers with
+	Ports           string   `json:"ports"`               // the system's range of free ports
 	Loopback        bool     `json:"loopback"`
 	Go              string   `json:"go"`  // version of the go command; "" if there is none
 	Now             float64  `json:"now"` // Unix seconds
@@ -108,6 +109,7 @@ func Examine(ctx context.Context, environ []string) Health {
 		Now: float64(time.Now().UnixMicro()) / 1e6,
 	}
 	h.Host, _ = os.Hostname() // an empty name says as much
+	h.GPUNotes = gpuNotes()
 	h.limits()
 	h.MostRanks = mostRanks(Here())
 	h.network()
@@ -222,6 +224,9 @@ func (h Health) Write(w io.Writer, asJSON bool) error {
 		{"serving", h.Engine},
 		{"ports", or(h.Ports, "unknown range")},
 		{"go", or(h.Go, "none")},
+	}
+	for _, note := range h.GPUNotes {
+		rows = append(rows, [2]string{"note", note})
 	}
 	for _, r := range rows {
 		if _, err := fmt.Fprintf(w, "%-9s %s\n", r[0], r[1]); err != nil {

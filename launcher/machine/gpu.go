@@ -2,6 +2,7 @@ package machine
 
 import (
 	"fmt"
+	"os"
 	"runtime"
 
 	"github.com/gorun-ml/gorun/kernels/cuda"
@@ -27,4 +28,18 @@ func computesOn(environ []string) string {
 		return "GPUs with --device auto, if the driver has any: programs are built with support for them; this gorun has none itself (make gpu) and can't ask it"
 	}
 	return fmt.Sprintf("the processor: %v", err)
+}
+
+// gpuNotes say what may keep ranks from using a GPU, or GPUs from adding up gradients among themselves.
+func gpuNotes() (notes []string) {
+	gpus, _ := cuda.Devices("") // computesOn says why there are none
+	for _, gpu := range gpus {
+		if why := gpu.Restriction(); why != "" {
+			notes = append(notes, why)
+		}
+	}
+	if why := translatedGPUs(os.DirFS("/")); why != "" {
+		notes = append(notes, why)
+	}
+	return notes
 }

@@ -9,22 +9,14 @@
 // The variable FAKE_CUDA has orders for it, such as "devices=2 memory=1000000 lose=70": how many
 // devices there are, with how many bytes; the seed of random delays (delay); which launch of a
 // kernel fails (launch); from which call on devices don't answer (lose); the version of
-// CUDA that it knows (driver); and whether processes can't open each other's memory (strangers). Its function fakeObey takes others later.
+// CUDA that it knows (driver); the compute mode (mode); and whether processes can't open each other's memory
+// (strangers, unmapped), or get other memory in its place (iommu). Its function fakeObey takes others later.
 package cudatest
 
 import (
-	"crypto/sha256"
 	"embed"
-	"errors"
-	"fmt"
-	"io/fs"
-	"os"
 	"os/exec"
-	"path/filepath"
-	"slices"
 	"testing"
-
-	"github.com/gorun-ml/gorun/kernels/cuda/src"
 )
 
 //go:embed driver
@@ -36,8 +28,8 @@ const Variable = "GORUN_CUDA_DRIVER"
 
 // Library is the path of the driver for tests: the one that the variable names, or the fake
 // one, which is compiled where it hasn't been. Without a compiler the test is skipped, but not
-// in CI. Environment is os.Getenv.
-func Library(t testing.TB, environment func(string) string) (path string, fake bool) {
+// in CI. Environment is os.Getenv. Own are files of CUDA C with further kernels.
+func Library(t testing.TB, environment func(string) string, own ...string) (path string, fake bool) {
 	t.Helper()
 	if real := environment(Variable); real != "" {
 		return real, false
@@ -48,59 +40,8 @@ func Library(t testing.TB, environment func(string) string) (path string, fake b
 	} else if err != nil {
 		t.Skipf("needs a GPU, named by %s=libcuda.so.1, or g++ to do without (%v)", Variable, err)
 	}
-	if path, err = Build(compiler); err != nil {
+	if path, err = Build(compiler, own...); err != nil {
 		t.Fatal(err)
 	}
 	return path, true
-}
-
-// Build compiles the fake driver, unless the cache has it, and returns its path.
-func Build(compiler string) (string, error) {
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		return "", err
-	}
-	cache = filepath.Join(cache, "gorun", "cudatest")
-	library := filepath.Join(cache, digest()+".so")
-	if _, err := os.Stat(library); err == nil {
-		return library, nil
-	}
-	if err := os.MkdirAll(cache, 0o755); err != nil {
-		return "", err
-	}
-	dir, err := os.MkdirTemp(cache, "build")
-	if err != nil {
-		return "", err
-	}
-	defer os.RemoveAll(dir)
-	if err := errors.Join(os.CopyFS(dir, files), os.CopyFS(dir, src.Files)); err != nil {
-		return "", err
-	}
-	// Products and sums are rounded one by one, as the kernels ask for where it matters. Only
-	// kernels have their accesses to memory watched (race.cpp).
-	how := []string{"-std=c++17", "-O2", "-ffp-contract=off", "-fPIC", "-pthread", "-fvisibility=hidden", "-I", "driver"}
-	parts, _ := fs.Glob(files, "driver/*.cpp")
-	for _, what := range [][]string{
-		{"-c", "-fsanitize=thread", "-o", "kernels.o", "-x", "c++", "kernels.cu"},
-		{"-c", "-fsanitize=thread", "-o", "careless.o", "-x", "c++", "driver/careless.cu"},
-		append(parts, "kernels.o", "careless.o", "-shared", "-o", "fake.so"),
-	} {
-		command := exec.Command(compiler, slices.Concat(how, what)...)
-		command.Dir = dir
-		if out, err := command.CombinedOutput(); err != nil {
-			return "", fmt.Errorf("compile the driver for tests: %w\n%s", err, out)
-		}
-	}
-	return library, os.Rename(filepath.Join(dir, "fake.so"), library)
-}
-
-func digest() string {
-	h := sha256.New()
-	h.Write([]byte(src.Digest()))
-	names, _ := fs.Glob(files, "driver/*")
-	for _, name := range names {
-		text, _ := files.ReadFile(name)
-		h.Write(text)
-	}
-	return fmt.Sprintf("%x", h.Sum(nil))
 }

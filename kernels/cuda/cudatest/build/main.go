@@ -1,5 +1,6 @@
 // Command build prints the path of the driver for tests, which it compiles where that wasn't
 // done: a program whose LD_LIBRARY_PATH has a link to it called libcuda.so.1 has a GPU.
+// Its arguments are files of CUDA C with further kernels.
 package main
 
 import (
@@ -10,7 +11,7 @@ import (
 )
 
 func main() {
-	path, err := cudatest.Build("g++")
+	path, err := cudatest.Build("g++", os.Args[1:]...)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)

@@ -23,8 +23,10 @@ enum {
 	invalidValue = 1,
 	outOfMemory = 2,
 	notInitialized = 3,
+	deviceUnavailable = 46,
 	invalidDevice = 101,
 	invalidContext = 201,
+	mapFailed = 205,
 	peerUnsupported = 217,
 	invalidPTX = 218,
 	invalidHandle = 400,
@@ -47,6 +49,9 @@ struct Orders {
 	long lose = 0;         // from this call on, the devices don't answer
 	long driver = 12040;
 	long strangers = 0; // whether processes can't open each other's memory
+	long unmapped = 0;  // whether opening it fails to map it
+	long iommu = 0;     // whether what is opened is other memory
+	long mode = 0;      // the compute mode: 2 and 3 refuse this process
 } orders;
 
 std::atomic<long> launches, calls, handles;
@@ -67,7 +72,7 @@ void obey(const char *text) {
 	launches = calls = 0;
 	for (auto &d : devices)
 		d->error = 0;
-	const std::pair<const char *, long *> known[] = {{"devices", &orders.devices}, {"memory", &orders.memory}, {"delay", &orders.delay}, {"launch", &orders.launch}, {"lose", &orders.lose}, {"driver", &orders.driver}, {"strangers", &orders.strangers}};
+	const std::pair<const char *, long *> known[] = {{"devices", &orders.devices}, {"memory", &orders.memory}, {"delay", &orders.delay}, {"launch", &orders.launch}, {"lose", &orders.lose}, {"driver", &orders.driver}, {"strangers", &orders.strangers}, {"unmapped", &orders.unmapped}, {"iommu", &orders.iommu}, {"mode", &orders.mode}};
 	std::string rest = text ? text : "";
 	while (!rest.empty()) {
 		size_t end = std::min(rest.find(' '), rest.size());
@@ -160,6 +165,8 @@ API cuGetErrorString(int code, const char **text) {
 	static const std::map<int, const char *> texts = {
 		{invalidValue, "invalid argument"},
 		{outOfMemory, "out of memory"},
+		{deviceUnavailable, "CUDA-capable device(s) is/are busy or unavailable"},
+		{mapFailed, "mapping of buffer object failed"},
 		{invalidDevice, "invalid device ordinal"},
 		{invalidContext, "invalid device context"},
 		{peerUnsupported, "peer access is not supported between these two devices"},
@@ -206,12 +213,14 @@ API cuDeviceTotalMem_v2(size_t *bytes, int device) {
 }
 
 API cuDeviceGetAttribute(int *value, int attribute, int) {
-	*value = attribute == 75 ? 8 : attribute == 76 ? 0 : attribute == 16 ? 2 : 0;
+	*value = attribute == 75 ? 8 : attribute == 76 ? 0 : attribute == 16 ? 2 : attribute == 20 ? orders.mode : 0;
 	return success;
 }
 
 API cuDevicePrimaryCtxRetain(Device **context, int device) {
 	CHECK(answer());
+	if (orders.mode)
+		return deviceUnavailable;
 	*context = devices[device].get();
 	handles++;
 	return success;
@@ -243,6 +252,8 @@ API cuModuleLoadDataEx(Module **module, const char *ptx, unsigned count, const i
 	handles++;
 	return success;
 }
+
+API cuModuleLoadData(Module **module, const char *ptx) { return cuModuleLoadDataEx(module, ptx, 0, nullptr, nullptr); }
 
 API cuModuleUnload(Module *module) {
 	delete module;
@@ -325,7 +336,9 @@ API cuIpcOpenMemHandle_v2(uint64_t *p, Key key, unsigned flags) {
 		return invalidContext;
 	if (orders.strangers)
 		return peerUnsupported;
-	*p = current->memory.borrow(key.loan);
+	if (orders.unmapped)
+		return mapFailed;
+	*p = orders.iommu ? current->memory.allocate(key.loan.bytes) : current->memory.borrow(key.loan);
 	return *p ? success : invalidHandle;
 }
 

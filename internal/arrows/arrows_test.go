@@ -113,6 +113,7 @@ var layout = rules{
 	"worker/probe":               {"collective/transport", "kernels", "topology"},
 	"worker/optimizer":           {"worker", "kernels"},
 	"worker/op":                  {"kernels"},
+	"worker/cukernel":            {"kernels", "worker/op"},
 	"worker/op/optest":           {"worker/op"},
 	"worker/program":             {"worker/op"},
 	"worker/translate":           {"kernels", "serving", "serving/onnx", "worker/op", "worker/program"},
@@ -156,7 +157,7 @@ var layout = rules{
 	// gorun is its own benchmark, so that whoever has it can measure: it starts itself anew
 	// for the ranks, which alone use the worker.
 	"launcher/gorun":             {"internal/disk", "serving/canary", "serving/follow", "serving/drift", "serving/access", "serving/audit", "launcher/view/notify", "internal/ram", "internal/sizing", "learn", "learn/cluster", "learn/encode", "learn/factors", "learn/linear", "learn/neighbours", "learn/table", "learn/trees", "internal/mirror", "launcher/kube", "internal/store", "internal/address", "internal/location", "launcher/sweep", "internal/plot", "internal/logs", "internal/ports", "internal/startup", "internal/text", "internal/text/bom", "launcher", "internal/checksum", "internal/interrupt", "internal/platform", "internal/control", "launcher/cluster", "launcher/hosts", "launcher/journal", "launcher/machine", "launcher/queue", "launcher/reach", "launcher/steer", "launcher/view", "launcher/words", "topology", "worker", "worker/checkpoint", "benchmarks/allreduce/bench", "serving/baseline", "serving/bundle", "serving/chat", "serving/generate", "worker/pretrained", "serving/engine", "serving/export", "serving/image", "serving/kept", "serving/loader", "serving/predict", "serving/promotion", "serving/evaluate", "serving/quantize", "serving/registry", "serving/repository", "serving/server", "serving/signature", "serving/trace", "launcher/trace", "internal/text/near", "serving/explain"},
-	"examples":                   {"serving", "serving/engine", "worker", "worker/graph", "worker/model", "worker/nn", "worker/op", "kernels", "worker/optimizer", "worker/data", "worker/checkpoint", "internal/ports", "serving/bundle", "serving/export", "serving/onnx", "worker/imported", "serving/texts", "worker/pretrained", "serving/generate"},
+	"examples":                   {"serving", "serving/engine", "worker", "worker/graph", "worker/model", "worker/nn", "worker/op", "kernels", "worker/optimizer", "worker/data", "worker/checkpoint", "internal/ports", "serving/bundle", "serving/export", "serving/onnx", "worker/imported", "serving/texts", "worker/pretrained", "serving/generate", "worker/cukernel"},
 	"examples/flights":           {"learn", "learn/table", "learn/trees", "serving/bundle", "serving/export", "worker"},
 	"examples/retrain":           {"serving/bundle", "serving/export", "worker", "worker/data", "worker/data/parquet", "worker/model", "worker/nn", "worker/optimizer"},
 	"benchmarks/tables":          {"internal/plot", "kernels", "learn/cluster", "learn/factors", "learn/linear", "learn/neighbours", "learn/table", "learn/trees", "serving/onnx", "worker"},
@@ -176,7 +177,7 @@ var forTests = []string{"collective/transport/transporttest", "internal/browser"
 // outside says who may import modules that would otherwise spread.
 var outside = rules{
 	// serving/export: its tests, of graphs that are written by hand.
-	"gorgonia.org/":                   {"worker/graph", "examples", "serving/export"},
+	"gorgonia.org/":                   {"worker/graph", "worker/cukernel", "examples", "serving/export"},
 	"github.com/nats-io/":             {"internal/control", "launcher"},
 	"github.com/hashicorp/memberlist": {"launcher/membership"},
 	"github.com/hashicorp/raft":       {"internal/replica"},

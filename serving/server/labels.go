@@ -1,10 +1,14 @@
 package server
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"net/http"
+
+	"github.com/gorun-ml/gorun/serving/v2"
 )
 
 // Labeller joins labels with the rows that were answered earlier.
@@ -35,6 +39,33 @@ func (s *Server) returnID(w http.ResponseWriter, q *inquiry) string {
 		w.Header().Set("X-Request-Id", id)
 	}
 	return id
+}
+
+// idIn is the id in a request of the first protocol: a text, or a number as it is written. Else it is "".
+func idIn(body []byte) string {
+	if !bytes.Contains(body, []byte(`"id"`)) { // most requests are spared a second reading
+		return ""
+	}
+	if short, _, ok := v2.Cut(body, "instances"); ok {
+		body = short
+	}
+	var request struct {
+		ID json.RawMessage `json:"id"`
+	}
+	if json.Unmarshal(body, &request) != nil { // reading the rows says what is wrong
+		return ""
+	}
+	var text string
+	if json.Unmarshal(request.ID, &text) != nil && json.Unmarshal(request.ID, new(json.Number)) == nil {
+		return string(request.ID)
+	}
+	return text
+}
+
+// withID adds an id to an answer, which is an object of JSON with a field at least.
+func withID(answer []byte, id string) []byte {
+	quoted, _ := json.Marshal(id) // strings always have a form
+	return append(append(append(answer[:len(answer)-1], `,"id":`...), quoted...), '}')
 }
 
 // label answers POST /v2/models/M/labels.

@@ -1,7 +1,9 @@
 package server
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -44,7 +46,30 @@ func TestAnswersReturnTheIDThatLabelsNeed(t *testing.T) {
 	if w := post(path+"/infer", v2); w.Code != http.StatusOK || w.Header().Get("X-Request-Id") != "" || seen.id != "" {
 		t.Errorf("no rows are kept: %d %s, with the id %q", w.Code, w.Body, seen.id)
 	}
+	named := func(id string) string { return `{"id":` + id + `,` + v1[1:] }
+	if w := post("/invocations", named(`"a"`)); w.Code != http.StatusOK || strings.Contains(w.Body.String(), `"id"`) || seen.id != "a" {
+		t.Errorf("no rows are kept: %d %s, with the id %q", w.Code, w.Body, seen.id)
+	}
 	s.TakeLabels(seen)
+	for body, want := range map[string]string{
+		v1: "", named(`"order-17"`): "order-17", named(`"Köln \"1\""`): `Köln "1"`, named("9007199254740993"): "9007199254740993",
+		named("null"): "", named(`{"id":"inner"}`): "",
+	} {
+		for _, header := range []string{"", "mine"} {
+			w := post("/v1/models/"+v.Model+":predict", body, "X-Request-Id", header)
+			var got struct {
+				ID          string
+				Predictions []any
+			}
+			err := json.Unmarshal(w.Body.Bytes(), &got)
+			if err != nil || len(got.Predictions) != 1 || got.ID == "" || got.ID != cmp.Or(want, header, seen.id) || got.ID != seen.id || got.ID != w.Header().Get("X-Request-Id") {
+				t.Errorf("%s with the header %q: kept as %q, answered with %v %s", body, header, seen.id, w.Header(), w.Body)
+			}
+		}
+	}
+	if w := post("/invocations", named(`"a"`), "Accept", "text/csv"); w.Header().Get("X-Request-Id") != "a" || strings.Contains(w.Body.String(), "id") {
+		t.Errorf("CSV is answered with %v %s", w.Header(), w.Body)
+	}
 	if w := post("/invocations", v1); seen.id == "" || w.Header().Get("X-Request-Id") != seen.id {
 		t.Errorf("kept as %q, answered with %v %s", seen.id, w.Header(), w.Body)
 	}
@@ -57,4 +82,16 @@ func TestAnswersReturnTheIDThatLabelsNeed(t *testing.T) {
 	if w := post(path+"/labels", "lines", "Content-Type", "text/csv"); w.Body.String() != v.Model+" lines true" {
 		t.Errorf("labels: %d %s", w.Code, w.Body)
 	}
+}
+
+// Whatever id a request has, its answer returns the same.
+func FuzzID(f *testing.F) {
+	f.Add([]byte(`{"id":"a\n","instances":[[1]]}`))
+	f.Add([]byte(`{"instances":[{"id":"a"}],"id":1e3}`))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		id := idIn(body)
+		if answer := withID([]byte(`{"predictions":[]}`), id); !json.Valid(answer) || idIn(answer) != id {
+			t.Errorf("%q is returned as %s", id, answer)
+		}
+	})
 }

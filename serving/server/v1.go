@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -88,8 +89,12 @@ func (s *Server) predict(w http.ResponseWriter, r *http.Request, name string) {
 		return
 	}
 	defer give()
-	s.returnID(w, about(r.Context()))
 	asked, answered := formats(r.Header)
+	q := about(r.Context())
+	if asked.media == inJSON.media {
+		q.id = cmp.Or(idIn(body), q.id)
+	}
+	id := s.returnID(w, q)
 	outputs, answered, err := s.foretell(r.Context(), name, body, asked, answered)
 	if err != nil {
 		fail(w, status(err), err)
@@ -103,6 +108,9 @@ func (s *Server) predict(w http.ResponseWriter, r *http.Request, name string) {
 	if err != nil {
 		fail(w, status(err), err)
 		return
+	}
+	if id != "" && answered.media == inJSON.media {
+		out = withID(out, id)
 	}
 	send(w, r, answered.media, out)
 }

@@ -91,7 +91,7 @@ func Decide(r Rules, s Stage, e Evidence) (weight int, why string) {
 	case e.Slower.beyond(0.5):
 		return RolledBack, fmt.Sprintf("%.0f of %d answers took over %g times as long as the served version's", e.Slower.Count, e.Slower.Of, r.Slower)
 	case e.Disagreed.beyond(r.Disagreement):
-		return RolledBack, fmt.Sprintf("it disagreed with the served version on %.1f %% of the rows of %d requests, where %.4g %% may",
+		return RolledBack, fmt.Sprintf("it disagreed with the served version on %.1f %% of the rows of %d requests, where --canary-disagreement allows %.4g %%",
 			100*e.Disagreed.rate(), e.Disagreed.Of, 100*r.Disagreement)
 	}
 	few := r.Answers / 10

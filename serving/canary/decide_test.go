@@ -33,7 +33,7 @@ func TestDecide(t *testing.T) {
 		"failing as the old": {done, with(func(e *Evidence) { e.Failed.Count, e.ServedFailed.Count = 50, 450 }), 50, ""},
 		"failing":            {done, with(func(e *Evidence) { e.Failed.Count = 25 }), 0, "failed on 25 of 500 requests"},
 		"slower":             {done, with(func(e *Evidence) { e.Slower.Count = 300 }), 0, "300 of 450 answers took over 2 times"},
-		"another":            {done, with(func(e *Evidence) { e.Disagreed.Count = 90 }), 0, "on 20.0 % of the rows of 450 requests, where 10 % may"},
+		"another":            {done, with(func(e *Evidence) { e.Disagreed.Count = 90 }), 0, "on 20.0 % of the rows of 450 requests, where --canary-disagreement allows 10 %"},
 	} {
 		if weight, why := Decide(r, c.stage, c.evidence); weight != c.weight || !strings.Contains(why, c.why) {
 			t.Errorf("%s: %d %%, %q, want %d %%, %q", name, weight, why, c.weight, c.why)

@@ -182,7 +182,7 @@ func (f *Follower) look(ctx context.Context) error {
 		f.takeOver(ctx, r, "the tag moved to it", nil)
 	default:
 		f.tried, f.told = r.Release, true
-		f.beginTrial(ctx, r)
+		f.beginTrial(ctx, r, s.Record != nil)
 	}
 	return nil
 }

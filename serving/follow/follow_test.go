@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -16,7 +17,7 @@ func canaries() canary.Rules {
 	return r
 }
 
-// TestARollout goes through a good version, a bad one, two restarts and the way back.
+// TestARollout goes through a good version, a bad one, three restarts and the way back.
 func TestARollout(t *testing.T) {
 	w := newWorld(t, true)
 	w.promote(w.push("Identity", "x"), "")
@@ -27,12 +28,15 @@ func TestARollout(t *testing.T) {
 	s.poll()
 	s.expect(Canary, "version 2", "gets 10 %")
 	s.expect(Canary, "gets 50 %")
-	s.expect(Promoted, "serving m, version 2", "in place of version 1")
+	second := s.expect(Promoted, "serving m, version 2", "in place of version 1", "its failures and latency were within the limits")
+	if strings.Contains(second.Text, "disagreement") {
+		t.Errorf("%q, though there were no shadows", second.Text)
+	}
 
 	w.promote(w.push("Sqrt", "x"), "") // passes the gate, whose rows are not negative
 	s.poll()
 	s.expect(Canary, "version 3", "gets 10 %")
-	if e := s.expect(Rollback, "version 3", "version 2", "it failed"); e.Progress.Failed.Of > 1000 || e.Progress.Fallbacks != e.Progress.Failed.Of {
+	if e := s.expect(Rollback, "version 3", "version 2", "it failed", "/m@"+second.Digest+" champion --reason TEXT --key"); e.Progress.Failed.Of > 1000 || e.Progress.Fallbacks != e.Progress.Failed.Of {
 		t.Errorf("rolled back with %+v", e.Progress)
 	}
 	s.poll()
@@ -41,6 +45,22 @@ func TestARollout(t *testing.T) {
 	if copies, _ := filepath.Glob(filepath.Join(w.state, "*", "sha256-*")); len(copies) != 1 {
 		t.Errorf("copies: %v, want the served one", copies)
 	}
+	s.end()
+
+	// As the manual says, a version is tried again once its entry has left the state's file.
+	path := filepath.Join(s.folder(), stateFile)
+	text, err := os.ReadFile(path)
+	if err == nil {
+		err = os.WriteFile(path, regexp.MustCompile(`(?s)"rolled_back": \[.*\]`).ReplaceAll(text, []byte(`"rolled_back": []`)), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	s = w.serve(canaries())
+	s.expect(Loaded, "version 2")
+	s.poll()
+	s.expect(Canary, "version 3", "gets 10 %")
+	s.expect(Rollback, "version 3")
 	s.end()
 
 	w.away.Store(true)
@@ -64,6 +84,13 @@ func TestARollout(t *testing.T) {
 	s.poll()
 	s.expect(Refused, "version 3", "it was rolled back")
 	s.settled(1)
+}
+
+func TestDisagreementIsNamedWhereItWasMeasured(t *testing.T) {
+	got := compared(canary.Evidence{Failed: canary.Share{Of: 240}, Disagreed: canary.Share{Of: 40}})
+	if want := "its failures and latency were within the limits in 240 requests, and its disagreement in 40"; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
 }
 
 func TestWhatIsRefusedIsSaidOnce(t *testing.T) {

@@ -49,8 +49,9 @@ func (f *Follower) takeOver(ctx context.Context, r *release, why string, p *cana
 	f.discard(old)
 }
 
-// beginTrial tries a candidate until that is decided, or endTrial is called.
-func (f *Follower) beginTrial(ctx context.Context, r *release) {
+// beginTrial tries a candidate until that is decided, or endTrial is called. recorded says that a
+// promotion has moved the tag to it.
+func (f *Follower) beginTrial(ctx context.Context, r *release, recorded bool) {
 	models := f.Loader.Models
 	if r.Version != f.served.Version { // clients may ask for it by its number
 		models.Put(r.version)
@@ -73,7 +74,7 @@ func (f *Follower) beginTrial(ctx context.Context, r *release) {
 	running.Go(func() {
 		p := trial.Run(trying, grew)
 		if p.Weight == canary.Promoted {
-			f.takeOver(ctx, r, fmt.Sprintf("it was no worse in %d requests", p.Failed.Of), &p)
+			f.takeOver(ctx, r, compared(p.Evidence), &p)
 			return
 		}
 		models.Try(f.Model(), nil)
@@ -86,12 +87,33 @@ func (f *Follower) beginTrial(ctx context.Context, r *release) {
 		f.candidate = nil
 		f.mu.Unlock()
 		if p.Weight == canary.RolledBack {
-			f.tell(Rollback, r, &p, "%s, %s, is rolled back, and %s goes on: %s", name(f.served.Release), p.Why)
+			f.tell(Rollback, r, &p, "%s, %s, is rolled back, and %s goes on: %s. %s", name(f.served.Release), p.Why, f.wayBack(recorded))
 		} else if ctx.Err() == nil {
 			f.tell(Withdrawn, r, &p, "%s, %s, is no longer tried: the tag has moved")
 		}
 		f.discard(r)
 	})
+}
+
+// compared says in what a candidate has passed. Its accuracy is not among that.
+func compared(e canary.Evidence) string {
+	text := fmt.Sprintf("its failures and latency were within the limits in %d requests", e.Failed.Of)
+	if e.Disagreed.Of > 0 {
+		text += fmt.Sprintf(", and its disagreement in %d", e.Disagreed.Of)
+	}
+	return text
+}
+
+// wayBack says how the tag returns to the served release after a rollback, which a server never does itself.
+func (f *Follower) wayBack(recorded bool) string {
+	if !recorded {
+		return "The tag has not moved back: push the served version to it again"
+	}
+	text := fmt.Sprintf("The alias has not moved back, and the gate compares with it: gorun bundle promote %v %s --reason TEXT", f.Tag.At(f.served.Digest), f.Tag.Reference())
+	if len(f.Loader.Trusted) > 0 {
+		text += " --key NAME.key"
+	}
+	return text
 }
 
 func (f *Follower) endTrial() {

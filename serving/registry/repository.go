@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"strings"
 	"time"
 
 	orasregistry "oras.land/oras-go/v2/registry"
@@ -106,6 +107,9 @@ func (r *Repository) explain(ctx context.Context, err error) error {
 	var refused *errcode.ErrorResponse
 	if errors.As(err, &refused) && (refused.StatusCode == http.StatusUnauthorized || refused.StatusCode == http.StatusForbidden) || errors.Is(err, auth.ErrBasicCredentialNotFound) {
 		err = fmt.Errorf("%w: docker login %s, or ask for access", err, r.ref.Registry)
+	}
+	if strings.HasPrefix(err.Error(), r.String()+": ") { // oras names what it has not found
+		return &TransferError{err}
 	}
 	return &TransferError{fmt.Errorf("%v: %w", r, err)}
 }

@@ -85,7 +85,7 @@ func (c *command) promoteCommand() *cobra.Command {
 	f.Float64Var(&p.gate.Margin, "margin", 0, "it must beat the alias's version by `X` (default: be as good); below 0 it may be worse")
 	f.StringArrayVar(&p.set.Groups, "group", nil, "it must also pass in each group of rows, by a `COLUMN` of --test or a file with one column")
 	f.Float64Var(&p.gate.GroupMargin, "group-margin", 0, "the margin `X` in groups (default: --margin)")
-	f.IntVar(&p.gate.MinGroup, "min-group", 30, "a group with fewer `ROWS` is shown, and decides nothing")
+	f.IntVar(&p.gate.MinGroup, "min-group", 30, "a group with fewer `ROWS` decides nothing, and a test with fewer is refused")
 	f.StringVar(&p.reason, "reason", "", "why, as `TEXT` for the record")
 	f.StringVar(&p.by, "by", "", "who promotes, as `NAME` for the record (default: user@host)")
 	f.StringVar(&p.key, "key", "", "sign the record with the private key in `FILE`; the bundle must be signed too")
@@ -133,6 +133,7 @@ func (p *promoting) request(cmd *cobra.Command, version, alias string) (q promot
 	if !p.json {
 		q.Doing = func(step string) { fmt.Fprintln(cmd.OutOrStdout(), step) }
 	}
+	q.Warn = func(text string) { fmt.Fprintln(cmd.ErrOrStderr(), "gorun: warning:", text) }
 	q.Test = &p.set
 	p.set.Open, err = p.engine.opener(1)
 	return q, err
@@ -159,6 +160,8 @@ func (p *promoting) show(w io.Writer, q promotion.Request, o *promotion.Outcome)
 		showFigures(t, &o.Record)
 	}
 	switch alias := q.Version.At(q.Alias); {
+	case o.PutBack:
+		fmt.Fprintf(t, "%v was not where record %d says: the tag was put back to %v, without a test\n", alias, o.Number, o.To)
 	case o.Already:
 		fmt.Fprintf(t, "%v is %v, as record %d says already: nothing was tested\n", alias, o.To, o.Number)
 	case o.Digest != "" && q.Key == nil:

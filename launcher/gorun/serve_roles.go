@@ -28,7 +28,7 @@ type guarding struct {
 func (g *guarding) flags(f *pflag.FlagSet) {
 	f.StringVar(&g.roles, "roles", "", "who may predict, observe, explain and promote is in `FILE`, YAML; read again when it changes")
 	f.StringVar(&g.audit, "audit", "", "append who did what to `FILE`: see gorun bundle audit")
-	f.StringVar(&g.rate, "rate-limit", "", "requests of one caller: a `RATE` as 50/s, 600/m or 1000/h")
+	f.StringVar(&g.rate, "rate-limit", "", "requests of one caller: a `RATE` as 50/s, 600/m or 1000/h; a bare number is per second")
 	f.StringVar(&g.round, "round", "", "round the floats of answers to `N` digits after the point")
 }
 

@@ -21,6 +21,7 @@ type answers struct {
 	names   []string
 	numbers []float64 // a regression's values, or classes; NaN for no answer
 	classes int       // how many the model tells apart; 0 where its output doesn't say
+	unseen  []*tabular.Unseen
 }
 
 // answers runs a model on the rows. The model of a table reads them by its own columns and categories.
@@ -37,7 +38,8 @@ func (s *Set) answers(ctx context.Context, run serving.Engine, p *bundle.Preproc
 		return a.add(out[0])
 	}
 	if p != nil && p.Table != nil {
-		return a, predict.Cells(s.Test, s.Columns, p, run.Inputs(), func(reader *tabular.Reader, rows *tabular.Rows) (err error) {
+		var err error
+		a.unseen, err = predict.CellsAndUnseen(s.Test, s.Columns, p, run.Inputs(), func(reader *tabular.Reader, rows *tabular.Rows) (err error) {
 			var in []serving.Tensor
 			for at, batch := 0, reader.Batch(256); at < rows.Len() && err == nil; at += batch {
 				in = rows.Input(at, min(at+batch, rows.Len()), in)
@@ -45,6 +47,7 @@ func (s *Set) answers(ctx context.Context, run serving.Engine, p *bundle.Preproc
 			}
 			return err
 		})
+		return a, err
 	}
 	run, batches, err := predict.RowsFor(s.Test, s.Columns, run, p)
 	for i := 0; err == nil && i < len(batches); i++ {
@@ -125,7 +128,7 @@ func (s *Set) compare(a *answers, p *bundle.Preprocessing) (Scores, error) {
 	if len(want) != len(a.numbers) {
 		return Scores{}, fmt.Errorf("%s has %d labels, and %s has %d rows: want a label for each", path, len(want), s.Test, len(a.numbers))
 	}
-	scores := Scores{a.metric, make([]float64, len(want))}
+	scores := Scores{a.metric, make([]float64, len(want)), a.unseen}
 	for row, got := range a.numbers {
 		switch label := want[row]; {
 		case a.metric == RMSE && !finite(label):

@@ -14,6 +14,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/engine"
 	"github.com/gorun-ml/gorun/serving/predict"
+	"github.com/gorun-ml/gorun/serving/tabular"
 )
 
 // Metric is what a model is judged by.
@@ -41,7 +42,8 @@ type Set struct {
 // Scores say how well each row was answered.
 type Scores struct {
 	Metric Metric
-	Rows   []float64 // 1 for right and 0 for wrong, or the squared error
+	Rows   []float64         // 1 for right and 0 for wrong, or the squared error
+	Unseen []*tabular.Unseen // categories of the rows that training never saw
 }
 
 // Of is the metric over a group's rows.

@@ -186,12 +186,18 @@ func (s *jsonlSource) add(part int, to *tabular.Rows) error {
 // Cells calls do for each part of a file, with its rows as the model of a table takes them. columns are
 // the file's names for the model's, if they differ.
 func Cells(path string, columns []string, prepared *bundle.Preprocessing, inputs []serving.Spec, do func(*tabular.Reader, *tabular.Rows) error) error {
+	_, err := CellsAndUnseen(path, columns, prepared, inputs, do)
+	return err
+}
+
+// CellsAndUnseen is Cells, and also returns what the whole file has that training never saw.
+func CellsAndUnseen(path string, columns []string, prepared *bundle.Preprocessing, inputs []serving.Spec, do func(*tabular.Reader, *tabular.Rows) error) ([]*tabular.Unseen, error) {
 	p := &Plan{Input: path, Columns: columns}
 	if err := p.adoptTable(prepared, inputs); err != nil {
-		return err
+		return nil, err
 	}
 	if !p.Tabular {
-		return errors.New("the model was not learnt from a table")
+		return nil, errors.New("the model was not learnt from a table")
 	}
 	err := p.surveyCells()
 	for part := 0; err == nil && part < p.Parts(); part++ {
@@ -200,5 +206,5 @@ func Cells(path string, columns []string, prepared *bundle.Preprocessing, inputs
 			err = do(p.reader, rows)
 		}
 	}
-	return err
+	return p.Unseen, err
 }

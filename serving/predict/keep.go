@@ -33,6 +33,14 @@ func (p *Plan) checkKeep(s any) error {
 	return err
 }
 
+// toKeep says in an error what a column was wanted for. Column reads one that nobody asked to keep.
+func (p *Plan) toKeep() string {
+	if len(p.Keep) == 0 {
+		return ""
+	}
+	return " to keep"
+}
+
 // kept are the specs of what is kept.
 func (p *Plan) kept() (list []serving.Spec) {
 	for _, name := range p.Keep {
@@ -53,7 +61,7 @@ func (s *csvSource) keep(part int, columns []string) ([]serving.Tensor, error) {
 	at := make([]int, len(columns))
 	for i, name := range columns {
 		if at[i] = slices.Index(s.names, name); at[i] < 0 {
-			return nil, fmt.Errorf("%s has no column %q to keep: it has %q", s.plan.Input, name, s.names)
+			return nil, fmt.Errorf("%s has no column %q%s: it has %q", s.plan.Input, name, s.plan.toKeep(), s.names)
 		}
 	}
 	lo, hi := s.plan.span(part)
@@ -88,7 +96,7 @@ func (s *jsonlSource) keep(part int, columns []string) ([]serving.Tensor, error)
 		for i, name := range columns {
 			value, there := values[name]
 			if err == nil && !there && row == 0 {
-				err = fmt.Errorf("has no %q to keep", name)
+				err = fmt.Errorf("has no %q%s", name, s.plan.toKeep())
 			}
 			field := string(value)
 			if strings.HasPrefix(field, `"`) && err == nil {

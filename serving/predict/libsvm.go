@@ -26,7 +26,7 @@ func (s libsvmSource) add(part int, to *tabular.Rows) error {
 func (s libsvmSource) keep(part int, columns []string) ([]serving.Tensor, error) {
 	for _, name := range columns {
 		if name != "label" && name != "qid" && name != "comment" {
-			return nil, fmt.Errorf("%s has no column %q to keep: a libsvm file has label, qid and comment", s.plan.Input, name)
+			return nil, fmt.Errorf("%s has no column %q%s: a libsvm file has label, qid and comment", s.plan.Input, name, s.plan.toKeep())
 		}
 	}
 	lo, hi := s.plan.span(part)

@@ -19,7 +19,7 @@ type Gate struct {
 	MaxError    *float64 `json:"max_error,omitempty"`    // of a regression
 	Margin      float64  `json:"margin"`                 // by which it beats the present version; below 0 it may be worse
 	GroupMargin float64  `json:"group_margin"`           // the same, in each group
-	MinGroup    int      `json:"min_group"`              // a group with fewer rows is shown, and decides nothing
+	MinGroup    int      `json:"min_group"`              // a group with fewer rows is shown, and decides nothing; such a test set is refused
 }
 
 // Measured is what the gate has found.

@@ -32,13 +32,15 @@ type Request struct {
 	Key     *ecdsa.PrivateKey // signs the record; nil for nobody
 	Trusted signature.Keys    // others who may have signed the bundle and the records before
 	Doing   func(step string) // is told each long step, unless nil
+	Warn    func(text string) // is told what the new version's training never saw of the test, unless nil
 }
 
 // Outcome is what a promotion has come to.
 type Outcome struct {
 	Record
-	Digest  string `json:"digest,omitempty"`  // of the record; "" where the gate has refused
-	Already bool   `json:"already,omitempty"` // the newest record said so before, and is the one here
+	Digest  string `json:"digest,omitempty"`   // of the record; "" where the gate has refused
+	Already bool   `json:"already,omitempty"`  // the newest record said so before, and is the one here
+	PutBack bool   `json:"put_back,omitempty"` // with Already: the tag was not where that record says
 }
 
 // Promote tests a version, records its promotion and moves the alias. With an ErrGate the outcome has the figures.
@@ -72,7 +74,7 @@ func Promote(ctx context.Context, q Request) (*Outcome, error) {
 	}
 	switch {
 	case head != nil && head.To.Digest == digest && len(newest(all)) == 1 && head.Signed == (q.Key != nil):
-		return &Outcome{head.Record, head.Digest, true}, l.point(ctx, &head.Record)
+		return &Outcome{head.Record, head.Digest, true, points != digest}, l.point(ctx, &head.Record)
 	case head != nil:
 		r.Number, r.Before, r.From = head.Number+1, head.Digest, &head.To
 	case points != "" && points != digest: // a tag that was pushed by hand
@@ -183,6 +185,14 @@ func (q *Request) measure(ctx context.Context, l ledger, r *Record) (err error) 
 	groups, err := q.Test.Split(len(fresh.Rows))
 	if err != nil {
 		return err
+	}
+	if rows := len(fresh.Rows); rows < q.Gate.MinGroup {
+		return fmt.Errorf("%s has too few rows to decide: %d, and --min-group is %d: test with more rows, or lower it", q.Test.Test, rows, q.Gate.MinGroup)
+	}
+	if q.Warn != nil {
+		for _, u := range fresh.Unseen {
+			q.Warn(fmt.Sprintf("%s, %s", q.Test.Test, u))
+		}
 	}
 	var old *evaluate.Scores
 	if r.From != nil { // its digest says what it is, whoever has signed it

@@ -38,7 +38,7 @@ func TestAnAliasMovesOnAndBack(t *testing.T) {
 			s.Errorf("record %+v after %+v", second, first)
 		}
 		seen = s.stands(3, 2, seen)
-		back.Version = s.open("2")
+		back.Version = s.alias.At(s.digests[2]) // as a rollback advises
 		_, err = Promote(s.Context(), back)
 		s.must(err)
 		s.stands(2, 3, seen)

@@ -47,7 +47,7 @@ func (st *State) checkDivision() error {
 	const most = 1 << 15
 	switch {
 	case min(st.Split, st.Stages) < 0 || max(st.Split, st.Stages) > most:
-		return BadInput(fmt.Errorf("worker.State: Split is %d and Stages %d: want numbers of ranks from 1 to %d", st.Split, st.Stages, most))
+		return BadInput(fmt.Errorf("worker.State: Split is %d and Stages %d: want each from 0 (undivided) to %d", st.Split, st.Stages, most))
 	case st.divided() && st.Model == nil:
 		return BadInput(errors.New("worker.State: Split and Stages divide a Model, and there is none: leave them out"))
 	}

@@ -32,7 +32,7 @@ func (s *Session) checkSteps(p Sampler) error {
 // check says what would fit where ranks need more than a host's bytes. It takes all hosts for like this one.
 // Without a sampler a micro-batch has one row. What can't be described passes.
 func (at seating) check(st *State, p *Sampler, host int64) error {
-	if _, describes := st.Model.(describer); !describes || st.Optimizer == nil || host == 0 || st.unpriced() != "" {
+	if _, describes := st.Model.(describer); !describes || st.Optimizer == nil || host == 0 {
 		return nil
 	}
 	here, batches := max(at.here, 1), Sampler{Batch: 1}
@@ -47,8 +47,11 @@ func (at seating) check(st *State, p *Sampler, host int64) error {
 	if err != nil || at.ranks > sizing.MostRanks {
 		return nil // training says what is wrong with the model
 	}
+	if least := at.least(st, d); least > float64(host) {
+		return BadInput(fmt.Errorf("with %s the ranks of this host need at least %v, and it has %v: take more hosts with fewer ranks on each, or see what gorun plan says of Split and Stages", st.unpriced(), ram.Bytes(least), ram.Bytes(host)))
+	}
 	needs, room, known := sizing.Needs(d, c)
-	if !known || needs.Total <= room {
+	if !known || needs.Total <= room || st.ShardParameters || st.ShareState {
 		return nil
 	}
 	if p == nil {
@@ -67,13 +70,50 @@ func (at seating) check(st *State, p *Sampler, host int64) error {
 	return BadInput(fmt.Errorf("a rank needs %v, and this host has %v for each: %s; gorun plan compares divisions", needs, ram.Bytes(room), plan.Advice()))
 }
 
-// unpriced is a field that saves memory in a way that sizing doesn't know, if one is set.
+// least is bytes that this host's ranks need for state which sizing doesn't price, without activations and
+// buffers; 0 where there is none.
+func (at seating) least(st *State, d *sizing.Description) float64 {
+	var params, tables float64
+	for _, v := range d.Variants {
+		if v.Parts == 1 && len(v.Samples) > 0 {
+			for _, l := range v.Samples[0].Layers {
+				params += 4 * l.Params
+			}
+		}
+	}
+	for _, t := range st.dividedTables() {
+		tables += 4 * float64(t.Rows) * float64(t.Width)
+	}
+	here, ranks := float64(max(at.here, 1)), float64(max(at.ranks, 1))
+	switch {
+	case st.ShardParameters: // a starting rank has all initial values
+		return here * params * max(1, min(ranks, 2)*(2+d.Moments)/ranks)
+	case st.ShareState: // each rank has its gradients
+		return params * (1 + d.Moments + here)
+	case tables > 0:
+		copies := rowCopies(at.ranks, st.SecondCopy)
+		return here * (params*(2+d.Moments) + tables*(1+d.Moments)*float64(copies)/ranks)
+	}
+	return 0
+}
+
+// dividedTables are those of the model.
+func (st *State) dividedTables() []Table {
+	if m, ok := st.Model.(Tabled); ok {
+		return m.DividedTables()
+	}
+	return nil
+}
+
+// unpriced is what saves memory in a way that sizing doesn't know, if the state has any.
 func (st *State) unpriced() string {
 	switch {
 	case st.ShardParameters:
 		return "ShardParameters"
 	case st.ShareState:
 		return "ShareState"
+	case len(st.dividedTables()) > 0:
+		return dividedTables
 	}
 	return ""
 }

@@ -39,3 +39,30 @@ func TestShortMemoryIsSaidWithWhatWouldFit(t *testing.T) {
 		}
 	}
 }
+
+// tabled is sketched with a divided table of 8 GiB.
+type tabled struct{ Tabled }
+
+func (tabled) Describe(r sizing.Request, d *sizing.Description) error {
+	return sketched{}.Describe(r, d)
+}
+func (tabled) DividedTables() []Table { return []Table{{Rows: 1 << 24, Width: 128}} }
+
+func TestShortMemoryIsSaidOfWhatPlansLeaveOut(t *testing.T) {
+	for want, c := range map[string]struct {
+		st  State
+		gib int64 // that 4 of 16 ranks need at least
+	}{
+		"ShardParameters": {State{Model: sketched{}, ShardParameters: true}, 4},
+		"ShareState":      {State{Model: sketched{}, ShareState: true}, 5},
+		dividedTables:     {State{Model: tabled{}}, 12},
+	} {
+		c.st.Optimizer = struct{ Optimizer }{}
+		if err := (seating{16, 4}).check(&c.st, nil, c.gib<<30); err != nil {
+			t.Errorf("%s in %d GiB: %v", want, c.gib, err)
+		}
+		if err := (seating{16, 4}).check(&c.st, nil, c.gib<<30-1); err == nil || !strings.Contains(err.Error(), "with "+want+" the ranks of this host need at least") {
+			t.Errorf("%s in less than %d GiB: %v", want, c.gib, err)
+		}
+	}
+}

@@ -101,8 +101,10 @@ func (st *State) lanes() int {
 }
 
 // copies is on how many of so many ranks a row is.
-func (t *tables) copies(ranks int) int {
-	if ranks >= leastCopied || ranks > 1 && t.st.SecondCopy {
+func (t *tables) copies(ranks int) int { return rowCopies(ranks, t.st.SecondCopy) }
+
+func rowCopies(ranks int, secondCopy bool) int {
+	if ranks >= leastCopied || ranks > 1 && secondCopy {
 		return 2
 	}
 	return 1

@@ -134,7 +134,7 @@ func (p Plan) Advice() string {
 		return "the model can't be divided"
 	}
 	o := p.Options[0]
-	return fmt.Sprintf("no division of %s fits, and the smallest (%s) needs %v a rank: take more hosts, or fewer ranks on each",
+	return fmt.Sprintf("no division of %s fits, and the smallest (%s) needs %v a rank: take more hosts, and fewer ranks on each",
 		count(p.Ranks, "rank"), cmp.Or(o.Fields(), "plain replicas"), ram.Bytes(o.Memory.Total))
 }
 

@@ -89,7 +89,7 @@ func (f *File) open(ctx context.Context) (err error) {
 	}
 	config, err := os.ReadFile(filepath.Join(f.dir, configFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%s has no %s: name a folder that transformers or gorun has saved a model to", f.dir, configFile)
+		return fmt.Errorf("%s has no %s: name a folder that transformers or package pretrained has saved a model to; a bundle is for gorun predict and gorun serve", f.dir, configFile)
 	} else if err != nil {
 		return err
 	}

@@ -39,7 +39,7 @@ func TestGradientIsTheSlope(t *testing.T) { optest.Check(t, snake{a: 1.5}, optes
 
 // Ranks that launch the kernels follow those on processors, also where one loses its GPU.
 func TestKernelsTrain(t *testing.T) {
-	library, fake := cudatest.Library(t, os.Getenv, "snake.cu")
+	library, fake := cudatest.LibraryWith(t, os.Getenv, "snake.cu")
 	gorun := filepath.Join(t.TempDir(), "gorun")
 	build := exec.Command("go", "build", "-buildvcs=false", "-o", gorun, "github.com/gorun-ml/gorun/launcher/gorun")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")

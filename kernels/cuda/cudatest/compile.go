@@ -14,9 +14,12 @@ import (
 	"github.com/gorun-ml/gorun/kernels/cuda/src"
 )
 
-// Build compiles the fake driver, unless the cache has it, and returns its path. Own are files of CUDA C
-// whose kernels it runs too: they are extern "C", and use what driver/language.h has of the language.
-func Build(compiler string, own ...string) (string, error) {
+// Build compiles the fake driver, unless the cache has it, and returns its path.
+func Build(compiler string) (string, error) { return BuildWith(compiler) }
+
+// BuildWith is Build for a driver that also runs the kernels in some files of CUDA C. They are extern "C",
+// and use what driver/language.h has of the language.
+func BuildWith(compiler string, own ...string) (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		return "", err

@@ -28,8 +28,14 @@ const Variable = "GORUN_CUDA_DRIVER"
 
 // Library is the path of the driver for tests: the one that the variable names, or the fake
 // one, which is compiled where it hasn't been. Without a compiler the test is skipped, but not
-// in CI. Environment is os.Getenv. Own are files of CUDA C with further kernels.
-func Library(t testing.TB, environment func(string) string, own ...string) (path string, fake bool) {
+// in CI. Environment is os.Getenv.
+func Library(t testing.TB, environment func(string) string) (path string, fake bool) {
+	t.Helper()
+	return LibraryWith(t, environment)
+}
+
+// LibraryWith is Library for a fake driver that also runs the kernels in some files of CUDA C.
+func LibraryWith(t testing.TB, environment func(string) string, own ...string) (path string, fake bool) {
 	t.Helper()
 	if real := environment(Variable); real != "" {
 		return real, false
@@ -40,7 +46,7 @@ func Library(t testing.TB, environment func(string) string, own ...string) (path
 	} else if err != nil {
 		t.Skipf("needs a GPU, named by %s=libcuda.so.1, or g++ to do without (%v)", Variable, err)
 	}
-	if path, err = Build(compiler, own...); err != nil {
+	if path, err = BuildWith(compiler, own...); err != nil {
 		t.Fatal(err)
 	}
 	return path, true

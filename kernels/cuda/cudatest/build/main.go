@@ -11,7 +11,7 @@ import (
 )
 
 func main() {
-	path, err := cudatest.Build("g++", os.Args[1:]...)
+	path, err := cudatest.BuildWith("g++", os.Args[1:]...)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)

@@ -4,6 +4,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -21,8 +22,12 @@ import (
 // asRank names the variable by which a job starts this program as its rank.
 const asRank = "CUDA_KERNEL_TEST_RANK"
 
+// otherPTX names the variable that has what a rank takes for its kernels.
+const otherPTX = "CUDA_KERNEL_TEST_PTX"
+
 func TestMain(m *testing.M) {
 	if os.Getenv(asRank) != "" {
+		ptx = cmp.Or(os.Getenv(otherPTX), ptx)
 		main()
 	}
 	os.Exit(m.Run())
@@ -65,6 +70,13 @@ func TestKernelsTrain(t *testing.T) {
 		}
 	}
 	follows("", "on GPU 0")
+	for _, wrong := range []string{"no PTX", "// PTX without kernels"} { // which no restart mends
+		c := exec.CommandContext(t.Context(), gorun, "-np", "1", "--device", "cuda", os.Args[0])
+		c.Env = append(os.Environ(), asRank+"=1", otherPTX+"="+wrong, cudatest.Variable+"="+library, "XDG_RUNTIME_DIR="+t.TempDir())
+		if said, _ := c.CombinedOutput(); c.ProcessState.ExitCode() != 64 || !bytes.Contains(said, []byte("GPU kernel snake")) {
+			t.Errorf("%s: status %d, want 64:\n%s", wrong, c.ProcessState.ExitCode(), said)
+		}
+	}
 	if fake { // a real device can't be lost
 		follows(`[ "$RANK" = 1 ] && mkdir "$0.lost" 2>/dev/null && export FAKE_CUDA=lose=600`, "on GPU 0", "is lost: ", "generation 2: ")
 	}

@@ -113,7 +113,7 @@ var layout = rules{
 	"worker/probe":               {"collective/transport", "kernels", "topology"},
 	"worker/optimizer":           {"worker", "kernels"},
 	"worker/op":                  {"kernels"},
-	"worker/cukernel":            {"kernels", "worker/op"},
+	"worker/cukernel":            {"kernels", "worker", "worker/op"},
 	"worker/op/optest":           {"worker/op"},
 	"worker/program":             {"worker/op"},
 	"worker/translate":           {"kernels", "serving", "serving/onnx", "worker/op", "worker/program"},

@@ -3,6 +3,7 @@
 package cukernel
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"reflect"
@@ -11,6 +12,7 @@ import (
 	"gorgonia.org/cu"
 
 	"github.com/gorun-ml/gorun/kernels/cuda"
+	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
@@ -60,13 +62,24 @@ func (c Call) Function(k Kernel) (cu.Function, error) {
 		return module{m}, Err(err)
 	})
 	if err != nil {
-		return cu.Function{}, fmt.Errorf("GPU kernel %s: loading its PTX: %w", k.Name, err)
+		return cu.Function{}, mistake(fmt.Errorf("GPU kernel %s: loading its PTX, which nvcc -arch=compute_80 -ptx writes: %w", k.Name, err))
 	}
 	f, err := loaded.Function(k.Name)
 	if err != nil {
-		return f, fmt.Errorf(`GPU kernel %s, which the PTX must have as extern "C": %w`, k.Name, Err(err))
+		return f, mistake(fmt.Errorf(`GPU kernel %s, which the PTX must have as extern "C": %w`, k.Name, Err(err)))
 	}
 	return f, nil
+}
+
+// mistake is err as one that ends the job, where the program is at fault and no other rank would fare better.
+func mistake(err error) error {
+	if s, ok := errors.AsType[*cuda.Status](err); ok {
+		switch s.Code {
+		case 200, 209, 218, 222, 500: // no image, none for this device, wrong PTX, too new PTX, no such name
+			return worker.BadInput(errors.New(err.Error()))
+		}
+	}
+	return err
 }
 
 // Launch queues k for so many blocks of so many threads. Its arguments are of the types cu.DevicePtr,
@@ -87,7 +100,7 @@ func (c Call) Launch(k Kernel, blocks, threads int, arguments ...any) error {
 		case int:
 			cells[i] = uint64(a)
 		default:
-			return fmt.Errorf("GPU kernel %s: argument %d is a %T: want a cu.DevicePtr, a float32 or an int", k.Name, i+1, a)
+			return worker.BadInput(fmt.Errorf("GPU kernel %s: argument %d is a %T: want a cu.DevicePtr, a float32 or an int", k.Name, i+1, a))
 		}
 		places[i] = unsafe.Pointer(&cells[i])
 	}

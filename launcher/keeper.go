@@ -42,7 +42,6 @@ type keeper struct {
 	knows  atomic.Bool  // it was one of the first, or has what they knew
 
 	present  atomic.Pointer[keeperAddrs] // all that aren't known to be gone
-	rejoined atomic.Int64                // when it found a leader again, in Unix nanoseconds; 0 once it has applied an entry since
 	orphaned atomic.Bool                 // no keeper that it reaches has a leader, so none has its place
 	spare    atomic.Bool                 // the job has ended without this standby
 	entered  bool                        // all that come from now on are news to it; only Apply and Restore use it
@@ -120,7 +119,6 @@ const (
 	reportEvery   = time.Second      // for them to know of steps
 	lonelyFor     = time.Hour        // without a leader until a keeper gives up: the others may only be cut off
 	replacedFor   = time.Minute      // without a leader while others are there: another has its place
-	catchUpWithin = 15 * time.Second // raft pauses up to 10 s between tries to send its log to a member that was away
 	wayward       = 5 * time.Second  // without a leader until a keeper leaves answering to others
 	changeWithin  = 15 * time.Second // for another to take the place of a keeper
 	leaveWithin   = 3 * time.Second  // for the others to go on without a keeper that leaves
@@ -383,9 +381,6 @@ func (k *keeper) attend(ctx context.Context, a JobAgent, hosts *membership.Membe
 			switch now := time.Now(); {
 			case k.group.Load().Leader() != "":
 				k.orphaned.Store(false)
-				if now.Sub(time.Unix(0, k.led.Load())) > wayward {
-					k.rejoined.Store(now.UnixNano())
-				}
 				k.led.Store(now.UnixNano())
 				led, alone = now, now
 			case linger != nil, !k.knows.Load() && k.sees() && !k.orphaned.Load(), k.clients() > 1: // one is this keeper

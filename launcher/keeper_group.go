@@ -15,32 +15,16 @@ import (
 // role is this keeper's part among all.
 func (k *keeper) role() control.Role {
 	g := k.group.Load()
-	return footing{
-		leads: k.leads.Load(), knows: k.knows.Load(), alone: g == nil || g.Leader() == "",
-		unled: time.Since(time.Unix(0, k.led.Load())), rejoined: time.Since(time.Unix(0, k.rejoined.Load())),
-	}.role(k.sees)
-}
-
-// footing is what a keeper knows of its place in the group.
-type footing struct {
-	leads, knows    bool
-	alone           bool          // it knows of no leader
-	unled, rejoined time.Duration // since it last noted a leader, and since it found one again without getting an entry
-}
-
-// role is that of a keeper so placed. Sees says whether another keeper is there.
-func (s footing) role(sees func() bool) control.Role {
+	alone := g == nil || g.Leader() == ""
 	switch {
-	case s.leads:
+	case k.leads.Load():
 		return control.Leads
-	case !s.knows:
+	case !k.knows.Load():
 		return control.Absent
-	case s.alone && s.unled < wayward:
+	case alone && time.Since(time.Unix(0, k.led.Load())) < wayward:
 		return control.Leaderless
-	case s.alone && sees():
+	case alone && k.sees():
 		return control.Absent // another has its place, and what it knows is old
-	case !s.alone && (s.unled > wayward || s.rejoined < catchUpWithin):
-		return control.Absent // a leader's heartbeat comes before the entries that it has missed
 	}
 	return control.Follows
 }

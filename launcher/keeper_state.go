@@ -145,7 +145,6 @@ func (k *keeper) Apply(_ uint64, entry []byte) any {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.apply(r)
-	k.rejoined.Store(0)
 	return nil
 }
 

@@ -82,8 +82,8 @@ const (
 )
 
 // NewSharedHub is one of several hubs of a job, whose states are kept alike. All of them
-// tell generations and orders, and are told output and reports. Letters and requests for
-// files are for the one that leads.
+// tell generations and orders, and are told output and reports. Letters, requests for files
+// and questions about the job are for the one that leads.
 func NewSharedHub(nc *nats.Conn, job string, store rendezvous.Store, h Handler, role func() Role) (*Hub, error) {
 	p, err := prefix(job)
 	if err != nil {
@@ -367,10 +367,11 @@ func (h *Hub) ServePS(state func() any) error {
 	return nil
 }
 
-// serveState answers with what state returns.
+// serveState answers with what state returns, while this hub leads. Another can't tell how old its state is:
+// a command may reach it where no other hub does.
 func (h *Hub) serveState(subject string, state func() any) error {
 	return h.serve(subject, func(m *nats.Msg) {
-		if h.role() != Absent {
+		if h.role() == Leads {
 			h.respond(m, state())
 		}
 	})
@@ -384,9 +385,15 @@ func (h *Hub) ServeKeepers(keepers func() Keepers) error {
 	return nil
 }
 
-// ServeBegun tells who waits for a job to begin for which hosts it still waits.
+// ServeBegun tells who waits for a job to begin for which hosts it still waits. Any hub that knows the job
+// does: an old answer only has the question repeated.
 func (h *Hub) ServeBegun(missing func() []string) error {
-	if err := h.serveState(subjectBegun, func() any { return missing() }); err != nil {
+	err := h.serve(subjectBegun, func(m *nats.Msg) {
+		if h.role() != Absent {
+			h.respond(m, missing())
+		}
+	})
+	if err != nil {
 		return fmt.Errorf("control: serving begun: %w", err)
 	}
 	return nil

@@ -44,10 +44,10 @@ const (
 	FromGorun
 )
 
-// Keepers is who keeps a detached job, as one of them knows it.
+// Keepers is who keeps a detached job, as the one that leads knows it.
 type Keepers struct {
 	Hosts  []string `json:"hosts"`
-	Leader string   `json:"leader"` // "" while there is none
+	Leader string   `json:"leader"`
 	End    *End     `json:"end,omitempty"`
 	// PIDs are the keepers' processes by host. There are none while the keeper that answers replaces one.
 	PIDs map[string]int `json:"pids,omitempty"`

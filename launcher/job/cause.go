@@ -27,6 +27,9 @@ type Cause struct {
 // namesStep finds a step in what a rank has said.
 var namesStep = regexp.MustCompile(`\bstep \d`)
 
+// advises finds an error that may end in advice, of which a step must not seem to be a part.
+var advises = regexp.MustCompile(`^failed: .*: `)
+
 // String is the cause as a clause for people: who, and what.
 func (c Cause) String() string {
 	var b strings.Builder
@@ -41,11 +44,12 @@ func (c Cause) String() string {
 		fmt.Fprintf(&b, "failed %d times at step %d: %s", c.Times, c.Step, c.Detail)
 	case c.Times > 0:
 		fmt.Fprintf(&b, "failed %d times before its first step: %s", c.Times, c.Detail)
-	default:
+	case c.Step <= 0 || namesStep.MatchString(c.Detail):
 		b.WriteString(c.Detail)
-		if c.Step > 0 && !namesStep.MatchString(c.Detail) {
-			fmt.Fprintf(&b, " at step %d", c.Step)
-		}
+	case advises.MatchString(c.Detail):
+		fmt.Fprintf(&b, "%s (at step %d)", c.Detail, c.Step)
+	default:
+		fmt.Fprintf(&b, "%s at step %d", c.Detail, c.Step)
 	}
 	return b.String()
 }

@@ -1,0 +1,190 @@
+package worker
+
+import (
+	"errors"
+	"fmt"
+	"iter"
+)
+
+// Steps iterates over the steps that are left to do: all of them in a new job, those after
+// the last one applied in a later generation or a resumed job. It ends early when the
+// session does; the body must call Train once a step.
+//
+// Where a rank was lost, or the job stopped, after a step was applied and before the loop's body
+// was completed, that step comes first, with Again set: Train returns its loss and applies
+// nothing, and the rest of the body is done.
+func (s *Session) Steps(p Sampler) iter.Seq[Step] {
+	return func(yield func(Step) bool) {
+		defer s.exitLoop()
+		if yield = s.enterLoop(yield); s.err != nil {
+			return
+		}
+		if err := s.begin(p); err != nil {
+			s.fail(err)
+			return
+		}
+		defer s.home()
+		if err := s.resumeValidation(); err != nil {
+			s.fail(err)
+			return
+		}
+		total := s.shares.total(s.st.position, s.replicas())
+		if step, ok := s.again(total); ok {
+			s.repeats = true
+			more := yield(step)
+			if s.repeats = false; !more {
+				return
+			}
+			s.resumes = afterBody
+			s.completed()
+		}
+		for s.err == nil && s.st.step < total && !s.st.record.exhausted() {
+			s.release()
+			before := s.st.step
+			if epoch, _, _ := s.shares.find(s.st.position, before, s.replicas()); s.beyond(epoch + 1) {
+				s.fail(s.pause())
+				return
+			}
+			step, err := s.share(before)
+			if err != nil {
+				s.fail(err)
+				return
+			}
+			if !yield(step) {
+				return
+			}
+			if s.err == nil && s.st.step == before {
+				s.fail(errors.New("the loop over Steps did not call Train"))
+			}
+			s.completed()
+		}
+		s.leftLoop(p.Epochs, total)
+		s.tellProfile()
+		s.endLoop()
+	}
+}
+
+// Fit trains all steps that are left, on the sampler's Data.
+func (s *Session) Fit(p Sampler) error {
+	for step := range s.Steps(p) {
+		if _, err := s.Train(step); err != nil {
+			return err
+		}
+	}
+	return s.err
+}
+
+// begin compiles the model for this rank's share and lays out the buckets.
+func (s *Session) begin(p Sampler) error {
+	if m := s.p.planning; m != nil {
+		m.exit(m.write(p))
+	}
+	if s.st.Model == nil {
+		return errors.New("Steps needs a State with a Model")
+	}
+	p, err := p.sized()
+	if err != nil {
+		return err
+	}
+	if err := p.check(); err != nil {
+		return err
+	}
+	if err := s.checkRate(); err != nil {
+		return err
+	}
+	replica, replicas := s.Replica()
+	if s.p.scale && !p.ScaleBatch {
+		p = s.st.scaleBatch(p, replicas)
+	}
+	if was := s.st.batches; was != nil && !sameTrajectory(*was, p) && s.st.step > 0 {
+		return BadInput(fmt.Errorf("step %d was reached with %s, and this run has %s: resume with the same, or start without --resume", s.st.step, describe(*was), describe(p)))
+	}
+	earlier := s.stepper // of another loop over Steps
+	s.stepper = nil
+	if err := earlier.free(); err != nil {
+		return err
+	}
+	s.past, s.loop = false, 0
+	s.st.batches, s.st.world = &p, replicas
+	s.st.worlds = passed(s.st.worlds, stepRange{s.gen.ID, s.size, s.st.step})
+	s.st.position = p.moved(s.st.position, s.st.step, replicas, s.st.Ramp)
+	s.shares = newShares(p, s.st.position, s.st.shares)
+	s.st.shares = s.shares
+	s.moveOn(s.shares.total(s.st.position, replicas))
+	if _, again := s.again(s.shares.total(s.st.position, replicas)); again {
+		s.repeated = s.shares.last(s.st.step, s.st.after.weight, replica, replicas)
+	}
+	if s.st.gone() {
+		return s.incomplete(s.shares.total(s.st.position, replicas))
+	}
+	if r := s.st.roles; r != nil {
+		s.st.Accumulate = r.microBatches(p.rows(replicas))
+	}
+	rows := (p.rows(replicas) + s.st.Accumulate - 1) / s.st.Accumulate
+	if s.st.Model.Rows() != rows {
+		if err := s.checkSteps(p); err != nil {
+			return err
+		}
+		if err := s.compile(rows); err != nil {
+			return err
+		}
+	}
+	if m, ok := s.st.Model.(Profiler); ok && s.p.profile {
+		m.Profile()
+	}
+	if err := s.lodge(); err != nil {
+		return err
+	}
+	if err := s.beginSaving(); err != nil {
+		return err
+	}
+	if m, ok := s.st.Model.(Noticer); ok && m.Notice() != "" && !s.st.noticed {
+		s.st.noticed = true
+		s.Log("note: %s", m.Notice())
+	}
+	s.verifier = newStateVerifier(s.st, s.p.guards.VerifyEvery, s.size)
+	s.st.meets = s.mayMeet()
+	if s.stepper, err = newStepper(s.twins(), s.st, s.limits(), s.p.buckets, &s.p.doing); err != nil {
+		return err
+	}
+	if s.st.step == 0 && p.Data != nil {
+		if err := s.stepper.feed.match(p.Data); err != nil {
+			return err
+		}
+	}
+	if r := s.st.record; s.st.step == 0 && r != nil {
+		if err := s.stepper.feed.match(r.Data); err != nil {
+			return fmt.Errorf("worker.Validation: %w", err)
+		}
+	}
+	// Ranks that share memory send nothing: their cores add up, and are all busy with the model.
+	s.stepper.late = s.st.placement == nil && s.size >= s.p.cores && len(sharing(s.mesh, s.rank)) == s.size
+	s.tellRoute()
+	if p.Data != nil {
+		s.stepper.ahead = newPrefetch(s.ctx, s.shares, replica, replicas, s.st.step, s.stepper.feed)
+	}
+	s.confine(true)
+	return s.p.buckets.clear()
+}
+
+// home has the host's memory hold the state that was trained, between loops over Steps.
+func (s *Session) home() {
+	s.confine(false)
+	if err := s.st.placement.back(); err != nil {
+		s.fail(err)
+	}
+}
+
+// sameTrajectory reports whether step numbers mean the same samples in both.
+func sameTrajectory(a, b Sampler) bool {
+	return a.Samples == b.Samples && a.Batch == b.Batch && a.Seed == b.Seed && a.ScaleBatch == b.ScaleBatch
+}
+
+// describe names all that sameTrajectory compares.
+func describe(p Sampler) string {
+	batch := fmt.Sprintf("batch %d", p.Batch)
+	if p.ScaleBatch {
+		batch += " for each rank,"
+	}
+	return fmt.Sprintf("%s of %d samples, seed %d", batch, p.Samples, p.Seed)
+}

@@ -24,27 +24,33 @@ func stagedModel() (*model.Model, error) {
 
 // measureIdle is the share of a step, without the optimizer, in which 2 stages don't compute.
 func measureIdle(ctx context.Context, b *bench) ([][]string, error) {
-	rows, steps := [][]string{row("schedule", "micro-batches", "step ms", "idle", "(p-1)/(m+p-1)")}, "16"
 	cases := [][2]string{{"1f1b", "2"}, {"1f1b", "4"}, {"1f1b", "8"}, {"gpipe", "4"}, {"interleaved", "4"}, {"zero-bubble", "4"}}
+	rounds, steps := 5, "12" // cases take turns, because a core that is slower for a while makes the other one idle
 	if b.quick {
-		cases, steps = cases[:1], "3"
+		cases, rounds, steps = cases[:1], 1, "3"
 	}
-	for _, c := range cases {
-		o, err := b.job(ctx, []string{"-np", "2"}, "-pipeline", c[0], "-micro", c[1], "-steps", steps)
-		if err != nil {
-			return nil, err
+	idle, took := make([][]float64, len(cases)), make([][]float64, len(cases))
+	for range rounds {
+		for i, c := range cases {
+			o, err := b.job(ctx, []string{"-np", "2"}, "-pipeline", c[0], "-micro", c[1], "-steps", steps)
+			if err != nil {
+				return nil, err
+			}
+			// The metrics have the means of the stages' times.
+			for _, s := range o.steps[len(o.steps)/4:] {
+				idle[i] = append(idle[i], (s.WaitMS+s.CommMS)/(s.WaitMS+s.CommMS+s.ComputeMS))
+			}
+			ms, err := o.stepMS()
+			if err != nil {
+				return nil, err
+			}
+			took[i] = append(took[i], ms)
 		}
-		// The metrics have the means of the stages' times.
-		var idle []float64
-		for _, s := range o.steps[len(o.steps)/4:] {
-			idle = append(idle, (s.WaitMS+s.CommMS)/(s.WaitMS+s.CommMS+s.ComputeMS))
-		}
-		ms, err := o.stepMS()
-		if err != nil {
-			return nil, err
-		}
+	}
+	rows := [][]string{row("schedule", "micro-batches", "step ms", "idle", "(p-1)/(m+p-1)")}
+	for i, c := range cases {
 		micro, _ := strconv.Atoi(c[1])
-		rows = append(rows, row(c[0], micro, ms, median(idle), 1/float64(micro+1)))
+		rows = append(rows, row(c[0], micro, median(took[i]), median(idle[i]), 1/float64(micro+1)))
 	}
 	return rows, nil
 }

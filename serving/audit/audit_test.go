@@ -105,6 +105,24 @@ func TestTheChainGoesOnAfterACrash(t *testing.T) {
 	}
 }
 
+// TestAChangedLastLineIsNotTakenForTorn also drops its end, as some editors do.
+func TestAChangedLastLineIsNotTakenForTorn(t *testing.T) {
+	lines, _ := chain(2, "ann")
+	for _, cut := range []int{1, 2, 9} {
+		text := lines[0] + strings.Replace(lines[1][:len(lines[1])-cut], "ann", "eve", 1)
+		if _, err := Verify(strings.NewReader(text), ""); !strings.HasPrefix(fmt.Sprint(err), "line 2 was changed") {
+			t.Errorf("%q: %v, want line 2 named", text, err)
+		}
+		path := filepath.Join(t.TempDir(), "audit")
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Open(path, nil); !errors.Is(err, errForeign) || read(t, path) != text {
+			t.Errorf("%q: %v, and is now %q", text, err, read(t, path))
+		}
+	}
+}
+
 func TestFilesOfOthersStayAsTheyAre(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit")
 	for _, text := range []string{"notes", "notes\n"} {

@@ -83,7 +83,8 @@ func (l *Log) resume() error {
 		}
 		l.head = Head{last.Line, sum}
 	}
-	if len(rest) > 0 && !torn(rest) {
+	last, sum, whole := unseal(rest)
+	if len(rest) > 0 && !whole && !torn(rest) {
 		return errForeign
 	}
 	l.size = info.Size() - int64(len(rest))
@@ -93,7 +94,7 @@ func (l *Log) resume() error {
 	if len(rest) == 0 {
 		return nil
 	}
-	if last, sum, whole := unseal(rest); whole { // only its end is missing
+	if whole { // only its end is missing
 		l.head, l.size = Head{last.Line, sum}, info.Size()+1
 		_, err := l.file.WriteString("\n")
 		return err
@@ -105,8 +106,12 @@ func (l *Log) resume() error {
 }
 
 // torn tells whether a crash can have left this of a line. Some file systems fill it up with zeros.
+// What has got as far as a sum must have the right one, or it was changed.
 func torn(rest []byte) bool {
 	begun := bytes.TrimRight(rest, "\x00")
+	if sealed, stated, found := bytes.Cut(begun, []byte(sumField)); found && !bytes.HasPrefix([]byte(sumOf(sealed)+closing), stated) {
+		return false
+	}
 	n := min(len(begun), len(opening))
 	return len(rest) < mostLine && string(begun[:n]) == opening[:n]
 }

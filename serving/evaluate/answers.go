@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
@@ -152,6 +153,9 @@ func (a *answers) truth(path, column string, labels []string) ([]float64, error)
 	if a.names == nil {
 		want, err := predict.Numbers(path, column)
 		if err == nil && a.metric == Accuracy {
+			if places := placesOf(want, labels); places != nil && len(labels) == a.classes {
+				return places, nil
+			}
 			return want, a.checkClasses(path, want)
 		}
 		if err == nil || a.metric == RMSE || len(labels) == 0 {
@@ -192,6 +196,24 @@ func (a *answers) truth(path, column string, labels []string) ([]float64, error)
 		err = fmt.Errorf("no label in %s is a class of the model, such as %.40q: name the right column with --label-column", path, labels[0])
 	}
 	return want, err
+}
+
+// placesOf takes numbers for the names of classes, as those of 1 to 5 stars are. It is nil unless each is one.
+func placesOf(numbers []float64, labels []string) (places []float64) {
+	named := make(map[float64]int)
+	for place, label := range labels {
+		if x, err := strconv.ParseFloat(label, 32); err == nil { // as precise as the numbers were read
+			named[x] = place
+		}
+	}
+	for _, x := range numbers {
+		place, ok := named[x]
+		if !ok {
+			return nil
+		}
+		places = append(places, float64(place))
+	}
+	return places
 }
 
 // checkClasses refuses labels that the model could never answer.

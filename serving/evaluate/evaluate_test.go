@@ -43,6 +43,7 @@ func TestScoresAndGroups(t *testing.T) {
 		"x.csv":     "a,b\n1,0\n0,1\n1,0\n0,1\n",
 		"y.csv":     "class\n0\n1\n1\n1\n",
 		"names.csv": "answer\nno\nyes\nyes\nyes\n",
+		"stars.csv": "stars\n1\n2\n2\n2\n",
 		"short.csv": "class\n0\n",
 		"hole.csv":  "a,y\n1,1\n2,\n",
 		"town.csv":  "town\nUlm\nBonn\nUlm\nUlm\n",
@@ -54,6 +55,8 @@ func TestScoresAndGroups(t *testing.T) {
 	ab, labels := []string{"a", "b"}, []string{"no", "yes"}
 	for name, v := range map[string]bundle.Version{
 		"scores":     {Model: same(2), Preprocessing: &bundle.Preprocessing{Labels: labels}},
+		"stars":      {Model: same(2), Preprocessing: &bundle.Preprocessing{Labels: []string{"1", "2"}}},
+		"turned":     {Model: same(2), Preprocessing: &bundle.Preprocessing{Labels: []string{"1", "0"}}},
 		"texts":      {Model: same(2), Preprocessing: &bundle.Preprocessing{Hashing: &bundle.Hashing{Function: texts.FNV1a, Words: texts.Words, NGrams: []int{1}, Buckets: 9, Most: 2}}},
 		"classifier": {Model: larger(), Preprocessing: &bundle.Preprocessing{Columns: ab, Labels: labels, Table: &bundle.Table{Target: "late"}}},
 		"regression": {Model: same(1), Preprocessing: &bundle.Preprocessing{Columns: ab[:1], Table: &bundle.Table{Target: "y"}}},
@@ -72,6 +75,9 @@ func TestScoresAndGroups(t *testing.T) {
 		{"scores", Set{Test: "all.csv", Columns: ab, LabelColumn: "class", Groups: []string{"sex", "a"}}, "accuracy :0.75 sex=f:0.5 sex=m:1 a=0:1 a=1:0.5"},
 		{"scores", Set{Test: "all.csv", Columns: ab, LabelColumn: "late"}, "accuracy :0.75"},
 		{"scores", Set{Test: "x.csv", Labels: "names.csv"}, "accuracy :0.75"},
+		{"stars", Set{Test: "x.csv", Labels: "stars.csv"}, "accuracy :0.75"},
+		{"stars", Set{Test: "x.csv", Labels: "y.csv"}, "accuracy :0.75"}, // 0 is no name, so these are places
+		{"turned", Set{Test: "x.csv", Labels: "y.csv"}, "accuracy :0.25"},
 		{"texts", Set{Test: "all.csv", Columns: []string{"sex"}, LabelColumn: "class"}, "accuracy :0.25"},
 		{"classifier", Set{Test: "all.csv", Groups: []string{"late"}}, "accuracy :0.75 late=no:1 late=yes:0.667"},
 		{"classifier", Set{Test: "x.csv", Labels: "names.csv"}, "accuracy :0.75"},

@@ -7,6 +7,8 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"strings"
+	"unicode"
 
 	"github.com/gorun-ml/gorun/serving/v2"
 )
@@ -32,10 +34,14 @@ func (s *Server) giveID(q *inquiry) string {
 	return q.id
 }
 
-// returnID is giveID for a request over HTTP, whose answer names the id in a header.
+// mostID is the bytes of an id that a header returns. Rows with a longer one are not kept.
+const mostID = 256
+
+// returnID is giveID for a request over HTTP, whose answer names the id in a header. An id from a body may
+// be any text, and clients drop an answer whose header is too long or has control characters.
 func (s *Server) returnID(w http.ResponseWriter, q *inquiry) string {
 	id := s.giveID(q)
-	if id != "" {
+	if id != "" && len(id) <= mostID && !strings.ContainsFunc(id, unicode.IsControl) {
 		w.Header().Set("X-Request-Id", id)
 	}
 	return id

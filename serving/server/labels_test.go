@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -81,6 +82,25 @@ func TestAnswersReturnTheIDThatLabelsNeed(t *testing.T) {
 	}
 	if w := post(path+"/labels", "lines", "Content-Type", "text/csv"); w.Body.String() != v.Model+" lines true" {
 		t.Errorf("labels: %d %s", w.Code, w.Body)
+	}
+}
+
+func TestAnIDThatFitsNoHeaderIsOnlyInTheBody(t *testing.T) {
+	s := summing(t, Config{})
+	s.TakeLabels(new(echo))
+	h := httptest.NewServer(s.Handler())
+	defer h.Close()
+	for _, id := range []string{`"a\u0000b"`, `"a\r\nSet-Cookie: b"`, `"` + strings.Repeat("a", mostID+1) + `"`} {
+		for path, body := range map[string]string{"/v1/models/sum:predict": `{"instances":[[1,2]]}`, "/v2/models/sum/infer": two} {
+			response, err := h.Client().Post(h.URL+path, inJSON.media, strings.NewReader(`{"id":`+id+`,`+body[1:]))
+			if err != nil {
+				t.Fatalf("%s with the id %s: %v", path, id, err)
+			}
+			text, err := io.ReadAll(response.Body)
+			if response.Body.Close(); err != nil || !strings.Contains(string(text), `"id":`+id) || response.Header["X-Request-Id"] != nil {
+				t.Errorf("%s with the id %s: %v %s, %v", path, id, response.Header, text, err)
+			}
+		}
 	}
 }
 

@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+	"weak"
 
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/baseline"
@@ -26,24 +28,24 @@ const (
 
 // Monitor watches the versions of a repository. It is safe for concurrent use.
 type Monitor struct {
-	models  *repository.Repository
 	tell    func(Report)
 	clock   func() time.Duration
-	watches sync.Map // of *watch, by *repository.Version
+	watches sync.Map // of *watch, by a weak pointer to its version, whose weights must go when it does
 }
 
 // Watch must be called before the first request. It has tell called when an alarm begins or ends, and at
 // the first answer of a version that can't be watched. Requests wait for tell, which must not call the Monitor.
 func Watch(models *repository.Repository, tell func(Report)) *Monitor {
 	begin := time.Now()
-	m := &Monitor{models: models, tell: tell, clock: func() time.Duration { return time.Since(begin) }}
+	m := &Monitor{tell: tell, clock: func() time.Duration { return time.Since(begin) }}
 	models.Watch(m)
 	return m
 }
 
 // watch is the state of a version.
 type watch struct {
-	version *repository.Version
+	model   string
+	version int
 	why     string        // it has no columns
 	said    sync.Once     // why
 	every   time.Duration // a row may be counted
@@ -59,7 +61,7 @@ func newWatch(v *repository.Version, now time.Duration) *watch {
 	about := v.About()
 	m := model{inputs: v.Queue.Inputs(), outputs: v.Queue.Outputs(), columns: about.Columns, labels: about.Labels}
 	_ = json.Unmarshal(about.Preprocessing, &m) // without it, categories go by their numbers
-	w := &watch{version: v, random: rand.New(rand.NewPCG(1, 2)), row: make([]baseline.Row, len(m.inputs)+len(m.outputs))}
+	w := &watch{model: v.Model, version: v.Number, random: rand.New(rand.NewPCG(1, 2)), row: make([]baseline.Row, len(m.inputs)+len(m.outputs))}
 	switch w.columns = m.watched(about.Baseline); {
 	case len(about.Baseline) == 0:
 		w.why = "its bundle has no baseline: save it with samples"
@@ -75,17 +77,14 @@ func newWatch(v *repository.Version, now time.Duration) *watch {
 	return w
 }
 
-// watch begins one for a version that is new, and then forgets the versions that are gone.
+// watch begins one for a version that is new. It ends when nobody holds the version.
 func (m *Monitor) watch(v *repository.Version) *watch {
-	w, known := m.watches.Load(v)
+	key := weak.Make(v)
+	w, known := m.watches.Load(key)
 	if !known {
-		served := m.models.List()
-		for old := range m.watches.Range {
-			if !slices.Contains(served, old.(*repository.Version)) && old != v {
-				m.watches.Delete(old)
-			}
+		if w, known = m.watches.LoadOrStore(key, newWatch(v, m.clock())); !known {
+			runtime.AddCleanup(v, m.watches.Delete, any(key))
 		}
-		w, _ = m.watches.LoadOrStore(v, newWatch(v, m.clock()))
 	}
 	return w.(*watch)
 }

@@ -5,10 +5,12 @@ import (
 	"encoding/json"
 	"math"
 	"math/rand/v2"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+	"weak"
 
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/baseline"
@@ -54,6 +56,7 @@ func plus(s source, by float64, width int) source {
 // served is a version whose baseline is a sample of a source.
 type served struct {
 	*Monitor
+	models  *repository.Repository
 	model   first
 	version *repository.Version
 	random  *rand.Rand
@@ -89,7 +92,7 @@ func serve(t testing.TB, seed int, from source, o setting) *served {
 	models := new(repository.Repository)
 	models.Put(s.version)
 	t.Cleanup(models.Close)
-	s.Monitor = Watch(models, func(r Report) { s.told = append(s.told, r) })
+	s.models, s.Monitor = models, Watch(models, func(r Report) { s.told = append(s.told, r) })
 	s.clock = func() time.Duration { return s.now }
 	return s
 }
@@ -248,12 +251,20 @@ func TestRequestsAreCountedAtOnceAndByVersion(t *testing.T) {
 	if s.Saw(shadow); s.Report(s.version).Rows != 400 {
 		t.Errorf("%d rows, want 400", s.Report(s.version).Rows)
 	}
-	old := s.version
+	old := weak.Make(s.version)
 	s.version = &repository.Version{Model: "m", Number: 1, Queue: queue.New([]serving.Model{s.model}, 8, 64, nil)}
+	s.Report(s.version) // a candidate is watched while the old version is still there
 	s.models.Put(s.version)
-	s.send(normal, 300)
-	if _, kept := s.watches.Load(old); kept || len(s.told) != 1 || !strings.Contains(s.told[0].String(), "has no baseline") {
-		t.Errorf("the replaced version is kept: %v; told %v", kept, s.told)
+	if s.send(normal, 300); len(s.told) != 1 || !strings.Contains(s.told[0].String(), "has no baseline") {
+		t.Errorf("told %v", s.told)
+	}
+	for end := time.Now().Add(time.Minute); ; runtime.GC() {
+		if _, watched := s.watches.Load(old); !watched && old.Value() == nil {
+			break
+		}
+		if time.Now().After(end) {
+			t.Fatal("the replaced version stays in memory")
+		}
 	}
 }
 

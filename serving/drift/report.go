@@ -38,7 +38,7 @@ type Range struct {
 }
 
 func (w *watch) report() Report {
-	r := Report{Model: w.version.Model, Version: w.version.Number, Alarm: w.alarm, Rows: w.rows, Why: w.why, Columns: []Column{}}
+	r := Report{Model: w.model, Version: w.version, Alarm: w.alarm, Rows: w.rows, Why: w.why, Columns: []Column{}}
 	for i := range w.columns {
 		c := &w.columns[i]
 		told := Column{Name: c.name, Output: c.Output, Moved: c.moved, Distance: c.distance, Limit: c.limit, Shift: c.shift}

@@ -33,8 +33,8 @@ type Follower struct {
 	mu        sync.Mutex
 	memory    memory
 	serving   *canary.Release
-	candidate *release // nil between trials
-	trial     *canary.Trial
+	candidate *release      // nil between trials
+	trial     *canary.Trial // likewise, because it holds the weights of both versions
 	asked     time.Time
 	away      string // why the registry did not answer last time
 	refusal   string // why what it last answered is not served

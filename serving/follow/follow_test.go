@@ -5,8 +5,11 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
 	"testing"
+	"time"
+	"weak"
 
 	"github.com/gorun-ml/gorun/serving/canary"
 )
@@ -184,6 +187,31 @@ func TestTheTagLeavesACandidate(t *testing.T) {
 	s.poll()
 	s.expect(Withdrawn, "version 2")
 	s.settled(1)
+}
+
+func TestNothingHoldsAVersionThatHasLostItsTrial(t *testing.T) {
+	w := newWorld(t, false)
+	w.move(w.push("Identity", "x"))
+	s := w.follower(canaries())
+	w.check(s.Start(t.Context()))
+	defer s.Loader.Models.Close()
+	defer s.Close()
+	for _, c := range []struct{ op, loser string }{{"Relu", "1"}, {"Sqrt", "3"}} {
+		w.move(w.push(c.op, "x"))
+		s.poll()
+		v, err := s.Loader.Models.Lookup("m", c.loser)
+		w.check(err)
+		loser := weak.Make(v)
+		for s.Status().Candidate != nil && !t.Failed() {
+			s.ask()
+		}
+		s.endTrial()
+		for end := time.Now().Add(time.Minute); loser.Value() != nil; runtime.GC() {
+			if time.Now().After(end) {
+				t.Fatalf("version %s stays in memory", c.loser)
+			}
+		}
+	}
 }
 
 func TestADamagedStateFolder(t *testing.T) {

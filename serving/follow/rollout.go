@@ -38,7 +38,7 @@ func (f *Follower) takeOver(ctx context.Context, r *release, why string, p *cana
 		m.Served = &r.Release
 	})
 	f.mu.Lock()
-	f.serving, f.candidate = &r.Release, nil
+	f.serving, f.candidate, f.trial = &r.Release, nil, nil
 	f.mu.Unlock()
 	if old == nil {
 		f.sweep()
@@ -84,7 +84,7 @@ func (f *Follower) beginTrial(ctx context.Context, r *release, recorded bool) {
 			})
 		}
 		f.mu.Lock()
-		f.candidate = nil
+		f.candidate, f.trial = nil, nil
 		f.mu.Unlock()
 		if p.Weight == canary.RolledBack {
 			f.tell(Rollback, r, &p, "%s, %s, is rolled back, and %s goes on: %s. %s", name(f.served.Release), p.Why, f.wayBack(recorded))

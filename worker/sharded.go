@@ -6,13 +6,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gorun-ml/gorun/internal/sizing"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
-
-// leastSharded is the number of ranks from which their state is divided. Two copies of it in two
-// versions would take fewer as much memory as if each had everything.
-const leastSharded = 5
 
 // sharded is an optimizer's memory, divided among the ranks (ZeRO, stage 1: Rajbhandari et al.
 // 2020, section 5.1). Each parameter has an optimizer of its own, on its owner and on one rank
@@ -32,7 +29,7 @@ type sharded struct {
 	params   []Tensor
 	parts    []part   // one a parameter
 	order    []int    // of the parameters, in the backward pass
-	least    int      // leastSharded
+	least    int      // sizing.LeastSharded
 	apart    bool     // the ranks of this generation are as many
 	owner    []int    // the rank that each part is to be had from
 	homes    [][]int  // the ranks that have it
@@ -58,7 +55,7 @@ func newSharded(st *State, params []Tensor) (*sharded, error) {
 	if sparse := sparseParams(st.Model); len(sparse) > 0 {
 		return nil, BadInput(fmt.Errorf("worker.State: ShardOptimizer: the gradient of %s is sparse, and what such a table needs can't be divided: leave it out, or take an Embedding that is not Sparse", params[sparse[0]].Name))
 	}
-	d := &sharded{settings: settings, params: params, parts: make([]part, len(params)), order: st.Model.BackwardOrder(), least: cmp.Or(st.least, leastSharded), lost: -1}
+	d := &sharded{settings: settings, params: params, parts: make([]part, len(params)), order: st.Model.BackwardOrder(), least: cmp.Or(st.least, sizing.LeastSharded), lost: -1}
 	return d, d.renew()
 }
 
@@ -85,7 +82,7 @@ func (d *sharded) begin(i int) (part, error) {
 		p.bytes += len(d.params[i].Data.Bytes)
 	}
 	for _, t := range tensors {
-		t.Name = "optimizer." + t.Name
+		t.Name = optimizerPrefix + t.Name
 		p.tensors = append(p.tensors, t)
 		p.bytes += len(t.Data.Bytes)
 	}

@@ -88,7 +88,7 @@ type State struct {
 	heldBy    string     // the field that asks for it
 	sharded   *sharded   // held, where it is that
 	roles     *roles     // the same
-	least     int        // leastSharded; tests have less
+	least     int        // sizing.LeastSharded; tests have less
 	host      *hostState // held, where it is that
 	tables    *tables    // the same
 	kept      kept
@@ -202,7 +202,7 @@ func (st *State) furnish() error {
 	}
 	st.all = append(st.all, st.model...)
 	for _, t := range st.optimizer {
-		t.Name = "optimizer." + t.Name
+		t.Name = optimizerPrefix + t.Name
 		st.all = append(st.all, t)
 	}
 	copies, err := st.prepareWeights()

@@ -60,6 +60,7 @@ type Sample struct {
 // Layer is what lies between two places where a model can be cut. Sizes count numbers of four bytes.
 type Layer struct {
 	Params, Frozen float64
+	Sparse         float64 // as many of Params as have only some rows of a gradient
 	In             float64 // passes into it
 	Kept           float64 // for its backward pass
 	Scratch        float64 // needed beside that while it computes
@@ -69,6 +70,9 @@ type Layer struct {
 	Again                     float64 // as much of Forward as recomputation repeats
 	SumsForward, SumsBackward []float64
 }
+
+// dense is how many parameters have a whole gradient, which is summed and applied in each step.
+func (l Layer) dense() float64 { return l.Params - l.Sparse }
 
 // check refuses a description that calculations can't rely on.
 func (d *Description) check() error {

@@ -9,8 +9,9 @@ import (
 // runtimeBytes is what a rank needs before it has a model: code, stacks, connections and packed operands.
 const runtimeBytes = 24 << 20
 
-// leastSharded is the number of ranks from which ShardOptimizer divides anything.
-const leastSharded = 5
+// LeastSharded is the number of ranks from which ShardOptimizer divides anything. Two copies of the state in
+// two versions would take fewer ranks as much memory as if each had everything.
+const LeastSharded = 5
 
 // Memory is what one rank needs, in bytes.
 type Memory struct {
@@ -45,33 +46,41 @@ func (j *job) recomputes(run []Layer, i int) bool {
 	return run[i].Recomputes || j.Recompute && i < len(run)-1
 }
 
-// weights are the numbers that a stage trains, and those that are frozen.
-func (j *job) weights(stage int) (params, frozen float64) {
+// weights are the numbers of a stage.
+type weights struct {
+	params, frozen float64
+	dense          float64 // of params, those with a whole gradient
+	largest        float64 // of one layer's dense
+}
+
+func (j *job) weights(stage int) (w weights) {
 	for _, l := range slices.Concat(j.chunks(stage)...) {
-		params, frozen = params+l.Params, frozen+l.Frozen
+		w = weights{w.params + l.Params, w.frozen + l.Frozen, w.dense + l.dense(), max(w.largest, l.dense())}
 	}
-	return params, frozen
+	return w
 }
 
 // memory is that of the rank which needs most.
 func (j *job) memory() (most Memory) {
 	for stage := range j.Stages {
-		params, frozen := j.weights(stage)
-		gradients, moments := params, params*j.model.Moments
-		if j.Accumulate > 1 || j.Stages > 1 {
+		w := j.weights(stage)
+		gradients, moments := w.dense, w.params*j.model.Moments
+		if j.Stages > 1 {
+			gradients += w.largest // a micro-batch's are added to the sum one by one
+		} else if j.Accumulate > 1 {
 			gradients *= 2 // those of a micro-batch, and their sum
 		}
-		if j.ShardOptimizer && j.replicas >= leastSharded {
+		if j.ShardOptimizer && j.replicas >= LeastSharded {
 			moments *= 4 / float64(j.replicas) // two copies in two versions
 		}
-		weights := params*float64(1+j.model.Copies) + frozen
+		held := w.params*float64(1+j.model.Copies) + w.frozen
 		if j.Split == 1 {
-			weights -= frozen * (1 - 1/float64(j.OnHost)) // the ranks of a host map one file
+			held -= w.frozen * (1 - 1/float64(j.OnHost)) // the ranks of a host map one file
 		}
 		if j.model.SecondCopy && j.replicas == 1 && j.ranks() > 1 {
-			weights, gradients, moments = weights+params, gradients+params, 2*moments
+			held, gradients, moments = held+w.params, gradients+w.dense, 2*moments
 		}
-		m := Memory{Parameters: int64(4 * weights), Gradients: int64(4 * gradients), Optimizer: int64(4 * moments), Activations: int64(4 * j.activations(stage))}
+		m := Memory{Parameters: int64(4 * held), Gradients: int64(4 * gradients), Optimizer: int64(4 * moments), Activations: int64(4 * j.activations(stage))}
 		if m.Total = runtimeBytes + m.Parameters + m.Gradients + m.Optimizer + m.Activations; m.Total > most.Total {
 			most = m
 		}

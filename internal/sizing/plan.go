@@ -115,7 +115,7 @@ func (o Option) intricacy() int {
 
 // best is a division with the number of micro-batches that suits it; nil where it makes no sense.
 func (s *site) best(d *Description, division Division) (best *Option) {
-	if division.ShardOptimizer && (!d.Divisible || division.ranks() > 1 || s.Ranks < leastSharded) {
+	if division.ShardOptimizer && (!d.Divisible || division.ranks() > 1 || s.Ranks < LeastSharded) {
 		return nil
 	}
 	share := d.share(s.Ranks / division.ranks())

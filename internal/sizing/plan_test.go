@@ -71,7 +71,7 @@ func TestMemoryIsWhatCanBeCountedByHand(t *testing.T) {
 		{1, 1, 1, false, true}:  {0, gib, gib, gib, 8 * testLayers * row},
 		{1, 1, 1, true, false}:  {0, gib, gib, 2 * gib, 8 * (2*row + 15*4<<10)},
 		{4, 1, 1, false, false}: {0, gib / 4, gib / 4, gib / 2, 32 * testLayers * row / 4},
-		{1, 4, 8, false, false}: {0, gib / 4, gib / 2, gib / 2, 4 * 4 * 4 * row}, // slots, layers and rows
+		{1, 4, 8, false, false}: {0, gib / 4, gib/4 + gib/testLayers, gib / 2, 4 * 4 * 4 * row}, // slots, layers and rows
 	} {
 		want.Total = runtimeBytes + want.Parameters + want.Gradients + want.Optimizer + want.Activations
 		if got, _, _ := Needs(even(64, own), Cluster{Hosts: []Host{{8, 8, 1 << 40}}}); got != want {
@@ -86,7 +86,7 @@ func TestThePlainestThatFitsIsRecommended(t *testing.T) {
 		17 << 30: "worker.State{Split: 2}\nThe whole model fits into a rank too",
 		13 << 30: "worker.State{Split: 2}\nThe whole model doesn't fit",
 		7 << 30:  "worker.State{Split: 4, Accumulate: 4}",
-		1 << 30:  "no division of 4 ranks fits, and the smallest (Split: 4, Recompute: true) needs 1.2 GiB",
+		1 << 30:  "no division of 4 ranks fits, and the smallest (Split: 2, Stages: 2, Accumulate: 64, Recompute: true) needs 1.1 GiB",
 	} {
 		p := decide(t, even(64, Division{1, 1, 1, false, false}), 1, Host{4, 4, memory}, topology.Links{})
 		var text strings.Builder

@@ -39,7 +39,7 @@ func (j *job) work(index int) (w topology.Work, sums float64) {
 			input += l.Again
 		}
 		if j.Accumulate > 1 || j.Stages > 1 {
-			weights += l.Params * j.addNS
+			weights += l.dense() * j.addNS
 		}
 	}
 	borders := run[0].In
@@ -69,7 +69,7 @@ func (j *job) step() (Step, error) {
 	busy, params := make([]float64, j.Stages), make([]float64, j.Stages)
 	for stage := range busy {
 		busy[stage] = float64(priced.Busy(stage)) * times
-		params[stage], _ = j.weights(stage)
+		params[stage] = j.weights(stage).dense
 	}
 	// Micro-batches beyond those of the schedule find the pipeline full, and add no bubble.
 	working := j.together(busy, crowd)
@@ -86,7 +86,7 @@ func (j *job) step() (Step, error) {
 			first := works[0]
 			s.Gradients = max(took-float64(first.BackwardInput+first.BackwardWeights), unhidden*took)
 		}
-		if j.ShardOptimizer && j.replicas >= leastSharded { // two ranks update each parameter, and all gather and copy it
+		if j.ShardOptimizer && j.replicas >= LeastSharded { // two ranks update each parameter, and all gather and copy it
 			s.Update = s.Update*2/float64(j.replicas) + took/2 + most*j.addNS*onCores
 		}
 	}

@@ -87,6 +87,7 @@ type sketch struct {
 	origins []*node        // by a later id less that
 	heavy   map[*node]bool // gradients that cost as much as their origins
 	entries []autodiff.Entry[*node]
+	sparse  map[*node]bool // parameters whose gradients are
 }
 
 func (n network) sketch(parts, rows int) (*sketch, error) {
@@ -105,7 +106,10 @@ func (n network) sketch(parts, rows int) (*sketch, error) {
 	if _, err := train.Backward(losses, seed, t.params.nodes); err != nil {
 		return nil, err
 	}
-	s.entries = train.Entries
+	s.entries, s.sparse = train.Entries, map[*node]bool{}
+	for _, p := range train.Sparse() {
+		s.sparse[t.params.nodes[p]] = true
+	}
 	return s, nil
 }
 
@@ -163,7 +167,9 @@ func (s *sketch) layers(w *stopwatch) []sizing.Layer {
 			for _, x := range n.in {
 				trained, weight := s.network.weights[x]
 				if first := !counted[x]; first && trained {
-					l.Params += numbers(x)
+					if l.Params += numbers(x); s.sparse[x] {
+						l.Sparse += numbers(x)
+					}
 				} else if first && weight {
 					l.Frozen += numbers(x)
 				}

@@ -51,3 +51,28 @@ func TestDescriptionsAreThoseOfCompiledModels(t *testing.T) {
 		}
 	}
 }
+
+func TestASparseTableIsDescribedWithoutItsGradient(t *testing.T) {
+	const rows, width = 1 << 20, 16
+	needs := func(sparse bool) sizing.Memory {
+		m, err := Of(nn.Net{Input: nn.Shape{4}, Loss: nn.SquaredError{}, Layer: nn.Sequential{
+			nn.Embedding{Vocabulary: rows, Width: width, Sparse: sparse}, nn.Flatten{}, nn.Linear{Out: 1, NoBias: true},
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		d := sizing.Description{Batch: 2, Own: sizing.Division{Split: 1, Stages: 1}}
+		if err := m.Describe(sizing.Request{Ranks: 1, OnHost: 1}, &d); err != nil {
+			t.Fatal(err)
+		}
+		memory, _, _ := sizing.Needs(&d, sizing.Cluster{Hosts: []sizing.Host{{Ranks: 1, Cores: 1, Memory: 1 << 30}}})
+		return memory
+	}
+	const table, head = 4 * rows * width, 4 * 4 * width
+	if got := needs(false); got.Parameters != table+head || got.Gradients != table+head {
+		t.Errorf("a dense table needs %+v, want %d bytes of each", got, table+head)
+	}
+	if got := needs(true); got.Parameters != table+head || got.Gradients != head || got.Activations > 1<<20 {
+		t.Errorf("a sparse table needs %+v, want gradients of %d bytes, and few activations", got, head)
+	}
+}

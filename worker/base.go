@@ -49,10 +49,10 @@ func (st *State) checkBase(m checkpoint.Meta) error {
 }
 
 // fit refuses a state that the host can't hold for all its ranks, before they fill it. It tells the model
-// what is left for a step.
+// what is left for a step. Roles are left to checkState and checkSteps, because their model is still whole here.
 func (s *Session) fit() error {
 	m, ok := s.st.Model.(Based)
-	if !ok || !m.Within(0) {
+	if !ok || s.st.roles != nil || !m.Within(0) {
 		return nil
 	}
 	frozen, _ := m.Base()

@@ -74,7 +74,9 @@ func (b *backend) Tensor(k nn.Kind, name string, shape nn.Shape, initial func([]
 }
 
 // Stored is a weight in the file's memory.
-func (b *backend) Stored(_ string, v op.View) (any, error) { return b.Constant(v), nil }
+func (b *backend) Stored(_ string, s nn.Shape, values func() []float32) (any, error) {
+	return b.Constant(op.View{Shape: s, Data: values()}), nil
+}
 
 // Places is an input: each row has its own.
 func (b *backend) Places(shape nn.Shape) (any, error) {

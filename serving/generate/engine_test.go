@@ -78,7 +78,9 @@ func (e eager) Tensor(_ nn.Kind, name string, s nn.Shape, initial func([]float32
 	return v, nil
 }
 
-func (eager) Stored(_ string, v op.View) (any, error) { return v, nil }
+func (eager) Stored(_ string, s nn.Shape, values func() []float32) (any, error) {
+	return op.View{Shape: s, Data: values()}, nil
+}
 
 func (eager) Op(o op.Op, _ nn.Shape, operands []nn.Value) (any, error) {
 	var in []op.View

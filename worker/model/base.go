@@ -31,13 +31,19 @@ func (m *Model) Within(bytes int64) bool {
 	return m.base != nil
 }
 
-// base is what the tape holds of a network's.
-func (t *tape) base(of *nn.Base) (b *Base, err error) {
+// base is what the tape holds of a network's, which gets its values now. Held says what that is.
+func (t *tape) base(of *nn.Base, held func(*node) bool) (b *Base, err error) {
 	if of == nil {
 		return nil, nil
 	}
-	b = &Base{Frozen: t.stored.tensors()}
-	if len(b.Frozen) > 0 {
+	var own leaves
+	for _, n := range t.stored.nodes {
+		if held(n) {
+			n.data, own.nodes = n.values(), append(own.nodes, n)
+		}
+	}
+	b = &Base{Frozen: own.tensors()}
+	if len(t.stored.nodes) > 0 { // also in a stage that has none of them
 		if b.Digest, err = of.Weights.Digest(); err != nil {
 			return nil, fmt.Errorf("the digest of the frozen weights: %w", err)
 		}

@@ -42,10 +42,11 @@ func (n network) describe(rows int, params, states []worker.Tensor) (*Batch, err
 		t.outline(built).markBlocks()
 	}
 	var b *Batch
+	held := func(*node) bool { return true }
 	if n.role.Stages > 1 {
 		var first []segment
 		if first, err = n.beginnings(); err == nil {
-			b, err = t.stage(built, first, params, states)
+			b, held, err = t.stage(built, first, params, states)
 		}
 	} else {
 		b, err = t.batch(built)
@@ -55,7 +56,7 @@ func (n network) describe(rows int, params, states []worker.Tensor) (*Batch, err
 	}
 	b.cuts, b.uncut = built.Cuts, built.Uncut
 	b.leaves = slices.Concat(t.params.nodes, t.states.nodes)
-	b.Base, err = t.base(n.Base)
+	b.Base, err = t.base(n.Base, held)
 	return b, err
 }
 

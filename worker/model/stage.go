@@ -55,20 +55,20 @@ func (o outline) runs(first []segment) ([]segment, error) {
 }
 
 // stage is the Batch of the tape's role, of which the tape has the whole description. Only this stage's
-// tensors get memory, which is that of params and states.
-func (t *tape) stage(built nn.Built, first []segment, params, states []worker.Tensor) (*Batch, error) {
+// tensors get memory, which is that of params and states. Held says which they are.
+func (t *tape) stage(built nn.Built, first []segment, params, states []worker.Tensor) (b *Batch, held func(*node) bool, err error) {
 	o := t.outline(built)
 	runs, err := o.runs(first)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	held := t.held(runs)
+	held = t.held(runs)
 	for l, given := range map[*leaves][]worker.Tensor{&t.params: params, &t.states: states} {
 		if err := l.narrow(held, given, params != nil); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
-	b := t.bare(built)
+	b = t.bare(built)
 	b.Shape = built.Output.Shape
 	b.Load = func(program.Device) (Pass, Pass, error) { return partial{}, partial{}, nil }
 	b.Scoring = func(program.Device) (Pass, error) { return partial{}, nil }
@@ -78,7 +78,7 @@ func (t *tape) stage(built nn.Built, first []segment, params, states []worker.Te
 			c.out = runs[run+1].in
 		}
 		if err := t.schedule(c, b, built, o, runs[run].ops); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		b.chunks = append(b.chunks, c)
 	}
@@ -86,7 +86,7 @@ func (t *tape) stage(built nn.Built, first []segment, params, states []worker.Te
 		b.Order = slices.DeleteFunc(b.Order, func(p int) bool { return slices.Contains(c.Params, p) })
 		b.Order = append(b.Order, c.Params...)
 	}
-	return b, nil
+	return b, held, nil
 }
 
 // held says which weights this stage has: those that its runs read. The first stage has what nobody reads.

@@ -19,6 +19,7 @@ type node struct {
 	data  []float32
 
 	initial func(to []float32) // of a parameter or a state that has no memory yet
+	values  func() []float32   // of a stored tensor
 
 	op    op.Op
 	in    []*node
@@ -78,9 +79,9 @@ func (t *tape) Tensor(k nn.Kind, name string, s nn.Shape, initial func(to []floa
 }
 
 // Stored is a frozen tensor of the network's Base. It is neither parameter nor state: every rank has
-// it from the same file.
-func (t *tape) Stored(name string, v op.View) (any, error) {
-	n := t.node(node{name: name, shape: v.Shape, data: v.Data})
+// it from the same file. It gets its values by base, because a sketch needs none, and a stage only its own.
+func (t *tape) Stored(name string, s nn.Shape, values func() []float32) (any, error) {
+	n := t.node(node{name: name, shape: s, values: values})
 	t.stored.nodes = append(t.stored.nodes, n)
 	return n, nil
 }

@@ -5,8 +5,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-
-	"github.com/gorun-ml/gorun/worker/op"
 )
 
 // Base is a model that exists. A tensor's name finds its initial value there, and both must have the
@@ -91,11 +89,11 @@ func (s *start) differences() error {
 	return fmt.Errorf("the weights are another network's: %s", strings.Join(found, "; "))
 }
 
-// stored is a frozen tensor of the base. A Backend with a method Stored gets the base's own memory, or a
-// copy of this part where that is not one run of it.
+// stored is a frozen tensor of the base. A Backend with a method Stored is told how to get its values: the
+// base's own memory, or a copy of this part where that is not one run of it.
 func (b *Builder) stored(name string, s Shape, takesHalf bool, l layout) matrix {
 	to, ok := b.to.(interface {
-		Stored(name string, v op.View) (any, error)
+		Stored(name string, s Shape, values func() []float32) (any, error)
 	})
 	if !ok {
 		return matrix{Value: b.piece(Constant, name, s, l, func(to []float32) { b.start.Weights.Read(name, to) }), whole: s}
@@ -104,29 +102,34 @@ func (b *Builder) stored(name string, s Shape, takesHalf bool, l layout) matrix 
 	if err != nil {
 		b.Fail("%w", err)
 	}
-	v := op.View{Shape: s, Data: x}
-	c := b.cut(l, s)
-	switch {
-	case half && takesHalf && (l.axis == 0 || c.Length()%2+c.From%2+c.To%2 == 0):
-		v.Shape = Shape{s[0], s[1] / 2}
+	whole, c := s, b.cut(l, s)
+	pairs := half && takesHalf && (l.axis == 0 || c.Length()%2+c.From%2+c.To%2 == 0) // no part begins or ends within one
+	if pairs {
+		whole = Shape{s[0], s[1] / 2}
 		if c.Axis == 1 {
 			c.From, c.To = c.From/2, c.To/2
 		}
-	case half: // also where a part would begin or end within a pair
-		v.Data, half = make([]float32, s.Size()), false
-		b.start.Weights.Read(name, v.Data)
 	}
-	whole := v.Shape
+	own, weights := whole, b.start.Weights
 	if l.divided() {
 		c.Whole = whole
-		if v.Shape = c.Shape(); l.plain(0) {
-			v.Data = v.Data[c.From*c.Inner() : c.To*c.Inner()]
-		} else {
-			v.Data = c.Take(v.Data)
-		}
+		own = c.Shape()
 	}
-	of, err := to.Stored(name, v)
-	return matrix{b.value(v.Shape, of, err).partOf(whole, l), s, half}
+	of, err := to.Stored(name, own, func() []float32 {
+		all := x
+		if half && !pairs {
+			all = make([]float32, s.Size())
+			weights.Read(name, all)
+		}
+		switch {
+		case !l.divided():
+			return all
+		case l.plain(0):
+			return all[c.From*c.Inner() : c.To*c.Inner()]
+		}
+		return c.Take(all)
+	})
+	return matrix{b.value(own, of, err).partOf(whole, l), s, pairs}
 }
 
 // within reports whether name is one of layers, or in one.

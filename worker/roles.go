@@ -25,7 +25,8 @@ type roles struct {
 	settings      Divisible
 	parts, stages int
 	chunks        int
-	accumulate    int // as it was asked for
+	accumulate    int      // as it was asked for
+	extra         [][]byte // State.Extra before the first step
 	second        bool
 	resumable     bool // the job keeps checkpoints
 
@@ -80,6 +81,9 @@ func (st *State) prepareRoles() error {
 		r.chunks = 2
 	}
 	r.copies = make([]*State, r.count())
+	for _, t := range st.Extra {
+		r.extra = append(r.extra, slices.Clone(t.Data.Bytes))
+	}
 	st.roles, st.all, st.Accumulate = r, []Tensor{}, max(st.Accumulate, 1)
 	return st.hold(r, r.String())
 }

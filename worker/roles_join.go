@@ -134,6 +134,9 @@ func (r *roles) begin(c *collective.Comm, st *State, first func() error) error {
 	for _, t := range st.validated {
 		clear(t.Data.Bytes)
 	}
+	for i, t := range st.Extra {
+		copy(t.Data.Bytes, r.extra[i])
+	}
 	if err := first(); err != nil {
 		return err
 	}

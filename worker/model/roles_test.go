@@ -240,3 +240,35 @@ func TestNoRoleAppliesAStepThatIsNotFinite(t *testing.T) {
 		t.Errorf("the job ended with %v, want a gradient of step 2", err)
 	}
 }
+
+// Without a checkpoint yet the job starts over, and so does what the program counts.
+func TestExtraGoesBackWithALostRole(t *testing.T) {
+	var kill sync.Once
+	j := &seattest.Job{Ranks: 2, Saves: control.Checkpointing{Dir: t.TempDir(), Keep: 1}}
+	j.Main = func(ctx context.Context) error {
+		m, err := model.Of(poet())
+		if err != nil {
+			return err
+		}
+		counted := []int64{100}
+		st := &worker.State{Model: m, Optimizer: &optimizer.SGD{}, Rate: worker.Constant(0.02), Split: 2}
+		st.Extra = []worker.Tensor{{Name: "counted", Shape: []int{1}, Data: kernels.Of(counted)}}
+		return worker.Run(ctx, st, func(_ context.Context, s *worker.Session) error {
+			for step := range s.Steps(worker.Sampler{Data: verses(60), Batch: 6, Epochs: 1}) {
+				if want := int64(100 + step.Number); counted[0] != want {
+					return fmt.Errorf("before step %d of generation %d the count is %d, want %d", step.Number, s.Generation(), counted[0], want)
+				}
+				if _, err := s.Train(step); err != nil {
+					return err
+				}
+				if counted[0]++; step.Number == 4 && s.Rank() == 1 {
+					kill.Do(func() { j.Kill(1) })
+				}
+			}
+			return s.Err()
+		})
+	}
+	if err := j.Run(); err != nil || !strings.Contains(strings.Join(j.Said(), "\n"), "all ranks go back") {
+		t.Errorf("%v, and the job said %q", err, j.Said())
+	}
+}

@@ -35,7 +35,9 @@ func (p *process) equip(st *State) error {
 		return clash(st.roles.String(), "--device cuda")
 	case st.tables != nil && required:
 		return clash(dividedTables, "--device cuda")
-	case st.roles != nil || st.tables != nil:
+	case st.ShardParameters && required:
+		return clash("ShardParameters", "--device cuda")
+	case st.roles != nil || st.tables != nil || st.ShardParameters:
 		return nil
 	case !portable && required:
 		return BadInput(fmt.Errorf("--device cuda: a %T can't compute on a GPU: leave out --device (or GORUN_DEVICE)", st.Model))

@@ -1,6 +1,8 @@
 package worker
 
 import (
+	"errors"
+
 	"github.com/gorun-ml/gorun/kernels"
 )
 
@@ -10,6 +12,12 @@ import (
 func (s *Session) Evaluate(samples int, read Row, score func(sample int, output []float32) float64) (float64, error) {
 	if s.offerWhole(false); s.err != nil {
 		return 0, s.err
+	}
+	switch {
+	case s.p.planning != nil: // the program is to get on to its steps
+		return 0, nil
+	case s.st.Model == nil:
+		return 0, s.fail(errors.New("Evaluate needs a State with a Model"))
 	}
 	defer s.working(s.working(true))
 	call := s.calls
@@ -83,6 +91,17 @@ func (s *Session) means(w sweep) (_ []float64, err error) {
 		sums[i] /= max(sums[w.values], 1)
 	}
 	return sums[:w.values], nil
+}
+
+// batches is how many this rank has of a sweep, and the most that any rank has: a newcomer may be compiled
+// for other rows. It is collective.
+func (s *Session) batches(samples, rows int) (own, most int, err error) {
+	own = (samples*(s.rank+1)/s.size - samples*s.rank/s.size + rows - 1) / rows
+	all := []int64{int64(own)}
+	s.Waiting(true)
+	defer s.Waiting(false)
+	err = s.comm.AllReduce(kernels.Of(all), kernels.Max)
+	return own, int(all[0]), err
 }
 
 // sums is the values of this rank's samples, followed by their number.

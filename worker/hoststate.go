@@ -10,7 +10,6 @@ import (
 	"github.com/gorun-ml/gorun/internal/segment"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/kernels/optim"
-	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
 // Relocatable is a Model or an Optimizer whose numbers can lie in other memory, as State.ShareState needs.
@@ -229,11 +228,3 @@ func (h *hostState) layout() string                         { return "one copy o
 func (h *hostState) equip(*stepper) error                   { return nil }
 func (h *hostState) handOver(*collective.Comm, []int) error { return nil }
 func (h *hostState) missing() string                        { return "" }
-
-func (h *hostState) shard(st *State, rank, ranks int) (*checkpoint.Shard, error) {
-	return checkpoint.Cut(st.tensors(), checkpoint.Own{}, rank, ranks)
-}
-
-func (h *hostState) restore(st *State, got []checkpoint.Tensor) error {
-	return checkpoint.Restore(stored(st.all), got)
-}

@@ -10,18 +10,14 @@ import (
 )
 
 // beginLending comes before the ranks of a session synchronise.
-func (s *Session) beginLending() error {
+func (s *Session) beginLending() {
 	o := s.st.scattered
 	if o == nil {
-		return nil
-	}
-	if s.p.gpu != nil {
-		return clash("ShardParameters", "a GPU (--device)")
+		return
 	}
 	s.st.torn = s.st.torn || !s.st.ready && !o.resident
 	o.lender = &lender{scattered: o, s: s, itineraries: map[Loan]*itinerary{}}
 	o.lender.before = o.lender.halt
-	return nil
 }
 
 // lend follows when each rank has its parts. It is collective.
@@ -92,15 +88,12 @@ func (s *Session) sweep(w sweep) ([]float64, error) {
 		l.version = bestVersion
 	}
 	defer func() { l.version = trainedVersion }()
-	own := (w.samples*(s.rank+1)/s.size - w.samples*s.rank/s.size + m.Rows() - 1) / m.Rows()
-	most := []int64{int64(own)} // a newcomer may be compiled for other rows
-	s.Waiting(true)
-	err := s.comm.AllReduce(kernels.Of(most), kernels.Max)
-	if s.Waiting(false); err != nil {
+	own, most, err := s.batches(w.samples, m.Rows())
+	if err != nil {
 		return nil, err
 	}
 	sums, err := s.sums(w)
-	for ; err == nil && own < int(most[0]); own++ {
+	for ; err == nil && own < most; own++ {
 		if w.losses {
 			_, _, err = m.(Scorer).Score()
 		} else {

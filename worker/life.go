@@ -101,9 +101,7 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 	if err := s.watchLinks(); err != nil {
 		return s.fail(err)
 	}
-	if err := s.beginLending(); err != nil {
-		return s.fail(err)
-	}
+	s.beginLending()
 	if err := s.synchronise(); err != nil {
 		return s.fail(err)
 	}

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -37,6 +38,10 @@ func passed(was []stepRange, next stepRange) []stepRange {
 // Of a divided model they are a whole copy, which rank 0 has outside of loops over Steps. Elsewhere
 // Trained ends the session, and returns nil.
 func (s *Session) Trained() []checkpoint.Tensor {
+	if s.p.planning != nil { // nothing may be saved of a model that the session doesn't have
+		s.fail(errors.New("it saves the model before it trains"))
+		return nil
+	}
 	if s.st.inParts() {
 		return s.trainedWhole()
 	}

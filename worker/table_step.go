@@ -196,11 +196,8 @@ func (y *tableStep) norm() float64 {
 // serving its rows. It is collective.
 func (t *tables) sweep(w sweep) ([]float64, error) {
 	s, rows := t.s, t.model.Rows()
-	own := (w.samples*(s.rank+1)/s.size - w.samples*s.rank/s.size + rows - 1) / rows
-	most := []int64{int64(own)} // a newcomer may be compiled for other rows
-	s.Waiting(true)
-	err := s.comm.AllReduce(kernels.Of(most), kernels.Max)
-	if s.Waiting(false); err != nil {
+	own, most, err := s.batches(w.samples, rows)
+	if err != nil {
 		return nil, err
 	}
 	l := t.newLookUp(s.comm.Lane(lanes), 1)
@@ -223,7 +220,7 @@ func (t *tables) sweep(w sweep) ([]float64, error) {
 		return nil
 	}
 	sums, err := s.sums(w)
-	for l.forget(); err == nil && own < int(most[0]); own++ {
+	for l.forget(); err == nil && own < most; own++ {
 		err = exchange()
 	}
 	return sums, err

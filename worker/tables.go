@@ -187,11 +187,3 @@ func (t *tables) has(name string) bool {
 
 // missing is nothing, because join goes back to a checkpoint by itself.
 func (t *tables) missing() string { return "" }
-
-func (t *tables) shard(*State, int, int) (*checkpoint.Shard, error) {
-	panic("tables are saved by their parts")
-}
-
-func (t *tables) restore(*State, []checkpoint.Tensor) error {
-	panic("tables are resumed by their parts")
-}

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/seat/seattest"
@@ -64,6 +66,7 @@ type clickJob struct {
 	mu      sync.Mutex
 	losses  map[int]float64
 	score   float64
+	ranks   int // at the end
 	weights map[string][]float32
 }
 
@@ -105,7 +108,7 @@ func (j *clickJob) train(_ context.Context, s *worker.Session) error {
 	trained := s.Trained()
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.score = score
+	j.score, j.ranks = score, s.Size()
 	for _, t := range trained {
 		j.weights[t.Name] = slices.Clone(kernels.As[float32](t.Data))
 	}
@@ -205,9 +208,12 @@ func TestDividedTablesWithOneCopyGoBack(t *testing.T) {
 func TestDividedTablesAreResized(t *testing.T) {
 	for _, sizes := range [][2]int{{2, 1}, {1, 3}, {5, 2}, {3, 4}} {
 		j := &clickJob{Job: seattest.Job{Ranks: sizes[0]}, set: keepsBest}
-		j.at(map[int]func(*seattest.Job){2: func(job *seattest.Job) { job.Resize(sizes[1]) }})
-		if j.follows(t); j.wentBack() {
-			t.Errorf("from %d ranks to %d: the job said %q", sizes[0], sizes[1], j.Said())
+		j.at(map[int]func(*seattest.Job){2: func(job *seattest.Job) {
+			job.Resize(sizes[1])
+			<-time.After(time.Millisecond) // of simulated time, which passes when all ranks have heard of it
+		}})
+		if synctest.Test(t, j.follows); j.wentBack() || j.ranks != sizes[1] {
+			t.Errorf("from %d ranks to %d: it ended on %d, and said %q", sizes[0], sizes[1], j.ranks, j.Said())
 		}
 	}
 }

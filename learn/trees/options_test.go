@@ -154,6 +154,45 @@ func TestManyCategories(t *testing.T) {
 	}
 }
 
+// Rare categories share a bin, which costs a model no more than one category does.
+func TestSplitsDoNotListRareCategories(t *testing.T) {
+	const frequent, all, rows = 6, 2000, 6000
+	m := table.Memory{Columns: []table.Column{{Categories: make([]string, all)}}}
+	for c := range all {
+		m.Columns[0].Categories[c] = strconv.Itoa(10000 + c)
+	}
+	for r := range rows {
+		x, y := float32(r/3%frequent), float32(r/3%frequent*7%5)
+		if r%3 == 0 {
+			x, y = float32(frequent+r/3%(all-frequent)), 1.5
+		} else if r%30 == 1 {
+			x, y = float32(math.NaN()), 30
+		}
+		m.Dense, m.Target = append(m.Dense, x), append(m.Target, y)
+	}
+	for _, sign := range []float32{1, -1} { // which decides the sides
+		for r := range m.Target {
+			m.Target[r] *= sign
+		}
+		model := alone(t, m, Options{Trees: 2, Rate: 1, Bins: frequent + 2})
+		for _, tree := range model.forest.Trees {
+			for _, n := range tree.Nodes {
+				if len(n.Set) > frequent {
+					t.Fatalf("a split lists %d categories, want %d at most", len(n.Set), frequent)
+				}
+			}
+		}
+		for r, score := range scoresOf(model, m) {
+			if !near(float64(score), float64(m.Target[r]), 1e-3) {
+				t.Fatalf("category %v gets %v, want %v", m.Dense[r], score, m.Target[r])
+			}
+		}
+		if _, err := model.ONNX(); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
 func TestSamplesAndImportance(t *testing.T) {
 	m := shape{Squared, 2000, 10, false}.make(1)
 	o := Options{Trees: 20, Depth: 4, Bins: 32, SampleRows: 0.25, SampleColumns: 0.3}
@@ -271,6 +310,20 @@ func TestBadInputIsNamed(t *testing.T) {
 		}
 		if err := learntest.Try(t, 2, new(models).of(tableOf(t, m), c.o, usualBudget)); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%v, want %q", err, c.want)
+		}
+	}
+}
+
+func TestABadTargetIsNamedByItsRowBeforeTheSplit(t *testing.T) {
+	for _, objective := range []string{Poisson, Rank} {
+		for row := 1400; row < 1500; row += 21 {
+			m := shape{objective, 1500, 4, false}.make(1)
+			m.Target[row] = -1
+			train, held := tableOf(t, m).Split(0.5, 1)
+			err := learntest.Try(t, 2, new(models).of(train, Options{Objective: objective, Validation: held}, usualBudget))
+			if want := "row " + strconv.Itoa(row+1) + ":"; err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("%s: %v, want %q", objective, err, want)
+			}
 		}
 	}
 }

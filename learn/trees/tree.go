@@ -56,12 +56,9 @@ func (g *grid) unbin(t tree, output int) forest.Tree {
 		}
 		c := &g.columns[n.column]
 		to.Left, to.Right, to.MissingLeft = n.left, n.left+1, n.set.bit(uint8(c.bins)) == 1
-		for category, bin := range c.binOf {
-			if n.set.bit(bin) == 1 {
-				to.Set = append(to.Set, int32(category))
-			}
-		}
-		if last := n.set.last(c.bins); c.binOf == nil && last >= 0 {
+		if c.binOf != nil {
+			c.byCategories(to, n.set)
+		} else if last := n.set.last(c.bins); last >= 0 {
 			to.Threshold = float32(math.Inf(1))
 			if last < len(c.edges) {
 				to.Threshold = c.edges[last]
@@ -69,4 +66,24 @@ func (g *grid) unbin(t tree, output int) forest.Tree {
 		}
 	}
 	return forest.Tree{Nodes: nodes, Output: output}
+}
+
+// byCategories gives a split the categories of its left bins. The rare ones that share the last bin
+// may be thousands, so they are never listed: where they go left, the sides change places.
+func (c *column) byCategories(to *forest.Node, left set) {
+	listed := 1
+	if len(c.binOf) > c.bins && left.bit(uint8(c.bins-1)) == 1 {
+		listed = 0
+	}
+	for category, bin := range c.binOf {
+		if left.bit(bin) == listed {
+			to.Set = append(to.Set, int32(category))
+		}
+	}
+	switch {
+	case to.Set == nil: // only missing values go right
+		to.Threshold = float32(len(c.binOf) - 1)
+	case listed == 0:
+		to.Left, to.Right, to.MissingLeft = to.Right, to.Left, !to.MissingLeft
+	}
 }

@@ -13,6 +13,9 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
+// What a graph says of itself. It doesn't have the bundle's name, so that equal models are equal files.
+const graphName, producer = "table", "gorun learn"
+
 // Check says why Save would refuse dir: no model can have its name, or it holds something else. Call
 // it before training. The folder may be an address of an object store.
 func Check(dir string) error {
@@ -62,7 +65,7 @@ func version(t *table.Table, sample []float32, chain []Model) (v bundle.Version,
 	if err != nil {
 		return v, err
 	}
-	m.Name, m.Producer = "table", "gorun learn" // not the bundle's name, so that equal models are equal files
+	m.Name, m.Producer = graphName, producer
 	if !slices.ContainsFunc(columns, func(c table.Column) bool { return c.Missing > 0 }) {
 		if p.Table.Complete, err = needsAll(scores); err != nil {
 			return v, err

@@ -29,7 +29,7 @@ func (w *Whole) Save(s *worker.Session, dir string) (err error) {
 		return nil
 	}
 	m, p := *w.Graph, preprocessing(w.Columns, w.Sparse)
-	m.Name, m.Producer, p.Table.Complete = bundle.Name(dir), "gorun learn", true
+	m.Name, m.Producer, p.Table.Complete = graphName, producer, true
 	v := bundle.Version{Model: &m, Preprocessing: p, Metrics: w.Metrics, Provenance: w.Provenance}
 	if v.Baseline, err = measure(w.Engine, w.Sample, p); err != nil {
 		return fmt.Errorf("saving the model: %w", err)

@@ -102,3 +102,25 @@ func TestVersionsAreCompared(t *testing.T) {
 		t.Errorf("got %+v (%v), want only the ids gone, a recall and a baseline", d, err)
 	}
 }
+
+func TestEqualModelsAreEqualFiles(t *testing.T) {
+	rows := tableOf(t, table.Memory{Columns: []table.Column{{Name: "x"}}, Dense: []float32{0, 3, 30}})
+	var files [2][]byte
+	for i, name := range []string{"one", "other"} {
+		dir := filepath.Join(t.TempDir(), name)
+		learntest.Run(t, i+1, func(s *worker.Session) error {
+			m, err := Fit(s, rows, Options{})
+			if err != nil {
+				return err
+			}
+			return Save(s, dir, m)
+		})
+		var err error
+		if files[i], err = os.ReadFile(filepath.Join(dir, "1", "model.onnx")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if string(files[0]) != string(files[1]) {
+		t.Error("model.onnx depends on the bundle's name")
+	}
+}

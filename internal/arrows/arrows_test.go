@@ -27,14 +27,14 @@ var layout = rules{
 	"internal/exact":       {"collective", "kernels", "worker"}, // the last for its tests
 	"internal/seat":        {"collective/transport", "internal/control", "internal/rendezvous"},
 	"learn/encode":         {"internal/exact", "internal/forest", "kernels", "learn", "learn/table", "learn/trees", "serving", "serving/bundle", "serving/engine", "serving/onnx", "worker", "serving/explain"},
-	"learn/internal":       {"internal/exact", "kernels", "learn/table", "serving/onnx", "worker"},
+	"learn/internal":       {"internal/exact", "kernels", "learn/internal/ranks", "learn/table", "serving/onnx", "worker"},
 	"learn/linear":         {"kernels", "learn", "learn/internal", "learn/table", "serving/onnx", "worker"},
-	"learn/cluster":        {"kernels", "learn", "learn/internal", "learn/table", "serving/onnx", "worker"},
+	"learn/cluster":        {"kernels", "learn", "learn/internal", "learn/internal/ranks", "learn/table", "serving/onnx", "worker"},
 	"learn/factors":        {"kernels", "learn", "learn/internal", "learn/table", "serving/onnx", "worker"},
 	"learn/learntest":      {"internal/control", "internal/seat", "worker"},
 	"learn/neighbours":     {"internal/hnsw", "internal/nearest", "kernels", "learn", "learn/table", "serving/loader", "serving/onnx", "serving/server", "worker"}, // loader and server: its tests,
-	"learn/table":          {"internal/text/near", "internal/disk", "internal/mirror", "internal/text", "kernels", "worker", "worker/data", "worker/data/parquet"},
-	"learn/trees":          {"internal/exact", "internal/forest", "kernels", "learn", "learn/learntest", "learn/table", "serving", "serving/engine", "serving/onnx", "worker"}, // the engine for its tests
+	"learn/table":          {"internal/text/near", "internal/disk", "internal/mirror", "internal/text", "kernels", "learn/internal/ranks", "worker", "worker/data", "worker/data/parquet"},
+	"learn/trees":          {"internal/exact", "internal/forest", "kernels", "learn", "learn/internal/ranks", "learn/learntest", "learn/table", "serving", "serving/engine", "serving/onnx", "worker"}, // the engine for its tests
 	"internal/logs":        {},
 	"internal/awake":       {},
 	"internal/interrupt":   {},
@@ -151,6 +151,7 @@ var layout = rules{
 	"launcher/view/mlflow":      {"internal/mirror", "internal/checksum", "internal/control", "launcher/job", "launcher/view", "launcher/view/scalars", "launcher/words"},
 	"launcher/view/otel":        {"internal/control", "launcher/job", "launcher/journal", "launcher/view", "launcher/view/scalars"},
 	// What linear models, k-means and PCA are tested with.
+	"learn/internal/ranks":      {"kernels", "worker"},
 	"learn/internal/matrixtest": {"kernels", "learn", "learn/learntest", "learn/table", "serving", "serving/engine", "worker"},
 	// What all transports are tested with.
 	"collective/transport/transporttest": {"collective/transport", "internal/late"},

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/learn/internal/matrix"
+	"github.com/gorun-ml/gorun/learn/internal/ranks"
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
@@ -42,29 +42,17 @@ func (s *space) gather(own []pick) ([]pick, error) {
 	if err := gob.NewEncoder(&message).Encode(own); err != nil {
 		return nil, err
 	}
-	sizes := make([]int64, s.Session.Size())
-	sizes[s.Session.Rank()] = int64(message.Len())
-	if err := s.Session.AllSum(kernels.Of(sizes)); err != nil {
-		return nil, err
-	}
-	counts, total := make([]int, len(sizes)), 0
-	for rank, size := range sizes {
-		counts[rank], total = int(size), total+int(size)
-	}
-	messages := make([]byte, total)
-	s.Session.Waiting(true)
-	err := s.Session.Comm().AllGatherV(kernels.Of(messages), counts, kernels.Of(message.Bytes()))
-	s.Session.Waiting(false)
+	messages, err := ranks.Gather(s.Session, message.Bytes())
 	if err != nil {
 		return nil, err
 	}
 	var all []pick
-	for rank, count := range counts {
+	for rank, theirs := range messages {
 		var picks []pick
-		if err := gob.NewDecoder(bytes.NewReader(messages[:count])).Decode(&picks); err != nil {
+		if err := gob.NewDecoder(bytes.NewReader(theirs)).Decode(&picks); err != nil {
 			return nil, fmt.Errorf("the rows that rank %d has picked: %w", rank, err)
 		}
-		all, messages = append(all, picks...), messages[count:]
+		all = append(all, picks...)
 	}
 	slices.SortFunc(all, func(a, b pick) int { return a.Row - b.Row })
 	return all, nil

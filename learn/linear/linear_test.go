@@ -5,6 +5,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/gorun-ml/gorun/learn/internal/matrix"
@@ -257,5 +258,19 @@ func TestRefusals(t *testing.T) {
 			c.change(&m)
 		}
 		matrixtest.Refused(t, Fit, m, c.o, c.want)
+	}
+}
+
+func TestANegativeCountIsNamedByItsRowBeforeAnySplit(t *testing.T) {
+	m := sample(Poisson, 1500, 0)
+	m.Target[1400] = -1
+	rest, _ := matrixtest.Table(t, m).Split(0.01, 1)
+	train, held := rest.Split(0.5, 2)
+	err := learntest.Try(t, 2, func(s *worker.Session) error {
+		_, err := Fit(s, train, Options{Loss: Poisson, Validation: held})
+		return err
+	})
+	if want := "negative in row 1401 "; err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("%v, want %q", err, want)
 	}
 }

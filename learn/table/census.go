@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/learn/internal/ranks"
 	"github.com/gorun-ml/gorun/worker"
 )
 
@@ -146,7 +147,7 @@ func stampOf(files []*file) string {
 // hostPortion divides n items among the ranks that see the very same files. It is collective.
 func hostPortion(s *worker.Session, files []*file, n int) (first, end int, err error) {
 	mine := fmt.Append(nil, s.Comm().World().Hosts[s.Rank()], stampOf(files))
-	all, err := gather(s, mine)
+	all, err := ranks.Gather(s, mine)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -170,7 +171,7 @@ func difference(s *worker.Session, f *file, at, length int64, o *Options) error 
 	if s.Rank() == 0 {
 		sent = append([]byte(host+"\n"), mine...)
 	}
-	all, err := gather(s, sent)
+	all, err := ranks.Gather(s, sent)
 	if err != nil {
 		return err
 	}

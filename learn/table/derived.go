@@ -48,22 +48,23 @@ func (t *Table) side(fraction float64, seed uint64, held bool) *Table {
 	chosen := func(first int) bool { return float64(mix(seed+uint64(first))>>11) < fraction*(1<<53) == held }
 	m := *t
 	m.id, m.groups, m.firsts = digest(t.id, "split", fraction, seed, held), nil, make([]int, len(t.firsts))
-	groups := t.groups
-	for k := range len(t.firsts) - 1 {
-		rows := 0
-		for row := t.firsts[k]; row < t.firsts[k+1]; {
-			size := 1
-			if t.groups != nil {
-				size, groups = int(groups[0]), groups[1:]
+	t.eachGroup(func(k, first, rows int) {
+		if chosen(first) {
+			if m.firsts[k+1] += rows; t.groups != nil {
+				m.groups = append(m.groups, int32(rows))
 			}
-			if chosen(row) {
-				if rows += size; t.groups != nil {
-					m.groups = append(m.groups, int32(size))
-				}
-			}
-			row += size
 		}
-		m.firsts[k+1] = m.firsts[k] + rows
+	})
+	for k := range len(t.firsts) - 1 {
+		m.firsts[k+1] += m.firsts[k]
+	}
+	m.origin = func(row int) (was int) {
+		t.eachGroup(func(_, first, rows int) {
+			if row >= 0 && chosen(first) {
+				was, row = first+row, row-rows
+			}
+		})
+		return t.Origin(was)
 	}
 	m.derive(t, func(in Block, k int) (Block, error) {
 		out := Block{First: m.firsts[k], Rows: m.firsts[k+1] - m.firsts[k]}
@@ -85,6 +86,28 @@ func (t *Table) side(fraction float64, seed uint64, held bool) *Table {
 		return out, nil
 	})
 	return &m
+}
+
+// eachGroup calls f with the block, the first row and the size of each group, or of each row if there is none.
+func (t *Table) eachGroup(f func(block, first, rows int)) {
+	groups := t.groups
+	for k := range len(t.firsts) - 1 {
+		for first, rows := t.firsts[k], 1; first < t.firsts[k+1]; first += rows {
+			if t.groups != nil {
+				rows, groups = int(groups[0]), groups[1:]
+			}
+			f(k, first, rows)
+		}
+	}
+}
+
+// Origin is the number that a row had before any Split, from 0. It is for messages, and takes time
+// for all rows.
+func (t *Table) Origin(row int) int {
+	if t.origin == nil {
+		return row
+	}
+	return t.origin(row)
 }
 
 // appendRow appends row i of from to b's slices.

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os"
 
+	"github.com/gorun-ml/gorun/learn/internal/ranks"
 	"github.com/gorun-ml/gorun/worker"
 )
 
@@ -93,7 +94,7 @@ func (r *reading) exchange(s *worker.Session, mine report) error {
 	if err != nil {
 		return err
 	}
-	all, err := gather(s, sent)
+	all, err := ranks.Gather(s, sent)
 	if err != nil {
 		return err
 	}

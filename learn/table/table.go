@@ -61,10 +61,12 @@ type Table struct {
 	sparse  bool
 	groups  []int32 // how many rows each has
 
-	firsts []int   // the first row of each block, and then the number of rows; blocks may be empty
-	parts  []int   // the first block of each part, and then their number; a part is made and cached whole
-	cache  *cache  // nil where the table is in memory
-	files  *source // nil where it comes from no files
+	firsts []int             // the first row of each block, and then the number of rows; blocks may be empty
+	parts  []int             // the first block of each part, and then their number; a part is made and cached whole
+	cache  *cache            // nil where the table is in memory
+	files  *source           // nil where it comes from no files
+	origin func(row int) int // nil where no Split has numbered the rows anew
+
 	// load returns the blocks of a part. It may be called concurrently.
 	load func(part int) ([]Block, error)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/learn/internal/ranks"
 	"github.com/gorun-ml/gorun/worker"
 )
 
@@ -128,35 +129,11 @@ func blame(s *worker.Session, rank int, failure error) error {
 	if s.Rank() == rank {
 		message = []byte(failure.Error())
 	}
-	all, err := gather(s, message)
+	all, err := ranks.Gather(s, message)
 	if err != nil {
 		return err
 	}
 	return worker.BadInput(errors.New(string(all[rank])))
-}
-
-// gather returns the bytes of all ranks.
-func gather(s *worker.Session, mine []byte) ([][]byte, error) {
-	lengths := make([]int64, s.Size())
-	lengths[s.Rank()] = int64(len(mine))
-	if err := s.AllSum(kernels.Of(lengths)); err != nil {
-		return nil, err
-	}
-	counts, total := make([]int, len(lengths)), 0
-	for rank, n := range lengths {
-		counts[rank], total = int(n), total+int(n)
-	}
-	whole, all := make([]byte, total), make([][]byte, len(counts))
-	if total == 0 {
-		return all, nil
-	}
-	s.Waiting(true)
-	defer s.Waiting(false)
-	err := s.Comm().AllGatherV(kernels.Of(whole), counts, kernels.Of(mine))
-	for rank, n := range counts {
-		all[rank], whole = whole[:n], whole[n:]
-	}
-	return all, err
 }
 
 // extremes leaves the least of all ranks' numbers in one vector, and the greatest in the other.

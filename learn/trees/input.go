@@ -93,7 +93,7 @@ func checkValidation(t *table.Table, o Options, objective string) error {
 }
 
 // checkTargets names the first row whose target the objective can't take. It is collective.
-func (r *rows) checkTargets(t team, objective, target, which string) error {
+func (r *rows) checkTargets(t team, objective string, of *table.Table, which string) error {
 	var fits func(y float32) bool
 	var remedy string
 	switch objective {
@@ -114,7 +114,8 @@ func (r *rows) checkTargets(t team, objective, target, which string) error {
 	if err := t.waitIn(func() error { return t.Comm().AllReduce(kernels.Of(first), kernels.Min) }); err != nil || first[0] == math.MaxInt64 {
 		return err
 	}
-	return worker.BadInput(fmt.Errorf("target %q, %s row %d: the objective %s needs %s", target, which, first[0]+1, objective, remedy))
+	target, _ := of.Target()
+	return worker.BadInput(fmt.Errorf("target %q, %s row %d: the objective %s needs %s", target.Name, which, of.Origin(int(first[0]))+1, objective, remedy))
 }
 
 // settle finds an objective's base, the best score without a tree, and Huber's delta. The rows'

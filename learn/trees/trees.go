@@ -117,8 +117,7 @@ func (f *fitting) open(t *table.Table, which string) (*rows, error) {
 	}
 	r.snapshots = snapshots{folder: t.Folder(), prefix: "scores-" + f.digest + "-" + which + "-", every: max(1, f.budget.replayed/(work+1))}
 	if len(f.history.lessons) == 0 {
-		target, _ := t.Target()
-		return r, r.checkTargets(f.team, f.o.Objective, target.Name, which)
+		return r, r.checkTargets(f.team, f.o.Objective, t, which)
 	}
 	return r, r.replay(f.team, r.snapshots.load(r, f.history), f.history)
 }

@@ -8,11 +8,10 @@ import (
 	"fmt"
 	"math"
 	"runtime"
-	"sync"
-	"sync/atomic"
 
 	"github.com/gorun-ml/gorun/internal/exact"
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/learn/internal/ranks"
 	"github.com/gorun-ml/gorun/learn/table"
 	"github.com/gorun-ml/gorun/worker"
 )
@@ -82,7 +81,7 @@ func Weight(b *table.Block, row int) float64 {
 	return float64(b.Weight[row])
 }
 
-// First returns the number of the table's first row that fits, from 1, or 0 if none does. It is collective.
+// First returns the first row that fits, by its number from 1 before any split, or 0 if none does. It is collective.
 func (r *Rows) First(fits func(b *table.Block, row int) bool) (int, error) {
 	first := []int64{math.MaxInt64}
 	for at := range r.Blocks {
@@ -98,7 +97,7 @@ func (r *Rows) First(fits func(b *table.Block, row int) bool) (int, error) {
 	if err := r.Session.Comm().AllReduce(kernels.Of(first), kernels.Min); err != nil || first[0] == math.MaxInt64 {
 		return 0, err
 	}
-	return int(first[0]) + 1, nil
+	return r.Table.Origin(int(first[0])) + 1, nil
 }
 
 // threadNumbers bounds the totals that all threads of a pass hold together, unless one thread needs more.
@@ -117,26 +116,8 @@ func (r *Rows) Threads(totals int) []*Thread {
 func (r *Rows) Err() error { return r.Session.AllSum() }
 
 // Each calls f once for each of the rank's blocks, on any of the threads. It gives up when the generation ends.
-func (r *Rows) Each(threads []*Thread, f func(t *Thread, block int)) (err error) {
-	var next atomic.Int64
-	var others sync.WaitGroup
-	blocks := int64(len(r.Blocks))
-	for _, t := range threads[1:] {
-		others.Go(func() {
-			for i := next.Add(1); i <= blocks; i = next.Add(1) {
-				f(t, int(i-1))
-			}
-		})
-	}
-	for i := next.Add(1); i <= blocks; i = next.Add(1) {
-		if err = r.Err(); err != nil {
-			next.Store(blocks)
-			break
-		}
-		f(threads[0], int(i-1))
-	}
-	others.Wait()
-	return err
+func (r *Rows) Each(threads []*Thread, f func(t *Thread, block int)) error {
+	return ranks.Each(r.Session, len(r.Blocks), len(threads), func(block, thread int) { f(threads[thread], block) })
 }
 
 // A Pass adds up vectors over all blocks of all ranks. It keeps its memory from one run to the next.

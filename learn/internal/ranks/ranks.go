@@ -1,0 +1,63 @@
+// Package ranks has what all learners do on a session's ranks: they divide tasks among threads, and
+// gather messages of any length.
+package ranks
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker"
+)
+
+// Each calls f for n tasks, on so many threads of this rank. It gives up when a rank is lost, so that
+// the next generation doesn't wait for work that is of no use. It is not collective.
+func Each(s *worker.Session, n, threads int, f func(task, thread int)) error {
+	var next atomic.Int64
+	work := func(thread int) bool {
+		task := int(next.Add(1) - 1)
+		if task < n {
+			f(task, thread)
+		}
+		return task < n
+	}
+	var others sync.WaitGroup
+	defer others.Wait()
+	for thread := 1; thread < min(threads, n); thread++ {
+		others.Go(func() {
+			for work(thread) {
+			}
+		})
+	}
+	for work(0) {
+		if err := s.AllSum(); err != nil { // of no vectors: it only looks whether the generation has ended
+			next.Store(int64(n))
+			return err
+		}
+	}
+	return nil
+}
+
+// Gather returns the bytes of all ranks. It is collective.
+func Gather(s *worker.Session, mine []byte) ([][]byte, error) {
+	lengths := make([]int64, s.Size())
+	lengths[s.Rank()] = int64(len(mine))
+	if err := s.AllSum(kernels.Of(lengths)); err != nil {
+		return nil, err
+	}
+	counts, total := make([]int, len(lengths)), 0
+	for rank, n := range lengths {
+		counts[rank], total = int(n), total+int(n)
+	}
+	whole, all := make([]byte, total), make([][]byte, len(counts))
+	if total == 0 {
+		return all, nil
+	}
+	s.Waiting(true)
+	defer s.Waiting(false)
+	err := s.Comm().AllGatherV(kernels.Of(whole), counts, kernels.Of(mine))
+	for rank, n := range counts {
+		all[rank], whole = whole[:n], whole[n:]
+	}
+	return all, err
+}

@@ -122,12 +122,7 @@ func (s *subspace) multiply() error {
 	}
 	err := s.rows.Each(s.sums.Threads, func(t *matrix.Thread, block int) {
 		b := t.Shifted(&s.rows.Blocks[block], s.shift)
-		projected := matrix.Grown(&t.Scores, b.Rows*width)
-		t.Times(b, s.basis.numbers, width, bias, projected)
-		for i, w := range b.Weight {
-			vec.Scale(projected[i*width:][:width], projected[i*width:], w)
-		}
-		t.Transposed(b, d, projected, width, func(at int, rows []float32) {
+		t.Gram(b, s.basis.numbers, width, bias, func(at int, rows []float32) {
 			for j := at / width; len(rows) > 0; j, rows = j+1, rows[width:] {
 				addIntegers(s.sums.Parts[t.Number][j*width:], rows[:width], s.scale[j])
 			}

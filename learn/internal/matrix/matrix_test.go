@@ -104,3 +104,52 @@ func TestUsedColumnsCrossWords(t *testing.T) {
 		b.Index = []int32{2, 3, 4, 127, 128, 129, 190}
 	}
 }
+
+func TestGramIsThatOfLoops(t *testing.T) {
+	const n, d = 1030, 2100
+	m := matrixtest.Sparse(matrixtest.Random(3, n, d, 0.002, 0))
+	rows := matrixtest.Table(t, m)
+	for _, k := range []int{8, cachedNumbers/d + 1} { // by rows, and by columns
+		w, random := make([]float32, d*k), rand.New(rand.NewPCG(1, 1))
+		for i := range w {
+			w[i] = random.Float32() - 0.5
+		}
+		want := make([]float64, (d+1)*k)
+		for i := range n {
+			index, values := m.Index[m.Starts[i]:m.Starts[i+1]], m.Values[m.Starts[i]:m.Starts[i+1]]
+			for c := range k {
+				z := float64(w[c])
+				for at, j := range index {
+					z += float64(values[at]) * float64(w[int(j)*k+c])
+				}
+				z *= float64(m.Weight[i])
+				for at, j := range index {
+					want[int(j)*k+c] += float64(values[at]) * z
+				}
+				want[d*k+c] += z
+			}
+		}
+		var got [2][]float64
+		for run := range got {
+			learntest.Run(t, run+1, func(s *worker.Session) error {
+				r, err := Share(s, rows)
+				if err != nil {
+					return err
+				}
+				totals, err := r.Pass(len(want)).Run(func(t *Thread, block int) { t.Gram(&r.Blocks[block], w, k, w[:k], t.Sum.Add32) })
+				if s.Rank() == 0 {
+					got[run] = totals
+				}
+				return err
+			})
+		}
+		if !slices.Equal(got[0], got[1]) {
+			t.Errorf("%d wide: two ranks get other bits than one", k)
+		}
+		for i := range want {
+			if !(math.Abs(got[0][i]-want[i]) <= 1e-3*(1+math.Abs(want[i]))) {
+				t.Fatalf("%d wide: number %d is %v, want %v", k, i, got[0][i], want[i])
+			}
+		}
+	}
+}

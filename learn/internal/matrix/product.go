@@ -20,6 +20,7 @@ type Thread struct {
 	chosen  []float32 // the rows of a matrix that a sparse row meets
 	part    []float32 // a block's share of a total; all 0 between blocks
 	touched []uint64  // a bit for each column; all 0 between blocks
+	sorted  byColumns
 }
 
 // Grown returns n numbers of memory, which it replaces if there are fewer.

@@ -1,0 +1,98 @@
+package matrix
+
+import (
+	"github.com/gorun-ml/gorun/kernels/vec"
+	"github.com/gorun-ml/gorun/learn/table"
+)
+
+// cachedNumbers is about how many the processor's second cache holds.
+const cachedNumbers = 1 << 18
+
+// Gram computes bᵀ·weights·(b·w + bias), where w is columns × k. It passes the result to add as Transposed does.
+//
+// Sparse rows jump about in w and in the result. Where the cache doesn't hold those, the block is
+// sorted by columns, which then go through both once and in order.
+func (t *Thread) Gram(b *table.Block, w []float32, k int, bias []float32, add func(at int, rows []float32)) {
+	d, projected := len(w)/k, Grown(&t.Scores, b.Rows*k)
+	wide := Sparse(b) && len(w) > cachedNumbers
+	if wide {
+		t.sort(b, d)
+		t.sorted.times(w, k, bias, projected)
+	} else {
+		t.Times(b, w, k, bias, projected)
+	}
+	for i, weight := range b.Weight {
+		vec.Scale(projected[i*k:][:k], projected[i*k:], weight)
+	}
+	if wide {
+		t.sorted.transposed(d, projected, Grown(&t.Spare, k), add)
+	} else {
+		t.Transposed(b, d, projected, k, add)
+	}
+}
+
+// byColumns is a sparse block, column after column.
+type byColumns struct {
+	columns []int32 // that have values, in ascending order
+	starts  []int32 // of each of those in entries, and then the end
+	entries []entry
+	places  []int32 // for all columns, while they are sorted; all 0 between blocks
+}
+
+type entry struct {
+	row   int32
+	value float32
+}
+
+// sort puts a block into t.sorted, by counting.
+func (t *Thread) sort(b *table.Block, columns int) {
+	s, stored := &t.sorted, b.Index[b.Starts[0]:b.Starts[b.Rows]]
+	places, entries := Grown(&s.places, columns), Grown(&s.entries, len(stored))
+	for _, j := range stored {
+		places[j]++
+	}
+	s.columns, s.starts = s.columns[:0], append(s.starts[:0], 0)
+	t.used(b, columns, 1, func(from, to int) {
+		for j := from; j < to; j++ {
+			if count, start := places[j], s.starts[len(s.columns)]; count > 0 {
+				places[j], s.columns, s.starts = start, append(s.columns, int32(j)), append(s.starts, start+count)
+			}
+		}
+	})
+	for i := range b.Rows {
+		index, values := Row(b, columns, i)
+		for at, j := range index {
+			entries[places[j]] = entry{int32(i), values[at]}
+			places[j]++
+		}
+	}
+	for _, j := range s.columns {
+		places[j] = 0
+	}
+}
+
+func (s *byColumns) times(w []float32, k int, bias, out []float32) {
+	for at := 0; at < len(out); at += k {
+		copy(out[at:at+k], bias)
+	}
+	for c, j := range s.columns {
+		for _, e := range s.entries[s.starts[c]:s.starts[c+1]] {
+			vec.AddScaled(out[int(e.row)*k:][:k], w[int(j)*k:], e.value)
+		}
+	}
+}
+
+// transposed makes each row of the result in sum.
+func (s *byColumns) transposed(columns int, r, sum []float32, add func(at int, rows []float32)) {
+	k := len(sum)
+	for c, j := range s.columns {
+		clear(sum)
+		for _, e := range s.entries[s.starts[c]:s.starts[c+1]] {
+			vec.AddScaled(sum, r[int(e.row)*k:], e.value)
+		}
+		add(int(j)*k, sum)
+	}
+	clear(sum)
+	vec.SumRows(sum, r)
+	add(columns*k, sum)
+}

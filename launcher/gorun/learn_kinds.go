@@ -17,28 +17,34 @@ type kind struct {
 	predicts             bool            // it has a target, and can be validated
 	prepares             *encode.Options // unless flags say otherwise; nil where there are no such flags
 	fresh                func() learner
+	free                 []string // flags that a resumed job may change
 }
 
 var kinds = []kind{
 	{
 		name: "trees", short: "Grow boosted trees", predicts: true, prepares: &encode.Options{}, fresh: func() learner { return new(treesLearner) },
 		example: "  gorun learn trees flights.csv --target delayed -o models/delays",
+		free:    []string{"trees", "patience"},
 	},
 	{
 		name: "linear", short: "Fit a linear model", predicts: true, prepares: new(encode.Numeric()), fresh: func() learner { return new(linearLearner) },
 		example: "  gorun learn linear clicks.svm --l1 1e-4 -o models/clicks",
+		free:    []string{"iterations"},
 	},
 	{
 		name: "kmeans", short: "Find clusters by k-means", prepares: unscaled(), fresh: func() learner { return new(kmeansLearner) },
 		example: "  gorun learn kmeans customers.csv --k 8 -o models/groups",
+		free:    []string{"iterations", "starts"},
 	},
 	{
 		name: "pca", short: "Find principal components", prepares: unscaled(), fresh: func() learner { return new(pcaLearner) },
 		example: "  gorun learn pca pixels.npy --components 20 -o models/small",
+		free:    []string{"whiten"},
 	},
 	{
 		name: "neighbours", short: "Index vectors to find near ones", fresh: func() learner { return new(neighboursLearner) },
 		example: "  gorun learn neighbours vectors.npy --metric cosine -o models/near",
+		free:    []string{"k", "search-effort"},
 	},
 }
 

@@ -64,15 +64,20 @@ func newLesson(k kind) *lesson {
 // arguments are the flags that were given, as ranks get them.
 func (l *lesson) arguments() (args []string) {
 	l.flags.VisitAll(func(f *pflag.Flag) {
-		value := f.Value.String()
-		if _, list := f.Value.(pflag.SliceValue); list { // a line of CSV in brackets
-			value = value[1 : len(value)-1]
-		}
 		if f.Changed {
-			args = append(args, "--"+f.Name+"="+value)
+			args = append(args, "--"+f.Name+"="+flagText(f))
 		}
 	})
 	return args
+}
+
+// flagText is a flag's value as it is typed.
+func flagText(f *pflag.Flag) string {
+	value := f.Value.String()
+	if _, list := f.Value.(pflag.SliceValue); list { // a line of CSV in brackets
+		return value[1 : len(value)-1]
+	}
+	return value
 }
 
 // validation reads --validate.

@@ -68,6 +68,10 @@ func (l *lesson) learn(s *worker.Session) (r report, err error) {
 	if err := l.checkOutput(s); err != nil {
 		return r, err
 	}
+	fresh, err := l.checkSettings(s)
+	if err != nil {
+		return r, err
+	}
 	opened, err := table.Open(s, l.table, l.files...)
 	if err != nil {
 		return r, err
@@ -88,6 +92,11 @@ func (l *lesson) learn(s *worker.Session) (r report, err error) {
 	case fraction > 0:
 		if train, held = opened.Split(fraction, l.seed); train.Rows() == 0 || held.Rows() == 0 {
 			return r, worker.BadInput(fmt.Errorf("--validate %v leaves %d rows to learn from and %d to validate with: give another fraction", fraction, train.Rows(), held.Rows()))
+		}
+	}
+	if fresh { // only now, so that no checkpoint has a name that was misspelt
+		if err := l.keepSettings(s); err != nil {
+			return r, err
 		}
 	}
 	in := &study{opened: opened, train: train, held: held, seed: l.seed}

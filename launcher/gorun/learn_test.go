@@ -102,3 +102,32 @@ func TestTheHelpOfLearnFitsTheScreensWidth(t *testing.T) {
 		}
 	}
 }
+
+func TestChangedSettingsAreNamedWithBothValues(t *testing.T) {
+	typed := func(line string) settings {
+		args := strings.Fields(line)
+		l := newLesson(kinds[slices.IndexFunc(kinds, func(k kind) bool { return k.name == args[0] })])
+		if err := l.flags.Parse(args[1:]); err != nil {
+			t.Fatal(err)
+		}
+		l.files = l.flags.Args()
+		return l.settings()
+	}
+	for _, c := range [][3]string{
+		{"trees a -o m", "trees a -o n --json --trees 500 --patience 3 --rate 0.10", ""},
+		{"linear a", "linear a --iterations 900", ""},
+		{"kmeans a", "kmeans a --iterations 900 --starts 3", ""},
+		{"pca a", "pca a --whiten", ""},
+		{"neighbours a", "neighbours a -k 3 --search-effort 9", ""},
+		{"trees a", "linear a --l1 1", "the kind was trees, and is linear now"},
+		{"trees a", "trees a b", `the files were "a", and are "a" "b" now`},
+		{"trees a --depth 3", "trees a --l2 1", "--depth was 3, and is not given now; --l2 was 0, and is 1 now"},
+		{"linear a --ignore x,y", "linear a --scale=false", `--ignore was "x,y", and is not given now; --scale was true, and is false now`},
+		{"kmeans a", "kmeans a -k 3", "--k was 8, and is 3 now"},
+		{"pca a", "pca a --iterations 9", "--iterations was 30, and is 9 now"},
+	} {
+		if got := strings.Join(typed(c[1]).changes(typed(c[0])), "; "); got != c[2] {
+			t.Errorf("%q after %q: %q, want %q", c[1], c[0], got, c[2])
+		}
+	}
+}

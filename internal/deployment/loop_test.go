@@ -87,16 +87,13 @@ func (w *world) promote(status, version int, set, flags string) string {
 // drift sends pictures like those of training, and then inverted ones, which raise the alarm.
 func (s *shop) drift(prometheus string) {
 	before := (s.accuracy(none) + s.accuracy(none)) / 2
-	s.askUntil("full window", none, func() bool { return s.value("gorun_drift_rows", 1) >= 300 }) // a burst is only sampled
-	s.query(prometheus, "gorun_drift_alarm == 0 and gorun_drift_rows >= 300")
+	s.query(prometheus, "gorun_drift_alarm == 0 and gorun_drift_rows == 1000")
 	if before < 0.9 || s.hasHeard() {
 		s.Fatalf("accuracy %.3f on upright pictures; a webhook: %v", before, s.hasHeard())
 	}
 	after := (s.accuracy(all) + s.accuracy(all)) / 2
-	s.until("alarm by --notify", func() bool {
-		s.ask(1, all)
-		return s.hasHeard("/notify", `"event":"drift"`, "input.mean")
-	})
+	// Nothing is asked while the alarm is on its way, so that every run retrains on the same rows.
+	s.until("alarm by --notify", func() bool { return s.hasHeard("/notify", `"event":"drift"`, "input.mean") })
 	s.until("alarm by Alertmanager", func() bool {
 		return s.hasHeard("/alertmanager", `"status":"firing"`, `"alertname":"GorunDrift"`, `"model":"digits"`)
 	})

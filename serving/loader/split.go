@@ -77,7 +77,7 @@ func (l *Loader) share() error {
 			continue
 		}
 		model, shares, err := repository.ParseSplit(line)
-		if err == nil {
+		if err == nil && l.knows(model) { // the shares of a followed tag are its canary's
 			named[model] = true
 			err = l.Models.Split(model, shares...)
 		}

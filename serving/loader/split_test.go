@@ -2,6 +2,7 @@ package loader_test
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -126,5 +127,24 @@ func TestAShareWaitsForItsVersion(t *testing.T) {
 	}
 	if err := l.Share("x=1:1"); err == nil {
 		t.Error("requests of a model that no bundle has are shared out")
+	}
+}
+
+// A model that follows a tag is in the same repository, and its canary decides its shares.
+func TestAFileOfSharesLeavesTheModelsOfOthersAlone(t *testing.T) {
+	dir, file := filepath.Join(t.TempDir(), "m"), filepath.Join(t.TempDir(), "split")
+	models := new(repository.Repository)
+	defer models.Close()
+	other := &loader.Loader{Models: models, Open: engine.Open, Workers: 1, Rows: 8, Waiting: 64, Say: func(string) {}}
+	_, first := bundle.Write(dir, multiplied(1))
+	_, second := bundle.Write(dir, multiplied(2))
+	if err := errors.Join(first, second, other.Add(dir), other.Share("m=1:1"), os.WriteFile(file, []byte("m=2:1\n"), 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	if err := (&loader.Loader{Models: models, Say: func(string) {}}).Split(file); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := ask(t.Context(), models); err != nil || got != 2 {
+		t.Errorf("%v, %v; want 2, by version 1", got, err)
 	}
 }

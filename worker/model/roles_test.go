@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/seat/seattest"
@@ -47,6 +49,7 @@ type troupe struct {
 	state        func(st *worker.State)
 	saves        control.Checkpointing
 	after        map[int]func(j *seattest.Job) // once, when the newest generation reports that step or a later one
+	simulated    bool                          // its time is, so that the job can't outrun a resize
 
 	mu      sync.Mutex
 	numbers map[string]float64 // as they were seen last
@@ -71,9 +74,11 @@ func (p *troupe) run() error {
 			meddle = p.after[due[0]]
 			delete(p.after, due[0])
 		}
-		defer p.mu.Unlock()
 		if meddle != nil {
 			meddle(j)
+		}
+		if p.mu.Unlock(); meddle != nil && p.simulated {
+			<-time.After(time.Millisecond) // which passes when all ranks have heard of it
 		}
 	}
 	j.Main = func(ctx context.Context) error {
@@ -165,10 +170,10 @@ func TestRolesFollowOneRankThroughLossesAndResizes(t *testing.T) {
 	for _, x := range []struct{ split, stages int }{{2, 1}, {2, 2}} {
 		t.Run(fmt.Sprintf("%+v", x), func(t *testing.T) {
 			n := x.split * x.stages
-			p := &troupe{ranks: 2 * n, steps: 40, net: poet(), state: dividedIn(x.split, x.stages, true), after: map[int]func(*seattest.Job){
+			p := &troupe{ranks: 2 * n, steps: 40, net: poet(), simulated: true, state: dividedIn(x.split, x.stages, true), after: map[int]func(*seattest.Job){
 				3: killing(1), 7: resizing(n), 13: killing(0), 16: killing(1), 20: resizing(n + 1), 27: killing(0), 31: resizing(2*n + 1),
 			}}
-			p.follows(t, alone)
+			synctest.Test(t, func(t *testing.T) { p.follows(t, alone) })
 			if strings.Contains(p.said, "was lost") || !strings.Contains(p.said, "are spares") {
 				t.Errorf("want word of spares, and of no lost role:\n%s", p.said)
 			}

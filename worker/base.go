@@ -49,7 +49,7 @@ func (st *State) checkBase(m checkpoint.Meta) error {
 }
 
 // fit refuses a state that the host can't hold for all its ranks, before they fill it. It tells the model
-// what is left for a step. Roles are left to checkState and checkSteps, because their model is still whole here.
+// what is left for a step. It skips a divided model, which is still whole here: checkState and checkSteps price its role.
 func (s *Session) fit() error {
 	m, ok := s.st.Model.(Based)
 	if !ok || s.st.roles != nil || !m.Within(0) {

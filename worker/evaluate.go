@@ -14,7 +14,7 @@ func (s *Session) Evaluate(samples int, read Row, score func(sample int, output 
 		return 0, s.err
 	}
 	switch {
-	case s.p.planning != nil: // the program is to get on to its steps
+	case s.p.planning != nil: // gorun plan only needs the program to reach Steps
 		return 0, nil
 	case s.st.Model == nil:
 		return 0, s.fail(errors.New("Evaluate needs a State with a Model"))

@@ -27,7 +27,7 @@ type Cause struct {
 // namesStep finds a step in what a rank has said.
 var namesStep = regexp.MustCompile(`\bstep \d`)
 
-// advises finds an error that may end in advice, of which a step must not seem to be a part.
+// advises finds an error that may end in advice. The step follows it in brackets, so that it doesn't read as advice.
 var advises = regexp.MustCompile(`^failed: .*: `)
 
 // String is the cause as a clause for people: who, and what.

@@ -31,7 +31,7 @@ func (m *Model) Within(bytes int64) bool {
 	return m.base != nil
 }
 
-// base is what the tape holds of a network's, which gets its values now. Held says what that is.
+// base loads the frozen weights that this rank holds, and returns them with the digest of all.
 func (t *tape) base(of *nn.Base, held func(*node) bool) (b *Base, err error) {
 	if of == nil {
 		return nil, nil

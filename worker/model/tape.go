@@ -79,7 +79,7 @@ func (t *tape) Tensor(k nn.Kind, name string, s nn.Shape, initial func(to []floa
 }
 
 // Stored is a frozen tensor of the network's Base. It is neither parameter nor state: every rank has
-// it from the same file. It gets its values by base, because a sketch needs none, and a stage only its own.
+// it from the same file. Its values are loaded later, because a sketch needs none and a stage only its own.
 func (t *tape) Stored(name string, s nn.Shape, values func() []float32) (any, error) {
 	n := t.node(node{name: name, shape: s, values: values})
 	t.stored.nodes = append(t.stored.nodes, n)

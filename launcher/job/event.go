@@ -66,6 +66,8 @@ type (
 		Relayed bool
 		By      string // who has asked for it by gorun stop; "" for nobody
 		Now     bool   // without waiting for ranks to end by themselves
+		// Within is the time left until a scheduler kills the job, or 0 if there is no such deadline.
+		Within time.Duration
 	}
 	// HostUp: the agent of a host that was not used is ready, for so many ranks.
 	HostUp struct {

@@ -78,11 +78,12 @@ simulate: ## play SCHEDULES random schedules of faults in simulated time, from n
 	$(GO) test ./launcher/job -run '^(TestSchedules|TestIslands|TestMaintenance)$$' -count 1 -timeout 8h -args -schedules $$n -islands $$n -maintenance $$n -seed $$seed && \
 	$(GO) test ./worker -run '^(TestSimulatedJobs|TestASharded.*)$$' -count 1 -timeout 8h -args -seeds $$n -seed $$seed
 
-lint: ## check format, vet, staticcheck, generated files
+lint: ## check format, vet, staticcheck, house rules, generated files
 	@unformatted=$$($(GOFUMPT) -l .) || exit 1; \
 	if [ -n "$$unformatted" ]; then echo "not formatted, run make fmt:"; echo "$$unformatted"; exit 1; fi
 	$(GO) vet ./...
 	$(STATICCHECK) ./...
+	$(GO) test ./internal/arrows
 	scripts/generated
 
 fmt: ## format all Go files

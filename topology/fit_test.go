@@ -1,15 +1,13 @@
 package topology
 
 import (
-	"math"
 	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
-)
 
-// near says whether a number is within a part of what it should be.
-func near(got, want, part float64) bool { return math.Abs(got-want) <= part*want }
+	"github.com/gorun-ml/gorun/internal/approx"
+)
 
 // noisy is samples of a known cost, each a little off, some far off, as a busy machine gives.
 func noisy(random *rand.Rand, cost func(bytes int64) float64) []Sample {
@@ -63,7 +61,7 @@ func TestFitFindsWhatTheSamplesWereMadeOf(t *testing.T) {
 		"memory":         {got.Memory.GBps, want.Memory.GBps},
 		"memory, a core": {got.Memory.CoreGBps, want.Memory.CoreGBps},
 	} {
-		if !near(pair[0], pair[1], 0.08) {
+		if !approx.Equal(pair[0], pair[1], 0.08*pair[1]) {
 			t.Errorf("%s: %g, want %g", name, pair[0], pair[1])
 		}
 	}
@@ -71,10 +69,10 @@ func TestFitFindsWhatTheSamplesWereMadeOf(t *testing.T) {
 
 func TestFitOfLittle(t *testing.T) {
 	link, residual, err := FitLink([]Sample{{0, 10000}, {1 << 20, 10000 + 1<<20}})
-	if err != nil || residual > 1e-6 || link.Latency < 9999 || link.Latency > 10001 || !near(link.GBps, 1, 1e-6) {
+	if err != nil || !approx.Equal(residual, 0, 1e-6) || link.Latency < 9999 || link.Latency > 10001 || !approx.Equal(link.GBps, 1, 1e-6) {
 		t.Errorf("two points: %v, misses by %v, %v", link, residual, err)
 	}
-	if rate, _, err := FitRate([]Sample{{1000, 500}}); err != nil || !near(rate, 2, 1e-9) {
+	if rate, _, err := FitRate([]Sample{{1000, 500}}); err != nil || !approx.Equal(rate, 2, 2e-9) {
 		t.Errorf("one point: %v, %v", rate, err)
 	}
 	// Noise can make longer messages faster: that is no limit, not a negative one.

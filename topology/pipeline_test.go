@@ -4,11 +4,12 @@ import (
 	"bytes"
 	"encoding/xml"
 	"errors"
-	"math"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/approx"
 )
 
 func pipelineOf(t testing.TB, kind PipelineKind, stages, chunks, micro int) Schedule {
@@ -47,7 +48,7 @@ func TestPipelinesAreVerifiedAndIdleAsThePapersSay(t *testing.T) {
 				}
 				bubble := float64(p-1) * c.bubble
 				want := bubble / (bubble + float64(m*(f+b+w)))
-				if full := m >= p || c.kind <= GPipe; full && math.Abs(priced.Idle()-want) > 1e-9 {
+				if full := m >= p || c.kind <= GPipe; full && !approx.Equal(priced.Idle(), want, 1e-9) {
 					t.Errorf("%v: idle for %.4f of the time, want %.4f", s, priced.Idle(), want)
 				}
 			}

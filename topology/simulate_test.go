@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/approx"
 )
 
 // exactly simulates all ranks.
@@ -65,7 +67,7 @@ func TestPartsOfAWorldStandForAllOfIt(t *testing.T) {
 					case n.Name == "direct" && l.Racks != nil:
 						tolerance = 0.05
 					}
-					if off := math.Abs(got-want) / want; off > tolerance {
+					if off := approx.Diff(got, want) / want; !(off <= tolerance) {
 						t.Errorf("%v, links %d, %s, %s: %d ranks (%s) take %v, all take %v", w, number, size(bytes), n.Name,
 							turn.few, size(near), duration(got), duration(want))
 					} else if tolerance == 0.01 {
@@ -90,7 +92,7 @@ func TestEstimateIsExactWhereItMatters(t *testing.T) {
 			n := 2 + random.IntN(127)
 			w, l, bytes := layouts(n)[random.IntN(6)], clusters(n)[random.IntN(5)], int64(4)<<random.IntN(24)
 			got, want := Estimate(w.World, a.Algorithm(0), bytes, l), duration(exactly(w.World, a.Algorithm(0), bytes, l))
-			if !near(float64(got), float64(want), 0.01) {
+			if !approx.Equal(float64(got), float64(want), 0.01*float64(want)) {
 				t.Errorf("%d ranks, %s, %s, %s: %v, want %v", n, w.name, size(bytes), a.Name, got, want)
 			}
 		}
@@ -108,7 +110,7 @@ func TestPiecesArePassedOnAsTheyCome(t *testing.T) {
 	}
 	l.PieceBytes = 250e3 // a quarter of a millisecond
 	want := hop + 6*(10*time.Microsecond+250*time.Microsecond)
-	if got := Estimate(w, BroadcastChain(0, 1), 16e6, l); !near(float64(got), float64(want), 0.01) {
+	if got := Estimate(w, BroadcastChain(0, 1), 16e6, l); !approx.Equal(float64(got), float64(want), 0.01*float64(want)) {
 		t.Errorf("in pieces: %v, want %v", got, want)
 	}
 }
@@ -144,7 +146,7 @@ func TestThinnedRingsAreAboutAsLong(t *testing.T) {
 	uneven = uneven.indexed()
 	for _, bytes := range []int64{64 << 10, 64 << 20} {
 		want := play(uneven, Ring, Ring(uneven, 0), bytes, new(TenGigabit()), wheel{}).run(math.Inf(1))
-		if got := thinned(uneven, Ring, bytes, TenGigabit(), math.Inf(1)); !near(got, want, 0.1) {
+		if got := thinned(uneven, Ring, bytes, TenGigabit(), math.Inf(1)); !approx.Equal(got, want, 0.1*want) {
 			t.Errorf("%s: %v, want %v", size(bytes), duration(got), duration(want))
 		}
 	}
@@ -164,7 +166,7 @@ func TestLinksThatAreAboutTheSameTurn(t *testing.T) {
 	if !ok {
 		t.Fatal("a ring over 256 like hosts is played whole")
 	}
-	if got, want := play(w, a, a(w, 0), 1<<20, &l, turn).run(math.Inf(1)), exactly(w, a, 1<<20, l); math.Abs(got-want) > 0.2*want {
+	if got, want := play(w, a, a(w, 0), 1<<20, &l, turn).run(math.Inf(1)), exactly(w, a, 1<<20, l); !approx.Equal(got, want, 0.2*want) {
 		t.Errorf("%d hosts take %v, all take %v", turn.few, duration(got), duration(want))
 	}
 	l.Pairs[[2]int{3, 2}] = Link{l.Remote.Latency, l.Remote.GBps / 10}

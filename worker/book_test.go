@@ -2,9 +2,10 @@ package worker
 
 import (
 	"maps"
-	"math"
 	"slices"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/approx"
 )
 
 // book is what a simulated job must not contradict, as far as it has come.
@@ -44,7 +45,7 @@ func (d *simulatedLauncher) whole(s *simulatedRank, steps int) {
 		}
 	}
 	for i, sum := range got.added { // exact unless a batch is no power of two
-		if math.Abs(float64(sum-want.added[i])) < 0.01 {
+		if approx.Equal(sum, want.added[i], 0.01) {
 			want.added[i] = sum
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/collective/transport"
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
@@ -141,7 +142,7 @@ func near(t *testing.T, got, want *ledger, tolerance float64) {
 		t.Fatalf("%d steps, want %d", len(got.losses), len(want.losses))
 	}
 	for step, w := range want.losses {
-		if g := got.losses[step]; math.Abs(g-w) > tolerance {
+		if g := got.losses[step]; !approx.Equal(g, w, tolerance) {
 			t.Fatalf("loss of step %d = %.7f, want %.7f within %g", step, g, w, tolerance)
 		}
 	}
@@ -399,7 +400,7 @@ func TestResume(t *testing.T) {
 		t.Fatalf("the resumed run did %d steps, want those after the checkpoint of step 28", len(got.losses))
 	}
 	for step, loss := range got.losses {
-		if math.Abs(loss-want.losses[step]) > 1e-4 {
+		if !approx.Equal(loss, want.losses[step], 1e-4) {
 			t.Fatalf("resumed: loss of step %d = %g, want %g", step, loss, want.losses[step])
 		}
 	}

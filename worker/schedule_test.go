@@ -1,8 +1,9 @@
 package worker
 
 import (
-	"math"
 	"testing"
+
+	"github.com/gorun-ml/gorun/internal/approx"
 )
 
 // The rates are those of torch's CosineAnnealingLR, PolynomialLR and OneCycleLR.
@@ -16,7 +17,7 @@ func TestSchedulesAreTorchs(t *testing.T) {
 		"one cycle":  {OneCycle(10, Constant(2)), []float64{0.08, 1.04, 2, 1.90096926, 1.62349131, 1.22252404, 0.777483956, 0.376516692, 0.099038736, 8e-06}},
 	} {
 		for step, want := range c.want {
-			if got := c.Schedule(step, 1); !(math.Abs(got-want) < 1e-8) {
+			if got := c.Schedule(step, 1); !approx.Equal(got, want, 1e-8) {
 				t.Errorf("%s, step %d: %v, want %v", name, step, got, want)
 			}
 		}

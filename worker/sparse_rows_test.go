@@ -12,6 +12,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/kernels"
 )
@@ -181,7 +182,7 @@ func lookAt(t *testing.T, size int, p Sampler, saves control.Checkpointing, st S
 func alike(t *testing.T, got, want []float32) {
 	t.Helper()
 	for i, w := range want {
-		if d := math.Abs(float64(got[i] - w)); !(d < 1e-4) {
+		if !approx.Equal(got[i], w, 1e-4) {
 			t.Fatalf("parameter %d = %g, want %g", i, got[i], w)
 		}
 	}

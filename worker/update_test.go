@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/kernels"
 )
@@ -139,7 +140,7 @@ func TestClipNorm(t *testing.T) {
 	clipped := 0
 	for i, before := range norms[0] {
 		after := used[0].(*keenBall).norms[i]
-		if want := min(before, limit); math.Abs(after-want) > 1e-4*want {
+		if want := min(before, limit); !approx.Equal(after, want, 1e-4*want) {
 			t.Errorf("step %d: a gradient of norm %v was applied with %v, want %v", i, before, after, want)
 		}
 		if before > limit {

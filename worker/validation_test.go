@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/collective/transport"
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/kernels"
 )
@@ -176,7 +177,7 @@ func TestTheAverageHasNoInitialWeights(t *testing.T) {
 		st.step++
 		err = errors.Join(err, st.follow())
 	}
-	if got := kernels.As[float32](st.average[1].Data)[0]; err != nil || math.Abs(float64(got)-21) > 1e-5 {
+	if got := kernels.As[float32](st.average[1].Data)[0]; err != nil || !approx.Equal(float64(got), 21, 1e-5) {
 		t.Errorf("average %v, %v: want (7 + 2·14 + 4·28) / 7 = 21", got, err)
 	}
 }

@@ -3,13 +3,14 @@ package main
 import (
 	"errors"
 	"io"
-	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/gorun-ml/gorun/internal/approx"
 )
 
 // gorun is the launcher, which TestMain builds.
@@ -58,7 +59,7 @@ func TestTinyClassifier(t *testing.T) {
 			t.Fatalf("%+v, want %d losses and the accuracy of the first run", r, b.steps)
 		}
 		for i, loss := range r.Losses {
-			if want := results[0].Losses[i]; loss <= 0 || math.Abs(loss-want) > 2e-4 {
+			if want := results[0].Losses[i]; loss <= 0 || !approx.Equal(loss, want, 2e-4) {
 				t.Errorf("%s, step %d: loss %v, and %v in the first run", r.Trainer, i+1, loss, want)
 			}
 		}

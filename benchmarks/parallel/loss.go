@@ -3,8 +3,8 @@ package main
 import (
 	"context"
 	"fmt"
-	"math"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/topology"
 )
 
@@ -34,7 +34,7 @@ func measureLoss(ctx context.Context, b *bench) ([][]string, error) {
 		}
 		last, largest := 0.0, 0.0
 		for i, s := range o.steps {
-			last = math.Abs(s.Loss - whole[i].Loss)
+			last = approx.Diff(s.Loss, whole[i].Loss)
 			largest = max(largest, last)
 		}
 		rows = append(rows, row(t.division(), t.Steps, fmt.Sprintf("%.7f", o.steps[t.Steps-1].Loss), last, largest))

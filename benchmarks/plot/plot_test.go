@@ -4,11 +4,12 @@ import (
 	"bytes"
 	"errors"
 	"flag"
-	"math"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/gorun-ml/gorun/internal/approx"
 )
 
 var update = flag.Bool("update", false, "write the golden files")
@@ -57,7 +58,7 @@ func TestMeasuredIsTheMedianOfRepeats(t *testing.T) {
 	if us, ok := m.Time("openmpi-tcp", 4); !ok || us != 16.41 {
 		t.Errorf("openmpi-tcp, 4 B: %v, want the median of 22.89, 16.41 and 15.20", us)
 	}
-	if len(limits) != 3 || limits[0].Times[1<<20] != 49 || math.Abs(limits[2].Times[64<<20]-34065) > 1 {
+	if len(limits) != 3 || limits[0].Times[1<<20] != 49 || !approx.Equal(limits[2].Times[64<<20], 34065, 1) {
 		t.Errorf("limits: %v", limits)
 	}
 }

@@ -4,11 +4,11 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"math"
 	"os"
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/worker"
 )
 
@@ -61,7 +61,7 @@ func TestLossesAreTorchs(t *testing.T) {
 				if _, err := fmt.Sscan(lines[i], &want); err != nil {
 					t.Fatal(err)
 				}
-				if d := math.Abs(got - want); !(d <= worst) {
+				if d := approx.Diff(got, want); d > worst {
 					worst, at = d, i
 				}
 			}

@@ -3,17 +3,18 @@ package main
 import (
 	"encoding/csv"
 	"io"
-	"math"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/approx"
 )
 
 func TestAPauseIsWhatNewGenerationsCost(t *testing.T) {
 	steps := []step{{1, 1}, {1.1, 1}, {1.2, 1}, {1.6, 2}, {1.7, 2}, {1.9, 3}}
-	if pause, err := pauseOf(steps); err != nil || math.Abs(pause-0.4) > 1e-9 {
+	if pause, err := pauseOf(steps); err != nil || !approx.Equal(pause, 0.4, 1e-9) {
 		t.Errorf("a pause of %v s, %v: want 0.4", pause, err)
 	}
 	if _, err := pauseOf(steps[:3]); err == nil {

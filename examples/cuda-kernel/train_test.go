@@ -8,13 +8,13 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
-	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/kernels/cuda/cudatest"
 	"github.com/gorun-ml/gorun/worker/op/optest"
 )
@@ -59,7 +59,7 @@ func TestKernelsTrain(t *testing.T) {
 		t.Helper()
 		got, said := job(t, gorun, "cuda", library, script)
 		for step, loss := range want {
-			if !(math.Abs(got[step]-loss) <= 1e-4) {
+			if !approx.Equal(got[step], loss, 1e-4) {
 				t.Fatalf("the loss of step %d is %v, want %v\n%s", step, got[step], loss, said)
 			}
 		}

@@ -2,11 +2,11 @@ package main
 
 import (
 	"context"
-	"math"
 	"path/filepath"
 	"testing"
 
 	"github.com/gorun-ml/gorun/examples/mnist/digits"
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
@@ -83,11 +83,7 @@ func TestBundlesAnswerAsWasTrained(t *testing.T) {
 					t.Fatal(err)
 				}
 				got := kernels.As[float32](kernels.Vector{Type: kernels.Float32, Bytes: out[0].Data})
-				for i, w := range kernels.As[float32](want.Data) {
-					if d := math.Abs(float64(got[i] - w)); !(d <= worst) {
-						worst = d
-					}
-				}
+				worst = max(worst, approx.MaxDiff(got, kernels.As[float32](want.Data)))
 				for i := range batch {
 					right += int(test.Right(from+i, got[i*digits.Classes:][:digits.Classes]))
 				}

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"math"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -15,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/kernels/cuda/cudatest"
 	"github.com/gorun-ml/gorun/worker"
@@ -213,7 +213,7 @@ func TestOptimizersOnGPU(t *testing.T) {
 			want := trained(t, start(), "cpu")
 			t.Setenv("GORUN_DEVICE", "cuda")
 			for i, x := range trained(t, start(), "GPU 0") {
-				if d := math.Abs(float64(x - want[i])); !(d <= 2e-4*max(1, math.Abs(float64(want[i])))) {
+				if !approx.Close(x, want[i], 2e-4) {
 					t.Fatalf("number %d of %d is %g, want %g", i, len(want), x, want[i])
 				}
 			}

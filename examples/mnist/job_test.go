@@ -21,6 +21,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/model"
@@ -282,7 +283,7 @@ func (j *job) follows(t *testing.T, want *job, steps int, tolerance float64) {
 	}
 	worst, at := 0.0, 0
 	for step, w := range want.losses {
-		if d := math.Abs(j.losses[step] - w); d > worst || math.IsNaN(d) {
+		if d := approx.Diff(j.losses[step], w); d > worst {
 			worst, at = d, step
 		}
 	}

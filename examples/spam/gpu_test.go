@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/kernels/cuda/cudatest"
 	"github.com/gorun-ml/gorun/worker"
@@ -111,7 +112,7 @@ func TestCheckpointsOfGPUs(t *testing.T) {
 				largest = max(largest, math.Abs(float64(v)))
 			}
 			for k, v := range kernels.As[float32](x.Data) {
-				if !(math.Abs(float64(v-w[k])) <= 1e-4*largest) {
+				if !approx.Equal(v, w[k], 1e-4*largest) {
 					t.Fatalf("%s, then %s: number %d of %s is %g, want %g", way[0], way[1], k, x.Name, v, w[k])
 				}
 			}

@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"math"
 	"os"
 	"os/exec"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/ports"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/kernels/cuda/cudatest"
@@ -116,7 +116,7 @@ func near(t *testing.T, got, want []float64, onGPU bool) {
 		t.Errorf("trained on a GPU: %v, want %v", got[0] == 1, onGPU)
 	}
 	for i, w := range want[1:] {
-		if x := got[1+i]; !(math.Abs(x-w) <= 2e-4*max(1, math.Abs(w))) {
+		if x := got[1+i]; !approx.Close(x, w, 2e-4) {
 			t.Fatalf("number %d of %d is %g, want %g", i, len(want), x, w)
 		}
 	}

@@ -56,6 +56,7 @@ var layout = rules{
 	"internal/family":      {"worker/nn", "worker/op", "collective", "worker", "worker/model", "serving/export"}, // the last four for its tests
 	"internal/address":     {},
 	"internal/checksum":    {},
+	"internal/approx":      {},
 	"internal/arrows":      {},
 	"internal/autodiff":    {},
 	"internal/pinned":      {"internal/gate"},
@@ -114,7 +115,7 @@ var layout = rules{
 	"worker/optimizer":           {"worker", "kernels"},
 	"worker/op":                  {"kernels"},
 	"worker/cukernel":            {"kernels", "worker", "worker/op"},
-	"worker/op/optest":           {"worker/op"},
+	"worker/op/optest":           {"internal/approx", "worker/op"},
 	"worker/program":             {"worker/op"},
 	"worker/translate":           {"kernels", "serving", "serving/onnx", "worker/op", "worker/program"},
 	"worker/pretrained":          {"internal/mirror", "internal/store", "internal/disk", "internal/family", "internal/hub", "internal/ram", "internal/text/bom", "internal/weights", "kernels", "serving/bundle", "worker", "worker/checkpoint", "worker/data", "worker/model", "worker/nn", "worker/optimizer"},
@@ -152,7 +153,7 @@ var layout = rules{
 	"launcher/view/otel":        {"internal/control", "launcher/job", "launcher/journal", "launcher/view", "launcher/view/scalars"},
 	// What linear models, k-means and PCA are tested with.
 	"learn/internal/ranks":      {"kernels", "worker"},
-	"learn/internal/matrixtest": {"kernels", "learn", "learn/learntest", "learn/table", "serving", "serving/engine", "worker"},
+	"learn/internal/matrixtest": {"internal/approx", "kernels", "learn", "learn/learntest", "learn/table", "serving", "serving/engine", "worker"},
 	// What all transports are tested with.
 	"collective/transport/transporttest": {"collective/transport", "internal/late"},
 	// gorun is its own benchmark, so that whoever has it can measure: it starts itself anew
@@ -163,17 +164,17 @@ var layout = rules{
 	"examples/retrain":           {"serving/bundle", "serving/export", "worker", "worker/data", "worker/data/parquet", "worker/model", "worker/nn", "worker/optimizer"},
 	"benchmarks/tables":          {"internal/plot", "kernels", "learn/cluster", "learn/factors", "learn/linear", "learn/neighbours", "learn/table", "learn/trees", "serving/onnx", "worker"},
 	"benchmarks/allreduce/bench": {"worker", "collective", "collective/transport", "kernels", "topology"},
-	"benchmarks/onnx":            {"kernels", "serving", "serving/engine", "serving/export", "serving/onnx", "serving/v2", "worker/model", "worker/nn"},
+	"benchmarks/onnx":            {"internal/approx", "kernels", "serving", "serving/engine", "serving/export", "serving/onnx", "serving/v2", "worker/model", "worker/nn"},
 	"benchmarks/generate":        {"serving/generate", "worker/pretrained"},
 	"benchmarks/finetune":        {"internal/plot", "worker", "worker/checkpoint", "worker/data", "worker/model", "worker/nn", "worker/optimizer", "worker/pretrained"},
-	"benchmarks/parallel":        {"internal/sizing", "collective", "kernels", "topology", "worker", "worker/model", "worker/nn", "worker/op", "worker/optimizer"},
+	"benchmarks/parallel":        {"internal/approx", "internal/sizing", "collective", "kernels", "topology", "worker", "worker/model", "worker/nn", "worker/op", "worker/optimizer"},
 	"benchmarks/sweep":           {"worker", "worker/data", "worker/data/idx", "worker/model", "worker/nn", "worker/optimizer"},
 	"benchmarks/serve":           {"kernels", "serving/bundle", "serving/export", "worker/checkpoint", "worker/model", "worker/nn"},
 	"benchmarks":                 {"internal/plot", "benchmarks/allreduce/bench", "worker", "worker/graph", "worker/model", "worker/nn", "worker/optimizer", "collective", "collective/transport", "kernels", "topology"},
 }
 
 // forTests are folders that tests of any folder may import, and nothing else.
-var forTests = []string{"collective/transport/transporttest", "internal/browser", "internal/late", "learn/internal/matrixtest", "learn/learntest", "internal/store/storetest", "internal/stranger", "worker/op/optest"}
+var forTests = []string{"collective/transport/transporttest", "internal/approx", "internal/browser", "internal/late", "learn/internal/matrixtest", "learn/learntest", "internal/store/storetest", "internal/stranger", "worker/op/optest"}
 
 // outside says who may import modules that would otherwise spread.
 var outside = rules{

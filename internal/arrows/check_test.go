@@ -86,7 +86,11 @@ func (c *checker) add(name string, source []byte) error {
 		}
 	}
 	process := file.Name.Name == "main" || test || slices.Contains(c.entries, name)
+	checksResults := test || strings.HasPrefix(name, "benchmarks/") || strings.HasPrefix(name, "examples/") || strings.HasSuffix(dir, "test")
 	ast.Inspect(file, func(n ast.Node) bool {
+		if abs := unsafeComparison(n, checksResults); abs != nil {
+			complain(abs, "NaN can pass this comparison with math.Abs: use internal/approx")
+		}
 		switch n := n.(type) {
 		case *ast.FuncDecl:
 			// What protoc-gen-go writes registers itself so.

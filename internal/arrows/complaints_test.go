@@ -70,6 +70,32 @@ func TestComplaints(t *testing.T) {
 	}
 }
 
+func TestComparisonsThatPassOnNaN(t *testing.T) {
+	for _, c := range []struct {
+		file, code string
+		refused    bool
+	}{
+		{"a_test.go", "if math.Abs(got-want) > tol { t.Error() }", true},
+		{"a_test.go", "if tol < math.Abs(float64(got-want)) { t.Error() }", true},
+		{"a_test.go", "d := math.Abs(got/want - 1)", true},
+		{"a_test.go", "if err != nil || math.Abs(gap) >= tol { t.Fatalf(``) }", true},
+		{"benchmarks/a_test.go", "if math.Abs(x) > huge { continue }", false},
+		{"a_test.go", "if !approx.Equal(got, want, tol*math.Abs(want)) { t.Error() }", false},
+		{"benchmarks/a.go", "worst = max(worst, math.Abs(got-want))", true},
+		{"a.go", "if math.Abs(got-want) > tol { return err }", true},
+		{"a.go", "if !(math.Abs(got-want) <= tol) { return err }", false},
+		{"a.go", "sum += math.Abs(output - target)", false},
+	} {
+		var check checker
+		if err := check.add(c.file, []byte("// Package p is p.\npackage p\nfunc f() { "+c.code+" }")); err != nil {
+			t.Fatal(err)
+		}
+		if got := check.end(); (len(got) == 1) != c.refused {
+			t.Errorf("%s in %s: complaints %q, want one: %t", c.code, c.file, got, c.refused)
+		}
+	}
+}
+
 func TestLocalReplacements(t *testing.T) {
 	got := localReplacements("replace a => ../a\nreplace (\n\tb v1 => /src/b // why\n\tc => example.org/c v1.2.3\n)\n")
 	if want := []string{"../a", "/src/b"}; !slices.Equal(got, want) {

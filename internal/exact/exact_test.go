@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/learn/learntest"
 	"github.com/gorun-ml/gorun/worker"
 )
@@ -40,7 +41,7 @@ func TestTotalsAreRightInAnyOrder(t *testing.T) {
 	for seed := range uint64(300) {
 		x, want, largest := numbers(seed)
 		got := total(x)
-		if bound := float64(len(x))*largest*0x1p-80 + math.Abs(want)*0x1p-51; !(math.Abs(got-want) <= bound) {
+		if bound := float64(len(x))*largest*0x1p-80 + math.Abs(want)*0x1p-51; !approx.Equal(got, want, bound) {
 			t.Fatalf("seed %d: %v, want %v within %v", seed, got, want, bound)
 		}
 		rand.New(rand.NewPCG(seed, 1)).Shuffle(len(x), func(i, j int) { x[i], x[j] = x[j], x[i] })

@@ -4,13 +4,13 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"maps"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/family"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/serving"
@@ -114,21 +114,10 @@ func each(t *testing.T, test func(t *testing.T, name string)) {
 	}
 }
 
-// distance is the largest difference.
-func distance(got, want []float32) (most float64) {
-	if len(got) != len(want) {
-		return math.Inf(1)
-	}
-	for i := range want {
-		most = max(most, math.Abs(float64(got[i]-want[i])))
-	}
-	return most
-}
-
 func TestLogitsAndGradientsAreTorchs(t *testing.T) {
 	each(t, func(t *testing.T, name string) {
 		m := load(name, "{}")
-		logits, gradients := distance(m.logits(), m.want["logits"].Data), 0.0
+		logits, gradients := approx.MaxDiff(m.logits(), m.want["logits"].Data), 0.0
 		if !(logits <= 1e-4) {
 			t.Errorf("logits are %.2g from torch's, want 1e-4 at most", logits)
 		}
@@ -138,7 +127,7 @@ func TestLogitsAndGradientsAreTorchs(t *testing.T) {
 			for j := range mean {
 				mean[j] /= rows
 			}
-			d := distance(mean, m.want[params[i].Name].Data)
+			d := approx.MaxDiff(mean, m.want[params[i].Name].Data)
 			if !(d <= 1e-5) {
 				t.Errorf("the gradient of %s is %.2g from torch's, want 1e-5 at most", params[i].Name, d)
 			}
@@ -164,7 +153,7 @@ func TestTheEngineAnswersAsTorch(t *testing.T) {
 			out := must(e.Run([]serving.Tensor{in}))[0].Data
 			got := make([]float32, len(out)/4)
 			must(binary.Decode(out, binary.LittleEndian, got))
-			if d := distance(got, want[len(want)/rows*(rows-n):]); !(d <= 1e-4) {
+			if d := approx.MaxDiff(got, want[len(want)/rows*(rows-n):]); !(d <= 1e-4) {
 				t.Errorf("%d rows: logits are %.2g from torch's, want 1e-4 at most", n, d)
 			}
 		}
@@ -222,7 +211,7 @@ func TestOldSpellings(t *testing.T) {
 		"vit":   `{"image_size": [12, 12]}`,
 	} {
 		m := load(name, changes)
-		if d := distance(m.logits(), m.want["logits"].Data); !(d <= 1e-4) {
+		if d := approx.MaxDiff(m.logits(), m.want["logits"].Data); !(d <= 1e-4) {
 			t.Errorf("%s with %s: logits are %.2g from torch's", name, changes, d)
 		}
 	}

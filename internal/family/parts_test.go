@@ -5,6 +5,7 @@ import (
 
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/collective/collectivetest"
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
 )
@@ -21,7 +22,7 @@ func TestTwoPartsComputeAsTorch(t *testing.T) {
 			for _, in := range m.Inputs() {
 				copy(kernels.As[float32](in.Data), m.want[in.Name].Data)
 			}
-			if d := distance(m.logits(), m.want["logits"].Data); !(d <= 1e-4) {
+			if d := approx.MaxDiff(m.logits(), m.want["logits"].Data); !(d <= 1e-4) {
 				t.Errorf("%s: logits are %.2g from torch's, want 1e-4 at most", name, d)
 			}
 			params, cuts := m.Params(), m.Cuts()
@@ -30,7 +31,7 @@ func TestTwoPartsComputeAsTorch(t *testing.T) {
 				for j := range want {
 					want[j] *= rows
 				}
-				if d := distance(sum, want) / rows; !(d <= 1e-5) {
+				if d := approx.MaxDiff(sum, want) / rows; !(d <= 1e-5) {
 					t.Errorf("%s: the gradient of %s is %.2g from torch's, want 1e-5 at most", name, params[i].Name, d)
 				}
 			}))

@@ -4,6 +4,8 @@ import (
 	"math"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/gorun-ml/gorun/internal/approx"
 )
 
 var nan, inf = float32(math.NaN()), float32(math.Inf(1))
@@ -72,7 +74,7 @@ func near[A, B float32 | float64](t *testing.T, what string, got []A, want []B, 
 		t.Fatalf("%s: %d numbers, want %d", what, len(got), len(want))
 	}
 	for i := range got {
-		if !(math.Abs(float64(got[i])-float64(want[i])) <= within) {
+		if !approx.Equal(float64(got[i]), float64(want[i]), within) {
 			t.Fatalf("%s[%d] = %v, want %v", what, i, got[i], want[i])
 		}
 	}

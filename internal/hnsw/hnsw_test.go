@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/kernels"
 )
 
@@ -101,7 +102,7 @@ func recall(t *testing.T, g *Graph, numbers, queries []float32, k, effort int) f
 		bound, seen := slices.SortedFunc(slices.Values(all), nearer)[len(found)-1].Distance, map[int]bool{}
 		for _, n := range found {
 			want := all[n.Row].Distance
-			if seen[n.Row] || !(math.Abs(float64(n.Distance-want)) < 1e-4) || !slices.IsSortedFunc(found, nearer) {
+			if seen[n.Row] || !approx.Equal(n.Distance, want, 1e-4) || !slices.IsSortedFunc(found, nearer) {
 				t.Fatalf("%v: want each row once, in order, and row %d at %g", found, n.Row, want)
 			}
 			if seen[n.Row] = true; want <= bound {
@@ -129,7 +130,7 @@ func TestRecallIsEstimated(t *testing.T) {
 	g := finish(t, New(prepared(t, L2, 12, numbers), 4, 0), 20)
 	want := recall(t, g, numbers, clusters(2, 100, 12), 10, 10)
 	found, nearest, err := g.Recall(10, 10, alone)
-	if got := float64(found) / float64(nearest); err != nil || want > 0.9 || math.Abs(got-want) > 0.07 {
+	if got := float64(found) / float64(nearest); err != nil || want > 0.9 || !approx.Equal(got, want, 0.07) {
 		t.Errorf("a poor graph's recall is estimated at %.3f (%v), and is %.3f", got, err, want)
 	}
 }
@@ -217,7 +218,7 @@ func TestExtremeVectors(t *testing.T) {
 		}
 	}
 	x := []float32{3e-30, 4e-30}
-	if err := Cosine.Prepare(x); err != nil || math.Abs(float64(x[0])-0.6) > 1e-6 {
+	if err := Cosine.Prepare(x); err != nil || !approx.Equal(float64(x[0]), 0.6, 1e-6) {
 		t.Errorf("a tiny vector becomes %v (%v), want [0.6 0.8]", x, err)
 	}
 }

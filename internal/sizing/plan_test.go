@@ -3,11 +3,11 @@ package sizing
 import (
 	"encoding/json"
 	"io"
-	"math"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/topology"
 )
 
@@ -58,7 +58,7 @@ func TestStepsTakeWhatCanBeCountedByHand(t *testing.T) {
 		{Division{1, 4, 8, false, false}, 1, 64 * row, 0}, // some stage can always use the core
 	} {
 		s := decide(t, even(64, c.own), 1, Host{4, c.cores, 1 << 40}, topology.Links{}).Program.Step
-		if math.Abs(s.Compute-c.compute) > 0.01 || math.Abs(s.Bubble-c.bubble) > 0.01 || math.Abs(s.Total-c.compute-c.bubble) > 0.01 {
+		if !approx.Equal(s.Compute, c.compute, 0.01) || !approx.Equal(s.Bubble, c.bubble, 0.01) || !approx.Equal(s.Total-c.compute, c.bubble, 0.01) {
 			t.Errorf("%+v on %d cores: %+v, want %v ms of computing and %v of bubble", c.own, c.cores, s, c.compute, c.bubble)
 		}
 	}
@@ -101,7 +101,7 @@ func TestASlowNetworkIsSparedTheGradients(t *testing.T) {
 	d := even(256, Division{1, 1, 1, false, false})
 	p := decide(t, d, 4, Host{1, 1, 1 << 40}, topology.Gigabit())
 	ring := 2 * 3 / 4.0 * (1 << 30) / 0.112e6 // ms
-	if got := p.Program.Step.Gradients + 64*2*testLayers; math.Abs(got/ring-1) > 0.1 {
+	if got := p.Program.Step.Gradients + 64*2*testLayers; !approx.Equal(got/ring, 1, 0.1) {
 		t.Errorf("gradients take %v ms, want about a ring's %v", got, ring)
 	}
 	if p.Recommended.Stages != 4 {

@@ -5,6 +5,8 @@ import (
 	"math"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/gorun-ml/gorun/internal/approx"
 )
 
 // visit calls f for every product of s: with where the input, the filter and the result have
@@ -100,7 +102,7 @@ func check(t *testing.T, w *Workspace, s Shape, r *rand.Rand) {
 		compute(got)
 		bound := 1e-5 * (1 + math.Sqrt(float64(products)))
 		for i, v := range got {
-			if d := math.Abs(float64(v) - want[i]); !(d <= bound) {
+			if !approx.Equal(float64(v), want[i], bound) {
 				t.Fatalf("%+v: %s: number %d of %d is %g, want %g", s, name, i, len(got), v, want[i])
 			}
 		}

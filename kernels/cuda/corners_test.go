@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/gorun-ml/gorun/internal/approx"
 )
 
 // All orders of up to 8 axes, and parts of them.
@@ -143,7 +145,7 @@ func TestPowersOfOddNumbers(t *testing.T) {
 	dst, px, py := b.room(n), Operand{b.put(x), n}, Operand{b.put(y), n}
 	b.must(Combine(b.stream, Power, dst, n, px, py))
 	for i, got := range b.get(dst, n) {
-		if g, w := float64(got), want[i]; !(g == w || g != g && w != w || math.Abs(g-w) <= 1e-5*max(1, math.Abs(w))) {
+		if g, w := float64(got), want[i]; !(g == w || g != g && w != w || approx.Close(g, w, 1e-5)) {
 			t.Errorf("%g to the power %g is %g, want %g", x[i], y[i], g, w)
 		}
 	}
@@ -153,7 +155,7 @@ func TestPowersOfOddNumbers(t *testing.T) {
 		if math.Abs(w) > 1e30 || w != w || g != g || math.Abs(float64(x[i])) > 1e20 || math.Abs(float64(y[i])) > 1e20 {
 			continue // only what is plain
 		}
-		if !(math.Abs(g-w) <= 1e-5*max(1, math.Abs(w))) {
+		if !approx.Close(g, w, 1e-5) {
 			t.Errorf("the slope of %g to the power %g is %g, want %g", x[i], y[i], g, w)
 		}
 	}

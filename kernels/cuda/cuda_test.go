@@ -14,6 +14,7 @@ import (
 
 	"github.com/ebitengine/purego"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/kernels/cuda/cudatest"
 )
 
@@ -139,7 +140,7 @@ func (b *bench) near(name string, got []float32, want []float64, tolerance float
 		if g == w || g != g && w != w {
 			continue
 		}
-		if !(math.Abs(g-w) <= tolerance*max(1, math.Abs(w))) {
+		if !approx.Close(g, w, tolerance) {
 			b.Fatalf("%s: number %d of %d is %g, want %g", name, i, len(want), g, w)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/kernels/optim"
 )
 
@@ -129,7 +130,7 @@ func TestAddSquares(t *testing.T) {
 		bits := b.get(sum, 2)
 		return math.Float64frombits(uint64(math.Float32bits(bits[1]))<<32 | uint64(math.Float32bits(bits[0])))
 	}
-	if got := total(); math.Abs(got-want) > 1e-12*want {
+	if got := total(); !approx.Equal(got, want, 1e-12*want) {
 		t.Errorf("the sum of squares is %v, want %v", got, want)
 	}
 	b.must(AddSquares(b.stream, sum, b.put([]float32{1, float32(math.Inf(-1))}), 2))

@@ -5,6 +5,8 @@ import (
 	"math"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/gorun-ml/gorun/internal/approx"
 )
 
 // reference is the product in float64.
@@ -99,7 +101,7 @@ func check(t *testing.T, multiply func(*Workspace, *Product), w *Workspace, p Pr
 	name := fmt.Sprintf("%d×%d by %d×%d, transposed %t %t, alpha %g, beta %g", p.M, p.K, p.K, p.N, p.TransA, p.TransB, p.Alpha, p.Beta)
 	bound := 1e-5 * (1 + math.Sqrt(float64(p.K)))
 	for i, v := range c {
-		if d := math.Abs(float64(v - want[i])); !(d <= bound) {
+		if !approx.Equal(v, want[i], bound) {
 			t.Fatalf("%s: row %d, column %d of C is %g, want %g", name, i/p.LDC, i%p.LDC, v, want[i])
 		}
 	}
@@ -184,7 +186,7 @@ func TestBatch(t *testing.T) {
 	one.M = 8
 	MultiplyBatch(&w, one, 3, 64, 0, 64)
 	for i, v := range p.C {
-		if math.Abs(float64(v-want[i])) > 1e-4 {
+		if !approx.Equal(v, want[i], 1e-4) {
 			t.Fatalf("number %d of the batch is %g, want %g", i, v, want[i])
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"math"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/gorun-ml/gorun/internal/approx"
 )
 
 var (
@@ -88,7 +90,7 @@ func TestUpdatesFollowTheirFormulas(t *testing.T) {
 	}
 	near := func(name string, i int, got float32, want float64) {
 		t.Helper()
-		if math.Abs(float64(got)-want) > 1e-5*max(1, math.Abs(want)) {
+		if !approx.Close(float64(got), want, 1e-5) {
 			t.Fatalf("%s[%d] = %v, want %v", name, i, got, want)
 		}
 	}
@@ -173,7 +175,7 @@ func TestSquares(t *testing.T) {
 	// A sum whose float32 squares would be infinite.
 	s = Squares{}
 	s.Add([]float32{3e30, 4e30})
-	if got := s.Norm(); math.Abs(got-5e30) > 1e24 {
+	if got := s.Norm(); !approx.Equal(got, 5e30, 1e24) {
 		t.Errorf("the norm of 3e30, 4e30 is %v", got)
 	}
 }

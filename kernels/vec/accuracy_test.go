@@ -4,6 +4,8 @@ import (
 	"math"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/gorun-ml/gorun/internal/approx"
 )
 
 // eachLevel runs f for every level. The portable one is compared with float64 like the others.
@@ -52,7 +54,7 @@ func ulps(got float32, want float64) float64 {
 		want = math.Copysign(0x1p128, want)
 	}
 	_, e := math.Frexp(want)
-	return math.Abs(float64(got)-want) / math.Ldexp(1, max(e-24, -149))
+	return approx.Diff(float64(got), want) / math.Ldexp(1, max(e-24, -149))
 }
 
 var functions = []struct {
@@ -85,7 +87,7 @@ func TestFunctions(t *testing.T) {
 			for i, v := range x {
 				want := f.want(float64(v))
 				d := ulps(got[i], want)
-				if d > f.ulps && math.Abs(float64(got[i])-want) <= f.share*math.Abs(float64(v)) {
+				if d > f.ulps && approx.Equal(float64(got[i]), want, f.share*math.Abs(float64(v))) {
 					continue
 				}
 				if d > worst {
@@ -134,7 +136,7 @@ func TestGradients(t *testing.T) {
 			f.gradient.on(got, of, g)
 			for i, v := range got {
 				want := slope(f.of, float64(x[i])) * float64(g[i])
-				if d := math.Abs(float64(v) - want); !(d <= 4e-6*(1+math.Abs(want))) {
+				if !approx.Equal(float64(v), want, 4e-6*(1+math.Abs(want))) {
 					t.Fatalf("gradient of %s at %g is %g, want %g", f.name, x[i], v, want)
 				}
 			}

@@ -3,6 +3,8 @@ package vec
 import (
 	"math"
 	"testing"
+
+	"github.com/gorun-ml/gorun/internal/approx"
 )
 
 // TestThreefry checks the answers that come with Random123.
@@ -61,7 +63,7 @@ func TestDropoutDropsItsShare(t *testing.T) {
 		}
 		q := float64(1 - p)
 		for what, c := range map[string][2]float64{"elements": {kept, q}, "neighbours": {pairs, q * q}} {
-			if deviation := math.Sqrt(n * c[1] * (1 - c[1])); math.Abs(c[0]-n*c[1]) > 5*deviation+2 {
+			if deviation := math.Sqrt(n * c[1] * (1 - c[1])); !approx.Equal(c[0], n*c[1], 5*deviation+2) {
 				t.Errorf("with p = %g, %g of %d %s were kept, want about %g", p, c[0], n, what, n*c[1])
 			}
 		}

@@ -4,6 +4,8 @@ import (
 	"math"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/gorun-ml/gorun/internal/approx"
 )
 
 // TestEnds has every length up to 150 end where it should, at any alignment, between guards.
@@ -28,7 +30,7 @@ func TestEnds(t *testing.T) {
 				want := make([]float32, n)
 				levels[0].writers()[name](want, x, y)
 				for i := range want {
-					if d := math.Abs(float64(dst[i] - want[i])); !(d <= 1e-4*(1+math.Abs(float64(want[i])))) {
+					if !approx.Equal(dst[i], want[i], 1e-4*(1+math.Abs(float64(want[i])))) {
 						t.Fatalf("%s of %d numbers: %d is %g, want %g", name, n, i, dst[i], want[i])
 					}
 				}

@@ -3,6 +3,8 @@ package vec
 import (
 	"math"
 	"testing"
+
+	"github.com/gorun-ml/gorun/internal/approx"
 )
 
 // FuzzFunctions compares every function with double precision at a number, which lies at each
@@ -22,7 +24,7 @@ func FuzzFunctions(f *testing.F) {
 				of.kernel(l).on(got, x)
 				for i, y := range got {
 					want := of.want(v)
-					if ulps(y, want) > of.ulps && !(math.Abs(float64(y)-want) <= of.share*math.Abs(v)) {
+					if ulps(y, want) > of.ulps && !approx.Equal(float64(y), want, of.share*math.Abs(v)) {
 						t.Fatalf("%s: %s(%g) at place %d is %g, want %g", l.name, of.name, v, i, y, want)
 					}
 				}

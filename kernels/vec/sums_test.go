@@ -4,6 +4,8 @@ import (
 	"math"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/gorun-ml/gorun/internal/approx"
 )
 
 func normals(r *rand.Rand, n int) []float32 {
@@ -16,7 +18,7 @@ func normals(r *rand.Rand, n int) []float32 {
 
 func near(t *testing.T, what string, n int, got float32, want, bound float64) {
 	t.Helper()
-	if d := math.Abs(float64(got) - want); !(d <= bound) {
+	if !approx.Equal(float64(got), want, bound) {
 		t.Fatalf("%s of %d numbers is %g, want %g", what, n, got, want)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/store/storetest"
 )
 
@@ -215,7 +215,7 @@ func losses(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Fatalf("%s has no step", args[1])
 	}
 	for step, g := range got {
-		if w, ok := want[step]; !ok || math.Abs(g-w) > tolerance {
+		if w, ok := want[step]; !ok || !approx.Equal(g, w, tolerance) {
 			ts.Fatalf("step %d: loss %g, want %g within %g", step, g, w, tolerance)
 		}
 	}

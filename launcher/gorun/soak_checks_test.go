@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/launcher/cluster"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/journal"
@@ -74,7 +74,7 @@ func (c *soakedCluster) checkAccounts(v job.Verdict) {
 			c.Fatal(err)
 		}
 		if !told.Ended || told.Status == nil || *told.Status != v.Status || told.Steps != v.Steps || told.Generations != v.Generations ||
-			math.Abs(told.Started-v.Started) > 1e-3 || math.Abs(told.Seconds-v.Seconds) > 1e-3 {
+			!approx.Equal(told.Started, v.Started, 1e-3) || !approx.Equal(told.Seconds, v.Seconds, 1e-3) {
 			told.Events = nil
 			c.Errorf("%s tells %+v, the verdict is %+v", h.name, told, v)
 		}
@@ -129,11 +129,11 @@ func checkLosses(t *testing.T, metrics, alone string) {
 	want, most := read(alone), 0.0
 	for step, loss := range read(metrics) {
 		w, there := want[step]
-		if !there || math.Abs(loss-w) > 1e-4 {
+		if !there || !approx.Equal(loss, w, 1e-4) {
 			t.Errorf("step %d has the loss %g, want %g", step, loss, w)
 			return
 		}
-		most = max(most, math.Abs(loss-w))
+		most = max(most, approx.Diff(loss, w))
 	}
 	t.Logf("losses differ by %g at most", most)
 }

@@ -1,9 +1,10 @@
 package journal
 
 import (
-	"math"
 	"testing"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/approx"
 )
 
 // A host's clock is an hour late, and then set. Its reports take a moment, and sometimes long.
@@ -20,7 +21,7 @@ func TestTimesAreThoseOfTheJobsClock(t *testing.T) {
 			took = 3 * time.Second
 		}
 		got := c.Job("1.1", unixSeconds(made)-late, made.Add(took))
-		if settled := step < 500 || step > 500+2*trusted*10; settled && math.Abs(got-unixSeconds(made)) > 0.01 {
+		if settled := step < 500 || step > 500+2*trusted*10; settled && !approx.Equal(got, unixSeconds(made), 0.01) {
 			t.Fatalf("step %d was at %f, want %f", step, got, unixSeconds(made))
 		}
 		if own := unixSeconds(made); c.Job("0.1", own, made.Add(took)) != own {

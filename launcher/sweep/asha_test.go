@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
@@ -171,7 +172,7 @@ func TestDensityIsThatOfDraws(t *testing.T) {
 			drawn += 1.0 / draws
 		}
 	}
-	if math.Abs(all-1) > 0.03 || math.Abs(corner-drawn) > 0.03 {
+	if !approx.Equal(all, 1, 0.03) || !approx.Equal(corner, drawn, 0.03) {
 		t.Errorf("the mass is %.3f, want 1; that of a corner %.3f, which has %.3f of the draws", all, corner, drawn)
 	}
 }

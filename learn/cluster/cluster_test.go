@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/learn/internal/matrix"
 	"github.com/gorun-ml/gorun/learn/internal/matrixtest"
 	"github.com/gorun-ml/gorun/learn/learntest"
@@ -197,7 +198,7 @@ func TestFewerDistinctRowsThanClusters(t *testing.T) {
 			m := table.Memory{Columns: make([]table.Column, 3), Dense: slices.Repeat(some, copies)}
 			matrixtest.Both(t, m, func(t *testing.T, rows *table.Table) {
 				model := matrixtest.Fit(t, Fit, rows, Options{K: 5})
-				if !slices.Equal(model.Sizes, slices.Repeat([]float64{float64(copies)}, distinct)) || model.Inertia > 1e-12 || !model.Converged {
+				if !slices.Equal(model.Sizes, slices.Repeat([]float64{float64(copies)}, distinct)) || !approx.Equal(model.Inertia, 0, 1e-12) || !model.Converged {
 					t.Errorf("%d rows, %d times: sizes %v and metrics %v", distinct, copies, model.Sizes, model.Metrics())
 				}
 			})

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/learn/learntest"
 	"github.com/gorun-ml/gorun/learn/table"
 	"github.com/gorun-ml/gorun/worker"
@@ -131,7 +132,7 @@ func near[T float32 | float64](t *testing.T, what string, got, want []T, within 
 		t.Fatalf("%s: %d numbers, want %d", what, len(got), len(want))
 	}
 	for i, x := range got {
-		if w := want[i]; !(math.Abs(float64(x-w)) <= within || x != x && w != w) {
+		if w := want[i]; !(approx.Equal(x, w, within) || x != x && w != w) {
 			t.Fatalf("%s[%d] = %v, want %v", what, i, x, w)
 		}
 	}

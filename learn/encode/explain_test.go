@@ -1,7 +1,6 @@
 package encode
 
 import (
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -9,6 +8,7 @@ import (
 	"testing"
 	"unicode"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/forest"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/learn"
@@ -44,7 +44,7 @@ func TestSHAPValuesGoBackToTheTablesColumns(t *testing.T) {
 	for row := range slices.Chunk(m.Dense[:20*width], width) {
 		in := []serving.Tensor{{Name: "input", Type: serving.FP32, Shape: []int{1, width}, Data: kernels.Of(row).Bytes}}
 		x := must(explainer.Explain(t.Context(), e.Run, in, explain.Options{}))
-		if want := float64(answers(model, row)[0]); x.Method != explain.TreeSHAP || math.Abs(x.Value-want) > 1e-4 || math.Abs(x.Gap) > 1e-9 {
+		if want := float64(answers(model, row)[0]); x.Method != explain.TreeSHAP || !approx.Equal(x.Value, want, 1e-4) || !approx.Equal(x.Gap, 0, 1e-9) {
 			t.Fatalf("%+v, want treeshap of %v", x, want)
 		}
 		values := make([]float64, f.Columns+1)
@@ -56,7 +56,7 @@ func TestSHAPValuesGoBackToTheTablesColumns(t *testing.T) {
 					want += values[c]
 				}
 			}
-			if math.Abs(got-want) > 1e-9 {
+			if !approx.Equal(got, want, 1e-9) {
 				t.Fatalf("column %s gets %v, want %v", x.Name(i), got, want)
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
@@ -52,7 +53,7 @@ func TestRandomColumnGainsNothing(t *testing.T) {
 	}
 	o := Options{Categories: Target, Scale: true}
 	// Rows of one category see each other, which doubles the variance of a correlation by chance.
-	if r, chance := pearson(encoded(t, m, m, o).cells, m.Target), math.Sqrt(2.0/rows); math.Abs(r) > 3*chance {
+	if r, chance := pearson(encoded(t, m, m, o).cells, m.Target), math.Sqrt(2.0/rows); !approx.Equal(r, 0, 3*chance) {
 		t.Errorf("out of fold the correlation with the target is %.3f, want 0 ± %.3f", r, 3*chance)
 	}
 	if r := pearson(encoded(t, m, untargeted(m), o).cells, m.Target); r < 0.5 {

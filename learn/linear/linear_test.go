@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/learn/internal/matrix"
 	"github.com/gorun-ml/gorun/learn/internal/matrixtest"
 	"github.com/gorun-ml/gorun/learn/learntest"
@@ -49,8 +50,8 @@ func meanLoss(l Loss, m table.Memory, parameters []float64) float64 {
 		y := float64(m.Target[i])
 		loss := (z[0] - y) * (z[0] - y) / 2
 		switch {
-		case l == Huber && math.Abs(z[0]-y) > 1:
-			loss = math.Abs(z[0]-y) - 0.5
+		case l == Huber && !approx.Equal(z[0], y, 1):
+			loss = approx.Diff(z[0], y) - 0.5
 		case l == Poisson:
 			loss = math.Exp(z[0]) - y - y*(z[0]-math.Log(max(y, 1)))
 		case l == Logistic:
@@ -98,7 +99,7 @@ func TestGradientsAreDifferences(t *testing.T) {
 					v, _ := p.evaluate(x, make([]float64, len(x))) // the session keeps the error
 					return v
 				})
-				if !(math.Abs(gradient[i]-want) < 3e-4) {
+				if !approx.Equal(gradient[i], want, 3e-4) {
 					t.Errorf("%s: derivative %d is %v, want %v", l, i, gradient[i], want)
 				}
 			}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/learn/learntest"
 	"github.com/gorun-ml/gorun/learn/table"
 	"github.com/gorun-ml/gorun/worker"
@@ -95,7 +96,7 @@ func TestAnswersAreTheNearestRows(t *testing.T) {
 		}
 		tenth := slices.Sorted(slices.Values(distances))[9]
 		for _, n := range found {
-			if math.Abs(float64(n.Distance)-distances[n.Row]) > 1e-5 {
+			if !approx.Equal(float64(n.Distance), distances[n.Row], 1e-5) {
 				t.Fatalf("row %d is %g away, want %g", n.Row, n.Distance, distances[n.Row])
 			}
 			if distances[n.Row] <= tenth {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/forest"
 	"github.com/gorun-ml/gorun/learn/learntest"
 	"github.com/gorun-ml/gorun/learn/table"
@@ -110,7 +111,7 @@ func (d *dumb) check(t *testing.T, tree forest.Tree, scores []float64, outputs i
 		}
 		if node.Feature < 0 {
 			value, _, _ := d.leaf(rows[i])
-			if !near(node.Value, d.o.Rate*value, 1e-4) {
+			if !approx.Close(node.Value, d.o.Rate*value, 1e-4) {
 				t.Errorf("leaf %d has the value %v, want %v", i, node.Value, d.o.Rate*value)
 			}
 			if n != 2*d.o.Leaves-1 && best[i] > d.o.LeastGain+1e-3 {
@@ -124,7 +125,7 @@ func (d *dumb) check(t *testing.T, tree forest.Tree, scores []float64, outputs i
 		var gain float64
 		rows[node.Left], rows[node.Right], gain = d.divide(rows[i], node)
 		depth[node.Left], depth[node.Right] = depth[i]+1, depth[i]+1
-		if depth[i] == d.o.Depth || gain < max(best[i], d.o.LeastGain)*(1-1e-4) || !near(node.Gain, gain, 1e-4) {
+		if depth[i] == d.o.Depth || gain < max(best[i], d.o.LeastGain)*(1-1e-4) || !approx.Close(node.Gain, gain, 1e-4) {
 			t.Errorf("node %d at depth %d gains %v and says %v; the best split gains %v", i, depth[i], gain, node.Gain, best[i])
 		}
 	}
@@ -212,7 +213,7 @@ func TestSumsOfBillionsOfRowsNeitherOverflowNorLean(t *testing.T) {
 		sizesOf(pairs, sizes)
 		s := scale{scaleFor(times*sizes[0], 1<<31), scaleFor(times*sizes[2], 1<<32)}
 		g, h := halves(round(pairs, 0, draw{scale: s, rounding: 5}))
-		if times*g >= 1<<31 || times*g < 1<<29 || times*h >= 1<<32 || !near(g/s.g, sizes[1], 0.02) || !near(h/s.h, sizes[2], 0.02) {
+		if times*g >= 1<<31 || times*g < 1<<29 || times*h >= 1<<32 || !approx.Close(g/s.g, sizes[1], 0.02) || !approx.Close(h/s.h, sizes[2], 0.02) {
 			t.Errorf("%v rows: sums of %v and %v units stand for %v and %v, want %v", times*n, times*g, times*h, g/s.g, h/s.h, sizes[1:])
 		}
 	}
@@ -220,7 +221,7 @@ func TestSumsOfBillionsOfRowsNeitherOverflowNorLean(t *testing.T) {
 
 func TestExpAndLog(t *testing.T) {
 	for x := -699.0; x < 700; x += 0.37 {
-		if got := exp(x); !near(got/math.Exp(x), 1, 5e-9) || !near(log(got), math.Log(got), 1e-12) {
+		if got := exp(x); !approx.Close(got/math.Exp(x), 1, 5e-9) || !approx.Close(log(got), math.Log(got), 1e-12) {
 			t.Fatalf("exp(%v) = %v, whose log is %v", x, got, log(got))
 		}
 	}

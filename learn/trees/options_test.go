@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/learn/learntest"
 	"github.com/gorun-ml/gorun/learn/table"
@@ -24,10 +25,10 @@ func TestMetricsAreThoseOfThePredictions(t *testing.T) {
 			var loss, second, weight float64
 			for r, target := range m.Target {
 				w, y, s := float64(m.Weight[r]), float64(target), float64(scores[r*k])
-				l, other := (s-y)*(s-y), math.Abs(s-y)
+				l, other := (s-y)*(s-y), approx.Diff(s, y)
 				switch row := scores[r*k:][:k]; objective {
 				case Poisson:
-					l, other = math.Exp(s)-y*s, math.Abs(math.Exp(s)-y)
+					l, other = math.Exp(s)-y*s, approx.Diff(math.Exp(s), y)
 				case Logistic, Softmax:
 					if k == 1 {
 						row = []float32{0, row[0]}
@@ -43,7 +44,7 @@ func TestMetricsAreThoseOfThePredictions(t *testing.T) {
 				loss, second, weight = loss+w*l, second+w*other, weight+w
 			}
 			got := model.Metrics()
-			if !near(got[prefix+"loss"], loss/weight, 1e-5) || !near(got[prefix+"mae"]+got[prefix+"accuracy"], second/weight, 1e-5) {
+			if !approx.Close(got[prefix+"loss"], loss/weight, 1e-5) || !approx.Close(got[prefix+"mae"]+got[prefix+"accuracy"], second/weight, 1e-5) {
 				t.Errorf("%s: %v, want a %sloss of %v and beside it %v", objective, got, prefix, loss/weight, second/weight)
 			}
 		}
@@ -68,7 +69,7 @@ func TestRankingLearnsTheOrder(t *testing.T) {
 		}
 		ndcg += dcg / ideal / 40
 	}
-	if got := model.Metrics()["val_ndcg"]; !near(got, ndcg, 1e-3) || ndcg < 0.88 {
+	if got := model.Metrics()["val_ndcg"]; !approx.Close(got, ndcg, 1e-3) || ndcg < 0.88 {
 		t.Errorf("the model says an NDCG of %v and has %v, want 0.88 or more", got, ndcg)
 	}
 }
@@ -146,7 +147,7 @@ func TestManyCategories(t *testing.T) {
 		model, held := alone(t, rows(n, categories, 1), Options{Trees: 20, Depth: 2, Rate: 0.5}), rows(500, categories, 2)
 		mae := 0.0
 		for r, score := range scoresOf(model, held) {
-			mae += math.Abs(float64(score-held.Target[r])) / 500
+			mae += approx.Diff(score, held.Target[r]) / 500
 		}
 		if mae > 0.12 {
 			t.Errorf("%d rows: a mean error of %v, want a tenth of the 1.2 without the first column", n, mae)
@@ -183,7 +184,7 @@ func TestSplitsDoNotListRareCategories(t *testing.T) {
 			}
 		}
 		for r, score := range scoresOf(model, m) {
-			if !near(float64(score), float64(m.Target[r]), 1e-3) {
+			if !approx.Close(float64(score), float64(m.Target[r]), 1e-3) {
 				t.Fatalf("category %v gets %v, want %v", m.Dense[r], score, m.Target[r])
 			}
 		}
@@ -202,7 +203,7 @@ func TestSamplesAndImportance(t *testing.T) {
 		for _, n := range tree.Nodes {
 			used[n.Feature] = true
 		}
-		if splits += len(tree.Nodes) / 2; len(used) > 3+1 || !near(tree.Nodes[0].Cover, 500, 0.15) {
+		if splits += len(tree.Nodes) / 2; len(used) > 3+1 || !approx.Close(tree.Nodes[0].Cover, 500, 0.15) {
 			t.Errorf("tree %d has %v rows and the columns %v, want about 500 and three", i, tree.Nodes[0].Cover, used)
 		}
 	}
@@ -226,7 +227,7 @@ func TestTheTargetsUnitDoesNotMatter(t *testing.T) {
 			for r := range m.Target {
 				m.Target[r] *= unit
 			}
-			if got := alone(t, m, o).Metrics()["mae"] / float64(unit); !near(got, want, 1e-6) {
+			if got := alone(t, m, o).Metrics()["mae"] / float64(unit); !approx.Close(got, want, 1e-6) {
 				t.Errorf("%s in units of %v: an error of %v, want %v", objective, unit, got, want)
 			}
 		}
@@ -242,7 +243,7 @@ func TestSHAPValuesAddUpToTheScore(t *testing.T) {
 		for _, v := range values[6*i:][:6] {
 			sum += v
 		}
-		if !near(sum, float64(score), 1e-5) {
+		if !approx.Close(sum, float64(score), 1e-5) {
 			t.Fatalf("score %d is %v, and its SHAP values add up to %v", i, score, sum)
 		}
 	}
@@ -266,7 +267,7 @@ func TestTheEngineComputesTheSameFromONNX(t *testing.T) {
 		}
 		got := kernels.As[float32](kernels.Vector{Type: kernels.Float32, Bytes: out[0].Data})
 		for i, want := range scoresOf(model, m) {
-			if !near(float64(got[i]), float64(want), 1e-5) {
+			if !approx.Close(float64(got[i]), float64(want), 1e-5) {
 				t.Fatalf("%s: score %d is %v, want %v", objective, i, got[i], want)
 			}
 		}

@@ -112,5 +112,3 @@ func scoresOf(model *Model, m table.Memory) []float32 {
 	model.Predict(table.Block{Rows: len(m.Target), Dense: m.Dense, Starts: m.Starts, Index: m.Index, Values: m.Values}, scores)
 	return scores
 }
-
-func near(got, want, by float64) bool { return math.Abs(got-want) <= by*(1+math.Abs(want)) }

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/serving"
 )
 
@@ -52,14 +53,14 @@ func TestEachColumnIsDescribed(t *testing.T) {
 		{"y.1", 5, 1, -25, math.Sqrt(125), Quantiles{-40, -40, -30, -20, -20, -10, -10}, histogram(0, 6, 13, 19), nil},
 	}
 	for i := range want {
-		if math.Abs(got[i].Mean-want[i].Mean) < 1e-9 && math.Abs(got[i].Deviation-want[i].Deviation) < 1e-9 {
+		if approx.Equal(got[i].Mean, want[i].Mean, 1e-9) && approx.Equal(got[i].Deviation, want[i].Deviation, 1e-9) {
 			got[i].Mean, got[i].Deviation = want[i].Mean, want[i].Deviation
 		}
 		if got[i].Columns = nil; !reflect.DeepEqual(got[i], want[i]) {
 			t.Errorf("got %+v\nwant %+v", got[i], want[i])
 		}
 	}
-	if shift := want[1].Shift(want[0]); math.Abs(shift-22/math.Sqrt2) > 1e-9 {
+	if shift := want[1].Shift(want[0]); !approx.Equal(shift, 22/math.Sqrt2, 1e-9) {
 		t.Errorf("shift %v", shift)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 	"weak"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/baseline"
 	"github.com/gorun-ml/gorun/serving/queue"
@@ -199,7 +200,7 @@ func TestAnAlarmIsToldOnceAndEnds(t *testing.T) {
 	s.send(plus(normal, 0.33, 2), 30_000) // at the limit
 	s.send(plus(normal, 2, 2), 1101)
 	moved := s.Report(s.version).Moved()
-	if len(s.told) != 1 || !s.told[0].Alarm || len(moved) != 1 || math.Abs(moved[0].Shift-2) > 0.2 {
+	if len(s.told) != 1 || !s.told[0].Alarm || len(moved) != 1 || !approx.Equal(moved[0].Shift, 2, 0.2) {
 		t.Fatalf("told %v, and %+v has moved; want one alarm, and a shift of 2", s.told, moved)
 	}
 	if s.send(normal, 2000); len(s.told) != 2 || s.told[1].Alarm {
@@ -210,7 +211,7 @@ func TestAnAlarmIsToldOnceAndEnds(t *testing.T) {
 func TestDistancesAreThoseOfTheBook(t *testing.T) {
 	was, is := []float64{0.25, 0.25, 0.5, 0}, []float64{0.375, 0.5, 0.125, 0}
 	psi := 0.125*math.Log(1.5) + 0.25*math.Log(2) + 0.375*math.Log(4)
-	if d := distance(was, is, 1e9, true); math.Abs(d.PSI-psi) > 1e-6 || d.KS != 0.375 {
+	if d := distance(was, is, 1e9, true); !approx.Equal(d.PSI, psi, 1e-6) || d.KS != 0.375 {
 		t.Errorf("%+v, want a PSI of %v and a KS of 0.375", d, psi)
 	}
 	if d := distance([]float64{0.5, 0.5, 0, 0}, []float64{0.25, 0.25, 0.25, 0.25}, 100, false); d.KS != 0.25 {

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/onnx/onnxpb"
 	"google.golang.org/protobuf/proto"
@@ -114,7 +115,7 @@ func near(got, want serving.Tensor) (off float64, err error) {
 	for i := 0; i < len(want.Data); i += size {
 		x, y := real64(want.Type, got.Data[i:i+size]), real64(want.Type, want.Data[i:i+size])
 		largest = max(largest, math.Abs(y))
-		off = max(off, math.Abs(x-y))
+		off = max(off, approx.Diff(x, y))
 	}
 	if !(off <= 1e-3*largest) {
 		return off, fmt.Errorf("numbers of up to %v differ by up to %v", largest, off)

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/hnsw"
 	"github.com/gorun-ml/gorun/internal/nearest"
 	"github.com/gorun-ml/gorun/kernels"
@@ -79,7 +80,7 @@ func TestTheGraphOfNeighboursAnswersAsTheNodesDo(t *testing.T) {
 				return kernels.As[float32](kernels.Vector{Type: kernels.Float32, Bytes: t.Data})
 			}
 			for i, d := range distances(want[1]) {
-				if is := distances(got[1])[i]; !(math.Abs(float64(is-d)) < 1e-5) {
+				if is := distances(got[1])[i]; !approx.Equal(is, d, 1e-5) {
 					t.Errorf("%s: distance %d is %g, want %g", metric, i, is, d)
 				}
 			}

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/serving/onnx/onnxpb"
@@ -231,7 +232,7 @@ func same(got, want serving.Tensor) error {
 		case serving.BF16:
 			within = 1. / 64
 		}
-		if !(math.Abs(x-y) <= 1e-7+within*math.Abs(y) || math.IsNaN(x) && math.IsNaN(y) || x == y) {
+		if !(approx.Equal(x, y, 1e-7+within*math.Abs(y)) || math.IsNaN(x) && math.IsNaN(y) || x == y) {
 			return fmt.Errorf("element %d of %v is %v, want %v", i/size, want.Shape, x, y)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/baseline"
 	"github.com/gorun-ml/gorun/serving/bundle"
@@ -75,10 +76,6 @@ func (s subject) explain(ctx context.Context, o Options, x ...float64) (*Explana
 	return s.Explain(ctx, s.engine.Run, []serving.Tensor{row}, o)
 }
 
-func near(a, b []float64) bool {
-	return slices.EqualFunc(a, b, func(a, b float64) bool { return math.Abs(a-b) < 1e-4 })
-}
-
 // linear has the weights 1, 2, 3 for "no" and −2, 0.5, 4 for "yes". Its columns have the means 1, 0 and 2.
 func linear() subject {
 	return subjectOf(Model{
@@ -101,7 +98,7 @@ func TestLinearModelsGetTheirExactAttributions(t *testing.T) {
 		} {
 			c.o.Method = method
 			x := must(s.explain(t.Context(), c.o, -1, 2, 5))
-			if x.Class != c.class || !near(x.Attributions, c.want) || math.Abs(x.Gap) > 1e-4 || x.Name(x.Strongest(1)[0]) != "c" {
+			if x.Class != c.class || approx.MaxDiff(x.Attributions, c.want) > 1e-4 || !approx.Equal(x.Gap, 0, 1e-4) || x.Name(x.Strongest(1)[0]) != "c" {
 				t.Errorf("%s: %+v, want %v for %s", method, x, c.want, c.class)
 			}
 		}
@@ -140,7 +137,7 @@ func TestIntegratedGradientsAddUp(t *testing.T) {
 		r, worst, steps := rand.New(rand.NewPCG(3, 4)), 0.0, 0
 		for range 20 {
 			x := must(s.explain(t.Context(), Options{}, normal(r, s.model.Inputs[0].Row(), 1)...))
-			off := math.Abs(sum(x.Attributions)/(x.Value-x.Base) - 1)
+			off := approx.Diff(sum(x.Attributions)/(x.Value-x.Base), 1)
 			if x.Method != Gradients || !(off <= 0.01) {
 				t.Errorf("%s by %s: off by %.2g after %d steps, want 0.01 at most", name, x.Method, off, x.Steps)
 			}
@@ -179,7 +176,7 @@ func TestWordsAreLeftOut(t *testing.T) {
 		return s.Explain(t.Context(), s.engine.Run, []serving.Tensor{{Name: "x", Type: serving.BYTES, Shape: []int{1}, Data: serving.AppendString(nil, text)}}, o)
 	}
 	for text, want := range map[string][]float64{"win a  Prize\nnow": {0, 0, 3, 0}, "Prize": {3}, " ": {}} {
-		if x := must(explain(text, Options{})); !near(x.Attributions, want) || len(want) > 0 && x.Name(x.Strongest(1)[0]) != "Prize" {
+		if x := must(explain(text, Options{})); approx.MaxDiff(x.Attributions, want) > 1e-4 || len(want) > 0 && x.Name(x.Strongest(1)[0]) != "Prize" {
 			t.Errorf("%q: %+v, want %v", text, x, want)
 		}
 	}
@@ -193,7 +190,7 @@ func TestWordsAreLeftOut(t *testing.T) {
 
 func TestAnAnswerWithoutFractionsChangesOrNot(t *testing.T) {
 	s := subjectOf(Model{}, []int{3}, nil, node("ArgMax", "x", "y", onnx.Attribute{Name: "axis", Value: int64(1)}))
-	if x := must(s.explain(t.Context(), Options{}, 1, 5, 2)); !near(x.Attributions, []float64{0, 1, 0}) {
+	if x := must(s.explain(t.Context(), Options{}, 1, 5, 2)); approx.MaxDiff(x.Attributions, []float64{0, 1, 0}) > 1e-4 {
 		t.Errorf("%+v", x)
 	}
 }

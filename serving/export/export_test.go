@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
@@ -145,7 +146,7 @@ func TestTheEngineAnswersWhatWasTrained(t *testing.T) {
 					t.Fatalf("%d bytes, want %d numbers", len(out[0].Data), len(y))
 				}
 				for i, w := range y {
-					if got := math.Float32frombits(binary.LittleEndian.Uint32(out[0].Data[4*i:])); math.Abs(float64(got-w)) > 1e-5 {
+					if got := math.Float32frombits(binary.LittleEndian.Uint32(out[0].Data[4*i:])); !approx.Equal(got, w, 1e-5) {
 						t.Fatalf("%d rows: y[%d] = %v, want %v", rows, i, got, w)
 					}
 				}
@@ -228,7 +229,7 @@ func TestAGraphIsExported(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, w := range kernels.As[float32](want.Data) {
-		if g := math.Float32frombits(binary.LittleEndian.Uint32(got[0].Data[4*i:])); math.Abs(float64(g-w)) > 1e-6 {
+		if g := math.Float32frombits(binary.LittleEndian.Uint32(got[0].Data[4*i:])); !approx.Equal(g, w, 1e-6) {
 			t.Errorf("output %d is %v, want %v", i, g, w)
 		}
 	}
@@ -316,7 +317,7 @@ func TestTheModelPreparesRawNumbers(t *testing.T) {
 			}
 			want = row[0] + 10*row[1] + 100*row[2] + 1000*row[3]
 		}
-		if got := math.Float32frombits(binary.LittleEndian.Uint32(out[0].Data)); math.Abs(float64(got-want)) > 1e-3 {
+		if got := math.Float32frombits(binary.LittleEndian.Uint32(out[0].Data)); !approx.Equal(got, want, 1e-3) {
 			t.Errorf("%s: %v, want %v", name, got, want)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/weights"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/nn"
@@ -119,7 +120,7 @@ func TestCachedLogits(t *testing.T) {
 				e.run(1)
 				single = append(single, slices.Clone(e.logits(0)))
 				for i, got := range single[place] {
-					if want := whole[place*len(single[0])+i]; !(math.Abs(float64(got-want)) <= 1e-5*(1+math.Abs(float64(want)))) {
+					if want := whole[place*len(single[0])+i]; !approx.Equal(got, want, 1e-5*(1+math.Abs(float64(want)))) {
 						t.Fatalf("%s, bfloat16 %t: logit %d at place %d is %g, want %g", family, half, i, place, got, want)
 					}
 				}

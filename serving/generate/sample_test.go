@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/gorun-ml/gorun/internal/approx"
 )
 
 func TestDraws(t *testing.T) {
@@ -39,7 +41,7 @@ func TestDraws(t *testing.T) {
 			sum += w
 		}
 		for i, w := range c.want {
-			if w /= sum; math.Abs(got[i]-draws*w) > 4*math.Sqrt(draws*w*(1-w)) {
+			if w /= sum; !approx.Equal(got[i], draws*w, 4*math.Sqrt(draws*w*(1-w))) {
 				t.Errorf("%+v: token %d came %g times, want %.0f", c.choice, i, got[i], draws*w)
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/engine"
 	"github.com/gorun-ml/gorun/serving/export"
@@ -108,10 +109,6 @@ func TestVariantsAnswerNearlyTheSame(t *testing.T) {
 	}
 	test := images(64, 7)
 	want := answers(t, m, test)
-	largest := 0.0
-	for _, v := range want {
-		largest = max(largest, math.Abs(float64(v)))
-	}
 	for _, x := range []struct {
 		kind     Kind
 		error    float64 // of the largest answer
@@ -138,10 +135,7 @@ func TestVariantsAnswerNearlyTheSame(t *testing.T) {
 		if share := float64(len(file)) / float64(len(before)); share > x.size {
 			t.Errorf("%s has %.2f of the size, want %.2f", x.kind, share, x.size)
 		}
-		worst := 0.0
-		for i, v := range answers(t, small, test) {
-			worst = max(worst, math.Abs(float64(v-want[i]))/largest)
-		}
+		worst := approx.MaxRelDiff(answers(t, small, test), want, 0)
 		if worst > x.error || worst == 0 {
 			t.Errorf("%s is %.4f of the largest answer off, want %v at most, and not nothing", x.kind, worst, x.error)
 		}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/engine"
@@ -78,7 +79,7 @@ func TestAProductAnswersAsTheGraph(t *testing.T) {
 	}
 	got, want := run(t, rest, product.Of(rows, 0, 4)), run(t, prepared(), rows.Input(0, 4, nil))
 	for i := range want {
-		if !(math.Abs(float64(got[i]-want[i])) < 1e-4) {
+		if !approx.Equal(got[i], want[i], 1e-4) {
 			t.Errorf("row %d: %v, want %v", i/2, got[i], want[i])
 		}
 	}

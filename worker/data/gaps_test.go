@@ -5,13 +5,15 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/gorun-ml/gorun/internal/approx"
 )
 
 func TestFillsAndJoins(t *testing.T) {
 	nan := float32(math.NaN())
 	x := &Numbers{Each: 2, Values: []float32{1, 5, nan, 5, 3, nan, 5, 5}}
 	means, deviations, err := Moments(x)
-	if err != nil || !slices.Equal(means, []float32{3, 5}) || deviations[1] != 1 || math.Abs(float64(deviations[0])-math.Sqrt(8./3)) > 1e-6 {
+	if err != nil || !slices.Equal(means, []float32{3, 5}) || deviations[1] != 1 || !approx.Equal(float64(deviations[0]), math.Sqrt(8./3), 1e-6) {
 		t.Errorf("means %v, deviations %v (%v), want [3 5] [1.63 1]", means, deviations, err)
 	}
 	set, err := New(Join(Fill(x, means...), OneHot(&Numbers{Each: 1, Values: []float32{0, 1, 2, 1}}, 3)))

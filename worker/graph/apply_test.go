@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/op"
 	G "gorgonia.org/gorgonia"
@@ -63,11 +64,11 @@ func TestGradientsReadWhatTheirOwnForwardSaved(t *testing.T) {
 	copy(kernels.As[float32](m.Inputs()[0].Data), []float32{1, 2})
 	loss, grads := gradients(t, m)
 	// z = 1.5: loss z⁶, slope 6 z⁵ x.
-	if want := 11.390625; !close(loss, want, 1e-6) {
+	if want := 11.390625; !approx.Close(loss, want, 1e-6) {
 		t.Errorf("loss = %v, want %v", loss, want)
 	}
 	for i, want := range []float64{45.5625, 91.125} {
-		if !close(float64(grads[0][i]), want, 1e-6) {
+		if !approx.Close(float64(grads[0][i]), want, 1e-6) {
 			t.Errorf("gradient %d = %v, want %v", i, grads[0][i], want)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 func TestBFloat16(t *testing.T) {
 	exact, rounded := roundedGradients(t, program.CPU{}), roundedGradients(t, program.CPU{BFloat16: true})
 	for i := range exact {
-		if off := apart(rounded[i], exact[i]); off > 0.02 || (off > 0) != gemm.Rounds() {
+		if off := apart(rounded[i], exact[i]); !(off <= 0.02) || (off > 0) != gemm.Rounds() {
 			t.Errorf("gradient %d differs by %.4f of its size, on a processor that rounds: %t", i, off, gemm.Rounds())
 		}
 	}

@@ -1,12 +1,13 @@
 package graph
 
 import (
-	"math"
 	"math/rand/v2"
 	"testing"
 
 	"gonum.org/v1/gonum/blas"
 	"gonum.org/v1/gonum/blas/gonum"
+
+	"github.com/gorun-ml/gorun/internal/approx"
 )
 
 func TestSgemmIsGonums(t *testing.T) {
@@ -28,7 +29,7 @@ func TestSgemmIsGonums(t *testing.T) {
 		gonum.Implementation{}.Sgemm(tA, tB, m, n, k, alpha, a, lda, b, ldb, beta, want, ldc)
 		products{}.Sgemm(tA, tB, m, n, k, alpha, a, lda, b, ldb, beta, c, ldc)
 		for i := range c {
-			if math.Abs(float64(c[i]-want[i])) > 1e-4 {
+			if !approx.Equal(c[i], want[i], 1e-4) {
 				t.Fatalf("%d×%d by %d×%d, %c and %c: element %d is %g, want %g", m, k, k, n, tA, tB, i, c[i], want[i])
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	G "gorgonia.org/gorgonia"
 	"gorgonia.org/tensor"
@@ -91,7 +92,7 @@ func TestRareOperatorsHaveRightGradients(t *testing.T) {
 				w[i] = at - h
 				down, _ := gradients(t, m)
 				w[i] = at
-				if want := (up - down) / (2 * h); !close(float64(grads[0][i]), want, 1e-2) {
+				if want := (up - down) / (2 * h); !approx.Close(float64(grads[0][i]), want, 1e-2) {
 					t.Errorf("d loss / d w[%d] = %v, finite differences say %v", i, grads[0][i], want)
 				}
 			}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/kernels/cuda"
 	"github.com/gorun-ml/gorun/kernels/cuda/cudatest"
@@ -99,11 +100,11 @@ func TestLayersOnGPU(t *testing.T) {
 					}
 					losses, all = append(losses, loss), append(all, append(grads, slices.Clone(kernels.As[float32](out.Data)), slices.Clone(m.Observed())))
 				}
-				if d := distance([]float32{float32(losses[0])}, []float32{float32(losses[1])}); d > 1e-5 {
+				if !approx.Close(losses[0], losses[1], 1e-5) {
 					t.Errorf("run %d: the loss is %g, want %g", run, losses[1], losses[0])
 				}
 				for i, want := range all[0] {
-					if d := distance(all[1][i], want); d > 2e-5 {
+					if d := approx.MaxRelDiff(all[1][i], want, 1); d > 2e-5 {
 						what := "output or moments"
 						if i < len(models[gpu].Params()) {
 							what = "gradient of " + models[gpu].Params()[i].Name
@@ -135,19 +136,4 @@ func TestRoundingOnGPU(t *testing.T) {
 			}
 		}
 	}
-}
-
-// distance is the largest difference, as a part of the largest number where that is above 1.
-func distance(got, want []float32) float64 {
-	if len(got) != len(want) {
-		return float64(len(want))
-	}
-	largest, most := 1.0, 0.0
-	for i, v := range want {
-		largest = max(largest, float64(v), -float64(v))
-		if d := float64(got[i] - v); !(d <= most && -d <= most) { // NaN too
-			most = max(d, -d)
-		}
-	}
-	return most / largest
 }

@@ -2,10 +2,10 @@ package graph
 
 import (
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	G "gorgonia.org/gorgonia"
 	"gorgonia.org/tensor"
@@ -263,7 +263,7 @@ func TestGradientsEqualFiniteDifferences(t *testing.T) {
 			m.Mask()[2] = 0.5 // any weight will do
 			loss, grads := gradients(t, m)
 			ref := newReference(t, d, m)
-			if want := ref.loss(t); !close(loss, want, 1e-5) {
+			if want := ref.loss(t); !approx.Close(loss, want, 1e-5) {
 				t.Errorf("loss = %v, want %v", loss, want)
 			}
 			const h = 1e-5
@@ -275,7 +275,7 @@ func TestGradientsEqualFiniteDifferences(t *testing.T) {
 					data[j] = at - h
 					down := ref.loss(t)
 					data[j] = at
-					if want := (up - down) / (2 * h); !close(float64(grads[i][j]), want, 1e-4) {
+					if want := (up - down) / (2 * h); !approx.Close(float64(grads[i][j]), want, 1e-4) {
 						t.Fatalf("d loss / d %s[%d] = %v, finite differences say %v", m.Params()[i].Name, j, grads[i][j], want)
 					}
 				}
@@ -298,7 +298,7 @@ func TestGradientsEqualGorgonias(t *testing.T) {
 					t.Fatal(err)
 				}
 				for j, w := range want {
-					if !close(float64(grads[i][j]), w, 1e-4) {
+					if !approx.Close(float64(grads[i][j]), w, 1e-4) {
 						t.Fatalf("d loss / d %s[%d] = %v, gorgonia.Grad says %v", m.Params()[i].Name, j, grads[i][j], w)
 					}
 				}
@@ -315,9 +315,4 @@ func float64s(v G.Value) ([]float64, error) {
 		return []float64{data}, nil
 	}
 	return nil, fmt.Errorf("%T", v.Data())
-}
-
-// close allows a relative error for large numbers and an absolute one for small.
-func close(got, want, tolerance float64) bool {
-	return math.Abs(got-want) <= tolerance*math.Max(1, math.Abs(want))
 }

@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"math"
 	"os"
 	"os/exec"
 	"strconv"
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/ports"
 	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/graph"
@@ -92,7 +92,7 @@ func TestDropoutWithoutSamples(t *testing.T) {
 			t.Fatalf("rank %d says %q, want %d losses", i, out[i].String(), len(want))
 		}
 		for step, line := range lines {
-			if got, err := strconv.ParseFloat(line, 64); err != nil || math.Abs(got-want[step]) > 1e-5 {
+			if got, err := strconv.ParseFloat(line, 64); err != nil || !approx.Equal(got, want[step], 1e-5) {
 				t.Errorf("rank %d: loss of step %d is %s, alone it is %g", i, step, line, want[step])
 			}
 		}

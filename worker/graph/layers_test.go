@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/nn"
 	"github.com/gorun-ml/gorun/worker/op"
@@ -85,7 +86,7 @@ func TestLayers(t *testing.T) {
 				return l
 			}
 			got := loss()
-			if want := eagerLoss(t, c.net, m, rows); math.Abs(got-want) > 1e-5*math.Abs(want) {
+			if want := eagerLoss(t, c.net, m, rows); !approx.Equal(got, want, 1e-5*math.Abs(want)) {
 				t.Errorf("loss %g, one operator after the other %g", got, want)
 			}
 			exact := append([][]float32(nil), grads...)
@@ -100,7 +101,7 @@ func TestLayers(t *testing.T) {
 					data[j] = was - h
 					down := loss()
 					data[j] = was
-					if want := (up - down) / (2 * h); math.Abs(float64(exact[i][j])-want) > 2e-2*math.Max(1, math.Abs(want)) {
+					if want := (up - down) / (2 * h); !approx.Close(float64(exact[i][j]), want, 2e-2) {
 						t.Errorf("gradient of %s[%d] = %g, by differences %g", p.Name, j, exact[i][j], want)
 					}
 				}

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/autodiff"
 	"github.com/gorun-ml/gorun/worker/model"
 	"github.com/gorun-ml/gorun/worker/op"
@@ -83,7 +84,7 @@ func sameBothWays(t *testing.T, name string, l *schedule, memory map[*G.Node][]f
 			largest = max(largest, float64(v), -float64(v))
 		}
 		for j, v := range w {
-			if !close(float64(got[i][j])/max(1, largest), float64(v)/max(1, largest), 2e-6) {
+			if !approx.Close(float64(got[i][j])/max(1, largest), float64(v)/max(1, largest), 2e-6) {
 				t.Errorf("%s: number %d of result %d is %v, gorgonia's is %v\n%s", name, j, i, got[i][j], v, firstDifference(l, memory))
 				return true
 			}
@@ -112,7 +113,7 @@ func firstDifference(l *schedule, memory map[*G.Node][]float32) string {
 		a, _ := x.Read(i)
 		b, _ := y.Read(i)
 		for j := range b {
-			if i > 0 && !close(float64(a[j]), float64(b[j]), 1e-5) {
+			if i > 0 && !approx.Close(float64(a[j]), float64(b[j]), 1e-5) {
 				return fmt.Sprintf("%s makes %v, gorgonia's %v", place(n), a, b)
 			}
 		}

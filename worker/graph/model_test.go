@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/op"
@@ -33,7 +34,7 @@ func TestPaddingChangesNothing(t *testing.T) {
 			padded.Mask()[3], padded.Mask()[4] = 0, 0
 			wantLoss, want := gradients(t, small)
 			loss, got := gradients(t, padded)
-			if !close(loss, wantLoss, 1e-6) {
+			if !approx.Close(loss, wantLoss, 1e-6) {
 				t.Errorf("loss = %v, without padding %v", loss, wantLoss)
 			}
 			compare(t, small, got, want, 1e-6)
@@ -79,7 +80,7 @@ func TestFourSmallBatchesAreOneBig(t *testing.T) {
 					}
 				}
 			}
-			if !close(loss, wantLoss, 1e-5) {
+			if !approx.Close(loss, wantLoss, 1e-5) {
 				t.Errorf("sum of losses = %v, want %v", loss, wantLoss)
 			}
 			compare(t, big, got, want, 1e-5)
@@ -130,7 +131,7 @@ func TestParametersAreLive(t *testing.T) {
 			}
 		}
 		after, _ := gradients(t, m)
-		if want := newReference(t, d, m).loss(t); after == before || !close(after, want, 1e-5) {
+		if want := newReference(t, d, m).loss(t); after == before || !approx.Close(after, want, 1e-5) {
 			t.Errorf("%s: loss with other parameters = %v, want %v; it was %v", name, after, want, before)
 		}
 	}
@@ -156,7 +157,7 @@ func TestForward(t *testing.T) {
 		}
 		want -= float64(labels[i]) * math.Log(math.Exp(float64(z))/sum)
 	}
-	if loss, _ := gradients(t, m); !close(loss, want, 1e-6) {
+	if loss, _ := gradients(t, m); !approx.Close(loss, want, 1e-6) {
 		t.Errorf("loss = %v, the outputs say %v", loss, want)
 	}
 }
@@ -170,12 +171,12 @@ func TestCrossEntropyIsStable(t *testing.T) {
 	copy(kernels.As[float32](m.Inputs()[0].Data), []float32{0, 1, 0, 1, 0, 0})
 	copy(kernels.As[float32](m.Params()[0].Data), []float32{1e4, 0, -1e30, 500, 499, -500})
 	loss, grads := gradients(t, m)
-	if want := 1e4 + math.Log1p(math.Exp(-1)); !close(loss, want, 1e-6) {
+	if want := 1e4 + math.Log1p(math.Exp(-1)); !approx.Close(loss, want, 1e-6) {
 		t.Errorf("loss = %v, want %v", loss, want)
 	}
 	p := 1 / (1 + math.Exp(1))
 	for i, want := range []float64{1, -1, 0, -p, p, 0} {
-		if !close(float64(grads[0][i]), want, 1e-6) {
+		if !approx.Close(float64(grads[0][i]), want, 1e-6) {
 			t.Errorf("gradient of logit %d = %v, want %v", i, grads[0][i], want)
 		}
 	}
@@ -402,7 +403,7 @@ func TestInitialValuesDependOnSeedAndName(t *testing.T) {
 	for _, v := range a {
 		squares += float64(v) * float64(v)
 	}
-	if got, want := squares/float64(len(a)), 2.0/100; math.Abs(got-want) > want/10 {
+	if got, want := squares/float64(len(a)), 2.0/100; !approx.Equal(got, want, want/10) {
 		t.Errorf("variance = %v, want %v", got, want)
 	}
 	limit := float32(math.Sqrt(6.0 / 150))
@@ -431,7 +432,7 @@ func compare(t *testing.T, m *Model, got, want [][]float32, tolerance float64) {
 	t.Helper()
 	for i, p := range m.Params() {
 		for j := range want[i] {
-			if !close(float64(got[i][j]), float64(want[i][j]), tolerance) {
+			if !approx.Close(float64(got[i][j]), float64(want[i][j]), tolerance) {
 				t.Fatalf("%s[%d] = %v, want %v", p.Name, j, got[i][j], want[i][j])
 			}
 		}

@@ -1,11 +1,11 @@
 package graph
 
 import (
-	"math"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/nn"
@@ -75,7 +75,7 @@ func TestSparseGradient(t *testing.T) {
 		got[0] = sum
 		for i := range whole {
 			for j, want := range whole[i] {
-				if d := math.Abs(float64(got[i][j] - want)); d > 1e-6 {
+				if !approx.Equal(got[i][j], want, 1e-6) {
 					t.Errorf("gradient %d: [%d] is %g, want %g", i, j, got[i][j], want)
 				}
 			}

@@ -2,13 +2,13 @@ package graph_test
 
 import (
 	"errors"
-	"math"
 	"math/rand/v2"
 	"sync"
 	"testing"
 
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/collective/collectivetest"
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/graph"
@@ -105,19 +105,13 @@ func TestSynchronisedBatchNorm(t *testing.T) {
 				all.grads[i] = add(all.grads[i], g)
 			}
 		})
-		differ = math.Abs(all.loss-whole.loss) / whole.loss
+		differ = approx.Diff(all.loss, whole.loss) / whole.loss
 		for i, g := range append(whole.grads, whole.seen) {
-			largest := 0.0
-			for _, v := range g {
-				largest = max(largest, math.Abs(float64(v)))
-			}
-			for j, v := range append(all.grads, all.seen)[i] {
-				differ = max(differ, math.Abs(float64(v-g[j]))/max(largest, 1))
-			}
+			differ = max(differ, approx.MaxRelDiff(append(all.grads, all.seen)[i], g, 1))
 		}
 		return differ
 	}
-	if d := together(t, true); d > 1e-5 {
+	if d := together(t, true); !(d <= 1e-5) {
 		t.Errorf("with three ranks it differs by %g from one", d)
 	}
 	if d := together(t, false); d < 1e-3 {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
@@ -58,7 +59,7 @@ func answersAlike(t *testing.T, file []byte, f *File, m *model.Model) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if d := off(numbers(onnx.Tensor{Data: answer[0].Data}), want); !(d <= 1e-5) {
+	if d := approx.MaxRelDiff(numbers(onnx.Tensor{Data: answer[0].Data}), want, 1); !(d <= 1e-5) {
 		t.Errorf("the file's answers are off by %g", d)
 	}
 	if *keep != "" {
@@ -88,7 +89,7 @@ func TestTrainedFilesAnswerAsTheModelDoes(t *testing.T) {
 		t.Run(name+"/written back", func(t *testing.T) {
 			m := must(fed(whole(f), tinyRows, torch["input"], torch["target"]))
 			answersAlike(t, must(f.With(stepped(m))), f, m)
-			if off(outputs(m), torch["output"]) < 1e-3 {
+			if approx.MaxRelDiff(outputs(m), torch["output"], 1) < 1e-3 {
 				t.Error("the step has changed nothing")
 			}
 		})

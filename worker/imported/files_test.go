@@ -4,7 +4,6 @@ import (
 	"archive/tar"
 	"encoding/binary"
 	"io"
-	"math"
 	"os"
 	"strings"
 	"testing"
@@ -80,16 +79,4 @@ func gradients(m *model.Model) map[string][]float32 {
 	params, all := m.Params(), make(map[string][]float32)
 	must(m.Backward(func(i int, grad []float32) { all[params[i].Name] = append([]float32{}, grad...) }))
 	return all
-}
-
-// off is the largest difference, as a part of the largest number that is wanted, or of 1.
-func off(got, want []float32) float64 {
-	if len(got) != len(want) {
-		return math.Inf(1)
-	}
-	most, largest := 0., 1.
-	for i, w := range want {
-		most, largest = max(most, math.Abs(float64(got[i]-w))), max(largest, math.Abs(float64(w)))
-	}
-	return most / largest
 }

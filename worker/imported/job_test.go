@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/ports"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/worker"
@@ -117,7 +118,7 @@ func learnsAlike(t *testing.T, path string, rate float64) {
 			t.Fatalf("rank %d: %v: %s%s", i, err, &out[i], &said[i])
 		}
 		for step, line := range lines {
-			if got := must(strconv.ParseFloat(line, 64)); !(math.Abs(got-want[step]) <= 1e-4) {
+			if got := must(strconv.ParseFloat(line, 64)); !approx.Equal(got, want[step], 1e-4) {
 				t.Errorf("rank %d: the loss of step %d is %g, alone it is %g", i, step, got, want[step])
 			}
 		}
@@ -177,7 +178,7 @@ func TestRealMiniLMLearnsOnOneRankAndOnTwo(t *testing.T) {
 	input := make([]float32, 3*places)
 	_ = review(0, input, []float32{0})
 	// ONNX Runtime's first numbers for "the film was good".
-	if got, want := outputs(must(fed(whole(f), 1, input)))[:4], []float32{-0.1865216, -0.04568968, 0.1231944, -0.08133792}; !(off(got, want) <= 1e-5) {
+	if got, want := outputs(must(fed(whole(f), 1, input)))[:4], []float32{-0.1865216, -0.04568968, 0.1231944, -0.08133792}; !(approx.MaxRelDiff(got, want, 1) <= 1e-5) {
 		t.Errorf("the outputs begin with %v, want %v", got, want)
 	}
 	m := must(model.Of(whole(f)))

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/serving/onnx/onnxpb"
@@ -146,8 +147,8 @@ func TestOperators(t *testing.T) {
 			verdict = "flat"
 		case err != nil:
 			t.Errorf("%s: %v", name, err)
-		case !(off(outputs(m), want) <= 1e-3):
-			t.Errorf("%s: the outputs are off by %g", name, off(outputs(m), want))
+		case !(approx.MaxRelDiff(outputs(m), want, 1) <= 1e-3):
+			t.Errorf("%s: the outputs are off by %g", name, approx.MaxRelDiff(outputs(m), want, 1))
 		default:
 			if err := differences(m, min(12, 2+20000/len(want))); err != nil {
 				t.Errorf("%s: %v", name, err)
@@ -225,7 +226,7 @@ func TestExportsAreTrained(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if d := off(outputs(m), numbers(must(test.tensors("output"))[0])); !(d <= 1e-5) {
+				if d := approx.MaxRelDiff(outputs(m), numbers(must(test.tensors("output"))[0]), 1); !(d <= 1e-5) {
 					t.Errorf("the outputs are off by %g", d)
 				}
 				if err := errors.Join(differences(m, 2), m.Compile(1)); err != nil {

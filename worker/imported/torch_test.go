@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
@@ -33,12 +34,12 @@ func TestGradientsAreTorchs(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if d := off(outputs(m), torch["output"]); !(d <= 1e-5) {
+			if d := approx.MaxRelDiff(outputs(m), torch["output"], 1); !(d <= 1e-5) {
 				t.Errorf("the outputs are off by %g", d)
 			}
 			got, worst := gradients(m), 0.
 			for name, grad := range got {
-				d := off(grad, torch[name])
+				d := approx.MaxRelDiff(grad, torch[name], 1)
 				if worst = max(worst, d); !(d <= 1e-5) {
 					t.Errorf("the gradient of %s is off by %g", name, d)
 				}

@@ -3,7 +3,6 @@ package model_test
 import (
 	"context"
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -15,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/seat/seattest"
 	"github.com/gorun-ml/gorun/kernels"
@@ -131,7 +131,7 @@ func (r *lentRun) follows(t *testing.T, want *lentRun, earlier int) {
 		t.Errorf("%d numbers, want %d", len(r.numbers), len(want.numbers)-2*earlier)
 	}
 	for what, got := range r.numbers {
-		if !(math.Abs(got-want.numbers[what]) <= 1e-5) {
+		if !approx.Equal(got, want.numbers[what], 1e-5) {
 			t.Fatalf("%s is %v, and %v on one rank", what, got, want.numbers[what])
 		}
 	}

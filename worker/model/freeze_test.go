@@ -1,13 +1,13 @@
 package model
 
 import (
-	"math"
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 	"github.com/gorun-ml/gorun/worker/nn"
@@ -55,12 +55,12 @@ func TestFrozenStatistics(t *testing.T) {
 		above := score()
 		*x -= 2 * h
 		want := (above - score()) / (2 * h)
-		if *x += h; math.Abs(float64(grad[1])/want-1) > 1e-2 {
+		if *x += h; !approx.Equal(float64(grad[1])/want, 1, 1e-2) {
 			t.Errorf("gradient of %s: %v, want %v", frozen.params[param].Name, grad[1], want)
 		}
 	})
 	must(t, err)
-	if math.Abs(loss/score()-1) > 1e-5 || len(frozen.Params()) != 4 || len(frozen.Observed()) != 0 {
+	if !approx.Equal(loss/score(), 1, 1e-5) || len(frozen.Params()) != 4 || len(frozen.Observed()) != 0 {
 		t.Errorf("loss %v of %d parameters, %d numbers observed: want %v, 4, 0", loss, len(frozen.Params()), len(frozen.Observed()), score())
 	}
 }

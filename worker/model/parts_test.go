@@ -2,7 +2,6 @@ package model
 
 import (
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/collective/collectivetest"
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/nn"
@@ -61,7 +61,7 @@ func descend(t testing.TB, m *Model, steps int) (c course) {
 // agree wants numbers within 1e-5, of the largest where that is above 1.
 func agree(t testing.TB, what string, got, want []float32) {
 	bound := 1e-5 * max(1, float64(kernels.Largest(want)))
-	if !slices.EqualFunc(got, want, func(a, b float32) bool { return math.Abs(float64(a-b)) <= bound }) {
+	if approx.MaxDiff(got, want) > bound {
 		t.Errorf("%s: %v, want %v", what, got, want)
 	}
 }
@@ -137,7 +137,7 @@ func TestPartsComputeAsTheWhole(t *testing.T) {
 					got := descend(t, m, steps)
 					agree(t, "outputs", got.outputs, want.outputs)
 					for i, loss := range got.losses {
-						if !(math.Abs(float64(loss-want.losses[i]))/2 <= 1e-5) {
+						if !approx.Equal(loss, want.losses[i], 2e-5) {
 							t.Fatalf("step %d: the loss of two rows is %v, want %v", i, loss, want.losses[i])
 						}
 					}

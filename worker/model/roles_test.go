@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -13,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/seat/seattest"
 	"github.com/gorun-ml/gorun/kernels"
@@ -128,7 +128,7 @@ func (p *troupe) follows(t *testing.T, alone *troupe) {
 		if !ok && p.after != nil && strings.HasPrefix(name, "norm") { // its report was lost with a rank
 			continue
 		}
-		if !ok || !(math.Abs(got-want) <= 1e-5*max(1, math.Abs(want))) {
+		if !ok || !approx.Close(got, want, 1e-5) {
 			t.Fatalf("%s is %v, and on one rank %v", name, got, want)
 		}
 	}

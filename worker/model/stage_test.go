@@ -3,12 +3,12 @@ package model
 import (
 	"context"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/seat/seattest"
 	"github.com/gorun-ml/gorun/topology"
@@ -119,7 +119,7 @@ func TestStagesHaveTheLossOfOneRank(t *testing.T) {
 			st := worker.State{Stages: 2 + i%2, Split: c.split, Pipeline: kind, Recompute: i >= 2}
 			t.Run(fmt.Sprint(c.name, " ", kind), func(t *testing.T) {
 				got := stagedCurve(t, c.net, c.replicas*c.split*st.Stages, st, c.frozen...)
-				if !slices.EqualFunc(got, want, func(a, b float64) bool { return math.Abs(a-b) <= c.within*max(1, math.Abs(b)) }) {
+				if !slices.EqualFunc(got, want, func(a, b float64) bool { return approx.Close(a, b, c.within) }) {
 					t.Errorf("%v, want %v", got, want)
 				}
 			})
@@ -137,7 +137,7 @@ func TestStagesSurviveALostRank(t *testing.T) {
 			}
 		}}
 		got := stagedJob(t, job, stagedTied(), worker.State{Stages: 2}, nil)
-		if job.Generation() < 2 || math.Abs(got[len(got)-1]-want) > 1e-5*want {
+		if job.Generation() < 2 || !approx.Equal(got[len(got)-1], want, 1e-5*want) {
 			t.Errorf("without rank %d: %v in generation %d, want %v at the end of a later one", victim, got, job.Generation(), want)
 		}
 	}

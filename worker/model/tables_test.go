@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/seat/seattest"
 	"github.com/gorun-ml/gorun/kernels"
@@ -140,7 +140,7 @@ func (j *clickJob) follows(t *testing.T) {
 		t.Fatal(err)
 	}
 	near := func(what string, got, want float64) {
-		if !(math.Abs(got-want) <= 1e-5) {
+		if !approx.Equal(got, want, 1e-5) {
 			t.Fatalf("%s is %v, want %v; the job said %q", what, got, want, j.Said())
 		}
 	}

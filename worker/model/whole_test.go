@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,6 +11,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/seat/seattest"
 	"github.com/gorun-ml/gorun/kernels"
@@ -89,7 +89,7 @@ func (j *tale) until(t *testing.T, epochs int) *tale {
 func (j *tale) follows(t *testing.T, one *tale, from, to int) {
 	t.Helper()
 	for step := range to {
-		if got, ok := j.losses[step]; ok != (step >= from) || ok && !(math.Abs(got-one.losses[step]) < 1e-5) {
+		if got, ok := j.losses[step]; ok != (step >= from) || ok && !approx.Equal(got, one.losses[step], 1e-5) {
 			t.Fatalf("%v: losses %v, want those from step %d of %v", j, j.losses, from, one.losses)
 		}
 	}
@@ -107,7 +107,7 @@ func wantSameTensors(t *testing.T, what any, got, want []checkpoint.Tensor) {
 		}
 		same := slices.Equal(g.Data.Bytes, w.Data.Bytes)
 		if w.Data.Type == kernels.Float32 {
-			same = slices.EqualFunc(kernels.As[float32](g.Data), kernels.As[float32](w.Data), func(a, b float32) bool { return math.Abs(float64(a-b)) < 1e-4 })
+			same = slices.EqualFunc(kernels.As[float32](g.Data), kernels.As[float32](w.Data), func(a, b float32) bool { return approx.Equal(a, b, 1e-4) })
 		}
 		if !same {
 			t.Fatalf("%v: %s has other numbers than on one rank", what, w.Name)

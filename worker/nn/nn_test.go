@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/worker/nn"
 )
 
@@ -61,7 +62,7 @@ func TestInitialValuesHangFromSeedAndName(t *testing.T) {
 	for _, v := range one {
 		squares += float64(v) * float64(v)
 	}
-	if got, want := math.Sqrt(squares/float64(len(one))), math.Sqrt(2.0/100); math.Abs(got/want-1) > 0.05 {
+	if got, want := math.Sqrt(squares/float64(len(one))), math.Sqrt(2.0/100); !approx.Equal(got/want, 1, 0.05) {
 		t.Errorf("deviation %g, want %g", got, want)
 	}
 }

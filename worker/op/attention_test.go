@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/op/optest"
 )
@@ -79,7 +80,7 @@ func TestAttentionDropsBySample(t *testing.T) {
 	for _, y := range both {
 		mean, variance = mean+float64(y)/(4*places), variance+float64((y-1)*(y-1))/(4*places)
 	}
-	if want := 0.25 / 0.75 / places; math.Abs(mean-1) > 0.01 || math.Abs(variance/want-1) > 0.3 {
+	if want := 0.25 / 0.75 / places; !approx.Equal(mean, 1, 0.01) || !approx.Equal(variance/want, 1, 0.3) {
 		t.Errorf("mean %g and variance %g, want 1 and %g", mean, variance, want)
 	}
 	matches(t, "evaluation", op.View{Shape: op.Shape{2 * places}, Data: run(false, 5)}, optest.Uniform(1, 1, 1, 2*places))

@@ -6,6 +6,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/op/optest"
 )
@@ -80,7 +81,7 @@ func matches(t *testing.T, what string, got, want op.View) {
 		t.Fatalf("%s has shape %v, torch's %v", what, got.Shape, want.Shape)
 	}
 	for i, w := range want.Data {
-		if d := math.Abs(float64(got.Data[i] - w)); !(d <= 2e-6*(1+math.Abs(float64(w)))) {
+		if !approx.Equal(got.Data[i], w, 2e-6*(1+math.Abs(float64(w)))) {
 			t.Fatalf("%s has %g at %d, torch %g", what, got.Data[i], i, w)
 		}
 	}

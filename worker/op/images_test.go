@@ -6,6 +6,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/op/optest"
 )
@@ -90,7 +91,7 @@ func close(t *testing.T, name string, got, want op.View) {
 		t.Fatalf("%s has shape %v, want %v", name, got.Shape, want.Shape)
 	}
 	for i, w := range want.Data {
-		if d := math.Abs(float64(got.Data[i] - w)); !(d <= 2e-5*(1+math.Abs(float64(w)))) {
+		if !approx.Equal(got.Data[i], w, 2e-5*(1+math.Abs(float64(w)))) {
 			t.Fatalf("%s: number %d is %g, torch has %g", name, i, got.Data[i], w)
 		}
 	}
@@ -185,7 +186,7 @@ func TestBatchNormGradient(t *testing.T) {
 				down := loss()
 				of.x.Data[i] = v
 				want := (up - down) / (2 * h)
-				if got := float64(gradients[of.at].Data[i]); math.Abs(got-want) > 5e-3*(1+math.Abs(want)) {
+				if got := float64(gradients[of.at].Data[i]); !approx.Equal(got, want, 5e-3*(1+math.Abs(want))) {
 					t.Errorf("%v: gradient of %s, number %d, is %g, differences say %g", shape, of.name, i, got, want)
 				}
 			}

@@ -1,10 +1,10 @@
 package op_test
 
 import (
-	"math"
 	"slices"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/op/optest"
@@ -26,7 +26,7 @@ func halved(w op.View) (half, rounded op.View) {
 }
 
 func TestWeightsInBFloat16(t *testing.T) {
-	near := func(a, b float32) bool { return math.Abs(float64(a-b)) < 1e-4 }
+	near := func(a, b float32) bool { return approx.Equal(a, b, 1e-4) }
 	for _, rows := range []int{1, 5, 70} {
 		for _, transposed := range []bool{false, true} {
 			in, out := 34, 18

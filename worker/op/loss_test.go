@@ -4,6 +4,7 @@ import (
 	"math"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/op/optest"
 )
@@ -76,7 +77,7 @@ func TestLabelsOutOfRange(t *testing.T) {
 func near(t *testing.T, got, want []float32) {
 	t.Helper()
 	for i, w := range want {
-		if math.Abs(float64(got[i]-w)) > 1e-6*max(1, math.Abs(float64(w))) {
+		if !approx.Close(got[i], w, 1e-6) {
 			t.Fatalf("number %d is %v, want %v", i, got[i], w)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/op/optest"
 )
@@ -46,7 +47,7 @@ func TestNormOfALargeMean(t *testing.T) {
 		sum += float64(v)
 		squares += float64(v) * float64(v)
 	}
-	if math.Abs(sum/64) > 1e-3 || math.Abs(squares/64-1) > 1e-3 {
+	if !approx.Equal(sum/64, 0, 1e-3) || !approx.Equal(squares/64, 1, 1e-3) {
 		t.Errorf("a row has mean %g and mean square %g, want 0 and 1", sum/64, squares/64)
 	}
 }

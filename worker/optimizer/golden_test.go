@@ -2,10 +2,10 @@ package optimizer
 
 import (
 	"encoding/json"
-	"math"
 	"os"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
 )
@@ -96,7 +96,7 @@ func TestTrajectoriesAreTorchs(t *testing.T) {
 				}
 				for _, p := range params {
 					for i, got := range floats(p) {
-						if d := math.Abs(float64(got) - want[0]); !(d <= 2e-6*max(1, math.Abs(want[0]))) {
+						if !approx.Close(float64(got), want[0], 2e-6) {
 							t.Fatalf("after step %d %s[%d] = %v, torch has %v", step, p.Name, i, got, want[0])
 						}
 						want = want[1:]

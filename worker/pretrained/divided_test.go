@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/seat/seattest"
 	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/model"
@@ -48,7 +49,7 @@ func TestADividedModelSavesWhatOneRankDoes(t *testing.T) {
 		fine(t, tunings[name].saveInParts(1, one, false))
 		fine(t, tunings[name].saveInParts(2, two, false))
 		of := func(dir string) []float32 { return answers(t, built(t, opened(t, dir).Net())) }
-		if d, learnt := apart(of(two), of(one)), apart(of(tiny("gpt2")), of(one)); !(d < 1e-5) || !(learnt > 1e-4) {
+		if d, learnt := approx.MaxRelDiff(of(two), of(one), 0), approx.MaxRelDiff(of(tiny("gpt2")), of(one), 0); !(d < 1e-5) || !(learnt > 1e-4) {
 			t.Errorf("%s: the answers differ by %g, and from those before training by %g", name, d, learnt)
 		}
 		// It has no weights then, and must not save the untrained ones.

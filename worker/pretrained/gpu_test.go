@@ -6,6 +6,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/kernels/cuda/cudatest"
 	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/nn"
@@ -30,7 +31,7 @@ func TestAdaptersOnGPU(t *testing.T) {
 			})
 			got[on] = answers(t, m)
 		}
-		if d := apart(got["cuda"], got["cpu"]); !(d < 1e-4) {
+		if d := approx.MaxRelDiff(got["cuda"], got["cpu"], 0); !(d < 1e-4) {
 			t.Errorf("bfloat16 %v: the answers differ by %g", half, d)
 		}
 	}

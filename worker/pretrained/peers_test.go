@@ -6,6 +6,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/gorun-ml/gorun/internal/approx"
 )
 
 // transformers and PEFT answer with what gorun has saved as gorun does, and the other way round.
@@ -35,7 +37,7 @@ func TestPeersReadAndWrite(t *testing.T) {
 		want[name] = answers(t, built(t, opened(t, filepath.Join(dir, name)).Net()))
 	}
 	for name := range want {
-		if d := apart(theirs[name], want[name]); !(d < 1e-4) {
+		if d := approx.MaxRelDiff(theirs[name], want[name], 0); !(d < 1e-4) {
 			t.Errorf("%s: the answers differ by %g", name, d)
 		}
 	}

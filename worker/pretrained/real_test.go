@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 	"github.com/gorun-ml/gorun/worker/model"
@@ -40,7 +41,7 @@ func TestRealLogits(t *testing.T) {
 			}
 			var distance, largest float64
 			for i, w := range want {
-				distance, largest = max(distance, math.Abs(float64(got[i*every]-w))), max(largest, math.Abs(float64(w)))
+				distance, largest = max(distance, approx.Diff(got[i*every], w)), max(largest, math.Abs(float64(w)))
 			}
 			t.Logf("%d logits of up to %.3g are within %.2g", len(want), largest, distance)
 			// GPT-2's logits reach 200, and torch's are up to 1.3e-4 from what it computes in float64. The two

@@ -2,7 +2,6 @@ package pretrained
 
 import (
 	"context"
-	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -10,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/weights"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
@@ -71,18 +71,6 @@ func answers(t *testing.T, m *model.Model) []float32 {
 	return slices.Clone(kernels.As[float32](out.Data))
 }
 
-// apart is the largest difference, in parts of the largest number.
-func apart(got, want []float32) float64 {
-	if len(got) != len(want) {
-		return math.Inf(1)
-	}
-	var most float64
-	for i := range want {
-		most = math.Max(most, math.Abs(float64(got[i]-want[i])))
-	}
-	return most / float64(kernels.Largest(want))
-}
-
 // trained does some steps, and then what is asked.
 func trained(t *testing.T, m *model.Model, then func(s *worker.Session) error) {
 	t.Helper()
@@ -133,11 +121,11 @@ func TestWhatIsSavedAnswersAlike(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			before, after := c.save(t, dir)
-			if d := apart(before, after); !(d > 1e-2) {
+			if d := approx.MaxRelDiff(before, after, 0); !(d > 1e-2) {
 				t.Errorf("training has changed the answers by %g", d)
 			}
 			for _, folder := range []string{"saved", "merged"} {
-				if d := apart(answers(t, built(t, opened(t, filepath.Join(dir, folder)).Net())), after); !(d < 1e-5) {
+				if d := approx.MaxRelDiff(answers(t, built(t, opened(t, filepath.Join(dir, folder)).Net())), after, 0); !(d < 1e-5) {
 					t.Errorf("%s: the answers differ by %g", folder, d)
 				}
 			}
@@ -155,7 +143,7 @@ func TestOnlyAdaptersAreState(t *testing.T) {
 	for half, bound := range map[bool]float64{false: 0, true: 3e-2} {
 		f.BFloat16 = half
 		m := built(t, f.Net(nn.LoRA{Rank: 2, Of: "q_proj"}))
-		if d := apart(answers(t, m), want); !(d <= bound) || half && d == 0 {
+		if d := approx.MaxRelDiff(answers(t, m), want, 0); !(d <= bound) || half && d == 0 {
 			t.Errorf("bfloat16 %v: with new adapters the answers differ by %g", half, d)
 		}
 		for _, p := range slices.Concat(m.Params(), m.Buffers()) {
@@ -186,7 +174,7 @@ func TestFrozenLayersStayInTheFile(t *testing.T) {
 	trained(t, m, func(s *worker.Session) error { return f.Save(s, dir) })
 	saved := opened(t, dir)
 	saved.Image = f.Image
-	if d := apart(answers(t, built(t, saved.Net())), answers(t, m)); !(d < 1e-5) {
+	if d := approx.MaxRelDiff(answers(t, built(t, saved.Net())), answers(t, m), 0); !(d < 1e-5) {
 		t.Errorf("the saved model's answers differ by %g", d)
 	}
 }

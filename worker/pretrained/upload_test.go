@@ -3,6 +3,7 @@ package pretrained
 import (
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/store"
 	"github.com/gorun-ml/gorun/internal/store/storetest"
 	"github.com/gorun-ml/gorun/worker"
@@ -26,7 +27,7 @@ func TestAModelInAStoreAnswersAlike(t *testing.T) {
 		f := opened(t, c.from)
 		m := built(t, f.Net(c.adapters...))
 		trained(t, m, func(s *worker.Session) error { return f.Save(s, c.to) })
-		if d := apart(answers(t, built(t, opened(t, c.to).Net())), answers(t, m)); !(d < 1e-5) {
+		if d := approx.MaxRelDiff(answers(t, built(t, opened(t, c.to).Net())), answers(t, m), 0); !(d < 1e-5) {
 			t.Errorf("%s: the answers differ by %g", c.to, d)
 		}
 		if c.wrong != "" {

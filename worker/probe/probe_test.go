@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"reflect"
 	"runtime"
 	"slices"
@@ -18,6 +17,7 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport/inproc"
 	"github.com/gorun-ml/gorun/collective/transport/shm"
 	"github.com/gorun-ml/gorun/collective/transport/tcp"
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/topology"
 )
 
@@ -201,11 +201,11 @@ func TestLinksOfTimes(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, link := range []topology.Link{l.Remote, l.Pairs[[2]int{0, 1}], l.Pairs[[2]int{1, 0}]} {
-		if d := link.Latency - 50*time.Microsecond; d < -time.Microsecond || d > time.Microsecond || math.Abs(link.GBps-gbps) > 1e-3 {
+		if d := link.Latency - 50*time.Microsecond; d < -time.Microsecond || d > time.Microsecond || !approx.Equal(link.GBps, gbps, 1e-3) {
 			t.Errorf("a link of %v and %g GB/s, want 50µs and %g", link.Latency, link.GBps, gbps)
 		}
 	}
-	if math.Abs(l.NICGBps-0.1) > 1e-3 || l.Overhead != 4*time.Microsecond {
+	if !approx.Equal(l.NICGBps, 0.1, 1e-3) || l.Overhead != 4*time.Microsecond {
 		t.Errorf("NIC %g GB/s, overhead %v", l.NICGBps, l.Overhead)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/op/optest"
 )
@@ -142,7 +143,7 @@ func TestTransformerBlock(t *testing.T) {
 	}
 	const h = 1e-4
 	slope := (at(h, grads) - at(-h, grads)) / (2 * h)
-	if math.Abs(slope-squares) > 5e-3*squares {
+	if !approx.Equal(slope, squares, 5e-3*squares) {
 		t.Errorf("along the gradients the sum rises by %g, they say %g", slope, squares)
 	}
 	if n := testing.AllocsPerRun(3, func() { b.run(t) }); n > 0 {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/program"
@@ -110,7 +111,7 @@ func TestSimplify(t *testing.T) {
 			t.Errorf("%s is %s, want %s", x.what, got, x.want)
 		}
 		got, want := answerOf(t, small, x.shape), answerOf(t, m, x.shape)
-		if !slices.EqualFunc(got, want, func(a, b float32) bool { return math.Abs(float64(a-b)) < 1e-5 }) {
+		if approx.MaxDiff(got, want) > 1e-5 {
 			t.Errorf("%s: %v, want %v", x.what, got, want)
 		}
 	}

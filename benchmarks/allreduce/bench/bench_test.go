@@ -8,6 +8,7 @@ import (
 
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/collective/collectivetest"
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/topology"
 )
 
@@ -95,7 +96,7 @@ func TestJudge(t *testing.T) {
 			{Algorithm: "ring", Predicted: 100, times: []float64{3e-4, 1e-4, 2e-4}},
 			{Algorithm: "tree", Predicted: 120, times: []float64{1e-4}},
 		})
-		if e.Best != "tree" || e.Measured != 200 || math.Abs(e.Regret-100) > 1e-9 || math.Abs(e.Error+50) > 1e-9 {
+		if e.Best != "tree" || e.Measured != 200 || !approx.Equal(e.Regret, 100, 1e-9) || !approx.Equal(e.Error, -50, 1e-9) {
 			t.Errorf("%+v", e)
 		}
 		var out strings.Builder

@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/gorun-ml/gorun/internal/approx"
 )
 
 // Each point is what a dumb look at all values of its steps gives, and patches rebuild the curve.
@@ -40,7 +42,7 @@ func TestCurve(t *testing.T) {
 		for _, v := range some {
 			sum += v
 		}
-		if p.first <= before || p.count == len(some) && (p.low != slices.Min(some) || p.high != slices.Max(some) || math.Abs(p.mean-sum/float64(len(some))) > 1e-9) {
+		if p.first <= before || p.count == len(some) && (p.low != slices.Min(some) || p.high != slices.Max(some) || !approx.Equal(p.mean, sum/float64(len(some)), 1e-9)) {
 			t.Fatalf("after step %d comes %+v, for values %v", before, p, some)
 		}
 		before = p.last

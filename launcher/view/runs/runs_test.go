@@ -3,13 +3,13 @@ package runs
 import (
 	"fmt"
 	"io"
-	"math"
 	"os"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/plot"
 	"github.com/gorun-ml/gorun/launcher/job"
@@ -66,7 +66,7 @@ func TestALongRunIsThinnedEvenly(t *testing.T) {
 	if before != n || len(loss) > maxPoints || len(loss) < maxPoints/2 || len(file) > 32<<10 {
 		t.Errorf("%d points up to step %d, in %d bytes", len(loss), before, len(file))
 	}
-	if k.State != Finished || math.Abs(k.Values[lossName]-(n-49.5)) > 1e-6 || k.Values["accuracy"] != 100 {
+	if k.State != Finished || !approx.Equal(k.Values[lossName], (n-49.5), 1e-6) || k.Values["accuracy"] != 100 {
 		t.Errorf("%+v", k.Summary)
 	}
 }

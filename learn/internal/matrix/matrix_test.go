@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/learn/internal/matrixtest"
 	"github.com/gorun-ml/gorun/learn/learntest"
 	"github.com/gorun-ml/gorun/learn/table"
@@ -147,7 +148,7 @@ func TestGramIsThatOfLoops(t *testing.T) {
 			t.Errorf("%d wide: two ranks get other bits than one", k)
 		}
 		for i := range want {
-			if !(math.Abs(got[0][i]-want[i]) <= 1e-3*(1+math.Abs(want[i]))) {
+			if !approx.Equal(got[0][i], want[i], 1e-3*(1+math.Abs(want[i]))) {
 				t.Fatalf("%d wide: number %d is %v, want %v", k, i, got[0][i], want[i])
 			}
 		}

@@ -4,13 +4,13 @@ package matrixtest
 import (
 	"bytes"
 	"maps"
-	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/learn"
 	"github.com/gorun-ml/gorun/learn/learntest"
@@ -184,7 +184,7 @@ func Scores(t testing.TB, model Predictor, m table.Memory) []float32 {
 	served := kernels.As[float32](kernels.Vector{Type: kernels.Float32, Bytes: out[0].Data})
 	bound := 1e-5 * float64(max(slices.Max(scores), -slices.Min(scores)))
 	for i, want := range scores {
-		if !(math.Abs(float64(served[i]-want)) <= bound && math.Abs(float64(compressed[i]-want)) <= bound) {
+		if !(approx.Equal(served[i], want, bound) && approx.Equal(compressed[i], want, bound)) {
 			t.Fatalf("score %d is %v from the engine and %v for a sparse row, want %v", i, served[i], compressed[i], want)
 		}
 	}
@@ -194,7 +194,7 @@ func Scores(t testing.TB, model Predictor, m table.Memory) []float32 {
 // Near checks that a number is within a bound of another.
 func Near(t testing.TB, what string, got, want, bound float64) {
 	t.Helper()
-	if !(math.Abs(got-want) <= bound) {
+	if !approx.Equal(got, want, bound) {
 		t.Fatalf("%s is %v, want %v ± %.2g", what, got, want, bound)
 	}
 }

@@ -8,13 +8,13 @@ import (
 	"image/color"
 	"image/jpeg"
 	"image/png"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/worker/data"
 )
 
@@ -83,7 +83,7 @@ func TestFolder(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i := range x {
-			if math.Abs(float64(x[i]-want[i])) > tolerance {
+			if !approx.Equal(x[i], want[i], tolerance) {
 				t.Errorf("%s: pixel %d is %v, want %v", f.Files[sample], i, x[i], want[i])
 			}
 		}
@@ -105,14 +105,14 @@ func TestCover(t *testing.T) {
 		sum := 0.0
 		for i, v := range red {
 			sum += float64(v)
-			if math.Abs(float64(blue[i])-100) > 1e-3 {
+			if !approx.Equal(float64(blue[i]), 100, 1e-3) {
 				t.Errorf("%s: pixel %d is %v, want 100", name, i, blue[i])
 			}
 			if i%c.w > 0 && c.width > c.w && v <= red[i-1] {
 				t.Errorf("%s: pixel %d is %v after %v", name, i, v, red[i-1])
 			}
 		}
-		if mean, want := sum/float64(len(red)), float64(c.width-1)/2; math.Abs(mean-want) > 1e-3*float64(c.width) {
+		if mean, want := sum/float64(len(red)), float64(c.width-1)/2; !approx.Equal(mean, want, 1e-3*float64(c.width)) {
 			t.Errorf("%s: the mean is %v, want %v", name, mean, want)
 		}
 	}
@@ -142,7 +142,7 @@ func TestCoverAsTorchDoes(t *testing.T) {
 		to := make([]float32, len(g.Want))
 		cover(to, data.Image{Channels: 1, Height: g.ToHeight, Width: g.ToWidth}, p)
 		for i, want := range g.Want {
-			if math.Abs(float64(to[i])-want) > 1e-2 {
+			if !approx.Equal(float64(to[i]), want, 1e-2) {
 				t.Errorf("%d × %d to %d × %d: pixel %d is %v, torch has %v", g.Width, g.Height, g.ToWidth, g.ToHeight, i, to[i], want)
 			}
 		}
@@ -154,7 +154,7 @@ func TestGray(t *testing.T) {
 	p.SetNRGBA(0, 0, color.NRGBA{200, 100, 50, 255})
 	to := make([]float32, 1)
 	cover(to, data.Image{Channels: 1, Height: 1, Width: 1}, p)
-	if want := 0.299*200 + 0.587*100 + 0.114*50; math.Abs(float64(to[0])-want) > 1e-3 {
+	if want := 0.299*200 + 0.587*100 + 0.114*50; !approx.Equal(float64(to[0]), want, 1e-3) {
 		t.Errorf("%v, want %v", to[0], want)
 	}
 }

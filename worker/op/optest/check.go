@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
@@ -41,7 +42,7 @@ func Check(t testing.TB, o op.Op, operands ...op.View) {
 			largest = max(largest, math.Abs(w))
 		}
 		for j, w := range want {
-			if got := float64(g.Data[j]); !(math.Abs(got-w) <= tolerance*max(largest, 0.1)) {
+			if got := float64(g.Data[j]); !approx.Equal(got, w, tolerance*max(largest, 0.1)) {
 				t.Fatalf("%s: d sum / d operand %d[%d] = %v, differences say %v (operands %v)", op.Name(o), i, j, got, w, shapesOf(operands))
 			}
 		}

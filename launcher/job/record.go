@@ -82,10 +82,11 @@ type resizeRecord struct {
 }
 
 type signalRecord struct {
-	Signal  int    `json:"signal"`
-	Relayed bool   `json:"relayed,omitempty"`
-	By      string `json:"by,omitempty"`
-	Now     bool   `json:"now,omitempty"`
+	Signal  int           `json:"signal"`
+	Relayed bool          `json:"relayed,omitempty"`
+	By      string        `json:"by,omitempty"`
+	Now     bool          `json:"now,omitempty"`
+	Within  time.Duration `json:"within,omitempty"`
 }
 
 // RecordOf is an event as replicas hold it.
@@ -113,7 +114,7 @@ func RecordOf(e Event, at time.Time) Record {
 	case Slowed:
 		r.Slow = &e.slowness
 	case StopAsked:
-		r.Signal = &signalRecord{int(e.Signal), e.Relayed, e.By, e.Now}
+		r.Signal = &signalRecord{int(e.Signal), e.Relayed, e.By, e.Now, e.Within}
 	case ResizeAsked:
 		r.Resize = &resizeRecord{e.NP, e.By}
 	case HostUp:
@@ -155,7 +156,7 @@ func (r Record) Event() Event {
 	case r.Slow != nil:
 		return Slowed{*r.Slow}
 	case r.Signal != nil:
-		return StopAsked{syscall.Signal(r.Signal.Signal), r.Signal.Relayed, r.Signal.By, r.Signal.Now}
+		return StopAsked{syscall.Signal(r.Signal.Signal), r.Signal.Relayed, r.Signal.By, r.Signal.Now, r.Signal.Within}
 	case r.Resize != nil:
 		return ResizeAsked{r.Resize.Ranks, r.Resize.By}
 	case r.HostUp != nil:

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -16,6 +17,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/launcher/hosts"
 	"github.com/gorun-ml/gorun/launcher/job"
+	"github.com/gorun-ml/gorun/launcher/joblist"
 	"github.com/gorun-ml/gorun/launcher/machine"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
@@ -53,6 +55,8 @@ type Reach struct {
 
 	Keep  Boot     // keepers of a detached job, that take no slots
 	Hosts []string // that may keep one beside those with ranks
+	// Agents is the addresses of some agents of the cluster, separated by commas; "" without a cluster.
+	Agents string
 	// Roster finds the hosts that could keep a job now, for one that has lost some; nil for none.
 	Roster func(ctx context.Context) ([]string, error)
 	// Census asks all hosts what they have of a job, and fails if one doesn't tell; nil where Roster is.
@@ -259,8 +263,18 @@ func (c *remoteAgents) boot(ctx context.Context, names []string, l agentConfig) 
 	return slices.Concat(found...)
 }
 
+// listing returns what a cluster's agents add to their letter's name, broker and owner to list an attached job.
+// It returns nil for other jobs.
+func (l *launch) listing() *joblist.Entry {
+	if l.Reach.Agents == "" || l.Detach {
+		return nil
+	}
+	host, _ := os.Hostname() // without it the job is listed under the agent's host
+	return &joblist.Entry{PID: os.Getpid(), Started: l.began, Command: commandLine(l.Command), Launcher: host}
+}
+
 func (c *remoteAgents) bootOne(ctx context.Context, boot Boot, names []string, l agentConfig) failures {
-	l.User = c.launch.User
+	l.User, l.Listing = c.launch.User, c.launch.listing()
 	text, err := json.Marshal(l)
 	if err != nil {
 		panic("launcher: " + err.Error()) // words and bytes

@@ -17,6 +17,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/ports"
 	"github.com/gorun-ml/gorun/launcher/job"
+	"github.com/gorun-ml/gorun/launcher/joblist"
 	"github.com/gorun-ml/gorun/launcher/journal"
 	"github.com/gorun-ml/gorun/launcher/machine"
 	"github.com/gorun-ml/gorun/launcher/membership"
@@ -43,6 +44,9 @@ type agentConfig struct {
 	Spot    bool     `json:"spot,omitempty"`    // it asks its cloud whether the host is about to go
 	Keeper  bool     `json:"keeper,omitempty"`  // it is to keep the job, not to run ranks
 	User    string   `json:"user,omitempty"`    // whose job it is: the host's agent reads it, and tells who asks
+
+	// Listing lets the host's agent list an attached job, whose launcher may be another user's or on a host without an agent.
+	Listing *joblist.Entry `json:"listing,omitempty"`
 }
 
 // leaveSignal tells a job agent that its host is about to go: ranks are to leave it.

@@ -296,7 +296,7 @@ func (k *keeper) run(a JobAgent, l agentConfig, secret [control.SecretBytes]byte
 	}
 	entry, err := joblist.Enter(a.Runtime, joblist.Entry{
 		Job: l.Job, PID: os.Getpid(), Broker: k.spec.Keepers.brokers(l.Host), Seed: control.BrokerSeed(secret), Keeper: l.Host,
-		Started: k.spec.Began, Command: k.command(), Folder: folder,
+		Started: k.spec.Began, Command: k.command(), Folder: folder, User: k.spec.Options.User,
 	})
 	if err != nil {
 		return err

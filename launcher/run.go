@@ -317,7 +317,7 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 	command := commandLine(l.Command)
 	entry, err := joblist.Enter(l.Runtime, joblist.Entry{
 		Job: l.job, PID: os.Getpid(), Broker: l.broker, Seed: control.BrokerSeed(secret),
-		Started: j.Started, Command: command, Folder: folder,
+		Started: j.Started, Command: command, Folder: folder, User: l.User, Agents: l.Reach.Agents,
 	})
 	if err != nil {
 		l.out.Warn(fmt.Sprintf("%v: gorun ps won't show this job", err))

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/gorun-ml/gorun/launcher/joblist"
 )
 
 // Ready is the line by which a job agent says, on its standard output, that it has
@@ -32,6 +34,8 @@ type child struct {
 	stdin *os.File      // and this
 	ready chan struct{} // closed when it has said so
 	done  chan struct{} // closed when it is gone and all it wrote was read
+
+	job *joblist.Entry // the attached job that it serves, while its launcher is connected; guarded by the daemon's mu
 
 	ends   ended  // valid then
 	giveUp func() // its slots, in the ledger

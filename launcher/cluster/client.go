@@ -53,7 +53,7 @@ func Find(ctx context.Context, join []string, key Key, caller Caller) (*Client, 
 	}
 	c.gorun = c.caller.Binary
 	if len(join) == 0 {
-		if err := c.findHere(ctx); err != nil {
+		if err := c.findHere(ctx, key); err != nil {
 			return nil, err
 		}
 		return c, nil
@@ -73,8 +73,13 @@ func Find(ctx context.Context, join []string, key Key, caller Caller) (*Client, 
 }
 
 // findHere asks the daemons of this host.
-func (c *Client) findHere(ctx context.Context) error {
+func (c *Client) findHere(ctx context.Context, key Key) error {
 	here, err := traces(c.caller.Runtime)
+	if len(here) == 0 {
+		if addr := sharedDaemon(key); addr != "" {
+			here, err = []trace{{Control: addr}}, nil
+		}
+	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrNobody, err)
 	}

@@ -213,6 +213,9 @@ func (d *Daemon) run(ctx context.Context, t *tls.Conn, r startRequest, command [
 		return
 	}
 	c.giveUp = giveUp
+	if !r.Lasting { // keepers list a detached job
+		c.job = entryOf(r.Letter)
+	}
 	d.mu.Lock()
 	d.children[c] = true
 	d.mu.Unlock()
@@ -227,6 +230,7 @@ func (d *Daemon) run(ctx context.Context, t *tls.Conn, r startRequest, command [
 	left := make(chan struct{})
 	listening.Go(func() {
 		defer close(left)
+		defer d.unlist(c)
 		for { // until it says end, or is gone, or says anything else
 			q, err := readFrame[request](t)
 			switch {

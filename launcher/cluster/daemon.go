@@ -195,6 +195,7 @@ func (d *Daemon) Serve(ctx context.Context) (err error) {
 	}
 	busy.Go(func() { d.accept(ctx) })
 	busy.Go(func() { d.tell(ctx) })
+	busy.Go(func() { d.serveBeacon(ctx) })
 	broken := make(chan error, 1)
 	busy.Go(func() {
 		if err := d.keepJoined(ctx); err != nil {

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/launcher/joblist"
 )
 
@@ -23,16 +24,55 @@ const (
 	vacatedLook  = 20 * time.Millisecond
 )
 
-// listJobs is the jobs of this host: their launchers belong to the user of this daemon, and
-// who holds the cluster's key is that user.
+// entryOf returns the list entry of the job that a job agent's letter names, or nil if it names none.
+func entryOf(letter []byte) *joblist.Entry {
+	var of struct {
+		Job, Broker, User string
+		Secret            []byte
+		Listing           joblist.Entry // older launchers send none
+	}
+	if json.Unmarshal(letter, &of) != nil || of.Job == "" || len(of.Secret) != control.SecretBytes {
+		return nil
+	}
+	e := of.Listing
+	e.Job, e.Broker, e.User = cut(plain(of.Job), maxName), of.Broker, cut(plain(of.User), maxName)
+	e.Seed, e.Launcher = control.BrokerSeed([control.SecretBytes]byte(of.Secret)), cmp.Or(cut(plain(e.Launcher), maxName), "another host")
+	if e.Started.IsZero() {
+		e.Started = time.Now()
+	}
+	return &e
+}
+
+// unlist stops listing the job of a job agent whose launcher has ended it or is gone.
+func (d *Daemon) unlist(c *child) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	c.job = nil
+}
+
+// withServed adds to entries the attached jobs that have slots of this host.
+func (d *Daemon) withServed(entries []joblist.Entry) []joblist.Entry {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for c := range d.children {
+		if c.job != nil && !slices.ContainsFunc(entries, func(e joblist.Entry) bool { return e.Seed == c.job.Seed }) {
+			entries = append(entries, *c.job)
+		}
+	}
+	return entries
+}
+
+// listJobs returns the jobs that this daemon's user has started on this host, and those of any user that have
+// slots here. Whoever holds the cluster's key can run programs as this daemon's user, and so may know their seeds.
 func (d *Daemon) listJobs() answer {
-	if d.o.Runtime == "" {
-		return answer{Jobs: &jobList{}}
+	var entries []joblist.Entry
+	if d.o.Runtime != "" {
+		var err error
+		if entries, err = joblist.Read(d.o.Runtime); err != nil {
+			return refuse(err)
+		}
 	}
-	entries, err := joblist.Read(d.o.Runtime)
-	if err != nil {
-		return refuse(err)
-	}
+	entries = d.withServed(entries)
 	l := &jobList{}
 	size := 0
 	for i, e := range entries {
@@ -109,6 +149,15 @@ func (c *Client) Jobs(ctx context.Context) (all []Job, missing []error) {
 	errs := make([]error, len(c.hosts))
 	c.each(func(i int, h HostInfo) { found[i], errs[i] = c.jobsOf(ctx, h) })
 	all = slices.Concat(found...)
+	listed := map[string]bool{} // by seed
+	for _, j := range all {
+		listed[j.Seed] = listed[j.Seed] || j.Launcher == ""
+	}
+	all = slices.DeleteFunc(all, func(j Job) bool { // the launcher's own entry counts, else the first
+		again := j.Launcher != "" && listed[j.Seed]
+		listed[j.Seed] = true
+		return again
+	})
 	slices.SortStableFunc(all, func(a, b Job) int { return cmp.Or(a.Started.Compare(b.Started), cmp.Compare(a.Job, b.Job)) })
 	return all, slices.DeleteFunc(errs, func(err error) bool { return err == nil })
 }
@@ -133,7 +182,11 @@ func (c *Client) jobsOf(ctx context.Context, h HostInfo) ([]Job, error) {
 	}
 	var all []Job
 	for _, e := range a.Jobs.Entries {
-		all = append(all, Job{e.From(ip), h.Name, ip})
+		j := Job{e.From(ip), cmp.Or(e.Launcher, h.Name), ip}
+		if e.Launcher != "" && !e.Local() {
+			j.Addr, _, _ = net.SplitHostPort(j.Broker) // dialling it says what is wrong
+		}
+		all = append(all, j)
 	}
 	if a.Jobs.Left > 0 {
 		err = fmt.Errorf("host %s has %d more jobs than it can tell", h.Name, a.Jobs.Left)

@@ -64,6 +64,15 @@ func (c *Client) Queue(ctx context.Context) Queue {
 	return q
 }
 
+// Holds returns who has slots of one host now.
+func (c *Client) Holds(ctx context.Context, host string) ([]queue.Hold, error) {
+	a, err := c.call(ctx, host, request{Status: true, Queue: true})
+	if err != nil || a.Queue == nil { // an older daemon keeps no ledger
+		return nil, err
+	}
+	return a.Queue.Holds, nil
+}
+
 // Line is the order of those who wait, with own if it isn't among them, and the slots that are
 // open to all.
 func (q Queue) Line(own ...queue.Ticket) (turns []queue.Turn, open []queue.Host) {

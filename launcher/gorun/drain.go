@@ -1,17 +1,23 @@
 package main
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/launcher"
 	"github.com/gorun-ml/gorun/launcher/cluster"
+	"github.com/gorun-ml/gorun/launcher/queue"
 	"github.com/gorun-ml/gorun/launcher/steer"
+	"github.com/gorun-ml/gorun/launcher/words"
 )
 
 func drainCommand() *cobra.Command {
@@ -47,58 +53,126 @@ func drainCommand() *cobra.Command {
 	return cmd
 }
 
+const (
+	vacateWithin = 15 * time.Second // for jobs that are starting or ending to answer, or to free their slots
+	vacateLook   = 200 * time.Millisecond
+)
+
 // drain has all jobs leave a host, and keeps new ones from it.
 func (l *jobFinder) drain(cmd *cobra.Command, host string, undo bool) error {
-	known, closed, reopen := false, false, func() error { return nil }
-	if len(l.join) > 0 || cluster.Here(steer.RuntimeFolder(os.LookupEnv)) {
-		client, err := find(cmd.Context(), l.join, l.key, "")
-		if err != nil {
+	l.joinOwnCluster()
+	var client *cluster.Client
+	reopen := func() error { return nil }
+	if l.hasCluster() {
+		var err error
+		if client, err = find(cmd.Context(), l.join, l.key, ""); err != nil {
 			return err
 		}
 		if err := client.Drain(cmd.Context(), host, undo); err != nil {
 			return clusterRefusal(err)
 		}
-		known, closed = true, !undo
 		if !undo && !slices.ContainsFunc(client.Hosts(), func(h cluster.HostInfo) bool { return h.Name == host && h.Drained }) {
 			reopen = func() error { return client.Drain(cmd.Context(), host, true) }
 		}
 	}
-	jobs, err := l.all(cmd)
+	d := draining{look: l, cmd: cmd, request: control.DrainRequest{Host: host, Undo: undo, Closed: client != nil && !undo, By: myself()}}
+	err := d.askAll()
+	if err == nil && d.request.Closed {
+		err = d.confirm(client)
+	}
+	if d.stays {
+		if stuck := reopen(); stuck != nil {
+			return errors.Join(err, clusterRefusal(stuck))
+		}
+	}
 	if err != nil {
 		return err
 	}
-	var failed error
-	stays := false // a job can't leave it
-	for _, f := range jobs {
-		err := l.drainJob(cmd, f, control.DrainRequest{Host: host, Undo: undo, Closed: closed, By: myself()})
-		stays = stays || isUsage(err)
+	if client == nil && len(d.done) == 0 {
+		return launcher.Usage(fmt.Sprintf("host %s: none of %d jobs uses it", host, len(d.jobs)))
+	}
+	state := "is drained"
+	if undo {
+		state = "may be used"
+	}
+	_, err = fmt.Fprintf(os.Stdout, "host %s %s\n", host, state)
+	return err
+}
+
+// joinOwnCluster makes a host without an agent ask the cluster on which this user's jobs run, if there is one.
+func (l *jobFinder) joinOwnCluster() {
+	if l.hasCluster() {
+		return
+	}
+	own, _ := steer.FindHere(steer.RuntimeFolder(os.LookupEnv)) // all reports the error
+	if i := slices.IndexFunc(own, func(f steer.Found) bool { return f.Agents != "" }); i >= 0 {
+		l.join = strings.Split(own[i].Agents, ",")
+	}
+}
+
+// draining is the progress of one gorun drain.
+type draining struct {
+	look    *jobFinder
+	cmd     *cobra.Command
+	request control.DrainRequest
+
+	jobs  []steer.Found // as they were last listed
+	done  []string      // names of the jobs that have done what was asked
+	stays bool          // a job can't leave the host
+}
+
+// askAll asks the jobs that are not done yet. It returns the last error, and prints the others.
+func (d *draining) askAll() (failed error) {
+	if d.jobs, failed = d.look.all(d.cmd); failed != nil {
+		return failed
+	}
+	for _, f := range d.jobs {
+		if slices.Contains(d.done, f.Job) || !f.Here && f.Local() && f.Launcher == "" && f.Host != d.request.Host {
+			continue // a job on the loopback address of another host has no ranks here
+		}
+		err := d.look.drainJob(d.cmd, f, d.request)
+		d.stays = d.stays || isUsage(err)
 		switch {
 		case errors.Is(err, steer.ErrAbsent):
 		case err != nil && failed != nil:
-			_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "gorun: %v\n", failed) // there is nowhere else to say it
+			_, _ = fmt.Fprintf(d.cmd.ErrOrStderr(), "gorun: %v\n", failed) // there is nowhere else to say it
 			failed = err
 		case err != nil:
 			failed = err
 		default:
-			known = true
+			d.done = append(d.done, f.Job)
 		}
-	}
-	if stays {
-		if err := reopen(); err != nil {
-			return errors.Join(failed, clusterRefusal(err))
-		}
-	}
-	if failed == nil && !known {
-		return launcher.Usage(fmt.Sprintf("host %s: none of %d jobs uses it", host, len(jobs)))
-	}
-	if failed == nil {
-		state := "is drained"
-		if undo {
-			state = "may be used"
-		}
-		_, failed = fmt.Fprintf(os.Stdout, "host %s %s\n", host, state)
 	}
 	return failed
+}
+
+// confirm returns when every job that holds slots of the host has left it. The host's agent knows them all,
+// also those that were not listed or had not begun when they were asked. These are asked again.
+func (d *draining) confirm(client *cluster.Client) error {
+	ctx, host := d.cmd.Context(), d.request.Host
+	for began := time.Now(); ; {
+		holds, err := client.Holds(ctx, host)
+		if err != nil {
+			return clusterRefusal(err)
+		}
+		i := slices.IndexFunc(holds, func(h queue.Hold) bool { return !slices.Contains(d.done, h.Job) })
+		if i < 0 {
+			return nil
+		}
+		if h := holds[i]; time.Since(began) > vacateWithin {
+			return &launcher.Refusal{Status: control.StatusTemporary, Text: fmt.Sprintf(
+				"host %s is not drained: job %s of %s still has %s there and can't be asked to leave: stop the job, or send SIGTERM to the host's agent, which moves its ranks",
+				host, h.Job, cmp.Or(h.User, "an unknown user"), words.Plural(h.Slots, "slot"))}
+		}
+		select {
+		case <-time.After(vacateLook):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+		if err := d.askAll(); err != nil {
+			return err
+		}
+	}
 }
 
 // isUsage says whether a job has refused what it was asked.

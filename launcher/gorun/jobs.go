@@ -35,6 +35,15 @@ func (l *jobFinder) flags(f *pflag.FlagSet) {
 	f.StringVar(&l.key, "key", "", "take the cluster's key from `FILE` (default "+cluster.KeyFile(lookupShort)+")")
 }
 
+// hasCluster reports whether there is an agent to ask: one that was named, or one of any user on this host.
+func (l *jobFinder) hasCluster() bool {
+	if len(l.join) > 0 || cluster.Here(steer.RuntimeFolder(os.LookupEnv)) {
+		return true
+	}
+	key, err := cluster.ReadKey(cmp.Or(l.key, cluster.KeyFile(os.LookupEnv)))
+	return err == nil && cluster.Shared(key)
+}
+
 // all is the jobs of this host, and of its cluster's others. Hosts that don't answer are
 // named on standard error.
 func (l *jobFinder) all(cmd *cobra.Command) ([]steer.Found, error) {
@@ -43,7 +52,7 @@ func (l *jobFinder) all(cmd *cobra.Command) ([]steer.Found, error) {
 	if err != nil {
 		return nil, &launcher.Refusal{Status: 1, Text: err.Error()}
 	}
-	if len(l.join) == 0 && !cluster.Here(runtime) {
+	if !l.hasCluster() {
 		return jobs, nil
 	}
 	say := func(err error) { _, _ = fmt.Fprintf(cmd.ErrOrStderr(), "gorun: %v\n", err) } // there is nowhere else to say it
@@ -114,7 +123,7 @@ func (l *jobFinder) past(cmd *cobra.Command, name string) (story []byte, err err
 	if story, err = ownPast(name); err == nil {
 		return story, nil
 	}
-	if len(l.join) > 0 || cluster.Here(steer.RuntimeFolder(os.LookupEnv)) {
+	if l.hasCluster() {
 		if client, missing := find(cmd.Context(), l.join, l.key, ""); missing == nil {
 			story = client.Past(cmd.Context(), name)
 		}

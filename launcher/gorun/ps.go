@@ -23,12 +23,17 @@ func psCommand() *cobra.Command {
 			"host, pid, generation and last step; then those that wait for slots, the next one first.\n" +
 			"JOB is a job's name, or the beginning of some.\n" +
 			"With --json it is one array with an object a rank:\n" +
-			"job rank host launcher pid generation step.",
+			"job rank host launcher pid generation step, and on a cluster user.",
 		Example: "  gorun ps --json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			found, err := look.all(cmd)
 			if err != nil {
 				return err
+			}
+			if look.client == nil { // all are this user's
+				for i := range found {
+					found[i].User = ""
+				}
 			}
 			var waiting []queue.Turn
 			if !asJSON {

@@ -242,8 +242,18 @@ func (c *command) byAgents(ctx context.Context) error {
 		}
 		return a, nil
 	}
-	o.Reach.Addr = roster.addr
+	o.Reach.Addr, o.Reach.Agents = roster.addr, someAgents(q.Hosts)
 	return c.sameVersion()
+}
+
+// someAgents returns the addresses of a few of a cluster's agents, separated by commas.
+func someAgents(all []cluster.HostInfo) string {
+	const enough = 8
+	var addrs []string
+	for _, h := range all[:min(len(all), enough)] {
+		addrs = append(addrs, h.Addr)
+	}
+	return strings.Join(addrs, ",")
 }
 
 // allocation takes the hosts from a scheduler, where one has given some to this process.

@@ -30,6 +30,10 @@ type Entry struct {
 	Folder  string    `json:"folder"` // to be removed if the launcher could not
 
 	Keeper string `json:"keeper,omitempty"` // host, where several keep the job
+
+	User     string `json:"user,omitempty"`     // the job's owner
+	Launcher string `json:"launcher,omitempty"` // the launcher's host, if another host lists the job
+	Agents   string `json:"agents,omitempty"`   // addresses of agents of the job's cluster, separated by commas
 }
 
 // file is the entry's name in its folder.

@@ -112,6 +112,7 @@ type RankLine struct {
 	PID        int    `json:"pid"`
 	Generation uint64 `json:"generation"`
 	Step       int    `json:"step"`
+	User       string `json:"user,omitempty"` // the job's owner
 }
 
 // WriteJobs shows jobs to people or, as one array with an object a rank, to machines.
@@ -120,7 +121,7 @@ func WriteJobs(w io.Writer, jobs []JobState, asJSON bool, now time.Time) error {
 		lines := []RankLine{}
 		for _, j := range jobs {
 			for _, r := range j.Ranks {
-				lines = append(lines, RankLine{r.Job, r.Rank, r.Host, j.Found.Host, r.PID, r.Generation, r.Step})
+				lines = append(lines, RankLine{r.Job, r.Rank, r.Host, j.Found.Host, r.PID, r.Generation, r.Step, j.User})
 			}
 		}
 		return json.NewEncoder(w).Encode(lines)
@@ -135,8 +136,7 @@ func WriteJobs(w io.Writer, jobs []JobState, asJSON bool, now time.Time) error {
 				return err
 			}
 		}
-		if _, err := fmt.Fprintf(w, "job %s · pid %d · %s · %s\n%s%s\n",
-			j.Job, j.PID, words.Lasted(cmp.Or(j.Age, now.Sub(j.Started))), words.Line(j.Command), j.where(), j.remark()); err != nil {
+		if _, err := fmt.Fprintf(w, "%s\n%s%s\n", j.heading(now), j.where(), j.remark()); err != nil {
 			return err
 		}
 		if j.Outside || j.Keepers.End != nil {
@@ -158,6 +158,12 @@ func WriteJobs(w io.Writer, jobs []JobState, asJSON bool, now time.Time) error {
 		}
 	}
 	return nil
+}
+
+// heading returns the job's first line. It leaves out what is not known.
+func (j JobState) heading(now time.Time) string {
+	parts := []string{"job " + j.Job, fmt.Sprintf("pid %d", j.PID), words.Lasted(cmp.Or(j.Age, now.Sub(j.Started))), words.Line(j.User), words.Line(j.Command)}
+	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" || part == "pid 0" }), " · ")
 }
 
 // where is who runs the job.

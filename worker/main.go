@@ -26,7 +26,6 @@ import (
 	"github.com/gorun-ml/gorun/internal/address"
 	"github.com/gorun-ml/gorun/internal/awake"
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/interrupt"
 	"github.com/gorun-ml/gorun/internal/platform"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 	"github.com/gorun-ml/gorun/internal/sizing"
@@ -66,7 +65,7 @@ func run(f func(ctx context.Context) error) (status int) {
 		return status
 	}
 	signals := make(chan os.Signal, 2)
-	if interrupt.Heeded() {
+	if !signal.Ignored(os.Interrupt) { // a shell ignores it for programs that it starts with &
 		signal.Notify(signals, os.Interrupt)
 	}
 	signal.Notify(signals, syscall.SIGTERM)

@@ -5,8 +5,6 @@ import (
 	"os/signal"
 	"slices"
 	"syscall"
-
-	"github.com/gorun-ml/gorun/internal/interrupt"
 )
 
 // listen has the signals that ask a process to end arrive at to, and more of them. One that was
@@ -18,10 +16,7 @@ func listen(to chan<- os.Signal, more ...os.Signal) {
 		// Shells ignore both for what runs in the background, but Go reports only the first.
 		signal.Ignore(syscall.SIGQUIT)
 	}
-	heeded := slices.DeleteFunc(append(more, syscall.SIGTERM, syscall.SIGHUP), signal.Ignored)
-	if interrupt.Heeded() {
-		heeded = append(heeded, os.Interrupt)
-	}
+	heeded := slices.DeleteFunc(append(more, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP), signal.Ignored)
 	if len(heeded) > 0 {
 		signal.Notify(to, heeded...) // without any it would take all signals
 	}

@@ -242,12 +242,31 @@ func (t target) build(ctx context.Context, program, folder string, gpu bool, to 
 		if len(r.Lines) == 0 {
 			r.Lines = []string{err.Error()}
 		}
+		if hint := t.siblingsHint(program, said); hint != "" {
+			r.Lines = append(r.Lines, hint)
+		}
 		return binary{}, r
 	}
 	if info, err := os.Stat(b.path); err != nil || info.Mode()&0o111 == 0 {
 		return binary{}, refuse("%s: is not a package main: there is nothing to run", program)
 	}
 	return b, nil
+}
+
+// siblingsHint explains an undefined name in a .go file whose package has other files, which the
+// build has left out. In other cases it returns "".
+func (t target) siblingsHint(program, said string) string {
+	if !strings.HasSuffix(t.pkg, ".go") || !strings.Contains(said, " undefined") {
+		return ""
+	}
+	dir := filepath.Dir(program)
+	if p, err := gobuild.ImportDir(dir, 0); err != nil || len(p.GoFiles)+len(p.CgoFiles) < 2 {
+		return ""
+	}
+	if filepath.IsLocal(dir) && dir != "." {
+		dir = "./" + dir
+	}
+	return fmt.Sprintf("only %s was compiled: for a program of several files, name its folder, as in gorun %s", program, dir)
 }
 
 // compile runs go build, and returns what it says is wrong.

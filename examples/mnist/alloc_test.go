@@ -7,7 +7,6 @@ import (
 
 	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/data"
-	"github.com/gorun-ml/gorun/worker/model"
 	"github.com/gorun-ml/gorun/worker/optimizer"
 )
 
@@ -15,11 +14,7 @@ import (
 // allocates nothing once training is under way.
 func TestSteadyStepAllocatesNothing(t *testing.T) {
 	const warm, measured = 20, 40
-	net, err := network("mlp", data.Image{Channels: 1, Height: 7, Width: 7})
-	if err != nil {
-		t.Fatal(err)
-	}
-	model, err := model.Of(net)
+	model, err := network("mlp", data.Image{Channels: 1, Height: 7, Width: 7})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/gorun-ml/gorun/serving/engine"
 	"github.com/gorun-ml/gorun/serving/export"
 	"github.com/gorun-ml/gorun/worker"
-	"github.com/gorun-ml/gorun/worker/model"
 	"github.com/gorun-ml/gorun/worker/optimizer"
 )
 
@@ -32,11 +31,7 @@ func TestBundlesAnswerAsWasTrained(t *testing.T) {
 	const batch, steps = 100, 50
 	for _, kind := range []string{"mlp", "cnn"} {
 		t.Run(kind, func(t *testing.T) {
-			net, err := network(kind, train.Shape)
-			if err != nil {
-				t.Fatal(err)
-			}
-			model, err := model.Of(net)
+			model, err := network(kind, train.Shape)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -48,7 +43,7 @@ func TestBundlesAnswerAsWasTrained(t *testing.T) {
 						return err
 					}
 				}
-				return export.FromSession(s, dir, export.Trained{Net: net})
+				return export.FromSession(s, dir, export.Trained{Net: model})
 			})
 			if err != nil {
 				t.Fatal(err)
@@ -66,7 +61,7 @@ func TestBundlesAnswerAsWasTrained(t *testing.T) {
 			}
 			inputs := model.Inputs()
 			pixels, labels := kernels.As[float32](inputs[0].Data), kernels.As[float32](inputs[1].Data)
-			in := serving.Tensor{Name: export.Input, Type: serving.FP32, Shape: append([]int{batch}, net.Input...), Data: inputs[0].Data.Bytes}
+			in := serving.Tensor{Name: export.Input, Type: serving.FP32, Shape: inputs[0].Shape, Data: inputs[0].Data.Bytes}
 			worst, right := 0.0, 0
 			for from := 0; from < images; from += batch {
 				for i := range batch {

@@ -21,10 +21,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gorun-ml/gorun/examples/mnist/digits"
 	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
-	"github.com/gorun-ml/gorun/worker/model"
+	"github.com/gorun-ml/gorun/worker/graph"
 	"github.com/gorun-ml/gorun/worker/nn"
 	"github.com/gorun-ml/gorun/worker/optimizer"
 )
@@ -90,15 +91,16 @@ func recordedTraining(ctx context.Context, dir string, samples int) error {
 	if err != nil {
 		return worker.BadInput(err)
 	}
-	net, err := network(*kind, data.Shape)
-	if err != nil {
-		return err
-	}
+	model, err := network(*kind, data.Shape)
 	if normalised {
-		net.Input, net.SyncBatchNorm = nn.Shape{1, data.Shape.Height, data.Shape.Width}, true
-		net.Layer = nn.Sequential{nn.Conv2D{Out: 1, Kernel: 5}, nn.BatchNorm2D{}, nn.Flatten{}, net.Layer}
+		model, err = graph.Of(nn.Net{
+			Input: nn.Shape{1, data.Shape.Height, data.Shape.Width}, Loss: nn.CrossEntropy{OneHot: true}, Seed: *seed, SyncBatchNorm: true,
+			Layer: nn.Sequential{
+				nn.Conv2D{Out: 1, Kernel: 5}, nn.BatchNorm2D{}, nn.Flatten{},
+				nn.Name("fc1", nn.Linear{Out: *hidden}), nn.ReLU{}, nn.Name("fc2", nn.Linear{Out: digits.Classes}),
+			},
+		})
 	}
-	model, err := model.Of(net)
 	if err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-// Command train teaches a small network to read the handwritten digits of MNIST:
+// Command train trains a small gorgonia graph to read the handwritten digits of MNIST:
 //
 //	gorun -np 4 examples/mnist/train.go --epochs 3
 //
@@ -16,9 +16,10 @@ import (
 	"github.com/gorun-ml/gorun/serving/export"
 	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/data"
-	"github.com/gorun-ml/gorun/worker/model"
-	"github.com/gorun-ml/gorun/worker/nn"
+	"github.com/gorun-ml/gorun/worker/graph"
+	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/optimizer"
+	G "gorgonia.org/gorgonia"
 )
 
 var (
@@ -46,17 +47,13 @@ func run(ctx context.Context) error {
 	if err != nil {
 		return worker.BadInput(err)
 	}
-	net, err := network(*kind, train.Shape)
-	if err != nil {
-		return worker.BadInput(err)
-	}
-	model, err := model.Of(net)
+	model, err := network(*kind, train.Shape)
 	if err != nil {
 		return worker.BadInput(err)
 	}
 	sampler := worker.Sampler{Data: train, Batch: *batch, Epochs: *epochs, Seed: *seed}
 	steps := float64(train.Len()) / float64(*batch) * float64(*epochs)
-	trained := export.Trained{Net: net, Samples: train, Digest: train.Digest, Preprocessing: digits.Preprocessing()}
+	trained := export.Trained{Net: model, Samples: train, Digest: train.Digest, Preprocessing: digits.Preprocessing()}
 	var sgd worker.Optimizer = &optimizer.SGD{Momentum: 0.9}
 	if *prune > 0 {
 		sgd = &optimizer.Pruned{Optimizer: sgd, Share: *prune, Begin: int(steps / 5), End: int(steps * 3 / 5)}
@@ -86,30 +83,49 @@ func run(ctx context.Context) error {
 	})
 }
 
-// network is a perceptron with one hidden layer, or two convolutions before the same.
-func network(kind string, image data.Image) (nn.Net, error) {
-	net := nn.Net{Input: nn.Shape{image.Height * image.Width}, Loss: nn.CrossEntropy{OneHot: true}, Seed: *seed}
-	head := nn.Sequential{
-		nn.Name("fc1", nn.Linear{Out: *hidden}),
-		nn.ReLU{},
-		nn.Name("fc2", nn.Linear{Out: digits.Classes}),
+// network returns the model: a perceptron with one hidden layer, or two convolutions followed by
+// that perceptron. graph.New calls the function below for each batch size that a rank computes.
+func network(kind string, image data.Image) (*graph.Model, error) {
+	if kind != "mlp" && kind != "cnn" {
+		return nil, fmt.Errorf("--model %s: want mlp or cnn", kind)
 	}
-	switch kind {
-	case "mlp":
-		net.Layer = head
-	case "cnn":
-		net.Input = nn.Shape{1, image.Height, image.Width}
-		net.Layer = append(nn.Sequential{
-			nn.Name("conv1", nn.Conv2D{Out: 16, Kernel: 5}),
-			nn.ReLU{},
-			nn.MaxPool2D{Kernel: 2},
-			nn.Name("conv2", nn.Conv2D{Out: 32, Kernel: 5}),
-			nn.ReLU{},
-			nn.MaxPool2D{Kernel: 2},
-			nn.Flatten{},
-		}, head...)
-	default:
-		return nn.Net{}, fmt.Errorf("--model %s: want mlp or cnn", kind)
-	}
-	return net, nil
+	return graph.New(func(g *G.ExprGraph, rows int) (graph.Net, error) {
+		var params G.Nodes
+		layer := func(name string, out int, shape ...int) (weight, bias *G.Node) {
+			weight = graph.Param(g, name+".weight", graph.HeNormal(*seed, name+".weight"), shape...)
+			bias = graph.Param(g, name+".bias", graph.Zeros(), out)
+			params = append(params, weight, bias)
+			return weight, bias
+		}
+		linear := func(name string, x *G.Node, out int) *G.Node {
+			w, b := layer(name, out, x.Shape()[1], out)
+			return G.Must(graph.Linear(x, w, b))
+		}
+		convolve := func(name string, x *G.Node, out int) *G.Node {
+			w, b := layer(name, out, out, x.Shape()[1], 5, 5)
+			x = G.Must(graph.Apply(op.Conv2D{Bias: true, ReLU: true}, x, w, b))
+			return G.Must(graph.Apply(op.MaxPool2D{Kernel: [2]int{2, 2}}, x))
+		}
+
+		shape := []int{rows, image.Height * image.Width}
+		if kind == "cnn" {
+			shape = []int{rows, 1, image.Height, image.Width}
+		}
+		images := G.NewTensor(g, G.Float32, len(shape), G.WithName("images"), G.WithShape(shape...))
+		labels := graph.Input(g, "labels", rows, digits.Classes)
+
+		x := images
+		if kind == "cnn" {
+			x = convolve("conv2", convolve("conv1", x, 16), 32)
+			x = G.Must(G.Reshape(x, []int{rows, x.Shape().TotalSize() / rows}))
+		}
+		x = G.Must(graph.ReLU(linear("fc1", x, *hidden)))
+		logits := linear("fc2", x, digits.Classes)
+		return graph.Net{
+			Inputs:  G.Nodes{images, labels},
+			Params:  params,
+			Losses:  G.Must(graph.CrossEntropy(logits, labels)),
+			Outputs: logits,
+		}, nil
+	})
 }

@@ -29,7 +29,7 @@ func FuzzLoad(f *testing.F) {
 			f.Add(file)
 		}
 	}
-	for _, n := range nodeTests(f, "testdata/onnx-node-1.12.tar.zst") {
+	for _, n := range nodeTests(f, "testdata/nodes.tar.zst") {
 		if len(n["model.onnx"]) < 1000 {
 			f.Add(n["model.onnx"])
 		}

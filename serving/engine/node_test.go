@@ -10,6 +10,7 @@ import (
 	"maps"
 	"math"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -18,6 +19,7 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/serving/onnx/onnxpb"
+	"github.com/gorun-ml/gorun/worker/translate"
 	"github.com/klauspost/compress/zstd"
 	"github.com/x448/float16"
 	"google.golang.org/protobuf/proto"
@@ -25,18 +27,41 @@ import (
 
 var (
 	update  = flag.Bool("update", false, "write testdata/node-tests.txt again")
-	release = flag.String("nodes", "", "a file like testdata/onnx-node-1.12.tar.zst of another release of ONNX, whose verdicts are printed")
+	release = flag.String("nodes", "", "an archive of the node tests of another release of ONNX, whose verdicts are printed")
 )
 
 // nodeTest is a folder of ONNX's: files by their names within it.
 type nodeTest map[string][]byte
 
+// TestNodes compares every operator with ONNX Runtime, on the models that scripts/onnxnodes.py wrote.
+func TestNodes(t *testing.T) {
+	// ONNX Runtime has no standard operator of these names. TestLearnedModels covers ai.onnx.ml.
+	tested := map[string]bool{"Expm1": true, "Log1p": true, "GeGLU": true, "SwiGLU": true}
+	tested["Constant"] = true // in the branches of If
+	for name, test := range nodeTests(t, "testdata/nodes.tar.zst") {
+		operator, _, _ := strings.Cut(name, "_")
+		tested[operator] = true
+		if verdict, why := test.run(); verdict != "right" {
+			t.Errorf("%s is %s: %s", name, verdict, why)
+		}
+	}
+	for _, operator := range translate.Known() {
+		if !tested[operator] && !strings.HasPrefix(operator, "ai.onnx.ml.") {
+			t.Errorf("%s has no test: add a case to scripts/onnxnodes.py", operator)
+		}
+	}
+}
+
 // TestONNXNodes runs ONNX's own tests of nodes. What is answered has to be right. What isn't is
 // refused, and testdata/node-tests.txt says why.
 func TestONNXNodes(t *testing.T) {
-	file := "testdata/onnx-node-1.12.tar.zst"
-	if *release != "" {
-		file = *release
+	file := *release
+	if file == "" {
+		dir := os.Getenv("OUTSIDE_TESTDATA")
+		if dir == "" {
+			t.Skip("OUTSIDE_TESTDATA does not name a folder with ONNX's node tests: see CONTRIBUTING.md")
+		}
+		file = filepath.Join(dir, "onnx", "onnx-node-1.12.tar.zst")
 	}
 	tests := nodeTests(t, file)
 	var list strings.Builder

@@ -8,6 +8,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -22,7 +23,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-var update = flag.Bool("update", false, "write testdata/operators.txt again")
+var update = flag.Bool("update", false, "write the lists of operators in testdata again")
 
 const served = "../../serving/engine/testdata/"
 
@@ -93,7 +94,7 @@ func differences(m *model.Model, most int) error {
 
 func abs(x float32) float32 { return max(x, -x) }
 
-// trainable makes a file of one of ONNX's tests of nodes: its inputs become tensors, and those of float32 are
+// trainable makes a file of a node test: its inputs become tensors, and those of float32 are
 // trained. The input is a zero that is added to the first output. It is nil without float32 on both sides.
 func trainable(f folder) (*File, []float32) {
 	m, err := onnx.Parse(f["model.onnx"])
@@ -126,15 +127,30 @@ func trainable(f folder) (*File, []float32) {
 	return must(o.of(m)), want
 }
 
-// TestOperators trains ONNX's own tests of nodes. A gradient is right or refused, and
-// testdata/operators.txt says which of the two for each operator.
+// TestOperators trains the models of one node that scripts/onnxnodes.py wrote.
 func TestOperators(t *testing.T) {
-	all := folders(t, served+"onnx-node-1.12.tar.zst")
+	trainNodes(t, folders(t, served+"nodes.tar.zst"), "testdata/operators.txt")
+}
+
+// TestONNXOperators trains those of ONNX's own node tests that the engine passes.
+func TestONNXOperators(t *testing.T) {
+	dir := os.Getenv("OUTSIDE_TESTDATA")
+	if dir == "" {
+		t.Skip("OUTSIDE_TESTDATA does not name a folder with ONNX's node tests: see CONTRIBUTING.md")
+	}
+	all := folders(t, filepath.Join(dir, "onnx", "onnx-node-1.12.tar.zst"))
 	answered := "\n" + string(must(os.ReadFile(served+"node-tests.txt")))
+	maps.DeleteFunc(all, func(name string, _ folder) bool { return !strings.Contains(answered, "\nright "+name+"\n") })
+	trainNodes(t, all, "testdata/onnx-operators.txt")
+}
+
+// trainNodes checks that each test's gradient is right or refused. The file golden says which of the
+// two holds for each operator.
+func trainNodes(t *testing.T, all map[string]folder, golden string) {
 	verdicts := make(map[string]map[string]int)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		f, want := trainable(all[name])
-		if f == nil || !strings.Contains(answered, "\nright "+name+"\n") {
+		if f == nil {
 			continue
 		}
 		verdict := "trains"
@@ -171,7 +187,6 @@ func TestOperators(t *testing.T) {
 		}
 		fmt.Fprintln(&list)
 	}
-	const golden = "testdata/operators.txt"
 	if *update {
 		if err := os.WriteFile(golden, []byte(list.String()), 0o644); err != nil {
 			t.Fatal(err)

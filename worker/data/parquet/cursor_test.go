@@ -8,6 +8,10 @@ import (
 
 func FuzzCursor(f *testing.F) {
 	seeds, _ := filepath.Glob("testdata/*.parquet")
+	if pattern, ok := fixture("outside/*"); ok {
+		more, _ := filepath.Glob(pattern)
+		seeds = append(seeds, more...)
+	}
 	for _, path := range seeds {
 		content, err := os.ReadFile(path)
 		if err != nil {

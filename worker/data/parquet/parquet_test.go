@@ -15,16 +15,35 @@ import (
 	"github.com/gorun-ml/gorun/worker/data"
 )
 
-// The files of testdata are Impala's and Spark's, from github.com/apache/parquet-testing.
+// fixture returns the path of a file that scripts/parquetfiles.py wrote or, if name begins with
+// "outside/", of a file of github.com/apache/parquet-testing. It reports false for the latter unless
+// OUTSIDE_TESTDATA names the folder that holds them.
+func fixture(name string) (path string, ok bool) {
+	if name, outside := strings.CutPrefix(name, "outside/"); outside {
+		dir := os.Getenv("OUTSIDE_TESTDATA")
+		return filepath.Join(dir, "parquet", name+".parquet"), dir != ""
+	}
+	return filepath.Join("testdata", name+".parquet"), true
+}
+
+// Files that pyarrow, Impala and Spark wrote are read.
 func TestReadsWhatOthersWrote(t *testing.T) {
+	id, float, text := []float32{30, 10, -20, 40, 0}, []float32{0.5, -2.25, 0.5, 1e6, 3}, []float32{1, 1, 0, 1, 0}
 	for _, c := range []struct {
 		file            string
 		id, float, text []float32
 	}{
-		{"alltypes_plain", []float32{4, 5, 6, 7, 2, 3, 0, 1}, []float32{0, 1.1, 0, 1.1, 0, 1.1, 0, 1.1}, []float32{0, 1, 0, 1, 0, 1, 0, 1}},
-		{"alltypes_plain.snappy", []float32{6, 7}, []float32{0, 1.1}, []float32{0, 1}},
+		{"plain", id, float, text},
+		{"dictionary.snappy", id, float, text},
+		{"pages_v2.zstd", id, float, text},
+		{"outside/alltypes_plain", []float32{4, 5, 6, 7, 2, 3, 0, 1}, []float32{0, 1.1, 0, 1.1, 0, 1.1, 0, 1.1}, []float32{0, 1, 0, 1, 0, 1, 0, 1}},
+		{"outside/alltypes_plain.snappy", []float32{6, 7}, []float32{0, 1.1}, []float32{0, 1}},
 	} {
-		table, err := Open(filepath.Join("testdata", c.file+".parquet"))
+		path, ok := fixture(c.file)
+		if !ok {
+			continue
+		}
+		table, err := Open(path)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -124,13 +143,23 @@ func TestMeanings(t *testing.T) {
 		file, column string
 		want         []float32
 	}{
-		{"int32_decimal", "value", []float32{1, 2, 3}},
-		{"float16_nonzeros_and_nans", "x", []float32{nan, 1, -2, nan, 0, -1, 0, 2}},
-		{"datapage_v2_empty_datapage.snappy", "value", []float32{nan}},
-		{"repeated_no_annotation", "id", []float32{1, 2, 3, 4, 5, 6}},
-		{"int96_from_spark", "a", []float32{1704141296, 1704070800, 253402225200, 1735599600, nan}},
+		{"decimal_int32", "value", []float32{1, 12.5, 99.25}},
+		{"decimal_bytes", "value", []float32{-1, -12.5, -99.25}},
+		{"float16", "x", []float32{0.5, nan, -1024, nan}},
+		{"only_nulls_v2.snappy", "value", []float32{nan, nan}},
+		{"nested", "id", []float32{7, 8, 9}},
+		{"int96", "time", []float32{1e9, nan, -86400, 32503680000}},
+		{"outside/int32_decimal", "value", []float32{1, 2, 3}},
+		{"outside/float16_nonzeros_and_nans", "x", []float32{nan, 1, -2, nan, 0, -1, 0, 2}},
+		{"outside/datapage_v2_empty_datapage.snappy", "value", []float32{nan}},
+		{"outside/repeated_no_annotation", "id", []float32{1, 2, 3, 4, 5, 6}},
+		{"outside/int96_from_spark", "a", []float32{1704141296, 1704070800, 253402225200, 1735599600, nan}},
 	} {
-		table, err := Open(filepath.Join("testdata", c.file+".parquet"))
+		path, ok := fixture(c.file)
+		if !ok {
+			continue
+		}
+		table, err := Open(path)
 		if err != nil {
 			t.Error(err)
 			continue
@@ -146,7 +175,7 @@ func TestMeanings(t *testing.T) {
 			}
 		}
 	}
-	table, err := Open("testdata/int32_decimal.parquet")
+	table, err := Open("testdata/decimal_int32.parquet")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -224,7 +253,7 @@ func TestRefuses(t *testing.T) {
 		{whole, `row 0, column "length": holds neither texts nor whole numbers`, classes("length")},
 		{whole, `row 2, column "species": "oak" is none of the 2 classes`, classes("species", "lily", "rose")},
 		{whole, `has no column "depth", only ["length" "count"`, numbers("depth")},
-		{"testdata/null_list.parquet", "has lists: want one value a row", numbers()},
+		{"testdata/empty_list.parquet", "has lists: want one value a row", numbers()},
 		{put(t, []byte("Hello, world")), "is no Parquet file, or damaged", numbers()},
 		{put(t, nil), "is no Parquet file, or damaged", numbers()},
 		{put(t, bytes[:len(bytes)/2]), "is no Parquet file, or damaged", numbers()},
@@ -242,7 +271,7 @@ func TestRefuses(t *testing.T) {
 
 // A damaged file is refused, or read as what it says now; it ends in no panic.
 func TestDamage(t *testing.T) {
-	whole, err := os.ReadFile("testdata/alltypes_plain.snappy.parquet")
+	whole, err := os.ReadFile("testdata/dictionary.snappy.parquet")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,116 @@
+// Command train teaches DistilBERT to tell praise of a film from blame:
+//
+//	examples/sentiment/reviews.sh
+//	gorun -np 2 examples/sentiment/train.go --data reviews.tsv --save models/sentiment
+//	gorun predict models/sentiment reviews.tsv --columns sentence --answers label -o judged.csv
+//
+// The first run downloads the model, 270 MB. Any table with a column of texts and one of classes will do.
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+
+	"github.com/gorun-ml/gorun/serving/export"
+	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/data"
+	"github.com/gorun-ml/gorun/worker/data/csv"
+	"github.com/gorun-ml/gorun/worker/model"
+	"github.com/gorun-ml/gorun/worker/optimizer"
+	"github.com/gorun-ml/gorun/worker/pretrained"
+)
+
+var (
+	name    = flag.String("model", "distilbert/distilbert-base-uncased", "a `folder`, or a name on Hugging Face's hub")
+	path    = flag.String("data", "reviews.tsv", "CSV or TSV `file`, such as examples/sentiment/reviews.sh writes")
+	text    = flag.String("text", "sentence", "`column` of the texts")
+	label   = flag.String("label", "label", "`column` of the classes")
+	length  = flag.Int("length", 32, "tokens of a text that are looked at")
+	samples = flag.Int("samples", 1000, "most texts to train with; 0 means all")
+	epochs  = flag.Int("epochs", 1, "passes over them")
+	batch   = flag.Int("batch", 16, "samples a step, over all ranks")
+	rate    = flag.Float64("rate", 1e-4, "highest learning rate")
+	save    = export.Flag("save", "`folder` of a bundle, which gorun serve and gorun predict take")
+	weights = flag.String("weights", "", "`folder` for the trained model as transformers reads it")
+)
+
+func main() { worker.Main(train) }
+
+func train(ctx context.Context) error {
+	texts, classes, err := read()
+	if err != nil {
+		return worker.BadInput(err)
+	}
+	file, err := pretrained.OpenContext(ctx, *name)
+	if err != nil {
+		return err
+	}
+	file.Length, file.Classes = *length, classes.Names
+	net := file.Net()
+	m, err := model.Of(net)
+	if err != nil {
+		return worker.BadInput(err)
+	}
+	if err := file.CheckFolder(*weights); err != nil {
+		return err
+	}
+	set, err := encode(file, texts, classes)
+	if err != nil {
+		return worker.BadInput(err)
+	}
+	rest, test := set.Split(0.1, 1)
+	sampler := worker.Sampler{Data: rest, Samples: min(*samples, rest.Len()), Batch: *batch, Epochs: *epochs, Seed: 1}
+	state := &worker.State{Model: m, Optimizer: &optimizer.AdamW{}, Rate: worker.OneCycle(sampler.Steps(), worker.Constant(*rate)), ClipNorm: 1}
+	return worker.Run(ctx, state, func(ctx context.Context, s *worker.Session) error {
+		if err := s.Fit(sampler); err != nil {
+			return err
+		}
+		accuracy, err := s.Evaluate(test.Len(), test.Row, test.Right)
+		if err != nil {
+			return err
+		}
+		s.Summary("%.1f %% of %d other texts are judged right", 100*accuracy, test.Len())
+		if *weights != "" {
+			err = file.Save(s, *weights)
+		}
+		if err != nil || *save == "" {
+			return err
+		}
+		prepared, err := file.Preprocessing()
+		if err != nil {
+			return err
+		}
+		return export.FromSession(s, *save, export.Trained{Net: net, Preprocessing: prepared, Metrics: map[string]float64{"accuracy": accuracy}})
+	})
+}
+
+// read returns the table's two columns.
+func read() ([]string, *data.Classes, error) {
+	table, err := csv.Open(*path, csv.Options{})
+	if err != nil {
+		return nil, nil, err
+	}
+	texts, err := table.Texts(*text)
+	if err != nil {
+		return nil, nil, err
+	}
+	classes, err := table.Classes(*label)
+	if err == nil && 2*len(classes.Names) > len(texts) {
+		err = fmt.Errorf("--label %s: its %d rows have %d classes: name the column of the classes", *label, len(texts), len(classes.Names))
+	}
+	return texts, classes, err
+}
+
+// encode makes samples of the texts, by the model's own tokenizer.
+func encode(file *pretrained.File, texts []string, classes *data.Classes) (*data.Set, error) {
+	tokenizer, err := file.Tokenizer()
+	if err != nil {
+		return nil, err
+	}
+	tokens, err := tokenizer.Padded(texts, *length, file.Family().Pad)
+	if err != nil {
+		return nil, err
+	}
+	return data.New(tokens, classes)
+}

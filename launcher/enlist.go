@@ -146,6 +146,8 @@ type remoteAgents struct {
 	tell   func(job.Event)
 	agents *control.Agents
 
+	folders *remoteFolders
+
 	mu     sync.Mutex
 	hello  map[string]control.AgentHello
 	skew   map[string]time.Duration // of its clock, when it said hello
@@ -160,7 +162,10 @@ type remoteAgents struct {
 
 // newRemoteAgents waits for so many hellos, which it notes in hello.
 func newRemoteAgents(l *launch, tell func(job.Event), hello map[string]control.AgentHello, wanted int) *remoteAgents {
-	return &remoteAgents{launch: l, tell: tell, hello: hello, skew: map[string]time.Duration{}, all: make(chan struct{}), wanted: wanted, paused: make(chan string, mostPaused)}
+	return &remoteAgents{
+		launch: l, tell: tell, hello: hello, skew: map[string]time.Duration{}, all: make(chan struct{}), wanted: wanted, paused: make(chan string, mostPaused),
+		folders: &remoteFolders{progress: make(chan struct{}, 1)},
+	}
 }
 
 // enlist starts the agents of all other hosts and waits until each has said hello, with a
@@ -349,6 +354,12 @@ func (c *remoteAgents) news(n control.AgentNews) error {
 		case c.paused <- n.Host:
 		default: // nobody waits for so many
 		}
+	case n.Folder != nil:
+		if c.folders.note(n.Host, *n.Folder) {
+			c.agents.Order(n.Host, control.AgentOrder{Received: true})
+		}
+	case n.File != nil:
+		return c.folders.receive(n.Host, c.launch.stagingFolder(), *n.File)
 	case n.Output != nil:
 		c.launch.out.Lines(n.Output.Error, n.Output.Rank, n.Output.Raw, n.Output.Shown)
 	default:

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
@@ -165,6 +166,8 @@ type hostAgent struct {
 	agent   *process.Agent
 	ctx     context.Context
 	stock   *supplies
+	files   *fileSender
+	done    uint64 // the last order that was carried out
 }
 
 // serve does all the work of a job agent.
@@ -187,6 +190,9 @@ func (a JobAgent) serve(l agentConfig, rest io.Reader) error {
 		return fmt.Errorf("folder for the job on %s: %w%s", l.Host, err, room(err))
 	}
 	defer remove()
+	if resolved, err := filepath.EvalSymlinks(folder); err == nil { // as ranks will name it
+		folder = resolved
+	}
 	hosts, err := membership.Start(membership.Config{Group: "gorun " + l.Job, Host: l.known(), Bind: addr, Key: control.GossipKey(secret)})
 	if err != nil {
 		return err
@@ -199,7 +205,10 @@ func (a JobAgent) serve(l agentConfig, rest io.Reader) error {
 	if now == nil {
 		now = time.Now
 	}
-	h := &hostAgent{host: l.Host, name: l.known(), environ: a.Environ, client: client, ctx: ctx}
+	serving, endServing := context.WithCancel(ctx)
+	defer endServing()
+	h := &hostAgent{host: l.Host, name: l.known(), environ: a.Environ, client: client, ctx: serving}
+	h.files = &fileSender{host: l.Host, folder: folder, news: h.newsWithin}
 	h.stock = newSupplies(folder, programCache(), func(digest string, w io.Writer) error { return client.Fetch(ctx, digest, w) })
 	h.agent = process.NewAgent(secret[:], h.lines, h.tell)
 	h.agent.Adopt()
@@ -246,8 +255,12 @@ func (a JobAgent) serve(l agentConfig, rest io.Reader) error {
 	if errors.Is(err, errDismissed) {
 		defer func() { _ = hosts.Vanish() }() // its slots are wanted
 	}
-	cancel(err) // what still waits to be told isn't any more
+	endServing() // what still waits to be told isn't any more
 	h.agent.Close(job.DrainWithin)
+	if errors.Is(err, errDismissed) && h.files.finish(ctx, !l.Lasting) && h.awaitReceipt() {
+		_ = os.RemoveAll(h.stock.work) // a leftover only costs space
+	}
+	cancel(err)
 	if errors.Is(context.Cause(ctx), errEnded) {
 		return nil
 	}
@@ -263,17 +276,16 @@ var (
 
 // obey carries out orders until there can be none any more.
 func (h *hostAgent) obey() error {
-	done := uint64(0)
 	for {
-		orders, err := h.client.Orders(h.ctx, h.name, done)
+		orders, err := h.client.Orders(h.ctx, h.name, h.done)
 		if err != nil {
 			return err
 		}
 		for _, o := range orders {
-			if o.Seq <= done {
+			if o.Seq <= h.done {
 				continue
 			}
-			done = o.Seq
+			h.done = o.Seq
 			switch {
 			case o.Start != nil:
 				h.start(*o.Start)
@@ -298,6 +310,23 @@ func (h *hostAgent) obey() error {
 	}
 }
 
+// awaitReceipt reports whether the launcher confirms that it has the files that were sent.
+func (h *hostAgent) awaitReceipt() bool {
+	ctx, cancel := context.WithTimeout(context.Background(), agentLeave)
+	defer cancel()
+	for {
+		orders, err := h.client.Orders(ctx, h.name, h.done)
+		if err != nil {
+			return false
+		}
+		for _, o := range orders {
+			if h.done = o.Seq; o.Received {
+				return true
+			}
+		}
+	}
+}
+
 // start starts a candidate, and tells whether it runs.
 func (h *hostAgent) start(o control.StartOrder) {
 	pid := 0
@@ -305,6 +334,9 @@ func (h *hostAgent) start(o control.StartOrder) {
 	if err == nil {
 		spec.Member, spec.Rank = o.Member, o.Rank
 		spec.Env = withFlights(merge(merge(h.environ, spec.Env), strings.Split(string(o.Env), "\x00")))
+		if spec.Dir == h.stock.work {
+			h.files.starting(h.ctx, o.Member)
+		}
 		pid, err = h.agent.Start(spec)
 	}
 	if err != nil {
@@ -321,12 +353,20 @@ func (h *hostAgent) lines(stderr bool, rank int, raw, prefixed []byte) {
 
 // tell tells what has become of a candidate.
 func (h *hostAgent) tell(e job.Event) {
+	switch e := e.(type) {
+	case job.Exited:
+		h.files.exited(h.ctx, e.Member)
+	case job.NotStarted:
+		h.files.exited(h.ctx, e.Member)
+	}
 	if n := job.NewsOf(e); n != nil {
 		_ = h.news(*n) // obey notices what is wrong
 	}
 }
 
-func (h *hostAgent) news(n control.AgentNews) error {
+func (h *hostAgent) news(n control.AgentNews) error { return h.newsWithin(h.ctx, n) }
+
+func (h *hostAgent) newsWithin(ctx context.Context, n control.AgentNews) error {
 	n.Host = h.name
-	return h.client.News(h.ctx, n)
+	return h.client.News(ctx, n)
 }

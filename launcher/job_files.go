@@ -29,11 +29,12 @@ type supplies struct {
 
 	tasks map[string]*control.Task // by digest
 	found map[string]os.FileInfo   // files that were the launcher's when looked at, by path
+	given map[string]supplied      // files that were put into the job's own folder
 	work  string                   // the job's own folder, once its files are there
 }
 
 func newSupplies(folder, cache string, fetch func(digest string, w io.Writer) error) *supplies {
-	return &supplies{folder: folder, cache: cache, fetch: fetch, tasks: map[string]*control.Task{}, found: map[string]os.FileInfo{}}
+	return &supplies{folder: folder, cache: cache, fetch: fetch, tasks: map[string]*control.Task{}, found: map[string]os.FileInfo{}, given: map[string]supplied{}}
 }
 
 // ready has all that a rank needs on this host, and returns how it is started.
@@ -90,7 +91,10 @@ func (s *supplies) args(t *control.Task, dir string) ([]string, error) {
 		return t.Args, nil
 	}
 	if _, err := os.Lstat(path); dir == s.work && filepath.IsLocal(t.Args[t.Script]) && errors.Is(err, os.ErrNotExist) {
-		return t.Args, s.put(t.ScriptDigest, path, 0o700) // beside the job's files, which may be its modules
+		if err := s.put(t.ScriptDigest, path, 0o700); err != nil { // beside the job's files, which may be its modules
+			return nil, err
+		}
+		return t.Args, s.record([]control.File{{Name: t.Args[t.Script], Digest: t.ScriptDigest}})
 	}
 	copied, err := s.copied(t.ScriptDigest, filepath.Base(path))
 	if err != nil {
@@ -122,7 +126,7 @@ func (s *supplies) same(path, digest string, held bool) bool {
 func (s *supplies) copied(digest, name string) (string, error) {
 	cache := s.cache
 	if cache == "" {
-		cache = s.folder
+		cache = filepath.Join(s.folder, copiesFolder)
 	}
 	path := filepath.Join(cache, digest, name)
 	if _, err := os.Stat(path); err == nil {
@@ -147,7 +151,7 @@ func (s *supplies) workdir(t *control.Task) (string, error) {
 	if s.work != "" {
 		return s.work, nil
 	}
-	dir := filepath.Join(s.folder, "work")
+	dir := filepath.Join(s.folder, ranksFolder)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return "", err
 	}
@@ -185,8 +189,22 @@ func (s *supplies) workdir(t *control.Task) (string, error) {
 			return "", err
 		}
 	}
+	if err := s.record(t.Files); err != nil {
+		return "", err
+	}
 	s.work = dir
 	return dir, nil
+}
+
+// record notes files that gorun has put into the ranks' folder, to tell them from those that ranks save.
+func (s *supplies) record(files []control.File) error {
+	for _, f := range files {
+		name := filepath.Join(ranksFolder, f.Name)
+		if info, err := os.Lstat(filepath.Join(s.folder, name)); err == nil && !info.IsDir() {
+			s.given[name] = supplied{Digest: f.Digest, Bytes: info.Size(), Modified: info.ModTime().UnixNano()}
+		}
+	}
+	return roomThere(writeSupplied(s.folder, s.given))
 }
 
 // fetchAtOnce is how many files are fetched at a time: most are small, and cost a round trip.
@@ -209,6 +227,9 @@ func (s *supplies) put(digest, path string, mode os.FileMode) error {
 	}
 	if bad := f.Close(); err == nil {
 		err = bad
+	}
+	if err == nil { // so that a rank's write changes the time even where file times are coarse
+		err = os.Chtimes(f.Name(), time.Time{}, time.Now().Add(-2*time.Second))
 	}
 	if err == nil {
 		err = os.Rename(f.Name(), path)

@@ -52,6 +52,7 @@ type keeper struct {
 
 	// The engine's mu guards these too.
 	hello   map[string]control.AgentHello
+	folders remoteFolders
 	history job.History
 	told    bool                // metrics and verdict are written, and nobody's any more
 	ended   time.Time           // when the job has, by its own clock

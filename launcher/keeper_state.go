@@ -38,6 +38,9 @@ func (k *keeper) conclude() {
 	if unused := k.l.unused(); unused != "" && idle {
 		k.l.out.Note(unused)
 	}
+	for _, line := range k.folders.warnings() {
+		k.l.out.Warn(line)
+	}
 	v.Resume = k.l.resumeAfter(v)
 	v.Flight = k.l.flown()
 	forgetFlights(k.l.State)
@@ -70,7 +73,7 @@ func (k *keeper) verdict() job.Verdict {
 	if k.job == nil {
 		return job.Verdict{Job: k.l.job, Status: control.StatusTemporary, Cause: &job.Cause{Rank: -1, Host: keepersName, Kind: control.KindStopped, Detail: "was ended before it began"}}
 	}
-	return k.job.Verdict(k.ended)
+	return k.folders.correct(k.job.Verdict(k.ended), k.job.FirstHost(), "", "")
 }
 
 // write has this keeper, and no other, write the metrics and show the views, or leaves it to another.
@@ -120,7 +123,7 @@ func (k *keeper) heard(n control.AgentNews) error {
 	case n.Output != nil:
 		k.l.out.Lines(n.Output.Error, n.Output.Rank, n.Output.Raw, n.Output.Shown)
 		return nil
-	case n.Hello != nil:
+	case n.Hello != nil, n.Folder != nil:
 		return k.record(job.Record{At: k.now(), Agent: &n})
 	}
 	e := job.EventOf(n)
@@ -188,6 +191,11 @@ func (k *keeper) apply(r job.Record) {
 		k.passes(r.At)
 		k.welcome(*r.Agent)
 		k.history.Add(r, true)
+		return
+	}
+	if r.Agent != nil && r.Agent.Folder != nil {
+		k.folders.note(r.Agent.Host, *r.Agent.Folder)
+		k.history.Add(r, false)
 		return
 	}
 	if r.Reported != nil {

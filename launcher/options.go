@@ -82,6 +82,10 @@ type Options struct {
 	Runtime        string   // folder that gorun ps looks into
 	State          string   // folder that gorun explain looks into; "" for none
 	Stdout, Stderr *os.File `json:"-"`
+
+	// AddVersion copies a version of the bundle from into the bundle dir, and returns its number there. It is
+	// used for a bundle that ranks saved on another host. If it is nil, that bundle is kept in a folder of its own.
+	AddVersion func(dir, from string, version int) (int, error) `json:"-"`
 }
 
 // The defaults of options.

@@ -366,6 +366,7 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 	<-relayed
 	endScouting()
 	<-scouted
+	v = l.bringBack(others, j.FirstHost(), v, signals)
 	others.close() // before this host's agent ends all that is left, what reaches them too
 	ending, ended := untilSignal(signals)
 	context.AfterFunc(ending, e.views.Hurry)

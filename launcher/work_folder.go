@@ -1,17 +1,28 @@
 package launcher
 
 import (
+	"encoding/gob"
 	"errors"
+	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
+	"github.com/gorun-ml/gorun/internal/disk"
 	"github.com/gorun-ml/gorun/launcher/private"
 )
 
-// heldFile in a folder is locked as long as the process lives that works there.
-const heldFile = ".held"
+// Names in the temporary folder that a gorun process has for a job.
+const (
+	heldFile     = ".held"     // locked while the process lives
+	suppliedFile = ".supplied" // lists the files that gorun put into ranksFolder
+	copiesFolder = ".programs" // copies of programs, on a host without a cache folder
+	ranksFolder  = "work"      // where ranks run, on a host that lacks the launcher's working directory
+)
 
-// workFolder makes a folder for a job's files on this host, and removes those of processes that were killed.
+// workFolder makes a folder for a job's files on this host, and cleans up after processes that were killed.
+// remove deletes the folder, except for files that ranks have saved in it.
 func workFolder(job string) (path string, remove func(), err error) {
 	sweep(os.TempDir())
 	if path, err = os.MkdirTemp("", "gorun-"+job+"-"); err != nil { // 0700
@@ -29,12 +40,12 @@ func workFolder(job string) (path string, remove func(), err error) {
 		return "", nil, errors.Join(err, held.Close(), os.RemoveAll(path))
 	}
 	return path, func() {
-		_ = os.RemoveAll(path) // what stays is in the system's folder for such files
+		cleanFolder(path)
 		_ = held.Close()
 	}, nil
 }
 
-// sweep removes folders that nobody works in any more.
+// sweep cleans the folders of processes that no longer run.
 func sweep(dir string) {
 	left, _ := filepath.Glob(filepath.Join(dir, "gorun-*", heldFile)) // no pattern of ours is bad
 	for _, name := range left {
@@ -43,8 +54,96 @@ func sweep(dir string) {
 			continue // another user's, or gone
 		}
 		if private.Lock(f) == nil {
-			_ = os.RemoveAll(filepath.Dir(name)) // else the next one tries
+			cleanFolder(filepath.Dir(name))
 		}
 		_ = f.Close() // nothing was written
 	}
+}
+
+// cleanFolder removes a job's folder. If ranks have saved files in it, only gorun's own files are
+// removed. That includes heldFile, so no later sweep looks at the folder again.
+func cleanFolder(folder string) {
+	if _, err := os.Lstat(filepath.Join(folder, ranksFolder)); errors.Is(err, fs.ErrNotExist) || !hasSavedFiles(folder) {
+		_ = os.RemoveAll(folder) // what stays is in the system's folder for such files
+		return
+	}
+	for name, original := range readSupplied(folder) {
+		path := filepath.Join(folder, name)
+		if info, err := os.Lstat(path); err == nil && original.matches(info) {
+			_ = os.Remove(path) // a leftover only costs space
+		}
+	}
+	for _, name := range ownFiles {
+		_ = os.RemoveAll(filepath.Join(folder, name))
+	}
+}
+
+// ownFiles are the entries of an agent's folder that no rank has saved.
+var ownFiles = []string{copiesFolder, suppliedFile, heldFile}
+
+// supplied describes a file as gorun put it into ranksFolder.
+type supplied struct {
+	Digest   string
+	Bytes    int64
+	Modified int64 // Unix nanoseconds
+}
+
+// matches reports whether the file is unchanged.
+func (s supplied) matches(info fs.FileInfo) bool {
+	return info.Size() == s.Bytes && info.ModTime().UnixNano() == s.Modified
+}
+
+// writeSupplied stores the list of supplied files, by their paths relative to folder. It is on
+// disk so that another process can clean the folder if this one is killed.
+func writeSupplied(folder string, files map[string]supplied) error {
+	return disk.Replace(filepath.Join(folder, suppliedFile), func(w io.Writer) error { return gob.NewEncoder(w).Encode(files) })
+}
+
+// readSupplied returns what writeSupplied stored. Without that list, all files count as saved by ranks.
+func readSupplied(folder string) (files map[string]supplied) {
+	f, err := os.Open(filepath.Join(folder, suppliedFile))
+	if err != nil {
+		return nil
+	}
+	defer f.Close() // only read from
+	if gob.NewDecoder(f).Decode(&files) != nil {
+		return nil
+	}
+	return files
+}
+
+// walkSavedFiles calls visit for each file and link in folder that a rank has created or changed. name is
+// relative to folder. original is the digest that a changed file was supplied with.
+func walkSavedFiles(folder string, visit func(name string, info fs.FileInfo, original string) error) error {
+	given := readSupplied(folder)
+	return filepath.WalkDir(folder, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		name, _ := filepath.Rel(folder, path) // path is below folder
+		ignored := slices.Contains(ownFiles, name) || entry.Name() == "__pycache__"
+		if ignored && entry.IsDir() {
+			return fs.SkipDir
+		}
+		if ignored || entry.Type()&^fs.ModeSymlink != 0 {
+			return nil
+		}
+		info, err := entry.Info()
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil // a running rank has just removed it
+		}
+		if err != nil {
+			return err
+		}
+		original, known := given[name]
+		if known && original.matches(info) {
+			return nil
+		}
+		return visit(name, info, original.Digest)
+	})
+}
+
+// hasSavedFiles reports whether ranks have saved files in folder. A folder that can't be read may have some.
+func hasSavedFiles(folder string) bool {
+	return walkSavedFiles(folder, func(string, fs.FileInfo, string) error { return fs.ErrExist }) != nil
 }

@@ -1,10 +1,15 @@
 package launcher
 
 import (
+	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
+
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/launcher/job"
 )
 
 // Folders of processes that were killed go with the next job, those of others stay.
@@ -68,4 +73,51 @@ func TestFoldersOfJobsThatStartTogether(t *testing.T) {
 		})
 	}
 	jobs.Wait()
+}
+
+// The sweep removes what gorun gave to the ranks of a killed agent, and keeps what they saved.
+func TestSweepKeepsSavedFiles(t *testing.T) {
+	dir := t.TempDir()
+	for _, name := range []string{"gorun-saved-1", "gorun-idle-1"} {
+		s := newSupplies(filepath.Join(dir, name), "", func(_ string, w io.Writer) error {
+			_, err := io.WriteString(w, "given")
+			return err
+		})
+		if _, err := s.workdir(&control.Task{Files: []control.File{{Name: "input", Digest: "1", Mode: 0o600}, {Name: "changed", Digest: "2", Mode: 0o600}}}); err != nil {
+			t.Fatal(err)
+		}
+		write(t, filepath.Join(s.folder, heldFile), "")
+	}
+	work := filepath.Join(dir, "gorun-saved-1", ranksFolder)
+	write(t, filepath.Join(work, "changed"), "other") // of the same size
+	write(t, filepath.Join(work, "weights"), "trained")
+	sweep(dir)
+	sweep(dir)
+	left, _ := filepath.Glob(filepath.Join(dir, "*", "*", "*"))
+	if want := []string{filepath.Join(work, "changed"), filepath.Join(work, "weights")}; !slices.Equal(left, want) {
+		t.Errorf("%q are left, want %q", left, want)
+	}
+	if _, err := os.Stat(filepath.Join(dir, "gorun-idle-1")); err == nil {
+		t.Error("a folder without saved files was kept")
+	}
+}
+
+// An agent must not delete files that the launcher failed to store, even if it missed the error.
+func TestFailedTransferIsNotConfirmed(t *testing.T) {
+	for name, piece := range map[string]control.FilePiece{
+		"damaged":    {Name: []byte("weights"), Data: []byte("x"), SHA256: "other"},
+		"incomplete": {Name: []byte("weights"), Data: []byte("x")},
+		"outside":    {Name: []byte("../weights"), Link: []byte("x")},
+	} {
+		var folders remoteFolders
+		_ = folders.receive("h1", t.TempDir(), piece)
+		if folders.note("h1", control.AgentFolder{Host: "h1", Path: "/tmp/work", State: control.FolderSent}) {
+			t.Errorf("%s: the transfer was confirmed", name)
+		}
+		folders.await(t.Context())
+		v := folders.correct(job.Verdict{Summary: "model saved to weights · 2 s"}, "h1", "here", "/home")
+		if want := "model saved to h1:/tmp/work/weights · 2 s"; v.Summary != want || len(v.Folders) != 1 {
+			t.Errorf("%s: the verdict has %q and %v, want %q and the folder", name, v.Summary, v.Folders, want)
+		}
+	}
 }

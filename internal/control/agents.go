@@ -23,6 +23,8 @@ type AgentOrder struct {
 	Past   []Event      `json:"past,omitempty"`   // with it, what has happened to the job: for who asks on that host
 	Pause  bool         `json:"pause,omitempty"`  // of all candidates; the launcher is about to stop too
 	Resume bool         `json:"resume,omitempty"` // of them
+	// Received confirms that the launcher has all files that the agent sent, so the agent may delete them.
+	Received bool `json:"received,omitempty"`
 	// Keep has the host keep the job: what that takes is the launcher's to say.
 	Keep json.RawMessage `json:"keep,omitempty"`
 }
@@ -56,6 +58,8 @@ type AgentNews struct {
 	Exited     *AgentExited     `json:"exited,omitempty"`
 	Drained    *AgentDrained    `json:"drained,omitempty"`
 	Output     *AgentOutput     `json:"output,omitempty"`
+	Folder     *AgentFolder     `json:"folder,omitempty"`
+	File       *FilePiece       `json:"file,omitempty"`
 	Signalled  int              `json:"signalled,omitempty"` // the agent was sent this signal
 	Kept       bool             `json:"kept,omitempty"`      // the host keeps the job
 	Leaves     bool             `json:"leaves,omitempty"`    // the host is about to go

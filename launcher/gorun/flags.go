@@ -210,7 +210,7 @@ func (c *command) launch() error {
 		return err
 	}
 	o.Runtime, o.State = steer.RuntimeFolder(os.LookupEnv), journal.StateFolder(os.LookupEnv)
-	o.User = person()
+	o.User, o.AddVersion = person(), addVersion
 	o.Stdout, o.Stderr = os.Stdout, os.Stderr
 	c.listen()
 	c.status = launcher.Run(*o, c.signals)

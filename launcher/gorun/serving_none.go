@@ -9,6 +9,9 @@ import (
 	"github.com/gorun-ml/gorun/launcher"
 )
 
+// addVersion is nil, because this binary does not link the code for bundles.
+var addVersion func(dir, from string, version int) (int, error)
+
 // servingCommands say where they are.
 func (c *command) servingCommands(*pflag.FlagSet) (all []*cobra.Command) {
 	for _, name := range []string{"bundle", "export", "serve", "predict", "generate", "image", "kube", "learn"} {

@@ -70,6 +70,17 @@ func (j *Job) HostOfMember(member string) string {
 	return ""
 }
 
+// FirstHost returns the host of rank 0 in the newest generation.
+func (j *Job) FirstHost() string {
+	if len(j.gen.Members) > 0 {
+		return j.HostOfMember(j.gen.Members[0].ID)
+	}
+	if len(j.slots) == 0 {
+		return ""
+	}
+	return j.Sites[j.slots[0].site]
+}
+
 // Hear notes for people how far a rank is, on which nothing is decided, and says whether something
 // is to be decided on it.
 func (j *Job) Hear(r control.Report) (decides bool) {

@@ -27,8 +27,16 @@ type Verdict struct {
 	NotFinite []string `json:"not_finite,omitempty"`
 	// Bundle is where the program has exported its model to, if it has finished.
 	Bundle *control.Bundle `json:"bundle,omitempty"`
+	// Folders are temporary folders on other hosts in which files that ranks saved were left.
+	Folders []Folder `json:"folders,omitempty"`
 
 	unfit bool
+}
+
+// Folder is a folder on one of a job's hosts.
+type Folder struct {
+	Host string `json:"host"`
+	Path string `json:"path"`
 }
 
 // Unfit says whether the job was refused before its first step because of the checkpoint that it
@@ -51,6 +59,9 @@ func (v Verdict) Line() string {
 		how = ""
 	}
 	line := "job " + v.Job + " " + how + words.Line(v.Cause.String())
+	for _, f := range v.Folders {
+		line += "; any files that ranks saved are in " + f.Host + ":" + f.Path
+	}
 	if v.Saved != "" {
 		line += "; newest checkpoint " + v.Saved
 		if v.Resume != "" {

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/gorun-ml/gorun/internal/store"
+	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
 // Write adds a version to the bundle dir, or makes one; the model is named after the folder.
@@ -35,6 +36,15 @@ func write(dir string, v Version, step func()) (number int, err error) {
 
 // writeAfter adds a version to a folder, with a number above taken.
 func writeAfter(dir string, v Version, taken int, step func()) (number int, err error) {
+	var modules []debug.Module
+	if info, ok := debug.ReadBuildInfo(); ok {
+		modules = program(info)
+	}
+	return addVersion(dir, v.Model, modules, v.write, taken, step)
+}
+
+// addVersion adds a version of model m, whose files fill writes. modules are those of the program that made it.
+func addVersion(dir string, m *onnx.Model, modules []debug.Module, fill func(folder, name string, number int) error, taken int, step func()) (number int, err error) {
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			return 0, fmt.Errorf("bundle %s: %w", dir, err)
@@ -59,7 +69,7 @@ func writeAfter(dir string, v Version, taken int, step func()) (number int, err 
 	if err := os.Mkdir(folder, 0o755); err != nil {
 		return 0, fmt.Errorf("bundle %s: %w", dir, err)
 	}
-	if err := v.write(folder, Name(dir), number); err != nil {
+	if err := fill(folder, Name(dir), number); err != nil {
 		return 0, fmt.Errorf("bundle %s: %w", dir, err)
 	}
 	fresh, err := digests(folder)
@@ -69,11 +79,7 @@ func writeAfter(dir string, v Version, taken int, step func()) (number int, err 
 	for file, sum := range fresh {
 		u.listed[path.Join(strconv.Itoa(number), file)] = sum
 	}
-	var modules []debug.Module
-	if info, ok := debug.ReadBuildInfo(); ok {
-		modules = program(info)
-	}
-	return number, u.commit(v.Model, number, modules)
+	return number, u.commit(m, number, modules)
 }
 
 // Drop takes a version out of the bundle dir. The newest of those that are left takes its

@@ -1,0 +1,37 @@
+package control
+
+// AgentFolder reports on the temporary folder in which an agent runs ranks when its host
+// lacks the launcher's working directory.
+type AgentFolder struct {
+	Host  string      `json:"host"`
+	Path  string      `json:"path"` // absolute, on that host
+	State FolderState `json:"state"`
+}
+
+// FolderState says what is known of the files that ranks have saved in a temporary folder.
+type FolderState string
+
+// The states of a temporary folder.
+const (
+	FolderInUse    FolderState = "in use"    // ranks are running, and may save files
+	FolderEmpty    FolderState = "empty"     // all ranks have exited and saved nothing
+	FolderHasFiles FolderState = "has files" // the agent of an attached job sends them when it is dismissed
+	FolderSent     FolderState = "sent"      // the agent has sent all files
+	FolderKept     FolderState = "kept"      // the files stay on that host
+)
+
+// FilePieceBytes is the most data in a FilePiece. It fits into a message as base64.
+const FilePieceBytes = 512 << 10
+
+// FilePiece is the next part of a file that a rank has saved. Names are bytes because they
+// need not be UTF-8.
+type FilePiece struct {
+	Name []byte `json:"name"`           // relative to the folder
+	Link []byte `json:"link,omitempty"` // the target, for a symbolic link
+	Mode uint32 `json:"mode,omitempty"`
+	Data []byte `json:"data,omitempty"`
+	// SHA256 is the digest of the whole file. Only its last piece has it.
+	SHA256 string `json:"sha256,omitempty"`
+	// Original is the digest that the file had before ranks changed it, if the launcher supplied it.
+	Original string `json:"original,omitempty"`
+}

@@ -1,0 +1,151 @@
+package launcher
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/gorun-ml/gorun/internal/control"
+)
+
+// transferSilence is how long an agent and its launcher wait for each other while saved files are sent.
+const transferSilence = 20 * time.Second
+
+// fileSender is the agent's side of saving the files that ranks write into a temporary folder.
+// It keeps the launcher informed of the folder's state, and sends the files when the agent is dismissed.
+// The files are deleted only after the launcher has confirmed that it has all of them.
+type fileSender struct {
+	host   string
+	folder string // the agent's
+	news   func(context.Context, control.AgentNews) error
+
+	mu      sync.Mutex
+	running map[string]bool     // members that run in the temporary folder
+	state   control.FolderState // as last reported; "" if no rank has run there
+}
+
+// report tells the launcher of a change of state. It is called with mu held.
+func (s *fileSender) report(ctx context.Context, state control.FolderState) error {
+	if state == s.state {
+		return nil
+	}
+	s.state = state
+	return s.news(ctx, control.AgentNews{Folder: &control.AgentFolder{Host: s.host, Path: filepath.Join(s.folder, ranksFolder), State: state}})
+}
+
+// starting is called before a rank starts in the temporary folder.
+func (s *fileSender) starting(ctx context.Context, member string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.running == nil {
+		s.running = map[string]bool{}
+	}
+	s.running[member] = true
+	if s.state != control.FolderHasFiles {
+		_ = s.report(ctx, control.FolderInUse) // the agent notices a lost launcher by itself
+	}
+}
+
+// exited is called before the launcher hears that a rank has ended, so that the launcher knows of
+// all files by the time that the job ends.
+func (s *fileSender) exited(ctx context.Context, member string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.running, member)
+	if s.state != control.FolderInUse || len(s.running) > 0 || ctx.Err() != nil {
+		return
+	}
+	state := control.FolderEmpty
+	if hasSavedFiles(s.folder) {
+		state = control.FolderHasFiles
+	}
+	_ = s.report(ctx, state) // the agent notices a lost launcher by itself
+}
+
+// finish is called when all ranks have ended. With send it sends the saved files to the launcher,
+// and reports whether all of them were sent.
+func (s *fileSender) finish(ctx context.Context, send bool) (sent bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.state == "" {
+		return false
+	}
+	state := control.FolderKept
+	switch {
+	case !hasSavedFiles(s.folder):
+		state = control.FolderEmpty
+	case send && s.sendAll(ctx) == nil:
+		state = control.FolderSent
+	case !send && s.state == control.FolderHasFiles:
+		return false // that is known already
+	}
+	if state == control.FolderSent { // the launcher may end ctx as soon as it hears this
+		ctx = context.WithoutCancel(ctx)
+	}
+	ctx, cancel := context.WithTimeout(ctx, agentLeave)
+	defer cancel()
+	return s.report(ctx, state) == nil && state == control.FolderSent
+}
+
+var errOutsideFolder = errors.New("a rank has saved a file outside its working directory")
+
+func (s *fileSender) sendAll(ctx context.Context) error {
+	if err := s.report(ctx, control.FolderHasFiles); err != nil {
+		return err
+	}
+	buffer := make([]byte, control.FilePieceBytes)
+	return walkSavedFiles(s.folder, func(name string, info fs.FileInfo, original string) error {
+		inside, ok := strings.CutPrefix(name, ranksFolder+string(filepath.Separator))
+		if !ok {
+			return errOutsideFolder
+		}
+		path := filepath.Join(s.folder, name)
+		piece := control.FilePiece{Name: []byte(inside), Mode: uint32(info.Mode().Perm()), Original: original}
+		if info.Mode().IsRegular() {
+			return s.sendFile(ctx, path, piece, buffer)
+		}
+		target, err := os.Readlink(path)
+		if err != nil {
+			return err
+		}
+		piece.Link = []byte(target)
+		return s.send(ctx, piece)
+	})
+}
+
+func (s *fileSender) sendFile(ctx context.Context, path string, piece control.FilePiece, buffer []byte) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close() // only read from
+	sum := sha256.New()
+	for piece.SHA256 == "" {
+		n, err := io.ReadFull(f, buffer)
+		piece.Data = buffer[:n]
+		sum.Write(piece.Data)
+		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+			piece.SHA256 = hex.EncodeToString(sum.Sum(nil))
+		} else if err != nil {
+			return err
+		}
+		if err := s.send(ctx, piece); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *fileSender) send(ctx context.Context, piece control.FilePiece) error {
+	ctx, cancel := context.WithTimeout(ctx, transferSilence)
+	defer cancel()
+	return s.news(ctx, control.AgentNews{File: &piece})
+}

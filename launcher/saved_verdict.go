@@ -1,0 +1,119 @@
+package launcher
+
+import (
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/store"
+	"github.com/gorun-ml/gorun/launcher/job"
+)
+
+// savedPhrase matches the phrase that Session.Save and package export add to a job's last line.
+var savedPhrase = regexp.MustCompile(`^model saved to (.+?)(?:, version ([0-9]+))?$`)
+
+// warnings returns a line for each folder that stays on its host.
+func (r *remoteFolders) warnings() (lines []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, f := range r.all {
+		place := f.Host + ":" + f.Path
+		switch {
+		case !f.stays():
+		case f.State == control.FolderInUse:
+			lines = append(lines, fmt.Sprintf("warning: if the ranks on host %s saved any files, they are in %s", f.Host, place))
+		case f.err != nil:
+			lines = append(lines, fmt.Sprintf("warning: the files that ranks saved stay in the temporary folder %s, because copying them here failed: %v", place, f.err))
+		default:
+			lines = append(lines, fmt.Sprintf("warning: the files that ranks saved are in the temporary folder %s: copy them before the host clears it", place))
+		}
+	}
+	return lines
+}
+
+// stays reports whether the folder may still have files on its host.
+func (f *remoteFolder) stays() bool {
+	return f.State != control.FolderEmpty && f.State != control.FolderSent
+}
+
+// correct returns the verdict with the places where the saved files are now. firstHost had rank 0.
+// Files that were received are in dir on ownHost.
+func (r *remoteFolders) correct(v job.Verdict, firstHost, ownHost, dir string) job.Verdict {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var first *remoteFolder
+	for _, f := range r.all {
+		if f.stays() {
+			v.Folders = append(v.Folders, job.Folder{Host: f.Host, Path: f.Path})
+		}
+		if f.State == control.FolderEmpty || f.Host != firstHost {
+			continue
+		}
+		if first == nil {
+			first = f
+		}
+		if v.Bundle == nil {
+			continue
+		}
+		if name, inside := f.nameOf(v.Bundle.Path); inside {
+			first = f // a host may have several agents
+			if !f.stays() {
+				v.Bundle = &control.Bundle{Host: ownHost, Path: f.localPath(name, dir), SHA256: v.Bundle.SHA256}
+			}
+		}
+	}
+	if first != nil {
+		phrases := strings.Split(v.Summary, " · ")
+		for i := range phrases {
+			phrases[i] = first.correctPhrase(phrases[i], dir)
+		}
+		v.Summary = strings.Join(phrases, " · ")
+	}
+	for _, f := range r.all {
+		if place := f.Host + ":" + f.Path; v.OK && f.stays() && f.State != control.FolderInUse && !strings.Contains(v.Summary, place) {
+			v.Summary = strings.TrimPrefix(v.Summary+" · saved files are in "+place, " · ")
+		}
+	}
+	return v
+}
+
+// nameOf returns a rank's path relative to the folder, and whether it is inside.
+func (f *remoteFolder) nameOf(path string) (name string, inside bool) {
+	if !filepath.IsAbs(path) {
+		return filepath.Clean(path), !store.IsAddress(path) && !strings.HasPrefix(path, "file:")
+	}
+	return strings.CutPrefix(path, f.Path+string(filepath.Separator))
+}
+
+// localPath returns where a received file or folder was placed.
+func (f *remoteFolder) localPath(name, dir string) string {
+	for above := name; above != "." && above != ".."; above = filepath.Dir(above) {
+		if to, ok := f.moved[above]; ok {
+			return to + strings.TrimPrefix(name, above)
+		}
+	}
+	return filepath.Join(dir, name)
+}
+
+// correctPhrase rewrites a phrase that names a saved model, if the model is elsewhere now.
+func (f *remoteFolder) correctPhrase(phrase, dir string) string {
+	match := savedPhrase.FindStringSubmatch(phrase)
+	if match == nil {
+		return phrase
+	}
+	name, inside := f.nameOf(match[1])
+	if !inside {
+		return phrase
+	}
+	name = filepath.Join(name, match[2])
+	path := f.Host + ":" + filepath.Join(f.Path, name)
+	if !f.stays() {
+		path = strings.TrimPrefix(f.localPath(name, dir), dir+string(filepath.Separator))
+	}
+	if match[2] == "" {
+		return "model saved to " + path
+	}
+	return "model saved to " + filepath.Dir(path) + ", version " + filepath.Base(path)
+}

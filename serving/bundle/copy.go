@@ -1,0 +1,54 @@
+package bundle
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime/debug"
+	"strconv"
+
+	"github.com/gorun-ml/gorun/worker/checkpoint"
+)
+
+// CopyVersion adds a version of the bundle from to the bundle dir, and returns its number there.
+// Both are folders, and their models have the same name.
+func CopyVersion(dir, from string, version int) (number int, err error) {
+	if err := Verify(from); err != nil {
+		return 0, err
+	}
+	m, err := Load(from, version)
+	if err != nil {
+		return 0, err
+	}
+	versions, err := Modules(from, version)
+	if err != nil {
+		return 0, err
+	}
+	var modules []debug.Module
+	for path, v := range versions {
+		modules = append(modules, debug.Module{Path: path, Version: v})
+	}
+	fill := func(folder, _ string, number int) error {
+		if err := os.CopyFS(folder, os.DirFS(filepath.Join(from, strconv.Itoa(version)))); err != nil {
+			return err
+		}
+		return renumber(filepath.Join(folder, "model.safetensors"), number)
+	}
+	return addVersion(dir, m, modules, fill, 0, func() {})
+}
+
+// renumber corrects the version in the metadata of a weights file, if there is one.
+func renumber(path string, number int) error {
+	if _, err := os.Stat(path); os.IsNotExist(err) {
+		return nil
+	}
+	weights, metadata, err := checkpoint.ReadModel(path)
+	if err != nil || metadata["version"] == "" {
+		return err
+	}
+	metadata["version"] = fmt.Sprint(number)
+	if err := checkpoint.WriteModel(path, weights, metadata); err != nil {
+		return err
+	}
+	return os.Chmod(path, 0o644)
+}

@@ -33,8 +33,11 @@ func (c *command) astray(cmd *cobra.Command) (found astray) {
 		if a == "--" {
 			break
 		}
-		known := normalise(cmd, o.Args[i:])
-		if !strings.HasPrefix(a, "-") || len(a) < 3 || len(known) == 0 || !owned(cmd, known[0]) {
+		if !strings.HasPrefix(a, "-") || len(a) < 3 {
+			continue
+		}
+		known := normalise(cmd, o.Args[i:min(i+2, len(o.Args))]) // the flag and its value: there may be 100,000 more
+		if len(known) == 0 || !owned(cmd, known[0]) {
 			continue
 		}
 		name, _, _ := strings.Cut(strings.TrimPrefix(known[0], "--"), "=")

@@ -31,6 +31,9 @@ type Lasting interface{ Leave() error }
 
 // detach leaves the job to keepers on its hosts, and returns when it has begun there.
 func (l *launch) detach(signals <-chan os.Signal) (job.Verdict, error) {
+	if err := l.checkReadable(); err != nil {
+		return job.Verdict{}, err
+	}
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
 	left := make(chan struct{})
@@ -67,7 +70,7 @@ func (l *launch) detach(signals <-chan os.Signal) (job.Verdict, error) {
 			cancel(&Refusal{Status: control.StatusNoHost, Text: fmt.Sprintf("host %s: %s", lost.Host, lost.Why)})
 		}
 	}
-	spec, keepers, err := l.findKeepers(ctx, hub, secret, ended)
+	spec, keepers, err := l.findKeepers(ctx, hub, secret, ended, cancel)
 	if keepers != nil {
 		defer keepers.close()
 	}
@@ -93,31 +96,39 @@ func (l *launch) detach(signals <-chan os.Signal) (job.Verdict, error) {
 	return job.Verdict{Job: l.job, OK: true}, nil
 }
 
-// findKeepers starts the keepers and has them know the job.
-func (l *launch) findKeepers(ctx context.Context, hub *control.Hub, secret [control.SecretBytes]byte, ended func(job.Event)) (spec keepSpec, c *remoteAgents, err error) {
+// findKeepers starts the keepers and has them know the job. It calls refused if one can't keep it.
+func (l *launch) findKeepers(ctx context.Context, hub *control.Hub, secret [control.SecretBytes]byte, ended func(job.Event), refused func(error)) (spec keepSpec, c *remoteAgents, err error) {
 	own := *l
 	own.Reach = Reach{Each: l.Reach.Keep, Addr: l.Reach.Addr}
 	names := l.keeperHosts()
 	c = newRemoteAgents(&own, ended, map[string]control.AgentHello{}, len(names))
 	kept := make(chan control.AgentNews, len(names))
 	c.agents, err = hub.ServeAgents(func(n control.AgentNews) error {
-		if n.Kept {
+		switch {
+		case n.Kept:
 			kept <- n // once each
-			return nil
+		case n.Refused != "":
+			refused(refuse("%s", n.Refused))
+		default:
+			return c.news(n)
 		}
-		return c.news(n)
+		return nil
 	})
 	if err != nil {
 		return spec, c, err
 	}
 	within, cancel := context.WithTimeoutCause(ctx, enlistWithin, fmt.Errorf("no word from its keeper within %v", enlistWithin))
 	defer cancel()
-	failed := c.boot(within, names, agentConfig{Job: l.job, Broker: l.broker, Secret: secret[:], Version: l.Version, NICs: l.NICs, Lasting: true, Keeper: true})
+	defer l.startProbe()()
+	failed := c.boot(within, names, agentConfig{Probe: l.probe, Job: l.job, Broker: l.broker, Secret: secret[:], Version: l.Version, NICs: l.NICs, Lasting: true, Keeper: true})
 	if len(failed) == 0 {
 		failed = c.await(within, names)
 	}
 	if len(failed) > 0 {
 		return spec, c, first(ctx, failed.refusal())
+	}
+	if err := l.shareCheckpoints(c.hello); err != nil { // all have said hello: nobody writes to it
+		return spec, c, err
 	}
 	if err := own.offer(c.agents); err != nil {
 		return spec, c, err
@@ -161,7 +172,7 @@ func (l *launch) keeperHosts() []string {
 func (l *launch) keepSpec(c *remoteAgents, names []string, offered *launch) (keepSpec, error) {
 	s := keepSpec{
 		Options: l.Options, First: min(len(names), firstKeepers), Wanted: len(names), Source: l.bin.source, Task: offered.task,
-		Names: l.sites.names, Capacity: l.sites.capacity, Placed: l.sites.placed, Began: l.began, Run: l.described(l.began),
+		Names: l.sites.names, Capacity: l.sites.capacity, Placed: l.sites.placed, UID: os.Geteuid(), Began: l.began, Run: l.described(l.began),
 		Shown: words.Plural(l.NP, "rank") + " on " + words.Plural(len(l.sites.names), "host") + l.means() + " · job " + l.job,
 	}
 	s.Options.Hosts, s.Options.Args, s.Options.Files, s.Options.Forward = nil, nil, nil, nil // the task has what they mean

@@ -187,7 +187,8 @@ func (l *launch) enlist(ctx context.Context, hub *control.Hub, s *sites, gossip 
 	if len(s.others) == 0 {
 		return c, nil
 	}
-	failed := c.boot(within, s.others, agentConfig{Job: l.job, Broker: l.broker, Gossip: gossip, Secret: secret, Version: l.Version, NICs: l.NICs, Spot: l.Spot})
+	defer l.startProbe()()
+	failed := c.boot(within, s.others, agentConfig{Probe: l.probe, Job: l.job, Broker: l.broker, Gossip: gossip, Secret: secret, Version: l.Version, NICs: l.NICs, Spot: l.Spot})
 	if len(failed) == 0 {
 		failed = c.await(within, s.others)
 	}
@@ -200,7 +201,10 @@ func (l *launch) enlist(ctx context.Context, hub *control.Hub, s *sites, gossip 
 			l.out.Warn(fmt.Sprintf("warning: the clock of host %s is %v off: times that it writes are wrong, nothing else", host, skew.Round(time.Second)))
 		}
 	}
-	if err := l.unite(s); err != nil {
+	if err = l.shareCheckpoints(s.hello); err == nil {
+		err = l.unite(s)
+	}
+	if err != nil {
 		c.close()
 		return nil, err
 	}

@@ -48,6 +48,8 @@ type agentConfig struct {
 
 	// Listing lets the host's agent list an attached job, whose launcher may be another user's or on a host without an agent.
 	Listing *joblist.Entry `json:"listing,omitempty"`
+	// Probe asks for the agent's access to the checkpoint folder.
+	Probe *folderProbe `json:"probe,omitempty"`
 }
 
 // leaveSignal tells a job agent that its host is about to go: ranks are to leave it.
@@ -219,7 +221,7 @@ func (a JobAgent) serve(l agentConfig, rest io.Reader) error {
 	}
 	if err := h.news(control.AgentNews{Hello: &control.AgentHello{
 		PID: os.Getpid(), Addr: addr, Ports: free, Cores: cgroup.Processors(), Now: float64(now().UnixMicro()) / 1e6,
-		Host: l.Host, Slots: l.Slots, Machine: reachedAs(lookIn(a.Environ)),
+		Host: l.Host, Slots: l.Slots, Machine: reachedAs(lookIn(a.Environ)), Access: l.Probe.answer(),
 	}}); err != nil {
 		return err
 	}

@@ -76,6 +76,7 @@ type keepSpec struct {
 	Began    time.Time
 	Run      view.Run
 	Shown    string // the job's first line
+	UID      int    // the owner's user ID
 
 	offers []string // files that agents may fetch
 }
@@ -186,7 +187,7 @@ func (a JobAgent) spec(l agentConfig, secret [control.SecretBytes]byte, at keepe
 	if err != nil {
 		return spec, err
 	}
-	hello := control.AgentHello{Keeper: true, PID: os.Getpid(), Addr: string(own), Now: float64(time.Now().UnixMicro()) / 1e6}
+	hello := control.AgentHello{Keeper: true, PID: os.Getpid(), Addr: string(own), Now: float64(time.Now().UnixMicro()) / 1e6, Access: l.Probe.answer()}
 	if err := c.News(ctx, control.AgentNews{Host: l.known(), Hello: &hello}); err != nil {
 		return spec, err
 	}
@@ -206,6 +207,9 @@ func (a JobAgent) spec(l agentConfig, secret [control.SecretBytes]byte, at keepe
 	if l.Agent == "" { // one of the first, for which the user still waits
 		if err := pagePort(spec.Options.Views); err != nil {
 			return spec, err
+		}
+		if err := spec.tryResults(l.Host); err != nil {
+			return spec, errors.Join(err, c.News(ctx, control.AgentNews{Host: l.known(), Refused: err.Error()}))
 		}
 	}
 	// Files may take long. The launcher waits, and without it the connection ends.

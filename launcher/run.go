@@ -73,6 +73,7 @@ type launch struct {
 	setenv  func(name, value string) error // changes that of a keeper's process
 	task    string                         // digest of what other hosts start ranks with
 	dir     string                         // that ranks run in
+	probe   *folderProbe                   // for the agents that are being started; nil for none
 }
 
 // run does all of Run but telling the verdict.

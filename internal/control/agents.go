@@ -62,6 +62,7 @@ type AgentNews struct {
 	File       *FilePiece       `json:"file,omitempty"`
 	Signalled  int              `json:"signalled,omitempty"` // the agent was sent this signal
 	Kept       bool             `json:"kept,omitempty"`      // the host keeps the job
+	Refused    string           `json:"refused,omitempty"`   // why it can't keep the job
 	Leaves     bool             `json:"leaves,omitempty"`    // the host is about to go
 	Notice     string           `json:"notice,omitempty"`    // with Leaves: what its cloud has said
 	Paused     bool             `json:"paused,omitempty"`    // its candidates stand still
@@ -82,6 +83,18 @@ type AgentHello struct {
 	Keeper bool `json:"keeper,omitempty"`
 	// Machine is the same for two agents of one host that was logged in to under two names.
 	Machine string `json:"machine,omitempty"`
+	// Access is set if the agent was asked to look at the checkpoint folder, and runs as another user than the launcher.
+	Access FolderAccess `json:"access,omitzero"`
+}
+
+// FolderAccess is how the checkpoint folder looks to an agent whose user is not the job's owner.
+type FolderAccess struct {
+	User   string `json:"user"`             // that the agent and its ranks run as
+	UID    int    `json:"uid"`              // of that user
+	Owner  int    `json:"owner"`            // user ID of the job's owner, as this host's file system shows it
+	Hidden bool   `json:"hidden,omitempty"` // the agent may not reach the folder
+	Writes bool   `json:"writes,omitempty"` // it may create files there
+	Closed string `json:"closed,omitempty"` // a checkpoint there that it may not read
 }
 
 // AgentStarted says that a candidate runs.

@@ -45,6 +45,7 @@ type Checkpointing struct {
 	KeepFor  time.Duration // how long to retain each
 	Resume   bool
 	Run      string // to resume: its own name or that of a job of it; "" for the latest
+	Owner    int           // user ID that must have access to what ranks write; 0 if that needs no action
 }
 
 // Environ renders e as NAME=VALUE pairs, with the twins that torch.distributed and Horovod
@@ -64,6 +65,9 @@ func (e Env) Environ() []string {
 		"HOROVOD_RANK=" + n(e.Rank), "HOROVOD_SIZE=" + n(e.WorldSize),
 		"HOROVOD_LOCAL_RANK=" + n(e.LocalRank), "HOROVOD_LOCAL_SIZE=" + n(e.LocalWorldSize),
 		"HOROVOD_CROSS_RANK=" + n(e.CrossRank), "HOROVOD_CROSS_SIZE=" + n(max(e.CrossSize, 1)),
+	}
+	if e.Checkpoint.Owner != 0 {
+		env = append(env, "GORUN_CHECKPOINT_OWNER="+n(e.Checkpoint.Owner))
 	}
 	return append(env, e.Guards.environ()...)
 }
@@ -101,6 +105,9 @@ func ParseEnv(lookup func(string) (string, bool)) (e Env, ok bool, err error) {
 	e.Checkpoint = Checkpointing{
 		Dir: text("GORUN_CHECKPOINT_DIR"), Every: number("GORUN_CHECKPOINT_EVERY"), Interval: duration("GORUN_CHECKPOINT_INTERVAL"),
 		Keep: number("GORUN_CHECKPOINT_KEEP"), KeepFor: duration("GORUN_CHECKPOINT_KEEP_FOR"), Resume: strings.EqualFold(text("GORUN_RESUME"), "true"), Run: text("GORUN_RESUME_RUN"),
+	}
+	if text("GORUN_CHECKPOINT_OWNER") != "" {
+		e.Checkpoint.Owner = number("GORUN_CHECKPOINT_OWNER")
 	}
 	guards, bad := ParseGuards(lookup)
 	if e.Guards = guards; err == nil {

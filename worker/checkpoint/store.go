@@ -133,7 +133,7 @@ func Open(address string, lookup func(name string) (string, bool)) (*Archive, er
 	if err := location.CheckStore(address); err != nil {
 		return nil, fmt.Errorf("checkpoints: %w", err)
 	}
-	return openFolder(location.Path(address), osDisk{}), nil
+	return openFolder(location.Path(address), diskFor(lookup)), nil
 }
 
 // Check finds out before a job trains whether an object store will refuse its checkpoints, by an empty

@@ -2,6 +2,7 @@ package launcher
 
 import (
 	"errors"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -42,7 +43,7 @@ func (l *launch) open(e *engine, b *broker, folder string, role func() control.R
 	if d.hub, err = control.NewSharedHub(d.nc, l.job, store, handler, role); err != nil {
 		return nil, err
 	}
-	d.server, err = journal.NewServer(outputIn(folder), l.job, l.out, l.Grace, people, e.mayResize, e.mayDrain)
+	d.server, err = journal.NewServer(outputIn(folder), l.job, l.out, l.stopWithin(), people, e.mayResize, e.mayDrain)
 	if err != nil {
 		return nil, refuse("folder for the job: %v", err)
 	}
@@ -69,4 +70,12 @@ func (d *desk) close() {
 	if d.nc != nil {
 		d.nc.Close()
 	}
+}
+
+// stopWithin returns how long the job may take to end once it is asked to.
+func (l *launch) stopWithin() time.Duration {
+	if l.Checkpoint.Dir == "" {
+		return l.Grace
+	}
+	return l.Grace + control.SavePatience
 }

@@ -36,7 +36,7 @@ type errSignalled struct{ signal syscall.Signal }
 func (e errSignalled) Error() string { return "stopped by " + words.Signal(e.signal) }
 
 // Run runs one job to its end, tells people and machines how it ended, and returns the exit
-// status. Each signal that arrives asks it to stop; the second ends everything at once.
+// status. Each signal that arrives asks it to stop.
 // At its end nothing is left running: it kills all children of this process, whoever
 // started them.
 func Run(o Options, signals <-chan os.Signal) int {

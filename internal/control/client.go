@@ -283,8 +283,11 @@ func (c *Client) Stranded(ctx context.Context, s Stranded) error {
 	return c.tell(ctx, subjectStranded, s)
 }
 
-// Saved says that a checkpoint is durable.
-func (c *Client) Saved(ctx context.Context, s Saved) error { return c.tell(ctx, subjectSaved, s) }
+// Saved reports what has become of a checkpoint.
+func (c *Client) Saved(ctx context.Context, s Saved) error {
+	s.Error = cut(s.Error)
+	return c.tell(ctx, subjectSaved, s)
+}
 
 // Say has the launcher show a line to the user.
 func (c *Client) Say(ctx context.Context, line string) error {

@@ -11,6 +11,9 @@ import (
 // SecretBytes is the size of a job's secret.
 const SecretBytes = 32
 
+// SavePatience is how long a job that is ending waits for a checkpoint that makes no progress.
+const SavePatience = 10 * time.Minute
+
 // Env is what a worker is told in its environment. The secret is not part of it: it comes
 // through the inherited descriptor SecretFD.
 type Env struct {
@@ -25,6 +28,7 @@ type Env struct {
 	Patience   time.Duration // for which the job may wait for others to start, or for hosts to come
 	Grace      time.Duration // in which ranks have to end that are asked to
 	Checkpoint Checkpointing
+	Emergency  bool // the launcher forms emergency generations, which older launchers do not
 	Guards     Guards
 	Flight     string // folder for the last operations of ranks whose generation fails; "" for none
 	Histograms int    // steps between two histograms of the parameters; 0 for none
@@ -58,7 +62,7 @@ func (e Env) Environ() []string {
 		"GORUN_SECRET_FD=" + n(e.SecretFD), "GORUN_STALL=" + e.Stall.String(), "GORUN_PATIENCE=" + e.Patience.String(), "GORUN_GRACE=" + e.Grace.String(),
 		"GORUN_CHECKPOINT_DIR=" + e.Checkpoint.Dir, "GORUN_CHECKPOINT_EVERY=" + n(e.Checkpoint.Every), "GORUN_CHECKPOINT_INTERVAL=" + e.Checkpoint.Interval.String(),
 		"GORUN_CHECKPOINT_KEEP=" + n(e.Checkpoint.Keep), "GORUN_CHECKPOINT_KEEP_FOR=" + e.Checkpoint.KeepFor.String(), "GORUN_RESUME=" + strconv.FormatBool(e.Checkpoint.Resume), "GORUN_RESUME_RUN=" + e.Checkpoint.Run,
-		"GORUN_FLIGHT=" + e.Flight, "GORUN_HISTOGRAMS=" + n(e.Histograms),
+		"GORUN_FLIGHT=" + e.Flight, "GORUN_HISTOGRAMS=" + n(e.Histograms), "GORUN_EMERGENCY=" + strconv.FormatBool(e.Emergency),
 		"RANK=" + n(e.Rank), "LOCAL_RANK=" + n(e.LocalRank), "WORLD_SIZE=" + n(e.WorldSize),
 		"LOCAL_WORLD_SIZE=" + n(e.LocalWorldSize),
 		"MASTER_ADDR=" + e.MasterAddr, "MASTER_PORT=" + n(e.MasterPort),
@@ -96,7 +100,7 @@ func ParseEnv(lookup func(string) (string, bool)) (e Env, ok bool, err error) {
 		return d
 	}
 	e.Broker, e.Member, e.Host, e.Bind = text("GORUN_BROKER"), text("GORUN_MEMBER"), text("GORUN_HOST"), text("GORUN_BIND")
-	e.Flight = text("GORUN_FLIGHT")
+	e.Flight, e.Emergency = text("GORUN_FLIGHT"), text("GORUN_EMERGENCY") == "true"
 	if text("GORUN_HISTOGRAMS") != "" { // an older gorun doesn't set it
 		e.Histograms = number("GORUN_HISTOGRAMS")
 	}

@@ -110,7 +110,7 @@ type Bundle struct {
 	SHA256 string `json:"sha256"` // of its model.onnx
 }
 
-// Saved is the word that a checkpoint is durable.
+// Saved reports that a checkpoint is durable or, if Pending or Error is set, that it is not.
 type Saved struct {
 	Generation uint64 `json:"generation"`
 	Step       int    `json:"step"`
@@ -119,6 +119,12 @@ type Saved struct {
 	Run        string `json:"run,omitempty"`     // that it belongs to
 	// Seconds is the time from its snapshot until it was durable.
 	Seconds float64 `json:"seconds,omitempty"`
+	// Pending is the member that holds Step and is working toward a checkpoint of it.
+	Pending string `json:"pending,omitempty"`
+	// Error is why the checkpoint could not be written.
+	Error string `json:"error,omitempty"`
+	// Background means that the ranks did not wait for the checkpoint, and kept training.
+	Background bool `json:"background,omitempty"`
 }
 
 // Stranded is a living rank's word that its connections of a generation have failed and
@@ -132,6 +138,9 @@ type Stranded struct {
 	Peer string `json:"peer,omitempty"`
 	// Damaged is two members of which one got something else than the other had sent.
 	Damaged []string `json:"damaged,omitempty"`
+	// Unsaved is the step of a state that no checkpoint has, if the rank is about to exit with it.
+	// The rank waits for an emergency generation.
+	Unsaved int `json:"unsaved,omitempty"`
 }
 
 // Command is what the launcher asks of all ranks. They act on it after the same step.

@@ -104,8 +104,10 @@ const (
 	EventTraining   = "training" // after a loss, the first step is done
 	EventSlow       = "slow"     // a rank is
 	EventSaved      = "saved"    // a checkpoint
-	EventStop       = "stop"     // somebody has asked for it
-	EventResize     = "resize"   // somebody has asked for it
+	EventSaveFailed = "save-failed"
+	EventResumed    = "resumed" // from a checkpoint
+	EventStop       = "stop"    // somebody has asked for it
+	EventResize     = "resize"  // somebody has asked for it
 	EventHostJoined = "host-joined"
 	EventDrain      = "drain"   // ranks are to leave a host
 	EventDrained    = "drained" // they have

@@ -31,6 +31,8 @@ type Generation struct {
 	// Planned means that all members of the generation before it live. It begins after a
 	// step that they complete, and who isn't part of it is released.
 	Planned bool `json:"planned,omitempty"`
+	// Emergency means that the members do not train. They only save the state that they hold.
+	Emergency bool `json:"emergency,omitempty"`
 }
 
 // State is what a sighting says of a member.

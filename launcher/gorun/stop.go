@@ -37,7 +37,7 @@ func stopCommand() *cobra.Command {
 		},
 	}
 	look.flags(cmd.Flags())
-	cmd.Flags().BoolVar(&now, "now", false, "kill its ranks at once, as a second SIGTERM does")
+	cmd.Flags().BoolVar(&now, "now", false, "kill its ranks at once, without waiting for a checkpoint")
 	return cmd
 }
 

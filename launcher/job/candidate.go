@@ -23,6 +23,8 @@ type candidate struct {
 	fixed      bool              // its program can't go on with other ranks
 	holds      bool              // the job's state, for all that is known
 	stranded   uint64            // the generation in which it has lost its connections
+	unsaved    bool              // it waits for an emergency generation before it exits
+	answered   uint64            // the newest generation in which it has announced a checkpoint
 	finished   uint64            // the generation it has sent a finish record for
 	summary    []string
 	released   bool             // the job has become smaller, and needs it no more

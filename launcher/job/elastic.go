@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
@@ -16,8 +15,6 @@ import (
 // complete. With less than MinNP it waits for hosts, and at last ends as it can be resumed.
 
 const (
-	// closeWithin bounds the step after which ranks save the last checkpoint.
-	closeWithin = 30 * time.Second
 	// coolFirst is how long a host that was lost is left alone. It doubles with each loss, so
 	// that one that comes and goes doesn't keep the others from training.
 	coolFirst = time.Second
@@ -118,7 +115,7 @@ func (j *Job) staying() (n int) {
 
 // adapt has the number of ranks follow from the slots, and starts what is missing.
 func (j *Job) adapt(now time.Time) {
-	if j.phase != training || j.gen.ID == 0 || j.suspect != nil || j.closing > 0 {
+	if j.phase != training || j.gen.ID == 0 || j.suspect != nil {
 		return
 	}
 	if j.elastic() {
@@ -189,8 +186,7 @@ func (j *Job) starveAt() time.Time {
 	return j.short.Add(j.ElasticTimeout)
 }
 
-// starves ends a job that has waited for hosts in vain: ranks that live form a last
-// generation, save after its first step, and end.
+// starves ends a job that has waited for hosts in vain: ranks that live save and end.
 func (j *Job) starves(now time.Time) {
 	cause := Cause{
 		Rank: -1, Host: j.Host, Step: j.steps, Kind: control.KindHost,
@@ -199,41 +195,10 @@ func (j *Job) starves(now time.Time) {
 	if !j.elastic() {
 		cause.Detail = fmt.Sprintf("had no host left, and waited %v for one", j.ElasticTimeout)
 	}
-	alive := 0
-	for _, m := range j.gen.Members {
-		if c := j.members[m.ID]; !c.exited && c.failure == nil {
-			alive++
-		}
+	if n := len(j.holders()); n > 0 && j.Checkpoint {
+		j.at("").warn("no hosts came within %v: %s that are left save a checkpoint and end", j.ElasticTimeout, words.Plural(n, "rank"))
 	}
-	if alive == 0 || !j.Checkpoint {
-		j.fail(cause, control.StatusTemporary, now)
-		return
-	}
-	j.at("").warn("no hosts came within %v: %s that are left save a checkpoint and end", j.ElasticTimeout, words.Plural(alive, "rank"))
-	j.NP, j.MinNP, j.top = alive, alive, alive
-	j.short = time.Time{}
-	j.last, j.closing, j.closeBy = cause, j.gen.ID+1, now.Add(closeWithin)
-	j.dropStarts()
-}
-
-// closes has ranks save and end, once they have done a step together or can't.
-func (j *Job) closes(now time.Time) {
-	if j.phase == training {
-		j.fare(j.last, now)
-	}
-}
-
-// fare ends the job well: ranks save a checkpoint after the same step, and it can go on from
-// there.
-func (j *Job) fare(cause Cause, now time.Time) {
-	j.cause, j.status = &cause, control.StatusTemporary
-	j.cause.Step = j.steps
-	j.stop(now, control.Command{Stop: true, Checkpoint: j.Checkpoint, Why: words.Line(cause.String())})
-	for _, c := range j.candidates() {
-		if c.alive() && !c.registered { // it hears no command
-			j.do(Signal{c.member, syscall.SIGTERM})
-		}
-	}
+	j.fail(cause, control.StatusTemporary, now)
 }
 
 // hostUp takes in a host whose agent is ready: a new one, or one that was lost and is back.
@@ -327,7 +292,7 @@ type Recruiting struct {
 
 // Recruits says what hosts the job looks for now: none where it has what it may have.
 func (j *Job) Recruits(now time.Time) (r Recruiting) {
-	if j.phase != training || !j.elastic() && !j.Joins || j.gen.ID == 0 || j.closing > 0 {
+	if j.phase != training || !j.elastic() && !j.Joins || j.gen.ID == 0 {
 		return r
 	}
 	r.Slots, r.Shrunk = j.missing(), j.shrunk()

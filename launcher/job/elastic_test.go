@@ -159,9 +159,8 @@ func TestAJobWithTooFewSlotsWaits(t *testing.T) {
 func TestAJobThatFindsNoHostsSavesAndEnds(t *testing.T) {
 	p := elastic(t, func(r *Rules) { r.MinNP, r.Checkpoint = 7, true })
 	p.tell(HostLost{"h3", "gone"})
-	p.wait(time.Minute).wantNote("no hosts came within 1m0s: 6 ranks that are left save a checkpoint and end").wantMembers("0.1 1.1 2.1 3.1 6.1 7.1")
-	p.did = nil
-	p.tell(Reported{control.Report{Member: "0.1", Generation: 2, Step: 9}}).want("command stop=true checkpoint=true")
+	p.wait(time.Minute).wantNote("no hosts came within 1m0s: 6 ranks that are left save a checkpoint and end")
+	p.tell(Stranded{Stranded: control.Stranded{Member: "0.1", Generation: 1, Unsaved: 9}}).wantMembers("0.1 1.1 2.1 3.1 6.1 7.1")
 	p.tell(Saved{control.Saved{Generation: 2, Step: 9, Path: "/x"}})
 	for _, m := range p.job.gen.Members {
 		p.exit(m.ID, Ending{Status: 1})

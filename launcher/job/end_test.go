@@ -3,6 +3,7 @@ package job
 import (
 	"errors"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -90,20 +91,35 @@ func TestAnEndThatOvertakesItsStartIsToldWithItsPID(t *testing.T) {
 	p.wantCause(3, control.KindExit, "rank 1 (host h, pid 99) exited")
 }
 
-func TestAStopSaysThatItsCheckpointIsMissing(t *testing.T) {
-	const missing = "note ranks had saved no checkpoint 5s after the stop, and are killed: --grace allows more time"
-	stop := StopAsked{Signal: syscall.SIGTERM, By: "ann"}
+func TestAStopWaitsForItsCheckpoint(t *testing.T) {
+	term, ctrlC := StopAsked{Signal: syscall.SIGTERM}, StopAsked{Signal: syscall.SIGINT}
+	progress := Saved{control.Saved{Step: 9, Pending: "0.1"}}
 	for what, x := range map[string]struct {
-		events []Event
-		said   bool
+		events  []Event // two seconds apart
+		killed  time.Duration
+		unsaved string
 	}{
-		"ranks are late":  {[]Event{stop}, true},
-		"they have saved": {[]Event{stop, Saved{control.Saved{Path: "ck/step-9"}}}, false},
-		"--now":           {[]Event{stop, StopAsked{Signal: syscall.SIGTERM, By: "ann", Now: true}}, false},
+		"no progress":        {[]Event{term}, control.SavePatience, "no progress"},
+		"progress":           {[]Event{term, progress}, control.SavePatience + 2*time.Second, "no progress"},
+		"repeated signals":   {[]Event{term, term, StopAsked{Signal: syscall.SIGHUP}, term}, control.SavePatience, "no progress"},
+		"Ctrl-C twice":       {[]Event{ctrlC, ctrlC}, control.SavePatience, "no progress"},
+		"Ctrl-C three times": {[]Event{ctrlC, ctrlC, ctrlC}, 4 * time.Second, "Ctrl-C"},
+		"a deadline":         {[]Event{StopAsked{Signal: syscall.SIGTERM, Within: 25 * time.Second}, progress}, 25 * time.Second, "deadline"},
+		"--now":              {[]Event{term, StopAsked{Signal: syscall.SIGTERM, By: "ann", Now: true}}, 2 * time.Second, "--now"},
+		"saved":              {[]Event{term, Saved{control.Saved{Step: 9, Path: "ck/step-9"}}}, 6500 * time.Millisecond, ""},
 	} {
-		p := started(t, func(r *Rules) { r.Checkpoint = true }).tell(x.events...).wait(5 * time.Second)
-		if !slices.Contains(p.did, "SIGKILL 0.1") || slices.Contains(p.did, missing) != x.said {
-			t.Errorf("%s: decided %q; want a kill, and the warning: %v", what, p.did, x.said)
+		p := started(t, func(r *Rules) { r.Checkpoint = true }).tell(Reported{control.Report{Member: "0.1", Generation: 1, Step: 9}})
+		began := p.now
+		for i, e := range x.events {
+			p.wait(min(time.Duration(i), 1) * 2 * time.Second).tell(e)
+		}
+		for !slices.Contains(p.did, "SIGKILL 0.1") {
+			p.wait(500 * time.Millisecond)
+		}
+		after := p.now.Sub(began)
+		v := p.exit("0.1", killed).exit("1.1", killed).exit("2.1", killed).verdict()
+		if after != x.killed || !strings.Contains(v.Unsaved, x.unsaved) || (v.Unsaved == "") != (x.unsaved == "") {
+			t.Errorf("%s: killed after %v, unsaved %q; want %v, %q", what, after, v.Unsaved, x.killed, x.unsaved)
 		}
 	}
 }

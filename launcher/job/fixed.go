@@ -1,9 +1,6 @@
 package job
 
-import (
-	"errors"
-	"time"
-)
+import "errors"
 
 // errFixed is why a job with fixed ranks is neither resized nor moved.
 var errFixed = errors.New("its program needs the ranks that it has: a Python program can change them only inside hvd.elastic.run")
@@ -21,13 +18,4 @@ func (j *Job) fixed() bool {
 		}
 	}
 	return false
-}
-
-// exitGrace is how long ranks may take to exit once all have finished. Those that finish with fixed ranks are
-// interpreters, which still have exit handlers to run and files to flush.
-func (j *Job) exitGrace() time.Duration {
-	if j.fixed() {
-		return 12 * j.Grace
-	}
-	return j.Grace
 }

@@ -44,12 +44,6 @@ func TestFixedRanksSaveWhenAHostIsAboutToGo(t *testing.T) {
 	}
 }
 
-func TestInterpretersHaveAMinuteToExit(t *testing.T) {
-	p := started(t, nil).fix("0.1", true).finish(1, "0.1", "1.1", "2.1").want("commit 2: 0.1 1.1 2.1 done")
-	p.exit("1.1", well).exit("2.1", well).wait(59 * time.Second).want()
-	p.wait(time.Second).want("note rank 0 (pid 4711) had not ended 1m0s after every rank had finished: killed; --grace allows more time", "SIGKILL 0.1")
-}
-
 func TestAFixedRankMayWorkAloneForLong(t *testing.T) {
 	for _, c := range []struct {
 		alone          time.Duration

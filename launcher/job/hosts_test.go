@@ -66,11 +66,19 @@ func TestALostHostEndsTheJob(t *testing.T) {
 	}
 }
 
-func TestALostHostAfterTheEndIsNoFailure(t *testing.T) {
+// The ranks of that host may have been at their work after worker.Run.
+func TestAHostThatIsLostBeforeItsRanksExitFailsTheJob(t *testing.T) {
 	p := started(t, twoHosts)
 	p.finish(1, "0.1", "1.1", "2.1").want("commit 2: 0.1 1.1 2.1 done")
 	p.tell(HostLost{"h2", "gone"})
 	p.exit("2.1", well)
+	p.wantCause(control.StatusNoHost, control.KindHost, "was lost with its host")
+}
+
+func TestAHostThatIsLostAfterItsRanksExitIsNoFailure(t *testing.T) {
+	p := started(t, twoHosts)
+	p.finish(1, "0.1", "1.1", "2.1").exit("0.1", well).exit("1.1", well)
+	p.tell(HostLost{"h2", "gone"}).exit("2.1", well)
 	if v := p.verdict(); !v.OK {
 		t.Errorf("verdict %+v: all ranks had finished", v)
 	}

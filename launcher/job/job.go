@@ -86,42 +86,39 @@ type Job struct {
 
 	attempt int // of a gang, from 1
 
-	lost      map[int]string // hosts that are gone, and why
-	stays     map[int]*hostRecord
-	shut      map[string]time.Time // hosts that it doesn't use and that were closed, and when: an agent may be on its way
-	top       int                  // ranks that an elastic job grows to
-	short     time.Time            // since when it has too few slots; zero if it hasn't
-	closing   uint64               // the generation whose ranks save and end; 0 for none
-	closeBy   time.Time
-	last      Cause     // of their end
-	restarts  int       // that are not forgiven
-	forgiven  int       // restarts
-	restarted time.Time // last
-	resteps   int       // steps done then
-	evictions int
-	steps     int
-	epochs    int
-	saved     string
-	savedRun  string            // as control.Saved has it
-	resumed   control.Saved     // the checkpoint that the ranks resumed from last
-	stuckAt   int               // steps done when a rank was first stranded there
-	anew      string            // why the ranks want to start over
-	stuckFrom uint64            // the generation then
-	broken    map[link][]uint64 // the generations in which a link has failed, since brokenAt
-	brokenAt  int               // steps done
-	damaged   map[link]int      // frames that have arrived otherwise than they were sent
-	repeated  sameStepFailures
-	outage    outage
-	cause     *Cause
-	status    int
-	suspect   *Cause // lost its peers, and nobody else is to blame yet
-	suspectS  int
-	blameAt   time.Time
-	stopped   syscall.Signal
-	asked     bool      // by a signal to gorun itself
-	killAt    time.Time // when what remains is killed; zero for no plan to
-	saveBy    time.Time // the same, as long as ranks owe the checkpoint of a stop
-	giveUpAt  time.Time // when waiting for the killed ends
+	lost       map[int]string // hosts that are gone, and why
+	stays      map[int]*hostRecord
+	shut       map[string]time.Time // hosts that it doesn't use and that were closed, and when: an agent may be on its way
+	top        int                  // ranks that an elastic job grows to
+	short      time.Time            // since when it has too few slots; zero if it hasn't
+	restarts   int                  // that are not forgiven
+	forgiven   int                  // restarts
+	restarted  time.Time            // last
+	resteps    int                  // steps done then
+	evictions  int
+	steps      int
+	epochs     int
+	saves      saves
+	stuckAt    int               // steps done when a rank was first stranded there
+	anew       string            // why the ranks want to start over
+	stuckFrom  uint64            // the generation then
+	broken     map[link][]uint64 // the generations in which a link has failed, since brokenAt
+	brokenAt   int               // steps done
+	damaged    map[link]int      // frames that have arrived otherwise than they were sent
+	repeated   sameStepFailures
+	outage     outage
+	cause      *Cause
+	status     int
+	suspect    *Cause // lost its peers, and nobody else is to blame yet
+	suspectS   int
+	blameAt    time.Time
+	stopped    syscall.Signal
+	asked      time.Time // when gorun itself last got a signal that counted; zero if it has not
+	warned     bool      // the user was told that another Ctrl-C loses the checkpoint
+	deadline   time.Time // when a scheduler kills the job; zero if none does
+	killAt     time.Time // when what remains is killed; zero for no plan to
+	finishedAt time.Time // when all ranks had finished; zero once the wait for them was announced
+	giveUpAt   time.Time // when waiting for the killed ends
 
 	acts []Act
 }
@@ -150,7 +147,7 @@ func (j *Job) Begin(now time.Time) []Act {
 
 // Handle is told of an event and says what to do about it.
 func (j *Job) Handle(e Event, now time.Time) []Act {
-	if r, ok := e.(Reported); ok && j.closing == 0 && !j.outage.ends(r.Report) && !j.inherits(r.Report) {
+	if r, ok := e.(Reported); ok && !j.outage.ends(r.Report) && !j.inherits(r.Report) {
 		j.report(r.Report) // there are many of them, and nothing else follows from one
 		return j.take()
 	}
@@ -182,9 +179,6 @@ func (j *Job) Handle(e Event, now time.Time) []Act {
 	case Reported:
 		j.report(e.Report)
 		j.trains(e.Report, now)
-		if j.closing > 0 && e.Report.Generation >= j.closing {
-			j.closes(now)
-		}
 	case Failed:
 		j.failed(e.Failure, now)
 	case Finished:
@@ -192,10 +186,7 @@ func (j *Job) Handle(e Event, now time.Time) []Act {
 	case Stranded:
 		j.stranded(e, now)
 	case Saved:
-		j.saved, j.savedRun, j.saveBy = e.Saved.Path, e.Saved.Run, time.Time{}
-		if e.Saved.Resumed {
-			j.resumed = e.Saved
-		}
+		j.recordSave(e.Saved, now)
 	case Said:
 		if c := j.members[e.Member]; c != nil {
 			j.about(c).note("%s", words.Line(e.Line))
@@ -228,7 +219,7 @@ func (j *Job) Handle(e Event, now time.Time) []Act {
 	}
 	j.adapt(now)
 	j.clock(now)
-	if j.regroup(now) {
+	if !j.emergency(now) && j.regroup(now) {
 		j.adapt(now) // there may be more to do in the new one
 	}
 	j.emptied(now)
@@ -248,9 +239,10 @@ func (j *Job) Deadline() time.Time {
 	earlier(j.killAt)
 	earlier(j.giveUpAt)
 	earlier(j.blameAt)
+	earlier(j.lateExitAt())
+	earlier(j.laggardsAt())
 	if j.phase == training {
 		earlier(j.starveAt())
-		earlier(j.closeBy)
 		earlier(j.fenced)
 		for _, s := range j.stays {
 			earlier(s.roomBy)
@@ -311,9 +303,6 @@ func (j *Job) clock(now time.Time) {
 	if j.phase == training && due(j.starveAt()) {
 		j.starves(now)
 	}
-	if due(j.closeBy) {
-		j.closes(now)
-	}
 	for site := range j.Sites {
 		if s := j.stays[site]; s != nil && due(s.roomBy) {
 			j.crowds(site, now)
@@ -342,20 +331,14 @@ func (j *Job) clock(now time.Time) {
 	if len(late) > 0 {
 		j.fail(lateCause(late, j.NP, j.StartTimeout), control.StatusTemporary, now)
 	}
+	if due(j.lateExitAt()) {
+		j.announceLateExit()
+	}
+	if due(j.laggardsAt()) {
+		j.dropLaggards()
+	}
 	if due(j.killAt) {
-		if j.phase == finishing {
-			for _, c := range j.candidates() {
-				if c.alive() && j.ranked(c) {
-					j.about(c).warn("rank %d (pid %d) had not ended %v after every rank had finished: killed; --grace allows more time", c.rank, c.pid, j.exitGrace())
-				}
-			}
-		}
-		if j.killAt.Equal(j.saveBy) {
-			j.at("").warn("ranks had saved no checkpoint %v after the stop, and are killed: --grace allows more time", j.Grace)
-		}
-		j.killAt = time.Time{}
-		j.giveUpAt = now.Add(DrainWithin)
-		j.signalAll(syscall.SIGKILL)
+		j.expire(now)
 	}
 }
 
@@ -403,14 +386,15 @@ func (j *Job) generations() uint64 {
 func (j *Job) Verdict(now time.Time) Verdict {
 	v := Verdict{
 		Job: j.Job, OK: j.cause == nil, Status: j.status, Cause: j.cause,
-		Generations: j.generations(), Steps: j.steps, Restarts: j.restarts + j.forgiven, Saved: j.saved, Run: j.savedRun,
+		Generations: j.generations(), Steps: j.steps, Restarts: j.restarts + j.forgiven, Saved: j.saves.path, Run: j.saves.run,
 		Values: control.Merged(j.values, j.finalValues), Bundle: j.bundle,
 		Seconds: now.Sub(j.Started).Seconds(), Started: float64(j.Started.UnixMicro()) / 1e6,
 		NotFinite: slices.DeleteFunc(slices.Clone(j.leftOut), j.finalValues.Has),
 	}
-	if j.stopped != 0 && j.stopped != syscall.SIGINT && j.Checkpoint && j.saved != "" {
+	if j.stopped != 0 && j.stopped != syscall.SIGINT && j.Checkpoint && j.saves.path != "" {
 		v.Status = control.StatusTemporary
 	}
+	j.judgeSaves(&v)
 	// Reports of steps that were done before may come after the word of what went wrong.
 	if c := v.Cause; c != nil && c.Times == 0 {
 		c.Step = max(c.Step, j.steps)
@@ -425,7 +409,7 @@ func (j *Job) Verdict(now time.Time) Verdict {
 // unfit is Verdict.Unfit.
 func (j *Job) unfit() bool {
 	refused := j.status == control.StatusUsage || j.status == control.StatusDisagree
-	return refused && j.saved != "" && j.saved == j.resumed.Path && j.steps <= j.resumed.Step
+	return refused && j.saves.path != "" && j.saves.path == j.saves.resumed.Path && j.steps <= j.saves.resumed.Step
 }
 
 // summary is what a job that trained says last.

@@ -510,7 +510,7 @@ func TestSignals(t *testing.T) {
 	t.Run("asked", func(t *testing.T) {
 		p := started(t, func(r *Rules) { r.Checkpoint = true })
 		p.tell(StopAsked{Signal: syscall.SIGTERM})
-		p.want("note SIGTERM: ranks save a checkpoint after the same step and end; a second one kills them at once", "command stop=true checkpoint=true")
+		p.want("note SIGTERM: ranks save a checkpoint after the same step and end; gorun stop --now kills them at once", "command stop=true checkpoint=true")
 		p.tell(Saved{control.Saved{Step: 9, Path: "ck/step-9"}})
 		p.exit("0.1", Ending{Status: 1}).exit("1.1", Ending{Status: 1}).exit("2.1", Ending{Status: 1}).want()
 		p.wantCause(75, control.KindStopped, "was stopped by SIGTERM")
@@ -529,7 +529,9 @@ func TestSignals(t *testing.T) {
 		p := started(t, nil)
 		p.tell(StopAsked{Signal: syscall.SIGHUP})
 		p.did = nil
-		p.tell(StopAsked{Signal: syscall.SIGHUP})
+		p.tell(StopAsked{Signal: syscall.SIGTERM}).want()                  // as timeout(1) sends it
+		p.wait(time.Second).tell(StopAsked{Signal: syscall.SIGHUP}).want() // as a closed terminal does
+		p.tell(StopAsked{Signal: syscall.SIGTERM})
 		p.want("SIGKILL 0.1", "SIGKILL 1.1", "SIGKILL 2.1")
 		// Even what SIGKILL doesn't end doesn't hold up the verdict.
 		p.wait(DrainWithin)
@@ -549,7 +551,7 @@ func TestSignals(t *testing.T) {
 		p := started(t, nil)
 		p.tell(StopAsked{Signal: syscall.SIGTERM, By: "ann@h2"})
 		p.did = nil
-		p.tell(StopAsked{Signal: syscall.SIGINT}).want("SIGKILL 0.1", "SIGKILL 1.1", "SIGKILL 2.1")
+		p.wait(time.Second).tell(StopAsked{Signal: syscall.SIGINT}).want("SIGKILL 0.1", "SIGKILL 1.1", "SIGKILL 2.1")
 	})
 	t.Run("asked for by gorun stop --now", func(t *testing.T) {
 		p := started(t, func(r *Rules) { r.Checkpoint = true })
@@ -576,14 +578,18 @@ func TestSignals(t *testing.T) {
 	})
 }
 
-func TestWhatDoesNotEndAfterTheFinishIsKilled(t *testing.T) {
-	p := started(t, nil)
-	p.finish(1, "0.1", "1.1", "2.1").exit("1.1", well).exit("2.1", well)
-	p.did = nil
-	p.wait(5*time.Second).want("note rank 0 (pid 4711) had not ended 5s after every rank had finished: killed; --grace allows more time", "SIGKILL 0.1")
-	p.exit("0.1", killed)
-	if v := p.verdict(); !v.OK {
-		t.Errorf("verdict %+v: what was trained and saved is good", v)
+func TestWorkAfterRun(t *testing.T) {
+	for _, finishes := range []bool{true, false} {
+		p := started(t, nil)
+		p.finish(1, "0.1", "1.1", "2.1").exit("1.1", well).exit("2.1", well)
+		p.did = nil
+		p.wait(59 * time.Minute).want("note training has finished; waiting up to 1h0m0s for rank 0 (pid 4711) to exit")
+		if !finishes {
+			p.wait(time.Minute).want("SIGKILL 0.1").exit("0.1", killed)
+			p.wantCause(control.StatusTemporary, control.KindTimeout, "had not exited 1h0m0s after training")
+		} else if v := p.exit("0.1", well).verdict(); !v.OK {
+			t.Errorf("verdict %+v, cause %v", v, v.Cause)
+		}
 	}
 }
 
@@ -656,13 +662,13 @@ func TestASignalOnAllHostsIsOne(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := started(t, func(r *Rules) { r.Checkpoint = true })
-			p.tell(signals...)
+			p.wait(time.Second).tell(signals...)
 			if said := strings.Join(p.did, "\n"); strings.Count(said, "command stop=true checkpoint=true") != 1 || strings.Contains(said, "SIGKILL") {
 				t.Fatalf("decided\n%s", said)
 			}
 			p.tell(Saved{control.Saved{Path: "ck/step-000000007"}})
 			if p.did = nil; name != "gorun's never" {
-				p.tell(own).want("SIGKILL 0.1", "SIGKILL 1.1", "SIGKILL 2.1")
+				p.wait(time.Second).tell(own).want("SIGKILL 0.1", "SIGKILL 1.1", "SIGKILL 2.1")
 			}
 			p.exit("0.1", killed).exit("1.1", killed).exit("2.1", killed)
 			p.wantCause(75, control.KindStopped, "was stopped by SIGTERM")

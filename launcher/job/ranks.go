@@ -165,7 +165,7 @@ func (j *Job) failed(f control.Failure, now time.Time) {
 	}
 	if f.Kind == control.KindHelp {
 		if j.phase == training {
-			j.stop(now, control.Command{Stop: true, Why: f.Detail})
+			j.stop(f.Detail, true, now)
 		}
 		return
 	}
@@ -180,8 +180,8 @@ func (j *Job) failed(f control.Failure, now time.Time) {
 	if own && j.cause != nil && j.cause.member == c.member && j.cause.Kind == f.Kind {
 		j.cause.Detail = verb(f.Kind) + f.Detail // it knows best
 	}
-	if f.Saved != "" {
-		j.saved, j.savedRun = f.Saved, f.SavedRun
+	if f.Saved != "" && j.saves.path == "" {
+		j.saves.path, j.saves.run = f.Saved, f.SavedRun
 	}
 	if f.Kind == control.KindPaused {
 		j.finalValues, j.steps = control.Merged(j.finalValues, f.Values), max(j.steps, f.Step)
@@ -200,6 +200,10 @@ func (j *Job) failed(f control.Failure, now time.Time) {
 func (j *Job) stranded(e Stranded, now time.Time) {
 	s := e.Stranded
 	c := j.members[s.Member]
+	if c != nil && (s.Unsaved > 0 || j.gen.Emergency) {
+		j.askedToSave(c, s)
+		return
+	}
 	if c == nil || c.exited || j.phase != training {
 		return
 	}
@@ -255,9 +259,13 @@ func (j *Job) finish(f control.Finish, now time.Time) {
 	j.gen, j.earlier = next, nil
 	j.phase = finishing
 	j.dropStarts()
-	j.killAt = now.Add(j.exitGrace())
+	j.finishedAt, j.killAt = now, now.Add(j.exitWithin())
 	for _, c := range j.candidates() {
-		if c.alive() && !c.registered { // it was to join, and hears of nothing yet
+		switch {
+		case c.exited || j.ranked(c):
+		case c.registered:
+			c.killAt = now.Add(j.Grace)
+		default: // it was to join, and hears of nothing yet
 			c.killAt = now.Add(min(j.Grace, uselessFor))
 			j.do(Signal{c.member, syscall.SIGTERM})
 		}
@@ -287,7 +295,7 @@ func (j *Job) exited(c *candidate, end Ending, now time.Time) {
 	switch {
 	case j.phase == stopping || j.phase == restarting || c.released:
 	case j.phase == finishing:
-		if end.Status != 0 && end.lost == "" && !j.killed(now) && j.ranked(c) {
+		if end.Status != 0 && j.ranked(c) { // also with its host: its work after worker.Run may not be done
 			j.blame(c, now)
 		}
 	case j.hasJoined():
@@ -444,12 +452,18 @@ func (j *Job) regroup(now time.Time) (committed bool) {
 	}
 	j.anew = ""
 	next.Why = why
+	j.advance(next, now)
+	return true
+}
+
+// advance commits a generation, and gives its members their ranks.
+func (j *Job) advance(next rendezvous.Generation, now time.Time) {
 	j.do(Commit{j.gen.ID, next})
 	before := j.gen
 	j.gen, j.since = next, now
 	if before.ID > 0 {
 		j.earlier = append(j.earlier, before)
-		j.note("generation %d: %s", next.ID, why)
+		j.note("generation %d: %s", next.ID, next.Why)
 	}
 	j.release(before)
 	for r, m := range next.Members {
@@ -464,5 +478,4 @@ func (j *Job) regroup(now time.Time) (committed bool) {
 	if !slices.ContainsFunc(next.Members, func(m rendezvous.Member) bool { return j.members[m.ID].holds }) {
 		j.hold()
 	}
-	return true
 }

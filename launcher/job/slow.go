@@ -183,7 +183,7 @@ func (j *Job) slow(e Slowed, now time.Time) {
 // mayEvict says whether a rank may be replaced for being slow: not while the job is about to
 // change anyway, not a process that has hardly begun, and not without end.
 func (j *Job) mayEvict(c *candidate, now time.Time) bool {
-	if j.EvictSlow == 0 || j.evictions >= mostEvicted || now.Before(c.settles) || j.phase != training || j.closing > 0 || j.suspect != nil || j.grows() || j.drains() {
+	if j.EvictSlow == 0 || j.evictions >= mostEvicted || now.Before(c.settles) || j.phase != training || j.suspect != nil || j.grows() || j.drains() {
 		return false
 	}
 	for _, m := range j.gen.Members {

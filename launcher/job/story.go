@@ -58,9 +58,14 @@ func (j *Job) Story(e Event, acts []Act) (told []control.Event) {
 			}
 		}
 	case Saved:
-		if !e.Saved.Resumed {
+		switch saved := e.Saved; {
+		case saved.Error != "":
+			add(control.EventSaveFailed, func(s *control.Event) { s.Step, s.Detail = saved.Step, words.Line(saved.Error) })
+		case saved.Resumed:
+			add(control.EventResumed, func(s *control.Event) { s.Step, s.Detail = saved.Step, "resumed from "+words.Line(saved.Path) })
+		case saved.Pending == "":
 			add(control.EventSaved, func(s *control.Event) {
-				s.Step, s.Seconds, s.Detail = e.Saved.Step, e.Saved.Seconds, words.Line(e.Saved.Path)
+				s.Step, s.Seconds, s.Detail = saved.Step, saved.Seconds, words.Line(saved.Path)
 			})
 		}
 	case ResizeAsked:

@@ -1,6 +1,9 @@
 package job
 
 import (
+	"fmt"
+	"strings"
+
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
@@ -14,11 +17,13 @@ type Verdict struct {
 	Generations uint64  `json:"generations"`
 	Steps       int     `json:"steps"`
 	Seconds     float64 `json:"seconds"`
-	Started     float64 `json:"started"`          // Unix seconds
-	Restarts    int     `json:"restarts"`         // processes (for gangs: gangs) that were started anew
-	Saved       string  `json:"saved,omitempty"`  // newest checkpoint
-	Run         string  `json:"run,omitempty"`    // that it belongs to
-	Resume      string  `json:"resume,omitempty"` // the command that goes on from it
+	Started     float64 `json:"started"`                // Unix seconds
+	Restarts    int     `json:"restarts"`               // processes (for gangs: gangs) that were started anew
+	Saved       string  `json:"saved,omitempty"`        // newest checkpoint
+	Run         string  `json:"run,omitempty"`          // that it belongs to
+	Resume      string  `json:"resume,omitempty"`       // the command that goes on from it
+	Unsaved     string  `json:"unsaved,omitempty"`      // why the steps after that checkpoint are in none
+	FailedSaves int     `json:"failed_saves,omitempty"` // checkpoints that could not be written
 	Summary     string  `json:"summary,omitempty"`
 	Flight      string  `json:"flight,omitempty"` // folder of what ranks did last before a failure
 	// Values are the last of the program's own numbers or, once it has finished, those of the model it keeps.
@@ -61,6 +66,9 @@ func (v Verdict) Line() string {
 	line := "job " + v.Job + " " + how + words.Line(v.Cause.String())
 	for _, f := range v.Folders {
 		line += "; any files that ranks saved are in " + f.Host + ":" + f.Path
+	}
+	if v.Unsaved != "" && !strings.Contains(line, v.Unsaved) {
+		line += fmt.Sprintf("; step %d was not saved: %s", v.Steps, v.Unsaved)
 	}
 	if v.Saved != "" {
 		line += "; newest checkpoint " + v.Saved

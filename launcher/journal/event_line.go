@@ -16,6 +16,8 @@ func EventLine(e control.Event) string {
 		return fmt.Sprintf("host %s was lost: %s", e.Host, e.Detail)
 	case control.EventSaved:
 		return fmt.Sprintf("checkpoint of step %d saved: %s", e.Step, e.Detail)
+	case control.EventSaveFailed:
+		return fmt.Sprintf("step %d was not saved: %s", e.Step, e.Detail)
 	case control.EventResize:
 		return "asked to resize: " + e.Detail
 	case control.EventStop:

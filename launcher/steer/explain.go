@@ -28,6 +28,8 @@ type Account struct {
 	Stalls      int             `json:"stalls"`         // ranks that hung
 	Repair      float64         `json:"repair_seconds"` // without a step, after losses
 	Checkpoints int             `json:"checkpoints"`
+	FailedSaves int             `json:"failed_saves,omitempty"`  // checkpoints that could not be written
+	Unsaved     int             `json:"unsaved_steps,omitempty"` // that a job which ended early has in no checkpoint
 	Resizes     int             `json:"resizes"`
 	Missed      uint64          `json:"missed,omitempty"` // events that weren't kept
 	Ended       bool            `json:"ended"`
@@ -44,6 +46,7 @@ func account(events []control.Event, missed uint64) Account {
 		return a
 	}
 	a.Job, a.Started = events[0].Job, events[0].T
+	saved := 0
 	for _, e := range events {
 		a.Seconds = e.T - a.Started
 		a.Steps = max(a.Steps, e.Step)
@@ -62,11 +65,19 @@ func account(events []control.Event, missed uint64) Account {
 			a.Generations = max(a.Generations, e.Generation)
 		case control.EventSaved:
 			a.Checkpoints++
+			saved = e.Step
+		case control.EventResumed:
+			saved = e.Step
+		case control.EventSaveFailed:
+			a.FailedSaves++
 		case control.EventResize:
 			a.Resizes++
 		case control.EventEnd:
 			a.Generations = max(a.Generations, e.Generation)
 			a.Ended, a.Status, a.End, a.Flight = true, e.Status, e.Detail, e.Flight
+			if e.Status != nil && *e.Status != 0 {
+				a.Unsaved = max(a.Steps-saved, 0)
+			}
 		}
 	}
 	return a
@@ -128,10 +139,16 @@ func (a Account) write(w io.Writer) error {
 // sum is what there was of each, and what losses cost.
 func (a Account) sum() string {
 	text := fmt.Sprintf("%s · %s · %s", words.Plural(int(a.Generations), "generation"), words.Plural(a.Steps, "step"), words.Plural(a.Checkpoints, "checkpoint"))
+	if a.FailedSaves > 0 {
+		text += " · " + words.Plural(a.FailedSaves, "failed save")
+	}
 	if a.Resizes > 0 {
 		text += " · asked to resize " + words.Plural(a.Resizes, "time")
 	}
-	if a.RanksLost+a.HostsLost == 0 {
+	switch {
+	case a.Unsaved > 0:
+		text += " · " + words.Plural(a.Unsaved, "step") + " not saved"
+	case a.RanksLost+a.HostsLost+a.FailedSaves == 0:
 		return text + " · nothing lost"
 	}
 	if a.RanksLost > 0 {

@@ -43,6 +43,9 @@ func Stop(ctx context.Context, f Found, now bool, by string, stdout, stderr *os.
 		return err
 	}
 	line := end.Line
+	if end.Status == control.StatusCheckpoint { // it has stopped, but could not save
+		return &words.Refusal{Status: end.Status, Text: line}
+	}
 	if end.OK {
 		line = fmt.Sprintf("job %s had finished: %s", f.Job, line)
 	}

@@ -1,0 +1,192 @@
+package job
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/launcher/words"
+)
+
+// While a live rank holds the state, the job does not end without saving it. Ranks that are asked
+// to stop normally save after their next step. A rank that cannot reach a step, because a peer is
+// gone or its own program has failed, asks for an emergency generation before it exits:
+//
+//	rank    Stranded{Unsaved} ──►           connect, synchronise, save ──► Saved ──► exit
+//	job                    commit the live ranks, with Emergency set
+//
+// Until the checkpoint is written the grace period does not apply. The wait ends only at the
+// scheduler's deadline, or after control.SavePatience without progress.
+
+// saves is what the job knows of its checkpoints.
+type saves struct {
+	path, run string        // of the newest checkpoint
+	step      int           // of that checkpoint
+	resumed   control.Saved // the checkpoint that the ranks resumed from last
+	failed    int           // checkpoints that could not be written
+	owed      bool          // the job is ending, and its last checkpoint is still to come
+	concluded bool          // it has come, or has failed
+	progress  time.Time     // when that checkpoint last made progress
+	announced bool          // the user was told that the job waits for it
+	failure   string        // why there will be no last checkpoint
+	unwritten bool          // the reason is that it could not be written
+	culled    uint64        // the newest emergency generation whose laggards were dealt with
+}
+
+// recordSave takes in a rank's report on a checkpoint.
+func (j *Job) recordSave(s control.Saved, now time.Time) {
+	v := &j.saves
+	if !s.Resumed {
+		j.steps = max(j.steps, s.Step)
+	}
+	switch {
+	case s.Pending != "":
+		if c := j.members[s.Pending]; c != nil {
+			c.answered, c.holds = max(c.answered, s.Generation), true
+		}
+		v.progress, v.concluded = now, v.concluded && s.Step <= v.step
+		return
+	case s.Error != "":
+		v.failed++
+		if !s.Background {
+			v.failure, v.unwritten = words.Line(s.Error), true
+		}
+	default:
+		v.path, v.run, v.step = s.Path, s.Run, s.Step
+		v.failure, v.unwritten = "", false
+		if s.Resumed {
+			v.resumed = s
+		}
+	}
+	if s.Background || s.Resumed {
+		return
+	}
+	if j.gen.Emergency && s.Generation == j.gen.ID {
+		for _, m := range j.gen.Members {
+			j.members[m.ID].unsaved = false
+		}
+	}
+	if v.owed && j.giveUpAt.IsZero() { // the grace period starts again, for the ranks to exit
+		j.killAt, v.concluded = j.graceFrom(now), true
+	}
+}
+
+// holders returns the ranks that hold the state and can still save it.
+func (j *Job) holders() (all []*candidate) {
+	for _, c := range j.candidates() {
+		if c.holds && c.alive() && c.failure == nil && c.stalled == "" {
+			all = append(all, c)
+		}
+	}
+	return all
+}
+
+// saving reports whether the job is ending and its ranks may still write a last checkpoint.
+func (j *Job) saving() bool { return j.saves.owed && !j.saves.concluded && len(j.holders()) > 0 }
+
+// awaitSave extends the time of ranks that hold unsaved steps, and reports whether it did.
+func (j *Job) awaitSave(now time.Time) bool {
+	v := &j.saves
+	if !j.saving() || j.steps <= v.step {
+		return false
+	}
+	until := j.beforeDeadline(v.progress.Add(max(control.SavePatience, j.Grace)))
+	if !now.Before(until) {
+		v.failure = fmt.Sprintf("the ranks had made no progress for %v, and were killed", now.Sub(v.progress).Round(time.Second))
+		if until.Equal(j.deadline) {
+			v.failure = "the scheduler's deadline came first; --checkpoint-every limits what that costs"
+		}
+		return false
+	}
+	if !v.announced {
+		v.announced = true
+		j.note("waiting for the ranks to save step %d; gorun stop --now %s kills them", j.steps, j.Job)
+	}
+	if j.killAt = now.Add(j.Grace); until.Before(j.killAt) {
+		j.killAt = until
+	}
+	return true
+}
+
+// askedToSave takes in a rank's request for an emergency generation, or for another one in place of
+// one whose connections have failed.
+func (j *Job) askedToSave(c *candidate, s control.Stranded) {
+	if s.Generation == j.gen.ID {
+		c.stranded = s.Generation
+	}
+	if s.Unsaved > 0 {
+		c.unsaved, c.holds, j.saves.concluded = true, true, false
+		j.steps = max(j.steps, s.Unsaved)
+	}
+}
+
+// emergency commits an emergency generation if a rank waits for one. It reports whether a rank
+// does, in which case no other generation may follow yet.
+func (j *Job) emergency(now time.Time) bool {
+	if j.phase != training && j.phase != stopping || j.gen.Done || !j.giveUpAt.IsZero() {
+		return false
+	}
+	var live []rendezvous.Member
+	asked, stranded := false, false
+	for _, m := range j.gen.Members {
+		if c := j.members[m.ID]; c.state() == rendezvous.Registered && c.stalled == "" {
+			live = append(live, m)
+			asked, stranded = asked || c.unsaved, stranded || c.stranded == j.gen.ID
+		}
+	}
+	if !asked || j.gen.Emergency && !stranded && len(live) == len(j.gen.Members) {
+		return asked
+	}
+	why := fmt.Sprintf("%s for an emergency checkpoint", words.Plural(len(live), "rank"))
+	j.advance(rendezvous.Generation{ID: j.gen.ID + 1, Members: live, Why: why, Emergency: true}, now)
+	return true
+}
+
+// laggardsAt returns when the ranks of an emergency generation stop waiting for those that have
+// not joined it, or zero for never.
+func (j *Job) laggardsAt() time.Time {
+	if !j.gen.Emergency || j.phase != stopping || j.saves.culled == j.gen.ID {
+		return time.Time{}
+	}
+	wait := j.Grace
+	if !j.deadline.IsZero() {
+		wait = min(wait, j.deadline.Sub(j.since)/4)
+	}
+	return j.since.Add(wait)
+}
+
+// dropLaggards kills the ranks that keep an emergency generation waiting, if the others hold the
+// whole state.
+func (j *Job) dropLaggards() {
+	j.saves.culled = j.gen.ID
+	laggards := slices.DeleteFunc(j.holders(), func(c *candidate) bool { return c.answered == j.gen.ID })
+	if len(laggards) == len(j.holders()) || j.least() > 0 {
+		return
+	}
+	for _, c := range laggards {
+		c.stalled = "did not join the emergency checkpoint"
+		j.about(c).warn("rank %d (pid %d on %s) does not answer: it is killed, and the others save without it", c.rank, c.pid, c.host)
+		j.do(Signal{c.member, syscall.SIGKILL})
+	}
+}
+
+// judgeSaves adds to a verdict what was not saved. A stop whose checkpoint could not be written
+// must not look like one that can be resumed without loss.
+func (j *Job) judgeSaves(v *Verdict) {
+	s := j.saves
+	v.FailedSaves = s.failed
+	if v.OK || !j.Checkpoint || j.steps <= s.step || v.Cause.Kind == control.KindPaused {
+		return
+	}
+	v.Unsaved = cmp.Or(s.failure, "no rank that could save it was left")
+	if s.concluded && !s.unwritten { // the job had gone back to a checkpoint, or to a snapshot
+		v.Unsaved = fmt.Sprintf("the ranks held only step %d", s.step)
+	}
+	if s.unwritten && v.Stopped() {
+		v.Status = control.StatusCheckpoint
+	}
+}

@@ -38,6 +38,8 @@ type Cluster struct {
 	errs     []error
 	said     []string
 	saved    []control.Saved
+
+	failedSaves []control.Saved
 }
 
 // Rank is one incarnation of a rank's process.
@@ -206,7 +208,13 @@ func (j clusterJob) Watch(ctx context.Context, after uint64) (rendezvous.Generat
 }
 
 func (j clusterJob) Saved(_ context.Context, s control.Saved) error {
-	return j.heard(func() { j.c.saved = append(j.c.saved, s) })
+	return j.heard(func() {
+		if s.Error != "" {
+			j.c.failedSaves = append(j.c.failedSaves, s)
+		} else {
+			j.c.saved = append(j.c.saved, s)
+		}
+	})
 }
 
 func (j clusterJob) Stranded(_ context.Context, s control.Stranded) error {

@@ -59,6 +59,9 @@ type scored struct {
 
 // means is the values of a sweep, averaged over the samples of all ranks. It is collective.
 func (s *Session) means(w sweep) (_ []float64, err error) {
+	if err := s.settleSoon(); err != nil {
+		return nil, err
+	}
 	if m := s.st.Model; m.Rows() == 0 {
 		const evaluationRows = 64
 		if err := s.compile(evaluationRows); err != nil {
@@ -93,6 +96,15 @@ func (s *Session) means(w sweep) (_ []float64, err error) {
 	return sums[:w.values], nil
 }
 
+// interrupted returns an error if a sweep should be given up: its generation is over, or the job
+// was asked to stop and has steps to save.
+func (s *Session) interrupted() error {
+	if e := &s.p.emergency; e.possible && s.p.stopping() && e.covered.Load() != int64(s.st.step) {
+		return errInterrupted
+	}
+	return s.superseded()
+}
+
 // batches is how many this rank has of a sweep, and the most that any rank has: a newcomer may be compiled
 // for other rows. It is collective.
 func (s *Session) batches(samples, rows int) (own, most int, err error) {
@@ -118,6 +130,9 @@ func (s *Session) sums(w sweep) ([]float64, error) {
 	lo, hi := w.samples*replica/replicas, w.samples*min(replica+1, replicas)/replicas
 	sums, part := make([]float64, w.values+1), make([]int, 0, m.Rows())
 	for at := lo; at < hi; at += len(part) {
+		if err := s.interrupted(); err != nil {
+			return nil, err
+		}
 		s.p.doing.set(works)
 		part = part[:0]
 		for i := at; i < min(at+m.Rows(), hi); i++ {

@@ -64,6 +64,11 @@ type disagreement struct {
 
 func (e disagreement) Unwrap() error { return e.error }
 
+// diverged marks a disagreement about the state itself, which therefore must not be saved.
+type diverged struct{ error }
+
+func (e diverged) Unwrap() error { return e.error }
+
 // unsaved is a checkpoint that could not be written, and must not be missed: all ranks end
 // with it.
 type unsaved struct {
@@ -79,7 +84,7 @@ func lost(err error) bool {
 	if device.Gone(err) {
 		return false
 	}
-	for _, e := range []error{transport.ErrLost, transport.ErrAborted, transport.ErrStale, transport.ErrCorrupt, errSuperseded} {
+	for _, e := range []error{transport.ErrLost, transport.ErrAborted, transport.ErrStale, transport.ErrCorrupt, errSuperseded, errInterrupted} {
 		if errors.Is(err, e) {
 			return true
 		}
@@ -135,7 +140,7 @@ func culprit(err error) *int {
 // that is done leaves quietly: word that it gave up would overtake what slower ranks have
 // yet to read.
 func agreed(err error) bool {
-	return errors.Is(err, ErrStopped) || errors.Is(err, errPlanned) || errors.As(err, new(restartError)) || errors.As(err, new(*NonFiniteError)) || errors.As(err, new(disagreement)) || errors.As(err, new(unsaved)) ||
+	return errors.Is(err, ErrStopped) || errors.Is(err, errPlanned) || errors.Is(err, errEmergencyOver) || errors.As(err, new(restartError)) || errors.As(err, new(*NonFiniteError)) || errors.As(err, new(disagreement)) || errors.As(err, new(unsaved)) ||
 		errors.As(err, new(lostRole)) || errors.As(err, new(tooFew))
 }
 
@@ -151,7 +156,7 @@ func classify(err error) (control.Kind, int) {
 	switch {
 	case errors.As(err, new(paused)):
 		return control.KindPaused, control.StatusTemporary
-	case errors.Is(err, ErrStopped):
+	case errors.Is(err, ErrStopped), errors.Is(err, errInterrupted):
 		return control.KindStopped, control.StatusTemporary
 	case errors.As(err, new(inputError)), mended(err):
 		return control.KindData, control.StatusUsage

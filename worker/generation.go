@@ -1,9 +1,11 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/awake"
@@ -24,6 +26,8 @@ func (p *process) generation(ctx context.Context, gen rendezvous.Generation, ran
 	p.gen.Store(gen.ID)
 	p.recorder.enter(p, gen, rank)
 	session, end := context.WithCancelCause(ctx)
+	work, interrupt := context.WithCancelCause(session)
+	defer interrupt(nil)
 	next := make(chan watchResult, 1)
 	planned, over := make(chan struct{}), make(chan struct{})
 	var following rendezvous.Generation // once planned is closed
@@ -40,21 +44,34 @@ func (p *process) generation(ctx context.Context, gen rendezvous.Generation, ran
 		}
 		end(err)
 	}()
-	err := p.session(session, gen, rank, st, train, planned, &following)
-	close(over)
-	if err != nil && !(p.elastic && !p.fixed && lost(err)) {
-		end(err)
-		<-next
-		return gen, err
+	var watching sync.WaitGroup
+	if !gen.Emergency {
+		watching.Go(func() { p.interruptForStop(session, over, func() { interrupt(errInterrupted) }) })
 	}
-	// Finished or lost: what comes next is not this rank's to decide.
-	if err == nil {
+	err := p.emergency.failure // a rank that has failed trains no more
+	if err == nil || gen.Emergency {
+		err = p.session(work, gen, rank, st, train, planned, &following)
+	}
+	close(over)
+	watching.Wait()
+	switch {
+	case err == nil: // what comes next is not this rank's to decide
 		w := <-next
 		if following.Done { // the generation between never began
 			w.gen = following
 		}
 		return w.gen, w.err
+	case p.survives(st, err):
+		return p.rejoin(session, end, gen, st, err, next)
 	}
+	end(err)
+	<-next
+	return gen, cmp.Or(p.emergency.failure, err)
+}
+
+// rejoin waits for the generation after gen, whose session has ended with err. The watch for that
+// generation runs under ctx, is cancelled by end, and sends its result to next.
+func (p *process) rejoin(ctx context.Context, end context.CancelCauseFunc, gen rendezvous.Generation, st *State, err error, next <-chan watchResult) (rendezvous.Generation, error) {
 	p.doing.stay(waits) // whoever is late for the next generation is waited for since now
 	// Who has seen it speaks before who was told, and says more.
 	peer, explained := broken(err, gen.Members), deathNews
@@ -62,37 +79,50 @@ func (p *process) generation(ctx context.Context, gen rendezvous.Generation, ran
 		explained += hearsayNews
 	}
 	var again restartError
-	if errors.As(err, &again) {
+	if errors.As(err, &again) || p.emergency.failure != nil && !gen.Emergency {
 		explained = 0 // it takes no death to explain this
 	}
 	unexplained := time.NewTimer(explained)
 	defer unexplained.Stop()
+	if errors.Is(err, errEmergencyOver) {
+		unexplained.Stop() // the rank that asked for it exits, and that explains it
+	}
 	within := rejoinTimeout + p.patience
 	tooLate := make(chan struct{})
 	late := awake.AfterFunc(within, func() { close(tooLate) })
 	defer late.Stop()
 	stopped := p.stopped
-	if errors.Is(err, errPlanned) {
-		stopped = nil // the next generation is known, and stops with a checkpoint
+	if errors.Is(err, errPlanned) || p.emergency.failure != nil {
+		stopped = nil // the next generation saves
+	}
+	giveUp := func(err error) (rendezvous.Generation, error) {
+		end(err)
+		<-next
+		return gen, cmp.Or(p.emergency.failure, err)
 	}
 	for {
 		select {
 		case w := <-next:
 			if w.err != nil {
-				w.err = fmt.Errorf("%w, after: %w", w.err, err)
+				w.err = cmp.Or(p.emergency.failure, fmt.Errorf("%w, after: %w", w.err, err))
 			}
 			return w.gen, w.err
 		case <-stopped:
-			end(ErrStopped)
-			<-next
-			return gen, fmt.Errorf("%w, after: %w", ErrStopped, err)
+			failure := fmt.Errorf("%w, after: %w", ErrStopped, err)
+			if !p.postpone(st, failure) {
+				return giveUp(failure)
+			}
+			stopped = nil
+			unexplained.Reset(0)
 		case <-unexplained.C:
 			// Nobody has died: it takes this rank's word to connect anew.
-			p.job.Stranded(session, control.Stranded{Member: p.self.ID, Generation: gen.ID, Detail: err.Error(), Why: again.why, Peer: peer, Damaged: damaged(err, p.self.ID, gen.Members)})
+			s := control.Stranded{Member: p.self.ID, Generation: gen.ID, Detail: err.Error(), Why: again.why, Peer: peer, Damaged: damaged(err, p.self.ID, gen.Members)}
+			if p.emergency.failure != nil {
+				s.Unsaved = st.step
+			}
+			p.job.Stranded(ctx, s)
 		case <-tooLate:
-			end(err)
-			<-next
-			return gen, fmt.Errorf("no new generation within %v after: %w", within, err)
+			return giveUp(fmt.Errorf("no new generation within %v after: %w", within, err))
 		}
 	}
 }

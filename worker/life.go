@@ -30,6 +30,9 @@ func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank i
 		giveUp(fmt.Errorf("not all ranks connected within %v: %w", meshTimeout, transport.ErrLost))
 	})
 	p.doing.stay(waits)
+	if gen.Emergency {
+		p.announceSave(ctx, st.step)
+	}
 	mesh, err := p.fabric.Mesh(connected, gen.ID, rank, peers)
 	bound.Stop()
 	if err != nil {
@@ -77,9 +80,16 @@ func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank i
 	return errors.Join(err, closed)
 }
 
-// superseded is an error once another generation has ended this one, whose steps can't be summed any more.
+// superseded returns an error once the session's steps can't be completed any more: another
+// generation has begun, or a stop has interrupted this one.
 func (s *Session) superseded() error {
-	if s.size > 1 && s.ctx.Err() != nil && errors.Is(context.Cause(s.ctx), errSuperseded) {
+	if s.ctx.Err() == nil {
+		return nil
+	}
+	switch cause := context.Cause(s.ctx); {
+	case errors.Is(cause, errInterrupted):
+		return errInterrupted
+	case s.size > 1 && errors.Is(cause, errSuperseded):
 		return errSuperseded
 	}
 	return nil
@@ -92,6 +102,9 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 	s.lendWhole(false)
 	s.st.rollBack()
 	s.st.host.enter(s)
+	if s.gen.Emergency {
+		return s.saveEmergency()
+	}
 	if err := s.enough(); err != nil {
 		return s.fail(err)
 	}
@@ -109,6 +122,9 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 		return s.fail(err)
 	}
 	s.p.at.Store(int64(s.st.step))
+	if !s.st.inherited { // from a checkpoint, or from the beginning
+		s.p.emergency.covered.Store(int64(s.st.step))
+	}
 	s.resumes, s.st.after.led = s.st.after.stage, s.rank == 0
 	s.ownBill.open(&s.p.doing.past)
 	if s.st.Foreign != nil {

@@ -86,6 +86,7 @@ func run(f func(ctx context.Context) error) (status int) {
 			case <-awake.After(cmp.Or(p.grace, stopGrace) * 4 / 5): // the rest is for its last words
 			}
 		}
+		p.emergency.wait()
 		cancel(ErrStopped)
 	}()
 	help, err := parseFlags(program)
@@ -237,7 +238,7 @@ func fromLauncher(ctx context.Context, env control.Env) (*process, error) {
 		return nil, errors.Join(err, client.Close())
 	}
 	return &process{
-		name: env.Job, mark: markOf(secret), job: client, fabric: fabric, saves: env.Checkpoint, stall: env.Stall, patience: env.Patience, grace: env.Grace, flight: env.Flight, elastic: true, quiet: true, cores: cores, share: !set,
+		name: env.Job, mark: markOf(secret), job: client, fabric: fabric, saves: env.Checkpoint, emergency: emergency{possible: env.Emergency}, stall: env.Stall, patience: env.Patience, grace: env.Grace, flight: env.Flight, elastic: true, quiet: true, cores: cores, share: !set,
 		seating:    seating{env.WorldSize, env.LocalWorldSize},
 		histograms: histogramPace{every: env.Histograms},
 		self:       rendezvous.Member{ID: env.Member, Host: env.Host, Addr: fabric.Addr(), Slot: env.Slot, PID: os.Getpid()},

@@ -70,6 +70,8 @@ type process struct {
 
 	unreported atomic.Int64 // the step whose report is held; 0 for none
 
+	emergency emergency
+
 	recorder recorder
 	flying   atomic.Bool         // a flight record is being written
 	archive  *checkpoint.Archive // nil before it was needed, as is saver

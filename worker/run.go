@@ -64,6 +64,7 @@ func (p *process) run(ctx context.Context, st *State, train func(context.Context
 	if st == nil {
 		st = &State{}
 	}
+	defer p.emergency.enter()()
 	if p.planning != nil && p.planning.of == nil {
 		return p.plan(ctx, st, train)
 	}
@@ -100,6 +101,8 @@ func (p *process) run(ctx context.Context, st *State, train func(context.Context
 		}
 		rank := slices.IndexFunc(gen.Members, func(m rendezvous.Member) bool { return m.ID == p.self.ID })
 		switch {
+		case rank < 0 && p.emergency.failure != nil:
+			return p.emergency.failure
 		case rank < 0 && member && (gen.Planned || gen.Done && gen.ID == last+1): // or all finished before its first step
 			return ErrReleased
 		case rank < 0 && member:

@@ -1,20 +1,37 @@
 package worker
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
+// saveLoop saves the state as soon as a loop over Steps has ended, before the program can fail in
+// what follows. If that checkpoint cannot be written the program continues, because it may save its
+// model elsewhere, and saveEnd tries again. It is collective.
+func (s *Session) saveLoop() {
+	if s.err != nil || s.p.saves.Dir == "" || s.past || s.st.step == 0 || s.st.gone() {
+		return
+	}
+	if err := s.saveLast(s.st.after.epoch); err != nil && !errors.As(err, new(unsaved)) {
+		s.fail(err)
+	}
+}
+
 // saveEnd saves the state that the program has ended with, if it has trained. It is collective.
 func (s *Session) saveEnd() error {
 	switch {
 	case s.p.saves.Dir == "":
 	case s.shares != nil && !s.st.gone():
-		return s.saveLast(s.shares.Epochs - 1)
+		if len(s.st.Extra) > 0 {
+			s.p.saved.Store(nil) // the program may have changed them since its loop
+		}
+		return s.saveLast(s.st.after.epoch)
 	case s.st.Model == nil && s.st.Foreign == nil && s.st.step > 0:
 		if err := s.beginSaving(); err != nil {
 			return err
@@ -27,6 +44,59 @@ func (s *Session) saveEnd() error {
 // saveLast writes a checkpoint that must not be missed: training ends with it. Nothing changes
 // the state meanwhile, so it is written where it lies. It is collective.
 func (s *Session) saveLast(epoch int) error {
+	e := &s.p.emergency
+	e.writing.Store(true)
+	defer e.writing.Store(false)
+	defer s.showProgress()()
+	err := s.writeLast(epoch)
+	failed, refused := errors.AsType[unsaved](err)
+	if refused && failed.rank == s.rank && e.covered.Load() != int64(s.st.step) { // a second attempt is no news
+		s.p.notSaved(s.saving.meta, err, false)
+	}
+	if err == nil || refused {
+		e.covered.Store(int64(s.st.step))
+	}
+	return err
+}
+
+// progressEvery is how often a checkpoint that the ranks wait for is checked for progress.
+const progressEvery = 10 * time.Second
+
+// showProgress tells the launcher and the user whenever this rank has written more of its shard,
+// until the function that it returns is called.
+func (s *Session) showProgress() (end func()) {
+	ctx, cancel := context.WithCancel(s.ctx)
+	var ended sync.WaitGroup
+	step, first := s.st.step, s.p.archive.Written()
+	if s.p.stopping() {
+		s.p.announceSave(ctx, step)
+	}
+	ended.Go(func() {
+		look := time.NewTicker(progressEvery)
+		defer look.Stop()
+		for before := first; ; {
+			select {
+			case <-look.C:
+			case <-ctx.Done():
+				return
+			}
+			if now := s.p.archive.Written(); now > before {
+				before = now
+				s.p.announceSave(ctx, step)
+				if s.rank == 0 {
+					s.p.job.Say(ctx, fmt.Sprintf("saving step %d: rank 0 has written %d MiB", step, (now-first)>>20))
+				}
+			}
+		}
+	})
+	return func() {
+		cancel()
+		ended.Wait()
+	}
+}
+
+// writeLast is saveLast without its reports.
+func (s *Session) writeLast(epoch int) error {
 	v, w := &s.saving, s.p.saver
 	s.p.doing.set(saves)
 	defer s.p.doing.set(works)
@@ -71,7 +141,8 @@ func (s *Session) saveLast(epoch int) error {
 	if s.rank == 0 {
 		s.p.doing.set(saves)
 		if path, err = s.p.archive.Publish(s.ctx, v.meta, all, s.p.current(s.gen.ID)); err == nil {
-			s.p.durable(path, v.meta, began)
+			v.sums = all
+			s.p.durable(path, v.meta, began, false)
 		}
 	}
 	fenced, lost := s.tell(0, errors.Is(err, checkpoint.ErrFenced))

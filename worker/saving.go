@@ -20,6 +20,9 @@ import (
 // fenceWithin bounds the wait for the job's word on its generation.
 const fenceWithin = 10 * time.Second
 
+// settleWithin bounds how long an evaluation waits for a checkpoint that is being written.
+const settleWithin = 10 * time.Second
+
 // staleAfter is how old an answer may be: this process may have been stopped since it was
 // given, and the job have gone on without it.
 const staleAfter = time.Second
@@ -176,11 +179,7 @@ func (s *Session) checkpoint(step Step, all word) error {
 		return nil
 	}
 	if all[wordStop] != 0 {
-		err := s.saveLast(step.Epoch)
-		if failed := (unsaved{}); errors.As(err, &failed) && failed.rank == s.rank {
-			s.p.notSaved(s.st.step, err, "") // the job ends for what it is stopped for, which is not this
-		}
-		return err
+		return s.saveLast(step.Epoch)
 	}
 	due := c.Every > 0 && s.st.step%c.Every == 0 || all[wordCheckpoint] != 0
 	free := all[wordSaving] == 0
@@ -225,7 +224,7 @@ func (s *Session) settle() error {
 		return lost
 	case failed >= 0:
 		if failed == s.rank {
-			s.p.notSaved(v.meta.Step, err, goesOn)
+			s.p.notSaved(v.meta, err, true)
 		}
 		return s.p.saver.Withdraw()
 	case s.rank != 0:
@@ -244,6 +243,28 @@ func (s *Session) settleNow() error {
 	err := s.p.saver.Wait(s.ctx)
 	s.p.doing.set(works)
 	if err != nil {
+		return err
+	}
+	return s.settle()
+}
+
+// settleSoon settles a checkpoint that is being written, unless that takes longer than
+// settleWithin. It comes before work without steps, during which the checkpoint would otherwise
+// stay unpublished. It is collective.
+func (s *Session) settleSoon() error {
+	if !s.saving.open {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(s.ctx, settleWithin)
+	defer cancel()
+	busy := []int64{0}
+	s.p.doing.set(saves)
+	if s.p.saver.Wait(ctx) != nil {
+		busy[0] = 1
+	}
+	s.Waiting(true)
+	defer s.Waiting(false)
+	if err := s.comm.AllReduce(kernels.Of(busy), kernels.Max); err != nil || busy[0] != 0 {
 		return err
 	}
 	return s.settle()
@@ -290,11 +311,14 @@ func (s *Session) exchange(sums []checkpoint.Sum, failure error) (all []checkpoi
 	return all, -1, nil
 }
 
-const goesOn = "training goes on, "
-
-// notSaved tells of a checkpoint that is missing, and then what becomes of the training.
-func (p *process) notSaved(step int, err error, then string) {
-	p.job.Say(context.Background(), fmt.Sprintf("warning: step %d was not saved: %v; %solder checkpoints are intact", step, err, then))
+// notSaved reports a checkpoint that could not be written.
+func (p *process) notSaved(m checkpoint.Meta, err error, background bool) {
+	then := ""
+	if background {
+		then = "training goes on, "
+	}
+	p.job.Say(context.Background(), fmt.Sprintf("warning: step %d was not saved: %v; %solder checkpoints are intact", m.Step, err, then))
+	p.job.Saved(context.Background(), control.Saved{Generation: m.Generation, Step: m.Step, Error: err.Error(), Background: background})
 }
 
 // published tells what has become of a checkpoint behind the training.
@@ -306,9 +330,9 @@ func (p *process) published(m checkpoint.Meta) func(path string, err error) {
 		case err != nil && path == "" && p.isSaved(m):
 			p.job.Say(context.Background(), fmt.Sprintf("warning: %v", err))
 		case err != nil:
-			p.notSaved(m.Step, err, goesOn)
+			p.notSaved(m, err, true)
 		default:
-			p.durable(path, m, began)
+			p.durable(path, m, began, true)
 		}
 	}
 }
@@ -320,8 +344,8 @@ func (p *process) isSaved(m checkpoint.Meta) bool {
 }
 
 // durable tells the job what it can be resumed from.
-func (p *process) durable(path string, m checkpoint.Meta, began time.Time) {
-	s := control.Saved{Generation: m.Generation, Step: m.Step, Path: path, Run: m.Lineage, Seconds: time.Since(began).Round(time.Microsecond).Seconds()}
+func (p *process) durable(path string, m checkpoint.Meta, began time.Time, background bool) {
+	s := control.Saved{Generation: m.Generation, Step: m.Step, Path: path, Run: m.Lineage, Background: background, Seconds: time.Since(began).Round(time.Microsecond).Seconds()}
 	p.saved.Store(&s)
 	p.job.Saved(context.Background(), s) // a lost word costs a hint in the verdict
 }

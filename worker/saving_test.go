@@ -219,8 +219,8 @@ func TestTheLastCheckpointMustNotFail(t *testing.T) {
 			warned++
 		}
 	}
-	if warned != 5 || len(c.saved) > 0 {
-		t.Errorf("said %q, saved %v; want a warning a checkpoint", c.said, c.saved)
+	if warned != 6 || len(c.failedSaves) != 6 || len(c.saved) > 0 {
+		t.Errorf("said %q, saved %v; failed %v; want a warning and a report for each checkpoint", c.said, c.saved, c.failedSaves)
 	}
 }
 

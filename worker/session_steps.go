@@ -59,6 +59,7 @@ func (s *Session) Steps(p Sampler) iter.Seq[Step] {
 			s.completed()
 		}
 		s.leftLoop(p.Epochs, total)
+		s.saveLoop()
 		s.tellProfile()
 		s.endLoop()
 	}

@@ -112,7 +112,7 @@ func (s *Session) step(step Step, read Row) (word, error) {
 			return all, err
 		}
 	}
-	return word{}, disagreement{0, fmt.Errorf("step %d was begun with other bits on some rank %d times in a row: test the memory of the hosts, and resume from a checkpoint", s.st.step+1, mostMends)}
+	return word{}, diverged{disagreement{0, fmt.Errorf("step %d was begun with other bits on some rank %d times in a row: test the memory of the hosts, and resume from a checkpoint", s.st.step+1, mostMends)}}
 }
 
 // word is this rank's control word for the step to come.

@@ -245,6 +245,6 @@ func (s *Session) undecided(x split) error {
 		}
 		groups = append(groups, strings.Join(ranks, ", "))
 	}
-	return disagreement{x.odd()[0], fmt.Errorf("before step %d, %s is not the same on ranks %s, and no majority says which is right: test the memory of their hosts, and resume from a checkpoint",
-		s.st.step+1, s.nameOf(x), strings.Join(groups, " and "))}
+	return diverged{disagreement{x.odd()[0], fmt.Errorf("before step %d, %s is not the same on ranks %s, and no majority says which is right: test the memory of their hosts, and resume from a checkpoint",
+		s.st.step+1, s.nameOf(x), strings.Join(groups, " and "))}}
 }

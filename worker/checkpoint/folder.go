@@ -24,7 +24,7 @@ type folder struct {
 }
 
 func openFolder(dir string, d disk) *Archive {
-	return &Archive{&folder{disk: d, dir: dir}, dir}
+	return &Archive{store: &folder{disk: d, dir: dir}, address: dir}
 }
 
 func (f *folder) path(name string) string { return filepath.Join(f.dir, filepath.FromSlash(name)) }

@@ -43,9 +43,13 @@ func (a *Archive) put(ctx context.Context, try Try, s *Shard, data [][]byte) (su
 			return sums, err
 		}
 		sums = append(sums, sum)
+		a.written.Add(sum.Bytes)
 	}
 	return sums, nil
 }
+
+// Written returns the total size of the checkpoint files that this Archive has made durable.
+func (a *Archive) Written() int64 { return a.written.Load() }
 
 // live is the memory of the state that a shard is of.
 func (s *Shard) live() (data [][]byte) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"sync/atomic"
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/location"
@@ -113,7 +114,8 @@ func (b bucket) close() { b.Close() }
 // Archive is the checkpoints of one folder or bucket.
 type Archive struct {
 	store   storage
-	address string // as errors and paths name it
+	address string       // as errors and paths name it
+	written atomic.Int64 // bytes
 }
 
 // Open gives the archive at an address: a folder's path, file:///path, or bucket/prefix after
@@ -125,7 +127,7 @@ func Open(address string, lookup func(name string) (string, bool)) (*Archive, er
 		if err != nil {
 			return nil, err
 		}
-		return &Archive{bucket{b}, b.Address}, nil
+		return &Archive{store: bucket{b}, address: b.Address}, nil
 	}
 	if address == "" {
 		return nil, errors.New("checkpoints: want a folder, or an address such as s3://BUCKET/PREFIX")

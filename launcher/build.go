@@ -297,7 +297,8 @@ func compile(ctx context.Context, t target, path string, to *journal.Sink, flags
 func goCommand(ctx context.Context, dir string, env []string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Dir = dir
-	cmd.Env = append(cmd.Environ(), env...)
+	// The build asks git for the commit. If it is killed then, git must not leave the repository locked.
+	cmd.Env = append(append(cmd.Environ(), "GIT_OPTIONAL_LOCKS=0"), env...)
 	cmd.SysProcAttr = process.GroupOfItsOwn()
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = time.Second

@@ -13,7 +13,8 @@ import (
 // Embed returns the status that the process should end with, and the error unless the launcher shows it.
 // Memory from Comm.Alloc stays until the process ends, because other threads may still use it.
 func Embed(stop <-chan struct{}, f func(ctx context.Context) error) (status int, err error) {
-	p, err := fromEnvironment(context.Background())
+	// Such a program takes its rank from RANK before it joins, so it can't be given one by Slurm's tasks.
+	p, err := fromEnvironment(context.Background(), func(context.Context) (*process, error) { return alone() })
 	if err != nil {
 		_, status = classify(err)
 		return status, err

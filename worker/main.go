@@ -58,7 +58,7 @@ func run(f func(ctx context.Context) error) (status int) {
 	program := filepath.Base(os.Args[0])
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
-	p, err := fromEnvironment(ctx)
+	p, err := fromEnvironment(ctx, fromStep)
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "%s: %v\n", program, err)
 		_, status := classify(err)
@@ -155,8 +155,9 @@ type nothing struct{}
 
 func (nothing) Write(p []byte) (int, error) { return len(p), nil }
 
-// fromEnvironment opens the way to the job that this process was started for.
-func fromEnvironment(ctx context.Context) (*process, error) {
+// fromEnvironment opens the way to the job that this process was started for. If no launcher
+// or platform names one, the job is the one that otherwise returns.
+func fromEnvironment(ctx context.Context, otherwise func(context.Context) (*process, error)) (*process, error) {
 	outer := ctx
 	ctx, cancel := awake.WithTimeoutCause(ctx, joinTimeout, fmt.Errorf("no answer within %v", joinTimeout))
 	defer cancel()
@@ -180,7 +181,7 @@ func fromEnvironment(ctx context.Context) (*process, error) {
 	case ranked:
 		p, err = fromBare(ctx)
 	default:
-		p, err = fromPlatform(outer)
+		p, err = fromPlatform(outer, otherwise)
 	}
 	if err != nil {
 		return nil, err
@@ -269,8 +270,8 @@ func fromBare(ctx context.Context) (*process, error) {
 }
 
 // fromPlatform joins the other nodes that a platform has started, as a rank each. Without any it
-// trains alone.
-func fromPlatform(ctx context.Context) (*process, error) {
+// calls otherwise.
+func fromPlatform(ctx context.Context, otherwise func(context.Context) (*process, error)) (*process, error) {
 	host, _ := os.Hostname() // few platforms need it, and they say so
 	nodes, err := platform.Find(platform.Here{Environ: os.Environ(), Read: os.ReadFile, Names: address.Names(host)})
 	switch {
@@ -280,7 +281,7 @@ func fromPlatform(ctx context.Context) (*process, error) {
 		if others, found := platform.Promised(os.Environ(), os.ReadFile); found {
 			return nil, BadInput(fmt.Errorf("%v: set RANK, WORLD_SIZE, MASTER_ADDR and MASTER_PORT for each, or train alone with gorun -H localhost:N", others))
 		}
-		return alone()
+		return otherwise(ctx)
 	case nodes.Count == 1:
 		return alone()
 	}
@@ -298,6 +299,18 @@ func fromPlatform(ctx context.Context) (*process, error) {
 		return nil, err
 	}
 	return bareRank(bare, nodes.Index)
+}
+
+// fromStep joins the other tasks of a Slurm step that run the same command. Outside a step it trains alone.
+func fromStep(ctx context.Context) (*process, error) {
+	step, err := platform.FindStep(platform.Here{Environ: os.Environ(), Read: os.ReadFile})
+	switch {
+	case err != nil:
+		return nil, BadInput(err)
+	case step.Tasks == 0:
+		return alone()
+	}
+	return joinStep(ctx, step, os.Args, os.Stdout, os.Stderr)
 }
 
 // bareRank is a process that has joined others without a launcher.

@@ -109,7 +109,7 @@ var layout = rules{
 	"internal/store/storetest":   {},
 	"worker/checkpoint":          {"internal/access", "internal/cut", "kernels", "internal/location", "internal/store"},
 	"worker/data/parquet":        {"internal/mirror", "internal/text", "kernels", "worker/data"},
-	"worker":                     {"internal/sizing", "internal/segment", "internal/cut", "internal/seat", "internal/address", "internal/ram", "internal/awake", "internal/startup", "collective", "collective/transport", "internal/platform", "internal/rendezvous", "internal/control", "kernels", "topology", "worker/checkpoint", "worker/device", "worker/probe", "worker/program"},
+	"worker":                     {"internal/checksum", "internal/sizing", "internal/segment", "internal/cut", "internal/seat", "internal/address", "internal/ram", "internal/awake", "internal/startup", "collective", "collective/transport", "internal/platform", "internal/rendezvous", "internal/control", "kernels", "topology", "worker/checkpoint", "worker/device", "worker/probe", "worker/program"},
 	"worker/device":              {"kernels", "worker/op", "worker/program"},
 	"worker/probe":               {"collective/transport", "kernels", "topology"},
 	"worker/optimizer":           {"worker", "kernels"},

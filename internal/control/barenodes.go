@@ -2,7 +2,6 @@ package control
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -42,17 +41,11 @@ func DialNodes(ctx context.Context, n Node) (*Bare, error) {
 		if err != nil {
 			return nil, err
 		}
-		ctx, cancel := context.WithTimeout(ctx, helloWithin)
-		defer cancel()
-		c := tls.Client(raw, ends.Client)
-		if err = c.HandshakeContext(ctx); err == nil {
-			return c, nil
-		}
-		_ = raw.Close() // nothing was said
+		c, err := handshake(ctx, ends, raw)
 		if errors.Is(err, pinned.ErrOther) {
 			err = fmt.Errorf("%w node %d: %s holds another key, or only one of them has a key: give all nodes the same GORUN_KEY_FILE (%w)", errRefused, n.Index, at, ErrAuth)
 		}
-		return nil, err
+		return c, err
 	})
 	if err != nil && !errors.Is(err, errRefused) {
 		return nil, fmt.Errorf("control: node %d can't reach node 0 at %s: %w (%w): has the platform started it?", n.Index, at, err, context.Cause(ctx))

@@ -1,0 +1,139 @@
+package control
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/gorun-ml/gorun/internal/address"
+	"github.com/gorun-ml/gorun/internal/pinned"
+)
+
+// tasksProtocol is the version of what the tasks of a step say to each other.
+const tasksProtocol = "gorun-tasks-1"
+
+// nextPortAfter is how long a task tries the ports so far before it adds the next one. The first
+// is nearly always the right one, and the others may belong to other programs.
+const nextPortAfter = time.Second
+
+// StepTask is one of the processes that a scheduler has started together, without a launcher.
+type StepTask struct {
+	Step         string // the scheduler's name for all of them
+	Index, Count int
+	Command      string // tasks with equal commands form one job
+	Host         string // where the roll call is held
+	Ports        []int  // on the first of these that is free
+	Listens      bool   // whether this task holds it; exactly one does
+	Key          []byte // that all tasks have
+}
+
+// Seat is a task's place after the roll call.
+type Seat struct {
+	Rank int    `json:"rank"`
+	Size int    `json:"size"`
+	Jobs int    `json:"jobs"` // that the step's tasks form
+	Addr string `json:"addr"` // of rank 0
+}
+
+// DialStep waits for all tasks of a step, and joins those that have the same command. The Bare is
+// nil if no other task has it.
+func DialStep(ctx context.Context, t StepTask) (*Bare, Seat, error) {
+	// With the step's name in the key, tasks of another step on the same port fail the handshake.
+	key := sha256.Sum256(slices.Concat(t.Key, []byte(t.Step)))
+	ends := pinned.New(key[:], tasksProtocol)
+	if t.Listens {
+		l, err := t.listen()
+		if err != nil {
+			return nil, Seat{}, err
+		}
+		defer holdRollCall(ctx, ends.Listen(l, nil), t.Count)()
+		t.Ports = []int{l.Addr().(*net.TCPAddr).Port}
+	}
+	c, err := t.reach(ctx, ends)
+	if err != nil {
+		return nil, Seat{}, err
+	}
+	defer func() { _ = c.Close() }() // the answer has been read, or will never come
+	// Any task may turn out to be a rank 0, so each offers an address.
+	own, err := net.Listen("tcp", net.JoinHostPort(c.LocalAddr().(*net.TCPAddr).IP.String(), "0"))
+	if err != nil {
+		return nil, Seat{}, err
+	}
+	seat, err := answerRollCall(ctx, c, presence{Task: t.Index, Command: t.Command, Addr: own.Addr().String()})
+	var server *bareServer
+	if err == nil && seat.Rank == 0 && seat.Size > 1 {
+		server = serveBareOn(ends.Listen(own, nil), seat.Size, t.Step)
+	} else {
+		_ = own.Close() // nobody has connected
+	}
+	if err != nil || seat.Size == 1 {
+		return nil, seat, err
+	}
+	b, err := joinBare(ctx, server, hello{Rank: seat.Rank, Size: seat.Size, Job: t.Step}, func(ctx context.Context) (net.Conn, error) {
+		return dialPinned(ctx, ends, seat.Addr)
+	})
+	if err != nil {
+		return nil, seat, fmt.Errorf("can't reach rank 0 at %s: %w", seat.Addr, err)
+	}
+	return b, seat, nil
+}
+
+// listen opens the first of the ports that is free.
+func (t StepTask) listen() (l net.Listener, err error) {
+	for _, port := range t.Ports {
+		if l, err = net.Listen("tcp", net.JoinHostPort(address.ToListen(t.Host), strconv.Itoa(port))); err == nil {
+			return l, nil
+		}
+	}
+	return nil, fmt.Errorf("%w: choose another port with GORUN_FIRST_NODE=%s:PORT", err, t.Host)
+}
+
+// reach connects to the roll call. It tries until ctx ends.
+func (t StepTask) reach(ctx context.Context, ends pinned.Ends) (net.Conn, error) {
+	host, began := address.Seen(ctx, t.Host, net.DefaultResolver.LookupNetIP, address.Outward), time.Now()
+	var why error // of the first port
+	for try := 1; ; try++ {
+		for i, port := range t.Ports[:min(len(t.Ports), 1+int(time.Since(began)/nextPortAfter))] {
+			c, err := dialPinned(ctx, ends, net.JoinHostPort(host, strconv.Itoa(port)))
+			if err == nil {
+				return c, nil
+			}
+			if i == 0 && (why == nil || ctx.Err() == nil) {
+				why = err
+			}
+		}
+		if cause := wait(ctx, pause(try)); cause != nil {
+			if errors.Is(why, pinned.ErrOther) {
+				why = errors.New("it has another GORUN_KEY_FILE, or belongs to another step")
+			}
+			return nil, fmt.Errorf("%w from the first task on %s (%w)", cause, t.Host, why)
+		}
+	}
+}
+
+// dialPinned makes one attempt to connect to a peer that holds the same key.
+func dialPinned(ctx context.Context, ends pinned.Ends, at string) (net.Conn, error) {
+	raw, err := dialOnce(ctx, at)
+	if err != nil {
+		return nil, err
+	}
+	return handshake(ctx, ends, raw)
+}
+
+// handshake starts TLS on a new connection, and closes the connection if that fails.
+func handshake(ctx context.Context, ends pinned.Ends, raw net.Conn) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, helloWithin)
+	defer cancel()
+	c := tls.Client(raw, ends.Client)
+	if err := c.HandshakeContext(ctx); err != nil {
+		_ = raw.Close() // nothing was said
+		return nil, err
+	}
+	return c, nil
+}

@@ -1,0 +1,173 @@
+package platform
+
+import (
+	"cmp"
+	"fmt"
+	"hash/fnv"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// The tasks of a step meet on a port that follows from the step's name. The range lies above
+// Linux's ephemeral ports and above the range that Slurm's manual suggests for srun.
+const (
+	firstStepPort = 63100
+	stepPortCount = 2400
+	stepPortTries = 4 // ports that one step may use
+)
+
+// stepWithin is how long tasks wait for each other by default. srun starts them all at once.
+const stepWithin = time.Minute
+
+// Step is a Slurm job step with several tasks, as one of them sees it.
+type Step struct {
+	Name        string        // JOB.STEP
+	Task, Tasks int           // 0 <= Task < Tasks; Tasks is 0 outside such a step
+	Host        string        // where the tasks meet
+	Ports       []int         // they use the first of these that is free
+	Listens     bool          // whether this is the task that listens there
+	Within      time.Duration // how long tasks wait for each other
+	KeyFile     string        // "" for none
+	Components  int           // of a heterogeneous job, if the step leaves some of its nodes out; else 0
+}
+
+// FindStep returns the step of which this process is one of several tasks. A batch script and an
+// interactive shell are not tasks, even if they have inherited a step's variables.
+func FindStep(here Here) (Step, error) {
+	h := node{here, variablesOf(here.Environ)}
+	job, step := h.env["SLURM_JOB_ID"], cmp.Or(h.env["SLURM_STEP_ID"], h.env["SLURM_STEPID"])
+	tasks := most(h.env["SLURM_STEP_NUM_TASKS"])
+	if job == "" || step == "" || tasks < 2 || h.inBatchScript() || h.inShell() {
+		return Step{}, nil
+	}
+	s := Step{Name: job + "." + step, Tasks: tasks, KeyFile: h.env["GORUN_KEY_FILE"], Components: h.unusedComponents()}
+	if err := h.describeStep(&s); err != nil {
+		return Step{}, fmt.Errorf("srun has started %d tasks in step %s, but %w", tasks, s.Name, err)
+	}
+	return s, nil
+}
+
+func (h node) describeStep(s *Step) (err error) {
+	if s.Task, err = strconv.Atoi(h.env["SLURM_PROCID"]); err != nil || s.Task < 0 || s.Task >= s.Tasks {
+		return fmt.Errorf("SLURM_PROCID is %q: want 0 to %d, or GORUN_NODES=1 to train alone", h.env["SLURM_PROCID"], s.Tasks-1)
+	}
+	if s.Within, err = time.ParseDuration(cmp.Or(h.env["GORUN_START_TIMEOUT"], stepWithin.String())); err != nil || s.Within <= 0 {
+		return fmt.Errorf("GORUN_START_TIMEOUT is %q: want a duration above 0, such as 5m", h.env["GORUN_START_TIMEOUT"])
+	}
+	list := h.env["SLURM_STEP_NODELIST"]
+	first := firstNode(list)
+	at := Nodes{Port: DefaultPort}
+	if at.at("", first) != nil {
+		return fmt.Errorf("SLURM_STEP_NODELIST is %q: want the step's nodes, or GORUN_NODES=1 to train alone", list)
+	}
+	// Slurm sorts the list, so its first node need not have task 0, nor be node 0.
+	s.Host, s.Ports = first, stepPorts(s.Name)
+	switch name := h.env["SLURMD_NODENAME"]; {
+	case first == list:
+		s.Host, s.Listens = "127.0.0.1", s.Task == 0
+	case name == "":
+		s.Listens = s.Task == 0
+	default:
+		s.Listens = name == first && h.env["SLURM_LOCALID"] == "0"
+	}
+	if told := h.env["GORUN_FIRST_NODE"]; told != "" {
+		if err := at.at("GORUN_FIRST_NODE", told); err != nil {
+			return err
+		}
+		if s.Host = at.First; strings.HasSuffix(told, ":"+strconv.Itoa(at.Port)) {
+			s.Ports = []int{at.Port}
+		}
+	}
+	return nil
+}
+
+// stepPorts returns the ports of the step with the given name.
+func stepPorts(name string) []int {
+	sum := fnv.New32a()
+	_, _ = sum.Write([]byte(name)) // never fails
+	ports := make([]int, stepPortTries)
+	for i := range ports {
+		ports[i] = firstStepPort + (int(sum.Sum32()%stepPortCount)+i*stepPortCount/stepPortTries)%stepPortCount
+	}
+	return ports
+}
+
+// firstNode returns the first name in a Slurm node list: n07 for n[07-09,12],m1.
+func firstNode(list string) string {
+	var name strings.Builder
+	inside, skip := false, false
+	for _, r := range list {
+		switch {
+		case r == '[' || r == ']':
+			inside, skip = r == '[', false
+		case r == ',' && !inside:
+			return name.String()
+		case inside && (r == ',' || r == '-'):
+			skip = true
+		case !skip:
+			name.WriteRune(r)
+		}
+	}
+	return name.String()
+}
+
+// unusedComponents returns the number of components of a heterogeneous job if the step runs on
+// fewer nodes than they have. srun uses only the first component unless it is told otherwise.
+func (h node) unusedComponents() int {
+	components, nodes := min(most(h.env["SLURM_HET_SIZE"]), mostNodes), 0
+	for i := range components {
+		nodes += most(h.env["SLURM_JOB_NUM_NODES_HET_GROUP_"+strconv.Itoa(i)])
+	}
+	if most(h.env["SLURM_JOB_NUM_NODES"]) >= nodes {
+		return 0
+	}
+	return components
+}
+
+// inBatchScript reports whether this process belongs to a batch script. One that was submitted from
+// inside a step has all of that step's variables, so only the title of its slurmstepd tells.
+func (h node) inBatchScript() bool {
+	parent := h.stat(h.env["SLURM_TASK_PID"], statParent)
+	if parent == "" {
+		return false
+	}
+	title, _ := h.Read("/proc/" + parent + "/cmdline") // if it is hidden, the variables count
+	return strings.Contains(string(title), ".batch]")
+}
+
+// inShell reports whether this process was started from the shell of srun --pty, which only task 0
+// has. The tasks of an srun typed there inherit SLURM_PTY_PORT, but not the terminal.
+func (h node) inShell() bool {
+	if h.env["SLURM_PTY_PORT"] == "" {
+		return false
+	}
+	terminal := h.stat("self", statTerminal)
+	return terminal != "" && terminal != "0" && h.stat("self", statPID) != h.env["SLURM_TASK_PID"]
+}
+
+// Fields of /proc/PID/stat, numbered as in proc(5).
+const (
+	statPID      = 1
+	statParent   = 4
+	statTerminal = 7
+)
+
+// stat returns a field of a process's status, or "" if it can't be read.
+func (h node) stat(pid string, field int) string {
+	if pid == "" {
+		return ""
+	}
+	text, _ := h.Read("/proc/" + pid + "/stat") // then there are no fields
+	id, rest, _ := strings.Cut(string(text), " ")
+	fields := append([]string{id, ""}, strings.Fields(rest[strings.LastIndex(rest, ")")+1:])...) // field 2 may contain spaces
+	if field > len(fields) {
+		return ""
+	}
+	return fields[field-1]
+}
+
+// Trusted says what follows from having no key.
+func (s Step) Trusted() string {
+	return "no key (GORUN_KEY_FILE): the cluster's users are trusted: whoever reaches the tasks' ports while they start can join the job and read its data"
+}

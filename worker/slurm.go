@@ -1,0 +1,91 @@
+package worker
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/gorun-ml/gorun/internal/address"
+	"github.com/gorun-ml/gorun/internal/awake"
+	"github.com/gorun-ml/gorun/internal/checksum"
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/platform"
+)
+
+// joinStep makes this task a rank of the job that the step's tasks with the same program and arguments form.
+func joinStep(ctx context.Context, step platform.Step, args []string, stdout, stderr io.Writer) (*process, error) {
+	key, err := platform.ReadKey(step.KeyFile)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", control.ErrAuth, err)
+	}
+	ctx, cancel := awake.WithTimeoutCause(ctx, step.Within, fmt.Errorf("no answer within %v", step.Within))
+	defer cancel()
+	bare, seat, err := control.DialStep(ctx, control.StepTask{
+		Step: step.Name, Index: step.Task, Count: step.Tasks, Command: commandDigest(args),
+		Host: step.Host, Ports: step.Ports, Listens: step.Listens, Key: key,
+	})
+	if err != nil {
+		return nil, fmt.Errorf("task %d of %d in Slurm step %s: %w: every task must start a training program: GORUN_START_TIMEOUT allows more time, and with GORUN_NODES=1 each trains alone",
+			step.Task, step.Tasks, step.Name, err)
+	}
+	if step.Task == 0 {
+		for _, line := range stepNotes(step, seat) {
+			_, _ = fmt.Fprintf(stderr, "%s: %s\n", filepath.Base(args[0]), line) // there is nowhere else to say it
+		}
+	}
+	if bare == nil {
+		return alone()
+	}
+	p, err := bareRank(bare, seat.Rank)
+	if err != nil {
+		return nil, err
+	}
+	if seat.Rank == 0 {
+		p.job = printing{bare, stdout}
+	}
+	return p, nil
+}
+
+// commandDigest identifies this program and its arguments. The program's folder does not count, because
+// each node may have its own copy.
+func commandDigest(args []string) string {
+	path, _ := os.Executable()
+	content, _ := checksum.File(path) // if it can't be read, its name must do
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q", filepath.Base(args[0]), content, args[1:])))
+}
+
+// stepNotes returns the lines that tell the user what has become of a step's tasks.
+func stepNotes(step platform.Step, seat control.Seat) (lines []string) {
+	if seat.Jobs > 1 {
+		lines = append(lines, fmt.Sprintf("the %d tasks of Slurm step %s differ in program or arguments, and form %d separate jobs", step.Tasks, step.Name, seat.Jobs))
+	}
+	if step.Components > 0 {
+		lines = append(lines, fmt.Sprintf("Slurm step %s uses only part of a heterogeneous job: srun --het-group=0-%d uses all components", step.Name, step.Components-1))
+	}
+	if step.KeyFile == "" && seat.Jobs < step.Tasks && !address.Stays(step.Host) {
+		lines = append(lines, step.Trusted())
+	}
+	return lines
+}
+
+// printing is the job of a rank 0 that prints its log and summary itself, as a process that trains alone does.
+type printing struct {
+	*control.Bare
+	out io.Writer
+}
+
+func (j printing) Say(_ context.Context, line string) error {
+	_, err := fmt.Fprintln(j.out, line)
+	return err
+}
+
+func (j printing) Finish(ctx context.Context, f control.Finish) error {
+	if len(f.Summary) > 0 {
+		_ = j.Say(ctx, strings.Join(f.Summary, " · ")) // a closed output must not keep the job from ending
+	}
+	return j.Bare.Finish(ctx, f)
+}

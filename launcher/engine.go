@@ -22,6 +22,7 @@ import (
 type starter interface {
 	start(o process.Spec) (pid int, err error)
 	signal(member string, s syscall.Signal)
+	isLocal(member string) bool // it runs on this host
 	label(member string, rank int)
 	end(host string) // another host's agent
 	use(host, agent string)
@@ -68,6 +69,7 @@ type engine struct {
 	progress *journal.Progress
 	moved    bool // since the live line was written
 	clock    running
+	sentOn   signalAt  // the last user signal that ranks were sent
 	at       time.Time // of the newest event, by the clock of who has shared it
 	applied  time.Time // when that was, by this clock
 	stale    bool      // that was long ago: this engine has just joined others

@@ -33,6 +33,7 @@ func (s *stage) start(o process.Spec) (int, error) {
 }
 
 func (s *stage) signal(member string, sig syscall.Signal) { s.signals(member, sig) }
+func (s *stage) isLocal(string) bool                      { return true }
 func (s *stage) label(string, int)                        {}
 func (s *stage) use(string, string)                       {}
 func (s *stage) endAll()                                  {}

@@ -41,6 +41,10 @@ type Reach struct {
 	Addr  func(host string) (string, error) // address to connect to; nil for the name itself
 	Route func(host string) Route           // where ssh connects to; nil where each host has one name
 
+	// Components gives each host's component of a heterogeneous Slurm job. All is called once for each
+	// component. It is nil for other jobs.
+	Components map[string]int
+
 	// Arrived is the hosts that have come by themselves and have no agent, and a channel that is closed
 	// when that changes; nil where hosts are asked instead.
 	Arrived func() (idle []hosts.Host, changed <-chan struct{})
@@ -251,7 +255,15 @@ func statusOf(err error) int {
 func (c *remoteAgents) boot(ctx context.Context, names []string, l agentConfig) (failed failures) {
 	reach := c.launch.Reach
 	if reach.All != nil {
-		return c.bootOne(ctx, reach.All, names, l)
+		l.Step = true
+		steps := map[int][]string{}
+		for _, name := range names {
+			steps[reach.Components[name]] = append(steps[reach.Components[name]], name)
+		}
+		for _, component := range slices.Sorted(maps.Keys(steps)) {
+			failed = append(failed, c.bootOne(ctx, reach.All, steps[component], l)...)
+		}
+		return failed
 	}
 	if reach.Each == nil {
 		return failures{{names[0], errNoReach}}

@@ -44,6 +44,7 @@ type agentConfig struct {
 	Slots   int      `json:"slots,omitempty"`   // that it takes, where the job runs already
 	Spot    bool     `json:"spot,omitempty"`    // it asks its cloud whether the host is about to go
 	Keeper  bool     `json:"keeper,omitempty"`  // it is to keep the job, not to run ranks
+	Step    bool     `json:"step,omitempty"`    // srun has started it, so that its signals are meant for the whole job
 	User    string   `json:"user,omitempty"`    // whose job it is: the host's agent reads it, and tells who asks
 
 	// Listing lets the host's agent list an attached job, whose launcher may be another user's or on a host without an agent.
@@ -238,6 +239,9 @@ func (a JobAgent) serve(l agentConfig, rest io.Reader) error {
 		for s := range a.Signals {
 			n, ok := s.(syscall.Signal)
 			switch {
+			case ok && isUserSignal(n) && l.Step:
+				h.tell(job.StopAsked{Signal: n}) // the launcher only sends it on
+			case ok && n == syscall.SIGUSR2: // means nothing to an agent
 			case ok && n == leaveSignal:
 				h.tell(job.DrainAsked{Leaves: true})
 			case ok && l.Lasting: // nobody waits at a terminal: this host leaves the job

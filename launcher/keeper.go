@@ -403,7 +403,7 @@ func (k *keeper) attend(ctx context.Context, a JobAgent, hosts *membership.Membe
 		case <-linger:
 			return nil
 		case s := <-a.Signals:
-			if _, ok := s.(syscall.Signal); !ok {
+			if n, ok := s.(syscall.Signal); !ok || n == syscall.SIGUSR2 {
 				continue
 			}
 			k.handOver(ctx)

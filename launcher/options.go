@@ -50,6 +50,7 @@ type Options struct {
 	Stall          time.Duration // without a sign of life, until a rank is replaced; 0: never
 	EvictSlow      float64       // a rank that works so many times as long as others is replaced; 0: never
 	Grace          time.Duration
+	Deadline       time.Duration // from a platform's SIGTERM until ranks are killed, even while they save; 0 for none
 	Bind           string
 	BindSet        bool         // Bind was asked for
 	NICs           []string     // interfaces or subnets to use on every host; none for the way to the others
@@ -86,6 +87,8 @@ type Options struct {
 	// AddVersion copies a version of the bundle from into the bundle dir, and returns its number there. It is
 	// used for a bundle that ranks saved on another host. If it is nil, that bundle is kept in a folder of its own.
 	AddVersion func(dir, from string, version int) (int, error) `json:"-"`
+
+	slurm *slurmJob // nil outside Slurm
 }
 
 // The defaults of options.

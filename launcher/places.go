@@ -1,6 +1,7 @@
 package launcher
 
 import (
+	"cmp"
 	"maps"
 	"os"
 	"path/filepath"
@@ -40,14 +41,32 @@ func (o *Options) Adopt(p platform.Places, given func(flag string) bool) (found 
 	if p.Model != "" {
 		all = append(all, "place for the model "+p.Model)
 	}
-	if p.Grace > 0 && !given("grace") {
-		o.Grace = p.Grace - min(p.Grace/6, 10*time.Second) // the rest is for gorun's own last writes
+	if o.adoptGrace(p, given("grace")) {
 		all = append(all, o.Grace.String()+" to save after SIGTERM")
 	}
 	if p.Platform == "" {
 		return ""
 	}
 	return words.Line(p.Platform + ": " + strings.Join(all, " · "))
+}
+
+// adoptGrace takes over the time between SIGTERM and SIGKILL, and reports whether it has set Grace.
+func (o *Options) adoptGrace(p platform.Places, given bool) bool {
+	grace := p.Grace
+	switch {
+	case p.SlurmJob != "" && !o.Detach: // whose deadline depends on why the signal was sent
+		o.slurm = newSlurmJob(p.SlurmJob, o.Environ)
+		grace = cmp.Or(grace, o.slurm.killWait)
+	case grace > 0 && given: // the platform's grace may be only a default, so a longer --grace counts
+		o.Deadline = max(lessMargin(grace), o.Grace)
+	default:
+		o.Deadline = lessMargin(grace)
+	}
+	if grace == 0 || given {
+		return false
+	}
+	o.Grace = lessMargin(grace)
+	return true
 }
 
 // adoptSettings gives the program the flags that its arguments lack, and names them.

@@ -46,6 +46,8 @@ func (f *spawner) start(o process.Spec) (pid int, err error) {
 	return 0, nil // the agent tells
 }
 
+func (f *spawner) isLocal(member string) bool { return f.at[member] == f.host }
+
 func (f *spawner) signal(member string, s syscall.Signal) {
 	if host := f.at[member]; host != f.host {
 		f.agents.Order(host, control.AgentOrder{Signal: &control.SignalOrder{Member: member, Signal: int(s)}})

@@ -289,8 +289,19 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 	defer desk.close()
 	pauses := newPauses(l.out) // agents that are about to start would not wait for this process
 	defer pauses.end()
+	stops := newDeadlines(l.Options, e.tell)
+	fromAgents := func(ev job.Event) {
+		switch stop, signalled := ev.(job.StopAsked); {
+		case !signalled:
+			e.tell(ev)
+		case isUserSignal(stop.Signal):
+			e.ask(func() { e.sendOnHere(stop.Signal, time.Now()) })
+		default:
+			stops.stop(stop)
+		}
+	}
 	enlisting, enlisted := untilSignal(signals)
-	others, err := l.enlist(enlisting, desk.hub, l.sites, hosts.Addr(), secret[:], e.tell)
+	others, err := l.enlist(enlisting, desk.hub, l.sites, hosts.Addr(), secret[:], fromAgents)
 	if err == nil {
 		defer others.close()
 	}
@@ -335,6 +346,11 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 		defer close(scouted)
 		others.scout(scouting, e.recruits, agentConfig{Job: l.job, Broker: l.broker, Gossip: hosts.Addr(), Secret: secret[:], Version: l.Version, NICs: l.NICs, Spot: l.Spot})
 	}()
+	asked := make(chan struct{})
+	go func() {
+		defer close(asked)
+		stops.askSlurm(scouting)
+	}()
 	relayed := make(chan struct{})
 	go func() {
 		defer close(relayed)
@@ -342,7 +358,7 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 			select {
 			case sig := <-signals:
 				if n, ok := sig.(syscall.Signal); ok {
-					e.tell(job.StopAsked{Signal: n})
+					stops.stop(job.StopAsked{Signal: n})
 				}
 			case h := <-hosts.Sightings():
 				if h.State == rendezvous.Dead {
@@ -367,6 +383,7 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 	<-relayed
 	endScouting()
 	<-scouted
+	<-asked
 	v = l.bringBack(others, j.FirstHost(), v, signals)
 	others.close() // before this host's agent ends all that is left, what reaches them too
 	ending, ended := untilSignal(signals)

@@ -24,6 +24,7 @@ type Places struct {
 	TensorBoard string
 	Failure     string        // the file whose text it shows when the job has failed
 	Grace       time.Duration // from SIGTERM until it kills
+	SlurmJob    string        // the ID of the Slurm job that this process runs in
 	Warnings    []string      // what a user would expect of it, and won't get
 }
 
@@ -58,8 +59,11 @@ func FindPlaces(environ []string, files Files) (p Places, err error) {
 	case env["AZUREML_RUN_ID"] != "":
 		p = azurePlaces(env)
 	}
+	p.SlurmJob = env["SLURM_JOB_ID"]
 	if env["KUBERNETES_SERVICE_HOST"] != "" {
-		p.Grace = cmp.Or(p.Grace, kubernetesGrace)
+		if p.SlurmJob == "" { // else the pod is one of Slurm's nodes, and outlives the job
+			p.Grace = cmp.Or(p.Grace, kubernetesGrace)
+		}
 		if p.Failure == "" && files.Exists(terminationLog) {
 			p.Failure = terminationLog
 		}

@@ -91,12 +91,18 @@ func (c *command) arrive(cmd *cobra.Command, nodes platform.Nodes) (err error) {
 	return c.lead(cmd, a, s)
 }
 
-// follow runs ranks for node 0. The first signal has them leave within the grace; the second ends them.
+// leaveWithin is how long a node's ranks may take to leave or save where the platform sets no deadline.
+const leaveWithin = 10 * time.Minute
+
+// follow runs ranks for node 0. The first signal has them leave before the platform's deadline; the second ends them.
 func (c *command) follow(cmd *cobra.Command, a reach.Arrival) error {
 	self, err := os.Executable()
 	if err != nil {
 		return launcher.Usage(err.Error())
 	}
+	p, _ := places() // node 0 refuses the job for what is wrong with them
+	c.options.Adopt(platform.Places{Grace: p.Grace}, cmd.Flags().Changed)
+	within := cmp.Or(c.options.Deadline, max(c.options.Grace, leaveWithin))
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	ctx, kill := context.WithCancel(cmd.Context())
@@ -107,7 +113,7 @@ func (c *command) follow(cmd *cobra.Command, a reach.Arrival) error {
 		asked()
 		select {
 		case <-c.signals:
-		case <-time.After(c.options.Grace):
+		case <-time.After(within):
 		case <-ctx.Done():
 		}
 		kill()

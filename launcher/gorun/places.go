@@ -27,7 +27,7 @@ func (c *command) adopt(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	c.options.Failure = p.Failure
+	c.options.Failure, c.options.Environ = p.Failure, os.Environ()
 	found := c.options.Adopt(p, cmd.Flags().Changed)
 	if found == "" || c.options.Quiet {
 		return nil

@@ -292,7 +292,9 @@ func (c *command) allocation(cmd *cobra.Command) error {
 		return launcher.Usage(err.Error())
 	}
 	srun := reach.Srun{Program: self, Args: jobAgent, Environ: os.Environ()}
-	o.Reach = launcher.Reach{All: func(ctx context.Context, names []string, _ []int, config []byte) (launcher.Booted, error) {
+	o.Reach = launcher.Reach{Components: a.Components, All: func(ctx context.Context, names []string, _ []int, config []byte) (launcher.Booted, error) {
+		srun := srun
+		srun.Component = a.Components[names[0]]
 		a, err := srun.Start(ctx, names, config)
 		if err != nil {
 			return nil, err

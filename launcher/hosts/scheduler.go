@@ -22,6 +22,9 @@ type Allocation struct {
 	// calls them together. Tasks is 0 where there are not several.
 	Task, Tasks int
 	Step        string
+
+	// Components gives each host's component of a heterogeneous Slurm job. It is nil for other jobs.
+	Components map[string]int
 }
 
 // Source says where the list of hosts came from, for people who expected none.

@@ -21,6 +21,18 @@ func environment(lines string) func(string) (string, bool) {
 	}
 }
 
+// het is what all processes of a heterogeneous job are told about its two components.
+const het = `SLURM_JOB_ID=12
+SLURM_HET_SIZE=2
+SLURM_JOB_ID_HET_GROUP_0=12
+SLURM_JOB_NODELIST_HET_GROUP_0=n3
+SLURM_TASKS_PER_NODE_HET_GROUP_0=2
+SLURM_NTASKS_HET_GROUP_0=2
+SLURM_JOB_ID_HET_GROUP_1=13
+SLURM_JOB_NODELIST_HET_GROUP_1=n[1-2]
+SLURM_TASKS_PER_NODE_HET_GROUP_1=2,1
+`
+
 func TestFromScheduler(t *testing.T) {
 	dir := t.TempDir()
 	t.Chdir(dir)
@@ -41,6 +53,21 @@ func TestFromScheduler(t *testing.T) {
 			"a batch script",
 			"SLURM_JOB_ID=12\nSLURM_JOB_NAME=mnist\nSLURM_JOB_NODELIST=n[1-2,4]\nSLURM_TASKS_PER_NODE=2(x2),1\nSLURM_JOB_CPUS_PER_NODE=4(x3)\nSLURM_NTASKS=5\nSLURMD_NODENAME=n1",
 			Allocation{Scheduler: "Slurm", JobID: "12", JobName: "mnist", Hosts: []Host{{"n1", 2}, {"n2", 2}, {"n4", 1}}, Ranks: 5, Self: "n1"},
+		},
+		{
+			"a heterogeneous job",
+			het + "SLURM_JOB_NODELIST=n3\nSLURM_TASKS_PER_NODE=2\nSLURM_NTASKS=2",
+			Allocation{Scheduler: "Slurm", JobID: "12", Hosts: []Host{{"n3", 2}, {"n1", 2}, {"n2", 1}}, Ranks: 5, Components: map[string]int{"n3": 0, "n1": 1, "n2": 1}},
+		},
+		{
+			"a step on its second component",
+			het + "SLURM_JOB_NODELIST=n[1-2]\nSLURM_TASKS_PER_NODE=2,1\nSLURM_NTASKS=3",
+			Allocation{Scheduler: "Slurm", JobID: "12", Hosts: []Host{{"n1", 2}, {"n2", 1}}, Ranks: 3, Components: map[string]int{"n3": 0, "n1": 1, "n2": 1}},
+		},
+		{
+			"a job that it has submitted",
+			"SLURM_JOB_ID=20\n" + het + "SLURM_JOB_NODELIST=n9\nSLURM_TASKS_PER_NODE=4",
+			Allocation{Scheduler: "Slurm", JobID: "20", Hosts: []Host{{"n9", 4}}},
 		},
 		{
 			"only processors",

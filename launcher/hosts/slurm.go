@@ -224,6 +224,18 @@ func parseCounts(s string) ([]int, error) {
 
 // fromSlurm reads the environment of a batch script, of salloc's shell, or of a step.
 func fromSlurm(v variables, _ func(string) ([]byte, error)) (Allocation, error) {
+	a, err := slurmNodes(v)
+	if err == nil {
+		err = a.addComponents(v)
+	}
+	if err != nil {
+		return a, err
+	}
+	return a, a.taskOf(v)
+}
+
+// slurmNodes reads the nodes of a job, or of one component of a heterogeneous job.
+func slurmNodes(v variables) (Allocation, error) {
 	a := Allocation{JobName: label(v.get("SLURM_JOB_NAME"))}
 	list := v.get("SLURM_JOB_NODELIST")
 	if list == "" {
@@ -260,7 +272,7 @@ func fromSlurm(v variables, _ func(string) ([]byte, error)) (Allocation, error) 
 			return a, fmt.Errorf("SLURM_NTASKS=%s: %w", show(ranks), err)
 		}
 	}
-	return a, a.taskOf(v)
+	return a, nil
 }
 
 // taskOf reads which task of a step this is. A batch script is no step, though it has a

@@ -281,6 +281,23 @@ func TestSrunsOptions(t *testing.T) {
 	}
 }
 
+func TestSrunOnAComponent(t *testing.T) {
+	for said, want := range map[string]string{"slurm 19.05.5": "--pack-group=1", "slurm 22.05.8": "--het-group=1", "": "--het-group=1"} {
+		if got := strings.Join(parseSlurm(said).component(1), " "); got != want {
+			t.Errorf("%q: srun %s, want %s", said, got, want)
+		}
+	}
+	environ := strings.Fields("SLURM_NTASKS_HET_GROUP_1=3 SLURM_MEM_PER_NODE=800 SLURM_MEM_PER_CPU_HET_GROUP_1=100 SLURM_CPUS_PER_TASK=8 SLURM_CPUS_PER_TASK_HET_GROUP_1=2")
+	for n, want := range []string{
+		"SLURM_NTASKS_HET_GROUP_1=3 SLURM_MEM_PER_NODE=800 SLURM_CPUS_PER_TASK=8",
+		"SLURM_NTASKS_HET_GROUP_1=3 SLURM_MEM_PER_CPU=100 SLURM_CPUS_PER_TASK=2",
+	} {
+		if got := strings.Join(ofComponent(environ, n), " "); got != want {
+			t.Errorf("component %d: %s, want %s", n, got, want)
+		}
+	}
+}
+
 // wants checks a Failure.
 func wants(t *testing.T, err error, status int, start string) {
 	t.Helper()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os/exec"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -17,6 +18,8 @@ type Srun struct {
 	Program string   // this gorun, which the nodes see under the same path
 	Args    []string
 	Environ []string // of srun and the tasks; nil for this process's
+	// Component is the component of a heterogeneous job that the nodes belong to; 0 in any other job.
+	Component int
 
 	bounds bounds
 }
@@ -30,8 +33,9 @@ func (s Srun) Start(ctx context.Context, nodes []string, config []byte) (*Agent,
 	bounds := s.bounds.orDefault()
 	within, cancel := context.WithTimeoutCause(ctx, bounds.ready, errors.New("srun takes too long"))
 	defer cancel()
-	words = append(append(words, slurmOf(within, words).options(nodes)...), "--")
-	environ, tasks := split(s.Environ)
+	version := slurmOf(within, words)
+	words = slices.Concat(words, version.options(nodes), version.component(s.Component), []string{"--"})
+	environ, tasks := split(ofComponent(s.Environ, s.Component))
 	if len(tasks) > 0 {
 		words = append(append(words, "env"), tasks...)
 	}
@@ -88,6 +92,37 @@ func (v slurm) options(nodes []string) []string {
 		return append(options, "--cpu_bind=none")
 	}
 	return append(options, "--cpu-bind=none")
+}
+
+// component returns the option that selects a component of a heterogeneous job. The first is srun's default.
+func (v slurm) component(n int) []string {
+	switch {
+	case n == 0:
+		return nil
+	case v != 0 && v < 2002:
+		return []string{fmt.Sprintf("--pack-group=%d", n)}
+	}
+	return []string{fmt.Sprintf("--het-group=%d", n)}
+}
+
+// perNode are the variables by which srun learns what a job has asked for on each of its nodes.
+var perNode = []string{"SLURM_MEM_PER_NODE", "SLURM_MEM_PER_CPU", "SLURM_MEM_PER_GPU", "SLURM_GPUS", "SLURM_GPUS_PER_NODE"}
+
+// ofComponent returns the environment for a step on component n of a heterogeneous job. Variables
+// without a suffix describe the first component, so the resources of component n take their place.
+func ofComponent(environ []string, n int) []string {
+	var kept, own []string
+	for _, kv := range environ {
+		name, value, _ := strings.Cut(kv, "=")
+		base, component, suffixed := strings.Cut(strings.Replace(name, "_PACK_GROUP_", "_HET_GROUP_", 1), "_HET_GROUP_")
+		switch {
+		case !slices.Contains(perTask, base) && !slices.Contains(perNode, base), !suffixed && n == 0:
+			kept = append(kept, kv)
+		case component == strconv.Itoa(n):
+			own = append(own, base+"="+value)
+		}
+	}
+	return append(kept, own...) // the last value of a name counts
 }
 
 // perTask are the variables by which srun learns what a job has asked for each of its tasks.

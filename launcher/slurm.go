@@ -1,0 +1,103 @@
+package launcher
+
+import (
+	"context"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// scontrolWithin bounds each query to Slurm's controller, which may be busy or down.
+const scontrolWithin = 2 * time.Second
+
+// slurmJob is the Slurm job that gorun runs in.
+type slurmJob struct {
+	id       string
+	scontrol func(ctx context.Context, args ...string) string // its output; "" if it fails
+	killWait time.Duration                                    // from SIGTERM to SIGKILL; 0 if unknown
+	overTime time.Duration                                    // that a job may run past its end time; below 0 for no limit
+	end      time.Time                                        // as the environment has it; zero if unknown
+}
+
+// newSlurmJob asks Slurm how it ends jobs. If Slurm does not answer, gorun knows of no deadline.
+func newSlurmJob(id string, environ []string) *slurmJob {
+	s := &slurmJob{id: id, scontrol: func(ctx context.Context, args ...string) string {
+		ctx, cancel := context.WithTimeout(ctx, scontrolWithin)
+		defer cancel()
+		cmd := exec.CommandContext(ctx, "scontrol", args...)
+		cmd.Env, cmd.WaitDelay = append(slices.Clone(environ), "SLURM_TIME_FORMAT=%s"), time.Second/10
+		out, _ := cmd.Output() // then it has printed nothing of use
+		return string(out)
+	}}
+	end, _ := lookIn(environ)("SLURM_JOB_END_TIME")
+	s.end = slurmTime(end)
+	s.configure(s.scontrol(context.Background(), "show", "config"))
+	return s
+}
+
+// configure reads the output of scontrol show config, which has lines such as "KillWait = 30 sec".
+func (s *slurmJob) configure(config string) {
+	for line := range strings.Lines(config) {
+		f := strings.Fields(line)
+		if len(f) < 3 {
+			continue
+		}
+		n, err := strconv.ParseUint(f[2], 10, 16)
+		switch {
+		case f[0] == "KillWait" && err == nil:
+			s.killWait = time.Duration(n) * time.Second
+		case f[0] == "OverTimeLimit" && err == nil:
+			s.overTime = time.Duration(n) * time.Minute
+		case f[0] == "OverTimeLimit":
+			s.overTime = -1
+		}
+	}
+}
+
+// slurmEnding are the states of a job whose processes Slurm kills after KillWait.
+var slurmEnding = []string{"COMPLETING", "CANCELLED", "TIMEOUT", "PREEMPTED", "DEADLINE", "NODE_FAIL", "FAILED", "OUT_OF_MEMORY", "REQUEUED", "PENDING"}
+
+// killsAt returns when gorun's ranks must have ended, after a signal that came at the given time. It
+// returns the zero time if there is no deadline or Slurm does not tell. A signal to a job that still
+// runs is only a warning, so its deadline follows from the job's end time.
+func (s *slurmJob) killsAt(ctx context.Context, signalled time.Time) time.Time {
+	if s.killWait == 0 {
+		return time.Time{}
+	}
+	state, end := "", s.end
+	for line := range strings.Lines(s.scontrol(ctx, "--oneliner", "show", "job", s.id)) {
+		// Arrays and heterogeneous jobs have a line for each member.
+		if fields := strings.Fields(line); field(fields, "JobId") == s.id {
+			state, end = field(fields, "JobState"), slurmTime(field(fields, "EndTime"))
+		}
+	}
+	wait := lessMargin(s.killWait)
+	switch limit := end.Add(s.overTime); {
+	case slices.Contains(slurmEnding, state):
+		return signalled.Add(wait)
+	case s.overTime >= 0 && limit.After(signalled):
+		return limit.Add(wait)
+	}
+	return time.Time{}
+}
+
+// field returns the value of the first NAME=VALUE with the given name.
+func field(fields []string, name string) string {
+	for _, f := range fields {
+		if value, found := strings.CutPrefix(f, name+"="); found {
+			return value
+		}
+	}
+	return ""
+}
+
+// slurmTime parses Unix seconds or Slurm's default format. It returns the zero time for anything else.
+func slurmTime(text string) time.Time {
+	if seconds, err := strconv.ParseInt(text, 10, 64); err == nil {
+		return time.Unix(seconds, 0)
+	}
+	t, _ := time.ParseInLocation("2006-01-02T15:04:05", text, time.Local) // "Unknown" where there is no limit
+	return t
+}

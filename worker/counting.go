@@ -29,6 +29,9 @@ func (s *Session) Sum(vectors []kernels.Vector, apply func() Progress) error {
 	if s.err != nil {
 		return s.err
 	}
+	if s.replay != nil {
+		return s.fail(BadInput(errors.New("Sum was called after the last step of its phase: have the program continue from StepsDone")))
+	}
 	if s.st.Model != nil || s.st.Foreign != nil {
 		return s.fail(errors.New("Sum needs a State without a Model: Train and Sum count the same steps"))
 	}
@@ -47,7 +50,7 @@ func (s *Session) Sum(vectors []kernels.Vector, apply func() Progress) error {
 	progress := apply()
 	s.applying = false
 	s.st.step++
-	s.p.at.Store(int64(s.st.step))
+	s.p.at.Store(int64(s.jobStep()))
 	b.charge(&b.optimizer)
 
 	var err error
@@ -73,6 +76,7 @@ func (s *Session) Sum(vectors []kernels.Vector, apply func() Progress) error {
 
 // AllSum adds up vectors over all ranks, in place, in the midst of a step of Sum. It is collective.
 func (s *Session) AllSum(vectors ...kernels.Vector) error {
+	s.p.phases.collective.Store(true)
 	s.offerWhole(false)
 	return s.meet(func() error {
 		for _, v := range vectors {

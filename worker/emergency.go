@@ -67,7 +67,7 @@ func (p *process) postpone(st *State, err error) bool {
 	e := &p.emergency
 	st.rollBack()
 	switch {
-	case !e.possible || p.fixed || !st.ready || st.torn || st.gone() || int64(st.step) == e.covered.Load():
+	case !e.possible || p.fixed || !st.ready || st.torn || st.gone() || st.step == 0 || int64(p.phases.steps()+st.step) == e.covered.Load():
 		return false
 	case device.Gone(err), errors.As(err, new(diverged)):
 		return false

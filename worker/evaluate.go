@@ -10,6 +10,10 @@ import (
 // mean of score over them. It is collective. Where a new generation repeats what followed an
 // earlier epoch, it returns what it returned then: the model has changed since.
 func (s *Session) Evaluate(samples int, read Row, score func(sample int, output []float32) float64) (float64, error) {
+	return s.recorded(func() (float64, error) { return s.evaluate(samples, read, score) })
+}
+
+func (s *Session) evaluate(samples int, read Row, score func(sample int, output []float32) float64) (float64, error) {
 	if s.offerWhole(false); s.err != nil {
 		return 0, s.err
 	}
@@ -99,7 +103,7 @@ func (s *Session) means(w sweep) (_ []float64, err error) {
 // interrupted returns an error if a sweep should be given up: its generation is over, or the job
 // was asked to stop and has steps to save.
 func (s *Session) interrupted() error {
-	if e := &s.p.emergency; e.possible && s.p.stopping() && e.covered.Load() != int64(s.st.step) {
+	if e := &s.p.emergency; e.possible && s.p.stopping() && e.covered.Load() != int64(s.jobStep()) {
 		return errInterrupted
 	}
 	return s.superseded()

@@ -118,7 +118,7 @@ func (p *process) rejoin(ctx context.Context, end context.CancelCauseFunc, gen r
 			// Nobody has died: it takes this rank's word to connect anew.
 			s := control.Stranded{Member: p.self.ID, Generation: gen.ID, Detail: err.Error(), Why: again.why, Peer: peer, Damaged: damaged(err, p.self.ID, gen.Members)}
 			if p.emergency.failure != nil {
-				s.Unsaved = st.step
+				s.Unsaved = p.phases.steps() + st.step
 			}
 			p.job.Stranded(ctx, s)
 		case <-tooLate:

@@ -123,8 +123,8 @@ func (s *Session) newestSaved() (step int, err error) {
 		return 0, err
 	}
 	found, err := s.p.archive.Stream(s.ctx, s.st.lineage, func(checkpoint.Piece) error { return nil })
-	if err == nil && found.Meta.Step > s.st.step {
-		err = fmt.Errorf("%s is newer than what this run has come to, %d steps: give each run a folder of its own", found.Path, s.st.step)
+	if err == nil && found.Meta.Step > s.jobStep() {
+		err = fmt.Errorf("%s is newer than what this run has come to, %d steps: give each run a folder of its own", found.Path, s.jobStep())
 	}
 	return found.Meta.Step, err
 }

@@ -1,6 +1,9 @@
 package worker
 
-import "io"
+import (
+	"errors"
+	"io"
+)
 
 // Hold returns what this process holds under a name, such as a cache of files, and opens it at the first
 // call. It outlasts generations, and is closed when Run returns. It is no part of the state.
@@ -17,4 +20,13 @@ func (s *Session) Hold(name string, open func() (io.Closer, error)) (io.Closer, 
 	}
 	s.p.holds[name] = c
 	return c, nil
+}
+
+// releaseHolds closes all that Hold has opened.
+func (p *process) releaseHolds() (err error) {
+	for _, c := range p.holds {
+		err = errors.Join(err, c.Close())
+	}
+	p.holds = nil
+	return err
 }

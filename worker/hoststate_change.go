@@ -132,7 +132,7 @@ func (h *hostState) keepBest(st *State, values []float64) error {
 	if h == nil || !r.KeepBest {
 		return nil
 	}
-	trial := record{r.Validation, r.names, slices.Clone(r.counts), slices.Clone(r.last), slices.Clone(r.best)}
+	trial := record{Validation: r.Validation, names: r.names, counts: slices.Clone(r.counts), last: slices.Clone(r.last), best: slices.Clone(r.best), since: r.since}
 	if !trial.absorb(values) {
 		return nil
 	}

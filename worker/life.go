@@ -31,7 +31,7 @@ func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank i
 	})
 	p.doing.stay(waits)
 	if gen.Emergency {
-		p.announceSave(ctx, st.step)
+		p.announceSave(ctx, p.phases.steps()+st.step)
 	}
 	mesh, err := p.fabric.Mesh(connected, gen.ID, rank, peers)
 	bound.Stop()
@@ -99,6 +99,9 @@ func (s *Session) superseded() error {
 func (s *Session) live(train func(context.Context, *Session) error) (err error) {
 	err = errPanicked // until it returns
 	defer func() { s.recordFailure(err) }()
+	if err := s.agreeOnPhase(); err != nil {
+		return s.fail(err)
+	}
 	s.lendWhole(false)
 	s.st.rollBack()
 	s.st.host.enter(s)
@@ -121,9 +124,9 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 	if err := s.lend(); err != nil {
 		return s.fail(err)
 	}
-	s.p.at.Store(int64(s.st.step))
+	s.p.at.Store(int64(s.jobStep()))
 	if !s.st.inherited { // from a checkpoint, or from the beginning
-		s.p.emergency.covered.Store(int64(s.st.step))
+		s.p.emergency.covered.Store(int64(s.jobStep()))
 	}
 	s.resumes, s.st.after.led = s.st.after.stage, s.rank == 0
 	s.ownBill.open(&s.p.doing.past)
@@ -152,13 +155,17 @@ func (s *Session) finish() error {
 	if s.offerWhole(true); s.err != nil { // the program may use its model after Run
 		return s.err
 	}
+	if err := s.saveSkipped(); err != nil {
+		return s.fail(err)
+	}
 	s.p.doing.set(saves)
 	if err := s.saveEnd(); err != nil {
 		return s.fail(err)
 	}
+	s.p.phases.last = s.outline()
 	s.p.doing.set(waits)
 	odd := s.comm.Leave()
-	f := control.Finish{Member: s.p.self.ID, Rank: s.rank, Generation: s.gen.ID, Step: s.st.step}
+	f := control.Finish{Member: s.p.self.ID, Rank: s.rank, Generation: s.gen.ID, Step: s.jobStep()}
 	if s.rank == 0 {
 		f.Summary, f.Values, f.Bundle = s.summary, s.finalValues(), s.bundle
 	}

@@ -96,6 +96,9 @@ func run(f func(ctx context.Context) error) (status int) {
 	case err == nil:
 		err = f(context.WithValue(ctx, processKey{}, p))
 	}
+	if err == nil && p.phases.failure == nil && p.phases.replayed && p.phases.last == nil {
+		err = BadInput(fmt.Errorf("the job is in phase %d, and the program calls worker.Run only %d times: resume with the same program and flags, or start without --resume", len(p.phases.Finished)+1, p.phases.at))
+	}
 	switch {
 	case errors.Is(err, ErrReleased):
 		err = nil

@@ -96,7 +96,14 @@ func (p *process) connect(n Network) error {
 	if err := n.Check(); err != nil {
 		return BadInput(err)
 	}
+	was := p.network
 	p.network = n.over(p.network)
+	if p.phases.at > 0 {
+		if p.network.Transport != was.Transport || p.network.Encrypt != was.Encrypt {
+			return BadInput(errors.New("worker.State: Network: Transport and Encrypt can't change after the first Run: set them there"))
+		}
+		return nil
+	}
 	inner, ok := p.fabric.(*tcp.Fabric)
 	if !ok {
 		return nil

@@ -67,7 +67,7 @@ func (s *Session) EndStep(o Outcome, meet func() error) error {
 	}
 	s.st.step++
 	s.st.after.epoch = max(o.Epoch-1, 0)
-	s.p.at.Store(int64(s.st.step))
+	s.p.at.Store(int64(s.jobStep()))
 	s.comm.At(s.st.step + 1)
 	b := &s.ownBill
 	b.charge(&b.compute)
@@ -134,6 +134,6 @@ func (s *Session) reportOutcome(o Outcome, sums totals) {
 	}
 	r.Histograms = s.histograms()
 	s.ownBill.close(&r)
-	s.held = r
+	s.hold(r)
 	s.release()
 }

@@ -21,7 +21,7 @@ func (e paused) Unwrap() error { return ErrStopped }
 // beyond reports whether an epoch, from 1, is one that this job leaves to a resumed one.
 func (s *Session) beyond(epoch int) bool {
 	last := s.p.guards.StopAfter
-	return last > 0 && epoch > last
+	return last > 0 && s.p.phases.epochs()+epoch > last
 }
 
 // pause saves the state between two epochs, and returns the error that ends the session. It is collective.

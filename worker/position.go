@@ -17,6 +17,8 @@ type position struct {
 	Done  int     `json:"done"`  // steps of it
 	World int     `json:"world"` // ranks since then; 0 where their number doesn't matter
 	Ranks float64 `json:"ranks"` // that the learning rate was meant for; fewer than World where it grew
+
+	Series series `json:"series,omitzero"`
 }
 
 // scaleBatch makes p's batch one for each rank, and the rate that of a rank, where the program
@@ -25,7 +27,7 @@ type position struct {
 func (st *State) scaleBatch(p Sampler, size int) Sampler {
 	p.ScaleBatch, st.scales = true, true
 	if st.step == 0 && st.position.World == 0 {
-		st.position = position{World: size, Ranks: 1}
+		st.position.World, st.position.Ranks = size, 1
 	}
 	return p
 }
@@ -59,13 +61,14 @@ func (p Sampler) total(from position, size int) int {
 func (p Sampler) moved(from position, step, size, ramp int) position {
 	switch {
 	case !p.ScaleBatch:
-		return position{}
+		return from.Series.start()
 	case from.World == 0:
-		return position{World: size, Ranks: float64(size)}
+		from.World, from.Ranks = size, float64(size)
+		return from
 	case from.World == size:
 		return from
 	}
-	to := position{Step: step, World: size, Ranks: from.ranks(step, ramp)}
+	to := position{Step: step, World: size, Ranks: from.ranks(step, ramp), Series: from.Series}
 	to.Epoch, to.Used, to.Done = p.find(from, step, from.World)
 	return to
 }
@@ -92,13 +95,19 @@ func (s Schedule) at(step int, ranks float64) float64 {
 	return rate
 }
 
+// positionWords is the length of position.words.
+const positionWords = 9
+
 // words is a position as ranks send it to each other.
 func (from position) words() []int64 {
-	return []int64{int64(from.Step), int64(from.Epoch), int64(from.Used), int64(from.Done), int64(from.World), int64(math.Float64bits(from.Ranks))}
+	return []int64{
+		int64(from.Step), int64(from.Epoch), int64(from.Used), int64(from.Done), int64(from.World), int64(math.Float64bits(from.Ranks)),
+		int64(from.Series.Number), int64(from.Series.Step), int64(from.Series.Epoch),
+	}
 }
 
 func positionFrom(w []int64) position {
-	return position{int(w[0]), int(w[1]), int(w[2]), int(w[3]), int(w[4]), math.Float64frombits(uint64(w[5]))}
+	return position{int(w[0]), int(w[1]), int(w[2]), int(w[3]), int(w[4]), math.Float64frombits(uint64(w[5])), series{int(w[6]), int(w[7]), int(w[8])}}
 }
 
 // positionKey is where a checkpoint has it.

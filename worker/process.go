@@ -71,6 +71,9 @@ type process struct {
 	unreported atomic.Int64 // the step whose report is held; 0 for none
 
 	emergency emergency
+	phases    phases
+	next      rendezvous.Generation // the newest generation that this process knows and has not joined
+	member    uint64                // the newest generation that it was in; 0 for none
 
 	recorder recorder
 	flying   atomic.Bool         // a flight record is being written
@@ -164,8 +167,5 @@ func (p *process) rest(ctx context.Context) error {
 		err = p.saver.Close(ctx)
 	}
 	p.joined.Wait()
-	for _, c := range p.holds {
-		err = errors.Join(err, c.Close())
-	}
-	return err
+	return errors.Join(err, p.releaseHolds())
 }

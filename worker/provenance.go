@@ -57,7 +57,7 @@ func (s *Session) Trained() []checkpoint.Tensor {
 // Provenance says what made the state, as far as this rank has seen it: the job, its
 // generations and their ranks, and what the steps consumed.
 func (s *Session) Provenance() map[string]string {
-	p := map[string]string{"job": s.p.name, "run": s.p.mark, "steps": strconv.Itoa(s.st.step)}
+	p := map[string]string{"job": s.p.name, "run": s.p.mark, "steps": strconv.Itoa(s.jobStep())}
 	if s.usesBest() {
 		p["best_step"] = strconv.FormatInt(s.st.record.counts[bestStep], 10)
 	}

@@ -66,7 +66,7 @@ func (s *Session) applied(step Step, loss float64) {
 // again is the last step once more, where an earlier generation has not completed its body. The
 // loop at hand must be the one that the step is of.
 func (s *Session) again(total int) (step Step, ok bool) {
-	ok = s.resumes == inBody && s.st.step > 0 && s.st.step <= total
+	ok = s.resumes == inBody && s.st.step > s.st.position.Series.Step && s.st.step <= total
 	return Step{Number: s.st.step - 1, Epoch: s.st.after.epoch, Weight: s.st.after.weight, Samples: s.repeated, Again: true}, ok
 }
 
@@ -105,9 +105,10 @@ func (s *Session) leftLoop(epochs, total int) {
 
 // score is what Evaluate has returned between two loops over Steps.
 type score struct {
-	Epochs int    `json:"epochs"` // of the loop before
-	Call   int    `json:"call"`   // since that
-	Value  string `json:"value"`  // which may be no number
+	Series int    `json:"series,omitempty"` // of the loop before
+	Epochs int    `json:"epochs"`           // of that loop
+	Call   int    `json:"call"`             // since that
+	Value  string `json:"value"`            // which may be no number
 }
 
 // mostScores bounds what is remembered: the newest.
@@ -118,15 +119,15 @@ func (s *Session) remember(call int, value float64) {
 	if s.loop == 0 {
 		return
 	}
-	now := score{s.loop, call, strconv.FormatFloat(value, 'g', -1, 64)}
-	s.st.scores = slices.DeleteFunc(s.st.scores, func(o score) bool { return o.Epochs == now.Epochs && o.Call == now.Call })
+	now := score{s.series, s.loop, call, strconv.FormatFloat(value, 'g', -1, 64)}
+	s.st.scores = slices.DeleteFunc(s.st.scores, func(o score) bool { return o.Series == now.Series && o.Epochs == now.Epochs && o.Call == now.Call })
 	s.st.scores = append(s.st.scores, now)
 	s.st.scores = s.st.scores[max(0, len(s.st.scores)-mostScores):]
 }
 
 // recall is the score of a past call, if any rank remembers it. It is collective.
 func (s *Session) recall(call int) (value float64, known bool, err error) {
-	at := slices.IndexFunc(s.st.scores, func(o score) bool { return o.Epochs == s.loop && o.Call == call })
+	at := slices.IndexFunc(s.st.scores, func(o score) bool { return o.Series == s.series && o.Epochs == s.loop && o.Call == call })
 	own := []int64{0, math.MinInt64}
 	if at >= 0 {
 		value, _ = strconv.ParseFloat(s.st.scores[at].Value, 64) // as remember has written it

@@ -22,6 +22,9 @@ func (s *Session) first() error {
 // firstBy is first with a way to read a checkpoint, and one to take over its tensors.
 func (s *Session) firstBy(read latest, restore func([]checkpoint.Tensor) error) error {
 	c := s.p.saves
+	if h := &s.p.phases; h.at > 0 && !h.Saved {
+		return s.beginPhase()
+	}
 	if c.Dir == "" {
 		return nil
 	}
@@ -37,7 +40,7 @@ func (s *Session) firstBy(read latest, restore func([]checkpoint.Tensor) error) 
 	for _, why := range found.Skipped {
 		s.Log("warning: skipped a checkpoint: %v", why)
 	}
-	if errors.Is(err, checkpoint.ErrNone) {
+	if errors.Is(err, checkpoint.ErrNone) && s.p.phases.at == 0 {
 		if s.gen.ID == 1 { // a mistyped folder must not pass for a resumed job
 			s.Log("no checkpoint in %s yet: starting from the beginning", c.Dir)
 		}
@@ -47,6 +50,10 @@ func (s *Session) firstBy(read latest, restore func([]checkpoint.Tensor) error) 
 		return err
 	}
 	meta, tensors, path := found.Meta, found.Tensors, found.Path
+	if err := s.findPhase(meta); err != nil {
+		return err
+	}
+	meta.Epoch -= s.p.phases.epochs()
 	if err := s.st.checkBase(meta); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
@@ -56,7 +63,7 @@ func (s *Session) firstBy(read latest, restore func([]checkpoint.Tensor) error) 
 	if err := restore(tensors); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	s.st.step, s.st.torn = meta.Step, false
+	s.st.step, s.st.torn = meta.Step-s.p.phases.steps(), false
 	if err := s.st.restoreAftermath(meta); err != nil {
 		return fmt.Errorf("%s: what followed its step: %w", path, err)
 	}
@@ -70,6 +77,7 @@ func (s *Session) firstBy(read latest, restore func([]checkpoint.Tensor) error) 
 		if s.st.position, err = positionOf(meta, s.st.world); err != nil {
 			return fmt.Errorf("%s: where in its epoch it was saved: %w", path, err)
 		}
+		s.st.batchesOf = s.st.position.Series.Number
 	}
 	if s.st.Wire == kernels.Float16 {
 		if s.st.scaling, err = scalingOf(meta); err != nil {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
-	"slices"
 	"sync"
 	"time"
 
@@ -45,6 +44,9 @@ var ErrFenced = errors.New("this rank was replaced while it did not answer")
 //
 // Where no launcher started this process, it is a job of one rank. A nil st is an empty
 // State.
+//
+// Under Main, Run may be called again: each call is a phase of the job, such as pretraining and
+// fine-tuning, or a fold of a cross-validation. All ranks must make the same calls.
 func Run(ctx context.Context, st *State, train func(ctx context.Context, s *Session) error) error {
 	p, ok := ctx.Value(processKey{}).(*process)
 	if ok {
@@ -60,7 +62,8 @@ func Run(ctx context.Context, st *State, train func(ctx context.Context, s *Sess
 	return errors.Join(err, p.close(ctx))
 }
 
-func (p *process) run(ctx context.Context, st *State, train func(context.Context, *Session) error) (err error) {
+// run is one phase of the job.
+func (p *process) run(ctx context.Context, st *State, train func(context.Context, *Session) error) error {
 	if st == nil {
 		st = &State{}
 	}
@@ -68,6 +71,23 @@ func (p *process) run(ctx context.Context, st *State, train func(context.Context
 	if p.planning != nil && p.planning.of == nil {
 		return p.plan(ctx, st, train)
 	}
+	if err := p.enterPhase(st); err != nil {
+		return err
+	}
+	var err error
+	if !p.phases.behind() {
+		err = p.join(ctx, st, train)
+	}
+	if err == nil && p.phases.behind() {
+		err = p.replay(ctx, st, train)
+	}
+	p.phases.leave(st, err)
+	return err
+}
+
+// join takes part in the job's generations until the phase has finished, or until it turns out that
+// the job has finished it before.
+func (p *process) join(ctx context.Context, st *State, train func(context.Context, *Session) error) (err error) {
 	if err := p.checkState(st); err != nil {
 		return err
 	}
@@ -87,38 +107,46 @@ func (p *process) run(ctx context.Context, st *State, train func(context.Context
 		}
 	}()
 	defer p.prefault(st)()
-	if st.roles != nil {
+	if p.self.Least = 0; st.roles != nil {
 		p.self.Least = st.roles.count()
+	}
+	gen := p.next
+	if gen.Done {
+		p.self.After = gen.ID
 	}
 	if err := p.job.Register(ctx, p.self); err != nil {
 		return fmt.Errorf("joining the job: %w", err)
 	}
-	gen, err := p.await(ctx, 0)
-	member, last := false, uint64(0) // the newest generation that this process was in
+	if gen.ID == 0 || gen.Done {
+		gen, err = p.await(ctx, gen.ID)
+	}
 	for {
 		if err != nil {
 			return fmt.Errorf("waiting for generation %d: %w", gen.ID+1, err)
 		}
-		rank := slices.IndexFunc(gen.Members, func(m rendezvous.Member) bool { return m.ID == p.self.ID })
-		switch {
-		case rank < 0 && p.emergency.failure != nil:
+		p.next = gen
+		rank, ranked := gen.Rank(p.self.ID)
+		switch member := p.member > 0; {
+		case !ranked && p.emergency.failure != nil:
 			return p.emergency.failure
-		case rank < 0 && member && (gen.Planned || gen.Done && gen.ID == last+1): // or all finished before its first step
+		case !ranked && member && (gen.Planned || gen.Done && gen.ID == p.member+1): // or all finished before its first step
 			return ErrReleased
-		case rank < 0 && member:
+		case !ranked && member:
 			return ErrFenced
-		case gen.Done && rank < 0:
+		case !ranked && gen.Done:
 			return ErrReleased // a spare: what follows Run is not for it
-		case gen.Done:
+		case gen.Done && p.phases.last == nil:
+			return BadInput(errors.New("the job has finished its worker.Run already: for several phases, call Run with the context that worker.Main passes"))
+		case gen.Done, p.phases.behind():
 			return nil
-		case rank < 0:
+		case !ranked:
 			gen, err = p.await(ctx, gen.ID)
 			continue
 		}
-		if !member && p.share {
+		if p.member == 0 && p.share {
 			runtime.GOMAXPROCS(processors(p.cores, onHost(gen.Members, p.self.Host)))
 		}
-		member, last = true, gen.ID
+		p.member = gen.ID
 		if gen, err = p.generation(ctx, gen, rank, st, train); err != nil {
 			return err
 		}

@@ -26,7 +26,7 @@ func (s *Session) saveLoop() {
 // saveEnd saves the state that the program has ended with, if it has trained. It is collective.
 func (s *Session) saveEnd() error {
 	switch {
-	case s.p.saves.Dir == "":
+	case s.p.saves.Dir == "" || s.st.step == 0 && s.p.phases.at > 0:
 	case s.shares != nil && !s.st.gone():
 		if len(s.st.Extra) > 0 {
 			s.p.saved.Store(nil) // the program may have changed them since its loop
@@ -50,11 +50,11 @@ func (s *Session) saveLast(epoch int) error {
 	defer s.showProgress()()
 	err := s.writeLast(epoch)
 	failed, refused := errors.AsType[unsaved](err)
-	if refused && failed.rank == s.rank && e.covered.Load() != int64(s.st.step) { // a second attempt is no news
+	if refused && failed.rank == s.rank && e.covered.Load() != int64(s.jobStep()) { // a second attempt is no news
 		s.p.notSaved(s.saving.meta, err, false)
 	}
 	if err == nil || refused {
-		e.covered.Store(int64(s.st.step))
+		e.covered.Store(int64(s.jobStep()))
 	}
 	return err
 }
@@ -67,7 +67,7 @@ const progressEvery = 10 * time.Second
 func (s *Session) showProgress() (end func()) {
 	ctx, cancel := context.WithCancel(s.ctx)
 	var ended sync.WaitGroup
-	step, first := s.st.step, s.p.archive.Written()
+	step, first := s.jobStep(), s.p.archive.Written()
 	if s.p.stopping() {
 		s.p.announceSave(ctx, step)
 	}
@@ -100,7 +100,7 @@ func (s *Session) writeLast(epoch int) error {
 	v, w := &s.saving, s.p.saver
 	s.p.doing.set(saves)
 	defer s.p.doing.set(works)
-	under := v.open && v.meta.Step == s.st.step // this very step is under way
+	under := v.open && v.meta.Step == s.jobStep() // this very step is under way
 	began := time.Now()
 	if under {
 		began = s.p.took

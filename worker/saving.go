@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/awake"
@@ -50,12 +52,22 @@ func (p *process) openArchive() (err error) {
 	if p.archive != nil {
 		return nil
 	}
+	p.archive, err = p.open(p.saves.Dir)
+	return err
+}
+
+// openBeside opens a folder within the place for checkpoints.
+func (p *process) openBeside(name string) (*checkpoint.Archive, error) {
+	return p.open(strings.TrimRight(p.saves.Dir, "/") + "/" + path.Base(name))
+}
+
+func (p *process) open(address string) (*checkpoint.Archive, error) {
 	lookup := p.lookup
 	if lookup == nil {
 		lookup = func(string) (string, bool) { return "", false }
 	}
-	p.archive, err = checkpoint.Open(p.saves.Dir, lookup)
-	return BadInput(err)
+	archive, err := checkpoint.Open(address, lookup)
+	return archive, BadInput(err)
 }
 
 // newest reads the newest checkpoint that this job goes on from: one that it has written itself or,
@@ -185,7 +197,7 @@ func (s *Session) checkpoint(step Step, all word) error {
 	free := all[wordSaving] == 0
 	if !free && due && v.owed && !s.p.told {
 		s.p.told = true
-		s.Log("rank %d is still writing a checkpoint after %d steps: what is due meanwhile is left out, and the next is taken when it is done", all[wordSaving]-1, s.st.step-v.meta.Step)
+		s.Log("rank %d is still writing a checkpoint after %d steps: what is due meanwhile is left out, and the next is taken when it is done", all[wordSaving]-1, s.jobStep()-v.meta.Step)
 	}
 	v.owed = v.owed || due
 	if !free || !v.open && !v.owed {
@@ -351,7 +363,7 @@ func (p *process) durable(path string, m checkpoint.Meta, began time.Time, backg
 }
 
 func (s *Session) meta(epoch int) checkpoint.Meta {
-	m := checkpoint.Meta{Job: s.p.name, Run: s.p.mark, Lineage: s.st.lineage, Generation: s.gen.ID, Ranks: s.size, Step: s.st.step, Epoch: epoch, Extra: map[string]string{}, Divided: s.st.inParts()}
+	m := checkpoint.Meta{Job: s.p.name, Run: s.p.mark, Lineage: s.st.lineage, Generation: s.gen.ID, Ranks: s.size, Step: s.jobStep(), Epoch: s.p.phases.epochs() + epoch, Extra: map[string]string{}, Divided: s.st.inParts()}
 	if s.st.Notes != nil {
 		maps.Copy(m.Extra, s.st.Notes())
 	}
@@ -363,13 +375,15 @@ func (s *Session) meta(epoch int) checkpoint.Meta {
 	}
 	m.Model = strconv.FormatUint(digest(s.st.layout()), 16)
 	m.Extra["links"] = string(probe.Encode(s.links)) // for who wants to know in which order was summed
-	if b := s.st.batches; b != nil {
+	s.p.phases.note(m)
+	if s.st.position != (position{}) {
+		s.st.position.store(m)
+	}
+	if b := s.st.sampled(); b != nil {
 		m.Seed = b.Seed
 		m.Extra["samples"], m.Extra["batch"] = strconv.Itoa(b.Samples), strconv.Itoa(b.Batch)
 		m.Extra["world"] = strconv.Itoa(s.st.world)
-		if m.Extra["scale_batch"] = strconv.FormatBool(b.ScaleBatch); b.ScaleBatch {
-			s.st.position.store(m)
-		}
+		m.Extra["scale_batch"] = strconv.FormatBool(b.ScaleBatch)
 	}
 	if s.st.Wire == kernels.Float16 {
 		s.st.scaling.store(m)

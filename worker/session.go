@@ -50,7 +50,13 @@ type Session struct {
 	repeats    bool            // the step at hand is one that comes again
 	past       bool            // the program repeats what an earlier generation has completed
 	loop       int             // Epochs of the last loop over Steps that has ended; 0 for none, or in a loop
-	calls      int             // of Evaluate since
+	sampler    *Sampler        // of the last loop over Steps that has begun; nil before the first
+	series     int             // of that loop
+	results    []float64       // of Evaluate and Mean outside of loops, for a replay of this phase
+	inLoop     bool
+	skipped    []string // paths that Save has not written since the last loop began, because it was past
+	replay     *phase   // the finished phase that the program is repeating; nil in any other session
+	calls      int      // of Evaluate since
 	err        error
 
 	held     control.Report // of the last step, until it is sent
@@ -73,7 +79,10 @@ func (s *Session) Generation() uint64 { return s.gen.ID }
 func (s *Session) StepsDone() int { return s.st.step }
 
 // Comm is for collectives of the program's own; lane 0 is free between calls of Train.
-func (s *Session) Comm() *collective.Comm { return s.comm }
+func (s *Session) Comm() *collective.Comm {
+	s.p.phases.collective.Store(true)
+	return s.comm
+}
 
 // Err is the error that ended the session, if any. Long work between collectives may ask it, because
 // it also tells of a lost rank that no collective has met yet.
@@ -99,6 +108,10 @@ func (s *Session) fail(err error) error {
 
 // Mean averages a metric over all ranks, each with its weight. It is collective.
 func (s *Session) Mean(value, weight float64) (float64, error) {
+	return s.recorded(func() (float64, error) { return s.mean(value, weight) })
+}
+
+func (s *Session) mean(value, weight float64) (float64, error) {
 	if s.offerWhole(false); s.err != nil {
 		return 0, s.err
 	}

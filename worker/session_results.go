@@ -19,9 +19,30 @@ func (s *Session) Save(path string) error {
 		return nil
 	}
 	if s.past {
-		s.Summary("model saved to %s", path)
-		return nil
+		s.skipped = append(s.skipped, path)
+	} else if err := s.write(path); err != nil {
+		return err
 	}
+	s.Summary("model saved to %s", path)
+	return nil
+}
+
+// saveSkipped writes what Save has skipped after the program's last loop. That loop was not an
+// earlier one after all: the job has resumed with fewer epochs than were done.
+func (s *Session) saveSkipped() error {
+	if s.series < s.st.position.Series.Number {
+		return BadInput(fmt.Errorf("step %d was reached in a loop over Steps that this program does not have: resume with the same program and flags, or start without --resume", s.jobStep()))
+	}
+	for _, path := range s.skipped {
+		if err := s.write(path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// write writes the model's file on rank 0.
+func (s *Session) write(path string) error {
 	s.p.doing.set(saves)
 	defer s.p.doing.set(works)
 	trained := s.Trained()
@@ -31,7 +52,6 @@ func (s *Session) Save(path string) error {
 	if err := checkpoint.WriteModel(path, trained, map[string]string{"format": "pt", "job": s.p.name, "step": strconv.Itoa(s.st.step)}); err != nil {
 		return s.fail(fmt.Errorf("saving the model: %w", err))
 	}
-	s.Summary("model saved to %s", path)
 	return nil
 }
 

@@ -13,14 +13,28 @@ import (
 // Where a rank was lost, or the job stopped, after a step was applied and before the loop's body
 // was completed, that step comes first, with Again set: Train returns its loss and applies
 // nothing, and the rest of the body is done.
+//
+// A later loop with the same Samples, Batch and Seed and more Epochs continues up to that epoch.
+// Any other later loop trains all of its Epochs. Step numbers and epochs count on from loop to loop.
 func (s *Session) Steps(p Sampler) iter.Seq[Step] {
 	return func(yield func(Step) bool) {
+		if s.replay != nil {
+			return
+		}
+		s.inLoop, s.skipped = true, nil
+		defer func() { s.inLoop = false }()
 		defer s.exitLoop()
 		if yield = s.enterLoop(yield); s.err != nil {
 			return
 		}
-		if err := s.begin(p); err != nil {
+		current, err := s.begin(p)
+		if err != nil {
 			s.fail(err)
+			return
+		}
+		if !current {
+			s.past, s.loop, s.calls = true, p.Epochs, 0
+			s.endLoop()
 			return
 		}
 		defer s.home()
@@ -75,21 +89,27 @@ func (s *Session) Fit(p Sampler) error {
 	return s.err
 }
 
-// begin compiles the model for this rank's share and lays out the buckets.
-func (s *Session) begin(p Sampler) error {
+// begin starts a loop over Steps. It reports false for one whose series the state has left behind.
+func (s *Session) begin(p Sampler) (current bool, err error) {
 	if m := s.p.planning; m != nil {
 		m.exit(m.write(p))
 	}
 	if s.st.Model == nil {
-		return errors.New("Steps needs a State with a Model")
+		return false, errors.New("Steps needs a State with a Model")
 	}
-	p, err := p.sized()
-	if err != nil {
-		return err
+	if p, err = p.sized(); err != nil {
+		return false, err
 	}
-	if err := p.check(); err != nil {
-		return err
+	if err := p.check(); err != nil || !s.enterSeries(p) {
+		return false, err
 	}
+	p.Epochs += s.st.position.Series.Epoch
+	return true, s.prepareLoop(p)
+}
+
+// prepareLoop compiles the model for this rank's share and lays out the buckets.
+func (s *Session) prepareLoop(p Sampler) (err error) {
+	fresh := s.st.step == s.st.position.Series.Step
 	if err := s.checkRate(); err != nil {
 		return err
 	}
@@ -97,7 +117,7 @@ func (s *Session) begin(p Sampler) error {
 	if s.p.scale && !p.ScaleBatch {
 		p = s.st.scaleBatch(p, replicas)
 	}
-	if was := s.st.batches; was != nil && !sameTrajectory(*was, p) && s.st.step > 0 {
+	if was := s.st.sampled(); was != nil && !sameTrajectory(*was, p) && !fresh {
 		return BadInput(fmt.Errorf("step %d was reached with %s, and this run has %s: resume with the same, or start without --resume", s.st.step, describe(*was), describe(p)))
 	}
 	earlier := s.stepper // of another loop over Steps
@@ -106,7 +126,7 @@ func (s *Session) begin(p Sampler) error {
 		return err
 	}
 	s.past, s.loop = false, 0
-	s.st.batches, s.st.world = &p, replicas
+	s.st.batches, s.st.batchesOf, s.st.world = &p, s.series, replicas
 	s.st.worlds = passed(s.st.worlds, stepRange{s.gen.ID, s.size, s.st.step})
 	s.st.position = p.moved(s.st.position, s.st.step, replicas, s.st.Ramp)
 	s.shares = newShares(p, s.st.position, s.st.shares)
@@ -148,7 +168,7 @@ func (s *Session) begin(p Sampler) error {
 	if s.stepper, err = newStepper(s.twins(), s.st, s.limits(), s.p.buckets, &s.p.doing); err != nil {
 		return err
 	}
-	if s.st.step == 0 && p.Data != nil {
+	if fresh && p.Data != nil {
 		if err := s.stepper.feed.match(p.Data); err != nil {
 			return err
 		}

@@ -33,7 +33,7 @@ func (s *Session) Train(step Step, read ...Row) (loss float64, err error) {
 		return 0, s.fail(context.Cause(s.ctx))
 	}
 	row, err := s.row(read)
-	if row != nil && step.Number == 0 {
+	if row != nil && step.Number == s.st.position.Series.Step {
 		row = s.stepper.feed.guarded(row)
 	}
 	if err == nil {
@@ -62,7 +62,7 @@ func (s *Session) Train(step Step, read ...Row) (loss float64, err error) {
 		s.st.bad.row = 0
 	}
 	s.applied(step, loss)
-	s.p.at.Store(int64(s.st.step))
+	s.p.at.Store(int64(s.jobStep()))
 	stop := all[wordStop] != 0
 	s.scheduleValidation()
 	if err = s.st.follow(); err == nil && !stop && s.st.record.pending() {

@@ -25,15 +25,18 @@ func newSolo(size int, print func(line string)) *solo {
 	return &solo{store: rendezvous.NewMemory(), size: size, print: print}
 }
 
-// Register commits generation 1 when all ranks are there.
+// Register commits a phase's generation when all ranks are there.
 func (j *solo) Register(ctx context.Context, m rendezvous.Member) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+	if j.finished == j.size {
+		j.members, j.finished = nil, 0
+	}
 	j.members = append(j.members, m)
 	if len(j.members) < j.size {
 		return nil
 	}
-	return j.store.Commit(ctx, 0, rendezvous.Generation{ID: 1, Members: j.members, Why: "start"})
+	return j.store.Commit(ctx, m.After, rendezvous.Generation{ID: m.After + 1, Members: j.members, Why: "start"})
 }
 
 func (j *solo) Watch(ctx context.Context, after uint64) (rendezvous.Generation, error) {

@@ -95,6 +95,7 @@ type State struct {
 	model     []Tensor    // parameters, then an Observer's buffers
 	all       []Tensor    // the model's, then the optimizer's, then Extra
 	batches   *Sampler    // that step counts in; nil before the first
+	batchesOf int         // the series that batches is of
 	world     int         // in which the last one was applied
 	worlds    []stepRange // it has been trained in
 	position  position    // where the batch grows with the world

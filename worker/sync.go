@@ -163,8 +163,8 @@ func (st *State) takeCounts(counts []int64) {
 	k.row, k.skipped, k.returns, k.bad = int(counts[1]), int(counts[2]), int(counts[3]), int(counts[4])
 	st.scaling = scaling{int(counts[5]), int(counts[6])}
 	st.position = positionFrom(counts[7:])
-	st.after = aftermathFrom(counts[13:])
-	st.lineage = textOf(counts[17:])
+	st.after = aftermathFrom(counts[7+positionWords:])
+	st.lineage = textOf(counts[11+positionWords:])
 }
 
 // counts are what of a state isn't in its tensors.

@@ -18,7 +18,7 @@ func (st *State) prepareValidation() ([]Tensor, error) {
 	if err != nil {
 		return nil, BadInput(fmt.Errorf("worker.Validation: %w", err))
 	}
-	r := &record{&st.Validation, names, make([]int64, recordCounts), make([]float64, len(names)), make([]float64, len(names))}
+	r := &record{Validation: &st.Validation, names: names, counts: make([]int64, recordCounts), last: make([]float64, len(names)), best: make([]float64, len(names))}
 	st.record = r
 	// The names keep a checkpoint from being resumed with other metrics, or another goal.
 	tensors := []Tensor{{"validation.by." + r.goal(), []int{recordCounts}, kernels.Of(r.counts)}}
@@ -33,6 +33,9 @@ func (st *State) prepareValidation() ([]Tensor, error) {
 // Validated returns the metrics of the last validation or, where Evaluate uses the best weights, theirs.
 // It is empty before the first.
 func (s *Session) Validated() map[string]float64 {
+	if s.replay != nil {
+		return s.replay.validated()
+	}
 	r, named := s.st.record, map[string]float64{}
 	if r == nil || r.counts[doneStep] == 0 {
 		return named

@@ -88,6 +88,7 @@ type record struct {
 	names      []string
 	counts     []int64
 	last, best []float64 // by name
+	since      int64     // the step after which training turned to other data, and patience starts again
 }
 
 // The counts of a record. Steps count from 1, and 0 is none.
@@ -103,6 +104,9 @@ const (
 // absorb takes in the validation that is due, and reports whether it is the best. NaN never is.
 func (r *record) absorb(values []float64) (better bool) {
 	c := r.counts
+	if c[doneStep] <= r.since {
+		c[sinceBest] = 0
+	}
 	c[doneStep] = c[dueStep]
 	copy(r.last, values)
 	at := slices.Index(r.names, r.goal())
@@ -138,7 +142,7 @@ func (r *record) pending() bool { return r != nil && r.counts[doneStep] < r.coun
 
 // exhausted says whether training has stopped early.
 func (r *record) exhausted() bool {
-	return r != nil && r.Patience > 0 && r.counts[sinceBest] >= int64(r.Patience)
+	return r != nil && r.Patience > 0 && r.counts[doneStep] > r.since && r.counts[sinceBest] >= int64(r.Patience)
 }
 
 // factor is what plateaus have multiplied the learning rate by.

@@ -138,7 +138,7 @@ func TestValidationsAreNeitherSkippedNorRepeated(t *testing.T) {
 }
 
 func TestTheRecordOfValidations(t *testing.T) {
-	r := &record{&Validation{Maximize: "a", Patience: 4, Plateau: Plateau{2, 0.5}}, []string{"a"}, make([]int64, recordCounts), []float64{0}, []float64{0}}
+	r := &record{Validation: &Validation{Maximize: "a", Patience: 4, Plateau: Plateau{2, 0.5}}, names: []string{"a"}, counts: make([]int64, recordCounts), last: []float64{0}, best: []float64{0}}
 	for i, c := range []struct {
 		value, factor     float64
 		better, exhausted bool

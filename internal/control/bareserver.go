@@ -57,6 +57,7 @@ type bareConn struct {
 	self       string // of its hello
 	registered bool
 	sawDone    bool
+	continues  bool // it has registered for another phase
 	watches    chan struct{}
 }
 
@@ -291,6 +292,10 @@ func (s *bareServer) register(c *bareConn, m rendezvous.Member) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if c.registered && s.done && m.After == s.store.Current().ID {
+		c.continues = true
+		return s.nextPhase()
+	}
 	if c.registered {
 		return nil // its answer may have been lost
 	}
@@ -302,6 +307,32 @@ func (s *bareServer) register(c *bareConn, m rendezvous.Member) error {
 		return nil
 	}
 	return s.store.Commit(s.life, next.ID-1, next)
+}
+
+// nextPhase begins another phase once all ranks have registered for it. It is called with mu held.
+func (s *bareServer) nextPhase() error {
+	waiting := 0
+	for _, c := range s.ranks {
+		if c.continues {
+			waiting++
+		}
+	}
+	g := s.store.Current()
+	if waiting > 0 && len(s.ranks) < s.size {
+		s.end(errors.New("a rank has exited while others call worker.Run again: all ranks must make the same calls"))
+	}
+	if waiting < s.size {
+		return nil
+	}
+	for _, c := range s.ranks {
+		c.continues, c.sawDone = false, false
+	}
+	s.done = false
+	clear(s.finished)
+	for i := range g.Members {
+		g.Members[i].After = g.ID
+	}
+	return s.store.Commit(s.life, g.ID, rendezvous.Generation{ID: g.ID + 1, Members: g.Members, Why: "the next phase begins"})
 }
 
 // finish notes that a rank has finished. With the last one, the job is done.
@@ -332,6 +363,7 @@ func (s *bareServer) gone(c *bareConn) {
 	if c.registered && !s.done {
 		s.end(fmt.Errorf("rank %d was lost, and nobody replaces it: without gorun a lost rank ends the job", c.rank))
 	}
+	_ = s.nextPhase() // with a rank missing it commits nothing
 	s.notice()
 }
 

@@ -34,7 +34,7 @@ func (m *Memory) Commit(ctx context.Context, prev uint64, next Generation) error
 	switch {
 	case m.current.equal(next):
 		return nil
-	case m.current.Done:
+	case m.current.Done && !slices.ContainsFunc(next.Members, func(o Member) bool { return o.After == prev }):
 		return fmt.Errorf("%w: %d was the job's last", ErrConflict, m.current.ID)
 	case m.current.ID != prev:
 		return fmt.Errorf("%w: the commit follows %d, the current one is %d", ErrConflict, prev, m.current.ID)

@@ -20,6 +20,8 @@ type Member struct {
 	Fixed bool `json:"fixed,omitempty"`
 	// Least is how many ranks hold its model together; 0 where one does.
 	Least int `json:"least,omitempty"`
+	// After is the Done generation after which the member has registered again, for another phase.
+	After uint64 `json:"after,omitempty"`
 }
 
 // Generation is the membership at one time. Members[r] is rank r. ID 0 is "none yet".
@@ -27,7 +29,7 @@ type Generation struct {
 	ID      uint64   `json:"id"`
 	Members []Member `json:"members"`
 	Why     string   `json:"why"`  // what led to it, for people
-	Done    bool     `json:"done"` // every rank has finished: the last of the chain
+	Done    bool     `json:"done"` // every rank has finished: the last of its phase
 	// Planned means that all members of the generation before it live. It begins after a
 	// step that they complete, and who isn't part of it is released.
 	Planned bool `json:"planned,omitempty"`

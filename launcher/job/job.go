@@ -82,6 +82,8 @@ type Job struct {
 	joined              time.Time               // when the first rank registered; zero if none has
 	values, finalValues *control.Values         // of reports, and of rank 0's finish
 	bundle              *control.Bundle         // of rank 0's finish
+	phases              int                     // that have finished, and were followed by another
+	phrases             []string                // of the summaries of earlier phases
 	leftOut             []string                // names whose last value was not finite
 
 	attempt int // of a gang, from 1
@@ -217,6 +219,7 @@ func (j *Job) Handle(e Event, now time.Time) []Act {
 		j.fail(Cause{Rank: -1, Host: j.Host, Kind: control.KindLaunch, Detail: e.Err.Error()}, control.StatusTemporary, now)
 	case Tick:
 	}
+	j.nextPhase(now)
 	j.adapt(now)
 	j.clock(now)
 	if !j.emergency(now) && j.regroup(now) {
@@ -358,7 +361,12 @@ func (j *Job) settle(now time.Time) {
 		j.killAt, j.giveUpAt = time.Time{}, time.Time{}
 		j.attempt++
 		j.startAll(now)
-	case stopping, finishing:
+	case finishing:
+		if j.suspect != nil {
+			j.cause, j.status = j.suspect, j.suspectS
+		}
+		j.phase = over
+	case stopping:
 		j.phase = over
 	case training:
 		if !j.hasJoined() && j.gangish() { // all have ended with status 0
@@ -414,7 +422,7 @@ func (j *Job) unfit() bool {
 
 // summary is what a job that trained says last.
 func (j *Job) summary(now time.Time) string {
-	var phrases []string
+	phrases := slices.Clone(j.phrases)
 	if len(j.gen.Members) > 0 {
 		phrases = append(phrases, j.members[j.gen.Members[0].ID].summary...)
 	}

@@ -94,7 +94,10 @@ func (j *Job) register(m rendezvous.Member, now time.Time) {
 		return
 	}
 	if c.registered {
-		c.fixed = m.Fixed
+		m.Slot, m.PID = c.slot, c.record.PID
+		c.fixed, c.record = m.Fixed, m
+		c.record.Fixed = false
+		j.needs(m.Least)
 		return
 	}
 	if j.Gang {
@@ -295,9 +298,7 @@ func (j *Job) exited(c *candidate, end Ending, now time.Time) {
 	switch {
 	case j.phase == stopping || j.phase == restarting || c.released:
 	case j.phase == finishing:
-		if end.Status != 0 && j.ranked(c) { // also with its host: its work after worker.Run may not be done
-			j.blame(c, now)
-		}
+		j.exitedAfterRun(c, now)
 	case j.hasJoined():
 		if end.Status != 0 || c.failure != nil || c.finished != j.gen.ID || j.gen.ID == 0 {
 			j.replace(c, now)

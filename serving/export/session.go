@@ -30,7 +30,7 @@ type Session interface {
 // build know. If the world changes while it is saved, the ranks come here again: what this run
 // has saved already makes no second version.
 func FromSession(s Session, dir string, t Trained) error {
-	if s.Rank() != 0 {
+	if !exports(s) {
 		return nil
 	}
 	t.Tensors = s.Trained()
@@ -46,7 +46,7 @@ func FromSession(s Session, dir string, t Trained) error {
 // Finished is FromSession for a model that is a graph already. v's Provenance is added to what the
 // session and the program's build know.
 func Finished(s Session, dir string, v bundle.Version) error {
-	if s.Rank() != 0 {
+	if !exports(s) {
 		return nil
 	}
 	provenance := s.Provenance()
@@ -54,6 +54,12 @@ func Finished(s Session, dir string, v bundle.Version) error {
 	maps.Copy(provenance, v.Provenance)
 	v.Provenance = provenance
 	return once(s, dir, provenance, func() (int, error) { return bundle.Write(dir, v) })
+}
+
+// exports reports whether this rank writes the bundle: rank 0, unless it repeats a finished phase.
+func exports(s Session) bool {
+	phase, ok := s.(interface{ Replaying() bool })
+	return s.Rank() == 0 && !(ok && phase.Replaying())
 }
 
 // once calls write unless this run has saved the version already, and tells the job where it is.

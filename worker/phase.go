@@ -1,0 +1,186 @@
+package worker
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"sync/atomic"
+
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/worker/checkpoint"
+)
+
+// Each call of Run is a phase of the job. A phase counts its steps and epochs from 0, as a job of its
+// own would. Reports and checkpoints count on through the whole job.
+//
+// A process that starts late, as a replacement or in a resumed job, begins with the program's first
+// Run like any other. It learns from its peers or from a checkpoint which phases have finished and
+// what they left behind, and replays those by itself (phase_replay.go) until it has caught up.
+
+// phases is where a process stands among the phases of its job.
+type phases struct {
+	history
+	at         int         // calls of Run that have returned
+	last       *phase      // the outcome of the last call, until the next one makes it history
+	state      *State      // of that call
+	failure    error       // of that call
+	replayed   bool        // this process has not trained the last finished phase itself
+	collective atomic.Bool // the program has used collectives of its own in this phase
+}
+
+// history is what the ranks of a job know alike about its phases.
+type history struct {
+	Finished []*phase `json:"finished"`
+	Saved    bool     `json:"saved"`   // the current phase may have a checkpoint
+	Lineage  string   `json:"lineage"` // the run that the checkpoints belong to
+}
+
+// phase is what a finished phase has left behind.
+type phase struct {
+	Steps      int               `json:"steps"`
+	Epochs     int               `json:"epochs"`
+	Results    []uint64          `json:"results,omitempty"`    // the bits of Session.results
+	Validated  map[string]uint64 `json:"validated,omitempty"`  // the bits of Session.Validated
+	Collective bool              `json:"collective,omitempty"` // as phases.collective
+	Folder     string            `json:"folder,omitempty"`     // beside the checkpoints, with the tensors
+
+	tensors []checkpoint.Tensor // the weights, State.Extra and what steps have kept
+	stored  bool                // this process knows that they are in Folder
+}
+
+// Prefixes of the tensors of a finished phase. What steps have kept has keptPrefix.
+const (
+	trainedPrefix = "trained."
+	chosenPrefix  = "chosen." // the averaged or the best weights
+	extraPrefix   = "extra."
+)
+
+// errBehind ends a session in which some rank has to replay a finished phase.
+var errBehind = restartError{"ranks that have just started replay the phases that the job has finished"}
+
+// behind reports whether the job has finished the phase that the program is in.
+func (h *phases) behind() bool { return h.at < len(h.Finished) }
+
+// steps returns the number of steps before the program's current phase.
+func (h *phases) steps() (n int) {
+	for _, f := range h.Finished[:min(h.at, len(h.Finished))] {
+		n += f.Steps
+	}
+	return n
+}
+
+// epochs returns the number of epochs before the program's current phase.
+func (h *phases) epochs() (n int) {
+	for _, f := range h.Finished[:min(h.at, len(h.Finished))] {
+		n += f.Epochs
+	}
+	return n
+}
+
+// jobStep returns the number of steps that the job has applied, in all of its phases.
+func (s *Session) jobStep() int { return s.p.phases.steps() + s.st.step }
+
+// renumber makes the steps and epochs of a report those of the job. A 0 stands for unknown, and stays.
+func (h *phases) renumber(r *control.Report) {
+	shift := func(n *int, by int) {
+		if *n > 0 {
+			*n += by
+		}
+	}
+	shift(&r.Step, h.steps())
+	shift(&r.Steps, h.steps())
+	shift(&r.Epoch, h.epochs())
+	shift(&r.Epochs, h.epochs())
+}
+
+// outline describes the phase that the session has finished. Its tensors are the live ones: they are
+// copied only if another phase follows.
+func (s *Session) outline() *phase {
+	st := s.st
+	f := &phase{Steps: st.step, Collective: s.p.phases.collective.Load(), Validated: map[string]uint64{}}
+	if st.Model != nil && st.step > 0 {
+		f.Epochs = st.after.epoch + 1
+	}
+	for _, x := range s.results {
+		f.Results = append(f.Results, math.Float64bits(x))
+	}
+	for name, x := range s.Validated() {
+		f.Validated[name] = math.Float64bits(x)
+	}
+	f.tensors = slices.Concat(prefixed(extraPrefix, st.Extra), st.kept.tensors())
+	if !st.inParts() {
+		f.tensors = slices.Concat(f.tensors, prefixed(trainedPrefix, st.model), prefixed(chosenPrefix, s.chosen()))
+	}
+	return f
+}
+
+func prefixed(prefix string, ts []Tensor) []checkpoint.Tensor {
+	out := stored(ts)
+	for i := range out {
+		out[i].Name = prefix + out[i].Name
+	}
+	return out
+}
+
+// leave notes that Run returns err.
+func (h *phases) leave(st *State, err error) {
+	h.at++
+	h.state, h.failure = st, err
+}
+
+// enterPhase readies the process for a call of Run with st.
+func (p *process) enterPhase(st *State) error {
+	h := &p.phases
+	if h.at == 0 {
+		return nil
+	}
+	if h.failure != nil {
+		return h.failure
+	}
+	if was := h.state; was.held != nil && (was == st || was.Model != nil && was.inParts() && was.Model == st.Model) {
+		return BadInput(fmt.Errorf("worker.Run: a model that was trained with %s can't be trained by another Run: add a loop over Steps to the first, or build a new model", was.heldBy))
+	}
+	if f := h.last; f != nil {
+		for i := range f.tensors {
+			t := &f.tensors[i].Data
+			t.Bytes = append(aligned(len(t.Bytes))[:0], t.Bytes...)
+		}
+		if len(f.tensors) > 0 {
+			f.Folder = fmt.Sprintf("phase-%d-%s", h.at, p.mark)
+		}
+		h.history = history{Finished: append(h.Finished, f), Lineage: h.state.lineage}
+		h.last, h.replayed = nil, false
+	}
+	h.collective.Store(false)
+	st.rewind()
+	return p.releaseHolds()
+}
+
+// rewind has a State that an earlier phase has trained count from 0 again. Its tensors stay.
+func (st *State) rewind() {
+	st.step, st.ready, st.torn, st.position, st.after = 0, false, false, position{}, aftermath{}
+	st.batches, st.shares, st.scores, st.worlds, st.kept, st.bad = nil, nil, nil, nil, nil, badSteps{}
+	for _, t := range st.validated {
+		clear(t.Data.Bytes)
+	}
+}
+
+// beginPhase is Session.first for a later phase that has no checkpoint: it starts from the State as the
+// program has prepared it.
+func (s *Session) beginPhase() error {
+	h := &s.p.phases
+	if h.replayed {
+		return s.phaseLost()
+	}
+	s.st.lineage = cmp.Or(h.Lineage, s.p.mark)
+	if s.p.saves.Dir == "" {
+		return nil
+	}
+	s.p.doing.set(saves)
+	return s.p.storePhases(s.ctx)
+}
+
+func (s *Session) phaseLost() error {
+	return fmt.Errorf("phase %d was lost with the ranks that held it: %w of it: resume from the phase before", s.p.phases.at+1, checkpoint.ErrNone)
+}

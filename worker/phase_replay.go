@@ -1,0 +1,183 @@
+package worker
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/gorun-ml/gorun/collective"
+	"github.com/gorun-ml/gorun/collective/transport"
+	"github.com/gorun-ml/gorun/collective/transport/inproc"
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/topology"
+	"github.com/gorun-ml/gorun/worker/checkpoint"
+)
+
+// mostResults bounds how many results of Evaluate and Mean a phase keeps for a replay.
+const mostResults = 10_000
+
+// Replaying reports whether the job has finished this call of Run before, and this process only
+// repeats it to catch up. The model then has the weights that the phase ended with, loops over Steps
+// are empty, Evaluate and Mean return what they returned then, and Save, Log and exports do nothing.
+// Other side effects of the program should be skipped too.
+func (s *Session) Replaying() bool { return s.replay != nil }
+
+// recorded returns the result of a collective call. Outside of loops it keeps that result for a
+// replay, and in a replay it returns the kept result instead.
+func (s *Session) recorded(call func() (float64, error)) (float64, error) {
+	if s.replay == nil {
+		x, err := call()
+		if err == nil && !s.inLoop && len(s.results) < mostResults {
+			s.results = append(s.results, x)
+		}
+		return x, err
+	}
+	if s.calls == len(s.replay.Results) {
+		return 0, s.fail(BadInput(fmt.Errorf("phase %d has finished with %d results of Evaluate and Mean, and the program asks for more: resume with the same program and flags", s.p.phases.at+1, s.calls)))
+	}
+	s.calls++
+	return math.Float64frombits(s.replay.Results[s.calls-1]), nil
+}
+
+func (f *phase) validated() map[string]float64 {
+	named := map[string]float64{}
+	for name, bits := range f.Validated {
+		named[name] = math.Float64frombits(bits)
+	}
+	return named
+}
+
+// agreeOnPhase gives all ranks the history of the rank that has come furthest. It returns errBehind on
+// all of them if any has a phase to replay. It is collective.
+func (s *Session) agreeOnPhase() error {
+	if s.gen.ID == 1 {
+		return nil
+	}
+	h := &s.p.phases
+	ends := []int64{int64(h.at)<<32 | int64(s.size-s.rank), -int64(h.at)}
+	if err := s.comm.AllReduce(kernels.Of(ends), kernels.Max); err != nil {
+		return err
+	}
+	furthest, root := int(ends[0]>>32), s.size-int(int32(ends[0]))
+	if furthest == int(-ends[1]) {
+		return nil
+	}
+	known, err := h.broadcast(s.comm, root, h.at < furthest)
+	if err != nil {
+		return fmt.Errorf("the phases that have finished: %w", err)
+	}
+	if h.at < furthest {
+		h.history = known
+	}
+	// No rank may ask for the next generation, which would end this one, before all have the history.
+	return cmp.Or(s.comm.Barrier(), error(errBehind))
+}
+
+// broadcast sends root's history to all ranks, and returns it on those that keep it.
+func (h history) broadcast(c *collective.Comm, root int, keep bool) (history, error) {
+	type outline struct {
+		Phase int
+		Name  string
+		Shape []int
+		Type  kernels.Type
+		Bytes int
+	}
+	var head struct {
+		History history
+		Tensors []outline
+	}
+	var sent []kernels.Vector
+	var text []byte
+	if c.Rank() == root {
+		head.History = h
+		for i, f := range h.Finished {
+			for _, t := range f.tensors {
+				head.Tensors, sent = append(head.Tensors, outline{i, t.Name, t.Shape, t.Data.Type, len(t.Data.Bytes)}), append(sent, t.Data)
+			}
+		}
+		text, _ = json.Marshal(head) // only numbers and strings
+	}
+	length := []int64{int64(len(text))}
+	if err := c.Broadcast(kernels.Of(length), root); err != nil {
+		return history{}, err
+	}
+	text = append(text, make([]byte, int(length[0])-len(text))...)
+	err := c.Broadcast(kernels.Of(text), root)
+	if err == nil && c.Rank() != root {
+		err = json.Unmarshal(text, &head)
+	}
+	for i := 0; i < len(head.Tensors) && err == nil; i++ {
+		t := head.Tensors[i]
+		if c.Rank() == root {
+			err = c.Broadcast(sent[i], root)
+			continue
+		}
+		data := kernels.Vector{Type: t.Type, Bytes: aligned(t.Bytes)}
+		if err = c.Broadcast(data, root); keep {
+			f := head.History.Finished[t.Phase]
+			f.tensors = append(f.tensors, checkpoint.Tensor{Name: t.Name, Shape: t.Shape, Data: data})
+		}
+	}
+	return head.History, err
+}
+
+// replay calls train for a phase that the job has finished, without any other rank. If the program
+// used collectives of its own there, it runs as a job of one rank, so that they give whole results.
+func (p *process) replay(ctx context.Context, st *State, train func(context.Context, *Session) error) error {
+	f := p.phases.Finished[p.phases.at]
+	p.phases.replayed = true
+	p.doing.set(works)
+	shadow, err := f.restore(st)
+	if err != nil {
+		return fmt.Errorf("phase %d: %w", p.phases.at+1, err)
+	}
+	fabric := inproc.NewNetwork().Fabric(p.self.ID)
+	mesh, err := fabric.Mesh(ctx, 1, 0, []transport.Peer{{ID: p.self.ID, Host: p.self.Host, Addr: p.self.ID}})
+	if err != nil {
+		return errors.Join(err, fabric.Close())
+	}
+	comm := collective.New(mesh, topology.World{Hosts: []int{0}}, 0, collective.Options{Lanes: lanes})
+	s := &Session{p: p, ctx: ctx, gen: p.next, size: 1, mesh: mesh, comm: comm, st: shadow, past: true, replay: f}
+	if rank, ranked := p.next.Rank(p.self.ID); ranked && !f.Collective {
+		s.rank, s.size = rank, len(p.next.Members)
+	}
+	err = train(ctx, s)
+	mesh.Close(nil)
+	return errors.Join(cmp.Or(s.err, err), comm.Close(), fabric.Close())
+}
+
+// restore gives the program's model and Extra the values that the phase ended with. It returns a State
+// that only shows them.
+func (f *phase) restore(st *State) (*State, error) {
+	with := func(prefix string) (ts []checkpoint.Tensor) {
+		for _, t := range f.tensors {
+			if name, ok := strings.CutPrefix(t.Name, prefix); ok {
+				t.Name = name
+				ts = append(ts, t)
+			}
+		}
+		return ts
+	}
+	shadow := &State{Model: st.Model, step: f.Steps, ready: true}
+	for _, t := range with(keptPrefix) {
+		shadow.kept = append(shadow.kept, keptEntry{t.Name, t.Data.Bytes})
+	}
+	if trained := with(trainedPrefix); st.Model != nil && len(trained) > 0 {
+		shadow.model = st.Model.Params()
+		if o, ok := st.Model.(Observer); ok {
+			shadow.model = slices.Concat(shadow.model, o.Buffers())
+		}
+		if err := checkpoint.Restore(stored(shadow.model), trained); err != nil {
+			return nil, err
+		}
+	}
+	if chosen := with(chosenPrefix); len(chosen) > 0 {
+		shadow.average = loaded(chosen)
+	}
+	return shadow, checkpoint.Restore(stored(st.Extra), with(extraPrefix))
+}

@@ -1,0 +1,124 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/gorun-ml/gorun/internal/control"
+)
+
+// trainLoops runs one loop for each sampler on two ranks, and kills a rank before step killAt. It
+// returns rank 0's weights, and the epoch of each step.
+func trainLoops(t *testing.T, saves control.Checkpointing, killAt int, samplers ...Sampler) (weights []float32, epochs []int, err error) {
+	t.Helper()
+	var mu sync.Mutex
+	var kill sync.Once
+	byStep := map[int]int{}
+	errs, _ := RunCluster(t, 2, saves, func(r *Rank) error {
+		st := regress(0)
+		return r.Run(st, func(_ context.Context, s *Session) error {
+			for _, p := range samplers {
+				data := newWaves(p.Samples, 5)
+				for step := range s.Steps(p) {
+					if step.Number == killAt {
+						kill.Do(func() { r.cluster.Kill(r.Slot) })
+					}
+					if _, err := s.Train(step, data.row); err != nil {
+						return err
+					}
+					mu.Lock()
+					byStep[step.Number] = step.Epoch
+					mu.Unlock()
+				}
+			}
+			if s.Rank() == 0 && s.Err() == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				weights = slices.Clone(st.Model.(*regression).w1)
+			}
+			return nil
+		})
+	}, nil)
+	for step := range len(byStep) {
+		epochs = append(epochs, byStep[step])
+	}
+	return weights, epochs, errors.Join(errs...)
+}
+
+func TestEveryLoopTrains(t *testing.T) {
+	a := func(epochs int) Sampler { return Sampler{Samples: 40, Batch: 20, Epochs: epochs, Seed: 1} }
+	b := Sampler{Samples: 30, Batch: 10, Epochs: 1, Seed: 1}
+	loops, wantEpochs := []Sampler{a(1), a(2), a(1), b, b}, []int{0, 0, 1, 1, 2, 2, 3, 3, 3, 4, 4, 4}
+	want, _, err := trainLoops(t, control.Checkpointing{}, -1, a(3), b, b)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for killAt := -1; killAt < len(wantEpochs); killAt++ {
+		got, epochs, err := trainLoops(t, control.Checkpointing{}, killAt, loops...)
+		if err != nil || !slices.Equal(epochs, wantEpochs) || !slices.Equal(got, want) {
+			t.Errorf("kill before step %d: %v; epochs %v, want %v; weights %v, want %v", killAt, err, epochs, wantEpochs, got, want)
+		}
+	}
+}
+
+func TestAJobResumesInItsLoop(t *testing.T) {
+	a, b := Sampler{Samples: 40, Batch: 20, Epochs: 2, Seed: 1}, Sampler{Samples: 30, Batch: 10, Epochs: 1, Seed: 1}
+	longer, other := b, b
+	longer.Epochs, other.Batch = 2, 6
+	want, _, _ := trainLoops(t, control.Checkpointing{}, -1, a, longer)
+	saves := control.Checkpointing{Dir: t.TempDir(), Keep: 1, Resume: true}
+	if _, _, err := trainLoops(t, saves, -1, a, b); err != nil {
+		t.Fatal(err)
+	}
+	for text, loops := range map[string][]Sampler{"that this program does not have": {a}, "was reached with batch 10": {a, other}} {
+		if _, _, err := trainLoops(t, saves, -1, loops...); err == nil || !strings.Contains(err.Error(), text) {
+			t.Errorf("resumed with %+v: %v, want %q", loops, err, text)
+		}
+	}
+	if got, _, err := trainLoops(t, saves, -1, a, longer); err != nil || !slices.Equal(got, want) {
+		t.Errorf("resumed: %v; weights %v, want %v", err, got, want)
+	}
+}
+
+// A job that resumes with fewer epochs than were done must not say that it has saved without doing so.
+func TestSaveAfterALoopThatWasDoneBefore(t *testing.T) {
+	saves := control.Checkpointing{Dir: t.TempDir(), Keep: 1, Resume: true}
+	for _, epochs := range []int{3, 1} {
+		path := filepath.Join(t.TempDir(), "model.safetensors")
+		errs, _ := RunCluster(t, 1, saves, func(r *Rank) error {
+			return r.Run(regress(0), func(_ context.Context, s *Session) error {
+				for step := range s.Steps(Sampler{Samples: 40, Batch: 20, Epochs: epochs}) {
+					if _, err := s.Train(step, newWaves(40, 5).row); err != nil {
+						return err
+					}
+				}
+				return s.Save(path)
+			})
+		}, nil)
+		if _, err := os.Stat(path); err != nil || len(errs) > 0 {
+			t.Errorf("%d epochs: %v, %v", epochs, err, errs)
+		}
+	}
+}
+
+func TestPatienceStartsAgainWithOtherData(t *testing.T) {
+	r := &record{Validation: &Validation{Maximize: "a", Patience: 2}, names: []string{"a"}, counts: make([]int64, recordCounts), last: []float64{0}, best: []float64{0}}
+	var exhausted []bool
+	for step := int64(1); step <= 5; step++ {
+		r.counts[dueStep] = step
+		r.absorb([]float64{-float64(step)})
+		if exhausted = append(exhausted, r.exhausted()); step == 3 {
+			r.since = step
+			exhausted = append(exhausted, r.exhausted())
+		}
+	}
+	if want := []bool{false, false, true, false, false, true}; !slices.Equal(exhausted, want) {
+		t.Errorf("exhausted %v, want %v", exhausted, want)
+	}
+}

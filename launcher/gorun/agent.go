@@ -92,7 +92,7 @@ func (c *command) jobAgent(keyFile string) error {
 		return err
 	}
 	c.listen(syscall.SIGUSR1, syscall.SIGUSR2) // the host is about to go, or Slurm signals the job
-	syscall.CloseOnExec(3)    // where the host's agent has left a lock that is this process's alone
+	syscall.CloseOnExec(3)                     // where the host's agent has left a lock that is this process's alone
 	c.status = launcher.JobAgent{
 		Version: version, Reach: func() launcher.Reach { return newRoster(nil, keyFile).lasting() }, Environ: os.Environ(), Setenv: os.Setenv, Runtime: steer.RuntimeFolder(os.LookupEnv), In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Signals: c.signals,
 	}.Run()

@@ -32,6 +32,19 @@ func (o *Options) typed() (program string, args []string) {
 	return o.Program, o.Args
 }
 
+// recordedArguments returns the program's arguments as its checkpoints record them. Secrets are masked
+// first, so a new token is no change. gorun's own programs compare their settings themselves.
+func (o *Options) recordedArguments() string {
+	if o.Checkpoint.Dir == "" || o.Own {
+		return ""
+	}
+	arguments := map[string]string{}
+	for _, s := range view.SettingsOf(o.Args) {
+		arguments[s.Name] = s.Value
+	}
+	return control.EncodeArguments(arguments)
+}
+
 // described is what views know of the job before its first step.
 func (l *launch) described(started time.Time) view.Run {
 	program, args := l.typed()

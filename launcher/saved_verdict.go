@@ -11,8 +11,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// savedPhrase matches the phrase that Session.Save and package export add to a job's last line.
-var savedPhrase = regexp.MustCompile(`^model saved to (.+?)(?:, version ([0-9]+))?$`)
+// savedPhrase matches the phrase that Session.Save, export and pretrained add to a job's last line.
+var savedPhrase = regexp.MustCompile(`^((?:model|adapters) saved to )(.+?)(?:, version ([0-9]+))?$`)
 
 // warnings returns a line for each folder that stays on its host.
 func (r *remoteFolders) warnings() (lines []string) {
@@ -103,17 +103,17 @@ func (f *remoteFolder) correctPhrase(phrase, dir string) string {
 	if match == nil {
 		return phrase
 	}
-	name, inside := f.nameOf(match[1])
+	name, inside := f.nameOf(match[2])
 	if !inside {
 		return phrase
 	}
-	name = filepath.Join(name, match[2])
+	name = filepath.Join(name, match[3])
 	path := f.Host + ":" + filepath.Join(f.Path, name)
 	if !f.stays() {
 		path = strings.TrimPrefix(f.localPath(name, dir), dir+string(filepath.Separator))
 	}
-	if match[2] == "" {
-		return "model saved to " + path
+	if match[3] == "" {
+		return match[1] + path
 	}
-	return "model saved to " + filepath.Dir(path) + ", version " + filepath.Base(path)
+	return match[1] + filepath.Dir(path) + ", version " + filepath.Base(path)
 }

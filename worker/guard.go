@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -122,7 +123,7 @@ func (s *Session) newestSaved() (step int, err error) {
 	if err := s.p.saver.Wait(s.ctx); err != nil {
 		return 0, err
 	}
-	found, err := s.p.archive.Stream(s.ctx, s.st.lineage, func(checkpoint.Piece) error { return nil })
+	found, err := s.p.archive.Stream(s.ctx, cmp.Or(s.p.archive.Lineage(), s.st.lineage), func(checkpoint.Piece) error { return nil })
 	if err == nil && found.Meta.Step > s.jobStep() {
 		err = fmt.Errorf("%s is newer than what this run has come to, %d steps: give each run a folder of its own", found.Path, s.jobStep())
 	}

@@ -79,6 +79,7 @@ type process struct {
 	flying   atomic.Bool         // a flight record is being written
 	archive  *checkpoint.Archive // nil before it was needed, as is saver
 	saver    *checkpoint.Saver
+	forked   string        // the run that the job has forked into; "" if it hasn't
 	told     bool          // that checkpoints were left out
 	took     time.Time     // when the last checkpoint was taken
 	ended    chan struct{} // closed by close
@@ -165,6 +166,8 @@ func (p *process) rest(ctx context.Context) error {
 	var err error
 	if p.saver != nil {
 		err = p.saver.Close(ctx)
+	} else if p.archive != nil {
+		p.archive.Close()
 	}
 	p.joined.Wait()
 	return errors.Join(err, p.releaseHolds())

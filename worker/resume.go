@@ -90,6 +90,21 @@ func (s *Session) firstBy(read latest, restore func([]checkpoint.Tensor) error) 
 		among = ", of run " + run + "; there are others, which gorun checkpoints lists"
 	}
 	s.Log("resumed from %s: %d steps done%s", path, meta.Step, among)
+	contested := s.p.archive.Resume(s.ctx, found, s.p.mark)
+	if meta.Run != s.p.mark {
+		s.reportRun(meta)
+		if contested && s.gen.ID == 1 {
+			s.Log("warning: another job is still running from this checkpoint: both continue, and each keeps its own checkpoints")
+		}
+	}
 	s.p.job.Saved(s.ctx, control.Saved{Generation: s.gen.ID, Step: meta.Step, Path: path, Resumed: true, Run: s.st.lineage}) // a lost word costs a hint in the verdict
 	return nil
+}
+
+// reportFork warns when a checkpoint was published as part of another run than the job's last one.
+func (p *process) reportFork(m checkpoint.Meta, run string) {
+	if before := cmp.Or(p.forked, m.Lineage, m.Run); run != before {
+		p.forked = run
+		p.job.Say(context.Background(), fmt.Sprintf("warning: another job has continued run %s too: this job's checkpoints are now run %s", before, run))
+	}
 }

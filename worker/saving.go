@@ -75,7 +75,7 @@ func (p *process) open(address string) (*checkpoint.Archive, error) {
 // begun.
 func (p *process) newest(ctx context.Context, first bool, read latest) (checkpoint.Found, error) {
 	if !p.saves.Resume || !first {
-		found, err := read(ctx, p.mark)
+		found, err := read(ctx, checkpoint.WrittenBy(p.mark))
 		if !p.saves.Resume || !errors.Is(err, checkpoint.ErrNone) {
 			return found, err
 		}
@@ -357,7 +357,8 @@ func (p *process) isSaved(m checkpoint.Meta) bool {
 
 // durable tells the job what it can be resumed from.
 func (p *process) durable(path string, m checkpoint.Meta, began time.Time, background bool) {
-	s := control.Saved{Generation: m.Generation, Step: m.Step, Path: path, Run: m.Lineage, Background: background, Seconds: time.Since(began).Round(time.Microsecond).Seconds()}
+	s := control.Saved{Generation: m.Generation, Step: m.Step, Path: path, Run: p.archive.Lineage(), Background: background, Seconds: time.Since(began).Round(time.Microsecond).Seconds()}
+	p.reportFork(m, s.Run)
 	p.saved.Store(&s)
 	p.job.Saved(context.Background(), s) // a lost word costs a hint in the verdict
 }
@@ -366,6 +367,9 @@ func (s *Session) meta(epoch int) checkpoint.Meta {
 	m := checkpoint.Meta{Job: s.p.name, Run: s.p.mark, Lineage: s.st.lineage, Generation: s.gen.ID, Ranks: s.size, Step: s.jobStep(), Epoch: s.p.phases.epochs() + epoch, Extra: map[string]string{}, Divided: s.st.inParts()}
 	if s.st.Notes != nil {
 		maps.Copy(m.Extra, s.st.Notes())
+	}
+	if s.p.saves.Arguments != "" {
+		m.Extra[argumentsNote] = s.p.saves.Arguments
 	}
 	if _, base := s.st.base(); base != "" {
 		m.Extra[baseNote] = base

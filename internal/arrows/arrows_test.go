@@ -138,7 +138,7 @@ var layout = rules{
 	"internal/cgroup":            {},
 	"internal/ram":               {"internal/cgroup"},
 	"launcher/process":           {"internal/cgroup", "launcher/job", "launcher/words"},
-	"launcher/journal":           {"internal/control", "internal/logs", "launcher/job", "launcher/words"},
+	"launcher/journal":           {"internal/control", "internal/disk", "internal/logs", "launcher/job", "launcher/words"},
 	"launcher/view":              {"internal/control", "internal/plot", "launcher/job", "launcher/journal", "launcher/words"},
 	"launcher/view/page":         {"internal/control", "internal/gate", "launcher/job", "launcher/journal", "launcher/view"},
 	"launcher/job":               {"internal/rendezvous", "internal/control", "launcher/words"},

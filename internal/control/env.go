@@ -49,7 +49,9 @@ type Checkpointing struct {
 	KeepFor  time.Duration // how long to retain each
 	Resume   bool
 	Run      string // to resume: its own name or that of a job of it; "" for the latest
-	Owner    int           // user ID that must have access to what ranks write; 0 if that needs no action
+	Owner    int    // user ID that must have access to what ranks write; 0 if that needs no action
+	// Arguments are the program's, from EncodeArguments; "" if they are not to be compared.
+	Arguments string
 }
 
 // Environ renders e as NAME=VALUE pairs, with the twins that torch.distributed and Horovod
@@ -62,6 +64,7 @@ func (e Env) Environ() []string {
 		"GORUN_SECRET_FD=" + n(e.SecretFD), "GORUN_STALL=" + e.Stall.String(), "GORUN_PATIENCE=" + e.Patience.String(), "GORUN_GRACE=" + e.Grace.String(),
 		"GORUN_CHECKPOINT_DIR=" + e.Checkpoint.Dir, "GORUN_CHECKPOINT_EVERY=" + n(e.Checkpoint.Every), "GORUN_CHECKPOINT_INTERVAL=" + e.Checkpoint.Interval.String(),
 		"GORUN_CHECKPOINT_KEEP=" + n(e.Checkpoint.Keep), "GORUN_CHECKPOINT_KEEP_FOR=" + e.Checkpoint.KeepFor.String(), "GORUN_RESUME=" + strconv.FormatBool(e.Checkpoint.Resume), "GORUN_RESUME_RUN=" + e.Checkpoint.Run,
+		"GORUN_CHECKPOINT_ARGUMENTS=" + e.Checkpoint.Arguments,
 		"GORUN_FLIGHT=" + e.Flight, "GORUN_HISTOGRAMS=" + n(e.Histograms), "GORUN_EMERGENCY=" + strconv.FormatBool(e.Emergency),
 		"RANK=" + n(e.Rank), "LOCAL_RANK=" + n(e.LocalRank), "WORLD_SIZE=" + n(e.WorldSize),
 		"LOCAL_WORLD_SIZE=" + n(e.LocalWorldSize),
@@ -109,6 +112,7 @@ func ParseEnv(lookup func(string) (string, bool)) (e Env, ok bool, err error) {
 	e.Checkpoint = Checkpointing{
 		Dir: text("GORUN_CHECKPOINT_DIR"), Every: number("GORUN_CHECKPOINT_EVERY"), Interval: duration("GORUN_CHECKPOINT_INTERVAL"),
 		Keep: number("GORUN_CHECKPOINT_KEEP"), KeepFor: duration("GORUN_CHECKPOINT_KEEP_FOR"), Resume: strings.EqualFold(text("GORUN_RESUME"), "true"), Run: text("GORUN_RESUME_RUN"),
+		Arguments: text("GORUN_CHECKPOINT_ARGUMENTS"),
 	}
 	if text("GORUN_CHECKPOINT_OWNER") != "" {
 		e.Checkpoint.Owner = number("GORUN_CHECKPOINT_OWNER")

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/disk"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
@@ -41,6 +42,7 @@ func OpenMetrics(path string, goOn bool) (*MetricsFile, error) {
 	if err != nil {
 		return nil, err
 	}
+	disk.EndLine(f)
 	w := newMetricsWriter()
 	go w.run(func() (metricsTail, error) { return metricsTail{f: f}, nil })
 	return &MetricsFile{writer: w}, nil

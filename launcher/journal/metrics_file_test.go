@@ -2,6 +2,7 @@ package journal
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"io"
 	"os"
@@ -98,5 +99,25 @@ func TestMissingSteps(t *testing.T) {
 	}
 	if err := m.Close(); err == nil || err.Error() != "3 steps are missing: they could not be told in time" {
 		t.Error(err)
+	}
+}
+
+func TestResumedMetricsBeginOnANewLine(t *testing.T) {
+	for _, before := range []string{`{"step":1}` + "\n" + `{"ste`, `{"step":1}` + "\n" + `{"step":2}` + "\n"} {
+		path := filepath.Join(t.TempDir(), "metrics.jsonl")
+		if err := os.WriteFile(path, []byte(before), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		m, err := OpenMetrics(path, true)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(m.Write([]Metrics{{Step: 3}}), m.Close()); err != nil {
+			t.Fatal(err)
+		}
+		text, err := os.ReadFile(path)
+		if lines := strings.Split(string(text), "\n"); err != nil || len(lines) != 4 || !json.Valid([]byte(lines[2])) {
+			t.Errorf("the file has %q, %v; want the new step on its third line", text, err)
+		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/disk"
 	"github.com/gorun-ml/gorun/internal/logs"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
@@ -207,6 +208,7 @@ func (o *Output) keep(rank int, raw []byte) {
 	if f == nil {
 		f, err = os.OpenFile(filepath.Join(o.manner.Files, fmt.Sprintf("rank-%d.log", rank)), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 		if err == nil {
+			disk.EndLine(f)
 			o.files[rank] = f
 		}
 	}

@@ -19,8 +19,10 @@ type folder struct {
 	disk disk
 	dir  string
 
-	mu     sync.Mutex
-	unlock func() // says that a writer lives; nil before the first write
+	mu      sync.Mutex
+	unlock  func() // says that a writer lives; nil before the first write
+	claimed string // the manifest that is locked until release is called; "" for none
+	release func()
 }
 
 func openFolder(dir string, d disk) *Archive {
@@ -241,6 +243,10 @@ func (f *folder) close() {
 	if f.unlock != nil {
 		f.unlock()
 		f.unlock = nil
+	}
+	if f.release != nil {
+		f.release()
+		f.claimed, f.release = "", nil
 	}
 }
 

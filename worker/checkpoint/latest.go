@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"slices"
+	"time"
 )
 
 // candidate is a checkpoint that a store may have: a manifest, and what is there of its step.
@@ -80,6 +81,9 @@ type Found struct {
 	Tensors []Tensor
 	Path    string
 	Skipped []error // why newer ones were passed over, a line each
+
+	file      string    // its manifest
+	lastOrder time.Time // of all checkpoints in the archive
 }
 
 // Latest reads the newest checkpoint that verifies, among those of a run or, where run is "", of
@@ -134,6 +138,7 @@ func (a *Archive) latest(ctx context.Context, run string, found []candidate, rea
 		run = latestRun(all)
 	}
 	of := among(all, run)
+	f.Skipped = unreadable(all, of, run, !latest)
 	for _, p := range of {
 		if p.file == "" {
 			if latest {
@@ -144,7 +149,7 @@ func (a *Archive) latest(ctx context.Context, run string, found []candidate, rea
 		f.Meta, f.Tensors, err = read(ctx, p)
 		switch {
 		case err == nil:
-			f.Path = a.path(p.step)
+			f.Path, f.file, f.lastOrder = a.path(p.step), p.file, lastOrder(all)
 			return f, false, nil
 		case ctx.Err() != nil, errors.As(err, new(notTaken)):
 			return f, false, err

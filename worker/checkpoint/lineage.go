@@ -20,8 +20,19 @@ const lineageKey = "lineage"
 
 func (m manifest) lineage() string { return cmp.Or(m.Extra[lineageKey], m.Run, m.Job) }
 
-// of says whether a checkpoint belongs to a run: "" for any.
-func (m manifest) of(run string) bool { return run == "" || m.Run == run || m.lineage() == run }
+const writtenByPrefix = "by:"
+
+// WrittenBy returns a name that selects, in Latest and Stream, only the checkpoints whose Meta.Run
+// is run. The plain name also selects those of other jobs that have resumed it.
+func WrittenBy(run string) string { return writtenByPrefix + run }
+
+// of reports whether a checkpoint belongs to a run: "" for any.
+func (m manifest) of(run string) bool {
+	if writer, only := strings.CutPrefix(run, writtenByPrefix); only {
+		return m.Run == writer
+	}
+	return run == "" || m.lineage() == run || m.Run == run && !strings.HasPrefix(m.lineage(), run+forkSuffix)
+}
 
 // When two runs publish the same step, manifest.json is that of the later one, and the other's is
 // set aside under a name of its own. Their files differ in name anyway.
@@ -68,7 +79,7 @@ func (p published) known() bool { return p.file != "" && p.manifest.lineage() !=
 func latestRun(all []published) string {
 	var last published
 	for _, p := range all {
-		if p.known() && (!last.known() || p.manifest.Created.After(last.manifest.Created)) { // the highest step of equals
+		if p.known() && (!last.known() || p.manifest.order().After(last.manifest.order())) { // the highest step of equals
 			last = p
 		}
 	}
@@ -77,7 +88,7 @@ func latestRun(all []published) string {
 
 // among keeps what belongs to a run. Where the manifest doesn't say, the names of files may.
 func among(all []published, run string) []published {
-	marks := map[string]bool{run: true}
+	marks := map[string]bool{strings.TrimPrefix(run, writtenByPrefix): true}
 	for _, p := range all {
 		if p.known() && p.manifest.of(run) {
 			marks[p.manifest.Run] = true
@@ -93,6 +104,25 @@ func among(all []published, run string) []published {
 		by := p.writers()
 		return len(by) > 0 && !slices.ContainsFunc(by, func(mark string) bool { return marks[mark] })
 	})
+}
+
+// unreadable describes the checkpoints that among leaves out although their manifests can't be read. Any of
+// them may be the one that the user wants. If the user has named the run, those that are known to be of
+// another one are not reported.
+func unreadable(all, selected []published, run string, named bool) (skipped []error) {
+	if strings.HasPrefix(run, writtenByPrefix) {
+		return nil
+	}
+	for _, p := range all {
+		if p.err == nil || p.known() || errors.Is(p.err, errMissing) || slices.ContainsFunc(selected, func(o published) bool { return o.step == p.step && o.file == p.file }) {
+			continue
+		}
+		if named && slices.ContainsFunc(all, func(o published) bool { return o.known() && slices.Contains(p.writers(), o.manifest.Run) }) {
+			continue
+		}
+		skipped = append(skipped, fmt.Errorf("%s: %w; it may be of another run, and newer", stepName(p.step), p.err))
+	}
+	return skipped
 }
 
 // writers are the runs that the names of a step's files have.

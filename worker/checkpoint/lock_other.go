@@ -5,4 +5,6 @@ package checkpoint
 // lockShared does nothing here: without locks nothing is ever swept.
 func lockShared(string) (unlock func()) { return func() {} }
 
+func isLocked(string) bool { return false }
+
 func tryLockExclusive(string) (unlock func(), ok bool) { return nil, false }

@@ -23,6 +23,19 @@ func tryLockExclusive(dir string) (unlock func(), ok bool) {
 	return lock(dir, syscall.LOCK_EX|syscall.LOCK_NB)
 }
 
+// isLocked reports whether a lock is held on a file.
+func isLocked(path string) bool {
+	f, err := os.OpenFile(path, os.O_RDWR, 0) // NFS grants an exclusive lock only to writers
+	if err != nil {
+		f, err = os.Open(path)
+	}
+	if err != nil {
+		return false
+	}
+	defer f.Close() // nothing was written
+	return syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == syscall.EWOULDBLOCK
+}
+
 func lock(dir string, how int) (unlock func(), ok bool) {
 	f, err := os.Open(dir)
 	if err != nil {

@@ -32,7 +32,7 @@ type manifest struct {
 	Model      string            `json:"model"`
 	Extra      map[string]string `json:"extra,omitempty"`
 	Files      []fileSum         `json:"files"`
-	Created    time.Time         `json:"created"` // by rank 0's clock: for retention by age, and to tell the latest run
+	Created    time.Time         `json:"created"` // by rank 0's clock: for retention by age, and see order
 }
 
 // fileSum is what a file must be, byte for byte.
@@ -44,10 +44,19 @@ type fileSum struct {
 
 func (m manifest) meta() Meta {
 	out := Meta{Job: m.Job, Run: m.Run, Generation: m.Generation, Ranks: m.Ranks, Step: m.Step, Epoch: m.Epoch, Seed: m.Seed, Model: m.Model, Extra: maps.Clone(m.Extra), Divided: m.Format > formatAlike}
+	delete(out.Extra, orderKey)
 	if delete(out.Extra, lineageKey); m.lineage() != m.Run {
 		out.Lineage = m.lineage()
 	}
 	return out
+}
+
+// note sets a key of Extra, without changing the map that m was made with.
+func (m *manifest) note(key, value string) {
+	extra := map[string]string{}
+	maps.Copy(extra, m.Extra)
+	extra[key] = value
+	m.Extra = extra
 }
 
 // bytes is the size of all files.

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"time"
 )
 
@@ -74,13 +73,7 @@ func (a *Archive) Publish(ctx context.Context, m Meta, sums []Sum, current func(
 	if m.Divided {
 		out.Format = format
 	}
-	if m.Lineage != "" && m.Lineage != m.Run {
-		out.Extra = maps.Clone(out.Extra)
-		if out.Extra == nil {
-			out.Extra = map[string]string{}
-		}
-		out.Extra[lineageKey] = m.Lineage
-	}
+	a.locate(ctx, &out, m)
 	for i, s := range sums {
 		name := s.name(i+1, len(sums), m.Run, m.Generation)
 		out.Files = append(out.Files, fileSum{Name: name, Bytes: s.Bytes, SHA256: hex.EncodeToString(s.SHA256[:])})
@@ -126,7 +119,29 @@ func (a *Archive) Publish(ctx context.Context, m Meta, sums []Sum, current func(
 	if was := objectName(m.Step, asideName(out.lineage())); a.has(ctx, was) {
 		_ = a.store.remove(ctx, was) // else readers pass over it
 	}
+	a.mu.Lock()
+	a.lineage = out.lineage()
+	claims := a.ofJob
+	a.mu.Unlock()
+	if claims {
+		a.store.claim(ctx, claim{holder: m.Run, writer: m.Run, step: m.Step, file: manifestName})
+	}
 	return a.path(m.Step), nil
+}
+
+// locate gives a new manifest its run and its order among the checkpoints that exist.
+func (a *Archive) locate(ctx context.Context, out *manifest, m Meta) {
+	found, _, _ := a.candidates(ctx) // a failed listing must not cost the checkpoint
+	all := a.published(ctx, found)
+	out.placeAfter(all)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if len(all) == 0 && a.lineage != "" && m.Lineage != "" {
+		m.Lineage = a.lineage // it may have forked
+	}
+	if lineage := lineageFor(m, all, a.resumed); lineage != m.Run {
+		out.note(lineageKey, lineage)
+	}
 }
 
 func (a *Archive) has(ctx context.Context, name string) bool {

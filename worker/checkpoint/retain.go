@@ -22,7 +22,8 @@ type Retention struct {
 // Retain removes what is no longer to be kept, and what crashed tries have left. A checkpoint
 // whose manifest is damaged does not count as one that is kept. last is the newest try of a
 // run, which is over: what earlier ones have not published is of no use any more. Later steps neither
-// count nor are removed: that run couldn't go on from them.
+// count nor are removed: that run couldn't go on from them. Checkpoints that another running job needs
+// stay, as do those of a job that has continued the same run beside this one.
 func (a *Archive) Retain(ctx context.Context, r Retention, last Try, now time.Time) error {
 	if r.Keep < 1 {
 		return fmt.Errorf("keep %d checkpoints in %s: at least 1", r.Keep, a.address)
@@ -34,6 +35,13 @@ func (a *Archive) Retain(ctx context.Context, r Retention, last Try, now time.Ti
 	kept := 0
 	var errs []error
 	all := a.published(ctx, found)
+	claims := a.claims(all, loose, now)
+	a.mu.Lock()
+	resumed := a.resumed
+	if r.Run != "" && a.lineage != "" {
+		r.Run = a.lineage // it may have forked
+	}
+	a.mu.Unlock()
 	stays := map[int][]manifest{} // by step
 	var goes []published
 	unread := map[int]bool{} // steps with a manifest that may vouch for anything
@@ -46,14 +54,14 @@ func (a *Archive) Retain(ctx context.Context, r Retention, last Try, now time.Ti
 			unread[p.step] = true // nothing is known of it
 			continue
 		}
-		counts := err == nil && m.of(r.Run)
+		counts := err == nil && (r.Run == "" || m.Run == last.Run || m.of(r.Run) && m.precedes(last.Run, resumed))
 		switch {
 		case counts && p.step > last.Step:
 			unread[p.step] = true
 		case counts && (kept < r.Keep || now.Sub(m.Created) < r.For):
 			kept++
 			stays[p.step] = append(stays[p.step], m)
-		case counts, err != nil && kept >= r.Keep && r.Run == "" && now.Sub(p.newest()) >= r.For:
+		case counts && !isProtected(m, last.Run, claims), err != nil && kept >= r.Keep && r.Run == "" && now.Sub(p.newest()) >= r.For:
 			goes = append(goes, p)
 		case err != nil:
 			unread[p.step] = true // somebody may want to look at it
@@ -71,18 +79,23 @@ func (a *Archive) Retain(ctx context.Context, r Retention, last Try, now time.Ti
 		if unread[p.step] {
 			continue
 		}
-		gone := slices.ContainsFunc(goes, func(g published) bool { return g.step == p.step })
 		for _, o := range p.objects {
 			_, file, _ := parseObject(o.name)
 			_, part := parsePart(file)
 			vouched := slices.ContainsFunc(stays[p.step], func(m manifest) bool { return m.names(o.name) })
-			if !vouched && (gone && (part || file == modelName) || orphan(o, last, now)) {
+			gone := slices.ContainsFunc(goes, func(g published) bool {
+				return g.step == p.step && !isManifest(file) && (g.manifest.names(o.name) || g.err != nil && part)
+			})
+			if !vouched && (gone || orphan(o, last, now)) {
 				errs = append(errs, a.store.remove(ctx, o.name))
 			}
 		}
 		unread[p.step] = true // done
 	}
 	for _, o := range loose {
+		if _, ok := parseClaim(o.name); ok && now.Sub(o.modified) >= claimExpires {
+			errs = append(errs, a.store.remove(ctx, o.name))
+		}
 		if file, temp := parseTemp(o.name); temp {
 			p, _ := parsePart(file)
 			if p.run == last.Run && p.generation < last.Generation || now.Sub(o.modified) > abandoned {
@@ -122,23 +135,29 @@ func (m manifest) names(object string) bool {
 	return false
 }
 
-// orphan says whether a file that belongs to no checkpoint will never do.
+// orphan says whether a file that belongs to no checkpoint will never do. Only names that gorun makes
+// count: a model.safetensors may be the user's.
 func orphan(o object, last Try, now time.Time) bool {
 	step, file, _ := parseObject(o.name)
 	p, ours := parsePart(file)
 	if ours && p.run == last.Run && (p.generation < last.Generation || p.generation == last.Generation && step <= last.Step) {
 		return true
 	}
-	return (ours || file == modelName) && now.Sub(o.modified) > abandoned
+	return ours && now.Sub(o.modified) > abandoned
 }
 
 // Sweep removes what writers that were killed have left, where it can be told that none of
 // them lives.
 func (a *Archive) Sweep(ctx context.Context) {
 	var vouched map[int][]published // by step
+	if !remote(a.address) {         // locks on folders don't reach other hosts of an NFS, but those on manifests do
+		if found, _, err := a.candidates(ctx); err == nil && len(a.claims(a.published(ctx, found), nil, time.Time{})) > 0 {
+			return
+		}
+	}
 	a.store.sweep(ctx, func(o object) bool {
 		step, file, ok := parseObject(o.name)
-		if _, part := parsePart(file); !ok || !part && file != modelName {
+		if _, part := parsePart(file); !ok || !part {
 			return false
 		}
 		if vouched == nil {

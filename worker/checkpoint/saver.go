@@ -43,8 +43,12 @@ var (
 	errDropped = errors.New("a newer one takes its place")
 )
 
-// NewSaver starts a Saver. The owner calls Close, which closes the archive too.
+// NewSaver starts a Saver. The owner calls Close, which closes the archive too. Until then,
+// other jobs leave the checkpoints alone that are published through the archive.
 func NewSaver(a *Archive, r Retention) *Saver {
+	a.mu.Lock()
+	a.ofJob = true
+	a.mu.Unlock()
 	s := &Saver{archive: a, retention: r}
 	s.change.L = &s.mu
 	s.write = func(ctx context.Context) { s.sums, s.err = s.archive.put(ctx, s.try, s.shard, s.data) }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -30,6 +31,10 @@ type storage interface {
 	// sweep removes what writers that are gone have begun, as far as it can be told that
 	// they are.
 	sweep(ctx context.Context, leftover func(object) bool)
+	// claim takes the place of this archive's earlier claim. close ends it.
+	claim(ctx context.Context, c claim)
+	// locked reports whether another archive holds a lock on a manifest.
+	locked(name string) bool
 	close()
 }
 
@@ -70,7 +75,10 @@ func newBlob(ctx context.Context, pieces ...[]byte) (blob, error) {
 func remote(address string) bool { return store.IsAddress(address) }
 
 // bucket is a store in an object store.
-type bucket struct{ *store.Bucket }
+type bucket struct {
+	*store.Bucket
+	claimed *bucketClaim
+}
 
 func (b bucket) body(x blob) store.Body {
 	return store.Body{Pieces: x.pieces, Bytes: x.bytes, SHA256: x.sum}
@@ -109,13 +117,21 @@ func (b bucket) remove(ctx context.Context, name string) error { return b.Delete
 // sweep does nothing: a bucket has no locks that would tell of living writers.
 func (b bucket) sweep(context.Context, func(object) bool) {}
 
-func (b bucket) close() { b.Close() }
+func (b bucket) close() {
+	b.releaseClaim()
+	b.Close()
+}
 
 // Archive is the checkpoints of one folder or bucket.
 type Archive struct {
 	store   storage
 	address string       // as errors and paths name it
 	written atomic.Int64 // bytes
+
+	mu      sync.Mutex
+	ofJob   bool      // a Saver writes through it, so it claims what it publishes
+	resumed time.Time // the last order in the archive when its job resumed; zero if it hasn't
+	lineage string    // of the checkpoint that was last published through it
 }
 
 // Open gives the archive at an address: a folder's path, file:///path, or bucket/prefix after
@@ -127,7 +143,7 @@ func Open(address string, lookup func(name string) (string, bool)) (*Archive, er
 		if err != nil {
 			return nil, err
 		}
-		return &Archive{store: bucket{b}, address: b.Address}, nil
+		return &Archive{store: bucket{b, new(bucketClaim)}, address: b.Address}, nil
 	}
 	if address == "" {
 		return nil, errors.New("checkpoints: want a folder, or an address such as s3://BUCKET/PREFIX")

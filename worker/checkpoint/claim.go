@@ -1,0 +1,133 @@
+package checkpoint
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+)
+
+// claim says that a running job would restart from a checkpoint: the one that it resumed from, or its
+// own newest. Other jobs don't remove that checkpoint.
+//
+// In a folder, a claim is a shared lock on the manifest, which ends with its process. In a bucket it is
+// an empty object, which Close removes and which expires if its job was killed.
+type claim struct {
+	holder string // the Meta.Run of the running job; may be "" when read from a folder
+	writer string // the Meta.Run of the checkpoint
+	step   int
+	file   string // the manifest
+}
+
+const (
+	claimPrefix  = ".in-use-"
+	claimExpires = 24 * time.Hour
+	claimRenewal = time.Hour       // at the next checkpoint after this time
+	claimWithin  = 2 * time.Second // for a bucket to store or remove a claim
+)
+
+// protects reports whether c keeps the job with the given Meta.Run from removing m. That job may remove
+// its own other checkpoints, but none of another job whose checkpoints are in use.
+func (c claim) protects(m manifest, run string) bool {
+	return c.holder != run && c.writer == m.Run && (m.Run != run || c.step == m.Step)
+}
+
+// objectName is the name of the claim in a bucket. A job's claim on its own checkpoints has no step, so
+// that one object serves for all of them.
+func (c claim) objectName() string {
+	if c.holder == c.writer {
+		c.step = 0
+	}
+	return fmt.Sprintf("%s%s-%s-%d", claimPrefix, c.holder, c.writer, c.step)
+}
+
+func parseClaim(name string) (c claim, ok bool) {
+	rest, ok := strings.CutPrefix(name, claimPrefix)
+	parts := strings.Split(rest, "-")
+	if !ok || len(parts) != 3 {
+		return claim{}, false
+	}
+	step, err := strconv.Atoi(parts[2])
+	return claim{holder: parts[0], writer: parts[1], step: step}, err == nil
+}
+
+// claims returns the claims of other archives. loose are the objects outside of step folders.
+func (a *Archive) claims(all []published, loose []object, now time.Time) (claims []claim) {
+	for _, p := range all {
+		if p.known() && a.store.locked(objectName(p.step, p.file)) {
+			claims = append(claims, claim{writer: p.manifest.Run, step: p.step, file: p.file})
+		}
+	}
+	for _, o := range loose {
+		if c, ok := parseClaim(o.name); ok && now.Sub(o.modified) < claimExpires {
+			claims = append(claims, c)
+		}
+	}
+	return claims
+}
+
+func isProtected(m manifest, run string, claims []claim) bool {
+	return slices.ContainsFunc(claims, func(c claim) bool { return c.protects(m, run) })
+}
+
+func (f *folder) claim(_ context.Context, c claim) {
+	name := objectName(c.step, c.file)
+	release := lockShared(f.path(name))
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.release != nil {
+		f.release()
+	}
+	f.claimed, f.release = name, release
+}
+
+func (f *folder) locked(name string) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return name != f.claimed && isLocked(f.path(name))
+}
+
+// bucketClaim is the claim that an archive has stored in its bucket.
+type bucketClaim struct {
+	mu     sync.Mutex
+	name   string // "" for none
+	stored time.Time
+}
+
+// claim ignores errors: a claim only matters if a second job continues the same run.
+func (b bucket) claim(ctx context.Context, c claim) {
+	b.claimed.mu.Lock()
+	defer b.claimed.mu.Unlock()
+	name, before := c.objectName(), b.claimed.name
+	if name == before && time.Since(b.claimed.stored) < claimRenewal {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, claimWithin)
+	defer cancel()
+	if b.put(ctx, name, blob{sum: sha256.Sum256(nil)}) != nil {
+		return
+	}
+	b.claimed.name, b.claimed.stored = name, time.Now()
+	if before != "" && before != name {
+		_ = b.remove(ctx, before) // else it expires
+	}
+}
+
+// locked returns false: buckets have no locks.
+func (b bucket) locked(string) bool { return false }
+
+func (b bucket) releaseClaim() {
+	b.claimed.mu.Lock()
+	defer b.claimed.mu.Unlock()
+	if b.claimed.name == "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), claimWithin)
+	defer cancel()
+	_ = b.remove(ctx, b.claimed.name) // else it expires
+	b.claimed.name = ""
+}

@@ -200,6 +200,9 @@ func (l *launch) absolute() error {
 			return refuse("%s: %v", f.flag, err)
 		}
 	}
+	if err := l.checkOutputs(); err != nil {
+		return err
+	}
 	if l.Checkpoint.Dir == "" {
 		return nil
 	}

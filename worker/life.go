@@ -114,6 +114,9 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 	if err := s.fit(); err != nil {
 		return s.fail(err)
 	}
+	if err := s.preflight(); err != nil {
+		return s.fail(err)
+	}
 	if err := s.watchLinks(); err != nil {
 		return s.fail(err)
 	}

@@ -34,7 +34,7 @@ func (s *Session) firstBy(read latest, restore func([]checkpoint.Tensor) error) 
 	s.st.lineage = s.p.mark
 	s.p.archive.Sweep(s.ctx) // nobody writes yet, unless others have begun before
 	if !c.Resume && s.gen.ID == 1 {
-		return s.p.archive.Check(s.ctx)
+		return nil
 	}
 	found, err := s.p.newest(s.ctx, s.gen.ID == 1, read)
 	for _, why := range found.Skipped {

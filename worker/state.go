@@ -73,8 +73,12 @@ type State struct {
 	Network Network
 	// Extra is memory of the program's own that has to travel with the parameters.
 	Extra []Tensor
-	// Notes are kept in every checkpoint, for whoever reads them. It is called for each.
+	// Notes are kept in every checkpoint, for whoever reads them. It is called for each, and once
+	// before the first step.
 	Notes func() map[string]string
+	// CheckOutput is called on rank 0 before the first step. If it returns an error, the job is refused with
+	// status 64 instead of failing when it saves its result. See CheckSave and export.Check.
+	CheckOutput func() error
 	// Foreign takes the place of Model, Optimizer and Extra where another framework trains.
 	Foreign Foreign
 

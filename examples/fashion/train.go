@@ -60,11 +60,12 @@ func train(ctx context.Context) error {
 	sampler := worker.Sampler{Data: data, Batch: *batch, Epochs: *epochs, Seed: *seed}
 	trained := export.Trained{Net: net, Samples: data, Digest: all.Digest, Preprocessing: pictures.Preprocessing(clothes.Names[:]...)}
 	state := &worker.State{
-		Model:      model,
-		Notes:      export.Notes(trained),
-		Optimizer:  &optimizer.SGD{Momentum: 0.9},
-		Rate:       worker.Polynomial(sampler.Steps(), 1, worker.Constant(*rate)),
-		Validation: worker.Validation{Data: validation, Metrics: worker.Metrics{"val_accuracy": worker.Accuracy}, Maximize: "val_accuracy", KeepBest: true},
+		Model:       model,
+		Notes:       export.Notes(trained),
+		CheckOutput: export.Check(*save, trained),
+		Optimizer:   &optimizer.SGD{Momentum: 0.9},
+		Rate:        worker.Polynomial(sampler.Steps(), 1, worker.Constant(*rate)),
+		Validation:  worker.Validation{Data: validation, Metrics: worker.Metrics{"val_accuracy": worker.Accuracy}, Maximize: "val_accuracy", KeepBest: true},
 	}
 	return worker.Run(ctx, state, func(ctx context.Context, s *worker.Session) error {
 		if err := s.Fit(sampler); err != nil {

@@ -93,6 +93,7 @@ func train(ctx context.Context) error {
 	mails, test := set.Split(0.05, 1)
 	sampler := worker.Sampler{Data: mails, Samples: *samples, Batch: 16, Epochs: 1, Seed: 1}
 	state := &worker.State{Model: m, Optimizer: &optimizer.AdamW{}, Rate: worker.OneCycle(sampler.Steps(), worker.Constant(*rate))}
+	state.CheckOutput = export.Check(*save, export.Trained{Net: net})
 	return worker.Run(ctx, state, func(ctx context.Context, s *worker.Session) error {
 		if err := s.Fit(sampler); err != nil {
 			return err

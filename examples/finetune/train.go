@@ -63,11 +63,12 @@ func train(ctx context.Context) error {
 	}
 	sampler := worker.Sampler{Data: data, Samples: *samples, Batch: 32, Epochs: *epochs, Seed: 1}
 	state := &worker.State{
-		Model:      m,
-		Optimizer:  &optimizer.AdamW{},
-		Rate:       worker.OneCycle(sampler.Steps(), worker.Constant(*rate)),
-		Average:    0.95,
-		Validation: worker.Validation{Data: test, Metrics: worker.Metrics{"accuracy": worker.Accuracy}, Every: 100},
+		Model:       m,
+		Optimizer:   &optimizer.AdamW{},
+		Rate:        worker.OneCycle(sampler.Steps(), worker.Constant(*rate)),
+		Average:     0.95,
+		Validation:  worker.Validation{Data: test, Metrics: worker.Metrics{"accuracy": worker.Accuracy}, Every: 100},
+		CheckOutput: export.Check(*save, export.Trained{Net: net, Samples: data}),
 	}
 	return worker.Run(ctx, state, func(ctx context.Context, s *worker.Session) error {
 		if err := s.Fit(sampler); err != nil {

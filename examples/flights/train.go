@@ -27,7 +27,9 @@ var (
 )
 
 func main() {
-	worker.Main(func(ctx context.Context) error { return worker.Run(ctx, nil, train) })
+	worker.Main(func(ctx context.Context) error {
+		return worker.Run(ctx, &worker.State{CheckOutput: export.Check(*save, export.Trained{})}, train)
+	})
 }
 
 // train is called again after a lost rank or a resize. Each call in it then goes on where it was.

@@ -75,14 +75,15 @@ func train(ctx context.Context) error {
 		Preprocessing: &bundle.Preprocessing{Tokens: vocabulary.Tokens(), Labels: vocabulary.Tokens()},
 	}
 	state := &worker.State{
-		Model:     model,
-		Notes:     export.Notes(trained),
-		Optimizer: &optimizer.AdamW{},
-		Rate:      worker.WarmUp(50, func(step, _ int) float64 { return *rate * max(0, 1-float64(step)/steps) }),
-		ClipNorm:  1,
-		Split:     *split,
-		Stages:    *stages,
-		Recompute: *recompute,
+		Model:       model,
+		Notes:       export.Notes(trained),
+		CheckOutput: export.Check(*save, trained),
+		Optimizer:   &optimizer.AdamW{},
+		Rate:        worker.WarmUp(50, func(step, _ int) float64 { return *rate * max(0, 1-float64(step)/steps) }),
+		ClipNorm:    1,
+		Split:       *split,
+		Stages:      *stages,
+		Recompute:   *recompute,
 	}
 	return worker.Run(ctx, state, func(ctx context.Context, s *worker.Session) error {
 		last := 0.0

@@ -59,10 +59,11 @@ func train(ctx context.Context) error {
 	steps := float64(data.Len()) / float64(*batch) * float64(*epochs)
 	trained := export.Trained{Net: net, Samples: data, Digest: all.Digest, Preprocessing: pictures.Preprocessing(clothes.Names[:]...)}
 	state := &worker.State{
-		Model:     model,
-		Notes:     export.Notes(trained),
-		Optimizer: &optimizer.SGD{Momentum: 0.9, WeightDecay: 5e-4},
-		Rate:      func(step, _ int) float64 { return *rate * max(0, 1-float64(step)/steps) },
+		Model:       model,
+		Notes:       export.Notes(trained),
+		CheckOutput: export.Check(*save, trained),
+		Optimizer:   &optimizer.SGD{Momentum: 0.9, WeightDecay: 5e-4},
+		Rate:        func(step, _ int) float64 { return *rate * max(0, 1-float64(step)/steps) },
 	}
 	return worker.Run(ctx, state, func(ctx context.Context, s *worker.Session) error {
 		for step := range s.Steps(sampler) {

@@ -51,7 +51,8 @@ func run(ctx context.Context) error {
 	steps := float64(train.Len()) / batch * float64(*epochs)
 	state := &worker.State{
 		Model: model, Optimizer: &optimizer.Adam{},
-		Rate: func(step, _ int) float64 { return *rate * max(0, 1-float64(step)/steps) },
+		Rate:        func(step, _ int) float64 { return *rate * max(0, 1-float64(step)/steps) },
+		CheckOutput: export.Check(*save, export.Trained{Net: net}),
 	}
 	return worker.Run(ctx, state, func(ctx context.Context, s *worker.Session) error {
 		for step := range s.Steps(worker.Sampler{Data: train, Batch: batch, Epochs: *epochs, Seed: 1}) {

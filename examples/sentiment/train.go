@@ -62,6 +62,7 @@ func train(ctx context.Context) error {
 	rest, test := set.Split(0.1, 1)
 	sampler := worker.Sampler{Data: rest, Samples: min(*samples, rest.Len()), Batch: *batch, Epochs: *epochs, Seed: 1}
 	state := &worker.State{Model: m, Optimizer: &optimizer.AdamW{}, Rate: worker.OneCycle(sampler.Steps(), worker.Constant(*rate)), ClipNorm: 1}
+	state.CheckOutput = export.Check(*save, export.Trained{Net: net})
 	return worker.Run(ctx, state, func(ctx context.Context, s *worker.Session) error {
 		if err := s.Fit(sampler); err != nil {
 			return err

@@ -70,6 +70,7 @@ func train(ctx context.Context) error {
 			Data: validation, Metrics: worker.Metrics{"accuracy": worker.Accuracy},
 			KeepBest: true, Patience: 10, Plateau: worker.Plateau{Patience: 5, Factor: 0.3},
 		},
+		CheckOutput: export.Check(*save, export.Trained{Net: net, Samples: rows}),
 	}
 	return worker.Run(ctx, state, func(ctx context.Context, s *worker.Session) error {
 		if err := s.Fit(worker.Sampler{Data: rows, Batch: 16, Epochs: *epochs, Seed: 1}); err != nil {

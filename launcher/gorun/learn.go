@@ -18,6 +18,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/text/near"
 	"github.com/gorun-ml/gorun/launcher"
 	"github.com/gorun-ml/gorun/launcher/words"
+	"github.com/gorun-ml/gorun/serving/bundle"
 )
 
 // The flags of a job that gorun learn takes: those that its help shows, and the others.
@@ -138,7 +139,7 @@ func (c *command) learnHere(cmd *cobra.Command, l *lesson) error {
 			return fmt.Errorf("--validate %w", err)
 		}
 	}
-	if err := checkBundle(l.output); err != nil || cmd.Flags().Changed("np") {
+	if err := bundle.CheckWritable(l.output); err != nil || cmd.Flags().Changed("np") {
 		return err
 	}
 	log, err := c.logger()

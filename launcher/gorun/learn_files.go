@@ -3,17 +3,14 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
 
 	"github.com/gorun-ml/gorun/internal/location"
 	"github.com/gorun-ml/gorun/internal/store"
 	"github.com/gorun-ml/gorun/launcher/words"
-	"github.com/gorun-ml/gorun/serving/bundle"
 )
 
 // bytesOfRank is how much of a table's files is worth a rank: with less, ranks mostly wait for each other.
@@ -69,20 +66,4 @@ func ranksFor(bytes int64, least, most int) int {
 		most = int(min(int64(most), bytes/bytesOfRank))
 	}
 	return max(most, least, 1)
-}
-
-// checkBundle refuses a folder to which no model can be added. It leaves nothing behind.
-func checkBundle(dir string) error {
-	if err := bundle.CheckFolder(dir); err != nil || store.IsAddress(dir) {
-		return err
-	}
-	for above := filepath.Clean(location.Path(dir)); ; above = filepath.Dir(above) {
-		const mayWrite = 2 // W_OK
-		switch err := syscall.Access(above, mayWrite); {
-		case err == nil:
-			return nil
-		case !errors.Is(err, fs.ErrNotExist) || above == filepath.Dir(above):
-			return fmt.Errorf("-o %s: %s: %w: choose a folder that you can write to", dir, above, err)
-		}
-	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gorun-ml/gorun/learn/table"
+	"github.com/gorun-ml/gorun/serving/export"
 	"github.com/gorun-ml/gorun/worker"
 )
 
@@ -44,7 +45,8 @@ func learnAsRank(ctx context.Context, name string, args []string) error {
 	}
 	var result report
 	first := false
-	err := worker.Run(ctx, nil, func(_ context.Context, s *worker.Session) (err error) {
+	state := &worker.State{CheckOutput: export.Check(l.output, export.Trained{})} // the launcher may not see that folder
+	err := worker.Run(ctx, state, func(_ context.Context, s *worker.Session) (err error) {
 		first = s.Rank() == 0
 		result, err = l.learn(s)
 		return err
@@ -65,9 +67,6 @@ func learnAsRank(ctx context.Context, name string, args []string) error {
 
 // learn is the training function: each generation goes through it, and finds done what is done.
 func (l *lesson) learn(s *worker.Session) (r report, err error) {
-	if err := l.checkOutput(s); err != nil {
-		return r, err
-	}
 	fresh, err := l.checkSettings(s)
 	if err != nil {
 		return r, err
@@ -108,12 +107,4 @@ func (l *lesson) learn(s *worker.Session) (r report, err error) {
 		err = l.learner.fit(s, in)
 	}
 	return in.result, err
-}
-
-// checkOutput has the rank that will save look at the folder first, which the launcher may not see.
-func (l *lesson) checkOutput(s *worker.Session) error {
-	if s.Rank() != 0 || s.Generation() > 1 {
-		return nil
-	}
-	return worker.BadInput(checkBundle(l.output))
 }

@@ -102,7 +102,7 @@ func (s *stored) survey(ctx context.Context) (all []store.Object, highest int, e
 			highest = max(highest, n)
 		}
 		highest = max(highest, VersionOf(o.Name))
-		ours, others = ours || claimed || o.Name == sums, others || !strings.HasSuffix(o.Name, "/")
+		ours, others = ours || claimed || o.Name == sums, others || !strings.HasSuffix(o.Name, "/") && o.Name != probe
 	}
 	if others && !ours {
 		return nil, 0, fmt.Errorf("bundle %s: there are other objects and no %s: give a new prefix, or one that holds a bundle", s.Address, sums)

@@ -1,6 +1,7 @@
 package bundle
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -13,6 +14,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/gorun-ml/gorun/internal/disk"
 	"github.com/gorun-ml/gorun/internal/store"
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
@@ -34,7 +36,8 @@ type update struct {
 const (
 	ready   = unfinished + "ready"
 	removed = unfinished + "removed"
-	dropped = "dropped-" // begins the name of a file in an update, for a version that goes
+	probe   = unfinished + "probe" // what CheckWritable puts into an object store
+	dropped = "dropped-"           // begins the name of a file in an update, for a version that goes
 )
 
 // begin locks the bundle and finishes what writers that were killed had begun.
@@ -103,6 +106,25 @@ func CheckFolder(dir string) error {
 	return ours(dir)
 }
 
+// CheckWritable returns an error unless a version can be added to the bundle dir. It is CheckName and
+// CheckFolder, and then tries to write there. It leaves nothing behind.
+func CheckWritable(dir string) error {
+	place, err := resolve(dir)
+	if err = cmp.Or(err, CheckName(dir), CheckFolder(dir)); err != nil {
+		return err
+	}
+	if store.IsAddress(place) {
+		ctx := context.Background() // the store bounds each request
+		err = withStored(ctx, place, func(s *stored) error { return s.Probe(ctx, probe) })
+	} else {
+		err = disk.Writable(place)
+	}
+	if err != nil {
+		return fmt.Errorf("bundle %s: %w: choose a folder that you can write to", dir, err)
+	}
+	return nil
+}
+
 // ours refuses a folder that holds something else.
 func ours(dir string) error {
 	entries, err := os.ReadDir(dir)
@@ -114,7 +136,7 @@ func ours(dir string) error {
 		if e.Name() == sums || e.Name() == ready {
 			return nil
 		}
-		others = others || !strings.HasPrefix(e.Name(), unfinished)
+		others = others || !strings.HasPrefix(e.Name(), unfinished) && !strings.HasPrefix(e.Name(), disk.ProbePrefix)
 	}
 	if others {
 		return fmt.Errorf("bundle %s: the folder has other files and no %s: give a new folder, or one that holds a bundle", dir, sums)

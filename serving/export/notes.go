@@ -19,9 +19,10 @@ import (
 // program.
 const (
 	noteNetwork       = "export.network"       // the ONNX model in base64, its weights as further inputs
-	noteFailure       = "export.failure"       // why there is none
 	notePreprocessing = "export.preprocessing" // JSON
 	noteProvenance    = "export.provenance"    // JSON
+
+	noteFailure = checkpoint.ExportFailureNote // why there is no network
 )
 
 // mostNetwork bounds a description, of which every manifest has a copy.
@@ -29,8 +30,8 @@ const mostNetwork = 1 << 20
 
 // Notes are what a worker.State's Notes must be for its checkpoints to be exported by
 // Checkpoint: t's network, how data is prepared, and where it comes from. A network that can't
-// be exported is trained all the same; Checkpoint says why. All of it is found out once, when
-// the first checkpoint is taken: a rank that is started anew is waited for.
+// be exported is trained all the same, after a warning; Check refuses it. The notes are
+// computed on the first call, so that a restarted rank does not delay the others.
 func Notes(t Trained) func() map[string]string {
 	return sync.OnceValue(func() map[string]string { return notes(t) })
 }

@@ -55,13 +55,19 @@ func Save(dir string, t Trained) (version int, err error) {
 	})
 }
 
-// merge makes a plain network of one with frozen weights or adapters.
-func (t *Trained) merge() error {
+// adapted returns the network if it has frozen weights or adapters.
+func (t *Trained) adapted() (nn.Net, bool) {
 	net, ok := t.Net.(nn.Net)
 	if m, is := t.Net.(interface{ Layers() (nn.Net, bool) }); is {
 		net, ok = m.Layers()
 	}
-	if !ok || net.Base == nil && len(net.Adapters) == 0 {
+	return net, ok && (net.Base != nil || len(net.Adapters) > 0)
+}
+
+// merge makes a plain network of one with frozen weights or adapters.
+func (t *Trained) merge() error {
+	net, ok := t.adapted()
+	if !ok {
 		return nil
 	}
 	trained := make(map[string][]float32)

@@ -72,8 +72,12 @@ func once(s Session, dir string, provenance map[string]string, write func() (int
 		err = announce(s, dir, version)
 	}
 	if err != nil {
-		if disk := (*fs.PathError)(nil); errors.As(err, &disk) && !errors.As(err, new(*checkpoint.IOError)) {
+		switch disk, onDisk := errors.AsType[*fs.PathError](err); {
+		case errors.As(err, new(*checkpoint.IOError)):
+		case onDisk:
 			err = &checkpoint.IOError{What: "bundle " + dir, Err: disk}
+		default:
+			err = refusal{err}
 		}
 		return fmt.Errorf("saving the model: %w", err)
 	}

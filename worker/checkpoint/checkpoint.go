@@ -47,6 +47,9 @@ type Meta struct {
 	Divided     bool // its ranks held different parts of the state
 }
 
+// ExportFailureNote is the key of Meta.Extra that says why a checkpoint's network can't be exported.
+const ExportFailureNote = "export.failure"
+
 // What callers branch on. Errors of reading wrap one of these or, where the disk itself
 // failed, an *IOError; errors of writing wrap an *IOError or the context's cause.
 var (
@@ -71,7 +74,7 @@ type IOError struct {
 
 // Error says what failed and, where the disk is full, how much room is needed.
 func (e *IOError) Error() string {
-	if errors.Is(e.Err, syscall.ENOSPC) || errors.Is(e.Err, syscall.EDQUOT) {
+	if isFull(e.Err) {
 		needs := ""
 		if e.Bytes > 0 {
 			needs = fmt.Sprintf(" needs %d bytes", e.Bytes)
@@ -80,6 +83,8 @@ func (e *IOError) Error() string {
 	}
 	return fmt.Sprintf("%s: %v", e.What, e.Err)
 }
+
+func isFull(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }
 
 // Unwrap is the disk's own error.
 func (e *IOError) Unwrap() error { return e.Err }

@@ -154,24 +154,6 @@ func Open(address string, lookup func(name string) (string, bool)) (*Archive, er
 	return openFolder(location.Path(address), diskFor(lookup)), nil
 }
 
-// Check finds out before a job trains whether an object store will refuse its checkpoints, by an empty
-// object that it puts and removes. A store that is slow or away may be back by then: that is no error.
-func (a *Archive) Check(ctx context.Context) error {
-	b, ok := a.store.(bucket)
-	if !ok {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-	defer cancel()
-	const probe = ".probe"
-	err := b.put(ctx, probe, blob{sum: sha256.Sum256(nil)})
-	if errors.Is(err, store.ErrRefused) {
-		return &IOError{What: "checkpoints in " + a.address, Err: err}
-	}
-	_ = b.remove(ctx, probe) // or the next job does
-	return nil
-}
-
 // Close lets go of what writing holds.
 func (a *Archive) Close() { a.store.close() }
 

@@ -126,15 +126,10 @@ func (f *File) checkFolder(dir string, adapters bool) error {
 	if err := conflict(dir, adapters, err == nil && os.SameFile(own, there), func(name string) bool { return exists(dir, name) }); err != nil {
 		return err
 	}
-	nearest := filepath.Clean(dir)
-	for !exists(nearest, "") && nearest != filepath.Dir(nearest) {
-		nearest = filepath.Dir(nearest)
+	if err := disk.Writable(dir); err != nil {
+		return fmt.Errorf("can't write to %s: %w: name another folder", dir, err)
 	}
-	probe, err := os.CreateTemp(nearest, ".gorun-probe-*")
-	if err != nil {
-		return fmt.Errorf("can't write to %s: %w: name another folder", dir, errors.Unwrap(err))
-	}
-	return errors.Join(probe.Close(), os.Remove(probe.Name()))
+	return nil
 }
 
 func (f *File) writeWhole(dir string, trained []checkpoint.Tensor) error {

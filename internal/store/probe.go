@@ -1,0 +1,23 @@
+package store
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"time"
+)
+
+// probeWithin bounds Probe.
+const probeWithin = 2 * time.Second
+
+// Probe finds out whether the store refuses writes, by putting an empty object and deleting it.
+// A store that is slow or unreachable may be back when it is needed, so that is no error.
+func (b *Bucket) Probe(ctx context.Context, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, probeWithin)
+	defer cancel()
+	if err := b.Put(ctx, name, Body{SHA256: sha256.Sum256(nil)}); errors.Is(err, ErrRefused) {
+		return err
+	}
+	_ = b.Delete(ctx, name) // else the next probe does
+	return nil
+}

@@ -1,0 +1,98 @@
+package checkpoint
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"strings"
+
+	files "github.com/gorun-ml/gorun/internal/disk"
+	"github.com/gorun-ml/gorun/internal/location"
+)
+
+// Check finds out before a job trains whether an object store will refuse its checkpoints, by an empty
+// object that it puts and removes. A store that is slow or away may be back by then: that is no error.
+func (a *Archive) Check(ctx context.Context) error { return a.checkAs(ctx, ".probe") }
+
+func (a *Archive) checkAs(ctx context.Context, name string) error {
+	if b, ok := a.store.(bucket); ok {
+		return a.probeFailed(b.Probe(ctx, name))
+	}
+	return nil
+}
+
+func (a *Archive) probeFailed(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &IOError{What: "checkpoints in " + a.address, Err: err}
+}
+
+// Probe tries to write as one rank of a run will. In a folder it leaves a small file for FindProbes
+// until remove is called. remove is never nil.
+func (a *Archive) Probe(ctx context.Context, run string, rank int) (remove func(), err error) {
+	f, ok := a.store.(*folder)
+	switch {
+	case !ok && rank == 0:
+		return func() {}, a.Check(ctx)
+	case !ok: // stores limit the rate of writes to one name
+		return func() {}, a.checkAs(ctx, fmt.Sprintf(".probe-%d", rank))
+	}
+	path := f.path(probeName(run, rank))
+	err = f.room(f.dir)
+	unlock := lockShared(f.dir) // or another job's Sweep could remove the file
+	if err == nil {
+		err = writeFile(ctx, f.disk, path, func(w io.Writer) error {
+			_, err := w.Write([]byte{0})
+			return err
+		})
+	}
+	if failed, ok := errors.AsType[*fs.PathError](err); ok {
+		err = failed.Err
+	}
+	if err != nil && !isFull(err) {
+		err = fmt.Errorf("%w: give --checkpoint a folder that every rank can write to", err)
+	}
+	return func() {
+		_ = os.Remove(path) // else it is swept
+		unlock()
+	}, a.probeFailed(err)
+}
+
+// FindProbes returns an error unless this process can read what Probe wrote on each of a run's ranks.
+// The rank that publishes checkpoints must be able to.
+func (a *Archive) FindProbes(ctx context.Context, run string, ranks int) error {
+	if remote(a.address) {
+		return nil
+	}
+	for rank := range ranks {
+		_, _, err := a.store.stat(ctx, probeName(run, rank))
+		if errors.Is(err, fs.ErrNotExist) {
+			err = fmt.Errorf("rank 0 can't see what rank %d writes there: give --checkpoint a folder that all hosts share, or an object store", rank)
+		}
+		if err != nil {
+			return a.probeFailed(err)
+		}
+	}
+	return nil
+}
+
+// probeName has the form of a temporary name, so that Sweep removes the probe of a rank that was killed.
+func probeName(run string, rank int) string {
+	return fmt.Sprintf("%s%s-probe.%s.%d", tempPrefix, strings.Repeat("0", len(rand.Text())), run, rank)
+}
+
+// CheckModelPath returns an error unless WriteModel can be expected to succeed at path.
+func CheckModelPath(path string) error {
+	if err := location.CheckFile(path); err != nil {
+		return fmt.Errorf("model %w", err)
+	}
+	if err := files.Replaceable(path); err != nil {
+		return fmt.Errorf("model %s: %w: choose a path that rank 0 can write to", path, err)
+	}
+	return nil
+}

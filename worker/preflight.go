@@ -1,0 +1,82 @@
+package worker
+
+import (
+	"fmt"
+
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/checkpoint"
+)
+
+// CheckSave returns a function for State.CheckOutput that refuses a path at which Session.Save would
+// fail. An empty path passes.
+func CheckSave(path string) func() error {
+	return func() error {
+		if path == "" {
+			return nil
+		}
+		return checkpoint.CheckModelPath(path)
+	}
+}
+
+// preflight tries before the first step what could otherwise fail only after the last. Later generations
+// skip it, because by then ending the job would lose more than it saves. It is collective.
+func (s *Session) preflight() error {
+	if s.gen.ID != 1 || s.p.planning != nil {
+		return nil
+	}
+	if err := s.probeCheckpoints(); err != nil {
+		return err
+	}
+	return s.checkOutput()
+}
+
+// probeCheckpoints has every rank write to the place for checkpoints, and rank 0 read what they wrote.
+// It is collective, and all ranks return the same verdict.
+func (s *Session) probeCheckpoints() error {
+	if s.p.saves.Dir == "" {
+		return nil
+	}
+	if err := s.p.openArchive(); err != nil {
+		return err
+	}
+	remove, own := s.p.archive.Probe(s.ctx, s.p.mark, s.rank)
+	defer remove()
+	if err := s.firstFailure(own); err != nil {
+		return err
+	}
+	if s.rank == 0 {
+		own = s.p.archive.FindProbes(s.ctx, s.p.mark, s.size)
+	}
+	return s.firstFailure(own)
+}
+
+// firstFailure returns to all ranks the error of the lowest rank that has one. It is collective.
+func (s *Session) firstFailure(own error) error {
+	failed := []int64{0} // the world size minus that rank
+	if own != nil {
+		failed[0] = int64(s.size - s.rank)
+	}
+	if err := s.comm.AllReduce(kernels.Of(failed), kernels.Max); err != nil || failed[0] == 0 {
+		return err
+	}
+	return s.unsaved(s.size-int(failed[0]), own)
+}
+
+// checkOutput has rank 0, which saves the model, run the program's own check.
+func (s *Session) checkOutput() error {
+	if s.rank != 0 {
+		return nil
+	}
+	if s.st.CheckOutput != nil {
+		if err := s.st.CheckOutput(); err != nil {
+			return BadInput(fmt.Errorf("the result could not be saved after training: %w", err))
+		}
+	}
+	if s.st.Notes == nil {
+		return nil
+	}
+	if why := s.st.Notes()[checkpoint.ExportFailureNote]; why != "" {
+		s.Log("warning: this model can be trained, but exporting it may fail: %s", why)
+	}
+	return nil
+}

@@ -45,6 +45,7 @@ type Options struct {
 	Flight         string        // folder for what ranks did last before a failure; "" for that of State
 	Views          Views         // that show the run
 	Checkpoint     control.Checkpointing
+	EverySet       bool // Checkpoint.Every or Interval was asked for: if both are 0, the job saves only at its end
 	Guards         control.Guards
 	StartTimeout   time.Duration
 	Stall          time.Duration // without a sign of life, until a rank is replaced; 0: never
@@ -100,6 +101,7 @@ const (
 	DefaultStall          = 5 * time.Second
 	DefaultBind           = "127.0.0.1"
 	DefaultKeep           = 3
+	DefaultInterval       = 10 * time.Minute // between two checkpoints
 )
 
 // leastStall is what a rank may be silent for without being taken for hung, on any machine.
@@ -118,6 +120,15 @@ func ParseRanks(s string) (int, error) {
 		return 0, refuse("-np %d: want at least 1 rank", n)
 	}
 	return n, nil
+}
+
+// checkpointing returns Checkpoint with its defaults, as ranks are told it.
+func (o *Options) checkpointing() control.Checkpointing {
+	c := o.Checkpoint
+	if c.Dir != "" && !o.EverySet && c.Every == 0 && c.Interval == 0 {
+		c.Interval = DefaultInterval
+	}
+	return c
 }
 
 // elastic says whether the number of ranks may follow from the slots that there are.

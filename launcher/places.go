@@ -14,9 +14,6 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// platformEvery is the time between two checkpoints in a platform's place, whose nodes may go without a word.
-const platformEvery = 10 * time.Minute
-
 // Adopt takes a platform's places for the flags that were not given. It returns what it has found,
 // as a line; "" where no platform has places.
 func (o *Options) Adopt(p platform.Places, given func(flag string) bool) (found string) {
@@ -29,9 +26,6 @@ func (o *Options) Adopt(p platform.Places, given func(flag string) bool) (found 
 	}
 	if c := &o.Checkpoint; p.Checkpoint != "" && !given("checkpoint") && !o.Gang {
 		c.Dir, c.Resume = p.Checkpoint, c.Resume || !given("resume")
-		if !given("checkpoint-every") {
-			c.Interval = platformEvery
-		}
 		all = append(all, "checkpoints in "+c.Dir)
 	}
 	if p.TensorBoard != "" && !given("tensorboard") {

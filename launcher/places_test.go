@@ -13,12 +13,12 @@ func TestFlagsWinOverPlaces(t *testing.T) {
 	p := platform.Places{Platform: "P", Checkpoint: "/ck", TensorBoard: "/tb", Grace: 30 * time.Second}
 	var o Options
 	o.Adopt(p, func(string) bool { return false })
-	if c := o.Checkpoint; c.Dir != "/ck" || !c.Resume || c.Interval != platformEvery || o.Views.TensorBoard != "/tb" || o.Grace != 25*time.Second {
+	if c := o.Checkpoint; c.Dir != "/ck" || !c.Resume || o.Views.TensorBoard != "/tb" || o.Grace != 25*time.Second {
 		t.Errorf("without flags: %+v", o)
 	}
 	o = Options{}
 	o.Adopt(p, func(flag string) bool { return flag != "checkpoint" })
-	if c := o.Checkpoint; c.Dir != "/ck" || c.Resume || c.Interval != 0 || o.Views.TensorBoard != "" || o.Grace != 0 {
+	if c := o.Checkpoint; c.Dir != "/ck" || c.Resume || o.Views.TensorBoard != "" || o.Grace != 0 {
 		t.Errorf("with all flags but --checkpoint: %+v", o)
 	}
 }

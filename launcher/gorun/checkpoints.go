@@ -133,11 +133,15 @@ func age(d time.Duration) string {
 }
 
 // every is the value of --checkpoint-every: a number of steps, or a time.
-type every struct{ c *control.Checkpointing }
+type every struct {
+	c   *control.Checkpointing
+	set *bool
+}
 
 var errEvery = errors.New("want a number of steps, such as 500, or a time, such as 5m")
 
 func (e every) Set(text string) error {
+	*e.set = true
 	if steps, err := strconv.Atoi(text); err == nil {
 		e.c.Every, e.c.Interval = steps, 0
 		return nil

@@ -61,7 +61,7 @@ func (c *command) root() *cobra.Command {
 	durationVar(f, &o.ElasticTimeout, "elastic-timeout", launcher.DefaultElasticTimeout, "`TIME` to wait for hosts below --min-np")
 	f.IntVar(&o.Spares, "spares", 0, "keep `N` more ready to take a dead rank's place")
 	f.StringVar(&o.Checkpoint.Dir, "checkpoint", "", "keep checkpoints in `DIR`, s3://, gs:// or az://")
-	f.Var(every{&o.Checkpoint}, "checkpoint-every", "one every `STEPS` or time; 0: one at the end")
+	f.Var(every{&o.Checkpoint, &o.EverySet}, "checkpoint-every", "every `STEPS` or time (10m); 0: only at the end")
 	f.IntVar(&o.Checkpoint.Keep, "checkpoint-keep", launcher.DefaultKeep, "keep the newest `N`")
 	durationVar(f, &o.Checkpoint.KeepFor, "checkpoint-keep-for", 0, "keep each for `TIME` at least")
 	f.StringVar(&o.Guards.OnNaN, "on-nan", control.OnNaNStop, "a value is not finite: stop, skip or restore")

@@ -50,7 +50,7 @@ func (r *runner) command(l *leg) []string {
 	}
 	flags := []string{"--grace", "30s", "--elastic-timeout", "0", "--env", "OMP_NUM_THREADS=" + threads}
 	if r.saves() {
-		flags = append(flags, "--checkpoint", r.checkpoints(l.trial), "--resume", "--checkpoint-keep", "1", "--checkpoint-every", "5m")
+		flags = append(flags, "--checkpoint", r.checkpoints(l.trial), "--resume", "--checkpoint-keep", "1")
 	}
 	if _, alone := l.slots[""]; !alone {
 		flags = append(flags, "--only", l.slots.String())

@@ -2,6 +2,7 @@ package checkpoint
 
 import (
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -19,5 +20,18 @@ func TestAnAddressIsNoFolder(t *testing.T) {
 	}
 	if left, err := os.ReadDir("."); err != nil || len(left) > 0 {
 		t.Errorf("%v was written, %v", left, err)
+	}
+}
+
+func TestCheckModelPath(t *testing.T) {
+	dir := t.TempDir()
+	file := filepath.Join(dir, "file")
+	if err := os.WriteFile(file, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range []string{file, dir, filepath.Join(file, "model"), filepath.Join(dir, "new", "model"), "s3://bucket/model"} {
+		if checked, written := CheckModelPath(path), WriteModel(path, sample(1), nil); (checked == nil) != (written == nil) {
+			t.Errorf("%s: the check returns %v, and writing %v", path, checked, written)
+		}
 	}
 }

@@ -27,7 +27,7 @@ func (s *Session) recordFailure(err error) {
 		s.leaveFlight(err.Error()) // nothing else is left of this rank
 		return
 	}
-	if err == nil || s.p.flight == "" || errors.Is(err, ErrStopped) || errors.Is(err, errInterrupted) || errors.Is(err, errPlanned) || s.gen.Emergency {
+	if err == nil || s.p.flight == "" || errors.Is(err, ErrStopped) || errors.Is(err, errInterrupted) || errors.Is(err, errPlanned) || errors.As(err, new(preflightError)) || s.gen.Emergency {
 		return
 	}
 	// The next generation does not wait for a disk.

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/gorun-ml/gorun/kernels"
@@ -24,11 +25,23 @@ func (s *Session) preflight() error {
 	if s.gen.ID != 1 || s.p.planning != nil {
 		return nil
 	}
-	if err := s.probeCheckpoints(); err != nil {
-		return err
+	err := s.probeCheckpoints()
+	if err == nil {
+		err = s.checkOutput()
 	}
-	return s.checkOutput()
+	if errors.As(err, new(unsaved)) {
+		return preflightError{err}
+	}
+	if err == nil {
+		s.warnOfExport()
+	}
+	return err
 }
+
+// preflightError refuses a job on all ranks. Nothing has run yet, so it leaves no flight record.
+type preflightError struct{ error }
+
+func (e preflightError) Unwrap() error { return e.error }
 
 // probeCheckpoints has every rank write to the place for checkpoints, and rank 0 read what they wrote.
 // It is collective, and all ranks return the same verdict.
@@ -62,21 +75,28 @@ func (s *Session) firstFailure(own error) error {
 	return s.unsaved(s.size-int(failed[0]), own)
 }
 
-// checkOutput has rank 0, which saves the model, run the program's own check.
+// checkOutput has rank 0, which saves the model, run the program's own check. It is collective.
 func (s *Session) checkOutput() error {
-	if s.rank != 0 {
+	if s.st.CheckOutput == nil {
 		return nil
 	}
-	if s.st.CheckOutput != nil {
-		if err := s.st.CheckOutput(); err != nil {
-			return BadInput(fmt.Errorf("the result could not be saved after training: %w", err))
-		}
+	var own error
+	if s.rank == 0 {
+		own = s.st.CheckOutput()
 	}
-	if s.st.Notes == nil {
-		return nil
+	err := s.firstFailure(own)
+	if errors.As(err, new(unsaved)) {
+		return BadInput(fmt.Errorf("the result could not be saved after training: %w", err))
+	}
+	return err
+}
+
+// warnOfExport warns if the program's notes say that its network can't be exported.
+func (s *Session) warnOfExport() {
+	if s.rank != 0 || s.st.Notes == nil {
+		return
 	}
 	if why := s.st.Notes()[checkpoint.ExportFailureNote]; why != "" {
 		s.Log("warning: this model can be trained, but exporting it may fail: %s", why)
 	}
-	return nil
 }

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/gorun-ml/gorun/internal/platform"
 	"github.com/gorun-ml/gorun/launcher/job"

@@ -114,7 +114,7 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 	if err := s.fit(); err != nil {
 		return s.fail(err)
 	}
-	if err := s.preflight(); err != nil {
+	if err := s.preflightCheckpoints(); err != nil {
 		return s.fail(err)
 	}
 	if err := s.watchLinks(); err != nil {
@@ -130,6 +130,9 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 	s.p.at.Store(int64(s.jobStep()))
 	if !s.st.inherited { // from a checkpoint, or from the beginning
 		s.p.emergency.covered.Store(int64(s.jobStep()))
+	}
+	if err := s.preflightOutput(); err != nil {
+		return s.fail(err)
 	}
 	s.resumes, s.st.after.led = s.st.after.stage, s.rank == 0
 	s.ownBill.open(&s.p.doing.past)

@@ -19,21 +19,34 @@ func CheckSave(path string) func() error {
 	}
 }
 
-// preflight tries before the first step what could otherwise fail only after the last. Later generations
-// skip it, because by then ending the job would lose more than it saves. It is collective.
-func (s *Session) preflight() error {
+// What could otherwise fail only after the last step is tried before the first. A job whose ranks hold
+// trained steps is never refused, because that would lose more than it saves.
+
+// preflightCheckpoints refuses a job whose checkpoints could not be written. It is collective.
+func (s *Session) preflightCheckpoints() error {
 	if s.gen.ID != 1 || s.p.planning != nil {
 		return nil
 	}
-	err := s.probeCheckpoints()
-	if err == nil {
-		err = s.checkOutput()
+	return asRefusal(s.probeCheckpoints())
+}
+
+// preflightOutput refuses a call of Run whose result could not be saved. It follows synchronise, which
+// tells all ranks whether any of them has trained yet. It is collective.
+func (s *Session) preflightOutput() error {
+	if s.st.inherited || s.p.planning != nil {
+		return nil
 	}
+	if err := s.checkOutput(); err != nil {
+		return asRefusal(err)
+	}
+	s.warnOfExport()
+	return nil
+}
+
+// asRefusal marks an error of firstFailure as a preflightError, unless it is a lost connection.
+func asRefusal(err error) error {
 	if errors.As(err, new(unsaved)) {
 		return preflightError{err}
-	}
-	if err == nil {
-		s.warnOfExport()
 	}
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,7 +23,7 @@ func (l *launch) order(a job.Start) (process.Spec, error) {
 	}
 	env := control.Env{
 		Job: l.job, Broker: l.brokersFor(a.Place.Host), Member: a.Member, Host: a.Place.Host, Slot: a.Slot, Bind: l.addrOf(a.Place.Host),
-		SecretFD: 3, Checkpoint: l.checkpointing(), Emergency: l.Checkpoint.Dir != "", Guards: l.Guards, Histograms: l.Views.Histograms, Flight: l.flightFolder(a.Place.Host), Stall: l.Stall, Patience: l.StartTimeout + l.ElasticTimeout, Grace: l.Grace,
+		SecretFD: 3, Checkpoint: l.checkpointing(), Emergency: l.Checkpoint.Dir != "", Fallback: l.fallbackFolder(), Guards: l.Guards, Histograms: l.Views.Histograms, Flight: l.flightFolder(a.Place.Host), Stall: l.Stall, Patience: l.StartTimeout + l.ElasticTimeout, Grace: l.Grace,
 		Rank: a.Slot, LocalRank: a.Place.LocalRank, WorldSize: a.Place.WorldSize, LocalWorldSize: a.Place.LocalSize,
 		CrossRank: a.Place.HostRank, CrossSize: a.Place.HostsInUse,
 		MasterAddr: l.addrOf(a.Place.First), MasterPort: port,
@@ -40,6 +41,14 @@ func (l *launch) order(a job.Start) (process.Spec, error) {
 	o.Path, o.Args = l.bin.path, l.Args
 	o.Env, o.Held = merge(merge(l.Environ, l.forwarded()), own), l.bin.held.Instead(l.bin.path)
 	return o, nil
+}
+
+// fallbackFolder returns where ranks put a checkpoint that its own folder does not take, or "".
+func (l *launch) fallbackFolder() string {
+	if l.State == "" || l.Checkpoint.Dir == "" {
+		return ""
+	}
+	return filepath.Join(l.State, "fallback", l.job)
 }
 
 // brokersFor is where the ranks of a host reach the job's broker, or brokers.

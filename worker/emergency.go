@@ -29,6 +29,8 @@ var (
 // emergency is a process's part in emergency checkpoints.
 type emergency struct {
 	possible bool         // the job keeps checkpoints, and its launcher forms emergency generations
+	fallback string       // the folder for a checkpoint that its own does not take; "" for none
+	fellBack bool         // this rank has published a checkpoint there
 	failure  error        // what the rank exits with after the checkpoint; nil while it trains
 	since    time.Time    // when that failure occurred
 	covered  atomic.Int64 // the step that needs no further attempt to save it

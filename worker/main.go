@@ -242,7 +242,7 @@ func fromLauncher(ctx context.Context, env control.Env) (*process, error) {
 		return nil, errors.Join(err, client.Close())
 	}
 	return &process{
-		name: env.Job, mark: markOf(secret), job: client, fabric: fabric, saves: env.Checkpoint, emergency: emergency{possible: env.Emergency}, stall: env.Stall, patience: env.Patience, grace: env.Grace, flight: env.Flight, elastic: true, quiet: true, cores: cores, share: !set,
+		name: env.Job, mark: markOf(secret), job: client, fabric: fabric, saves: env.Checkpoint, emergency: emergency{possible: env.Emergency, fallback: env.Fallback}, stall: env.Stall, patience: env.Patience, grace: env.Grace, flight: env.Flight, elastic: true, quiet: true, cores: cores, share: !set,
 		seating:    seating{env.WorldSize, env.LocalWorldSize},
 		histograms: histogramPace{every: env.Histograms},
 		self:       rendezvous.Member{ID: env.Member, Host: env.Host, Addr: fabric.Addr(), Slot: env.Slot, PID: os.Getpid()},

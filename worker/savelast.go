@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"sync"
 	"time"
 
@@ -49,14 +50,51 @@ func (s *Session) saveLast(epoch int) error {
 	defer e.writing.Store(false)
 	defer s.showProgress()()
 	err := s.writeLast(epoch)
-	failed, refused := errors.AsType[unsaved](err)
-	if refused && failed.rank == s.rank && e.covered.Load() != int64(s.jobStep()) { // a second attempt is no news
-		s.p.notSaved(s.saving.meta, err, false)
+	switch {
+	case errors.As(err, new(unsaved)):
+		path, lost := s.saveFallback()
+		if lost != nil {
+			return lost
+		}
+		if s.rank == 0 && e.covered.Load() != int64(s.jobStep()) { // a second attempt is no news
+			s.p.notSaved(s.saving.meta, err, false, path)
+		}
+	case err != nil:
+		return err
+	case s.rank == 0 && e.fellBack:
+		_ = os.RemoveAll(e.fallback) // a newer checkpoint is where it belongs; at worst the copy stays
 	}
-	if err == nil || refused {
-		e.covered.Store(int64(s.jobStep()))
-	}
+	e.covered.Store(int64(s.jobStep()))
 	return err
+}
+
+// saveFallback writes the checkpoint that has just failed to the fallback folder. On rank 0 it returns
+// the checkpoint's path, or "" if that has failed too. It is collective.
+func (s *Session) saveFallback() (path string, lost error) {
+	e := &s.p.emergency
+	if e.fallback == "" {
+		return "", nil
+	}
+	archive, err := s.p.open(e.fallback)
+	if err != nil {
+		return "", err
+	}
+	saver := checkpoint.NewSaver(archive, checkpoint.Retention{Keep: 1, Run: s.st.lineage})
+	defer func() { _ = saver.Close(s.ctx) }() // it has nothing under way
+	s.p.doing.set(saves)
+	all, failed, lost := s.exchange(saver.SaveNow(s.ctx, s.try(), s.saving.shard))
+	if lost != nil {
+		return "", lost
+	}
+	if failed < 0 && s.rank == 0 {
+		s.p.doing.set(saves)
+		if path, err = archive.Publish(s.ctx, s.saving.meta, all, s.p.current(s.gen.ID)); err == nil {
+			e.fellBack = true
+			_ = saver.Retain(s.ctx, s.try()) // at worst an older copy stays
+		}
+	}
+	_, lost = s.tell(0, true) // no rank exits before that
+	return path, lost
 }
 
 // progressEvery is how often a checkpoint that the ranks wait for is checked for progress.

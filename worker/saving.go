@@ -236,7 +236,7 @@ func (s *Session) settle() error {
 		return lost
 	case failed >= 0:
 		if failed == s.rank {
-			s.p.notSaved(v.meta, err, true)
+			s.p.notSaved(v.meta, err, true, "")
 		}
 		return s.p.saver.Withdraw()
 	case s.rank != 0:
@@ -323,14 +323,14 @@ func (s *Session) exchange(sums []checkpoint.Sum, failure error) (all []checkpoi
 	return all, -1, nil
 }
 
-// notSaved reports a checkpoint that could not be written.
-func (p *process) notSaved(m checkpoint.Meta, err error, background bool) {
+// notSaved reports a checkpoint that could not be written. copied is its path in the fallback folder, or "".
+func (p *process) notSaved(m checkpoint.Meta, err error, background bool, copied string) {
 	then := ""
 	if background {
 		then = "training goes on, "
 	}
 	p.job.Say(context.Background(), fmt.Sprintf("warning: step %d was not saved: %v; %solder checkpoints are intact", m.Step, err, then))
-	p.job.Saved(context.Background(), control.Saved{Generation: m.Generation, Step: m.Step, Error: err.Error(), Background: background})
+	p.job.Saved(context.Background(), control.Saved{Generation: m.Generation, Step: m.Step, Error: err.Error(), Path: copied, Background: background})
 }
 
 // published tells what has become of a checkpoint behind the training.
@@ -342,7 +342,7 @@ func (p *process) published(m checkpoint.Meta) func(path string, err error) {
 		case err != nil && path == "" && p.isSaved(m):
 			p.job.Say(context.Background(), fmt.Sprintf("warning: %v", err))
 		case err != nil:
-			p.notSaved(m, err, true)
+			p.notSaved(m, err, true, "")
 		default:
 			p.durable(path, m, began, true)
 		}

@@ -28,7 +28,8 @@ type Env struct {
 	Patience   time.Duration // for which the job may wait for others to start, or for hosts to come
 	Grace      time.Duration // in which ranks have to end that are asked to
 	Checkpoint Checkpointing
-	Emergency  bool // the launcher forms emergency generations, which older launchers do not
+	Emergency  bool   // the launcher forms emergency generations, which older launchers do not
+	Fallback   string // folder for a checkpoint that ranks wait for and can't write to its own; "" for none
 	Guards     Guards
 	Flight     string // folder for the last operations of ranks whose generation fails; "" for none
 	Histograms int    // steps between two histograms of the parameters; 0 for none
@@ -65,7 +66,7 @@ func (e Env) Environ() []string {
 		"GORUN_CHECKPOINT_DIR=" + e.Checkpoint.Dir, "GORUN_CHECKPOINT_EVERY=" + n(e.Checkpoint.Every), "GORUN_CHECKPOINT_INTERVAL=" + e.Checkpoint.Interval.String(),
 		"GORUN_CHECKPOINT_KEEP=" + n(e.Checkpoint.Keep), "GORUN_CHECKPOINT_KEEP_FOR=" + e.Checkpoint.KeepFor.String(), "GORUN_RESUME=" + strconv.FormatBool(e.Checkpoint.Resume), "GORUN_RESUME_RUN=" + e.Checkpoint.Run,
 		"GORUN_CHECKPOINT_ARGUMENTS=" + e.Checkpoint.Arguments,
-		"GORUN_FLIGHT=" + e.Flight, "GORUN_HISTOGRAMS=" + n(e.Histograms), "GORUN_EMERGENCY=" + strconv.FormatBool(e.Emergency),
+		"GORUN_FLIGHT=" + e.Flight, "GORUN_HISTOGRAMS=" + n(e.Histograms), "GORUN_EMERGENCY=" + strconv.FormatBool(e.Emergency), "GORUN_FALLBACK=" + e.Fallback,
 		"RANK=" + n(e.Rank), "LOCAL_RANK=" + n(e.LocalRank), "WORLD_SIZE=" + n(e.WorldSize),
 		"LOCAL_WORLD_SIZE=" + n(e.LocalWorldSize),
 		"MASTER_ADDR=" + e.MasterAddr, "MASTER_PORT=" + n(e.MasterPort),
@@ -103,7 +104,7 @@ func ParseEnv(lookup func(string) (string, bool)) (e Env, ok bool, err error) {
 		return d
 	}
 	e.Broker, e.Member, e.Host, e.Bind = text("GORUN_BROKER"), text("GORUN_MEMBER"), text("GORUN_HOST"), text("GORUN_BIND")
-	e.Flight, e.Emergency = text("GORUN_FLIGHT"), text("GORUN_EMERGENCY") == "true"
+	e.Flight, e.Fallback, e.Emergency = text("GORUN_FLIGHT"), text("GORUN_FALLBACK"), text("GORUN_EMERGENCY") == "true"
 	if text("GORUN_HISTOGRAMS") != "" { // an older gorun doesn't set it
 		e.Histograms = number("GORUN_HISTOGRAMS")
 	}

@@ -121,7 +121,8 @@ type Saved struct {
 	Seconds float64 `json:"seconds,omitempty"`
 	// Pending is the member that holds Step and is working toward a checkpoint of it.
 	Pending string `json:"pending,omitempty"`
-	// Error is why the checkpoint could not be written.
+	// Error is why the checkpoint could not be written. Path is then that of a copy in the fallback
+	// folder, or "".
 	Error string `json:"error,omitempty"`
 	// Background means that the ranks did not wait for the checkpoint, and kept training.
 	Background bool `json:"background,omitempty"`

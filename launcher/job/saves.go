@@ -33,6 +33,7 @@ type saves struct {
 	progress  time.Time     // when that checkpoint last made progress
 	announced bool          // the user was told that the job waits for it
 	failure   string        // why there will be no last checkpoint
+	fallback  string        // a copy of the checkpoint that could not be written
 	unwritten bool          // the reason is that it could not be written
 	culled    uint64        // the newest emergency generation whose laggards were dealt with
 }
@@ -53,11 +54,11 @@ func (j *Job) recordSave(s control.Saved, now time.Time) {
 	case s.Error != "":
 		v.failed++
 		if !s.Background {
-			v.failure, v.unwritten = words.Line(s.Error), true
+			v.failure, v.unwritten, v.fallback = words.Line(s.Error), true, cmp.Or(s.Path, v.fallback)
 		}
 	default:
 		v.path, v.run, v.step = s.Path, s.Run, s.Step
-		v.failure, v.unwritten = "", false
+		v.failure, v.unwritten, v.fallback = "", false, ""
 		if s.Resumed {
 			v.resumed = s
 		}
@@ -182,6 +183,7 @@ func (j *Job) judgeSaves(v *Verdict) {
 	if v.OK || !j.Checkpoint || j.steps <= s.step || v.Cause.Kind == control.KindPaused {
 		return
 	}
+	v.Fallback = s.fallback
 	v.Unsaved = cmp.Or(s.failure, "no rank that could save it was left")
 	if s.concluded && !s.unwritten { // the job had gone back to a checkpoint, or to a snapshot
 		v.Unsaved = fmt.Sprintf("the ranks held only step %d", s.step)

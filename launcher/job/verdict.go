@@ -24,6 +24,7 @@ type Verdict struct {
 	Resume      string  `json:"resume,omitempty"`       // the command that goes on from it
 	Unsaved     string  `json:"unsaved,omitempty"`      // why the steps after that checkpoint are in none
 	FailedSaves int     `json:"failed_saves,omitempty"` // checkpoints that could not be written
+	Fallback    string  `json:"fallback,omitempty"`     // a copy of the last of those, in the state folder
 	Summary     string  `json:"summary,omitempty"`
 	Flight      string  `json:"flight,omitempty"` // folder of what ranks did last before a failure
 	// Values are the last of the program's own numbers or, once it has finished, those of the model it keeps.
@@ -69,6 +70,9 @@ func (v Verdict) Line() string {
 	}
 	if v.Unsaved != "" && !strings.Contains(line, v.Unsaved) {
 		line += fmt.Sprintf("; step %d was not saved: %s", v.Steps, v.Unsaved)
+	}
+	if v.Fallback != "" {
+		line += "; it is in " + v.Fallback + " instead: copy that folder into the checkpoint folder before resuming"
 	}
 	if v.Saved != "" {
 		line += "; newest checkpoint " + v.Saved

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/segment"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/kernels/optim"
 )
@@ -172,6 +173,31 @@ func TestSharedStateOutlivesItsRanks(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// A rank that was replaced while it hung, and then wakes up, cannot write its host's shared state.
+func TestAReplacedRankCannotWriteSharedState(t *testing.T) {
+	var hung atomic.Bool
+	resumed, tried := make(chan struct{}), make(chan struct{})
+	var written error
+	hostJob{hosts: "aa", shared: true, before: func(r *Rank, st *State, step int) {
+		h := st.host
+		switch {
+		case step == 2 && r.Slot == 1 && !hung.Swap(true):
+			r.cluster.Kill(1)
+			<-resumed
+			phase := slices.IndexFunc(h.change.Work[:], func(w segment.Work) bool { return w != nil })
+			written = h.segment.Write(&h.change, phase, 1)
+			close(tried)
+			panic("killed")
+		case step == 3 && r.Slot == 0:
+			close(resumed)
+			<-tried
+		}
+	}}.run(t)
+	if !errors.Is(written, segment.ErrFenced) {
+		t.Errorf("the replaced rank's write returned %v, want ErrFenced", written)
 	}
 }
 

@@ -69,6 +69,22 @@ func TestTheNewestStateGoesToWhoLacksIt(t *testing.T) {
 	})
 }
 
+// A new rank may become rank 0 and publish checkpoints, so it needs the name of the run that the job resumed.
+func TestANewRankGetsTheLineage(t *testing.T) {
+	const lineage = "96bf42f0af06"
+	collectivetest.Run(t, 2, func(t testing.TB, rank int, c *collective.Comm) {
+		st := trained(0, false, 0)
+		if rank == 1 {
+			st = trained(9, true, 9)
+			st.lineage = lineage
+		}
+		err := synchronise(c, st, "", func() error { return errors.New("started from the beginning") })
+		if err != nil || st.lineage != lineage {
+			t.Errorf("the lineage is %q, want %q: %v", st.lineage, lineage, err)
+		}
+	})
+}
+
 // A rank that is lost while it gives its state leaves the others with theirs.
 func TestHalfAStateIsWorthNothing(t *testing.T) {
 	network := inproc.NewNetwork()

@@ -128,6 +128,20 @@ func TestFusedOptimizersGetTheFactor(t *testing.T) {
 	}
 }
 
+// The last batch of an epoch is shorter than the others. Its loss and gradients are averaged over the
+// samples that it has.
+func TestAShortBatchIsAveragedOverItsSamples(t *testing.T) {
+	const samples = 10
+	full, want := fit(t, 1, Sampler{Samples: samples, Batch: samples, Epochs: 3}, 1, nil)
+	for _, size := range []int{1, 3} {
+		short, got := fit(t, size, Sampler{Samples: samples, Batch: 4 * samples, Epochs: 3}, 1, nil)
+		near(t, short, full, 1e-5)
+		if d := approx.MaxDiff(got[0], want[0]); d > 1e-5 {
+			t.Errorf("%d ranks: the weights differ by %g from those of full batches of the same samples", size, d)
+		}
+	}
+}
+
 func TestClipNorm(t *testing.T) {
 	free, norms, _ := trainTwo(t, math.Inf(1), func() Optimizer { return &heavyBall{} })
 	plain, _, _ := trainTwo(t, 0, func() Optimizer { return &heavyBall{} })

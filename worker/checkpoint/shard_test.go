@@ -235,6 +235,31 @@ func TestFencedRanksPublishNothing(t *testing.T) {
 	}
 }
 
+// A shard that is shorter than its rank wrote it is not published as part of a checkpoint.
+func TestATruncatedShardIsNotPublished(t *testing.T) {
+	dir := t.TempDir()
+	a := openFolder(dir, osDisk{})
+	defer a.Close()
+	shard, err := Cut(sample(2), Own{}, 0, 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	sums, err := a.put(t.Context(), Try{run, 2, 2}, shard, shard.live())
+	if err != nil {
+		t.Fatal(err)
+	}
+	files, err := filepath.Glob(filepath.Join(dir, "*", "*.safetensors"))
+	if err != nil || len(files) != 1 {
+		t.Fatalf("the shards are %q, want one: %v", files, err)
+	}
+	if err := os.Truncate(files[0], sums[0].Bytes-1); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := a.Publish(t.Context(), ranked(2, 1), sums, always); !errors.Is(err, ErrDamaged) {
+		t.Errorf("Publish returned %v, want ErrDamaged", err)
+	}
+}
+
 // A file that another rank has written, and that is not there.
 func TestFoldersThatAreNotShared(t *testing.T) {
 	a := openFolder(t.TempDir(), osDisk{})

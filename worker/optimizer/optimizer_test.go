@@ -1,12 +1,52 @@
 package optimizer
 
 import (
+	"errors"
+	"math"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
 )
+
+// After Relocate an optimizer keeps its moments in the new memory, where other ranks of the host read them.
+func TestRelocatedMomentsAreUpdated(t *testing.T) {
+	for name, o := range optimizers {
+		t.Run(name, func(t *testing.T) {
+			stays, moves := o.make(), o.make()
+			x, y := numbers(1), numbers(1)
+			params, movedParams := x.tensors(), y.tensors()
+			want, err := stays.Init(params)
+			if err != nil {
+				t.Fatal(err)
+			}
+			got, err := moves.Init(movedParams)
+			if err != nil {
+				t.Fatal(err)
+			}
+			err = moves.(worker.Relocatable).Relocate(func(old []float32) []float32 {
+				moved := slices.Clone(old)
+				i := slices.IndexFunc(got, func(m worker.Tensor) bool { return m.Data.Type == kernels.Float32 && &floats(m)[0] == &old[0] })
+				got[i].Data = kernels.Of(moved)
+				for j := range old {
+					old[j] = float32(math.NaN())
+				}
+				return moved
+			})
+			for step := range 3 {
+				x, y := numbers(2+step), numbers(2+step)
+				err = errors.Join(err, stays.Step(0.05, params, x.tensors()), moves.Step(0.05, movedParams, y.tensors()))
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			same(t, movedParams, params)
+			same(t, got, want)
+		})
+	}
+}
 
 // A newcomer that receives parameters and state continues exactly as the others.
 func TestStateTravels(t *testing.T) {

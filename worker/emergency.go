@@ -56,7 +56,7 @@ func (p *process) survives(st *State, err error) bool {
 	e := &p.emergency
 	switch {
 	case e.failure != nil:
-		return (lost(err) || err == e.failure) && !errors.Is(err, errEmergencyOver) && time.Since(e.since) < control.SavePatience
+		return lost(err) && !errors.Is(err, errEmergencyOver) && time.Since(e.since) < control.SavePatience
 	case lost(err):
 		return p.elastic && !p.fixed
 	}

@@ -25,18 +25,29 @@ func (p *process) generation(ctx context.Context, gen rendezvous.Generation, ran
 	p.rank.Store(int64(rank))
 	p.gen.Store(gen.ID)
 	p.recorder.enter(p, gen, rank)
-	session, end := context.WithCancelCause(ctx)
-	work, interrupt := context.WithCancelCause(session)
-	defer interrupt(nil)
+	// An emergency checkpoint outlives the program's context, which may be what has ended the training.
+	lasting := ctx
+	if p.emergency.possible {
+		lasting = context.WithoutCancel(ctx)
+	}
+	if p.emergency.failure != nil {
+		ctx = lasting
+	}
+	watch, endWatch := context.WithCancelCause(lasting)
+	work, interrupt := context.WithCancelCause(ctx)
+	end := func(cause error) {
+		endWatch(cause)
+		interrupt(cause)
+	}
 	next := make(chan watchResult, 1)
 	planned, over := make(chan struct{}), make(chan struct{})
 	var following rendezvous.Generation // once planned is closed
 	go func() {
-		g, err := p.job.Watch(session, gen.ID)
+		g, err := p.job.Watch(watch, gen.ID)
 		if err == nil && g.Planned && g.ID == gen.ID+1 {
 			following = g
 			close(planned)
-			p.unlessHeldUp(session, over)
+			p.unlessHeldUp(watch, over)
 		}
 		next <- watchResult{g, err}
 		if err == nil {
@@ -46,10 +57,11 @@ func (p *process) generation(ctx context.Context, gen rendezvous.Generation, ran
 	}()
 	var watching sync.WaitGroup
 	if !gen.Emergency {
-		watching.Go(func() { p.interruptForStop(session, over, func() { interrupt(errInterrupted) }) })
+		watching.Go(func() { p.interruptForStop(watch, over, func() { interrupt(errInterrupted) }) })
 	}
 	err := p.emergency.failure // a rank that has failed trains no more
-	if err == nil || gen.Emergency {
+	joins := err == nil || gen.Emergency
+	if joins {
 		err = p.session(work, gen, rank, st, train, planned, &following)
 	}
 	close(over)
@@ -61,8 +73,8 @@ func (p *process) generation(ctx context.Context, gen rendezvous.Generation, ran
 			w.gen = following
 		}
 		return w.gen, w.err
-	case p.survives(st, err):
-		return p.rejoin(session, end, gen, st, err, next)
+	case !joins || p.survives(st, err):
+		return p.rejoin(ctx, watch, end, gen, st, err, next)
 	}
 	end(err)
 	<-next
@@ -70,8 +82,8 @@ func (p *process) generation(ctx context.Context, gen rendezvous.Generation, ran
 }
 
 // rejoin waits for the generation after gen, whose session has ended with err. The watch for that
-// generation runs under ctx, is cancelled by end, and sends its result to next.
-func (p *process) rejoin(ctx context.Context, end context.CancelCauseFunc, gen rendezvous.Generation, st *State, err error, next <-chan watchResult) (rendezvous.Generation, error) {
+// generation runs under watch, is cancelled by end, and sends its result to next.
+func (p *process) rejoin(ctx, watch context.Context, end context.CancelCauseFunc, gen rendezvous.Generation, st *State, err error, next <-chan watchResult) (rendezvous.Generation, error) {
 	p.doing.stay(waits) // whoever is late for the next generation is waited for since now
 	// Who has seen it speaks before who was told, and says more.
 	peer, explained := broken(err, gen.Members), deathNews
@@ -91,9 +103,12 @@ func (p *process) rejoin(ctx context.Context, end context.CancelCauseFunc, gen r
 	tooLate := make(chan struct{})
 	late := awake.AfterFunc(within, func() { close(tooLate) })
 	defer late.Stop()
-	stopped := p.stopped
+	stopped, cancelled := p.stopped, ctx.Done()
 	if errors.Is(err, errPlanned) || p.emergency.failure != nil {
 		stopped = nil // the next generation saves
+	}
+	if p.emergency.failure != nil || !p.emergency.possible {
+		cancelled = nil // the watch outlives ctx in the one case, and ends with it in the other
 	}
 	giveUp := func(err error) (rendezvous.Generation, error) {
 		end(err)
@@ -112,7 +127,13 @@ func (p *process) rejoin(ctx context.Context, end context.CancelCauseFunc, gen r
 			if !p.postpone(st, failure) {
 				return giveUp(failure)
 			}
-			stopped = nil
+			stopped, cancelled = nil, nil
+			unexplained.Reset(0)
+		case <-cancelled:
+			if !p.postpone(st, context.Cause(ctx)) {
+				return giveUp(context.Cause(ctx))
+			}
+			stopped, cancelled = nil, nil
 			unexplained.Reset(0)
 		case <-unexplained.C:
 			// Nobody has died: it takes this rank's word to connect anew.
@@ -120,7 +141,7 @@ func (p *process) rejoin(ctx context.Context, end context.CancelCauseFunc, gen r
 			if p.emergency.failure != nil {
 				s.Unsaved = p.phases.steps() + st.step
 			}
-			p.job.Stranded(ctx, s)
+			p.job.Stranded(watch, s)
 		case <-tooLate:
 			return giveUp(fmt.Errorf("no new generation within %v after: %w", within, err))
 		}

@@ -127,7 +127,7 @@ func (p *process) join(ctx context.Context, st *State, train func(context.Contex
 		p.next = gen
 		rank, ranked := gen.Rank(p.self.ID)
 		switch member := p.member > 0; {
-		case !ranked && p.emergency.failure != nil:
+		case (!ranked || gen.Done) && p.emergency.failure != nil:
 			return p.emergency.failure
 		case !ranked && member && (gen.Planned || gen.Done && gen.ID == p.member+1): // or all finished before its first step
 			return ErrReleased

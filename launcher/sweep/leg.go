@@ -90,7 +90,7 @@ func (l *leg) start(cmd *exec.Cmd, ended chan<- *leg) error {
 	return err
 }
 
-// stop has the job save and end. Asked again, it ends at once.
+// stop has the job save and end. Asked again, it ends at once unless it still has to save.
 func (l *leg) stop() {
 	l.stopped = true
 	_ = l.process.Signal(syscall.SIGTERM) // it may have ended

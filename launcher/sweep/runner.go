@@ -88,7 +88,7 @@ func (r *runner) signalled(s os.Signal) {
 	if s == os.Interrupt {
 		status = 128 + int(syscall.SIGINT)
 	}
-	r.screen.say("%s: trials end after their step; a second one kills them at once", words.Signal(s))
+	r.screen.say("%s: trials save a checkpoint after their step and end", words.Signal(s))
 	r.end(status, "the sweep was stopped by %s: the same command goes on", words.Signal(s))
 }
 

@@ -22,9 +22,12 @@ var (
 	folds  = flag.Int("folds", 2, "phases after the first")
 	stages = flag.Int("stages", 1, "of the pipeline in those")
 	reuse  = flag.Bool("reuse", false, "all phases have one State")
-	fault  = flag.String("fault", "", "kill, stop or error")
+	fault  = flag.String("fault", "", "kill, cancel or error")
 	at     = flag.String("at", "", "PHASE/STEP, PHASE/end or PHASE/between, at which one process has the fault")
 )
+
+// cancel cancels the context that Run is called with.
+var cancel context.CancelFunc
 
 func main() { worker.Main(train) }
 
@@ -36,8 +39,9 @@ func strike(phase int, place any) error {
 	switch *fault {
 	case "kill":
 		return syscall.Kill(os.Getpid(), syscall.SIGKILL)
-	case "stop":
-		return syscall.Kill(os.Getppid(), syscall.SIGTERM)
+	case "cancel":
+		cancel()
+		return nil
 	}
 	return worker.BadInput(errors.New("a file is missing"))
 }
@@ -78,6 +82,8 @@ func fit(s *worker.Session, phase int) (float64, error) {
 }
 
 func train(ctx context.Context) error {
+	ctx, cancel = context.WithCancel(ctx)
+	defer cancel()
 	var scores []float64
 	var pretrained [][]byte
 	var st *worker.State

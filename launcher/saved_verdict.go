@@ -2,6 +2,7 @@ package launcher
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -64,19 +65,39 @@ func (r *remoteFolders) correct(v job.Verdict, firstHost, ownHost, dir string) j
 			}
 		}
 	}
-	if first != nil {
-		phrases := strings.Split(v.Summary, " · ")
-		for i := range phrases {
+	phrases := strings.Split(v.Summary, " · ")
+	for i := range phrases {
+		if first != nil {
 			phrases[i] = first.correctPhrase(phrases[i], dir)
 		}
-		v.Summary = strings.Join(phrases, " · ")
+		if ownHost != "" && firstHost != ownHost {
+			phrases[i] = nameHost(phrases[i], firstHost, dir)
+		}
 	}
+	v.Summary = strings.Join(phrases, " · ")
 	for _, f := range r.all {
 		if place := f.Host + ":" + f.Path; v.OK && f.stays() && f.State != control.FolderInUse && !strings.Contains(v.Summary, place) {
 			v.Summary = strings.TrimPrefix(v.Summary+" · saved files are in "+place, " · ")
 		}
 	}
 	return v
+}
+
+// nameHost adds the host to a phrase that names a saved model, if this host has nothing at that path.
+// dir is the working directory.
+func nameHost(phrase, host, dir string) string {
+	match := savedPhrase.FindStringSubmatch(phrase)
+	if match == nil || strings.Contains(match[2], ":") { // an address, or it has its host
+		return phrase
+	}
+	path := match[2]
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(dir, path)
+	}
+	if _, err := os.Stat(filepath.Join(path, match[3])); err == nil {
+		return phrase
+	}
+	return match[1] + host + ":" + path + strings.TrimPrefix(phrase, match[1]+match[2])
 }
 
 // nameOf returns a rank's path relative to the folder, and whether it is inside.

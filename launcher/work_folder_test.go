@@ -121,3 +121,18 @@ func TestFailedTransferIsNotConfirmed(t *testing.T) {
 		}
 	}
 }
+
+func TestLastLineNamesTheHostOfAModelThatIsNotHere(t *testing.T) {
+	dir := t.TempDir()
+	write(t, filepath.Join(dir, "shared", "2", "model.onnx"), "")
+	for phrase, want := range map[string]string{
+		"model saved to shared, version 2": "model saved to shared, version 2",
+		"model saved to shared, version 3": "model saved to h1:" + dir + "/shared, version 3",
+		"model saved to /scratch/weights":  "model saved to h1:/scratch/weights",
+		"model saved to s3://models/line":  "model saved to s3://models/line",
+	} {
+		if got := new(remoteFolders).correct(job.Verdict{Summary: phrase}, "h1", "here", dir).Summary; got != want {
+			t.Errorf("the last line is %q, want %q", got, want)
+		}
+	}
+}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/launcher/internal/jobstore"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
@@ -23,6 +24,7 @@ const (
 	mostKeepers  = 5                // with those that take a dead one's place
 	beginWithin  = 30 * time.Second // for a detached job to begin
 	beginPoll    = 50 * time.Millisecond
+	mostCommand  = 64 << 10        // bytes of a command that keepers are told
 	askWithin    = 2 * time.Second // for a keeper to answer
 )
 
@@ -130,7 +132,11 @@ func (l *launch) findKeepers(ctx context.Context, hub *control.Hub, secret [cont
 	if err := l.shareCheckpoints(c.hello); err != nil { // all have said hello: nobody writes to it
 		return spec, c, err
 	}
-	if err := own.offer(c.agents); err != nil {
+	offer := own.offer
+	if l.resumed != nil {
+		offer, own.task = l.resumed.offer, l.resumed.spec.Task
+	}
+	if err := offer(c.agents); err != nil {
 		return spec, c, err
 	}
 	if spec, err = l.keepSpec(c, names, &own); err != nil {
@@ -154,27 +160,40 @@ func (l *launch) findKeepers(ctx context.Context, hub *control.Hub, secret [cont
 }
 
 // keeperHosts are the hosts that keep the job: with three or more any of them may be lost,
-// with fewer one does as well.
+// with fewer one does as well. A job that resumes needs those whose records allow it.
 func (l *launch) keeperHosts() []string {
-	var names []string
-	for _, h := range append(slices.Clone(l.sites.names), l.Reach.Hosts...) {
+	var names, quorum []string
+	if l.resumed != nil {
+		quorum = l.resumed.Quorum
+	}
+	for _, h := range slices.Concat(quorum, l.sites.names, l.Reach.Hosts) {
 		if !slices.Contains(names, h) {
 			names = append(names, h)
 		}
 	}
 	if len(names) < firstKeepers {
-		return names[:1]
+		return names[:max(1, len(quorum))]
 	}
-	return names[:min(len(names), mostKeepers)]
+	return names[:max(min(len(names), mostKeepers), len(quorum))]
 }
 
 // keepSpec is what the keepers are told.
 func (l *launch) keepSpec(c *remoteAgents, names []string, offered *launch) (keepSpec, error) {
 	s := keepSpec{
 		Options: l.Options, First: min(len(names), firstKeepers), Wanted: len(names), Source: l.bin.source, Task: offered.task,
-		Names: l.sites.names, Capacity: l.sites.capacity, Placed: l.sites.placed, UID: os.Geteuid(), Began: l.began, Run: l.described(l.began),
+		Names: l.sites.names, Capacity: l.sites.capacity, Placed: l.sites.placed, UID: os.Geteuid(), Began: l.began,
 		Shown: words.Plural(l.NP, "rank") + " on " + words.Plural(len(l.sites.names), "host") + l.means() + " · job " + l.job,
 	}
+	if voters := names[:s.First]; l.resumed != nil {
+		l.resumed.carryOver(&s, voters)
+	} else {
+		s.Run = l.described(l.began)
+		s.Record = jobstore.Record{
+			ID: l.job + "-" + rand.Text(), Job: l.job, User: l.User, Command: commandLine(l.Command), Started: l.began,
+			Voters: voters, Hosts: l.sites.names, Checkpoints: l.Checkpoint.Dir != "",
+		}
+	}
+	s.Options.Command = abridged(l.Command, l.ProgramAt)
 	s.Options.Hosts, s.Options.Args, s.Options.Files, s.Options.Forward = nil, nil, nil, nil // the task has what they mean
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -186,6 +205,18 @@ func (l *launch) keepSpec(c *remoteAgents, names []string, offered *launch) (kee
 		s.Keepers = append(s.Keepers, at)
 	}
 	return s, nil
+}
+
+// abridged returns a command that fits into a message. Of very many arguments it keeps the first, and "...".
+// Ranks get all of them from the task.
+func abridged(command []string, programAt int) []string {
+	bytes := 0
+	for i, word := range command {
+		if bytes += len(word) + 1; bytes > mostCommand && i > programAt {
+			return append(slices.Clone(command[:i]), "...")
+		}
+	}
+	return command
 }
 
 // begun waits until the keepers say that the job has begun.

@@ -71,6 +71,7 @@ type JobAgent struct {
 	Environ []string                       // that candidates inherit
 	Setenv  func(name, value string) error // changes this process's environment, for libraries that read it
 	Runtime string                         // folder that gorun ps looks into
+	Stores  string                         // folder in which the cluster's hosts store detached jobs; "" for none
 	In      io.Reader
 	Out     io.Writer
 	Err     io.Writer

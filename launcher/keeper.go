@@ -19,6 +19,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/logs"
 	"github.com/gorun-ml/gorun/internal/ports"
 	"github.com/gorun-ml/gorun/internal/replica"
+	"github.com/gorun-ml/gorun/launcher/internal/jobstore"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/joblist"
 	"github.com/gorun-ml/gorun/launcher/journal"
@@ -49,17 +50,21 @@ type keeper struct {
 	routes   func() int                  // of that broker to those of other keepers
 	changes  sync.WaitGroup              // of keepers
 	changing sync.Mutex                  // held by the one that is made
+	stored   *storedJob
+	intended chan struct{} // one token if somebody has asked for something that the record must not miss
 
 	// The engine's mu guards these too.
-	hello   map[string]control.AgentHello
-	folders remoteFolders
-	history job.History
-	told    bool                // metrics and verdict are written, and nobody's any more
-	ended   time.Time           // when the job has, by its own clock
-	seq     uint64              // of the newest record
-	marks   map[string]job.Mark // of the views, as all keepers know them
-	sighted map[string]bool     // keepers that gossip has told of
-	gone    map[string]string   // hosts that gossip takes for dead, and why
+	hello     map[string]control.AgentHello
+	folders   remoteFolders
+	history   job.History
+	told      bool                // metrics and verdict are written, and nobody's any more
+	ended     time.Time           // when the job has, by its own clock
+	seq       uint64              // of the newest record
+	marks     map[string]job.Mark // of the views, as all keepers know them
+	sighted   map[string]bool     // keepers that gossip has told of
+	gone      map[string]string   // hosts that gossip takes for dead, and why
+	intents   intents
+	suspended bool // the job has ended because hosts shut down, and resumes when they return
 }
 
 // keepSpec is all that keepers have to know of a job.
@@ -75,8 +80,9 @@ type keepSpec struct {
 	Placed   []int
 	Began    time.Time
 	Run      view.Run
-	Shown    string // the job's first line
-	UID      int    // the owner's user ID
+	Shown    string          // the job's first line
+	UID      int             // the owner's user ID
+	Record   jobstore.Record // as of the start of this attempt
 
 	offers []string // files that agents may fetch
 }
@@ -161,21 +167,23 @@ func (a JobAgent) keep(l agentConfig) error {
 	}
 	at := keeperAddr{Host: l.known(), Addr: addr, PID: os.Getpid(), Broker: brokers[0], Brokers: brokers[1], Replica: ear.Addr().(*net.TCPAddr).Port}
 	_, _ = fmt.Sscan(gossip, &at.Gossip) // it is a number
-	spec, err := a.spec(l, secret, at, folder)
+	stored := &storedJob{store: jobstore.Open(a.Stores, l.Host)}
+	defer stored.close((*jobstore.Held).Release)
+	spec, err := a.spec(l, secret, at, folder, stored)
 	held()
 	if err != nil {
 		return err
 	}
 	k := &keeper{
 		engine: newEngine(), spec: spec, self: l.known(), entered: l.Agent == "", hello: map[string]control.AgentHello{},
-		gone: map[string]string{}, sighted: map[string]bool{},
+		gone: map[string]string{}, sighted: map[string]bool{}, stored: stored, intended: make(chan struct{}, 1),
 	}
 	k.stale = !k.entered
 	return k.run(a, l, secret, at, ear, hosts, folder)
 }
 
 // spec says hello to the launcher, fetches the job's files, and returns what it is told.
-func (a JobAgent) spec(l agentConfig, secret [control.SecretBytes]byte, at keeperAddr, folder string) (spec keepSpec, err error) {
+func (a JobAgent) spec(l agentConfig, secret [control.SecretBytes]byte, at keeperAddr, folder string, stored *storedJob) (spec keepSpec, err error) {
 	ctx, cancel := context.WithTimeoutCause(context.Background(), keepWithin, errors.New("the launcher has not said what to keep"))
 	defer cancel()
 	c, err := control.Dial(ctx, control.Env{Job: l.Job, Broker: l.Broker, Member: "keeper " + l.known(), Host: l.Host}, secret)
@@ -216,6 +224,14 @@ func (a JobAgent) spec(l agentConfig, secret [control.SecretBytes]byte, at keepe
 	stock := newSupplies(folder, "", func(digest string, w io.Writer) error { return c.Fetch(context.Background(), digest, w) })
 	if spec.offers, err = stock.all(spec.Task); err != nil {
 		return spec, err
+	}
+	if l.Agent == "" {
+		if err := stored.claim(&spec, l.Host); err != nil {
+			return spec, err
+		}
+		if spec.Record.Attempt > 0 {
+			withdrawVerdict(spec.Options.Verdict, l.Job)
+		}
 	}
 	return spec, c.News(context.Background(), control.AgentNews{Host: l.known(), Kept: true})
 }
@@ -284,7 +300,7 @@ func (k *keeper) run(a JobAgent, l agentConfig, secret [control.SecretBytes]byte
 		return err
 	}
 	config := replica.Config{Self: k.self, Members: members, Listener: ear, Seed: control.ReplicaKey(secret), Machine: k, Log: logs.Library(out.Log, "raft")}
-	if len(k.spec.Keepers) == 1 {
+	if len(k.spec.Keepers) == 1 && k.spec.Wanted < 2 {
 		config.Listener = nil // there is nobody to hear
 	}
 	group, err := replica.Start(config)
@@ -293,6 +309,7 @@ func (k *keeper) run(a JobAgent, l agentConfig, secret [control.SecretBytes]byte
 	}
 	defer func() { _ = group.Close() }() // the others go on
 	k.group.Store(group)
+	defer k.leaveRecord()
 	if err := k.answerRoll(); err != nil {
 		return err
 	}
@@ -363,6 +380,7 @@ func (k *keeper) attend(ctx context.Context, a JobAgent, hosts *membership.Membe
 	k.led.Store(time.Now().UnixNano())
 	following.Go(func() { k.follow(ctx, turns) })
 	following.Go(func() { k.watch(ctx) })
+	following.Go(func() { k.keepStored(ctx) })
 	for {
 		select {
 		case lead := <-turns:
@@ -398,6 +416,9 @@ func (k *keeper) attend(ctx context.Context, a JobAgent, hosts *membership.Membe
 			}
 		case <-over:
 			over = nil
+			if k.isSuspended() {
+				stay = journal.StayFor // the job can't resume while its keepers live
+			}
 			linger = time.After(stay)
 			k.conclude()
 		case <-linger:
@@ -406,6 +427,9 @@ func (k *keeper) attend(ctx context.Context, a JobAgent, hosts *membership.Membe
 			if n, ok := s.(syscall.Signal); !ok || n == syscall.SIGUSR2 {
 				continue
 			}
+			k.mu.Lock()
+			k.intents.departed = k.time()
+			k.mu.Unlock()
 			k.handOver(ctx)
 			if s != leaveSignal || linger != nil {
 				return nil // the others go on

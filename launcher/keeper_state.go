@@ -30,6 +30,13 @@ func (k *keeper) vacated() {
 
 // conclude tells how the job has ended, and writes the verdict if this keeper leads.
 func (k *keeper) conclude() {
+	k.persist(true) // a power failure from here on must not resume a job that has ended
+	suspended := k.isSuspended()
+	if suspended {
+		k.l.out.Note("the job resumes by itself when its hosts are back, unless gorun stop ends it first")
+	} else {
+		defer k.endRecord()
+	}
 	k.vacated()
 	k.mu.Lock()
 	v, at := k.verdict(), k.ended
@@ -44,7 +51,7 @@ func (k *keeper) conclude() {
 	v.Resume = k.l.resumeAfter(v)
 	v.Flight = k.l.flown()
 	forgetFlights(k.l.State)
-	if k.server.EventLog.Ending() == nil { // else it is told again, by another that leads
+	if k.server.EventLog.Ending() == nil && !suspended { // else it is told again, by another that leads
 		if err := journal.KeepPast(k.l.State, k.server.EventLog.Whole(v, at)); err != nil {
 			k.l.out.Warn(fmt.Sprintf("%v: gorun explain won't know this job on host %s for long", err, hostOfKeeper(k.self)))
 		}
@@ -60,6 +67,12 @@ func (k *keeper) conclude() {
 		}
 	}
 	_ = k.record(job.Record{At: at, Told: true}) // if this keeper leads; else the next one writes it again
+}
+
+func (k *keeper) isSuspended() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.suspended
 }
 
 func (k *keeper) isTold() bool {
@@ -157,11 +170,14 @@ const toldEvents = 256
 // dismiss has all agents end, after the last step was counted.
 func (k *keeper) dismiss() {
 	k.ended = k.at
+	k.suspended = (k.job != nil || k.spec.Record.Begun) && k.intents.suspends(&k.spec.Options, k.verdict(), k.at)
 	if f, ok := k.agent.(*spawner); ok && k.job != nil {
 		k.completed(k.reports.Rest())
 		v := k.verdict()
 		v.Resume = k.l.resumeAfter(v)
-		f.past = journal.Shorten(k.server.EventLog.Whole(v, k.at), toldEvents)
+		if !k.suspended { // else the keepers' records have the story, which is not over
+			f.past = journal.Shorten(k.server.EventLog.Whole(v, k.at), toldEvents)
+		}
 	}
 	for _, host := range k.spec.Names {
 		k.agent.dismiss(host)
@@ -204,6 +220,7 @@ func (k *keeper) apply(r job.Record) {
 	k.passes(r.At)
 	k.knows.Store(true)
 	decided := false
+	k.intents.note(r, false) // before the job may end because of it
 	switch {
 	case k.isOver():
 		if r.Agent != nil && r.Agent.Hello != nil { // it was on its way when the others were told to end
@@ -215,6 +232,7 @@ func (k *keeper) apply(r job.Record) {
 		k.hello[r.Agent.Host] = *r.Agent.Hello
 		if len(k.waitsFor()) == 0 {
 			k.l.out.Note(k.spec.Shown)
+			k.recall(r.At)
 			k.eventLog.Begin(k.spec.Options.NP, len(k.spec.Names), k.command(), r.At)
 			run := k.spec.Run
 			run.Started, run.Inherited = r.At, !slices.ContainsFunc(k.spec.Keepers[:k.spec.First], func(o keeperAddr) bool { return o.Host == k.self })
@@ -226,6 +244,13 @@ func (k *keeper) apply(r job.Record) {
 		k.end()
 	}
 	k.history.Add(r, decided)
+	if r.Signal != nil || r.Resize != nil {
+		k.intents.note(r, decided)
+		select {
+		case k.intended <- struct{}{}:
+		default:
+		}
+	}
 	select {
 	case k.changed <- struct{}{}:
 	default:
@@ -266,8 +291,13 @@ func (k *keeper) waitsFor() []string {
 	return missing
 }
 
+// missing answers the launcher, which leaves once no host is missing. By then the record says that the job has begun.
 func (k *keeper) missing() []string {
 	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.waitsFor()
+	missing := k.waitsFor()
+	k.mu.Unlock()
+	if len(missing) == 0 && k.group.Load() != nil {
+		k.persist(false)
+	}
+	return missing
 }

@@ -143,7 +143,7 @@ func TestAKeeperHasTheProgramToItself(t *testing.T) {
 		t.Fatal(err)
 	}
 	agents.Order("h1", control.AgentOrder{Keep: order})
-	spec, err := JobAgent{Out: io.Discard}.spec(agentConfig{Job: "j1", Host: "h1", Broker: b.addr()}, secret, keeperAddr{}, t.TempDir())
+	spec, err := JobAgent{Out: io.Discard}.spec(agentConfig{Job: "j1", Host: "h1", Broker: b.addr()}, secret, keeperAddr{}, t.TempDir(), new(storedJob))
 	if err != nil {
 		t.Fatal(err)
 	}

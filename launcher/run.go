@@ -73,6 +73,7 @@ type launch struct {
 	setenv  func(name, value string) error // changes that of a keeper's process
 	task    string                         // digest of what other hosts start ranks with
 	dir     string                         // that ranks run in
+	resumed *resumption                    // of a detached job that was interrupted; nil for a new job
 	probe   *folderProbe                   // for the agents that are being started; nil for none
 }
 

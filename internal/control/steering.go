@@ -94,25 +94,26 @@ type Event struct {
 
 // The kinds of events.
 const (
-	EventStarted    = "started"
-	EventGeneration = "generation" // one was committed
-	EventFinished   = "finished"   // every rank has, and the last one was
-	EventRankLost   = "rank-lost"
-	EventHostLost   = "host-lost"
-	EventStalled    = "stalled"  // a rank hangs, and is ended
-	EventFailed     = "failed"   // a rank gave up, and with it the job
-	EventTraining   = "training" // after a loss, the first step is done
-	EventSlow       = "slow"     // a rank is
-	EventSaved      = "saved"    // a checkpoint
-	EventSaveFailed = "save-failed"
-	EventResumed    = "resumed" // from a checkpoint
-	EventStop       = "stop"    // somebody has asked for it
-	EventResize     = "resize"  // somebody has asked for it
-	EventHostJoined = "host-joined"
-	EventDrain      = "drain"   // ranks are to leave a host
-	EventDrained    = "drained" // they have
-	EventStays      = "stays"   // they can't
-	EventEnd        = "end"     // with a status
+	EventStarted     = "started"
+	EventGeneration  = "generation" // one was committed
+	EventFinished    = "finished"   // every rank has, and the last one was
+	EventRankLost    = "rank-lost"
+	EventHostLost    = "host-lost"
+	EventStalled     = "stalled"  // a rank hangs, and is ended
+	EventFailed      = "failed"   // a rank gave up, and with it the job
+	EventTraining    = "training" // after a loss, the first step is done
+	EventSlow        = "slow"     // a rank is
+	EventSaved       = "saved"    // a checkpoint
+	EventSaveFailed  = "save-failed"
+	EventResumed     = "resumed" // from a checkpoint
+	EventStop        = "stop"    // somebody has asked for it
+	EventResize      = "resize"  // somebody has asked for it
+	EventHostJoined  = "host-joined"
+	EventDrain       = "drain"       // ranks are to leave a host
+	EventDrained     = "drained"     // they have
+	EventStays       = "stays"       // they can't
+	EventInterrupted = "interrupted" // a detached job lost all its keepers, and is started again
+	EventEnd         = "end"         // with a status
 )
 
 // StopRequest asks a job to stop. One that is heard twice does no more than one.

@@ -133,6 +133,10 @@ func (d *Daemon) talk(ctx context.Context, t *tls.Conn) {
 			if !d.say(t, d.runs(*r.Runs)) {
 				return
 			}
+		case r.Stored != nil:
+			if !d.say(t, d.stored(r.Stored)) {
+				return
+			}
 		case r.Census != "":
 			if !d.say(t, answer{Presence: d.presence(r.Census)}) {
 				return

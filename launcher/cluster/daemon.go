@@ -33,6 +33,8 @@ type Options struct {
 	Past func(job string) []byte
 	// Runs is a run that this host keeps, or with no job a list of them in so many bytes. It may be nil.
 	Runs func(job string, room int) []byte
+	// Stored answers a query about the detached jobs on this host's disk. It may be nil.
+	Stored func(query []byte) []byte `json:"-"`
 
 	Cores       int
 	MemoryBytes uint64

@@ -23,6 +23,25 @@ func (c *Client) Past(ctx context.Context, job string) (story []byte) {
 	return story
 }
 
+// stored answers a query about the detached jobs on this host's disk.
+func (d *Daemon) stored(query []byte) (a answer) {
+	if d.o.Stored != nil {
+		a.Past = d.o.Stored(query)
+	}
+	return a
+}
+
+// Stored sends a query about detached jobs to all hosts, and returns the answers by host.
+func (c *Client) Stored(ctx context.Context, query []byte) map[string][]byte {
+	answers := map[string][]byte{}
+	for i, one := range c.recall(ctx, request{Stored: query}) {
+		if len(one) > 0 {
+			answers[c.hosts[i].Name] = one
+		}
+	}
+	return answers
+}
+
 // recall asks all hosts for something that they keep.
 func (c *Client) recall(ctx context.Context, r request) [][]byte {
 	ctx, cancel := context.WithTimeout(ctx, jobsBound)

@@ -27,6 +27,8 @@ type request struct {
 	Past string `json:"past,omitempty"`
 	// Runs is answered in Past too.
 	Runs *runsRequest `json:"runs,omitempty"`
+	// Stored asks about the detached jobs on the host's disk, and is answered in Past too.
+	Stored []byte `json:"stored,omitempty"`
 	// Census is a job whose processes on this host are asked for.
 	Census string `json:"census,omitempty"`
 	// Program is followed by a gorun that the daemon lacks.

@@ -93,8 +93,12 @@ func (c *command) jobAgent(keyFile string) error {
 	}
 	c.listen(syscall.SIGUSR1, syscall.SIGUSR2) // the host is about to go, or Slurm signals the job
 	syscall.CloseOnExec(3)                     // where the host's agent has left a lock that is this process's alone
+	stores := ""
+	if key, err := cluster.ReadKey(keyFile); err == nil { // else no agent of a cluster has started this process
+		stores = storesOf(key)
+	}
 	c.status = launcher.JobAgent{
-		Version: version, Reach: func() launcher.Reach { return newRoster(nil, keyFile).lasting() }, Environ: os.Environ(), Setenv: os.Setenv, Runtime: steer.RuntimeFolder(os.LookupEnv), In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Signals: c.signals,
+		Stores: stores, Version: version, Reach: func() launcher.Reach { return newRoster(nil, keyFile).lasting() }, Environ: os.Environ(), Setenv: os.Setenv, Runtime: steer.RuntimeFolder(os.LookupEnv), In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Signals: c.signals,
 	}.Run()
 	return nil
 }
@@ -150,19 +154,28 @@ func (c *command) agent(cmd *cobra.Command, o cluster.Options, keyFile string) e
 	if cache, err := os.UserCacheDir(); err == nil {
 		o.Programs = filepath.Join(cache, "gorun", "programs")
 	}
-	d, err := cluster.Listen(o)
+	var d *cluster.Daemon
+	resumer, err := newResumer(o, keyFile, func() string { return d.Addr() })
 	if err != nil {
+		return err
+	}
+	o.Stored = resumer.Answer
+	if d, err = cluster.Listen(o); err != nil {
 		return clusterRefusal(err)
 	}
 	ctx, cancel := context.WithCancel(cmd.Context())
 	defer cancel()
 	var leaving sync.WaitGroup
 	defer leaving.Wait()
+	resuming, endResuming := context.WithCancel(ctx)
+	defer endResuming()
+	leaving.Go(func() { resumer.Run(resuming) })
 	c.listen()
 	over, heard := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(heard)
 		stop := func() {
+			endResuming()
 			leaving.Go(func() {
 				d.Leave(ctx)
 				cancel()

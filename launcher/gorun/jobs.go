@@ -52,7 +52,7 @@ func (l *jobFinder) all(cmd *cobra.Command) ([]steer.Found, error) {
 	if err != nil {
 		return nil, &launcher.Refusal{Status: 1, Text: err.Error()}
 	}
-	if !l.hasCluster() {
+	if l.found = jobs; !l.hasCluster() {
 		return jobs, nil
 	}
 	say := func(err error) { _, _ = fmt.Fprintf(cmd.ErrOrStderr(), "gorun: %v\n", err) } // there is nowhere else to say it
@@ -109,16 +109,18 @@ func (l *jobFinder) one(cmd *cobra.Command, name string) (steer.Found, error) {
 	return f, err
 }
 
-// unbegun refuses a job that waits for slots; nil if none of the name does.
+// unbegun refuses a job that waits for slots or waits to resume; nil if none of the name does.
 func (l *jobFinder) unbegun(ctx context.Context, name string) error {
-	turns := l.waiting(ctx, name)
-	if len(turns) == 0 {
-		return nil
+	if turns := l.waiting(ctx, name); len(turns) > 0 {
+		return launcher.Usage(fmt.Sprintf("job %s waits for slots, and has not begun: gorun ps shows its place", turns[0].Job))
 	}
-	return launcher.Usage(fmt.Sprintf("job %s waits for slots, and has not begun: gorun ps shows its place", turns[0].Job))
+	if jobs := l.interrupted(ctx, name); len(jobs) > 0 {
+		return launcher.Usage(fmt.Sprintf("job %s %s", jobs[0].Job, jobs[0]))
+	}
+	return nil
 }
 
-// past is the story of a job that has ended, from this host or another of the cluster.
+// past is the story of a job that has ended or was interrupted, from this host or another of the cluster.
 func (l *jobFinder) past(cmd *cobra.Command, name string) (story []byte, err error) {
 	if story, err = ownPast(name); err == nil {
 		return story, nil
@@ -127,6 +129,9 @@ func (l *jobFinder) past(cmd *cobra.Command, name string) (story []byte, err err
 		if client, missing := find(cmd.Context(), l.join, l.key, ""); missing == nil {
 			story = client.Past(cmd.Context(), name)
 		}
+	}
+	if len(story) == 0 {
+		story = l.interruptedStory(cmd.Context(), name)
 	}
 	if len(story) > 0 {
 		return story, nil

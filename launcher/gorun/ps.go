@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/launcher"
 	"github.com/gorun-ml/gorun/launcher/cluster"
+	"github.com/gorun-ml/gorun/launcher/internal/jobstore"
 	"github.com/gorun-ml/gorun/launcher/queue"
 	"github.com/gorun-ml/gorun/launcher/steer"
 )
@@ -36,13 +38,17 @@ func psCommand() *cobra.Command {
 				}
 			}
 			var waiting []queue.Turn
-			if !asJSON {
-				waiting = look.waiting(cmd.Context(), strings.Join(args, ""))
+			var interrupted []jobstore.Assessment
+			if prefix := strings.Join(args, ""); !asJSON && look.client != nil {
+				waiting, interrupted = look.waiting(cmd.Context(), prefix), look.interrupted(cmd.Context(), prefix)
+			}
+			writeIdle := func() error {
+				return errors.Join(writeInterrupted(cmd.OutOrStdout(), interrupted), cluster.WriteWaiting(cmd.OutOrStdout(), waiting))
 			}
 			if len(args) > 0 {
 				all := found
-				if found = steer.Match(all, args[0]); len(found) == 0 && len(waiting) > 0 {
-					return cluster.WriteWaiting(cmd.OutOrStdout(), waiting)
+				if found = steer.Match(all, args[0]); len(found) == 0 && len(waiting)+len(interrupted) > 0 {
+					return writeIdle()
 				}
 				if len(found) == 0 {
 					_, err := steer.Pick(all, args[0])
@@ -55,9 +61,9 @@ func psCommand() *cobra.Command {
 					return err
 				}
 			}
-			if len(waiting) > 0 {
-				_, _ = fmt.Fprintln(cmd.OutOrStdout()) // WriteWaiting returns the error
-				if err := cluster.WriteWaiting(cmd.OutOrStdout(), waiting); err != nil {
+			if len(waiting)+len(interrupted) > 0 {
+				_, _ = fmt.Fprintln(cmd.OutOrStdout()) // writeIdle returns the error
+				if err := writeIdle(); err != nil {
 					return err
 				}
 			}

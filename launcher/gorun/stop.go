@@ -18,12 +18,16 @@ func stopCommand() *cobra.Command {
 		Use: "stop [--now] [--join HOST[:PORT],...] JOB", Short: "Stop a job", Args: oneJob, DisableFlagsInUseLine: true, ValidArgsFunction: jobNames,
 		Long: "Stop a job, as a SIGTERM to its gorun does, and wait until it has ended. Ranks save a\n" +
 			"checkpoint if they have a folder for it. JOB is a name that gorun ps shows, or the\n" +
-			"beginning of one. A job that waits for slots leaves the queue.",
+			"beginning of one. A job that waits for slots leaves the queue, and a detached job that was\n" +
+			"interrupted won't resume.",
 		Example: "  gorun stop 7f3a",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f, err := look.one(cmd, args[0])
 			if err != nil {
 				if stopped, err := look.stopWaiting(cmd, args[0]); stopped || err != nil {
+					return err
+				}
+				if stopped, err := look.stopInterrupted(cmd, args[0]); stopped || err != nil {
 					return err
 				}
 				if look.client != nil {

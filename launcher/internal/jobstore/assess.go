@@ -1,0 +1,96 @@
+package jobstore
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+)
+
+// State is what the hosts' records say of a job.
+type State int
+
+// The states of a job.
+const (
+	Running     State = iota // a keeper that has its state lives
+	Ended                    // a host knows that it has ended for good
+	Unknown                  // too few of its voters answer: it may be running on the others
+	Interrupted              // a majority of its voters have a record and no keeper
+	Lost                     // all its voters answer, and most have lost their record
+)
+
+// Assessment is the state of one job.
+type Assessment struct {
+	Record // the newest
+	State  State
+
+	Holders []string // sorted hosts that have a copy
+	Busy    bool     // a keeper lives, if only a standby or one of an earlier attempt
+	Missing []string // voters that don't answer
+	Absent  bool     // a voter, or a host that may have ranks, doesn't answer
+	Quorum  []string // hosts on which keepers must start for an Interrupted job to resume
+}
+
+// AssessAll returns the state of each job that some host has a copy of, the oldest job first.
+func AssessAll(reports map[string]Report) (all []Assessment) {
+	ids := map[string]bool{}
+	for _, r := range reports {
+		for _, c := range r.Copies {
+			ids[c.ID] = true
+		}
+	}
+	for id := range ids {
+		all = append(all, Assess(id, reports))
+	}
+	slices.SortFunc(all, func(a, b Assessment) int { return cmp.Or(a.Started.Compare(b.Started), cmp.Compare(a.ID, b.ID)) })
+	return all
+}
+
+// Assess returns the state of a job. reports has the hosts that answer, by name.
+func Assess(id string, reports map[string]Report) (a Assessment) {
+	var copies []Copy
+	ended := false
+	for _, host := range slices.Sorted(maps.Keys(reports)) {
+		r := reports[host]
+		ended = ended || slices.Contains(r.Ended, id)
+		if i := slices.IndexFunc(r.Copies, func(c Copy) bool { return c.ID == id }); i >= 0 {
+			copies, a.Holders = append(copies, r.Copies[i]), append(a.Holders, host)
+		}
+	}
+	if len(copies) == 0 {
+		return Assessment{State: Ended}
+	}
+	a.Record = slices.MaxFunc(copies, func(a, b Copy) int { return compare(a.Record, b.Record) }).Record
+	running := false
+	for _, c := range copies {
+		a.Begun, a.StoppedBy, a.Verdict = a.Begun || c.Begun, cmp.Or(a.StoppedBy, c.StoppedBy), cmp.Or(a.Verdict, c.Verdict)
+		a.Busy = a.Busy || c.Live
+		running = running || c.Live && c.Member && c.Attempt == a.Attempt
+	}
+	silent := func(host string) bool {
+		_, answers := reports[host]
+		return !answers
+	}
+	// A voter without a copy may have forgotten that the job ended, so it doesn't count. One of Next may never
+	// have had a copy.
+	voters := slices.DeleteFunc(slices.Clone(a.Voters), func(host string) bool { return !slices.Contains(a.Holders, host) })
+	next := slices.DeleteFunc(slices.Clone(a.Next), silent)
+	a.Missing = slices.DeleteFunc(union(a.Voters, a.Next), func(host string) bool { return !silent(host) })
+	a.Absent = len(a.Missing) > 0 || slices.ContainsFunc(a.Hosts, silent)
+	switch {
+	case ended:
+		a.State = Ended
+	case running:
+		a.State = Running
+	case 2*len(voters) > len(a.Voters) && (len(a.Next) == 0 || 2*len(next) > len(a.Next)):
+		a.State, a.Quorum = Interrupted, union(voters, next)
+	case len(a.Missing) > 0:
+		a.State = Unknown
+	default:
+		a.State = Lost
+	}
+	return a
+}
+
+func union(a, b []string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
+}

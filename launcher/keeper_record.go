@@ -1,0 +1,234 @@
+package launcher
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/launcher/internal/jobstore"
+	"github.com/gorun-ml/gorun/launcher/job"
+	"github.com/gorun-ml/gorun/launcher/journal"
+)
+
+const (
+	storeLook     = time.Second      // between two looks at whether the record has changed
+	storeProgress = 10 * time.Second // between two writes if only steps and events have
+	storeAgain    = 30 * time.Second // until a store that has failed is tried again
+	// departureEchoes is how long after its own bounds a job's failure is still blamed on a host that shut down.
+	departureEchoes = time.Minute
+)
+
+// storedJob is a keeper's record of its job on the host's disk.
+type storedJob struct {
+	store jobstore.Store
+
+	mu      sync.Mutex
+	held    *jobstore.Held  // nil until it has the lock
+	closed  bool            // nothing is written any more
+	essence jobstore.Record // of the last write, without what changes all the time
+	written time.Time
+	failed  time.Time // when it last did
+}
+
+// intents is what a job's log says about whether it should resume. The engine's mu guards it.
+type intents struct {
+	stoppedBy string    // who has asked for a stop
+	departed  time.Time // when a host was last about to shut down
+	ranks     int       // after gorun resize
+}
+
+// note takes in a record of the log. decided reports whether the job acted on it.
+func (i *intents) note(r job.Record, decided bool) {
+	switch {
+	case r.Signal != nil:
+		i.stoppedBy = cmp.Or(i.stoppedBy, r.Signal.By, "a signal")
+	case r.Drain != nil && (r.Drain.Leaves || r.Drain.Last):
+		i.departed = r.At
+	case r.Resize != nil && decided:
+		i.ranks = r.Resize.Ranks
+	}
+}
+
+// suspends reports whether a job has ended only because hosts shut down, so that it should resume when they return.
+func (i intents) suspends(o *Options, v job.Verdict, ended time.Time) bool {
+	if o.Checkpoint.Dir == "" || v.OK || i.stoppedBy != "" || i.departed.IsZero() {
+		return false
+	}
+	switch v.Cause.Kind {
+	case control.KindStopped:
+		return true
+	case control.KindHost, control.KindLost, control.KindTimeout, control.KindCheckpoint:
+		return ended.Sub(i.departed) < o.Grace+o.ElasticTimeout+departureEchoes
+	}
+	return false
+}
+
+// claim writes the first record of a keeper that the launcher has started. An attempt to resume fails unless it
+// gets the records of the last voters. Any other failure is reported in the job's log, by the next write.
+func (s *storedJob) claim(spec *keepSpec, host string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := spec.Record
+	r.Member = slices.ContainsFunc(spec.Keepers[:spec.First], func(o keeperAddr) bool { return o.Host == host })
+	err := s.write(spec, r, r.Attempt-1)
+	if r.Attempt > 0 && err != nil && (errors.Is(err, jobstore.ErrTaken) || slices.Contains(r.Voters, host)) {
+		return fmt.Errorf("record of job %s on host %s: %w", r.Job, host, err)
+	}
+	return nil
+}
+
+// write writes a record. The first time it takes the lock, unless the store has an attempt later than newest.
+// It is called with mu held.
+func (s *storedJob) write(spec *keepSpec, r jobstore.Record, newest int) error {
+	if s.held == nil {
+		held, err := s.store.Hold(r.ID, newest)
+		if err != nil {
+			return err
+		}
+		files := spec.offers
+		if !r.Checkpoints {
+			files = nil // the job can't resume
+		}
+		text, err := json.Marshal(spec)
+		if err == nil {
+			err = held.Keep(text, files)
+		}
+		if err != nil {
+			held.Release()
+			return err
+		}
+		s.held = held
+	}
+	return s.held.Write(r)
+}
+
+// close releases the record, after last has had it if there is one.
+func (s *storedJob) close(last func(*jobstore.Held)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.held != nil && !s.closed {
+		last(s.held)
+	}
+	s.closed = true
+}
+
+// current returns the job's record as of now, and the spec to store with it.
+func (k *keeper) current() (r jobstore.Record, spec keepSpec) {
+	log := k.group.Load().Position()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	r = k.spec.Record
+	r.Member, r.Orphaned = k.knows.Load(), k.orphaned.Load()
+	r.StoppedBy, r.Ranks = k.intents.stoppedBy, cmp.Or(k.intents.ranks, r.Ranks)
+	if k.job == nil {
+		if k.isOver() && !k.suspended {
+			r.Verdict = new(k.verdict())
+		}
+		return r, k.spec
+	}
+	if len(log.Voters) > 0 {
+		r.Term, r.Index, r.Voters, r.Next = log.Term, log.Index, nil, nil
+		for _, name := range log.Voters {
+			r.Voters = append(r.Voters, hostOfKeeper(name))
+		}
+		r.Voters = slices.Compact(slices.Sorted(slices.Values(r.Voters)))
+	}
+	v := k.job.Verdict(k.time())
+	r.Begun, r.Hosts, r.Steps = true, slices.Clone(k.job.Sites), cmp.Or(v.Steps, r.Steps)
+	if r.Fruitless++; r.Attempt == 0 || v.Saved != "" && v.Saved != r.Saved {
+		r.Fruitless = 0
+	}
+	r.Saved, r.Run = cmp.Or(v.Saved, r.Saved), cmp.Or(v.Run, r.Run)
+	events := k.eventLog.Whole(job.Verdict{OK: true}, k.at)
+	r.Events = journal.Shorten(slices.DeleteFunc(events, func(e control.Event) bool { return e.Event == control.EventEnd }), toldEvents)
+	if k.isOver() && !k.suspended {
+		r.Verdict = new(k.verdict())
+	}
+	return r, k.spec
+}
+
+// persist writes the job's record if it has changed. Steps and events alone are written only now and then, unless
+// all is set.
+func (k *keeper) persist(all bool) {
+	s := k.stored
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed || s.held == nil && time.Since(s.failed) < storeAgain {
+		return
+	}
+	r, spec := k.current()
+	essence := r
+	essence.Term, essence.Index, essence.Steps, essence.Events = 0, 0, 0, nil
+	if !all && reflect.DeepEqual(essence, s.essence) && time.Since(s.written) < storeProgress {
+		return
+	}
+	err := s.write(&spec, r, r.Attempt)
+	if err == nil {
+		s.essence, s.written = essence, time.Now()
+		return
+	}
+	if s.failed.IsZero() && r.Checkpoints && !errors.Is(err, jobstore.ErrTaken) {
+		k.l.out.Warn(fmt.Sprintf("host %s can't store the job, which may not resume after a power cycle: %v", hostOfKeeper(k.self), err))
+	}
+	s.failed = time.Now()
+}
+
+// keepStored keeps the job's record up to date until ctx ends.
+func (k *keeper) keepStored(ctx context.Context) {
+	tick := time.NewTicker(storeLook)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+		case <-k.intended:
+		case <-ctx.Done():
+			return
+		}
+		k.persist(false)
+	}
+}
+
+// leaveRecord leaves the record as this keeper ends. It is not needed if the job never began, or has ended
+// without this standby.
+func (k *keeper) leaveRecord() {
+	k.persist(true)
+	k.mu.Lock()
+	needless := k.job == nil && !k.spec.Record.Begun && k.spec.First > 0 || k.spare.Load()
+	k.mu.Unlock()
+	if needless {
+		k.stored.close((*jobstore.Held).Remove)
+	}
+}
+
+// endRecord notes that the job has ended for good.
+func (k *keeper) endRecord() {
+	k.stored.close(func(h *jobstore.Held) {
+		if err := h.End(); err != nil {
+			k.l.out.Warn(fmt.Sprintf("host %s: %v", hostOfKeeper(k.self), err))
+		}
+	})
+}
+
+// recall adds the events of earlier attempts to the job's. Views have shown them already. It is called with mu held.
+func (k *keeper) recall(at time.Time) {
+	r := k.spec.Record
+	if r.Attempt == 0 {
+		return
+	}
+	also := k.eventLog.Also
+	k.eventLog.Also = nil
+	for _, e := range r.Events {
+		k.eventLog.Add(e)
+	}
+	k.eventLog.Also = also
+	line := fmt.Sprintf("the job was interrupted at step %d when its hosts went down, and is started again", r.Steps)
+	k.l.out.Note(line)
+	k.eventLog.Add(control.Event{T: float64(at.UnixMicro()) / 1e6, Job: r.Job, Event: control.EventInterrupted, Step: r.Steps, Rank: -1, Detail: line})
+}

@@ -1,0 +1,161 @@
+package launcher
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/launcher/hosts"
+	"github.com/gorun-ml/gorun/launcher/internal/jobstore"
+	"github.com/gorun-ml/gorun/launcher/journal"
+)
+
+// mountWithin is how long a job waits for a checkpoint folder that is missing, as one is before it is mounted.
+const mountWithin = 5 * time.Minute
+
+// resumption is an attempt to start an interrupted job again, from what a host has stored.
+type resumption struct {
+	jobstore.Assessment
+	spec  keepSpec // of the attempt that this host has stored
+	files []string // the task, and all that it needs
+}
+
+// stored returns how a job was started, and the paths of its files.
+func (r *Resumer) stored(id string) (spec keepSpec, files []string, err error) {
+	text, files, err := r.store().Spec(id)
+	if err == nil {
+		err = json.Unmarshal(text, &spec)
+	}
+	return spec, files, err
+}
+
+// resume starts a job again under its name, as gorun --detach does. since is when it was found without keepers.
+func (r *Resumer) resume(ctx context.Context, a jobstore.Assessment, since time.Time) error {
+	spec, files, err := r.stored(a.ID)
+	if err != nil {
+		return err
+	}
+	l := &launch{
+		Options: spec.Options, job: a.Job, host: spec.Options.Host, began: a.Started, bin: binary{source: spec.Source},
+		resumed: &resumption{a, spec, files},
+	}
+	l.Version, l.Bind, l.BindSet, l.Reach = r.Version, r.Bind, true, r.Reach().On(l.On)
+	census, err := l.Reach.Census(ctx, a.Job)
+	if err != nil {
+		return err
+	}
+	for host, p := range census {
+		if p.Slots > 0 {
+			return fmt.Errorf("its ranks on host %s have not ended", host)
+		}
+	}
+	if a.Saved != "" && !l.remoteCheckpoints() && time.Since(since) < mountWithin {
+		if _, err := os.Stat(l.Checkpoint.Dir); err != nil {
+			return err
+		}
+	}
+	if l.Hosts, err = l.Reach.Look(ctx); err != nil {
+		return err
+	}
+	if l.Reach.Hosts, err = l.Reach.Roster(ctx); err != nil {
+		return err
+	}
+	if len(l.Hosts) == 0 {
+		return errors.New("no host has a free slot")
+	}
+	l.resize(a.Ranks, l.Hosts)
+	if err := errors.Join(l.settle(), r.chooseRun(ctx, l)); err != nil {
+		return err
+	}
+	return l.detachQuietly(ctx)
+}
+
+// resize sets the number of ranks that a job resumes with. ranks is what gorun resize has asked for, or 0.
+// An elastic job starts on the slots that are free, and grows later.
+func (o *Options) resize(ranks int, free []hosts.Host) {
+	if !o.elastic() {
+		o.NP = cmp.Or(ranks, o.NP)
+		return
+	}
+	o.MaxNP = cmp.Or(ranks, o.MaxNP, o.NP)
+	o.MinNP = min(cmp.Or(o.MinNP, o.NP), o.MaxNP)
+	slots := 0
+	for _, h := range free {
+		slots += h.Slots
+	}
+	o.NP = max(o.MinNP, min(slots, o.MaxNP))
+}
+
+// chooseRun makes the job continue its own run. Plain --resume would take whichever run saved last. A job that has
+// saved nothing starts as it did the first time.
+func (r *Resumer) chooseRun(ctx context.Context, l *launch) error {
+	run := l.resumed.Run
+	if run == "" { // a checkpoint may be newer than the record
+		i := slices.IndexFunc(l.resumed.files, func(path string) bool { return filepath.Base(path) == l.resumed.spec.Task })
+		if i < 0 {
+			return errors.New("its program is missing from this host's state folder")
+		}
+		f, err := os.Open(l.resumed.files[i])
+		if err != nil {
+			return err
+		}
+		defer func() { _ = f.Close() }() // only read from
+		task, err := control.ReadTask(f)
+		if err != nil {
+			return err
+		}
+		if run, err = r.FindRun(ctx, l.Checkpoint.Dir, l.job, task.Env); err != nil {
+			return err
+		}
+	}
+	if run != "" || l.Gang { // a gang finds its own checkpoints
+		l.Checkpoint.Resume, l.Checkpoint.Run = true, run
+	}
+	return nil
+}
+
+// detachQuietly is detach for a job that nobody watches. The end of ctx cancels it.
+func (l *launch) detachQuietly(ctx context.Context) error {
+	null, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = null.Close() }() // nothing is kept there
+	if l.out, err = journal.NewOutput(journal.NewSink(null), journal.NewSink(null), journal.Manner{Job: l.job}); err != nil {
+		return err
+	}
+	defer func() { _ = l.out.Close() }() // nobody waits for it
+	signals := make(chan os.Signal, 1)
+	defer context.AfterFunc(ctx, func() { signals <- syscall.SIGTERM })()
+	_, err = l.detach(signals)
+	return err
+}
+
+// offer lets the new keepers fetch the stored files.
+func (r *resumption) offer(agents *control.Agents) error {
+	for _, path := range r.files {
+		if _, err := agents.Offer(path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// carryOver completes the spec of the new attempt, whose first keepers are on the hosts voters.
+func (r *resumption) carryOver(s *keepSpec, voters []string) {
+	s.UID, s.Wanted = r.spec.UID, max(s.Wanted, r.spec.Wanted)
+	s.Run = r.spec.Run
+	s.Run.Ranks, s.Run.Hosts, s.Run.Resumed = s.Options.NP, s.Names, s.Options.Checkpoint.Resume
+	s.Record = r.Record
+	s.Record.Attempt++
+	s.Record.Term, s.Record.Index, s.Record.Next, s.Record.Orphaned = 0, 0, voters, false
+	s.Record.Hosts = slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.Hosts, s.Names))))
+}

@@ -65,6 +65,7 @@ var shown = []struct{ fault, file, words string }{
 	{"gorun is killed, or logs out, after `--detach`", "launcher/gorun/testdata/script/left.txtar", "A job that was left to keepers is followed and stopped"},
 	{"a keeper of a detached job dies", "launcher/gorun/testdata/script/detach.txtar", "Two keepers are killed"},
 	{"two of three keepers die at once", "launcher/keeper_quorum_test.go", "func TestWhoGoesOnWithoutAQuorum"},
+	{"the power of a cluster fails, or all its agents are stopped", "launcher/gorun/testdata/script/power_cycle.txtar", "With all of them it resumes its own run, once."},
 	{"the broker restarts", "internal/control/client_test.go", "func TestClientSurvivesARestartOfTheBroker"},
 	{"connections break and all processes live", "worker/run_test.go", "func TestBrokenConnectionsAreMadeAnew"},
 	{"two hosts don't reach each other, or one of them not the other, and everybody else reaches both", "launcher/job/links_test.go", "func TestAHostIsLeftForABrokenLink"},

@@ -87,6 +87,7 @@ func (g *Generation) Do(comm *collective.Comm, about string, c group.Call) error
 }
 
 // Hold notes a new snapshot, by the JSON of its tensors. Their memory stays as it is until the next.
+// An empty table withdraws the snapshot.
 func (g *Generation) Hold(table []byte) { g.state.hold(g.session.StepsDone(), table) }
 
 // EndStep is Session.EndStep. table is as for Hold where the step has a snapshot, else nil.

@@ -36,7 +36,7 @@ type state struct {
 }
 
 func (s *state) hold(steps int, table []byte) {
-	s.held, s.steps, s.table = true, steps, append(s.table[:0], table...)
+	s.held, s.steps, s.table = len(table) > 0, steps, append(s.table[:0], table...)
 	s.release()
 }
 

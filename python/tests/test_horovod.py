@@ -247,6 +247,16 @@ def test_ctrl_c_stops_a_job_with_a_checkpoint():
     assert job("-np 2 --checkpoint saved --resume", "counting.py", f"steps={steps + 1}").count(f"begins {steps} ") == 2
 
 
+def test_an_exception_saves_the_last_snapshot():
+    job("-np 1 --restarts 0 --checkpoint saved", "counting.py", "5=1 / 0", status=1)
+    assert "begins 5 " in job("-np 1 --checkpoint saved --resume", "counting.py")
+
+
+def test_a_snapshot_that_fails_is_not_saved():
+    job("-np 1 --restarts 0 --checkpoint saved", "counting.py", "5=state._values = None", status=1)
+    assert "saved" not in verdict()
+
+
 @with_torch
 def test_under_torchrun():
     flags = ["--rdzv_backend=c10d", "--rdzv_endpoint=127.0.0.1:0", "--redirects=1", "--tee=1", "--monitor_interval=1", "--nproc_per_node=2"]

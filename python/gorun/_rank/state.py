@@ -6,7 +6,7 @@ import contextlib
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any
 
-from gorun._rank import arrays, snapshot
+from gorun._rank import arrays, binding, snapshot
 from gorun._rank.binding import UsageError
 from gorun._rank.job import job
 from gorun._rank.snapshot import Snapshot
@@ -119,7 +119,11 @@ class ObjectState(State):
     def commit(self) -> None:
         if self._running and self._saved is self._held:
             self._held = None  # it is held again at once, so its memory can be reused
-        super().commit()
+        try:
+            super().commit()
+        finally:
+            if self._running and self._held is None:  # half overwritten: an emergency checkpoint must not have it
+                binding.call("hold", b"", 0)
 
     def _values(self) -> dict[str, Any]:
         values = {name: getattr(self, name) for name in self._names}

@@ -17,7 +17,7 @@ ALL := ./launcher/gorun ./collective ./...
 # Most tests wait, for each other or for time to pass: twice as many run at once as there are processors.
 AT_ONCE := $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
 
-.PHONY: build gpu onnxruntime python wheel train test race racing bench openblas soak simulate lint fmt generate help clean
+.PHONY: build gpu onnxruntime python wheel train test race racing bench openblas soak endings simulate lint fmt generate help clean
 
 build: ## build bin/gorun
 	$(BUILD) -o bin/gorun ./launcher/gorun
@@ -71,6 +71,9 @@ wheel: ## build the Python package's wheels for amd64 and arm64, into dist/; nee
 
 soak: ## break a job FAULTS times at random, by SEED
 	$(GO) test ./launcher/gorun -run '^TestSoak' -count 1 -timeout 4h -v -args -faults $(or $(FAULTS),1000) -seed $(or $(SEED),1)
+
+endings: ## end JOBS real jobs at random moments in every way, and resume them, from number SEED
+	$(GO) test ./launcher/gorun -run '^TestEndings$$' -count 1 -timeout 4h -v -args -jobs $(or $(JOBS),500) -seed $(or $(SEED),1)
 
 simulate: ## play SCHEDULES random schedules of faults in simulated time, from number SEED
 	@n=$(or $(SCHEDULES),100000); seed=$(or $(SEED),$$(date +%s)); \

@@ -3,6 +3,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"math"
@@ -10,11 +11,15 @@ import (
 	"path/filepath"
 	"runtime"
 	"strconv"
+	"sync"
 	"syscall"
 	"time"
 
+	"github.com/gorun-ml/gorun/serving/export"
 	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/graph"
+	layered "github.com/gorun-ml/gorun/worker/model"
+	"github.com/gorun-ml/gorun/worker/nn"
 	"github.com/gorun-ml/gorun/worker/optimizer"
 	G "gorgonia.org/gorgonia"
 )
@@ -23,7 +28,7 @@ var (
 	epochs = flag.Int("epochs", 10, "")
 	hidden = flag.Int("hidden", 16, "")
 	rate   = flag.Float64("rate", 0.01, "")
-	fault  = flag.String("fault", "", "shape, panic, exit, kill, memory, stop, hang, slow, wait, nan, nan-once, nans, flip, alone, late, test, wide or infinite")
+	fault  = flag.String("fault", "", "shape, panic, exit, kill, memory, stop, hang, slow, wait, nan, nan-once, nans, flip, alone, late, test, wide, infinite, error, error-after, evaluate or export")
 	always = flag.Bool("always", false, "it does in each generation, not only in the first")
 	gate   = flag.String("gate", "", "what to wait for: a FIFO that somebody writes to")
 	victim = flag.String("victim", "2", "RANK that goes wrong")
@@ -34,6 +39,12 @@ var (
 	save   = flag.String("save", "", "")
 	census = flag.String("census", "", "folder in which each rank notes how many goroutines it has")
 	diary  = flag.String("diary", "", "folder in which each process notes its steps: seconds, generation, ranks, step")
+
+	shardParameters = flag.Bool("shard-parameters", false, "each rank has a part of the parameters")
+	split           = flag.Int("split", 1, "ranks that share each layer")
+	stages          = flag.Int("stages", 1, "of a pipeline")
+	tested          = flag.Int("tested", samples, "samples that the fault evaluate reads, slowly, after it has made the file --gate")
+	stuck           = flag.String("stuck", "", "a process that finds this file removes it, and never calls worker.Run")
 )
 
 func main() { worker.Main(train) }
@@ -56,10 +67,29 @@ func count(dir string) error {
 	return os.WriteFile(filepath.Join(dir, "goroutines-"+strconv.Itoa(os.Getpid())), []byte(strconv.Itoa(runtime.NumGoroutine())), 0o600)
 }
 
+// layers is a network like the graph in train.
+func layers(units int) nn.Net {
+	return nn.Net{Input: nn.Shape{inputs}, Layer: nn.Sequential{nn.Linear{Out: units}, nn.ReLU{}, nn.Linear{Out: 1}}, Loss: nn.SquaredError{}, Seed: 1}
+}
+
+// evaluate is a slow evaluation, which makes the file gate once it is under way.
+func evaluate(s *worker.Session) error {
+	begun := sync.OnceValue(func() error { return os.WriteFile(*gate, nil, 0o600) })
+	_, err := s.Evaluate(*tested, func(sample int, rows ...[]float32) error {
+		time.Sleep(time.Millisecond)
+		return errors.Join(begun(), row(sample, rows...))
+	}, func(_ int, output []float32) float64 { return float64(output[0]) })
+	return err
+}
+
 func train(ctx context.Context) error {
 	odd := os.Getenv("RANK") == *victim
 	if odd && *fault == "late" { // it reads data until there is no use for it any more
 		<-ctx.Done()
+	}
+	if *stuck != "" && os.Remove(*stuck) == nil {
+		<-ctx.Done()
+		return context.Cause(ctx)
 	}
 	units := *hidden
 	if odd && *fault == "shape" {
@@ -79,7 +109,13 @@ func train(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	state := &worker.State{Model: model, Optimizer: &optimizer.Adam{}, ShardOptimizer: *shard, Rate: worker.Constant(*rate)}
+	state := &worker.State{Model: model, Optimizer: &optimizer.Adam{}, ShardOptimizer: *shard, ShardParameters: *shardParameters, Rate: worker.Constant(*rate)}
+	if *split > 1 || *stages > 1 { // a graph can't be divided
+		state.Split, state.Stages = *split, *stages
+		if state.Model, err = layered.Of(layers(units)); err != nil {
+			return err
+		}
+	}
 	var steps *os.File
 	if *diary != "" {
 		host, err := os.Hostname()
@@ -101,6 +137,8 @@ func train(ctx context.Context) error {
 				switch *fault {
 				case "panic":
 					panic("the flux capacitor is empty")
+				case "error":
+					return errors.New("the flux capacitor is empty")
 				case "exit":
 					os.Exit(3)
 				case "wait":
@@ -127,6 +165,11 @@ func train(ctx context.Context) error {
 					if err := syscall.Kill(os.Getpid(), syscall.SIGKILL); err != nil {
 						return err
 					}
+				}
+			}
+			if *fault == "evaluate" && step.Number == *at {
+				if err := evaluate(s); err != nil {
+					return err
 				}
 			}
 			read := row
@@ -167,6 +210,14 @@ func train(ctx context.Context) error {
 				if _, err := fmt.Fprintf(steps, "%.6f %d %d %d\n", float64(time.Now().UnixMicro())/1e6, s.Generation(), s.Size(), step.Number); err != nil {
 					return err
 				}
+			}
+		}
+		if odd && *fault == "error-after" {
+			return errors.New("the flux capacitor is empty")
+		}
+		if *fault == "export" { // refused, since these are not the layers that were trained
+			if err := export.FromSession(s, *save+".bundle", export.Trained{Net: layers(units + 1)}); err != nil {
+				return err
 			}
 		}
 		if odd && *fault == "alone" { // all ranks have to

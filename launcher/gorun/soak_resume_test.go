@@ -238,11 +238,11 @@ func (e *ended) living() (pids []int) {
 	return pids
 }
 
-// newestCheckpoint returns its number of steps, or 0 if there is none.
+// newestCheckpoint returns the steps of the newest complete checkpoint, or 0 if there is none.
 func (e *ended) newestCheckpoint() (steps int) {
-	all, _ := os.ReadDir(e.checkpoints()) // a job that ends at once has made no folder
-	for _, entry := range all {
-		if n, err := strconv.Atoi(strings.TrimPrefix(entry.Name(), "step-")); err == nil {
+	manifests, _ := filepath.Glob(filepath.Join(e.checkpoints(), "step-*", "manifest.json")) // the pattern is valid
+	for _, file := range manifests {
+		if n, err := strconv.Atoi(strings.TrimPrefix(filepath.Base(filepath.Dir(file)), "step-")); err == nil {
 			steps = max(steps, n)
 		}
 	}

@@ -438,15 +438,18 @@ func (k *keeper) attend(ctx context.Context, a JobAgent, hosts *membership.Membe
 			leaving.Reset(leaveLook)
 			late, stay = time.After(leaveWithin), journal.StayFor // the host waits for this keeper, as long as it can
 		case <-leaving.C:
-			switch last := k.isLastOn(k.self); {
-			case last && k.propose(k.lastLeaves()) == nil: // else it is about to lead
+			switch last := k.isLastOn(k.self) || k.othersLeave(); {
+			case last && k.propose(k.lastLeaves()) == nil: // else it is about to lead, or the leader does the same
 				leaving.Stop()
 				late = nil // it leaves when the job is over
 			case !last && k.resigned(ctx):
 				return nil
 			}
 		case <-late:
-			return nil // they miss it as if it had died
+			if !k.othersLeave() || !k.votes() {
+				return nil // they miss it as if it had died
+			}
+			late = time.After(leaveWithin) // the job needs its vote to save; the host's agent bounds the wait
 		}
 	}
 }

@@ -71,6 +71,16 @@ func (k *keeper) isLastOn(agent string) bool {
 	return k.job.HostOf(agent) == hostOfKeeper(k.self)
 }
 
+// othersLeave reports whether all other keepers are gone or about to leave, as when a whole cluster shuts down.
+// Nobody can take this keeper's place then.
+func (k *keeper) othersLeave() bool { return len(*k.present.Load()) <= 1 }
+
+// votes reports whether this keeper is a voter of a group that has a leader, or had one a moment ago.
+func (k *keeper) votes() bool {
+	g := k.group.Load()
+	return slices.Contains(g.Voters(), k.self) && (g.Leader() != "" || time.Since(time.Unix(0, k.led.Load())) < leaveWithin)
+}
+
 // lastLeaves is that the host of the last keeper is about to go.
 func (k *keeper) lastLeaves() job.Event {
 	return job.DrainAsked{Host: hostOfKeeper(k.self), By: "its agent was asked to end", Leaves: true, Last: true}

@@ -19,7 +19,7 @@ import (
 
 const (
 	storeLook     = time.Second      // between two looks at whether the record has changed
-	storeProgress = 10 * time.Second // between two writes if only steps and events have
+	storeProgress = 3 * time.Second  // between two writes if only steps and events have
 	storeAgain    = 30 * time.Second // until a store that has failed is tried again
 	// departureEchoes is how long after its own bounds a job's failure is still blamed on a host that shut down.
 	departureEchoes = time.Minute

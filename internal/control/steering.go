@@ -112,7 +112,7 @@ const (
 	EventDrain       = "drain"       // ranks are to leave a host
 	EventDrained     = "drained"     // they have
 	EventStays       = "stays"       // they can't
-	EventInterrupted = "interrupted" // a detached job lost all its keepers, and is started again
+	EventInterrupted = "interrupted" // a detached job lost all its keepers
 	EventEnd         = "end"         // with a status
 )
 

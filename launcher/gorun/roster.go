@@ -176,6 +176,11 @@ func (r *roster) each(lasting bool) launcher.Boot {
 	}
 }
 
+// keep has a keeper started on a host. It takes no slots, whatever ranks the job has there.
+func (r *roster) keep(ctx context.Context, names []string, _ []int, config []byte) (launcher.Booted, error) {
+	return r.each(true)(ctx, names, []int{0}, config)
+}
+
 // addr is the address of a host's agent, which says itself where it listens.
 func (r *roster) addr(host string) (string, error) {
 	for _, h := range r.known().Hosts() {
@@ -195,6 +200,6 @@ func (r *roster) lasting() launcher.Reach {
 	}
 	return launcher.Reach{
 		Look: r.look, Spare: r.spare, Shrink: r.shrink, Each: r.each(true),
-		Keep: r.each(true), Roster: r.undrained, Census: r.census, Vacated: r.vacated, On: on,
+		Keep: r.keep, Roster: r.undrained, Census: r.census, Vacated: r.vacated, On: on,
 	}
 }

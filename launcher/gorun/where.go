@@ -231,17 +231,7 @@ func (c *command) byAgents(ctx context.Context) error {
 		o.Reach.Queue, roster.refused = w, w.refused
 	}
 	o.Reach.Look, o.Reach.Spare, o.Reach.Shrink = roster.look, roster.spare, roster.shrink
-	o.Reach.Each = roster.each(o.Detach)
-	o.Reach.Keep = func(ctx context.Context, names []string, _ []int, config []byte) (launcher.Booted, error) {
-		a, err := roster.known().StartLasting(ctx, names[0], 0, config)
-		if err != nil {
-			if roster.refused != nil {
-				roster.refused(err)
-			}
-			return nil, clusterRefusal(err)
-		}
-		return a, nil
-	}
+	o.Reach.Each, o.Reach.Keep = roster.each(o.Detach), roster.keep
 	o.Reach.Addr, o.Reach.Agents = roster.addr, someAgents(q.Hosts)
 	return c.sameVersion()
 }

@@ -18,25 +18,26 @@ import (
 
 // Account is a job's story added up, from its events.
 type Account struct {
-	Job         string          `json:"job"`
-	Started     float64         `json:"started"` // Unix seconds
-	Seconds     float64         `json:"seconds"` // to its end, or to its newest event
-	Generations uint64          `json:"generations"`
-	Steps       int             `json:"steps"`
-	RanksLost   int             `json:"ranks_lost"`
-	HostsLost   int             `json:"hosts_lost"`
-	Stalls      int             `json:"stalls"`         // ranks that hung
-	Repair      float64         `json:"repair_seconds"` // without a step, after losses
-	Checkpoints int             `json:"checkpoints"`
-	FailedSaves int             `json:"failed_saves,omitempty"`  // checkpoints that could not be written
-	Unsaved     int             `json:"unsaved_steps,omitempty"` // that a job which ended early has in no checkpoint
-	Resizes     int             `json:"resizes"`
-	Missed      uint64          `json:"missed,omitempty"` // events that weren't kept
-	Ended       bool            `json:"ended"`
-	Status      *int            `json:"status,omitempty"`
-	End         string          `json:"end,omitempty"`
-	Flight      string          `json:"flight,omitempty"` // folder of what ranks did last before failures
-	Events      []control.Event `json:"events"`
+	Job           string          `json:"job"`
+	Started       float64         `json:"started"` // Unix seconds
+	Seconds       float64         `json:"seconds"` // to its end, or to its newest event
+	Generations   uint64          `json:"generations"`
+	Steps         int             `json:"steps"`
+	RanksLost     int             `json:"ranks_lost"`
+	HostsLost     int             `json:"hosts_lost"`
+	Stalls        int             `json:"stalls"`         // ranks that hung
+	Repair        float64         `json:"repair_seconds"` // without a step, after losses
+	Checkpoints   int             `json:"checkpoints"`
+	FailedSaves   int             `json:"failed_saves,omitempty"`  // checkpoints that could not be written
+	Unsaved       int             `json:"unsaved_steps,omitempty"` // that a job which ended early has in no checkpoint
+	Interruptions int             `json:"interruptions,omitempty"` // times that a detached job lost all its keepers
+	Resizes       int             `json:"resizes"`
+	Missed        uint64          `json:"missed,omitempty"` // events that weren't kept
+	Ended         bool            `json:"ended"`
+	Status        *int            `json:"status,omitempty"`
+	End           string          `json:"end,omitempty"`
+	Flight        string          `json:"flight,omitempty"` // folder of what ranks did last before failures
+	Events        []control.Event `json:"events"`
 }
 
 // account adds events up. Their order is that in which they happened.
@@ -59,6 +60,8 @@ func account(events []control.Event, missed uint64) Account {
 			}
 		case control.EventStalled:
 			a.Stalls++
+		case control.EventInterrupted:
+			a.Interruptions++
 		case control.EventTraining:
 			a.Repair += e.Seconds
 		case control.EventGeneration:
@@ -145,10 +148,13 @@ func (a Account) sum() string {
 	if a.Resizes > 0 {
 		text += " · asked to resize " + words.Plural(a.Resizes, "time")
 	}
+	if a.Interruptions > 0 {
+		text += " · interrupted " + words.Plural(a.Interruptions, "time")
+	}
 	switch {
 	case a.Unsaved > 0:
 		text += " · " + words.Plural(a.Unsaved, "step") + " not saved"
-	case a.RanksLost+a.HostsLost+a.FailedSaves == 0:
+	case a.RanksLost+a.HostsLost+a.FailedSaves+a.Interruptions == 0:
 		return text + " · nothing lost"
 	}
 	if a.RanksLost > 0 {

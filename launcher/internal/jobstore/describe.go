@@ -45,5 +45,9 @@ func (r Record) endedWith(status int, line string) []control.Event {
 	if n := len(r.Events); n > 0 {
 		end.T = max(end.T, r.Events[n-1].T)
 	}
-	return append(slices.Clone(r.Events), end)
+	events := slices.Clone(r.Events)
+	if r.Verdict == nil {
+		events = append(events, control.Event{T: end.T, Job: r.Job, Event: control.EventInterrupted, Step: r.Steps, Rank: -1, Detail: "the job lost all its keepers"})
+	}
+	return append(events, end)
 }

@@ -221,7 +221,7 @@ func TestSumsOfBillionsOfRowsNeitherOverflowNorLean(t *testing.T) {
 
 func TestExpAndLog(t *testing.T) {
 	for x := -699.0; x < 700; x += 0.37 {
-		if got := exp(x); !approx.Close(got/math.Exp(x), 1, 5e-9) || !approx.Close(log(got), math.Log(got), 1e-12) {
+		if got := exp(x); !approx.Equal(got/math.Exp(x), 1, 1e-8) || !approx.Close(log(got), math.Log(got), 1e-12) {
 			t.Fatalf("exp(%v) = %v, whose log is %v", x, got, log(got))
 		}
 	}

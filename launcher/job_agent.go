@@ -67,17 +67,18 @@ const (
 // orders, and ends all of them when its standard input ends or the launcher can't be reached
 // any more. Signals it passes on.
 type JobAgent struct {
-	Version string                         // of gorun
-	Environ []string                       // that candidates inherit
-	Setenv  func(name, value string) error // changes this process's environment, for libraries that read it
-	Runtime string                         // folder that gorun ps looks into
-	Stores  string                         // folder in which the cluster's hosts store detached jobs; "" for none
-	In      io.Reader
-	Out     io.Writer
-	Err     io.Writer
-	Signals <-chan os.Signal
-	Reach   func() Reach     // how a keeper has agents started on hosts that join; nil where it can't
-	Now     func() time.Time // this host's clock; nil for the real one
+	Version  string                         // of gorun
+	Environ  []string                       // that candidates inherit
+	Setenv   func(name, value string) error // changes this process's environment, for libraries that read it
+	Runtime  string                         // folder that gorun ps looks into
+	Stores   string                         // folder in which the cluster's hosts store detached jobs; "" for none
+	StoreKey []byte                         // 32 bytes that encrypt the secrets there
+	In       io.Reader
+	Out      io.Writer
+	Err      io.Writer
+	Signals  <-chan os.Signal
+	Reach    func() Reach     // how a keeper has agents started on hosts that join; nil where it can't
+	Now      func() time.Time // this host's clock; nil for the real one
 }
 
 // Run returns the exit status.

@@ -167,7 +167,7 @@ func (a JobAgent) keep(l agentConfig) error {
 	}
 	at := keeperAddr{Host: l.known(), Addr: addr, PID: os.Getpid(), Broker: brokers[0], Brokers: brokers[1], Replica: ear.Addr().(*net.TCPAddr).Port}
 	_, _ = fmt.Sscan(gossip, &at.Gossip) // it is a number
-	stored := &storedJob{store: jobstore.Open(a.Stores, l.Host)}
+	stored := &storedJob{store: jobstore.Open(a.Stores, l.Host), key: a.StoreKey}
 	defer stored.close((*jobstore.Held).Release)
 	spec, err := a.spec(l, secret, at, folder, stored)
 	held()

@@ -3,7 +3,6 @@ package launcher
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
@@ -28,6 +27,7 @@ const (
 // storedJob is a keeper's record of its job on the host's disk.
 type storedJob struct {
 	store jobstore.Store
+	key   []byte // encrypts the spec
 
 	mu      sync.Mutex
 	held    *jobstore.Held  // nil until it has the lock
@@ -92,13 +92,9 @@ func (s *storedJob) write(spec *keepSpec, r jobstore.Record, newest int) error {
 		if err != nil {
 			return err
 		}
-		files := spec.offers
-		if !r.Checkpoints {
-			files = nil // the job can't resume
-		}
-		text, err := json.Marshal(spec)
+		sealed, files, err := sealSpec(spec, s.key)
 		if err == nil {
-			err = held.Keep(text, files)
+			err = held.Keep(sealed, files)
 		}
 		if err != nil {
 			held.Release()

@@ -25,11 +25,12 @@ const (
 // A Resumer is the part of a host's agent that looks after detached jobs whose keepers are all gone, as after a
 // power cycle. It starts a job with checkpoints again, and gives any other a verdict.
 type Resumer struct {
-	Host    string // the agent's name
-	Bind    string // its IP address
-	Stores  string // folder in which the cluster's hosts store detached jobs; "" for none
-	State   string // folder that gorun explain looks into
-	Version string // of this gorun
+	Host     string // the agent's name
+	Bind     string // its IP address
+	Stores   string // folder in which the cluster's hosts store detached jobs; "" for none
+	StoreKey []byte // 32 bytes that encrypt the secrets there
+	State    string // folder that gorun explain looks into
+	Version  string // of this gorun
 
 	Reach func() Reach // returns a new way to the cluster's hosts
 	// Ask returns what Answer returns on each host that answers, by name.

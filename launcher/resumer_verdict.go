@@ -67,8 +67,8 @@ func (r *Resumer) conclude(record jobstore.Record, v *job.Verdict) {
 
 // publish leaves a job's verdict in the log, for gorun explain, and in the file of --verdict.
 func (r *Resumer) publish(record jobstore.Record, v job.Verdict) {
-	spec, _, err := r.stored(record.ID)
-	if err == nil {
+	stored, _, err := r.stored(record.ID)
+	if spec := stored.Spec; err == nil {
 		v.Resume = spec.Options.resumeAfter(v)
 		// The file stays if keepers have written it, or if it is a later job's.
 		if was, ok := readVerdict(spec.Options.Verdict); spec.Options.Verdict != "" && (!ok || was.Job != v.Job && was.Started < v.Started) {

@@ -1,13 +1,12 @@
 package launcher
 
 import (
+	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"syscall"
 	"time"
@@ -25,27 +24,29 @@ const mountWithin = 5 * time.Minute
 type resumption struct {
 	jobstore.Assessment
 	spec  keepSpec // of the attempt that this host has stored
-	files []string // the task, and all that it needs
+	task  []byte
+	files []string // that the task needs
 }
 
 // stored returns how a job was started, and the paths of its files.
-func (r *Resumer) stored(id string) (spec keepSpec, files []string, err error) {
-	text, files, err := r.store().Spec(id)
+func (r *Resumer) stored(id string) (s storedSpec, files []string, err error) {
+	sealed, files, err := r.store().Spec(id)
 	if err == nil {
-		err = json.Unmarshal(text, &spec)
+		s, err = openSpec(sealed, r.StoreKey)
 	}
-	return spec, files, err
+	return s, files, err
 }
 
 // resume starts a job again under its name, as gorun --detach does. since is when it was found without keepers.
 func (r *Resumer) resume(ctx context.Context, a jobstore.Assessment, since time.Time) error {
-	spec, files, err := r.stored(a.ID)
+	stored, files, err := r.stored(a.ID)
 	if err != nil {
 		return err
 	}
+	spec := stored.Spec
 	l := &launch{
 		Options: spec.Options, job: a.Job, host: spec.Options.Host, began: a.Started, bin: binary{source: spec.Source},
-		resumed: &resumption{a, spec, files},
+		resumed: &resumption{a, spec, stored.Task, files},
 	}
 	l.Version, l.Bind, l.BindSet, l.Reach = r.Version, r.Bind, true, r.Reach().On(l.On)
 	census, err := l.Reach.Census(ctx, a.Job)
@@ -99,16 +100,7 @@ func (o *Options) resize(ranks int, free []hosts.Host) {
 func (r *Resumer) chooseRun(ctx context.Context, l *launch) error {
 	run := l.resumed.Run
 	if run == "" { // a checkpoint may be newer than the record
-		i := slices.IndexFunc(l.resumed.files, func(path string) bool { return filepath.Base(path) == l.resumed.spec.Task })
-		if i < 0 {
-			return errors.New("its program is missing from this host's state folder")
-		}
-		f, err := os.Open(l.resumed.files[i])
-		if err != nil {
-			return err
-		}
-		defer func() { _ = f.Close() }() // only read from
-		task, err := control.ReadTask(f)
+		task, err := control.ReadTask(bytes.NewReader(l.resumed.task))
 		if err != nil {
 			return err
 		}
@@ -141,6 +133,7 @@ func (l *launch) detachQuietly(ctx context.Context) error {
 
 // offer lets the new keepers fetch the stored files.
 func (r *resumption) offer(agents *control.Agents) error {
+	agents.OfferBytes(r.task)
 	for _, path := range r.files {
 		if _, err := agents.Offer(path); err != nil {
 			return err

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"encoding/hex"
 	"encoding/json"
 	"io"
 	"net"
@@ -22,9 +21,6 @@ type beacon struct {
 }
 
 const beaconBound = time.Second
-
-// ID returns a name for the cluster that reveals nothing about its key.
-func (k Key) ID() string { return hex.EncodeToString(k.derive("gorun cluster id")[:8]) }
 
 func beaconName(key Key) string { return "@gorun-agent-" + key.ID() }
 

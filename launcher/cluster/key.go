@@ -4,6 +4,7 @@ import (
 	"crypto/hkdf"
 	"crypto/rand"
 	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -28,6 +29,12 @@ func (k Key) derive(purpose string) []byte {
 	}
 	return key
 }
+
+// ID returns a name for the cluster that reveals nothing about its key.
+func (k Key) ID() string { return hex.EncodeToString(k.derive("gorun cluster id")[:8]) }
+
+// StoreKey returns the key that encrypts what hosts store of detached jobs.
+func (k Key) StoreKey() []byte { return k.derive("gorun stored jobs") }
 
 // KeyFile is where the key of a user's cluster is kept.
 func KeyFile(lookup func(string) (string, bool)) string {

@@ -93,12 +93,12 @@ func (c *command) jobAgent(keyFile string) error {
 	}
 	c.listen(syscall.SIGUSR1, syscall.SIGUSR2) // the host is about to go, or Slurm signals the job
 	syscall.CloseOnExec(3)                     // where the host's agent has left a lock that is this process's alone
-	stores := ""
+	stores, storeKey := "", []byte(nil)
 	if key, err := cluster.ReadKey(keyFile); err == nil { // else no agent of a cluster has started this process
-		stores = storesOf(key)
+		stores, storeKey = storesOf(key), key.StoreKey()
 	}
 	c.status = launcher.JobAgent{
-		Stores: stores, Version: version, Reach: func() launcher.Reach { return newRoster(nil, keyFile).lasting() }, Environ: os.Environ(), Setenv: os.Setenv, Runtime: steer.RuntimeFolder(os.LookupEnv), In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Signals: c.signals,
+		Stores: stores, StoreKey: storeKey, Version: version, Reach: func() launcher.Reach { return newRoster(nil, keyFile).lasting() }, Environ: os.Environ(), Setenv: os.Setenv, Runtime: steer.RuntimeFolder(os.LookupEnv), In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Signals: c.signals,
 	}.Run()
 	return nil
 }

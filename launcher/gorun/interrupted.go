@@ -47,7 +47,7 @@ func newResumer(o cluster.Options, keyFile string, addr func() string) (*launche
 		return r
 	}
 	return &launcher.Resumer{
-		Host: o.Name, Bind: o.Bind, Stores: storesOf(o.Key), State: journal.StateFolder(os.LookupEnv), Version: version, Log: o.Log, FindRun: findRun,
+		Host: o.Name, Bind: o.Bind, Stores: storesOf(o.Key), StoreKey: o.Key.StoreKey(), State: journal.StateFolder(os.LookupEnv), Version: version, Log: o.Log, FindRun: findRun,
 		Reach: func() launcher.Reach { return own().lasting() },
 		Ask: func(ctx context.Context, query []byte) map[string][]byte {
 			r := own()

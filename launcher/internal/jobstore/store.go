@@ -20,7 +20,7 @@ import (
 // Store is the folder in which one host of one cluster keeps detached jobs. Only its user can read it.
 //
 //	ID/lock         locked by the job's keeper
-//	ID/spec.json    how the job was started
+//	ID/spec         how the job was started
 //	ID/files/       its program and files, by digest
 //	ID/record.json  written last
 //	ID.ended        replaces the folder when the job has ended for good
@@ -28,7 +28,7 @@ type Store string
 
 const (
 	lockFile    = "lock"
-	specFile    = "spec.json"
+	specFile    = "spec"
 	recordFile  = "record.json"
 	filesFolder = "files"
 	endedSuffix = ".ended"

@@ -63,6 +63,7 @@ type keeper struct {
 	marks     map[string]job.Mark // of the views, as all keepers know them
 	sighted   map[string]bool     // keepers that gossip has told of
 	gone      map[string]string   // hosts that gossip takes for dead, and why
+	paused    map[string]bool     // agents that gossip takes for paused
 	intents   intents
 	suspended bool // the job has ended because hosts shut down, and resumes when they return
 }
@@ -149,7 +150,7 @@ func (a JobAgent) keep(l agentConfig) error {
 		return fmt.Errorf("folder for the job on %s: %w%s", l.Host, err, room(err))
 	}
 	defer remove()
-	hosts, err := membership.Start(membership.Config{Group: "gorun " + l.Job, Host: keeperPrefix + l.known(), Bind: addr, Key: control.GossipKey(secret), Decides: true})
+	hosts, err := membership.Start(membership.Config{Group: "gorun " + l.Job, Host: keeperPrefix + l.known(), Bind: addr, Key: control.GossipKey(secret), Decides: true, Pauses: true})
 	if err != nil {
 		return err
 	}
@@ -176,7 +177,7 @@ func (a JobAgent) keep(l agentConfig) error {
 	}
 	k := &keeper{
 		engine: newEngine(), spec: spec, self: l.known(), entered: l.Agent == "", hello: map[string]control.AgentHello{},
-		gone: map[string]string{}, sighted: map[string]bool{}, stored: stored, intended: make(chan struct{}, 1),
+		gone: map[string]string{}, sighted: map[string]bool{}, paused: map[string]bool{}, stored: stored, intended: make(chan struct{}, 1),
 	}
 	k.stale = !k.entered
 	return k.run(a, l, secret, at, ear, hosts, folder)
@@ -369,7 +370,8 @@ func (k *keeper) attend(ctx context.Context, a JobAgent, hosts *membership.Membe
 	leaving.Stop() // until it is to leave
 	defer leaving.Stop()
 	late, stay := (<-chan time.Time)(nil), keptFor
-	led, alone, linger := time.Now(), time.Now(), (<-chan time.Time)(nil)
+	var clock running // while this host is paused, it can't hear of a leader
+	led, alone, linger := clock.now(), clock.now(), (<-chan time.Time)(nil)
 	over := k.over
 	turns := make(chan bool)
 	var following sync.WaitGroup
@@ -397,22 +399,24 @@ func (k *keeper) attend(ctx context.Context, a JobAgent, hosts *membership.Membe
 		case <-reports.C:
 			k.tellReports()
 			k.tellShown()
+			k.tellPauses()
 			k.now() // also where this keeper has nothing to decide
 			if linger == nil && k.spare.Load() {
 				linger = time.After(stay - wayward) // it can't answer without the others
 			}
-			switch now := time.Now(); {
+			now := clock.now()
+			switch {
 			case k.group.Load().Leader() != "":
 				k.orphaned.Store(false)
-				k.led.Store(now.UnixNano())
+				k.led.Store(time.Now().UnixNano())
 				led, alone = now, now
 			case linger != nil, !k.knows.Load() && k.sees() && !k.orphaned.Load(), k.clients() > 1: // one is this keeper
 				led, alone = now, now
 			case !k.sees(), k.orphaned.Load():
 				alone = now
 			}
-			if time.Since(led) > lonelyFor || time.Since(alone) > replacedFor {
-				return fmt.Errorf("no keeper has led job %s for %v, as far as this one is told", k.l.job, time.Since(led).Round(time.Second))
+			if now.Sub(led) > lonelyFor || now.Sub(alone) > replacedFor {
+				return fmt.Errorf("no keeper has led job %s for %v, as far as this one is told", k.l.job, now.Sub(led).Round(time.Second))
 			}
 		case <-over:
 			over = nil

@@ -137,15 +137,20 @@ func (k *keeper) succeed(ctx context.Context) {
 // sight takes in what gossip says of a host.
 func (k *keeper) sight(ctx context.Context, h membership.Sighting) {
 	why := ""
-	switch h.State {
-	case rendezvous.Dead:
-		why = "it doesn't answer any more"
-	case rendezvous.Leaving:
+	name, keeps := strings.CutPrefix(h.Host, keeperPrefix)
+	switch {
+	case h.State == rendezvous.Dead, h.State == rendezvous.Suspect && keeps: // other keepers know all that a paused one does
+		why = job.Unanswered
+	case h.State == rendezvous.Leaving:
 		why = agentLeft
 	}
+	defer k.tellPauses()
 	k.mu.Lock()
-	if name, keeps := strings.CutPrefix(h.Host, keeperPrefix); keeps {
+	if keeps {
 		k.sighted[name] = true
+	}
+	if delete(k.paused, h.Host); h.State == rendezvous.Suspect && !keeps {
+		k.paused[h.Host] = true
 	}
 	if why != "" {
 		k.gone[h.Host] = why
@@ -156,6 +161,30 @@ func (k *keeper) sight(ctx context.Context, h membership.Sighting) {
 	k.mu.Unlock()
 	if why != "" && k.leads.Load() {
 		k.lost(ctx, h.Host, why)
+	}
+}
+
+// tellPauses makes the job agree with this keeper's gossip on which hosts are paused, if this keeper leads.
+// It compares instead of forwarding, so an event that was lost in an election is made up for.
+func (k *keeper) tellPauses() {
+	var news []job.HostPaused
+	k.mu.Lock()
+	if k.job != nil && k.leads.Load() && !k.isOver() {
+		known := k.job.PausedAgents()
+		for _, agent := range known {
+			if _, gone := k.gone[agent]; !k.paused[agent] && !gone {
+				news = append(news, job.HostPaused{Host: agent, Over: true})
+			}
+		}
+		for agent := range k.paused {
+			if !slices.Contains(known, agent) && k.job.Uses(agent) {
+				news = append(news, job.HostPaused{Host: agent})
+			}
+		}
+	}
+	k.mu.Unlock()
+	for _, e := range news {
+		_ = k.propose(e) // or the next call does
 	}
 }
 

@@ -49,6 +49,7 @@ type Options struct {
 	Guards         control.Guards
 	StartTimeout   time.Duration
 	Stall          time.Duration // without a sign of life, until a rank is replaced; 0: never
+	StallSet       bool          // Stall was asked for: a paused host has as long
 	EvictSlow      float64       // a rank that works so many times as long as others is replaced; 0: never
 	Grace          time.Duration
 	Deadline       time.Duration // from a platform's SIGTERM until ranks are killed, even while they save; 0 for none

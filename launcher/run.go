@@ -279,7 +279,7 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 	}
 	defer b.close()
 	l.broker = b.addr()
-	hosts, err := membership.Start(membership.Config{Group: "gorun " + l.job, Host: l.host, Bind: l.Bind, Key: control.GossipKey(secret), Log: logs.Library(l.out.Log, "memberlist"), Decides: true})
+	hosts, err := membership.Start(membership.Config{Group: "gorun " + l.job, Host: l.host, Bind: l.Bind, Key: control.GossipKey(secret), Log: logs.Library(l.out.Log, "memberlist"), Decides: true, Pauses: true})
 	if err != nil {
 		return job.Verdict{}, &Refusal{Status: control.StatusNoHost, Text: err.Error()}
 	}
@@ -366,8 +366,11 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 					stops.stop(job.StopAsked{Signal: n})
 				}
 			case h := <-hosts.Sightings():
-				if h.State == rendezvous.Dead {
-					e.tell(job.HostLost{Host: h.Host, Why: "it doesn't answer any more"})
+				switch h.State {
+				case rendezvous.Dead:
+					e.tell(job.HostLost{Host: h.Host, Why: job.Unanswered})
+				case rendezvous.Suspect, rendezvous.Registered:
+					e.tell(job.HostPaused{Host: h.Host, Over: h.State == rendezvous.Registered})
 				}
 			case <-e.over:
 				return
@@ -437,7 +440,12 @@ func (l *launch) rules() job.Rules {
 	if dir := l.flightFolder(l.host); dir != "" && l.host != keepersName {
 		stacks = ", in " + dir
 	}
+	var hostStall time.Duration // by default, only until gossip reports the pause
+	if l.StallSet || l.Stall != DefaultStall {
+		hostStall = l.Stall
+	}
 	return job.Rules{
+		Stall: l.Stall, HostStall: hostStall,
 		Stacks: stacks, Job: l.job, Host: l.host, NP: l.NP, Spares: l.Spares, Oversubscribe: l.Oversubscribe, Restarts: l.Restarts, GangRestarts: l.RestartsSet,
 		Gang: l.Gang, Source: l.bin.source, StartTimeout: l.StartTimeout, Grace: l.Grace,
 		Checkpoint: l.Checkpoint.Dir != "", MinNP: least, MaxNP: most, ElasticTimeout: l.ElasticTimeout, EvictSlow: l.EvictSlow,

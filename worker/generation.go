@@ -154,6 +154,10 @@ func (p *process) rejoin(ctx, watch context.Context, end context.CancelCauseFunc
 func (p *process) unlessHeldUp(ctx context.Context, over <-chan struct{}) {
 	look := time.NewTicker(plannedLook)
 	defer look.Stop()
+	bound := control.StallWorks * p.stall
+	if p.heldShards() != nil { // that rank may have the only copy of a shard to hand over
+		bound += control.StallOnlyCopy * p.stall
+	}
 	for {
 		select {
 		case <-over:
@@ -161,7 +165,7 @@ func (p *process) unlessHeldUp(ctx context.Context, over <-chan struct{}) {
 		case <-ctx.Done():
 			return
 		case <-look.C:
-			if what, since := p.doing.get(); p.stall > 0 && what == control.Waits && since >= control.StallWorks*p.stall {
+			if what, since := p.doing.get(); p.stall > 0 && what == control.Waits && since >= bound {
 				return
 			}
 		}

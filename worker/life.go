@@ -124,6 +124,7 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 	if err := s.synchronise(); err != nil {
 		return s.fail(err)
 	}
+	s.p.shards.Store(new(s.st.shards()))
 	if err := s.lend(); err != nil {
 		return s.fail(err)
 	}

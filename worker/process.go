@@ -72,8 +72,9 @@ type process struct {
 
 	emergency emergency
 	phases    phases
-	next      rendezvous.Generation // the newest generation that this process knows and has not joined
-	member    uint64                // the newest generation that it was in; 0 for none
+	next      rendezvous.Generation           // the newest generation that this process knows and has not joined
+	member    uint64                          // the newest generation that it was in; 0 for none
+	shards    atomic.Pointer[[]control.Shard] // for heartbeats
 
 	recorder recorder
 	flying   atomic.Bool         // a flight record is being written

@@ -47,9 +47,17 @@ func (p *process) pulse(every time.Duration, tell func(control.Pulse) error) {
 		select {
 		case <-tick.C:
 			what, since := p.doing.get()
-			_ = tell(control.Pulse{Member: p.self.ID, Generation: p.gen.Load(), Doing: what, ForMS: ms(since), Step: int(p.unreported.Load())}) // another follows
+			_ = tell(control.Pulse{Member: p.self.ID, Generation: p.gen.Load(), Doing: what, ForMS: ms(since), Step: int(p.unreported.Load()), Shards: p.heldShards()}) // another follows
 		case <-p.ended:
 			return
 		}
 	}
+}
+
+// heldShards returns State.shards as of the last generation that this rank has joined.
+func (p *process) heldShards() []control.Shard {
+	if shards := p.shards.Load(); shards != nil {
+		return *shards
+	}
+	return nil
 }

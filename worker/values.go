@@ -111,6 +111,9 @@ func (s *Session) release() {
 	s.p.job.Report(s.held) // a lost report costs a line of metrics, not the step
 	s.held = control.Report{}
 	s.p.unreported.Store(0)
+	if c, ok := s.p.job.(*control.Client); ok {
+		c.AwaitLease(s.ctx, s.gen.ID)
+	}
 }
 
 // finalValues is the last value of each name, and the metrics of the model that training has ended with.

@@ -47,6 +47,8 @@ type Client struct {
 	refresh  chan struct{} // asks for the order in force, after a reconnect
 	turned   turned
 	paused   atomic.Bool // the launcher has said that it stands still
+	excused  atomic.Bool // a broker was seen to be paused since keepLease last looked
+	lease    lease
 }
 
 // Dial connects to the control plane that e names and proves the job's secret to it. It
@@ -55,7 +57,7 @@ func Dial(ctx context.Context, e Env, secret [SecretBytes]byte) (*Client, error)
 	return dial(ctx, e, secret, leaseFor)
 }
 
-func dial(ctx context.Context, e Env, secret [SecretBytes]byte, lease time.Duration) (*Client, error) {
+func dial(ctx context.Context, e Env, secret [SecretBytes]byte, term time.Duration) (*Client, error) {
 	p, err := prefix(e.Job)
 	if err != nil {
 		return nil, err
@@ -82,8 +84,10 @@ func dial(ctx context.Context, e Env, secret [SecretBytes]byte, lease time.Durat
 	}
 	c.joined.Go(c.keepOrder)
 	if strings.Contains(e.Broker, ",") { // else who leads is where the broker is
-		c.joined.Go(func() { c.keepLease(lease) })
+		c.lease.term, c.lease.renewed = term, time.Now()
+		c.joined.Go(c.keepLease)
 	}
+	c.joined.Go(c.excusePauses)
 	return c, nil
 }
 

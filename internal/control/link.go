@@ -50,11 +50,26 @@ func (l *link) down(nc *nats.Conn) {
 	defer l.mu.Unlock()
 	l.drop()
 	if l.gone == nil && !l.held && l.life.Err() == nil {
-		l.gone = awake.AfterFunc(goneAfter, func() {
-			l.end(fmt.Errorf("%w: its broker was unreachable for %v", ErrLost, goneAfter))
-			nc.Close()
-		})
+		l.countDown(nc)
 	}
+}
+
+// extend restarts the time after which a connection that is down is given up.
+func (l *link) extend(nc *nats.Conn) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.gone != nil {
+		l.rest()
+		l.countDown(nc)
+	}
+}
+
+// countDown ends the link after goneAfter. It is called with mu held.
+func (l *link) countDown(nc *nats.Conn) {
+	l.gone = awake.AfterFunc(goneAfter, func() {
+		l.end(fmt.Errorf("%w: its broker was unreachable for %v", ErrLost, goneAfter))
+		nc.Close()
+	})
 }
 
 func (l *link) up() {

@@ -42,7 +42,7 @@ func (c *Client) outlast() {
 	defer context.AfterFunc(c.link.life, func() { _ = conn.Close() })()
 	c.link.hold()
 	defer func() { c.link.release(c.nc) }()
-	if _, err := conn.Write([]byte("\r\n\r\n\r\n")); err == nil {
+	if _, err := conn.Write([]byte(notAGreeting)); err == nil {
 		_, _ = io.Copy(io.Discard, conn) // its end is what it is for
 	}
 }

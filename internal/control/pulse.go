@@ -20,6 +20,15 @@ type Pulse struct {
 	ForMS      float64 `json:"for_ms"` // since when it has been doing just that
 	// Step is done, and its report waits for the program's values; 0 for none.
 	Step int `json:"step,omitempty"`
+	// Shards is what the rank holds of a state that the ranks divide. It is nil for a full replica.
+	Shards []Shard `json:"shards,omitempty"`
+}
+
+// Shard is the interval [From, To) of a divided state, with the whole state as [0, 1). Fractions stay
+// comparable when the number of ranks changes.
+type Shard struct {
+	From float64 `json:"from"`
+	To   float64 `json:"to"`
 }
 
 // For is since when the rank has been doing what it does.
@@ -28,6 +37,9 @@ func (p Pulse) For() time.Duration { return time.Duration(p.ForMS * float64(time
 // StallWorks is with how much more patience a rank is waited for that lives than one that gives
 // no sign of life: so many times as long.
 const StallWorks = 12
+
+// StallOnlyCopy is the same factor for a rank or host that holds the only copy of some state.
+const StallOnlyCopy = 120
 
 // PulseEvery is how often a rank gives a sign of life where one that gives none for stall is
 // taken for hung; 0 stands for never.

@@ -76,7 +76,7 @@ func (c *command) root() *cobra.Command {
 	f.StringVar(&o.Flight, "flight", "", "leave what ranks did last before a failure in `DIR`")
 	f.BoolVar(&o.Gang, "gang", false, "the program does not call worker.Run")
 	f.BoolVarP(&o.Quiet, "quiet", "q", false, "show nothing but why the job failed")
-	durationVar(f, &o.Stall, "stall", launcher.DefaultStall, "replace a rank that is silent for `TIME`; 0: never")
+	durationVar(f, &o.Stall, "stall", launcher.DefaultStall, "replace a rank or host silent for `TIME`; 0: never")
 	f.Float64Var(&o.EvictSlow, "evict-slow", 0, "replace a rank that works `FACTOR` times as long as others; 0: never")
 	durationVar(f, &o.StartTimeout, "start-timeout", launcher.DefaultStartTimeout, "`TIME` until worker.Run is called")
 	durationVar(f, &o.Grace, "grace", launcher.DefaultGrace, "`TIME` for ranks to end")
@@ -138,7 +138,7 @@ func (c *command) root() *cobra.Command {
 // run is gorun with a program.
 func (c *command) run(cmd *cobra.Command, args []string) (err error) {
 	o := &c.options
-	o.RestartsSet = cmd.Flags().Changed("restarts")
+	o.RestartsSet, o.StallSet = cmd.Flags().Changed("restarts"), cmd.Flags().Changed("stall")
 	if len(args) > 0 {
 		o.Program, o.Args = args[0], args[1:]
 	}

@@ -122,7 +122,7 @@ func (c *command) learn(cmd *cobra.Command, l *lesson) error {
 	}
 	o.Program, o.Own, o.Learns = self, true, true
 	o.Args = slices.Concat([]string{learnName, l.name}, l.arguments(), told, []string{"--"}, l.files)
-	o.RestartsSet = cmd.Flags().Changed("restarts")
+	o.RestartsSet, o.StallSet = cmd.Flags().Changed("restarts"), cmd.Flags().Changed("stall")
 	o.Command = os.Args[1:]
 	o.ProgramAt = cmp.Or(slices.Index(o.Command, "--")+1, len(o.Command)) // where --resume can be put
 	return c.launch()

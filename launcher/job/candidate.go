@@ -16,12 +16,14 @@ type candidate struct {
 	host       string
 	pid        int
 	started    time.Time
+	restarts   int       // that the job had counted when it was started, forgiven ones included
 	since      time.Time // of its last change of state
 	registered bool
 	record     rendezvous.Member // what it registered as
 	generation uint64            // newest that it is part of
 	fixed      bool              // its program can't go on with other ranks
 	holds      bool              // the job's state, for all that is known
+	shards     []control.Shard   // which part of it, if the ranks divide it
 	stranded   uint64            // the generation in which it has lost its connections
 	unsaved    bool              // it waits for an emergency generation before it exits
 	answered   uint64            // the newest generation in which it has announced a checkpoint
@@ -35,8 +37,11 @@ type candidate struct {
 	end        Ending
 	tail       Tail
 	stalled    string    // why it is taken for hung
+	silent     bool      // that is for missing heartbeats
 	stalledIn  uint64    // and in which generation: it may be part of later ones until it has ended
 	late       bool      // it has kept others waiting for long, which has been told
+	awaited    bool      // the job has said that it waits for this rank's state
+	awaitedAt  int       // steps done then
 	killAt     time.Time // when it is killed, if it has not ended; zero for never
 	slow       bool      // it works much longer than others, which has been told
 	evicted    bool      // another is to take its place for that

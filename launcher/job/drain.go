@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/rendezvous"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
@@ -204,12 +203,8 @@ func (j *Job) cramp(site int, e DrainAsked, now time.Time) bool {
 	if j.fits(site) == nil {
 		return true
 	}
-	survives := slices.ContainsFunc(j.gen.Members, func(m rendezvous.Member) bool {
-		c := j.members[m.ID]
-		return c.holds && !c.exited && c.host != e.Host
-	})
 	switch {
-	case !j.elsewhere(site), j.elastic() && !survives:
+	case !j.elsewhere(site), j.elastic() && !j.survives(onHost(e.Host)):
 		j.goWith(e, "there is no room elsewhere", now)
 	case j.elastic():
 		j.endAgents(site)

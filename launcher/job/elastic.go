@@ -27,19 +27,20 @@ const (
 
 // hostRecord is what the job remembers of a host.
 type hostRecord struct {
-	agent    string    // the name of the agent that counts; "" for the host's own
-	lost     time.Time // when it was, last
-	up       time.Time // since when it is there; zero for since the start
-	losses   int       // that are not forgotten
-	draining bool      // it is to have no ranks
-	closed   bool      // that is the host's own word too, which offers slots when it is over
-	leaves   bool      // it is about to go, and its agent ends once it has none
-	told     bool      // that it has none
-	roomBy   time.Time // when its ranks stay, or the job ends, unless there is room elsewhere; zero where there is
-	cramped  bool      // there was none, and they move all the same
-	idle     time.Time // since when the job has slots of it that it doesn't need; zero where that isn't so
-	holders  []Share   // agents that hold more of its slots for the job
-	shrunk   bool      // its agents were started with more slots than they hold
+	agent    string     // the name of the agent that counts; "" for the host's own
+	lost     time.Time  // when it was, last
+	up       time.Time  // since when it is there; zero for since the start
+	losses   int        // that are not forgotten
+	draining bool       // it is to have no ranks
+	closed   bool       // that is the host's own word too, which offers slots when it is over
+	leaves   bool       // it is about to go, and its agent ends once it has none
+	told     bool       // that it has none
+	roomBy   time.Time  // when its ranks stay, or the job ends, unless there is room elsewhere; zero where there is
+	cramped  bool       // there was none, and they move all the same
+	idle     time.Time  // since when the job has slots of it that it doesn't need; zero where that isn't so
+	holders  []Share    // agents that hold more of its slots for the job
+	pause    *hostPause // nil while it runs
+	shrunk   bool       // its agents were started with more slots than they hold
 }
 
 // cool is when a host that was lost may be used again.
@@ -231,7 +232,7 @@ func (j *Job) hostUp(e HostUp, now time.Time) {
 	if !j.elastic() {
 		j.short = time.Time{}
 	}
-	j.Capacity[site], s.agent, s.up = e.slots, e.agent, now
+	j.Capacity[site], s.agent, s.up, s.pause = e.slots, e.agent, now, nil
 	s.draining, s.leaves, s.told, s.cramped = false, false, false, false // else nobody had asked it
 	j.do(UseAgent{e.host, e.agent, e.hello})
 	j.at(e.host).note("host %s %s with %s", e.host, how, words.Plural(e.slots, "slot"))

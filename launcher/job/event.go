@@ -54,6 +54,22 @@ type (
 		silent bool
 		early  bool
 	}
+	// Holds: a rank's heartbeats name other shards of the state than before.
+	Holds struct {
+		Member string          `json:"member"`
+		Shards []control.Shard `json:"shards"`
+	}
+	// Awaited: a rank would be taken for hung, but it holds the only copy of some state.
+	Awaited struct {
+		Member string        `json:"member"`
+		Why    string        `json:"why"`
+		Within time.Duration `json:"within"`
+	}
+	// HostPaused: a host's kernel answers but its agent doesn't, or that is over.
+	HostPaused struct {
+		Host string `json:"host"`
+		Over bool   `json:"over,omitempty"`
+	}
 	// Slowed: a rank keeps others waiting at each step, by working longer than they do.
 	Slowed struct{ slowness }
 	// HostLost: a host doesn't answer any more, or its agent has ended.
@@ -110,6 +126,9 @@ func (Stranded) isEvent()    {}
 func (Said) isEvent()        {}
 func (Pulsed) isEvent()      {}
 func (Stalled) isEvent()     {}
+func (Holds) isEvent()       {}
+func (Awaited) isEvent()     {}
+func (HostPaused) isEvent()  {}
 func (Slowed) isEvent()      {}
 func (HostLost) isEvent()    {}
 func (StopAsked) isEvent()   {}

@@ -2,6 +2,7 @@ package job
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
@@ -95,7 +96,7 @@ func (j *Job) hostLost(host, why string, now time.Time) {
 		case len(j.lost) == len(j.Sites):
 			j.short = now
 			j.at(host).warn("host %s was lost: %s: no host is left: waiting up to %v for one, to go on from the newest checkpoint", host, why, j.ElasticTimeout)
-		case j.hasJoined() && together:
+		case j.hasJoined() && (together || slices.ContainsFunc(ranks, j.sameEvent)):
 			j.at(host).warn("host %s was lost too: %s: starting its %s on other hosts", host, why, words.Plural(len(ranks), "rank"))
 		case j.hasJoined() && j.restarts >= j.Restarts:
 			ranks[0].end = gone

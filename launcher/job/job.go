@@ -33,6 +33,9 @@ type Rules struct {
 	Grace         time.Duration
 	Checkpoint    bool   // there is a folder for checkpoints
 	Stacks        string // ", in" the folder where ranks of the launcher's host write down where they are; "" if unknown
+	// Stall is the limit from which waits for paused hosts are scaled; 0: they are never given up.
+	// HostStall is how long a host may be paused if others have its state.
+	Stall, HostStall time.Duration
 	// An elastic job has from MinNP to MaxNP ranks; both are 0 for one that is not.
 	MinNP, MaxNP   int
 	ElasticTimeout time.Duration // below MinNP, until it ends
@@ -86,7 +89,8 @@ type Job struct {
 	phrases             []string                // of the summaries of earlier phases
 	leftOut             []string                // names whose last value was not finite
 
-	attempt int // of a gang, from 1
+	attempt    int  // of a gang, from 1
+	recovering bool // no step has been done since the last restart
 
 	lost       map[int]string // hosts that are gone, and why
 	stays      map[int]*hostRecord
@@ -203,6 +207,14 @@ func (j *Job) Handle(e Event, now time.Time) []Act {
 		}
 	case Stalled:
 		j.stall(e, now)
+	case Holds:
+		if c := j.members[e.Member]; c != nil {
+			c.shards = e.Shards
+		}
+	case Awaited:
+		j.awaitRank(e)
+	case HostPaused:
+		j.hostPaused(e, now)
 	case Slowed:
 		j.slow(e, now)
 	case HostLost:
@@ -220,6 +232,7 @@ func (j *Job) Handle(e Event, now time.Time) []Act {
 	case Tick:
 	}
 	j.nextPhase(now)
+	j.giveUpPaused(now)
 	j.adapt(now)
 	j.clock(now)
 	if !j.emergency(now) && j.regroup(now) {
@@ -244,6 +257,7 @@ func (j *Job) Deadline() time.Time {
 	earlier(j.blameAt)
 	earlier(j.lateExitAt())
 	earlier(j.laggardsAt())
+	j.pauseDeadlines(earlier)
 	if j.phase == training {
 		earlier(j.starveAt())
 		earlier(j.fenced)

@@ -91,8 +91,8 @@ func (j *Job) agentOf(host string) string {
 	return host
 }
 
-// worse is the host of a link that more links of are broken, else that of the highest rank.
-// The launcher's own can't be left.
+// worse returns the host of a link to give up: one whose state others have, else the one with more
+// broken links, else that of the highest rank. The launcher's own can't be given up.
 func (j *Job) worse(l link) string {
 	var broken, top [2]int
 	for i, host := range l {
@@ -108,6 +108,9 @@ func (j *Job) worse(l link) string {
 		}
 	}
 	second := broken[1] > broken[0] || broken[1] == broken[0] && top[1] > top[0]
+	if needed := j.onlyCopy(onHost(l[0])); needed != j.onlyCopy(onHost(l[1])) {
+		second = needed
+	}
 	if l[0] == j.Host || l[1] != j.Host && second {
 		return l[1]
 	}

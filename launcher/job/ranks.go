@@ -64,7 +64,7 @@ func (j *Job) start(i int, now time.Time) {
 	if !j.usable(s.site) {
 		s.site = j.refuge()
 	}
-	c := &candidate{member: memberID(i, s.started), slot: i, rank: i, host: j.Sites[s.site], started: now, since: now}
+	c := &candidate{member: memberID(i, s.started), slot: i, rank: i, host: j.Sites[s.site], started: now, since: now, restarts: j.restarts + j.forgiven}
 	if j.hasJoined() {
 		c.settles = now.Add(settleIn)
 	}
@@ -143,6 +143,7 @@ func (j *Job) Count(r control.Report) {
 func (j *Job) report(r control.Report) {
 	j.Count(r)
 	j.repeated.heard(r.Generation, r.Step)
+	j.recovering = j.recovering && !j.recovers(r)
 	if r.Generation == j.gen.ID && !j.held {
 		j.hold()
 		j.earlier = nil // its ranks have left it
@@ -224,6 +225,9 @@ func (j *Job) stranded(e Stranded, now time.Time) {
 	}
 	if late != nil {
 		j.anew = fmt.Sprintf("rank %d (pid %d on %s) is still in its own code: others go on waiting for it", late.rank, late.pid, late.host)
+		if j.announced(late) || j.onPausedHost(late) {
+			j.anew = fmt.Sprintf("rank %d (pid %d on %s) has not connected yet: others continue to wait for it", late.rank, late.pid, late.host)
+		}
 		j.stuckFrom = 0
 		return
 	}
@@ -319,8 +323,10 @@ func (j *Job) exited(c *candidate, end Ending, now time.Time) {
 func (j *Job) replace(c *candidate, now time.Time) {
 	f := c.failure
 	useless := f == nil && c.end.Status == 0 || f != nil && deterministic(*f)
+	counts := c.end.lost == "" && !j.sameEvent(c) // hostLost counts a lost host
+	usedUp := counts && j.restarts >= j.Restarts
 	switch {
-	case j.dispensable(c) && (useless || j.restarts >= j.Restarts && c.end.lost == ""):
+	case j.dispensable(c) && (useless || usedUp):
 		cause, _ := causeOf(c, 0)
 		j.giveUp(c, cause.Detail)
 		return
@@ -328,7 +334,7 @@ func (j *Job) replace(c *candidate, now time.Time) {
 		j.blame(c, now)
 		return
 	}
-	if !j.dispensable(c) && c.ownFault() {
+	if !j.dispensable(c) && c.ownFault() && (counts || !c.silent) { // ranks that paused together are found one by one
 		if n := j.repeated.fails(cmp.Or(c.stalledIn, c.generation), j.slots[c.slot].started, j.steps, now); n >= mostAgain {
 			cause, status := causeOf(c, j.steps)
 			cause.Times = n
@@ -336,7 +342,7 @@ func (j *Job) replace(c *candidate, now time.Time) {
 			return
 		}
 	}
-	if j.restarts >= j.Restarts && c.end.lost == "" || j.fixed() && !j.dispensable(c) {
+	if usedUp || j.fixed() && !j.dispensable(c) {
 		if f != nil && f.Kind == control.KindLost {
 			if j.suspect == nil {
 				cause, status := causeOf(c, j.steps)
@@ -351,11 +357,11 @@ func (j *Job) replace(c *candidate, now time.Time) {
 	if now.Sub(c.started) > longestPause { // it lived: what has ended it is another thing
 		j.slots[c.slot].failures = 0
 	}
-	if c.end.lost == "" { // a host that is lost counts once, whatever it held
+	if counts {
 		j.restart(now)
 	}
 	s := &j.slots[c.slot]
-	if c.end.lost == "" { // nor is it the slot's failure
+	if c.end.lost == "" { // a lost host is not the slot's failure
 		s.failures++
 	}
 	s.startAt = now.Add(backOff(s.failures))

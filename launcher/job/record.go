@@ -28,6 +28,9 @@ type Record struct {
 	Said       *said              `json:"said,omitempty"`
 	HostLost   *hostLoss          `json:"host_lost,omitempty"`
 	Stalled    *stallRecord       `json:"stalled,omitempty"`
+	Holds      *Holds             `json:"holds,omitempty"`
+	Awaited    *Awaited           `json:"awaited,omitempty"`
+	HostPaused *HostPaused        `json:"host_paused,omitempty"`
 	Slow       *slowness          `json:"slow,omitempty"`
 	Signal     *signalRecord      `json:"signal,omitempty"`
 	Resize     *resizeRecord      `json:"resize,omitempty"`
@@ -111,6 +114,12 @@ func RecordOf(e Event, at time.Time) Record {
 		r.HostLost = &hostLoss{e.Host, e.Why}
 	case Stalled:
 		r.Stalled = &stallRecord{e.member, e.why, e.silent, e.early}
+	case Holds:
+		r.Holds = &e
+	case Awaited:
+		r.Awaited = &e
+	case HostPaused:
+		r.HostPaused = &e
 	case Slowed:
 		r.Slow = &e.slowness
 	case StopAsked:
@@ -153,6 +162,12 @@ func (r Record) Event() Event {
 		return HostLost{r.HostLost.Host, r.HostLost.Why}
 	case r.Stalled != nil:
 		return Stalled{r.Stalled.Member, r.Stalled.Why, r.Stalled.Silent, r.Stalled.Early}
+	case r.Holds != nil:
+		return *r.Holds
+	case r.Awaited != nil:
+		return *r.Awaited
+	case r.HostPaused != nil:
+		return *r.HostPaused
 	case r.Slow != nil:
 		return Slowed{*r.Slow}
 	case r.Signal != nil:

@@ -44,10 +44,23 @@ func (a *sameStepFailures) heard(generation uint64, step int) {
 	}
 }
 
-// restart counts that a rank, or a gang, is started anew.
+// restart counts one event after which ranks, or a gang, are restarted.
 func (j *Job) restart(now time.Time) {
 	j.restarts++
-	j.restarted, j.resteps = now, j.steps
+	j.restarted, j.resteps, j.recovering = now, j.steps, true
+}
+
+// sameEvent reports whether the loss of c belongs to the event that the last restart has counted:
+// c was already running then, and no step has been done since. A process that was started later
+// counts again, so a crash loop uses up its restarts.
+func (j *Job) sameEvent(c *candidate) bool {
+	return j.recovering && c.restarts < j.restarts+j.forgiven
+}
+
+// recovers reports whether r shows a step after the last restart. Reports of the failed generation
+// can arrive late, so during an outage only a later generation counts.
+func (j *Job) recovers(r control.Report) bool {
+	return j.outage.ends(r) || j.outage.since.IsZero() && r.Step > j.resteps
 }
 
 // forgive forgets restarts after which the job has trained for a while: in a month something

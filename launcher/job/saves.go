@@ -165,7 +165,7 @@ func (j *Job) laggardsAt() time.Time {
 func (j *Job) dropLaggards() {
 	j.saves.culled = j.gen.ID
 	laggards := slices.DeleteFunc(j.holders(), func(c *candidate) bool { return c.answered == j.gen.ID })
-	if len(laggards) == len(j.holders()) || j.least() > 0 {
+	if len(laggards) == len(j.holders()) || j.least() > 0 || j.onlyCopy(func(c *candidate) bool { return slices.Contains(laggards, c) }) {
 		return
 	}
 	for _, c := range laggards {

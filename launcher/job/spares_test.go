@@ -26,7 +26,9 @@ func TestASpareTakesADeadRanksPlace(t *testing.T) {
 	p.tell(Exited{"1.1", killed}).want("start 1.2",
 		"commit 2: 0.1 2.1 3.1", "note generation 2: rank 1 (pid 4712 on h) died; replaced by pid 4714 as rank 2", "label 2.1 1", "label 3.1 2")
 	p.tell(Drained{"1.1", Tail{}}).want("note rank 1 (host h, pid 4712) was ended by SIGKILL at step 120: a spare takes its place, another is started (restart 1 of 3)")
-	p.register("1.2").want() // the next spare
+	p.register("1.2").want()    // the next spare
+	p.tell(step("0.1", 2, 120)) // what follows is another event
+	p.did = nil
 	p.exit("0.1", killed)
 	if p.did[1] != "commit 3: 2.1 3.1 1.2" {
 		t.Fatalf("decided %q", p.did)

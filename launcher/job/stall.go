@@ -15,9 +15,6 @@ import (
 // stallSaves is control.StallWorks for a rank that writes a file.
 const stallSaves = 60
 
-// livesFor is how long a sign of life counts where nobody is taken for hung.
-const livesFor = 5 * time.Second
-
 // dumpFor is how long a hung rank has to write down where it is, after SIGQUIT.
 const dumpFor = time.Second
 
@@ -26,7 +23,11 @@ const dumpFor = time.Second
 type Stalls struct {
 	limit time.Duration // without a sign of life; 0: nobody ever hangs
 	heard map[string]heartbeat
-	gen   uint64 // that was looked at last
+	gen   uint64    // that was looked at last
+	steps int       // done at that look
+	held  bool      // Job.held at that look
+	moved time.Time // when the job was last seen to make progress; nobody has kept it waiting for longer
+	woke  time.Time // when a paused rank last came back; those that paused with it get time to follow
 }
 
 // heartbeat is a rank's last sign of life.
@@ -34,6 +35,7 @@ type heartbeat struct {
 	at      time.Time
 	pulse   control.Pulse
 	assumed bool // nothing was heard of the rank since its generation has begun
+	overdue bool // the rank has been silent for too long since then
 }
 
 // NewStalls takes ranks for hung that are silent for longer than limit; 0 for none.
@@ -49,7 +51,11 @@ func (s *Stalls) Every() time.Duration {
 // Hear takes in a sign of life. A rank that was paused counts that time too: it has done nothing for
 // longer than since it was heard last, and what it had done for so long by then.
 func (s *Stalls) Hear(p control.Pulse, now time.Time) {
-	if h, known := s.heard[p.Member]; known && !h.assumed {
+	h, known := s.heard[p.Member]
+	if h.overdue {
+		s.woke, s.moved = now, now
+	}
+	if known && !h.assumed {
 		p.ForMS = min(p.ForMS, h.pulse.ForMS+float64(now.Sub(h.at))/float64(time.Millisecond))
 	}
 	s.heard[p.Member] = heartbeat{at: now, pulse: p}
@@ -61,9 +67,14 @@ var where = map[control.Doing]string{control.Works: "is in its own code", contro
 // Find says which ranks hang. A rank does where others have to wait for it: either it gives
 // no sign of life and some rank that does is held up, or others that were as far have long
 // waited while it was about its own: a newcomer may meet all of them in the midst of that.
-// Where nobody is held up, or all are, nobody hangs.
+// Where nobody is held up, or all are, nobody hangs. Find also passes on which shards the ranks hold,
+// because heartbeats are not replicated.
 func (s *Stalls) Find(j *Job, now time.Time) []Event {
+	s.progress(j, now)
 	s.forget(j)
+	if news := s.holdings(j); len(news) > 0 {
+		return news
+	}
 	if s.limit <= 0 || j.phase != training || j.gen.ID == 0 {
 		return nil
 	}
@@ -78,7 +89,7 @@ func (s *Stalls) Find(j *Job, now time.Time) []Event {
 			return nil // the next generation is on its way
 		}
 		h, known := s.heard[m.ID]
-		if !known || h.at.Before(j.since) {
+		if !known || h.at.Before(j.since) && !h.assumed { // generations that fail for a silent rank don't extend its time
 			h = heartbeat{at: j.since, pulse: control.Pulse{Doing: control.Waits}, assumed: true}
 			s.heard[m.ID] = h
 		}
@@ -93,32 +104,84 @@ func (s *Stalls) Find(j *Job, now time.Time) []Event {
 	if left := s.lingering(j, now); len(left) > 0 {
 		return left
 	}
+	waited = min(waited, now.Sub(s.moved))
 	var silent []hanging
+	var quietOnes []string // the silent ranks, and those that are about to be
 	var busy, late hanging
 	for _, m := range j.gen.Members {
 		h := s.heard[m.ID]
 		quiet := now.Sub(h.at)
 		kept := min(h.pulse.For()+quiet, waited)
+		if quiet >= s.limit/2 {
+			quietOnes = append(quietOnes, m.ID)
+		}
 		switch {
-		case quiet >= s.limit*8/10: // it is to be named within the limit
+		case quiet >= s.named():
+			h.overdue = true
+			s.heard[m.ID] = h
 			silent = append(silent, hanging{Stalled{m.ID, silentFor(quiet), true, false}, quiet})
 		case h.pulse.Doing == control.Works && kept >= works, h.pulse.Doing == control.Saves && kept >= stallSaves*s.limit:
 			if kept > busy.since {
 				busy = hanging{Stalled{m.ID, keeps("kept", kept, h.pulse.Doing), false, false}, kept}
 			}
-		case h.pulse.Doing == control.Works && kept >= s.limit*8/10 && kept > late.since && !j.members[m.ID].late:
+		case h.pulse.Doing == control.Works && kept >= s.named() && kept > late.since && !j.members[m.ID].late:
 			late = hanging{Stalled{m.ID, keeps("keeps", kept, h.pulse.Doing), false, true}, kept}
 		}
 	}
 	switch {
+	case slices.ContainsFunc(silent, func(h hanging) bool { return j.onPausedHost(j.members[h.member]) }):
+		s.woke = now // the job decides about the host as a whole
 	case heldUp && len(silent) > 0:
-		return s.sparing(j, silent)
+		if only := j.onlyCopy(among(quietOnes...)); only || now.Sub(s.woke) >= s.named() {
+			return s.judge(j, only, silent...)
+		}
 	case busy.since > 0: // one at a time: who waits for it may be why others are late
-		return []Event{busy.Stalled}
+		return s.judge(j, j.onlyCopy(among(busy.member)), busy)
 	case late.since > 0:
 		return []Event{late.Stalled}
 	}
 	return nil
+}
+
+// named is the silence after which a rank is named, so that this happens within the limit.
+func (s *Stalls) named() time.Duration { return s.limit * 8 / 10 }
+
+// progress notices that a step was done. Heartbeats from before it describe a wait that is over.
+func (s *Stalls) progress(j *Job, now time.Time) {
+	if s.gen > 0 && (j.steps > s.steps || j.held && !s.held) {
+		s.moved = now
+		for member, h := range s.heard {
+			if h.overdue { // it took part in that step, so it is back
+				s.heard[member] = heartbeat{at: now, pulse: control.Pulse{Doing: control.Waits}, assumed: true}
+			}
+		}
+	}
+	s.steps, s.held = j.steps, j.held
+}
+
+// holdings returns the shards that heartbeats have named and that the job doesn't know yet.
+func (s *Stalls) holdings(j *Job) (news []Event) {
+	for _, c := range j.candidates() {
+		if h, heard := s.heard[c.member]; heard && !h.assumed && !slices.Equal(h.pulse.Shards, c.shards) {
+			news = append(news, Holds{c.member, h.pulse.Shards})
+		}
+	}
+	return news
+}
+
+// judge returns the events for ranks that hang. If they hold the only copy of some state, they are
+// waited for much longer first.
+func (s *Stalls) judge(j *Job, onlyCopy bool, ranks ...hanging) (all []Event) {
+	within := control.StallOnlyCopy * s.limit
+	for _, h := range ranks {
+		switch {
+		case !onlyCopy || h.since >= within:
+			all = append(all, h.Stalled)
+		case !j.announced(j.members[h.member]):
+			all = append(all, Awaited{h.member, h.why, within})
+		}
+	}
+	return all
 }
 
 // lingering finds ranks that the job has released, and that neither end nor give a sign of life. The others
@@ -137,7 +200,7 @@ func (s *Stalls) lingering(j *Job, now time.Time) (all []Event) {
 		if h, known := s.heard[c.member]; !known {
 			s.heard[c.member] = heartbeat{at: now, assumed: true}
 		} else if quiet := now.Sub(h.at); quiet >= limit {
-			all = append(all, Stalled{c.member, silentFor(quiet), true, false})
+			all = append(all, s.judge(j, j.onlyCopy(among(c.member)), hanging{Stalled{c.member, silentFor(quiet), true, false}, quiet})...)
 		}
 	}
 	return all
@@ -150,16 +213,16 @@ func silentFor(d time.Duration) string {
 	return fmt.Sprintf("gave no sign of life for %v (is it stopped?)", round(d))
 }
 
-// Explain says of a rank that could not connect for whom it has waited: one that lives, and
-// is still at what it did in an earlier generation.
-func (s *Stalls) Explain(e Event, j *Job, now time.Time) Event {
+// Explain says of a rank that could not connect for whom it has waited: one that has not been heard in
+// this generation, because it is busy or paused. Find decides how long that may last.
+func (s *Stalls) Explain(e Event, j *Job, _ time.Time) Event {
 	stranded, is := e.(Stranded)
 	if !is || stranded.Stranded.Generation != j.gen.ID {
 		return e
 	}
 	for _, m := range j.gen.Members {
 		h, heard := s.heard[m.ID]
-		if heard && now.Sub(h.at) < livesFor && h.pulse.Generation < j.gen.ID && m.ID != stranded.Stranded.Member {
+		if heard && h.pulse.Generation < j.gen.ID && m.ID != stranded.Stranded.Member {
 			stranded.late = m.ID
 		}
 	}
@@ -175,27 +238,6 @@ func keeps(verb string, since time.Duration, doing control.Doing) string {
 type hanging struct {
 	Stalled
 	since time.Duration
-}
-
-// sparing leaves out the last rank that has the job's state: without it all that was trained
-// since the newest checkpoint is lost. It is waited for as long as if it lived.
-func (s *Stalls) sparing(j *Job, silent []hanging) (all []Event) {
-	holders := 0
-	for _, m := range j.gen.Members {
-		if j.members[m.ID].holds {
-			holders++
-		}
-	}
-	for _, h := range silent {
-		if j.members[h.member].holds {
-			if holders == 1 && h.since < control.StallWorks*s.limit {
-				continue
-			}
-			holders--
-		}
-		all = append(all, h.Stalled)
-	}
-	return all
 }
 
 // forget leaves out who is in the newest generation no more, unless it has yet to end.
@@ -237,7 +279,7 @@ func (j *Job) stall(e Stalled, now time.Time) {
 		}
 		return
 	}
-	c.stalled, c.stalledIn, c.killAt = e.why, c.generation, now
+	c.stalled, c.silent, c.stalledIn, c.killAt = e.why, e.silent, c.generation, now
 	j.outage.begin(j.gen.ID, now)
 	if !e.silent {
 		cause, _ := causeOf(c, j.steps)

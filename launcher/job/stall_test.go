@@ -84,7 +84,9 @@ func TestTheLastWithTheStateIsNotEnded(t *testing.T) {
 			s.Hear(control.Pulse{Member: member, Doing: l.doing, ForMS: float64(l.since.Milliseconds())}, p.now.Add(-l.ago))
 		}
 		for _, e := range s.Find(p.job, p.now) {
-			found = append(found, e.(Stalled).member)
+			if stalled, ended := e.(Stalled); ended {
+				found = append(found, stalled.member)
+			}
 		}
 		return found
 	}
@@ -101,8 +103,8 @@ func TestTheLastWithTheStateIsNotEnded(t *testing.T) {
 	if got := find(map[string]life{"0.1": busy, "1.1": waits(2 * time.Minute), "2.2": waits(2 * time.Minute)}); !slices.Equal(got, []string{"0.1"}) {
 		t.Errorf("%v are ended, want 0.1, for which 1.1 has waited for 2 min", got)
 	}
-	if got := find(map[string]life{"0.1": silent, "1.1": silent, "2.2": waits(3 * time.Second)}); len(got) != 1 {
-		t.Errorf("%v of two that are silent are ended, want one", got)
+	if got := find(map[string]life{"0.1": silent, "1.1": silent, "2.2": waits(3 * time.Second)}); got != nil {
+		t.Errorf("%v of two that are silent are ended, though the other may never come back", got)
 	}
 	p.exit("0.1", killed).register("0.2")
 	for _, last := range []life{busy, silent} {
@@ -110,7 +112,7 @@ func TestTheLastWithTheStateIsNotEnded(t *testing.T) {
 			t.Errorf("%v are ended, and nobody has the state any more", got)
 		}
 	}
-	silent.ago = 2 * time.Minute
+	silent.ago = 10 * time.Minute
 	if got := find(map[string]life{"0.2": waits(time.Hour), "1.1": silent, "2.2": waits(time.Hour)}); !slices.Equal(got, []string{"1.1"}) {
 		t.Errorf("%v are ended, want 1.1, which gives no sign of life", got)
 	}

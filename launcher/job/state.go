@@ -62,6 +62,13 @@ func (j *Job) HostOf(agent string) string {
 	return ""
 }
 
+// Uses reports whether an agent is that of one of the job's hosts, and that host is not lost.
+func (j *Job) Uses(agent string) bool {
+	site := j.siteOf(agent)
+	_, gone := j.lost[site]
+	return site >= 0 && !gone
+}
+
 // HostOfMember is the host of a candidate; "" where the job has none.
 func (j *Job) HostOfMember(member string) string {
 	if c := j.members[member]; c != nil {

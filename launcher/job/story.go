@@ -51,12 +51,6 @@ func (j *Job) Story(e Event, acts []Act) (told []control.Event) {
 			name := j.Sites[site]
 			host(control.EventHostLost, name, cmp.Or(noteAfter(acts, "host "+name+" was lost: "), words.Line(e.Why)))
 		}
-	case Stranded:
-		for _, name := range j.Sites {
-			if why := noteAfter(acts, "host "+name+" was lost: "); why != "" {
-				host(control.EventHostLost, name, why)
-			}
-		}
 	case Saved:
 		switch saved := e.Saved; {
 		case saved.Error != "":
@@ -91,9 +85,17 @@ func (j *Job) Story(e Event, acts []Act) (told []control.Event) {
 			}
 		}
 	}
+	_, reported := e.(HostLost)
 	for _, a := range acts {
 		switch a := a.(type) {
 		case Note:
+			if why, lost := strings.CutPrefix(a.Line, "host "+a.Host+" was lost"); lost && !reported { // for a broken link or a long pause
+				_, why, _ = strings.Cut(why, ": ")
+				host(control.EventHostLost, a.Host, why)
+			}
+			if strings.Contains(a.Line, awaitedNote) {
+				add(control.EventSlow, func(e *control.Event) { e.Rank, e.Host, e.Detail = a.Rank, a.Host, a.Line })
+			}
 			if name, drained := strings.CutSuffix(a.Line, drainedNote); drained {
 				host(control.EventDrained, strings.TrimPrefix(name, "host "), a.Line)
 			}

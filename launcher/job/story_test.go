@@ -65,10 +65,10 @@ func TestStory(t *testing.T) {
 			r.Sites, r.Placed, r.Capacity, r.Restarts = []string{"h", "h2"}, []int{0, 0, 1}, []int{2, 2}, 1
 		})
 		p.tell(HostLost{"h2", "its agent has ended"}, HostLost{"h2", "it doesn't answer any more"}, HostLost{"h9", "unheard of"})
-		p.exit("0.1", Ending{Status: 3})
+		p.exit("2.2", Ending{Status: 3}) // started after the loss, so it is another event
 		p.wait(time.Minute)
 		want(t, p, "generation g1 n3 s0",
 			"host-lost g1 n3 s0 (rank -1 on h2): its agent has ended: starting its 1 rank on other hosts (restart 1 of 1)",
-			"rank-lost g1 n3 s0 (rank 0 on h): rank 0 (host h, pid 4711) exited with status 3: the job ends")
+			"rank-lost g1 n3 s0 (rank 2 on h): rank 2 (host h, pid 4714) exited with status 3: the job ends")
 	})
 }

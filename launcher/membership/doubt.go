@@ -45,7 +45,7 @@ func (m *Membership) ask(ctx context.Context, s Sighting) {
 	tick := time.NewTicker(doubtEvery)
 	defer tick.Stop()
 	for n := 1; m.observer.doubted(s); n++ {
-		if !m.answers(ctx, s) {
+		if !m.answers(ctx, s) && !m.awaitPaused(ctx, s) {
 			if ctx.Err() == nil { // else it is this one that is going
 				m.observer.convict(s)
 			}

@@ -30,6 +30,7 @@ type Membership struct {
 	observer *observer
 	stop     context.CancelFunc
 	still    time.Duration // for a process that doesn't answer, on a host that does
+	pauses   bool          // Config.Pauses
 	settle   chan struct{} // one token if others were joined and not all they know has come
 	joined   sync.WaitGroup
 	closing  sync.Once
@@ -82,7 +83,7 @@ func Start(cfg Config) (*Membership, error) {
 	if cfg.Patience > 0 {
 		still = doubtLong
 	}
-	m := &Membership{still: still, self: cfg.Host, addr: list.LocalNode().Address(), list: list, observer: o, stop: stop, settle: make(chan struct{}, 1)}
+	m := &Membership{still: still, pauses: cfg.Pauses, self: cfg.Host, addr: list.LocalNode().Address(), list: list, observer: o, stop: stop, settle: make(chan struct{}, 1)}
 	m.joined.Go(func() { o.deliver(ctx) })
 	m.joined.Go(func() { m.settles(ctx) })
 	m.joined.Go(func() { m.doubts(ctx) })

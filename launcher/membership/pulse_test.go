@@ -14,7 +14,13 @@ import (
 // decider is a member that looks at all others itself, and has done so.
 func decider(t *testing.T, others ...string) *Membership {
 	t.Helper()
-	m, err := Start(Config{Group: "j1", Host: "h1", Bind: "127.0.0.1", Key: append([]byte{1}, make([]byte, 31)...), Decides: true})
+	return deciderWith(t, false, others...)
+}
+
+// deciderWith is decider with Config.Pauses.
+func deciderWith(t *testing.T, pauses bool, others ...string) *Membership {
+	t.Helper()
+	m, err := Start(Config{Group: "j1", Host: "h1", Bind: "127.0.0.1", Key: append([]byte{1}, make([]byte, 31)...), Decides: true, Pauses: pauses})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,7 @@ import (
 // suggests, others decide.
 type Sighting struct {
 	Host, Addr string
-	State      rendezvous.State // Registered, Dead or Leaving
+	State      rendezvous.State // Registered, Dead or Leaving; with Config.Pauses also Suspect
 	Since      time.Time
 	Meta       []byte // what it tells of itself, while it is Registered
 }
@@ -34,6 +34,9 @@ type Config struct {
 	// Decides has this host look at each of the others ten times a second, so that it misses one that is
 	// off or cut off within 0.7 s. It is for the few that decide what follows.
 	Decides bool
+	// Pauses reports a host as Suspect instead of Dead for as long as its kernel still accepts connections
+	// to its process. Registered follows when it answers again, and Dead when the kernel stops answering.
+	Pauses bool
 }
 
 var (

@@ -90,6 +90,13 @@ func take(d *streamLimiter, over <-chan struct{}) {
 // port is open, as a process that is stopped.
 func stoppable(t *testing.T) (a *Membership, still func(bool)) {
 	t.Helper()
+	a, still, _ = pausable(t, false)
+	return a, still
+}
+
+// pausable is stoppable with Config.Pauses, and with a function that ends h2.
+func pausable(t *testing.T, pauses bool) (a *Membership, still func(bool), end func()) {
+	t.Helper()
 	logger := log.New(io.Discard, "", 0)
 	d, err := openStreamLimiter("127.0.0.1", 0, logger)
 	if err != nil {
@@ -104,7 +111,7 @@ func stoppable(t *testing.T) (a *Membership, still func(bool)) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
+	end = sync.OnceFunc(func() {
 		over := make(chan struct{})
 		var unheard sync.WaitGroup
 		unheard.Go(func() { take(d, over) })
@@ -112,11 +119,12 @@ func stoppable(t *testing.T) (a *Membership, still func(bool)) {
 		close(over)
 		unheard.Wait()
 	})
-	return decider(t, list.LocalNode().Address()), func(on bool) {
+	t.Cleanup(end)
+	return deciderWith(t, pauses, list.LocalNode().Address()), func(on bool) {
 		if on {
 			g.but.Store(new(string))
 		} else {
 			g.but.Store(nil)
 		}
-	}
+	}, end
 }

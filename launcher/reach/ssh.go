@@ -41,9 +41,16 @@ const (
 	outputBytes = 1 << 20
 )
 
+// How many of ssh's probes, two seconds apart, may go unanswered. A paused host's sshd answers none, and
+// ending the connection would end its ranks. So the job decides when an agent's host is lost.
+const (
+	commandProbes = 2
+	agentProbes   = 24 * 60 * 60 / 2
+)
+
 // Start returns when gorun runs on the host and has its configuration, or says why it doesn't.
 func (s SSH) Start(ctx context.Context, host string, config []byte) (*Agent, error) {
-	a, err := s.login(ctx, host, func(a *Agent) error { return a.serve(config, 1) })
+	a, err := s.login(ctx, host, agentProbes, func(a *Agent) error { return a.serve(config, 1) })
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +60,7 @@ func (s SSH) Start(ctx context.Context, host string, config []byte) (*Agent, err
 
 // Output is what gorun, run on the host, writes to standard output.
 func (s SSH) Output(ctx context.Context, host string) (out []byte, err error) {
-	a, err := s.login(ctx, host, func(a *Agent) (err error) {
+	a, err := s.login(ctx, host, commandProbes, func(a *Agent) (err error) {
 		_ = a.in.Close() // there is nothing for it to read
 		if out, err = io.ReadAll(io.LimitReader(a.out, outputBytes)); err == nil && len(out) == 0 {
 			err = errors.New("ended without a word")
@@ -68,7 +75,7 @@ func (s SSH) Output(ctx context.Context, host string) (out []byte, err error) {
 }
 
 // login has the host run gorun, and talk do what there is to do with it.
-func (s SSH) login(ctx context.Context, host string, talk func(*Agent) error) (*Agent, error) {
+func (s SSH) login(ctx context.Context, host string, probes int, talk func(*Agent) error) (*Agent, error) {
 	program, err := s.program()
 	if err != nil {
 		return nil, err
@@ -80,7 +87,7 @@ func (s SSH) login(ctx context.Context, host string, talk func(*Agent) error) (*
 	}
 	words := append(s.command(), "-T",
 		"-o", "BatchMode=yes", "-o", fmt.Sprintf("ConnectTimeout=%d", max(1, int(connect.Seconds()))),
-		"-o", "ServerAliveInterval=2", "-o", "ServerAliveCountMax=2",
+		"-o", "ServerAliveInterval=2", "-o", fmt.Sprintf("ServerAliveCountMax=%d", probes),
 		"--", host, bootstrap)
 	bounds := s.bounds.orDefault()
 	a, err := start(host, words, nil, bounds.leave)

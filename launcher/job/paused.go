@@ -1,0 +1,100 @@
+package job
+
+import (
+	"time"
+
+	"github.com/gorun-ml/gorun/internal/control"
+)
+
+// A host is paused when its kernel accepts connections but its agent doesn't answer, as when it swaps
+// or its container is frozen. It is given up after Rules.HostStall, or much later if it holds the only copy.
+
+// pauseNoticed is about how long a host has been paused when gossip reports it.
+const pauseNoticed = 2 * time.Second
+
+// Unanswered is why a host is lost that has not said that it leaves.
+const Unanswered = "it doesn't answer any more"
+
+// hostPause is what the job knows of a paused host.
+type hostPause struct {
+	since     time.Time
+	briefly   time.Time // until when it is waited for even if others have its state
+	steps     int       // done at since
+	announced bool
+}
+
+// hostPaused records that a host is paused, or runs again.
+func (j *Job) hostPaused(e HostPaused, now time.Time) {
+	if !j.Uses(e.Host) {
+		return
+	}
+	site := j.siteOf(e.Host)
+	s := j.stayAt(site)
+	switch {
+	case !e.Over && s.pause == nil:
+		since := now.Add(-pauseNoticed)
+		s.pause = &hostPause{since: since, briefly: since.Add(j.HostStall), steps: j.steps}
+	case e.Over && s.pause != nil:
+		if s.pause.announced {
+			j.at(j.Sites[site]).note("host %s answers again after %v", j.Sites[site], round(now.Sub(s.pause.since)))
+		}
+		s.pause = nil
+		for _, other := range j.stays { // hosts that paused together don't wake at the same instant
+			if other.pause != nil {
+				other.pause.briefly = now.Add(max(j.HostStall, pauseNoticed))
+			}
+		}
+	}
+}
+
+// PausedAgents returns the agents whose hosts the job takes for paused.
+func (j *Job) PausedAgents() (agents []string) {
+	for site, host := range j.Sites {
+		if j.pauseOf(site) != nil {
+			agents = append(agents, j.agentOf(host))
+		}
+	}
+	return agents
+}
+
+// pauseOf returns the pause of a host, or nil if it runs or is lost.
+func (j *Job) pauseOf(site int) *hostPause {
+	if _, gone := j.lost[site]; gone || j.stays[site] == nil {
+		return nil
+	}
+	return j.stays[site].pause
+}
+
+// onPausedHost reports whether c's host is paused.
+func (j *Job) onPausedHost(c *candidate) bool { return j.pauseOf(j.slots[c.slot].site) != nil }
+
+// pauseDeadlines calls at with each time at which a paused host may have to be given up.
+func (j *Job) pauseDeadlines(at func(time.Time)) {
+	for site := range j.Sites {
+		if p := j.pauseOf(site); p != nil && j.Stall > 0 {
+			at(p.briefly)
+			at(p.since.Add(control.StallOnlyCopy * j.Stall))
+		}
+	}
+}
+
+// giveUpPaused gives up the paused hosts whose time is over. It judges them together, because none of
+// them is sure to come back.
+func (j *Job) giveUpPaused(now time.Time) {
+	for site, host := range j.Sites {
+		p := j.pauseOf(site)
+		if p == nil || j.Stall == 0 || now.Before(p.briefly) {
+			continue
+		}
+		if j.steps > p.steps { // only its agent is paused, or it has begun to wake
+			p.since, p.steps = now, j.steps
+		}
+		switch within := control.StallOnlyCopy * j.Stall; {
+		case !j.onlyCopy(j.onPausedHost) || now.Sub(p.since) >= within:
+			j.hostLost(j.agentOf(host), Unanswered, now)
+		case !p.announced:
+			p.announced = true
+			j.at(host).warn("host %s doesn't answer, but its kernel does (is it paused?)%s%v (see --stall)", host, awaitedNote, within)
+		}
+	}
+}

@@ -1,0 +1,53 @@
+package job
+
+import (
+	"testing"
+	"time"
+
+	"github.com/gorun-ml/gorun/internal/control"
+)
+
+// wantRestarts checks that the job still trains, and how many restarts it has counted.
+func (p *play) wantRestarts(n int) {
+	p.t.Helper()
+	if p.job.phase != training || p.job.restarts != n {
+		p.t.Fatalf("%d restarts in phase %d (%v), want %d and training", p.job.restarts, p.job.phase, p.job.cause, n)
+	}
+}
+
+func TestRanksLostTogetherCountOnce(t *testing.T) {
+	p := started(t, func(r *Rules) { r.Restarts = 2 })
+	p.tell(step("0.1", 1, 50))
+	p.exit("0.1", killed).tell(step("1.1", 1, 51)) // a report that was on its way
+	p.exit("1.1", killed).exit("2.1", killed).wantRestarts(1)
+
+	// The job goes back to a checkpoint. A step that is done again ends the event too.
+	p.register("0.2", "1.2", "2.2").wait(time.Second).tell(step("0.2", 2, 41))
+	p.exit("0.2", killed).wantRestarts(2)
+	p.exit("1.2", killed).wantRestarts(2)
+	p.wait(time.Second).register("0.3", "1.3").tell(step("2.2", 3, 42))
+	if p.exit("2.2", killed); p.job.cause == nil {
+		t.Error("a third event has not ended a job with 2 restarts")
+	}
+}
+
+func TestRanksThatPauseTogetherCountOnce(t *testing.T) {
+	p := newPlay(t, func(r *Rules) { r.NP, r.Restarts = 6, 1 })
+	p.register("0.1", "1.1", "2.1", "3.1", "4.1", "5.1").tell(step("0.1", 1, 50))
+	for slot := 2; slot < 6; slot++ { // each is found in another generation
+		p.tell(Stalled{member: memberID(slot, 1), why: silentFor(4 * time.Second), silent: true})
+		p.exit(memberID(slot, 1), killed).register(memberID(slot, 2)).wait(4 * time.Second).wantRestarts(1)
+	}
+}
+
+func TestACrashLoopUsesUpItsRestarts(t *testing.T) {
+	p := started(t, nil)
+	for n := 1; n <= 4; n++ {
+		p.wantRestarts(n - 1)
+		for slot := range 3 {
+			p.exit(memberID(slot, n), killed)
+		}
+		p.wait(time.Second).register(memberID(0, n+1), memberID(1, n+1), memberID(2, n+1))
+	}
+	p.wantCause(137, control.KindSignal, "SIGKILL")
+}

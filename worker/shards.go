@@ -1,0 +1,50 @@
+package worker
+
+import "github.com/gorun-ml/gorun/internal/control"
+
+// shards returns what this rank holds of a state that the ranks divide, so that the launcher knows
+// whose loss would lose state. It returns nil if the rank has all of it. That includes ShareState: the
+// host's copy lasts as long as any rank maps it.
+func (st *State) shards() []control.Shard {
+	switch h := st.held.(type) {
+	case *roles:
+		return shardsOf(h.count(), func(role int) bool { return role == h.role || h.copies[role] != nil })
+	case *sharded:
+		return h.shards()
+	case *scattered:
+		return h.shards()
+	case *tables:
+		held := []control.Shard{{}}
+		for _, share := range h.shares {
+			held = append(held, shardOf(share.part, share.parts))
+		}
+		return held
+	}
+	return nil
+}
+
+// shards numbers the parameters in the order in which they are dealt, so a rank has few ranges.
+func (d *sharded) shards() []control.Shard {
+	return shardsOf(len(d.order), func(i int) bool { return d.parts[d.order[i]].optimizer != nil })
+}
+
+// shardOf returns piece i of n.
+func shardOf(i, n int) control.Shard {
+	return control.Shard{From: float64(i) / float64(n), To: float64(i+1) / float64(n)}
+}
+
+// shardsOf returns the pieces of n for which has is true, with neighbours merged. The first shard may be
+// empty: a rank that holds nothing must not look like a full replica.
+func shardsOf(n int, has func(i int) bool) []control.Shard {
+	held := []control.Shard{{}}
+	for i := range n {
+		switch s, last := shardOf(i, n), &held[len(held)-1]; {
+		case !has(i):
+		case last.To == s.From:
+			last.To = s.To
+		default:
+			held = append(held, s)
+		}
+	}
+	return held
+}

@@ -110,7 +110,7 @@ var shown = []struct{ fault, file, words string }{
 	{"`--checkpoint` names a store that gorun can't use, such as `hdfs://`", "launcher/gorun/testdata/script/platforms.txtar", "What is no path of a file would become a folder of that name."},
 	{"the object store fails or hangs now and then", "worker/checkpoint/bucket_test.go", "func TestUnreliableBucket"},
 	{"two jobs publish one step in an object store", "worker/checkpoint/bucket_test.go", "func TestBucketIsPublishedToOnce"},
-	{"hosts don't share the folder", "worker/checkpoint/shard_test.go", "func TestFoldersThatAreNotShared"},
+	{"hosts don't share the folder", "launcher/gorun/testdata/script/preflight.txtar", "a folder that all hosts share"},
 	{"the disk hangs", "worker/checkpoint/saver_test.go", "func TestHangingDisk"},
 }
 

@@ -30,9 +30,6 @@ func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank i
 		giveUp(fmt.Errorf("not all ranks connected within %v: %w", meshTimeout, transport.ErrLost))
 	})
 	p.doing.stay(waits)
-	if gen.Emergency {
-		p.announceSave(ctx, p.phases.steps()+st.step)
-	}
 	mesh, err := p.fabric.Mesh(connected, gen.ID, rank, peers)
 	bound.Stop()
 	if err != nil {

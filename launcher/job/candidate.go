@@ -26,7 +26,6 @@ type candidate struct {
 	shards     []control.Shard   // which part of it, if the ranks divide it
 	stranded   uint64            // the generation in which it has lost its connections
 	unsaved    bool              // it waits for an emergency generation before it exits
-	answered   uint64            // the newest generation in which it has announced a checkpoint
 	finished   uint64            // the generation it has sent a finish record for
 	summary    []string
 	released   bool             // the job has become smaller, and needs it no more

@@ -131,8 +131,9 @@ func TestAnEmergencyCheckpointWaitsForTheOnlyCopy(t *testing.T) {
 	for pieces, kills := range map[int]bool{0: true, 1: false} { // what rank 2 holds
 		p := started(t, func(r *Rules) { r.Checkpoint = true }).holding(2, []int{0}, []int{1 - pieces}, []int{pieces})
 		p.tell(step("0.1", 1, 7), StopAsked{Signal: syscall.SIGTERM}, Stranded{Stranded: control.Stranded{Member: "0.1", Generation: 1, Unsaved: 7}})
-		p.tell(Saved{control.Saved{Generation: 2, Step: 7, Pending: "0.1"}}, Saved{control.Saved{Generation: 2, Step: 7, Pending: "1.1"}})
-		if p.wait(20 * time.Second); slices.Contains(p.did, "SIGKILL 2.1") != kills {
+		waits := life{doing: control.Waits, since: 6 * time.Second}
+		p.wait(6*time.Second).look(NewStalls(time.Minute), map[string]life{"0.1": waits, "1.1": waits, "2.1": {doing: control.Works, since: 6 * time.Second}})
+		if slices.Contains(p.did, "SIGKILL 2.1") != kills {
 			t.Errorf("rank 2 with piece %d: want killed to be %v: %q", pieces, kills, p.did)
 		}
 	}

@@ -66,6 +66,23 @@ func (w *ending) exit(p *modelRank, how Ending) {
 	}
 }
 
+// watch sends the heartbeats of a second, and has the job look for ranks that hang.
+func (w *ending) watch(stalls *Stalls) {
+	for _, p := range w.live() {
+		pulse := control.Pulse{Member: p.member, Generation: p.knows, Doing: control.Saves}
+		if _, together := w.session(w.current()); !together {
+			pulse.Doing, pulse.ForMS = control.Waits, float64(w.now.Sub(w.hungAt).Milliseconds())
+		}
+		if !p.hangs || w.now.Equal(w.hungAt) {
+			stalls.Hear(pulse, w.now)
+		}
+	}
+	for _, e := range stalls.Find(w.job, w.now) {
+		w.tell(e)
+	}
+	w.after(1000, func() { w.watch(stalls) })
+}
+
 func (w *ending) current() rendezvous.Generation { return w.gens[len(w.gens)-1] }
 
 // leave ends a rank with a failure, after an emergency checkpoint if it has unsaved steps.
@@ -140,7 +157,6 @@ func (w *ending) learn(p *modelRank, g rendezvous.Generation) {
 		w.exit(p, well)
 	case !has(g, p):
 	case g.Emergency:
-		w.send(p, Saved{control.Saved{Generation: g.ID, Step: p.step, Pending: p.member}})
 		w.proceed()
 	case p.failure != nil:
 		w.leave(p, *p.failure)

@@ -80,8 +80,9 @@ var endings = map[string]func(w *ending){
 	},
 	"long evaluation": func(w *ending) { w.pause = time.Duration(w.r.IntN(300)) * time.Second },
 	"hanging rank": func(w *ending) {
-		if w.job.phase == stopping && len(w.live()) > 1 && !w.hung && !w.writing {
-			w.some(func(p *modelRank) { p.hangs, w.hung = true, true })
+		if w.job.phase == stopping && len(w.live()) > 1 && len(w.gens) > 0 && w.hungAt.IsZero() {
+			w.some(func(p *modelRank) { p.hangs, w.hungAt = true, w.now })
+			w.watch(NewStalls(5 * time.Second))
 		}
 	},
 	"full disk": func(w *ending) { w.full = true },
@@ -103,7 +104,7 @@ type ending struct {
 	forcedAt time.Time     // from when the job may kill its ranks regardless; zero for never
 	ctrlC    int           // times that it was pressed
 	hostGone bool
-	hung     bool
+	hungAt   time.Time // when a rank began to hang; zero if none has
 
 	busy        uint64 // the generation that is in a step or a save
 	writing     bool   // it is in a save

@@ -256,7 +256,6 @@ func (j *Job) Deadline() time.Time {
 	earlier(j.giveUpAt)
 	earlier(j.blameAt)
 	earlier(j.lateExitAt())
-	earlier(j.laggardsAt())
 	j.pauseDeadlines(earlier)
 	if j.phase == training {
 		earlier(j.starveAt())
@@ -350,9 +349,6 @@ func (j *Job) clock(now time.Time) {
 	}
 	if due(j.lateExitAt()) {
 		j.announceLateExit()
-	}
-	if due(j.laggardsAt()) {
-		j.dropLaggards()
 	}
 	if due(j.killAt) {
 		j.expire(now)

@@ -285,7 +285,7 @@ func (j *Job) finished() (g rendezvous.Generation, all bool) {
 	for _, g := range append(j.earlier[:len(j.earlier):len(j.earlier)], j.gen) {
 		if !slices.ContainsFunc(g.Members, func(m rendezvous.Member) bool {
 			c := j.members[m.ID]
-			return c == nil || c.finished != g.ID
+			return c == nil || c.finished != g.ID || c.end.Status != 0 // then its work after worker.Run is not done
 		}) {
 			return g, true
 		}

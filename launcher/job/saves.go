@@ -3,8 +3,6 @@ package job
 import (
 	"cmp"
 	"fmt"
-	"slices"
-	"syscall"
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
@@ -35,7 +33,6 @@ type saves struct {
 	failure   string        // why there will be no last checkpoint
 	fallback  string        // a copy of the checkpoint that could not be written
 	unwritten bool          // the reason is that it could not be written
-	culled    uint64        // the newest emergency generation whose laggards were dealt with
 }
 
 // recordSave takes in a rank's report on a checkpoint.
@@ -47,7 +44,7 @@ func (j *Job) recordSave(s control.Saved, now time.Time) {
 	switch {
 	case s.Pending != "":
 		if c := j.members[s.Pending]; c != nil {
-			c.answered, c.holds = max(c.answered, s.Generation), true
+			c.holds = true
 		}
 		v.progress, v.concluded = now, v.concluded && s.Step <= v.step
 		return
@@ -132,14 +129,14 @@ func (j *Job) emergency(now time.Time) bool {
 		return false
 	}
 	var live []rendezvous.Member
-	asked, stranded := false, false
+	asked, stranded := j.gen.Emergency && j.saving(), false // the rank that asked may have died since
 	for _, m := range j.gen.Members {
 		if c := j.members[m.ID]; c.state() == rendezvous.Registered && c.stalled == "" {
 			live = append(live, m)
 			asked, stranded = asked || c.unsaved, stranded || c.stranded == j.gen.ID
 		}
 	}
-	if !asked || j.gen.Emergency && !stranded && len(live) == len(j.gen.Members) {
+	if asked = asked && len(live) > 0; !asked || j.gen.Emergency && !stranded && len(live) == len(j.gen.Members) {
 		return asked
 	}
 	why := fmt.Sprintf("%s for an emergency checkpoint", words.Plural(len(live), "rank"))
@@ -147,32 +144,27 @@ func (j *Job) emergency(now time.Time) bool {
 	return true
 }
 
-// laggardsAt returns when the ranks of an emergency generation stop waiting for those that have
-// not joined it, or zero for never.
-func (j *Job) laggardsAt() time.Time {
-	if !j.gen.Emergency || j.phase != stopping || j.saves.culled == j.gen.ID {
-		return time.Time{}
+// holdUpSave returns the ranks that keep the others from saving the last checkpoint, if the others hold
+// all of the state. A job that is ending has no use for them, so they get no longer than a silent rank does.
+func (s *Stalls) holdUpSave(j *Job, now time.Time) (all []Event) {
+	limit := max(min(s.limit, j.Grace), 3*control.PulseEvery(s.limit))
+	var late []string
+	waiting := false
+	for _, c := range j.holders() {
+		h := s.heard[c.member]
+		switch quiet := now.Sub(h.at); {
+		case h.at.IsZero():
+		case quiet >= limit, h.pulse.Doing == control.Works && h.pulse.For()+quiet >= limit:
+			late = append(late, c.member)
+			all = append(all, Stalled{member: c.member, why: "kept the others from saving a checkpoint", silent: true})
+		case h.pulse.Doing == control.Waits && h.pulse.For()+quiet >= limit/2:
+			waiting = true
+		}
 	}
-	wait := j.Grace
-	if !j.deadline.IsZero() {
-		wait = min(wait, j.deadline.Sub(j.since)/4)
+	if !waiting || j.onlyCopy(among(late...)) {
+		return nil
 	}
-	return j.since.Add(wait)
-}
-
-// dropLaggards kills the ranks that keep an emergency generation waiting, if the others hold the
-// whole state.
-func (j *Job) dropLaggards() {
-	j.saves.culled = j.gen.ID
-	laggards := slices.DeleteFunc(j.holders(), func(c *candidate) bool { return c.answered == j.gen.ID })
-	if len(laggards) == len(j.holders()) || j.least() > 0 || j.onlyCopy(func(c *candidate) bool { return slices.Contains(laggards, c) }) {
-		return
-	}
-	for _, c := range laggards {
-		c.stalled = "did not join the emergency checkpoint"
-		j.about(c).warn("rank %d (pid %d on %s) does not answer: it is killed, and the others save without it", c.rank, c.pid, c.host)
-		j.do(Signal{c.member, syscall.SIGKILL})
-	}
+	return all
 }
 
 // judgeSaves adds to a verdict what was not saved. A stop whose checkpoint could not be written

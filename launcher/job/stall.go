@@ -75,6 +75,9 @@ func (s *Stalls) Find(j *Job, now time.Time) []Event {
 	if news := s.holdings(j); len(news) > 0 {
 		return news
 	}
+	if s.limit > 0 && j.saving() {
+		return s.holdUpSave(j, now)
+	}
 	if s.limit <= 0 || j.phase != training || j.gen.ID == 0 {
 		return nil
 	}
@@ -268,7 +271,7 @@ func (j *Job) stall(e Stalled, now time.Time) {
 		c.stalled, c.killAt = e.why, now
 		return
 	}
-	if c == nil || c.exited || c.released || c.stalled != "" || c.generation != j.gen.ID || j.phase != training {
+	if c == nil || c.exited || c.released || c.stalled != "" || c.generation != j.gen.ID || j.phase != training && !j.saving() {
 		return
 	}
 	if e.early {

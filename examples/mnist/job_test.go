@@ -96,8 +96,12 @@ func recordedTraining(ctx context.Context, dir string, samples int) error {
 		model, err = graph.Of(nn.Net{
 			Input: nn.Shape{1, data.Shape.Height, data.Shape.Width}, Loss: nn.CrossEntropy{OneHot: true}, Seed: *seed, SyncBatchNorm: true,
 			Layer: nn.Sequential{
-				nn.Conv2D{Out: 1, Kernel: 5}, nn.BatchNorm2D{}, nn.Flatten{},
-				nn.Name("fc1", nn.Linear{Out: *hidden}), nn.ReLU{}, nn.Name("fc2", nn.Linear{Out: digits.Classes}),
+				nn.Conv2D{Out: 1, Kernel: 5},
+				nn.BatchNorm2D{},
+				nn.Flatten{},
+				nn.Name("fc1", nn.Linear{Out: *hidden}),
+				nn.ReLU{},
+				nn.Name("fc2", nn.Linear{Out: digits.Classes}),
 			},
 		})
 	}

@@ -78,7 +78,7 @@ endings: ## end JOBS real jobs at random moments in every way, and resume them, 
 simulate: ## play SCHEDULES random schedules of faults in simulated time, from number SEED
 	@n=$(or $(SCHEDULES),100000); seed=$(or $(SEED),$$(date +%s)); \
 	echo "schedules $$seed to $$((seed + n - 1)); again: make simulate SCHEDULES=$$n SEED=$$seed"; \
-	$(GO) test ./launcher/job -run '^(TestSchedules|TestIslands|TestMaintenance|TestEndings)$$' -count 1 -timeout 8h -args -schedules $$n -islands $$n -maintenance $$n -endings $$n -seed $$seed && \
+	$(GO) test ./launcher/job -run '^(TestSchedules|TestIslands|TestMaintenance|TestEndings|TestPauses)$$' -count 1 -timeout 8h -args -schedules $$n -islands $$n -maintenance $$n -endings $$n -seed $$seed && \
 	$(GO) test ./worker -run '^(TestSimulatedJobs|TestASharded.*)$$' -count 1 -timeout 8h -args -seeds $$n -seed $$seed
 
 lint: ## check format, vet, staticcheck, house rules, generated files

@@ -59,10 +59,11 @@ func run(ctx context.Context) error {
 		sgd = &optimizer.Pruned{Optimizer: sgd, Share: *prune, Begin: int(steps / 5), End: int(steps * 3 / 5)}
 	}
 	state := &worker.State{
-		Model:     model,
-		Notes:     export.Notes(trained),
-		Optimizer: sgd,
-		Rate:      func(step, _ int) float64 { return *rate * max(0, 1-float64(step)/steps) },
+		Model:       model,
+		Notes:       export.Notes(trained),
+		CheckOutput: export.Check(*save, trained),
+		Optimizer:   sgd,
+		Rate:        func(step, _ int) float64 { return *rate * max(0, 1-float64(step)/steps) },
 	}
 	return worker.Run(ctx, state, func(ctx context.Context, s *worker.Session) error {
 		for step := range s.Steps(sampler) {

@@ -43,6 +43,8 @@ type saving struct {
 	sums  []checkpoint.Sum // on rank 0: of the newest that it has begun to publish
 	owed  bool             // one is due
 	stale bool             // a foreign state has no snapshot of this step, so what is due has to wait
+	early bool             // settleSoon has begun to publish since the step's control word, which says that nobody is busy
+	tried int              // the step of the checkpoint that settleSoon has waited for; it does so only once
 	taken int              // checkpoints, behind the training
 	held  time.Duration    // steps, by all of them
 }
@@ -172,6 +174,7 @@ func (s *Session) endSaving(err error) {
 // markSaving adds to the control word what this rank has to say of checkpoints. Rank 0's clock
 // counts.
 func (s *Session) markSaving(w *word) {
+	s.saving.early = false
 	every := s.p.saves.Interval
 	if s.p.save.Load() || s.rank == 0 && every > 0 && !s.saving.owed && time.Since(s.p.took) >= every {
 		w[wordCheckpoint] = 1
@@ -200,7 +203,7 @@ func (s *Session) checkpoint(step Step, all word) error {
 		s.Log("rank %d is still writing a checkpoint after %d steps: what is due meanwhile is left out, and the next is taken when it is done", all[wordSaving]-1, s.jobStep()-v.meta.Step)
 	}
 	v.owed = v.owed || due
-	if !free || !v.open && !v.owed {
+	if !free || v.early || !v.open && !v.owed {
 		return nil
 	}
 	start := time.Now()
@@ -264,9 +267,11 @@ func (s *Session) settleNow() error {
 // settleWithin. It comes before work without steps, during which the checkpoint would otherwise
 // stay unpublished. It is collective.
 func (s *Session) settleSoon() error {
-	if !s.saving.open {
+	v := &s.saving
+	if !v.open || v.tried == v.meta.Step {
 		return nil
 	}
+	v.tried = v.meta.Step
 	ctx, cancel := context.WithTimeout(s.ctx, settleWithin)
 	defer cancel()
 	busy := []int64{0}
@@ -279,6 +284,7 @@ func (s *Session) settleSoon() error {
 	if err := s.comm.AllReduce(kernels.Of(busy), kernels.Max); err != nil || busy[0] != 0 {
 		return err
 	}
+	v.early = true
 	return s.settle()
 }
 

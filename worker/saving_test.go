@@ -340,3 +340,24 @@ func BenchmarkCheckpointHold(b *testing.B) {
 	b.ReportMetric(held.Seconds()*1e3/float64(taken), "ms-held/checkpoint")
 	b.ReportMetric(0, "ns/op")
 }
+
+// A validation publishes the checkpoint of an earlier step while the next one is due.
+func TestCheckpointsAndValidationsAtEveryStep(t *testing.T) {
+	dir, data := t.TempDir(), newWaves(200, 5)
+	errs, _ := RunCluster(t, 2, control.Checkpointing{Dir: dir, Every: 1, Keep: 1}, func(r *Rank) error {
+		st := regress(0)
+		st.Validation = Validation{Data: waveRows{newWaves(1, 5)}, Every: 1, Metrics: map[string]Metric{"error": AbsoluteError}}
+		return r.Run(st, func(_ context.Context, s *Session) error {
+			for step := range s.Steps(Sampler{Samples: 200, Batch: 20, Epochs: 2}) {
+				idle(r)
+				if _, err := s.Train(step, data.row); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}, nil)
+	if err := errors.Join(errs...); err != nil || newestOf(t, dir).Meta.Step != 20 {
+		t.Errorf("%v; want a checkpoint of step 20", err)
+	}
+}

@@ -21,9 +21,11 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// A shell that runs the tests in its background ignores SIGINT, and children inherit that unless it is handled.
-	if filepath.Ext(os.Args[0]) == ".test" && signal.Ignored(os.Interrupt) {
-		signal.Notify(make(chan os.Signal, 1), os.Interrupt)
+	// A shell's & ignores SIGINT, and nohup SIGHUP. Children inherit that unless the signal is handled.
+	for _, s := range []os.Signal{os.Interrupt, syscall.SIGHUP} {
+		if filepath.Ext(os.Args[0]) == ".test" && signal.Ignored(s) {
+			signal.Notify(make(chan os.Signal, 1), s)
+		}
 	}
 	testscript.Main(m, map[string]func(){
 		"gorun":  main,

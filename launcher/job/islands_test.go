@@ -183,6 +183,7 @@ func playIslands(seed uint64, whole bool) (wrong string, saw voyage, log []strin
 	}
 	switch v := w.job.Verdict(w.now); {
 	case w.wrong != "":
+	case v.Cause != nil && v.Cause.Kind == control.KindHost && w.job.gen.Done && v.Steps == w.target: // lost during its work after worker.Run
 	case v.Cause != nil && v.Cause.Kind == control.KindHost && len(w.job.lost) == len(w.job.Sites):
 		w.saw.hostless++
 	case whole && v.Restarts > w.saw.cuts+w.saw.rumours+w.saw.deaths:

@@ -34,8 +34,8 @@ func FromSession(s Session, dir string, t Trained) error {
 		return nil
 	}
 	t.Tensors = s.Trained()
-	if failed, ok := s.(interface{ Err() error }); ok && t.Tensors == nil && failed.Err() != nil {
-		return failed.Err()
+	if err := ended(s); err != nil {
+		return err
 	}
 	provenance := s.Provenance()
 	maps.Copy(provenance, t.provenance())
@@ -49,6 +49,9 @@ func Finished(s Session, dir string, v bundle.Version) error {
 	if !exports(s) {
 		return nil
 	}
+	if err := ended(s); err != nil {
+		return err
+	}
 	provenance := s.Provenance()
 	build(provenance)
 	maps.Copy(provenance, v.Provenance)
@@ -56,7 +59,16 @@ func Finished(s Session, dir string, v bundle.Version) error {
 	return once(s, dir, provenance, func() (int, error) { return bundle.Write(dir, v) })
 }
 
-// exports reports whether this rank writes the bundle: rank 0, unless it repeats a finished phase.
+// ended returns the error that has ended the session, if any. A stop or a resize ends a loop over Steps
+// early, and what it has trained by then must not be published.
+func ended(s Session) error {
+	if failed, ok := s.(interface{ Err() error }); ok {
+		return failed.Err()
+	}
+	return nil
+}
+
+// exports reports whether this rank writes the bundle: rank 0, unless it repeats finished work.
 func exports(s Session) bool {
 	phase, ok := s.(interface{ Replaying() bool })
 	return s.Rank() == 0 && !(ok && phase.Replaying())

@@ -112,3 +112,24 @@ func TestASessionWithoutWeightsSaysWhy(t *testing.T) {
 		t.Errorf("%v, want the session's error and no folder", err)
 	}
 }
+
+// unfinished is a session that was stopped, or that repeats finished work.
+type unfinished struct {
+	session
+	err       error
+	replaying bool
+}
+
+func (s *unfinished) Err() error      { return s.err }
+func (s *unfinished) Replaying() bool { return s.replaying }
+
+func TestOnlyATrainedModelIsPublished(t *testing.T) {
+	net := nn.Net{Input: nn.Shape{2}, Loss: nn.SquaredError{}, Layer: nn.Name("w", nn.Linear{Out: 1, NoBias: true})}
+	for _, s := range []*unfinished{{err: errors.New("was asked to stop")}, {replaying: true}} {
+		dir := filepath.Join(t.TempDir(), "pair")
+		err := export.FromSession(s, dir, export.Trained{Net: net})
+		if _, missing := os.Stat(dir); !errors.Is(err, s.err) || missing == nil {
+			t.Errorf("session %+v: error %v, bundle: %v; want its own error and no bundle", s, err, missing)
+		}
+	}
+}

@@ -47,7 +47,7 @@ func (f *File) Save(s Session, dir string) error {
 func (f *File) SaveMerged(s Session, dir string) error { return f.save(s, dir, "model", f.writeWhole) }
 
 func (f *File) save(s Session, dir, what string, write func(string, []checkpoint.Tensor) error) error {
-	if s.Rank() != 0 {
+	if r, ok := s.(interface{ Replaying() bool }); s.Rank() != 0 || ok && r.Replaying() {
 		return nil
 	}
 	if f.made == nil {
@@ -61,8 +61,8 @@ func (f *File) save(s Session, dir, what string, write func(string, []checkpoint
 		return worker.BadInput(err)
 	}
 	trained := s.Trained()
-	if failed, ok := s.(interface{ Err() error }); ok && trained == nil && failed.Err() != nil {
-		return failed.Err()
+	if failed, ok := s.(interface{ Err() error }); ok && failed.Err() != nil {
+		return failed.Err() // also after a stop or a resize, which ends training early
 	}
 	fill := func(dir string) error {
 		err := write(dir, trained)

@@ -20,8 +20,16 @@ type Pulse struct {
 	ForMS      float64 `json:"for_ms"` // since when it has been doing just that
 	// Step is done, and its report waits for the program's values; 0 for none.
 	Step int `json:"step,omitempty"`
-	// Shards is what the rank holds of a state that the ranks divide. It is nil for a full replica.
-	Shards []Shard `json:"shards,omitempty"`
+	// Shards is what the rank holds of a state that the ranks divide. It is a pointer to keep Pulse comparable.
+	Shards *[]Shard `json:"shards,omitempty"`
+}
+
+// Held returns the shards that the rank holds, or nil for a full replica.
+func (p Pulse) Held() []Shard {
+	if p.Shards == nil {
+		return nil
+	}
+	return *p.Shards
 }
 
 // Shard is the interval [From, To) of a divided state, with the whole state as [0, 1). Fractions stay

@@ -25,7 +25,7 @@ func (p *play) holding(n int, pieces ...[]int) *play {
 // look has the job hear each rank's last heartbeat, and decide on what is found.
 func (p *play) look(s *Stalls, lives map[string]life) *play {
 	for member, l := range lives {
-		s.Hear(control.Pulse{Member: member, Generation: p.job.gen.ID, Shards: p.job.members[member].shards, Doing: l.doing, ForMS: float64(l.since.Milliseconds())}, p.now.Add(-l.ago))
+		s.Hear(control.Pulse{Member: member, Generation: p.job.gen.ID, Shards: new(p.job.members[member].shards), Doing: l.doing, ForMS: float64(l.since.Milliseconds())}, p.now.Add(-l.ago))
 	}
 	return p.tell(s.Find(p.job, p.now)...)
 }
@@ -78,7 +78,7 @@ func TestAReleasedRankWithTheOnlyCopyIsWaitedFor(t *testing.T) {
 	began := p.now
 	for p.did = nil; !slices.Contains(p.did, "SIGKILL 2.1") && p.now.Sub(began) < time.Hour; p.wait(100 * time.Millisecond) {
 		for _, m := range []string{"0.1", "1.1"} {
-			s.Hear(control.Pulse{Member: m, Generation: 1, Shards: p.job.members[m].shards, Doing: control.Waits, ForMS: float64(p.now.Sub(began).Milliseconds())}, p.now)
+			s.Hear(control.Pulse{Member: m, Generation: 1, Shards: new(p.job.members[m].shards), Doing: control.Waits, ForMS: float64(p.now.Sub(began).Milliseconds())}, p.now)
 		}
 		p.tell(s.Find(p.job, p.now)...)
 	}

@@ -262,7 +262,7 @@ func (w *pauseWorld) heartbeat(p *simRank) {
 	}
 	for i := range w.pieces {
 		if n := float64(w.pieces); w.pieces > 1 && p.pieces&(1<<i) != 0 {
-			pulse.Shards = append(pulse.Shards, control.Shard{From: float64(i) / n, To: float64(i+1) / n})
+			pulse.Shards = new(append(pulse.Held(), control.Shard{From: float64(i) / n, To: float64(i+1) / n}))
 		}
 	}
 	w.stalls.Hear(pulse, w.now)

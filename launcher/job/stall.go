@@ -165,8 +165,8 @@ func (s *Stalls) progress(j *Job, now time.Time) {
 // holdings returns the shards that heartbeats have named and that the job doesn't know yet.
 func (s *Stalls) holdings(j *Job) (news []Event) {
 	for _, c := range j.candidates() {
-		if h, heard := s.heard[c.member]; heard && !h.assumed && !slices.Equal(h.pulse.Shards, c.shards) {
-			news = append(news, Holds{c.member, h.pulse.Shards})
+		if h, heard := s.heard[c.member]; heard && !h.assumed && !slices.Equal(h.pulse.Held(), c.shards) {
+			news = append(news, Holds{c.member, h.pulse.Held()})
 		}
 	}
 	return news

@@ -117,6 +117,9 @@ func (l *launch) run(signals <-chan os.Signal) (job.Verdict, error) {
 	if err != nil {
 		return job.Verdict{}, refuse("--output: %v", err)
 	}
+	if l.Guards.StopAfter > 0 && l.Checkpoint.Dir == "" {
+		l.out.Warn("--stop-after without --checkpoint: the job can't be resumed, and its training is lost")
+	}
 	l.uploads.follow(uploadEvery, l.out.Warn)
 	if l.Reach.Queue != nil {
 		return l.inTurn(folder, signals)

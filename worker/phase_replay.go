@@ -21,11 +21,12 @@ import (
 // mostResults bounds how many results of Evaluate and Mean a phase keeps for a replay.
 const mostResults = 10_000
 
-// Replaying reports whether the job has finished this call of Run before, and this process only
-// repeats it to catch up. The model then has the weights that the phase ended with, loops over Steps
-// are empty, Evaluate and Mean return what they returned then, and Save, Log and exports do nothing.
-// Other side effects of the program should be skipped too.
-func (s *Session) Replaying() bool { return s.replay != nil }
+// Replaying reports whether the program is repeating work that the job has finished, to catch up: an
+// earlier call of Run, or what follows a loop over earlier data. Evaluate then returns what it returned
+// before, and Save, Log and exports do nothing. The program should skip its other side effects too.
+func (s *Session) Replaying() bool {
+	return s.replay != nil || s.sampler != nil && s.series < s.st.position.Series.Number
+}
 
 // recorded returns the result of a collective call. Outside of loops it keeps that result for a
 // replay, and in a replay it returns the kept result instead.

@@ -99,7 +99,7 @@ func (s *Session) checkOutput() error {
 	}
 	err := s.firstFailure(own)
 	if errors.As(err, new(unsaved)) {
-		return BadInput(fmt.Errorf("the result could not be saved after training: %w", err))
+		return BadInput(fmt.Errorf("training was not started, because its result could not be saved: %w", err))
 	}
 	return err
 }

@@ -128,6 +128,13 @@ func (s *Session) remember(call int, value float64) {
 // recall is the score of a past call, if any rank remembers it. It is collective.
 func (s *Session) recall(call int) (value float64, known bool, err error) {
 	at := slices.IndexFunc(s.st.scores, func(o score) bool { return o.Series == s.series && o.Epochs == s.loop && o.Call == call })
+	if at < 0 && s.Replaying() { // the job has resumed with other epochs for a loop that is over
+		for i, o := range s.st.scores {
+			if o.Series == s.series && o.Call == call {
+				at = i
+			}
+		}
+	}
 	own := []int64{0, math.MinInt64}
 	if at >= 0 {
 		value, _ = strconv.ParseFloat(s.st.scores[at].Value, 64) // as remember has written it

@@ -90,6 +90,9 @@ func (s *Session) firstBy(read latest, restore func([]checkpoint.Tensor) error) 
 		among = ", of run " + run + "; there are others, which gorun checkpoints lists"
 	}
 	s.Log("resumed from %s: %d steps done%s", path, meta.Step, among)
+	if s.p.phases.at > 0 || s.st.position.Series.Number > 0 {
+		s.Log("earlier phases and loops have finished: they are not trained again, even if their settings have changed")
+	}
 	contested := s.p.archive.Resume(s.ctx, found, s.p.mark)
 	if meta.Run != s.p.mark {
 		s.reportRun(meta)

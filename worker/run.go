@@ -111,7 +111,7 @@ func (p *process) join(ctx context.Context, st *State, train func(context.Contex
 		p.self.Least = st.roles.count()
 	}
 	gen := p.next
-	if gen.Done {
+	if p.self.Phase = p.phases.at; gen.Done {
 		p.self.After = gen.ID
 	}
 	if err := p.job.Register(ctx, p.self); err != nil {

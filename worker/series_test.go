@@ -86,6 +86,35 @@ func TestAJobResumesInItsLoop(t *testing.T) {
 	}
 }
 
+// A loop over earlier data is over, even if the resumed job gives it more epochs.
+func TestAnEarlierLoopKeepsItsScore(t *testing.T) {
+	saves, data := control.Checkpointing{Dir: t.TempDir(), Keep: 1, Resume: true}, newWaves(40, 5)
+	var scores []float64
+	var replayed []bool
+	for _, epochs := range []int{1, 2} {
+		errs, _ := RunCluster(t, 1, saves, func(r *Rank) error {
+			return r.Run(regress(0), func(_ context.Context, s *Session) error {
+				for seed := range uint64(2) {
+					for step := range s.Steps(Sampler{Samples: 40, Batch: 20, Epochs: epochs, Seed: seed}) {
+						if _, err := s.Train(step, data.row); err != nil {
+							return err
+						}
+					}
+					score, _ := s.Evaluate(40, data.row, func(_ int, out []float32) float64 { return float64(out[0]) })
+					scores, replayed = append(scores, score), append(replayed, s.Replaying())
+				}
+				return s.Err()
+			})
+		}, nil)
+		if err := errors.Join(errs...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if scores[2] != scores[0] || scores[3] == scores[1] || !slices.Equal(replayed, []bool{false, false, true, false}) {
+		t.Errorf("scores %v, replayed %v; want the first score again, and only that replayed", scores, replayed)
+	}
+}
+
 // A job that resumes with fewer epochs than were done must not say that it has saved without doing so.
 func TestSaveAfterALoopThatWasDoneBefore(t *testing.T) {
 	saves := control.Checkpointing{Dir: t.TempDir(), Keep: 1, Resume: true}

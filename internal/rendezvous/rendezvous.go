@@ -22,6 +22,8 @@ type Member struct {
 	Least int `json:"least,omitempty"`
 	// After is the Done generation after which the member has registered again, for another phase.
 	After uint64 `json:"after,omitempty"`
+	// Phase is how many calls of worker.Run it has completed.
+	Phase int `json:"phase,omitempty"`
 }
 
 // Generation is the membership at one time. Members[r] is rank r. ID 0 is "none yet".

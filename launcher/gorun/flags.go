@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -212,7 +213,7 @@ func (c *command) launch() error {
 	o.Runtime, o.State = steer.RuntimeFolder(os.LookupEnv), journal.StateFolder(os.LookupEnv)
 	o.User, o.AddVersion = person(), addVersion
 	o.Stdout, o.Stderr = os.Stdout, os.Stderr
-	c.listen()
+	c.listen(syscall.SIGQUIT) // Go's default would kill the ranks without a checkpoint
 	c.status = launcher.Run(*o, c.signals)
 	return nil
 }

@@ -5,6 +5,7 @@ package job
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"syscall"
@@ -85,8 +86,7 @@ type Job struct {
 	joined              time.Time               // when the first rank registered; zero if none has
 	values, finalValues *control.Values         // of reports, and of rank 0's finish
 	bundle              *control.Bundle         // of rank 0's finish
-	phases              int                     // that have finished, and were followed by another
-	phrases             []string                // of the summaries of earlier phases
+	summaries           map[int][]string        // of earlier phases, by their number
 	leftOut             []string                // names whose last value was not finite
 
 	attempt    int  // of a gang, from 1
@@ -135,7 +135,7 @@ func New(r Rules, now time.Time) *Job {
 		r.Sites, r.Placed, r.Capacity = []string{r.Host}, make([]int, r.NP), []int{0}
 	}
 	r.Sites, r.Capacity = slices.Clone(r.Sites), slices.Clone(r.Capacity) // hosts may join
-	j := &Job{Rules: r, Started: now, members: map[string]*candidate{}, lost: map[int]string{}, stays: map[int]*hostRecord{}, shut: map[string]time.Time{}, broken: map[link][]uint64{}, damaged: map[link]int{}, top: r.MaxNP, attempt: 1}
+	j := &Job{Rules: r, Started: now, members: map[string]*candidate{}, lost: map[int]string{}, stays: map[int]*hostRecord{}, shut: map[string]time.Time{}, broken: map[link][]uint64{}, damaged: map[link]int{}, summaries: map[int][]string{}, top: r.MaxNP, attempt: 1}
 	for _, site := range r.Placed {
 		j.slots = append(j.slots, slot{site: site})
 	}
@@ -432,7 +432,10 @@ func (j *Job) unfit() bool {
 
 // summary is what a job that trained says last.
 func (j *Job) summary(now time.Time) string {
-	phrases := slices.Clone(j.phrases)
+	var phrases []string
+	for _, phase := range slices.Sorted(maps.Keys(j.summaries)) {
+		phrases = append(phrases, j.summaries[phase]...)
+	}
 	if len(j.gen.Members) > 0 {
 		phrases = append(phrases, j.members[j.gen.Members[0].ID].summary...)
 	}

@@ -37,9 +37,9 @@ func (j *Job) nextPhase(now time.Time) {
 	}
 	j.phase, j.gen.Done, j.held = training, false, false
 	j.suspect, j.blameAt, j.killAt, j.finishedAt = nil, time.Time{}, time.Time{}, time.Time{}
-	j.phrases = append(j.phrases, j.members[j.gen.Members[0].ID].summary...)
-	j.phases++
-	j.anew = fmt.Sprintf("phase %d begins", j.phases+1)
+	done := all[slices.IndexFunc(all, j.continues)].record.Phase
+	j.summaries[done] = j.members[j.gen.Members[0].ID].summary
+	j.anew = fmt.Sprintf("phase %d begins", done+1)
 	j.gen.Members = slices.Clone(j.gen.Members)
 	for rank, m := range j.gen.Members {
 		c := j.members[m.ID]

@@ -68,7 +68,7 @@ func (v Verdict) Line() string {
 	for _, f := range v.Folders {
 		line += "; any files that ranks saved are in " + f.Host + ":" + f.Path
 	}
-	if v.Unsaved != "" && !strings.Contains(line, v.Unsaved) {
+	if said := v.Cause.Kind == control.KindCheckpoint && strings.Contains(line, fmt.Sprint("checkpoint of step ", v.Steps)); v.Unsaved != "" && !said && !strings.Contains(line, v.Unsaved) {
 		line += fmt.Sprintf("; step %d was not saved: %s", v.Steps, v.Unsaved)
 	}
 	if v.Fallback != "" {

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -78,6 +80,37 @@ func (p *process) postpone(st *State, err error) bool {
 	}
 	e.failure, e.since = err, time.Now()
 	return true
+}
+
+// panicked is a panic of the program's that waits for an emergency checkpoint.
+type panicked struct {
+	value any
+	stack []byte
+}
+
+func (panicked) Error() string { return errPanicked.Error() }
+func (panicked) Unwrap() error { return errPanicked }
+
+// call calls the training function. If that panics between steps, where the state is whole, call returns
+// a *panicked, so that the state can be saved first.
+func (s *Session) call(train func(context.Context, *Session) error) (err error) {
+	defer func() {
+		if !s.p.emergency.possible || s.inTrain || s.applying || s.err != nil {
+			return
+		}
+		if value := recover(); value != nil {
+			err = &panicked{value, debug.Stack()}
+		}
+	}()
+	return train(s.ctx, s)
+}
+
+// repanic continues the panic that err stands for, if any.
+func repanic(err error) {
+	if p, ok := errors.AsType[*panicked](err); ok {
+		fmt.Fprintf(os.Stderr, "the panic below was put off to save a checkpoint; it began here:\n%s\n", p.stack)
+		panic(p.value)
+	}
 }
 
 // finite reports whether the tensors that this rank has in memory are free of NaN and infinity.

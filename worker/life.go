@@ -142,7 +142,7 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 	s.p.doing.set(works)
 	defer s.release() // also after a panic
 	s.beginWhole()
-	err = train(s.ctx, s)
+	err = s.call(train)
 	s.release()
 	if s.err != nil {
 		err = s.err // what train made of it may hide the cause

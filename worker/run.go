@@ -77,6 +77,7 @@ func (p *process) run(ctx context.Context, st *State, train func(context.Context
 	var err error
 	if !p.phases.behind() {
 		err = p.join(ctx, st, train)
+		repanic(err)
 	}
 	if err == nil && p.phases.behind() {
 		err = p.replay(ctx, st, train)

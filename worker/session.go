@@ -53,6 +53,7 @@ type Session struct {
 	sampler    *Sampler        // of the last loop over Steps that has begun; nil before the first
 	series     int             // of that loop
 	results    []float64       // of Evaluate and Mean outside of loops, for a replay of this phase
+	inTrain    bool            // stays true if Train panics
 	inLoop     bool
 	skipped    []string // paths that Save has not written since the last loop began, because it was past
 	replay     *phase   // the finished phase that the program is repeating; nil in any other session

@@ -14,6 +14,13 @@ import (
 // gorun's --on-nan skip, a step that is not finite counts and changes nothing; then the loss
 // may be NaN.
 func (s *Session) Train(step Step, read ...Row) (loss float64, err error) {
+	s.inTrain = true
+	loss, err = s.train(step, read)
+	s.inTrain = false
+	return loss, err
+}
+
+func (s *Session) train(step Step, read []Row) (loss float64, err error) {
 	if s.err != nil {
 		return 0, s.err
 	}

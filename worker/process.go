@@ -68,8 +68,6 @@ type process struct {
 	gen      atomic.Uint64
 	saved    atomic.Pointer[control.Saved]
 
-	unreported atomic.Int64 // the step whose report is held; 0 for none
-
 	emergency emergency
 	phases    phases
 	next      rendezvous.Generation           // the newest generation that this process knows and has not joined

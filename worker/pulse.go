@@ -47,7 +47,7 @@ func (p *process) pulse(every time.Duration, tell func(control.Pulse) error) {
 		select {
 		case <-tick.C:
 			what, since := p.doing.get()
-			_ = tell(control.Pulse{Member: p.self.ID, Generation: p.gen.Load(), Doing: what, ForMS: ms(since), Step: int(p.unreported.Load()), Shards: p.shards.Load()}) // another follows
+			_ = tell(control.Pulse{Member: p.self.ID, Generation: p.gen.Load(), Doing: what, ForMS: ms(since), Step: int(p.at.Load()), Shards: p.shards.Load()}) // another follows
 		case <-p.ended:
 			return
 		}

@@ -91,9 +91,7 @@ func (s *Session) hold(r control.Report) {
 	s.p.phases.renumber(&r)
 	if s.held = r; s.rank != 0 {
 		s.release()
-		return
 	}
-	s.p.unreported.Store(int64(r.Step))
 }
 
 // release sends the report that is held, if any.
@@ -110,7 +108,6 @@ func (s *Session) release() {
 	}
 	s.p.job.Report(s.held) // a lost report costs a line of metrics, not the step
 	s.held = control.Report{}
-	s.p.unreported.Store(0)
 	if c, ok := s.p.job.(*control.Client); ok {
 		c.AwaitLease(s.ctx, s.gen.ID)
 	}

@@ -18,7 +18,7 @@ type Pulse struct {
 	Generation uint64  `json:"generation"`
 	Doing      Doing   `json:"doing"`
 	ForMS      float64 `json:"for_ms"` // since when it has been doing just that
-	// Step is done, and its report waits for the program's values; 0 for none.
+	// Step is the rank's last applied step. Its report may be held back, or older than the keeper that hears this.
 	Step int `json:"step,omitempty"`
 	// Shards is what the rank holds of a state that the ranks divide. It is a pointer to keep Pulse comparable.
 	Shards *[]Shard `json:"shards,omitempty"`

@@ -346,7 +346,7 @@ func TestCheckpointsAndValidationsAtEveryStep(t *testing.T) {
 	dir, data := t.TempDir(), newWaves(200, 5)
 	errs, _ := RunCluster(t, 2, control.Checkpointing{Dir: dir, Every: 1, Keep: 1}, func(r *Rank) error {
 		st := regress(0)
-		st.Validation = Validation{Data: waveRows{newWaves(1, 5)}, Every: 1, Metrics: map[string]Metric{"error": AbsoluteError}}
+		st.Validation = Validation{Data: wavesData{newWaves(1, 5)}, Every: 1, Metrics: map[string]Metric{"error": AbsoluteError}}
 		return r.Run(st, func(_ context.Context, s *Session) error {
 			for step := range s.Steps(Sampler{Samples: 200, Batch: 20, Epochs: 2}) {
 				idle(r)

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -90,7 +91,7 @@ func startChild(command []string, config []byte, held *claim, bound time.Duratio
 	busy.Go(func() {
 		// A configuration may be longer than the pipe takes. Who doesn't read it isn't ready either.
 		_ = in.SetWriteDeadline(time.Now().Add(bound))
-		_, _ = in.Write(append(bytes.TrimRight(config, "\n"), '\n'))
+		_, _ = in.Write(slices.Concat(bytes.TrimRight(config, "\n"), []byte("\n"))) // the caller still reads config
 	})
 	busy.Go(func() { c.awaitReady(out) })
 	busy.Go(func() { c.listen(errs) })

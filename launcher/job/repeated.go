@@ -53,9 +53,16 @@ func (j *Job) restart(now time.Time) {
 // sameEvent reports whether the loss of c belongs to the event that the last restart has counted:
 // c was already running then, and no step has been done since. A process that was started later
 // counts again, so a crash loop uses up its restarts.
+//
+// The report of a step can arrive after the death that follows it. So a process that exits well after the
+// restart, in a generation that was formed since, counts again too.
 func (j *Job) sameEvent(c *candidate) bool {
-	return j.recovering && c.restarts < j.restarts+j.forgiven
+	later := c.exited && c.end.lost == "" && c.stalled == "" && j.since.After(j.restarted) && c.since.Sub(j.restarted) > togetherWithin
+	return j.recovering && c.restarts < j.restarts+j.forgiven && !later
 }
+
+// togetherWithin is how far apart the job may hear of processes that were killed at once.
+const togetherWithin = 250 * time.Millisecond
 
 // recovers reports whether r shows a step after the last restart. Reports of the failed generation
 // can arrive late, so during an outage only a later generation counts.

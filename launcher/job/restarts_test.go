@@ -51,3 +51,10 @@ func TestACrashLoopUsesUpItsRestarts(t *testing.T) {
 	}
 	p.wantCause(137, control.KindSignal, "SIGKILL")
 }
+
+func TestADeathAfterARecoveryCountsBeforeItsStepIsReported(t *testing.T) {
+	p := started(t, nil).exit("2.1", killed).wait(time.Second).register("2.2").exit("0.1", killed)
+	if p.job.restarts != 2 {
+		t.Errorf("%d restarts, want 2: %q", p.job.restarts, p.did)
+	}
+}

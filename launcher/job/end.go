@@ -50,13 +50,7 @@ func (j *Job) fare(cause Cause, now time.Time) {
 // processes get SIGTERM.
 func (j *Job) stop(why string, orderly bool, now time.Time) {
 	trained := j.phase == training
-	j.phase = stopping
-	j.suspect, j.blameAt = nil, time.Time{}
-	j.dropStarts()
-	if j.hasJoined() {
-		j.do(Command{control.Command{Stop: true, Checkpoint: j.Checkpoint && orderly, Why: why}})
-	}
-	j.killAt = j.graceFrom(now)
+	j.windDown(control.Command{Stop: true, Checkpoint: j.Checkpoint && orderly, Why: why}, now)
 	if j.Checkpoint && orderly && trained {
 		j.saves.owed, j.saves.progress = true, now
 	}
@@ -65,6 +59,17 @@ func (j *Job) stop(why string, orderly bool, now time.Time) {
 			j.do(Signal{c.member, syscall.SIGTERM})
 		}
 	}
+}
+
+// windDown starts the grace period and sends the ranks c, without signalling any process.
+func (j *Job) windDown(c control.Command, now time.Time) {
+	j.phase = stopping
+	j.suspect, j.blameAt = nil, time.Time{}
+	j.dropStarts()
+	if j.hasJoined() {
+		j.do(Command{c})
+	}
+	j.killAt = j.graceFrom(now)
 }
 
 // graceFrom returns when processes are killed that are asked to end now. A tenth of the grace

@@ -135,3 +135,8 @@ func TestTheCauseNamesAnExceptionOfPython(t *testing.T) {
 		}
 	}
 }
+
+func TestHelpSignalsNoRank(t *testing.T) {
+	p := newPlay(t, nil).want("start 0.1", "start 1.1", "start 2.1")
+	p.tell(Failed{control.Failure{Member: "2.1", Rank: -1, Kind: control.KindHelp}}).want()
+}

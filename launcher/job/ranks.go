@@ -169,7 +169,7 @@ func (j *Job) failed(f control.Failure, now time.Time) {
 	}
 	if f.Kind == control.KindHelp {
 		if j.phase == training {
-			j.stop(f.Detail, true, now)
+			j.windDown(control.Command{Stop: true, Why: f.Detail}, now) // a signal could end rank 0 before it prints the help
 		}
 		return
 	}

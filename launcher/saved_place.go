@@ -51,7 +51,7 @@ func (l *launch) placeFiles(folders *remoteFolders, firstHost string) {
 	}
 }
 
-// placeAll places the files of one agent. first says whether its host had rank 0.
+// placeAll places the files of one agent. first reports whether its host had rank 0.
 func (p placer) placeAll(f *remoteFolder, first bool) {
 	f.moved = map[string]string{}
 	var placed []string
@@ -137,7 +137,7 @@ func (p placer) isSecondBundle(f *remoteFolder, name string) bool {
 
 // bundleVersions returns the numbers of the versions that have a model in dir, in order.
 func bundleVersions(dir string) (versions []int) {
-	entries, _ := os.ReadDir(dir) // then it is no bundle
+	entries, _ := os.ReadDir(dir) // an unreadable folder is not a bundle
 	for _, e := range entries {
 		version, notNumber := strconv.Atoi(e.Name())
 		if _, err := os.Stat(filepath.Join(dir, e.Name(), "model.onnx")); err == nil && notNumber == nil {

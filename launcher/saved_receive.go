@@ -19,7 +19,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// remoteFolder is what a launcher or keeper knows of the temporary folder of one agent.
+// remoteFolder holds the state of one agent's temporary folder, as a launcher or keeper knows it.
 type remoteFolder struct {
 	control.AgentFolder
 	agent string

@@ -29,14 +29,14 @@ type phases struct {
 	collective atomic.Bool // the program has used collectives of its own in this phase
 }
 
-// history is what the ranks of a job know alike about its phases.
+// history records the finished phases of a job. It is the same on all ranks.
 type history struct {
 	Finished []*phase `json:"finished"`
 	Saved    bool     `json:"saved"`   // the current phase may have a checkpoint
 	Lineage  string   `json:"lineage"` // the run that the checkpoints belong to
 }
 
-// phase is what a finished phase has left behind.
+// phase holds the results of a finished phase.
 type phase struct {
 	Steps      int               `json:"steps"`
 	Epochs     int               `json:"epochs"`

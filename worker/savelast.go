@@ -56,7 +56,7 @@ func (s *Session) saveLast(epoch int) error {
 		if lost != nil {
 			return lost
 		}
-		if s.rank == 0 && e.covered.Load() != int64(s.jobStep()) { // a second attempt is no news
+		if s.rank == 0 && e.covered.Load() != int64(s.jobStep()) { // report each step only once
 			s.p.notSaved(s.saving.meta, err, false, path)
 		}
 	case err != nil:

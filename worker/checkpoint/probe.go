@@ -15,7 +15,7 @@ import (
 )
 
 // Check finds out before a job trains whether an object store will refuse its checkpoints, by an empty
-// object that it puts and removes. A store that is slow or away may be back by then: that is no error.
+// object that it puts and removes. A store that is slow or away may be back by then, so that is not an error.
 func (a *Archive) Check(ctx context.Context) error { return a.checkAs(ctx, ".probe") }
 
 func (a *Archive) checkAs(ctx context.Context, name string) error {

@@ -22,7 +22,7 @@ type Retention struct {
 // Retain removes what is no longer to be kept, and what crashed tries have left. A checkpoint
 // whose manifest is damaged does not count as one that is kept. last is the newest try of a
 // run, which is over: what earlier ones have not published is of no use any more. Later steps neither
-// count nor are removed: that run couldn't go on from them. Checkpoints that another running job needs
+// count nor are removed: that run couldn't resume from them. Checkpoints that another running job needs
 // stay, as do those of a job that has continued the same run beside this one.
 func (a *Archive) Retain(ctx context.Context, r Retention, last Try, now time.Time) error {
 	if r.Keep < 1 {

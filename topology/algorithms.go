@@ -51,6 +51,9 @@ func Barrier(w World, rank int) Plan { return Doubling(w, rank) }
 // severalRings is the number of an algorithm that is for networks which divide a host's rate.
 const severalRings = 14
 
+// parameterServer is the ID of an algorithm that exists for comparison. Select never chooses it.
+const parameterServer = 15
+
 var algorithms = []Named{
 	// First those that pass piece after piece round a ring: a rank that is late by less than
 	// what its neighbours hold makes nobody wait.
@@ -68,6 +71,7 @@ var algorithms = []Named{
 	{9, "double-tree-8", AllReduce, unrooted(DoubleTreeIn(8))},
 	{10, "double-tree-32", AllReduce, unrooted(DoubleTreeIn(32))},
 	{11, "hierarchical", AllReduce, unrooted(Hierarchical)},
+	{parameterServer, "parameter-server", AllReduce, unrooted(ParameterServer)},
 	{20, "ring", ReduceScatter, unrooted(RingReduceScatter)},
 	{21, "circulant", ReduceScatter, unrooted(CirculantReduceScatter)},
 	{22, "direct", ReduceScatter, unrooted(DirectReduceScatter)},

@@ -29,7 +29,7 @@ const smallWorld = 8
 // arguments, so ranks that have the same links choose alike. It simulates what may win, in
 // the order of what each takes at least, no longer than the best so far and only until
 // the choice is known. That takes milliseconds for 16 ranks and up to a second for 1,024:
-// call it once for a class of sizes and keep what it says.
+// call it once for a class of sizes and keep what it says. It never chooses ParameterServer.
 func Select(w World, c Collective, bytes int64, l Links) Choice {
 	w = w.indexed()
 	candidates := AlgorithmsFor(c.Kind)
@@ -39,7 +39,7 @@ func Select(w World, c Collective, bytes int64, l Links) Choice {
 	for i, n := range candidates {
 		a := n.Algorithm(c.Root)
 		times[i] = math.Inf(1)
-		if n.ID == severalRings && !l.divided() {
+		if n.ID == parameterServer || n.ID == severalRings && !l.divided() {
 			least[i] = math.Inf(1)
 			continue
 		}

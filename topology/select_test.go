@@ -164,7 +164,12 @@ func TestSelectIsWithinATenthOfTheBest(t *testing.T) {
 					choice := Select(w, c, bytes, n.links())
 					var times []time.Duration
 					for _, a := range AlgorithmsFor(k) {
-						times = append(times, Estimate(w, a.Algorithm(c.Root), bytes, n.links()))
+						if a.ID != parameterServer {
+							times = append(times, Estimate(w, a.Algorithm(c.Root), bytes, n.links()))
+						}
+					}
+					if choice.ID == parameterServer {
+						t.Errorf("chosen without being named: %s", choice.Why)
 					}
 					if best := slices.Min(times); float64(choice.Time) > 1.1*float64(best)+1 {
 						t.Errorf("%v, best %v: %v", choice.Why, best, times)

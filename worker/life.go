@@ -132,6 +132,7 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 	if err := s.preflightOutput(); err != nil {
 		return s.fail(err)
 	}
+	s.reportAlgorithm()
 	s.resumes, s.st.after.led = s.st.after.stage, s.rank == 0
 	s.ownBill.open(&s.p.doing.past)
 	if s.st.Foreign != nil {

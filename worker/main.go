@@ -190,6 +190,7 @@ func fromEnvironment(ctx context.Context, otherwise func(context.Context) (*proc
 		return nil, err
 	}
 	p.network, p.guards, p.profile, p.scale, p.device, p.lookup = network, guards, profile, scale, device, os.LookupEnv
+	p.algorithm = network.Algorithm
 	p.driver = os.Getenv("GORUN_CUDA_DRIVER")
 	if err := p.checkGuards(); err != nil {
 		return nil, errors.Join(err, p.fabric.Close(), p.job.Close())

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -20,8 +21,9 @@ type Network struct {
 	// Transport is one of Transports. Empty stands for gorun --transport or, without gorun,
 	// $GORUN_TRANSPORT.
 	Transport string
-	// Algorithm is the all-reduce whatever the size, by its name in gorun topology. Empty
-	// chooses by size and by what communication costs.
+	// Algorithm is the all-reduce for all sizes, by its name in gorun topology. It is also used between
+	// ranks that share memory and between GPUs. Empty stands for $GORUN_ALGORITHM; without that, the
+	// algorithm is chosen by size and by what communication costs.
 	Algorithm string
 	// Deterministic has algorithms and buckets follow from the world alone, not from what
 	// communication was measured to cost.
@@ -79,6 +81,10 @@ func networkFromEnvironment(lookup func(string) (string, bool)) (Network, error)
 	if err := n.Check(); err != nil {
 		return Network{}, fmt.Errorf("GORUN_TRANSPORT: %w", err)
 	}
+	n.Algorithm, _ = lookup("GORUN_ALGORITHM")
+	if err := n.Check(); err != nil {
+		return Network{}, fmt.Errorf("GORUN_ALGORITHM: %w", err)
+	}
 	for name, on := range map[string]*bool{"GORUN_DETERMINISTIC": &n.Deterministic, "GORUN_ENCRYPT": &n.Encrypt} {
 		if v, _ := lookup(name); v != "" {
 			var err error
@@ -98,6 +104,7 @@ func (p *process) connect(n Network) error {
 	}
 	was := p.network
 	p.network = n.over(p.network)
+	p.network.Algorithm = cmp.Or(n.Algorithm, p.algorithm)
 	if p.phases.at > 0 {
 		if p.network.Transport != was.Transport || p.network.Encrypt != was.Encrypt {
 			return BadInput(errors.New("worker.State: Network: Transport and Encrypt can't change after the first Run: set them there"))
@@ -159,6 +166,20 @@ func (n Network) satisfied(mesh transport.Mesh, members []rendezvous.Member, ran
 		return BadInput(fmt.Errorf("algorithm %s: not all %d ranks share memory: they need one host and --transport auto or shm", n.Algorithm, len(members)))
 	}
 	return nil
+}
+
+// reportAlgorithm says, once per phase, where gradients are not summed by the algorithm that was named.
+func (s *Session) reportAlgorithm() {
+	used, asked := s.p.network.Algorithm, s.p.algorithm
+	if used == "" || s.size == 1 || s.st.inherited {
+		return
+	}
+	if asked != "" && asked != used {
+		s.Log("warning: algorithm %s is not used, because the program sets Network.Algorithm to %s", asked, used)
+	}
+	if s.st.Model != nil && (s.st.tables != nil || len(sparseParams(s.st.Model)) > 0) {
+		s.Log("note: algorithm %s sums the dense gradients only; sparse gradients are exchanged as rows", used)
+	}
 }
 
 // Transport is what messages and sums of this session travel by, from this rank: shm, tcp,

@@ -1,6 +1,13 @@
 package worker
 
-import "testing"
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/gorun-ml/gorun/internal/control"
+)
 
 func TestNetworkFromEnvironment(t *testing.T) {
 	for _, c := range []struct {
@@ -10,6 +17,7 @@ func TestNetworkFromEnvironment(t *testing.T) {
 	}{
 		{nil, Network{}, ""},
 		{map[string]string{"GORUN_TRANSPORT": "tcp", "GORUN_DETERMINISTIC": "true", "GORUN_ENCRYPT": "1"}, Network{Transport: "tcp", Deterministic: true, Encrypt: true}, ""},
+		{map[string]string{"GORUN_ALGORITHM": "parameter-server"}, Network{Algorithm: "parameter-server"}, ""},
 		{map[string]string{"GORUN_ENCRYPT": "false"}, Network{}, ""},
 		{map[string]string{"GORUN_ENCRYPT": "maybe"}, Network{}, `GORUN_ENCRYPT="maybe": want true or false`},
 		{map[string]string{"GORUN_DETERMINISTIC": "maybe"}, Network{}, `GORUN_DETERMINISTIC="maybe": want true or false`},
@@ -29,5 +37,29 @@ func TestNetworkFromEnvironment(t *testing.T) {
 	}
 	if n := (Network{}).over(Network{Encrypt: true}); !n.Encrypt {
 		t.Error("the environment's wish is lost")
+	}
+}
+
+// The environment names the algorithm for gradients. A program that names another one wins, with a warning.
+func TestNamedAlgorithm(t *testing.T) {
+	const warning = "warning: algorithm parameter-server is not used, because the program sets Network.Algorithm to tree"
+	for named, want := range map[string]string{"": "parameter-server", "tree": "tree"} {
+		errs, c := RunCluster(t, 3, control.Checkpointing{}, func(r *Rank) error {
+			r.P.algorithm = "parameter-server"
+			st := &State{Model: newRegression(5, 8, 1), Optimizer: &heavyBall{}, Rate: Constant(0.01)}
+			st.Network.Algorithm = named
+			return r.Run(st, func(_ context.Context, s *Session) error {
+				if got := s.twins().Algorithm(1 << 20); got != want {
+					t.Errorf("Network.Algorithm %q: gradients are summed by %s, want %s", named, got, want)
+				}
+				return nil
+			})
+		}, nil)
+		if len(errs) > 0 {
+			t.Fatal(errors.Join(errs...))
+		}
+		if slices.Contains(c.said, warning) != (named != "") {
+			t.Errorf("Network.Algorithm %q: the job said %q", named, c.said)
+		}
 	}
 }

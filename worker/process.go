@@ -47,6 +47,8 @@ type process struct {
 	cores    int            // that the ranks of this host share
 	share    bool           // GOMAXPROCS is to follow from what ranks this host has
 
+	algorithm string // from the environment; Network.Algorithm overrides it for one phase
+
 	planning *planning // nil where this process trains
 	seating  seating   // as the launcher has begun the job
 

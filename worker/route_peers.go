@@ -45,7 +45,7 @@ func (r *peerRoute) close() error { return r.gpu.Part() }
 // mayMeet says whether the GPUs of this session's ranks may add up gradients among themselves: each host
 // has as many ranks, no more than can, and nobody asked for gradients to take another way.
 func (s *Session) mayMeet() bool {
-	return s.team == nil && neighbours(world(s.gen)) && s.p.network.Transport != TransportTCP &&
+	return s.team == nil && neighbours(world(s.gen)) && s.p.network.Transport != TransportTCP && s.p.network.Algorithm == "" &&
 		s.p.device.Kind != "" && s.p.device.Kind != control.DeviceCPU && (s.st.Wire == 0 || s.st.Wire == kernels.Float32)
 }
 

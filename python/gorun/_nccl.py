@@ -13,6 +13,8 @@ _FALSE = ("0", "f", "false")  # as the library reads them
 
 def usable() -> bool:
     """Tells whether torch has a NCCL that can be aborted, as from 2.6 on, and nothing speaks against it. NCCL can't encrypt."""
+    if os.environ.get("GORUN_ALGORITHM"):  # NCCL would choose its own
+        return False
     backend = getattr(sys.modules.get("torch.distributed"), "ProcessGroupNCCL", None)
     wanted, encrypted = (os.environ.get(name) or default for name, default in (("GORUN_NCCL", "1"), ("GORUN_ENCRYPT", "0")))
     return hasattr(backend, "abort") and wanted.lower() not in _FALSE and encrypted.lower() in _FALSE

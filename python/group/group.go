@@ -32,6 +32,8 @@ type Config struct {
 	Bind      string   // the address that the others reach
 	Transport string   // "tcp" for no shared memory, "shm" for an error where there is none; else where it works
 	Encrypt   bool     // what leaves a host
+	// Algorithm is the all-reduce for all sizes, by its name in topology, or "shared". Empty chooses by size.
+	Algorithm string
 	// Usual has algorithms follow from the processes and their hosts alone, not from what communication
 	// is measured to cost.
 	Usual bool
@@ -108,15 +110,34 @@ func (g *Group) Join(rank int, peers []Peer) error {
 		return fmt.Errorf("connecting %d ranks: %w", len(peers), err)
 	}
 	links, err := g.costs(mesh, w, rank)
+	if err == nil {
+		err = checkAlgorithm(g.c.Algorithm, mesh, len(peers))
+	}
 	if err != nil {
 		return errors.Join(err, mesh.Close(err))
 	}
 	g.mesh, g.joined, g.left = mesh, time.Now(), make(chan struct{})
-	g.comm = collective.New(mesh, w, rank, collective.Options{Lanes: 1, Links: &links})
+	g.comm = collective.New(mesh, w, rank, collective.Options{Lanes: 1, Algorithm: g.c.Algorithm, Links: &links})
 	g.mail, g.look = newMailbox(mesh, rank, len(peers)), time.NewTicker(time.Hour)
 	g.SetPatience(g.c.Patience)
 	g.watching.Go(g.watch)
 	return nil
+}
+
+// checkAlgorithm returns an error if the ranks of mesh cannot run the all-reduce of that name.
+func checkAlgorithm(name string, mesh transport.Mesh, size int) error {
+	switch name {
+	case "":
+		return nil
+	case "shared":
+		window, ok := mesh.(transport.Window)
+		if size > 1 && (!ok || len(window.Sharing()) < size) {
+			return fmt.Errorf("algorithm shared: not all %d ranks share memory: they need one host and --transport auto or shm", size)
+		}
+		return nil
+	}
+	_, err := topology.Find(topology.AllReduce, name)
+	return err
 }
 
 // costs is what communication costs. Between hosts it is measured, which takes some milliseconds.

@@ -38,12 +38,18 @@ func ranks(t *testing.T, n int, c Config, f func(rank int, g *Group)) {
 }
 
 func TestGroup(t *testing.T) {
-	for name, c := range map[string]Config{"auto": {}, "tcp": {Transport: "tcp"}, "encrypted": {Transport: "tcp", Encrypt: true}} {
+	for name, c := range map[string]Config{
+		"auto": {}, "tcp": {Transport: "tcp"}, "encrypted": {Transport: "tcp", Encrypt: true},
+		"parameter server": {Algorithm: "parameter-server"}, "shared": {Algorithm: "shared"},
+	} {
 		c.Patience = time.Minute
 		t.Run(name, func(t *testing.T) {
 			ranks(t, 3, c, func(rank int, g *Group) {
 				if n := g.Near(); n != 3 {
 					t.Errorf("rank %d has %d neighbours with itself, want 3", rank, n)
+				}
+				if got := g.comm.Algorithm(8); c.Algorithm != "" && got != c.Algorithm {
+					t.Errorf("rank %d sums by %s, want %s", rank, got, c.Algorithm)
 				}
 				x := []float32{float32(rank), 1}
 				if err := g.Do(Call{Kind: AllReduce, Dst: kernels.Of(x), Op: kernels.Sum}); err != nil || x[0] != 3 || x[1] != 3 {

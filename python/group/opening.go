@@ -33,6 +33,7 @@ func OpenFrom(text []byte, lookup func(string) (string, bool)) (*Group, error) {
 	}
 	c := Config{Patience: time.Duration(min(o.Seconds, 1e9) * float64(time.Second))}
 	c.Transport, _ = lookup("GORUN_TRANSPORT")
+	c.Algorithm, _ = lookup("GORUN_ALGORITHM")
 	for name, on := range map[string]*bool{"GORUN_ENCRYPT": &c.Encrypt, "GORUN_DETERMINISTIC": &c.Usual} {
 		if v, _ := lookup(name); v != "" {
 			var err error

@@ -46,7 +46,7 @@ def case_data_parallel() -> None:
 
 
 def case_not_wanted() -> None:
-    for name, value in (("GORUN_NCCL", "0"), ("GORUN_ENCRYPT", "true")):
+    for name, value in (("GORUN_NCCL", "0"), ("GORUN_ENCRYPT", "true"), ("GORUN_ALGORITHM", "ring")):
         with stand_in.installed():
             group, t = dist.new_group(timeout=TIMEOUT), numbers([3])
             with mock.patch.dict(os.environ, {name: value}):

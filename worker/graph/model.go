@@ -17,7 +17,6 @@ import (
 	"github.com/gorun-ml/gorun/worker/nn"
 	"github.com/gorun-ml/gorun/worker/program"
 	G "gorgonia.org/gorgonia"
-	"gorgonia.org/tensor"
 )
 
 // Net is what a build function describes. All of it is float32.
@@ -48,8 +47,8 @@ type Learning struct {
 // Model is a gorgonia graph that can be trained. It implements worker.Model.
 type Model struct {
 	*model.Model
-	net   *nn.Net // that it was made of, if not by build
-	build func(g *G.ExprGraph, rows int) (Net, error)
+	net    *nn.Net // that it was made of, if not by build
+	source *source // nil if it was made of net
 }
 
 // describing is held while a graph is described: gorgonia numbers the groups of its nodes
@@ -62,10 +61,15 @@ var describing sync.Mutex
 // as errors.
 func New(build func(g *G.ExprGraph, rows int) (Net, error)) (*Model, error) {
 	installProducts()
+	s := &source{build: build}
 	m, err := model.Freezable(func(frozen func(string) bool) model.Source {
 		return func(rows int, params, states []worker.Tensor) (b *model.Batch, err error) {
 			err = drawing(func() error {
-				b, err = describeBatch(freezing(build, frozen), rows, params, states)
+				s.frozen = frozen
+				d, err := s.describe(rows, params, states)
+				if err == nil {
+					b, err = d.batch()
+				}
 				return err
 			})
 			return b, err
@@ -74,7 +78,7 @@ func New(build func(g *G.ExprGraph, rows int) (Net, error)) (*Model, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Model{Model: m, build: build}, nil
+	return &Model{Model: m, source: s}, nil
 }
 
 // drawing calls what works on a graph. gorgonia checks most of what it is given by panicking.
@@ -89,52 +93,14 @@ func drawing(work func() error) (err error) {
 	return work()
 }
 
-// describeBatch draws the graph for batches of rows rows, and schedules its passes.
-func describeBatch(build func(*G.ExprGraph, int) (Net, error), rows int, params, states []worker.Tensor) (*model.Batch, error) {
-	g := G.NewGraph()
-	net, err := describe(build, g, rows)
-	if err != nil {
-		return nil, err
-	}
-	if params == nil {
-		if params, err = adopt(net.Params); err != nil {
-			return nil, err
-		}
-		if states, err = adopt(net.States); err != nil {
-			return nil, err
-		}
-	}
-	if err := errors.Join(bind(params, net.Params), bind(states, net.States)); err != nil {
-		return nil, err
-	}
-	b := &model.Batch{Params: params, States: states, Mask: make([]float32, rows), Shape: net.Outputs.Shape().Clone()}
-	memory := make(map[*G.Node][]float32)
-	for i, n := range net.Params {
-		memory[n] = kernels.As[float32](params[i].Data)
-	}
-	for i, n := range net.States {
-		memory[n] = kernels.As[float32](states[i].Data)
-	}
+// batch schedules the passes of the graph.
+func (d *description) batch() (_ *model.Batch, err error) {
+	net, memory, seed, states := d.Net, d.memory, d.seed, d.states
+	b := &model.Batch{Params: d.params, States: states, Mask: memory[d.mask], Shape: net.Outputs.Shape().Clone()}
 	for _, n := range net.Inputs {
-		data := make([]float32, n.Shape().TotalSize())
-		if err := G.Let(n, dense(n.Shape(), data)); err != nil {
-			return nil, fmt.Errorf("input %s: %w", n.Name(), err)
-		}
-		memory[n] = data
-		b.Inputs = append(b.Inputs, worker.Tensor{Name: n.Name(), Shape: n.Shape(), Data: kernels.Of(data)})
+		b.Inputs = append(b.Inputs, worker.Tensor{Name: n.Name(), Shape: n.Shape(), Data: kernels.Of(memory[n])})
 	}
-	b.Indices = indicesOf(g, net.Inputs)
-	seed := G.NewTensor(g, tensor.Float32, net.Losses.Dims(), G.WithShape(net.Losses.Shape()...), G.WithName(maskName))
-	if err := G.Let(seed, dense(net.Losses.Shape(), b.Mask)); err != nil {
-		return nil, fmt.Errorf("mask: %w", err)
-	}
-	memory[seed] = b.Mask
-	if mask := Mask(g, rows); mask != seed { // the losses are a matrix
-		if err := G.Let(mask, dense(mask.Shape(), b.Mask)); err != nil {
-			return nil, fmt.Errorf("mask: %w", err)
-		}
-		memory[mask] = b.Mask
-	}
+	b.Indices = indicesOf(d.graph, net.Inputs)
 
 	train := newSchedule()
 	if b.Losses, err = train.Want(net.Losses); err != nil {

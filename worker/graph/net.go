@@ -84,7 +84,11 @@ func describe(build func(*G.ExprGraph, int) (Net, error), g *G.ExprGraph, rows i
 		}
 		seen[n.Name()] = true
 	}
-	return net, refuse(g)
+	needed := G.Nodes{net.Losses, net.Outputs}
+	for _, l := range net.Learn {
+		needed = append(needed, l.From)
+	}
+	return net, refuse(ancestors(needed...))
 }
 
 func callBuild(build func(*G.ExprGraph, int) (Net, error), g *G.ExprGraph, rows int) (net Net, err error) {

@@ -23,9 +23,9 @@ var wrong = map[string]string{
 // that it can be the same at every run. Others add to it, or alias their input.
 var reused = map[string]bool{"gorgonia.linAlgBinOp": true}
 
-// refuse reports the first operator of g that is known to be wrong.
-func refuse(g *G.ExprGraph) error {
-	for _, n := range g.AllNodes() {
+// refuse reports the first of the nodes whose operator is known to be wrong.
+func refuse(needed G.Nodes) error {
+	for _, n := range needed {
 		if n.Op() == nil {
 			continue
 		}

@@ -1,7 +1,6 @@
 package graph
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 
@@ -10,7 +9,6 @@ import (
 	"github.com/gorun-ml/gorun/worker/nn"
 	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/program"
-	G "gorgonia.org/gorgonia"
 )
 
 // Build tells to how the outputs are computed from the inputs, an operator at a time, as
@@ -42,36 +40,11 @@ func (t trained) Tensor(k nn.Kind, name string, s nn.Shape, initial func([]float
 }
 
 func (m *Model) replay(to nn.Backend, rows int) (built nn.Built, err error) {
-	g := G.NewGraph()
-	params, states := m.Params(), m.Buffers()
-	untrained := func(name string) bool {
-		return !slices.ContainsFunc(params, func(t worker.Tensor) bool { return t.Name == name })
-	}
-	net, err := describe(freezing(m.build, untrained), g, rows)
+	d, err := m.describe(rows)
 	if err != nil {
 		return built, err
 	}
-	if err := errors.Join(bind(params, net.Params), bind(states, net.States)); err != nil {
-		return built, err
-	}
-	memory := make(map[*G.Node][]float32)
-	for i, n := range net.Params {
-		memory[n] = kernels.As[float32](params[i].Data)
-	}
-	for i, n := range net.States {
-		memory[n] = kernels.As[float32](states[i].Data)
-	}
-	for _, n := range net.Inputs {
-		memory[n] = make([]float32, n.Shape().TotalSize())
-		if err := G.Let(n, dense(n.Shape(), memory[n])); err != nil {
-			return built, fmt.Errorf("input %s: %w", n.Name(), err)
-		}
-	}
-	mask := Mask(g, rows)
-	memory[mask] = slices.Repeat([]float32{1}, rows)
-	if err := G.Let(mask, dense(mask.Shape(), memory[mask])); err != nil {
-		return built, fmt.Errorf("mask: %w", err)
-	}
+	net, memory, mask := d.Net, d.memory, d.mask
 	l := newSchedule()
 	if _, err := l.Want(net.Outputs); err != nil {
 		return built, err

@@ -71,11 +71,3 @@ func place(n *G.Node) string {
 	}
 	return s
 }
-
-func childrenOf(n *G.Node) G.Nodes {
-	var children G.Nodes
-	for it := n.Graph().From(n.ID()); it != nil && it.Next(); {
-		children = append(children, it.Node().(*G.Node))
-	}
-	return children
-}

@@ -1,0 +1,61 @@
+package graph
+
+import (
+	"fmt"
+	"reflect"
+	"unsafe"
+
+	G "gorgonia.org/gorgonia"
+)
+
+// Offsets of the unexported fields of a node that gorgonia has no reliable accessor for.
+var (
+	childrenOffset = nodeOffset[G.Nodes]("children")
+	nameOffset     = nodeOffset[string]("name")
+	opOffset       = nodeOffset[G.Op]("op")
+)
+
+func nodeOffset[T any](name string) uintptr {
+	f, ok := reflect.TypeFor[G.Node]().FieldByName(name)
+	if !ok || f.Type != reflect.TypeFor[T]() {
+		panic(fmt.Sprintf("gorgonia's Node has no field %s of the known type: its version is not the one that go.mod pins", name))
+	}
+	return f.Offset
+}
+
+// childrenOf returns the operands of n. The caller must not modify the slice.
+//
+// ExprGraph.From can't be used for this. It caches the positions of nodes, so it answers for another node
+// once gorgonia has removed one, as it does when it turns Log(1 - x) into Log1p.
+func childrenOf(n *G.Node) G.Nodes { return *(*G.Nodes)(unsafe.Add(unsafe.Pointer(n), childrenOffset)) }
+
+// givenName returns the name that n was given, or "" if it has none. Node.Name makes one up in that case.
+func givenName(n *G.Node) string { return *(*string)(unsafe.Add(unsafe.Pointer(n), nameOffset)) }
+
+// replace makes n compute what other computes, so that every user of n gets the new result.
+// Both must have the same shape.
+func replace(n, other *G.Node) {
+	*(*G.Op)(unsafe.Add(unsafe.Pointer(n), opOffset)) = other.Op()
+	G.WithChildren(childrenOf(other))(n)
+}
+
+// ancestors lists the roots and all nodes that they are computed from, operands first.
+func ancestors(roots ...*G.Node) G.Nodes {
+	var sorted G.Nodes
+	seen := make(map[*G.Node]bool)
+	var visit func(n *G.Node)
+	visit = func(n *G.Node) {
+		if seen[n] {
+			return
+		}
+		seen[n] = true
+		for _, child := range childrenOf(n) {
+			visit(child)
+		}
+		sorted = append(sorted, n)
+	}
+	for _, n := range roots {
+		visit(n)
+	}
+	return sorted
+}

@@ -1,27 +1,78 @@
 package graph
 
 import (
+	"errors"
 	"fmt"
+	"hash"
+	"hash/crc32"
 	"strings"
 	"testing"
 
+	"github.com/chewxy/hm"
 	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	G "gorgonia.org/gorgonia"
 	"gorgonia.org/tensor"
 )
 
-// rare are gorgonia's operators that few networks have, applied to images, rows × 4 × 2 × 2.
-// Those without a counterpart run on gorgonia's own.
+// custom is an operator of the user's: the identity. Like many of gorgonia's, it overwrites its operand.
+type custom struct{ name string }
+
+func (custom) Arity() int              { return 1 }
+func (custom) Type() hm.Type           { return hm.NewFnType(hm.TypeVariable('a'), hm.TypeVariable('a')) }
+func (custom) ReturnsPtr() bool        { return false }
+func (custom) CallsExtern() bool       { return false }
+func (custom) OverwritesInput() int    { return 0 }
+func (custom) DiffWRT(int) []bool      { return []bool{true} }
+func (c custom) WriteHash(h hash.Hash) { fmt.Fprint(h, c) }
+func (c custom) Hashcode() uint32      { return crc32.ChecksumIEEE([]byte(c.name)) }
+func (c custom) String() string        { return "custom " + c.name }
+
+func (custom) InferShape(in ...G.DimSizer) (tensor.Shape, error) {
+	return in[0].(tensor.Shape).Clone(), nil
+}
+
+func (c custom) Do(in ...G.Value) (G.Value, error) {
+	if c.name == "failing" {
+		return nil, errors.New("out of order")
+	}
+	defer G.ZeroValue(in[0])
+	return G.CloneValue(in[0])
+}
+
+func (c custom) SymDiff(_ G.Nodes, _, grad *G.Node) (G.Nodes, error) {
+	n, err := G.ApplyOp(custom{c.name + " gradient"}, grad)
+	return G.Nodes{n}, err
+}
+
+// A graph with an operator of the user's runs, and says which operator is slow.
+func TestUnknownOperatorsFallBack(t *testing.T) {
+	with := func(name string) *Model {
+		return newModel(t, func(g *G.ExprGraph, rows int, dt tensor.Dtype) Net {
+			net := perceptron(g, rows, dt)
+			net.Losses = crossEntropyOf(G.Must(G.ApplyOp(custom{name}, net.Outputs)), net.Inputs[1])
+			return net
+		}, 3)
+	}
+	plain, m := newModel(t, perceptron, 3), with("same")
+	if plain.Notice() != "" || !strings.HasSuffix(m.Notice(), ": custom same") {
+		t.Errorf("notices %q and %q, want none and one that names the operator", plain.Notice(), m.Notice())
+	}
+	feed(plain, 0)
+	feed(m, 0)
+	_, want := gradients(t, plain)
+	_, got := gradients(t, m)
+	compare(t, m, got, want, 1e-6)
+	checkBinding(t, m)
+	_, err := with("failing").Backward(func(int, []float32) {})
+	if err == nil || !strings.Contains(err.Error(), "custom failing") || !strings.Contains(err.Error(), "out of order") {
+		t.Errorf("Backward = %v, want an error that names the operator and the cause", err)
+	}
+}
+
+// rare are applied to images of rows × 4 × 2 × 2.
 var rare = map[string]func(x *G.Node) *G.Node{
-	"GroupNorm": func(x *G.Node) *G.Node {
-		one := constant(x.Graph(), "one", []float32{1, 1, 1, 1}, 1, 4, 1, 1)
-		return G.Must(G.GroupNorm(x, one, constant(x.Graph(), "none", make([]float32, 4), 1, 4, 1, 1), 2, 4, 1e-5))
-	},
-	"Upsample2D": func(x *G.Node) *G.Node { return G.Must(G.Upsample2D(x, 2)) },
-	"Sparsemax": func(x *G.Node) *G.Node {
-		return G.Must(G.Sparsemax(G.Must(G.Reshape(x, tensor.Shape{x.Shape()[0], 16}))))
-	},
+	"Log2": func(x *G.Node) *G.Node { return G.Must(G.Log2(G.Must(G.Exp(x)))) },
 	"CTCLoss": func(x *G.Node) *G.Node { // of 4 steps with 4 labels
 		rows := x.Shape()[0]
 		losses := make(G.Nodes, rows)
@@ -95,39 +146,6 @@ func TestRareOperatorsHaveRightGradients(t *testing.T) {
 				if want := (up - down) / (2 * h); !approx.Close(float64(grads[0][i]), want, 1e-2) {
 					t.Errorf("d loss / d w[%d] = %v, finite differences say %v", i, grads[0][i], want)
 				}
-			}
-		})
-	}
-}
-
-// What gorgonia has wrong is an error that says so, whether or not it would have been lowered.
-func TestWrongOperatorsAreRefused(t *testing.T) {
-	for want, f := range map[string]func(x *G.Node) *G.Node{
-		"AveragePool2D has a wrong gradient": func(x *G.Node) *G.Node {
-			return G.Must(G.AveragePool2D(x, tensor.Shape{2, 2}, []int{0, 0}, []int{1, 1}))
-		},
-		"GlobalAveragePool2D panics": func(x *G.Node) *G.Node { return G.Must(G.GlobalAveragePool2D(x)) },
-		"BatchNorm keeps its running statistics": func(x *G.Node) *G.Node {
-			scale, bias := constant(x.Graph(), "scale", make([]float32, 4), 1, 4, 1, 1), constant(x.Graph(), "bias", make([]float32, 4), 1, 4, 1, 1)
-			y, _, _, _, err := G.BatchNorm(x, scale, bias, 0.1, 1e-5)
-			return G.Must(y, err)
-		},
-		"Sparsemax is right along the last axis": func(x *G.Node) *G.Node {
-			return G.Must(G.Sparsemax(G.Must(G.Reshape(x, tensor.Shape{x.Shape()[0], 16})), 0))
-		},
-		"CTCLoss adds up the rows": func(x *G.Node) *G.Node {
-			rows := x.Shape()[0]
-			loss := ctc(G.Must(G.LogSoftMax(G.Must(G.Reshape(x, tensor.Shape{4 * rows, 4})), 1)), rows)
-			return G.Must(G.HadamardProd(x, loss))
-		},
-		"SoftMax of a column has a wrong gradient": func(x *G.Node) *G.Node {
-			y := G.Must(G.Upsample2D(x, 2))
-			return G.Must(G.SoftMax(G.Must(G.Reshape(y, tensor.Shape{y.Shape().TotalSize(), 1}))))
-		},
-	} {
-		t.Run(strings.Fields(want)[0], func(t *testing.T) {
-			if _, err := New(rarely(f)); err == nil || !strings.Contains(fmt.Sprint(err), "gorgonia's "+want) {
-				t.Errorf("New = %v, want an error with %q", err, want)
 			}
 		})
 	}

@@ -2,20 +2,21 @@ package graph
 
 import (
 	"fmt"
+	"reflect"
 
 	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/program"
 	G "gorgonia.org/gorgonia"
-	"gorgonia.org/tensor"
 )
 
 // lowering turns a schedule of gorgonia's nodes into a program of package op's operators.
 // Ours are what they are; gorgonia's own are told by their Go type and what they print, as
-// they are in v0.9.18. A golden test shows where another version differs.
+// they are in v0.9.18. The conformance test shows where another version differs.
 type lowering struct {
 	builder program.Builder
 	values  map[*G.Node]program.Value
 	memory  map[program.Value][]float32 // of what is bound
+	recipes map[*G.Node]*recipe
 }
 
 // lower makes the program. Memory is where inputs, parameters and states lie.
@@ -44,8 +45,8 @@ func (l *lowering) node(n *G.Node, memory map[*G.Node][]float32) (program.Value,
 	if len(children) == 0 {
 		return l.leaf(n, memory)
 	}
-	if n.Dtype() != tensor.Float32 {
-		return 0, fmt.Errorf("%s makes %v", place(n), n.Dtype())
+	if kind := n.Dtype().Kind(); kind > reflect.Float32 { // Booleans and integers are held as float32
+		return 0, fmt.Errorf("%s makes %v: use float32, %s", place(n), n.Dtype(), orOwnLoop)
 	}
 	in := make([]program.Value, len(children))
 	for i, c := range children {
@@ -53,9 +54,11 @@ func (l *lowering) node(n *G.Node, memory map[*G.Node][]float32) (program.Value,
 	}
 	var v program.Value
 	var err error
-	if a, ok := n.Op().(*opAdapter); !ok {
-		v, err = l.stock(n, in)
-	} else if a.saver != none {
+	a, ok := n.Op().(*opAdapter)
+	if !ok {
+		return l.stock(n, in)
+	}
+	if a.saver != none {
 		v, err = l.builder.ApplyTo(a.Op, in[a.saver], in...)
 	} else {
 		v, err = l.builder.Apply(a.Op, in...)

@@ -1,10 +1,10 @@
 package graph
 
 import (
-	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/approx"
@@ -20,6 +20,7 @@ var update = flag.Bool("update", false, "rewrite the golden files")
 
 // listed describes a network and lists its training pass.
 func listed(build func(g *G.ExprGraph) Net, seed uint64) (l *schedule, memory map[*G.Node][]float32, net Net, err error) {
+	defer withoutStabilization()()
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("%v", p)
@@ -47,7 +48,7 @@ func listed(build func(g *G.ExprGraph) Net, seed uint64) (l *schedule, memory ma
 	return l, memory, net, err
 }
 
-// outcome is losses and gradients of a pass.
+// outcome returns the losses and gradients of a pass.
 func outcome(p model.Pass, params int) (all [][]float32, err error) {
 	all = make([][]float32, params+1)
 	for range 2 { // the second must be like the first
@@ -61,64 +62,50 @@ func outcome(p model.Pass, params int) (all [][]float32, err error) {
 	return all, err
 }
 
-// sameBothWays compares a lowered schedule with gorgonia's own operators.
-func sameBothWays(t *testing.T, name string, l *schedule, memory map[*G.Node][]float32, net Net) (ran bool) {
+// checkDerivatives compares the gradient of each parameter, in a random direction, with central differences.
+// A step may cross a kink or a jump of the network, so one of several step sizes has to agree.
+func checkDerivatives(t *testing.T, name string, l *schedule, memory map[*G.Node][]float32, net Net) {
 	t.Helper()
-	x, err := plan(l, memory, program.CPU{})
+	pass, err := plan(l, memory, program.CPU{})
 	if err != nil {
-		t.Errorf("%s: %v", name, err)
-		return false
+		t.Fatalf("%s: %v", name, err)
 	}
-	got, err := outcome(x, len(net.Params))
-	if err != nil {
-		t.Errorf("%s: %v", name, err)
-		return false
-	}
-	want, err := outcome(interpret(l, newMemory()), len(net.Params))
-	if err != nil {
-		return false // gorgonia can't
-	}
-	for i, w := range want {
-		var largest float64
-		for _, v := range w {
-			largest = max(largest, float64(v), -float64(v))
+	run := func() (loss float64, grads [][]float32) {
+		all, err := outcome(pass, len(net.Params))
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
 		}
-		for j, v := range w {
-			if !approx.Close(float64(got[i][j])/max(1, largest), float64(v)/max(1, largest), 2e-6) {
-				t.Errorf("%s: number %d of result %d is %v, gorgonia's is %v\n%s", name, j, i, got[i][j], v, firstDifference(l, memory))
-				return true
+		for row, weight := range memory[net.Losses.Graph().ByName(maskName)[0]] {
+			loss += float64(weight * all[0][row])
+		}
+		return loss, all[1:]
+	}
+	_, grads := run()
+	r := rand.New(rand.NewPCG(1, 2))
+	for i, p := range net.Params {
+		w, start := memory[p], slices.Clone(memory[p])
+		direction := make([]float32, len(w))
+		var got float64
+		for j := range w {
+			direction[j] = 2*r.Float32() - 1
+			got += float64(direction[j] * grads[i][j])
+		}
+		at := func(h float32) float64 {
+			for j := range w {
+				w[j] = start[j] + h*direction[j]
 			}
+			defer copy(w, start)
+			loss, _ := run()
+			return loss
+		}
+		var want []float64
+		for _, h := range []float32{1e-2, 2e-3, 4e-4} {
+			want = append(want, (at(h)-at(-h))/float64(2*h))
+		}
+		if !slices.ContainsFunc(want, func(w float64) bool { return approx.Close(got, w, 3e-3) }) {
+			t.Errorf("%s: the derivative along %s is %v, finite differences say %v", name, p.Name(), got, want)
 		}
 	}
-	return true
-}
-
-// firstDifference names the first node that is not the same both ways, where all are kept.
-func firstDifference(l *schedule, memory map[*G.Node][]float32) string {
-	for _, e := range l.Entries {
-		if !e.Announce && e.Node.Dtype() == tensor.Float32 && len(childrenOf(e.Node)) > 0 {
-			l.Wanted = append(l.Wanted, e.Node)
-		}
-	}
-	x, err := plan(l, memory, program.CPU{})
-	if err != nil {
-		return err.Error()
-	}
-	y := interpret(l, newMemory())
-	ready := func(int, []float32) {}
-	if err := errors.Join(x.Run(op.Draw{Train: true}, ready), y.Run(op.Draw{Train: true}, ready)); err != nil {
-		return err.Error()
-	}
-	for i, n := range l.Wanted {
-		a, _ := x.Read(i)
-		b, _ := y.Read(i)
-		for j := range b {
-			if i > 0 && !approx.Close(float64(a[j]), float64(b[j]), 1e-5) {
-				return fmt.Sprintf("%s makes %v, gorgonia's %v", place(n), a, b)
-			}
-		}
-	}
-	return "no node differs where all are kept"
 }
 
 func TestNetworksAreLowered(t *testing.T) {
@@ -246,8 +233,8 @@ func (s *sprout) net() Net {
 	return net
 }
 
-// Random networks of gorgonia's operators, lowered, compute what gorgonia does.
-func TestRandomNetworksBothWays(t *testing.T) {
+// Random networks show that gradients are right where operators are combined and nodes have several users.
+func TestRandomNetworks(t *testing.T) {
 	var ran int
 	for seed := range uint64(250) {
 		l, memory, net, err := listed(func(g *G.ExprGraph) Net {
@@ -258,9 +245,8 @@ func TestRandomNetworksBothWays(t *testing.T) {
 		if err != nil || len(net.Params) == 0 {
 			continue // gorgonia can't, or what is left has no gradient
 		}
-		if sameBothWays(t, fmt.Sprintf("seed %d", seed), l, memory, net) {
-			ran++
-		}
+		checkDerivatives(t, fmt.Sprintf("seed %d", seed), l, memory, net)
+		ran++
 		if t.Failed() {
 			return
 		}

@@ -85,6 +85,7 @@ func New(build func(g *G.ExprGraph, rows int) (Net, error)) (*Model, error) {
 func drawing(work func() error) (err error) {
 	describing.Lock()
 	defer describing.Unlock()
+	defer withoutStabilization()()
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("gorgonia: %v", p)
@@ -134,22 +135,12 @@ func (d *description) batch() (_ *model.Batch, err error) {
 			if err := score.WantAll(net.Outputs, net.Losses); err != nil {
 				return err
 			}
-			if on == nil {
-				p = interpret(score, newMemory())
-				return nil
-			}
 			p, err = plan(score, memory, on)
 			return err
 		})
 		return p, err
 	}
-	b.Otherwise = func(cause error) (t, p model.Pass, notice string, err error) {
-		err = drawing(func() error {
-			t, p, err = onGorgonias(train, predict, cause)
-			return err
-		})
-		return t, p, fmt.Sprintf("the graph runs on gorgonia's own operators, which is slow: %v", cause), err
-	}
+	b.Notice = fallbackNotice(ancestors(net.Losses, net.Outputs))
 	return b, nil
 }
 
@@ -164,14 +155,4 @@ func load(train, predict *schedule, leaves map[*G.Node][]float32, on program.Dev
 		return nil, nil, errors.Join(err, first.Close())
 	}
 	return first, second, nil
-}
-
-// onGorgonias runs a graph with an operator that there is no counterpart of whole on
-// gorgonia's own.
-func onGorgonias(train, predict *schedule, cause error) (t, p model.Pass, err error) {
-	if wrong := distrust(train); wrong != nil {
-		return nil, nil, fmt.Errorf("%w, and there is no way around it in this graph: %w", wrong, cause)
-	}
-	shared := newMemory()
-	return interpret(train, shared), interpret(predict, shared), nil
 }

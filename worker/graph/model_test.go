@@ -328,23 +328,18 @@ func TestErrorsNameTheNode(t *testing.T) {
 		build buildFunc
 		want  string
 	}{
-		"no losses":    {with(func(_ *G.ExprGraph, n *Net) { n.Losses = nil }), "Net.Losses is nil"},
-		"no params":    {with(func(_ *G.ExprGraph, n *Net) { n.Params = nil }), "Net.Params is empty"},
-		"scalar":       {with(func(_ *G.ExprGraph, n *Net) { n.Losses = n.Outputs }), "one a row"},
-		"twice":        {with(func(_ *G.ExprGraph, n *Net) { n.Params = append(n.Params, n.Params[0]) }), "named w1"},
-		"unlisted":     {with(func(_ *G.ExprGraph, n *Net) { n.Inputs = n.Inputs[:1] }), "y has no value"},
-		"unused":       {with(func(g *G.ExprGraph, n *Net) { n.Params = append(n.Params, Param(g, "w9", Zeros(), 3)) }), "w9 does not influence"},
-		"no initial":   {with(func(g *G.ExprGraph, n *Net) { n.Params = append(n.Params, Input(g, "w9", 3, 4)) }), "w9 has no initial value"},
-		"shapes":       {func(g *G.ExprGraph, rows int) (Net, error) { return Net{}, linearOfWrongShapes(g, rows) }, "want rows × in"},
-		"panic":        {func(g *G.ExprGraph, rows int) (Net, error) { panic("out of ideas") }, "build: out of ideas"},
-		"dropout":      {with(func(_ *G.ExprGraph, n *Net) { n.Outputs = G.Must(G.Dropout(n.Outputs, 0.5)) }), "Dropout"},
-		"inverse root": {with(func(_ *G.ExprGraph, n *Net) { n.Outputs = G.Must(G.InverseSqrt(n.Outputs)) }), "InverseSqrt"},
-		"outer product": {with(func(g *G.ExprGraph, n *Net) {
-			v := Param(g, "w9", Zeros(), 3)
-			n.Params, n.Outputs = append(n.Params, v), G.Must(G.OuterProd(v, v))
-		}), "OuterProd"},
-		"no units": {with(func(g *G.ExprGraph, n *Net) { n.Params = append(n.Params, Param(g, "w9", Zeros(), 3, 0)) }), "w9 has shape (3, 0)"},
-		"negative": {with(func(g *G.ExprGraph, n *Net) { n.Params = append(n.Params, Param(g, "w9", Zeros(), -3)) }), "build: "},
+		"no losses":  {with(func(_ *G.ExprGraph, n *Net) { n.Losses = nil }), "Net.Losses is nil"},
+		"no params":  {with(func(_ *G.ExprGraph, n *Net) { n.Params = nil }), "Net.Params is empty"},
+		"scalar":     {with(func(_ *G.ExprGraph, n *Net) { n.Losses = n.Outputs }), "one a row"},
+		"twice":      {with(func(_ *G.ExprGraph, n *Net) { n.Params = append(n.Params, n.Params[0]) }), "named w1"},
+		"unlisted":   {with(func(_ *G.ExprGraph, n *Net) { n.Inputs = n.Inputs[:1] }), "y has no value"},
+		"unused":     {with(func(g *G.ExprGraph, n *Net) { n.Params = append(n.Params, Param(g, "w9", Zeros(), 3)) }), "w9 does not influence"},
+		"no initial": {with(func(g *G.ExprGraph, n *Net) { n.Params = append(n.Params, Input(g, "w9", 3, 4)) }), "w9 has no initial value"},
+		"shapes":     {func(g *G.ExprGraph, rows int) (Net, error) { return Net{}, linearOfWrongShapes(g, rows) }, "want rows × in"},
+		"panic":      {func(g *G.ExprGraph, rows int) (Net, error) { panic("out of ideas") }, "build: out of ideas"},
+		"dropout":    {with(func(_ *G.ExprGraph, n *Net) { n.Outputs = G.Must(G.Dropout(n.Outputs, 0.5)) }), "Dropout"},
+		"no units":   {with(func(g *G.ExprGraph, n *Net) { n.Params = append(n.Params, Param(g, "w9", Zeros(), 3, 0)) }), "w9 has shape (3, 0)"},
+		"negative":   {with(func(g *G.ExprGraph, n *Net) { n.Params = append(n.Params, Param(g, "w9", Zeros(), -3)) }), "build: "},
 		"random": {with(func(g *G.ExprGraph, n *Net) {
 			n.Outputs = G.Must(G.Add(n.Outputs, G.UniformRandomNode(g, tensor.Float32, 0, 1, n.Outputs.Shape()...)))
 		}), "random"},

@@ -88,6 +88,7 @@ func describe(build func(*G.ExprGraph, int) (Net, error), g *G.ExprGraph, rows i
 	for _, l := range net.Learn {
 		needed = append(needed, l.From)
 	}
+	rewrite(ancestors(needed...))
 	return net, refuse(ancestors(needed...))
 }
 

@@ -6,8 +6,7 @@ import (
 	G "gorgonia.org/gorgonia"
 )
 
-// plan lowers a schedule and prepares it to run on a device. The error says which operator
-// has no counterpart, or none there.
+// plan lowers a schedule and prepares it to run on a device.
 func plan(l *schedule, memory map[*G.Node][]float32, on program.Device) (*model.Planned, error) {
 	low, err := lower(l, memory)
 	if err != nil {

@@ -1,13 +1,8 @@
 package graph
 
 import (
-	"fmt"
 	"math"
-	"os"
-	"path/filepath"
-	"regexp"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/gorun-ml/gorun/kernels"
@@ -23,94 +18,6 @@ var (
 	_ worker.Noticer        = (*Model)(nil)
 	_ worker.Sure           = (*Model)(nil)
 )
-
-// specimens has each of gorgonia's operators that the lowering knows.
-func specimens(g *G.ExprGraph) Net {
-	const rows = 3
-	x := Input(g, "x", rows, 8)
-	w, v, f := Param(g, "w", Zeros(), 8, 8), Param(g, "v", Zeros(), 8), Param(g, "f", Zeros(), 2, 1, 2, 2)
-	y := G.Must(G.Mul(x, w))
-	parts := G.Nodes{}
-	add := func(n *G.Node) {
-		parts = append(parts, G.Must(G.Reshape(n, tensor.Shape{rows, n.Shape().TotalSize() / rows})))
-	}
-	for _, f := range append(slices.Clone(tamed), func(x *G.Node) (*G.Node, error) { return G.Log(G.Must(G.Exp(x))) }) {
-		add(G.Must(f(y)))
-	}
-	for _, c := range compared {
-		add(G.Must(G.HadamardProd(y, G.Must(c(y, x, true)))))
-	}
-	add(G.Must(G.HadamardDiv(y, G.Must(G.Exp(x)))))
-	add(G.Must(G.Pow(G.Must(G.Exp(y)), G.NewConstant(float32(1.5)))))
-	add(G.Must(G.Mul(y, v)))
-	add(G.Must(G.HadamardProd(G.Must(G.Slice(y, nil, G.S(1))), G.Must(G.Mul(y, v)))))
-	add(G.Must(G.BroadcastAdd(y, G.Must(G.Reshape(G.Must(G.Max(y, 1)), tensor.Shape{rows, 1})), nil, []byte{1})))
-	add(G.Must(G.HadamardProd(y, G.Must(G.Mul(v, v)))))
-	add(G.Must(G.Mean(y, 1)))
-	add(G.Must(G.SoftMax(y)))
-	add(G.Must(G.LogSoftMax(y)))
-	add(G.Must(G.Slice(y, nil, G.S(1, 4))))
-	add(G.Must(G.ByIndices(w, G.NewConstant(tensor.New(tensor.WithBacking([]int{5, 0, 5}))), 0)))
-	stack := G.Must(G.Reshape(y, tensor.Shape{rows, 2, 4}))
-	add(G.Must(G.BatchedMatMul(stack, stack, false, true)))
-	image := G.Must(G.Reshape(y, tensor.Shape{rows, 1, 2, 4}))
-	add(G.Must(G.MaxPool2D(G.Must(G.Conv2d(image, f, tensor.Shape{2, 2}, []int{1, 1}, []int{1, 1}, []int{1, 1})), tensor.Shape{2, 2}, []int{0, 0}, []int{1, 2})))
-	all := G.Must(G.Concat(1, parts...))
-	return Net{Inputs: G.Nodes{x}, Params: G.Nodes{w, v, f}, Losses: G.Must(G.Sum(all, 1)), Outputs: all}
-}
-
-// What gorgonia prints is what the lowering reads: another version of it shows here.
-func TestStockOperatorsAreKnown(t *testing.T) {
-	l, memory, net, err := listed(specimens, 1)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !sameBothWays(t, "specimens", l, memory, net) {
-		t.Error("gorgonia's own operators failed")
-	}
-	number := regexp.MustCompile("[0-9]+")
-	var lines []string
-	for _, e := range l.Entries {
-		if e.Announce || len(childrenOf(e.Node)) == 0 {
-			continue
-		}
-		lines = append(lines, number.ReplaceAllString(fmt.Sprintf("%T %v", e.Node.Op(), e.Node.Op()), "N"))
-	}
-	slices.Sort(lines)
-	got := strings.Join(slices.Compact(lines), "\n") + "\n"
-	golden := filepath.Join("testdata", "stock.txt")
-	if *update {
-		if err := os.WriteFile(golden, []byte(got), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	want, err := os.ReadFile(golden)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got != string(want) {
-		t.Errorf("operators differ from %s (-update rewrites it):\n%s", golden, got)
-	}
-}
-
-// A graph with an operator that has no counterpart runs all the same, and says so.
-func TestUnknownOperatorsRunOnGorgonias(t *testing.T) {
-	odd := func(g *G.ExprGraph, rows int, dt tensor.Dtype) Net {
-		net := perceptron(g, rows, dt)
-		net.Losses = G.Must(G.Add(net.Losses, G.Must(G.Tensordot([]int{1}, []int{0}, net.Outputs, G.NewConstant(tensor.New(tensor.WithBacking([]float32{0, 0, 0})))))))
-		return net
-	}
-	plain, m := newModel(t, perceptron, 3), newModel(t, odd, 3)
-	if plain.Notice() != "" || !strings.Contains(m.Notice(), "Tensordot") {
-		t.Errorf("notices %q and %q, want none and one that names the operator", plain.Notice(), m.Notice())
-	}
-	feed(plain, 0)
-	feed(m, 0)
-	_, want := gradients(t, plain)
-	_, got := gradients(t, m)
-	compare(t, m, got, want, 1e-6)
-	checkBinding(t, m)
-}
 
 func TestBindGradients(t *testing.T) {
 	for name, d := range networks {

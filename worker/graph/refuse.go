@@ -3,25 +3,20 @@ package graph
 import (
 	"errors"
 	"fmt"
-	"reflect"
+	"slices"
+	"strings"
 
+	"github.com/gorun-ml/gorun/worker/op"
 	G "gorgonia.org/gorgonia"
 )
 
-// wrong lists operators of gorgonia v0.9.18 that can't be trained with, by their Go type,
-// and what to do instead. Found by comparing 63 operators with finite differences.
+// wrong lists operators of gorgonia v0.9.18 that can't be trained with, by their Go type, and what to do instead.
 var wrong = map[string]string{
-	"*gorgonia.dropoutOp":           "Dropout divides by the wrong probability and draws from the clock, so that ranks and runs differ",
-	"*gorgonia.dropoutDiffOp":       "Dropout divides by the wrong probability and draws from the clock, so that ranks and runs differ",
-	"*gorgonia.avgPoolOp":           "AveragePool2D has a wrong gradient; use MaxPool2D or a strided Conv2d",
-	"*gorgonia.globalAveragePoolOp": "GlobalAveragePool2D panics; use Mean along axes 2 and 3",
-	"gorgonia.randomOp":             "random nodes draw from the clock, so that ranks and runs differ; feed the numbers as an input",
-	"*gorgonia.BatchNormOp":         "BatchNorm keeps its running statistics inside the operator, where they reach neither other ranks nor checkpoints",
+	"*gorgonia.dropoutOp":     "Dropout divides by the wrong probability and draws from the clock, so that ranks and runs differ",
+	"*gorgonia.dropoutDiffOp": "Dropout divides by the wrong probability and draws from the clock, so that ranks and runs differ",
+	"gorgonia.randomOp":       "random nodes draw from the clock, so that ranks and runs differ; feed the numbers as an input",
+	"*gorgonia.BatchNormOp":   "BatchNorm keeps its running statistics inside the operator, where they reach neither other ranks nor checkpoints",
 }
-
-// reused lists operators of gorgonia that overwrite all of the memory they are given, so
-// that it can be the same at every run. Others add to it, or alias their input.
-var reused = map[string]bool{"gorgonia.linAlgBinOp": true}
 
 // refuse reports the first of the nodes whose operator is known to be wrong.
 func refuse(needed G.Nodes) error {
@@ -30,60 +25,119 @@ func refuse(needed G.Nodes) error {
 			continue
 		}
 		why, ok := wrong[fmt.Sprintf("%T", n.Op())]
-		if !ok {
-			why = misused(n)
-		}
-		if why != "" {
+		if ok {
 			return fmt.Errorf("gorgonia's %s", why)
 		}
+		if err := misused(n); err != nil {
+			return err
+		}
 	}
-	return nil
+	for _, n := range needed[0].Graph().AllNodes() {
+		if typeOf(n) == "letOp" {
+			return errors.New("G.Set is not supported: use Net.States and Net.Learn, " + orOwnLoop)
+		}
+	}
+	return mergedSlices(needed)
 }
 
-// misused says what is wrong with an operator whose Go type is right elsewhere, or nothing.
-func misused(n *G.Node) string {
-	switch prints := n.Op().String(); fmt.Sprintf("%T", n.Op()) {
-	case "gorgonia.elemUnaryOp":
-		if prints == "invSqrt" {
-			return "InverseSqrt has a wrong gradient; use Sqrt and Inverse"
-		}
-	case "gorgonia.linAlgBinOp":
-		if prints == "a ⊗ b" {
-			return "OuterProd has a wrong gradient; use Mul of a column and a row"
-		}
-	case "*gorgonia.sparsemaxOp":
-		if axis := axisOf(n.Op()); n.Dims() != 2 || axis == 0 {
-			return "Sparsemax is right along the last axis of a matrix only; use Transpose or Reshape"
-		}
-	case "*gorgonia.ctcLossOp":
+// orOwnLoop ends the refusal of something that gorgonia's own machines compute correctly.
+const orOwnLoop = "or keep your own training loop with package dist (docs/porting.md)"
+
+// misused reports what is wrong with a node whose operator is right in other uses.
+func misused(n *G.Node) error {
+	switch {
+	case typeOf(n) == "ctcLossOp":
 		if s := childrenOf(n)[0].Shape(); len(s) != 3 || s[1] != 1 {
-			return "CTCLoss adds up the rows of a batch, so that padding counts; use it on one row at a time"
+			return errors.New("G.CTCLoss adds up the rows of a batch, so that padding counts: call it on one row at a time, " + orOwnLoop)
 		}
+	case isLogSumExp(n):
+		return errors.New("G.LogSumExp is wrong in gorgonia, which adds the maximum inside the logarithm: " +
+			"subtract G.LogSoftMax(x) from x and take the G.Mean along the axis")
 	}
-	return ""
+	return nil
 }
 
-// distrust reports what is right when it is lowered, and wrong on gorgonia's own operators.
-func distrust(l *schedule) error {
-	for _, e := range l.Entries {
-		switch n := e.Node; fmt.Sprintf("%T", n.Op()) {
-		case "*gorgonia.byIndicesOp":
-			if axisOf(n.Op()) != 0 {
-				return errors.New("gorgonia's ByIndices has a wrong gradient along any axis but 0")
-			}
-		case "*gorgonia.softmaxOp":
-			if axisOf(n.Op()) == -1 && n.Shape().IsColVec() {
-				return errors.New("gorgonia's SoftMax of a column has a wrong gradient; use it on a vector")
-			}
+// isLogSumExp recognizes log(Σ exp(x - max(x)) + max(x)), which is what G.LogSumExp builds.
+func isLogSumExp(n *G.Node) bool {
+	plus := argument(n, "ln")
+	if plus == nil || functionOf(plus) != "+" {
+		return false
+	}
+	sum, largest := childrenOf(plus)[0], childrenOf(plus)[1]
+	if typeOf(sum) != "sumOp" || typeOf(largest) != "maxOp" {
+		return false
+	}
+	minus := argument(childrenOf(sum)[0], "exp")
+	return minus != nil && functionOf(minus) == "-" && childrenOf(minus)[1] == largest
+}
+
+// refuseGradient reports why n, which the losses depend on, can't be differentiated.
+func refuseGradient(n *G.Node) error {
+	switch t := typeOf(n); {
+	case t == "yoloOp":
+		return errors.New("G.YOLOv3 has no gradient in gorgonia: use it for Net.Outputs only, and compute the losses from its input")
+	case strings.HasSuffix(t, "DiffOp") && t != "byIndicesOpDiffOp":
+		return fmt.Errorf("the losses depend on a result of G.Grad, but %s has no second derivative: write the gradient as a formula", t)
+	}
+	return nil
+}
+
+// slicePeriod is the period of the bounds in the hash of a slice: gorgonia keeps their lowest byte.
+const slicePeriod = 256
+
+// mergedSlices looks for the trace of slices that gorgonia has merged. For x[256:512] it returns the node of
+// x[0:256] if that exists, and keeps no record of the call. What remains of a tensor that was cut into equal
+// parts is a multiple of 256 elements in use, and room for more such parts in the rest.
+func mergedSlices(needed G.Nodes) error {
+	type cut struct {
+		of   *G.Node
+		axis int
+	}
+	var cuts []cut
+	parts := make(map[cut][]op.Slice)
+	for _, n := range needed {
+		if typeOf(n) != "sliceOp" {
+			continue
+		}
+		s := sliceOf(stockNode{n})
+		c := cut{childrenOf(n)[0], s.Axis}
+		if parts[c] == nil {
+			cuts = append(cuts, c)
+		}
+		parts[c] = append(parts[c], s)
+	}
+	for _, c := range cuts {
+		s, lost, found := lostSlice(parts[c], c.of.Shape()[c.axis])
+		if found {
+			return fmt.Errorf("G.Slice can't tell %d:%d from %d:%d along axis %d of %v, and may have returned one for the other: "+
+				"take the parts with graph.Apply(%#v, x)", s.Start, s.End, lost.Start, lost.End, c.axis, c.of.Shape(), s)
 		}
 	}
 	return nil
 }
 
-// axisOf is an attribute that gorgonia doesn't print for all operators.
-func axisOf(o G.Op) int { return int(reflect.Indirect(reflect.ValueOf(o)).FieldByName("axis").Int()) }
-
-func reuses(op G.Op) bool {
-	_, ours := op.(*opAdapter)
-	return ours || reused[fmt.Sprintf("%T", op)]
+// lostSlice returns one of the parts of an axis and a slice with the same hash that may have been merged with it.
+func lostSlice(parts []op.Slice, size int) (part, lost op.Slice, found bool) {
+	used := make([]bool, size)
+	var count int
+	for _, s := range parts {
+		for i := s.Start; i < s.End; i++ {
+			if !used[i] {
+				used[i] = true
+				count++
+			}
+		}
+	}
+	if count%slicePeriod != 0 && len(parts)%slicePeriod != 0 {
+		return part, lost, false
+	}
+	for _, s := range parts {
+		for start := s.Start % slicePeriod; start+s.End-s.Start <= size; start += slicePeriod {
+			lost = op.Slice{Start: start, End: start + s.End - s.Start}
+			if slices.Contains(used[lost.Start:lost.End], false) {
+				return s, lost, true
+			}
+		}
+	}
+	return part, lost, false
 }

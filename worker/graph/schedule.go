@@ -20,12 +20,7 @@ type nodes struct{}
 
 func (nodes) Operands(n *G.Node) []*G.Node { return childrenOf(n) }
 
-func (nodes) Differentiable(n *G.Node) []bool {
-	if op, ok := n.Op().(G.SDOp); ok {
-		return op.DiffWRT(len(childrenOf(n)))
-	}
-	return nil
-}
+func (nodes) Differentiable(n *G.Node) []bool { return differentiable(n) }
 
 func (nodes) Differentiate(n, grad *G.Node) (grads []*G.Node, err error) {
 	defer func() {
@@ -33,7 +28,7 @@ func (nodes) Differentiate(n, grad *G.Node) (grads []*G.Node, err error) {
 			err = fmt.Errorf("differentiate %s: %v", place(n), p)
 		}
 	}()
-	if grads, err = n.Op().(G.SDOp).SymDiff(childrenOf(n), n, grad); err != nil {
+	if grads, err = differentiate(n, grad); err != nil {
 		return nil, fmt.Errorf("differentiate %s: %w", place(n), err)
 	}
 	return grads, nil

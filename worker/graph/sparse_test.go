@@ -11,7 +11,6 @@ import (
 	"github.com/gorun-ml/gorun/worker/nn"
 	"github.com/gorun-ml/gorun/worker/op"
 	G "gorgonia.org/gorgonia"
-	"gorgonia.org/tensor"
 )
 
 const vocabulary, embedded = 9, 4
@@ -113,8 +112,8 @@ func byHand(change func(table, words, losses *G.Node) (*G.Node, error)) (*Model,
 	})
 }
 
-// gorgonia's own operators get along with it.
-func TestSparseGradientInterpreted(t *testing.T) {
+// A sparse gradient is the same in a graph with an operator that falls back.
+func TestSparseGradientWithFallback(t *testing.T) {
 	run := func(change func(table, words, losses *G.Node) (*G.Node, error)) (*Model, []float32) {
 		m, err := byHand(change)
 		if err == nil {
@@ -132,14 +131,10 @@ func TestSparseGradientInterpreted(t *testing.T) {
 		return m, grad
 	}
 	_, want := run(func(_, _, losses *G.Node) (*G.Node, error) { return losses, nil })
-	m, got := run(func(_, words, losses *G.Node) (*G.Node, error) {
-		none, err := G.Tensordot([]int{1}, []int{0}, words, G.NewConstant(tensor.New(tensor.WithBacking([]float32{0, 0}))))
-		if err != nil {
-			return nil, err
-		}
-		return G.Add(losses, none)
+	m, got := run(func(_, _, losses *G.Node) (*G.Node, error) {
+		return G.ApplyOp(custom{"same"}, losses)
 	})
-	if !strings.Contains(m.Notice(), "Tensordot") {
+	if !strings.Contains(m.Notice(), "custom same") {
 		t.Fatalf("the notice is %q: this test shows nothing", m.Notice())
 	}
 	if !slices.Equal(got, want) || len(want) != 6*(1+embedded) {

@@ -1,9 +1,9 @@
 package graph
 
 import (
-	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/gorun-ml/gorun/worker/op"
@@ -12,236 +12,277 @@ import (
 	"gorgonia.org/tensor"
 )
 
-var errUnknown = errors.New("has no counterpart")
-
-// stock is one of gorgonia's own operators applied to in.
-func (l *lowering) stock(n *G.Node, in []program.Value) (program.Value, error) {
-	b, shape := &l.builder, n.Shape()
-	prints := n.Op().String()
-	has := reflect.Indirect(reflect.ValueOf(n.Op()))
-	switch fmt.Sprintf("%T", n.Op()) {
-	case "gorgonia.elemUnaryOp":
-		return b.Apply(op.Pointwise{F: prints}, in...)
-	case "gorgonia.elemBinOp":
-		return l.pairwise(prints, in)
-	case "gorgonia.linAlgBinOp":
-		return l.product(prints, has, in)
-	case "gorgonia.reshapeOp":
-		return l.shaped(in[0], shape...)
-	case "gorgonia.transposeOp":
-		return b.Apply(op.Transpose{Axes: op.DimsOf(integers(has.FieldByName("pattern"))...)}, in...)
-	case "gorgonia.sumOp":
-		return b.Apply(op.Sum{Axes: op.DimsOf(integers(has.FieldByName("along"))...)}, in...)
-	case "*gorgonia.maxOp":
-		return b.Apply(op.Max{Axes: op.DimsOf(integers(has.FieldByName("along"))...)}, in...)
-	case "gorgonia.sizeOp":
-		axis := int(has.FieldByName("axis").Int())
-		if s := b.Shape(in[0]); axis < len(s) {
-			return b.Constant(op.View{Shape: op.Shape{}, Data: []float32{float32(s[axis])}}), nil
-		}
-		return b.Constant(op.View{Shape: op.Shape{}, Data: []float32{1}}), nil
-	case "*gorgonia.repeatOp":
-		return l.repeat(int(has.FieldByName("along").Int()), in[0], op.Shape(shape))
-	case "*gorgonia.softmaxOp":
-		return b.Apply(softmaxOf(has, b.Shape(in[0])), in...)
-	case "*gorgonia.softmaxDiffOp":
-		grads, err := b.Gradients(softmaxOf(has, b.Shape(in[0])), in[1], in[2], in[0])
-		if err != nil {
-			return 0, err
-		}
-		return grads[0], nil
-	case "*gorgonia.GroupNormOp", "*gorgonia.groupNormDiffOp":
-		return l.groupNorm(has, in)
-	case "*gorgonia.sliceOp":
-		return b.Apply(sliceOf(has, b.Shape(in[0])), in...)
-	case "gorgonia.sliceIncrOp":
-		s := sliceOf(has, b.Shape(in[0]))
-		part, err := s.Shape(b.Shapes(in[:1]))
-		if err != nil {
-			return 0, err
-		}
-		x, err := l.shaped(in[1], part...)
-		if err != nil {
-			return 0, err
-		}
-		return b.Apply(op.Insert{At: s, Size: b.Shape(in[0])[s.Axis]}, x)
-	case "gorgonia.concatOp":
-		return b.Apply(op.Concat{Axis: int(has.FieldByName("axis").Int())}, in...)
-	case "*gorgonia.byIndicesOp":
-		return b.Apply(op.Gather{Axis: int(has.FieldByName("axis").Int())}, in...)
-	case "*gorgonia.byIndicesOpDiffOp":
-		axis := int(has.FieldByName("axis").Int())
-		return b.Apply(op.Scatter{Axis: axis, Size: b.Shape(in[0])[axis]}, in[1], in[2])
-	case "*gorgonia.maxPoolOp", "*gorgonia.maxPoolDiffOp":
-		return l.maxPool(has, in)
-	case "gorgonia.im2colOp":
-		return b.Apply(patchesOf(has), in...)
-	case "gorgonia.col2imOp":
-		return b.Apply(op.Col2Im{Of: patchesOf(has), Channels: shape[1], Size: [2]int{shape[2], shape[3]}}, in...)
-	}
-	return 0, errUnknown
+// rule lowers one of gorgonia's operators.
+type rule struct {
+	call  string // the function that makes such nodes, for errors
+	lower func(r *recipe, n stockNode) term
 }
 
-// signs are what gorgonia prints for arithmetic on two tensors; comparisons it prints as we do.
-var signs = map[string]string{"⊙": "*", "÷": "/"}
-
-func (l *lowering) pairwise(prints string, in []program.Value) (program.Value, error) {
-	f, numeric, _ := strings.Cut(prints, " ")
-	if sign, ok := signs[f]; ok {
-		f = sign
-	}
-	if strings.ContainsAny(f, "<>=") && numeric != "true" { // its result would be of type bool
-		return 0, errUnknown
-	}
-	a, b := l.builder.Shape(in[0]), l.builder.Shape(in[1])
-	if !a.Equal(b) && a.Size() == b.Size() && a.Size() > 1 {
-		other, err := l.shaped(in[1], a...)
-		if err != nil {
-			return 0, err
-		}
-		in = []program.Value{in[0], other}
-	}
-	return l.builder.Apply(op.Pairwise{F: f}, in...)
+// stock has the rules for the operators of gorgonia v0.9.18, by the name of their Go type.
+// Those of G.Grad are needed where a graph uses a gradient as a value.
+var stock = map[string]rule{
+	"elemUnaryOp":         {"an elementwise function", lowerUnary},
+	"elemBinOp":           {"an elementwise operation", lowerBinary},
+	"minBetween":          {"G.MinBetween", lowerMinBetween},
+	"maxBetween":          {"G.MaxBetween", lowerMaxBetween},
+	"dtConvOp":            {"G.ConvType", lowerConversion},
+	"linAlgBinOp":         {"G.Mul or G.BatchedMatMul", lowerProduct},
+	"tensordotOp":         {"G.Tensordot", lowerTensordot},
+	"sumOp":               {"G.Sum", lowerSum},
+	"maxOp":               {"G.Max", lowerMax},
+	"softmaxOp":           {"G.SoftMax", lowerSoftmax},
+	"sparsemaxOp":         {"G.Sparsemax", lowerSparsemax},
+	"GroupNormOp":         {"G.GroupNorm", lowerGroupNorm},
+	"reshapeOp":           {"G.Reshape", func(*recipe, stockNode) term { return 0 }},
+	"transposeOp":         {"G.Transpose", lowerTranspose},
+	"sizeOp":              {"G.SizeOf", lowerSize},
+	"repeatOp":            {"G.Broadcast", lowerRepeat},
+	"sliceOp":             {"G.Slice", lowerSlice},
+	"concatOp":            {"G.Concat", lowerConcat},
+	"byIndicesOp":         {"G.ByIndices", lowerByIndices},
+	"atOp":                {"G.At", lowerAt},
+	"diagFlatOp":          {"G.DiagFlat", lowerDiagFlat},
+	"im2colOp":            {"G.Conv2d or G.Im2Col", lowerIm2Col},
+	"maxPoolOp":           {"G.MaxPool2D", lowerMaxPool},
+	"avgPoolOp":           {"G.AveragePool2D", lowerAveragePool},
+	"globalAveragePoolOp": {"G.GlobalAveragePool2D", lowerGlobalAveragePool},
+	"upsampleOp":          {"G.Upsample2D", lowerUpsample},
+	"sliceIncrOp":         {"G.Grad", lowerSliceGradient},
+	"byIndicesOpDiffOp":   {"G.Grad", lowerByIndicesGradient},
+	"col2imOp":            {"G.Grad", lowerCol2Im},
+	"softmaxDiffOp":       {"G.Grad", derivativeOf(lowerSoftmax)},
+	"groupNormDiffOp":     {"G.Grad", derivativeOf(lowerGroupNorm)},
+	"maxPoolDiffOp":       {"G.Grad", derivativeOf(lowerMaxPool)},
+	"avgPoolDiffOp":       {"G.Grad", derivativeOf(lowerAveragePool)},
 }
 
-// product is one of gorgonia's five: of matrices, of lists of them, and with vectors, which
-// are matrices with one row or column.
-func (l *lowering) product(prints string, has reflect.Value, in []program.Value) (program.Value, error) {
-	p := op.Product{TransA: has.FieldByName("transA").Bool(), TransB: has.FieldByName("transB").Bool()}
-	a, b := l.builder.Shape(in[0]), l.builder.Shape(in[1])
-	sizes := func(s op.Shape, column bool) []int {
-		if column {
-			return []int{s.Size(), 1}
-		}
-		return []int{1, s.Size()}
+// typeOf returns the name of the Go type of n's operator if that is one of gorgonia's, and "" otherwise.
+func typeOf(n *G.Node) string {
+	t := reflect.TypeOf(n.Op())
+	if t != nil && t.Kind() == reflect.Pointer {
+		t = t.Elem()
 	}
-	left, right := []int(a), []int(b)
-	switch {
-	case strings.Contains(prints, "⋅"):
-		left, right = sizes(a, false), sizes(b, true)
-	case strings.Contains(prints, "⊗"):
-		left, right = sizes(a, true), sizes(b, false)
-	case strings.Contains(prints, "b"): // a matrix times a vector
-		right = sizes(b, true)
+	if t == nil || t.PkgPath() != reflect.TypeFor[G.Node]().PkgPath() {
+		return ""
 	}
-	x, err := l.shaped(in[0], left...)
-	if err != nil {
-		return 0, err
-	}
-	y, err := l.shaped(in[1], right...)
-	if err != nil {
-		return 0, err
-	}
-	return l.builder.Apply(p, x, y)
+	return t.Name()
 }
 
-// repeat has each number along an axis several times, one after the other.
-func (l *lowering) repeat(axis int, x program.Value, to op.Shape) (program.Value, error) {
-	from := append(op.Shape{}, l.builder.Shape(x)...)
-	for len(from) < len(to) {
-		from = append(from, 1)
-	}
-	if len(from) != len(to) || axis >= len(to) {
-		return 0, errUnknown
-	}
-	apart := append(append(append([]int{}, from[:axis+1]...), 1), from[axis+1:]...)
-	v, err := l.shaped(x, apart...)
-	if err != nil {
-		return 0, err
-	}
-	apart[axis+1] = to[axis] / from[axis]
-	if v, err = l.builder.Apply(op.Broadcast{To: op.DimsOf(apart...)}, v); err != nil {
-		return 0, err
-	}
-	return l.shaped(v, to...)
+// stockNode gives access to the attributes of one of gorgonia's operators, which are unexported fields.
+type stockNode struct{ *G.Node }
+
+func (n stockNode) field(name string) reflect.Value {
+	return reflect.Indirect(reflect.ValueOf(n.Op())).FieldByName(name)
 }
 
-// maxPool is a pool of x, or, of x, the pool and its gradient, that of x.
-func (l *lowering) maxPool(has reflect.Value, in []program.Value) (program.Value, error) {
-	p := op.MaxPool2D{Kernel: twoOf(has, "h", "w"), Stride: twoOf(has, "strideH", "strideW"), Padding: twoOf(has, "padNorth", "padWest")}
-	if has.FieldByName("explicitPadding").Bool() {
-		return 0, errUnknown
-	}
-	if len(in) == 1 {
-		return l.builder.Apply(p, in...)
-	}
-	grads, err := l.builder.Gradients(p, in[1], in[2], in[0])
-	if err != nil {
-		return 0, err
-	}
-	return grads[0], nil
-}
+func (n stockNode) int(name string) int { return int(n.field(name).Int()) }
 
-// groupNorm is a norm of x, or, of x and the gradient of its norm, that of x. Each group is a
-// layer to itself.
-func (l *lowering) groupNorm(has reflect.Value, in []program.Value) (program.Value, error) {
-	s := l.builder.Shape(in[0])
-	groups := s[0] * int(has.FieldByName("numGroups").Int())
-	group := op.Shape{s.Size() / groups}
-	x, err := l.shaped(in[0], groups, group[0])
-	if err != nil {
-		return 0, err
-	}
-	ones := make([]float32, group[0])
-	for i := range ones {
-		ones[i] = 1
-	}
-	operands := []program.Value{x, l.builder.Constant(op.View{Shape: group, Data: ones}), l.builder.Constant(op.View{Shape: group, Data: make([]float32, group[0])})}
-	norm := op.LayerNorm{Eps: float32(has.FieldByName("epsilon").Float())}
-	v, err := l.builder.Apply(norm, operands...)
-	if err != nil || len(in) == 1 {
-		return v, err
-	}
-	given, err := l.shaped(in[1], groups, group[0])
-	if err != nil {
-		return 0, err
-	}
-	grads, err := l.builder.Gradients(norm, v, given, operands...)
-	if err != nil {
-		return 0, err
-	}
-	return grads[0], nil
-}
+func (n stockNode) pair(a, b string) [2]int { return [2]int{n.int(a), n.int(b)} }
 
-func softmaxOf(has reflect.Value, x op.Shape) op.SoftmaxAlong {
-	axis := int(has.FieldByName("axis").Int())
-	if axis == -1 {
-		axis = len(x) - 1
-		if len(x) == 2 && x[1] == 1 { // a column, to gorgonia
-			axis = 0
-		}
-	}
-	return op.SoftmaxAlong{Axis: axis, Log: has.FieldByName("isLog").Bool()}
-}
-
-func sliceOf(has reflect.Value, x op.Shape) op.Slice {
-	s := op.Slice{Axis: int(has.FieldByName("along").Int()), Step: 1}
-	if s.Axis < len(x) {
-		s.End = x[s.Axis]
-	}
-	if part := has.FieldByName("Slice"); !part.IsNil() {
-		cut := part.Interface().(tensor.Slice)
-		s.Start, s.End, s.Step = cut.Start(), cut.End(), max(cut.Step(), 1)
-	}
-	return s
-}
-
-func patchesOf(has reflect.Value) op.Im2Col {
-	return op.Im2Col{
-		Kernel: twoOf(has, "h", "w"), Pad: twoOf(has, "padH", "padW"),
-		Stride: twoOf(has, "strideH", "strideW"), Dilation: twoOf(has, "dilationH", "dilationW"),
-	}
-}
-
-func twoOf(has reflect.Value, a, b string) [2]int {
-	return [2]int{int(has.FieldByName(a).Int()), int(has.FieldByName(b).Int())}
-}
-
-// integers is a list of a type of gorgonia's.
-func integers(v reflect.Value) []int {
+func (n stockNode) ints(name string) []int {
+	v := n.field(name)
 	list := make([]int, v.Len())
 	for i := range list {
 		list[i] = int(v.Index(i).Int())
 	}
 	return list
+}
+
+// stock lowers a node whose operator is not one of package op's, where in are the values of its operands.
+func (l *lowering) stock(n *G.Node, in []program.Value) (program.Value, error) {
+	if o, ok := n.Op().(gradientOp); ok {
+		return l.recipes[childrenOf(n)[0]].gradient(term(o.operand), in[1])
+	}
+	rule, known := stock[typeOf(n)]
+	if !known {
+		return l.builder.Apply(fallback{n}, in...)
+	}
+	r := newRecipe(&l.builder, in...)
+	r.result = r.reshape(rule.lower(r, stockNode{n}), n.Shape()...)
+	if r.err != nil {
+		return 0, fmt.Errorf("%s: %w", rule.call, r.err)
+	}
+	if l.recipes == nil {
+		l.recipes = make(map[*G.Node]*recipe)
+	}
+	l.recipes[n] = r
+	return r.values[r.result], nil
+}
+
+// derivativeOf returns the rule for an operator of G.Grad that has the attributes of its forward operator.
+// Its first operand is that of the forward operator, and its last is the gradient of the result.
+func derivativeOf(lower func(*recipe, stockNode) term) func(*recipe, stockNode) term {
+	return func(r *recipe, n stockNode) term {
+		forward := newRecipe(r.builder, r.values[0])
+		forward.result = lower(forward, n)
+		return r.adopt(forward.gradient(0, r.values[len(childrenOf(n.Node))-1]))
+	}
+}
+
+func lowerUnary(r *recipe, n stockNode) term {
+	f := n.Op().String()
+	if f == "invSqrt" {
+		return r.unary("inv", r.unary("sqrt", 0))
+	}
+	return r.unary(f, 0)
+}
+
+// signs are what gorgonia prints for arithmetic on two tensors, where that differs from op.Pairwise.
+var signs = map[string]string{"⊙": "*", "÷": "/"}
+
+// functionOf returns the name in package op of n's elementwise operator, or "" if it has another.
+func functionOf(n *G.Node) string {
+	if t := typeOf(n); t != "elemUnaryOp" && t != "elemBinOp" {
+		return ""
+	}
+	f, _, _ := strings.Cut(n.Op().String(), " ")
+	if sign, ok := signs[f]; ok {
+		return sign
+	}
+	return f
+}
+
+func lowerBinary(r *recipe, n stockNode) term {
+	b := term(1)
+	if r.shape(0).Size() == r.shape(1).Size() { // gorgonia takes a vector for a row or a column
+		b = r.reshape(1, r.shape(0)...)
+	}
+	f := functionOf(n.Node)
+	out := r.binary(0, f, b)
+	if f == "/" && n.Dtype() != tensor.Float32 {
+		return truncate(r, out)
+	}
+	return out
+}
+
+func truncate(r *recipe, x term) term {
+	return r.binary(r.unary("sign", x), "*", r.unary("floor", r.unary("abs", x)))
+}
+
+// lowerConversion relies on programs holding integers and Booleans as float32.
+func lowerConversion(r *recipe, n stockNode) term {
+	switch {
+	case n.Dtype() == tensor.Bool:
+		return r.binary(0, "!=", r.scalar(0))
+	case n.Dtype() != tensor.Float32 && childrenOf(n.Node)[0].Dtype() == tensor.Float32:
+		return truncate(r, 0)
+	}
+	return 0
+}
+
+func lowerMaxBetween(r *recipe, _ stockNode) term { return larger(r, 0, 1) }
+
+func lowerMinBetween(r *recipe, _ stockNode) term {
+	return r.unary("neg", larger(r, r.unary("neg", 0), r.unary("neg", 1)))
+}
+
+// larger pools over a and b stacked. Unlike a sum of masked products, that is right for infinite elements.
+// Where both are equal, a gets the gradient.
+func larger(r *recipe, a, b term) term {
+	s := append(op.Shape{1}, r.shape(a)...)
+	last := s[len(s)-1]
+	if len(s) == 2 { // a vector may have one element per row, and only the first axis can vary in an export
+		last = 1
+	}
+	lines := []int{s.Size() / last, 1, 1, last}
+	both := r.apply(op.Concat{Axis: 2}, r.reshape(a, lines...), r.reshape(b, lines...))
+	return r.apply(op.MaxPool2D{Kernel: [2]int{2, 1}}, both)
+}
+
+// lowerProduct lowers gorgonia's five products. Vectors become matrices with one row or column.
+func lowerProduct(r *recipe, n stockNode) term {
+	left, right := r.shape(0), r.shape(1)
+	switch prints := n.Op().String(); {
+	case strings.Contains(prints, "⋅"):
+		left, right = op.Shape{1, left.Size()}, op.Shape{right.Size(), 1}
+	case strings.Contains(prints, "⊗"):
+		left, right = op.Shape{left.Size(), 1}, op.Shape{1, right.Size()}
+	case strings.Contains(prints, "b"): // a matrix times a vector
+		right = op.Shape{right.Size(), 1}
+	}
+	p := op.Product{TransA: n.field("transA").Bool(), TransB: n.field("transB").Bool()}
+	return r.apply(p, r.reshape(0, left...), r.reshape(1, right...))
+}
+
+// lowerTensordot moves the contracted axes of a to the end and those of b to the front, and multiplies matrices.
+func lowerTensordot(r *recipe, n stockNode) term {
+	a, b := r.shape(0), r.shape(1)
+	aAxes, bAxes := n.ints("aAxes"), n.ints("bAxes")
+	inner := 1
+	for _, axis := range aAxes {
+		inner *= a[axis]
+	}
+	left := r.reshape(r.transpose(0, append(otherAxes(len(a), aAxes), aAxes...)...), a.Size()/inner, inner)
+	right := r.reshape(r.transpose(1, append(bAxes, otherAxes(len(b), bAxes)...)...), inner, b.Size()/inner)
+	return r.apply(op.Product{}, left, right)
+}
+
+func otherAxes(rank int, axes []int) (others []int) {
+	for axis := range rank {
+		if !slices.Contains(axes, axis) {
+			others = append(others, axis)
+		}
+	}
+	return others
+}
+
+func lowerSum(r *recipe, n stockNode) term {
+	return r.apply(op.Sum{Axes: op.DimsOf(n.ints("along")...)}, 0)
+}
+
+func lowerMax(r *recipe, n stockNode) term {
+	return r.apply(op.Max{Axes: op.DimsOf(n.ints("along")...)}, 0)
+}
+
+// axis returns the operator's axis for an operand of shape x, where a negative one counts from the end.
+func (n stockNode) axis(x op.Shape) int {
+	axis := n.int("axis")
+	if axis < 0 {
+		axis += len(x)
+	}
+	return axis
+}
+
+func softmaxOf(n stockNode) op.SoftmaxAlong {
+	s := op.SoftmaxAlong{Axis: n.axis(op.Shape(n.Shape())), Log: n.field("isLog").Bool()}
+	if n.int("axis") == -1 && n.Shape().IsColVec() { // gorgonia takes a column for a vector
+		s.Axis = 0
+	}
+	return s
+}
+
+func lowerSoftmax(r *recipe, n stockNode) term { return r.apply(softmaxOf(n), 0) }
+
+// lowerSparsemax computes max(x - τ, 0), where τ makes each line add up to 1 (Martins and Astudillo, 2016).
+// Bisection finds the elements that stay positive. τ is then computed from those, so that it has a gradient.
+func lowerSparsemax(r *recipe, n stockNode) term {
+	shape := r.shape(0)
+	along := op.DimsOf(n.axis(shape))
+	sum := func(x term) term { return r.apply(op.Sum{Axes: along, Keep: true}, x) }
+	minus := func(x, perLine term) term { return r.binary(x, "-", r.broadcast(perLine, shape...)) }
+	one := r.scalar(1)
+	x := minus(0, r.apply(op.Max{Axes: along, Keep: true}, 0)) // now -1 <= τ < 0
+	above := r.binary(x, "+", one)                             // x minus a lower bound of τ
+	for step := float32(0.5); step >= 0x1p-24; step /= 2 {
+		size := r.scalar(step)
+		fits := r.binary(sum(r.apply(op.ReLU{}, r.binary(above, "-", size))), ">=", one)
+		above = minus(above, r.binary(fits, "*", size))
+	}
+	support := r.binary(above, ">", r.scalar(0))
+	x = r.binary(r.apply(op.ReLU{}, r.binary(x, "+", one)), "*", support) // shifted again, and finite where x is -Inf
+	tau := r.binary(r.binary(sum(x), "-", one), "/", sum(support))
+	return r.apply(op.ReLU{}, r.binary(minus(x, tau), "*", support))
+}
+
+// lowerGroupNorm normalizes each group as a layer of its own. G.GroupNorm applies scale and bias by other nodes.
+func lowerGroupNorm(r *recipe, n stockNode) term {
+	s := r.shape(0)
+	groups := n.int("numGroups")
+	if len(s) < 2 || groups < 1 || s[1]%groups != 0 {
+		return r.fail("can't divide the channels of %v into %d groups", s, groups)
+	}
+	size := s[1:].Size() / groups
+	ones, zeros := r.constant(slices.Repeat([]float32{1}, size), size), r.constant(make([]float32, size), size)
+	norm := op.LayerNorm{Eps: float32(n.field("epsilon").Float())}
+	return r.apply(norm, r.reshape(0, s[0]*groups, size), ones, zeros)
 }

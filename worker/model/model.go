@@ -62,12 +62,13 @@ type Batch struct {
 	Indices        []worker.Index  // of each of them
 	Mask           []float32       // one weight a row
 	Learn          []Learning
-	Losses         int   // of what the training pass reads: one number a row
-	Outputs        int   // of what the predicting pass reads
-	Shape          []int // of the outputs
-	Order          []int // in which gradients become final
-	Sparse         []int // parameters whose gradients are
-	Base           *Base // nil where the network starts from none
+	Losses         int    // of what the training pass reads: one number a row
+	Outputs        int    // of what the predicting pass reads
+	Shape          []int  // of the outputs
+	Order          []int  // in which gradients become final
+	Sparse         []int  // parameters whose gradients are
+	Base           *Base  // nil where the network starts from none
+	Notice         string // what the user should know about how the network runs, if anything
 
 	lookUps *lookUps // nil without divided tables
 
@@ -218,7 +219,7 @@ func (m *Model) adopt(b *Batch) {
 // prepare makes programs of the passes. Where the device lacks an operator, all runs on the
 // processor.
 func (b *batch) prepare(on program.Device, host program.CPU, room int64) (err error) {
-	b.device = on
+	b.device, b.notice = on, b.Notice
 	b.train, b.predict, err = b.Load(within(on, room))
 	if lacks := (*program.UnsupportedError)(nil); errors.As(err, &lacks) {
 		b.notice = fmt.Sprintf("the whole step runs on the processor and none of it on the GPU: %v", lacks)

@@ -151,6 +151,12 @@ func (p pairwiseGradient) Run(c *Call) {
 	case p.F == "+" || p.F == "-" && p.Of == 0:
 		copy(out, given)
 		return
+	case p.F == "-":
+		vec.Scale(out, given, -1)
+		return
+	case p.F == "/" && p.Of == 0 && len(b) == len(out):
+		vec.Div(out, given, b)
+		return
 	case p.F == "*" && len(other) == len(out):
 		vec.Mul(out, given, other)
 		return

@@ -114,6 +114,13 @@ func (p pointwiseGradient) Run(c *Call) {
 	case "sigmoid":
 		vec.SigmoidGradient(out, y, given)
 		return
+	case "neg":
+		vec.Scale(out, given, -1)
+		return
+	case "square":
+		vec.Mul(out, given, x)
+		vec.Scale(out, out, 2)
+		return
 	}
 	for i := range out {
 		out[i] = given[i] * float32(slope(float64(x[i]), float64(y[i])))

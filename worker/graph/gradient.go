@@ -1,0 +1,82 @@
+package graph
+
+import (
+	"fmt"
+	"hash"
+	"hash/fnv"
+	"slices"
+	"strings"
+
+	"github.com/chewxy/hm"
+	G "gorgonia.org/gorgonia"
+	"gorgonia.org/tensor"
+)
+
+// differentiable reports which operands of n have a gradient.
+func differentiable(n *G.Node) []bool {
+	operands := len(childrenOf(n))
+	if n.Dtype() != tensor.Float32 {
+		return nil
+	}
+	switch typeOf(n) {
+	case "atOp", "diagFlatOp", "globalAveragePoolOp", "sliceIncrOp", "col2imOp", "yoloOp":
+		return slices.Repeat([]bool{true}, operands) // gorgonia would silently drop the gradient
+	}
+	if strings.HasSuffix(typeOf(n), "DiffOp") {
+		return slices.Repeat([]bool{true}, operands)
+	}
+	if o, ok := n.Op().(G.SDOp); ok {
+		return o.DiffWRT(operands)
+	}
+	return nil
+}
+
+// differentiate returns nodes for the gradients of n's operands, where grad is the gradient of n.
+func differentiate(n, grad *G.Node) (G.Nodes, error) {
+	if err := refuseGradient(n); err != nil {
+		return nil, err
+	}
+	if _, known := stock[typeOf(n)]; !known {
+		return n.Op().(G.SDOp).SymDiff(childrenOf(n), n, grad)
+	}
+	grads := make(G.Nodes, len(childrenOf(n)))
+	for i, has := range differentiable(n) {
+		if !has {
+			continue
+		}
+		shape := childrenOf(n)[i].Shape()
+		var t hm.Type = tensor.Float32
+		if len(shape) > 0 {
+			t = G.TensorType{Dims: len(shape), Of: tensor.Float32}
+		}
+		o := gradientOp{of: n.ID(), operand: i}
+		grads[i] = G.NewUniqueNode(G.WithType(t), G.WithOp(o), G.WithChildren(G.Nodes{n, grad}), G.In(n.Graph()), G.WithShape(shape...))
+	}
+	return grads, nil
+}
+
+// gradientOp marks a node as the gradient of one operand of another node. Its own operands are that other node
+// and its gradient. It only exists to be lowered, by the other node's recipe, so most methods of G.Op are absent.
+type gradientOp struct {
+	G.Op
+	of      int64 // the ID of the other node
+	operand int
+}
+
+// ReturnsPtr is false: the result is new memory.
+func (gradientOp) ReturnsPtr() bool { return false }
+
+// WriteHash identifies the node and its operand.
+func (o gradientOp) WriteHash(h hash.Hash) { fmt.Fprint(h, o) }
+
+// Hashcode returns the hash that WriteHash feeds.
+func (o gradientOp) Hashcode() uint32 {
+	h := fnv.New32a()
+	o.WriteHash(h)
+	return h.Sum32()
+}
+
+// String names the node and its operand.
+func (o gradientOp) String() string {
+	return fmt.Sprintf("gradient of operand %d of node %d", o.operand, o.of)
+}

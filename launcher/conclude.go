@@ -46,7 +46,7 @@ func (l *launch) conclude(v job.Verdict, refused error) int {
 	switch {
 	case refused != nil:
 		tellRefusal(log, refused, v.Status)
-	case v.OK && (l.Quiet || l.Own): // gorun says itself what came of its own programs
+	case v.OK && (l.Quiet || l.Own && !v.MaxStepsReached): // gorun says itself what came of its own programs
 	case v.OK && v.Summary != "":
 		log.Info().Str(logs.Kind, logs.Result).Int("status", v.Status).Uint64("generation", v.Generations).Int("step", v.Steps).Msg(v.Summary)
 	case v.OK && l.style().ForMachines() && !l.Detach: // people see that it has ended

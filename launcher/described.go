@@ -59,6 +59,7 @@ func (l *launch) described(started time.Time) view.Run {
 		{"np", strconv.Itoa(l.NP), true},
 		{"scale-batch", "true", l.ScaleBatch},
 		{"deterministic", "true", l.Deterministic},
+		{"algorithm", l.Algorithm, l.Algorithm != ""},
 		{"device", l.Device, l.Device != ""},
 		{"on-nan", l.Guards.OnNaN, l.Guards.OnNaN != "" && l.Guards.OnNaN != control.OnNaNStop},
 	} {

@@ -67,6 +67,7 @@ type engine struct {
 	values   *control.Values           // the last of each name that was reported
 	news     map[string]control.Report // the newest of each rank that others don't know yet
 	progress *journal.Progress
+	rate     journal.Throughput
 	moved    bool // since the live line was written
 	clock    running
 	sentOn   signalAt  // the last user signal that ranks were sent

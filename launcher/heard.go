@@ -101,10 +101,12 @@ func (e *engine) completed(steps []journal.Metrics) {
 	}
 	e.views.Steps(steps)
 	for _, m := range steps {
+		e.rate.Add(m)
 		if line := e.progress.Add(m, time.Now(), e.plain); line != "" {
 			e.out.Log.Info().Str(logs.Kind, logs.Progress).Uint64("generation", m.Generation).Int("epoch", m.Epoch).Int("step", m.Step).Msg(line)
 		}
 	}
+	e.job.SetThroughput(e.rate.SamplesPerSecond())
 	e.moved = true
 	e.show()
 }

@@ -42,8 +42,8 @@ func (k *keeper) conclude() {
 	v, at := k.verdict(), k.ended
 	idle := k.job != nil && k.job.Idle(v)
 	k.mu.Unlock()
-	if unused := k.l.unused(); unused != "" && idle {
-		k.l.out.Note(unused)
+	if ignored := k.l.ignored(v, idle); ignored != "" {
+		k.l.out.Note(ignored)
 	}
 	for _, line := range k.folders.warnings() {
 		k.l.out.Warn(line)

@@ -20,6 +20,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/steer"
 	"github.com/gorun-ml/gorun/launcher/view"
 	"github.com/gorun-ml/gorun/launcher/words"
+	"github.com/gorun-ml/gorun/topology"
 )
 
 // Options is what one job is asked to do.
@@ -66,6 +67,7 @@ type Options struct {
 	Host           string       // how Hosts calls this one; "" for what it calls itself
 	JobID          string       // a scheduler's, to be part of the job's name
 	Transport      string       // how ranks of a host communicate, one of Transports; "" for auto
+	Algorithm      string       // the all-reduce, one of Algorithms; "" for auto
 	Encrypt        bool         // what ranks send over TCP
 	Deterministic  bool         // nothing follows from what communication was measured to cost
 	Device         string       // what ranks compute on, one of control.Devices; "" for auto
@@ -110,6 +112,23 @@ const leastStall = 500 * time.Millisecond
 
 // Transports are the values of Options.Transport.
 func Transports() []string { return []string{"auto", "shm", "tcp"} }
+
+// Algorithms returns the values of Options.Algorithm.
+func Algorithms() []string {
+	names := []string{control.AlgorithmAuto, "shared"}
+	for _, a := range topology.AlgorithmsFor(topology.AllReduce) {
+		names = append(names, a.Name)
+	}
+	return names
+}
+
+// CheckAlgorithm refuses a value of --algorithm that is not one of Algorithms.
+func CheckAlgorithm(name string) error {
+	if name != "" && !slices.Contains(Algorithms(), name) {
+		return refuse("--algorithm %s: want one of %s", name, strings.Join(Algorithms(), ", "))
+	}
+	return nil
+}
 
 // ParseRanks reads the value of -np.
 func ParseRanks(s string) (int, error) {
@@ -209,6 +228,10 @@ func (o *Options) check() error {
 		return refuse("--stop-after %d: want a number of epochs, or 0 for never", o.Guards.StopAfter)
 	case o.Guards.StopAfter > 0 && o.Gang:
 		return refuse("--stop-after and --gang: choose one: gorun sees no epochs of a program that does not call worker.Run")
+	case o.Guards.MaxSteps < 0:
+		return refuse("--max-steps %d: want a number of steps, or 0 for no limit", o.Guards.MaxSteps)
+	case o.Guards.MaxSteps > 0 && o.Gang:
+		return refuse("--max-steps and --gang: choose one: gorun sees no steps of a program that does not call worker.Run")
 	case o.Transport != "" && !slices.Contains(Transports(), o.Transport):
 		return refuse("--transport %s: want one of %s", o.Transport, strings.Join(Transports(), ", "))
 	case !isDevice(o.Device):
@@ -225,6 +248,9 @@ func (o *Options) check() error {
 		return refuse("--bind %s: want an IP address of this machine, such as 127.0.0.1", o.Bind)
 	}
 	if err := o.checkHistograms(); err != nil {
+		return err
+	}
+	if err := CheckAlgorithm(o.Algorithm); err != nil {
 		return err
 	}
 	if len(o.NICs) > 0 && o.BindSet {
@@ -277,6 +303,14 @@ func (o *Options) Inherit(lookup func(string) (string, bool)) error {
 		}
 		o.Device = d
 	}
+	if a, _ := lookup("GORUN_ALGORITHM"); o.Algorithm == "" {
+		if CheckAlgorithm(a) != nil {
+			return refuse("GORUN_ALGORITHM=%s: want one of %s", a, strings.Join(Algorithms(), ", "))
+		}
+		o.Algorithm = a
+	}
+	benchmark, _ := lookup(control.BenchmarkVariable)
+	o.Guards.Benchmark = benchmark == "true"
 	for _, v := range []struct {
 		name string
 		on   *bool
@@ -302,21 +336,25 @@ func isDevice(text string) bool {
 // resumeAfter is the command that resumes a job which has ended so; "" where there is none, or it
 // would fail as this one did.
 func (o *Options) resumeAfter(v job.Verdict) string {
-	if v.OK || v.Saved == "" || v.Unfit() {
+	switch {
+	case v.Saved == "" || v.Unfit():
 		return ""
-	}
-	if v.Cause.Kind == control.KindPaused {
-		return o.withoutPause().resume(v.Run)
+	case v.MaxStepsReached:
+		return o.without("max-steps").resume(v.Run)
+	case v.OK:
+		return ""
+	case v.Cause.Kind == control.KindPaused:
+		return o.without("stop-after").resume(v.Run)
 	}
 	return o.resume(v.Run)
 }
 
-// withoutPause is the options as if --stop-after had not been typed.
-func (o Options) withoutPause() *Options {
+// without returns the options as if a flag that takes a value had not been typed.
+func (o Options) without(flag string) *Options {
 	var flags []string
 	for i := 0; i < o.ProgramAt; i++ {
 		name, _, joined := strings.Cut(strings.ReplaceAll(o.Command[i], "_", "-"), "=")
-		if name != "--stop-after" && name != "-stop-after" {
+		if name != "--"+flag && name != "-"+flag {
 			flags = append(flags, o.Command[i])
 		} else if !joined {
 			i++

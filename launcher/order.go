@@ -69,8 +69,13 @@ func (l *launch) addrOf(host string) string {
 
 // network tells ranks how to communicate, in any language: worker reads it too.
 func (l *launch) network() []string {
+	algorithm := l.Algorithm
+	if algorithm == control.AlgorithmAuto {
+		algorithm = ""
+	}
 	return []string{
 		"GORUN_TRANSPORT=" + cmp.Or(l.Transport, "auto"),
+		"GORUN_ALGORITHM=" + algorithm,
 		"GORUN_DETERMINISTIC=" + strconv.FormatBool(l.Deterministic),
 		"GORUN_ENCRYPT=" + strconv.FormatBool(l.Encrypt),
 	}

@@ -41,6 +41,9 @@ func (e errSignalled) Error() string { return "stopped by " + words.Signal(e.sig
 // started them.
 func Run(o Options, signals <-chan os.Signal) int {
 	began := time.Now()
+	if o.Guards.Benchmark { // leaves no records, and ignores a platform's place for checkpoints
+		o.State, o.Checkpoint.Dir, o.Checkpoint.Resume = "", "", false
+	}
 	l := &launch{Options: o, job: drawName(o.JobID, knownJobs(o.Runtime, o.State), rand.Reader), began: began}
 	if l.host = o.Host; l.host == "" {
 		l.host, _ = os.Hostname()
@@ -388,8 +391,8 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 	v := e.supervise(ctx, j)
 	unheeded()
 	endUserSignals()
-	if unused := l.unused(); unused != "" && j.Idle(v) {
-		l.out.Note(unused)
+	if ignored := l.ignored(v, j.Idle(v)); ignored != "" {
+		l.out.Note(ignored)
 	}
 	<-relayed
 	endScouting()

@@ -2,7 +2,26 @@ package launcher
 
 import (
 	"strings"
+
+	"github.com/gorun-ml/gorun/launcher/job"
 )
+
+// ignored says which flags had no effect on a job that has ended; "" for none. An idle job is one
+// whose ranks never called worker.Run.
+func (o *Options) ignored(v job.Verdict, idle bool) string {
+	limit := o.Guards.MaxSteps
+	switch {
+	case idle:
+		return o.unused()
+	case limit == 0 || !v.OK || v.MaxStepsReached:
+		return ""
+	case v.Steps == 0:
+		return "--max-steps had nothing to count: the program has reported no steps"
+	case v.Steps > limit && !o.Checkpoint.Resume:
+		return "--max-steps had no effect: the program uses an older version of gorun's library; update it"
+	}
+	return ""
+}
 
 // unused says which flags had nothing to do in a job without worker.Run; "" for none.
 func (o *Options) unused() string {
@@ -13,6 +32,7 @@ func (o *Options) unused() string {
 	}{
 		{o.Checkpoint.Dir != "", "--checkpoint", "save"},
 		{o.Guards.StopAfter > 0, "--stop-after", "count"},
+		{o.Guards.MaxSteps > 0, "--max-steps", "count"},
 		{o.Metrics != "", "--metrics", "measure"},
 		{o.Encrypt, "--encrypt", "encrypt"},
 	} {

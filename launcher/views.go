@@ -94,10 +94,13 @@ type unseen struct{}
 func (unseen) Show(context.Context, view.Batch) error { return nil }
 func (unseen) Close(context.Context) error            { return nil }
 
+// isRun reports whether views show the job. They leave out benchmarks, and gorun's own programs that don't learn.
+func (l *launch) isRun() bool { return !l.Guards.Benchmark && (!l.Own || l.Learns) }
+
 // checkViews takes the views' variables from the environment, and refuses what a view can't do.
 func (l *launch) checkViews() error {
 	l.Views.Environ = nil
-	if l.Own && !l.Learns { // gorun's other programs are no runs
+	if !l.isRun() {
 		return nil
 	}
 	for _, kind := range viewKinds() {
@@ -135,7 +138,7 @@ func variablesIn(environ, names []string) []string {
 func (l *launch) newViews(e *engine, d *desk) *view.Set {
 	var sources []view.Source
 	for _, kind := range viewKinds() {
-		if l.Own && !l.Learns || kind.open == nil {
+		if !l.isRun() || kind.open == nil {
 			continue
 		}
 		n := kind.count(l)

@@ -36,6 +36,9 @@ func (s *Session) Sum(vectors []kernels.Vector, apply func() Progress) error {
 		return s.fail(errors.New("Sum needs a State without a Model: Train and Sum count the same steps"))
 	}
 	s.release()
+	if s.atMaxSteps() {
+		return s.fail(s.pause())
+	}
 	s.comm.At(s.st.step + 1)
 	if err := s.AllSum(vectors...); err != nil {
 		return err

@@ -153,9 +153,10 @@ func mended(err error) bool {
 // classify gives an error its kind and the exit status that goes with it.
 func classify(err error) (control.Kind, int) {
 	var nonFinite *NonFiniteError
+	var pause paused
 	switch {
-	case errors.As(err, new(paused)):
-		return control.KindPaused, control.StatusTemporary
+	case errors.As(err, &pause):
+		return pause.kind(), control.StatusTemporary
 	case errors.Is(err, ErrStopped), errors.Is(err, errInterrupted):
 		return control.KindStopped, control.StatusTemporary
 	case errors.As(err, new(inputError)), mended(err):

@@ -89,7 +89,7 @@ func (p *process) checkForeign(st *State) error {
 		return errors.New("a worker.State that is Foreign has no Model and no Extra")
 	case cmp.Or(p.guards.OnNaN, control.OnNaNStop) != control.OnNaNStop:
 		return BadInput(errors.New("--on-nan: this program applies its gradients itself: leave the flag out"))
-	case p.scale:
+	case p.scale && !p.guards.Benchmark: // a benchmark finds out how the batch scales
 		return BadInput(errors.New("--scale-batch: this program chooses its batch itself: leave the flag out"))
 	}
 	return nil

@@ -139,6 +139,9 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 		if err := s.beginSaving(); err != nil {
 			return s.fail(err)
 		}
+		if s.atMaxSteps() { // the program would apply another step before it calls EndStep
+			return s.fail(s.pause())
+		}
 	}
 	s.p.doing.set(works)
 	defer s.release() // also after a panic

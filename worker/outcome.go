@@ -36,7 +36,7 @@ const (
 	totalWeight
 	totalSamples
 	totalSnapshots
-	totalBeyond // ranks whose step was of an epoch beyond --stop-after
+	totalBeyond // ranks whose step was of an epoch beyond --stop-after, or the last of a benchmark
 )
 
 func (s *Session) totals(o Outcome) totals {
@@ -44,7 +44,7 @@ func (s *Session) totals(o Outcome) totals {
 	if o.Snapshot {
 		t[totalSnapshots] = 1
 	}
-	if s.beyond(o.Epoch) {
+	if s.beyond(o.Epoch) || s.Benchmark() && s.st.step == o.Steps { // a benchmark skips what follows the last step
 		t[totalBeyond] = 1
 	}
 	return t
@@ -84,6 +84,7 @@ func (s *Session) EndStep(o Outcome, meet func() error) error {
 	}
 	s.saving.stale = int(sums[totalSnapshots]) < s.size
 	pauses := sums[totalBeyond] > 0 // only a step of the next epoch shows that one is over
+	pauses = pauses || s.atMaxSteps()
 	switch {
 	case all[wordStop] != 0:
 		err = s.SaveHeld()

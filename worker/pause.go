@@ -6,17 +6,29 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// paused ends a job that has done the epochs of --stop-after, and has more to do.
+// paused ends a job that has reached the limit of --stop-after or --max-steps. It is an ErrStopped, so the
+// session's later calls fail, and a model that is not fully trained is neither saved nor exported.
 type paused struct {
-	epochs int
+	epochs int             // the limit of --stop-after; 0 if the job has reached that of --max-steps
 	values *control.Values // the program's own numbers then, on rank 0
+	setup  *control.Setup  // in a benchmark
 }
 
 func (e paused) Error() string {
+	if e.kind() == control.KindMaxSteps {
+		return "has reached the limit of --max-steps"
+	}
 	return fmt.Sprintf("has paused after epoch %d", e.epochs)
 }
 
 func (e paused) Unwrap() error { return ErrStopped }
+
+func (e paused) kind() control.Kind {
+	if e.epochs == 0 {
+		return control.KindMaxSteps
+	}
+	return control.KindPaused
+}
 
 // beyond reports whether an epoch, from 1, is one that this job leaves to a resumed one.
 func (s *Session) beyond(epoch int) bool {
@@ -24,21 +36,45 @@ func (s *Session) beyond(epoch int) bool {
 	return last > 0 && s.p.phases.epochs()+epoch > last
 }
 
-// pause saves the state between two epochs, and returns the error that ends the session. It is collective.
-func (s *Session) pause() (err error) {
-	switch {
-	case s.p.saves.Dir == "":
-	case s.st.Foreign != nil:
-		err = s.SaveHeld()
-	default:
-		err = s.saveLast(s.st.after.epoch)
+// atMaxSteps reports whether the job has applied all the steps that --max-steps allows. All ranks
+// count the same steps, so they agree without communicating.
+func (s *Session) atMaxSteps() bool {
+	limit := s.p.guards.MaxSteps
+	return limit > 0 && s.jobStep() >= limit
+}
+
+// pause saves the state between two steps, and returns the error that ends the session. It is collective.
+func (s *Session) pause() error {
+	var e paused
+	if !s.atMaxSteps() {
+		e.epochs = s.p.guards.StopAfter
 	}
-	if err != nil {
+	if s.Benchmark() {
+		e.setup = s.setup()
+	}
+	if err := s.saveAtLimit(); err != nil {
 		return err
 	}
-	e := paused{epochs: s.p.guards.StopAfter}
 	if s.rank == 0 {
 		e.values = s.finalValues()
 	}
 	return e
+}
+
+// saveAtLimit writes a checkpoint if the job keeps any. It returns only when all ranks have called it,
+// because the first rank that exits starts the grace period of the others.
+func (s *Session) saveAtLimit() error {
+	switch {
+	case s.p.saves.Dir == "", s.st.step == 0 && s.atMaxSteps(): // the phase before has saved its end
+		s.Waiting(true)
+		defer s.Waiting(false)
+		return s.comm.Barrier()
+	case s.st.Foreign != nil:
+		return s.SaveHeld()
+	case s.st.Model == nil:
+		if err := s.beginSaving(); err != nil {
+			return err
+		}
+	}
+	return s.saveLast(s.st.after.epoch)
 }

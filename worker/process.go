@@ -148,7 +148,7 @@ func (p *process) fail(ctx context.Context, err error) (status int) {
 		Kind: kind, Detail: detail, Step: int(p.at.Load()), Status: status, Blame: culprit(err),
 	}
 	if e, ok := errors.AsType[paused](err); ok {
-		f.Detail, f.Values = e.Error(), e.values
+		f.Detail, f.Values, f.Setup = e.Error(), e.values, e.setup
 	}
 	if s := p.saved.Load(); s != nil {
 		f.Saved, f.SavedRun = s.Path, s.Run

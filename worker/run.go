@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 	"github.com/gorun-ml/gorun/internal/seat"
 )
@@ -83,6 +84,9 @@ func (p *process) run(ctx context.Context, st *State, train func(context.Context
 		err = p.replay(ctx, st, train)
 	}
 	p.phases.leave(st, err)
+	if e, ok := errors.AsType[paused](err); ok && e.kind() == control.KindMaxSteps {
+		p.fail(ctx, err) // the job succeeds, whatever the program does with the error
+	}
 	return err
 }
 

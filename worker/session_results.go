@@ -15,7 +15,7 @@ func (s *Session) Save(path string) error {
 	if s.err != nil {
 		return s.err
 	}
-	if s.rank != 0 {
+	if s.rank != 0 || s.Benchmark() {
 		return nil
 	}
 	if s.past {

@@ -55,7 +55,7 @@ func (s *Session) Steps(p Sampler) iter.Seq[Step] {
 		for s.err == nil && s.st.step < total && !s.st.record.exhausted() {
 			s.release()
 			before := s.st.step
-			if epoch, _, _ := s.shares.find(s.st.position, before, s.replicas()); s.beyond(epoch + 1) {
+			if epoch, _, _ := s.shares.find(s.st.position, before, s.replicas()); s.beyond(epoch+1) || s.atMaxSteps() {
 				s.fail(s.pause())
 				return
 			}

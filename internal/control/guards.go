@@ -28,6 +28,8 @@ type Guards struct {
 	OnNaN       string // one of OnNaNs; "" for stop
 	VerifyEvery int    // steps in which ranks compare the whole of their state; 0: never
 	StopAfter   int    // epochs after which ranks save and end; 0: never
+	MaxSteps    int    // steps after which ranks save and the job ends with status 0; 0: never
+	Benchmark   bool   // the job is only timed: ranks save no model, and report their Setup
 }
 
 func (g Guards) environ() []string {
@@ -35,6 +37,8 @@ func (g Guards) environ() []string {
 		"GORUN_ON_NAN=" + cmp.Or(g.OnNaN, OnNaNStop),
 		"GORUN_VERIFY_EVERY=" + strconv.Itoa(g.VerifyEvery),
 		"GORUN_STOP_AFTER=" + strconv.Itoa(g.StopAfter),
+		"GORUN_MAX_STEPS=" + strconv.Itoa(g.MaxSteps),
+		BenchmarkVariable + "=" + strconv.FormatBool(g.Benchmark),
 	}
 }
 
@@ -48,10 +52,16 @@ func ParseGuards(lookup func(string) (string, bool)) (Guards, error) {
 	if !slices.Contains(OnNaNs(), g.OnNaN) {
 		return g, fmt.Errorf("GORUN_ON_NAN=%s: want one of %s", g.OnNaN, strings.Join(OnNaNs(), ", "))
 	}
+	benchmark, _ := lookup(BenchmarkVariable)
+	g.Benchmark = benchmark == "true"
 	for _, count := range []struct {
 		name, unit string
 		to         *int
-	}{{"GORUN_VERIFY_EVERY", "steps", &g.VerifyEvery}, {"GORUN_STOP_AFTER", "epochs", &g.StopAfter}} {
+	}{
+		{"GORUN_VERIFY_EVERY", "steps", &g.VerifyEvery},
+		{"GORUN_STOP_AFTER", "epochs", &g.StopAfter},
+		{"GORUN_MAX_STEPS", "steps", &g.MaxSteps},
+	} {
 		v, _ := lookup(count.name)
 		if v == "" {
 			continue

@@ -11,11 +11,11 @@ func TestGuardsInEnvironment(t *testing.T) {
 		want Guards
 		bad  string
 	}{
-		{"", Guards{OnNaNStop, DefaultVerifyEvery, 0}, ""},
-		{"GORUN_ON_NAN=skip", Guards{OnNaNSkip, DefaultVerifyEvery, 0}, ""},
-		{"GORUN_VERIFY_EVERY=0", Guards{OnNaNStop, 0, 0}, ""},
-		{strings.Join(Guards{OnNaNRestore, 7, 3}.environ(), " "), Guards{OnNaNRestore, 7, 3}, ""},
-		{strings.Join(Guards{}.environ(), " "), Guards{OnNaNStop, 0, 0}, ""},
+		{"", Guards{OnNaN: OnNaNStop, VerifyEvery: DefaultVerifyEvery}, ""},
+		{"GORUN_ON_NAN=skip", Guards{OnNaN: OnNaNSkip, VerifyEvery: DefaultVerifyEvery}, ""},
+		{"GORUN_VERIFY_EVERY=0", Guards{OnNaN: OnNaNStop}, ""},
+		{strings.Join(Guards{OnNaNRestore, 7, 3, 50, true}.environ(), " "), Guards{OnNaNRestore, 7, 3, 50, true}, ""},
+		{strings.Join(Guards{}.environ(), " "), Guards{OnNaN: OnNaNStop}, ""},
 		{"GORUN_ON_NAN=ignore", Guards{}, "GORUN_ON_NAN=ignore: want one of stop, skip, restore"},
 		{"GORUN_VERIFY_EVERY=-1", Guards{}, "GORUN_VERIFY_EVERY=-1: want a number of steps, or 0 for never"},
 		{"GORUN_STOP_AFTER=-1", Guards{}, "GORUN_STOP_AFTER=-1: want a number of epochs, or 0 for never"},

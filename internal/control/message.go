@@ -54,6 +54,8 @@ type Failure struct {
 	Blame *int `json:"blame,omitempty"`
 	// Values are the program's own numbers where it pauses, from rank 0.
 	Values *Values `json:"values,omitempty"`
+	// Setup comes from every rank of a benchmark that has reached --max-steps.
+	Setup *Setup `json:"setup,omitempty"`
 }
 
 // Kind classifies a cause. It is what tools branch on.
@@ -77,6 +79,7 @@ const (
 	KindHelp       Kind = "help"       // a rank told how its program is used, which is no failure
 	KindStopped    Kind = "stopped"    // somebody asked for it
 	KindPaused     Kind = "paused"     // the epochs of --stop-after are done
+	KindMaxSteps   Kind = "max-steps"  // the steps of --max-steps are done, which is no failure
 	KindLaunch     Kind = "launch"     // the program could not be started or built
 )
 

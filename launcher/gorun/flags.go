@@ -71,6 +71,7 @@ func (c *command) root() *cobra.Command {
 	f.Lookup("resume").NoOptDefVal = "true"
 	f.IntVar(&o.Guards.StopAfter, "stop-after", 0, "save and stop after so many `EPOCHS`")
 	_ = f.MarkHidden("stop-after") // the flag exists
+	f.IntVar(&o.Guards.MaxSteps, "max-steps", 0, "save and end with status 0 after `N` steps")
 	f.StringVar(&o.Output, "output", "", "keep what ranks write in `DIR`/rank-N.log")
 	f.StringVar(&o.Metrics, "metrics", "", "write a line of JSON a step to `FILE`")
 	f.StringVar(&o.Verdict, "verdict", "", "write how the job ended to `FILE`, as JSON")
@@ -85,6 +86,7 @@ func (c *command) root() *cobra.Command {
 	_ = f.MarkHidden("spot") // the flag exists
 	f.StringVar(&o.Bind, "bind", launcher.DefaultBind, "listen on this `IP`")
 	f.StringVar(&o.Transport, "transport", "", "between ranks of a host: auto, shm or tcp")
+	f.StringVar(&o.Algorithm, "algorithm", "", "all-reduce by `NAME`: auto, ring, tree, …")
 	f.BoolVar(&o.Encrypt, "encrypt", false, "encrypt what ranks send to other hosts")
 	f.BoolVar(&o.Deterministic, "deterministic", false, "measure nothing that changes rounding")
 	f.StringVar(&o.Device, "device", "", "compute on `DEVICE`: auto, cpu, cuda or cuda:N")
@@ -98,7 +100,7 @@ func (c *command) root() *cobra.Command {
 	f.BoolP("help", "h", false, "show the flags that most jobs need")
 	f.Bool("help-all", false, "show all flags")
 	root.InitDefaultVersionFlag()
-	for _, rare := range []string{"oversubscribe", "encrypt", "help", "help-all", "version", "env", "file", "ssh", "key", "on", "wait", "discovery-script", "nic", "spread", "checkpoint-keep", "checkpoint-keep-for", "deterministic", "start-timeout", "stall", "evict-slow", "min-np", "max-np", "elastic-timeout", "spares", "grace", "bind", "transport", "on-nan", "verify-every", "flight", "profile", "device", "scale-batch", "log-format", "log-level"} { // the screen has 24 lines
+	for _, rare := range []string{"oversubscribe", "encrypt", "help", "help-all", "version", "env", "file", "ssh", "key", "on", "wait", "discovery-script", "nic", "spread", "checkpoint-keep", "checkpoint-keep-for", "deterministic", "start-timeout", "stall", "evict-slow", "min-np", "max-np", "elastic-timeout", "spares", "grace", "bind", "transport", "on-nan", "verify-every", "flight", "profile", "device", "scale-batch", "max-steps", "algorithm", "log-format", "log-level"} { // the screen has 24 lines
 		_ = f.MarkHidden(rare) // the flags exist
 	}
 	root.SetFlagErrorFunc(refusedFlag)
@@ -110,6 +112,7 @@ func (c *command) root() *cobra.Command {
 		_ = root.MarkFlagDirname(dirs) // the flags exist
 	}
 	_ = root.RegisterFlagCompletionFunc("transport", cobra.FixedCompletions(launcher.Transports(), cobra.ShellCompDirectiveNoFileComp))
+	_ = root.RegisterFlagCompletionFunc("algorithm", cobra.FixedCompletions(launcher.Algorithms(), cobra.ShellCompDirectiveNoFileComp))
 	_ = root.RegisterFlagCompletionFunc("device", cobra.FixedCompletions(control.Devices()[:3], cobra.ShellCompDirectiveNoFileComp))
 	_ = root.RegisterFlagCompletionFunc("log-format", cobra.FixedCompletions(logs.Formats(), cobra.ShellCompDirectiveNoFileComp))
 	_ = root.RegisterFlagCompletionFunc("log-level", cobra.FixedCompletions(logs.Levels(), cobra.ShellCompDirectiveNoFileComp))

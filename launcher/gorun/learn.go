@@ -28,7 +28,7 @@ var (
 		"hostfile", "discovery-script", "join", "key", "on", "wait", "spread", "ssh", "nic", "bind", "env", "oversubscribe",
 		"min-np", "max-np", "elastic-timeout", "spares", "restarts", "spot", "stall", "evict-slow", "start-timeout", "grace",
 		"checkpoint-every", "checkpoint-keep", "checkpoint-keep-for", "transport", "encrypt", "verdict", "flight",
-		"listen", "token-file", "notify", "tensorboard", "no-mlflow", "log-format", "log-level",
+		"listen", "token-file", "notify", "tensorboard", "no-mlflow", "log-format", "log-level", "max-steps",
 	}
 )
 

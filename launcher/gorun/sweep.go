@@ -24,6 +24,7 @@ const takesProgram = "program"
 var flagsOfTrials = []string{
 	"host", "hostfile", "join", "key", "on", "ssh", "nic", "bind", "env", "file", "device", "transport", "encrypt", "deterministic",
 	"restarts", "checkpoint-every", "on-nan", "verify-every", "stall", "start-timeout", "grace", "tensorboard", "histograms", "no-mlflow",
+	"max-steps", "algorithm",
 }
 
 // search is gorun sweep, as typed.

@@ -30,6 +30,7 @@ type candidate struct {
 	summary    []string
 	released   bool             // the job has become smaller, and needs it no more
 	failure    *control.Failure // its own word on why it ends
+	setup      *control.Setup   // what it ran on, in a benchmark
 	step       int              // last reported
 	exited     bool
 	drained    bool

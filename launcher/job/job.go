@@ -87,6 +87,7 @@ type Job struct {
 	values, finalValues *control.Values         // of reports, and of rank 0's finish
 	bundle              *control.Bundle         // of rank 0's finish
 	summaries           map[int][]string        // of earlier phases, by their number
+	throughput          float64                 // in samples per second; 0 if unknown
 	leftOut             []string                // names whose last value was not finite
 
 	attempt    int  // of a gang, from 1
@@ -407,8 +408,9 @@ func (j *Job) Verdict(now time.Time) Verdict {
 		Generations: j.generations(), Steps: j.steps, Restarts: j.restarts + j.forgiven, Saved: j.saves.path, Run: j.saves.run,
 		Values: control.Merged(j.values, j.finalValues), Bundle: j.bundle,
 		Seconds: now.Sub(j.Started).Seconds(), Started: float64(j.Started.UnixMicro()) / 1e6,
-		NotFinite: slices.DeleteFunc(slices.Clone(j.leftOut), j.finalValues.Has),
+		NotFinite: slices.DeleteFunc(slices.Clone(j.leftOut), j.finalValues.Has), SamplesPerSecond: j.throughput,
 	}
+	j.judgeMaxSteps(&v)
 	if j.stopped != 0 && j.stopped != syscall.SIGINT && j.Checkpoint && j.saves.path != "" {
 		v.Status = control.StatusTemporary
 	}
@@ -419,7 +421,7 @@ func (j *Job) Verdict(now time.Time) Verdict {
 	}
 	v.unfit = j.unfit()
 	if v.OK && j.hasJoined() {
-		v.Summary = j.summary(now)
+		v.Summary = j.summary(now, v.MaxStepsReached)
 	}
 	return v
 }
@@ -431,7 +433,7 @@ func (j *Job) unfit() bool {
 }
 
 // summary is what a job that trained says last.
-func (j *Job) summary(now time.Time) string {
+func (j *Job) summary(now time.Time, maxSteps bool) string {
 	var phrases []string
 	for _, phase := range slices.Sorted(maps.Keys(j.summaries)) {
 		phrases = append(phrases, j.summaries[phase]...)
@@ -439,10 +441,16 @@ func (j *Job) summary(now time.Time) string {
 	if len(j.gen.Members) > 0 {
 		phrases = append(phrases, j.members[j.gen.Members[0].ID].summary...)
 	}
-	if j.epochs > 0 {
+	switch {
+	case maxSteps:
+		phrases = append(phrases, j.maxStepsPhrases()...)
+	case j.epochs > 0:
 		phrases = append(phrases, words.Plural(j.epochs, "epoch"))
-	} else if j.steps > 0 {
+	case j.steps > 0:
 		phrases = append(phrases, words.Plural(j.steps, "step"))
+	}
+	if j.throughput > 0 {
+		phrases = append(phrases, words.Rate(j.throughput)+" samples/s")
 	}
 	return words.Line(strings.Join(append(phrases, words.Lasted(now.Sub(j.Started))), " · "))
 }

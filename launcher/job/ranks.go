@@ -187,7 +187,10 @@ func (j *Job) failed(f control.Failure, now time.Time) {
 	if f.Saved != "" && j.saves.path == "" {
 		j.saves.path, j.saves.run = f.Saved, f.SavedRun
 	}
-	if f.Kind == control.KindPaused {
+	if f.Setup != nil {
+		c.setup = f.Setup
+	}
+	if f.Kind == control.KindPaused || f.Kind == control.KindMaxSteps {
 		j.finalValues, j.steps = control.Merged(j.finalValues, f.Values), max(j.steps, f.Step)
 		if j.phase == training {
 			j.fare(Cause{Rank: -1, Host: j.Host, Kind: f.Kind, Detail: f.Detail}, now)

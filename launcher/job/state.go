@@ -97,6 +97,9 @@ func (j *Job) Hear(r control.Report) (decides bool) {
 	return j.outage.ends(r) || j.inherits(r)
 }
 
+// SetThroughput sets the samples per second that the verdict reports. No decision depends on it.
+func (j *Job) SetThroughput(samplesPerSecond float64) { j.throughput = samplesPerSecond }
+
 // Idle says whether a job ended without worker.Run although nothing went wrong.
 func (j *Job) Idle(v Verdict) bool {
 	return !j.hasJoined() && j.gangish() && (v.OK || v.Cause.Kind == control.KindStopped)

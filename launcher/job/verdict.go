@@ -35,6 +35,12 @@ type Verdict struct {
 	Bundle *control.Bundle `json:"bundle,omitempty"`
 	// Folders are temporary folders on other hosts in which files that ranks saved were left.
 	Folders []Folder `json:"folders,omitempty"`
+	// SamplesPerSecond is the training throughput, without start-up and recoveries; 0 if unknown.
+	SamplesPerSecond float64 `json:"samples_per_second,omitempty"`
+	// MaxStepsReached means that --max-steps has ended the job, and not its program. The job is OK.
+	MaxStepsReached bool `json:"max_steps_reached,omitempty"`
+	// Setups describe the ranks of a benchmark that has reached --max-steps, in rank order.
+	Setups []control.Setup `json:"setups,omitempty"`
 
 	unfit bool
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/launcher/words"
 )
 
 // PlainEvery is how often progress is said where there is no live line, beside once an epoch.
@@ -126,7 +127,7 @@ func (p *Progress) Line() string {
 		fmt.Fprintf(&b, "step %d", r.Step)
 	}
 	if span := p.lastT - p.from; span > 0 && p.samples > 0 {
-		fmt.Fprintf(&b, " · %s samples/s", grouped(float64(p.samples)/span))
+		fmt.Fprintf(&b, " · %s samples/s", words.Rate(float64(p.samples)/span))
 	}
 	if p.now.Loss != nil || r.NoLoss && p.weight > 0 {
 		fmt.Fprintf(&b, " · loss %.3g", p.losses/p.weight)
@@ -158,20 +159,4 @@ const barCells = 18
 func bar(done, of int) string {
 	full := min(barCells, max(0, barCells*done/max(of, 1)))
 	return strings.Repeat("━", full) + strings.Repeat("─", barCells-full)
-}
-
-// grouped writes a rate with its thousands apart: 41 200.
-func grouped(x float64) string {
-	if x < 100 {
-		return fmt.Sprintf("%.3g", x)
-	}
-	digits := fmt.Sprintf("%.0f", x)
-	var b strings.Builder
-	for i, d := range digits {
-		if i > 0 && (len(digits)-i)%3 == 0 {
-			b.WriteByte(' ')
-		}
-		b.WriteRune(d)
-	}
-	return b.String()
 }

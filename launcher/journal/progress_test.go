@@ -108,7 +108,7 @@ func TestProgressWithoutEpochsOrLoss(t *testing.T) {
 
 func TestNumbersForPeople(t *testing.T) {
 	for want, got := range map[string]string{
-		"12.3": grouped(12.34), "123": grouped(123), "41 200": grouped(41200), "1 234 567": grouped(1234567),
+		"12.3": words.Rate(12.34), "123": words.Rate(123), "41 200": words.Rate(41200), "1 234 567": words.Rate(1234567),
 		"1.9 s": words.Lasted(1900 * time.Millisecond), "38 s": words.Lasted(38 * time.Second),
 		"2 min 5 s": words.Lasted(125 * time.Second), "1 h 12 min": words.Lasted(72 * time.Minute),
 		"1 rank": words.Plural(1, "rank"), "4 ranks": words.Plural(4, "rank"),

@@ -63,3 +63,19 @@ func Moment(s float64) string {
 	}
 	return Lasted(time.Duration(s * float64(time.Second)))
 }
+
+// Rate formats a rate with spaces between the thousands: 41 200.
+func Rate(x float64) string {
+	if x < 100 {
+		return fmt.Sprintf("%.3g", x)
+	}
+	digits := fmt.Sprintf("%.0f", x)
+	var b strings.Builder
+	for i, d := range digits {
+		if i > 0 && (len(digits)-i)%3 == 0 {
+			b.WriteByte(' ')
+		}
+		b.WriteRune(d)
+	}
+	return b.String()
+}

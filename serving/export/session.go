@@ -68,8 +68,12 @@ func ended(s Session) error {
 	return nil
 }
 
-// exports reports whether this rank writes the bundle: rank 0, unless it repeats finished work.
+// exports reports whether this rank writes the bundle: rank 0, unless it repeats finished work or
+// the job is a benchmark.
 func exports(s Session) bool {
+	if job, ok := s.(interface{ Benchmark() bool }); ok && job.Benchmark() {
+		return false
+	}
 	phase, ok := s.(interface{ Replaying() bool })
 	return s.Rank() == 0 && !(ok && phase.Replaying())
 }

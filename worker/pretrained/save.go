@@ -50,6 +50,9 @@ func (f *File) save(s Session, dir, what string, write func(string, []checkpoint
 	if r, ok := s.(interface{ Replaying() bool }); s.Rank() != 0 || ok && r.Replaying() {
 		return nil
 	}
+	if job, ok := s.(interface{ Benchmark() bool }); ok && job.Benchmark() {
+		return nil
+	}
 	if f.made == nil {
 		return errors.New("saving a pretrained.File: nothing was trained: train its Net first")
 	}

@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"slices"
@@ -19,6 +20,8 @@ type Comparison struct {
 	Runs     []Kept       `json:"runs"`
 	Settings []Difference `json:"settings"` // that differ
 	Metrics  []Metric     `json:"metrics"`  // the loss first
+	// SpeedUp is each run's throughput divided by that of the first run that has one.
+	SpeedUp []*float64 `json:"speed_up"`
 }
 
 // Difference is a setting that not all runs have alike.
@@ -43,7 +46,7 @@ type Mark struct {
 
 // Compare compares runs.
 func Compare(all []Kept) Comparison {
-	c := Comparison{Runs: all, Settings: differences(all), Metrics: []Metric{}}
+	c := Comparison{Runs: all, Settings: differences(all), Metrics: []Metric{}, SpeedUp: speedUps(all)}
 	firstStep, lastStep, lastTime := 0.0, math.Inf(1), math.Inf(1)
 	for _, k := range all {
 		firstStep, lastStep = max(firstStep, float64(k.FirstStep-1)), min(lastStep, float64(k.Steps))
@@ -62,6 +65,17 @@ func Compare(all []Kept) Comparison {
 		c.Metrics = append(c.Metrics, m)
 	}
 	return c
+}
+
+func speedUps(all []Kept) []*float64 {
+	ratios, base := make([]*float64, len(all)), 0.0
+	for i, k := range all {
+		if k.SamplesPerSecond > 0 {
+			base = cmp.Or(base, k.SamplesPerSecond)
+			ratios[i] = new(k.SamplesPerSecond / base)
+		}
+	}
+	return ratios
 }
 
 // lastPoint is the seconds until a run's last step with a value.

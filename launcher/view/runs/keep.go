@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -28,6 +29,7 @@ type recorder struct {
 	run     Kept
 	epoch   int
 	losses  Point // of that epoch
+	rate    journal.Throughput
 	changed bool
 	written time.Time
 }
@@ -68,6 +70,8 @@ func (r *recorder) step(m journal.Metrics) {
 		r.epoch, r.losses = m.Epoch, Point{}
 	}
 	k.Steps, k.Seconds, r.changed = m.Step, max(k.Seconds, m.T-float64(k.Started.UnixMicro())/1e6), true
+	r.rate.Add(m)
+	k.SamplesPerSecond = r.rate.SamplesPerSecond()
 	if m.Loss != nil && r.note(lossName, *m.Loss) {
 		r.losses = r.losses.with(Point{Value: *m.Loss, Count: 1})
 		k.Values[lossName] = r.losses.Value
@@ -109,11 +113,12 @@ func (r *recorder) note(name string, value float64) bool {
 func (r *recorder) end(v job.Verdict) {
 	k := &r.run
 	k.State, k.Status, k.Seconds, r.changed = Failed, &v.Status, max(k.Seconds, v.Seconds), true
+	k.SamplesPerSecond = cmp.Or(v.SamplesPerSecond, k.SamplesPerSecond)
 	switch {
+	case v.Stopped(), v.MaxStepsReached:
+		k.State = Stopped
 	case v.OK:
 		k.State = Finished
-	case v.Stopped():
-		k.State = Stopped
 	}
 	r.values(v.Values, func(name string, value float64) {
 		if _, known := k.Values[name]; known || len(k.Values) < maxCurves {

@@ -45,6 +45,8 @@ type Summary struct {
 	FirstStep int     `json:"first_step"` // that this file knows
 	Steps     int     `json:"steps"`
 	Seconds   float64 `json:"seconds"`
+	// SamplesPerSecond is the training throughput, without start-up and recoveries; 0 if unknown.
+	SamplesPerSecond float64 `json:"samples_per_second,omitempty"`
 	// Values has the mean loss of the last epoch, and the program's own numbers as the verdict has them.
 	Values map[string]float64 `json:"values"`
 }

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -117,6 +118,20 @@ func (c Comparison) WriteTable(w io.Writer, zone *time.Location) error {
 		return strconv.Itoa(k.Steps)
 	})
 	row("time", func(_ int, k Kept) string { return words.Lasted(duration(k.Seconds)) })
+	if slices.ContainsFunc(c.SpeedUp, func(ratio *float64) bool { return ratio != nil }) {
+		row("samples/s", func(_ int, k Kept) string {
+			if k.SamplesPerSecond == 0 {
+				return none
+			}
+			return words.Rate(k.SamplesPerSecond)
+		})
+		row("speed-up", func(i int, _ Kept) string {
+			if c.SpeedUp[i] == nil {
+				return none
+			}
+			return fmt.Sprintf("%.2f", *c.SpeedUp[i])
+		})
+	}
 	heading("")
 	if len(c.Settings) == 0 {
 		heading("no settings differ")

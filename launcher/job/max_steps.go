@@ -1,0 +1,31 @@
+package job
+
+import (
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/launcher/words"
+)
+
+// A job that reaches --max-steps is stopped like one that pauses: the ranks save, report it, and exit.
+// Only its verdict differs.
+
+// judgeMaxSteps turns the verdict of such a job into a success.
+func (j *Job) judgeMaxSteps(v *Verdict) {
+	if j.cause == nil || j.cause.Kind != control.KindMaxSteps {
+		return
+	}
+	v.OK, v.Status, v.Cause, v.MaxStepsReached = true, 0, nil, true
+	for _, m := range j.gen.Members {
+		if c := j.members[m.ID]; c != nil && c.setup != nil {
+			v.Setups = append(v.Setups, *c.setup)
+		}
+	}
+}
+
+// maxStepsPhrases returns what the last line of such a job says about its end.
+func (j *Job) maxStepsPhrases() []string {
+	phrases := []string{"reached --max-steps after " + words.Plural(j.steps, "step") + "; the rest of the program was skipped"}
+	if j.saves.path != "" {
+		phrases = append(phrases, "checkpoint "+j.saves.path)
+	}
+	return phrases
+}

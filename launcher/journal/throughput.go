@@ -1,0 +1,33 @@
+package journal
+
+// Throughput measures how many samples a job trains on per second. It leaves out the first step of every
+// generation, which includes start-up or recovery, and steps that report no samples. It adds up the
+// durations that ranks report, so it does not depend on the hosts' clocks agreeing.
+//
+// The zero value is ready to use.
+type Throughput struct {
+	generation uint64
+	samples    int
+	ms         float64
+}
+
+// Add takes the next completed step.
+func (t *Throughput) Add(m Metrics) {
+	first := m.Generation != t.generation
+	t.generation = m.Generation
+	if first || m.Samples == 0 {
+		return
+	}
+	t.samples += m.Samples
+	for _, ms := range m.Parts() {
+		t.ms += ms
+	}
+}
+
+// SamplesPerSecond returns the throughput so far, or 0 if no step has counted.
+func (t *Throughput) SamplesPerSecond() float64 {
+	if t.ms <= 0 {
+		return 0
+	}
+	return 1000 * float64(t.samples) / t.ms
+}

@@ -1,0 +1,57 @@
+package worker
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"os"
+	"runtime"
+	"strings"
+
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/topology"
+)
+
+// Benchmark reports whether gorun bench scaling has started the job. In such a job, Save and the packages
+// export and pretrained write nothing. A program that writes results by other means should skip that too.
+func (s *Session) Benchmark() bool { return s.p.guards.Benchmark }
+
+// setup describes this rank to a benchmark, after its last step.
+func (s *Session) setup() *control.Setup {
+	setup := &control.Setup{
+		Host: s.p.self.Host, Cores: s.p.cores, Machine: machineID(), MachineCores: runtime.NumCPU(),
+		Algorithm: cmp.Or(s.p.network.Algorithm, control.AlgorithmAuto), Bytes: s.reducedBytes(),
+	}
+	if len(s.comm.World().ByHost()) > 1 {
+		setup.LatencySeconds, setup.GBps = s.links.Remote.Latency.Seconds(), cmp.Or(s.links.NICGBps, s.links.Remote.GBps)
+	}
+	return setup
+}
+
+// reducedBytes returns how many bytes a step all-reduces: a model's gradients, or else the
+// all-reduces of the last step, as far as the flight recorder has them.
+func (s *Session) reducedBytes() (bytes int64) {
+	if s.st.Model != nil {
+		return int64(bucketBytes(s.st))
+	}
+	for _, op := range s.comm.Flight() {
+		if op.Step == s.st.step && op.Operation == topology.AllReduce.String() {
+			bytes += op.Bytes
+		}
+	}
+	return bytes
+}
+
+// machineID returns a digest of the kernel's boot ID and this process's CPU affinity, or "" where
+// the system does not tell them.
+func machineID() string {
+	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	if err != nil {
+		return ""
+	}
+	status, _ := os.ReadFile("/proc/self/status") // without it, the boot ID must do
+	_, cpus, _ := strings.Cut(string(status), "Cpus_allowed_list:")
+	cpus, _, _ = strings.Cut(cpus, "\n")
+	sum := sha256.Sum256(append(boot, cpus...))
+	return hex.EncodeToString(sum[:6])
+}

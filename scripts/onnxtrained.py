@@ -2,8 +2,9 @@
 """onnxtrained.py FOLDER: ONNX's own check and ONNX Runtime on files that gorun has trained.
 
     go test ./worker/imported -keep FOLDER
+    go test ./serving/export -keep FOLDER
 
-writes them, each beside a case: its inputs, and the outputs of the model that was trained.
+write them, each beside a case: its inputs, and the outputs of the model that was trained.
 Needs pip install onnx onnxruntime.
 """
 
@@ -19,13 +20,15 @@ def difference(file: pathlib.Path) -> float:
     """How far ONNX Runtime is from the case, as a part of its largest output, or of 1."""
     onnx.checker.check_model(file, full_check=True)
     case = {t.name: onnx.numpy_helper.to_array(t) for t in onnx.load_model_from_string(file.with_suffix(".case").read_bytes()).graph.initializer}
-    want = case.pop("want")
     session = onnxruntime.InferenceSession(file, providers=["CPUExecutionProvider"])
-    batches = [case]
+    names = [output.name for output in session.get_outputs()]
+    wanted = [case.pop("want")] if "want" in case else [case.pop(f"want:{name}") for name in names]
     if session.get_inputs()[0].shape[0] == 1:
-        batches = [{name: x[i : i + 1] for name, x in case.items()} for i in range(len(next(iter(case.values()))))]
-    got = np.concatenate([session.run(None, batch)[0].ravel() for batch in batches])
-    return float(np.abs(got - want).max() / max(np.abs(want).max(), 1))
+        rows = [session.run(None, {name: x[i : i + 1] for name, x in case.items()}) for i in range(len(next(iter(case.values()))))]
+        answers = [np.concatenate([part.ravel() for part in parts]) for parts in zip(*rows)]
+    else:
+        answers = session.run(None, case)
+    return float(np.max([np.abs(got.ravel() - want.ravel()).max() / max(np.abs(want).max(), 1) for got, want in zip(answers, wanted)]))
 
 
 def main() -> None:

@@ -20,10 +20,13 @@ func Check(dir string, t Trained) func() error {
 			t.Net = net
 		}
 		m, err := outline(t.Net)
-		if err == nil {
-			_, err = t.prepare(m)
+		if err != nil {
+			return err
 		}
-		return err
+		if _, err := t.prepare(m); err != nil {
+			return err
+		}
+		return t.checkSamples(m)
 	}
 }
 

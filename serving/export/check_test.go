@@ -9,7 +9,6 @@ import (
 
 	"github.com/gorun-ml/gorun/serving/export"
 	"github.com/gorun-ml/gorun/worker/nn"
-	"github.com/gorun-ml/gorun/worker/op"
 )
 
 func TestCheckRefusesWhatFromSessionWould(t *testing.T) {
@@ -18,7 +17,7 @@ func TestCheckRefusesWhatFromSessionWould(t *testing.T) {
 		t.Fatal(err)
 	}
 	good := nn.Net{Input: nn.Shape{2}, Loss: nn.SquaredError{}, Layer: nn.Name("w", nn.Linear{Out: 1, NoBias: true})}
-	odd := nn.Net{Input: nn.Shape{4}, Loss: nn.SquaredError{}, Layer: apply(op.Max{Axes: op.DimsOf(1), Keep: true})}
+	odd := nn.Net{Input: nn.Shape{4}, Loss: nn.SquaredError{}, Layer: apply(custom{})}
 	for _, c := range []struct {
 		dir  string
 		net  nn.Net

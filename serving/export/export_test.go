@@ -259,19 +259,21 @@ func TestAGraphThatLooksAtOtherRowsIsExported(t *testing.T) {
 	}
 }
 
-// TestAGraphThatCanNotBeExportedIsNamed has an operator that only gorgonia knows.
+// custom is an operator of a program's own.
+type custom struct{ op.Copy }
+
 func TestAGraphThatCanNotBeExportedIsNamed(t *testing.T) {
 	model, err := graph.New(func(g *G.ExprGraph, rows int) (graph.Net, error) {
 		x, y := graph.Input(g, "x", rows, 2), graph.Input(g, "y", rows, 2)
 		w := graph.Param(g, "w", graph.HeNormal(1, "w"), 2, 2)
-		out := G.Must(G.Cube(G.Must(G.Mul(x, w))))
+		out := G.Must(graph.Apply(custom{}, G.Must(G.Mul(x, w))))
 		return graph.Net{Inputs: G.Nodes{x, y}, Params: G.Nodes{w}, Losses: G.Must(graph.SquaredError(out, y)), Outputs: out}, nil
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, err = export.Network(model, "net", func(string) ([]float32, error) { return make([]float32, 4), nil })
-	if err == nil || !strings.Contains(err.Error(), "cube") {
+	if err == nil || !strings.Contains(err.Error(), "export_test.custom") {
 		t.Errorf("%v, want an error that names the operator", err)
 	}
 }

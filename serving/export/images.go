@@ -16,6 +16,29 @@ func writeImageOp(o op.Op) (write, bool) {
 				ints("dilations", ones(o.Dilation)), onnx.Attribute{Name: "group", Value: int64(max(o.Groups, 1))},
 				ints("kernel_shape", [2]int{filter[2], filter[3]}), pads(o.Padding), ints("strides", ones(o.Stride)))
 		}), true
+	case op.ConvTranspose2D:
+		return func(w *writer, in []string, operands []nn.Value) string {
+			return w.convTranspose(o, in[0], in[1], operands[0].Shape, [2]int(operands[1].Shape[2:]))
+		}, true
+	case op.Im2Col:
+		return func(w *writer, in []string, operands []nn.Value) string {
+			channels := operands[0].Shape[1]
+			return w.transpose(w.conv(o, in[0], w.selectors(o, channels), channels), 0, 2, 3, 1)
+		}, true
+	case op.Col2Im:
+		return func(w *writer, in []string, operands []nn.Value) string {
+			s, m := operands[0].Shape, o.Of
+			back := op.ConvTranspose2D{
+				Stride: m.Stride, Padding: m.Pad, Dilation: m.Dilation, Groups: o.Channels, Height: o.Size[0], Width: o.Size[1],
+			}
+			x := w.transpose(in[0], 0, 3, 1, 2)
+			return w.convTranspose(back, x, w.selectors(m, o.Channels), nn.Shape{s[0], s[3], s[1], s[2]}, m.Kernel)
+		}, true
+	case op.BatchMoments: // zero in evaluation
+		return func(w *writer, _ []string, operands []nn.Value) string {
+			channels := operands[0].Shape[1]
+			return w.constant("moments", make([]float32, 3*channels), 3, channels)
+		}, true
 	case op.MaxPool2D:
 		return pool("MaxPool", o.Kernel, o.Stride, o.Padding), true
 	case op.AvgPool2D:
@@ -35,6 +58,45 @@ func writeImageOp(o op.Op) (write, bool) {
 		}), true
 	}
 	return nil, false
+}
+
+// convolution writes the product of Im2Col's patches and a matrix of filters as one Conv, which runtimes
+// compute faster and in less memory. It reports false for any other product.
+func (w *writer) convolution(o op.Product, operands []nn.Value) (string, bool) {
+	from, patches := w.origin(operands[0])
+	m, ok := from.op.(op.Im2Col)
+	if s := operands[0].Shape; !ok || o != (op.Product{TransB: true}) || len(s) != 2 || s[1] != patches.Shape[3] {
+		return "", false
+	}
+	image, count := from.operands[0], operands[1].Shape[0]
+	filters := w.shaped(operands[1], count, image.Shape[1], m.Kernel[0], m.Kernel[1])
+	return w.reshape(w.transpose(w.conv(m, image.Of.(string), filters, 1), 0, 2, 3, 1), -1, count), true
+}
+
+// conv applies filters to the patches that m describes.
+func (w *writer) conv(m op.Im2Col, x, filters string, groups int) string {
+	return w.add("Conv", []string{x, filters}, "",
+		ints("dilations", m.Dilation), integer("group", groups), ints("kernel_shape", m.Kernel), pads(m.Pad), ints("strides", m.Stride))
+}
+
+// selectors returns depthwise filters that each copy one element of a patch, in Im2Col's order.
+func (w *writer) selectors(m op.Im2Col, channels int) string {
+	size := m.Kernel[0] * m.Kernel[1]
+	x := make([]float32, channels*size*size)
+	for i := range channels * size {
+		x[i*size+i%size] = 1
+	}
+	return w.constant("selectors", x, channels*size, 1, m.Kernel[0], m.Kernel[1])
+}
+
+// convTranspose writes o for x of shape s. ONNX takes the size of the result as padding beyond the smallest one.
+func (w *writer) convTranspose(o op.ConvTranspose2D, x, filters string, s nn.Shape, kernel [2]int) string {
+	stride, dilation, extra := ones(o.Stride), ones(o.Dilation), [2]int{o.Height, o.Width}
+	for i := range extra {
+		extra[i] -= (s[2+i]-1)*stride[i] + (kernel[i]-1)*dilation[i] + 1 - 2*o.Padding[i]
+	}
+	return w.add("ConvTranspose", []string{x, filters}, "", ints("dilations", dilation), integer("group", max(o.Groups, 1)),
+		ints("kernel_shape", kernel), ints("output_padding", extra), pads(o.Padding), ints("strides", stride))
 }
 
 // then appends a Relu where relu is set.

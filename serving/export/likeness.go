@@ -1,22 +1,23 @@
 package export
 
 import (
+	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/baseline"
 	"github.com/gorun-ml/gorun/serving/engine"
-	"github.com/gorun-ml/gorun/serving/onnx"
-	"github.com/gorun-ml/gorun/worker/data"
 )
 
-// likeness is what m is asked and answers, by a thousand samples from all over the data set.
-func likeness(m *onnx.Model, s Samples, steps []data.Scaling) ([]baseline.Distribution, error) {
-	if s == nil || !plain(m) {
+// likeness is what d is asked and answers, by a thousand samples from all over the data set.
+func (t *Trained) likeness(d *draft) ([]baseline.Distribution, error) {
+	s := t.Samples
+	if s == nil || d.foreignInputs() {
 		return nil, nil
 	}
-	e, err := engine.Load(m)
-	if err != nil {
+	e, err := engine.Load(d.Model)
+	if err != nil || !slices.Contains(e.Inputs()[0].Shape, serving.Open) {
 		return nil, nil // another runtime may know the operator; to save the model matters more
 	}
 	const most, batch = 1000, 100
@@ -25,23 +26,50 @@ func likeness(m *onnx.Model, s Samples, steps []data.Scaling) ([]baseline.Distri
 	for i, width := range s.Widths() {
 		cells[i] = make([]float32, width)
 	}
-	input := e.Inputs()[0]
-	if len(cells) == 0 || len(cells[0]) != input.Row() {
-		return nil, fmt.Errorf("the samples have %v numbers, of which the first column must be the network's input: want %d", s.Widths(), input.Row())
-	}
 	var batches [][]serving.Tensor
 	for i := range n {
 		if i%batch == 0 {
-			shape := append([]int{0}, input.Shape[1:]...)
-			batches = append(batches, []serving.Tensor{{Name: input.Name, Type: input.Type, Shape: shape}})
+			var empty []serving.Tensor
+			for _, input := range e.Inputs() {
+				empty = append(empty, serving.Tensor{Name: input.Name, Type: input.Type, Shape: append([]int{0}, input.Shape[1:]...)})
+			}
+			batches = append(batches, empty)
 		}
 		if err := s.Row(i*s.Len()/n, cells...); err != nil {
 			return nil, err
 		}
-		raw(cells[0], steps)
-		t := &batches[len(batches)-1][0]
-		t.Shape[0]++
-		t.Data = append(t.Data, floats(cells[0])...)
+		for k, p := range d.ports {
+			row, to := cells[p.Column], &batches[len(batches)-1][k]
+			raw(row, t.scalings(d, k))
+			to.Shape[0]++
+			if !p.Integer {
+				to.Data = append(to.Data, floats(row)...)
+				continue
+			}
+			for _, v := range row {
+				to.Data = binary.LittleEndian.AppendUint64(to.Data, uint64(int64(v)))
+			}
+		}
 	}
 	return baseline.Measure(e, batches)
+}
+
+// checkSamples returns an error if the samples have no column of the right width for an input of d.
+func (t *Trained) checkSamples(d *draft) error {
+	if t.Samples == nil || d.foreignInputs() {
+		return nil
+	}
+	widths := t.Samples.Widths()
+	for i, p := range d.ports {
+		want := p.Shape[min(1, len(p.Shape)):].Size()
+		switch {
+		case p.Column < len(widths) && widths[p.Column] == want:
+		case p.Column == 0:
+			return fmt.Errorf("the samples have %v numbers, of which the first column must be the network's input: want %d", widths, want)
+		default:
+			return fmt.Errorf("the samples have %v numbers, of which column %d must be the input %s: want %d",
+				widths, p.Column, d.Inputs[i].Name, want)
+		}
+	}
+	return nil
 }

@@ -1,6 +1,7 @@
 package export
 
 import (
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -21,6 +22,7 @@ const (
 	noteNetwork       = "export.network"       // the ONNX model in base64, its weights as further inputs
 	notePreprocessing = "export.preprocessing" // JSON
 	noteProvenance    = "export.provenance"    // JSON
+	noteInputs        = "export.inputs"        // how many of the model's inputs are not weights, if not 1
 
 	noteFailure = checkpoint.ExportFailureNote // why there is no network
 )
@@ -38,12 +40,15 @@ func Notes(t Trained) func() map[string]string {
 
 func notes(t Trained) map[string]string {
 	notes := make(map[string]string)
-	network, err := encode(&t)
+	network, inputs, err := encode(&t)
 	if err != nil {
 		notes[noteFailure] = err.Error()
 		return notes
 	}
 	notes[noteNetwork] = network
+	if inputs != 1 {
+		notes[noteInputs] = strconv.Itoa(inputs)
+	}
 	for key, v := range map[string]any{notePreprocessing: t.Preprocessing, noteProvenance: t.provenance()} {
 		text, err := json.Marshal(v)
 		if err != nil {
@@ -54,14 +59,15 @@ func notes(t Trained) map[string]string {
 	return notes
 }
 
-func encode(t *Trained) (string, error) {
+func encode(t *Trained) (note string, inputs int, err error) {
 	m, err := outline(t.Net)
 	if err != nil {
-		return "", err
+		return "", 0, err
 	}
 	if t.Preprocessing, err = t.prepare(m); err != nil {
-		return "", err
+		return "", 0, err
 	}
+	inputs = len(m.Inputs)
 	var constants []onnx.Tensor
 	for _, w := range m.Tensors {
 		if w.Data != nil {
@@ -77,12 +83,12 @@ func encode(t *Trained) (string, error) {
 	m.Tensors = constants
 	file, err := m.Marshal()
 	if err != nil {
-		return "", err
+		return "", 0, err
 	}
 	if len(file) > mostNetwork {
-		return "", fmt.Errorf("the network's description has %d bytes, and checkpoints note at most %d: have the program save a bundle", len(file), mostNetwork)
+		return "", 0, fmt.Errorf("the network's description has %d bytes, and checkpoints note at most %d: have the program save a bundle", len(file), mostNetwork)
 	}
-	return base64.StdEncoding.EncodeToString(file), nil
+	return base64.StdEncoding.EncodeToString(file), inputs, nil
 }
 
 // ErrNoNetwork is returned for a checkpoint that doesn't say what network its numbers are of.
@@ -94,7 +100,7 @@ func Checkpoint(dir string, meta checkpoint.Meta, tensors []checkpoint.Tensor) (
 	if why := meta.Extra[noteFailure]; why != "" {
 		return 0, false, errors.New(why)
 	}
-	m, err := decode(meta.Extra[noteNetwork])
+	m, err := decode(meta.Extra)
 	if err != nil {
 		return 0, false, err
 	}
@@ -122,8 +128,9 @@ func Checkpoint(dir string, meta checkpoint.Meta, tensors []checkpoint.Tensor) (
 	return version, err == nil, err
 }
 
-// decode is the network of a note: weights without numbers, and one input.
-func decode(note string) (*onnx.Model, error) {
+// decode returns the network that the notes describe. Its weights have no values yet.
+func decode(notes map[string]string) (*onnx.Model, error) {
+	note := notes[noteNetwork]
 	if note == "" {
 		return nil, ErrNoNetwork
 	}
@@ -135,14 +142,18 @@ func decode(note string) (*onnx.Model, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the checkpoint's %s: %w", noteNetwork, err)
 	}
-	for _, v := range m.Inputs[1:] {
+	inputs, err := strconv.Atoi(cmp.Or(notes[noteInputs], "1"))
+	if err != nil || inputs < 1 || inputs > len(m.Inputs) {
+		return nil, fmt.Errorf("the checkpoint's %s is %q: want 1 to %d", noteInputs, notes[noteInputs], len(m.Inputs))
+	}
+	for _, v := range m.Inputs[inputs:] {
 		t := onnx.Tensor{Name: v.Name, Type: v.Type}
 		for _, d := range v.Shape {
 			t.Shape = append(t.Shape, d.Size)
 		}
 		m.Tensors = append(m.Tensors, t)
 	}
-	m.Inputs = m.Inputs[:1]
+	m.Inputs = m.Inputs[:inputs]
 	return m, nil
 }
 

@@ -14,7 +14,6 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 	"github.com/gorun-ml/gorun/worker/model"
 	"github.com/gorun-ml/gorun/worker/nn"
-	"github.com/gorun-ml/gorun/worker/op"
 )
 
 // TestACheckpointIsExportedWithoutItsProgram compares the model that a checkpoint's notes give
@@ -95,7 +94,7 @@ func TestACheckpointThatCanNotBeExportedSaysWhy(t *testing.T) {
 	if _, _, err := export.Checkpoint(dir, checkpoint.Meta{}, nil); !errors.Is(err, export.ErrNoNetwork) {
 		t.Errorf("without notes: %v", err)
 	}
-	odd := nn.Net{Input: nn.Shape{4}, Loss: nn.SquaredError{}, Layer: apply(op.Max{Axes: op.DimsOf(1), Keep: true})}
+	odd := nn.Net{Input: nn.Shape{4}, Loss: nn.SquaredError{}, Layer: apply(custom{})}
 	if _, _, err := export.Checkpoint(dir, checkpoint.Meta{Extra: export.Notes(export.Trained{Net: odd})()}, nil); err == nil || !strings.Contains(err.Error(), "has no form in ONNX") {
 		t.Errorf("with an operator that ONNX lacks: %v", err)
 	}

@@ -1,6 +1,8 @@
 package export
 
 import (
+	"slices"
+
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/worker/nn"
 	"github.com/gorun-ml/gorun/worker/op"
@@ -19,66 +21,103 @@ func writeOp(o op.Op) (write, bool) {
 		return linear(o), true
 	case op.ReLU:
 		return node("Relu")
+	case op.ReLUGradient:
+		return func(w *writer, in []string, _ []nn.Value) string {
+			return w.apply("Where", w.apply("Greater", in[0], w.number(0)), in[1], w.number(0))
+		}, true
 	case op.Pointwise:
-		if operator, ok := pointwise[o.F]; ok {
-			return node(operator)
-		}
+		return pointwise(o.F)
 	case op.Pairwise:
-		if operator, ok := pairwise[o.F]; ok {
-			return node(operator)
-		}
-		if operator, ok := comparisons[o.F]; ok {
-			return comparison(operator, o.F == "!="), true
-		}
+		return pairwise(o.F)
+	case op.Copy, op.AllSum: // which sums only in training
+		return func(_ *writer, in []string, _ []nn.Value) string { return in[0] }, true
 	case op.Slice:
 		return func(w *writer, in []string, _ []nn.Value) string { return w.slice(in[0], o) }, true
 	case op.Insert:
-		return insert(o), o.At.Step == 1
+		return insert(o), true
+	case op.Gather:
+		return func(w *writer, in []string, _ []nn.Value) string {
+			return w.add("Gather", []string{in[0], w.cast(w.reshape(in[1], -1), onnx.Int64)}, "", integer("axis", o.Axis))
+		}, true
+	case op.Scatter:
+		return func(w *writer, in []string, operands []nn.Value) string { return w.scatter(o, operands[0], in[1]) }, true
 	case op.Product:
-		if o == (op.Product{}) {
-			return node("MatMul")
-		}
+		return product(o), true
 	case op.SoftmaxAlong:
-		if !o.Log {
-			return node("Softmax", onnx.Attribute{Name: "axis", Value: int64(o.Axis)})
+		if o.Log {
+			return node("LogSoftmax", integer("axis", o.Axis))
 		}
+		return node("Softmax", integer("axis", o.Axis))
 	case op.Reshape:
 		return func(w *writer, in []string, _ []nn.Value) string { return w.reshape(in[0], o.To.List()...) }, true
+	case op.Broadcast:
+		return func(w *writer, in []string, _ []nn.Value) string {
+			return w.apply("Expand", in[0], w.integers(o.To.List()...))
+		}, true
 	case op.Transpose:
 		return node("Transpose", onnx.Attribute{Name: "perm", Value: wide(o.Axes.List())})
 	case op.Concat:
-		return node("Concat", onnx.Attribute{Name: "axis", Value: int64(o.Axis)})
+		return node("Concat", integer("axis", o.Axis))
 	}
-	if w, ok := writeImageOp(o); ok {
-		return w, true
+	for _, family := range []func(op.Op) (write, bool){writeImageOp, writeSequenceOp, writeReduction} {
+		if w, ok := family(o); ok {
+			return w, true
+		}
 	}
-	return writeSequenceOp(o)
+	return nil, false
 }
 
-var (
-	pointwise = map[string]string{
-		"abs": "Abs", "exp": "Exp", "ln": "Log", "neg": "Neg", "sqrt": "Sqrt",
-		"tanh": "Tanh", "sigmoid": "Sigmoid", "softplus": "Softplus",
-	}
-	pairwise = map[string]string{"+": "Add", "-": "Sub", "*": "Mul", "/": "Div", "^": "Pow"}
-
-	comparisons = map[string]string{"<": "Less", ">": "Greater", "<=": "LessOrEqual", ">=": "GreaterOrEqual", "==": "Equal", "!=": "Equal"}
-)
-
-// comparison is 1 where an operator holds, or with not where it doesn't, and 0 elsewhere.
-func comparison(operator string, not bool) write {
-	return func(w *writer, in []string, _ []nn.Value) string {
-		holds := w.add(operator, in, "")
-		if not {
-			holds = w.add("Not", []string{holds}, "")
+// product is MatMul, or Conv where gorgonia has spelled out a convolution.
+func product(o op.Product) write {
+	return func(w *writer, in []string, operands []nn.Value) string {
+		if y, ok := w.convolution(o, operands); ok {
+			return y
 		}
-		return w.add("Cast", []string{holds}, "", onnx.Attribute{Name: "to", Value: int64(onnx.Float32)})
+		axes := span(0, len(operands[0].Shape))
+		slices.Reverse(axes[len(axes)-2:])
+		for i, transposed := range []bool{o.TransA, o.TransB} {
+			if transposed {
+				in[i] = w.transpose(in[i], axes...)
+			}
+		}
+		return w.apply("MatMul", in...)
 	}
+}
+
+// scatter multiplies x along the axis by a one-hot matrix of the indices, which adds up repeated ones.
+func (w *writer) scatter(o op.Scatter, x nn.Value, indices string) string {
+	hot := w.apply("Equal", w.constant("positions", ramp(0, o.Size, 1), o.Size, 1), w.reshape(indices, 1, -1))
+	s := slices.Clone(x.Shape)
+	y := w.apply("MatMul", w.cast(hot, onnx.Float32), w.reshape(x.Of.(string), s[:o.Axis].Size(), s[o.Axis], s[o.Axis+1:].Size()))
+	s[o.Axis] = o.Size
+	return w.reshape(y, s...)
+}
+
+// span returns the integers in [from, to).
+func span(from, to int) []int {
+	list := make([]int, 0, to-from)
+	for i := from; i < to; i++ {
+		list = append(list, i)
+	}
+	return list
+}
+
+// ramp returns every step-th integer in [from, to).
+func ramp(from, to, step int) []float32 {
+	var list []float32
+	for i := from; i < to; i += step {
+		list = append(list, float32(i))
+	}
+	return list
 }
 
 // insert pads with zeros.
 func insert(o op.Insert) write {
 	return func(w *writer, in []string, operands []nn.Value) string {
+		if o.At.Step > 1 {
+			at := ramp(o.At.Start, o.At.End, o.At.Step)
+			return w.scatter(op.Scatter{Axis: o.At.Axis, Size: o.Size}, operands[0], w.constant("positions", at, len(at)))
+		}
 		axes := len(operands[0].Shape)
 		pads := make([]int, 2*axes)
 		pads[o.At.Axis], pads[axes+o.At.Axis] = o.At.Start, o.Size-o.At.End

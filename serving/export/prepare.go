@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/onnx"
@@ -16,15 +17,15 @@ type scaled interface {
 	Scalings(column int) []data.Scaling
 }
 
-// scalings are what raw numbers go through before the network: what the samples say, or else the
-// Preprocessing.
-func (t *Trained) scalings() []data.Scaling {
-	if s, ok := t.Samples.(scaled); ok {
-		if list := s.Scalings(0); list != nil {
+// scalings are what the raw numbers of input i go through before the network: what the samples say, or
+// else, for the first input, the Preprocessing.
+func (t *Trained) scalings(d *draft, i int) []data.Scaling {
+	if s, ok := t.Samples.(scaled); ok && d.ports[i].Column < len(t.Samples.Widths()) {
+		if list := s.Scalings(d.ports[i].Column); list != nil {
 			return list
 		}
 	}
-	if p := t.Preprocessing; p != nil && p.Divide != 0 {
+	if p := t.Preprocessing; i == 0 && p != nil && p.Divide != 0 {
 		return []data.Scaling{{Means: []float32{0}, Deviations: []float32{p.Divide}}}
 	}
 	return nil
@@ -32,13 +33,30 @@ func (t *Trained) scalings() []data.Scaling {
 
 // prepare puts the scalings in front of the network, so that the model takes raw numbers. It says so in
 // what it returns, and how the columns of the samples are called.
-func (t *Trained) prepare(m *onnx.Model) (*bundle.Preprocessing, error) {
-	steps := t.scalings()
+func (t *Trained) prepare(d *draft) (*bundle.Preprocessing, error) {
 	var columns []string
-	if s, ok := t.Samples.(interface{ Names(column int) []string }); ok {
-		columns = s.Names(0)
+	if s, ok := t.Samples.(interface{ Names(column int) []string }); ok && len(d.ports) == 1 {
+		if at := d.ports[0].Column; at < len(t.Samples.Widths()) {
+			columns = s.Names(at)
+		}
 	}
-	if len(steps) == 0 && columns == nil {
+	inModel := false
+	for i := range d.ports {
+		steps := t.scalings(d, i)
+		switch {
+		case len(steps) == 0:
+			continue
+		case d.foreignInputs():
+			return nil, errors.New("export: the samples are scaled, and the ONNX file in the network takes several inputs or whole numbers: scale them in the file")
+		case d.ports[i].Integer:
+			return nil, fmt.Errorf("export: input %s takes integers, but its samples are scaled: declare it as float32", d.Inputs[i].Name)
+		}
+		if err := scale(d.Model, i, steps); err != nil {
+			return nil, err
+		}
+		inModel = true
+	}
+	if !inModel && columns == nil {
 		return t.Preprocessing, nil
 	}
 	p := bundle.Preprocessing{}
@@ -48,28 +66,32 @@ func (t *Trained) prepare(m *onnx.Model) (*bundle.Preprocessing, error) {
 	if p.Columns == nil {
 		p.Columns = columns
 	}
-	if len(steps) == 0 {
-		return &p, nil
-	}
-	if !plain(m) {
-		return nil, errors.New("export: the samples are scaled, and the ONNX file in the network takes several inputs or whole numbers: scale them in the file")
-	}
-	p.InModel = true
+	p.InModel = p.InModel || inModel
+	return &p, nil
+}
+
+// preparedPrefix begins the names of the values that scale adds.
+const preparedPrefix = "prepared"
+
+// scale inserts the steps between an input of m and the nodes that read it.
+func scale(m *onnx.Model, input int, steps []data.Scaling) error {
 	row := op.Shape{}
-	for _, d := range m.Inputs[0].Shape[1:] {
+	for _, d := range m.Inputs[input].Shape[1:] {
 		row = append(row, d.Size)
 	}
-	const prepared = "prepared"
+	from, prepared := m.Inputs[input].Name, preparedPrefix
+	if input > 0 {
+		prepared += strconv.Itoa(input)
+	}
 	for i := range m.Nodes {
 		for k, in := range m.Nodes[i].In {
-			if in == Input {
+			if in == from {
 				m.Nodes[i].In = slices.Clone(m.Nodes[i].In)
 				m.Nodes[i].In[k] = prepared
 			}
 		}
 	}
 	var nodes []onnx.Node
-	from := Input
 	add := func(operator string, by []float32) error {
 		w, err := perChannel(row, by)
 		if err != nil {
@@ -85,20 +107,17 @@ func (t *Trained) prepare(m *onnx.Model) (*bundle.Preprocessing, error) {
 	for _, s := range steps {
 		if slices.ContainsFunc(s.Means, func(mean float32) bool { return mean != 0 }) {
 			if err := add("Sub", s.Means); err != nil {
-				return nil, err
+				return err
 			}
 		}
 		if err := add("Div", s.Deviations); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	nodes[len(nodes)-1].Out[0] = prepared
 	m.Nodes = append(nodes, m.Nodes...)
-	return &p, nil
+	return nil
 }
-
-// plain reports whether m takes the network's input, and not those of an ONNX file in it.
-func plain(m *onnx.Model) bool { return len(m.Inputs) == 1 && m.Inputs[0].Type == onnx.Float32 }
 
 // perChannel is one number, or as many as a row has, where each holds for an equal part.
 func perChannel(row op.Shape, by []float32) (onnx.Tensor, error) {

@@ -1,6 +1,7 @@
 package export
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/gorun-ml/gorun/kernels"
@@ -18,7 +19,7 @@ type Trained struct {
 	// Digest identifies the data that it was trained with; nil where nobody knows.
 	Digest func() string
 	// Samples are what the model is asked, as it was trained with; with them the bundle says what
-	// inputs and answers are like. Their first column is the network's input. What data.Divide and
+	// inputs and answers are like. Their columns are the network's inputs. What data.Divide and
 	// data.Normalize have done to it becomes part of the model, which takes raw numbers.
 	Samples Samples
 	// Preprocessing is how raw data becomes its input; nil where it is taken as it is. Its Divide
@@ -38,20 +39,23 @@ func Save(dir string, t Trained) (version int, err error) {
 	if err := t.merge(); err != nil {
 		return 0, err
 	}
-	m, err := Network(t.Net, bundle.Name(dir), among(t.Tensors))
+	m, err := outline(t.Net)
 	if err != nil {
 		return 0, err
 	}
-	m.Producer = "gorun"
+	m.Name, m.Producer = bundle.Name(dir), "gorun"
 	if t.Preprocessing, err = t.prepare(m); err != nil {
 		return 0, err
 	}
-	like, err := likeness(m, t.Samples, t.scalings())
+	if err := errors.Join(fill(m.Model, among(t.Tensors)), t.checkSamples(m)); err != nil {
+		return 0, err
+	}
+	like, err := t.likeness(m)
 	if err != nil {
 		return 0, err
 	}
 	return bundle.Write(dir, bundle.Version{
-		Model: m, Weights: t.Tensors, Metrics: t.Metrics, Provenance: t.provenance(), Baseline: like, Preprocessing: t.Preprocessing,
+		Model: m.Model, Weights: t.Tensors, Metrics: t.Metrics, Provenance: t.provenance(), Baseline: like, Preprocessing: t.Preprocessing,
 	})
 }
 

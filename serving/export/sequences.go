@@ -32,14 +32,6 @@ func writeSequenceOp(o op.Op) (write, bool) {
 		return func(w *writer, in []string, _ []nn.Value) string {
 			return w.add("Mul", []string{in[0], w.number(o.By)}, "")
 		}, true
-	case op.Sum:
-		return func(w *writer, in []string, _ []nn.Value) string {
-			keep := int64(0)
-			if o.Keep {
-				keep = 1
-			}
-			return w.add("ReduceSum", []string{in[0], w.integers(o.Axes.List()...)}, "", onnx.Attribute{Name: "keepdims", Value: keep})
-		}, true
 	case op.Softmax:
 		return node("Softmax", onnx.Attribute{Name: "axis", Value: int64(-1)})
 	case op.LayerNorm:

@@ -28,7 +28,7 @@ func (w *writer) Whole(piece any, operands []nn.Value) (any, error) {
 	switch x := operands[0].Of.(string); {
 	case len(own) == 1 && own[0].Type == onnx.Float32:
 		outer[own[0].Name] = x
-	case x != Input:
+	case x != w.input:
 		return nil, errors.New("an ONNX file that takes several inputs or whole numbers can be exported only as the first layer")
 	default: // clients go on sending what the file takes
 		w.inputs = own
@@ -94,7 +94,8 @@ var since = map[string]int{
 	"Add": 7, "Sub": 7, "Mul": 7, "Div": 7, "Pow": 7, "Gemm": 7, "MatMul": 7, "Conv": 7, "Relu": 7, "Tanh": 7, "Sigmoid": 7, "Sqrt": 7,
 	"Exp": 7, "Log": 7, "Abs": 7, "Neg": 7, "Softplus": 7, "Identity": 7, "Cast": 7, "Reshape": 7, "Flatten": 7, "Transpose": 7, "Concat": 7,
 	"Gather": 7, "GlobalAveragePool": 7, "MaxPool": 7, "AveragePool": 7, "BatchNormalization": 7, "ReduceSum": 7, "ReduceMean": 7,
-	"Erf": 9, "Slice": 10, "LayerNormalization": 17,
+	"ReduceMax": 7,
+	"Erf":       9, "Slice": 10, "LayerNormalization": 17,
 }
 
 // restate has a node of gorun's own layers mean the same in m's operator set.
@@ -118,7 +119,7 @@ func restate(m *onnx.Model, n *onnx.Node) error {
 		}
 		m.Tensors = slices.DeleteFunc(m.Tensors, func(t onnx.Tensor) bool { return t.Name == n.In[1] })
 		n.In, n.Attributes = n.In[:1], append(n.Attributes, onnx.Attribute{Name: "axes", Value: axes})
-	case n.Op == "ReduceMean" && set >= 18 && axes != nil:
+	case (n.Op == "ReduceMean" || n.Op == "ReduceMax") && set >= 18 && axes != nil:
 		data, err := binary.Append(nil, binary.LittleEndian, axes)
 		if err != nil {
 			return err

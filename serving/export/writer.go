@@ -1,8 +1,10 @@
 package export
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/worker/nn"
@@ -13,7 +15,8 @@ import (
 type writer struct {
 	nodes   []onnx.Node
 	tensors []onnx.Tensor
-	begun   bool             // the input is there
+	input   string           // the name of the first input
+	made    map[string]step  // results of operators, by name
 	unknown map[string]error // results of operators that can't be written, by name
 
 	// What ONNX files among the layers have brought:
@@ -23,20 +26,34 @@ type writer struct {
 	rows    *onnx.Dim    // nil where they are open
 }
 
+// step is an operator and its operands.
+type step struct {
+	op       op.Op
+	operands []nn.Value
+}
+
+// Prefixes keep the names that a program chooses apart from each other, and from generated ones. They are
+// removed when the graph is complete.
+const (
+	inputPrefix  = "input:"
+	weightPrefix = "weight:"
+)
+
 // Tensor declares an input or a weight.
 func (w *writer) Tensor(k nn.Kind, name string, shape nn.Shape, initial func([]float32)) (any, error) {
 	switch k {
 	case nn.Param, nn.State:
+		name = weightPrefix + name
 		w.tensors = append(w.tensors, onnx.Tensor{Name: name, Type: onnx.Float32, Shape: shape})
 	case nn.Constant:
 		x := make([]float32, shape.Size())
 		initial(x)
 		return w.constant("constant", x, shape...), nil
+	case nn.Mask: // a request has no padding
+		return w.constant("mask", slices.Repeat([]float32{1}, shape.Size()), shape...), nil
 	case nn.Input:
-		if !w.begun { // else it is the target, which only the loss needs
-			w.begun = true
-			return Input, nil
-		}
+		name = inputPrefix + name
+		w.input = cmp.Or(w.input, name)
 	}
 	return name, nil
 }
@@ -47,7 +64,7 @@ func (w *writer) Places(s nn.Shape) (any, error) {
 	for i := range places {
 		places[i] = float32(i)
 	}
-	rows := w.slice(w.add("Shape", []string{Input}, ""), op.Slice{End: 1, Step: 1})
+	rows := w.slice(w.add("Shape", []string{w.input}, ""), op.Slice{End: 1, Step: 1})
 	shape := w.add("Concat", []string{rows, w.integers(s[1])}, "", onnx.Attribute{Name: "axis", Value: int64(0)})
 	return w.add("Expand", []string{w.constant("places", places, 1, s[1]), shape}, ""), nil
 }
@@ -63,15 +80,56 @@ func (w *writer) Op(o op.Op, _ nn.Shape, operands []nn.Value) (any, error) {
 		in[i] = v.Of.(string)
 	}
 	if write, ok := writeOp(o); ok {
-		return write(w, in, operands), nil
+		out := write(w, in, operands)
+		if !slices.Contains(in, out) {
+			w.made[out] = step{o, operands}
+		}
+		return out, nil
 	}
 	out := w.add("Unknown", in, "")
-	if w.unknown == nil {
-		w.unknown = make(map[string]error)
+	name := op.Name(o)
+	if call, ok := o.(fmt.Stringer); ok { // of gorgonia
+		name = call.String()
 	}
-	w.unknown[out] = fmt.Errorf("operator %s has no form in ONNX that gorun writes", op.Name(o))
+	w.unknown[out] = fmt.Errorf("operator %s has no form in ONNX: compute the outputs with operators that docs/operators.md lists as exportable", name)
 	return out, nil
 }
+
+// origin returns the step that computed v's elements, and its result before any Reshape. The step is
+// zero for an input or a weight.
+func (w *writer) origin(v nn.Value) (step, nn.Value) {
+	for {
+		s := w.made[v.Of.(string)]
+		if _, ok := s.op.(op.Reshape); !ok {
+			return s, v
+		}
+		v = s.operands[0]
+	}
+}
+
+// shaped returns v's elements in a shape, with at most one Reshape.
+func (w *writer) shaped(v nn.Value, shape ...int) string {
+	_, v = w.origin(v)
+	if v.Shape.Equal(shape) {
+		return v.Of.(string)
+	}
+	return w.reshape(v.Of.(string), shape...)
+}
+
+// apply appends a node without attributes.
+func (w *writer) apply(operator string, in ...string) string { return w.add(operator, in, "") }
+
+// cast converts x to another type.
+func (w *writer) cast(x string, to onnx.Type) string {
+	return w.add("Cast", []string{x}, "", integer("to", int(to)))
+}
+
+// transpose permutes the axes of x.
+func (w *writer) transpose(x string, axes ...int) string {
+	return w.add("Transpose", []string{x}, "", onnx.Attribute{Name: "perm", Value: wide(axes)})
+}
+
+func integer(name string, v int) onnx.Attribute { return onnx.Attribute{Name: name, Value: int64(v)} }
 
 // add appends a node with one result, and returns that one's name.
 func (w *writer) add(operator string, in []string, out string, attributes ...onnx.Attribute) string {

@@ -34,6 +34,9 @@ type Net struct {
 	Losses *G.Node
 	// Outputs is what Forward computes, rows × k.
 	Outputs *G.Node
+	// NamedOutputs are further outputs of the exported model, in the order of their names after Outputs.
+	// If Outputs is among them, it has that name there, and otherwise "output".
+	NamedOutputs map[string]*G.Node
 }
 
 // Learning is how states follow what a step has seen: a batch's mean and variance, for a batch

@@ -1,14 +1,17 @@
 package graph
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/nn"
 	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/program"
+	G "gorgonia.org/gorgonia"
 )
 
 // Build tells to how the outputs are computed from the inputs, an operator at a time, as
@@ -39,94 +42,98 @@ func (t trained) Tensor(k nn.Kind, name string, s nn.Shape, initial func([]float
 	return t.Backend.Tensor(k, name, s, initial)
 }
 
-func (m *Model) replay(to nn.Backend, rows int) (built nn.Built, err error) {
+func (m *Model) replay(to nn.Backend, rows int) (nn.Built, error) {
 	d, err := m.describe(rows)
 	if err != nil {
-		return built, err
+		return nn.Built{}, err
 	}
-	net, memory, mask := d.Net, d.memory, d.mask
-	l := newSchedule()
-	if _, err := l.Want(net.Outputs); err != nil {
-		return built, err
-	}
-	low, err := lower(l, memory)
+	outputs, err := d.outputs()
 	if err != nil {
-		return built, err
+		return nn.Built{}, err
 	}
-	r := &replay{to: to, rows: rows, low: low, values: make(map[program.Value]nn.Value)}
-	for _, n := range net.Inputs {
-		v, used := low.values[n]
-		if !used {
-			continue // as labels are not
-		}
-		if built.Input.Of != nil {
-			return built, fmt.Errorf("the outputs need %s too: want one input", n.Name())
-		}
-		if built.Input, err = r.leaf(nn.Input, n.Name(), v, nil); err != nil {
-			return built, err
+	low, err := lowerOutputs(outputs, d.memory)
+	if err != nil {
+		return nn.Built{}, err
+	}
+	r := &replay{to: to, low: low, values: make(map[program.Value]nn.Value)}
+	var inputs []nn.Port
+	for i, n := range d.Inputs {
+		if v, used := low.values[n]; used { // labels are not
+			p := nn.Port{Name: givenName(n), Column: i, Integer: isInteger(n)}
+			p.Value = r.leaf(nn.Input, strconv.Itoa(i), v)
+			inputs = append(inputs, p)
 		}
 	}
-	for i, n := range slices.Concat(net.Params, net.States) {
-		kind := nn.Param
-		if i >= len(net.Params) {
-			kind = nn.State
-		}
+	declare := func(kind nn.Kind, name string, n *G.Node) {
 		if v, used := low.values[n]; used {
-			if _, err := r.leaf(kind, n.Name(), v, memory[n]); err != nil {
-				return built, err
-			}
+			r.leaf(kind, name, v)
 		}
 	}
-	if v, used := low.values[mask]; used {
-		if _, err := r.leaf(nn.Mask, "mask", v, nil); err != nil {
-			return built, err
-		}
+	for i, n := range d.Params {
+		declare(nn.Param, d.params[i].Name, n)
 	}
-	if err := low.builder.Steps(r.step); err != nil {
-		return built, err
+	for i, n := range d.States {
+		declare(nn.State, d.states[i].Name, n)
 	}
-	built.Output = r.values[low.values[net.Outputs]]
-	return built, nil
+	declare(nn.Mask, "mask", d.mask)
+	if err := cmp.Or(low.builder.Steps(r.step), r.err); err != nil {
+		return nn.Built{}, err
+	}
+	var results []nn.Port
+	for _, o := range outputs {
+		results = append(results, nn.Port{Name: o.name, Value: r.value(low.values[o.node])})
+	}
+	return builtOf(inputs, results), r.err
 }
 
 // replay hands a program's operators to a backend.
 type replay struct {
 	to     nn.Backend
-	rows   int
 	low    *lowering
 	values map[program.Value]nn.Value
+	err    error // the backend's first
 }
 
-func (r *replay) leaf(kind nn.Kind, name string, v program.Value, data []float32) (nn.Value, error) {
-	shape := r.low.builder.Shape(v)
+// leaf declares a value that no operator computes.
+func (r *replay) leaf(kind nn.Kind, name string, v program.Value) nn.Value {
+	shape, data := r.low.builder.Shape(v), r.low.builder.Data(v)
+	if data == nil {
+		data = r.low.memory[v]
+	}
 	of, err := r.to.Tensor(kind, name, shape, func(to []float32) { copy(to, data) })
-	r.values[v] = nn.Value{Shape: shape, Of: of}
-	return r.values[v], err
+	r.values[v], r.err = nn.Value{Shape: shape, Of: of}, cmp.Or(r.err, err)
+	return r.values[v]
+}
+
+// value returns the backend's value for v. One that is neither declared nor computed is a constant.
+func (r *replay) value(v program.Value) nn.Value {
+	if known, ok := r.values[v]; ok {
+		return known
+	}
+	return r.leaf(nn.Constant, fmt.Sprintf("constant_%d", v), v)
+}
+
+// apply hands the backend an operator.
+func (r *replay) apply(o op.Op, operands ...nn.Value) nn.Value {
+	shapes := make([]op.Shape, len(operands))
+	for i, v := range operands {
+		shapes[i] = v.Shape
+	}
+	var out nn.Value
+	if r.err == nil {
+		out.Shape, r.err = o.Shape(shapes)
+	}
+	if r.err == nil {
+		out.Of, r.err = r.to.Op(o, out.Shape, operands)
+	}
+	return out
 }
 
 func (r *replay) step(o op.Op, in []program.Value, out program.Value) error {
 	operands := make([]nn.Value, len(in))
 	for i, v := range in {
-		known, ok := r.values[v]
-		if !ok {
-			data := r.low.builder.Data(v)
-			if data == nil {
-				data = r.low.memory[v]
-			}
-			var err error
-			if known, err = r.leaf(nn.Constant, fmt.Sprintf("constant_%d", v), v, data); err != nil {
-				return err
-			}
-		}
-		operands[i] = known
+		operands[i] = r.value(v)
 	}
-	if to, ok := o.(op.Reshape); ok { // gorgonia's shapes have the rows in them
-		if list := to.To.List(); len(list) > 0 && list[0] == r.rows && len(operands[0].Shape) > 0 && operands[0].Shape[0] == r.rows {
-			o = op.Reshape{To: op.DimsOf(append([]int{0}, list[1:]...)...)}
-		}
-	}
-	shape := r.low.builder.Shape(out)
-	of, err := r.to.Op(o, shape, operands)
-	r.values[out] = nn.Value{Shape: shape, Of: of}
-	return err
+	r.values[out] = r.apply(o, operands...)
+	return r.err
 }

@@ -41,11 +41,23 @@ type Built struct {
 	Output        Value
 	Loss          Value // one number a row
 
+	// Inputs and Outputs are set by a source that can have several, such as a gorgonia graph. Inputs has
+	// only those that the outputs depend on. Input and Output are then the first of each.
+	Inputs, Outputs []Port
+
 	Adapted []Adapted // the layers that have an adapter
 
 	// Of one part of a divided network, whose Output and Loss are whole:
 	Cuts  map[string]cut.Cut // what it has of each divided tensor, as a worker.Cut
 	Uncut []string           // the layers that each part has all of
+}
+
+// Port is an input or output of a network.
+type Port struct {
+	Value
+	Name    string // empty if the program has not named it
+	Column  int    // of an input: the column of the samples that fills it
+	Integer bool   // of an input: the program declared it with an integer type
 }
 
 // Build describes n to to, for batches of rows rows.

@@ -1,0 +1,156 @@
+package export
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/gorun-ml/gorun/serving/onnx"
+	"github.com/gorun-ml/gorun/worker/nn"
+)
+
+// draft is a network as an ONNX graph whose weights have no values yet.
+type draft struct {
+	*onnx.Model
+	writer *writer
+	rows   int       // that it was built for
+	ports  []nn.Port // the network's inputs
+}
+
+// foreignInputs reports whether d takes the inputs of an ONNX file in the network, not the network's own.
+func (d *draft) foreignInputs() bool { return d.writer.inputs != nil }
+
+// outline returns a draft for any number of rows. A network whose structure depends on that number, such
+// as one with a loop over its rows, is written for one row: servers compute such a model row by row.
+func outline(n Source) (*draft, error) {
+	d, err := anyRows(n)
+	if errors.Is(err, errRows) {
+		if d, err = describe(n, 1); err != nil {
+			err = fmt.Errorf("%w, and it cannot be built for a single row: %w", errRows, err)
+		}
+	}
+	if err == nil {
+		err = errors.Join(d.writer.adopt(d.Model), d.nameWeights())
+	}
+	if err != nil {
+		return nil, fmt.Errorf("export: %w", err)
+	}
+	return d, nil
+}
+
+// describe returns the draft for exactly that many rows.
+func describe(n Source, rows int) (*draft, error) {
+	w := &writer{made: make(map[string]step), unknown: make(map[string]error)}
+	built, err := n.Build(w, rows)
+	if err != nil {
+		return nil, err
+	}
+	inputs, outputs := built.Inputs, built.Outputs
+	if outputs == nil {
+		inputs, outputs = []nn.Port{{Value: built.Input}}, []nn.Port{{Value: built.Output}}
+	}
+	if len(inputs) == 0 {
+		return nil, errors.New("the outputs depend on no input")
+	}
+	m, err := w.connect(inputs, outputs)
+	if err != nil {
+		return nil, err
+	}
+	for _, node := range slices.Backward(m.Nodes) {
+		if why := w.unknown[node.Out[0]]; why != nil {
+			return nil, why
+		}
+	}
+	return &draft{Model: m, writer: w, rows: rows, ports: inputs}, nil
+}
+
+// connect returns the graph that computes the outputs from the inputs, which get their final names.
+func (w *writer) connect(inputs, outputs []nn.Port) (*onnx.Model, error) {
+	m := &onnx.Model{}
+	final, taken := make(map[string]string), make(map[string]bool)
+	var clash error
+	declare := func(internal, name string, s nn.Shape, t onnx.Type) onnx.Value {
+		if taken[name] {
+			clash = fmt.Errorf("two of the model's inputs and outputs are named %q: rename one", name)
+		}
+		taken[name], final[internal] = true, name
+		v := onnx.Value{Name: internal, Type: t, Shape: []onnx.Dim{}}
+		for _, size := range s {
+			v.Shape = append(v.Shape, onnx.Dim{Size: size})
+		}
+		return v
+	}
+	for i, p := range inputs {
+		name, read := numbered(Input, i), p.Of.(string)
+		if len(inputs) > 1 {
+			name = cmp.Or(p.Name, name)
+		}
+		if !p.Integer {
+			m.Inputs = append(m.Inputs, declare(read, name, p.Shape, onnx.Float32))
+			continue
+		}
+		m.Inputs = append(m.Inputs, declare(inputPrefix+read, name, p.Shape, onnx.Int64))
+		final[read] = w.cast(inputPrefix+read, onnx.Float32)
+		last := len(w.nodes) - 1
+		w.nodes = slices.Concat(w.nodes[last:], w.nodes[:last])
+	}
+	for i, p := range outputs {
+		result := w.apply("Identity", p.Of.(string))
+		m.Outputs = append(m.Outputs, declare(result, cmp.Or(p.Name, numbered(Output, i)), p.Shape, onnx.Float32))
+	}
+	m.Nodes, m.Tensors = w.nodes, w.tensors
+	return pruned(m.Renamed(func(name string) string { return cmp.Or(final[name], name) })), clash
+}
+
+// nameWeights removes weightPrefix from each weight whose name nothing else in the graph has.
+func (d *draft) nameWeights() error {
+	taken := make(map[string]int)
+	for _, v := range d.Inputs {
+		taken[v.Name]++
+	}
+	for _, t := range d.Tensors {
+		taken[t.Name]++
+	}
+	for _, n := range d.Nodes {
+		for _, out := range n.Out {
+			taken[out]++
+		}
+	}
+	for _, v := range slices.Concat(d.Inputs, d.Outputs) {
+		if taken[v.Name] > 1 && !d.foreignInputs() {
+			return fmt.Errorf("the name %q of an input or output is also that of a value in the ONNX graph: choose another", v.Name)
+		}
+	}
+	d.Model = d.Renamed(func(name string) string {
+		own, ok := strings.CutPrefix(name, weightPrefix)
+		if ok && taken[own] == 0 && !strings.HasPrefix(own, preparedPrefix) {
+			return own
+		}
+		return name
+	})
+	return nil
+}
+
+// numbered returns name, name_1, name_2 and so on.
+func numbered(name string, i int) string {
+	if i == 0 {
+		return name
+	}
+	return name + "_" + strconv.Itoa(i)
+}
+
+// pruned returns m without the nodes and tensors that no output needs.
+func pruned(m *onnx.Model) *onnx.Model {
+	sink := onnx.Node{Out: []string{inputPrefix}}
+	for _, v := range m.Outputs {
+		sink.In = append(sink.In, v.Name)
+	}
+	whole := *m
+	whole.Nodes = append(slices.Clip(m.Nodes), sink)
+	part := whole.Until(onnx.Value{Name: sink.Out[0]})
+	part.Nodes, part.Outputs = part.Nodes[:len(part.Nodes)-1], m.Outputs
+	return part
+}

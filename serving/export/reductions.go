@@ -1,0 +1,72 @@
+package export
+
+import (
+	"github.com/gorun-ml/gorun/serving/onnx"
+	"github.com/gorun-ml/gorun/worker/nn"
+	"github.com/gorun-ml/gorun/worker/op"
+)
+
+// writeReduction is how sums, maxima and losses are written. A graph may have a loss as an output: an
+// autoencoder's reconstruction error, for example.
+func writeReduction(o op.Op) (write, bool) {
+	switch o := o.(type) {
+	case op.Sum:
+		return func(w *writer, in []string, _ []nn.Value) string { return w.sum(in[0], o.Keep, o.Axes.List()...) }, true
+	case op.Max:
+		return func(w *writer, in []string, _ []nn.Value) string {
+			attributes := []onnx.Attribute{keepDims(o.Keep)}
+			if axes := o.Axes.List(); len(axes) > 0 {
+				attributes = append(attributes, onnx.Attribute{Name: "axes", Value: wide(axes)})
+			}
+			return w.add("ReduceMax", in, "", attributes...)
+		}, true
+	case op.SumRows:
+		return func(w *writer, in []string, operands []nn.Value) string {
+			return w.sum(in[0], false, span(0, len(operands[0].Shape)-max(o.Dims, 1))...)
+		}, true
+	case op.SumChannels:
+		return func(w *writer, in []string, operands []nn.Value) string {
+			return w.sum(in[0], false, append([]int{0}, span(2, len(operands[0].Shape))...)...)
+		}, true
+	case op.SquaredError:
+		return func(w *writer, in []string, _ []nn.Value) string {
+			d := w.apply("Sub", in...)
+			return w.apply("Mul", w.sumOfRow(w.apply("Mul", d, d)), w.number(0.5))
+		}, true
+	case op.CrossEntropy:
+		return func(w *writer, in []string, operands []nn.Value) string {
+			s := operands[0].Shape
+			return w.apply("Div", w.logLikelihood(in[0], in[1]), w.number(-float32(s[1:len(s)-1].Size())))
+		}, true
+	case op.CrossEntropyIndex:
+		return func(w *writer, in []string, operands []nn.Value) string {
+			s := operands[0].Shape
+			classes := s[len(s)-1]
+			// A negative label equals no class, so its position is not counted.
+			hot := w.apply("Equal", w.apply("Unsqueeze", in[1], w.integers(-1)), w.constant("classes", ramp(0, classes, 1), classes))
+			hot = w.cast(hot, onnx.Float32)
+			return w.apply("Neg", w.apply("Div", w.logLikelihood(in[0], hot), w.apply("Max", w.sumOfRow(hot), w.number(1))))
+		}, true
+	}
+	return nil, false
+}
+
+// sum adds up x along the axes, or along all if there are none.
+func (w *writer) sum(x string, keep bool, axes ...int) string {
+	return w.add("ReduceSum", []string{x, w.integers(axes...)}, "", keepDims(keep))
+}
+
+// sumOfRow adds up each row of x.
+func (w *writer) sumOfRow(x string) string { return w.sum(w.reshape(x, 0, -1), false, 1) }
+
+// logLikelihood is Σ labels·log(softmax(logits)) for each row.
+func (w *writer) logLikelihood(logits, labels string) string {
+	return w.sumOfRow(w.apply("Mul", labels, w.add("LogSoftmax", []string{logits}, "", integer("axis", -1))))
+}
+
+func keepDims(keep bool) onnx.Attribute {
+	if keep {
+		return integer("keepdims", 1)
+	}
+	return integer("keepdims", 0)
+}

@@ -1,0 +1,288 @@
+package export
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"reflect"
+	"slices"
+
+	"github.com/gorun-ml/gorun/serving/onnx"
+	"github.com/gorun-ml/gorun/worker/op"
+)
+
+// A gorgonia graph has its number of rows built in: in the shape of a Reshape, the bounds of a Slice, a
+// constant with the batch's shape. So the network is written for several numbers of rows. The drafts must
+// have the same nodes. Each constant that differs among them is solved for the number of rows, and replaced
+// by nodes that compute it from the shape of the first input.
+
+var errRows = errors.New("the structure of the network depends on its number of rows")
+
+// rowCounts are tried in turn. Two drafts show that nothing differs, as in a network of layers. Of three,
+// two give a solution and the last checks it. A draft can differ by accident, if another dimension equals
+// its rows.
+var rowCounts = [][]int{{2, 3}, {7, 11, 67}, {13, 17, 71}}
+
+// anyRows returns a draft that takes any number of rows, or errRows.
+func anyRows(n Source) (*draft, error) {
+	for _, counts := range rowCounts {
+		var all drafts
+		for _, rows := range counts {
+			d, err := describe(n, rows)
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, d)
+		}
+		if all.generalize() {
+			return all[0], nil
+		}
+	}
+	return nil, errRows
+}
+
+// drafts are one network for increasing numbers of rows.
+type drafts []*draft
+
+// generalize rewrites the first draft for any number of rows, and reports whether that was possible.
+func (all drafts) generalize() bool {
+	first := all[0]
+	for _, d := range all[1:] {
+		if !reflect.DeepEqual(first.Nodes, d.Nodes) || len(first.Tensors) != len(d.Tensors) {
+			return false
+		}
+	}
+	s := &solver{drafts: all, writer: first.writer, names: make(map[string]string)}
+	written, declared := len(s.nodes), len(s.tensors)
+	for i, t := range first.Tensors {
+		versions := collect(all, func(d *draft) onnx.Tensor { return d.Tensors[i] })
+		differs := func(u onnx.Tensor) bool { return !slices.Equal(t.Shape, u.Shape) || !bytes.Equal(t.Data, u.Data) }
+		if !slices.ContainsFunc(versions, differs) {
+			continue
+		}
+		name, ok := s.solve(versions)
+		if !ok {
+			return false
+		}
+		s.names[t.Name] = name
+	}
+	if !all.open(func(d *draft) []onnx.Value { return d.Inputs }) || !all.open(func(d *draft) []onnx.Value { return d.Outputs }) {
+		return false
+	}
+	m := *first.Model
+	m.Tensors = nil
+	m = *m.Renamed(func(name string) string {
+		if solved, ok := s.names[name]; ok {
+			return solved
+		}
+		return name
+	})
+	m.Nodes, m.Tensors = slices.Concat(s.nodes[written:], m.Nodes), slices.Concat(first.Tensors, s.tensors[declared:])
+	first.Model = pruned(&m)
+	return true
+}
+
+// open names the dimensions of the first draft's inputs or outputs that depend on the rows.
+func (all drafts) open(side func(*draft) []onnx.Value) bool {
+	for i, v := range side(all[0]) {
+		sizes, ok := all.fitAll(collect(all, func(d *draft) []int {
+			return collect(side(d)[i].Shape, func(dim onnx.Dim) int { return dim.Size })
+		}))
+		if !ok {
+			return false
+		}
+		for k, size := range sizes {
+			if size.varies() {
+				v.Shape[k] = onnx.Dim{Name: size.String()}
+			}
+		}
+	}
+	return true
+}
+
+// size is perRow·rows + fixed.
+type size struct{ perRow, fixed int }
+
+func (s size) varies() bool { return s.perRow != 0 }
+
+// String returns the name of a dimension of that size.
+func (s size) String() string {
+	switch {
+	case s == size{perRow: 1}:
+		return "rows"
+	case s.fixed == 0:
+		return fmt.Sprintf("%d*rows", s.perRow)
+	}
+	return fmt.Sprintf("%d*rows%+d", s.perRow, s.fixed)
+}
+
+// fitAll returns the sizes that give lists[i] for the rows of draft i.
+func (all drafts) fitAll(lists [][]int) ([]size, bool) {
+	if slices.ContainsFunc(lists, func(list []int) bool { return len(list) != len(lists[0]) }) {
+		return nil, false
+	}
+	sizes := make([]size, len(lists[0]))
+	for k := range sizes {
+		perRow := (lists[1][k] - lists[0][k]) / (all[1].rows - all[0].rows)
+		sizes[k] = size{perRow, lists[0][k] - perRow*all[0].rows}
+		for i, d := range all {
+			if lists[i][k] != perRow*d.rows+sizes[k].fixed {
+				return nil, false
+			}
+		}
+	}
+	return sizes, true
+}
+
+// solver writes the nodes that compute constants from the number of rows.
+type solver struct {
+	drafts
+	*writer
+	names map[string]string // what replaces each constant
+	count string            // the number of rows, as a list of one integer
+}
+
+// solve returns a value that equals versions[i] for the rows of draft i.
+func (s *solver) solve(versions []onnx.Tensor) (string, bool) {
+	shape, ok := s.fitAll(collect(versions, func(t onnx.Tensor) []int { return t.Shape }))
+	switch t := versions[0]; {
+	case !ok || len(versions) < 3 || t.Data == nil:
+		return "", false
+	case t.Type == onnx.Int64:
+		return s.solveList(t.Name, collect(versions, integersOf))
+	case t.Type == onnx.Float32:
+		return s.solveFloats(shape, collect(versions, floatsOf))
+	}
+	return "", false
+}
+
+// solveList solves a shape, or the bounds of a Slice.
+func (s *solver) solveList(name string, lists [][]int) (string, bool) {
+	sizes, ok := s.fitAll(lists)
+	if !ok {
+		return "", false
+	}
+	reshapes := func(n onnx.Node) bool { return n.Op == "Reshape" && n.In[1] == name }
+	if axis, only := onlyVarying(sizes); only && !slices.Contains(lists[0], -1) && slices.ContainsFunc(s.drafts[0].Nodes, reshapes) {
+		return s.integers(inferred(sizes, axis)...), true
+	}
+	return s.list(sizes...), true
+}
+
+// solveFloats solves a constant that is filled with one value, is a single value that follows the rows, or
+// has a part for each row.
+func (s *solver) solveFloats(shape []size, values [][]float32) (string, bool) {
+	fill := values[0][0]
+	differs := func(x []float32) bool { return slices.ContainsFunc(x, func(v float32) bool { return v != fill }) }
+	if !slices.ContainsFunc(values, differs) {
+		return s.apply("Expand", s.number(fill), s.list(shape...)), true
+	}
+	if len(values[len(values)-1]) == 1 { // what gorgonia.SizeOf gives
+		sizes, ok := s.fitAll(collect(values, func(x []float32) []int { return []int{int(x[0])} }))
+		if !ok || slices.ContainsFunc(values, func(x []float32) bool { return x[0] != float32(int(x[0])) }) {
+			return "", false
+		}
+		return s.reshape(s.cast(s.list(sizes...), onnx.Float32), slices.Repeat([]int{1}, len(shape))...), true
+	}
+	axis, only := onlyVarying(shape)
+	if !only || shape[axis].fixed != 0 {
+		return "", false
+	}
+	to := inferred(shape, axis)
+	// The axis may be several merged ones, such as steps × rows × width.
+	for before := 1; before <= shape[axis].perRow; before++ {
+		if shape[axis].perRow%before != 0 {
+			continue
+		}
+		if x, ok := s.solveRows(op.Shape(to[:axis]).Size()*before, values); ok {
+			return s.reshape(x, to...), true
+		}
+	}
+	return "", false
+}
+
+// solveRows solves a constant of shape outer × rows × inner in which row r is base + r·step. The step is 0
+// where all rows are the same, and the width of a row for indices into a flattened batch.
+func (s *solver) solveRows(outer int, values [][]float32) (string, bool) {
+	rows := s.drafts[0].rows
+	inner := len(values[0]) / outer / rows
+	base, step := make([]float32, outer*inner), make([]float32, outer*inner)
+	for k := range base {
+		at := k/inner*rows*inner + k%inner
+		base[k] = values[0][at]
+		if next := values[0][at+inner]; next != base[k] { // which may be infinite, in a mask
+			step[k] = next - base[k]
+		}
+	}
+	for i, d := range s.drafts {
+		for at, v := range values[i] {
+			k, r := at/inner/d.rows*inner+at%inner, at/inner%d.rows
+			if v != base[k]+float32(float32(r)*step[k]) {
+				return "", false
+			}
+		}
+	}
+	first := s.constant("row_base", base, outer, 1, inner)
+	if !slices.ContainsFunc(step, func(v float32) bool { return v != 0 }) {
+		return s.apply("Expand", first, s.list(size{fixed: 1}, size{perRow: 1}, size{fixed: 1})), true
+	}
+	r := s.apply("Range", s.number(0), s.reshape(s.cast(s.rowCount(), onnx.Float32)), s.number(1))
+	return s.apply("Add", first, s.apply("Mul", s.reshape(r, 1, -1, 1), s.constant("row_step", step, outer, 1, inner))), true
+}
+
+// list computes sizes from the number of rows.
+func (s *solver) list(sizes ...size) string {
+	perRow := s.integers(collect(sizes, func(z size) int { return z.perRow })...)
+	fixed := s.integers(collect(sizes, func(z size) int { return z.fixed })...)
+	return s.apply("Add", s.apply("Mul", s.rowCount(), perRow), fixed)
+}
+
+// rowCount returns the number of rows of a request, as a list of one integer.
+func (s *solver) rowCount() string {
+	if s.count == "" {
+		inputs := s.drafts[0].Inputs
+		if s.inputs != nil {
+			inputs = s.inputs
+		}
+		s.count = s.slice(s.apply("Shape", inputs[0].Name), op.Slice{End: 1, Step: 1})
+	}
+	return s.count
+}
+
+// onlyVarying returns the first axis that depends on the rows, and whether there is exactly one.
+func onlyVarying(shape []size) (axis int, only bool) {
+	axis = slices.IndexFunc(shape, size.varies)
+	return axis, axis >= 0 && !slices.ContainsFunc(shape[axis+1:], size.varies)
+}
+
+// inferred returns a shape for Reshape, with -1 at the axis.
+func inferred(shape []size, axis int) []int {
+	list := collect(shape, func(z size) int { return z.fixed })
+	list[axis] = -1
+	return list
+}
+
+func integersOf(t onnx.Tensor) (list []int) {
+	for b := range slices.Chunk(t.Data, 8) {
+		list = append(list, int(int64(binary.LittleEndian.Uint64(b))))
+	}
+	return list
+}
+
+func floatsOf(t onnx.Tensor) (list []float32) {
+	for b := range slices.Chunk(t.Data, 4) {
+		list = append(list, math.Float32frombits(binary.LittleEndian.Uint32(b)))
+	}
+	return list
+}
+
+// collect returns f of each element.
+func collect[T, U any](list []T, f func(T) U) []U {
+	out := make([]U, len(list))
+	for i, v := range list {
+		out[i] = f(v)
+	}
+	return out
+}

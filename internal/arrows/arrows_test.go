@@ -122,7 +122,7 @@ var layout = rules{
 	"worker/imported":            {"internal/ports", "kernels", "serving", "serving/engine", "serving/export", "serving/onnx", "worker", "worker/checkpoint", "worker/model", "worker/nn", "worker/op", "worker/optimizer", "worker/program", "worker/translate"},
 	"worker/nn":                  {"internal/cut", "worker/op"},
 	"worker/model":               {"internal/sizing", "collective", "internal/cut", "internal/autodiff", "worker", "worker/checkpoint", "kernels", "worker/op", "worker/program", "worker/nn", "internal/control", "internal/seat", "worker/optimizer"},
-	"worker/graph":               {"internal/autodiff", "internal/ports", "worker", "kernels", "worker/model", "worker/op", "worker/program", "worker/nn"},
+	"worker/graph":               {"worker/checkpoint", "internal/autodiff", "internal/ports", "worker", "kernels", "worker/model", "worker/op", "worker/program", "worker/nn"},
 	"python":                     {"collective", "collective/transport", "internal/address", "internal/control", "kernels", "topology", "worker", "worker/checkpoint", "worker/probe"},
 	"launcher/hosts":             {"internal/text/bom"},
 	"launcher/membership":        {"internal/rendezvous"},

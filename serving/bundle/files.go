@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 
 	"github.com/gorun-ml/gorun/serving/onnx"
@@ -187,7 +188,11 @@ func readme(name string, m *onnx.Model) string {
 				fmt.Fprintf(&b, "It %s `%s`: a %s.\n", side.what, v.Name, kind(v))
 				continue
 			}
-			fmt.Fprintf(&b, "It %s `%s`: %v, rows", side.what, v.Name, v.Type)
+			rows := "rows"
+			if len(v.Shape) > 0 && v.Shape[0].Size > 1 {
+				rows = strconv.Itoa(v.Shape[0].Size)
+			}
+			fmt.Fprintf(&b, "It %s `%s`: %v, %s", side.what, v.Name, v.Type, rows)
 			for _, d := range ofRow(v) {
 				if d.Name != "" {
 					b.WriteString(" × any number")

@@ -12,6 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/engine"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/worker/op"
@@ -78,4 +79,10 @@ func answers(t *testing.T, m *onnx.Model, inputs []op.View, want ...op.View) *en
 		}
 	}
 	return e
+}
+
+// ports lists what e takes and answers.
+func ports(e *engine.Engine) string {
+	list := fmt.Sprint(bundle.Ports(slices.Concat(e.Inputs(), e.Outputs())))
+	return list[1 : len(list)-1]
 }

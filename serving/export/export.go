@@ -19,8 +19,8 @@ const (
 	Output = "output"
 )
 
-// Source is a network that can be written down: an nn.Net, or a *graph.Model, whose operators
-// are gorgonia's.
+// Source is a network that can be exported: an nn.Net, a *graph.Model, or the *graph.Subgraph of a program
+// that runs its own gorgonia graph.
 type Source interface {
 	Build(to nn.Backend, rows int) (nn.Built, error)
 }

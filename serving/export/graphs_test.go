@@ -102,7 +102,10 @@ var ordinary = map[string]body{
 	"ByIndices": func(s *sketch, h *G.Node) *G.Node {
 		return G.Must(G.ByIndices(h, s.g.Constant(tensor.New(tensor.WithBacking([]int{3, 0, 3}))), 1))
 	},
-	"vector": func(s *sketch, h *G.Node) *G.Node { return G.Must(G.Mul(h, s.param(12))) },
+	"MaxBetween": func(_ *sketch, h *G.Node) *G.Node { return G.Must(G.MaxBetween(h, G.Must(G.Cube(h)))) },
+	"Sparsemax":  func(_ *sketch, h *G.Node) *G.Node { return G.Must(G.Sparsemax(h)) },
+	"Upsample2D": func(s *sketch, h *G.Node) *G.Node { return G.Must(G.Upsample2D(reshape(h, s.rows, 2, 3, 2), 2)) },
+	"vector":     func(s *sketch, h *G.Node) *G.Node { return G.Must(G.Mul(h, s.param(12))) },
 }
 
 // unusual are graphs for which the engine can't prove that rows stay apart.

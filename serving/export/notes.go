@@ -60,6 +60,9 @@ func notes(t Trained) map[string]string {
 }
 
 func encode(t *Trained) (note string, inputs int, err error) {
+	if _, ok := t.Net.(weighted); ok {
+		return "", 0, errors.New("a checkpoint can't be exported for a graph.Between: have the program save a bundle")
+	}
 	m, err := outline(t.Net)
 	if err != nil {
 		return "", 0, err

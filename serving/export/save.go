@@ -13,7 +13,7 @@ import (
 // Trained is a network with what training has made of it.
 type Trained struct {
 	Net        Source
-	Tensors    []checkpoint.Tensor // parameters and states
+	Tensors    []checkpoint.Tensor // parameters and states; a *graph.Subgraph brings its own
 	Metrics    map[string]float64  // what was measured: {"accuracy": 0.98}
 	Provenance map[string]string   // where it comes from, beyond what sessions and builds know
 	// Digest identifies the data that it was trained with; nil where nobody knows.
@@ -34,8 +34,18 @@ type Samples interface {
 	Row(sample int, inputs ...[]float32) error
 }
 
+// weighted is a Source that holds its own weights, as *graph.Subgraph does.
+type weighted interface {
+	Weights() ([]checkpoint.Tensor, error)
+}
+
 // Save adds the network to the bundle dir, or makes one, and returns the version's number.
 func Save(dir string, t Trained) (version int, err error) {
+	if own, ok := t.Net.(weighted); ok {
+		if t.Tensors, err = own.Weights(); err != nil {
+			return 0, fmt.Errorf("export: %w", err)
+		}
+	}
 	if err := t.merge(); err != nil {
 		return 0, err
 	}

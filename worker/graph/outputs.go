@@ -11,15 +11,15 @@ import (
 	"gorgonia.org/tensor"
 )
 
-// output is a result of an exported model. Its name is empty if the program has given none.
-type output struct {
+// named is a node of an exported model. The name of an input or output is empty if the program has given none.
+type named struct {
 	name string
 	node *G.Node
 }
 
 // outputs returns Outputs, and then NamedOutputs in the order of their names.
-func (d *description) outputs() ([]output, error) {
-	list := []output{{node: d.Outputs}}
+func (d *description) outputs() ([]named, error) {
+	list := []named{{node: d.Outputs}}
 	for _, name := range slices.Sorted(maps.Keys(d.NamedOutputs)) {
 		switch n := d.NamedOutputs[name]; {
 		case name == "":
@@ -29,24 +29,10 @@ func (d *description) outputs() ([]output, error) {
 		case n == d.Outputs && list[0].name == "":
 			list[0].name = name
 		default:
-			list = append(list, output{name, n})
+			list = append(list, named{name, n})
 		}
 	}
 	return list, nil
-}
-
-// lowerOutputs returns the program that computes the outputs.
-func lowerOutputs(outputs []output, memory map[*G.Node][]float32) (*lowering, error) {
-	l := newSchedule()
-	for _, o := range outputs {
-		if err := refuse(ancestors(o.node)); err != nil {
-			return nil, err
-		}
-		if _, err := l.Want(o.node); err != nil {
-			return nil, err
-		}
-	}
-	return lower(l, memory)
 }
 
 // builtOf returns the description of a network with these inputs and outputs.

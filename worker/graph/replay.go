@@ -14,9 +14,8 @@ import (
 	G "gorgonia.org/gorgonia"
 )
 
-// Build tells to how the outputs are computed from the inputs, an operator at a time, as
-// nn.Net's Build does for a network of layers. A gorgonia operator without a counterpart is an
-// error that names it.
+// Build describes to a backend how the outputs are computed from the inputs, one operator at a time, as
+// nn.Net's Build does for a network of layers.
 func (m *Model) Build(to nn.Backend, rows int) (built nn.Built, err error) {
 	if m.net != nil {
 		return m.net.Build(trained{to, slices.Concat(m.Params(), m.Buffers())}, rows)
@@ -51,39 +50,68 @@ func (m *Model) replay(to nn.Backend, rows int) (nn.Built, error) {
 	if err != nil {
 		return nn.Built{}, err
 	}
-	low, err := lowerOutputs(outputs, d.memory)
+	for _, o := range outputs {
+		if err := refuse(ancestors(o.node)); err != nil {
+			return nn.Built{}, err
+		}
+	}
+	f := forward{outputs: outputs, mask: d.mask, memory: d.memory}
+	for _, n := range d.Inputs {
+		f.inputs = append(f.inputs, named{givenName(n), n})
+	}
+	for i, n := range d.Params {
+		f.params = append(f.params, named{d.params[i].Name, n})
+	}
+	for i, n := range d.States {
+		f.states = append(f.states, named{d.states[i].Name, n})
+	}
+	return f.replay(to)
+}
+
+// forward is the forward pass of a graph.
+type forward struct {
+	inputs, params, states, outputs []named
+	mask                            *G.Node // may be nil
+	memory                          map[*G.Node][]float32
+}
+
+// replay describes the pass to a backend. Leaves that no output depends on, such as labels, are left out.
+func (f forward) replay(to nn.Backend) (nn.Built, error) {
+	l := newSchedule()
+	for _, o := range f.outputs {
+		if _, err := l.Want(o.node); err != nil {
+			return nn.Built{}, err
+		}
+	}
+	low, err := lower(l, f.memory)
 	if err != nil {
 		return nn.Built{}, err
 	}
 	r := &replay{to: to, low: low, values: make(map[program.Value]nn.Value)}
-	var inputs []nn.Port
-	for i, n := range d.Inputs {
-		if v, used := low.values[n]; used { // labels are not
-			p := nn.Port{Name: givenName(n), Column: i, Integer: isInteger(n)}
-			p.Value = r.leaf(nn.Input, strconv.Itoa(i), v)
-			inputs = append(inputs, p)
+	var inputs, outputs []nn.Port
+	for i, in := range f.inputs {
+		if v, used := low.values[in.node]; used {
+			value := r.leaf(nn.Input, strconv.Itoa(i), v)
+			inputs = append(inputs, nn.Port{Value: value, Name: in.name, Column: i, Integer: isInteger(in.node)})
 		}
 	}
-	declare := func(kind nn.Kind, name string, n *G.Node) {
-		if v, used := low.values[n]; used {
-			r.leaf(kind, name, v)
+	declare := func(kind nn.Kind, leaves ...named) {
+		for _, leaf := range leaves {
+			if v, used := low.values[leaf.node]; used {
+				r.leaf(kind, leaf.name, v)
+			}
 		}
 	}
-	for i, n := range d.Params {
-		declare(nn.Param, d.params[i].Name, n)
-	}
-	for i, n := range d.States {
-		declare(nn.State, d.states[i].Name, n)
-	}
-	declare(nn.Mask, "mask", d.mask)
-	if err := cmp.Or(low.builder.Steps(r.step), r.err); err != nil {
+	declare(nn.Param, f.params...)
+	declare(nn.State, f.states...)
+	declare(nn.Mask, named{"mask", f.mask})
+	if err := low.builder.Steps(r.step); err != nil {
 		return nn.Built{}, err
 	}
-	var results []nn.Port
-	for _, o := range outputs {
-		results = append(results, nn.Port{Name: o.name, Value: r.value(low.values[o.node])})
+	for _, o := range f.outputs {
+		outputs = append(outputs, nn.Port{Name: o.name, Value: r.value(low.values[o.node])})
 	}
-	return builtOf(inputs, results), r.err
+	return builtOf(inputs, outputs), r.err
 }
 
 // replay hands a program's operators to a backend.
@@ -113,27 +141,25 @@ func (r *replay) value(v program.Value) nn.Value {
 	return r.leaf(nn.Constant, fmt.Sprintf("constant_%d", v), v)
 }
 
-// apply hands the backend an operator.
-func (r *replay) apply(o op.Op, operands ...nn.Value) nn.Value {
-	shapes := make([]op.Shape, len(operands))
-	for i, v := range operands {
-		shapes[i] = v.Shape
-	}
-	var out nn.Value
-	if r.err == nil {
-		out.Shape, r.err = o.Shape(shapes)
-	}
-	if r.err == nil {
-		out.Of, r.err = r.to.Op(o, out.Shape, operands)
-	}
-	return out
-}
-
 func (r *replay) step(o op.Op, in []program.Value, out program.Value) error {
 	operands := make([]nn.Value, len(in))
 	for i, v := range in {
 		operands[i] = r.value(v)
 	}
-	r.values[out] = r.apply(o, operands...)
+	if r.err == nil {
+		r.values[out], r.err = emit(r.to, o, operands)
+	}
 	return r.err
+}
+
+// emit hands a backend an operator, and returns its result.
+func emit(to nn.Backend, o op.Op, operands []nn.Value) (out nn.Value, err error) {
+	shapes := make([]op.Shape, len(operands))
+	for i, v := range operands {
+		shapes[i] = v.Shape
+	}
+	if out.Shape, err = o.Shape(shapes); err == nil {
+		out.Of, err = to.Op(o, out.Shape, operands)
+	}
+	return out, err
 }

@@ -1,0 +1,200 @@
+package graph
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/chewxy/hm"
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/nn"
+	"github.com/gorun-ml/gorun/worker/op"
+	G "gorgonia.org/gorgonia"
+	"gorgonia.org/tensor"
+)
+
+// Subgraph is the part of a program's own gorgonia graph that an exported model consists of. It is the Net
+// of an export.Trained:
+//
+//	export.Save("models/digits", export.Trained{Net: graph.Between(G.Nodes{x}, G.Nodes{out})})
+//
+// Every leaf that is not an input is a weight, and is read when the model is saved. The graph is not
+// modified, and must not be running at that time. Float64 becomes float32, Dropout is left out, and
+// BatchNorm uses its running statistics.
+//
+// The model takes any number of rows if each row of the outputs depends only on the same row of the inputs.
+// A weight with one value per row of the batch is then repeated: row r uses its row r modulo the batch size.
+// Any other model takes exactly the shapes of the graph's inputs.
+type Subgraph struct{ inputs, outputs G.Nodes }
+
+// Between returns the subgraph that computes the outputs from the inputs. An input may be any node, such as
+// the code of an autoencoder. Several inputs or outputs keep the names that gorgonia.WithName has given them.
+func Between(inputs, outputs G.Nodes) *Subgraph {
+	return &Subgraph{slices.Clone(inputs), slices.Clone(outputs)}
+}
+
+// Weights returns copies of the weights that the outputs depend on.
+func (s *Subgraph) Weights() (weights []checkpoint.Tensor, err error) {
+	err = drawing(func() error {
+		c, err := s.copy()
+		if err != nil {
+			return err
+		}
+		for _, w := range c.weights {
+			weights = append(weights, checkpoint.Tensor{Name: w.name, Shape: w.node.Shape(), Data: kernels.Of(c.memory[w.node])})
+		}
+		return nil
+	})
+	return weights, err
+}
+
+// Build describes the subgraph to a backend, for that many rows if it can take any number.
+func (s *Subgraph) Build(to nn.Backend, rows int) (built nn.Built, err error) {
+	err = drawing(func() error {
+		c, err := s.copy()
+		if err != nil {
+			return err
+		}
+		built, err = resize(to, rows, c.replay)
+		return err
+	})
+	return built, err
+}
+
+// inference is a float32 copy of a Subgraph, in a graph of its own.
+type inference struct {
+	graph                    *G.ExprGraph
+	copies                   map[*G.Node]*G.Node
+	memory                   map[*G.Node][]float32 // of all leaves
+	inputs, weights, outputs []named
+}
+
+func (s *Subgraph) copy() (*inference, error) {
+	if len(s.inputs) == 0 || len(s.outputs) == 0 || slices.Contains(slices.Concat(s.inputs, s.outputs), nil) {
+		return nil, errors.New("graph.Between needs at least one input and one output, and no node may be nil")
+	}
+	c := &inference{graph: G.NewGraph(), copies: make(map[*G.Node]*G.Node), memory: make(map[*G.Node][]float32)}
+	for i, n := range s.inputs {
+		if c.copies[n] != nil {
+			return nil, fmt.Errorf("input %d of graph.Between is listed twice", i)
+		}
+		c.copies[n] = c.leaf(typeFor(n), n.Shape(), make([]float32, n.Shape().TotalSize()))
+		c.inputs = append(c.inputs, named{givenName(n), c.copies[n]})
+	}
+	for _, n := range s.outputs {
+		out, err := c.node(n)
+		if err != nil {
+			return nil, err
+		}
+		name := ""
+		if len(s.outputs) > 1 {
+			name = givenName(n)
+		}
+		c.outputs = append(c.outputs, named{name, out})
+	}
+	return c, nil
+}
+
+func (c *inference) replay(to nn.Backend) (nn.Built, error) {
+	return forward{inputs: c.inputs, params: c.weights, outputs: c.outputs, memory: c.memory}.replay(to)
+}
+
+// node returns the copy of n.
+func (c *inference) node(n *G.Node) (_ *G.Node, err error) {
+	if c.copies[n] != nil {
+		return c.copies[n], nil
+	}
+	operands := make(G.Nodes, len(childrenOf(n)))
+	for i, child := range childrenOf(n) {
+		if operands[i], err = c.node(child); err != nil {
+			return nil, err
+		}
+	}
+	var made *G.Node
+	switch norm, isNorm := n.Op().(*G.BatchNormOp); {
+	case typeOf(n) == "randomOp":
+		return nil, errors.New("the outputs depend on a random node, which an exported model can't have: list it among the inputs")
+	case len(operands) == 0:
+		made, err = c.stored(n)
+	case typeOf(n) == "dropoutOp" && n.IsScalar():
+		made = operands[0]
+	case typeOf(n) == "dropoutOp": // kept, so that gorgonia merges no nodes that were distinct
+		made, err = Apply(op.Dropout{P: 0.5, Layer: strconv.FormatInt(n.ID(), 10)}, operands...)
+	case isNorm:
+		made, err = c.batchNorm(norm, stockNode{n}.field("epsilon").Float(), operands[0])
+	default:
+		made = G.NewUniqueNode(G.WithType(typeFor(n)), G.WithOp(n.Op()), G.WithChildren(operands), G.In(c.graph), G.WithShape(n.Shape()...))
+	}
+	c.copies[n] = made
+	return made, err
+}
+
+// typeFor returns the type of n's copy.
+func typeFor(n *G.Node) hm.Type {
+	of := n.Dtype()
+	if of == tensor.Float64 {
+		of = tensor.Float32
+	}
+	if len(n.Shape()) == 0 {
+		return of
+	}
+	return G.TensorType{Dims: len(n.Shape()), Of: of}
+}
+
+// stored copies a weight or a constant.
+func (c *inference) stored(n *G.Node) (*G.Node, error) {
+	if n.Value() == nil {
+		return nil, fmt.Errorf("the outputs depend on %s %v, which has no value: list it among the inputs",
+			cmp.Or(givenName(n), "an unnamed node"), n.Shape())
+	}
+	if n.Op() == nil {
+		return c.weight(cmp.Or(givenName(n), "weight"), typeFor(n), n.Shape(), n.Value())
+	}
+	data := make([]float32, n.Shape().TotalSize())
+	return c.leaf(typeFor(n), n.Shape(), data), store(data, n.Value())
+}
+
+// weight adds a copy of v. A name that is taken gets a number.
+func (c *inference) weight(name string, t hm.Type, shape tensor.Shape, v G.Value) (*G.Node, error) {
+	data := make([]float32, shape.TotalSize())
+	if err := store(data, v); err != nil {
+		return nil, fmt.Errorf("%s is bound to a value of shape %v: want %v", name, v.Shape(), shape)
+	}
+	w := named{name, c.leaf(t, shape, data)}
+	for i := 1; slices.ContainsFunc(c.weights, func(other named) bool { return other.name == w.name }); i++ {
+		w.name = name + "." + strconv.Itoa(i)
+	}
+	c.weights = append(c.weights, w)
+	return w.node, nil
+}
+
+// leaf adds a node that holds data.
+func (c *inference) leaf(t hm.Type, shape tensor.Shape, data []float32) *G.Node {
+	n := G.NewUniqueNode(G.WithType(t), G.In(c.graph), G.WithShape(shape...), G.WithName("leaf "+strconv.Itoa(len(c.memory))))
+	c.memory[n] = data
+	G.WithValue(valueLike(n, data))(n)
+	return n
+}
+
+// batchNorm normalizes x by the operator's running statistics. G.BatchNorm applies scale and bias by other nodes.
+func (c *inference) batchNorm(norm *G.BatchNormOp, epsilon float64, x *G.Node) (*G.Node, error) {
+	filled := func(v float32, shape ...int) *G.Node {
+		t := G.TensorType{Dims: len(shape), Of: tensor.Float32}
+		return c.leaf(t, shape, slices.Repeat([]float32{v}, op.Shape(shape).Size()))
+	}
+	rows, channels := x.Shape()[0], x.Shape()[1]
+	operands := G.Nodes{x, filled(1, rows), filled(0, 3, channels), filled(1, channels), filled(0, channels)}
+	mean, variance := norm.Stats()
+	for i, v := range []tensor.Tensor{mean, variance} {
+		name := []string{"batchnorm.running_mean", "batchnorm.running_var"}[i]
+		w, err := c.weight(name, G.TensorType{Dims: 1, Of: tensor.Float32}, tensor.Shape{channels}, v)
+		if err != nil {
+			return nil, err
+		}
+		operands = append(operands, w)
+	}
+	return Apply(op.BatchNorm{Eps: max(float32(epsilon), 1e-30)}, operands...) // 0 would select the default
+}

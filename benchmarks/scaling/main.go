@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/benchmarks/plot"
+	"github.com/gorun-ml/gorun/internal/forecast"
 	"github.com/gorun-ml/gorun/topology"
 )
 
@@ -46,7 +47,7 @@ type job struct {
 	cluster  topology.Cluster
 	ranks    []int
 	bytes    []int64
-	step     step
+	step     forecast.Step
 	measured string // file
 	ours     string
 	svg      string // file
@@ -59,8 +60,8 @@ func options(args []string, out io.Writer) (job, error) {
 	cluster := flags.String("cluster", "1024x8 rate=10Gbit/s", "hosts x ranks, then any of rate, latency, rack, oversubscription, cores, memory")
 	ranks := flags.String("ranks", "", "numbers of ranks, apart by commas; powers of two up to the cluster's if not given")
 	bytes := flags.String("bytes", "64MiB", "sizes of the all-reduce, that is of a step's gradients, apart by commas")
-	flags.DurationVar(&j.step.compute, "compute", 0, "what a step takes without communication; 0: no efficiency")
-	flags.Float64Var(&j.step.overlap, "overlap", 0, "part of -compute under which communication hides, 0 to 1")
+	flags.DurationVar(&j.step.Compute, "compute", 0, "what a step takes without communication; 0: no efficiency")
+	flags.Float64Var(&j.step.Overlap, "overlap", 0, "part of -compute under which communication hides, 0 to 1")
 	flags.StringVar(&j.measured, "measured", "", "CSV file of peer,np,bytes,iters,min_us,median_us to put beside")
 	flags.StringVar(&j.ours, "ours", "gorun", "the peer in -measured whose name begins so")
 	flags.StringVar(&j.svg, "svg", "", "draw the efficiency, or the time where there is none, to this file")
@@ -75,10 +76,10 @@ func options(args []string, out io.Writer) (job, error) {
 		return j, err
 	case flags.NArg() > 0:
 		return j, fmt.Errorf("%q: want flags only", flags.Arg(0))
-	case j.step.compute < 0:
-		return j, fmt.Errorf("-compute %v: want 0 or more", j.step.compute)
-	case !(j.step.overlap >= 0 && j.step.overlap <= 1):
-		return j, fmt.Errorf("-overlap %g: want 0 to 1", j.step.overlap)
+	case j.step.Compute < 0:
+		return j, fmt.Errorf("-compute %v: want 0 or more", j.step.Compute)
+	case !(j.step.Overlap >= 0 && j.step.Overlap <= 1):
+		return j, fmt.Errorf("-overlap %g: want 0 to 1", j.step.Overlap)
 	}
 	if j.cluster, err = topology.ParseCluster(*cluster); err != nil {
 		return j, err

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 )
 
 var update = flag.Bool("update", false, "write the golden files")
@@ -50,24 +49,6 @@ func TestTimesAreDrawnWithoutAStep(t *testing.T) {
 	}
 	if lines := strings.Split(out.String(), "\n"); len(lines) != 5 || !strings.HasPrefix(lines[1], "1,1,67108864,ring,0.00,,") {
 		t.Errorf("got %q", lines)
-	}
-}
-
-func TestEfficiencyIsTheComputingPart(t *testing.T) {
-	for _, c := range []struct {
-		step step
-		took time.Duration
-		want float64
-	}{
-		{step{}, time.Second, 0},
-		{step{100 * time.Millisecond, 0}, 0, 1},
-		{step{100 * time.Millisecond, 0}, 100 * time.Millisecond, .5},
-		{step{100 * time.Millisecond, .5}, 50 * time.Millisecond, 1},
-		{step{100 * time.Millisecond, .5}, 150 * time.Millisecond, .5},
-	} {
-		if got := c.step.efficiency(float64(c.took)); got != c.want {
-			t.Errorf("%+v, %v: %v, want %v", c.step, c.took, got, c.want)
-		}
 	}
 }
 

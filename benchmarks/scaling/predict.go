@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/benchmarks/plot"
-	"github.com/gorun-ml/gorun/topology"
+	"github.com/gorun-ml/gorun/internal/forecast"
 )
 
 // point is one line of the output.
@@ -21,22 +21,6 @@ type point struct {
 	predicted            time.Duration
 	measured             float64 // µs, 0 if not
 	efficiency, achieved float64 // of a step as predicted and as measured, 0 where there is none
-}
-
-// step is a training step: every rank computes as long whatever their number, and then waits
-// for what is left of the communication.
-type step struct {
-	compute time.Duration
-	overlap float64
-}
-
-// efficiency is what part of a step is computing, 0 where that is not known.
-func (s step) efficiency(communication float64) float64 {
-	if s.compute == 0 {
-		return 0
-	}
-	exposed := max(0, communication-s.overlap*float64(s.compute))
-	return float64(s.compute) / (float64(s.compute) + exposed)
 }
 
 // predict tells progress of every point before it begins.
@@ -50,28 +34,16 @@ func (j job) predict(beside measured, progress func(ranks int, bytes int64)) ([]
 				return nil, err
 			}
 			p := point{ranks: ranks, hosts: c.Hosts, bytes: size}
-			p.algorithm, p.predicted = allReduce(c, size)
+			p.algorithm, p.predicted = forecast.Fastest(c.World(), c.Links(), size)
 			p.measured = beside.time(ranks, size)
-			p.efficiency = j.step.efficiency(float64(p.predicted))
+			p.efficiency = j.step.Efficiency(p.predicted)
 			if p.measured > 0 {
-				p.achieved = j.step.efficiency(1e3 * p.measured)
+				p.achieved = j.step.Efficiency(time.Duration(1e3 * p.measured))
 			}
 			points = append(points, p)
 		}
 	}
 	return points, nil
-}
-
-// allReduce is the algorithm for a cluster and its time.
-func allReduce(c topology.Cluster, bytes int64) (string, time.Duration) {
-	l := c.Links()
-	choice := topology.Select(c.World(), topology.Collective{Kind: topology.AllReduce}, bytes, l)
-	if c.Hosts == 1 && c.Ranks > 1 && l.Memory.Tick > 0 {
-		if took := topology.SharedTime(c.Ranks, bytes, l, false); took < choice.Time {
-			return "shared", took
-		}
-	}
-	return choice.Name, choice.Time
 }
 
 // measured is what was measured with each number of ranks.
@@ -146,10 +118,10 @@ func (j job) chart(points []point) plot.Chart {
 		X:     plot.Axis{Name: "ranks", Unit: plot.Powers, Log: true},
 		Y:     plot.Axis{Name: "time", Unit: plot.Micros, Log: true},
 	}
-	if j.step.compute > 0 {
-		c.Title = fmt.Sprintf("Predicted weak scaling, %v of computing a step", j.step.compute)
-		if j.step.overlap > 0 {
-			c.Title += fmt.Sprintf(", %g %% of it hide communication", 100*j.step.overlap)
+	if j.step.Compute > 0 {
+		c.Title = fmt.Sprintf("Predicted weak scaling, %v of computing a step", j.step.Compute)
+		if j.step.Overlap > 0 {
+			c.Title += fmt.Sprintf(", %g %% of it hide communication", 100*j.step.Overlap)
 		}
 		c.Title += "; marks: measured"
 		c.Y = plot.Axis{Name: "efficiency", Unit: plot.Percent, To: 1}
@@ -162,7 +134,7 @@ func (j job) chart(points []point) plot.Chart {
 				continue
 			}
 			y, m := float64(p.predicted)/1e3, p.measured
-			if j.step.compute > 0 {
+			if j.step.Compute > 0 {
 				y, m = p.efficiency, p.achieved
 			}
 			if y > 0 { // one rank sends nothing

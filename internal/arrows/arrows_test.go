@@ -42,6 +42,7 @@ var layout = rules{
 	"internal/mirror":      {"internal/disk", "internal/location", "internal/store"},
 	"internal/platform":    {},
 	"internal/openai":      {"serving/chat"},
+	"internal/forecast":    {"topology"},
 	"internal/plot":        {},
 	"internal/ports":       {},
 	"internal/spot":        {},
@@ -139,11 +140,14 @@ var layout = rules{
 	"internal/ram":               {"internal/cgroup"},
 	"launcher/process":           {"internal/cgroup", "launcher/job", "launcher/words"},
 	"launcher/journal":           {"internal/control", "internal/disk", "internal/logs", "launcher/job", "launcher/words"},
-	"launcher/view":              {"internal/control", "internal/plot", "launcher/job", "launcher/journal", "launcher/words"},
+	"launcher/view":              {"launcher/internal/display", "internal/control", "internal/plot", "launcher/job", "launcher/journal", "launcher/words"},
 	"launcher/view/page":         {"internal/control", "internal/gate", "launcher/job", "launcher/journal", "launcher/view"},
 	"launcher/job":               {"internal/rendezvous", "internal/control", "launcher/words"},
-	"launcher/sweep":             {"internal/control", "internal/plot", "internal/store", "launcher/hosts", "launcher/job", "launcher/journal", "launcher/private", "launcher/process", "launcher/words"},
+	"launcher/sweep":             {"launcher/internal/display", "launcher/internal/subjob", "internal/control", "internal/plot", "internal/store", "launcher/hosts", "launcher/job", "launcher/journal", "launcher/private", "launcher/words"},
 	"launcher/internal/jobstore": {"internal/control", "internal/disk", "launcher/job", "launcher/private"},
+	"launcher/internal/display":  {"launcher/journal", "launcher/words"},
+	"launcher/internal/subjob":   {"internal/control", "launcher/job", "launcher/journal", "launcher/process"},
+	"launcher/internal/scaling":  {"internal/control", "internal/forecast", "internal/plot", "launcher/internal/display", "launcher/internal/subjob", "launcher/job", "launcher/journal", "launcher/words", "topology"},
 	"launcher/joblist":           {"launcher/private"},
 	"launcher/cluster":           {"internal/address", "internal/checksum", "launcher/hosts", "internal/rendezvous", "internal/control", "internal/pinned", "internal/gate", "launcher/joblist", "launcher/membership", "launcher/private", "launcher/queue", "launcher/words"},
 	"launcher":                   {"launcher/internal/jobstore", "internal/access", "internal/platform", "internal/disk", "internal/spot", "internal/mirror", "internal/awake", "internal/address", "internal/logs", "internal/ports", "internal/checksum", "internal/location", "internal/rendezvous", "internal/control", "internal/pinned", "internal/replica", "kernels", "topology", "internal/cgroup", "launcher/hosts", "internal/store", "launcher/job", "launcher/journal", "launcher/process", "launcher/joblist", "launcher/machine", "launcher/membership", "launcher/private", "launcher/steer", "launcher/view", "launcher/view/mlflow", "launcher/view/otel", "launcher/view/tensorboard", "launcher/words", "launcher/view/page", "internal/text/bom"},
@@ -159,7 +163,7 @@ var layout = rules{
 	"collective/transport/transporttest": {"collective/transport", "internal/late"},
 	// gorun is its own benchmark, so that whoever has it can measure: it starts itself anew
 	// for the ranks, which alone use the worker.
-	"launcher/gorun":             {"launcher/internal/jobstore", "internal/disk", "serving/canary", "serving/follow", "serving/drift", "serving/access", "serving/audit", "launcher/view/notify", "internal/ram", "internal/sizing", "learn", "learn/cluster", "learn/encode", "learn/factors", "learn/linear", "learn/neighbours", "learn/table", "learn/trees", "internal/mirror", "launcher/kube", "internal/store", "internal/address", "internal/location", "launcher/sweep", "internal/plot", "internal/logs", "internal/ports", "internal/startup", "internal/text", "internal/text/bom", "launcher", "internal/checksum", "internal/platform", "internal/control", "launcher/cluster", "launcher/hosts", "launcher/journal", "launcher/machine", "launcher/queue", "launcher/reach", "launcher/steer", "launcher/view", "launcher/words", "topology", "worker", "worker/checkpoint", "benchmarks/allreduce/bench", "serving/baseline", "serving/bundle", "serving/chat", "serving/generate", "worker/pretrained", "serving/engine", "serving/export", "serving/image", "serving/kept", "serving/loader", "serving/predict", "serving/promotion", "serving/evaluate", "serving/quantize", "serving/registry", "serving/repository", "serving/server", "serving/signature", "serving/trace", "launcher/trace", "internal/text/near", "serving/explain"},
+	"launcher/gorun":             {"launcher/internal/scaling", "launcher/internal/jobstore", "internal/disk", "serving/canary", "serving/follow", "serving/drift", "serving/access", "serving/audit", "launcher/view/notify", "internal/ram", "internal/sizing", "learn", "learn/cluster", "learn/encode", "learn/factors", "learn/linear", "learn/neighbours", "learn/table", "learn/trees", "internal/mirror", "launcher/kube", "internal/store", "internal/address", "internal/location", "launcher/sweep", "internal/plot", "internal/logs", "internal/ports", "internal/startup", "internal/text", "internal/text/bom", "launcher", "internal/checksum", "internal/platform", "internal/control", "launcher/cluster", "launcher/hosts", "launcher/journal", "launcher/machine", "launcher/queue", "launcher/reach", "launcher/steer", "launcher/view", "launcher/words", "topology", "worker", "worker/checkpoint", "benchmarks/allreduce/bench", "serving/baseline", "serving/bundle", "serving/chat", "serving/generate", "worker/pretrained", "serving/engine", "serving/export", "serving/image", "serving/kept", "serving/loader", "serving/predict", "serving/promotion", "serving/evaluate", "serving/quantize", "serving/registry", "serving/repository", "serving/server", "serving/signature", "serving/trace", "launcher/trace", "internal/text/near", "serving/explain"},
 	"examples":                   {"serving", "serving/engine", "worker", "worker/graph", "worker/model", "worker/nn", "worker/op", "kernels", "worker/optimizer", "worker/data", "worker/checkpoint", "internal/ports", "serving/bundle", "serving/export", "serving/onnx", "worker/imported", "serving/texts", "worker/pretrained", "serving/generate", "worker/cukernel"},
 	"examples/flights":           {"learn", "learn/table", "learn/trees", "serving/bundle", "serving/export", "worker"},
 	"examples/retrain":           {"serving/bundle", "serving/export", "worker", "worker/data", "worker/data/parquet", "worker/model", "worker/nn", "worker/optimizer"},
@@ -171,7 +175,7 @@ var layout = rules{
 	"benchmarks/parallel":        {"internal/approx", "internal/sizing", "collective", "kernels", "topology", "worker", "worker/model", "worker/nn", "worker/op", "worker/optimizer"},
 	"benchmarks/sweep":           {"worker", "worker/data", "worker/data/idx", "worker/model", "worker/nn", "worker/optimizer"},
 	"benchmarks/serve":           {"kernels", "serving/bundle", "serving/export", "worker/checkpoint", "worker/model", "worker/nn"},
-	"benchmarks":                 {"internal/plot", "benchmarks/allreduce/bench", "worker", "worker/graph", "worker/model", "worker/nn", "worker/optimizer", "collective", "collective/transport", "kernels", "topology"},
+	"benchmarks":                 {"internal/forecast", "internal/plot", "benchmarks/allreduce/bench", "worker", "worker/graph", "worker/model", "worker/nn", "worker/optimizer", "collective", "collective/transport", "kernels", "topology"},
 }
 
 // forTests are folders that tests of any folder may import, and nothing else.

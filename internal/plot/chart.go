@@ -23,6 +23,7 @@ type Line struct {
 	Dashed    bool // a bound or a prediction
 	Marked    bool // a mark for each point, as a lone one has in any case
 	Scattered bool // only marks, in any order
+	Extends   bool // a prediction for the line before: it has that line's colour, and hollow marks
 }
 
 // Chart is lines over the same axes.
@@ -151,8 +152,12 @@ func (c Chart) lines(b io.Writer, x, y scale) {
 				fmt.Fprint(b, `"/>`)
 			}
 			if l.Marked || l.Scattered || len(l.Points) == 1 {
+				mark := "mark"
+				if l.Extends {
+					mark = "line"
+				}
 				for _, p := range l.Points {
-					fmt.Fprintf(b, `<circle class="mark c%d" cx="%.1f" cy="%.1f" r="3"/>`, colours[i], x.at(p.X), y.at(p.Y))
+					fmt.Fprintf(b, `<circle class="%s c%d" cx="%.1f" cy="%.1f" r="3"/>`, mark, colours[i], x.at(p.X), y.at(p.Y))
 				}
 			}
 			if l.Name == "" {
@@ -175,6 +180,8 @@ func (c Chart) colours() []int {
 	of, ours, others := make([]int, len(c.Lines)), 0, 0
 	for i, l := range c.Lines {
 		switch {
+		case l.Extends && i > 0:
+			of[i] = of[i-1]
 		case l.Ours:
 			of[i] = ours % oursColours
 			ours++

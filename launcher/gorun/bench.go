@@ -20,19 +20,19 @@ import (
 // rankName is the command that gorun starts itself with, for each rank of a benchmark.
 const rankName = "allreduce-rank"
 
-func (c *command) benchCommand() *cobra.Command {
+func (c *command) benchCommand(ofJobs *pflag.FlagSet) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "bench allreduce [flags]", Short: "Time all-reduces on this machine", DisableFlagsInUseLine: true,
-		Example: "  gorun bench allreduce -np 4 -s 64K,16M",
+		Use: "bench {allreduce|scaling} [flags]", Short: "Time all-reduces, or how a program scales", DisableFlagsInUseLine: true,
+		Example: "  gorun bench scaling -np 1,2,4 train.go",
 		Args:    cobra.ArbitraryArgs,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return launcher.Usage("bench " + args[0] + ": the one benchmark is gorun bench allreduce")
+				return launcher.Usage("bench " + args[0] + ": there is no such benchmark: type gorun bench allreduce or gorun bench scaling")
 			}
-			return launcher.Usage("bench: of what? gorun bench allreduce [flags]")
+			return launcher.Usage("bench: of what? type gorun bench allreduce or gorun bench scaling")
 		},
 	}
-	cmd.AddCommand(c.allreduceCommand())
+	cmd.AddCommand(c.allreduceCommand(), c.scalingCommand(ofJobs))
 	return cmd
 }
 

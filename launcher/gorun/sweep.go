@@ -98,11 +98,7 @@ func (c *command) sweep(cmd *cobra.Command, s search, args []string) (err error)
 	remove := func() {}
 	defer func() { remove() }()
 	s.Build = func() (string, error) {
-		o := launcher.Options{Program: s.Program, Device: c.options.Device, Environ: s.Environ, Stderr: os.Stderr}
-		if err := o.Inherit(os.LookupEnv); err != nil {
-			return "", err
-		}
-		program, built, err := launcher.Prebuild(o, c.signals)
+		program, built, err := c.prebuild(s.Program)
 		if err == nil {
 			remove = built
 		}
@@ -111,6 +107,15 @@ func (c *command) sweep(cmd *cobra.Command, s search, args []string) (err error)
 	s.Digest = launcher.ProgramDigest(cmd.Context(), s.Program, s.Args)
 	c.listen()
 	return sweep.Run(cmd.Context(), s.Config, c.signals)
+}
+
+// prebuild compiles a program once, for a command that runs it as many jobs.
+func (c *command) prebuild(program string) (path string, remove func(), err error) {
+	o := launcher.Options{Program: program, Device: c.options.Device, Environ: os.Environ(), Stderr: os.Stderr}
+	if err := o.Inherit(os.LookupEnv); err != nil {
+		return "", nil, err
+	}
+	return launcher.Prebuild(o, c.signals)
 }
 
 func (s search) check(args []string) error {

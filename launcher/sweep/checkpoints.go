@@ -34,7 +34,7 @@ func (r *runner) tidy(ctx context.Context, kept map[*trial]bool) {
 		}
 		delete(r.saved, t)
 		if err := r.remove(ctx, r.checkpoints(t)); err != nil {
-			r.screen.say("the checkpoints of trial %d stay: %v", t.number, err)
+			r.screen.Say("the checkpoints of trial %d stay: %v", t.number, err)
 		}
 	}
 }

@@ -1,14 +1,11 @@
 package sweep
 
 import (
-	"bufio"
-	"encoding/json"
-	"io"
 	"maps"
 	"math"
-	"os"
 	"slices"
 
+	"github.com/gorun-ml/gorun/launcher/internal/subjob"
 	"github.com/gorun-ml/gorun/launcher/journal"
 )
 
@@ -29,24 +26,7 @@ type curve struct {
 type mean struct{ sum, weight float64 }
 
 // follow takes in the lines that a file has gained.
-func (c *curve) follow(path string) {
-	f, err := os.Open(path)
-	if err != nil {
-		return // the job has not come so far, and its verdict says why
-	}
-	defer func() { _ = f.Close() }() // only read from
-	lines := bufio.NewReader(io.NewSectionReader(f, c.read, math.MaxInt64-c.read))
-	for {
-		line, err := lines.ReadBytes('\n')
-		if err != nil {
-			return // the rest of it is yet to be written
-		}
-		c.read += int64(len(line))
-		if m := (journal.Metrics{}); json.Unmarshal(line, &m) == nil { // a job that was killed leaves half a line
-			c.add(m)
-		}
-	}
-}
+func (c *curve) follow(path string) { c.read = subjob.ReadSteps(path, c.read, c.add) }
 
 // add takes in a step. One that is done again after a loss or a pause counts once.
 func (c *curve) add(m journal.Metrics) {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/launcher/internal/subjob"
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
@@ -45,7 +46,7 @@ func TestWhatAVerdictMeans(t *testing.T) {
 		{ended(control.KindLaunch, 64, "bad flag"), "loss", "", fatal, "bad flag"},
 		{ended(control.KindCheckpoint, 74, "failed: no space"), "loss", "", fatal, "no space"},
 	} {
-		path, c := filepath.Join(t.TempDir(), metricsName), &curve{metric: x.metric}
+		path, c := filepath.Join(t.TempDir(), subjob.MetricsName), &curve{metric: x.metric}
 		for _, text := range []string{steps[:60], steps + x.more + "\n"} { // it is read while it grows
 			if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 				t.Fatal(err)

@@ -23,13 +23,13 @@ const (
 // draw writes the charts of a sweep to its folder, and shows the best curves on a terminal.
 func (r *runner) draw() (path string, err error) {
 	var text, svg bytes.Buffer
-	if r.screen.to.Terminal {
+	if r.screen.To.Terminal {
 		plain, _ := r.lookup("NO_COLOR")
-		room := plot.Screen{Columns: min(r.screen.to.Width()-1, 100), Rows: 12, Colour: plain == ""}
+		room := plot.Screen{Columns: min(r.screen.To.Width()-1, 100), Rows: 12, Colour: plain == ""}
 		if err := plot.DrawText(&text, r.study.curves(namedCurves), room); err != nil {
 			return "", err
 		}
-		r.screen.print(strings.TrimSuffix(text.String(), "\n"))
+		r.screen.Print(strings.TrimSuffix(text.String(), "\n"))
 	}
 	charts := []plot.Chart{r.study.curves(drawnCurves)}
 	for i, d := range r.study.space.dims {

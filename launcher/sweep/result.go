@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/launcher/internal/subjob"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
@@ -75,7 +76,7 @@ func (r *runner) conclude(ctx context.Context) error {
 	r.tidy(ctx, map[*trial]bool{best: true})
 	if best == nil {
 		first := r.study.trials[0]
-		return &words.Refusal{Status: 1, Text: fmt.Sprintf("all trials have failed, the first one so: %s; see %s", first.cause, filepath.Join(r.Dir, trialName(first), logName))}
+		return &words.Refusal{Status: 1, Text: fmt.Sprintf("all trials have failed, the first one so: %s; see %s", first.cause, filepath.Join(r.Dir, trialName(first), subjob.LogName))}
 	}
 	all := result{Dir: r.Dir, Metric: r.Metric, Best: r.study.summary(best), Checkpoint: best.saved}
 	all.Command = words.Quote(slices.Concat(r.Typed, []string{r.Program}, all.Best.Args))
@@ -85,9 +86,9 @@ func (r *runner) conclude(ctx context.Context) error {
 	var err error
 	if all.Plot, err = r.draw(); err != nil {
 		all.Plot = ""
-		r.screen.say("there is no plot: %v", err)
+		r.screen.Say("there is no plot: %v", err)
 	}
-	r.screen.print(r.finalTable()...)
+	r.screen.Print(r.finalTable()...)
 	line := fmt.Sprintf("trial %d is best: %s", best.number, r.score(best))
 	if best.saved != "" {
 		line += " · checkpoint " + best.saved
@@ -95,7 +96,7 @@ func (r *runner) conclude(ctx context.Context) error {
 	if all.Plot != "" {
 		line += " · plot " + all.Plot
 	}
-	r.screen.say("%s", line)
+	r.screen.Say("%s", line)
 	if r.JSON {
 		return json.NewEncoder(r.Stdout).Encode(all)
 	}

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/launcher/internal/display"
+	"github.com/gorun-ml/gorun/launcher/internal/subjob"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
@@ -26,7 +28,7 @@ type runner struct {
 	Config
 	study   *study
 	state   *state
-	screen  *screen
+	screen  *display.Screen
 	program string // as built
 
 	hosts  []Host
@@ -45,7 +47,7 @@ type runner struct {
 func (r *runner) loop(ctx context.Context, signals <-chan os.Signal) error {
 	ticks := time.NewTicker(lookEvery)
 	defer ticks.Stop()
-	defer r.screen.draw(nil)
+	defer r.screen.Draw(nil)
 	for {
 		done := r.err != nil || r.fill(ctx, time.Now())
 		if len(r.legs) == 0 && (done || r.err != nil) {
@@ -88,7 +90,7 @@ func (r *runner) signalled(s os.Signal) {
 	if s == os.Interrupt {
 		status = 128 + int(syscall.SIGINT)
 	}
-	r.screen.say("%s: trials save a checkpoint after their step and end", words.Signal(s))
+	r.screen.Say("%s: trials save a checkpoint after their step and end", words.Signal(s))
 	r.end(status, "the sweep was stopped by %s: the same command goes on", words.Signal(s))
 }
 
@@ -124,7 +126,7 @@ func (r *runner) fill(ctx context.Context, now time.Time) (done bool) {
 		if done = t == nil; done || free.total() < r.NP {
 			break
 		}
-		l := &leg{trial: t, slots: free.take(r.NP), dir: filepath.Join(r.Dir, trialName(t)), began: now, curve: curve{metric: r.Metric}}
+		l := &leg{trial: t, slots: free.take(r.NP), Job: subjob.Job{Dir: filepath.Join(r.Dir, trialName(t))}, began: now, curve: curve{metric: r.Metric}}
 		if r.legs[t], begun = l, append(begun, l); t.rung > 0 {
 			winners = append(winners, l.slots)
 		}
@@ -165,7 +167,7 @@ func (r *runner) start(legs []*leg) {
 		}
 		cmd := exec.Command(r.Gorun, r.command(l)...)
 		cmd.Env = r.Environ
-		if err := l.start(cmd, r.ended); err != nil {
+		if err := l.Start(cmd, func() { r.ended <- l }); err != nil {
 			r.end(control.StatusCheckpoint, "starting trial %d: %v: mend that, and the same command goes on", l.trial.number, err)
 			return
 		}
@@ -181,7 +183,7 @@ func (r *runner) grow(free slots, now time.Time) {
 	}
 	for _, t := range ranking {
 		if l := r.legs[t]; l != nil && now.Sub(l.began) >= growAfter && free.doubles(l.slots, r.MaxNP) {
-			r.screen.say("trial %d gets more ranks, because slots are free", t.number)
+			r.screen.Say("trial %d gets more ranks, because slots are free", t.number)
 			l.stop()
 			return
 		}
@@ -199,7 +201,7 @@ func (r *runner) wait(now time.Time) {
 	}
 	if !r.told && now.Sub(r.stuck) >= tellAfter {
 		r.told = true
-		r.screen.say("waiting for hosts: %s", why)
+		r.screen.Say("waiting for hosts: %s", why)
 	}
 	// Hosts of which none has ever worked are likely to be mistyped.
 	untried := slices.ContainsFunc(r.hosts, func(h Host) bool { return r.rests[h.Name].losses == 0 })
@@ -211,7 +213,7 @@ func (r *runner) wait(now time.Time) {
 // settle takes in the end of a leg.
 func (r *runner) settle(l *leg, now time.Time) {
 	l.follow()
-	t, v := l.trial, l.verdict()
+	t, v := l.trial, l.Verdict()
 	fate, e := judge(v, &l.curve, r.study.rungs[t.rung])
 	e.Trial, e.Seconds = t.number, now.Sub(l.began).Round(time.Millisecond).Seconds()
 	trained := fate != homeless || v.Steps > 0
@@ -237,7 +239,7 @@ func (r *runner) settle(l *leg, now time.Time) {
 	case fate == fatal:
 		r.end(v.Status, "trial %d: %s", t.number, e.Cause)
 	case fate != decided && r.breaks[t] < mostBreaks:
-		r.screen.say("trial %d will go on: %s", t.number, e.Cause)
+		r.screen.Say("trial %d will go on: %s", t.number, e.Cause)
 	case r.record(e):
 		r.judged(t)
 	}
@@ -251,6 +253,6 @@ func (r *runner) judged(t *trial) {
 	}
 	r.tell(t)
 	if first := r.study.hopeless(); first != nil {
-		r.end(1, "all trials fail alike: %s; see %s", first.cause, filepath.Join(r.Dir, trialName(first), logName))
+		r.end(1, "all trials fail alike: %s; see %s", first.cause, filepath.Join(r.Dir, trialName(first), subjob.LogName))
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/launcher/internal/display"
 	"github.com/gorun-ml/gorun/launcher/journal"
 )
 
@@ -104,7 +105,7 @@ func TestAChangedProgramIsTold(t *testing.T) {
 			t.Fatal(err)
 		}
 		var shown strings.Builder
-		r := &runner{Config: Config{Dir: dir, Digest: x.digest}, study: s, state: st, screen: &screen{to: &journal.Sink{W: &shown}}}
+		r := &runner{Config: Config{Dir: dir, Digest: x.digest}, study: s, state: st, screen: &display.Screen{To: &journal.Sink{W: &shown}}}
 		r.introduce()
 		if strings.Contains(shown.String(), "to begin anew, remove "+dir) != x.told {
 			t.Errorf("%s: %q, want a warning: %t", x.name, shown.String(), x.told)

@@ -10,6 +10,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/gorun-ml/gorun/launcher/internal/display"
 	"github.com/gorun-ml/gorun/launcher/journal"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
@@ -58,7 +59,7 @@ func Run(ctx context.Context, c Config, signals <-chan os.Signal) error {
 	}
 	defer func() { _ = st.file.Close() }() // each line is on the disk already
 	r := &runner{
-		Config: c, study: s, state: st, program: program, screen: &screen{to: journal.NewSink(c.Stderr)},
+		Config: c, study: s, state: st, program: program, screen: &display.Screen{To: journal.NewSink(c.Stderr)},
 		legs: map[*trial]*leg{}, ended: make(chan *leg), saved: map[*trial]bool{}, rests: map[string]rest{}, breaks: map[*trial]int{},
 	}
 	for _, t := range s.trials {

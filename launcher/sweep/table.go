@@ -29,12 +29,12 @@ func (r *runner) introduce() {
 	if len(s.trials) > 0 {
 		head += fmt.Sprintf(" · going on after %d", len(s.trials))
 	}
-	r.screen.say("%s", head)
+	r.screen.Say("%s", head)
 	if was := r.state.Digest; was != "" && r.Digest != "" && was != r.Digest {
-		r.screen.say("the program has changed since this sweep began, and old and new trials are ranked together: to begin anew, remove %s or name another --dir", r.Dir)
+		r.screen.Say("the program has changed since this sweep began, and old and new trials are ranked together: to begin anew, remove %s or name another --dir", r.Dir)
 	}
 	for _, d := range s.space.dims {
-		r.screen.say("%s: %v", d.name, d.axis)
+		r.screen.Say("%s: %v", d.name, d.axis)
 	}
 }
 
@@ -43,9 +43,9 @@ func (r *runner) tell(t *trial) {
 	name := fmt.Sprintf("trial %d of %d (%s)", t.number, r.study.most, r.study.space.describe(t.point))
 	switch {
 	case t.failed():
-		r.screen.say("%s %s: %s", name, r.study.stateOf(t), t.cause)
-	case !r.screen.to.Terminal:
-		r.screen.say("%s: %s", name, r.score(t))
+		r.screen.Say("%s %s: %s", name, r.study.stateOf(t), t.cause)
+	case !r.screen.To.Terminal:
+		r.screen.Say("%s: %s", name, r.score(t))
 	}
 }
 
@@ -62,13 +62,13 @@ func figure(x float64) string { return strconv.FormatFloat(x, 'g', 5, 64) }
 
 // show draws the live table on a terminal.
 func (r *runner) show() {
-	if !r.screen.to.Terminal {
+	if !r.screen.To.Terminal {
 		return
 	}
 	running := r.study.sorted(func(t *trial) bool { return r.legs[t] != nil }, func(a, b *trial) int { return b.rung - a.rung })
 	others := slices.DeleteFunc(r.study.ranking(), func(t *trial) bool { return r.legs[t] != nil })
 	rows := r.table(slices.Concat(others[:min(len(others), bestRows)], running[:min(len(running), runningRows)]))
-	r.screen.draw(append(rows, r.tally()))
+	r.screen.Draw(append(rows, r.tally()))
 }
 
 // finalTable has the best trials, and says how many it leaves out.

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/launcher/internal/display"
+	"github.com/gorun-ml/gorun/launcher/internal/subjob"
 	"github.com/gorun-ml/gorun/launcher/journal"
 )
 
@@ -15,12 +17,12 @@ func TestTheLiveTableIsDrawnInPlace(t *testing.T) {
 	mustApply(t, s, event{Event: created, Trial: 2, Point: point{1}})
 	mustApply(t, s, event{Event: reached, Trial: 1, Value: new(0.25), Epochs: 1, Curve: []sample{{1, 0.25}}})
 	r := &runner{
-		Config: Config{Plan: p}, study: s, legs: map[*trial]*leg{s.trials[1]: {slots: slots{"h1": 2}, dir: t.TempDir()}},
-		screen: &screen{to: &journal.Sink{W: &shown, Terminal: true, Width: func() int { return 40 }}},
+		Config: Config{Plan: p}, study: s, legs: map[*trial]*leg{s.trials[1]: {slots: slots{"h1": 2}, Job: subjob.Job{Dir: t.TempDir()}}},
+		screen: &display.Screen{To: &journal.Sink{W: &shown, Terminal: true, Width: func() int { return 40 }}},
 	}
 	r.show()
 	r.show()
-	r.screen.say("news")
+	r.screen.Say("news")
 	const want = "trial  loss  epochs  name   state\n" +
 		"1      0.25  1       a [2J  paused\n" +
 		"2      –     0       b c    runs on h1:\n" +

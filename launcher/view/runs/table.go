@@ -1,16 +1,14 @@
 package runs
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"io"
 	"slices"
 	"strconv"
-	"strings"
-	"text/tabwriter"
 	"time"
 
+	"github.com/gorun-ml/gorun/launcher/internal/display"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
@@ -20,49 +18,20 @@ const (
 	longestLine = 100 // of a program and its settings
 )
 
-// table aligns rows of cells. Users' text can't move the cursor, or shift a column.
-type table struct {
-	text bytes.Buffer
-	rows *tabwriter.Writer
-}
-
-func newTable() *table {
-	t := new(table)
-	t.rows = tabwriter.NewWriter(&t.text, 0, 0, 2, ' ', 0)
-	return t
-}
-
-func (t *table) row(cells ...string) {
-	for i, cell := range cells {
-		cells[i] = words.Line(cell)
-	}
-	_, _ = fmt.Fprintln(t.rows, strings.Join(cells, "\t")) // into memory
-}
-
-func (t *table) writeTo(w io.Writer) error {
-	_ = t.rows.Flush() // into memory
-	var text strings.Builder
-	for line := range strings.Lines(t.text.String()) {
-		text.WriteString(strings.TrimRight(line, " \n") + "\n")
-	}
-	_, err := io.WriteString(w, text.String())
-	return err
-}
-
 // WriteList shows runs, a line each, with times as they are in a zone.
 func WriteList(w io.Writer, all []Summary, zone *time.Location) error {
-	t := newTable()
-	t.row("job", "started", "state", "steps", "time", "loss", "code", "program")
+	t := display.NewTable()
+	t.Row("job", "started", "state", "steps", "time", "loss", "code", "program")
 	for _, s := range all {
 		loss, ok := s.Values[lossName]
 		line := s.Program
 		for _, setting := range s.Settings {
 			line += " " + setting.Name + "=" + setting.Value
 		}
-		t.row(s.Job, s.started(zone), s.state(), strconv.Itoa(s.Steps), words.Lasted(duration(s.Seconds)),
+		t.Row(s.Job, s.started(zone), s.state(), strconv.Itoa(s.Steps), words.Lasted(duration(s.Seconds)),
 			number(optional(loss, ok)), cmp.Or(s.Code, none), shortened(line, longestLine))
 	}
-	return t.writeTo(w)
+	return t.Print(w)
 }
 
 func (s Summary) started(zone *time.Location) string {
@@ -94,13 +63,13 @@ func number(v *float64) string {
 
 // WriteTable shows a comparison, with a column for each run.
 func (c Comparison) WriteTable(w io.Writer, zone *time.Location) error {
-	t := newTable()
+	t := display.NewTable()
 	row := func(name string, cell func(i int, k Kept) string) {
 		cells := []string{shortened(name, 2*cellWidth)}
 		for i, k := range c.Runs {
 			cells = append(cells, shortened(cell(i, k), cellWidth))
 		}
-		t.row(cells...)
+		t.Row(cells...)
 	}
 	heading := func(name string) { row(name, func(int, Kept) string { return "" }) }
 	numbers := func(name string, values []*float64) {
@@ -149,5 +118,5 @@ func (c Comparison) WriteTable(w io.Writer, zone *time.Location) error {
 		}
 		numbers(m.Name+" at the end", m.Final)
 	}
-	return t.writeTo(w)
+	return t.Print(w)
 }

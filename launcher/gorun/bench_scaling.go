@@ -1,0 +1,97 @@
+package main
+
+import (
+	"os"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/gorun-ml/gorun/launcher"
+	"github.com/gorun-ml/gorun/launcher/internal/scaling"
+)
+
+// flagsOfScaling are the flags of a job that gorun bench scaling passes on to each of its jobs.
+var flagsOfScaling = []string{
+	"host", "join", "hostfile", "key", "on", "wait", "spread", "oversubscribe", "ssh", "nic", "bind", "env", "file",
+	"device", "transport", "encrypt", "deterministic", "verify-every", "stall", "start-timeout",
+}
+
+// scalingCommand shares the flags of its jobs with ofJobs.
+func (c *command) scalingCommand(ofJobs *pflag.FlagSet) *cobra.Command {
+	var s scaling.Config
+	cmd := &cobra.Command{
+		Use: "scaling [flags] PROGRAM [ARGS...]", Short: "Measure how a program's throughput grows with its ranks",
+		Long: "Run PROGRAM for a fixed number of steps at several job sizes. Print throughput,\n" +
+			"speed-up, efficiency and the bottleneck, and predict larger sizes. No model is\n" +
+			"saved. Flags such as --device, --spread and -x go to each job.",
+		Example:     "  gorun bench scaling -np 1,2,4,8 train.go --batch 256",
+		Annotations: map[string]string{takesProgram: "true"}, DisableFlagsInUseLine: true,
+		RunE: func(cmd *cobra.Command, args []string) error { return c.scaling(cmd, s, args) },
+	}
+	f := cmd.Flags()
+	f.SetInterspersed(false)
+	f.SortFlags = false
+	f.VarP(&s.Ranks, "np", "n", "job `SIZES` (default: 1,2,4,… up to all slots)")
+	f.BoolVar(&s.Weak, "weak", false, "grow the global batch with the ranks")
+	f.StringSliceVar(&s.Algorithms, "algorithm", nil, "compare these `NAMES`: ring,tree,parameter-server")
+	f.IntVar(&s.Steps, "steps", 50, "time `N` steps of each job")
+	f.IntVar(&s.Warmup, "warmup", 10, "after `N` steps that are not timed")
+	f.IntVar(&s.Repeats, "repeats", 3, "run each size `N` times")
+	f.IntVar(&s.Threads, "threads", 0, "`N` per rank (default: as at the largest size)")
+	f.Var(&s.Predict, "predict", "`SIZES` to predict, or none (default: 2 more)")
+	f.StringVarP(&s.Plot, "output", "o", "scaling.svg", "write the plot to `FILE`")
+	f.BoolVar(&s.JSON, "json", false, "print JSON, and the table on standard error")
+	for _, name := range flagsOfScaling {
+		shared := *ofJobs.Lookup(name)
+		shared.Hidden = name != "host" && name != "join"
+		f.AddFlag(&shared)
+	}
+	return cmd
+}
+
+func (c *command) scaling(cmd *cobra.Command, s scaling.Config, args []string) (err error) {
+	if len(args) == 0 {
+		return launcher.Usage("bench scaling: no program given: type gorun bench scaling -np 1,2,4 train.go")
+	}
+	s.Program, s.Args, s.Python = args[0], args[1:], launcher.IsPython(args[0])
+	s.Forwarded, s.StartTimeout = c.options.Forward, c.options.StartTimeout+c.where.wait
+	for _, name := range s.Algorithms {
+		if err := launcher.CheckAlgorithm(name); err != nil {
+			return err
+		}
+	}
+	if err := c.hosts(cmd); err != nil || c.waits {
+		return err
+	}
+	if !cmd.Flags().Changed("np") {
+		s.Ranks = scaling.Doublings(c.slots())
+	}
+	typed := normalise(cmd, os.Args[3:])
+	s.Flags = flagsAmong(cmd, typed[:len(typed)-len(args)], flagsOfScaling)
+	s.Environ, s.Stdout, s.Stderr = os.Environ(), os.Stdout, os.Stderr
+	if err := s.Check(); err != nil {
+		return err
+	}
+	if s.Gorun, err = itself(); err != nil {
+		return err
+	}
+	c.listen()
+	executable, remove, err := c.prebuild(s.Program)
+	if err != nil {
+		return err
+	}
+	defer remove()
+	s.Executable = executable
+	return scaling.Run(s, c.signals)
+}
+
+// slots returns how many ranks the job's hosts take. A host without a count takes one.
+func (c *command) slots() (n int) {
+	if len(c.options.Hosts) == 0 {
+		return launcher.Processors()
+	}
+	for _, h := range c.options.Hosts {
+		n += max(h.Slots, 1)
+	}
+	return n
+}

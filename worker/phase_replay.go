@@ -173,7 +173,7 @@ func (f *phase) restore(st *State) (*State, error) {
 		if o, ok := st.Model.(Observer); ok {
 			shadow.model = slices.Concat(shadow.model, o.Buffers())
 		}
-		if err := checkpoint.Restore(stored(shadow.model), trained); err != nil {
+		if err := checkpoint.Restore(stored(shadow.model), shadow.withBoundNodes(trained)); err != nil {
 			return nil, err
 		}
 	}

@@ -266,7 +266,7 @@ func (d *sharded) equip(x *stepper) error {
 
 func (d *sharded) restore(st *State, got []checkpoint.Tensor) error {
 	kept, _ := d.distinct()
-	if err := checkpoint.Restore(slices.Concat(st.tensors(), stored(kept)), got); err != nil {
+	if err := checkpoint.Restore(slices.Concat(st.tensors(), stored(kept)), st.withBoundNodes(got)); err != nil {
 		return err
 	}
 	d.unify()

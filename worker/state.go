@@ -248,7 +248,7 @@ func (st *State) restore(got []checkpoint.Tensor) error {
 	if h, ok := st.held.(savedApart); ok {
 		return h.restore(st, got)
 	}
-	return checkpoint.Restore(stored(st.all), got)
+	return checkpoint.Restore(stored(st.all), st.withBoundNodes(got))
 }
 
 func stored(ts []Tensor) []checkpoint.Tensor {

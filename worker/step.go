@@ -215,6 +215,9 @@ func (x *stepper) reduce(step Step, read Row, w word) (word, error) {
 
 // pass runs the model over this rank's share, part by part. Buckets begin to travel in the last part.
 func (x *stepper) pass(step Step, read Row) (loss float64, err error) {
+	if m, ok := x.st.Model.(batchSized); ok {
+		m.SetBatchSize(step.Weight)
+	}
 	if x.team != nil && x.team.pipeline != nil {
 		return x.team.pipeline.pass(x, step, read)
 	}

@@ -43,6 +43,7 @@ func newest(all []syncStatus) (rank int, behind bool) {
 // A step is applied on all ranks or on none that failed before it, so survivors of a loss
 // differ by one step at most, and the newest of them has the whole of it.
 func synchronise(c *collective.Comm, st *State, layout string, first func() error) error {
+	st.boundNodes() // brings them up to date, since they may be sent
 	all, err := gather(c, syncStatus{ready: st.ready, torn: st.torn, step: st.step, digest: digest(layout), at: st.position, after: st.after})
 	if err != nil {
 		return err

@@ -3,6 +3,7 @@ package worker
 import (
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/gorun-ml/gorun/kernels"
 )
@@ -15,9 +16,14 @@ func (st *State) prepareWeights() (tensors []Tensor, err error) {
 	if !(st.Average >= 0 && st.Average < 1) {
 		return nil, BadInput(fmt.Errorf("worker.State: Average is %v: want a decay below 1, such as 0.999", st.Average))
 	}
+	bound := st.boundNodes()
 	like := func(prefix string) (w weights) {
 		w = weights{} // also for a model of divided tables only
 		for _, t := range st.model {
+			if slices.Contains(bound, t.Name) { // always has its current value
+				w = append(w, t)
+				continue
+			}
 			t.Data.Bytes = aligned(len(t.Data.Bytes))
 			w, tensors = append(w, t), append(tensors, Tensor{prefix + t.Name, t.Shape, t.Data})
 		}

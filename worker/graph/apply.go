@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"hash"
 	"hash/fnv"
+	"slices"
 
 	"github.com/chewxy/hm"
 	"github.com/gorun-ml/gorun/worker/op"
@@ -21,10 +22,11 @@ const none = -1
 // writing all of its result into the memory that it is given.
 type opAdapter struct {
 	op.Op
-	scalars []bool // operands, and at last the result, that are single numbers to gorgonia
-	dims    []int  // their dimensions
-	diff    []bool // operands that have a gradient
-	saver   int    // the operand that is the result of the operator whose Saved this one reads, or none
+	scalars  []bool    // operands, and at last the result, that are single numbers to gorgonia
+	dims     []int     // their dimensions
+	integers []hm.Type // element types of the operands that are integers, nil for the others
+	diff     []bool    // operands that have a gradient
+	saver    int       // the operand that is the result of the operator whose Saved this one reads, or none
 }
 
 func apply(o op.Op, saver int, operands G.Nodes) (*G.Node, error) {
@@ -34,6 +36,9 @@ func apply(o op.Op, saver int, operands G.Nodes) (*G.Node, error) {
 		shapes[i] = op.Shape(n.Shape())
 		a.dims = append(a.dims, n.Dims())
 		a.scalars = append(a.scalars, n.IsScalar())
+		if a.integers = append(a.integers, nil); isInteger(n) {
+			a.integers[i] = n.Dtype()
+		}
 	}
 	s, err := o.Shape(shapes)
 	if err != nil {
@@ -57,11 +62,17 @@ func apply(o op.Op, saver int, operands G.Nodes) (*G.Node, error) {
 // Arity is the number of operands.
 func (a *opAdapter) Arity() int { return len(a.diff) }
 
-// Type says that all operands and the result have one element type.
+// Type says that the result and all operands but integers are float32.
 func (a *opAdapter) Type() hm.Type {
-	of := hm.TypeVariable('a')
 	types := make([]hm.Type, len(a.dims))
 	for i, dims := range a.dims {
+		var of hm.Type = hm.TypeVariable('a')
+		if slices.ContainsFunc(a.integers, func(t hm.Type) bool { return t != nil }) {
+			of = tensor.Float32
+		}
+		if i < len(a.integers) && a.integers[i] != nil {
+			of = a.integers[i]
+		}
 		if types[i] = (G.TensorType{Dims: dims, Of: of}); a.scalars[i] {
 			types[i] = of
 		}
@@ -74,7 +85,7 @@ func (a *opAdapter) InferShape(in ...G.DimSizer) (tensor.Shape, error) {
 	shapes := make([]op.Shape, len(in))
 	for i, d := range in {
 		s, ok := d.(tensor.Shape)
-		if !ok {
+		if !ok && a.dims[i] > 0 { // a scalar made by SizeOf passes its operator instead
 			return nil, fmt.Errorf("%v: operand %d has shape %v, want one of known size", a, i, d)
 		}
 		shapes[i] = op.Shape(s)

@@ -3,6 +3,8 @@ package graph
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
@@ -12,12 +14,17 @@ import (
 
 // source is a build function, and what all of its calls have in common.
 type source struct {
-	build  func(g *G.ExprGraph, rows int) (Net, error)
-	frozen func(name string) bool // tensors that Freeze has named
+	build    func(g *G.ExprGraph, rows int) (Net, error)
+	frozen   func(name string) bool // tensors that Freeze has named
+	survey   *survey                // nil until the first description is complete
+	bindings bindings
+	batch    int          // samples of all ranks in the current step; 0 outside of a session
+	last     *description // keeps the nodes that the program is most likely to hold
 }
 
-// description is the result of one call of build: checked, and with its leaves bound to memory.
-// Params and States correspond to params and states by position, and Losses has one value per row.
+// description is the result of one call of build: checked, rewritten to gorun's operators where gorgonia's
+// can't be used, and with its leaves bound to memory. Params and States correspond to params and states
+// by position, and Losses has one value per row.
 type description struct {
 	Net
 	graph          *G.ExprGraph
@@ -25,7 +32,18 @@ type description struct {
 	params, states []worker.Tensor
 	mask           *G.Node               // the rows' weights, all 1 at first
 	seed           *G.Node               // the mask in the shape of Losses
-	memory         map[*G.Node][]float32 // of inputs, parameters, states, the mask and the seed
+	memory         map[*G.Node][]float32 // of all leaves but constants
+
+	unnamed    int         // leaves that build gave no name
+	variables  G.Nodes     // leaves that Net doesn't list
+	constants  G.Nodes     // those that are tensors
+	dropouts   G.Nodes     // made by G.Dropout
+	norms      G.Nodes     // made by G.BatchNorm
+	statistics []statistic // of the norms
+	cost       *G.Node     // Net.Losses as build returned it, if that is a scalar
+	terms      []summand   // of cost
+	reads      []read      // calls of G.Read
+	notices    []string
 }
 
 // describe describes the graph for a number of rows, with the model's current weights. The caller must be
@@ -37,47 +55,193 @@ func (m *Model) describe(rows int) (*description, error) {
 // describe calls build and binds the graph to params and states. If they are nil, they are allocated and
 // get the graph's initial values.
 func (s *source) describe(rows int, params, states []worker.Tensor) (*description, error) {
-	g := G.NewGraph()
-	net, err := describe(freezing(s.build, s.frozen), g, rows)
+	d, err := s.draw(rows)
 	if err != nil {
 		return nil, err
 	}
-	d := &description{Net: net, graph: g, rows: rows, params: params, states: states, memory: make(map[*G.Node][]float32)}
-	if params == nil {
-		if d.params, err = adopt(net.Params); err != nil {
-			return nil, err
-		}
-		if d.states, err = adopt(net.States); err != nil {
-			return nil, err
-		}
+	if s.survey == nil {
+		return d, s.examine(d)
 	}
-	if err := errors.Join(bind(d.params, net.Params), bind(d.states, net.States)); err != nil {
+	if d.unnamed < s.survey.unnamed {
+		return nil, mergedError("gorgonia takes two nodes without names for one, because they have the same shape")
+	}
+	return d, s.complete(d, params, states)
+}
+
+// draw calls build, checks its result, and finds the nodes that need special treatment.
+func (s *source) draw(rows int) (*description, error) {
+	if err := s.bindings.collect(); err != nil {
 		return nil, err
 	}
-	for i, n := range net.Params {
-		d.memory[n] = kernels.As[float32](d.params[i].Data)
+	g := G.NewGraph()
+	net, err := describe(s.build, g, rows)
+	if err != nil {
+		return nil, err
 	}
-	for i, n := range net.States {
-		d.memory[n] = kernels.As[float32](d.states[i].Data)
+	net.Params, net.States, net.Learn = slices.Clone(net.Params), slices.Clone(net.States), slices.Clone(net.Learn)
+	d := &description{Net: net, graph: g, rows: rows, mask: Mask(g, rows), memory: make(map[*G.Node][]float32)}
+	d.findReads()
+	rewrite(ancestors(d.roots()...))
+	if err := refuse(ancestors(d.needed()...)); err != nil {
+		return nil, err
 	}
-	for _, n := range net.Inputs {
-		if err := d.let(n, make([]float32, n.Shape().TotalSize())); err != nil {
-			return nil, err
+	for _, n := range ancestors(d.roots()...) {
+		switch typeOf(n) {
+		case "dropoutOp":
+			d.dropouts = append(d.dropouts, n)
+		case "BatchNormOp":
+			d.norms = append(d.norms, n)
+		case "constantTensor":
+			d.constants = append(d.constants, n)
 		}
 	}
-	weights := make([]float32, rows)
-	for i := range weights {
-		weights[i] = 1
+	if err := d.shareAffines(); err != nil {
+		return nil, err
 	}
-	d.mask = Mask(g, rows)
-	d.seed = G.NewTensor(g, tensor.Float32, net.Losses.Dims(), G.WithShape(net.Losses.Shape()...), G.WithName(maskName))
-	return d, errors.Join(d.let(d.mask, weights), d.let(d.seed, weights))
+	listed := d.listed()
+	for _, n := range ancestors(d.roots()...) {
+		if n.IsVar() && !listed[n] && givenName(n) != maskName && storable(n) {
+			d.variables = append(d.variables, n)
+		}
+	}
+	d.name()
+	if net.Losses.Shape().TotalSize() == 1 && (rows > 1 || s.survey != nil && s.survey.scalar) {
+		d.cost = net.Losses
+		d.terms = d.termsOf(d.cost)
+	}
+	return d, nil
+}
+
+// roots are the nodes whose values some pass needs.
+func (d *description) roots() G.Nodes {
+	roots := d.needed()
+	for _, name := range slices.Sorted(maps.Keys(d.NamedOutputs)) {
+		if n := d.NamedOutputs[name]; n != nil && n.Graph() == d.graph { // an export refuses the others
+			roots = append(roots, n)
+		}
+	}
+	for _, r := range d.reads {
+		roots = append(roots, r.node)
+	}
+	return roots
+}
+
+// listed is the set of nodes that Net lists.
+func (d *description) listed() map[*G.Node]bool {
+	listed := make(map[*G.Node]bool)
+	for _, n := range slices.Concat(d.Inputs, d.Params, d.States) {
+		listed[n] = true
+	}
+	return listed
+}
+
+// complete rewrites a graph that was drawn, and binds its leaves.
+func (s *source) complete(d *description, params, states []worker.Tensor) error {
+	if err := d.replaceDropouts(s.survey.dropouts); err != nil {
+		return err
+	}
+	if err := d.replaceNorms(s.survey.norms, s.frozen); err != nil {
+		return err
+	}
+	if err := d.splitCost(s.survey.terms); err != nil {
+		return err
+	}
+	d.freeze(s.frozen)
+	if err := s.bindLeaves(d, params, states); err != nil {
+		return err
+	}
+	d.shareStatistics()
+	s.bindings.addReads(d.reads)
+	s.last = d
+	return nil
+}
+
+// bindLeaves gives memory to the inputs, parameters, states and variables, and to the mask.
+func (s *source) bindLeaves(d *description, params, states []worker.Tensor) (err error) {
+	weights := slices.Concat(d.Params, d.States)
+	local := slices.Clone(d.variables)
+	for _, name := range s.survey.shared {
+		i := slices.IndexFunc(local, func(n *G.Node) bool { return n.Name() == name })
+		if i < 0 {
+			return fmt.Errorf("node %s is missing: build must describe the same network for any number of rows", name)
+		}
+		d.States = append(d.States, local[i])
+		local = slices.Delete(local, i, i+1)
+	}
+	if d.params, d.states = params, states; params == nil {
+		if d.params, d.states, err = d.allocate(); err != nil {
+			return err
+		}
+	}
+	if err := errors.Join(match(d.params, d.Params), match(d.states, d.States)); err != nil {
+		return err
+	}
+	tensors := slices.Concat(d.params, d.states)
+	for i, n := range slices.Concat(d.Params, d.States) {
+		d.memory[n] = kernels.As[float32](tensors[i].Data)
+		if i < len(weights) {
+			err = s.bindings.addWeight(n, d.memory[n])
+		} else {
+			err = s.bindings.addShared(n, d.memory[n])
+		}
+		if err != nil {
+			return err
+		}
+	}
+	for _, n := range local {
+		if d.memory[n], err = s.bindings.addLocal(n, d.rows); err != nil {
+			return err
+		}
+	}
+	for _, n := range d.Inputs {
+		if err := d.let(n, make([]float32, n.Shape().TotalSize())); err != nil {
+			return err
+		}
+	}
+	ones := slices.Repeat([]float32{1}, d.rows)
+	d.seed = G.NewTensor(d.graph, tensor.Float32, d.Losses.Dims(), G.WithShape(d.Losses.Shape()...), G.WithName(maskName))
+	return errors.Join(d.let(d.mask, ones), d.let(d.seed, ones))
+}
+
+// allocate makes the memory of the parameters and states, with their initial values.
+func (d *description) allocate() (params, states []worker.Tensor, err error) {
+	all := []worker.Tensor{}
+	for _, n := range slices.Concat(d.Params, d.States) {
+		if n.Value() == nil && !slices.Contains(d.variables, n) {
+			return nil, nil, fmt.Errorf("parameter %s has no initial value: give it gorgonia.WithInit", n.Name())
+		}
+		data, err := initialValue(n)
+		if err != nil {
+			return nil, nil, err
+		}
+		all = append(all, worker.Tensor{Name: n.Name(), Shape: n.Shape(), Data: kernels.Of(data)})
+	}
+	return all[:len(d.Params):len(d.Params)], all[len(d.Params):], nil
+}
+
+// match checks that the nodes of a new graph are the tensors that an earlier one had.
+func match(tensors []worker.Tensor, nodes G.Nodes) error {
+	if len(nodes) != len(tensors) {
+		return fmt.Errorf("build describes %d parameters, before it described %d", len(nodes), len(tensors))
+	}
+	for i, n := range nodes {
+		t := tensors[i]
+		if n.Name() != t.Name {
+			return fmt.Errorf("parameter %d is %s, before it was %s: names must not depend on the rows", i, n.Name(), t.Name)
+		}
+		if !n.Shape().Eq(t.Shape) {
+			return fmt.Errorf("the shape of parameter %s depends on the batch size, but ranks share batches: "+
+				"give it one row and broadcast that, as with G.BroadcastAdd, %s", t.Name, orOwnLoop)
+		}
+	}
+	return nil
 }
 
 // let binds a leaf to memory.
 func (d *description) let(n *G.Node, data []float32) error {
 	d.memory[n] = data
-	if err := G.Let(n, dense(n.Shape(), data)); err != nil {
+	value, _ := valueOver(n, data) // passes read data, not the value
+	if err := G.Let(n, value); err != nil {
 		return fmt.Errorf("%s: %w", n.Name(), err)
 	}
 	return nil

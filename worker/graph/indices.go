@@ -9,22 +9,39 @@ import (
 	G "gorgonia.org/gorgonia"
 )
 
-// indicesOf finds the operators that take an input for numbers of something.
-func indicesOf(g *G.ExprGraph, inputs G.Nodes) []worker.Index {
+// indicesOf finds the values that each input may have: what operators take as an index must be in range,
+// and any other integer must be one that float32 holds exactly.
+func indicesOf(needed, inputs G.Nodes) []worker.Index {
 	all := make([]worker.Index, len(inputs))
-	for _, n := range g.AllNodes() {
-		a, ok := n.Op().(*opAdapter)
-		if !ok {
+	for i, n := range inputs {
+		if isInteger(n) {
+			all[i] = worker.Index{Below: exactIntegers, Negative: true, What: "integers that float32 holds exactly"}
+		}
+	}
+	for _, n := range needed {
+		x := indexOf(n)
+		if x.Below == 0 {
 			continue
 		}
-		children := childrenOf(n)
-		if len(children) < 2 {
-			continue
+		from := childrenOf(n)[1]
+		for typeOf(from) == "reshapeOp" || typeOf(from) == "transposeOp" || convertsIntegers(from) {
+			from = childrenOf(from)[0]
 		}
-		x := model.Index(a.Op, op.Shape(children[0].Shape()))
-		if i := slices.Index(inputs, children[1]); i >= 0 && x.Below > 0 && (all[i].Below == 0 || x.Below < all[i].Below) {
+		if i := slices.Index(inputs, from); i >= 0 && (all[i].Below == 0 || x.Below < all[i].Below) {
 			all[i] = x
 		}
 	}
 	return all
+}
+
+// indexOf is what n takes its second operand for.
+func indexOf(n *G.Node) worker.Index {
+	children := childrenOf(n)
+	if a, ok := n.Op().(*opAdapter); ok && len(children) >= 2 {
+		return model.Index(a.Op, op.Shape(children[0].Shape()))
+	}
+	if typeOf(n) == "byIndicesOp" {
+		return worker.Index{Below: children[0].Shape()[stockNode{n}.field("axis").Int()], What: "positions for ByIndices"}
+	}
+	return worker.Index{}
 }

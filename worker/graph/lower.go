@@ -92,26 +92,6 @@ func (l *lowering) leaf(n *G.Node, memory map[*G.Node][]float32) (program.Value,
 	return v, nil
 }
 
-// numbers is a value's memory, or a copy of whole numbers, such as indices are.
-func numbers(v G.Value) ([]float32, error) {
-	var whole []int
-	switch data := v.Data().(type) {
-	case []int:
-		whole = data
-	case int:
-		whole = []int{data}
-	default:
-		return floats(v)
-	}
-	data := make([]float32, len(whole))
-	for i, k := range whole {
-		if data[i] = float32(k); int(data[i]) != k {
-			return nil, fmt.Errorf("has %d, which float32 can't hold", k)
-		}
-	}
-	return data, nil
-}
-
 // shaped is v's numbers in another shape.
 func (l *lowering) shaped(v program.Value, shape ...int) (program.Value, error) {
 	if l.builder.Shape(v).Equal(shape) {

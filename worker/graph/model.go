@@ -7,8 +7,11 @@
 package graph
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
 
 	"github.com/gorun-ml/gorun/kernels"
@@ -19,18 +22,21 @@ import (
 	G "gorgonia.org/gorgonia"
 )
 
-// Net is what a build function describes. All of it is float32.
+// Net is what a build function describes. All of it is float32, but inputs may be integers.
+//
+// A node that has a value and is listed nowhere is frozen: it keeps the value of the first call of build
+// until gorgonia.Let changes it, and is sent to other ranks and saved like a parameter.
 type Net struct {
 	// Inputs are where a batch goes. The first dimension of each is the rows.
 	Inputs G.Nodes
 	// Params are trained. Names and shapes identify them and must not depend on the rows;
-	// their initial values come from gorgonia.WithInit, which must not depend on the rank.
+	// their initial values come from gorgonia.WithInit, on rank 0.
 	Params G.Nodes
 	// States are like Params, and are learnt as Learn says, not from gradients.
 	States G.Nodes
 	Learn  []Learning
-	// Losses has one number a row. A row's loss must depend on that row only: padding
-	// relies on it.
+	// Losses has one number a row, or is a scalar: a weighted sum of means and sums over the rows, and of
+	// penalties. A row's loss must depend on that row only, because ranks share the rows of a batch.
 	Losses *G.Node
 	// Outputs is what Forward computes, rows × k.
 	Outputs *G.Node
@@ -58,10 +64,9 @@ type Model struct {
 // (a Conv2d makes one) in a variable of its package.
 var describing sync.Mutex
 
-// New builds the graph once, for two rows, to learn its parameters and their initial
-// values. (Of a single row gorgonia makes scalars here and there.) Build is called again
-// by each Compile for another number of rows; its panics (gorgonia.Must, for one) come back
-// as errors.
+// New builds the graph for a few rows, to learn its parameters and their initial values and to
+// check it. Build is called again by each Compile for another number of rows; its panics
+// (gorgonia.Must, for one) come back as errors.
 func New(build func(g *G.ExprGraph, rows int) (Net, error)) (*Model, error) {
 	installProducts()
 	s := &source{build: build}
@@ -69,9 +74,9 @@ func New(build func(g *G.ExprGraph, rows int) (Net, error)) (*Model, error) {
 		return func(rows int, params, states []worker.Tensor) (b *model.Batch, err error) {
 			err = drawing(func() error {
 				s.frozen = frozen
-				d, err := s.describe(rows, params, states)
+				d, err := s.describeAtLeast(rows, params, states)
 				if err == nil {
-					b, err = d.batch()
+					b, err = s.batchOf(d, rows)
 				}
 				return err
 			})
@@ -97,54 +102,106 @@ func drawing(work func() error) (err error) {
 	return work()
 }
 
-// batch schedules the passes of the graph.
-func (d *description) batch() (_ *model.Batch, err error) {
-	net, memory, seed, states := d.Net, d.memory, d.seed, d.states
-	b := &model.Batch{Params: d.params, States: states, Mask: memory[d.mask], Shape: net.Outputs.Shape().Clone()}
-	for _, n := range net.Inputs {
-		b.Inputs = append(b.Inputs, worker.Tensor{Name: n.Name(), Shape: n.Shape(), Data: kernels.Of(memory[n])})
+// batchOf schedules the passes of a graph. The batch uses the first rows of the description's rows.
+func (s *source) batchOf(d *description, rows int) (*model.Batch, error) {
+	outputs, losses, err := d.trim(rows)
+	if err != nil {
+		return nil, err
 	}
-	b.Indices = indicesOf(d.graph, net.Inputs)
+	memory := d.memory
+	b := &model.Batch{Params: d.params, States: d.states, Mask: memory[d.mask][:rows], Shape: outputs.Shape().Clone()}
+	for _, n := range d.Inputs {
+		shape := n.Shape()
+		shape[0] = rows
+		b.Inputs = append(b.Inputs, worker.Tensor{Name: n.Name(), Shape: shape, Data: kernels.Of(memory[n][:shape.TotalSize()])})
+	}
+	b.Indices = indicesOf(ancestors(d.roots()...), d.Inputs)
+	b.Optional = s.survey.shared
 
 	train := newSchedule()
-	if b.Losses, err = train.Want(net.Losses); err != nil {
+	if b.Losses, err = train.Want(d.Losses); err != nil {
 		return nil, err
 	}
-	if b.Order, err = train.Backward(net.Losses, seed, net.Params); err != nil {
+	if err := d.wantReads(train); err != nil {
 		return nil, err
 	}
-	for _, l := range net.Learn {
+	if b.Order, err = train.Backward(d.Losses, d.seed, d.Params); err != nil {
+		return nil, err
+	}
+	for _, l := range d.Learn {
 		wanted, err := train.Want(l.From)
 		if err != nil {
 			return nil, err
 		}
-		b.Learn = append(b.Learn, learningOf(l, wanted, net.States, states))
+		b.Learn = append(b.Learn, learningOf(l, wanted, d.States, d.states))
 	}
 	predict := newSchedule()
-	if b.Outputs, err = predict.Want(net.Outputs); err != nil {
+	if b.Outputs, err = predict.Want(outputs); err != nil {
+		return nil, err
+	}
+	if err := d.keepReads(predict); err != nil {
 		return nil, err
 	}
 	b.Sparse = train.Sparse()
+	notices := append(d.notices, fallbackNotice(ancestors(d.needed()...)))
+	b.Notice = strings.TrimSuffix(strings.Join(notices, "; "), "; ")
+
+	schedules := make(map[model.Pass]*schedule)
+	b.Before = func(training bool) error { return s.prepare(d, rows, training) }
+	b.After = func(p model.Pass) error { return s.deliver(d, schedules[p], p) }
 	b.Load = func(on program.Device) (t, p model.Pass, err error) {
 		err = drawing(func() error {
 			t, p, err = load(train, predict, memory, on)
 			return err
 		})
+		schedules[t], schedules[p] = train, predict
 		return t, p, err
 	}
 	b.Scoring = func(on program.Device) (p model.Pass, err error) {
+		score := newSchedule()
 		err = drawing(func() error {
-			score := newSchedule()
-			if err := score.WantAll(net.Outputs, net.Losses); err != nil {
+			if err := errors.Join(score.WantAll(outputs, losses), d.keepReads(score)); err != nil {
 				return err
 			}
 			p, err = plan(score, memory, on)
 			return err
 		})
+		schedules[p] = score
 		return p, err
 	}
-	b.Notice = fallbackNotice(ancestors(net.Losses, net.Outputs))
 	return b, nil
+}
+
+// prepare brings the leaves of a graph up to date before a pass over its first rows.
+func (s *source) prepare(d *description, rows int, training bool) error {
+	if err := s.bindings.prepare(d.rows); err != nil {
+		return worker.BadInput(err)
+	}
+	d.pad(rows)
+	samples := 1.0 // a sample is evaluated as if it were a batch
+	if training {
+		samples = cmp.Or(float64(s.batch), d.samples(), 1)
+	}
+	d.scaleTerms(samples)
+	return nil
+}
+
+// SetBatchSize tells the model how many samples all ranks have in the next step, which a summed loss
+// depends on. Sessions call it. Until it is called, the batch is the model's own unmasked rows.
+func (m *Model) SetBatchSize(samples int) {
+	if m.source != nil {
+		m.source.batch = samples
+	}
+}
+
+// BoundNodes returns the names of the Buffers that hold frozen nodes, after applying any calls of
+// gorgonia.Let to them.
+func (m *Model) BoundNodes() []string {
+	if m.source == nil {
+		return nil
+	}
+	_ = m.source.bindings.collect() // the next pass reports the error
+	return slices.Clone(m.source.survey.shared)
 }
 
 // load prepares both passes to run on a device.

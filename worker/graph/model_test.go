@@ -337,7 +337,6 @@ func TestErrorsNameTheNode(t *testing.T) {
 		"no initial": {with(func(g *G.ExprGraph, n *Net) { n.Params = append(n.Params, Input(g, "w9", 3, 4)) }), "w9 has no initial value"},
 		"shapes":     {func(g *G.ExprGraph, rows int) (Net, error) { return Net{}, linearOfWrongShapes(g, rows) }, "want rows × in"},
 		"panic":      {func(g *G.ExprGraph, rows int) (Net, error) { panic("out of ideas") }, "build: out of ideas"},
-		"dropout":    {with(func(_ *G.ExprGraph, n *Net) { n.Outputs = G.Must(G.Dropout(n.Outputs, 0.5)) }), "Dropout"},
 		"no units":   {with(func(g *G.ExprGraph, n *Net) { n.Params = append(n.Params, Param(g, "w9", Zeros(), 3, 0)) }), "w9 has shape (3, 0)"},
 		"negative":   {with(func(g *G.ExprGraph, n *Net) { n.Params = append(n.Params, Param(g, "w9", Zeros(), -3)) }), "build: "},
 		"random": {with(func(g *G.ExprGraph, n *Net) {

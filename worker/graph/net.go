@@ -1,12 +1,12 @@
 package graph
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 
-	"github.com/gorun-ml/gorun/kernels"
-	"github.com/gorun-ml/gorun/worker"
 	G "gorgonia.org/gorgonia"
 	"gorgonia.org/tensor"
 )
@@ -35,61 +35,108 @@ func describe(build func(*G.ExprGraph, int) (Net, error), g *G.ExprGraph, rows i
 	if net, err = callBuild(build, g, rows); err != nil {
 		return net, err
 	}
-	switch {
-	case net.Losses == nil:
-		return net, errors.New("Net.Losses is nil: it must be a vector with one loss a row")
-	case net.Outputs == nil:
-		return net, errors.New("Net.Outputs is nil: it must be rows × k")
-	case len(net.Inputs) == 0:
-		return net, errors.New("Net.Inputs is empty: list the nodes that a batch fills")
-	case len(net.Params) == 0:
-		return net, errors.New("Net.Params is empty: list the nodes that are trained")
-	case net.Losses.Shape().TotalSize() != rows:
-		return net, fmt.Errorf("Net.Losses has shape %v: want %d numbers, one a row", net.Losses.Shape(), rows)
+	if err := net.checkComplete(); err != nil {
+		return net, err
 	}
-	for _, l := range net.Learn {
-		if l.From == nil || l.Update == nil {
-			return net, errors.New("Net.Learn has an entry without From or Update")
-		}
-		for _, state := range l.States {
-			if !slices.Contains(net.States, state) {
-				return net, fmt.Errorf("%s is learnt, but not in Net.States", state.Name())
-			}
-		}
+	if err := net.checkNodes(g); err != nil {
+		return net, err
 	}
-	for _, n := range net.Inputs {
-		if s := n.Shape(); len(s) == 0 || s[0] != rows {
-			return net, fmt.Errorf("input %s has shape %v: its first dimension must be the %d rows", n.Name(), s, rows)
-		}
-	}
-	seen := make(map[string]bool)
-	given := slices.Concat(net.Inputs, net.Params, net.States)
-	for _, n := range append(G.Nodes{net.Losses, net.Outputs}, given...) {
-		if n.Dtype() != tensor.Float32 {
-			return net, fmt.Errorf("%s is %v: only float32 is supported", n.Name(), n.Dtype())
-		}
-		if n.Graph() != g {
-			return net, fmt.Errorf("%s is not in the graph that build was given", n.Name())
-		}
-		if n.Shape().TotalSize() < 1 {
-			return net, fmt.Errorf("%s has shape %v: every dimension must be at least 1", n.Name(), n.Shape())
-		}
-	}
-	for _, n := range given {
-		if !n.IsVar() {
-			return net, fmt.Errorf("%s is computed: inputs, parameters and states must be plain nodes", n.Name())
-		}
-		if seen[n.Name()] {
-			return net, fmt.Errorf("two inputs, parameters or states are named %s: gorgonia takes them for one", n.Name())
-		}
-		seen[n.Name()] = true
-	}
+	return net, net.checkRows(rows)
+}
+
+// needed are the nodes whose values training and prediction read.
+func (net *Net) needed() G.Nodes {
 	needed := G.Nodes{net.Losses, net.Outputs}
 	for _, l := range net.Learn {
 		needed = append(needed, l.From)
 	}
-	rewrite(ancestors(needed...))
-	return net, refuse(ancestors(needed...))
+	return needed
+}
+
+// checkComplete checks that nothing is missing from net.
+func (net *Net) checkComplete() error {
+	switch {
+	case net.Losses == nil:
+		return errors.New("Net.Losses is nil: it must be a vector with one loss a row, or their mean")
+	case net.Outputs == nil:
+		return errors.New("Net.Outputs is nil: it must be rows × k")
+	case len(net.Inputs) == 0:
+		return errors.New("Net.Inputs is empty: list the nodes that a batch fills")
+	case len(net.Params) == 0:
+		return errors.New("Net.Params is empty: list the nodes that are trained")
+	case slices.Contains(slices.Concat(net.Inputs, net.Params, net.States), nil):
+		return errors.New("Net.Inputs, Net.Params or Net.States has a nil node")
+	}
+	for _, l := range net.Learn {
+		if l.From == nil || l.Update == nil {
+			return errors.New("Net.Learn has an entry without From or Update")
+		}
+		for _, state := range l.States {
+			if !slices.Contains(net.States, state) {
+				return fmt.Errorf("%s is learnt, but not in Net.States", state.Name())
+			}
+		}
+	}
+	return nil
+}
+
+// checkNodes checks the graph, type and kind of each node that net lists.
+func (net *Net) checkNodes(g *G.ExprGraph) error {
+	seen := make(map[*G.Node]string)
+	for _, field := range []struct {
+		name  string
+		nodes G.Nodes
+		list  bool
+	}{
+		{"Inputs", net.Inputs, true},
+		{"Params", net.Params, true},
+		{"States", net.States, true},
+		{"Losses", G.Nodes{net.Losses}, false},
+		{"Outputs", G.Nodes{net.Outputs}, false},
+	} {
+		for i, n := range field.nodes {
+			place := "Net." + field.name
+			if field.list {
+				place += fmt.Sprintf("[%d]", i)
+			}
+			label := cmp.Or(givenName(n), place)
+			switch {
+			case n.Graph() != g:
+				return fmt.Errorf("%s is not in the graph that build was given: create all nodes inside build, "+
+					"which is called for each batch size, %s", label, orOwnLoop)
+			case n.Dtype() != tensor.Float32 && !(field.name == "Inputs" && isInteger(n)):
+				return fmt.Errorf("%s is %v, and graph.New computes in float32: create the nodes with tensor.Float32, %s",
+					label, n.Dtype(), orOwnLoop)
+			case n.Shape().TotalSize() < 1:
+				return fmt.Errorf("%s has shape %v: every dimension must be at least 1", label, n.Shape())
+			case !field.list:
+				continue
+			case !n.IsVar():
+				return fmt.Errorf("%s is computed: inputs, parameters and states must be plain nodes", label)
+			case seen[n] != "" && givenName(n) == "":
+				return mergedError(fmt.Sprintf("gorgonia takes %s and %s for one node, because they have the same shape and no names",
+					seen[n], place))
+			case seen[n] != "":
+				return fmt.Errorf("two inputs, parameters or states are named %s: gorgonia takes them for one", label)
+			}
+			seen[n] = place
+		}
+	}
+	return nil
+}
+
+// checkRows checks the shapes that depend on the number of rows.
+func (net *Net) checkRows(rows int) error {
+	for i, n := range net.Inputs {
+		if s := n.Shape(); len(s) == 0 || s[0] != rows {
+			return fmt.Errorf("input %s has shape %v: its first dimension must be build's argument rows, not a fixed batch size",
+				cmp.Or(givenName(n), strconv.Itoa(i)), s)
+		}
+	}
+	if size := net.Losses.Shape().TotalSize(); size != rows && size != 1 {
+		return errors.New("Net.Losses has several losses a row: want one a row, or a scalar; reduce it with G.Sum or G.Mean")
+	}
+	return nil
 }
 
 func callBuild(build func(*G.ExprGraph, int) (Net, error), g *G.ExprGraph, rows int) (net Net, err error) {
@@ -99,41 +146,6 @@ func callBuild(build func(*G.ExprGraph, int) (Net, error), g *G.ExprGraph, rows 
 		}
 	}()
 	return build(g, rows)
-}
-
-// adopt makes the parameters' memory and copies their initial values into it.
-func adopt(nodes G.Nodes) ([]worker.Tensor, error) {
-	params := make([]worker.Tensor, len(nodes))
-	for i, n := range nodes {
-		v := n.Value()
-		if v == nil {
-			return nil, fmt.Errorf("parameter %s has no initial value: give it gorgonia.WithInit", n.Name())
-		}
-		initial, err := floats(v)
-		if err != nil {
-			return nil, fmt.Errorf("parameter %s: %w", n.Name(), err)
-		}
-		data := append([]float32(nil), initial...)
-		params[i] = worker.Tensor{Name: n.Name(), Shape: n.Shape(), Data: kernels.Of(data)}
-	}
-	return params, nil
-}
-
-// bind makes a new graph's nodes use the parameters' memory.
-func bind(params []worker.Tensor, nodes G.Nodes) error {
-	if len(nodes) != len(params) {
-		return fmt.Errorf("build describes %d parameters, before it described %d", len(nodes), len(params))
-	}
-	for i, n := range nodes {
-		p := params[i]
-		if n.Name() != p.Name || !n.Shape().Eq(p.Shape) {
-			return fmt.Errorf("parameter %d is %s %v, before it was %s %v: names and shapes must not depend on the rows", i, n.Name(), n.Shape(), p.Name, tensor.Shape(p.Shape))
-		}
-		if err := G.Let(n, dense(p.Shape, kernels.As[float32](p.Data))); err != nil {
-			return fmt.Errorf("parameter %s: %w", p.Name, err)
-		}
-	}
-	return nil
 }
 
 // dense is a tensor over data, which it does not copy.

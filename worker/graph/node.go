@@ -3,9 +3,12 @@ package graph
 import (
 	"fmt"
 	"reflect"
+	"slices"
 	"unsafe"
 
+	"github.com/gorun-ml/gorun/worker/op"
 	G "gorgonia.org/gorgonia"
+	"gorgonia.org/tensor"
 )
 
 // Offsets of the unexported fields of a node that gorgonia has no reliable accessor for.
@@ -58,4 +61,28 @@ func ancestors(roots ...*G.Node) G.Nodes {
 		visit(n)
 	}
 	return sorted
+}
+
+// chain builds nodes of gorun's operators. After an error it builds nothing and returns nil.
+type chain struct{ err error }
+
+func (c *chain) apply(o op.Op, operands ...*G.Node) (n *G.Node) {
+	if c.err == nil {
+		n, c.err = Apply(o, operands...)
+	}
+	return n
+}
+
+func (c *chain) reshape(x *G.Node, shape ...int) *G.Node {
+	return c.apply(op.Reshape{To: op.DimsOf(shape...)}, x)
+}
+
+func (c *chain) broadcast(x *G.Node, shape ...int) *G.Node {
+	return c.apply(op.Broadcast{To: op.DimsOf(shape...)}, x)
+}
+
+// filled is a constant vector of n equal values.
+func filled(g *G.ExprGraph, n int, value float32) *G.Node {
+	values := dense(tensor.Shape{n}, slices.Repeat([]float32{value}, n))
+	return g.AddNode(G.NewConstant(values, G.WithName(fmt.Sprintf("gorun %d times %g", n, value))))
 }

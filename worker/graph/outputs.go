@@ -8,7 +8,6 @@ import (
 
 	"github.com/gorun-ml/gorun/worker/nn"
 	G "gorgonia.org/gorgonia"
-	"gorgonia.org/tensor"
 )
 
 // named is a node of an exported model. The name of an input or output is empty if the program has given none.
@@ -43,6 +42,3 @@ func builtOf(inputs, outputs []nn.Port) nn.Built {
 	}
 	return built
 }
-
-// isInteger reports whether n has an integer type.
-func isInteger(n *G.Node) bool { return n.Dtype() != tensor.Float32 && n.Dtype() != tensor.Float64 }

@@ -12,10 +12,7 @@ import (
 
 // wrong lists operators of gorgonia v0.9.18 that can't be trained with, by their Go type, and what to do instead.
 var wrong = map[string]string{
-	"*gorgonia.dropoutOp":     "Dropout divides by the wrong probability and draws from the clock, so that ranks and runs differ",
-	"*gorgonia.dropoutDiffOp": "Dropout divides by the wrong probability and draws from the clock, so that ranks and runs differ",
-	"gorgonia.randomOp":       "random nodes draw from the clock, so that ranks and runs differ; feed the numbers as an input",
-	"*gorgonia.BatchNormOp":   "BatchNorm keeps its running statistics inside the operator, where they reach neither other ranks nor checkpoints",
+	"gorgonia.randomOp": "random nodes draw from the clock, so that ranks and runs differ: feed the numbers as an input, " + orOwnLoop,
 }
 
 // refuse reports the first of the nodes whose operator is known to be wrong.

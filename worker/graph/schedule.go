@@ -1,6 +1,7 @@
 package graph
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/gorun-ml/gorun/internal/autodiff"
@@ -47,7 +48,7 @@ func (nodes) Sparse(grad *G.Node) bool {
 
 func (nodes) Check(leaf *G.Node) error {
 	if leaf.Value() == nil {
-		return fmt.Errorf("%s has no value: list it in Net.Inputs or Net.Params, or bind one to it", leaf.Name())
+		return fmt.Errorf("%s has no value: list it in Net.Inputs or Net.Params, or bind one to it", cmp.Or(givenName(leaf), "a node without a name"))
 	}
 	return nil
 }

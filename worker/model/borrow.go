@@ -12,8 +12,23 @@ import (
 // Borrow has Backward, Forward and Score hand their pass to run from now on, which brings the parameters.
 func (m *Model) Borrow(run func(pass worker.Loan) error) { m.lender = run }
 
-// run runs a pass, or has the lender do so.
+// run runs a pass between the batch's Before and After.
 func (m *Model) run(p Pass, d op.Draw, ready func(param int, grad []float32)) error {
+	b := m.batch
+	if b.Before != nil {
+		if err := b.Before(d.Train); err != nil {
+			return err
+		}
+	}
+	err := m.lend(p, d, ready)
+	if err == nil && b.After != nil {
+		err = b.After(p)
+	}
+	return err
+}
+
+// lend runs a pass, or has the lender do so.
+func (m *Model) lend(p Pass, d op.Draw, ready func(param int, grad []float32)) error {
 	ready, err := m.batch.lookUps.use(ready)
 	if err != nil {
 		return err

@@ -59,6 +59,9 @@ func (m *Model) load(path string, part Part) error {
 		}
 	}
 	wanted := slices.DeleteFunc(all, func(t worker.Tensor) bool {
+		if _, stored := given[t.Name]; !stored && slices.Contains(m.optional, t.Name) {
+			return true
+		}
 		return !strings.HasPrefix(t.Name, prefix(part.Into)) || matches(part.Except, t.Name)
 	})
 	if found := differences(wanted, maps.Clone(given)); len(found) > 0 {

@@ -35,6 +35,7 @@ type Model struct {
 
 	freezer   Freezer  // nil where nothing can be frozen
 	frozen    []string // patterns
+	optional  []string // states that Load does without
 	changed   bool     // by Load
 	base      *Base
 	room      int64 // bytes that a step may take; 0 for any
@@ -70,8 +71,14 @@ type Batch struct {
 	Base           *Base  // nil where the network starts from none
 	Notice         string // what the user should know about how the network runs, if anything
 
+	// Optional names the States that a file of weights may lack.
+	Optional []string
+
 	lookUps *lookUps // nil without divided tables
 
+	// Before is called before each pass, and After with each pass that has run. Either may be nil.
+	Before func(training bool) error
+	After  func(p Pass) error
 	// Load prepares both passes to run on a device.
 	Load func(on program.Device) (train, predict Pass, err error)
 	// Scoring prepares a third pass, which reads the outputs as 0 and the losses as 1. The device is nil
@@ -116,7 +123,7 @@ var errNotCompiled = errors.New("the model was not compiled: call Compile with t
 // values.
 func New(s Source) (*Model, error) {
 	m := &Model{source: s, device: program.CPU{}}
-	if err := m.Compile(2); err != nil {
+	if err := m.compile(2); err != nil {
 		return nil, err
 	}
 	m.batch = &batch{} // which nobody asked for
@@ -207,7 +214,7 @@ func (m *Model) compile(rows int) error {
 // adopt takes over what a description says for any number of rows.
 func (m *Model) adopt(b *Batch) {
 	m.params, m.states, m.order, m.sparse = b.Params, b.States, b.Order, b.Sparse
-	m.base, m.cuts = b.Base, b.cuts
+	m.base, m.cuts, m.optional = b.Base, b.cuts, b.Optional
 	m.lookUps = b.lookUps
 	seen := 0
 	for _, l := range b.Learn {

@@ -1,0 +1,158 @@
+package graph
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/gorun-ml/gorun/worker/op"
+	G "gorgonia.org/gorgonia"
+	"gorgonia.org/tensor"
+)
+
+var errNormWithoutRows = fmt.Errorf("G.BatchNorm is applied to a node whose first dimension doesn't have "+
+	"the batch's rows: transpose it, %s", orOwnLoop)
+
+// normName is the name of a tensor of the i-th batch norm.
+func normName(i int, tensor string) string { return fmt.Sprintf("batchnorm_%d.%s", i, tensor) }
+
+// shareAffines replaces the scale and the bias that BatchNorm creates if it is given nil. Those have the shape of
+// its operand, so each position in a batch has its own. Their first row is broadcast to all rows instead.
+func (d *description) shareAffines() error {
+	for i, norm := range d.norms {
+		x := childrenOf(norm)[0]
+		for _, affine := range [][2]string{{"_γ", "scale"}, {"_β", "bias"}} {
+			for _, n := range d.graph.ByName(x.Name() + affine[0]) {
+				if !n.IsVar() || !slices.Equal(n.Shape(), x.Shape()) {
+					continue
+				}
+				if err := d.shareRow(n, normName(i, affine[1])); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// shareRow makes a leaf the broadcast of a new one with its first row.
+func (d *description) shareRow(n *G.Node, name string) error {
+	values, err := initialValue(n)
+	if err != nil {
+		return err
+	}
+	shape := n.Shape()
+	shape[0] = 1
+	value := dense(shape, values[:shape.TotalSize()])
+	row := G.NewTensor(d.graph, tensor.Float32, len(shape), G.WithShape(shape...), G.WithName(name), G.WithValue(value))
+	var c chain
+	all := c.broadcast(row, n.Shape()...)
+	if c.err != nil {
+		return c.err
+	}
+	replace(n, all)
+	for _, list := range []G.Nodes{d.Params, d.States} {
+		if i := slices.Index(list, n); i >= 0 {
+			list[i] = row
+		}
+	}
+	return nil
+}
+
+// replaceNorms replaces gorgonia's batch norms by op.BatchNorm over the rows of all ranks. Their running statistics
+// become states. Strides are those of the norms' operands, or nil if they are not known yet.
+func (d *description) replaceNorms(strides []stride, frozen func(name string) bool) error {
+	if strides != nil && len(strides) != len(d.norms) {
+		return errUnrolled("BatchNorm")
+	}
+	for i, n := range d.norms {
+		shape := n.Shape()
+		if shape[0]%d.rows != 0 {
+			return errNormWithoutRows
+		}
+		repeats := shape[0] / d.rows
+		if strides != nil {
+			repeats = int(strides[i]) / shape[1:].TotalSize()
+		}
+		meanValue, varianceValue := n.Op().(*G.BatchNormOp).Stats()
+		if values := varianceValue.(*tensor.Dense).Float32s(); largest(values) == 0 {
+			for k := range values {
+				values[k] = 1 // as gorgonia's machines do before they train
+			}
+		}
+		mean := d.statistic(normName(i, "running_mean"), meanValue)
+		variance := d.statistic(normName(i, "running_var"), varianceValue)
+		var c chain
+		var y *G.Node
+		if (stockNode{n}).field("training").Bool() && !frozen(mean.Name()) && !frozen(variance.Name()) {
+			y = d.normByBatch(&c, n, mean, variance, repeats)
+		} else {
+			y = d.normByStatistics(&c, n, mean, variance)
+		}
+		if c.err != nil {
+			return c.err
+		}
+		replace(n, y)
+	}
+	return nil
+}
+
+// statistic adds a state for a tensor of BatchNormOp.Stats.
+func (d *description) statistic(name string, value tensor.Tensor) *G.Node {
+	n := G.NewVector(d.graph, tensor.Float32, G.WithShape(value.Shape()[0]), G.WithName(name), G.WithValue(value))
+	d.States = append(d.States, n)
+	d.statistics = append(d.statistics, statistic{name, value.(*tensor.Dense)})
+	return n
+}
+
+// statistic is a running mean or variance within one of gorgonia's operators.
+type statistic struct {
+	state string
+	value *tensor.Dense
+}
+
+// shareStatistics has gorgonia's operators use the states' memory, so that their Stats and SetStats work.
+func (d *description) shareStatistics() {
+	for _, t := range d.states {
+		for _, s := range d.statistics {
+			if s.state == t.Name {
+				s.value.Raw = t.Data.Bytes
+			}
+		}
+	}
+}
+
+// epsilonOf is a batch norm's epsilon. op.BatchNorm would take 0 for its default.
+func epsilonOf(norm *G.Node) float32 {
+	return max(float32(stockNode{norm}.field("epsilon").Float()), math.SmallestNonzeroFloat32)
+}
+
+// normByBatch normalises by the batch's statistics in training. Each row of the batch has so many consecutive
+// positions in the operand's first dimension.
+func (d *description) normByBatch(c *chain, norm, mean, variance *G.Node, repeats int) *G.Node {
+	x, shape, mask := childrenOf(norm)[0], norm.Shape(), d.mask
+	if shape[0] != d.rows {
+		mask = c.reshape(c.broadcast(c.reshape(mask, 1, d.rows, 1), shape[0]/d.rows/repeats, d.rows, repeats), shape[0])
+	}
+	perSample, momentum := shape.TotalSize()/shape[1]/d.rows, stockNode{norm}.field("momentum").Float()
+	moments := c.apply(op.BatchMoments{}, x, mask, mean)
+	d.Learn = append(d.Learn, Learning{
+		From: moments, States: G.Nodes{mean, variance},
+		Update: func(states [][]float32, sum []float32, samples int) {
+			op.Track(sum, float64(samples*perSample), momentum, states[0], states[1])
+		},
+	})
+	all := c.apply(op.AllSum{}, moments)
+	gain, offset := filled(d.graph, shape[1], 1), filled(d.graph, shape[1], 0)
+	return c.apply(op.BatchNorm{Eps: epsilonOf(norm), Sync: true}, x, mask, all, gain, offset, mean, variance)
+}
+
+// normByStatistics normalises by the running statistics, in training too.
+func (d *description) normByStatistics(c *chain, norm, mean, variance *G.Node) *G.Node {
+	shape := norm.Shape()
+	channels := slices.Repeat([]int{1}, len(shape))
+	channels[1] = shape[1]
+	spread := func(n *G.Node) *G.Node { return c.broadcast(c.reshape(n, channels...), shape...) }
+	deviation := c.apply(op.Pointwise{F: "sqrt"}, c.apply(op.Add{}, variance, filled(d.graph, shape[1], epsilonOf(norm))))
+	return c.apply(op.Pairwise{F: "/"}, c.apply(op.Pairwise{F: "-"}, childrenOf(norm)[0], spread(mean)), spread(deviation))
+}

@@ -1,0 +1,68 @@
+package graph
+
+import (
+	"errors"
+
+	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/op"
+	G "gorgonia.org/gorgonia"
+)
+
+// mostExtraRows bounds the search for a number of rows at which gorgonia keeps unnamed nodes apart.
+const mostExtraRows = 8
+
+// describeAtLeast is describe for the given number of rows or a few more, which become padding. More are
+// needed where an unnamed input would have the shape of another unnamed node, and often in place of a
+// single row, of which gorgonia makes scalars.
+func (s *source) describeAtLeast(rows int, params, states []worker.Tensor) (*description, error) {
+	if s.survey != nil && s.survey.scalar {
+		rows = max(rows, 2)
+	}
+	d, err := s.describe(rows, params, states)
+	if s.survey == nil && (errors.Is(err, errUnnamed) || errors.As(err, new(mergedError))) {
+		rows = unusualRows
+		d, err = s.describe(rows, params, states)
+	}
+	if err != nil && rows == 1 {
+		rows = 2
+		d, err = s.describe(rows, params, states)
+	}
+	for extra := 1; extra <= mostExtraRows && errors.As(err, new(mergedError)); extra++ {
+		d, err = s.describe(rows+extra, params, states)
+	}
+	return d, err
+}
+
+// trim masks all but the first rows, and returns the outputs and the losses of those.
+func (d *description) trim(rows int) (outputs, losses *G.Node, err error) {
+	if rows == d.rows {
+		return d.Outputs, d.Losses, nil
+	}
+	clear(d.memory[d.mask][rows:])
+	var c chain
+	first := op.Slice{End: rows, Step: 1}
+	if outputs = d.Outputs; outputs.Dims() > 0 && outputs.Shape()[0] == d.rows {
+		outputs = c.apply(first, outputs)
+	}
+	losses = c.apply(first, c.reshape(d.Losses, d.rows))
+	return outputs, losses, c.err
+}
+
+// pad copies the first row of each input to all but the first rows, so that their gradients are finite.
+func (d *description) pad(rows int) {
+	for _, n := range d.Inputs {
+		data := d.memory[n]
+		width := len(data) / d.rows
+		for at := rows * width; at < len(data); at += width {
+			copy(data[at:], data[:width])
+		}
+	}
+}
+
+// samples is the number of rows that are not padding.
+func (d *description) samples() (n float64) {
+	for _, weight := range d.memory[d.mask] {
+		n += float64(weight)
+	}
+	return n
+}

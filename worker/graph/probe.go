@@ -1,0 +1,270 @@
+package graph
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strings"
+
+	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/model"
+	"github.com/gorun-ml/gorun/worker/op"
+	"github.com/gorun-ml/gorun/worker/program"
+	G "gorgonia.org/gorgonia"
+	"gorgonia.org/tensor"
+)
+
+// probe computes some nodes of a graph for test inputs, in evaluation mode. By changing one row and watching the
+// others, it finds dependencies between rows whatever operator causes them.
+type probe struct {
+	d       *description
+	wanted  G.Nodes
+	pass    model.Pass
+	indices []worker.Index
+	period  int  // the test batch repeats after so many rows
+	whole   bool // all inputs get 0 or 1
+}
+
+// newProbe returns nil if the nodes can't be computed for test inputs.
+func (d *description) newProbe(wanted G.Nodes, period int) *probe {
+	l := newSchedule()
+	if err := l.WantAll(wanted...); err != nil {
+		return nil
+	}
+	pass, err := plan(l, d.memory, program.CPU{})
+	if err != nil {
+		return nil
+	}
+	p := &probe{d: d, wanted: wanted, pass: pass, indices: indicesOf(ancestors(wanted...), d.Inputs), period: period}
+	if p.run(-1, 0) != nil {
+		return p
+	}
+	p.whole = true // some input is used as an index
+	if p.run(-1, 0) != nil {
+		return p
+	}
+	p.close()
+	return nil
+}
+
+// close resets the inputs and the mask.
+func (p *probe) close() {
+	for _, n := range p.d.Inputs {
+		clear(p.d.memory[n])
+	}
+	for i := range p.d.rows {
+		p.d.memory[p.d.mask][i] = 1
+	}
+	_ = p.pass.Close() // a pass on the CPU has nothing to release
+}
+
+// run computes the wanted nodes, or returns nil if an operator fails. The given row, if any, is masked. With
+// a direction of ±1, it gets the values of the other rows, shifted one way or the other.
+func (p *probe) run(row int, direction float32) map[*G.Node][]float32 {
+	d := p.d
+	for r := range d.rows {
+		d.memory[d.mask][r] = 1
+		if r == row {
+			d.memory[d.mask][r] = 0
+		}
+		for i, n := range d.Inputs {
+			width := len(d.memory[n]) / d.rows
+			if r == row && direction != 0 {
+				p.fill(d.memory[n][r*width:][:width], i, (r+1)%p.period, direction)
+			} else {
+				p.fill(d.memory[n][r*width:][:width], i, r%p.period, 0)
+			}
+		}
+	}
+	if err := p.pass.Run(op.Draw{}, nil); err != nil {
+		return nil
+	}
+	values := make(map[*G.Node][]float32)
+	for i, n := range p.wanted {
+		data, _ := p.pass.Read(i) // a program has no error here
+		values[n] = slices.Clone(data)
+	}
+	return values
+}
+
+// fill writes a test sample for an input: values between 0 and 1, or for an index 0 or 1.
+func (p *probe) fill(to []float32, input, sample int, direction float32) {
+	random := rand.New(rand.NewPCG(uint64(input), uint64(sample)))
+	for i := range to {
+		value, shift := 0.35+0.3*random.Float32(), 0.6*random.Float32()-0.3
+		switch below := p.indices[input].Below; {
+		case below == 1:
+			to[i] = 0
+		case below == 0 && !p.whole:
+			to[i] = value + direction*shift
+		case direction == 0 && value < 0.5, direction*shift < 0:
+			to[i] = 0
+		default:
+			to[i] = 1
+		}
+	}
+}
+
+// influence marks the elements of the wanted nodes that change with a row of the inputs.
+func (p *probe) influence(row int) map[*G.Node][]bool {
+	const tolerance = 2e-5 // leaves room for rounding, as where a softmax subtracts the largest value of the batch
+	changed := make(map[*G.Node][]bool)
+	before := p.run(row, 0)
+	for _, direction := range []float32{1, -1} {
+		after := p.run(row, direction)
+		for n, values := range before {
+			if changed[n] == nil {
+				changed[n] = make([]bool, len(values))
+			}
+			limit := tolerance * largest(values)
+			for i, v := range after[n] {
+				changed[n][i] = changed[n][i] || math.Abs(float64(v-values[i])) > limit
+			}
+		}
+	}
+	return changed
+}
+
+// largest is the largest finite magnitude among the values.
+func largest(values []float32) (most float64) {
+	for _, v := range values {
+		if size := math.Abs(float64(v)); size > most && !math.IsInf(size, 0) {
+			most = size
+		}
+	}
+	return most
+}
+
+// enliven changes weights that would hide how the outputs depend on the inputs, until restore is called.
+// Small parameters are scaled up by a power of two, which can be undone exactly, and tensors that are all 0
+// or not set yet get random values.
+func (d *description) enliven() (restore func()) {
+	var undo []func()
+	random := rand.New(rand.NewPCG(1, 2))
+	for i, n := range slices.Concat(d.Params, d.States) {
+		data, trained := d.memory[n], i < len(d.Params)
+		usual := 1 / math.Sqrt(float64(slices.Max(append(n.Shape(), 1))))
+		most := largest(data)
+		switch {
+		case n.Dtype() != tensor.Float32:
+		case most == 0 && !slices.ContainsFunc(data, func(v float32) bool { return math.Float32bits(v) != math.Float32bits(data[0]) }):
+			was := data[0]
+			for j := range data {
+				if data[j] = 0.5 + random.Float32()/2; trained && len(data) > 1 {
+					data[j] = float32(usual * random.NormFloat64())
+				}
+			}
+			undo = append(undo, func() {
+				for j := range data {
+					data[j] = was
+				}
+			})
+		case trained && most > 1e-20 && most < usual/2:
+			by := float32(math.Exp2(math.Ceil(math.Log2(usual / most))))
+			scale := func(by float32) {
+				for j := range data {
+					data[j] *= by
+				}
+			}
+			scale(by)
+			undo = append(undo, func() { scale(1 / by) })
+		}
+	}
+	return func() {
+		for _, f := range undo {
+			f()
+		}
+	}
+}
+
+// rowCheck is a node each of whose elements must depend on one row only.
+type rowCheck struct {
+	node       *G.Node
+	label      string
+	candidates []stride
+}
+
+// checkRowsApart returns the stride of each node, or an error if rows depend on each other. Rows that Mask
+// excludes don't count, and neither do graphs that sum over all ranks with op.AllSum.
+func (d *description) checkRowsApart(checks []rowCheck) (map[*G.Node]stride, error) {
+	var wanted G.Nodes
+	for _, c := range checks {
+		wanted = append(wanted, c.node)
+	}
+	var first, last map[*G.Node][]bool
+	if p := d.newProbe(wanted, d.rows); p != nil {
+		first, last = p.influence(0), p.influence(d.rows-1)
+		p.close()
+	}
+	within := func(changed []bool, s stride, row int) bool {
+		for i, c := range changed {
+			if c && i/int(s)%d.rows != row {
+				return false
+			}
+		}
+		return true
+	}
+	strides := make(map[*G.Node]stride)
+	for _, c := range checks {
+		i := slices.IndexFunc(c.candidates, func(s stride) bool {
+			return within(first[c.node], s, 0) && within(last[c.node], s, d.rows-1)
+		})
+		if i < 0 && !slices.ContainsFunc(ancestors(c.node), sumsOverRanks) {
+			return nil, fmt.Errorf("%s depends on other rows of the batch%s, so the result would change with the number "+
+				"of ranks: use G.BatchNorm or graph.Mask with op.AllSum, %s", c.label, d.blame(c.node), orOwnLoop)
+		}
+		strides[c.node] = c.candidates[max(i, 0)]
+	}
+	return strides, nil
+}
+
+// sumsOverRanks reports whether n is an op.AllSum other than that of a batch norm.
+func sumsOverRanks(n *G.Node) bool {
+	is := func(n *G.Node, o op.Op) bool {
+		a, ok := n.Op().(*opAdapter)
+		return ok && a.Op == o
+	}
+	return is(n, op.AllSum{}) && !is(childrenOf(n)[0], op.BatchMoments{})
+}
+
+// blame names the first operator on the way to root that combines two rows, as a phrase. It returns nothing if
+// rows are only moved.
+func (d *description) blame(root *G.Node) string {
+	computed := slices.DeleteFunc(ancestors(root), func(n *G.Node) bool { return len(childrenOf(n)) == 0 })
+	p := d.newProbe(computed, d.rows)
+	if p == nil {
+		return ""
+	}
+	defer p.close()
+	first, last := p.influence(0), p.influence(d.rows-1)
+	for _, n := range computed {
+		for i, changed := range first[n] {
+			if changed && last[n] != nil && last[n][i] {
+				return " through " + callOf(n)
+			}
+		}
+	}
+	return ""
+}
+
+// binaryCalls maps the signs of gorgonia's binary operators to the functions that create them.
+var binaryCalls = map[string]string{"+": "Add", "-": "Sub", "*": "HadamardProd", "/": "Div", "^": "Pow"}
+
+// callOf names the function that has made n.
+func callOf(n *G.Node) string {
+	f := functionOf(n)
+	switch {
+	case typeOf(n) == "sumOp":
+		return "G.Sum or G.Mean"
+	case f == "ln":
+		return "G.Log"
+	case binaryCalls[f] != "":
+		return "G." + binaryCalls[f]
+	case typeOf(n) == "elemUnaryOp":
+		return "G." + strings.ToUpper(f[:1]) + f[1:]
+	case stock[typeOf(n)].call != "":
+		return stock[typeOf(n)].call
+	}
+	return fallback{n}.String()
+}

@@ -1,0 +1,155 @@
+package graph
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"weak"
+
+	"github.com/gorun-ml/gorun/worker/model"
+	G "gorgonia.org/gorgonia"
+	"gorgonia.org/tensor"
+)
+
+// read is a call of gorgonia.Read.
+type read struct {
+	node *G.Node
+	into *G.Value
+	key  readKey
+}
+
+// readKey identifies a call of gorgonia.Read in all graphs that have equally many.
+type readKey struct{ position, count int }
+
+// findReads lists the calls of gorgonia.Read that can be honoured, and leaves a notice for the others.
+func (d *description) findReads() {
+	var all []read
+	for _, n := range d.graph.AllNodes() {
+		if typeOf(n) == "readOp" {
+			all = append(all, read{node: childrenOf(n)[0], into: (*G.Value)(stockNode{n}.field("into").UnsafePointer())})
+		}
+	}
+	known := d.listed()
+	for _, n := range ancestors(d.needed()...) {
+		known[n] = true
+	}
+	for i, r := range all {
+		r.key = readKey{i, len(all)}
+		if why := unreadable(r.node, known); why != "" {
+			d.skipRead(r, why)
+		} else if r.into != nil {
+			d.reads = append(d.reads, r)
+		}
+	}
+}
+
+// unreadable says why n can't be computed in addition to the known nodes, or nothing.
+func unreadable(n *G.Node, known map[*G.Node]bool) string {
+	extra := slices.DeleteFunc(ancestors(n), func(n *G.Node) bool { return known[n] })
+	if n.Dtype() != tensor.Float32 && !isInteger(n) {
+		return fmt.Sprintf("it is %v", n.Dtype())
+	}
+	for _, e := range extra {
+		switch {
+		case len(childrenOf(e)) > 0 && len(e.DerivOf()) > 0:
+			return "it depends on a result of G.Grad"
+		case e.IsVar() && e.Value() == nil && givenName(e) != maskName:
+			return cmp.Or(givenName(e), "a node that it depends on") + " has no value"
+		}
+	}
+	if err := refuse(ancestors(n)); err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
+func (d *description) skipRead(r read, why string) {
+	d.notices = append(d.notices, fmt.Sprintf("G.Read of %s sets nothing: %s", r.node.Name(), why))
+}
+
+// wantReads has the training pass compute all nodes that are read.
+func (d *description) wantReads(train *schedule) error {
+	for _, r := range d.reads {
+		if r.node == d.cost {
+			continue
+		}
+		alone := newSchedule()
+		_, err := alone.Want(r.node)
+		if err == nil {
+			_, err = lower(alone, d.memory)
+		}
+		if err != nil {
+			d.skipRead(r, err.Error())
+			continue
+		}
+		if _, err := train.Want(r.node); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// keepReads has a pass keep the nodes that are read, as far as it computes them anyway.
+func (d *description) keepReads(l *schedule) error {
+	computed := ancestors(l.Wanted...)
+	for _, r := range d.reads {
+		n := r.node
+		if n == d.cost {
+			n = d.Losses
+		}
+		if !slices.Contains(computed, n) {
+			continue
+		}
+		if _, err := l.Want(n); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addReads registers the variables that a call of build reads into.
+func (b *bindings) addReads(reads []read) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.readers == nil {
+		b.readers = make(map[readKey][]weak.Pointer[G.Value])
+	}
+	for _, r := range reads {
+		into := weak.Make(r.into)
+		others := slices.DeleteFunc(b.readers[r.key], func(p weak.Pointer[G.Value]) bool { return p == into || p.Value() == nil })
+		b.readers[r.key] = append(others, into)
+	}
+}
+
+// deliver stores what a pass has computed in the variables that any call of build reads into.
+func (s *source) deliver(d *description, l *schedule, p model.Pass) error {
+	for _, r := range d.reads {
+		n := r.node
+		if n == d.cost {
+			n = d.Losses
+		}
+		i := slices.Index(l.Wanted, n)
+		if i < 0 {
+			continue
+		}
+		data, err := p.Read(i)
+		if err != nil {
+			return fmt.Errorf("G.Read of %s: %w", r.node.Name(), err)
+		}
+		if r.node == d.cost {
+			data = []float32{d.meanLoss(data)}
+		}
+		s.bindings.store(r.key, valueLike(r.node, data))
+	}
+	return nil
+}
+
+func (b *bindings) store(key readKey, value G.Value) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, p := range b.readers[key] {
+		if into := p.Value(); into != nil {
+			*into = value
+		}
+	}
+}

@@ -256,7 +256,8 @@ func (t target) build(ctx context.Context, program, folder string, gpu bool, to 
 // siblingsHint explains an undefined name in a .go file whose package has other files, which the
 // build has left out. In other cases it returns "".
 func (t target) siblingsHint(program, said string) string {
-	if !strings.HasSuffix(t.pkg, ".go") || !strings.Contains(said, " undefined") {
+	missing := strings.Contains(said, " undefined") || strings.Contains(said, "function main is undeclared")
+	if !strings.HasSuffix(t.pkg, ".go") || !missing {
 		return ""
 	}
 	dir := filepath.Dir(program)

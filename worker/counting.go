@@ -21,7 +21,7 @@ type Progress struct {
 
 // Sum is a step without gradients, for learners that count: it adds up vectors over all ranks, in place,
 // and calls apply, which changes State.Extra or calls Keep. Apply must do the same on every rank, and
-// must not communicate. Sum is collective.
+// must not communicate. Ranks compare what it has changed, and the job ends if they diverge. Sum is collective.
 //
 // The step is one like Train's: applied on all ranks or done again in the next generation, reported, and
 // followed by a checkpoint, a stop or a resize where one is due. Those two end the session with an error.
@@ -44,20 +44,21 @@ func (s *Session) Sum(vectors []kernels.Vector, apply func() Progress) error {
 		return err
 	}
 	all := s.word()
+	s.sumVerifier.mark(&all)
 	if err := s.meet(func() error { return s.comm.AllReduce(kernels.Of(all[:]), kernels.Max) }); err != nil {
 		return err
 	}
 	b := &s.ownBill
 	s.st.kept = s.st.kept.including(s.asked)
 	s.applying = true
-	progress := apply()
+	progress := s.sumVerifier.watch(s.st, all, apply)
 	s.applying = false
 	s.st.step++
 	s.p.at.Store(int64(s.jobStep()))
 	b.charge(&b.optimizer)
 
-	var err error
-	if !s.counts {
+	err := s.verifySum()
+	if err == nil && !s.counts {
 		s.counts, err = true, s.beginSaving()
 	}
 	if err == nil {

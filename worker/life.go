@@ -133,6 +133,7 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 		return s.fail(err)
 	}
 	s.reportAlgorithm()
+	s.beginVerifyingSums()
 	s.resumes, s.st.after.led = s.st.after.stage, s.rank == 0
 	s.ownBill.open(&s.p.doing.past)
 	if s.st.Foreign != nil {
@@ -162,6 +163,9 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 func (s *Session) finish() error {
 	if s.offerWhole(true); s.err != nil { // the program may use its model after Run
 		return s.err
+	}
+	if err := s.verifyLastSum(); err != nil {
+		return s.fail(err)
 	}
 	if err := s.saveSkipped(); err != nil {
 		return s.fail(err)

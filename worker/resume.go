@@ -67,6 +67,9 @@ func (s *Session) firstBy(read latest, restore func([]checkpoint.Tensor) error) 
 	if err := s.st.restoreAftermath(meta); err != nil {
 		return fmt.Errorf("%s: what followed its step: %w", path, err)
 	}
+	if err := s.st.restoreData(meta.Extra); err != nil {
+		return fmt.Errorf("%s: the digests of its data: %w", path, err)
+	}
 	if meta.Step > 0 && s.st.Model != nil {
 		b := Sampler{Seed: meta.Seed}
 		b.Samples, _ = strconv.Atoi(meta.Extra["samples"])

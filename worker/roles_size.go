@@ -78,6 +78,9 @@ func (s *Session) synchronise() error {
 		t.s = s
 	}
 	layout, r := s.st.layout()+s.p.common(), s.st.roles
+	if s.st.SkipDataCheck {
+		layout += "SkipDataCheck set\n"
+	}
 	if r == nil {
 		return synchronise(s.comm, s.st, layout, s.first)
 	}

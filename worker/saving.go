@@ -386,6 +386,7 @@ func (s *Session) meta(epoch int) checkpoint.Meta {
 	m.Model = strconv.FormatUint(digest(s.st.layout()), 16)
 	m.Extra["links"] = string(probe.Encode(s.links)) // for who wants to know in which order was summed
 	s.p.phases.note(m)
+	s.st.data.store(m.Extra)
 	if s.st.position != (position{}) {
 		s.st.position.store(m)
 	}

@@ -60,6 +60,10 @@ type Session struct {
 	calls      int      // of Evaluate since
 	err        error
 
+	loops       int          // loops over Steps that have begun
+	dataChecked int          // the last of them whose data was compared
+	sumVerifier *sumVerifier // nil unless the steps of Sum are verified
+
 	held     control.Report // of the last step, until it is sent
 	ownBill  bill           // of the step under way, where the state has no Model
 	asked    []string       // names that Kept was called with

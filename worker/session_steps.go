@@ -22,6 +22,7 @@ func (s *Session) Steps(p Sampler) iter.Seq[Step] {
 			return
 		}
 		s.inLoop, s.skipped = true, nil
+		s.loops++
 		defer func() { s.inLoop = false }()
 		defer s.exitLoop()
 		if yield = s.enterLoop(yield); s.err != nil {

@@ -50,6 +50,9 @@ func (s *Session) train(step Step, read []Row) (loss float64, err error) {
 		return 0, s.fail(err)
 	}
 	all, err := s.step(step, row)
+	if err == nil {
+		err = s.checkData(step, row)
+	}
 	if err != nil {
 		return 0, s.fail(err)
 	}

@@ -71,7 +71,12 @@ type State struct {
 	BFloat16 bool
 	// Network is how the ranks communicate.
 	Network Network
-	// Extra is memory of the program's own that has to travel with the parameters.
+	// SkipDataCheck turns off the check that all ranks read the same data, for which each rank reads a few
+	// extra samples in the first step of a loop. Set it if ranks have different data on purpose, or if
+	// reading a sample has side effects.
+	SkipDataCheck bool
+	// Extra is memory of the program's own that has to travel with the parameters. In a program that steps by
+	// Session.Sum, it is compared between ranks.
 	Extra []Tensor
 	// Notes are kept in every checkpoint, for whoever reads them. It is called for each, and once
 	// before the first step.
@@ -114,9 +119,11 @@ type State struct {
 	best      weights
 	reported  values
 	bad       badSteps
-	scaling   scaling // where Wire is float16
-	shares    *shares // that the last session dealt from
-	noticed   bool    // the model's Notice was said
+	scaling   scaling     // where Wire is float16
+	shares    *shares     // that the last session dealt from
+	noticed   bool        // the model's Notice was said
+	data      *dataRecord // of the training data; nil if it was not checked
+	written   []bool      // of a sumVerifier, over all generations
 	placement *placement
 	scattered *scattered
 	copies    *[2]wholeCopy // on rank 0 of a divided model: of the weights that are trained, and of the chosen ones

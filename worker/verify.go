@@ -21,6 +21,7 @@ const mostMends = 3
 //
 // So the cost is the same in all steps, and after every steps all of it was compared. The
 // program's own tensors are not: they may be a rank's own until the program shares them.
+// Programs without a model have a sumVerifier instead.
 type stateVerifier struct {
 	tensors []Tensor // parameters, then the optimizer's
 	at      *placement
@@ -141,6 +142,17 @@ func (s *Session) mend() (mended bool, err error) {
 			return false, s.undecided(x)
 		}
 	}
+	if err := s.replaceMinority(splits, v.tensors); err != nil {
+		return false, err
+	}
+	if len(splits) > 0 {
+		s.Log("warning: before step %d, %s: replaced by what the other ranks hold; if it happens again, test the memory there", s.st.step+1, s.difference(splits))
+	}
+	return len(splits) > 0, nil
+}
+
+// replaceMinority gives the ranks in the minority of each split the majority's tensor. It is collective.
+func (s *Session) replaceMinority(splits []split, tensors []Tensor) error {
 	for _, x := range splits {
 		if slices.Contains(x.odd(), s.rank) {
 			s.st.ready, s.st.torn = false, true // should the rank that has it right be lost meanwhile
@@ -149,16 +161,13 @@ func (s *Session) mend() (mended bool, err error) {
 	for _, x := range splits {
 		from, _ := x.from()
 		if ranks := append([]int{from}, x.odd()...); slices.Contains(ranks, s.rank) {
-			if err := broadcastAmong(s.comm, ranks, v.tensors[x.tensor:][:1]); err != nil {
-				return false, fmt.Errorf("state %w", err)
+			if err := broadcastAmong(s.comm, ranks, tensors[x.tensor:][:1]); err != nil {
+				return fmt.Errorf("state %w", err)
 			}
 		}
 	}
 	s.st.ready, s.st.torn = true, false
-	if len(splits) > 0 {
-		s.Log("warning: before step %d, %s: replaced by what the other ranks hold; if it happens again, test the memory there", s.st.step+1, s.difference(splits))
-	}
-	return len(splits) > 0, nil
+	return nil
 }
 
 // alike lists the groups of ranks that must hold the same: all ranks, or the twins of each role.

@@ -32,6 +32,7 @@ type Seat struct {
 	Fabric transport.Fabric
 	Self   rendezvous.Member
 	Saves  control.Checkpointing
+	Guards control.Guards
 }
 
 type key struct{}

@@ -22,8 +22,9 @@ import (
 type Job struct {
 	Ranks int
 	// Main is a rank's program, which passes ctx to worker.Run.
-	Main  func(ctx context.Context) error
-	Saves control.Checkpointing
+	Main   func(ctx context.Context) error
+	Saves  control.Checkpointing
+	Guards control.Guards // the zero value compares nothing between ranks
 	// Heard is told of each report of a living rank, on that rank's goroutine.
 	Heard func(j *Job, r control.Report)
 
@@ -113,7 +114,7 @@ func (j *Job) filled(members []rendezvous.Member, n int) []rendezvous.Member {
 		r := &rank{job: j, self: rendezvous.Member{ID: id, Host: "h", Addr: id, Slot: len(j.all)}, fabric: j.network.Fabric(id), end: end}
 		j.all[id], members = r, append(members, r.self)
 		j.running.Go(func() {
-			r.ended(j.Main(seat.With(ctx, seat.Seat{Name: j.name, Job: r, Fabric: r.fabric, Self: r.self, Saves: j.Saves})))
+			r.ended(j.Main(seat.With(ctx, seat.Seat{Name: j.name, Job: r, Fabric: r.fabric, Self: r.self, Saves: j.Saves, Guards: j.Guards})))
 		})
 	}
 	return members

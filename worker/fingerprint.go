@@ -1,0 +1,193 @@
+package worker
+
+import (
+	"math"
+	"math/rand/v2"
+	"slices"
+	"time"
+)
+
+const (
+	probeCount  = 32                     // samples in a fingerprint
+	leastProbes = 4                      // samples that are read however long it takes
+	probeBudget = 500 * time.Millisecond // after which no further samples are read
+	// digestTolerance is how far two digests of the same row may be apart. It is well above the
+	// rounding differences between CPUs, and well below the effect of another class or token.
+	digestTolerance = 1e-3
+)
+
+// A fingerprint summarizes a data set. It has a digest of each input of a few samples, at
+// [probe*inputs + input]. NaN marks a sample that was not read, and +Inf an input that differed
+// between two reads of one sample, as it does with random augmentation.
+type fingerprint []float32
+
+var (
+	unreadDigest = float32(math.NaN())
+	randomDigest = float32(math.Inf(1))
+)
+
+func isUnread(digest float32) bool { return math.IsNaN(float64(digest)) }
+
+// probeSamples returns the samples that stand for a data set of n. Each prefix of them is spread over
+// the whole set, and no period of the data, such as alternating classes, lines up with them.
+func probeSamples(n int) []int {
+	var samples []int
+	for i := 0; len(samples) < min(n, probeCount); i++ {
+		_, fraction := math.Modf(float64(float64(i) * math.Phi))
+		sample := int(fraction * float64(n))
+		if !slices.Contains(samples, sample) {
+			samples = append(samples, sample)
+		}
+	}
+	return samples
+}
+
+// rowDigest projects row onto a fixed random direction. Unlike a hash, it changes little when the
+// values change little. The logarithm keeps a column of large values from hiding the other columns.
+// Checkpoints hold these digests, so the function must not change.
+func rowDigest(row []float32) float32 {
+	const largest = 100 // above the logarithm of every finite float32
+	weights := rand.NewPCG(1, 2)
+	sum := 0.0
+	for _, v := range row {
+		bits := weights.Uint64()
+		weight := 0.5 + float64(bits>>11)/(1<<53)
+		if bits&1 == 1 {
+			weight = -weight
+		}
+		x := float64(v)
+		if math.IsNaN(x) {
+			sum += 2 * largest * weight
+		} else {
+			sum += math.Copysign(min(math.Log1p(math.Abs(x)), largest), x) * weight
+		}
+	}
+	return float32(sum / math.Sqrt(float64(max(len(row), 1))))
+}
+
+func digestsDiffer(a, b float32) bool { return math.Abs(float64(a-b)) > digestTolerance }
+
+// prober takes the fingerprint of a data set on one rank.
+type prober struct {
+	read    Row
+	samples []int
+	rows    [][]float32 // one per input
+	digests fingerprint
+}
+
+func newProber(read Row, samples int, widths []int) *prober {
+	p := &prober{read: read, samples: probeSamples(samples)}
+	for _, width := range widths {
+		p.rows = append(p.rows, make([]float32, width))
+	}
+	p.digests = slices.Repeat(fingerprint{unreadDigest}, len(p.samples)*len(widths))
+	return p
+}
+
+// digestsOf returns the part of the fingerprint that belongs to a probe.
+func (p *prober) digestsOf(probe int) []float32 { return p.digests[probe*len(p.rows):][:len(p.rows)] }
+
+// readAll reads each sample twice. It stops at the first failure, when all inputs have turned out to
+// be random, or when more returns false, so that it disturbs an unusual reader as little as possible.
+func (p *prober) readAll(more func() bool) {
+	random := make([]bool, len(p.rows))
+	for probe := range p.samples {
+		if !more() && probe >= leastProbes || !p.readProbe(probe, 2) {
+			return
+		}
+		for input, digest := range p.digestsOf(probe) {
+			random[input] = random[input] || digest == randomDigest
+		}
+		if !slices.Contains(random, false) {
+			return
+		}
+	}
+}
+
+// readProbe reads a sample several times, and reports whether that succeeded.
+func (p *prober) readProbe(probe, times int) bool {
+	digests := p.digestsOf(probe)
+	for range times {
+		if !p.tryRead(p.samples[probe]) {
+			p.forget(probe)
+			return false
+		}
+		for input, row := range p.rows {
+			digest := rowDigest(row)
+			if isUnread(digests[input]) {
+				digests[input] = digest
+			} else if digest != digests[input] {
+				digests[input] = randomDigest
+			}
+		}
+	}
+	return true
+}
+
+// tryRead reports whether the reader returned without an error or a panic. A reader need not be able
+// to read other ranks' samples, and a broken one fails again in the step that needs the sample.
+func (p *prober) tryRead(sample int) (ok bool) {
+	defer func() { _ = recover() }()
+	for _, row := range p.rows {
+		clear(row)
+	}
+	return p.read(sample, slices.Clone(p.rows)...) == nil
+}
+
+func (p *prober) forget(probe int) {
+	for input := range p.rows {
+		p.digestsOf(probe)[input] = unreadDigest
+	}
+}
+
+// forgetDefaults forgets the samples outside of share if they are all the same. Such a reader has only
+// loaded its share, and answers with zeros or another default for the rest.
+func (p *prober) forgetDefaults(share []int) {
+	var outside []int
+	for probe, sample := range p.samples {
+		if slices.Contains(share, sample) || slices.ContainsFunc(p.digestsOf(probe), isUnread) {
+			continue
+		}
+		outside = append(outside, probe)
+		if !slices.Equal(p.digestsOf(probe), p.digestsOf(outside[0])) {
+			return
+		}
+	}
+	for _, probe := range outside {
+		p.forget(probe)
+	}
+}
+
+// dataDifference is an input of a probe that is not the same in all fingerprints.
+type dataDifference struct {
+	probe, input int
+	reference    int   // the first fingerprint that has the probe
+	others       []int // the fingerprints that differ from it
+}
+
+// compareFingerprints returns the first difference between fingerprints of one length, or nil. It
+// ignores inputs that are random in any of them.
+func compareFingerprints(all []fingerprint, inputs int) *dataDifference {
+	random := make([]bool, inputs)
+	for _, f := range all {
+		for at, digest := range f {
+			random[at%inputs] = random[at%inputs] || digest == randomDigest
+		}
+	}
+	for at := range all[0] {
+		reference := slices.IndexFunc(all, func(f fingerprint) bool { return !isUnread(f[at]) })
+		if reference < 0 || random[at%inputs] {
+			continue
+		}
+		var others []int
+		for i, f := range all {
+			if digestsDiffer(f[at], all[reference][at]) {
+				others = append(others, i)
+			}
+		}
+		if others != nil {
+			return &dataDifference{at / inputs, at % inputs, reference, others}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,226 @@
+package worker
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/gorun-ml/gorun/kernels"
+)
+
+// confirmReads is how often a sample that differs is read again. Two reads do not reveal an
+// augmentation that is applied only now and then.
+const confirmReads = 16
+
+const dataCauses = "the usual causes are iteration over a Go map, an unseeded shuffle, and different files"
+
+// dataNote is the key of a dataRecord in a checkpoint's notes.
+const dataNote = "data_digests"
+
+// dataRecord is the fingerprint of the training data, as checkpoints keep it.
+type dataRecord struct {
+	Series  int    `json:"series"`
+	Loop    int    `json:"loop"`    // counts the program's loops over Steps, from 1
+	Digests []byte `json:"digests"` // a fingerprint
+
+	resumed bool // it is from a checkpoint, and has not been compared yet
+}
+
+// store adds r to the notes of a checkpoint. A nil record adds nothing.
+func (r *dataRecord) store(notes map[string]string) {
+	if r != nil {
+		text, _ := json.Marshal(r) // numbers and bytes cannot fail
+		notes[dataNote] = string(text)
+	}
+}
+
+// restoreData takes the record from a checkpoint's notes, if there is one. A process that has
+// trained already keeps its own.
+func (st *State) restoreData(notes map[string]string) error {
+	text, ok := notes[dataNote]
+	if !ok || st.data != nil && !st.data.resumed {
+		return nil
+	}
+	st.data = &dataRecord{resumed: true}
+	return json.Unmarshal([]byte(text), st.data)
+}
+
+// checkData refuses a job whose ranks read different data, or whose data is not that of the checkpoint
+// it resumes from. read is Train's reader, or nil for the sampler's Data. It is collective.
+//
+// It runs in a loop's first step of each generation, before that step is applied. The step's own
+// reads come first, so a reader that walks through a preloaded batch is not disturbed.
+func (s *Session) checkData(step Step, read Row) error {
+	if s.dataChecked == s.loops {
+		return nil
+	}
+	s.dataChecked = s.loops
+	inputs := len(s.stepper.feed.inputs)
+	if s.st.SkipDataCheck || s.p.guards.VerifyEvery == 0 || inputs == 0 || s.size == 1 && s.p.saves.Dir == "" {
+		s.st.data = nil
+		return nil
+	}
+	defer s.stepper.bill.charge(&s.stepper.bill.other)
+	if err := s.compareSettings(); err != nil {
+		return err
+	}
+	var train *prober
+	if read == nil {
+		train = s.probe(s.shares.Data.Row, s.shares.Samples)
+	} else {
+		train = s.probe(read, s.shares.Samples)
+		train.forgetDefaults(step.Samples)
+	}
+	if err := s.compareRanks(train, "training"); err != nil {
+		return err
+	}
+	if r := s.st.record; r != nil && s.size > 1 {
+		if err := s.compareRanks(s.probe(r.Data.Row, r.Data.Len()), "validation"); err != nil {
+			return err
+		}
+	}
+	if s.p.saves.Dir == "" {
+		return nil
+	}
+	if err := s.compareCheckpoint(train, read == nil); err != nil {
+		return err
+	}
+	s.st.data = &dataRecord{Series: s.series, Loop: s.loops, Digests: kernels.Of([]float32(train.digests)).Bytes}
+	return nil
+}
+
+// probe takes this rank's fingerprint of a data set.
+func (s *Session) probe(read Row, samples int) *prober {
+	p, began := newProber(read, samples, s.stepper.feed.widths()), time.Now()
+	p.readAll(func() bool {
+		s.p.doing.set(works)
+		return time.Since(began) < probeBudget
+	})
+	return p
+}
+
+// gatherAll returns own of every rank, which must all have one length. It is collective.
+func gatherAll[T int64 | float32](s *Session, own []T) ([]T, error) {
+	s.Waiting(true)
+	defer s.Waiting(false)
+	all := make([]T, len(own)*s.size)
+	err := s.comm.AllGather(kernels.Of(all), kernels.Of(own))
+	return all, err
+}
+
+// compareSettings returns an error unless all ranks have the same number of training and validation
+// samples. It warns if their samplers have different seeds. It is collective.
+func (s *Session) compareSettings() error {
+	const training, validation, seed = 0, 1, 2
+	own := []int64{training: int64(s.shares.Samples), seed: int64(s.shares.Seed)}
+	if r := s.st.record; r != nil {
+		own[validation] = int64(r.Data.Len())
+	}
+	all, err := gatherAll(s, own)
+	if err != nil {
+		return err
+	}
+	for _, x := range compare(all, s.size) {
+		a, b := x.groups[0][0], x.groups[1][0]
+		if x.tensor == seed {
+			s.Log("warning: ranks %d and %d have different values of Sampler.Seed, so an epoch repeats some samples and misses others", a, b)
+			continue
+		}
+		set := [...]string{training: "training", validation: "validation"}[x.tensor]
+		return differentData(b, fmt.Sprintf("rank %d has %d %s samples and rank %d has %d; check that they have the same files",
+			a, all[a*len(own)+x.tensor], set, b, all[b*len(own)+x.tensor]))
+	}
+	return nil
+}
+
+func differentData(rank int, detail string) error {
+	err := fmt.Errorf("ranks read different data: %s (if this is intended, set State.SkipDataCheck)", detail)
+	return BadInput(disagreement{rank, err})
+}
+
+// compareRanks returns an error if the ranks' fingerprints differ. It is collective.
+func (s *Session) compareRanks(p *prober, set string) error {
+	d, err := s.confirmedDifference(p, func(all []fingerprint) []fingerprint { return all })
+	if d == nil {
+		return err
+	}
+	odd := d.others[0]
+	if len(d.others) > s.size/2 {
+		odd = d.reference
+	}
+	return differentData(odd, fmt.Sprintf("input %s of %s sample %d differs between rank %d and %s; %s",
+		s.stepper.feed.inputs[d.input].name, set, p.samples[d.probe], d.reference, listRanks(d.others), dataCauses))
+}
+
+// confirmedDifference gathers the ranks' fingerprints and compares those that pick returns. It returns
+// a difference only if it is still there after the sample was read again. It is collective.
+func (s *Session) confirmedDifference(p *prober, pick func(ranks []fingerprint) []fingerprint) (*dataDifference, error) {
+	var suspected *dataDifference
+	for { // each round either confirms a difference or removes it
+		flat, err := gatherAll(s, []float32(p.digests))
+		if err != nil {
+			return nil, err
+		}
+		d := compareFingerprints(pick(slices.Collect(slices.Chunk(fingerprint(flat), len(p.digests)))), len(p.rows))
+		if d == nil || suspected != nil && d.probe == suspected.probe && d.input == suspected.input {
+			return d, nil
+		}
+		suspected = d
+		if !isUnread(p.digestsOf(d.probe)[d.input]) {
+			p.readProbe(d.probe, confirmReads)
+		}
+	}
+}
+
+// compareCheckpoint compares the training data with that of the checkpoint that the job has just resumed
+// from, if any. It is collective.
+//
+// A difference is an error only if fixed is set, which means that the samples come from a Data, and the
+// loop is the one that saved the checkpoint. Train's reader may depend on the step, and another loop may
+// have other data, so in those cases it is a warning.
+func (s *Session) compareCheckpoint(p *prober, fixed bool) error {
+	saved := make(fingerprint, len(p.digests))
+	loop := int64(0)
+	if r := s.st.data; r != nil && r.resumed && r.Series == s.series && len(r.Digests) == 4*len(saved) {
+		copy(kernels.Of([]float32(saved)).Bytes, r.Digests)
+		loop = int64(r.Loop)
+	}
+	loops, err := gatherAll(s, []int64{loop})
+	holder := slices.IndexFunc(loops, func(n int64) bool { return n > 0 }) // only one rank reads a checkpoint
+	if err != nil || holder < 0 {
+		return err
+	}
+	if err := s.comm.Broadcast(kernels.Of([]float32(saved)), holder); err != nil {
+		return err
+	}
+	d, err := s.confirmedDifference(p, func(ranks []fingerprint) []fingerprint { return append(ranks, saved) })
+	if d == nil {
+		return err
+	}
+	detail := fmt.Sprintf("input %s of training sample %d is not what it was before the checkpoint of step %d; %s",
+		s.stepper.feed.inputs[d.input].name, p.samples[d.probe], s.jobStep(), dataCauses)
+	if !fixed || loops[holder] != int64(s.loops) {
+		s.Log("warning: %s (ignore this if the samples are meant to change)", detail)
+		return nil
+	}
+	return BadInput(disagreement{holder, fmt.Errorf("%s (if the change is intended, resume once with --verify-every 0)", detail)})
+}
+
+// listRanks names ranks, or the first few of many.
+func listRanks(ranks []int) string {
+	const most = 4
+	var names []string
+	for _, rank := range ranks[:min(len(ranks), most)] {
+		names = append(names, strconv.Itoa(rank))
+	}
+	switch {
+	case len(ranks) == 1:
+		return "rank " + names[0]
+	case len(ranks) > most:
+		return fmt.Sprintf("ranks %s and %d more", strings.Join(names, ", "), len(ranks)-most)
+	}
+	return "ranks " + strings.Join(names, ", ")
+}

@@ -1,0 +1,216 @@
+package worker
+
+import (
+	"fmt"
+	"runtime"
+	"slices"
+
+	"github.com/gorun-ml/gorun/kernels"
+	"golang.org/x/sys/cpu"
+)
+
+// fullChecks is how many steps of Sum compare the whole state at the start of a generation and after a
+// repair. State that a new rank did not receive shows in these steps.
+const fullChecks = 3
+
+// sumVerifier compares State.Extra and the kept data of a program that steps by Sum.
+//
+// Like stateVerifier it hashes another part of the state in each step, and the next step's control word
+// carries the hash. It hashes before and after apply, because only what apply writes must be the same
+// on all ranks: a program may use other tensors of Extra for values of its own.
+type sumVerifier struct {
+	every    int
+	full     int   // steps that still compare everything
+	hash     int64 // of the last step's part
+	repaired bool  // a rank's tensors were replaced in this generation
+
+	// These have an entry per tensor of Extra, and a last one for all kept data.
+	before, after []int64
+	written       []bool // apply has changed it on this rank
+	ignored       []bool // it may differ, and a warning has said so
+}
+
+// beginVerifyingSums readies the verifier for a new generation. It stays nil if nothing is to be compared.
+func (s *Session) beginVerifyingSums() {
+	st := s.st
+	if st.Model != nil || st.Foreign != nil || s.size == 1 || s.p.guards.VerifyEvery == 0 {
+		return
+	}
+	n := len(st.all) + 1
+	if st.written == nil {
+		st.written = make([]bool, n)
+		st.written[n-1] = true // only apply may call Keep
+	}
+	s.sumVerifier = &sumVerifier{
+		every: s.p.guards.VerifyEvery, full: fullChecks,
+		before: make([]int64, n), after: make([]int64, n), written: st.written, ignored: make([]bool, n),
+	}
+}
+
+// hashParts hashes part number part of parts of each tensor into hashes.
+func (v *sumVerifier) hashParts(hashes []int64, st *State, part, parts int) {
+	hash := func(seed uint32, data []byte) int64 {
+		return int64(kernels.CRC32C(seed, data[len(data)*part/parts:len(data)*(part+1)/parts]))
+	}
+	clear(hashes)
+	for i, t := range st.all {
+		if !v.ignored[i] {
+			hashes[i] = hash(0, t.Data.Bytes)
+		}
+	}
+	last := len(st.all)
+	for _, e := range st.kept {
+		if e.data != nil && !v.ignored[last] {
+			hashes[last] += hash(uint32(len(e.data)), e.data) // a sum, because the entries' order does not matter
+		}
+	}
+}
+
+// mark puts the hash of the last step into a control word.
+func (v *sumVerifier) mark(w *word) {
+	if v != nil {
+		w[wordHash], w[wordInverse] = v.hash, ^v.hash
+	}
+}
+
+// watch calls apply, and hashes the state around it. all is the step's control word.
+func (v *sumVerifier) watch(st *State, all word, apply func() Progress) Progress {
+	if v == nil {
+		return apply()
+	}
+	if all[wordHash] != ^all[wordInverse] || all[wordStop] != 0 {
+		v.full = max(v.full, 1)
+	}
+	part, parts := st.step%v.every, v.every
+	if v.full > 0 {
+		part, parts = 0, 1
+	}
+	v.hashParts(v.before, st, part, parts)
+	progress := apply()
+	v.hashParts(v.after, st, part, parts)
+	v.hash = 0
+	for i, hash := range v.after {
+		v.written[i] = v.written[i] || hash != v.before[i]
+		v.hash = v.hash*31 + hash
+	}
+	return progress
+}
+
+// verifySum compares the whole state after a step of Sum, if that is due. It is collective.
+func (s *Session) verifySum() error {
+	v := s.sumVerifier
+	if v == nil || v.full == 0 {
+		return nil
+	}
+	v.full, v.hash = v.full-1, 0
+	return s.compareSums(!v.repaired)
+}
+
+// verifyLastSum compares the state that the program has ended with. It is too late for a repair: the
+// program has used that state. It is collective.
+func (s *Session) verifyLastSum() error {
+	v := s.sumVerifier
+	if v == nil || s.st.step == 0 {
+		return nil
+	}
+	v.hashParts(v.after, s.st, 0, 1)
+	return s.compareSums(false)
+}
+
+// compareSums compares the ranks' hashes of the whole state. Ranks in the minority get the majority's
+// tensors. The job then continues if mayContinue is set, and otherwise ends with a state that can be saved.
+// It is collective.
+func (s *Session) compareSums(mayContinue bool) error {
+	v := s.sumVerifier
+	splits, err := s.sumSplits()
+	if len(splits) == 0 {
+		return err
+	}
+	first := splits[0]
+	failure := disagreement{first.odd()[0], fmt.Errorf(
+		"ranks have diverged: %s; the usual cause is state that is not in State.Extra, such as a solver's moments, "+
+			"which a restarted rank lacks: add it to Extra, or use package dist (docs/porting.md)", s.describeSplit(first))}
+	var odd []int
+	for _, x := range splits {
+		// Kept data cannot be replaced, because the program has its own references to it.
+		if _, ok := x.from(); !ok || x.tensor == len(s.st.all) {
+			return diverged{failure}
+		}
+		odd = append(odd, x.odd()...)
+	}
+	if err := s.replaceMinority(splits, s.st.all); err != nil {
+		return err
+	}
+	if !mayContinue {
+		return failure
+	}
+	v.repaired, v.full = true, fullChecks
+	slices.Sort(odd)
+	s.Log("warning: %s; %s got the values of the majority", s.describeSplit(first), listRanks(slices.Compact(odd)))
+	return nil
+}
+
+// sumSplits returns the tensors that differ between ranks although they must not. It warns of those
+// that may differ, and ignores them from then on. It is collective.
+func (s *Session) sumSplits() (wrong []split, err error) {
+	v := s.sumVerifier
+	own := append(slices.Clone(v.after), cpuKind())
+	for _, written := range v.written {
+		own = append(own, 0)
+		if written {
+			own[len(own)-1] = 1
+		}
+	}
+	all, err := gatherAll(s, own)
+	if err != nil {
+		return nil, err
+	}
+	n := len(v.after)
+	var hashes, cpus []int64
+	for rank := range slices.Chunk(all, len(own)) {
+		hashes, cpus = append(hashes, rank[:n]...), append(cpus, rank[n])
+		for i, written := range rank[n+1:] {
+			v.written[i] = v.written[i] || written == 1
+		}
+	}
+	for _, x := range compare(hashes, s.size) {
+		switch {
+		case !v.written[x.tensor]:
+			s.Log("warning: %s; checkpoints and restarted ranks get only one version of it", s.describeSplit(x))
+		case followsCPUs(x, cpus):
+			s.Log("warning: %s; these ranks have different CPUs, which may round differently", s.describeSplit(x))
+		default:
+			wrong = append(wrong, x)
+			continue
+		}
+		v.ignored[x.tensor] = true
+	}
+	return wrong, nil
+}
+
+// followsCPUs reports whether ranks with the same kind of CPU agree on a tensor.
+func followsCPUs(x split, cpus []int64) bool {
+	groupOf := map[int64]int{}
+	for group, ranks := range x.groups {
+		for _, rank := range ranks {
+			if other, seen := groupOf[cpus[rank]]; seen && other != group {
+				return false
+			}
+			groupOf[cpus[rank]] = group
+		}
+	}
+	return true
+}
+
+// cpuKind is the same for CPUs whose floating-point code gives the same bits.
+func cpuKind() int64 {
+	return int64(digest(fmt.Sprint(runtime.GOARCH, cpu.X86.HasFMA, cpu.X86.HasAVX2, cpu.X86.HasAVX512F)))
+}
+
+func (s *Session) describeSplit(x split) string {
+	name := "the data of Session.Keep"
+	if x.tensor < len(s.st.all) {
+		name = s.st.all[x.tensor].Name
+	}
+	return fmt.Sprintf("after step %d, %s differs between %s and %s", s.st.step, name, listRanks(x.groups[0]), listRanks(x.odd()))
+}

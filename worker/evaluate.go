@@ -50,6 +50,7 @@ type sweep struct {
 	weights weights      // in place of the model's; may be nil
 	losses  bool         // are wanted, of a Scorer
 	values  int          // that add sums up
+	target  *int         // the input that add gets as the target; may be nil
 	filled  func() error // is called before each pass; may be nil
 	add     func(sums []float64, of scored)
 }
@@ -169,7 +170,10 @@ func (s *Session) sums(w sweep) ([]float64, error) {
 		sums[w.values] += float64(len(part))
 		values, width := kernels.As[float32](out.Data), out.Data.Len()/m.Rows()
 		for i, sample := range part {
-			of := scored{sample: sample, output: values[i*width : (i+1)*width], target: f.target(i)}
+			of := scored{sample: sample, output: values[i*width : (i+1)*width]}
+			if w.target != nil {
+				of.target = f.row(*w.target, i)
+			}
 			if w.losses {
 				of.loss = float64(losses[i])
 			}

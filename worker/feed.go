@@ -47,12 +47,12 @@ func newFeed(m Model) (*feed, error) {
 	return f, nil
 }
 
-// target is a row of the last input.
-func (f *feed) target(row int) []float32 {
+// row returns a row of an input, or nil if the model has no inputs.
+func (f *feed) row(input, row int) []float32 {
 	if len(f.inputs) == 0 {
 		return nil
 	}
-	in := f.inputs[len(f.inputs)-1]
+	in := f.inputs[input]
 	return in.data[row*in.width:][:in.width]
 }
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Metric scores one sample by the model's output and its target, which is the model's last input.
+// Metric scores one sample by the model's output and its target, the input that Validation.Target names.
 type Metric func(output, target []float32) float64
 
 // Metrics are metrics by the names that they are reported under.

@@ -179,6 +179,9 @@ func (s *Session) prepareLoop(p Sampler) (err error) {
 			return fmt.Errorf("worker.Validation: %w", err)
 		}
 	}
+	if err := s.chooseTarget(); err != nil {
+		return err
+	}
 	// Ranks that share memory send nothing: their cores add up, and are all busy with the model.
 	s.stepper.late = s.st.placement == nil && s.size >= s.p.cores && len(sharing(s.mesh, s.rank)) == s.size
 	s.tellRoute()

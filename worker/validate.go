@@ -67,7 +67,7 @@ func (s *Session) validate() error {
 	r := s.st.record
 	_, hasLoss := s.st.Model.(Scorer)
 	values, err := s.means(sweep{
-		samples: r.Data.Len(), read: r.Data.Row, weights: s.st.averaged(), losses: hasLoss, values: len(r.names),
+		samples: r.Data.Len(), read: r.Data.Row, weights: s.st.averaged(), losses: hasLoss, values: len(r.names), target: r.target,
 		add: func(sums []float64, of scored) {
 			for i, name := range r.names {
 				if hasLoss && i == 0 {

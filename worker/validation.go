@@ -20,6 +20,10 @@ type Validation struct {
 	Metrics Metrics // beside ValidationLoss, which a Scorer has
 	Every   int     // steps between validations, and after the last; 0 means after each epoch
 
+	// Target is the name of the input that Metrics get as their target. By default it is the last input.
+	// With more than two inputs it is the one that fits the model's output; set Target if several do.
+	Target string
+
 	// Maximize or Minimize names the metric that says which model is better. Without either, it is the
 	// lower ValidationLoss.
 	Maximize, Minimize string
@@ -79,7 +83,7 @@ func (v *Validation) compares() bool {
 
 // used says whether v is not the zero value.
 func (v *Validation) used() bool {
-	return v.Data != nil || v.Metrics != nil || v.Every != 0 || v.compares()
+	return v.Data != nil || v.Metrics != nil || v.Every != 0 || v.Target != "" || v.compares()
 }
 
 // record is what validations have found. Its slices are tensors of the state.
@@ -89,6 +93,7 @@ type record struct {
 	counts     []int64
 	last, best []float64 // by name
 	since      int64     // the step after which training turned to other data, and patience starts again
+	target     *int      // the position of the input that metrics get; nil until it is chosen
 }
 
 // The counts of a record. Steps count from 1, and 0 is none.

@@ -116,6 +116,7 @@ func (s *source) batchOf(d *description, rows int) (*model.Batch, error) {
 		b.Inputs = append(b.Inputs, worker.Tensor{Name: n.Name(), Shape: shape, Data: kernels.Of(memory[n][:shape.TotalSize()])})
 	}
 	b.Indices = indicesOf(ancestors(d.roots()...), d.Inputs)
+	b.Features = d.features()
 	b.Optional = s.survey.shared
 
 	train := newSchedule()

@@ -61,6 +61,7 @@ type Batch struct {
 	Params, States []worker.Tensor // trained, and learnt from what is seen
 	Inputs         []worker.Tensor // where a batch goes
 	Indices        []worker.Index  // of each of them
+	Features       []int           // the inputs that the outputs are computed from; nil for the first
 	Mask           []float32       // one weight a row
 	Learn          []Learning
 	Losses         int    // of what the training pass reads: one number a row

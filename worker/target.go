@@ -1,0 +1,124 @@
+package worker
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+)
+
+// modelInput is what is known of an input when the target of a validation is chosen.
+type modelInput struct {
+	name    string
+	width   int
+	feature bool // the output is computed from it
+	classes bool // the loss takes it for class numbers
+}
+
+// targetCandidates returns the inputs that can be the target for an output of the given width.
+func targetCandidates(inputs []modelInput, output int) []int {
+	last := len(inputs) - 1
+	if inputs[last].classes {
+		return []int{last}
+	}
+	var exact, dividing []int
+	for i, in := range inputs {
+		switch {
+		case in.feature || in.width == 0:
+		case in.classes || in.width == output:
+			exact = append(exact, i)
+		case output%in.width == 0: // it may hold class numbers
+			dividing = append(dividing, i)
+		}
+	}
+	if exact != nil {
+		return exact
+	}
+	return dividing
+}
+
+// describeInputs returns the model's inputs and the width of its output.
+func (s *Session) describeInputs() (inputs []modelInput, output int, err error) {
+	m, f := s.st.Model, s.stepper.feed
+	features := []int{0}
+	if d, ok := m.(interface {
+		DescribeOutput() (width int, inputs []int)
+	}); ok {
+		output, features = d.DescribeOutput()
+	} else {
+		out, err := m.Forward()
+		if err != nil {
+			return nil, 0, err
+		}
+		output = out.Data.Len() / m.Rows()
+	}
+	for i, in := range f.inputs {
+		inputs = append(inputs, modelInput{name: in.name, width: in.width, feature: slices.Contains(features, i)})
+	}
+	for _, n := range f.numbered {
+		inputs[n.input].classes = n.Negative
+	}
+	return inputs, output, nil
+}
+
+// chooseTarget decides which input the validation's metrics get as their target, once per process.
+func (s *Session) chooseTarget() error {
+	r := s.st.record
+	if r == nil || r.target != nil {
+		return nil
+	}
+	var names []string
+	for _, in := range s.stepper.feed.inputs {
+		names = append(names, in.name)
+	}
+	target := len(names) - 1
+	switch {
+	case r.Target != "":
+		target = slices.Index(names, r.Target)
+		if target < 0 {
+			return BadInput(fmt.Errorf("worker.Validation: Target is %q, but the model's inputs are %s", r.Target, strings.Join(names, ", ")))
+		}
+	case len(names) > 2 && len(r.Metrics) > 0 && s.team.scores():
+		var err error
+		if target, err = s.inferTarget(); err != nil {
+			return err
+		}
+	}
+	r.target = &target
+	return nil
+}
+
+// inferTarget returns the target of a model with more than two inputs.
+func (s *Session) inferTarget() (int, error) {
+	inputs, output, err := s.describeInputs()
+	if err != nil {
+		return 0, err
+	}
+	last, candidates := len(inputs)-1, targetCandidates(inputs, output)
+	switch {
+	case len(candidates) == 0 || slices.Equal(candidates, []int{last}):
+		return last, nil
+	case len(candidates) == 1:
+		s.Log("note: validation metrics use input %s as their target; set Validation.Target to choose another", inputs[candidates[0]].name)
+		return candidates[0], nil
+	}
+	var names []string
+	for _, i := range candidates {
+		names = append(names, inputs[i].name)
+	}
+	choice := "set Validation.Target to one of " + strings.Join(names, ", ")
+	for _, name := range s.st.record.names {
+		if needsTarget(s.st.record.Metrics[name]) {
+			return 0, BadInput(fmt.Errorf("worker.Validation: metric %q needs a target, and several inputs fit: %s", name, choice))
+		}
+	}
+	// A metric of the program's own may ignore its target, or rely on getting the last input.
+	s.Log("warning: validation metrics get the last input, %s, as their target, but several inputs fit: %s", inputs[last].name, choice)
+	return last, nil
+}
+
+// needsTarget reports whether m is one of this package's metrics.
+func needsTarget(m Metric) bool {
+	code := reflect.ValueOf(m).Pointer()
+	return code == reflect.ValueOf(Accuracy).Pointer() || code == reflect.ValueOf(AbsoluteError).Pointer()
+}

@@ -52,6 +52,16 @@ func (m *Model) describe(rows int) (*description, error) {
 	return m.source.describe(rows, m.Params(), m.Buffers())
 }
 
+// redescribe calls build for the compiled number of rows if some variable depends on that number. A program
+// that keeps the nodes of the latest call can then keep calling Let on them.
+func (m *Model) redescribe() error {
+	if m.Rows() == 0 || !m.source.bindings.hasLocals() {
+		return nil
+	}
+	_, err := m.source.describeAtLeast(m.Rows(), m.Params(), m.Buffers())
+	return err
+}
+
 // describe calls build and binds the graph to params and states. If they are nil, they are allocated and
 // get the graph's initial values.
 func (s *source) describe(rows int, params, states []worker.Tensor) (*description, error) {

@@ -124,6 +124,12 @@ func (b *bindings) addLocal(n *G.Node, rows int) ([]float32, error) {
 	return v.data, b.hold(n, v.value, v)
 }
 
+func (b *bindings) hasLocals() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return slices.ContainsFunc(b.variables, func(v *variable) bool { return v.rows > 0 })
+}
+
 // find returns the variable that n stands for, and watches the tensor that build has given to n.
 func (b *bindings) find(n *G.Node, rows int) *variable {
 	i := slices.IndexFunc(b.variables, func(v *variable) bool { return v.name == n.Name() && v.rows == rows })

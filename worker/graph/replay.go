@@ -41,11 +41,24 @@ func (t trained) Tensor(k nn.Kind, name string, s nn.Shape, initial func([]float
 	return t.Backend.Tensor(k, name, s, initial)
 }
 
-func (m *Model) replay(to nn.Backend, rows int) (nn.Built, error) {
-	d, err := m.describe(rows)
-	if err != nil {
-		return nn.Built{}, err
+func (m *Model) replay(to nn.Backend, rows int) (built nn.Built, err error) {
+	defer func() { err = cmp.Or(err, m.redescribe()) }()
+	d, cause := m.describe(rows)
+	if cause == nil {
+		return d.replay(to)
 	}
+	// Training pads a batch that gorgonia can't describe. An export changes the rows of a larger one instead.
+	if d, err = m.source.describeAtLeast(rows, m.Params(), m.Buffers()); err != nil {
+		return built, cause
+	}
+	if built, err = resize(to, rows, d.replay); err == nil && built.Input.Of != nil && built.Input.Shape[0] != rows {
+		return built, cause
+	}
+	return built, err
+}
+
+// replay describes the forward pass to a backend.
+func (d *description) replay(to nn.Backend) (nn.Built, error) {
 	outputs, err := d.outputs()
 	if err != nil {
 		return nn.Built{}, err

@@ -65,7 +65,10 @@ func rowDigest(row []float32) float32 {
 	return float32(sum / math.Sqrt(float64(max(len(row), 1))))
 }
 
-func digestsDiffer(a, b float32) bool { return math.Abs(float64(a-b)) > digestTolerance }
+// digestsDiffer reports whether both samples were read and are not the same up to rounding.
+func digestsDiffer(a, b float32) bool {
+	return !isUnread(a) && !isUnread(b) && max(a-b, b-a) > digestTolerance
+}
 
 // prober takes the fingerprint of a data set on one rank.
 type prober struct {

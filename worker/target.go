@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// modelInput is what is known of an input when the target of a validation is chosen.
+// modelInput describes an input, for choosing the target of a validation.
 type modelInput struct {
 	name    string
 	width   int
@@ -76,7 +76,8 @@ func (s *Session) chooseTarget() error {
 	case r.Target != "":
 		target = slices.Index(names, r.Target)
 		if target < 0 {
-			return BadInput(fmt.Errorf("worker.Validation: Target is %q, but the model's inputs are %s", r.Target, strings.Join(names, ", ")))
+			return BadInput(fmt.Errorf("worker.Validation: Target is %q, but the model's inputs are %s",
+				r.Target, strings.Join(names, ", ")))
 		}
 	case len(names) > 2 && len(r.Metrics) > 0 && s.team.scores():
 		var err error
@@ -99,7 +100,8 @@ func (s *Session) inferTarget() (int, error) {
 	case len(candidates) == 0 || slices.Equal(candidates, []int{last}):
 		return last, nil
 	case len(candidates) == 1:
-		s.Log("note: validation metrics use input %s as their target; set Validation.Target to choose another", inputs[candidates[0]].name)
+		s.Log("note: validation metrics use input %s as their target; set Validation.Target to choose another",
+			inputs[candidates[0]].name)
 		return candidates[0], nil
 	}
 	var names []string
@@ -109,11 +111,13 @@ func (s *Session) inferTarget() (int, error) {
 	choice := "set Validation.Target to one of " + strings.Join(names, ", ")
 	for _, name := range s.st.record.names {
 		if needsTarget(s.st.record.Metrics[name]) {
-			return 0, BadInput(fmt.Errorf("worker.Validation: metric %q needs a target, and several inputs fit: %s", name, choice))
+			return 0, BadInput(fmt.Errorf("worker.Validation: metric %q needs a target, and several inputs fit: %s",
+				name, choice))
 		}
 	}
 	// A metric of the program's own may ignore its target, or rely on getting the last input.
-	s.Log("warning: validation metrics get the last input, %s, as their target, but several inputs fit: %s", inputs[last].name, choice)
+	s.Log("warning: validation metrics get the last input, %s, as their target, but several inputs fit: %s",
+		inputs[last].name, choice)
 	return last, nil
 }
 

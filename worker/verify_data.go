@@ -126,7 +126,8 @@ func (s *Session) compareSettings() error {
 	for _, x := range compare(all, s.size) {
 		a, b := x.groups[0][0], x.groups[1][0]
 		if x.tensor == seed {
-			s.Log("warning: ranks %d and %d have different values of Sampler.Seed, so an epoch repeats some samples and misses others", a, b)
+			s.Log("warning: ranks %d and %d have different values of Sampler.Seed, "+
+				"so an epoch repeats some samples and misses others", a, b)
 			continue
 		}
 		set := [...]string{training: "training", validation: "validation"}[x.tensor]

@@ -2,7 +2,7 @@ package worker
 
 import (
 	"context"
-	"errors"
+	"io"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/seat/seattest"
 )
@@ -158,9 +159,9 @@ func TestUnusualReadersAreAccepted(t *testing.T) {
 		"rounding": func(process int, p *dataProgram) {
 			p.reader = altering(func(x, _ []float32) { x[0], x[1] = 1e3+float32(process)*1e-3, x[1]+float32(process)*1e-6 })
 		},
-		"an error outside of the share": func(_ int, p *dataProgram) { p.reader = ownShare(func() error { return errors.New("no") }) },
-		"a panic outside of the share":  func(_ int, p *dataProgram) { p.reader = ownShare(func() error { panic("no") }) },
-		"zeros outside of the share":    func(_ int, p *dataProgram) { p.reader = ownShare(func() error { return nil }) },
+		"an error for other samples": func(_ int, p *dataProgram) { p.reader = ownShare(func() error { return io.EOF }) },
+		"a panic for other samples":  func(_ int, p *dataProgram) { p.reader = ownShare(func() error { panic("no") }) },
+		"zeros for other samples":    func(_ int, p *dataProgram) { p.reader = ownShare(func() error { return nil }) },
 		"a cursor into the share": func(_ int, p *dataProgram) {
 			p.reader = func(step Step) Row {
 				next := -1
@@ -266,7 +267,8 @@ func TestProbeSamples(t *testing.T) {
 // A checkpoint of any version must resume with the same data.
 func TestRowDigestIsStable(t *testing.T) {
 	nan, inf := float32(math.NaN()), float32(math.Inf(-1))
-	if got, want := rowDigest([]float32{1, -2, 300, 0, nan, inf}), float32(40.70988); !(math.Abs(float64(got-want)) < 1e-4) {
+	got, want := rowDigest([]float32{1, -2, 300, 0, nan, inf}), 40.70988
+	if !approx.Equal(float64(got), want, 1e-4) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }

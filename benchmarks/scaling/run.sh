@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Measures the weak scaling of examples/mnist and examples/resnet on four test hosts (scripts/hosts) with
 # one rank each. Writes scaling-NAME.txt, .json and .svg to benchmarks/results, or to OUT. RATE is
-# the speed of the hosts' links, as tc knows it. Needs root and bin/gorun (make build).
+# the speed of the hosts' links, as tc knows it. Needs root, bin/gorun (make build) and Debian's
+# dataset-fashion-mnist.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 out=${OUT:-benchmarks/results}

@@ -2,6 +2,8 @@ package main
 
 import (
 	"os"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -54,6 +56,10 @@ func (c *command) scaling(cmd *cobra.Command, s scaling.Config, args []string) (
 		return launcher.Usage("bench scaling: no program given: type gorun bench scaling -np 1,2,4 train.go")
 	}
 	s.Program, s.Args, s.Python = args[0], args[1:], launcher.IsPython(args[0])
+	script := slices.IndexFunc(args, func(arg string) bool { return strings.HasSuffix(arg, ".py") })
+	if s.Python && script > 0 {
+		s.Program = args[script] // the script says more than its interpreter
+	}
 	s.Forwarded, s.StartTimeout = c.options.Forward, c.options.StartTimeout+c.where.wait
 	for _, name := range s.Algorithms {
 		if err := launcher.CheckAlgorithm(name); err != nil {
@@ -76,7 +82,7 @@ func (c *command) scaling(cmd *cobra.Command, s scaling.Config, args []string) (
 		return err
 	}
 	c.listen()
-	executable, remove, err := c.prebuild(s.Program)
+	executable, remove, err := c.prebuild(args[0])
 	if err != nil {
 		return err
 	}

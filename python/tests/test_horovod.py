@@ -137,6 +137,20 @@ def test_a_job_pauses_with_its_values():
     assert metrics("step", "loss") == [(step + 1, 0.25**step) for step in range(6)]
 
 
+def test_max_steps():
+    job("-np 2 --checkpoint saved --max-steps 3", "counting.py", "after=open('ended', 'w')")
+    assert verdict()["max_steps_reached"] and verdict()["samples_per_second"] > 0 and not os.path.exists("ended")
+    assert all(comm > 0 for (comm,) in metrics("comm_ms"))  # of hvd.allreduce
+    job("-np 1 --checkpoint saved --resume", "counting.py")
+    assert metrics("step") == [(step + 1,) for step in range(10)]
+
+
+def test_a_benchmark_skips_what_follows_training():
+    flags = "bench", "scaling", "-np", "1", "--start-timeout", "10m", "--stall", "1m"
+    out = run(GORUN, *flags, sys.executable, HERE / "ranks/hvd/counting.py", "after=open('ended', 'w')", status=64)
+    assert "counting.py ends after 10 steps" in out and not os.path.exists("ended")
+
+
 def test_a_sweep():
     words = GORUN, "sweep", "--json", "--minimize", "distance", "--asha", "1:3", sys.executable, HERE / "ranks/hvd/parabola.py", "0.125,0.25,nan"
     result = json.loads(run(*words).splitlines()[-1])

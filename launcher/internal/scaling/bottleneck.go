@@ -54,7 +54,7 @@ func (r Report) suspects(p Point) []suspect {
 	}
 	compute := "ranks slow each other down, for example by sharing memory bandwidth"
 	if r.Scaling == strong {
-		compute = "each rank's share of the batch is too small to be efficient, so try a larger batch or --weak"
+		compute = "each rank's share of the batch is too small to be efficient, so try a larger batch"
 	}
 	return []suspect{
 		{func(s Split) float64 { return s.Comm }, "communication", communication},

@@ -31,7 +31,7 @@ const (
 
 // Plan says what to measure.
 type Plan struct {
-	Program    string   // as typed
+	Program    string   // its name, for messages
 	Ranks      Sizes    // to measure
 	Predict    Sizes    // nil for the default
 	Algorithms []string // to compare; none for the job's default

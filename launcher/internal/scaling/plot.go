@@ -33,7 +33,7 @@ func (r Report) drawSVG(w io.Writer) error {
 func (r Report) legend() string {
 	legend := "solid: measured"
 	if slices.ContainsFunc(r.Points, func(p Point) bool { return p.Predicted }) {
-		legend += " · hollow marks: predicted, with cores of its own for every rank"
+		legend += " · hollow marks: predicted, without shared cores"
 	}
 	if at := slices.IndexFunc(r.Points, func(p Point) bool { return p.Oversubscribed }); at >= 0 {
 		legend += fmt.Sprintf(" · measured ranks share cores from %d on", r.Points[at].Ranks)

@@ -132,7 +132,7 @@ func (m model) allReduce(p Point) (time.Duration, bool) {
 func (m model) assumptions() string {
 	source := "which was not measured"
 	if m.probed {
-		source = "as measured"
+		source = "as probed when the jobs started"
 	}
 	return fmt.Sprintf("Predictions assume separate hosts with %s each, an all-reduce of %s per step, and a network of %.3g Gbit/s, %s.",
 		words.Plural(m.cluster.Ranks, "rank"), size(m.bytes), 8*m.cluster.GBps, source)

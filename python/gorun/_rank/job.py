@@ -90,7 +90,7 @@ class Job:
                 if ranks[-1] >= place.size:
                     raise UsageError(f"a process set has rank {ranks[-1]}, and the job {place.size} ranks: make sets anew after a resize")
                 binding.call("group", number, binding.integers(ranks), len(ranks))
-                self._teams[number] = Team(number, ranks, place.rank)
+                self._teams[number] = Team(number, ranks, place.rank, self.steps.communicating)
             return self._teams[number]
 
     def disband(self, number: int) -> None:
@@ -128,7 +128,7 @@ class Job:
             raise SystemExit(self._end(news["end"]))
         self._place = place = Place(**news["place"])
         self.late, self.restored = place.late, news.get("restored", [])
-        self._teams = {0: Team(0, range(place.size), place.rank)}
+        self._teams = {0: Team(0, range(place.size), place.rank, self.steps.communicating)}
 
     def _end(self, end: dict[str, Any]) -> int:
         self._ended = True

@@ -8,6 +8,7 @@ from typing import Any
 
 from gorun._rank import operations
 from gorun._rank.arrays import Array
+from gorun._rank.job import job
 from gorun._rank.operations import ReduceOp, first, grouped, reduction
 from gorun._rank.sets import ProcessSet, global_process_set, team_of
 
@@ -21,7 +22,8 @@ def poll(handle: Handle) -> bool:
 
 def synchronize(handle: Handle) -> Any:
     """Waits for an operation, and returns its result. Its input must not change before."""
-    return handle.result()
+    with job.steps.communicating():
+        return handle.result()
 
 
 def allreduce_async(

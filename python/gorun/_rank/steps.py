@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
-from collections.abc import Callable
+import time
+from collections.abc import Callable, Iterator
 
 from gorun._rank import binding
 from gorun._rank.team import Team
@@ -42,6 +44,16 @@ class Steps:
             figures.loss += loss * max(samples, 1)
             figures.weight += max(samples, 1)
 
+    @contextlib.contextmanager
+    def communicating(self) -> Iterator[None]:
+        """Counts the time of a block as communication of the coming step. Nested blocks count once."""
+        figures = self.coming
+        before, began = figures.comm_ns, time.perf_counter_ns()
+        try:
+            yield
+        finally:
+            figures.comm_ns = before + time.perf_counter_ns() - began
+
     def applied(self) -> None:
         """Notes that a step was applied. It ends the one before if that is still open."""
         self.end()
@@ -55,7 +67,9 @@ class Steps:
         if f:
             self.covered |= bool(snapshot)
             figures = f.loss / (f.weight or 1), f.weight, f.samples, f.epoch, f.steps, f.comm_ns, f.optimizer_ns
+            comm_ns = self.coming.comm_ns
             self._world().run(lambda _: binding.call("end_step", snapshot, len(snapshot or b""), *figures))
+            self.coming.comm_ns = comm_ns  # the library has counted that call as waiting
         elif snapshot:
             binding.call("hold", snapshot, len(snapshot))
 

@@ -7,6 +7,7 @@ import queue
 import threading
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future
+from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from gorun import _nccl
@@ -35,8 +36,9 @@ class Kind(enum.IntEnum):
 class Team:
     """Runs the operations of all ranks, or of a process set, in the order in which they are called."""
 
-    def __init__(self, number: int, ranks: Sequence[int], own: int) -> None:
+    def __init__(self, number: int, ranks: Sequence[int], own: int, timed: Callable[[], AbstractContextManager[None]]) -> None:
         self.number, self.ranks, self.rank, self.size = number, ranks, ranks.index(own), len(ranks)
+        self._timed = timed  # measures how long ``run`` blocks the program
         self._turn = threading.Lock()
         self._queue: queue.Queue[tuple[Callable[[Team], Any], Future[Any]] | None] = queue.Queue()
         self._thread: threading.Thread | None = None
@@ -44,7 +46,7 @@ class Team:
 
     def run(self, operation: Callable[[Team], T]) -> T:
         """Runs an operation on the caller's thread, after those that were started."""
-        with self._turn:
+        with self._timed(), self._turn:
             if self._thread:
                 self._queue.join()
             return operation(self)

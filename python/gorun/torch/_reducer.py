@@ -5,7 +5,6 @@ from __future__ import annotations
 import collections
 import dataclasses
 import itertools
-import time
 import weakref
 import zlib
 from collections.abc import Callable
@@ -171,9 +170,15 @@ class Reducer:
     def _reduce(self) -> None:
         if self._reduced:
             return
-        s, team, params = self.settings, team_of(self.settings.process_set), self._trained()
+        team, params = team_of(self.settings.process_set), self._trained()
         self._end_step()
-        began = time.perf_counter_ns()
+        with job.steps.communicating():
+            self._sum_all(team, params)
+        self._started, self._ending, self._reduced = [], False, True
+
+    def _sum_all(self, team: Team, params: list[Tensor]) -> None:
+        """Waits for the buckets that are under way, and sums the other gradients."""
+        s = self.settings
         if self._planned != self._key(params):
             self._plan(params)
         for bucket, started in itertools.zip_longest(self._buckets, self._started):
@@ -186,8 +191,6 @@ class Reducer:
             own = p.grad if p.grad is not None else torch.sparse_coo_tensor(torch.empty(axes, 0), p.new_empty(0, *p.shape[axes:]), p.shape)
             total = sparse_allreduce_async(own if own.is_sparse else own.to_sparse(axes), name, s.op, s.process_set)()
             p.grad = total if total._nnz() else None  # older optimizers fail on a gradient without entries
-        job.steps.coming.comm_ns += time.perf_counter_ns() - began
-        self._started, self._ending, self._reduced = [], False, True
 
     def synchronize(self) -> None:
         """Sums the gradients unless a backward pass has, and raises what went wrong."""

@@ -10,7 +10,7 @@ import (
 // Shared names the all-reduce through the shared memory of one host, which is not a plan of topology.
 const Shared = "shared"
 
-// Fastest returns the all-reduce that ranks would choose for so many bytes, and its duration.
+// Fastest returns the all-reduce that ranks would choose for a size in bytes, and its duration.
 func Fastest(w topology.World, l topology.Links, bytes int64) (algorithm string, took time.Duration) {
 	choice := topology.Select(w, topology.Collective{Kind: topology.AllReduce}, bytes, l)
 	shared, ok := AllReduce(w, l, Shared, bytes)

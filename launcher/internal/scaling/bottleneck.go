@@ -60,7 +60,7 @@ func (r Report) suspects(p Point) []suspect {
 		{func(s Split) float64 { return s.Comm }, "communication", communication},
 		{func(s Split) float64 { return s.Wait }, "waiting for the slowest rank", "look for uneven work or a slow host"},
 		{func(s Split) float64 { return s.Compute }, "computation", compute},
-		{func(s Split) float64 { return s.Optimizer }, "the optimizer", "every rank updates all parameters, so try a larger batch"},
+		{func(s Split) float64 { return s.Optimizer }, "the optimizer", "each rank updates all parameters; try a larger batch"},
 		{func(s Split) float64 { return s.Input }, "reading input", "try faster storage, or less preprocessing"},
 		{func(s Split) float64 { return s.Other }, "the program's own code between steps", "more ranks do not make it faster"},
 	}

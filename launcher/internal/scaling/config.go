@@ -29,7 +29,7 @@ const (
 	maxPredicted = 4096 // ranks; simulating more takes minutes
 )
 
-// Plan says what to measure.
+// Plan describes the measurements of a benchmark.
 type Plan struct {
 	Program    string   // its name, for messages
 	Ranks      Sizes    // to measure

@@ -23,9 +23,10 @@ import (
 const pollEvery = 250 * time.Millisecond
 
 // howToReport is the remedy for a program whose steps gorun does not see.
-const howToReport = "it must train with gorun's library: in Python, use hvd.DistributedOptimizer or call hvd.report after each step"
+const howToReport = "it must train with gorun's library: " +
+	"in Python, use hvd.DistributedOptimizer or call hvd.report after each step"
 
-// command returns the gorun command that runs a variant for so many steps.
+// command returns the gorun command that runs a variant for a number of steps.
 func (r *runner) command(j *subjob.Job, v variant, steps int) *exec.Cmd {
 	flags := []string{
 		"--np", strconv.Itoa(v.ranks), "--max-steps", strconv.Itoa(steps), "--restarts", "0", "--elastic-timeout", "0",
@@ -62,9 +63,8 @@ func (r *runner) runJob(label string, v variant, limit int) ([]control.Setup, []
 // arrives or the first step takes too long. Once it has stepped, the job's own gorun finds ranks that hang.
 func (r *runner) follow(j *subjob.Job, ended <-chan struct{}, status func(done int) string) (steps []journal.Metrics, err error) {
 	var offset int64
-	read := func() {
-		offset = subjob.ReadSteps(filepath.Join(j.Dir, subjob.MetricsName), offset, func(m journal.Metrics) { steps = append(steps, m) })
-	}
+	add := func(m journal.Metrics) { steps = append(steps, m) }
+	read := func() { offset = subjob.ReadSteps(filepath.Join(j.Dir, subjob.MetricsName), offset, add) }
 	poll := time.NewTicker(pollEvery)
 	defer poll.Stop()
 	began := time.Now()
@@ -83,7 +83,8 @@ func (r *runner) follow(j *subjob.Job, ended <-chan struct{}, status func(done i
 			case err != nil:
 			case len(steps) == 0 && now.Sub(began) > r.StartTimeout:
 				err = &words.Refusal{Status: control.StatusTemporary, Text: fmt.Sprintf(
-					"%s has reported no step within %v: raise --start-timeout if it starts slowly; %s", r.Program, r.StartTimeout, howToReport)}
+					"%s has reported no step within %v: raise --start-timeout if it starts slowly; %s",
+					r.Program, r.StartTimeout, howToReport)}
 				j.Stop()
 			case r.screen.To.Terminal:
 				r.screen.Draw([]string{status(len(steps))})
@@ -126,7 +127,8 @@ func (p Plan) judge(verdict job.Verdict, v variant, limit int) error {
 		return words.Refuse("%s did not stop after %s: it uses an older version of gorun's library; update it",
 			p.Program, words.Plural(limit, "step"))
 	case !verdict.MaxStepsReached || verdict.Steps < limit:
-		return words.Refuse("%s ends after %s at %v, and the benchmark needs more than %d: give it more epochs, or lower --steps and --warmup",
+		return words.Refuse("%s ends after %s at %v, and the benchmark needs more than %d: "+
+			"give it more epochs, or lower --steps and --warmup",
 			p.Program, words.Plural(verdict.Steps, "step"), v, p.Warmup+p.Steps)
 	case len(verdict.Setups) != v.ranks:
 		return &words.Refusal{Status: control.StatusTemporary, Text: fmt.Sprintf(
@@ -134,7 +136,8 @@ func (p Plan) judge(verdict job.Verdict, v variant, limit int) error {
 	}
 	used := verdict.Setups[0].Algorithm
 	if v.algorithm != "" && v.algorithm != control.AlgorithmAuto && used != v.algorithm {
-		return words.Refuse("--algorithm %s: %s sets Network.Algorithm to %s: remove one of the two", v.algorithm, p.Program, used)
+		return words.Refuse("--algorithm %s: %s sets Network.Algorithm to %s: remove one of the two",
+			v.algorithm, p.Program, used)
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ import (
 // maxPredictedByDefault keeps the simulation of the default sizes within about a second.
 const maxPredictedByDefault = 1024
 
-// model predicts steps on hosts like the measured ones, where every rank has cores of its own.
+// model predicts steps on hosts like the measured ones, where no ranks share cores.
 type model struct {
 	scaling string
 	cluster topology.Cluster // Hosts is not used
@@ -134,7 +134,8 @@ func (m model) assumptions() string {
 	if m.probed {
 		source = "as probed when the jobs started"
 	}
-	return fmt.Sprintf("Predictions assume separate hosts with %s each, an all-reduce of %s per step, and a network of %.3g Gbit/s, %s.",
+	return fmt.Sprintf("Predictions assume separate hosts with %s each, an all-reduce of %s per step, "+
+		"and a network of %.3g Gbit/s, %s.",
 		words.Plural(m.cluster.Ranks, "rank"), size(m.bytes), 8*m.cluster.GBps, source)
 }
 

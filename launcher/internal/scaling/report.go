@@ -27,7 +27,7 @@ const (
 type Report struct {
 	Program string `json:"program"`
 	Scaling string `json:"scaling"` // strong, weak, mixed or unknown
-	// Unit is what throughput counts: "samples", or "batches" of one rank if the program reports no samples.
+	// Unit is the unit of throughput: "samples", or "batches" of one rank if the program reports no samples.
 	Unit       string   `json:"unit"`
 	Warmup     int      `json:"warmup"`
 	Steps      int      `json:"steps"`
@@ -170,7 +170,8 @@ func (r Report) ranking() string {
 func (r Report) batchNote(wantWeak bool) string {
 	switch {
 	case r.Unit != "samples":
-		return "The program reports no samples, so each rank's batch is assumed to stay the same; in Python, call hvd.report(samples=N)."
+		return "The program reports no samples, so each rank's batch is assumed to stay the same; " +
+			"in Python, call hvd.report(samples=N)."
 	case r.Scaling == weak && !wantWeak:
 		return "The program chooses a batch per rank, so this is weak scaling even without --weak."
 	case r.Scaling == strong && wantWeak:

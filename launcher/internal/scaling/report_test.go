@@ -147,7 +147,7 @@ func TestBottlenecks(t *testing.T) {
 		{"is reading input", cluster{4, 4, false}, journal.Metrics{ComputeMS: 25, InputMS: 10}},
 		{"is the program's own code", cluster{4, 4, false}, journal.Metrics{ComputeMS: 25, OtherMS: 10}},
 		{"is the CPU: with 4 ranks on the 2 cores of h1", cluster{4, 2, false}, journal.Metrics{ComputeMS: 25, CommMS: 200}},
-		{"is the CPU: with 4 ranks on the 2 cores that hosts h1, h2", cluster{1, 2, true}, journal.Metrics{ComputeMS: 25, CommMS: 30}},
+		{"CPU: with 4 ranks on the 2 cores that hosts", cluster{1, 2, true}, journal.Metrics{ComputeMS: 25, CommMS: 30}},
 		{"is communication", cluster{1, 2, true}, journal.Metrics{ComputeMS: 50, CommMS: 200}},
 	} {
 		plan := planOf(1, 4)
@@ -197,7 +197,8 @@ func TestPredictionsMatchTheRingFormula(t *testing.T) {
 		hiddenMS float64 // of the all-reduce, at any size; negative for an overhead
 	}{{true, 0}, {true, 60}, {true, -30}, {false, 0}} {
 		step := func(v variant) journal.Metrics {
-			m := journal.Metrics{Samples: 1024, ComputeMS: 800 / float64(v.ranks), OptimizerMS: 10, CommMS: ringMS(v.ranks) - x.hiddenMS}
+			m := journal.Metrics{Samples: 1024, ComputeMS: 800 / float64(v.ranks), OptimizerMS: 10}
+			m.CommMS = ringMS(v.ranks) - x.hiddenMS
 			if x.weak {
 				m.Samples, m.ComputeMS = 64*v.ranks, 800
 			}

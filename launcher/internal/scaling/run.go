@@ -32,7 +32,8 @@ func Run(c Config, signals <-chan os.Signal) error {
 	}
 	defer func() { _ = os.RemoveAll(dir) }() // it is temporary
 	c.inherit()
-	r := &runner{Config: c, signals: signals, screen: &display.Screen{To: journal.NewSink(c.Stderr)}, dir: dir, warned: map[string]bool{}}
+	screen := &display.Screen{To: journal.NewSink(c.Stderr)}
+	r := &runner{Config: c, signals: signals, screen: screen, dir: dir, warned: map[string]bool{}}
 	err = r.measureAll()
 	r.screen.Draw(nil)
 	if len(r.done) == 0 {

@@ -16,7 +16,7 @@ import (
 // none fills a cell that has no value.
 const none = "-"
 
-// title says what kind of scaling was measured.
+// title names the kind of scaling that was measured.
 func (r Report) title() string {
 	program, base := words.Line(r.Program), r.Points[0]
 	switch {
@@ -32,7 +32,7 @@ func (r Report) title() string {
 	return "Throughput of " + program
 }
 
-// method says how the points were measured.
+// method describes how the points were measured.
 func (r Report) method() string {
 	repeats := "median of " + words.Plural(r.Repeats, "run")
 	switch {

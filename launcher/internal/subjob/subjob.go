@@ -1,5 +1,5 @@
 // Package subjob runs a job in a child gorun process, for commands that run many jobs. The job's
-// output, metrics and verdict go to files in a folder of its own.
+// output, metrics and verdict go to files in a separate folder.
 package subjob
 
 import (
@@ -90,7 +90,7 @@ func (j *Job) Verdict() (v job.Verdict) {
 }
 
 // ReadSteps calls add for each complete line of a metrics file from a byte offset on, and returns the
-// offset to continue from. A missing file has no lines: the job's verdict says why.
+// offset to continue from. A missing file has no lines: the job's verdict has the reason.
 func ReadSteps(path string, offset int64, add func(journal.Metrics)) int64 {
 	f, err := os.Open(path)
 	if err != nil {

@@ -3,6 +3,7 @@
 
     go test ./worker/imported -keep FOLDER
     go test ./serving/export -keep FOLDER
+    go test ./worker/graph -run TestConformance -keep FOLDER
 
 write them, each beside a case: its inputs, and the outputs of the model that was trained.
 Needs pip install onnx onnxruntime.

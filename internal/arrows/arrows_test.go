@@ -181,6 +181,11 @@ var layout = rules{
 // forTests are folders that tests of any folder may import, and nothing else.
 var forTests = []string{"collective/transport/transporttest", "internal/approx", "internal/browser", "internal/late", "learn/internal/matrixtest", "learn/learntest", "internal/store/storetest", "internal/stranger", "worker/op/optest"}
 
+// inTests are arrows that only tests may follow, because they point up.
+var inTests = rules{
+	"worker/graph": {"serving", "serving/engine", "serving/export", "serving/onnx"}, // every operator is exported and served
+}
+
 // outside says who may import modules that would otherwise spread.
 var outside = rules{
 	// serving/export: its tests, of graphs that are written by hand.
@@ -208,7 +213,7 @@ var entries = []string{"internal/mirror/environment.go", "internal/platform/envi
 // TestLayout reads every Go file of the module, whatever it is built for.
 func TestLayout(t *testing.T) {
 	root := moduleRoot(t)
-	c := checker{module: "github.com/gorun-ml/gorun", layout: layout, forTests: forTests, outside: outside, entries: entries}
+	c := checker{module: "github.com/gorun-ml/gorun", layout: layout, forTests: forTests, inTests: inTests, outside: outside, entries: entries}
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err

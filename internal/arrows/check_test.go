@@ -34,6 +34,7 @@ type checker struct {
 	module          string
 	layout, outside rules
 	forTests        []string
+	inTests         rules
 	entries         []string
 
 	files      int
@@ -140,6 +141,8 @@ func (c *checker) forbids(dir, target string, test bool) string {
 	case to == "":
 		return fmt.Sprintf("%s has no rule: give it one in the table of internal/arrows", inner)
 	case from == to, slices.Contains(c.layout[from], to), test && (c.layout.reaches(from, to) || slices.Contains(c.forTests, to)):
+		return ""
+	case test && slices.Contains(c.inTests[from], to):
 		return ""
 	case len(c.layout[from]) == 0:
 		return fmt.Sprintf("%s imports %s: %s imports nothing of this module", dir, inner, from)

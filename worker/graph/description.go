@@ -18,8 +18,9 @@ type source struct {
 	frozen   func(name string) bool // tensors that Freeze has named
 	survey   *survey                // nil until the first description is complete
 	bindings bindings
-	batch    int          // samples of all ranks in the current step; 0 outside of a session
-	last     *description // keeps the nodes that the program is most likely to hold
+	batch    int              // samples of all ranks in the current step; 0 outside of a session
+	last     *description     // keeps the nodes that the program is most likely to hold
+	orders   map[string][]int // of the gradients, by the names of the parameters
 }
 
 // description is the result of one call of build: checked, rewritten to gorun's operators where gorgonia's
@@ -94,6 +95,13 @@ func (s *source) draw(rows int) (*description, error) {
 	rewrite(ancestors(d.roots()...))
 	if err := refuse(ancestors(d.needed()...)); err != nil {
 		return nil, err
+	}
+	notice, err := checkPools1D(ancestors(d.needed()...))
+	if err != nil {
+		return nil, err
+	}
+	if notice != "" {
+		d.notices = append(d.notices, notice)
 	}
 	for _, n := range ancestors(d.roots()...) {
 		switch typeOf(n) {

@@ -129,6 +129,7 @@ func (s *source) batchOf(d *description, rows int) (*model.Batch, error) {
 	if b.Order, err = train.Backward(d.Losses, d.seed, d.Params); err != nil {
 		return nil, err
 	}
+	b.Order = s.keepOrder(train, d.Params, b.Order)
 	for _, l := range d.Learn {
 		wanted, err := train.Want(l.From)
 		if err != nil {

@@ -10,21 +10,9 @@ import (
 	G "gorgonia.org/gorgonia"
 )
 
-// wrong lists operators of gorgonia v0.9.18 that can't be trained with, by their Go type, and what to do instead.
-var wrong = map[string]string{
-	"gorgonia.randomOp": "random nodes draw from the clock, so that ranks and runs differ: feed the numbers as an input, " + orOwnLoop,
-}
-
-// refuse reports the first of the nodes whose operator is known to be wrong.
+// refuse reports the first of the nodes that can't be trained with, by the name of the user's call.
 func refuse(needed G.Nodes) error {
 	for _, n := range needed {
-		if n.Op() == nil {
-			continue
-		}
-		why, ok := wrong[fmt.Sprintf("%T", n.Op())]
-		if ok {
-			return fmt.Errorf("gorgonia's %s", why)
-		}
 		if err := misused(n); err != nil {
 			return err
 		}
@@ -40,12 +28,21 @@ func refuse(needed G.Nodes) error {
 // orOwnLoop ends the refusal of something that gorgonia's own machines compute correctly.
 const orOwnLoop = "or keep your own training loop with package dist (docs/porting.md)"
 
-// misused reports what is wrong with a node whose operator is right in other uses.
+// randomCalls are the functions that make random nodes, by gorgonia's number of the distribution.
+var randomCalls = []string{"G.UniformRandomNode", "G.GaussianRandomNode", "G.BinomialRandomNode"}
+
+// misused reports what is wrong with a node, if anything.
 func misused(n *G.Node) error {
 	switch {
+	case typeOf(n) == "randomOp":
+		return fmt.Errorf("%s draws from the clock, so that ranks and runs differ: feed the random numbers as an input, %s",
+			randomCalls[stockNode{n}.field("which").Uint()], orOwnLoop)
 	case typeOf(n) == "ctcLossOp":
 		if s := childrenOf(n)[0].Shape(); len(s) != 3 || s[1] != 1 {
 			return errors.New("G.CTCLoss adds up the rows of a batch, so that padding counts: call it on one row at a time, " + orOwnLoop)
+		}
+		if G.Reduction(stockNode{n}.field("reduction").Uint()) == G.ReductionMean {
+			return errors.New("G.CTCLoss has a wrong gradient with G.ReductionMean: use G.ReductionSum and divide by the target's length")
 		}
 	case isLogSumExp(n):
 		return errors.New("G.LogSumExp is wrong in gorgonia, which adds the maximum inside the logarithm: " +

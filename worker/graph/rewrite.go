@@ -2,6 +2,7 @@ package graph
 
 import (
 	"math"
+	"slices"
 
 	"github.com/gorun-ml/gorun/worker/op"
 	G "gorgonia.org/gorgonia"
@@ -20,7 +21,7 @@ func withoutStabilization() (restore func()) {
 	return G.UseStabilization
 }
 
-// rewrite replaces formulas that overflow or cancel with stable ones, and corrects G.Norm.
+// rewrite replaces formulas that overflow or cancel with stable ones, fuses G.Conv2d and corrects G.Norm.
 // The nodes must be sorted operands first.
 func rewrite(sorted G.Nodes) {
 	for _, n := range sorted {
@@ -36,6 +37,9 @@ func rewrite(sorted G.Nodes) {
 
 // rewritten returns a better way to compute n, or nil.
 func rewritten(n *G.Node) *G.Node {
+	if typeOf(n) == "transposeOp" {
+		return rewrittenConvolution(n)
+	}
 	in := childrenOf(n)
 	switch functionOf(n) {
 	case "ln":
@@ -100,6 +104,34 @@ func rewrittenNorm(sum, root *G.Node) *G.Node {
 		return nil
 	}
 	return G.Must(G.Norm(G.Must(G.Abs(power[0])), axes[0], int(p)))
+}
+
+// rewrittenConvolution recognizes the nodes of G.Conv2d, which multiplies a matrix of patches by the filters,
+// and returns op.Conv2D instead. That needs less memory and has GPU kernels.
+func rewrittenConvolution(n *G.Node) *G.Node {
+	chain := G.Nodes{n}
+	for _, t := range []string{"reshapeOp", "linAlgBinOp", "reshapeOp", "im2colOp"} {
+		next := childrenOf(chain[len(chain)-1])[0]
+		if typeOf(next) != t {
+			return nil
+		}
+		chain = append(chain, next)
+	}
+	product, patches := chain[2], chain[4]
+	x, matrix, p := childrenOf(patches)[0], childrenOf(product)[1], patchesOf(stockNode{patches})
+	if !slices.Equal(stockNode{n}.ints("pattern"), []int{0, 3, 1, 2}) || product.Op().String() != "A × Bᵀ" ||
+		typeOf(matrix) != "reshapeOp" || matrix.Shape()[1] != patches.Shape()[3] {
+		return nil
+	}
+	filter := childrenOf(matrix)[0]
+	if !slices.Equal(filter.Shape(), []int{matrix.Shape()[0], x.Shape()[1], p.Kernel[0], p.Kernel[1]}) {
+		return nil
+	}
+	direct, err := Apply(op.Conv2D{Stride: p.Stride, Padding: p.Pad, Dilation: p.Dilation}, x, filter)
+	if err != nil {
+		return nil
+	}
+	return direct
 }
 
 // argument returns x if n is f(x), and nil otherwise. n may be nil.

@@ -276,7 +276,8 @@ func (c call) byRow() bool {
 	}
 	first, all := c.trial(1).result, c.trial(exportedRows).result // the operands of both begin alike
 	n := len(first.data)
-	return len(all.shape) > 0 && all.shape[0] == exportedRows && len(all.data) == exportedRows*n && slices.Equal(all.data[:n], first.data)
+	return len(all.shape) > 0 && all.shape[0] == exportedRows &&
+		len(all.data) == exportedRows*n && slices.Equal(all.data[:n], first.data)
 }
 
 // served returns a network whose inputs are the operands that have rows, and whose outputs are the result.
@@ -448,7 +449,8 @@ func TestConformance(t *testing.T) {
 		t.Fatal(err)
 	}
 	text, _, _ := strings.Cut(string(page), heading)
-	want := text + heading + " Compiled | Fallback | GPU | Exportable | Note | On gorgonia's tape machine |\n|---|---|---|---|---|---|---|\n"
+	want := text + heading + " Compiled | Fallback | GPU | Exportable | Note | On gorgonia's tape machine |\n" +
+		"|---|---|---|---|---|---|---|\n"
 	faults := tapeFaults(t)
 	slices.SortFunc(all, func(a, b function) int { return strings.Compare(a.name, b.name) })
 	for _, f := range all {
@@ -464,7 +466,10 @@ func TestConformance(t *testing.T) {
 			}
 			return "partly"
 		}
-		cells := []string{"`" + f.name + "`", cell(m.compiled), cell(m.calls - m.refused), cell(m.gpu), cell(m.exported), f.note, faults[f.name]}
+		cells := []string{
+			"`" + f.name + "`", cell(m.compiled), cell(m.calls - m.refused), cell(m.gpu), cell(m.exported),
+			f.note, faults[f.name],
+		}
 		want += "| " + strings.Join(cells, " | ") + " |\n"
 	}
 	if *update {
@@ -556,7 +561,10 @@ func (detached) Backward([]op.Shape) op.Backward { return op.Backward{Of: []int{
 // A result of G.Grad has the right value, also where gorgonia computes it by an operator of its own.
 func TestGradientsAsValues(t *testing.T) {
 	for _, f := range functions() {
-		special := []string{"SoftMax", "LogSoftMax", "Sparsemax", "GroupNorm", "Slice", "ByIndices", "Conv2d", "MaxPool2D", "AveragePool2D", "Upsample2D"}
+		special := []string{
+			"SoftMax", "LogSoftMax", "Sparsemax", "GroupNorm", "Slice", "ByIndices", "Conv2d", "MaxPool2D",
+			"AveragePool2D", "Upsample2D",
+		}
 		if !slices.Contains(special, f.name) {
 			continue
 		}

@@ -36,7 +36,8 @@ func fallbackNotice(needed G.Nodes) string {
 	if names == nil {
 		return ""
 	}
-	return "these operators run on gorgonia's own code, which is slow, needs the CPU and can't be exported: " + strings.Join(names, ", ")
+	return "these operators run on gorgonia's own code, which is slow, " +
+		"needs the CPU and can't be exported: " + strings.Join(names, ", ")
 }
 
 // String names the user's call, or else the operator.

@@ -51,7 +51,10 @@ var excluded = map[string][]string{
 	"makes a leaf from values, not from nodes": {
 		"NewScalar", "NewVector", "NewMatrix", "NewTensor", "NewConstant", "NodeFromAny", "NewUniqueNode", "OneHotVector",
 	},
-	"returns nodes that exist":              {"Compile", "CompileFunction", "Must", "NodesFromInputs", "Sort", "UnstableSort", "WalkGraph"},
+	"returns nodes that exist": {
+		"Compile", "CompileFunction", "Must", "NodesFromInputs", "Sort", "UnstableSort",
+		"WalkGraph",
+	},
 	"wraps a function that is in the table": {"LiftResult", "TransformResult", "Lift1", "Lift1Axial", "Lift2", "Lift2Broadcast"},
 	"computes nothing; tested with Let":     {"Read"},
 }
@@ -96,7 +99,7 @@ func (f function) withoutGradient() function {
 	return f
 }
 
-func elementwise(name string, build func(*G.Node) (*G.Node, error), want func(float64) float64, draw func(float64) float64) function {
+func elementwise(name string, build func(*G.Node) (*G.Node, error), want, draw func(float64) float64) function {
 	f := function{name: name}
 	for _, s := range ranks {
 		f.calls = append(f.calls, of1(s, "", build, func(x array) array { return x.each(want) }).drawn(draw))
@@ -115,7 +118,8 @@ func elementwiseFunctions() []function {
 	must := G.Must
 	return []function{
 		elementwise("Abs", G.Abs, math.Abs, nil),
-		elementwise("Sign", G.Sign, func(x float64) float64 { return indicator(x > 0) - indicator(x < 0) }, nil).withoutGradient(),
+		elementwise("Sign", G.Sign, func(x float64) float64 { return indicator(x > 0) - indicator(x < 0) },
+			nil).withoutGradient(),
 		elementwise("Ceil", G.Ceil, math.Ceil, nil).withoutGradient(),
 		elementwise("Floor", G.Floor, math.Floor, nil).withoutGradient(),
 		elementwise("Sin", G.Sin, math.Sin, nil),
@@ -125,16 +129,19 @@ func elementwiseFunctions() []function {
 				million := G.NewConstant(float32(1e6))
 				return must(G.Mul(must(G.Sub(must(G.Exp(must(G.Div(x, million)))), one)), million))
 			}, func(x float64) float64 { return math.Expm1(x/1e6) * 1e6 }, nil)),
-		elementwise("Log", G.Log, math.Log, aboveZero).with("The logarithm of `SoftMax`, `Sigmoid`, 1 - `Sigmoid` and 1 + `Exp` doesn't overflow.",
-			formula("of Sigmoid", func(x, _ *G.Node) *G.Node { return must(G.Log(must(G.Sigmoid(x)))) },
-				func(x float64) float64 { return -softplus(-x) }, extreme),
-			formula("of 1 - Sigmoid", func(x, one *G.Node) *G.Node { return must(G.Log(must(G.Sub(one, must(G.Sigmoid(x)))))) },
-				func(x float64) float64 { return -softplus(x) }, extreme),
-			formula("of 1 + Exp", func(x, one *G.Node) *G.Node { return must(G.Log(must(G.Add(one, must(G.Exp(x)))))) }, softplus, extreme),
-			of1(dims{R, 4}, "of a SoftMax that is also used itself", func(x *G.Node) (*G.Node, error) {
-				p := must(G.SoftMax(x))
-				return G.Add(p, must(G.Log(p)))
-			}, func(x array) array { return zip(x.softmax(1), x.softmax(1).each(math.Log), plus) }).drawn(extreme)),
+		elementwise("Log", G.Log, math.Log, aboveZero).
+			with("The logarithm of `SoftMax`, `Sigmoid`, 1 - `Sigmoid` and 1 + `Exp` doesn't overflow.",
+				formula("of Sigmoid", func(x, _ *G.Node) *G.Node { return must(G.Log(must(G.Sigmoid(x)))) },
+					func(x float64) float64 { return -softplus(-x) }, extreme),
+				formula("of 1 - Sigmoid",
+					func(x, one *G.Node) *G.Node { return must(G.Log(must(G.Sub(one, must(G.Sigmoid(x)))))) },
+					func(x float64) float64 { return -softplus(x) }, extreme),
+				formula("of 1 + Exp", func(x, one *G.Node) *G.Node { return must(G.Log(must(G.Add(one, must(G.Exp(x)))))) },
+					softplus, extreme),
+				of1(dims{R, 4}, "of a SoftMax that is also used itself", func(x *G.Node) (*G.Node, error) {
+					p := must(G.SoftMax(x))
+					return G.Add(p, must(G.Log(p)))
+				}, func(x array) array { return zip(x.softmax(1), x.softmax(1).each(math.Log), plus) }).drawn(extreme)),
 		elementwise("Log2", G.Log2, math.Log2, aboveZero),
 		elementwise("Log1p", G.Log1p, math.Log1p, aboveZero).with("",
 			formula("of Exp", func(x, _ *G.Node) *G.Node { return must(G.Log1p(must(G.Exp(x)))) }, softplus, extreme)),
@@ -228,7 +235,8 @@ func binaryFunctions() (all []function) {
 		{"HadamardDiv", G.HadamardDiv, G.BroadcastHadamardDiv, over, aboveZero},
 		{"Pow", G.Pow, G.BroadcastPow, math.Pow, aboveZero},
 	} {
-		all = append(all, pairwise(f.name, f.plain, f.want, f.draw, true), broadcasting("Broadcast"+f.name, f.broadcast, f.want, f.draw))
+		all = append(all, pairwise(f.name, f.plain, f.want, f.draw, true),
+			broadcasting("Broadcast"+f.name, f.broadcast, f.want, f.draw))
 	}
 	for _, f := range []struct {
 		name      string
@@ -264,18 +272,28 @@ func binaryFunctions() (all []function) {
 	}, func(x array) array { return x })
 	return append(all,
 		pairwise("Div", G.Div, over, aboveZero, true),
-		pairwise("MaxBetween", G.MaxBetween, math.Max, nil, false).with("Of equal elements, the first operand's gets the gradient.", masked),
-		pairwise("MinBetween", G.MinBetween, math.Min, nil, false).with("Of equal elements, the first operand's gets the gradient."),
-		pairwise("BinaryXent", G.BinaryXent, func(p, y float64) float64 { return -y*math.Log(p) - (1-y)*math.Log(1-p) }, probability, false),
+		pairwise("MaxBetween", G.MaxBetween, math.Max, nil, false).
+			with("Of equal elements, the first operand's gets the gradient.", masked),
+		pairwise("MinBetween", G.MinBetween, math.Min, nil, false).
+			with("Of equal elements, the first operand's gets the gradient."),
+		pairwise("BinaryXent", G.BinaryXent, func(p, y float64) float64 { return -y*math.Log(p) - (1-y)*math.Log(1-p) },
+			probability, false),
 		broadcasting("Broadcast", func(a, b *G.Node, left, right []byte) (*G.Node, error) {
 			a, b, err := G.Broadcast(a, b, G.NewBroadcastPattern(left, right))
 			return G.Sub(G.Must(a, err), b)
 		}, minus, nil),
-		function{"Auto", "", []call{auto(dims{R, 4}, dims{1, 4}), auto(dims{R, 1, 3}, dims{1, 2, 1}), auto(dims{1, 2, 1, 1}, dims{R, 2, 2, 3})}},
-		function{"ReduceAdd", "", []call{
-			three(G.ReduceAdd, plus, dims{R}, dims{R}, dims{R}), three(G.ReduceAdd, plus, dims{R, 2, 1, 3}, dims{}, dims{R, 2, 1, 3}),
+		function{"Auto", "", []call{
+			auto(dims{R, 4}, dims{1, 4}), auto(dims{R, 1, 3}, dims{1, 2, 1}),
+			auto(dims{1, 2, 1, 1}, dims{R, 2, 2, 3}),
 		}},
-		function{"ReduceMul", "", []call{three(G.ReduceMul, times, dims{}, dims{}, dims{}), three(G.ReduceMul, times, dims{}, dims{R, 2, 3}, dims{})}},
+		function{"ReduceAdd", "", []call{
+			three(G.ReduceAdd, plus, dims{R}, dims{R}, dims{R}),
+			three(G.ReduceAdd, plus, dims{R, 2, 1, 3}, dims{}, dims{R, 2, 1, 3}),
+		}},
+		function{"ReduceMul", "", []call{
+			three(G.ReduceMul, times, dims{}, dims{}, dims{}),
+			three(G.ReduceMul, times, dims{}, dims{R, 2, 3}, dims{}),
+		}},
 	)
 }
 
@@ -303,7 +321,8 @@ func productFunctions() []function {
 	return []function{
 		{"Mul", "", []call{
 			mul(dims{R, 4}, dims{4, 2}), mul(dims{R, 4}, dims{4, 1}), mul(dims{R, 1}, dims{1, 4}), mul(dims{R, 3}, dims{3, 3}),
-			mul(dims{R, 4}, dims{4}), mul(dims{R, 3}, dims{3}), mul(dims{R, 1}, dims{1}), mul(dims{4}, dims{4, 2}), mul(dims{3}, dims{3, 3}),
+			mul(dims{R, 4}, dims{4}), mul(dims{R, 3}, dims{3}), mul(dims{R, 1}, dims{1}), mul(dims{4}, dims{4, 2}),
+			mul(dims{3}, dims{3, 3}),
 			mul(dims{4}, dims{4, 1}), mul(dims{R}, dims{R}), mul(dims{}, dims{R, 2, 3}), mul(dims{R, 2, 1, 3}, dims{}),
 		}},
 		{"BatchedMatMul", "", []call{
@@ -317,7 +336,8 @@ func productFunctions() []function {
 			dot(dims{4}, dims{4}, []int{0}, []int{0}), dot(dims{R, 4}, dims{4}, []int{1}, []int{0}),
 			dot(dims{R, 4}, dims{2, 4}, []int{1}, []int{1}), dot(dims{R, 2, 4}, dims{4, 3}, []int{2}, []int{0}),
 			dot(dims{R, 2, 4}, dims{4, 1, 2}, []int{2, 1}, []int{0, 2}), dot(dims{R, 2}, dims{3}, nil, nil),
-			dot(dims{R, 2, 3, 4}, dims{4, 2, 2, 3}, []int{3, 1}, []int{0, 2}), dot(dims{R, 2, 4}, dims{R, 4}, []int{0, 2}, []int{0, 1}),
+			dot(dims{R, 2, 3, 4}, dims{4, 2, 2, 3}, []int{3, 1}, []int{0, 2}),
+			dot(dims{R, 2, 4}, dims{R, 4}, []int{0, 2}, []int{0, 1}),
 		}},
 	}
 }
@@ -326,7 +346,8 @@ func reduction(name string, build func(*G.Node, ...int) (*G.Node, error), want f
 	f := function{name: name}
 	add := func(shape dims, lists ...[]int) {
 		for _, axes := range lists {
-			f.calls = append(f.calls, of1(shape, axes, func(x *G.Node) (*G.Node, error) { return build(x, slices.Clone(axes)...) },
+			f.calls = append(f.calls, of1(shape, axes,
+				func(x *G.Node) (*G.Node, error) { return build(x, slices.Clone(axes)...) },
 				func(x array) array { return x.reduce(want, axes...) }))
 		}
 	}
@@ -335,7 +356,8 @@ func reduction(name string, build func(*G.Node, ...int) (*G.Node, error), want f
 	add(dims{R, 1}, []int{0}, []int{1})
 	add(dims{R, 2, 4}, nil, []int{0}, []int{1}, []int{2}, []int{1, 2}, []int{2, 1}, []int{0, 2})
 	add(dims{R, 1, 4}, []int{1}, []int{2})
-	add(dims{R, 2, 3, 4}, nil, []int{1}, []int{2}, []int{3}, []int{2, 3}, []int{1, 3}, []int{3, 1, 2}, []int{0, 2, 3}, []int{2, 0})
+	add(dims{R, 2, 3, 4}, nil, []int{1}, []int{2}, []int{3}, []int{2, 3}, []int{1, 3}, []int{3, 1, 2}, []int{0, 2, 3},
+		[]int{2, 0})
 	add(dims{R, 2, 1, 1}, []int{2, 3}, []int{1})
 	return f
 }
@@ -362,7 +384,8 @@ func axisFunctions() []function {
 	norm := function{name: "Norm", note: "gorgonia leaves out the absolute value, which matters for odd p; gorun takes it."}
 	for _, p := range []int{2, 1, 3, 4} {
 		for axis, shape := range []dims{{4}, {R, 4}, {R, 2, 4}, {R, 2, 1, 4}} {
-			norm.calls = append(norm.calls, of1(shape, fmt.Sprint(axis, p), func(x *G.Node) (*G.Node, error) { return G.Norm(x, axis, p) },
+			norm.calls = append(norm.calls, of1(shape, fmt.Sprint(axis, p),
+				func(x *G.Node) (*G.Node, error) { return G.Norm(x, axis, p) },
 				func(x array) array {
 					powers := x.each(func(x float64) float64 { return math.Pow(math.Abs(x), float64(p)) })
 					return powers.reduce(total, axis).each(func(sum float64) float64 { return math.Pow(sum, 1/float64(p)) })
@@ -376,7 +399,8 @@ func axisFunctions() []function {
 	}
 	tied := of1(dims{R, 4}, "of equal elements", func(x *G.Node) (*G.Node, error) { return G.Max(G.Must(G.Concat(1, x, x)), 1) },
 		func(x array) array { return x.reduce(slices.Max, 1) })
-	column := of1(dims{4, 1}, "of a column", func(x *G.Node) (*G.Node, error) { return G.SoftMax(x) }, func(x array) array { return x.softmax(0) })
+	column := of1(dims{4, 1}, "of a column", func(x *G.Node) (*G.Node, error) { return G.SoftMax(x) },
+		func(x array) array { return x.softmax(0) })
 	sparsemax := func(draw func(float64) float64) call {
 		return of1(dims{R, 20}, "of many elements", func(x *G.Node) (*G.Node, error) { return G.Sparsemax(x) },
 			func(x array) array { return x.sparsemax(1) }).drawn(draw)
@@ -389,10 +413,15 @@ func axisFunctions() []function {
 		reduction("Max", G.Max, slices.Max).with("Equal maxima share the gradient.", tied),
 		norm,
 		{"KeepDims", "", []call{keep(dims{R, 4}, false, 1), keep(dims{R, 4}, true, 0), keep(dims{R, 2, 3, 4}, false, 3)}},
-		{"LogSumExp", "Use the `Mean` of x - `LogSoftMax`(x) along the axis.", []call{logSumExp.refusing("G.LogSumExp is wrong")}},
-		alongAxis("SoftMax", G.SoftMax, array.softmax).with("Without an axis, a matrix of one column is taken for a vector.", column),
+		{
+			"LogSumExp", "Use the `Mean` of x - `LogSoftMax`(x) along the axis.",
+			[]call{logSumExp.refusing("G.LogSumExp is wrong")},
+		},
+		alongAxis("SoftMax", G.SoftMax, array.softmax).
+			with("Without an axis, a matrix of one column is taken for a vector.", column),
 		alongAxis("LogSoftMax", G.LogSoftMax, func(x array, axis int) array { return x.softmax(axis).each(math.Log) }),
-		alongAxis("Sparsemax", G.Sparsemax, array.sparsemax).with("", sparsemax(extreme), sparsemax(func(u float64) float64 { return u / 8 })),
+		alongAxis("Sparsemax", G.Sparsemax, array.sparsemax).
+			with("", sparsemax(extreme), sparsemax(func(u float64) float64 { return u / 8 })),
 	}
 }
 
@@ -461,10 +490,11 @@ func shapeFunctions() []function {
 	diagonal := func(shape dims) call {
 		build := func(x *G.Node) (*G.Node, error) { // with the type that it should have
 			n := G.Must(G.DiagFlat(x))
-			return G.NewUniqueNode(G.WithType(typeFor(n)), G.WithOp(n.Op()), G.WithChildren(G.Nodes{x}), G.In(x.Graph()), G.WithShape(n.Shape()...)), nil
+			return nodeOf(n.Op(), typeFor(n), n.Shape(), x), nil
 		}
 		return of1(shape, "", build, func(x array) array {
-			return tabulate(dims{len(x.data), len(x.data)}, func(i []int) float64 { return indicator(i[0] == i[1]) * x.data[i[0]] })
+			return tabulate(dims{len(x.data), len(x.data)},
+				func(i []int) float64 { return indicator(i[0] == i[1]) * x.data[i[0]] })
 		})
 	}
 	return []function{
@@ -472,24 +502,34 @@ func shapeFunctions() []function {
 			reshape(dims{R}, -1, 1), reshape(dims{R, 1}, -1), reshape(dims{R, 6}, -1, 2, 3), reshape(dims{R, 6}, -1, 2),
 			reshape(dims{R, 2, 3}, -1, 3, 1, 2), reshape(dims{R, 2, 1, 3}, -1, 6), reshape(dims{}, 1, 1),
 		}},
-		{"Ravel", "", []call{of1(dims{R}, "", G.Ravel, same), of1(dims{R, 4}, "", G.Ravel, same), of1(dims{R, 2, 1, 3}, "", G.Ravel, same)}},
+		{"Ravel", "", []call{
+			of1(dims{R}, "", G.Ravel, same), of1(dims{R, 4}, "", G.Ravel, same),
+			of1(dims{R, 2, 1, 3}, "", G.Ravel, same),
+		}},
 		{"Transpose", "", []call{
-			transpose(dims{4}), transpose(dims{R, 4}), transpose(dims{R, 1}), transpose(dims{R, 2, 4}), transpose(dims{R, 2, 4}, 0, 2, 1),
+			transpose(dims{4}), transpose(dims{R, 4}), transpose(dims{R, 1}), transpose(dims{R, 2, 4}),
+			transpose(dims{R, 2, 4}, 0, 2, 1),
 			transpose(dims{R, 2, 4}, 1, 2, 0), transpose(dims{R, 1, 4}, 0, 2, 1), transpose(dims{R, 2, 3, 4}),
-			transpose(dims{R, 2, 3, 4}, 0, 3, 1, 2), transpose(dims{R, 2, 1, 4}, 0, 2, 3, 1), transpose(dims{R, 2, 3, 4}, 2, 0, 3, 1),
+			transpose(dims{R, 2, 3, 4}, 0, 3, 1, 2), transpose(dims{R, 2, 1, 4}, 0, 2, 3, 1),
+			transpose(dims{R, 2, 3, 4}, 2, 0, 3, 1),
 		}},
 		{"Slice", "Refused if the length is no multiple of the step, since gorgonia drops an element. Use `op.Slice`.", []call{
 			slice(dims{6}, cut{2}), slice(dims{6}, cut{1, 4}), slice(dims{6}, cut{0, 6, 2}), slice(dims{R, 6}, cut{0}),
 			slice(dims{R, 6}, nil, cut{4}), slice(dims{R, 6}, nil, cut{1, 4}), slice(dims{R, 6}, nil, cut{2, 9}),
-			slice(dims{R, 6}, nil, cut{0, 6, 3}), slice(dims{R, 1}, nil, cut{0}), slice(dims{R, 6}, cut{1, 3}, cut{1, 5, 2}).forSeveralRows(),
-			slice(dims{R, 4, 3}, nil, cut{2}), slice(dims{R, 4, 3}, nil, cut{1}, cut{0, 2}), slice(dims{R, 1, 3}, nil, nil, cut{1}),
+			slice(dims{R, 6}, nil, cut{0, 6, 3}), slice(dims{R, 1}, nil, cut{0}),
+			slice(dims{R, 6}, cut{1, 3}, cut{1, 5, 2}).forSeveralRows(),
+			slice(dims{R, 4, 3}, nil, cut{2}), slice(dims{R, 4, 3}, nil, cut{1}, cut{0, 2}),
+			slice(dims{R, 1, 3}, nil, nil, cut{1}),
 			slice(dims{R, 2, 4, 3}, nil, cut{1}, cut{0, 4, 2}, cut{2}), slice(dims{R, 2, 4, 3}, nil, nil, cut{1, 3}, cut{1, 3}),
 			slice(dims{R, 5}, nil, cut{0, 5, 2}).refusing("G.Slice: gorgonia drops the last element"),
 		}},
 		{"Concat", "Axis -1 is refused, since gorgonia takes it for axis 0.", []call{
-			concat(0, dims{2}, dims{3}), concat(0, dims{R, 4}, dims{2, 4}), concat(1, dims{R, 4}), concat(1, dims{R, 1}, dims{R, 1}),
-			concat(1, dims{R, 2}, dims{R, 1}, dims{R, 3}), concat(1, dims{R, 1, 3}, dims{R, 2, 3}), concat(2, dims{R, 2, 1}, dims{R, 2, 3}),
-			concat(1, dims{R, 2, 1, 3}, dims{R, 1, 1, 3}), concat(2, dims{R, 2, 1, 3}, dims{R, 2, 2, 3}), concat(3, dims{R, 2, 2, 1}, dims{R, 2, 2, 2}),
+			concat(0, dims{2}, dims{3}), concat(0, dims{R, 4}, dims{2, 4}), concat(1, dims{R, 4}),
+			concat(1, dims{R, 1}, dims{R, 1}),
+			concat(1, dims{R, 2}, dims{R, 1}, dims{R, 3}), concat(1, dims{R, 1, 3}, dims{R, 2, 3}),
+			concat(2, dims{R, 2, 1}, dims{R, 2, 3}),
+			concat(1, dims{R, 2, 1, 3}, dims{R, 1, 1, 3}), concat(2, dims{R, 2, 1, 3}, dims{R, 2, 2, 3}),
+			concat(3, dims{R, 2, 2, 1}, dims{R, 2, 2, 2}),
 			concat(-1, dims{R, 2}, dims{R, 2}).refusing("G.Concat: gorgonia takes axis -1"),
 		}},
 		{"Unconcat", "Refused where parts start a multiple of 256 apart; see [Merged nodes](#merged-nodes).", []call{
@@ -497,13 +537,19 @@ func shapeFunctions() []function {
 			unconcat(dims{R, 2, 1, 4}, 3, 2), unconcat(dims{512}, 0, 2).refusing("G.Slice can't tell 0:256 from 256:512"),
 		}},
 		{"ByIndices", "gorgonia takes a negative axis for axis 0.", []call{
-			byIndices(dims{4}, 0, 3, 0, 3), byIndices(dims{4, 3}, 0, 2, 0, 2), byIndices(dims{4, 3}, 0, 1), byIndices(dims{R, 4}, 1, 3, 1, 3),
+			byIndices(dims{4}, 0, 3, 0, 3), byIndices(dims{4, 3}, 0, 2, 0, 2), byIndices(dims{4, 3}, 0, 1),
+			byIndices(dims{R, 4}, 1, 3, 1, 3),
 			byIndices(dims{R, 4}, 1, 2), byIndices(dims{R, 4, 2}, 1, 3, 0), byIndices(dims{R, 2, 4}, 2, 1, 1, 0),
 			byIndices(dims{R, 2, 3, 2}, 2, 2, 0, 2, 1), byIndices(dims{R, 2, 1, 3}, 3, 2, 0),
 		}},
 		{"At", "", []call{at(dims{4}, 2), at(dims{R, 4}, 0, 3), at(dims{2, 3, 4}, 1, 0, 2), at(dims{2, 1, 3, 2}, 1, 0, 2, 1)}},
-		function{"SizeOf", "", []call{sizeOf(dims{4}, 0), sizeOf(dims{R, 4}, 1), sizeOf(dims{R, 2, 4}, 0), sizeOf(dims{R, 2, 1, 4}, 2)}}.withoutGradient(),
-		{"DiagFlat", "gorgonia gives the result a type that it can't combine with other tensors.", []call{diagonal(dims{4}), diagonal(dims{2, 3}), diagonal(dims{2, 1, 2}), diagonal(dims{1, 2, 1, 2})}},
+		function{"SizeOf", "", []call{
+			sizeOf(dims{4}, 0), sizeOf(dims{R, 4}, 1), sizeOf(dims{R, 2, 4}, 0),
+			sizeOf(dims{R, 2, 1, 4}, 2),
+		}}.withoutGradient(),
+		{"DiagFlat", "gorgonia gives the result a type that it can't combine with other tensors.", []call{
+			diagonal(dims{4}), diagonal(dims{2, 3}), diagonal(dims{2, 1, 2}), diagonal(dims{1, 2, 1, 2}),
+		}},
 	}
 }
 
@@ -545,17 +591,23 @@ func imageFunctions() []function {
 			w.pad = [4]int(pad)
 		}
 		return of1(dims{R, 2, 4, 5}, fmt.Sprint(kernel, pad, stride),
-			func(x *G.Node) (*G.Node, error) { return build(x, kernel[:], pad, stride[:]) }, func(x array) array { return want(w, x) })
+			func(x *G.Node) (*G.Node, error) { return build(x, kernel[:], pad, stride[:]) },
+			func(x array) array { return want(w, x) })
 	}
 	pools := func(name string, build pooler, want func(window, array) array) function {
 		two := [2]int{2, 2}
 		return function{name, "", []call{
-			pool(build, want, two, two, 0, 0), pool(build, want, [2]int{3, 2}, [2]int{1, 2}, 1, 1), pool(build, want, [2]int{4, 5}, one, 0, 0),
-			pool(build, want, [2]int{3, 3}, two, 2, 0), pool(build, want, two, one, 0, 1, 1, 0), pool(build, want, [2]int{3, 3}, two, 2, 1, 1, 1),
+			pool(build, want, two, two, 0, 0), pool(build, want, [2]int{3, 2}, [2]int{1, 2}, 1, 1),
+			pool(build, want, [2]int{4, 5}, one, 0, 0),
+			pool(build, want, [2]int{3, 3}, two, 2, 0), pool(build, want, two, one, 0, 1, 1, 0),
+			pool(build, want, [2]int{3, 3}, two, 2, 1, 1, 1),
 		}}
 	}
-	pool1d := func(build func(*G.Node, int, int, int) (*G.Node, error), want func(window, array) array, kernel, pad, stride int) call {
-		return of1(dims{R, 2, 1, 7}, fmt.Sprint(kernel, pad, stride), func(x *G.Node) (*G.Node, error) { return build(x, kernel, pad, stride) },
+	pool1d := func(build func(*G.Node, int, int, int) (*G.Node, error), want func(window, array) array, kernel, pad,
+		stride int,
+	) call {
+		return of1(dims{R, 2, 1, 7}, fmt.Sprint(kernel, pad, stride),
+			func(x *G.Node) (*G.Node, error) { return build(x, kernel, pad, stride) },
 			func(x array) array { return want(line(kernel, pad, stride, 1), x) })
 	}
 	global := func(shape dims) call {
@@ -581,9 +633,13 @@ func imageFunctions() []function {
 		conv2d,
 		{"Conv1d", "", []call{conv1d(3, 1, 1, 1), conv1d(2, 0, 2, 3), conv1d(7, 0, 1, 1)}},
 		im2col,
-		pools("MaxPool2D", G.MaxPool2D, largest).with("Four pads are top, bottom, left, right. A window that holds only padding is refused.",
-			pool(G.MaxPool2D, largest, one, one, 1, 1).refusing("G.MaxPool2D: a window lies entirely in the padding")),
-		{"MaxPool1D", "", []call{pool1d(G.MaxPool1D, largest, 2, 0, 2), pool1d(G.MaxPool1D, largest, 3, 1, 1), pool1d(G.MaxPool1D, largest, 3, 2, 3)}},
+		pools("MaxPool2D", G.MaxPool2D, largest).
+			with("Four pads are top, bottom, left, right. A window that holds only padding is refused.",
+				pool(G.MaxPool2D, largest, one, one, 1, 1).refusing("G.MaxPool2D: a window lies entirely in the padding")),
+		{"MaxPool1D", "", []call{
+			pool1d(G.MaxPool1D, largest, 2, 0, 2), pool1d(G.MaxPool1D, largest, 3, 1, 1),
+			pool1d(G.MaxPool1D, largest, 3, 2, 3),
+		}},
 		pools("AveragePool2D", G.AveragePool2D, mean).with("Padding counts as zeros."),
 		{"AveragePool1D", "gorgonia builds a `MaxPool1D` instead. Use `AveragePool2D` with a kernel of 1 × k.", []call{
 			pool1d(G.AveragePool1D, mean, 3, 1, 2).refusing("G.AveragePool1D computes a maximum"),
@@ -637,7 +693,8 @@ func otherFunctions() []function {
 				return constant(x.Graph(), name, slices.Repeat(values, sequences), append(dims{sequences}, shape...)...)
 			}
 			targets := all("targets", target, len(target))
-			return G.CTCLoss(must(G.LogSoftMax(x, 2)), targets, all("steps", []int{4}), all("lengths", []int{len(target)}), reduction)
+			return G.CTCLoss(must(G.LogSoftMax(x, 2)), targets, all("steps", []int{4}), all("lengths", []int{len(target)}),
+				reduction)
 		}, func(x array) array {
 			var sum float64
 			for s := range sequences {
@@ -652,16 +709,23 @@ func otherFunctions() []function {
 	truncate := func(x *G.Node) (*G.Node, error) {
 		return G.ConvType(must(G.ConvType(x, tensor.Float32, tensor.Int)), tensor.Int, tensor.Float32)
 	}
-	convert := elementwise("ConvType", truncate, math.Trunc, nil).withoutGradient().with("Integers and Booleans are held as float32; float64 is refused.",
-		of2(dims{R, 4}, dims{R, 4}, "of Booleans", func(a, b *G.Node) (*G.Node, error) {
-			return G.ConvType(must(G.Lt(a, b, false)), tensor.Bool, tensor.Float32)
-		}, func(a, b array) array { return zip(a, b, func(a, b float64) float64 { return indicator(a < b) }) }).withoutGradient(),
-		of1(dims{R, 4}, "to float64", func(x *G.Node) (*G.Node, error) {
-			return G.ConvType(must(G.ConvType(x, tensor.Float32, tensor.Float64)), tensor.Float64, tensor.Float32)
-		}, func(x array) array { return x }).refusing("use float32"))
+	convert := elementwise("ConvType", truncate, math.Trunc, nil).withoutGradient().
+		with("Integers and Booleans are held as float32; float64 is refused.",
+			of2(dims{R, 4}, dims{R, 4}, "of Booleans", func(a, b *G.Node) (*G.Node, error) {
+				return G.ConvType(must(G.Lt(a, b, false)), tensor.Bool, tensor.Float32)
+			}, func(a, b array) array {
+				return zip(a, b,
+					func(a, b float64) float64 { return indicator(a < b) })
+			}).withoutGradient(),
+			of1(dims{R, 4}, "to float64", func(x *G.Node) (*G.Node, error) {
+				return G.ConvType(must(G.ConvType(x, tensor.Float32, tensor.Float64)), tensor.Float64, tensor.Float32)
+			}, func(x array) array { return x }).refusing("use float32"))
 	random := func(name string, draw func(g *G.ExprGraph) *G.Node) function {
 		c := of1(dims{4}, "", func(x *G.Node) (*G.Node, error) { return G.Add(x, draw(x.Graph())) }, nil)
-		return function{name, "It draws from the clock, so runs would differ. Feed the values as an input.", []call{c.refusing("G." + name)}}
+		return function{
+			name, "It draws from the clock, so runs would differ. Feed the values as an input.",
+			[]call{c.refusing("G." + name)},
+		}
 	}
 	identity := func(x array) array { return x }
 	own := func(name string, build func(x *G.Node) (*G.Node, error)) function {
@@ -697,7 +761,8 @@ func otherFunctions() []function {
 			ctc(2, G.ReductionSum, 1, 2).refusing("G.CTCLoss adds up the rows"),
 		}},
 		{"YOLOv3", "It has no gradient. `Net.Outputs` may use it, in the fallback.", []call{
-			of1(dims{1, 6, 2, 2}, "", func(x *G.Node) (*G.Node, error) { return G.YOLOv3(x, []float32{1, 2}, []int{0}, 8, 1, 0.5) }, nil).
+			of1(dims{1, 6, 2, 2}, "",
+				func(x *G.Node) (*G.Node, error) { return G.YOLOv3(x, []float32{1, 2}, []int{0}, 8, 1, 0.5) }, nil).
 				refusing("G.YOLOv3 has no gradient"),
 		}},
 		convert,
@@ -705,11 +770,13 @@ func otherFunctions() []function {
 		random("GaussianRandomNode", func(g *G.ExprGraph) *G.Node { return G.GaussianRandomNode(g, tensor.Float32, 0, 1, 4) }),
 		random("BinomialRandomNode", func(g *G.ExprGraph) *G.Node { return G.BinomialRandomNode(g, tensor.Float32, 3, 0.5, 4) }),
 		{"Set", "Use `Net.States` and `Net.Learn`.", []call{
-			of2(dims{4}, dims{4}, "", func(a, b *G.Node) (*G.Node, error) { G.Set(a, b); return G.Neg(b) }, nil).refusing("G.Set"),
+			of2(dims{4}, dims{4}, "", func(a, b *G.Node) (*G.Node, error) { G.Set(a, b); return G.Neg(b) },
+				nil).refusing("G.Set"),
 		}},
 		{"Grad", asValue, []call{
 			gradientOf("of Tanh", G.Tanh, tanhGradient),
-			gradientOf("of SoftMax", func(x *G.Node) (*G.Node, error) { return G.SoftMax(x) }, softmaxGradient).refusing("no second derivative"),
+			gradientOf("of SoftMax", func(x *G.Node) (*G.Node, error) { return G.SoftMax(x) },
+				softmaxGradient).refusing("no second derivative"),
 		}},
 		{"Backpropagate", "Like `Grad`.", []call{of2(dims{R, 4}, dims{R, 4}, "", func(x, w *G.Node) (*G.Node, error) {
 			grads, err := G.Backpropagate(G.Nodes{must(G.Tanh(x))}, G.Nodes{w}, G.Nodes{x})

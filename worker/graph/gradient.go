@@ -44,15 +44,15 @@ func differentiate(n, grad *G.Node) (G.Nodes, error) {
 		if !has {
 			continue
 		}
-		shape := childrenOf(n)[i].Shape()
-		var t hm.Type = tensor.Float32
-		if len(shape) > 0 {
-			t = G.TensorType{Dims: len(shape), Of: tensor.Float32}
-		}
-		o := gradientOp{of: n.ID(), operand: i}
-		grads[i] = G.NewUniqueNode(G.WithType(t), G.WithOp(o), G.WithChildren(G.Nodes{n, grad}), G.In(n.Graph()), G.WithShape(shape...))
+		operand := childrenOf(n)[i]
+		grads[i] = nodeOf(gradientOp{of: n.ID(), operand: i}, typeFor(operand), operand.Shape(), n, grad)
 	}
 	return grads, nil
+}
+
+// nodeOf adds a node without gorgonia's inference of type and shape.
+func nodeOf(o G.Op, t hm.Type, shape tensor.Shape, operands ...*G.Node) *G.Node {
+	return G.NewUniqueNode(G.WithType(t), G.WithOp(o), G.WithChildren(operands), G.In(operands[0].Graph()), G.WithShape(shape...))
 }
 
 // gradientOp marks a node as the gradient of one operand of another node. Its own operands are that other node

@@ -40,7 +40,8 @@ func checkPools1D(needed G.Nodes) (notice string, err error) {
 		p := poolOf(stockNode{n})
 		return p.kernel[0] == 1 && p.stride[0] == 1 && p.before[0] == 0 && !stockNode{n}.field("explicitPadding").Bool()
 	})
-	const fault = "G.AveragePool1D computes a maximum in gorgonia, and this program uses it: call G.AveragePool2D with a kernel of 1 × k"
+	const fault = "G.AveragePool1D computes a maximum in gorgonia, and this program uses it: " +
+		"call G.AveragePool2D with a kernel of 1 × k"
 	switch {
 	case !found || !linkedPools().average:
 		return "", nil

@@ -9,7 +9,7 @@ import (
 )
 
 // recipe records the operators of package op that compute one of gorgonia's nodes, while it adds them to a
-// program. The record is what the node is differentiated by, so gorgonia's own gradient rules are never used.
+// program. The node is differentiated through that record, so gorgonia's own gradient rules are never used.
 //
 // The first error sticks, and later calls do nothing.
 type recipe struct {

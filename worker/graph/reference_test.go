@@ -132,7 +132,8 @@ func (a array) sparsemax(axis int) array {
 // standardize gives the elements along the axes a mean of 0 and a variance of 1.
 func (a array) standardize(eps float64, axes ...int) array {
 	d := zip(a, a.reduce(average, axes...), minus)
-	return zip(d, zip(d, d, times).reduce(average, axes...), func(x, variance float64) float64 { return x / math.Sqrt(variance+eps) })
+	return zip(d, zip(d, d, times).reduce(average, axes...),
+		func(x, variance float64) float64 { return x / math.Sqrt(variance+eps) })
 }
 
 func (a array) permute(axes ...int) array {

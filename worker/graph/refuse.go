@@ -39,10 +39,12 @@ func misused(n *G.Node) error {
 			randomCalls[stockNode{n}.field("which").Uint()], orOwnLoop)
 	case typeOf(n) == "ctcLossOp":
 		if s := childrenOf(n)[0].Shape(); len(s) != 3 || s[1] != 1 {
-			return errors.New("G.CTCLoss adds up the rows of a batch, so that padding counts: call it on one row at a time, " + orOwnLoop)
+			return errors.New("G.CTCLoss adds up the rows of a batch, so that padding counts: " +
+				"call it on one row at a time, " + orOwnLoop)
 		}
 		if G.Reduction(stockNode{n}.field("reduction").Uint()) == G.ReductionMean {
-			return errors.New("G.CTCLoss has a wrong gradient with G.ReductionMean: use G.ReductionSum and divide by the target's length")
+			return errors.New("G.CTCLoss has a wrong gradient with G.ReductionMean: " +
+				"use G.ReductionSum and divide by the target's length")
 		}
 	case isLogSumExp(n):
 		return errors.New("G.LogSumExp is wrong in gorgonia, which adds the maximum inside the logarithm: " +
@@ -51,7 +53,7 @@ func misused(n *G.Node) error {
 	return nil
 }
 
-// isLogSumExp recognizes log(Σ exp(x - max(x)) + max(x)), which is what G.LogSumExp builds.
+// isLogSumExp recognizes log(Σ exp(x - max(x)) + max(x)), the formula that G.LogSumExp builds.
 func isLogSumExp(n *G.Node) bool {
 	plus := argument(n, "ln")
 	if plus == nil || functionOf(plus) != "+" {
@@ -69,9 +71,11 @@ func isLogSumExp(n *G.Node) bool {
 func refuseGradient(n *G.Node) error {
 	switch t := typeOf(n); {
 	case t == "yoloOp":
-		return errors.New("G.YOLOv3 has no gradient in gorgonia: use it for Net.Outputs only, and compute the losses from its input")
+		return errors.New("G.YOLOv3 has no gradient in gorgonia: " +
+			"use it for Net.Outputs only, and compute the losses from its input")
 	case strings.HasSuffix(t, "DiffOp") && t != "byIndicesOpDiffOp":
-		return fmt.Errorf("the losses depend on a result of G.Grad, but %s has no second derivative: write the gradient as a formula", t)
+		return fmt.Errorf("the losses depend on a result of G.Grad, but %s has no second derivative: "+
+			"write the gradient as a formula", t)
 	}
 	return nil
 }
@@ -103,8 +107,9 @@ func mergedSlices(needed G.Nodes) error {
 	for _, c := range cuts {
 		s, lost, found := lostSlice(parts[c], c.of.Shape()[c.axis])
 		if found {
-			return fmt.Errorf("G.Slice can't tell %d:%d from %d:%d along axis %d of %v, and may have returned one for the other: "+
-				"take the parts with graph.Apply(%#v, x)", s.Start, s.End, lost.Start, lost.End, c.axis, c.of.Shape(), s)
+			return fmt.Errorf("G.Slice can't tell %d:%d from %d:%d along axis %d of %v, "+
+				"and may have returned one for the other: take the parts with graph.Apply(%#v, x)",
+				s.Start, s.End, lost.Start, lost.End, c.axis, c.of.Shape(), s)
 		}
 	}
 	return nil

@@ -28,7 +28,7 @@ var stock = map[string]rule{
 	"dtConvOp":            {"G.ConvType", lowerConversion},
 	"linAlgBinOp":         {"G.Mul or G.BatchedMatMul", lowerProduct},
 	"tensordotOp":         {"G.Tensordot", lowerTensordot},
-	"sumOp":               {"G.Sum", lowerSum},
+	"sumOp":               {"G.Sum or G.Mean", lowerSum},
 	"maxOp":               {"G.Max", lowerMax},
 	"softmaxOp":           {"G.SoftMax", lowerSoftmax},
 	"sparsemaxOp":         {"G.Sparsemax", lowerSparsemax},
@@ -127,7 +127,7 @@ func lowerUnary(r *recipe, n stockNode) term {
 	return r.unary(f, 0)
 }
 
-// signs are what gorgonia prints for arithmetic on two tensors, where that differs from op.Pairwise.
+// signs maps gorgonia's symbols for arithmetic to those of op.Pairwise, where they differ.
 var signs = map[string]string{"⊙": "*", "÷": "/"}
 
 // functionOf returns the name in package op of n's elementwise operator, or "" if it has another.
@@ -274,7 +274,7 @@ func lowerSparsemax(r *recipe, n stockNode) term {
 	return r.apply(op.ReLU{}, r.binary(minus(x, tau), "*", support))
 }
 
-// lowerGroupNorm normalizes each group as a layer of its own. G.GroupNorm applies scale and bias by other nodes.
+// lowerGroupNorm normalizes each group as a separate layer. G.GroupNorm applies scale and bias by other nodes.
 func lowerGroupNorm(r *recipe, n stockNode) term {
 	s := r.shape(0)
 	groups := n.int("numGroups")

@@ -61,7 +61,8 @@ func lowerSlice(r *recipe, n stockNode) term {
 	}
 	out := r.apply(s, 0)
 	if r.shape(out).Size() != n.Shape().TotalSize() {
-		return r.fail("gorgonia drops the last element of %d:%d:%d: make the length a multiple of the step, or use graph.Apply(%#v, x)",
+		return r.fail("gorgonia drops the last element of %d:%d:%d: "+
+			"make the length a multiple of the step, or use graph.Apply(%#v, x)",
 			s.Start, s.End, s.Step, s)
 	}
 	return out

@@ -126,6 +126,7 @@ func (c *inference) node(n *G.Node) (_ *G.Node, err error) {
 	case isNorm:
 		made, err = c.batchNorm(norm, stockNode{n}.field("epsilon").Float(), operands[0])
 	default:
+		err = checkAgreement(n)
 		made = G.NewUniqueNode(G.WithType(typeFor(n)), G.WithOp(n.Op()), G.WithChildren(operands), G.In(c.graph), G.WithShape(n.Shape()...))
 	}
 	c.copies[n] = made

@@ -120,7 +120,8 @@ func tapeFaults(t *testing.T) map[string]string {
 	names, trials := tapeTrials()
 	var faults []string
 	for len(faults) < len(trials) {
-		child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestTapeMachine$", "-test.timeout=5m", fmt.Sprint("-tape-from=", len(faults)))
+		child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestTapeMachine$", "-test.timeout=5m",
+			fmt.Sprint("-tape-from=", len(faults)))
 		out, err := child.CombinedOutput()
 		for line := range strings.Lines(string(out)) {
 			if fault, ok := strings.CutPrefix(line, tapePrefix); ok {

@@ -1,0 +1,77 @@
+package graph
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/gorun-ml/gorun/worker/model"
+	"github.com/gorun-ml/gorun/worker/op"
+	"github.com/gorun-ml/gorun/worker/program"
+	G "gorgonia.org/gorgonia"
+)
+
+// doubtful are the operators for which gorgonia computes wrong values, with some shapes or arguments.
+var doubtful = []string{"sumOp", "maxOp", "byIndicesOp", "maxPoolOp", "avgPoolOp", "sparsemaxOp"}
+
+// checkAgreement returns an error if gorgonia computes other values for n than gorun does. Weights that were trained
+// on gorgonia's machine fit its values, so the exported model would then not be the trained one.
+func checkAgreement(n *G.Node) error {
+	if !slices.Contains(doubtful, typeOf(n)) {
+		return nil
+	}
+	operands := make([]op.View, len(childrenOf(n)))
+	for i, child := range childrenOf(n) {
+		period := 13 // small whole numbers, whose sums are exact
+		if i == 1 {  // indices
+			period = operands[0].Shape[stockNode{n}.int("axis")]
+		}
+		operands[i] = op.View{Shape: op.Shape(child.Shape()), Data: make([]float32, child.Shape().TotalSize())}
+		for j := range operands[i].Data {
+			operands[i].Data[j] = float32((j*j + j/3 + 1) % period)
+		}
+	}
+	want, err := evaluateRule(n, operands)
+	if err != nil {
+		return err
+	}
+	got, ran := evaluateOnGorgonia(n, operands)
+	same := func(a, b float32) bool { return max(a-b, b-a) <= 1e-4*max(1, b) }
+	if ran && !slices.EqualFunc(got, want, same) {
+		return fmt.Errorf("gorgonia computes wrong values for %s of %v, "+
+			"so the exported model would differ from the trained one: "+
+			"use graph.Apply with an operator of package op, or train with graph.New (docs/operators.md)",
+			stock[typeOf(n)].call, childrenOf(n)[0].Shape())
+	}
+	return nil
+}
+
+// evaluateRule computes n by gorun's operators.
+func evaluateRule(n *G.Node, operands []op.View) ([]float32, error) {
+	var l lowering
+	memory := make(map[program.Value][]float32)
+	in := make([]program.Value, len(operands))
+	for i, x := range operands {
+		in[i] = l.builder.External("operand", x.Shape)
+		memory[in[i]] = x.Data
+	}
+	out, err := l.stock(n, in)
+	if err != nil {
+		return nil, err
+	}
+	l.builder.Want(out)
+	pass, err := model.Plan(&l.builder, memory, []program.Value{out}, program.CPU{})
+	if err == nil {
+		err = pass.Run(op.Draw{}, nil)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return pass.Read(0)
+}
+
+// evaluateOnGorgonia computes n by gorgonia's operator. If that fails, nothing can have been trained with it.
+func evaluateOnGorgonia(n *G.Node, operands []op.View) (values []float32, ran bool) {
+	defer func() { ran = recover() == nil }()
+	out, _ := op.Run(fallback{n}, operands...)
+	return out.Data, true
+}

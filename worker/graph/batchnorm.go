@@ -127,7 +127,7 @@ func epsilonOf(norm *G.Node) float32 {
 	return max(float32(stockNode{norm}.field("epsilon").Float()), math.SmallestNonzeroFloat32)
 }
 
-// normByBatch normalises by the batch's statistics in training. Each row of the batch has so many consecutive
+// normByBatch normalises by the batch's statistics in training. Each row of the batch has repeats consecutive
 // positions in the operand's first dimension.
 func (d *description) normByBatch(c *chain, norm, mean, variance *G.Node, repeats int) *G.Node {
 	x, shape, mask := childrenOf(norm)[0], norm.Shape(), d.mask

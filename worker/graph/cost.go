@@ -41,7 +41,7 @@ type factor struct {
 	divide bool
 }
 
-// termPlan is what the survey has found out about a term.
+// termPlan holds the survey's findings about a term.
 type termPlan struct {
 	stride stride
 	power  int
@@ -180,7 +180,7 @@ func (d *description) splitCost(plans []termPlan) error {
 	return c.err
 }
 
-// scaleTerms sets the terms' coefficients for a global batch of so many samples.
+// scaleTerms sets the terms' coefficients for a global batch of the given size.
 func (d *description) scaleTerms(samples float64) {
 	rows := float64(d.rows)
 	for _, t := range d.terms {

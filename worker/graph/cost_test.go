@@ -49,7 +49,7 @@ func (d describer) build(g *G.ExprGraph, rows int) (Net, error) {
 	return d(g, rows, tensor.Float32), nil
 }
 
-// onRanks computes the mean loss and gradients of samples 0 to batch-1, which ranks with so many rows share.
+// onRanks computes the mean loss and gradients of samples 0 to batch-1, which several ranks share.
 // It returns the model of rank 0, after it has absorbed the step's statistics.
 func onRanks(t *testing.T, d describer, batch, ranks, rows int) (first *Model, loss float64, grads [][]float32) {
 	t.Helper()
@@ -237,7 +237,9 @@ func TestRefusalsNameTheCallAndTheWayOut(t *testing.T) {
 			G.Set(l.w, G.Must(G.Neg(l.w)))
 			return perRow(l, l.z)
 		}),
-		"x is float64":                  func(g *G.ExprGraph, rows int, _ tensor.Dtype) Net { return perceptron(g, rows, tensor.Float64) },
+		"x is float64": func(g *G.ExprGraph, rows int, _ tensor.Dtype) Net {
+			return perceptron(g, rows, tensor.Float64)
+		},
 		"create all nodes inside build": func(*G.ExprGraph, int, tensor.Dtype) Net { return outside },
 	}
 	for want, d := range cases {

@@ -181,13 +181,15 @@ func TestUnnamedNodes(t *testing.T) {
 		if !approx.Close(loss, wantLoss, 1e-6) || !(approx.MaxRelDiff(outputsOf(t, m), outputsOf(t, named), 1) < 1e-6) {
 			t.Errorf("%d rows: loss = %v, want %v, or the outputs differ", rows, loss, wantLoss)
 		}
-		if got, want := namesOf(slices.Concat(m.Inputs(), m.Params(), m.Buffers())), "input_0 input_1 param_0 param_1 node_0"; got != want {
-			t.Errorf("%d rows: names are %s, want %s", rows, got, want)
+		const wantNames = "input_0 input_1 param_0 param_1 node_0"
+		if names := namesOf(slices.Concat(m.Inputs(), m.Params(), m.Buffers())); names != wantNames {
+			t.Errorf("%d rows: names are %s, want %s", rows, names, wantNames)
 		}
 	}
 	_, err := New(func(g *G.ExprGraph, rows int) (Net, error) {
 		x, y, w := Input(g, "", rows, 3), Input(g, "", rows, 3), Param(g, "w", Zeros(), 3, 3)
-		return Net{Inputs: G.Nodes{x, y}, Params: G.Nodes{w}, Losses: G.Must(SquaredError(G.Must(G.Mul(x, w)), y)), Outputs: x}, nil
+		z := G.Must(G.Mul(x, w))
+		return Net{Inputs: G.Nodes{x, y}, Params: G.Nodes{w}, Losses: G.Must(SquaredError(z, y)), Outputs: z}, nil
 	})
 	if err == nil || !strings.Contains(err.Error(), "takes Net.Inputs[0] and Net.Inputs[1] for one node") {
 		t.Errorf("New = %v, want an error that says which nodes need names", err)
@@ -201,7 +203,8 @@ func TestIntegerInputs(t *testing.T) {
 			table := constant(g, "table", []float32{0, 1, 2, 3, 4}, 5, 1)
 			z := G.Must(G.ByIndices(table, G.Must(G.Reshape(tokens, tensor.Shape{2 * rows})), 0))
 			z = G.Must(G.Reshape(z, tensor.Shape{rows, 2}))
-			losses := G.Must(G.Add(G.Must(Apply(op.CrossEntropyIndex{}, z, labels)), G.Must(G.ConvType(labels, dt, tensor.Float32))))
+			converted := G.Must(G.ConvType(labels, dt, tensor.Float32))
+			losses := G.Must(G.Add(G.Must(Apply(op.CrossEntropyIndex{}, z, labels)), converted))
 			return Net{Inputs: G.Nodes{tokens, labels}, Params: G.Nodes{table}, Losses: losses, Outputs: z}
 		}, 2)
 		copy(kernels.As[float32](m.Inputs()[0].Data), []float32{3, 3, 1, 1})
@@ -280,7 +283,8 @@ func TestLetAndReadWorkOnTheNodesOfAnyCall(t *testing.T) {
 			expect("Let of a scalar", float32(call+2))
 		}
 		values := slices.Clone(kernels.As[float32](m.Buffers()[0].Data))
-		if err := errors.Join(G.Let(s.factors[0], float32(1)), G.Let(s.mixings[0], dense(tensor.Shape{3, 3}, values))); err != nil {
+		err := errors.Join(G.Let(s.factors[0], float32(1)), G.Let(s.mixings[0], dense(tensor.Shape{3, 3}, values)))
+		if err != nil {
 			t.Fatal(err)
 		}
 		expect("Let of a matrix", 1)
@@ -330,4 +334,15 @@ func TestRowsMayBeCombinedWithTheMask(t *testing.T) {
 	_, _, want := onRanks(t, d, 7, 1, 7)
 	m, _, got := onRanks(t, d, 7, 3, 3)
 	compare(t, m, got, want, 1e-5)
+}
+
+// Checkpoints of released versions have a program's only unnamed parameter under the name that gorgonia prints.
+func TestASingleUnnamedParameterKeepsItsName(t *testing.T) {
+	m := newModel(t, withLoss(func(l *layer) *G.Node {
+		l.params = append(l.params, Param(l.g, "", Zeros(), 3))
+		return G.Must(G.Mul(l.z, l.params[1]))
+	}), 3)
+	if got, want := namesOf(m.Params()), "w "+G.NewScalar(G.NewGraph(), tensor.Float32).Name(); got != want {
+		t.Errorf("the parameters are %s, want %s", got, want)
+	}
 }

@@ -34,7 +34,7 @@ func indicesOf(needed, inputs G.Nodes) []worker.Index {
 	return all
 }
 
-// indexOf is what n takes its second operand for.
+// indexOf returns the range of n's second operand, if that is an index.
 func indexOf(n *G.Node) worker.Index {
 	children := childrenOf(n)
 	if a, ok := n.Op().(*opAdapter); ok && len(children) >= 2 {

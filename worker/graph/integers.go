@@ -54,7 +54,7 @@ func fromIntegers[T int | int32 | int64](whole ...T) ([]float32, error) {
 	return data, nil
 }
 
-// valueOver returns a value of n's type and shape that shows data. An integer value has memory of its own,
+// valueOver returns a value of n's type and shape that shows data. An integer value has separate memory,
 // which refresh updates from data. For float32, refresh is nil.
 func valueOver(n *G.Node, data []float32) (v G.Value, refresh func()) {
 	switch n.Dtype() {

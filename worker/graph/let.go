@@ -225,7 +225,7 @@ func (h *holder) collect() error {
 	return G.Let(n, v.value)
 }
 
-// prepare brings the variables up to date for a pass over a graph of so many rows.
+// prepare brings the variables up to date for a pass over a graph with the given number of rows.
 func (b *bindings) prepare(rows int) error {
 	if err := b.collect(); err != nil {
 		return err

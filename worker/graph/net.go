@@ -114,8 +114,8 @@ func (net *Net) checkNodes(g *G.ExprGraph) error {
 			case !n.IsVar():
 				return fmt.Errorf("%s is computed: inputs, parameters and states must be plain nodes", label)
 			case seen[n] != "" && givenName(n) == "":
-				return mergedError(fmt.Sprintf("gorgonia takes %s and %s for one node, because they have the same shape and no names",
-					seen[n], place))
+				return mergedError(fmt.Sprintf("gorgonia takes %s and %s for one node, "+
+					"because they have the same shape and no names", seen[n], place))
 			case seen[n] != "":
 				return fmt.Errorf("two inputs, parameters or states are named %s: gorgonia takes them for one", label)
 			}

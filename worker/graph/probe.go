@@ -22,7 +22,7 @@ type probe struct {
 	wanted  G.Nodes
 	pass    model.Pass
 	indices []worker.Index
-	period  int  // the test batch repeats after so many rows
+	period  int  // the test batch repeats after this many rows
 	whole   bool // all inputs get 0 or 1
 }
 
@@ -119,11 +119,16 @@ func (p *probe) influence(row int) map[*G.Node][]bool {
 			}
 			limit := tolerance * largest(values)
 			for i, v := range after[n] {
-				changed[n][i] = changed[n][i] || math.Abs(float64(v-values[i])) > limit
+				changed[n][i] = changed[n][i] || !alike(float64(v), float64(values[i]), limit)
 			}
 		}
 	}
 	return changed
+}
+
+// alike reports whether a and b differ by at most limit, or are both NaN.
+func alike(a, b, limit float64) bool {
+	return a == b || math.Abs(a-b) <= limit || math.IsNaN(a) && math.IsNaN(b)
 }
 
 // largest is the largest finite magnitude among the values.
@@ -146,9 +151,10 @@ func (d *description) enliven() (restore func()) {
 		data, trained := d.memory[n], i < len(d.Params)
 		usual := 1 / math.Sqrt(float64(slices.Max(append(n.Shape(), 1))))
 		most := largest(data)
+		unlikeFirst := func(v float32) bool { return math.Float32bits(v) != math.Float32bits(data[0]) }
 		switch {
 		case n.Dtype() != tensor.Float32:
-		case most == 0 && !slices.ContainsFunc(data, func(v float32) bool { return math.Float32bits(v) != math.Float32bits(data[0]) }):
+		case most == 0 && !slices.ContainsFunc(data, unlikeFirst):
 			was := data[0]
 			for j := range data {
 				if data[j] = 0.5 + random.Float32()/2; trained && len(data) > 1 {

@@ -43,7 +43,7 @@ func (d *description) findReads() {
 	}
 }
 
-// unreadable says why n can't be computed in addition to the known nodes, or nothing.
+// unreadable returns the reason why n can't be computed in addition to the known nodes, or "".
 func unreadable(n *G.Node, known map[*G.Node]bool) string {
 	extra := slices.DeleteFunc(ancestors(n), func(n *G.Node) bool { return known[n] })
 	if n.Dtype() != tensor.Float32 && !isInteger(n) {

@@ -229,7 +229,8 @@ func powersOf(d, double *description) ([]int, error) {
 			}
 			power += growth
 		}
-		if powers[i] = int(math.Round(power)); math.Abs(power-math.Round(power)) > 0.01 {
+		powers[i] = int(math.Round(power))
+		if !alike(power, float64(powers[i]), 0.01) {
 			return nil, fmt.Errorf("Net.Losses depends on the batch size in another way than a mean or a sum does: "+
 				"divide by the number of rows itself, %s", orOwnLoop)
 		}
@@ -246,7 +247,7 @@ func (t *summand) part(k int) *G.Node {
 }
 
 // termSizes returns, for each part of each term, the sum of the magnitudes of its elements for a test batch that
-// repeats after so many rows. It returns nil if they can't be computed.
+// repeats after period rows. It returns nil if they can't be computed.
 func (d *description) termSizes(period int) [][]float64 {
 	var parts G.Nodes
 	for _, t := range d.terms {

@@ -2,7 +2,9 @@ package worker
 
 import (
 	"errors"
+	"flag"
 	"fmt"
+	"strings"
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
@@ -36,8 +38,10 @@ func (s *Session) preflightOutput() error {
 	if s.st.inherited || s.p.planning != nil {
 		return nil
 	}
-	if err := s.checkOutput(); err != nil {
-		return asRefusal(err)
+	if check := s.outputCheck(); check != nil {
+		if err := s.checkOutput(check); err != nil {
+			return asRefusal(err)
+		}
 	}
 	s.warnOfExport()
 	return nil
@@ -88,14 +92,32 @@ func (s *Session) firstFailure(own error) error {
 	return s.unsaved(s.size-int(failed[0]), own)
 }
 
-// checkOutput has rank 0, which saves the model, run the program's own check. It is collective.
-func (s *Session) checkOutput() error {
-	if s.st.CheckOutput == nil {
-		return nil
-	}
+// outputCheck returns the program's CheckOutput, or else the check of an export.Flag that names a folder.
+// It returns nil if there is neither.
+func (s *Session) outputCheck() func() error {
+	check := s.st.CheckOutput
+	flag.VisitAll(func(f *flag.Flag) {
+		folder, ok := f.Value.(interface{ OutputCheck(model any) func() error })
+		if !ok || check != nil {
+			return
+		}
+		if own := folder.OutputCheck(s.st.Model); own != nil {
+			check = func() error {
+				if err := own(); err != nil {
+					return fmt.Errorf("--%s: %w", f.Name, err)
+				}
+				return nil
+			}
+		}
+	})
+	return check
+}
+
+// checkOutput has rank 0, which saves the model, run the check. It is collective.
+func (s *Session) checkOutput(check func() error) error {
 	var own error
 	if s.rank == 0 {
-		own = s.st.CheckOutput()
+		own = check()
 	}
 	err := s.firstFailure(own)
 	if errors.As(err, new(unsaved)) {
@@ -104,12 +126,20 @@ func (s *Session) checkOutput() error {
 	return err
 }
 
-// warnOfExport warns if the program's notes say that its network can't be exported.
+// warnOfExport warns if the program's notes say that its network can't be exported. Without such notes
+// nobody knows whether an export will follow, so a custom operator only gets a note.
 func (s *Session) warnOfExport() {
-	if s.rank != 0 || s.st.Notes == nil {
+	if s.rank != 0 {
 		return
 	}
-	if why := s.st.Notes()[checkpoint.ExportFailureNote]; why != "" {
-		s.Log("warning: this model can be trained, but exporting it may fail: %s", why)
+	if s.st.Notes != nil {
+		if why := s.st.Notes()[checkpoint.ExportFailureNote]; why != "" {
+			s.Log("warning: this model can be trained, but exporting it may fail: %s", why)
+			return
+		}
+	}
+	m, ok := s.st.Model.(interface{ CustomOperators() []string })
+	if ok && s.st.CheckOutput == nil && len(m.CustomOperators()) > 0 {
+		s.Log("note: this model can be trained but not exported, because ONNX has no form for %s", strings.Join(m.CustomOperators(), ", "))
 	}
 }

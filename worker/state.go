@@ -83,7 +83,7 @@ type State struct {
 	Notes func() map[string]string
 	// CheckOutput is called on rank 0 before the first step. If it returns an error, the job is refused with
 	// status 64 instead of failing when it saves its result. Set it on all ranks or on none. See CheckSave and
-	// export.Check.
+	// export.Check. If it is nil and an export.Flag names a folder, that folder and Model are checked.
 	CheckOutput func() error
 	// Foreign takes the place of Model, Optimizer and Extra where another framework trains.
 	Foreign Foreign

@@ -91,7 +91,7 @@ var layout = rules{
 	// serving/bundle and serving/texts: its tests, of models that take texts.
 	"serving/server":             {"serving/canary", "serving/baseline", "serving/drift", "kernels", "serving/access", "serving/audit", "internal/openai", "serving/chat", "serving/generate", "internal/text/bom", "serving", "serving/bundle", "serving/queue", "serving/repository", "serving/rows", "serving/rpc", "serving/texts", "serving/trace", "serving/v2", "serving/tabular", "serving/explain"},
 	"serving/engine":             {"internal/nearest", "serving", "serving/onnx", "kernels", "worker/op", "worker/program", "worker/translate"},
-	"serving/export":             {"internal/platform", "internal/mirror", "internal/store", "kernels", "worker/data", "serving", "serving/baseline", "serving/bundle", "serving/onnx", "worker/checkpoint", "worker/nn", "worker/op", "worker/graph", "worker/model", "serving/engine"},
+	"serving/export":             {"internal/platform", "internal/mirror", "internal/store", "kernels", "worker/data", "serving", "serving/baseline", "serving/bundle", "serving/onnx", "worker/checkpoint", "worker/nn", "worker/op", "worker/graph", "worker/model", "serving/engine", "worker", "worker/optimizer"}, // the last two for its tests
 	"serving/drift":              {"serving", "serving/baseline", "serving/queue", "serving/repository"},
 	"serving/explain":            {"internal/forest", "serving", "serving/baseline", "serving/bundle", "serving/engine", "serving/onnx", "serving/texts", "serving/v2", "worker/op", "worker/program", "worker/translate"},
 	"serving/baseline":           {"serving"},

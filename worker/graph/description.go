@@ -3,7 +3,6 @@ package graph
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/gorun-ml/gorun/kernels"
@@ -132,12 +131,7 @@ func (s *source) draw(rows int) (*description, error) {
 
 // roots are the nodes whose values some pass needs.
 func (d *description) roots() G.Nodes {
-	roots := d.needed()
-	for _, name := range slices.Sorted(maps.Keys(d.NamedOutputs)) {
-		if n := d.NamedOutputs[name]; n != nil && n.Graph() == d.graph { // an export refuses the others
-			roots = append(roots, n)
-		}
-	}
+	roots := append(d.needed(), d.results()[1:]...)
 	for _, r := range d.reads {
 		roots = append(roots, r.node)
 	}

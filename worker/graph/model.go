@@ -145,7 +145,7 @@ func (s *source) batchOf(d *description, rows int) (*model.Batch, error) {
 		return nil, err
 	}
 	b.Sparse = train.Sparse()
-	notices := append(d.notices, fallbackNotice(ancestors(d.needed()...)))
+	notices := append(d.notices, fallbackNotice(ancestors(d.roots()...)))
 	b.Notice = strings.TrimSuffix(strings.Join(notices, "; "), "; ")
 
 	schedules := make(map[model.Pass]*schedule)
@@ -171,6 +171,7 @@ func (s *source) batchOf(d *description, rows int) (*model.Batch, error) {
 		schedules[p] = score
 		return p, err
 	}
+	b.Operators = applied(d.results())
 	return b, nil
 }
 

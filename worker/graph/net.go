@@ -41,6 +41,9 @@ func describe(build func(*G.ExprGraph, int) (Net, error), g *G.ExprGraph, rows i
 	if err := net.checkNodes(g); err != nil {
 		return net, err
 	}
+	if err := net.checkNamedOutputs(g); err != nil {
+		return net, err
+	}
 	return net, net.checkRows(rows)
 }
 

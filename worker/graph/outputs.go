@@ -1,12 +1,12 @@
 package graph
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/gorun-ml/gorun/worker/nn"
+	"github.com/gorun-ml/gorun/worker/op"
 	G "gorgonia.org/gorgonia"
 )
 
@@ -16,22 +16,44 @@ type named struct {
 	node *G.Node
 }
 
+func (net *Net) checkNamedOutputs(g *G.ExprGraph) error {
+	for _, o := range net.outputs()[1:] {
+		if o.node == nil || o.node.Graph() != g {
+			return fmt.Errorf("Net.NamedOutputs[%q] is not a node of the graph that build was given", o.name)
+		}
+	}
+	return nil
+}
+
 // outputs returns Outputs, and then NamedOutputs in the order of their names.
-func (d *description) outputs() ([]named, error) {
-	list := []named{{node: d.Outputs}}
-	for _, name := range slices.Sorted(maps.Keys(d.NamedOutputs)) {
-		switch n := d.NamedOutputs[name]; {
-		case name == "":
-			return nil, errors.New("Net.NamedOutputs has an empty name")
-		case n == nil || n.Graph() != d.graph:
-			return nil, fmt.Errorf("Net.NamedOutputs[%q] is not a node of the graph that build was given", name)
-		case n == d.Outputs && list[0].name == "":
+func (net *Net) outputs() []named {
+	list := []named{{node: net.Outputs}}
+	for _, name := range slices.Sorted(maps.Keys(net.NamedOutputs)) {
+		if n := net.NamedOutputs[name]; n == net.Outputs && list[0].name == "" {
 			list[0].name = name
-		default:
+		} else {
 			list = append(list, named{name, n})
 		}
 	}
-	return list, nil
+	return list
+}
+
+// results returns the nodes of all outputs.
+func (net *Net) results() (nodes G.Nodes) {
+	for _, o := range net.outputs() {
+		nodes = append(nodes, o.node)
+	}
+	return nodes
+}
+
+// applied returns the operators that Apply has added to the computation of the nodes.
+func applied(nodes G.Nodes) (list []op.Op) {
+	for _, n := range ancestors(nodes...) {
+		if a, ok := n.Op().(*opAdapter); ok {
+			list = append(list, a.Op)
+		}
+	}
+	return list
 }
 
 // builtOf returns the description of a network with these inputs and outputs.

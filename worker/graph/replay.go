@@ -59,16 +59,10 @@ func (m *Model) replay(to nn.Backend, rows int) (built nn.Built, err error) {
 
 // replay describes the forward pass to a backend.
 func (d *description) replay(to nn.Backend) (nn.Built, error) {
-	outputs, err := d.outputs()
-	if err != nil {
+	if err := refuse(ancestors(d.results()...)); err != nil { // training needs only the first
 		return nn.Built{}, err
 	}
-	for _, o := range outputs {
-		if err := refuse(ancestors(o.node)); err != nil {
-			return nn.Built{}, err
-		}
-	}
-	f := forward{outputs: outputs, mask: d.mask, memory: d.memory}
+	f := forward{outputs: d.outputs(), mask: d.mask, memory: d.memory}
 	for _, n := range d.Inputs {
 		f.inputs = append(f.inputs, named{givenName(n), n})
 	}

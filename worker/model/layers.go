@@ -55,6 +55,7 @@ func (n network) describe(rows int, params, states []worker.Tensor) (*Batch, err
 		return nil, err
 	}
 	b.cuts, b.uncut = built.Cuts, built.Uncut
+	b.Operators = built.Output.Of.(*node).operators()
 	b.leaves = slices.Concat(t.params.nodes, t.states.nodes)
 	b.Base, err = t.base(n.Base, held)
 	return b, err

@@ -28,6 +28,7 @@ type Model struct {
 	sparse  []int       // parameters whose gradients are
 	grads   [][]float32 // where Backward writes them, if not in the model's memory
 	seen    []float32   // by all of Batch.Learn, one after the other
+	applied []op.Op     // Batch.Operators
 	batch   *batch
 	lookUps *lookUps       // nil without divided tables
 	device  program.Device // that Compile prepares for
@@ -74,6 +75,8 @@ type Batch struct {
 
 	// Optional names the States that a file of weights may lack.
 	Optional []string
+	// Operators are those that the network applies to compute its outputs.
+	Operators []op.Op
 
 	lookUps *lookUps // nil without divided tables
 
@@ -214,6 +217,7 @@ func (m *Model) compile(rows int) error {
 
 // adopt takes over what a description says for any number of rows.
 func (m *Model) adopt(b *Batch) {
+	m.applied = b.Operators
 	m.params, m.states, m.order, m.sparse = b.Params, b.States, b.Order, b.Sparse
 	m.base, m.cuts, m.optional = b.Base, b.cuts, b.Optional
 	m.lookUps = b.lookUps

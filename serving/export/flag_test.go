@@ -1,0 +1,78 @@
+package export_test
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/gorun-ml/gorun/serving/export"
+	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/graph"
+	"github.com/gorun-ml/gorun/worker/model"
+	"github.com/gorun-ml/gorun/worker/nn"
+	"github.com/gorun-ml/gorun/worker/op"
+	"github.com/gorun-ml/gorun/worker/optimizer"
+	G "gorgonia.org/gorgonia"
+)
+
+const asProgram = "EXPORT_TEST_PROGRAM"
+
+// TestMain makes this binary a training program where a test starts it as one.
+func TestMain(m *testing.M) {
+	if os.Getenv(asProgram) == "" {
+		os.Exit(m.Run())
+	}
+	export.Flag("save", "")
+	layers, own := flag.Bool("layers", false, ""), flag.Bool("custom", false, "")
+	worker.Main(func(ctx context.Context) error {
+		var o op.Op = op.Copy{}
+		if *own {
+			o = custom{}
+		}
+		state := &worker.State{Optimizer: &optimizer.SGD{}, Rate: worker.Constant(0.1)}
+		state.Model = must(graph.New(body(func(_ *sketch, h *G.Node) *G.Node { return G.Must(graph.Apply(o, h)) }).build))
+		if *layers {
+			state.Model = must(model.Of(nn.Net{Input: nn.Shape{2}, Loss: nn.SquaredError{}, Layer: nn.Sequential{nn.Linear{Out: 1}, apply(o)}}))
+		}
+		return worker.Run(ctx, state, func(context.Context, *worker.Session) error {
+			fmt.Println("training")
+			return nil
+		})
+	})
+}
+
+func TestAJobSaysBeforeTrainingThatItCannotExport(t *testing.T) {
+	save := "--save=" + filepath.Join(t.TempDir(), "m")
+	const (
+		refused = "training was not started, because its result could not be saved: --save: export: operator export_test.custom"
+		noted   = "note: this model can be trained but not exported, because ONNX has no form for export_test.custom"
+	)
+	for _, c := range []struct {
+		args   []string
+		status int
+		says   string
+	}{
+		{[]string{save}, 0, ""},
+		{[]string{"--layers"}, 0, ""},
+		{[]string{save, "--custom"}, 64, refused},
+		{[]string{save, "--custom", "--layers"}, 64, refused},
+		{[]string{"--custom"}, 0, noted},
+		{[]string{"--custom", "--layers"}, 0, noted},
+	} {
+		program := exec.CommandContext(t.Context(), os.Args[0], c.args...)
+		program.Env = append(os.Environ(), asProgram+"=1")
+		out, _ := program.CombinedOutput()
+		said, status := string(out), program.ProcessState.ExitCode()
+		if status != c.status || !strings.Contains(said, c.says) || strings.Contains(said, "ONNX") != (c.says != "") {
+			t.Errorf("%v: status %d and %q, want %d and %q", c.args, status, said, c.status, c.says)
+		}
+		if trained := strings.Contains(said, "training\n"); trained != (c.status == 0) {
+			t.Errorf("%v: trained is %v with status %d", c.args, trained, status)
+		}
+	}
+}

@@ -25,11 +25,13 @@ def difference(file: pathlib.Path) -> float:
     names = [output.name for output in session.get_outputs()]
     wanted = [case.pop("want")] if "want" in case else [case.pop(f"want:{name}") for name in names]
     if session.get_inputs()[0].shape[0] == 1:
-        rows = [session.run(None, {name: x[i : i + 1] for name, x in case.items()}) for i in range(len(next(iter(case.values()))))]
+        count = len(next(iter(case.values())))
+        rows = [session.run(None, {name: x[i : i + 1] for name, x in case.items()}) for i in range(count)]
         answers = [np.concatenate([part.ravel() for part in parts]) for parts in zip(*rows)]
     else:
         answers = session.run(None, case)
-    return float(np.max([np.abs(got.ravel() - want.ravel()).max() / max(np.abs(want).max(), 1) for got, want in zip(answers, wanted)]))
+    errors = [np.abs(got.ravel() - want.ravel()).max() / max(np.abs(want).max(), 1) for got, want in zip(answers, wanted)]
+    return float(np.max(errors))
 
 
 def main() -> None:

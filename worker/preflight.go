@@ -140,6 +140,7 @@ func (s *Session) warnOfExport() {
 	}
 	m, ok := s.st.Model.(interface{ CustomOperators() []string })
 	if ok && s.st.CheckOutput == nil && len(m.CustomOperators()) > 0 {
-		s.Log("note: this model can be trained but not exported, because ONNX has no form for %s", strings.Join(m.CustomOperators(), ", "))
+		s.Log("note: this model can be trained but not exported, because ONNX has no form for %s",
+			strings.Join(m.CustomOperators(), ", "))
 	}
 }

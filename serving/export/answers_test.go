@@ -36,7 +36,8 @@ func answers(t *testing.T, m *onnx.Model, inputs []op.View, want ...op.View) *en
 		t.Fatal(err)
 	}
 	if len(e.Inputs()) != len(inputs) || len(e.Outputs()) != len(want) {
-		t.Fatalf("the model takes %v and answers %v, want %d inputs and %d outputs", e.Inputs(), e.Outputs(), len(inputs), len(want))
+		t.Fatalf("the model takes %v and answers %v, want %d inputs and %d outputs",
+			e.Inputs(), e.Outputs(), len(inputs), len(want))
 	}
 	var request []serving.Tensor
 	var kept onnx.Model
@@ -67,7 +68,8 @@ func answers(t *testing.T, m *onnx.Model, inputs []op.View, want ...op.View) *en
 			}
 		}
 		name := "want:" + out[i].Name
-		kept.Tensors = append(kept.Tensors, onnx.Tensor{Name: name, Type: onnx.Float32, Shape: w.Shape, Data: kernels.Of(w.Data).Bytes})
+		kept.Tensors = append(kept.Tensors,
+			onnx.Tensor{Name: name, Type: onnx.Float32, Shape: w.Shape, Data: kernels.Of(w.Data).Bytes})
 		kept.Outputs = append(kept.Outputs, onnx.Value{Name: name, Type: onnx.Float32})
 	}
 	if *keep != "" {

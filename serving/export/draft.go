@@ -121,7 +121,7 @@ func (d *draft) nameWeights() error {
 	}
 	for _, v := range slices.Concat(d.Inputs, d.Outputs) {
 		if taken[v.Name] > 1 && !d.foreignInputs() {
-			return fmt.Errorf("the name %q of an input or output is also that of a value in the ONNX graph: choose another", v.Name)
+			return fmt.Errorf("the ONNX graph needs the name %q itself: rename that input or output", v.Name)
 		}
 	}
 	d.Model = d.Renamed(func(name string) string {

@@ -37,7 +37,8 @@ func TestMain(m *testing.M) {
 		state := &worker.State{Optimizer: &optimizer.SGD{}, Rate: worker.Constant(0.1)}
 		state.Model = must(graph.New(body(func(_ *sketch, h *G.Node) *G.Node { return G.Must(graph.Apply(o, h)) }).build))
 		if *layers {
-			state.Model = must(model.Of(nn.Net{Input: nn.Shape{2}, Loss: nn.SquaredError{}, Layer: nn.Sequential{nn.Linear{Out: 1}, apply(o)}}))
+			layer := nn.Sequential{nn.Linear{Out: 1}, apply(o)}
+			state.Model = must(model.Of(nn.Net{Input: nn.Shape{2}, Loss: nn.SquaredError{}, Layer: layer}))
 		}
 		return worker.Run(ctx, state, func(context.Context, *worker.Session) error {
 			fmt.Println("training")

@@ -76,7 +76,8 @@ func (w *writer) convolution(o op.Product, operands []nn.Value) (string, bool) {
 // conv applies filters to the patches that m describes.
 func (w *writer) conv(m op.Im2Col, x, filters string, groups int) string {
 	return w.add("Conv", []string{x, filters}, "",
-		ints("dilations", m.Dilation), integer("group", groups), ints("kernel_shape", m.Kernel), pads(m.Pad), ints("strides", m.Stride))
+		ints("dilations", m.Dilation), integer("group", groups),
+		ints("kernel_shape", m.Kernel), pads(m.Pad), ints("strides", m.Stride))
 }
 
 // selectors returns depthwise filters that each copy one element of a patch, in Im2Col's order.

@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/engine"
 )
 
-// likeness is what d is asked and answers, by a thousand samples from all over the data set.
+// likeness returns the distributions of d's inputs and outputs, over a thousand evenly spaced samples.
 func (t *Trained) likeness(d *draft) ([]baseline.Distribution, error) {
 	s := t.Samples
 	if s == nil || d.foreignInputs() {
@@ -31,7 +31,8 @@ func (t *Trained) likeness(d *draft) ([]baseline.Distribution, error) {
 		if i%batch == 0 {
 			var empty []serving.Tensor
 			for _, input := range e.Inputs() {
-				empty = append(empty, serving.Tensor{Name: input.Name, Type: input.Type, Shape: append([]int{0}, input.Shape[1:]...)})
+				shape := append([]int{0}, input.Shape[1:]...)
+				empty = append(empty, serving.Tensor{Name: input.Name, Type: input.Type, Shape: shape})
 			}
 			batches = append(batches, empty)
 		}
@@ -65,7 +66,8 @@ func (t *Trained) checkSamples(d *draft) error {
 		switch {
 		case p.Column < len(widths) && widths[p.Column] == want:
 		case p.Column == 0:
-			return fmt.Errorf("the samples have %v numbers, of which the first column must be the network's input: want %d", widths, want)
+			return fmt.Errorf("the samples have %v numbers, of which the first column must be the network's input: want %d",
+				widths, want)
 		default:
 			return fmt.Errorf("the samples have %v numbers, of which column %d must be the input %s: want %d",
 				widths, p.Column, d.Inputs[i].Name, want)

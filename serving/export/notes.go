@@ -89,7 +89,8 @@ func encode(t *Trained) (note string, inputs int, err error) {
 		return "", 0, err
 	}
 	if len(file) > mostNetwork {
-		return "", 0, fmt.Errorf("the network's description has %d bytes, and checkpoints note at most %d: have the program save a bundle", len(file), mostNetwork)
+		return "", 0, fmt.Errorf("the network's description has %d bytes, and checkpoints note at most %d: have the program save a bundle",
+			len(file), mostNetwork)
 	}
 	return base64.StdEncoding.EncodeToString(file), inputs, nil
 }

@@ -211,7 +211,9 @@ func declaredInOp(t *testing.T) (operators []string, keys map[string][]string) {
 
 func TestEveryOperatorHasACase(t *testing.T) {
 	// These occur only in a tensor-parallel shard, and what is exported is the whole network.
-	covered := map[string]bool{"Enter": true, "Leave": true, "Keep": true, "Spread": true, "EmbeddingPart": true, "CrossEntropyPart": true}
+	covered := map[string]bool{
+		"Enter": true, "Leave": true, "Keep": true, "Spread": true, "EmbeddingPart": true, "CrossEntropyPart": true,
+	}
 	for _, c := range operatorCases(t) {
 		covered[reflect.TypeOf(c.op).Name()] = true
 	}

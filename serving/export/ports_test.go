@@ -71,7 +71,8 @@ func TestBadNamedOutputsAreRefused(t *testing.T) {
 			return net, nil
 		})
 	}
-	if _, err := with("z", func(graph.Net) *G.Node { return nil }); err == nil || !strings.Contains(err.Error(), `NamedOutputs["z"]`) {
+	_, err := with("z", func(graph.Net) *G.Node { return nil })
+	if err == nil || !strings.Contains(err.Error(), `NamedOutputs["z"]`) {
 		t.Errorf("with a nil node: %v", err)
 	}
 	m := must(with("gate", func(net graph.Net) *G.Node { return net.Losses }))

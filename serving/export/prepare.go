@@ -17,8 +17,8 @@ type scaled interface {
 	Scalings(column int) []data.Scaling
 }
 
-// scalings are what the raw numbers of input i go through before the network: what the samples say, or
-// else, for the first input, the Preprocessing.
+// scalings returns the steps that scale the raw values of input i. They come from the samples, or else,
+// for the first input, from the Preprocessing.
 func (t *Trained) scalings(d *draft, i int) []data.Scaling {
 	if s, ok := t.Samples.(scaled); ok && d.ports[i].Column < len(t.Samples.Widths()) {
 		if list := s.Scalings(d.ports[i].Column); list != nil {
@@ -47,9 +47,11 @@ func (t *Trained) prepare(d *draft) (*bundle.Preprocessing, error) {
 		case len(steps) == 0:
 			continue
 		case d.foreignInputs():
-			return nil, errors.New("export: the samples are scaled, and the ONNX file in the network takes several inputs or whole numbers: scale them in the file")
+			return nil, errors.New("export: the samples are scaled, and the ONNX file in the network " +
+				"takes several inputs or whole numbers: scale them in the file")
 		case d.ports[i].Integer:
-			return nil, fmt.Errorf("export: input %s takes integers, but its samples are scaled: declare it as float32", d.Inputs[i].Name)
+			return nil, fmt.Errorf("export: input %s takes integers, but its samples are scaled: declare it as float32",
+				d.Inputs[i].Name)
 		}
 		if err := scale(d.Model, i, steps); err != nil {
 			return nil, err

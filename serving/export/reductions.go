@@ -43,7 +43,8 @@ func writeReduction(o op.Op) (write, bool) {
 			s := operands[0].Shape
 			classes := s[len(s)-1]
 			// A negative label equals no class, so its position is not counted.
-			hot := w.apply("Equal", w.apply("Unsqueeze", in[1], w.integers(-1)), w.constant("classes", ramp(0, classes, 1), classes))
+			labels := w.apply("Unsqueeze", in[1], w.integers(-1))
+			hot := w.apply("Equal", labels, w.constant("classes", ramp(0, classes, 1), classes))
 			hot = w.cast(hot, onnx.Float32)
 			return w.apply("Neg", w.apply("Div", w.logLikelihood(in[0], hot), w.apply("Max", w.sumOfRow(hot), w.number(1))))
 		}, true

@@ -165,7 +165,8 @@ func (s *solver) solveList(name string, lists [][]int) (string, bool) {
 		return "", false
 	}
 	reshapes := func(n onnx.Node) bool { return n.Op == "Reshape" && n.In[1] == name }
-	if axis, only := onlyVarying(sizes); only && !slices.Contains(lists[0], -1) && slices.ContainsFunc(s.drafts[0].Nodes, reshapes) {
+	axis, only := onlyVarying(sizes)
+	if only && !slices.Contains(lists[0], -1) && slices.ContainsFunc(s.drafts[0].Nodes, reshapes) {
 		return s.integers(inferred(sizes, axis)...), true
 	}
 	return s.list(sizes...), true

@@ -65,7 +65,8 @@ func Save(dir string, t Trained) (version int, err error) {
 		return 0, err
 	}
 	return bundle.Write(dir, bundle.Version{
-		Model: m.Model, Weights: t.Tensors, Metrics: t.Metrics, Provenance: t.provenance(), Baseline: like, Preprocessing: t.Preprocessing,
+		Model: m.Model, Weights: t.Tensors, Metrics: t.Metrics, Provenance: t.provenance(),
+		Baseline: like, Preprocessing: t.Preprocessing,
 	})
 }
 

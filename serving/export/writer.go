@@ -91,7 +91,8 @@ func (w *writer) Op(o op.Op, _ nn.Shape, operands []nn.Value) (any, error) {
 	if call, ok := o.(fmt.Stringer); ok { // of gorgonia
 		name = call.String()
 	}
-	w.unknown[out] = fmt.Errorf("operator %s has no form in ONNX: compute the outputs with operators that docs/operators.md lists as exportable", name)
+	w.unknown[out] = fmt.Errorf("operator %s has no form in ONNX: "+
+		"compute the outputs with operators that docs/operators.md lists as exportable", name)
 	return out, nil
 }
 

@@ -223,7 +223,8 @@ func tiedAxis(o op.Op, in []op.Shape, i, axis int) int {
 		return axis - len(slices.DeleteFunc(list, func(a int) bool { return a > axis }))
 	}
 	switch o := o.(type) {
-	case op.Pointwise, op.Pairwise, op.ReLU, op.Tanh, op.Sigmoid, op.SiLU, op.GELU, op.Scale, op.Mul, op.Copy, op.Dropout, op.Broadcast:
+	case op.Pointwise, op.Pairwise, op.ReLU, op.Tanh, op.Sigmoid, op.SiLU, op.GELU,
+		op.Scale, op.Mul, op.Copy, op.Dropout, op.Broadcast:
 		return axis
 	case op.Add:
 		return axis + len(in[0]) - len(in[i])

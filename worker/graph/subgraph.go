@@ -64,7 +64,7 @@ func (s *Subgraph) Build(to nn.Backend, rows int) (built nn.Built, err error) {
 	return built, err
 }
 
-// inference is a float32 copy of a Subgraph, in a graph of its own.
+// inference is a float32 copy of a Subgraph, in a separate graph.
 type inference struct {
 	graph                    *G.ExprGraph
 	copies                   map[*G.Node]*G.Node
@@ -127,7 +127,8 @@ func (c *inference) node(n *G.Node) (_ *G.Node, err error) {
 		made, err = c.batchNorm(norm, stockNode{n}.field("epsilon").Float(), operands[0])
 	default:
 		err = checkAgreement(n)
-		made = G.NewUniqueNode(G.WithType(typeFor(n)), G.WithOp(n.Op()), G.WithChildren(operands), G.In(c.graph), G.WithShape(n.Shape()...))
+		made = G.NewUniqueNode(G.WithType(typeFor(n)), G.WithOp(n.Op()), G.WithChildren(operands),
+			G.In(c.graph), G.WithShape(n.Shape()...))
 	}
 	c.copies[n] = made
 	return made, err

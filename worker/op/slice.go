@@ -23,14 +23,24 @@ func (s Slice) Backward(in []Shape) Backward {
 
 // Run copies the part.
 func (s Slice) Run(c *Call) {
-	size, count, inner := alongAxis(c.In[0].Shape, s.Axis), c.Out.Shape[s.Axis], c.Out.Shape[s.Axis+1:].Size()
+	size := alongAxis(c.In[0].Shape, s.Axis)
+	first, count, run, stride := s.runs(c.Out.Shape)
 	x, out := c.In[0].Data, c.Out.Data
 	for ; len(out) > 0; x = x[size:] {
 		for k := range count {
-			copy(out[:inner], x[(s.Start+k*s.Step)*inner:])
-			out = out[inner:]
+			copy(out[:run], x[first+k*stride:])
+			out = out[run:]
 		}
 	}
+}
+
+// runs describes a part of the given shape as contiguous runs of the whole, for one index in front of the axis.
+func (s Slice) runs(part Shape) (first, count, run, stride int) {
+	count, inner := part[s.Axis], part[s.Axis+1:].Size()
+	if s.Step == 1 {
+		return s.Start * inner, 1, count * inner, 0
+	}
+	return s.Start * inner, count, inner, s.Step * inner
 }
 
 // Insert is x as a part of zeros: Slice backwards, where the axis has Size.
@@ -56,14 +66,14 @@ func (i Insert) Backward([]Shape) Backward { return Backward{[]Step{{i.At, []Ref
 
 // Run clears and copies.
 func (i Insert) Run(c *Call) {
-	s := i.At
-	size, count, inner := alongAxis(c.Out.Shape, s.Axis), c.In[0].Shape[s.Axis], c.Out.Shape[s.Axis+1:].Size()
+	size := alongAxis(c.Out.Shape, i.At.Axis)
+	first, count, run, stride := i.At.runs(c.In[0].Shape)
 	x, out := c.In[0].Data, c.Out.Data
 	clear(out)
 	for ; len(x) > 0; out = out[size:] {
 		for k := range count {
-			copy(out[(s.Start+k*s.Step)*inner:], x[:inner])
-			x = x[inner:]
+			copy(out[first+k*stride:], x[:run])
+			x = x[run:]
 		}
 	}
 }

@@ -103,6 +103,17 @@ func TestTheEngineAnswersWhatWasTrained(t *testing.T) {
 				return b.Op(op.Attention{Heads: 2, Groups: 1, Causal: true, Window: 2, Masked: true}, x, mask)
 			}),
 		},
+		"recurrent": {
+			Input: nn.Shape{5, 3}, Loss: nn.SquaredError{}, Seed: 7,
+			Layer: nn.Sequential{
+				nn.LSTM{Hidden: 4, Layers: 2, Dropout: 0.5, Masked: true},
+				nn.Func(func(b *nn.Builder, x nn.Value) nn.Value {
+					sums := b.Op(op.Sum{Axes: op.DimsOf(2)}, x)
+					mask := b.Op(op.Pairwise{F: ">="}, sums, b.Op(op.SumBefore{}, sums))
+					return nn.GRU{Hidden: 3, Bidirectional: true, Last: true}.ApplyMasked(b, x, mask)
+				}),
+			},
+		},
 		"attention": {
 			Input: nn.Shape{6, 8}, Loss: nn.SquaredError{}, Seed: 5,
 			Layer: nn.Sequential{

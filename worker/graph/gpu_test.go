@@ -44,6 +44,11 @@ func TestLayersOnGPU(t *testing.T) {
 	table := cases["encoder"]
 	table.net, table.classes = bag(true), vocabulary
 	cases["dropout"], cases["synchronised"], cases["sparse table"] = dropping, synchronised, table
+	recurrent := cases["transformer"]
+	recurrent.net.Layer = nn.Sequential{
+		nn.Embedding{Vocabulary: 3, Width: 4}, nn.LSTM{Hidden: 3, Bidirectional: true, Masked: true}, nn.GRU{Hidden: 3}, nn.Linear{Out: 3},
+	}
+	cases["recurrent"] = recurrent
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
 			gpu := openGPU(t)

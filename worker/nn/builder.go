@@ -57,6 +57,7 @@ type description struct {
 	to       Backend
 	seed     uint64
 	rows     int
+	sample   Value             // the network's input, in which layers find padding
 	sync     bool              // batch norms are those of all ranks' rows
 	names    map[string]bool   // of the parameters, states and dropouts so far
 	tables   map[string]matrix // of embeddings, for the heads that are tied to them

@@ -37,9 +37,15 @@ func HeNormal(random *rand.Rand, shape Shape, to []float32) {
 // (Glorot and Bengio 2010).
 func GlorotUniform(random *rand.Rand, shape Shape, to []float32) {
 	in, out := Fans(shape)
-	limit := math.Sqrt(6 / float64(in+out))
-	for i := range to {
-		to[i] = float32((2*random.Float64() - 1) * limit)
+	uniform(math.Sqrt(6/float64(in+out)))(random, shape, to)
+}
+
+// uniform draws from ±limit.
+func uniform(limit float64) Init {
+	return func(random *rand.Rand, _ Shape, to []float32) {
+		for i := range to {
+			to[i] = float32((2*random.Float64() - 1) * limit)
+		}
 	}
 }
 

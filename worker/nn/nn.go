@@ -91,6 +91,7 @@ func (n Net) Build(to Backend, rows int) (built Built, err error) {
 		}
 	}()
 	built.Input = b.input("input", n.Input)
+	b.sample = built.Input
 	built.Output = n.Layer.Apply(b, built.Input)
 	built.Target = b.input("target", n.Loss.Target(built.Output.Shape[1:]))
 	built.Loss = b.Gather(n.Loss.Apply(b, built.Output, built.Target))

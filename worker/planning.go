@@ -41,7 +41,7 @@ func (p *process) plan(ctx context.Context, st *State, train func(context.Contex
 	switch {
 	case err != nil:
 	case !describes || st.Optimizer == nil:
-		err = errors.New("only a State with an Optimizer and a network of layers (model.Of) can be planned")
+		err = errors.New("only a State with an Optimizer and a Model from model.Of or graph.New can be planned")
 	case m.request.Batch > 0:
 		err = m.write(Sampler{Batch: m.request.Batch})
 	default:

@@ -49,7 +49,8 @@ type description struct {
 // describe describes the graph for a number of rows, with the model's current weights. The caller must be
 // within drawing.
 func (m *Model) describe(rows int) (*description, error) {
-	return m.source.describe(rows, m.Params(), m.Buffers())
+	params, states := m.weights()
+	return m.source.describe(rows, params, states)
 }
 
 // redescribe calls build for the compiled number of rows if some variable depends on that number. A program
@@ -58,7 +59,8 @@ func (m *Model) redescribe() error {
 	if m.Rows() == 0 || !m.source.bindings.hasLocals() {
 		return nil
 	}
-	_, err := m.source.describeAtLeast(m.Rows(), m.Params(), m.Buffers())
+	params, states := m.weights()
+	_, err := m.source.describeAtLeast(m.Rows(), params, states)
 	return err
 }
 
@@ -183,6 +185,9 @@ func (s *source) bindLeaves(d *description, params, states []worker.Tensor) (err
 	if d.params, d.states = params, states; params == nil {
 		if d.params, d.states, err = d.allocate(); err != nil {
 			return err
+		}
+		if states != nil {
+			d.states = states
 		}
 	}
 	if err := errors.Join(match(d.params, d.Params), match(d.states, d.States)); err != nil {

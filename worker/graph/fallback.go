@@ -64,6 +64,9 @@ func (fallback) Backward(in []op.Shape) op.Backward {
 // Random keeps the operator from being computed once at compile time, since it may have state.
 func (fallback) Random() {}
 
+// Opaque tells package model that the operator can be neither differentiated by itself nor run twice.
+func (fallback) Opaque() {}
+
 // Run calls the operator on copies of its operands, which it may overwrite.
 func (f fallback) Run(c *op.Call) {
 	args := make([]G.Value, len(c.In))

@@ -58,6 +58,9 @@ type Model struct {
 	*model.Model
 	net    *nn.Net // that it was made of, if not by build
 	source *source // nil if it was made of net
+
+	staged bool            // the model is one stage of a pipeline
+	states []worker.Tensor // of the whole model, if it is staged
 }
 
 // describing is held while a graph is described: gorgonia numbers the groups of its nodes
@@ -150,7 +153,9 @@ func (s *source) batchOf(d *description, rows int) (*model.Batch, error) {
 
 	schedules := make(map[model.Pass]*schedule)
 	b.Before = func(training bool) error { return s.prepare(d, rows, training) }
-	b.After = func(p model.Pass) error { return s.deliver(d, schedules[p], p) }
+	if len(d.reads) > 0 {
+		b.After = func(p model.Pass) error { return s.deliver(d, schedules[p], p) }
+	}
 	b.Load = func(on program.Device) (t, p model.Pass, err error) {
 		err = drawing(func() error {
 			t, p, err = load(train, predict, memory, on)

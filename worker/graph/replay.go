@@ -48,7 +48,8 @@ func (m *Model) replay(to nn.Backend, rows int) (built nn.Built, err error) {
 		return d.replay(to)
 	}
 	// Training pads a batch that gorgonia can't describe. An export changes the rows of a larger one instead.
-	if d, err = m.source.describeAtLeast(rows, m.Params(), m.Buffers()); err != nil {
+	params, states := m.weights()
+	if d, err = m.source.describeAtLeast(rows, params, states); err != nil {
 		return built, cause
 	}
 	if built, err = resize(to, rows, d.replay); err == nil && built.Input.Of != nil && built.Input.Shape[0] != rows {

@@ -27,9 +27,7 @@ func (o outline) loads() []load {
 	loads := make([]load, len(o.segments))
 	for i, s := range o.segments {
 		l := &loads[i]
-		if s.in != nil {
-			l.border = perSent * int64(s.in.shape.Size())
-		}
+		l.border = perSent * int64(s.crossing())
 		for _, n := range s.ops {
 			passes := int64(1) // and one for the gradient of each large operand
 			for _, x := range n.in[:min(len(n.in), 2)] {

@@ -15,16 +15,22 @@ func (m *Model) Borrow(run func(pass worker.Loan) error) { m.lender = run }
 // run runs a pass between the batch's Before and After.
 func (m *Model) run(p Pass, d op.Draw, ready func(param int, grad []float32)) error {
 	b := m.batch
-	if b.Before != nil {
-		if err := b.Before(d.Train); err != nil {
-			return err
-		}
+	if err := b.before(d.Train); err != nil {
+		return err
 	}
 	err := m.lend(p, d, ready)
 	if err == nil && b.After != nil {
 		err = b.After(p)
 	}
 	return err
+}
+
+// before calls Before, if there is one.
+func (b *batch) before(training bool) error {
+	if b.Before == nil {
+		return nil
+	}
+	return b.Before(training)
 }
 
 // lend runs a pass, or has the lender do so.

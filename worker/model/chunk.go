@@ -39,8 +39,7 @@ type chunk struct {
 // schedule orders the passes of a chunk that consists of ops, and adds to b what it learns.
 func (t *tape) schedule(c *chunk, b *Batch, built nn.Built, o outline, ops []*node) error {
 	c.tape, c.outputs, c.losses = t, built.Output.Of.(*node), built.Loss.Of.(*node)
-	input, target := built.Input.Of.(*node), built.Target.Of.(*node)
-	c.batch = []*node{input, target, t.mask}
+	c.batch = append(slices.Clone(t.inputs), t.mask)
 	var wanted []*node // whose gradients are
 	var numbers []int  // of the parameters among them
 	for i, p := range t.params.nodes {
@@ -69,11 +68,11 @@ func (t *tape) schedule(c *chunk, b *Batch, built nn.Built, o outline, ops []*no
 	}
 	forward := len(s.Entries)
 	c.forward = slices.Clip(s.Entries)
-	c.Reads = slices.ContainsFunc(c.forward, func(e entry) bool { return e.Node == input || e.Node == target })
+	c.Reads = slices.ContainsFunc(c.forward, func(e entry) bool { return slices.Contains(t.inputs, e.Node) })
 	if len(wanted) == 0 {
 		return nil
 	}
-	if _, err := s.Backward(end, seed, wanted); err != nil {
+	if err := t.backward(s, end, seed, wanted); err != nil {
 		return err
 	}
 	for _, e := range recomputed(s, forward) {
@@ -89,6 +88,40 @@ func (t *tape) schedule(c *chunk, b *Batch, built nn.Built, o outline, ops []*no
 		}
 		c.backward = append(c.backward, e)
 	}
+	return nil
+}
+
+// backward appends a chunk's backward pass to s. A leaf that the chunk reads without a gradient, as a comparison
+// does, gets zeros: its gradient comes from another stage.
+func (t *tape) backward(s *autodiff.Schedule[*node], end, seed *node, wanted []*node) error {
+	reached := map[*node]bool{end: true}
+	for _, n := range slices.Backward(autodiff.Postorder(t, end)) {
+		if reached[n] && n.op != nil {
+			for i, has := range t.Differentiable(n) {
+				reached[n.in[i]] = reached[n.in[i]] || has
+			}
+		}
+	}
+	var leaves []*node
+	var places []int // of leaves in wanted
+	var zeros []entry
+	for i, n := range wanted {
+		if reached[n] || t.traced == nil {
+			leaves, places = append(leaves, n), append(places, i)
+			continue
+		}
+		zero := t.node(node{name: "zero gradient", shape: n.shape, data: make([]float32, n.shape.Size())})
+		zeros = append(zeros, entry{Node: zero}, entry{Node: zero, Param: i, Announce: true})
+	}
+	if _, err := s.Backward(end, seed, leaves); err != nil {
+		return err
+	}
+	for i, e := range s.Entries {
+		if e.Announce {
+			s.Entries[i].Param = places[e.Param]
+		}
+	}
+	s.Entries = append(s.Entries, zeros...)
 	return nil
 }
 

@@ -17,14 +17,25 @@ const (
 )
 
 // Describe adds the sizes and times of the network's layers to d, for gorun plan and for the check of a
-// host's memory. It takes no memory for parameters, and runs only single operators.
+// host's memory. It runs only single operators, and takes no memory for the parameters of a network of layers.
 func (m *Model) Describe(r sizing.Request, d *sizing.Description) error {
-	if m.network == nil {
-		return errors.New("only a network of layers (model.Of) can be divided and described")
+	n := m.described()
+	if n.source != nil && m.unfilled == nil {
+		n.held = m.params
 	}
+	if n.source != nil && m.sketched == nil {
+		if m.batch.rows > 0 && r.Busy == 0 { // the program holds the nodes of the last description
+			return errors.New("a graph that is compiled already is not described again for a check of memory")
+		}
+		var err error
+		if m.sketched, err = n.sketch(1, 2); err != nil {
+			return worker.BadInput(err)
+		}
+	}
+	n.sketched = m.sketched
 	var splits []int
 	for _, parts := range r.Splits(d.Own.Split) {
-		_, err := m.network.sketch(parts, 2)
+		_, err := n.sketch(parts, 2)
 		switch {
 		case err == nil:
 			splits = append(splits, parts)
@@ -39,7 +50,7 @@ func (m *Model) Describe(r sizing.Request, d *sizing.Description) error {
 	for i, parts := range slices.Backward(splits) { // small operators first, whose pace then stands for large ones
 		w.allow(len(splits))
 		var err error
-		if d.Variants[i], err = m.network.variant(parts, r, d, w); err != nil {
+		if d.Variants[i], err = n.variant(parts, r, d, w); err != nil {
 			return err
 		}
 	}
@@ -91,8 +102,11 @@ type sketch struct {
 }
 
 func (n network) sketch(parts, rows int) (*sketch, error) {
+	if n.sketched != nil && parts == 1 && rows == 2 {
+		return n.sketched, nil
+	}
 	n.role = worker.Role{Parts: parts}
-	t, built, err := n.record(rows, nil, nil)
+	t, built, err := n.record(rows, n.held, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -151,9 +165,7 @@ func (s *sketch) layers(w *stopwatch) []sizing.Layer {
 	}
 	for i, segment := range s.network.segments {
 		l := &layers[i]
-		if segment.in != nil {
-			l.In = numbers(segment.in)
-		}
+		l.In = float64(segment.crossing())
 		for _, n := range segment.ops {
 			if !trains[n] { // such as what gathers the outputs
 				of[n] = l

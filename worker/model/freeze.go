@@ -29,7 +29,7 @@ func Freezable(f Freezer) (*Model, error) {
 // Call it before worker.Run: tensors keep their values, and get new memory.
 func (m *Model) Freeze(patterns ...string) error {
 	switch {
-	case m.freezer == nil && m.network == nil:
+	case m.freezer == nil && m.described().source != nil:
 		return errors.New("freezing: this model was made by model.New: use model.Freezable")
 	case m.Rows() > 0:
 		return worker.BadInput(errors.New("freezing: the model is compiled already: call Freeze before worker.Run"))
@@ -68,12 +68,20 @@ func (m *Model) Freeze(patterns ...string) error {
 
 // freezing is a new model of the same network and role, in which what the patterns name is frozen.
 func (m *Model) freezing(patterns []string) (*Model, error) {
-	if m.network == nil {
-		return New(m.freezer(func(name string) bool { return matches(patterns, name) }))
-	}
-	next, n := new(Model), *m.network
+	n := m.described()
 	n.frozen = patterns
-	return next, next.become(n)
+	if n.source == nil {
+		next := new(Model)
+		return next, next.become(n)
+	}
+	if divided(n.role) {
+		return nil, worker.BadInput(errors.New("freezing: the graph is divided into stages already: call Freeze before worker.Run"))
+	}
+	next, err := New(m.freezer(func(name string) bool { return matches(patterns, name) }))
+	if err == nil && n.recompute {
+		err = next.Recompute()
+	}
+	return next, err
 }
 
 func (m *Model) tensors() []worker.Tensor {

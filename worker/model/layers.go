@@ -34,6 +34,13 @@ func cause(err error) error { return cmp.Or(errors.Unwrap(err), err) }
 
 // describe is a Source whose tensors have no memory at first.
 func (n network) describe(rows int, params, states []worker.Tensor) (*Batch, error) {
+	if n.source != nil && !divided(n.role) {
+		return n.describeSource(rows, params, states)
+	}
+	first, err := n.beginnings()
+	if err != nil {
+		return nil, err
+	}
 	t, built, err := n.record(rows, params, states)
 	if err != nil {
 		return nil, err
@@ -44,10 +51,7 @@ func (n network) describe(rows int, params, states []worker.Tensor) (*Batch, err
 	var b *Batch
 	held := func(*node) bool { return true }
 	if n.role.Stages > 1 {
-		var first []segment
-		if first, err = n.beginnings(); err == nil {
-			b, held, err = t.stage(built, first, params, states)
-		}
+		b, held, err = t.stage(built, first, params, states)
 	} else {
 		b, err = t.batch(built)
 	}
@@ -63,11 +67,24 @@ func (n network) describe(rows int, params, states []worker.Tensor) (*Batch, err
 
 // record writes the network on a tape. A stage's tensors get their memory later, once it is known which they are.
 func (n network) record(rows int, params, states []worker.Tensor) (*tape, nn.Built, error) {
+	if n.source != nil {
+		if n.role.Parts > 1 {
+			return nil, nn.Built{}, errSplit
+		}
+		t, built, err := retrace(n.source, rows, params, states)
+		if err == nil {
+			t.role = n.role
+		}
+		return t, built, err
+	}
 	frozen := func(name string) bool { return matches(n.frozen, name) }
 	t := &tape{known: params != nil && n.role.Stages < 2, frozen: frozen, role: n.role, applied: make(map[call]*node)}
 	t.mask = t.node(node{name: "mask", shape: op.Shape{rows}, data: make([]float32, rows)})
 	t.params.given, t.states.given = params, states
 	built, err := n.Build(t, rows)
+	if err == nil {
+		t.inputs = nodesOf([]nn.Value{built.Input, built.Target})
+	}
 	return t, built, err
 }
 
@@ -76,6 +93,11 @@ func (n network) record(rows int, params, states []worker.Tensor) (*tape, nn.Bui
 func (b *Batch) fill(given map[string][]float32) (params, states []worker.Tensor) {
 	all := slices.Concat(b.Params, b.States)
 	for i, n := range b.leaves {
+		if n.bound {
+			copy(n.data, given[n.name])
+			delete(given, n.name) // the program may set it again
+			continue
+		}
 		if whole, ok := given[n.name]; ok {
 			all[i].Data = kernels.Of(b.cuts[n.name].Take(whole))
 			continue
@@ -92,7 +114,7 @@ func (t *tape) batch(built nn.Built) (*Batch, error) {
 	if len(t.trained()) == 0 {
 		return nil, errors.New("the network has no parameters: there is nothing to train")
 	}
-	b := t.bare(built)
+	b := t.bare()
 	b.Learn = t.learn
 	losses, outputs := built.Loss.Of.(*node), built.Output.Of.(*node)
 	var err error

@@ -45,16 +45,18 @@ type Model struct {
 	ended     func() error
 	lender    func(pass worker.Loan) error
 
-	network  *network                                                          // nil where it is not described by layers
+	network  *network                                                          // nil for a Source, until Take or Recompute
 	unfilled func(given map[string][]float32) (params, states []worker.Tensor) // nil once they have memory
 	cuts     map[string]worker.Cut
 	sumParts func(x []float32) error
 	wholeBy  func() ([]worker.Tensor, error)
-	gathered *Model // the whole of a divided model, once the program has used it
+	sketched *sketch // of a Source for two rows, so that each check of memory does not describe it again
+	gathered *Model  // the whole of a divided model, once the program has used it
 }
 
 // Source describes one network for batches of any size. Params and states are nil at first,
-// then what the first description had: it uses their memory.
+// then what the first description had: it uses their memory. For a pipeline it is called again with nil
+// params, to get their initial values, and with the states.
 type Source func(rows int, params, states []worker.Tensor) (*Batch, error)
 
 // Batch is a network for batches of one size.
@@ -92,7 +94,7 @@ type Batch struct {
 	// for nothing.
 	Otherwise func(cause error) (train, predict Pass, notice string, err error)
 
-	// Of a network of layers:
+	// Of a network that is on a tape:
 	leaves []*node // of Params, then States
 	cuts   map[string]worker.Cut
 	uncut  []string

@@ -2,7 +2,6 @@ package model
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,11 +13,14 @@ import (
 
 var _ worker.Splittable = (*Model)(nil)
 
-// network is what a model of layers is described from, in one role.
+// network is what a model is described from, in one role: layers, or else a Source whose programs are traced.
 type network struct {
 	nn.Net
-	frozen []string // patterns
-	role   worker.Role
+	source   *origin         // of the whole model; nil for layers
+	sketched *sketch         // of the source for two rows, if that is known
+	held     []worker.Tensor // parameters that a sketch of the source is bound to, since the program may read its nodes
+	frozen   []string        // patterns
+	role     worker.Role
 	// recompute has all blocks computed again in the backward pass.
 	recompute bool
 	// given are the whole tensors that the program has set, by Load or through Params. They take the
@@ -26,11 +28,19 @@ type network struct {
 	given map[string][]float32
 }
 
+// described returns a copy of the model's network.
+func (m *Model) described() network {
+	if m.network == nil {
+		return network{source: m.origin(), frozen: m.frozen, given: map[string][]float32{}}
+	}
+	return *m.network
+}
+
 // divided reports whether a role has less than the whole model.
 func divided(r worker.Role) bool { return r.Parts > 1 || r.Stages > 1 }
 
 // whole is the same network in no role, with its own initial values.
-func (n network) whole() network { return network{Net: n.Net, frozen: n.frozen} }
+func (n network) whole() network { return network{Net: n.Net, source: n.source, frozen: n.frozen} }
 
 // outline describes the network's tensors and takes no memory for their numbers: Batch.fill does.
 func (n network) outline() (*Batch, error) {
@@ -77,15 +87,14 @@ func (m *Model) Take(r worker.Role) error {
 	switch {
 	case !divided(r) && (m.network == nil || !divided(m.network.role)):
 		return nil
-	case m.network == nil:
-		return worker.BadInput(errors.New("a model of a gorgonia graph, or of model.New, can't be divided by Split or Stages: describe it by layers, for model.Of"))
 	case r.Part < 0 || r.Part >= max(r.Parts, 1):
 		return fmt.Errorf("there is no part %d of %d", r.Part, r.Parts)
 	}
-	next := *m.network
+	next := m.described()
+	wasWhole := !divided(next.role)
 	next.role = r
 	var err error
-	if m.unfilled == nil && !divided(m.network.role) {
+	if m.unfilled == nil && wasWhole {
 		if next.given, err = m.changes(); err != nil {
 			return err
 		}
@@ -98,7 +107,7 @@ func (m *Model) Take(r worker.Role) error {
 
 // changes are the tensors of a whole model that are not at their initial values.
 func (m *Model) changes() (map[string][]float32, error) {
-	b, err := m.network.whole().outline()
+	b, err := m.described().whole().outline()
 	if err != nil {
 		return nil, err
 	}
@@ -117,6 +126,9 @@ func (m *Model) changes() (map[string][]float32, error) {
 func (m *Model) outlines() ([]worker.Tensor, error) {
 	if m.network == nil || !divided(m.network.role) {
 		return slices.Concat(m.params, m.states), nil
+	}
+	if o := m.network.source; o != nil {
+		return slices.Concat(o.params, o.states), nil
 	}
 	b, err := m.network.whole().outline()
 	if err != nil {

@@ -39,20 +39,30 @@ func Plan(b *program.Builder, memory map[program.Value][]float32, wanted []progr
 	if err != nil {
 		return nil, err
 	}
+	x := &Planned{Program: p, wanted: wanted, memory: memory}
+	if err := x.load(on); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// load prepares the program to run on a device.
+func (x *Planned) load(on program.Device) error {
+	p := x.Program
 	step, err := on.Load(p)
 	if err != nil {
-		return nil, refused{err}
+		return refused{err}
 	}
-	for v, data := range memory {
+	for v, data := range x.memory {
 		step.Bind(v, data)
 	}
-	x := &Planned{Program: p, step: step, wanted: wanted, memory: memory}
+	x.step = step
 	x.heard = func(hook int) {
 		h := p.Hooks[hook]
 		x.now = h.Value
 		x.ready(h.ID, step.Read(h.Value))
 	}
-	return x, nil
+	return nil
 }
 
 // refused is a device's error about a program.

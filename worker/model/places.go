@@ -22,15 +22,23 @@ type outline struct {
 
 // segment is the operators between two places where a network can be cut.
 type segment struct {
-	in  *node // what passes into it; nil for the first
+	in  []*node // what passes into it: nothing for the first, and several values only in a traced program
 	ops []*node
 	// Its first weight, and how many operators have read that before. Neither depends on rows or parts.
 	first string
 	again int
 }
 
-// outline finds the segments. Of several places between two weights it takes the last, which is after any pooling.
-func (t *tape) outline(built nn.Built) outline {
+// crossing is the number of elements that pass into the segment.
+func (s segment) crossing() (elements int) {
+	for _, n := range s.in {
+		elements += n.shape.Size()
+	}
+	return elements
+}
+
+// emptyOutline knows the tape's weights, and has no segments yet.
+func (t *tape) emptyOutline() outline {
 	o := outline{weights: map[*node]bool{}, trained: map[*node]bool{}}
 	for _, n := range slices.Concat(t.states.nodes, t.stored.nodes) {
 		o.weights[n], o.trained[n] = false, false
@@ -38,7 +46,16 @@ func (t *tape) outline(built nn.Built) outline {
 	for _, n := range t.params.nodes {
 		o.weights[n], o.trained[n] = true, true
 	}
+	return o
+}
+
+// outline finds the segments. Of several places between two weights it takes the last, which is after any pooling.
+func (t *tape) outline(built nn.Built) outline {
 	outputs := built.Output.Of.(*node)
+	if t.traced != nil {
+		return t.flow(built.Loss.Of.(*node), outputs).deepestFirst().byWeight().outline()
+	}
+	o := t.emptyOutline()
 	ops := t.live(slices.Concat(t.seen, []*node{outputs, built.Loss.Of.(*node)}))
 	reads, last := t.readers(ops)
 	var (
@@ -67,7 +84,7 @@ func (t *tape) outline(built nn.Built) outline {
 			if value != nil {
 				now.ops = ops[from:at]
 				o.segments = append(o.segments, now)
-				now, from, value = segment{in: value}, at, nil
+				now, from, value = segment{in: []*node{value}}, at, nil
 			}
 			if now.first == "" {
 				now.first, now.again = x.name, uses[x]

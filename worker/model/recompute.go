@@ -1,7 +1,6 @@
 package model
 
 import (
-	"errors"
 	"math"
 	"slices"
 
@@ -12,15 +11,18 @@ import (
 // Recompute has Backward keep only what passes between the network's blocks, and compute the rest again.
 // The blocks are chosen for the least memory. What was compiled before is gone: call Compile.
 func (m *Model) Recompute() error {
-	switch {
-	case m.network == nil:
-		return errors.New("only a network of layers (model.Of) can recompute its activations: leave that out")
-	case m.network.recompute:
+	n := m.described()
+	if n.recompute {
 		return nil
 	}
-	m.network.recompute = true
+	n.recompute = true
+	if n.source != nil {
+		if _, err := n.describe(2, m.params, m.states); err != nil {
+			return err
+		}
+	}
 	err := m.batch.close()
-	m.source, m.batch = m.network.describe, &batch{}
+	m.network, m.source, m.batch = &n, n.describe, &batch{}
 	return err
 }
 
@@ -43,9 +45,7 @@ func (o outline) markBlocks() {
 				inner[i] += n.shape.Size()
 			}
 		}
-		if s.in != nil {
-			borders[i] = s.in.shape.Size()
-		}
+		borders[i] = s.crossing()
 	}
 	starts := blocks(inner, borders)
 	for i, from := range starts[:len(starts)-1] {
@@ -123,7 +123,7 @@ func dropped(forward []entry, wanted []*node) map[*node]bool {
 	dropped := map[*node]bool{}
 	for _, e := range forward {
 		n := e.Node
-		if n.block != 0 && !communicates(n.op) {
+		if n.block != 0 && !runsOnce(n.op) {
 			dropped[n] = true
 		}
 		for _, x := range n.in {
@@ -138,7 +138,8 @@ func dropped(forward []entry, wanted []*node) map[*node]bool {
 	return dropped
 }
 
-// communicates reports whether an operator's forward pass waits for other ranks.
-func communicates(o op.Op) bool {
-	return o == op.Op(op.AllSum{}) || o == op.Op(op.Leave{})
+// runsOnce reports whether an operator must not be repeated: it waits for other ranks, or may have state.
+func runsOnce(o op.Op) bool {
+	_, foreign := o.(opaque)
+	return foreign || o == op.Op(op.AllSum{}) || o == op.Op(op.Leave{})
 }

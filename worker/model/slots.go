@@ -63,6 +63,9 @@ func (m *Model) Reserve(slots []int, apart bool) error {
 func (m *Model) ForwardChunk(chunk, slot int, in []float32) (out []float32, loss float64, err error) {
 	c := m.batch.chunks[chunk]
 	s := &c.slots[slot]
+	if err := m.batch.before(true); err != nil {
+		return nil, 0, err
+	}
 	if c.in != nil {
 		copy(c.in.data, in)
 	}
@@ -123,6 +126,9 @@ func (m *Model) PredictChunk(chunk int, in []float32, scored bool) (out, losses 
 			return nil, nil, err
 		}
 	}
+	if err := m.batch.before(false); err != nil {
+		return nil, nil, err
+	}
 	if c.in != nil {
 		copy(c.in.data, in)
 	}
@@ -131,6 +137,7 @@ func (m *Model) PredictChunk(chunk int, in []float32, scored bool) (out, losses 
 	}
 	if out, err = (*pass).Read(0); err == nil && len(wanted) > 1 {
 		losses, err = (*pass).Read(1)
+		losses = losses[:min(len(losses), m.batch.rows)] // a traced program may have more rows
 	}
 	return out, losses, err
 }

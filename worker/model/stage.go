@@ -13,8 +13,11 @@ import (
 )
 
 // beginnings are the first segments of all runs of layers. They are chosen in the whole network, for two rows,
-// so that all ranks choose alike.
+// so that all ranks choose alike. There are none without stages.
 func (n network) beginnings() ([]segment, error) {
+	if n.role.Stages < 2 {
+		return nil, nil
+	}
 	t, built, err := n.whole().record(2, nil, nil)
 	if err != nil {
 		return nil, err
@@ -25,8 +28,11 @@ func (n network) beginnings() ([]segment, error) {
 		if chunks > 1 {
 			asked += fmt.Sprintf(" of %d chunks each", chunks)
 		}
-		return nil, fmt.Errorf("%s are too many for a network that falls into %d runs of layers with one value between them: set Stages to at most %d",
-			asked, most, max(most/chunks, 1))
+		limit := fmt.Sprintf("a network that falls into %d runs of layers with one value between them", most)
+		if t.traced != nil {
+			limit = fmt.Sprintf("this graph, in which each needs an operator with weights and there are %d", most)
+		}
+		return nil, fmt.Errorf("%s are too many for %s: set Stages to at most %d", asked, limit, max(most/chunks, 1))
 	}
 	var first []segment
 	for _, at := range balance(o.loads(), n.role.Stages*chunks) {
@@ -62,20 +68,31 @@ func (t *tape) stage(built nn.Built, first []segment, params, states []worker.Te
 	if err != nil {
 		return nil, nil, err
 	}
+	if t.traced != nil {
+		if t.traced.After != nil {
+			return nil, nil, errRead
+		}
+		if built, err = t.pack(runs, o, built); err != nil {
+			return nil, nil, err
+		}
+	}
 	held = t.held(runs)
 	for l, given := range map[*leaves][]worker.Tensor{&t.params: params, &t.states: states} {
 		if err := l.narrow(held, given, params != nil); err != nil {
 			return nil, nil, err
 		}
 	}
-	b = t.bare(built)
+	b = t.bare()
 	b.Shape = built.Output.Shape
 	b.Load = func(program.Device) (Pass, Pass, error) { return partial{}, partial{}, nil }
 	b.Scoring = func(program.Device) (Pass, error) { return partial{}, nil }
 	for run := t.role.Stage; run < len(runs); run += t.role.Stages {
-		c := &chunk{in: runs[run].in}
+		c := &chunk{}
+		if run > 0 {
+			c.in = runs[run].in[0]
+		}
 		if run+1 < len(runs) {
-			c.out = runs[run+1].in
+			c.out = runs[run+1].in[0]
 		}
 		if err := t.schedule(c, b, built, o, runs[run].ops); err != nil {
 			return nil, nil, err
@@ -89,7 +106,8 @@ func (t *tape) stage(built nn.Built, first []segment, params, states []worker.Te
 	return b, held, nil
 }
 
-// held says which weights this stage has: those that its runs read. The first stage has what nobody reads.
+// held says which weights this stage has: those that its runs read. The first stage has what nobody reads, and
+// all stages have the states that the program sets.
 func (t *tape) held(runs []segment) func(*node) bool {
 	mine := map[*node]bool{}
 	for i, run := range runs {
@@ -102,7 +120,7 @@ func (t *tape) held(runs []segment) func(*node) bool {
 	}
 	return func(n *node) bool {
 		own, read := mine[n]
-		return own || !read && t.role.Stage == 0
+		return own || n.bound || !read && t.role.Stage == 0
 	}
 }
 
@@ -133,12 +151,16 @@ func (partial) Bind([][]float32)                        {}
 func (partial) Close() error                            { return nil }
 
 // bare is a Batch of the tape's tensors, without passes.
-func (t *tape) bare(built nn.Built) *Batch {
+func (t *tape) bare() *Batch {
+	if t.traced != nil {
+		b := *t.traced
+		b.Params, b.States = t.params.tensors(), t.states.tensors()
+		return &b
+	}
 	b := &Batch{Params: t.params.tensors(), States: t.states.tensors(), Mask: t.mask.data}
-	for _, v := range []nn.Value{built.Input, built.Target} {
-		n := v.Of.(*node)
+	for _, n := range t.inputs {
 		b.Inputs = append(b.Inputs, worker.Tensor{Name: n.name, Shape: n.shape, Data: kernels.Of(n.data)})
 	}
-	b.Indices = t.indices(built.Input.Of.(*node), built.Target.Of.(*node))
+	b.Indices = t.indices(t.inputs...)
 	return b
 }

@@ -19,6 +19,7 @@ type node struct {
 	data  []float32
 
 	initial func(to []float32) // of a parameter or a state that has no memory yet
+	bound   bool               // a state that the program sets, and whose memory therefore never moves
 	values  func() []float32   // of a stored tensor
 
 	op    op.Op
@@ -43,6 +44,8 @@ type tape struct {
 	frozen         func(name string) bool
 	role           worker.Role
 	mask           *node
+	inputs         []*node
+	traced         *Batch // without passes, if the tape was read from that batch's programs
 	nodes          int
 	learn          []Learning
 	seen           []*node   // what each of learn sees

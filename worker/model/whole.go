@@ -2,7 +2,6 @@ package model
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 
 	"github.com/gorun-ml/gorun/worker"
@@ -63,11 +62,8 @@ func (m *Model) shown() *Model {
 
 // assemble makes the whole model, in the memory of its tensors.
 func (m *Model) assemble(tensors []worker.Tensor) (*Model, error) {
-	if m.network == nil {
-		return nil, errors.New("only a model of layers, from model.Of, can be used whole after it was divided")
-	}
 	w := &Model{device: m.host, host: m.host}
-	if err := w.become(m.network.whole()); err != nil {
+	if err := w.become(m.described().whole()); err != nil {
 		return nil, err
 	}
 	params := len(w.params)
@@ -75,5 +71,8 @@ func (m *Model) assemble(tensors []worker.Tensor) (*Model, error) {
 		return nil, fmt.Errorf("the ranks have %d tensors, and the whole model has %d", len(tensors), all)
 	}
 	w.params, w.states, w.unfilled = tensors[:params:params], tensors[params:], nil
+	if o := w.network.source; o != nil {
+		w.states = replaced(w.states, o.boundStates())
+	}
 	return w, nil
 }

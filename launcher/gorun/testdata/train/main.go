@@ -110,7 +110,7 @@ func train(ctx context.Context) error {
 		return err
 	}
 	state := &worker.State{Model: model, Optimizer: &optimizer.Adam{}, ShardOptimizer: *shard, ShardParameters: *shardParameters, Rate: worker.Constant(*rate)}
-	if *split > 1 || *stages > 1 { // a graph can't be divided
+	if *split > 1 || *stages > 1 { // a graph can't be split
 		state.Split, state.Stages = *split, *stages
 		if state.Model, err = layered.Of(layers(units)); err != nil {
 			return err

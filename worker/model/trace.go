@@ -1,0 +1,232 @@
+package model
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/nn"
+	"github.com/gorun-ml/gorun/worker/op"
+	"github.com/gorun-ml/gorun/worker/program"
+)
+
+// trace reads the compiled programs of a Batch back onto a tape. Stages, Recompute and gorun plan work on a tape,
+// so they need not know what described the network.
+type trace struct {
+	*tape
+	train, predict *Planned           // compiled, without memory for activations
+	leaves         map[*float32]*node // by their memory
+	constants      map[string]*node   // by shape and contents
+	entries        []entry            // in the order of the programs
+	listed         map[*node]bool     // in entries
+}
+
+// newTrace compiles a batch's passes, and puts its inputs, parameters and states on a tape.
+func newTrace(b *Batch) (*trace, error) {
+	train, predict, err := b.Load(dryRun{})
+	if err != nil {
+		return nil, fmt.Errorf("the model does not compile to a program of operators: %w", err)
+	}
+	describes := &Batch{
+		Inputs: b.Inputs, Indices: b.Indices, Features: b.Features, Mask: b.Mask,
+		Notice: b.Notice, Optional: b.Optional, Before: b.Before, After: b.After,
+	}
+	r := &trace{
+		tape:   &tape{applied: map[call]*node{}, traced: describes},
+		leaves: map[*float32]*node{}, constants: map[string]*node{}, listed: map[*node]bool{},
+	}
+	r.train, _ = train.(*Planned)
+	r.predict, _ = predict.(*Planned)
+	if r.train == nil || r.predict == nil {
+		return nil, fmt.Errorf("the model's pass is a %T, not a program of operators", train)
+	}
+	r.mask = r.leaf("mask", op.Shape{len(b.Mask)}, b.Mask)
+	r.inputs, r.params.nodes, r.states.nodes = r.leavesOf(b.Inputs), r.leavesOf(b.Params), r.leavesOf(b.States)
+	return r, nil
+}
+
+// leaf returns the node of some memory, named by the first call. A program may have more rows than its Batch shows.
+func (r *trace) leaf(name string, s op.Shape, data []float32) *node {
+	n := r.leaves[&data[0]]
+	if n == nil {
+		n = r.node(node{name: name})
+		r.leaves[&data[0]] = n
+	}
+	if len(data) > len(n.data) {
+		n.shape, n.data = s, data
+	}
+	return n
+}
+
+func (r *trace) leavesOf(tensors []worker.Tensor) []*node {
+	nodes := make([]*node, len(tensors))
+	for i, t := range tensors {
+		nodes[i] = r.leaf(t.Name, t.Shape, kernels.As[float32](t.Data))
+	}
+	return nodes
+}
+
+// read adds a program's instructions to the tape, and returns the nodes of its wanted values.
+// What an earlier program has computed already is not added again.
+func (r *trace) read(x *Planned) (wanted []*node, err error) {
+	p := x.Program
+	results := map[program.Value]*node{}
+	value := func(v program.Value) (*node, error) {
+		root := p.Tensors[v].Root
+		n := results[root]
+		if n == nil {
+			n = r.given(p.Tensors[root], x.memory[root])
+			results[root] = n
+			r.list(n)
+		}
+		if n.shape.Equal(p.Tensors[v].Shape) {
+			return n, nil
+		}
+		return r.add(op.Reshape{To: op.DimsOf(p.Tensors[v].Shape...)}, none, n)
+	}
+	savers := map[program.Span]program.Value{} // the latest result that has saved something there
+	for _, c := range p.Code {
+		in, saver := make([]*node, len(c.In)), none
+		for i, v := range c.In {
+			if in[i], err = value(v); err != nil {
+				return nil, err
+			}
+			if by, ok := savers[c.Saved]; ok && by == v {
+				saver = i
+			}
+		}
+		if c.Op == nil {
+			r.entries = append(r.entries, entry{Node: in[0], Param: p.Hooks[c.Hook].ID, Announce: true})
+			continue
+		}
+		if _, saves := c.Op.(op.Saver); saves && c.Saved.Len > 0 {
+			savers[c.Saved], saver = c.Out, none
+		}
+		if results[c.Out], err = r.add(c.Op, saver, in...); err != nil {
+			return nil, err
+		}
+	}
+	wanted = make([]*node, len(x.wanted))
+	for i, v := range x.wanted {
+		if wanted[i], err = value(v); err != nil {
+			return nil, err
+		}
+	}
+	return wanted, nil
+}
+
+// given returns the leaf of a tensor that no instruction computes: a constant, or one that is bound to memory.
+func (r *trace) given(t program.Tensor, memory []float32) *node {
+	if t.Place != program.Constant {
+		return r.leaf(t.Name, t.Shape, memory)
+	}
+	key := fmt.Sprint(t.Shape) + string(kernels.Of(t.Data).Bytes)
+	if r.constants[key] == nil {
+		r.constants[key] = r.node(node{name: t.Name, shape: t.Shape, data: t.Data})
+	}
+	return r.constants[key]
+}
+
+func (r *trace) add(o op.Op, saver int, in ...*node) (*node, error) {
+	n, err := r.apply(o, saver, in)
+	if err == nil {
+		r.list(n)
+	}
+	return n, err
+}
+
+func (r *trace) list(n *node) {
+	if !r.listed[n] {
+		r.listed[n], r.entries = true, append(r.entries, entry{Node: n})
+	}
+}
+
+// retrace is network.record for a Source. The tape has the forward pass, to be differentiated operator by operator.
+// Its parameters and states get their memory later, and know their initial values only if params is nil.
+func retrace(source *origin, rows int, params, states []worker.Tensor) (*tape, nn.Built, error) {
+	b, err := source.whole(rows, params, states)
+	if err != nil {
+		return nil, nn.Built{}, err
+	}
+	r, err := newTrace(b)
+	if err != nil {
+		return nil, nn.Built{}, err
+	}
+	if err := checkGradients(r.train.Program); err != nil {
+		return nil, nn.Built{}, err
+	}
+	trained, err := r.read(r.train)
+	if err != nil {
+		return nil, nn.Built{}, err
+	}
+	predicted, err := r.read(r.predict)
+	if err != nil {
+		return nil, nn.Built{}, err
+	}
+	for _, l := range b.Learn {
+		var learnt []*node
+		for _, data := range l.States {
+			learnt = append(learnt, r.leaves[&data[0]])
+		}
+		r.seen, r.learnt = append(r.seen, r.computed(trained[l.Wanted])), append(r.learnt, learnt)
+		r.learn = append(r.learn, Learning{Size: l.Size, Update: l.Update})
+	}
+	losses, outputs := r.computed(trained[b.Losses]), r.computed(predicted[b.Outputs])
+	for _, n := range r.live([]*node{losses}) {
+		if n.op == (op.Pairwise{F: "+"}) && n.in[0].shape.Equal(n.in[1].shape) {
+			n.op = op.Add{} // its gradient does not keep the operands alive
+		}
+	}
+	for _, n := range slices.Concat(r.params.nodes, r.states.nodes) {
+		if params == nil {
+			n.initial = copying(n.data)
+		}
+		if n.bound = slices.Contains(b.Optional, n.name); !n.bound {
+			n.data = nil
+		}
+	}
+	clear(r.applied) // forgets the source's own backward pass
+	return r.tape, nn.Built{Output: nn.Value{Shape: outputs.shape, Of: outputs}, Loss: nn.Value{Shape: losses.shape, Of: losses}}, nil
+}
+
+// computed returns n, or a copy if n is a leaf. Only an operator belongs to exactly one stage.
+func (t *tape) computed(n *node) *node {
+	if n.op != nil {
+		return n
+	}
+	return t.node(node{shape: n.shape, op: op.Copy{}, in: []*node{n}, saver: none})
+}
+
+// copying returns a function that fills a tensor with data.
+func copying(data []float32) func(to []float32) { return func(to []float32) { copy(to, data) } }
+
+// opaque is an operator that runs foreign code. It may have state, and its Backward does not give its gradient.
+type opaque interface{ Opaque() }
+
+// checkGradients refuses a program whose forward pass does not tell its gradients: one with an opaque operator,
+// or with an op.Alias other than Reshape, which has no instruction.
+func checkGradients(p *program.Program) error {
+	for _, c := range p.Code {
+		if _, is := c.Op.(opaque); is {
+			return fmt.Errorf("%v runs on gorgonia's own code, so the graph can't be cut into stages or planned: "+
+				"write it as an op.Op for graph.Apply", c.Op)
+		}
+	}
+	for v, t := range p.Tensors {
+		if t.Root != program.Value(v) && !strings.HasPrefix(t.Name, "op.Reshape{") {
+			return fmt.Errorf("operator %s is an op.Alias, whose gradient a compiled program does not keep: remove its Alias method", t.Name)
+		}
+	}
+	return nil
+}
+
+// dryRun is a device that takes no memory for a program, and cannot run it.
+type dryRun struct{}
+
+func (dryRun) Load(*program.Program) (program.Step, error) { return dryRun{}, nil }
+func (dryRun) Bind(program.Value, []float32)               {}
+func (dryRun) Run(op.Draw, func(int)) error                { return errNotCompiled }
+func (dryRun) Read(program.Value) []float32                { return nil }
+func (dryRun) Close() error                                { return nil }

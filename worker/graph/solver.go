@@ -1,16 +1,18 @@
 package graph
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/internal/inside"
 	G "gorgonia.org/gorgonia"
 	"gorgonia.org/tensor"
 )
 
 // Solver makes one of gorgonia's solvers the optimizer of a distributed model: vanilla
-// SGD, Momentum, RMSProp, AdaGrad or Adam. The rate given to each step replaces the
+// SGD, Momentum, RMSProp, AdaGrad, Adam or AdamW. The rate given to each step replaces the
 // solver's own; its other options stay. Its moments and counters become tensors, so that
 // they travel to newcomers and into checkpoints.
 //
@@ -19,11 +21,36 @@ func Solver(s G.Solver) worker.Optimizer { return &solver{solver: s} }
 
 type solver struct {
 	solver G.Solver
-	inside *layout
+	inside *inside.Solver
 	step   []int64 // the solver's step counter, where it has one
 	// first and second are the moments of each parameter, where the solver has them. This
 	// memory is ours: some solvers replace theirs at every step.
 	first, second [][]float32
+}
+
+// open finds the state of s, and refuses what would not train correctly.
+func open(s G.Solver) (*inside.Solver, error) {
+	opened, err := inside.OpenSolver(s)
+	_, setsRate := s.(*G.BarzilaiBorweinSolver)
+	_, momentum := s.(*G.Momentum)
+	switch {
+	case setsRate || errors.Is(err, inside.ErrUnknownSolver):
+		return nil, fmt.Errorf("solver %T is not supported: use gorgonia's VanillaSolver, Momentum, RMSPropSolver, AdaGradSolver, "+
+			"AdamSolver or AdamW, or keep your own training loop with package dist", s)
+	case err != nil:
+		return nil, err
+	case opened.Option("batch") > 1:
+		return nil, fmt.Errorf("solver %T was made WithBatchSize(%v): gradients are averages already, leave it out", s, opened.Option("batch"))
+	case opened.Params() > 0:
+		return nil, fmt.Errorf("solver %T has been used before: give each job a new one", s)
+	}
+	for field, option := range map[string]string{"useL1Reg": "WithL1Reg", "useL2Reg": "WithL2Reg"} {
+		if momentum && opened.Uses(field) {
+			return nil, fmt.Errorf("gorgonia's Momentum applies %s to the velocity, not to the weights: "+
+				"leave the option out, or use AdamSolver or VanillaSolver", option)
+		}
+	}
+	return opened, nil
 }
 
 // Init allocates the solver's hidden state and returns it.
@@ -31,12 +58,12 @@ func (s *solver) Init(params []worker.Tensor) ([]worker.Tensor, error) {
 	if s.inside != nil {
 		return nil, fmt.Errorf("solver %T: Init was called twice", s.solver)
 	}
-	inside, err := open(s.solver)
+	opened, err := open(s.solver)
 	if err != nil {
 		return nil, err
 	}
 	var state []worker.Tensor
-	if inside.counter != nil {
+	if opened.Counter != nil {
 		s.step = make([]int64, 1)
 		state = append(state, worker.Tensor{Name: "step", Shape: []int{1}, Data: kernels.Of(s.step)})
 	}
@@ -49,15 +76,15 @@ func (s *solver) Init(params []worker.Tensor) ([]worker.Tensor, error) {
 		if p.Data.Type != kernels.Float32 {
 			return nil, fmt.Errorf("parameter %s is %v: gorgonia's solvers are used with float32 only", p.Name, p.Data.Type)
 		}
-		if inside.moments >= 1 {
+		if opened.Moments >= 1 {
 			s.first = append(s.first, moment(p, "first"))
 		}
-		if inside.moments >= 2 {
+		if opened.Moments >= 2 {
 			s.second = append(s.second, moment(p, "second"))
 		}
 	}
-	inside.allocate(len(params))
-	s.inside = inside
+	opened.Allocate(len(params))
+	s.inside = opened
 	return state, nil
 }
 
@@ -69,26 +96,26 @@ func (s *solver) Step(rate float64, params, grads []worker.Tensor) error {
 	if len(params) != len(grads) || s.first != nil && len(params) != len(s.first) {
 		return fmt.Errorf("solver %T: %d parameters and %d gradients, Init was given another number", s.solver, len(params), len(grads))
 	}
-	s.inside.setRate(rate)
+	*s.inside.Rate = rate
 	if s.step != nil {
-		s.inside.setCounter(s.step[0])
+		*s.inside.Counter = int(s.step[0])
 	}
 	pairs := make([]G.ValueGrad, len(params))
 	for i, p := range params {
 		pairs[i] = pair{view(p.Shape, kernels.As[float32](p.Data)), view(p.Shape, kernels.As[float32](grads[i].Data))}
 		for j, moment := range s.momentsOf(i) {
-			s.inside.setMoment(i, j, view(p.Shape, moment))
+			s.inside.SetMoment(i, j, view(p.Shape, moment))
 		}
 	}
-	if err := s.solver.Step(pairs); err != nil {
+	if err := s.inside.Step(pairs); err != nil {
 		return fmt.Errorf("solver %T: %w", s.solver, err)
 	}
 	if s.step != nil {
-		s.step[0] = s.inside.counterValue()
+		s.step[0] = int64(*s.inside.Counter)
 	}
 	for i := range params {
 		for j, moment := range s.momentsOf(i) {
-			data, err := floats(s.inside.moment(i, j))
+			data, err := floats(s.inside.Moment(i, j))
 			if err != nil {
 				return fmt.Errorf("solver %T: moment of %s %w", s.solver, params[i].Name, err)
 			}

@@ -169,7 +169,7 @@ func TestSolverRefuses(t *testing.T) {
 	}
 }
 
-// If this fails, gorgonia's version has changed: read its solvers again, then layout.go.
+// If this fails, gorgonia's version has changed: read its solvers again, then package inside.
 func TestLayoutIsGorgonias(t *testing.T) {
 	for _, make := range supported {
 		if _, err := open(make()); err != nil {

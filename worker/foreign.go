@@ -83,11 +83,12 @@ func (st *State) rollBack() {
 
 // checkForeign refuses flags that need a model which gorun computes itself.
 func (p *process) checkForeign(st *State) error {
+	_, replicated := st.Foreign.(Replicated)
 	switch {
 	case st.Foreign == nil:
 	case st.Model != nil || len(st.Extra) > 0:
 		return errors.New("a worker.State that is Foreign has no Model and no Extra")
-	case cmp.Or(p.guards.OnNaN, control.OnNaNStop) != control.OnNaNStop:
+	case !replicated && cmp.Or(p.guards.OnNaN, control.OnNaNStop) != control.OnNaNStop:
 		return BadInput(errors.New("--on-nan: this program applies its gradients itself: leave the flag out"))
 	case p.scale && !p.guards.Benchmark: // a benchmark finds out how the batch scales
 		return BadInput(errors.New("--scale-batch: this program chooses its batch itself: leave the flag out"))
@@ -102,6 +103,9 @@ func (s *Session) checkHeld() error {
 	}
 	if _, ok := s.st.Foreign.Held(); ok {
 		return nil
+	}
+	if _, ok := s.st.Foreign.(Replicated); ok {
+		return BadInput(errors.New("--checkpoint: this program neither saves nor resumes, because it has no loop over job.Batches"))
 	}
 	return BadInput(errors.New("--checkpoint: this program neither saves nor resumes, because it trains outside hvd.elastic.run"))
 }

@@ -44,7 +44,8 @@ func (s *Session) histograms() *control.Histograms {
 	if s.rank != 0 || pace.every == 0 {
 		return nil
 	}
-	if s.st.Foreign != nil {
+	replicated, ok := s.st.Foreign.(Replicated)
+	if s.st.Foreign != nil && !ok {
 		pace.every = 0
 		s.Log("warning: --histograms: there are none, because this program keeps its parameters in another framework")
 		return nil
@@ -61,7 +62,12 @@ func (s *Session) histograms() *control.Histograms {
 	if !due {
 		return nil
 	}
-	params := s.st.Model.Params()
+	var params []Tensor
+	if replicated != nil {
+		params = replicated.Params()
+	} else {
+		params = s.st.Model.Params()
+	}
 	n := min(len(params), mostHistograms)
 	all := make(control.Histograms, 0, n)
 	for i := range n {

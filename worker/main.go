@@ -50,10 +50,16 @@ type processKey struct{}
 // under way, on all ranks. Without gorun, a second one ends the process at once; a scheduler
 // may signal all processes of a job as often as it likes.
 func Main(f func(ctx context.Context) error) {
-	os.Exit(run(f))
+	os.Exit(run(f, parseFlags))
 }
 
-func run(f func(ctx context.Context) error) (status int) {
+// Background is Main for a program that keeps its own main function and runs f on another goroutine, as
+// package dist does. It leaves the flags alone, and returns the status that the process should exit with.
+func Background(f func(ctx context.Context) error) (status int) {
+	return run(f, func(string) (bool, error) { return false, nil })
+}
+
+func run(f func(ctx context.Context) error, parseFlags func(program string) (help bool, err error)) (status int) {
 	startup.Light(os.Getenv("GOGC"))
 	program := filepath.Base(os.Args[0])
 	ctx, cancel := context.WithCancelCause(context.Background())

@@ -24,8 +24,12 @@ type Outcome struct {
 	Samples      int // of this rank
 	Epoch        int // from 1; 0 if unknown
 	Steps        int // of the whole run; 0 if unknown
-	// Comm and Optimizer are the parts of the step that were spent on them. The rest counts as computing.
-	Comm, Optimizer time.Duration
+	// Comm, Optimizer and Wait (for slower ranks) are parts of the step's time. The rest counts as computing.
+	Comm, Optimizer, Wait time.Duration
+	// Epochs, StepOfEpoch (from 1) and StepsPerEpoch are for the progress line; 0 if unknown.
+	Epochs, StepOfEpoch, StepsPerEpoch int
+	// Skipped marks a step that Session.NotFinite has told the program to skip.
+	Skipped bool
 }
 
 // totals are what the ranks add up after a step.
@@ -44,7 +48,8 @@ func (s *Session) totals(o Outcome) totals {
 	if o.Snapshot {
 		t[totalSnapshots] = 1
 	}
-	if s.beyond(o.Epoch) || s.Benchmark() && s.st.step == o.Steps { // a benchmark skips what follows the last step
+	epochEnds := o.StepsPerEpoch > 0 && o.StepOfEpoch == o.StepsPerEpoch && o.Epoch < o.Epochs
+	if s.beyond(o.Epoch) || epochEnds && s.beyond(o.Epoch+1) || s.Benchmark() && s.st.step == o.Steps { // a benchmark skips what follows the last step
 		t[totalBeyond] = 1
 	}
 	return t
@@ -71,7 +76,8 @@ func (s *Session) EndStep(o Outcome, meet func() error) error {
 	s.comm.At(s.st.step + 1)
 	b := &s.ownBill
 	b.charge(&b.compute)
-	b.comm, b.optimizer, b.compute = o.Comm, o.Optimizer, max(b.compute-o.Comm-o.Optimizer, 0)
+	b.comm, b.optimizer, b.wait, b.compute = o.Comm, o.Optimizer, o.Wait, max(b.compute-o.Comm-o.Optimizer-o.Wait, 0)
+	s.prepareReplicated(o)
 
 	all, sums, err := s.exchangeOutcome(o, meet)
 	b.charge(&b.wait)
@@ -82,8 +88,11 @@ func (s *Session) EndStep(o Outcome, meet func() error) error {
 		}
 		return s.fail(err)
 	}
+	if err := s.repairReplicated(all); err != nil {
+		return s.fail(err)
+	}
 	s.saving.stale = int(sums[totalSnapshots]) < s.size
-	pauses := sums[totalBeyond] > 0 // only a step of the next epoch shows that one is over
+	pauses := sums[totalBeyond] > 0 // without StepsPerEpoch, only a step of the next epoch shows that one is over
 	pauses = pauses || s.atMaxSteps()
 	switch {
 	case all[wordStop] != 0:
@@ -128,6 +137,7 @@ func (s *Session) reportOutcome(o Outcome, sums totals) {
 	r := control.Report{
 		Member: s.p.self.ID, Rank: s.rank, Generation: s.gen.ID, Size: s.size, T: float64(time.Now().UnixMicro()) / 1e6,
 		Step: s.st.step, Steps: o.Steps, Epoch: o.Epoch, Samples: int(sums[totalSamples]), NoLoss: sums[totalWeight] == 0,
+		Epochs: o.Epochs, StepOfEpoch: o.StepOfEpoch, StepsPerEpoch: o.StepsPerEpoch, Skipped: o.Skipped,
 	}
 	loss := sums[totalLoss] / sums[totalWeight]
 	if r.NotFinite = math.IsNaN(loss) || math.IsInf(loss, 0); !r.NotFinite {

@@ -42,6 +42,7 @@ type Session struct {
 	catalog    *catalog // of a divided state, once it was needed
 	whole      wholeWeights
 	verifier   *stateVerifier // nil where the state is not verified
+	repairs    int            // of a Replicated state
 	summary    []string
 	bundle     *control.Bundle // that was exported last
 	abreast    bool            // all ranks end after the same step

@@ -123,7 +123,9 @@ var layout = rules{
 	"worker/imported":            {"internal/ports", "kernels", "serving", "serving/engine", "serving/export", "serving/onnx", "worker", "worker/checkpoint", "worker/model", "worker/nn", "worker/op", "worker/optimizer", "worker/program", "worker/translate"},
 	"worker/nn":                  {"internal/cut", "worker/op"},
 	"worker/model":               {"internal/sizing", "collective", "internal/cut", "internal/autodiff", "worker", "worker/checkpoint", "kernels", "worker/op", "worker/program", "worker/nn", "internal/control", "internal/seat", "worker/optimizer"},
-	"worker/graph":               {"worker/checkpoint", "internal/autodiff", "internal/ports", "worker", "kernels", "worker/model", "worker/op", "worker/program", "worker/nn"},
+	"worker/dist":                {"collective", "collective/transport", "kernels", "worker", "worker/checkpoint", "worker/internal/inside", "internal/control", "internal/seat"}, // the last two for its tests
+	"worker/internal/inside":     {},
+	"worker/graph":               {"worker/internal/inside", "worker/checkpoint", "internal/autodiff", "internal/ports", "worker", "kernels", "worker/model", "worker/op", "worker/program", "worker/nn"},
 	"python":                     {"collective", "collective/transport", "internal/address", "internal/control", "kernels", "topology", "worker", "worker/checkpoint", "worker/probe"},
 	"launcher/hosts":             {"internal/text/bom"},
 	"launcher/membership":        {"internal/rendezvous"},
@@ -164,7 +166,7 @@ var layout = rules{
 	// gorun is its own benchmark, so that whoever has it can measure: it starts itself anew
 	// for the ranks, which alone use the worker.
 	"launcher/gorun":             {"launcher/internal/scaling", "launcher/internal/jobstore", "internal/disk", "serving/canary", "serving/follow", "serving/drift", "serving/access", "serving/audit", "launcher/view/notify", "internal/ram", "internal/sizing", "learn", "learn/cluster", "learn/encode", "learn/factors", "learn/linear", "learn/neighbours", "learn/table", "learn/trees", "internal/mirror", "launcher/kube", "internal/store", "internal/address", "internal/location", "launcher/sweep", "internal/plot", "internal/logs", "internal/ports", "internal/startup", "internal/text", "internal/text/bom", "launcher", "internal/checksum", "internal/platform", "internal/control", "launcher/cluster", "launcher/hosts", "launcher/journal", "launcher/machine", "launcher/queue", "launcher/reach", "launcher/steer", "launcher/view", "launcher/words", "topology", "worker", "worker/checkpoint", "benchmarks/allreduce/bench", "serving/baseline", "serving/bundle", "serving/chat", "serving/generate", "worker/pretrained", "serving/engine", "serving/export", "serving/image", "serving/kept", "serving/loader", "serving/predict", "serving/promotion", "serving/evaluate", "serving/quantize", "serving/registry", "serving/repository", "serving/server", "serving/signature", "serving/trace", "launcher/trace", "internal/text/near", "serving/explain"},
-	"examples":                   {"serving", "serving/engine", "worker", "worker/graph", "worker/model", "worker/nn", "worker/op", "kernels", "worker/optimizer", "worker/data", "worker/checkpoint", "internal/ports", "serving/bundle", "serving/export", "serving/onnx", "worker/imported", "serving/texts", "worker/pretrained", "serving/generate", "worker/cukernel"},
+	"examples":                   {"worker/dist", "serving", "serving/engine", "worker", "worker/graph", "worker/model", "worker/nn", "worker/op", "kernels", "worker/optimizer", "worker/data", "worker/checkpoint", "internal/ports", "serving/bundle", "serving/export", "serving/onnx", "worker/imported", "serving/texts", "worker/pretrained", "serving/generate", "worker/cukernel"},
 	"examples/flights":           {"learn", "learn/table", "learn/trees", "serving/bundle", "serving/export", "worker"},
 	"examples/retrain":           {"serving/bundle", "serving/export", "worker", "worker/data", "worker/data/parquet", "worker/model", "worker/nn", "worker/optimizer"},
 	"benchmarks/tables":          {"internal/plot", "kernels", "learn/cluster", "learn/factors", "learn/linear", "learn/neighbours", "learn/table", "learn/trees", "serving/onnx", "worker"},
@@ -189,7 +191,7 @@ var inTests = rules{
 // outside says who may import modules that would otherwise spread.
 var outside = rules{
 	// serving/export: its tests, of graphs that are written by hand.
-	"gorgonia.org/":                   {"worker/graph", "worker/cukernel", "examples", "serving/export"},
+	"gorgonia.org/":                   {"worker/graph", "worker/dist", "worker/internal/inside", "worker/cukernel", "examples", "serving/export"},
 	"github.com/nats-io/":             {"internal/control", "launcher"},
 	"github.com/hashicorp/memberlist": {"launcher/membership"},
 	"github.com/hashicorp/raft":       {"internal/replica"},
@@ -208,7 +210,7 @@ var outside = rules{
 
 // entries are the files outside of main packages that may read the environment and end the
 // process.
-var entries = []string{"internal/mirror/environment.go", "internal/platform/environment.go", "learn/table/environment.go", "worker/main.go", "worker/pretrained/environment.go"}
+var entries = []string{"internal/mirror/environment.go", "internal/platform/environment.go", "learn/table/environment.go", "worker/main.go", "worker/dist/job.go", "worker/pretrained/environment.go"}
 
 // TestLayout reads every Go file of the module, whatever it is built for.
 func TestLayout(t *testing.T) {

@@ -1,0 +1,144 @@
+// Package dist makes a gorgonia program data parallel and fault tolerant while it keeps its own graph,
+// machine, solver and training loop:
+//
+//	job := dist.Init()
+//	defer job.Close()
+//	solver := job.Solver(G.NewAdamSolver(), learnables)
+//	for b := range job.Batches(samples, 100, epochs) {
+//		G.Let(x, images(b.Start, b.End))
+//		G.Let(y, labels(b.Start, b.End))
+//		vm.RunAll()
+//		job.Loss(cost)
+//		solver.Step(G.NodesToValueGrads(learnables))
+//		vm.Reset()
+//	}
+//
+// Start the program with gorun -np N. Without gorun it is a job of one rank, and computes what it did
+// before. docs/porting.md is the guide.
+//
+// A step is one pass through the loop's body on every rank, each with a different batch. After each step the
+// job takes a snapshot of the weights and the solvers' state. When a rank is lost, all ranks return to the
+// newest snapshot, the replacement receives it, and the interrupted step runs again.
+//
+// If the job cannot continue, or is stopped, the process exits with gorun's status for the cause, without
+// running deferred functions. A Job must be used by one goroutine.
+package dist
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/gorun-ml/gorun/worker"
+)
+
+// Job is this process's part in a training job.
+type Job struct {
+	link     *link
+	state    state    // the program's live memory
+	snapshot snapshot // the state after the last completed step
+
+	rank, size int
+	loops      int   // calls of Batches so far
+	loop       *loop // nil outside a loop's body
+	checked    check // the last check of the ranks' data
+	unkept     unkept
+	abandoned  error // set if this rank has left a loop that other ranks are still in
+	notes      []string
+	printed    int // of the notes
+	closed     bool
+}
+
+// Init returns the job that this process was started for. The process joins the other ranks in the first
+// call of Batches, Rank or Size, so it can load its data before that.
+func Init() *Job { return start(worker.Background, os.Exit) }
+
+// start is Init with the process's entry and exit as arguments.
+func start(background func(func(context.Context) error) int, exit func(status int)) *Job {
+	j := &Job{}
+	j.snapshot.live, j.snapshot.role = &j.state, noRole
+	j.link = newLink(&j.snapshot, background, exit)
+	return j
+}
+
+// Close waits until all ranks have finished. Call it with defer: if the program panics, Close then saves a
+// checkpoint of the last step before the panic continues.
+func (j *Job) Close() {
+	if j.closed {
+		return
+	}
+	defer func() { j.closed = true }()
+	if value := recover(); value != nil {
+		j.link.abort(fmt.Errorf("panic: %v", value))
+		panic(value)
+	}
+	// In these cases the program is probably on its way to report an error of its own.
+	switch {
+	case j.loop != nil:
+		j.link.abort(errors.New("job.Close was called inside a loop over job.Batches"))
+		return
+	case j.abandoned != nil:
+		j.link.abort(j.abandoned)
+		return
+	}
+	if j.Replaying() {
+		j.refuse("the job is in its loop number %d over job.Batches, and this program ends after %d: "+
+			"resume with the same program and flags, or start without --resume", j.snapshotProgress().Loop, j.loops)
+	}
+	status := j.link.finish(j.meetToClose)
+	if status != 0 && j.abandoned == nil {
+		j.link.exit(status)
+	}
+}
+
+// meetToClose waits until all ranks have called Close. It is collective.
+func (j *Job) meetToClose(s session) error {
+	if err := j.meetOutside(s, callClose); err != nil || j.abandoned != nil {
+		return cmp.Or(err, j.abandoned)
+	}
+	if j.snapshot.leaderLost {
+		return errors.New("rank 0 was lost after the last loop and not replaced, so what it does there, such as saving the model, " +
+			"may be incomplete: run the job again, with --resume if it keeps checkpoints")
+	}
+	return nil
+}
+
+// Rank returns this process's rank, from 0. Inside a loop it can change from step to step, when a rank is lost
+// or the job is resized. Outside a loop it stays, and a replacement takes the rank of the process that it
+// replaces, so code under "if job.Rank() == 0" runs even if rank 0 is lost meanwhile.
+func (j *Job) Rank() int {
+	j.locate()
+	return j.rank
+}
+
+// Size returns the number of ranks. It changes when the job is resized.
+func (j *Job) Size() int {
+	j.locate()
+	return j.size
+}
+
+// locate updates rank and size outside a loop. Inside, they are those of the step at hand.
+func (j *Job) locate() {
+	if j.loop == nil && !j.closed {
+		j.link.read(func(s session) { j.rank, j.size = j.snapshot.role, s.Size() })
+	}
+}
+
+// Replaying reports whether the job has already started a later loop than the program has. A replacement
+// rank or a resumed job runs the program from the top: completed loops yield no batches, but the code between
+// them runs again, with the newest weights. Use Replaying to skip evaluations and saves there.
+func (j *Job) Replaying() bool {
+	return j.loop == nil && !j.closed && j.link.joined && j.snapshotProgress().Loop > j.loops
+}
+
+func (j *Job) snapshotProgress() (p progress) {
+	j.link.read(func(session) { p = j.snapshot.progress })
+	return p
+}
+
+// refuse ends the job with status 64 for a mistake in the program. It does not return.
+func (j *Job) refuse(format string, args ...any) {
+	j.link.fail(worker.BadInput(fmt.Errorf(format, args...)))
+}

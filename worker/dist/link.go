@@ -1,0 +1,155 @@
+package dist
+
+import (
+	"context"
+	"runtime"
+	"sync/atomic"
+
+	"github.com/gorun-ml/gorun/collective/transport"
+	"github.com/gorun-ml/gorun/worker"
+)
+
+// link connects the program's goroutine to worker.Run, which runs on a second goroutine:
+//
+//	program   compute ── do(f) ┄┄┄┄┄┄┄ compute ───────────────── do(f) …
+//	worker    idle ──────────── f ──── idle ── rank lost ── sync ── idle …
+//
+// Only the worker's goroutine uses the session and the snapshot. It uses the program's memory only inside f,
+// while the program waits. So ranks recover, and save emergency checkpoints, even while the program computes.
+type link struct {
+	requests chan request
+	ended    chan struct{} // closed when worker.Run has returned
+	joined   bool          // a request was made
+	closing  atomic.Bool   // the program decides how the process ends
+	status   int
+	exit     func(status int)
+}
+
+// session is this rank in one generation.
+type session struct {
+	*worker.Session
+	ctx context.Context
+}
+
+// request is a function for the worker's goroutine. An error from it ends the session.
+type request struct {
+	run  func(session) error // nil if the program ends without having joined the job
+	done chan error          // nil for the program's last request, which runs again in every later generation
+}
+
+func newLink(snap *snapshot, background func(func(context.Context) error) int, exit func(int)) *link {
+	l := &link{requests: make(chan request), ended: make(chan struct{}), exit: exit}
+	go func() { // joined by finish, unless it ends the process
+		defer close(l.ended)
+		l.status = background(func(ctx context.Context) error { return l.run(ctx, snap) })
+		if !l.closing.Load() {
+			exit(l.status)
+		}
+	}()
+	return l
+}
+
+// run joins the job when the first request comes, and serves requests in each generation.
+func (l *link) run(ctx context.Context, snap *snapshot) error {
+	var next *request
+	select {
+	case r := <-l.requests:
+		next = &r
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	if next.run == nil {
+		return nil
+	}
+	return worker.Run(ctx, &worker.State{Foreign: snap}, func(ctx context.Context, s *worker.Session) error {
+		if err := snap.synchronize(s); err != nil {
+			return err
+		}
+		for {
+			if next == nil {
+				select {
+				case r := <-l.requests:
+					next = &r
+				case <-ctx.Done():
+					return context.Cause(ctx)
+				}
+			}
+			err := next.run(session{s, ctx})
+			if next.done == nil {
+				return err
+			}
+			next.done <- err
+			next = nil
+			if err != nil {
+				return err
+			}
+		}
+	})
+}
+
+// try runs f in the current session, or in the next one if there is none. It reports false if the worker has
+// ended instead.
+func (l *link) try(f func(session) error) (alive bool, err error) {
+	l.joined = true
+	r := request{f, make(chan error, 1)}
+	select {
+	case l.requests <- r:
+	case <-l.ended:
+		return false, nil
+	}
+	select {
+	case err := <-r.done:
+		return true, err
+	case <-l.ended:
+		return false, nil
+	}
+}
+
+// do runs f, and reports whether it succeeded. If f fails, do returns only once the job has recovered.
+func (l *link) do(f func(session) error) bool {
+	alive, err := l.try(f)
+	if !alive {
+		runtime.Goexit() // exit has been called
+	}
+	if err != nil {
+		l.read(func(session) {})
+	}
+	return err == nil
+}
+
+// read runs a function that does not communicate.
+func (l *link) read(f func(session)) {
+	l.do(func(s session) error {
+		f(s)
+		return nil
+	})
+}
+
+// fail ends the process with err. It does not return.
+func (l *link) fail(err error) {
+	for {
+		l.do(func(session) error { return err })
+	}
+}
+
+// abort reports err to the job, and leaves the end of the process to the program.
+func (l *link) abort(err error) { l.finish(func(session) error { return err }) }
+
+// finish makes the last request, and returns the process's exit status once the worker has ended.
+func (l *link) finish(last func(session) error) (status int) {
+	l.closing.Store(true)
+	if !l.joined {
+		last = nil
+	}
+	select {
+	case l.requests <- request{run: last}:
+	case <-l.ended:
+	}
+	<-l.ended
+	return l.status
+}
+
+// disagreement is a difference between ranks. It ends the job with status 76.
+type disagreement struct{ error }
+
+func (disagreement) Is(target error) bool { return target == transport.ErrMismatch }

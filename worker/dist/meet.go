@@ -1,0 +1,100 @@
+package dist
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/gorun-ml/gorun/kernels"
+)
+
+// outsidePatience is how long a rank may work outside loops, for example to evaluate the model, before the
+// ranks that wait for it let gorun's --stall apply.
+const outsidePatience = time.Hour
+
+// The calls at which ranks meet. A solver's call is callSolver plus its number.
+const (
+	callBegin = iota
+	callEnd
+	callLeave
+	callClose
+	callLoss
+	callSolver
+)
+
+func callName(call int64) string {
+	if call >= callSolver {
+		return fmt.Sprintf("calls Step of solver %d", call-callSolver+1)
+	}
+	return [...]string{"starts a loop", "ends the loop's body", "leaves the loop", "calls job.Close", "calls job.Loss"}[call]
+}
+
+// signal is what a rank tells the others before each collective. Comparing calls turns a branch that only some
+// ranks take into a clear error.
+type signal struct {
+	call      int64
+	notFinite int    // 1 + the index of the first gradient that is not finite, or 0
+	hash      uint32 // of the gradients, in the first step only
+}
+
+// signals summarizes the signals of all ranks.
+type signals struct {
+	notFinite, notFiniteRank int
+	sameHash                 bool
+}
+
+// The entries of the vector that meet reduces by its maximum. A minimum is the maximum of the negation.
+const (
+	highestCall = iota
+	lowestCall
+	anyLeaves
+	highestNotFinite
+	highestHash
+	lowestHash
+	entries
+)
+
+// meet waits until all ranks have reached the same call. It is collective.
+//
+// If this rank leaves the loop or closes the job and others do not, meet sets j.abandoned and returns nil: the
+// program is probably returning an error, which is the better one to report.
+func (j *Job) meet(s session, own signal) (signals, error) {
+	tagged := func(value int64) int64 { return value<<32 | int64(s.Rank()) } // tells whose a maximum is
+	leaves := own.call == callLeave || own.call == callClose
+	all := [entries]int64{
+		highestCall: tagged(own.call), lowestCall: -tagged(own.call),
+		highestNotFinite: tagged(int64(own.notFinite)),
+		highestHash:      int64(own.hash), lowestHash: -int64(own.hash),
+	}
+	if leaves {
+		all[anyLeaves] = 1
+	}
+	if err := s.Comm().AllReduce(kernels.Of(all[:]), kernels.Max); err != nil {
+		return signals{}, err
+	}
+	high, low, bad := all[highestCall], -all[lowestCall], all[highestNotFinite]
+	if high>>32 == low>>32 {
+		return signals{int(bad >> 32), int(uint32(bad)), all[highestHash] == -all[lowestHash]}, nil
+	}
+	err := disagreement{fmt.Errorf("after step %d, rank %d %s while rank %d %s: all ranks must make the same calls, "+
+		"so branch on Batch.Step or on the result of job.Loss, not on the rank or on its own batch",
+		s.StepsDone(), uint32(high), callName(high>>32), uint32(low), callName(low>>32))}
+	switch {
+	case leaves:
+		j.abandoned = err
+		return signals{}, nil
+	case all[anyLeaves] != 0: // that rank exits and is replaced, or reports err
+		<-s.ctx.Done()
+		return signals{}, context.Cause(s.ctx)
+	}
+	return signals{}, err
+}
+
+// meetOutside is meet before or after a loop.
+func (j *Job) meetOutside(s session, call int64) error {
+	impatient := time.AfterFunc(outsidePatience, func() { s.Waiting(true) })
+	defer s.Waiting(false)
+	defer impatient.Stop()
+	_, err := j.meet(s, signal{call: call})
+	return err
+}

@@ -1,0 +1,295 @@
+package dist
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"unsafe"
+
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/internal/inside"
+	G "gorgonia.org/gorgonia"
+)
+
+// state lists the program's memory that snapshots copy. Entries are named in the order in which the program
+// registers them, so they have the same names in every process.
+type state struct {
+	variables []*variable
+	names     map[string]bool
+	solvers   []*Solver
+
+	operators map[G.Op]bool // that were found in the variables' graphs
+	averaged  []*variable   // running statistics, which each rank updates from its own batch
+	dropouts  []*rand.PCG
+}
+
+// variable is a weight, or something that the program has passed to Keep.
+type variable struct {
+	worker.Tensor
+	// The node that the memory was bound to, if any. Programs that rebuild their graph give old nodes back
+	// to gorgonia's pool, so the node is used only while its graph and its name are unchanged.
+	node     *G.Node
+	graph    *G.ExprGraph
+	nodeName string
+}
+
+// Keep adds variables to the state that all ranks receive from rank 0, that a replacement rank receives, and
+// that checkpoints hold. Use it for frozen weights, for averages of weights, and for the state of a custom
+// solver. Every rank must change them in the same way.
+//
+// A variable is a *G.Node, G.Nodes, []G.ValueGrad or G.Value of float32 or float64, a []float32 or []float64,
+// or a *float32, *float64 or *int. Call Keep outside the loop, in the same order on all ranks.
+func (j *Job) Keep(variables ...any) {
+	if j.loop != nil {
+		j.refuse("job.Keep was called inside a loop over job.Batches: call it before the loop")
+	}
+	for _, v := range variables {
+		if _, err := j.state.register(v); err != nil {
+			j.refuse("job.Keep: %v", err)
+		}
+	}
+}
+
+// register adds what Keep accepts. Memory that is registered already is not added again.
+func (st *state) register(x any) ([]*variable, error) {
+	var data kernels.Vector
+	switch x := x.(type) {
+	case G.Nodes:
+		return st.register(G.NodesToValueGrads(x))
+	case []*G.Node:
+		return st.register(G.NodesToValueGrads(x))
+	case G.ValueGrad:
+		return st.register([]G.ValueGrad{x})
+	case []G.ValueGrad:
+		return st.registerWeights(x)
+	case G.Value:
+		if data = vector(x); data.Len() > 0 {
+			return []*variable{st.add("tensor", x.Shape(), data)}, nil
+		}
+	case []float32:
+		data = kernels.Of(x)
+	case []float64:
+		data = kernels.Of(x)
+	case *float32:
+		data = kernels.Of(unsafe.Slice(x, 1))
+	case *float64:
+		data = kernels.Of(unsafe.Slice(x, 1))
+	case *int:
+		data = kernels.Of(unsafe.Slice((*byte)(unsafe.Pointer(x)), unsafe.Sizeof(*x)))
+	}
+	if data.Len() == 0 {
+		return nil, fmt.Errorf("got a %T that is empty or of the wrong type: want nodes, a tensor, a slice of floats or a pointer to a number", x)
+	}
+	return []*variable{st.add(extraPrefix+"kept", []int{data.Len()}, data)}, nil
+}
+
+func (st *state) registerWeights(weights []G.ValueGrad) (registered []*variable, err error) {
+	st.refresh()
+	for i, w := range weights {
+		value := w.Value()
+		if value == nil {
+			return nil, fmt.Errorf("%s has no value: create it with G.WithInit or G.WithValue", describe(w, i))
+		}
+		data := vector(value)
+		if data.Len() == 0 {
+			return nil, fmt.Errorf("%s is %v: want float32 or float64", describe(w, i), value.Dtype())
+		}
+		v := st.add(nameOf(w), value.Shape(), data)
+		if n, ok := w.(*G.Node); ok {
+			v.node, v.graph, v.nodeName = n, n.Graph(), n.Name()
+		}
+		registered = append(registered, v)
+	}
+	return registered, nil
+}
+
+// add returns the variable with that memory, and creates it if necessary.
+func (st *state) add(name string, shape []int, data kernels.Vector) *variable {
+	if v := st.find(data); v != nil {
+		return v
+	}
+	unique := name
+	for n := 2; st.names[unique]; n++ {
+		unique = name + "#" + strconv.Itoa(n)
+	}
+	if st.names == nil {
+		st.names = map[string]bool{}
+	}
+	st.names[unique] = true
+	v := &variable{Tensor: worker.Tensor{Name: unique, Shape: shapeOf(shape, data), Data: data}}
+	st.variables = append(st.variables, v)
+	return v
+}
+
+// find returns the variable with that memory, or nil.
+func (st *state) find(data kernels.Vector) *variable {
+	for _, v := range st.variables {
+		if v.is(data) {
+			return v
+		}
+	}
+	return nil
+}
+
+// is reports whether data is the variable's memory.
+func (v *variable) is(data kernels.Vector) bool {
+	return len(v.Data.Bytes) == len(data.Bytes) && unsafe.SliceData(v.Data.Bytes) == unsafe.SliceData(data.Bytes)
+}
+
+// bound reports whether the variable's node is still in use.
+func (v *variable) bound() bool {
+	return v.node != nil && v.node.Graph() == v.graph && v.node.Name() == v.nodeName && v.node.Value() != nil
+}
+
+// refresh follows nodes that the program has bound to other tensors with G.Let.
+func (st *state) refresh() {
+	for _, v := range st.variables {
+		if !v.bound() {
+			continue
+		}
+		if data := vector(v.node.Value()); data.Type == v.Data.Type && data.Len() == v.Data.Len() {
+			v.Data = data
+		}
+	}
+}
+
+// graphs returns the graphs that the variables are in.
+func (st *state) graphs() (graphs []*G.ExprGraph) {
+	for _, v := range st.variables {
+		if v.bound() && !slices.Contains(graphs, v.graph) {
+			graphs = append(graphs, v.graph)
+		}
+	}
+	return graphs
+}
+
+// adoptOperators finds operators with state of their own. It registers the running statistics of batch
+// normalization, and gives each dropout a generator that seed controls.
+func (st *state) adoptOperators() {
+	for _, g := range st.graphs() {
+		for _, n := range g.AllNodes() {
+			op := n.Op()
+			if op == nil || reflect.TypeOf(op).Kind() != reflect.Pointer || st.operators[op] {
+				continue
+			}
+			source := new(rand.PCG)
+			if norm, ok := op.(*G.BatchNormOp); ok {
+				mean, variance := norm.Stats()
+				st.averaged = append(st.averaged,
+					st.add("batchnorm.running_mean", mean.Shape(), vector(mean)),
+					st.add("batchnorm.running_var", variance.Shape(), vector(variance)))
+			} else if inside.DrawDropout(op, rand.New(source).Float64) {
+				st.dropouts = append(st.dropouts, source)
+			} else {
+				continue
+			}
+			if st.operators == nil {
+				st.operators = map[G.Op]bool{}
+			}
+			st.operators[op] = true
+		}
+	}
+}
+
+// seed makes the dropout masks of the next pass depend on key only.
+func (st *state) seed(key uint64) {
+	for i, source := range st.dropouts {
+		source.Seed(key, mix(uint64(i)+1))
+	}
+}
+
+// tensors returns everything that a snapshot holds. The tensors alias the live memory.
+func (st *state) tensors() []worker.Tensor {
+	st.refresh()
+	var all []worker.Tensor
+	for _, v := range st.variables {
+		all = append(all, v.Tensor)
+	}
+	for _, s := range st.solvers {
+		all = append(all, s.tensors()...)
+	}
+	return all
+}
+
+// load copies a snapshot's tensors into the live memory, and discards gradients that no solver has applied.
+// It loads everything that fits, and returns an error for the first tensor that does not.
+func (st *state) load(tensors []worker.Tensor) (err error) {
+	st.refresh()
+	rest := make(map[string]worker.Tensor, len(tensors))
+	for _, t := range tensors {
+		rest[t.Name] = t
+	}
+	for _, v := range st.variables {
+		t, ok := rest[v.Name]
+		delete(rest, v.Name)
+		switch {
+		case ok && t.Data.Type == v.Data.Type && slices.Equal(t.Shape, v.Shape):
+			copy(v.Data.Bytes, t.Data.Bytes)
+		case ok:
+			err = cmp.Or(err, fmt.Errorf("%s is %v%v in this process, and %v%v in the job", v.Name, v.Data.Type, v.Shape, t.Data.Type, t.Shape))
+		default:
+			err = cmp.Or(err, fmt.Errorf("this process has %s, and the job does not", v.Name))
+		}
+		if v.bound() {
+			zeroGradient(v.node)
+		}
+	}
+	for _, s := range st.solvers {
+		err = cmp.Or(err, s.load(rest))
+	}
+	if len(rest) > 0 {
+		err = cmp.Or(err, fmt.Errorf("the job has %s, and this process does not", slices.Min(slices.Collect(maps.Keys(rest)))))
+	}
+	return err
+}
+
+// vector returns the memory of a float32 or float64 value. It is empty for any other value.
+func vector(v G.Value) kernels.Vector {
+	narrow, wide := inside.Floats(v)
+	if narrow != nil {
+		return kernels.Of(narrow)
+	}
+	return kernels.Of(wide)
+}
+
+// shapeOf returns a copy of shape, or the length of data if that is a strided view of a larger tensor.
+func shapeOf(shape []int, data kernels.Vector) []int {
+	size := 1
+	for _, n := range shape {
+		size *= n
+	}
+	if size != data.Len() {
+		return []int{data.Len()}
+	}
+	return append([]int{}, shape...)
+}
+
+func zeroGradient(w G.ValueGrad) {
+	if grad, err := w.Grad(); err == nil {
+		clear(vector(grad).Bytes)
+	}
+}
+
+// nameOf returns a name for a weight that cannot be taken for a solver's or an extra tensor.
+func nameOf(w G.ValueGrad) string {
+	named, ok := w.(G.Namer)
+	if !ok || strings.HasPrefix(named.Name(), "%!s(") { // how gorgonia prints a node without a name
+		return "unnamed"
+	}
+	name := strings.ToValidUTF8(named.Name(), "?")
+	if strings.HasPrefix(name, solverPrefix) || strings.HasPrefix(name, extraPrefix) {
+		return "node." + name
+	}
+	return name
+}
+
+// describe names a solver's parameter number i in a message.
+func describe(w G.ValueGrad, i int) string {
+	return fmt.Sprintf("learnable %d (%s)", i, nameOf(w))
+}

@@ -1,0 +1,180 @@
+package dist
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker"
+	G "gorgonia.org/gorgonia"
+)
+
+// pass is one run of the loop's body on this rank.
+type pass struct {
+	trial       bool // all ranks have the same batch, and nothing is applied
+	first       bool // it follows a trial
+	padding     bool // this rank has no batch of its own
+	accumulated bool // the pass before called no solver, so its gradients are still there
+	broken      bool // the generation has ended
+
+	ran       bool // the body has returned, in a pass that counts
+	stepped   bool // a solver was called
+	notFinite *notFinite
+	sketches  []sketch // of a trial
+	outcome   worker.Outcome
+}
+
+// notFinite is a gradient that holds a NaN or an infinity.
+type notFinite struct {
+	rank int
+	name string
+}
+
+// accumulating reports whether the pass has left gradients for a later solver.Step.
+func (p *pass) accumulating() bool { return p.ran && !p.stepped }
+
+// meet is Job.meet inside the loop, where a rank that keeps others waiting is a straggler.
+func (l *loop) meet(s session, own signal) (signals, error) {
+	began := time.Now()
+	s.Waiting(true)
+	defer s.Waiting(false)
+	all, err := l.job.meet(s, own)
+	l.pass.outcome.Wait += time.Since(began)
+	return all, err
+}
+
+// share returns this rank's weight in an average over the ranks that have a batch.
+func (l *loop) share() float64 {
+	switch {
+	case l.pass.accumulated: // every rank has gradients from an earlier pass
+		return 1 / float64(l.job.size)
+	case l.pass.padding:
+		return 0
+	}
+	return 1 / float64(l.at.busy(l.job.size))
+}
+
+// average averages a solver's gradients over the ranks, and reports whether they are to be applied.
+func (l *loop) average(solver *Solver, model []G.ValueGrad, grads []kernels.Vector) bool {
+	p := &l.pass
+	own := signal{call: callSolver + int64(solver.number)}
+	if l.share() > 0 {
+		own.notFinite = 1 + slices.IndexFunc(grads, func(grad kernels.Vector) bool { return !finite(grad) })
+	}
+	compare := p.first && !p.stepped && l.at.busy(l.job.size) > 1
+	if compare {
+		for _, grad := range grads {
+			own.hash = kernels.CRC32C(own.hash, grad.Bytes)
+		}
+	}
+	p.stepped = true
+	ok := l.do(func(s session) error {
+		all, err := l.meet(s, own)
+		switch {
+		case err != nil, p.notFinite != nil:
+			return err
+		case all.notFinite > 0:
+			p.notFinite = &notFinite{all.notFiniteRank, nameOf(model[min(all.notFinite, len(model))-1])}
+			return nil
+		case compare && all.sameHash:
+			l.job.note("warning: all ranks computed the same gradients from different batches: " +
+				"read the samples from Batch.Start to Batch.End, or more ranks do not help")
+			l.job.printNotes(s)
+		}
+		return l.reduce(s, &solver.buffer, grads)
+	})
+	return ok && p.notFinite == nil
+}
+
+// reduce replaces vectors with their average over the ranks. It is collective.
+func (l *loop) reduce(s session, b *buffer, vectors []kernels.Vector) error {
+	if s.Size() == 1 {
+		return nil
+	}
+	began := time.Now()
+	s.Waiting(true)
+	defer s.Waiting(false)
+	err := b.average(s.Comm(), vectors, l.share())
+	l.pass.outcome.Comm += time.Since(began)
+	return err
+}
+
+// endStep completes a step whose body has returned. It is collective.
+func (l *loop) endStep(s session) error {
+	if _, err := l.meet(s, signal{call: callEnd}); err != nil {
+		return err
+	}
+	return l.commit(s, false)
+}
+
+// endEarly is endStep for a body that has left the loop. The pass counts if it has called a solver.
+func (l *loop) endEarly(s session) error {
+	j := l.job
+	if _, err := l.meet(s, signal{call: callLeave}); err != nil || j.abandoned != nil {
+		return err
+	}
+	if l.pass.stepped {
+		return l.commit(s, true)
+	}
+	if l.pass.trial {
+		if err := j.snapshot.Reload(); err != nil {
+			return err
+		}
+	}
+	l.at.Left = true
+	j.snapshot.progress = l.at
+	return j.snapshot.saveEnded(s.Session)
+}
+
+// commit takes the step's snapshot, and lets the job report the step, save it, stop or resize. It is collective.
+func (l *loop) commit(s session, left bool) error {
+	j, p, at := l.job, &l.pass, l.at
+	o := &p.outcome
+	if p.notFinite != nil {
+		if err := s.NotFinite(p.notFinite.rank, "the gradient of "+p.notFinite.name); err != nil {
+			return err
+		}
+		if err := j.snapshot.Reload(); err != nil { // undoes the updates of other solvers
+			return err
+		}
+		o.Skipped = true
+	}
+	var statistics []kernels.Vector
+	for _, v := range j.state.averaged {
+		statistics = append(statistics, v.Data)
+	}
+	if err := l.reduce(s, &l.statistics, statistics); err != nil {
+		return err
+	}
+
+	p.ran = true
+	j.snapshot.role, j.snapshot.leaderLost = j.rank, false
+	l.at = at.advance(j.size)
+	l.at.Left = left
+	// Gradients that accumulate are not part of a snapshot, so a recovery repeats all passes that made them.
+	if o.Snapshot = !p.accumulating() || l.at.loopEnded() || len(j.state.solvers) == 0; o.Snapshot {
+		began := time.Now()
+		j.snapshot.take(l.at, j.state.tensors())
+		o.Optimizer += time.Since(began)
+	}
+	if !p.padding {
+		o.Samples = l.batchSize
+	}
+	o.Epoch, o.Epochs = at.EpochsBefore+at.Epoch+1, at.EpochsBefore+at.Epochs
+	o.StepOfEpoch = ceilDiv(at.Batch, j.size) + 1
+	remaining := ceilDiv(at.batches()-at.Batch, j.size)
+	o.StepsPerEpoch = o.StepOfEpoch - 1 + remaining
+	o.Steps = at.Step + remaining + (at.Epochs-at.Epoch-1)*ceilDiv(at.batches(), j.size)
+	if err := s.EndStep(*o, func() error { return nil }); err != nil {
+		return err
+	}
+	return j.snapshot.saveEnded(s.Session)
+}
+
+func finite(v kernels.Vector) bool {
+	if v.Type == kernels.Float32 {
+		return kernels.Finite(kernels.As[float32](v))
+	}
+	return !slices.ContainsFunc(kernels.As[float64](v), func(x float64) bool { return math.IsNaN(x) || math.IsInf(x, 0) })
+}

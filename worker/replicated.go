@@ -1,0 +1,79 @@
+package worker
+
+import (
+	"errors"
+	"fmt"
+)
+
+// Replicated is a Foreign state whose snapshots are the same on all ranks, as those of package dist are. It
+// is guarded like a Model: EndStep compares the snapshots between ranks, and --on-nan and --histograms work.
+// The Tensors of a snapshot must alias its memory, so that they can be repaired.
+type Replicated interface {
+	Foreign
+	// Params returns the trained tensors of the newest snapshot, as float32.
+	Params() []Tensor
+	// Reload is called in EndStep after the snapshot has been repaired. The program must continue from it.
+	Reload() error
+	// Drop discards the snapshot, so that the next generation starts from a checkpoint.
+	Drop()
+}
+
+// NotFinite applies --on-nan to a step of a Replicated state in which a gradient was not finite. It is
+// collective, and comes before the step's snapshot. If it returns nil, the program skips the step's updates
+// and calls EndStep with Outcome.Skipped.
+func (s *Session) NotFinite(rank int, what string) error {
+	r, ok := s.st.Foreign.(Replicated)
+	if !ok {
+		return s.fail(errors.New("NotFinite needs a State whose Foreign is Replicated"))
+	}
+	err := s.endure(&NonFiniteError{Step: s.st.step + 1, Rank: rank, What: what})
+	if !s.st.ready {
+		r.Drop()
+	}
+	if err != nil {
+		return s.fail(err)
+	}
+	return nil
+}
+
+// prepareReplicated makes the step's control word carry a hash of the newest snapshot.
+func (s *Session) prepareReplicated(o Outcome) {
+	r, ok := s.st.Foreign.(Replicated)
+	if !ok {
+		return
+	}
+	if !o.Skipped {
+		s.st.bad.row = 0
+	}
+	s.verifier = nil
+	tensors, err := r.Tensors()
+	if err != nil || s.size == 1 || s.p.guards.VerifyEvery == 0 {
+		return // the error is reported when a checkpoint needs the tensors
+	}
+	s.verifier = &stateVerifier{tensors: tensors, every: s.p.guards.VerifyEvery}
+	for _, t := range tensors {
+		s.verifier.bytes += len(t.Data.Bytes)
+	}
+}
+
+// repairReplicated gives ranks whose snapshot differs that of the majority. A difference that keeps coming
+// back, or that no majority decides, ends the job. It is collective.
+func (s *Session) repairReplicated(all word) error {
+	r, ok := s.st.Foreign.(Replicated)
+	if !ok || !s.verifier.differs(all) {
+		return nil
+	}
+	splits, err := s.splits()
+	if err != nil || len(splits) == 0 {
+		return err
+	}
+	s.repairs++
+	if _, majority := splits[0].from(); !majority || s.repairs > mostMends {
+		return diverged{disagreement{splits[0].odd()[0], fmt.Errorf("after step %d, %s is not the same on all ranks: "+
+			"change weights in the same way on every rank, and pass a custom solver's state to job.Keep", s.st.step, s.nameOf(splits[0]))}}
+	}
+	if _, err := s.mend(); err != nil {
+		return err
+	}
+	return r.Reload()
+}

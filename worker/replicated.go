@@ -36,6 +36,9 @@ func (s *Session) NotFinite(rank int, what string) error {
 	return nil
 }
 
+// Verifies reports whether ranks are to compare their state and their data. It is false with --verify-every 0.
+func (s *Session) Verifies() bool { return s.p.guards.VerifyEvery > 0 }
+
 // prepareReplicated makes the step's control word carry a hash of the newest snapshot.
 func (s *Session) prepareReplicated(o Outcome) {
 	r, ok := s.st.Foreign.(Replicated)
@@ -47,7 +50,7 @@ func (s *Session) prepareReplicated(o Outcome) {
 	}
 	s.verifier = nil
 	tensors, err := r.Tensors()
-	if err != nil || s.size == 1 || s.p.guards.VerifyEvery == 0 {
+	if err != nil || s.size == 1 || !s.Verifies() {
 		return // the error is reported when a checkpoint needs the tensors
 	}
 	s.verifier = &stateVerifier{tensors: tensors, every: s.p.guards.VerifyEvery}

@@ -36,7 +36,7 @@ func eachSolver(t *testing.T, test func(t *testing.T, dt tensor.Dtype, solver fu
 }
 
 func ranks(n int, program func(*Job, int) []float64) *cluster {
-	return &cluster{Job: seattest.Job{Ranks: n}, program: program}
+	return &cluster{Job: seattest.Job{Ranks: n, Guards: control.Guards{VerifyEvery: 2}}, program: program}
 }
 
 func said(c *cluster, text string) bool {
@@ -462,6 +462,35 @@ func TestRandomInputsAreNotADisagreement(t *testing.T) {
 	})
 	if c.must(t); len(c.Said()) > 0 {
 		t.Errorf("the job said %q", c.Said())
+	}
+}
+
+func TestDataCheckCanBeTurnedOff(t *testing.T) {
+	for _, byFlag := range []bool{false, true} {
+		c := ranks(2, func(job *Job, _ int) []float64 {
+			job.SkipDataCheck = !byFlag
+			return reading(job, func(i int) ([]float64, float64) { return sample(i + 100*job.Rank()) })
+		})
+		if byFlag {
+			c.Guards.VerifyEvery = 0
+		}
+		c.must(t)
+	}
+}
+
+func TestLimitsStopAtTheExactStep(t *testing.T) {
+	for steps, guards := range map[int]control.Guards{5: {MaxSteps: 5}, 6: {StopAfter: 2}} {
+		c := ranks(2, usualAdam)
+		c.Guards, c.Saves = guards, control.Checkpointing{Dir: t.TempDir(), Resume: true}
+		if results, _ := c.run(); len(results) > 0 || len(c.reports) != steps {
+			t.Errorf("%+v: %d steps and %d finished ranks, want %d and none", guards, len(c.reports), len(results), steps)
+		}
+		rest := ranks(2, usualAdam)
+		rest.Saves = c.Saves
+		checkClose(t, rest.must(t), ranks(2, usualAdam).must(t), 0)
+		if len(rest.reports) != 12-steps {
+			t.Errorf("%+v: the resumed job trained %d steps, want %d", guards, len(rest.reports), 12-steps)
+		}
 	}
 }
 

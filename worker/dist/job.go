@@ -36,6 +36,10 @@ import (
 
 // Job is this process's part in a training job.
 type Job struct {
+	// SkipDataCheck turns off the trial pass in which ranks compare their gradients for the same batch. Set it on
+	// all ranks, if they are meant to read different data for the same samples.
+	SkipDataCheck bool
+
 	link     *link
 	state    state    // the program's live memory
 	snapshot snapshot // the state after the last completed step

@@ -17,6 +17,7 @@ type loop struct {
 	yield                      func(Batch) bool
 
 	entered    bool
+	verifies   bool     // the ranks compare their data
 	generation uint64   // in which the loop was last entered
 	at         progress // ahead of the snapshot while gradients accumulate
 	pass       pass
@@ -104,7 +105,7 @@ func (l *loop) do(f func(session) error) bool {
 // this loop yet.
 func (l *loop) enter(s session) error {
 	j, snap := l.job, &l.job.snapshot
-	l.generation, j.rank, j.size = s.Generation(), s.Rank(), s.Size()
+	l.generation, l.verifies, j.rank, j.size = s.Generation(), s.Verifies(), s.Rank(), s.Size()
 	if snap.progress.Loop < l.number {
 		if err := l.begin(s); err != nil {
 			return err

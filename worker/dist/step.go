@@ -166,6 +166,9 @@ func (l *loop) commit(s session, left bool) error {
 	remaining := ceilDiv(at.batches()-at.Batch, j.size)
 	o.StepsPerEpoch = o.StepOfEpoch - 1 + remaining
 	o.Steps = at.Step + remaining + (at.Epochs-at.Epoch-1)*ceilDiv(at.batches(), j.size)
+	if s.Benchmark() && l.epochs == 1 {
+		o.Steps = 0 // a benchmark would stop there, and the program probably has a loop for each epoch
+	}
 	if err := s.EndStep(*o, func() error { return nil }); err != nil {
 		return err
 	}

@@ -207,7 +207,8 @@ func (c *comparison) suspect() int {
 }
 
 func (c *comparison) refusal(i int) error {
-	const data = "read the same data on all ranks (the order of a Go map and an unseeded shuffle differ in each process)"
+	const data = "read the same data on all ranks (the order of a Go map and an unseeded shuffle differ in each process), " +
+		"or set job.SkipDataCheck if the difference is intended"
 	s, rank := c.reference[i], c.differs[i]-1
 	if s.Gradient {
 		return disagreement{fmt.Errorf("ranks 0 and %d compute different gradients of %s from the same batch: %s", rank, s.Name, data)}
@@ -220,7 +221,7 @@ func (c *comparison) refusal(i int) error {
 func (l *loop) checkData() bool {
 	j := l.job
 	due := check{l.generation, l.samples, l.batchSize}
-	if j.size == 1 || j.checked == due {
+	if j.size == 1 || j.SkipDataCheck || !l.verifies || j.checked == due {
 		return true
 	}
 	j.checked = due

@@ -14,9 +14,7 @@ from torch.nn.utils.rnn import pack_padded_sequence, pad_packed_sequence
 ROWS, WIDTH, HIDDEN = 3, 3, 2
 
 
-def case(
-    kind: str, places: int = 5, layers: int = 1, both: bool = False, last: bool = False, bias: bool = True, masked: bool = False
-) -> dict[str, Any]:
+def case(kind: str, places: int = 5, layers: int = 1, both: bool = False, last: bool = False, bias: bool = True, masked: bool = False) -> dict[str, Any]:
     """The loss is half the squared error. With masked, rows have different lengths and are padded with zeros."""
     rnn = getattr(torch.nn, kind)(WIDTH, HIDDEN, layers, bias=bias, batch_first=True, bidirectional=both).double()
     lengths = [2, places, 1] if masked else [places] * ROWS

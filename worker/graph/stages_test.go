@@ -181,6 +181,11 @@ func TestStagedGraphTrainsLikeOneRank(t *testing.T) {
 	}
 }
 
+func TestRecomputedGraphWithShardedParameters(t *testing.T) {
+	want := stagedRun(t, &seattest.Job{Ranks: 1}, tangled, worker.State{}, 2)
+	sameRun(t, stagedRun(t, &seattest.Job{Ranks: 3}, tangled, worker.State{Recompute: true, ShardParameters: true}, 2), want)
+}
+
 func TestStagedGraphSurvivesAKill(t *testing.T) {
 	var once sync.Once
 	job := &seattest.Job{Ranks: 4, Heard: func(j *seattest.Job, r control.Report) {
@@ -246,8 +251,14 @@ func throughStages(t *testing.T, build buildFunc, stages int) (loss float64, sum
 	sums = gradientSums{}
 	for _, m := range slices.Backward(models) {
 		var err error
-		message, err = m.BackwardChunk(0, 0, message, sums.of(m))
-		succeeds(t, err)
+		missing := len(m.Params())
+		message, err = m.BackwardChunk(0, 0, message, func(param int, grad []float32) {
+			missing--
+			sums.of(m)(param, grad)
+		})
+		if err != nil || missing != 0 {
+			t.Fatalf("%v, and %d of a stage's gradients are missing", err, missing)
+		}
 	}
 	return loss, sums
 }

@@ -13,7 +13,7 @@ import (
 
 var _ worker.Splittable = (*Model)(nil)
 
-// network is what a model is described from, in one role: layers, or else a Source whose programs are traced.
+// network holds the description of a model in one role: layers, or else a Source whose programs are traced.
 type network struct {
 	nn.Net
 	source   *origin         // of the whole model; nil for layers

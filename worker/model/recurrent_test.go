@@ -41,10 +41,11 @@ func TestRecurrentLayersMatchTorch(t *testing.T) {
 	for i, c := range golden.Cases {
 		t.Run(fmt.Sprint(c.Kind, i), func(t *testing.T) {
 			layer := map[string]nn.Layer{"LSTM": c.Layer, "GRU": nn.GRU(c.Layer)}[c.Kind]
-			m, err := Of(nn.Net{Input: c.Input.Shape[1:], Loss: nn.SquaredError{}, Layer: nn.Func(func(b *nn.Builder, x nn.Value) nn.Value {
+			shifted := nn.Func(func(b *nn.Builder, x nn.Value) nn.Value {
 				zeros := b.Param("input", nn.Zeros, c.Input.Shape...) // its gradient is the input's
 				return layer.Apply(b, b.Op(op.Add{}, x, b.Op(op.Slice{End: b.Rows(), Step: 1}, zeros)))
-			})})
+			})
+			m, err := Of(nn.Net{Input: c.Input.Shape[1:], Loss: nn.SquaredError{}, Layer: shifted})
 			must(t, err)
 			must(t, m.Compile(c.Input.Shape[0]))
 			params := m.Params()
@@ -94,11 +95,20 @@ func TestRecurrentLayersStartLikeTorchs(t *testing.T) {
 
 func TestRecurrentLayersSkipPaddingAnywhere(t *testing.T) {
 	const pad = 7
-	layers := nn.Sequential{nn.Embedding{Vocabulary: 8, Width: 3}, nn.LSTM{Hidden: 4, Bidirectional: true, Last: true, Masked: true, Pad: pad}}
+	layers := nn.Sequential{
+		nn.Embedding{Vocabulary: 8, Width: 3},
+		nn.LSTM{Hidden: 4, Bidirectional: true, Last: true, Masked: true, Pad: pad},
+	}
 	m, err := Of(nn.Net{Input: nn.Shape{4}, Loss: nn.SquaredError{}, Layer: layers})
 	must(t, err)
 	must(t, m.Compile(5))
-	copy(kernels.As[float32](m.Inputs()[0].Data), []float32{0, 2, pad, pad, pad, pad, 0, 2, 0, pad, 2, pad, 0, 2, 2, pad, pad, pad, pad, pad})
+	copy(kernels.As[float32](m.Inputs()[0].Data), []float32{
+		0, 2, pad, pad,
+		pad, pad, 0, 2,
+		0, pad, 2, pad,
+		0, 2, 2, pad,
+		pad, pad, pad, pad,
+	})
 	out, err := m.Forward()
 	must(t, err)
 	rows := slices.Collect(slices.Chunk(kernels.As[float32](out.Data), 8))
@@ -131,13 +141,14 @@ func TestRecurrentLayersTrainInAnyDivision(t *testing.T) {
 
 func TestRecurrentLayersRefuse(t *testing.T) {
 	halve := nn.Func(func(b *nn.Builder, x nn.Value) nn.Value { return b.Op(op.Slice{Axis: 1, End: 2, Step: 1}, x) })
+	selfMasked := nn.Func(func(b *nn.Builder, x nn.Value) nn.Value { return nn.GRU{Hidden: 2}.ApplyMasked(b, x, x) })
 	for want, layer := range map[string]nn.Layer{
 		"LSTM wants rows × places × width": nn.Sequential{nn.Flatten{}, nn.LSTM{Hidden: 2}},
 		"GRU has Hidden 0":                 nn.GRU{},
 		"put a Dropout layer after it":     nn.GRU{Hidden: 2, Dropout: 0.5},
 		"set Masked":                       nn.LSTM{Hidden: 2, Pad: 1},
 		"pass a mask to ApplyMasked":       nn.Sequential{halve, nn.LSTM{Hidden: 2, Masked: true}},
-		"GRU has a mask of shape":          nn.Func(func(b *nn.Builder, x nn.Value) nn.Value { return nn.GRU{Hidden: 2}.ApplyMasked(b, x, x) }),
+		"GRU has a mask of shape":          selfMasked,
 	} {
 		_, err := Of(nn.Net{Input: nn.Shape{4, 3}, Loss: nn.SquaredError{}, Layer: layer})
 		if err == nil || !strings.Contains(err.Error(), want) {

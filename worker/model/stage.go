@@ -30,7 +30,7 @@ func (n network) beginnings() ([]segment, error) {
 		}
 		limit := fmt.Sprintf("a network that falls into %d runs of layers with one value between them", most)
 		if t.traced != nil {
-			limit = fmt.Sprintf("this graph, in which each needs an operator with weights and there are %d", most)
+			limit = fmt.Sprintf("this graph: each needs an operator that reads weights, and the graph has %d", most)
 		}
 		return nil, fmt.Errorf("%s are too many for %s: set Stages to at most %d", asked, limit, max(most/chunks, 1))
 	}

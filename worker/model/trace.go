@@ -188,7 +188,8 @@ func retrace(source *origin, rows int, params, states []worker.Tensor) (*tape, n
 		}
 	}
 	clear(r.applied) // forgets the source's own backward pass
-	return r.tape, nn.Built{Output: nn.Value{Shape: outputs.shape, Of: outputs}, Loss: nn.Value{Shape: losses.shape, Of: losses}}, nil
+	built := nn.Built{Output: nn.Value{Shape: outputs.shape, Of: outputs}, Loss: nn.Value{Shape: losses.shape, Of: losses}}
+	return r.tape, built, nil
 }
 
 // computed returns n, or a copy if n is a leaf. Only an operator belongs to exactly one stage.
@@ -216,7 +217,7 @@ func checkGradients(p *program.Program) error {
 	}
 	for v, t := range p.Tensors {
 		if t.Root != program.Value(v) && !strings.HasPrefix(t.Name, "op.Reshape{") {
-			return fmt.Errorf("operator %s is an op.Alias, whose gradient a compiled program does not keep: remove its Alias method", t.Name)
+			return fmt.Errorf("operator %s is an op.Alias, whose gradient is lost in a stage: remove its Alias method", t.Name)
 		}
 	}
 	return nil

@@ -151,10 +151,13 @@ func (l recurrent) blends(b *Builder, x Value, mask *Value) (blends []blend) {
 	if mask == nil && !l.Masked {
 		return nil
 	}
-	number := func(name string, value float32) Value { return b.Constant(name, func(to []float32) { to[0] = value }, 1) }
+	number := func(name string, value float32) Value {
+		return b.Constant(name, func(to []float32) { to[0] = value }, 1)
+	}
 	if mask == nil {
 		if s := b.sample.Shape; len(s) < 2 || s[1] != x.Shape[1] {
-			b.Fail("%s is Masked and gets %d places, but the network's input is %v: pass a mask to ApplyMasked", l.cell.name, x.Shape[1], s)
+			b.Fail("%s is Masked and gets %d places, but the network's input is %v: pass a mask to ApplyMasked",
+				l.cell.name, x.Shape[1], s)
 		}
 		differs := b.Op(op.Pairwise{F: "!="}, b.sample, number("pad", l.Pad))
 		mask = new(b.Op(op.Sum{Axes: op.DimsOf(2)}, b.Op(op.Reshape{To: op.DimsOf(0, x.Shape[1], -1)}, differs)))

@@ -62,6 +62,9 @@ func (a *Archive) published(ctx context.Context, found []candidate) []published 
 		if c.file != "" && ctx.Err() == nil {
 			p.manifest, p.err = a.manifestAt(ctx, c.step, c.file)
 		}
+		if c.file != "" && ctx.Err() != nil { // neither empty nor damaged: it may name any file of its step
+			p.manifest, p.err = manifest{}, context.Cause(ctx)
+		}
 		if c.file != manifestName && slices.ContainsFunc(all, func(o published) bool {
 			return o.step == p.step && o.known() && o.manifest.lineage() == p.manifest.lineage()
 		}) {

@@ -35,6 +35,9 @@ func (a *Archive) Retain(ctx context.Context, r Retention, last Try, now time.Ti
 	kept := 0
 	var errs []error
 	all := a.published(ctx, found)
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
 	claims := a.claims(all, loose, now)
 	a.mu.Lock()
 	resumed := a.resumed

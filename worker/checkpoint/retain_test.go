@@ -275,3 +275,38 @@ func TestWritersOfOneStep(t *testing.T) {
 		t.Errorf("left behind: %v", got)
 	}
 }
+
+// cancelAfterList is a store whose caller's context ends as soon as it has listed its objects.
+type cancelAfterList struct {
+	storage
+	cancel func()
+}
+
+func (s cancelAfterList) list(ctx context.Context) ([]object, error) {
+	defer s.cancel()
+	return s.storage.list(ctx)
+}
+
+// A rank that is lost while rank 0 prunes cancels the pruning. Manifests that were not read must keep their files.
+func TestCancelledRetainRemovesNothing(t *testing.T) {
+	dir := t.TempDir()
+	archive := openFolder(dir, osDisk{})
+	saver := NewSaver(archive, Retention{Keep: 1})
+	defer saver.Close(t.Context())
+	sums, err := saver.SaveNow(t.Context(), try(7), shardOf(t, sample(7)))
+	if err == nil {
+		_, err = archive.Publish(t.Context(), meta(7), sums, always)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	archive.store = cancelAfterList{archive.store, cancel}
+	if err := saver.Retain(ctx, try(7)); !errors.Is(err, context.Canceled) {
+		t.Errorf("Retain returned %v, want it cancelled", err)
+	}
+	if _, err := archive.Latest(t.Context(), ""); err != nil {
+		t.Errorf("the checkpoint is lost: %v", err)
+	}
+}

@@ -21,7 +21,7 @@ measure() { # NAME FLAGS... PROGRAM ARGS...
 	local files=$out/scaling-$1
 	scripts/hosts run ctl bin/gorun bench scaling -np 1,2,4 -H h1:1,h2:1,h3:1,h4:1 --ssh "ssh -F $(scripts/hosts ssh-config)" \
 		-x "XDG_CACHE_HOME=${XDG_CACHE_HOME:-$HOME/.cache}" --weak --json -o "$files.svg" "${@:2}" 2>&1 >"$files.json" |
-		tee /dev/stderr | grep -v '^gorun: ' >"$files.txt"
+		tee -a /dev/stderr | grep -v '^gorun: ' >"$files.txt"
 }
-measure mnist --algorithm ring,tree,parameter-server --steps 40 bin/examples/mnist --model cnn
+measure mnist --algorithm ring,tree,parameter-server --steps 200 bin/examples/mnist --model cnn
 measure resnet --steps 4 --warmup 1 bin/examples/resnet --batch 16

@@ -1,0 +1,85 @@
+package dist
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+
+	G "gorgonia.org/gorgonia"
+)
+
+// faultVariable makes the test binary a training program. Its value names a fault for step 6.
+const faultVariable = "DIST_TEST_FAULT"
+
+func TestMain(m *testing.M) {
+	fault, isRank := os.LookupEnv(faultVariable)
+	if !isRank {
+		os.Exit(m.Run())
+	}
+	job := Init()
+	defer job.Close()
+	weights := usual(job, G.Float64, adam(), func(_ *regression, b Batch) {
+		if b.Step != 5 || b.Discarded {
+			return
+		}
+		switch {
+		case fault == "kill" && job.Rank() == 0 && os.Mkdir("killed", 0o700) == nil:
+			_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)
+		case fault == "panic":
+			panic("out of paper")
+		}
+	})
+	if job.Rank() == 0 {
+		fmt.Println("weights", weights)
+	}
+}
+
+// TestProcesses runs Init's own path, with gorun and real processes.
+func TestProcesses(t *testing.T) {
+	dir := t.TempDir()
+	gorun := filepath.Join(dir, "gorun")
+	build := exec.Command("go", "build", "-ldflags", "-s -w", "-o", gorun, "../../launcher/gorun")
+	build.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	// run starts the program with gorun's flags, or alone if there are none, and returns the weights that it prints.
+	run := func(fault, flags string, status int, want string) (weights string) {
+		t.Helper()
+		cmd := exec.CommandContext(t.Context(), self)
+		if flags != "" {
+			cmd = exec.CommandContext(t.Context(), gorun, append(strings.Fields("--stall 2m "+flags), self)...)
+		}
+		cmd.Dir, cmd.Env = dir, append(os.Environ(), faultVariable+"="+fault, "XDG_STATE_HOME="+dir, "XDG_CACHE_HOME="+dir)
+		out, err := cmd.CombinedOutput()
+		if _, exited := errors.AsType[*exec.ExitError](err); err != nil && !exited {
+			t.Fatal(err)
+		}
+		if got := cmd.ProcessState.ExitCode(); got != status || !strings.Contains(string(out), want) {
+			t.Fatalf("%s with the fault %q: status %d, want %d and %q in:\n%s", flags, fault, got, status, want, out)
+		}
+		return regexp.MustCompile(`weights \[.*`).FindString(string(out))
+	}
+
+	run("", "", 0, fmt.Sprint("weights ", ranks(1, usualAdam).must(t)))
+	want := run("", "-np 3", 0, "weights [")
+	run("kill", "-np 3", 0, want)
+
+	run("panic", "-np 3 --restarts 0 --checkpoint panicked", 1, "out of paper")
+	run("", "-np 3 --checkpoint panicked --resume", 0, "5 steps done")
+
+	if got := run("", "-np 3 --checkpoint limited --max-steps 3", 0, "samples/s"); got != "" {
+		t.Errorf("the code after the loop ran at --max-steps, and printed %s", got)
+	}
+	run("", "-np 3 --checkpoint limited --resume", 0, want)
+}

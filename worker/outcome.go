@@ -48,8 +48,7 @@ func (s *Session) totals(o Outcome) totals {
 	if o.Snapshot {
 		t[totalSnapshots] = 1
 	}
-	epochEnds := o.StepsPerEpoch > 0 && o.StepOfEpoch == o.StepsPerEpoch && o.Epoch < o.Epochs
-	if s.beyond(o.Epoch) || epochEnds && s.beyond(o.Epoch+1) || s.Benchmark() && s.st.step == o.Steps { // a benchmark skips what follows the last step
+	if s.beyond(o.Epoch) || s.Benchmark() && s.st.step == o.Steps { // a benchmark skips what follows the last step
 		t[totalBeyond] = 1
 	}
 	return t
@@ -92,7 +91,7 @@ func (s *Session) EndStep(o Outcome, meet func() error) error {
 		return s.fail(err)
 	}
 	s.saving.stale = int(sums[totalSnapshots]) < s.size
-	pauses := sums[totalBeyond] > 0 // without StepsPerEpoch, only a step of the next epoch shows that one is over
+	pauses := sums[totalBeyond] > 0 // without BeginEpoch, only a step of the next epoch shows that one is over
 	pauses = pauses || s.atMaxSteps()
 	switch {
 	case all[wordStop] != 0:
@@ -114,6 +113,15 @@ func (s *Session) EndStep(o Outcome, meet func() error) error {
 		return s.fail(ErrResized)
 	}
 	return nil
+}
+
+// BeginEpoch tells the job the epoch, from 1, of a Foreign state's next step. If --stop-after ends the job
+// before that epoch, BeginEpoch saves the newest snapshot and returns an ErrStopped. It is collective.
+func (s *Session) BeginEpoch(epoch int) error {
+	if s.err == nil && s.beyond(epoch) {
+		return s.fail(s.pause())
+	}
+	return s.err
 }
 
 // exchangeOutcome returns the world's control word and totals.

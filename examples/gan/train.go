@@ -45,7 +45,7 @@ func main() {
 
 	criticSolver := job.Solver(G.NewAdamSolver(G.WithLearnRate(0.004), G.WithBeta1(0.5)), d.learnables)
 	generatorSolver := job.Solver(G.NewAdamSolver(G.WithLearnRate(0.001), G.WithBeta1(0.5)), g.learnables)
-	for b := range job.Batches(samples, batch, *epochs) {
+	for _, b := range job.Batches(samples, batch, *epochs) {
 		check(G.Let(d.real, matrix(points[2*b.Start:2*b.End])))
 		check(d.step(criticSolver, b.Rand))
 		check(g.step(generatorSolver, b.Rand))

@@ -94,7 +94,8 @@ func causeOf(c *candidate, steps int) (Cause, int) {
 	case c.end.Signal != 0:
 		cause.Kind, cause.Detail = control.KindSignal, "was ended by "+words.Signal(c.end.Signal)
 	case c.end.Status == 0 && c.registered:
-		cause.Kind, cause.Detail = control.KindNoFinish, "ended with status 0 before its training function had returned: what it trained is not counted"
+		cause.Kind, cause.Detail = control.KindNoFinish, "ended with status 0 before its training function had returned, "+
+			"or without calling job.Close of package dist: what it trained is not counted"
 		return cause, control.StatusDisagree
 	case c.end.Status == 0:
 		cause.Kind, cause.Detail = control.KindNoFinish, "ended with status 0 without having called worker.Run: nothing was trained; pass --gang if it isn't meant to"

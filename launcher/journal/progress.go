@@ -121,6 +121,8 @@ func (p *Progress) Line() string {
 		fmt.Fprintf(&b, "%s %d", r.What, r.StepOfEpoch)
 	case r.StepsPerEpoch > 0 && r.Epochs > 0:
 		fmt.Fprintf(&b, "epoch %d/%d %s %d/%d", r.Epoch, r.Epochs, bar(r.StepOfEpoch, r.StepsPerEpoch), r.StepOfEpoch, r.StepsPerEpoch)
+	case r.StepsPerEpoch > 0 && r.Epoch > 0:
+		fmt.Fprintf(&b, "epoch %d %s %d/%d", r.Epoch, bar(r.StepOfEpoch, r.StepsPerEpoch), r.StepOfEpoch, r.StepsPerEpoch)
 	case r.Steps > 0:
 		fmt.Fprintf(&b, "step %s %d/%d", bar(r.Step, r.Steps), r.Step, r.Steps)
 	default:

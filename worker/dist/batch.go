@@ -6,15 +6,14 @@ import "math/rand/v2"
 type Batch struct {
 	// Start and End delimit the samples: Start <= i < End. Every batch has the full size.
 	Start, End int
-	// Index is the batch's number in its epoch, Start / size. It differs between ranks.
-	Index int
 	// Epoch counts from 0 in each loop, and Step from 0 through all loops. Both are the same on all ranks.
 	Epoch, Step int
 	// Rand depends only on the epoch and the batch. Noise that is drawn from it is the same when a step is
 	// repeated, on whichever rank.
 	Rand *rand.Rand
 	// Discarded reports that this pass does not change the weights. It is either the trial pass that
-	// compares the ranks' data, or it fills a rank for which the epoch's last step has no batch.
+	// compares the ranks' data, or it fills a rank for which the epoch's last step has no batch. In both cases
+	// the batch is rank 0's.
 	Discarded bool
 
 	order *order

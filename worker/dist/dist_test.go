@@ -86,7 +86,7 @@ func TestAllRanksStartFromRank0(t *testing.T) {
 	program := func(job *Job, _ int) []float64 {
 		m := newRegression(G.Float64, batch, 1+10*uint64(job.Rank()), nil)
 		s := job.Solver(adam(), m.learnables)
-		for b := range job.Batches(samples, batch, epochs) {
+		for _, b := range job.Batches(samples, batch, epochs) {
 			m.backward(b.Start, sample)
 			m.step(s)
 		}
@@ -130,7 +130,7 @@ func TestResizeTrainsEveryBatchOnce(t *testing.T) {
 	c := ranks(2, func(job *Job, _ int) []float64 {
 		m := newRegression(G.Float32, 2, 1, nil)
 		s := job.Solver(adam(), m.learnables)
-		for b := range job.Batches(51, 2, 6) {
+		for _, b := range job.Batches(51, 2, 6) {
 			m.backward(b.Start, sample)
 			m.step(s)
 			mu.Lock()
@@ -172,7 +172,7 @@ func TestTwoSolversRollBackTogether(t *testing.T) {
 		c.program = func(job *Job, _ int) []float64 {
 			a, b := newRegression(G.Float32, batch, 1, nil), newRegression(G.Float64, batch, 5, nil)
 			first, second := job.Solver(adam(), a.learnables), job.Solver(solvers["Momentum"](), b.learnables)
-			for batch := range job.Batches(samples, batch, epochs) {
+			for _, batch := range job.Batches(samples, batch, epochs) {
 				noisy := func(i int) ([]float64, float64) {
 					x, y := sample(i)
 					return x, y + batch.Rand.NormFloat64()
@@ -202,7 +202,7 @@ func TestGraphRebuiltForEveryBatch(t *testing.T) {
 			var nodes G.Nodes
 			locked(func() { nodes = bind(G.NewGraph()) })
 			s := job.Solver(adam(), nodes)
-			for b := range job.Batches(samples, 1, 1) {
+			for _, b := range job.Batches(samples, 1, 1) {
 				locked(func() {
 					g := G.NewGraph()
 					nodes = bind(g)
@@ -243,7 +243,7 @@ func TestDropoutAndBatchNormSurviveAKill(t *testing.T) {
 				return G.Must(G.Dropout(G.Must(h, err), 0.25))
 			})
 			s := job.Solver(adam(), m.learnables)
-			for b := range job.Batches(samples, batch, epochs) {
+			for _, b := range job.Batches(samples, batch, epochs) {
 				m.backward(b.Start, sample)
 				kill(b.Step == killAt)
 				m.step(s)
@@ -263,7 +263,7 @@ func TestAccumulatedGradientsSurviveAKill(t *testing.T) {
 		c.program = func(job *Job, _ int) []float64 {
 			m := newRegression(G.Float64, batch, 1, nil)
 			s := job.Solver(adam(), m.learnables)
-			for b := range job.Batches(samples, batch, epochs) {
+			for _, b := range job.Batches(samples, batch, epochs) {
 				m.backward(b.Start, sample)
 				kill(b.Step == killAt)
 				if b.Step%3 == 2 {
@@ -287,7 +287,7 @@ func perEpoch(job *Job, epochs int, at func(epoch int, b *Batch)) []float64 {
 	job.Keep(&count)
 	for epoch := range epochs {
 		s := job.Solver(adam(), m.learnables)
-		for b := range job.Batches(samples, batch, 1) {
+		for _, b := range job.Batches(samples, batch, 1) {
 			m.backward(b.Start, sample)
 			at(epoch, &b)
 			count++
@@ -310,7 +310,7 @@ func TestLoopForEachEpoch(t *testing.T) {
 			c := ranks(3, nil)
 			kill := once(func() { c.Kill(0) })
 			c.program = func(job *Job, _ int) []float64 {
-				return perEpoch(job, epochs, func(epoch int, b *Batch) { kill(epoch == killIn && inLoop == (b != nil && b.Index >= 3)) })
+				return perEpoch(job, epochs, func(epoch int, b *Batch) { kill(epoch == killIn && inLoop == (b != nil && b.Start >= 3*batch)) })
 			}
 			checkClose(t, c.must(t), want, 0)
 		}
@@ -322,7 +322,7 @@ func TestResume(t *testing.T) {
 		return func(job *Job, _ int) []float64 {
 			m := newRegression(G.Float32, batch, 1, nil)
 			s := job.Solver(adam(), m.learnables)
-			for b := range job.Batches(samples, batch, epochs) {
+			for _, b := range job.Batches(samples, batch, epochs) {
 				m.backward(b.Start, sample)
 				m.step(s)
 			}
@@ -376,7 +376,7 @@ func TestBreakOnSharedLoss(t *testing.T) {
 		c.program = func(job *Job, _ int) []float64 {
 			m := newRegression(G.Float64, batch, 1, nil)
 			s := job.Solver(adam(), m.learnables)
-			for b := range job.Batches(samples, batch, 100) {
+			for _, b := range job.Batches(samples, batch, 100) {
 				m.backward(b.Start, sample)
 				job.Loss(m.loss)
 				m.step(s)
@@ -427,7 +427,7 @@ func withFrozen(job *Job, seed uint64, keep bool) []float64 {
 	if keep {
 		job.Keep(frozen)
 	}
-	for b := range job.Batches(samples, batch, epochs) {
+	for _, b := range job.Batches(samples, batch, epochs) {
 		m.backward(b.Start, sample)
 		m.step(s)
 	}
@@ -443,7 +443,7 @@ func TestKeepSharesFrozenWeights(t *testing.T) {
 func reading(job *Job, read func(int) ([]float64, float64)) []float64 {
 	m := newRegression(G.Float64, batch, 1, nil)
 	s := job.Solver(adam(), m.learnables)
-	for b := range job.Batches(samples, batch, epochs) {
+	for _, b := range job.Batches(samples, batch, epochs) {
 		m.backward(b.Start, read)
 		m.step(s)
 	}
@@ -478,6 +478,31 @@ func TestDataCheckCanBeTurnedOff(t *testing.T) {
 	}
 }
 
+// A resumed process has never computed the gradient of a weight that only an earlier phase trained.
+func TestMissingGradientCountsAsZero(t *testing.T) {
+	got := ranks(2, func(job *Job, _ int) []float64 {
+		m := newRegression(G.Float64, batch, 1, nil)
+		locked(func() {
+			m.learnables = slices.Insert(m.learnables, 0, G.NodeFromAny(G.NewGraph(), dense(m.dt, []float64{7, 8}, 2), G.WithName("idle")))
+		})
+		s := job.Solver(adam(), m.learnables)
+		for index := range job.Batches(samples, batch, epochs) {
+			m.backward(index*batch, sample)
+			m.step(s)
+		}
+		return m.weights()
+	}).must(t)
+	checkClose(t, got, append([]float64{7, 8}, ranks(2, usualAdam).must(t)...), 0)
+}
+
+func TestStopAfterWithALoopPerEpoch(t *testing.T) {
+	c := ranks(2, func(job *Job, _ int) []float64 { return perEpoch(job, epochs, func(int, *Batch) {}) })
+	c.Guards.StopAfter = 2
+	if results, _ := c.run(); len(results) > 0 || len(c.reports) != 6 {
+		t.Errorf("%d steps and %d finished ranks, want 6 and none", len(c.reports), len(results))
+	}
+}
+
 func TestLimitsStopAtTheExactStep(t *testing.T) {
 	for steps, guards := range map[int]control.Guards{5: {MaxSteps: 5}, 6: {StopAfter: 2}} {
 		c := ranks(2, usualAdam)
@@ -508,7 +533,7 @@ func TestDivergedWeights(t *testing.T) {
 		c := ranks(n, func(job *Job, _ int) []float64 {
 			m := newRegression(G.Float64, batch, 1, nil)
 			s := job.Solver(adam(), m.learnables)
-			for b := range job.Batches(samples, batch, 5) {
+			for _, b := range job.Batches(samples, batch, 5) {
 				m.backward(b.Start, sample)
 				m.step(s)
 				if job.Rank() == 1 && !b.Discarded && diverges(b.Step) {
@@ -586,7 +611,7 @@ func TestRefusals(t *testing.T) {
 			factor := G.NewConstant(float64(1 + job.Rank()))
 			m := newRegression(G.Float64, batch, 1, func(_ *regression, h *G.Node) *G.Node { return G.Must(G.Mul(h, factor)) })
 			s := job.Solver(adam(), m.learnables)
-			for b := range job.Batches(samples, batch, 1) {
+			for _, b := range job.Batches(samples, batch, 1) {
 				m.backward(b.Start, sample)
 				m.step(s)
 			}
@@ -603,7 +628,7 @@ func TestRefusals(t *testing.T) {
 			}
 		}),
 		"leaves the loop while rank 0 ends the loop's body": func(job *Job, _ int) []float64 {
-			for b := range job.Batches(samples, batch, 1) {
+			for _, b := range job.Batches(samples, batch, 1) {
 				if b.Step == 1 && job.Rank() == 1 {
 					break
 				}
@@ -629,7 +654,7 @@ func TestRefusals(t *testing.T) {
 		"learnable 1 (w2) was not given to job.Solver": func(job *Job, _ int) []float64 {
 			m := newRegression(G.Float64, batch, 1, nil)
 			s := job.Solver(adam(), m.learnables[:1])
-			for b := range job.Batches(samples, batch, 1) {
+			for _, b := range job.Batches(samples, batch, 1) {
 				m.backward(b.Start, sample)
 				m.step(s)
 			}
@@ -637,6 +662,18 @@ func TestRefusals(t *testing.T) {
 		},
 		"learnable 0 (x) has no value": func(job *Job, _ int) []float64 {
 			job.Solver(adam(), G.Nodes{newRegression(G.Float64, batch, 1, nil).x})
+			return nil
+		},
+		"no gradients were averaged": func(job *Job, _ int) []float64 {
+			m, unwrapped := newRegression(G.Float64, batch, 1, nil), adam()
+			for _, b := range job.Batches(samples, batch, 1) {
+				m.backward(b.Start, sample)
+				locked(func() { m.step(unwrapped) })
+			}
+			return nil
+		},
+		"the learnables are a []float64": func(job *Job, _ int) []float64 {
+			job.Solver(adam(), []float64{1})
 			return nil
 		},
 		"want 1 <= size <= samples": func(job *Job, _ int) []float64 {

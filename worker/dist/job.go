@@ -4,9 +4,9 @@
 //	job := dist.Init()
 //	defer job.Close()
 //	solver := job.Solver(G.NewAdamSolver(), learnables)
-//	for b := range job.Batches(samples, 100, epochs) {
-//		G.Let(x, images(b.Start, b.End))
-//		G.Let(y, labels(b.Start, b.End))
+//	for batch := range job.Batches(samples, 100, epochs) {
+//		G.Let(x, images(batch))
+//		G.Let(y, labels(batch))
 //		vm.RunAll()
 //		job.Loss(cost)
 //		solver.Step(G.NodesToValueGrads(learnables))
@@ -33,6 +33,8 @@ import (
 
 	"github.com/gorun-ml/gorun/worker"
 )
+
+const useTheSolver = "call Step on the solver that job.Solver returns"
 
 // Job is this process's part in a training job.
 type Job struct {
@@ -101,6 +103,9 @@ func (j *Job) Close() {
 func (j *Job) meetToClose(s session) error {
 	if err := j.meetOutside(s, callClose); err != nil || j.abandoned != nil {
 		return cmp.Or(err, j.abandoned)
+	}
+	if p := j.snapshot.progress; p.Step > 0 && p.Updates == 0 && p.Ranks > 1 {
+		return worker.BadInput(errors.New("no gradients were averaged, so each rank has trained a model of its own: " + useTheSolver))
 	}
 	if j.snapshot.leaderLost {
 		return errors.New("rank 0 was lost after the last loop and not replaced, so what it does there, such as saving the model, " +

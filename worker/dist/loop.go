@@ -14,7 +14,7 @@ type loop struct {
 	job                        *Job
 	number                     int // from 1
 	samples, batchSize, epochs int
-	yield                      func(Batch) bool
+	yield                      func(int, Batch) bool
 
 	entered    bool
 	verifies   bool     // the ranks compare their data
@@ -25,9 +25,10 @@ type loop struct {
 	statistics buffer
 }
 
-// Batches iterates over this rank's batches of size samples each, for that many epochs. It starts after the
-// last completed step, so a replacement rank or a resumed job continues where training was. Samples that do not
-// fill a last batch are left out.
+// Batches iterates over this rank's batches of size samples each, for that many epochs. It yields a batch's
+// index in its epoch, which differs between ranks, and its details. It starts after the last completed step, so
+// a replacement rank or a resumed job continues where training was. Samples that do not fill a last batch are
+// left out.
 //
 // Each step takes the next Size batches, one for each rank, so the global batch is size × Size. When the job
 // is resized the global batch changes, and the learning rate does not. Every batch still counts once per epoch.
@@ -35,8 +36,8 @@ type loop struct {
 // A program may have several loops, for example one for each epoch or phase. To leave a loop early, all ranks
 // must break in the same step. The body can run more often than there are steps: see Batch.Discarded, and
 // note that an interrupted step is repeated.
-func (j *Job) Batches(samples, size, epochs int) iter.Seq[Batch] {
-	return func(yield func(Batch) bool) {
+func (j *Job) Batches(samples, size, epochs int) iter.Seq2[int, Batch] {
+	return func(yield func(int, Batch) bool) {
 		switch {
 		case j.closed:
 			panic("dist: job.Batches was called after job.Close")
@@ -141,7 +142,15 @@ func (l *loop) enter(s session) error {
 		j.note("warning: an epoch has only %d batches, so %d of %d ranks are idle: use smaller batches", batches, j.size-batches, j.size)
 	}
 	j.printNotes(s)
-	return nil
+	return l.beginEpoch(s)
+}
+
+// beginEpoch lets --stop-after end the job before the next step's epoch. It is collective.
+func (l *loop) beginEpoch(s session) error {
+	if l.at.loopEnded() {
+		return nil
+	}
+	return s.BeginEpoch(l.at.EpochsBefore + l.at.Epoch + 1)
 }
 
 // begin makes rank 0's live state the snapshot that the loop starts from. It is collective.
@@ -153,7 +162,7 @@ func (l *loop) begin(s session) error {
 	}
 	before := snap.progress
 	p := progress{
-		Step: before.Step, Ranks: before.Ranks, EpochsBefore: before.EpochsBefore + before.Epoch + min(before.Batch, 1),
+		Step: before.Step, Updates: before.Updates, Ranks: before.Ranks, EpochsBefore: before.EpochsBefore + before.Epoch + min(before.Batch, 1),
 		Loop: l.number, Samples: l.samples, BatchSize: l.batchSize, Epochs: l.epochs,
 	}
 	if err := l.job.meetOutside(s, callBegin); err != nil {
@@ -183,8 +192,8 @@ func (l *loop) body(trial bool) bool {
 	}
 	l.pass = pass{trial: trial, padding: padding, accumulated: l.pass.accumulating(), first: l.pass.trial && !trial}
 	j.state.seed(at.key(index))
-	return l.yield(Batch{
-		Start: index * l.batchSize, End: (index + 1) * l.batchSize, Index: index, Epoch: at.Epoch, Step: at.Step,
+	return l.yield(index, Batch{
+		Start: index * l.batchSize, End: (index + 1) * l.batchSize, Epoch: at.Epoch, Step: at.Step,
 		Rand: rand.New(rand.NewPCG(at.key(index), 0)), Discarded: trial || padding, order: l.order,
 	})
 }

@@ -76,9 +76,16 @@ func (j *Job) meet(s session, own signal) (signals, error) {
 	if high>>32 == low>>32 {
 		return signals{int(bad >> 32), int(uint32(bad)), all[highestHash] == -all[lowestHash]}, nil
 	}
-	err := disagreement{fmt.Errorf("after step %d, rank %d %s while rank %d %s: all ranks must make the same calls, "+
-		"so branch on Batch.Step or on the result of job.Loss, not on the rank or on its own batch",
-		s.StepsDone(), uint32(high), callName(high>>32), uint32(low), callName(low>>32))}
+	const branch = "branch on Batch.Step or on the result of job.Loss, not on the rank or on its own batch"
+	advice := "all ranks must make the same calls, so " + branch
+	if all[anyLeaves] != 0 {
+		advice = "look for an error in the first one's output; to stop early, " + branch
+	}
+	if low>>32 == callLeave || low>>32 == callClose {
+		high, low = low, high // the rank that leaves comes first
+	}
+	err := disagreement{fmt.Errorf("after step %d, rank %d %s while rank %d %s: %s",
+		s.StepsDone(), uint32(high), callName(high>>32), uint32(low), callName(low>>32), advice)}
 	switch {
 	case leaves:
 		j.abandoned = err

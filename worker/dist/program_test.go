@@ -227,7 +227,7 @@ const samples, batch, epochs = 24, 4, 4
 func usual(job *Job, dt tensor.Dtype, solver G.Solver, between func(*regression, Batch)) []float64 {
 	m := newRegression(dt, batch, 1, nil)
 	s := job.Solver(solver, m.learnables)
-	for b := range job.Batches(samples, batch, epochs) {
+	for _, b := range job.Batches(samples, batch, epochs) {
 		m.backward(b.Start, sample)
 		job.Loss(m.loss)
 		if between != nil {

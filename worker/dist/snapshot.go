@@ -21,8 +21,9 @@ const (
 
 // progress is the position in the program at which training continues.
 type progress struct {
-	Step int // completed steps, in all loops
-	Loop int // the call of Batches, from 1; 0 before the first
+	Step    int // completed steps, in all loops
+	Updates int // those of the steps in which a solver was called
+	Loop    int // the call of Batches, from 1; 0 before the first
 
 	Samples, BatchSize, Epochs int // the arguments of that call
 
@@ -37,7 +38,7 @@ type progress struct {
 
 // stored lists the fields that checkpoints hold, in their order.
 func (p *progress) stored() []*int {
-	return []*int{&p.Step, &p.Loop, &p.Samples, &p.BatchSize, &p.Epochs, &p.Epoch, &p.Batch, &p.EpochsBefore, &p.Ranks}
+	return []*int{&p.Step, &p.Updates, &p.Loop, &p.Samples, &p.BatchSize, &p.Epochs, &p.Epoch, &p.Batch, &p.EpochsBefore, &p.Ranks}
 }
 
 // loopEnded reports whether the loop has no more steps.

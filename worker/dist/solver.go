@@ -35,6 +35,11 @@ func (j *Job) Solver(solver G.Solver, learnables any) *Solver {
 	if j.loop != nil {
 		j.refuse("job.Solver was called inside a loop over job.Batches: call it before the loop")
 	}
+	switch learnables.(type) {
+	case G.Nodes, []*G.Node, []G.ValueGrad, G.ValueGrad:
+	default:
+		j.refuse("job.Solver: the learnables are a %T: want G.Nodes or []G.ValueGrad", learnables)
+	}
 	weights, err := j.state.register(learnables)
 	switch {
 	case err != nil:
@@ -76,21 +81,19 @@ func (s *Solver) Set(options ...G.SolverOpt) {
 // same solvers in the same order, inside a loop over Batches. The nodes may belong to a rebuilt graph if they
 // are bound to the tensors that the job knows.
 //
-// If a rank is lost, Step returns nil without changing the weights, and the loop repeats the step.
+// A learnable that has no gradient on a rank counts as having a zero gradient there. If a rank is lost, Step
+// leaves the weights as they are, and the loop repeats the step. Step always returns nil: an error ends the job.
 func (s *Solver) Step(model []G.ValueGrad) error {
 	j := s.job
 	switch {
 	case j.closed:
-		return errors.New("dist: solver.Step was called after job.Close")
+		panic("dist: solver.Step was called after job.Close")
 	case j.loop == nil:
 		j.refuse("solver.Step was called outside a loop over job.Batches: move it into the loop")
 	case j.state.solvers[s.number] != s:
 		j.refuse("solver.Step was called on a solver that a later job.Solver for the same learnables has replaced: use the later one")
 	}
-	grads, err := s.gradients(model)
-	if err != nil {
-		return err
-	}
+	grads, complete := s.gradients(model)
 	l := j.loop
 	if l.pass.trial {
 		l.pass.observe(&j.state, model, grads)
@@ -102,23 +105,24 @@ func (s *Solver) Step(model []G.ValueGrad) error {
 		return nil
 	}
 	began := time.Now()
+	step := s.solver.Step
 	if s.inside != nil {
-		err = s.inside.Step(model)
-	} else {
-		err = s.solver.Step(model)
+		step = s.inside.Step
 	}
-	if err != nil { // some weights may have been updated, so the step must not reach a snapshot
+	if err := step(complete); err != nil { // some weights may have been updated, so the step must not reach a snapshot
 		j.refuse("solver.Step: gorgonia's %T failed: %v", s.solver, err)
 	}
 	l.pass.outcome.Optimizer += time.Since(began)
 	return nil
 }
 
-// gradients returns the memory of model's gradients.
-func (s *Solver) gradients(model []G.ValueGrad) ([]kernels.Vector, error) {
+// gradients returns the memory of model's gradients, and model with a zero gradient in place of each missing one.
+// A gradient is missing if this process has never computed it, which may be so on a replacement rank alone.
+func (s *Solver) gradients(model []G.ValueGrad) (grads []kernels.Vector, complete []G.ValueGrad) {
 	st := &s.job.state
 	st.refresh()
-	grads := make([]kernels.Vector, len(model))
+	grads, complete = make([]kernels.Vector, len(model)), slices.Clone(model)
+	missing := 0
 	for i, w := range model {
 		data := vector(w.Value())
 		usual := i < len(s.weights) && s.weights[i].is(data)
@@ -127,15 +131,26 @@ func (s *Solver) gradients(model []G.ValueGrad) ([]kernels.Vector, error) {
 				"and bind the nodes of a rebuilt graph to the same tensors with G.WithValue", describe(w, i))
 		}
 		grad, err := w.Grad()
-		if err != nil {
-			return nil, fmt.Errorf("%s has no gradient: %w", describe(w, i), err)
+		if err != nil || vector(grad).Len() == 0 {
+			missing++
+			grad = G.ZeroValue(valueOf(worker.Tensor{Shape: shapeOf(w.Value().Shape(), data), Data: data}))
+			complete[i] = withGradient{w, grad}
 		}
-		if grads[i] = vector(grad); grads[i].Len() == 0 {
-			return nil, fmt.Errorf("%s has no gradient: run the machine before solver.Step", describe(w, i))
-		}
+		grads[i] = vector(grad)
 	}
-	return grads, nil
+	if missing == len(model) {
+		s.job.refuse("solver.Step: no learnable has a gradient: call G.Grad, and run the machine before solver.Step")
+	}
+	return grads, complete
 }
+
+// withGradient is a learnable with a gradient that is not its own.
+type withGradient struct {
+	G.Valuer
+	gradient G.Value
+}
+
+func (w withGradient) Grad() (G.Value, error) { return w.gradient, nil }
 
 // tensors returns the solver's state: its counters, then the moments of each parameter.
 func (s *Solver) tensors() []worker.Tensor {

@@ -10,6 +10,9 @@ import (
 	G "gorgonia.org/gorgonia"
 )
 
+// patientSteps is after how many steps without a call of a solver the job warns, if no epoch ends earlier.
+const patientSteps = 100
+
 // pass is one run of the loop's body on this rank.
 type pass struct {
 	trial       bool // all ranks have the same batch, and nothing is applied
@@ -79,7 +82,7 @@ func (l *loop) average(solver *Solver, model []G.ValueGrad, grads []kernels.Vect
 			return nil
 		case compare && all.sameHash:
 			l.job.note("warning: all ranks computed the same gradients from different batches: " +
-				"read the samples from Batch.Start to Batch.End, or more ranks do not help")
+				"read the samples of the batch that job.Batches yields, or more ranks do not help")
 			l.job.printNotes(s)
 		}
 		return l.reduce(s, &solver.buffer, grads)
@@ -152,27 +155,42 @@ func (l *loop) commit(s session, left bool) error {
 	j.snapshot.role, j.snapshot.leaderLost = j.rank, false
 	l.at = at.advance(j.size)
 	l.at.Left = left
+	if p.stepped {
+		l.at.Updates++
+	}
 	// Gradients that accumulate are not part of a snapshot, so a recovery repeats all passes that made them.
 	if o.Snapshot = !p.accumulating() || l.at.loopEnded() || len(j.state.solvers) == 0; o.Snapshot {
 		began := time.Now()
 		j.snapshot.take(l.at, j.state.tensors())
 		o.Optimizer += time.Since(began)
 	}
-	if !p.padding {
-		o.Samples = l.batchSize
-	}
-	o.Epoch, o.Epochs = at.EpochsBefore+at.Epoch+1, at.EpochsBefore+at.Epochs
-	o.StepOfEpoch = ceilDiv(at.Batch, j.size) + 1
-	remaining := ceilDiv(at.batches()-at.Batch, j.size)
-	o.StepsPerEpoch = o.StepOfEpoch - 1 + remaining
-	o.Steps = at.Step + remaining + (at.Epochs-at.Epoch-1)*ceilDiv(at.batches(), j.size)
-	if s.Benchmark() && l.epochs == 1 {
-		o.Steps = 0 // a benchmark would stop there, and the program probably has a loop for each epoch
-	}
+	l.describe(o, at)
 	if err := s.EndStep(*o, func() error { return nil }); err != nil {
 		return err
 	}
-	return j.snapshot.saveEnded(s.Session)
+	if l.at.Updates == 0 && j.size > 1 && (l.at.Batch == 0 || l.at.Step == patientSteps) {
+		j.note("warning: the loop has not averaged any gradients yet: " + useTheSolver)
+		j.printNotes(s)
+	}
+	if err := j.snapshot.saveEnded(s.Session); err != nil {
+		return err
+	}
+	return l.beginEpoch(s)
+}
+
+// describe fills in where in the job the step at that position is.
+func (l *loop) describe(o *worker.Outcome, at progress) {
+	ranks := l.job.size
+	if !l.pass.padding {
+		o.Samples = l.batchSize
+	}
+	remaining := ceilDiv(at.batches()-at.Batch, ranks)
+	o.Epoch, o.StepOfEpoch = at.EpochsBefore+at.Epoch+1, ceilDiv(at.Batch, ranks)+1
+	o.StepsPerEpoch = o.StepOfEpoch - 1 + remaining
+	if l.epochs > 1 { // otherwise the program probably has a loop for each epoch, and the totals are unknown
+		o.Epochs = at.EpochsBefore + at.Epochs
+		o.Steps = at.Step + remaining + (at.Epochs-at.Epoch-1)*ceilDiv(at.batches(), ranks)
+	}
 }
 
 func finite(v kernels.Vector) bool {

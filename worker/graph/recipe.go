@@ -140,13 +140,9 @@ func (r *recipe) stepGradient(s step, backward op.Backward, i int, given term) t
 	if backward.Of[i] == op.Same {
 		return given
 	}
-	switch o := s.op.(type) {
-	case op.Pairwise: // a sum needs neither a copy nor its operands
-		if (o.F == "+" || o.F == "-" && i == 0) && r.shape(s.in[i]).Equal(r.shape(s.out)) {
-			return given
-		}
-	case op.Max: // equal maxima share the gradient
-		given = r.binary(given, "/", r.ties(s.in[0], s.out, o.Axes))
+	o, pairwise := s.op.(op.Pairwise)
+	if pairwise && (o.F == "+" || o.F == "-" && i == 0) && r.shape(s.in[i]).Equal(r.shape(s.out)) {
+		return given // a sum needs neither a copy nor its operands
 	}
 	_, saves := s.op.(op.Saver)
 	var compute func(b op.Step) term
@@ -171,11 +167,4 @@ func (r *recipe) stepGradient(s step, backward op.Backward, i int, given term) t
 		return r.apply(b.Op, in...)
 	}
 	return compute(backward.Steps[backward.Of[i]])
-}
-
-// ties counts the elements of x that equal its maxima along the axes.
-func (r *recipe) ties(x, maxima term, axes op.Dims) term {
-	kept, _ := op.Max{Axes: axes, Keep: true}.Shape([]op.Shape{r.shape(x)})
-	spread := r.broadcast(r.reshape(maxima, kept...), r.shape(x)...)
-	return r.reshape(r.apply(op.Sum{Axes: axes}, r.binary(x, "==", spread)), r.shape(maxima)...)
 }

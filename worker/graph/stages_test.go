@@ -181,6 +181,17 @@ func TestStagedGraphTrainsLikeOneRank(t *testing.T) {
 	}
 }
 
+func TestEqualMaximaShareTheGradientInStages(t *testing.T) {
+	build := func(g *G.ExprGraph, rows int) (Net, error) {
+		s, x, y := &stack{g: g}, Input(g, "x", rows, 4), Input(g, "y", rows, 4)
+		h := G.Must(G.Reshape(s.dense("a", x, 4), []int{rows, 1, 4}))
+		out := s.dense("b", G.Must(G.Max(G.Must(G.Concat(1, h, h)), 1)), 4)
+		return Net{Inputs: G.Nodes{x, y}, Params: s.params, Losses: G.Must(SquaredError(out, y)), Outputs: out}, nil
+	}
+	want := stagedRun(t, &seattest.Job{Ranks: 1}, build, worker.State{}, 1)
+	sameRun(t, stagedRun(t, &seattest.Job{Ranks: 2}, build, worker.State{Stages: 2, Recompute: true}, 1), want)
+}
+
 func TestRecomputedGraphWithShardedParameters(t *testing.T) {
 	want := stagedRun(t, &seattest.Job{Ranks: 1}, tangled, worker.State{}, 2)
 	sameRun(t, stagedRun(t, &seattest.Job{Ranks: 3}, tangled, worker.State{Recompute: true, ShardParameters: true}, 2), want)

@@ -65,9 +65,15 @@ type Max struct {
 // Shape leaves the axes out.
 func (m Max) Shape(in []Shape) (Shape, error) { return reduced("max", m.Axes, m.Keep, in) }
 
-// Backward gives the gradient to all that are as large as the largest.
-func (m Max) Backward(in []Shape) Backward {
-	return Backward{[]Step{{maxGradient{m.Axes}, []Ref{0, Result, Given}}}, []int{0}}
+// Backward divides the gradient equally among the elements that equal the maximum.
+func (m Max) Backward([]Shape) Backward {
+	return Backward{[]Step{
+		{Pairwise{F: "=="}, []Ref{Result, Result}}, // ones
+		{maxGradient{m.Axes}, []Ref{0, Result, Earlier(0)}},
+		{Sum(m), []Ref{Earlier(1)}}, // the number of maxima
+		{Pairwise{F: "/"}, []Ref{Given, Earlier(2)}},
+		{maxGradient{m.Axes}, []Ref{0, Result, Earlier(3)}},
+	}, []int{4}}
 }
 
 // Run goes over x once.

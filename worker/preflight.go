@@ -38,12 +38,13 @@ func (s *Session) preflightOutput() error {
 	if s.st.inherited || s.p.planning != nil {
 		return nil
 	}
-	if check := s.outputCheck(); check != nil {
+	check, network := s.outputChecks()
+	if check != nil {
 		if err := s.checkOutput(check); err != nil {
 			return asRefusal(err)
 		}
 	}
-	s.warnOfExport()
+	s.warnOfExport(network)
 	return nil
 }
 
@@ -92,25 +93,30 @@ func (s *Session) firstFailure(own error) error {
 	return s.unsaved(s.size-int(failed[0]), own)
 }
 
-// outputCheck returns the program's CheckOutput, or else the check of an export.Flag that names a folder.
-// It returns nil if there is neither.
-func (s *Session) outputCheck() func() error {
-	check := s.st.CheckOutput
+// outputChecks returns the program's CheckOutput, or else the checks of an export.Flag that names a folder.
+// A failure of network is no reason to refuse the job, because the program may export another network than
+// State.Model. Either result may be nil.
+func (s *Session) outputChecks() (output, network func() error) {
+	output = s.st.CheckOutput
 	flag.VisitAll(func(f *flag.Flag) {
-		folder, ok := f.Value.(interface{ OutputCheck(model any) func() error })
-		if !ok || check != nil {
+		value, ok := f.Value.(interface {
+			OutputChecks(model any) (folder, network func() error)
+		})
+		if !ok || output != nil {
 			return
 		}
-		if own := folder.OutputCheck(s.st.Model); own != nil {
-			check = func() error {
-				if err := own(); err != nil {
-					return fmt.Errorf("--%s: %w", f.Name, err)
-				}
-				return nil
+		var folder func() error
+		if folder, network = value.OutputChecks(s.st.Model); folder == nil {
+			return
+		}
+		output = func() error {
+			if err := folder(); err != nil {
+				return fmt.Errorf("--%s: %w", f.Name, err)
 			}
+			return nil
 		}
 	})
-	return check
+	return output, network
 }
 
 // checkOutput has rank 0, which saves the model, run the check. It is collective.
@@ -126,17 +132,24 @@ func (s *Session) checkOutput(check func() error) error {
 	return err
 }
 
-// warnOfExport warns if the program's notes say that its network can't be exported. Without such notes
-// nobody knows whether an export will follow, so a custom operator only gets a note.
-func (s *Session) warnOfExport() {
+// warnOfExport warns if the program's notes or the check of its network say that it can't be exported. Without
+// either, nobody knows whether an export will follow, so a custom operator only gets a note.
+func (s *Session) warnOfExport(network func() error) {
+	const warning = "warning: this model can be trained, but exporting it may fail: %v"
 	if s.rank != 0 {
 		return
 	}
 	if s.st.Notes != nil {
 		if why := s.st.Notes()[checkpoint.ExportFailureNote]; why != "" {
-			s.Log("warning: this model can be trained, but exporting it may fail: %s", why)
+			s.Log(warning, why)
 			return
 		}
+	}
+	if network != nil {
+		if err := network(); err != nil {
+			s.Log(warning, err)
+		}
+		return
 	}
 	m, ok := s.st.Model.(interface{ CustomOperators() []string })
 	if ok && s.st.CheckOutput == nil && len(m.CustomOperators()) > 0 {

@@ -12,22 +12,30 @@ func Check(dir string, t Trained) func() error {
 		if dir == "" {
 			return nil
 		}
-		if err := bundle.CheckWritable(dir); err != nil || t.Net == nil {
+		if err := bundle.CheckWritable(dir); err != nil {
 			return err
 		}
-		if net, ok := t.adapted(); ok { // as merge will make it
-			net.Base, net.Adapters = nil, nil
-			t.Net = net
-		}
-		m, err := outline(t.Net)
-		if err != nil {
-			return err
-		}
-		if _, err := t.prepare(m); err != nil {
-			return err
-		}
-		return t.checkSamples(m)
+		return t.checkNetwork()
 	}
+}
+
+// checkNetwork returns the error that converting t's network would give, if t has one.
+func (t Trained) checkNetwork() error {
+	if t.Net == nil {
+		return nil
+	}
+	if net, ok := t.adapted(); ok { // as merge will make it
+		net.Base, net.Adapters = nil, nil
+		t.Net = net
+	}
+	m, err := outline(t.Net)
+	if err != nil {
+		return err
+	}
+	if _, err := t.prepare(m); err != nil {
+		return err
+	}
+	return t.checkSamples(m)
 }
 
 // refusal is a failure that would recur if the rank were restarted. The job ends with status 64.

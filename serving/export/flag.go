@@ -12,7 +12,8 @@ import (
 // holds something else, is refused when the command line is read, not when everything has been trained.
 // The folder may be an address of an object store. It is the platform's place for the model, unless the flag is given.
 //
-// If the flag names a folder and worker.State.CheckOutput is nil, the job checks State.Model as Check does.
+// If the flag names a folder and worker.State.CheckOutput is nil, the job checks that folder before its first
+// step, and warns if State.Model can't be exported.
 func Flag(name, usage string) *string {
 	places, _ := platform.OwnPlaces() // gorun refuses a job for what is wrong with them
 	f := &folderFlag{places.Model}
@@ -37,11 +38,11 @@ func (f *folderFlag) Set(text string) error {
 	return bundle.CheckFolder(text)
 }
 
-// OutputCheck returns the check of a worker.Model, or nil if the flag names no folder. Package worker looks
-// for this method among the flags, because neither package imports the other.
-func (f *folderFlag) OutputCheck(model any) func() error {
+// OutputChecks returns the checks of the folder and of a worker.Model, or nil if the flag names no folder.
+// Package worker looks for this method among the flags, because neither package imports the other.
+func (f *folderFlag) OutputChecks(model any) (folder, network func() error) {
 	if f.dir == "" {
-		return nil
+		return nil, nil
 	}
 	var t Trained
 	switch m := model.(type) {
@@ -52,5 +53,5 @@ func (f *folderFlag) OutputCheck(model any) func() error {
 			t.Net = net
 		}
 	}
-	return Check(f.dir, t)
+	return Check(f.dir, Trained{}), t.checkNetwork
 }

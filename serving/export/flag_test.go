@@ -50,30 +50,29 @@ func TestMain(m *testing.M) {
 func TestAJobSaysBeforeTrainingThatItCannotExport(t *testing.T) {
 	save := "--save=" + filepath.Join(t.TempDir(), "m")
 	const (
-		refused = "training was not started, because its result could not be saved: --save: export: operator export_test.custom"
-		noted   = "note: this model can be trained but not exported, because ONNX has no form for export_test.custom"
+		warned = "warning: this model can be trained, but exporting it may fail: export: operator export_test.custom"
+		noted  = "note: this model can be trained but not exported, because ONNX has no form for export_test.custom"
 	)
 	for _, c := range []struct {
-		args   []string
-		status int
-		says   string
+		args []string
+		says string
 	}{
-		{[]string{save}, 0, ""},
-		{[]string{"--layers"}, 0, ""},
-		{[]string{save, "--custom"}, 64, refused},
-		{[]string{save, "--custom", "--layers"}, 64, refused},
-		{[]string{"--custom"}, 0, noted},
-		{[]string{"--custom", "--layers"}, 0, noted},
+		{[]string{save}, ""},
+		{[]string{"--layers"}, ""},
+		{[]string{save, "--custom"}, warned},
+		{[]string{save, "--custom", "--layers"}, warned},
+		{[]string{"--custom"}, noted},
+		{[]string{"--custom", "--layers"}, noted},
 	} {
 		program := exec.CommandContext(t.Context(), os.Args[0], c.args...)
 		program.Env = append(os.Environ(), asProgram+"=1")
 		out, _ := program.CombinedOutput()
 		said, status := string(out), program.ProcessState.ExitCode()
-		if status != c.status || !strings.Contains(said, c.says) || strings.Contains(said, "ONNX") != (c.says != "") {
-			t.Errorf("%v: status %d and %q, want %d and %q", c.args, status, said, c.status, c.says)
+		if status != 0 || !strings.Contains(said, c.says) || strings.Contains(said, "ONNX") != (c.says != "") {
+			t.Errorf("%v: status %d and %q, want 0 and %q", c.args, status, said, c.says)
 		}
-		if trained := strings.Contains(said, "training\n"); trained != (c.status == 0) {
-			t.Errorf("%v: trained is %v with status %d", c.args, trained, status)
+		if strings.Index(said, "training\n") < strings.Index(said, c.says) {
+			t.Errorf("%v: %q, want training after the message", c.args, said)
 		}
 	}
 }

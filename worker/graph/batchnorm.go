@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/gorun-ml/gorun/worker/op"
 	G "gorgonia.org/gorgonia"
@@ -19,11 +20,23 @@ func normName(i int, tensor string) string { return fmt.Sprintf("batchnorm_%d.%s
 // shareAffines replaces the scale and the bias that BatchNorm creates if it is given nil. Those have the shape of
 // its operand, so each position in a batch has its own. Their first row is broadcast to all rows instead.
 func (d *description) shareAffines() error {
+	if len(d.norms) == 0 {
+		return nil
+	}
+	users := make(map[*G.Node]*G.Node) // the first of each node
+	for _, n := range slices.Backward(ancestors(d.roots()...)) {
+		for _, child := range childrenOf(n) {
+			users[child] = n
+		}
+	}
 	for i, norm := range d.norms {
-		x := childrenOf(norm)[0]
+		user := norm // then the product with the scale, then the sum with the bias
 		for _, affine := range [][2]string{{"_γ", "scale"}, {"_β", "bias"}} {
-			for _, n := range d.graph.ByName(x.Name() + affine[0]) {
-				if !n.IsVar() || !slices.Equal(n.Shape(), x.Shape()) {
+			if user = users[user]; user == nil {
+				break
+			}
+			for _, n := range childrenOf(user) {
+				if !n.IsVar() || !strings.HasSuffix(givenName(n), affine[0]) || !slices.Equal(n.Shape(), norm.Shape()) {
 					continue
 				}
 				if err := d.shareRow(n, normName(i, affine[1])); err != nil {

@@ -390,9 +390,6 @@ func keepExports(t *testing.T, all []function) {
 type measured struct{ calls, refused, compiled, gpu, exported int }
 
 func measure(t *testing.T, f function) (got measured) {
-	linked := linkedPools // as if the program called this function only
-	defer func() { linkedPools = linked }()
-	linkedPools = func() pools1D { return pools1D{f.name == "AveragePool1D", f.name == "MaxPool1D"} }
 	for _, c := range f.calls {
 		got.calls++
 		trials := c.trials()
@@ -488,25 +485,6 @@ func TestConformance(t *testing.T) {
 	}
 }
 
-// This executable uses both 1-D pools, so a graph with such a pool gets a notice.
-func TestLinkedPoolsAreFound(t *testing.T) {
-	pool := of1(dims{R, 1, 1, 4}, "", func(x *G.Node) (*G.Node, error) { return G.MaxPool1D(x, 2, 0, 2) }, nil)
-	m, err := pool.trial(1).model(false)
-	if err == nil {
-		err = m.Compile(1)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !strings.Contains(m.Notice(), "G.AveragePool1D computes a maximum") {
-		t.Errorf("the notice is %q, want one about G.AveragePool1D", m.Notice())
-	}
-	file, err := os.ReadFile(os.Args[0])
-	if err != nil || links(file, "Lift2Broadcast") {
-		t.Errorf("a function that is not used was found in the executable, or: %v", err)
-	}
-}
-
 // TestEveryFunctionIsListed reads gorgonia's source for exported functions whose results mention nodes.
 func TestEveryFunctionIsListed(t *testing.T) {
 	dir, err := exec.Command("go", "list", "-f", "{{.Dir}}", "gorgonia.org/gorgonia").Output()
@@ -585,34 +563,6 @@ func TestGradientsAsValues(t *testing.T) {
 		trial.differentiate()
 		if _, err := trial.run(false); err != nil {
 			t.Errorf("%s of %v: %v", f.name, trial, err)
-		}
-	}
-}
-
-func TestMergedSlicesAreRefused(t *testing.T) {
-	for _, c := range []struct {
-		name                       string
-		size, first, length, parts int
-		refused                    bool
-	}{
-		{"gates of width 128", 512, 0, 128, 4, true},
-		{"heads of width 96", 1152, 0, 96, 12, true},
-		{"300 steps", 300, 0, 1, 300, true},
-		{"256 steps", 256, 0, 1, 256, false},
-		{"gates of width 100", 400, 0, 100, 4, false},
-		{"a crop", 512, 128, 256, 1, false},
-		{"a prefix", 784, 0, 300, 1, false},
-	} {
-		sum := of1(dims{2, c.size}, "", func(x *G.Node) (*G.Node, error) {
-			var parts G.Nodes
-			for i := range c.parts {
-				parts = append(parts, G.Must(G.Slice(x, nil, G.S(c.first+i*c.length, c.first+(i+1)*c.length))))
-			}
-			return G.ReduceAdd(parts)
-		}, nil)
-		_, err := sum.trial(1).model(false)
-		if c.refused != (err != nil) || err != nil && !strings.Contains(err.Error(), "graph.Apply(op.Slice{Axis:1, ") {
-			t.Errorf("%s: New = %v, want a refusal with a way out: %t", c.name, err, c.refused)
 		}
 	}
 }

@@ -20,6 +20,14 @@ type source struct {
 	batch    int              // samples of all ranks in the current step; 0 outside of a session
 	last     *description     // keeps the nodes that the program is most likely to hold
 	orders   map[string][]int // of the gradients, by the names of the parameters
+
+	discarded []discarded // since the last complete description
+}
+
+// discarded is a graph that build has made and that is not compiled. The program may still hold its nodes.
+type discarded struct {
+	graph *G.ExprGraph
+	rows  int
 }
 
 // description is the result of one call of build: checked, rewritten to gorun's operators where gorgonia's
@@ -85,8 +93,7 @@ func (s *source) draw(rows int) (*description, error) {
 	if err := s.bindings.collect(); err != nil {
 		return nil, err
 	}
-	g := G.NewGraph()
-	net, err := describe(s.build, g, rows)
+	g, net, err := s.describeUnmerged(rows)
 	if err != nil {
 		return nil, err
 	}
@@ -96,13 +103,6 @@ func (s *source) draw(rows int) (*description, error) {
 	rewrite(ancestors(d.roots()...))
 	if err := refuse(ancestors(d.needed()...)); err != nil {
 		return nil, err
-	}
-	notice, err := checkPools1D(ancestors(d.needed()...))
-	if err != nil {
-		return nil, err
-	}
-	if notice != "" {
-		d.notices = append(d.notices, notice)
 	}
 	for _, n := range ancestors(d.roots()...) {
 		switch typeOf(n) {
@@ -167,6 +167,12 @@ func (s *source) complete(d *description, params, states []worker.Tensor) error 
 	d.shareStatistics()
 	s.bindings.addReads(d.reads)
 	s.last = d
+	for _, other := range s.discarded {
+		if err := s.bindings.addNamesakes(other.graph.Inputs(), other.rows); err != nil {
+			return err
+		}
+	}
+	s.discarded = nil
 	return nil
 }
 

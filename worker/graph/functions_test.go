@@ -532,9 +532,9 @@ func shapeFunctions() []function {
 			concat(3, dims{R, 2, 2, 1}, dims{R, 2, 2, 2}),
 			concat(-1, dims{R, 2}, dims{R, 2}).refusing("G.Concat: gorgonia takes axis -1"),
 		}},
-		{"Unconcat", "Refused where parts start a multiple of 256 apart; see [Merged nodes](#merged-nodes).", []call{
+		{"Unconcat", "", []call{
 			unconcat(dims{6}, 0, 2), unconcat(dims{R, 6}, 1, 3), unconcat(dims{R, 3}, 1, 3), unconcat(dims{R, 4, 3}, 1, 2),
-			unconcat(dims{R, 2, 1, 4}, 3, 2), unconcat(dims{512}, 0, 2).refusing("G.Slice can't tell 0:256 from 256:512"),
+			unconcat(dims{R, 2, 1, 4}, 3, 2), unconcat(dims{512}, 0, 2),
 		}},
 		{"ByIndices", "gorgonia takes a negative axis for axis 0.", []call{
 			byIndices(dims{4}, 0, 3, 0, 3), byIndices(dims{4, 3}, 0, 2, 0, 2), byIndices(dims{4, 3}, 0, 1),

@@ -300,6 +300,21 @@ func TestLetAndReadWorkOnTheNodesOfAnyCall(t *testing.T) {
 	}
 }
 
+func TestHabitsAllocateNothingInAStep(t *testing.T) {
+	h := &habits{}
+	m, err := New(h.build)
+	succeeds(t, err)
+	succeeds(t, m.Compile(4))
+	step := func() {
+		_, err := m.Backward(func(int, []float32) {})
+		succeeds(t, err)
+	}
+	step()
+	if n := testing.AllocsPerRun(3, step); n > 0 {
+		t.Errorf("%v allocations per step, want 0", n)
+	}
+}
+
 func TestWhatLetAndReadCannotDoIsReported(t *testing.T) {
 	var w, rate *G.Node
 	m := newModel(t, withLoss(func(l *layer) *G.Node {

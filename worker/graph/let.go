@@ -124,6 +124,24 @@ func (b *bindings) addLocal(n *G.Node, rows int) ([]float32, error) {
 	return v.data, b.hold(n, v.value, v)
 }
 
+// addNamesakes binds those leaves of a graph for some rows that have the name and size of a variable.
+func (b *bindings) addNamesakes(leaves G.Nodes, rows int) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, n := range leaves {
+		i := slices.IndexFunc(b.variables, func(v *variable) bool {
+			return v.name == givenName(n) && (v.rows == 0 || v.rows == rows) && len(v.data) == n.Shape().TotalSize()
+		})
+		if i < 0 || !n.IsVar() {
+			continue
+		}
+		if err := b.hold(n, b.variables[i].value, b.variables[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func (b *bindings) hasLocals() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

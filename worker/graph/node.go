@@ -13,15 +13,17 @@ import (
 
 // Offsets of the unexported fields of a node that gorgonia has no reliable accessor for.
 var (
-	childrenOffset = nodeOffset[G.Nodes]("children")
-	nameOffset     = nodeOffset[string]("name")
-	opOffset       = nodeOffset[G.Op]("op")
+	childrenOffset = fieldOffset[G.Node, G.Nodes]("children")
+	nameOffset     = fieldOffset[G.Node, string]("name")
+	opOffset       = fieldOffset[G.Node, G.Op]("op")
 )
 
-func nodeOffset[T any](name string) uintptr {
-	f, ok := reflect.TypeFor[G.Node]().FieldByName(name)
+// fieldOffset returns the offset of a field of type T in S, which is one of gorgonia's structs.
+func fieldOffset[S, T any](name string) uintptr {
+	f, ok := reflect.TypeFor[S]().FieldByName(name)
 	if !ok || f.Type != reflect.TypeFor[T]() {
-		panic(fmt.Sprintf("gorgonia's Node has no field %s of the known type: its version is not the one that go.mod pins", name))
+		panic(fmt.Sprintf("%v has no field %s of the known type: its version is not the one that go.mod pins",
+			reflect.TypeFor[S](), name))
 	}
 	return f.Offset
 }
@@ -35,10 +37,12 @@ func childrenOf(n *G.Node) G.Nodes { return *(*G.Nodes)(unsafe.Add(unsafe.Pointe
 // givenName returns the name that n was given, or "" if it has none. Node.Name makes one up in that case.
 func givenName(n *G.Node) string { return *(*string)(unsafe.Add(unsafe.Pointer(n), nameOffset)) }
 
+func setOp(n *G.Node, o G.Op) { *(*G.Op)(unsafe.Add(unsafe.Pointer(n), opOffset)) = o }
+
 // replace makes n compute what other computes, so that every user of n gets the new result.
 // Both must have the same shape.
 func replace(n, other *G.Node) {
-	*(*G.Op)(unsafe.Add(unsafe.Pointer(n), opOffset)) = other.Op()
+	setOp(n, other.Op())
 	G.WithChildren(childrenOf(other))(n)
 }
 

@@ -216,13 +216,25 @@ func (d *description) checkRowsApart(checks []rowCheck) (map[*G.Node]stride, err
 		i := slices.IndexFunc(c.candidates, func(s stride) bool {
 			return within(first[c.node], s, 0) && within(last[c.node], s, d.rows-1)
 		})
-		if i < 0 && !slices.ContainsFunc(ancestors(c.node), sumsOverRanks) {
+		if i < 0 && !slices.ContainsFunc(ancestors(c.node), sumsOverRanks) && d.repeatable(c.node) {
 			return nil, fmt.Errorf("%s depends on other rows of the batch%s, so the result would change with the number "+
 				"of ranks: use G.BatchNorm or graph.Mask with op.AllSum, %s", c.label, d.blame(c.node), orOwnLoop)
 		}
 		strides[c.node] = c.candidates[max(i, 0)]
 	}
 	return strides, nil
+}
+
+// repeatable reports whether n gets the same values twice for the same inputs. If an operator of the program's own
+// draws random numbers or has state, a change tells nothing about the rows.
+func (d *description) repeatable(n *G.Node) bool {
+	p := d.newProbe(G.Nodes{n}, d.rows)
+	if p == nil {
+		return true
+	}
+	defer p.close()
+	same := func(a, b float32) bool { return alike(float64(a), float64(b), 0) }
+	return slices.EqualFunc(p.run(-1, 0)[n], p.run(-1, 0)[n], same)
 }
 
 // sumsOverRanks reports whether n is an op.AllSum other than that of a batch norm.

@@ -45,12 +45,15 @@ func (d *description) findReads() {
 
 // unreadable returns the reason why n can't be computed in addition to the known nodes, or "".
 func unreadable(n *G.Node, known map[*G.Node]bool) string {
-	extra := slices.DeleteFunc(ancestors(n), func(n *G.Node) bool { return known[n] })
 	if n.Dtype() != tensor.Float32 && !isInteger(n) {
 		return fmt.Sprintf("it is %v", n.Dtype())
 	}
-	for _, e := range extra {
+	if known[n] {
+		return ""
+	}
+	for _, e := range ancestors(n) {
 		switch {
+		case known[e]:
 		case len(childrenOf(e)) > 0 && len(e.DerivOf()) > 0:
 			return "it depends on a result of G.Grad"
 		case e.IsVar() && e.Value() == nil && givenName(e) != maskName:
@@ -69,14 +72,14 @@ func (d *description) skipRead(r read, why string) {
 
 // wantReads has the training pass compute all nodes that are read.
 func (d *description) wantReads(train *schedule) error {
+	computed := ancestors(d.needed()...)
 	for _, r := range d.reads {
 		if r.node == d.cost {
 			continue
 		}
-		alone := newSchedule()
-		_, err := alone.Want(r.node)
-		if err == nil {
-			_, err = lower(alone, d.memory)
+		var err error
+		if !slices.Contains(computed, r.node) {
+			err = d.checkCompiles(r.node)
 		}
 		if err != nil {
 			d.skipRead(r, err.Error())
@@ -87,6 +90,16 @@ func (d *description) wantReads(train *schedule) error {
 		}
 	}
 	return nil
+}
+
+// checkCompiles returns the error of compiling n by itself.
+func (d *description) checkCompiles(n *G.Node) error {
+	alone := newSchedule()
+	if _, err := alone.Want(n); err != nil {
+		return err
+	}
+	_, err := lower(alone, d.memory)
+	return err
 }
 
 // keepReads has a pass keep the nodes that are read, as far as it computes them anyway.

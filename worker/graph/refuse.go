@@ -3,10 +3,8 @@ package graph
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
-	"github.com/gorun-ml/gorun/worker/op"
 	G "gorgonia.org/gorgonia"
 )
 
@@ -22,7 +20,7 @@ func refuse(needed G.Nodes) error {
 			return errors.New("G.Set is not supported: use Net.States and Net.Learn, " + orOwnLoop)
 		}
 	}
-	return mergedSlices(needed)
+	return nil
 }
 
 // orOwnLoop ends the refusal of something that gorgonia's own machines compute correctly.
@@ -78,65 +76,4 @@ func refuseGradient(n *G.Node) error {
 			"write the gradient as a formula", t)
 	}
 	return nil
-}
-
-// slicePeriod is the period of the bounds in the hash of a slice: gorgonia keeps their lowest byte.
-const slicePeriod = 256
-
-// mergedSlices looks for the trace of slices that gorgonia has merged. For x[256:512] it returns the node of
-// x[0:256] if that exists, and keeps no record of the call. What remains of a tensor that was cut into equal
-// parts is a multiple of 256 elements in use, and room for more such parts in the rest.
-func mergedSlices(needed G.Nodes) error {
-	type cut struct {
-		of   *G.Node
-		axis int
-	}
-	var cuts []cut
-	parts := make(map[cut][]op.Slice)
-	for _, n := range needed {
-		if typeOf(n) != "sliceOp" {
-			continue
-		}
-		s := sliceOf(stockNode{n})
-		c := cut{childrenOf(n)[0], s.Axis}
-		if parts[c] == nil {
-			cuts = append(cuts, c)
-		}
-		parts[c] = append(parts[c], s)
-	}
-	for _, c := range cuts {
-		s, lost, found := lostSlice(parts[c], c.of.Shape()[c.axis])
-		if found {
-			return fmt.Errorf("G.Slice can't tell %d:%d from %d:%d along axis %d of %v, "+
-				"and may have returned one for the other: take the parts with graph.Apply(%#v, x)",
-				s.Start, s.End, lost.Start, lost.End, c.axis, c.of.Shape(), s)
-		}
-	}
-	return nil
-}
-
-// lostSlice returns one of the parts of an axis and a slice with the same hash that may have been merged with it.
-func lostSlice(parts []op.Slice, size int) (part, lost op.Slice, found bool) {
-	used := make([]bool, size)
-	var count int
-	for _, s := range parts {
-		for i := s.Start; i < s.End; i++ {
-			if !used[i] {
-				used[i] = true
-				count++
-			}
-		}
-	}
-	if count%slicePeriod != 0 && len(parts)%slicePeriod != 0 {
-		return part, lost, false
-	}
-	for _, s := range parts {
-		for start := s.Start % slicePeriod; start+s.End-s.Start <= size; start += slicePeriod {
-			lost = op.Slice{Start: start, End: start + s.End - s.Start}
-			if slices.Contains(used[lost.Start:lost.End], false) {
-				return s, lost, true
-			}
-		}
-	}
-	return part, lost, false
 }

@@ -48,7 +48,8 @@ func (nodes) Sparse(grad *G.Node) bool {
 
 func (nodes) Check(leaf *G.Node) error {
 	if leaf.Value() == nil {
-		return fmt.Errorf("%s has no value: list it in Net.Inputs or Net.Params, or bind one to it", cmp.Or(givenName(leaf), "a node without a name"))
+		return fmt.Errorf("%s has no value: list it in Net.Inputs or Net.Params, or bind one to it",
+			cmp.Or(givenName(leaf), "a node without a name"))
 	}
 	return nil
 }

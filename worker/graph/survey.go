@@ -40,6 +40,7 @@ func errUnrolled(call string) error {
 // examine completes the first description, and makes the survey for later ones.
 func (s *source) examine(d *description) (err error) {
 	if d.unnamed > 0 && d.rows < unusualRows {
+		s.discarded = append(s.discarded, discarded{d.graph, d.rows})
 		return errUnnamed
 	}
 	s.survey = &survey{unnamed: d.unnamed, scalar: d.cost != nil}

@@ -1,0 +1,208 @@
+package graph
+
+import (
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+	"unsafe"
+
+	G "gorgonia.org/gorgonia"
+)
+
+// gorgonia returns an existing node for a new one with the same hash, and some hashes leave out an argument.
+// A slice keeps only the lowest byte of its bounds, so x[256:384] returns the node of x[0:128].
+//
+// A graph records how often a node was requested, but not with which arguments. If a node with such a hash may
+// have been requested twice, build is called again on a graph that merges neither that node nor its users.
+
+// Offsets of the unexported fields in which gorgonia looks up nodes.
+var (
+	hashOffset   = fieldOffset[G.Node, uint32]("hash")
+	allOffset    = fieldOffset[G.ExprGraph, G.Nodes]("all")
+	byIDOffset   = fieldOffset[G.ExprGraph, map[int64]int]("byID")
+	byHashOffset = fieldOffset[G.ExprGraph, map[uint32]*G.Node]("byHash")
+	evacOffset   = fieldOffset[G.ExprGraph, map[uint32]G.Nodes]("evac")
+	usersOffset  = fieldOffset[G.ExprGraph, map[*G.Node]G.Nodes]("to")
+)
+
+func graphField[T any](g *G.ExprGraph, offset uintptr) *T {
+	return (*T)(unsafe.Add(unsafe.Pointer(g), offset))
+}
+
+var errAveragePool1D = errors.New("G.AveragePool1D computes a maximum in gorgonia: " +
+	"call G.AveragePool2D with a kernel of 1 × k")
+
+// describeUnmerged calls build, and returns a graph in which calls with different arguments have different nodes.
+func (s *source) describeUnmerged(rows int) (*G.ExprGraph, Net, error) {
+	first := G.NewGraph()
+	net, err := describe(s.build, first, rows)
+	if err != nil {
+		return nil, net, err
+	}
+	hashes := ambiguousHashes(first, net)
+	if len(hashes) == 0 {
+		return first, net, nil
+	}
+	s.discarded = append(s.discarded, discarded{first, rows})
+	g := G.NewGraph()
+	guards := make(map[uint32]*guard)
+	for hash := range hashes {
+		guards[hash] = newGuard(g, hash)
+	}
+	if net, err = describe(s.build, g, rows); err != nil {
+		return nil, net, err
+	}
+	guarded := func(n *G.Node) bool { return guards[n.Hashcode()] != nil }
+	forgotten := forgotRequests(g)
+	for _, n := range ancestors(slices.Concat(net.needed(), net.results())...) {
+		exposed := !guarded(n) && (hasLossyHash(n) || slices.ContainsFunc(childrenOf(n), guarded))
+		switch {
+		case guarded(n) && guards[n.Hashcode()].averagePool:
+			return nil, net, errAveragePool1D
+		case exposed && (requestedTwice(n) || forgotten && typeOf(n) == "sliceOp"):
+			return nil, net, fmt.Errorf("gorgonia may have merged different calls of %s, because build makes another graph "+
+				"each time: give nodes the same names and constants the same values in each call", callOf(n))
+		}
+	}
+	removeGuards(g, guards)
+	return g, net, nil
+}
+
+// ambiguousHashes returns the hashes of the needed nodes that may stand for another call than they show,
+// and of all nodes that depend on those.
+func ambiguousHashes(g *G.ExprGraph, net Net) map[uint32]bool {
+	hashes := make(map[uint32]bool)
+	forgotten := forgotRequests(g)
+	for _, n := range ancestors(slices.Concat(net.needed(), net.results())...) {
+		if hasLossyHash(n) && (forgotten || requestedTwice(n)) || isPool1D(n) {
+			hashes[n.Hashcode()] = true
+		}
+	}
+	if len(hashes) == 0 {
+		return nil
+	}
+	for _, n := range g.AllNodes() { // operands come first
+		if slices.ContainsFunc(childrenOf(n), func(child *G.Node) bool { return hashes[child.Hashcode()] }) {
+			hashes[n.Hashcode()] = true
+		}
+	}
+	return hashes
+}
+
+// hasLossyHash reports whether a call with other arguments can have the hash of n.
+func hasLossyHash(n *G.Node) bool {
+	switch typeOf(n) {
+	case "sliceOp":
+		shape, axis := childrenOf(n)[0].Shape(), stockNode{n}.int("along")
+		return !stockNode{n}.field("Slice").IsNil() && axis < len(shape) && shape[axis] > 256
+	case "softmaxOp", "sparsemaxOp", "im2colOp", "maxPoolOp", "avgPoolOp", "GroupNormOp":
+		return true
+	}
+	return false
+}
+
+// isPool1D reports whether G.MaxPool1D may have made n. G.AveragePool1D makes the same node.
+func isPool1D(n *G.Node) bool {
+	if typeOf(n) != "maxPoolOp" {
+		return false
+	}
+	p := poolOf(stockNode{n})
+	return p.kernel[0] == 1 && p.stride[0] == 1 && p.before[0] == 0
+}
+
+// requestedTwice reports whether several calls have returned n. Each call adds the edges to its operands again.
+func requestedTwice(n *G.Node) bool {
+	count := func(list G.Nodes, x *G.Node) (times int) {
+		for _, y := range list {
+			if y == x {
+				times++
+			}
+		}
+		return times
+	}
+	operand := childrenOf(n)[0]
+	users := *graphField[map[*G.Node]G.Nodes](n.Graph(), usersOffset)
+	return count(users[operand], n) > count(childrenOf(n), operand)
+}
+
+// forgotRequests reports whether G.Grad has run on g, which removes the repeated edges.
+func forgotRequests(g *G.ExprGraph) bool {
+	return slices.ContainsFunc(g.AllNodes(), func(n *G.Node) bool { return n.Deriv() != nil })
+}
+
+// guard keeps a graph from merging the nodes with one hash. It is the operator of the first node in the graph's
+// collision list for that hash, so gorgonia calls its Hashcode before it compares a new node with the others.
+type guard struct {
+	G.Op
+	node        *G.Node
+	lists       map[uint32]G.Nodes
+	hash        uint32
+	several     bool // nodes have the hash
+	averagePool bool // G.AveragePool1D has requested a node with the hash
+}
+
+func newGuard(g *G.ExprGraph, hash uint32) *guard {
+	o := &guard{node: new(G.Node), lists: *graphField[map[uint32]G.Nodes](g, evacOffset), hash: hash}
+	setOp(o.node, o)
+	o.lists[hash] = G.Nodes{o.node}
+	(*graphField[map[uint32]*G.Node](g, byHashOffset))[hash] = nil // marks a collision
+	return o
+}
+
+// Hashcode empties the rest of the list. The guard's own node has no operands, so it equals no other.
+//
+// gorgonia also looks up each operand of a new node, and gives it a new ID if it isn't found. Names are made from
+// IDs, so the list is kept for that purpose while it can't give the wrong node.
+func (o *guard) Hashcode() uint32 {
+	list := o.lists[o.hash]
+	if !o.several && len(list) > 1 && calledBy("gorgonia.org/gorgonia.(*Node).fixChildren") {
+		return 0
+	}
+	o.several = o.several || len(list) > 1
+	for i := range list {
+		list[i] = o.node // gorgonia is iterating over this array
+	}
+	o.lists[o.hash] = list[:1]
+	o.averagePool = o.averagePool || calledBy("gorgonia.org/gorgonia.AveragePool1D")
+	return 0
+}
+
+// calledBy reports whether a function is among the nearest callers.
+func calledBy(function string) bool {
+	var callers [12]uintptr
+	frames := runtime.CallersFrames(callers[:runtime.Callers(2, callers[:])])
+	for {
+		frame, more := frames.Next()
+		if frame.Function == function || !more {
+			return frame.Function == function
+		}
+	}
+}
+
+// removeGuards gives each guarded node its own hash, so that later nodes are merged correctly. It also removes
+// repeats from the list of nodes: gorgonia has added some again each time that they were operands.
+func removeGuards(g *G.ExprGraph, guards map[uint32]*guard) {
+	all, byHash := graphField[G.Nodes](g, allOffset), *graphField[map[uint32]*G.Node](g, byHashOffset)
+	seen := make(map[*G.Node]bool)
+	*all = slices.DeleteFunc(*all, func(n *G.Node) bool {
+		repeated := seen[n]
+		seen[n] = true
+		return repeated
+	})
+	clear(*graphField[map[int64]int](g, byIDOffset))
+	for _, n := range *all {
+		hash := n.Hashcode()
+		if guards[hash] == nil {
+			continue
+		}
+		for taken := true; taken; _, taken = byHash[hash] {
+			hash = hash*1664525 + 1013904223 // a generator that visits every uint32
+		}
+		*(*uint32)(unsafe.Add(unsafe.Pointer(n), hashOffset)), byHash[hash] = hash, n
+	}
+	for hash := range guards {
+		delete(byHash, hash)
+		delete(*graphField[map[uint32]G.Nodes](g, evacOffset), hash)
+	}
+}

@@ -1,17 +1,20 @@
 package graph
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"runtime"
 	"slices"
+	"strings"
 	"unsafe"
 
 	G "gorgonia.org/gorgonia"
 )
 
 // gorgonia returns an existing node for a new one with the same hash, and some hashes leave out an argument.
-// A slice keeps only the lowest byte of its bounds, so x[256:384] returns the node of x[0:128].
+// A slice keeps only the lowest byte of its bounds, so x[256:384] returns the node of x[0:128]. A constant
+// keeps only what it prints, which are the corners of a large tensor.
 //
 // A graph records how often a node was requested, but not with which arguments. If a node with such a hash may
 // have been requested twice, build is called again on a graph that merges neither that node nor its users.
@@ -40,17 +43,30 @@ func (s *source) describeUnmerged(rows int) (*G.ExprGraph, Net, error) {
 	if err != nil {
 		return nil, net, err
 	}
-	hashes := ambiguousHashes(first, net)
+	hashes := ambiguousHashes(first, net, true)
 	if len(hashes) == 0 {
 		return first, net, nil
 	}
 	s.discarded = append(s.discarded, discarded{first, rows})
+	g, again, err := s.describeGuarded(rows, hashes)
+	// A guarded constant belongs to no graph, so gorgonia can't apply an operator to it alone.
+	if err != nil && strings.Contains(err.Error(), "No Graph Supplied") {
+		return s.describeGuarded(rows, ambiguousHashes(first, net, false))
+	}
+	return g, again, err
+}
+
+// describeGuarded calls build on a graph that merges no nodes with the given hashes. They map to whether they
+// are those of constants.
+func (s *source) describeGuarded(rows int, hashes map[uint32]bool) (*G.ExprGraph, Net, error) {
 	g := G.NewGraph()
 	guards := make(map[uint32]*guard)
-	for hash := range hashes {
+	for hash, constant := range hashes {
 		guards[hash] = newGuard(g, hash)
+		guards[hash].several = constant // a new constant is first seen as an operand
 	}
-	if net, err = describe(s.build, g, rows); err != nil {
+	net, err := describe(s.build, g, rows)
+	if err != nil {
 		return nil, net, err
 	}
 	guarded := func(n *G.Node) bool { return guards[n.Hashcode()] != nil }
@@ -70,12 +86,15 @@ func (s *source) describeUnmerged(rows int) (*G.ExprGraph, Net, error) {
 }
 
 // ambiguousHashes returns the hashes of the needed nodes that may stand for another call than they show,
-// and of all nodes that depend on those.
-func ambiguousHashes(g *G.ExprGraph, net Net) map[uint32]bool {
+// and of all nodes that depend on those. They map to whether they are those of constants.
+func ambiguousHashes(g *G.ExprGraph, net Net, constants bool) map[uint32]bool {
 	hashes := make(map[uint32]bool)
 	forgotten := forgotRequests(g)
 	for _, n := range ancestors(slices.Concat(net.needed(), net.results())...) {
-		if hasLossyHash(n) && (forgotten || requestedTwice(n)) || isPool1D(n) {
+		switch {
+		case hasLossyHash(n) && (forgotten || requestedTwice(n)), isPool1D(n):
+			hashes[n.Hashcode()] = false
+		case constants && typeOf(n) == "constantTensor" && (forgotten || len(usersOf(g, n)) > 1) && printsInPart(n):
 			hashes[n.Hashcode()] = true
 		}
 	}
@@ -83,11 +102,24 @@ func ambiguousHashes(g *G.ExprGraph, net Net) map[uint32]bool {
 		return nil
 	}
 	for _, n := range g.AllNodes() { // operands come first
-		if slices.ContainsFunc(childrenOf(n), func(child *G.Node) bool { return hashes[child.Hashcode()] }) {
-			hashes[n.Hashcode()] = true
+		for _, child := range childrenOf(n) {
+			if _, ambiguous := hashes[child.Hashcode()]; ambiguous {
+				hashes[n.Hashcode()] = false
+			}
 		}
 	}
 	return hashes
+}
+
+// printsInPart reports whether elements are left out where the value of n is printed.
+func printsInPart(n *G.Node) bool {
+	text := fmt.Sprint(n.Value())
+	return strings.Contains(text, "...") || strings.Contains(text, ".\n.\n")
+}
+
+// usersOf returns the nodes that n is an operand of, once for each call that has returned them.
+func usersOf(g *G.ExprGraph, n *G.Node) G.Nodes {
+	return (*graphField[map[*G.Node]G.Nodes](g, usersOffset))[n]
 }
 
 // hasLossyHash reports whether a call with other arguments can have the hash of n.
@@ -122,8 +154,7 @@ func requestedTwice(n *G.Node) bool {
 		return times
 	}
 	operand := childrenOf(n)[0]
-	users := *graphField[map[*G.Node]G.Nodes](n.Graph(), usersOffset)
-	return count(users[operand], n) > count(childrenOf(n), operand)
+	return count(usersOf(n.Graph(), operand), n) > count(childrenOf(n), operand)
 }
 
 // forgotRequests reports whether G.Grad has run on g, which removes the repeated edges.
@@ -191,10 +222,20 @@ func removeGuards(g *G.ExprGraph, guards map[uint32]*guard) {
 		return repeated
 	})
 	clear(*graphField[map[int64]int](g, byIDOffset))
-	for _, n := range *all {
+	copies := make(map[*G.Node]*G.Node) // of constants, which the program may use in other graphs too
+	for i, n := range *all {
+		for k, child := range childrenOf(n) {
+			childrenOf(n)[k] = cmp.Or(copies[child], child)
+		}
 		hash := n.Hashcode()
 		if guards[hash] == nil {
 			continue
+		}
+		if n.Graph() == nil {
+			own := *n
+			G.In(g)(&own)
+			copies[n], (*all)[i] = &own, &own
+			n = &own
 		}
 		for taken := true; taken; _, taken = byHash[hash] {
 			hash = hash*1664525 + 1013904223 // a generator that visits every uint32

@@ -82,6 +82,34 @@ func TestSoftMaxAndLogSoftMaxStayApart(t *testing.T) {
 	}
 }
 
+func TestConstantsThatPrintAlikeStayApart(t *testing.T) {
+	selecting := func(shape dims, at int) *G.Node {
+		values := make([]float32, elements(shape))
+		values[at] = 1
+		return G.NewConstant(dense(tensor.Shape(shape), values))
+	}
+	for _, shape := range []dims{{20, 20}, {400, 1}, {1, 400}, {200, 2}, {400}, {2, 10, 20}, {20, 10, 2}} {
+		outside := selecting(shape, 210)
+		m := newModel(t, withLoss(func(l *layer) *G.Node {
+			w := Param(l.g, "ramp", G.RangedFrom(0), shape...)
+			pick := func(c *G.Node) *G.Node { return G.Must(G.Sum(G.Must(G.HadamardProd(w, c)))) }
+			difference := G.Must(G.Sub(pick(selecting(shape, 213)), pick(outside)))
+			l.z, l.params = G.Must(G.Add(G.Must(G.Sub(l.z, l.z)), difference)), append(l.params, w)
+			return G.Must(G.Mean(l.errors()))
+		}), 2)
+		if got := outputsOf(t, m); got[0] != 3 {
+			t.Errorf("%v: element 213 minus element 210 of a ramp = %v, want 3", shape, got[0])
+		}
+	}
+}
+
+func TestAConstantMayBeTheOnlyOperand(t *testing.T) {
+	newModel(t, withLoss(func(l *layer) *G.Node {
+		c := filled(l.g, 400, 1)
+		return G.Must(G.Mul(G.Must(G.Mean(l.errors())), G.Must(G.Add(G.Must(G.Sum(c)), G.Must(G.Max(c))))))
+	}), 2)
+}
+
 func TestMergedCallsOfAChangingGraphAreRefused(t *testing.T) {
 	var calls int
 	_, err := New(withLoss(func(l *layer) *G.Node {

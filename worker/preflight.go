@@ -94,7 +94,7 @@ func (s *Session) firstFailure(own error) error {
 }
 
 // outputChecks returns the program's CheckOutput, or else the checks of an export.Flag that names a folder.
-// A failure of network is no reason to refuse the job, because the program may export another network than
+// A failure of network only gets a warning, because the program may export another network than
 // State.Model. Either result may be nil.
 func (s *Session) outputChecks() (output, network func() error) {
 	output = s.st.CheckOutput

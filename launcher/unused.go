@@ -12,7 +12,7 @@ func (o *Options) ignored(v job.Verdict, idle bool) string {
 	limit := o.Guards.MaxSteps
 	switch {
 	case idle:
-		return o.unused()
+		return o.unused(v.Steps > 0)
 	case limit == 0 || !v.OK || v.MaxStepsReached:
 		return ""
 	case v.Steps == 0:
@@ -23,8 +23,9 @@ func (o *Options) ignored(v job.Verdict, idle bool) string {
 	return ""
 }
 
-// unused says which flags had nothing to do in a job without worker.Run; "" for none.
-func (o *Options) unused() string {
+// unused says which flags had nothing to do in a job without worker.Run; "" for none. stepped says
+// that its ranks have reported steps nevertheless.
+func (o *Options) unused(stepped bool) string {
 	var flags []string
 	for _, f := range []struct {
 		given      bool
@@ -32,8 +33,8 @@ func (o *Options) unused() string {
 	}{
 		{o.Checkpoint.Dir != "", "--checkpoint", "save"},
 		{o.Guards.StopAfter > 0, "--stop-after", "count"},
-		{o.Guards.MaxSteps > 0, "--max-steps", "count"},
-		{o.Metrics != "", "--metrics", "measure"},
+		{o.Guards.MaxSteps > 0 && !stepped, "--max-steps", "count"},
+		{o.Metrics != "" && !stepped, "--metrics", "measure"},
 		{o.Encrypt, "--encrypt", "encrypt"},
 	} {
 		if f.given {

@@ -39,7 +39,7 @@ func (s *Session) reducedBytes() (bytes int64) {
 			bytes += op.Bytes
 		}
 	}
-	return bytes
+	return bytes + s.reducedElsewhere
 }
 
 // machineID returns a digest of the kernel's boot ID and this process's CPU affinity, or "" where

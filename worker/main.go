@@ -198,6 +198,10 @@ func fromEnvironment(ctx context.Context, otherwise func(context.Context) (*proc
 	p.network, p.guards, p.profile, p.scale, p.device, p.lookup = network, guards, profile, scale, device, os.LookupEnv
 	p.algorithm = network.Algorithm
 	p.driver = os.Getenv("GORUN_CUDA_DRIVER")
+	if os.Getenv(control.StepsOnlyVariable) == "true" { // the program keeps its state to itself
+		p.self.Gang, p.saves, p.emergency.possible = true, control.Checkpointing{}, false
+		p.guards.OnNaN, p.scale = control.OnNaNStop, false
+	}
 	if err := p.checkGuards(); err != nil {
 		return nil, errors.Join(err, p.fabric.Close(), p.job.Close())
 	}

@@ -30,6 +30,8 @@ type Outcome struct {
 	Epochs, StepOfEpoch, StepsPerEpoch int
 	// Skipped marks a step that Session.NotFinite has told the program to skip.
 	Skipped bool
+	// ReducedBytes is how much the program has all-reduced in the step without the session's communicator.
+	ReducedBytes int64
 }
 
 // totals are what the ranks add up after a step.
@@ -70,6 +72,7 @@ func (s *Session) EndStep(o Outcome, meet func() error) error {
 		return s.fail(err)
 	}
 	s.st.step++
+	s.reducedElsewhere = o.ReducedBytes
 	s.st.after.epoch = max(o.Epoch-1, 0)
 	s.p.at.Store(int64(s.jobStep()))
 	s.comm.At(s.st.step + 1)

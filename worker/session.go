@@ -70,6 +70,8 @@ type Session struct {
 	asked    []string       // names that Kept was called with
 	applying bool           // within the apply of Sum
 	counts   bool           // Sum has applied a step
+
+	reducedElsewhere int64 // Outcome.ReducedBytes of the last step
 }
 
 // Rank is this rank, from 0.

@@ -23,6 +23,9 @@ func OnNaNs() []string { return []string{OnNaNStop, OnNaNSkip, OnNaNRestore} }
 // hundredth of a step.
 const DefaultVerifyEvery = 100
 
+// StepsOnlyVariable is "true" in a rank of a gang that joins its job only to report steps. The rank sets it itself.
+const StepsOnlyVariable = "GORUN_STEPS_ONLY"
+
 // Guards is what is done against training that goes wrong without a death, or goes on for too long.
 type Guards struct {
 	OnNaN       string // one of OnNaNs; "" for stop

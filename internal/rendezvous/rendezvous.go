@@ -18,6 +18,8 @@ type Member struct {
 	PID  int    `json:"pid"`
 	// Fixed says that its program can't go on with other ranks. A member registers again when that changes.
 	Fixed bool `json:"fixed,omitempty"`
+	// Gang says that it joins only to report steps. Its job fails, stops and restarts as if no rank had joined.
+	Gang bool `json:"gang,omitempty"`
 	// Least is how many ranks hold its model together; 0 where one does.
 	Least int `json:"least,omitempty"`
 	// After is the Done generation after which the member has registered again, for another phase.

@@ -50,6 +50,11 @@ func (j *Job) fare(cause Cause, now time.Time) {
 // processes get SIGTERM.
 func (j *Job) stop(why string, orderly bool, now time.Time) {
 	trained := j.phase == training
+	if j.counts() && j.atMaxSteps() { // all ranks are about to exit, and have nothing to save
+		j.windDown(control.Command{}, now)
+		return
+	}
+	orderly = orderly && !j.counts()
 	j.windDown(control.Command{Stop: true, Checkpoint: j.Checkpoint && orderly, Why: why}, now)
 	if j.Checkpoint && orderly && trained {
 		j.saves.owed, j.saves.progress = true, now

@@ -2,6 +2,7 @@ package job
 
 import (
 	"errors"
+	"syscall"
 	"testing"
 	"time"
 
@@ -60,4 +61,39 @@ func TestAFixedRankMayWorkAloneForLong(t *testing.T) {
 			t.Errorf("%+v: found %v", c, found)
 		}
 	}
+}
+
+// counting returns a gang whose ranks have registered to report their steps.
+func counting(t *testing.T) *play {
+	p := newPlay(t, func(r *Rules) { r.Source, r.GangRestarts, r.Checkpoint = false, true, true })
+	p.want("start 0.1", "start 1.1", "start 2.1")
+	return p.count("0.1", "1.1", "2.1")
+}
+
+func (p *play) count(members ...string) *play {
+	for _, fixed := range []bool{false, true} {
+		for _, id := range members {
+			p.tell(Registered{rendezvous.Member{ID: id, Gang: true, Fixed: fixed}})
+		}
+	}
+	p.did = nil
+	return p
+}
+
+func TestAGangThatReportsStepsRestartsAsAWhole(t *testing.T) {
+	p := counting(t)
+	p.exit("1.1", killed).exit("0.1", killed).exit("2.1", killed).count("0.2", "1.2", "2.2")
+	if g := p.job.gen; g.ID != 2 || len(g.Members) != 3 || g.Members[0].ID != "0.2" {
+		t.Errorf("generation %+v, want the second, of the three new ranks", g)
+	}
+}
+
+func TestAGangThatReportsStepsIsStoppedBySignals(t *testing.T) {
+	counting(t).tell(StopAsked{Signal: syscall.SIGTERM}).want(
+		"note SIGTERM: ranks get SIGTERM; a second one kills them at once", "SIGTERM 0.1", "SIGTERM 1.1", "SIGTERM 2.1")
+}
+
+func TestAGangExitsUndisturbedAtMaxSteps(t *testing.T) {
+	p := counting(t)
+	p.tell(Failed{control.Failure{Member: "0.1", Generation: 1, Kind: control.KindMaxSteps, Step: 5}}).want()
 }

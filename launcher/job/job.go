@@ -90,6 +90,8 @@ type Job struct {
 	throughput          float64                 // in samples per second; 0 if unknown
 	leftOut             []string                // names whose last value was not finite
 
+	counted time.Time // when the first rank of this attempt of a gang registered to report steps; zero if none has
+
 	attempt    int  // of a gang, from 1
 	recovering bool // no step has been done since the last restart
 
@@ -371,6 +373,7 @@ func (j *Job) settle(now time.Time) {
 		j.phase = training
 		j.killAt, j.giveUpAt = time.Time{}, time.Time{}
 		j.attempt++
+		j.stopCounting()
 		j.startAll(now)
 	case finishing:
 		if j.suspect != nil {
@@ -420,7 +423,7 @@ func (j *Job) Verdict(now time.Time) Verdict {
 		c.Step = max(c.Step, j.steps)
 	}
 	v.unfit = j.unfit()
-	if v.OK && j.hasJoined() {
+	if v.OK && (j.hasJoined() || v.MaxStepsReached) {
 		v.Summary = j.summary(now, v.MaxStepsReached)
 	}
 	return v

@@ -1,6 +1,8 @@
 package job
 
 import (
+	"time"
+
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
@@ -8,9 +10,24 @@ import (
 // A job that reaches --max-steps is stopped like one that pauses: the ranks save, report it, and exit.
 // Only its verdict differs.
 
+func (j *Job) atMaxSteps() bool { return j.cause != nil && j.cause.Kind == control.KindMaxSteps }
+
+// counts reports whether the job is a gang whose ranks have registered only to report their steps, as those of
+// a torch.distributed program do under --max-steps. They form a generation, but the job has not joined: it
+// fails, stops and restarts like any gang.
+func (j *Job) counts() bool { return !j.counted.IsZero() }
+
+// stopCounting lets the next attempt of a gang form a generation of its own.
+func (j *Job) stopCounting() {
+	j.counted = time.Time{}
+	for _, c := range j.members {
+		c.fixed = false
+	}
+}
+
 // judgeMaxSteps turns the verdict of such a job into a success.
 func (j *Job) judgeMaxSteps(v *Verdict) {
-	if j.cause == nil || j.cause.Kind != control.KindMaxSteps {
+	if !j.atMaxSteps() {
 		return
 	}
 	v.OK, v.Status, v.Cause, v.MaxStepsReached = true, 0, nil, true

@@ -110,10 +110,14 @@ func (j *Job) register(m rendezvous.Member, now time.Time) {
 	}
 	c.registered, c.record, c.since = true, m, now
 	j.needs(m.Least)
-	if j.hasJoined() {
+	switch {
+	case j.hasJoined() || j.counts():
 		return
+	case m.Gang:
+		j.counted = now
+	default:
+		j.joined = now
 	}
-	j.joined = now
 	for _, other := range j.candidates() { // those that ended before it was clear that ranks join
 		if other.exited && other.end.Status == 0 {
 			j.blame(other, now)
@@ -257,7 +261,7 @@ func (j *Job) finish(f control.Finish, now time.Time) {
 	j.finalValues, j.bundle = control.Merged(j.finalValues, f.Values), cmp.Or(f.Bundle, j.bundle)
 	j.steps = max(j.steps, f.Step)
 	c.step = max(c.step, f.Step)
-	if j.phase != training || j.gen.ID == 0 {
+	if j.phase != training || j.gen.ID == 0 || j.counts() { // a gang ends when its ranks exit
 		return
 	}
 	trained, all := j.finished()
@@ -407,11 +411,12 @@ func (j *Job) mustRegister(c *candidate) time.Time {
 	}
 	from := c.started
 	if j.gangish() && c.pid != 0 { // without one its host has not said that it runs
-		if !j.hasJoined() {
+		first := cmp.Or(j.joined, j.counted)
+		if first.IsZero() {
 			return time.Time{}
 		}
-		if j.joined.After(from) {
-			from = j.joined
+		if first.After(from) {
+			from = first
 		}
 	}
 	return from.Add(j.StartTimeout)
@@ -419,7 +424,7 @@ func (j *Job) mustRegister(c *candidate) time.Time {
 
 // regroup commits the next generation if there is to be one.
 func (j *Job) regroup(now time.Time) (committed bool) {
-	if j.phase != training || !j.hasJoined() || now.Before(j.fenced) || j.fixed() {
+	if j.phase != training || !j.hasJoined() && !j.counts() || now.Before(j.fenced) || j.fixed() {
 		return false
 	}
 	leave := j.drains() && j.moved()

@@ -172,7 +172,7 @@ func (s *Stalls) holdUpSave(j *Job, now time.Time) (all []Event) {
 func (j *Job) judgeSaves(v *Verdict) {
 	s := j.saves
 	v.FailedSaves = s.failed
-	if v.OK || !j.Checkpoint || j.steps <= s.step || v.Cause.Kind == control.KindPaused {
+	if v.OK || !j.Checkpoint || !j.hasJoined() || j.steps <= s.step || v.Cause.Kind == control.KindPaused {
 		return
 	}
 	v.Fallback = s.fallback

@@ -14,7 +14,7 @@ from torch._C import _distributed_c10d
 from torch.autograd import Variable
 
 from gorun import _nccl
-from gorun._backend import moves, reductions, routing
+from gorun._backend import counting, moves, reductions, routing
 from gorun._backend.callers import OLDER_TORCH, caller, is_backward, is_join, only_waits
 from gorun._backend.library import ANYONE, Kind, refuse_forked
 from gorun._backend.member import Member
@@ -33,6 +33,8 @@ def register() -> None:
     if not hasattr(dist.Backend, "GORUN"):
         takes_devices = "devices" in inspect.signature(dist.Backend.register_backend).parameters
         dist.Backend.register_backend("gorun", _create, **({"devices": ["cpu", "cuda"]} if takes_devices else {}))
+        if counting.counter:
+            counting.counter.watch_torch()
 
 
 def _create(store: Any, rank: int, size: int, timeout: timedelta) -> Member:
@@ -70,6 +72,8 @@ class ProcessGroup(Member):
         self._kept: collections.deque[Work] = collections.deque(maxlen=_KEPT)
         # Without a network to wait for or a core to spare, a sum behind the backward pass only takes turns with it.
         self._overlaps = self._group.hosts > 1 or size < len(os.sched_getaffinity(0))
+        if counting.counter:
+            counting.counter.watch_group(self._group)
 
     def _start(self, run: Run, opts: Any, outputs: Sequence[Tensor], inputs: Sequence[Tensor] = (), after_backward: bool = False) -> Work:
         refuse_forked()
@@ -100,6 +104,8 @@ class ProcessGroup(Member):
             return _DONE
         after_backward = not self._overlaps and t.is_cpu and is_backward(caller(1))
         work = self._start(reductions.all_reduce(self._group, t, code), opts, [t], after_backward=after_backward)
+        if counting.counter and t.is_cpu and is_backward(caller(1)):
+            Variable._execution_engine.queue_callback(lambda: work.ends_within(None))  # the reducer's own wait can't be timed
         if is_join(caller(1)):
             return _distributed_c10d._create_work_from_future(work.get_future())
         return work

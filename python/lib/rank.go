@@ -145,10 +145,10 @@ func gorun_rank_report(name *C.char, value C.double) {
 func gorun_rank_save() *C.char { return failure(self().Generation().Session().SaveHeld()) }
 
 //export gorun_rank_end_step
-func gorun_rank_end_step(table unsafe.Pointer, bytes C.int64_t, loss, weight C.double, samples, epoch, steps, commNS, optimizerNS C.int64_t) *C.char {
+func gorun_rank_end_step(table unsafe.Pointer, bytes C.int64_t, loss, weight C.double, samples, epoch, steps, commNS, optimizerNS, reducedBytes C.int64_t) *C.char {
 	return failure(self().Generation().EndStep(worker.Outcome{
 		Loss: float64(loss), Weight: float64(weight), Samples: int(samples), Epoch: int(epoch), Steps: int(steps),
-		Comm: time.Duration(commNS), Optimizer: time.Duration(optimizerNS),
+		Comm: time.Duration(commNS), Optimizer: time.Duration(optimizerNS), ReducedBytes: int64(reducedBytes),
 	}, bytesAt(table, bytes)))
 }
 

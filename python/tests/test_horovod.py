@@ -145,6 +145,35 @@ def test_max_steps():
     assert metrics("step") == [(step + 1,) for step in range(10)]
 
 
+def iterations(rank):
+    return len(pathlib.Path(f"iterations-{rank}").read_text())
+
+
+@with_torch
+def test_max_steps_of_the_backend(monkeypatch):
+    monkeypatch.setenv("GORUN_BENCHMARK", "true")  # for the setups
+    out = job("-np 2 --max-steps 5", "backend.py", "phases")
+    assert verdict()["max_steps_reached"] and not os.path.exists("ended") and "Traceback" not in out
+    # Two steps with two optimizers and two passes, one in Join that both ranks have data for, and two with ZeRO.
+    assert metrics("step", "samples") == [(1, 16), (2, 16), (3, 8), (4, 8), (5, 8)]
+    assert (iterations(0), iterations(1)) == (5, 7)
+    assert [setup["bytes"] // 1000 for setup in verdict()["setups"]] == [8, 8]  # the gradients of 2,000 parameters
+    assert all(comm > 0 and optimizer > 0 for comm, optimizer in metrics("comm_ms", "optimizer_ms"))
+
+
+@with_torch
+def test_the_backend_restarts_and_ends_before_max_steps():
+    out = job("-np 2 --checkpoint saved --restarts 1 --max-steps 5", "backend.py", "short")
+    assert "starting all ranks anew" in out and "gorun: --checkpoint had nothing to save: " in out
+    assert (verdict()["steps"], verdict()["restarts"], iterations(1)) == (3, 1, 5) and os.path.exists("ended")
+
+
+@with_torch
+def test_max_steps_counts_once_with_both_apis():
+    job("-np 1 --max-steps 3", "backend.py", "horovod")
+    assert metrics("samples") == [(7,)] * 3 and iterations(0) == 3
+
+
 def test_a_benchmark_skips_what_follows_training():
     flags = "bench", "scaling", "-np", "1", "--start-timeout", "10m", "--stall", "1m"
     out = run(GORUN, *flags, sys.executable, HERE / "ranks/hvd/counting.py", "after=open('ended', 'w')", status=64)

@@ -24,7 +24,8 @@ const pollEvery = 250 * time.Millisecond
 
 // howToReport is the remedy for a program whose steps gorun does not see.
 const howToReport = "it must train with gorun's library: " +
-	"in Python, use hvd.DistributedOptimizer or call hvd.report after each step"
+	`in Python, use a torch optimizer with the backend "gorun", or with Horovod's API, ` +
+	"hvd.DistributedOptimizer or hvd.report after each step"
 
 // command returns the gorun command that runs a variant for a number of steps.
 func (r *runner) command(j *subjob.Job, v variant, steps int) *exec.Cmd {

@@ -34,7 +34,7 @@ type measurement struct {
 
 // measure averages a job's steps after the warm-up. It reports false if none of them can be timed.
 func measure(v variant, setups []control.Setup, steps []journal.Metrics, warmup int) (measurement, bool) {
-	counted := slices.ContainsFunc(steps, func(s journal.Metrics) bool { return s.Samples > 0 })
+	counted := slices.ContainsFunc(steps, func(s journal.Metrics) bool { return s.Step > warmup && s.Samples > 0 })
 	m, n := measurement{variant: v, setups: setups}, 0.0
 	for i, s := range steps {
 		startsUp := i == 0 || s.Generation != steps[i-1].Generation // as a later phase does

@@ -50,7 +50,7 @@ _ARGUMENTS: dict[str, list[Any]] = {
     "hold": [_TEXT, _INT],
     "report": [_TEXT, _REAL],
     "save": [],
-    "end_step": [_TEXT, _INT, _REAL, _REAL, _INT, _INT, _INT, _INT, _INT],
+    "end_step": [_TEXT, _INT, _REAL, _REAL, _INT, _INT, _INT, _INT, _INT, _INT],
     "alloc": [_INT],
     "release": [_ADDRESS],
 }

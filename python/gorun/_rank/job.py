@@ -7,6 +7,7 @@ import enum
 import os
 import sys
 import threading
+import time
 from collections.abc import Sequence
 from typing import Any
 
@@ -42,14 +43,31 @@ class Job:
         self._teams: dict[int, Team] = {}  # empty between generations
         self._fixed = False
         self._ended = False
+        self._gang = False  # it has joined only to report steps
         self._lock = threading.RLock()
 
     def init(self) -> None:
+        if self._gang:
+            raise UsageError("hvd.init() follows optimizer steps that --max-steps has counted: import Horovod's API before the first step")
         if not self._place:
             self._place, self._pid = environment.promised(os.environ), os.getpid()
             binding.function("next")  # a missing library is told at once
             atexit.register(self._exit)
         self.initialized = True
+
+    def init_in_gang(self) -> None:
+        """Is ``init`` for a process that only reports steps. The launcher goes on judging it by its exit status."""
+        if not self._gang:
+            binding.call("setenv", b"GORUN_STEPS_ONLY", b"true")
+            self.init()
+            self._gang = True
+
+    def leave_gang(self, seconds: float) -> None:
+        """Leaves the job, and gives the last reports up to ``seconds`` to reach the launcher."""
+        self.leave(Reason.FINISHED)
+        self._ended, deadline = True, time.monotonic() + seconds
+        while not binding.decode(binding.function("next")()) and time.monotonic() < deadline:
+            pass
 
     @property
     def place(self) -> Place:
@@ -140,6 +158,9 @@ class Job:
         """Tells the job how the program has ended, and waits until all ranks have."""
         error = _uncaught()
         if self.forked or not self._teams or self.exiting or isinstance(error, KeyboardInterrupt):
+            return
+        if self._gang:
+            self.leave_gang(1)  # not until all have ended: others may wait for this rank in the backend
             return
         self.initialized = True
         if error is None:

@@ -22,6 +22,7 @@ class Figures:
     steps: int = 0  # of the whole run
     comm_ns: int = 0
     optimizer_ns: int = 0
+    reduced_bytes: int = 0  # by the backend of torch.distributed
 
 
 class Steps:
@@ -66,7 +67,7 @@ class Steps:
         f, self._open = self._open, None
         if f:
             self.covered |= bool(snapshot)
-            figures = f.loss / (f.weight or 1), f.weight, f.samples, f.epoch, f.steps, f.comm_ns, f.optimizer_ns
+            figures = f.loss / (f.weight or 1), f.weight, f.samples, f.epoch, f.steps, f.comm_ns, f.optimizer_ns, f.reduced_bytes
             comm_ns = self.coming.comm_ns
             self._world().run(lambda _: binding.call("end_step", snapshot, len(snapshot or b""), *figures))
             self.coming.comm_ns = comm_ns  # the library has counted that call as waiting

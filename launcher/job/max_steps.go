@@ -17,7 +17,7 @@ func (j *Job) atMaxSteps() bool { return j.cause != nil && j.cause.Kind == contr
 // fails, stops and restarts like any gang.
 func (j *Job) counts() bool { return !j.counted.IsZero() }
 
-// stopCounting lets the next attempt of a gang form a generation of its own.
+// stopCounting lets the next attempt of a gang form a new generation.
 func (j *Job) stopCounting() {
 	j.counted = time.Time{}
 	for _, c := range j.members {

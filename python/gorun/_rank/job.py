@@ -56,7 +56,7 @@ class Job:
         self.initialized = True
 
     def init_in_gang(self) -> None:
-        """Is ``init`` for a process that only reports steps. The launcher goes on judging it by its exit status."""
+        """Is ``init`` for a process that only reports steps. The launcher still judges it by its exit status."""
         if not self._gang:
             binding.call("setenv", b"GORUN_STEPS_ONLY", b"true")
             self.init()

@@ -6,7 +6,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// ignored says which flags had no effect on a job that has ended; "" for none. An idle job is one
+// ignored returns a line about the flags that had no effect on a job that has ended; "" for none. An idle job is one
 // whose ranks never called worker.Run.
 func (o *Options) ignored(v job.Verdict, idle bool) string {
 	limit := o.Guards.MaxSteps
@@ -23,8 +23,8 @@ func (o *Options) ignored(v job.Verdict, idle bool) string {
 	return ""
 }
 
-// unused says which flags had nothing to do in a job without worker.Run; "" for none. stepped says
-// that its ranks have reported steps nevertheless.
+// unused returns a line about the flags that had nothing to do in a job without worker.Run; "" for none.
+// stepped is set if its ranks have reported steps nevertheless.
 func (o *Options) unused(stepped bool) string {
 	var flags []string
 	for _, f := range []struct {

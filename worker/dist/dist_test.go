@@ -280,6 +280,25 @@ func TestAccumulatedGradientsSurviveAKill(t *testing.T) {
 	}
 }
 
+func TestGradientsAccumulateAcrossLoops(t *testing.T) {
+	run := func(loops int) []float64 {
+		return ranks(2, func(job *Job, _ int) []float64 {
+			m := newRegression(G.Float64, batch, 1, nil)
+			s := job.Solver(adam(), m.learnables)
+			for range loops {
+				for _, b := range job.Batches(samples, batch, epochs/loops) { // 3 steps per epoch
+					m.backward(b.Start, sample)
+					if b.Step%2 == 1 {
+						m.step(s)
+					}
+				}
+			}
+			return m.weights()
+		}).must(t)
+	}
+	checkClose(t, run(epochs), run(1), 0)
+}
+
 // perEpoch has a loop and a new solver for each epoch, and changes the weights between loops.
 func perEpoch(job *Job, epochs int, at func(epoch int, b *Batch)) []float64 {
 	m := newRegression(G.Float64, batch, 1, nil)

@@ -80,7 +80,7 @@ func (j *Job) Close() {
 		j.link.abort(fmt.Errorf("panic: %v", value))
 		panic(value)
 	}
-	// In these cases the program is probably on its way to report an error of its own.
+	// In these cases the program is probably on its way to report its own error.
 	switch {
 	case j.loop != nil:
 		j.link.abort(errors.New("job.Close was called inside a loop over job.Batches"))
@@ -105,7 +105,7 @@ func (j *Job) meetToClose(s session) error {
 		return cmp.Or(err, j.abandoned)
 	}
 	if p := j.snapshot.progress; p.Step > 0 && p.Updates == 0 && p.Ranks > 1 {
-		return worker.BadInput(errors.New("no gradients were averaged, so each rank has trained a model of its own: " + useTheSolver))
+		return worker.BadInput(errors.New("no gradients were averaged, so each rank has trained a different model: " + useTheSolver))
 	}
 	if j.snapshot.leaderLost {
 		return errors.New("rank 0 was lost after the last loop and not replaced, so what it does there, such as saving the model, " +

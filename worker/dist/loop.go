@@ -112,6 +112,9 @@ func (l *loop) enter(s session) error {
 			return err
 		}
 	}
+	if l.entered { // a step was interrupted; a new loop keeps the gradients that the last one has left
+		j.state.discardGradients()
+	}
 	mismatch := j.state.load(snap.tensors)
 	l.at = snap.progress
 	if l.at.Loop > l.number { // the program has yet to register what later loops train

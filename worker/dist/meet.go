@@ -29,7 +29,7 @@ func callName(call int64) string {
 	return [...]string{"starts a loop", "ends the loop's body", "leaves the loop", "calls job.Close", "calls job.Loss"}[call]
 }
 
-// signal is what a rank tells the others before each collective. Comparing calls turns a branch that only some
+// signal holds the values that ranks exchange before each collective. Comparing calls turns a branch that only some
 // ranks take into a clear error.
 type signal struct {
 	call      int64

@@ -83,7 +83,10 @@ func (sn *snapshot) Held() (steps int, ok bool) { return sn.progress.Step, sn.pr
 
 func (sn *snapshot) Drop() { sn.progress, sn.tensors = progress{}, nil }
 
-func (sn *snapshot) Reload() error { return sn.live.load(sn.tensors) }
+func (sn *snapshot) Reload() error {
+	sn.live.discardGradients()
+	return sn.live.load(sn.tensors)
+}
 
 func (sn *snapshot) Tensors() ([]worker.Tensor, error) {
 	var numbers []int64

@@ -169,7 +169,7 @@ func (st *state) graphs() (graphs []*G.ExprGraph) {
 	return graphs
 }
 
-// adoptOperators finds operators with state of their own. It registers the running statistics of batch
+// adoptOperators finds operators that have state. It registers the running statistics of batch
 // normalization, and gives each dropout a generator that seed controls.
 func (st *state) adoptOperators() {
 	for _, g := range st.graphs() {
@@ -217,8 +217,8 @@ func (st *state) tensors() []worker.Tensor {
 	return all
 }
 
-// load copies a snapshot's tensors into the live memory, and discards gradients that no solver has applied.
-// It loads everything that fits, and returns an error for the first tensor that does not.
+// load copies a snapshot's tensors into the live memory. It loads everything that fits, and returns an error for
+// the first tensor that does not.
 func (st *state) load(tensors []worker.Tensor) (err error) {
 	st.refresh()
 	rest := make(map[string]worker.Tensor, len(tensors))
@@ -235,9 +235,6 @@ func (st *state) load(tensors []worker.Tensor) (err error) {
 			err = cmp.Or(err, fmt.Errorf("%s is %v%v in this process, and %v%v in the job", v.Name, v.Data.Type, v.Shape, t.Data.Type, t.Shape))
 		default:
 			err = cmp.Or(err, fmt.Errorf("this process has %s, and the job does not", v.Name))
-		}
-		if v.bound() {
-			zeroGradient(v.node)
 		}
 	}
 	for _, s := range st.solvers {
@@ -270,9 +267,15 @@ func shapeOf(shape []int, data kernels.Vector) []int {
 	return append([]int{}, shape...)
 }
 
-func zeroGradient(w G.ValueGrad) {
-	if grad, err := w.Grad(); err == nil {
-		clear(vector(grad).Bytes)
+// discardGradients zeroes the gradients that no solver has applied.
+func (st *state) discardGradients() {
+	for _, v := range st.variables {
+		if !v.bound() {
+			continue
+		}
+		if grad, err := v.node.Grad(); err == nil {
+			clear(vector(grad).Bytes)
+		}
 	}
 }
 

@@ -17,7 +17,7 @@ const patientSteps = 100
 type pass struct {
 	trial       bool // all ranks have the same batch, and nothing is applied
 	first       bool // it follows a trial
-	padding     bool // this rank has no batch of its own
+	padding     bool // the epoch has no batch left for this rank
 	accumulated bool // the pass before called no solver, so its gradients are still there
 	broken      bool // the generation has ended
 

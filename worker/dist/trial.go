@@ -30,7 +30,7 @@ type check struct {
 // sketch summarizes a tensor by its norm and its product with a fixed pseudo-random vector.
 type sketch struct {
 	Name             string
-	Gradient         bool // of a weight; otherwise it is the value of a node that is no weight
+	Gradient         bool // of a weight; otherwise it is the value of another node
 	Projection, Norm float64
 }
 
@@ -225,6 +225,7 @@ func (l *loop) checkData() bool {
 		return true
 	}
 	j.checked = due
+	j.state.discardGradients()
 	var c comparison
 	for n := 1; ; n++ {
 		if !l.body(true) {

@@ -19,6 +19,7 @@ var layout = rules{
 	"internal/rendezvous":  {},
 	"internal/forest":      {"serving", "serving/engine", "serving/onnx"}, // the first two for its tests
 	"internal/cut":         {},
+	"internal/metric":      {},
 	"internal/segment":     {},
 	"internal/gate":        {},
 	"internal/browser":     {},

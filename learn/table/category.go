@@ -44,7 +44,7 @@ func (sc *scanner) meet(k int, cell string) int32 {
 		return 0
 	}
 	name := strings.ToValidUTF8(text.Clean(cell), "\ufffd")
-	target := sc.Target && k == sc.features()
+	target := sc.Target && k == sc.features() && !f.Verbatim
 	if target {
 		name = className(name)
 	}

@@ -60,3 +60,21 @@ func TestFormatsAgreeWhileRanksChange(t *testing.T) {
 		}
 	}
 }
+
+func TestParquetStringsStayText(t *testing.T) {
+	var file bytes.Buffer
+	w, err := parquet.NewWriter(&file, []parquet.Column{{Name: "zip", Zero: ""}, {Name: "y", Zero: ""}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, row := range [][]any{{"08597", "0128"}, {"8597", "1.0"}, {"1e3", "True"}, {"12", "NA"}} {
+		if err := w.Write(row); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := w.Close(); err != nil {
+		t.Fatal(err)
+	}
+	want := []string{"zip=08597 y=0128", "zip=8597 y=1.0", "zip=1e3 y=True", "zip=12 y=NA"}
+	expect(t, 2, want, opening(Options{Target: "y"}, saved(t, "a.parquet", file.String())))
+}

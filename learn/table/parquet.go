@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/data/parquet"
 )
 
-// written is the Kind of a Parquet column of texts, which may spell any other.
+// written is the Kind of a column that a typed file declares to be text. It has categories, whatever they spell.
 const written Kind = "text"
 
 var kindOf = map[parquet.Holds]Kind{parquet.HoldsBooleans: Boolean, parquet.HoldsDates: Date, parquet.HoldsTimes: Time, parquet.HoldsTexts: written}

@@ -28,6 +28,7 @@ type field struct {
 	Kind       Kind     `json:",omitempty"`
 	Text       bool     `json:",omitempty"` // it has categories or classes
 	Categories []string `json:",omitempty"` // once they are known
+	Verbatim   bool     `json:",omitempty"` // a typed file declares it text, so 007, 1.0 and NA keep their spelling
 
 	settled bool             // reading doesn't change Kind or Text
 	named   bool             // the user wants it, so that it isn't left out
@@ -165,6 +166,7 @@ func schemaOf(f *file, o *Options) (sc *schema, notes []string, err error) {
 		}
 		return f.kinds[at]
 	}
+	declaredText := func(at int) bool { return f.kinds != nil && f.kinds[at] == written }
 	target := o.Target
 	if o.Like != nil && o.Like.target != nil {
 		target = cmp.Or(target, o.Like.target.Name)
@@ -189,6 +191,8 @@ func schemaOf(f *file, o *Options) (sc *schema, notes []string, err error) {
 			sc.Group = f.names[at]
 		case flag == "--weight":
 			last = append(last, field{Name: f.names[at], settled: true})
+		case sc.Target && declaredText(at) && o.Like == nil && o.Task != Numbers && o.Group == "":
+			last = append(last, field{Name: f.names[at], Text: true, Verbatim: true, settled: true})
 		case sc.Target:
 			last = append(last, o.targetField(f.names[at], kind(at)))
 		}
@@ -216,12 +220,13 @@ func schemaOf(f *file, o *Options) (sc *schema, notes []string, err error) {
 	for _, at := range chosen {
 		switch name := f.names[at]; {
 		case roles[at] == "--target" && categorical[at] && sc.Target:
-			last[0] = field{Name: name, Text: true, settled: true, named: true}
+			last[0] = field{Name: name, Text: true, Verbatim: declaredText(at), settled: true, named: true}
 		case roles[at] != "" || ignored[at]:
 		case !named[at] && slices.Contains(rowNumbers, name):
 			notes = append(notes, fmt.Sprintf("column %d is left out, because it has no name of its own (%q)", at+1, name))
-		case categorical[at]:
-			sc.Fields = append(sc.Fields, field{Name: name, Text: true, settled: true, named: true})
+		case categorical[at] || declaredText(at):
+			wanted := categorical[at] || named[at] || name == o.Naming
+			sc.Fields = append(sc.Fields, field{Name: name, Text: true, Verbatim: declaredText(at), settled: true, named: wanted})
 		default:
 			sc.Fields = append(sc.Fields, field{Name: name, Kind: kind(at), named: named[at] || name == o.Naming})
 		}

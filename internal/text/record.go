@@ -16,18 +16,24 @@ import (
 // records splits a text into rows of fields as encoding/csv does, but several times as fast where
 // there are no quotes.
 type records struct {
-	in    *bufio.Reader
-	comma string
-	loose bool // spaces may stand before quotes
+	in         *bufio.Reader
+	comma      string
+	loose      bool // spaces may stand before quotes
+	emptyLines bool // are records of one empty field
 
-	line   int   // the last record's first
-	at     int64 // where it begins
-	quoted bool  // whether it has quotes
-	next   int64 // where the one after it begins
-	lines  int   // before that one
+	position       // of the last record
+	next     int64 // where the one after it begins
+	lines    int   // before that one
 
 	long   []byte // a record that the reader's buffer doesn't hold
 	fields []string
+}
+
+// position says where a record is.
+type position struct {
+	line   int   // its first
+	at     int64 // where it begins
+	quoted bool  // whether it has quotes
 	breaks []int // line breaks before each field, if the record has any
 }
 
@@ -38,7 +44,7 @@ func newRecords(in io.Reader, comma rune, loose bool) *records {
 	return &records{in: bufio.NewReaderSize(in, 8<<10), comma: string(comma), loose: loose}
 }
 
-// read is the next record that is no empty line. Its fields lie in a buffer: they are valid until
+// read returns the next record. Its fields lie in a buffer: they are valid until
 // the next call.
 func (r *records) read() ([]string, error) {
 	for {
@@ -53,7 +59,7 @@ func (r *records) read() ([]string, error) {
 		r.at, r.line, r.quoted = r.next, r.lines+1, quotes > 0
 		r.next, r.lines = r.next+int64(len(raw)), r.lines+breaks
 		raw = bytes.TrimSuffix(bytes.TrimSuffix(raw, []byte("\n")), []byte("\r"))
-		if len(raw) == 0 {
+		if len(raw) == 0 && !r.emptyLines {
 			continue
 		}
 		record := unsafe.String(unsafe.SliceData(raw), len(raw))

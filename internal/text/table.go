@@ -3,7 +3,6 @@ package text
 import (
 	"encoding/csv"
 	"errors"
-	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -82,7 +81,7 @@ func title(text string, comma rune) (above int) {
 	}
 	fields, filled := next()
 	for filled == 1 && strings.TrimSpace(fields[0]) != "" {
-		at, alone := int(r.InputOffset()), len(fields) == 1
+		at, alone, width := int(r.InputOffset()), len(fields) == 1, len(fields)
 		fields, filled = next()
 		for filled == 0 {
 			alone = true
@@ -90,6 +89,8 @@ func title(text string, comma rune) (above int) {
 			fields, filled = next()
 		}
 		switch {
+		case width > 1 && width == len(fields) && Headless(fields, nil):
+			return above // a row with missing values, in a table without a header
 		case filled > 2 && filled == len(fields) && !slices.ContainsFunc(fields, numeric):
 			if fields, _ = next(); alone || slices.ContainsFunc(fields, numeric) {
 				return at
@@ -147,125 +148,3 @@ func newReader(in io.Reader, comma rune) *csv.Reader {
 	r.Comma, r.ReuseRecord, r.FieldsPerRecord, r.LazyQuotes = comma, true, -1, true
 	return r
 }
-
-// Rows reads the rows of a table.
-type Rows struct {
-	*records
-	text  *Reader
-	width int // of all rows, once it is known
-}
-
-// Rows begins at a place: the zero Place is the beginning of the table, others are of rows.
-func (t Table) Rows(f io.ReadSeeker, from Place) (*Rows, error) {
-	in, err := t.Open(f, from)
-	if err != nil {
-		return nil, err
-	}
-	r := &Rows{records: newRecords(in, t.Comma, t.Loose), text: in}
-	if from == (Place{}) {
-		r.next, r.lines = int64(t.Above), t.Lines
-		_, err = r.in.Discard(t.Above)
-	}
-	return r, err
-}
-
-// ParseError is a line that has no fields, or too many or too few.
-type ParseError struct {
-	Line, Character int // from 1; no character where the whole line is meant
-	Err             error
-}
-
-// Error names the place.
-func (e *ParseError) Error() string {
-	if e.Character == 0 {
-		return fmt.Sprintf("line %d %v", e.Line, e.Err)
-	}
-	return fmt.Sprintf("line %d, character %d: %v", e.Line, e.Character, e.Err)
-}
-
-// Unwrap is what is wrong.
-func (e *ParseError) Unwrap() error { return e.Err }
-
-// WidthError is a row with more or fewer fields than the header.
-type WidthError struct{ Fields, Want int }
-
-// Error names both numbers.
-func (e *WidthError) Error() string { return fmt.Sprintf("has %d fields, want %d", e.Fields, e.Want) }
-
-// Header is the columns' names. Columns at the end that have none are no part of the table, if
-// they are empty.
-func (r *Rows) Header() ([]string, error) {
-	fields, err := r.Read()
-	if err != nil {
-		return nil, err
-	}
-	var names []string
-	for _, f := range fields {
-		names = append(names, strings.Clone(Clean(f)))
-	}
-	for len(names) > 1 && names[len(names)-1] == "" {
-		names = names[:len(names)-1]
-	}
-	r.width = len(names)
-	return names, nil
-}
-
-// Expect says how many fields a row has, where no Header does.
-func (r *Rows) Expect(width int) { r.width = width }
-
-// Read is the next row, valid until the one after it; io.EOF after the last. Rows without any
-// text, as a spreadsheet saves its empty ones, are left out.
-func (r *Rows) Read() ([]string, error) {
-	for {
-		fields, err := r.read()
-		if err != nil {
-			return nil, err
-		}
-		if r.blank(fields) {
-			continue
-		}
-		if r.width > 0 && len(fields) != r.width {
-			if len(fields) < r.width || strings.Join(fields[r.width:], "") != "" {
-				return nil, &ParseError{Line: r.Line(0), Err: &WidthError{len(fields), r.width}}
-			}
-			fields = fields[:r.width]
-		}
-		if !totals(fields) {
-			return fields, nil
-		}
-		// Looking ahead may refill the buffer in which the fields lie.
-		for i, field := range fields {
-			fields[i] = strings.Clone(field)
-		}
-		if _, err := r.in.Peek(1); errors.Is(err, io.EOF) {
-			return nil, &ParseError{Line: r.Line(0), Err: fmt.Errorf("has totals (%s), not data: remove it", fields[0])}
-		}
-		return fields, nil
-	}
-}
-
-// sums are what a spreadsheet's last row is often called.
-var sums = []string{"total", "totals", "grand total", "sum", "gesamt", "summe", "somme", "suma", "totale"}
-
-// totals says whether a last row holds the sums of the others: it is called so, and has numbers, or gaps
-// where there is nothing to sum.
-func totals(fields []string) bool {
-	return len(fields) > 1 && among(sums, strings.TrimSpace(fields[0])) &&
-		!slices.ContainsFunc(fields[1:], func(field string) bool { return strings.TrimSpace(field) != "" && !numeric(field) })
-}
-
-// blank says whether a row says nothing. A pair of quotes alone is a missing value.
-func (r *Rows) blank(fields []string) bool {
-	for _, f := range fields {
-		if strings.TrimSpace(f) != "" {
-			return false
-		}
-	}
-	return len(fields) > 1 || !r.quoted
-}
-
-// Line is the number of the line, from 1, in which a field of the last row begins.
-func (r *Rows) Line(field int) int { return r.lineOf(field) }
-
-// Place is where the last row begins, in a table that is read from its beginning.
-func (r *Rows) Place() Place { return r.text.Place(r.at) }

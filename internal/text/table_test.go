@@ -79,19 +79,21 @@ func TestTables(t *testing.T) {
 		}
 	}
 	for file, want := range map[string]string{
-		"x\n1\n\"\"\n \n3\n":        `["x"] 2 "1" 3 "" 5 "3"`, // quotes alone are a missing value
-		",a\n0,5\n":                 `["" "a"] 2 "0" "5"`,
-		"x;y\n1,5;2,5\n3,5;4,5\n":   `["x" "y"] 2 "1,5" "2,5" 3 "3,5" "4,5"`,
-		"a,b\n1,2,3\n":              "line 2 has 3 fields, want 2",
-		"a,b,c\nx,y,2\nTotal,,2\n":  "line 3 has totals (Total), not data: remove it",
-		"a,b,c\nx,1,2\nSumme,1,2\n": "line 3 has totals (Summe), not data: remove it",
-		"a,b,c\nx,1,y\ntotal,1,z\n": `["a" "b" "c"] 2 "x" "1" "y" 3 "total" "1" "z"`,
-		"a,b\nTotal,2\nx,3\n":       `["a" "b"] 2 "Total" "2" 3 "x" "3"`,
-		"a,b\n1,2\n\n3\n":           "line 4 has 1 fields, want 2",
-		"a,b\n1,\"2\n":              `line 2, character 6: extraneous or missing " in quoted-field`,
-		"name,,\nAnn,5,3\nBo,1,2\n": "line 2 has 3 fields, want 1",
-		"name,,\nAnn,x,y\nBo,z,w\n": "line 2 has 3 fields, want 1",
-		"Report;;\na;b;c\n1;2;3\n":  `["a" "b" "c"] 3 "1" "2" "3"`,
+		"x\n1\n\"\"\n \n3\n":               `["x"] 2 "1" 3 "" 5 "3"`, // quotes alone are a missing value
+		",a\n0,5\n":                        `["" "a"] 2 "0" "5"`,
+		"x;y\n1,5;2,5\n3,5;4,5\n":          `["x" "y"] 2 "1,5" "2,5" 3 "3,5" "4,5"`,
+		"a,b\n1,2,3\n":                     "line 2 has 3 fields, want 2",
+		"a,b,c\nx,y,2\nx,z,3\nTotal,,4\n":  "line 4 has totals (Total), not data: remove it",
+		"a,2020\nx,1\ny,2\nSumme,3\n,\n\n": "line 4 has totals (Summe), not data: remove it",
+		"a,b\nx,30\ny,20\nTotal,45\n":      `["a" "b"] 2 "x" "30" 3 "y" "20" 4 "Total" "45"`,
+		"a,b\nTotal,1\nx,2\nTotal,3\n":     `["a" "b"] 2 "Total" "1" 3 "x" "2" 4 "Total" "3"`,
+		"a,b,c\nx,1,y\ntotal,1,z\n":        `["a" "b" "c"] 2 "x" "1" "y" 3 "total" "1" "z"`,
+		"a,b\nTotal,2\nx,3\n":              `["a" "b"] 2 "Total" "2" 3 "x" "3"`,
+		"a,b\n1,2\n\n3\n":                  "line 4 has 1 fields, want 2",
+		"a,b\n1,\"2\n":                     `line 2, character 6: extraneous or missing " in quoted-field`,
+		"name,,\nAnn,5,3\nBo,1,2\n":        "line 2 has 3 fields, want 1",
+		"name,,\nAnn,x,y\nBo,z,w\n":        "line 2 has 3 fields, want 1",
+		"Report;;\na;b;c\n1;2;3\n":         `["a" "b" "c"] 3 "1" "2" "3"`,
 		// Separators within texts say nothing, on however many lines.
 		"id;text\n7;\"Hi,\nyes,\nok,\nbye\"\n": `["id" "text"] 2 "7" "Hi,\nyes,\nok,\nbye"`,
 		"id,text\n7,\"a;b\nc;d\ne;f\"\n8,g\n":  `["id" "text"] 2 "7" "a;b\nc;d\ne;f" 5 "8" "g"`,
@@ -102,6 +104,38 @@ func TestTables(t *testing.T) {
 		}
 		if got != want {
 			t.Errorf("%q: %s, want %s", file, got, want)
+		}
+	}
+}
+
+func TestEmptyRows(t *testing.T) {
+	for _, c := range []struct {
+		file    string
+		keep    Empty
+		want    string // each row's line and fields
+		dropped int
+	}{
+		{"a,b\n1,2\n,\n\n3,4\n,\n", SkipEmpty, "2:1|2 5:3|4", 0},
+		{"a,b\n1,2\n,\n\n3,4\n,\n", InnerEmpty, "2:1|2 3:| 5:3|4", 1},
+		{"a,b\n,\n\"\",\"\"\n3,4\n,\n\n", AllEmpty, "2:| 3:| 4:3|4 5:|", 0},
+		{"x\r\n\r\n1\r\n\r\n \r\n3\r\n\"\"\r\n\r\n", AllEmpty, "2: 3:1 4: 5: 6:3 7:", 1},
+	} {
+		rows, err := Table{}.Rows(strings.NewReader(c.file), Place{})
+		if err == nil {
+			_, err = rows.Header()
+		}
+		var got []string
+		for rows.Keep(c.keep); err == nil; {
+			var fields []string
+			if fields, err = rows.Read(); err == nil {
+				got = append(got, fmt.Sprintf("%d:%s", rows.Line(0), strings.Join(fields, "|")))
+				if line := 1 + strings.Count(c.file[:rows.Place().File], "\n"); line != rows.Line(0) {
+					t.Errorf("%q: the place of line %d is in line %d", c.file, rows.Line(0), line)
+				}
+			}
+		}
+		if !errors.Is(err, io.EOF) || strings.Join(got, " ") != c.want || rows.Dropped() != c.dropped {
+			t.Errorf("%q: %q and %d dropped (%v), want %s and %d", c.file, got, rows.Dropped(), err, c.want, c.dropped)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/serving"
@@ -59,9 +60,22 @@ func (r *Reader) CSV(body []byte) (b *Rows, headed bool, err error) {
 		return nil, false, err
 	}
 	b = r.Rows()
+	if lines.Keep(text.AllEmpty); r.about.Table.Complete {
+		lines.Keep(text.InnerEmpty)
+	}
 	var columns []int
+	above := 0 // empty rows above the first line, which are rows unless that is a header
 	for {
 		fields, err := lines.Read()
+		if err == nil && columns == nil && strings.Join(fields, "") == "" {
+			if len(fields) == r.Width() {
+				above++
+			}
+			continue
+		}
+		if errors.Is(err, io.EOF) && columns == nil && above > 0 {
+			fields, err, above = make([]string, r.Width()), nil, above-1
+		}
 		if errors.Is(err, io.EOF) && b.Len() > 0 {
 			r.tell(b)
 			return b, headed, nil
@@ -72,16 +86,23 @@ func (r *Reader) CSV(body []byte) (b *Rows, headed bool, err error) {
 		if err == nil && columns == nil {
 			lines.Expect(len(fields))
 			if columns, headed, err = r.header(fields); headed {
+				above = 0
 				continue
 			}
 		}
 		if err == nil {
-			err = r.fits(b.Len()+1, len(body))
+			err = r.fits(b.Len()+above+1, len(body))
 		}
 		if err != nil {
 			return nil, false, err
 		}
-		if err := b.Fields(columns, fields); err != nil {
+		for ; above > 0 && err == nil; above-- {
+			err = b.Fields(columns, make([]string, len(fields)))
+		}
+		if err == nil {
+			err = b.Fields(columns, fields)
+		}
+		if err != nil {
 			return nil, false, fmt.Errorf("row %d: %w", b.Len(), err)
 		}
 	}

@@ -1,0 +1,213 @@
+package text
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+)
+
+// Rows reads the rows of a table.
+type Rows struct {
+	*records
+	table Table
+	file  io.ReadSeeker
+	text  *Reader
+	width int // of all rows, once it is known
+
+	empty   Empty
+	dropped int
+	ahead   []pending
+}
+
+// Rows begins at a place: the zero Place is the beginning of the table, others are of rows.
+func (t Table) Rows(f io.ReadSeeker, from Place) (*Rows, error) {
+	in, err := t.Open(f, from)
+	if err != nil {
+		return nil, err
+	}
+	r := &Rows{records: newRecords(in, t.Comma, t.Loose), table: t, file: f, text: in}
+	if from == (Place{}) {
+		r.next, r.lines = int64(t.Above), t.Lines
+		_, err = r.in.Discard(t.Above)
+	}
+	return r, err
+}
+
+// ParseError is a line that has no fields, or too many or too few.
+type ParseError struct {
+	Line, Character int // from 1; no character where the whole line is meant
+	Err             error
+}
+
+// Error names the place.
+func (e *ParseError) Error() string {
+	if e.Character == 0 {
+		return fmt.Sprintf("line %d %v", e.Line, e.Err)
+	}
+	return fmt.Sprintf("line %d, character %d: %v", e.Line, e.Character, e.Err)
+}
+
+// Unwrap is what is wrong.
+func (e *ParseError) Unwrap() error { return e.Err }
+
+// WidthError is a row with more or fewer fields than the header.
+type WidthError struct{ Fields, Want int }
+
+// Error names both numbers.
+func (e *WidthError) Error() string { return fmt.Sprintf("has %d fields, want %d", e.Fields, e.Want) }
+
+// Header is the columns' names. Columns at the end that have none are no part of the table, if
+// they are empty. Call it before Keep.
+func (r *Rows) Header() ([]string, error) {
+	fields, err := r.Read()
+	if err != nil {
+		return nil, err
+	}
+	var names []string
+	for _, f := range fields {
+		names = append(names, strings.Clone(Clean(f)))
+	}
+	for len(names) > 1 && names[len(names)-1] == "" {
+		names = names[:len(names)-1]
+	}
+	r.width = len(names)
+	return names, nil
+}
+
+// Expect says how many fields a row has, where no Header does.
+func (r *Rows) Expect(width int) { r.width = width }
+
+// Empty says which rows without any value are read.
+type Empty uint8
+
+const (
+	// SkipEmpty leaves them all out, as a spreadsheet's empty rows.
+	SkipEmpty Empty = iota
+	// InnerEmpty reads those above the last row that has a value, so that no row changes its position.
+	InnerEmpty
+	// AllEmpty also reads those at the end, except empty lines.
+	AllEmpty
+)
+
+// Keep has Read return rows without any value: lines of separators and, in a table of one column,
+// empty lines.
+func (r *Rows) Keep(e Empty) { r.empty = e }
+
+// Dropped counts the empty rows at the end of the table that Read has left out in spite of Keep.
+func (r *Rows) Dropped() int { return r.dropped }
+
+// Read returns the next row, which is valid until the next call, or io.EOF after the last.
+func (r *Rows) Read() ([]string, error) {
+	r.emptyLines = r.empty != SkipEmpty && r.width <= 1
+	for {
+		fields, err := r.take()
+		if err != nil {
+			return nil, err
+		}
+		if r.blank(fields) {
+			if r.empty == SkipEmpty || len(fields) == 1 && r.width > 1 {
+				continue
+			}
+			width := len(fields)
+			if (r.empty == InnerEmpty || width == 1) && r.isLast() {
+				r.dropped++
+				continue
+			}
+			return make([]string, cmp.Or(r.width, width)), nil
+		}
+		if r.width > 0 && len(fields) != r.width {
+			if len(fields) < r.width || strings.Join(fields[r.width:], "") != "" {
+				return nil, &ParseError{Line: r.Line(0), Err: &WidthError{len(fields), r.width}}
+			}
+			fields = fields[:r.width]
+		}
+		if !calledTotal(fields) {
+			return fields, nil
+		}
+		fields = cloned(fields) // reading ahead refills the buffer that they point into
+		if r.isLast() {
+			err = r.checkTotals(fields)
+		}
+		return fields, err
+	}
+}
+
+// pending is a record that has been read ahead, or the error that ended the reading.
+type pending struct {
+	position
+	fields []string
+	err    error
+}
+
+// take returns the next record.
+func (r *Rows) take() ([]string, error) {
+	if len(r.ahead) == 0 {
+		return r.read()
+	}
+	p := r.ahead[0]
+	r.ahead, r.position = r.ahead[1:], p.position
+	return p.fields, p.err
+}
+
+// isLast reports whether only empty rows follow. It reads ahead to the next row that has a value.
+func (r *Rows) isLast() bool {
+	current := r.position
+	for more := len(r.ahead) == 0; more; {
+		r.breaks = nil
+		fields, err := r.read()
+		r.ahead = append(r.ahead, pending{r.position, cloned(fields), err})
+		more = err == nil && r.blank(fields)
+	}
+	r.position = current
+	return errors.Is(r.ahead[len(r.ahead)-1].err, io.EOF)
+}
+
+func cloned(fields []string) []string {
+	own := make([]string, len(fields))
+	for i, field := range fields {
+		own[i] = strings.Clone(field)
+	}
+	return own
+}
+
+// checkTotals refuses a last row that sums up the others. It reads the table again, because r may have
+// begun in the middle of it.
+func (r *Rows) checkTotals(last []string) error {
+	again, err := r.table.Rows(r.file, Place{})
+	if err != nil {
+		return err
+	}
+	var totals Totals
+	for previous := []string(nil); ; {
+		fields, err := again.read()
+		if err != nil { // the end, or a malformed row, which its own reader reports
+			break
+		}
+		if !again.blank(fields) {
+			totals.Add(previous)
+			previous = cloned(fields)
+		}
+	}
+	if err := totals.Check(last); err != nil {
+		return &ParseError{Line: r.Line(0), Err: err}
+	}
+	return nil
+}
+
+// blank reports whether a row has no value. A pair of quotes alone is a missing value.
+func (r *Rows) blank(fields []string) bool {
+	for _, f := range fields {
+		if strings.TrimSpace(f) != "" {
+			return false
+		}
+	}
+	return len(fields) > 1 || !r.quoted
+}
+
+// Line is the number of the line, from 1, in which a field of the last row begins.
+func (r *Rows) Line(field int) int { return r.lineOf(field) }
+
+// Place is where the last row begins, in a table that is read from its beginning.
+func (r *Rows) Place() Place { return r.text.Place(r.at) }

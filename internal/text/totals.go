@@ -1,0 +1,73 @@
+package text
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+)
+
+// totalNames are what a spreadsheet's last row is often called.
+var totalNames = []string{"total", "totals", "grand total", "sum", "gesamt", "summe", "somme", "suma", "totale"}
+
+// calledTotal reports whether a row looks like one of totals: it is called so, and has only numbers and gaps.
+func calledTotal(fields []string) bool {
+	return len(fields) > 1 && among(totalNames, strings.TrimSpace(fields[0])) &&
+		!slices.ContainsFunc(fields[1:], func(field string) bool { return strings.TrimSpace(field) != "" && !numeric(field) })
+}
+
+// Totals tells a spreadsheet's row of totals from a last row whose first cell is a category such as Total.
+type Totals struct {
+	names   []string // of totalNames that earlier rows begin with
+	columns []columnSum
+}
+
+type columnSum struct {
+	first, rest, magnitude float64 // the first number may be the column's name, such as a year
+	numbers, texts, gaps   int     // numbers counts those that are not 0
+}
+
+// Add takes a row above the last one. It may be the header.
+func (t *Totals) Add(fields []string) {
+	for k, field := range fields {
+		if k == len(t.columns) {
+			t.columns = append(t.columns, columnSum{})
+		}
+		c := &t.columns[k]
+		field = strings.TrimSpace(field)
+		switch v, _, ok := Float(field); {
+		case field == "":
+			c.gaps++
+		case !ok:
+			c.texts++
+		case v != 0 && v == v:
+			if c.numbers++; c.numbers == 1 && c.texts == 0 {
+				c.first = float64(v)
+			} else {
+				c.rest += float64(v)
+			}
+			c.magnitude += math.Abs(float64(v))
+		}
+		if k == 0 && among(totalNames, field) && !among(t.names, field) {
+			t.names = append(t.names, strings.Clone(field))
+		}
+	}
+}
+
+// Check returns an error if the last row holds totals. No earlier row has its name, and it either has the
+// sum of a column or leaves a column of texts empty that all other rows fill.
+func (t *Totals) Check(last []string) error {
+	if !calledTotal(last) || among(t.names, strings.TrimSpace(last[0])) {
+		return nil
+	}
+	for k := 1; k < min(len(last), len(t.columns)); k++ {
+		c, field := t.columns[k], strings.TrimSpace(last[k])
+		v, _, ok := Float(field)
+		near := func(sum float64) bool { return math.Abs(float64(v)-sum) <= 1e-3*c.magnitude } // cells may be rounded
+		if ok && v != 0 && c.numbers > 1 && (near(c.first+c.rest) || c.numbers > 2 && near(c.rest)) ||
+			field == "" && c.texts > 2 && c.numbers == 0 && c.gaps == 0 {
+			return fmt.Errorf("has totals (%s), not data: remove it", last[0])
+		}
+	}
+	return nil
+}

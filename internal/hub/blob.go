@@ -13,7 +13,8 @@ import (
 	"strings"
 )
 
-const incomplete = ".incomplete"
+// largestOverHTTP is the size of the largest file that the hub serves without its Xet protocol.
+const largestOverHTTP = 50e9
 
 var errDigest = errors.New("what arrived doesn't have the digest that the hub states, and was discarded: try again, or check the proxy")
 
@@ -28,7 +29,17 @@ func (d *download) blob(ctx context.Context, f remote) error {
 	if exists(path) && sizeOf(path) == f.size {
 		return nil
 	}
-	file, err := os.OpenFile(path+incomplete, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o666)
+	err = d.receive(ctx, f)
+	if !exists(path) || sizeOf(path) != f.size { // another host may have finished first, and removed this draft
+		return err
+	}
+	d.cache.removeDrafts(f.digest)
+	return nil
+}
+
+// receive completes this host's draft of a file, checks its digest and renames it to the blob.
+func (d *download) receive(ctx context.Context, f remote) error {
+	file, err := os.OpenFile(d.cache.draft(f.digest), os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o666)
 	if err != nil {
 		return err
 	}
@@ -43,6 +54,9 @@ func (d *download) blob(ctx context.Context, f remote) error {
 			err = p.complete(ctx, d.client)
 		}
 	}
+	if err == nil && sizeOf(file.Name()) > f.size { // a host with the same name has appended to it too
+		err = errDigest
+	}
 	if errors.Is(err, errDigest) {
 		os.Remove(file.Name())
 	}
@@ -52,7 +66,7 @@ func (d *download) blob(ctx context.Context, f remote) error {
 	if err := errors.Join(file.Sync(), file.Close()); err != nil {
 		return err
 	}
-	return os.Rename(file.Name(), path)
+	return os.Rename(file.Name(), d.cache.path("blobs", f.digest))
 }
 
 // partial is the beginning of a file, with the hash of that much.
@@ -107,6 +121,9 @@ func (p *partial) complete(ctx context.Context, c *client) error {
 		}
 		return err
 	})
+	if err != nil && ctx.Err() == nil && p.has == 0 && p.size > largestOverHTTP {
+		return fmt.Errorf("%w; the hub serves files above 50 GB only over Xet: fetch the model with hf download", err)
+	}
 	if err == nil && fmt.Sprintf("%x", p.hash.Sum(nil)) != p.digest {
 		return errDigest
 	}

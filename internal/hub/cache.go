@@ -2,6 +2,7 @@ package hub
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"os"
@@ -16,7 +17,7 @@ import (
 // cache is one model's part of huggingface_hub's cache:
 //
 //	models--OWNER--NAME/refs/REVISION            the commit
-//	                    blobs/DIGEST             a file's content; DIGEST.incomplete while it arrives
+//	                    blobs/DIGEST             a file's content; DIGEST.gorun-HOST.incomplete while it arrives
 //	                    snapshots/COMMIT/FILE    a link to its blob
 //	                    .no_exist/COMMIT/FILE    the commit is known to lack the file
 //	.locks/models--OWNER--NAME/DIGEST.lock
@@ -39,6 +40,24 @@ func (c cache) path(parts ...string) string {
 }
 
 func (c cache) snapshot(commit string) string { return c.path("snapshots", commit) }
+
+// draft returns the path that this host downloads a blob to. On Lustre, GPFS and some NFS mounts, flock
+// excludes only processes of the same host, so a draft is named after the host and the folder of its lock.
+func (c cache) draft(digest string) string {
+	host, _ := os.Hostname() // without a name, hosts share a draft, and the check of its size notices that
+	owner := sha256.Sum256([]byte(host + "\x00" + c.root))
+	return c.path("blobs", fmt.Sprintf("%s.gorun-%x.incomplete", digest, owner[:6]))
+}
+
+// removeDrafts removes all hosts' drafts of a blob that is complete.
+func (c cache) removeDrafts(digest string) {
+	entries, _ := os.ReadDir(c.path("blobs")) // a draft that stays only takes room
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), digest+".gorun-") {
+			os.Remove(c.path("blobs", e.Name()))
+		}
+	}
+}
 
 func exists(path string) bool {
 	_, err := os.Stat(path)

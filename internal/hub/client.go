@@ -18,11 +18,12 @@ import (
 type client struct {
 	settings
 	http *http.Client
+	say  func(format string, args ...any)
 }
 
-func newClient(s settings) *client {
+func newClient(s settings, say func(format string, args ...any)) *client {
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableCompression: true}
-	return &client{s, &http.Client{Transport: transport, CheckRedirect: func(next *http.Request, via []*http.Request) error {
+	return &client{settings: s, say: say, http: &http.Client{Transport: transport, CheckRedirect: func(next *http.Request, via []*http.Request) error {
 		// net/http would pass the token on to subdomains and to other ports.
 		if next.URL.Scheme != s.endpoint.Scheme || next.URL.Host != s.endpoint.Host {
 			next.Header.Del("Authorization")
@@ -42,6 +43,7 @@ func newClient(s settings) *client {
 type transient struct {
 	error
 	wait     time.Duration // that the hub asks for
+	limited  bool          // the hub's rate limit was reached
 	advanced bool          // the attempt got further than all before it
 }
 
@@ -50,6 +52,7 @@ var errFails = errors.New("the hub fails")
 
 // retry calls attempt until it succeeds, fails for good, or has failed too often in a row.
 func (c *client) retry(ctx context.Context, attempt func() error) error {
+	var waited time.Duration // at the hub's request
 	for failures := 1; ; failures++ {
 		err := attempt()
 		var t *transient
@@ -59,10 +62,15 @@ func (c *client) retry(ctx context.Context, attempt func() error) error {
 			return err
 		}
 		if t.advanced {
-			failures = 0
+			failures, waited = 0, 0
 		}
-		if failures >= c.attempts {
+		switch waited += t.wait; {
+		case t.limited && (failures >= c.attempts || waited > longestLimit):
+			return fmt.Errorf("%w at %s: %s", ErrRateLimit, c.endpoint.Host, c.higherLimit())
+		case failures >= c.attempts:
 			return fmt.Errorf("%w (%s: %w): try again, or check the network, HTTPS_PROXY and HF_ENDPOINT", errFails, c.endpoint.Host, t.error)
+		case t.limited && t.wait > interval:
+			c.say("%v: waiting %v; %s", ErrRateLimit, t.wait, c.higherLimit())
 		}
 		select {
 		case <-ctx.Done():
@@ -134,12 +142,13 @@ func (c *client) refusal(answer *http.Response) error {
 	status := fmt.Sprintf("%d %s", answer.StatusCode, http.StatusText(answer.StatusCode))
 	remedy := "set HF_TOKEN"
 	if c.token != "" {
-		remedy = "check that your token is valid and may read it"
+		remedy = "check that your token may read it and has not expired (hf auth login renews it)"
 	}
 	switch code, n := answer.Header.Get("X-Error-Code"), answer.StatusCode; {
-	case n == http.StatusTooManyRequests || n == http.StatusRequestTimeout || n >= 500:
-		seconds, _ := strconv.Atoi(answer.Header.Get("Retry-After"))
-		return &transient{error: errors.New(status), wait: time.Duration(min(seconds, 60)) * time.Second}
+	case n == http.StatusTooManyRequests:
+		return &transient{error: errors.New(status), limited: true, wait: max(retryAfter(answer.Header, time.Now()), windowEnd(answer.Header))}
+	case n == http.StatusRequestTimeout || n >= 500:
+		return &transient{error: errors.New(status), wait: min(retryAfter(answer.Header, time.Now()), time.Minute)}
 	case code == "GatedRepo":
 		return fmt.Errorf("it is gated: accept its terms on its page at %s, and %s", c.endpoint.Host, remedy)
 	case code == "RevisionNotFound":

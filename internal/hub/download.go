@@ -141,7 +141,7 @@ func (d *download) fetch(ctx context.Context, names []string) error {
 	var missing int64
 	for _, f := range files {
 		if blob := d.cache.path("blobs", f.digest); sizeOf(blob) != f.size {
-			missing += max(0, f.size-sizeOf(blob+incomplete))
+			missing += max(0, f.size-sizeOf(d.cache.draft(f.digest)))
 		}
 	}
 	if err := os.MkdirAll(d.cache.path("blobs"), 0o777); err != nil {

@@ -74,7 +74,8 @@ func find(ctx context.Context, m model, s settings, o Options) (string, error) {
 	if lacks == nil {
 		s.attempts = 1 // the weights can be used as they are
 	}
-	d := &download{cache: c, client: newClient(s), check: o.Check, progress: progress{w: o.Progress, model: m.id}}
+	d := &download{cache: c, check: o.Check, progress: progress{w: o.Progress, model: m.id}}
+	d.client = newClient(s, d.progress.say)
 	defer d.client.http.CloseIdleConnections()
 	commit, err := d.run(ctx)
 	if err != nil && lacks == nil && ctx.Err() == nil {

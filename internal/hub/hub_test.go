@@ -163,11 +163,34 @@ func TestWhatAKilledProcessLeft(t *testing.T) {
 		}
 		must(t, os.MkdirAll(h.cached("blobs"), 0o700))
 		left := c.left(h.files[weights.ModelFile])
-		must(t, os.WriteFile(h.cached("blobs", h.digest(weights.ModelFile)+incomplete), left, 0o600))
+		must(t, os.WriteFile(h.draft(weights.ModelFile), left, 0o600))
 		h.whole("me/tiny", first)
 		if h.count("GET /store/") != c.requests || (len(left) == 2000) != (h.count("GET /store/", "bytes=2000-") == 1) {
 			t.Errorf("%s: %q", name, h.requests)
 		}
+	}
+}
+
+// TestHostsWithoutSharedLocks has two caches share a model's folder but not their locks, as two hosts do
+// where flock is local. The second downloads the weights while the first is in the middle of doing so.
+func TestHostsWithoutSharedLocks(t *testing.T) {
+	h, other := newHub(t), t.TempDir()
+	must(t, os.MkdirAll(h.cached("blobs"), 0o700))
+	must(t, os.WriteFile(h.draft(weights.ModelFile), h.files[weights.ModelFile][:2000], 0o600))
+	must(t, os.Symlink(h.cached(), filepath.Join(other, filepath.Base(h.cached()))))
+	var begun atomic.Bool
+	h.fault = func(_ http.ResponseWriter, r *http.Request) bool {
+		if inStore(r) && !begun.Swap(true) {
+			env := map[string]string{"HF_HUB_CACHE": other, "HF_ENDPOINT": h.hub.URL, "HF_HOME": other}
+			if _, err := Find(t.Context(), "me/tiny", Options{Getenv: func(name string) string { return env[name] }}); err != nil {
+				t.Error(err)
+			}
+		}
+		return false
+	}
+	h.whole("me/tiny", first)
+	if drafts, _ := filepath.Glob(h.cached("blobs", "*.incomplete")); len(drafts) > 0 || h.count("GET /store/") != 2 {
+		t.Errorf("drafts %q are left after the requests %q", drafts, h.requests)
 	}
 }
 
@@ -229,7 +252,7 @@ func TestFailures(t *testing.T) {
 		h.fault = func(w http.ResponseWriter, r *http.Request) bool { return f(h, w, r) }
 		_, err := h.find("me/tiny")
 		wantError(t, err, want)
-		if exists(h.cached("refs", "main")) || sizeOf(h.cached("blobs", h.digest(weights.ModelFile)+incomplete)) > 0 {
+		if exists(h.cached("refs", "main")) || sizeOf(h.draft(weights.ModelFile)) > 0 {
 			t.Errorf("%s: the cache keeps the model", want)
 		}
 	}

@@ -3,6 +3,7 @@ package hub
 import (
 	"fmt"
 	"io"
+	"sync"
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/disk"
@@ -20,9 +21,12 @@ type progress struct {
 	model       string
 	done, total int64
 	began, told time.Time
+	writing     sync.Mutex // files are described concurrently
 }
 
 func (p *progress) say(format string, args ...any) {
+	p.writing.Lock()
+	defer p.writing.Unlock()
 	if p.w != nil {
 		fmt.Fprintf(p.w, "%s: %s\n", p.model, fmt.Sprintf(format, args...))
 	}

@@ -87,6 +87,10 @@ func (h *testHub) cached(parts ...string) string {
 	return filepath.Join(h.env["HF_HOME"], "hub", "models--me--tiny", filepath.Join(parts...))
 }
 
+func (h *testHub) draft(name string) string {
+	return cache{filepath.Join(h.env["HF_HOME"], "hub"), model{id: "me/tiny"}}.draft(h.digest(name))
+}
+
 func (h *testHub) digest(name string) string {
 	content := h.files[name]
 	if path.Ext(name) == ".safetensors" {

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/hub"
 	"github.com/gorun-ml/gorun/launcher"
 )
 
@@ -43,6 +44,9 @@ func refused(name string, err error) error {
 func statusOf(err error) int {
 	if is(err, syscall.EIO, syscall.ENOSPC, syscall.EDQUOT, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM) {
 		return control.StatusCheckpoint
+	}
+	if errors.Is(err, hub.ErrRateLimit) {
+		return control.StatusTemporary
 	}
 	return control.StatusUsage
 }

@@ -20,6 +20,7 @@ import (
 	"sync"
 
 	"github.com/gorun-ml/gorun/internal/family"
+	"github.com/gorun-ml/gorun/internal/hub"
 	"github.com/gorun-ml/gorun/internal/text/bom"
 	"github.com/gorun-ml/gorun/internal/weights"
 	"github.com/gorun-ml/gorun/worker"
@@ -68,7 +69,10 @@ func OpenContext(ctx context.Context, name string) (*File, error) {
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
-		return nil, worker.BadInput(errors.Join(err, f.Close()))
+		if err = errors.Join(err, f.Close()); errors.Is(err, hub.ErrRateLimit) {
+			return nil, err // a restart may succeed
+		}
+		return nil, worker.BadInput(err)
 	}
 	f.tokenizer = sync.OnceValues(f.readTokenizer)
 	return f, nil

@@ -1,0 +1,54 @@
+package hub
+
+import (
+	"errors"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// ErrRateLimit means that the hub kept refusing requests because there were too many. A later attempt may succeed.
+var ErrRateLimit = errors.New("the hub's rate limit is reached")
+
+// longestLimit is how long a request waits for the rate limit in total: two of the hub's five-minute windows.
+// It is shorter than stuck, so that the ranks that wait for this one don't give up first.
+const longestLimit = 11 * time.Minute
+
+// higherLimit tells the user how to avoid the rate limit.
+func (c *client) higherLimit() string {
+	if c.token == "" {
+		return "set HF_TOKEN for a higher limit"
+	}
+	return "let hosts share one HF_HOME, or download the model beforehand"
+}
+
+// retryAfter returns the wait that Retry-After asks for, in seconds or as a date.
+func retryAfter(h http.Header, now time.Time) time.Duration {
+	if at, err := http.ParseTime(h.Get("Retry-After")); err == nil {
+		return max(at.Sub(now), 0)
+	}
+	return seconds(h.Get("Retry-After"))
+}
+
+// windowEnd returns the time until all exhausted quotas are renewed. The RateLimit header lists quotas as
+// "api";r=0;t=55, where r is the number of remaining requests and t the seconds until the window ends.
+func windowEnd(h http.Header) (wait time.Duration) {
+	for quota := range strings.SplitSeq(strings.Join(h.Values("RateLimit"), ","), ",") {
+		fields := map[string]string{}
+		for field := range strings.SplitSeq(quota, ";") {
+			name, value, _ := strings.Cut(strings.TrimSpace(field), "=")
+			fields[name] = value
+		}
+		if fields["r"] == "0" && fields["t"] != "" {
+			wait = max(wait, seconds(fields["t"])+time.Second) // t is rounded down
+		}
+	}
+	return wait
+}
+
+// seconds parses a whole number of seconds. It returns 0 for any other text.
+func seconds(text string) time.Duration {
+	n, _ := strconv.ParseUint(text, 10, 31)
+	return time.Duration(n) * time.Second
+}

@@ -8,28 +8,49 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 )
 
-// askAWS asks for an interruption, which comes two minutes before, and for the advice to rebalance, which may come earlier.
+// askAWS asks for an interruption notice, which comes two minutes ahead, and for a rebalance recommendation.
 func askAWS(ctx context.Context, s *server) (notice string, err error) {
 	if s.token == "" {
 		if s.token, err = s.do(ctx, http.MethodPut, "/latest/api/token", "X-aws-ec2-metadata-token-ttl-seconds", "21600"); err != nil {
 			return "", fmt.Errorf("%w; a container needs the instance's hop limit to be 2", err)
 		}
 	}
-	for _, e := range []struct{ path, means string }{
-		{"spot/instance-action", "interrupts this spot instance"},
-		{"events/recommendations/rebalance", "expects to interrupt this spot instance"},
-	} {
-		switch _, err := s.do(ctx, http.MethodGet, "/latest/meta-data/"+e.path, "X-aws-ec2-metadata-token", s.token); {
-		case err == nil:
-			return e.means, nil
-		case !errors.Is(err, errAbsent):
+	entry := func(path string) (text string, found bool, err error) {
+		text, err = s.do(ctx, http.MethodGet, "/latest/meta-data/"+path, "X-aws-ec2-metadata-token", s.token)
+		if errors.Is(err, errAbsent) {
+			return "", false, nil
+		} else if err != nil {
 			s.token = "" // it may have expired
-			return "", err
 		}
+		return text, err == nil, err
 	}
-	return "", nil
+	if _, found, err := entry("spot/instance-action"); found {
+		return "interrupts this spot instance", nil
+	} else if err != nil {
+		return "", err
+	}
+	advice, found, err := entry("events/recommendations/rebalance")
+	if !found || s.isStanding(advice) {
+		return "", err
+	}
+	return "expects to interrupt this spot instance", nil
+}
+
+// isStanding reports whether a rebalance recommendation is older than the job, and warns once if so.
+// The entry stays for as long as the instance lives, which may be hours, and would stop every new job on it.
+func (s *server) isStanding(advice string) bool {
+	var r struct{ NoticeTime time.Time }
+	if json.Unmarshal([]byte(advice), &r) != nil || r.NoticeTime.IsZero() || !r.NoticeTime.Before(s.began.Truncate(time.Second)) {
+		return false
+	}
+	if !r.NoticeTime.Equal(s.standing) {
+		s.standing = r.NoticeTime
+		s.warn("--spot: AWS recommended a rebalance at " + r.NoticeTime.Format(time.RFC3339) + ", before this job started: running until an interruption notice comes")
+	}
+	return true
 }
 
 // askGoogle asks for a preemption, and for maintenance that the machine doesn't live through, as those with GPUs don't.
@@ -48,6 +69,9 @@ func askGoogle(ctx context.Context, s *server) (notice string, err error) {
 	return "", err
 }
 
+// azureEnablesWithin bounds the first request for scheduled events, which enables them and may take two minutes.
+const azureEnablesWithin = 150 * time.Second
+
 // askAzure asks for scheduled events. They are those of a whole scale set, and a machine lives through a Freeze.
 func askAzure(ctx context.Context, s *server) (notice string, err error) {
 	if s.name == "" {
@@ -55,10 +79,14 @@ func askAzure(ctx context.Context, s *server) (notice string, err error) {
 			return "", err
 		}
 	}
+	if !s.enabled {
+		s.client.Timeout = azureEnablesWithin
+	}
 	text, err := s.do(ctx, http.MethodGet, "/metadata/scheduledevents?api-version=2020-07-01", "Metadata", "true")
 	if err != nil {
 		return "", err
 	}
+	s.enabled, s.client.Timeout = true, answerWithin
 	var scheduled struct {
 		Events []struct {
 			EventType string

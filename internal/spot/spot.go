@@ -16,6 +16,9 @@ import (
 // Every is the time between two questions. The shortest notice, Google's and Azure's, is 30 s.
 const Every = time.Second
 
+// answerWithin bounds a request to a metadata server.
+const answerWithin = 5 * time.Second
+
 // Cloud is the metadata server of the cloud that a machine is on.
 type Cloud struct {
 	Name string
@@ -59,7 +62,8 @@ func Find(lookup func(name string) (string, bool), read func(path string) ([]byt
 func (c Cloud) Wait(ctx context.Context, every time.Duration, warn func(line string)) string {
 	const patience = 3
 	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	s := &server{url: c.URL, client: http.Client{Transport: new(http.Transport), Timeout: 5 * time.Second, CheckRedirect: stay}} // by no proxy
+	s := &server{url: c.URL, warn: warn, began: time.Now()}
+	s.client = http.Client{Transport: new(http.Transport), Timeout: answerWithin, CheckRedirect: stay} // without a proxy
 	defer s.client.CloseIdleConnections()
 	for failed, warned := 0, false; ; {
 		notice, err := c.ask(ctx, s)
@@ -87,8 +91,13 @@ func (c Cloud) Wait(ctx context.Context, every time.Duration, warn func(line str
 type server struct {
 	url    string
 	client http.Client
-	token  string // of AWS's session
-	name   string // of the machine, on Azure
+	warn   func(line string)
+	began  time.Time // of the first request
+
+	token    string    // of AWS's session
+	standing time.Time // of the rebalance recommendation that was ignored
+	name     string    // of the machine, on Azure
+	enabled  bool      // Azure has answered a request for scheduled events
 }
 
 // errAbsent is an entry that the server doesn't have.

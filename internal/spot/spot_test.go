@@ -55,7 +55,7 @@ func TestNotices(t *testing.T) {
 	}
 	for _, c := range []struct{ variable, entry, answer, want string }{
 		{aws, "instance-action", `{"action":"terminate"}`, "AWS interrupts"},
-		{aws, "rebalance", `{"noticeTime":"2026-01-01T00:00:00Z"}`, "AWS expects"},
+		{aws, "rebalance", `{"noticeTime":"2999-01-01T00:00:00Z"}`, "AWS expects"},
 		{google, "preempted", "TRUE", "Google Cloud preempts"},
 		{google, "maintenance-event", "TERMINATE_ON_HOST_MAINTENANCE", "Google Cloud stops"},
 		{azure, "scheduledevents", `{"Events":[{"EventType":"Preempt","Resources":["set_1"]}]}`, "Azure has scheduled the event Preempt"},
@@ -87,6 +87,27 @@ func TestNotices(t *testing.T) {
 		}
 		cancel()
 		server.Close()
+	}
+}
+
+func TestOldRebalanceRecommendationIsIgnored(t *testing.T) {
+	var asked atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch entry := path.Base(r.URL.Path); {
+		case entry == "rebalance":
+			io.WriteString(w, `{"noticeTime":"2020-01-01T00:00:00Z"}`)
+		case entry == "instance-action" && asked.Add(1) < 5:
+			http.NotFound(w, r)
+		default:
+			io.WriteString(w, "{}")
+		}
+	}))
+	defer server.Close()
+	cloud, _ := Find(only("AWS_EC2_METADATA_SERVICE_ENDPOINT", server.URL), noFile)
+	var warnings []string
+	got := cloud.Wait(t.Context(), 0, func(line string) { warnings = append(warnings, line) })
+	if !strings.HasPrefix(got, "AWS interrupts") || len(warnings) != 1 || !strings.Contains(warnings[0], "2020-01-01") {
+		t.Errorf("notice %q after the warnings %q, want the interruption after one warning", got, warnings)
 	}
 }
 

@@ -40,6 +40,9 @@ func (h node) ranks(n *Nodes) (err error) {
 		n.Count = 0
 		return nil
 	}
+	if isMasterPod(h.env) && len(h.Names) > 0 {
+		h.env["MASTER_ADDR"] = h.Names[0] // the name by which the workers know the job
+	}
 	n.Index, err = h.index("RANK", "NODE_RANK")
 	return cmp.Or(err, h.master("", n))
 }
@@ -78,7 +81,7 @@ func (h node) cluster(variable string, n *Nodes) error {
 		}
 		all = append(all, spec.Cluster[k]...)
 	}
-	n.Count = len(all)
+	n.Count, n.NoRestarts = len(all), variable == "CLUSTER_SPEC"
 	return n.at(variable, all[0])
 }
 
@@ -96,6 +99,7 @@ func (h node) sageMaker(n *Nodes) error {
 	if n.Count, n.Index = len(r.Hosts), slices.Index(r.Hosts, r.Current); n.Index < 0 {
 		return fmt.Errorf("the current host, %q, is none of them", r.Current)
 	}
+	n.NoRestarts = true
 	return n.at("the list of hosts", r.Hosts[0])
 }
 

@@ -39,6 +39,10 @@ type Nodes struct {
 	Slots   int    // ranks of each; 0 where the platform doesn't say
 	ID      string // that the platform has given the job; "" for none
 	KeyFile string // "" for none
+
+	// NoRestarts is set where a node's exit with status 75 fails the whole job, instead of restarting the
+	// node: on SageMaker and Vertex AI.
+	NoRestarts bool
 }
 
 // Name is what tells the job from others.

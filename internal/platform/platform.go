@@ -151,9 +151,16 @@ func instances(env map[string]string) int {
 // ranked is the number of ranks that find each other by WORLD_SIZE and the address of another
 // host. On one host, the variables may be left from something else.
 func ranked(env map[string]string) int {
-	master := env["MASTER_ADDR"]
-	if ip := net.ParseIP(master); master == "" || master == "localhost" || ip != nil && ip.IsLoopback() {
+	if master := env["MASTER_ADDR"]; master == "" || isLoopback(master) && !isMasterPod(env) {
 		return 0
 	}
 	return most(env["WORLD_SIZE"])
+}
+
+func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
+
+// isMasterPod recognizes the master of the older PyTorchJob. Its MASTER_ADDR is localhost, and the workers
+// get the pod's name. A launcher that starts several ranks in one pod also sets LOCAL_RANK.
+func isMasterPod(env map[string]string) bool {
+	return env["KUBERNETES_SERVICE_HOST"] != "" && env["RANK"] == "0" && env["LOCAL_RANK"] == "" && isLoopback(env["MASTER_ADDR"])
 }

@@ -94,6 +94,10 @@ func (c *command) arrive(cmd *cobra.Command, nodes platform.Nodes) (err error) {
 // leaveWithin is how long a node's ranks may take to leave or save where the platform sets no deadline.
 const leaveWithin = 10 * time.Minute
 
+// replacedWithin is how long a node waits for node 0 to return where giving up would fail the whole job.
+// Such a platform either moves node 0 to another machine or ends the job itself.
+const replacedWithin = time.Hour
+
 // follow runs ranks for node 0. The first signal has them leave before the platform's deadline; the second ends them.
 func (c *command) follow(cmd *cobra.Command, a reach.Arrival) error {
 	self, err := os.Executable()
@@ -119,6 +123,9 @@ func (c *command) follow(cmd *cobra.Command, a reach.Arrival) error {
 		kill()
 	})
 	n := reach.Node{Arrival: a, Agent: append([]string{self}, jobAgent...), Start: c.startWithin(cmd), Return: c.options.ElasticTimeout}
+	if a.Nodes.NoRestarts && !cmd.Flags().Changed("elastic-timeout") {
+		n.Return = replacedWithin
+	}
 	c.options.Verdict = "" // which is node 0's to write, maybe to the same file
 	return n.Serve(ctx, leave)
 }

@@ -88,6 +88,25 @@ func TestANodeWaitsForItsPredecessorToGo(t *testing.T) {
 	}
 }
 
+func TestLeavingSucceedsWherePlatformsDontRestartNodes(t *testing.T) {
+	for _, arrived := range []bool{true, false} {
+		l, n := lobbyOf(t, 2, "")
+		n.Nodes.NoRestarts = true
+		leave, ask := context.WithCancel(t.Context())
+		if !arrived {
+			ask()
+		}
+		ended := served(leave, n)
+		if arrived {
+			gathered(t, l)
+		}
+		ask()
+		if err := <-ended; err != nil {
+			t.Errorf("arrived %v: %v, want success", arrived, err)
+		}
+	}
+}
+
 func TestNodesDontWaitForEverForNodeZeroToReturn(t *testing.T) {
 	l, n := lobbyOf(t, 2, "read -r _; echo "+Ready+"; read -r _")
 	ended := served(t.Context(), n)

@@ -24,6 +24,9 @@ const knockEvery = 200 * time.Millisecond
 // errGone means that the connection to node 0 has ended before the job.
 var errGone = errors.New("node-0 is gone")
 
+// errLeaves means that this node was asked to leave before node 0 let it in.
+var errLeaves = errors.New("the node leaves")
+
 // Node is any node but the first: it runs the job agents that node 0 asks for.
 type Node struct {
 	Arrival
@@ -34,11 +37,13 @@ type Node struct {
 
 // Serve returns when the job has ended: nil if it went well, and else a words.Refusal with its status.
 // When leave ends, the ranks leave this node after a step that all complete. When ctx ends, they are
-// killed. ctx ends leave too.
+// killed. ctx ends leave too. A node that has left returns status 75, or nil if the platform does not restart nodes.
 func (n Node) Serve(ctx, leave context.Context) error {
 	for within, again := n.Start, false; ; within, again = n.Return, true {
 		l, answer, err := n.arrive(leave, within, again)
-		if err != nil {
+		if errors.Is(err, errLeaves) {
+			return n.left(leave)
+		} else if err != nil {
 			return err
 		}
 		if answer.Kind == kindOver {
@@ -69,9 +74,15 @@ func verdict(over message) error {
 	return &words.Refusal{Status: over.Status, Text: fmt.Sprintf("the job has ended with status %d: %s", over.Status, words.Line(over.Text))}
 }
 
-// left is how a node ends that was asked to. Its work is not done, so that the platform is to start it again.
+// left returns the result of a node that was asked to leave. Status 75 asks the platform to restart the node.
+// Where that status would fail the job, which continues on the other nodes, the result is success.
 func (n Node) left(leave context.Context) error {
-	return &words.Refusal{Status: control.StatusTemporary, Text: fmt.Sprintf("%s has left the job: %v", n.name(), context.Cause(leave))}
+	text := fmt.Sprintf("%s has left the job: %v", n.name(), context.Cause(leave))
+	if n.Nodes.NoRestarts {
+		n.Warn(text + "; exiting with status 0, because any other would fail the whole job on this platform")
+		return nil
+	}
+	return &words.Refusal{Status: control.StatusTemporary, Text: text}
 }
 
 // arrive dials node 0 until it is let in. A node that comes again outlasts a refusal, because the
@@ -99,7 +110,7 @@ func (n Node) arrive(leave context.Context, within time.Duration, again bool) (*
 		cancel()
 		switch {
 		case leave.Err() != nil:
-			return nil, message{}, n.left(leave)
+			return nil, message{}, errLeaves
 		case ctx.Err() != nil:
 			flag := map[bool]string{false: "--start-timeout", true: "--elastic-timeout"}[again]
 			return nil, message{}, &words.Refusal{Status: control.StatusTemporary, Text: fmt.Sprintf(

@@ -41,7 +41,13 @@ func kubeServeCommand() *cobra.Command {
 			if err := readServeFlags(&s); err != nil {
 				return err
 			}
-			return writeManifests(cmd, s.Objects)
+			if err := writeManifests(cmd, s.Objects); err != nil {
+				return err
+			}
+			for _, line := range s.Notes() {
+				fmt.Fprintln(cmd.ErrOrStderr(), "gorun: note: "+line)
+			}
+			return nil
 		},
 	}
 	f := cmd.Flags()

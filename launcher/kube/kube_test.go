@@ -80,6 +80,23 @@ func TestManifests(t *testing.T) {
 	}
 }
 
+func TestAzureIdentityLabel(t *testing.T) {
+	for i, c := range []struct {
+		described
+		want bool
+	}{
+		{with(digits(), func(j *Training) { j.Account, j.Flags = "a", []string{"--checkpoint=az://runs@account/x"} }), true},
+		{with(digits(), func(j *Training) { j.Account, j.Spot = "a", "aks" }), true},
+		{with(server(), func(s *Serving) { s.Account, s.Args = "a", []string{"--keep=az://kept@account"} }), true},
+		{with(digits(), func(j *Training) { j.Account, j.Flags = "a", []string{"--checkpoint=s3://runs/x"} }), false},
+		{with(digits(), func(j *Training) { j.Spot = "aks" }), false},
+	} {
+		if got := bytes.Contains(written(t, c), []byte(`        azure.workload.identity/use: "true"`)); got != c.want {
+			t.Errorf("case %d: pods have the label: %v, want %v", i, got, c.want)
+		}
+	}
+}
+
 func TestRefusals(t *testing.T) {
 	job := func(change func(*Training)) described { return with(digits(), change) }
 	kept := func(folder string, volumes ...string) described {
@@ -125,6 +142,8 @@ func TestRefusals(t *testing.T) {
 		{with(server(), func(s *Serving) { s.Least = 5 }), "--max-replicas"},
 		{with(server(), func(s *Serving) { s.Grace = 5 * time.Second }), "--grace"},
 		{with(server(), func(s *Serving) { s.Kind, s.TLS = KServe, true }), "without TLS"},
+		{with(server(), func(s *Serving) { s.Kind, s.Volumes = KServe, []string{"a:/tmp"} }), "Knative reserves /tmp"},
+		{with(server(), func(s *Serving) { s.Kind, s.Env = KServe, []string{"K_SERVICE=a"} }), "Knative sets it"},
 	} {
 		if _, err := c.Objects(); err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "\n") {
 			t.Errorf("case %d: %v, want one line with %q", i, err, c.want)

@@ -44,6 +44,8 @@ const (
 	instanceLabel  = "app.kubernetes.io/instance"
 	componentLabel = "app.kubernetes.io/component"
 	managerLabel   = "app.kubernetes.io/managed-by"
+
+	azureIdentityLabel = "azure.workload.identity/use"
 )
 
 // workload is a Pod that was checked, and has its name.
@@ -77,6 +79,15 @@ func newWorkload(p Pod, component string, taken ...string) (w workload, err erro
 	w.Grace = cmp.Or(p.Grace, spots[p.Spot].grace, defaultGrace).Round(time.Second)
 	w.placing, err = p.placement()
 	return w, err
+}
+
+// useAzureIdentity adds the label without which AKS gives a pod no identity, if the workload has a service
+// account and shows that it runs on Azure. gorun's flags are passed in, as Pod has only the program's.
+func (w workload) useAzureIdentity(flags ...string) {
+	inAzure := func(arg string) bool { return strings.Contains(arg, "az://") || strings.Contains(arg, ".azurecr.io/") }
+	if w.Account != "" && (w.Spot == "aks" || slices.ContainsFunc(slices.Concat(flags, w.Args, w.Env, []string{w.Image}), inAzure)) {
+		w.labels[azureIdentityLabel] = cmp.Or(w.labels[azureIdentityLabel], any(text("true")))
+	}
 }
 
 func (p Pod) check() error {

@@ -3,7 +3,6 @@ package kube
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -45,6 +44,9 @@ func (s Serving) Objects() ([]Object, error) {
 	} else {
 		s.Name = cmp.Or(s.Name, name+mark(s.Model))
 	}
+	if s.Kind == KServe {
+		s.Grace = cmp.Or(s.Grace, spots[s.Spot].grace, kserveGrace)
+	}
 	w, err := newWorkload(s.Pod, "serving", "/usr/local/bin", "/models/"+s.Model)
 	if err == nil {
 		err = s.check(w.Grace)
@@ -52,9 +54,11 @@ func (s Serving) Objects() ([]Object, error) {
 	if err != nil {
 		return nil, err
 	}
+	w.useAzureIdentity()
 	w.Args = slices.Concat([]string{"--grace=" + (w.Grace - ending).String()}, s.Args)
 	if s.Kind == KServe {
-		return append(w.hidden(), s.inferenceService(w)), nil
+		service, err := s.inferenceService(w)
+		return append(w.hidden(), service), err
 	}
 	return append(w.hidden(), s.deployment(w)...), nil
 }
@@ -145,11 +149,4 @@ func (s Serving) deployment(w workload) []Object {
 			"target": Object{"type": "AverageValue", "averageValue": strconv.Itoa(s.Waiting)},
 		}}},
 	}))
-}
-
-// inferenceService leaves routing and scaling to KServe.
-func (s Serving) inferenceService(w workload) Object {
-	predictor := w.spec(s.container("kserve-container", Object{"containerPort": servingPort, "protocol": "TCP"}), nil)
-	maps.Copy(predictor, Object{"minReplicas": s.Least, "maxReplicas": s.Most, "annotations": s.scraped()})
-	return w.object("serving.kserve.io/v1beta1", "InferenceService", s.Name).with("spec", Object{"predictor": predictor})
 }

@@ -66,6 +66,7 @@ func (t Training) Objects() ([]Object, error) {
 		return nil, fmt.Errorf("--checkpoint %s: no volume that can be written holds this folder, so that it would be lost with the pod: "+
 			"name an object store, or a folder of a claim, as in --volume CLAIM:/runs --checkpoint /runs/digits", t.Checkpoint)
 	}
+	w.useAzureIdentity(t.Flags...)
 	objects := w.hidden()
 	if t.KeySecret == "" {
 		t.KeySecret = t.Name + "-key"

@@ -15,7 +15,7 @@ spec:
     automountServiceAccountToken: false
     containers:
       - args:
-          - "--grace=54s"
+          - "--grace=24s"
         image: "ghcr.io/me/digits:2"
         livenessProbe:
           failureThreshold: 6
@@ -45,16 +45,12 @@ spec:
           capabilities:
             drop:
               - ALL
+          runAsGroup: 65532
+          runAsNonRoot: true
+          runAsUser: 65532
+          seccompProfile:
+            type: RuntimeDefault
         terminationMessagePolicy: FallbackToLogsOnError
     enableServiceLinks: false
     maxReplicas: 4
     minReplicas: 0
-    securityContext:
-      fsGroup: 65532
-      fsGroupChangePolicy: OnRootMismatch
-      runAsGroup: 65532
-      runAsNonRoot: true
-      runAsUser: 65532
-      seccompProfile:
-        type: RuntimeDefault
-    terminationGracePeriodSeconds: 60

@@ -26,20 +26,27 @@ const mostAnswer = 8 << 20
 type server struct {
 	base                  url.URL // without credentials
 	token, user, password string
+	workspace             string
 	client                *http.Client
 }
 
 // newServer reads MLflow's variables. Its errors never quote the URI, which may have a password.
 func newServer(variable func(string) string) (*server, error) {
 	u, err := url.Parse(variable("MLFLOW_TRACKING_URI"))
+	if err == nil && u.Scheme == "azureml" { // Azure ML serves the same API there, to the job's MLFLOW_TRACKING_TOKEN
+		u.Scheme = "https"
+	}
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
 		return nil, errors.New("gorun logs only to a server: want http://HOST:PORT or https://HOST")
+	}
+	if signed, _ := strconv.ParseBool(variable("MLFLOW_TRACKING_AWS_SIGV4")); signed || variable("MLFLOW_TRACKING_AUTH") != "" {
+		return nil, errors.New("gorun supports neither MLFLOW_TRACKING_AWS_SIGV4 nor MLFLOW_TRACKING_AUTH: use a token, a password or a client certificate")
 	}
 	password, _ := u.User.Password()
 	s := &server{
 		base:  url.URL{Scheme: u.Scheme, Host: u.Host, Path: strings.TrimRight(u.Path, "/")},
-		token: variable("MLFLOW_TRACKING_TOKEN"),
-		user:  cmp.Or(variable("MLFLOW_TRACKING_USERNAME"), u.User.Username()), password: cmp.Or(variable("MLFLOW_TRACKING_PASSWORD"), password),
+		token: variable("MLFLOW_TRACKING_TOKEN"), workspace: variable("MLFLOW_WORKSPACE"),
+		user: cmp.Or(variable("MLFLOW_TRACKING_USERNAME"), u.User.Username()), password: cmp.Or(variable("MLFLOW_TRACKING_PASSWORD"), password),
 	}
 	transport := http.DefaultTransport.(*http.Transport).Clone() // the default is one
 	insecure, _ := strconv.ParseBool(variable("MLFLOW_TRACKING_INSECURE_TLS"))
@@ -50,6 +57,16 @@ func newServer(variable func(string) string) (*server, error) {
 		if err != nil || !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(pem) {
 			return nil, fmt.Errorf("MLFLOW_TRACKING_SERVER_CERT_PATH=%s: want a file of certificates in PEM", path)
 		}
+	}
+	if path := variable("MLFLOW_TRACKING_CLIENT_CERT_PATH"); path != "" {
+		load := func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { // for each connection, as it may be renewed
+			certificate, err := tls.LoadX509KeyPair(path, path)
+			return &certificate, err
+		}
+		if _, err := load(nil); err != nil {
+			return nil, fmt.Errorf("MLFLOW_TRACKING_CLIENT_CERT_PATH=%s: want one PEM file with a certificate and its key", path)
+		}
+		transport.TLSClientConfig.GetClientCertificate = load
 	}
 	// A redirect would turn a POST into a GET, and mostly leads to a page for logging in.
 	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
@@ -120,6 +137,9 @@ func (s *server) do(req *http.Request, answer any) error {
 		req.SetBasicAuth(s.user, s.password)
 	case s.token != "":
 		req.Header.Set("Authorization", "Bearer "+s.token)
+	}
+	if s.workspace != "" {
+		req.Header.Set("X-MLFLOW-WORKSPACE", s.workspace)
 	}
 	resp, err := s.client.Do(req)
 	if err != nil {

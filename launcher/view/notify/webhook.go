@@ -3,13 +3,11 @@ package notify
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
 	"regexp"
-	"strings"
 )
 
 var scheme = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9+.-]*://`)
@@ -27,12 +25,8 @@ func (w webhook) check() error {
 	return nil
 }
 
-// markup escapes what Slack and its like read as links and mentions.
-var markup = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
-
 func (w webhook) send(ctx context.Context, m letter) error {
-	_, text := m.headline()
-	body, err := json.Marshal(m.saying(markup.Replace(text)))
+	body, err := w.body(m)
 	if err != nil {
 		return final{err}
 	}
@@ -59,6 +53,8 @@ func (w webhook) send(ctx context.Context, m letter) error {
 		return nil
 	case code/100 == 5, code == http.StatusTooManyRequests, code == http.StatusRequestTimeout:
 		return err
+	case code == http.StatusBadRequest:
+		return final{fmt.Errorf("%w: it may expect another format: name a command that converts the JSON", err)}
 	}
 	return final{fmt.Errorf("%w: check the address", err)}
 }

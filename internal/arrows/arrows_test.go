@@ -204,6 +204,7 @@ var outside = rules{
 	"github.com/coreos/go-oidc":       {"serving/server", "internal/deployment"},
 	"go.opentelemetry.io/":            {"launcher/view/otel"},
 	"github.com/ardanlabs/jinja":      {"serving/chat"},
+	"golang.org/x/image/":             {"worker/data/images"},
 	"oras.land/":                      {"serving/registry"},
 	// launcher/gorun, serving/follow and serving/promotion: their tests, which run a registry.
 	"github.com/google/go-containerregistry": {"serving/registry", "serving/image", "serving/follow", "serving/promotion", "launcher/gorun", "internal/deployment"},
@@ -211,7 +212,7 @@ var outside = rules{
 
 // entries are the files outside of main packages that may read the environment and end the
 // process.
-var entries = []string{"internal/mirror/environment.go", "internal/platform/environment.go", "learn/table/environment.go", "worker/main.go", "worker/dist/job.go", "worker/pretrained/environment.go"}
+var entries = []string{"internal/mirror/environment.go", "internal/platform/environment.go", "learn/table/environment.go", "worker/data/images/environment.go", "worker/main.go", "worker/dist/job.go", "worker/pretrained/environment.go"}
 
 // TestLayout reads every Go file of the module, whatever it is built for.
 func TestLayout(t *testing.T) {

@@ -60,7 +60,7 @@ func (s *Set) Row(sample int, inputs ...[]float32) error {
 		return mismatch{fmt.Errorf("the model has %d inputs, the data set %d columns", len(inputs), len(s.columns))}
 	}
 	if sample < 0 || sample >= s.n {
-		return fmt.Errorf("there are %d samples in the data set", s.n)
+		return mismatch{fmt.Errorf("there are %d samples in the data set", s.n)}
 	}
 	at := s.number(sample)
 	for k, c := range s.columns {

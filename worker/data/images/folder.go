@@ -5,18 +5,13 @@
 //	folder, err := images.Open("pictures", images.Options{Width: 64, Height: 64})
 //	set, err := data.New(data.Divide(folder.Pixels(), 255), folder.Classes)
 //
-// A picture is decoded when it is read, which readers do in the background: only names are kept in
-// memory. Files are PNG, JPEG or GIF.
+// An image is decoded when it is read, which readers do in the background: only names are kept in
+// memory. Files are PNG, JPEG, GIF, WebP, BMP or TIFF, and are turned as their EXIF orientation says.
 package images
 
 import (
-	"bufio"
-	"errors"
 	"fmt"
-	"image"
-	_ "image/gif" // the formats that image.Decode knows
-	_ "image/jpeg"
-	_ "image/png"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -41,11 +36,11 @@ type Folder struct {
 	options Options
 }
 
-// suffixes of the files that are pictures.
-var suffixes = []string{".png", ".jpg", ".jpeg", ".gif"}
+// Open lists the images in the class folders of a folder and in their subfolders, in the order of their names.
+// It counts all other files in a warning on standard error, except hidden ones.
+func Open(path string, o Options) (*Folder, error) { return open(path, o, warnings()) }
 
-// Open lists the pictures in the folders of a folder, in the order of their names.
-func Open(path string, o Options) (*Folder, error) {
+func open(path string, o Options, warnings io.Writer) (*Folder, error) {
 	if o.Width < 1 || o.Height < 1 {
 		return nil, fmt.Errorf("data folder %s: pictures of %d × %d pixels: want at least 1 × 1", path, o.Width, o.Height)
 	}
@@ -54,66 +49,44 @@ func Open(path string, o Options) (*Folder, error) {
 		return nil, fmt.Errorf("data folder %s: %w", path, err)
 	}
 	path = local
+	entries, err := list(path)
+	if err != nil {
+		return nil, err
+	}
+	root, err := os.Stat(path)
+	if err != nil {
+		return nil, fmt.Errorf("data folder %s: %w", path, bare(err))
+	}
+	var found listing
 	names := o.Names
-	if len(names) == 0 {
-		entries, err := list(path)
-		if err != nil {
-			return nil, err
-		}
-		for _, e := range entries {
-			if e.IsDir() && !litter(e.Name()) {
-				names = append(names, e.Name())
-			}
+	for _, e := range entries {
+		if !e.folder {
+			found.skipped = append(found.skipped, filepath.Join(path, e.name))
+		} else if len(o.Names) == 0 {
+			names = append(names, e.name)
 		}
 	}
 	if len(names) == 0 {
 		return nil, fmt.Errorf("data folder %s: has no folders: put the pictures of each class into one", path)
 	}
-	f := &Folder{options: o}
 	var classes []string
 	for _, name := range names {
-		entries, err := list(filepath.Join(path, name))
-		if err != nil {
+		if err := found.walk(filepath.Join(path, name), []os.FileInfo{root}); err != nil {
 			return nil, err
 		}
-		before := len(classes)
-		for _, e := range entries {
-			if !e.IsDir() && !litter(e.Name()) && slices.Contains(suffixes, strings.ToLower(filepath.Ext(e.Name()))) {
-				f.Files = append(f.Files, filepath.Join(path, name, e.Name()))
-				classes = append(classes, name)
-			}
-		}
-		if len(classes) == before {
+		if len(found.images) == len(classes) {
 			return nil, fmt.Errorf("data folder %s: has no pictures (%s)", filepath.Join(path, name), strings.Join(suffixes, ", "))
 		}
+		classes = append(classes, slices.Repeat([]string{name}, len(found.images)-len(classes))...)
 	}
+	f := &Folder{Files: found.images, options: o}
 	if f.Classes, _, err = data.NewClasses(classes, names); err != nil {
 		return nil, fmt.Errorf("data folder %s: %w", path, err)
 	}
+	if len(found.skipped) > 0 {
+		fmt.Fprintln(warnings, found.warning(path))
+	}
 	return f, nil
-}
-
-// litter says whether a name is of what systems leave beside pictures: macOS puts ._cat.png beside
-// cat.png, and __MACOSX into archives.
-func litter(name string) bool {
-	return strings.HasPrefix(name, ".") || name == "__MACOSX" || name == "@eaDir"
-}
-
-func list(path string) ([]os.DirEntry, error) {
-	entries, err := os.ReadDir(path)
-	if err != nil {
-		return nil, fmt.Errorf("data folder %s: %w", path, bare(err))
-	}
-	return entries, nil
-}
-
-// bare is err without a path, which stands before it.
-func bare(err error) error {
-	var p *os.PathError
-	if errors.As(err, &p) {
-		return p.Err
-	}
-	return err
 }
 
 // Shape is how the pixels of a picture lie in a row.
@@ -138,38 +111,4 @@ func (p pixels) Width() int {
 	return s.Channels * s.Height * s.Width
 }
 
-func (p pixels) Read(sample int, to []float32) error {
-	path := p.Files[sample]
-	file, err := os.Open(path)
-	if err != nil {
-		return fmt.Errorf("data file %s: %w", path, bare(err))
-	}
-	defer file.Close()
-	picture, err := decode(file)
-	if err != nil {
-		return fmt.Errorf("data file %s: %w: replace it, or remove it", path, err)
-	}
-	cover(to, p.Shape(), picture)
-	return nil
-}
-
-// mostPixels bounds the memory that a header can ask for.
-const mostPixels = 1 << 28
-
-func decode(file *os.File) (image.Image, error) {
-	config, _, err := image.DecodeConfig(bufio.NewReader(file))
-	if err != nil {
-		return nil, fmt.Errorf("is no picture that can be read: %w", err)
-	}
-	if config.Width < 1 || config.Height < 1 || config.Width > mostPixels/config.Height {
-		return nil, fmt.Errorf("has %d × %d pixels: want 1 to %d", config.Width, config.Height, mostPixels)
-	}
-	if _, err := file.Seek(0, 0); err != nil {
-		return nil, bare(err)
-	}
-	picture, _, err := image.Decode(bufio.NewReader(file))
-	if err != nil {
-		return nil, fmt.Errorf("is damaged: %w", err)
-	}
-	return picture, nil
-}
+func (p pixels) Read(sample int, to []float32) error { return read(to, p.Shape(), p.Files[sample]) }

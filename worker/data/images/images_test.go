@@ -3,6 +3,7 @@ package images
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"image"
 	"image/color"
@@ -184,16 +185,19 @@ func TestRefuses(t *testing.T) {
 	huge := slices.Clone(whole)
 	copy(huge[16:], []byte{0x7f, 0, 0, 0, 0x7f, 0, 0, 0})
 	for want, err := range map[string]error{
-		"cat/x.png: is no picture that can be read": read([]byte("Hello")),
-		"cat/x.png: is damaged":                     read(whole[:len(whole)/2]),
-		"replace it, or remove it":                  read(huge),
-		"has no folders: put the pictures of each":  open(size),
-		"cat: has no pictures (.png, .jpg":          open(size, "cat"),
-		"dog: no such file or directory":            open(Options{Width: 1, Height: 1, Names: []string{"dog"}}, "cat"),
-		"pictures of 0 × 1 pixels":                  open(Options{Height: 1}, "cat"),
+		"cat/x.png: is not an image that can be read": read([]byte("Hello")),
+		"cat/x.png: is damaged":                       read(whole[:len(whole)/2]),
+		"replace it, or remove it":                    read(huge),
+		"has no folders: put the pictures of each":    open(size),
+		"cat: has no pictures (.png, .jpg":            open(size, "cat"),
+		"dog: no such file or directory":              open(Options{Width: 1, Height: 1, Names: []string{"dog"}}, "cat"),
+		"pictures of 0 × 1 pixels":                    open(Options{Height: 1}, "cat"),
 	} {
 		if err == nil || !strings.HasPrefix(err.Error(), "data f") || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "\n") {
 			t.Errorf("%v, want %q", err, want)
+		}
+		if _, final := errors.AsType[badFile](err); final != strings.Contains(err.Error(), "x.png") {
+			t.Errorf("%v: ends the job without a restart: %v", err, final)
 		}
 	}
 }
@@ -202,6 +206,9 @@ func FuzzRead(f *testing.F) {
 	f.Add(encoded(f, picture(5, 4)))
 	f.Add(encoded(f, image.NewGray(image.Rect(0, 0, 2, 3))))
 	f.Add([]byte("GIF89a"))
+	for _, c := range pillowFiles(f) {
+		f.Add(c.File)
+	}
 	f.Fuzz(func(t *testing.T, file []byte) {
 		config, _, err := image.DecodeConfig(bytes.NewReader(file))
 		if err == nil && config.Width*config.Height > 1<<20 {

@@ -76,6 +76,12 @@ func (w window) Len() int       { return (w.Tokens.Len()-1-w.Length)/w.Step + 1 
 func (w window) Width() int     { return w.Length }
 func (w window) String() string { return w.Tokens.Name }
 
+// badToken is an error that a restart would meet again.
+type badToken struct{ error }
+
+// BadInput makes a job end with the error at once.
+func (badToken) BadInput() bool { return true }
+
 func (w window) Read(sample int, to []float32) error {
 	at := sample*w.Step + w.late
 	if err := w.Tokens.Numbers(at, to); err != nil {
@@ -83,7 +89,7 @@ func (w window) Read(sample int, to []float32) error {
 	}
 	for i, v := range to {
 		if !(v >= 0 && v < float32(w.Vocabulary)) {
-			return fmt.Errorf("%s: token %d is %v, want one below %d, the size of the vocabulary", w.Tokens.Name, at+i, v, w.Vocabulary)
+			return badToken{fmt.Errorf("%s: token %d is %v, want one below %d, the size of the vocabulary", w.Tokens.Name, at+i, v, w.Vocabulary)}
 		}
 	}
 	return nil

@@ -31,8 +31,8 @@ func (s *Session) evaluate(samples int, read Row, score func(sample int, output 
 			return value, err
 		}
 	}
-	means, err := s.means(sweep{samples: samples, read: read, weights: s.chosen(), values: 1, add: func(sums []float64, of scored) {
-		sums[0] += score(of.sample, of.output)
+	means, err := s.means(sweep{samples: samples, read: read, weights: s.chosen(), values: 1, add: func(sums weightedSums, of scored) {
+		sums.add(0, score(of.sample, of.output), 1)
 	}})
 	if err != nil {
 		return 0, s.fail(err)
@@ -52,17 +52,28 @@ type sweep struct {
 	values  int          // that add sums up
 	target  *int         // the input that add gets as the target; may be nil
 	filled  func() error // is called before each pass; may be nil
-	add     func(sums []float64, of scored)
+	add     func(sums weightedSums, of scored)
+}
+
+// weightedSums holds two elements for each value of a sweep: its weighted sum, and the sum of its weights.
+type weightedSums []float64
+
+func (s weightedSums) add(i int, value, weight float64) {
+	if weight != 0 {
+		s[2*i] += weight * value
+		s[2*i+1] += weight
+	}
 }
 
 // scored is what the model has made of a sample.
 type scored struct {
 	sample         int
 	output, target []float32
-	loss           float64
+	loss, weight   float64 // the weight is the fraction of the sample's targets that count
 }
 
-// means is the values of a sweep, averaged over the samples of all ranks. It is collective.
+// means is the values of a sweep, averaged over the samples of all ranks. If there are samples and none has
+// any weight for a value, its mean is NaN. It is collective.
 func (s *Session) means(w sweep) (_ []float64, err error) {
 	if err := s.settleSoon(); err != nil {
 		return nil, err
@@ -95,10 +106,13 @@ func (s *Session) means(w sweep) (_ []float64, err error) {
 	if err := s.comm.AllReduce(kernels.Of(sums), kernels.Sum); err != nil {
 		return nil, err
 	}
-	for i := range w.values {
-		sums[i] /= max(sums[w.values], 1)
+	means := make([]float64, w.values)
+	if w.samples > 0 {
+		for i := range means {
+			means[i] = sums[2*i] / sums[2*i+1]
+		}
 	}
-	return sums[:w.values], nil
+	return means, nil
 }
 
 // interrupted returns an error if a sweep should be given up: its generation is over, or the job
@@ -121,7 +135,7 @@ func (s *Session) batches(samples, rows int) (own, most int, err error) {
 	return own, int(all[0]), err
 }
 
-// sums is the values of this rank's samples, followed by their number.
+// sums returns the weightedSums of this rank's samples.
 func (s *Session) sums(w sweep) ([]float64, error) {
 	m := s.st.Model
 	f, err := newFeed(m)
@@ -133,7 +147,7 @@ func (s *Session) sums(w sweep) ([]float64, error) {
 	}
 	replica, replicas := s.Replica()
 	lo, hi := w.samples*replica/replicas, w.samples*min(replica+1, replicas)/replicas
-	sums, part := make([]float64, w.values+1), make([]int, 0, m.Rows())
+	sums, part := make([]float64, 2*w.values), make([]int, 0, m.Rows())
 	for at := lo; at < hi; at += len(part) {
 		if err := s.interrupted(); err != nil {
 			return nil, err
@@ -167,7 +181,6 @@ func (s *Session) sums(w sweep) ([]float64, error) {
 		if !s.team.scores() {
 			continue
 		}
-		sums[w.values] += float64(len(part))
 		values, width := kernels.As[float32](out.Data), out.Data.Len()/m.Rows()
 		for i, sample := range part {
 			of := scored{sample: sample, output: values[i*width : (i+1)*width]}
@@ -175,7 +188,7 @@ func (s *Session) sums(w sweep) ([]float64, error) {
 				of.target = f.row(*w.target, i)
 			}
 			if w.losses {
-				of.loss = float64(losses[i])
+				of.loss, of.weight = float64(losses[i]), f.lossWeight(i)
 			}
 			w.add(sums, of)
 		}

@@ -13,6 +13,7 @@ type Row func(sample int, inputs ...[]float32) error
 type feed struct {
 	mask     []float32
 	inputs   []matrix
+	targets  matrix      // the input whose negative values the loss ignores, if any
 	numbered []numbering // inputs that take some numbers only
 	cells    [][]float32 // one row of each input, handed to a Row
 }
@@ -43,6 +44,7 @@ func newFeed(m Model) (*feed, error) {
 		}
 		f.inputs = append(f.inputs, matrix{in.Name, kernels.As[float32](in.Data), in.Data.Len() / m.Rows()})
 	}
+	f.targets = ignorableTargets(m, f.inputs)
 	f.cells = make([][]float32, len(f.inputs))
 	return f, nil
 }

@@ -165,6 +165,9 @@ func (p *pipeline) forward(a topology.Action, step Step, read Row) (loss float64
 	if p.message, loss, err = p.model.ForwardChunk(a.Chunk, a.Slot, p.message); err == nil {
 		x.observe()
 	}
+	if p.chunks[a.Chunk].Out == 0 { // it has the loss
+		x.countIgnored(hi - lo)
+	}
 	return loss, err
 }
 

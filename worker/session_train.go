@@ -9,7 +9,8 @@ import (
 // Train does one step: it reads this rank's share, by read or, where that is left out, from
 // the sampler's Data, ahead of the step; it runs the model forward and backward,
 // averages the gradients over all ranks while the backward pass is still running, and
-// applies them. It returns the mean loss over the global batch. Train is collective: a step
+// applies them. It returns the mean loss over the global batch: over the targets that count
+// if the loss ignores some, and 0 if it ignores all. Train is collective: a step
 // is applied on all ranks or, where a rank was lost, done again in the next generation. With
 // gorun's --on-nan skip, a step that is not finite counts and changes nothing; then the loss
 // may be NaN.

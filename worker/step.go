@@ -27,6 +27,7 @@ const (
 	wordInverse           // its complement
 	wordWork              // longest work of a rank in this step, in nanoseconds
 	wordLinks             // 1: measure the links between hosts after this step
+	wordTargets           // targets per sample, if a rank has ignored some in this step
 	words
 )
 
@@ -53,6 +54,7 @@ type stepper struct {
 	feed    *feed
 	ahead   *prefetch // nil where Train is told how to read a row
 	word    word
+	ignored ignoredTargets
 	bill    bill
 	scaling scaling // of the gradients that are sent in this step
 	norm    float64 // of the averaged gradients, where it was computed
@@ -192,7 +194,7 @@ func (x *stepper) observe() {
 // ranks. The result lies in the buckets. w is this rank's control word; it returns the
 // world's.
 func (x *stepper) reduce(step Step, read Row, w word) (word, error) {
-	x.norm, x.odd, x.scaling = 0, 0, x.st.scaling
+	x.norm, x.odd, x.scaling, x.ignored = 0, 0, x.st.scaling, ignoredTargets{}
 	x.bill.charge(&x.bill.other)
 	x.begin()
 	x.sparse.begin()
@@ -244,6 +246,7 @@ func (x *stepper) pass(step Step, read Row) (loss float64, err error) {
 		}
 		loss += l
 		x.observe()
+		x.countIgnored(hi - lo)
 	}
 	return loss, nil
 }
@@ -277,11 +280,15 @@ func (x *stepper) agree(w word) (word, error) {
 	w[wordWork] = x.bill.work()
 	x.start(len(x.buckets.list) - 1)
 	x.word = w
+	x.markIgnored(&x.word)
 	err := x.tables.finish()
 	if err == nil {
 		err = x.comm.AllReduce(kernels.Of(x.word[:]), kernels.Max)
 	}
 	x.bill.settle(x.word[wordWork], w[wordWork])
+	if err == nil {
+		err = x.ignored.sum(x.comm, &x.word)
+	}
 	if err == nil {
 		err = x.sparse.gather(x.comm)
 	}
@@ -341,7 +348,8 @@ func (s *Session) report(step Step, loss float64, skipped bool) {
 		StepOfEpoch: done + 1, StepsPerEpoch: s.shares.ofEpoch(from, step.Epoch, s.replicas()), Samples: step.Weight,
 		Skipped: skipped,
 	}
-	if r.NotFinite = math.IsNaN(loss) || math.IsInf(loss, 0); !r.NotFinite {
+	r.NoLoss = s.stepper.ignored.all(step.Weight)
+	if r.NotFinite = r.NoLoss || math.IsNaN(loss) || math.IsInf(loss, 0); !r.NotFinite {
 		r.Loss = loss
 	}
 	if !math.IsInf(s.stepper.norm, 0) && !math.IsNaN(s.stepper.norm) {

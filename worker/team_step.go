@@ -111,7 +111,11 @@ func (t *team) reduce(x *stepper, step Step, read Row, w word) (word, error) {
 	if err := t.complete(x, step.Weight); err != nil {
 		return word{}, err
 	}
+	x.markIgnored(&w)
 	all, err := t.agree(x, w)
+	if err == nil {
+		err = x.ignored.sum(t.world, &all)
+	}
 	x.bill.settle(all[wordWork], w[wordWork])
 	x.bill.charge(&x.bill.comm)
 	return all, err

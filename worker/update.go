@@ -8,12 +8,12 @@ import (
 	"github.com/gorun-ml/gorun/kernels/optim"
 )
 
-// apply averages over the global weight, clips, and hands the gradients to the optimizer.
+// apply averages over the global batch of so many samples, clips, and hands the gradients to the optimizer.
 // Nothing can fail from here that would not fail on every rank, unless the optimizer is sharded.
 func (x *stepper) apply(weight int) (loss float64, err error) {
 	x.bill.charge(&x.bill.other)
 	defer x.bill.charge(&x.bill.optimizer)
-	factor := 1 / float64(weight)
+	factor := 1 / x.ignored.divisor(weight)
 	loss = float64(*x.buckets.loss) * factor
 	factor *= x.clip(factor)
 	ranks := float64(x.comm.Size())
@@ -101,7 +101,7 @@ func (x *stepper) skip(weight int) (loss float64) {
 	x.bill.charge(&x.bill.other)
 	x.st.tables.skip()
 	x.st.step++
-	return float64(*x.buckets.loss) / float64(weight)
+	return float64(*x.buckets.loss) / x.ignored.divisor(weight)
 }
 
 // checkRate names a first learning rate that can't be meant, which else shows only in the steps after it.

@@ -68,12 +68,13 @@ func (s *Session) validate() error {
 	_, hasLoss := s.st.Model.(Scorer)
 	values, err := s.means(sweep{
 		samples: r.Data.Len(), read: r.Data.Row, weights: s.st.averaged(), losses: hasLoss, values: len(r.names), target: r.target,
-		add: func(sums []float64, of scored) {
+		add: func(sums weightedSums, of scored) {
 			for i, name := range r.names {
 				if hasLoss && i == 0 {
-					sums[i] += of.loss
+					sums.add(i, of.loss, of.weight)
 				} else {
-					sums[i] += r.Metrics[name](of.output, of.target)
+					metric := r.Metrics[name]
+					sums.add(i, metric(of.output, of.target), metric.weight(of.output, of.target))
 				}
 			}
 		},

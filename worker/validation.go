@@ -10,7 +10,8 @@ import (
 	"strings"
 )
 
-// ValidationLoss is the name of the mean loss over the validation data.
+// ValidationLoss is the name of the mean loss over the validation data. If the loss ignores some targets, it is
+// the mean over those that count, so a language model's perplexity is its exponential.
 const ValidationLoss = "val_loss"
 
 // Validation has Train evaluate the model after each epoch, on all ranks together. Its results are part

@@ -45,3 +45,21 @@ func indexOf(n *G.Node) worker.Index {
 	}
 	return worker.Index{}
 }
+
+// meanOver returns the position of the input with the class numbers if losses is their cross-entropy, and -1
+// otherwise.
+func meanOver(losses *G.Node, inputs G.Nodes) int {
+	losses = unshaped(losses)
+	if a, ok := losses.Op().(*opAdapter); !ok || a.Op != (op.CrossEntropyIndex{}) {
+		return -1
+	}
+	return slices.Index(inputs, unshaped(childrenOf(losses)[1]))
+}
+
+// unshaped returns the node whose values n has in another shape or type, or n itself.
+func unshaped(n *G.Node) *G.Node {
+	for typeOf(n) == "reshapeOp" || convertsIntegers(n) {
+		n = childrenOf(n)[0]
+	}
+	return n
+}

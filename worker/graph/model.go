@@ -37,6 +37,7 @@ type Net struct {
 	Learn  []Learning
 	// Losses has one number a row, or is a scalar: a weighted sum of means and sums over the rows, and of
 	// penalties. A row's loss must depend on that row only, because ranks share the rows of a batch.
+	// If it is the result of op.CrossEntropyIndex, the loss is the mean over the targets that count.
 	Losses *G.Node
 	// Outputs is what Forward computes, rows × k.
 	Outputs *G.Node
@@ -119,6 +120,13 @@ func (s *source) batchOf(d *description, rows int) (*model.Batch, error) {
 		b.Inputs = append(b.Inputs, worker.Tensor{Name: n.Name(), Shape: shape, Data: kernels.Of(memory[n][:shape.TotalSize()])})
 	}
 	b.Indices = indicesOf(ancestors(d.roots()...), d.Inputs)
+	if input := meanOver(d.Losses, d.Inputs); input >= 0 {
+		weights := make([]float32, d.rows)
+		if err := d.let(d.seed, weights); err != nil {
+			return nil, err
+		}
+		b.Targets = &model.Targets{Input: input, Weights: weights[:rows]}
+	}
 	b.Features = d.features()
 	b.Optional = s.survey.shared
 

@@ -25,8 +25,11 @@ func (m *Model) run(p Pass, d op.Draw, ready func(param int, grad []float32)) er
 	return err
 }
 
-// before calls Before, if there is one.
+// before prepares a pass: it weights the rows, and calls Before if there is one.
 func (b *batch) before(training bool) error {
+	if training && b.Targets != nil {
+		b.weigh()
+	}
 	if b.Before == nil {
 		return nil
 	}

@@ -53,7 +53,7 @@ func (n network) describe(rows int, params, states []worker.Tensor) (*Batch, err
 	if n.role.Stages > 1 {
 		b, held, err = t.stage(built, first, params, states)
 	} else {
-		b, err = t.batch(built)
+		b, err = t.batch(built, n.Base != nil && n.Base.Frozen)
 	}
 	if err != nil {
 		return nil, err
@@ -64,6 +64,9 @@ func (n network) describe(rows int, params, states []worker.Tensor) (*Batch, err
 	b.Base, err = t.base(n.Base, held)
 	return b, err
 }
+
+// targetInput is the position of the targets among the inputs of a network of layers.
+const targetInput = 1
 
 // record writes the network on a tape. A stage's tensors get their memory later, once it is known which they are.
 func (n network) record(rows int, params, states []worker.Tensor) (*tape, nn.Built, error) {
@@ -82,10 +85,14 @@ func (n network) record(rows int, params, states []worker.Tensor) (*tape, nn.Bui
 	t.mask = t.node(node{name: "mask", shape: op.Shape{rows}, data: make([]float32, rows)})
 	t.params.given, t.states.given = params, states
 	built, err := n.Build(t, rows)
-	if err == nil {
-		t.inputs = nodesOf([]nn.Value{built.Input, built.Target})
+	if err != nil {
+		return t, built, err
 	}
-	return t, built, err
+	t.inputs, t.weights = nodesOf([]nn.Value{built.Input, built.Target}), t.mask
+	if built.Loss.Of.(*node).meanOver(t.inputs[targetInput]) {
+		t.weights = t.node(node{name: "mask", shape: op.Shape{rows}, data: make([]float32, rows)})
+	}
+	return t, built, nil
 }
 
 // fill is the parameters and states of an outline with memory, and with their initial values unless others
@@ -109,9 +116,10 @@ func (b *Batch) fill(given map[string][]float32) (params, states []worker.Tensor
 	return slices.Clip(all[:len(b.Params)]), all[len(b.Params):]
 }
 
-// batch schedules the passes of what the tape holds.
-func (t *tape) batch(built nn.Built) (*Batch, error) {
-	if len(t.trained()) == 0 {
+// batch schedules the passes of what the tape holds. Only a network that is frozen on purpose may have no
+// parameters. Its training pass computes the losses and no gradients.
+func (t *tape) batch(built nn.Built, frozen bool) (*Batch, error) {
+	if len(t.trained()) == 0 && !frozen {
 		return nil, errors.New("the network has no parameters: there is nothing to train")
 	}
 	b := t.bare()
@@ -161,12 +169,12 @@ func (t *tape) batch(built nn.Built) (*Batch, error) {
 	return b, nil
 }
 
-// seed is the gradient of the losses: the mask, in their shape.
+// seed is the gradient of the losses: the rows' weights, in their shape.
 func (t *tape) seed(losses *node) *node {
-	if losses.shape.Equal(t.mask.shape) {
-		return t.mask
+	if losses.shape.Equal(t.weights.shape) {
+		return t.weights
 	}
-	return t.node(node{name: "mask", shape: losses.shape, data: t.mask.data})
+	return t.node(node{name: "mask", shape: losses.shape, data: t.weights.data})
 }
 
 // leaves are the parameters, or the states, of a network.

@@ -66,6 +66,7 @@ type Batch struct {
 	Indices        []worker.Index  // of each of them
 	Features       []int           // the inputs that the outputs are computed from; nil for the first
 	Mask           []float32       // one weight a row
+	Targets        *Targets        // nil unless the loss is a mean over targets that can be ignored
 	Learn          []Learning
 	Losses         int    // of what the training pass reads: one number a row
 	Outputs        int    // of what the predicting pass reads
@@ -264,7 +265,8 @@ func (b *batch) close() error {
 }
 
 // Backward runs the network forwards and backwards. The gradient that ready gets is for
-// reading, and gone when ready returns, unless BindGradients says where it lies.
+// reading, and gone when ready returns, unless BindGradients says where it lies. The loss is the sum of
+// the rows' losses, each times its mask and, for a cross-entropy, times the fraction of its targets that count.
 func (m *Model) Backward(ready func(param int, grad []float32)) (loss float64, err error) {
 	if m, err = m.meant(); err != nil {
 		return 0, err
@@ -288,9 +290,9 @@ func (m *Model) Backward(ready func(param int, grad []float32)) (loss float64, e
 	return b.weighed(losses), b.look(m.seen)
 }
 
-// weighed is the sum of the rows' losses, each times its mask.
+// weighed is the sum of the rows' losses, each times its weight.
 func (b *batch) weighed(losses []float32) (loss float64) {
-	for i, w := range b.Mask {
+	for i, w := range b.weights() {
 		if w != 0 { // the loss of padding may be anything, NaN too
 			loss += float64(w) * float64(losses[i])
 		}

@@ -67,7 +67,7 @@ func (t *tape) byBlock(backward []entry, dropped map[*node]bool, wanted []*node)
 		block int
 	}
 	var tasks []task // gradients; the rest is computed when one of them needs it
-	gradient, pending := map[*node]bool{t.mask: true}, map[*node]bool{}
+	gradient, pending := map[*node]bool{t.mask: true, t.weights: true}, map[*node]bool{}
 	fixed := math.MinInt // the block of the last entry that must keep its order
 	for _, e := range backward {
 		n, block := e.Node, math.MinInt

@@ -162,5 +162,8 @@ func (t *tape) bare() *Batch {
 		b.Inputs = append(b.Inputs, worker.Tensor{Name: n.name, Shape: n.shape, Data: kernels.Of(n.data)})
 	}
 	b.Indices = t.indices(t.inputs...)
+	if t.weights != t.mask {
+		b.Targets = &Targets{Input: targetInput, Weights: t.weights.data}
+	}
 	return b
 }

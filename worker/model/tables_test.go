@@ -27,7 +27,7 @@ import (
 // clickSteps is how many steps a clickJob has: three an epoch, the last one short.
 const clickSteps = 6
 
-// clicks are samples of three numbers below 23, and a class.
+// clicks are samples of three numbers below 23, and a class, which some lack.
 type clicks int
 
 func (c clicks) Len() int { return int(c) }
@@ -37,7 +37,7 @@ func (clicks) Row(sample int, inputs ...[]float32) error {
 	for i := range inputs[0] {
 		inputs[0][i] = float32(r.IntN(23))
 	}
-	inputs[1][0] = float32(r.IntN(2))
+	inputs[1][0] = float32(r.IntN(3) - 1)
 	return nil
 }
 

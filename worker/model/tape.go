@@ -44,6 +44,7 @@ type tape struct {
 	frozen         func(name string) bool
 	role           worker.Role
 	mask           *node
+	weights        *node // of the rows' losses: the mask, or Targets.Weights
 	inputs         []*node
 	traced         *Batch // without passes, if the tape was read from that batch's programs
 	nodes          int

@@ -30,7 +30,7 @@ func newTrace(b *Batch) (*trace, error) {
 		return nil, fmt.Errorf("the model does not compile to a program of operators: %w", err)
 	}
 	describes := &Batch{
-		Inputs: b.Inputs, Indices: b.Indices, Features: b.Features, Mask: b.Mask,
+		Inputs: b.Inputs, Indices: b.Indices, Features: b.Features, Mask: b.Mask, Targets: b.Targets,
 		Notice: b.Notice, Optional: b.Optional, Before: b.Before, After: b.After,
 	}
 	r := &trace{
@@ -43,6 +43,9 @@ func newTrace(b *Batch) (*trace, error) {
 		return nil, fmt.Errorf("the model's pass is a %T, not a program of operators", train)
 	}
 	r.mask = r.leaf("mask", op.Shape{len(b.Mask)}, b.Mask)
+	if r.weights = r.mask; b.Targets != nil {
+		r.weights = r.leaf("mask", op.Shape{len(b.Mask)}, b.Targets.Weights)
+	}
 	r.inputs, r.params.nodes, r.states.nodes = r.leavesOf(b.Inputs), r.leavesOf(b.Params), r.leavesOf(b.States)
 	return r, nil
 }

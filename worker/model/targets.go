@@ -1,0 +1,71 @@
+package model
+
+import (
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/op"
+)
+
+// Targets describes a loss that is the mean over a row's class numbers, of which negative ones are ignored.
+// Such a row is weighted by the fraction of its targets that count. The weighted sum of the rows' losses,
+// divided by the sum of the weights, is then the mean over all targets that count. If all do, each weight is
+// exactly 1.
+type Targets struct {
+	Input int // the position of the class numbers in Batch.Inputs
+	// Weights takes the place of Batch.Mask as the gradient of the rows' losses. The model fills it before each
+	// training pass. The mask stays as it is, because a batch norm also sees the rows that have no target.
+	Weights []float32
+}
+
+// IgnorableTargets returns the position of the input whose negative values the loss ignores, if the loss is
+// a mean over the others. Sessions use it to count the targets of the global batch.
+func (m *Model) IgnorableTargets() (input int, ok bool) {
+	if t := m.shown().batch.Targets; t != nil {
+		return t.Input, true
+	}
+	return 0, false
+}
+
+// weigh sets the weights of the rows from the mask and the targets.
+func (b *batch) weigh() {
+	labels := kernels.As[float32](b.Inputs[b.Targets.Input].Data)
+	width := len(labels) / b.rows
+	for i, mask := range b.Mask {
+		counted := 0
+		for _, y := range labels[i*width:][:width] {
+			if y >= 0 {
+				counted++
+			}
+		}
+		b.Targets.Weights[i] = mask * (float32(counted) / float32(width))
+	}
+}
+
+// weights returns the factor of each row's loss in the last training pass.
+func (b *batch) weights() []float32 {
+	if b.Targets != nil {
+		return b.Targets.Weights
+	}
+	return b.Mask
+}
+
+// meanOver reports whether n is a cross-entropy with the class numbers in target, or a weighted sum of several,
+// as with an auxiliary head. Any other loss may have terms that count for a row without targets too.
+func (n *node) meanOver(target *node) bool {
+	switch n.op.(type) {
+	case op.CrossEntropyIndex, op.CrossEntropyPart:
+		labels := n.in[1]
+		for isReshape(labels) {
+			labels = labels.in[0]
+		}
+		return labels == target
+	case op.Scale, op.Reshape, op.Copy:
+		return n.in[0].meanOver(target)
+	}
+	isSum := n.op == op.Add{} || n.op == op.Pairwise{F: "+"}
+	return isSum && n.in[0].meanOver(target) && n.in[1].meanOver(target)
+}
+
+func isReshape(n *node) bool {
+	_, ok := n.op.(op.Reshape)
+	return ok
+}

@@ -2,17 +2,10 @@ package learn
 
 import (
 	"math"
-	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/learn/table"
-	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/baseline"
-	"github.com/gorun-ml/gorun/serving/bundle"
-	"github.com/gorun-ml/gorun/serving/engine"
-	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/worker"
 )
 
@@ -22,6 +15,77 @@ const (
 	sampleCells = 1 << 20
 	sampleLeast = 32
 )
+
+// samples are the rows that a baseline is measured on, dense.
+type samples struct {
+	rows, held []float32 // of the whole table, and of its validation rows if it has any
+	trained    int       // how many rows the model has learnt from
+	split      bool      // whether the validation rows are a part of the table
+	counts     [][]int32 // by column and category: the table's rows that have it
+}
+
+// collect samples the tables that SaveValidated takes. It is collective.
+func collect(s *worker.Session, t, train, held *table.Table) (from *samples, err error) {
+	from = &samples{trained: train.Rows(), split: train.Rows() < t.Rows()}
+	if from.rows, err = sample(s, t); err != nil || from.rows == nil {
+		return from, err
+	}
+	if held != nil {
+		if from.held, err = sample(s, held); err != nil {
+			return nil, err
+		}
+	}
+	from.counts, err = countCategories(s, t)
+	return from, err
+}
+
+// countCategories counts the rows of each category, by column. It is collective.
+func countCategories(s *worker.Session, t *table.Table) ([][]int32, error) {
+	columns, total := t.Columns(), 0
+	for _, c := range columns {
+		total += len(c.Categories)
+	}
+	if total == 0 || t.Sparse() {
+		return nil, nil
+	}
+	blocks, err := t.Share(s)
+	if err != nil {
+		return nil, err
+	}
+	all, counts := make([]int32, total), make([][]int32, len(columns))
+	for c, rest := 0, all; c < len(columns); c++ {
+		n := len(columns[c].Categories)
+		counts[c], rest = rest[:n], rest[n:]
+	}
+	for _, b := range blocks {
+		for c, of := range counts {
+			for at := c; len(of) > 0 && at < len(b.Dense); at += len(columns) {
+				if v := b.Dense[at]; v >= 0 && int(v) < len(of) {
+					of[int(v)]++
+				}
+			}
+		}
+	}
+	return counts, s.AllSum(kernels.Of(all))
+}
+
+// forgetUnique makes each category that only one row has a missing value, as it would be had that row come
+// in a request. The baseline then has the share of unseen categories that traffic will have (Good 1953).
+func (from *samples) forgetUnique() {
+	forget := func(cells []float32) {
+		for at, v := range cells {
+			if of := from.counts[at%len(from.counts)]; v >= 0 && int(v) < len(of) && of[int(v)] == 1 {
+				cells[at] = float32(math.NaN())
+			}
+		}
+	}
+	if from.counts == nil {
+		return
+	}
+	if forget(from.rows); from.split {
+		forget(from.held)
+	}
+}
 
 // sample is rows from all over the table, dense, the same on any number of ranks. It is collective.
 func sample(s *worker.Session, t *table.Table) ([]float32, error) {
@@ -37,7 +101,7 @@ func sample(s *worker.Session, t *table.Table) ([]float32, error) {
 	// One rank has each row and the others add zeros to its bits, which so stay as they are.
 	bits := make([]int32, n*width)
 	for i := range n {
-		number := i * t.Rows() / n
+		number := baseline.Pick(i, n, t.Rows())
 		for len(blocks) > 0 && blocks[0].First+blocks[0].Rows <= number {
 			blocks = blocks[1:]
 		}
@@ -63,69 +127,4 @@ func sample(s *worker.Session, t *table.Table) ([]float32, error) {
 		cells[i] = math.Float32frombits(uint32(b))
 	}
 	return cells, nil
-}
-
-// input is rows as a model takes them.
-func input(cells []float32, width int) []serving.Tensor {
-	return []serving.Tensor{{Name: "input", Type: serving.FP32, Shape: []int{len(cells) / width, width}, Data: kernels.Of(cells).Bytes}}
-}
-
-// likeness is what m is asked and answers, by the names of columns and classes. Categories are left
-// out, because the mean of their indices says nothing. Their counts go with the next distribution.
-func likeness(m *onnx.Model, cells []float32, p *bundle.Preprocessing) ([]baseline.Distribution, error) {
-	if len(cells) == 0 {
-		return nil, nil
-	}
-	e, err := engine.Load(m)
-	if err != nil {
-		return nil, err
-	}
-	return measure(e, cells, p)
-}
-
-// measure is likeness, by a model that is ready to answer.
-func measure(e serving.Model, cells []float32, p *bundle.Preprocessing) ([]baseline.Distribution, error) {
-	var batches [][]serving.Tensor
-	const batch = 16 // small, because a chain may widen a row by far
-	for part := range slices.Chunk(cells, batch*p.Width()) {
-		batches = append(batches, input(part, p.Width()))
-	}
-	categorical := make([]bool, p.Width())
-	for at := range categorical {
-		categorical[at] = p.Table.Categories[p.Column(at)] != nil
-	}
-	all, err := baseline.MeasureTable(e, batches, categorical)
-	var kept []baseline.Distribution
-	var counted []baseline.Column // of categories
-	for _, d := range all {
-		of, number, _ := strings.Cut(d.Name, ".")
-		at, pooled := strconv.Atoi(number)
-		switch {
-		case of == "input" && (pooled == nil || p.Width() == 1):
-			if d.Name = p.Column(at); p.Table.Categories[d.Name] != nil {
-				counted = append(counted, d.Columns...)
-				continue
-			}
-		case of == "probabilities" && pooled == nil:
-			d.Name = "probability." + p.Labels[at]
-		}
-		d.Columns, counted = append(counted, d.Columns...), nil
-		kept = append(kept, d)
-	}
-	return kept, err
-}
-
-// needsAll reports whether a graph has no scores for a row whose values are missing.
-func needsAll(scores *onnx.Model) (bool, error) {
-	e, err := engine.Load(scores)
-	if err != nil {
-		return false, err
-	}
-	width := widthOf(scores.Inputs)
-	out, err := e.Run(input(slices.Repeat([]float32{float32(math.NaN())}, width), width))
-	if err != nil {
-		return false, err
-	}
-	answers := kernels.As[float32](kernels.Vector{Type: kernels.Float32, Bytes: out[0].Data})
-	return slices.ContainsFunc(answers, func(v float32) bool { return v != v }), nil
 }

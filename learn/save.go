@@ -27,25 +27,40 @@ func Check(dir string) error {
 
 // Save adds a version to the bundle dir, or makes one. t is the table as it was opened, and chain is
 // all that was applied to it, in order: an encoder, a PCA and trees, for one. The bundle takes t's
-// columns by their names, and answers by the last model's Link.
+// columns by their names, and answers by the last model's Link. If the bundle's newest version has the
+// same columns in another order, the new version takes them in that order too.
 //
 // Save is collective, and rank 0 writes. A later generation that comes here again adds no second version.
 func Save(s *worker.Session, dir string, t *table.Table, chain ...Model) error {
-	cells, err := sample(s, t)
+	return SaveValidated(s, dir, t, t, nil, chain...)
+}
+
+// SaveValidated is Save for a chain that has learnt from the rows of train and never from those of held.
+// Both have t's columns: they come from t.Split, or train is t and held is another file. The bundle's
+// baseline then has the answers to new rows, which a server needs to watch an overfitted model's outputs
+// for drift. held may be nil.
+func SaveValidated(s *worker.Session, dir string, t, train, held *table.Table, chain ...Model) error {
+	from, err := collect(s, t, train, held)
 	if err != nil || s.Rank() != 0 {
 		return err
 	}
-	v, err := version(t, cells, chain)
+	before := newestColumns(dir)
+	v, err := version(t, from, chain, before)
 	if err != nil {
 		return worker.BadInput(fmt.Errorf("saving the model: %w", err))
 	}
+	reportColumns(s, dir, before, t.Columns(), v.Preprocessing.Columns)
 	return export.Finished(s, dir, v)
 }
 
-// version is what a bundle holds of a chain.
-func version(t *table.Table, sample []float32, chain []Model) (v bundle.Version, err error) {
+// version is what a bundle holds of a chain. before are the columns of the bundle's newest version.
+func version(t *table.Table, from *samples, chain []Model, before []string) (v bundle.Version, err error) {
 	columns := t.Columns()
 	scores, err := join(len(columns), chain)
+	if order := orderOf(columns, before); err == nil && order != nil && !t.Sparse() {
+		columns, from = reordered(order, columns), from.reordered(order)
+		scores, err = join(len(columns), append([]Model{order}, chain...))
+	}
 	if err != nil {
 		return v, err
 	}
@@ -72,7 +87,10 @@ func version(t *table.Table, sample []float32, chain []Model) (v bundle.Version,
 		}
 	}
 	v = bundle.Version{Model: m, Preprocessing: p, Metrics: metrics(chain), Provenance: map[string]string{"data": t.ID(), "samples": strconv.Itoa(t.Rows())}}
-	v.Baseline, err = likeness(m, sample, p)
+	if !p.Table.Complete {
+		from.forgetUnique()
+	}
+	v.Baseline, err = likeness(m, from, p)
 	return v, err
 }
 

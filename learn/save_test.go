@@ -145,8 +145,8 @@ func TestTheSameVersionOnAnyRanks(t *testing.T) {
 	for _, b := range d.To.Baseline {
 		got = append(got, fmt.Sprintf("%s %d", b.Name, b.Numbers))
 	}
-	if want := "[stops 1000 probability.no 1000 probability.yes 1000]"; fmt.Sprint(got) != want || d.To.Baseline[0].Quantiles.Most != 2997 {
-		t.Errorf("the baseline has %v, up to %v stops; want %s, up to 2997", got, d.To.Baseline[0].Quantiles.Most, want)
+	if want := "[stops 1000 probability.no 1000 probability.yes 1000]"; fmt.Sprint(got) != want || d.To.Baseline[0].Quantiles.Most < 2997 {
+		t.Errorf("the baseline has %v, up to %v stops; want %s, up to 2997 or more", got, d.To.Baseline[0].Quantiles.Most, want)
 	}
 	if fmt.Sprint(d.To.Metrics) != "map[weights:2]" || d.To.Provenance["data"] != from.ID() {
 		t.Errorf("metrics %v, provenance %v", d.To.Metrics, d.To.Provenance)

@@ -34,5 +34,7 @@ func (w *Whole) Save(s *worker.Session, dir string) (err error) {
 	if v.Baseline, err = measure(w.Engine, w.Sample, p); err != nil {
 		return fmt.Errorf("saving the model: %w", err)
 	}
+	unwatchOutputs(v.Baseline) // each row of the sample is its own nearest neighbour
+	reportColumns(s, dir, newestColumns(dir), w.Columns, p.Columns)
 	return export.Finished(s, dir, v)
 }

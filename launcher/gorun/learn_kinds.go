@@ -64,10 +64,12 @@ type study struct {
 	train, held *table.Table  // held is nil without --validate
 	seed        uint64
 	result      report
+
+	rawTrain, rawHeld *table.Table // train and held before the chain
 }
 
 // save ends the chain with a model.
 func (in *study) save(s *worker.Session, m learn.Model) error {
 	in.result.Metrics = m.Metrics()
-	return learn.Save(s, in.result.Bundle, in.opened, append(in.chain, m)...)
+	return learn.SaveValidated(s, in.result.Bundle, in.opened, in.rawTrain, in.rawHeld, append(in.chain, m)...)
 }

@@ -98,7 +98,7 @@ func (l *lesson) learn(s *worker.Session) (r report, err error) {
 			return r, err
 		}
 	}
-	in := &study{opened: opened, train: train, held: held, seed: l.seed}
+	in := &study{opened: opened, train: train, held: held, rawTrain: train, rawHeld: held, seed: l.seed}
 	in.result = report{Kind: l.name, Bundle: l.output, Rows: train.Rows(), Columns: len(opened.Columns())}
 	if held != nil {
 		in.result.Held = held.Rows()

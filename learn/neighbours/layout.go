@@ -10,6 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/nearest"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/learn/table"
+	"github.com/gorun-ml/gorun/serving/baseline"
 	"github.com/gorun-ml/gorun/worker"
 )
 
@@ -159,7 +160,7 @@ func (l *layout) name(x *nearest.Index, cells []float32) error {
 func sample(v *hnsw.Vectors) (numbers []float32) {
 	n := min(v.Rows(), 1000, max(1<<18/v.Width, 1))
 	for i := range n {
-		numbers = append(numbers, v.Row(int(int64(i)*int64(v.Rows())/int64(n)))...)
+		numbers = append(numbers, v.Row(baseline.Pick(i, n, v.Rows()))...)
 	}
 	return numbers
 }

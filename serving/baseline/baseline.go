@@ -58,6 +58,7 @@ func MeasureTable(m serving.Model, samples [][]serving.Tensor, categorical []boo
 		}
 		outputs.add(out)
 	}
+	inputs.chosen = influential(&inputs, &outputs)
 	return append(inputs.describe(), outputs.describe()...), nil
 }
 

@@ -40,7 +40,8 @@ type Column struct {
 }
 
 const (
-	mostCuts = 20 // edges or categories of a column
+	mostCuts   = 20 // edges or categories of a column
+	leastTimes = 8  // rows of a category that is chosen from more than mostCuts
 	// mostRows keeps sums of counts far from overflowing.
 	mostRows = 1 << 40
 )
@@ -156,14 +157,17 @@ func (c *Column) count(x []float64, categorical bool) {
 	}
 }
 
-// frequent is the most frequent values of x, ascending.
+// frequent returns the most frequent values of x, ascending. Where it must choose, it leaves out those that
+// may lead by chance: traffic would have them less often than the sample, which would pass for drift.
 func frequent(x []float64) []float64 {
 	times := make(map[float64]int)
 	for _, v := range x {
 		times[v]++
 	}
 	values := slices.SortedFunc(maps.Keys(times), func(a, b float64) int { return cmp.Or(times[b]-times[a], cmp.Compare(a, b)) })
-	values = values[:min(len(values), mostCuts)]
+	if len(values) > mostCuts {
+		values = slices.DeleteFunc(values[:mostCuts], func(v float64) bool { return times[v] < leastTimes })
+	}
 	slices.Sort(values)
 	return values
 }

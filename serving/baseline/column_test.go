@@ -23,7 +23,7 @@ func TestRangesHaveEqualSharesAndTiesTheirOwn(t *testing.T) {
 		{"half missing", func(i float64) float64 { return math.Sqrt(i - 50) }, false, "[5 5 5 5 5 5 5 5 5 5 50]"},
 		{"all missing", func(float64) float64 { return math.NaN() }, false, "[0 100]"},
 		{"categories", func(i float64) float64 { return math.Floor(i / 45) }, true, "[45 45 10 0 0]"},
-		{"many categories", func(i float64) float64 { return min(i, 30) }, true, "[1 1 1 1 1 1 1 1 1 1 1 1 1 1 1 1 1 1 1 70 11 0]"},
+		{"many categories", func(i float64) float64 { return min(i, 30) }, true, "[70 30 0]"},
 	} {
 		x := make([]float64, 100)
 		for i := range x {

@@ -23,6 +23,7 @@ type side struct {
 	specs  []serving.Spec
 	output bool
 	table  []bool // of the first tensor: which columns hold categories; nil where it is no table
+	chosen []int  // of a wide table: the columns that are counted one by one
 	rows   map[string][]Row
 	collection
 }
@@ -80,6 +81,9 @@ func (s *side) columns(tensor string, rows []Row) (columns []Column) {
 	} else {
 		measure(Mean, 0, false)
 		measure(Spread, 0, false)
+		for _, at := range s.chosen {
+			measure(Number, at, s.table[at])
+		}
 	}
 	if s.output && width > 1 && width <= mostClasses {
 		measure(Class, 0, true)

@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/engine"
 )
 
-// likeness returns the distributions of d's inputs and outputs, over a thousand evenly spaced samples.
+// likeness returns the distributions of d's inputs and outputs, over a thousand samples from all over the set.
 func (t *Trained) likeness(d *draft) ([]baseline.Distribution, error) {
 	s := t.Samples
 	if s == nil || d.foreignInputs() {
@@ -36,7 +36,7 @@ func (t *Trained) likeness(d *draft) ([]baseline.Distribution, error) {
 			}
 			batches = append(batches, empty)
 		}
-		if err := s.Row(i*s.Len()/n, cells...); err != nil {
+		if err := s.Row(baseline.Pick(i, n, s.Len()), cells...); err != nil {
 			return nil, err
 		}
 		for k, p := range d.ports {

@@ -1,0 +1,123 @@
+package learn
+
+import (
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/baseline"
+	"github.com/gorun-ml/gorun/serving/bundle"
+	"github.com/gorun-ml/gorun/serving/engine"
+	"github.com/gorun-ml/gorun/serving/onnx"
+)
+
+// rowsPerParameter is the ratio from which a model answers its training rows as it answers new ones.
+const rowsPerParameter = 10
+
+// input is rows as a model takes them.
+func input(cells []float32, width int) []serving.Tensor {
+	return []serving.Tensor{{Name: "input", Type: serving.FP32, Shape: []int{len(cells) / width, width}, Data: kernels.Of(cells).Bytes}}
+}
+
+// likeness returns the baseline of m. Inputs are measured on the table's rows. Outputs are too, unless m
+// is large enough to overfit: it then answers those rows with more confidence than any traffic, which
+// would pass for drift. Such a model's outputs are measured on validation rows, or not watched.
+func likeness(m *onnx.Model, from *samples, p *bundle.Preprocessing) ([]baseline.Distribution, error) {
+	if len(from.rows) == 0 {
+		return nil, nil
+	}
+	e, err := engine.Load(m)
+	if err != nil {
+		return nil, err
+	}
+	all, err := measure(e, from.rows, p)
+	if err != nil || from.trained >= rowsPerParameter*parameters(m) {
+		return all, err
+	}
+	unwatchOutputs(all)
+	if len(from.held) == 0 {
+		return all, nil
+	}
+	held, err := measure(e, from.held, p)
+	if err != nil {
+		return nil, err
+	}
+	for i, d := range held { // the same distributions, in the same order
+		all[i].Columns = append(all[i].Columns, slices.DeleteFunc(d.Columns, func(c baseline.Column) bool { return !c.Output })...)
+	}
+	return all, nil
+}
+
+// unwatchOutputs removes the counts that the drift of outputs would be measured against.
+func unwatchOutputs(all []baseline.Distribution) {
+	for i := range all {
+		all[i].Columns = slices.DeleteFunc(all[i].Columns, func(c baseline.Column) bool { return c.Output })
+	}
+}
+
+// parameters counts the floats of a graph: weights, thresholds and leaves.
+func parameters(m *onnx.Model) (count int) {
+	for _, t := range m.Tensors {
+		if t.Type == onnx.Float32 {
+			count += len(t.Data) / 4
+		}
+	}
+	for _, n := range m.Nodes {
+		for _, a := range n.Attributes {
+			floats, _ := a.Value.([]float32)
+			count += len(floats)
+		}
+	}
+	return count
+}
+
+// measure describes the inputs and outputs of e by the names of columns and classes. Categories get no
+// distribution, because the mean of their indices says nothing. Their counts go with the next one.
+func measure(e serving.Model, cells []float32, p *bundle.Preprocessing) ([]baseline.Distribution, error) {
+	var batches [][]serving.Tensor
+	const batch = 16 // small, because a chain may widen a row by far
+	for part := range slices.Chunk(cells, batch*p.Width()) {
+		batches = append(batches, input(part, p.Width()))
+	}
+	categorical := make([]bool, p.Width())
+	for at := range categorical {
+		categorical[at] = p.Table.Categories[p.Column(at)] != nil
+	}
+	all, err := baseline.MeasureTable(e, batches, categorical)
+	var kept []baseline.Distribution
+	var counted []baseline.Column // of categories
+	for _, d := range all {
+		of, number, _ := strings.Cut(d.Name, ".")
+		at, pooled := strconv.Atoi(number)
+		switch {
+		case of == "input" && (pooled == nil || p.Width() == 1):
+			if d.Name = p.Column(at); p.Table.Categories[d.Name] != nil {
+				counted = append(counted, d.Columns...)
+				continue
+			}
+		case of == "probabilities" && pooled == nil:
+			d.Name = "probability." + p.Labels[at]
+		}
+		d.Columns, counted = append(counted, d.Columns...), nil
+		kept = append(kept, d)
+	}
+	return kept, err
+}
+
+// needsAll reports whether a graph has no scores for a row whose values are missing.
+func needsAll(scores *onnx.Model) (bool, error) {
+	e, err := engine.Load(scores)
+	if err != nil {
+		return false, err
+	}
+	width := widthOf(scores.Inputs)
+	out, err := e.Run(input(slices.Repeat([]float32{float32(math.NaN())}, width), width))
+	if err != nil {
+		return false, err
+	}
+	answers := kernels.As[float32](kernels.Vector{Type: kernels.Float32, Bytes: out[0].Data})
+	return slices.ContainsFunc(answers, func(v float32) bool { return v != v }), nil
+}

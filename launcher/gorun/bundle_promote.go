@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"os/user"
+	"slices"
 	"strconv"
 	"text/tabwriter"
 
@@ -31,6 +32,8 @@ type promoting struct {
 	set                   evaluate.Set
 	gate                  promotion.Gate
 	minAccuracy, maxError float64
+	minAUC, maxLogLoss    float64
+	tolerance             float64
 	engine                choice
 	key, trust            string
 	by, reason            string
@@ -81,8 +84,12 @@ func (c *command) promoteCommand() *cobra.Command {
 	f.StringVar(&p.set.Labels, "labels", "", "the right answers of those rows, in `FILE` (default: a column of --test)")
 	f.StringVar(&p.set.LabelColumn, "label-column", "", "`NAME` of the labels' column (default: the file's only one, or a table's target)")
 	f.Float64Var(&p.minAccuracy, "min-accuracy", 0, "the `SHARE` of rows that a classifier must answer right")
+	f.Float64Var(&p.minAUC, "min-auc", 0, "the least `AUC` of a classifier")
+	f.Float64Var(&p.maxLogLoss, "max-log-loss", 0, "the largest log `LOSS` of a classifier")
 	f.Float64Var(&p.maxError, "max-error", 0, "the largest root mean squared `ERROR` of a regression")
 	f.Float64Var(&p.gate.Margin, "margin", 0, "it must beat the alias's version by `X` (default: be as good); below 0 it may be worse")
+	f.StringVar((*string)(&p.gate.Metric), "metric", "", "the `METRIC` of --margin: accuracy, auc or log_loss (default: accuracy, or a regression's rmse)")
+	f.Float64Var(&p.tolerance, "tolerance", promotion.DefaultTolerance, "a classifier's other two metrics may be worse by `X`")
 	f.StringArrayVar(&p.set.Groups, "group", nil, "it must also pass in each group of rows, by a `COLUMN` of --test or a file with one column")
 	f.Float64Var(&p.gate.GroupMargin, "group-margin", 0, "the margin `X` in groups (default: --margin)")
 	f.IntVar(&p.gate.MinGroup, "min-group", 30, "a group with fewer `ROWS` decides nothing, and a test with fewer is refused")
@@ -114,19 +121,22 @@ func (p *promoting) request(cmd *cobra.Command, version, alias string) (q promot
 		}
 	}
 	if p.set.Test == "" {
-		for _, name := range []string{"columns", "labels", "label-column", "min-accuracy", "max-error", "margin", "group", "group-margin", "min-group"} {
+		for _, name := range []string{"columns", "labels", "label-column", "min-accuracy", "min-auc", "max-log-loss", "max-error", "margin", "metric", "tolerance", "group", "group-margin", "min-group"} {
 			if given(name) {
 				return q, fmt.Errorf("--%s needs rows to test with: give --test FILE", name)
 			}
 		}
 		return q, nil
 	}
-	if given("min-accuracy") {
-		q.Gate.MinAccuracy = &p.minAccuracy
+	optional := func(name string, value *float64) *float64 {
+		if !given(name) {
+			return nil
+		}
+		return value
 	}
-	if given("max-error") {
-		q.Gate.MaxError = &p.maxError
-	}
+	q.Gate.MinAccuracy, q.Gate.MaxError = optional("min-accuracy", &p.minAccuracy), optional("max-error", &p.maxError)
+	q.Gate.MinAUC, q.Gate.MaxLogLoss = optional("min-auc", &p.minAUC), optional("max-log-loss", &p.maxLogLoss)
+	q.Gate.Tolerance = optional("tolerance", &p.tolerance)
 	if !given("group-margin") {
 		q.Gate.GroupMargin = q.Gate.Margin
 	}
@@ -173,8 +183,10 @@ func (p *promoting) show(w io.Writer, q promotion.Request, o *promotion.Outcome)
 }
 
 func showFigures(t io.Writer, r *promotion.Record) {
-	fmt.Fprintf(t, "%s\trows\tversion %d\t%s\n", r.Measured.Metric, r.To.Version, r.Alias)
-	for _, f := range r.Measured.Figures {
+	for _, f := range slices.Concat(r.Measured.Figures, r.Measured.Others) {
+		if f.Group == "" { // each metric begins with all rows
+			fmt.Fprintf(t, "%s\trows\tversion %d\t%s\n", cmp.Or(f.Metric, r.Measured.Metric), r.To.Version, r.Alias)
+		}
 		old := "-"
 		if f.Old != nil {
 			old = promotion.Number(*f.Old)

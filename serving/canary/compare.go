@@ -12,7 +12,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/repository"
 )
 
-// Fits says why the clients of the served version can't ask a candidate, or nil if they can.
+// Fits says why the clients of the served version can't ask a candidate, or nil if they can. Followers
+// and the promotion gate both decide by it.
 func Fits(served, candidate *repository.Version) error {
 	if was, is := takes(served), takes(candidate); was != is {
 		return fmt.Errorf("it takes other inputs: %s", contrast(is, was))

@@ -23,11 +23,15 @@ type answers struct {
 	numbers []float64 // a regression's values, or classes; NaN for no answer
 	classes int       // how many the model tells apart; 0 where its output doesn't say
 	unseen  []*tabular.Unseen
+
+	probabilities []float32 // (rows, classes); too short if a batch had none
+	width         int       // the classes of probabilities
 }
 
 // answers runs a model on the rows. The model of a table reads them by its own columns and categories.
 func (s *Set) answers(ctx context.Context, run serving.Engine, p *bundle.Preprocessing) (*answers, error) {
-	a := &answers{}
+	a, labels := &answers{}, cmp.Or(p, &bundle.Preprocessing{}).Labels
+	chooser := predict.NewChooser(labels, run.Outputs())
 	ask := func(in []serving.Tensor) error {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -35,6 +39,9 @@ func (s *Set) answers(ctx context.Context, run serving.Engine, p *bundle.Preproc
 		out, err := run.Run(in)
 		if err != nil {
 			return err
+		}
+		if chooser != nil {
+			a.probabilities, a.width = append(a.probabilities, chooser.Probabilities(out)...), len(chooser.Classes())
 		}
 		return a.add(out[0])
 	}
@@ -129,7 +136,15 @@ func (s *Set) compare(a *answers, p *bundle.Preprocessing) (Scores, error) {
 	if len(want) != len(a.numbers) {
 		return Scores{}, fmt.Errorf("%s has %d labels, and %s has %d rows: want a label for each", path, len(want), s.Test, len(a.numbers))
 	}
-	scores := Scores{a.metric, make([]float64, len(want)), a.unseen}
+	scores := Scores{Metric: a.metric, Rows: make([]float64, len(want)), Unseen: a.unseen}
+	if scores.classes = a.trueClasses(want, p.Labels); scores.classes != nil {
+		scores.probabilities = a.probabilities
+		for i, x := range a.probabilities {
+			if x != x { // no answer is a wrong one
+				a.probabilities[i] = 0
+			}
+		}
+	}
 	for row, got := range a.numbers {
 		switch label := want[row]; {
 		case a.metric == RMSE && !finite(label):
@@ -143,6 +158,28 @@ func (s *Set) compare(a *answers, p *bundle.Preprocessing) (Scores, error) {
 		}
 	}
 	return scores, nil
+}
+
+// trueClasses returns the column of a.probabilities that each label stands for, or -1. It returns nil if the
+// model has no probabilities, or nothing says which class they belong to.
+func (a *answers) trueClasses(want []float64, labels []string) (classes []int) {
+	if a.metric != Accuracy || a.width == 0 || len(a.probabilities) != a.width*len(want) ||
+		a.names != nil && len(labels) == 0 || a.classes > 0 && a.classes != a.width {
+		return nil
+	}
+	if a.names == nil && a.classes == 0 { // the model answers whole numbers, which may be the classes' names
+		if places := placesOf(want, labels); places != nil {
+			want = places
+		}
+	}
+	for _, label := range want {
+		class := -1
+		if label >= 0 && label < float64(a.width) {
+			class = int(label)
+		}
+		classes = append(classes, class)
+	}
+	return classes
 }
 
 func finite(x float64) bool { return !math.IsNaN(x) && !math.IsInf(x, 0) }

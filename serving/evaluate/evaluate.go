@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,16 +13,6 @@ import (
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/engine"
 	"github.com/gorun-ml/gorun/serving/predict"
-	"github.com/gorun-ml/gorun/serving/tabular"
-)
-
-// Metric is what a model is judged by.
-type Metric string
-
-// Classifiers are judged by accuracy, and regressions by the root of the mean squared error.
-const (
-	Accuracy Metric = "accuracy"
-	RMSE     Metric = "rmse"
 )
 
 // mostGroups bounds the groups of one column, because a column of ids makes no groups.
@@ -37,26 +26,6 @@ type Set struct {
 	LabelColumn string        // of that file; "" for its only one, or a table's target
 	Groups      []string      // each a column of Test, or a file with one column
 	Open        engine.Opener // nil for gorun's own engine
-}
-
-// Scores say how well each row was answered.
-type Scores struct {
-	Metric Metric
-	Rows   []float64         // 1 for right and 0 for wrong, or the squared error
-	Unseen []*tabular.Unseen // categories of the rows that training never saw
-}
-
-// Of is the metric over a group's rows.
-func (s Scores) Of(g Group) float64 {
-	sum := 0.0
-	for _, row := range g.Rows {
-		sum += s.Rows[row]
-	}
-	mean := sum / float64(len(g.Rows))
-	if s.Metric == RMSE {
-		return math.Sqrt(mean)
-	}
-	return mean
 }
 
 // Group is some rows of a test set.

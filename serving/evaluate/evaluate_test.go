@@ -112,3 +112,38 @@ func TestScoresAndGroups(t *testing.T) {
 		}
 	}
 }
+
+func TestLogLossAndAUC(t *testing.T) {
+	t.Chdir(t.TempDir())
+	// The second class has the probabilities 0.2, 0.6, 0.4 and 0.9: it wins three of four pairs.
+	const rows = "a,b,c,d,class,name\n0.8,0.2,0,-1.386294,0,no\n0.4,0.6,0,0.405465,0,no\n0.6,0.4,0,-0.405465,1,yes\n0.1,0.9,0,2.197225,1,yes\n"
+	if err := os.WriteFile("all.csv", []byte(rows), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	labelled := larger()
+	labelled.Outputs, labelled.Nodes = append(labelled.Outputs, same(2).Outputs...), append(labelled.Nodes, same(2).Nodes...)
+	for _, c := range []struct {
+		model          *onnx.Model
+		columns, label string
+		want           string
+	}{
+		{same(2), "a b", "class", "0.5403 0.75 NaN"},
+		{same(2), "c d", "name", "0.5403 0.75 NaN"}, // logits
+		{labelled, "a b", "name", "0.5403 0.75 NaN"},
+		{labelled, "c d", "name", "NaN NaN NaN"}, // scores beside a label need not be logits
+		{larger(), "a b", "name", "NaN NaN NaN"},
+	} {
+		version, err := bundle.Write("m", bundle.Version{Model: c.model, Preprocessing: &bundle.Preprocessing{Labels: []string{"no", "yes"}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		s, err := (&Set{Test: "all.csv", Columns: strings.Fields(c.columns), LabelColumn: c.label}).Score(t.Context(), "m", version)
+		if err != nil {
+			t.Fatal(err)
+		}
+		all, oneClass := Group{Rows: []int{0, 1, 2, 3}}, Group{Rows: []int{0, 1}}
+		if got := fmt.Sprintf("%.4g %.4g %.4g", s.By(LogLoss, all), s.By(AUC, all), s.By(AUC, oneClass)); got != c.want {
+			t.Errorf("version %d: log loss, AUC and AUC of one class are %s, want %s", version, got, c.want)
+		}
+	}
+}

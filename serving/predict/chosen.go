@@ -25,3 +25,16 @@ func (c *Chooser) Choose(outputs []serving.Tensor) ([]string, error) {
 	}
 	return serving.Strings(chosen[0].Data)
 }
+
+// Probabilities returns the probability of each of Classes for each row, as the answer "probabilities" does.
+// It returns nil for a model that has none.
+func (c *Chooser) Probabilities(outputs []serving.Tensor) []float32 {
+	if c.answers.of < 0 {
+		return nil
+	}
+	all, raw := distributions(outputs[c.answers.of].Data, len(c.answers.labels))
+	if raw && c.answers.own >= 0 {
+		return nil
+	}
+	return all
+}

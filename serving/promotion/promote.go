@@ -5,14 +5,10 @@ import (
 	"crypto/ecdsa"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
-	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/evaluate"
 	"github.com/gorun-ml/gorun/serving/registry"
 	"github.com/gorun-ml/gorun/serving/signature"
@@ -43,7 +39,8 @@ type Outcome struct {
 	PutBack bool   `json:"put_back,omitempty"` // with Already: the tag was not where that record says
 }
 
-// Promote tests a version, records its promotion and moves the alias. With an ErrGate the outcome has the figures.
+// Promote tests a version, records its promotion and moves the alias. With an ErrGate the outcome has the figures, if
+// the version was tested.
 func Promote(ctx context.Context, q Request) (*Outcome, error) {
 	if err := q.check(); err != nil {
 		return nil, err
@@ -82,10 +79,8 @@ func Promote(ctx context.Context, q Request) (*Outcome, error) {
 	}
 	if q.Test == nil {
 		err = l.back(ctx, all, &r)
-	} else if err = q.measure(ctx, l, &r); err == nil {
-		if err := r.verdict(); err != nil {
-			return &Outcome{Record: r}, err
-		}
+	} else if err = q.measure(ctx, l, &r); errors.Is(err, ErrGate) {
+		return &Outcome{Record: r}, err
 	}
 	if err != nil {
 		return nil, err
@@ -165,69 +160,4 @@ func (l ledger) back(ctx context.Context, all []slot, r *Record) error {
 	}
 	r.Back, r.To.Version = true, earlier.To.Version
 	return nil
-}
-
-// measure completes the record with the figures of both versions.
-func (q *Request) measure(ctx context.Context, l ledger, r *Record) (err error) {
-	files, err := q.Test.Files()
-	if err != nil {
-		return err
-	}
-	temp, err := os.MkdirTemp("", "gorun-promote-")
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(temp)) }()
-	fresh, err := q.score(ctx, q.Version, &r.To, filepath.Join(temp, "new"), l.trusted)
-	if err != nil {
-		return err
-	}
-	groups, err := q.Test.Split(len(fresh.Rows))
-	if err != nil {
-		return err
-	}
-	if rows := len(fresh.Rows); rows < q.Gate.MinGroup {
-		return fmt.Errorf("%s has too few rows to decide: %d, and --min-group is %d: test with more rows, or lower it", q.Test.Test, rows, q.Gate.MinGroup)
-	}
-	if q.Warn != nil {
-		for _, u := range fresh.Unseen {
-			q.Warn(fmt.Sprintf("%s, %s", q.Test.Test, u))
-		}
-	}
-	var old *evaluate.Scores
-	if r.From != nil { // its digest says what it is, whoever has signed it
-		if old, err = q.score(ctx, l.alias, r.From, filepath.Join(temp, "old"), nil); err != nil {
-			return err
-		}
-	}
-	if r.Measured, err = q.Gate.judge(*fresh, old, groups); err == nil {
-		r.Measured.Files = files
-	}
-	return err
-}
-
-// score pulls a model, sets its version and tests it.
-func (q *Request) score(ctx context.Context, named *registry.Repository, m *Model, dir string, trusted signature.Keys) (*evaluate.Scores, error) {
-	if q.Doing != nil {
-		q.Doing(fmt.Sprintf("testing %v", named))
-	}
-	if _, _, err := registry.Pull(ctx, named.At(m.Digest), dir, false, trusted); err != nil {
-		return nil, err
-	}
-	versions, err := bundle.Versions(dir)
-	if err != nil {
-		return nil, err
-	}
-	if len(versions) == 0 {
-		return nil, fmt.Errorf("%v has no version of a model", named)
-	}
-	m.Version = versions[len(versions)-1]
-	if n, err := strconv.Atoi(m.Tag); err == nil && n != m.Version && slices.Contains(versions, n) {
-		return nil, fmt.Errorf("%v has the versions %v, and a tag stands for the newest: push it as :%d, or gorun bundle drop the later ones", named, versions, m.Version)
-	}
-	scores, err := q.Test.Score(ctx, dir, m.Version)
-	if err != nil {
-		return nil, fmt.Errorf("%v: %w", named, err)
-	}
-	return &scores, nil
 }

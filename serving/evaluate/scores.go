@@ -1,0 +1,68 @@
+package evaluate
+
+import (
+	"math"
+
+	"github.com/gorun-ml/gorun/internal/metric"
+	"github.com/gorun-ml/gorun/serving/tabular"
+)
+
+// Metric is what a model is judged by.
+type Metric string
+
+// Regressions are judged by the root mean squared error. Classifiers are judged by accuracy and, if they
+// answer with probabilities, by log loss and the area under the ROC curve.
+const (
+	Accuracy Metric = "accuracy"
+	RMSE     Metric = "rmse"
+	LogLoss  Metric = "log_loss"
+	AUC      Metric = "auc"
+)
+
+// Scores say how well each row was answered.
+type Scores struct {
+	Metric Metric            // Accuracy or RMSE
+	Rows   []float64         // 1 for right and 0 for wrong, or the squared error
+	Unseen []*tabular.Unseen // categories of the rows that training never saw
+
+	probabilities []float32 // (rows, classes); nil if the model has none
+	classes       []int     // the true class of each row; -1 if the model doesn't have it
+}
+
+// Of is s.Metric over a group's rows.
+func (s Scores) Of(g Group) float64 { return s.By(s.Metric, g) }
+
+// By returns a metric over a group's rows. It returns NaN if the model doesn't have that metric, and for the
+// AUC of rows that all have one class.
+func (s Scores) By(m Metric, g Group) float64 {
+	mean := func(of func(row int) float64) (sum float64) {
+		for _, row := range g.Rows {
+			sum += of(row)
+		}
+		return sum / float64(len(g.Rows))
+	}
+	score, width := func(row int) float64 { return s.Rows[row] }, len(s.probabilities)/max(len(s.Rows), 1)
+	switch {
+	case m == s.Metric && m == RMSE:
+		return math.Sqrt(mean(score))
+	case m == s.Metric:
+		return mean(score)
+	case m == LogLoss && width > 0:
+		return mean(func(row int) float64 {
+			if s.classes[row] < 0 {
+				return metric.LogLoss(0)
+			}
+			return metric.LogLoss(s.probabilities[row*width+s.classes[row]])
+		})
+	case m == AUC && width > 0:
+		var probabilities []float32
+		var classes []int
+		for _, row := range g.Rows {
+			if s.classes[row] >= 0 {
+				probabilities, classes = append(probabilities, s.probabilities[row*width:][:width]...), append(classes, s.classes[row])
+			}
+		}
+		return metric.ClassAUC(probabilities, width, classes, nil)
+	}
+	return math.NaN()
+}

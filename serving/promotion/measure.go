@@ -1,0 +1,120 @@
+package promotion
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+
+	"github.com/gorun-ml/gorun/serving/bundle"
+	"github.com/gorun-ml/gorun/serving/canary"
+	"github.com/gorun-ml/gorun/serving/engine"
+	"github.com/gorun-ml/gorun/serving/evaluate"
+	"github.com/gorun-ml/gorun/serving/loader"
+	"github.com/gorun-ml/gorun/serving/registry"
+	"github.com/gorun-ml/gorun/serving/repository"
+	"github.com/gorun-ml/gorun/serving/signature"
+)
+
+// pulled is a local copy of a version, loaded as a follower loads it. Its queue is closed.
+type pulled struct {
+	named   *registry.Repository
+	dir     string
+	version *repository.Version
+}
+
+// measure completes the record with the figures of both versions. It returns an ErrGate, and no figures, for
+// a version that followers of the alias would refuse.
+func (q *Request) measure(ctx context.Context, l ledger, r *Record) (err error) {
+	files, err := q.Test.Files()
+	if err != nil {
+		return err
+	}
+	temp, err := os.MkdirTemp("", "gorun-promote-")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(temp)) }()
+	candidate, err := q.pull(ctx, q.Version, &r.To, filepath.Join(temp, "new"), l.trusted)
+	if err != nil {
+		return err
+	}
+	var present *pulled
+	if r.From != nil { // its digest says what it is, whoever has signed it
+		if present, err = q.pull(ctx, l.alias, r.From, filepath.Join(temp, "old"), nil); err != nil {
+			return err
+		}
+		if err := canary.Fits(present.version, candidate.version); err != nil {
+			return fmt.Errorf("version %d %w: servers that follow %s would refuse it, because %w: promote it to another alias", r.To.Version, ErrGate, r.Alias, err)
+		}
+	}
+	fresh, err := q.score(ctx, candidate)
+	if err != nil {
+		return err
+	}
+	groups, err := q.Test.Split(len(fresh.Rows))
+	if err != nil {
+		return err
+	}
+	if rows := len(fresh.Rows); rows < q.Gate.MinGroup {
+		return fmt.Errorf("%s has too few rows to decide: %d, and --min-group is %d: test with more rows, or lower it", q.Test.Test, rows, q.Gate.MinGroup)
+	}
+	if q.Warn != nil {
+		for _, u := range fresh.Unseen {
+			q.Warn(fmt.Sprintf("%s, %s", q.Test.Test, u))
+		}
+	}
+	var old *evaluate.Scores
+	if present != nil {
+		if old, err = q.score(ctx, present); err != nil {
+			return err
+		}
+	}
+	if r.Measured, err = q.Gate.judge(*fresh, old, groups); err != nil {
+		return err
+	}
+	r.Measured.Files = files
+	return r.verdict()
+}
+
+// pull copies a model to dir, sets its version and loads it.
+func (q *Request) pull(ctx context.Context, named *registry.Repository, m *Model, dir string, trusted signature.Keys) (*pulled, error) {
+	if q.Doing != nil {
+		q.Doing(fmt.Sprintf("testing %v", named))
+	}
+	if _, _, err := registry.Pull(ctx, named.At(m.Digest), dir, false, trusted); err != nil {
+		return nil, err
+	}
+	versions, err := bundle.Versions(dir)
+	if err != nil {
+		return nil, err
+	}
+	if len(versions) == 0 {
+		return nil, fmt.Errorf("%v has no version of a model", named)
+	}
+	m.Version = versions[len(versions)-1]
+	if n, err := strconv.Atoi(m.Tag); err == nil && n != m.Version && slices.Contains(versions, n) {
+		return nil, fmt.Errorf("%v has the versions %v, and a tag stands for the newest: push it as :%d, or gorun bundle drop the later ones", named, versions, m.Version)
+	}
+	l := loader.Loader{Open: q.Test.Open, Workers: 1, Rows: 1, Waiting: 1}
+	if l.Open == nil {
+		l.Open = engine.Open
+	}
+	v, err := l.Load(dir, m.Version)
+	if err != nil {
+		return nil, fmt.Errorf("%v: %w", named, err)
+	}
+	v.Queue.Close()
+	return &pulled{named, dir, v}, nil
+}
+
+func (q *Request) score(ctx context.Context, p *pulled) (*evaluate.Scores, error) {
+	scores, err := q.Test.Score(ctx, p.dir, p.version.Number)
+	if err != nil {
+		return nil, fmt.Errorf("%v: %w", p.named, err)
+	}
+	return &scores, nil
+}

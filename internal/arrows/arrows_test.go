@@ -69,7 +69,7 @@ var layout = rules{
 	"internal/nearest":     {"internal/hnsw", "kernels", "serving", "serving/onnx"},
 	"internal/hub":         {"internal/disk", "internal/weights"},
 	"internal/weights":     {"internal/disk", "kernels", "worker/checkpoint", "worker/data"},
-	"learn":                {"kernels", "learn/learntest", "learn/neighbours", "learn/trees", "serving/drift", "serving/loader", "serving/repository", "learn/table", "serving", "serving/baseline", "serving/bundle", "serving/engine", "serving/export", "serving/onnx", "serving/predict", "worker"},
+	"learn":                {"kernels", "learn/learntest", "learn/table", "serving", "serving/baseline", "serving/bundle", "serving/engine", "serving/export", "serving/onnx", "serving/predict", "worker"},
 	"serving":              {},
 	"serving/onnx":         {"serving"},
 	"serving/queue":        {"serving"},
@@ -78,7 +78,7 @@ var layout = rules{
 	"serving/rows":         {"internal/text", "internal/text/bom", "serving", "serving/v2"},
 	"serving/rpc":          {"serving", "serving/queue", "serving/repository"},
 	"serving/texts":        {"worker/data", "serving", "serving/bundle", "serving/v2"},
-	"serving/tabular":      {"internal/text", "serving", "serving/bundle", "serving/v2", "serving/engine", "serving/onnx"}, // the engine: its tests
+	"serving/tabular":      {"internal/text/near", "internal/text", "serving", "serving/bundle", "serving/v2", "serving/engine", "serving/onnx"}, // the engine: its tests
 	"serving/canary":       {"serving", "serving/queue", "serving/repository"},
 	"serving/follow":       {"internal/disk", "serving/canary", "serving/loader", "serving/promotion", "serving/registry", "serving/repository", "serving/signature", "serving", "serving/bundle", "serving/engine", "serving/evaluate", "serving/onnx"}, // the last five for its tests
 	// worker/data/parquet: its tests, which read what is kept.
@@ -161,12 +161,13 @@ var layout = rules{
 	"launcher/view/otel":        {"internal/control", "launcher/job", "launcher/journal", "launcher/view", "launcher/view/scalars"},
 	// What linear models, k-means and PCA are tested with.
 	"learn/internal/ranks":      {"kernels", "worker"},
+	"learn/internal/drifttest":  {"kernels", "learn", "learn/learntest", "learn/neighbours", "learn/table", "learn/trees", "serving", "serving/drift", "serving/engine", "serving/loader", "serving/repository", "worker"},
 	"learn/internal/matrixtest": {"internal/approx", "kernels", "learn", "learn/learntest", "learn/table", "serving", "serving/engine", "worker"},
 	// What all transports are tested with.
 	"collective/transport/transporttest": {"collective/transport", "internal/late"},
 	// gorun is its own benchmark, so that whoever has it can measure: it starts itself anew
 	// for the ranks, which alone use the worker.
-	"launcher/gorun":             {"launcher/internal/scaling", "launcher/internal/jobstore", "internal/disk", "serving/canary", "serving/follow", "serving/drift", "serving/access", "serving/audit", "launcher/view/notify", "internal/ram", "internal/sizing", "learn", "learn/cluster", "learn/encode", "learn/factors", "learn/linear", "learn/neighbours", "learn/table", "learn/trees", "internal/mirror", "launcher/kube", "internal/store", "internal/address", "internal/location", "launcher/sweep", "internal/plot", "internal/logs", "internal/ports", "internal/startup", "internal/text", "internal/text/bom", "launcher", "internal/checksum", "internal/platform", "internal/control", "launcher/cluster", "launcher/hosts", "launcher/journal", "launcher/machine", "launcher/queue", "launcher/reach", "launcher/steer", "launcher/view", "launcher/words", "topology", "worker", "worker/checkpoint", "benchmarks/allreduce/bench", "serving/baseline", "serving/bundle", "serving/chat", "serving/generate", "worker/pretrained", "serving/engine", "serving/export", "serving/image", "serving/kept", "serving/loader", "serving/predict", "serving/promotion", "serving/evaluate", "serving/quantize", "serving/registry", "serving/repository", "serving/server", "serving/signature", "serving/trace", "launcher/trace", "internal/text/near", "serving/explain"},
+	"launcher/gorun":             {"serving/rows", "launcher/internal/scaling", "launcher/internal/jobstore", "internal/disk", "serving/canary", "serving/follow", "serving/drift", "serving/access", "serving/audit", "launcher/view/notify", "internal/ram", "internal/sizing", "learn", "learn/cluster", "learn/encode", "learn/factors", "learn/linear", "learn/neighbours", "learn/table", "learn/trees", "internal/mirror", "launcher/kube", "internal/store", "internal/address", "internal/location", "launcher/sweep", "internal/plot", "internal/logs", "internal/ports", "internal/startup", "internal/text", "internal/text/bom", "launcher", "internal/checksum", "internal/platform", "internal/control", "launcher/cluster", "launcher/hosts", "launcher/journal", "launcher/machine", "launcher/queue", "launcher/reach", "launcher/steer", "launcher/view", "launcher/words", "topology", "worker", "worker/checkpoint", "benchmarks/allreduce/bench", "serving/baseline", "serving/bundle", "serving/chat", "serving/generate", "worker/pretrained", "serving/engine", "serving/export", "serving/image", "serving/kept", "serving/loader", "serving/predict", "serving/promotion", "serving/evaluate", "serving/quantize", "serving/registry", "serving/repository", "serving/server", "serving/signature", "serving/trace", "launcher/trace", "internal/text/near", "serving/explain"},
 	"examples":                   {"worker/dist", "serving", "serving/engine", "worker", "worker/graph", "worker/model", "worker/nn", "worker/op", "kernels", "worker/optimizer", "worker/data", "worker/checkpoint", "internal/ports", "serving/bundle", "serving/export", "serving/onnx", "worker/imported", "serving/texts", "worker/pretrained", "serving/generate", "worker/cukernel"},
 	"examples/flights":           {"learn", "learn/table", "learn/trees", "serving/bundle", "serving/export", "worker"},
 	"examples/retrain":           {"serving/bundle", "serving/export", "worker", "worker/data", "worker/data/parquet", "worker/model", "worker/nn", "worker/optimizer"},

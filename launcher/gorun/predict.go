@@ -19,12 +19,15 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/launcher"
 	"github.com/gorun-ml/gorun/serving/predict"
+	"github.com/gorun-ml/gorun/serving/rows"
 	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
 // predictName is the command that gorun starts itself with, for each rank of a prediction.
 const predictName = "predict-rank"
+
+const verbatimUsage = "write texts to CSV unchanged (default: an apostrophe before what a spreadsheet would run as a formula)"
 
 // predicting is the flags of gorun predict.
 type predicting struct {
@@ -40,6 +43,8 @@ type predicting struct {
 	batch   int
 	workers int
 	reasons predict.Reasons
+
+	verbatim bool
 }
 
 func (c *command) predictCommand() *cobra.Command {
@@ -77,6 +82,7 @@ func (c *command) predictCommand() *cobra.Command {
 	f.StringVar(&o.charset, "encoding", "", "the input's `ENCODING`, such as windows-1252, where it isn't found out")
 	f.StringSliceVar(&o.answers, "answers", nil, "what to write of each answer, a `LIST` of "+predict.AnswerNames()+" (default output; label,probabilities for a table's classes)")
 	f.StringSliceVar(&o.keep, "keep", nil, "`NAMES` of columns of INPUT to write before the answers, as an id")
+	f.BoolVar(&o.verbatim, "verbatim-csv", false, verbatimUsage)
 	reasonFlags(f, &o.reasons)
 	f.StringVar(&o.key, "key", "", "the bundle must be signed by a public key in `FILE`, PEM: see gorun bundle sign")
 	o.engine.flag(f)
@@ -119,7 +125,7 @@ func (c *command) predict(cmd *cobra.Command, o predicting, bundle, input string
 	begun := time.Now() // reading the input is a part of the work
 	plan, err := predict.New(predict.Request{
 		Bundle: dir, Version: version, Trusted: keys, Input: input, Columns: o.columns, Output: o.output, Batch: o.batch, Engine: string(o.engine), Answers: o.answers, Keep: o.keep,
-		Missing: o.missing, Encoding: o.charset, Strict: o.strict, Reasons: reasons,
+		Missing: o.missing, Encoding: o.charset, Strict: o.strict, Reasons: reasons, Verbatim: o.verbatim,
 	}, open)
 	if err != nil {
 		return refused("predict", err)
@@ -165,6 +171,13 @@ func (c *command) predict(cmd *cobra.Command, o predicting, bundle, input string
 	}
 	if err := w.Finish(); err != nil {
 		return unwritten(err)
+	}
+	guarded, err := w.Guarded()
+	if err != nil {
+		return unwritten(err)
+	}
+	if guarded > 0 {
+		fmt.Fprintf(os.Stderr, "gorun: warning: %s: %s\n", o.output, rows.GuardNotice(guarded))
 	}
 	took := time.Since(begun).Seconds()
 	fmt.Fprintf(os.Stderr, "gorun: %d rows to %s · %.1f s · %.0f rows/s\n", plan.Rows, o.output, took, float64(plan.Rows)/took)

@@ -22,6 +22,7 @@ import (
 // guarding is who may do what with served models, and where that is written down.
 type guarding struct {
 	roles, audit, rate, round string
+	verbatim                  bool
 	log                       *audit.Log // nil for none
 }
 
@@ -30,6 +31,7 @@ func (g *guarding) flags(f *pflag.FlagSet) {
 	f.StringVar(&g.audit, "audit", "", "append who did what to `FILE`: see gorun bundle audit")
 	f.StringVar(&g.rate, "rate-limit", "", "requests of one caller: a `RATE` as 50/s, 600/m or 1000/h; a bare number is per second")
 	f.StringVar(&g.round, "round", "", "round the floats of answers to `N` digits after the point")
+	f.BoolVar(&g.verbatim, "verbatim-csv", false, verbatimUsage)
 }
 
 // mostDigits is as many as a float64 always holds.
@@ -73,6 +75,7 @@ func (o *serving) guard(ctx context.Context, config *server.Config) (stop func()
 }
 
 func (g *guarding) limits(config *server.Config) (err error) {
+	config.VerbatimCSV = g.verbatim
 	if g.rate != "" {
 		if config.Rate, err = access.ParseRate(g.rate); err != nil {
 			return launcher.Usage("serve: --rate-limit: " + err.Error())

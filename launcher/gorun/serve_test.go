@@ -104,10 +104,14 @@ func infer(ts *testscript.TestScript, neg bool, args []string) {
 	})
 }
 
-// post PATH BODY ANSWER [TOKEN] asks the server on $MASTER_PORT until it answers so.
+// post PATH BODY ANSWER [TOKEN] asks the server on $MASTER_PORT until it answers so. A BODY of @FILE is
+// that file.
 func post(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 3 || len(args) > 4 {
 		ts.Fatalf("usage: post PATH BODY ANSWER [TOKEN]")
+	}
+	if file, ok := strings.CutPrefix(args[1], "@"); ok {
+		args[1] = ts.ReadFile(file)
 	}
 	var last string
 	look(ts, args[2], lookFor, func() bool {

@@ -100,7 +100,7 @@ func (b *batch) encode() (content []byte, ids []string, err error) {
 				return nil, nil, err
 			}
 		}
-		in, out := cellsOf(r.in), cellsOf(r.out)
+		in, out, unseen := cellsOf(r.in), cellsOf(r.out), r.unseen
 		for i := range r.rows() {
 			id := r.id
 			if r.rows() > 1 {
@@ -123,6 +123,11 @@ func (b *batch) encode() (content []byte, ids []string, err error) {
 			}
 			for at, c := range inputs {
 				row = c.append(row, ownColumns+len(outputs)+at, in, i)
+			}
+			for ; len(unseen) > 0 && unseen[0].Row == i; unseen = unseen[1:] {
+				if c := unseen[0]; c.Column < len(inputs) && inputs[c.Column].cell != nil { // a table has one value for each column
+					row[len(row)-len(inputs)+c.Column] = parquet.ValueOf(c.Text).Level(0, 1, ownColumns+len(outputs)+c.Column)
+				}
 			}
 			if _, err := w.WriteRows([]parquet.Row{row}); err != nil {
 				return nil, nil, err

@@ -35,6 +35,7 @@ const (
 	fileBytes     = 8 << 20 // of tensors, from which on they are written
 	writeEvery    = time.Minute
 	idBytes       = 256
+	cellBytes     = 32 // of a serving.Cell, without its text
 )
 
 // Keeper keeps rows in a folder. It is a repository's Watcher and a collector for Prometheus.
@@ -59,6 +60,7 @@ type request struct {
 	id      string
 	time    time.Time
 	in, out []serving.Tensor
+	unseen  []serving.Cell // by row
 	bytes   int64
 }
 
@@ -81,7 +83,7 @@ func (k *Keeper) Saw(a repository.Answer) {
 	if a.Err != nil || a.Shadow || len(a.In) == 0 || rand.Float64() >= k.options.Share {
 		return
 	}
-	r := request{version: a.Version, id: a.ID, time: time.Now(), in: a.In, out: a.Out}
+	r := request{version: a.Version, id: a.ID, time: time.Now(), in: a.In, out: a.Out, unseen: a.Unseen}
 	if isText(a) {
 		r.in = a.Asked
 	}
@@ -89,6 +91,9 @@ func (k *Keeper) Saw(a repository.Answer) {
 	for _, t := range slices.Concat(r.in, r.out) {
 		r.bytes += int64(len(t.Data))
 		apart = apart && t.Rows() == r.rows()
+	}
+	for _, c := range r.unseen {
+		r.bytes += int64(cellBytes + len(c.Text))
 	}
 	r.bytes += int64(r.rows() * (rowBytes + len(r.id)))
 	switch {
@@ -103,7 +108,7 @@ func (k *Keeper) Saw(a repository.Answer) {
 }
 
 func (k *Keeper) offer(r request) bool {
-	r.in, r.out = clone(r.in), clone(r.out)
+	r.in, r.out, r.unseen = clone(r.in), clone(r.out), slices.Clone(r.unseen)
 	select {
 	case k.queue <- r:
 		return true

@@ -40,3 +40,24 @@ func TestATableIsServed(t *testing.T) {
 		t.Errorf("it said %q", said)
 	}
 }
+
+func TestChangedColumnsAreReported(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "m")
+	for i, column := range []string{"a", "a", "b"} {
+		v := multiplied(float32(i + 1))
+		v.Preprocessing = &bundle.Preprocessing{Columns: []string{column}, Table: &bundle.Table{}}
+		if _, err := bundle.Write(dir, v); err != nil {
+			t.Fatal(err)
+		}
+	}
+	models, said := new(repository.Repository), ""
+	defer models.Close()
+	l := &loader.Loader{Models: models, Open: engine.Open, Workers: 1, Rows: 8, Waiting: 8, Say: func(line string) { said += line + "\n" }}
+	if err := l.Add(dir); err != nil {
+		t.Fatal(err)
+	}
+	const want = `column 1 of version 3 is "b", where the earlier version 1 has "a"`
+	if got := models.List()[2].About().Changed; got != want || strings.Count(said, "warning") != 1 || !strings.Contains(said, want) {
+		t.Errorf("version 3 has %q, and the log %q; want %s once in each", got, said, want)
+	}
+}

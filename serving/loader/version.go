@@ -29,8 +29,12 @@ func (l *Loader) Load(dir string, number int) (*repository.Version, error) {
 
 func (l *Loader) put(k *known, number int, sum string) error {
 	v, err := l.open(k, number, sum)
-	if err == nil {
-		l.Models.Put(v)
+	if err != nil {
+		return err
 	}
-	return err
+	if v.Data.Changed = changedColumns(v, l.Models.List()); v.Data.Changed != "" {
+		l.Say(fmt.Sprintf("warning: %s: %s: clients that send rows without column names must change", k.name, v.Data.Changed))
+	}
+	l.Models.Put(v)
+	return nil
 }

@@ -27,7 +27,7 @@ func TestAnswersOfAClassifier(t *testing.T) {
 		for _, v := range x.numbers {
 			out.Data = binary.LittleEndian.AppendUint32(out.Data, math.Float32bits(v))
 		}
-		e := csvOutput(a.specs(specs))
+		e := csvOutput{specs: a.specs(specs)}
 		got := e.head(2)
 		made, err := a.make([]serving.Tensor{out})
 		if err != nil {
@@ -99,7 +99,7 @@ func TestTheModelsOwnLabelCounts(t *testing.T) {
 		}
 		var got []byte
 		for i := 0; i < 2 && err == nil; i++ {
-			got, err = csvOutput(a.specs(specs)).appendRow(got, made, i)
+			got, err = csvOutput{specs: a.specs(specs)}.appendRow(got, made, i)
 		}
 		if err != nil || string(got) != c.want {
 			t.Errorf("%v of %v: %q, %v; want %q", c.list, c.scores, got, err, c.want)

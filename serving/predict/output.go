@@ -45,6 +45,9 @@ func (p *Plan) encoder(outputs []serving.Spec) (*answers, encoder, error) {
 		}
 	}
 	e, err := newEncoder(p.Output, specs)
+	if _, ok := e.(csvOutput); ok {
+		e = csvOutput{specs, p.Verbatim}
+	}
 	if _, ok := e.(jsonlOutput); ok && p.Tabular {
 		e = objectOutput{p.reader}
 	}
@@ -68,7 +71,7 @@ func newEncoder(path string, specs []serving.Spec) (encoder, error) {
 	}
 	switch ext {
 	case ".csv":
-		return csvOutput(specs), nil
+		return csvOutput{specs: specs}, nil
 	case ".jsonl":
 		return jsonlOutput{}, nil
 	case ".parquet":
@@ -91,19 +94,22 @@ func newEncoder(path string, specs []serving.Spec) (encoder, error) {
 }
 
 // csvOutput is a column for each number of a row, called like the outputs: y, or y.0, y.1, …
-type csvOutput []serving.Spec
+type csvOutput struct {
+	specs    []serving.Spec
+	verbatim bool
+}
 
 func (o csvOutput) head(int) []byte {
 	names := o.names()
 	for i, name := range names {
-		names[i] = rows.Quote(name)
+		names[i] = (&rows.CSV{Verbatim: o.verbatim}).Quote(name)
 	}
 	return []byte(strings.Join(names, ",") + "\n")
 }
 
 // names are those of the columns.
 func (o csvOutput) names() (names []string) {
-	for _, s := range o {
+	for _, s := range o.specs {
 		if s.Row() == 1 {
 			names = append(names, s.Name)
 			continue
@@ -115,8 +121,8 @@ func (o csvOutput) names() (names []string) {
 	return names
 }
 
-func (csvOutput) appendRow(out []byte, outputs []serving.Tensor, i int) ([]byte, error) {
-	return rows.AppendCSV(out, outputs, i)
+func (o csvOutput) appendRow(out []byte, outputs []serving.Tensor, i int) ([]byte, error) {
+	return (&rows.CSV{Verbatim: o.verbatim}).Append(out, outputs, i)
 }
 
 // jsonlOutput is a line of JSON a row.

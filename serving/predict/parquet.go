@@ -26,7 +26,7 @@ func (parquetOutput) appendRow(out []byte, outputs []serving.Tensor, i int) ([]b
 // finish makes the file of all parts.
 func (o parquetOutput) finish(f *os.File, p *Plan) error {
 	var columns []parquet.Column
-	names := csvOutput(o).names()
+	names := csvOutput{specs: o}.names()
 	for _, s := range o {
 		for range s.Row() {
 			zero, _ := element(s.Type, make([]byte, 8))

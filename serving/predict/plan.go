@@ -54,6 +54,8 @@ type Plan struct {
 	Tabular bool       `json:"tabular,omitempty"` // the model is a table's, and its bundle says how cells are read
 	Commas  bool       `json:"commas,omitempty"`  // numbers of such a table have decimal commas
 
+	Verbatim bool `json:"verbatim,omitempty"` // as in Request
+
 	Reasons *Reasons `json:"reasons,omitempty"` // that are written after the answers; nil for none
 	reasons *reasons
 
@@ -93,6 +95,8 @@ type Request struct {
 	Encoding string // of a text, where it isn't found out
 	// Strict refuses a category that training never saw, which is a missing value otherwise.
 	Strict bool
+	// Verbatim writes texts to CSV as they are, even those that a spreadsheet would run as formulas.
+	Verbatim bool
 	// Reasons are written after the answers; nil for none.
 	Reasons *Reasons
 }
@@ -161,7 +165,7 @@ func plan(r Request, open engine.Opener) (*Plan, error) {
 	if err := p.adoptTable(prepared, m.Inputs()); err != nil {
 		return nil, err
 	}
-	p.Keep = r.Keep
+	p.Keep, p.Verbatim = r.Keep, r.Verbatim
 	if p.Answers = r.Answers; prepared != nil {
 		if p.Tabular && len(p.Answers) == 0 && len(prepared.Labels) > 0 {
 			p.Answers = []string{Label, Probabilities}

@@ -50,6 +50,7 @@ type Data struct {
 	Labels        []string // what a classifier's answers stand for, in their order
 	Preprocessing []byte   // how raw data becomes input, as JSON, for whoever asks
 	Columns       []string // that a row had in the table that the model was trained with
+	Changed       string   // how Columns differ from those of a version that was served before; empty if they don't
 	// Baseline is what the version was asked, and answered, when it was made.
 	Baseline []baseline.Distribution
 }
@@ -62,6 +63,14 @@ func (v *Version) Inputs() []serving.Spec {
 		inputs[0].Columns = columns
 	}
 	return inputs
+}
+
+// Listed are the inputs that the version's metadata lists.
+func (v *Version) Listed() []serving.Spec {
+	if v.Texts != nil && len(v.About().Columns) > 0 {
+		return v.Texts.Specs()
+	}
+	return v.Queue.Inputs()
 }
 
 // About is the version's Data, or an empty one.

@@ -14,11 +14,13 @@ type Request struct {
 	Model   string
 	Version string // empty if the client names none
 	In      []serving.Tensor
-	// ReadFor is what Lookup gave for a request that names no version, if In was read for that one.
+	// ReadFor is what Lookup gave for the request, if In was read for that one.
 	// The answer is ErrUnknown if it has gone since.
 	ReadFor *Version
 	// Reread reads the request for another version. It is nil if In suits all that take the same inputs.
 	Reread func(*Version) ([]serving.Tensor, error)
+	// Unseen returns Answer.Unseen for the version that has answered. It may be nil.
+	Unseen func(*Version) []serving.Cell
 }
 
 // Trial tries another version on the requests that name none.
@@ -62,7 +64,9 @@ func (r *Repository) Ask(ctx context.Context, q Request) Answer {
 				continue
 			}
 		}
-		a.ID = q.ID
+		if a.ID = q.ID; q.Unseen != nil {
+			a.Unseen = q.Unseen(a.Version)
+		}
 		r.Tell(a)
 		return a
 	}

@@ -14,6 +14,7 @@ type Answer struct {
 	// the call only, and must not be changed. Both are nil if Err is not.
 	In, Out []serving.Tensor
 	Asked   []serving.Tensor // as the caller sent them, perhaps texts or columns; as valid as In
+	Unseen  []serving.Cell   // of a table, by row: the categories that training never saw, for which In has NaN
 	Err     error
 	Took    time.Duration // waiting included
 	ID      string        // of the request, if it has one

@@ -1,9 +1,12 @@
 package rows
 
 import (
+	"bufio"
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
+	"io"
 	"math"
 	"slices"
 	"strconv"
@@ -63,8 +66,19 @@ func unquoted(field string) string {
 	return field
 }
 
-// AppendCSV appends row i of a model's outputs to out as a line of numbers.
+// CSV writes answers as CSV. A text that a spreadsheet would run as a formula gets an apostrophe before it.
+type CSV struct {
+	Verbatim bool // no text gets one
+	Guarded  int  // how many have got one
+}
+
+// AppendCSV is Append of a zero CSV.
 func AppendCSV(out []byte, outputs []serving.Tensor, i int) ([]byte, error) {
+	return new(CSV).Append(out, outputs, i)
+}
+
+// Append appends row i of a model's outputs to out as a line.
+func (c *CSV) Append(out []byte, outputs []serving.Tensor, i int) ([]byte, error) {
 	for k, t := range outputs {
 		if t.Type == serving.BYTES {
 			part := t.Part(i, i+1)
@@ -76,7 +90,7 @@ func AppendCSV(out []byte, outputs []serving.Tensor, i int) ([]byte, error) {
 				if k > 0 || at > 0 {
 					out = append(out, ',')
 				}
-				out = append(out, Quote(text)...)
+				out = append(out, c.Quote(text)...)
 			}
 			continue
 		}
@@ -111,15 +125,50 @@ func float(t serving.Tensor) (v float64, is bool) {
 	return 0, false
 }
 
-// Quote is a text as a field of a CSV file, which a spreadsheet takes for text.
-func Quote(text string) string {
-	if text != "" && strings.ContainsRune("=+-@\t\r", rune(text[0])) {
+// formulas are the characters with which a formula may begin.
+const formulas = "=+-@\t\r"
+
+// Quote is Quote of a zero CSV.
+func Quote(text string) string { return new(CSV).Quote(text) }
+
+// Quote returns a text as a field.
+func (c *CSV) Quote(text string) string {
+	if !c.Verbatim && text != "" && strings.IndexByte(formulas, text[0]) >= 0 {
 		if _, err := strconv.ParseFloat(text, 64); err != nil {
 			text = "'" + text
+			c.Guarded++
 		}
 	}
 	if strings.ContainsAny(text, "\",\n\r") {
 		return `"` + strings.ReplaceAll(text, `"`, `""`) + `"`
 	}
 	return text
+}
+
+// CountGuarded counts the fields of a CSV file that begin with an apostrophe and then as a formula does.
+func CountGuarded(file *bufio.Reader) (count int, err error) {
+	quoted, at, apostrophe := false, 0, false // at is the position in the field, without quotes
+	for {
+		c, err := file.ReadByte()
+		switch {
+		case errors.Is(err, io.EOF):
+			return count, nil
+		case err != nil:
+			return 0, err
+		case c == '"':
+			quoted = !quoted
+		case !quoted && (c == ',' || c == '\n'):
+			at = 0
+		default:
+			if at == 1 && apostrophe && strings.IndexByte(formulas, c) >= 0 {
+				count++
+			}
+			at, apostrophe = at+1, c == '\''
+		}
+	}
+}
+
+// GuardNotice tells a user that so many texts were changed, and how to get them unchanged.
+func GuardNotice(count int) string {
+	return fmt.Sprintf("texts that begin with =, +, - or @ got an apostrophe before them, %d in all, so that no spreadsheet runs them: --verbatim-csv leaves them unchanged", count)
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -25,6 +26,8 @@ type Service struct {
 	Run func(ctx context.Context, model, version string, in []serving.Tensor) (*repository.Version, []serving.Tensor, error)
 	// Exact is what Run has answered to a request before it rounded that. It may be nil, or return nil.
 	Exact func(ctx context.Context) []serving.Tensor
+	// Warnings are about what Run has answered to a request. It may be nil.
+	Warnings func(ctx context.Context) []string
 	// Ready tells whether new requests are wanted.
 	Ready func() bool
 }
@@ -68,7 +71,7 @@ func (s *Service) ModelMetadata(_ context.Context, r *pb.ModelMetadataRequest) (
 	}
 	return &pb.ModelMetadataResponse{
 		Name: v.Model, Versions: s.Models.Versions(v.Model), Platform: "onnx_gorun",
-		Inputs: list(v.Queue.Inputs()), Outputs: list(v.Queue.Outputs()),
+		Inputs: list(v.Listed()), Outputs: list(v.Queue.Outputs()),
 	}, nil
 }
 
@@ -106,6 +109,10 @@ func (s *Service) ModelInfer(ctx context.Context, r *pb.ModelInferRequest) (*pb.
 		out = wanted
 	}
 	answer := &pb.ModelInferResponse{ModelName: v.Model, ModelVersion: v.Name(), Id: r.Id}
+	if s.Warnings != nil && len(s.Warnings(ctx)) > 0 {
+		text := &pb.InferParameter_StringParam{StringParam: strings.Join(s.Warnings(ctx), "\n")}
+		answer.Parameters = map[string]*pb.InferParameter{"warnings": {ParameterChoice: text}}
+	}
 	raw := len(r.RawInputContents) > 0
 	for _, t := range out {
 		o := &pb.ModelInferResponse_InferOutputTensor{Name: t.Name, Datatype: string(t.Type), Shape: wide(t.Shape)}

@@ -100,7 +100,7 @@ func (s *Server) explain(w http.ResponseWriter, r *http.Request) {
 	if strings.Contains(accepted, inPNG) && !strings.Contains(accepted, inJSON.media) {
 		media = inPNG
 	}
-	out, err := s.inTurn(r.Context(), name, body, media)
+	out, err := s.inTurn(r.Context(), name, nullForNaN(body), media)
 	if err != nil {
 		fail(w, status(err), err)
 		return
@@ -202,7 +202,7 @@ func instancesFor(v *repository.Version, list []json.RawMessage) (in []serving.T
 		if reader.Bytes(len(list)) > explainBytes {
 			return nil, nil, large
 		}
-		t := table{reader: reader}
+		t := table{version: v, reader: reader}
 		if t.rows, err = reader.Objects(list); err != nil {
 			return nil, nil, err
 		}

@@ -28,6 +28,7 @@ type inquiry struct {
 	action    access.Action    // that the request needs
 	subject   string           // the model that it needs it for, which may not exist
 	exact     []serving.Tensor // the outputs before they were rounded; nil if they weren't
+	warnings  []string         // for the client, about an answer that it gets
 }
 
 type inquiryKey struct{}

@@ -53,7 +53,8 @@ func (s *Server) ServeRPC(ctx context.Context, l net.Listener, grace time.Durati
 	g := grpc.NewServer(options...)
 	pb.RegisterGRPCInferenceServiceServer(g, &rpc.Service{
 		Models: s.models, Version: s.config.Version, Run: s.run, Ready: func() bool { return !s.draining.Load() },
-		Exact: func(ctx context.Context) []serving.Tensor { return about(ctx).exact },
+		Exact:    func(ctx context.Context) []serving.Tensor { return about(ctx).exact },
+		Warnings: func(ctx context.Context) []string { return about(ctx).warnings },
 	})
 	alive := health.NewServer()
 	alive.SetServingStatus(pb.GRPCInferenceService_ServiceDesc.ServiceName, healthpb.HealthCheckResponse_SERVING)

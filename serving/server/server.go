@@ -48,6 +48,7 @@ type Config struct {
 	Roles       *access.File    // nil lets all who are admitted do everything
 	Rate        access.Rate     // of a caller whose roles state none
 	Round       *int            // digits after the point of the floats in answers; nil for all
+	VerbatimCSV bool            // CSV answers don't guard texts that a spreadsheet would run as formulas
 }
 
 // Routes are paths that a platform chooses.

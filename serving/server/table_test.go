@@ -41,7 +41,11 @@ func (d delays) Run(in []serving.Tensor) ([]serving.Tensor, error) {
 				late += 0.125
 			}
 		}
-		out[0].Data = serving.AppendString(out[0].Data, map[bool]string{false: "on time", true: "late"}[late > 0.5])
+		label := map[bool]string{false: "on time", true: "late"}[late > 0.5]
+		if late < 0 {
+			label = "-ve"
+		}
+		out[0].Data = serving.AppendString(out[0].Data, label)
 		out[1].Data, _ = binary.Append(out[1].Data, binary.LittleEndian, []float32{1 - late, late})
 	}
 	return out, nil
@@ -86,6 +90,19 @@ func TestTablesAreAskedFor(t *testing.T) {
 		{v2, `{"inputs":[{"name":"input","datatype":"FP32","shape":[1,2],"data":[2,1]}]}`, 200, `"data":["late"]`},
 		{v2, `{"inputs":[{"name":"carrier","datatype":"BYTES","shape":[1],"data":["AA"]}]}`, 400, `has no column \"stops\"`},
 		{v2, `{"inputs":[{"name":"carrier","datatype":"BYTES","shape":[1],"data":["AA"]},{"name":"stops","datatype":"INT64","shape":[2],"data":[3,4]}]}`, 400, `input stops has 2 values`},
+		{v2, `{"inputs":[{"name":"input","datatype":"FP32","shape":[1,2],"data":[2,1]}]}`, 200, `"parameters":{"warnings":"column \"carrier\" was read as indices`},
+		{v2, `{"inputs":[{"name":"input","datatype":"FP32","shape":[2,2],"data":[2,NaN,2,2]}]}`, 400, `row 2, column \"carrier\": input takes the index of a category, from 0 to 1, and 2 is none`},
+		{v2, `{"inputs":[{"name":"input","datatype":"FP32","shape":[1,2],"data":[2,0.5]}]}`, 400, `and 0.5 is none`},
+		{v2, `{"inputs":[{"name":"input","datatype":"FP32","shape":[1,2],"data":[2,-1]}]}`, 400, `and -1 is none`},
+		{v2, `{"inputs":[{"name":"carrier","datatype":"BYTES","shape":[1],"data":["ZZ"]},{"name":"stops","datatype":"FP32","shape":[1],"data":[3]}]}`, 200, `"warnings":"row 1, column \"carrier\": training never saw`},
+		{v1, `{"instances":[{"id":1,"stops":3,"carrier":"AA"},{"id":2,"stops":3},{"id":3,"stops":3,"carier":"AA"}]}`, 200, `"warnings":["row 3 has no column \"carrier\", and its key \"carier\" is none of the model's: taken as missing, in 1 row"]}`},
+		{v1, `{"instances":[{"stops":NaN,"carrier":"\" NaN"}]}`, 200, `"late":0.25}}],"warnings":["row 1, column \"carrier\": training never saw \"\\\" NaN\"`},
+		{v1, `{"dataframe_records":[{"carrier":"AA","stops":3}]}`, 200, `{"predictions":[` + late + `]}`},
+		{v1, `{"dataframe_split":{"columns":["carrier","stops"],"index":[7,8],"data":[["AA",3],["<b>U, A",2]]}}`, 200, `{"predictions":[` + late + `,` + late + `]}`},
+		{v1, `{"dataframe_split":{"columns":[0,1],"data":[[3,"AA"]]}}`, 200, `{"predictions":[` + late + `]}`},
+		{v1, `{"dataframe_split":{"columns":["carrier","stops"],"data":[["AA"]]}}`, 400, `row 1 of dataframe_split is [\"AA\"]: want an array of 2 values`},
+		{v1, `{"dataframe_split":{"columns":["stops","stops"],"data":[[1,2]]}}`, 400, `the column \"stops\" twice`},
+		{v1, `{"dataframe_split":{"data":[[3,"AA"]]},"instances":[[3,"AA"]]}`, 400, `want only one of`},
 		{wide, `{"instances":[{"2":3,"999999":1},{"1":1,"2":2},{"1":3}]}`, 200, `{"predictions":[` + late + `,` + late + `,` + late + `]}`},
 		{wide, `{"instances":[{"1":1}` + strings.Repeat(",{}", 16) + `]}`, 400, "a request takes 16 rows at most"},
 	} {
@@ -98,6 +115,45 @@ func TestTablesAreAskedFor(t *testing.T) {
 		r.Body.Close()
 		if r.StatusCode != c.status || !strings.Contains(string(got), c.want) || c.status == 200 && media == "text/csv" && string(got) != c.want {
 			t.Errorf("%s: %d %s\nwant %d %s", c.body, r.StatusCode, got, c.status, c.want)
+		}
+	}
+}
+
+func TestTheMetadataOfATableListsItsColumns(t *testing.T) {
+	h, models := start(t, Config{})
+	models.Put(tableVersion("delays", false))
+	const want = `{"columns":["stops","carrier"],"inputs":[{"name":"stops","datatype":"FP32","shape":[-1,1]},{"name":"carrier","datatype":"BYTES","shape":[-1,1]}],`
+	if _, got := ask(t, "GET", h.URL+"/v2/models/delays", ""); !strings.HasPrefix(got, want) {
+		t.Errorf("got %s\nwant %s", got, want)
+	}
+}
+
+// A CSV answer has its warnings in the header.
+func TestWarningsOfCSV(t *testing.T) {
+	for _, c := range []struct {
+		verbatim           bool
+		changed, body      string
+		warning, firstLine string
+	}{
+		{body: "stops,carrier\n3,AA\n", changed: "it has changed", firstLine: "label,probability.on time,probability.late"},
+		{body: "3,AA\n", changed: "it has changed", warning: `"the request doesn't name its columns, and it has changed:`, firstLine: "late,0.25,0.75"},
+		{body: "3,\"Zü\r\nX: y\"\n", warning: `"row 1, column \"carrier\": training never saw \"Z\u00fc\\`, firstLine: "late,0.125,0.875"},
+		{body: "-4,AA\n", warning: `"texts that begin with =, +, - or @ got an apostrophe before them, 1 in all`, firstLine: "'-ve,2,-1"},
+		{body: "-4,AA\n", verbatim: true, firstLine: "-ve,2,-1"},
+	} {
+		h, models := start(t, Config{VerbatimCSV: c.verbatim})
+		v := tableVersion("delays", false)
+		v.Data.Changed = c.changed
+		models.Put(v)
+		r, err := http.Post(h.URL+"/v1/models/delays:predict", "text/csv", strings.NewReader(c.body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, _ := io.ReadAll(r.Body)
+		r.Body.Close()
+		warning := strings.Join(r.Header.Values("X-Gorun-Warning"), "\n")
+		if !strings.HasPrefix(string(got), c.firstLine+"\n") || !strings.HasPrefix(warning, c.warning) || (warning == "") != (c.warning == "") {
+			t.Errorf("%q: %q with the warning %s, want %q with %s", c.body, got, warning, c.firstLine, c.warning)
 		}
 	}
 }

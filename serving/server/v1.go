@@ -92,6 +92,7 @@ func (s *Server) predict(w http.ResponseWriter, r *http.Request, name string) {
 	asked, answered := formats(r.Header)
 	q := about(r.Context())
 	if asked.media == inJSON.media {
+		body = nullForNaN(body)
 		q.id = cmp.Or(idIn(body), q.id)
 	}
 	id := s.returnID(w, q)
@@ -104,7 +105,8 @@ func (s *Server) predict(w http.ResponseWriter, r *http.Request, name string) {
 		fail(w, http.StatusBadRequest, errors.New("the model has no output"))
 		return
 	}
-	out, err := answered.write(outputs)
+	csv := &rows.CSV{Verbatim: s.config.VerbatimCSV}
+	out, err := answered.write(csv, outputs)
 	if err != nil {
 		fail(w, status(err), err)
 		return
@@ -112,6 +114,10 @@ func (s *Server) predict(w http.ResponseWriter, r *http.Request, name string) {
 	if id != "" && answered.media == inJSON.media {
 		out = withID(out, id)
 	}
+	if csv.Guarded > 0 {
+		q.warnings = append(q.warnings, rows.GuardNotice(csv.Guarded))
+	}
+	warn(w.Header(), q.warnings)
 	send(w, r, answered.media, out)
 }
 
@@ -124,12 +130,15 @@ func (s *Server) foretell(ctx context.Context, name string, body []byte, f, answ
 			return nil, answered, err
 		}
 		about(ctx).asks(v)
-		if reader, ok := v.Texts.(*tabular.Reader); ok {
-			outputs, named, err := s.foretellTable(ctx, v, reader, body, f, answered)
+		if _, ok := v.Texts.(*tabular.Reader); ok {
+			t, outputs, err := s.askTable(ctx, repository.Request{Model: name, ReadFor: v}, len(body), fromBody(body, f))
 			if errors.Is(err, repository.ErrUnknown) {
 				continue
 			}
-			return outputs, named, err
+			if answered.write = asJSON(t.predictions); answered.media == inCSV.media {
+				answered.write = t.lines
+			}
+			return outputs, answered, err
 		}
 		in, err := f.parse(body, v.Inputs())
 		if err != nil && v.Texts != nil {
@@ -151,11 +160,18 @@ func (s *Server) foretell(ctx context.Context, name string, body []byte, f, answ
 type format struct {
 	media string
 	parse func(body []byte, specs []serving.Spec) ([]serving.Tensor, error)
-	write func(outputs []serving.Tensor) ([]byte, error)
+	write encoder
+}
+
+// encoder writes the outputs of a model. csv is for those that write CSV.
+type encoder func(csv *rows.CSV, outputs []serving.Tensor) ([]byte, error)
+
+func asJSON(write func([]serving.Tensor) ([]byte, error)) encoder {
+	return func(_ *rows.CSV, outputs []serving.Tensor) ([]byte, error) { return write(outputs) }
 }
 
 var (
-	inJSON = format{"application/json", instances, predictions}
+	inJSON = format{"application/json", instances, asJSON(predictions)}
 	inCSV  = format{"text/csv", rows.ParseCSV, lines}
 )
 
@@ -197,25 +213,10 @@ func instances(body []byte, specs []serving.Spec) ([]serving.Tensor, error) {
 	return rows.Parse(instances, specs)
 }
 
-// listed is the rows of a request in JSON.
-func listed(body []byte) ([]json.RawMessage, error) {
-	var request struct {
-		Instances json.RawMessage `json:"instances"`
-	}
-	if err := json.Unmarshal(body, &request); err != nil && !errors.As(err, new(*json.UnmarshalTypeError)) {
-		return nil, fmt.Errorf("not JSON: %w", err)
-	}
-	var instances []json.RawMessage
-	if err := json.Unmarshal(request.Instances, &instances); err != nil || len(instances) == 0 {
-		return nil, errors.New(`want {"instances": [row, ...]} with one row at least`)
-	}
-	return instances, nil
-}
-
 // lines is the rows of the answer, a line each.
-func lines(outputs []serving.Tensor) (out []byte, err error) {
+func lines(csv *rows.CSV, outputs []serving.Tensor) (out []byte, err error) {
 	for i := range outputs[0].Rows() {
-		if out, err = rows.AppendCSV(out, outputs, i); err != nil {
+		if out, err = csv.Append(out, outputs, i); err != nil {
 			return nil, err
 		}
 	}

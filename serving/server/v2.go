@@ -14,6 +14,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/openai"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/repository"
+	"github.com/gorun-ml/gorun/serving/tabular"
 	"github.com/gorun-ml/gorun/serving/trace"
 	"github.com/gorun-ml/gorun/serving/v2"
 )
@@ -40,10 +41,14 @@ func (s *Server) metadata(w http.ResponseWriter, r *http.Request) {
 		}
 		return out
 	}
-	answer(w, map[string]any{
+	metadata := map[string]any{
 		"name": v.Model, "versions": s.models.Versions(v.Model), "platform": "onnx_gorun",
-		"inputs": list(v.Queue.Inputs()), "outputs": list(v.Queue.Outputs()),
-	})
+		"inputs": list(v.Listed()), "outputs": list(v.Queue.Outputs()),
+	}
+	if columns := v.About().Columns; len(columns) > 0 {
+		metadata["columns"] = columns
+	}
+	answer(w, metadata)
 }
 
 // preprocessing says how raw data becomes a model's input, and what its answers stand for.
@@ -90,6 +95,9 @@ func (s *Server) infer(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
+	if header < 0 {
+		body = nullForNaN(body)
+	}
 	request, err := v2.ParseRequest(body, header)
 	if err != nil {
 		fail(w, http.StatusBadRequest, err)
@@ -104,7 +112,7 @@ func (s *Server) infer(w http.ResponseWriter, r *http.Request) {
 		fail(w, status(err), err)
 		return
 	}
-	response := v2.Response{Model: v.Model, Version: v.Name(), ID: request.ID, Outputs: outputs, Exact: q.exact, Labels: v.About().Labels}
+	response := v2.Response{Model: v.Model, Version: v.Name(), ID: request.ID, Outputs: outputs, Exact: q.exact, Labels: v.About().Labels, Warnings: q.warnings}
 	out, header, err := response.Append(nil, request)
 	if err != nil {
 		fail(w, status(err), err)
@@ -115,15 +123,38 @@ func (s *Server) infer(w http.ResponseWriter, r *http.Request) {
 		media = "application/octet-stream"
 		w.Header().Set(headerLength, strconv.Itoa(header))
 	}
+	warn(w.Header(), q.warnings)
 	send(w, r, media, out)
 }
 
-// run has a request answered, and notes by whom.
+// run has a request of the Open Inference Protocol answered.
 func (s *Server) run(ctx context.Context, name, version string, in []serving.Tensor) (*repository.Version, []serving.Tensor, error) {
-	return s.ask(ctx, repository.Request{Model: name, Version: version, In: in})
+	for {
+		v, err := s.models.Lookup(name, version)
+		if err != nil {
+			return nil, nil, err
+		}
+		about(ctx).asks(v)
+		var out []serving.Tensor
+		request := repository.Request{Model: name, Version: version, In: in, ReadFor: v}
+		if _, ok := v.Texts.(*tabular.Reader); ok {
+			size := 0
+			for _, t := range in {
+				size += len(t.Data)
+			}
+			var t table
+			t, out, err = s.askTable(ctx, request, size, fromTensors(in))
+			v = t.version
+		} else {
+			v, out, err = s.ask(ctx, request)
+		}
+		if !errors.Is(err, repository.ErrUnknown) { // else it was replaced or removed since
+			return v, out, err
+		}
+	}
 }
 
-// ask is run for a request that may have been read for one version.
+// ask has the repository answer a request, and notes by whom.
 func (s *Server) ask(ctx context.Context, request repository.Request) (*repository.Version, []serving.Tensor, error) {
 	begin, span, q := time.Now(), trace.Inside(ctx, "infer"), about(ctx)
 	request.ID = q.id

@@ -31,6 +31,7 @@ func (b *Rows) JSON(row []byte) error {
 		return err
 	}
 	b.Next()
+	b.noteStrays(keys, columns)
 	set := 0
 	for k, c := range columns {
 		if c < 0 {
@@ -65,6 +66,7 @@ func (b *Rows) array(row []byte) error {
 		return fmt.Errorf("has %d values, the model takes %d: give them all, or an object that names them", len(values), b.reader.Width())
 	}
 	b.Next()
+	b.unnamed = true
 	for c, v := range values {
 		b.named[c] = true
 		if err := b.value(c, v); err != nil {

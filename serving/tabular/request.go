@@ -12,11 +12,28 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/serving"
-	"github.com/gorun-ml/gorun/serving/v2"
 )
 
 // A request may grow to 64 MiB when it is made dense, or to 4 bytes for each of its own.
 const requestBytes = 64 << 20
+
+// request begins the rows of a request, which remember the texts of unseen categories.
+func (r *Reader) request() *Rows { return &Rows{reader: r, requested: true} }
+
+// UnseenCells are the cells of a request whose categories training never saw, by row and then in the order
+// of the request. The model's input has NaN for them.
+func (b *Rows) UnseenCells() []serving.Cell { return b.unseenCells }
+
+// Unnamed reports whether a request had a row without column names.
+func (b *Rows) Unnamed() bool { return b.unnamed }
+
+// remember keeps the text of an unseen category in the last row of a request.
+func (b *Rows) remember(column int, field string) {
+	if b.requested && column >= 0 {
+		field = strings.Clone(strings.ToValidUTF8(text.Clean(field), "\ufffd"))
+		b.unseenCells = append(b.unseenCells, serving.Cell{Row: b.rows - 1, Column: column, Text: field})
+	}
+}
 
 // fits refuses more rows than a request of so many bytes may grow to.
 func (r *Reader) fits(rows, bytes int) error {
@@ -35,7 +52,7 @@ func (r *Reader) Objects(rows []json.RawMessage) (*Rows, error) {
 	if err := r.fits(len(rows), size); err != nil {
 		return nil, err
 	}
-	b := r.Rows()
+	b := r.request()
 	for i, row := range rows {
 		if err := b.JSON(row); err != nil {
 			return nil, fmt.Errorf("row %d: %w", i+1, err)
@@ -59,7 +76,7 @@ func (r *Reader) CSV(body []byte) (b *Rows, headed bool, err error) {
 	if err != nil {
 		return nil, false, err
 	}
-	b = r.Rows()
+	b = r.request()
 	if lines.Keep(text.AllEmpty); r.about.Table.Complete {
 		lines.Keep(text.InnerEmpty)
 	}
@@ -78,6 +95,7 @@ func (r *Reader) CSV(body []byte) (b *Rows, headed bool, err error) {
 		}
 		if errors.Is(err, io.EOF) && b.Len() > 0 {
 			r.tell(b)
+			b.unnamed = !headed
 			return b, headed, nil
 		}
 		if errors.Is(err, io.EOF) {
@@ -152,68 +170,10 @@ func (b *Rows) Fields(columns []int, fields []string) error {
 	return nil
 }
 
-// Specs are the model's own input, which it takes as it is.
-func (r *Reader) Specs() []serving.Spec { return []serving.Spec{r.input} }
-
-// Read makes the model's input of a request of the Open Inference Protocol that has a tensor for each
-// column, of texts or numbers. One with the model's own input stays as it is.
-func (r *Reader) Read(in []serving.Tensor) ([]serving.Tensor, error) {
-	if len(in) == 0 || len(in) == 1 && in[0].Name == r.input.Name && (in[0].Type == serving.FP32 || r.Name(0) != r.input.Name) {
-		return in, nil // whoever computes says whether it is right
-	}
-	names, size := make([]string, len(in)), 0
-	for k, t := range in {
-		names[k], size = t.Name, size+len(t.Data)
-	}
-	columns, err := r.Find(names)
-	if err != nil {
-		return nil, fmt.Errorf("the request %w: send an input for each column, or %s with all", err, r.input.Name)
-	}
-	rows := in[0].Rows()
-	if err := r.fits(rows, size); err != nil {
-		return nil, err
-	}
-	for k, t := range in {
-		if n := t.Type.Count(t.Data); columns[k] >= 0 && (rows < 1 || t.Rows() != rows || n != rows) {
-			return nil, fmt.Errorf("input %s has %d values of shape %v: want one for each of %d rows", t.Name, n, t.Shape, max(rows, 1))
-		}
-	}
-	b, rest := r.Rows(), slices.Clone(in)
-	for range rows {
-		b.Next()
-		for k, c := range columns {
-			if c < 0 {
-				continue
-			}
-			if err := b.Text(c, shift(&rest[k])); err != nil {
-				return nil, fmt.Errorf("row %d: %w", b.Len(), err)
-			}
-		}
-	}
-	r.tell(b)
-	return b.Input(0, rows, nil), nil
-}
-
-// shift takes the first element out of t's data, which is whole, and spells it.
-func shift(t *serving.Tensor) string {
-	first := serving.Tensor{Type: t.Type, Shape: []int{1}, Data: t.Data}
-	if t.Type == serving.BYTES {
-		first = first.Part(0, 1)
-		t.Data = t.Data[len(first.Data):]
-		return string(first.Data[4:])
-	}
-	first.Data, t.Data = t.Data[:t.Type.Bytes()], t.Data[t.Type.Bytes():]
-	field, err := appendOne(nil, first)
-	if e := (*v2.NotFiniteError)(nil); errors.As(err, &e) {
-		return strconv.FormatFloat(e.Value, 'g', -1, 64)
-	}
-	return string(field)
-}
-
 // tell says what a request had that training never saw, once for each column.
 func (r *Reader) tell(b *Rows) {
 	for _, u := range b.Unseen() {
-		if _, said := r.said.LoadOrStore(u.at, true); !said && r.Say != nil {
+		if _, said := r.said.LoadOrStore([2]any{u.at, u.key}, true); !said && r.Say != nil {
 			r.Say("a request's " + u.String() + "; this column is not told of again")
 		}
 	}

@@ -27,6 +27,10 @@ type Rows struct {
 	sparse []entry
 	named  map[int]bool // columns that a JSON object had
 	unseen []*Unseen
+	strays []stray
+
+	requested, unnamed bool // they are a request's; one of them had no column names
+	unseenCells        []serving.Cell
 }
 
 type entry struct {
@@ -157,13 +161,15 @@ type Unseen struct {
 	Row    int      // of the first, from 1
 	Count  int      // of cells
 
-	at int
+	at  int
+	key bool // Values is a JSON key that rows have in place of the column
 }
 
 // shown is how many unseen values of a column are named.
 const shown = 3
 
 func (b *Rows) note(column int, value string) {
+	b.remember(column, value)
 	k := slices.IndexFunc(b.unseen, func(u *Unseen) bool { return u.at == column })
 	if k < 0 {
 		k, b.unseen = len(b.unseen), append(b.unseen, &Unseen{Row: b.rows, at: column})
@@ -177,11 +183,15 @@ func (b *Rows) note(column int, value string) {
 	}
 }
 
-// Unseen is what the rows had that training never saw, by column, in the order in which it came.
-func (b *Rows) Unseen() []*Unseen { return b.unseen }
+// Unseen is what the rows had that training never saw, by column, in the order in which it came. JSON
+// keys that may be misspelt columns follow.
+func (b *Rows) Unseen() []*Unseen { return slices.Concat(b.unseen, b.misspelt()) }
 
 // Where names the first of them.
 func (u *Unseen) Where() string {
+	if u.key {
+		return u.whereKey()
+	}
 	if u.at < 0 {
 		return fmt.Sprintf("row %d: training never saw the index %s", u.Row, u.Values[0])
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/gorun-ml/gorun/serving"
 )
@@ -15,6 +16,7 @@ type Response struct {
 	Outputs            []serving.Tensor
 	Exact              []serving.Tensor // the outputs before they were rounded; nil if they weren't
 	Labels             []string         // of the classes that numbers of a row stand for
+	Warnings           []string         // they become the lines of the parameter "warnings"
 }
 
 // Append writes the response to out: JSON, then the outputs that were wanted in binary.
@@ -52,6 +54,10 @@ func (r *Response) Append(out []byte, request *Request) (body []byte, header int
 	if r.ID != "" {
 		out = append(out, `,"id":`...)
 		out = appendString(out, r.ID)
+	}
+	if len(r.Warnings) > 0 {
+		out = append(out, `,"parameters":{"warnings":`...)
+		out = append(appendString(out, strings.Join(r.Warnings, "\n")), '}')
 	}
 	out = append(out, `,"outputs":[`...)
 	for i, t := range outputs {

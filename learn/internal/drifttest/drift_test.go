@@ -1,4 +1,4 @@
-package learn_test
+package drifttest
 
 import (
 	"fmt"

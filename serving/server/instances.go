@@ -1,0 +1,104 @@
+package server
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+)
+
+// listed is the rows of a request in JSON: KServe's instances, or a data frame as MLflow's clients send it.
+func listed(body []byte) ([]json.RawMessage, error) {
+	var request struct {
+		Instances json.RawMessage `json:"instances"`
+		Records   json.RawMessage `json:"dataframe_records"`
+		Split     json.RawMessage `json:"dataframe_split"`
+	}
+	if err := json.Unmarshal(body, &request); err != nil && !errors.As(err, new(*json.UnmarshalTypeError)) {
+		return nil, fmt.Errorf("not JSON: %w", err)
+	}
+	var given []json.RawMessage
+	for _, field := range []json.RawMessage{request.Instances, request.Records, request.Split} {
+		if field != nil {
+			given = append(given, field)
+		}
+	}
+	var instances []json.RawMessage
+	switch {
+	case len(given) > 1:
+		return nil, errors.New(`want only one of "instances", "dataframe_records" and "dataframe_split"`)
+	case request.Split != nil:
+		return splitFrame(request.Split)
+	case len(given) == 1 && json.Unmarshal(given[0], &instances) == nil && len(instances) > 0:
+		return instances, nil
+	case request.Records != nil:
+		return nil, errors.New(`want {"dataframe_records": [{"column": value, ...}, ...]} with one row at least`)
+	}
+	return nil, errors.New(`want {"instances": [row, ...]} with one row at least`)
+}
+
+// A data frame may grow to so many bytes, or to so many times its own, when each row gets the columns' names.
+const frameBytes, frameGrowth = 64 << 20, 16
+
+// splitFrame returns the rows of pandas' orientation "split" as objects. They stay arrays if the frame has no
+// column names, or only the numbers 0, 1, … that pandas gives in their place.
+func splitFrame(frame []byte) ([]json.RawMessage, error) {
+	var f struct{ Columns, Data []json.RawMessage }
+	if json.Unmarshal(frame, &f) != nil || len(f.Data) == 0 {
+		return nil, errors.New(`want {"dataframe_split": {"columns": [name, ...], "data": [[value, ...], ...]}} with one row at least`)
+	}
+	named, size, seen := false, 0, make(map[string]bool)
+	for c, column := range f.Columns {
+		named = named || string(column) != strconv.Itoa(c)
+		var name string
+		if json.Unmarshal(column, &name) != nil {
+			name = string(column)
+		}
+		if seen[name] {
+			return nil, fmt.Errorf("dataframe_split has the column %.40q twice: remove one", name)
+		}
+		f.Columns[c], _ = json.Marshal(name) // strings always have a form
+		seen[name], size = true, size+len(f.Columns[c])
+	}
+	if !named {
+		return f.Data, nil
+	}
+	if most := max(frameBytes, frameGrowth*int64(len(frame))) / int64(size); int64(len(f.Data)) > most {
+		return nil, fmt.Errorf("a dataframe_split with these columns takes %d rows at most: send fewer", most)
+	}
+	for i, row := range f.Data {
+		var values []json.RawMessage
+		if json.Unmarshal(row, &values) != nil || len(values) != len(f.Columns) {
+			return nil, fmt.Errorf("row %d of dataframe_split is %.40s: want an array of %d values, one for each column", i+1, row, len(f.Columns))
+		}
+		var object []byte
+		for c, value := range values {
+			object = append(append(append(append(object, ','), f.Columns[c]...), ':'), value...)
+		}
+		object[0] = '{'
+		f.Data[i] = append(object, '}')
+	}
+	return f.Data, nil
+}
+
+// nullForNaN returns JSON with null in place of each bare NaN, which Python writes for a missing value.
+func nullForNaN(text []byte) []byte {
+	nan := []byte("NaN")
+	if !bytes.Contains(text, nan) {
+		return text
+	}
+	out, from, quoted := make([]byte, 0, len(text)), 0, false
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; {
+		case c == '"':
+			quoted = !quoted
+		case c == '\\' && quoted:
+			i++
+		case c == 'N' && !quoted && bytes.HasPrefix(text[i:], nan):
+			out, from = append(append(out, text[from:i]...), "null"...), i+len(nan)
+			i = from - 1
+		}
+	}
+	return append(out, text[from:]...)
+}

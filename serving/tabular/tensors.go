@@ -1,0 +1,127 @@
+package tabular
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+
+	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/v2"
+)
+
+// Specs are the inputs that a server lists for the model. That is the model's own input if all columns are
+// plain numbers. Otherwise it is an input for each column, because a client can't guess how they are encoded.
+func (r *Reader) Specs() (specs []serving.Spec) {
+	if len(r.categories)+len(r.kinds) == 0 {
+		return []serving.Spec{r.input}
+	}
+	for c := range r.Width() {
+		s := serving.Spec{Name: r.Name(c), Type: serving.BYTES, Shape: []int{serving.Open, 1}}
+		if !r.Categorical(c) && r.Kind(c) == "" {
+			s.Type = serving.FP32
+		}
+		specs = append(specs, s)
+	}
+	return specs
+}
+
+// Encoded reports whether a request of the Open Inference Protocol has the model's own input, in which
+// a category is an index, and not a tensor for each column.
+func (r *Reader) Encoded(in []serving.Tensor) bool {
+	return len(in) == 0 || len(in) == 1 && in[0].Name == r.input.Name && (in[0].Type == serving.FP32 || r.Name(0) != r.input.Name)
+}
+
+// Indexed returns the name of the first column of categories, or "" if there is none.
+func (r *Reader) Indexed() string {
+	if len(r.categories) == 0 {
+		return ""
+	}
+	return r.Name(slices.Min(slices.Collect(maps.Keys(r.categories))))
+}
+
+// Read makes the model's input of a request of the Open Inference Protocol. An Encoded one stays as it is.
+func (r *Reader) Read(in []serving.Tensor) ([]serving.Tensor, error) {
+	if r.Encoded(in) {
+		return in, r.checkIndices(in)
+	}
+	b, err := r.Tensors(in)
+	if err != nil {
+		return nil, err
+	}
+	return b.Input(0, b.Len(), nil), nil
+}
+
+// checkIndices refuses a value of the model's own input that is no index of its column's categories. The
+// model would take it as missing.
+func (r *Reader) checkIndices(in []serving.Tensor) error {
+	if len(r.categories) == 0 || len(in) == 0 || r.input.Check(&in[0]) != nil {
+		return nil // the caller checks types and shapes
+	}
+	counts := make([]int, r.Width())
+	for c := range r.categories {
+		counts[c] = len(r.about.Table.Categories[r.Name(c)])
+	}
+	for at := range len(in[0].Data) / 4 {
+		c, v := at%len(counts), float64(math.Float32frombits(binary.LittleEndian.Uint32(in[0].Data[4*at:])))
+		if counts[c] > 0 && v == v && (v < 0 || v >= float64(counts[c]) || v != math.Trunc(v)) {
+			return fmt.Errorf("row %d, column %q: %s takes the index of a category, from 0 to %d, and %v is none: send an input for each column, with the categories themselves",
+				at/len(counts)+1, r.Name(c), r.input.Name, counts[c]-1, float32(v))
+		}
+	}
+	return nil
+}
+
+// Tensors reads a request of the Open Inference Protocol that has a tensor for each column, of texts or numbers.
+func (r *Reader) Tensors(in []serving.Tensor) (*Rows, error) {
+	names, size := make([]string, len(in)), 0
+	for k, t := range in {
+		names[k], size = t.Name, size+len(t.Data)
+	}
+	columns, err := r.Find(names)
+	if err != nil {
+		return nil, fmt.Errorf("the request %w: send an input for each column, or %s with all", err, r.input.Name)
+	}
+	rows := in[0].Rows()
+	if err := r.fits(rows, size); err != nil {
+		return nil, err
+	}
+	for k, t := range in {
+		if n := t.Type.Count(t.Data); columns[k] >= 0 && (rows < 1 || t.Rows() != rows || n != rows) {
+			return nil, fmt.Errorf("input %s has %d values of shape %v: want one for each of %d rows", t.Name, n, t.Shape, max(rows, 1))
+		}
+	}
+	b, rest := r.request(), slices.Clone(in)
+	for range rows {
+		b.Next()
+		for k, c := range columns {
+			if c < 0 {
+				continue
+			}
+			if err := b.Text(c, shift(&rest[k])); err != nil {
+				return nil, fmt.Errorf("row %d: %w", b.Len(), err)
+			}
+		}
+	}
+	r.tell(b)
+	return b, nil
+}
+
+// shift takes the first element out of t's data, which is whole, and spells it.
+func shift(t *serving.Tensor) string {
+	first := serving.Tensor{Type: t.Type, Shape: []int{1}, Data: t.Data}
+	if t.Type == serving.BYTES {
+		first = first.Part(0, 1)
+		t.Data = t.Data[len(first.Data):]
+		return string(first.Data[4:])
+	}
+	first.Data, t.Data = t.Data[:t.Type.Bytes()], t.Data[t.Type.Bytes():]
+	field, err := appendOne(nil, first)
+	if e := (*v2.NotFiniteError)(nil); errors.As(err, &e) {
+		return strconv.FormatFloat(e.Value, 'g', -1, 64)
+	}
+	return string(field)
+}

@@ -117,16 +117,30 @@ func TestWhatIsRefusedIsSaidOnce(t *testing.T) {
 	refused("unsigned")
 	w.key = key
 	w.move("2")
-	w.promote(w.push("Abs", "z"), "")
-	refused("version 4", "other inputs: z FP32 [-1 1], where the served version has x")
-	pulls := w.blobs.Load()
-	if s.poll(); w.blobs.Load()-pulls > 1 { // the record
-		t.Errorf("%d blobs were fetched for what was refused before", w.blobs.Load()-pulls)
-	}
 	w.promote(w.push("Abs", "x"), "")
 	s.poll()
-	s.expect(Promoted, "version 5", "the tag moved")
-	s.settled(5)
+	s.expect(Promoted, "version 4", "the tag moved")
+	s.settled(4)
+}
+
+// The gate passes no version with other inputs, but a tag may be moved by hand.
+func TestOtherInputsAreRefused(t *testing.T) {
+	w := newWorld(t, false)
+	w.move(w.push("Identity", "x"))
+	s := w.serve(canary.Rules{})
+	s.expect(Loaded, "version 1")
+	w.move(w.push("Abs", "z"))
+	s.poll()
+	s.expect(Refused, "other inputs: z FP32 [-1 1], where the served version has x")
+	pulls := w.blobs.Load()
+	if s.poll(); w.blobs.Load() > pulls {
+		t.Errorf("%d blobs were fetched for what was refused before", w.blobs.Load()-pulls)
+	}
+	s.settled(1)
+	w.move(w.push("Abs", "x"))
+	s.poll()
+	s.expect(Promoted, "version 3", "the tag moved")
+	s.settled(3)
 }
 
 // TestATagWithoutRecords has bundles of their own, which all call their version 1.

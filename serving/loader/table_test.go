@@ -44,7 +44,7 @@ func TestATableIsServed(t *testing.T) {
 func TestChangedColumnsAreReported(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "m")
 	for i, column := range []string{"a", "a", "b"} {
-		v := multiplied(float32(i + 1))
+		v := multiplied(byte(i + 1))
 		v.Preprocessing = &bundle.Preprocessing{Columns: []string{column}, Table: &bundle.Table{}}
 		if _, err := bundle.Write(dir, v); err != nil {
 			t.Fatal(err)

@@ -13,10 +13,10 @@ import (
 	"github.com/gorun-ml/gorun/serving/v2"
 )
 
-// Specs are the inputs that a server lists for the model. That is the model's own input if all columns are
-// plain numbers. Otherwise it is an input for each column, because a client can't guess how they are encoded.
+// Specs are the inputs that a server lists for the model. That is the model's own input if it has no
+// categories. Otherwise it is an input for each column, because a client can't guess their indices.
 func (r *Reader) Specs() (specs []serving.Spec) {
-	if len(r.categories)+len(r.kinds) == 0 {
+	if len(r.categories) == 0 {
 		return []serving.Spec{r.input}
 	}
 	for c := range r.Width() {

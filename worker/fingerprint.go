@@ -70,16 +70,16 @@ func digestsDiffer(a, b float32) bool {
 	return !isUnread(a) && !isUnread(b) && max(a-b, b-a) > digestTolerance
 }
 
-// prober takes the fingerprint of a data set on one rank.
+// prober takes the fingerprint of a data set on one rank. Its methods take the reader as an argument: if it were a
+// field, the closure that a program passes to Train would be allocated in every step.
 type prober struct {
-	read    Row
 	samples []int
 	rows    [][]float32 // one per input
 	digests fingerprint
 }
 
-func newProber(read Row, samples int, widths []int) *prober {
-	p := &prober{read: read, samples: probeSamples(samples)}
+func newProber(samples int, widths []int) *prober {
+	p := &prober{samples: probeSamples(samples)}
 	for _, width := range widths {
 		p.rows = append(p.rows, make([]float32, width))
 	}
@@ -92,10 +92,10 @@ func (p *prober) digestsOf(probe int) []float32 { return p.digests[probe*len(p.r
 
 // readAll reads each sample twice. It stops at the first failure, when all inputs have turned out to
 // be random, or when more returns false, so that it disturbs an unusual reader as little as possible.
-func (p *prober) readAll(more func() bool) {
+func (p *prober) readAll(read Row, more func() bool) {
 	random := make([]bool, len(p.rows))
 	for probe := range p.samples {
-		if !more() && probe >= leastProbes || !p.readProbe(probe, 2) {
+		if !more() && probe >= leastProbes || !p.readProbe(read, probe, 2) {
 			return
 		}
 		for input, digest := range p.digestsOf(probe) {
@@ -108,10 +108,10 @@ func (p *prober) readAll(more func() bool) {
 }
 
 // readProbe reads a sample several times, and reports whether that succeeded.
-func (p *prober) readProbe(probe, times int) bool {
+func (p *prober) readProbe(read Row, probe, times int) bool {
 	digests := p.digestsOf(probe)
 	for range times {
-		if !p.tryRead(p.samples[probe]) {
+		if !p.tryRead(read, p.samples[probe]) {
 			p.forget(probe)
 			return false
 		}
@@ -129,12 +129,12 @@ func (p *prober) readProbe(probe, times int) bool {
 
 // tryRead reports whether the reader returned without an error or a panic. A reader need not be able
 // to read other ranks' samples, and a broken one fails again in the step that needs the sample.
-func (p *prober) tryRead(sample int) (ok bool) {
+func (p *prober) tryRead(read Row, sample int) (ok bool) {
 	defer func() { _ = recover() }()
 	for _, row := range p.rows {
 		clear(row)
 	}
-	return p.read(sample, slices.Clone(p.rows)...) == nil
+	return read(sample, slices.Clone(p.rows)...) == nil
 }
 
 func (p *prober) forget(probe int) {

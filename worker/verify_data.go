@@ -67,25 +67,26 @@ func (s *Session) checkData(step Step, read Row) error {
 	if err := s.compareSettings(); err != nil {
 		return err
 	}
-	var train *prober
-	if read == nil {
-		train = s.probe(s.shares.Data.Row, s.shares.Samples)
-	} else {
-		train = s.probe(read, s.shares.Samples)
+	fixed := read == nil
+	if fixed {
+		read = s.shares.Data.Row
+	}
+	train := s.probe(read, s.shares.Samples)
+	if !fixed {
 		train.forgetDefaults(step.Samples)
 	}
-	if err := s.compareRanks(train, "training"); err != nil {
+	if err := s.compareRanks(train, read, "training"); err != nil {
 		return err
 	}
 	if r := s.st.record; r != nil && s.size > 1 {
-		if err := s.compareRanks(s.probe(r.Data.Row, r.Data.Len()), "validation"); err != nil {
+		if err := s.compareRanks(s.probe(r.Data.Row, r.Data.Len()), r.Data.Row, "validation"); err != nil {
 			return err
 		}
 	}
 	if s.p.saves.Dir == "" {
 		return nil
 	}
-	if err := s.compareCheckpoint(train, read == nil); err != nil {
+	if err := s.compareCheckpoint(train, read, fixed); err != nil {
 		return err
 	}
 	s.st.data = &dataRecord{Series: s.series, Loop: s.loops, Digests: kernels.Of([]float32(train.digests)).Bytes}
@@ -94,8 +95,8 @@ func (s *Session) checkData(step Step, read Row) error {
 
 // probe takes this rank's fingerprint of a data set.
 func (s *Session) probe(read Row, samples int) *prober {
-	p, began := newProber(read, samples, s.stepper.feed.widths()), time.Now()
-	p.readAll(func() bool {
+	p, began := newProber(samples, s.stepper.feed.widths()), time.Now()
+	p.readAll(read, func() bool {
 		s.p.doing.set(works)
 		return time.Since(began) < probeBudget
 	})
@@ -143,8 +144,8 @@ func differentData(rank int, detail string) error {
 }
 
 // compareRanks returns an error if the ranks' fingerprints differ. It is collective.
-func (s *Session) compareRanks(p *prober, set string) error {
-	d, err := s.confirmedDifference(p, func(all []fingerprint) []fingerprint { return all })
+func (s *Session) compareRanks(p *prober, read Row, set string) error {
+	d, err := s.confirmedDifference(p, read, func(all []fingerprint) []fingerprint { return all })
 	if d == nil {
 		return err
 	}
@@ -158,7 +159,7 @@ func (s *Session) compareRanks(p *prober, set string) error {
 
 // confirmedDifference gathers the ranks' fingerprints and compares those that pick returns. It returns
 // a difference only if it is still there after the sample was read again. It is collective.
-func (s *Session) confirmedDifference(p *prober, pick func(ranks []fingerprint) []fingerprint) (*dataDifference, error) {
+func (s *Session) confirmedDifference(p *prober, read Row, pick func(ranks []fingerprint) []fingerprint) (*dataDifference, error) {
 	var suspected *dataDifference
 	for { // each round either confirms a difference or removes it
 		flat, err := gatherAll(s, []float32(p.digests))
@@ -171,7 +172,7 @@ func (s *Session) confirmedDifference(p *prober, pick func(ranks []fingerprint) 
 		}
 		suspected = d
 		if !isUnread(p.digestsOf(d.probe)[d.input]) {
-			p.readProbe(d.probe, confirmReads)
+			p.readProbe(read, d.probe, confirmReads)
 		}
 	}
 }
@@ -182,7 +183,7 @@ func (s *Session) confirmedDifference(p *prober, pick func(ranks []fingerprint) 
 // A difference is an error only if fixed is set, which means that the samples come from a Data, and the
 // loop is the one that saved the checkpoint. Train's reader may depend on the step, and another loop may
 // have other data, so in those cases it is a warning.
-func (s *Session) compareCheckpoint(p *prober, fixed bool) error {
+func (s *Session) compareCheckpoint(p *prober, read Row, fixed bool) error {
 	saved := make(fingerprint, len(p.digests))
 	loop := int64(0)
 	if r := s.st.data; r != nil && r.resumed && r.Series == s.series && len(r.Digests) == 4*len(saved) {
@@ -197,7 +198,7 @@ func (s *Session) compareCheckpoint(p *prober, fixed bool) error {
 	if err := s.comm.Broadcast(kernels.Of([]float32(saved)), holder); err != nil {
 		return err
 	}
-	d, err := s.confirmedDifference(p, func(ranks []fingerprint) []fingerprint { return append(ranks, saved) })
+	d, err := s.confirmedDifference(p, read, func(ranks []fingerprint) []fingerprint { return append(ranks, saved) })
 	if d == nil {
 		return err
 	}

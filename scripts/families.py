@@ -134,15 +134,14 @@ def logits(model: Any, batch: dict[str, torch.Tensor]) -> torch.Tensor:
 
 
 def learn(model: Any, batch: dict[str, torch.Tensor]) -> dict[str, torch.Tensor]:
-    """A batch and its logits in evaluation. Each parameter becomes its gradient of the mean of the rows' losses."""
+    """A batch and its logits in evaluation. Each parameter becomes its gradient of the mean loss over the targets."""
     # No token of a decoder sees the padding after it. Without a mask, the padding's own logits are comparable too.
     plain = {"input_ids": batch["input_ids"]} if "input_ids" in batch and model.can_generate() else batch
     out = logits(model.eval(), plain).detach()
     target = torch.randint(out.shape[-1], out.shape[:-1])
     if target.dim() == 2:
         target[batch["attention_mask"] == 0] = -100
-    rows = zip(logits(model.train(), batch), target, strict=True)
-    torch.stack([torch.nn.functional.cross_entropy(z, y) for z, y in rows]).mean().backward()
+    torch.nn.functional.cross_entropy(logits(model.train(), batch).flatten(0, -2), target.flatten()).backward()
     for p in model.parameters():
         p.data.copy_(p.grad)
     return {"input": next(iter(batch.values())).float(), "target": target.float(), "logits": out.contiguous()}

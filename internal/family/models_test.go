@@ -102,6 +102,13 @@ func (m tiny) logits() []float32 { return slices.Clone(kernels.As[float32](must(
 
 func (m tiny) loss() float64 { return must(m.Backward(func(int, []float32) {})) }
 
+// counted is the number of targets that count, in rows: what the sum of the gradients is divided by.
+func (m tiny) counted() float32 {
+	targets := m.want["target"].Data
+	counted := slices.DeleteFunc(slices.Clone(targets), func(y float32) bool { return y < 0 })
+	return float32(rows*len(counted)) / float32(len(targets))
+}
+
 // each runs a test for each tiny model.
 func each(t *testing.T, test func(t *testing.T, name string)) {
 	configs := must(filepath.Glob("testdata/*/config.json"))
@@ -125,7 +132,7 @@ func TestLogitsAndGradientsAreTorchs(t *testing.T) {
 		must(m.Backward(func(i int, sum []float32) {
 			mean := slices.Clone(sum)
 			for j := range mean {
-				mean[j] /= rows
+				mean[j] /= m.counted()
 			}
 			d := approx.MaxDiff(mean, m.want[params[i].Name].Data)
 			if !(d <= 1e-5) {

@@ -29,7 +29,7 @@ func TestTwoPartsComputeAsTorch(t *testing.T) {
 			must(m.Backward(func(i int, sum []float32) {
 				want := cuts[i].Take(m.want[params[i].Name].Data)
 				for j := range want {
-					want[j] *= rows
+					want[j] *= m.counted()
 				}
 				if d := approx.MaxDiff(sum, want) / rows; !(d <= 1e-5) {
 					t.Errorf("%s: the gradient of %s is %.2g from torch's, want 1e-5 at most", name, params[i].Name, d)

@@ -110,6 +110,7 @@ var layout = rules{
 	"internal/store/credentials": {},
 	"internal/store/storetest":   {},
 	"worker/checkpoint":          {"internal/access", "internal/disk", "internal/cut", "kernels", "internal/location", "internal/store"},
+	"worker/data/images":         {"internal/mirror", "worker/data"},
 	"worker/data/parquet":        {"internal/mirror", "internal/text", "kernels", "worker/data"},
 	"worker":                     {"internal/checksum", "internal/sizing", "internal/segment", "internal/cut", "internal/seat", "internal/address", "internal/ram", "internal/awake", "internal/startup", "collective", "collective/transport", "internal/platform", "internal/rendezvous", "internal/control", "kernels", "topology", "worker/checkpoint", "worker/device", "worker/probe", "worker/program"},
 	"worker/device":              {"kernels", "worker/op", "worker/program"},

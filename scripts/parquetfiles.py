@@ -17,8 +17,8 @@ import pyarrow as pa
 from pyarrow import parquet
 
 
-def write(name: str, columns: dict[str, pa.Array], **options: Any) -> None:
-    parquet.write_table(pa.table(columns), pathlib.Path(sys.argv[1]) / f"{name}.parquet", store_schema=False, **options)
+def write(name: str, columns: dict[str, pa.Array], store_schema: bool = False, **options: Any) -> None:
+    parquet.write_table(pa.table(columns), pathlib.Path(sys.argv[1]) / f"{name}.parquet", store_schema=store_schema, **options)
 
 
 def main() -> None:
@@ -40,6 +40,13 @@ def main() -> None:
     times = [datetime.datetime(2001, 9, 9, 1, 46, 40), None, datetime.datetime(1969, 12, 31), datetime.datetime(3000, 1, 1)]
     write("int96", {"time": pa.array(times, pa.timestamp("us"))}, use_deprecated_int96_timestamps=True)
     write("empty_list", {"list": pa.array([[]], pa.list_(pa.null()))})
+    only_in_schema = {
+        "store": pa.array([17]).dictionary_encode(),
+        "wait": pa.array([90_500_000_000], pa.duration("ns")),
+        "trip": pa.array([{"took": 60}], pa.struct({"took": pa.duration("s")})),
+        "at": pa.array([3600], pa.timestamp("s", "+05:30")),
+    }
+    write("arrow", only_in_schema, store_schema=True)
 
 
 main()

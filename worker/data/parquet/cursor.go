@@ -13,6 +13,7 @@ import (
 type Holds uint8
 
 // What columns hold. As numbers, dates are days since 1970, and times are seconds since then.
+// Durations are numbers of seconds. A column that Arrow declares a dictionary holds texts, whatever its values.
 const (
 	HoldsNumbers Holds = iota
 	HoldsBooleans
@@ -72,6 +73,8 @@ func OpenCursor(path string) (*Cursor, error) {
 
 func (c column) holds() Holds {
 	switch kind := c.leaf.Type().Kind(); {
+	case c.categorical:
+		return HoldsTexts
 	case c.kind == date:
 		return HoldsDates
 	case c.kind == instant:

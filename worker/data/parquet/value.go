@@ -20,9 +20,11 @@ import (
 
 // meaning is what a column's values stand for, beside their type.
 type meaning struct {
-	kind  kind
-	scale int           // of decimals: digits after the point
-	unit  time.Duration // of times
+	kind   kind
+	scale  int            // of decimals: digits after the point
+	unit   time.Duration  // of times
+	perDay int64          // of dates that are not stored as days
+	zone   *time.Location // in which an instant is spelt; nil for UTC
 }
 
 type kind uint8
@@ -36,6 +38,7 @@ const (
 	instant
 	half
 	uuid
+	duration
 )
 
 func meaningOf(t parquet.Type) meaning {
@@ -88,6 +91,9 @@ func (m meaning) number(v parquet.Value, gaps bool) (float32, error) {
 		}
 		if m.unit > 0 {
 			x *= m.unit.Seconds()
+		}
+		if m.perDay > 0 {
+			x /= float64(m.perDay)
 		}
 	case parquet.Int96:
 		t := moment(v)
@@ -175,12 +181,18 @@ func (m meaning) text(v parquet.Value) (string, error) {
 		case decimal:
 			return point(strconv.FormatInt(x, 10), m.scale), nil
 		case date:
-			return time.Unix(x*86400, 0).UTC().Format(time.DateOnly), nil
+			return time.Unix(x/max(m.perDay, 1)*86400, 0).UTC().Format(time.DateOnly), nil
 		case clock:
 			return time.Unix(0, x*int64(m.unit)).UTC().Format("15:04:05.999999999"), nil
 		case instant:
 			per := int64(time.Second / m.unit)
-			return time.Unix(x/per, x%per*int64(m.unit)).UTC().Format(seconds), nil
+			t := time.Unix(x/per, x%per*int64(m.unit))
+			if m.zone != nil {
+				return t.In(m.zone).Format(seconds + "-07:00"), nil
+			}
+			return t.UTC().Format(seconds), nil
+		case duration:
+			return strconv.FormatFloat(float64(x)/float64(time.Second/m.unit), 'f', -1, 64), nil
 		}
 		return strconv.FormatInt(x, 10), nil
 	}

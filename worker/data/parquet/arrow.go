@@ -1,0 +1,166 @@
+package parquet
+
+import (
+	"encoding/base64"
+	"encoding/binary"
+	"time"
+
+	"github.com/parquet-go/parquet-go"
+)
+
+// arrowField is what Arrow's schema says of a column beyond Parquet's own types. pyarrow, polars and
+// arrow-rs store that schema in the file's metadata, as an IPC message in FlatBuffers (Schema.fbs).
+type arrowField struct {
+	dictionary bool // a pandas category
+	meaning
+}
+
+// The members of the union Type in Schema.fbs that matter here.
+const (
+	arrowDate          = 8
+	arrowTime          = 9
+	arrowTimestamp     = 10
+	arrowList          = 12
+	arrowStruct        = 13
+	arrowFixedSizeList = 16
+	arrowDuration      = 18
+	arrowLargeList     = 21
+)
+
+// arrowFields returns the fields of a file's Arrow schema by their columns' names; none if it has no schema.
+// It panics on a damaged one, as the readers of Parquet's own metadata do.
+func arrowFields(f *parquet.File) map[string]arrowField {
+	encoded, _ := f.Lookup("ARROW:schema")
+	message, err := base64.StdEncoding.DecodeString(encoded)
+	if err != nil || len(message) < 8 {
+		return nil
+	}
+	if binary.LittleEndian.Uint32(message) == 0xffffffff { // the continuation marker, before the length
+		message = message[4:]
+	}
+	root := flat{bytes: message[4:]}
+	schema, _ := root.follow(0).table(2)
+	fields := map[string]arrowField{}
+	budget := len(message) // fields may share children, so a damaged schema could expand without end
+	var walk func(field flat, name string)
+	walk = func(field flat, name string) {
+		if budget--; budget < 0 {
+			panic("its Arrow schema has a cycle")
+		}
+		switch field.number(2, 0) {
+		case arrowList, arrowFixedSizeList, arrowLargeList:
+			for _, element := range field.tables(5) {
+				walk(element, name)
+			}
+		case arrowStruct:
+			for _, child := range field.tables(5) {
+				walk(child, name+"."+child.text(0))
+			}
+		default:
+			fields[name] = arrowField{field.slot(4) > 0, arrowMeaning(field)}
+		}
+	}
+	for _, field := range schema.tables(1) {
+		walk(field, field.text(0))
+	}
+	return fields
+}
+
+func arrowMeaning(field flat) meaning {
+	const second, millisecond = 0, 1
+	units := [...]time.Duration{time.Second, time.Millisecond, time.Microsecond, time.Nanosecond}
+	t, ok := field.table(3)
+	if !ok {
+		return meaning{}
+	}
+	switch field.number(2, 0) {
+	case arrowDuration:
+		return meaning{kind: duration, unit: units[t.number(0, millisecond)]}
+	case arrowTime:
+		return meaning{kind: clock, unit: units[t.number(0, millisecond)]}
+	case arrowTimestamp:
+		return meaning{kind: instant, unit: units[t.number(0, second)], zone: zoneOf(t.text(1))}
+	case arrowDate:
+		if t.number(0, millisecond) == millisecond {
+			return meaning{kind: date, perDay: 86400e3}
+		}
+	}
+	return meaning{}
+}
+
+// zoneOf returns the zone of a name or an offset. It returns nil, which stands for UTC, for an unknown name.
+func zoneOf(name string) *time.Location {
+	if t, err := time.Parse("-07:00", name); err == nil {
+		_, offset := t.Zone()
+		return time.FixedZone(name, offset)
+	}
+	if zone, err := time.LoadLocation(name); err == nil && zone != time.UTC {
+		return zone
+	}
+	return nil
+}
+
+// refine adds what only Arrow's schema says. Where Parquet has a type of its own, that tells how the
+// values are stored.
+func (c *column) refine(a arrowField) {
+	stored := c.leaf.Type().Kind()
+	if c.kind == plain && (stored == parquet.Int32 || stored == parquet.Int64) {
+		c.meaning = a.meaning
+	}
+	c.zone = a.zone
+	c.categorical = a.dictionary && c.leaf.MaxRepetitionLevel() == 0
+}
+
+// flat is a table of FlatBuffers.
+type flat struct {
+	bytes []byte
+	at    int
+}
+
+func (t flat) word(at int) int { return int(int32(binary.LittleEndian.Uint32(t.bytes[at:]))) }
+
+// follow returns what the offset at a position points to.
+func (t flat) follow(at int) flat { return flat{t.bytes, at + t.word(at)} }
+
+// slot returns the position of field i, or 0 if the table lacks it.
+func (t flat) slot(i int) int {
+	vtable := t.bytes[t.at-t.word(t.at):]
+	if 4+2*i >= int(binary.LittleEndian.Uint16(vtable)) {
+		return 0
+	}
+	if offset := int(binary.LittleEndian.Uint16(vtable[4+2*i:])); offset > 0 {
+		return t.at + offset
+	}
+	return 0
+}
+
+// number returns field i, an enumeration with fewer than 256 members.
+func (t flat) number(i, otherwise int) int {
+	if at := t.slot(i); at > 0 {
+		return int(t.bytes[at])
+	}
+	return otherwise
+}
+
+func (t flat) table(i int) (flat, bool) {
+	if at := t.slot(i); at > 0 {
+		return t.follow(at), true
+	}
+	return flat{}, false
+}
+
+func (t flat) text(i int) string {
+	s, ok := t.table(i)
+	if !ok {
+		return ""
+	}
+	return string(t.bytes[s.at+4:][:t.word(s.at)])
+}
+
+func (t flat) tables(i int) (all []flat) {
+	vector, ok := t.table(i)
+	for k := 0; ok && k < t.word(vector.at); k++ {
+		all = append(all, t.follow(vector.at+4+4*k))
+	}
+	return all
+}

@@ -34,7 +34,7 @@ var layout = rules{
 	"learn/factors":        {"kernels", "learn", "learn/internal", "learn/table", "serving/onnx", "worker"},
 	"learn/learntest":      {"internal/control", "internal/seat", "worker"},
 	"learn/neighbours":     {"internal/hnsw", "internal/nearest", "kernels", "learn", "learn/table", "serving/baseline", "serving/loader", "serving/onnx", "serving/server", "worker"}, // loader and server: its tests,
-	"learn/table":          {"internal/text/near", "internal/disk", "internal/mirror", "internal/text", "kernels", "learn/internal/ranks", "worker", "worker/data", "worker/data/parquet"},
+	"learn/table":          {"internal/tablefile", "internal/text/near", "internal/disk", "internal/mirror", "internal/text", "kernels", "learn/internal/ranks", "worker", "worker/data", "worker/data/parquet"},
 	"learn/trees":          {"internal/exact", "internal/forest", "kernels", "learn", "learn/internal/ranks", "learn/learntest", "learn/table", "serving", "serving/engine", "serving/onnx", "worker"}, // the engine for its tests
 	"internal/logs":        {},
 	"internal/awake":       {},
@@ -49,6 +49,7 @@ var layout = rules{
 	"internal/spot":        {},
 	"internal/startup":     {},
 	"internal/text":        {"internal/text/bom"},
+	"internal/tablefile":   {"internal/mirror", "internal/text", "internal/text/bom", "worker/data", "worker/data/parquet"},
 	"internal/text/bom":    {},
 	"internal/text/near":   {},
 	"internal/deployment":  {"examples", "worker/data"},
@@ -104,7 +105,7 @@ var layout = rules{
 	"serving/image":              {"serving/bundle", "serving/signature"},
 	"serving/loader":             {"internal/text/bom", "serving", "serving/baseline", "serving/texts", "serving/bundle", "serving/engine", "serving/queue", "serving/repository", "serving/signature", "serving/tabular", "serving/explain"},
 	"serving/quantize":           {"kernels", "serving", "serving/baseline", "serving/bundle", "serving/engine", "serving/export", "serving/onnx", "serving/predict", "worker/nn", "worker/op", "serving/tabular"},
-	"serving/predict":            {"internal/location", "internal/text", "serving", "serving/texts", "serving/baseline", "serving/bundle", "serving/engine", "serving/signature", "serving/rows", "serving/v2", "worker/data", "worker/data/parquet", "serving/tabular", "serving/onnx", "serving/explain"},
+	"serving/predict":            {"internal/location", "internal/tablefile", "internal/text", "serving", "serving/texts", "serving/baseline", "serving/bundle", "serving/engine", "serving/signature", "serving/rows", "serving/v2", "worker/data", "worker/data/parquet", "serving/tabular", "serving/onnx", "serving/explain"},
 	"worker/data":                {"internal/platform", "internal/mirror", "internal/text", "internal/text/bom", "kernels", "worker/checkpoint"},
 	"internal/store":             {"internal/disk", "internal/location", "internal/store/credentials"},
 	"internal/store/credentials": {},
@@ -168,7 +169,7 @@ var layout = rules{
 	"collective/transport/transporttest": {"collective/transport", "internal/late"},
 	// gorun is its own benchmark, so that whoever has it can measure: it starts itself anew
 	// for the ranks, which alone use the worker.
-	"launcher/gorun":             {"serving/rows", "launcher/internal/scaling", "launcher/internal/jobstore", "internal/disk", "serving/canary", "serving/follow", "serving/drift", "serving/access", "serving/audit", "launcher/view/notify", "internal/ram", "internal/sizing", "learn", "learn/cluster", "learn/encode", "learn/factors", "learn/linear", "learn/neighbours", "learn/table", "learn/trees", "internal/mirror", "launcher/kube", "internal/store", "internal/address", "internal/location", "launcher/sweep", "internal/plot", "internal/logs", "internal/ports", "internal/startup", "internal/text", "internal/text/bom", "launcher", "internal/checksum", "internal/platform", "internal/control", "launcher/cluster", "launcher/hosts", "launcher/journal", "launcher/machine", "launcher/queue", "launcher/reach", "launcher/steer", "launcher/view", "launcher/words", "topology", "worker", "worker/checkpoint", "benchmarks/allreduce/bench", "serving/baseline", "serving/bundle", "serving/chat", "serving/generate", "worker/pretrained", "serving/engine", "serving/export", "serving/image", "serving/kept", "serving/loader", "serving/predict", "serving/promotion", "serving/evaluate", "serving/quantize", "serving/registry", "serving/repository", "serving/server", "serving/signature", "serving/trace", "launcher/trace", "internal/text/near", "serving/explain"},
+	"launcher/gorun":             {"internal/tablefile", "serving/rows", "launcher/internal/scaling", "launcher/internal/jobstore", "internal/disk", "serving/canary", "serving/follow", "serving/drift", "serving/access", "serving/audit", "launcher/view/notify", "internal/ram", "internal/sizing", "learn", "learn/cluster", "learn/encode", "learn/factors", "learn/linear", "learn/neighbours", "learn/table", "learn/trees", "internal/mirror", "launcher/kube", "internal/store", "internal/address", "internal/location", "launcher/sweep", "internal/plot", "internal/logs", "internal/ports", "internal/startup", "internal/text", "internal/text/bom", "launcher", "internal/checksum", "internal/platform", "internal/control", "launcher/cluster", "launcher/hosts", "launcher/journal", "launcher/machine", "launcher/queue", "launcher/reach", "launcher/steer", "launcher/view", "launcher/words", "topology", "worker", "worker/checkpoint", "benchmarks/allreduce/bench", "serving/baseline", "serving/bundle", "serving/chat", "serving/generate", "worker/pretrained", "serving/engine", "serving/export", "serving/image", "serving/kept", "serving/loader", "serving/predict", "serving/promotion", "serving/evaluate", "serving/quantize", "serving/registry", "serving/repository", "serving/server", "serving/signature", "serving/trace", "launcher/trace", "internal/text/near", "serving/explain"},
 	"examples":                   {"worker/dist", "serving", "serving/engine", "worker", "worker/graph", "worker/model", "worker/nn", "worker/op", "kernels", "worker/optimizer", "worker/data", "worker/checkpoint", "internal/ports", "serving/bundle", "serving/export", "serving/onnx", "worker/imported", "serving/texts", "worker/pretrained", "serving/generate", "worker/cukernel"},
 	"examples/flights":           {"learn", "learn/table", "learn/trees", "serving/bundle", "serving/export", "worker"},
 	"examples/retrain":           {"serving/bundle", "serving/export", "worker", "worker/data", "worker/data/parquet", "worker/model", "worker/nn", "worker/optimizer"},
@@ -201,6 +202,7 @@ var outside = rules{
 	"github.com/spf13/":               {"launcher/gorun"},
 	"github.com/rs/zerolog":           {"internal/logs", "launcher", "launcher/gorun", "launcher/journal"},
 	"github.com/parquet-go/":          {"worker/data/parquet", "serving/kept"},
+	"github.com/xuri/":                {"internal/tablefile"},
 	"github.com/mmcloughlin/avo/":     {"kernels"},
 	"github.com/johannesboyne/":       {"internal/store/storetest"},
 	"github.com/coreos/go-oidc":       {"serving/server", "internal/deployment"},

@@ -167,11 +167,11 @@ func (r *Reader) fill() {
 	}
 }
 
-// Place is where a byte of the text lies, which has been read from the beginning on. Each call asks
+// Place returns where a byte of the text lies, counted from the place where reading began. Each call asks
 // for a later one.
 func (r *Reader) Place(at int64) Place {
 	if r.plain() {
-		return Place{File: int64(r.form.Mark) + at}
+		return Place{File: r.at + at}
 	}
 	for len(r.begins) > 1 && r.begins[1].text <= at {
 		r.begins = r.begins[1:]

@@ -40,7 +40,7 @@ func Survey(f io.ReadSeeker, encoding string) (Form, error) {
 	case marked == bom.UTF32:
 		return form, errUTF32
 	case marked != bom.UTF8:
-	case !sure && encoding != "":
+	case !sure && encoding != "", encoding == "utf-8":
 		if form.Encoding, err = named(encoding); err != nil {
 			return form, err
 		}

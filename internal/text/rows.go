@@ -209,5 +209,5 @@ func (r *Rows) blank(fields []string) bool {
 // Line is the number of the line, from 1, in which a field of the last row begins.
 func (r *Rows) Line(field int) int { return r.lineOf(field) }
 
-// Place is where the last row begins, in a table that is read from its beginning.
+// Place returns where the last row begins.
 func (r *Rows) Place() Place { return r.text.Place(r.at) }

@@ -3,14 +3,9 @@
 package main
 
 import (
-	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
-
 	"github.com/gorun-ml/gorun/internal/location"
 	"github.com/gorun-ml/gorun/internal/store"
-	"github.com/gorun-ml/gorun/launcher/words"
+	"github.com/gorun-ml/gorun/internal/tablefile"
 )
 
 // bytesOfRank is how much of a table's files is worth a rank: with less, ranks mostly wait for each other.
@@ -30,34 +25,18 @@ func sizeOf(paths []string) (bytes int64, err error) {
 			stored = true
 			continue
 		}
-		found := []string{location.Path(path)}
-		if _, missing := os.Stat(found[0]); missing != nil {
-			if found, _ = filepath.Glob(found[0]); len(found) == 0 { // a bad pattern finds none
-				return 0, fmt.Errorf("%s: %w", path, words.Reason(missing))
-			}
+		files, _, err := tablefile.List(path)
+		if err != nil {
+			return 0, err
 		}
-		for _, one := range found {
-			bytes += bytesBelow(one)
+		for _, f := range files {
+			bytes += f.Info.Size()
 		}
 	}
 	if stored {
 		return unknownSize, nil
 	}
 	return bytes, nil
-}
-
-// bytesBelow leaves out what can't be read: ranks say what is wrong with it.
-func bytesBelow(path string) (bytes int64) {
-	if real, err := filepath.EvalSymlinks(path); err == nil {
-		path = real
-	}
-	_ = filepath.WalkDir(path, func(file string, _ fs.DirEntry, _ error) error {
-		if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() {
-			bytes += info.Size()
-		}
-		return nil
-	})
-	return bytes
 }
 
 // ranksFor is how many ranks a table of so many bytes is worth, from least to most.

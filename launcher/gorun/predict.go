@@ -38,6 +38,7 @@ type predicting struct {
 	missing []string
 	strict  bool
 	charset string
+	names   []string
 	key     string
 	engine  choice
 	batch   int
@@ -51,11 +52,11 @@ func (c *command) predictCommand() *cobra.Command {
 	var o predicting
 	cmd := &cobra.Command{
 		Use: "predict BUNDLE[:VERSION] INPUT -o OUTPUT [flags]", Short: "Answer the rows of a file with a trained model", Args: cobra.ArbitraryArgs, DisableFlagsInUseLine: true,
-		Long: "Answer the rows of INPUT (.csv, .jsonl, .parquet or .npy) with a version of BUNDLE's model,\n" +
-			"the newest if none is named, in their order, to OUTPUT (.csv, .jsonl, .npy or .parquet). What was\n" +
-			"interrupted goes on where it was: give the same command again. With -np, ranks share the\n" +
-			"rows; one that is lost is replaced. A model of gorun learn finds its columns by their names,\n" +
-			"and reads .svm files too.",
+		Long: "Answer the rows of INPUT with a version of BUNDLE's model, the newest if none is named, in their\n" +
+			"order, to OUTPUT (.csv, .jsonl, .npy or .parquet). INPUT is CSV, JSON Lines, Parquet, xlsx, NPY or\n" +
+			"libsvm: a file, which may be packed with gzip, a folder, or a pattern in quotes. To resume after\n" +
+			"an interruption, give the same command again. With -np, ranks share the rows; one that is lost\n" +
+			"is replaced. A model of gorun learn finds its columns by their names.",
 		Example: "  gorun predict out/mnist rows.csv -o answers.csv",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 2 && o.output == "" {
@@ -63,6 +64,9 @@ func (c *command) predictCommand() *cobra.Command {
 			}
 			if len(args) == 3 && cmd.Flags().Changed("explain") {
 				return launcher.Usage("predict: one argument too many: name a method with =, as in --explain=occlusion")
+			}
+			if len(args) > 2 && o.output != "" {
+				return launcher.Usage("predict: one INPUT only: name a folder, or put a pattern in quotes, as in 'rows/*.csv'")
 			}
 			if len(args) != 2 {
 				return launcher.Usage("predict: of what, to where? gorun predict BUNDLE[:VERSION] INPUT -o OUTPUT")
@@ -80,6 +84,7 @@ func (c *command) predictCommand() *cobra.Command {
 	f.StringSliceVar(&o.missing, "missing", nil, "`NUMBERS` that stand for missing values: one, or one for each column")
 	f.BoolVar(&o.strict, "strict", false, "refuse a category that training never saw (default: take it as missing, and warn)")
 	f.StringVar(&o.charset, "encoding", "", "the input's `ENCODING`, such as windows-1252, where it isn't found out")
+	f.StringSliceVar(&o.names, "names", nil, "the columns' `NAMES`, where INPUT has no header; ... stands for all others")
 	f.StringSliceVar(&o.answers, "answers", nil, "what to write of each answer, a `LIST` of "+predict.AnswerNames()+" (default output; label,probabilities for a table's classes)")
 	f.StringSliceVar(&o.keep, "keep", nil, "`NAMES` of columns of INPUT to write before the answers, as an id")
 	f.BoolVar(&o.verbatim, "verbatim-csv", false, verbatimUsage)
@@ -125,7 +130,11 @@ func (c *command) predict(cmd *cobra.Command, o predicting, bundle, input string
 	begun := time.Now() // reading the input is a part of the work
 	plan, err := predict.New(predict.Request{
 		Bundle: dir, Version: version, Trusted: keys, Input: input, Columns: o.columns, Output: o.output, Batch: o.batch, Engine: string(o.engine), Answers: o.answers, Keep: o.keep,
+<<<<<<< HEAD
 		Missing: o.missing, Encoding: o.charset, Strict: o.strict, Reasons: reasons, Verbatim: o.verbatim,
+=======
+		Missing: o.missing, Encoding: o.charset, Names: o.names, Strict: o.strict, Reasons: reasons,
+>>>>>>> e27a50ce (internal/tablefile: read tables' files in one place for learn, predict and the gate)
 	}, open)
 	if err != nil {
 		return refused("predict", err)
@@ -138,6 +147,9 @@ func (c *command) predict(cmd *cobra.Command, o predicting, bundle, input string
 	}
 	if len(plan.Guessed) > 0 {
 		fmt.Fprintf(os.Stderr, "gorun: warning: these go to the model, in this order: %q; if it wants another, give it by --columns\n", plan.Guessed)
+	}
+	for _, note := range plan.Notes {
+		fmt.Fprintf(os.Stderr, "gorun: note: %s\n", note)
 	}
 	for _, u := range plan.Unseen {
 		fmt.Fprintf(os.Stderr, "gorun: warning: %s, %s\n", input, u)
@@ -159,7 +171,8 @@ func (c *command) predict(cmd *cobra.Command, o predicting, bundle, input string
 	}
 	defer func() { err = errors.Join(err, claim.Close()) }()
 	if done > 0 {
-		fmt.Fprintf(os.Stderr, "gorun: going on: %d of %d rows were done before\n", min(plan.Rows, done*predict.PartRows), plan.Rows)
+		done = plan.RowsDone(plan.Parts())
+		fmt.Fprintf(os.Stderr, "gorun: going on: %d of %d rows were done before\n", done, plan.Rows)
 	}
 	if shared {
 		err = c.predictRanks(cmd, plan.Output)
@@ -184,7 +197,7 @@ func (c *command) predict(cmd *cobra.Command, o predicting, bundle, input string
 	return nil
 }
 
-// predictHere computes in this process.
+// predictHere computes in this process. done is the number of rows that were done before.
 func (c *command) predictHere(ctx context.Context, w *predict.Worker, plan *predict.Plan, done, workers int) error {
 	if workers == 0 {
 		workers = runtime.GOMAXPROCS(0)
@@ -201,7 +214,7 @@ func (c *command) predictHere(ctx context.Context, w *predict.Worker, plan *pred
 		case <-ctx.Done():
 		}
 	})
-	said := counter{rows: plan.Rows, done: min(plan.Rows, done*predict.PartRows), last: time.Now(), to: os.Stderr}
+	said := counter{rows: plan.Rows, done: done, last: time.Now(), to: os.Stderr}
 	err := predict.Run(ctx, w, workers, said.add)
 	stop()
 	listening.Wait()
@@ -289,7 +302,7 @@ func predictRankCommand() *cobra.Command {
 					err := predict.Share(ctx, w, s.Comm(), func(parts int) {
 						if now := time.Now(); now.Sub(last) >= countEvery {
 							last = now
-							s.Log("%d of %d rows", min(plan.Rows, parts*predict.PartRows), plan.Rows)
+							s.Log("%d of %d rows", plan.RowsDone(parts), plan.Rows)
 						}
 					})
 					if errors.As(err, new(*predict.InputError)) {

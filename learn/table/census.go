@@ -2,6 +2,7 @@ package table
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"math"
 	"os"
@@ -195,7 +196,7 @@ func difference(s *worker.Session, f *file, at, length int64, o *Options) error 
 // placeOf names the line and column of a byte, as far as the file has any.
 func (f *file) placeOf(at int64, o *Options) string {
 	byByte := fmt.Sprintf("byte %d", at)
-	if plain, _ := f.isPlain(nil, o.Encoding); !plain || f.describe(o) != nil || !f.format.text() {
+	if plain, _ := f.isPlain(nil, o); !plain || f.describe(o) != nil || !f.format.text() {
 		return byByte
 	}
 	line, column, quoted := 1, 0, false
@@ -213,7 +214,7 @@ func (f *file) placeOf(at int64, o *Options) string {
 				if line++; !quoted {
 					column = 0
 				}
-			case !quoted && (rune(c) == f.comma || f.comma == 0 && c == ','):
+			case !quoted && rune(c) == cmp.Or(f.head.Table.Comma, ','):
 				column++
 			}
 		}

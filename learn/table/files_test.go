@@ -31,7 +31,7 @@ func TestFoldersAsSparkWritesThem(t *testing.T) {
 		"year=2021/part-0.csv": "x,y\n", "year=2021/part-1.csv": "y;x\na;2", "_temporary/part-0.csv": "x,y\n9,c\n",
 	})
 	for _, path := range []string{dir, dir + "/*", dir + "/year=*/*.csv"} {
-		expect(t, 3, []string{"x=1 y=b", "x=2 y=a"}, opening(Options{Target: "y"}, path))
+		expect(t, 3, []string{"x=1 year=2020 y=b", "x=2 year=2021 y=a"}, opening(Options{Target: "y"}, path))
 	}
 	for want, second := range map[string][2]string{
 		`b.csv: has no column "y"`:      {"b.csv", "x\n1\n"},
@@ -110,4 +110,36 @@ func TestScatteredGroupsAreRefused(t *testing.T) {
 func TestABareQuoteIsNamedBeforeWhatFollowsFromIt(t *testing.T) {
 	content := "x,note\n1,a\n1,5\" disk\n" + strings.Repeat("2,\"a\n3,b\"\n", 2500)
 	refused(t, "line 3", opening(Options{pieceBytes: 4 << 10}, saved(t, "a.csv", content)))
+}
+
+func TestPartitionsAreColumns(t *testing.T) {
+	for name, content := range map[string]string{"part.csv": "x,y\n1,a\n", "part.jsonl": `{"x": 1, "y": "a"}`} {
+		dir := folder(t, map[string]string{
+			"run=1/zip=7/town=New%20York/" + name:                  content,
+			"run=1/zip=07/town=__HIVE_DEFAULT_PARTITION__/" + name: strings.Replace(content, "a", "b", 1),
+		}) + "/run=1"
+		want := []string{"x=1 zip=07 town=NaN y=b", "x=1 zip=7 town=New York y=a"}
+		for _, paths := range [][]string{{dir}, {dir + "/*/*/part.*"}, {dir + "/zip=07", dir + "/zip=7", dir + "/_SUCCESS"}} {
+			expect(t, 2, want, opening(Options{Target: "y"}, paths...))
+		}
+	}
+}
+
+func TestJSONLines(t *testing.T) {
+	var first strings.Builder
+	var want []string
+	for i := range 2500 {
+		fmt.Fprintf(&first, `{"x": %d, "zip": "%d", "at": {"v": [NaN]}, "y": "0%d"}`+"\n", i+1, 10+i%3, i%2)
+		want = append(want, fmt.Sprintf("x=%d zip=%d at.v[0]=NaN late=NaN y=0%d", i+1, 10+i%3, i%2))
+	}
+	dir := folder(t, map[string]string{"a.jsonl": first.String(), "b.ndjson": `{"late":5,"y":"01","at":{"v":[2]},"zip":null}`})
+	expect(t, 3, append(want, "x=NaN zip=NaN at.v[0]=2 late=5 y=01"), opening(Options{Target: "y", pieceBytes: 8 << 10}, dir))
+	refused(t, "line 3 is not JSON", opening(Options{}, saved(t, "a.jsonl", "{\"x\":1}\n\n{\"x\":\n")))
+}
+
+func TestSomeNamesAreEnough(t *testing.T) {
+	path := saved(t, "a.txt", "1,2,3,0\n4,5,6,1\n")
+	want := []string{"id=1 column_2=2 column_3=3 y=0", "id=4 column_2=5 column_3=6 y=1"}
+	expect(t, 1, want, opening(Options{Names: []string{"id", "...", "y"}, Target: "y"}, path))
+	refused(t, "has 4 columns, and --names has 1", opening(Options{Names: []string{"y"}}, path))
 }

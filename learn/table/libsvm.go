@@ -1,20 +1,16 @@
 package table
 
 import (
-	"bufio"
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"math"
-	"os"
-	"regexp"
 	"slices"
 	"sort"
 	"strings"
 	"unsafe"
 
+	"github.com/gorun-ml/gorun/internal/tablefile"
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
@@ -27,101 +23,42 @@ const (
 	groupName = "qid"
 )
 
-const byteOrderMark = "\ufeff"
-
-// libsvmStart is comments and lines without features, and then a line with one.
-var libsvmStart = regexp.MustCompile(`^(?:[ \t]*(?:[-+\d.eE]*[ \t]*|#.*)\r?\n)*[ \t]*(?:[-+\d.,eE]+[ \t]+)?(?:qid:\S+|\d+:[-+\d.eE]+)(?:\s|$)`)
-
-func isLibsvm(head []byte, name string) bool {
-	switch extension(name) {
-	case ".svm", ".libsvm", ".svmlight":
-		return true
-	case ".csv", ".tsv":
-		return false
+func (f *file) describeLibsvm() error {
+	if f.names = []string{labelName, groupName}; f.head.Empty {
+		return nil
 	}
-	return libsvmStart.Match(bytes.TrimPrefix(head, []byte(byteOrderMark)))
-}
-
-func (f *file) describeLibsvm(head []byte) error {
-	p := piece{To: f.size, Line: 1}
-	if bytes.HasPrefix(head, []byte(byteOrderMark)) {
-		p.From = int64(len(byteOrderMark))
-	}
-	r, err := f.openLibsvm(p)
+	r, err := f.openLibsvm(piece{From: f.head.Start.File})
 	if err != nil {
 		return err
 	}
 	defer r.close()
-	f.names, f.start = []string{labelName, groupName}, f.size
-	if _, err := r.next(); errors.Is(err, io.EOF) {
-		return nil
-	} else if err != nil {
-		return err
-	}
-	f.start, f.line, f.grouped = r.begin, r.number, r.group != ""
-	return nil
+	_, err = r.next()
+	f.grouped = r.group != ""
+	return err
 }
 
-// libsvmRows reads a piece of a file whose lines are: label qid:group index:value index:value # comment
+// libsvmRows reads a piece of a libsvm file.
 type libsvmRows struct {
-	piece      piece
-	file       *os.File
-	in         *bufio.Reader
-	long       []byte // a line that in's buffer doesn't hold
-	begin, end int64  // of the line
-	number     int
+	piece  piece
+	lines  *tablefile.Lines
+	number int // of the line
 
 	label, group, pairs string // in a buffer
 }
 
 func (f *file) openLibsvm(p piece) (*libsvmRows, error) {
-	in, err := os.Open(f.path)
-	if err != nil {
-		return nil, err
-	}
-	return &libsvmRows{piece: p, file: in, in: bufio.NewReaderSize(io.NewSectionReader(in, p.From, f.size-p.From), 64<<10), end: p.From, number: p.Line - 1}, nil
-}
-
-// word is the first word of s, and what follows it.
-func word(s string) (first, rest string) {
-	begin := 0
-	for begin < len(s) && s[begin] <= ' ' {
-		begin++
-	}
-	end := begin
-	for end < len(s) && s[end] > ' ' {
-		end++
-	}
-	return s[begin:end], s[end:]
+	lines, err := f.reader.Lines(f.head, text.Place{File: p.From})
+	return &libsvmRows{piece: p, lines: lines}, err
 }
 
 func (r *libsvmRows) next() (beyond bool, err error) {
-	for {
-		line, err := r.in.ReadSlice('\n')
-		for r.long = r.long[:0]; errors.Is(err, bufio.ErrBufferFull); line, err = r.in.ReadSlice('\n') {
-			r.long = append(r.long, line...)
-		}
-		if len(r.long) > 0 {
-			r.long = append(r.long, line...)
-			line = r.long
-		}
-		if err != nil && (len(line) == 0 || !errors.Is(err, io.EOF)) {
-			return false, err
-		}
-		r.begin, r.end, r.number = r.end, r.end+int64(len(line)), r.number+1
-		all, _, _ := strings.Cut(unsafe.String(unsafe.SliceData(line), len(line)), "#")
-		if r.label, r.pairs = word(all); r.label == "" {
-			continue
-		}
-		if strings.Contains(r.label, ":") {
-			r.label, r.pairs = "", all
-		}
-		r.group = ""
-		if first, rest := word(r.pairs); strings.HasPrefix(first, groupName+":") {
-			r.group, r.pairs = first[len(groupName)+1:], rest
-		}
-		return r.begin >= r.piece.To, nil
+	line, err := r.lines.Read()
+	if err != nil {
+		return false, err
 	}
+	r.number = r.piece.Line - 1 + r.lines.Line()
+	r.label, r.group, r.pairs, _ = tablefile.SplitLibsvm(unsafe.String(unsafe.SliceData(line), len(line)))
+	return r.lines.Place().File >= r.piece.To, nil
 }
 
 func (r *libsvmRows) line() int { return r.number }
@@ -140,7 +77,7 @@ func (r *libsvmRows) fill(sc *scanner) error {
 	}
 	b := &sc.block
 	begin, last, sorted := len(b.Index), -1, true
-	for pair, rest := word(r.pairs); pair != ""; pair, rest = word(rest) {
+	for pair, rest := tablefile.Word(r.pairs); pair != ""; pair, rest = tablefile.Word(rest) {
 		index, colon := 0, 0
 		for ; colon < len(pair) && pair[colon]-'0' < 10; colon++ {
 			index = min(10*index+int(pair[colon]-'0'), mostIndex+1)
@@ -182,7 +119,7 @@ func (r *libsvmRows) fill(sc *scanner) error {
 	return nil
 }
 
-func (r *libsvmRows) close() { r.file.Close() }
+func (r *libsvmRows) close() { r.lines.Close() }
 
 // pairs sorts a row by its indices.
 type pairs struct {

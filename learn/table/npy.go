@@ -3,25 +3,11 @@ package table
 import (
 	"errors"
 	"io"
-	"strconv"
 	"strings"
 
 	"github.com/gorun-ml/gorun/worker/data"
 	"github.com/gorun-ml/gorun/worker/data/npy"
 )
-
-func (f *file) describeNPY() error {
-	r, err := f.openNPY(nil, 0)
-	if err != nil {
-		return err
-	}
-	defer r.close()
-	f.rows, f.kinds = r.array.Len(), make([]Kind, len(r.values))
-	for c := range r.values {
-		f.names = append(f.names, strconv.Itoa(c))
-	}
-	return nil
-}
 
 // npyRows reads pieces of an array, whose first dimension is the rows.
 type npyRows struct {
@@ -38,7 +24,7 @@ func (f *file) openNPY(places []int, group int) (*npyRows, error) {
 		return nil, errors.New(strings.TrimPrefix(err.Error(), "data file "+f.path+": "))
 	}
 	r := &npyRows{array: a, places: places, group: group, values: make([]float32, a.Width())}
-	if f.names != nil && len(f.names) != a.Width() {
+	if len(f.names) != a.Width() {
 		r.close()
 		return nil, errChanged
 	}

@@ -12,8 +12,9 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Open reads a table from files of CSV, Parquet, libsvm or NPY, which may be packed by gzip. A path may be
-// a folder, a pattern with stars, or an address in a store. Every host must have the same content.
+// Open reads a table from files of CSV, JSON Lines, Parquet, xlsx, libsvm or NPY, which may be packed by gzip.
+// A path may be a folder, a pattern with stars, or an address in a store. The keys of Hive partitions are
+// columns, and book.xlsx#Sheet2 names a sheet. Every host must have the same content.
 //
 // Each rank parses its share into a cache on its host. Open is collective, and a step the first time:
 // later generations parse nothing that their host has parsed before.
@@ -31,7 +32,7 @@ func Open(s *worker.Session, o Options, paths ...string) (*Table, error) {
 	var c *cache
 	if err := everywhere(s, func() (err error) {
 		if c, err = cacheOf(s); err == nil {
-			src.files, err = list(paths)
+			err = src.list(paths)
 		}
 		return err
 	}); err != nil {
@@ -101,7 +102,7 @@ func (src *source) survey(s *worker.Session, c *cache) (m *manifest, sc *schema,
 	m = &manifest{Sums: counted.sums(), Encoding: src.o.Encoding}
 	if err := everywhere(s, func() error {
 		for i, f := range src.files {
-			if plain, err := f.isPlain(counted.spans[i], m.Encoding); err != nil {
+			if plain, err := f.isPlain(counted.spans[i], src.o); err != nil {
 				return f.fail(err)
 			} else if !plain {
 				m.Copied = append(m.Copied, i)
@@ -132,7 +133,7 @@ func (src *source) copy(s *worker.Session, c *cache, m *manifest) error {
 		if f.size > 100e6 {
 			s.Log("unpacking %s", f.name)
 		}
-		if err := f.makePlain(c, m.Sums[i], m.Encoding); err != nil {
+		if err := f.makePlain(c, m.Sums[i], m.Encoding, src.o); err != nil {
 			return err
 		}
 	}

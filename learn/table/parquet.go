@@ -3,39 +3,10 @@ package table
 import (
 	"fmt"
 	"io"
-	"strconv"
+	"slices"
 
 	"github.com/gorun-ml/gorun/worker/data/parquet"
 )
-
-// written is the Kind of a column that a typed file declares to be text. It has categories, whatever they spell.
-const written Kind = "text"
-
-var kindOf = map[parquet.Holds]Kind{parquet.HoldsBooleans: Boolean, parquet.HoldsDates: Date, parquet.HoldsTimes: Time, parquet.HoldsTexts: written}
-
-// mostFileRows is more than any file has that isn't damaged.
-const mostFileRows = 1 << 40
-
-func (f *file) describeParquet() error {
-	c, err := parquet.OpenCursor(f.path)
-	if err != nil {
-		return err
-	}
-	if f.rows = c.Rows; int64(f.rows) > mostFileRows {
-		c.Close()
-		return fmt.Errorf("is damaged: it counts %d rows", f.rows)
-	}
-	for _, leaf := range c.Leaves {
-		for i := range max(leaf.List, 1) {
-			name := leaf.Name
-			if leaf.List > 0 {
-				name += "[" + strconv.Itoa(i) + "]"
-			}
-			f.names, f.kinds = append(f.names, name), append(f.kinds, kindOf[leaf.Holds])
-		}
-	}
-	return c.Close()
-}
 
 // parquetRows reads pieces of a Parquet file.
 type parquetRows struct {
@@ -53,6 +24,7 @@ type parquetCell struct {
 	numbers       []float32
 	texts         []string
 	isText        bool
+	constant      bool // a partition's column, whose texts are always the same
 }
 
 func (f *file) openParquet(sc *schema, places []int, group int) (_ *parquetRows, err error) {
@@ -60,13 +32,7 @@ func (f *file) openParquet(sc *schema, places []int, group int) (_ *parquetRows,
 	if r.cursor, err = parquet.OpenCursor(f.path); err != nil {
 		return nil, err
 	}
-	var leaves, offsets []int // of each name
-	for i, leaf := range r.cursor.Leaves {
-		for offset := range max(leaf.List, 1) {
-			leaves, offsets = append(leaves, i), append(offsets, offset)
-		}
-	}
-	if len(leaves) != len(f.names) {
+	if n := len(f.head.Leaves); n > 0 && f.head.Leaves[n-1].Leaf+1 != len(r.cursor.Leaves) {
 		r.close()
 		return nil, errChanged
 	}
@@ -75,8 +41,12 @@ func (f *file) openParquet(sc *schema, places []int, group int) (_ *parquetRows,
 	}
 	lists := map[int]int{}
 	for k, at := range places {
-		leaf := leaves[at]
-		c := parquetCell{offset: offsets[at], width: max(r.cursor.Leaves[leaf].List, 1), isText: k == len(sc.Fields) || sc.Fields[k].Text || f.kinds[at] == written}
+		if own := f.head.Own(); at >= own {
+			r.cells = append(r.cells, parquetCell{texts: slices.Repeat(f.head.Constants[at-own:][:1], BlockRows), isText: true, constant: true})
+			continue
+		}
+		leaf := f.head.Leaves[at].Leaf
+		c := parquetCell{offset: f.head.Leaves[at].Offset, width: f.head.Leaves[at].Width, isText: k == len(sc.Fields) || sc.Fields[k].Text || f.kinds[at] == written}
 		selected, known := lists[leaf]
 		if !known || c.isText {
 			if selected, err = r.cursor.Select(leaf, c.isText); err != nil {
@@ -111,9 +81,11 @@ func (r *parquetRows) next() (beyond bool, err error) {
 			return false, io.EOF
 		}
 		for i := range r.cells {
-			if c := &r.cells[i]; c.isText {
+			switch c := &r.cells[i]; {
+			case c.constant:
+			case c.isText:
 				c.texts = r.cursor.Texts(c.selected)
-			} else {
+			default:
 				c.numbers = r.cursor.Numbers(c.selected)[c.offset:]
 			}
 		}

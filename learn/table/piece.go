@@ -48,16 +48,16 @@ func divide(s *worker.Session, files []*file, c *census, o *Options) (pieces []p
 	if err := everywhere(s, func() error {
 		for i, f := range files {
 			if !f.format.text() {
-				rows := int64(f.rows)
+				rows := int64(f.head.Rows)
 				for from, step := int64(0), each(f, rows); from < rows; from += step {
 					pieces = append(pieces, piece{File: i, From: from, To: min(from+step, rows)})
 				}
 				continue
 			}
-			if f.start >= f.size {
+			if f.head.Empty {
 				continue
 			}
-			above, err := f.read(nil, 0, f.start)
+			above, err := f.read(nil, 0, f.head.Start.File)
 			if err != nil {
 				return f.fail(err)
 			}
@@ -65,7 +65,7 @@ func divide(s *worker.Session, files []*file, c *census, o *Options) (pieces []p
 			for _, s := range c.spans[i] {
 				lines += s.lines()
 			}
-			pieces = append(pieces, piece{File: i, From: f.start, To: f.size, Line: f.line})
+			pieces = append(pieces, piece{File: i, From: f.head.Start.File, To: f.size, Line: f.head.Line})
 			for _, at := range f.cuts(countLines(above), c.spans[i], c.length, each(f, lines)) {
 				at.piece = len(pieces)
 				cuts, pieces = append(cuts, at), append(pieces, piece{File: i, To: f.size})
@@ -102,7 +102,7 @@ func (f *file) weight() int64 {
 	if f.format.text() {
 		return f.size
 	}
-	return 4 * int64(f.rows) * int64(len(f.names))
+	return 4 * int64(f.head.Rows) * int64(len(f.names))
 }
 
 // cuts are after each so many records of a text, below what stands above them.

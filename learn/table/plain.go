@@ -3,10 +3,8 @@ package table
 import (
 	"bytes"
 	"cmp"
-	"compress/gzip"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -18,18 +16,17 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-const gzipMagic = "\x1f\x8b"
-
 // isPlain says whether ranks can read parts of a file as it is. A text must be UTF-8 with line feeds for that.
-func (f *file) isPlain(spans []span, encoding string) (bool, error) {
+func (f *file) isPlain(spans []span, o *Options) (bool, error) {
+	r, err := f.open(o)
+	if err != nil || r.Packed || !r.Format.Text() {
+		return !r.Packed, err
+	}
 	head, err := f.read(nil, 0, headBytes)
-	if err != nil || bytes.HasPrefix(head, []byte(gzipMagic)) {
+	if err != nil {
 		return false, err
 	}
-	if format, err := binaryFormat(head, f.name); format != "" || err != nil {
-		return true, err
-	}
-	form, err := text.Survey(bytes.NewReader(wholeRunes(head)), encoding)
+	form, err := text.Survey(bytes.NewReader(wholeRunes(head)), o.Encoding)
 	return err == nil && form.Encoding == "" && !form.CR && !slices.ContainsFunc(spans, func(s span) bool { return s[spanInvalid] != 0 }), nil
 }
 
@@ -44,8 +41,8 @@ func wholeRunes(b []byte) []byte {
 }
 
 // makePlain has f mean a plain copy in the cache, which one rank of the host writes. sum is of its content.
-func (f *file) makePlain(c *cache, sum, encoding string) error {
-	path := filepath.Join(c.dir, "plain-"+digest(sum, encoding))
+func (f *file) makePlain(c *cache, sum, encoding string, o *Options) error {
+	path := filepath.Join(c.dir, "plain-"+digest(sum, encoding, f.listed.Sheet, o.Names))
 	unlock, err := disk.Lock(context.Background(), path+".lock", nil)
 	if err != nil {
 		return c.failed(err)
@@ -53,7 +50,7 @@ func (f *file) makePlain(c *cache, sum, encoding string) error {
 	defer unlock()
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		if err = f.convert(path, encoding); err == nil {
+		if err = f.convert(path, encoding, o); err == nil {
 			info, err = os.Stat(path)
 		}
 	}
@@ -68,39 +65,38 @@ func (f *file) makePlain(c *cache, sum, encoding string) error {
 }
 
 // convert unpacks and decodes the file. The copy appears whole.
-func (f *file) convert(path, encoding string) error {
+func (f *file) convert(path, encoding string, o *Options) error {
 	unpacked, decoded := path+".unpacked", path+".decoded"
 	defer os.Remove(unpacked)
 	defer os.Remove(decoded)
-	in, err := os.Open(f.path)
+	r, err := f.open(o)
+	if err != nil {
+		return err
+	}
+	from := f.path
+	if r.Packed {
+		content, err := r.Content()
+		if err != nil {
+			return err
+		}
+		defer content.Close()
+		if err := save(unpacked, content); err != nil {
+			return err
+		}
+		from = unpacked
+	}
+	in, err := os.Open(from)
 	if err != nil {
 		return err
 	}
 	defer in.Close()
-	if packed, err := gzip.NewReader(in); err == nil {
-		if err := save(unpacked, packed); errors.As(err, new(*fs.PathError)) {
-			return err
-		} else if err != nil {
-			return fmt.Errorf("is cut off or damaged (%v): copy it again", err)
-		}
-		if in, err = os.Open(unpacked); err != nil {
-			return err
-		}
-		defer in.Close()
-	}
-	head := make([]byte, 8)
-	n, _ := in.ReadAt(head, 0)
-	format, err := binaryFormat(head[:n], f.name)
 	var form text.Form
-	if err == nil && format == "" {
-		if _, err = in.Seek(0, io.SeekStart); err == nil {
-			form, err = text.Survey(in, encoding)
+	if r.Stored.Text() {
+		if form, err = text.Survey(in, encoding); err != nil {
+			return err
 		}
 	}
-	if err != nil {
-		return err
-	}
-	if in.Name() == unpacked && form == (text.Form{}) {
+	if r.Packed && form == (text.Form{}) {
 		return os.Rename(unpacked, path)
 	}
 	plain, err := form.Open(in, text.Place{})

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/tablefile"
 	"github.com/gorun-ml/gorun/learn/learntest"
 	"github.com/gorun-ml/gorun/worker"
 )
@@ -178,13 +179,13 @@ func FuzzLibsvm(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, content string) {
-		in := &file{name: "a.svm", path: saved(t, "a.svm", content), size: int64(len(content))}
+		in := &file{name: "a.svm", path: saved(t, "a.svm", content), size: int64(len(content)), listed: tablefile.File{Name: "a.svm"}}
 		if in.describe(&Options{}) != nil || in.format != formatLibsvm {
 			return
 		}
 		sc, _ := libsvmSchema(in, &Options{})
 		sc.Width = 100 // a fuzzer's indices would take all memory
-		src := &source{o: &Options{}, files: []*file{in}, pieces: []piece{{From: in.start, To: in.size, Line: in.line}}}
+		src := &source{o: &Options{}, files: []*file{in}, pieces: []piece{{From: in.head.Start.File, To: in.size, Line: in.head.Line}}}
 		_ = src.read(newScanner(sc), 0, func(b Block) error {
 			m := Memory{Columns: make([]Column, sc.Width), Starts: b.Starts, Index: b.Index, Values: b.Values, Target: b.Target, Group: b.Group}
 			if rows, err := m.rows(); err != nil || rows != b.Rows {

@@ -251,7 +251,7 @@ func (sc *schema) places(f *file, wanted string) (places []int, group int, err e
 		if err != nil {
 			return nil, 0, err
 		}
-		if f.kinds != nil && !field.Text && f.kinds[at] != written && f.kinds[at] != field.Kind && f.format == formatParquet {
+		if f.kinds != nil && !field.Text && f.kinds[at] != written && f.kinds[at] != field.Kind && f.format == formatParquet && at < f.head.Own() {
 			return nil, 0, fmt.Errorf("column %q holds %s here, and %s in the other files: give it one type", field.Name, f.kinds[at].plural(), field.Kind.plural())
 		}
 		places = append(places, at)

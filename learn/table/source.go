@@ -5,13 +5,16 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+
+	"github.com/gorun-ml/gorun/internal/tablefile"
 )
 
 // source is a table's files on this host.
 type source struct {
-	o      *Options
-	files  []*file
-	pieces []piece
+	o       *Options
+	files   []*file
+	pieces  []piece
+	skipped []string // files in its folders that are no part of it
 
 	mu     sync.Mutex
 	parked map[int]seeker // by the piece that they stand before
@@ -33,13 +36,16 @@ func (src *source) wanted() string {
 
 // choose reads all headers, and refuses files that don't fit together.
 func (src *source) choose() (sc *schema, notes []string, err error) {
-	var first *file
 	for _, f := range src.files {
 		if err := f.describe(src.o); err != nil {
 			return nil, nil, err
 		}
+	}
+	src.unite()
+	var first *file
+	for _, f := range src.files {
 		switch {
-		case f.rows == 0 && (!f.format.text() || f.start >= f.size): // writers leave such parts
+		case f.head.Empty: // writers leave such parts
 			continue
 		case first == nil:
 			first = f
@@ -60,7 +66,45 @@ func (src *source) choose() (sc *schema, notes []string, err error) {
 	if first == nil {
 		return nil, nil, src.files[0].fail(errNoRows)
 	}
+	if src.skipped != nil {
+		notes = append(notes, tablefile.Skipped(src.skipped))
+	}
+	for _, key := range first.listed.Partition {
+		if !key.Outer && (first.format == formatLibsvm || first.format == formatNPY) {
+			notes = append(notes, fmt.Sprintf("the partition %q is left out, because %s has no named columns", key.Name, first.format))
+		}
+	}
 	return sc, notes, nil
+}
+
+// unite gives each file of JSON Lines the keys of all, because writers omit nulls. A column that one file
+// declares to be text is text in all.
+func (src *source) unite() {
+	var keys []string
+	known, texts := map[string]bool{}, map[string]bool{}
+	for _, f := range src.files {
+		for at, kind := range f.kinds {
+			name := f.names[at]
+			if texts[name] = texts[name] || kind == written && !f.head.Empty; f.format == formatJSONL && !known[name] {
+				keys, known[name] = append(keys, name), true
+			}
+		}
+	}
+	for _, f := range src.files {
+		if f.format == formatJSONL && len(f.names) < len(keys) {
+			x, _ := indexOf(f.names) // keys differ
+			for _, key := range keys {
+				if _, has := x.places[key]; !has {
+					f.names, f.kinds = append(f.names, key), append(f.kinds, Number)
+				}
+			}
+		}
+		for at := range f.kinds {
+			if texts[f.names[at]] {
+				f.kinds[at] = written
+			}
+		}
+	}
 }
 
 var errNoRows = errors.New("has no rows")
@@ -95,6 +139,9 @@ func (src *source) open(sc *schema, i int) (rows, error) {
 	r, ok := src.parked[i]
 	delete(src.parked, i)
 	src.mu.Unlock()
+	if f.format == formatJSONL {
+		return f.openJSON(p, sc)
+	}
 	if !ok {
 		places, group, err := sc.places(f, src.wanted())
 		switch {

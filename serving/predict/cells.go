@@ -3,10 +3,10 @@ package predict
 import (
 	"errors"
 	"fmt"
-	"path/filepath"
 	"strconv"
 	"strings"
 
+	"github.com/gorun-ml/gorun/internal/tablefile"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/engine"
@@ -29,68 +29,54 @@ func (p *Plan) adoptTable(prepared *bundle.Preprocessing, inputs []serving.Spec)
 	return nil
 }
 
-// format is the usual extension of the input's format. A sparse model takes a name that has none for
-// libsvm's, as its data sets are often called.
-func (p *Plan) format() string {
-	switch ext := strings.ToLower(filepath.Ext(p.Input)); {
-	case ext == ".tsv" || ext == ".tab":
-		return ".csv"
-	case ext == ".ndjson":
-		return ".jsonl"
-	case ext == ".pq":
-		return ".parquet"
-	case ext == ".libsvm" || ext == ".svmlight" || p.reader.Sparse() && (ext == "" || ext == ".t" || ext == ".txt"):
-		return ".svm"
-	default:
-		return ext
-	}
-}
-
-// openCells opens the input, which has been surveyed unless it is Parquet or an array.
+// openCells opens an input that has been surveyed.
 func openCells(p *Plan) (cells, error) {
 	if p.cells != nil {
 		return p.cells, nil
 	}
-	switch p.format() {
-	case ".parquet":
+	if err := p.reopen(); err != nil {
+		return nil, err
+	}
+	if p.Files != nil {
+		return openJoined(p, openCells)
+	}
+	switch p.file.Format {
+	case tablefile.Parquet:
 		return openParquetCells(p)
-	case ".npy":
+	case tablefile.NPY:
 		return openArrayCells(p)
-	case ".jsonl":
+	case tablefile.JSONL:
 		return &jsonlSource{plan: p}, nil
-	case ".svm":
+	case tablefile.Libsvm:
 		return libsvmSource{p}, nil
 	}
 	return openCSV(p, nil)
 }
 
+// countCells counts the rows of a file.
+func (p *Plan) countCells() error {
+	switch p.file.Format {
+	case tablefile.CSV:
+		return p.surveyCSV(nil)
+	case tablefile.JSONL:
+		return p.surveyJSONL(nil)
+	case tablefile.Libsvm:
+		return p.surveyLines(func([]byte) error { return nil })
+	}
+	p.Rows = p.head.Rows
+	return nil
+}
+
 // surveyCells counts the rows, and finds the columns that none has and the categories that training never saw.
-func (p *Plan) surveyCells() (err error) {
-	if err := p.plainFile(); err != nil {
-		return err
-	}
-	switch p.format() {
-	case ".csv":
-		err = p.surveyCSV(nil)
-	case ".jsonl":
-		err = p.surveyJSONL(nil)
-	case ".svm":
-		err = p.surveyLibsvm()
-	case ".npy", ".parquet":
-		p.Digest, err = bundle.FileDigest(p.Input)
-	default:
-		err = fmt.Errorf("%s: the input must be a .csv, .jsonl, .npy, .parquet or .svm file", p.Input)
-	}
-	if err != nil {
+func (p *Plan) surveyCells() error {
+	if err := p.surveyFiles((*Plan).countCells); err != nil {
 		return err
 	}
 	in, err := openCells(p)
 	if err != nil {
 		return err
 	}
-	if p.cells = in; p.Rows == 0 {
-		return fmt.Errorf("%s has no rows", p.Input)
-	}
+	p.cells = in
 	all := p.reader.Survey()
 	all.Fill = p.filling()
 	for part := range p.Parts() {
@@ -180,7 +166,7 @@ func (s *csvSource) add(part int, to *tabular.Rows) error {
 }
 
 func (s *jsonlSource) add(part int, to *tabular.Rows) error {
-	return s.plan.eachLine(part, nil, to.JSON)
+	return s.plan.eachLine(part, func(line []byte) error { return to.JSON(s.plan.file.Flatten(line)) })
 }
 
 // Cells calls do for each part of a file, with its rows as the model of a table takes them. columns are

@@ -3,8 +3,9 @@ package predict
 import (
 	"fmt"
 	"slices"
-	"strconv"
 
+	"github.com/gorun-ml/gorun/internal/tablefile"
+	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/tabular"
 	"github.com/gorun-ml/gorun/worker/data"
@@ -19,14 +20,17 @@ type arrayCells struct {
 }
 
 func openArrayCells(p *Plan) (cells, error) {
-	array, err := npy.Open(p.Input)
+	path, err := p.file.Local()
+	if err != nil {
+		return nil, p.fail(err)
+	}
+	array, err := npy.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	if want := p.reader.Width(); array.Width() != want {
 		return nil, fmt.Errorf("%s has %d numbers a row (shape %v), the model takes %d columns", p.Input, array.Width(), array.Shape, want)
 	}
-	p.Rows = array.Len()
 	return arrayCells{p, array}, nil
 }
 
@@ -49,10 +53,13 @@ func (a arrayCells) add(part int, to *tabular.Rows) error {
 // parquetCells is the columns of a Parquet file that go to the model. A list of numbers is a column for
 // each: x[0], x[1] and so on.
 type parquetCells struct {
-	plan    *Plan
-	columns []parquetColumn
-	model   cursors
-	kept    cursors
+	plan      *Plan
+	columns   []parquetColumn
+	model     cursors
+	kept      cursors
+	path      string
+	partition []int // for each of the header's constants, its place in the model's input, or -1
+	keeps     []int // for each kept column, its place among the header's names
 }
 
 // parquetColumn says where the values of one of the model's columns are.
@@ -63,59 +70,50 @@ type parquetColumn struct {
 }
 
 // kinds are those of the model's columns that take a leaf's numbers as they are. Others read its texts.
-var kinds = map[parquet.Holds][]string{
-	parquet.HoldsNumbers: {""}, parquet.HoldsBooleans: {"", "boolean"}, parquet.HoldsDates: {"date"}, parquet.HoldsTimes: {"time"},
+var kinds = map[tablefile.Type][]string{
+	tablefile.Number: {""}, tablefile.Boolean: {"", "boolean"}, tablefile.Date: {"date"}, tablefile.Time: {"time"},
 }
 
 func openParquetCells(p *Plan) (cells, error) {
-	c, err := parquet.OpenCursor(p.Input)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", p.Input, err)
-	}
-	defer c.Close()
-	var names []string
-	for _, leaf := range c.Leaves {
-		if leaf.List == 0 {
-			names = append(names, leaf.Name)
-		}
-		for i := range leaf.List {
-			names = append(names, leaf.Name+"["+strconv.Itoa(i)+"]")
-		}
-	}
-	found, err := p.reader.Find(names)
+	h := p.head
+	found, err := p.reader.Find(h.Names)
 	if err != nil {
 		return nil, p.absent(err)
 	}
-	s := &parquetCells{plan: p}
-	for k, leaf := range c.Leaves {
-		width, before := max(leaf.List, 1), len(s.columns)
-		for offset, at := range found[:width] {
-			if at >= 0 {
-				s.columns = append(s.columns, parquetColumn{at, len(s.model.chosen), offset, width})
-			}
+	s := &parquetCells{plan: p, partition: found[h.Own():]}
+	if s.path, err = p.file.Local(); err != nil {
+		return nil, p.fail(err)
+	}
+	for k, e := range h.Leaves {
+		at := found[k]
+		if at < 0 {
+			continue
 		}
-		if found = found[width:]; len(s.columns) > before {
-			at := s.columns[before].at
-			texts := leaf.List == 0 && (p.reader.Categorical(at) || !slices.Contains(kinds[leaf.Holds], p.reader.Kind(at)))
-			s.model.chosen = append(s.model.chosen, choice{k, texts})
+		if n := len(s.model.chosen); n == 0 || s.model.chosen[n-1].leaf != e.Leaf {
+			texts := !e.List && (p.reader.Categorical(at) || !slices.Contains(kinds[h.Types[k]], p.reader.Kind(at)))
+			s.model.chosen = append(s.model.chosen, choice{e.Leaf, texts})
 		}
+		s.columns = append(s.columns, parquetColumn{at, len(s.model.chosen) - 1, e.Offset, e.Width})
 	}
 	for _, name := range p.Keep {
-		k := slices.IndexFunc(c.Leaves, func(l parquet.Leaf) bool { return l.Name == name })
+		k := text.Find(h.Names, name)
 		if k < 0 {
 			return nil, fmt.Errorf("%s has no column %q to keep", p.Input, name)
 		}
-		s.kept.chosen = append(s.kept.chosen, choice{k, true})
+		if s.keeps = append(s.keeps, k); k < h.Own() {
+			s.kept.chosen = append(s.kept.chosen, choice{h.Leaves[k].Leaf, true})
+		}
 	}
-	p.Rows = c.Rows
 	return s, nil
 }
 
 func (s *parquetCells) add(part int, to *tabular.Rows) error {
 	lo, hi := s.plan.span(part)
-	return s.model.read(s.plan.Input, lo, hi, func(c *parquet.Cursor) (err error) {
+	return s.model.read(s.plan.Input, s.path, lo, hi, func(c *parquet.Cursor) (err error) {
 		for i := range hi - lo {
-			to.Next()
+			if err := to.Fields(s.partition, s.plan.head.Constants); err != nil { // which begins the row
+				return s.plan.inRow(lo+i, err)
+			}
 			for _, column := range s.columns {
 				if s.model.chosen[column.selected].texts {
 					err = to.Text(column.at, c.Texts(column.selected)[i])
@@ -135,9 +133,16 @@ func (s *parquetCells) add(part int, to *tabular.Rows) error {
 func (s *parquetCells) keep(part int, columns []string) ([]serving.Tensor, error) {
 	lo, hi := s.plan.span(part)
 	list := textColumns(columns, hi-lo)
-	return list, s.kept.read(s.plan.Input, lo, hi, func(c *parquet.Cursor) error {
-		for i := range list {
-			for _, field := range c.Texts(i) {
+	return list, s.kept.read(s.plan.Input, s.path, lo, hi, func(c *parquet.Cursor) error {
+		h, selected := s.plan.head, 0
+		for i, k := range s.keeps {
+			var fields []string
+			if k < h.Own() {
+				fields, selected = c.Texts(selected), selected+1
+			} else {
+				fields = slices.Repeat(h.Constants[k-h.Own():][:1], hi-lo)
+			}
+			for _, field := range fields {
 				list[i].Data = serving.AppendString(list[i].Data, field)
 			}
 		}

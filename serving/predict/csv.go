@@ -1,11 +1,9 @@
 package predict
 
 import (
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -42,53 +40,25 @@ func headless(names, second []string) bool {
 }
 
 func (p *Plan) surveyCSV(specs []serving.Spec) error {
-	f, err := os.Open(p.Input)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	in := newHashed(f)
-	err = p.countCSV(in, specs)
-	var parse *text.ParseError
-	switch {
-	case errors.As(err, &parse) && parse.Character > 0:
-		return fmt.Errorf("%s: line %d: %w", p.Input, parse.Line, parse.Err)
-	case errors.As(err, new(*text.WidthError)):
-		return fmt.Errorf("%s: line %d: wrong number of fields: it %w", p.Input, parse.Line, parse.Err)
-	case parse != nil:
-		return fmt.Errorf("%s: %w", p.Input, parse)
-	case err != nil:
-		return err
-	}
-	p.Digest = hex.EncodeToString(in.digest.Sum(nil))
-	return nil
-}
-
-func (p *Plan) countCSV(f io.ReadSeeker, specs []serving.Spec) (err error) {
-	if p.Table, err = text.SurveyTable(f, p.encoding, 0); err != nil {
-		return fmt.Errorf("%s: %w", p.Input, err)
-	}
-	rows, err := p.Table.Rows(f, text.Place{})
-	if err != nil {
-		return err
-	}
-	names, err := rows.Header()
-	if errors.Is(err, io.EOF) {
+	names := p.head.Names
+	if len(names) == 0 {
 		return fmt.Errorf("%s is empty", p.Input)
 	}
+	rows, err := p.file.Records(p.head, text.Place{}, 0)
 	if err != nil {
-		return err
+		return p.fail(err)
 	}
+	defer rows.Close()
 	if err := p.adopt(names, specs); err != nil {
 		return err
 	}
-	named := p.Tabular || len(p.Columns) > 0 || includes(names, called(specs))
+	named := p.Tabular || len(p.Names) > 0 || len(p.Columns) > 0 || includes(names, called(specs))
 	var marks []text.Decimals
 	var at []int
 	for {
 		fields, err := rows.Read()
 		if err != nil && !errors.Is(err, io.EOF) {
-			return err
+			return p.fail(err)
 		}
 		if p.Rows == 0 {
 			if !named && headless(names, fields) {
@@ -122,6 +92,9 @@ func (p *Plan) countCSV(f io.ReadSeeker, specs []serving.Spec) (err error) {
 		}
 		p.Rows++
 	}
+	if n := rows.Dropped(); n > 0 {
+		p.Notes = append(p.Notes, fmt.Sprintf("the empty lines at the end of %s (%d) are not taken for rows, and get no answer", p.Input, n))
+	}
 	for i, m := range marks {
 		if err := m.Mixed(); err != nil {
 			return fmt.Errorf("%s, column %q: %w", p.Input, names[at[i]], err)
@@ -134,20 +107,8 @@ func (p *Plan) countCSV(f io.ReadSeeker, specs []serving.Spec) (err error) {
 }
 
 // openCSV finds the columns that go to the model.
-func openCSV(p *Plan, specs []serving.Spec) (*csvSource, error) {
-	f, err := os.Open(p.Input)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	rows, err := p.Table.Rows(f, text.Place{})
-	if err != nil {
-		return nil, err
-	}
-	s := &csvSource{plan: p, specs: specs}
-	if s.names, err = rows.Header(); err != nil {
-		return nil, err
-	}
+func openCSV(p *Plan, specs []serving.Spec) (s *csvSource, err error) {
+	s = &csvSource{plan: p, specs: specs, names: p.head.Names}
 	if p.Tabular {
 		s.at, err = p.reader.Find(s.names)
 		return s, p.absent(err)
@@ -158,16 +119,11 @@ func openCSV(p *Plan, specs []serving.Spec) (*csvSource, error) {
 
 // each calls do for the rows of a part.
 func (s *csvSource) each(part int, do func(fields []string) error) error {
-	f, err := os.Open(s.plan.Input)
+	rows, err := s.plan.file.Records(s.plan.head, s.plan.place(part), 1)
 	if err != nil {
-		return err
+		return s.plan.fail(err)
 	}
-	defer f.Close()
-	rows, err := s.plan.Table.Rows(f, s.plan.place(part))
-	if err != nil {
-		return err
-	}
-	rows.Expect(len(s.names))
+	defer rows.Close()
 	for row, hi := s.plan.span(part); row < hi; row++ {
 		fields, err := rows.Read()
 		if err == nil {

@@ -28,11 +28,11 @@ type cursor struct {
 	row int // the next one
 }
 
-// read calls do with a cursor that has just read the rows from lo to before hi.
-func (cs *cursors) read(path string, lo, hi int, do func(*parquet.Cursor) error) error {
+// read calls do with a cursor that has just read the rows from lo to before hi. Errors call the file name.
+func (cs *cursors) read(name, path string, lo, hi int, do func(*parquet.Cursor) error) error {
 	c, err := cs.before(path, lo)
 	if err != nil {
-		return fmt.Errorf("%s: %w", path, err)
+		return fmt.Errorf("%s: %w", name, err)
 	}
 	for c.row < hi && err == nil {
 		rows := hi - lo
@@ -46,7 +46,7 @@ func (cs *cursors) read(path string, lo, hi int, do func(*parquet.Cursor) error)
 		c.row += rows
 	}
 	if err != nil {
-		err = fmt.Errorf("%s: %w", path, err)
+		err = fmt.Errorf("%s: %w", name, err)
 	} else {
 		err = do(c.Cursor)
 	}
@@ -58,6 +58,16 @@ func (cs *cursors) read(path string, lo, hi int, do func(*parquet.Cursor) error)
 	defer cs.mu.Unlock()
 	cs.idle = slices.Insert(cs.idle, cs.upTo(hi), c)
 	return nil
+}
+
+// release closes the idle cursors.
+func (cs *cursors) release() {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	for _, c := range cs.idle {
+		c.Close() // it has only read
+	}
+	cs.idle = nil
 }
 
 // upTo counts the idle cursors that are not beyond a row.

@@ -1,11 +1,8 @@
 package predict
 
 import (
-	"crypto/sha256"
 	"errors"
 	"fmt"
-	"hash"
-	"io"
 	"math"
 	"slices"
 	"strconv"
@@ -103,34 +100,4 @@ func checkMissing(missing []string, specs []serving.Spec) error {
 		}
 	}
 	return nil
-}
-
-// hashed is a file that is hashed while it is read, each byte once, wherever its reader goes back to.
-type hashed struct {
-	file     io.ReadSeeker
-	digest   hash.Hash
-	at, done int64
-}
-
-func newHashed(f io.ReadSeeker) *hashed { return &hashed{file: f, digest: sha256.New()} }
-
-func (h *hashed) Read(p []byte) (int, error) {
-	n, err := h.file.Read(p)
-	if fresh := h.at + int64(n) - h.done; fresh > 0 && h.at <= h.done {
-		h.digest.Write(p[int64(n)-fresh : n])
-		h.done += fresh
-	}
-	h.at += int64(n)
-	return n, err
-}
-
-func (h *hashed) Seek(offset int64, whence int) (int64, error) {
-	at, err := h.file.Seek(offset, whence)
-	if err == nil {
-		h.at = at
-	}
-	if h.at > h.done {
-		return at, errors.New("a part of the file was left out")
-	}
-	return at, err
 }

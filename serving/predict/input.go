@@ -2,14 +2,11 @@ package predict
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 
+	"github.com/gorun-ml/gorun/internal/tablefile"
 	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/serving"
-	"github.com/gorun-ml/gorun/serving/bundle"
 )
 
 // source reads the rows of an input.
@@ -20,39 +17,24 @@ type source interface {
 
 // survey counts the rows of the input and finds where its parts begin. It reads all of it, so
 // that what can't be read is known before anything is computed.
-func (p *Plan) survey(specs []serving.Spec) (err error) {
-	if err := p.plainFile(); err != nil {
-		return err
-	}
-	switch ext := strings.ToLower(filepath.Ext(p.Input)); ext {
-	case ".csv", ".tsv", ".tab":
-		err = p.surveyCSV(specs)
-	case ".jsonl", ".ndjson":
-		err = p.surveyJSONL(specs)
-	case ".npy", ".parquet":
-		var t *table
-		if t, err = openTable(p, specs); err == nil {
-			p.Rows, p.opened = t.rows, t
-			p.Digest, err = bundle.FileDigest(p.Input)
+func (p *Plan) survey(specs []serving.Spec) error {
+	return p.surveyFiles(func(f *Plan) (err error) {
+		switch f.file.Format {
+		case tablefile.CSV:
+			return f.surveyCSV(specs)
+		case tablefile.JSONL:
+			return f.surveyJSONL(specs)
+		case tablefile.Libsvm:
+			return fmt.Errorf("%s is libsvm, which only a model of gorun learn takes: give the rows as CSV, JSON Lines, Parquet or NPY", f.Input)
 		}
-	default:
-		return fmt.Errorf("%s: the input must be a .csv, .jsonl, .npy or .parquet file", p.Input)
-	}
-	if err == nil && p.Rows == 0 {
-		err = fmt.Errorf("%s has no rows", p.Input)
-	}
-	return err
+		if f.opened, err = openTable(f, specs); err == nil {
+			f.Rows = f.opened.rows
+		}
+		return err
+	})
 }
 
-// plainFile refuses a folder, and a pipe, which can be read once.
-func (p *Plan) plainFile() error {
-	if info, err := os.Stat(p.Input); err == nil && !info.Mode().IsRegular() {
-		return fmt.Errorf("%s: the input must be a plain file", p.Input)
-	}
-	return nil
-}
-
-// Rows reads all rows of a file as a model takes them, in batches of PartRows.
+// Rows reads all rows of a file as a model takes them, in batches of at most PartRows.
 func Rows(path string, columns []string, specs []serving.Spec) ([][]serving.Tensor, error) {
 	p := &Plan{Input: path, Columns: columns}
 	if err := p.survey(specs); err != nil {
@@ -80,10 +62,16 @@ func (p *Plan) batches(specs []serving.Spec) ([][]serving.Tensor, error) {
 }
 
 func openInput(p *Plan, specs []serving.Spec) (source, error) {
-	switch strings.ToLower(filepath.Ext(p.Input)) {
-	case ".csv", ".tsv", ".tab":
+	if err := p.reopen(); err != nil {
+		return nil, err
+	}
+	if p.Files != nil {
+		return openJoined(p, func(f *Plan) (source, error) { return openInput(f, specs) })
+	}
+	switch p.file.Format {
+	case tablefile.CSV:
 		return openCSV(p, specs)
-	case ".jsonl", ".ndjson":
+	case tablefile.JSONL:
 		return &jsonlSource{p, specs}, nil
 	}
 	if p.opened != nil {

@@ -8,9 +8,9 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"os"
 	"slices"
 
+	"github.com/gorun-ml/gorun/internal/tablefile"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/rows"
 )
@@ -23,27 +23,15 @@ type jsonlSource struct {
 }
 
 func (p *Plan) surveyJSONL(specs []serving.Spec) error {
-	return p.surveyLines(nil, func(line []byte) error {
-		switch {
-		case !json.Valid(line):
-			return p.notJSON(line)
-		case p.Rows == 0 && !p.Tabular:
+	return p.surveyLines(func(line []byte) error {
+		if err := tablefile.CheckJSON(line); err != nil {
+			return fmt.Errorf("%s, row %d %w", p.Input, p.Rows+1, err)
+		}
+		if p.Rows == 0 && !p.Tabular {
 			return p.chooseKeys(line, specs)
 		}
 		return nil
 	})
-}
-
-// notJSON says why a row is none.
-func (p *Plan) notJSON(line []byte) error {
-	why := ""
-	switch {
-	case p.Rows == 0 && (line[0] == '[' || line[0] == '{') && len(line) < 3:
-		why = ": want a row a line, not one array or object over several"
-	case bytes.Contains(line, []byte("NaN")):
-		why = ": it has NaN, which JSON writes as null"
-	}
-	return fmt.Errorf("%s, row %d is not JSON%s", p.Input, p.Rows+1, why)
 }
 
 // chooseKeys finds the keys whose values go to the model, if the rows are objects and don't name its
@@ -115,28 +103,16 @@ func keysOf(line []byte) (keys []string) {
 }
 
 func (s *jsonlSource) read(part int) ([]serving.Tensor, error) {
-	f, err := os.Open(s.plan.Input)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	in, err := s.plan.Table.Open(f, s.plan.place(part))
-	if err != nil {
-		return nil, err
-	}
-	l := newLines(in)
-	lo, hi := s.plan.span(part)
 	if len(s.plan.Keys) > 0 || len(s.plan.Missing) > 0 && len(s.specs) == 1 && !slices.Contains(s.specs[0].Shape[1:], serving.Open) {
-		return s.readFields(l, lo, hi)
+		return s.readFields(part)
 	}
-	nulls, raw := false, make([]json.RawMessage, hi-lo)
-	for i := range raw {
-		line, err := l.read()
-		if err != nil {
-			return nil, fmt.Errorf("%s, row %d: %w", s.plan.Input, lo+i+1, err)
-		}
-		nulls = nulls || bytes.Contains(line, []byte("null"))
-		raw[i] = bytes.Clone(line)
+	lo, hi := s.plan.span(part)
+	nulls, raw := false, make([]json.RawMessage, 0, hi-lo)
+	if err := s.plan.eachLine(part, func(line []byte) error {
+		nulls, raw = nulls || bytes.Contains(line, []byte("null")), append(raw, bytes.Clone(line))
+		return nil
+	}); err != nil {
+		return nil, err
 	}
 	tensors, err := rows.Parse(raw, s.specs)
 	if e := (*rows.Error)(nil); errors.As(err, &e) {
@@ -173,31 +149,29 @@ func real(t serving.Type, data []byte) float64 {
 }
 
 // readFields reads rows value by value: those of columns, or with some missing.
-func (s *jsonlSource) readFields(l *lines, lo, hi int) ([]serving.Tensor, error) {
+func (s *jsonlSource) readFields(part int) ([]serving.Tensor, error) {
+	lo, hi := s.plan.span(part)
 	in := empty(s.specs, hi-lo)
-	for row := lo; row < hi; row++ {
-		line, err := l.read()
-		var fields []string
-		if err == nil {
-			fields, err = s.fields(line)
+	return in, s.plan.eachLine(part, func(line []byte) error {
+		fields, err := s.fields(line)
+		if err != nil {
+			return err
 		}
 		column := 0
 		for k, spec := range s.specs {
 			for range spec.Row() {
-				if err == nil {
-					in[k].Data, err = s.plan.appendField(in[k].Data, fields[column], column, spec.Type)
-					if err != nil && len(s.plan.Keys) > 0 {
-						err = fmt.Errorf("%q: %w", s.plan.Keys[column], err)
-					}
+				in[k].Data, err = s.plan.appendField(in[k].Data, fields[column], column, spec.Type)
+				if err != nil && len(s.plan.Keys) > 0 {
+					err = fmt.Errorf("%q: %w", s.plan.Keys[column], err)
 				}
 				if err != nil {
-					return nil, fmt.Errorf("%s, row %d: %w", s.plan.Input, row+1, err)
+					return err
 				}
 				column++
 			}
 		}
-	}
-	return in, nil
+		return nil
+	})
 }
 
 // fields are the values of a row that go to the model, "null" where there is none.

@@ -4,10 +4,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
-	"strings"
 
+	"github.com/gorun-ml/gorun/internal/tablefile"
 	"github.com/gorun-ml/gorun/serving"
 )
 
@@ -24,13 +23,17 @@ func (p *Plan) checkKeep(s any) error {
 	}
 	k, ok := s.(keeper)
 	if !ok {
-		if p.Tabular {
-			return fmt.Errorf("%s: an array has no columns to keep", p.Input)
-		}
-		return fmt.Errorf("%s: columns are kept of .csv, .tsv and .jsonl files only", p.Input)
+		return p.cannotKeep()
 	}
 	_, err := k.keep(0, p.Keep)
 	return err
+}
+
+func (p *Plan) cannotKeep() error {
+	if p.Tabular {
+		return fmt.Errorf("%s: an array has no columns to keep", p.Input)
+	}
+	return fmt.Errorf("%s: columns are kept of .csv, .tsv and .jsonl files only", p.Input)
 }
 
 // toKeep says in an error what a column was wanted for. Column reads one that nobody asked to keep.
@@ -75,38 +78,25 @@ func (s *csvSource) keep(part int, columns []string) ([]serving.Tensor, error) {
 }
 
 func (s *jsonlSource) keep(part int, columns []string) ([]serving.Tensor, error) {
-	f, err := os.Open(s.plan.Input)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	in, err := s.plan.Table.Open(f, s.plan.place(part))
-	if err != nil {
-		return nil, err
-	}
-	l := newLines(in)
 	lo, hi := s.plan.span(part)
-	list := textColumns(columns, hi-lo)
-	for row := lo; row < hi; row++ {
-		line, err := l.read()
+	list, first := textColumns(columns, hi-lo), lo == 0 && s.plan.firstRow == 0
+	return list, s.plan.eachLine(part, func(line []byte) error {
 		var values map[string]json.RawMessage
-		if err == nil && json.Unmarshal(line, &values) != nil {
-			err = errors.New("it is no object, so that it has no columns to keep")
+		if json.Unmarshal(s.plan.file.Flatten(line), &values) != nil {
+			return errors.New("it is no object, so that it has no columns to keep")
 		}
 		for i, name := range columns {
 			value, there := values[name]
-			if err == nil && !there && row == 0 {
-				err = fmt.Errorf("has no %q%s", name, s.plan.toKeep())
+			if !there && first {
+				return fmt.Errorf("has no %q%s", name, s.plan.toKeep())
 			}
 			field := string(value)
-			if strings.HasPrefix(field, `"`) && err == nil {
-				err = json.Unmarshal(value, &field)
+			if there && (value[0] == '"' || s.plan.file.Stored == tablefile.XLSX) {
+				field = tablefile.Cell(field)
 			}
 			list[i].Data = serving.AppendString(list[i].Data, field)
 		}
-		if err != nil {
-			return nil, fmt.Errorf("%s, row %d: %w", s.plan.Input, row+1, err)
-		}
-	}
-	return list, nil
+		first = false
+		return nil
+	})
 }

@@ -1,10 +1,9 @@
 package predict
 
 import (
-	"bytes"
 	"fmt"
-	"strings"
 
+	"github.com/gorun-ml/gorun/internal/tablefile"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/tabular"
 )
@@ -12,14 +11,8 @@ import (
 // libsvmSource reads text with a sparse row a line: label index:value index:value …
 type libsvmSource struct{ plan *Plan }
 
-func comment(line []byte) bool { return line[0] == '#' }
-
-func (p *Plan) surveyLibsvm() error {
-	return p.surveyLines(comment, func([]byte) error { return nil })
-}
-
 func (s libsvmSource) add(part int, to *tabular.Rows) error {
-	return s.plan.eachLine(part, comment, func(line []byte) error { return to.Libsvm(string(line)) })
+	return s.plan.eachLine(part, func(line []byte) error { return to.Libsvm(string(line)) })
 }
 
 // keep keeps a row's label, its qid, or what follows its #, as "comment".
@@ -31,18 +24,9 @@ func (s libsvmSource) keep(part int, columns []string) ([]serving.Tensor, error)
 	}
 	lo, hi := s.plan.span(part)
 	list := textColumns(columns, hi-lo)
-	return list, s.plan.eachLine(part, comment, func(line []byte) error {
-		line, note, _ := bytes.Cut(line, []byte("#"))
-		has := map[string]string{"comment": string(bytes.TrimSpace(note))}
-		for field := range strings.FieldsSeq(string(line)) {
-			if key, value, pair := strings.Cut(field, ":"); !pair {
-				has["label"] = field
-			} else if key == "qid" {
-				has[key] = value
-			} else {
-				break
-			}
-		}
+	return list, s.plan.eachLine(part, func(line []byte) error {
+		label, group, _, comment := tablefile.SplitLibsvm(string(line))
+		has := map[string]string{"label": label, "qid": group, "comment": comment}
 		for i, name := range columns {
 			list[i].Data = serving.AppendString(list[i].Data, has[name])
 		}

@@ -18,6 +18,7 @@ import (
 	"strings"
 
 	"github.com/gorun-ml/gorun/internal/location"
+	"github.com/gorun-ml/gorun/internal/tablefile"
 	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/engine"
@@ -26,7 +27,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/texts"
 )
 
-// PartRows is the number of rows of a part, but for the last one.
+// PartRows is the number of rows of a part, but for the last one of each file.
 const PartRows = 1024
 
 // Plan is what is to be computed, the same for all who work on it.
@@ -54,7 +55,22 @@ type Plan struct {
 	Tabular bool       `json:"tabular,omitempty"` // the model is a table's, and its bundle says how cells are read
 	Commas  bool       `json:"commas,omitempty"`  // numbers of such a table have decimal commas
 
+<<<<<<< HEAD
 	Verbatim bool `json:"verbatim,omitempty"` // as in Request
+=======
+	Names []string `json:"names,omitempty"` // of the columns of an input without a header
+
+	// Files has a plan for each file of an input that is a folder or a pattern. No part has rows of two files.
+	Files               []*Plan `json:"files,omitempty"`
+	firstPart, firstRow int     // of one of those
+
+	// Notes say what the input has that is left out.
+	Notes []string `json:"-"`
+
+	file  *tablefile.Reader
+	head  *tablefile.Header
+	empty text.Empty // which rows without any value count
+>>>>>>> e27a50ce (internal/tablefile: read tables' files in one place for learn, predict and the gate)
 
 	Reasons *Reasons `json:"reasons,omitempty"` // that are written after the answers; nil for none
 	reasons *reasons
@@ -93,6 +109,8 @@ type Request struct {
 	// any, a missing value is an error.
 	Missing  []string
 	Encoding string // of a text, where it isn't found out
+	// Names are those of the columns of an input without a header. "..." stands for any number of them.
+	Names []string
 	// Strict refuses a category that training never saw, which is a missing value otherwise.
 	Strict bool
 	// Verbatim writes texts to CSV as they are, even those that a spreadsheet would run as formulas.
@@ -136,7 +154,7 @@ func plan(r Request, open engine.Opener) (*Plan, error) {
 		}
 		version = numbers[len(numbers)-1]
 	}
-	p := &Plan{Version: version, Columns: r.Columns, Missing: r.Missing, encoding: r.Encoding, Batch: r.Batch, Engine: r.Engine, Model: contents[bundle.ModelFile(version)]}
+	p := &Plan{Version: version, Names: r.Names, Columns: r.Columns, Missing: r.Missing, encoding: r.Encoding, Batch: r.Batch, Engine: r.Engine, Model: contents[bundle.ModelFile(version)]}
 	if p.Model == "" {
 		return nil, fmt.Errorf("bundle %s has no version %d", dir, version)
 	}
@@ -165,7 +183,15 @@ func plan(r Request, open engine.Opener) (*Plan, error) {
 	if err := p.adoptTable(prepared, m.Inputs()); err != nil {
 		return nil, err
 	}
+<<<<<<< HEAD
 	p.Keep, p.Verbatim = r.Keep, r.Verbatim
+=======
+	// Empty rows below a table are answered too, unless that would refuse a spreadsheet's unused rows.
+	if p.empty = text.InnerEmpty; len(p.Missing) > 0 || p.Tabular && !prepared.Table.Complete {
+		p.empty = text.AllEmpty
+	}
+	p.Keep = r.Keep
+>>>>>>> e27a50ce (internal/tablefile: read tables' files in one place for learn, predict and the gate)
 	if p.Answers = r.Answers; prepared != nil {
 		if p.Tabular && len(p.Answers) == 0 && len(prepared.Labels) > 0 {
 			p.Answers = []string{Label, Probabilities}
@@ -213,10 +239,31 @@ func (p *Plan) begins(at text.Place) {
 }
 
 // Parts is their number.
-func (p *Plan) Parts() int { return (p.Rows + PartRows - 1) / PartRows }
+func (p *Plan) Parts() int {
+	if n := len(p.Files); n > 0 {
+		return p.Files[n-1].firstPart + p.Files[n-1].Parts()
+	}
+	return (p.Rows + PartRows - 1) / PartRows
+}
+
+// RowsDone counts the rows of those of the first so many parts that are done.
+func (p *Plan) RowsDone(parts int) (rows int) {
+	for part := range parts {
+		if lo, hi := p.span(part); p.Done(part) {
+			rows += hi - lo
+		}
+	}
+	return rows
+}
 
 // span is the rows of a part.
 func (p *Plan) span(part int) (lo, hi int) {
+	if p.Files != nil {
+		file, local := p.fileOf(part)
+		f := p.Files[file]
+		lo, hi = f.span(local)
+		return f.firstRow + lo, f.firstRow + hi
+	}
 	return part * PartRows, min(p.Rows, (part+1)*PartRows)
 }
 
@@ -354,9 +401,10 @@ func Read(output string) (*Plan, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: all hosts must see the output's folder", err)
 	}
-	p := new(Plan)
+	p := &Plan{empty: text.AllEmpty} // Rows says where the table ends
 	if err := json.Unmarshal(file, p); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+	p.number()
 	return p, nil
 }

@@ -264,7 +264,7 @@ func TestPartsOfOtherEncodings(t *testing.T) {
 func TestBadInput(t *testing.T) {
 	dir := double(t, 2)
 	for _, x := range []struct{ name, text, columns, output, want string }{
-		{"in.txt", "1 2", "", "out.csv", "in.txt: the input must be a .csv, .jsonl, .npy or .parquet file"},
+		{"in.txt", "1 1:2", "", "out.csv", "in.txt is libsvm, which only a model of gorun learn takes"},
 		{"in.csv", "a,b\n1,2\n", "", "out.xls", "out.xls: the output must be a .csv, .jsonl, .npy or .parquet file"},
 		{"in.csv", "", "", "out.csv", "in.csv is empty"},
 		{"in.csv", "a,b\n", "", "out.csv", "in.csv has no rows"},
@@ -277,7 +277,7 @@ func TestBadInput(t *testing.T) {
 		{"in.csv", "a,b,c\n1,2,3\n", "", "out.csv", "in.csv has 3 columns, a row of the model's input x has 2 numbers: choose them with --columns"},
 		{"in.csv", "a,b,c\n1,2,3\n", "a", "out.csv", "--columns names 1 columns, a row of the model's inputs has 2 numbers"},
 		{"in.csv", "a,b,c\n1,2,3\n", "a,d", "out.csv", `in.csv has no column "d", only ["a" "b" "c"]`},
-		{"in.csv", "a,b\n1,2\n3\n", "", "out.csv", "in.csv: line 3: wrong number of fields"},
+		{"in.csv", "a,b\n1,2\n3\n", "", "out.csv", "in.csv: line 3 has 1 fields, want 2"},
 		{"in.csv", "a,b\n1,2\n3,four\n", "", "out.csv", `in.csv, row 2, column "b": "four" is no number`},
 		{"in.jsonl", "[1,2]\n[3\n", "", "out.csv", "in.jsonl, row 2 is not JSON"},
 		{"in.jsonl", "[1,2]\n\n[3]\n", "", "out.csv", "in.jsonl, row 2: x has 1 numbers, want 2"},

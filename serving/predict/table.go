@@ -4,10 +4,9 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
-	"path/filepath"
 	"strconv"
-	"strings"
 
+	"github.com/gorun-ml/gorun/internal/tablefile"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/v2"
 	"github.com/gorun-ml/gorun/worker/data"
@@ -25,8 +24,12 @@ type table struct {
 
 func openTable(p *Plan, specs []serving.Spec) (*table, error) {
 	t := &table{plan: p, specs: specs}
-	if strings.ToLower(filepath.Ext(p.Input)) == ".parquet" {
-		file, err := parquet.Open(p.Input)
+	path, err := p.file.Local()
+	if err != nil {
+		return nil, p.fail(err)
+	}
+	if p.file.Format == tablefile.Parquet {
+		file, err := parquet.Open(path)
 		if err != nil {
 			return nil, err
 		}
@@ -53,7 +56,7 @@ func openTable(p *Plan, specs []serving.Spec) (*table, error) {
 		t.numbers, t.rows = numbers, numbers.Len()
 		return t, nil
 	}
-	array, err := npy.Open(p.Input)
+	array, err := npy.Open(path)
 	if err != nil {
 		return nil, err
 	}

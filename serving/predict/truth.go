@@ -3,11 +3,10 @@ package predict
 import (
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 
+	"github.com/gorun-ml/gorun/internal/tablefile"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/tabular"
@@ -61,12 +60,12 @@ func Column(path, column string) (found []string, err error) {
 	if column == "" {
 		return onlyColumn(path)
 	}
-	p := &Plan{Input: path}
+	p := &Plan{Input: path, Keep: []string{column}}
 	about := &bundle.Preprocessing{Columns: []string{column}, Table: &bundle.Table{Categories: map[string][]string{column: {"any"}}}}
 	if err := p.adoptTable(about, []serving.Spec{{Name: column, Type: serving.FP32, Shape: []int{serving.Open, 1}}}); err != nil {
 		return nil, err
 	}
-	if strings.EqualFold(filepath.Ext(path), ".npy") {
+	if formatOf(path) == tablefile.NPY {
 		return nil, fmt.Errorf("%s is an array, and has no column %q", path, column)
 	}
 	if err := p.surveyCells(); errors.As(err, new(*tabular.AbsentError)) {
@@ -74,6 +73,7 @@ func Column(path, column string) (found []string, err error) {
 	} else if err != nil {
 		return nil, err
 	}
+	p.Keep = nil // so that errors don't speak of keeping
 	k, ok := p.cells.(keeper)
 	if !ok {
 		return nil, fmt.Errorf("%s has no column %q", path, column)
@@ -94,7 +94,7 @@ func Column(path, column string) (found []string, err error) {
 
 // onlyColumn reads a file of one column: texts, or the numbers of an array or of Parquet.
 func onlyColumn(path string) (found []string, err error) {
-	if ext := strings.ToLower(filepath.Ext(path)); ext == ".npy" || ext == ".parquet" {
+	if format := formatOf(path); format == tablefile.NPY || format == tablefile.Parquet {
 		numbers, err := Numbers(path, "")
 		for _, x := range numbers {
 			found = append(found, strconv.FormatFloat(x, 'f', -1, 32))
@@ -113,4 +113,14 @@ func onlyColumn(path string) (found []string, err error) {
 		found = append(found, cells...)
 	}
 	return found, err
+}
+
+// formatOf returns the format of an input's first file. It is empty where reading the input will fail.
+func formatOf(path string) tablefile.Format {
+	files, _, err := tablefile.List(path)
+	if err != nil {
+		return ""
+	}
+	r, _ := tablefile.Open(files[0], tablefile.Options{})
+	return r.Format
 }

@@ -1,0 +1,112 @@
+package tablefile
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"slices"
+	"sync"
+
+	"github.com/klauspost/compress/gzip"
+)
+
+// streams are the idle gzip streams of a file. A stream can only go forward, so a reader of later rows
+// continues with the nearest one before them.
+type streams struct {
+	mu   sync.Mutex
+	idle []*stream
+}
+
+// take returns the idle stream that is nearest before an offset, or a new one.
+func (p *streams) take(path string, offset int64) (*stream, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	best := -1
+	for i, s := range p.idle {
+		if s.start <= offset && (best < 0 || s.start > p.idle[best].start) {
+			best = i
+		}
+	}
+	if best >= 0 {
+		s := p.idle[best]
+		p.idle, s.at = slices.Delete(p.idle, best, best+1), 0
+		return s, nil
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	return &stream{pool: p, file: f}, nil
+}
+
+func (p *streams) release() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, s := range p.idle {
+		s.file.Close() // it was only read
+	}
+	p.idle = nil
+}
+
+// lookBack is how many unpacked bytes a stream keeps. Readers of rows read ahead by less than that, so
+// the row after their last one is still there.
+const lookBack = 512 << 10
+
+// stream unpacks gzip. Seeking back by more than lookBack starts over.
+type stream struct {
+	pool   *streams
+	file   *os.File
+	in     *gzip.Reader
+	window []byte // the bytes that were unpacked last
+	start  int64  // the offset of window[0]
+	at     int64
+	err    error // after the window
+}
+
+func (s *stream) Read(p []byte) (int, error) {
+	if s.in == nil || s.at < s.start {
+		s.window, s.start = s.window[:0], 0
+		s.in, s.err = gzip.NewReader(bufio.NewReaderSize(io.NewSectionReader(s.file, 0, 1<<62), 64<<10))
+	}
+	for s.at >= s.start+int64(len(s.window)) {
+		if errors.Is(s.err, io.EOF) || errors.As(s.err, new(*fs.PathError)) {
+			return 0, s.err
+		}
+		if s.err != nil { // not wrapped, because callers take io.ErrUnexpectedEOF for the end of a block
+			return 0, fmt.Errorf("is cut off or damaged (%v): copy it again", s.err)
+		}
+		if extra := len(s.window) - lookBack; extra > 2*lookBack {
+			s.window, s.start = append(s.window[:0], s.window[extra:]...), s.start+int64(extra)
+		}
+		const block = 32 << 10
+		s.window = slices.Grow(s.window, block)
+		var n int
+		n, s.err = s.in.Read(s.window[len(s.window):][:block])
+		s.window = s.window[:len(s.window)+n]
+	}
+	n := copy(p, s.window[s.at-s.start:])
+	s.at += int64(n)
+	return n, nil
+}
+
+func (s *stream) Seek(offset int64, whence int) (int64, error) {
+	if whence != io.SeekStart {
+		return s.at, errors.ErrUnsupported
+	}
+	s.at = offset
+	return offset, nil
+}
+
+// Close keeps the stream for later rows, unless it has ended.
+func (s *stream) Close() error {
+	if s.err != nil {
+		return s.file.Close()
+	}
+	s.pool.mu.Lock()
+	defer s.pool.mu.Unlock()
+	s.pool.idle = append(s.pool.idle, s)
+	return nil
+}

@@ -1,0 +1,178 @@
+package tablefile
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/gorun-ml/gorun/internal/text"
+	"github.com/gorun-ml/gorun/worker/data/npy"
+	"github.com/gorun-ml/gorun/worker/data/parquet"
+)
+
+// Type is what a file declares a column to hold.
+type Type uint8
+
+// The types. The values of an Untyped column are texts that may spell anything.
+const (
+	Untyped Type = iota
+	Number
+	Boolean
+	Date
+	Time
+	Text
+)
+
+// Header is what a file says of itself before its rows are read.
+type Header struct {
+	// Names are the file's columns, followed by those of its partition. A list of numbers is a column for
+	// each element: x[0], x[1] and so on.
+	Names     []string
+	Types     []Type   // of each name
+	Constants []string // the values of the partition's columns
+	Empty     bool     // the file has no rows
+
+	Rows   int       // of Parquet and NPY
+	Leaves []Element // of Parquet, for each of the file's own columns
+
+	Table text.Table // how a text is written
+	Start text.Place // of its first row
+	Line  int        // of that row
+	First []string   // that row's fields, in CSV
+}
+
+// Element says where Parquet has a column: in a leaf whose rows are lists of Width values, or single ones.
+type Element struct {
+	Leaf, Offset, Width int
+	List                bool
+}
+
+// Own is the number of columns that are in the file itself.
+func (h *Header) Own() int { return len(h.Names) - len(h.Constants) }
+
+// Header reads the beginning of the file. It reads all of a text whose encoding is not known. For JSON
+// Lines, whose columns may first occur in any row, call Columns afterwards.
+func (r *Reader) Header() (*Header, error) {
+	h := new(Header)
+	var err error
+	switch r.Format {
+	case Parquet:
+		err = r.parquetHeader(h)
+	case NPY:
+		err = r.arrayHeader(h)
+	case CSV:
+		err = r.csvHeader(h)
+	default:
+		err = r.linesHeader(h)
+	}
+	if h.Types == nil {
+		h.Types = make([]Type, len(h.Names))
+	}
+	if r.Format == CSV || r.Format == Parquet {
+		r.addPartition(h)
+	}
+	return h, err
+}
+
+// keys are the partition's columns that count.
+func (r *Reader) keys() []Key {
+	return slices.DeleteFunc(slices.Clone(r.Partition), func(k Key) bool { return k.Outer && !r.options.Outer })
+}
+
+// addPartition appends the partition's columns, except those that the file has itself.
+func (r *Reader) addPartition(h *Header) {
+	for _, key := range r.keys() {
+		if text.Find(h.Names, key.Name) >= 0 {
+			continue
+		}
+		t := Untyped
+		if leadingZero(key.Value) {
+			t = Text
+		}
+		h.Names, h.Types, h.Constants = append(h.Names, key.Name), append(h.Types, t), append(h.Constants, key.Value)
+	}
+}
+
+// leadingZero reports whether a text is a code such as 007, which no program writes for a number.
+func leadingZero(s string) bool {
+	return len(s) > 1 && s[0] == '0' && strings.Trim(s, "0123456789") == ""
+}
+
+var parquetTypes = map[parquet.Holds]Type{
+	parquet.HoldsNumbers: Number, parquet.HoldsBooleans: Boolean, parquet.HoldsDates: Date, parquet.HoldsTimes: Time, parquet.HoldsTexts: Text,
+}
+
+// mostRows is more than any file has that isn't damaged.
+const mostRows = 1 << 40
+
+func (r *Reader) parquetHeader(h *Header) error {
+	path, err := r.Local()
+	if err != nil {
+		return err
+	}
+	c, err := parquet.OpenCursor(path)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	if h.Rows, h.Empty = c.Rows, c.Rows == 0; int64(h.Rows) > mostRows {
+		return fmt.Errorf("is damaged: it counts %d rows", h.Rows)
+	}
+	for k, leaf := range c.Leaves {
+		for i := range max(leaf.List, 1) {
+			name := leaf.Name
+			if leaf.List > 0 {
+				name += "[" + strconv.Itoa(i) + "]"
+			}
+			h.Names, h.Types = append(h.Names, name), append(h.Types, parquetTypes[leaf.Holds])
+			h.Leaves = append(h.Leaves, Element{Leaf: k, Offset: i, Width: max(leaf.List, 1), List: leaf.List > 0})
+		}
+	}
+	return nil
+}
+
+func (r *Reader) arrayHeader(h *Header) error {
+	path, err := r.Local()
+	if err != nil {
+		return err
+	}
+	a, err := npy.Open(path)
+	if err != nil {
+		return errors.New(strings.TrimPrefix(err.Error(), "data file "+path+": "))
+	}
+	h.Rows, h.Empty = a.Len(), a.Len() == 0
+	for c := range a.Width() {
+		h.Names, h.Types = append(h.Names, strconv.Itoa(c)), append(h.Types, Number)
+	}
+	if a.File != nil {
+		return a.File.Close()
+	}
+	return nil
+}
+
+func (r *Reader) linesHeader(h *Header) (err error) {
+	if r.Stored != XLSX {
+		in, err := r.Content()
+		if err != nil {
+			return err
+		}
+		defer in.Close()
+		if h.Table.Form, err = text.Survey(in, r.options.Encoding); err != nil {
+			return err
+		}
+	}
+	lines, err := r.Lines(h, text.Place{})
+	if err != nil {
+		return err
+	}
+	defer lines.Close()
+	if _, err = lines.Read(); errors.Is(err, io.EOF) {
+		h.Empty = true
+		return nil
+	}
+	h.Start, h.Line = lines.Place(), lines.Line()
+	return err
+}

@@ -1,0 +1,216 @@
+package tablefile
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"unsafe"
+
+	"github.com/gorun-ml/gorun/internal/text"
+)
+
+// CheckJSON returns an error if a line is not valid JSON. The error is a predicate: "is not JSON".
+func CheckJSON(line []byte) error {
+	switch {
+	case json.Valid(line):
+		return nil
+	case (line[0] == '[' || line[0] == '{') && (len(line) < 3 || line[len(line)-1] == ','):
+		return errors.New("is not JSON: want a row a line, not one array or object over several")
+	}
+	return errors.New("is not JSON")
+}
+
+// Members calls do for each single value in a valid row of JSON. Nested values are named as in Parquet,
+// outer.inner and x[0], and the elements of a row that is an array as in NPY: 0, 1 and so on. name and
+// value may point into the row.
+func Members(row []byte, do func(name, value string)) {
+	members(unsafe.String(unsafe.SliceData(row), len(row)), "", true, do)
+}
+
+// members walks the value that s begins with, and returns what follows it.
+func members(s, name string, top bool, do func(name, value string)) string {
+	s = skipSpace(s)
+	if s[0] != '{' && s[0] != '[' {
+		n := scalarLength(s)
+		do(name, s[:n])
+		return s[n:]
+	}
+	object := s[0] == '{'
+	for i := 0; ; i++ {
+		if s = skipSpace(s[1:]); s[0] == '}' || s[0] == ']' {
+			return s[1:]
+		}
+		var inner string
+		switch {
+		case object:
+			n := scalarLength(s)
+			if inner, s = Cell(s[:n]), skipSpace(s[n:])[1:]; !top {
+				inner = name + "." + inner
+			}
+		case top:
+			inner = strconv.Itoa(i)
+		default:
+			inner = name + "[" + strconv.Itoa(i) + "]"
+		}
+		if s = skipSpace(members(s, inner, false, do)); s[0] != ',' {
+			return s[1:]
+		}
+	}
+}
+
+func skipSpace(s string) string {
+	for len(s) > 0 && s[0] <= ' ' {
+		s = s[1:]
+	}
+	return s
+}
+
+// scalarLength returns the length of the string, number or literal that s begins with.
+func scalarLength(s string) int {
+	n := 1
+	if s[0] != '"' {
+		for n < len(s) && s[n] > ' ' && s[n] != ',' && s[n] != '}' && s[n] != ']' {
+			n++
+		}
+		return n
+	}
+	for ; s[n] != '"'; n++ {
+		if s[n] == '\\' {
+			n++
+		}
+	}
+	return n + 1
+}
+
+// Cell returns a valid single value of JSON as CSV would have it: without quotes, and empty for null.
+func Cell(value string) string {
+	switch {
+	case value == "null":
+		return ""
+	case value[0] != '"':
+		return value
+	case !strings.Contains(value, `\`):
+		return value[1 : len(value)-1]
+	}
+	var s string
+	_ = json.Unmarshal([]byte(value), &s) // it is valid
+	return s
+}
+
+func appendQuoted(out []byte, s string) []byte {
+	quoted, _ := json.Marshal(s) // a string always has a form
+	return append(out, quoted...)
+}
+
+// Flatten returns a valid row of JSON in which an object also has the columns of the file's partition and
+// of its nested values. A key that the row has itself comes last, so that it wins.
+func (r *Reader) Flatten(row []byte) []byte {
+	keys := r.keys()
+	if row[0] != '{' || len(keys) == 0 && !bytes.ContainsAny(row[1:], "{[") {
+		return row
+	}
+	flat := []byte("{")
+	for _, key := range keys {
+		flat = append(appendQuoted(append(appendQuoted(flat, key.Name), ':'), key.Value), ',')
+	}
+	Members(row, func(name, value string) {
+		if strings.ContainsAny(name, ".[") {
+			flat = append(append(append(appendQuoted(flat, name), ':'), value...), ',')
+		}
+	})
+	if bytes.TrimSpace(row[1:])[0] == '}' {
+		flat = bytes.TrimSuffix(flat, []byte(","))
+	}
+	return append(flat, row[1:]...)
+}
+
+// mostColumns bounds the memory for rows whose keys are data, such as IDs.
+const mostColumns = 1 << 20
+
+// fullDate matches a date in figures or with the month's name. JSON has no type for dates.
+var fullDate = regexp.MustCompile(`^(?:\d{4}[-/]\d\d?[-/]\d\d?|\d\d?[-/.]\d\d?[-/.]\d{4}|\d\d?/\d\d?/\d\d|\d\d?[ -]\pL{3,9}[ -]\d{4}|\pL{3,9} \d\d?,? \d{4})(?:$|[ T]\d)`)
+
+// evidence is what the values of a JSON column have been.
+type evidence struct {
+	strings, others bool
+	code            bool // a string with a leading zero
+	dates           bool // the first string is a date
+}
+
+// Columns reads all rows of JSON Lines, and adds their columns to the header in the order in which they
+// first occur. A column of strings is Text, unless they are dates. One that mixes strings with other values
+// is Text only if a string has a leading zero.
+func (r *Reader) Columns(h *Header) error {
+	lines, err := r.Lines(h, text.Place{})
+	if err != nil {
+		return err
+	}
+	defer lines.Close()
+	places := map[string]int{}
+	var seen []evidence
+	for {
+		row, err := lines.Read()
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if err != nil {
+			return err
+		}
+		if err := checkRow(row); err != nil {
+			return fmt.Errorf("line %d %w", lines.Line(), err)
+		}
+		Members(row, func(name, value string) {
+			k, ok := places[name]
+			if !ok {
+				k, name = len(seen), strings.Clone(name)
+				places[name], h.Names, seen = k, append(h.Names, name), append(seen, evidence{})
+			}
+			seen[k].add(value)
+		})
+		if len(seen) > mostColumns {
+			return fmt.Errorf("has more than %d different keys by line %d: want the same columns in each row", mostColumns, lines.Line())
+		}
+	}
+	h.Types = slices.Grow(h.Types, len(seen))
+	for _, e := range seen {
+		t := Untyped
+		if e.code || e.strings && !e.others && !e.dates {
+			t = Text
+		}
+		h.Types = append(h.Types, t)
+	}
+	r.addPartition(h)
+	return nil
+}
+
+// checkRow refuses a line that is not one row of columns.
+func checkRow(row []byte) error {
+	switch err := CheckJSON(row); {
+	case err != nil:
+		return err
+	case row[0] == '[' && bytes.TrimSpace(row[1:])[0] == '{':
+		return errors.New("is an array of objects: want one object per line, as pandas writes with lines=True")
+	case row[0] != '{' && row[0] != '[':
+		return errors.New("is a single value: want an object of columns")
+	}
+	return nil
+}
+
+func (e *evidence) add(value string) {
+	switch {
+	case value == "null":
+	case value[0] != '"':
+		e.others = true
+	default:
+		s := value[1 : len(value)-1]
+		if e.code = e.code || leadingZero(s); !e.strings && !text.Missing(s) {
+			e.strings, e.dates = true, fullDate.MatchString(Cell(value))
+		}
+	}
+}

@@ -1,0 +1,98 @@
+package tablefile
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/gorun-ml/gorun/internal/text"
+)
+
+// longestLine bounds the memory of one line.
+const longestLine = 256 << 20
+
+// Lines reads the rows of JSON Lines or libsvm. Empty lines and libsvm's comment lines are no rows.
+type Lines struct {
+	io.Closer
+	format   Format
+	text     *text.Reader
+	in       *bufio.Reader
+	long     []byte // a line that in's buffer doesn't hold
+	at, next int64  // where the last row and the line after it begin
+	line     int
+}
+
+// Lines begins at the place of a row, or at the first row for the zero Place.
+func (r *Reader) Lines(h *Header, from text.Place) (*Lines, error) {
+	in, err := r.content(from.File)
+	if err != nil {
+		return nil, err
+	}
+	decoded, err := h.Table.Open(in, from)
+	if err != nil {
+		return nil, errors.Join(err, in.Close())
+	}
+	return &Lines{Closer: in, format: r.Format, text: decoded, in: bufio.NewReaderSize(decoded, 64<<10)}, nil
+}
+
+// Read returns the next row without the spaces around it, or io.EOF after the last. The row is valid until
+// the next call. In JSON, a bare NaN has become null.
+func (l *Lines) Read() ([]byte, error) {
+	for {
+		line, err := l.in.ReadSlice('\n')
+		for l.long = l.long[:0]; errors.Is(err, bufio.ErrBufferFull); line, err = l.in.ReadSlice('\n') {
+			if l.long = append(l.long, line...); len(l.long) > longestLine {
+				return nil, fmt.Errorf("has a line of more than %d MiB: want one row per line", longestLine>>20)
+			}
+		}
+		if len(l.long) > 0 {
+			l.long = append(l.long, line...)
+			line = l.long
+		}
+		if err != nil && (len(line) == 0 || !errors.Is(err, io.EOF)) {
+			return nil, err
+		}
+		l.at, l.next, l.line = l.next, l.next+int64(len(line)), l.line+1
+		switch line = bytes.TrimSpace(bytes.TrimRight(line, "\x00\x1a")); {
+		case len(line) == 0:
+		case l.format == JSONL:
+			return text.StrictJSON(line), nil
+		case line[0] != '#':
+			return line, nil
+		}
+	}
+}
+
+// Line returns the number of the last row's line. The line where reading began is 1.
+func (l *Lines) Line() int { return l.line }
+
+// Place returns where the last row begins.
+func (l *Lines) Place() text.Place { return l.text.Place(l.at) }
+
+// SplitLibsvm splits a line of the form: label qid:group index:value index:value # comment. Each part may be missing.
+func SplitLibsvm(line string) (label, group, pairs, comment string) {
+	line, comment, _ = strings.Cut(line, "#")
+	if label, pairs = Word(line); strings.Contains(label, ":") {
+		label, pairs = "", line
+	}
+	if first, rest := Word(pairs); strings.HasPrefix(first, "qid:") {
+		group, pairs = first[len("qid:"):], rest
+	}
+	return label, group, pairs, strings.TrimSpace(comment)
+}
+
+// Word returns the first word of s, and what follows it.
+func Word(s string) (first, rest string) {
+	begin := 0
+	for begin < len(s) && s[begin] <= ' ' {
+		begin++
+	}
+	end := begin
+	for end < len(s) && s[end] > ' ' {
+		end++
+	}
+	return s[begin:end], s[end:]
+}

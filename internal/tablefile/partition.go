@@ -1,0 +1,65 @@
+package tablefile
+
+import (
+	"net/url"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/gorun-ml/gorun/internal/text"
+)
+
+// Key is a column of a Hive partition: the folder region=eu gives all files below it that value.
+type Key struct {
+	Name  string
+	Value string // empty for a missing value
+
+	// Outer says that the folder is not below the one that the user named. It may be no partition at all,
+	// as in runs/rate=0.1/train.csv, so it only counts where a model needs a column of that name.
+	Outer bool
+}
+
+// hiveNull names the partition of missing values.
+const hiveNull = "__HIVE_DEFAULT_PARTITION__"
+
+// partition reads the keys of all files from their paths. roots are the folders that the user named.
+func partition(files []File, roots []string) {
+	common := folders(roots[0])
+	for _, root := range roots[1:] {
+		other, n := folders(root), 0
+		for n < min(len(common), len(other)) && common[n] == other[n] {
+			n++
+		}
+		common = common[:n]
+	}
+	for i := range files {
+		f := &files[i]
+		for depth, folder := range folders(filepath.Dir(f.Path)) {
+			name, value, ok := strings.Cut(folder, "=")
+			if !ok || name == "" {
+				continue
+			}
+			if value == hiveNull {
+				value = ""
+			}
+			key := Key{Name: text.Clean(unescape(name)), Value: unescape(value), Outer: depth < len(common)}
+			f.Partition = append(slices.DeleteFunc(f.Partition, func(k Key) bool { return k.Name == key.Name }), key)
+		}
+	}
+}
+
+// folders splits the absolute form of a path.
+func folders(path string) []string {
+	if whole, err := filepath.Abs(path); err == nil {
+		path = whole
+	}
+	return strings.FieldsFunc(path, func(r rune) bool { return r == filepath.Separator })
+}
+
+// unescape decodes %2F and the like. A name that a person wrote, such as 50%, stays as it is.
+func unescape(s string) string {
+	if plain, err := url.PathUnescape(s); err == nil {
+		return plain
+	}
+	return s
+}

@@ -1,0 +1,145 @@
+package tablefile
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"sync"
+
+	"github.com/gorun-ml/gorun/internal/text"
+)
+
+// Options are what the user says about a file, and which rows the caller wants.
+type Options struct {
+	Encoding string   // of a text; empty to detect it
+	Comma    rune     // between the fields of CSV; 0 to detect it
+	Names    []string // of the columns of a file without a header; Rest stands for any number of them
+
+	Empty text.Empty // which rows without any value are read
+	Outer bool       // outer partitions are columns too
+}
+
+// Reader reads one file. It is safe for concurrent use. Its errors leave it to the caller to name the file.
+type Reader struct {
+	File
+	Format Format // of the content, which is JSONL for a workbook
+	Stored Format // of the file
+	Packed bool   // the content is not the file's own bytes
+
+	options Options
+	sheet   func() ([]byte, error) // a workbook's content
+	spilled func() (*os.File, error)
+	streams streams
+}
+
+// Open detects a file's format.
+func Open(f File, o Options) (*Reader, error) {
+	r := &Reader{File: f, options: o}
+	r.spilled = sync.OnceValues(r.spill)
+	head, err := r.head()
+	if err == nil && bytes.HasPrefix(head, []byte(gzipMagic)) {
+		r.Packed = true
+		head, err = r.head()
+	}
+	switch {
+	case err != nil:
+	case !r.Packed && bytes.HasPrefix(head, []byte(zipMagic)):
+		r.Stored, err = zipFormat(f.Path)
+	default:
+		r.Stored, err = detect(head, f.Name)
+	}
+	if r.Format = r.Stored; r.Stored == XLSX {
+		r.Format, r.Packed, r.sheet = JSONL, true, sync.OnceValues(r.readSheet)
+	}
+	r.streams.release()
+	return r, err
+}
+
+func (r *Reader) head() ([]byte, error) {
+	in, err := r.Content()
+	if err != nil {
+		return nil, err
+	}
+	defer in.Close()
+	return io.ReadAll(io.LimitReader(in, headBytes))
+}
+
+// Content opens the unpacked bytes of the file. A workbook's are JSON Lines, with a line for each row.
+func (r *Reader) Content() (io.ReadSeekCloser, error) { return r.content(0) }
+
+// content opens the content for a caller that will seek to an offset.
+func (r *Reader) content(offset int64) (io.ReadSeekCloser, error) {
+	switch {
+	case r.sheet != nil:
+		lines, err := r.sheet()
+		return memory{bytes.NewReader(lines)}, err
+	case r.Packed:
+		return r.streams.take(r.Path, offset)
+	}
+	f, err := os.Open(r.Path)
+	if err != nil {
+		return nil, err
+	}
+	return &buffered{bufio.NewReaderSize(f, 64<<10), f}, nil
+}
+
+// Release closes the gzip streams that are kept open for the next rows. The Reader stays usable.
+func (r *Reader) Release() { r.streams.release() }
+
+// Local returns a path from which Parquet or NPY can be read at any offset. For a packed file, it is valid as
+// long as the Reader is.
+func (r *Reader) Local() (string, error) {
+	if !r.Packed {
+		return r.Path, nil
+	}
+	f, err := r.spilled()
+	if err != nil {
+		return "", err
+	}
+	return fmt.Sprintf("/dev/fd/%d", f.Fd()), nil
+}
+
+// spill unpacks the content into a temporary file without a name, which goes away with the process.
+func (r *Reader) spill() (*os.File, error) {
+	in, err := r.Content()
+	if err != nil {
+		return nil, err
+	}
+	defer in.Close()
+	f, err := os.CreateTemp("", "gorun-table-")
+	if err != nil {
+		return nil, err
+	}
+	if err = os.Remove(f.Name()); err == nil {
+		_, err = io.Copy(f, in)
+	}
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
+type memory struct{ *bytes.Reader }
+
+func (memory) Close() error { return nil }
+
+// buffered reads a file in large blocks.
+type buffered struct {
+	in   *bufio.Reader
+	file *os.File
+}
+
+func (b *buffered) Read(p []byte) (int, error) { return b.in.Read(p) }
+
+func (b *buffered) Seek(offset int64, whence int) (int64, error) {
+	if whence == io.SeekCurrent {
+		offset -= int64(b.in.Buffered())
+	}
+	b.in.Reset(b.file)
+	return b.file.Seek(offset, whence)
+}
+
+func (b *buffered) Close() error { return b.file.Close() }

@@ -1,0 +1,122 @@
+package tablefile
+
+import (
+	"fmt"
+	"math"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/xuri/excelize/v2"
+)
+
+// sheet reads the cells of a worksheet by their types. A date is a number of days that only its number
+// format tells from other numbers.
+type sheet struct {
+	book     *excelize.File
+	name     string
+	from1904 bool
+	styles   map[int]style
+}
+
+// style is what a number format says about a number.
+type style struct {
+	date   bool
+	clock  bool // a time of day or a duration
+	digits int  // of a code that is padded with zeros, as by 00000
+}
+
+func openSheet(book *excelize.File, name string) (*sheet, error) {
+	props, err := book.GetWorkbookProps()
+	return &sheet{book, name, props.Date1904 != nil && *props.Date1904, map[int]style{}}, err
+}
+
+// value returns a cell as a value of JSON. Dates are strings, times of day and durations are seconds, and
+// errors such as #DIV/0! are null. column and row count from 1.
+func (s *sheet) value(column, row int, raw string) (string, error) {
+	cell, err := excelize.CoordinatesToCellName(column, row)
+	if err != nil {
+		return "", damagedWorkbook(err)
+	}
+	kind, err := s.book.GetCellType(s.name, cell)
+	if err != nil {
+		return "", damagedWorkbook(err)
+	}
+	if raw == "" && kind != excelize.CellTypeFormula { // which is the type of a formula whose result is a text
+		if formula, _ := s.book.GetCellFormula(s.name, cell); formula != "" {
+			return "", fmt.Errorf("cell %s has a formula without a result: open the workbook in a spreadsheet and save it", cell)
+		}
+	}
+	x, err := strconv.ParseFloat(raw, 64)
+	switch {
+	case strings.TrimSpace(raw) == "", kind == excelize.CellTypeError:
+		return "null", nil
+	case kind == excelize.CellTypeBool:
+		return strconv.FormatBool(raw == "1" || strings.EqualFold(raw, "true")), nil
+	case err != nil, math.IsInf(x, 0), math.IsNaN(x), kind != excelize.CellTypeUnset && kind != excelize.CellTypeNumber:
+		return string(appendQuoted(nil, raw)), nil
+	}
+	switch style, err := s.style(cell); {
+	case err != nil:
+		return "", damagedWorkbook(err)
+	case style.date:
+		return strconv.Quote(s.date(x)), nil
+	case style.clock:
+		x = math.Round(x*86400e3) / 1e3
+	case style.digits > 0 && x >= 0 && x == math.Trunc(x):
+		return fmt.Sprintf(`"%0*.0f"`, style.digits, x), nil
+	}
+	return strconv.FormatFloat(x, 'f', -1, 64), nil
+}
+
+// date spells a number of days, with its time of day if it has one.
+func (s *sheet) date(days float64) string {
+	switch {
+	case s.from1904:
+		days += 1462
+	case days > 0 && days < 60: // Excel counts a 29 February 1900
+		days++
+	}
+	const epoch = 25569 // 1970-01-01
+	t := time.UnixMilli(int64(math.Round((days - epoch) * 86400e3))).UTC()
+	return strings.TrimSuffix(t.Format("2006-01-02 15:04:05.999"), " 00:00:00")
+}
+
+func (s *sheet) style(cell string) (style, error) {
+	id, err := s.book.GetCellStyle(s.name, cell)
+	if known, ok := s.styles[id]; ok || err != nil {
+		return known, err
+	}
+	var found style
+	switch described, err := s.book.GetStyle(id); {
+	case err != nil: // a workbook may have no styles
+	case described.CustomNumFmt != nil:
+		found = styleOf(*described.CustomNumFmt)
+	default: // ECMA-376 lists the built-in formats by number
+		n := described.NumFmt
+		found.clock = n >= 18 && n <= 21 || n == 32 || n == 33 || n >= 45 && n <= 47
+		found.date = !found.clock && (n >= 14 && n <= 22 || n >= 27 && n <= 36 || n >= 50 && n <= 58)
+	}
+	s.styles[id] = found
+	return found, nil
+}
+
+var (
+	// literals are the parts of a number format whose letters stand for no part of a date.
+	literals = regexp.MustCompile(`"[^"]*"|[\\_*].|\[[^\]]*\]|general|am/pm`)
+	elapsed  = regexp.MustCompile(`\[(?:h+|m+|s+)\]`)
+)
+
+func styleOf(format string) style {
+	format = strings.ToLower(format)
+	if len(format) > 1 && strings.Trim(format, "0") == "" {
+		return style{digits: len(format)}
+	}
+	codes := literals.ReplaceAllString(format, "")
+	clock := elapsed.MatchString(format) || strings.ContainsAny(codes, "hs")
+	if strings.ContainsAny(codes, "yd") || !clock && strings.Contains(codes, "m") {
+		return style{date: true}
+	}
+	return style{clock: clock}
+}

@@ -1,0 +1,70 @@
+package table
+
+import (
+	"github.com/gorun-ml/gorun/internal/tablefile"
+	"github.com/gorun-ml/gorun/internal/text"
+)
+
+// jsonRows reads a piece of JSON Lines. A key that a row lacks is a missing value.
+type jsonRows struct {
+	piece  piece
+	lines  *tablefile.Lines
+	places map[string]int // in cells, by key
+	blank  []string       // the cells before a row is read, which have the partition's values
+	cells  []string       // of each field, and then of the group
+}
+
+func (f *file) openJSON(p piece, sc *schema) (*jsonRows, error) {
+	x, err := indexOf(f.names)
+	if err != nil {
+		return nil, err
+	}
+	r := &jsonRows{piece: p, places: map[string]int{}, blank: make([]string, len(sc.Fields)+1)}
+	for k := range r.blank {
+		name := sc.Group
+		if k < len(sc.Fields) {
+			name = sc.Fields[k].Name
+		} else if name == "" {
+			break
+		}
+		switch at, err := x.one(name, ""); {
+		case err != nil: // only other files have that key
+		case at < f.head.Own():
+			r.places[f.names[at]] = k
+		case at < len(f.head.Names):
+			r.blank[k] = f.head.Constants[at-f.head.Own()]
+		}
+	}
+	r.lines, err = f.reader.Lines(f.head, text.Place{File: p.From})
+	return r, err
+}
+
+func (r *jsonRows) next() (beyond bool, err error) {
+	row, err := r.lines.Read()
+	if err != nil {
+		return false, err
+	}
+	if tablefile.CheckJSON(row) != nil { // it was valid when the columns were found
+		return false, errChanged
+	}
+	r.cells = append(r.cells[:0], r.blank...)
+	tablefile.Members(row, func(name, value string) {
+		if k, ok := r.places[name]; ok {
+			r.cells[k] = tablefile.Cell(value)
+		}
+	})
+	return r.lines.Place().File >= r.piece.To, nil
+}
+
+func (r *jsonRows) line() int { return r.piece.Line - 1 + r.lines.Line() }
+
+func (r *jsonRows) key() string { return text.Clean(r.cells[len(r.cells)-1]) }
+
+func (r *jsonRows) fill(sc *scanner) error {
+	for k := range sc.row {
+		sc.row[k] = sc.cell(k, r.cells[k])
+	}
+	return nil
+}
+
+func (r *jsonRows) close() { r.lines.Close() }

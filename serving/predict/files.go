@@ -1,0 +1,191 @@
+package predict
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+	"sort"
+
+	"github.com/gorun-ml/gorun/internal/tablefile"
+	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/bundle"
+	"github.com/gorun-ml/gorun/serving/tabular"
+)
+
+// fail names the input in an error.
+func (p *Plan) fail(err error) error { return fmt.Errorf("%s: %w", p.Input, err) }
+
+// openFile opens the plan's file and reads its header.
+func (p *Plan) openFile(f tablefile.File, encoding string) (err error) {
+	p.file, err = tablefile.Open(f, tablefile.Options{Encoding: encoding, Names: p.Names, Empty: p.empty, Outer: p.Tabular})
+	if err == nil {
+		p.head, err = p.file.Header()
+		p.file.Release()
+	}
+	if err != nil {
+		return p.fail(err)
+	}
+	p.Table = p.head.Table
+	return nil
+}
+
+// surveyFiles has count survey each file of the input that has rows. count gets the plan itself for a single
+// file, and else one of its Files.
+func (p *Plan) surveyFiles(count func(*Plan) error) error {
+	files, skipped, err := tablefile.List(p.Input)
+	if err != nil {
+		return err
+	}
+	if skipped != nil {
+		p.Notes = append(p.Notes, tablefile.Skipped(skipped))
+	}
+	path, _ := tablefile.CutSheet(p.Input)
+	if files[0].Name == path {
+		err = p.surveyFile(files[0], count)
+	} else {
+		err = p.surveyMany(files, count)
+	}
+	if err == nil && p.Rows == 0 {
+		err = fmt.Errorf("%s has no rows", p.Input)
+	}
+	return err
+}
+
+func (p *Plan) surveyFile(f tablefile.File, count func(*Plan) error) (err error) {
+	if err := p.openFile(f, p.encoding); err != nil {
+		return err
+	}
+	defer p.file.Release()
+	if p.Digest, err = bundle.FileDigest(f.Path); err != nil {
+		return err
+	}
+	return count(p)
+}
+
+func (p *Plan) surveyMany(files []tablefile.File, count func(*Plan) error) error {
+	like := *p
+	like.Labels, like.Answers, like.Notes = nil, nil, nil // which the plan of all files has
+	for _, listed := range files {
+		f := like
+		f.Input = listed.Name
+		if err := f.surveyFile(listed, func(f *Plan) error {
+			if f.head.Empty { // writers leave such parts
+				return nil
+			}
+			return count(f)
+		}); err != nil {
+			return err
+		}
+		if f.Rows == 0 {
+			continue
+		}
+		p.Files, p.Rows, p.Notes = append(p.Files, &f), p.Rows+f.Rows, append(p.Notes, f.Notes...)
+		p.Counted = p.Counted || f.Counted
+		if f.Guessed != nil { // so that all files give the model its columns in one order
+			p.Guessed, like.Columns = f.Guessed, f.Guessed
+		}
+		if first := p.Files[0]; !p.Tabular && len(f.Columns) == 0 && !slices.Equal(f.head.Names, first.head.Names) {
+			return fmt.Errorf("%s has other columns than %s, or in another order: choose them with --columns", f.Input, first.Input)
+		}
+	}
+	p.number()
+	return nil
+}
+
+// number tells each of the Files which part and which row it begins with.
+func (p *Plan) number() {
+	part, row := 0, 0
+	for _, f := range p.Files {
+		f.firstPart, f.firstRow = part, row
+		part, row = part+f.Parts(), row+f.Rows
+	}
+}
+
+// fileOf returns the index of the file that has a part, and the part's number in that file.
+func (p *Plan) fileOf(part int) (file, local int) {
+	file = sort.Search(len(p.Files), func(k int) bool { return p.Files[k].firstPart > part }) - 1
+	return file, part - p.Files[file].firstPart
+}
+
+// reopen opens the files of a plan that another process has surveyed.
+func (p *Plan) reopen() error {
+	plans := p.Files
+	if plans == nil {
+		plans = []*Plan{p}
+	}
+	if plans[0].file != nil {
+		return nil
+	}
+	files, _, err := tablefile.List(p.Input)
+	if err != nil {
+		return err
+	}
+	named := map[string]tablefile.File{p.Input: files[0]}
+	for _, f := range files {
+		named[f.Name] = f
+	}
+	for _, f := range plans {
+		listed, ok := named[f.Input]
+		if !ok {
+			return f.fail(errors.New("was removed after the prediction began"))
+		}
+		f.reader, f.empty = p.reader, p.empty
+		if err := f.openFile(listed, cmp.Or(f.Table.Encoding, "utf-8")); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// joined reads the files of an input as one. It is a source, cells and a keeper if their readers are.
+type joined struct {
+	plan    *Plan
+	readers []any
+}
+
+func openJoined[T any](p *Plan, open func(*Plan) (T, error)) (*joined, error) {
+	j := &joined{plan: p}
+	for _, f := range p.Files {
+		r, err := open(f)
+		if err != nil {
+			return nil, err
+		}
+		j.readers = append(j.readers, r)
+	}
+	return j, nil
+}
+
+// find is fileOf. Parts are read in ascending order, so it also closes what the previous files keep open.
+func (j *joined) find(part int) (file, local int) {
+	file, local = j.plan.fileOf(part)
+	for k := max(file-runtime.GOMAXPROCS(0), 0); k < file; k++ {
+		j.plan.Files[k].file.Release()
+		if s, ok := j.readers[k].(*parquetCells); ok {
+			s.model.release()
+			s.kept.release()
+		}
+	}
+	return file, local
+}
+
+func (j *joined) read(part int) ([]serving.Tensor, error) {
+	file, part := j.find(part)
+	return j.readers[file].(source).read(part)
+}
+
+func (j *joined) add(part int, to *tabular.Rows) error {
+	file, part := j.find(part)
+	to.Commas = j.plan.Files[file].Commas
+	return j.readers[file].(cells).add(part, to)
+}
+
+func (j *joined) keep(part int, columns []string) ([]serving.Tensor, error) {
+	file, part := j.find(part)
+	k, ok := j.readers[file].(keeper)
+	if !ok {
+		return nil, j.plan.Files[file].cannotKeep()
+	}
+	return k.keep(part, columns)
+}

@@ -1,0 +1,119 @@
+package predict_test
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/gorun-ml/gorun/serving/bundle"
+	"github.com/gorun-ml/gorun/serving/engine"
+	"github.com/gorun-ml/gorun/serving/predict"
+	"github.com/gorun-ml/gorun/worker/data/parquet"
+)
+
+func packed(content string) string {
+	var b bytes.Buffer
+	w := gzip.NewWriter(&b)
+	w.Write([]byte(content))
+	w.Close()
+	return b.String()
+}
+
+// A rank that has only the stored plan answers a partitioned folder of several formats, in order.
+func TestAPartitionedFolder(t *testing.T) {
+	model := doubles(t, 2, &bundle.Preprocessing{Columns: []string{"x", "town"}, Table: &bundle.Table{Categories: map[string][]string{"town": {"Aue", "New York"}}}})
+	table, want := "x\n", "town,y.0,y.1\n"
+	for i := range rows {
+		table, want = table+fmt.Sprintln(i), want+fmt.Sprintf("Aue,%d,0\n", 2*i)
+	}
+	want += "New York,2,2\nNew York,NaN,2\nNew York,6,2\n,8,NaN\n"
+	columns, err := os.ReadFile(parquetFile(t, []parquet.Column{{Name: "x", Zero: 0.0}}, []any{3.0}))
+	dir := t.TempDir()
+	for name, content := range map[string]string{
+		"_SUCCESS": "", "town=Aue/0.csv": "", "town=Aue/1.csv.gz": packed(table),
+		"town=New%20York/0.jsonl": "{\"x\": 1}\n{\"x\": NaN}\n", "town=New%20York/1.parquet": string(columns),
+		"town=__HIVE_DEFAULT_PARTITION__/0.jsonl.gz": packed(`{"x": 4}`),
+	} {
+		path := filepath.Join(dir, name)
+		err = errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(content), 0o600))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, input := range []string{dir, dir + "/*/*"} {
+		r := predict.Request{Bundle: model, Input: input, Keep: []string{"town"}, Output: filepath.Join(t.TempDir(), "out.csv"), Batch: 100}
+		p, err := predict.New(r, engine.Open)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, claim, err := p.Begin()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if p, err = predict.Read(r.Output); err != nil {
+			t.Fatal(err)
+		}
+		w, err := predict.NewWorker(p, engine.Open)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(predict.Run(context.Background(), w, 3, func(int) {}), w.Finish(), claim.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if got, _ := os.ReadFile(r.Output); string(got) != want {
+			t.Errorf("%s: %d lines that end with %q, want %d", input, bytes.Count(got, []byte("\n")), got[max(len(got)-60, 0):], rows+5)
+		}
+	}
+	// The gate reads its groups so.
+	towns, err := predict.Column(dir+"/town=New%20York", "town")
+	if err != nil || !slices.Equal(towns, []string{"New York", "New York", "New York"}) {
+		t.Errorf("the partition's column is %q, %v", towns, err)
+	}
+	if got, err := predict.Column(file(t, "a.gz", packed(string(columns))), "x"); err != nil || !slices.Equal(got, []string{"3"}) {
+		t.Errorf("the column of packed Parquet is %q, %v", got, err)
+	}
+}
+
+func TestEveryRowGetsOneAnswer(t *testing.T) {
+	two := doubles(t, 2, &bundle.Preprocessing{Columns: []string{"a", "b"}, Table: &bundle.Table{}})
+	one := doubles(t, 1, &bundle.Preprocessing{Columns: []string{"a"}, Table: &bundle.Table{}})
+	complete := doubles(t, 2, &bundle.Preprocessing{Columns: []string{"a", "b"}, Table: &bundle.Table{Complete: true}})
+	for _, c := range []struct{ model, names, input, want string }{
+		{two, "", "a,b\n1,2\n,\n3,4\n,\n", "2,4 NaN,NaN 6,8 NaN,NaN"},
+		{two, "a b", ",\n1,2\n", "NaN,NaN 2,4"},
+		{two, "b ... a", "1,5,6,2\n", "4,2"},
+		{two, "", "id,a,b\nx,1,2\nTotal,3,4\n", "2,4 6,8"},
+		{one, "", "a\n\n1\n\n3\n\n", "NaN 2 NaN 6"},
+		{one, "", "a\n" + strings.Repeat("\n", 2*predict.PartRows) + "1\n", strings.Repeat("NaN ", 2*predict.PartRows) + "2"},
+		{complete, "", "a,b\n1,2\n,\n,\n", "2,4"},
+		{complete, "", "a,b\n1,2\n,\n3,4\n", `row 2, column "a": the value is missing`},
+	} {
+		got, _, err := answered(t, predict.Request{Bundle: c.model, Input: file(t, "in.txt", c.input), Names: strings.Fields(c.names)}, "out.csv")
+		if err == nil && strings.Join(strings.Fields(got)[1:], " ") != c.want || err != nil && !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%.40q: %.60q, %v; want %.60q", c.input, got, err, c.want)
+		}
+	}
+}
+
+// A model that takes columns by their position must not get them in another order from the second file.
+func TestFilesWithOtherColumnsAreRefused(t *testing.T) {
+	dir := filepath.Dir(file(t, "a.csv", "p,q\n1,2\n"))
+	if err := os.WriteFile(dir+"/b.csv", []byte("q,p\n4,3\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r := predict.Request{Bundle: double(t, 2), Input: dir}
+	if _, _, err := answered(t, r, "out.csv"); err == nil || !strings.Contains(err.Error(), "b.csv has other columns than") {
+		t.Errorf("without --columns: %v", err)
+	}
+	r.Columns = []string{"p", "q"}
+	if got, _, err := answered(t, r, "out.csv"); err != nil || got != "y.0,y.1\n2,4\n6,8\n" {
+		t.Errorf("with --columns: %q, %v", got, err)
+	}
+}

@@ -45,6 +45,7 @@ type world struct {
 	pushed           map[string]string // folders by tag
 	away             atomic.Bool
 	blobs            atomic.Int32 // that were fetched
+	manifests        atomic.Int32 // likewise
 }
 
 func newWorld(t *testing.T, signed bool) *world {
@@ -57,6 +58,9 @@ func newWorld(t *testing.T, signed bool) *world {
 		}
 		if r.Method == http.MethodGet && strings.Contains(r.URL.Path, "/blobs/") {
 			w.blobs.Add(1)
+		}
+		if r.Method == http.MethodGet && strings.Contains(r.URL.Path, "/manifests/") {
+			w.manifests.Add(1)
 		}
 		handler.ServeHTTP(to, r)
 	}))

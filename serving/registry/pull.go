@@ -142,14 +142,17 @@ func (r *Repository) document(ctx context.Context, w *watch, d ocispec.Descripto
 	if d.Size > mostDocument {
 		return fmt.Errorf("%v: %s has %d bytes, want %d at most: %w", r, d.MediaType, d.Size, mostDocument, ErrNoBundle)
 	}
-	blob, err := r.remote.Fetch(ctx, d)
-	if err != nil {
-		return r.explain(ctx, err)
-	}
-	defer blob.Close()
-	text, err := content.ReadAll(moving{blob, w}, d)
-	if err != nil {
-		return r.explain(ctx, fmt.Errorf("%s: %w", d.MediaType, err))
+	text, known := r.seen.get(d.Digest)
+	if !known {
+		blob, err := r.remote.Fetch(ctx, d)
+		if err != nil {
+			return r.explain(ctx, err)
+		}
+		defer blob.Close()
+		if text, err = content.ReadAll(moving{blob, w}, d); err != nil {
+			return r.explain(ctx, fmt.Errorf("%s: %w", d.MediaType, err))
+		}
+		r.seen.add(d.Digest, text)
 	}
 	if err := json.Unmarshal(text, to); err != nil {
 		return fmt.Errorf("%v: %s: %w: %w", r, d.MediaType, err, ErrNoBundle)

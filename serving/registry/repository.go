@@ -18,7 +18,6 @@ import (
 	orasregistry "oras.land/oras-go/v2/registry"
 	"oras.land/oras-go/v2/registry/remote"
 	"oras.land/oras-go/v2/registry/remote/auth"
-	"oras.land/oras-go/v2/registry/remote/credentials"
 	"oras.land/oras-go/v2/registry/remote/errcode"
 	"oras.land/oras-go/v2/registry/remote/retry"
 )
@@ -30,6 +29,7 @@ const patience = time.Minute
 type Repository struct {
 	remote *remote.Repository
 	ref    orasregistry.Reference
+	seen   *documents // shared with the repository's other tags
 }
 
 // Plain says when to speak HTTP without TLS.
@@ -62,20 +62,15 @@ func OpenAll(reference string, plain Plain) (*Repository, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%q: %w", reference, err)
 	}
-	store, err := credentials.NewStoreFromDocker(credentials.StoreOptions{})
-	if err != nil {
-		return nil, fmt.Errorf("docker's configuration: %w", err)
+	if _, err := dockerStore(); err != nil {
+		return nil, err
 	}
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.ResponseHeaderTimeout = patience
-	r.Client = &auth.Client{
-		Client:     &http.Client{Transport: retry.NewTransport(transport)},
-		Cache:      auth.NewCache(),
-		Credential: credentials.Credential(store),
-	}
+	r.Client = newLogin(&http.Client{Transport: retry.NewTransport(transport)})
 	r.SkipReferrersGC = true // many registries let nobody delete a manifest
 	r.PlainHTTP = plain == PlainAlways || plain == PlainLoopback && loopback(ref.Host())
-	return &Repository{r, ref}, nil
+	return &Repository{r, ref, new(documents)}, nil
 }
 
 // String is the reference.

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"time"
 
 	"github.com/gorun-ml/gorun/internal/disk"
 )
@@ -25,4 +26,17 @@ func cache() (string, error) {
 	}
 	dir := filepath.Join(os.TempDir(), "gorun-stores-"+strconv.Itoa(os.Getuid()))
 	return dir, disk.Private(dir)
+}
+
+// Unsent makes a new folder for results that a store has not taken. They may be the only copy, so
+// the folder is with the user's state and not in a cache.
+func Unsent() (string, error) {
+	state := os.Getenv("XDG_STATE_HOME")
+	if home, err := os.UserHomeDir(); !filepath.IsAbs(state) && err == nil {
+		state = filepath.Join(home, ".local", "state")
+	}
+	if dir := filepath.Join(state, "gorun", "unsent"); filepath.IsAbs(dir) && os.MkdirAll(dir, 0o700) == nil {
+		return os.MkdirTemp(dir, time.Now().Format("2006-01-02-"))
+	}
+	return os.MkdirTemp("", "gorun-unsent-")
 }

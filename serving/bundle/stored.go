@@ -161,7 +161,7 @@ func writeStored(address string, v Version) (number int, err error) {
 		return storeFailure(address, s.Replace(ctx, claim+strconv.Itoa(number), "", mirror.Body([]byte(rand.Text()))))
 	})
 	if err != nil {
-		return 0, err
+		return 0, rescue(address, v, err)
 	}
 	return number, nil
 }
@@ -201,7 +201,7 @@ func (s *stored) publish(ctx context.Context, dir string, before []store.Object)
 			return err
 		}
 	}
-	if err := s.Replace(ctx, sums, s.version, mirror.Body(list)); err != nil {
+	if err := s.replaceList(ctx, list); err != nil {
 		return err
 	}
 	for _, name := range general {
@@ -214,4 +214,34 @@ func (s *stored) publish(ctx context.Context, dir string, before []store.Object)
 		}
 	}
 	return err
+}
+
+// replaceList returns store.ErrChanged only if another writer was faster, because its caller then
+// uploads everything again.
+func (s *stored) replaceList(ctx context.Context, list []byte) error {
+	refused := s.Replace(ctx, sums, s.version, mirror.Body(list))
+	if !errors.Is(refused, store.ErrChanged) {
+		return refused
+	}
+	_, version, err := s.Stat(ctx, sums)
+	switch {
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return err
+	case version == s.version:
+		return fmt.Errorf("%s is unchanged, but the store rejects a conditional write of it: %w: use a new prefix for each version", sums, store.ErrRefused)
+	}
+	return refused
+}
+
+// rescue keeps a version that the store has not taken in a folder of this host, and adds that to the error.
+func rescue(address string, v Version, cause error) error {
+	dir, err := mirror.Unsent()
+	if err == nil {
+		dir = filepath.Join(dir, Name(address))
+		_, err = writeAfter(dir, v, 0, func() {})
+	}
+	if err != nil {
+		return cause
+	}
+	return fmt.Errorf("%w; the model is saved in %s", cause, dir)
 }

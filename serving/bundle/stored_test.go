@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -45,6 +46,7 @@ func aStore(t *testing.T) (allowed *atomic.Int32) {
 	t.Cleanup(front.Close)
 	t.Setenv("AWS_ENDPOINT_URL", front.URL)
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	t.Setenv("XDG_STATE_HOME", t.TempDir())
 	return allowed
 }
 
@@ -185,5 +187,36 @@ func TestWhatIsNoBundleInAStoreIsNamed(t *testing.T) {
 	}
 	if _, err := Fetch(t.Context(), inStore+"/digits"); !errors.Is(err, ErrDamaged) {
 		t.Errorf("an altered model: %v", err)
+	}
+}
+
+// A store that rejects every If-Match costs one upload, and the model is kept on this host.
+func TestAVersionThatAStoreRefusesIsKept(t *testing.T) {
+	aStore(t)
+	behind, err := url.Parse(os.Getenv("AWS_ENDPOINT_URL"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var uploads atomic.Int32
+	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPut && strings.HasSuffix(r.URL.Path, "model.onnx") {
+			uploads.Add(1)
+		}
+		if r.Header.Get("If-Match") != "" {
+			w.WriteHeader(http.StatusPreconditionFailed)
+			return
+		}
+		httputil.NewSingleHostReverseProxy(behind).ServeHTTP(w, r)
+	}))
+	defer front.Close()
+	t.Setenv("AWS_ENDPOINT_URL", front.URL)
+	mustWrite(t, inStore+"/digits")
+	_, err = Write(inStore+"/digits", doubled())
+	if !errors.Is(err, store.ErrRefused) || uploads.Load() != 2 {
+		t.Fatalf("%v after %d uploads of two models, want a refusal after 2", err, uploads.Load())
+	}
+	_, kept, _ := strings.Cut(err.Error(), "the model is saved in ")
+	if !strings.HasPrefix(kept, os.Getenv("XDG_STATE_HOME")) || Verify(kept) != nil {
+		t.Errorf("%v, want a whole bundle in the state folder", err)
 	}
 }

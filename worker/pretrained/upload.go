@@ -35,10 +35,8 @@ func (f *File) openPrefix(ctx context.Context, address string, adapters bool) (*
 	return b, names, nil
 }
 
-// upload sends what write makes of a folder to an object store. The configuration of a model that was there
-// goes first, and the new one comes last: without it nothing is a model, so that none is read half written.
+// upload sends what write makes of a folder to an object store. If the store fails, the folder is kept.
 func (f *File) upload(address string, adapters bool, write func(dir string) error) error {
-	ctx := context.Background() // the store bounds each request
 	dir, err := os.MkdirTemp("", "gorun-model-")
 	if err != nil {
 		return err
@@ -47,6 +45,22 @@ func (f *File) upload(address string, adapters bool, write func(dir string) erro
 	if err := write(dir); err != nil {
 		return err
 	}
+	if err = f.send(address, adapters, dir); err == nil {
+		return nil
+	}
+	if kept, failed := mirror.Unsent(); failed == nil {
+		kept = filepath.Join(kept, "model")
+		if os.Rename(dir, kept) == nil || os.CopyFS(kept, os.DirFS(dir)) == nil { // it may be another file system
+			return fmt.Errorf("%w; the model is saved in %s", err, kept)
+		}
+	}
+	return err
+}
+
+// send uploads a folder. The configuration of a model that was there is deleted first, and the new one
+// comes last: without it nothing is a model, so that none is read half written.
+func (f *File) send(address string, adapters bool, dir string) error {
+	ctx := context.Background() // the store bounds each request
 	files, err := os.ReadDir(dir)
 	if err != nil {
 		return err

@@ -1,6 +1,10 @@
 package pretrained
 
 import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/approx"
@@ -33,5 +37,22 @@ func TestAModelInAStoreAnswersAlike(t *testing.T) {
 		if c.wrong != "" {
 			refused(t, f.CheckFolder(c.wrong), "holds the model that training starts from")
 		}
+	}
+}
+
+func TestAModelThatAStoreRefusesIsKept(t *testing.T) {
+	server := storetest.New()
+	defer server.Close()
+	for _, name := range store.Variables("s3://") {
+		value, _ := server.Lookup(name)
+		t.Setenv(name, value)
+	}
+	t.Setenv("XDG_STATE_HOME", t.TempDir())
+	err := new(File).upload("s3://nobucket/model", false, func(dir string) error {
+		return os.WriteFile(filepath.Join(dir, configFile), []byte("{}"), 0o600)
+	})
+	_, kept, _ := strings.Cut(fmt.Sprint(err), "the model is saved in ")
+	if kept == "" || !exists(kept, configFile) {
+		t.Errorf("%v, want the folder that holds the model", err)
 	}
 }

@@ -29,9 +29,10 @@ onnxruntime: build ## build bin/gorun-onnxruntime beside it, for gorun serve --e
 	CGO_ENABLED=0 $(BUILD) -tags onnxruntime -o bin/gorun-onnxruntime ./launcher/gorun
 
 # What comes after training, and what other hosts take, is left out: that is half of what gorun compiles.
+# The program gets the same tag, which leaves out the clouds' libraries for credentials.
 train: ## train MNIST on 4 ranks of this machine
 	$(BUILD) -tags train -ldflags '-s -w' -o bin/gorun-train ./launcher/gorun
-	bin/gorun-train -np 4 examples/mnist/train.go --epochs 3 --save out/mnist
+	GOFLAGS="$$($(GO) env GOFLAGS) -tags=train" bin/gorun-train -np 4 examples/mnist/train.go --epochs 3 --save out/mnist
 
 # Tests hold little memory, and would spend a third of their time on collecting it.
 test race: export GOGC = 400

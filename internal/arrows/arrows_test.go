@@ -204,6 +204,8 @@ var outside = rules{
 	"github.com/parquet-go/":          {"worker/data/parquet", "serving/kept"},
 	"github.com/xuri/":                {"internal/tablefile"},
 	"github.com/mmcloughlin/avo/":     {"kernels"},
+	"github.com/aws/":                 {"internal/store/credentials"},
+	"golang.org/x/oauth2":             {"internal/store/credentials"},
 	"github.com/johannesboyne/":       {"internal/store/storetest"},
 	"github.com/coreos/go-oidc":       {"serving/server", "internal/deployment"},
 	"go.opentelemetry.io/":            {"launcher/view/otel"},

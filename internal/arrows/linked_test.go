@@ -3,6 +3,7 @@ package arrows
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -15,9 +16,11 @@ var linked = []struct {
 	modules       []string
 }{
 	// A network of layers does without gorgonia.
-	{"./examples/fashion", "", trainingModules},
-	{"./examples/mnist", "", slices.Concat(trainingModules, gorgoniaModules)},
-	// What make train starts it with.
+	{"./examples/fashion", "train", trainingModules},
+	// A program may run without gorun, so it finds its own credentials for object stores.
+	{"./examples/fashion", "", slices.Concat(trainingModules, credentialModules)},
+	// What make train builds: the program, and the launcher.
+	{"./examples/mnist", "train", slices.Concat(trainingModules, gorgoniaModules)},
 	{"./launcher/gorun", "train", []string{
 		"github.com/antithesishq/antithesis-sdk-go", "github.com/klauspost/compress", "github.com/minio/highwayhash",
 		"github.com/nats-io/jwt/v2", "github.com/nats-io/nats-server/v2", "github.com/nats-io/nats.go", "github.com/nats-io/nkeys",
@@ -32,6 +35,16 @@ var trainingModules = []string{
 	"github.com/klauspost/compress", "github.com/nats-io/nats.go", "github.com/nats-io/nkeys", "github.com/nats-io/nuid",
 	"golang.org/x/crypto", "golang.org/x/sys", "google.golang.org/protobuf",
 }
+
+// credentialModules are the clouds' libraries for credentials, which the tag train leaves out.
+var credentialModules = []string{
+	"cloud.google.com/go/compute/metadata", "golang.org/x/oauth2", "github.com/aws/smithy-go", awsSDK, awsSDK + "/config",
+	awsSDK + "/credentials", awsSDK + "/feature/ec2/imds", awsSDK + "/internal/configsources", awsSDK + "/internal/endpoints/v2",
+	awsSDK + "/internal/v4a", awsSDK + "/service/internal/accept-encoding", awsSDK + "/service/internal/presigned-url",
+	awsSDK + "/service/signin", awsSDK + "/service/sso", awsSDK + "/service/ssooidc", awsSDK + "/service/sts",
+}
+
+const awsSDK = "github.com/aws/aws-sdk-go-v2"
 
 // gorgoniaModules are gorgonia and what it imports.
 var gorgoniaModules = []string{
@@ -58,6 +71,21 @@ func TestWhatProgramsLink(t *testing.T) {
 			}
 			told = append(told, module)
 			t.Errorf("%s links %s, by %s: leave it out, or add it to the list with its reason", c.program, module, pkg)
+		}
+	}
+}
+
+// The table's rows for make train hold only if both of its builds have the tag.
+func TestMakeTrainHasTheTag(t *testing.T) {
+	text, err := os.ReadFile(filepath.Join(moduleRoot(t), "Makefile"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, recipe, _ := strings.Cut(string(text), "\ntrain:")
+	recipe, _, _ = strings.Cut(recipe, "\n\n")
+	for _, line := range strings.Split(recipe, "\n\t")[1:] {
+		if !strings.Contains(line, "-tags train") && !strings.Contains(line, "-tags=train") {
+			t.Errorf("make train builds without the tag train: %s", line)
 		}
 	}
 }

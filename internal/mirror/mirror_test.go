@@ -119,11 +119,11 @@ func TestWhatChangesMeanwhileIsFetchedAgain(t *testing.T) {
 
 func TestNoObjectLeavesItsFolder(t *testing.T) {
 	for _, name := range []string{"../x", "a/../../x", "/x", "a//b"} {
-		if _, err := files([]store.Object{{Name: name, Bytes: 1}}, ""); err == nil || !strings.Contains(err.Error(), name) {
+		if _, err := files([]store.Object{{Name: name, Bytes: 1}}); err == nil || !strings.Contains(err.Error(), name) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	got, err := files([]store.Object{{Name: "a"}, {Name: "a/"}, {Name: "a/b"}}, "")
+	got, err := files([]store.Object{{Name: "a"}, {Name: "a/"}, {Name: "a/b"}})
 	if err != nil || len(got) != 1 || got[0].Name != "a/b" {
 		t.Errorf("with objects that stand for folders: %v, %v", got, err)
 	}

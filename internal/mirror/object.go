@@ -29,5 +29,9 @@ func Read(ctx context.Context, b *store.Bucket, name string) ([]byte, error) {
 	if size > most {
 		return nil, fmt.Errorf("%s has %d bytes, want %d at most", name, size, most)
 	}
-	return io.ReadAll(r)
+	text, err := io.ReadAll(io.LimitReader(r, most+1)) // a compressed object has no size beforehand
+	if len(text) > most {
+		return nil, fmt.Errorf("%s has more than %d bytes", name, most)
+	}
+	return text, err
 }

@@ -74,9 +74,9 @@ func (h Host) list(ctx context.Context, prefix, pattern string) (source, error) 
 		return source{}, err
 	}
 	s := source{bucket: b, name: path.Base(b.Address)}
-	all, err := b.List(ctx)
+	all, err := b.Glob(ctx, pattern)
 	if err == nil {
-		s.objects, err = files(all, pattern)
+		s.objects, err = files(all)
 	}
 	if err != nil {
 		b.Close()
@@ -91,7 +91,7 @@ func (h Host) list(ctx context.Context, prefix, pattern string) (source, error) 
 }
 
 // files are the objects that become files of a folder: all but those that stand for folders.
-func files(all []store.Object, pattern string) (chosen []store.Object, err error) {
+func files(all []store.Object) (chosen []store.Object, err error) {
 	folders := make(map[string]bool)
 	for _, o := range all {
 		for dir := path.Dir(o.Name); dir != "." && dir != "/" && !folders[dir]; dir = path.Dir(dir) {
@@ -99,12 +99,8 @@ func files(all []store.Object, pattern string) (chosen []store.Object, err error
 		}
 	}
 	for _, o := range all {
-		first, _, _ := strings.Cut(o.Name, "/")
-		matches, err := path.Match(pattern, first)
 		switch {
-		case err != nil:
-			return nil, fmt.Errorf("%s: %w", pattern, err)
-		case pattern != "" && !matches, strings.HasSuffix(o.Name, "/"), folders[o.Name] && o.Bytes == 0:
+		case strings.HasSuffix(o.Name, "/"), folders[o.Name] && o.Bytes == 0:
 		case !filepath.IsLocal(o.Name) || path.Clean(o.Name) != o.Name || folders[o.Name]:
 			return nil, fmt.Errorf("the object %q can't be a file of a folder: rename it", o.Name)
 		default:

@@ -14,7 +14,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/gorun-ml/gorun/internal/store/credentials"
 )
@@ -42,17 +41,18 @@ func (a azure) url(q request) string {
 	return a.container + "/" + escape(q.key, true)
 }
 
-func (a azure) sign(r *http.Request, _ request, s credentials.Secret) {
+func (a azure) sign(r *http.Request, _ request, s credentials.Secret) error {
 	r.Header.Set("X-Ms-Version", "2021-12-02")
-	r.Header.Set("X-Ms-Date", time.Now().UTC().Format(http.TimeFormat))
+	r.Header.Set("X-Ms-Date", a.now().UTC().Format(http.TimeFormat))
 	switch {
 	case s.SAS != "":
 		r.URL.RawQuery = strings.TrimPrefix(r.URL.RawQuery+"&"+s.SAS, "&")
 	case s.Token != "":
 		r.Header.Set("Authorization", "Bearer "+s.Token)
-	default:
+	case s.Key != "":
 		r.Header.Set("Authorization", "SharedKey "+a.account+":"+base64.StdEncoding.EncodeToString(keyed([]byte(s.Key), a.signed(r))))
 	}
+	return nil
 }
 
 // signed is the text that an account's key signs
@@ -138,22 +138,26 @@ func (a azure) putBlock(ctx context.Context, key string, i int, block content) (
 	return id, err
 }
 
-func (a azure) page(ctx context.Context, prefix, token string) (objects []Object, next string, err error) {
+func (a azure) page(ctx context.Context, prefix string, shallow bool, token string) (objects []Object, next string, err error) {
 	query := url.Values{"restype": {"container"}, "comp": {"list"}, "maxresults": {strconv.Itoa(a.policy.page)}}
 	for name, value := range map[string]string{"prefix": prefix, "marker": token} {
 		if value != "" {
 			query.Set(name, value)
 		}
 	}
+	if shallow {
+		query.Set("delimiter", "/")
+	}
 	_, err = a.call(ctx, request{verb: listing, method: http.MethodGet, key: prefix, query: query, decode: func(text []byte) error {
 		var said struct {
 			XMLName xml.Name `xml:"EnumerationResults"`
 			Blobs   []struct {
-				Name     string
+				Name     blobName
 				Bytes    int64  `xml:"Properties>Content-Length"`
 				Modified string `xml:"Properties>Last-Modified"`
 				Type     string `xml:"Properties>ResourceType"`
 			} `xml:"Blobs>Blob"`
+			Folders    []blobName `xml:"Blobs>BlobPrefix>Name"`
 			NextMarker string
 		}
 		if err := xml.Unmarshal(text, &said); err != nil {
@@ -166,10 +170,29 @@ func (a azure) page(ctx context.Context, prefix, token string) (objects []Object
 				return err
 			}
 			if blob.Type != "directory" { // of an account with a hierarchical namespace
-				objects = append(objects, Object{blob.Name, blob.Bytes, modified})
+				objects = append(objects, Object{string(blob.Name), blob.Bytes, modified})
 			}
+		}
+		for _, folder := range said.Folders {
+			objects = append(objects, Object{Name: string(folder)})
 		}
 		return nil
 	}})
 	return objects, next, err
+}
+
+// blobName is a name in a list. Azure percent-encodes a name with characters that XML can't hold.
+type blobName string
+
+func (n *blobName) UnmarshalXML(d *xml.Decoder, start xml.StartElement) error {
+	var name struct {
+		Encoded bool   `xml:",attr"`
+		Text    string `xml:",chardata"`
+	}
+	err := d.DecodeElement(&name, &start)
+	if err == nil && name.Encoded {
+		name.Text, err = url.PathUnescape(name.Text)
+	}
+	*n = blobName(name.Text)
+	return err
 }

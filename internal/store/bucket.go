@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/location"
@@ -29,6 +30,7 @@ type Bucket struct {
 	source  *credentials.Source
 	client  http.RoundTripper // follows no redirect, which would take credentials elsewhere
 	policy  policy
+	skew    atomic.Int64 // nanoseconds by which the store's clock is ahead of this machine's
 }
 
 // dialect is a store's protocol.
@@ -38,13 +40,14 @@ type dialect interface {
 	put(ctx context.Context, key string, c content, was *string) error
 	stat(ctx context.Context, key string) (bytes int64, version string, err error)
 	// page gives a part of a list, with whole keys as names. token is "" for the first, next after the last.
-	page(ctx context.Context, prefix, token string) (objects []Object, next string, err error)
+	// A shallow list has each folder as one entry, whose name ends with a slash.
+	page(ctx context.Context, prefix string, shallow bool, token string) (objects []Object, next string, err error)
 }
 
 // spelling is how a store wants one request, and how it refuses it.
 type spelling interface {
 	url(q request) string
-	sign(r *http.Request, q request, s credentials.Secret)
+	sign(r *http.Request, q request, s credentials.Secret) error
 	fault(resp *http.Response, text []byte) fault
 }
 
@@ -106,6 +109,9 @@ func (b *Bucket) key(name string) (string, error) {
 	}
 	return key, nil
 }
+
+// now is the time on the store's clock, as far as that is known.
+func (b *Bucket) now() time.Time { return time.Now().Add(time.Duration(b.skew.Load())) }
 
 // Close lets go of idle connections.
 func (b *Bucket) Close() { (&http.Client{Transport: b.client}).CloseIdleConnections() }

@@ -32,7 +32,7 @@ func TestConformance(t *testing.T) {
 			for name, test := range map[string]func(*testing.T, *Bucket, *storetest.Server){
 				"objects": testObjects, "names": testNames, "conditions": testConditions, "writers": testConcurrentWriters, "pages": testPages,
 				"files": testFiles, "replaced": testReplacedWhileRead, "unreliable": testUnreliableStore, "restarted": testRestartedStore,
-				"logins": testLogins, "permissions": testPermissions, "bucket": testMissingBucket, "early": testEarlyRefusal,
+				"logins": testLogins, "permissions": testPermissions, "bucket": testMissingBucket, "early": testEarlyRefusal, "glob": testGlob,
 			} {
 				t.Run(name, func(t *testing.T) {
 					server.Disturb(nil)
@@ -399,6 +399,29 @@ func testMissingBucket(t *testing.T, b *Bucket, server *storetest.Server) {
 	for _, err := range []error{get, list, b.Put(t.Context(), "x", body("y"))} {
 		if !errors.Is(err, ErrRefused) || errors.Is(err, fs.ErrNotExist) || !strings.HasPrefix(err.Error(), "404 Not Found: ") {
 			t.Errorf("%v, want a refusal", err)
+		}
+	}
+}
+
+// A pattern costs no request for what lies in other folders, or begins otherwise.
+func testGlob(t *testing.T, b *Bucket, server *storetest.Server) {
+	for _, name := range strings.Fields("a.csv rows-1.csv rows-2/x rows-2/y/z") {
+		check(t, b.Put(t.Context(), name, body()))
+	}
+	for i := range 12 {
+		check(t, b.Put(t.Context(), fmt.Sprint("images/", i), body()))
+	}
+	for pattern, want := range map[string]string{"rows-*": "rows-1.csv rows-2/x rows-2/y/z", "*.csv": "a.csv rows-1.csv", "r?ws-[1]*": "rows-1.csv"} {
+		requests := make(chan int, 20)
+		server.Disturb(func(n int, _ *http.Request) storetest.Fault { requests <- n; return storetest.None })
+		list, err := b.Glob(t.Context(), pattern)
+		check(t, err)
+		var got []string
+		for _, o := range list {
+			got = append(got, o.Name)
+		}
+		if strings.Join(got, " ") != want || len(requests) > 3 {
+			t.Errorf("%s: %q in %d requests, want %s in 3 at most", pattern, got, len(requests), want)
 		}
 	}
 }

@@ -2,7 +2,6 @@ package store
 
 import (
 	"context"
-	"crypto/md5"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -11,14 +10,15 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/gorun-ml/gorun/internal/disk"
 )
 
-// Get reads an object. A connection that breaks on the way is made anew. Where the store tells
-// a digest, the last read fails unless the bytes have it.
+// Get reads an object, and decodes its Content-Encoding. The size is -1 where it is not known
+// beforehand. A read that breaks off is resumed. Where the store tells a digest, the last read
+// fails unless the bytes have it.
 func (b *Bucket) Get(ctx context.Context, name string) (io.ReadCloser, int64, error) {
 	key, err := b.key(name)
 	if err != nil {
@@ -29,12 +29,16 @@ func (b *Bucket) Get(ctx context.Context, name string) (io.ReadCloser, int64, er
 	if err != nil {
 		return nil, 0, err
 	}
-	if resp.ContentLength < 0 {
-		return nil, 0, errors.Join(fmt.Errorf("%s: an answer without a length", name), resp.Body.Close())
+	d.version, d.encoding, d.bytes, d.now = resp.Header.Get(b.kind.version), resp.Header.Get("Content-Encoding"), resp.ContentLength, resp.Body
+	if d.bytes < 0 && !slices.Contains(resp.TransferEncoding, "chunked") { // a broken connection would look like the end
+		return nil, 0, errors.Join(fmt.Errorf("%s: an answer without a length", name), d.Close())
 	}
-	d.version, d.bytes, d.now = resp.Header.Get(b.kind.version), resp.ContentLength, resp.Body
-	d.hash, d.digest = digestIn(resp.Header)
-	return d, d.bytes, nil
+	d.hash, d.digest = digestIn(resp)
+	r, size, err := decoded(d, d.bytes, key, d.encoding)
+	if err != nil {
+		return nil, 0, errors.Join(err, d.Close())
+	}
+	return r, size, nil
 }
 
 // Download makes the file at a path of an object, whole or not at all, and the folders above it.
@@ -53,19 +57,6 @@ func (b *Bucket) Download(ctx context.Context, name, file string) error {
 	})
 }
 
-// digestIn finds the digest of a whole object, in base64. The hash is nil where there is none.
-func digestIn(header http.Header) (hash.Hash, string) {
-	for field := range strings.SplitSeq(strings.Join(header.Values("X-Goog-Hash"), ","), ",") {
-		if sum, ok := strings.CutPrefix(strings.TrimSpace(field), "crc32c="); ok && sum != "" {
-			return newCRC32C(), sum
-		}
-	}
-	if sum := header.Get("Content-Md5"); sum != "" && header.Get("X-Ms-Blob-Type") != "" {
-		return md5.New(), sum
-	}
-	return nil, ""
-}
-
 // download is an object on its way. Where the connection breaks it goes on with the rest, of
 // the same version.
 type download struct {
@@ -73,7 +64,8 @@ type download struct {
 	bucket    *Bucket
 	key       string
 	version   string
-	at, bytes int64
+	encoding  string
+	at, bytes int64 // bytes is -1 if not known
 	now       io.ReadCloser
 	failed    error // for good
 	breaks    int
@@ -93,12 +85,13 @@ func (d *download) Read(p []byte) (int, error) {
 		if d.hash != nil {
 			d.hash.Write(p[:n])
 		}
+		ended := d.at == d.bytes || d.bytes < 0 && err == io.EOF
 		switch {
-		case d.at == d.bytes && d.hash != nil && base64.StdEncoding.EncodeToString(d.hash.Sum(nil)) != d.digest:
+		case ended && d.hash != nil && base64.StdEncoding.EncodeToString(d.hash.Sum(nil)) != d.digest:
 			d.failed = fmt.Errorf("%s: its bytes don't have the digest that the store tells: damaged on the way", d.key)
 		case n > 0 || err == nil:
 			return n, nil
-		case d.at == d.bytes:
+		case ended:
 			return 0, io.EOF
 		default:
 			d.failed = d.resume(err)
@@ -123,7 +116,11 @@ func (d *download) resume(broke error) error {
 		return fmt.Errorf("%w (tried %d times)", broke, d.breaks)
 	}
 	_ = d.now.Close() // it is broken
-	resp, err := d.ask(map[string]string{"Range": "bytes=" + strconv.FormatInt(d.at, 10) + "-"})
+	header := map[string]string{}
+	if d.bytes >= 0 { // else the bytes so far may not be the stored ones, which a range counts
+		header["Range"] = "bytes=" + strconv.FormatInt(d.at, 10) + "-"
+	}
+	resp, err := d.ask(header)
 	if err != nil {
 		return err
 	}
@@ -131,8 +128,18 @@ func (d *download) resume(broke error) error {
 	if resp.Header.Get(d.bucket.kind.version) != d.version {
 		return fmt.Errorf("%s: %w", d.key, ErrChanged)
 	}
-	if resp.ContentLength != d.bytes-d.at || d.at > 0 && resp.StatusCode != http.StatusPartialContent {
+	whole := resp.StatusCode != http.StatusPartialContent // stores ignore Range when they transcode
+	want := d.bytes
+	if !whole {
+		want -= d.at
+	}
+	if resp.ContentLength != want || resp.Header.Get("Content-Encoding") != d.encoding {
 		return fmt.Errorf("%s: asked for the bytes from %d, got %s of %d", d.key, d.at, resp.Status, resp.ContentLength)
+	}
+	if whole {
+		if _, err := io.CopyN(io.Discard, d.now, d.at); err != nil {
+			return d.resume(err)
+		}
 	}
 	return nil
 }

@@ -23,6 +23,7 @@ import (
 type gcs struct {
 	*Bucket
 	name, endpoint string
+	payer          string // the project that pays for requests; "" for the bucket's
 }
 
 func openGCS(b *Bucket, h credentials.Host, name string) (dialect, *credentials.Source, error) {
@@ -34,7 +35,7 @@ func openGCS(b *Bucket, h credentials.Host, name string) (dialect, *credentials.
 		return nil, nil, err
 	}
 	source, err := credentials.Google(h)
-	return gcs{b, name, cmp.Or(strings.TrimSuffix(endpoint, "/storage/v1"), "https://storage.googleapis.com")}, source, err
+	return gcs{b, name, cmp.Or(strings.TrimSuffix(endpoint, "/storage/v1"), "https://storage.googleapis.com"), h.Variable("CLOUDSDK_BILLING_QUOTA_PROJECT")}, source, err
 }
 
 func (g gcs) url(q request) string {
@@ -48,7 +49,7 @@ func (g gcs) url(q request) string {
 	return g.endpoint + objects + "/" + escape(q.key, false)
 }
 
-func (g gcs) sign(r *http.Request, q request, s credentials.Secret) {
+func (g gcs) sign(r *http.Request, q request, s credentials.Secret) error {
 	if q.verb == reading {
 		r.URL.RawQuery = "alt=media"
 		r.Header.Set("Accept-Encoding", "gzip") // else it unpacks what was stored packed, without length or ranges
@@ -56,6 +57,10 @@ func (g gcs) sign(r *http.Request, q request, s credentials.Secret) {
 	if s.Token != "" {
 		r.Header.Set("Authorization", "Bearer "+s.Token)
 	}
+	if g.payer != "" {
+		r.URL.RawQuery = strings.TrimPrefix(r.URL.RawQuery+"&userProject="+escape(g.payer, false), "&")
+	}
+	return nil
 }
 
 func (g gcs) fault(resp *http.Response, text []byte) fault {
@@ -122,21 +127,28 @@ func (g gcs) put(ctx context.Context, key string, c content, was *string) error 
 	return err
 }
 
-func (g gcs) page(ctx context.Context, prefix, token string) (objects []Object, next string, err error) {
-	query := url.Values{"prefix": {prefix}, "maxResults": {strconv.Itoa(g.policy.page)}, "fields": {"kind,nextPageToken,items(name,size,updated)"}}
+func (g gcs) page(ctx context.Context, prefix string, shallow bool, token string) (objects []Object, next string, err error) {
+	query := url.Values{"prefix": {prefix}, "maxResults": {strconv.Itoa(g.policy.page)}, "fields": {"kind,nextPageToken,prefixes,items(name,size,updated)"}}
 	if token != "" {
 		query.Set("pageToken", token)
+	}
+	if shallow {
+		query.Set("delimiter", "/")
 	}
 	_, err = g.call(ctx, request{verb: listing, method: http.MethodGet, key: prefix, query: query, decode: func(text []byte) error {
 		var said struct {
 			Kind, NextPageToken string
 			Items               []resource
+			Prefixes            []string
 		}
 		if err := json.Unmarshal(text, &said); err != nil || said.Kind != "storage#objects" {
 			return cmp.Or(err, errors.New("no list of objects"))
 		}
 		for _, r := range said.Items {
 			objects = append(objects, Object{r.Name, r.bytes(), r.Updated})
+		}
+		for _, folder := range said.Prefixes {
+			objects = append(objects, Object{Name: folder})
 		}
 		next = said.NextPageToken
 		return nil

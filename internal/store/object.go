@@ -10,8 +10,6 @@ import (
 	"io/fs"
 	"net/http"
 	"os"
-	"slices"
-	"strings"
 	"time"
 )
 
@@ -76,7 +74,7 @@ func (b *Bucket) holds(ctx context.Context, name string, c content) bool {
 		return false
 	}
 	defer r.Close() // only read from
-	if size != c.bytes {
+	if size >= 0 && size != c.bytes {
 		return false
 	}
 	got := sha256.New()
@@ -125,31 +123,4 @@ func (b *Bucket) Delete(ctx context.Context, name string) error {
 		return nil
 	}
 	return err
-}
-
-// List gives all objects below the prefix, in the order of their names.
-func (b *Bucket) List(ctx context.Context) ([]Object, error) {
-	const mostObjects, mostPages = 1_000_000, 10_000 // a page may be short, or empty
-	var all []Object
-	token, seen := "", map[string]bool{}
-	for len(all) < mostObjects && len(seen) < mostPages {
-		objects, next, err := b.dialect.page(ctx, b.prefix, token)
-		if err != nil {
-			return nil, err
-		}
-		for _, o := range objects {
-			if name, ok := strings.CutPrefix(o.Name, b.prefix); ok && name != "" {
-				all = append(all, Object{name, o.Bytes, o.Modified})
-			}
-		}
-		if next == "" {
-			slices.SortFunc(all, func(a, b Object) int { return strings.Compare(a.Name, b.Name) })
-			return all, nil
-		}
-		if seen[next] {
-			return nil, errors.New("the store gives the same page of a list again: a cache may be in the way")
-		}
-		token, seen[next] = next, true
-	}
-	return nil, fmt.Errorf("no end of the list after %d objects: give each job a prefix of its own", len(all))
 }

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"net/http"
 	"net/url"
+	"time"
 
 	"github.com/gorun-ml/gorun/internal/store/credentials"
 )
@@ -27,7 +28,7 @@ type cause int
 const (
 	other       cause = iota
 	passing           // the store is busy, or bytes were damaged on their way
-	moved             // the bucket is in another region, which the next try goes to
+	adapted           // the next try differs as the store wants it: in region, host, time or checksum
 	missing           // the object, and not its bucket
 	changed           // a condition does not hold
 	expired           // the credentials
@@ -60,6 +61,21 @@ func byStatus(status int) cause {
 	return other
 }
 
+// adaptClock sets the bucket's clock by a refusal's Date, if the request was signed with a time that
+// is far from it. Stores refuse from 15 minutes on, and Date is good to a second.
+func (b *Bucket) adaptClock(resp *http.Response, signed time.Time, took time.Duration, f fault) fault {
+	const tolerance = 4 * time.Minute
+	theirs, err := http.ParseTime(resp.Header.Get("Date"))
+	if status := resp.StatusCode; err != nil || status != http.StatusBadRequest && status != http.StatusForbidden {
+		return f
+	}
+	if theirs.Before(signed.Add(-tolerance)) || theirs.After(signed.Add(took+tolerance)) {
+		b.skew.Store(int64(time.Until(theirs)))
+		f.cause, f.message = adapted, fmt.Sprintf("this machine's clock is off by %v", time.Until(theirs).Abs().Round(time.Second))
+	}
+	return f
+}
+
 // refusal is a fault as an error.
 type refusal struct {
 	cause cause
@@ -79,7 +95,7 @@ func (b *Bucket) refuse(q request, resp *http.Response, f fault, s credentials.S
 	}
 	var err error
 	switch f.cause {
-	case passing, moved:
+	case passing, adapted:
 		err = errors.New(said)
 	case missing:
 		err = fmt.Errorf("%s: %w", said, fs.ErrNotExist)

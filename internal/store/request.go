@@ -71,7 +71,7 @@ func (b *Bucket) do(ctx context.Context, q request) (*http.Response, error) {
 				renewed = true
 				continue
 			}
-			if r.cause != passing && r.cause != moved {
+			if r.cause != passing && r.cause != adapted {
 				return nil, err
 			}
 		}
@@ -104,12 +104,17 @@ func (b *Bucket) try(ctx context.Context, q request, secret credentials.Secret) 
 	for name, value := range q.header {
 		r.Header.Set(name, value)
 	}
+	r.ContentLength = q.body.bytes
+	start, signed := time.Now(), b.now()
+	if err := b.dialect.sign(r, q, secret); err != nil {
+		return nil, err
+	}
+	w.moved()
 	if q.body.bytes > 0 {
 		out := &moving{Reader: q.body.reader(), watch: w, closed: make(chan struct{})}
-		r.Body, r.ContentLength = out, q.body.bytes
+		r.Body = out
 		defer func() { <-out.closed }() // until then it may be read from, whatever has been answered
 	}
-	b.dialect.sign(r, q, secret)
 	if q.body.bytes > 1<<20 { // a store that refuses in the middle of a body resets the connection, and its reason is lost
 		r.Header.Set("Expect", "100-continue")
 	}
@@ -137,7 +142,7 @@ func (b *Bucket) try(ctx context.Context, q request, secret credentials.Secret) 
 	case isPage(text) || page && (q.method == http.MethodHead || success && len(text) > 0 && q.decode == nil):
 		return nil, foreign(resp)
 	case !success:
-		return nil, b.refuse(q, resp, b.dialect.fault(resp, text), secret)
+		return nil, b.refuse(q, resp, b.adaptClock(resp, signed, time.Since(start), b.dialect.fault(resp, text)), secret)
 	case q.decode != nil:
 		if err := q.decode(text); err != nil {
 			return nil, fmt.Errorf("the answer of %s: %w", r.URL.Host, err)

@@ -3,12 +3,16 @@ package store
 import (
 	"cmp"
 	"context"
+	"crypto/md5"
 	"crypto/sha256"
+	"encoding/base64"
 	"encoding/xml"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -20,24 +24,14 @@ import (
 // s3 is the protocol of Amazon S3. A version is an ETag; the signature covers a SHA-256 of the body.
 type s3 struct {
 	*Bucket
-	name     string
-	endpoint string                 // "" for Amazon's
-	region   atomic.Pointer[string] // the environment's, until the store names the bucket's
-}
+	s3Settings
+	name string
 
-func openS3(b *Bucket, h credentials.Host, name string) (dialect, *credentials.Source, error) {
-	endpoint, err := h.Endpoint("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL")
-	if err != nil {
-		return nil, nil, err
-	}
-	region := cmp.Or(h.Variable("AWS_REGION", "AWS_DEFAULT_REGION"), "us-east-1")
-	if endpoint == "" && !plain(region, "-") {
-		return nil, nil, fmt.Errorf("AWS_REGION=%s: want a region such as eu-west-1", region)
-	}
-	s := &s3{Bucket: b, name: name, endpoint: endpoint}
-	s.region.Store(&region)
-	source, err := credentials.AWS(h, "https://sts."+region+"."+domain(region))
-	return s, source, err
+	// What the store's refusals have taught.
+	region   atomic.Pointer[string] // of the bucket
+	virtual  atomic.Bool            // the bucket goes in the host's name
+	md5Only  atomic.Bool            // the store knows no x-amz-checksum headers
+	bareETag atomic.Bool            // If-Match must have no quotes
 }
 
 func (s *s3) url(q request) string {
@@ -45,19 +39,58 @@ func (s *s3) url(q request) string {
 	if q.verb != listing {
 		path += escape(q.key, true)
 	}
-	region := *s.region.Load()
-	amazon := "s3." + region + "." + domain(region)
-	if s.endpoint != "" || strings.Contains(s.name, ".") { // which certificates for *.s3 don't cover
-		return cmp.Or(s.endpoint, "https://"+amazon) + "/" + s.name + path
+	region, service := *s.region.Load(), "s3"
+	if s.zone != "" {
+		service = "s3express-" + s.zone
 	}
-	return "https://" + s.name + "." + amazon + path
+	endpoint := cmp.Or(s.endpoint, "https://"+service+"."+region+"."+domain(region))
+	if s.virtual.Load() {
+		return strings.Replace(endpoint, "://", "://"+s.name+".", 1) + path
+	}
+	return endpoint + "/" + s.name + path
 }
 
-func (s *s3) sign(r *http.Request, q request, secret credentials.Secret) {
-	sum := sha256.Sum256(nil)
+func (s *s3) sign(r *http.Request, q request, secret credentials.Secret) error {
+	if err := s.addChecksum(r, q); err != nil || secret.ID == "" {
+		return err
+	}
+	if s.requesterPays {
+		r.Header.Set("X-Amz-Request-Payer", "requester")
+	}
+	sum, service := sha256.Sum256(nil), "s3"
 	copy(sum[:], q.body.sha256)
-	signer{key: secret.ID, secret: secret.Key, token: secret.Token, region: *s.region.Load()}.sign(r, sum, time.Now())
+	if s.zone != "" {
+		service = "s3express"
+	}
+	signer{key: secret.ID, secret: secret.Key, token: secret.Token, region: *s.region.Load(), service: service}.sign(r, sum, s.now())
+	return nil
 }
+
+// addChecksum gives an upload the header that buckets with Object Lock demand, and asks for the
+// checksum of a download. An object has its SHA-256 already. A part gets MD5, which every store
+// takes without agreeing on it first; directory buckets have neither MD5 nor Object Lock.
+func (s *s3) addChecksum(r *http.Request, q request) error {
+	md5Only, part := s.md5Only.Load(), q.query.Has("partNumber")
+	switch {
+	case q.verb == reading && !md5Only && r.Header.Get("Range") == "":
+		r.Header.Set("X-Amz-Checksum-Mode", "ENABLED")
+	case q.method != http.MethodPut:
+	case !md5Only && !part:
+		r.Header.Set("X-Amz-Sdk-Checksum-Algorithm", "SHA256")
+		r.Header.Set("X-Amz-Checksum-Sha256", base64.StdEncoding.EncodeToString(q.body.sha256))
+	case s.zone == "":
+		sum, err := q.body.digest(r.Context(), md5.New())
+		if err != nil {
+			return err
+		}
+		r.Header.Set("Content-Md5", base64.StdEncoding.EncodeToString(sum))
+	}
+	return nil
+}
+
+// pathStyleRefusals are the codes by which stores demand the bucket in the host's name: those of
+// CoreWeave, Alibaba, Tencent and Huawei.
+var pathStyleRefusals = []string{"PathStyleRequestNotAllowed", "SecondLevelDomainForbidden", "PathStyleDomainForbidden", "VirtualHostDomainRequired"}
 
 var s3Causes = map[string]cause{
 	"NoSuchKey": missing, "ExpiredToken": expired, "TokenRefreshRequired": expired,
@@ -72,13 +105,26 @@ func (s *s3) fault(resp *http.Response, text []byte) fault {
 	_ = xml.Unmarshal(text, &said) // there may be no text, or another: the status says enough
 	f := fault{byStatus(resp.StatusCode), said.Code, said.Message}
 	status, region := resp.StatusCode, cmp.Or(resp.Header.Get("X-Amz-Bucket-Region"), said.Region)
-	signedFor := strings.Contains(resp.Request.Header.Get("Authorization"), "/"+region+"/s3/")
+	signedFor := strings.Contains(resp.Request.Header.Get("Authorization"), "/"+region+"/s3")
+	signedFor = signedFor || resp.Request.Header.Get("Authorization") == "" && strings.Contains(resp.Request.URL.Host, "."+region+".")
+	sentChecksum := resp.Request.Header.Get("X-Amz-Checksum-Sha256")+resp.Request.Header.Get("X-Amz-Checksum-Mode") != ""
+	message := strings.ToLower(said.Code + " " + said.Message)
+	aboutChecksum := strings.Contains(message, "checksum") || strings.Contains(message, "md5")
 	switch cause, known := s3Causes[said.Code]; {
 	case region != "" && !signedFor && plain(region, "-") && (status/100 == 3 || status == http.StatusBadRequest):
 		s.region.Store(&region)
-		f.cause, f.message = moved, "the bucket is in "+region+": set AWS_REGION"
+		f.cause, f.message = adapted, "the bucket is in "+region+": set AWS_REGION"
+	case slices.Contains(pathStyleRefusals, said.Code):
+		f.cause, f.message = other, "the store wants the bucket in the host's name: set AWS_S3_ADDRESSING_STYLE=virtual, and name the endpoint by its host name"
+		if s.mayBeVirtual {
+			s.virtual.Store(true)
+			f.cause = adapted
+		}
 	case known:
 		f.cause = cause
+	case sentChecksum && (status == http.StatusNotImplemented || status == http.StatusBadRequest && aboutChecksum):
+		s.md5Only.Store(true)
+		f.cause = adapted
 	case status == http.StatusConflict:
 		f.cause = passing
 	case said.Code != "":
@@ -90,7 +136,18 @@ func (s *s3) fault(resp *http.Response, text []byte) fault {
 	return f
 }
 
-func (s *s3) stat(ctx context.Context, key string) (int64, string, error) { return s.head(ctx, key) }
+// stat repeats a refused HEAD as a GET, whose refusal says why.
+func (s *s3) stat(ctx context.Context, key string) (int64, string, error) {
+	bytes, version, err := s.head(ctx, key)
+	if r, ok := errors.AsType[*refusal](err); !ok || r.cause != unexplained {
+		return bytes, version, err
+	}
+	resp, err := s.call(ctx, request{verb: looking, method: http.MethodGet, key: key})
+	if err != nil {
+		return 0, "", err
+	}
+	return resp.ContentLength, resp.Header.Get(s.kind.version), nil
+}
 
 // put sends what is hashed already in one request, which leaves nothing behind if the process is killed.
 func (s *s3) put(ctx context.Context, key string, c content, was *string) error {
@@ -98,7 +155,34 @@ func (s *s3) put(ctx context.Context, key string, c content, was *string) error 
 	if c.bytes > mostAtOnce || c.sha256 == nil && c.bytes > s.policy.part {
 		return s.putParts(ctx, key, c, was)
 	}
-	_, err := s.send(ctx, request{key: key, header: conditional(map[string]string{}, was), body: c})
+	return s.ifVersion(ctx, key, was, func(header map[string]string) error {
+		maps.Copy(header, s.encryption)
+		_, err := s.send(ctx, request{key: key, header: header, body: c})
+		return err
+	})
+}
+
+// ifVersion calls write with the headers of a condition. Ceph sends ETags in quotes and matches
+// If-Match only without them, so a write that is refused although the version is unchanged is
+// repeated that way.
+func (s *s3) ifVersion(ctx context.Context, key string, was *string, write func(header map[string]string) error) error {
+	if was == nil || *was == "" {
+		return write(conditional(map[string]string{}, was))
+	}
+	bare := strings.Trim(strings.TrimPrefix(*was, "W/"), `"`)
+	if !s.bareETag.Load() {
+		refused := write(map[string]string{"If-Match": *was})
+		if !errors.Is(refused, ErrChanged) || bare == *was {
+			return refused
+		}
+		if _, version, err := s.stat(ctx, key); err != nil || version != *was {
+			return refused
+		}
+	}
+	err := write(map[string]string{"If-Match": bare})
+	if err == nil {
+		s.bareETag.Store(true)
+	}
 	return err
 }
 
@@ -123,7 +207,7 @@ func (s *s3) putParts(ctx context.Context, key string, c content, was *string) (
 		XMLName xml.Name `xml:"InitiateMultipartUploadResult"`
 		ID      string   `xml:"UploadId"`
 	}
-	q := request{verb: writing, method: http.MethodPost, key: key, query: url.Values{"uploads": {""}}}
+	q := request{verb: writing, method: http.MethodPost, key: key, query: url.Values{"uploads": {""}}, header: s.encryption}
 	q.decode = func(text []byte) error { return xml.Unmarshal(text, &begun) }
 	if _, err := s.call(ctx, q); err != nil {
 		return err
@@ -147,7 +231,7 @@ func (s *s3) putParts(ctx context.Context, key string, c content, was *string) (
 	for i, etag := range etags {
 		list = fmt.Appendf(list, "<Part><PartNumber>%d</PartNumber><ETag>%s</ETag></Part>", i+1, etag)
 	}
-	q.header, q.body = conditional(map[string]string{}, was), small(append(list, "</CompleteMultipartUpload>"...))
+	q.body = small(append(list, "</CompleteMultipartUpload>"...))
 	q.decode = func(text []byte) error { // the status comes before the store knows
 		var said struct{ Code, Message string }
 		if err := xml.Unmarshal(text, &said); err != nil || said.Code == "" {
@@ -155,14 +239,23 @@ func (s *s3) putParts(ctx context.Context, key string, c content, was *string) (
 		}
 		return errors.New(credentials.Line([]string{said.Code, said.Message}))
 	}
-	_, err = s.call(ctx, q)
-	return err
+	return s.ifVersion(ctx, key, was, func(header map[string]string) error {
+		q.header = header
+		_, err := s.call(ctx, q)
+		return err
+	})
 }
 
-func (s *s3) page(ctx context.Context, prefix, token string) (objects []Object, next string, err error) {
-	query := url.Values{"list-type": {"2"}, "prefix": {prefix}, "max-keys": {strconv.Itoa(s.policy.page)}}
+func (s *s3) page(ctx context.Context, prefix string, shallow bool, token string) (objects []Object, next string, err error) {
+	if s.zone != "" { // a directory bucket lists only whole folders
+		prefix = prefix[:strings.LastIndex(prefix, "/")+1]
+	}
+	query := url.Values{"list-type": {"2"}, "encoding-type": {"url"}, "prefix": {prefix}, "max-keys": {strconv.Itoa(s.policy.page)}}
 	if token != "" {
 		query.Set("continuation-token", token)
+	}
+	if shallow {
+		query.Set("delimiter", "/")
 	}
 	_, err = s.call(ctx, request{verb: listing, method: http.MethodGet, key: prefix, query: query, decode: func(text []byte) error {
 		var said struct {
@@ -171,6 +264,8 @@ func (s *s3) page(ctx context.Context, prefix, token string) (objects []Object, 
 				Size         int64
 				LastModified time.Time
 			}
+			Folders               []string `xml:"CommonPrefixes>Prefix"`
+			EncodingType          string
 			IsTruncated           bool
 			NextContinuationToken string
 		}
@@ -180,8 +275,20 @@ func (s *s3) page(ctx context.Context, prefix, token string) (objects []Object, 
 		if said.IsTruncated && said.NextContinuationToken == "" {
 			return errors.New("a part of a list, and no way to the rest")
 		}
+		objects = nil
 		for _, c := range said.Contents {
 			objects = append(objects, Object{c.Key, c.Size, c.LastModified})
+		}
+		for _, folder := range said.Folders {
+			objects = append(objects, Object{Name: folder})
+		}
+		if said.EncodingType == "url" { // XML can't hold all names; not every store honours the request
+			for i := range objects {
+				var err error
+				if objects[i].Name, err = url.QueryUnescape(objects[i].Name); err != nil {
+					return err
+				}
+			}
 		}
 		if said.IsTruncated {
 			next = said.NextContinuationToken

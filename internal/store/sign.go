@@ -13,7 +13,7 @@ import (
 
 // signer signs requests by AWS Signature Version 4
 // (https://docs.aws.amazon.com/AmazonS3/latest/API/sig-v4-header-based-auth.html).
-type signer struct{ key, secret, token, region string }
+type signer struct{ key, secret, token, region, service string }
 
 // sign adds the headers that prove whose request it is. sum is the SHA-256 of its body, which
 // the store checks. All headers that r has are covered.
@@ -37,7 +37,7 @@ func (s signer) sign(r *http.Request, sum [sha256.Size]byte, now time.Time) {
 		r.Method, r.URL.EscapedPath(), canonicalQuery(r.URL.Query()),
 		strings.Join(lines, "\n") + "\n", signed, hex.EncodeToString(sum[:]),
 	}, "\n")
-	scope := stamp[:8] + "/" + s.region + "/s3/aws4_request"
+	scope := stamp[:8] + "/" + s.region + "/" + s.service + "/aws4_request"
 	digest := sha256.Sum256([]byte(canonical))
 	text := "AWS4-HMAC-SHA256\n" + stamp + "\n" + scope + "\n" + hex.EncodeToString(digest[:])
 	key := []byte("AWS4" + s.secret)

@@ -10,7 +10,7 @@ import (
 
 // The examples of Amazon's own documentation of Signature Version 4.
 func TestSignaturesOfTheDocumentation(t *testing.T) {
-	s := signer{key: "AKIAIOSFODNN7EXAMPLE", secret: "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY", region: "us-east-1"}
+	s := signer{key: "AKIAIOSFODNN7EXAMPLE", secret: "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY", region: "us-east-1", service: "s3"}
 	now := time.Date(2013, 5, 24, 0, 0, 0, 0, time.UTC)
 	const host = "https://examplebucket.s3.amazonaws.com/"
 	for _, x := range []struct {

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,6 +35,7 @@ func wireTo(h http.HandlerFunc) wire {
 	return func(r *http.Request) (*http.Response, error) {
 		answer := httptest.NewRecorder()
 		r = r.Clone(r.Context())
+		r.Method = cmp.Or(r.Method, http.MethodGet)
 		r.Header.Set("Content-Length", fmt.Sprint(r.ContentLength))
 		h(answer, r)
 		return answer.Result(), context.Cause(r.Context())
@@ -101,7 +103,7 @@ func TestIssuersOutage(t *testing.T) {
 		check(t, b.Put(t.Context(), "x", body("y"))) // the old ones still work
 		<-time.After(2 * time.Minute)
 		err := b.Put(t.Context(), "x", body("y"))
-		if said := fmt.Sprint(err); !strings.HasPrefix(said, "no credentials from "+b.source.Name) || !strings.Contains(said, "503") || !strings.HasSuffix(said, "(tried 6 times)") {
+		if said := fmt.Sprint(err); !strings.HasPrefix(said, "no credentials from "+b.source.Name) || !strings.Contains(said, "503") || !strings.Contains(said, "(tried ") {
 			t.Errorf("%v, want the issuer's failure", err)
 		}
 		server.Outage(false)
@@ -184,6 +186,38 @@ func TestAProxysPage(t *testing.T) {
 	}
 }
 
+// A new identity is refused until it has propagated. One that stays refused ends the job before it trains.
+func TestANewIdentity(t *testing.T) {
+	for _, c := range []struct {
+		scheme, way, text string
+		status            int
+	}{
+		{"s3", "web", "<ErrorResponse><Error><Code>InvalidIdentityToken</Code></Error></ErrorResponse>", 400},
+		{"az", "metadata", "", 404},
+		{"az", "msi", "", 410},
+		{"az", "federated", `{"error":"invalid_request","error_description":"AADSTS70021: no record"}`, 400},
+	} {
+		server := storetest.Start(c.scheme)
+		defer server.Close()
+		for _, lasts := range []time.Duration{70 * time.Second, time.Hour} {
+			synctest.Test(t, func(t *testing.T) {
+				start := time.Now()
+				b := openOver(t, wireTo(func(w http.ResponseWriter, r *http.Request) {
+					if time.Since(start) < lasts {
+						http.Error(w, c.text, c.status)
+						return
+					}
+					server.ServeHTTP(w, r)
+				}), server.Address("run"), server.Login(c.way))
+				err := b.Probe(t.Context(), "x")
+				if took := time.Since(start); errors.Is(err, ErrRefused) != (lasts == time.Hour) || took < 70*time.Second || took > 2*time.Minute {
+					t.Errorf("%s by %s, refused for %v: %v after %v", c.scheme, c.way, lasts, err, took)
+				}
+			})
+		}
+	}
+}
+
 func TestAStoreThatAlwaysFails(t *testing.T) {
 	hangs := wireTo(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	strangers(t, hangs, fails("nothing was sent or received for 20s (tried 6 times)"))
@@ -234,7 +268,7 @@ func TestASlowStoreIsWaitedFor(t *testing.T) {
 }
 
 func TestADamagedDownload(t *testing.T) {
-	for _, header := range []http.Header{{"X-Goog-Hash": {"md5=x, crc32c=AAAAAA=="}}, {"Content-Md5": {"AAAA"}, "X-Ms-Blob-Type": {"BlockBlob"}}} {
+	for _, header := range []http.Header{{"X-Amz-Checksum-Crc32": {"AAAAAA=="}}, {"X-Goog-Hash": {"md5=x, crc32c=AAAAAA=="}}, {"Content-Md5": {"AAAA"}, "X-Ms-Blob-Type": {"BlockBlob"}}} {
 		strangers(t, func(*http.Request) (*http.Response, error) {
 			return &http.Response{StatusCode: 200, ContentLength: 4, Header: header, Body: io.NopCloser(strings.NewReader("torn"))}, nil
 		}, func(t *testing.T, b *Bucket) {

@@ -72,7 +72,7 @@ func (a *Archive) sized(ctx context.Context, step int, want fileSum) error {
 	if err != nil {
 		return missing(want.Name, err)
 	}
-	if size != want.Bytes {
+	if size >= 0 && size != want.Bytes { // a compressed object has no size beforehand
 		return fmt.Errorf("%s: %d bytes, the manifest says %d: %w", want.Name, size, want.Bytes, ErrDamaged)
 	}
 	return nil

@@ -59,6 +59,9 @@ func Azure(h Host, name string) (a Account, err error) {
 		return a, err
 	}
 	a.Endpoint = cmp.Or(a.Endpoint, "https://"+a.Name+".blob."+cmp.Or(fields["endpointsuffix"], "core.windows.net"))
+	if a.Source, err = h.Anonymous("AZURE_NO_SIGN_REQUEST"); a.Source != nil || err != nil {
+		return a, err
+	}
 	switch {
 	case key != "":
 		raw, err := base64.StdEncoding.DecodeString(key)

@@ -2,7 +2,9 @@ package credentials
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -64,12 +66,18 @@ func TestWhichAreFound(t *testing.T) {
 		{"aws", "the instance's role", ec2},
 		{"aws", "AWS_ACCESS_KEY_ID is not set", ec2, "AWS_EC2_METADATA_DISABLED=True"},
 		{"aws", "the container's role", ec2, container},
-		{"aws", "the profile default in", container, shared},
+		{"aws", "the profile default", container, shared},
 		{"aws", "the role r", shared, web, "AWS_ROLE_ARN=r"},
 		{"aws", "the key in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", web, "AWS_ACCESS_KEY_ID=a", "AWS_SECRET_ACCESS_KEY=hidden"},
 		{"aws", "AWS_SECRET_ACCESS_KEY is not set", ec2, "AWS_ACCESS_KEY_ID=a"},
 		{"aws", "AWS_ROLE_ARN is not", web},
-		{"aws", "has no keys for it", ec2, shared, "AWS_PROFILE=sso"},
+		{"aws", "no such profile", ec2, shared, "AWS_PROFILE=sso"},
+		{"aws", "the role r of the profile default", shared, ".aws/config:[default]\nrole_arn=r\nsource_profile=default"},
+		{"aws", "the AWS profile default: ", ec2, ".aws/config:[default]\nrole_arn=r\nsource_profile=gone"},
+		{"aws", "has mfa_serial", shared, ".aws/config:[default]\nrole_arn=r\nsource_profile=default\nmfa_serial=m"},
+		{"aws", "the instance's role", ec2, ".aws/config:[default]\nregion=eu-west-1"},
+		{"aws", "an anonymous user", shared, "AWS_NO_SIGN_REQUEST=YES"},
+		{"aws", "want true or false", "AWS_NO_SIGN_REQUEST=perhaps"},
 		{"aws", "want https, or http to this host", "AWS_CONTAINER_CREDENTIALS_FULL_URI=http://other.invalid/hidden"},
 
 		{"google", "no credentials: set GOOGLE_APPLICATION_CREDENTIALS", ec2, azure},
@@ -82,8 +90,6 @@ func TestWhichAreFound(t *testing.T) {
 		{"google", "/f: no such file", gce, file},
 		{"google", "want the path of a file, not its content", `GOOGLE_APPLICATION_CREDENTIALS={"private_key":"hidden"}`},
 		{"google", "want a JSON file", file, "f:hidden"},
-		{"google", "private_key is no RSA key", file, `f:{"type":"service_account","private_key":"hidden"}`},
-		{"google", "a token's file or URL", file, `f:{"type":"external_account","credential_source":{"environment_id":"aws1","url":"u"}}`},
 		{"google", `type "other": want`, file, `f:{"type":"other"}`},
 
 		{"azure", "no credentials: set AZURE_STORAGE_KEY", ec2, gce, "sys_vendor:Microsoft Corporation"},
@@ -151,4 +157,63 @@ func FuzzFiles(f *testing.F) {
 			}
 		}
 	})
+}
+
+// unplugged is a network that dials nothing, and fails a test that uses it.
+type unplugged struct{ *testing.T }
+
+func (u unplugged) RoundTrip(r *http.Request) (*http.Response, error) {
+	u.Errorf("%s was asked", r.URL.Host)
+	return nil, errors.New("unplugged")
+}
+
+// What the libraries find wrong is final and shows no secret, and off EC2 they ask no metadata service.
+func TestFilesThatGiveNoCredentials(t *testing.T) {
+	for _, name := range []string{"AWS_ACCESS_KEY_ID", "AWS_EC2_METADATA_DISABLED"} {
+		t.Setenv(name, "")
+	}
+	const (
+		file     = "GOOGLE_APPLICATION_CREDENTIALS=~/f"
+		external = `f:{"type":"external_account","audience":"a","subject_token_type":"t","token_url":"http://127.0.0.1:1","credential_source":`
+	)
+	for _, c := range [][]string{
+		{"not on EC2", ".aws/config:[default]\nrole_arn=r\ncredential_source=Ec2InstanceMetadata\ndefaults_mode=auto"},
+		{"does not print credentials as JSON", ".aws/config:[default]\ncredential_process=echo hidden"},
+		{"type aws sso login --profile default", ".aws/config:[default]\nsso_start_url=http://127.0.0.1:1\nsso_region=r\nsso_account_id=1\nsso_role_name=r"},
+		{"private key should be", file, `f:{"type":"service_account","private_key":"hidden"}`},
+		{"not on EC2", file, external + `{"environment_id":"aws1","url":"` + linkLocal + `/role"}}`},
+	} {
+		h := host(t, c[1:]...)
+		h.Transport = unplugged{t}
+		s, err := AWS(h, "eu-west-1")
+		if c[1] == file {
+			s, err = Google(h)
+		}
+		if err == nil {
+			_, err = s.Get(t.Context())
+		}
+		if said := fmt.Sprint(err); !errors.Is(err, ErrDenied) || !strings.Contains(said, c[0]) || strings.Contains(said, "hidden") {
+			t.Errorf("%q: %v, want %s", c[1:], err, c[0])
+		}
+	}
+}
+
+func TestAProfileIsReadAgain(t *testing.T) {
+	const keys = "[default]\naws_access_key_id=a\naws_secret_access_key="
+	h := host(t, ".aws/credentials:"+keys+"old")
+	h.Transport = unplugged{t}
+	s, err := AWS(h, "eu-west-1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"old", "new"} {
+		got, err := s.Get(t.Context())
+		if got.Key != want || err != nil {
+			t.Fatalf("key %q, %v, want %s", got.Key, err, want)
+		}
+		if err := os.WriteFile(h.atHome(".aws/credentials"), []byte(keys+"new"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		s.Reject(got)
+	}
 }

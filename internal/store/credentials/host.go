@@ -33,6 +33,18 @@ func (h Host) Variable(names ...string) string {
 	return ""
 }
 
+// Flag reads a variable that is true or false. One that is not set is false.
+func (h Host) Flag(name string) (bool, error) {
+	switch value := h.Variable(name); strings.ToLower(value) {
+	case "true", "yes", "on", "1":
+		return true, nil
+	case "false", "no", "off", "0", "":
+		return false, nil
+	default:
+		return false, fmt.Errorf("%s=%s: want true or false", name, value)
+	}
+}
+
 // Endpoint is the URL in the first of names that has one, without a slash at its end; "" if none has.
 func (h Host) Endpoint(names ...string) (string, error) {
 	for _, name := range names {

@@ -22,25 +22,19 @@ const (
 
 // question is a request to a service that issues credentials.
 type question struct {
-	method string // "" for GET, or for POST where there is a body
 	url    string
 	header map[string]string
-	form   url.Values
-	json   string
-	proof  string // the secret in it, which an answer may repeat
+	form   url.Values // nil for a GET
+	proof  string     // the secret in it, which an answer may repeat
 }
 
-// ask returns the text of a success. It asks once, because the store's client tries again.
+// ask returns the text of a success.
 func (h Host) ask(ctx context.Context, q question) ([]byte, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, patience, fmt.Errorf("no answer within %v", patience))
-	defer cancel()
 	method, body, kind := http.MethodGet, "", ""
 	if q.form != nil {
 		method, body, kind = http.MethodPost, q.form.Encode(), "application/x-www-form-urlencoded"
-	} else if q.json != "" {
-		method, body, kind = http.MethodPost, q.json, "application/json"
 	}
-	r, err := http.NewRequestWithContext(ctx, cmp.Or(q.method, method), q.url, strings.NewReader(body))
+	r, err := http.NewRequestWithContext(ctx, method, q.url, strings.NewReader(body))
 	if err != nil {
 		return nil, denied{errors.New("its address is no URL")}
 	}
@@ -50,27 +44,41 @@ func (h Host) ask(ctx context.Context, q question) ([]byte, error) {
 	for name, value := range q.header {
 		r.Header.Set(name, value)
 	}
-	resp, err := h.Transport.RoundTrip(r) // follows no redirect, which would take the proof elsewhere
+	_, text, err := h.send(r, q.proof)
+	return text, err
+}
+
+// send returns a successful response and its body. It asks once, because its callers retry.
+// The secrets are left out of the error.
+func (h Host) send(r *http.Request, secrets ...string) (*http.Response, []byte, error) {
+	ctx, cancel := context.WithTimeoutCause(r.Context(), patience, fmt.Errorf("no answer within %v", patience))
+	defer cancel()
+	resp, err := h.Transport.RoundTrip(r.WithContext(ctx)) // follows no redirect, which would take the proof elsewhere
 	var text []byte
 	if err == nil {
 		defer resp.Body.Close() // only read from
 		text, err = io.ReadAll(io.LimitReader(resp.Body, mostBytes))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", r.URL.Host, cmp.Or(context.Cause(ctx), err))
+		return nil, nil, fmt.Errorf("%s: %w", r.URL.Host, cmp.Or(context.Cause(ctx), err))
 	}
-	if resp.StatusCode/100 == 2 {
-		return text, nil
+	status := resp.StatusCode
+	if status/100 == 2 {
+		return resp, text, nil
 	}
 	code, message := reason(text)
-	err = errors.New(Line([]string{r.URL.Host, resp.Status, code, message}, q.proof, q.form.Get("client_secret")))
-	switch status := resp.StatusCode; {
-	case status >= 500, status == http.StatusRequestTimeout, status == http.StatusTooManyRequests,
-		status == http.StatusGone, // Azure's metadata service, while it is updated
-		code == "Throttling", code == "IDPCommunicationError":
-		return nil, err
+	err = errors.New(Line([]string{r.URL.Host, resp.Status, code, message}, secrets...))
+	busy := status >= 500 || status == http.StatusRequestTimeout || status == http.StatusTooManyRequests
+	azure := r.URL.Query().Get("resource") == storageResource // a managed identity
+	switch {
+	case azure && (busy || status == http.StatusNotFound || status == http.StatusGone), // it is being assigned, or its service updated
+		code == "InvalidIdentityToken",             // STS does not know the cluster's new signing key yet
+		strings.HasPrefix(message, "AADSTS70021:"): // a federated credential has not reached all regions yet
+		return nil, nil, pending{err}
+	case busy, code == "Throttling", code == "ThrottlingException", code == "RequestLimitExceeded", code == "IDPCommunicationError":
+		return nil, nil, err
 	}
-	return nil, denied{err}
+	return nil, nil, denied{err}
 }
 
 // reason reads a refusal in the form of OAuth 2.0, of Google's APIs, or of AWS's.

@@ -15,6 +15,8 @@ const (
 	early = 5 * time.Minute
 	// rest is the least time between refreshes of credentials that still work.
 	rest = 10 * time.Second
+	// settling is how long a pending refusal is retried. Azure asks for at least 70 s.
+	settling = 75 * time.Second
 )
 
 // ErrDenied means that asking again won't help: the user has to mend something.
@@ -24,6 +26,9 @@ var ErrDenied = errors.New("denied")
 type denied struct{ error }
 
 func (d denied) Unwrap() []error { return []error{d.error, ErrDenied} }
+
+// pending is a refusal that issuers also give while a new identity propagates.
+type pending struct{ error }
 
 // Secret is what proves whose request it is. The zero value is nobody's.
 type Secret struct {
@@ -53,6 +58,15 @@ type Source struct {
 
 func fixed(name string, s Secret) *Source { return &Source{Name: name, secret: s} }
 
+// Anonymous returns a source without credentials, for public buckets, if a variable asks for it.
+// Otherwise it returns nil.
+func (h Host) Anonymous(variable string) (*Source, error) {
+	if on, err := h.Flag(variable); !on {
+		return nil, err
+	}
+	return fixed("an anonymous user ("+variable+" is set)", Secret{}), nil
+}
+
 func refreshed(name string, fetch func(context.Context) (Secret, error)) *Source {
 	return &Source{Name: name, fetch: fetch, turn: make(chan struct{}, 1)}
 }
@@ -66,6 +80,24 @@ func (s *Source) Get(ctx context.Context) (Secret, error) {
 		}
 		return s.secret, nil
 	}
+	start := time.Now()
+	for pause := time.Second; ; pause = min(2*pause, rest) {
+		secret, err := s.getOnce(ctx)
+		if !errors.As(err, new(pending)) {
+			return secret, err
+		}
+		if time.Since(start) >= settling {
+			return Secret{}, denied{fmt.Errorf("%v (tried for %v)", err, settling)}
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return Secret{}, context.Cause(ctx)
+		}
+	}
+}
+
+func (s *Source) getOnce(ctx context.Context) (Secret, error) {
 	secret, fresh, valid := s.current()
 	if fresh {
 		return secret, nil

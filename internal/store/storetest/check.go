@@ -34,6 +34,7 @@ var (
 	stranger  = answer{"s3": {403, "SignatureDoesNotMatch"}, "gs": {401, "Invalid Credentials"}, "az": {403, "AuthenticationFailed"}}
 	expired   = answer{"s3": {400, "ExpiredToken"}, "gs": {401, "Invalid Credentials"}, "az": {401, "InvalidAuthenticationInfo"}}
 	damaged   = answer{"s3": {400, "XAmzContentSHA256Mismatch"}, "gs": {400, "Provided CRC32C doesn't match"}, "az": {400, "Md5Mismatch"}}
+	unsummed  = answer{"s3": {400, "InvalidRequest"}} // as in a bucket with Object Lock
 	elsewhere = answer{"s3": {400, "AuthorizationHeaderMalformed"}}
 	noBucket  = answer{"s3": {404, "NoSuchBucket"}, "gs": {404, "The specified bucket does not exist."}, "az": {404, "ContainerNotFound"}}
 	noObject  = answer{"gs": {404, "No such object"}, "az": {404, "BlobNotFound"}}
@@ -92,13 +93,16 @@ func (s *Server) checkS3(r *http.Request, body []byte) answer {
 		mac = keyed(mac, part)
 	}
 	mac = keyed(mac, fmt.Sprintf("AWS4-HMAC-SHA256\n%s\n%s\n%x", r.Header.Get("X-Amz-Date"), scope, sha256.Sum256([]byte(text+"\n"+names+"\n"+claimed))))
+	sum := sha256.Sum256(body)
 	switch token := r.Header.Get("X-Amz-Security-Token"); {
 	case hex.EncodeToString(mac) != signature:
 		return stranger
 	case token != "" && !s.valid(token):
 		return expired
-	case fmt.Sprintf("%x", sha256.Sum256(body)) != claimed:
+	case fmt.Sprintf("%x", sum) != claimed:
 		return damaged
+	case r.Method == http.MethodPut && r.Header.Get("Content-Md5") != md5Of(body) && r.Header.Get("X-Amz-Checksum-Sha256") != encode(sum[:]):
+		return unsummed
 	}
 	return nil
 }

@@ -45,7 +45,7 @@ func newIssuer(dir string) *issuer {
 	})
 	i.Rotate()
 	const (
-		keys   = `{"AccessKeyId":"` + key + `","SecretAccessKey":"` + secret + `","Token":"$TOKEN","Expiration":"$TIME"}`
+		keys   = `{"Code":"Success","AccessKeyId":"` + key + `","SecretAccessKey":"` + secret + `","Token":"$TOKEN","Expiration":"$TIME"}`
 		bearer = `{"access_token":"$TOKEN","expires_in":3600}`
 		azure  = `{"access_token":"$TOKEN","expires_on":"$UNIX"}`
 		roles  = "GET /latest/meta-data/iam/security-credentials/"
@@ -54,18 +54,22 @@ func newIssuer(dir string) *issuer {
 		resource = "resource=https://storage.azure.com/"
 	)
 	i.route("GET /-/container", keys, has("Authorization:$PROOF"))
-	i.route("POST /-/sts/", sts, has("Action=AssumeRoleWithWebIdentity", "RoleArn=arn:trainer", "RoleSessionName=gorun", "WebIdentityToken=$PROOF"))
-	i.route("PUT /latest/api/token", session, has("X-Aws-Ec2-Metadata-Token-Ttl-Seconds:60"))
+	i.route("POST /-/sts", sts, has("Action=AssumeRoleWithWebIdentity", "RoleArn=arn:trainer", "RoleSessionName=gorun", "WebIdentityToken=$PROOF"))
+	i.route("POST /-/assume", strings.ReplaceAll(sts, "WithWebIdentity", ""), has("Action=AssumeRole", "RoleArn=arn:trainer"), func(r *http.Request, _ string) bool {
+		return strings.Contains(r.Header.Get("Authorization"), "Credential=user/")
+	})
+	i.route("PUT /latest/api/token", session, has("X-Aws-Ec2-Metadata-Token-Ttl-Seconds:300"))
 	i.route(roles+"{$}", "trainer\n", has("X-Aws-Ec2-Metadata-Token:"+session))
 	i.route(roles+"trainer", keys, has("X-Aws-Ec2-Metadata-Token:"+session))
 
 	i.route("GET /computeMetadata/v1/instance/service-accounts/default/token", bearer, has("Metadata-Flavor:Google"))
 	i.route("POST /-/account", bearer, has("grant_type=urn:ietf:params:oauth:grant-type:jwt-bearer"), i.signed)
 	i.route("POST /-/user", bearer, has("grant_type=refresh_token", "client_id=gcloud", "client_secret="+session, "refresh_token="+password))
+	i.route("POST /-/workforce", bearer, has("grant_type=refresh_token", "refresh_token="+password))
 	exchange := has("grant_type=urn:ietf:params:oauth:grant-type:token-exchange", "audience=pool", "subject_token_type=jwt", "subject_token=$PROOF")
 	i.route("POST /-/exchange", bearer, exchange)
 	i.route("GET /-/subject", `{"value":"$PROOF"}`, has("Metadata:true"))
-	i.route("POST /-/federate", `{"access_token":"`+session+`"}`, exchange)
+	i.route("POST /-/federate", `{"access_token":"`+session+`","expires_in":3600}`, exchange)
 	i.route("POST /-/impersonate", `{"accessToken":"$TOKEN","expireTime":"$TIME"}`, has("Authorization:Bearer "+session))
 
 	application := has("grant_type=client_credentials", "client_id=trainer", "scope=https://storage.azure.com/.default")
@@ -135,6 +139,8 @@ func (i *issuer) route(pattern, answer string, conditions ...condition) {
 			i.tokens[token] = until
 			i.issued++
 		}
+		w.Header().Set("Content-Type", "application/json")
+		w.Header().Set("X-Aws-Ec2-Metadata-Token-Ttl-Seconds", "300")
 		fmt.Fprint(w, strings.NewReplacer("$TOKEN", token, "$PROOF", i.proof, "$TIME", until.UTC().Format(time.RFC3339), "$UNIX", fmt.Sprint(until.Unix())).Replace(answer))
 	})
 }

@@ -40,11 +40,11 @@ func (s *Server) Lookup(name string) (string, bool) { return s.Login("").Lookup(
 func (s *Server) Logins() (lasting, hourly []string) {
 	switch s.scheme {
 	case "gs":
-		return nil, []string{"metadata", "account", "user", "workload", "impersonation"}
+		return nil, []string{"metadata", "account", "user", "workload", "impersonation", "impersonated", "workforce"}
 	case "az":
 		return []string{"key", "sas", "connection"}, []string{"federated", "secret", "metadata", "identity", "msi"}
 	}
-	return []string{"keys", "profile"}, []string{"container", "web", "metadata"}
+	return []string{"keys", "profile", "process"}, []string{"container", "web", "metadata", "role"}
 }
 
 // Login is the environment of a client that gets credentials in one of those ways; "" is the first.
@@ -66,6 +66,12 @@ func (s *Server) Login(way string) Environment {
 	case "s3 profile":
 		text := "[default]\naws_access_key_id=other\n\n[work]\r\naws_access_key_id = " + key + " # mine\r\naws_secret_access_key = " + secret + "\r\n[last]\naws_secret_access_key=other"
 		return s3.With("AWS_PROFILE", "work", "AWS_SHARED_CREDENTIALS_FILE", s.file("credentials", text))
+	case "s3 role":
+		config := "[profile work]\nrole_arn = arn:trainer\nsource_profile = user\n[profile user]\naws_access_key_id = user\naws_secret_access_key = " + password
+		return s3.With("AWS_PROFILE", "work", "AWS_CONFIG_FILE", s.file("role", config), "AWS_ENDPOINT_URL_STS", own+"/assume")
+	case "s3 process": // the profile also says where the store is
+		printed := s.file("printed", `{"Version":1,"AccessKeyId":"`+key+`","SecretAccessKey":"`+secret+`"}`)
+		return Nowhere().With("AWS_CONFIG_FILE", s.file("process", "[default]\nregion = "+region+"\nendpoint_url = "+s.URL+"\ncredential_process = cat "+printed))
 	case "s3 container":
 		return s3.With("AWS_CONTAINER_CREDENTIALS_FULL_URI", own+"/container", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", token)
 	case "s3 web":
@@ -85,6 +91,11 @@ func (s *Server) Login(way string) Environment {
 	case "gs impersonation":
 		return file(external+`"service_account_impersonation_url":%q,"credential_source":{"url":%q,"headers":{"Metadata":"true"},"format":{"type":"json","subject_token_field_name":"value"}}}`,
 			own+"/federate", own+"/impersonate", own+"/subject")
+	case "gs impersonated":
+		return file(`{"type":"impersonated_service_account","service_account_impersonation_url":%q,"source_credentials":`+external+`"credential_source":{"file":%q}}}`,
+			own+"/impersonate", own+"/federate", token)
+	case "gs workforce":
+		return file(`{"type":"external_account_authorized_user","token_url":%q,"client_id":"gcloud","client_secret":%q,"refresh_token":%q}`, own+"/workforce", session, password)
 	case "az ", "az key":
 		return az.With("AZURE_STORAGE_KEY", encode([]byte(accountKey)))
 	case "az sas":

@@ -55,17 +55,25 @@ func (m *memory) remove(key string) {
 	delete(m.objects, key)
 }
 
-// page shows most objects at most, from the key from on, and returns the key of the next.
-func (m *memory) page(prefix, from, most string, show func(key string, o object)) (next string) {
+// page shows most entries at most, from the key from on, and returns the key of the next. With a
+// delimiter, a folder is one entry, whose object has no generation.
+func (m *memory) page(prefix, delimiter, from, most string, show func(key string, o object)) (next string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	left, _ := strconv.Atoi(most)
+	last := ""
 	for _, key := range slices.Sorted(maps.Keys(m.objects)) {
-		if strings.HasPrefix(key, prefix) && key >= from {
+		rest, ok := strings.CutPrefix(key, prefix)
+		o := m.objects[key]
+		if folder, _, nested := strings.Cut(rest, "/"); nested && delimiter != "" {
+			key, o = prefix+folder+"/", object{}
+		}
+		if ok && key >= from && key != last {
 			if left--; left < 0 {
 				return key
 			}
-			show(key, m.objects[key])
+			show(key, o)
+			last = key
 		}
 	}
 	return ""
@@ -97,11 +105,15 @@ func (m *memory) gcs() http.Handler {
 		}
 	})
 	mux.HandleFunc("GET "+objects, func(w http.ResponseWriter, r *http.Request) {
-		var items []any
-		next := m.page(r.FormValue("prefix"), r.FormValue("pageToken"), r.FormValue("maxResults"), func(key string, o object) {
-			items = append(items, o.resource(key))
+		var items, folders []any
+		next := m.page(r.FormValue("prefix"), r.FormValue("delimiter"), r.FormValue("pageToken"), r.FormValue("maxResults"), func(key string, o object) {
+			if o.generation == "" {
+				folders = append(folders, key)
+			} else {
+				items = append(items, o.resource(key))
+			}
 		})
-		writeJSON(w, map[string]any{"kind": "storage#objects", "items": items, "nextPageToken": next})
+		writeJSON(w, map[string]any{"kind": "storage#objects", "items": items, "prefixes": folders, "nextPageToken": next})
 	})
 	mux.HandleFunc(objects+"/{key}", func(w http.ResponseWriter, r *http.Request) {
 		key := r.PathValue("key")
@@ -132,7 +144,11 @@ func (m *memory) azure() http.Handler {
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { noBucket.write(w, "az") })
 	mux.HandleFunc("GET "+container, func(w http.ResponseWriter, r *http.Request) {
 		var blobs strings.Builder
-		next := m.page(r.FormValue("prefix"), r.FormValue("marker"), r.FormValue("maxresults"), func(key string, o object) {
+		next := m.page(r.FormValue("prefix"), r.FormValue("delimiter"), r.FormValue("marker"), r.FormValue("maxresults"), func(key string, o object) {
+			if o.generation == "" {
+				fmt.Fprintf(&blobs, "<BlobPrefix><Name>%s</Name></BlobPrefix>", html.EscapeString(key))
+				return
+			}
 			fmt.Fprintf(&blobs, "<Blob><Name>%s</Name><Properties><Last-Modified>%s</Last-Modified><Content-Length>%d</Content-Length></Properties></Blob>",
 				html.EscapeString(key), o.modified.UTC().Format(http.TimeFormat), len(o.data))
 		})

@@ -1,0 +1,15 @@
+//go:build train
+
+package credentials
+
+import "errors"
+
+const notLinked = "this binary was built with the tag train, without the clouds' libraries; make build makes bin/gorun, which has them"
+
+func awsFromSDK(Host, string) (*Source, error) {
+	return nil, errors.New("AWS_ACCESS_KEY_ID is not set, and roles and profiles can't be used: " + notLinked)
+}
+
+func googleFile(_ Host, path string) (*Source, error) {
+	return nil, errors.New(path + " can't be used: " + notLinked)
+}

@@ -1,0 +1,79 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+)
+
+// A list is held in memory, at about 100 bytes per object. A page may be short, or empty.
+const mostObjects, mostPages = 30_000_000, 300_000
+
+// List gives all objects below the prefix, in the order of their names.
+func (b *Bucket) List(ctx context.Context) ([]Object, error) { return b.Glob(ctx, "") }
+
+// Glob is List for the objects whose names match a pattern of path.Match up to their first slash.
+// It lists no folder that doesn't match. The pattern "" matches everything.
+func (b *Bucket) Glob(ctx context.Context, pattern string) (all []Object, err error) {
+	if strings.Trim(pattern, "*") == "" {
+		all, err = b.appendList(ctx, nil, "", false)
+	} else {
+		all, err = b.matching(ctx, pattern)
+	}
+	if err != nil {
+		return nil, err
+	}
+	slices.SortFunc(all, func(a, b Object) int { return strings.Compare(a.Name, b.Name) })
+	return slices.CompactFunc(all, func(a, b Object) bool { return a.Name == b.Name }), nil
+}
+
+func (b *Bucket) matching(ctx context.Context, pattern string) (all []Object, err error) {
+	if _, err := path.Match(pattern, ""); err != nil {
+		return nil, fmt.Errorf("%s: %w", pattern, err)
+	}
+	literal := pattern[:strings.IndexAny(pattern+"*", `*?[\`)]
+	entries, err := b.appendList(ctx, nil, literal, true)
+	if err != nil {
+		return nil, err
+	}
+	for _, o := range entries {
+		first, _, _ := strings.Cut(o.Name, "/")
+		switch matches, _ := path.Match(pattern, first); { // the pattern was checked
+		case !matches:
+		case o.Name != first+"/":
+			all = append(all, o)
+		default:
+			if all, err = b.appendList(ctx, all, o.Name, false); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return all, nil
+}
+
+// appendList appends the entries whose names begin with a text.
+func (b *Bucket) appendList(ctx context.Context, all []Object, begin string, shallow bool) ([]Object, error) {
+	token, seen := "", map[string]bool{}
+	for len(all) < mostObjects && len(seen) < mostPages {
+		objects, next, err := b.dialect.page(ctx, b.prefix+begin, shallow, token)
+		if err != nil {
+			return nil, err
+		}
+		for _, o := range objects {
+			if name, ok := strings.CutPrefix(o.Name, b.prefix); ok && name != "" {
+				all = append(all, Object{name, o.Bytes, o.Modified})
+			}
+		}
+		if next == "" {
+			return all, nil
+		}
+		if seen[next] {
+			return nil, errors.New("the store gives the same page of a list again: a cache may be in the way")
+		}
+		token, seen[next] = next, true
+	}
+	return nil, fmt.Errorf("no end of the list after %d objects: name a prefix with fewer objects", len(all))
+}

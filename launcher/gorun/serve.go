@@ -110,7 +110,7 @@ func (c *command) serveCommand() *cobra.Command {
 	f.StringArrayVar(&o.split, "split", nil, "`MODEL=VERSION:WEIGHT,...`: share out requests that name no version; the newest gets them if not given")
 	f.StringVar(&o.splitFile, "split-file", "", "the same in `FILE`, a line a model; read again when it changes")
 	o.following.flags(f)
-	f.StringVar(&o.tokenFile, "token-file", "", "requests must bear the token in `FILE`")
+	f.StringVar(&o.tokenFile, "token-file", "", "requests must bear the token in `FILE`; read again when it changes")
 	f.StringVar(&o.issuer, "oidc-issuer", "", "requests may bear tokens of the OpenID Connect issuer at `URL`")
 	f.StringVar(&o.audience, "oidc-audience", "", "that are for `NAME`")
 	f.StringVar(&o.cert, "tls-cert", "", "answer over TLS with the certificate in `FILE`, PEM; read again when it changes")
@@ -282,6 +282,7 @@ func (c *command) serve(ctx context.Context, o serving, args []string, portGiven
 	defer stop()
 	again := make(chan struct{})
 	background.Go(func() { l.Watch(ctx, o.reload, again) })
+	background.Go(func() { o.watchSecrets(ctx, s, config.Token, l, again) })
 	o.keepFollowing(ctx, &background)
 	for _, address := range typed {
 		if store.IsAddress(address) {

@@ -9,10 +9,8 @@ import (
 	"log/slog"
 	"net/url"
 	"os"
-	"strings"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/text/bom"
 	"github.com/gorun-ml/gorun/launcher"
 	"github.com/gorun-ml/gorun/serving/server"
 	"github.com/gorun-ml/gorun/serving/trace"
@@ -29,17 +27,17 @@ func (o *serving) config(ctx context.Context) (config server.Config, err error) 
 			return config, launcher.Usage(fmt.Sprintf("serve: traces can't go to %q: want the URL of a collector, as http://localhost:4318", collector))
 		}
 		config.Traces = trace.New(collector, cmp.Or(os.Getenv("OTEL_SERVICE_NAME"), "gorun"), o.say)
+		headers := cmp.Or(os.Getenv("OTEL_EXPORTER_OTLP_TRACES_HEADERS"), os.Getenv("OTEL_EXPORTER_OTLP_HEADERS"))
+		if err := config.Traces.SetHeaders(headers); err != nil {
+			return config, launcher.Usage("serve: OTEL_EXPORTER_OTLP_HEADERS: " + err.Error())
+		}
 	}
 	if o.log {
 		config.Log = slog.New(slog.NewJSONHandler(os.Stdout, nil))
 	}
 	if o.tokenFile != "" {
-		token, err := os.ReadFile(o.tokenFile)
-		if err != nil {
+		if config.Token, err = readToken(o.tokenFile); err != nil {
 			return config, refused("serve: --token-file", err)
-		}
-		if config.Token = strings.TrimSpace(string(bom.Decode(token))); config.Token == "" {
-			return config, launcher.Usage("serve: --token-file: " + o.tokenFile + " is empty")
 		}
 	}
 	if o.issuer != "" || o.audience != "" {

@@ -17,6 +17,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/loader"
 	"github.com/gorun-ml/gorun/serving/promotion"
 	"github.com/gorun-ml/gorun/serving/registry"
+	"github.com/gorun-ml/gorun/serving/signature"
 )
 
 // Follower follows one tag. Its model is called like the last part of the repository's name.
@@ -42,6 +43,7 @@ type Follower struct {
 	// These belong to the caller of Start and Run.
 	stop    func()         // ends the last trial and waits for it; nil before the first
 	unfit   *releaseError  // not pulled again, because the same would be wrong with it
+	unfitTo signature.Keys // that were trusted then; with others it is pulled again
 	tried   canary.Release // the last candidate
 	told    bool           // the tag has stayed there since, so that its trial tells of a rollback
 	resumed bool           // the first answer after a restart is still to come
@@ -124,13 +126,13 @@ func (f *Follower) standing(ctx context.Context) (promotion.Standing, error) {
 		return promotion.Standing{Digest: digest}, nil
 	}
 	if promotion.CheckAlias(f.Tag.Reference()) != nil { // a version's tag
-		if len(f.Loader.Trusted) > 0 {
+		if len(f.Loader.Keys()) > 0 {
 			return promotion.Standing{}, fmt.Errorf("%v is no alias, so no signed record says what it stands for: name an alias, or HOST/NAME@DIGEST", f.Tag)
 		}
 		digest, err := f.Tag.Digest(ctx)
 		return promotion.Standing{Digest: digest}, err
 	}
-	return promotion.Current(ctx, f.Tag, f.Loader.Trusted, f.remembered().Seen)
+	return promotion.Current(ctx, f.Tag, f.Loader.Keys(), f.remembered().Seen)
 }
 
 // look asks for the tag once, and acts if it has moved.
@@ -157,7 +159,8 @@ func (f *Follower) look(ctx context.Context) error {
 	if i := slices.IndexFunc(m.RolledBack, func(r canary.Rollback) bool { return is(r.Release) }); i >= 0 {
 		return rolledBack(m.RolledBack[i])
 	}
-	if f.unfit != nil && f.unfit.release == wanted {
+	keys := f.Loader.Keys()
+	if f.unfit != nil && f.unfit.release == wanted && slices.Equal(f.unfitTo, keys) {
 		return f.unfit
 	}
 	r, err := f.obtain(ctx, wanted)
@@ -170,7 +173,7 @@ func (f *Follower) look(ctx context.Context) error {
 	if err != nil {
 		refusal := &releaseError{wanted, err}
 		if !isAway(err) && !errors.As(err, new(*fs.PathError)) && ctx.Err() == nil { // a disk may be mended
-			f.unfit = refusal
+			f.unfit, f.unfitTo = refusal, keys
 		}
 		return refusal
 	}

@@ -25,3 +25,21 @@ func TestPollsPullNothing(t *testing.T) {
 		w.move(w.push("Relu", "x"))
 	}
 }
+
+// A release that was refused for its signature is served once its key is trusted.
+func TestRotatedKeys(t *testing.T) {
+	w := newWorld(t, true)
+	w.promote(w.push("Identity", "x"), "")
+	s := w.serve(canary.Rules{})
+	s.expect(Loaded, "version 1")
+	old, oldKeys := w.key, w.trusted
+	w.sign()
+	tag := w.push("Relu", "x")
+	w.key, w.trusted = old, append(oldKeys, w.trusted...) // the record is trusted, and the bundle is not
+	w.promote(tag, "")
+	s.poll()
+	s.expect(Refused, "not trusted")
+	s.Loader.Trust(w.trusted)
+	s.poll()
+	s.expect(Promoted, "version 2")
+}

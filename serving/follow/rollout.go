@@ -110,7 +110,7 @@ func (f *Follower) wayBack(recorded bool) string {
 		return "The tag has not moved back: push the served version to it again"
 	}
 	text := fmt.Sprintf("The alias has not moved back, and the gate compares with it: gorun bundle promote %v %s --reason TEXT", f.Tag.At(f.served.Digest), f.Tag.Reference())
-	if len(f.Loader.Trusted) > 0 {
+	if len(f.Loader.Keys()) > 0 {
 		text += " --key NAME.key"
 	}
 	return text

@@ -70,7 +70,7 @@ func (f *Follower) recall() (memory, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return m, err
 	}
-	verified := len(f.Loader.Trusted) > 0
+	verified := len(f.Loader.Keys()) > 0
 	if verified && !m.Verified {
 		m = memory{RolledBack: m.RolledBack}
 	}
@@ -152,7 +152,7 @@ func (f *Follower) load(ctx context.Context, wanted canary.Release, dir string) 
 			return nil, err
 		}
 	}
-	if _, _, err := registry.Pull(ctx, f.Tag.At(wanted.Digest), dir, true, f.Loader.Trusted); err != nil {
+	if _, _, err := registry.Pull(ctx, f.Tag.At(wanted.Digest), dir, true, f.Loader.Keys()); err != nil {
 		return nil, err
 	}
 	return f.Loader.Load(dir, wanted.Version)

@@ -119,7 +119,7 @@ func (w *world) move(tag string) {
 // promote moves the alias through a wide gate, or back if there is a reason.
 func (w *world) promote(tag, reason string) {
 	w.Helper()
-	q := promotion.Request{Version: w.tag(tag), Alias: "champion", Who: "ada", Reason: reason, Key: w.key, Gate: promotion.Gate{Margin: -100}}
+	q := promotion.Request{Version: w.tag(tag), Alias: "champion", Who: "ada", Reason: reason, Key: w.key, Trusted: w.trusted, Gate: promotion.Gate{Margin: -100}}
 	if reason == "" {
 		rows := filepath.Join(w.TempDir(), "rows.csv")
 		w.check(os.WriteFile(rows, []byte("x,y\n1.5,1.5\n2.5,2.5\n"), 0o600))

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/gorun-ml/gorun/serving"
@@ -30,7 +31,7 @@ type Loader struct {
 	Workers int           // that compute batches of a version at once
 	Rows    int           // of a batch
 	Waiting int           // requests that wait for a version
-	// Trusted may have signed the bundles; if empty, they needn't be signed.
+	// Trusted may have signed the bundles; if empty, they needn't be signed. Trust replaces them.
 	Trusted signature.Keys
 	// Observe makes what is told of the batches of a version.
 	Observe func(model, version string) func(queue.Work)
@@ -38,7 +39,8 @@ type Loader struct {
 	Say func(line string)
 
 	bundles []*known
-	split   *split // nil for none
+	split   *split                         // nil for none
+	rotated atomic.Pointer[signature.Keys] // nil until Trust is called
 }
 
 // known is a bundle and what of it is loaded.
@@ -143,7 +145,7 @@ func stateOf(dir string) string {
 // load brings the repository to what the bundle has. A version that can't be served leaves the
 // others alone.
 func (l *Loader) load(k *known) error {
-	contents, damaged, err := signature.VerifyEach(k.dir, l.Trusted)
+	contents, damaged, err := signature.VerifyEach(k.dir, l.Keys())
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 // Load verifies a bundle and makes one version ready, the newest for 0. The caller puts it into the
 // repository, or closes its queue. Load may be called while Watch runs.
 func (l *Loader) Load(dir string, number int) (*repository.Version, error) {
-	contents, err := signature.Verify(dir, l.Trusted)
+	contents, err := signature.Verify(dir, l.Keys())
 	if err != nil {
 		return nil, err
 	}

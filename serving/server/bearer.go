@@ -28,19 +28,30 @@ func NewIssuer(ctx context.Context, url, audience string) (*Issuer, error) {
 	return &Issuer{provider.VerifierContext(ctx, &oidc.Config{ClientID: audience})}, nil
 }
 
+// SetToken replaces Config.Token while the server runs. It ignores an empty token, which would admit everyone.
+func (s *Server) SetToken(token string) {
+	if token != "" {
+		s.token.Store(&token)
+	}
+}
+
 var errBearer = errors.New("a bearer token is needed: Authorization: Bearer TOKEN")
 
 // bears is the caller that an authorization proves, or why it is not enough. Claims are read only if wanted.
 func (s *Server) bears(ctx context.Context, authorization string, claims bool) (c access.Caller, err error) {
-	if s.config.Token == "" && s.config.Issuer == nil {
+	shared := s.config.Token
+	if rotated := s.token.Load(); rotated != nil {
+		shared = *rotated
+	}
+	if shared == "" && s.config.Issuer == nil {
 		return c, nil
 	}
 	token, ok := strings.CutPrefix(authorization, "Bearer ")
 	if !ok {
 		return c, errBearer
 	}
-	if s.config.Token != "" {
-		given, want := sha256.Sum256([]byte(token)), sha256.Sum256([]byte(s.config.Token))
+	if shared != "" {
+		given, want := sha256.Sum256([]byte(token)), sha256.Sum256([]byte(shared))
 		if subtle.ConstantTimeCompare(given[:], want[:]) == 1 {
 			return access.Caller{Token: true}, nil
 		}

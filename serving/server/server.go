@@ -61,6 +61,7 @@ type Server struct {
 	metrics  *metrics
 	mux      *mux
 	draining atomic.Bool
+	token    atomic.Pointer[string] // replaces config.Token; nil until SetToken is called
 	after    func(time.Duration) <-chan time.Time
 	bodies   bodies
 	began    time.Time

@@ -7,7 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 )
@@ -17,6 +19,7 @@ type Exporter struct {
 	url, service string
 	say          func(line string)
 	spans        chan *Span
+	header       http.Header
 }
 
 const (
@@ -30,6 +33,24 @@ const (
 // be reached.
 func New(url, service string, say func(line string)) *Exporter {
 	return &Exporter{url: strings.TrimSuffix(url, "/") + "/v1/traces", service: service, say: say, spans: make(chan *Span, waiting)}
+}
+
+// SetHeaders adds headers to each request, written as in OTEL_EXPORTER_OTLP_HEADERS: NAME=VALUE,NAME=VALUE
+// with percent-encoded values. Call it before Run. The error quotes no value, since it may be a secret.
+func (e *Exporter) SetHeaders(list string) error {
+	e.header = http.Header{}
+	for pair := range strings.SplitSeq(list, ",") {
+		if strings.TrimSpace(pair) == "" {
+			continue
+		}
+		name, value, found := strings.Cut(pair, "=")
+		value, err := url.PathUnescape(strings.TrimSpace(value))
+		if name = strings.TrimSpace(name); !found || err != nil || name == "" || strings.ContainsAny(name, " :") || strings.ContainsAny(value, "\r\n") {
+			return errors.New("want NAME=VALUE,NAME=VALUE, with percent-encoded values")
+		}
+		e.header.Set(name, value)
+	}
+	return nil
 }
 
 // Run sends spans, many at once, until ctx ends, and then the last ones.
@@ -85,6 +106,7 @@ func (e *Exporter) send(ctx context.Context, spans []*Span) error {
 	if err != nil {
 		return err
 	}
+	maps.Copy(r.Header, e.header)
 	r.Header.Set("Content-Type", "application/json")
 	response, err := http.DefaultClient.Do(r)
 	if err != nil {

@@ -114,3 +114,22 @@ func FuzzTraceparent(f *testing.F) {
 		}
 	})
 }
+
+func TestHeadersReachACollector(t *testing.T) {
+	got := make(chan string, 1)
+	collector := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { got <- r.Header.Get("Authorization") }))
+	defer collector.Close()
+	e := New(collector.URL, "gorun", func(string) {})
+	if err := e.SetHeaders("Bearer hidden"); err == nil || strings.Contains(err.Error(), "hidden") {
+		t.Errorf("%v, want a refusal without the value", err)
+	}
+	if err := e.SetHeaders("team=a, authorization=Basic%20YQ+=="); err != nil {
+		t.Fatal(err)
+	}
+	if err := e.send(t.Context(), nil); err != nil {
+		t.Fatal(err)
+	}
+	if header := <-got; header != "Basic YQ+==" {
+		t.Errorf("Authorization: %q", header)
+	}
+}

@@ -146,7 +146,7 @@ func unknownFlag(cmd *cobra.Command, err *pflag.NotExistError) string {
 
 // wanted says what a flag takes: its own words, unless it is one of the library's.
 func wanted(err *pflag.InvalidValueError) string {
-	if number := (*strconv.NumError)(nil); !errors.As(err, &number) {
+	if number := (*strconv.NumError)(nil); !errors.As(err, &number) && !strings.HasPrefix(err.Unwrap().Error(), "must be ") { // pflag's wording
 		return err.Unwrap().Error()
 	}
 	switch err.GetFlag().Value.Type() {

@@ -27,6 +27,11 @@ import (
 type Options struct {
 	Program string   // a .go file, a package or an executable
 	Args    []string // for the program, untouched
+	Module  bool     // Program is a Python module
+
+	MasterPort int    // 0 for a free one
+	Role       string // ROLE_NAME; "" for torchrun's default
+	RunID      string // TORCHELASTIC_RUN_ID; "" for the job's ID
 
 	NP             int // ranks; 0 for one a core
 	Oversubscribe  bool
@@ -87,6 +92,7 @@ type Options struct {
 	Runtime        string   // folder that gorun ps looks into
 	State          string   // folder that gorun explain looks into; "" for none
 	Stdout, Stderr *os.File `json:"-"`
+	Stdin          *os.File `json:"-"` // for rank 0, if it runs on this host; nil for none
 
 	// AddVersion copies a version of the bundle from into the bundle dir, and returns its number there. It is
 	// used for a bundle that ranks saved on another host. If it is nil, that bundle is kept in a folder of its own.
@@ -176,6 +182,8 @@ func (o *Options) check() error {
 		return refuse("no program given: gorun [flags] PROGRAM [ARGS...], for example gorun -np 4 train.go; gorun --help says more")
 	case o.NP < 1 && len(o.Hosts) == 0:
 		return refuse("-np %d: want at least 1 rank", o.NP)
+	case o.MasterPort < 0 || o.MasterPort > 65535:
+		return refuse("--master-port %d: want a port up to 65535, or 0 for a free one", o.MasterPort)
 	case o.Spares < 0:
 		return refuse("--spares %d: want 0 or more", o.Spares)
 	case o.Spares > 0 && o.Gang:

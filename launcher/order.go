@@ -31,7 +31,7 @@ func (l *launch) order(a job.Start) (process.Spec, error) {
 	if ip := net.ParseIP(env.MasterAddr); ip != nil && ip.IsUnspecified() {
 		env.MasterAddr = DefaultBind // an address that can be connected to
 	}
-	own := append(env.Environ(), l.network()...)
+	own := slices.Concat(env.Environ(), l.network(), l.torchrunVariables(a, port))
 	own = append(own, "GORUN_PROFILE="+strconv.FormatBool(l.Profile), "GORUN_DEVICE="+cmp.Or(l.Device, control.DeviceDefault), "GORUN_SCALE_BATCH="+strconv.FormatBool(l.ScaleBatch))
 	o := process.Spec{Member: a.Member, Host: a.Place.Host, Rank: a.Slot}
 	if o.Host != l.host {
@@ -39,8 +39,25 @@ func (l *launch) order(a job.Start) (process.Spec, error) {
 		return o, nil
 	}
 	o.Path, o.Args = l.bin.path, l.Args
+	if a.Slot == 0 {
+		o.Stdin = l.Stdin
+	}
 	o.Env, o.Held = merge(merge(l.Environ, l.forwarded()), own), l.bin.held.Instead(l.bin.path)
 	return o, nil
+}
+
+// torchrunVariables returns the variables that torchrun sets beside those of control.Env. Libraries such as
+// Lightning trust RANK only if they see them.
+func (l *launch) torchrunVariables(a job.Start, port int) []string {
+	n, run := strconv.Itoa, cmp.Or(l.RunID, l.job)
+	return []string{
+		"GROUP_RANK=" + n(a.Place.HostRank), "GROUP_WORLD_SIZE=" + n(max(a.Place.HostsInUse, 1)),
+		"ROLE_NAME=" + cmp.Or(l.Role, "default"), "ROLE_RANK=" + n(a.Slot), "ROLE_WORLD_SIZE=" + n(a.Place.WorldSize),
+		"TORCHELASTIC_RUN_ID=" + run, "TORCHELASTIC_RESTART_COUNT=" + n(a.Restarts), "TORCHELASTIC_MAX_RESTARTS=" + n(a.MaxRestarts),
+		"TORCHELASTIC_USE_AGENT_STORE=False", "TORCHELASTIC_ERROR_FILE=",
+		// By these copies the Python package notices that a script or a nested launcher has changed the originals.
+		"GORUN_TORCH_RUN_ID=" + run, "GORUN_TORCH_PORT=" + n(port),
+	}
 }
 
 // fallbackFolder returns where ranks put a checkpoint that its own folder does not take, or "".
@@ -84,6 +101,9 @@ func (l *launch) network() []string {
 // masterPort is a free port for a gang's own rendezvous on a host, another one each time it
 // starts: the former may still be held by what is closing.
 func (l *launch) masterPort(host string, attempt int) (int, error) {
+	if l.MasterPort != 0 {
+		return l.MasterPort, nil
+	}
 	if h, other := l.sites.hello[host]; other && len(h.Ports) > 0 {
 		return h.Ports[attempt%len(h.Ports)], nil
 	}

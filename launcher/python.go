@@ -15,10 +15,13 @@ import (
 // python is the interpreter's name in environments and in PATH.
 const python = "python3"
 
-// interpret rewrites "train.py ARGS" to "python3 train.py ARGS", and returns that Python's path.
+// interpret rewrites "train.py ARGS" to "python3 train.py ARGS", or a module to "python3 -m", and returns that Python's path.
 // It returns "" for other programs, and for executable scripts that name their own interpreter.
 func (o *Options) interpret() (string, error) {
 	script := o.Program
+	if o.Module {
+		return o.byPython("-m", script)
+	}
 	if filepath.Ext(script) != ".py" {
 		return "", nil
 	}
@@ -41,13 +44,26 @@ func (o *Options) interpret() (string, error) {
 		o.Program = local
 		return "", nil
 	}
+	return o.byPython(script)
+}
+
+// byPython makes Python the program, with args before the program's own. It returns that Python's path.
+func (o *Options) byPython(args ...string) (string, error) {
+	name, program := o.Program, python
 	self, _ := os.Executable() // without it, no environment is gorun's own
 	path, err := findPython(self, o.Environ)
+	if chosen, _ := lookIn(o.Environ)("PYTHON_EXEC"); chosen != "" { // as for torchrun
+		if path, err = exec.LookPath(chosen); err != nil {
+			return "", refuse("PYTHON_EXEC=%s: no such program: name a Python, or unset it", chosen)
+		}
+		program = filepath.Base(path)
+		path, err = filepath.Abs(path)
+	}
 	if err != nil {
-		return "", refuse("%s: %v", script, err)
+		return "", refuse("%s: %v", name, err)
 	}
 	// The bare name lets a host that lacks this Python use its own.
-	o.Program, o.Args = python, append([]string{script}, o.Args...)
+	o.Program, o.Args, o.Module = program, append(args, o.Args...), false
 	return path, nil
 }
 

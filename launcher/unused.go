@@ -35,6 +35,7 @@ func (o *Options) unused(stepped bool) string {
 		{o.Guards.StopAfter > 0, "--stop-after", "count"},
 		{o.Guards.MaxSteps > 0 && !stepped, "--max-steps", "count"},
 		{o.Metrics != "" && !stepped, "--metrics", "measure"},
+		{o.Spares > 0, "--spares", "replace"},
 		{o.Encrypt, "--encrypt", "encrypt"},
 	} {
 		if f.given {

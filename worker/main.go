@@ -235,7 +235,7 @@ func switched(lookup func(string) (string, bool), name string) (bool, error) {
 
 // fromLauncher joins a job that gorun started. Ranks of one host share its processors.
 func fromLauncher(ctx context.Context, env control.Env) (*process, error) {
-	secret, err := control.InheritedSecret(env.SecretFD)
+	secret, err := control.InheritedSecret(env.SecretFD, env.SecretPipe)
 	if err != nil {
 		return nil, err
 	}

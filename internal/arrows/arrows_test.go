@@ -143,7 +143,7 @@ var layout = rules{
 	"launcher/cgroup":            {"internal/cgroup"},
 	"internal/cgroup":            {},
 	"internal/ram":               {"internal/cgroup"},
-	"launcher/process":           {"internal/cgroup", "launcher/job", "launcher/words"},
+	"launcher/process":           {"internal/cgroup", "internal/control", "launcher/job", "launcher/words"},
 	"launcher/journal":           {"internal/control", "internal/disk", "internal/logs", "launcher/job", "launcher/words"},
 	"launcher/view":              {"launcher/internal/display", "internal/control", "internal/plot", "launcher/job", "launcher/journal", "launcher/words"},
 	"launcher/view/page":         {"internal/control", "internal/gate", "launcher/job", "launcher/journal", "launcher/view"},

@@ -57,6 +57,7 @@ type AgentNews struct {
 	NotStarted *AgentNotStarted `json:"not_started,omitempty"`
 	Exited     *AgentExited     `json:"exited,omitempty"`
 	Drained    *AgentDrained    `json:"drained,omitempty"`
+	Frozen     *AgentFrozen     `json:"frozen,omitempty"`
 	Output     *AgentOutput     `json:"output,omitempty"`
 	Folder     *AgentFolder     `json:"folder,omitempty"`
 	File       *FilePiece       `json:"file,omitempty"`
@@ -118,6 +119,14 @@ type AgentExited struct {
 	// cgroup may take; 0 for no limit.
 	Starved bool  `json:"starved,omitempty"`
 	Limit   int64 `json:"limit,omitempty"`
+	// LostPeer is set if its last exception was about another rank.
+	LostPeer bool `json:"lost_peer,omitempty"`
+}
+
+// AgentFrozen names a process of a candidate that is stopped. PID is 0 when all of them run again.
+type AgentFrozen struct {
+	Member string `json:"member"`
+	PID    int    `json:"pid"`
 }
 
 // AgentDrained is the last word on a candidate, with the end of its standard error.
@@ -125,6 +134,7 @@ type AgentDrained struct {
 	Member string   `json:"member"`
 	Lines  []string `json:"lines,omitempty"`
 	Panic  string   `json:"panic,omitempty"`
+	Raised string   `json:"raised,omitempty"`
 }
 
 // AgentOutput is lines of a rank: as it wrote them, and as they are shown.

@@ -24,6 +24,7 @@ type Env struct {
 	Slot       int
 	Bind       string // address that the data plane listens on
 	SecretFD   int
+	SecretPipe string        // see SecretPipeVariable; the agent that makes the pipe sets it
 	Stall      time.Duration // without a sign of life, until a rank is taken for hung; 0: never
 	Patience   time.Duration // for which the job may wait for others to start, or for hosts to come
 	Grace      time.Duration // in which ranks have to end that are asked to
@@ -109,6 +110,7 @@ func ParseEnv(lookup func(string) (string, bool)) (e Env, ok bool, err error) {
 		e.Histograms = number("GORUN_HISTOGRAMS")
 	}
 	e.Slot, e.SecretFD = number("GORUN_SLOT"), number("GORUN_SECRET_FD")
+	e.SecretPipe = text(SecretPipeVariable)
 	e.Stall, e.Patience, e.Grace = duration("GORUN_STALL"), duration("GORUN_PATIENCE"), duration("GORUN_GRACE")
 	e.Checkpoint = Checkpointing{
 		Dir: text("GORUN_CHECKPOINT_DIR"), Every: number("GORUN_CHECKPOINT_EVERY"), Interval: duration("GORUN_CHECKPOINT_INTERVAL"),

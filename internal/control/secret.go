@@ -6,8 +6,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
@@ -109,34 +107,4 @@ func derive(secret [SecretBytes]byte, purpose string) []byte {
 		panic("control: HKDF of 32 bytes: " + err.Error())
 	}
 	return key
-}
-
-// ReadSecret reads the job's secret from an inherited descriptor and closes it, so that it
-// can be read once and by this process only.
-func ReadSecret(fd int) (secret [SecretBytes]byte, err error) {
-	const remedy = "the launcher hands it over; start the program with gorun"
-	if fd < 3 {
-		return secret, fmt.Errorf("control: GORUN_SECRET_FD=%d is not an inherited descriptor: %s", fd, remedy)
-	}
-	f := os.NewFile(uintptr(fd), "secret")
-	if f == nil {
-		return secret, fmt.Errorf("control: GORUN_SECRET_FD=%d is not a descriptor: %s", fd, remedy)
-	}
-	defer func() { _ = f.Close() }() // it was only read from
-	all, err := io.ReadAll(io.LimitReader(f, SecretBytes+1))
-	if err != nil {
-		return secret, fmt.Errorf("control: secret on descriptor %d: %w: %s", fd, err, remedy)
-	}
-	if len(all) != SecretBytes {
-		return secret, fmt.Errorf("control: secret on descriptor %d has %s bytes, want %d: %s", fd, count(len(all)), SecretBytes, remedy)
-	}
-	copy(secret[:], all)
-	return secret, nil
-}
-
-func count(n int) string {
-	if n > SecretBytes {
-		return fmt.Sprintf("over %d", SecretBytes)
-	}
-	return fmt.Sprint(n)
 }

@@ -31,6 +31,11 @@ func (c *command) onPlatform(cmd *cobra.Command) error {
 	if err != nil {
 		return launcher.Usage(err.Error())
 	}
+	if c.perNode != "" && nodes.Count > 1 {
+		if nodes.Slots, err = ranksPerNode(c.perNode); err != nil {
+			return err
+		}
+	}
 	file := platform.HostFile(os.Environ())
 	if started := nodes.Count > 1 || file != "" || cmd.HasParent(); started && o.Checkpoint.Dir != "" && !cmd.Flags().Changed("resume") {
 		o.Checkpoint.Resume = true // a platform starts the same command again

@@ -24,6 +24,7 @@ import (
 type command struct {
 	options launcher.Options
 	ranks   string // -np as typed
+	perNode string // --nproc-per-node as typed
 	where   where
 	signals <-chan os.Signal
 	listen  func(more ...os.Signal) // begins to take signals instead of dying from them
@@ -123,6 +124,7 @@ func (c *command) root() *cobra.Command {
 		checkpointsCommand())
 	root.AddCommand(c.sweepCommand(f), c.planCommand(), c.nodeCommand(f))
 	root.AddCommand(c.servingCommands(f)...)
+	c.torchrunFlags(f) // after the commands, which share the other flags
 	root.SetHelpCommand(helpCommand())
 	root.InitDefaultCompletionCmd()
 	if completion, _, err := root.Find([]string{"completion"}); err == nil {
@@ -165,6 +167,9 @@ func (c *command) run(cmd *cobra.Command, args []string) (err error) {
 	if o.Hosts, err = narrowed(o.Hosts, c.where.only); err != nil {
 		return err
 	}
+	if err := c.placePerNode(cmd); err != nil {
+		return err
+	}
 	if o.NP, err = c.np(cmd); err != nil {
 		return err
 	}
@@ -185,6 +190,7 @@ func (c *command) run(cmd *cobra.Command, args []string) (err error) {
 	if found.ranks && !o.Quiet {
 		found.say(log)
 	}
+	o.Stdin = os.Stdin
 	err = c.launch()
 	if found.flag != "" && slices.Contains(statusesOfFlags, c.status) {
 		found.say(log)
@@ -195,7 +201,7 @@ func (c *command) run(cmd *cobra.Command, args []string) (err error) {
 // np is how many ranks were asked for.
 func (c *command) np(cmd *cobra.Command) (int, error) {
 	if c.options.NP > 0 {
-		return c.options.NP, nil // a platform's nodes have settled it
+		return c.options.NP, nil // a platform's nodes or --nproc-per-node have settled it
 	}
 	if len(c.options.Hosts) > 0 && !cmd.Flags().Changed("np") {
 		return 0, nil // all that they take

@@ -59,7 +59,7 @@ func (j *joinerProgram) run() error {
 		return fmt.Errorf("not under gorun: %w", err)
 	}
 	j.env = env
-	secret, err := control.ReadSecret(env.SecretFD)
+	secret, err := control.ReadSecret(env.SecretFD, env.SecretPipe)
 	if err != nil {
 		return err
 	}

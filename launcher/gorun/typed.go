@@ -33,6 +33,8 @@ func normalise(cmd *cobra.Command, args []string) []string {
 		case !strings.HasPrefix(a, "-") && cmd.HasParent() && cmd.Annotations[takesProgram] == "": // a command's flags may come after its arguments
 			known, args = append(known, a), args[1:]
 			continue
+		case !strings.HasPrefix(a, "-") && !cmd.HasParent() && (slices.Contains(known, "-m") || slices.Contains(known, "--module")):
+			return slices.Concat(known, []string{"--"}, args) // a module may have the name of a command
 		case !strings.HasPrefix(a, "-"):
 			return append(known, args...)
 		case strings.HasPrefix(name, "-np") && isNumber(name[3:]):

@@ -46,6 +46,7 @@ type candidate struct {
 	slow       bool      // it works much longer than others, which has been told
 	evicted    bool      // another is to take its place for that
 	settles    time.Time // until when it isn't to be
+	frozen     frozen    // in a gang
 	remedy     string    // what is done about its death, told once its last words are known
 }
 

@@ -102,6 +102,9 @@ func causeOf(c *candidate, steps int) (Cause, int) {
 		return cause, control.StatusDisagree
 	default:
 		cause.Kind, cause.Detail = control.KindExit, fmt.Sprintf("exited with status %d", c.end.Status)+raised(c.tail.Lines)
+		if c.end.Status == 1 && c.tail.Raised != "" && raised(c.tail.Lines) == "" { // other lines have followed it
+			cause.Detail += ": " + words.Line(c.tail.Raised)
+		}
 	}
 	return cause, c.end.Status
 }

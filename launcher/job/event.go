@@ -33,6 +33,11 @@ type (
 		Member string
 		Tail   Tail
 	}
+	// Frozen: a process of a candidate was stopped by a signal. PID is 0 when all of them run again.
+	Frozen struct {
+		Member string
+		PID    int
+	}
 	Registered struct{ Member rendezvous.Member }
 	Reported   struct{ Report control.Report }
 	Failed     struct{ Failure control.Failure }
@@ -117,6 +122,7 @@ func (Started) isEvent()     {}
 func (NotStarted) isEvent()  {}
 func (Exited) isEvent()      {}
 func (Drained) isEvent()     {}
+func (Frozen) isEvent()      {}
 func (Registered) isEvent()  {}
 func (Reported) isEvent()    {}
 func (Failed) isEvent()      {}
@@ -161,6 +167,8 @@ type (
 		Slot    int
 		Attempt int
 		Place   Place
+		// Restarts is how many the job has made, and MaxRestarts how many it may make.
+		Restarts, MaxRestarts int
 	}
 	// Signal sends a signal to a candidate's process group.
 	Signal struct {
@@ -222,10 +230,13 @@ type Ending struct {
 
 	Starved bool  // it was killed for memory
 	Limit   int64 // then, the limit that holds in bytes; 0 for none
+
+	LostPeer bool // see Tail.LostPeer
 }
 
 // Tail is the end of what a candidate wrote to its standard error.
 type Tail struct {
-	Lines []string
-	Panic string // the line that says why a Go program panicked, if it did
+	Lines  []string
+	Panic  string // the line that says why a Go program panicked, if it did
+	Raised string // the last exception of a Python program, if it is recent
 }

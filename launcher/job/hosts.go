@@ -27,6 +27,9 @@ func (j *Job) placeOf(i int) Place {
 		site := j.slots[k].site
 		if !met[site] {
 			met[site] = true
+			if k < j.NP || k <= i {
+				p.HostsInUse = len(met)
+			}
 			if site == j.slots[i].site {
 				p.HostRank = len(met) - 1
 			}
@@ -40,7 +43,6 @@ func (j *Job) placeOf(i int) Place {
 			}
 		}
 	}
-	p.HostsInUse = len(met)
 	return p
 }
 

@@ -121,6 +121,7 @@ type Job struct {
 	suspect    *Cause // lost its peers, and nobody else is to blame yet
 	suspectS   int
 	blameAt    time.Time
+	follower   follower
 	stopped    syscall.Signal
 	asked      time.Time // when gorun itself last got a signal that counted; zero if it has not
 	warned     bool      // the user was told that another Ctrl-C loses the checkpoint
@@ -142,8 +143,8 @@ func New(r Rules, now time.Time) *Job {
 	for _, site := range r.Placed {
 		j.slots = append(j.slots, slot{site: site})
 	}
-	for range r.Spares {
-		j.slots = append(j.slots, slot{site: j.refuge()})
+	if !j.gangish() {
+		j.addSpares()
 	}
 	return j
 }
@@ -208,6 +209,8 @@ func (j *Job) Handle(e Event, now time.Time) []Act {
 		if c := j.members[e.Member]; c != nil {
 			j.drained(c, e.Tail)
 		}
+	case Frozen:
+		j.freeze(e, now)
 	case Stalled:
 		j.stall(e, now)
 	case Holds:
@@ -258,6 +261,7 @@ func (j *Job) Deadline() time.Time {
 	earlier(j.killAt)
 	earlier(j.giveUpAt)
 	earlier(j.blameAt)
+	earlier(j.follower.until)
 	earlier(j.lateExitAt())
 	j.pauseDeadlines(earlier)
 	if j.phase == training {
@@ -276,6 +280,7 @@ func (j *Job) Deadline() time.Time {
 			earlier(j.mustRegister(c))
 			earlier(j.ripens(c))
 			earlier(c.killAt)
+			earlier(j.frozenAt(c))
 		}
 	}
 	return first
@@ -336,6 +341,8 @@ func (j *Job) clock(now time.Time) {
 			j.start(i, now)
 		}
 	}
+	j.judgeFrozen(due, now)
+	j.awaitFirstCause(due, now)
 	j.killDue(due)
 	var late []*candidate
 	for _, c := range j.candidates() {
@@ -368,6 +375,7 @@ func (j *Job) settle(now time.Time) {
 	if !gone && !gaveUp {
 		return
 	}
+	j.nameFirstCause()
 	switch j.phase {
 	case restarting:
 		j.phase = training

@@ -16,9 +16,11 @@ func EventOf(n control.AgentNews) Event {
 	case n.NotStarted != nil:
 		return NotStarted{n.NotStarted.Member, errors.New(n.NotStarted.Error)}
 	case n.Exited != nil:
-		return Exited{n.Exited.Member, Ending{Status: n.Exited.Status, Signal: syscall.Signal(n.Exited.Signal), Starved: n.Exited.Starved, Limit: n.Exited.Limit}}
+		return Exited{n.Exited.Member, Ending{Status: n.Exited.Status, Signal: syscall.Signal(n.Exited.Signal), Starved: n.Exited.Starved, Limit: n.Exited.Limit, LostPeer: n.Exited.LostPeer}}
+	case n.Frozen != nil:
+		return Frozen(*n.Frozen)
 	case n.Drained != nil:
-		return Drained{n.Drained.Member, Tail{Lines: n.Drained.Lines, Panic: n.Drained.Panic}}
+		return Drained{n.Drained.Member, Tail{Lines: n.Drained.Lines, Panic: n.Drained.Panic, Raised: n.Drained.Raised}}
 	case n.Hello != nil && n.Hello.Slots > 0:
 		return HostUp{n.Hello.Host, n.Host, n.Hello.Slots, *n.Hello}
 	case n.Leaves:
@@ -37,9 +39,11 @@ func NewsOf(e Event) *control.AgentNews {
 	case NotStarted:
 		return &control.AgentNews{NotStarted: &control.AgentNotStarted{Member: e.Member, Error: e.Err.Error()}}
 	case Exited:
-		return &control.AgentNews{Exited: &control.AgentExited{Member: e.Member, Status: e.End.Status, Signal: int(e.End.Signal), Starved: e.End.Starved, Limit: e.End.Limit}}
+		return &control.AgentNews{Exited: &control.AgentExited{Member: e.Member, Status: e.End.Status, Signal: int(e.End.Signal), Starved: e.End.Starved, Limit: e.End.Limit, LostPeer: e.End.LostPeer}}
+	case Frozen:
+		return &control.AgentNews{Frozen: &control.AgentFrozen{Member: e.Member, PID: e.PID}}
 	case Drained:
-		return &control.AgentNews{Drained: &control.AgentDrained{Member: e.Member, Lines: e.Tail.Lines, Panic: e.Tail.Panic}}
+		return &control.AgentNews{Drained: &control.AgentDrained{Member: e.Member, Lines: e.Tail.Lines, Panic: e.Tail.Panic, Raised: e.Tail.Raised}}
 	case DrainAsked:
 		return &control.AgentNews{Leaves: true, Notice: e.By}
 	case StopAsked:

@@ -76,7 +76,7 @@ func (j *Job) start(i int, now time.Time) {
 	}
 	s.current = c
 	j.members[c.member] = c
-	j.do(Start{Member: c.member, Slot: i, Attempt: j.attempt, Place: j.placeOf(i)})
+	j.do(Start{Member: c.member, Slot: i, Attempt: j.attempt, Place: j.placeOf(i), Restarts: c.restarts, MaxRestarts: j.maxRestarts()})
 	if c.rank != i {
 		j.do(Label{c.member, c.rank})
 	}
@@ -85,6 +85,14 @@ func (j *Job) start(i int, now time.Time) {
 func (j *Job) startAll(now time.Time) {
 	for i := range j.slots {
 		j.start(i, now)
+	}
+}
+
+// addSpares adds the slots of spares. It is called once the program is known to join: in a gang, a spare
+// would run the whole program as one rank too many.
+func (j *Job) addSpares() {
+	for range j.Spares {
+		j.slots = append(j.slots, slot{site: j.refuge()})
 	}
 }
 
@@ -122,6 +130,12 @@ func (j *Job) register(m rendezvous.Member, now time.Time) {
 		if other.exited && other.end.Status == 0 {
 			j.blame(other, now)
 			return
+		}
+	}
+	if first := len(j.slots); j.hasJoined() && j.gangish() {
+		j.addSpares()
+		for i := first; i < len(j.slots); i++ {
+			j.start(i, now)
 		}
 	}
 }
@@ -315,12 +329,8 @@ func (j *Job) exited(c *candidate, end Ending, now time.Time) {
 			j.replace(c, now)
 		}
 	case end.Status == 0 && c.failure == nil && j.gangish():
-	case j.gangish() && j.GangRestarts && j.restarts < j.Restarts:
-		j.restart(now)
-		c.remedy = fmt.Sprintf("starting all ranks anew (restart %d of %d)", j.restarts, j.Restarts)
-		j.phase = restarting
-		j.killAt = now.Add(j.Grace)
-		j.signalAll(syscall.SIGTERM)
+	case j.gangish():
+		j.gangExit(c, now)
 	default:
 		j.blame(c, now)
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/cgroup"
+	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
@@ -26,6 +27,7 @@ type Spec struct {
 	Env    []string // on another host, beside what its agent and the task have
 	Dir    string   // to run in; "" for the agent's own
 	Task   string   // for another host, digest of the control.Task, which has the rest
+	Stdin  *os.File // nil for empty input
 }
 
 // Emitter takes whole lines of a rank: as it wrote them, and with its number in front. It
@@ -67,6 +69,8 @@ type process struct {
 	label atomic.Int32
 	mu    sync.Mutex
 	gone  bool // reaped: its number may be another process's
+
+	interactive bool // it reads from a terminal
 
 	starved int64       // of its memory group, how many had been killed before it
 	killed  atomic.Bool // by the agent
@@ -114,16 +118,26 @@ func (a *Agent) Start(o Spec) (pid int, err error) {
 	}
 	var reading sync.WaitGroup
 	for i, s := range streams {
+		s.prompts = p.interactive
 		reading.Go(func() { s.copy(pipes[i]) })
 	}
+	read := make(chan struct{})
 	a.running.Go(func() {
+		reading.Wait()
+		close(read)
+	})
+	a.running.Go(func() {
+		stopWatching := a.watchFrozen(o.Member, p.cmd.Process.Pid)
 		p.reap()
-		a.tell(job.Exited{Member: o.Member, End: a.ending(p)})
+		stopWatching()
+		end := a.ending(p)
+		end.LostPeer = lostPeer(end, w, read)
+		a.tell(job.Exited{Member: o.Member, End: end})
 		p.awaitGroup()
 		for _, r := range pipes {
 			_ = r.SetReadDeadline(time.Now().Add(drainAfterExit)) // pipes support deadlines
 		}
-		reading.Wait()
+		<-read
 		for _, r := range pipes {
 			_ = r.Close() // only read from
 		}
@@ -158,11 +172,11 @@ func (a *Agent) fork(o Spec) (*process, []*os.File, error) {
 	if o.Held != "" {
 		cmd.Path = o.Held // it is called as before
 	}
-	cmd.Env, cmd.Dir = withDefaults(o.Env), o.Dir
+	cmd.Env, cmd.Dir = append(withDefaults(o.Env), control.SecretPipeVariable+"="+control.PipeID(int(theirs[2].Fd()))), o.Dir
 	cmd.Stdout, cmd.Stderr = theirs[0], theirs[1]
 	cmd.ExtraFiles = []*os.File{theirs[2]}
 	cmd.SysProcAttr = GroupOfItsOwn()
-	p := &process{cmd: cmd}
+	p := &process{cmd: cmd, interactive: connectInput(cmd, o.Stdin)}
 	p.starved, _ = a.memory.Kills()
 	p.label.Store(int32(o.Rank))
 

@@ -23,6 +23,8 @@ func addDefaults(env []string, processors int) []string {
 	defaults := []string{
 		// Python keeps back what it prints into a pipe until 8 KiB have come together.
 		"PYTHONUNBUFFERED=1",
+		// As under torchrun, a failed NCCL operation aborts its communicator and ends the process.
+		"TORCH_NCCL_ASYNC_ERROR_HANDLING=1",
 	}
 	if ranks, err := strconv.Atoi(values["LOCAL_WORLD_SIZE"]); err == nil && ranks > 0 {
 		// OpenMP, and with it PyTorch, starts a thread for each processor in every rank.

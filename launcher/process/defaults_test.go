@@ -12,10 +12,10 @@ func TestAddDefaults(t *testing.T) {
 		processors int
 		want       []string
 	}{
-		{"ranks share the processors", []string{"LOCAL_WORLD_SIZE=2"}, 8, []string{"LOCAL_WORLD_SIZE=2", "PYTHONUNBUFFERED=1", "OMP_NUM_THREADS=4"}},
-		{"more ranks than processors", []string{"LOCAL_WORLD_SIZE=16"}, 8, []string{"LOCAL_WORLD_SIZE=16", "PYTHONUNBUFFERED=1", "OMP_NUM_THREADS=1"}},
-		{"set by the user", []string{"OMP_NUM_THREADS=3", "PYTHONUNBUFFERED=", "LOCAL_WORLD_SIZE=2"}, 8, []string{"OMP_NUM_THREADS=3", "PYTHONUNBUFFERED=", "LOCAL_WORLD_SIZE=2"}},
-		{"no rank", nil, 8, []string{"PYTHONUNBUFFERED=1"}},
+		{"ranks share the processors", []string{"LOCAL_WORLD_SIZE=2"}, 8, []string{"LOCAL_WORLD_SIZE=2", "PYTHONUNBUFFERED=1", "TORCH_NCCL_ASYNC_ERROR_HANDLING=1", "OMP_NUM_THREADS=4"}},
+		{"more ranks than processors", []string{"LOCAL_WORLD_SIZE=16"}, 8, []string{"LOCAL_WORLD_SIZE=16", "PYTHONUNBUFFERED=1", "TORCH_NCCL_ASYNC_ERROR_HANDLING=1", "OMP_NUM_THREADS=1"}},
+		{"set by the user", []string{"OMP_NUM_THREADS=3", "PYTHONUNBUFFERED=", "TORCH_NCCL_ASYNC_ERROR_HANDLING=3", "LOCAL_WORLD_SIZE=2"}, 8, []string{"OMP_NUM_THREADS=3", "PYTHONUNBUFFERED=", "TORCH_NCCL_ASYNC_ERROR_HANDLING=3", "LOCAL_WORLD_SIZE=2"}},
+		{"no rank", nil, 8, []string{"PYTHONUNBUFFERED=1", "TORCH_NCCL_ASYNC_ERROR_HANDLING=1"}},
 	} {
 		given := slices.Clone(c.env)
 		if got := addDefaults(c.env, c.processors); !slices.Equal(got, c.want) {

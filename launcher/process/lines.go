@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 	"unicode/utf8"
 
 	"github.com/gorun-ml/gorun/launcher/job"
@@ -34,6 +35,9 @@ type Stream struct {
 	raw     []byte
 	out     []byte
 	sketch  sketch
+
+	prompts     bool // the rank reads from a terminal, so its prompts are shown
+	promptTimer *time.Timer
 }
 
 // copy reads r to its end and flushes the last line, whole or not.
@@ -90,6 +94,7 @@ func (s *Stream) write(p []byte) {
 	}
 	s.pass()
 	s.plan()
+	s.planPrompt()
 }
 
 // characters is how many of the first n bytes of p, which has more, are whole characters of UTF-8. What is no text
@@ -111,6 +116,11 @@ func (s *Stream) Flush() {
 	if len(s.partial) == 0 && len(s.sketch.before) == 0 {
 		return
 	}
+	s.endLine()
+}
+
+// endLine passes on the unfinished line as a whole one.
+func (s *Stream) endLine() {
 	s.raw, s.out = s.raw[:0], s.out[:0]
 	s.line(s.prefix(), s.partial, nil, '\n')
 	s.partial = nil
@@ -149,11 +159,13 @@ func (s *Stream) pass() {
 
 func (s *Stream) prefix() string { return "[" + strconv.Itoa(int(s.Label.Load())) + "] " }
 
-// Tailer keeps a rank's last lines and notices when they say that a Go program panicked.
+// Tailer keeps a rank's last lines and notices when they say that a Go program panicked, or
+// that a Python program raised an exception.
 type Tailer struct {
-	mu   sync.Mutex
-	last []string
-	why  string
+	mu        sync.Mutex
+	last      []string
+	why       string
+	traceback traceback
 }
 
 func (w *Tailer) line(a, b []byte) {
@@ -168,6 +180,7 @@ func (w *Tailer) line(a, b []byte) {
 			w.why = line
 		}
 	}
+	w.traceback.line(strings.ToValidUTF8(line, "?"))
 	if len(w.last) == TailLines {
 		w.last = append(w.last[:0], w.last[1:]...)
 	}
@@ -178,5 +191,5 @@ func (w *Tailer) line(a, b []byte) {
 func (w *Tailer) Tail() job.Tail {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return job.Tail{Lines: append([]string(nil), w.last...), Panic: w.why}
+	return job.Tail{Lines: append([]string(nil), w.last...), Panic: w.why, Raised: w.traceback.exception}
 }

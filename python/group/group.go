@@ -45,6 +45,8 @@ type Config struct {
 type Peer struct {
 	Host string `json:"host"` // what shares memory
 	Addr string `json:"addr"`
+	// HasSecret is set if the process authenticates with the job's secret. Either all of a group do, or none.
+	HasSecret bool `json:"has_secret,omitempty"`
 }
 
 // Group is one process's end of a group. Its operations are called by one goroutine at a time, in the

@@ -16,9 +16,10 @@ import (
 
 // opening is what a program says to open a group.
 type opening struct {
-	Key     string  `json:"key"`     // random, and the same on all ranks
-	Towards string  `json:"towards"` // HOST:PORT of rank 0's machine
-	Seconds float64 `json:"seconds"` // that a rank waits for others
+	Key     string  `json:"key"`      // random, and the same on all ranks
+	Towards string  `json:"towards"`  // HOST:PORT of rank 0's machine
+	Seconds float64 `json:"seconds"`  // that a rank waits for others
+	KeyOnly bool    `json:"key_only"` // some rank lacks the job's secret, so none uses it
 }
 
 // OpenFrom opens a group by the JSON of an opening. Where gorun has started the ranks, its flags count, and
@@ -43,6 +44,9 @@ func OpenFrom(text []byte, lookup func(string) (string, bool)) (*Group, error) {
 		}
 	}
 	secret, err := jobSecret(lookup)
+	if o.KeyOnly {
+		secret = nil
+	}
 	if c.Encrypt && secret == nil {
 		return nil, errors.Join(errors.New("GORUN_ENCRYPT needs a secret that no network has seen: start the program itself with gorun --encrypt"), err)
 	}
@@ -56,7 +60,11 @@ func OpenFrom(text []byte, lookup func(string) (string, bool)) (*Group, error) {
 		}
 		c.Bind = ip.String()
 	}
-	return Open(c)
+	g, err := Open(c)
+	if err == nil {
+		g.peer.HasSecret = secret != nil
+	}
+	return g, err
 }
 
 // jobSecret is nil where the program was not started by gorun itself: a process in between passes on the
@@ -70,7 +78,8 @@ func jobSecret(lookup func(string) (string, bool)) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("GORUN_SECRET_FD=%q is no descriptor", text)
 	}
-	secret, err := control.InheritedSecret(fd)
+	pipe, _ := lookup(control.SecretPipeVariable)
+	secret, err := control.InheritedSecret(fd, pipe)
 	if err != nil {
 		return nil, err
 	}

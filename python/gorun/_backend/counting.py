@@ -96,7 +96,7 @@ class Counter:
     def watch_group(self, group: Group) -> None:
         """Counts the time for which a group's operations block the training thread as communication."""
         # A process that a rank has started inherits its environment, but is not a rank of the job.
-        if not self._trainer and not multiprocessing.parent_process() and "TORCHELASTIC_RUN_ID" not in os.environ:
+        if not self._trainer and not multiprocessing.parent_process() and os.environ.get("TORCHELASTIC_RUN_ID") == os.environ.get("GORUN_TORCH_RUN_ID"):
             self._trainer = os.getpid(), threading.get_ident()
         _wrap(group, "do", self._do)
         _wrap(group, "exchange", self._timed)

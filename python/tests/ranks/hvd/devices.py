@@ -30,7 +30,7 @@ class Stubborn(stand_in.Gloo):
     """Like NCCL, it waits for a lost rank: in an operation until it is aborted, and for ever while it connects."""
 
     def __init__(self, *args):
-        assert os.environ["TORCH_NCCL_ASYNC_ERROR_HANDLING"] == "0"
+        assert os.environ["TORCH_NCCL_ASYNC_ERROR_HANDLING"] == "0" and os.environ["TORCH_NCCL_BLOCKING_WAIT"] == "1"
         with contextlib.suppress(RuntimeError):
             super().__init__(*args)
         if NEWCOMER:
@@ -77,7 +77,7 @@ def train(state):
 def recovery():
     train(state)
     print("groups:", *(entry for entry in log if entry in ("connect", "abort")))
-    assert "TORCH_NCCL_ASYNC_ERROR_HANDLING" not in os.environ
+    assert os.environ["TORCH_NCCL_ASYNC_ERROR_HANDLING"] == "1" and "TORCH_NCCL_BLOCKING_WAIT" not in os.environ
     with mock.patch.dict(os.environ, GORUN_NCCL="0"):
         log.clear()
         model, optimizer = learner()

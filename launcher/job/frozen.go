@@ -1,0 +1,66 @@
+package job
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// frozen is a stopped process of a gang's rank. Ranks that have registered are judged by their heartbeats instead.
+type frozen struct {
+	pid   int // 0 for none
+	since time.Time
+	named bool
+}
+
+func (j *Job) freeze(e Frozen, now time.Time) {
+	c := j.members[e.Member]
+	if c == nil || c.exited {
+		return
+	}
+	if e.PID == 0 {
+		if c.frozen.named && j.phase == training {
+			j.about(c).note("rank %d (host %s, pid %d) runs again", c.rank, c.host, c.pid)
+		}
+		for _, o := range j.candidates() { // those that were stopped with it get time to follow
+			o.frozen.since, o.frozen.named = now, false
+		}
+	}
+	c.frozen = frozen{pid: e.PID, since: now}
+}
+
+// frozenAt returns when a rank has been stopped for too long, or zero for never.
+func (j *Job) frozenAt(c *candidate) time.Time {
+	if c.frozen.pid == 0 || c.frozen.named || c.exited || c.registered || j.Stall == 0 || j.phase != training || j.hasJoined() {
+		return time.Time{}
+	}
+	return c.frozen.since.Add(j.Stall)
+}
+
+// judgeFrozen names the ranks that have been stopped for too long. To kill one loses the work of the whole gang,
+// so that happens only if --stall was given, and not if all ranks are stopped together.
+func (j *Job) judgeFrozen(due func(time.Time) bool, now time.Time) {
+	all := j.candidates()
+	for _, c := range all {
+		switch {
+		case !due(j.frozenAt(c)):
+		case j.HostStall > 0 && slices.ContainsFunc(all, func(o *candidate) bool { return o.frozen.pid == 0 }):
+			j.killFrozen(c, now)
+		default:
+			c.frozen.named = true
+			j.about(c).warn("rank %d (host %s, pid %d) %s: the job waits for it; kill -CONT %d continues it", c.rank, c.host, c.pid, c.frozenFor(now), c.frozen.pid)
+		}
+	}
+}
+
+func (j *Job) killFrozen(c *candidate, now time.Time) {
+	c.stalled, c.killAt, c.frozen.named = c.frozenFor(now), now, true
+}
+
+func (c *candidate) frozenFor(now time.Time) string {
+	text := fmt.Sprintf("has been stopped by a signal for %v", round(now.Sub(c.frozen.since)))
+	if c.frozen.pid != c.pid {
+		text += fmt.Sprintf(" (its process %d)", c.frozen.pid)
+	}
+	return text
+}

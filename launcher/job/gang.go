@@ -1,0 +1,122 @@
+package job
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/launcher/words"
+)
+
+// The ranks of a gang tell the launcher nothing, and the first one to exit need not be the first that failed:
+// a rank that raises an exception closes its connections, and may exit long after the peers that notice it.
+
+// consequence matches the exceptions of a rank that has lost another one, or that gorun is stopping.
+var consequence = regexp.MustCompile(`gloo.*(by peer|Timed out|Read error|Broken pipe|Socket closed|Connection reset)` +
+	`|Connection closed by peer|Dist(Network|Store|Backend)Error: .*(Failed to recv|reset by peer|Broken pipe|[Tt]imed out|wait timeout)` +
+	`|ncclRemoteError|remote process exited|Watchdog caught collective` +
+	`|gorun: .*(connection lost|rank \d+ ends with|has waited|has aborted|not all ranks|has not ended within|has taken no message)` +
+	`|killed by signal: Terminated|SignalException`)
+
+// LostPeer reports whether the last exception follows from another rank's failure or absence.
+func (t Tail) LostPeer() bool { return consequence.MatchString(t.Raised) }
+
+// follower is the first rank of a gang that has exited because it lost a peer.
+type follower struct {
+	*candidate           // nil for none
+	until      time.Time // when the wait for the first cause ends; zero once it has
+	remedy     string    // for the line about a restart
+}
+
+// maxRestarts returns how many restarts the job may make, as far as its kind is known.
+func (j *Job) maxRestarts() int {
+	if j.gangish() && !j.hasJoined() && !j.GangRestarts {
+		return 0
+	}
+	return j.Restarts
+}
+
+// gangExit handles a rank that has failed. If it has only lost a peer, the others get the grace period to
+// show the first cause.
+func (j *Job) gangExit(c *candidate, now time.Time) {
+	switch {
+	case !c.end.LostPeer:
+		j.follower = follower{}
+		c.remedy = j.endAttempt(c, now)
+	case j.follower.candidate == nil:
+		j.follower = follower{candidate: c, until: now.Add(j.Grace)}
+		for _, o := range j.candidates() {
+			if o.alive() && o.frozen.pid != 0 {
+				j.killFrozen(o, now)
+			}
+		}
+	}
+}
+
+// endAttempt stops all ranks because of c. It returns the remedy if they are to be restarted.
+func (j *Job) endAttempt(c *candidate, now time.Time) (remedy string) {
+	if !j.GangRestarts || j.restarts >= j.Restarts {
+		j.blame(c, now)
+		return ""
+	}
+	j.restart(now)
+	j.phase = restarting
+	j.killAt = now.Add(j.Grace)
+	j.signalAll(syscall.SIGTERM)
+	return fmt.Sprintf("starting all ranks anew (restart %d of %d)", j.restarts, j.Restarts)
+}
+
+// awaitFirstCause ends the attempt when no other rank has failed by itself in time.
+func (j *Job) awaitFirstCause(due func(time.Time) bool, now time.Time) {
+	f := &j.follower
+	switch {
+	case f.until.IsZero():
+	case j.phase != training:
+		*f = follower{}
+	case due(f.until) || len(j.Living()) == 0:
+		f.until = time.Time{}
+		f.remedy = j.endAttempt(f.candidate, now)
+	}
+}
+
+// nameFirstCause replaces a follower by the first cause, once the last words of all ranks are known.
+func (j *Job) nameFirstCause() {
+	f := j.follower
+	if j.follower = (follower{}); f.candidate == nil {
+		return
+	}
+	cause, status := j.firstCause(f.candidate)
+	switch {
+	case j.phase == restarting:
+		j.about(j.members[cause.member]).warn("%s: %s", words.Line(cause.String()), f.remedy)
+	case j.cause != nil && j.cause.member == f.member:
+		j.cause, j.status = &cause, status
+	}
+}
+
+// firstCause returns why lost has lost a peer: another rank has raised an exception, or all ranks but one
+// have lost a peer. Failing that, it returns the failure of lost itself.
+func (j *Job) firstCause(lost *candidate) (Cause, int) {
+	noticed, status := causeOf(lost, j.steps)
+	others := slices.DeleteFunc(j.candidates(), func(c *candidate) bool { return c.end.LostPeer })
+	about := func(c *candidate, kind control.Kind, detail string) Cause {
+		cause, _ := causeOf(c, j.steps)
+		cause.Kind, cause.Detail = kind, detail
+		return cause
+	}
+	for _, c := range others {
+		if c.end.Status != 0 && c.tail.Raised != "" && !c.tail.LostPeer() {
+			return about(c, control.KindExit, "raised "+words.Line(c.tail.Raised)), 1
+		}
+	}
+	if len(others) != 1 || others[0].tail.LostPeer() {
+		return noticed, status
+	}
+	if c := others[0]; c.exited && c.end.Status == 0 {
+		return about(c, control.KindExit, fmt.Sprintf("exited with status 0 while rank %d needed it, which %s", lost.rank, noticed.Detail)), status
+	}
+	return about(others[0], control.KindTimeout, fmt.Sprintf("did not answer rank %d, which %s", lost.rank, noticed.Detail)), status
+}

@@ -1,0 +1,24 @@
+package machine
+
+import (
+	"io/fs"
+	"strings"
+)
+
+// CountGPUs returns how many NVIDIA GPUs a process of this host sees. It doesn't load the driver, which not
+// every build of gorun can: it counts device files, and applies CUDA_VISIBLE_DEVICES.
+func CountGPUs(root fs.FS, lookup func(string) (string, bool)) int {
+	files, _ := fs.Glob(root, "dev/nvidia[0-9]*") // the pattern is valid
+	visible, limited := lookup("CUDA_VISIBLE_DEVICES")
+	if !limited || len(files) == 0 {
+		return len(files)
+	}
+	n := 0
+	for id := range strings.SplitSeq(visible, ",") {
+		if id = strings.TrimSpace(id); id == "" || id[0] == '-' { // CUDA ignores the rest after an invalid entry
+			break
+		}
+		n++
+	}
+	return min(n, len(files))
+}

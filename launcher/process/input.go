@@ -1,0 +1,61 @@
+package process
+
+import (
+	"os"
+	"os/exec"
+	"regexp"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+	"golang.org/x/term"
+)
+
+// connectInput gives cmd the descriptor in as its standard input, and reports whether that is a terminal.
+// gorun reads nothing itself, so input that the rank doesn't read stays for the shell.
+//
+// A rank has its own process group, which the kernel would stop for reading its controlling terminal. So the
+// rank gives up that terminal, and reads it like any other device. A job in the background gets empty input,
+// because it would take what is typed for the shell.
+func connectInput(cmd *exec.Cmd, in *os.File) (terminal bool) {
+	if in == nil {
+		return false
+	}
+	fd := int(in.Fd())
+	if terminal = term.IsTerminal(fd); terminal {
+		foreground, err := unix.IoctlGetInt(fd, unix.TIOCGPGRP) // fails unless it is the controlling terminal
+		own, _ := syscall.Getpgid(0)                            // never fails for the caller
+		if err == nil && foreground != own {
+			return false
+		}
+		cmd.SysProcAttr.Noctty = err == nil
+	}
+	cmd.Stdin = in
+	return terminal
+}
+
+// prompt matches the end of a line that asks for input, such as "(Pdb) " or "Continue? [y/N] ".
+var prompt = regexp.MustCompile(`[)>:?\]] $`)
+
+// promptAfter is how long such a line has to stay unfinished to be shown.
+const promptAfter = 100 * time.Millisecond
+
+// planPrompt has an unfinished line shown soon if it looks like a prompt. It is called with mu held.
+func (s *Stream) planPrompt() {
+	if s.promptTimer != nil {
+		s.promptTimer.Stop()
+	}
+	if s.prompting() {
+		s.promptTimer = time.AfterFunc(promptAfter, s.showPrompt)
+	}
+}
+
+func (s *Stream) prompting() bool { return s.prompts && !s.sketch.drawn && prompt.Match(s.partial) }
+
+func (s *Stream) showPrompt() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.prompting() {
+		s.endLine()
+	}
+}

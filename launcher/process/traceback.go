@@ -1,0 +1,54 @@
+package process
+
+import (
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/gorun-ml/gorun/launcher/job"
+)
+
+const (
+	// tracebackLines is how many lines may follow an exception until it counts as handled.
+	tracebackLines = 200
+	// lastWordsWithin bounds the wait for the standard error of a process that has ended.
+	lastWordsWithin = 500 * time.Millisecond
+)
+
+// traceback finds the last exception in a rank's standard error.
+type traceback struct {
+	inside    bool // between a traceback's first line and its exception
+	exception string
+	since     int // lines
+}
+
+func (t *traceback) line(line string) {
+	if rest, ok := strings.CutPrefix(line, "[rank"); ok { // torch's prefix
+		_, line, _ = strings.Cut(rest, "]: ")
+	}
+	t.since++
+	uncaught, cxx := strings.CutPrefix(line, "  what():  ") // as NCCL's watchdog ends a process
+	switch {
+	case strings.HasSuffix(line, "Traceback (most recent call last):"):
+		t.inside = true
+	case cxx:
+		*t = traceback{exception: uncaught}
+	case t.inside && line != "" && line[0] != ' ':
+		*t = traceback{exception: line}
+	case t.since > tracebackLines:
+		t.exception = ""
+	}
+}
+
+// lostPeer reports whether a process has ended with an exception about another rank. read is closed
+// when all its output has been read.
+func lostPeer(end job.Ending, stderr *Tailer, read <-chan struct{}) bool {
+	if end.Status != 1 && end.Signal != syscall.SIGABRT {
+		return false
+	}
+	select {
+	case <-read:
+	case <-time.After(lastWordsWithin):
+	}
+	return stderr.Tail().LostPeer()
+}

@@ -30,7 +30,7 @@ TORCHRUN = [
 
 # By name: the command, its ranks, and its modules of cases.
 LAUNCHES = {
-    "gorun": ([*GORUN, "-np", "3", sys.executable], 3, ["endings", "collectives", "messages", "faults", "training", "routes", "sharding"]),
+    "gorun": ([*GORUN, "-np", "3", sys.executable], 3, ["endings", "collectives", "messages", "faults", "training", "routes", "sharding", "tools"]),
     "encrypted": ([*GORUN, "-np", "2", "--transport", "tcp", "--encrypt", sys.executable], 2, ["collectives", "messages"]),
     "torchrun": ([*TORCHRUN, "--nproc_per_node=2"], 2, ["beginnings"]),
 }

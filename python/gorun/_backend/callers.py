@@ -13,15 +13,15 @@ OLDER_TORCH = not hasattr(dist.AllreduceOptions, "asyncOp")
 
 _C10D = vars(dist.distributed_c10d)
 _BACKWARD = {("torch.autograd", "backward"), ("torch.autograd.graph", "_engine_run_backward")}
+_BETWEEN = {"gorun.distributed", "gorun._backend.routing", "torch._dynamo.eval_frame"}
 
 
-def caller(depth: int) -> FrameType | None:
-    """Returns the frame that is ``depth`` calls above the function that asks. A thread of torch's C++ has none."""
-    try:
-        frame = sys._getframe(depth + 1)
-    except ValueError:
-        return None
-    return frame.f_back if frame.f_code.co_name == "routed" else frame  # see routing.py
+def caller() -> FrameType | None:
+    """Returns the frame that has called the process group. A thread of torch's C++ has none."""
+    frame = sys._getframe(1).f_back
+    while frame is not None and frame.f_globals.get("__name__") in _BETWEEN:
+        frame = frame.f_back
+    return frame
 
 
 def only_waits(frame: FrameType | None, opts: Any) -> bool:
@@ -42,3 +42,8 @@ def is_join(frame: FrameType | None) -> bool:
     while frame is not None and frame.f_code.co_name in ("all_reduce", "wrapper"):
         frame = frame.f_back
     return frame is not None and frame.f_code.co_name == "notify_join_context"
+
+
+def is_reducer(frame: FrameType | None) -> bool:
+    """Tells whether the caller may be the C++ of DistributedDataParallel, which also runs hooks outside the backward pass."""
+    return frame is None or is_backward(frame) or frame.f_globals.get("__name__") == "torch.nn.parallel.distributed"

@@ -90,7 +90,7 @@ def _take(text: int) -> str:
 
 
 def _error(text: int) -> RuntimeError:
-    return RuntimeError("gorun: " + _take(text))
+    return RuntimeError("gorun: " + _take(text).replace("has left generation 1", "has left the process group"))
 
 
 def _checked(function: Any, *arguments: Any) -> Any:
@@ -106,11 +106,11 @@ def _checked(function: Any, *arguments: Any) -> Any:
 class Group:
     """This process's end of a group. One thread at a time calls ``do`` and ``exchange``; any thread may call the rest."""
 
-    def __init__(self, rank: int, size: int, key: str, towards: str, seconds: float) -> None:
-        """Opens a group whose key all ranks have. ``towards`` is HOST:PORT of rank 0's machine."""
+    def __init__(self, rank: int, size: int, key: str, towards: str, seconds: float, key_only: bool) -> None:
+        """Opens a group whose key all ranks have. ``towards`` is HOST:PORT of rank 0's machine. ``key_only`` leaves out the job's secret."""
         self.rank, self.size, self.seconds = rank, size, min(seconds, _LONGEST_SECONDS)
         peer = ctypes.c_void_p()
-        opening = json.dumps({"key": key, "towards": towards, "seconds": seconds}).encode()
+        opening = json.dumps({"key": key, "towards": towards, "seconds": seconds, "key_only": key_only}).encode()
         self._number = _checked(_library().gorun_open, opening, peer)
         self.hosts = 1
         self._do = _library().gorun_do

@@ -31,20 +31,23 @@ def _towards(store: Any) -> str:
     return f"[{host.strip('[]')}]:1" if ":" in host else f"{host}:1"
 
 
-def _join(store: Any, prefix: str, rank: int, size: int, seconds: float) -> Group:
+def _join(store: Any, prefix: str, rank: int, size: int, seconds: float, key_only: bool = False) -> Group:
     if rank == 0:
         store.set(f"{prefix} key", secrets.token_hex(32))
-    group = Group(rank, size, store.get(f"{prefix} key").decode(), _towards(store), seconds)
+    group = Group(rank, size, store.get(f"{prefix} key").decode(), _towards(store), seconds, key_only)
     try:
         store.set(f"{prefix} peer {rank}", json.dumps(group.peer))
         peers = [json.loads(store.get(f"{prefix} peer {r}")) for r in range(size)]
-        if rank == 0:
-            store.add("gorun groups", 1)  # all ranks have read it, and none gets past join without this one
-        group.join(peers)
+        if len({peer.get("has_secret") for peer in peers}) == 1:
+            if rank == 0:
+                store.add("gorun groups", 1)  # all ranks have read it, and none gets past join without this one
+            group.join(peers)
+            return group
     except BaseException:
         group.close()
         raise
-    return group
+    group.close()  # a wrapper has kept the job's secret from some ranks
+    return _join(store, prefix + " again", rank, size, seconds, key_only=True)
 
 
 def _interrupt() -> None:
@@ -56,7 +59,7 @@ def _interrupt() -> None:
 def _leave(group: Group, line: Line, mailbox: Mailbox, pid: int) -> None:
     if os.getpid() != pid:
         return
-    if threading.current_thread() in (line.thread, mailbox.thread):  # by a callback or the garbage collector
+    if threading.current_thread() in (line.thread, mailbox.thread) or line.calling_back() is not None:  # by a callback or the garbage collector
         threading.Thread(target=_leave, args=(group, line, mailbox, pid), daemon=False).start()
         return
     error = sys.exc_info()[1] or getattr(sys, "last_value", None)
@@ -84,6 +87,7 @@ class Member(dist.ProcessGroup):  # type: ignore[misc]
     def __init__(self, store: Any, rank: int, size: int, timeout: timedelta) -> None:
         super().__init__(rank, size)
         self._store, self._name, self._description = store, "", ""
+        self._sequence = 0  # operations that this rank has begun
         refuse_forked()
         # A store may outlive a group and serve another of the same name, as torchrun's does.
         self._prefix = f"gorun {store.add('gorun groups', 0)}"
@@ -127,6 +131,12 @@ class Member(dist.ProcessGroup):  # type: ignore[misc]
     # The same for Python's callers, because not every torch passes their calls on to a subclass.
     group_name, group_desc = property(getGroupName), property(getGroupDesc)
     _set_group_name, _set_group_desc = setGroupName, setGroupDesc
+
+    def _get_sequence_number_for_group(self) -> int:
+        return self._sequence
+
+    def _set_sequence_number_for_group(self) -> None:
+        """Does nothing, because all ranks count from 0."""
 
     def get_group_store(self) -> Any:
         return self._store

@@ -10,6 +10,7 @@ from datetime import timedelta
 import torch
 from torch import Tensor
 
+from gorun._backend.compiling import uncompiled
 from gorun._backend.library import ANYONE, Group, refuse_forked
 from gorun._backend.staging import await_devices, plain, room, span, store, type_of
 from gorun._backend.work import Work
@@ -47,6 +48,9 @@ class Message(Work):
         return self._peer
 
     _source_rank = source_rank
+
+
+uncompiled(Message, ["wait"])
 
 
 class Mailbox:

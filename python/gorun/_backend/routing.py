@@ -9,6 +9,7 @@ from typing import Any, Callable
 import torch.distributed as dist
 
 from gorun import _nccl
+from gorun._backend.compiling import uncompiled
 from gorun._backend.library import refuse_forked
 from gorun._backend.member import Member
 
@@ -32,12 +33,12 @@ class Routes(Member):
         self._nccl: Any = None
         self._connecting = threading.Lock()
 
-    def _connected(self) -> Any:
+    def _connected(self, device: Any) -> Any:
         refuse_forked()
         with self._connecting:
             if self._nccl is None:
                 store, group = dist.PrefixStore(self._prefix + " nccl", self._store), self._group
-                self._nccl = dist.ProcessGroupNCCL(store, group.rank, group.size, timedelta(seconds=group.seconds))
+                self._nccl = _nccl.connect(store, group.rank, group.size, timedelta(seconds=group.seconds), device)
             return self._nccl
 
     def shutdown(self) -> None:
@@ -53,7 +54,11 @@ class Routes(Member):
 
 def _route(own: Callable[..., Any], name: str) -> Callable[..., Any]:
     def routed(self: Routes, *args: Any, **kwargs: Any) -> Any:
-        return getattr(self._connected(), name)(*args, **kwargs) if _nccl.takes(_first(args)) else own(self, *args, **kwargs)
+        first = _first(args)
+        if not _nccl.takes(first):
+            return own(self, *args, **kwargs)
+        self._sequence += 1
+        return getattr(self._connected(first.device), name)(*args, **kwargs)
 
     return routed
 
@@ -65,4 +70,4 @@ def with_nccl(group: type[Member]) -> type[Member]:
         names = [name for name, method in vars(group).items() if method is own]
         if known := [name for name in names if hasattr(dist.ProcessGroupNCCL, name)]:
             methods.update(dict.fromkeys(names, _route(own, known[0])))
-    return type(group.__name__, (Routes, group), methods)
+    return uncompiled(type(group.__name__, (Routes, group), methods), methods)

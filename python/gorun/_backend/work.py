@@ -11,6 +11,7 @@ from typing import Any, Callable
 import torch
 from torch._C import _distributed_c10d
 
+from gorun._backend.compiling import uncompiled
 from gorun._backend.library import refuse_forked
 
 
@@ -20,6 +21,8 @@ class Work(_distributed_c10d.Work):  # type: ignore[misc]
     def __init__(self, result: list[torch.Tensor]) -> None:
         super().__init__()
         self.hurry: Callable[[], None] | None = None  # runs a deferred operation
+        self.has_future = False
+        self.overtaken = False  # another operation was begun before anybody asked for its future
         self._result = result
         self._error: BaseException | None = None
         self._done = threading.Event()
@@ -60,15 +63,20 @@ class Work(_distributed_c10d.Work):  # type: ignore[misc]
     def get_future(self) -> Any:
         """Returns a future of the operation's tensors."""
         self._claim()
+        self.has_future = True
         trigger = torch.futures.Future()
         # A callback's exception reaches those who wait in C++, such as DistributedDataParallel. That of set_exception does not.
         future = trigger.then(lambda _: self.result())
+        self.complete_with(trigger)
+        return future
+
+    def complete_with(self, trigger: Any) -> None:
+        """Sets a future to None when the operation has ended."""
         with self._lock:
             if not self._done.is_set():
                 self._triggers.append(trigger)
-                return future
+                return
         trigger.set_result(None)
-        return future
 
     def wait(self, timeout: timedelta | None = None) -> bool:
         """Returns when the operation is done, and raises what went wrong. After ``timeout`` it raises, and the operation goes on."""
@@ -93,6 +101,17 @@ class Work(_distributed_c10d.Work):  # type: ignore[misc]
         return self._error
 
 
+class TypedWork(Work):
+    """Its future holds a C++ list of tensors, which DDP's built-in FP16_COMPRESS hook insists on.
+
+    Python can make such a future only from a value that is ready, so ``get_future`` waits.
+    """
+
+    def get_future(self) -> Any:
+        self.wait()
+        return torch._C.fork(self.result)
+
+
 class Done(Work):
     """An operation that has succeeded on the caller's thread."""
 
@@ -102,3 +121,7 @@ class Done(Work):
 
     def wait(self, timeout: timedelta | None = None) -> bool:
         return True
+
+
+uncompiled(Work, ["wait", "get_future"])
+uncompiled(TypedWork, ["get_future"])

@@ -40,14 +40,19 @@ def _flat(t: Tensor, element: int) -> Tensor:
 
 @contextlib.contextmanager
 def _without_teardown() -> Iterator[None]:
-    """Keeps the watchdog of a new group from ending this process when another one is lost."""
-    name = "TORCH_NCCL_ASYNC_ERROR_HANDLING"
-    before, os.environ[name] = os.environ.get(name), "0"
+    """Keeps a new group from ending this process when another one is lost, and from having a watchdog.
+
+    After an error that thread sleeps for a minute, and the group's destructor waits for it.
+    """
+    settings = {"TORCH_NCCL_ASYNC_ERROR_HANDLING": "0", "TORCH_NCCL_BLOCKING_WAIT": "1"}
+    before = {name: os.environ[name] for name in settings if name in os.environ}
+    os.environ.update(settings)
     try:
         yield
     finally:
-        del os.environ[name]
-        os.environ.update({} if before is None else {name: before})
+        for name in settings:
+            del os.environ[name]
+        os.environ.update(before)
 
 
 class Devices:
@@ -71,7 +76,7 @@ class Devices:
         host, port = text.decode().split()
 
         def connect() -> Any:
-            return dist.ProcessGroupNCCL(store or dist.TCPStore(host, int(port), team.size, False, _TIMEOUT), team.rank, team.size, _TIMEOUT)
+            return _nccl.connect(store or dist.TCPStore(host, int(port), team.size, False, _TIMEOUT), team.rank, team.size, _TIMEOUT, self.device)
 
         with _without_teardown():
             self._group = self._watched(connect)
@@ -107,8 +112,13 @@ class Devices:
         return t.div_(self._team.size, rounding_mode=None if t.is_floating_point() else "trunc") if op == ReduceOp.Average else t
 
     def _run(self, start: Callable[[], list[Any]]) -> None:
+        def run() -> None:
+            for work in start():
+                work.wait(_TIMEOUT)
+            _nccl.settle(self.device)  # wait may hold up only the stream, and not the host
+
         _nccl.settle(self.device)
-        self._watched(lambda: [work.wait(_TIMEOUT) for work in start()])  # with a timeout, NCCL's wait is for the GPU too
+        self._watched(run)
 
     def _watched(self, call: Callable[[], Any]) -> Any:
         """Returns the result of a call that may never end. Raises when the generation does first."""

@@ -15,9 +15,12 @@ log = []  # what groups were asked to do
 class Gloo:
     """Has the methods of ProcessGroupNCCL that gloo has in all versions of torch."""
 
-    def __init__(self, store, rank, size, timeout):
+    class Options:
+        __slots__ = ("_timeout",)
+
+    def __init__(self, store, rank, size, options, device_id=None):
         log.append("connect")
-        self.gloo = dist.ProcessGroupGloo(store, rank, size, timeout)
+        self.gloo = dist.ProcessGroupGloo(store, rank, size, options._timeout)
         self.aborted = threading.Event()
 
     def start(self, name, *args):

@@ -22,7 +22,6 @@ class Mishap(BaseException):
 
 def begin(program: Callable[[], None], size: int) -> None:
     signal.alarm(100)  # before TIMEOUT, so that no timeout makes a case pass
-    del os.environ["GORUN_SECRET_FD"]  # only one process can read it
     dist.init_process_group("gorun", f"file://{FOLDER}/{program.__name__}", TIMEOUT, size, RANK)
     program()
 
@@ -81,7 +80,7 @@ def case_exit_with_work_under_way() -> None:
             return
         work.wait()
         same(t, torch.full_like(t, 2))
-        with raises("rank 1.*has left"):
+        with raises("rank 1.*has left the process group"):
             dist.all_reduce(t)
 
     def early_in_multiprocessing() -> None:

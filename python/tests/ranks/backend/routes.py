@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import inspect
 import os
+import re
+import unittest
 from unittest import mock
 
 import stand_in
@@ -33,6 +36,28 @@ def case_collectives() -> None:
         same(t, everyones([size]).sum(0))
         group.shutdown()
         assert stand_in.log == ["connect", "alltoall_base", "allreduce", "shutdown"]
+
+
+def case_stand_in_is_like_nccl() -> None:
+    """The real class has the stand-in's constructor, options and methods. A CUDA build of torch shows that without a GPU."""
+    real = getattr(dist, "ProcessGroupNCCL", None)
+    if not hasattr(real, "abort"):
+        raise unittest.SkipTest("needs a torch with NCCL")
+    overloads = [re.findall(r"(\w+): ", line) for line in real.__init__.__doc__.splitlines() if "__init__(self" in line]
+    ours = list(inspect.signature(stand_in.Gloo.__init__).parameters)
+    assert ours in overloads or ours[:-1] in overloads, f"{ours} is none of {overloads}"
+    assert all(hasattr(real.Options(), name) for name in stand_in.Gloo.Options.__slots__)
+    assert all(hasattr(real, name) for name in vars(stand_in.Gloo) if name != "start" and not name.startswith("_"))
+
+
+def case_older_constructor() -> None:
+    class WithoutDevice(stand_in.Gloo):
+        def __init__(self, store: object, rank: int, size: int, options: object) -> None:
+            super().__init__(store, rank, size, options)
+
+    with stand_in.installed(WithoutDevice):
+        dist.all_reduce(torch.ones(1), group=dist.new_group(timeout=TIMEOUT))
+        assert stand_in.log == ["connect", "allreduce"]
 
 
 def case_data_parallel() -> None:

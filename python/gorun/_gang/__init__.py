@@ -1,0 +1,1 @@
+"""What gorun adds to a torch.distributed job that it has started, whatever the backend."""

@@ -1,0 +1,104 @@
+"""Names the ranks that keep others waiting, and says where they are.
+
+Each rank has a thread that looks at its main thread once per --stall. Only a rank that has begun no operation for
+two looks writes to the store, so a job that trains causes no traffic.
+"""
+
+from __future__ import annotations
+
+import atexit
+import contextlib
+import json
+import linecache
+import os
+import re
+import sys
+import threading
+import time
+import traceback
+from types import FrameType
+from typing import Any
+
+import torch.distributed as dist
+
+_LOOKS = 6  # for which a rank waits until it names others
+_SHOWN = 4  # ranks in a line
+_UNITS = {"h": 3600, "m": 60, "s": 1, "ms": 1e-3}
+_LIBRARY = ("torch.", "gorun.", "threading")
+_COMMUNICATES = ("torch.distributed.", "torch.autograd", "torch.nn.parallel.", "gorun._backend.")
+
+
+def start(store: Any, rank: int, size: int) -> None:
+    """Watches this process until it exits."""
+    seconds = sum(float(n) * _UNITS[unit] for n, unit in re.findall(r"([\d.]+)(ms|h|m|s)", os.environ.get("GORUN_STALL", "")))
+    if not seconds:
+        return
+    over = threading.Event()
+    thread = threading.Thread(target=_Watchdog(store, rank, size, seconds).run, args=(over,), name="gorun watchdog", daemon=True)
+    thread.start()
+
+    def stop(pid: int) -> None:  # a thread that returns from C++ while the interpreter ends aborts the process
+        if os.getpid() == pid:
+            over.set()
+            thread.join(1)
+
+    atexit.register(stop, os.getpid())
+
+
+def _begun() -> int:
+    """Returns how many operations this rank has begun in all its groups."""
+    total = 0
+    for group in list(dist.distributed_c10d._pg_map):
+        with contextlib.suppress(RuntimeError, AttributeError):  # not every backend counts
+            total += group._get_sequence_number_for_group()
+    return total
+
+
+def _place(frame: FrameType) -> tuple[str, bool]:
+    """Returns a thread's innermost calls outside torch, and whether it is in a call that waits for other ranks."""
+    stack = [(f.f_globals.get("__name__") or "", f.f_code, line or 0) for f, line in traceback.walk_stack(frame)]
+    module, code, line = next((call for call in stack if call[0] != "threading"), stack[0])
+    communicates = module.startswith(_COMMUNICATES) or module != "threading" and bool(re.search(r"\.wait\(\)", linecache.getline(code.co_filename, line)))
+    own = [f"{code.co_filename}:{line} in {code.co_name}" for module, code, line in stack if not module.startswith(_LIBRARY)]
+    return ", called from ".join(own[:3]), communicates and not any(call[0].startswith("torch.utils.data") for call in stack)
+
+
+class _Watchdog:
+    def __init__(self, store: Any, rank: int, size: int, seconds: float) -> None:
+        self._store, self._rank, self._size, self._seconds = store, rank, size, seconds
+        self._main = threading.get_ident()
+        self._clock = time.pthread_getcpuclockid(self._main)
+        self._named: set[str] = set()  # places of this rank at which it has named others
+        self._published = ""
+
+    def run(self, over: threading.Event) -> None:
+        begun, used, quiet, waited = -1, 0.0, 0, 0
+        with contextlib.suppress(RuntimeError, OSError, KeyError):  # the store or the main thread is gone
+            while not over.wait(self._seconds):
+                before, begun, used_before, used = begun, _begun(), used, time.clock_gettime(self._clock)
+                where, communicates = _place(sys._current_frames()[self._main])
+                quiet = quiet + 1 if begun == before else 0
+                waited = waited + 1 if quiet and communicates and used - used_before < self._seconds / 10 else 0
+                self._publish(json.dumps([waited >= 2, where]) if quiet >= 2 else "")
+                if waited == _LOOKS and where not in self._named:
+                    self._named.add(where)
+                    self._name_others()
+
+    def _publish(self, state: str) -> None:
+        if state != self._published:
+            self._published = state
+            self._store.set(f"state {self._rank}", state)
+
+    def _name_others(self) -> None:
+        # compare_set reads a key without waiting for it.
+        states = [json.loads(self._store.compare_set(f"state {rank}", "", "") or '[false, ""]') for rank in range(self._size)]
+        if any(waits for waits, _ in states[: self._rank]):  # the first waiting rank speaks for all
+            return
+        late = [rank for rank, (waits, _) in enumerate(states) if not waits]
+        shown = late or list(range(self._size))
+        places = [f"rank {rank}" + (f" at {states[rank][1]}" if states[rank][1] else "") for rank in shown[:_SHOWN]]
+        if len(shown) > _SHOWN:
+            places.append(f"{len(shown) - _SHOWN} more")
+        seconds = f"{_LOOKS * self._seconds:g} s"
+        what = f"rank {self._rank} has waited {seconds} for" if late else f"all ranks have waited {seconds} for each other:"
+        print(f"gorun: warning: {what} {'; '.join(places)}", file=sys.stderr, flush=True)

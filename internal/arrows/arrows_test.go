@@ -47,6 +47,7 @@ var layout = rules{
 	"internal/plot":        {},
 	"internal/ports":       {},
 	"internal/spot":        {},
+	"internal/settings":    {},
 	"internal/startup":     {},
 	"internal/text":        {"internal/text/bom"},
 	"internal/tablefile":   {"internal/mirror", "internal/text", "internal/text/bom", "worker/data", "worker/data/parquet"},
@@ -56,7 +57,7 @@ var layout = rules{
 	"internal/elsewhere":   {},
 	"internal/stranger":    {},
 	"internal/control":     {"internal/awake", "internal/address", "internal/checksum", "internal/rendezvous", "internal/pinned", "internal/ports", "internal/wiretap", "internal/gate"},
-	"internal/family":      {"worker/nn", "worker/op", "collective", "worker", "worker/model", "serving/export"}, // the last four for its tests
+	"internal/family":      {"internal/settings", "worker/nn", "worker/op", "collective", "worker", "worker/model", "serving/export"}, // the last four for its tests
 	"internal/address":     {},
 	"internal/checksum":    {},
 	"internal/approx":      {},
@@ -88,7 +89,7 @@ var layout = rules{
 	"serving/access": {"internal/text/bom"},
 	"serving/audit":  {"internal/disk"},
 	// internal/weights: its tests, of models in bfloat16.
-	"serving/generate": {"internal/text/bom", "internal/weights", "kernels", "worker/data", "worker/nn", "worker/op", "worker/pretrained", "worker/program"},
+	"serving/generate": {"internal/family", "internal/settings", "internal/text/bom", "internal/weights", "kernels", "worker/data", "worker/nn", "worker/op", "worker/pretrained", "worker/program"},
 	"serving/chat":     {},
 	// serving/bundle and serving/texts: its tests, of models that take texts.
 	"serving/server":             {"serving/canary", "serving/baseline", "serving/drift", "kernels", "serving/access", "serving/audit", "internal/openai", "serving/chat", "serving/generate", "internal/text/bom", "serving", "serving/bundle", "serving/queue", "serving/repository", "serving/rows", "serving/rpc", "serving/texts", "serving/trace", "serving/v2", "serving/tabular", "serving/explain"},
@@ -106,7 +107,7 @@ var layout = rules{
 	"serving/loader":             {"internal/text/bom", "serving", "serving/baseline", "serving/texts", "serving/bundle", "serving/engine", "serving/queue", "serving/repository", "serving/signature", "serving/tabular", "serving/explain"},
 	"serving/quantize":           {"kernels", "serving", "serving/baseline", "serving/bundle", "serving/engine", "serving/export", "serving/onnx", "serving/predict", "worker/nn", "worker/op", "serving/tabular"},
 	"serving/predict":            {"internal/location", "internal/tablefile", "internal/text", "serving", "serving/texts", "serving/baseline", "serving/bundle", "serving/engine", "serving/signature", "serving/rows", "serving/v2", "worker/data", "worker/data/parquet", "serving/tabular", "serving/onnx", "serving/explain"},
-	"worker/data":                {"internal/platform", "internal/mirror", "internal/text", "internal/text/bom", "kernels", "worker/checkpoint"},
+	"worker/data":                {"internal/settings", "internal/platform", "internal/mirror", "internal/text", "internal/text/bom", "kernels", "worker/checkpoint"},
 	"internal/store":             {"internal/disk", "internal/location", "internal/store/credentials"},
 	"internal/store/credentials": {},
 	"internal/store/storetest":   {},
@@ -122,7 +123,7 @@ var layout = rules{
 	"worker/op/optest":           {"internal/approx", "worker/op"},
 	"worker/program":             {"worker/op"},
 	"worker/translate":           {"kernels", "serving", "serving/onnx", "worker/op", "worker/program"},
-	"worker/pretrained":          {"internal/mirror", "internal/store", "internal/disk", "internal/family", "internal/hub", "internal/ram", "internal/text/bom", "internal/weights", "kernels", "serving/bundle", "worker", "worker/checkpoint", "worker/data", "worker/model", "worker/nn", "worker/optimizer"},
+	"worker/pretrained":          {"internal/settings", "internal/mirror", "internal/store", "internal/disk", "internal/family", "internal/hub", "internal/ram", "internal/text/bom", "internal/weights", "kernels", "serving/bundle", "worker", "worker/checkpoint", "worker/data", "worker/model", "worker/nn", "worker/optimizer"},
 	"worker/imported":            {"internal/ports", "kernels", "serving", "serving/engine", "serving/export", "serving/onnx", "worker", "worker/checkpoint", "worker/model", "worker/nn", "worker/op", "worker/optimizer", "worker/program", "worker/translate"},
 	"worker/nn":                  {"internal/cut", "worker/op"},
 	"worker/model":               {"internal/sizing", "collective", "internal/cut", "internal/autodiff", "worker", "worker/checkpoint", "kernels", "worker/op", "worker/program", "worker/nn", "internal/control", "internal/seat", "worker/optimizer"},
@@ -185,7 +186,7 @@ var layout = rules{
 }
 
 // forTests are folders that tests of any folder may import, and nothing else.
-var forTests = []string{"collective/transport/transporttest", "internal/approx", "internal/browser", "internal/late", "learn/internal/matrixtest", "learn/learntest", "internal/store/storetest", "internal/stranger", "worker/op/optest"}
+var forTests = []string{"collective/transport/transporttest", "internal/approx", "internal/browser", "internal/late", "learn/internal/matrixtest", "learn/learntest", "internal/settings/settingstest", "internal/store/storetest", "internal/stranger", "worker/op/optest"}
 
 // inTests are arrows that only tests may follow, because they point up.
 var inTests = rules{
@@ -218,7 +219,7 @@ var outside = rules{
 
 // entries are the files outside of main packages that may read the environment and end the
 // process.
-var entries = []string{"internal/mirror/environment.go", "internal/platform/environment.go", "learn/table/environment.go", "worker/data/images/environment.go", "worker/main.go", "worker/dist/job.go", "worker/pretrained/environment.go"}
+var entries = []string{"internal/mirror/environment.go", "internal/platform/environment.go", "internal/settings/environment.go", "internal/settings/settingstest/settingstest.go", "learn/table/environment.go", "worker/data/images/environment.go", "worker/main.go", "worker/dist/job.go", "worker/pretrained/environment.go"}
 
 // TestLayout reads every Go file of the module, whatever it is built for.
 func TestLayout(t *testing.T) {

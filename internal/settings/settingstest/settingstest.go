@@ -1,0 +1,43 @@
+// Package settingstest helps to test what gorun makes of the settings that transformers and PEFT write.
+package settingstest
+
+import (
+	"cmp"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+// Stderr returns what do writes to standard error. The test must not be parallel.
+func Stderr(t *testing.T, do func()) string {
+	t.Helper()
+	file, err := os.Create(filepath.Join(t.TempDir(), "stderr"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	defer func(before *os.File) { os.Stderr = before }(os.Stderr)
+	os.Stderr = file
+	do()
+	text, err := os.ReadFile(file.Name())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// Cases decodes a file that scripts/settings.py wrote: the one in testdata, or the one in the
+// folder GORUN_TEST_SETTINGS, which scripts/pretrained fills from the installed libraries.
+func Cases[T any](t *testing.T, name string) []T {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(cmp.Or(os.Getenv("GORUN_TEST_SETTINGS"), "testdata"), name))
+	var cases []T
+	if err == nil {
+		err = json.Unmarshal(text, &cases)
+	}
+	if err != nil || len(cases) == 0 {
+		t.Fatalf("%s has %d cases: %v", name, len(cases), err)
+	}
+	return cases
+}

@@ -1,0 +1,52 @@
+package settings
+
+import (
+	"fmt"
+	"strings"
+	"unicode"
+)
+
+// Warning collects what is ignored in a model's files, to report it in one line. The zero value is empty.
+type Warning struct{ parts []string }
+
+// Add notes the findings of a file, if there are any.
+func (w *Warning) Add(file string, f Findings) {
+	w.List("unknown settings in "+file, f.Unknown)
+	w.List("unsupported settings in "+file, f.Unsupported)
+}
+
+// List notes some ignored things of one kind, if there are any.
+func (w *Warning) List(kind string, names []string) {
+	if len(names) > 0 {
+		w.parts = append(w.parts, kind+": "+Some(names))
+	}
+}
+
+// line returns the warning about a model or tokenizer, without control characters, or "" if there is none.
+func (w *Warning) line(subject string) string {
+	if len(w.parts) == 0 {
+		return ""
+	}
+	return strings.Map(func(r rune) rune {
+		if !unicode.IsPrint(r) {
+			return unicode.ReplacementChar
+		}
+		return r
+	}, fmt.Sprintf("warning: %s: ignoring %s", subject, strings.Join(w.parts, "; ")))
+}
+
+// Some joins names for a message, and counts those that would make it too long.
+func Some(names []string) string {
+	const mostBytes = 600
+	list := ""
+	for i, name := range names {
+		if len(list) > mostBytes {
+			return fmt.Sprintf("%s and %d more", list, len(names)-i)
+		}
+		if i > 0 {
+			list += ", "
+		}
+		list += fmt.Sprintf("%.120s", name)
+	}
+	return list
+}

@@ -13,7 +13,8 @@ type addedToken struct {
 	RStrip     bool   `json:"rstrip"`      // takes the white space after it
 	Normalized bool   `json:"normalized"`  // is found after the normalizer, not before
 	Special    bool   `json:"special"`     // is left out of decoded text
-	id         int32
+	ID         int32  `json:"id"`
+	weak       bool   // from added_tokens.json, whose flags are guesses
 }
 
 // addTokens numbers added tokens as Hugging Face's library does. One that the model lacks gets the
@@ -27,11 +28,11 @@ func (t *Tokenizer) addTokens(added []addedToken) {
 			continue
 		}
 		id, ok := t.ID(a.Content)
-		if a.id = int32(id); !ok {
-			a.id = next
+		if a.ID = int32(id); !ok {
+			a.ID = next
 			next++
 		}
-		t.added[a.Content], t.size = a.id, max(t.size, int(next))
+		t.added[a.Content], t.size = a.ID, max(t.size, int(next))
 		t.special[a.Content] = t.special[a.Content] || a.Special
 		if a.Normalized {
 			a.Content = t.normalizer.apply(a.Content)
@@ -39,7 +40,7 @@ func (t *Tokenizer) addTokens(added []addedToken) {
 		} else {
 			raw = append(raw, a)
 		}
-		t.tokens[a.id] = a.Content
+		t.tokens[a.ID] = a.Content
 	}
 	t.raw, t.normalized = newFinder(raw), newFinder(normalized)
 }
@@ -95,7 +96,7 @@ func (f *finder) split(s string, token func(id int32), text func(s string, at in
 			text(s[done:start], done)
 		}
 		if !t.LStrip || done < end { // else the token before it has taken all of it
-			token(t.id)
+			token(t.ID)
 		}
 		done = end
 	}

@@ -5,24 +5,25 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
-	"path/filepath"
 	"slices"
 
-	"github.com/gorun-ml/gorun/internal/mirror"
-	"github.com/gorun-ml/gorun/internal/text"
+	"github.com/gorun-ml/gorun/internal/settings"
 )
 
-// tokenizerFile is a tokenizer.json. Its truncation and padding are left out, because transformers
-// too applies them only when it is asked to.
+// tokenizerFile is a tokenizer.json. The lengths of its truncation and padding are left out, because
+// transformers too applies them only when it is asked to.
 type tokenizerFile struct {
-	Added         []addedToken `json:"added_tokens"`
-	Normalizer    *step        `json:"normalizer"`
-	PreTokenizer  *step        `json:"pre_tokenizer"`
-	Model         modelFile    `json:"model"`
-	PostProcessor *step        `json:"post_processor"`
-	Decoder       *step        `json:"decoder"`
+	Added         []addedToken               `json:"added_tokens"`
+	Normalizer    *step                      `json:"normalizer"`
+	PreTokenizer  *step                      `json:"pre_tokenizer"`
+	Model         modelFile                  `json:"model"`
+	PostProcessor *step                      `json:"post_processor"`
+	Decoder       *step                      `json:"decoder"`
+	Truncation    struct{ Direction string } `json:"truncation"`
 }
+
+// fileKeys are the keys of tokenizer.json that don't change tokens: lengths, offsets, token types and repetitions.
+var fileKeys = settings.Rules{Harmless: "version padding max_length strategy stride trim_offsets type_id id tokens str_rep"}
 
 // step is a normalizer, pre-tokenizer, post-processor or decoder, with the settings of all types.
 type step struct {
@@ -106,64 +107,27 @@ func withoutPath(err error) error {
 	return err
 }
 
-// olderFiles are those in which tokenizers were saved before there was tokenizer.json.
-var olderFiles = []string{"vocab.txt", "vocab.json", "tokenizer.model", "spiece.model", "sentencepiece.bpe.model"}
-
-// ReadTokenizer reads Hugging Face's tokenizer.json, or the folder that has it or BERT's vocab.txt. A step or a
-// pattern that it doesn't know is refused by name.
-func ReadTokenizer(path string) (*Tokenizer, error) {
-	const convert = "write one with transformers, by AutoTokenizer.from_pretrained(folder).save_pretrained(folder)"
-	local, err := mirror.Local(path)
-	if err != nil {
-		return nil, fmt.Errorf("tokenizer %s: %w", path, err)
-	}
-	path = local
-	if info, err := os.Stat(path); err == nil && info.IsDir() {
-		folder := path
-		path = filepath.Join(folder, "tokenizer.json")
-		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-			if file := wordList(folder); file != nil {
-				t, err := ParseTokenizer(file)
-				if err != nil {
-					return nil, fmt.Errorf("tokenizer %s: %w", filepath.Join(folder, "vocab.txt"), err)
-				}
-				return t, nil
-			}
-			for _, name := range olderFiles {
-				if _, err := os.Stat(filepath.Join(folder, name)); err == nil {
-					return nil, fmt.Errorf("tokenizer %s: has %s but no tokenizer.json: %s", folder, name, convert)
-				}
-			}
-			return nil, fmt.Errorf("tokenizer %s: has no tokenizer.json: copy that of the model's base into it", folder)
-		}
-	} else if err == nil && slices.Contains(olderFiles, info.Name()) {
-		return nil, fmt.Errorf("tokenizer %s: want a tokenizer.json: %s", path, convert)
-	}
-	file, err := os.ReadFile(path)
-	if err == nil {
-		file, err = text.Decode(file)
-	}
-	var t *Tokenizer
-	if err == nil {
-		t, err = ParseTokenizer(file)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("tokenizer %s: %w", path, withoutPath(err))
-	}
-	return t, nil
-}
-
 // JSON is the tokenizer as a tokenizer.json. It must not be changed.
 func (t *Tokenizer) JSON() []byte { return t.file }
 
-// ParseTokenizer is ReadTokenizer for the content of a tokenizer.json, which it keeps.
+// ParseTokenizer is ReadTokenizer for the content of a tokenizer.json, which it keeps. It prints no warning.
 func ParseTokenizer(file []byte) (*Tokenizer, error) {
-	var f tokenizerFile
-	err := json.Unmarshal(file, &f)
-	if err != nil {
-		return nil, damaged(err)
+	t, _, err := parse(file)
+	return t, err
+}
+
+func parse(file []byte) (*Tokenizer, *tokenizerFile, error) {
+	f := new(tokenizerFile)
+	if err := json.Unmarshal(file, f); err != nil {
+		return nil, nil, damaged(err)
 	}
-	t := &Tokenizer{file: file}
+	t, err := f.build(file)
+	return t, f, err
+}
+
+// build returns the tokenizer that f describes. file is what f was decoded from.
+func (f *tokenizerFile) build(file []byte) (t *Tokenizer, err error) {
+	t = &Tokenizer{file: file, keepsEnd: f.Truncation.Direction == "Left"}
 	if t.normalizer, err = newNormalizer(f.Normalizer.flat()); err != nil {
 		return nil, err
 	}

@@ -35,8 +35,8 @@ func (t *Tokenizer) Text(path string) (*data.Array, error) {
 }
 
 // Padded is a column with length tokens for each text, as a classifier takes them. A longer text
-// loses its end but keeps its special tokens. A shorter one is followed by pad, the model's
-// pad_token_id. Texts are encoded when they are read, so they must not change.
+// loses its end (its beginning if truncation_side is left) but keeps its special tokens. A shorter one
+// is followed by pad, the model's pad_token_id. Texts are encoded when they are read, so they must not change.
 func (t *Tokenizer) Padded(texts []string, length, pad int) (data.Column, error) {
 	special := len(t.Encode(""))
 	switch {
@@ -62,6 +62,9 @@ func (p padded) String() string { return "tokens of texts" }
 
 func (p padded) Read(sample int, to []float32) error {
 	tokens := p.t.Plain(p.texts[sample])
+	if p.t.keepsEnd {
+		tokens = tokens[max(len(tokens)-p.room, 0):]
+	}
 	tokens = p.t.single.fill(make([]int, 0, p.length), tokens[:min(len(tokens), p.room)], nil)
 	for i := range p.length {
 		if to[i] = float32(p.pad); i < len(tokens) {

@@ -23,6 +23,9 @@ type Tokenizer struct {
 	vocabulary
 	added   map[string]int32
 	special map[string]bool
+	named   map[string]int // special tokens by their keys in the settings
+
+	keepsEnd bool // a text that is too long loses its beginning
 
 	file       []byte
 	workspaces sync.Pool
@@ -39,6 +42,16 @@ func (t *Tokenizer) ID(token string) (int, bool) {
 	}
 	return int(id), ok
 }
+
+// Special returns the ID of the special token that the tokenizer's folder names by a key, such as
+// "eos_token" or "pad_token".
+func (t *Tokenizer) Special(key string) (int, bool) {
+	id, ok := t.named[key]
+	return id, ok
+}
+
+// IsSpecial reports whether a token is a special one, which Decode leaves out.
+func (t *Tokenizer) IsSpecial(id int) bool { return t.special[t.Token(id)] }
 
 // Token is how the vocabulary writes a token. It is empty if there is no such token.
 func (t *Tokenizer) Token(id int) string {

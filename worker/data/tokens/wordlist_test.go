@@ -26,7 +26,7 @@ func TestWordLists(t *testing.T) {
 			t.Errorf("%s: %v, want %v", config, got, want)
 		}
 	}
-	for _, config := range []string{`{"tokenizer_class": "BertJapaneseTokenizer"}`, `{"do_basic_tokenize": false}`, `{"never_split": ["a.b"]}`, `{`} {
+	for _, config := range []string{`{"tokenizer_class": "BertJapaneseTokenizer"}`, `{"do_basic_tokenize": false}`, `{"never_split": ["a.b"]}`} {
 		_, err := read(config)
 		refused(t, err, "has vocab.txt but no tokenizer.json")
 	}

@@ -1,0 +1,75 @@
+package tokens
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/gorun-ml/gorun/internal/mirror"
+	"github.com/gorun-ml/gorun/internal/text"
+)
+
+// olderFiles are those in which tokenizers were saved before there was tokenizer.json.
+var olderFiles = []string{"vocab.txt", "vocab.json", "tokenizer.model", "spiece.model", "sentencepiece.bpe.model"}
+
+const convert = "write one with transformers, by AutoTokenizer.from_pretrained(folder).save_pretrained(folder)"
+
+// ReadTokenizer reads Hugging Face's tokenizer.json, or the folder that has it or BERT's vocab.txt. In a
+// folder, tokenizer_config.json, special_tokens_map.json and added_tokens.json are applied too. A step,
+// pattern or setting that is not supported is refused by name. Unknown settings are named in a warning
+// on standard error.
+func ReadTokenizer(path string) (*Tokenizer, error) {
+	local, err := mirror.Local(path)
+	if err != nil {
+		return nil, fmt.Errorf("tokenizer %s: %w", path, err)
+	}
+	switch info, err := os.Stat(local); {
+	case err == nil && info.IsDir():
+		return ReadTokenizerFiles(func(name string) string { return filepath.Join(local, name) })
+	case err == nil && slices.Contains(olderFiles, info.Name()):
+		return nil, fmt.Errorf("tokenizer %s: want a tokenizer.json: %s", local, convert)
+	}
+	return new(config).read(local, nil)
+}
+
+// ReadTokenizerFiles is ReadTokenizer for files that may be in several folders. path returns where
+// the file of a name is, or would be.
+func ReadTokenizerFiles(path func(name string) string) (*Tokenizer, error) {
+	c, err := readConfig(path)
+	if err != nil {
+		return nil, err
+	}
+	file := path("tokenizer.json")
+	if _, err := os.Stat(file); !errors.Is(err, fs.ErrNotExist) {
+		return c.read(file, nil)
+	}
+	if converted := c.wordList(path("vocab.txt")); converted != nil {
+		return c.read(path("vocab.txt"), converted)
+	}
+	for _, name := range olderFiles {
+		if _, err := os.Stat(path(name)); err == nil {
+			return nil, fmt.Errorf("tokenizer %s: has %s but no tokenizer.json: %s", filepath.Dir(path(name)), name, convert)
+		}
+	}
+	return nil, fmt.Errorf("tokenizer %s: has no tokenizer.json: copy that of the model's base into it", filepath.Dir(file))
+}
+
+// read returns the tokenizer at path, with the settings applied. file is its JSON, or nil to read that.
+func (c *config) read(path string, file []byte) (t *Tokenizer, err error) {
+	if file == nil {
+		if file, err = os.ReadFile(path); err == nil {
+			file, err = text.Decode(file)
+		}
+	}
+	if err == nil {
+		t, err = c.tokenizer(file)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("tokenizer %s: %w", path, withoutPath(err))
+	}
+	c.warning.Print("tokenizer " + filepath.Dir(path))
+	return t, nil
+}

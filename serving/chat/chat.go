@@ -54,14 +54,20 @@ const (
 // Read finds the template in a model's folder: chat_template.jinja, or else the chat_template of
 // tokenizer_config.json. Of several, it takes the one named default.
 func Read(dir string) (*Template, error) {
+	return ReadFiles(func(name string) string { return filepath.Join(dir, name) })
+}
+
+// ReadFiles is Read for files that may be in several folders, as those of adapters and their base are.
+// find returns where the file of a name is, or would be: pass the Path method of a pretrained.File.
+func ReadFiles(find func(name string) string) (*Template, error) {
 	t := &Template{tokens: make(map[string]string), turns: make(chan struct{}, processes)}
-	source, err := readFile(filepath.Join(dir, "chat_template.jinja"), mostSource)
+	source, err := readFile(find("chat_template.jinja"), mostSource)
 	if err != nil {
 		return nil, err
 	}
 	t.source = string(source)
 	for _, name := range []string{"special_tokens_map.json", "tokenizer_config.json"} {
-		path := filepath.Join(dir, name)
+		path := find(name)
 		text, err := readFile(path, mostSettings)
 		if err != nil {
 			return nil, err
@@ -77,7 +83,7 @@ func Read(dir string) (*Template, error) {
 		return nil, ErrNone
 	}
 	if len(t.source) > mostSource {
-		return nil, fmt.Errorf("the chat template in %s has more than %d bytes", dir, mostSource)
+		return nil, fmt.Errorf("the chat template in %s has more than %d bytes", find("tokenizer_config.json"), mostSource)
 	}
 	return t, nil
 }

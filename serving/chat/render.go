@@ -56,6 +56,7 @@ func (t task) render() (o outcome) {
 	variables := map[string]jinja.Value{
 		textsName: jinja.NewList(texts), "messages": conversation(t.Messages),
 		"add_generation_prompt": jinja.NewBool(true), "tools": jinja.None(), "documents": jinja.None(),
+		"dict": jinja.NewCallable("dict", newDict), "namespace": jinja.NewCallable("namespace", newDict),
 		"raise_exception": jinja.NewCallable("raise_exception", func(args []jinja.Value, _ map[string]jinja.Value) (jinja.Value, error) {
 			rejection = &Rejection{"it gives no reason"}
 			if len(args) > 0 && args[0].IsString() {

@@ -37,7 +37,7 @@ func liftTexts(source string) (lifted string, texts []jinja.Value) {
 			return out.String() + rest, texts // of a tag that never ends, the library says so
 		}
 		if next.kind != '#' {
-			fmt.Fprintf(&out, "{%c %s %s", next.kind, next.body, closer(next.kind))
+			fmt.Fprintf(&out, "{%c %s %s", next.kind, rewrite(next.body), closer(next.kind))
 		}
 		last, source = next, rest
 	}
@@ -97,6 +97,7 @@ func tagEnd(inside string, kind byte) int {
 		return strings.Index(inside, "#}")
 	}
 	var quote byte
+	braces := 0 // of dict literals, whose "}}" ends no tag
 	end := closer(kind)
 	for i := 0; i < len(inside); i++ {
 		switch c := inside[i]; {
@@ -108,6 +109,10 @@ func tagEnd(inside string, kind byte) int {
 			}
 		case c == '"' || c == '\'':
 			quote = c
+		case c == '{':
+			braces++
+		case c == '}' && braces > 0:
+			braces--
 		case strings.HasPrefix(inside[i:], end):
 			return i
 		}

@@ -10,6 +10,7 @@ import (
 // distilbert is the encoder of Sanh et al. 2019: BERT without token types, under other names.
 type distilbert struct {
 	tokens
+	aliases
 	Places        int        `json:"max_position_embeddings"`
 	Width         int        `json:"dim"`
 	Hidden        int        `json:"hidden_dim"`
@@ -30,6 +31,7 @@ func newDistilBERT() network {
 }
 
 func (m *distilbert) traits(t *Traits) error {
+	m.Width, m.Layers, m.Heads = cmp.Or(m.AliasWidth, m.Width), cmp.Or(m.AliasLayers, m.Layers), cmp.Or(m.AliasHeads, m.Heads)
 	return cmp.Or(
 		m.text(t, "max_position_embeddings", m.Places),
 		within(mostLayers, sizes{"n_layers": m.Layers}),

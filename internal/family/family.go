@@ -15,12 +15,15 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gorun-ml/gorun/internal/settings"
 	"github.com/gorun-ml/gorun/worker/nn"
 )
 
 // Family is a model's architecture, with the sizes that its config.json gives.
 type Family struct {
 	Traits
+	Unknown []string // keys of config.json that are neither honoured nor known to be harmless
+
 	config  []byte
 	head    head
 	network network
@@ -121,7 +124,9 @@ func read(config []byte) (*Family, error) {
 	if err := f.network.traits(&f.Traits); err != nil {
 		return nil, err
 	}
-	return f, f.head.traits(&f.Traits)
+	found := settings.Check(config, commonKeys.With(familyKeys[f.Type]), f.network, f.head, Generation{})
+	f.Unknown = found.Unknown
+	return f, cmp.Or(f.head.traits(&f.Traits), found.Refusal("take a model without that setting"))
 }
 
 // Describe is the network for a task.

@@ -10,6 +10,9 @@ import (
 // gpt2 is the decoder of Radford et al. 2019. The weights of its blocks are in × out.
 type gpt2 struct {
 	tokens
+	aliases
+	AliasPlaces int `json:"max_position_embeddings"`
+
 	Places     int        `json:"n_positions"`
 	Width      int        `json:"n_embd"`
 	Layers     int        `json:"n_layer"`
@@ -36,6 +39,8 @@ func newGPT2() network {
 }
 
 func (g *gpt2) traits(t *Traits) error {
+	g.Width, g.Places = cmp.Or(g.AliasWidth, g.Width), cmp.Or(g.AliasPlaces, g.Places)
+	g.Layers, g.Heads = cmp.Or(g.AliasLayers, g.Layers), cmp.Or(g.AliasHeads, g.Heads)
 	t.Writes, g.Hidden = true, cmp.Or(g.Hidden, 4*g.Width)
 	return cmp.Or(
 		g.text(t, "n_positions", g.Places),

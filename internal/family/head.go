@@ -43,7 +43,7 @@ func (h head) traits(t *Traits) error {
 		if err := within(mostUnits, sizes{"num_labels": h.Count}); err != nil {
 			return err
 		}
-		t.Labels = numbered(h.Count)
+		t.Labels = Numbered(h.Count)
 	}
 	for i := range len(h.Names) {
 		name, ok := h.Names[i]
@@ -76,8 +76,8 @@ func (h head) regression(t Traits) bool {
 	return len(t.Labels) == 1 || t.Labels != nil && h.Problem == "regression"
 }
 
-// numbered is transformers' names for classes that have none.
-func numbered(n int) []string {
+// Numbered returns transformers' names for classes that have none.
+func Numbered(n int) []string {
 	names := make([]string, n)
 	for i := range names {
 		names[i] = "LABEL_" + strconv.Itoa(i)

@@ -14,6 +14,7 @@ type rope struct {
 	Part       *float32        `json:"partial_rotary_factor"`
 	Scaling    *ropeParameters `json:"rope_scaling"`
 	Parameters *ropeParameters `json:"rope_parameters"`
+	Original   int             `json:"original_max_position_embeddings"` // overrides the one in the parameters
 }
 
 type ropeParameters struct {
@@ -39,7 +40,7 @@ func (r rope) operator(heads, size, places int) (op.Rotary, error) {
 	case "linear":
 		o.Stretch, err = op.Stretch{Factor: p.Factor}, positive("the rope's factor", p.Factor)
 	case "llama3":
-		o.Stretch = op.Stretch{Factor: p.Factor, Places: cmp.Or(p.Places, places), Low: p.Low, High: p.High}
+		o.Stretch = op.Stretch{Factor: p.Factor, Places: cmp.Or(r.Original, p.Places, places), Low: p.Low, High: p.High}
 		err = cmp.Or(
 			positive("the rope's factor", p.Factor),
 			positive("high_freq_factor less low_freq_factor", p.High-p.Low),

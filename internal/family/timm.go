@@ -71,7 +71,7 @@ func (m *timm) traits(t *Traits) error {
 		return err
 	}
 	if t.Labels = m.Labels; len(t.Labels) != m.Classes {
-		t.Labels = numbered(m.Classes)
+		t.Labels = Numbered(m.Classes)
 	}
 	return nil
 }

@@ -21,6 +21,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/family"
 	"github.com/gorun-ml/gorun/internal/hub"
+	"github.com/gorun-ml/gorun/internal/settings"
 	"github.com/gorun-ml/gorun/internal/text/bom"
 	"github.com/gorun-ml/gorun/internal/weights"
 	"github.com/gorun-ml/gorun/worker"
@@ -49,6 +50,8 @@ type File struct {
 	adapter *adapter // nil for a whole model
 	made    *made    // by the last call of Net
 
+	copiesHead bool // the base ties its head, and adapters untie it: it starts as the base's embedding
+
 	tokenizer func() (*tokens.Tokenizer, error)
 	mu        sync.Mutex
 	converted map[bool]*weights.Set // by BFloat16
@@ -59,7 +62,8 @@ type Traits = family.Traits
 
 // Open opens a folder, a prefix of an object store, or OWNER/NAME on the hub, with @REVISION for another than the newest. What it
 // downloads goes to the hub's cache, and needs no network from then on. A folder of PEFT's
-// adapters is opened on its base. The weights are mapped, and not read yet.
+// adapters is opened on its base. The weights are mapped, and not read yet. Settings and tensors
+// that are ignored are named in a warning on standard error.
 func Open(name string) (*File, error) { return OpenContext(context.Background(), name) }
 
 // OpenContext is Open whose download ends with ctx.
@@ -82,8 +86,9 @@ func (f *File) open(ctx context.Context) (err error) {
 	if f.dir, err = find(ctx, f.name); err != nil {
 		return err
 	}
+	var warning settings.Warning
 	if exists(f.dir, adapterConfigFile) {
-		if f.adapter, err = readAdapter(f.dir); err != nil {
+		if f.adapter, err = readAdapter(f.dir, &warning); err != nil {
 			return fmt.Errorf("adapters %s: %w", f.name, err)
 		}
 		f.Classes = f.adapter.notes.Classes
@@ -100,13 +105,26 @@ func (f *File) open(ctx context.Context) (err error) {
 	if f.family, err = family.Read(bom.Decode(config)); err != nil {
 		return fmt.Errorf("model %s: %w", f.name, err)
 	}
+	warning.Add(configFile, settings.Findings{Unknown: f.family.Unknown})
 	if f.weights, err = weights.Open(f.dir); err != nil {
 		return err
 	}
-	if err := f.weights.Verify(); err != nil || f.adapter == nil {
+	if err := f.weights.Verify(); err != nil {
 		return err
 	}
-	return f.adapter.fits(f.weights)
+	if a := f.adapter; a != nil {
+		if err := a.fits(f.weights); err != nil {
+			return err
+		}
+		if n := a.classes(); len(f.Classes) == 0 && n > 0 && n != len(f.family.Labels) {
+			f.Classes = family.Numbered(n) // PEFT doesn't store their names
+		}
+	}
+	if err := f.fitEmbedding(); err != nil {
+		return err
+	}
+	warning.Print("model " + f.name)
+	return nil
 }
 
 func exists(dir, name string) bool {
@@ -117,15 +135,6 @@ func exists(dir, name string) bool {
 // Family is what the model's config.json says.
 func (f *File) Family() Traits { return f.family.Traits }
 
-// Dir is the folder with the model's tokenizer and settings: that of adapters if it has a tokenizer,
-// else their base's.
-func (f *File) Dir() string {
-	if f.adapter != nil && exists(f.adapter.dir, "tokenizer.json") {
-		return f.adapter.dir
-	}
-	return f.dir
-}
-
 // Tokenizer is the model's own. It is read once.
 func (f *File) Tokenizer() (*tokens.Tokenizer, error) { return f.tokenizer() }
 
@@ -133,7 +142,7 @@ func (f *File) readTokenizer() (*tokens.Tokenizer, error) {
 	if f.family.Vocabulary == 0 {
 		return nil, worker.BadInput(fmt.Errorf("%s is a model of images, and has no tokenizer: take a model of text", f.name))
 	}
-	t, err := tokens.ReadTokenizer(f.Dir())
+	t, err := tokens.ReadTokenizerFiles(f.Path)
 	if err == nil && !suits(t.Size(), f.family.Traits) {
 		err = fmt.Errorf("the tokenizer of %s has %d tokens, and the model %d: put the model's own tokenizer.json into %s",
 			f.name, t.Size(), f.family.Vocabulary, f.Dir())

@@ -18,7 +18,8 @@ type made struct {
 	net     nn.Net
 	config  []byte
 	classes []string
-	module  func(name string) string // PEFT's name
+	module  func(name string) string           // PEFT's name
+	name    func(stored string) (string, bool) // the network's name
 }
 
 // Net is the model as a network that starts from the file's weights. With adapters only these and a
@@ -72,9 +73,11 @@ func (f *File) describe(adapters []nn.LoRA, frozen bool) (made, error) {
 			return made{}, fmt.Errorf("it has adapters already: train these by Net(), or start from what SaveMerged has saved")
 		}
 		base.New = nil // a head that doesn't fit would be lost without a word
-		adapters, base.Head = a.overlay(stored, d.Name)
+		if adapters, base.Head, err = a.overlay(stored, d); err != nil {
+			return made{}, err
+		}
 	}
-	return made{nn.Net{Input: d.Input, Layer: d.Layer, Loss: d.Loss, Base: base, Adapters: adapters}, d.Config, task.Classes, d.Module}, nil
+	return made{nn.Net{Input: d.Input, Layer: d.Layer, Loss: d.Loss, Base: base, Adapters: adapters}, d.Config, task.Classes, d.Module, d.Name}, nil
 }
 
 // failing is a network whose description ends with err.

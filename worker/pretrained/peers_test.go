@@ -2,12 +2,15 @@ package pretrained
 
 import (
 	"encoding/json"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/approx"
+	"github.com/gorun-ml/gorun/worker"
 )
 
 // transformers and PEFT answer with what gorun has saved as gorun does, and the other way round.
@@ -33,8 +36,30 @@ func TestPeersReadAndWrite(t *testing.T) {
 	fine(t, err)
 	var theirs map[string][]float32
 	fine(t, json.Unmarshal(text, &theirs))
-	for _, name := range []string{"peft/gpt2", "peft/llama", "peft/distilbert-classifier"} {
-		want[name] = answers(t, built(t, opened(t, filepath.Join(dir, name)).Net()))
+	own, _ := filepath.Glob(filepath.Join(dir, "peft", "*"))
+	if len(own) < 20 {
+		t.Fatalf("PEFT saved only %q", own)
+	}
+	for _, folder := range own {
+		name := "peft/" + filepath.Base(folder)
+		t.Run(name, func(t *testing.T) {
+			f, warning := warned(t, folder)
+			edited := strings.Contains(name, "fewer") || strings.Contains(name, "excluded")
+			if strings.Contains(warning, "settings in") || edited != (warning != "") {
+				t.Errorf("the warning is %q: each of PEFT's keys needs a field or a rule", warning)
+			}
+			m := built(t, f.Net())
+			want[name] = answers(t, m)
+			// They can be trained further, and saved in both forms.
+			again, merged := t.TempDir(), t.TempDir()
+			trained(t, m, func(s *worker.Session) error { return errors.Join(f.Save(s, again), f.SaveMerged(s, merged)) })
+			after := answers(t, m)
+			for _, saved := range []string{again, merged} {
+				if d := approx.MaxRelDiff(answers(t, built(t, opened(t, saved).Net())), after, 0); !(d < 1e-4) {
+					t.Errorf("after more training and saving, the answers differ by %g", d)
+				}
+			}
+		})
 	}
 	for name := range want {
 		if d := approx.MaxRelDiff(theirs[name], want[name], 0); !(d < 1e-4) {

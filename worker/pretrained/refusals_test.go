@@ -68,11 +68,17 @@ func TestWrongAdapters(t *testing.T) {
 	tunings["distilbert lora"].save(t, dir)
 	saved := filepath.Join(dir, "saved")
 	for want, oldnew := range map[string][]string{
-		"use_dora is set":                 {`"r":`, `"use_dora": true, "r":`},
-		`their peft_type is "IA3"`:        {`"LORA"`, `"IA3"`},
-		"adapter_config.json is damaged":  {`"r":`, `"r"`},
-		"were trained beside the weights": {`testdata/distilbert"`, `testdata/distilbert-classifier"`},
-		"the base of":                     {`testdata/distilbert"`, `testdata/gone"`},
+		"use_dora is true":                     {`"r":`, `"use_dora": true, "r":`},
+		`their peft_type is "IA3"`:             {`"LORA"`, `"IA3"`},
+		`init_lora_weights is "pissa_niter_4"`: {`"r":`, `"init_lora_weights": "pissa_niter_4", "r":`},
+		`init_lora_weights is "olora"`:         {`"r":`, `"init_lora_weights": "olora", "r":`},
+		"learned prompts can't be merged":      {`"LORA"`, `"PROMPT_TUNING"`},
+		`task_type is "TOKEN_CLS"`:             {`"task_type": null`, `"task_type": "TOKEN_CLS"`},
+		"give it rank 3":                       {`"r": 2`, `"r": 3`},
+		"no lora_A and lora_B for any layer":   {`q_lin"`, `k_lin"`},
+		"adapter_config.json is damaged":       {`"r":`, `"r"`},
+		"were trained beside the weights":      {`testdata/distilbert"`, `testdata/distilbert-classifier"`},
+		"the base of":                          {`testdata/distilbert"`, `testdata/gone"`},
 	} {
 		_, err := Open(edited(t, saved, adapterConfigFile, oldnew...))
 		refused(t, err, want)

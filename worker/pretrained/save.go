@@ -28,12 +28,6 @@ type Session interface {
 	Summary(format string, args ...any)
 }
 
-// companions travel with a model's weights.
-var companions = []string{
-	"tokenizer.json", "vocab.txt", "tokenizer_config.json", "special_tokens_map.json", "chat_template.jinja",
-	"generation_config.json", "preprocessor_config.json",
-}
-
 // Save writes what s has trained of the last Net to a folder or an object store, on rank 0 only: adapters
 // as PEFT saves them, else the whole model as transformers does. Open and gorun generate read both.
 func (f *File) Save(s Session, dir string) error {
@@ -172,6 +166,9 @@ func (f *File) writeWhole(dir string, trained []checkpoint.Tensor) error {
 }
 
 func (f *File) writeAdapters(dir string, trained []checkpoint.Tensor) error {
+	if f.adapter != nil {
+		return f.rewriteAdapters(dir, trained)
+	}
 	net := f.made.net
 	all, adapted, err := net.Weights()
 	if err != nil {
@@ -211,11 +208,40 @@ func (f *File) writeAdapters(dir string, trained []checkpoint.Tensor) error {
 	return errors.Join(writeJSON(dir, adapterNotesFile, notes), writeJSON(dir, adapterConfigFile, config))
 }
 
+// rewriteAdapters saves adapters that were read from a folder, with the settings and tensor names that they had there.
+func (f *File) rewriteAdapters(dir string, trained []checkpoint.Tensor) error {
+	a := f.adapter
+	digest, err := f.weights.Digest()
+	if err != nil {
+		return err
+	}
+	all, _, err := f.made.net.Weights()
+	if err != nil {
+		return err
+	}
+	e := f.family.Embedding()
+	var sources []weights.Source
+	for _, t := range a.tensors {
+		name, _ := t.name(f.made.name)
+		if e.Tied && name == e.Head {
+			name = e.Table
+		}
+		if i := slices.IndexFunc(trained, func(t checkpoint.Tensor) bool { return t.Name == name }); i >= 0 {
+			t.Data = trained[i].Data
+		} else if i := slices.IndexFunc(all, func(w nn.Weight) bool { return w.Name == name }); i >= 0 && all[i].Kind != nn.Constant {
+			t.Data = kernels.Of(all[i].Numbers()) // Freeze has kept it as the network began with it
+		}
+		sources = append(sources, weights.From(t.Tensor))
+	}
+	if err := weights.WriteAdapters(dir, sources); err != nil {
+		return err
+	}
+	return errors.Join(writeJSON(dir, adapterNotesFile, adapterNotes{digest, f.made.classes}), writeJSON(dir, adapterConfigFile, a.text))
+}
+
 // origin is where PEFT finds the frozen weights: a name on the hub and a commit, or a folder.
 func (f *File) origin() (name, revision string, err error) {
 	switch {
-	case f.adapter != nil:
-		return f.adapter.config.Base, f.adapter.config.Revision, nil
 	case store.IsAddress(f.name):
 		return f.name, "", nil
 	case exists(f.name, ""), strings.HasPrefix(f.name, "file:"):
@@ -228,7 +254,7 @@ func (f *File) origin() (name, revision string, err error) {
 
 // copy gives dir a file of the model's, or takes away one that another model has left there.
 func (f *File) copy(name, dir string) error {
-	text, err := os.ReadFile(filepath.Join(f.Dir(), name))
+	text, err := os.ReadFile(f.Path(name))
 	if errors.Is(err, fs.ErrNotExist) {
 		if err = os.Remove(filepath.Join(dir, name)); errors.Is(err, fs.ErrNotExist) {
 			return nil

@@ -3,6 +3,7 @@ package pretrained
 import (
 	"fmt"
 
+	"github.com/gorun-ml/gorun/internal/family"
 	"github.com/gorun-ml/gorun/internal/weights"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
@@ -16,6 +17,8 @@ type stored struct {
 	shapes  map[string]nn.Shape
 	tensors map[string]checkpoint.Tensor // whose own names are the file's
 	added   map[string]bool              // by a file of adapters
+
+	embedding family.Embedding
 }
 
 func (f *File) stored(name func(string) (string, bool)) *stored {
@@ -25,6 +28,10 @@ func (f *File) stored(name func(string) (string, bool)) *stored {
 			t, _ := f.weights.Tensor(own)
 			s.put(name, t)
 		}
+	}
+	s.embedding = f.family.Embedding()
+	if _, used := name(s.embedding.Head); used && f.copiesHead {
+		s.put(s.embedding.Head, s.tensors[s.embedding.Table])
 	}
 	return s
 }
@@ -51,7 +58,7 @@ func (s *stored) Read(name string, to []float32) {
 }
 
 func (s *stored) Share(name string) (x []float32, half bool, err error) {
-	if s.added[name] { // these are small
+	if s.added[name] { // these are small, except for a resized embedding
 		x = make([]float32, s.shapes[name].Size())
 		s.Read(name, x)
 		return x, false, nil

@@ -1,0 +1,55 @@
+package pretrained
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+
+	"github.com/gorun-ml/gorun/worker/checkpoint"
+)
+
+// fitEmbedding adjusts the model's vocabulary size and weight tying to its tensors. As in transformers
+// and PEFT, a tied head gets its own weight if the base stores another than the embedding, or if
+// adapters change only one of the two. Adapters that bring a resized embedding decide the vocabulary.
+func (f *File) fitEmbedding() (err error) {
+	e := f.family.Embedding()
+	if e.Table == "" {
+		return nil
+	}
+	// is reports whether a file's name stands for a weight. Files of a bare body leave out its first part.
+	is := func(name, weight string) bool { return strings.HasSuffix("."+weight, "."+name) }
+	var table, head checkpoint.Tensor
+	for _, name := range f.weights.Names() {
+		if is(name, e.Table) {
+			table, _ = f.weights.Tensor(name)
+		} else if name == e.Head {
+			head, _ = f.weights.Tensor(name)
+		}
+	}
+	tied := e.Tied && (table.Name == "" || head.Name == "" || sameValues(table, head))
+	f.copiesHead = tied
+	vocabulary := f.family.Vocabulary
+	if a := f.adapter; a != nil {
+		for _, t := range a.tensors {
+			isTable, isHead := is(t.weight, e.Table), t.weight == e.Head
+			if isTable && t.part == "" && len(t.Shape) == 2 {
+				vocabulary = t.Shape[0]
+			}
+			if (isTable || isHead) && (t.part != "" || a.config.saves(t.weight) && !a.config.Tie) {
+				tied = false
+			}
+		}
+	}
+	if f.copiesHead = f.copiesHead && !tied; tied == e.Tied && vocabulary == f.family.Vocabulary {
+		return nil
+	}
+	if f.family, err = f.family.WithEmbedding(vocabulary, tied); err != nil {
+		return fmt.Errorf("model %s with an embedding of %d rows: %w", f.name, vocabulary, err)
+	}
+	return nil
+}
+
+// sameValues reports whether two tensors have the same type and values.
+func sameValues(a, b checkpoint.Tensor) bool {
+	return a.Data.Type == b.Data.Type && bytes.Equal(a.Data.Bytes, b.Data.Bytes)
+}

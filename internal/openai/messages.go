@@ -25,7 +25,7 @@ func messages(o *object) []chat.Message {
 }
 
 // idleInMessages are what clients send back with an answer that they have got.
-var idleInMessages = idle{"tool_calls": {"[]"}, "annotations": nil, "refusal": {`""`}}
+var idleInMessages = idle{"tool_calls": {"[]"}, "annotations": nil, "refusal": {`""`}, "prompt_cache_breakpoint": nil}
 
 func message(o *object) (m chat.Message, err error) {
 	o.take("role", &m.Role, "a text")
@@ -66,7 +66,7 @@ func content(o *object, raw json.RawMessage) (text string) {
 		if !part.take("text", &text, "a text") {
 			part.refuse("text", "it is missing")
 		}
-		texts, o.err = append(texts, text), cmp.Or(o.err, part.end(idle{"cache_control": nil}))
+		texts, o.err = append(texts, text), cmp.Or(o.err, part.end(idle{"cache_control": nil, "prompt_cache_breakpoint": nil}))
 	}
 	return strings.Join(texts, "\n")
 }

@@ -11,16 +11,18 @@ import (
 	"github.com/gorun-ml/gorun/serving/chat"
 )
 
-// Request is what a client asks for, with the protocol's defaults filled in.
+// Request is what a client asks for. Settings that it leaves out are nil, and the model decides them.
 type Request struct {
 	Model       string
 	Prompts     []Prompt       // of a completion
 	Messages    []chat.Message // of a chat
 	N           int            // choices for each prompt
-	MaxTokens   int            // 0 for as many as fit
-	Temperature float64
-	TopP        float64
-	TopK        int // 0 for all
+	MaxTokens   int            // 0 if left out
+	Temperature *float64
+	TopP        *float64
+	MinP        *float64
+	Penalty     *float64 // for repetition
+	TopK        *int     // 0 for all
 	Stop        []string
 	Seed        *int64 // nil for any
 	Stream      bool
@@ -41,7 +43,7 @@ const (
 
 // ParseCompletion reads a request to /v1/completions. Its error is an [*Error].
 func ParseCompletion(body []byte) (Request, error) {
-	r := Request{MaxTokens: 16}
+	var r Request
 	o := read("", body)
 	r.Prompts = prompts(o)
 	r.settings(o, len(r.Prompts))
@@ -60,19 +62,20 @@ func ParseChat(body []byte) (Request, error) {
 // idleSettings are parameters that gorun doesn't support, with the values at which they do nothing.
 // Those without values never change an answer.
 var idleSettings = idle{
-	"frequency_penalty": {"0"}, "presence_penalty": {"0"}, "repetition_penalty": {"1"}, "min_p": {"0"},
+	"frequency_penalty": {"0"}, "presence_penalty": {"0"},
 	"logit_bias": {"{}"}, "logprobs": {"false"}, "top_logprobs": {"0"},
 	"best_of": {"1"}, "echo": {"false"}, "suffix": {`""`},
 	"tools": {"[]"}, "tool_choice": {`"none"`, `"auto"`}, "functions": {"[]"}, "function_call": {`"none"`, `"auto"`},
 	"response_format": {`{"type":"text"}`}, "modalities": {`["text"]`},
 
 	"user": nil, "safety_identifier": nil, "metadata": nil, "store": nil, "service_tier": nil,
-	"prompt_cache_key": nil, "prompt_cache_retention": nil, "parallel_tool_calls": nil,
+	"prompt_cache_key": nil, "prompt_cache_retention": nil, "prompt_cache_options": nil, "prompt_cache_breakpoint": nil,
+	"parallel_tool_calls": nil,
 }
 
 // settings reads what both routes have.
 func (r *Request) settings(o *object, prompts int) {
-	r.N, r.Temperature, r.TopP = 1, 1, 1
+	r.N = 1
 	o.take("model", &r.Model, "a name")
 	for _, name := range []string{"max_tokens", "max_completion_tokens"} { // the newer name wins
 		o.takeIf(name, &r.MaxTokens, "a whole number above 0", func() bool { return r.MaxTokens > 0 })
@@ -81,12 +84,16 @@ func (r *Request) settings(o *object, prompts int) {
 	if prompts*r.N > mostChoices {
 		o.refuse("n", "%d prompts times %d are more than the %d choices of a request: send several", prompts, r.N, mostChoices)
 	}
-	o.takeIf("temperature", &r.Temperature, "a number from 0 to 2", func() bool { return r.Temperature >= 0 && r.Temperature <= 2 })
-	o.takeIf("top_p", &r.TopP, "a number from 0 to 1", func() bool { return r.TopP >= 0 && r.TopP <= 1 })
-	o.takeIf("top_k", &r.TopK, "a whole number, or 0 for all", func() bool { return r.TopK >= -1 })
-	r.TopK = max(r.TopK, 0) // vLLM's clients send -1 for all
-	if r.TopP == 0 {        // only the likeliest token is left
-		r.TopP, r.TopK = 1, 1
+	o.takeIf("temperature", &r.Temperature, "a number from 0 to 2", func() bool { return *r.Temperature >= 0 && *r.Temperature <= 2 })
+	o.takeIf("top_p", &r.TopP, "a number from 0 to 1", func() bool { return *r.TopP >= 0 && *r.TopP <= 1 })
+	o.takeIf("top_k", &r.TopK, "a whole number, or 0 for all", func() bool { return *r.TopK >= -1 })
+	o.takeIf("min_p", &r.MinP, "a number from 0 to 1", func() bool { return *r.MinP >= 0 && *r.MinP <= 1 })
+	o.takeIf("repetition_penalty", &r.Penalty, "a number above 0", func() bool { return *r.Penalty > 0 })
+	if r.TopK != nil {
+		*r.TopK = max(*r.TopK, 0) // vLLM's clients send -1 for all
+	}
+	if r.TopP != nil && *r.TopP == 0 { // only the likeliest token is left
+		r.TopP, r.TopK = new(1.0), new(1)
 	}
 	o.take("seed", &r.Seed, "a whole number")
 	o.takeIf("stop", (*oneOrMore)(&r.Stop), fmt.Sprintf("a text or up to %d, each of 1 to %d bytes", mostStops, mostStop), func() bool {

@@ -19,15 +19,15 @@ func parse(body string) (Request, error) {
 
 func TestRequests(t *testing.T) {
 	for body, want := range map[string]Request{
-		`{"prompt":"a"}`: {Prompts: []Prompt{{Text: "a"}}, N: 1, MaxTokens: 16, Temperature: 1, TopP: 1},
-		`{"prompt": [1, 2], "top_p":0, "stop":"x", "seed":null, "echo":false, "presence_penalty":0.0, "logit_bias":{ }, "user":"u"}`: {
-			Prompts: []Prompt{{Tokens: []int{1, 2}}}, N: 1, MaxTokens: 16, Temperature: 1, TopP: 1, TopK: 1, Stop: []string{"x"},
+		`{"prompt":"a"}`: {Prompts: []Prompt{{Text: "a"}}, N: 1},
+		`{"prompt": [1, 2], "top_p":0, "stop":"x", "seed":null, "echo":false, "presence_penalty":0.0, "logit_bias":{ }, "user":"u", "prompt_cache_options":{"mode":"explicit"}}`: {
+			Prompts: []Prompt{{Tokens: []int{1, 2}}}, N: 1, TopP: new(1.0), TopK: new(1), Stop: []string{"x"},
 		},
 		`{"model":"m","prompt":["a",[3]],"n":2,"max_tokens":5,"temperature":0,"top_p":0.5,"top_k":-1,"seed":-7,"stop":["x","y"],"stream":true,"stream_options":{"include_usage":true}}`: {
-			Model: "m", Prompts: []Prompt{{Text: "a"}, {Tokens: []int{3}}}, N: 2, MaxTokens: 5, TopP: 0.5, Seed: new(int64(-7)), Stop: []string{"x", "y"}, Stream: true, Usage: true,
+			Model: "m", Prompts: []Prompt{{Text: "a"}, {Tokens: []int{3}}}, N: 2, MaxTokens: 5, Temperature: new(0.0), TopP: new(0.5), TopK: new(0), Seed: new(int64(-7)), Stop: []string{"x", "y"}, Stream: true, Usage: true,
 		},
-		`{"messages":[{"role":"developer","content":[{"type":"text","text":"a"},{"type":"text","text":"b"}]},{"role":"assistant","name":"n","content":"","tool_calls":null,"annotations":[]}],"max_tokens":3,"max_completion_tokens":4}`: {
-			Messages: []chat.Message{{Role: "system", Content: "a\nb"}, {Role: "assistant", Name: "n"}}, N: 1, MaxTokens: 4, Temperature: 1, TopP: 1,
+		`{"messages":[{"role":"developer","content":[{"type":"text","text":"a","prompt_cache_breakpoint":{"mode":"explicit"}},{"type":"text","text":"b"}]},{"role":"assistant","name":"n","content":"","tool_calls":null,"annotations":[]}],"max_tokens":3,"max_completion_tokens":4}`: {
+			Messages: []chat.Message{{Role: "system", Content: "a\nb"}, {Role: "assistant", Name: "n"}}, N: 1, MaxTokens: 4,
 		},
 	} {
 		if got, err := parse(body); err != nil || !reflect.DeepEqual(got, want) {

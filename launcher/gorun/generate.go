@@ -10,6 +10,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -28,6 +29,7 @@ import (
 // generating is the flags of gorun generate.
 type generating struct {
 	generate.Request
+	given  func(flag string) bool
 	piped  bool // the prompt is on standard input
 	chat   bool
 	system string
@@ -40,7 +42,8 @@ func (c *command) generateCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "generate MODEL --prompt TEXT [flags]", Short: "Write text with a language model", Args: arguments(1, 1), DisableFlagsInUseLine: true,
 		Long: "Continue a prompt with MODEL, and print the text as it is written. MODEL is a\n" +
-			"folder with config.json, one with PEFT adapters, or a name on Hugging Face's hub.",
+			"folder with config.json, one with PEFT adapters, or a name on Hugging Face's hub.\n" +
+			"The model's generation_config.json replaces the defaults below.",
 		Example: "  gorun generate openai-community/gpt2 --prompt Once --seed 1",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := o.settle(cmd.Flags()); err != nil {
@@ -53,9 +56,11 @@ func (c *command) generateCommand() *cobra.Command {
 	f.SortFlags = false
 	f.StringVar(&o.Prompt, "prompt", "", "the `TEXT` to continue (default: standard input)")
 	f.IntVar(&o.MaxTokens, "max-tokens", 256, "write at most `N` tokens; 0 for all that fit")
-	f.Float64Var(&o.Temperature, "temperature", 0, "draw tokens at `T`; 0 takes the likeliest (default 0, or 1 with --top-k, --top-p or --seed)")
+	f.Float64Var(&o.Temperature, "temperature", 0, "draw tokens at `T`; 0 takes the likeliest (default 0, or 1 with --top-k, --top-p, --min-p or --seed)")
 	f.IntVar(&o.TopK, "top-k", 0, "draw from the `K` likeliest tokens")
 	f.Float64Var(&o.TopP, "top-p", 1, "draw from the likeliest tokens that have probability `P`")
+	f.Float64Var(&o.MinP, "min-p", 0, "draw from tokens at least `P` times as likely as the likeliest")
+	f.Float64Var(&o.RepetitionPenalty, "repetition-penalty", 1, "a `FACTOR` above 1 discourages tokens that have occurred")
 	f.Uint64Var(&o.Seed, "seed", 0, "the same `N` draws the same text (default: any)")
 	f.StringArrayVar(&o.Stop, "stop", nil, "end before `TEXT`; may be repeated")
 	f.BoolVar(&o.chat, "chat", false, "the prompt is a user's message: apply the chat template")
@@ -65,12 +70,15 @@ func (c *command) generateCommand() *cobra.Command {
 	return cmd
 }
 
-// settle checks the flags before a model is fetched, and fills in the defaults that depend on others.
+// settle checks the flags before a model is fetched.
 func (o *generating) settle(f *pflag.FlagSet) error {
+	o.given = f.Changed
 	o.piped, o.chat = !f.Changed("prompt"), o.chat || f.Changed("system")
 	switch {
 	case o.piped && term.IsTerminal(int(os.Stdin.Fd())):
 		return launcher.Usage("generate: what is the prompt? give --prompt TEXT, or pipe it in")
+	case !(o.RepetitionPenalty > 0):
+		return launcher.Usage(fmt.Sprintf("generate: --repetition-penalty %v: want 1 for none, or a factor such as 1.1", o.RepetitionPenalty))
 	case !(o.TopP > 0 && o.TopP <= 1):
 		return launcher.Usage(fmt.Sprintf("generate: --top-p %v: want a probability above 0 and up to 1, such as 0.9", o.TopP))
 	}
@@ -79,13 +87,35 @@ func (o *generating) settle(f *pflag.FlagSet) error {
 			return launcher.Usage(fmt.Sprintf("generate: --%s %v: want a number from 0", name, n))
 		}
 	}
-	if !f.Changed("temperature") && (f.Changed("top-k") || f.Changed("top-p") || f.Changed("seed")) {
+	return nil
+}
+
+// complete fills in the settings that no flag gave: the model's, else the flags' defaults.
+func (o *generating) complete(model *generate.Model) {
+	given := o.Request
+	samples := slices.ContainsFunc([]string{"top-k", "top-p", "min-p", "seed"}, o.given)
+	if samples {
 		o.Temperature = 1
 	}
-	if !f.Changed("seed") && o.Temperature > 0 {
+	if o.Request = model.Defaults(o.Request); samples {
+		o.Temperature = cmp.Or(o.Temperature, 1)
+	}
+	for flag, restore := range map[string]func(){
+		"temperature":        func() { o.Temperature = given.Temperature },
+		"top-k":              func() { o.TopK = given.TopK },
+		"top-p":              func() { o.TopP = given.TopP },
+		"min-p":              func() { o.MinP = given.MinP },
+		"repetition-penalty": func() { o.RepetitionPenalty = given.RepetitionPenalty },
+		"max-tokens":         func() { o.MaxTokens = given.MaxTokens },
+		"stop":               func() { o.Stop = given.Stop },
+	} {
+		if o.given(flag) {
+			restore()
+		}
+	}
+	if !o.given("seed") && o.Temperature > 0 {
 		o.Seed = uint64(rand.Uint32()) // short enough to type, and exact in any reader of JSON
 	}
-	return nil
 }
 
 // tidying is how long interrupted work may take to remove what it has half written.
@@ -143,6 +173,7 @@ func (o *generating) write(ctx context.Context, name string) (err error) {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	defer model.Close()
+	o.complete(model)
 	out := &printer{quiet: o.json, terminal: term.IsTerminal(int(os.Stdout.Fd())), began: time.Now()}
 	result, err := model.Generate(ctx, o.Request, out.print)
 	if err = cmp.Or(err, out.end()); err != nil {

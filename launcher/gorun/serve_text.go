@@ -89,7 +89,7 @@ func (o *serving) openWriter(ctx context.Context, w *writers, arg, name string) 
 		return fmt.Errorf("%s: %w", arg, err)
 	}
 	w.open = append(w.open, model)
-	w.served = append(w.served, server.Writer{Name: name, Places: file.Family().Places, Generate: model.Generate, Chat: chats})
+	w.served = append(w.served, server.Writer{Name: name, Places: file.Family().Places, Generate: model.Generate, Defaults: model.Defaults, Chat: chats})
 	if chats == nil {
 		o.say(fmt.Sprintf("serving %s on /v1/completions; it has no chat template", name))
 	} else {

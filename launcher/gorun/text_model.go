@@ -36,7 +36,7 @@ type chatter func(context.Context, []chat.Message) ([]int, error)
 
 // chatWith reads a model's chat template. Each conversation is rendered by a process of its own.
 func chatWith(file *pretrained.File) (chatter, error) {
-	template, err := chat.Read(file.Dir())
+	template, err := chat.ReadFiles(file.Path)
 	if err != nil {
 		return nil, err
 	}

@@ -183,7 +183,7 @@ func TestAStepAllocatesNothing(t *testing.T) {
 			}
 			s.tokens = slices.Grow(s.tokens, 128)
 		}
-		b := newBatch(e)
+		b := m.newBatch(e)
 		if n := testing.AllocsPerRun(40, func() {
 			m.gather(b)
 			b.step(m.limits)

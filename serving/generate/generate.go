@@ -10,17 +10,13 @@ package generate
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"runtime"
 	"slices"
 	"sync"
 
-	"github.com/gorun-ml/gorun/internal/text/bom"
+	"github.com/gorun-ml/gorun/internal/family"
 	"github.com/gorun-ml/gorun/worker/data/tokens"
 	"github.com/gorun-ml/gorun/worker/pretrained"
 )
@@ -41,6 +37,7 @@ var errClosed = errors.New("the model is closed")
 // Model writes text. Any number of goroutines may use it.
 type Model struct {
 	tokenizer  *tokens.Tokenizer
+	generation family.Generation
 	vocabulary int
 	ends       []int // tokens that end a text
 	places     int   // of the model
@@ -56,6 +53,7 @@ type Model struct {
 }
 
 // Load prepares f for writing. The model computes with f's memory, so close the model first.
+// Generation settings that are not applied are named in a warning on standard error.
 func Load(f *pretrained.File, o Options) (*Model, error) {
 	m, e, err := prepare(f, o)
 	if err != nil {
@@ -78,9 +76,13 @@ func prepare(f *pretrained.File, o Options) (*Model, *engine, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	ends, err := endTokens(f.Dir())
+	generation, err := readGeneration(f)
 	if err != nil {
 		return nil, nil, err
+	}
+	ends := slices.Concat(traits.Ends, generation.Ends)
+	if end, ok := tokenizer.Special("eos_token"); ok { // where a base model was tuned for chat, only the tokenizer may name the end of a turn
+		ends = append(ends, end)
 	}
 	code, err := describe(f)
 	if err != nil {
@@ -95,7 +97,7 @@ func prepare(f *pretrained.File, o Options) (*Model, *engine, error) {
 	}
 	l := limits{streams: cmp.Or(o.Streams, 16), chunk: chunkRows, pages: int(min(cacheBytes/pageBytes, 1<<24))}
 	m := &Model{
-		tokenizer: tokenizer, vocabulary: traits.Vocabulary, ends: append(ends, traits.Ends...), places: traits.Places,
+		tokenizer: tokenizer, vocabulary: traits.Vocabulary, generation: generation, ends: ends, places: traits.Places,
 		limits: l, capacity: l.streams + min(cmp.Or(o.Queue, 256), 1<<30),
 		wake: make(chan struct{}, 1), stopped: make(chan struct{}),
 	}
@@ -104,31 +106,6 @@ func prepare(f *pretrained.File, o Options) (*Model, *engine, error) {
 
 // mostStreams bounds the memory of a batch.
 const mostStreams = 1024
-
-// endTokens are those of generation_config.json, where chat models name the end of a turn.
-func endTokens(dir string) ([]int, error) {
-	path := filepath.Join(dir, "generation_config.json")
-	text, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	} else if err != nil {
-		return nil, err
-	}
-	text = bom.Decode(text)
-	var one struct {
-		End int `json:"eos_token_id"`
-	}
-	var many struct {
-		Ends []int `json:"eos_token_id"`
-	}
-	switch {
-	case json.Unmarshal(text, &many) == nil:
-		return many.Ends, nil
-	case json.Unmarshal(text, &one) == nil:
-		return []int{one.End}, nil
-	}
-	return nil, fmt.Errorf("%s is not JSON whose eos_token_id is a number or a list of numbers: mend or remove it", path)
-}
 
 // Generate continues the request's prompt. It calls piece, which may be nil, with each new part of the
 // text, in the caller's goroutine. A slow piece holds up nobody else, and its error ends the request.

@@ -123,7 +123,7 @@ func TestQueueAndCancellation(t *testing.T) {
 		if ask(t.Context()); len(errs) != 1 || <-errs != ErrBusy {
 			t.Fatal("a third request is not refused at once")
 		}
-		b := newBatch(e)
+		b := m.newBatch(e)
 		m.gather(b)
 		b.step(m.limits)
 		cancel(gone)
@@ -206,7 +206,7 @@ func TestBadModels(t *testing.T) {
 	}{
 		{folder(t, "gpt2-classifier", letters), Options{}, "does not write text"},
 		{folder(t, "mistral", letters+"#"), Options{}, "has 49 tokens"},
-		{damaged, Options{}, "generation_config.json is not JSON whose eos_token_id"},
+		{damaged, Options{}, "generation_config.json: eos_token_id can't be a JSON string"},
 		{folder(t, "mistral", letters), Options{Threads: -1}, "-1 threads"},
 		{folder(t, "mistral", letters), Options{CacheBytes: 100}, "needs 8192 for each 64 tokens"},
 	} {

@@ -5,13 +5,16 @@ import (
 	"slices"
 )
 
-var errNotFinite = errors.New("the model has computed a NaN or an infinity: its weights are damaged, or its training has diverged")
+var (
+	errNotFinite = errors.New("the model has computed a NaN or an infinity: its weights are damaged, or its training has diverged")
+	errAllBanned = errors.New("the model's generation_config.json rules out every next token: loosen suppress_tokens, bad_words_ids or no_repeat_ngram_size")
+)
 
 // loop computes steps while there are requests, until the model is closed.
 func (m *Model) loop(e *engine) {
 	defer close(m.stopped)
 	defer e.team.close()
-	b := newBatch(e)
+	b := m.newBatch(e)
 	for m.gather(b) {
 		if len(b.requests) == 0 {
 			<-m.wake
@@ -29,14 +32,19 @@ type batch struct {
 	progress []progress
 	rows     []int
 	drawing  []*sequence // those whose next token this step draws, by row
-	drawn    []int       // by row; -1 where the logits are not finite
+	drawn    []int       // by row; see sampler.draw
 	samplers []sampler   // by thread
 	draw     func(row, thread int)
 }
 
-func newBatch(e *engine) *batch {
+func (m *Model) newBatch(e *engine) *batch {
 	b := &batch{engine: e, drawn: make([]int, e.mostRows), samplers: make([]sampler, len(e.work))}
-	b.draw = func(row, thread int) { b.drawn[row] = b.samplers[thread].draw(e.logits(row), b.drawing[row].choice) }
+	b.draw = func(row, thread int) {
+		sampler, s, logits := &b.samplers[thread], b.drawing[row], e.logits(row)
+		sampler.penalize(logits, s.tokens, s.penalty)
+		sampler.banned = m.banned(sampler.banned[:0], s.tokens, s.prompt)
+		b.drawn[row] = sampler.draw(logits, s.choice)
+	}
 	return b
 }
 
@@ -86,7 +94,9 @@ func (m *Model) publish(b *batch) {
 	for row, s := range b.drawing {
 		switch token := b.drawn[row]; {
 		case s.ended:
-		case token < 0:
+		case token == allBanned:
+			m.end(s, errAllBanned)
+		case token == notFinite:
 			m.end(s, errNotFinite)
 		case s.accept(token, slices.Contains(m.ends, token)):
 			m.end(s, nil)

@@ -1,6 +1,7 @@
 package generate
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -8,7 +9,8 @@ import (
 	"unicode/utf8"
 )
 
-// Request asks for a prompt to be continued.
+// Request asks for a prompt to be continued. [Model.Defaults] fills in the sampling settings that the model
+// recommends. Its other generation settings, such as suppress_tokens, apply to every request.
 type Request struct {
 	Prompt      string
 	Tokens      []int    // in the place of Prompt
@@ -16,8 +18,13 @@ type Request struct {
 	Temperature float64  // 0 takes the likeliest token each time
 	TopP        float64  // draws from the likeliest tokens that together have this probability; 0 means 1
 	TopK        int      // draws from so many of the likeliest tokens; 0 means all
-	Stop        []string // the text ends before the first of these
+	Stop        []string // the text ends before the first of these, which may contain special tokens
 	Seed        uint64   // of the draws; 0 is a seed like any other
+
+	MinP float64 // draws from the tokens that have this fraction of the likeliest one's probability
+	// RepetitionPenalty above 1 makes the tokens of the prompt and the text so far less likely. 0 means
+	// the model's own, and 1 none.
+	RepetitionPenalty float64
 }
 
 // Result is what was written.
@@ -55,6 +62,10 @@ func (r Request) check() error {
 		return refuse("the temperature is %v: want 0 for the likeliest token, or more, such as 0.8", r.Temperature)
 	case !(r.TopP >= 0 && r.TopP <= 1):
 		return refuse("top-p is %v: want a probability up to 1, such as 0.9", r.TopP)
+	case !(r.MinP >= 0 && r.MinP <= 1):
+		return refuse("min-p is %v: want a fraction from 0 to 1, such as 0.05", r.MinP)
+	case r.RepetitionPenalty != 0 && !(r.RepetitionPenalty >= 1e-6 && r.RepetitionPenalty <= 1e6):
+		return refuse("the repetition penalty is %v: want 1 for none, or a factor such as 1.1", r.RepetitionPenalty)
 	case r.TopK < 0:
 		return refuse("top-k is %d: want a number of tokens, or 0 for all", r.TopK)
 	case len(r.Stop) > mostStops:
@@ -72,6 +83,7 @@ func (r Request) check() error {
 type sequence struct {
 	prompt, most int // tokens
 	choice       choice
+	penalty      float32       // for repetition
 	news         chan struct{} // there is a piece, or it has ended
 
 	cache cache // the loop's own
@@ -115,8 +127,9 @@ func (m *Model) sequence(r Request) (*sequence, error) {
 	}
 	s := &sequence{
 		prompt: len(prompt), most: min(m.places, cached), tokens: prompt, news: make(chan struct{}, 1),
-		choice: choice{r.Temperature, r.TopP, r.TopK, rand.New(rand.NewPCG(r.Seed, 0x9e3779b97f4a7c15))},
-		text:   text{stream: stream},
+		choice:  choice{r.Temperature, r.TopP, r.MinP, r.TopK, rand.New(rand.NewPCG(r.Seed, 0x9e3779b97f4a7c15))},
+		penalty: float32(cmp.Or(r.RepetitionPenalty, *cmp.Or(m.generation.Penalty, new(1.0)))),
+		text:    text{tokenizer: m.tokenizer, stream: stream},
 	}
 	if r.MaxTokens > 0 {
 		s.most = s.prompt + min(r.MaxTokens, s.most-s.prompt)
@@ -130,7 +143,7 @@ func (m *Model) sequence(r Request) (*sequence, error) {
 // accept adds a token that was drawn, and reports whether it is the last.
 func (s *sequence) accept(token int, isEnd bool) bool {
 	s.tokens = append(s.tokens, token)
-	stopped := !isEnd && s.text.add(s.text.stream.Add(token), false)
+	stopped := !isEnd && s.text.addToken(token)
 	if !stopped && !isEnd && len(s.tokens) < s.most {
 		return false
 	}

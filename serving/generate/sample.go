@@ -10,9 +10,9 @@ import (
 
 // choice is how a request draws its tokens.
 type choice struct {
-	temperature, topP float64
-	topK              int
-	random            *rand.Rand
+	temperature, topP, minP float64
+	topK                    int
+	random                  *rand.Rand
 }
 
 // coldest is the temperature below which only the likeliest token has a chance.
@@ -30,22 +30,46 @@ func (c candidate) before(d candidate) bool {
 }
 
 // sampler is one thread's memory for drawing.
-type sampler struct{ candidates []candidate }
+type sampler struct {
+	candidates []candidate
+	banned     []int // tokens that the next draw must not choose
+	before     []float32
+}
 
-// draw chooses a token, or -1 if the logits are not finite. It overwrites them. As in transformers,
-// the temperature comes first, then top-k, then top-p among what is left.
+// What draw returns in place of a token.
+const (
+	notFinite = -1
+	allBanned = -2
+)
+
+// draw chooses a token, and overwrites the logits. As in transformers, the temperature comes first,
+// then top-k, then top-p among what is left, then min-p.
 func (s *sampler) draw(logits []float32, c choice) int {
 	if sum := float64(vec.Sum(logits)); math.IsNaN(sum) || math.IsInf(sum, 0) {
-		return -1
+		return notFinite
 	}
+	ban := func(value float32) {
+		for _, token := range s.banned {
+			logits[token] = value
+		}
+	}
+	ban(-math.MaxFloat32)
 	most := vec.Max(logits)
+	if most == -math.MaxFloat32 {
+		return allBanned
+	}
 	if c.temperature < coldest || c.topK == 1 {
 		return slices.Index(logits, most)
 	}
 	weights := logits
+	ban(most) // keeps the arithmetic finite
 	vec.Affine(weights, logits, 1, -most)
 	vec.Scale(weights, weights, float32(1/c.temperature))
 	total := float64(vec.ExpShifted(weights, weights, 0))
+	if len(s.banned) > 0 {
+		ban(0)
+		total = float64(vec.Sum(weights))
+	}
 	byCount, byMass := c.topK > 0 && c.topK < len(weights), c.topP > 0 && c.topP < 1
 	least := float32(0)
 	if byMass && !byCount {
@@ -65,6 +89,9 @@ func (s *sampler) draw(logits []float32, c choice) int {
 	}
 	if byMass {
 		kept = likeliest(kept, c.topP*total, mass)
+	}
+	if c.minP > 0 { // the likeliest token has weight 1
+		kept = slices.DeleteFunc(kept, func(k candidate) bool { return float64(k.weight) < c.minP })
 	}
 	left := c.random.Float64() * mass(kept)
 	for _, k := range kept {

@@ -23,6 +23,7 @@ func TestDraws(t *testing.T) {
 		{choice{temperature: 1e300}, []float64{1, 1, 1, 1, 1}},
 		{choice{temperature: 1, topK: 2}, []float64{0, 40, 0, 25, 0}},
 		{choice{temperature: 1, topK: 9, topP: 1}, p},
+		{choice{temperature: 1, minP: 0.45}, []float64{0, 40, 0, 25, 20}},
 		{choice{temperature: 1, topP: 0.7}, []float64{0, 40, 0, 25, 20}},
 		{choice{temperature: 1, topP: 1e-300}, []float64{0, 1, 0, 0, 0}},
 		{choice{temperature: 1, topK: 3, topP: 0.7}, []float64{0, 40, 0, 25, 0}},

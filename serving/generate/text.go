@@ -2,6 +2,7 @@ package generate
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/gorun-ml/gorun/worker/data/tokens"
 )
@@ -9,10 +10,12 @@ import (
 // text is what a request has written, in pieces. What may be the beginning of a stop word is held
 // back until the next tokens tell.
 type text struct {
-	stream *tokens.Stream
-	stops  [][]byte
-	bytes  []byte
-	ends   []int // of the pieces, whose bytes never change
+	tokenizer *tokens.Tokenizer
+	stream    *tokens.Stream
+	stops     [][]byte
+	bytes     []byte
+	ends      []int    // of the pieces, whose bytes never change
+	hidden    [][2]int // where special tokens are spelled out after the pieces, for matching stop words
 }
 
 // sure is how many bytes are in pieces.
@@ -34,6 +37,36 @@ func (t *text) piece(i int) []byte {
 	return t.bytes[t.ends[i-1]:t.ends[i]]
 }
 
+// addToken is add for a token's text. A special token has none, but a stop word may name it. Such a token
+// is spelled out while it can be part of a stop word, and never appears in a piece.
+func (t *text) addToken(token int) (stopped bool) {
+	more := t.stream.Add(token)
+	if more != "" || len(t.stops) == 0 {
+		return t.add(more, false)
+	}
+	name := t.tokenizer.Token(token)
+	if name == "" || !t.tokenizer.IsSpecial(token) || !slices.ContainsFunc(t.stops, func(word []byte) bool { return bytes.Contains(word, []byte(name)) }) {
+		return false
+	}
+	t.bytes = append(t.bytes, t.stream.Flush()...)
+	t.hidden = append(t.hidden, [2]int{len(t.bytes), len(t.bytes) + len(name)})
+	return t.add(name, false)
+}
+
+// unhide removes the special tokens that begin before end, and returns where end is then.
+func (t *text) unhide(end int) int {
+	for len(t.hidden) > 0 && t.hidden[0][0] < end {
+		from, to := t.hidden[0][0], t.hidden[0][1]
+		t.bytes, t.hidden = slices.Delete(t.bytes, from, to), t.hidden[1:]
+		for i := range t.hidden {
+			t.hidden[i][0] -= to - from
+			t.hidden[i][1] -= to - from
+		}
+		end = max(end-(to-from), from)
+	}
+	return end
+}
+
 // add appends to the text, and reports whether a stop word has ended it. After the last addition
 // nothing is held back.
 func (t *text) add(more string, last bool) (stopped bool) {
@@ -48,8 +81,8 @@ func (t *text) add(more string, last bool) (stopped bool) {
 	if !stopped && !last {
 		n = t.harmless(open)
 	}
-	if n > 0 {
-		t.ends = append(t.ends, t.sure()+n)
+	if end := t.unhide(t.sure() + n); end > t.sure() {
+		t.ends = append(t.ends, end)
 	}
 	return stopped
 }

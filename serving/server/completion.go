@@ -156,13 +156,32 @@ func (c *completion) choose(ctx context.Context, i int, seed uint64) (generate.R
 		first = false
 		return c.stream.send(event)
 	}
-	prompt := c.Prompts[i/c.N]
-	result, err := c.writer.Generate(ctx, generate.Request{
-		Prompt: prompt.Text, Tokens: prompt.Tokens, MaxTokens: c.MaxTokens,
-		Temperature: c.Temperature, TopP: c.TopP, TopK: c.TopK, Stop: c.Stop, Seed: seed,
-	}, func(text string) error { return tell(openai.Choice{Text: text}) })
+	r, prompt := c.settings(), c.Prompts[i/c.N]
+	r.Prompt, r.Tokens, r.Seed = prompt.Text, prompt.Tokens, seed
+	result, err := c.writer.Generate(ctx, r, func(text string) error { return tell(openai.Choice{Text: text}) })
 	if err != nil {
 		return result, err
 	}
 	return result, tell(openai.Choice{Reason: result.Reason})
+}
+
+// settings returns the request's own settings, else the model's, else the protocol's defaults.
+func (c *completion) settings() generate.Request {
+	r := generate.Request{Temperature: 1, TopP: 1}
+	if !c.answer.Chat {
+		r.MaxTokens = 16
+	}
+	if c.writer.Defaults != nil {
+		r = c.writer.Defaults(r)
+	}
+	if r.Temperature == 0 && (c.TopK != nil || c.TopP != nil || c.MinP != nil) { // these ask for sampling
+		r.Temperature = 1
+	}
+	r.Temperature, r.RepetitionPenalty = *cmp.Or(c.Temperature, &r.Temperature), *cmp.Or(c.Penalty, &r.RepetitionPenalty)
+	r.TopK, r.TopP, r.MinP = *cmp.Or(c.TopK, &r.TopK), *cmp.Or(c.TopP, &r.TopP), *cmp.Or(c.MinP, &r.MinP)
+	r.MaxTokens = cmp.Or(c.MaxTokens, r.MaxTokens)
+	if c.Stop != nil {
+		r.Stop = c.Stop
+	}
+	return r
 }

@@ -19,6 +19,8 @@ type Writer struct {
 	Places int // tokens of a prompt and its answer together
 	// Generate is that of a [generate.Model].
 	Generate func(ctx context.Context, r generate.Request, piece func(text string) error) (generate.Result, error)
+	// Defaults is that of a [generate.Model]. If it is nil, requests get the protocol's defaults.
+	Defaults func(generate.Request) generate.Request
 	// Chat gives the tokens of the prompt for a conversation. It is nil without a chat template.
 	Chat func(ctx context.Context, messages []chat.Message) ([]int, error)
 }

@@ -1,0 +1,53 @@
+package generate
+
+import "slices"
+
+// penalize lowers the logit of each distinct token of a sequence (Keskar et al. 2019, CTRL).
+func (s *sampler) penalize(logits []float32, tokens []int, penalty float32) {
+	if penalty == 1 {
+		return
+	}
+	s.before = s.before[:0]
+	for _, token := range tokens {
+		s.before = append(s.before, logits[token])
+	}
+	for i, token := range tokens {
+		if logit := s.before[i]; logit < 0 {
+			logits[token] = logit * penalty
+		} else {
+			logits[token] = logit / penalty
+		}
+	}
+}
+
+// banned appends the tokens that the model's generation settings rule out as the next of a sequence,
+// whose first tokens are its prompt. The rules are those of transformers' logits processors.
+func (m *Model) banned(to, tokens []int, prompt int) []int {
+	g := &m.generation
+	to = append(to, g.Suppress...)
+	if len(tokens) == prompt {
+		to = append(to, g.SuppressFirst...)
+	}
+	shortest := g.MinLength
+	if g.MinNewTokens != nil {
+		shortest = prompt + *g.MinNewTokens
+	}
+	if len(tokens) < shortest {
+		to = append(to, m.ends...)
+	}
+	// ban rules out the last token of a run if the sequence ends with the others.
+	ban := func(run []int) {
+		if n := len(run) - 1; n <= len(tokens) && slices.Equal(run[:n], tokens[len(tokens)-n:]) {
+			to = append(to, run[n])
+		}
+	}
+	for _, word := range g.BadWords {
+		if len(word) > 1 || !slices.Contains(m.ends, word[0]) {
+			ban(word)
+		}
+	}
+	for i := 0; g.NoRepeat > 0 && i <= len(tokens)-g.NoRepeat; i++ {
+		ban(tokens[i : i+g.NoRepeat])
+	}
+	return to
+}

@@ -130,11 +130,7 @@ func (c *command) predict(cmd *cobra.Command, o predicting, bundle, input string
 	begun := time.Now() // reading the input is a part of the work
 	plan, err := predict.New(predict.Request{
 		Bundle: dir, Version: version, Trusted: keys, Input: input, Columns: o.columns, Output: o.output, Batch: o.batch, Engine: string(o.engine), Answers: o.answers, Keep: o.keep,
-<<<<<<< HEAD
-		Missing: o.missing, Encoding: o.charset, Strict: o.strict, Reasons: reasons, Verbatim: o.verbatim,
-=======
-		Missing: o.missing, Encoding: o.charset, Names: o.names, Strict: o.strict, Reasons: reasons,
->>>>>>> e27a50ce (internal/tablefile: read tables' files in one place for learn, predict and the gate)
+		Missing: o.missing, Encoding: o.charset, Names: o.names, Strict: o.strict, Reasons: reasons, Verbatim: o.verbatim,
 	}, open)
 	if err != nil {
 		return refused("predict", err)

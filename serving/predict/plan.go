@@ -55,9 +55,8 @@ type Plan struct {
 	Tabular bool       `json:"tabular,omitempty"` // the model is a table's, and its bundle says how cells are read
 	Commas  bool       `json:"commas,omitempty"`  // numbers of such a table have decimal commas
 
-<<<<<<< HEAD
 	Verbatim bool `json:"verbatim,omitempty"` // as in Request
-=======
+
 	Names []string `json:"names,omitempty"` // of the columns of an input without a header
 
 	// Files has a plan for each file of an input that is a folder or a pattern. No part has rows of two files.
@@ -70,7 +69,6 @@ type Plan struct {
 	file  *tablefile.Reader
 	head  *tablefile.Header
 	empty text.Empty // which rows without any value count
->>>>>>> e27a50ce (internal/tablefile: read tables' files in one place for learn, predict and the gate)
 
 	Reasons *Reasons `json:"reasons,omitempty"` // that are written after the answers; nil for none
 	reasons *reasons
@@ -183,15 +181,11 @@ func plan(r Request, open engine.Opener) (*Plan, error) {
 	if err := p.adoptTable(prepared, m.Inputs()); err != nil {
 		return nil, err
 	}
-<<<<<<< HEAD
-	p.Keep, p.Verbatim = r.Keep, r.Verbatim
-=======
 	// Empty rows below a table are answered too, unless that would refuse a spreadsheet's unused rows.
 	if p.empty = text.InnerEmpty; len(p.Missing) > 0 || p.Tabular && !prepared.Table.Complete {
 		p.empty = text.AllEmpty
 	}
-	p.Keep = r.Keep
->>>>>>> e27a50ce (internal/tablefile: read tables' files in one place for learn, predict and the gate)
+	p.Keep, p.Verbatim = r.Keep, r.Verbatim
 	if p.Answers = r.Answers; prepared != nil {
 		if p.Tabular && len(p.Answers) == 0 && len(prepared.Labels) > 0 {
 			p.Answers = []string{Label, Probabilities}

@@ -73,6 +73,16 @@ func TestSettingsOfTransformers(t *testing.T) {
 	}
 }
 
+func TestLowerCaseWithoutANormalizer(t *testing.T) {
+	tokenizer, _, err := readBeside(t, "uncased", map[string]json.RawMessage{
+		"tokenizer.json": []byte(`{"model": {"type": "WordPiece", "unk_token": "?", "vocab": {"?": 0, "a": 1, "A": 2}}}`),
+		configFile:       []byte(`{"tokenizer_class": "BertTokenizer", "do_lower_case": true}`),
+	})
+	if err != nil || !slices.Equal(tokenizer.Encode("A"), []int{1}) {
+		t.Errorf("A is not lowered; error %v", err)
+	}
+}
+
 func TestRefusedAndIgnoredSettings(t *testing.T) {
 	for _, c := range []struct{ file, text, refusal, warning string }{
 		{configFile, `{"split_special_tokens": true}`, "split_special_tokens is true", ""},

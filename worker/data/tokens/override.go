@@ -78,7 +78,10 @@ func (c *config) steps(f *tokenizerFile, parts map[string]json.RawMessage) objec
 			set("normalizer", "BertNormalizer", key, *value)
 		}
 	}
+	hasBERT := slices.ContainsFunc(f.Normalizer.flat(), func(s step) bool { return s.Type == "BertNormalizer" })
 	switch {
+	case c.namesBERT() && !hasBERT && c.Lower != nil && f.Model.kind() == "WordPiece":
+		changed["normalizer"] = c.bertNormalizer()
 	case c.class() == "LlamaTokenizer" && f.Model.ByteFallback && (c.Legacy != nil || c.PrefixSpace != nil):
 		scheme, strip := "first", 1
 		if !or(c.PrefixSpace, true) {

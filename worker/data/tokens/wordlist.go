@@ -3,7 +3,6 @@ package tokens
 import (
 	"encoding/json"
 	"os"
-	"slices"
 	"strings"
 
 	"github.com/gorun-ml/gorun/internal/text/bom"
@@ -13,7 +12,7 @@ import (
 // nil unless that file exists and tokenizer_config.json describes BERT's own tokenizer.
 func (c *config) wordList(path string) []byte {
 	words, err := os.ReadFile(path)
-	if err != nil || !c.found || !or(c.Basic, true) || len(c.Whole) > 0 || !slices.Contains([]string{"", "BertTokenizer", "DistilBertTokenizer"}, c.class()) {
+	if err != nil || !c.found || !or(c.Basic, true) || len(c.Whole) > 0 || c.Class != "" && !c.namesBERT() {
 		return nil
 	}
 	words = bom.Decode(words)
@@ -31,11 +30,21 @@ func (c *config) wordList(path string) []byte {
 	}
 	file, _ := json.Marshal(object{ // of plain values
 		"added_tokens":   special,
-		"normalizer":     object{"type": "BertNormalizer", "clean_text": true, "handle_chinese_chars": or(c.Chinese, true), "strip_accents": c.Accents, "lowercase": or(c.Lower, true)},
+		"normalizer":     c.bertNormalizer(),
 		"pre_tokenizer":  object{"type": "BertPreTokenizer"},
 		"model":          object{"type": "WordPiece", "vocab": ids},
 		"post_processor": object{"type": "BertProcessing", "cls": []any{"[CLS]", ids["[CLS]"]}, "sep": []any{"[SEP]", ids["[SEP]"]}},
 		"decoder":        object{"type": "WordPiece", "prefix": "##", "cleanup": true},
 	})
 	return file
+}
+
+// namesBERT reports whether the settings name BERT's own tokenizer class.
+func (c *config) namesBERT() bool {
+	return c.class() == "BertTokenizer" || c.class() == "DistilBertTokenizer"
+}
+
+// bertNormalizer returns the normalizer that this class builds from the settings, with transformers' defaults.
+func (c *config) bertNormalizer() object {
+	return object{"type": "BertNormalizer", "clean_text": true, "handle_chinese_chars": or(c.Chinese, true), "strip_accents": c.Accents, "lowercase": or(c.Lower, true)}
 }

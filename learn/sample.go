@@ -60,7 +60,7 @@ func countCategories(s *worker.Session, t *table.Table) ([][]int32, error) {
 	for _, b := range blocks {
 		for c, of := range counts {
 			for at := c; len(of) > 0 && at < len(b.Dense); at += len(columns) {
-				if v := b.Dense[at]; v >= 0 && int(v) < len(of) {
+				if v := b.Dense[at]; v >= 0 && v < float32(len(of)) {
 					of[int(v)]++
 				}
 			}
@@ -74,7 +74,7 @@ func countCategories(s *worker.Session, t *table.Table) ([][]int32, error) {
 func (from *samples) forgetUnique() {
 	forget := func(cells []float32) {
 		for at, v := range cells {
-			if of := from.counts[at%len(from.counts)]; v >= 0 && int(v) < len(of) && of[int(v)] == 1 {
+			if of := from.counts[at%len(from.counts)]; v >= 0 && v < float32(len(of)) && of[int(v)] == 1 {
 				cells[at] = float32(math.NaN())
 			}
 		}

@@ -68,6 +68,7 @@ func version(t *table.Table, from *samples, chain []Model, before []string) (v b
 	target, targeted := t.Target()
 	if targeted && link != Nearest {
 		p.Table.Target = target.Name
+		spelled(p.Table, target)
 	}
 	if link == Logistic || link == Softmax {
 		if p.Labels = target.Categories; p.Labels == nil { // the target was read as numbers
@@ -103,6 +104,7 @@ func preprocessing(columns []table.Column, sparse bool) *bundle.Preprocessing {
 	p.Table.Numbered = nil
 	for _, c := range columns {
 		p.Columns = append(p.Columns, c.Name)
+		spelled(p.Table, c)
 		if c.Categories != nil {
 			p.Table.Categories[c.Name] = c.Categories
 		} else if c.Kind != table.Number {
@@ -110,6 +112,17 @@ func preprocessing(columns []table.Column, sparse bool) *bundle.Preprocessing {
 		}
 	}
 	return p
+}
+
+// spelled stores how the files wrote a column's values, so that requests are read in the same way.
+func spelled(t *bundle.Table, c table.Column) {
+	t.Infinite = t.Infinite || c.Infinite
+	if spelling := bundle.Spelling(c.Spelling); spelling != (bundle.Spelling{}) {
+		if t.Spellings == nil {
+			t.Spellings = make(map[string]bundle.Spelling)
+		}
+		t.Spellings[c.Name] = spelling
+	}
 }
 
 // numbered is the columns in short, if they hold numbers and their names only count them.

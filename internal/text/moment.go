@@ -1,103 +1,171 @@
 package text
 
 import (
+	"fmt"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
 
-// Boolean reads true or false, in any case.
-func Boolean(field string) (value, ok bool) {
-	field = strings.TrimSpace(field)
-	value = strings.EqualFold(field, "true")
-	return value, value || strings.EqualFold(field, "false")
+// Orders are the orders of day, month and year, as Spelling.Order names them. NotDMY << i excludes Orders[i].
+var Orders = []string{"dmy", "mdy", "ymd"}
+
+var orderNames = map[string]string{"dmy": "day/month/year", "mdy": "month/day/year", "ymd": "year/month/day"}
+
+// parseMoment reads c.field as a time of day, a date, or a date and a time. A time without a zone is in UTC.
+func (c *Cell) parseMoment() bool {
+	if len(c.field) < 3 || len(c.field) > 64 || !strings.ContainsAny(c.field, "0123456789") {
+		return false
+	}
+	r := cursor{rest: c.field}
+	if seconds := r.clock(); r.done() {
+		c.Kind, c.seconds[0] = Clock, seconds
+		return true
+	}
+	r = cursor{rest: c.field}
+	if c.Kind = Date; !c.parseDate(&r) {
+		return false
+	}
+	if r.rest != "" {
+		if !r.skip(", ") {
+			r.need("T :")
+		}
+		r.skip(" ")
+		r.rest = strings.TrimPrefix(r.rest, "at ")
+		seconds := r.clock()
+		seconds -= r.zone()
+		c.Kind = Time
+		for i := range c.seconds {
+			c.seconds[i] += seconds
+		}
+	}
+	return r.done()
 }
 
-// Moment reads a date, as 2024-01-31, 2024/01/31 or 31.01.2024, and a time of day behind it, as in ISO 8601.
-// It takes no 01/02/2024, which countries read in two ways. It returns the seconds since 1970. A time without a zone is in UTC.
-func Moment(field string) (seconds float64, clock, ok bool) {
-	r := digits{rest: strings.TrimSpace(field)}
-	year, month, day := r.date()
+// parseDate reads a date. A month or a quarter stands for its first day.
+func (c *Cell) parseDate(r *cursor) bool {
+	r.weekday()
+	var year, month, day int
+	if month = r.month(); month > 0 { // Jan 31, 2024 or January 2024
+		r.separators()
+		if day = 1; leadingDigits(r.rest) != 4 {
+			day = r.day()
+			r.separators()
+		}
+		return c.setDate(r.year(), month, day) && !r.wrong
+	}
+	width := leadingDigits(r.rest)
+	if width == 4 {
+		year = r.number(4, 4, 9999)
+		month, day = r.afterYear(year)
+		return c.setDate(year, month, day) && !r.wrong
+	}
+	named := *r // 31 January 2024 or 31-Jan-24
+	day = named.day()
+	named.separators()
+	if month = named.month(); month > 0 {
+		*r = named
+		r.separators()
+		return c.setDate(r.year(), month, day) && !r.wrong
+	}
+	return c.parseNumericDate(r, width)
+}
+
+// parseNumericDate reads a date whose first number has one or two digits, in all orders.
+func (c *Cell) parseNumericDate(r *cursor, width int) bool {
+	first := r.number(1, 2, 99)
+	if r.wrong || r.rest == "" {
+		return false
+	}
+	mark := r.rest[:1]
+	r.need("./-")
+	if leadingDigits(r.rest) == 4 && mark != "." { // 01/2024
+		year := r.year()
+		return year >= firstYear && year <= lastYear && r.done() && c.setDate(year, first, 1)
+	}
+	padded := width == 2 && leadingDigits(r.rest) == 2
+	second := r.number(1, 2, 31)
+	r.need(mark)
+	short := leadingDigits(r.rest) == 2
+	year := r.year()
+	if r.wrong || short && !padded && mark != "/" { // 1.2.10 is a version
+		return false
+	}
+	c.Signs = map[string]Signs{".": Dotted, "/": Slashed, "-": Dashed}[mark]
+	valid := -1
+	for i, d := range [3][3]int{{year, second, first}, {year, first, second}, {century(first), second, year % 100}} {
+		seconds, ok := midnight(d[0], d[1], d[2])
+		if !ok || i == 2 && !(short && width == 2) {
+			c.Signs |= NotDMY << i
+			continue
+		}
+		if valid >= 0 && c.seconds[valid] != seconds {
+			c.Signs |= Differs
+		}
+		c.seconds[i], valid = seconds, i
+	}
+	return valid >= 0
+}
+
+func (c *Cell) setDate(year, month, day int) (ok bool) {
+	c.seconds[0], ok = midnight(year, month, day)
+	return ok
+}
+
+// midnight returns the seconds from 1970 to a date, and whether the date exists.
+func midnight(year, month, day int) (seconds float64, ok bool) {
 	date := time.Date(year, time.Month(month), day, 0, 0, 0, 0, time.UTC)
-	if r.wrong || month == 0 || date.Day() != day {
-		return 0, false, false
-	}
-	if clock = r.skip("T "); clock {
-		seconds = r.clock()
-	}
-	return float64(date.Unix()) + seconds, clock, !r.wrong && r.rest == ""
+	return float64(date.Unix()), month >= 1 && month <= 12 && date.Day() == day
 }
 
-// digits reads a text from left to right.
-type digits struct {
-	rest  string
-	wrong bool
-}
+// The years of dates that could as well be numbers or codes, such as 20240131 and 2024-01.
+const firstYear, lastYear = 1800, 2100
 
-func (r *digits) date() (year, month, day int) {
-	if len(r.rest) > 2 && r.rest[2] == '.' {
-		day = r.number(2, 31)
-		r.need(".")
-		month = r.number(2, 12)
-		r.need(".")
-		return r.number(4, 9999), month, day
+// compactDate reads a date like 20240131.
+func compactDate(field string) (seconds float64, ok bool) {
+	if len(field) != 8 || leadingDigits(field) != 8 {
+		return 0, false
 	}
-	year = r.number(4, 9999)
-	r.need("-/")
-	month = r.number(2, 12)
-	r.need("-/")
-	return year, month, r.number(2, 31)
+	n, _ := strconv.Atoi(field)
+	if n/10000 < firstYear || n/10000 > lastYear {
+		return 0, false
+	}
+	return midnight(n/10000, n/100%100, n%100)
 }
 
-// clock reads a time of day with its zone, as seconds after midnight in UTC.
-func (r *digits) clock() float64 {
-	hour := r.number(2, 24)
-	r.need(":")
-	seconds := float64(3600*hour + 60*r.number(2, 59))
-	if r.skip(":") {
-		seconds += float64(r.number(2, 60))
-		if r.skip(".,") {
-			for unit := 0.1; r.rest != "" && r.rest[0]-'0' < 10; unit /= 10 {
-				seconds += unit * float64(r.number(1, 9))
-			}
+// century completes a two-digit year as POSIX does: 69 is 1969, and 68 is 2068.
+func century(year int) int {
+	if year < 69 {
+		return 2000 + year
+	}
+	return 1900 + year
+}
+
+// moment returns the seconds since 1970 of a Date or a Time.
+func (f Format) moment(c Cell) (float64, error) {
+	if c.Signs == 0 {
+		return c.seconds[0], nil
+	}
+	valid := 0
+	for c.Signs&(NotDMY<<valid) != 0 {
+		valid++
+	}
+	order := slices.Index(Orders, f.Order)
+	switch dotted := c.Signs&Dotted != 0; {
+	case order >= 0 && (!dotted || f.Dots):
+		if c.Signs&(NotDMY<<order) == 0 {
+			return c.seconds[order], nil
+		}
+		return c.seconds[valid], fmt.Errorf("%.40q does not fit the column's date order, %s: write all dates the same way", c.field, orderNames[f.Order])
+	case c.Signs&Differs == 0 || dotted && valid == 0:
+		return c.seconds[valid], nil
+	}
+	var parts []string
+	for i, part := range []string{"its day", "its month", "its year"} {
+		if c.Signs&(NotDMY<<i) == 0 {
+			parts = append(parts, part)
 		}
 	}
-	r.skip(" ")
-	sign := -1
-	if strings.HasPrefix(r.rest, "-") {
-		sign = 1
-	}
-	if r.skip("+-") {
-		offset := 3600 * r.number(2, 23)
-		if r.skip(":") || r.rest != "" {
-			offset += 60 * r.number(2, 59)
-		}
-		return seconds + float64(sign*offset)
-	}
-	if r.rest == "Z" || r.rest == "UTC" {
-		r.rest = ""
-	}
-	return seconds
+	return c.seconds[valid], refusal{fmt.Errorf("%.40q may begin with %s: write dates as 2024-01-31", c.field, strings.Join(parts, " or ")), ErrOrder}
 }
-
-func (r *digits) number(length, most int) (n int) {
-	for range length {
-		if r.rest == "" || r.rest[0]-'0' > 9 {
-			r.wrong = true
-			return 0
-		}
-		n, r.rest = 10*n+int(r.rest[0]-'0'), r.rest[1:]
-	}
-	r.wrong = r.wrong || n > most
-	return n
-}
-
-// skip passes one of some characters, and says whether it was there.
-func (r *digits) skip(set string) bool {
-	there := r.rest != "" && strings.IndexByte(set, r.rest[0]) >= 0
-	if there {
-		r.rest = r.rest[1:]
-	}
-	return there
-}
-
-func (r *digits) need(set string) { r.wrong = !r.skip(set) || r.wrong }

@@ -2,25 +2,20 @@ package text
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"strconv"
 	"strings"
 )
 
-// Mark is what stands before a number's fraction. Marks are bits, so that a column can collect them.
-type Mark uint8
+// Exact is the magnitude up to which float32 holds every whole number.
+const Exact = 1 << 24
 
-// The marks. Before three digits, as in 1,234, one may separate thousands instead.
-const (
-	Point Mark = 1 << iota
-	Comma
-	PointOrThousands
-	CommaOrThousands
-)
-
-// Float reads a number in any spelling that Decimals knows, and rounds it as strconv does. One that float32
-// doesn't have is infinite. A mark that may be either is read as a decimal one. NaN is no number.
-func Float(field string) (v float32, m Mark, ok bool) {
+// Float reads a number without a unit, and rounds it as strconv does. One beyond float32 is infinite.
+// A mark that may be either is read as a decimal mark. NaN is not a number.
+//
+// It is a fast path: value and signs are those of Parse.
+func Float(field string) (v float32, s Signs, ok bool) {
 	i, negative := 0, false
 	if len(field) > 0 && (field[0] == '-' || field[0] == '+') {
 		i, negative = 1, field[0] == '-'
@@ -29,13 +24,13 @@ func Float(field string) (v float32, m Mark, ok bool) {
 	for ; i < len(field) && field[i]-'0' < 10 && digits < 9e17; i++ {
 		digits = 10*digits + uint64(field[i]-'0')
 	}
-	if i == len(field) && i > begin && digits < 1<<24 && !negative {
-		return float32(int32(digits)), 0, true
+	if i == len(field) && digits-1 < Exact && !negative {
+		return float32(int32(digits)), Undated | Bare, true
 	}
-	before, after := i-begin, 0
+	before, after, large := i-begin, 0, digits > Exact
 	if i < len(field) && (field[i] == '.' || field[i] == ',') {
-		if m = Point; field[i] == ',' {
-			m = Comma
+		if s = Point; field[i] == ',' {
+			s = Comma
 		}
 		mark := i
 		for i++; i < len(field) && field[i]-'0' < 10 && digits < 9e17; i++ {
@@ -43,55 +38,166 @@ func Float(field string) (v float32, m Mark, ok bool) {
 		}
 		after = i - mark - 1
 		if after == 3 && i == len(field) && before > 0 && before <= 3 && field[begin] != '0' {
-			m <<= 2
+			s <<= 2
 		}
 	}
-	if i < len(field) || before+after == 0 || after >= len(tens) || m == Comma && after == 0 {
-		return respelled(field)
+	if i < len(field) || large || before+after == 0 || after >= len(tens) || s == Comma && after == 0 {
+		c := Cell{field: Clean(field)}
+		if !c.parseNumber() || c.Unit != "" {
+			return 0, 0, false
+		}
+		return c.Float(), c.Signs, true
 	}
 	x := float64(int64(digits)) / tens[after]
 	// x is off by two of its last bits at most. That only matters halfway between two float32.
 	if math.Float64bits(x)&(1<<29-1)-(1<<28-4) <= 8 {
 		x, _ = strconv.ParseFloat(strings.Replace(field[begin:], ",", ".", 1), 32)
 	}
+	if digits != 0 {
+		s |= Bare
+	}
 	if negative {
 		x = -x
 	}
-	return float32(x), m, true
+	return float32(x), s | Undated, true
 }
 
 // tens are the powers of ten that float64 has exactly.
 var tens = [...]float64{1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15, 1e16, 1e17, 1e18, 1e19, 1e20, 1e21, 1e22}
 
-// respelled is Float for all that has more than digits, a sign and a mark.
-func respelled(field string) (v float32, m Mark, ok bool) {
-	if trimmed := strings.TrimSpace(field); trimmed != field {
-		return Float(trimmed)
+// Float is the value of a Number, with a mark that may be either read as a decimal mark.
+func (c Cell) Float() float32 {
+	x, _ := strconv.ParseFloat(c.plain, 32) // infinite beyond the range
+	return float32(x)
+}
+
+// Digits is a Number as strconv reads it, with all its digits. It refuses one like 1,234.
+func (c Cell) Digits() (string, error) {
+	if c.Kind != Number || c.Unit != "" {
+		return "", fmt.Errorf("%q is no number", c.field)
 	}
-	if Missing(field) {
-		return 0, 0, false
+	_, err := Format{}.number(c)
+	return c.plain, err
+}
+
+// typed maps the signs and digits of typesetting and of East Asian keyboards to ASCII.
+func typed(r rune) rune {
+	switch {
+	case r >= '！' && r <= '～':
+		return r - '！' + '!'
+	case r == '\u2212' || r == '\u2013':
+		return '-'
+	case r == '\u2009':
+		return ' '
+	case r == '\u2019':
+		return '\''
 	}
-	x, err := strconv.ParseFloat(field, 32)
-	if err == nil || errors.Is(err, strconv.ErrRange) {
-		if strings.IndexByte(field, '.') >= 0 {
-			m = Point
+	return r
+}
+
+// parseNumber reads c.field as a number: -1.5e3, 1.234,5, $1,200, 12 %, (3.50) or 3.50-.
+func (c *Cell) parseNumber() bool {
+	body, negative, unit, ok := undress(strings.Map(typed, c.field))
+	if !ok {
+		return false
+	}
+	plain, signs := unmark(body)
+	x, err := strconv.ParseFloat(plain, 64)
+	// Go's own spellings, such as 2024_01, are names to everybody else.
+	if err != nil && !errors.Is(err, strconv.ErrRange) || math.IsNaN(x) || plain[0] == '-' || plain[0] == '+' || strings.ContainsAny(plain, "_xX") {
+		return false
+	}
+	if negative {
+		plain = "-" + plain
+	}
+	if x != 0 && unit == "" {
+		signs |= Bare
+	}
+	if x > Exact && x < 1<<64 && x == math.Trunc(x) && float64(float32(x)) != x {
+		signs |= Rounded
+	}
+	if _, dated := compactDate(c.field); !dated {
+		signs |= Undated
+	}
+	c.Kind, c.Signs, c.Unit, c.plain = Number, signs, unit, plain
+	return true
+}
+
+// unmark removes the separators of thousands from an unsigned number, and makes its decimal mark a point.
+func unmark(body string) (plain string, signs Signs) {
+	at := strings.IndexAny(body, ".,' ")
+	if at < 0 {
+		return body, 0
+	}
+	mark := body[at]
+	end, groups := grouping(body, at)
+	switch rest := body[end:]; {
+	case groups == 1 && rest == "" && mark == '.':
+		return body, PointOrThousands
+	case groups == 1 && rest == "" && mark == ',':
+		return body[:at] + "." + body[at+1:], CommaOrThousands
+	case groups > 0 && (rest == "" || len(rest) > 1 && rest[0] != mark && (rest[0] == '.' || rest[0] == ',')):
+		_, signs = unmark("0" + rest)
+		if signs |= groupedBy[mark]; signs&(Point|Comma) == Point|Comma {
+			return "", 0
 		}
-		// Go's own spellings, such as 2024_01, are names to everybody else.
-		return float32(x), m, !math.IsNaN(x) && !strings.ContainsAny(field, "_xX")
+		return strings.ReplaceAll(body[:end], body[at:at+1], "") + strings.Replace(rest, ",", ".", 1), signs
+	case mark == ',' && at+1 < len(body):
+		return body[:at] + "." + body[at+1:], Comma
 	}
-	if typed := Clean(strings.Map(narrow, spelled.Replace(field))); typed != field && len(typed) < len(field) {
-		return Float(typed)
+	return body, Point
+}
+
+// groupedBy is what a separator of thousands implies.
+var groupedBy = map[byte]Signs{',': Point | Grouped, '.': Comma | Grouped}
+
+// grouping follows the groups of digits after a number's first separator, which is body[at]. It returns
+// where they end. The last group has three digits; the others may have two, as in India's 12,34,567.
+func grouping(body string, at int) (end, groups int) {
+	if at < 1 || at > 3 || body[0] == '0' || leadingDigits(body) != at {
+		return 0, 0
 	}
-	var d Decimals
-	plain, err := d.Number(field, 1)
-	if err != nil {
-		return 0, 0, false
+	for i, n := at, 1; i < len(body) && body[i] == body[at]; n++ {
+		length := leadingDigits(body[i+1:])
+		if length != 3 && (length != 2 || body[at] != ',' || groups > 0) {
+			break
+		}
+		if i += 1 + length; length == 3 {
+			end, groups = i, n
+		}
 	}
-	if d.comma > 0 {
-		m = Comma
-	} else if d.point > 0 {
-		m = Point
+	return end, groups
+}
+
+func leadingDigits(s string) (n int) {
+	for n < len(s) && s[n]-'0' < 10 {
+		n++
 	}
-	x, _ = strconv.ParseFloat(plain, 32)
-	return float32(x), m, true
+	return n
+}
+
+// number is Value for a column of numbers.
+func (f Format) number(c Cell) (float32, error) {
+	thousands := c.Signs&CommaOrThousands != 0 && f.Decimal == "." || c.Signs&PointOrThousands != 0 && f.Grouped
+	if thousands {
+		c.plain = strings.Replace(c.plain, ".", "", 1)
+	}
+	var err error
+	switch {
+	case c.Unit != "" && f.Unit == "":
+		err = fmt.Errorf("%.40q is in %s, but the column's numbers have no unit: write it as a plain number", c.field, c.Unit)
+	case c.Unit != "" && c.Unit != f.Unit:
+		err = fmt.Errorf("%.40q is in %s, but the column is in %s: convert all values to one unit", c.field, c.Unit, f.Unit)
+	case c.Signs&Bare != 0 && f.Unit == "%":
+		err = fmt.Errorf("%.40q may be a percentage or a fraction, and the column holds percentages: write it with %%", c.field)
+	case c.Signs&Comma != 0 && f.Decimal == ".":
+		err = fmt.Errorf("%.40q has a decimal comma, but the column has decimal points: write all the same way", c.field)
+	case c.Signs&Point != 0 && f.Grouped:
+		err = fmt.Errorf("%.40q has a decimal point, but the column has decimal commas: write all the same way", c.field)
+	case c.Signs&CommaOrThousands != 0 && f.Decimal == "":
+		err = refusal{fmt.Errorf("%.40q may be thousands or a fraction: write it without a comma", c.field), ErrAmbiguous}
+	case c.Signs&PointOrThousands != 0 && f.Decimal == "," && !f.Grouped:
+		err = refusal{fmt.Errorf("%.40q may be thousands, because other numbers have decimal commas: write it without a point", c.field), ErrAmbiguous}
+	}
+	return c.Float(), err
 }

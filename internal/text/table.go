@@ -107,8 +107,8 @@ func title(text string, comma rune) (above int) {
 
 // numeric says whether a field is a number, which no column is called.
 func numeric(field string) bool {
-	_, err := new(Decimals).Number(strings.TrimSpace(field), 1)
-	return err == nil || errors.Is(err, ErrAmbiguous)
+	_, _, ok := Float(field)
+	return ok
 }
 
 // surveyed is how many rows tell a table's separator.

@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gorun-ml/gorun/launcher"
+	"github.com/gorun-ml/gorun/launcher/words"
 	"github.com/gorun-ml/gorun/serving/baseline"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/signature"
@@ -50,6 +51,10 @@ func (c *command) bundleCommand() *cobra.Command {
 				return launcher.Usage("bundle: do what? gorun bundle {" + bundleWords + "}")
 			}
 			return launcher.Usage(fmt.Sprintf("bundle: %s: want one of %s", args[0], bundleWords))
+		},
+		PersistentPreRun: func(cmd *cobra.Command, _ []string) { // bundles hold the names of a table's columns and classes
+			cmd.SetOut(words.Escaped(cmd.OutOrStdout()))
+			cmd.SetErr(words.Escaped(cmd.ErrOrStderr()))
 		},
 		RunE: func(*cobra.Command, []string) error { return nil },
 	}

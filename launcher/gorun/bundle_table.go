@@ -3,10 +3,10 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 
+	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
 
@@ -30,7 +30,7 @@ func showColumns(w io.Writer, p *bundle.Preprocessing) {
 		fmt.Fprintf(w, "columns\t%d: %q … %q, %d of them with categories\n", p.Width(), p.Column(0), p.Column(p.Width()-1), len(p.Table.Categories))
 	} else {
 		for at := range p.Width() {
-			holds := cmp.Or(p.Table.Kinds[p.Column(at)], "number") + "s"
+			holds := text.Format{Kind: text.Kind(p.Table.Kinds[p.Column(at)]), Spelling: text.Spelling(p.Table.Spellings[p.Column(at)])}.String()
 			if list := p.Table.Categories[p.Column(at)]; len(list) > 0 {
 				holds = fmt.Sprintf("%d categories, %.40q … %.40q", len(list), list[0], list[len(list)-1])
 			}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/learn/table"
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
@@ -43,6 +44,7 @@ func newLesson(k kind) *lesson {
 	if k.predicts {
 		f.StringVar(&l.table.Target, "target", "", "the `COLUMN` to predict; libsvm needs none")
 		f.StringVar(&l.task, "task", "", "the target is `WHAT`: classes or numbers")
+		f.BoolVar(&l.table.SkipMissingTarget, "skip-missing-target", false, "leave out and count rows without one")
 		f.StringVar(&l.validate, "validate", "", "measure on `FILE`, or on a fraction such as 0.2")
 	}
 	l.learner.flags(f, &l.table)
@@ -56,6 +58,7 @@ func newLesson(k kind) *lesson {
 	f.StringSliceVar(&l.table.Names, "names", nil, "the columns' `NAMES`, where a file has no header; ... stands for all others")
 	f.StringVar(&l.comma, "separator", "", "the `LETTER` between a CSV's fields, or tab")
 	f.StringVar(&l.table.Encoding, "encoding", "", "a CSV's `ENCODING`, such as windows-1252")
+	conventionFlags(f, &l.table.Decimal, &l.table.DateOrder)
 	l.preparing.flags(f, k)
 	f.BoolVar(&l.json, "json", false, "the result for machines")
 	return l
@@ -112,7 +115,10 @@ func (l *lesson) check() error {
 		return fmt.Errorf("--task %s doesn't go with that objective: leave out one of them", l.task)
 	}
 	l.table.Task = cmp.Or(task, wanted)
-	return cmp.Or(l.noZeros(), err, l.preparing.check(), bundle.CheckName(l.output))
+	_, grows := l.learner.(*treesLearner)
+	l.table.Infinite = grows && !l.preparing.Scale && !l.preparing.Impute && l.preparing.Select == "" // which take means
+	conventions := text.Conventions{Decimal: l.table.Decimal, DateOrder: l.table.DateOrder}
+	return cmp.Or(l.noZeros(), conventions.Check(), err, l.preparing.check(), bundle.CheckName(l.output))
 }
 
 // noZeros refuses a 0 that the learners would take for their default, which is another number.

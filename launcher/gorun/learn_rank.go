@@ -99,9 +99,12 @@ func (l *lesson) learn(s *worker.Session) (r report, err error) {
 		}
 	}
 	in := &study{opened: opened, train: train, held: held, rawTrain: train, rawHeld: held, seed: l.seed}
-	in.result = report{Kind: l.name, Bundle: l.output, Rows: train.Rows(), Columns: len(opened.Columns())}
+	in.result = report{Kind: l.name, Bundle: l.output, Rows: train.Rows(), Columns: len(opened.Columns()), Read: readingOf(opened)}
 	if held != nil {
 		in.result.Held = held.Rows()
+	}
+	if file, _ := l.validation(); file != "" {
+		_, in.result.Read.SkippedHeld = held.Omitted()
 	}
 	if err = l.preparing.apply(s, in); err == nil {
 		err = l.learner.fit(s, in)

@@ -26,6 +26,7 @@ type report struct {
 	Columns int                `json:"columns"`
 	Scaled  bool               `json:"scaled"` // columns were, before the learner saw them
 	Metrics map[string]float64 `json:"metrics"`
+	Read    *reading           `json:"read,omitempty"`
 	// Of some kinds only:
 	Importance   []named `json:"importance,omitempty"`
 	Coefficients []named `json:"coefficients,omitempty"`
@@ -57,11 +58,14 @@ func largestFirst(all []named) []named {
 func (r report) writeJSON(out io.Writer) error {
 	r.Metrics = maps.Clone(r.Metrics)
 	maps.DeleteFunc(r.Metrics, func(_ string, x float64) bool { return math.IsNaN(x) || math.IsInf(x, 0) })
-	return json.NewEncoder(out).Encode(r)
+	return json.NewEncoder(words.Escaped(out)).Encode(r)
 }
 
 func (r report) writeText(out io.Writer) error {
 	var text strings.Builder
+	if r.Read != nil {
+		r.Read.write(&text)
+	}
 	fmt.Fprintf(&text, "%s of %s and %s", r.Kind, words.Plural(r.Rows, "row"), words.Plural(r.Columns, "column"))
 	if r.Held > 0 {
 		fmt.Fprintf(&text, ", validated on %d others", r.Held)

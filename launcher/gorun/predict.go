@@ -39,6 +39,8 @@ type predicting struct {
 	strict  bool
 	charset string
 	names   []string
+	decimal string
+	order   string
 	key     string
 	engine  choice
 	batch   int
@@ -85,6 +87,7 @@ func (c *command) predictCommand() *cobra.Command {
 	f.BoolVar(&o.strict, "strict", false, "refuse a category that training never saw (default: take it as missing, and warn)")
 	f.StringVar(&o.charset, "encoding", "", "the input's `ENCODING`, such as windows-1252, where it isn't found out")
 	f.StringSliceVar(&o.names, "names", nil, "the columns' `NAMES`, where INPUT has no header; ... stands for all others")
+	conventionFlags(f, &o.decimal, &o.order)
 	f.StringSliceVar(&o.answers, "answers", nil, "what to write of each answer, a `LIST` of "+predict.AnswerNames()+" (default output; label,probabilities for a table's classes)")
 	f.StringSliceVar(&o.keep, "keep", nil, "`NAMES` of columns of INPUT to write before the answers, as an id")
 	f.BoolVar(&o.verbatim, "verbatim-csv", false, verbatimUsage)
@@ -131,6 +134,7 @@ func (c *command) predict(cmd *cobra.Command, o predicting, bundle, input string
 	plan, err := predict.New(predict.Request{
 		Bundle: dir, Version: version, Trusted: keys, Input: input, Columns: o.columns, Output: o.output, Batch: o.batch, Engine: string(o.engine), Answers: o.answers, Keep: o.keep,
 		Missing: o.missing, Encoding: o.charset, Names: o.names, Strict: o.strict, Reasons: reasons, Verbatim: o.verbatim,
+		Decimal: o.decimal, DateOrder: o.order,
 	}, open)
 	if err != nil {
 		return refused("predict", err)

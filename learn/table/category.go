@@ -40,41 +40,39 @@ const (
 // meet finds the code of a spelling that the thread doesn't know yet.
 func (sc *scanner) meet(k int, cell string) int32 {
 	f, t := &sc.Fields[k], &sc.tallies[k]
-	if t.Over && t.saw(sawStray) {
-		return 0
+	if f.known != nil {
+		code, unseen := f.known.Index(cell)
+		if unseen {
+			t.Strays++
+			sc.see(k, sawStray, text.Category(cell))
+			return unknown
+		}
+		return int32(code)
 	}
-	name := strings.ToValidUTF8(text.Clean(cell), "\ufffd")
+	kind := text.None
+	if t.typing {
+		c := text.Parse(cell)
+		if kind = c.Kind; kind == text.Words && !t.saw(sawStray) {
+			sc.see(k, sawStray, text.Clean(cell))
+		}
+		t.observe(c, cell, sc.at)
+	}
+	name := text.Category(cell)
 	target := sc.Target && k == sc.features() && !f.Verbatim
 	if target {
 		name = className(name)
 	}
-	if code, ok := f.codes[name]; ok {
-		return code
-	}
 	// NA may be Namibia, but a class of that name is more often a gap.
-	if text.NoClass(name) || target && !f.named && (name == "NA" || name == "N/A" || name == "?" || strings.EqualFold(name, "null")) {
+	if text.Null(name) || target && !f.named && (name == "NA" || name == "N/A" || name == "?" || strings.EqualFold(name, "null")) ||
+		f.trial == trying && kind == text.None {
 		return none
-	}
-	if f.codes != nil {
-		if v, _, ok := text.Float(name); ok && isWhole(v) { // 1.0 for 1
-			if code, ok := f.codes[spell(v)]; ok {
-				return code
-			}
-		}
-		t.Strays++
-		sc.see(k, sawStray, name)
-		return unknown
 	}
 	if code, ok := t.codes[name]; ok {
 		return code
 	}
-	if !t.saw(sawStray) && !text.Missing(name) {
-		if _, _, number := text.Float(name); !number {
-			sc.see(k, sawStray, name)
-		}
-	}
 	if t.bytes += len(name); t.Over || len(t.names) == MostCategories || t.bytes > mostTextBytes {
 		t.overflow()
+		t.count(kind, 1)
 		return 0
 	}
 	if t.codes == nil {
@@ -87,13 +85,13 @@ func (sc *scanner) meet(k int, cell string) int32 {
 
 // className is one name for True and TRUE, and for 1, +1 and 1.0.
 func className(name string) string {
-	if _, ok := text.Boolean(name); ok {
-		return strings.ToLower(name)
+	canonical := text.Canonical(name)
+	_, signs, number := text.Float(name)
+	if canonical == "" || number && (!strings.ContainsAny(name, "+.") || strings.Contains(canonical, ".") || signs&text.PointOrThousands != 0) {
+		return name
 	}
-	if strings.ContainsAny(name, "+.") {
-		if v, mark, ok := text.Float(name); ok && mark != text.PointOrThousands && isWhole(v) {
-			return spell(v)
-		}
+	if canonical == "-0" {
+		return "0"
 	}
-	return name
+	return canonical
 }

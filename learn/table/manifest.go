@@ -15,9 +15,11 @@ type manifest struct {
 	Encoding string
 	Schema   schema
 	Pieces   []piece
-	Found    []found // in each piece
-	Groups   []int32 // their rows
-	Ranges   []byte  // for each feature and the target: missing values, least and greatest, in 16 bytes
+	Found    []found  // in each piece
+	Groups   []int32  // their rows
+	Ranges   []byte   // for each feature and the target: missing values, least and greatest, in 16 bytes
+	LeftOut  []string `json:",omitempty"` // columns
+	Skipped  int      `json:",omitempty"` // rows
 }
 
 // found is what a piece has.
@@ -30,6 +32,7 @@ type found struct {
 func (m *manifest) complete(r *reading, final []field) {
 	m.Schema, m.Pieces, m.Found, m.Groups = *r.schema, r.pieces, r.found, r.groups
 	sc, seen := &m.Schema, r.seen
+	m.Skipped = seen.skipped
 	add := func(from *ranges, at int, f field) {
 		var c Column
 		if from.describe(&c, at, seen.rows); f.Text {
@@ -61,11 +64,12 @@ func (m *manifest) complete(r *reading, final []field) {
 func (m *manifest) table(src *source, c *cache, kept []byte) *Table {
 	sc := &m.Schema
 	t := &Table{id: digest(sha256.Sum256(kept)), sparse: sc.Sparse, groups: m.Groups, cache: c, files: src, firsts: []int{0}, parts: []int{0}}
+	t.leftOut, t.skipped = m.LeftOut, m.Skipped
 	ranges := m.Ranges
 	column := func(f field) Column {
 		c := Column{Name: f.Name, Kind: f.Kind, Categories: f.Categories, Missing: int(binary.LittleEndian.Uint64(ranges))}
 		c.Min, c.Max = math.Float32frombits(binary.LittleEndian.Uint32(ranges[8:])), math.Float32frombits(binary.LittleEndian.Uint32(ranges[12:]))
-		ranges = ranges[16:]
+		c.Spelling, ranges = f.Spelling, ranges[16:]
 		return c
 	}
 	t.columns = make([]Column, 0, sc.Width+sc.features())
@@ -79,6 +83,7 @@ func (m *manifest) table(src *source, c *cache, kept []byte) *Table {
 		}
 		if k < sc.features() {
 			t.columns = append(t.columns, column(*f))
+			t.columns[len(t.columns)-1].Infinite = src.o.Infinite
 		} else if k == sc.features() && sc.Target {
 			target := column(*f)
 			t.target = &target

@@ -19,11 +19,14 @@ import (
 // Each rank parses its share into a cache on its host. Open is collective, and a step the first time:
 // later generations parse nothing that their host has parsed before.
 func Open(s *worker.Session, o Options, paths ...string) (*Table, error) {
+	if err := o.conventions().Check(); err != nil {
+		return nil, worker.BadInput(err)
+	}
 	settings, like := o, ""
 	if settings.Like = nil; o.Like != nil {
 		like = o.Like.id
 	}
-	name := "table " + digest(settings, like, paths)
+	name := "table " + digest(optionsKey(settings), like, paths)
 	kept, err := s.Kept(name)
 	if err != nil {
 		return nil, err
@@ -60,14 +63,13 @@ func (src *source) readAll(s *worker.Session, c *cache) (*Table, []byte, error) 
 	}
 	r := &reading{source: src, cache: c, schema: sc, found: make([]found, len(src.pieces))}
 	defer r.discard()
-	r.guess()
-	for again := true; again; again = sc.retype(r.seen, src.o.Task) {
-		if err := r.scan(s); err != nil {
-			return nil, nil, err
-		}
+	if err := r.settle(s); err != nil {
+		return nil, nil, err
 	}
 	v := &verdict{schema: sc, seen: r.seen, o: src.o, files: src.files}
 	switch {
+	case r.seen.rows == 0 && r.seen.skipped > 0:
+		return nil, nil, worker.BadInput(v.whole(fmt.Errorf("has no target in any of its %d rows: name another column", r.seen.skipped)))
 	case r.seen.rows == 0:
 		return nil, nil, worker.BadInput(v.whole(errNoRows))
 	case sc.Sparse && len(r.seen.sparse.least) == 1 && r.seen.sparse.stored[0] == 0 && sc.Width == 0:
@@ -80,6 +82,7 @@ func (src *source) readAll(s *worker.Session, c *cache) (*Table, []byte, error) 
 	for _, note := range slices.Concat(notes, v.notes) {
 		s.Log("note: %s: %s", title(src.files), note)
 	}
+	m.LeftOut = v.leftOut
 	m.complete(r, final)
 	kept, err := json.Marshal(m)
 	if err != nil {

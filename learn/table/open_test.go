@@ -6,12 +6,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/learn/learntest"
 	"github.com/gorun-ml/gorun/worker"
 )
@@ -133,17 +131,4 @@ func TestFilesThatDifferAreNamed(t *testing.T) {
 			t.Errorf("rank %d: %v", rank, err)
 		}
 	}
-}
-
-func FuzzCell(f *testing.F) {
-	for _, seed := range []string{"1", "-0.1", "16777217", "0.0012345678901234567", "1e-3", "1,5", "2024-01-31T10:00:00+01:00"} {
-		f.Add(seed)
-	}
-	f.Fuzz(func(t *testing.T, cell string) {
-		Time.read(cell)
-		got, _, ok := text.Float(cell)
-		if want, err := strconv.ParseFloat(cell, 32); ok && err == nil && got != float32(want) {
-			t.Errorf("%q is %v, want %v", cell, got, want)
-		}
-	})
 }

@@ -1,5 +1,13 @@
 package table
 
+import (
+	"fmt"
+	"reflect"
+	"strings"
+
+	"github.com/gorun-ml/gorun/internal/text"
+)
+
 // Task says what the target is.
 type Task int
 
@@ -36,5 +44,37 @@ type Options struct {
 	Comma    rune     // between the fields of a text; 0 for the one that it has
 	Names    []string // of the columns, where a text has no header
 
+	// Decimal is "point" or "comma", where a column's numbers leave the decimal mark open, as 1,234 does.
+	Decimal string
+	// DateOrder is "dmy", "mdy" or "ymd", where a column's dates leave the order open, as 01/02/2024 does.
+	DateOrder string
+	// SkipMissingTarget leaves out the rows that have no target, which are an error otherwise.
+	SkipMissingTarget bool
+	// Infinite reads an infinite feature as the largest float32, which suits trees. It is an error otherwise.
+	Infinite bool
+
 	pieceBytes int64 // for tests
+}
+
+func (o *Options) conventions() text.Conventions {
+	return text.Conventions{Decimal: o.Decimal, DateOrder: o.DateOrder}
+}
+
+// optionsKey spells options for the name under which a checkpoint keeps their table.
+type optionsKey Options
+
+// alwaysKeyed are the fields that every release has in that name.
+const alwaysKeyed = " Target Weight Group Task Columns Ignore Categories Naming Like Encoding Comma Names pieceBytes "
+
+// GoString is what %#v makes of Options, without the other fields where they are zero, so that stored
+// checkpoints resume. Infinite changes no table that could be read without it.
+func (o optionsKey) GoString() string {
+	o.Infinite = false
+	var parts []string
+	for f, v := range reflect.ValueOf(o).Fields() {
+		if !v.IsZero() || strings.Contains(alwaysKeyed, " "+f.Name+" ") {
+			parts = append(parts, fmt.Sprintf("%s:%#v", f.Name, v))
+		}
+	}
+	return "table.Options{" + strings.Join(parts, ", ") + "}"
 }

@@ -46,7 +46,7 @@ func (f *file) openParquet(sc *schema, places []int, group int) (_ *parquetRows,
 			continue
 		}
 		leaf := f.head.Leaves[at].Leaf
-		c := parquetCell{offset: f.head.Leaves[at].Offset, width: f.head.Leaves[at].Width, isText: k == len(sc.Fields) || sc.Fields[k].Text || f.kinds[at] == written}
+		c := parquetCell{offset: f.head.Leaves[at].Offset, width: f.head.Leaves[at].Width, isText: k == len(sc.Fields) || sc.Fields[k].parses(f.kinds[at])}
 		selected, known := lists[leaf]
 		if !known || c.isText {
 			if selected, err = r.cursor.Select(leaf, c.isText); err != nil {

@@ -72,6 +72,9 @@ func (r *ranges) describe(to *Column, c, rows int) {
 	}
 }
 
+// magnitude is the largest absolute value of column c, or 0.
+func (r *ranges) magnitude(c int) float32 { return max(0, -r.least[c], r.greatest[c]) }
+
 // merge adds the ranges of fewer or as many columns.
 func (r *ranges) merge(other *ranges) {
 	for c := range other.least {

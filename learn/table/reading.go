@@ -2,6 +2,7 @@ package table
 
 import (
 	"encoding/json"
+	"errors"
 	"os"
 
 	"github.com/gorun-ml/gorun/learn/internal/ranks"
@@ -32,15 +33,34 @@ type report struct {
 	Groups  [][]int32 // and of its groups
 	Heads   []heads
 	Indices int
+	Skipped int
 }
+
+// mostReadings bounds how often the rows are read. Each reading but the last changes a field's type: after
+// the guess, for the rows that a target's new type skips, and for the trial of a target.
+const mostReadings = 6
 
 // guess gives the fields the types of the first block, so that few tables are read twice.
 func (r *reading) guess() {
-	for changed := true; changed; {
-		sc := newScanner(r.schema)
-		_ = r.read(sc, 0, func(Block) error { return errEnough }) // the reading meets each error again
-		changed = r.schema.retype(&findings{tallies: sc.tallies, fields: sc.fields, rows: sc.rows}, r.o.Task)
+	sc := newScanner(r.schema)
+	_ = r.read(sc, 0, func(Block) error { return errEnough }) // the reading meets each error again
+	seen := &findings{tallies: make([]tally, len(sc.tallies)), fields: sc.fields, rows: sc.rows}
+	for k := range sc.tallies {
+		seen.tallies[k].add(&sc.tallies[k])
 	}
+	r.schema.retype(seen, r.o)
+}
+
+// settle reads the rows until they were read as what they are. It is collective.
+func (r *reading) settle(s *worker.Session) error {
+	r.schema.Skip = r.o.SkipMissingTarget && r.schema.Target
+	r.guess()
+	for range mostReadings {
+		if err := r.scan(s); err != nil || !r.schema.retype(r.seen, r.o) {
+			return err
+		}
+	}
+	return worker.BadInput(r.files[0].fail(errors.New("has columns whose type can't be decided: name those of categories in --categories, and the target's type by --task")))
 }
 
 // discard removes the drafts that have not become parts.
@@ -83,7 +103,7 @@ func (r *reading) scan(s *worker.Session) error {
 		for k := range sc.tallies {
 			mine.Tallies[k].add(&sc.tallies[k])
 		}
-		mine.Indices = max(mine.Indices, len(sc.sparse.least))
+		mine.Indices, mine.Skipped = max(mine.Indices, len(sc.sparse.least)), mine.Skipped+sc.skipped
 	}
 	return r.exchange(s, mine)
 }
@@ -98,7 +118,7 @@ func (r *reading) exchange(s *worker.Session, mine report) error {
 	if err != nil {
 		return err
 	}
-	seen := &findings{tallies: make([]tally, len(mine.Tallies))}
+	seen := &findings{tallies: make([]tally, len(mine.Tallies)), whole: true}
 	r.seen, r.groups = seen, nil
 	piece, indices := 0, r.schema.Base+r.schema.Width
 	var begun []heads
@@ -117,6 +137,7 @@ func (r *reading) exchange(s *worker.Session, mine report) error {
 				seen.rows += int(rows)
 			}
 		}
+		seen.skipped += theirs.Skipped
 		indices, begun = max(indices, theirs.Indices), append(begun, theirs.Heads...)
 	}
 	if err := r.apart(r.schema.Group, begun); err != nil {

@@ -33,7 +33,7 @@ func (r *reading) revision(sc *scanner, final []field, shift bool) *revision {
 		for code, to := range v.codes[features] {
 			v.classes[float32(code)] = to
 		}
-		for _, value := range r.seen.tallies[features].Wholes {
+		for _, value := range r.seen.tallies[features].Distinct {
 			v.classes[value] = float32(final[features].codes[r.schema.Fields[features].class(value)])
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io"
 	"math"
-	"math/bits"
 	"strconv"
 
 	"github.com/gorun-ml/gorun/internal/text"
@@ -35,6 +34,10 @@ type scanner struct {
 	row   []float32
 	block Block
 	heads heads // of the piece at hand
+
+	skipped int      // rows without a target
+	probe   *scanner // reads a row's target first, so that a skipped row leaves no trace in the tallies
+	probing bool     // this scanner is such a probe
 }
 
 func newScanner(of *schema) *scanner {
@@ -42,7 +45,7 @@ func newScanner(of *schema) *scanner {
 	sc.fields.grow(len(of.Fields))
 	sc.sparse.stored = []int64{}
 	for k, f := range of.Fields {
-		sc.tallies[k].numeric = !f.Text && f.Kind == Number
+		sc.tallies[k].numeric, sc.tallies[k].typing = !f.Text && f.format().Plain(), f.Text && !f.settled
 	}
 	return sc
 }
@@ -63,6 +66,7 @@ func (sc *scanner) scan(r rows, p piece, begins bool, emit func(Block) error) er
 	reset()
 	sc.at, sc.heads = place{File: p.File}, heads{}
 	groups := grouping{number: -1, skipping: !begins}
+	group, last := int32(-1), int32(-1) // a group whose rows are all skipped gets no number
 	for {
 		beyond, err := r.next()
 		if errors.Is(err, io.EOF) || err == nil && beyond && !grouped {
@@ -91,17 +95,43 @@ func (sc *scanner) scan(r rows, p piece, begins bool, emit func(Block) error) er
 			}
 			reset()
 		}
+		if skip, err := sc.skips(r); err != nil {
+			return err
+		} else if skip {
+			continue
+		}
 		if err := r.fill(sc); err != nil {
 			return err
 		}
 		if sc.add(); grouped {
-			b.Group = append(b.Group, groups.number)
+			if groups.number != last {
+				group, last = group+1, groups.number
+			}
+			b.Group = append(b.Group, group)
 		}
 	}
 	if b.Rows == 0 {
 		return nil
 	}
 	return emit(*b)
+}
+
+// skips reports whether the row at hand is left out for lack of a target.
+func (sc *scanner) skips(r rows) (bool, error) {
+	if !sc.Skip {
+		return false, nil
+	}
+	if sc.probe == nil {
+		sc.probe = newScanner(sc.schema)
+		sc.probe.probing = true
+	}
+	p, target := sc.probe, sc.features()
+	p.at, p.tallies[target].Strays, p.block.Index, p.block.Values = sc.at, 0, p.block.Index[:0], p.block.Values[:0]
+	if err := r.fill(p); err != nil || !missing(p.row[target]) || p.tallies[target].Strays > 0 {
+		return false, err
+	}
+	sc.skipped++
+	return true, nil
 }
 
 // add appends the row at hand to the block.
@@ -119,7 +149,7 @@ func (sc *scanner) add() {
 	}
 	if sc.Target {
 		if b.Target = append(b.Target, sc.row[features]); !sc.Fields[features].Text {
-			sc.tallies[features].whole(sc.row[features])
+			sc.tallies[features].distinct(sc.row[features])
 		}
 	}
 	if sc.Weight {
@@ -136,6 +166,8 @@ func (sc *scanner) outside(k int, v float32) {
 		t.see(sawMissing, sc.at)
 	case math.IsInf(float64(v), 0):
 		t.see(sawInfinite, sc.at)
+		v = finite(v)
+		sc.row[k] = v
 	case v < 0 && sc.Weight && k == len(sc.row)-1:
 		sc.see(k, sawNegative, spell(v))
 	}
@@ -149,43 +181,31 @@ func (sc *scanner) see(k int, what sight, cell string) {
 // cell is the value that a text gives field k; NaN for none, and for a stray.
 func (sc *scanner) cell(k int, cell string) float32 {
 	f, t := &sc.Fields[k], &sc.tallies[k]
+	if sc.probing && k != sc.features() {
+		return 0
+	}
 	if f.Text {
 		return sc.category(k, cell)
 	}
-	if v, mark, ok := f.Kind.read(cell); ok {
-		if mark&^t.marks != 0 {
-			t.marks |= mark
-			sc.see(k, sawPoint+sight(bits.TrailingZeros8(uint8(mark))), cell)
-		}
-		return v
+	c := text.Parse(cell)
+	t.observe(c, cell, sc.at)
+	t.count(c.Kind, 1)
+	if c.Unit == "" {
+		t.marks |= c.Signs
 	}
-	if cell = text.Clean(cell); !text.Missing(cell) && cell != "NaT" {
+	v, err := f.format().Value(c) // the verdict finds other errors in the evidence
+	if errors.Is(err, text.ErrKind) {
 		if t.Strays++; t.Strays == 1 {
-			sc.see(k, sawStray, cell)
+			sc.see(k, sawStray, text.Clean(cell))
 		}
-		t.spelled(cell)
+	} else if !missing(v) {
+		t.Valued++
 	}
-	return nan()
+	return v
 }
 
-// read is the number that a text stands for.
-func (k Kind) read(cell string) (v float32, mark text.Mark, ok bool) {
-	switch k {
-	case Number:
-		return text.Float(cell)
-	case Boolean:
-		is, ok := text.Boolean(cell)
-		if is {
-			v = 1
-		}
-		return v, 0, ok
-	}
-	seconds, _, ok := text.Moment(cell)
-	if k == Date {
-		seconds /= 24 * 60 * 60
-	}
-	return float32(seconds), 0, ok
-}
+// finite replaces an infinite value by the nearest finite one.
+func finite(v float32) float32 { return max(-math.MaxFloat32, min(v, math.MaxFloat32)) }
 
 func nan() float32 { return float32(math.NaN()) }
 

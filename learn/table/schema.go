@@ -17,6 +17,7 @@ type schema struct {
 	Fields         []field // the features of a dense table, then the target and the weight, if there are any
 	Target, Weight bool
 	Group          string // name of its column
+	Skip           bool   `json:",omitempty"` // rows without a target are left out
 
 	Sparse      bool
 	Base, Width int // the first index, and the number of columns once it is known
@@ -25,14 +26,25 @@ type schema struct {
 // field is a column that is read.
 type field struct {
 	Name       string
-	Kind       Kind     `json:",omitempty"`
-	Text       bool     `json:",omitempty"` // it has categories or classes
-	Categories []string `json:",omitempty"` // once they are known
-	Verbatim   bool     `json:",omitempty"` // a typed file declares it text, so 007, 1.0 and NA keep their spelling
+	Kind       Kind          `json:",omitempty"`
+	Text       bool          `json:",omitempty"` // it has categories or classes
+	Categories []string      `json:",omitempty"` // once they are known
+	Spelling   text.Spelling `json:",omitzero"`
+	Verbatim   bool          `json:",omitempty"` // a typed file declares it text, so 007, 1.0 and NA keep their spelling
 
 	settled bool             // reading doesn't change Kind or Text
 	named   bool             // the user wants it, so that it isn't left out
 	codes   map[string]int32 // of Categories
+	known   *text.Categories // finds them in other spellings
+
+	inherited  bool          // the field is read as another table has it
+	trained    text.Spelling // in that table
+	assumption string        // that Spelling rests on, for a note
+	trial      trial
+}
+
+func (f *field) format() text.Format {
+	return text.Format{Kind: text.Kind(f.Kind), Spelling: f.Spelling}
 }
 
 // features is how many of the fields are.
@@ -50,6 +62,7 @@ func (sc *schema) features() int {
 // know settles a field's categories.
 func (f *field) know(categories []string) {
 	f.Kind, f.Text, f.Categories, f.settled, f.codes = Number, true, categories, true, make(map[string]int32, len(categories))
+	f.Spelling, f.known = text.Spelling{}, text.NewCategories(categories)
 	for i, name := range categories {
 		f.codes[name] = int32(i)
 	}
@@ -57,7 +70,7 @@ func (f *field) know(categories []string) {
 
 // fieldLike reads a column as another table has.
 func fieldLike(c Column) field {
-	f := field{Name: c.Name, Kind: c.Kind, settled: true}
+	f := field{Name: c.Name, Kind: c.Kind, Spelling: c.Spelling, trained: c.Spelling, inherited: true, settled: true}
 	if c.Categories != nil {
 		f.know(c.Categories)
 	}
@@ -251,7 +264,7 @@ func (sc *schema) places(f *file, wanted string) (places []int, group int, err e
 		if err != nil {
 			return nil, 0, err
 		}
-		if f.kinds != nil && !field.Text && f.kinds[at] != written && f.kinds[at] != field.Kind && f.format == formatParquet && at < f.head.Own() {
+		if f.kinds != nil && !field.Text && f.kinds[at] != written && !f.kinds[at].converts(field.Kind) && f.format == formatParquet && at < f.head.Own() {
 			return nil, 0, fmt.Errorf("column %q holds %s here, and %s in the other files: give it one type", field.Name, f.kinds[at].plural(), field.Kind.plural())
 		}
 		places = append(places, at)
@@ -262,7 +275,16 @@ func (sc *schema) places(f *file, wanted string) (places []int, group int, err e
 	return places, group, err
 }
 
-func (k Kind) plural() string { return cmp.Or(string(k), "number") + "s" }
+func (k Kind) plural() string { return text.Kind(k).Plural() }
+
+// parses reports whether a typed file's values of a kind reach the field as texts. Its times of day are seconds.
+func (f *field) parses(k Kind) bool { return f.Text || k != f.Kind && (k != Number || f.Kind != Clock) }
+
+// converts reports whether a typed file's values may stand in a field of another kind, as its times do
+// among dates. Whole numbers may be dates like 20240131.
+func (k Kind) converts(to Kind) bool {
+	return k == to || (to == Date || to == Time) && k != Boolean || k == Number && to == Clock
+}
 
 // some names the first few of a list.
 func some(names []string) string {

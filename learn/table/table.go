@@ -11,6 +11,8 @@ package table
 import (
 	"crypto/sha256"
 	"fmt"
+
+	"github.com/gorun-ml/gorun/internal/text"
 )
 
 // Kind is what the numbers of a column stand for.
@@ -22,6 +24,7 @@ const (
 	Boolean Kind = "boolean" // false is 0, true is 1
 	Date    Kind = "date"    // days since 1970
 	Time    Kind = "time"    // seconds since 1970, in UTC
+	Clock   Kind = "clock"   // a time of day, in seconds since midnight
 )
 
 // Column describes a feature or the target.
@@ -31,6 +34,9 @@ type Column struct {
 	Kind       Kind
 	Missing    int     // rows without a value
 	Min, Max   float32 // of the values that are there; 0 if there is none
+
+	Spelling text.Spelling // of its numbers or dates in the files
+	Infinite bool          // an infinite value is read as the largest float32
 }
 
 // BlockRows is how many rows a block has at most, unless it needs more to keep a group whole.
@@ -60,6 +66,8 @@ type Table struct {
 	target  *Column
 	sparse  bool
 	groups  []int32 // how many rows each has
+	leftOut []string
+	skipped int
 
 	firsts []int             // the first row of each block, and then the number of rows; blocks may be empty
 	parts  []int             // the first block of each part, and then their number; a part is made and cached whole
@@ -90,6 +98,10 @@ func (t *Table) Target() (c Column, ok bool) {
 
 // Groups is the number of ranking groups; 0 where rows have none.
 func (t *Table) Groups() int { return len(t.groups) }
+
+// Omitted returns the columns of the files that Open has left out because they are empty or hold names,
+// and the number of rows that it has skipped for lack of a target.
+func (t *Table) Omitted() (columns []string, rows int) { return t.leftOut, t.skipped }
 
 // ID is a digest of the table's content, alike on all ranks.
 func (t *Table) ID() string { return t.id }

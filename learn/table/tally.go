@@ -22,14 +22,10 @@ func (p place) compare(q place) int {
 type sight int
 
 const (
-	sawStray sight = iota // what is no number, or no date; among known categories, another one
+	sawStray sight = iota // a cell of another kind; among categories, a word, or an unknown one
 	sawMissing
 	sawInfinite
 	sawNegative
-	sawPoint // and the other marks, in the order of their bits
-	sawComma
-	sawPointOrThousands
-	sawCommaOrThousands
 )
 
 const (
@@ -42,19 +38,65 @@ const (
 type tally struct {
 	First     map[sight]place  `json:",omitempty"`
 	Strays    int              `json:",omitempty"`
-	Spellings []string         `json:",omitempty"` // of strays: all, or more than few
+	Spellings []string         `json:",omitempty"` // of words: all, or more than few
 	Counts    map[string]int64 `json:",omitempty"` // of categories
-	Wholes    []float32        `json:",omitempty"` // a target's values
-	Over      bool             `json:",omitempty"` // Counts or Wholes would be too many, and are left out
+	Distinct  []float32        `json:",omitempty"` // a target's values
+	Over      bool             `json:",omitempty"` // Counts or Distinct would be too many, and are left out
 
-	numeric bool      // the field is of plain numbers
-	marks   text.Mark // that were seen
+	// What the cells say about the field's type, whatever they are read as.
+	Evidence        text.Evidence   `json:",omitempty"`
+	Parsed          [len(slots)]int `json:",omitzero"`  // cells by kind, but for those of the fast path and of typed files
+	Valued          int             `json:",omitempty"` // parsed cells that gave a value
+	Spanned         bool            `json:",omitempty"` // a number was parsed
+	Least, Greatest float32         `json:",omitempty"` // of the parsed numbers
+
+	numeric bool       // text.Float reads the field
+	marks   text.Signs // that Evidence has, so that the fast path may pass them
+	typing  bool       // the field has categories unless its cells say otherwise
 
 	// Categories that aren't known yet get codes in the order in which one thread meets them.
 	codes  map[string]int32 // also of other spellings
 	names  []string
 	counts []int64
 	bytes  int
+}
+
+// slots are the kinds of cells that are counted.
+var slots = [...]text.Kind{text.Number, text.Boolean, text.Date, text.Time, text.Clock, text.Words}
+
+func slot(kind text.Kind) int { return slices.Index(slots[:], kind) }
+
+// observe notes how a cell is written. It may be called once for all cells that are spelled alike.
+func (t *tally) observe(c text.Cell, cell string, at place) {
+	t.Evidence.See(c, at.File, at.Line)
+	switch c.Kind {
+	case text.Words:
+		t.spelled(text.Clean(cell))
+	case text.Number:
+		v := finite(c.Float())
+		t.span(v, v)
+	}
+}
+
+func (t *tally) span(least, greatest float32) {
+	if t.Spanned {
+		least, greatest = min(least, t.Least), max(greatest, t.Greatest)
+	}
+	t.Spanned, t.Least, t.Greatest = true, least, greatest
+}
+
+// count adds n cells of a kind.
+func (t *tally) count(kind text.Kind, n int) {
+	if kind != text.None {
+		t.Parsed[slot(kind)] += n
+	}
+}
+
+// countCategories adds the cells of another tally's categories by their kinds.
+func (t *tally) countCategories(other *tally) {
+	for code := 0; other.typing && code < len(other.names); code++ {
+		t.count(text.Parse(other.names[code]).Kind, int(other.counts[code]))
+	}
 }
 
 // see notes the first place of a sight.
@@ -82,21 +124,22 @@ func (t *tally) spelled(stray string) {
 	}
 }
 
-// whole notes a value of a target that may be classes.
-func (t *tally) whole(v float32) {
-	if t.Over || missing(v) || slices.Contains(t.Wholes, v) {
+// distinct notes a value of a target that may be classes.
+func (t *tally) distinct(v float32) {
+	if t.Over || missing(v) || slices.Contains(t.Distinct, v) {
 		return
 	}
-	if t.Wholes = append(t.Wholes, v); len(t.Wholes) > fewClasses || !isWhole(v) {
+	if t.Distinct = append(t.Distinct, v); len(t.Distinct) > fewClasses {
 		t.overflow()
 	}
 }
 
 // isWhole says whether v is a whole number that no other is rounded to.
-func isWhole(v float32) bool { return v > -1<<24 && v < 1<<24 && v == float32(int32(v)) }
+func isWhole(v float32) bool { return v > -text.Exact && v < text.Exact && v == float32(int32(v)) }
 
 func (t *tally) overflow() {
-	t.Over, t.Wholes, t.Counts, t.codes, t.names, t.counts = true, nil, nil, nil, nil, nil
+	t.countCategories(t)
+	t.Over, t.Distinct, t.Counts, t.codes, t.names, t.counts = true, nil, nil, nil, nil, nil
 }
 
 // add adds another tally to t.
@@ -108,8 +151,18 @@ func (t *tally) add(other *tally) {
 	for _, stray := range other.Spellings {
 		t.spelled(stray)
 	}
-	for _, v := range other.Wholes {
-		t.whole(v)
+	for _, v := range other.Distinct {
+		t.distinct(v)
+	}
+	for _, x := range other.Evidence {
+		t.Evidence.Add(x)
+	}
+	for i, n := range other.Parsed {
+		t.Parsed[i] += n
+	}
+	t.countCategories(other)
+	if t.Valued += other.Valued; other.Spanned {
+		t.span(other.Least, other.Greatest)
 	}
 	count := func(name string, n int64) {
 		if t.Counts == nil {

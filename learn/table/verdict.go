@@ -3,66 +3,13 @@ package table
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 
 	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/worker/data"
 )
 
-// findings are what some scanners have seen together.
-type findings struct {
-	tallies []tally
-	fields  ranges
-	sparse  ranges
-	rows    int
-}
-
-// values is how many cells of field k have one.
-func (seen *findings) values(k int) int { return seen.rows - int(seen.fields.absent[k]) }
-
-// few says whether strays are mistakes among values, and no categories.
-func few(strays, values int) bool { return strays < values && strays <= max(1, (strays+values)/10) }
-
-// retype changes the fields that were read as what they are not, and says whether there was any.
-// A field begins as numbers, may become booleans or dates, and ends as texts.
-func (sc *schema) retype(seen *findings, task Task) (changed bool) {
-	for k := range sc.Fields {
-		f, t, values := &sc.Fields[k], &seen.tallies[k], seen.values(k)
-		if f.settled || f.Text || t.Strays == 0 || few(t.Strays, values) {
-			continue
-		}
-		// Such as "unknown" among measurements.
-		measured := t.saw(sawPoint) || t.saw(sawComma) || seen.fields.greatest[k]-seen.fields.least[k] > fewClasses
-		if t.Strays < values && len(t.Spellings) <= fewSpellings && measured {
-			continue
-		}
-		stray := t.First[sawStray].Text
-		_, boolean := text.Boolean(stray)
-		_, clock, moment := text.Moment(stray)
-		switch fresh := f.Kind == Number && values == 0; {
-		case fresh && boolean:
-			f.Kind = Boolean
-		case fresh && moment && clock:
-			f.Kind = Time
-		case fresh && moment:
-			f.Kind = Date
-		case sc.Target && k == sc.features() && (task == Numbers || sc.Group != ""):
-			continue
-		default:
-			f.Kind, f.Text = Number, true
-		}
-		changed = true
-	}
-	return changed
-}
-
 const infinite = "is infinite, or beyond the 3.4e38 of float32: give it a number, or none"
-
-// dayOrMonthFirst is a date that people read differently.
-var dayOrMonthFirst = regexp.MustCompile(`^\d{1,2}(?:[./-]\d{1,2}[./-]\d{4}|/\d{1,2}/\d{2})\b`)
-
-var singular = map[Kind]string{Number: "no number", Boolean: "neither true nor false", Date: "no date", Time: "no time"}
 
 // verdict decides what the fields are, once all rows have been seen.
 type verdict struct {
@@ -71,24 +18,24 @@ type verdict struct {
 	o     *Options
 	files []*file
 
-	notes  []string
-	commas int // a field with decimal commas; -1 for none
-	points bool
+	notes   []string
+	leftOut []string // columns
 }
 
 // judge returns the final fields: a zero one for each that is left out.
 func (v *verdict) judge() (final []field, err error) {
-	v.commas = slices.IndexFunc(v.seen.tallies, func(t tally) bool { return t.saw(sawComma) })
-	v.points = slices.ContainsFunc(v.seen.tallies, func(t tally) bool { return t.saw(sawPoint) })
 	final = slices.Clone(v.Fields)
 	left := 0
+	if err := v.empty(final); err != nil {
+		return nil, err
+	}
 	for k := range final {
 		f := &final[k]
 		if !f.Text {
 			err = v.numbers(k)
 		}
 		switch {
-		case err != nil:
+		case err != nil, k < v.features() && v.o.Like == nil && v.seen.values(k) == 0:
 		case k < v.features():
 			err = v.feature(k, f)
 		case k == v.features() && v.Target:
@@ -106,7 +53,31 @@ func (v *verdict) judge() (final []field, err error) {
 	if left == 0 && !v.Sparse {
 		return nil, v.whole(fmt.Errorf("%w: %s", errNoFeatures, v.notes[0]))
 	}
+	if v.o.Like == nil {
+		v.noteRounding(final)
+	}
 	return final, nil
+}
+
+// empty leaves out the features that have no value, and refuses those that the user has named.
+func (v *verdict) empty(final []field) error {
+	var all, named []string
+	for k, f := range final[:v.features()] {
+		if v.o.Like == nil && v.seen.values(k) == 0 {
+			if all, final[k] = append(all, f.Name), (field{}); f.named {
+				named = append(named, f.Name)
+			}
+		}
+	}
+	if named != nil {
+		return v.whole(fmt.Errorf("there is no value in any of the %d rows of %s: take it out of the flag that names it", v.seen.rows, columnList(named)))
+	}
+	if v.leftOut = all; len(all) == 1 {
+		v.note("column %q has no value in any row, and is left out", all[0])
+	} else if all != nil {
+		v.note("%s have no value in any row, and are left out", columnList(all))
+	}
+	return nil
 }
 
 // at is an error about the first cell of field k that has a sight.
@@ -135,47 +106,36 @@ func (f *file) row(line int) string {
 
 // numbers refuses the cells of a field without categories that are no numbers, or may be two.
 func (v *verdict) numbers(k int) error {
-	t := &v.seen.tallies[k]
-	switch {
+	t, f := &v.seen.tallies[k], &v.Fields[k]
+	switch x, err := t.Evidence.Check(f.format()); {
 	case t.Strays > 0:
-		return v.stray(k, t.Strays)
-	case t.saw(sawInfinite):
+		return v.stray(k, text.Kind(f.Kind), t.Strays)
+	case err != nil:
+		if err = text.WithFlags(err); k < v.features() && v.o.Like == nil {
+			err = fmt.Errorf("%w; or name the column in --ignore or --categories", err)
+		}
+		return v.files[x.File].cell(&cellError{place{File: x.File, Line: x.Line}, f.Name, err})
+	case t.saw(sawInfinite) && (!v.o.Infinite || k >= v.features()):
 		return v.at(k, sawInfinite, "%s", infinite)
-	case t.saw(sawComma) && t.saw(sawPoint):
-		return v.at(k, sawComma, "%q has a decimal comma, and %q in line %d a point: write all the same way", t.First[sawComma].Text, t.First[sawPoint].Text, t.First[sawPoint].Line)
-	case t.saw(sawPointOrThousands) && !t.saw(sawPoint) && v.commas >= 0:
-		return v.at(k, sawPointOrThousands, "%q may be thousands, because column %q has decimal commas: write it without a point", t.First[sawPointOrThousands].Text, v.Fields[v.commas].Name)
-	case t.saw(sawCommaOrThousands) && !t.saw(sawComma) && (v.commas < 0 || v.points):
-		return v.at(k, sawCommaOrThousands, "%q may be thousands or a fraction: write it without a comma", t.First[sawCommaOrThousands].Text)
+	case f.assumption != "":
+		v.note("column %q: %s", f.Name, f.assumption)
 	}
 	return nil
 }
 
-func (v *verdict) stray(k, strays int) error {
-	remedy := "mend it or leave the cell empty; if the column has categories, name it in --categories"
+func (v *verdict) stray(k int, kind text.Kind, strays int) error {
+	what := "no " + kind.Noun()
+	if kind == text.Boolean {
+		what = "neither true nor false"
+	}
+	remedy := "correct it or leave the cell empty; if the column has categories, name it in --categories"
 	switch {
 	case k == v.features() && v.Target && v.o.Like == nil:
-		remedy = "mend it; if the target is classes, say --task classes"
+		remedy = "correct it; if the target is classes, say --task classes"
 	case k >= v.features() || v.o.Like != nil:
-		remedy = "mend it"
+		remedy = "correct it"
 	}
-	return v.at(k, sawStray, "%q is %s (%d of %d rows are like that): %s", v.seen.tallies[k].First[sawStray].Text, singular[v.Fields[k].Kind], strays, v.seen.rows, remedy)
-}
-
-// texts refuses a field that was taken for categories, and is numbers with a few strays.
-func (v *verdict) texts(k int) error {
-	numbers, strays := 0, 0
-	for name, n := range v.seen.tallies[k].Counts {
-		if _, _, ok := text.Float(name); ok {
-			numbers += int(n)
-		} else if !text.Missing(name) {
-			strays += int(n)
-		}
-	}
-	if !v.Fields[k].settled && strays > 0 && few(strays, numbers) {
-		return v.stray(k, strays)
-	}
-	return nil
+	return v.at(k, sawStray, "%q is %s (%d of %d rows are like that): %s", v.seen.tallies[k].First[sawStray].Text, what, strays, v.seen.rows, remedy)
 }
 
 // unlike says why the texts of field k are names or free text, and no categories; "" if they are.
@@ -198,18 +158,12 @@ func (v *verdict) feature(k int, f *field) error {
 		}
 		return nil
 	}
-	if v.seen.values(k) == 0 {
-		return v.whole(fmt.Errorf("column %q has no value in any of its %d rows: leave it out by --ignore", f.Name, v.seen.rows))
-	}
 	if !f.Text {
 		f.settled = true
 		return nil
 	}
 	if err := v.texts(k); err != nil {
 		return err
-	}
-	if example := t.First[sawStray].Text; !f.settled && dayOrMonthFirst.MatchString(example) {
-		return v.at(k, sawStray, "%q may begin with its day or its month: write dates as 2024-01-31, or name the column in --ignore or --categories", example)
 	}
 	switch why := v.unlike(k); {
 	case why == "":
@@ -221,7 +175,7 @@ func (v *verdict) feature(k int, f *field) error {
 		if !t.Over {
 			note += ": --categories keeps it"
 		}
-		v.notes, *f = append(v.notes, note), field{}
+		v.notes, v.leftOut, *f = append(v.notes, note), append(v.leftOut, f.Name), field{}
 	}
 	return nil
 }
@@ -230,11 +184,11 @@ func (v *verdict) target(k int, f *field) error {
 	t := &v.seen.tallies[k]
 	switch {
 	case t.Strays > 0:
-		return v.at(k, sawStray, "%q is none of the classes that training has, %s: mend it, or remove the row", t.First[sawStray].Text, some(f.Categories))
+		return v.at(k, sawStray, "%q is none of the classes that training has, %s: correct it, or remove the row", t.First[sawStray].Text, some(f.Categories))
 	case v.seen.values(k) == 0:
 		return v.whole(fmt.Errorf("column %q, the target, has no value in any of its %d rows: name another", f.Name, v.seen.rows))
 	case t.saw(sawMissing):
-		return v.at(k, sawMissing, "the target is missing (in %d of %d rows): fill it in, or remove those rows", v.seen.rows-v.seen.values(k), v.seen.rows)
+		return v.at(k, sawMissing, "the target is missing (in %d of %d rows): fill it in, or pass --skip-missing-target to leave those rows out", v.seen.rows-v.seen.values(k), v.seen.rows)
 	case f.codes != nil:
 		return nil
 	case f.Text:
@@ -245,9 +199,10 @@ func (v *verdict) target(k int, f *field) error {
 			return err
 		}
 		f.know(data.ClassNames(t.categories()))
-	case v.o.Like == nil && v.o.Task == Guess && v.Group == "" && !t.Over && (f.Kind == Number || f.Kind == Boolean):
+	case v.o.Like == nil && v.o.Task == Guess && v.Group == "" && !t.Over && (f.Kind == Number || f.Kind == Boolean) &&
+		f.Spelling.Unit == "" && !slices.ContainsFunc(t.Distinct, func(v float32) bool { return !isWhole(v) }):
 		var classes []string
-		for _, value := range slices.Sorted(slices.Values(t.Wholes)) {
+		for _, value := range slices.Sorted(slices.Values(t.Distinct)) {
 			classes = append(classes, f.class(value))
 		}
 		f.know(classes)

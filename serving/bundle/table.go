@@ -18,14 +18,31 @@ type Table struct {
 	// Categories are the texts of the columns that hold no numbers. The model takes a text's index.
 	Categories map[string][]string `json:"categories,omitempty"`
 	// Kinds are what the numbers of some columns stand for. A "boolean" is 0 or 1, a "date" is the days
-	// since 1970, and a "time" the seconds since then, in UTC.
+	// since 1970, a "time" the seconds since then, in UTC, and a "clock" the seconds since midnight.
 	Kinds map[string]string `json:"kinds,omitempty"`
+	// Spellings say how training's files wrote the numbers or dates of some columns, the target too.
+	Spellings map[string]Spelling `json:"spellings,omitempty"`
+	// Infinite says that the model takes an infinite value as the largest float32.
+	Infinite bool `json:"infinite,omitempty"`
 	// Numbered stands in place of Columns where their names only count them, as in a libsvm file.
 	Numbered *Numbered `json:"numbered,omitempty"`
 	// Sparse says that a column which a row doesn't name is 0.
 	Sparse bool `json:"sparse,omitempty"`
 	// Complete says that the model has no answer where a value is missing.
 	Complete bool `json:"complete,omitempty"`
+}
+
+// Spelling settles what a cell alone leaves open.
+type Spelling struct {
+	// Decimal is "." if commas separate thousands, and "," if they are the decimal mark.
+	Decimal string `json:"decimal,omitempty"`
+	// Grouped says that points separate thousands, in a column with decimal commas.
+	Grouped bool `json:"grouped,omitempty"`
+	// Unit stands beside the numbers, and doesn't scale them: 12% is 12.
+	Unit string `json:"unit,omitempty"`
+	// Order is "dmy", "mdy" or "ymd". It applies to dates with dots only if Dots is set.
+	Order string `json:"date_order,omitempty"`
+	Dots  bool   `json:"dots,omitempty"`
 }
 
 // Numbered are columns whose names are a prefix and consecutive numbers.
@@ -62,6 +79,9 @@ func (p *Preprocessing) kinds() map[string]string {
 	kinds := make(map[string]string)
 	for _, name := range p.Columns {
 		kinds[name] = cmp.Or(p.Table.Kinds[name], "number") + "s"
+		if s := p.Table.Spellings[name]; s.Unit+s.Order != "" {
+			kinds[name] += " in " + s.Unit + s.Order
+		}
 		if list, ok := p.Table.Categories[name]; ok {
 			kinds[name] = fmt.Sprintf("%d categories", len(list))
 		}

@@ -123,9 +123,9 @@ func (s *Set) compare(a *answers, p *bundle.Preprocessing) (Scores, error) {
 	if s.Labels == "" && column == "" {
 		return Scores{}, fmt.Errorf("nothing says what is right for the rows of %s: give --labels FILE, or --label-column NAME", s.Test)
 	}
-	want, err := a.truth(path, column, p.Labels)
+	want, err := a.truth(path, column, p)
 	if errors.As(err, new(*tabular.AbsentError)) && s.Labels != "" && s.LabelColumn == "" {
-		want, err = a.truth(path, "", p.Labels) // a file of labels may call its only column anything
+		want, err = a.truth(path, "", p) // a file of labels may call its only column anything
 	}
 	if errors.As(err, new(*tabular.AbsentError)) {
 		err = fmt.Errorf("%s has no column %q: name that of the labels with --label-column, or their file with --labels", path, column)
@@ -186,9 +186,10 @@ func finite(x float64) bool { return !math.IsNaN(x) && !math.IsInf(x, 0) }
 
 // truth reads the labels as numbers, and turns answers that are names into numbers too. A name that the
 // model doesn't know is NaN, which no answer equals.
-func (a *answers) truth(path, column string, labels []string) ([]float64, error) {
+func (a *answers) truth(path, column string, p *bundle.Preprocessing) ([]float64, error) {
+	labels, table := p.Labels, cmp.Or(p.Table, &bundle.Table{})
 	if a.names == nil {
-		want, err := predict.Numbers(path, column)
+		want, err := predict.Targets(path, column, table.Spellings[table.Target])
 		if err == nil && a.metric == Accuracy {
 			if places := placesOf(want, labels); places != nil && len(labels) == a.classes {
 				return places, nil

@@ -191,7 +191,7 @@ func alike(a, b string) bool {
 		y, err := strconv.ParseFloat(b, 64)
 		return err == nil && x == y
 	}
-	x, is := text.Boolean(a)
-	y, too := text.Boolean(b)
+	x, is := text.Truth(a)
+	y, too := text.Truth(b)
 	return is && too && x == y
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/gorun-ml/gorun/internal/tablefile"
+	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/engine"
@@ -85,14 +86,23 @@ func (p *Plan) surveyCells() error {
 		}
 	}
 	p.Unseen = all.Unseen()
-	return p.absent(all.Absent())
+	if err := p.absent(all.Absent()); err != nil {
+		return err
+	}
+	if p.Spellings, p.assumed, err = all.Settle(p.conventions); err != nil {
+		return fmt.Errorf("%s, %w", p.Input, err)
+	}
+	return nil
 }
 
 // planTable surveys the input of a table's model. strict refuses what training never saw.
 func (p *Plan) planTable(strict bool) error {
 	p.Batch = p.reader.Batch(p.Batch)
 	if err := p.surveyCells(); err != nil {
-		return err
+		return text.WithFlags(err)
+	}
+	for _, note := range p.assumed {
+		p.Notes = append(p.Notes, p.Input+", "+note)
 	}
 	if strict && len(p.Unseen) > 0 {
 		return fmt.Errorf("%s, %s: correct it, or leave out --strict", p.Input, p.Unseen[0].Where())
@@ -125,7 +135,7 @@ func (p *Plan) filling() (fill []float32) {
 // collect is the rows of a part.
 func (p *Plan) collect(in cells, part int) (*tabular.Rows, error) {
 	rows := p.reader.Rows()
-	rows.Fill, rows.Commas = p.filling(), p.Commas
+	rows.Fill, rows.Spellings = p.filling(), p.Spellings
 	return rows, in.add(part, rows)
 }
 
@@ -186,6 +196,10 @@ func CellsAndUnseen(path string, columns []string, prepared *bundle.Preprocessin
 		return nil, errors.New("the model was not learnt from a table")
 	}
 	err := p.surveyCells()
+	if err == nil && len(p.assumed) > 0 { // callers print no notes
+		what, _, _ := strings.Cut(p.assumed[0], " is read as")
+		err = fmt.Errorf("%s, %s can be read in two ways: write it as training's files did", path, what)
+	}
 	for part := 0; err == nil && part < p.Parts(); part++ {
 		var rows *tabular.Rows
 		if rows, err = p.collect(p.cells, part); err == nil {

@@ -92,7 +92,7 @@ func TestBadRowsOfATable(t *testing.T) {
 		{"in.csv", head + "1e99,AA,true,\n", `row 1, column "air time": "1e99" is no`},
 		{"in.csv", head + `"1,234",AA,true,`, `"1,234" may be thousands or a fraction`},
 		{"in.csv", head + "1,AA,2,\n", `"2" is no boolean`},
-		{"in.csv", head + "1,AA,true,20240131\n", `"20240131" is no date`},
+		{"in.csv", head + "1,AA,true,19753\n", `"19753" is no date`},
 		{"in.csv", head + "1,AA,true,soon\n", `row 1, column "day": "soon" is no date`},
 		{"in.csv", head + strings.Repeat(row, 1500) + "1,ZZ,true,\n", `in.csv, row 1501, column "carrier": training never saw "ZZ": correct it, or leave out --strict`},
 		{"in.jsonl", `{"air time":1,"carrier":"AA"}` + "\n" + `{"day":null}`, `in.jsonl has no column "night"`},
@@ -191,5 +191,13 @@ func wideSparseRows(t *testing.T, product onnx.Node, rows int) {
 	p, err := predict.New(r, engine.Open)
 	if want := fmt.Sprintf("[row 2: training never saw the index %d: left out, %d in all]", width+1, rows/3); err != nil || fmt.Sprint(p.Unseen) != want {
 		t.Errorf("%v, %v; want %s", p.Unseen, err, want)
+	}
+}
+
+func TestTargetsKeepTheirSpelling(t *testing.T) {
+	path := file(t, "test.csv", "x;y\n1;1.200 €\n")
+	got, err := predict.Targets(path, "y", bundle.Spelling{Decimal: ",", Grouped: true, Unit: "€"})
+	if err != nil || fmt.Sprint(got) != "[1200]" {
+		t.Errorf("%v, %v; want 1200", got, err)
 	}
 }

@@ -71,7 +71,7 @@ type parquetColumn struct {
 
 // kinds are those of the model's columns that take a leaf's numbers as they are. Others read its texts.
 var kinds = map[tablefile.Type][]string{
-	tablefile.Number: {""}, tablefile.Boolean: {"", "boolean"}, tablefile.Date: {"date"}, tablefile.Time: {"time"},
+	tablefile.Number: {"", "clock"}, tablefile.Boolean: {"", "boolean"}, tablefile.Date: {"date"}, tablefile.Time: {"time"},
 }
 
 func openParquetCells(p *Plan) (cells, error) {

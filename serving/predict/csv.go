@@ -84,12 +84,6 @@ func (p *Plan) surveyCSV(specs []serving.Spec) error {
 				marks[i].See(fields[k], rows.Line(k))
 			}
 		}
-		for i := 0; p.Tabular && !p.Commas && i < len(at); i++ {
-			if field := fields[at[i]]; strings.IndexByte(field, ',') >= 0 {
-				_, mark, _ := text.Float(field)
-				p.Commas = mark == text.Comma
-			}
-		}
 		p.Rows++
 	}
 	if n := rows.Dropped(); n > 0 {
@@ -159,11 +153,6 @@ func (p *Plan) numeric(names []string, specs []serving.Spec) (at []int, err erro
 	if !p.Tabular {
 		return choose(p.Input, names, p.Columns, specs)
 	}
-	columns, err := p.reader.Find(names)
-	for k, c := range columns {
-		if c >= 0 && !p.reader.Categorical(c) {
-			at = append(at, k)
-		}
-	}
-	return at, p.absent(err)
+	_, err = p.reader.Find(names)
+	return nil, p.absent(err) // the survey of its cells settles their marks
 }

@@ -1,57 +1,28 @@
 package predict
 
 import (
-	"errors"
 	"fmt"
 	"math"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/rows"
 	"github.com/gorun-ml/gorun/serving/v2"
 )
 
 // appendField appends what a field of a table says, to be number column of a row.
 func (p *Plan) appendField(out []byte, field string, column int, t serving.Type) ([]byte, error) {
-	if t == serving.BYTES {
-		return v2.AppendNumber(out, text.Clean(field), t)
-	}
-	if len(p.Missing) > 0 && text.Missing(field) {
+	gap := t != serving.BYTES && text.Missing(field)
+	if gap && len(p.Missing) > 0 {
 		return p.appendMissing(out, column, t)
 	}
-	more, err := v2.AppendNumber(out, field, t)
-	if err == nil {
-		return more, nil
+	more, err := rows.AppendField(out, field, t)
+	if err != nil && gap {
+		return nil, fmt.Errorf("%w: it is missing, so fill it in, or say by --missing what it is", err)
 	}
-	if text.Missing(field) {
-		return nil, fmt.Errorf("%q is no %s: it is missing, so fill it in, or say by --missing what it is", field, kind(t))
-	}
-	plain, why := new(text.Decimals).Number(field, 0)
-	switch {
-	case t == serving.BOOL:
-		plain = strings.ToLower(field)
-	case errors.Is(why, text.ErrAmbiguous):
-		return nil, why
-	case t != serving.FP32 && t != serving.FP64:
-		plain = strings.TrimSuffix(plain, ".0") // as programs write whole numbers beside missing ones
-	}
-	if more, err = v2.AppendNumber(out, plain, t); err != nil || plain == "" {
-		return nil, fmt.Errorf("%q is no %s", field, kind(t))
-	}
-	return more, nil
-}
-
-// kind is what people call the elements of a type.
-func kind(t serving.Type) string {
-	switch t {
-	case serving.FP16, serving.BF16, serving.FP32, serving.FP64:
-		return "number"
-	case serving.BOOL:
-		return "true or false"
-	}
-	return "whole number (" + string(t) + ")"
+	return more, err
 }
 
 // appendMissing appends what stands for a missing value in a column.

@@ -177,7 +177,6 @@ func (j *joined) read(part int) ([]serving.Tensor, error) {
 
 func (j *joined) add(part int, to *tabular.Rows) error {
 	file, part := j.find(part)
-	to.Commas = j.plan.Files[file].Commas
 	return j.readers[file].(cells).add(part, to)
 }
 

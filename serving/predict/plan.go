@@ -53,17 +53,21 @@ type Plan struct {
 	Keys    []string   `json:"keys,omitempty"`    // of JSON objects, whose values go to the model, in order
 	Texts   bool       `json:"texts,omitempty"`   // the rows are texts, of which the bundle says how they are read
 	Tabular bool       `json:"tabular,omitempty"` // the model is a table's, and its bundle says how cells are read
-	Commas  bool       `json:"commas,omitempty"`  // numbers of such a table have decimal commas
+	Commas  bool       `json:"commas,omitempty"`  // Deprecated: Spellings has the decimal mark of each column.
 
-	Verbatim bool `json:"verbatim,omitempty"` // as in Request
+	// Spellings are the decimal marks and date orders of such a table's columns, where they differ from training's.
+	Spellings   map[int]text.Spelling `json:"spellings,omitempty"`
+	assumed     []string              // explains those of them that are likely but not certain
+	conventions text.Conventions
 
-	Names []string `json:"names,omitempty"` // of the columns of an input without a header
+	Verbatim bool     `json:"verbatim,omitempty"` // as in Request
+	Names    []string `json:"names,omitempty"`    // of the columns of an input without a header
 
 	// Files has a plan for each file of an input that is a folder or a pattern. No part has rows of two files.
 	Files               []*Plan `json:"files,omitempty"`
 	firstPart, firstRow int     // of one of those
 
-	// Notes say what the input has that is left out.
+	// Notes say what the input has that is left out, and how ambiguous cells are read.
 	Notes []string `json:"-"`
 
 	file  *tablefile.Reader
@@ -109,6 +113,9 @@ type Request struct {
 	Encoding string // of a text, where it isn't found out
 	// Names are those of the columns of an input without a header. "..." stands for any number of them.
 	Names []string
+	// Decimal and DateOrder settle the cells that a table's model could read in two ways: "point" or
+	// "comma", and "dmy", "mdy" or "ymd".
+	Decimal, DateOrder string
 	// Strict refuses a category that training never saw, which is a missing value otherwise.
 	Strict bool
 	// Verbatim writes texts to CSV as they are, even those that a spreadsheet would run as formulas.
@@ -181,11 +188,18 @@ func plan(r Request, open engine.Opener) (*Plan, error) {
 	if err := p.adoptTable(prepared, m.Inputs()); err != nil {
 		return nil, err
 	}
+	p.conventions = text.Conventions{Decimal: r.Decimal, DateOrder: r.DateOrder}
+	if err := p.conventions.Check(); err != nil {
+		return nil, err
+	}
+	if !p.Tabular && p.conventions != (text.Conventions{}) {
+		return nil, errors.New("--decimal and --date-order are for models of gorun learn: leave them out")
+	}
+	p.Keep, p.Verbatim = r.Keep, r.Verbatim
 	// Empty rows below a table are answered too, unless that would refuse a spreadsheet's unused rows.
 	if p.empty = text.InnerEmpty; len(p.Missing) > 0 || p.Tabular && !prepared.Table.Complete {
 		p.empty = text.AllEmpty
 	}
-	p.Keep, p.Verbatim = r.Keep, r.Verbatim
 	if p.Answers = r.Answers; prepared != nil {
 		if p.Tabular && len(p.Answers) == 0 && len(prepared.Labels) > 0 {
 			p.Answers = []string{Label, Probabilities}

@@ -206,7 +206,7 @@ func TestOrdinaryFiles(t *testing.T) {
 
 		{"in.csv", "x.0,x.1\n1,2\n,4.5\n", "", "", `row 2, column "x.0": "" is no number: it is missing, so fill it in, or say by --missing what it is`},
 		{"in.csv", "5.1,3.5,setosa\n4.9,3,setosa\n", "", "", "begins with a row of numbers"},
-		{"in.csv", "x.0;x.1\n1;1,234\n3;4,5\n", "", "", `"1,234" may be 1234 or 1.234`},
+		{"in.csv", "x.0;x.1\n1;1,234\n3;4,5\n", "", "", `"1,234" may be thousands or a fraction`},
 		{"in.csv", "x.0;x.1\n1;1.234\n3;4,5\n", "", "", `column "x.1": line 3 has a number with a decimal comma, line 2 one with a point`},
 		{"in.csv", "x.0;x.1\n2.000;0,5\n3;4\n", "", "", "line 2 has a number with a decimal comma, so that one with a point in line 2 may be one of thousands"},
 		{"in.jsonl", "[1,2]\n[null,4.5]\n", "", "", "row 2: x has null: a number is missing, so fill it in, or say by --missing what it is"},

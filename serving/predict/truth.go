@@ -31,6 +31,11 @@ func RowsFor(path string, columns []string, m serving.Engine, prepared *bundle.P
 // Numbers reads a number of each row of a file: of the named column, or else of its only one. A missing
 // value of a named column is NaN.
 func Numbers(path, column string) (numbers []float64, err error) {
+	return Targets(path, column, bundle.Spelling{})
+}
+
+// Targets is Numbers for a named column that is spelled as a model's target was, such as $1,200.
+func Targets(path, column string, spelling bundle.Spelling) (numbers []float64, err error) {
 	input := []serving.Spec{{Name: "label", Type: serving.FP32, Shape: []int{serving.Open, 1}}}
 	add := func(t serving.Tensor) {
 		for cell := range slices.Chunk(t.Data, 4) {
@@ -38,7 +43,7 @@ func Numbers(path, column string) (numbers []float64, err error) {
 		}
 	}
 	if column != "" {
-		about := &bundle.Preprocessing{Columns: []string{column}, Table: &bundle.Table{Target: column}}
+		about := &bundle.Preprocessing{Columns: []string{column}, Table: &bundle.Table{Target: column, Spellings: map[string]bundle.Spelling{column: spelling}}}
 		err = Cells(path, nil, about, input, func(_ *tabular.Reader, rows *tabular.Rows) error {
 			add(rows.Input(0, rows.Len(), nil)[0])
 			return nil

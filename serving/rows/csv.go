@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/internal/text/bom"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/v2"
@@ -19,8 +20,8 @@ import (
 
 // ParseCSV makes a model's inputs of lines of numbers, a row each, without a line of names.
 // Quotes may stand around each.
-func ParseCSV(text []byte, specs []serving.Spec) ([]serving.Tensor, error) {
-	text = bytes.TrimRight(bom.Decode(text), "\r\n")
+func ParseCSV(body []byte, specs []serving.Spec) ([]serving.Tensor, error) {
+	body = bytes.TrimRight(bom.Decode(body), "\r\n")
 	width := 0
 	tensors := make([]serving.Tensor, len(specs))
 	for k, spec := range specs {
@@ -31,11 +32,11 @@ func ParseCSV(text []byte, specs []serving.Spec) ([]serving.Tensor, error) {
 			return nil, fmt.Errorf("input %s takes rows of any length, which lines of numbers don't say: send JSON", spec.Name)
 		}
 		tensors[k] = serving.Tensor{Name: spec.Name, Type: spec.Type, Shape: slices.Clone(spec.Shape)}
-		tensors[k].Shape[0] = bytes.Count(text, []byte("\n")) + 1
+		tensors[k].Shape[0] = bytes.Count(body, []byte("\n")) + 1
 		width += spec.Row()
 	}
 	i := 0
-	for line := range bytes.SplitSeq(text, []byte("\n")) { // one by one: most of them may be empty
+	for line := range bytes.SplitSeq(body, []byte("\n")) { // one by one: most of them may be empty
 		if n := bytes.Count(line, []byte(",")) + 1; n != width {
 			return nil, &Error{i, fmt.Errorf("has %d numbers, want %d", n, width)}
 		}
@@ -45,11 +46,11 @@ func ParseCSV(text []byte, specs []serving.Spec) ([]serving.Tensor, error) {
 				var number string
 				number, rest, _ = strings.Cut(rest, ",")
 				number = unquoted(strings.TrimSpace(number))
-				if number == "" && (spec.Type == serving.FP32 || spec.Type == serving.FP64) {
-					number = "NaN" // a missing value, for models that take them
+				if (spec.Type == serving.FP32 || spec.Type == serving.FP64) && text.Missing(number) {
+					number = "NaN" // for models that take missing values
 				}
 				var err error
-				if tensors[k].Data, err = v2.AppendNumber(tensors[k].Data, number, spec.Type); err != nil {
+				if tensors[k].Data, err = AppendField(tensors[k].Data, number, spec.Type); err != nil {
 					return nil, &Error{i, err}
 				}
 			}

@@ -2,95 +2,116 @@ package tabular
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math"
-	"strconv"
-	"strings"
 
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// number is what a field says in a column of numbers, or of a kind that bundle.Table names. It is NaN
-// where it is missing. commas says that the input has decimal commas.
-func number(field, kind string, commas bool) (float32, error) {
-	v, mark, ok := read(field, kind)
+// examples are values of each kind, for messages.
+var examples = map[text.Kind]string{text.Date: "2024-01-31", text.Time: "2024-01-31 18:30", text.Clock: "18:30", text.Boolean: "true"}
+
+// read returns the value of a field in a column without categories. It is NaN where it is missing.
+func (r *Reader) read(f text.Format, field string) (float32, text.Signs, error) {
+	v, signs, err := f.Read(field)
 	switch {
-	case ok && mark == text.CommaOrThousands && !commas:
-		return 0, fmt.Errorf("%.40q may be thousands or a fraction: write it without a comma", field)
-	case ok && math.IsInf(float64(v), 0):
-		return 0, fmt.Errorf("%.40q is no number that float32 has: correct it, or leave it empty", field)
-	case ok:
-		return v, nil
+	case errors.Is(err, text.ErrKind):
+		err = fmt.Errorf("%.40q is no %s: the model takes one like %s here, or an empty cell", text.Clean(field), f.Kind.Noun(), cmp.Or(examples[f.Kind], "1.5"))
+	case err == nil && math.IsInf(float64(v), 0) && !r.about.Table.Infinite:
+		err = fmt.Errorf("%.40q is no number that float32 has: correct it, or leave it empty", field)
 	}
-	if field = text.Clean(field); text.Missing(field) || field == "NaT" {
-		return missing, nil
-	}
-	example := map[string]string{"date": "2024-01-31", "time": "2024-01-31 18:30", "boolean": "true"}[kind]
-	return 0, fmt.Errorf("%.40q is no %s: the model takes one like %s here, or an empty cell", field, cmp.Or(kind, "number"), cmp.Or(example, "1.5"))
+	return v, signs, err
 }
 
-// read is the number that a field spells. A plain number is no date, because it may count anything.
-func read(field, kind string) (v float32, mark text.Mark, ok bool) {
-	switch kind {
-	case "date":
-		seconds, _, ok := text.Moment(field)
-		return float32(seconds / (24 * 60 * 60)), 0, ok
-	case "time":
-		seconds, _, ok := text.Moment(field)
-		return float32(seconds), 0, ok
-	case "boolean":
-		if is, ok := text.Boolean(field); is {
-			return 1, 0, true
-		} else if ok {
-			return 0, 0, true
+// format is how the collection reads a column.
+func (b *Rows) format(column int) text.Format {
+	f := b.reader.formats[column]
+	if spelling, ok := b.Spellings[column]; ok {
+		f.Spelling = spelling
+	} else if b.Commas && f.Decimal == "" && f.Kind == text.Number {
+		f.Decimal = ","
+	}
+	return f
+}
+
+// spelled sets a cell of a column without categories to what a field says.
+func (b *Rows) spelled(column int, field string) error {
+	if b.survey {
+		b.observe(column, field)
+		return nil
+	}
+	f := b.format(column)
+	v, signs, err := b.reader.read(f, field)
+	if signs &= text.Comma | text.PointOrThousands; signs != 0 && f.Decimal == "" {
+		if b.marks == nil {
+			b.marks = make(map[int]text.Signs)
 		}
-		v, _, ok = text.Float(field)
-		return v, 0, ok && (v == 0 || v == 1)
-	}
-	return text.Float(field)
-}
-
-// categories finds those of a column.
-type categories struct {
-	exact map[string]int
-	alike map[string]int // by their plain spelling; -1 where several have one
-}
-
-func categoriesOf(list []string) *categories {
-	c := &categories{make(map[string]int, len(list)), make(map[string]int)}
-	for i, name := range list {
-		c.exact[name] = i
-		if key := plain(name); key != "" {
-			enter(c.alike, key, i)
+		if b.marks[column] |= signs; b.marks[column] == text.Comma|text.PointOrThousands {
+			err = fmt.Errorf("%.40q stands among both decimal commas and points that may be thousands: write all the same way", field)
 		}
 	}
-	return c
+	if err != nil {
+		return fmt.Errorf("column %q: %w", b.reader.Name(column), err)
+	}
+	return b.set(column, v)
 }
 
-// plain is the one spelling of a number or a boolean, which programs write in several: 7 and 7.0, true
-// and True. It is empty for other texts.
-func plain(field string) string {
-	if _, ok := text.Boolean(field); ok {
-		return strings.ToLower(field)
+// Literal sets a cell of the last row to a number as programs write it, such as one of JSON. Its point
+// is a decimal point, however training's files wrote numbers.
+func (b *Rows) Literal(column int, number string) error {
+	if !b.Wants(column) || b.reader.Categorical(column) {
+		return b.Text(column, number)
 	}
-	if v, err := strconv.ParseFloat(field, 64); err == nil && math.Abs(v) < 1<<53 && !strings.ContainsAny(field, "_xXeE") {
-		return strconv.FormatFloat(v, 'f', -1, 64)
+	if b.survey {
+		return nil
 	}
-	return ""
+	f := b.reader.formats[column]
+	f.Decimal, f.Grouped = "", false
+	v, _, err := b.reader.read(f, number)
+	if err != nil {
+		return fmt.Errorf("column %q: %w", b.reader.Name(column), err)
+	}
+	return b.set(column, v)
 }
 
-// index is that of the category which a field names, or NaN. known is false where that isn't because
-// the field says that it is missing.
-func (c *categories) index(field string) (at float32, known bool) {
-	field = strings.ToValidUTF8(text.Clean(field), "\ufffd")
-	if i, ok := c.exact[field]; ok {
-		return float32(i), true
+// observe adds a field to a survey's evidence.
+func (b *Rows) observe(column int, field string) {
+	if b.evidence == nil {
+		b.evidence = make([]text.Evidence, b.reader.Width())
+		b.passed = make([]text.Signs, b.reader.Width())
 	}
-	if text.Missing(field) {
-		return missing, true
+	if _, signs, ok := text.Float(field); ok {
+		if signs&^b.passed[column] == 0 {
+			return
+		}
+		b.passed[column] |= signs
 	}
-	if i, ok := c.alike[plain(field)]; ok && i >= 0 {
-		return float32(i), true
+	b.evidence[column].See(text.Parse(field), 0, b.rows)
+}
+
+// Settle decides the decimal marks and date orders of a surveyed file, starting from training's. It
+// returns the Spellings for the collections that read the file, and notes on what it has assumed. It
+// refuses a cell that can still be read in two ways, or that contradicts its column.
+func (b *Rows) Settle(given text.Conventions) (spellings map[int]text.Spelling, notes []string, err error) {
+	formats := make([]text.Format, len(b.evidence))
+	for c := range formats {
+		formats[c] = b.reader.formats[c]
 	}
-	return missing, false
+	settled, assumptions := text.Settle(formats, b.evidence, given)
+	for c, f := range settled {
+		if x, err := b.evidence[c].Check(f); err != nil {
+			return nil, nil, fmt.Errorf("row %d, column %q: %w", x.Line, b.reader.Name(c), err)
+		}
+		if assumptions[c] != "" {
+			notes = append(notes, fmt.Sprintf("column %q: %s", b.reader.Name(c), assumptions[c]))
+		}
+		if f != formats[c] && b.evidence[c] != nil {
+			if spellings == nil {
+				spellings = make(map[int]text.Spelling)
+			}
+			spellings[c] = f.Spelling
+		}
+	}
+	return spellings, notes, nil
 }

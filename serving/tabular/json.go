@@ -93,7 +93,7 @@ func (b *Rows) value(column int, v json.RawMessage) error {
 		}
 		return b.Text(column, field)
 	}
-	return b.Text(column, string(v))
+	return b.Literal(column, string(v))
 }
 
 // Absent is an *AbsentError if there are columns that no row of JSON had. They are misspelt more

@@ -35,7 +35,7 @@ func (b *Rows) Libsvm(line string) error {
 		index, indices = strconv.FormatUint(number, 10), append(indices, number)
 		if c, _ := r.column(r.prefix() + index); c < 0 {
 			b.note(-1, index)
-		} else if err := b.Text(c, value); err != nil {
+		} else if err := b.Literal(c, value); err != nil {
 			return err
 		}
 	}

@@ -24,9 +24,9 @@ type Reader struct {
 	about      bundle.Preprocessing
 	exact      map[string]int // columns by their names
 	folded     map[string]int // by text.Fold of them; -1 where several have one
-	categories map[int]*categories
-	kinds      map[int]string
-	said       sync.Map // of columns
+	categories map[int]*text.Categories
+	formats    map[int]text.Format // of the columns that don't hold plain numbers
+	said       sync.Map            // of columns
 }
 
 // For is the reader of a model whose bundle says that it was learnt from a table; nil for any other.
@@ -38,12 +38,12 @@ func For(p *bundle.Preprocessing, inputs []serving.Spec) *Reader {
 	if in.Type != serving.FP32 || len(in.Shape) != 2 || !in.Batched() || in.Row() != p.Width() || in.Row() < 1 {
 		return nil
 	}
-	r := &Reader{input: in, about: *p, categories: make(map[int]*categories), kinds: make(map[int]string)}
+	r := &Reader{input: in, about: *p, categories: make(map[int]*text.Categories), formats: make(map[int]text.Format)}
 	for c, name := range p.Columns {
 		if list, ok := p.Table.Categories[name]; ok {
-			r.categories[c] = categoriesOf(list)
-		} else if kind := p.Table.Kinds[name]; kind != "" {
-			r.kinds[c] = kind
+			r.categories[c] = text.NewCategories(list)
+		} else if f := (text.Format{Kind: text.Kind(p.Table.Kinds[name]), Spelling: text.Spelling(p.Table.Spellings[name])}); f != (text.Format{}) {
+			r.formats[c] = f
 		}
 	}
 	r.index()
@@ -90,7 +90,7 @@ func (r *Reader) Name(column int) string { return r.about.Column(column) }
 func (r *Reader) Categorical(column int) bool { return r.categories[column] != nil }
 
 // Kind is what a column's numbers stand for, as bundle.Table names it; empty for plain ones.
-func (r *Reader) Kind(column int) string { return r.kinds[column] }
+func (r *Reader) Kind(column int) string { return string(r.formats[column].Kind) }
 
 // Sparse says whether a column that a row doesn't name is 0.
 func (r *Reader) Sparse() bool { return r.about.Table.Sparse }

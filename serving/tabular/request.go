@@ -152,7 +152,7 @@ func (r *Reader) header(fields []string) (columns []int, headed bool, err error)
 // named says whether a line is a header: all of its fields are columns, or one is that can't be a value.
 func (r *Reader) named(columns []int, names []string) bool {
 	for k, c := range columns {
-		if _, err := number(names[k], r.kinds[k], true); c >= 0 && err != nil && !r.Categorical(k) {
+		if _, _, err := r.formats[k].Read(names[k]); c >= 0 && errors.Is(err, text.ErrKind) && !r.Categorical(k) {
 			return true
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/serving"
 )
 
@@ -18,6 +19,8 @@ type Rows struct {
 	Fill []float32
 	// Commas says that the input has decimal commas, so that 1,234 has one too.
 	Commas bool
+	// Spellings replace training's for some columns, as Settle has decided for a file.
+	Spellings map[int]text.Spelling
 
 	reader *Reader
 	survey bool
@@ -31,6 +34,10 @@ type Rows struct {
 
 	requested, unnamed bool // they are a request's; one of them had no column names
 	unseenCells        []serving.Cell
+
+	marks    map[int]text.Signs // of columns whose decimal mark is open
+	evidence []text.Evidence    // of a survey's columns
+	passed   []text.Signs       // of the plain numbers in that evidence
 }
 
 type entry struct {
@@ -41,7 +48,7 @@ type entry struct {
 // Rows begins an empty collection.
 func (r *Reader) Rows() *Rows { return &Rows{reader: r} }
 
-// Survey begins a collection that keeps no cells and reads no numbers. It tells what is Unseen and Absent.
+// Survey begins a collection that keeps no cells. It tells what is Unseen and Absent, and can Settle.
 func (r *Reader) Survey() *Rows { return &Rows{reader: r, survey: true} }
 
 // Len is the number of rows.
@@ -62,9 +69,7 @@ func (b *Rows) Next() {
 }
 
 // Wants says whether the collection looks at a column.
-func (b *Rows) Wants(column int) bool {
-	return column >= 0 && (!b.survey || b.reader.Categorical(column))
-}
+func (b *Rows) Wants(column int) bool { return column >= 0 }
 
 // Text sets a cell of the last row to what a field says. It keeps nothing of field.
 func (b *Rows) Text(column int, field string) error {
@@ -73,14 +78,14 @@ func (b *Rows) Text(column int, field string) error {
 	}
 	known := b.reader.categories[column]
 	if known == nil {
-		v, err := number(field, b.reader.kinds[column], b.Commas)
-		if err != nil {
-			return fmt.Errorf("column %q: %w", b.reader.Name(column), err)
-		}
-		return b.set(column, v)
+		return b.spelled(column, field)
 	}
-	v, ok := known.index(field)
-	if !ok {
+	at, unseen := known.Index(field)
+	v := float32(at)
+	if at < 0 {
+		v = missing
+	}
+	if unseen {
 		if b.reader.about.Table.Complete {
 			return fmt.Errorf("column %q: training never saw %.40q, and the model takes no missing value in its place", b.reader.Name(column), field)
 		}
@@ -92,9 +97,9 @@ func (b *Rows) Text(column int, field string) error {
 // Number sets a cell of the last row to a number, which may be the name of a category. NaN is missing.
 func (b *Rows) Number(column int, v float32) error {
 	switch {
-	case !b.Wants(column):
+	case !b.Wants(column), b.survey && !b.reader.Categorical(column):
 		return nil
-	case math.IsInf(float64(v), 0):
+	case math.IsInf(float64(v), 0) && !b.reader.about.Table.Infinite:
 		return fmt.Errorf("column %q: %v is no finite number", b.reader.Name(column), v)
 	case v == v && b.reader.Categorical(column):
 		return b.Text(column, strconv.FormatFloat(float64(v), 'f', -1, 32))
@@ -108,6 +113,9 @@ var ErrMissing = errors.New("the value is missing, and the model takes no missin
 func (b *Rows) set(column int, v float32) error {
 	if v != v && len(b.Fill) > 0 && !b.reader.Categorical(column) {
 		v = b.Fill[column%len(b.Fill)]
+	}
+	if math.IsInf(float64(v), 0) { // callers refuse it unless the model takes it
+		v = float32(math.Copysign(math.MaxFloat32, float64(v)))
 	}
 	switch {
 	case v != v && b.reader.about.Table.Complete:

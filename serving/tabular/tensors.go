@@ -101,7 +101,11 @@ func (r *Reader) Tensors(in []serving.Tensor) (*Rows, error) {
 			if c < 0 {
 				continue
 			}
-			if err := b.Text(c, shift(&rest[k])); err != nil {
+			set := b.Literal
+			if rest[k].Type == serving.BYTES {
+				set = b.Text
+			}
+			if err := set(c, shift(&rest[k])); err != nil {
 				return nil, fmt.Errorf("row %d: %w", b.Len(), err)
 			}
 		}

@@ -163,7 +163,8 @@ func respelled(marks *text.Decimals, field string, line int) (float64, error) {
 	if text.Missing(field) {
 		return 0, fmt.Errorf("%q is no number: fill it in, or read the column by NumbersOrNaN and data.Fill", field)
 	}
-	plain, err := marks.Number(field, line)
+	marks.See(field, line)
+	plain, err := text.Parse(field).Digits()
 	if err != nil {
 		return 0, fmt.Errorf("%w: mend it, or leave the column out", err)
 	}

@@ -1,0 +1,59 @@
+package text
+
+import (
+	"math"
+	"strconv"
+	"strings"
+)
+
+// Category is the name of the category that a field spells.
+func Category(field string) string { return strings.ToValidUTF8(Clean(field), "\ufffd") }
+
+// Categories finds the categories that training has seen in a column.
+type Categories struct {
+	exact map[string]int
+	alike map[string]int // by their canonical spelling; -1 where several have one
+}
+
+// NewCategories indexes a list of names.
+func NewCategories(names []string) *Categories {
+	c := &Categories{make(map[string]int, len(names)), make(map[string]int)}
+	for i, name := range names {
+		c.exact[name] = i
+		key := Canonical(name)
+		if _, taken := c.alike[key]; taken {
+			c.alike[key] = -1
+		} else if key != "" {
+			c.alike[key] = i
+		}
+	}
+	return c
+}
+
+// Canonical is the one spelling of a number or a boolean, which programs write in several: 7 and 7.0, true
+// and True. It is empty for other texts.
+func Canonical(name string) string {
+	if _, ok := Truth(name); ok {
+		return strings.ToLower(name)
+	}
+	if v, err := strconv.ParseFloat(name, 64); err == nil && math.Abs(v) < 1<<53 && !strings.ContainsAny(name, "_xXeE") {
+		return strconv.FormatFloat(v, 'f', -1, 64)
+	}
+	return ""
+}
+
+// Index returns the index of the category that a field names, or -1. unseen reports that the field is
+// neither a category nor a missing value.
+func (c *Categories) Index(field string) (index int, unseen bool) {
+	name := Category(field)
+	if i, ok := c.exact[name]; ok {
+		return i, false
+	}
+	if Missing(name) {
+		return -1, false
+	}
+	if i, ok := c.alike[Canonical(name)]; ok && i >= 0 {
+		return i, false
+	}
+	return -1, true
+}

@@ -1,0 +1,206 @@
+package text
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+)
+
+// Kind is the type of a cell, or of a column. Bundles store these names.
+type Kind string
+
+// The kinds. Only cells are Words or None.
+const (
+	Number  Kind = ""
+	Boolean Kind = "boolean" // 0 or 1
+	Date    Kind = "date"    // days since 1970
+	Time    Kind = "time"    // seconds since 1970, in UTC
+	Clock   Kind = "clock"   // a time of day, in seconds since midnight
+	Words   Kind = "text"
+	None    Kind = "missing"
+)
+
+// Noun is what messages call one value of the kind.
+func (k Kind) Noun() string {
+	if k == Clock {
+		return "time of day"
+	}
+	return cmp.Or(string(k), "number")
+}
+
+// Plural is what messages call several.
+func (k Kind) Plural() string {
+	if k == Clock {
+		return "times of day"
+	}
+	return k.Noun() + "s"
+}
+
+// Signs are facts about how a cell is written. A column's signs are the union of its cells'.
+type Signs uint16
+
+// The signs of numbers, and then those of dates that don't begin with a four-digit year.
+const (
+	Point            Signs = 1 << iota // the decimal mark is a point: 1.5, or 1,234,567
+	Comma                              // it is a comma
+	PointOrThousands                   // 1.234
+	CommaOrThousands                   // 1,234
+	Grouped                            // points or commas separate thousands
+	Bare                               // a number other than 0 without a unit
+	Rounded                            // a whole number that float32 can't hold
+	Undated                            // a number that is not a date like 20240131
+
+	NotDMY // no valid date if the day comes first
+	NotMDY
+	NotYMD
+	Differs // the valid orders give different dates
+	Dotted
+	Slashed
+	Dashed
+)
+
+// Cell is a parsed field. Its value may depend on the Format of its column.
+type Cell struct {
+	Kind  Kind
+	Signs Signs
+	Unit  string // a currency, % or a unit of measurement
+
+	field   string
+	plain   string     // a number as strconv reads it; a mark that may be either is a decimal point
+	seconds [3]float64 // a date in each order; the first holds all other values but numbers
+}
+
+// Parse classifies a field without regard to its column. The Cell refers to the field's memory.
+func Parse(field string) Cell {
+	c := Cell{field: Clean(field)}
+	if Missing(c.field) {
+		c.Kind = None
+	} else if is, ok := Truth(c.field); ok {
+		if c.Kind = Boolean; is {
+			c.seconds[0] = 1
+		}
+	} else if !c.parseNumber() && !c.parseMoment() {
+		return Cell{Kind: Words, field: c.field}
+	}
+	return c
+}
+
+// Truth reads true or false, in any case.
+func Truth(field string) (value, ok bool) {
+	field = strings.TrimSpace(field)
+	value = strings.EqualFold(field, "true")
+	return value, value || strings.EqualFold(field, "false")
+}
+
+// Format says how the cells of a column become numbers. Training decides it, and the bundle stores it.
+type Format struct {
+	Kind Kind
+	Spelling
+}
+
+// Spelling settles what a cell alone leaves open. The zero value reads 1.234 as a fraction and
+// 01.02.2024 as 1 February, and refuses 1,234, 01/02/2024 and units.
+type Spelling struct {
+	// Decimal is "." if commas separate thousands, and "," if they are the decimal mark.
+	Decimal string `json:"decimal,omitempty"`
+	// Grouped says that points separate thousands, in a column with decimal commas.
+	Grouped bool   `json:"grouped,omitempty"`
+	Unit    string `json:"unit,omitempty"`
+	// Order is "dmy", "mdy" or "ymd". It applies to dates with dots only if Dots is set.
+	Order string `json:"date_order,omitempty"`
+	Dots  bool   `json:"dots,omitempty"`
+}
+
+// String describes a column, such as "numbers in $" or "dates (day/month/year)".
+func (f Format) String() string {
+	s := f.Kind.Plural()
+	if f.Unit != "" {
+		s += " in " + f.Unit
+	}
+	switch {
+	case f.Order != "":
+		s += " (" + orderNames[f.Order] + ")"
+	case f.Grouped:
+		s += " (1.234,5)"
+	case f.Decimal == ",":
+		s += " (decimal comma)"
+	case f.Decimal == ".":
+		s += " (1,234.5)"
+	}
+	return s
+}
+
+// Errors of Format.Value that callers give their own remedy.
+var (
+	ErrKind      = errors.New("the cell is of another kind")
+	ErrAmbiguous = errors.New("ambiguous number")
+	ErrOrder     = errors.New("ambiguous date")
+)
+
+// refusal is a message about a cell that matches one of the errors above.
+type refusal struct {
+	error
+	is error
+}
+
+func (r refusal) Is(target error) bool { return target == r.is }
+
+// WithFlags adds the flag of gorun learn and gorun predict that settles an ambiguous cell.
+func WithFlags(err error) error {
+	switch {
+	case errors.Is(err, ErrAmbiguous):
+		return fmt.Errorf("%w, or pass --decimal point or --decimal comma", err)
+	case errors.Is(err, ErrOrder):
+		return fmt.Errorf("%w, or pass --date-order dmy, mdy or ymd", err)
+	}
+	return err
+}
+
+// Plain reports whether Float reads the column's numbers correctly, if it accepts them.
+func (f Format) Plain() bool { return f.Kind == Number && f.Decimal != "." && !f.Grouped }
+
+// Read returns the value of a field, which is NaN if it is missing, and its signs.
+func (f Format) Read(field string) (float32, Signs, error) {
+	if f == (Format{}) {
+		if v, signs, ok := Float(field); ok && signs&CommaOrThousands == 0 {
+			return v, signs, nil
+		}
+	}
+	c := Parse(field)
+	v, err := f.Value(c)
+	return v, c.Signs, err
+}
+
+// Value returns the number that a cell stands for. It is NaN for a missing value and with ErrKind. With
+// other errors it is one of the possible readings.
+func (f Format) Value(c Cell) (float32, error) {
+	switch {
+	case c.Kind == None:
+		return float32(math.NaN()), nil
+	case c.Kind == Number && f.Kind == Number:
+		return f.number(c)
+	case (c.Kind == Date || c.Kind == Time) && (f.Kind == Date || f.Kind == Time):
+		seconds, err := f.moment(c)
+		return f.Kind.scale(seconds), err
+	case c.Kind == f.Kind:
+		return float32(c.seconds[0]), nil
+	case c.Kind == Number && (f.Kind == Date || f.Kind == Time) && c.Signs&Undated == 0:
+		seconds, _ := compactDate(c.plain)
+		return f.Kind.scale(seconds), nil
+	case c.Kind == Number && f.Kind == Boolean && c.Unit == "" && c.Signs&(PointOrThousands|CommaOrThousands) == 0:
+		if v := c.Float(); v == 0 || v == 1 {
+			return v, nil
+		}
+	}
+	return float32(math.NaN()), ErrKind
+}
+
+// scale converts seconds since 1970 to the unit of a Date or a Time.
+func (k Kind) scale(seconds float64) float32 {
+	if k == Date {
+		seconds /= 24 * 60 * 60
+	}
+	return float32(seconds)
+}

@@ -1,0 +1,208 @@
+package text
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Evidence is how the cells of a column are written: the first example of each combination of signs and
+// unit. It is the same in whatever order the cells are added.
+type Evidence []Example
+
+// Example is a cell and its position.
+type Example struct {
+	File, Line int
+	Text       string
+	Signs      Signs
+	Unit       string `json:",omitempty"`
+}
+
+// mostExamples bounds the evidence of a column. Only one with many units gets there.
+const mostExamples = 256
+
+func (x Example) compare(y Example) int {
+	return cmp.Or(cmp.Compare(x.File, y.File), cmp.Compare(x.Line, y.Line))
+}
+
+// See adds a cell. It keeps none of the cell's memory.
+func (e *Evidence) See(c Cell, file, line int) {
+	if c.Signs != 0 {
+		e.Add(Example{file, line, c.field, c.Signs, c.Unit})
+	}
+}
+
+// Add adds an example, also one of other evidence.
+func (e *Evidence) Add(x Example) {
+	at := slices.IndexFunc(*e, func(y Example) bool { return x.Signs == y.Signs && x.Unit == y.Unit })
+	if at >= 0 && (*e)[at].compare(x) <= 0 || at < 0 && len(*e) == mostExamples {
+		return
+	}
+	if x.Text, x.Unit = strings.Clone(x.Text), strings.Clone(x.Unit); at >= 0 {
+		(*e)[at] = x
+	} else {
+		*e = append(*e, x)
+	}
+}
+
+// Signs returns the signs of all cells.
+func (e Evidence) Signs() (all Signs) {
+	for _, x := range e {
+		all |= x.Signs
+	}
+	return all
+}
+
+// Units returns the different units, in the order of their first rows.
+func (e Evidence) Units() (units []string) {
+	for _, x := range e.sorted() {
+		if x.Unit != "" && !slices.Contains(units, x.Unit) {
+			units = append(units, x.Unit)
+		}
+	}
+	return units
+}
+
+func (e Evidence) sorted() []Example { return slices.SortedFunc(slices.Values(e), Example.compare) }
+
+// First returns the first example that has one of some signs.
+func (e Evidence) First(signs Signs) Example {
+	for _, x := range e.sorted() {
+		if x.Signs&signs != 0 {
+			return x
+		}
+	}
+	return Example{}
+}
+
+// Check returns the first example of the format's kind that the format refuses, and why.
+func (e Evidence) Check(f Format) (Example, error) {
+	for _, x := range e.sorted() {
+		if _, _, err := f.Read(x.Text); err != nil && err != ErrKind {
+			return x, err
+		}
+	}
+	return Example{}, nil
+}
+
+// Conventions are what the user says about all columns. They overrule evidence.
+type Conventions struct {
+	Decimal   string // "point" or "comma"
+	DateOrder string // one of Orders
+}
+
+// Check refuses unknown values, by the names of their flags.
+func (c Conventions) Check() error {
+	if c.Decimal != "" && c.Decimal != "point" && c.Decimal != "comma" {
+		return fmt.Errorf("--decimal %.40q: want point or comma", c.Decimal)
+	}
+	if c.DateOrder != "" && !slices.Contains(Orders, c.DateOrder) {
+		return fmt.Errorf("--date-order %.40q: want dmy, mdy or ymd", c.DateOrder)
+	}
+	return nil
+}
+
+// Settle decides the decimal mark and the date order of a file's columns. formats holds what is known
+// before, from training. The user's conventions come first, then a column's own cells, then what is
+// known, then the decimal mark of the other columns. What stays open is refused by Evidence.Check.
+//
+// Each assumption is a sentence for the user, or empty: it explains a reading that is likely but not certain.
+func Settle(formats []Format, columns []Evidence, given Conventions) (settled []Format, assumptions []string) {
+	var all, foreign Signs // foreign: of columns whose mark is not the known one
+	for k, e := range columns {
+		s := e.Signs()
+		if all |= s; formats[k].Kind == Number && (s&Comma != 0) != (formats[k].Decimal == ",") && s&(Point|Comma) != 0 {
+			foreign |= s
+		}
+	}
+	settled, assumptions = slices.Clone(formats), make([]string, len(formats))
+	for k, e := range columns {
+		switch f := &settled[k]; {
+		case f.Kind == Number && given.Decimal == "point":
+			f.Decimal, f.Grouped = ".", false
+		case f.Kind == Number && given.Decimal == "comma":
+			f.Decimal, f.Grouped = ",", true
+		case f.Kind == Number:
+			assumptions[k] = f.settleMark(e, all, foreign)
+		case f.Kind != Date && f.Kind != Time:
+		case given.DateOrder != "":
+			f.Order, f.Dots = given.DateOrder, true
+		default:
+			assumptions[k] = f.settleOrder(e)
+		}
+	}
+	return settled, assumptions
+}
+
+// settleMark decides the decimal mark. all and foreign are signs of the whole file.
+func (f *Format) settleMark(e Evidence, all, foreign Signs) (assumption string) {
+	s := e.Signs()
+	english := slices.ContainsFunc(e.Units(), func(unit string) bool { return slices.Contains([]string{"$", "US$", "£", "¥", "₹"}, unit) })
+	marks := s
+	if s&(Point|Comma) == 0 && s&(PointOrThousands|CommaOrThousands) != 0 {
+		if marks = foreign; marks&Comma != 0 && f.Decimal == "" {
+			marks &^= Point
+		} else if marks&Comma != 0 && marks&Point != 0 {
+			marks = 0
+		}
+	}
+	switch marks & (Point | Comma) {
+	case Point | Comma:
+		f.Decimal, f.Grouped = ".", false
+	case Point:
+		if f.Grouped = false; marks&Grouped != 0 || english {
+			f.Decimal = "."
+		} else if f.Decimal == "," {
+			f.Decimal = ""
+		}
+	case Comma:
+		if s&Comma != 0 || all&Point == 0 {
+			f.Decimal, f.Grouped = ",", f.Grouped || marks&Grouped != 0
+		} else if s&CommaOrThousands == 0 { // the file has both marks, so 1.234 stays open
+			f.Decimal, f.Grouped = ",", false
+		}
+	}
+	switch open := f.Decimal == "" && s&CommaOrThousands != 0 && all&Comma == 0; {
+	case open && (english || all&Grouped != 0):
+		f.Decimal = "."
+	case open && all&Point != 0:
+		f.Decimal = "."
+		return fmt.Sprintf("%.40q is read as thousands, because other numbers have decimal points: --decimal sets the mark", e.First(CommaOrThousands).Text)
+	case f.Decimal == "," && !f.Grouped && s&PointOrThousands != 0 && all&Comma != 0 && all&Point == 0:
+		f.Grouped = true
+		return fmt.Sprintf("%.40q is read as thousands, because other numbers have decimal commas: --decimal sets the mark", e.First(PointOrThousands).Text)
+	}
+	return ""
+}
+
+// settleOrder decides the order of day, month and year.
+func (f *Format) settleOrder(e Evidence) (assumption string) {
+	s := e.Signs()
+	marks := s & (Dotted | Slashed | Dashed)
+	var fits []string
+	for i, order := range Orders {
+		if s&(NotDMY<<i) == 0 {
+			fits = append(fits, order)
+		}
+	}
+	switch {
+	case marks == 0:
+	case len(fits) == 0: // the first date that excludes an order decides which ones are refused
+		if f.Order, f.Dots = cmp.Or(f.Order, "dmy"), true; e.First(NotDMY).Text == e.First(NotDMY|NotMDY).Text {
+			f.Order = "mdy"
+		}
+	case len(fits) == 1:
+		f.Order, f.Dots = fits[0], f.Dots && f.Order == fits[0] || marks&Dotted != 0
+	case slices.Contains(fits, f.Order) && (marks != Dotted || f.Dots):
+		f.Dots = f.Dots || marks&Dotted != 0
+	case marks == Dotted && fits[0] == "dmy":
+		f.Order, f.Dots = "dmy", true
+	case marks == Slashed && slices.Equal(fits, []string{"dmy", "ymd"}):
+		f.Order, f.Dots = "dmy", false
+		return fmt.Sprintf("%.40q is read as day/month/year: if the year comes first, pass --date-order ymd", e.First(NotMDY).Text)
+	default:
+		f.Order, f.Dots = "", false
+	}
+	return ""
+}

@@ -1,0 +1,137 @@
+//go:build !train
+
+package main
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/gorun-ml/gorun/internal/text"
+	"github.com/gorun-ml/gorun/launcher/words"
+	"github.com/gorun-ml/gorun/learn/table"
+)
+
+// conventionFlags adds the flags that settle ambiguous cells, for gorun learn and gorun predict.
+func conventionFlags(f *pflag.FlagSet, decimal, order *string) {
+	f.StringVar(decimal, "decimal", "", "the decimal `MARK`: point or comma")
+	f.StringVar(order, "date-order", "", "the `ORDER` in 01/02/24: dmy, mdy or ymd")
+}
+
+// reading is how gorun learn has read the files.
+type reading struct {
+	Features []readColumn `json:"features"`
+	Target   *readColumn  `json:"target,omitempty"`
+	LeftOut  []string     `json:"left_out,omitempty"`
+	Skipped  int          `json:"skipped_rows,omitempty"`
+	// SkippedHeld are the rows without a target in the file of --validate.
+	SkippedHeld int `json:"skipped_validation_rows,omitempty"`
+}
+
+// readColumn is how one column was read, or all columns of a sparse table.
+type readColumn struct {
+	Name       string `json:"name"`
+	Type       string `json:"type"` // number, boolean, date, time, clock, category or class
+	Categories int    `json:"categories,omitempty"`
+	Missing    int    `json:"missing"`
+	text.Spelling
+
+	holds string // in words
+}
+
+func readingOf(t *table.Table) *reading {
+	r := new(reading)
+	r.LeftOut, r.Skipped = t.Omitted()
+	columns := t.Columns()
+	if t.Sparse() { // there may be millions, all of numbers
+		all := table.Column{Name: columns[0].Name + " to " + columns[len(columns)-1].Name}
+		for _, c := range columns {
+			all.Missing += c.Missing
+		}
+		columns = []table.Column{all}
+	}
+	for _, c := range columns {
+		r.Features = append(r.Features, readAs(c, "category", "categories"))
+	}
+	if target, ok := t.Target(); ok {
+		r.Target = new(readAs(target, "class", "classes"))
+	}
+	return r
+}
+
+// readAs describes a column. one and several are the words for its texts.
+func readAs(c table.Column, one, several string) readColumn {
+	r := readColumn{Name: c.Name, Type: one, Categories: len(c.Categories), Missing: c.Missing, Spelling: c.Spelling, holds: several}
+	if c.Categories == nil {
+		r.holds = text.Format{Kind: text.Kind(c.Kind), Spelling: c.Spelling}.String()
+		if r.Type = string(c.Kind); c.Kind == table.Number {
+			r.Type = "number"
+		}
+	}
+	return r
+}
+
+// String is the column's name, with its numbers of categories and of missing values.
+func (c readColumn) String() string {
+	var counts []string
+	if c.Categories > 0 {
+		counts = append(counts, fmt.Sprint(c.Categories))
+	}
+	if c.Missing > 0 {
+		counts = append(counts, fmt.Sprintf("%d missing", c.Missing))
+	}
+	name := fmt.Sprintf("%.40s", words.Line(c.Name))
+	if counts == nil {
+		return name
+	}
+	return name + " (" + strings.Join(counts, ", ") + ")"
+}
+
+// write prints a line for each type of column.
+func (r *reading) write(w io.Writer) {
+	var types []string
+	columns := map[string][]string{}
+	// Columns with many categories come first, as those are the likeliest to be misread.
+	for _, c := range slices.SortedStableFunc(slices.Values(r.Features), func(a, b readColumn) int { return b.Categories - a.Categories }) {
+		if columns[c.holds] == nil {
+			types = append(types, c.holds)
+		}
+		columns[c.holds] = append(columns[c.holds], c.String())
+	}
+	fmt.Fprintln(w, "columns")
+	for _, holds := range slices.Sorted(slices.Values(types)) {
+		fmt.Fprintf(w, "  %s: %s\n", holds, firstFew(columns[holds]))
+	}
+	if r.Target != nil {
+		fmt.Fprintf(w, "  target, %s: %s\n", r.Target.holds, r.Target)
+	}
+	if r.LeftOut != nil {
+		var names []string
+		for _, name := range r.LeftOut {
+			names = append(names, readColumn{Name: name}.String())
+		}
+		fmt.Fprintf(w, "  left out: %s\n", firstFew(names))
+	}
+	if r.Skipped > 0 {
+		fmt.Fprintf(w, "skipped %s without a target\n", words.Plural(r.Skipped, "row"))
+	}
+	if r.SkippedHeld > 0 {
+		fmt.Fprintf(w, "skipped %s without a target\n", words.Plural(r.SkippedHeld, "validation row"))
+	}
+}
+
+// firstFew joins as many names as fit in about two lines, and counts the others.
+func firstFew(names []string) string {
+	const room = 120
+	n, length := 1, len(names[0])
+	for ; n < len(names) && length+len(names[n]) < room; n++ {
+		length += len(names[n]) + len(", ")
+	}
+	if n == len(names) {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:n], ", "), len(names)-n)
+}

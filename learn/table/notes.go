@@ -1,0 +1,84 @@
+package table
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/gorun-ml/gorun/internal/text"
+)
+
+func (v *verdict) note(format string, args ...any) {
+	v.notes = append(v.notes, fmt.Sprintf(format, args...))
+}
+
+// noteRounding names the columns in which float32 merges values that the files keep apart.
+func (v *verdict) noteRounding(final []field) {
+	// Parquet's numbers arrive as float32, so only their magnitude tells.
+	typed := slices.ContainsFunc(v.files, func(f *file) bool { return f.format == formatParquet })
+	var rounded []string
+	for k, f := range final {
+		magnitude := v.seen.fields.magnitude(k)
+		step := float64(math.Nextafter32(magnitude, math.MaxFloat32) - magnitude)
+		span := float64(v.seen.fields.greatest[k] - v.seen.fields.least[k])
+		switch {
+		case f.Text || f.Name == "" || v.Weight && k == len(final)-1:
+		case f.Kind == Time && step > 1 && span < coarseSteps*step && v.seen.values(k) > 1:
+			v.note("column %q has times within %.0f s, which float32 rounds to %.0f s: to keep them apart, write them as seconds since the first", f.Name, span+step, step)
+		case f.Kind != Number:
+		case v.seen.tallies[k].Evidence.Signs()&text.Rounded == 0 && !(typed && magnitude > text.Exact && magnitude < 1<<64):
+		case k == v.features():
+			v.note("column %q, the target, has whole numbers that float32 rounds to multiples of %.0f: if they are codes, pass --task classes", f.Name, step)
+		default:
+			rounded = append(rounded, f.Name)
+		}
+	}
+	if rounded != nil {
+		v.note("float32 merges neighbouring whole numbers above %d in %s: if they are codes, --categories keeps them apart; otherwise subtract an offset", text.Exact, columnList(rounded))
+	}
+}
+
+// coarseSteps is the fewest steps of float32 that a column of times spans without a note: as many as trees have bins.
+const coarseSteps = 256
+
+// columnList names some columns.
+func columnList(names []string) string {
+	if len(names) == 1 {
+		return "column " + some(names)
+	}
+	return "columns " + some(names)
+}
+
+// texts checks a field that was taken for categories. Many different numbers or dates beside a few words
+// are refused, even if the words fill most rows. If they are a large part of the categories, a note says so.
+func (v *verdict) texts(k int) error {
+	t := &v.seen.tallies[k]
+	if v.Fields[k].settled || v.Fields[k].trial == trying || v.Fields[k].Name == v.o.Naming {
+		return nil
+	}
+	var distinct [len(slots)]int
+	var examples [len(slots)]string
+	for _, name := range slices.Backward(t.categories()) {
+		if kind := text.Parse(name).Kind; kind != text.None {
+			distinct[slot(kind)]++
+			examples[slot(kind)] = name
+		}
+	}
+	words := distinct[slot(text.Words)]
+	distinct[slot(text.Words)] = 0
+	best := slices.Index(distinct[:], slices.Max(distinct[:]))
+	switch values := distinct[best]; {
+	case values <= fewClasses || 3*values < len(t.Counts):
+	case words > 0 && words <= fewSpellings:
+		return v.stray(k, slots[best], t.Parsed[slot(text.Words)])
+	default:
+		why := "with different units"
+		if words > 0 {
+			why = fmt.Sprintf("and others are not, such as %q", short(examples[slot(text.Words)]))
+		} else if len(t.Evidence.Units()) < 2 {
+			why = "and others are of another type"
+		}
+		v.note("column %q is read as %d categories, although %d of them are %s such as %q, %s", v.Fields[k].Name, len(t.Counts), values, slots[best].Plural(), short(examples[best]), why)
+	}
+	return nil
+}

@@ -1,0 +1,125 @@
+package table
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/gorun-ml/gorun/internal/text"
+)
+
+// findings are what some scanners have seen together.
+type findings struct {
+	tallies []tally
+	fields  ranges
+	sparse  ranges
+	rows    int
+	skipped int  // rows without a target, which rows leaves out
+	whole   bool // they cover all rows
+}
+
+// values is how many cells of field k have one.
+func (seen *findings) values(k int) int { return seen.rows - int(seen.fields.absent[k]) }
+
+// few reports whether strays are mistakes among values, and not categories.
+func few(strays, values int) bool { return strays < values && strays <= max(1, (strays+values)/10) }
+
+// retype gives each field the type and the spelling that its cells call for, and reports whether any has
+// changed, so that the rows must be read again. The tallies that it uses are the same whatever a field was
+// read as. So the result depends neither on the first guess nor on the order of the rows.
+func (sc *schema) retype(seen *findings, o *Options) (changed bool) {
+	was := slices.Clone(sc.Fields)
+	formats, evidence := make([]text.Format, len(was)), make([]text.Evidence, len(was))
+	for k := range sc.Fields {
+		f := &sc.Fields[k]
+		if !f.settled {
+			sc.decide(k, seen, o)
+		}
+		if formats[k].Kind = text.Words; !f.Text {
+			formats[k], evidence[k] = text.Format{Kind: text.Kind(f.Kind), Spelling: f.trained}, seen.tallies[k].Evidence
+		}
+	}
+	formats, assumptions := text.Settle(formats, evidence, o.conventions())
+	for k := range sc.Fields {
+		f := &sc.Fields[k]
+		f.Spelling, f.assumption = formats[k].Spelling, assumptions[k]
+		if units := evidence[k].Units(); len(units) > 0 && !f.inherited {
+			f.Spelling.Unit = units[0]
+		}
+		changed = changed || f.Text != was[k].Text || f.format() != was[k].format()
+	}
+	return changed
+}
+
+// decide sets the Kind and Text of field k.
+func (sc *schema) decide(k int, seen *findings, o *Options) {
+	f, t := &sc.Fields[k], &seen.tallies[k]
+	kind, fits := seen.commonest(k, f)
+	signs, units := t.Evidence.Signs(), t.Evidence.Units()
+	target := sc.Target && k == sc.features()
+	// Values that float32 changes, or that lose their spelling, don't do as the names of classes or rows.
+	respelled := len(units) > 0 || kind != Number && kind != Boolean && t.Parsed != [len(t.Parsed)]int{}
+	large := kind == Number && !t.saw(sawInfinite) && (signs&text.Rounded != 0 || !f.Text && seen.fields.magnitude(k) >= text.Exact)
+	switch {
+	case target && (o.Task == Numbers || sc.Group != ""):
+		fits = true
+	case !fits:
+	case f.trial == trying:
+		if fits = !t.mayBeClasses(seen.values(k), respelled); fits {
+			f.trial = failed
+		}
+	case target && f.trial == untried && seen.whole && !f.Text && !t.Over && (respelled || large):
+		f.trial, fits = trying, false
+	case len(units) > 1 && !slices.ContainsFunc(units, text.Currency): // such as 512 MB and 4 GB
+		fits = false
+	case f.Name == o.Naming && respelled:
+		fits = false
+	case !target && f.Name != o.Naming && kind == Number && signs&text.Bare != 0 && signs&text.Undated == 0:
+		kind = Date
+	}
+	if f.Kind, f.Text = kind, !fits; f.Text {
+		f.Kind = Number
+	}
+}
+
+// commonest returns the kind that most cells of field k have. It fits unless the other cells are too many
+// to be mistakes, which makes the column one of categories.
+func (seen *findings) commonest(k int, f *field) (kind Kind, fits bool) {
+	t := &seen.tallies[k]
+	counts, least, greatest := t.Parsed, t.Least, t.Greatest
+	if !f.Text {
+		direct := seen.values(k) - t.Valued // by the fast path, or from a typed file
+		if counts[slot(text.Kind(f.Kind))] += direct; f.Kind == Number && direct > 0 {
+			least, greatest = seen.fields.least[k], seen.fields.greatest[k]
+		}
+	}
+	words := counts[slot(text.Words)]
+	if times := counts[slot(text.Time)]; times > 0 {
+		counts[slot(text.Time)], counts[slot(text.Date)] = times+counts[slot(text.Date)], 0
+	}
+	best, all := 0, 0
+	for i, n := range counts {
+		if all += n; n > counts[best] && i != slot(text.Words) {
+			best = i
+		}
+	}
+	kind = Kind(slots[best])
+	values, strays := counts[best], all-counts[best]
+	// Such as "unknown" among measurements.
+	measured := kind != Boolean && (kind != Number || t.Evidence.Signs()&(text.Point|text.Comma) != 0 || greatest-least > fewClasses)
+	return kind, strays == 0 || few(strays, values) || measured && strays < values && strays == words && len(t.Spellings) <= fewSpellings
+}
+
+// trial is the state of a target that is read again as text, to see whether its values are few enough for classes.
+type trial int
+
+const (
+	untried trial = iota
+	trying
+	failed
+)
+
+// mayBeClasses reports whether the texts of a target are few and repeated. Plain numbers must be whole.
+func (t *tally) mayBeClasses(values int, respelled bool) bool {
+	fraction := func(name string) bool { return strings.ContainsAny(name, ".,eE") }
+	return !t.Over && len(t.Counts) <= fewClasses && 2*len(t.Counts) <= values && (respelled || !slices.ContainsFunc(t.categories(), fraction))
+}

@@ -1,0 +1,51 @@
+package tabular_test
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/bundle"
+	"github.com/gorun-ml/gorun/serving/tabular"
+)
+
+func TestRequestsAreReadAsTrainingWas(t *testing.T) {
+	r := tabular.For(&bundle.Preprocessing{Columns: []string{"day", "price", "rate", "x"}, Table: &bundle.Table{
+		Kinds: map[string]string{"day": "date"}, Infinite: true,
+		Spellings: map[string]bundle.Spelling{"day": {Order: "dmy"}, "price": {Decimal: ",", Grouped: true, Unit: "€"}, "rate": {Unit: "%"}},
+	}}, []serving.Spec{{Name: "input", Type: serving.FP32, Shape: []int{serving.Open, 4}}})
+	for request, want := range map[string]string{
+		`["01/02/1970", "1.234 €", "12%", "\\N"]`: "[31 1234 12 NaN]",
+		`["1970-02-01", 1.234, 0, "-inf"]`:        "[31 1.234 0 -3.4028235e+38]",
+		`["01/13/1970", 1, 0, 1]`:                 "does not fit the column's date order",
+		`[null, "$1", 0, 1]`:                      "is in $, but the column is in €",
+		`[null, "0.5", 0, 1]`:                     "has a decimal point",
+		`[null, 1, 0.12, 1]`:                      "a percentage or a fraction",
+		"01/02/1970;1.234 €;12%;#N/A\n":           "[31 1234 12 NaN]",
+		"day;price;rate;x\n;;;1,5\n;;;1.234\n":    "both decimal commas and points",
+	} {
+		var rows *tabular.Rows
+		var err error
+		if request[0] == '[' {
+			rows, err = r.Objects([]json.RawMessage{json.RawMessage(request)})
+		} else {
+			rows, _, err = r.CSV([]byte(request))
+		}
+		got := fmt.Sprint(err)
+		if err == nil {
+			var values []float32
+			for cell := range slices.Chunk(rows.Input(0, rows.Len(), nil)[0].Data, 4) {
+				values = append(values, math.Float32frombits(binary.LittleEndian.Uint32(cell)))
+			}
+			got = fmt.Sprint(values)
+		}
+		if !strings.Contains(got, want) {
+			t.Errorf("%s: %s, want %s", request, got, want)
+		}
+	}
+}

@@ -40,7 +40,7 @@ func (m *bert) traits(t *Traits) error {
 	)
 }
 
-func (m *bert) describe(d *Description, t Task, traits Traits) (string, error) {
+func (m *bert) describe(d *Description, t Task, _ Traits) (string, error) {
 	n := names{body: "bert", parts: []string{"embeddings", "encoder", "pooler"}}
 	switch {
 	case len(t.Classes) > 0:
@@ -53,7 +53,7 @@ func (m *bert) describe(d *Description, t Task, traits Traits) (string, error) {
 	}
 	d.Name = n.of
 	d.Layer = nn.Func(func(b *nn.Builder, ids nn.Value) nn.Value {
-		x := m.body(b, ids, traits.Pad, t.Separator)
+		x := m.body(b, ids, *t.Padding, t.Separator)
 		if len(t.Classes) == 0 {
 			return b.Apply("cls.predictions", nn.Func(m.predictions), x)
 		}
@@ -63,8 +63,8 @@ func (m *bert) describe(d *Description, t Task, traits Traits) (string, error) {
 	return "BertForSequenceClassification", nil
 }
 
-func (m *bert) body(b *nn.Builder, ids nn.Value, pad, separator int) nn.Value {
-	text := compare(b, ids, "!=", pad)
+func (m *bert) body(b *nn.Builder, ids nn.Value, padding Padding, separator int) nn.Value {
+	text := padding.mask(b, ids)
 	x := b.Apply("bert.embeddings", nn.Func(func(b *nn.Builder, ids nn.Value) nn.Value {
 		x := b.Apply("word_embeddings", table(m.Vocabulary, m.Width), ids)
 		x = add(b, x, b.Apply("token_type_embeddings", table(m.Types, m.Width), m.second(b, ids, text, separator)))

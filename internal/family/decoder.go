@@ -24,7 +24,7 @@ func (c decoder) describe(d *Description, t Task, traits Traits) {
 	d.Layer = nn.Func(func(b *nn.Builder, ids nn.Value) nn.Value {
 		x := b.Apply(c.body, c.layer, ids)
 		if classes > 0 {
-			return b.Apply("score", dense(classes, false), last(b, x, ids, traits.Pad))
+			return b.Apply("score", dense(classes, false), last(b, x, ids, t.Padding.Token))
 		}
 		head := dense(traits.Vocabulary, false)
 		head.Tied = c.table

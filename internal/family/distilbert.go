@@ -43,7 +43,7 @@ func (m *distilbert) traits(t *Traits) error {
 	)
 }
 
-func (m *distilbert) describe(d *Description, t Task, traits Traits) (string, error) {
+func (m *distilbert) describe(d *Description, t Task, _ Traits) (string, error) {
 	n := names{body: "distilbert", parts: []string{"embeddings", "transformer"}}
 	switch {
 	case len(t.Classes) > 0:
@@ -60,7 +60,7 @@ func (m *distilbert) describe(d *Description, t Task, traits Traits) (string, er
 	}
 	d.Name = n.of
 	d.Layer = nn.Func(func(b *nn.Builder, ids nn.Value) nn.Value {
-		x := m.body(b, e, ids, traits.Pad)
+		x := m.body(b, e, ids, *t.Padding)
 		if len(t.Classes) == 0 {
 			x = e.norm(b, "vocab_layer_norm", e.expand(b, "vocab_transform", m.Width, x))
 			return b.Apply("vocab_projector", nn.Linear{Out: m.Vocabulary, Tied: "distilbert.embeddings.word_embeddings.weight"}, x)
@@ -71,8 +71,8 @@ func (m *distilbert) describe(d *Description, t Task, traits Traits) (string, er
 	return "DistilBertForSequenceClassification", nil
 }
 
-func (m *distilbert) body(b *nn.Builder, e encoder, ids nn.Value, pad int) nn.Value {
-	text := compare(b, ids, "!=", pad)
+func (m *distilbert) body(b *nn.Builder, e encoder, ids nn.Value, padding Padding) nn.Value {
+	text := padding.mask(b, ids)
 	x := b.Apply("distilbert.embeddings", nn.Func(func(b *nn.Builder, ids nn.Value) nn.Value {
 		x := b.Apply("word_embeddings", table(m.Vocabulary, m.Width), ids)
 		x = add(b, x, b.Apply("position_embeddings", table(m.Places, m.Width), b.Places(ids.Shape[1])))

@@ -35,7 +35,7 @@ type Traits struct {
 	Writes     bool     // its own head predicts the next token
 	Vocabulary int      // tokens; 0 for a model of images
 	Places     int      // the most tokens of a row
-	Pad        int      // the token that fills the end of a row: the model's own, else the first of Ends, else -1
+	Pad        int      // the token that fills the end of a row: the tokenizer's, else config.json's, else the first of Ends, else -1
 	Ends       []int    // tokens that end a text
 	Labels     []string // the classes of its own head, if that is a classifier's
 	Image      nn.Shape // channels × height × width; nil for a model of text
@@ -44,12 +44,14 @@ type Traits struct {
 // Task is what a model is used for.
 type Task struct {
 	Length  int      // tokens of a row; 0 means Places
-	Classes []string // a classifier's head, new unless the file has one of that size; none: the file's own head
+	Classes []string // a classifier's head for these; none: the file's own head
 	Image   nn.Shape // channels × height × width, for a ResNet; nil means the model's own
 
 	// Separator is the token [SEP]. BERT takes what follows the first as the second text of a
 	// pair; with 0, all is the first.
 	Separator int
+	// Padding is the tokenizer's. Nil means that of config.json.
+	Padding *Padding
 }
 
 // Description is a network for a task, and how it stands to the model's files.
@@ -57,7 +59,7 @@ type Description struct {
 	Input  nn.Shape
 	Layer  nn.Layer
 	Loss   nn.Loss
-	Head   []string // layers that are new where the file lacks them or has another size, and are trained beside adapters
+	Head   []string // layers that are new where the file lacks them or has another size, and are trained beside adapters; the last scores the classes
 	Config []byte   // config.json to save
 
 	// Name is the network's name for a tensor of a file. Buffers, the heads of other tasks and
@@ -142,6 +144,7 @@ func (f *Family) Describe(t Task) (Description, error) {
 			return Description{}, fmt.Errorf("images of %s: this %s takes %d channels × height × width", t.Image.By(), f.Type, f.Image[0])
 		}
 	}
+	t.Padding = cmp.Or(t.Padding, &Padding{Token: f.Pad})
 	own := len(t.Classes) == 0
 	switch {
 	case own:
@@ -155,8 +158,8 @@ func (f *Family) Describe(t Task) (Description, error) {
 		return Description{}, fmt.Errorf("a classifier for the one class %q has nothing to learn: name two or more", t.Classes[0])
 	}
 	architecture, err := f.network.describe(&d, t, f.Traits)
-	if err == nil && !own {
-		d.Config, err = f.classifier(architecture, t.Classes)
+	if err == nil && len(t.Classes) > 0 {
+		d.Config, err = f.classifier(architecture, t, own)
 	}
 	if err != nil {
 		return Description{}, err

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -85,8 +86,9 @@ func Numbered(n int) []string {
 	return names
 }
 
-// classifier is the model's config.json with a head for other classes.
-func (f *Family) classifier(architecture string, classes []string) ([]byte, error) {
+// classifier returns the config.json of the model as a classifier for a task. Unless it has its own head, that
+// names the task's classes.
+func (f *Family) classifier(architecture string, t Task, own bool) ([]byte, error) {
 	var stored map[string]json.RawMessage
 	if err := decode(f.config, &stored); err != nil {
 		return nil, err
@@ -95,20 +97,35 @@ func (f *Family) classifier(architecture string, classes []string) ([]byte, erro
 	for key, value := range stored {
 		config[key] = value
 	}
-	if f.Type == "timm" {
+	switch {
+	case own:
+	case f.Type == "timm":
 		delete(config, "label_descriptions")
-		config["num_classes"], config["label_names"] = len(classes), classes
-	} else {
+		config["num_classes"], config["label_names"] = len(t.Classes), t.Classes
+	default:
 		names, numbers := make(map[int]string), make(map[string]int)
-		for i, name := range classes {
+		for i, name := range t.Classes {
 			names[i], numbers[name] = name, i
 		}
 		delete(config, "num_labels")
 		config["architectures"], config["problem_type"] = []string{architecture}, "single_label_classification"
 		config["id2label"], config["label2id"] = names, numbers
 	}
-	if f.Pad >= 0 {
-		config["pad_token_id"] = f.Pad
+	if t.Padding.Token >= 0 {
+		config["pad_token_id"] = t.Padding.Token
+	}
+	switch {
+	case f.Image == nil || t.Image == nil || t.Image.Equal(f.Image):
+	case f.Type == "timm":
+		var pretrained map[string]any
+		_ = json.Unmarshal(stored["pretrained_cfg"], &pretrained) // Read has checked it, and it may be missing
+		resized := map[string]any{}
+		maps.Copy(resized, pretrained)
+		delete(resized, "test_input_size") // timm prefers it for inference
+		resized["input_size"] = t.Image
+		config["pretrained_cfg"] = resized
+	default:
+		config["image_size"] = t.Image[1:]
 	}
 	text, err := json.MarshalIndent(config, "", "  ")
 	return append(text, '\n'), err

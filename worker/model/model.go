@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/kernels/gemm"
@@ -346,14 +347,14 @@ func (m *Model) SumBy(sum func(x []float32) error) { m.sum = sum }
 // EndBy has Backward ask between its operators whether to go on.
 func (m *Model) EndBy(ended func() error) { m.ended = ended }
 
-// Notice is what whoever runs the model should know: why it is slower than it could be, or
-// nothing.
+// Notice is what whoever runs the model should know: why it is slower than it could be, what
+// its nn.Base says, or nothing.
 func (m *Model) Notice() string {
-	own, uncut := m.batch.notice, uncutNotice(m.batch.uncut)
-	if own != "" && uncut != "" {
-		return own + "; " + uncut
+	notices := []string{m.batch.notice, uncutNotice(m.batch.uncut)}
+	if m.network != nil && m.network.Base != nil {
+		notices = append(notices, m.network.Base.Notice)
 	}
-	return own + uncut
+	return strings.Join(slices.DeleteFunc(notices, func(s string) bool { return s == "" }), "; ")
 }
 
 // ComputeOn has Compile prepare for a device from now on. What was compiled before is gone:

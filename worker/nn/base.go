@@ -16,6 +16,7 @@ type Base struct {
 	Head    []string // layers that are trained beside adapters
 	New     []string // layers that start from their Init where Weights lack them, or have another shape
 	Frozen  bool     // nothing is trained, not even adapters
+	Notice  string   // what the user should know about these weights, if anything; a job logs it once
 }
 
 // Weights are named tensors that never change.

@@ -35,8 +35,8 @@ const configFile = "config.json"
 type File struct {
 	// Length is how many tokens a row has. 0 means 256, or the model's places if it has fewer.
 	Length int
-	// Classes give the model a classifier's head. That is new, unless the file has one of this size.
-	// With none the model keeps its own head.
+	// Classes give the model a classifier's head. If the file has one for the same names, in any order,
+	// each class keeps its weights. Otherwise the head is new. With none the model keeps its own head.
 	Classes []string
 	// Image is channels × height × width of a sample, for a ResNet. Nil means the model's own.
 	Image nn.Shape
@@ -131,9 +131,6 @@ func exists(dir, name string) bool {
 	_, err := os.Stat(filepath.Join(dir, name))
 	return err == nil
 }
-
-// Family is what the model's config.json says.
-func (f *File) Family() Traits { return f.family.Traits }
 
 // Tokenizer is the model's own. It is read once.
 func (f *File) Tokenizer() (*tokens.Tokenizer, error) { return f.tokenizer() }

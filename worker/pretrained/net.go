@@ -54,6 +54,7 @@ func (f *File) Frozen() nn.Net {
 
 func (f *File) describe(adapters []nn.LoRA, frozen bool) (made, error) {
 	task := family.Task{Length: cmp.Or(f.Length, min(defaultLength, f.family.Places)), Classes: slices.Clone(f.Classes), Image: f.Image}
+	task.Padding = f.padding()
 	if f.family.Type == "bert" {
 		if t, err := f.Tokenizer(); err == nil { // without one, nobody makes pairs
 			task.Separator, _ = t.ID("[SEP]")
@@ -74,6 +75,11 @@ func (f *File) describe(adapters []nn.LoRA, frozen bool) (made, error) {
 		}
 		base.New = nil // a head that doesn't fit would be lost without a word
 		if adapters, base.Head, err = a.overlay(stored, d); err != nil {
+			return made{}, err
+		}
+	}
+	if len(f.Classes) > 0 {
+		if base.Weights, base.Notice, err = f.fitHead(stored, d.Head[len(d.Head)-1]); err != nil {
 			return made{}, err
 		}
 	}

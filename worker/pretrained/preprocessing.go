@@ -1,6 +1,33 @@
 package pretrained
 
-import "github.com/gorun-ml/gorun/serving/bundle"
+import (
+	"github.com/gorun-ml/gorun/internal/family"
+	"github.com/gorun-ml/gorun/serving/bundle"
+)
+
+// Family returns what the model's config.json says. Its Pad is the tokenizer's pad token if there is one.
+func (f *File) Family() Traits {
+	traits := f.family.Traits
+	traits.Pad = f.padding().Token
+	return traits
+}
+
+// padding returns the token that fills a row. As in transformers the tokenizer decides, because published
+// config.json files often have a default that is another token.
+func (f *File) padding() *family.Padding {
+	p := &family.Padding{Token: f.family.Pad}
+	t, err := f.Tokenizer()
+	if err != nil { // a program may bring its own tokens
+		return p
+	}
+	if pad, ok := t.Special("pad_token"); ok {
+		p.Token = pad
+	}
+	if around := t.Encode(""); len(around) > 0 {
+		p.Opens, p.Closes = around[0] == p.Token, around[len(around)-1] == p.Token
+	}
+	return p
+}
 
 // Preprocessing is what a bundle of the model needs to take texts and to name its classes: for
 // export.Trained.
@@ -16,6 +43,30 @@ func (f *File) Preprocessing() (*bundle.Preprocessing, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.Tokenizer = &bundle.Tokenizer{Pad: f.family.Pad, File: t.JSON()}
+	p.Tokenizer = &bundle.Tokenizer{Pad: f.padding().Token, File: t.JSON()}
 	return p, nil
+}
+
+const preprocessorFile = "preprocessor_config.json"
+
+// resizePreprocessor sets the size in the preprocessor_config.json of a saved model, if there is one, to that of
+// the images that it was trained on.
+func (f *File) resizePreprocessor(dir string) error {
+	image := f.made.net.Input
+	if f.family.Image == nil || image.Equal(f.family.Image) || !exists(dir, preprocessorFile) {
+		return nil
+	}
+	var config map[string]any
+	if err := readJSON(dir, preprocessorFile, &config); err != nil || config == nil {
+		return err
+	}
+	size := map[string]int{"height": image[1], "width": image[2]}
+	if config["crop_size"] != nil {
+		config["crop_size"] = size
+	}
+	if image[1] == image[2] { // the only form that ResNets' processor takes
+		size = map[string]int{"shortest_edge": image[1]}
+	}
+	config["size"] = size
+	return writeJSON(dir, preprocessorFile, config)
 }

@@ -86,7 +86,7 @@ func TestWrongAdapters(t *testing.T) {
 	f := opened(t, saved)
 	refused(t, failure(f.Net(nn.LoRA{Rank: 1})), "has adapters already")
 	f.Classes = []string{"a", "b", "c"}
-	refused(t, failure(f.Net()), "classifier.weight is 2×16 and not 3×16")
+	refused(t, failure(f.Net()), `were trained for "no", "yes", and Classes are "a", "b", "c"`)
 
 	f = opened(t, tiny("distilbert"))
 	f.Net(nn.LoRA{Rank: 1})

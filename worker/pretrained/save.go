@@ -68,7 +68,10 @@ func (f *File) save(s Session, dir, what string, write func(string, []checkpoint
 				err = f.copy(name, dir)
 			}
 		}
-		return err
+		if err != nil {
+			return err
+		}
+		return f.resizePreprocessor(dir)
 	}
 	if store.IsAddress(dir) {
 		err = f.upload(dir, what == "adapters", fill)

@@ -124,6 +124,9 @@ func TestRefuses(t *testing.T) {
 		"x: token 2 is 3, want one below 3":   windows(Windows{Tokens: five, Length: 4, Vocabulary: 3}),
 		"has shape [5 1]: want a sequence of": windows(Windows{Tokens: &data.Array{Name: "x", Kind: data.Uint8, Shape: []int{5, 1}, Bytes: five.Bytes}, Length: 4, Vocabulary: 9}),
 	} {
+		if _, final := err.(interface{ BadInput() bool }); strings.Contains(want, "want one below") && !final {
+			t.Errorf("%v would restart the rank", err)
+		}
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
 		}

@@ -76,3 +76,12 @@ func TestTheTokenizersPadTokenIsSaved(t *testing.T) {
 		}
 	}
 }
+
+func TestThePadTokenOfTokenizerJSONCountsWithoutAnother(t *testing.T) {
+	for config, want := range map[string]int{`{}`: 1, `{"pad_token": "</s>"}`: 2} {
+		dir := edited(t, withTokenizer(t, "bert", config), "tokenizer.json", `"model":`, `"padding": {"pad_id": 1, "pad_token": "<pad>"}, "model":`)
+		if got := opened(t, dir).Family().Pad; got != want {
+			t.Errorf("with the settings %s the pad token is %d, want %d", config, got, want)
+		}
+	}
+}

@@ -43,6 +43,13 @@ func (c *config) tokenizer(file []byte) (*Tokenizer, error) {
 		}
 	}
 	t.named = make(map[string]int)
+	var padding struct {
+		Token string `json:"pad_token"`
+	}
+	_ = json.Unmarshal(parts["padding"], &padding) // most files have none
+	if id, ok := t.ID(padding.Token); ok && padding.Token != "" {
+		t.named["pad_token"] = id // unless the settings name one
+	}
 	for key, token := range c.named {
 		if id, ok := t.ID(token.Content); ok {
 			t.named[key] = id

@@ -110,7 +110,7 @@ func causeOf(c *candidate, steps int) (Cause, int) {
 }
 
 // exception is the line with which a traceback of Python ends. torch puts the rank before it.
-var exception = regexp.MustCompile(`^(?:\[rank\d+\]: )?([\w.]+(?:Error|Exception): .+)`)
+var exception = regexp.MustCompile(`^(?:\[rank\d+\]: )*([\w.]+(?:Error|Exception): .+)`)
 
 // raised is the last exception that a rank has written, to follow its status; "" for none.
 func raised(stderr []string) string {

@@ -23,8 +23,8 @@ type traceback struct {
 }
 
 func (t *traceback) line(line string) {
-	if rest, ok := strings.CutPrefix(line, "[rank"); ok { // torch's prefix
-		_, line, _ = strings.Cut(rest, "]: ")
+	for strings.HasPrefix(line, "[rank") { // torch adds its prefix once per init_process_group
+		_, line, _ = strings.Cut(line, "]: ")
 	}
 	t.since++
 	uncaught, cxx := strings.CutPrefix(line, "  what():  ") // as NCCL's watchdog ends a process

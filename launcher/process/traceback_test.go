@@ -10,6 +10,7 @@ func TestTailHasLastException(t *testing.T) {
 	for _, c := range []struct{ stderr, want string }{
 		{python + strings.Repeat("uploading\n", 50), "Mishap: label 17"},
 		{python + strings.Repeat("step\n", 300), ""},
+		{strings.ReplaceAll(python, "[rank1]: ", "[rank1]: [rank1]: "), "Mishap: label 17"},
 		{"ValueError: only a log line\n", ""},
 		{"terminate called after throwing an instance of 'c10::Error'\n  what():  Watchdog caught it\nframe #0\n", "Watchdog caught it"},
 	} {

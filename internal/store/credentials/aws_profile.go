@@ -84,7 +84,7 @@ func profile(h Host, region, metadata string) (*Source, error) {
 // the SDK refuses other clients than its own when AWS_CA_BUNDLE is set.
 func (e *exchange) intercept(stack *middleware.Stack) error {
 	return stack.Deserialize.Add(middleware.DeserializeMiddlewareFunc("gorun", func(ctx context.Context, in middleware.DeserializeInput, _ middleware.DeserializeHandler) (middleware.DeserializeOutput, middleware.Metadata, error) {
-		resp, metadata, err := smithyhttp.NewClientHandler(e).Handle(ctx, in.Request)
+		resp, metadata, err := smithyhttp.NewClientHandlerWithOptions(e).Handle(ctx, in.Request)
 		return middleware.DeserializeOutput{RawResponse: resp}, metadata, err
 	}), middleware.After)
 }

@@ -40,8 +40,8 @@ type Column struct {
 }
 
 const (
-	mostCuts   = 20 // edges or categories of a column
-	leastTimes = 8  // rows of a category that is chosen from more than mostCuts
+	mostCuts  = 20 // edges or categories of a column
+	rareTimes = 8  // a category with fewer rows is rare
 	// mostRows keeps sums of counts far from overflowing.
 	mostRows = 1 << 40
 )
@@ -145,31 +145,48 @@ func (r *Row) sum() {
 func (c *Column) count(x []float64, categorical bool) {
 	known := slices.DeleteFunc(slices.Clone(x), func(v float64) bool { return !finite(v) })
 	d := describe("", known)
-	c.Rows, c.Mean, c.Deviation = len(x), d.Mean, d.Deviation
+	c.Mean, c.Deviation = d.Mean, d.Deviation
 	if categorical {
-		c.Categories = frequent(known)
+		c.Categories, x = frequent(x)
 	} else {
 		c.Edges = deciles(known)
 	}
-	c.Counts = make([]int, len(c.Edges)+len(c.Categories)+2)
+	c.Rows, c.Counts = len(x), make([]int, len(c.Edges)+len(c.Categories)+2)
 	for _, v := range x {
 		c.Counts[c.Range(v)]++
 	}
 }
 
-// frequent returns the most frequent values of x, ascending. Where it must choose, it leaves out those that
-// may lead by chance: traffic would have them less often than the sample, which would pass for drift.
-func frequent(x []float64) []float64 {
+// frequent returns the categories that get a range of their own, ascending, and the rows of x to count in
+// them. Categories that lead a sample by chance are rarer in traffic, which would pass for drift. So where
+// there is a choice, it is made on one half of the rows and the other half is counted. Beside missing values,
+// a rare category means a choice too: others like it were made missing for having only one row.
+func frequent(x []float64) (categories, counted []float64) {
+	times := tally(x)
+	rare := slices.ContainsFunc(slices.Collect(maps.Values(times)), func(n int) bool { return n < rareTimes })
+	if len(times) <= mostCuts && (!rare || !slices.ContainsFunc(x, math.IsNaN)) {
+		return slices.Sorted(maps.Keys(times)), x
+	}
+	var choosing []float64
+	for pair := range len(x) / 2 {
+		at := Pick(pair, len(x)/2, len(x)/2*2)
+		choosing, counted = append(choosing, x[at]), append(counted, x[at^1])
+	}
+	times = tally(choosing)
+	maps.DeleteFunc(times, func(_ float64, n int) bool { return n < 2 })
+	categories = slices.SortedFunc(maps.Keys(times), func(a, b float64) int { return cmp.Or(times[b]-times[a], cmp.Compare(a, b)) })
+	return slices.Sorted(slices.Values(categories[:min(len(categories), mostCuts)])), counted
+}
+
+// tally counts each finite value.
+func tally(x []float64) map[float64]int {
 	times := make(map[float64]int)
 	for _, v := range x {
-		times[v]++
+		if finite(v) {
+			times[v]++
+		}
 	}
-	values := slices.SortedFunc(maps.Keys(times), func(a, b float64) int { return cmp.Or(times[b]-times[a], cmp.Compare(a, b)) })
-	if len(values) > mostCuts {
-		values = slices.DeleteFunc(values[:mostCuts], func(v float64) bool { return times[v] < leastTimes })
-	}
-	slices.Sort(values)
-	return values
+	return times
 }
 
 // deciles are edges that cut sorted numbers into tenths. A value that fills a tenth gets a range to itself.

@@ -3,6 +3,7 @@ package baseline
 import (
 	"fmt"
 	"math"
+	"math/rand/v2"
 	"slices"
 	"testing"
 
@@ -23,7 +24,7 @@ func TestRangesHaveEqualSharesAndTiesTheirOwn(t *testing.T) {
 		{"half missing", func(i float64) float64 { return math.Sqrt(i - 50) }, false, "[5 5 5 5 5 5 5 5 5 5 50]"},
 		{"all missing", func(float64) float64 { return math.NaN() }, false, "[0 100]"},
 		{"categories", func(i float64) float64 { return math.Floor(i / 45) }, true, "[45 45 10 0 0]"},
-		{"many categories", func(i float64) float64 { return min(i, 30) }, true, "[70 30 0]"},
+		{"many categories", func(i float64) float64 { return min(i, 30) }, true, "[35 15 0]"},
 	} {
 		x := make([]float64, 100)
 		for i := range x {
@@ -33,6 +34,23 @@ func TestRangesHaveEqualSharesAndTiesTheirOwn(t *testing.T) {
 		if column.count(x, c.categorical); fmt.Sprint(column.Counts) != c.want || !column.Valid() {
 			t.Errorf("%s: %+v, want the counts %s", c.name, column, c.want)
 		}
+	}
+}
+
+// Of 40 equally likely categories, any 20 have half of the traffic.
+func TestChosenCategoriesHaveTheirTrueShare(t *testing.T) {
+	r, others, rows := rand.New(rand.NewPCG(1, 2)), 0, 0
+	for range 20 {
+		x := make([]float64, 400)
+		for i := range x {
+			x[i] = float64(r.IntN(40))
+		}
+		var c Column
+		c.count(x, true)
+		others, rows = others+c.Counts[len(c.Categories)], rows+c.Rows
+	}
+	if share := float64(others) / float64(rows); !(share > 0.47 && share < 0.53) {
+		t.Errorf("the other categories have a share of %.3f, want 0.5", share)
 	}
 }
 

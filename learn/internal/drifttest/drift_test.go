@@ -123,6 +123,7 @@ func TestOnlyDriftRaisesAnAlarm(t *testing.T) {
 		"a wide table":      {width: 300, rows: 300},
 		"neighbours":        {width: 4, rows: 300, neighbours: true},
 		"rare categories":   {width: 3, rows: 400, category: func(r *rand.Rand, _ int) int { return r.IntN(1000) }},
+		"few rows of each":  {width: 3, rows: 60, category: func(r *rand.Rand, _ int) int { return r.IntN(60) }},
 		"periodic category": {width: 3, rows: 3000, category: func(_ *rand.Rand, row int) int { return row % 3 }},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -34,7 +34,7 @@ var layout = rules{
 	"learn/factors":        {"kernels", "learn", "learn/internal", "learn/table", "serving/onnx", "worker"},
 	"learn/learntest":      {"internal/control", "internal/seat", "worker"},
 	"learn/neighbours":     {"internal/hnsw", "internal/nearest", "kernels", "learn", "learn/table", "serving/baseline", "serving/loader", "serving/onnx", "serving/server", "worker"}, // loader and server: its tests,
-	"learn/table":          {"internal/tablefile", "internal/text/near", "internal/disk", "internal/mirror", "internal/text", "kernels", "learn/internal/ranks", "worker", "worker/data", "worker/data/parquet"},
+	"learn/table":          {"internal/tablefile", "internal/text/near", "internal/disk", "internal/text", "kernels", "learn/internal/ranks", "worker", "worker/data", "worker/data/parquet"},
 	"learn/trees":          {"internal/exact", "internal/forest", "kernels", "learn", "learn/internal/ranks", "learn/learntest", "learn/table", "serving", "serving/engine", "serving/onnx", "worker"}, // the engine for its tests
 	"internal/logs":        {},
 	"internal/awake":       {},
@@ -92,7 +92,7 @@ var layout = rules{
 	"serving/generate": {"internal/family", "internal/settings", "internal/text/bom", "internal/weights", "kernels", "worker/data", "worker/nn", "worker/op", "worker/pretrained", "worker/program"},
 	"serving/chat":     {},
 	// serving/bundle and serving/texts: its tests, of models that take texts.
-	"serving/server":             {"serving/canary", "serving/baseline", "serving/drift", "kernels", "serving/access", "serving/audit", "internal/openai", "serving/chat", "serving/generate", "internal/text/bom", "serving", "serving/bundle", "serving/queue", "serving/repository", "serving/rows", "serving/rpc", "serving/texts", "serving/trace", "serving/v2", "serving/tabular", "serving/explain"},
+	"serving/server":             {"internal/text", "serving/canary", "serving/baseline", "serving/drift", "kernels", "serving/access", "serving/audit", "internal/openai", "serving/chat", "serving/generate", "internal/text/bom", "serving", "serving/bundle", "serving/queue", "serving/repository", "serving/rows", "serving/rpc", "serving/texts", "serving/trace", "serving/v2", "serving/tabular", "serving/explain"},
 	"serving/engine":             {"internal/nearest", "serving", "serving/onnx", "kernels", "worker/op", "worker/program", "worker/translate"},
 	"serving/export":             {"internal/platform", "internal/mirror", "internal/store", "kernels", "worker/data", "serving", "serving/baseline", "serving/bundle", "serving/onnx", "worker/checkpoint", "worker/nn", "worker/op", "worker/graph", "worker/model", "serving/engine", "worker", "worker/optimizer"}, // the last two for its tests
 	"serving/drift":              {"serving", "serving/baseline", "serving/queue", "serving/repository"},
@@ -101,7 +101,7 @@ var layout = rules{
 	"serving/bundle":             {"internal/disk", "internal/mirror", "internal/store", "serving", "serving/baseline", "serving/onnx", "worker/checkpoint"},
 	"serving/signature":          {"internal/text/bom", "serving/bundle"},
 	"serving/registry":           {"internal/location", "serving/bundle", "serving/signature"},
-	"serving/evaluate":           {"internal/metric", "serving", "serving/bundle", "serving/engine", "serving/onnx", "serving/predict", "serving/tabular", "serving/texts"},
+	"serving/evaluate":           {"internal/tablefile", "internal/metric", "serving", "serving/bundle", "serving/engine", "serving/onnx", "serving/predict", "serving/tabular", "serving/texts"},
 	"serving/promotion":          {"serving/canary", "serving/engine", "serving/loader", "serving/repository", "serving/bundle", "serving/evaluate", "serving/onnx", "serving/registry", "serving/signature"},
 	"serving/image":              {"serving/bundle", "serving/signature"},
 	"serving/loader":             {"internal/text/bom", "serving", "serving/baseline", "serving/texts", "serving/bundle", "serving/engine", "serving/queue", "serving/repository", "serving/signature", "serving/tabular", "serving/explain"},

@@ -101,7 +101,7 @@ func detect(head []byte, name string) (Format, error) {
 		return "", errors.New("is a binary file of an unknown format: want CSV, JSON Lines, libsvm, Parquet, xlsx or NPY")
 	case named == JSONL, named == Libsvm:
 		return named, nil
-	case objectStart.Match(first), extension(name) == ".json", named != CSV && len(first) > 0 && first[0] == '[' && json.Valid(text.StrictJSON(first)):
+	case objectStart.Match(first), extension(name) == ".json", named != CSV && len(first) > 0 && first[0] == '[' && json.Valid(text.NullForNaN(first)):
 		return JSONL, nil
 	case named == CSV && labelledLibsvm.Match(head), named != CSV && anyLibsvm.Match(head):
 		return Libsvm, nil

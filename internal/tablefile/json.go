@@ -22,6 +22,8 @@ func CheckJSON(line []byte) error {
 		return nil
 	case (line[0] == '[' || line[0] == '{') && (len(line) < 3 || line[len(line)-1] == ','):
 		return errors.New("is not JSON: want a row a line, not one array or object over several")
+	case bytes.Contains(line, []byte("Infinity")):
+		return errors.New("is not JSON: it has Infinity, so write a number or null instead")
 	}
 	return errors.New("is not JSON")
 }

@@ -59,7 +59,7 @@ func (l *Lines) Read() ([]byte, error) {
 		switch line = bytes.TrimSpace(bytes.TrimRight(line, "\x00\x1a")); {
 		case len(line) == 0:
 		case l.format == JSONL:
-			return text.StrictJSON(line), nil
+			return text.NullForNaN(line), nil
 		case line[0] != '#':
 			return line, nil
 		}

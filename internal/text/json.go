@@ -2,31 +2,23 @@ package text
 
 import "bytes"
 
-// nonFinite are the words that Python's json.dumps writes, and the JSON that stands for each. No float has
-// 1e999, so that it is reported as infinite.
-var nonFinite = [][2]string{{"NaN", "null"}, {"Infinity", "1e999"}}
-
-// StrictJSON returns JSON in which a bare NaN is null and a bare Infinity is a number. It returns the
-// argument itself if that has neither.
-func StrictJSON(loose []byte) []byte {
-	if !bytes.Contains(loose, []byte("NaN")) && !bytes.Contains(loose, []byte("Infinity")) {
-		return loose
+// NullForNaN returns JSON with null in place of each bare NaN, which Python writes for a missing value.
+func NullForNaN(text []byte) []byte {
+	nan := []byte("NaN")
+	if !bytes.Contains(text, nan) {
+		return text
 	}
-	var strict []byte
-	copied, quoted := 0, false
-	for i := 0; i < len(loose); i++ {
-		switch c := loose[i]; {
+	out, from, quoted := make([]byte, 0, len(text)), 0, false
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; {
 		case c == '"':
 			quoted = !quoted
-		case quoted && c == '\\':
+		case c == '\\' && quoted:
 			i++
-		case !quoted && (c == 'N' || c == 'I'):
-			for _, word := range nonFinite {
-				if bytes.HasPrefix(loose[i:], []byte(word[0])) {
-					strict, copied = append(append(strict, loose[copied:i]...), word[1]...), i+len(word[0])
-				}
-			}
+		case c == 'N' && !quoted && bytes.HasPrefix(text[i:], nan):
+			out, from = append(append(out, text[from:i]...), "null"...), i+len(nan)
+			i = from - 1
 		}
 	}
-	return append(strict, loose[copied:]...)
+	return append(out, text[from:]...)
 }

@@ -25,7 +25,7 @@ type trial struct {
 }
 
 func (t *trial) flags(f *pflag.FlagSet) {
-	f.StringVar(&t.test, "test", "", "rows to test with, in `FILE`: .csv, .jsonl, .npy or .parquet")
+	f.StringVar(&t.test, "test", "", "rows to test with, in `FILE`, as gorun predict reads them")
 	f.StringSliceVar(&t.columns, "columns", nil, "`NAMES` of a table's columns that go to the model, in its order")
 	f.StringVar(&t.labels, "labels", "", "the right classes of those rows, a number a row, in `FILE` (default: what the first model answers)")
 	f.StringSliceVar(&t.labelled, "label-column", nil, "`NAME` of the labels' column, if their file has more than one")

@@ -79,7 +79,7 @@ func (c *command) promoteCommand() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.StringVar(&p.set.Test, "test", "", "rows to test with, in `FILE`: .csv, .jsonl, .npy or .parquet")
+	f.StringVar(&p.set.Test, "test", "", "rows to test with, in `FILE`, as gorun predict reads them")
 	f.StringSliceVar(&p.set.Columns, "columns", nil, "`NAMES` of a table's columns that go to the model, in its order")
 	f.StringVar(&p.set.Labels, "labels", "", "the right answers of those rows, in `FILE` (default: a column of --test)")
 	f.StringVar(&p.set.LabelColumn, "label-column", "", "`NAME` of the labels' column (default: the file's only one, or a table's target)")

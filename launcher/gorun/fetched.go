@@ -10,6 +10,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/mirror"
 	"github.com/gorun-ml/gorun/internal/store"
+	"github.com/gorun-ml/gorun/internal/tablefile"
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
 
@@ -53,8 +54,9 @@ func (c *command) fetchFor(ctx context.Context, model, input string) (dir, file 
 	if dir, err = bundle.Fetch(ctx, model); err != nil {
 		return "", "", err
 	}
-	if file, err = mirror.Here().Local(ctx, input); err != nil {
+	address, _ := tablefile.CutSheet(input)
+	if file, err = mirror.Here().Local(ctx, address); err != nil {
 		return "", "", fmt.Errorf("%s: %w", input, err)
 	}
-	return dir, file, nil
+	return dir, file + input[len(address):], nil
 }

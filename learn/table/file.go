@@ -109,6 +109,12 @@ func (f *file) open(o *Options) (*tablefile.Reader, error) {
 	return tablefile.Open(at, tablefile.Options{Encoding: "utf-8", Comma: o.Comma, Names: o.Names, Outer: o.Like != nil})
 }
 
+// workbook reports whether the file is xlsx, whose copy is JSON Lines.
+func (f *file) workbook() bool {
+	r, _ := tablefile.Open(f.listed, tablefile.Options{})
+	return r.Stored == tablefile.XLSX
+}
+
 // describe reads the header, once.
 func (f *file) describe(o *Options) error {
 	f.once.Do(func() { f.err = f.fail(f.readHeader(o)) })

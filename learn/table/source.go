@@ -69,6 +69,9 @@ func (src *source) choose() (sc *schema, notes []string, err error) {
 	if src.skipped != nil {
 		notes = append(notes, tablefile.Skipped(src.skipped))
 	}
+	if len(src.o.Names) > 0 && src.o.Like == nil && first.format != formatCSV && !first.workbook() {
+		notes = append(notes, fmt.Sprintf("--names is not used, because the table is %s", first.format))
+	}
 	for _, key := range first.listed.Partition {
 		if !key.Outer && (first.format == formatLibsvm || first.format == formatNPY) {
 			notes = append(notes, fmt.Sprintf("the partition %q is left out, because %s has no named columns", key.Name, first.format))

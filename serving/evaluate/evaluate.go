@@ -4,12 +4,15 @@ package evaluate
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/gorun-ml/gorun/internal/tablefile"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/engine"
 	"github.com/gorun-ml/gorun/serving/predict"
@@ -74,7 +77,7 @@ func (s *Set) Split(rows int) ([]Group, error) {
 	}
 	for _, by := range s.Groups {
 		path, column, name := s.Test, by, by
-		if isFile(by) {
+		if tablefile.Named(by) {
 			path, column, name = by, "", strings.TrimSuffix(filepath.Base(by), filepath.Ext(by))
 		}
 		cells, err := predict.Column(path, column)
@@ -102,11 +105,6 @@ func (s *Set) Split(rows int) ([]Group, error) {
 	return groups, nil
 }
 
-// isFile tells a file of groups from a column, by its extension.
-func isFile(group string) bool {
-	return slices.Contains([]string{".csv", ".tsv", ".jsonl", ".npy", ".parquet"}, strings.ToLower(filepath.Ext(group)))
-}
-
 // File is a file of a test set.
 type File struct {
 	Role   string `json:"role"` // test, labels or groups
@@ -121,16 +119,39 @@ func (s *Set) Files() ([]File, error) {
 		files = append(files, File{Role: "labels", Name: s.Labels})
 	}
 	for _, by := range s.Groups {
-		if isFile(by) {
+		if tablefile.Named(by) {
 			files = append(files, File{Role: "groups", Name: by})
 		}
 	}
 	for i, f := range files {
-		sum, err := bundle.FileDigest(f.Name)
+		sum, err := digestOf(f.Name)
 		if err != nil {
 			return nil, err
 		}
 		files[i].Name, files[i].Digest = filepath.Base(f.Name), "sha256:"+sum
 	}
 	return files, nil
+}
+
+// digestOf returns the SHA-256 of a file. That of a folder or a pattern covers its files' digests and partitions.
+func digestOf(path string) (string, error) {
+	files, _, err := tablefile.List(path)
+	if err != nil {
+		return "", err
+	}
+	all := sha256.New()
+	for _, f := range files {
+		sum, err := bundle.FileDigest(f.Path)
+		if file, _ := tablefile.CutSheet(path); err != nil || f.Name == file {
+			return sum, err
+		}
+		fmt.Fprintf(all, "%s", sum)
+		for _, key := range f.Partition {
+			if !key.Outer {
+				fmt.Fprintf(all, " %q=%q", key.Name, key.Value)
+			}
+		}
+		fmt.Fprintln(all)
+	}
+	return hex.EncodeToString(all.Sum(nil)), nil
 }

@@ -147,3 +147,25 @@ func TestLogLossAndAUC(t *testing.T) {
 		}
 	}
 }
+
+func TestATestSetMayBeAFolder(t *testing.T) {
+	t.Chdir(t.TempDir())
+	digests := map[string]bool{}
+	for _, town := range []string{"Ulm", "Bonn"} { // the same file in another partition is another set
+		if err := os.MkdirAll(town+"/town="+town, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(town+"/town="+town+"/a.csv", []byte("a\n1\n2\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		s := Set{Test: town, Groups: []string{"town"}}
+		files, err := s.Files()
+		if err != nil || len(files) != 1 || digests[files[0].Digest] {
+			t.Fatalf("the files of %s are %v, %v", town, files, err)
+		}
+		digests[files[0].Digest] = true
+		if groups, err := s.Split(2); err != nil || len(groups) != 2 || groups[1].Name != "town="+town {
+			t.Errorf("the groups of %s are %v, %v", town, groups, err)
+		}
+	}
+}

@@ -27,6 +27,9 @@ func (p *Plan) openFile(f tablefile.File, encoding string) (err error) {
 	if err != nil {
 		return p.fail(err)
 	}
+	if stored := p.file.Stored; len(p.Names) > 0 && stored != tablefile.CSV && stored != tablefile.XLSX {
+		return fmt.Errorf("%s is %s, and --names is for CSV and xlsx without a header: leave it out, or use --columns", p.Input, stored)
+	}
 	p.Table = p.head.Table
 	return nil
 }

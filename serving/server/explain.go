@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/explain"
 	"github.com/gorun-ml/gorun/serving/queue"
@@ -100,7 +101,7 @@ func (s *Server) explain(w http.ResponseWriter, r *http.Request) {
 	if strings.Contains(accepted, inPNG) && !strings.Contains(accepted, inJSON.media) {
 		media = inPNG
 	}
-	out, err := s.inTurn(r.Context(), name, nullForNaN(body), media)
+	out, err := s.inTurn(r.Context(), name, text.NullForNaN(body), media)
 	if err != nil {
 		fail(w, status(err), err)
 		return

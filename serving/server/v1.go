@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/access"
 	"github.com/gorun-ml/gorun/serving/repository"
@@ -92,7 +93,7 @@ func (s *Server) predict(w http.ResponseWriter, r *http.Request, name string) {
 	asked, answered := formats(r.Header)
 	q := about(r.Context())
 	if asked.media == inJSON.media {
-		body = nullForNaN(body)
+		body = text.NullForNaN(body)
 		q.id = cmp.Or(idIn(body), q.id)
 	}
 	id := s.returnID(w, q)

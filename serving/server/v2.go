@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/openai"
+	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/repository"
 	"github.com/gorun-ml/gorun/serving/tabular"
@@ -96,7 +97,7 @@ func (s *Server) infer(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	if header < 0 {
-		body = nullForNaN(body)
+		body = text.NullForNaN(body)
 	}
 	request, err := v2.ParseRequest(body, header)
 	if err != nil {

@@ -81,6 +81,7 @@ type Options struct {
 	Detach         bool         // the job is left to agents of its hosts
 	User           string       // whose job it is, for those who share a cluster
 	Own            bool         // the program is gorun's own: it joins, and what it writes is shown as it is
+	MemoryAdvice   string       `json:",omitempty"` // if set, a rank that runs out of memory ends the job with this advice
 	Learns         bool         // with Own: the job is a run all the same, and its standard output is its result
 	Quiet          bool
 	LogFormat      string // of what gorun and ranks write: text or json; "" for text

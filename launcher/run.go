@@ -453,7 +453,7 @@ func (l *launch) rules() job.Rules {
 	return job.Rules{
 		Stall: l.Stall, HostStall: hostStall,
 		Stacks: stacks, Job: l.job, Host: l.host, NP: l.NP, Spares: l.Spares, Oversubscribe: l.Oversubscribe, Restarts: l.Restarts, GangRestarts: l.RestartsSet,
-		Gang: l.Gang, Source: l.bin.source, StartTimeout: l.StartTimeout, Grace: l.Grace,
+		MemoryAdvice: l.MemoryAdvice, Gang: l.Gang, Source: l.bin.source, StartTimeout: l.StartTimeout, Grace: l.Grace,
 		Checkpoint: l.Checkpoint.Dir != "", MinNP: least, MaxNP: most, ElasticTimeout: l.ElasticTimeout, EvictSlow: l.EvictSlow,
 		Joins: l.host == keepersName || l.Reach.Look != nil,
 		Sites: l.sites.names, Capacity: capacity, Placed: l.sites.placed,

@@ -16,6 +16,7 @@ type candidate struct {
 	host       string
 	pid        int
 	started    time.Time
+	advice     string    // follows the cause if it ran out of memory
 	restarts   int       // that the job had counted when it was started, forgiven ones included
 	since      time.Time // of its last change of state
 	registered bool

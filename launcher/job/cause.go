@@ -87,6 +87,10 @@ func causeOf(c *candidate, steps int) (Cause, int) {
 		return cause, control.StatusTemporary
 	case c.end.lost != "":
 		cause.Kind, cause.Detail = control.KindHost, "was lost with its host: "+c.end.lost
+	case c.advice != "" && c.end.Starved:
+		cause.Kind, cause.Detail = control.KindMemory, fmt.Sprintf("failed: out of memory at its cgroup's limit of %d MiB: %s", c.end.Limit>>20, c.advice)
+	case c.advice != "" && OutOfMemory(c.tail.Panic):
+		cause.Kind, cause.Detail = control.KindMemory, "failed: out of memory: "+c.advice
 	case c.tail.Panic != "" && c.end.Signal == 0:
 		cause.Kind, cause.Detail = control.KindPanic, "panicked: "+c.tail.Panic
 	case c.end.Starved:
@@ -120,6 +124,14 @@ func raised(stderr []string) string {
 		}
 	}
 	return ""
+}
+
+// statusGoFatal is the exit status after a fatal error of Go's runtime.
+const statusGoFatal = 2
+
+// OutOfMemory reports whether a line is the fatal error with which Go's runtime runs out of memory.
+func OutOfMemory(line string) bool {
+	return strings.HasPrefix(line, "fatal error: ") && (strings.Contains(line, "out of memory") || strings.Contains(line, "cannot allocate memory"))
 }
 
 // starved says why a rank was killed for memory.

@@ -28,12 +28,14 @@ type Rules struct {
 	Oversubscribe bool // more ranks than slots are fine
 	Restarts      int  // processes; of a gang: the gang
 	GangRestarts  bool // Restarts applies to gangs
-	Gang          bool // the ranks never join
-	Source        bool // built from Go source: expected to join unless Gang
-	StartTimeout  time.Duration
-	Grace         time.Duration
-	Checkpoint    bool   // there is a folder for checkpoints
-	Stacks        string // ", in" the folder where ranks of the launcher's host write down where they are; "" if unknown
+	// MemoryAdvice, if set, says how to need less memory, and that a restarted rank would need as much again.
+	MemoryAdvice string `json:",omitempty"`
+	Gang         bool   // the ranks never join
+	Source       bool   // built from Go source: expected to join unless Gang
+	StartTimeout time.Duration
+	Grace        time.Duration
+	Checkpoint   bool   // there is a folder for checkpoints
+	Stacks       string // ", in" the folder where ranks of the launcher's host write down where they are; "" if unknown
 	// Stall is the limit from which waits for paused hosts are scaled; 0: they are never given up.
 	// HostStall is how long a host may be paused if others have its state.
 	Stall, HostStall time.Duration

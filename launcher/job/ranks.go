@@ -340,6 +340,9 @@ func (j *Job) exited(c *candidate, end Ending, now time.Time) {
 func (j *Job) replace(c *candidate, now time.Time) {
 	f := c.failure
 	useless := f == nil && c.end.Status == 0 || f != nil && deterministic(*f)
+	if j.MemoryAdvice != "" && f == nil && c.stalled == "" && (c.end.Limit > 0 || c.end.Status == statusGoFatal) {
+		useless, c.advice = true, j.MemoryAdvice
+	}
 	counts := c.end.lost == "" && !j.sameEvent(c) // hostLost counts a lost host
 	usedUp := counts && j.restarts >= j.Restarts
 	switch {

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"strings"
 	"syscall"
 	"testing"
 
@@ -150,5 +151,18 @@ func TestRanksThatHangTogetherFailOnce(t *testing.T) {
 	}
 	if p.job.cause != nil || p.job.gen.ID != 4 {
 		t.Errorf("generation %d, cause %v: want it to go on in generation 4", p.job.gen.ID, p.job.cause)
+	}
+}
+
+// A rank that would need as much memory again is not restarted.
+func TestOutOfMemoryWithAdviceEndsTheJobAtOnce(t *testing.T) {
+	for _, end := range []Ending{{Status: 137, Signal: syscall.SIGKILL, Starved: true, Limit: 200 << 20}, {Status: statusGoFatal}} {
+		p := started(t, func(r *Rules) { r.MemoryAdvice = "use fewer bins" })
+		p.tell(Exited{"1.1", end})
+		p.tell(Drained{"1.1", Tail{Panic: "fatal error: runtime: out of memory"}})
+		p.exit("0.1", killed).exit("2.1", killed)
+		if v := p.verdict(); v.Restarts != 0 || v.Cause == nil || v.Cause.Kind != control.KindMemory || !strings.HasSuffix(v.Cause.Detail, ": use fewer bins") {
+			t.Errorf("after %+v: verdict %+v with the cause %v, want the advice and no restart", end, v, v.Cause)
+		}
 	}
 }

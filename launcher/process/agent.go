@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -114,7 +115,7 @@ func (a *Agent) Start(o Spec) (pid int, err error) {
 	w := &Tailer{}
 	streams := []*Stream{
 		{Label: &p.label, Emit: func(rank int, raw, prefixed []byte) { a.emit(false, rank, raw, prefixed) }},
-		{Label: &p.label, Emit: func(rank int, raw, prefixed []byte) { a.emit(true, rank, raw, prefixed) }, Watch: w},
+		{Label: &p.label, Emit: func(rank int, raw, prefixed []byte) { a.emit(true, rank, raw, prefixed) }, Watch: w, NoDump: slices.Contains(o.Env, "GOTRACEBACK=none")},
 	}
 	var reading sync.WaitGroup
 	for i, s := range streams {

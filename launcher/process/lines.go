@@ -29,6 +29,9 @@ type Stream struct {
 	Label *atomic.Int32 // the rank
 	Emit  func(rank int, raw, prefixed []byte)
 	Watch *Tailer // of standard error; nil for standard output
+	// NoDump hides the stacks that follow when Go's runtime is out of memory. The runtime
+	// prints them even under GOTRACEBACK=none.
+	NoDump bool
 
 	mu      sync.Mutex
 	partial []byte // the beginning of a line whose end has not come yet
@@ -131,6 +134,9 @@ func (s *Stream) endLine() {
 // is ended by it where people read, and left as it was in the rank's file.
 func (s *Stream) line(prefix string, a, b []byte, end byte) {
 	s.move()
+	if s.NoDump && s.Watch.outOfMemory() {
+		return
+	}
 	s.raw = append(append(s.raw, a...), b...)
 	if len(s.sketch.before) > 0 && len(bytes.TrimRight(a, "\r")) == 0 && len(bytes.TrimRight(b, "\r\n")) == 0 {
 		a, b = s.sketch.before, bytes.TrimLeft(b, "\r") // nothing was drawn over it
@@ -185,6 +191,12 @@ func (w *Tailer) line(a, b []byte) {
 		w.last = append(w.last[:0], w.last[1:]...)
 	}
 	w.last = append(w.last, strings.ToValidUTF8(line, "?"))
+}
+
+func (w *Tailer) outOfMemory() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return job.OutOfMemory(w.why)
 }
 
 // Tail is the end of what it has seen.

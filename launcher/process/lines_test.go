@@ -204,3 +204,15 @@ func FuzzLines(f *testing.F) {
 		}
 	})
 }
+
+func TestTheDumpAfterOutOfMemoryCanBeHidden(t *testing.T) {
+	const dump = "\ngoroutine 1 [running]:\nruntime.throw()\n"
+	for fatal, want := range map[string]string{"fatal error: out of memory\n": "", "fatal error: concurrent map writes\n": dump} {
+		var shown bytes.Buffer
+		s := &Stream{Label: new(atomic.Int32), Watch: &Tailer{}, NoDump: true, Emit: func(_ int, raw, _ []byte) { shown.Write(raw) }}
+		s.write([]byte(fatal + dump))
+		if s.Flush(); shown.String() != fatal+want {
+			t.Errorf("shown: %q, want %q", &shown, fatal+want)
+		}
+	}
+}

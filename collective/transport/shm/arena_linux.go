@@ -30,6 +30,11 @@ func newArena(reach uint64) (*arena, error) {
 			return nil, fmt.Errorf("how much memory there is: %w", err)
 		}
 		reach = min(uint64(info.Totalram)*uint64(info.Unit), mostReach)
+		// Under ulimit -v, the largest arena that fits would leave the program little address space.
+		var limit unix.Rlimit
+		if unix.Getrlimit(unix.RLIMIT_AS, &limit) == nil {
+			reach = min(reach, limit.Cur/16)
+		}
 	}
 	page := uint64(os.Getpagesize())
 	for size := min(up(max(reach, minReach), large), maxSize); ; size = max(up(size/2, large), minReach) {

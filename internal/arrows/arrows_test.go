@@ -28,14 +28,14 @@ var layout = rules{
 	"internal/exact":       {"collective", "kernels", "worker"}, // the last for its tests
 	"internal/seat":        {"collective/transport", "internal/control", "internal/rendezvous"},
 	"learn/encode":         {"internal/exact", "internal/forest", "kernels", "learn", "learn/table", "learn/trees", "serving", "serving/bundle", "serving/engine", "serving/onnx", "worker", "serving/explain"},
-	"learn/internal":       {"internal/exact", "kernels", "learn/internal/ranks", "learn/table", "serving/onnx", "worker"},
-	"learn/linear":         {"kernels", "learn", "learn/internal", "learn/table", "serving/onnx", "worker"},
-	"learn/cluster":        {"kernels", "learn", "learn/internal", "learn/internal/ranks", "learn/table", "serving/onnx", "worker"},
-	"learn/factors":        {"kernels", "learn", "learn/internal", "learn/table", "serving/onnx", "worker"},
+	"learn/internal":       {"internal/exact", "internal/metric", "kernels", "learn/internal/ranks", "learn/table", "serving/onnx", "worker"},
+	"learn/linear":         {"learn/internal/memory", "kernels", "learn", "learn/internal", "learn/table", "serving/onnx", "worker"},
+	"learn/cluster":        {"learn/internal/memory", "kernels", "learn", "learn/internal", "learn/internal/ranks", "learn/table", "serving/onnx", "worker"},
+	"learn/factors":        {"learn/internal/memory", "kernels", "learn", "learn/internal", "learn/table", "serving/onnx", "worker"},
 	"learn/learntest":      {"internal/control", "internal/seat", "worker"},
-	"learn/neighbours":     {"internal/hnsw", "internal/nearest", "kernels", "learn", "learn/table", "serving/baseline", "serving/loader", "serving/onnx", "serving/server", "worker"}, // loader and server: its tests,
-	"learn/table":          {"internal/tablefile", "internal/text/near", "internal/disk", "internal/text", "kernels", "learn/internal/ranks", "worker", "worker/data", "worker/data/parquet"},
-	"learn/trees":          {"internal/exact", "internal/forest", "kernels", "learn", "learn/internal/ranks", "learn/learntest", "learn/table", "serving", "serving/engine", "serving/onnx", "worker"}, // the engine for its tests
+	"learn/neighbours":     {"learn/internal/memory", "internal/hnsw", "internal/nearest", "kernels", "learn", "learn/table", "serving/baseline", "serving/loader", "serving/onnx", "serving/server", "worker"}, // loader and server: its tests,
+	"learn/table":          {"learn/internal/memory", "internal/tablefile", "internal/text/near", "internal/disk", "internal/text", "kernels", "learn/internal/ranks", "worker", "worker/data", "worker/data/parquet"},
+	"learn/trees":          {"learn/internal", "learn/internal/memory", "internal/exact", "internal/forest", "kernels", "learn", "learn/internal/ranks", "learn/learntest", "learn/table", "serving", "serving/engine", "serving/onnx", "worker"}, // the engine for its tests
 	"internal/logs":        {},
 	"internal/awake":       {},
 	"internal/location":    {},
@@ -164,6 +164,7 @@ var layout = rules{
 	"launcher/view/otel":        {"internal/control", "launcher/job", "launcher/journal", "launcher/view", "launcher/view/scalars"},
 	// What linear models, k-means and PCA are tested with.
 	"learn/internal/ranks":      {"kernels", "worker"},
+	"learn/internal/memory":     {"internal/ram", "kernels", "learn/internal/ranks", "worker"},
 	"learn/internal/drifttest":  {"kernels", "learn", "learn/learntest", "learn/neighbours", "learn/table", "learn/trees", "serving", "serving/drift", "serving/engine", "serving/loader", "serving/repository", "worker"},
 	"learn/internal/matrixtest": {"internal/approx", "kernels", "learn", "learn/learntest", "learn/table", "serving", "serving/engine", "worker"},
 	// What all transports are tested with.

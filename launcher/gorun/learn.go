@@ -71,6 +71,7 @@ func (c *command) kindCommand(k kind, ofJobs *pflag.FlagSet) *cobra.Command {
 			return c.learn(cmd, l)
 		},
 	}
+	cmd.SetFlagErrorFunc(refusedLearnFlag)
 	f := cmd.Flags()
 	f.SortFlags = false
 	f.AddFlagSet(l.flags)
@@ -121,6 +122,8 @@ func (c *command) learn(cmd *cobra.Command, l *lesson) error {
 		return err
 	}
 	o.Program, o.Own, o.Learns = self, true, true
+	o.MemoryAdvice = "raise the limit, or " + l.smaller
+	o.Forward = append([]string{"GOTRACEBACK=none"}, o.Forward...) // no dump if memory runs out; ranks turn other tracebacks on again
 	o.Args = slices.Concat([]string{learnName, l.name}, l.arguments(), told, []string{"--"}, l.files)
 	o.RestartsSet, o.StallSet = cmd.Flags().Changed("restarts"), cmd.Flags().Changed("stall")
 	o.Command = os.Args[1:]

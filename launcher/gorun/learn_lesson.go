@@ -27,6 +27,8 @@ type lesson struct {
 	table       table.Options
 	task, comma string
 	validate    string // a file or a fraction
+	folds       int
+	classes     []string // --class-weights
 	seed        uint64
 	json        bool
 	preparing   preparing
@@ -46,6 +48,8 @@ func newLesson(k kind) *lesson {
 		f.StringVar(&l.task, "task", "", "the target is `WHAT`: classes or numbers")
 		f.BoolVar(&l.table.SkipMissingTarget, "skip-missing-target", false, "leave out and count rows without one")
 		f.StringVar(&l.validate, "validate", "", "measure on `FILE`, or on a fraction such as 0.2")
+		f.IntVar(&l.folds, "cross-validate", 0, "also measure by `K`-fold cross-validation")
+		f.StringSliceVar(&l.classes, "class-weights", nil, "balanced, or a `LIST` such as fraud=20,ok=1")
 	}
 	l.learner.flags(f, &l.table)
 	if k.prepares != nil {
@@ -106,6 +110,13 @@ func (l *lesson) check() error {
 		return fmt.Errorf("--separator %s: want one letter, or tab", l.comma)
 	case l.validate != file && !(fraction > 0 && fraction < 1):
 		return fmt.Errorf("--validate %s: want a file, or a fraction between 0 and 1 such as 0.2", l.validate)
+	case l.flags.Changed("cross-validate") && (l.folds < 2 || l.folds > 256):
+		return fmt.Errorf("--cross-validate %d: want 2 to 256 folds", l.folds)
+	case l.folds > 0 && l.flags.Changed("patience"):
+		return errors.New("--patience would choose the rounds by the folds that --cross-validate measures: leave out one of them")
+	}
+	if _, _, err := classWeights(l.classes).byName(); err != nil {
+		return err
 	}
 	if comma != "" {
 		l.table.Comma, _ = utf8.DecodeRuneInString(comma)

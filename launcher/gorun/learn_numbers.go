@@ -4,6 +4,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/spf13/pflag"
@@ -16,9 +17,13 @@ import (
 )
 
 // linearLearner is the flags of gorun learn linear.
-type linearLearner struct{ linear.Options }
+type linearLearner struct {
+	linear.Options
+	flagged *pflag.FlagSet
+}
 
 func (o *linearLearner) flags(f *pflag.FlagSet, _ *table.Options) {
+	o.flagged = f
 	f.StringVar((*string)(&o.Loss), "objective", "", "`LOSS`: squared, huber, poisson, logistic or\nsoftmax (default: by the target)")
 	f.Float64Var(&o.L1, "l1", 0, "`PENALTY` on the sizes of coefficients")
 	f.Float64Var(&o.L2, "l2", 0, "`PENALTY` on half their squares")
@@ -29,9 +34,26 @@ func (o *linearLearner) flags(f *pflag.FlagSet, _ *table.Options) {
 
 func (o *linearLearner) check(bool) (table.Task, error) { return taskOf(string(o.Loss)), o.Check() }
 
+// model fits the model. Without a penalty, classes that can be separated have no best coefficients:
+// these grow for as long as the search runs, and new rows get absurd probabilities. Unless flags
+// say otherwise, such a classifier is fitted again with scikit-learn's default penalty.
+func (o *linearLearner) model(s *worker.Session, in *study) (*linear.Model, error) {
+	options := o.Options
+	options.Validation = in.held
+	m, err := linear.Fit(s, in.train, options)
+	if err != nil || !m.Loss.Classifies() || slices.ContainsFunc([]string{"l1", "l2", "iterations", "tolerance"}, o.flagged.Changed) {
+		return m, err
+	}
+	if m.Converged && m.Metrics()["accuracy"] < 1 {
+		return m, nil
+	}
+	options.L2 = 1 / float64(in.train.Rows())
+	s.Log("without a penalty the coefficients keep growing, so the model is fitted again with --l2 %.3g (1/rows): --l2 0 prevents this", options.L2)
+	return linear.Fit(s, in.train, options)
+}
+
 func (o *linearLearner) fit(s *worker.Session, in *study) error {
-	o.Validation = in.held
-	m, err := linear.Fit(s, in.train, o.Options)
+	m, err := o.model(s, in)
 	if err != nil {
 		return err
 	}

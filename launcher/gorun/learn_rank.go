@@ -6,11 +6,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
+	"runtime/debug"
 	"slices"
 
 	"github.com/spf13/cobra"
 
+	"github.com/gorun-ml/gorun/internal/ram"
 	"github.com/gorun-ml/gorun/learn/table"
 	"github.com/gorun-ml/gorun/serving/export"
 	"github.com/gorun-ml/gorun/worker"
@@ -24,6 +27,7 @@ func learnRankCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: learnName, Hidden: true, DisableFlagParsing: true, Args: cobra.MinimumNArgs(1),
 		Run: func(_ *cobra.Command, args []string) {
+			debug.SetTraceback("single")
 			worker.Main(func(ctx context.Context) error { return learnAsRank(ctx, args[0], args[1:]) })
 		},
 	}
@@ -44,10 +48,19 @@ func learnAsRank(ctx context.Context, name string, args []string) error {
 		return worker.BadInput(err)
 	}
 	var result report
+	limited := debug.SetMemoryLimit(-1) < math.MaxInt64 // by GOMEMLIMIT
 	first := false
 	state := &worker.State{CheckOutput: export.Check(l.output, export.Trained{})} // the launcher may not see that folder
 	err := worker.Run(ctx, state, func(_ context.Context, s *worker.Session) (err error) {
 		first = s.Rank() == 0
+		if !limited { // garbage is collected before it exhausts the memory
+			sharing := s.Size()
+			if *elsewhere {
+				sharing = 1
+			}
+			budget, _ := ram.Budget(sharing)
+			debug.SetMemoryLimit(budget / 4 * 3)
+		}
 		result, err = l.learn(s)
 		return err
 	})
@@ -106,8 +119,22 @@ func (l *lesson) learn(s *worker.Session) (r report, err error) {
 	if file, _ := l.validation(); file != "" {
 		_, in.result.Read.SkippedHeld = held.Omitted()
 	}
-	if err = l.preparing.apply(s, in); err == nil {
-		err = l.learner.fit(s, in)
+	if l.folds > 0 {
+		if in.result.CrossValidation, err = l.crossValidate(s, train); err != nil {
+			return r, err
+		}
 	}
+	err = l.fit(s, in)
 	return in.result, err
+}
+
+// fit prepares a study's tables, and learns from them.
+func (l *lesson) fit(s *worker.Session, in *study) error {
+	if err := l.preparing.apply(s, in); err != nil {
+		return err
+	}
+	if err := classWeights(l.classes).apply(s, in); err != nil {
+		return err
+	}
+	return l.learner.fit(s, in)
 }

@@ -27,6 +27,9 @@ type report struct {
 	Scaled  bool               `json:"scaled"` // columns were, before the learner saw them
 	Metrics map[string]float64 `json:"metrics"`
 	Read    *reading           `json:"read,omitempty"`
+	// With some flags only:
+	CrossValidation *crossValidation `json:"cross_validation,omitempty"`
+	ClassWeights    []named          `json:"class_weights,omitempty"`
 	// Of some kinds only:
 	Importance   []named `json:"importance,omitempty"`
 	Coefficients []named `json:"coefficients,omitempty"`
@@ -78,6 +81,8 @@ func (r report) writeText(out io.Writer) error {
 	for _, name := range names {
 		fmt.Fprintf(&text, "  %-*s  %.6g\n", width, name, r.Metrics[name])
 	}
+	r.CrossValidation.writeText(&text)
+	writeBars(&text, "class weights, which training metrics include and validation metrics don't", r.ClassWeights, plot.Number)
 	writeBars(&text, "importance", r.Importance, plot.Percent)
 	coefficients := "coefficients"
 	if r.Scaled {

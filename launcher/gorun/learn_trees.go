@@ -13,21 +13,26 @@ import (
 )
 
 // treesLearner is the flags of gorun learn trees.
-type treesLearner struct{ trees.Options }
+type treesLearner struct {
+	trees.Options
+	flagged *pflag.FlagSet
+}
 
 func (o *treesLearner) flags(f *pflag.FlagSet, t *table.Options) {
+	o.flagged = f
 	f.IntVar(&o.Trees, "trees", 100, "`N` rounds")
 	f.IntVar(&o.Depth, "depth", 0, "`N` splits from root to leaf (default 6)")
 	f.IntVar(&o.Leaves, "leaves", 0, "`N` leaves a tree; the best is split first")
 	f.Float64Var(&o.Rate, "rate", 0.1, "the `FACTOR` of each tree")
 	f.IntVar(&o.Bins, "bins", 256, "`N` bins a column")
 	f.IntVar(&o.Patience, "patience", 0, "stop after `N` rounds that validate no better")
-	f.StringVar(&o.Objective, "objective", "", "`LOSS`: squared, huber, poisson, logistic, softmax\nor rank (default: by the target)")
+	f.StringVar(&o.Objective, "objective", "", "`LOSS`: squared, huber, quantile, poisson,\nlogistic, softmax or rank (default: by target)")
 	f.Float64Var(&o.Delta, "delta", 0, "the `ERROR` from which Huber's loss is linear")
+	f.Float64Var(&o.Quantile, "quantile", 0, "the `LEVEL` of --objective quantile (default 0.5)")
 	f.StringVar(&t.Group, "group", "", "rank rows that have one value in `COLUMN`")
 	f.Float64Var(&o.L1, "l1", 0, "`PENALTY` on the sizes of leaves")
 	f.Float64Var(&o.L2, "l2", 0, "`PENALTY` on their squares")
-	f.Float64Var(&o.LeastWeight, "least-weight", 1, "the least `SUM` of hessians in a leaf")
+	f.Float64Var(&o.LeastWeight, "least-weight", 1, "the least `SUM` of hessians in a leaf; unless\ngiven, times a typical row's weight")
 	f.IntVar(&o.LeastRows, "least-rows", 0, "a leaf has `N` rows at least")
 	f.Float64Var(&o.LeastGain, "least-gain", 0, "the least `GAIN` of a split")
 	f.Float64Var(&o.SampleRows, "sample-rows", 1, "the `PART` of the rows for a round")
@@ -55,10 +60,17 @@ func (o *treesLearner) check(validated bool) (table.Task, error) {
 }
 
 func (o *treesLearner) fit(s *worker.Session, in *study) error {
-	o.Validation, o.Seed = in.held, in.seed
-	m, err := trees.Fit(s, in.train, o.Options)
+	options := o.Options
+	options.Validation, options.Seed = in.held, in.seed
+	if !o.flagged.Changed("least-weight") {
+		options.LeastWeight = 0 // which follows the scale of the weights
+	}
+	m, err := trees.Fit(s, in.train, options)
 	if err != nil {
 		return err
+	}
+	if target, _ := in.train.Target(); len(target.Categories) == 2 && len(o.Increasing)+len(o.Decreasing) > 0 && !in.trial {
+		s.Log("--increasing and --decreasing apply to the probability of %q: swap them if you mean that of %q", target.Categories[1], target.Categories[0])
 	}
 	all, gain := m.Importance(), 0.0
 	for _, i := range all {

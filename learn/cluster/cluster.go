@@ -8,9 +8,11 @@ package cluster
 
 import (
 	"cmp"
+	"fmt"
 	"math"
 
 	"github.com/gorun-ml/gorun/learn/internal/matrix"
+	"github.com/gorun-ml/gorun/learn/internal/memory"
 	"github.com/gorun-ml/gorun/learn/table"
 	"github.com/gorun-ml/gorun/worker"
 )
@@ -85,6 +87,14 @@ func search(s *worker.Session, t *table.Table, o Options) (*Model, error) {
 	k, d := min(o.K, t.Rows()), len(t.Columns())
 	if k*d > mostNumbers {
 		return nil, matrix.Refuse("%d centres of %d columns have %d numbers, and the limit is %d: ask for fewer clusters, or reduce the columns by PCA", k, d, k*d, mostNumbers)
+	}
+	_, err := memory.Check(s, memory.Need{
+		What:  fmt.Sprintf("k-means with %d centres of %d columns", k, d),
+		Bytes: 16*int64(t.Rows()/s.Size()) + 32*int64(k*d), Later: 118 * int64((k+15)*d),
+		Advice: "use a lower --k, fewer columns (--columns, --ignore, --encode-width), or more hosts (-H)",
+	})
+	if err != nil {
+		return nil, err
 	}
 	state := matrix.Resume(s, "kmeans", t, o.K, o.Tolerance, o.Seed)
 	at := &matrix.Array[position](state, "position", 1)[0]

@@ -7,11 +7,13 @@ package factors
 
 import (
 	"cmp"
+	"fmt"
 	"math"
 
 	"gonum.org/v1/gonum/floats"
 
 	"github.com/gorun-ml/gorun/learn/internal/matrix"
+	"github.com/gorun-ml/gorun/learn/internal/memory"
 	"github.com/gorun-ml/gorun/learn/table"
 	"github.com/gorun-ml/gorun/worker"
 )
@@ -91,6 +93,18 @@ func (o Options) complete(t *table.Table) (Options, error) {
 	return o, nil
 }
 
+// need returns the memory for a table of so many columns.
+func (o Options) need(columns int64) memory.Need {
+	elements, advice := columns*columns, "use --method randomised"
+	if o.Method == Randomised {
+		elements, advice = columns*int64(o.Components+17), "use fewer --components"
+	}
+	return memory.Need{
+		What: fmt.Sprintf("PCA of %d columns", columns), Bytes: 20 * elements, Later: 10 * elements,
+		Advice: advice + ", or fewer columns (--columns, --ignore, --encode-width)",
+	}
+}
+
 // position is the part of the state that has a fixed size.
 type position struct {
 	Passes              int64
@@ -119,6 +133,9 @@ type problem struct {
 func Fit(s *worker.Session, t *table.Table, o Options) (*Model, error) {
 	o, err := o.complete(t)
 	if err != nil {
+		return nil, err
+	}
+	if _, err := memory.Check(s, o.need(int64(len(t.Columns())))); err != nil {
 		return nil, err
 	}
 	state := matrix.Resume(s, "pca", t, o.Components, o.Uncentred, o.Method, o.Iterations, o.Tolerance, o.Seed)

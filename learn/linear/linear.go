@@ -102,7 +102,7 @@ func Fit(s *worker.Session, t *table.Table, o Options) (*Model, error) {
 	search := &search{
 		position: &matrix.Array[position](state, "position", 1)[0], f: p.evaluate, l1: p.l1(), tolerance: o.Tolerance,
 		x: matrix.Array[float64](state, "point", n), gradient: matrix.Array[float64](state, "gradient", n),
-		history: matrix.Array[float32](state, "history", 2*memory*n),
+		history: matrix.Array[float32](state, "history", 2*pairsKept*n),
 	}
 	if err := state.Err(); err != nil {
 		return nil, err
@@ -143,7 +143,11 @@ func Fit(s *worker.Session, t *table.Table, o Options) (*Model, error) {
 			return nil, err
 		}
 	}
-	return p.model(search, out), nil
+	m := p.model(search, out)
+	if err := p.classify(m); err != nil {
+		return nil, err
+	}
+	return m, nil
 }
 
 func warn(s *worker.Session, search *search, o Options) {

@@ -84,6 +84,6 @@ func (m *Model) Link() learn.Link {
 	return learn.None
 }
 
-// Metrics returns objective, iterations, converged (1 or 0), nonzero (coefficients), loss, and accuracy or rmse.
-// The last two also come for the validation table, with the prefix val_.
+// Metrics returns objective, iterations, converged (1 or 0), nonzero (coefficients), loss, and rmse or else accuracy,
+// auc and log_loss. From loss on, they also come for the validation table, with the prefix val_.
 func (m *Model) Metrics() map[string]float64 { return maps.Clone(m.metrics) }

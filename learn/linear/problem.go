@@ -1,9 +1,11 @@
 package linear
 
 import (
+	"fmt"
 	"math"
 
 	"github.com/gorun-ml/gorun/learn/internal/matrix"
+	"github.com/gorun-ml/gorun/learn/internal/memory"
 	"github.com/gorun-ml/gorun/learn/table"
 	"github.com/gorun-ml/gorun/worker"
 )
@@ -40,6 +42,18 @@ func newProblem(s *worker.Session, t *table.Table, o Options, state *matrix.Stat
 	if size := p.k * len(t.Columns()); size > mostCoefficients {
 		return nil, matrix.Refuse("%d columns and %d classes make %d coefficients, and the limit is %d: select or hash the columns", len(t.Columns()), p.k, size, mostCoefficients)
 	}
+	size := int64(p.k * len(t.Columns()))
+	need := coefficientBytes * size
+	if target.Curvature != 0 { // a resumed search has its points and its history already
+		need -= (16 + 8*pairsKept) * size
+	}
+	_, err = memory.Check(s, memory.Need{
+		What: fmt.Sprintf("a linear model of %d coefficients", size), Bytes: need,
+		Advice: "use fewer columns (--columns, --ignore, --encode-width, --select with --best)",
+	})
+	if err != nil {
+		return nil, err
+	}
 	if p.rows, err = matrix.Share(s, t); err != nil {
 		return nil, err
 	}
@@ -73,6 +87,9 @@ func newProblem(s *worker.Session, t *table.Table, o Options, state *matrix.Stat
 	p.coefficients, p.intercept = make([]float32, p.rows.Columns*p.k), make([]float64, p.k)
 	return p, nil
 }
+
+// coefficientBytes is what the search needs for each coefficient.
+const coefficientBytes = 170
 
 // mostCoefficients keeps a mistake, such as an identifier for a target, from taking all memory.
 const mostCoefficients = 1 << 27

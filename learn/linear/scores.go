@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/gorun-ml/gorun/learn/internal/classify"
 	"github.com/gorun-ml/gorun/learn/internal/matrix"
 	"github.com/gorun-ml/gorun/learn/table"
 )
@@ -56,6 +57,21 @@ func (p *problem) measure(rows *matrix.Rows) (scores, error) {
 		return scores{}, err
 	}
 	return scores{Loss: totals[1] / totals[0], Error: totals[2] / totals[0]}, nil
+}
+
+// classify adds the AUC and the log loss to a classifier's metrics. It is collective.
+func (p *problem) classify(m *Model) error {
+	if !p.Loss.Classifies() {
+		return nil
+	}
+	measure := func(rows *matrix.Rows, prefix string) error {
+		score := func(block int, scores []float32) { m.Predict(rows.Blocks[block], scores) }
+		return classify.Measure(rows.Session, rows.Table, rows.Blocks, p.k, score, prefix, m.metrics)
+	}
+	if err := measure(p.rows, ""); err != nil || p.valid == nil {
+		return err
+	}
+	return measure(p.valid, "val_")
 }
 
 // miss is the error of a row with these scores, which lack the intercept.

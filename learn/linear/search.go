@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	memory = 10 // pairs of a step and the gradient's change that L-BFGS remembers
-	trials = 30 // points that a line search tries
+	pairsKept = 10 // pairs of a step and the gradient's change that L-BFGS remembers
+	trials    = 30 // points that a line search tries
 
 	sufficient = 1e-4 // share of the promised decrease that a step must reach (Armijo)
 	steep      = 0.9  // share of the first slope at which a step is too short (Wolfe)
@@ -26,11 +26,11 @@ const (
 // position is the part of a search's state that has a fixed size.
 type position struct {
 	Status, Iterations int64
-	Pairs              int64   // since the history was last forgotten; pair i lies in slot i % memory
+	Pairs              int64   // since the history was last forgotten; pair i lies in slot i % pairsKept
 	First, Value       float64 // of the objective
 	Steepest           float64 // is what the tolerance bounds
 	Scale              float64 // the inverse curvature along the last step
-	Curvature          [memory]float64
+	Curvature          [pairsKept]float64
 }
 
 // search minimises f(x) + Σ l1·|x| for a smooth convex f whose gradients and curvatures are of the order of 1.
@@ -96,7 +96,7 @@ func (s *search) judge() {
 }
 
 func (s *search) pair(number int64) (step, change []float32, slot int) {
-	n, slot := len(s.x), int(number%memory)
+	n, slot := len(s.x), int(number%pairsKept)
 	return s.history[2*slot*n:][:n], s.history[(2*slot+1)*n:][:n], slot
 }
 
@@ -109,7 +109,7 @@ func (s *search) aim(pairs int64) {
 	if pairs == 0 {
 		return
 	}
-	var shares [memory]float64
+	var shares [pairsKept]float64
 	for p := s.Pairs - 1; p >= s.Pairs-pairs; p-- {
 		step, change, slot := s.pair(p)
 		shares[slot] = float64(vec.Dot(step, d)) / s.Curvature[slot]
@@ -127,7 +127,7 @@ func (s *search) propose() (err error) {
 	if n := len(s.x); s.next == nil {
 		s.next, s.nextGradient, s.direction, s.change = make([]float64, n), make([]float64, n), make([]float32, n), make([]float32, n)
 	}
-	s.aim(min(s.Pairs, memory))
+	s.aim(min(s.Pairs, pairsKept))
 	s.found, err = s.line()
 	if s.forget = !s.found && err == nil && s.Pairs > 0; s.forget {
 		s.aim(0)

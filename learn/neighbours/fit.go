@@ -13,6 +13,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/hnsw"
 	"github.com/gorun-ml/gorun/internal/nearest"
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/learn/internal/memory"
 	"github.com/gorun-ml/gorun/learn/table"
 	"github.com/gorun-ml/gorun/worker"
 )
@@ -29,6 +30,14 @@ func Fit(s *worker.Session, t *table.Table, o Options) (*Model, error) {
 	}
 	name := fmt.Sprintf("neighbours-%s-%d-%d-%d-%d-%s", o.Metric, o.Links, o.BuildEffort, o.Seed, l.idAt, t.ID())
 	kept, err := s.Kept(name)
+	if err != nil {
+		return nil, err
+	}
+	index := int64(t.Rows()) * int64(4*len(l.columns)+8*o.Links+50)
+	_, err = memory.Check(s, memory.Need{
+		What: fmt.Sprintf("an index of %d rows", t.Rows()), Bytes: index, Later: 2 * index, // saving copies it
+		Advice: "use fewer --links, fewer columns, or fewer ranks per host (-np)",
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -40,14 +40,19 @@ func (t *Table) Map(s *worker.Session, name string, columns []Column, sparse boo
 // number and seed chooses them. Each of the two tables numbers its rows anew, and may have none.
 // Their columns are described as those of t are.
 func (t *Table) Split(fraction float64, seed uint64) (train, held *Table) {
-	return t.side(fraction, seed, false), t.side(fraction, seed, true)
+	seed = mix(seed)
+	side := func(held bool) *Table {
+		return t.subset(digest(t.id, "split", fraction, seed, held), func(first int) bool {
+			return float64(mix(seed+uint64(first))>>11) < fraction*(1<<53) == held
+		})
+	}
+	return side(false), side(true)
 }
 
-func (t *Table) side(fraction float64, seed uint64, held bool) *Table {
-	seed = mix(seed)
-	chosen := func(first int) bool { return float64(mix(seed+uint64(first))>>11) < fraction*(1<<53) == held }
+// subset returns a table of the chosen rows. A group is chosen by its first row.
+func (t *Table) subset(id string, chosen func(first int) bool) *Table {
 	m := *t
-	m.id, m.groups, m.firsts = digest(t.id, "split", fraction, seed, held), nil, make([]int, len(t.firsts))
+	m.id, m.groups, m.firsts = id, nil, make([]int, len(t.firsts))
 	t.eachGroup(func(k, first, rows int) {
 		if chosen(first) {
 			if m.firsts[k+1] += rows; t.groups != nil {

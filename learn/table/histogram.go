@@ -1,10 +1,13 @@
 package table
 
 import (
+	"fmt"
 	"math"
+	"slices"
 	"sync"
 
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/learn/internal/memory"
 	"github.com/gorun-ml/gorun/worker"
 )
 
@@ -82,10 +85,37 @@ func (t *Table) histogram(s *worker.Session, bins int) (*histogram, error) {
 		if err := h.total(s); err != nil {
 			return nil, err
 		}
-		if pass == mostPasses || !h.refine(t.columns, bins) {
+		if pass == mostPasses {
 			return h, nil
 		}
+		divisions, fresh := h.refine(t.columns, bins)
+		if len(divisions) == 0 {
+			return h, nil
+		}
+		if _, err := memory.Check(s, h.need(t, bins, len(divisions), fresh)); err != nil {
+			return nil, err
+		}
+		h.nodes, h.cells, h.below = slices.Grow(h.nodes, len(divisions)), slices.Grow(h.cells, fresh), slices.Grow(h.below, fresh)
+		for _, d := range divisions {
+			h.below[d.at] = int32(len(h.nodes))
+			h.divide(h.cells[d.at], d.shift)
+		}
 	}
+}
+
+// need returns the memory for a pass that adds so many nodes and cells. The slices are copied to grow.
+func (h *histogram) need(t *Table, bins, nodes, cells int) memory.Need {
+	const nodeBytes, cellBytes, sumBytes = 24, 20, 16
+	const perBin = 120 // bytes that all passes together take at most, by measurement
+	need := memory.Need{
+		What:   fmt.Sprintf("binning %d columns", len(t.columns)),
+		Bytes:  int64(len(h.nodes)+nodes)*nodeBytes + int64(len(h.cells)+cells)*cellBytes + int64(cells)*sumBytes,
+		Advice: fmt.Sprintf("use fewer --bins than %d, or fewer columns (--columns, --ignore)", bins+1),
+	}
+	if !t.sparse {
+		need.Later = max(0, perBin*int64(len(t.columns))*int64(min(bins, t.Rows()))-need.Bytes-int64(len(h.cells))*cellBytes)
+	}
+	return need
 }
 
 // divide adds a node for the keys of a cell.
@@ -208,11 +238,15 @@ func (h *histogram) under(at int32, cells []cell, places []int32) ([]cell, []int
 	return cells, places
 }
 
-// refine divides cells with several values: those with more than a quarter of a bin's rows, and all
-// where each value may get a bin. It says whether there was any.
-func (h *histogram) refine(columns []Column, bins int) bool {
-	type division struct{ at, ways int32 }
-	var divisions []division
+// division says how a cell is to be divided.
+type division struct {
+	at, ways int32
+	shift    uint8
+}
+
+// refine plans to divide cells with several values: those with more than a quarter of a bin's rows, and all
+// where each value may get a bin. It also returns the number of new cells.
+func (h *histogram) refine(columns []Column, bins int) (divisions []division, fresh int) {
 	var cells []cell
 	var places []int32
 	total := 0
@@ -230,18 +264,18 @@ func (h *histogram) refine(columns []Column, bins int) bool {
 				if len(cells) <= 3 { // nothing is known yet of how the values lie
 					ways = int32(min(4*c.n, 1024))
 				}
-				divisions, total = append(divisions, division{places[i], ways}), total+int(ways)
+				divisions, total = append(divisions, division{at: places[i], ways: ways}), total+int(ways)
 				h.open[column] = true
 			}
 		}
 	}
-	for _, d := range divisions {
+	for i, d := range divisions {
 		c, ways, shift := h.cells[d.at], max(2, d.ways/int32(1+total/mostFresh)), uint8(0)
 		for c.greatest>>shift-c.least>>shift >= ways {
 			shift++
 		}
-		h.below[d.at] = int32(len(h.nodes))
-		h.divide(c, shift)
+		divisions[i].shift = shift
+		fresh += int(c.greatest>>shift-c.least>>shift) + 1
 	}
-	return len(divisions) > 0
+	return divisions, fresh
 }

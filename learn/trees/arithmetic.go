@@ -61,6 +61,7 @@ const (
 	forRounding = iota
 	forRows
 	forColumns
+	forFolds
 )
 
 // key returns the key for one purpose in a round or a tree.

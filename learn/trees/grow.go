@@ -16,9 +16,9 @@ type grower struct {
 	rows     *rows
 	exchange *exchange
 	planes   int
-	step     float64    // the most that a leaf adds to a score
 	tasks    []int      // from ownTasks
 	counters []*counter // by thread
+	unused   []int      // if not nil, the columns that no tree splits by
 
 	// Of the tree that is growing.
 	output  int
@@ -40,8 +40,8 @@ type leaf struct {
 
 // newGrower returns a grower, whose exchange the caller closes. Where each row's hessian is 1,
 // hessians count the rows.
-func newGrower(t team, o Options, r *rows, step float64, unitHessians bool, b budget) *grower {
-	g := &grower{team: t, o: o, grid: r.grid, rows: r, planes: 1, step: step, counters: make([]*counter, t.threads)}
+func newGrower(t team, o Options, r *rows, unitHessians bool, b budget) *grower {
+	g := &grower{team: t, o: o, grid: r.grid, rows: r, planes: 1, counters: make([]*counter, t.threads)}
 	if unitHessians {
 		g.o.LeastWeight = max(o.LeastWeight, float64(o.LeastRows))
 	} else if o.LeastRows > 1 {
@@ -53,8 +53,8 @@ func newGrower(t team, o Options, r *rows, step float64, unitHessians bool, b bu
 }
 
 // grow grows the tree of one output from the rows' pairs, and adds it to their scores. It is collective.
-func (g *grower) grow(round, output, outputs int, s scale) (tree, error) {
-	number := round*outputs + output
+func (g *grower) grow(o *objective, round, output int, s scale) (tree, error) {
+	number := round*len(o.base) + output
 	g.output, g.scale, g.tree = output, s, tree{{}}
 	// With 16 bits after the point, L2 adds to a sum of hessians without rounding, as promising needs.
 	g.rules = rules{
@@ -62,12 +62,18 @@ func (g *grower) grow(round, output, outputs int, s scale) (tree, error) {
 		leastGain: g.o.LeastGain * s.g / s.h * s.g, leastRows: int64(g.o.LeastRows),
 	}
 	g.leftOut = leaveOut(len(g.grid.columns), g.o.SampleColumns, key(g.o.Seed, forColumns, number))
+	if g.unused != nil {
+		g.leftOut = make([]bool, len(g.grid.columns))
+		for _, column := range g.unused {
+			g.leftOut[column] = true
+		}
+	}
 	sample, total, err := g.rows.quantise(g.team, draw{s, output, key(g.o.Seed, forRounding, number), key(g.o.Seed, forRows, round), g.o.SampleRows})
 	if err != nil {
 		return nil, err
 	}
 	g.rules.treeRows = total.rows
-	most := g.step / g.o.Rate * s.g / s.h
+	most := o.largestStep() / g.o.Rate * s.g / s.h
 	leaves, err := g.branch(&leaf{sum: total, bounds: bounds{-most, most}, spans: slices.Clone(sample)})
 	if err != nil {
 		return nil, err
@@ -76,6 +82,11 @@ func (g *grower) grow(round, output, outputs int, s scale) (tree, error) {
 		g.exchange.release(l)
 		value, _ := g.rules.value(l.cell, l.bounds)
 		g.tree[l.at] = node{column: -1, value: float32(value * s.h / s.g * g.o.Rate), cover: g.cover(l)}
+	}
+	if o.name == Quantile {
+		if err := g.refit(leaves, o); err != nil {
+			return nil, err
+		}
 	}
 	return g.tree, g.each(len(sample), func(i, _ int) {
 		s := &g.rows.stretches[i]

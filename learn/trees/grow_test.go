@@ -163,7 +163,7 @@ func TestEachSplitIsTheBestThatADumbGrowerFinds(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			o := c.Options
-			o.Trees, o.Depth, o.Rate, o.Bins = 2, 3, 0.3, 12
+			o.Trees, o.Depth, o.Rate, o.Bins, o.LeastWeight = 2, 3, 0.3, 12, max(o.LeastWeight, 1)
 			d := dumb{Memory: shape{o.Objective, 600, 5, c.weighted}.make(1), o: o.filled()}
 			learntest.Run(t, 1, func(s *worker.Session) error {
 				bins, err := tableOf(t, d.Memory).Bins(s, o.Bins)

@@ -74,7 +74,7 @@ func (h *history) over(o Options) bool {
 
 // readHistory reads the rounds of kept that the options want. It never writes to kept.
 func readHistory(kept []byte, outputs, columns int, o Options) (*history, error) {
-	h, r := &history{objective: objective{o.Objective, make([]float64, outputs), o.Delta}}, reader{rest: kept}
+	h, r := &history{objective: objective{name: o.Objective, base: make([]float64, outputs), delta: o.Delta, level: o.Quantile}}, reader{rest: kept}
 	if len(kept) == 0 {
 		return h, nil
 	}

@@ -162,6 +162,10 @@ func (r *rows) settle(t team, o *objective, target table.Column) error {
 		for class, w := range byClass {
 			o.base[class] = log(max(w/total, 1e-9))
 		}
+	case o.name == Quantile:
+		return r.settleQuantile(t, o, total)
+	case o.bulk.spread > 0:
+		o.base[0] = o.bulk.median
 	case o.name != Rank:
 		o.base[0] = mean
 	}
@@ -169,16 +173,44 @@ func (r *rows) settle(t team, o *objective, target table.Column) error {
 		return nil
 	}
 	spread, _, err := r.derive(t, o)
-	o.delta = spread.second
+	if o.delta = spread.second; o.bulk.spread > 0 {
+		o.delta = min(o.delta, o.bulk.spread)
+	}
 	return err
 }
 
-// weighted reports whether any rank's rows have weights. It is collective.
-func (r *rows) weighted(t team) (bool, error) {
-	ranks := []int64{0}
-	if slices.ContainsFunc(r.blocks, func(b block) bool { return b.Weight != nil }) {
-		ranks[0] = 1
+// settleQuantile starts at the quantile of the targets, whose weights add up to total. It is collective.
+func (r *rows) settleQuantile(t team, o *objective, total float64) error {
+	unit := scaleFor(total, 1<<52)
+	q, err := t.quantiles([]float64{o.level}, func(add func(int, float32, int64)) {
+		for i := range r.blocks {
+			b := &r.blocks[i].Block
+			for row, y := range b.Target {
+				add(0, y, int64(weightOf(b, row)*unit))
+			}
+		}
+	})
+	if err == nil {
+		o.base[0] = float64(q[0])
 	}
-	err := t.AllSum(kernels.Of(ranks))
-	return ranks[0] > 0, err
+	return err
+}
+
+// typicalWeight returns the geometric mean of the weights above 0, which a few huge ones hardly
+// move, and whether the rows have weights at all. It is collective.
+func (r *rows) typicalWeight(t team) (typical float64, weighted bool, err error) {
+	sums, totals := exact.New(3), make([]float64, 3)
+	for i := range r.blocks {
+		b := &r.blocks[i]
+		var logs, rows float64
+		for _, w := range b.Weight {
+			if w > 0 {
+				logs += log(float64(w))
+				rows++
+			}
+		}
+		sums.Add(0, []float64{logs, rows, float64(len(b.Weight))})
+	}
+	err = sums.Total(t, totals)
+	return exp(totals[0] / max(totals[1], 1)), totals[2] > 0, err
 }

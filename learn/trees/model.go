@@ -3,9 +3,11 @@ package trees
 import (
 	"maps"
 	"math"
+	"slices"
 
 	"github.com/gorun-ml/gorun/internal/forest"
 	"github.com/gorun-ml/gorun/learn"
+	"github.com/gorun-ml/gorun/learn/internal/classify"
 	"github.com/gorun-ml/gorun/learn/table"
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
@@ -14,19 +16,26 @@ import (
 type Model struct {
 	forest  forest.Forest
 	columns []string
+	effects []effect // the forest has a column for each, after the table's own
 	link    learn.Link
 	metrics map[string]float64
 }
 
 // ONNX returns the trees as a graph that computes raw scores.
-func (m *Model) ONNX() (*onnx.Model, error) { return m.forest.ONNX() }
+func (m *Model) ONNX() (*onnx.Model, error) {
+	graph, err := m.forest.ONNX()
+	if err != nil || m.effects == nil {
+		return graph, err
+	}
+	return lookUpEffects(graph, len(m.columns), m.effects)
+}
 
 // Link says what the scores mean.
 func (m *Model) Link() learn.Link { return m.link }
 
 // Metrics has "trees", the number of rounds, and "loss" on the training rows. Beside it stand
-// "accuracy" for classes, "ndcg" of the first 10 for ranking, and else "mae". Squared also has
-// "rmse". The same of a validation table begin with "val_".
+// "accuracy", "auc" and "log_loss" for classes, "ndcg" of the first 10 for ranking, "coverage" for
+// Quantile, and else "mae". Squared also has "rmse". The same of a validation table begin with "val_".
 func (m *Model) Metrics() map[string]float64 { return maps.Clone(m.metrics) }
 
 // Outputs is the number of scores of a row: the number of classes for Softmax, and else 1.
@@ -38,26 +47,43 @@ func (m *Model) Rounds() int { return len(m.forest.Trees) / m.Outputs() }
 // Predict writes the raw scores of a block, row after row.
 func (m *Model) Predict(b table.Block, scores []float32) {
 	k := m.Outputs()
-	if b.Starts == nil {
+	if b.Starts == nil && m.effects == nil {
 		m.forest.Predict(b.Dense, scores[:b.Rows*k])
 		return
 	}
 	m.eachRow(b, func(r int, row []float32) { m.forest.Predict(row, scores[r*k:][:k]) })
 }
 
-// eachRow calls f with the rows of a sparse block, spread out one at a time.
+// eachRow calls f with each row of a block as the forest takes it: dense, and with its effects.
 func (m *Model) eachRow(b table.Block, f func(r int, row []float32)) {
-	row := make([]float32, len(m.columns))
+	own := len(m.columns)
+	row := make([]float32, m.forest.Columns)
 	for r := range b.Rows {
-		index := b.Index[b.Starts[r]:b.Starts[r+1]]
+		var index []int32
+		if b.Starts == nil {
+			copy(row, b.Dense[r*own:][:own])
+		} else {
+			index = b.Index[b.Starts[r]:b.Starts[r+1]]
+		}
 		for i, c := range index {
 			row[c] = b.Values[int(b.Starts[r])+i]
+		}
+		for i, e := range m.effects {
+			row[own+i] = e.of(level(row[e.column], e.levels()))[effectFolds]
 		}
 		f(r, row)
 		for _, c := range index {
 			row[c] = 0
 		}
 	}
+}
+
+// source returns the table's column that a column of the forest comes from.
+func (m *Model) source(column int) int {
+	if column < len(m.columns) {
+		return column
+	}
+	return m.effects[column-len(m.columns)].column
 }
 
 // Importance says how much the trees rely on a column.
@@ -76,8 +102,9 @@ func (m *Model) Importance() []Importance {
 	for _, t := range m.forest.Trees {
 		for _, n := range t.Nodes {
 			if n.Feature >= 0 {
-				all[n.Feature].Gain += n.Gain
-				all[n.Feature].Splits++
+				of := &all[m.source(int(n.Feature))]
+				of.Gain += n.Gain
+				of.Splits++
 			}
 		}
 	}
@@ -87,40 +114,78 @@ func (m *Model) Importance() []Importance {
 // SHAP writes how much each column adds to each raw score of a block, by TreeSHAP. For each row
 // and score, values gets a number for each column and then the expected score. Their sum is the score.
 func (m *Model) SHAP(b table.Block, values []float64) {
-	n := m.Outputs() * (len(m.columns) + 1)
-	if b.Starts == nil {
-		m.forest.SHAP(b.Dense, values[:b.Rows*n])
-		return
-	}
-	m.eachRow(b, func(r int, row []float32) { m.forest.SHAP(row, values[r*n:][:n]) })
+	own, all := len(m.columns)+1, m.forest.Columns+1
+	widened := make([]float64, m.Outputs()*all)
+	m.eachRow(b, func(r int, row []float32) {
+		m.forest.SHAP(row, widened)
+		for output := range m.Outputs() {
+			from, to := widened[output*all:][:all], values[(r*m.Outputs()+output)*own:][:own]
+			clear(to)
+			for column, value := range from[:all-1] {
+				to[m.source(column)] += value
+			}
+			to[own-1] = from[all-1]
+		}
+	})
 }
 
-// model returns the trees of the history, with Patience only up to the best round.
-func (f *fitting) model() *Model {
-	h := f.history
-	lessons := h.lessons
-	if f.o.Patience > 0 {
-		lessons = lessons[:h.best]
+// model returns the trees of the history, with Patience only up to the best round. It is collective.
+func (f *fitting) model() (*Model, error) {
+	h := *f.history
+	if f.o.Patience > 0 && h.best < len(h.lessons) {
+		h.lessons = h.lessons[:h.best]
+		f.training, f.validation = nil, nil // their scores are those of later rounds
 	}
-	m := &Model{link: h.link(), metrics: map[string]float64{"trees": float64(len(lessons))}}
+	m := &Model{effects: f.effects, link: h.link(), metrics: map[string]float64{"trees": float64(len(h.lessons))}}
 	m.forest = forest.Forest{Base: h.base, Columns: len(f.grid.columns)}
 	for _, c := range f.table.Columns() {
 		m.columns, m.forest.Categories = append(m.columns, c.Name), append(m.forest.Categories, len(c.Categories))
 	}
-	for _, l := range lessons {
+	m.columns = m.columns[:len(m.columns)-len(m.effects)]
+	for _, l := range h.lessons {
 		for output, t := range l.trees {
 			m.forest.Trees = append(m.forest.Trees, f.grid.unbin(t, output))
 		}
 	}
-	note := func(prefix string, of measure) {
+	if !slices.ContainsFunc(m.forest.Trees, func(t forest.Tree) bool { return len(t.Nodes) > 1 }) {
+		f.Log("no tree has a split, so the model gives every row the same answer: %s", f.o.whyNoSplit())
+	}
+	note := func(prefix, which string, t *table.Table, r *rows, of measure) (err error) {
 		m.metrics[prefix+"loss"], m.metrics[prefix+h.second()] = of.loss, of.second
 		if h.name == Squared {
 			m.metrics[prefix+"rmse"] = math.Sqrt(of.loss)
 		}
+		if h.name != Logistic && h.name != Softmax {
+			return nil
+		}
+		if r == nil {
+			if r, err = f.open(t, which, &h); err != nil {
+				return err
+			}
+		}
+		return r.classify(f.team, t, h.base, prefix, m.metrics)
 	}
-	last := lessons[len(lessons)-1]
-	if note("", last.training); f.o.Validation != nil {
-		note("val_", last.validation)
+	last := h.lessons[len(h.lessons)-1]
+	err := note("", "training", f.table, f.training, last.training)
+	if err == nil && f.o.Validation != nil {
+		err = note("val_", "validation", f.o.Validation, f.validation, last.validation)
 	}
-	return m
+	if err != nil {
+		return nil, err
+	}
+	return m, nil
+}
+
+// classify adds the AUC and the log loss of the rows' scores to metrics. It is collective.
+func (r *rows) classify(t team, of *table.Table, base []float64, prefix string, metrics map[string]float64) error {
+	blocks := make([]table.Block, len(r.blocks))
+	for i := range blocks {
+		blocks[i] = r.blocks[i].Block
+	}
+	return classify.Measure(t.Session, of, blocks, len(base), func(block int, scores []float32) {
+		b := &r.blocks[block]
+		for i, score := range b.scores {
+			scores[i%b.Rows*len(base)+i/b.Rows] = float32(base[i/b.Rows] + float64(score))
+		}
+	}, prefix, metrics)
 }

@@ -12,6 +12,9 @@ type objective struct {
 	name  string
 	base  []float64 // each score before the first tree
 	delta float64   // of Huber
+	level float64   // of Quantile
+	bulk  bulk      // of Squared and Huber, if the target has outliers
+	limit float64   // of Squared: if not 0, rows with larger residuals get no gradient
 }
 
 func (o *objective) link() learn.Link {
@@ -33,6 +36,8 @@ func (o *objective) second() string {
 		return "accuracy"
 	case Rank:
 		return "ndcg"
+	case Quantile:
+		return "coverage"
 	}
 	return "mae"
 }
@@ -40,7 +45,7 @@ func (o *objective) second() string {
 // largestStep bounds what a leaf adds to a score. Where the hessian vanishes, as for a rare class,
 // Newton's step overshoots without end.
 func (o *objective) largestStep() float64 {
-	if o.name == Squared || o.name == Huber {
+	if o.name == Squared || o.name == Huber || o.name == Quantile {
 		return math.MaxFloat32
 	}
 	return 3
@@ -79,8 +84,14 @@ func (o *objective) derive(b *table.Block, scores []float32, pairs []int64) tall
 		return lambdas(b, scores, pairs)
 	case Huber:
 		return huber(b, o.base[0], o.delta, scores, pairs)
+	case Quantile:
+		return pinball(b, o.base[0], o.level, scores, pairs)
 	}
-	return huber(b, o.base[0], math.Inf(1), scores, pairs)
+	t := huber(b, o.base[0], math.Inf(1), scores, pairs)
+	if o.limit > 0 {
+		ignoreBeyond(o.limit, pairs[:b.Rows])
+	}
+	return t
 }
 
 // huber takes 1 for the hessian also beyond delta, where that bounds the true one.

@@ -14,6 +14,7 @@ import (
 const (
 	Squared  = "squared"  // regression
 	Huber    = "huber"    // regression in which a large error counts by its size, not its square
+	Quantile = "quantile" // a quantile of the target, by the pinball loss
 	Poisson  = "poisson"  // counts; the score is the logarithm of the answer
 	Logistic = "logistic" // two classes
 	Softmax  = "softmax"  // any number of classes, with a tree for each in every round
@@ -33,6 +34,8 @@ type Options struct {
 	// Delta is the error at which Huber's loss turns from squares to sizes. The default is the
 	// mean distance of the target from its mean.
 	Delta float64
+	// Quantile is the level that the objective Quantile predicts, between 0 and 1 (default 0.5).
+	Quantile float64
 
 	// Trees is the number of rounds (default 100). A resumed job may ask for more.
 	Trees int
@@ -48,9 +51,10 @@ type Options struct {
 
 	// L1 and L2 are penalties on the values of leaves, as XGBoost's alpha and lambda.
 	L1, L2 float64
-	// LeastWeight is the least sum of hessians in a leaf (default 1).
+	// LeastWeight is the least sum of hessians in a leaf. The default is 1, times the geometric
+	// mean of the rows' weights, so that the scale of the weights does not matter.
 	LeastWeight float64
-	// LeastRows is the least number of rows in a leaf.
+	// LeastRows is the least number of rows in a leaf (default 20 for Quantile).
 	LeastRows int
 	// LeastGain is what a split must gain, as XGBoost's gamma.
 	LeastGain float64
@@ -74,7 +78,7 @@ type Options struct {
 
 // Check returns an error if the options fit no table. Fit calls it.
 func (o Options) Check() error {
-	objectives := []string{Squared, Huber, Poisson, Logistic, Softmax, Rank}
+	objectives := []string{Squared, Huber, Quantile, Poisson, Logistic, Softmax, Rank}
 	switch {
 	case o.Objective != "" && !slices.Contains(objectives, o.Objective):
 		return fmt.Errorf("objective %q is unknown: use one of %s", o.Objective, strings.Join(objectives, ", "))
@@ -86,6 +90,12 @@ func (o Options) Check() error {
 		return fmt.Errorf("bins is %d: use 4 to 256", o.Bins)
 	case o.Delta != 0 && o.Objective != Huber:
 		return fmt.Errorf("delta is %v, but only the objective %s has one: choose that, or leave delta out", o.Delta, Huber)
+	case o.Quantile != 0 && o.Objective != Quantile:
+		return fmt.Errorf("quantile is %v, but only the objective %s has one: choose that, or leave the quantile out", o.Quantile, Quantile)
+	case !(o.Quantile >= 0 && o.Quantile < 1):
+		return fmt.Errorf("quantile is %v: use a fraction between 0 and 1, such as 0.9", o.Quantile)
+	case o.Objective == Quantile && len(o.Increasing)+len(o.Decreasing) > 0:
+		return fmt.Errorf("the objective %s can't keep a column increasing or decreasing: leave that out, or choose %s", Quantile, Huber)
 	}
 	type number struct {
 		name  string
@@ -128,8 +138,35 @@ func (o Options) filled() Options {
 	o.Trees = cmp.Or(o.Trees, 100)
 	o.Rate = cmp.Or(o.Rate, 0.1)
 	o.Bins = cmp.Or(o.Bins, 256)
-	o.LeastWeight = cmp.Or(o.LeastWeight, 1)
+	if o.Objective == Quantile {
+		o.Quantile = cmp.Or(o.Quantile, 0.5)
+		o.LeastRows = cmp.Or(o.LeastRows, quantileRows)
+	}
 	o.SampleRows = cmp.Or(o.SampleRows, 1)
 	o.SampleColumns = cmp.Or(o.SampleColumns, 1)
 	return o
+}
+
+// whyNoSplit returns advice for a model without a split.
+func (o Options) whyNoSplit() string {
+	var limits []string
+	for _, limit := range []struct {
+		name  string
+		value float64
+	}{{"least weight", o.LeastWeight}, {"least rows", float64(o.LeastRows)}, {"least gain", o.LeastGain}, {"l1", o.L1}, {"l2", o.L2}} {
+		if limit.value > 0 {
+			limits = append(limits, fmt.Sprintf("%s (%v)", limit.name, limit.value))
+		}
+	}
+	var advice []string
+	if len(o.Increasing)+len(o.Decreasing) > 0 {
+		advice = append(advice, "check the direction of the increasing and decreasing columns")
+	}
+	if limits != nil {
+		advice = append(advice, "lower "+strings.Join(limits, " or "))
+	}
+	if advice == nil {
+		return "check that the target and the columns vary, and add rows or lower the least weight"
+	}
+	return strings.Join(advice, ", or ")
 }

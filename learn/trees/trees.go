@@ -12,11 +12,14 @@
 package trees
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"math"
+	"strings"
 
+	"github.com/gorun-ml/gorun/learn/internal/memory"
 	"github.com/gorun-ml/gorun/learn/table"
 	"github.com/gorun-ml/gorun/worker"
 )
@@ -46,40 +49,35 @@ func fit(s *worker.Session, t *table.Table, o Options, b budget) (*Model, error)
 	}
 	o = o.filled()
 	o.Objective = name
-	f := &fitting{team: newTeam(s), table: t, o: o, budget: b, digest: digestOf(t, o)}
-	if f.bins, err = t.Bins(s, o.Bins); err != nil {
-		return nil, err
-	}
-	if f.grid, err = newGrid(f.bins, t.Columns(), o); err != nil {
-		return nil, worker.BadInput(err)
-	}
-	kept, err := s.Kept(f.name())
+	f, err := newFitting(newTeam(s), t, o, b)
 	if err != nil {
 		return nil, err
 	}
-	outputs := 1
-	if target, _ := t.Target(); name == Softmax {
-		outputs = len(target.Categories)
-	}
-	if f.history, err = readHistory(kept, outputs, len(t.Columns()), o); err != nil {
-		return nil, worker.BadInput(err)
+	if f, err = f.withEffects(); err != nil {
+		return nil, err
 	}
 	if !f.history.over(o) {
 		if err := f.run(); err != nil {
 			return nil, err
 		}
 	}
-	return f.model(), nil
+	return f.model()
 }
 
-// digestOf tells apart all that gives other trees. The number of rounds doesn't.
+// digestOf tells apart all that gives other trees. The number of rounds doesn't. Checkpoints store
+// the digest, so a new option may only change it where that option is set.
 func digestOf(t *table.Table, o Options) string {
 	validation := ""
 	if o.Validation != nil {
 		validation = o.Validation.ID()
 	}
-	o.Trees, o.Patience, o.Validation = 0, 0, nil
-	sum := sha256.Sum256(fmt.Appendf(nil, "%s %s %q %q %v", t.ID(), validation, o.Increasing, o.Decreasing, o))
+	fields := fmt.Sprintln(o.Objective, o.Delta, 0, o.Depth, o.Leaves, o.Rate, o.Bins, o.L1, o.L2, cmp.Or(o.LeastWeight, 1),
+		o.LeastRows, o.LeastGain, o.SampleRows, o.SampleColumns, o.Seed, o.Increasing, o.Decreasing, nil, 0)
+	text := fmt.Appendf(nil, "%s %s %q %q {%s}", t.ID(), validation, o.Increasing, o.Decreasing, strings.TrimSpace(fields))
+	if o.Quantile != 0 {
+		text = fmt.Append(text, o.Quantile)
+	}
+	sum := sha256.Sum256(text)
 	return fmt.Sprintf("%x", sum[:12])
 }
 
@@ -87,18 +85,42 @@ func digestOf(t *table.Table, o Options) string {
 type fitting struct {
 	team
 	table   *table.Table
+	effects []effect // the last columns of table
 	o       Options
 	budget  budget
 	digest  string
 	bins    *table.Bins
 	grid    *grid
 	history *history
+
+	training, validation *rows // with the scores of the whole history; nil unless run has grown trees
+}
+
+// newFitting bins a table, and reads the rounds that are done. It is collective.
+func newFitting(tm team, t *table.Table, o Options, b budget) (f *fitting, err error) {
+	f = &fitting{team: tm, table: t, o: o, budget: b, digest: digestOf(t, o)}
+	if f.bins, err = t.Bins(f.Session, o.Bins); err != nil {
+		return nil, err
+	}
+	if f.grid, err = newGrid(f.bins, t.Columns(), o); err != nil {
+		return nil, worker.BadInput(err)
+	}
+	kept, err := f.Kept(f.name())
+	if err != nil {
+		return nil, err
+	}
+	outputs := 1
+	if target, _ := t.Target(); o.Objective == Softmax {
+		outputs = len(target.Categories)
+	}
+	f.history, err = readHistory(kept, outputs, len(t.Columns()), o)
+	return f, worker.BadInput(err)
 }
 
 func (f *fitting) name() string { return "trees " + f.digest }
 
-// open returns this rank's rows of a table, with the scores of the history. It is collective.
-func (f *fitting) open(t *table.Table, which string) (*rows, error) {
+// open returns this rank's rows of a table, with the scores of a history. It is collective.
+func (f *fitting) open(t *table.Table, which string, h *history) (*rows, error) {
 	trained := which == "training"
 	var share []table.BinnedBlock
 	var err error
@@ -110,51 +132,103 @@ func (f *fitting) open(t *table.Table, which string) (*rows, error) {
 	if err != nil {
 		return nil, err
 	}
+	rows := 0
+	for _, b := range share {
+		rows += b.Rows
+	}
+	need := memory.Need{What: fmt.Sprintf("scoring %d %s rows", rows, which), Bytes: int64(rows) * int64(8+4*len(h.base))}
+	if trained {
+		need.Bytes += int64(rows) * int64(8*len(h.base))
+	}
+	need.Advice = "use more hosts (-H) or fewer rows"
+	if len(h.base) > 1 {
+		need.Advice += fmt.Sprintf(", or fewer than %d classes (--task numbers if the target is a number)", len(h.base))
+	}
+	if _, err := memory.Check(f.Session, need); err != nil {
+		return nil, err
+	}
 	r := newRows(f.grid, t.Sparse(), share, len(f.history.base), trained)
 	work := t.Rows() / f.Size() * len(f.history.base)
 	if t.Sparse() {
 		work *= 8 // a split searches each row
 	}
 	r.snapshots = snapshots{folder: t.Folder(), prefix: "scores-" + f.digest + "-" + which + "-", every: max(1, f.budget.replayed/(work+1))}
-	if len(f.history.lessons) == 0 {
+	if len(h.lessons) == 0 {
 		return r, r.checkTargets(f.team, f.o.Objective, t, which)
 	}
-	return r, r.replay(f.team, r.snapshots.load(r, f.history), f.history)
+	return r, r.replay(f.team, r.snapshots.load(r, h), h)
+}
+
+// prepare returns a grower for the training rows, whose exchange the caller closes. If fresh is
+// set, it also finds the objective's base scores. It is collective.
+func (f *fitting) prepare(training *rows, loss *objective, o Options, fresh bool) (g *grower, err error) {
+	if loss.name == Squared || loss.name == Huber {
+		if loss.bulk, err = training.findBulk(f.team, f.table); err != nil {
+			return nil, err
+		}
+	}
+	if fresh {
+		target, _ := f.table.Target()
+		if err := training.settle(f.team, loss, target); err != nil {
+			return nil, err
+		}
+	}
+	typical, weighted, err := training.typicalWeight(f.team)
+	if err != nil {
+		return nil, err
+	}
+	if o.LeastWeight == 0 {
+		o.LeastWeight = typical
+		if weighted { // one typical row is enough, although its weight is rounded
+			o.LeastWeight *= 0.999
+		}
+	}
+	unitHessians := !weighted && (loss.name == Squared || loss.name == Huber || loss.name == Quantile)
+	histogram := 8 * int64(f.grid.cells)
+	if !unitHessians && o.LeastRows > 1 {
+		histogram *= 2
+	}
+	if training.sparse {
+		histogram += 8 * int64(f.grid.cells)
+	}
+	spare, err := memory.Check(f.Session, memory.Need{
+		What: fmt.Sprintf("a histogram of %d columns", len(f.grid.columns)), Bytes: histogram,
+		Advice: fmt.Sprintf("use fewer --bins than %d, or fewer columns (--columns, --ignore)", o.Bins),
+	})
+	if err != nil {
+		return nil, err
+	}
+	b := f.budget
+	b.kept = int(min(int64(b.kept), spare/4)) // histograms that aren't kept are counted again
+	return newGrower(f.team, o, training, unitHessians, b), nil
 }
 
 // run makes the rounds that are left.
 func (f *fitting) run() (err error) {
 	h := f.history
-	training, err := f.open(f.table, "training")
+	training, err := f.open(f.table, "training", h)
 	if err != nil {
 		return err
 	}
 	all := []*rows{training}
 	var validation *rows
 	if f.o.Validation != nil {
-		if validation, err = f.open(f.o.Validation, "validation"); err != nil {
+		if validation, err = f.open(f.o.Validation, "validation", h); err != nil {
 			return err
 		}
 		all = append(all, validation)
 	}
-	if len(h.lessons) == 0 {
-		target, _ := f.table.Target()
-		if err := training.settle(f.team, &h.objective, target); err != nil {
-			return err
-		}
-	}
-	weighted, err := training.weighted(f.team)
+	g, err := f.prepare(training, &h.objective, f.o, len(h.lessons) == 0)
 	if err != nil {
 		return err
 	}
-	g := newGrower(f.team, f.o, training, h.largestStep(), !weighted && (h.name == Squared || h.name == Huber), f.budget)
 	defer func() {
 		if failed := g.exchange.close(); err == nil {
 			err = failed
 		}
 	}()
 
-	_, scales, err := f.derive(training)
+	_, scales, err := f.derive(training, &h.objective, len(h.lessons))
 	for err == nil && !h.over(f.o) {
 		for _, r := range all {
 			r.snapshots.save(r, h)
@@ -167,12 +241,14 @@ func (f *fitting) run() (err error) {
 	for _, r := range all {
 		r.snapshots.drop(math.MaxInt)
 	}
+	f.training, f.validation = training, validation
 	return nil
 }
 
-// derive is that of rows, but refuses a loss that is no number.
-func (f *fitting) derive(r *rows) (measure, []scale, error) {
-	m, scales, err := r.derive(f.team, &f.history.objective)
+// derive is that of rows, but refuses a loss that is no number. The gradients are for the given round.
+func (f *fitting) derive(r *rows, o *objective, round int) (measure, []scale, error) {
+	o.limit = float64(round%2) * ignoredSpreads * o.bulk.spread
+	m, scales, err := r.derive(f.team, o)
 	if err == nil && math.IsNaN(m.loss) {
 		err = worker.BadInput(errors.New("the loss is no number: scale down huge targets or weights, and give some validation rows a weight"))
 	}
@@ -184,11 +260,11 @@ func (f *fitting) derive(r *rows) (measure, []scale, error) {
 func (f *fitting) round(g *grower, scales []scale, validation *rows) (next []scale, err error) {
 	h, l := f.history, lesson{trees: make([]tree, len(scales))}
 	for output, s := range scales {
-		if l.trees[output], err = g.grow(len(h.lessons), output, len(scales), s); err != nil {
+		if l.trees[output], err = g.grow(&h.objective, len(h.lessons), output, s); err != nil {
 			return nil, err
 		}
 	}
-	if l.training, next, err = f.derive(g.rows); err != nil {
+	if l.training, next, err = f.derive(g.rows, &h.objective, len(h.lessons)+1); err != nil {
 		return nil, err
 	}
 	if validation != nil {
@@ -199,7 +275,7 @@ func (f *fitting) round(g *grower, scales []scale, validation *rows) (next []sca
 		if err != nil {
 			return nil, err
 		}
-		if l.validation, _, err = f.derive(validation); err != nil {
+		if l.validation, _, err = f.derive(validation, &h.objective, 0); err != nil {
 			return nil, err
 		}
 	}

@@ -38,7 +38,7 @@ func (r *Rows) measure(m *Moments) error {
 	for j, c := range r.Table.Columns() {
 		low, high := float64(c.Min), float64(c.Max)
 		if far := max(-low, high); far > largest {
-			return Refuse("column %q has numbers of size %g, whose squares are too large: scale it with encode.Fit, or ignore it", c.Name, far)
+			return Refuse("column %q has numbers of size %g, whose squares are too large: add --scale (in Go, encode.Fit), or leave the column out with --ignore", c.Name, far)
 		}
 		pivot[j], unit[j] = min(max(0, low), high), 1
 		if high > low {
@@ -76,7 +76,7 @@ func (r *Rows) measure(m *Moments) error {
 	weight := totals[3*d]
 	switch {
 	case math.IsNaN(weight):
-		return Refuse("the table has values that are missing or infinite: prepare it with encode.Fit")
+		return Refuse("the table has values that are missing or infinite: add --impute (in Go, encode.Fit), or remove those rows")
 	case weight <= 0:
 		return Refuse("the weights of all rows are 0: give at least one row a weight")
 	}

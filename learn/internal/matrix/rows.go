@@ -29,9 +29,9 @@ func Check(t *table.Table, learner string) error {
 	for _, c := range t.Columns() {
 		switch {
 		case c.Categories != nil:
-			return Refuse("column %q has categories, and %s takes only numbers: prepare the table with encode.Fit, or ignore the column", c.Name, learner)
+			return Refuse("column %q has categories, and %s takes only numbers: add --encode onehot (in Go, encode.Fit), or leave the column out with --ignore", c.Name, learner)
 		case c.Missing > 0:
-			return Refuse("column %q misses %d values, and %s takes only numbers: prepare the table with encode.Fit, or ignore the column", c.Name, c.Missing, learner)
+			return Refuse("column %q misses %d values, and %s takes only numbers: add --impute (in Go, encode.Fit), or leave the column out with --ignore", c.Name, c.Missing, learner)
 		}
 	}
 	return nil

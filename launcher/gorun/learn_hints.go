@@ -1,0 +1,66 @@
+//go:build !train
+
+package main
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/gorun-ml/gorun/launcher"
+)
+
+// otherNames lists, for a flag of gorun learn, what XGBoost, LightGBM and scikit-learn call it.
+var otherNames = map[string][]string{
+	"rate":           {"learning-rate", "eta", "lr", "shrinkage-rate"},
+	"depth":          {"max-depth"},
+	"trees":          {"n-estimators", "num-boost-round", "num-round", "num-iterations", "num-trees", "rounds", "iterations", "max-iter"},
+	"leaves":         {"num-leaves", "max-leaves", "max-leaf-nodes"},
+	"bins":           {"max-bin", "max-bins"},
+	"patience":       {"early-stopping", "early-stopping-round", "early-stopping-rounds", "n-iter-no-change"},
+	"l1":             {"reg-alpha", "lambda-l1"},
+	"l2":             {"reg-lambda", "lambda", "lambda-l2", "l2-regularization"},
+	"least-weight":   {"min-child-weight", "min-sum-hessian-in-leaf"},
+	"least-rows":     {"min-child-samples", "min-data-in-leaf", "min-samples-leaf"},
+	"least-gain":     {"gamma", "min-split-gain", "min-split-loss", "min-gain-to-split"},
+	"sample-rows":    {"subsample", "bagging-fraction"},
+	"sample-columns": {"colsample-bytree", "feature-fraction"},
+	"increasing":     {"monotone-constraints", "monotonic-cst"},
+	"quantile":       {"quantile-alpha"},
+	"objective":      {"loss"},
+	"class-weights":  {"class-weight", "scale-pos-weight", "is-unbalance"},
+	"cross-validate": {"cv", "folds", "nfold", "kfold", "n-splits"},
+	"validate":       {"valid", "eval-set", "test-size", "validation-fraction"},
+	"categories":     {"categorical-feature", "categorical-features", "cat-features"},
+	"target":         {"label", "label-column"},
+	"weight":         {"sample-weight", "weight-column"},
+	"seed":           {"random-state", "random-seed"},
+	"iterations":     {"max-iter"},
+	"tolerance":      {"tol"},
+	"k":              {"n-clusters", "clusters", "n-neighbors"},
+	"components":     {"n-components"},
+	"starts":         {"n-init"},
+}
+
+// refusedLearnFlag is refusedFlag with hints for the flags of other libraries.
+func refusedLearnFlag(cmd *cobra.Command, err error) error {
+	unknown, ok := errors.AsType[*pflag.NotExistError](err)
+	if !ok {
+		return refusedFlag(cmd, err)
+	}
+	typed := unknown.GetSpecifiedName()
+	name := strings.ReplaceAll(typed, "_", "-")
+	if slices.Contains([]string{"metric", "eval-metric", "scoring"}, name) {
+		return launcher.Usage(fmt.Sprintf("unknown flag: --%s: leave it out: all metrics that fit the model are reported, AUC and log loss for classes", typed))
+	}
+	for own, others := range otherNames { // no kind has two flags for one name
+		if slices.Contains(others, name) && cmd.Flags().Lookup(own) != nil {
+			return launcher.Usage(fmt.Sprintf("unknown flag: --%s: type --%s", typed, own))
+		}
+	}
+	return refusedFlag(cmd, err)
+}

@@ -1,0 +1,60 @@
+package trees
+
+import (
+	"math"
+
+	"github.com/gorun-ml/gorun/learn/table"
+)
+
+// One target of 1e9 among values near 1 would cost the other rows their precision in two ways:
+//
+//   - The mean is far from all of them, so their float32 scores would first have to cancel it.
+//     With outliers, the base score is the median instead.
+//   - Gradients are rounded in units that follow from their total, which the outlier dominates for
+//     as long as it shares a bin with ordinary rows. With outliers, every second tree therefore
+//     ignores the rows with huge residuals, and fits the others in fine units.
+const (
+	outlierSpreads = 1 << 16 // an outlier is so many spreads from the median
+	ignoredSpreads = 1 << 10 // a huge residual is so many spreads
+	surveyedRows   = 1 << 16
+)
+
+// bulk describes the ordinary targets of a table that has outliers. It is zero for other tables.
+type bulk struct {
+	median float64
+	spread float64 // from the 1st to the 99th percentile
+}
+
+// findBulk looks for outliers among the targets of a regression. It is collective.
+func (r *rows) findBulk(t team, of *table.Table) (bulk, error) {
+	stride, tail := of.Rows()/surveyedRows+1, min(max(0.01, 2/float64(of.Rows())), 0.25)
+	levels := []float64{tail, 0.5, 1 - tail}
+	q, err := t.quantiles(levels, func(add func(int, float32, int64)) {
+		for i := range r.blocks {
+			b := &r.blocks[i].Block
+			for row := (stride - b.First%stride) % stride; row < b.Rows; row += stride {
+				for set := 0; set < len(levels) && weightOf(b, row) > 0; set++ {
+					add(set, b.Target[row], 1)
+				}
+			}
+		}
+	})
+	if err != nil {
+		return bulk{}, err
+	}
+	target, _ := of.Target()
+	b := bulk{median: float64(q[1]), spread: float64(q[2]) - float64(q[0])}
+	if b.spread == 0 || max(float64(target.Max)-b.median, b.median-float64(target.Min)) < outlierSpreads*b.spread {
+		return bulk{}, nil
+	}
+	return b, nil
+}
+
+// ignoreBeyond clears the pairs of the squared loss whose residual exceeds a limit.
+func ignoreBeyond(limit float64, pairs []int64) {
+	for i, p := range pairs {
+		if g, h := unpair(p); math.Abs(g) > limit*h {
+			pairs[i] = 0
+		}
+	}
+}

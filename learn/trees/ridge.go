@@ -1,0 +1,84 @@
+package trees
+
+import "math"
+
+// moment is a sum of gradients and a sum of hessians.
+type moment struct{ g, h float64 }
+
+// step returns Newton's step with a ridge penalty.
+func (m moment) step(penalty float64) float64 { return -m.g / (m.h + penalty) }
+
+// levelSums describes the rows of one level of a wide column.
+type levelSums struct {
+	without [effectFolds + 1]moment // the rows outside each fold, and then all rows
+	within  [effectFolds]moment
+}
+
+// solve returns the values of an effect, with the ridge penalty that predicts the held-out folds
+// best. It returns nil if the effect may be chance. rows is the table's number of rows.
+func solve(levels []levelSums, rows int) []float32 {
+	var weight float64
+	for fold := range effectFolds + 1 {
+		weight = centre(levels, func(l *levelSums) *moment { return &l.without[fold] })
+	}
+	for fold := range effectFolds {
+		centre(levels, func(l *levelSums) *moment { return &l.within[fold] })
+	}
+	var best, bestGain float64
+	for power := -6; power <= 12 && weight > 0; power++ {
+		penalty, gain := math.Ldexp(weight/float64(rows), power), 0.0
+		for i := range levels {
+			for fold, held := range &levels[i].within {
+				if held.h > 0 {
+					value := levels[i].without[fold].step(penalty)
+					gain -= float64(value * (held.g + held.g + float64(held.h*value)))
+				}
+			}
+		}
+		if gain > bestGain {
+			best, bestGain = penalty, gain
+		}
+	}
+	if bestGain == 0 || !(agreement(levels, best) > significance) {
+		return nil
+	}
+	values := make([]float32, 0, len(levels)*(effectFolds+1))
+	for i := range levels {
+		for _, m := range &levels[i].without {
+			values = append(values, float32(min(max(m.step(best), -math.MaxFloat32), math.MaxFloat32)))
+		}
+	}
+	return values
+}
+
+// centre removes what all levels have in common from one moment of each, and returns their hessians' sum.
+func centre(levels []levelSums, of func(*levelSums) *moment) float64 {
+	var all moment
+	for i := range levels {
+		m := of(&levels[i])
+		all = moment{all.g + m.g, all.h + m.h}
+	}
+	for i := 0; i < len(levels) && all.h > 0; i++ {
+		m := of(&levels[i])
+		m.g -= float64(m.h * (all.g / all.h))
+	}
+	return all.h
+}
+
+// agreement returns a z-score for the claim that a level's gradients have the same sign in
+// different folds. Without an effect, the products of two folds' sums are uncorrelated and have mean 0.
+func agreement(levels []levelSums, penalty float64) float64 {
+	var sum, squares float64
+	for i := range levels {
+		l := &levels[i]
+		weight := l.without[effectFolds].h + penalty
+		for fold, a := range &l.within {
+			for _, b := range l.within[:fold] {
+				product := float64((a.g / weight) * (b.g / weight))
+				sum += product
+				squares += float64(product * product)
+			}
+		}
+	}
+	return sum / math.Sqrt(squares)
+}

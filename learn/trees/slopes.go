@@ -1,0 +1,45 @@
+package trees
+
+import (
+	"cmp"
+	"slices"
+)
+
+// A category may change how another column acts, and yet add nothing on average: a price that
+// raises sales in some stores and lowers them in others. A slope is an effect for that case: half the
+// difference between a category's rows in the upper and in the lower half of the other column's bins.
+
+// maxSlopes bounds the slopes that are tried, each of which costs a pass over the rows.
+const maxSlopes = 32
+
+// slopes returns the significant slopes of the wide columns. gains has the pilot's gain by column:
+// the columns with the most are tried. It is collective.
+func (e *estimator) slopes(scales []scale, gains []float64) (slopes []effect, err error) {
+	var candidates []int
+	for i, c := range e.grid.columns {
+		if !e.rows.sparse && c.bins > 1 && !slices.Contains(e.wide, i) {
+			candidates = append(candidates, i)
+		}
+	}
+	slices.SortStableFunc(candidates, func(a, b int) int { return cmp.Compare(gains[b], gains[a]) })
+	for _, by := range candidates[:min(len(candidates), maxSlopes/len(e.wide)/len(e.byOutput))] {
+		for output, effects := range e.byOutput {
+			for _, column := range e.wide {
+				slope := effect{column: column, output: output}
+				if err := e.estimate(&slope, by, effects, scales[output]); err != nil {
+					return nil, err
+				}
+				slopes = append(slopes, slope)
+			}
+		}
+	}
+	return slopes, nil
+}
+
+// half returns -1 for a row in the lower half of a column's bins, and else 1.
+func (g *grid) half(b *block, row, column int) float64 {
+	if 2*int(b.byColumn[column*b.Rows+row])+1 < g.columns[column].bins {
+		return -1
+	}
+	return 1
+}

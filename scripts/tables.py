@@ -2,7 +2,8 @@
 """tables.py GORUN FOLDER: ONNX's own check and ONNX Runtime on the models of gorun learn.
 
 ONNX Runtime gets numbers that are made here, by what preprocessing.json says, as a user without gorun
-would make them. Its answers must be those of gorun predict. Needs pip install onnx onnxruntime.
+would make them. Its answers must be those of gorun predict. Then tablequality.py compares the models with
+LightGBM's. Needs pip install onnx onnxruntime lightgbm scikit-learn.
 """
 
 import csv
@@ -18,6 +19,7 @@ import sys
 import numpy as np
 import onnx
 import onnxruntime
+import tablequality
 
 Row = dict[str, str]
 
@@ -31,6 +33,8 @@ MODELS = {
     "trees-number": [*TREES, *TABLE, "--target", "minutes"],
     "trees-count": [*TREES, *TABLE, "--target", "calls", "--objective", "poisson", "--task", "numbers"],
     "trees-encoded": [*TREES, *TABLE, "--target", "late", "--encode", "target"],
+    "trees-wide": [*TREES, "train.csv", "--columns", f"{FEATURES},flight", "--target", "air"],
+    "trees-quantile": [*TREES, *TABLE, "--target", "minutes", "--objective", "quantile", "--quantile", "0.9"],
     "trees-sparse": [*TREES, "train.svm"],
     "linear-two": ["linear", *TABLE, "--target", "late"],
     "linear-many": ["linear", *TABLE, "--target", "cause", "--encode", "hash", "--encode-width", "4"],
@@ -50,10 +54,12 @@ def flights(rng: random.Random, count: int, carriers: list[str]) -> list[Row]:
         minutes = distance / 100 + hour + 15 * (carrier in ("B6", "UA")) + rng.gauss(0, 3)
         day = datetime.date(2024, 1, 1) + datetime.timedelta(rng.randrange(365))
         row = {"distance": f"{distance:.2f}", "hour": str(hour), "carrier": carrier, "night": str(hour > 19), "day": str(day)}
+        row["flight"] = f"{carrier}{i % 80}"  # more categories than bins
         row = {name: "" if rng.random() < 0.1 else cell for name, cell in row.items()}
         row["hour"] = row["hour"] or "NA"
         cause = ["crew", "none of these", "weather"][int(minutes / 12) % 3]
         targets = {"late": "yes" if minutes > 32 else "no", "cause": cause, "minutes": f"{minutes:.3f}", "calls": str(int(abs(minutes) / 8))}
+        targets["air"] = f"{minutes + 7.5 * (i % 80):.3f}"
         rows.append({"id": f"f{i}"} | targets | row)
     return rows
 
@@ -117,10 +123,11 @@ def main() -> None:
     gorun, work = pathlib.Path(sys.argv[1]).resolve(), pathlib.Path(sys.argv[2]).resolve()
     homes = {f"XDG_{kind}_HOME": str(work / kind.lower()) for kind in ("CACHE", "DATA", "STATE")}
 
-    def run(*arguments: str) -> None:
+    def run(*arguments: str) -> str:
         done = subprocess.run([gorun, *arguments], cwd=work, env=os.environ | homes, capture_output=True, text=True, timeout=300, check=False)
         if done.returncode != 0:
             sys.exit(f"gorun {' '.join(arguments)}: status {done.returncode}\n{done.stderr}")
+        return done.stdout
 
     rng, carriers = random.Random(1), ["AA", "B6", "DL", "UA", "WN"]
     new = {".csv": flights(rng, 300, [*carriers, "ZZ"]), ".svm": clicks(rng, 300)}
@@ -137,6 +144,8 @@ def main() -> None:
     if wrong:
         sys.exit(f"of {len(differences)} models, ONNX Runtime answers these otherwise: {wrong}")
     print(f"{len(differences)} models: ONNX Runtime has the same labels, and numbers at most {max(differences.values()):.1g} from gorun predict's")
+    if faults := tablequality.compare(run, work):
+        sys.exit("\n".join(faults))
 
 
 if __name__ == "__main__":

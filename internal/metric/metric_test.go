@@ -4,6 +4,8 @@ import (
 	"math"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/gorun-ml/gorun/internal/approx"
 )
 
 // pairs is the definition of AUC, in quadratic time.
@@ -34,7 +36,7 @@ func TestAUCCountsPairsInAnyOrder(t *testing.T) {
 			rows[i] = Prediction{Score: float32(r.IntN(levels)), Weight: float32(math.Exp(9 * r.NormFloat64())), Positive: r.IntN(4) == 0}
 		}
 		want, got := pairs(rows), AUC(rows)
-		if !(math.Abs(got-want) < 1e-12) {
+		if !approx.Equal(got, want, 1e-12) {
 			t.Errorf("%d distinct scores: AUC = %v, want %v", levels, got, want)
 		}
 		r.Shuffle(len(rows), func(i, j int) { rows[i], rows[j] = rows[j], rows[i] })
@@ -73,7 +75,7 @@ func TestClassAUCAveragesTheClassesThatOccur(t *testing.T) {
 
 func TestLogLossIsFinite(t *testing.T) {
 	for p, want := range map[float32]float64{0: 23 * math.Ln2, 0.25: 2 * math.Ln2} {
-		if got := LogLoss(p); !(math.Abs(got-want) < 1e-12) {
+		if got := LogLoss(p); !approx.Equal(got, want, 1e-12) {
 			t.Errorf("LogLoss(%v) = %v, want %v", p, got, want)
 		}
 	}

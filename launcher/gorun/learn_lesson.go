@@ -59,7 +59,7 @@ func newLesson(k kind) *lesson {
 	f.StringSliceVar(&l.table.Columns, "columns", nil, "learn from these `NAMES` only")
 	f.StringSliceVar(&l.table.Ignore, "ignore", nil, "leave out the columns of these `NAMES`")
 	f.StringSliceVar(&l.table.Categories, "categories", nil, "`NAMES` whose numbers stand for categories")
-	f.StringSliceVar(&l.table.Names, "names", nil, "the columns' `NAMES`, where a file has no header; ... stands for all others")
+	f.StringSliceVar(&l.table.Names, "names", nil, "the columns' `NAMES`, where a file has no header;\n... stands for all others")
 	f.StringVar(&l.comma, "separator", "", "the `LETTER` between a CSV's fields, or tab")
 	f.StringVar(&l.table.Encoding, "encoding", "", "a CSV's `ENCODING`, such as windows-1252")
 	conventionFlags(f, &l.table.Decimal, &l.table.DateOrder)

@@ -26,15 +26,9 @@ import (
 // first it returns when the job has ended.
 func (c *command) onPlatform(cmd *cobra.Command) error {
 	o := &c.options
-	host, _ := os.Hostname() // few platforms need it, and they say so
-	nodes, err := platform.Find(platform.Here{Environ: os.Environ(), Read: os.ReadFile, Names: address.Names(host)})
+	nodes, err := c.findNodes(cmd)
 	if err != nil {
-		return launcher.Usage(err.Error())
-	}
-	if c.perNode != "" && nodes.Count > 1 {
-		if nodes.Slots, err = ranksPerNode(c.perNode); err != nil {
-			return err
-		}
+		return err
 	}
 	file := platform.HostFile(os.Environ())
 	if started := nodes.Count > 1 || file != "" || cmd.HasParent(); started && o.Checkpoint.Dir != "" && !cmd.Flags().Changed("resume") {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -25,6 +26,7 @@ type command struct {
 	options launcher.Options
 	ranks   string // -np as typed
 	perNode string // --nproc-per-node as typed
+	nodes   torchrunNodes
 	where   where
 	signals <-chan os.Signal
 	listen  func(more ...os.Signal) // begins to take signals instead of dying from them
@@ -167,7 +169,7 @@ func (c *command) run(cmd *cobra.Command, args []string) (err error) {
 	if o.Hosts, err = narrowed(o.Hosts, c.where.only); err != nil {
 		return err
 	}
-	if err := c.placePerNode(cmd); err != nil {
+	if err := cmp.Or(c.checkNodes(), c.placePerNode(cmd)); err != nil {
 		return err
 	}
 	if o.NP, err = c.np(cmd); err != nil {

@@ -20,7 +20,6 @@ type foreign struct {
 // The advice that several flags have in common.
 const (
 	slotsOfHosts = "name hosts with their slots: -H h1:4,h2:4"
-	onceForAll   = "start gorun once, on one host; it starts the ranks of all: -H h1:4,h2:4"
 	ownTuning    = "leave it out: gorun measures the network and tunes itself"
 	bySSH        = "say how to reach hosts: --ssh 'ssh -p PORT -i FILE'"
 )
@@ -30,8 +29,6 @@ var foreigners = []foreign{
 	{names: []string{"n", "num-proc", "ntasks", "num-processes"}, tools: "mpirun, horovodrun, srun, accelerate", values: 1, as: "np"},
 	{names: []string{"ppn", "npernode", "ntasks-per-node"}, tools: "mpirun, srun", values: 1, instead: "type -np N, the ranks of all hosts together"},
 	{names: []string{"c"}, tools: "mpirun, srun", values: 1, instead: "type -np N for the number of ranks; they share a host's cores"},
-	{names: []string{"nnodes"}, tools: "torchrun", values: 1, same: []string{"1", "1:1"}, instead: onceForAll + "; --min-np and --max-np bound a job that grows and shrinks"},
-	{names: []string{"node-rank"}, tools: "torchrun", values: 1, same: []string{"0"}, instead: onceForAll},
 	{names: []string{"N", "nodes"}, tools: "srun, mpirun", values: 1, instead: slotsOfHosts + "; in a Slurm allocation gorun takes its nodes"},
 	{names: []string{"hosts", "nodelist", "w"}, tools: "mpirun, horovodrun, srun", values: 1, as: "host"},
 	{names: []string{"machinefile", "f"}, tools: "mpirun", values: 1, as: "hostfile"},
@@ -42,7 +39,6 @@ var foreigners = []foreign{
 	{names: []string{"max-num-proc"}, tools: "horovodrun", values: 1, as: "max-np"},
 	{names: []string{"max-restarts"}, tools: "torchrun", values: 1, as: "restarts"},
 	{names: []string{"reset-limit"}, tools: "horovodrun", values: 1, instead: "--restarts N bounds what a job goes through"},
-	{names: []string{"rdzv-endpoint", "master-addr"}, tools: "torchrun", values: 1, same: []string{"localhost", "localhost:*", "127.0.0.1", "127.0.0.1:*"}, instead: onceForAll + "; they find each other"},
 	{names: []string{"rdzv-backend", "rdzv-conf", "monitor-interval", "start-method", "exit-barrier-timeout"}, tools: "torchrun", values: 1},
 	{names: []string{"standalone", "no-python", "run-path", "use-env"}, tools: "torchrun"},
 	{names: []string{"shutdown-timeout"}, tools: "torchrun", values: 1, as: "grace"},

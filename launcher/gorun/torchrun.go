@@ -17,6 +17,10 @@ func (c *command) torchrunFlags(all *pflag.FlagSet) {
 	o, f := &c.options, pflag.NewFlagSet("torchrun", pflag.ContinueOnError)
 	f.SortFlags = false
 	f.StringVar(&c.perNode, "nproc-per-node", "", "`N` ranks per host, or cpu, gpu or auto")
+	f.StringVar(&c.nodes.count, "nnodes", "1", "gorun is started on `N` hosts, or MIN:MAX")
+	f.IntVar(&c.nodes.rank, "node-rank", 0, "this host is number `N` of them, from 0")
+	f.StringVar(&c.nodes.master, "master-addr", "", "the `HOST` with node rank 0")
+	f.StringVar(&c.nodes.master, "rdzv-endpoint", "", "the same as `HOST[:PORT]`")
 	f.BoolVarP(&o.Module, "module", "m", false, "PROGRAM is a Python module")
 	f.IntVar(&o.MasterPort, "master-port", 0, "set MASTER_PORT to `PORT` (default: a free one)")
 	f.StringVar(&o.Role, "role", "", "set ROLE_NAME to `NAME`")

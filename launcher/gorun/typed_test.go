@@ -50,9 +50,9 @@ func TestNormalise(t *testing.T) {
 		"--max_restarts=2 x":                 "--restarts=2 x",
 		"-machinefile f -bind-to none x":     "--hostfile=f x",
 		"-mca btl ^openib -mca pml ob1 x":    "x",
-		"--standalone --nnodes=1:1 x":        "x",
-		"--standalone --nnodes 1 --rdzv_id":  "",
-		"--nnodes 2 --ntasks 4 x":            "--nnodes 2 --ntasks 4 x",
+		"--standalone --rdzv_backend=c10d x": "x",
+		"--ppn 2 --ntasks 4 x":               "--ppn 2 --ntasks 4 x",
+		"--standalone --rdzv_conf":           "",
 		"-nodes 2 x":                         "--nodes 2 x",
 		"-mca oob_tcp_if_include eth0 -np 2": "--mca oob_tcp_if_include eth0 -np 2",
 		"-quiet --quiet x":                   "--quiet x", // mpirun's hides nothing that ranks write

@@ -1,0 +1,94 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"os"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/gorun-ml/gorun/internal/address"
+	"github.com/gorun-ml/gorun/internal/platform"
+	"github.com/gorun-ml/gorun/launcher"
+)
+
+// torchrunPort is torchrun's default for --master-port.
+const torchrunPort = 29500
+
+// torchrunNodes holds torchrun's flags for a command that is started once on each host.
+type torchrunNodes struct {
+	count  string // N or MIN:MAX
+	rank   int
+	master string // HOST[:PORT]
+}
+
+// bounds parses --nnodes, and checks --node-rank against it.
+func (t torchrunNodes) bounds() (least, most int, err error) {
+	first, second, elastic := strings.Cut(cmp.Or(t.count, "1"), ":")
+	if !elastic {
+		second = first
+	}
+	least, _ = strconv.Atoi(first)
+	most, _ = strconv.Atoi(second)
+	switch {
+	case least < 1 || most < least:
+		return 0, 0, launcher.Usage("--nnodes " + t.count + ": want a number of hosts from 1, or MIN:MAX")
+	case t.rank < 0 || t.rank >= most:
+		return 0, 0, launcher.Usage(fmt.Sprintf("--node-rank %d: want a number below --nnodes, which is %d", t.rank, most))
+	}
+	return least, most, nil
+}
+
+// findNodes returns the nodes that torchrun's flags describe, or else those that a platform has started.
+// Either way they meet in the same manner: the others dial node 0, which launches the job.
+func (c *command) findNodes(cmd *cobra.Command) (platform.Nodes, error) {
+	host, _ := os.Hostname() // few platforms need it, and they say so
+	here := platform.Here{Environ: os.Environ(), Read: os.ReadFile, Names: address.Names(host)}
+	least, most, err := c.nodes.bounds()
+	if err != nil {
+		return platform.Nodes{}, err
+	}
+	if most > 1 {
+		if !cmd.Flags().Changed("node-rank") || c.nodes.master == "" {
+			return platform.Nodes{}, launcher.Usage("--nnodes " + c.nodes.count + ": give each host its --node-rank, and name host 0 with " +
+				"--master-addr or --rdzv-endpoint; or start gorun once, with -H h1:4,h2:4")
+		}
+		first := c.nodes.master
+		if _, _, err := net.SplitHostPort(first); err != nil {
+			first = net.JoinHostPort(strings.Trim(first, "[]"), strconv.Itoa(cmp.Or(c.options.MasterPort, torchrunPort)))
+			c.options.MasterPort = 0 // the nodes meet there, so the ranks get a free port
+		}
+		here.Environ = append(here.Environ, "GORUN_NODES="+strconv.Itoa(most), "GORUN_NODE="+strconv.Itoa(c.nodes.rank), "GORUN_FIRST_NODE="+first)
+	}
+	nodes, err := platform.Find(here)
+	if err != nil {
+		return nodes, launcher.Usage(err.Error())
+	}
+	if most > 1 {
+		nodes.ID = cmp.Or(c.options.RunID, nodes.ID)
+	}
+	if least < most {
+		nodes.Least = least
+	}
+	if c.perNode != "" && nodes.Count > 1 {
+		nodes.Slots, err = ranksPerNode(c.perNode)
+	}
+	return nodes, err
+}
+
+// checkNodes refuses torchrun's flags where they contradict the hosts that were named in another way.
+func (c *command) checkNodes() error {
+	least, most, err := c.nodes.bounds()
+	switch hosts := len(c.options.Hosts); {
+	case err != nil || most == 1 || c.lobby != nil:
+		return err
+	case c.nodes.rank > 0:
+		return launcher.Usage("--node-rank: this gorun would start the ranks of all hosts: start it once, without this flag")
+	case hosts < least || hosts > most:
+		return launcher.Usage(fmt.Sprintf("--nnodes %s: the job has %d hosts: leave the flag out, or name other hosts", c.nodes.count, hosts))
+	}
+	return nil
+}

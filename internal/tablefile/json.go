@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -135,14 +134,17 @@ func (r *Reader) Flatten(row []byte) []byte {
 // mostColumns bounds the memory for rows whose keys are data, such as IDs.
 const mostColumns = 1 << 20
 
-// fullDate matches a date in figures or with the month's name. JSON has no type for dates.
-var fullDate = regexp.MustCompile(`^(?:\d{4}[-/]\d\d?[-/]\d\d?|\d\d?[-/.]\d\d?[-/.]\d{4}|\d\d?/\d\d?/\d\d|\d\d?[ -]\pL{3,9}[ -]\d{4}|\pL{3,9} \d\d?,? \d{4})(?:$|[ T]\d)`)
+// fullDate reports whether a string is a date, for which JSON has no type. One like 2024-01 may be a code.
+func fullDate(s string) bool {
+	c := text.Parse(s)
+	return (c.Kind == text.Date || c.Kind == text.Time) && (c.Signs != 0 || len(s) > len("2024-01"))
+}
 
 // evidence is what the values of a JSON column have been.
 type evidence struct {
 	strings, others bool
 	code            bool // a string with a leading zero
-	dates           bool // the first string is a date
+	dates           bool // a string is a date
 }
 
 // Columns reads all rows of JSON Lines, and adds their columns to the header in the order in which they
@@ -211,8 +213,8 @@ func (e *evidence) add(value string) {
 		e.others = true
 	default:
 		s := value[1 : len(value)-1]
-		if e.code = e.code || leadingZero(s); !e.strings && !text.Missing(s) {
-			e.strings, e.dates = true, fullDate.MatchString(Cell(value))
+		if e.code = e.code || leadingZero(s); !e.dates && !text.Missing(s) {
+			e.strings, e.dates = true, fullDate(Cell(value))
 		}
 	}
 }

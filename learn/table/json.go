@@ -8,6 +8,7 @@ import (
 // jsonRows reads a piece of JSON Lines. A key that a row lacks is a missing value.
 type jsonRows struct {
 	piece  piece
+	fields []field
 	lines  *tablefile.Lines
 	places map[string]int // in cells, by key
 	blank  []string       // the cells before a row is read, which have the partition's values
@@ -19,7 +20,7 @@ func (f *file) openJSON(p piece, sc *schema) (*jsonRows, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &jsonRows{piece: p, places: map[string]int{}, blank: make([]string, len(sc.Fields)+1)}
+	r := &jsonRows{piece: p, fields: sc.Fields, places: map[string]int{}, blank: make([]string, len(sc.Fields)+1)}
 	for k := range r.blank {
 		name := sc.Group
 		if k < len(sc.Fields) {
@@ -51,6 +52,12 @@ func (r *jsonRows) next() (beyond bool, err error) {
 	tablefile.Members(row, func(name, value string) {
 		if k, ok := r.places[name]; ok {
 			r.cells[k] = tablefile.Cell(value)
+			// A fourth decimal keeps the number 1.234 from being read as thousands.
+			if n := len(value); n > 4 && value[n-4] == '.' && k < len(r.fields) && !r.fields[k].Text {
+				if _, signs, _ := text.Float(value); signs&text.PointOrThousands != 0 {
+					r.cells[k] += "0"
+				}
+			}
 		}
 	})
 	return r.lines.Place().File >= r.piece.To, nil

@@ -53,7 +53,8 @@ func columnList(names []string) string {
 // are refused, even if the words fill most rows. If they are a large part of the categories, a note says so.
 func (v *verdict) texts(k int) error {
 	t := &v.seen.tallies[k]
-	if v.Fields[k].settled || v.Fields[k].trial == trying || v.Fields[k].Name == v.o.Naming {
+	declared := v.Fields[k].Verbatim && !v.Fields[k].named && k < v.features()
+	if v.Fields[k].settled && !declared || v.Fields[k].trial == trying || v.Fields[k].Name == v.o.Naming {
 		return nil
 	}
 	var distinct [len(slots)]int
@@ -69,6 +70,8 @@ func (v *verdict) texts(k int) error {
 	best := slices.Index(distinct[:], slices.Max(distinct[:]))
 	switch values := distinct[best]; {
 	case values <= fewClasses || 3*values < len(t.Counts):
+	case declared:
+		v.note("column %q is read as %d categories, because the file stores its %s, such as %q, as strings: store them with their type, unless they are codes", v.Fields[k].Name, len(t.Counts), slots[best].Plural(), short(examples[best]))
 	case words > 0 && words <= fewSpellings:
 		return v.stray(k, slots[best], t.Parsed[slot(text.Words)])
 	default:

@@ -130,3 +130,9 @@ func TestOptionsKeepTheirReleasedKey(t *testing.T) {
 		t.Error("the date order is not a part of the key")
 	}
 }
+
+func TestJSONKeepsItsNumbersAndDates(t *testing.T) {
+	path := saved(t, "a.jsonl", `{"x": 1.234, "z": "0,5", "day": "2 Jan 1970"}`+"\n"+`{"x": 2, "z": 1, "day": "03-Jan-70"}`)
+	expect(t, 1, []string{"x=1.234 z=0.5 day=1", "x=2 z=1 day=2"}, opening(Options{}, path))
+	refused(t, `"soon" is no date`, opening(Options{}, saved(t, "a.jsonl", `{"day": "soon"}`+strings.Repeat("\n"+`{"day": "2024-01-31"}`, 3))))
+}

@@ -54,6 +54,8 @@ type task struct {
 	Target  string   `json:"target"` // the name of the labels' column
 	Classes []string `json:"classes,omitempty"`
 	Kind    string   `json:"kind,omitempty"` // of the answer; empty where it can't be compared with a label
+
+	Spelling bundle.Spelling `json:"spelling,omitzero"` // of the target in training's files
 }
 
 const (
@@ -74,7 +76,7 @@ func (b *batch) encode() (content []byte, ids []string, err error) {
 	inputs, outputs := inputColumns(first.in, &about), tensorColumns(first.out)
 	t, answer := task{Inputs: len(inputs), Target: "label"}, parquet.String()
 	if about.Table != nil && about.Table.Target != "" {
-		t.Target = about.Table.Target
+		t.Target, t.Spelling = about.Table.Target, about.Table.Spellings[about.Table.Target]
 	}
 	chooser := predict.NewChooser(first.version.About().Labels, first.version.Queue.Outputs())
 	if out := first.out; chooser != nil {

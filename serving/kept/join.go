@@ -167,9 +167,9 @@ func (t task) judge(label string, answer parquet.Value) (value parquet.Value, sc
 	case label == "":
 		return value, 0, errors.New("the label is empty")
 	case t.Kind == number:
-		x, err := strconv.ParseFloat(label, 64)
-		if err != nil || math.IsNaN(x) || math.IsInf(x, 0) {
-			return value, 0, fmt.Errorf("the label %.40q is no number, and the model answers numbers", label)
+		x, err := t.number(label)
+		if err != nil {
+			return value, 0, err
 		}
 		return parquet.DoubleValue(x), math.Abs(x - answer.Double()), nil
 	case len(t.Classes) > 0 && !slices.Contains(t.Classes, label):
@@ -183,6 +183,21 @@ func (t task) judge(label string, answer parquet.Value) (value parquet.Value, sc
 		score = 1
 	}
 	return parquet.ValueOf(label), score, nil
+}
+
+// number reads a label that is a plain number, or spelled as training's targets were.
+func (t task) number(label string) (float64, error) {
+	v, signs, err := text.Format{Spelling: text.Spelling(t.Spelling)}.Read(label)
+	x, notPlain := strconv.ParseFloat(label, 64)
+	switch {
+	case errors.Is(err, text.ErrKind) || math.IsNaN(float64(v)) || math.IsInf(float64(v), 0):
+		return 0, fmt.Errorf("the label %.40q is no number, and the model answers numbers", label)
+	case notPlain != nil || t.Spelling.Unit == "%":
+		return float64(v), err
+	case signs&text.PointOrThousands != 0 && t.Spelling.Decimal == ",": // it may have been a number of JSON
+		return 0, fmt.Errorf("the label %.40q may be thousands or a fraction: write it without a point, or with a fourth decimal", label)
+	}
+	return x, nil
 }
 
 // alike says whether two texts spell one number or one boolean, as 7 and 7.0 do.

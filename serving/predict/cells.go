@@ -198,7 +198,7 @@ func CellsAndUnseen(path string, columns []string, prepared *bundle.Preprocessin
 	err := p.surveyCells()
 	if err == nil && len(p.assumed) > 0 { // callers print no notes
 		what, _, _ := strings.Cut(p.assumed[0], " is read as")
-		err = fmt.Errorf("%s, %s can be read in two ways: write it as training's files did", path, what)
+		err = fmt.Errorf("%s, %s is ambiguous: write it as training's files did", path, what)
 	}
 	for part := 0; err == nil && part < p.Parts(); part++ {
 		var rows *tabular.Rows

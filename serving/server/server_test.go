@@ -143,7 +143,7 @@ func TestRowsAsCSV(t *testing.T) {
 		{"1,2", csv, json, 200, `{"predictions":[[203]]}`},
 		{`{"instances":[[1,2]]}`, json, csv, 200, "203\n"},
 		{"1,2\n3", csv, "", 400, `{"error":"row 1: has 1 numbers, want 2"}`},
-		{"a,b\n1,2", csv, "", 400, `{"error":"row 0: data has a, which is no FP32"}`},
+		{"a,b\n1,2", csv, "", 400, `{"error":"row 0: \"a\" is no number"}`},
 		{"", csv, "", 400, `{"error":"row 0: has 1 numbers, want 2"}`},
 	} {
 		status, got := ask(t, "POST", h.URL+"/invocations", c.body, "Content-Type", c.kind, "Accept", c.accept)

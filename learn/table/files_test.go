@@ -143,3 +143,14 @@ func TestSomeNamesAreEnough(t *testing.T) {
 	expect(t, 1, want, opening(Options{Names: []string{"id", "...", "y"}, Target: "y"}, path))
 	refused(t, "has 4 columns, and --names has 1", opening(Options{Names: []string{"y"}}, path))
 }
+
+func TestNumbersStoredAsTextGetANote(t *testing.T) {
+	notes := numbersAsText([]field{
+		{Name: "zip", Verbatim: true, Categories: []string{"007", "12"}},
+		{Name: "price", Verbatim: true, Categories: []string{"1", "2.50"}},
+		{Name: "version", Verbatim: true, Categories: []string{"1.2", "1.2.3"}},
+	})
+	if len(notes) != 1 || !strings.Contains(notes[0], `"price" has categories such as "2.50"`) {
+		t.Errorf("the notes are %q, want one about price", notes)
+	}
+}

@@ -79,7 +79,7 @@ func (src *source) readAll(s *worker.Session, c *cache) (*Table, []byte, error) 
 	if err != nil {
 		return nil, nil, worker.BadInput(err)
 	}
-	for _, note := range slices.Concat(notes, v.notes) {
+	for _, note := range slices.Concat(notes, numbersAsText(final), v.notes) {
 		s.Log("note: %s: %s", title(src.files), note)
 	}
 	m.LeftOut = v.leftOut

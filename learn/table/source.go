@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 
 	"github.com/gorun-ml/gorun/internal/tablefile"
@@ -212,4 +214,19 @@ func (src *source) rest() {
 		r.close()
 	}
 	src.parked = nil
+}
+
+// numbersAsText returns a note for each column that a file declares to be text, although it looks like measurements.
+func numbersAsText(fields []field) (notes []string) {
+	noNumber := func(s string) bool {
+		_, err := strconv.ParseFloat(s, 64)
+		return err != nil
+	}
+	for _, f := range fields {
+		at := slices.IndexFunc(f.Categories, func(s string) bool { return strings.Contains(s, ".") })
+		if f.Verbatim && at >= 0 && !slices.ContainsFunc(f.Categories, noNumber) {
+			notes = append(notes, fmt.Sprintf("column %q has categories such as %q, because the file stores it as text: if they are numbers, save them as numbers", f.Name, short(f.Categories[at])))
+		}
+	}
+	return notes
 }

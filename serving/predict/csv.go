@@ -55,6 +55,7 @@ func (p *Plan) surveyCSV(specs []serving.Spec) error {
 	named := p.Tabular || len(p.Names) > 0 || len(p.Columns) > 0 || includes(names, called(specs))
 	var marks []text.Decimals
 	var at []int
+	empty := 0 // rows without any value since the last that has one
 	for {
 		fields, err := rows.Read()
 		if err != nil && !errors.Is(err, io.EOF) {
@@ -84,7 +85,15 @@ func (p *Plan) surveyCSV(specs []serving.Spec) error {
 				marks[i].See(fields[k], rows.Line(k))
 			}
 		}
+		if slices.ContainsFunc(fields[:p.head.Own()], func(field string) bool { return field != "" }) {
+			empty = 0
+		} else {
+			empty++
+		}
 		p.Rows++
+	}
+	if empty > 0 {
+		p.Notes = append(p.Notes, fmt.Sprintf("%s ends with rows that have no value (%d): each gets the answer for missing values", p.Input, empty))
 	}
 	if n := rows.Dropped(); n > 0 {
 		p.Notes = append(p.Notes, fmt.Sprintf("the empty lines at the end of %s (%d) are not taken for rows, and get no answer", p.Input, n))

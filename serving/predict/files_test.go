@@ -117,3 +117,16 @@ func TestFilesWithOtherColumnsAreRefused(t *testing.T) {
 		t.Errorf("with --columns: %q, %v", got, err)
 	}
 }
+
+func TestEmptyRowsAtTheEndGetANote(t *testing.T) {
+	model := doubles(t, 1, &bundle.Preprocessing{Columns: []string{"a"}, Table: &bundle.Table{}})
+	for input, want := range map[string]string{"a,b\n,\n1,2\n": "[]", "a,b\n1,2\n,\n,\n": "no value (2)", "a\n1\n\n": "get no answer"} {
+		p, err := predict.New(predict.Request{Bundle: model, Input: file(t, "in.csv", input), Output: "out.csv", Batch: 1}, engine.Open)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := fmt.Sprint(p.Notes); !strings.Contains(got, want) {
+			t.Errorf("%q: %s, want %s", input, got, want)
+		}
+	}
+}

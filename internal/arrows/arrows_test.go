@@ -206,7 +206,7 @@ var outside = rules{
 	"github.com/parquet-go/":          {"worker/data/parquet", "serving/kept"},
 	"github.com/xuri/":                {"internal/tablefile"},
 	"github.com/mmcloughlin/avo/":     {"kernels"},
-	"github.com/aws/":                 {"internal/store/credentials"},
+	"github.com/aws/":                 {"internal/store/credentials", "internal/store"}, // the latter for its tests
 	"golang.org/x/oauth2":             {"internal/store/credentials"},
 	"github.com/johannesboyne/":       {"internal/store/storetest"},
 	"github.com/coreos/go-oidc":       {"serving/server", "internal/deployment"},

@@ -4,6 +4,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -24,14 +25,15 @@ func (s signer) sign(r *http.Request, sum [sha256.Size]byte, now time.Time) {
 	if s.token != "" {
 		r.Header.Set("X-Amz-Security-Token", s.token)
 	}
-	lines := []string{"host:" + r.URL.Host}
-	names := []string{"host"}
+	header := map[string]string{"host": r.URL.Host}
 	for name, values := range r.Header {
-		names = append(names, strings.ToLower(name))
-		lines = append(lines, strings.ToLower(name)+":"+strings.Join(strings.Fields(strings.Join(values, ",")), " "))
+		header[strings.ToLower(name)] = strings.Join(strings.Fields(strings.Join(values, ",")), " ")
 	}
-	slices.Sort(names)
-	slices.Sort(lines)
+	names := slices.Sorted(maps.Keys(header)) // not the lines: "a-b:" would come before "a:"
+	var lines []string
+	for _, name := range names {
+		lines = append(lines, name+":"+header[name])
+	}
 	signed := strings.Join(names, ";")
 	canonical := strings.Join([]string{
 		r.Method, r.URL.EscapedPath(), canonicalQuery(r.URL.Query()),
@@ -56,12 +58,11 @@ func keyed(key []byte, text string) []byte {
 // canonicalQuery is a query with its names in order, each and its value escaped.
 func canonicalQuery(q url.Values) string {
 	var pairs []string
-	for name, values := range q {
-		for _, v := range values {
+	for _, name := range slices.Sorted(maps.Keys(q)) {
+		for _, v := range slices.Sorted(slices.Values(q[name])) {
 			pairs = append(pairs, escape(name, false)+"="+escape(v, false))
 		}
 	}
-	slices.Sort(pairs)
 	return strings.Join(pairs, "&")
 }
 

@@ -2,10 +2,14 @@ package store
 
 import (
 	"crypto/sha256"
+	"encoding/hex"
 	"net/http"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 )
 
 // The examples of Amazon's own documentation of Signature Version 4.
@@ -33,6 +37,22 @@ func TestSignaturesOfTheDocumentation(t *testing.T) {
 		if got := r.Header.Get("Authorization"); !strings.HasSuffix(got, ",Signature="+x.want) {
 			t.Errorf("%s %s: %s, want %s", x.method, x.path, got, x.want)
 		}
+	}
+}
+
+// Headers are ordered by name, also where one name begins with another, as with a KMS key.
+func TestSignaturesMatchTheSDKs(t *testing.T) {
+	now, sum := time.Now(), sha256.Sum256(nil)
+	ours, err := http.NewRequest("PUT", "https://examplebucket.s3.amazonaws.com/x?a=1&a-b=2", nil)
+	check(t, err)
+	ours.Header.Set("X-Amz-Server-Side-Encryption", "aws:kms")
+	ours.Header.Set("X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id", "mine")
+	signer{key: "id", secret: "key", region: "us-east-1", service: "s3"}.sign(ours, sum, now)
+	theirs := ours.Clone(t.Context())
+	theirs.Header.Del("Authorization")
+	check(t, v4.NewSigner().SignHTTP(t.Context(), aws.Credentials{AccessKeyID: "id", SecretAccessKey: "key"}, theirs, hex.EncodeToString(sum[:]), "s3", "us-east-1", now))
+	if got, want := ours.Header.Get("Authorization"), strings.ReplaceAll(theirs.Header.Get("Authorization"), ", ", ","); got != want {
+		t.Errorf("%s, want %s", got, want)
 	}
 }
 

@@ -3,6 +3,7 @@ package checkpoint
 import (
 	"context"
 	"errors"
+	"io"
 	"math/rand/v2"
 	"net/http"
 	"strings"
@@ -24,6 +25,23 @@ func openBucket(t *testing.T) (*Archive, *storetest.Server) {
 		server.Close()
 	})
 	return a, server
+}
+
+// chunked is a store behind a proxy that sends no Content-Length.
+type chunked struct{ storage }
+
+func (c chunked) get(ctx context.Context, name string) (io.ReadCloser, int64, error) {
+	r, _, err := c.storage.get(ctx, name)
+	return r, -1, err
+}
+
+func TestADownloadOfUnknownSizeIsNotDamaged(t *testing.T) {
+	a, _ := openBucket(t)
+	publish(t, a, ranked(1, 3), sample(1), mostShard)
+	a.store = chunked{a.store}
+	if f, err := a.Latest(t.Context(), run); err != nil || !same(named(f.Tensors), named(sample(1))) {
+		t.Errorf("%+v, %v", f, err)
+	}
 }
 
 // The same over an object store: checkpoints of several ranks, the newest that verifies, what

@@ -72,7 +72,7 @@ func (a *Archive) sized(ctx context.Context, step int, want fileSum) error {
 	if err != nil {
 		return missing(want.Name, err)
 	}
-	if size >= 0 && size != want.Bytes { // a compressed object has no size beforehand
+	if size >= 0 && size != want.Bytes {
 		return fmt.Errorf("%s: %d bytes, the manifest says %d: %w", want.Name, size, want.Bytes, ErrDamaged)
 	}
 	return nil
@@ -83,8 +83,8 @@ func (a *Archive) file(ctx context.Context, step int, want fileSum, into *reader
 	if err != nil {
 		return missing(want.Name, err)
 	}
-	defer f.Close() // only read from
-	if size != want.Bytes {
+	defer f.Close()                      // only read from
+	if size >= 0 && size != want.Bytes { // a chunked or compressed response has no size; the digest covers it
 		return fmt.Errorf("%s: %d bytes, the manifest says %d: %w", want.Name, size, want.Bytes, ErrDamaged)
 	}
 	hash := sha256.New()

@@ -28,7 +28,7 @@ func cache() (string, error) {
 	return dir, disk.Private(dir)
 }
 
-// Unsent makes a new folder for results that a store has not taken. They may be the only copy, so
+// Unsent makes a new folder for results that could not be uploaded. They may be the only copy, so
 // the folder is with the user's state and not in a cache.
 func Unsent() (string, error) {
 	state := os.Getenv("XDG_STATE_HOME")

@@ -74,6 +74,11 @@ func Open(address string, lookup func(name string) (string, bool)) (*Bucket, err
 	return openOn(address, credentials.Host{Lookup: lookup, Firmware: "/sys/class/dmi/id", Transport: transport})
 }
 
+// KeepCredentials returns a context for a caller that opens a bucket again and again, with the same
+// variables. Requests in that context reuse credentials until they expire, their files change or
+// the store refuses them.
+func KeepCredentials(ctx context.Context) context.Context { return credentials.WithCache(ctx) }
+
 func openOn(address string, h credentials.Host) (*Bucket, error) {
 	k, name, prefix, err := parse(address)
 	b := &Bucket{root: k.scheme + name, kind: k, client: h.Transport, policy: patient}

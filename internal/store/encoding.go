@@ -67,7 +67,7 @@ func decoded(body io.ReadCloser, size int64, key, encoding string) (io.ReadClose
 	var r io.Reader = body
 	for _, coding := range slices.Backward(strings.Split(strings.ToLower(encoding), ",")) {
 		coding = strings.TrimSpace(coding)
-		if suffixes[coding] == nil {
+		if suffixes[coding] == nil || size == 0 { // tools also label empty objects
 			continue
 		}
 		buffered := bufio.NewReaderSize(r, 64<<10)

@@ -50,10 +50,10 @@ func (b *Bucket) call(ctx context.Context, q request) (*http.Response, error) {
 // do sends a request until it is answered or it is of no use to go on. It returns the
 // response of a success, whose body the caller closes.
 func (b *Bucket) do(ctx context.Context, q request) (*http.Response, error) {
-	pause, renewed := b.policy.pause, false
+	source, pause, renewed := b.source.Cached(ctx, b.root), b.policy.pause, false
 	for try := 1; ; try++ {
 		var resp *http.Response
-		secret, err := b.source.Get(ctx)
+		secret, err := source.Get(ctx)
 		if err == nil {
 			resp, err = b.try(ctx, q, secret)
 		}
@@ -67,9 +67,12 @@ func (b *Bucket) do(ctx context.Context, q request) (*http.Response, error) {
 			return nil, fmt.Errorf("%w: %w", err, ErrRefused)
 		}
 		if r, ok := errors.AsType[*refusal](err); ok {
-			if (r.cause == expired || r.cause == stranger || r.cause == unexplained) && !renewed && b.source.Reject(secret) {
+			if (r.cause == expired || r.cause == stranger || r.cause == unexplained) && !renewed && source.Reject(secret) {
 				renewed = true
 				continue
+			}
+			if r.cause == forbidden {
+				source.Doubt(secret)
 			}
 			if r.cause != passing && r.cause != adapted {
 				return nil, err
@@ -105,6 +108,7 @@ func (b *Bucket) try(ctx context.Context, q request, secret credentials.Secret) 
 		r.Header.Set(name, value)
 	}
 	r.ContentLength = q.body.bytes
+	w.pause() // signing may hash a large body
 	start, signed := time.Now(), b.now()
 	if err := b.dialect.sign(r, q, secret); err != nil {
 		return nil, err

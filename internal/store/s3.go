@@ -27,7 +27,7 @@ type s3 struct {
 	s3Settings
 	name string
 
-	// What the store's refusals have taught.
+	// Settings that are adjusted after the store has refused a request.
 	region   atomic.Pointer[string] // of the bucket
 	virtual  atomic.Bool            // the bucket goes in the host's name
 	md5Only  atomic.Bool            // the store knows no x-amz-checksum headers

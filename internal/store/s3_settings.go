@@ -107,7 +107,7 @@ func trust(transport http.RoundTripper, file string) error {
 	}
 	text, err := os.ReadFile(file)
 	if err != nil {
-		return fmt.Errorf("AWS_CA_BUNDLE or the profile's ca_bundle: %v", err) // not wrapped: fs.ErrNotExist would tell of an object
+		return fmt.Errorf("AWS_CA_BUNDLE or the profile's ca_bundle: %v", err) // not wrapped: fs.ErrNotExist would mean a missing object
 	}
 	roots, err := x509.SystemCertPool()
 	if err != nil {

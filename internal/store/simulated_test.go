@@ -10,6 +10,8 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"os"
+	"path"
 	"strings"
 	"sync"
 	"testing"
@@ -91,6 +93,45 @@ func TestTwelveHours(t *testing.T) {
 		// One every 56 minutes: at the first write within 5 minutes of the end.
 		if issued, refused := server.Tokens(); issued-before != 13 || refused > 0 {
 			t.Errorf("%d credentials were issued and %d requests refused, want 13 and 0", issued-before, refused)
+		}
+	})
+}
+
+// A server opens its bucket again at every poll.
+func TestPollsKeepCredentials(t *testing.T) {
+	simulated(t, func(t *testing.T, b *Bucket, server *storetest.Server) {
+		env, ctx := server.Login(path.Base(t.Name())), KeepCredentials(t.Context())
+		polls := func(after string) {
+			t.Helper()
+			before, _ := server.Tokens()
+			for range 3 {
+				<-time.After(10 * time.Second)
+				check(t, openOver(t, wireTo(server.ServeHTTP), b.Address, env).Put(ctx, "x", body("y")))
+			}
+			if issued, _ := server.Tokens(); issued-before != 1 {
+				t.Errorf("3 polls after %s got %d credentials, want 1", after, issued-before)
+			}
+		}
+		polls("the start")
+		<-time.After(time.Hour)
+		polls("an hour")
+		server.Revoke()
+		polls("a revocation")
+		server.Disturb(func(int, *http.Request) storetest.Fault { return storetest.Forbidden })
+		if err := b.Put(ctx, "x", body("y")); !errors.Is(err, ErrRefused) {
+			t.Errorf("%v, want a refusal", err)
+		}
+		server.Disturb(nil)
+		polls("a missing permission")
+		if file := env["AWS_CONFIG_FILE"] + env["GOOGLE_APPLICATION_CREDENTIALS"]; file != "" {
+			text, err := os.ReadFile(file)
+			check(t, err)
+			check(t, os.WriteFile(file, []byte(strings.NewReplacer("\n", "\n\n", "{", "{ ").Replace(string(text))), 0o600))
+			polls("a change of the profile or key file")
+		}
+		if env["AWS_WEB_IDENTITY_TOKEN_FILE"]+env["AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"]+env["AZURE_FEDERATED_TOKEN_FILE"] != "" {
+			server.Rotate()
+			polls("a new token file")
 		}
 	})
 }

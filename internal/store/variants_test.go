@@ -18,6 +18,7 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+	"testing/synctest"
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/store/storetest"
@@ -102,6 +103,23 @@ func TestAStoreWithoutChecksumHeaders(t *testing.T) {
 			t.Errorf("after %d: %v", status, got)
 		}
 	}
+}
+
+// slowDisk takes a second for each read.
+type slowDisk struct{}
+
+func (slowDisk) ReadAt(p []byte, _ int64) (int, error) {
+	<-time.After(time.Second)
+	return len(p), nil
+}
+
+// The time that an MD5 takes is not the store's silence.
+func TestHashingIsNotIdleTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := imitated(t, "s3://abc", func(http.ResponseWriter, *http.Request) {}, "AWS_REQUEST_CHECKSUM_CALCULATION", "when_required")
+		b.policy = patient
+		check(t, b.put(t.Context(), "x", content{from: slowDisk{}, bytes: 4 << 20}, nil))
+	})
 }
 
 func TestAClockThatIsOff(t *testing.T) {
@@ -223,6 +241,7 @@ func TestContentEncodings(t *testing.T) {
 		{name: "chunked", encoding: "aws-chunked, GZIP", sent: packed, want: rows},
 		{name: "composite", encoding: "UTF-8", sent: rows, want: rows, header: http.Header{"X-Amz-Checksum-Crc32": {"AAAAAA==-2"}}},
 		{name: "check value", sent: "123456789", want: "123456789", header: http.Header{"X-Amz-Checksum-Crc64nvme": {"rosUhgp5mIg="}}},
+		{name: "_SUCCESS", encoding: "gzip"},
 		{name: "brotli", encoding: "br", sent: rows, want: "brotli has Content-Encoding br, which gorun can't decode: upload it uncompressed, or with gzip"},
 	} {
 		requests := 0

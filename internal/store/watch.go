@@ -23,6 +23,9 @@ func newWatch(ctx context.Context, idle time.Duration) (context.Context, *watch)
 
 func (w *watch) moved() { w.timer.Reset(w.idle) }
 
+// pause suspends the watch until the next call of moved.
+func (w *watch) pause() { w.timer.Stop() }
+
 func (w *watch) stop() {
 	w.timer.Stop()
 	w.cancel(nil)

@@ -28,8 +28,9 @@ func fetchAll(ctx context.Context, args []string) (dirs []string, err error) {
 	return dirs, nil
 }
 
-// follow keeps the copy of a stored bundle up to date, until ctx ends. What is wrong is said once.
+// follow keeps the copy of a stored bundle up to date, until ctx ends. It reports each error once.
 func (o *serving) follow(ctx context.Context, address string) {
+	ctx = store.KeepCredentials(ctx)
 	for said := ""; ; {
 		select {
 		case <-ctx.Done():

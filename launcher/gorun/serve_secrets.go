@@ -34,7 +34,7 @@ func readToken(path string) (string, error) {
 type secretFile struct {
 	flag, path string
 	reload     func() (changed bool, err error)
-	problem    string // that was last reported
+	problem    string // the error that was last reported
 }
 
 // watchSecrets reloads --token-file and --key until ctx ends. The server began with token. After

@@ -233,7 +233,7 @@ func (s *stored) replaceList(ctx context.Context, list []byte) error {
 	return refused
 }
 
-// rescue keeps a version that the store has not taken in a folder of this host, and adds that to the error.
+// rescue keeps a version that could not be uploaded in a local folder, and names the folder in the error.
 func rescue(address string, v Version, cause error) error {
 	dir, err := mirror.Unsent()
 	if err == nil {

@@ -43,7 +43,7 @@ type Follower struct {
 	// These belong to the caller of Start and Run.
 	stop    func()         // ends the last trial and waits for it; nil before the first
 	unfit   *releaseError  // not pulled again, because the same would be wrong with it
-	unfitTo signature.Keys // that were trusted then; with others it is pulled again
+	unfitTo signature.Keys // the keys trusted when unfit was set; other keys cause a new pull
 	tried   canary.Release // the last candidate
 	told    bool           // the tag has stayed there since, so that its trial tells of a rollback
 	resumed bool           // the first answer after a restart is still to come

@@ -77,7 +77,7 @@ func profile(h Host, region, metadata string) (*Source, error) {
 			err = fmt.Errorf("%w: type aws sso login --profile %s", err, name)
 		}
 		return s, err
-	}), nil
+	}).from(configs[0], keys[0]), nil
 }
 
 // intercept makes an SDK client send its requests through e. config.WithHTTPClient can't, because

@@ -104,7 +104,7 @@ func webIdentity(h Host, region string) (*Source, error) {
 		return e.retrieve(stscreds.NewWebIdentityRoleProvider(client, role, identityToken(token), func(o *stscreds.WebIdentityRoleOptions) {
 			o.RoleSessionName = cmp.Or(h.Variable("AWS_ROLE_SESSION_NAME"), "gorun")
 		}))
-	}), nil
+	}).from(h.Variable("AWS_WEB_IDENTITY_TOKEN_FILE")), nil
 }
 
 // agents are where ECS and EKS serve their containers' credentials.
@@ -131,7 +131,7 @@ func containerRole(h Host) (*Source, error) {
 		return e.retrieve(endpointcreds.New(at, func(o *endpointcreds.Options) {
 			o.HTTPClient, o.Retryer, o.AuthorizationToken = e, aws.NopRetryer{}, token
 		}))
-	}), nil
+	}).from(h.Variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE")), nil
 }
 
 func onThisHost(name string) bool {

@@ -140,7 +140,7 @@ func application(h Host) (*Source, error) {
 		q.form.Set("client_assertion_type", "urn:ietf:params:oauth:client-assertion-type:jwt-bearer")
 		q.form.Set("client_assertion", q.proof)
 		return h.bearer(ctx, q)
-	}), nil
+	}).from(h.Variable("AZURE_FEDERATED_TOKEN_FILE")), nil
 }
 
 // identityService is one of the ways in which Azure serves a managed identity.

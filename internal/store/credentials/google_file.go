@@ -58,7 +58,7 @@ func googleFile(h Host, path string) (*Source, error) {
 			return Secret{}, errNoSecret
 		}
 		return Secret{Token: token.AccessToken, Expires: token.Expiry.Round(0)}, nil
-	}), nil
+	}).from(path), nil
 }
 
 func readAccount(path string) (a account, err error) {

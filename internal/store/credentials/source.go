@@ -4,6 +4,7 @@ package credentials
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"sync"
@@ -19,7 +20,7 @@ const (
 	settling = 75 * time.Second
 )
 
-// ErrDenied means that asking again won't help: the user has to mend something.
+// ErrDenied means that asking again won't help: the user has to fix something.
 var ErrDenied = errors.New("denied")
 
 // denied marks an error as ErrDenied and leaves its text alone.
@@ -50,6 +51,7 @@ type Source struct {
 
 	fetch func(context.Context) (Secret, error) // nil where the secret never changes
 	turn  chan struct{}                         // held by the one goroutine that refreshes
+	files [sha256.Size]byte                     // digest of the files that fetch reads, when the source was made
 
 	mu     sync.Mutex
 	secret Secret
@@ -156,6 +158,16 @@ func (s *Source) Reject(was Secret) bool {
 		s.due = time.Time{}
 	}
 	return s.fetch != nil
+}
+
+// Doubt tells the source that a secret lacks a permission. A new one may have it, as after a change
+// of groups or a revocation of sessions, so the next refresh comes soon.
+func (s *Source) Doubt(was Secret) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if soon := wallClock().Add(rest); s.secret == was && s.due.After(soon) {
+		s.due = soon
+	}
 }
 
 // wallClock has no monotonic reading, because that stands still while a machine is suspended.

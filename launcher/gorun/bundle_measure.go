@@ -64,7 +64,7 @@ func measureCommand() *cobra.Command {
 			if len(args) == 0 || t.test == "" {
 				return launcher.Usage("bundle measure: which, with what? gorun bundle measure BUNDLE[:VERSION]... --test FILE")
 			}
-			if err := t.measure(cmd.OutOrStdout(), args); err != nil {
+			if err := t.measure(cmd.OutOrStdout(), cmd.ErrOrStderr(), args); err != nil {
 				return refused("bundle measure", err)
 			}
 			return nil
@@ -75,7 +75,7 @@ func measureCommand() *cobra.Command {
 	return cmd
 }
 
-func (t *trial) measure(w io.Writer, names []string) error {
+func (t *trial) measure(w, notes io.Writer, names []string) error {
 	of, err := t.asked()
 	if err != nil {
 		return err
@@ -100,6 +100,9 @@ func (t *trial) measure(w io.Writer, names []string) error {
 	all, err := of.MeasureBundles(variants, prepared)
 	if err != nil {
 		return err
+	}
+	if p := prepared[0]; p != nil && p.Table != nil && len(p.Labels) == 0 {
+		fmt.Fprintln(notes, `gorun: note: the model has no classes, so "right" is the share of rows on which a version agrees with the first, to four digits`)
 	}
 	return t.show(w, all)
 }

@@ -35,19 +35,29 @@ func Classes(path string, columns []string) ([]int, error) {
 }
 
 // Labels reads the class of each row from a column of a table, as it is spelt among labels. It is empty
-// where it is none of them. The column of a libsvm file is its label.
+// where it is none of them. Rows without a label are an error, since they would count as wrong answers. The
+// column of a libsvm file is its label.
 func Labels(path, column string, labels []string) (found []string, err error) {
 	about := &bundle.Preprocessing{Columns: []string{column}, Table: &bundle.Table{Target: column, Categories: map[string][]string{column: labels}}}
 	input := []serving.Spec{{Name: column, Type: serving.FP32, Shape: []int{serving.Open, 1}}}
-	err = Cells(path, nil, about, input, func(_ *tabular.Reader, rows *tabular.Rows) error {
+	missing := 0
+	unseen, err := CellsAndUnseen(path, nil, about, input, func(_ *tabular.Reader, rows *tabular.Rows) error {
 		for cell := range slices.Chunk(rows.Input(0, rows.Len(), nil)[0].Data, 4) {
 			label := ""
 			if class := real(serving.FP32, cell); !math.IsNaN(class) {
 				label = labels[int(class)]
+			} else {
+				missing++
 			}
 			found = append(found, label)
 		}
 		return nil
 	})
+	for _, u := range unseen {
+		missing -= u.Count
+	}
+	if err == nil && missing > 0 {
+		return nil, fmt.Errorf("%s has no label in %d of %d rows of column %.80q: add labels, or leave those rows out", path, missing, len(found), column)
+	}
 	return found, err
 }

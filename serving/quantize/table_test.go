@@ -45,6 +45,13 @@ func TestTheModelsOfTables(t *testing.T) {
 			t.Errorf("%s: %+v, %v; want %v and %v right", c.name, got, err, c.first, c.second)
 		}
 	}
+	trial := Trial{Test: filepath.Join(t.TempDir(), "gaps.csv"), Open: engine.Open}
+	if err := os.WriteFile(trial.Test, []byte("2,late,1\n5,1,0\n0,,5\n5,7,0\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := trial.MeasureBundles(variants, about); err == nil || !strings.Contains(err.Error(), "no label in 1 of 3 rows") {
+		t.Errorf("a row without a label and one of an unknown class: %+v, %v", got, err)
+	}
 	r := Request{Bundle: filepath.Join(t.TempDir(), "m"), Version: 1}
 	if _, err := bundle.Write(r.Bundle, bundle.Version{Model: larger, Preprocessing: about[0]}); err != nil {
 		t.Fatal(err)

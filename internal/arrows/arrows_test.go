@@ -203,7 +203,7 @@ var outside = rules{
 	"github.com/hashicorp/raft":       {"internal/replica"},
 	"github.com/spf13/":               {"launcher/gorun"},
 	"github.com/rs/zerolog":           {"internal/logs", "launcher", "launcher/gorun", "launcher/journal"},
-	"github.com/parquet-go/":          {"worker/data/parquet", "serving/kept"},
+	"github.com/parquet-go/":          {"worker/data/parquet", "serving/kept", "learn/table"}, // learn/table: its tests, which write metadata
 	"github.com/xuri/":                {"internal/tablefile"},
 	"github.com/mmcloughlin/avo/":     {"kernels"},
 	"github.com/aws/":                 {"internal/store/credentials", "internal/store"}, // the latter for its tests

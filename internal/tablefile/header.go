@@ -38,6 +38,8 @@ type Header struct {
 	Rows   int       // of Parquet and NPY
 	Leaves []Element // of Parquet, for each of the file's own columns
 
+	Formats string // Parquet's metadata under text.FormatsKey
+
 	Table text.Table // how a text is written
 	Start text.Place // of its first row
 	Line  int        // of that row
@@ -121,6 +123,7 @@ func (r *Reader) parquetHeader(h *Header) error {
 	if h.Rows, h.Empty = c.Rows, c.Rows == 0; int64(h.Rows) > mostRows {
 		return fmt.Errorf("is damaged: it counts %d rows", h.Rows)
 	}
+	h.Formats = c.Metadata(text.FormatsKey)
 	for k, leaf := range c.Leaves {
 		for i := range max(leaf.List, 1) {
 			name := leaf.Name

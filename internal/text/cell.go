@@ -96,9 +96,12 @@ func Truth(field string) (value, ok bool) {
 
 // Format says how the cells of a column become numbers. Training decides it, and the bundle stores it.
 type Format struct {
-	Kind Kind
+	Kind Kind `json:"kind,omitempty"`
 	Spelling
 }
+
+// FormatsKey is the key of a Parquet file's metadata that holds Formats by column name, as JSON.
+const FormatsKey = "gorun.formats"
 
 // Spelling settles what a cell alone leaves open. The zero value reads 1.234 as a fraction and
 // 01.02.2024 as 1 February, and refuses 1,234, 01/02/2024 and units.

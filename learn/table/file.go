@@ -49,6 +49,8 @@ type header struct {
 	names  []string // of its columns; a list of numbers has one for each
 	kinds  []Kind   // of those, where the file says so
 
+	formats map[string]text.Format // of some columns, from the metadata
+
 	grouped bool // rows have a qid
 }
 
@@ -141,5 +143,8 @@ func (f *file) readHeader(o *Options) (err error) {
 	for _, t := range f.head.Types {
 		f.kinds = append(f.kinds, kindOf[t])
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return f.readFormats()
 }

@@ -38,7 +38,8 @@ type field struct {
 	known   *text.Categories // finds them in other spellings
 
 	inherited  bool          // the field is read as another table has it
-	trained    text.Spelling // in that table
+	trained    text.Spelling // in that table, or in the files' metadata
+	declared   *text.Format  // by typed files, or nil
 	assumption string        // that Spelling rests on, for a note
 	trial      trial
 }
@@ -164,7 +165,8 @@ func (x index) all(names []string, flag string) (marked []bool, places []int, er
 var rowNumbers = []string{"", "Unnamed: 0", "__index_level_0__"}
 
 // schemaOf chooses among the columns of a file. The notes are for the user.
-func schemaOf(f *file, o *Options) (sc *schema, notes []string, err error) {
+func (src *source) schemaOf(f *file) (sc *schema, notes []string, err error) {
+	o := src.o
 	if f.format == formatLibsvm {
 		sc, err = libsvmSchema(f, o)
 		return sc, nil, err
@@ -179,7 +181,7 @@ func schemaOf(f *file, o *Options) (sc *schema, notes []string, err error) {
 		}
 		return f.kinds[at]
 	}
-	declaredText := func(at int) bool { return f.kinds != nil && f.kinds[at] == written }
+	declaredText := func(at int) bool { return f.kinds != nil && f.kinds[at] == written && !src.formatted(f.names[at]) }
 	target := o.Target
 	if o.Like != nil && o.Like.target != nil {
 		target = cmp.Or(target, o.Like.target.Name)
@@ -248,6 +250,7 @@ func schemaOf(f *file, o *Options) (sc *schema, notes []string, err error) {
 		return nil, nil, errNoFeatures
 	}
 	sc.Fields = append(sc.Fields, last...)
+	sc.declare(src.declarations())
 	return sc, notes, nil
 }
 

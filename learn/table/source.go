@@ -3,6 +3,7 @@ package table
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -51,7 +52,7 @@ func (src *source) choose() (sc *schema, notes []string, err error) {
 			continue
 		case first == nil:
 			first = f
-			sc, notes, err = schemaOf(f, src.o)
+			sc, notes, err = src.schemaOf(f)
 		case (f.format == formatLibsvm) != sc.Sparse:
 			err = fmt.Errorf("is %s, and %s is %s: give all files of a table one format", f.format, first.name, first.format)
 		}
@@ -83,7 +84,7 @@ func (src *source) choose() (sc *schema, notes []string, err error) {
 }
 
 // unite gives each file of JSON Lines the keys of all, because writers omit nulls. A column that one file
-// declares to be text is text in all.
+// declares to be text is text in all, unless another has a format for it.
 func (src *source) unite() {
 	var keys []string
 	known, texts := map[string]bool{}, map[string]bool{}
@@ -95,6 +96,7 @@ func (src *source) unite() {
 			}
 		}
 	}
+	maps.DeleteFunc(texts, func(name string, is bool) bool { return !is || src.formatted(name) })
 	for _, f := range src.files {
 		if f.format == formatJSONL && len(f.names) < len(keys) {
 			x, _ := indexOf(f.names) // keys differ

@@ -54,6 +54,11 @@ func (sc *schema) retype(seen *findings, o *Options) (changed bool) {
 func (sc *schema) decide(k int, seen *findings, o *Options) {
 	f, t := &sc.Fields[k], &seen.tallies[k]
 	kind, fits := seen.commonest(k, f)
+	if d := f.declared; d != nil { // cells of other kinds are mistakes, but a time makes a column of dates one of times
+		if kind, fits = Kind(d.Kind), true; kind == Date && t.Parsed[slot(text.Time)] > 0 {
+			kind = Time
+		}
+	}
 	signs, units := t.Evidence.Signs(), t.Evidence.Units()
 	target := sc.Target && k == sc.features()
 	// Values that float32 changes, or that lose their spelling, don't do as the names of classes or rows.
@@ -62,7 +67,7 @@ func (sc *schema) decide(k int, seen *findings, o *Options) {
 	switch {
 	case target && (o.Task == Numbers || sc.Group != ""):
 		fits = true
-	case !fits:
+	case !fits, f.declared != nil && kind == Number: // a model has had them as numbers
 	case f.trial == trying:
 		if fits = !t.mayBeClasses(seen.values(k), respelled); fits {
 			f.trial = failed

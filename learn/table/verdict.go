@@ -120,7 +120,7 @@ func (v *verdict) numbers(k int) error {
 	case f.assumption != "":
 		v.note("column %q: %s", f.Name, f.assumption)
 	}
-	return nil
+	return v.agrees(k)
 }
 
 func (v *verdict) stray(k int, kind text.Kind, strays int) error {

@@ -93,7 +93,7 @@ func (b *batch) encode() (content []byte, ids []string, err error) {
 	}
 	var file bytes.Buffer
 	described, _ := json.Marshal(t) // strings and numbers always have a form
-	w := newWriter(&file, fields, parquet.KeyValueMetadata(taskKey, string(described)))
+	w := newWriter(&file, fields, parquet.KeyValueMetadata(taskKey, string(described)), withFormats(formatsOf(about.Table)))
 	var row parquet.Row
 	for _, r := range b.requests {
 		chosen := make([]string, r.rows())

@@ -1,13 +1,16 @@
 package kept
 
 import (
+	"cmp"
 	"encoding/binary"
+	"encoding/json"
 	"io"
 	"math"
 	"slices"
 
 	"github.com/parquet-go/parquet-go"
 
+	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
@@ -120,6 +123,28 @@ func cellOf(table *bundle.Table, name string) (parquet.Node, func(float32) parqu
 		return parquet.Timestamp(parquet.Millisecond), func(x float32) parquet.Value { return parquet.Int64Value(int64(float64(x) * 1e3)) }
 	}
 	return parquet.Leaf(parquet.FloatType), parquet.FloatValue
+}
+
+// formatsOf returns the kinds and spellings of a table's columns as JSON, or "" if it has none. Kept values
+// are plain, so only this tells the next model how clients write them. The table may be nil.
+func formatsOf(table *bundle.Table) string {
+	if table == nil || len(table.Kinds)+len(table.Spellings) == 0 {
+		return ""
+	}
+	formats := make(map[string]text.Format)
+	for name, kind := range table.Kinds {
+		formats[name] = text.Format{Kind: text.Kind(kind)}
+	}
+	for name, spelling := range table.Spellings {
+		formats[name] = text.Format{Kind: formats[name].Kind, Spelling: text.Spelling(spelling)}
+	}
+	encoded, _ := json.Marshal(formats) // strings and booleans always have a form
+	return string(encoded)
+}
+
+// withFormats puts what formatsOf returned into a file's metadata.
+func withFormats(formats string) parquet.WriterOption {
+	return parquet.KeyValueMetadata(text.FormatsKey, cmp.Or(formats, "{}"))
 }
 
 func nodeOf(t serving.Type) parquet.Node {

@@ -116,7 +116,8 @@ func (k *Keeper) joinFile(e *entry, f *parquet.File, labels map[int32]label, r *
 	}
 	inputs, answer := len(fields)-t.Inputs, fields[answerColumn].node
 	var labelled, facts bytes.Buffer
-	rows := newWriter(&labelled, slices.Concat(fields[inputs:], []field{{t.Target, answer}}))
+	formats, _ := f.Lookup(text.FormatsKey)
+	rows := newWriter(&labelled, slices.Concat(fields[inputs:], []field{{t.Target, answer}}), withFormats(formats))
 	about := newWriter(&facts, slices.Concat(fields[:ownColumns], []field{{"label", answer}}))
 	var (
 		ids     []string

@@ -36,6 +36,7 @@ type Cursor struct {
 	Rows   int
 
 	file    *os.File
+	footer  *parquet.File
 	groups  []parquet.RowGroup
 	columns []column
 	streams []*stream
@@ -48,7 +49,7 @@ func OpenCursor(path string) (*Cursor, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Cursor{file: file}
+	c := &Cursor{file: file, footer: f}
 	if err := guarded(func() error {
 		c.groups, c.columns = f.RowGroups(), columnsOf(f)
 		for _, g := range c.groups {
@@ -69,6 +70,12 @@ func OpenCursor(path string) (*Cursor, error) {
 		return nil, err
 	}
 	return c, nil
+}
+
+// Metadata returns the value of a key in the file's key-value metadata, or "" if it has none.
+func (c *Cursor) Metadata(key string) string {
+	value, _ := c.footer.Lookup(key)
+	return value
 }
 
 func (c column) holds() Holds {

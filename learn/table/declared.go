@@ -1,0 +1,95 @@
+package table
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/gorun-ml/gorun/internal/text"
+)
+
+// readFormats reads the formats in a Parquet file's metadata. The rows that a server keeps are plain values,
+// and the formats say how its clients write them.
+func (f *file) readFormats() error {
+	if f.head.Formats == "" {
+		return nil
+	}
+	if err := json.Unmarshal([]byte(f.head.Formats), &f.formats); err != nil {
+		return fmt.Errorf("its metadata %s is damaged: %w: save the file without it", text.FormatsKey, err)
+	}
+	for at, name := range f.names {
+		format := f.formats[name]
+		if !slices.Contains(slots[:], format.Kind) || format.Kind == text.Words ||
+			!slices.Contains([]string{"", ".", ","}, format.Decimal) ||
+			format.Order != "" && !slices.Contains(text.Orders, format.Order) ||
+			short(format.Unit) != format.Unit || strings.ContainsFunc(format.Unit, unicode.IsControl) {
+			return fmt.Errorf("its metadata %s has an unknown format for column %q: save the file without it", text.FormatsKey, name)
+		}
+		// Other programs copy the metadata even if they convert a column.
+		if stored := f.kinds[at]; stored != Kind(format.Kind) && (stored != Number || format.Kind != text.Clock) {
+			delete(f.formats, name)
+		}
+	}
+	return nil
+}
+
+// declarations returns the kind and the spelling that typed files give their columns, by name. Where
+// spellings differ, the last file wins, which among kept rows is the newest.
+func (src *source) declarations() map[string]text.Format {
+	all := map[string]text.Format{}
+	for _, f := range src.files {
+		for at, kind := range f.kinds {
+			name := f.names[at]
+			d, own := all[name], f.formats[name]
+			if f.head.Empty || kind == written || kind == Number && own == (text.Format{}) {
+				continue
+			}
+			d.Kind, d.Unit = cmp.Or(d.Kind, own.Kind, text.Kind(kind)), cmp.Or(own.Unit, d.Unit)
+			if own.Decimal != "" {
+				d.Decimal, d.Grouped = own.Decimal, own.Grouped
+			}
+			if own.Order != "" {
+				d.Order, d.Dots = own.Order, own.Dots
+			}
+			all[name] = d
+		}
+	}
+	return all
+}
+
+// formatted reports whether some file's metadata has a format for a column. The column then holds values, also
+// where another file has it as strings, which an earlier model took for categories.
+func (src *source) formatted(name string) bool {
+	return slices.ContainsFunc(src.files, func(f *file) bool { return f.formats[name] != text.Format{} })
+}
+
+// declare starts the features and the target from what the files declare.
+func (sc *schema) declare(formats map[string]text.Format) {
+	for k := range sc.Fields {
+		f := &sc.Fields[k]
+		if d, ok := formats[f.Name]; ok && !f.settled {
+			f.Kind, f.Spelling, f.trained, f.declared = Kind(d.Kind), d.Spelling, d.Spelling, &d
+		}
+	}
+}
+
+// agrees compares the spelling of field k with those in the files' metadata. Another unit is an error,
+// because the values don't compare. Another mark or order only changes how requests are read, and gets a note.
+func (v *verdict) agrees(k int) error {
+	f := &v.Fields[k]
+	differ := func(a, b string) bool { return a != "" && b != "" && a != b }
+	noted := v.o.Like != nil
+	for _, file := range v.files {
+		switch own := file.formats[f.Name]; {
+		case differ(own.Unit, f.Spelling.Unit):
+			return file.fail(fmt.Errorf("column %q is in %s here, and in %s in other files: convert all values to one unit, or leave some files out", f.Name, own.Unit, f.Spelling.Unit))
+		case !noted && (differ(own.Order, f.Spelling.Order) || own.Decimal == "," && f.Spelling.Decimal != "," || differ(own.Decimal, f.Spelling.Decimal)):
+			v.note("column %q: the new model reads %v, but the model that kept %s read %v: check what clients send", f.Name, f.format(), file.name, own)
+			noted = true
+		}
+	}
+	return nil
+}

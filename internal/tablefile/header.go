@@ -24,6 +24,7 @@ const (
 	Date
 	Time
 	Text
+	Duration
 )
 
 // Header is what a file says of itself before its rows are read.
@@ -50,6 +51,24 @@ type Header struct {
 type Element struct {
 	Leaf, Offset, Width int
 	List                bool
+	Stored              Type // without Arrow's schema
+}
+
+// Seconds is the unit that training records for a column of durations.
+const Seconds = "s"
+
+// Reading decides how column k of Parquet reaches a column of a model that has no categories. declared reports
+// whether Arrow's schema applies, and t is the type of the values then. The schema applies only if the model's
+// column is known to count what it declares: dates, times or seconds. Any other column gets the stored
+// values, which are what its model was trained on.
+func (h *Header) Reading(k int, f text.Format) (t Type, declared bool) {
+	switch t = h.Types[k]; {
+	case t == Duration && (f.Unit == Seconds || f.Kind == text.Clock):
+		return Number, true
+	case (t == Date || t == Time) && (f.Kind == text.Date || f.Kind == text.Time):
+		return t, true
+	}
+	return h.Leaves[k].Stored, false
 }
 
 // Own is the number of columns that are in the file itself.
@@ -105,6 +124,7 @@ func leadingZero(s string) bool {
 
 var parquetTypes = map[parquet.Holds]Type{
 	parquet.HoldsNumbers: Number, parquet.HoldsBooleans: Boolean, parquet.HoldsDates: Date, parquet.HoldsTimes: Time, parquet.HoldsTexts: Text,
+	parquet.HoldsDurations: Duration,
 }
 
 // mostRows is more than any file has that isn't damaged.
@@ -124,14 +144,18 @@ func (r *Reader) parquetHeader(h *Header) error {
 		return fmt.Errorf("is damaged: it counts %d rows", h.Rows)
 	}
 	h.Formats = c.Metadata(text.FormatsKey)
+	holds, err := c.Declared()
+	if err != nil {
+		return err
+	}
 	for k, leaf := range c.Leaves {
 		for i := range max(leaf.List, 1) {
 			name := leaf.Name
 			if leaf.List > 0 {
 				name += "[" + strconv.Itoa(i) + "]"
 			}
-			h.Names, h.Types = append(h.Names, name), append(h.Types, parquetTypes[leaf.Holds])
-			h.Leaves = append(h.Leaves, Element{Leaf: k, Offset: i, Width: max(leaf.List, 1), List: leaf.List > 0})
+			h.Names, h.Types = append(h.Names, name), append(h.Types, parquetTypes[holds[k]])
+			h.Leaves = append(h.Leaves, Element{Leaf: k, Offset: i, Width: max(leaf.List, 1), List: leaf.List > 0, Stored: parquetTypes[leaf.Holds]})
 		}
 	}
 	return nil

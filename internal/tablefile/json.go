@@ -110,9 +110,10 @@ func appendQuoted(out []byte, s string) []byte {
 }
 
 // Flatten returns a valid row of JSON in which an object also has the columns of the file's partition and
-// of its nested values. A key that the row has itself comes last, so that it wins.
-func (r *Reader) Flatten(row []byte) []byte {
-	keys := r.keys()
+// of its nested values. A key that the row has itself comes last, so that it wins. own are the partition's
+// columns that the file has itself, from OwnKeys.
+func (r *Reader) Flatten(row []byte, own []string) []byte {
+	keys := slices.DeleteFunc(r.keys(), func(k Key) bool { return slices.Contains(own, k.Name) })
 	if row[0] != '{' || len(keys) == 0 && !bytes.ContainsAny(row[1:], "{[") {
 		return row
 	}
@@ -129,6 +130,21 @@ func (r *Reader) Flatten(row []byte) []byte {
 		flat = bytes.TrimSuffix(flat, []byte(","))
 	}
 	return append(flat, row[1:]...)
+}
+
+// OwnKeys adds to own the partition's columns that a valid row of JSON has itself. A row of the same file
+// that lacks such a key has a missing value there, as in training, and not the folder's.
+func (r *Reader) OwnKeys(own []string, row []byte) []string {
+	if keys := r.keys(); len(keys) > len(own) {
+		Members(row, func(name, _ string) {
+			for _, key := range keys {
+				if !slices.Contains(own, key.Name) && text.Find([]string{name}, key.Name) == 0 {
+					own = append(own, key.Name)
+				}
+			}
+		})
+	}
+	return own
 }
 
 // mostColumns bounds the memory for rows whose keys are data, such as IDs.

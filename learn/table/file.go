@@ -59,6 +59,11 @@ const written Kind = "text"
 
 var kindOf = map[tablefile.Type]Kind{tablefile.Boolean: Boolean, tablefile.Date: Date, tablefile.Time: Time, tablefile.Text: written}
 
+// durations reports whether the file declares that a column has durations, which are read as seconds.
+func (f *file) durations(at int) bool {
+	return f.format == formatParquet && f.head.Types[at] == tablefile.Duration
+}
+
 // fail names the file in an error.
 func (f *file) fail(err error) error {
 	if err == nil {

@@ -78,3 +78,16 @@ func TestParquetStringsStayText(t *testing.T) {
 	want := []string{"zip=08597 y=0128", "zip=8597 y=1.0", "zip=1e3 y=True", "zip=12 y=NA"}
 	expect(t, 2, want, opening(Options{Target: "y"}, saved(t, "a.parquet", file.String())))
 }
+
+func TestDurationsAreSecondsAndSaySo(t *testing.T) {
+	const path = "../../worker/data/parquet/testdata/arrow.parquet"
+	o := Options{Columns: []string{"size", "wait", "day", "at"}, Categories: []string{"at"}}
+	expect(t, 1, []string{"size=1.5 wait=90.5 day=2 at=1970-01-01 01:00:00"}, func(s *worker.Session) (*Table, error) {
+		table, err := Open(s, o, path)
+		if err == nil && table.Columns()[1].Spelling.Unit != "s" {
+			t.Errorf("the column is %+v, want the unit s", table.Columns()[1])
+		}
+		return table, err
+	})
+	refused(t, `column "wait" holds durations here, but not in the other files`, opening(Options{Columns: []string{"wait"}}, saved(t, "a.csv", "wait\n90500\n"), path))
+}

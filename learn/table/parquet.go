@@ -36,6 +36,10 @@ func (f *file) openParquet(sc *schema, places []int, group int) (_ *parquetRows,
 		r.close()
 		return nil, errChanged
 	}
+	if _, err := r.cursor.Declared(); err != nil {
+		r.close()
+		return nil, err
+	}
 	if sc.Group != "" {
 		places = append(places[:len(places):len(places)], group)
 	}
@@ -49,7 +53,11 @@ func (f *file) openParquet(sc *schema, places []int, group int) (_ *parquetRows,
 		c := parquetCell{offset: f.head.Leaves[at].Offset, width: f.head.Leaves[at].Width, isText: k == len(sc.Fields) || sc.Fields[k].parses(f.kinds[at])}
 		selected, known := lists[leaf]
 		if !known || c.isText {
-			if selected, err = r.cursor.Select(leaf, c.isText); err != nil {
+			choose := r.cursor.Select
+			if k < len(sc.Fields) && !sc.Fields[k].Text { // categories are spelled as they are stored
+				choose = r.cursor.SelectDeclared
+			}
+			if selected, err = choose(leaf, c.isText); err != nil {
 				r.close()
 				return nil, fmt.Errorf("%w: leave it out by --ignore", err)
 			}

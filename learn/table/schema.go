@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gorun-ml/gorun/internal/tablefile"
 	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/internal/text/near"
 )
@@ -251,6 +252,11 @@ func (src *source) schemaOf(f *file) (sc *schema, notes []string, err error) {
 	}
 	sc.Fields = append(sc.Fields, last...)
 	sc.declare(src.declarations())
+	for k, field := range sc.Fields {
+		if at, ok := x.places[field.Name]; ok && !field.Text && f.durations(at) {
+			sc.Fields[k].Spelling.Unit, sc.Fields[k].trained.Unit = tablefile.Seconds, tablefile.Seconds
+		}
+	}
 	return sc, notes, nil
 }
 
@@ -269,6 +275,9 @@ func (sc *schema) places(f *file, wanted string) (places []int, group int, err e
 		}
 		if f.kinds != nil && !field.Text && f.kinds[at] != written && !f.kinds[at].converts(field.Kind) && f.format == formatParquet && at < f.head.Own() {
 			return nil, 0, fmt.Errorf("column %q holds %s here, and %s in the other files: give it one type", field.Name, f.kinds[at].plural(), field.Kind.plural())
+		}
+		if !field.Text && f.durations(at) && field.Spelling.Unit != tablefile.Seconds && field.Kind != Clock && !(sc.Weight && len(places) == len(sc.Fields)-1) {
+			return nil, 0, fmt.Errorf("column %q holds durations here, but not in the other files: give it one type", field.Name)
 		}
 		places = append(places, at)
 	}

@@ -38,7 +38,7 @@ type Spelling struct {
 	Decimal string `json:"decimal,omitempty"`
 	// Grouped says that points separate thousands, in a column with decimal commas.
 	Grouped bool `json:"grouped,omitempty"`
-	// Unit stands beside the numbers, and doesn't scale them: 12% is 12.
+	// Unit stands beside the numbers, and doesn't scale them: 12% is 12. Parquet's durations are in "s".
 	Unit string `json:"unit,omitempty"`
 	// Order is "dmy", "mdy" or "ymd". It applies to dates with dots only if Dots is set.
 	Order string `json:"date_order,omitempty"`

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/gorun-ml/gorun/internal/tablefile"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/predict"
@@ -23,6 +24,7 @@ type answers struct {
 	numbers []float64 // a regression's values, or classes; NaN for no answer
 	classes int       // how many the model tells apart; 0 where its output doesn't say
 	unseen  []*tabular.Unseen
+	notes   []string
 
 	probabilities []float32 // (rows, classes); too short if a batch had none
 	width         int       // the classes of probabilities
@@ -47,7 +49,7 @@ func (s *Set) answers(ctx context.Context, run serving.Engine, p *bundle.Preproc
 	}
 	if p != nil && p.Table != nil {
 		var err error
-		a.unseen, err = predict.CellsAndUnseen(s.Test, s.Columns, p, run.Inputs(), func(reader *tabular.Reader, rows *tabular.Rows) (err error) {
+		a.unseen, a.notes, err = predict.CellsAndNotes(s.Test, s.Columns, p, run.Inputs(), func(reader *tabular.Reader, rows *tabular.Rows) (err error) {
 			var in []serving.Tensor
 			for at, batch := 0, reader.Batch(256); at < rows.Len() && err == nil; at += batch {
 				in = rows.Input(at, min(at+batch, rows.Len()), in)
@@ -125,7 +127,8 @@ func (s *Set) compare(a *answers, p *bundle.Preprocessing) (Scores, error) {
 	}
 	want, err := a.truth(path, column, p)
 	if errors.As(err, new(*tabular.AbsentError)) && s.Labels != "" && s.LabelColumn == "" {
-		want, err = a.truth(path, "", p) // a file of labels may call its only column anything
+		column = "" // a file of labels may call its only column anything
+		want, err = a.truth(path, column, p)
 	}
 	if errors.As(err, new(*tabular.AbsentError)) {
 		err = fmt.Errorf("%s has no column %q: name that of the labels with --label-column, or their file with --labels", path, column)
@@ -136,7 +139,10 @@ func (s *Set) compare(a *answers, p *bundle.Preprocessing) (Scores, error) {
 	if len(want) != len(a.numbers) {
 		return Scores{}, fmt.Errorf("%s has %d labels, and %s has %d rows: want a label for each", path, len(want), s.Test, len(a.numbers))
 	}
-	scores := Scores{Metric: a.metric, Rows: make([]float64, len(want)), Unseen: a.unseen}
+	scores := Scores{Metric: a.metric, Rows: make([]float64, len(want)), Unseen: a.unseen, Notes: a.notes}
+	if a.metric == RMSE && (p.Table == nil || p.Table.Spellings[p.Table.Target].Unit != tablefile.Seconds) {
+		scores.StoredLabels = predict.DurationColumn(path, column) != ""
+	}
 	if scores.classes = a.trueClasses(want, p.Labels); scores.classes != nil {
 		scores.probabilities = a.probabilities
 		for i, x := range a.probabilities {

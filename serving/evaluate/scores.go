@@ -24,6 +24,10 @@ type Scores struct {
 	Metric Metric            // Accuracy or RMSE
 	Rows   []float64         // 1 for right and 0 for wrong, or the squared error
 	Unseen []*tabular.Unseen // categories of the rows that training never saw
+	Notes  []string          // on how the rows were read
+
+	// StoredLabels reports that the labels are durations, and were read as their stored integers, not as seconds.
+	StoredLabels bool
 
 	probabilities []float32 // (rows, classes); nil if the model has none
 	classes       []int     // the true class of each row; -1 if the model doesn't have it

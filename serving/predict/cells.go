@@ -77,7 +77,7 @@ func (p *Plan) surveyCells() error {
 	if err != nil {
 		return err
 	}
-	p.cells = in
+	p.cells, p.Notes = in, append(p.Notes, typeNotes(in)...)
 	all := p.reader.Survey()
 	all.Fill = p.filling()
 	for part := range p.Parts() {
@@ -176,7 +176,7 @@ func (s *csvSource) add(part int, to *tabular.Rows) error {
 }
 
 func (s *jsonlSource) add(part int, to *tabular.Rows) error {
-	return s.plan.eachLine(part, func(line []byte) error { return to.JSON(s.plan.file.Flatten(line)) })
+	return s.plan.eachLine(part, func(line []byte) error { return to.JSON(s.plan.file.Flatten(line, s.plan.OwnKeys)) })
 }
 
 // Cells calls do for each part of a file, with its rows as the model of a table takes them. columns are
@@ -188,15 +188,21 @@ func Cells(path string, columns []string, prepared *bundle.Preprocessing, inputs
 
 // CellsAndUnseen is Cells, and also returns what the whole file has that training never saw.
 func CellsAndUnseen(path string, columns []string, prepared *bundle.Preprocessing, inputs []serving.Spec, do func(*tabular.Reader, *tabular.Rows) error) ([]*tabular.Unseen, error) {
+	unseen, _, err := CellsAndNotes(path, columns, prepared, inputs, do)
+	return unseen, err
+}
+
+// CellsAndNotes is CellsAndUnseen, and also returns the notes on how the file was read, as in Plan.Notes.
+func CellsAndNotes(path string, columns []string, prepared *bundle.Preprocessing, inputs []serving.Spec, do func(*tabular.Reader, *tabular.Rows) error) ([]*tabular.Unseen, []string, error) {
 	p := &Plan{Input: path, Columns: columns}
 	if err := p.adoptTable(prepared, inputs); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if !p.Tabular {
-		return nil, errors.New("the model was not learnt from a table")
+		return nil, nil, errors.New("the model was not learnt from a table")
 	}
 	err := p.surveyCells()
-	if err == nil && len(p.assumed) > 0 { // callers print no notes
+	if err == nil && len(p.assumed) > 0 { // a test must not rest on a guess
 		what, _, _ := strings.Cut(p.assumed[0], " is read as")
 		err = fmt.Errorf("%s, %s is ambiguous: write it as training's files did", path, what)
 	}
@@ -206,5 +212,5 @@ func CellsAndUnseen(path string, columns []string, prepared *bundle.Preprocessin
 			err = do(p.reader, rows)
 		}
 	}
-	return p.Unseen, err
+	return p.Unseen, p.Notes, err
 }

@@ -60,6 +60,7 @@ type parquetCells struct {
 	path      string
 	partition []int // for each of the header's constants, its place in the model's input, or -1
 	keeps     []int // for each kept column, its place among the header's names
+	notes     []string
 }
 
 // parquetColumn says where the values of one of the model's columns are.
@@ -72,6 +73,23 @@ type parquetColumn struct {
 // kinds are those of the model's columns that take a leaf's numbers as they are. Others read its texts.
 var kinds = map[tablefile.Type][]string{
 	tablefile.Number: {"", "clock"}, tablefile.Boolean: {"", "boolean"}, tablefile.Date: {"date"}, tablefile.Time: {"time"},
+}
+
+// undeclared names the types whose stored integers have a unit that the model may not have been trained in.
+var undeclared = map[tablefile.Type]string{tablefile.Duration: "durations", tablefile.Date: "dates", tablefile.Time: "times"}
+
+// typeNotes returns the notes of an input's Parquet files, each once.
+func typeNotes(in any) (notes []string) {
+	switch in := in.(type) {
+	case *parquetCells:
+		return in.notes
+	case *joined:
+		for _, r := range in.readers {
+			notes = append(notes, typeNotes(r)...)
+		}
+	}
+	slices.Sort(notes)
+	return slices.Compact(notes)
 }
 
 func openParquetCells(p *Plan) (cells, error) {
@@ -90,8 +108,12 @@ func openParquetCells(p *Plan) (cells, error) {
 			continue
 		}
 		if n := len(s.model.chosen); n == 0 || s.model.chosen[n-1].leaf != e.Leaf {
-			texts := !e.List && (p.reader.Categorical(at) || !slices.Contains(kinds[h.Types[k]], p.reader.Kind(at)))
-			s.model.chosen = append(s.model.chosen, choice{e.Leaf, texts})
+			t, declared := h.Reading(k, text.Format{Kind: text.Kind(p.reader.Kind(at)), Spelling: text.Spelling{Unit: p.reader.Unit(at)}})
+			texts := !e.List && (p.reader.Categorical(at) || !slices.Contains(kinds[t], p.reader.Kind(at)))
+			s.model.chosen = append(s.model.chosen, choice{e.Leaf, texts, declared})
+			if noun := undeclared[h.Types[k]]; noun != "" && t == tablefile.Number && !declared && !p.reader.Categorical(at) {
+				s.notes = append(s.notes, fmt.Sprintf("column %q has %s, but the model was trained on plain numbers there, so it gets the stored integers", h.Names[k], noun))
+			}
 		}
 		s.columns = append(s.columns, parquetColumn{at, len(s.model.chosen) - 1, e.Offset, e.Width})
 	}
@@ -101,7 +123,7 @@ func openParquetCells(p *Plan) (cells, error) {
 			return nil, fmt.Errorf("%s has no column %q to keep", p.Input, name)
 		}
 		if s.keeps = append(s.keeps, k); k < h.Own() {
-			s.kept.chosen = append(s.kept.chosen, choice{h.Leaves[k].Leaf, true})
+			s.kept.chosen = append(s.kept.chosen, choice{h.Leaves[k].Leaf, true, h.Types[k] != tablefile.Duration}) // seconds would round nanoseconds
 		}
 	}
 	return s, nil

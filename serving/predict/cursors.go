@@ -19,8 +19,9 @@ type cursors struct {
 
 // choice is a leaf that is read, as texts or as numbers.
 type choice struct {
-	leaf  int
-	texts bool
+	leaf     int
+	texts    bool
+	declared bool // as in Arrow's schema, not as stored
 }
 
 type cursor struct {
@@ -90,11 +91,14 @@ func (cs *cursors) before(path string, row int) (c cursor, err error) {
 	if c.Cursor, err = parquet.OpenCursor(path); err != nil {
 		return c, err
 	}
+	_, err = c.Declared()
 	for _, chosen := range cs.chosen {
 		if err == nil && chosen.leaf >= len(c.Leaves) {
 			err = fmt.Errorf("has %d columns: it was changed meanwhile", len(c.Leaves))
 		}
-		if err == nil {
+		if err == nil && chosen.declared {
+			_, err = c.SelectDeclared(chosen.leaf, chosen.texts)
+		} else if err == nil {
 			_, err = c.Select(chosen.leaf, chosen.texts)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -128,5 +129,69 @@ func TestEmptyRowsAtTheEndGetANote(t *testing.T) {
 		if got := fmt.Sprint(p.Notes); !strings.Contains(got, want) {
 			t.Errorf("%q: %s, want %s", input, got, want)
 		}
+	}
+}
+
+const arrowFile = "../../worker/data/parquet/testdata/arrow.parquet"
+
+// A model gets what Arrow's schema declares only where its bundle says that training read the column so.
+func TestArrowTypesReachAModelAsInTraining(t *testing.T) {
+	texts := parquetFile(t, []parquet.Column{{Name: "zip", Zero: ""}, {Name: "day", Zero: ""}}, []any{"007", "1970-01-03"})
+	type table = bundle.Table
+	for _, c := range []struct {
+		input, column string
+		table         *table
+		want          string
+		noted         bool
+	}{
+		{arrowFile, "wait", nil, "181000", false},
+		{arrowFile, "wait", &table{}, "181000", true},
+		{arrowFile, "wait", &table{Spellings: map[string]bundle.Spelling{"wait": {Unit: "s"}}}, "181", false},
+		{arrowFile, "wait", &table{Categories: map[string][]string{"wait": {"90.5", "90500"}}}, "2", false},
+		{arrowFile, "day", &table{}, "345600000", true},
+		{arrowFile, "day", &table{Kinds: map[string]string{"day": "date"}}, "4", false},
+		{arrowFile, "day", &table{Kinds: map[string]string{"day": "time"}}, "345600", false},
+		{arrowFile, "stamp", &table{}, "14400", true},
+		{arrowFile, "at", &table{Kinds: map[string]string{"at": "time"}}, "7200", false},
+		{arrowFile, "at", &table{Categories: map[string][]string{"at": {"", "1970-01-01 01:00:00"}}}, "2", false},
+		{arrowFile, "store", &table{}, "34", false},
+		{arrowFile, "size", &table{Spellings: map[string]bundle.Spelling{"size": {Decimal: ",", Grouped: true}}}, "3", false},
+		{arrowFile, "size", &table{Categories: map[string][]string{"size": {"1", "1.5"}}}, "2", false},
+		{texts, "zip", &table{}, "14", false},
+		{texts, "day", &table{Kinds: map[string]string{"day": "date"}}, "4", false},
+	} {
+		r := predict.Request{Bundle: doubles(t, 1, &bundle.Preprocessing{Columns: []string{c.column}, Table: c.table}), Input: c.input, Output: "out.csv", Batch: 1}
+		got, _, err := answered(t, r, "out.csv")
+		if err != nil {
+			t.Errorf("%s for %+v: %v", c.column, c.table, err)
+			continue
+		}
+		want, _ := strconv.ParseFloat(c.want, 64)
+		if x, _ := strconv.ParseFloat(strings.Fields(got)[1], 64); x != want {
+			t.Errorf("%s for %+v: %q, want %s", c.column, c.table, got, c.want)
+		}
+		if p, _ := predict.New(r, engine.Open); strings.Contains(fmt.Sprint(p.Notes), "stored integers") != c.noted {
+			t.Errorf("%s for %+v has the notes %q", c.column, c.table, p.Notes)
+		}
+	}
+	for unit, want := range map[string]float64{"": 90500, "s": 90.5} {
+		if got, err := predict.Targets(arrowFile, "wait", bundle.Spelling{Unit: unit}); err != nil || !slices.Equal(got, []float64{want}) {
+			t.Errorf("labels with the unit %q: %v, %v; want %v", unit, got, err, want)
+		}
+	}
+	if got, err := predict.Column(arrowFile, "wait"); err != nil || !slices.Equal(got, []string{"90500"}) {
+		t.Errorf("kept durations: %q, %v", got, err)
+	}
+}
+
+// A folder's name doesn't fill the gaps in a column that the file has itself.
+func TestAFilesOwnColumnOverridesItsPartition(t *testing.T) {
+	model := doubles(t, 2, &bundle.Preprocessing{Columns: []string{"x", "rate"}, Table: &bundle.Table{}})
+	path := filepath.Join(t.TempDir(), "rate=5", "in.jsonl")
+	if err := errors.Join(os.Mkdir(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(`{"x": 1}`+"\n"+`{"x": 2, "rate": 3}`), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if got, _, err := answered(t, predict.Request{Bundle: model, Input: path}, "out.csv"); err != nil || got != "y.0,y.1\n2,NaN\n4,6\n" {
+		t.Errorf("%q, %v", got, err)
 	}
 }

@@ -27,6 +27,7 @@ func (p *Plan) surveyJSONL(specs []serving.Spec) error {
 		if err := tablefile.CheckJSON(line); err != nil {
 			return fmt.Errorf("%s, row %d %w", p.Input, p.Rows+1, err)
 		}
+		p.OwnKeys = p.file.OwnKeys(p.OwnKeys, line)
 		if p.Rows == 0 && !p.Tabular {
 			return p.chooseKeys(line, specs)
 		}

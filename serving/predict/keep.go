@@ -82,7 +82,7 @@ func (s *jsonlSource) keep(part int, columns []string) ([]serving.Tensor, error)
 	list, first := textColumns(columns, hi-lo), lo == 0 && s.plan.firstRow == 0
 	return list, s.plan.eachLine(part, func(line []byte) error {
 		var values map[string]json.RawMessage
-		if json.Unmarshal(s.plan.file.Flatten(line), &values) != nil {
+		if json.Unmarshal(s.plan.file.Flatten(line, s.plan.OwnKeys), &values) != nil {
 			return errors.New("it is no object, so that it has no columns to keep")
 		}
 		for i, name := range columns {

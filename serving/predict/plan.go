@@ -62,6 +62,7 @@ type Plan struct {
 
 	Verbatim bool     `json:"verbatim,omitempty"` // as in Request
 	Names    []string `json:"names,omitempty"`    // of the columns of an input without a header
+	OwnKeys  []string `json:"own_keys,omitempty"` // columns of a partition that its JSON Lines have themselves
 
 	// Files has a plan for each file of an input that is a folder or a pattern. No part has rows of two files.
 	Files               []*Plan `json:"files,omitempty"`

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/gorun-ml/gorun/internal/tablefile"
+	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/tabular"
@@ -41,6 +42,9 @@ func Targets(path, column string, spelling bundle.Spelling) (numbers []float64, 
 		for cell := range slices.Chunk(t.Data, 4) {
 			numbers = append(numbers, real(serving.FP32, cell))
 		}
+	}
+	if column == "" && spelling.Unit == tablefile.Seconds {
+		column = DurationColumn(path, "")
 	}
 	if column != "" {
 		about := &bundle.Preprocessing{Columns: []string{column}, Table: &bundle.Table{Target: column, Spellings: map[string]bundle.Spelling{column: spelling}}}
@@ -128,4 +132,22 @@ func formatOf(path string) tablefile.Format {
 	}
 	r, _ := tablefile.Open(files[0], tablefile.Options{})
 	return r.Format
+}
+
+// DurationColumn returns the name of an input's column if the input declares it to have durations, and
+// otherwise "". An empty column stands for the only one.
+func DurationColumn(path, column string) string {
+	files, _, err := tablefile.List(path)
+	p := &Plan{}
+	if err != nil || formatOf(path) != tablefile.Parquet || p.openFile(files[0], "") != nil {
+		return "" // reading the input reports any error
+	}
+	k := text.Find(p.head.Names, column)
+	if column == "" && len(p.head.Names) == 1 {
+		k = 0
+	}
+	if k < 0 || p.head.Types[k] != tablefile.Duration {
+		return ""
+	}
+	return p.head.Names[k]
 }

@@ -66,11 +66,17 @@ func (q *Request) measure(ctx context.Context, l ledger, r *Record) (err error) 
 		for _, u := range fresh.Unseen {
 			q.Warn(fmt.Sprintf("%s, %s", q.Test.Test, u))
 		}
+		for _, note := range fresh.Notes {
+			q.Warn(note)
+		}
 	}
 	var old *evaluate.Scores
 	if present != nil {
 		if old, err = q.score(ctx, present); err != nil {
 			return err
+		}
+		if old.StoredLabels != fresh.StoredLabels {
+			return errors.New("the labels are durations, which one version answers in seconds and the other as the file's stored integers, so their errors can't be compared: train both on one type, or start a new bundle")
 		}
 	}
 	if r.Measured, err = q.Gate.judge(*fresh, old, groups); err != nil {

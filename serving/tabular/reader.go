@@ -92,6 +92,9 @@ func (r *Reader) Categorical(column int) bool { return r.categories[column] != n
 // Kind is what a column's numbers stand for, as bundle.Table names it; empty for plain ones.
 func (r *Reader) Kind(column int) string { return string(r.formats[column].Kind) }
 
+// Unit is what a column's numbers are in, such as $ or s; empty if training's had no unit.
+func (r *Reader) Unit(column int) string { return r.formats[column].Unit }
+
 // Sparse says whether a column that a row doesn't name is 0.
 func (r *Reader) Sparse() bool { return r.about.Table.Sparse }
 

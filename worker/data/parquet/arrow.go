@@ -76,8 +76,10 @@ func arrowMeaning(field flat) meaning {
 	switch field.number(2, 0) {
 	case arrowDuration:
 		return meaning{kind: duration, unit: units[t.number(0, millisecond)]}
-	case arrowTime:
-		return meaning{kind: clock, unit: units[t.number(0, millisecond)]}
+	case arrowTime: // Parquet has a type for all units but seconds
+		if t.number(0, millisecond) == second {
+			return meaning{kind: clock, unit: time.Second}
+		}
 	case arrowTimestamp:
 		return meaning{kind: instant, unit: units[t.number(0, second)], zone: zoneOf(t.text(1))}
 	case arrowDate:
@@ -100,15 +102,49 @@ func zoneOf(name string) *time.Location {
 	return nil
 }
 
-// refine adds what only Arrow's schema says. Where Parquet has a type of its own, that tells how the
+// Declared returns what each leaf holds according to the Arrow schema in the file's metadata, which Leaves
+// and Select ignore. Only that schema knows durations, time zones and some dates and times. A dictionary (a
+// pandas category) holds texts, whatever its values are, and after this call Select reads them as such.
+func (c *Cursor) Declared() (holds []Holds, err error) {
+	err = guarded(func() error {
+		fields, declared := arrowFields(c.footer), make([]column, len(c.columns))
+		for i := range c.columns {
+			a := fields[c.columns[i].name]
+			c.columns[i].category = a.dictionary && c.Leaves[i].List == 0
+			declared[i] = c.columns[i].refined(a)
+			if holds = append(holds, declared[i].holds()); declared[i].category {
+				holds[i] = HoldsTexts
+			}
+		}
+		c.declared = declared
+		return nil
+	})
+	return holds, err
+}
+
+// SelectDeclared is Select for values as Arrow's schema declares them, instead of the stored integers.
+func (c *Cursor) SelectDeclared(leaf int, texts bool) (int, error) {
+	if c.declared == nil {
+		if _, err := c.Declared(); err != nil {
+			return 0, err
+		}
+	}
+	selected, err := c.Select(leaf, texts)
+	if err == nil {
+		c.streams[selected].column = c.declared[leaf]
+	}
+	return selected, err
+}
+
+// refined adds what only Arrow's schema says. Where Parquet has a type of its own, that tells how the
 // values are stored.
-func (c *column) refine(a arrowField) {
+func (c column) refined(a arrowField) column {
 	stored := c.leaf.Type().Kind()
 	if c.kind == plain && (stored == parquet.Int32 || stored == parquet.Int64) {
-		c.meaning = a.meaning
+		c.kind, c.unit, c.perDay = a.kind, a.unit, a.perDay
 	}
 	c.zone = a.zone
-	c.categorical = a.dictionary && c.leaf.MaxRepetitionLevel() == 0
+	return c
 }
 
 // flat is a table of FlatBuffers.

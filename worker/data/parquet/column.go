@@ -17,7 +17,6 @@ type column struct {
 	path    string // with it
 	element int    // the definition level from which on a list has an element
 	meaning
-	categorical bool // whatever its values are
 }
 
 // columnsOf are the columns of a file, in their order.
@@ -54,10 +53,6 @@ func columnsOf(f *parquet.File) (all []column) {
 	}
 	for _, c := range f.Root().Columns() {
 		walk(c, []string{c.Name()}, 0, 0)
-	}
-	arrow := arrowFields(f)
-	for i := range all {
-		all[i].refine(arrow[all[i].name])
 	}
 	return all
 }

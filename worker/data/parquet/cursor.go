@@ -13,13 +13,13 @@ import (
 type Holds uint8
 
 // What columns hold. As numbers, dates are days since 1970, and times are seconds since then.
-// Durations are numbers of seconds. A column that Arrow declares a dictionary holds texts, whatever its values.
 const (
 	HoldsNumbers Holds = iota
 	HoldsBooleans
 	HoldsDates
 	HoldsTimes
 	HoldsTexts
+	HoldsDurations // only by Cursor.Declared; as numbers, they are seconds
 )
 
 // Leaf describes a column that holds values.
@@ -35,12 +35,13 @@ type Cursor struct {
 	Leaves []Leaf
 	Rows   int
 
-	file    *os.File
-	footer  *parquet.File
-	groups  []parquet.RowGroup
-	columns []column
-	streams []*stream
-	row     int // the next one
+	file     *os.File
+	footer   *parquet.File
+	groups   []parquet.RowGroup
+	columns  []column
+	declared []column // the columns as Arrow's schema has them, once Declared was called
+	streams  []*stream
+	row      int // the next one
 }
 
 // OpenCursor opens a file of this host.
@@ -80,8 +81,8 @@ func (c *Cursor) Metadata(key string) string {
 
 func (c column) holds() Holds {
 	switch kind := c.leaf.Type().Kind(); {
-	case c.categorical:
-		return HoldsTexts
+	case c.kind == duration:
+		return HoldsDurations
 	case c.kind == date:
 		return HoldsDates
 	case c.kind == instant:

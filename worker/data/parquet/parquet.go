@@ -72,7 +72,7 @@ func Open(path string) (*Table, error) {
 func (t *Table) Names() []string { return slices.Clone(t.names) }
 
 // Numbers are columns of numbers, side by side; all, if none is named. Dates are days since 1970,
-// times are seconds: since 1970, or of their day. Durations are seconds too.
+// times are seconds: since 1970, or of their day. Durations are the stored integers.
 func (t *Table) Numbers(columns ...string) (*data.Numbers, error) {
 	return t.numbers(columns, false)
 }

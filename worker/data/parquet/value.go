@@ -25,6 +25,8 @@ type meaning struct {
 	unit   time.Duration  // of times
 	perDay int64          // of dates that are not stored as days
 	zone   *time.Location // in which an instant is spelt; nil for UTC
+
+	category bool // Arrow declares a dictionary, so even a float has a text
 }
 
 type kind uint8
@@ -195,6 +197,14 @@ func (m meaning) text(v parquet.Value) (string, error) {
 			return strconv.FormatFloat(float64(x)/float64(time.Second/m.unit), 'f', -1, 64), nil
 		}
 		return strconv.FormatInt(x, 10), nil
+	case parquet.Float:
+		if m.category {
+			return strconv.FormatFloat(float64(v.Float()), 'f', -1, 32), nil
+		}
+	case parquet.Double:
+		if m.category {
+			return strconv.FormatFloat(v.Double(), 'f', -1, 64), nil
+		}
 	}
 	return "", errors.New("holds neither texts nor whole numbers, which classes could be")
 }

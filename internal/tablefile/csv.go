@@ -49,6 +49,10 @@ func (r *Reader) csvHeader(h *Header) error {
 	}
 	names := r.options.Names
 	if len(names) == 0 {
+		h.second = secondHeader(rows)
+		if rows, err = h.Table.Rows(in, text.Place{}); err != nil {
+			return err
+		}
 		h.Names, err = rows.Header()
 	} else if h.Names, err = headless(rows, names); err == nil {
 		rows, err = h.Table.Rows(in, text.Place{})

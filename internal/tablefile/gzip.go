@@ -13,9 +13,11 @@ import (
 	"github.com/klauspost/compress/gzip"
 )
 
-// streams are the idle gzip streams of a file. A stream can only go forward, so a reader of later rows
+// streams are the idle streams of a file that has to be unpacked. A stream can only go forward, so a reader of later rows
 // continues with the nearest one before them.
 type streams struct {
+	gzipped, array bool // the file is gzip, a JSON array, or both
+
 	mu   sync.Mutex
 	idle []*stream
 }
@@ -51,15 +53,27 @@ func (p *streams) release() {
 	p.idle = nil
 }
 
+// unpack returns the content of a file from its beginning.
+func (p *streams) unpack(f *os.File) (in io.Reader, err error) {
+	in = bufio.NewReaderSize(io.NewSectionReader(f, 0, 1<<62), 64<<10)
+	if p.gzipped {
+		in, err = gzip.NewReader(in)
+	}
+	if p.array {
+		in = &arrayLines{in: in}
+	}
+	return in, err
+}
+
 // lookBack is how many unpacked bytes a stream keeps. Readers of rows read ahead by less than that, so
 // the row after their last one is still there.
 const lookBack = 512 << 10
 
-// stream unpacks gzip. Seeking back by more than lookBack starts over.
+// stream unpacks a file. Seeking back by more than lookBack starts over.
 type stream struct {
 	pool   *streams
 	file   *os.File
-	in     *gzip.Reader
+	in     io.Reader
 	window []byte // the bytes that were unpacked last
 	start  int64  // the offset of window[0]
 	at     int64
@@ -69,7 +83,7 @@ type stream struct {
 func (s *stream) Read(p []byte) (int, error) {
 	if s.in == nil || s.at < s.start {
 		s.window, s.start = s.window[:0], 0
-		s.in, s.err = gzip.NewReader(bufio.NewReaderSize(io.NewSectionReader(s.file, 0, 1<<62), 64<<10))
+		s.in, s.err = s.pool.unpack(s.file)
 	}
 	for s.at >= s.start+int64(len(s.window)) {
 		if errors.Is(s.err, io.EOF) || errors.As(s.err, new(*fs.PathError)) {

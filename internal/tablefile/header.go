@@ -45,6 +45,8 @@ type Header struct {
 	Start text.Place // of its first row
 	Line  int        // of that row
 	First []string   // that row's fields, in CSV
+
+	second int // the line of a second row of the header, if there seems to be one
 }
 
 // Element says where Parquet has a column: in a leaf whose rows are lists of Width values, or single ones.

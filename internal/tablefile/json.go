@@ -20,7 +20,7 @@ func CheckJSON(line []byte) error {
 	case json.Valid(line):
 		return nil
 	case (line[0] == '[' || line[0] == '{') && (len(line) < 3 || line[len(line)-1] == ','):
-		return errors.New("is not JSON: want a row a line, not one array or object over several")
+		return errors.New("is not JSON: want a row a line, not one array or object over several: save it as JSON Lines, or as an array of objects in UTF-8")
 	case bytes.Contains(line, []byte("Infinity")):
 		return errors.New("is not JSON: it has Infinity, so write a number or null instead")
 	}
@@ -174,6 +174,7 @@ func (r *Reader) Columns(h *Header) error {
 	defer lines.Close()
 	places := map[string]int{}
 	var seen []evidence
+	rows, nested := 0, true // all values are within lists or objects
 	for {
 		row, err := lines.Read()
 		if errors.Is(err, io.EOF) {
@@ -187,15 +188,21 @@ func (r *Reader) Columns(h *Header) error {
 		}
 		Members(row, func(name, value string) {
 			k, ok := places[name]
-			if !ok {
+			if !ok && len(seen) > mostColumns {
+				return
+			}
+			if nested = nested && strings.ContainsAny(name, ".["); !ok {
 				k, name = len(seen), strings.Clone(name)
 				places[name], h.Names, seen = k, append(h.Names, name), append(seen, evidence{})
 			}
 			seen[k].add(value)
 		})
-		if len(seen) > mostColumns {
+		if rows++; len(seen) > mostColumns {
 			return fmt.Errorf("has more than %d different keys by line %d: want the same columns in each row", mostColumns, lines.Line())
 		}
+	}
+	if rows == 1 && nested && len(seen) > 0 && extension(r.Name) == ".json" {
+		return errors.New(`is one JSON object, not rows: save an array of objects, as pandas does with orient="records"`)
 	}
 	h.Types = slices.Grow(h.Types, len(seen))
 	for _, e := range seen {

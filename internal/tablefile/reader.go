@@ -41,13 +41,15 @@ func Open(f File, o Options) (*Reader, error) {
 	r.spilled = sync.OnceValues(r.spill)
 	head, err := r.head()
 	if err == nil && bytes.HasPrefix(head, []byte(gzipMagic)) {
-		r.Packed = true
+		r.Packed, r.streams.gzipped = true, true
 		head, err = r.head()
 	}
 	switch {
 	case err != nil:
 	case !r.Packed && bytes.HasPrefix(head, []byte(zipMagic)):
 		r.Stored, err = zipFormat(f.Path)
+	case arrayStart.Match(head):
+		r.Stored, r.Packed, r.streams.array = JSONL, true, true
 	default:
 		r.Stored, err = detect(head, f.Name)
 	}
@@ -67,7 +69,7 @@ func (r *Reader) head() ([]byte, error) {
 	return io.ReadAll(io.LimitReader(in, headBytes))
 }
 
-// Content opens the unpacked bytes of the file. A workbook's are JSON Lines, with a line for each row.
+// Content opens the unpacked bytes of the file. Those of a workbook or a JSON array are JSON Lines.
 func (r *Reader) Content() (io.ReadSeekCloser, error) { return r.content(0) }
 
 // content opens the content for a caller that will seek to an offset.
@@ -86,7 +88,7 @@ func (r *Reader) content(offset int64) (io.ReadSeekCloser, error) {
 	return &buffered{bufio.NewReaderSize(f, 64<<10), f}, nil
 }
 
-// Release closes the gzip streams that are kept open for the next rows. The Reader stays usable.
+// Release closes the streams that are kept open for the next rows. The Reader stays usable.
 func (r *Reader) Release() { r.streams.release() }
 
 // Local returns a path from which Parquet or NPY can be read at any offset. For a packed file, it is valid as

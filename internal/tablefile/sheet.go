@@ -1,6 +1,7 @@
 package tablefile
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"regexp"
@@ -18,6 +19,21 @@ type sheet struct {
 	name     string
 	from1904 bool
 	styles   map[int]style
+	merged   []area
+}
+
+// area is the rows and columns of a merged cell. They count from 0, and include the last ones.
+type area struct{ top, left, bottom, right int }
+
+// fill sets the cells of the area, except its first, as far as the rows have them.
+func (a area) fill(rows [][]string, value string) {
+	for i := a.top; i <= min(a.bottom, len(rows)-1); i++ {
+		for k := a.left; k <= min(a.right, len(rows[i])-1); k++ {
+			if i > a.top || k > a.left {
+				rows[i][k] = value
+			}
+		}
+	}
 }
 
 // style is what a number format says about a number.
@@ -29,7 +45,24 @@ type style struct {
 
 func openSheet(book *excelize.File, name string) (*sheet, error) {
 	props, err := book.GetWorkbookProps()
-	return &sheet{book, name, props.Date1904 != nil && *props.Date1904, map[int]style{}}, err
+	if err != nil {
+		return nil, err
+	}
+	s := &sheet{book: book, name: name, from1904: props.Date1904 != nil && *props.Date1904, styles: map[int]style{}}
+	merged, err := book.GetMergeCells(name, true)
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range merged {
+		left, top, badStart := excelize.CellNameToCoordinates(m.GetStartAxis())
+		right, bottom, badEnd := excelize.CellNameToCoordinates(m.GetEndAxis())
+		if err := cmp.Or(badStart, badEnd); err != nil {
+			return nil, err
+		}
+		s.merged = append(s.merged, area{top - 1, left - 1, bottom - 1, right - 1})
+	}
+	// Otherwise the library searches all merged cells for each cell that is read.
+	return s, book.UnmergeCell(name, "A1", "XFD1048576")
 }
 
 // value returns a cell as a value of JSON. Dates are strings, times of day and durations are seconds, and

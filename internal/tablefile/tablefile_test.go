@@ -143,3 +143,68 @@ func TestColumnsOfJSON(t *testing.T) {
 		t.Errorf("%s, want %s", got, want)
 	}
 }
+
+// lines returns the rows of JSON Lines or an array, and finds each again by its place.
+func lines(t *testing.T, f File) string {
+	r, err := Open(f, Options{})
+	if err != nil {
+		return err.Error()
+	}
+	defer r.Release()
+	h, err := r.Header()
+	if err == nil {
+		err = r.Columns(h)
+	}
+	if err != nil {
+		return err.Error()
+	}
+	all, _ := r.Lines(h, text.Place{})
+	defer all.Close()
+	var rows []string
+	for row, err := all.Read(); err == nil; row, err = all.Read() {
+		rows = append(rows, fmt.Sprintf("%d:%s", all.Line(), row))
+		one, _ := r.Lines(h, all.Place())
+		if again, err := one.Read(); !bytes.Equal(again, row) {
+			t.Errorf("the place of %s has %s, %v", row, again, err)
+		}
+		one.Close()
+	}
+	return strings.Join(rows, "|")
+}
+
+func TestJSONArrays(t *testing.T) {
+	const array = "\ufeff\n[\r\n {\"a\":\n[1,2]},\n{\"b\":\"],\\\"{\\\\\"}]\n"
+	const rows = `1:{"a": [1,2]}|2:{"b":"],\"{\\"}`
+	for _, c := range []struct{ name, content, want string }{
+		{"a.json", array, rows},
+		{"a.gz", packed(array), rows},
+		{"a.jsonl", `[{"a":1}]` + "\n" + `[{"a":NaN}]`, `1:{"a":1}|3:{"a":null}`},
+		{"a.json", `[{"a":1},{"a":2}`, "is cut off or damaged (its JSON array has no end)"},
+		{"a.json", `[{"a":1},{"a":2} {"a":3}]`, "line 2 is not JSON"},
+		{"a.json", `{"a":{"0":1,"1":2}}`, `is one JSON object, not rows`},
+	} {
+		if got := lines(t, saved(t, c.name, c.content)); !strings.HasPrefix(got, c.want) {
+			t.Errorf("%q: %s, want %s", c.content, got, c.want)
+		}
+	}
+}
+
+func TestAHeaderOfTwoRowsIsNamed(t *testing.T) {
+	for content, want := range map[string]bool{
+		"length,mass,kind\nm,kg,\n1,2,a\n":   true,
+		"a,,b,\nx,y,x,y\n1,2,3,4\n":          true,
+		",a,a\n,x,y\nid,,\n0,1,2\n1,3,4\n":   true,
+		"a,b,c\nunknown,unknown,3\n1,2,3\n":  false,
+		"a,b\nNA,x\n1,y\n":                   false,
+		"ticket,name\nA5,x\n17,y\nPC 17,z\n": false,
+	} {
+		r, err := Open(saved(t, "a.csv", content), Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		h, _ := r.Header()
+		if got := h.Explain(io.EOF).Error(); strings.Contains(got, "two rows: join line 2") != want {
+			t.Errorf("%q: %s", content, got)
+		}
+	}
+}

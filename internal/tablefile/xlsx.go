@@ -19,6 +19,10 @@ func (r *Reader) readSheet() (lines []byte, err error) {
 			err = damagedWorkbook(p)
 		}
 	}()
+	budget, err := checkSize(r.Path)
+	if err != nil {
+		return nil, err
+	}
 	book, err := excelize.OpenFile(r.Path, excelize.Options{RawCellValue: true})
 	if err != nil {
 		return nil, damagedWorkbook(err)
@@ -28,22 +32,25 @@ func (r *Reader) readSheet() (lines []byte, err error) {
 	if err != nil || name == "" {
 		return nil, err
 	}
+	var rows [][]string // of stored values, and then of JSON values
+	if err := eachRow(book, name, func(raw []string) (more bool, err error) {
+		rows = append(rows, raw)
+		return true, budget.spend(raw...)
+	}); err != nil {
+		return nil, err
+	}
 	s, err := openSheet(book, name)
 	if err != nil {
 		return nil, damagedWorkbook(err)
 	}
-	var rows [][]string // of JSON values
-	err = eachRow(book, name, func(raw []string) (more bool, err error) {
-		for k := 0; k < len(raw) && err == nil; k++ {
-			raw[k], err = s.value(k+1, len(rows)+1, raw[k])
+	for i, row := range rows {
+		for k, raw := range row {
+			if row[k], err = s.value(k+1, i+1, raw); err != nil {
+				return nil, err
+			}
 		}
-		rows = append(rows, raw)
-		return true, err
-	})
-	if err != nil {
-		return nil, err
 	}
-	return r.objects(rows)
+	return r.objects(rows, s.merged, budget)
 }
 
 func damagedWorkbook(cause any) error {
@@ -101,7 +108,10 @@ func hasValue(cell string) bool { return cell != "null" }
 func anyValue(row []string) bool { return slices.ContainsFunc(row, hasValue) }
 
 // objects writes a sheet's rows as objects, without the title above the table and the empty columns around it.
-func (r *Reader) objects(rows [][]string) (lines []byte, err error) {
+func (r *Reader) objects(rows [][]string, merged []area, budget *budget) (lines []byte, err error) {
+	for _, a := range merged { // LibreOffice may keep the values that a merged cell covers
+		a.fill(rows, "null")
+	}
 	for len(rows) > 0 && !anyValue(rows[len(rows)-1]) {
 		rows = rows[:len(rows)-1]
 	}
@@ -131,10 +141,31 @@ func (r *Reader) objects(rows [][]string) (lines []byte, err error) {
 		values, texts := cells(rows[first])
 		_, second := cells(rows[min(first+1, len(rows)-1)])
 		names, err = sheetNames(values, texts, second)
+		var sample [][]string
+		for _, row := range rows[first:min(first+sampled, len(rows))] {
+			_, texts := cells(row)
+			sample = append(sample, texts)
+		}
+		if slices.ContainsFunc(merged, func(a area) bool { return a.top == first && a.bottom > first }) || err != nil && twoRows(sample) {
+			err = fmt.Errorf("has a header of two rows, %d and %d: join them into one row of names", first+1, first+2)
+		}
 		first++
 	}
 	if err != nil {
 		return nil, err
+	}
+	for _, a := range merged { // a merged cell of data counts for all that it covers, as in pandas' MultiIndex
+		if a.top < first || a.top >= len(rows) || a.left >= len(rows[a.top]) {
+			continue
+		}
+		for i := a.top; i <= min(a.bottom, len(rows)-1); i++ {
+			padding := slices.Repeat([]string{"null"}, max(min(a.right, used[len(used)-1])+1-len(rows[i]), 0))
+			if err := budget.spend(padding...); err != nil {
+				return nil, err
+			}
+			rows[i] = append(rows[i], padding...)
+		}
+		a.fill(rows, rows[a.top][a.left])
 	}
 	keys := make([][]byte, len(names))
 	for k, name := range names {
@@ -151,6 +182,9 @@ func (r *Reader) objects(rows [][]string) (lines []byte, err error) {
 			}
 			lines = append(lines, '{')
 			for k, value := range values {
+				if len(lines) > budget.left {
+					return nil, errTooLarge
+				}
 				lines = append(append(append(lines, keys[k]...), value...), ',')
 			}
 			lines[len(lines)-1] = '}'

@@ -1,9 +1,13 @@
 package tablefile
 
 import (
+	"archive/zip"
+	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -72,7 +76,7 @@ func TestWorkbooks(t *testing.T) {
 		}
 	}
 	book := workbook(t, false)
-	if err := errors.Join(book.SetCellValue("More", "A9", "x"), book.SetCellFormula("More", "A10", "1+1")); err != nil {
+	if err := book.SetCellValue("More", "A9", "x"); err != nil {
 		t.Fatal(err)
 	}
 	for sheet, want := range map[string]string{
@@ -81,5 +85,68 @@ func TestWorkbooks(t *testing.T) {
 		if got := converted(t, book, sheet); !strings.HasPrefix(got, want) {
 			t.Errorf("sheet %q: %s\nwant %s", sheet, got, want)
 		}
+	}
+}
+
+// sheetOf has rows from A1 on, and merges ranges such as A2:A3.
+func sheetOf(t *testing.T, rows [][]any, merged ...string) *excelize.File {
+	book := excelize.NewFile()
+	var err error
+	for i, row := range rows {
+		err = errors.Join(err, book.SetSheetRow("Sheet1", fmt.Sprint("A", i+1), &row))
+	}
+	for _, cells := range merged {
+		first, last, _ := strings.Cut(cells, ":")
+		err = errors.Join(err, book.MergeCell("Sheet1", first, last))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return book
+}
+
+func TestMergedAndHiddenCells(t *testing.T) {
+	book := sheetOf(t, [][]any{{"Sales"}, {"town", "x", "y"}, {"Aue", 1, 5}, {nil, 2}, {"Ulm", 3, 6}}, "A1:C1", "A3:A4", "C3:C4")
+	if err := errors.Join(book.SetRowVisible("Sheet1", 5, false), book.SetColVisible("Sheet1", "B", false)); err != nil {
+		t.Fatal(err)
+	}
+	const want = `
+
+{"town":"Aue","x":1,"y":5}
+{"town":"Aue","x":2,"y":5}
+{"town":"Ulm","x":3,"y":6}
+`
+	if got := converted(t, book, ""); got != want {
+		t.Errorf("%s\nwant %s", got, want)
+	}
+	for _, book := range []*excelize.File{
+		sheetOf(t, [][]any{{"id", "size"}, {nil, "low", "high"}, {"a", 1, 2}}, "B1:C1"),
+		sheetOf(t, [][]any{{"id", "size"}, {nil, "m"}, {"a", 1}}, "A1:A2"),
+	} {
+		if got := converted(t, book, ""); !strings.HasPrefix(got, "has a header of two rows, 1 and 2") {
+			t.Errorf("a header of two rows: %s", got)
+		}
+	}
+}
+
+func TestSmallWorkbooksDontTakeGigabytes(t *testing.T) {
+	long := strings.Repeat("x", 30000)
+	shared := sheetOf(t, slices.Repeat([][]any{{long}}, 6000))
+	stray := sheetOf(t, [][]any{{long, "b"}, {1, 2}})
+	if err := stray.SetCellValue("Sheet1", "B6000", 3); err != nil {
+		t.Fatal(err)
+	}
+	for name, book := range map[string]*excelize.File{"shared texts": shared, "a stray cell": stray} {
+		if got := converted(t, book, ""); got != errTooLarge.Error() {
+			t.Errorf("%s: %.60q", name, got)
+		}
+	}
+	var file bytes.Buffer
+	z := zip.NewWriter(&file)
+	w, _ := z.Create("xl/worksheets/sheet1.xml")
+	io.WriteString(w, strings.Repeat(`<row r="1"><c r="A1"/><c r="XFD1" s="1"/></row>`, 1000))
+	z.Close()
+	if _, err := checkSize(saved(t, "a.xlsx", file.String()).Path); !errors.Is(err, errTooLarge) {
+		t.Errorf("rows that end in the last column: %v", err)
 	}
 }

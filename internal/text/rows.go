@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 )
 
@@ -157,7 +158,12 @@ func (r *Rows) isLast() bool {
 	for more := len(r.ahead) == 0; more; {
 		r.breaks = nil
 		fields, err := r.read()
-		r.ahead = append(r.ahead, pending{r.position, cloned(fields), err})
+		if n := len(r.ahead); n > 0 && slices.Equal(fields, r.ahead[n-1].fields) { // a sheet may end in a million empty rows
+			fields = r.ahead[n-1].fields
+		} else {
+			fields = cloned(fields)
+		}
+		r.ahead = append(r.ahead, pending{r.position, fields, err})
 		more = err == nil && r.blank(fields)
 	}
 	r.position = current

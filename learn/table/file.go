@@ -69,7 +69,7 @@ func (f *file) fail(err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("data file %s: %w", f.name, cause(err))
+	return fmt.Errorf("data file %s: %w", f.name, f.head.Explain(cause(err)))
 }
 
 // list finds the files that paths mean. It fetches those of stores.

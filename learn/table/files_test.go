@@ -154,3 +154,14 @@ func TestNumbersStoredAsTextGetANote(t *testing.T) {
 		t.Errorf("the notes are %q, want one about price", notes)
 	}
 }
+
+func TestAJSONArrayAndAHeaderOfTwoRows(t *testing.T) {
+	var objects, want []string
+	for i := range 1500 {
+		objects, want = append(objects, fmt.Sprintf("{\n\"x\": %d\n}", i+1)), append(want, fmt.Sprint("x=", i+1))
+	}
+	expect(t, 2, want, opening(Options{pieceBytes: 8 << 10}, saved(t, "a.json", "["+strings.Join(objects, ",\n")+"]")))
+	for _, header := range []string{"a,b\nm,kg\n", "a,a\nx,y\n", "a,\nx,y\n"} {
+		refused(t, "two rows: join line 2", opening(Options{}, saved(t, "a.csv", header+strings.Repeat("1.5,2\n", 30))))
+	}
+}

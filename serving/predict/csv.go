@@ -130,7 +130,9 @@ func (s *csvSource) each(part int, do func(fields []string) error) error {
 	for row, hi := s.plan.span(part); row < hi; row++ {
 		fields, err := rows.Read()
 		if err == nil {
-			err = do(fields)
+			if err = do(fields); row == 0 {
+				err = s.plan.head.Explain(err)
+			}
 		}
 		if err != nil {
 			return s.plan.inRow(row, err)

@@ -25,7 +25,7 @@ func (p *Plan) openFile(f tablefile.File, encoding string) (err error) {
 		p.file.Release()
 	}
 	if err != nil {
-		return p.fail(err)
+		return p.fail(p.head.Explain(err))
 	}
 	if stored := p.file.Stored; len(p.Names) > 0 && stored != tablefile.CSV && stored != tablefile.XLSX {
 		return fmt.Errorf("%s is %s, and --names is for CSV and xlsx without a header: leave it out, or use --columns", p.Input, stored)
@@ -64,7 +64,7 @@ func (p *Plan) surveyFile(f tablefile.File, count func(*Plan) error) (err error)
 	if p.Digest, err = bundle.FileDigest(f.Path); err != nil {
 		return err
 	}
-	return count(p)
+	return p.head.Explain(count(p))
 }
 
 func (p *Plan) surveyMany(files []tablefile.File, count func(*Plan) error) error {

@@ -93,6 +93,10 @@ func TestEveryRowGetsOneAnswer(t *testing.T) {
 		{two, "", "id,a,b\nx,1,2\nTotal,3,4\n", "2,4 6,8"},
 		{one, "", "a\n\n1\n\n3\n\n", "NaN 2 NaN 6"},
 		{one, "", "a\n" + strings.Repeat("\n", 2*predict.PartRows) + "1\n", strings.Repeat("NaN ", 2*predict.PartRows) + "2"},
+		{two, "", `[{"a": 1, "b": 2},` + "\n" + `{}, {"b": 3}]`, "2,4 NaN,NaN NaN,6"},
+		{one, "", "[" + strings.Repeat(`{"a":1},`, 2*predict.PartRows) + `{"a":2}]`, strings.Repeat("2 ", 2*predict.PartRows) + "4"},
+		{two, "", "a,b\nm,kg\n1,2\n", "two rows: join line 2"},
+		{two, "", "size,size\na,b\n1,2\n", "two rows: join line 2"},
 		{complete, "", "a,b\n1,2\n,\n,\n", "2,4"},
 		{complete, "", "a,b\n1,2\n,\n3,4\n", `row 2, column "a": the value is missing`},
 	} {

@@ -108,9 +108,11 @@ func (s *site) open(tag string) *registry.Repository {
 }
 
 // push adds the next version.
-func (s *site) push(signed bool) {
+func (s *site) push(signed bool) { s.pushPrepared(signed, nil) }
+
+func (s *site) pushPrepared(signed bool, p *bundle.Preprocessing) {
 	dir, value := filepath.Join(s.dir, "times"), []onnx.Dim{{Name: "rows"}, {Size: 1}}
-	version, err := bundle.Write(dir, bundle.Version{Model: &onnx.Model{
+	version, err := bundle.Write(dir, bundle.Version{Preprocessing: p, Model: &onnx.Model{
 		Name:    "times",
 		Inputs:  []onnx.Value{{Name: "x", Type: onnx.Float32, Shape: value}},
 		Outputs: []onnx.Value{{Name: "y", Type: onnx.Float32, Shape: value}},

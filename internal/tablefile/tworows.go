@@ -1,0 +1,67 @@
+package tablefile
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/gorun-ml/gorun/internal/text"
+)
+
+// sampled is how many rows at the beginning of a table tell whether its header has two rows.
+const sampled = 20
+
+// twoRows reports whether the second of a table's first rows looks like more of the header, such as units or
+// the lower level of pandas' MultiIndex: it has no number, and words in most columns that have numbers below.
+func twoRows(rows [][]string) bool {
+	if len(rows) < 3 {
+		return false
+	}
+	numeric, words := 0, 0
+	for k, cell := range rows[1] {
+		kind := text.Parse(cell).Kind
+		if kind == text.Number {
+			return false
+		}
+		below := func(want text.Kind) bool {
+			return slices.ContainsFunc(rows[2:], func(row []string) bool { return k < len(row) && text.Parse(row[k]).Kind == want })
+		}
+		if below(text.Number) && !below(text.Words) {
+			if numeric++; kind == text.Words {
+				words++
+			}
+		}
+	}
+	return 2*words > numeric
+}
+
+// secondHeader returns the line of a CSV file's second row if that looks like more of the header, or else 0.
+func secondHeader(rows *text.Rows) (line int) {
+	var first [][]string
+	for len(first) < sampled {
+		fields, err := rows.Read()
+		if err != nil { // which the file's reader reports
+			break
+		}
+		own := make([]string, len(fields))
+		for k, field := range fields {
+			own[k] = strings.Clone(field)
+		}
+		if first = append(first, own); len(first) == 2 {
+			line = rows.Line(0)
+		}
+	}
+	if !twoRows(first) {
+		return 0
+	}
+	return line
+}
+
+// Explain adds the likely cause to an error about a file whose header seems to have two rows. Such a file
+// is not refused by itself, because its second row may also be data.
+func (h *Header) Explain(err error) error {
+	if err == nil || h == nil || h.second == 0 {
+		return err
+	}
+	return fmt.Errorf("%w; the header seems to have two rows: join line %d with the names above it, or remove it", err, h.second)
+}

@@ -132,6 +132,9 @@ func TestMergedAndHiddenCells(t *testing.T) {
 func TestSmallWorkbooksDontTakeGigabytes(t *testing.T) {
 	long := strings.Repeat("x", 30000)
 	shared := sheetOf(t, slices.Repeat([][]any{{long}}, 6000))
+	if b := (&budget{len(long)}); b.spend(long) == nil {
+		t.Error("a cell's text costs nothing")
+	}
 	stray := sheetOf(t, [][]any{{long, "b"}, {1, 2}})
 	if err := stray.SetCellValue("Sheet1", "B6000", 3); err != nil {
 		t.Fatal(err)
@@ -148,5 +151,25 @@ func TestSmallWorkbooksDontTakeGigabytes(t *testing.T) {
 	z.Close()
 	if _, err := checkSize(saved(t, "a.xlsx", file.String()).Path); !errors.Is(err, errTooLarge) {
 		t.Errorf("rows that end in the last column: %v", err)
+	}
+}
+
+func TestEarlyDatesClocksAndTotals(t *testing.T) {
+	book := sheetOf(t, [][]any{{"day", "at"}, {59, 0.75}, {61, 1.5}})
+	for cell, format := range map[string]int{"A2": 14, "A3": 14, "B2": 20, "B3": 46} {
+		id, err := book.NewStyle(&excelize.Style{NumFmt: format})
+		if err := errors.Join(err, book.SetCellStyle("Sheet1", cell, cell, id)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const want = `
+{"day":"1900-02-28","at":64800}
+{"day":"1900-03-01","at":129600}
+`
+	if got := converted(t, book, ""); got != want {
+		t.Errorf("%s\nwant %s", got, want)
+	}
+	if got := converted(t, sheetOf(t, [][]any{{"town", "x"}, {"Aue", 1}, {"Ulm", 2}, {"Total", 3}}), ""); !strings.HasPrefix(got, "row 4 ") {
+		t.Errorf("a row of totals: %s", got)
 	}
 }

@@ -34,11 +34,11 @@ func TestAPartitionedFolder(t *testing.T) {
 	for i := range rows {
 		table, want = table+fmt.Sprintln(i), want+fmt.Sprintf("Aue,%d,0\n", 2*i)
 	}
-	want += "New York,2,2\nNew York,NaN,2\nNew York,6,2\n,8,NaN\n"
+	want += "Aue,NaN,0\nAue,2,0\nNew York,2,2\nNew York,NaN,2\nNew York,6,2\n,8,NaN\n"
 	columns, err := os.ReadFile(parquetFile(t, []parquet.Column{{Name: "x", Zero: 0.0}}, []any{3.0}))
 	dir := t.TempDir()
 	for name, content := range map[string]string{
-		"_SUCCESS": "", "town=Aue/0.csv": "", "town=Aue/1.csv.gz": packed(table),
+		"_SUCCESS": "", "town=Aue/0.csv": "", "town=Aue/1.csv.gz": packed(table + "\n1\n"),
 		"town=New%20York/0.jsonl": "{\"x\": 1}\n{\"x\": NaN}\n", "town=New%20York/1.parquet": string(columns),
 		"town=__HIVE_DEFAULT_PARTITION__/0.jsonl.gz": packed(`{"x": 4}`),
 	} {
@@ -69,7 +69,7 @@ func TestAPartitionedFolder(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, _ := os.ReadFile(r.Output); string(got) != want {
-			t.Errorf("%s: %d lines that end with %q, want %d", input, bytes.Count(got, []byte("\n")), got[max(len(got)-60, 0):], rows+5)
+			t.Errorf("%s: %d lines that end with %q, want %d", input, bytes.Count(got, []byte("\n")), got[max(len(got)-60, 0):], rows+7)
 		}
 	}
 	// The gate reads its groups so.
@@ -136,7 +136,10 @@ func TestEmptyRowsAtTheEndGetANote(t *testing.T) {
 	}
 }
 
-const arrowFile = "../../worker/data/parquet/testdata/arrow.parquet"
+const (
+	arrowFile     = "../../worker/data/parquet/testdata/arrow.parquet"
+	durationsFile = "testdata/durations.parquet" // one column, with 90500 ms
+)
 
 // A model gets what Arrow's schema declares only where its bundle says that training read the column so.
 func TestArrowTypesReachAModelAsInTraining(t *testing.T) {
@@ -183,6 +186,11 @@ func TestArrowTypesReachAModelAsInTraining(t *testing.T) {
 			t.Errorf("labels with the unit %q: %v, %v; want %v", unit, got, err, want)
 		}
 	}
+	for unit, want := range map[string]float64{"": 90500, "s": 90.5} {
+		if got, err := predict.Targets(durationsFile, "", bundle.Spelling{Unit: unit}); err != nil || !slices.Equal(got, []float64{want}) {
+			t.Errorf("a file of labels with the unit %q: %v, %v; want %v", unit, got, err, want)
+		}
+	}
 	if got, err := predict.Column(arrowFile, "wait"); err != nil || !slices.Equal(got, []string{"90500"}) {
 		t.Errorf("kept durations: %q, %v", got, err)
 	}
@@ -196,6 +204,18 @@ func TestAFilesOwnColumnOverridesItsPartition(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, _, err := answered(t, predict.Request{Bundle: model, Input: path}, "out.csv"); err != nil || got != "y.0,y.1\n2,NaN\n4,6\n" {
+		t.Errorf("%q, %v", got, err)
+	}
+}
+
+// Writers omit nulls, so only the first row of the whole input must have a kept key.
+func TestALaterFileMayLackAKeptKey(t *testing.T) {
+	dir := filepath.Dir(file(t, "a.jsonl", `{"id": "p", "a": 1}`))
+	if err := os.WriteFile(dir+"/b.jsonl", []byte(`{"a": 2}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	model := doubles(t, 1, &bundle.Preprocessing{Columns: []string{"a"}, Table: &bundle.Table{}})
+	if got, _, err := answered(t, predict.Request{Bundle: model, Input: dir, Keep: []string{"id"}}, "out.csv"); err != nil || got != "id,y\np,2\n,4\n" {
 		t.Errorf("%q, %v", got, err)
 	}
 }

@@ -37,6 +37,7 @@ func TestRefusals(t *testing.T) {
 		{model: "gpt2", changes: `{"n_layer": "two"}`, want: "n_layer can't be a JSON string"},
 		{model: "gpt2", changes: `{"n_layer": 1000000000}`, want: "n_layer is 1000000000: want 1 to"},
 		{model: "gpt2", changes: `{"n_head": 3}`, want: "n_head is 3: want a divisor of n_embd"},
+		{model: "llama2", changes: `{"sliding_window": 4}`, want: "sliding_window is 4"},
 		{model: "gpt2", changes: `{"attn_pdrop": 1}`, want: "attn_pdrop is 1"},
 		{model: "gpt2", changes: `{"scale_attn_by_inverse_layer_idx": true}`, want: "scale_attn_by_inverse_layer_idx is true"},
 		{model: "gpt2", changes: `{"activation_function": "mish"}`, want: `activation_function is "mish"`},

@@ -86,6 +86,10 @@ func (l *llama) traits(t *Traits) (err error) {
 // slide finds each layer's window. All of Mistral's have one, and Qwen's from some layer on.
 func (l *llama) slide() error {
 	l.windows = make([]int, l.Layers)
+	if l.kind == "Llama" && l.Window != nil && *l.Window > 0 && *l.Window < l.Places {
+		// transformers ignores it in a forward pass, but its cache applies it when generating.
+		return fmt.Errorf("sliding_window is %d, which a Llama does not support: remove it, or set model_type to mistral", *l.Window)
+	}
 	if l.kind == "Llama" || l.Window == nil || l.kind != "Mistral" && !l.Slides {
 		l.Window = new(0)
 	} else if err := within(mostTokens, sizes{"sliding_window": *l.Window}); err != nil {

@@ -71,7 +71,7 @@ func checkKind(kind string) error {
 // check refuses settings that gorun can't honour.
 func (c adapterConfig) check(found settings.Findings) error {
 	if c.Base == "" || !(c.Alpha > 0) {
-		return fmt.Errorf("%s lacks base_model_name_or_path or lora_alpha: write them there", adapterConfigFile)
+		return fmt.Errorf("%s lacks base_model_name_or_path or a positive lora_alpha: write them there", adapterConfigFile)
 	}
 	if c.Task != nil && !slices.Contains([]string{"CAUSAL_LM", "SEQ_CLS", "FEATURE_EXTRACTION"}, *c.Task) {
 		return fmt.Errorf("task_type is %.40q, and gorun has no head for that task: run the adapters with PEFT", *c.Task)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"sync"
@@ -41,7 +42,7 @@ func (c *command) onPlatform(cmd *cobra.Command) error {
 		return c.arrive(cmd, nodes)
 	case nodes.Count == 0 && file != "":
 		return c.byHostFile(cmd, file)
-	case cmd.HasParent() && !cmd.Flags().Changed("np"):
+	case !cmd.Flags().Changed("np"):
 		o.NP = nodes.Slots
 	}
 	if nodes.Count == 1 {
@@ -65,7 +66,9 @@ func (c *command) arrive(cmd *cobra.Command, nodes platform.Nodes) (err error) {
 		return err
 	}
 	nodes.KeyFile = cmp.Or(c.where.key, nodes.KeyFile)
-	a := reach.Arrival{Nodes: nodes, Command: append([]string{o.Program}, o.Args...), Version: o.Version, Cores: launcher.Processors()}
+	a := reach.Arrival{Nodes: nodes, Command: append([]string{o.Program}, o.Args...), Version: o.Version, Cores: cmp.Or(nodes.Slots, launcher.Processors())}
+	dir, _ := os.Getwd() // the launch reports a working directory that is gone
+	a.Setup = fmt.Sprintf("%q %q %q %q", dir, o.Forward, o.Output, os.Getenv("PYTHON_EXEC"))
 	if a.Key, err = platform.ReadKey(nodes.KeyFile); err != nil {
 		return &launcher.Refusal{Status: control.StatusAuth, Text: err.Error()}
 	}

@@ -14,10 +14,10 @@ type shares struct {
 	options launcher.Options // as typed
 }
 
-// slots turns the cores of nodes into their slots, in place. With -np all get the same, so that a node
+// slots turns what nodes offer into their slots, in place. With -np all get the same, so that a node
 // that returns takes only what was its own.
 func (s shares) slots(nodes []hosts.Host) []hosts.Host {
-	o, each := s.options, s.nodes.Slots
+	o, each := s.options, 0
 	if o.NP > 0 {
 		each = (max(o.NP, o.MaxNP) + o.Spares + s.nodes.Count - 1) / s.nodes.Count
 	}

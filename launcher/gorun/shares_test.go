@@ -20,7 +20,6 @@ func TestSharesOfFourNodesWithEightCores(t *testing.T) {
 		want  result
 	}{
 		"no flags":        {there: 4, want: result{8, 32, 1, 32, false}},
-		"told slots":      {nodes: platform.Nodes{Slots: 2}, there: 4, want: result{2, 8, 1, 8, false}},
 		"-np":             {typed: launcher.Options{NP: 6}, there: 4, want: result{2, 6, 1, 6, false}},
 		"--max-np":        {typed: launcher.Options{MaxNP: 6}, there: 4, want: result{8, 6, 1, 6, false}},
 		"--min-np":        {typed: launcher.Options{NP: 8, MinNP: 4}, there: 2, want: result{2, 4, 4, 8, true}},

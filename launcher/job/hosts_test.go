@@ -1,6 +1,7 @@
 package job
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -89,7 +90,10 @@ func TestAGangThatLostAHostStartsAnewOnTheOthers(t *testing.T) {
 	p.want("start 0.1", "start 1.1", "start 2.1")
 	p.tell(HostLost{"h2", "gone"})
 	p.exit("2.1", killed)
-	if said := strings.Join(p.did, "\n"); !strings.HasSuffix(said, "start 0.2\nstart 1.2\nstart 2.2") {
+	moved := func(rank int) string {
+		return fmt.Sprintf("note restarting rank %d on host h instead of h2, so that host has one more local rank\n", rank)
+	}
+	if said := strings.Join(p.did, "\n"); !strings.HasSuffix(said, moved(0)+"start 0.2\n"+moved(1)+"start 1.2\nstart 2.2") {
 		t.Fatalf("decided\n%s", said)
 	}
 	for _, c := range p.job.candidates() {

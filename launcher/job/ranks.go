@@ -62,7 +62,10 @@ func (j *Job) start(i int, now time.Time) {
 	s.started++
 	s.startAt = time.Time{}
 	if !j.usable(s.site) {
-		s.site = j.refuge()
+		from := j.Sites[s.site]
+		if s.site = j.refuge(); j.gangish() && !j.hasJoined() && s.current != nil {
+			j.at(from).warn("restarting rank %d on host %s instead of %s, so that host has one more local rank", i, j.Sites[s.site], from)
+		}
 	}
 	c := &candidate{member: memberID(i, s.started), slot: i, rank: i, host: j.Sites[s.site], started: now, since: now, restarts: j.restarts + j.forgiven}
 	if j.hasJoined() {

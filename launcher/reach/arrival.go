@@ -32,7 +32,8 @@ type Arrival struct {
 	Key     []byte   // from platform.ReadKey
 	Command []string // the program and its arguments, which nodes have in common
 	Version string   // of gorun, likewise
-	Cores   int      // of this node
+	Cores   int      // of this node, or the ranks that it asks for
+	Setup   string   // its working directory and flags for ranks; those of node 0 apply to all
 
 	Say, Warn func(line string)
 }
@@ -82,6 +83,7 @@ type hello struct {
 	Node    int    `json:"node"`
 	Cores   int    `json:"cores"`
 	Command string `json:"command"` // a digest, since arguments may be secrets
+	Setup   string `json:"setup"`   // a digest too
 	Version string `json:"version"`
 }
 
@@ -91,6 +93,7 @@ func (a Arrival) hello() hello {
 	return hello{
 		Job: a.Nodes.Name(), Nodes: a.Nodes.Count, Node: a.Nodes.Index, Cores: a.Cores, Version: a.Version,
 		Command: fmt.Sprintf("%x", sha256.Sum256([]byte(words.Quote(a.Command)))),
+		Setup:   fmt.Sprintf("%x", sha256.Sum256([]byte(a.Setup))),
 	}
 }
 

@@ -128,6 +128,9 @@ func (l *Lobby) serve(c *link) {
 	if !l.admit(h.Node, g) {
 		return
 	}
+	if h.Setup != l.hello().Setup {
+		l.Warn(NodeName(h.Node) + " was started with another working directory, -x, --output or PYTHON_EXEC: its ranks get those of node-0")
+	}
 	for err == nil {
 		if m, err = c.receive(); err == nil {
 			l.hear(h.Node, g, m)

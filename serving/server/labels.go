@@ -91,6 +91,10 @@ func (s *Server) label(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer give()
+	if body, err = inUTF8(r.Header, body); err != nil {
+		fail(w, http.StatusUnsupportedMediaType, err)
+		return
+	}
 	asked, _ := formats(r.Header)
 	receipt, err := s.labeller.Label(r.Context(), v.Model, body, asked.media == inCSV.media)
 	if err != nil {

@@ -80,7 +80,7 @@ func TestAnswersReturnTheIDThatLabelsNeed(t *testing.T) {
 	if post("/invocations", v1, "X-Request-Id", "mine"); seen.id != "mine" {
 		t.Errorf("kept as %q, want the caller's id", seen.id)
 	}
-	if w := post(path+"/labels", "lines", "Content-Type", "text/csv"); w.Body.String() != v.Model+" lines true" {
+	if w := post(path+"/labels", "l\xednes", "Content-Type", "text/csv; charset=latin1"); w.Body.String() != v.Model+" línes true" {
 		t.Errorf("labels: %d %s", w.Code, w.Body)
 	}
 }

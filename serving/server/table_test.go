@@ -171,3 +171,24 @@ func TestThePageOfATable(t *testing.T) {
 	b.Do(`fill('', 'ZZ')`)
 	b.Until(`$('answer').innerText.includes('25.0 %') && $('says').textContent.includes('“ZZ” is none of the categories of carrier')`)
 }
+
+func TestCSVIsReadInTheCharsetThatItNames(t *testing.T) {
+	h, models := start(t, Config{})
+	models.Put(tableVersion("delays", false))
+	for _, c := range []struct{ charset, carrier, want string }{
+		{"windows-1252", "A \xe9", `never saw \"A \u00e9\"`},
+		{`"Windows-1251"`, "A \xe9", `never saw \"A \u0439\"`},
+		{"ISO-8859-1", "A é", `never saw \"A \u00e9\"`},
+		{"shift_jis", "A \xe9", "415"},
+		{"shift_jis", "ZZ", "200"},
+	} {
+		r, err := http.Post(h.URL+"/v1/models/delays:predict", "text/csv; charset="+c.charset, strings.NewReader("stops;carrier\n3;"+c.carrier+"\n"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Body.Close()
+		if got := r.Status + " " + r.Header.Get("X-Gorun-Warning"); !strings.Contains(got, c.want) {
+			t.Errorf("%q in %s: %s, want %s", c.carrier, c.charset, got, c.want)
+		}
+	}
+}

@@ -90,6 +90,10 @@ func (s *Server) predict(w http.ResponseWriter, r *http.Request, name string) {
 		return
 	}
 	defer give()
+	if body, err = inUTF8(r.Header, body); err != nil {
+		fail(w, http.StatusUnsupportedMediaType, err)
+		return
+	}
 	asked, answered := formats(r.Header)
 	q := about(r.Context())
 	if asked.media == inJSON.media {

@@ -112,16 +112,11 @@ func (r *Reader) addPartition(h *Header) {
 			continue
 		}
 		t := Untyped
-		if leadingZero(key.Value) {
+		if text.LeadingZero(key.Value) {
 			t = Text
 		}
 		h.Names, h.Types, h.Constants = append(h.Names, key.Name), append(h.Types, t), append(h.Constants, key.Value)
 	}
-}
-
-// leadingZero reports whether a text is a code such as 007, which no program writes for a number.
-func leadingZero(s string) bool {
-	return len(s) > 1 && s[0] == '0' && strings.Trim(s, "0123456789") == ""
 }
 
 var parquetTypes = map[parquet.Holds]Type{

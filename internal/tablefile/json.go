@@ -150,10 +150,14 @@ func (r *Reader) OwnKeys(own []string, row []byte) []string {
 // mostColumns bounds the memory for rows whose keys are data, such as IDs.
 const mostColumns = 1 << 20
 
-// fullDate reports whether a string is a date, for which JSON has no type. One like 2024-01 may be a code.
+// fullDate reports whether a string is a date or a time of day, for which JSON has no type. One like
+// 2024-01, Jan-24 or 10:15 may be a code.
 func fullDate(s string) bool {
 	c := text.Parse(s)
-	return (c.Kind == text.Date || c.Kind == text.Time) && (c.Signs != 0 || len(s) > len("2024-01"))
+	if c.Kind == text.Clock {
+		return strings.Count(s, ":") == 2
+	}
+	return (c.Kind == text.Date || c.Kind == text.Time) && (c.Signs&^text.ShortYear != 0 || len(s) > len("2024-01"))
 }
 
 // evidence is what the values of a JSON column have been.
@@ -236,7 +240,7 @@ func (e *evidence) add(value string) {
 		e.others = true
 	default:
 		s := value[1 : len(value)-1]
-		if e.code = e.code || leadingZero(s); !e.dates && !text.Missing(s) {
+		if e.code = e.code || text.LeadingZero(s); !e.dates && !text.Missing(s) {
 			e.strings, e.dates = true, fullDate(Cell(value))
 		}
 	}

@@ -40,6 +40,7 @@ func (a area) fill(rows [][]string, value string) {
 type style struct {
 	date   bool
 	clock  bool // a time of day or a duration
+	span   bool // a duration: it has elapsed hours, or no hours at all
 	digits int  // of a code that is padded with zeros, as by 00000
 }
 
@@ -65,7 +66,7 @@ func openSheet(book *excelize.File, name string) (*sheet, error) {
 	return s, book.UnmergeCell(name, "A1", "XFD1048576")
 }
 
-// value returns a cell as a value of JSON. Dates are strings, times of day and durations are seconds, and
+// value returns a cell as a value of JSON. Dates and times of day are strings, durations are seconds, and
 // errors such as #DIV/0! are null. column and row count from 1.
 func (s *sheet) value(column, row int, raw string) (string, error) {
 	cell, err := excelize.CoordinatesToCellName(column, row)
@@ -95,6 +96,8 @@ func (s *sheet) value(column, row int, raw string) (string, error) {
 		return "", damagedWorkbook(err)
 	case style.date:
 		return strconv.Quote(s.date(x)), nil
+	case style.clock && !style.span && x >= 0 && x <= 1:
+		return strconv.Quote(timeOfDay(x)), nil
 	case style.clock:
 		x = math.Round(x*86400e3) / 1e3
 	case style.digits > 0 && x >= 0 && x == math.Trunc(x):
@@ -116,6 +119,15 @@ func (s *sheet) date(days float64) string {
 	return strings.TrimSuffix(t.Format("2006-01-02 15:04:05.999"), " 00:00:00")
 }
 
+// timeOfDay spells a fraction of a day.
+func timeOfDay(fraction float64) string {
+	t := time.UnixMilli(int64(math.Round(fraction * 86400e3))).UTC()
+	if t.Day() > 1 {
+		return "24:00:00"
+	}
+	return t.Format("15:04:05.999")
+}
+
 func (s *sheet) style(cell string) (style, error) {
 	id, err := s.book.GetCellStyle(s.name, cell)
 	if known, ok := s.styles[id]; ok || err != nil {
@@ -128,7 +140,8 @@ func (s *sheet) style(cell string) (style, error) {
 		found = styleOf(*described.CustomNumFmt)
 	default: // ECMA-376 lists the built-in formats by number
 		n := described.NumFmt
-		found.clock = n >= 18 && n <= 21 || n == 32 || n == 33 || n >= 45 && n <= 47
+		found.span = n >= 45 && n <= 47
+		found.clock = n >= 18 && n <= 21 || n == 32 || n == 33 || found.span
 		found.date = !found.clock && (n >= 14 && n <= 22 || n >= 27 && n <= 36 || n >= 50 && n <= 58)
 	}
 	s.styles[id] = found
@@ -151,5 +164,5 @@ func styleOf(format string) style {
 	if strings.ContainsAny(codes, "yd") || !clock && strings.Contains(codes, "m") {
 		return style{date: true}
 	}
-	return style{clock: clock}
+	return style{clock: clock, span: clock && (elapsed.MatchString(format) || !strings.Contains(codes, "h"))}
 }

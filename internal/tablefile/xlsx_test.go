@@ -163,7 +163,7 @@ func TestEarlyDatesClocksAndTotals(t *testing.T) {
 		}
 	}
 	const want = `
-{"day":"1900-02-28","at":64800}
+{"day":"1900-02-28","at":"18:00:00"}
 {"day":"1900-03-01","at":129600}
 `
 	if got := converted(t, book, ""); got != want {
@@ -171,5 +171,20 @@ func TestEarlyDatesClocksAndTotals(t *testing.T) {
 	}
 	if got := converted(t, sheetOf(t, [][]any{{"town", "x"}, {"Aue", 1}, {"Ulm", 2}, {"Total", 3}}), ""); !strings.HasPrefix(got, "row 4 ") {
 		t.Errorf("a row of totals: %s", got)
+	}
+}
+
+func TestTimesOfDayAreNoDurations(t *testing.T) {
+	book := excelize.NewFile()
+	err := errors.Join(book.SetSheetRow("Sheet1", "A1", &[]any{"a", "b", "c", "d"}), book.SetSheetRow("Sheet1", "A2", &[]any{19.0 / 24, 0.25, 0.25, 1.0 / 1440}))
+	for cell, style := range map[string]*excelize.Style{
+		"A2": {NumFmt: 21}, "B2": {CustomNumFmt: new("h:mm AM/PM")}, "C2": {CustomNumFmt: new("[h]:mm")}, "D2": {NumFmt: 45},
+	} {
+		id, bad := book.NewStyle(style)
+		err = errors.Join(err, bad, book.SetCellStyle("Sheet1", cell, cell, id))
+	}
+	const want = `{"a":"19:00:00","b":"06:00:00","c":21600,"d":60}`
+	if got := strings.TrimSpace(converted(t, book, "")); err != nil || got != want {
+		t.Errorf("%s (%v), want %s", got, err, want)
 	}
 }

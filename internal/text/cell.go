@@ -39,7 +39,7 @@ func (k Kind) Plural() string {
 }
 
 // Signs are facts about how a cell is written. A column's signs are the union of its cells'.
-type Signs uint16
+type Signs uint32
 
 // The signs of numbers, and then those of dates that don't begin with a four-digit year.
 const (
@@ -51,6 +51,8 @@ const (
 	Bare                               // a number other than 0 without a unit
 	Rounded                            // a whole number that float32 can't hold
 	Undated                            // a number that is not a date like 20240131
+	Padded                             // only digits, with a leading zero: 007
+	Nondigit                           // a number that has more than digits: -7, 7.5 or $7
 
 	NotDMY // no valid date if the day comes first
 	NotMDY
@@ -59,6 +61,7 @@ const (
 	Dotted
 	Slashed
 	Dashed
+	ShortYear // a month's name and two digits, which could also be a day: Jan-24
 )
 
 // Cell is a parsed field. Its value may depend on the Format of its column.
@@ -159,6 +162,20 @@ func WithFlags(err error) error {
 		return fmt.Errorf("%w, or pass --date-order dmy, mdy or ymd", err)
 	}
 	return err
+}
+
+// Advice says how to get a date or a time out of a program that has written it as a number, for the end
+// of a message. It is empty for other fields and kinds.
+func (k Kind) Advice(field string) string {
+	switch v, _, number := Float(field); {
+	case !number || k != Date && k != Time && k != Clock:
+		return ""
+	case k == Clock:
+		return "; if it counts seconds, or is a spreadsheet's fraction of a day, format the column as times before saving it"
+	case math.Abs(float64(v)) >= 1e8:
+		return `; if it counts seconds or milliseconds since 1970, save dates as text, as pandas does with to_json(date_format="iso")`
+	}
+	return "; if it is a spreadsheet's serial date, format the column as dates before saving it"
 }
 
 // Plain reports whether Float reads the column's numbers correctly, if it accepts them.

@@ -24,6 +24,8 @@ func TestCellsOfEachKind(t *testing.T) {
 		{Number, "", math.Inf(-1), "-inf|-Infinity|-1e39"},
 		{Number, "$", -10.5, "-$10.50|$-10.50|($10.50)|$ (10.50)|10.5$-"},
 		{Number, "€", 1234.5, "1.234,50 €|€1,234.50|1234,5\u00a0€"},
+		{Number, "$", 0, " $-   |$ -|$0.00"},
+		{Number, "€", 0, " -   € |€ –"},
 		{Number, "R$", 3, "R$ 3,00"},
 		{Number, "CHF", 1200, "CHF 1'200|1200 CHF"},
 		{Number, "%", 0.25, "0.25%|0,25 %|.25%|%0,25"},
@@ -31,14 +33,14 @@ func TestCellsOfEachKind(t *testing.T) {
 		{Boolean, "", 1, "true|TRUE"},
 		{Date, "", january31, "2024-01-31|2024/1/31|2024.01.31|31.01.2024|31.1.2024|31.01.24|31/01/2024|1/31/2024|1/31/24|01-31-2024|2024年1月31日|2024-Jan-31|" +
 			"31 Jan 2024|31-Jan-24|31JAN2024|Jan 31 2024|January 31st, 2024|Jan. 31, 2024|Wednesday, January 31, 2024|31. Januar 2024|31 janv. 2024|31 de enero de 2024"},
-		{Date, "", january31 - 30, "2024-01|2024/01|01/2024|Jan 2024|January-2024|2024-Q1|2024Q1|01/01/2024"},
+		{Date, "", january31 - 30, "2024-01|2024/01|01/2024|Jan 2024|January-2024|2024-Q1|2024Q1|01/01/2024|Jan-24|janv.-24|Jan/24|Jan '24"},
 		{Time, "", january31*86400 + 48640, "2024-01-31T13:30:40Z|2024-01-31 14:30:40+01:00|2024-01-31 08:30:40 -0500|1/31/2024 1:30:40 PM|" +
 			"Wed, 31 Jan 2024 13:30:40 GMT|31/Jan/2024:13:30:40 +0000|Jan 31, 2024, 1:30:40 pm|31.01.2024 13:30:40"},
 		{Clock, "", 49500, "13:45|13:45:00.000|1:45 PM|01:45pm"},
 		{Clock, "", 0, "0:00|12:00 AM|12 am"},
 		{None, "", 0, `|NA|n/a|NaN|NULL|None|\N|<NA>|NaT|#N/A|#DIV/0!|#VALUE!|#NAME?|#WERT!|#NV|-|(null)`},
 		{Words, "", 0, "about 5|5²|12,34,56|1,234,5|1.234.5|3A|5m|1st|2024_01|0x10|$|$$|$5€|--5|(5|5+|1-2|1.2.10|10.0.0.1|30.02.2024|13/13/2024|2024-13|1234-05|2024-1|" +
-			"May|May 5|25:00|13:45 PM|2:1|#5|#hash!|555-12-1234|Jan 32 2024|2024-01-31 noon"},
+			"May|May 5|May 15|May-5|$--|USD|25:00|13:45 PM|2:1|#5|#hash!|555-12-1234|Jan 32 2024|2024-01-31 noon"},
 	} {
 		for field := range strings.SplitSeq(c.fields, "|") {
 			cell := Parse(field)
@@ -94,6 +96,7 @@ func TestAColumnSettlesItsCells(t *testing.T) {
 		{known: dates, column: "01/02/24|31/01/24", want: "[19753 " + february1 + "] assumed"},
 		{known: dates, column: "24-01-31|24-01-02", want: "may begin with its day or its"},
 		{known: dates, column: "01/02/2024|03/04/2024", want: "may begin with its day or its month"},
+		{known: Format{Date, Spelling{Order: "ymd"}}, column: "Jan-00|Feb-70", want: "[31 10957]"},
 		{known: dates, column: "31/01/2024|01/31/2024", want: "does not fit"},
 		{known: dates, given: Conventions{DateOrder: "mdy"}, column: "01/02/2024", want: "[" + january2 + "]"},
 		{known: dates, given: Conventions{DateOrder: "ymd"}, column: "24/01/02", want: "[" + january2 + "]"},
@@ -136,6 +139,7 @@ func TestAColumnSettlesItsCells(t *testing.T) {
 func FuzzCell(f *testing.F) {
 	for _, seed := range []string{
 		"0", "1", "-0.1", "16777216", "16777217", "20240131", "0.0012345678901234567", "1e-3", "1,5", "1.234", "-1,234", "0,123", "12.", ",5", "+7",
+		"007", "00", "-07", "+07", "007.5", "016777217", "$-", "Jan-00",
 		"($1,200.50)", "2024-01-31T10:00:00+01:00", "1/2/24 1:00 PM", "31 janv. 2024",
 	} {
 		f.Add(seed)

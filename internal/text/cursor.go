@@ -119,6 +119,16 @@ func (r *cursor) year() int {
 	return r.number(4, 4, 9999)
 }
 
+// shortYear reads the rest of Jan-24, Jan/24 or Jan '24, if nothing follows. Jan 24 is more often a day.
+func (r *cursor) shortYear() (year int, ok bool) {
+	end := cursor{rest: strings.TrimLeft(r.rest, ". ")}
+	end.need("-/'’")
+	if year = century(end.number(2, 2, 99)); end.done() {
+		*r = end
+	}
+	return year, end.done()
+}
+
 // afterYear reads the rest of 2024-01-31, 2024-Jan-31, 2024年1月31日, 2024-01 or 2024-Q1.
 func (r *cursor) afterYear(year int) (month, day int) {
 	dated := year >= firstYear && year <= lastYear

@@ -99,8 +99,11 @@ func complete(block []byte) int {
 }
 
 // Decode is a small text as UTF-8 without a byte-order mark, whose lines end in \n or \r\n.
-func Decode(file []byte) ([]byte, error) {
-	form, err := Survey(bytes.NewReader(file), "")
+func Decode(file []byte) ([]byte, error) { return DecodeAs(file, "") }
+
+// DecodeAs is Decode for a text whose encoding the user has named, as for Survey.
+func DecodeAs(file []byte, encoding string) ([]byte, error) {
+	form, err := Survey(bytes.NewReader(file), encoding)
 	if err != nil {
 		return nil, err
 	}

@@ -48,6 +48,11 @@ func (c *Cell) parseDate(r *cursor) bool {
 	r.weekday()
 	var year, month, day int
 	if month = r.month(); month > 0 { // Jan 31, 2024 or January 2024
+		if year, ok := r.shortYear(); ok {
+			seconds, _ := midnight(year, month, 1)
+			c.Signs, c.seconds = ShortYear, [3]float64{seconds, seconds, seconds}
+			return true
+		}
 		r.separators()
 		if day = 1; leadingDigits(r.rest) != 4 {
 			day = r.day()

@@ -24,7 +24,7 @@ func Float(field string) (v float32, s Signs, ok bool) {
 	for ; i < len(field) && field[i]-'0' < 10 && digits < 9e17; i++ {
 		digits = 10*digits + uint64(field[i]-'0')
 	}
-	if i == len(field) && digits-1 < Exact && !negative {
+	if i == len(field) && digits-1 < Exact && field[0] > '0' {
 		return float32(int32(digits)), Undated | Bare, true
 	}
 	before, after, large := i-begin, 0, digits > Exact
@@ -59,8 +59,16 @@ func Float(field string) (v float32, s Signs, ok bool) {
 	if negative {
 		x = -x
 	}
+	if i-begin > before || begin > 0 {
+		s |= Nondigit
+	} else if before > 1 && field[0] == '0' {
+		s |= Padded
+	}
 	return float32(x), s | Undated, true
 }
+
+// LeadingZero reports whether a text is a code such as 007, which no program writes for a number.
+func LeadingZero(s string) bool { return len(s) > 1 && s[0] == '0' && leadingDigits(s) == len(s) }
 
 // tens are the powers of ten that float64 has exactly.
 var tens = [...]float64{1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15, 1e16, 1e17, 1e18, 1e19, 1e20, 1e21, 1e22}
@@ -118,6 +126,11 @@ func (c *Cell) parseNumber() bool {
 	}
 	if _, dated := compactDate(c.field); !dated {
 		signs |= Undated
+	}
+	if LeadingZero(c.field) {
+		signs |= Padded
+	} else if leadingDigits(c.field) < len(c.field) {
+		signs |= Nondigit
 	}
 	c.Kind, c.Signs, c.Unit, c.plain = Number, signs, unit, plain
 	return true

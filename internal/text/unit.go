@@ -30,8 +30,9 @@ func undress(field string) (body string, negative bool, unit string, ok bool) {
 		return "inf", field[0] == '-', "", true
 	}
 	first, last := strings.IndexAny(field, "0123456789"), strings.LastIndexAny(field, "0123456789")
-	if first < 0 {
-		return "", false, "", false
+	if first < 0 { // accountants write zero as a dash beside the currency
+		unit = strings.Trim(field, "- ")
+		return "0", false, unit, strings.Count(field, "-") == 1 && Currency(unit)
 	}
 	if first > 0 && (field[first-1] == '.' || field[first-1] == ',') && !slices.Contains(currencies, field[:first]) {
 		first--

@@ -64,7 +64,7 @@ func (sc *scanner) meet(k int, cell string) int32 {
 	}
 	// NA may be Namibia, but a class of that name is more often a gap.
 	if text.Null(name) || target && !f.named && (name == "NA" || name == "N/A" || name == "?" || strings.EqualFold(name, "null")) ||
-		f.trial == trying && kind == text.None {
+		(f.trial == trying || f.padded) && kind == text.None {
 		return none
 	}
 	if code, ok := t.codes[name]; ok {

@@ -38,6 +38,18 @@ func (v *verdict) noteRounding(final []field) {
 	}
 }
 
+// noteCodes names a cell that is read as a number or a date, although it may be a code.
+func (v *verdict) noteCodes(k int) {
+	f, e := &v.Fields[k], v.seen.tallies[k].Evidence
+	switch signs := e.Signs(); {
+	case f.settled || k == v.features() && v.o.Task == Numbers:
+	case signs&text.Padded != 0:
+		v.note("column %q is read as numbers, although %q has a leading zero: if they are codes, name it in --categories", f.Name, short(e.First(text.Padded).Text))
+	case signs&text.ShortYear != 0:
+		v.note("column %q: %q is read as a month and a year: if it is not, name the column in --categories", f.Name, short(e.First(text.ShortYear).Text))
+	}
+}
+
 // coarseSteps is the fewest steps of float32 that a column of times spans without a note: as many as trees have bins.
 const coarseSteps = 256
 
@@ -70,6 +82,14 @@ func (v *verdict) texts(k int) error {
 	best := slices.Index(distinct[:], slices.Max(distinct[:]))
 	switch values := distinct[best]; {
 	case values <= fewClasses || 3*values < len(t.Counts):
+	case v.Fields[k].padded:
+		if v.unlike(k) == "" { // otherwise the column is left out, with its own note
+			remedy := "write them without leading zeros"
+			if k == v.features() {
+				remedy = "pass --task numbers"
+			}
+			v.note("column %q is read as %d codes, because %q has a leading zero: if they are numbers, %s", v.Fields[k].Name, len(t.Counts), short(t.Evidence.First(text.Padded).Text), remedy)
+		}
 	case declared:
 		v.note("column %q is read as %d categories, because the file stores its %s, such as %q, as strings: store them with their type, unless they are codes", v.Fields[k].Name, len(t.Counts), slots[best].Plural(), short(examples[best]))
 	case words > 0 && words <= fewSpellings:

@@ -43,6 +43,8 @@ type field struct {
 	declared   *text.Format  // by typed files, or nil
 	assumption string        // that Spelling rests on, for a note
 	trial      trial
+	padded     bool // its categories are codes such as 007
+	numbered   bool // a typed file has numbers in it, so that other files' leading zeros mean nothing
 }
 
 func (f *field) format() text.Format {

@@ -57,7 +57,7 @@ func (src *source) choose() (sc *schema, notes []string, err error) {
 			err = fmt.Errorf("is %s, and %s is %s: give all files of a table one format", f.format, first.name, first.format)
 		}
 		if err == nil {
-			_, _, err = sc.places(f, src.wanted())
+			err = sc.admit(f, src.wanted())
 		}
 		if err == nil && src.o.Like == nil && !sc.Sparse && !slices.Equal(f.names, first.names) {
 			err = src.surplus(f, first)
@@ -81,6 +81,17 @@ func (src *source) choose() (sc *schema, notes []string, err error) {
 		}
 	}
 	return sc, notes, nil
+}
+
+// admit refuses a file that lacks a field, and notes the fields in which it stores numbers.
+func (sc *schema) admit(f *file, wanted string) error {
+	places, _, err := sc.places(f, wanted)
+	for k, at := range places {
+		if !f.format.text() && f.head.Types[at] == tablefile.Number {
+			sc.Fields[k].numbered = true
+		}
+	}
+	return err
 }
 
 // unite gives each file of JSON Lines the keys of all, because writers omit nulls. A column that one file

@@ -45,7 +45,7 @@ func (sc *schema) retype(seen *findings, o *Options) (changed bool) {
 		if units := evidence[k].Units(); len(units) > 0 && !f.inherited {
 			f.Spelling.Unit = units[0]
 		}
-		changed = changed || f.Text != was[k].Text || f.format() != was[k].format()
+		changed = changed || f.Text != was[k].Text || f.padded != was[k].padded || f.format() != was[k].format()
 	}
 	return changed
 }
@@ -64,9 +64,12 @@ func (sc *schema) decide(k int, seen *findings, o *Options) {
 	// Values that float32 changes, or that lose their spelling, don't do as the names of classes or rows.
 	respelled := len(units) > 0 || kind != Number && kind != Boolean && t.Parsed != [len(t.Parsed)]int{}
 	large := kind == Number && !t.saw(sawInfinite) && (signs&text.Rounded != 0 || !f.Text && seen.fields.magnitude(k) >= text.Exact)
+	f.padded = fits && kind == Number && signs&(text.Padded|text.Nondigit) == text.Padded && !f.numbered
 	switch {
 	case target && (o.Task == Numbers || sc.Group != ""):
-		fits = true
+		fits, f.padded = true, false
+	case f.padded:
+		fits = false
 	case !fits, f.declared != nil && kind == Number: // a model has had them as numbers
 	case f.trial == trying:
 		if fits = !t.mayBeClasses(seen.values(k), respelled); fits {

@@ -76,6 +76,15 @@ func TestTheOrderOfRowsDecidesNoType(t *testing.T) {
 		{o: Options{Target: "x"}, head: block("10%", "20%"), want: "x: 2 categories, 0 missing"},
 		{o: Options{Target: "x"}, head: block("$1"), tail: counted(40, "$%d"), want: "x: numbers in $ from 0 to 39"},
 		{o: Options{Target: "x", SkipMissingTarget: true}, head: block("none", ""), tail: []string{"mild"}, want: "x: 2 categories, 0 missing"},
+		{head: block("90210", "10001"), tail: []string{"02134", "2134", "n/a"}, want: "x: 4 categories, 1 missing"},
+		{head: block("10", "11", "12", "01"), want: "x: 4 categories, 0 missing"},
+		{head: block("012"), tail: []string{"007.5"}, want: "x: numbers from 7.5 to 12"},
+		{head: block("12", "05"), tail: []string{"-3"}, want: "x: numbers from -3 to 12"},
+		{o: Options{Target: "x"}, head: block("90210"), tail: counted(40, "%05d"), want: "x: 41 categories, 0 missing"},
+		{o: Options{Target: "x"}, head: counted(100, "%03d"), want: "pass --task numbers"},
+		{o: Options{Target: "x", Task: Numbers}, head: counted(100, "%03d"), want: "x: numbers from 0 to 99"},
+		{head: block("Jan-70"), tail: []string{"Feb-70"}, want: "x: dates from 0 to 31"},
+		{head: block("2024-01-31"), tail: []string{"45322"}, want: "serial date"},
 		{head: block("", "NA"), want: "z: numbers from 1 to 1"},
 		{o: Options{Columns: []string{"x", "z"}}, head: block(""), want: `no value in any of the 1100 rows of column "x"`},
 	} {
@@ -134,5 +143,12 @@ func TestOptionsKeepTheirReleasedKey(t *testing.T) {
 func TestJSONKeepsItsNumbersAndDates(t *testing.T) {
 	path := saved(t, "a.jsonl", `{"x": 1.234, "z": "0,5", "day": "2 Jan 1970"}`+"\n"+`{"x": 2, "z": 1, "day": "03-Jan-70"}`)
 	expect(t, 1, []string{"x=1.234 z=0.5 day=1", "x=2 z=1 day=2"}, opening(Options{}, path))
+	path = saved(t, "a.jsonl", `{"at": "19:00:00", "score": "10:15", "code": "Jan-24"}`)
+	expect(t, 1, []string{"at=68400 score=10:15 code=Jan-24"}, opening(Options{}, path))
 	refused(t, `"soon" is no date`, opening(Options{}, saved(t, "a.jsonl", `{"day": "soon"}`+strings.Repeat("\n"+`{"day": "2024-01-31"}`, 3))))
+}
+
+func TestLeadingZerosKeepTheirSpelling(t *testing.T) {
+	path := saved(t, "a.csv", "code,zip\n00454,02134\n1018,90210\n")
+	expect(t, 2, []string{"code=00454 zip=02134", "code=1018 zip=90210"}, opening(Options{Target: "zip"}, path))
 }

@@ -120,6 +120,7 @@ func (v *verdict) numbers(k int) error {
 	case f.assumption != "":
 		v.note("column %q: %s", f.Name, f.assumption)
 	}
+	v.noteCodes(k)
 	return v.agrees(k)
 }
 
@@ -135,7 +136,8 @@ func (v *verdict) stray(k int, kind text.Kind, strays int) error {
 	case k >= v.features() || v.o.Like != nil:
 		remedy = "correct it"
 	}
-	return v.at(k, sawStray, "%q is %s (%d of %d rows are like that): %s", v.seen.tallies[k].First[sawStray].Text, what, strays, v.seen.rows, remedy)
+	cell := v.seen.tallies[k].First[sawStray].Text
+	return v.at(k, sawStray, "%q is %s (%d of %d rows are like that): %s%s", cell, what, strays, v.seen.rows, remedy, kind.Advice(cell))
 }
 
 // unlike says why the texts of field k are names or free text, and no categories; "" if they are.
@@ -192,7 +194,9 @@ func (v *verdict) target(k int, f *field) error {
 	case f.codes != nil:
 		return nil
 	case f.Text:
-		if why := v.unlike(k); why != "" {
+		if why := v.unlike(k); why != "" && f.padded {
+			return v.whole(fmt.Errorf("column %q, the target, %s, with leading zeros as in %q: if they are numbers, pass --task numbers", f.Name, why, short(t.Evidence.First(text.Padded).Text)))
+		} else if why != "" {
 			return v.whole(fmt.Errorf("column %q, the target, %s, which are no classes: name another", f.Name, why))
 		}
 		if err := v.texts(k); err != nil {

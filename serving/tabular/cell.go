@@ -17,7 +17,7 @@ func (r *Reader) read(f text.Format, field string) (float32, text.Signs, error) 
 	v, signs, err := f.Read(field)
 	switch {
 	case errors.Is(err, text.ErrKind):
-		err = fmt.Errorf("%.40q is no %s: the model takes one like %s here, or an empty cell", text.Clean(field), f.Kind.Noun(), cmp.Or(examples[f.Kind], "1.5"))
+		err = fmt.Errorf("%.40q is no %s: the model takes one like %s here, or an empty cell%s", text.Clean(field), f.Kind.Noun(), cmp.Or(examples[f.Kind], "1.5"), f.Kind.Advice(field))
 	case err == nil && math.IsInf(float64(v), 0) && !r.about.Table.Infinite:
 		err = fmt.Errorf("%.40q is no number that float32 has: correct it, or leave it empty", field)
 	}

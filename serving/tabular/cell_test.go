@@ -23,6 +23,8 @@ func TestRequestsAreReadAsTrainingWas(t *testing.T) {
 		`["01/02/1970", "1.234 €", "12%", "\\N"]`: "[31 1234 12 NaN]",
 		`["1970-02-01", 1.234, 0, "-inf"]`:        "[31 1.234 0 -3.4028235e+38]",
 		`["01/13/1970", 1, 0, 1]`:                 "does not fit the column's date order",
+		`[1386892800000, 1, 0, 1]`:                `date_format="iso"`,
+		`[45322, 1, 0, 1]`:                        "serial date",
 		`[null, "$1", 0, 1]`:                      "is in $, but the column is in €",
 		`[null, "0.5", 0, 1]`:                     "has a decimal point",
 		`[null, 1, 0.12, 1]`:                      "a percentage or a fraction",

@@ -39,7 +39,8 @@ type Header struct {
 	Rows   int       // of Parquet and NPY
 	Leaves []Element // of Parquet, for each of the file's own columns
 
-	Formats string // Parquet's metadata under text.FormatsKey
+	Formats string   // Parquet's metadata under text.FormatsKey
+	clocks  []string // Parquet's columns of times of day
 
 	Table text.Table // how a text is written
 	Start text.Place // of its first row
@@ -146,6 +147,9 @@ func (r *Reader) parquetHeader(h *Header) error {
 		return err
 	}
 	for k, leaf := range c.Leaves {
+		if c.TimeOfDay(k) {
+			h.clocks = append(h.clocks, leaf.Name)
+		}
 		for i := range max(leaf.List, 1) {
 			name := leaf.Name
 			if leaf.List > 0 {

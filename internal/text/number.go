@@ -189,6 +189,15 @@ func leadingDigits(s string) (n int) {
 	return n
 }
 
+// Stored checks a number that a typed file or a tensor holds without any unit. Among percentages, 0.45
+// may mean 45% or 0.45%.
+func (f Format) Stored(v float32) error {
+	if !Percentage(f.Unit) || v == 0 || v != v {
+		return nil
+	}
+	return fmt.Errorf("%v may be a percentage or a fraction, and the column holds percentages: store it as text, with %s", v, f.Unit)
+}
+
 // number is Value for a column of numbers.
 func (f Format) number(c Cell) (float32, error) {
 	thousands := c.Signs&CommaOrThousands != 0 && f.Decimal == "." || c.Signs&PointOrThousands != 0 && f.Grouped
@@ -201,8 +210,8 @@ func (f Format) number(c Cell) (float32, error) {
 		err = fmt.Errorf("%.40q is in %s, but the column's numbers have no unit: write it as a plain number", c.field, c.Unit)
 	case c.Unit != "" && c.Unit != f.Unit:
 		err = fmt.Errorf("%.40q is in %s, but the column is in %s: convert all values to one unit", c.field, c.Unit, f.Unit)
-	case c.Signs&Bare != 0 && f.Unit == "%":
-		err = fmt.Errorf("%.40q may be a percentage or a fraction, and the column holds percentages: write it with %%", c.field)
+	case c.Signs&Bare != 0 && Percentage(f.Unit):
+		err = fmt.Errorf("%.40q may be a percentage or a fraction, and the column holds percentages: write it with %s", c.field, f.Unit)
 	case c.Signs&Comma != 0 && f.Decimal == ".":
 		err = fmt.Errorf("%.40q has a decimal comma, but the column has decimal points: write all the same way", c.field)
 	case c.Signs&Point != 0 && f.Grouped:

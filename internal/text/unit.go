@@ -23,6 +23,9 @@ func Currency(unit string) bool {
 	return size == len(symbol) && len(unit)-size <= 3 && unicode.Is(unicode.Sc, r) || slices.Contains(currencies, unit)
 }
 
+// Percentage reports whether a unit is % or ‰. A plain number beside such a unit may as well be a fraction.
+func Percentage(unit string) bool { return unit == "%" || unit == "‰" }
+
 // undress splits a field into an unsigned number, its sign and its unit. Accountants write a negative
 // number in parentheses, or with the minus after it. The unit may stand on either side of the sign.
 func undress(field string) (body string, negative bool, unit string, ok bool) {

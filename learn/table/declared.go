@@ -2,7 +2,6 @@ package table
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,12 +12,9 @@ import (
 
 // readFormats reads the formats in a Parquet file's metadata. The rows that a server keeps are plain values,
 // and the formats say how its clients write them.
-func (f *file) readFormats() error {
-	if f.head.Formats == "" {
-		return nil
-	}
-	if err := json.Unmarshal([]byte(f.head.Formats), &f.formats); err != nil {
-		return fmt.Errorf("its metadata %s is damaged: %w: save the file without it", text.FormatsKey, err)
+func (f *file) readFormats() (err error) {
+	if f.formats, err = f.head.Declared(); err != nil || len(f.formats) == 0 {
+		return err
 	}
 	for at, name := range f.names {
 		format := f.formats[name]
@@ -76,6 +72,14 @@ func (sc *schema) declare(formats map[string]text.Format) {
 	}
 }
 
+// stored refuses a typed file's number in field k if it may be a percentage or a fraction.
+func (sc *scanner) stored(k int) error {
+	if err := sc.Fields[k].format().Stored(sc.row[k]); err != nil {
+		return &cellError{sc.at, sc.Fields[k].Name, err}
+	}
+	return nil
+}
+
 // agrees compares the spelling of field k with those in the files' metadata. Another unit is an error,
 // because the values don't compare. Another mark or order only changes how requests are read, and gets a note.
 func (v *verdict) agrees(k int) error {
@@ -86,6 +90,8 @@ func (v *verdict) agrees(k int) error {
 		switch own := file.formats[f.Name]; {
 		case differ(own.Unit, f.Spelling.Unit):
 			return file.fail(fmt.Errorf("column %q is in %s here, and in %s in other files: convert all values to one unit, or leave some files out", f.Name, own.Unit, f.Spelling.Unit))
+		case text.Percentage(own.Unit) && f.Spelling.Unit == "" && f.inherited:
+			return file.fail(fmt.Errorf("column %q is in %s here, but training's numbers have no unit: convert the values to what training had", f.Name, own.Unit))
 		case !noted && (differ(own.Order, f.Spelling.Order) || own.Decimal == "," && f.Spelling.Decimal != "," || differ(own.Decimal, f.Spelling.Decimal)):
 			v.note("column %q: the new model reads %v, but the model that kept %s read %v: check what clients send", f.Name, f.format(), file.name, own)
 			noted = true

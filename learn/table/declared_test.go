@@ -55,6 +55,12 @@ func TestFormatsInMetadataHoldForAllFiles(t *testing.T) {
 		{`column "x" is in $ here, and in € in other files`, []string{csv("5 €"), number(dollars)}},
 		{`column "x" is in $ here, and in € in other files`, []string{number(dollars), number(`{"unit":"€"}`)}},
 		{"may be a percentage or a fraction", []string{csv("0.5"), number(`{"unit":"%"}`)}},
+		{"60 may be a percentage or a fraction", []string{csv("5%"), number("")}},
+		{"60 may be a percentage or a fraction", []string{number(""), number(`{"unit":"%"}`)}},
+		{"numbers in % from 5 to 60", []string{csv("5%"), number(`{"unit":"%"}`)}},
+		{"times of day from 60 to 120", []string{keptFile(t, parquet.Time(parquet.Microsecond), int64(60e6), ""), csv("00:02")}},
+		{"times of day from 60 to 60", []string{keptFile(t, parquet.Time(parquet.Millisecond), int32(60e3), "")}},
+		{"numbers from 7 to 60", []string{csv("007"), number("")}},
 		{"gorun.formats is damaged", []string{number("7")}},
 		{`unknown format for column "x"`, []string{number(`{"unit":"\u001b[2J"}`)}},
 		{`unknown format for column "x"`, []string{date(`{"kind":"date","date_order":"myd"}`)}},
@@ -78,4 +84,20 @@ func TestFormatsInMetadataHoldForAllFiles(t *testing.T) {
 			t.Errorf("got %s, want %s", got, c.want)
 		}
 	}
+}
+
+func TestValidationNeedsTheUnitOfPercentages(t *testing.T) {
+	validating := func(cell, format string) func(*worker.Session) (*Table, error) {
+		train, held := saved(t, "a.csv", "x\n"+cell+"\n"), keptFile(t, parquet.Leaf(parquet.FloatType), float32(0.5), format)
+		return func(s *worker.Session) (*Table, error) {
+			like, err := Open(s, Options{}, train)
+			if err != nil {
+				return nil, err
+			}
+			return Open(s, Options{Like: like}, held)
+		}
+	}
+	expect(t, 1, []string{"x=0.5"}, validating("45%", `{"unit":"%"}`))
+	refused(t, `column "x": 0.5 may be a percentage or a fraction`, validating("45%", ""))
+	refused(t, "training's numbers have no unit", validating("0.45", `{"unit":"%"}`))
 }

@@ -42,7 +42,7 @@ func (v *verdict) noteRounding(final []field) {
 func (v *verdict) noteCodes(k int) {
 	f, e := &v.Fields[k], v.seen.tallies[k].Evidence
 	switch signs := e.Signs(); {
-	case f.settled || k == v.features() && v.o.Task == Numbers:
+	case f.settled || f.numbered || k == v.features() && v.o.Task == Numbers:
 	case signs&text.Padded != 0:
 		v.note("column %q is read as numbers, although %q has a leading zero: if they are codes, name it in --categories", f.Name, short(e.First(text.Padded).Text))
 	case signs&text.ShortYear != 0:

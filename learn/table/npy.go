@@ -51,6 +51,10 @@ func (r *npyRows) fill(sc *scanner) error {
 	for k, at := range r.places {
 		if sc.row[k] = r.values[at]; !sc.tallies[k].numeric && sc.Fields[k].Text {
 			sc.row[k] = sc.cell(k, spell(r.values[at]))
+		} else if sc.Fields[k].Spelling.Unit != "" {
+			if err := sc.stored(k); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

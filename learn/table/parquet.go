@@ -5,6 +5,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/worker/data/parquet"
 )
 
@@ -24,6 +25,7 @@ type parquetCell struct {
 	numbers       []float32
 	texts         []string
 	isText        bool
+	unitless      bool // the field holds percentages, and the file doesn't say that its numbers are
 	constant      bool // a partition's column, whose texts are always the same
 }
 
@@ -62,6 +64,7 @@ func (f *file) openParquet(sc *schema, places []int, group int) (_ *parquetRows,
 				return nil, fmt.Errorf("%w: leave it out by --ignore", err)
 			}
 		}
+		c.unitless = !c.isText && text.Percentage(sc.Fields[k].Spelling.Unit) && f.formats[f.names[at]].Unit == ""
 		if c.selected = selected; !c.isText {
 			lists[leaf] = selected
 		}
@@ -110,8 +113,10 @@ func (r *parquetRows) fill(sc *scanner) error {
 	for k := range sc.row {
 		if c := &r.cells[k]; c.isText {
 			sc.row[k] = sc.cell(k, c.texts[i])
-		} else {
-			sc.row[k] = c.numbers[i*c.width]
+		} else if sc.row[k] = c.numbers[i*c.width]; c.unitless {
+			if err := sc.stored(k); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

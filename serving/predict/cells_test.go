@@ -201,3 +201,12 @@ func TestTargetsKeepTheirSpelling(t *testing.T) {
 		t.Errorf("%v, %v; want 1200", got, err)
 	}
 }
+
+func TestStoredNumbersAreNoPercentages(t *testing.T) {
+	dir := doubles(t, 2, &bundle.Preprocessing{Columns: []string{"x", "share"}, Table: &bundle.Table{Spellings: map[string]bundle.Spelling{"share": {Unit: "%"}}}})
+	columns := []parquet.Column{{Name: "x", Zero: 0.0}, {Name: "share", Zero: 0.0}}
+	_, _, err := answered(t, predict.Request{Bundle: dir, Input: parquetFile(t, columns, []any{1.0, 0.0}, []any{1.0, 0.451})}, "out.csv")
+	if want := `row 2, column "share": 0.451 may be a percentage or a fraction`; err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("%v, want %s", err, want)
+	}
+}

@@ -3,6 +3,7 @@ package predict
 import (
 	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/gorun-ml/gorun/internal/tablefile"
 	"github.com/gorun-ml/gorun/internal/text"
@@ -68,6 +69,16 @@ type parquetColumn struct {
 	at            int // in the model's input
 	selected      int // among the cursor's
 	offset, width int // in a list
+
+	percent string // % or ‰, if the file declares that its numbers are in it
+}
+
+// set gives the last row a number of the column.
+func (c parquetColumn) set(to *tabular.Rows, v float32) error {
+	if c.percent == "" || v != v {
+		return to.Number(c.at, v)
+	}
+	return to.Literal(c.at, strconv.FormatFloat(float64(v), 'f', -1, 32)+c.percent)
 }
 
 // kinds are those of the model's columns that take a leaf's numbers as they are. Others read its texts.
@@ -102,6 +113,10 @@ func openParquetCells(p *Plan) (cells, error) {
 	if s.path, err = p.file.Local(); err != nil {
 		return nil, p.fail(err)
 	}
+	percents, err := h.Percentages()
+	if err != nil {
+		return nil, p.fail(err)
+	}
 	for k, e := range h.Leaves {
 		at := found[k]
 		if at < 0 {
@@ -115,7 +130,7 @@ func openParquetCells(p *Plan) (cells, error) {
 				s.notes = append(s.notes, fmt.Sprintf("column %q has %s, but the model was trained on plain numbers there, so it gets the stored integers", h.Names[k], noun))
 			}
 		}
-		s.columns = append(s.columns, parquetColumn{at, len(s.model.chosen) - 1, e.Offset, e.Width})
+		s.columns = append(s.columns, parquetColumn{at, len(s.model.chosen) - 1, e.Offset, e.Width, percents[h.Names[k]]})
 	}
 	for _, name := range p.Keep {
 		k := text.Find(h.Names, name)
@@ -140,7 +155,7 @@ func (s *parquetCells) add(part int, to *tabular.Rows) error {
 				if s.model.chosen[column.selected].texts {
 					err = to.Text(column.at, c.Texts(column.selected)[i])
 				} else {
-					err = to.Number(column.at, c.Numbers(column.selected)[i*column.width+column.offset])
+					err = column.set(to, c.Numbers(column.selected)[i*column.width+column.offset])
 				}
 				if err != nil {
 					return s.plan.inRow(lo+i, err)

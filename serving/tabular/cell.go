@@ -100,7 +100,7 @@ func (b *Rows) Settle(given text.Conventions) (spellings map[int]text.Spelling, 
 	}
 	settled, assumptions := text.Settle(formats, b.evidence, given)
 	for c, f := range settled {
-		if units := b.evidence[c].Units(); f.Unit == "" && len(units) > 0 && units[0] != "%" && units[0] != "‰" && f.Kind == text.Number {
+		if units := b.evidence[c].Units(); f.Unit == "" && len(units) > 0 && !text.Percentage(units[0]) && f.Kind == text.Number {
 			f.Unit = units[0] // a percentage could stand for either of two numbers
 			notes = append(notes, fmt.Sprintf("column %q: a value in %s is read as its plain number, because training's had no unit", b.reader.Name(c), f.Unit))
 		}

@@ -51,3 +51,16 @@ func TestRequestsAreReadAsTrainingWas(t *testing.T) {
 		}
 	}
 }
+
+func TestPercentagesAreListedAsText(t *testing.T) {
+	r := tabular.For(&bundle.Preprocessing{Columns: []string{"x", "rate"}, Table: &bundle.Table{Spellings: map[string]bundle.Spelling{"rate": {Unit: "%"}}}},
+		[]serving.Spec{{Name: "input", Type: serving.FP32, Shape: []int{serving.Open, 2}}})
+	if specs := r.Specs(); len(specs) != 2 || specs[0].Type != serving.FP32 || specs[1].Type != serving.BYTES {
+		t.Errorf("the inputs are %v, want FP32 for x and BYTES for rate", specs)
+	}
+	half := binary.LittleEndian.AppendUint32(nil, math.Float32bits(0.5))
+	_, err := r.Tensors([]serving.Tensor{{Name: "x", Type: serving.FP32, Shape: []int{1}, Data: half}, {Name: "rate", Type: serving.FP32, Shape: []int{1}, Data: half}})
+	if err == nil || !strings.Contains(err.Error(), "a percentage or a fraction") {
+		t.Errorf("a tensor of numbers for rate: %v", err)
+	}
+}

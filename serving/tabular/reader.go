@@ -27,6 +27,8 @@ type Reader struct {
 	categories map[int]*text.Categories
 	formats    map[int]text.Format // of the columns that don't hold plain numbers
 	said       sync.Map            // of columns
+
+	percentages bool // some column holds them
 }
 
 // For is the reader of a model whose bundle says that it was learnt from a table; nil for any other.
@@ -43,7 +45,7 @@ func For(p *bundle.Preprocessing, inputs []serving.Spec) *Reader {
 		if list, ok := p.Table.Categories[name]; ok {
 			r.categories[c] = text.NewCategories(list)
 		} else if f := (text.Format{Kind: text.Kind(p.Table.Kinds[name]), Spelling: text.Spelling(p.Table.Spellings[name])}); f != (text.Format{}) {
-			r.formats[c] = f
+			r.formats[c], r.percentages = f, r.percentages || text.Percentage(f.Unit)
 		}
 	}
 	r.index()

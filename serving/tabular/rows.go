@@ -95,7 +95,13 @@ func (b *Rows) Text(column int, field string) error {
 }
 
 // Number sets a cell of the last row to a number, which may be the name of a category. NaN is missing.
+// A column of percentages refuses any other number than 0: give Literal the number with its unit.
 func (b *Rows) Number(column int, v float32) error {
+	if b.reader.percentages {
+		if err := b.reader.formats[column].Stored(v); err != nil {
+			return fmt.Errorf("column %q: %w", b.reader.Name(column), err)
+		}
+	}
 	switch {
 	case !b.Wants(column), b.survey && !b.reader.Categorical(column):
 		return nil

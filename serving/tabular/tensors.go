@@ -9,19 +9,21 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/v2"
 )
 
 // Specs are the inputs that a server lists for the model. That is the model's own input if it has no
-// categories. Otherwise it is an input for each column, because a client can't guess their indices.
+// categories or percentages. Otherwise it is an input for each column, because a client can't guess their
+// indices or their scale.
 func (r *Reader) Specs() (specs []serving.Spec) {
-	if len(r.categories) == 0 {
+	if len(r.categories) == 0 && !r.percentages {
 		return []serving.Spec{r.input}
 	}
 	for c := range r.Width() {
 		s := serving.Spec{Name: r.Name(c), Type: serving.BYTES, Shape: []int{serving.Open, 1}}
-		if !r.Categorical(c) && r.Kind(c) == "" {
+		if !r.Categorical(c) && r.Kind(c) == "" && !text.Percentage(r.formats[c].Unit) {
 			s.Type = serving.FP32
 		}
 		specs = append(specs, s)

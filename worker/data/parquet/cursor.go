@@ -95,6 +95,9 @@ func (c column) holds() Holds {
 	return HoldsNumbers
 }
 
+// TimeOfDay reports whether a leaf has Parquet's type TIME. As numbers, its values are seconds since midnight.
+func (c *Cursor) TimeOfDay(leaf int) bool { return c.columns[leaf].kind == clock }
+
 // firstList is the length of the first list that has any values, or else 1; 0 for a column without lists.
 func (c column) firstList(groups []parquet.RowGroup) (length int, err error) {
 	if c.leaf.MaxRepetitionLevel() == 0 {

@@ -13,11 +13,15 @@ func Category(field string) string { return strings.ToValidUTF8(Clean(field), "\
 type Categories struct {
 	exact map[string]int
 	alike map[string]int // by their canonical spelling; -1 where several have one
+
+	// Only NewClasses sets these.
+	cells  []Cell
+	values map[meaning][]int
 }
 
 // NewCategories indexes a list of names.
 func NewCategories(names []string) *Categories {
-	c := &Categories{make(map[string]int, len(names)), make(map[string]int)}
+	c := &Categories{exact: make(map[string]int, len(names)), alike: make(map[string]int)}
 	for i, name := range names {
 		c.exact[name] = i
 		key := Canonical(name)
@@ -55,5 +59,6 @@ func (c *Categories) Index(field string) (index int, unseen bool) {
 	if i, ok := c.alike[Canonical(name)]; ok && i >= 0 {
 		return i, false
 	}
-	return -1, true
+	index = c.byValue(name)
+	return index, index < 0
 }

@@ -53,6 +53,7 @@ const (
 	Undated                            // a number that is not a date like 20240131
 	Padded                             // only digits, with a leading zero: 007
 	Nondigit                           // a number that has more than digits: -7, 7.5 or $7
+	Whole                              // a number other than 0 without a point or a comma
 
 	NotDMY // no valid date if the day comes first
 	NotMDY

@@ -138,7 +138,7 @@ func Settle(formats []Format, columns []Evidence, given Conventions) (settled []
 // settleMark decides the decimal mark. all and foreign are signs of the whole file.
 func (f *Format) settleMark(e Evidence, all, foreign Signs) (assumption string) {
 	s := e.Signs()
-	english := slices.ContainsFunc(e.Units(), func(unit string) bool { return slices.Contains([]string{"$", "US$", "£", "¥", "₹"}, unit) })
+	english := slices.ContainsFunc(e.Units(), PointCurrency)
 	marks := s
 	if s&(Point|Comma) == 0 && s&(PointOrThousands|CommaOrThousands) != 0 {
 		if marks = foreign; marks&Comma != 0 && f.Decimal == "" {

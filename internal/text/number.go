@@ -25,7 +25,7 @@ func Float(field string) (v float32, s Signs, ok bool) {
 		digits = 10*digits + uint64(field[i]-'0')
 	}
 	if i == len(field) && digits-1 < Exact && field[0] > '0' {
-		return float32(int32(digits)), Undated | Bare, true
+		return float32(int32(digits)), Undated | Bare | Whole, true
 	}
 	before, after, large := i-begin, 0, digits > Exact
 	if i < len(field) && (field[i] == '.' || field[i] == ',') {
@@ -54,6 +54,9 @@ func Float(field string) (v float32, s Signs, ok bool) {
 		x, _ = strconv.ParseFloat(strings.Replace(field[begin:], ",", ".", 1), 32)
 	}
 	if digits != 0 {
+		if s == 0 {
+			s = Whole
+		}
 		s |= Bare
 	}
 	if negative {
@@ -117,6 +120,9 @@ func (c *Cell) parseNumber() bool {
 	}
 	if negative {
 		plain = "-" + plain
+	}
+	if x != 0 && signs == 0 {
+		signs = Whole
 	}
 	if x != 0 && unit == "" {
 		signs |= Bare

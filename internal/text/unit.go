@@ -23,6 +23,11 @@ func Currency(unit string) bool {
 	return size == len(symbol) && len(unit)-size <= 3 && unicode.Is(unicode.Sc, r) || slices.Contains(currencies, unit)
 }
 
+// PointCurrency reports whether a unit is a currency that is usually written with a decimal point.
+func PointCurrency(unit string) bool {
+	return slices.Contains([]string{"$", "US$", "£", "¥", "₹"}, unit)
+}
+
 // Percentage reports whether a unit is % or ‰. A plain number beside such a unit may as well be a fraction.
 func Percentage(unit string) bool { return unit == "%" || unit == "‰" }
 

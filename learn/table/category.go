@@ -27,6 +27,10 @@ func (sc *scanner) category(k int, cell string) float32 {
 	}
 	if t.counts != nil {
 		t.counts[code]++
+		if sc.Target && k == sc.features() {
+			files := t.classFiles(t.names[code])
+			files.SetBit(files, sc.at.File, 1)
+		}
 	}
 	return float32(code)
 }

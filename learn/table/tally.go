@@ -3,6 +3,7 @@ package table
 import (
 	"cmp"
 	"maps"
+	"math/big"
 	"slices"
 
 	"github.com/gorun-ml/gorun/internal/text"
@@ -36,12 +37,13 @@ const (
 
 // tally is what has been seen of a field. Tallies add up to the same, however the rows were divided.
 type tally struct {
-	First     map[sight]place  `json:",omitempty"`
-	Strays    int              `json:",omitempty"`
-	Spellings []string         `json:",omitempty"` // of words: all, or more than few
-	Counts    map[string]int64 `json:",omitempty"` // of categories
-	Distinct  []float32        `json:",omitempty"` // a target's values
-	Over      bool             `json:",omitempty"` // Counts or Distinct would be too many, and are left out
+	First     map[sight]place     `json:",omitempty"`
+	Strays    int                 `json:",omitempty"`
+	Spellings []string            `json:",omitempty"` // of words: all, or more than few
+	Counts    map[string]int64    `json:",omitempty"` // of categories
+	Files     map[string]*big.Int `json:",omitempty"` // that have each of a target's classes
+	Distinct  []float32           `json:",omitempty"` // a target's values
+	Over      bool                `json:",omitempty"` // Counts or Distinct would be too many, and are left out
 
 	// What the cells say about the field's type, whatever they are read as.
 	Evidence        text.Evidence   `json:",omitempty"`
@@ -139,6 +141,7 @@ func isWhole(v float32) bool { return v > -text.Exact && v < text.Exact && v == 
 
 func (t *tally) overflow() {
 	t.countCategories(t)
+	t.Files = nil
 	t.Over, t.Distinct, t.Counts, t.codes, t.names, t.counts = true, nil, nil, nil, nil, nil
 }
 
@@ -178,6 +181,10 @@ func (t *tally) add(other *tally) {
 	}
 	for code, name := range other.names {
 		count(name, other.counts[code])
+	}
+	for name, files := range other.Files {
+		all := t.classFiles(name)
+		all.Or(all, files)
 	}
 	if t.Over || other.Over || len(t.Counts) > MostCategories || t.bytes > mostTextBytes {
 		t.overflow()

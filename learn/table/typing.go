@@ -1,6 +1,7 @@
 package table
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -39,15 +40,45 @@ func (sc *schema) retype(seen *findings, o *Options) (changed bool) {
 		}
 	}
 	formats, assumptions := text.Settle(formats, evidence, o.conventions())
+	var all text.Signs
+	for _, e := range evidence {
+		all |= e.Signs()
+	}
 	for k := range sc.Fields {
 		f := &sc.Fields[k]
 		f.Spelling, f.assumption = formats[k].Spelling, assumptions[k]
 		if units := evidence[k].Units(); len(units) > 0 && !f.inherited {
 			f.Spelling.Unit = units[0]
 		}
+		if f.Kind == Number && f.Spelling.Decimal == "" && !f.inherited && !sc.Sparse {
+			// Both are as if points were decimal marks, whichever way the rows were read.
+			t := &seen.tallies[k]
+			large := max(-t.Least, t.Greatest) >= 1000 || !was[k].Spelling.Grouped && seen.fields.magnitude(k) >= 1000
+			f.settlePoints(evidence[k], all, large)
+		}
 		changed = changed || f.Text != was[k].Text || f.padded != was[k].padded || f.format() != was[k].format()
 	}
 	return changed
+}
+
+// settlePoints decides a column in which every point may separate thousands, as in 1.310, and no cell shows
+// the decimal mark. Thousands are likely for money, and beside whole numbers unless some number is large,
+// that is 1000 or more without a separator. all are the signs of all columns.
+func (f *field) settlePoints(e text.Evidence, all text.Signs, large bool) {
+	signs, unit := e.Signs(), f.Spelling.Unit
+	if signs&(text.PointOrThousands|text.CommaOrThousands|text.Point|text.Comma) != text.PointOrThousands {
+		return
+	}
+	if !text.Currency(unit) && (signs&text.Whole == 0 || large) {
+		return
+	}
+	cell := e.First(text.PointOrThousands).Text
+	if all&text.Point != 0 || text.PointCurrency(unit) || text.Percentage(unit) || f.numbered || f.declared != nil {
+		f.assumption = fmt.Sprintf("%.40q is read as a fraction: if its point separates thousands, pass --decimal comma", cell)
+		return
+	}
+	f.Spelling.Decimal, f.Spelling.Grouped = ",", true
+	f.assumption = fmt.Sprintf("%.40q is read as thousands, because every point has three digits after it: if it is a fraction, pass --decimal point", cell)
 }
 
 // decide sets the Kind and Text of field k.

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/gorun-ml/gorun/internal/text"
-	"github.com/gorun-ml/gorun/worker/data"
 )
 
 const infinite = "is infinite, or beyond the 3.4e38 of float32: give it a number, or none"
@@ -202,7 +201,9 @@ func (v *verdict) target(k int, f *field) error {
 		if err := v.texts(k); err != nil {
 			return err
 		}
-		f.know(data.ClassNames(t.categories()))
+		if err := v.classes(k, f); err != nil {
+			return err
+		}
 	case v.o.Like == nil && v.o.Task == Guess && v.Group == "" && !t.Over && (f.Kind == Number || f.Kind == Boolean) &&
 		f.Spelling.Unit == "" && !slices.ContainsFunc(t.Distinct, func(v float32) bool { return !isWhole(v) }):
 		var classes []string

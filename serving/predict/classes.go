@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/tabular"
@@ -55,6 +56,12 @@ func Labels(path, column string, labels []string) (found []string, err error) {
 	})
 	for _, u := range unseen {
 		missing -= u.Count
+		classes := text.NewClasses(labels)
+		for _, label := range u.Values {
+			if same := classes.Same(label); err == nil && len(same) > 0 {
+				return nil, fmt.Errorf("%s, column %.80q: the label %.40q may or may not be the class %.40q: write the labels as the model's classes are written", path, column, label, labels[same[0]])
+			}
+		}
 	}
 	if err == nil && missing > 0 {
 		return nil, fmt.Errorf("%s has no label in %d of %d rows of column %.80q: add labels, or leave those rows out", path, missing, len(found), column)

@@ -123,6 +123,8 @@ func (t *Trial) truth(p *bundle.Preprocessing) ([]string, error) {
 	}
 	classes, err := predict.Labels(cmp.Or(t.Labels, t.Test), column, p.Labels)
 	switch {
+	case err == nil && !slices.ContainsFunc(classes, func(class string) bool { return class != "" }):
+		return nil, fmt.Errorf("no label in %s is a class of the model, such as %.40q: name the right column with --label-column", cmp.Or(t.Labels, t.Test), p.Labels[0])
 	case !errors.As(err, new(*tabular.AbsentError)):
 		return classes, err
 	case named:

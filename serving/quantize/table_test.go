@@ -52,6 +52,23 @@ func TestTheModelsOfTables(t *testing.T) {
 	if got, err := trial.MeasureBundles(variants, about); err == nil || !strings.Contains(err.Error(), "no label in 1 of 3 rows") {
 		t.Errorf("a row without a label and one of an unknown class: %+v, %v", got, err)
 	}
+	for _, c := range [][3]string{ // a class, a label, and the error
+		{"$3,009.50", "3009.5", ""},
+		{"12/31/2023", "2023-12-31", ""},
+		{"02:15", "02:15:00", ""},
+		{"20%", "0.2", `may or may not be the class "20%"`},
+		{"$3,009.50", "3010", "is a class of the model"},
+	} {
+		if err := os.WriteFile(trial.Test, []byte("2,late,1\n5,"+c[1]+",0\n"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		p := prepared("1", "2")
+		p.Labels[1] = c[0]
+		got, err := trial.truth(p)
+		if c[2] == "" && (err != nil || got[0] != c[0]) || c[2] != "" && (err == nil || !strings.Contains(err.Error(), c[2])) {
+			t.Errorf("the label %s for the class %s: %q, %v", c[1], c[0], got, err)
+		}
+	}
 	r := Request{Bundle: filepath.Join(t.TempDir(), "m"), Version: 1}
 	if _, err := bundle.Write(r.Bundle, bundle.Version{Model: larger, Preprocessing: about[0]}); err != nil {
 		t.Fatal(err)

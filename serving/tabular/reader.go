@@ -42,7 +42,9 @@ func For(p *bundle.Preprocessing, inputs []serving.Spec) *Reader {
 	}
 	r := &Reader{input: in, about: *p, categories: make(map[int]*text.Categories), formats: make(map[int]text.Format)}
 	for c, name := range p.Columns {
-		if list, ok := p.Table.Categories[name]; ok {
+		if list, ok := p.Table.Categories[name]; ok && name == p.Table.Target { // a column of labels
+			r.categories[c] = text.NewClasses(list)
+		} else if ok {
 			r.categories[c] = text.NewCategories(list)
 		} else if f := (text.Format{Kind: text.Kind(p.Table.Kinds[name]), Spelling: text.Spelling(p.Table.Spellings[name])}); f != (text.Format{}) {
 			r.formats[c], r.percentages = f, r.percentages || text.Percentage(f.Unit)

@@ -1,0 +1,100 @@
+package text
+
+import (
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// meaning is a value, whatever its spelling.
+type meaning struct {
+	kind  Kind
+	value float64
+	unit  string
+	order int // among Orders, for a date
+}
+
+// someUnit is the unit of a meaning under which a plain number finds the amounts in any unit.
+const someUnit = "*"
+
+// meanings returns the keys under which a cell is indexed, and those under which it finds the same value.
+// Dates are read in the orders that excluded leaves.
+func meanings(c Cell, excluded Signs) (own, sought []meaning) {
+	switch c.Kind {
+	case Boolean, Clock:
+		own = []meaning{{kind: c.Kind, value: c.seconds[0]}}
+	case Date, Time:
+		if c.Signs == 0 { // the same in each order
+			c.seconds, excluded = [3]float64{c.seconds[0], c.seconds[0], c.seconds[0]}, 0
+		}
+		for i := range Orders {
+			if (c.Signs|excluded)&(NotDMY<<i) == 0 {
+				own = append(own, meaning{kind: Time, value: c.seconds[i], order: i})
+			}
+		}
+	case Number:
+		if c.Signs&CommaOrThousands != 0 || c.Signs&PointOrThousands != 0 && Currency(c.Unit) && !PointCurrency(c.Unit) {
+			c.plain = strings.Replace(c.plain, ".", "", 1)
+		}
+		x, _ := strconv.ParseFloat(c.plain, 64)
+		if math.Abs(x) >= 1<<53 || strings.ContainsAny(c.plain, "eE") { // more likely a code
+			return nil, nil
+		}
+		if c.Unit == "" {
+			return []meaning{{value: x}}, []meaning{{value: x}, {value: x, unit: someUnit}}
+		}
+		own, sought = []meaning{{value: x, unit: c.Unit}, {value: x, unit: someUnit}}, []meaning{{value: x, unit: c.Unit}, {value: x}}
+		if c.Unit == "%" {
+			fraction, _ := strconv.ParseFloat(c.plain+"e-2", 64)
+			own, sought = append(own, meaning{value: fraction, unit: someUnit}), append(sought, meaning{value: fraction})
+		}
+		return own, sought
+	}
+	return own, own
+}
+
+// NewClasses is NewCategories for the classes of a target. Its Index also finds the only class that has a
+// label's value: $3,009.50 for 3009.5, or 12/31/2023 for 2023-12-31.
+func NewClasses(names []string) *Categories {
+	c := NewCategories(names)
+	c.values = map[meaning][]int{}
+	var all Signs
+	for _, name := range names {
+		cell := Parse(name)
+		c.cells, all = append(c.cells, cell), all|cell.Signs
+	}
+	if orders := NotDMY | NotMDY | NotYMD; all&orders == orders { // the classes have no order in common
+		all = 0
+	}
+	for i, cell := range c.cells {
+		own, _ := meanings(cell, all)
+		for _, m := range own {
+			c.values[m] = append(c.values[m], i)
+		}
+	}
+	return c
+}
+
+// Same returns, in ascending order, the classes of NewClasses that may have the value of a field.
+func (c *Categories) Same(field string) (classes []int) {
+	_, sought := meanings(Parse(field), 0)
+	for _, m := range sought {
+		classes = append(classes, c.values[m]...)
+	}
+	slices.Sort(classes)
+	return slices.Compact(classes)
+}
+
+// byValue returns the class that a field certainly stands for, or -1. A plain number may be a percentage
+// or a fraction, so it stands for no percentage.
+func (c *Categories) byValue(field string) int {
+	if c.values == nil {
+		return -1
+	}
+	same := c.Same(field)
+	if len(same) != 1 || Percentage(c.cells[same[0]].Unit) != Percentage(Parse(field).Unit) {
+		return -1
+	}
+	return same[0]
+}

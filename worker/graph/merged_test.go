@@ -83,12 +83,12 @@ func TestSoftMaxAndLogSoftMaxStayApart(t *testing.T) {
 }
 
 func TestConstantsThatPrintAlikeStayApart(t *testing.T) {
-	selecting := func(shape dims, at int) *G.Node {
-		values := make([]float32, elements(shape))
+	selecting := func(shape []int, at int) *G.Node {
+		values := make([]float32, tensor.Shape(shape).TotalSize())
 		values[at] = 1
 		return G.NewConstant(dense(tensor.Shape(shape), values))
 	}
-	for _, shape := range []dims{{20, 20}, {400, 1}, {1, 400}, {200, 2}, {400}, {2, 10, 20}, {20, 10, 2}} {
+	for _, shape := range [][]int{{20, 20}, {400, 1}, {1, 400}, {200, 2}, {400}, {2, 10, 20}, {20, 10, 2}} {
 		outside := selecting(shape, 210)
 		m := newModel(t, withLoss(func(l *layer) *G.Node {
 			w := Param(l.g, "ramp", G.RangedFrom(0), shape...)

@@ -178,6 +178,7 @@ func (g Gate) fails(c criterion, f Figure, main bool) string {
 	switch {
 	case main && gain < margin-rounding:
 		return fmt.Sprintf("is not better by the margin %v", margin)
+	case margin <= -1 && (g.Metric == "" || g.Metric == evaluate.Accuracy): // any accuracy passes: this overrides the comparison
 	case !main && gain < (min(margin, 0)-tolerance)*max(*f.Old, 1)-rounding:
 		return fmt.Sprintf("is worse by more than --tolerance %v", tolerance)
 	}

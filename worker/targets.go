@@ -11,7 +11,7 @@ import (
 //
 //	samples - ignored targets of all ranks / targets per sample
 //
-// The control word says whether any rank has ignored a target. Only then are the counts added up, in an
+// The control word reports whether any rank has ignored a target. Only then are the counts added up, in an
 // all-reduce of their own: another element in a bucket would change the order in which its gradients are summed.
 
 // targetIgnorer is a Model whose loss is a mean over the targets in one input, of which negative ones are ignored.
@@ -97,5 +97,5 @@ func (t *ignoredTargets) divisor(samples int) float64 {
 	return float64(samples) - t.samples
 }
 
-// all reports whether every target of a global batch of so many samples was ignored.
+// all reports whether every target of a global batch of this many samples was ignored.
 func (t *ignoredTargets) all(samples int) bool { return t.samples > 0 && t.samples == float64(samples) }

@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels/optim"
 )
 
-// apply averages over the global batch of so many samples, clips, and hands the gradients to the optimizer.
+// apply averages over the global batch of this many samples, clips, and hands the gradients to the optimizer.
 // Nothing can fail from here that would not fail on every rank, unless the optimizer is sharded.
 func (x *stepper) apply(weight int) (loss float64, err error) {
 	x.bill.charge(&x.bill.other)

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Budget returns how many bytes the Go heap of this process may take, if it is one of so many
+// Budget returns how many bytes the Go heap of this process may take, if it is one of this many
 // processes that share the host equally. The second result names what limits it. Budget is
 // math.MaxInt64 if no limit is known.
 func Budget(processes int) (bytes int64, limit string) {

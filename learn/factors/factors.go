@@ -93,7 +93,7 @@ func (o Options) complete(t *table.Table) (Options, error) {
 	return o, nil
 }
 
-// need returns the memory for a table of so many columns.
+// need returns the memory for a table of this many columns.
 func (o Options) need(columns int64) memory.Need {
 	elements, advice := columns*columns, "use --method randomised"
 	if o.Method == Randomised {

@@ -103,7 +103,7 @@ func (t *Table) histogram(s *worker.Session, bins int) (*histogram, error) {
 	}
 }
 
-// need returns the memory for a pass that adds so many nodes and cells. The slices are copied to grow.
+// need returns the memory for a pass that adds this many nodes and cells. The slices are copied to grow.
 func (h *histogram) need(t *Table, bins, nodes, cells int) memory.Need {
 	const nodeBytes, cellBytes, sumBytes = 24, 20, 16
 	const perBin = 120 // bytes that all passes together take at most, by measurement

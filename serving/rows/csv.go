@@ -169,7 +169,7 @@ func CountGuarded(file *bufio.Reader) (count int, err error) {
 	}
 }
 
-// GuardNotice tells a user that so many texts were changed, and how to get them unchanged.
+// GuardNotice tells a user that this many texts were changed, and how to get them unchanged.
 func GuardNotice(count int) string {
 	return fmt.Sprintf("texts that begin with =, +, - or @ got an apostrophe before them, %d in all, so that no spreadsheet runs them: --verbatim-csv leaves them unchanged", count)
 }

@@ -37,7 +37,7 @@ func listed(body []byte) ([]json.RawMessage, error) {
 	return nil, errors.New(`want {"instances": [row, ...]} with one row at least`)
 }
 
-// A data frame may grow to so many bytes, or to so many times its own, when each row gets the columns' names.
+// A data frame may grow to this many bytes, or to this many times its own, when each row gets the columns' names.
 const frameBytes, frameGrowth = 64 << 20, 16
 
 // splitFrame returns the rows of pandas' orientation "split" as objects. They stay arrays if the frame has no

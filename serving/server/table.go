@@ -65,7 +65,7 @@ func fromTensors(in []serving.Tensor) func(*table) error {
 	}
 }
 
-// askTable has a request of so many bytes answered by q.ReadFor, or by a candidate in its place. It returns
+// askTable has a request of this many bytes answered by q.ReadFor, or by a candidate in its place. It returns
 // the request as the version that answered has read it.
 func (s *Server) askTable(ctx context.Context, q repository.Request, size int, read func(*table) error) (table, []serving.Tensor, error) {
 	t, err := readTable(q.ReadFor, read)

@@ -129,7 +129,7 @@ func (s *Session) compareSums(mayContinue bool) error {
 	first := splits[0]
 	failure := disagreement{first.odd()[0], fmt.Errorf(
 		"ranks have diverged: %s; the usual cause is state that is not in State.Extra, such as a solver's moments, "+
-			"which a restarted rank lacks: add it to Extra, or use package dist (docs/porting.md)", s.describeSplit(first))}
+			"which a restarted rank lacks: add it to Extra, or use package dist (docs/guides/porting.md)", s.describeSplit(first))}
 	var odd []int
 	for _, x := range splits {
 		// Kept data cannot be replaced, because the program has its own references to it.

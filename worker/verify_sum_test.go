@@ -65,7 +65,7 @@ func TestHiddenStateIsReportedAfterAKill(t *testing.T) {
 		}
 		err := j.Run()
 		wantRefusal(t, err, control.StatusDisagree, "extra.w differs between rank")
-		wantRefusal(t, err, control.StatusDisagree, "package dist (docs/porting.md)")
+		wantRefusal(t, err, control.StatusDisagree, "package dist (docs/guides/porting.md)")
 		if saveable := !errors.As(err, new(diverged)); saveable != (ranks == 3) {
 			t.Errorf("%d ranks: the state can be saved: %t; only a majority's can", ranks, saveable)
 		}

@@ -1,4 +1,4 @@
-# Pods that offer their slots to gorun's jobs, as hosts do (docs/clusters.md, Kubernetes).
+# Pods that offer their slots to gorun's jobs, as hosts do (docs/guides/clusters.md, Kubernetes).
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,2 +1,2 @@
-// Package deployment tests the loop of docs/deployment.md from end to end. scripts/deployment starts it.
+// Package deployment tests the loop of docs/guides/deployment.md from end to end. scripts/deployment starts it.
 package deployment

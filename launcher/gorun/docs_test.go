@@ -14,7 +14,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/machine"
 )
 
-func commandPage(t *testing.T) string { return docsPage(t, "gorun.md") }
+func commandPage(t *testing.T) string { return docsPage(t, "guides/launching.md") }
 
 func docsPage(t *testing.T, name string) string {
 	page, err := os.ReadFile(filepath.Join("..", "..", "docs", name))
@@ -26,21 +26,21 @@ func docsPage(t *testing.T, name string) string {
 
 // TestDoctorIsDocumented has the quick start show each line that gorun doctor prints.
 func TestDoctorIsDocumented(t *testing.T) {
-	page := docsPage(t, "quickstart.md")
+	page := docsPage(t, "tutorials/first-model.md")
 	var printed strings.Builder
 	if err := (machine.Health{}).Write(&printed, false); err != nil {
 		t.Fatal(err)
 	}
 	for line := range strings.Lines(printed.String()) {
 		if label, _, _ := strings.Cut(line, " "); !strings.Contains(page, "\n"+label+" ") {
-			t.Errorf("docs/quickstart.md doesn't have the line %q of gorun doctor", label)
+			t.Errorf("docs/tutorials/first-model.md doesn't have the line %q of gorun doctor", label)
 		}
 	}
 }
 
 // TestExportIsDocumented has each page that uses package export say where it is.
 func TestExportIsDocumented(t *testing.T) {
-	for _, name := range []string{"serving.md", "worker.md"} {
+	for _, name := range []string{"guides/serving.md", "guides/training.md"} {
 		page := docsPage(t, name)
 		if strings.Contains(page, "export.Notes") && !strings.Contains(page, "`github.com/gorun-ml/gorun/serving/export`") {
 			t.Errorf("docs/%s uses package export and doesn't have its import path", name)
@@ -48,25 +48,25 @@ func TestExportIsDocumented(t *testing.T) {
 	}
 }
 
-// TestFlagsAreDocumented keeps the tables of docs/gorun.md and the flags together.
+// TestFlagsAreDocumented keeps the tables of docs/guides/launching.md and the flags together.
 func TestFlagsAreDocumented(t *testing.T) {
 	page := commandPage(t)
 	root := (&command{}).root()
 	root.Flags().VisitAll(func(f *pflag.Flag) {
 		if !strings.Contains(page, "`--"+f.Name) && !strings.Contains(page, ", --"+f.Name) {
-			t.Errorf("docs/gorun.md doesn't have --%s", f.Name)
+			t.Errorf("docs/guides/launching.md doesn't have --%s", f.Name)
 		}
 	})
 	for _, name := range commandNames(root) {
 		if !strings.Contains(page, "`gorun "+name) {
-			t.Errorf("docs/gorun.md doesn't have gorun %s", name)
+			t.Errorf("docs/guides/launching.md doesn't have gorun %s", name)
 		}
 	}
 }
 
 // TestTablesAreWhole finds rows that a blank line parts from their table.
 func TestTablesAreWhole(t *testing.T) {
-	pages, err := filepath.Glob(filepath.Join("..", "..", "docs", "*.md"))
+	pages, err := filepath.Glob(filepath.Join("..", "..", "docs", "*", "*.md"))
 	if err != nil || len(pages) == 0 {
 		t.Fatal("there are no pages: ", err)
 	}
@@ -111,7 +111,7 @@ func TestForeignersAreDocumented(t *testing.T) {
 		fmt.Fprintf(&want, "| %s | %s | %s |\n", strings.Join(names, ", "), f.tools, does)
 	}
 	if !strings.Contains(commandPage(t), want.String()) {
-		t.Errorf("docs/gorun.md doesn't have this table:\n%s", want.String())
+		t.Errorf("docs/guides/launching.md doesn't have this table:\n%s", want.String())
 	}
 }
 

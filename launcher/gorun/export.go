@@ -23,7 +23,7 @@ func exportCommand() *cobra.Command {
 		Use: "export [--run RUN] {DIR|s3://BUCKET/PREFIX}[/step-N] -o BUNDLE", Short: "Make a serving bundle of a checkpoint", DisableFlagsInUseLine: true,
 		Long: "Add a checkpoint's model to a bundle, which gorun serve and other tools read. Without a step\n" +
 			"it is the newest of the latest run that is whole, or of RUN: gorun checkpoints lists them.\n" +
-			"The program must have noted its network: see docs/serving.md. The same checkpoint gives the same bytes.",
+			"The program must have noted its network: see docs/guides/serving.md. The same checkpoint gives the same bytes.",
 		Example: "  gorun export ck -o out/mnist",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 || output == "" {

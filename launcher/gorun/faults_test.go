@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// shown says which test shows what docs/faults.md promises: a file, and words in it that lead
+// shown says which test shows what docs/reference/failures.md promises: a file, and words in it that lead
 // to the place.
 var shown = []struct{ fault, file, words string }{
 	{"a rank is killed", "launcher/gorun/testdata/script/stop.txtar", "A rank is killed from outside at any step: nothing is lost."},
@@ -22,8 +22,8 @@ var shown = []struct{ fault, file, words string }{
 	{"one rank alone calls what all have to, such as `Evaluate` under `if s.Rank() == 0`", "launcher/gorun/testdata/script/train.txtar", "One rank calls after the last step what all have to"},
 	{"model and data don't match: inputs, widths or labels", "worker/match_test.go", "func TestDataThatTheModelCantTake"},
 	{"a loss or gradient is not finite", "launcher/gorun/testdata/script/train.txtar", "A gradient that is not a number is never applied."},
-	{"both ranks with a part of a [sharded optimizer](worker.md#an-optimizers-memory-on-many-ranks) are lost at once", "worker/sharded_test.go", "func TestBothWithAPartAreLost"},
-	{"a rank with a part or a stage of a [divided model](parallelism.md#lost-ranks-and-other-sizes) is lost", "worker/roles_simulation_test.go", "func TestEveryRoleIsLostAtEveryStep"},
+	{"both ranks with a part of a [sharded optimizer](../guides/training.md#an-optimizers-memory-on-many-ranks) are lost at once", "worker/sharded_test.go", "func TestBothWithAPartAreLost"},
+	{"a rank with a part or a stage of a [divided model](../guides/parallelism.md#lost-ranks-and-other-sizes) is lost", "worker/roles_simulation_test.go", "func TestEveryRoleIsLostAtEveryStep"},
 	{"all ranks with one role of a divided model are lost", "worker/model/roles_test.go", "func TestARoleWithoutATwinIsLost"},
 	{"a job is to have fewer ranks than its divided model needs", "launcher/job/resize_test.go", "func TestADividedModelKeepsItsRanks"},
 	{"a rank that was replaced wakes up", "launcher/gorun/testdata/script/fenced.txtar", "the rank ends by itself, and writes nothing"},
@@ -114,11 +114,11 @@ var shown = []struct{ fault, file, words string }{
 	{"the disk hangs", "worker/checkpoint/saver_test.go", "func TestHangingDisk"},
 }
 
-// TestFaultsAreShown keeps docs/faults.md and the tests together: a row without a test, or a
+// TestFaultsAreShown keeps docs/reference/failures.md and the tests together: a row without a test, or a
 // test that is gone, is named.
 func TestFaultsAreShown(t *testing.T) {
 	root := filepath.Join("..", "..")
-	page, err := os.ReadFile(filepath.Join(root, "docs", "faults.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs", "reference", "failures.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -132,7 +132,7 @@ func TestFaultsAreShown(t *testing.T) {
 	for _, s := range shown {
 		i := slices.Index(rows, s.fault)
 		if i < 0 {
-			t.Errorf("docs/faults.md has no row %q", s.fault)
+			t.Errorf("docs/reference/failures.md has no row %q", s.fault)
 			continue
 		}
 		rows = slices.Delete(rows, i, i+1)
@@ -144,6 +144,6 @@ func TestFaultsAreShown(t *testing.T) {
 		}
 	}
 	for _, fault := range rows {
-		t.Errorf("docs/faults.md: %q has no test in the table here", fault)
+		t.Errorf("docs/reference/failures.md: %q has no test in the table here", fault)
 	}
 }

@@ -24,7 +24,7 @@ const (
 	bySSH        = "say how to reach hosts: --ssh 'ssh -p PORT -i FILE'"
 )
 
-// foreigners is the table in docs/gorun.md, which a test compares.
+// foreigners is the table in docs/guides/launching.md, which a test compares.
 var foreigners = []foreign{
 	{names: []string{"n", "num-proc", "ntasks", "num-processes"}, tools: "mpirun, horovodrun, srun, accelerate", values: 1, as: "np"},
 	{names: []string{"ppn", "npernode", "ntasks-per-node"}, tools: "mpirun, srun", values: 1, instead: "type -np N, the ranks of all hosts together"},

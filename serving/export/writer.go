@@ -92,7 +92,7 @@ func (w *writer) Op(o op.Op, _ nn.Shape, operands []nn.Value) (any, error) {
 		name = call.String()
 	}
 	w.unknown[out] = fmt.Errorf("operator %s has no form in ONNX: "+
-		"compute the outputs with operators that docs/operators.md lists as exportable", name)
+		"compute the outputs with operators that docs/reference/operators.md lists as exportable", name)
 	return out, nil
 }
 

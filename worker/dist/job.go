@@ -14,7 +14,7 @@
 //	}
 //
 // Start the program with gorun -np N. Without gorun it is a job of one rank, and computes what it did
-// before. docs/porting.md is the guide.
+// before. docs/guides/porting.md is the guide.
 //
 // A step is one pass through the loop's body on every rank, each with a different batch. After each step the
 // job takes a snapshot of the weights and the solvers' state. When a rank is lost, all ranks return to the

@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// A GPU loads the calls that docs/operators.md says it does, and agrees with the reference.
+// A GPU loads the calls that docs/reference/operators.md says it does, and agrees with the reference.
 func TestConformanceOnGPU(t *testing.T) {
 	gpu := openGPU(t)
 	for _, f := range functions() {

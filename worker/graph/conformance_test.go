@@ -426,7 +426,7 @@ func measure(t *testing.T, f function) (got measured) {
 	return got
 }
 
-// TestConformance compares every function of gorgonia with the reference, and docs/operators.md with the outcome.
+// TestConformance compares every function of gorgonia with the reference, and docs/reference/operators.md with the outcome.
 func TestConformance(t *testing.T) {
 	all := functions()
 	if *keep != "" {
@@ -440,7 +440,7 @@ func TestConformance(t *testing.T) {
 	if t.Failed() || len(results) < len(all) {
 		return
 	}
-	const path, heading = "../../docs/operators.md", "| Function |"
+	const path, heading = "../../docs/reference/operators.md", "| Function |"
 	page, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)

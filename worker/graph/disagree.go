@@ -39,7 +39,7 @@ func checkAgreement(n *G.Node) error {
 	if ran && !slices.EqualFunc(got, want, same) {
 		return fmt.Errorf("gorgonia computes wrong values for %s of %v, "+
 			"so the exported model would differ from the trained one: "+
-			"use graph.Apply with an operator of package op, or train with graph.New (docs/operators.md)",
+			"use graph.Apply with an operator of package op, or train with graph.New (docs/reference/operators.md)",
 			stock[typeOf(n)].call, childrenOf(n)[0].Shape())
 	}
 	return nil

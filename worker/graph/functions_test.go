@@ -13,7 +13,7 @@ import (
 
 // This file is the table of the conformance test: gorgonia's functions, each with the calls that are tried.
 
-// function is a row of docs/operators.md.
+// function is a row of docs/reference/operators.md.
 type function struct {
 	name  string
 	note  string

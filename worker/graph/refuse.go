@@ -24,7 +24,7 @@ func refuse(needed G.Nodes) error {
 }
 
 // orOwnLoop ends the refusal of something that gorgonia's own machines compute correctly.
-const orOwnLoop = "or keep your own training loop with package dist (docs/porting.md)"
+const orOwnLoop = "or keep your own training loop with package dist (docs/guides/porting.md)"
 
 // randomCalls are the functions that make random nodes, by gorgonia's number of the distribution.
 var randomCalls = []string{"G.UniformRandomNode", "G.GaussianRandomNode", "G.BinomialRandomNode"}

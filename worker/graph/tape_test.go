@@ -18,7 +18,7 @@ import (
 	G "gorgonia.org/gorgonia"
 )
 
-// This file measures the last column of docs/operators.md. gorgonia's tape machine runs operators on a goroutine
+// This file measures the last column of docs/reference/operators.md. gorgonia's tape machine runs operators on a goroutine
 // of its own, where a panic ends the process, so the trials run in a child process that is restarted as needed.
 
 var tapeFrom = flag.Int("tape-from", -1, "run the trials from this one on, on gorgonia's tape machine")

@@ -81,7 +81,7 @@ func grouped(b *nn.Builder, x nn.Value) nn.Value {
 	return y
 }
 
-// convolutions is a layer of a user's, as in docs/parallelism.md.
+// convolutions is a layer of a user's, as in docs/guides/parallelism.md.
 func convolutions(b *nn.Builder, x nn.Value) nn.Value {
 	wide := b.Part("wide", nn.Normal(0.1), nn.Division{Axis: 0}, 7, x.Shape[1], 1, 1)
 	narrow := b.Part("narrow", nn.Normal(0.1), nn.Division{Axis: 1}, 3, 7, 1, 1)

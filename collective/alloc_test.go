@@ -117,7 +117,8 @@ func allocations(runs int, f func()) int64 {
 func connect(t testing.TB, c *collective.Comm) {
 	t.Helper()
 	for all := []int32{0}; all[0] == 0; {
-		if all[0] = 0; c.Connected() {
+		all[0] = 0
+		if c.Connected() {
 			all[0] = 1
 		}
 		if err := c.AllReduce(kernels.Of(all), kernels.Min); err != nil {

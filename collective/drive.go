@@ -176,7 +176,8 @@ func (e *executor) push(t *turn, steps []step) (bool, error) {
 		return passed || moved > 0, nil
 	}
 	c.busy = false
-	if c.at = mark(c.step, c.pieces.hi); !c.pieces.next() {
+	c.at = mark(c.step, c.pieces.hi)
+	if !c.pieces.next() {
 		c.pass()
 	}
 	return true, nil

@@ -18,7 +18,8 @@ func spread(r *rand.Rand, n int) []float32 {
 		if i%23 == 0 {
 			size = math.Ldexp(1, r.IntN(290)-155)
 		}
-		if x[i] = float32(r.NormFloat64() * size); r.IntN(500) == 0 {
+		x[i] = float32(r.NormFloat64() * size)
+		if r.IntN(500) == 0 {
 			x[i] = math.Float32frombits(uint32(special(Float32)[r.IntN(18)]))
 		}
 	}

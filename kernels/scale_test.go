@@ -47,7 +47,8 @@ func TestScale(t *testing.T) {
 func scales[T Element](t *testing.T, x []T, by float64, want []T) {
 	t.Helper()
 	got := slices.Clone(x)
-	if Scale(Of(got), by); !slices.Equal(got, want) {
+	Scale(Of(got), by)
+	if !slices.Equal(got, want) {
 		t.Errorf("%v (%s) times %v is %v, want %v", x, Of(x).Type, by, got, want)
 	}
 }
@@ -67,7 +68,8 @@ func TestDivide(t *testing.T) {
 func divides[T Element](t *testing.T, x []T, n int, want []T) {
 	t.Helper()
 	got := slices.Clone(x)
-	if Divide(Of(got), n); !slices.Equal(got, want) {
+	Divide(Of(got), n)
+	if !slices.Equal(got, want) {
 		t.Errorf("%v (%s) over %d is %v, want %v", x, Of(x).Type, n, got, want)
 	}
 }

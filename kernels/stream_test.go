@@ -26,7 +26,8 @@ func TestStream(t *testing.T) {
 		long[i] = byte(i)
 	}
 	to := make([]byte, len(long)+1)
-	if Stream(to, long); !bytes.Equal(to[:len(long)], long) || to[len(long)] != 0 {
+	Stream(to, long)
+	if !bytes.Equal(to[:len(long)], long) || to[len(long)] != 0 {
 		t.Error("Stream is wrong")
 	}
 }

@@ -212,7 +212,8 @@ func (l *launch) keepSpec(c *remoteAgents, names []string, offered *launch) (kee
 func abridged(command []string, programAt int) []string {
 	bytes := 0
 	for i, word := range command {
-		if bytes += len(word) + 1; bytes > mostCommand && i > programAt {
+		bytes += len(word) + 1
+		if bytes > mostCommand && i > programAt {
 			return append(slices.Clone(command[:i]), "...")
 		}
 	}

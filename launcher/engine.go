@@ -218,7 +218,8 @@ func (e *engine) act(acts []job.Act, at time.Time) {
 			if err == nil {
 				pid, err = e.agent.start(o)
 			}
-			if then = (job.Started{Member: a.Member, PID: pid}); err != nil {
+			then = (job.Started{Member: a.Member, PID: pid})
+			if err != nil {
 				then = job.NotStarted{Member: a.Member, Err: err}
 			}
 		case job.Signal:

@@ -302,7 +302,8 @@ func (c *remoteAgents) bootOne(ctx context.Context, boot Boot, names []string, l
 	}
 	ranks := make([]int, len(names))
 	for i, name := range names {
-		if ranks[i] = l.Slots; l.Slots == 0 {
+		ranks[i] = l.Slots
+		if l.Slots == 0 {
 			ranks[i] = c.launch.sites.ranksOn(name)
 		}
 	}
@@ -360,7 +361,8 @@ func (c *remoteAgents) news(n control.AgentNews) error {
 		c.mu.Lock()
 		if _, again := c.hello[n.Host]; !again {
 			c.skew[n.Host] = time.Duration((n.Hello.Now - float64(time.Now().UnixMicro())/1e6) * float64(time.Second))
-			if c.hello[n.Host] = *n.Hello; len(c.hello) == c.wanted {
+			c.hello[n.Host] = *n.Hello
+			if len(c.hello) == c.wanted {
 				close(c.all)
 			}
 		}

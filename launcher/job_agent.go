@@ -328,7 +328,8 @@ func (h *hostAgent) awaitReceipt() bool {
 			return false
 		}
 		for _, o := range orders {
-			if h.done = o.Seq; o.Received {
+			h.done = o.Seq
+			if o.Received {
 				return true
 			}
 		}

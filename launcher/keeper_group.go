@@ -149,7 +149,8 @@ func (k *keeper) sight(ctx context.Context, h membership.Sighting) {
 	if keeps {
 		k.sighted[name] = true
 	}
-	if delete(k.paused, h.Host); h.State == rendezvous.Suspect && !keeps {
+	delete(k.paused, h.Host)
+	if h.State == rendezvous.Suspect && !keeps {
 		k.paused[h.Host] = true
 	}
 	if why != "" {

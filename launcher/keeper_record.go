@@ -138,7 +138,8 @@ func (k *keeper) current() (r jobstore.Record, spec keepSpec) {
 	}
 	v := k.job.Verdict(k.time())
 	r.Begun, r.Hosts, r.Steps = true, slices.Clone(k.job.Sites), cmp.Or(v.Steps, r.Steps)
-	if r.Fruitless++; r.Attempt == 0 || v.Saved != "" && v.Saved != r.Saved {
+	r.Fruitless++
+	if r.Attempt == 0 || v.Saved != "" && v.Saved != r.Saved {
 		r.Fruitless = 0
 	}
 	r.Saved, r.Run = cmp.Or(v.Saved, r.Saved), cmp.Or(v.Run, r.Run)

@@ -12,7 +12,8 @@ func TestAKeeperThatDiedUnseenIsMissed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if t.Cleanup(func() { _ = l.Close() }); !listens {
+		t.Cleanup(func() { _ = l.Close() })
+		if !listens {
 			defer l.Close()
 		}
 		return keeperAddr{Host: host, Addr: "127.0.0.1", Gossip: l.Addr().(*net.TCPAddr).Port}

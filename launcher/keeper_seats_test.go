@@ -50,7 +50,8 @@ func TestKeepersSettleFromAnyState(t *testing.T) {
 			if n == 2*mostKeepers {
 				t.Fatalf("%+v: still changes at %+v", first, s)
 			}
-			if s.voters = without(s.voters, remove); len(add) > 0 {
+			s.voters = without(s.voters, remove)
+			if len(add) > 0 {
 				remove = add[r.IntN(len(add))]
 				s.voters = append(s.voters, remove)
 				slices.Sort(s.voters)

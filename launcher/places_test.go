@@ -31,7 +31,8 @@ func TestSettingsStandWhereProgramsReadFlags(t *testing.T) {
 	} {
 		typed := strings.Fields(command)
 		o := Options{Program: typed[0], Args: typed[1:]}
-		if o.adoptSettings(map[string]string{"rate": "1", "kind": "a b"}); !slices.Equal(o.Args, strings.Split(want, "|")) {
+		o.adoptSettings(map[string]string{"rate": "1", "kind": "a b"})
+		if !slices.Equal(o.Args, strings.Split(want, "|")) {
 			t.Errorf("%s: %q, want %s", command, o.Args, want)
 		}
 	}

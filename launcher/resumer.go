@@ -94,7 +94,8 @@ func (r *Resumer) Run(ctx context.Context) {
 			if f == nil {
 				f = new(followed)
 			}
-			if jobs[c.ID] = f; ctx.Err() == nil && !time.Now().Before(f.next) {
+			jobs[c.ID] = f
+			if ctx.Err() == nil && !time.Now().Before(f.next) {
 				most := r.look(ctx, c, f)
 				f.pause = min(2*f.pause+resumeLook/2, most)
 				f.next = time.Now().Add(f.pause)

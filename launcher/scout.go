@@ -128,7 +128,8 @@ func (s *scout) some(ctx context.Context, found []hosts.Host, want *job.Recruiti
 			within, cancel := context.WithTimeout(ctx, scoutWithin)
 			defer cancel()
 			well := s.remote.enlistOne(within, h.Name, l) == nil
-			if s.tried(h.Name, well); !well {
+			s.tried(h.Name, well)
+			if !well {
 				l.Slots = 0
 			}
 			ready <- l.Slots

@@ -59,7 +59,8 @@ func TestNobodyWritesAfterTheEnd(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, k := range []*keeper{first, second} {
-		if k.write(true); there() || !k.isTold() {
+		k.write(true)
+		if there() || !k.isTold() {
 			t.Error("a keeper writes metrics that were moved away")
 		}
 	}

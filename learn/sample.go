@@ -82,7 +82,8 @@ func (from *samples) forgetUnique() {
 	if from.counts == nil {
 		return
 	}
-	if forget(from.rows); from.split {
+	forget(from.rows)
+	if from.split {
 		forget(from.held)
 	}
 }

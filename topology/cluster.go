@@ -115,7 +115,8 @@ func ParseCluster(text string) (Cluster, error) {
 	hosts, ranks, found := strings.Cut(words[0], "x")
 	var err, err2 error
 	c.Hosts, err = strconv.Atoi(hosts)
-	if c.Ranks, err2 = 1, nil; found {
+	c.Ranks, err2 = 1, nil
+	if found {
 		c.Ranks, err2 = strconv.Atoi(ranks)
 	}
 	if err != nil || err2 != nil {

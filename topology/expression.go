@@ -50,7 +50,8 @@ func (e *expressions) fold(a, b expression) expression {
 	n := expression(len(e.nodes))
 	e.nodes = append(e.nodes, fold{a, b, min(many, e.nodes[a].leaves+e.nodes[b].leaves)})
 	e.table[slot] = n
-	if e.folded++; 2*e.folded > len(e.table) {
+	e.folded++
+	if 2*e.folded > len(e.table) {
 		e.grow(4 * len(e.table))
 	}
 	return n

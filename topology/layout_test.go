@@ -11,7 +11,8 @@ func layouts(n int) []layout {
 	uneven, big, robin := make([]int, n), make([]int, n), make([]int, n)
 	for r, host, left := 0, 0, 1; r < n; r++ {
 		uneven[r] = host
-		if left--; left == 0 { // hosts of 1, 2, 3, … ranks
+		left--
+		if left == 0 { // hosts of 1, 2, 3, … ranks
 			host++
 			left = host + 1
 		}

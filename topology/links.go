@@ -68,7 +68,8 @@ const (
 // is negative.
 func (l Links) Renumbered(to []int) Links {
 	pairs, racks := l.Pairs, l.Racks
-	if l.Pairs = nil; pairs != nil {
+	l.Pairs = nil
+	if pairs != nil {
 		l.Pairs = map[[2]int]Link{}
 	}
 	for hosts, link := range pairs {
@@ -76,7 +77,8 @@ func (l Links) Renumbered(to []int) Links {
 			l.Pairs[[2]int{to[hosts[0]], to[hosts[1]]}] = link
 		}
 	}
-	if l.Racks = nil; racks != nil {
+	l.Racks = nil
+	if racks != nil {
 		l.Racks = make([]int, len(racks))
 	}
 	for host, rack := range racks {

@@ -36,7 +36,8 @@ func (p Priced) legend() string {
 	if p.Kind == ZeroBubble {
 		text = "F forward, I backward to the input, W to the weights"
 	}
-	if text += ", then the micro-batch"; p.Chunks > 1 {
+	text += ", then the micro-batch"
+	if p.Chunks > 1 {
 		text += " and the chunk's letter"
 	}
 	return text
@@ -77,7 +78,8 @@ func (p Priced) chart(out io.Writer) {
 		cells := slices.Repeat([]string{"."}, min(column(p.Time), cellsMost))
 		for _, pass := range passes {
 			for i := column(pass.Start); i < min(column(pass.End), len(cells)); i++ {
-				if cells[i] = "-"; i == column(pass.Start) {
+				cells[i] = "-"
+				if i == column(pass.Start) {
 					cells[i] = p.label(pass.Action)
 				}
 			}

@@ -84,7 +84,8 @@ func TestWrongPipelinesAreRejected(t *testing.T) {
 					"with another number": func(a []Action) []Action { a[i].Micro++; return a },
 				} {
 					s := pipelineOf(t, kind, 3, 0, 4)
-					if s.Actions[stage] = change(s.Actions[stage]); s.Verify() == nil {
+					s.Actions[stage] = change(s.Actions[stage])
+					if s.Verify() == nil {
 						t.Errorf("%v passes %s: stage %d, %v", s, what, stage, actions[i])
 					}
 				}

@@ -135,7 +135,8 @@ func (d *drawing) arrows(b io.Writer) {
 		l := lane{d.step(e).RecvFrom, e.Rank, e.Track}
 		m := sent[l][0]
 		sent[l] = sent[l][1:]
-		if drawn++; drawn > arrowsMax {
+		drawn++
+		if drawn > arrowsMax {
 			continue
 		}
 		look := `stroke="#9ca3af" stroke-width="0.6"`

@@ -253,7 +253,8 @@ func (t *timeline) mayReceive(n int32) bool {
 		}
 		c.taking = c.inbox[i].stretch
 		copy(c.inbox[c.read+1:i+1], c.inbox[c.read:i]) // few: most come as they are received
-		if c.read++; c.read == len(c.inbox) {
+		c.read++
+		if c.read == len(c.inbox) {
 			c.inbox, c.read = c.inbox[:0], 0
 		}
 		at = max(at, c.taking.head)

@@ -69,7 +69,8 @@ func (w World) ByHost() [][]int {
 	at, ranks := make([]int, highest+1), make([]int, highest+1) // position from 1, number of ranks
 	hosts := 0
 	for _, host := range w.Hosts {
-		if ranks[host]++; at[host] == 0 {
+		ranks[host]++
+		if at[host] == 0 {
 			hosts++
 			at[host] = hosts
 		}

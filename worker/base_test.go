@@ -94,7 +94,8 @@ func TestSurvivorsGiveUpTheirStep(t *testing.T) {
 	errs, _ := RunCluster(t, 2, control.Checkpointing{}, func(r *Rank) error {
 		m := &endless{regression: newRegression(2, 2, 1)}
 		return r.Run(&State{Model: m, Optimizer: descent{}, Rate: Constant(1)}, func(ctx context.Context, s *Session) error {
-			if m.waits = nil; s.Generation() == 1 && s.Rank() == 0 {
+			m.waits = nil
+			if s.Generation() == 1 && s.Rank() == 0 {
 				m.waits = func() <-chan struct{} {
 					close(computing)
 					return ctx.Done()

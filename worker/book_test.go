@@ -90,7 +90,8 @@ func (d *simulatedLauncher) begins(s *simulatedRank, session *Session, step Step
 	}
 	g, now := session.Generation(), time.Now()
 	key := [2]int{step.Number, int(g)}
-	if d.book.begun[key]++; d.book.begun[key] > session.Size() {
+	d.book.begun[key]++
+	if d.book.begun[key] > session.Size() {
 		d.broken("step %d was begun by %d ranks in generation %d of %d", step.Number, d.book.begun[key], g, session.Size())
 	}
 	if session.Role().Part == 0 {
@@ -183,7 +184,8 @@ func (d *simulatedLauncher) finishes(s *simulatedRank) {
 	}
 	origin := s.model.account(s.state).origin
 	if s.state.scattered != nil {
-		if origin = s.state.scattered.account(account{}).origin; !s.updates() {
+		origin = s.state.scattered.account(account{}).origin
+		if !s.updates() {
 			return
 		}
 	}

@@ -95,7 +95,8 @@ func (x *collector) tensor(i int, t checkpoint.Tensor, cuts []*Cut) error {
 		if c := cuts[rank]; c != nil {
 			own = x.own[t.Name].Data.Bytes[c.Before(at)*width : c.Before(end)*width]
 		}
-		if sent[0] = len(own); rank == 0 {
+		sent[0] = len(own)
+		if rank == 0 {
 			received = x.received[:(end-at)*width]
 			for r, c := range cuts {
 				if c != nil {

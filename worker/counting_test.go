@@ -101,7 +101,8 @@ func TestErrTellsOfALostRankBetweenCollectives(t *testing.T) {
 			if s.Rank() == 0 {
 				j.Kill(1)
 			}
-			if <-ctx.Done(); s.Rank() == 0 && s.Err() == nil {
+			<-ctx.Done()
+			if s.Rank() == 0 && s.Err() == nil {
 				t.Error("the generation has ended, and Err is nil")
 			}
 			return s.Err()

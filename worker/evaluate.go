@@ -14,7 +14,8 @@ func (s *Session) Evaluate(samples int, read Row, score func(sample int, output 
 }
 
 func (s *Session) evaluate(samples int, read Row, score func(sample int, output []float32) float64) (float64, error) {
-	if s.offerWhole(false); s.err != nil {
+	s.offerWhole(false)
+	if s.err != nil {
 		return 0, s.err
 	}
 	switch {

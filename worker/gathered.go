@@ -153,7 +153,8 @@ func (s *Session) gatherWhole(prefix string) (err error) {
 	w, copies := &s.whole, s.st.copies
 	w.owed = false
 	w.trained, err = s.collect("", &copies[0])
-	if w.chosen = w.trained; err == nil && prefix != "" {
+	w.chosen = w.trained
+	if err == nil && prefix != "" {
 		w.chosen, err = s.collect(prefix, &copies[1])
 	}
 	if w.err = cmp.Or(copies[0].err, copies[1].err); err != nil || w.err != nil || s.rank != 0 {
@@ -180,7 +181,8 @@ func (s *Session) askWhole(calls string) error {
 	case s.rank != 0:
 		return BadInput(fmt.Errorf("%s need the whole model, which only rank 0 has where it is divided: call them where Session.Rank is 0", calls))
 	}
-	if s.offerWhole(true); s.whole.trained == nil && s.whole.err == nil {
+	s.offerWhole(true)
+	if s.whole.trained == nil && s.whole.err == nil {
 		return cmp.Or(s.err, errors.New("the whole model was not gathered"))
 	}
 	return s.whole.err

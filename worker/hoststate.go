@@ -154,7 +154,8 @@ func (h *hostState) adopt(st *State, next *segment.Segment) (err error) {
 	st.Optimizer.(Movable).RunOn(h.log)
 	if first {
 		const worthACollection = 1 << 20
-		if err = h.relocate(st); h.block >= worthACollection {
+		err = h.relocate(st)
+		if h.block >= worthACollection {
 			debug.FreeOSMemory() // the initial values
 		}
 	}

@@ -30,7 +30,8 @@ func (h *hostState) leave() error {
 		return nil
 	}
 	local := h.local
-	if h.local = nil; local == h.session.comm {
+	h.local = nil
+	if local == h.session.comm {
 		return nil
 	}
 	return local.Close()
@@ -48,7 +49,8 @@ func (h *hostState) fence() error {
 // once it has the rest of that state, so it holds a whole state whoever is lost meanwhile.
 func (h *hostState) join(c *collective.Comm, st *State, all []syncStatus, _ int, first func() error) (err error) {
 	mates := c.World().ByHost()[c.World().Hosts[c.Rank()]]
-	if h.local = c; len(mates) < c.Size() {
+	h.local = c
+	if len(mates) < c.Size() {
 		if h.local, err = c.Sub(mates); err != nil {
 			return err
 		}
@@ -177,7 +179,8 @@ func (h *hostState) send(c *collective.Comm, group []int) (next *segment.Segment
 // It returns that, or nil to those who show it already. It is collective on the host.
 func (h *hostState) offer(owner int, fresh *segment.Segment) (next *segment.Segment, err error) {
 	var offer segment.Offer
-	if next = fresh; fresh != nil {
+	next = fresh
+	if fresh != nil {
 		offer = fresh.Offer()
 	} else if h.local.Rank() == owner {
 		offer = h.segment.Offer()

@@ -168,7 +168,8 @@ func TestSharedStateOutlivesItsRanks(t *testing.T) {
 						panic("killed")
 					}
 				}}.run(t)
-				if killed = points.Load() >= point; !slices.Equal(got, want) {
+				killed = points.Load() >= point
+				if !slices.Equal(got, want) {
 					t.Fatalf("hosts %s, slot %d killed at point %d: other bits than without ShareState", hosts, slot, point)
 				}
 			}

@@ -120,7 +120,8 @@ func gradientLeases(uses []Use, parcels []parcel, of map[int]int) (all []lease) 
 	}
 	slices.SortStableFunc(all, func(a, b lease) int { return cmp.Compare(a.last, b.last) })
 	for k := range all {
-		if all[k].until = len(uses) - 1; k+1 < len(all) {
+		all[k].until = len(uses) - 1
+		if k+1 < len(all) {
 			all[k].until = all[k+1].last
 		}
 	}

@@ -161,7 +161,8 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 // finish makes the end durable, tells the job, and keeps serving until every rank's finish
 // is committed or a new generation needs this rank's state.
 func (s *Session) finish() error {
-	if s.offerWhole(true); s.err != nil { // the program may use its model after Run
+	s.offerWhole(true)
+	if s.err != nil { // the program may use its model after Run
 		return s.err
 	}
 	if err := s.verifyLastSum(); err != nil {

@@ -90,7 +90,8 @@ type noMemory struct{ left int }
 var errNoMemory = errors.New("no memory")
 
 func (n *noMemory) Alloc(bytes int) ([]byte, error) {
-	if n.left--; n.left < 0 {
+	n.left--
+	if n.left < 0 {
 		return nil, errNoMemory
 	}
 	return transport.Pages(bytes)

@@ -66,7 +66,8 @@ func TestObserved(t *testing.T) {
 					once.Do(func() { r.cluster.Kill(r.Slot) })
 				}
 				if _, err := s.Train(step, func(sample int, in ...[]float32) error {
-					if in[0][0] = float32(sample); step.Number == skippedAt && s.Rank() == 0 {
+					in[0][0] = float32(sample)
+					if step.Number == skippedAt && s.Rank() == 0 {
 						in[0][0] = strange
 					}
 					return nil

@@ -35,7 +35,8 @@ func shuffle(o *permutation, samples int, seed uint64, epoch int) *permutation {
 		o.few, o.many = nil, r.Perm(samples)
 		return o
 	}
-	if o.many = nil; len(o.few) != samples {
+	o.many = nil
+	if len(o.few) != samples {
 		o.few = make([]uint32, samples)
 	}
 	p := o.few

@@ -119,7 +119,8 @@ func (h history) broadcast(c *collective.Comm, root int, keep bool) (history, er
 			continue
 		}
 		data := kernels.Vector{Type: t.Type, Bytes: aligned(t.Bytes)}
-		if err = c.Broadcast(data, root); keep {
+		err = c.Broadcast(data, root)
+		if keep {
 			f := head.History.Finished[t.Phase]
 			f.tensors = append(f.tensors, checkpoint.Tensor{Name: t.Name, Shape: t.Shape, Data: data})
 		}

@@ -81,7 +81,8 @@ func (p *pipeline) follow() {
 
 // reserve makes the schedule of a stepper's steps, and has the model plan its memory for it, unless it has.
 func (p *pipeline) reserve(x *stepper) error {
-	if p.follow(); p.schedule.MicroBatches == x.st.Accumulate {
+	p.follow()
+	if p.schedule.MicroBatches == x.st.Accumulate {
 		return nil
 	}
 	s, err := topology.Pipeline(x.st.Pipeline, p.team.role.Stages, len(p.chunks), x.st.Accumulate)
@@ -180,7 +181,8 @@ func (p *pipeline) gradient(param int, grad []float32) {
 
 // receive waits for a message of n numbers. One of none is not sent: frozen layers want no gradient.
 func (p *pipeline) receive(from *collective.Pipe, n int) error {
-	if p.message = p.inbox[:n]; n == 0 {
+	p.message = p.inbox[:n]
+	if n == 0 {
 		return nil
 	}
 	p.team.doing.set(waits)

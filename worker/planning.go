@@ -103,7 +103,8 @@ func (st *State) describeOptimizer(d *sizing.Description, timed bool) error {
 	d.UpdateNS, d.AddNS = usualUpdate, usualAdd
 	o, side := st.Optimizer, 32
 	settings, divisible := o.(Divisible)
-	if d.Divisible = divisible; divisible {
+	d.Divisible = divisible
+	if divisible {
 		o = settings.Another()
 	} else if !timed {
 		return nil
@@ -119,7 +120,8 @@ func (st *State) describeOptimizer(d *sizing.Description, timed bool) error {
 	if err != nil {
 		return fmt.Errorf("optimizer: %w", err)
 	}
-	if d.Moments = float64(bytesIn(kept)/4/int64(side)) / float64(side); !timed { // without its counters
+	d.Moments = float64(bytesIn(kept)/4/int64(side)) / float64(side)
+	if !timed { // without its counters
 		return nil
 	}
 	each := func(work func()) float64 {

@@ -106,7 +106,8 @@ func (a *prefetch) reader() {
 			if err != nil && (p.err == nil || failed < p.failed) {
 				p.failed, p.err = failed, err
 			}
-			if p.read += hi - lo; p.read == len(p.mine) {
+			p.read += hi - lo
+			if p.read == len(p.mine) {
 				a.ready.Signal()
 			}
 			continue

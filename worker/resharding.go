@@ -138,8 +138,9 @@ func (d *sharded) settle(c *collective.Comm, ready, behind bool) (holders, error
 
 // spread gives each rank its parts, of a state of so many steps. It is collective.
 func (d *sharded) spread(c *collective.Comm, has holders, step int) (err error) {
-	d.ahead = false            // who was behind has what the others have applied
-	if d.lost = -1; step > 0 { // before the first step each can begin them
+	d.ahead = false // who was behind has what the others have applied
+	d.lost = -1
+	if step > 0 { // before the first step each can begin them
 		for i, worth := range has.of(c.Rank()) {
 			if worth == 0 { // it belongs to parameters that aren't here any more
 				d.drop(i)
@@ -153,7 +154,8 @@ func (d *sharded) spread(c *collective.Comm, has holders, step int) (err error) 
 	for r := range all {
 		all[r] = r
 	}
-	if d.assign(all, c.World().Hosts); step > 0 {
+	d.assign(all, c.World().Hosts)
+	if step > 0 {
 		if err := d.exchange(c, d.moves(has)); err != nil {
 			return fmt.Errorf("the optimizer's state: %w", err)
 		}

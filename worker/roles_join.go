@@ -76,7 +76,8 @@ func (r *roles) advance(c *collective.Comm, st *State, all []syncStatus, step in
 	lead := []int64{math.MinInt64} // the first rank that has concluded the newest validation
 	if abreast {
 		st.after.stage = agreedStage(all, step)
-		if lead[0] = int64(c.Size() - c.Rank()); !st.record.pending() {
+		lead[0] = int64(c.Size() - c.Rank())
+		if !st.record.pending() {
 			lead[0] += 1 << 32
 		}
 	}

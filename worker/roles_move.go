@@ -82,7 +82,8 @@ func (r *roles) send(c *collective.Comm, st *State, role, source int, takers []i
 	if err := broadcastAmong(c, append([]int{source}, others...), to.without(st.common())); err != nil {
 		return fmt.Errorf("the state of %v: %w", r.numbered(role), err)
 	}
-	if to.ready = true; to != st {
+	to.ready = true
+	if to != st {
 		r.copies[role] = to
 	}
 	return nil
@@ -122,7 +123,8 @@ func (r *roles) handOver(c *collective.Comm, staying []int) error {
 		taker := staying[role%len(staying)]
 		if at := slices.IndexFunc(left, func(rank int) bool { return twins[r.roster.posts[rank].role] > 1 }); at >= 0 {
 			taker, left = left[at], slices.Delete(slices.Clone(left), at, at+1)
-			if twins[r.roster.posts[taker].role]--; taker == c.Rank() {
+			twins[r.roster.posts[taker].role]--
+			if taker == c.Rank() {
 				if err := r.take(st, role); err != nil {
 					return err
 				}

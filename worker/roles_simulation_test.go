@@ -9,7 +9,8 @@ import (
 func (m *tally) Take(r Role) error {
 	*m = *newTally(1, m.pause)
 	for i := range m.params {
-		if m.role = r; !m.has(i) {
+		m.role = r
+		if !m.has(i) {
 			m.params[i], m.grads[i] = nil, nil
 		}
 	}
@@ -33,7 +34,8 @@ func divided(seed uint64, parts, ranks int) schedule {
 	s.sharded, s.parts, s.ranks, s.hosts = false, parts, ranks, []int{1, 99}[seed%2]
 	for i := range s.disturbances {
 		e := &s.disturbances[i]
-		if e.calm = true; e.what == "resize" {
+		e.calm = true
+		if e.what == "resize" {
 			e.n += parts - 1
 		}
 	}
@@ -55,7 +57,8 @@ func TestEveryRoleIsLostAtEveryStep(t *testing.T) {
 			}
 		}
 	}
-	if t.Logf("%+v", all); all.lost < 17*steps || all.caught == 0 || all.redone == 0 {
+	t.Logf("%+v", all)
+	if all.lost < 17*steps || all.caught == 0 || all.redone == 0 {
 		t.Errorf("want a loss in each job, steps that were rolled forward, and steps that were done again: %+v", all)
 	}
 }
@@ -68,7 +71,8 @@ func TestRolesOutliveAnySchedule(t *testing.T) {
 		s := divided(*seedFrom+4e6+uint64(k), 2+k/2%2, 3+k%5)
 		synctest.Test(t, func(t *testing.T) { all.add(s.play(t)) })
 	}
-	if t.Logf("%d schedules: %+v", n, all); n >= 40 && (all.lost < n/4 || all.planned < n/20) {
+	t.Logf("%d schedules: %+v", n, all)
+	if n >= 40 && (all.lost < n/4 || all.planned < n/20) {
 		t.Errorf("the schedules are too dull to prove anything: %+v", all)
 	}
 }

@@ -106,7 +106,8 @@ func (d *casting) bestPlaced(holds []int) []int {
 	all, before := countByHost(holds, d.hosts, len(d.needs)), countByHost(nil, d.hosts, len(d.needs))
 	ranks, beside := make([]int, len(holds)), make([]int, len(holds))
 	for r, role := range holds {
-		if ranks[r] = r; role == nobody {
+		ranks[r] = r
+		if role == nobody {
 			continue
 		}
 		for _, n := range d.stage(all[d.hosts[r]], role) {
@@ -176,7 +177,8 @@ func (d *casting) replicas(n int) [][]int {
 		}
 		byRole[role] = append(byRole[role], r)
 		h := d.hosts[r]
-		if before[h][role]++; before[h][role] > slices.Min(d.stage(d.on[h], role)) {
+		before[h][role]++
+		if before[h][role] > slices.Min(d.stage(d.on[h], role)) {
 			apart[r] = 1
 		}
 	}

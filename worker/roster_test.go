@@ -64,7 +64,8 @@ func TestAnyRoster(t *testing.T) {
 			}
 			placed, most, beyond = append(placed, twins...), most+min(held[role], replicas), beyond+min(max(held[role]-replicas, 0), 1)
 		}
-		if slices.Sort(placed); len(slices.Compact(placed)) != len(holds) || kept != most+min(beyond, spares) {
+		slices.Sort(placed)
+		if len(slices.Compact(placed)) != len(holds) || kept != most+min(beyond, spares) {
 			t.Fatalf("%v on %v: %+v keeps %d roles, want %d, and a place for each rank", holds, hosts, d, kept, most+min(beyond, spares))
 		}
 	}

@@ -100,7 +100,8 @@ func (x *stepper) meet(m mirrored) (route, error) {
 	if all && err == nil {
 		return found, nil
 	}
-	if x.st.placement.barred = failed; failed == nil {
+	x.st.placement.barred = failed
+	if failed == nil {
 		x.st.placement.barred = errOthers
 	}
 	return nil, errors.Join(err, found.close())

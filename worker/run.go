@@ -113,11 +113,13 @@ func (p *process) join(ctx context.Context, st *State, train func(context.Contex
 		}
 	}()
 	defer p.prefault(st)()
-	if p.self.Least = 0; st.roles != nil {
+	p.self.Least = 0
+	if st.roles != nil {
 		p.self.Least = st.roles.count()
 	}
 	gen := p.next
-	if p.self.Phase = p.phases.at; gen.Done {
+	p.self.Phase = p.phases.at
+	if gen.Done {
 		p.self.After = gen.ID
 	}
 	if err := p.job.Register(ctx, p.self); err != nil {

@@ -38,7 +38,8 @@ func (s *scaling) lower() bool {
 
 // applied is the scaling after a step that it has done for.
 func (s scaling) applied() scaling {
-	if s.held++; s.held == holdsFor {
+	s.held++
+	if s.held == holdsFor {
 		s = scaling{exponent: min(s.exponent+1, mostExponent)}
 	}
 	return s

@@ -96,7 +96,8 @@ func (o *scattered) exclude(st *State) {
 	st.all = slices.DeleteFunc(st.all, func(t Tensor) bool { return apart[t.Name] })
 	st.model = slices.Clone(st.model)
 	for i := range o.params {
-		if st.model[i].Data.Bytes = nil; st.best != nil {
+		st.model[i].Data.Bytes = nil
+		if st.best != nil {
 			st.best[i].Data.Bytes = nil
 		}
 	}
@@ -178,7 +179,8 @@ func (o *scattered) moveIn() {
 			discard(p.Data.Bytes)
 		}
 	}
-	if o.resident = false; bytesIn(o.params) >= leastFreed {
+	o.resident = false
+	if bytesIn(o.params) >= leastFreed {
 		debug.FreeOSMemory() // steps allocate too little for a collection to come
 	}
 }

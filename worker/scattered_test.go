@@ -79,7 +79,8 @@ func TestShardedParametersOutliveAnyRank(t *testing.T) {
 		}
 		synctest.Test(t, func(t *testing.T) { all.add(s.play(t)) })
 	}
-	if t.Logf("%d schedules: %+v", n, all); n >= 100 && (all.lost < n/2 || all.caught < n/10 || all.planned < n/20) {
+	t.Logf("%d schedules: %+v", n, all)
+	if n >= 100 && (all.lost < n/2 || all.caught < n/10 || all.planned < n/20) {
 		t.Errorf("the schedules are too dull to prove anything: %+v", all)
 	}
 	if all.torn > 0 {

@@ -142,7 +142,8 @@ func TestPatienceStartsAgainWithOtherData(t *testing.T) {
 	for step := int64(1); step <= 5; step++ {
 		r.counts[dueStep] = step
 		r.absorb([]float64{-float64(step)})
-		if exhausted = append(exhausted, r.exhausted()); step == 3 {
+		exhausted = append(exhausted, r.exhausted())
+		if step == 3 {
 			r.since = step
 			exhausted = append(exhausted, r.exhausted())
 		}

@@ -120,7 +120,8 @@ func (s *Session) Mean(value, weight float64) (float64, error) {
 }
 
 func (s *Session) mean(value, weight float64) (float64, error) {
-	if s.offerWhole(false); s.err != nil {
+	s.offerWhole(false)
+	if s.err != nil {
 		return 0, s.err
 	}
 	s.p.doing.set(waits)

@@ -25,7 +25,8 @@ func (s *Session) Steps(p Sampler) iter.Seq[Step] {
 		s.loops++
 		defer func() { s.inLoop = false }()
 		defer s.exitLoop()
-		if yield = s.enterLoop(yield); s.err != nil {
+		yield = s.enterLoop(yield)
+		if s.err != nil {
 			return
 		}
 		current, err := s.begin(p)
@@ -47,7 +48,8 @@ func (s *Session) Steps(p Sampler) iter.Seq[Step] {
 		if step, ok := s.again(total); ok {
 			s.repeats = true
 			more := yield(step)
-			if s.repeats = false; !more {
+			s.repeats = false
+			if !more {
 				return
 			}
 			s.resumes = afterBody

@@ -252,7 +252,8 @@ func TestAShardedStateOutlivesAnyRank(t *testing.T) {
 		}
 		synctest.Test(t, func(t *testing.T) { all.add(s.play(t)) })
 	}
-	if t.Logf("%d schedules: %+v", *seeds, all); *seeds >= 100 && (all.lost < *seeds/2 || all.redone < *seeds/50 || all.caught < *seeds/10 || all.planned < *seeds/20) {
+	t.Logf("%d schedules: %+v", *seeds, all)
+	if *seeds >= 100 && (all.lost < *seeds/2 || all.redone < *seeds/50 || all.caught < *seeds/10 || all.planned < *seeds/20) {
 		t.Errorf("the schedules are too dull to prove anything: %+v", all)
 	}
 	if all.torn > 0 {
@@ -269,7 +270,8 @@ func TestAShardedStateIsWholeOrLost(t *testing.T) {
 		s.sharded, s.least, s.loses = true, 3, true
 		synctest.Test(t, func(t *testing.T) { all.add(s.play(t)) })
 	}
-	if t.Logf("%d schedules: %+v", *seeds, all); *seeds >= 100 && all.dull(*seeds/2) {
+	t.Logf("%d schedules: %+v", *seeds, all)
+	if *seeds >= 100 && all.dull(*seeds/2) {
 		t.Errorf("the schedules are too dull to prove anything: %+v", all)
 	}
 }

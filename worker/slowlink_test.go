@@ -58,7 +58,8 @@ func TestLinksAreSeldomMeasuredInVain(t *testing.T) {
 		began, spent := time.Unix(0, 0), time.Duration(0)
 		for now, i := began, 0; now.Sub(began) < time.Hour; i++ {
 			now = now.Add(x.waits[i%len(x.waits)])
-			if w.step(x.waits[i%len(x.waits)], now); w.due {
+			w.step(x.waits[i%len(x.waits)], now)
+			if w.due {
 				now, spent = now.Add(took), spent+took
 				w.measured(false, took, now)
 			}

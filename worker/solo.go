@@ -62,7 +62,8 @@ func (j *solo) Finish(ctx context.Context, f control.Finish) error {
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.finished++; j.finished < j.size {
+	j.finished++
+	if j.finished < j.size {
 		return nil
 	}
 	return j.store.Commit(ctx, f.Generation, rendezvous.Generation{ID: f.Generation + 1, Members: j.members, Done: true})

@@ -13,7 +13,8 @@ type spot struct {
 func (s spot) next(p Sampler, size int) spot {
 	hi := min(s.used+p.Batch*size, p.Samples)
 	s.consume(shuffle(nil, p.Samples, p.Seed, s.epoch).deal(nil, s.used, hi))
-	if s.used = hi; hi == p.Samples {
+	s.used = hi
+	if hi == p.Samples {
 		s.epoch, s.used = s.epoch+1, 0
 	}
 	return s

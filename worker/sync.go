@@ -130,7 +130,8 @@ func stream(c *collective.Comm, st *State, root int, spared bool) error {
 	st.torn = c.Rank() != root && !apart
 	fresh := make([]kernels.Vector, len(st.all))
 	for i, t := range st.all {
-		if fresh[i] = t.Data; apart {
+		fresh[i] = t.Data
+		if apart {
 			fresh[i].Bytes = make([]byte, len(t.Data.Bytes))
 		}
 		if err := c.Broadcast(fresh[i], root); err != nil {

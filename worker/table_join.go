@@ -144,7 +144,8 @@ func (t *tables) renew(c *collective.Comm, initial bool) error {
 	if err != nil {
 		return err
 	}
-	if t.shares = []*tableShare{share}; initial {
+	t.shares = []*tableShare{share}
+	if initial {
 		share.initialise(t.list)
 	}
 	return nil

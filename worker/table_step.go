@@ -87,7 +87,8 @@ func (y *tableStep) prepare(number int) {
 	if err == nil {
 		err = y.note(y.next, inputs)
 	}
-	if y.ahead, y.refused = number+1, err; err != nil {
+	y.ahead, y.refused = number+1, err
+	if err != nil {
 		y.next.forget()
 	}
 	if !y.x.late {
@@ -167,7 +168,8 @@ func (y *tableStep) finish() error {
 	if y == nil {
 		return nil
 	}
-	if y.join(); y.ahead != 0 && y.x.late {
+	y.join()
+	if y.ahead != 0 && y.x.late {
 		y.failed = y.lookAhead()
 	}
 	if y.failed != nil {
@@ -177,7 +179,8 @@ func (y *tableStep) finish() error {
 	if err := y.now.deliver(); err != nil {
 		return fmt.Errorf("gradients of divided tables: %w", err)
 	}
-	if y.summed = y.step + 1; y.st.ClipNorm == 0 {
+	y.summed = y.step + 1
+	if y.st.ClipNorm == 0 {
 		return nil
 	}
 	y.squares[0] = y.shares[0].squares(&y.x.squares)

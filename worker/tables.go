@@ -146,7 +146,8 @@ func (t *tables) skip() {
 
 // advance takes the shares through the step whose gradients they hold. One that no rank has applied was skipped.
 func (t *tables) advance() error {
-	if t.skip(); t.last.step != t.step {
+	t.skip()
+	if t.last.step != t.step {
 		return nil
 	}
 	for _, share := range t.shares {

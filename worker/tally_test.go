@@ -98,7 +98,8 @@ type entry [2]int64
 func (o *chronicle) Another() Optimizer { return &chronicle{rate: o.rate} }
 
 func (o *chronicle) Init(params []Tensor) (state []Tensor, err error) {
-	if o.entries = make([]entry, len(params)); o.rate == nil {
+	o.entries = make([]entry, len(params))
+	if o.rate == nil {
 		o.rate = new(float64)
 	}
 	for i, p := range params {

@@ -80,7 +80,8 @@ func newTeam(c *collective.Comm, r *roles) (t *team, err error) {
 			return t, err
 		}
 	}
-	if t.feed = slices.Index(d.passive, c.Rank()); slices.Max(d.passive) == nobody {
+	t.feed = slices.Index(d.passive, c.Rank())
+	if slices.Max(d.passive) == nobody {
 		return t, nil
 	}
 	to, from := topology.None, topology.None

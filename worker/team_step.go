@@ -94,7 +94,8 @@ func (t *team) reduce(x *stepper, step Step, read Row, w word) (word, error) {
 	if !t.spare() {
 		t.bill = &x.bill
 		loss, err := x.pass(step, read)
-		if t.bill = nil; err == nil {
+		t.bill = nil
+		if err == nil {
 			err = x.judge(loss)
 		}
 		if err != nil {

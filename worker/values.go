@@ -89,7 +89,8 @@ func (s *Session) note(name string, value float64) {
 // hold has rank 0 keep a step's report until the next step begins, because the program may add values to it.
 func (s *Session) hold(r control.Report) {
 	s.p.phases.renumber(&r)
-	if s.held = r; s.rank != 0 {
+	s.held = r
+	if s.rank != 0 {
 		s.release()
 	}
 }

@@ -151,7 +151,8 @@ func TestUnusualReadersAreAccepted(t *testing.T) {
 		"an augmentation that two reads miss": func(process int, p *dataProgram) {
 			reads := 0
 			p.reader = altering(func(x, _ []float32) {
-				if reads++; process == 1 && (reads == 5 || reads == 6) { // the first after the share of 4
+				reads++
+				if process == 1 && (reads == 5 || reads == 6) { // the first after the share of 4
 					x[0]++
 				}
 			})

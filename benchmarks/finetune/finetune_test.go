@@ -94,7 +94,8 @@ func TestMemoryIsRead(t *testing.T) {
 		t.Skip("memory is measured on Linux only")
 	}
 	seen := &trial{records: []record{{PID: os.Getpid(), Step: warm - 1}}}
-	if seen.watch(0); seen.rss < 1e6 || seen.pss < 1e5 {
+	seen.watch(0)
+	if seen.rss < 1e6 || seen.pss < 1e5 {
 		t.Errorf("RSS %d, PSS %d", seen.rss, seen.pss)
 	}
 }

@@ -122,7 +122,8 @@ func (b bench) runs() (all []result, err error) {
 			if r.LoRA, err = strconv.Atoi(word); err != nil || r.LoRA < 0 {
 				return nil, fmt.Errorf("-lora %s: want ranks with commas between them, such as 8,0", b.loras)
 			}
-			if r.Trainer, r.Ranks = "torch", 1; b.python != "" {
+			r.Trainer, r.Ranks = "torch", 1
+			if b.python != "" {
 				all = append(all, r)
 			}
 			r.Trainer = "gorun"

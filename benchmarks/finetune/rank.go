@@ -82,7 +82,8 @@ func (t task) train(s *worker.Session, log *json.Encoder) error {
 			return err
 		}
 		r := record{PID: os.Getpid(), Rank: s.Rank(), Size: s.Size(), Generation: s.Generation(), Step: step.Number + 1, Began: began, Ended: now(), Loss: loss}
-		if began = r.Ended; !step.Again {
+		began = r.Ended
+		if !step.Again {
 			if err := log.Encode(r); err != nil {
 				return err
 			}

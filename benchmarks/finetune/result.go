@@ -53,7 +53,8 @@ func (r result) measured(t *trial) result {
 	undisturbed, before := 0, steps[0].Began
 	for _, s := range steps {
 		r.Seconds, r.Losses = append(r.Seconds, rounded(s.Ended-before)), append(r.Losses, rounded(s.Loss))
-		if before = s.Ended; s.Generation == steps[0].Generation {
+		before = s.Ended
+		if s.Generation == steps[0].Generation {
 			undisturbed++
 		}
 	}

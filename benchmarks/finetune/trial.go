@@ -49,7 +49,8 @@ func runTrial(ctx context.Context, dir string, command []string, t task, killAft
 	for r := new(trial); ; {
 		select {
 		case err := <-ended:
-			if r.read(t.Log); err != nil || len(r.records) == 0 {
+			r.read(t.Log)
+			if err != nil || len(r.records) == 0 {
 				return nil, fmt.Errorf("%s: %d records, %v: %s", strings.Join(command, " "), len(r.records), err, bytes.TrimSpace(said.Bytes()))
 			}
 			return r, nil

@@ -42,7 +42,8 @@ func measure() error {
 		return nil
 	}
 	weights := "float32"
-	if file.BFloat16 = *half; *half {
+	file.BFloat16 = *half
+	if *half {
 		weights = "bfloat16"
 	}
 	model, err := generate.Load(file, generate.Options{Threads: *threads})
@@ -78,7 +79,8 @@ func write(model *generate.Model, streams, tokens int) (float64, error) {
 				r.Tokens = append(r.Tokens, 1000+100*s+i)
 			}
 			result, err := model.Generate(context.Background(), r, nil)
-			if errs[s] = err; err == nil && len(result.Tokens) != tokens {
+			errs[s] = err
+			if err == nil && len(result.Tokens) != tokens {
 				errs[s] = fmt.Errorf("stream %d has ended after %d tokens of %d: take another length of prompt", s, len(result.Tokens), tokens)
 			}
 		})

@@ -59,7 +59,8 @@ func difference(a, b []serving.Tensor) (float64, error) {
 		for i := 0; i < len(a[k].Data); i += 4 {
 			x := float64(math.Float32frombits(binary.LittleEndian.Uint32(a[k].Data[i:])))
 			y := float64(math.Float32frombits(binary.LittleEndian.Uint32(b[k].Data[i:])))
-			if most, largest = max(most, approx.Diff(x, y)), max(largest, math.Abs(y)); x != x || y != y {
+			most, largest = max(most, approx.Diff(x, y)), max(largest, math.Abs(y))
+			if x != x || y != y {
 				return 0, fmt.Errorf("output %s is no number", a[k].Name)
 			}
 		}

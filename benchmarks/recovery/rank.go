@@ -45,7 +45,8 @@ func (b *block) Params() []worker.Tensor {
 func (b *block) BackwardOrder() []int { return []int{0} }
 
 func (b *block) BindGradients(grads [][]float32) {
-	if b.gradient = nil; grads != nil {
+	b.gradient = nil
+	if grads != nil {
 		b.gradient = grads[0]
 	}
 }

@@ -105,7 +105,8 @@ func torchSteps(text []byte) []torchStep {
 		}
 		o := open[id]
 		o.T = max(o.T, t)
-		if o.pids[rank] = pid; len(o.pids) == 4 {
+		o.pids[rank] = pid
+		if len(o.pids) == 4 {
 			whole = append(whole, *o)
 			delete(open, id)
 		}

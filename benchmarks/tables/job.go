@@ -59,7 +59,8 @@ func (b *bench) job(ctx context.Context, t task, killAfter int) (m measured, pau
 		return m, 0, err
 	}
 	judged, err := b.peers.ask("judge", t)
-	if m.Quality = judged.Quality; err == nil && killAfter > 0 {
+	m.Quality = judged.Quality
+	if err == nil && killAfter > 0 {
 		pause, err = pauseOf(readSteps(steps))
 	}
 	return m, pause, err

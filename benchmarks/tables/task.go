@@ -92,7 +92,8 @@ func (b *bench) prepare(t task) (_ task, err error) {
 	if t.Train, err = b.file(t.Data, false, t.Rows); err != nil {
 		return t, err
 	}
-	if t.Test = t.Train; tested > 0 {
+	t.Test = t.Train
+	if tested > 0 {
 		t.Test, err = b.file(t.Data, true, tested)
 	}
 	return t, err

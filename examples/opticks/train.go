@@ -167,7 +167,8 @@ func draw(random *rand.Rand, logits []float32) int {
 	}
 	left := random.Float64() * total
 	for i, w := range weights {
-		if left -= w; left < 0 {
+		left -= w
+		if left < 0 {
 			return i
 		}
 	}

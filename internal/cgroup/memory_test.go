@@ -77,7 +77,8 @@ func TestMemoryGroupClaims(t *testing.T) {
 		{"7", 6, true},
 		{"x", 6, false},
 	} {
-		if kills(c.kills); g.Claim(c.before) != c.want {
+		kills(c.kills)
+		if g.Claim(c.before) != c.want {
 			t.Errorf("%d: with %s kills, of them %d before: claimed is not %v", i, c.kills, c.before, c.want)
 		}
 	}

@@ -121,7 +121,8 @@ func ParseEnv(lookup func(string) (string, bool)) (e Env, ok bool, err error) {
 		e.Checkpoint.Owner = number("GORUN_CHECKPOINT_OWNER")
 	}
 	guards, bad := ParseGuards(lookup)
-	if e.Guards = guards; err == nil {
+	e.Guards = guards
+	if err == nil {
 		err = bad
 	}
 	e.Rank, e.LocalRank, e.WorldSize, e.LocalWorldSize = number("RANK"), number("LOCAL_RANK"), number("WORLD_SIZE"), number("LOCAL_WORLD_SIZE")

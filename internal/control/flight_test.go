@@ -32,7 +32,8 @@ func TestFlights(t *testing.T) {
 			ranks = append(ranks, f.Head.Rank)
 		}
 	}
-	if slices.Sort(ranks); err != nil || !slices.Equal(ranks, []int{1, 2}) {
+	slices.Sort(ranks)
+	if err != nil || !slices.Equal(ranks, []int{1, 2}) {
 		t.Errorf("whole records of ranks %v, %v: want those of 1 and 2", ranks, err)
 	}
 	if _, err := v.Flights(t.Context(), 4, 10*time.Millisecond); err != nil {

@@ -87,7 +87,8 @@ func cutReport(row []byte, former string) (r Report, rest []byte, ok bool) {
 	if row = row[max(n, 0):]; n <= 0 || size > uint64(len(row)) {
 		return r, nil, false
 	}
-	if r.Member = former; string(row[:size]) != former {
+	r.Member = former
+	if string(row[:size]) != former {
 		r.Member = string(row[:size])
 	}
 	row = row[size:]
@@ -97,7 +98,8 @@ func cutReport(row []byte, former string) (r Report, rest []byte, ok bool) {
 	row = row[n:]
 	for _, to := range r.wholes() {
 		whole, n := binary.Varint(row)
-		if *to = int(whole); n <= 0 {
+		*to = int(whole)
+		if n <= 0 {
 			return r, nil, false
 		}
 		row = row[n:]
@@ -124,7 +126,8 @@ func cutReport(row []byte, former string) (r Report, rest []byte, ok bool) {
 		}
 		r.What, row = string(row[n:][:size]), row[n+int(size):]
 	}
-	if ok = true; hasValues {
+	ok = true
+	if hasValues {
 		r.Values, row, ok = cutValues(row)
 	}
 	if ok && hasHistograms {

@@ -124,7 +124,8 @@ func (r *rollCall) note(ctx context.Context, c *lineConn) {
 		return
 	}
 	r.tasks[p.Task], r.conns[p.Task] = p, c
-	if r.present++; r.present == len(r.conns) {
+	r.present++
+	if r.present == len(r.conns) {
 		r.end(nil)
 	}
 }

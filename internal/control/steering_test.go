@@ -64,7 +64,8 @@ func TestVisitorAsks(t *testing.T) {
 			if !q.Now || q.By != "ann@h2" {
 				t.Errorf("stop request %+v", q)
 			}
-			if asked++; asked == 1 {
+			asked++
+			if asked == 1 {
 				return StopReply{}, ErrElsewhere // which has it ask again
 			}
 			return StopReply{Grace: 5 * time.Second}, nil

@@ -199,7 +199,8 @@ func cut(s string) string {
 func cutAll(texts []string) []string {
 	left := maxText
 	for i, s := range texts {
-		if left -= len(s); left < 0 {
+		left -= len(s)
+		if left < 0 {
 			return append(slices.Clone(texts[:i]), "…")
 		}
 	}

@@ -52,7 +52,8 @@ func RemoveUnused(dir string) {
 		}
 		os.Remove(path)
 	}
-	if f.Close(); gone {
+	f.Close()
+	if gone {
 		os.Remove(dir)
 	}
 }

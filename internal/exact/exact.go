@@ -124,7 +124,8 @@ func (s *Sum) Read(out []float64) {
 			high, middle, low = carried(-d[0], -d[1], -d[2])
 		}
 		fraction := (float64(middle&mask) + float64(low&mask)/(1<<digitBits)) / (1 << digitBits)
-		if out[i] = sign * (float64(high) + fraction) / s.unit; s.broken {
+		out[i] = sign * (float64(high) + fraction) / s.unit
+		if s.broken {
 			out[i] = math.NaN()
 		}
 	}

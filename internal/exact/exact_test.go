@@ -50,7 +50,8 @@ func TestTotalsAreRightInAnyOrder(t *testing.T) {
 			halves[i%2].AddAt(0, v)
 		}
 		halves[0].Merge(halves[1])
-		if halves[0].Read(out); out[0] != got {
+		halves[0].Read(out)
+		if out[0] != got {
 			t.Fatalf("seed %d: %v in another order, want %v", seed, out[0], got)
 		}
 	}

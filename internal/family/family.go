@@ -140,7 +140,8 @@ func (f *Family) Describe(t Task) (Description, error) {
 		}
 		d.Input = nn.Shape{t.Length}
 	} else if t.Image != nil {
-		if d.Input = t.Image; len(t.Image) != 3 || t.Image[0] != f.Image[0] {
+		d.Input = t.Image
+		if len(t.Image) != 3 || t.Image[0] != f.Image[0] {
 			return Description{}, fmt.Errorf("images of %s: this %s takes %d channels × height × width", t.Image.By(), f.Type, f.Image[0])
 		}
 	}
@@ -151,7 +152,8 @@ func (f *Family) Describe(t Task) (Description, error) {
 		if err := f.head.usable(f.Traits); err != nil {
 			return Description{}, err
 		}
-		if t.Classes = f.Labels; f.head.regression(f.Traits) {
+		t.Classes = f.Labels
+		if f.head.regression(f.Traits) {
 			d.Loss = nn.SquaredError{}
 		}
 	case len(t.Classes) == 1:

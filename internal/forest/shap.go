@@ -61,7 +61,8 @@ type path []step
 // extend is EXTEND of the paper's algorithm 2.
 func (p path) extend(s step) path {
 	n := len(p)
-	if s.weight = 0; n == 0 {
+	s.weight = 0
+	if n == 0 {
 		s.weight = 1
 	}
 	p = append(p, s)
@@ -85,7 +86,8 @@ func (p path) unwound(k int, into path) (sum float64) {
 		} else {
 			w = p[i].weight * all / (s.absent * float64(n-i))
 		}
-		if sum += w; into != nil {
+		sum += w
+		if into != nil {
 			into[i].weight = w
 		}
 	}

@@ -83,7 +83,8 @@ func TestSHAPIsXGBoosts(t *testing.T) {
 	}
 	rows := make([]float32, len(golden.Rows))
 	for i, x := range golden.Rows {
-		if rows[i] = nan; x != nil {
+		rows[i] = nan
+		if x != nil {
 			rows[i] = *x
 		}
 	}

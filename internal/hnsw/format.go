@@ -110,7 +110,8 @@ func (g *Graph) checkRows() error {
 		if place < 0 || int(place) >= rows || taken[place] || chained[row] != (int(place) >= g.Nodes()) {
 			return fmt.Errorf("row %d can't have place %d", row, place)
 		}
-		if taken[place] = true; place == 0 {
+		taken[place] = true
+		if place == 0 {
 			g.entry = int32(row)
 		}
 		if next := int(g.next[row]); next != 0 {

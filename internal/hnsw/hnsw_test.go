@@ -105,7 +105,8 @@ func recall(t *testing.T, g *Graph, numbers, queries []float32, k, effort int) f
 			if seen[n.Row] || !approx.Equal(n.Distance, want, 1e-4) || !slices.IsSortedFunc(found, nearer) {
 				t.Fatalf("%v: want each row once, in order, and row %d at %g", found, n.Row, want)
 			}
-			if seen[n.Row] = true; want <= bound {
+			seen[n.Row] = true
+			if want <= bound {
 				hits++
 			}
 		}

@@ -97,7 +97,8 @@ func (s *Searcher) descend(x []float32, level int, without int32) {
 // walk follows the links of the best candidates in a layer until it has followed those of all.
 // It is algorithm 2 of the paper, with one sorted array in place of two heaps.
 func (s *Searcher) walk(x []float32, level, effort int, without int32) {
-	if s.walks++; s.walks == 0 {
+	s.walks++
+	if s.walks == 0 {
 		clear(s.seen)
 		s.walks++
 	}
@@ -119,7 +120,8 @@ func (s *Searcher) walk(x []float32, level, effort int, without int32) {
 		links := linked(s.graph.list(level, c.row()))
 		fresh, n := s.rows[:len(links)], 0
 		for _, row := range links {
-			if fresh[n] = row; seen[row] != walk {
+			fresh[n] = row
+			if seen[row] != walk {
 				n++
 			}
 			seen[row] = walk
@@ -172,7 +174,8 @@ func (s *Searcher) choose(list []int32, candidates []candidate) {
 	for len(candidates) > 0 {
 		row := candidates[0].row()
 		list[0]++
-		if list[list[0]] = row; int(list[0]) == len(list)-1 {
+		list[list[0]] = row
+		if int(list[0]) == len(list)-1 {
 			return
 		}
 		rest := candidates[1:]

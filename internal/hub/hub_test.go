@@ -100,7 +100,8 @@ func TestShardsAndAdapters(t *testing.T) {
 	h.files = map[string][]byte{adapterConfig: []byte("{}"), weights.AdapterFile: safetensors(t, "lora")}
 	h.whole("me/tiny", first)
 	asked := h.count()
-	if h.whole("me/tiny", first); h.count() != asked {
+	h.whole("me/tiny", first)
+	if h.count() != asked {
 		t.Errorf("cached adapters cost %q", h.requests[asked:])
 	}
 }
@@ -307,7 +308,8 @@ func TestRefusalsBeforeWeights(t *testing.T) {
 		h := newHub(t)
 		h.env[variable] = value
 		_, err := Find(t.Context(), "me/tiny", Options{Getenv: h.getenv})
-		if wantError(t, err, variable); h.count() > 0 {
+		wantError(t, err, variable)
+		if h.count() > 0 {
 			t.Errorf("%s: %q", variable, h.requests)
 		}
 	}

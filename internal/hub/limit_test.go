@@ -32,7 +32,8 @@ func TestRateLimitIsWaitedFor(t *testing.T) {
 			answer.Header.Set(c.header, c.value)
 			began, attempts := time.Now(), 0
 			err := client.retry(t.Context(), func() error {
-				if attempts++; attempts > c.refusals {
+				attempts++
+				if attempts > c.refusals {
 					return nil
 				}
 				return client.refusal(answer)

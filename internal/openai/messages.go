@@ -13,7 +13,8 @@ import (
 func messages(o *object) []chat.Message {
 	const want = "a list of objects with role and content"
 	var list []json.RawMessage
-	if o.take("messages", &list, want); len(list) == 0 {
+	o.take("messages", &list, want)
+	if len(list) == 0 {
 		o.refuse("messages", "there are none: want "+want)
 	}
 	var all []chat.Message
@@ -60,7 +61,8 @@ func content(o *object, raw json.RawMessage) (text string) {
 	for i := 0; i < len(parts) && o.err == nil; i++ {
 		part := read(o.path(fmt.Sprintf("content[%d]", i)), parts[i])
 		var kind string
-		if part.take("type", &kind, "a text"); kind != "text" {
+		part.take("type", &kind, "a text")
+		if kind != "text" {
 			part.refuse("type", "%.40q is not supported: the model reads only text", kind)
 		}
 		if !part.take("text", &text, "a text") {

@@ -135,7 +135,8 @@ func (h node) azure(n *Nodes) (err error) {
 	}
 	slices.Sort(others)
 	all := append([]string{first}, slices.Compact(others)...)
-	if n.Count = len(all); !strings.EqualFold(h.env["AZ_BATCH_IS_CURRENT_NODE_MASTER"], "true") {
+	n.Count = len(all)
+	if !strings.EqualFold(h.env["AZ_BATCH_IS_CURRENT_NODE_MASTER"], "true") {
 		if n.Index = h.among(all); n.Index < 0 {
 			return errors.New("none of their addresses is this node's: give the container the host's network")
 		}

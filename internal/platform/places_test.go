@@ -65,7 +65,8 @@ func TestPlaces(t *testing.T) {
 		if len(got.Warnings) != c.warnings {
 			t.Errorf("%s: warnings %q, want %d", c.name, got.Warnings, c.warnings)
 		}
-		if got.Warnings = nil; err != nil || !reflect.DeepEqual(got, c.want) {
+		got.Warnings = nil
+		if err != nil || !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: %+v, %v\nwant %+v", c.name, got, err, c.want)
 		}
 	}

@@ -75,7 +75,8 @@ func (h node) describeStep(s *Step) (err error) {
 		if err := at.at("GORUN_FIRST_NODE", told); err != nil {
 			return err
 		}
-		if s.Host = at.First; strings.HasSuffix(told, ":"+strconv.Itoa(at.Port)) {
+		s.Host = at.First
+		if strings.HasSuffix(told, ":"+strconv.Itoa(at.Port)) {
 			s.Ports = []int{at.Port}
 		}
 	}

@@ -38,7 +38,8 @@ func TestAllApplyTheSameSequence(t *testing.T) {
 	n := 0
 	for _, answered := range results {
 		for r, want := range answered {
-			if n++; entries[r-1] != want {
+			n++
+			if entries[r-1] != want {
 				t.Errorf("entry %d is %s, and was answered to who proposed %s", r, entries[r-1], want)
 			}
 		}

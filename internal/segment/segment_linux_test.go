@@ -99,7 +99,8 @@ func TestWriter(t *testing.T) {
 	s, err := Open(o.Offer)
 	must(t, err)
 	_, c := shown(t, s, func() {
-		if o.Point--; o.Point == -1 {
+		o.Point--
+		if o.Point == -1 {
 			fmt.Println("there")
 			os.Stdin.Read(make([]byte, 1))
 		}
@@ -213,7 +214,8 @@ func TestKeptWindowIsPrivate(t *testing.T) {
 	must(t, err)
 	must(t, w.Keep(s))
 	own := unsafe.Slice((*float32)(unsafe.Pointer(&w.Bytes[0])), len(x))
-	if own[1]++; own[1] != 2 || x[1] != 1 {
+	own[1]++
+	if own[1] != 2 || x[1] != 1 {
 		t.Errorf("after a write the window has %v and the segment %v, want 2 and 1", own[1], x[1])
 	}
 }

@@ -82,7 +82,8 @@ func (j *job) step() (Step, error) {
 	s.Update = most * j.model.UpdateNS * onCores
 	if j.replicas > 1 {
 		took, local := j.allReduce(j.replicas, j.ranks(), most, false)
-		if s.Gradients = took * onCores; !local {
+		s.Gradients = took * onCores
+		if !local {
 			first := works[0]
 			s.Gradients = max(took-float64(first.BackwardInput+first.BackwardWeights), unhidden*took)
 		}

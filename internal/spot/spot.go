@@ -43,7 +43,8 @@ func Find(lookup func(name string) (string, bool), read func(path string) ([]byt
 	}
 	for _, c := range clouds {
 		if address, _ := lookup(c.variable); address != "" {
-			if c.URL = strings.TrimRight(address, "/"); !strings.Contains(address, "://") {
+			c.URL = strings.TrimRight(address, "/")
+			if !strings.Contains(address, "://") {
 				c.URL = "http://" + c.URL
 			}
 			return c.Cloud, true
@@ -75,7 +76,8 @@ func (c Cloud) Wait(ctx context.Context, every time.Duration, warn func(line str
 		case err == nil:
 			failed = 0
 		default:
-			if failed++; failed == patience && !warned {
+			failed++
+			if failed == patience && !warned {
 				warned = true
 				warn(fmt.Sprintf("--spot: %s's metadata server tells no notices: %v", c.Name, err))
 			}

@@ -15,10 +15,12 @@ func percent() int {
 
 func TestLightUntilTheFirstCollection(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(100)) // whatever GOGC says
-	if Light("50"); percent() != 100 {
+	Light("50")
+	if percent() != 100 {
 		t.Errorf("what the user has set is replaced by %d", percent())
 	}
-	if Light(""); percent() != 400 {
+	Light("")
+	if percent() != 400 {
 		t.Errorf("the collector begins at %d per cent", percent())
 	}
 	runtime.GC()

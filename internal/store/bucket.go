@@ -88,7 +88,8 @@ func openOn(address string, h credentials.Host) (*Bucket, error) {
 	if err != nil {
 		return nil, fmt.Errorf("object store %s: %w", location.Shown(address), err)
 	}
-	if b.Address = b.root; prefix != "" {
+	b.Address = b.root
+	if prefix != "" {
 		b.Address, b.prefix = b.root+"/"+prefix, prefix+"/"
 	}
 	return b, nil

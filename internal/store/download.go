@@ -109,7 +109,8 @@ func (d *download) resume(broke error) error {
 		d.breaks = 0
 	}
 	d.brokeAt = d.at
-	if d.breaks++; d.breaks >= d.bucket.policy.tries {
+	d.breaks++
+	if d.breaks >= d.bucket.policy.tries {
 		if broke == io.EOF {
 			broke = io.ErrUnexpectedEOF
 		}

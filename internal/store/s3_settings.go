@@ -32,7 +32,8 @@ func openS3(b *Bucket, h credentials.Host, name string) (_ dialect, _ *credentia
 	}
 	region := cmp.Or(h.Variable("AWS_REGION", "AWS_DEFAULT_REGION"), profile["region"])
 	if parts := strings.Split(name, "--"); len(parts) > 2 && parts[len(parts)-1] == "x-s3" {
-		if s.zone = parts[len(parts)-2]; region == "" {
+		s.zone = parts[len(parts)-2]
+		if region == "" {
 			return nil, nil, errors.New("a directory bucket needs its region: set AWS_REGION")
 		}
 	}

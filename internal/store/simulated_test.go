@@ -279,7 +279,8 @@ func TestAStoreThatAlwaysFails(t *testing.T) {
 
 func TestAnExpiredSAS(t *testing.T) {
 	strangers(t, wireTo(func(http.ResponseWriter, *http.Request) {}), func(t *testing.T, b *Bucket) {
-		if <-time.After(25 * time.Hour); b.kind.scheme == "az://" {
+		<-time.After(25 * time.Hour)
+		if b.kind.scheme == "az://" {
 			fails("the SAS in AZURE_STORAGE_SAS_TOKEN expired at 2000-01-02T00:00:00Z: get a new one")(t, b)
 		}
 	})
@@ -292,7 +293,8 @@ type trickle struct {
 }
 
 func (r trickle) Read(p []byte) (int, error) {
-	if <-time.After(15 * time.Second); r.ctx.Err() != nil {
+	<-time.After(15 * time.Second)
+	if r.ctx.Err() != nil {
 		return 0, r.ctx.Err()
 	}
 	return r.Reader.Read(p[:1])

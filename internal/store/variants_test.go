@@ -33,7 +33,8 @@ func imitated(t *testing.T, address string, h http.HandlerFunc, variables ...str
 }
 
 func s3Error(w http.ResponseWriter, r *http.Request, status int, code, message string) {
-	if w.WriteHeader(status); r.Method != http.MethodHead {
+	w.WriteHeader(status)
+	if r.Method != http.MethodHead {
 		fmt.Fprintf(w, "<Error><Code>%s</Code><Message>%s</Message></Error>", code, message)
 	}
 }
@@ -49,7 +50,8 @@ func TestETagsWithoutQuotes(t *testing.T) {
 	version, puts := 1, 0
 	b := imitated(t, "s3://abc", func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPut {
-			if puts++; r.Header.Get("If-Match") != strconv.Itoa(version) {
+			puts++
+			if r.Header.Get("If-Match") != strconv.Itoa(version) {
 				s3Error(w, r, 412, "PreconditionFailed", "")
 				return
 			}
@@ -131,7 +133,8 @@ func TestAClockThatIsOff(t *testing.T) {
 				if err != nil {
 					signed, _ = http.ParseTime(r.Header.Get("X-Ms-Date"))
 				}
-				if w.Header().Set("Date", now.UTC().Format(http.TimeFormat)); now.Sub(signed).Abs() > 15*time.Minute {
+				w.Header().Set("Date", now.UTC().Format(http.TimeFormat))
+				if now.Sub(signed).Abs() > 15*time.Minute {
 					w.WriteHeader(http.StatusForbidden)
 				}
 			})
@@ -201,7 +204,8 @@ func (imageNet) page(_ context.Context, _ string, _ bool, token string) (objects
 	for i := range 1000 {
 		objects = append(objects, Object{Name: strconv.Itoa(1e7 + 1000*page + i)})
 	}
-	if page++; page < 1300 {
+	page++
+	if page < 1300 {
 		next = strconv.Itoa(page)
 	}
 	return objects, next, nil
@@ -254,11 +258,13 @@ func TestContentEncodings(t *testing.T) {
 			if _, err := fmt.Sscanf(r.Header.Get("Range"), "bytes=%d-", &from); err == nil && !c.noRanges {
 				resp.StatusCode, sent = http.StatusPartialContent, sent[from:]
 			}
-			if resp.ContentLength = int64(len(sent)); c.noLength {
+			resp.ContentLength = int64(len(sent))
+			if c.noLength {
 				resp.ContentLength, resp.TransferEncoding = -1, []string{"chunked"}
 			}
 			resp.Body = io.NopCloser(strings.NewReader(sent))
-			if requests++; requests == 1 {
+			requests++
+			if requests == 1 {
 				resp.Body = io.NopCloser(io.MultiReader(strings.NewReader(sent[:len(sent)/2]), iotest.ErrReader(io.ErrUnexpectedEOF)))
 			}
 			return resp, nil

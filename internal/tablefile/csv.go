@@ -127,7 +127,8 @@ func (r *Reader) Records(h *Header, from text.Place, line int) (*Records, error)
 		return nil, errors.Join(err, in.Close())
 	}
 	if from == (text.Place{}) {
-		if line = 1; len(r.options.Names) == 0 {
+		line = 1
+		if len(r.options.Names) == 0 {
 			_, err = rows.Header()
 		}
 	}

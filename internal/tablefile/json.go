@@ -51,7 +51,8 @@ func members(s, name string, top bool, do func(name, value string)) string {
 		switch {
 		case object:
 			n := scalarLength(s)
-			if inner, s = Cell(s[:n]), skipSpace(s[n:])[1:]; !top {
+			inner, s = Cell(s[:n]), skipSpace(s[n:])[1:]
+			if !top {
 				inner = name + "." + inner
 			}
 		case top:
@@ -195,13 +196,15 @@ func (r *Reader) Columns(h *Header) error {
 			if !ok && len(seen) > mostColumns {
 				return
 			}
-			if nested = nested && strings.ContainsAny(name, ".["); !ok {
+			nested = nested && strings.ContainsAny(name, ".[")
+			if !ok {
 				k, name = len(seen), strings.Clone(name)
 				places[name], h.Names, seen = k, append(h.Names, name), append(seen, evidence{})
 			}
 			seen[k].add(value)
 		})
-		if rows++; len(seen) > mostColumns {
+		rows++
+		if len(seen) > mostColumns {
 			return fmt.Errorf("has more than %d different keys by line %d: want the same columns in each row", mostColumns, lines.Line())
 		}
 	}
@@ -240,7 +243,8 @@ func (e *evidence) add(value string) {
 		e.others = true
 	default:
 		s := value[1 : len(value)-1]
-		if e.code = e.code || text.LeadingZero(s); !e.dates && !text.Missing(s) {
+		e.code = e.code || text.LeadingZero(s)
+		if !e.dates && !text.Missing(s) {
 			e.strings, e.dates = true, fullDate(Cell(value))
 		}
 	}

@@ -53,7 +53,8 @@ func Open(f File, o Options) (*Reader, error) {
 	default:
 		r.Stored, err = detect(head, f.Name)
 	}
-	if r.Format = r.Stored; r.Stored == XLSX {
+	r.Format = r.Stored
+	if r.Stored == XLSX {
 		r.Format, r.Packed, r.sheet = JSONL, true, sync.OnceValues(r.readSheet)
 	}
 	r.streams.release()

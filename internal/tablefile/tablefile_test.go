@@ -89,7 +89,8 @@ func TestFoldersAreListed(t *testing.T) {
 		for _, f := range files {
 			got += fmt.Sprint(f.Name, " ", f.Partition, " ")
 		}
-		if got += fmt.Sprint(skipped); err != nil {
+		got += fmt.Sprint(skipped)
+		if err != nil {
 			got = err.Error()
 		}
 		if got != want {
@@ -119,7 +120,8 @@ func TestPlacesInGzip(t *testing.T) {
 		if want := fmt.Sprintf("[%099d]", c.row); err != nil || string(line) != want {
 			t.Errorf("row %d is %s, %v", c.row, line, err)
 		}
-		if lines.Close(); len(r.streams.idle) != c.streams {
+		lines.Close()
+		if len(r.streams.idle) != c.streams {
 			t.Errorf("after row %d there are %d streams, want %d", c.row, len(r.streams.idle), c.streams)
 		}
 	}

@@ -27,7 +27,8 @@ func twoRows(rows [][]string) bool {
 			return slices.ContainsFunc(rows[2:], func(row []string) bool { return k < len(row) && text.Parse(row[k]).Kind == want })
 		}
 		if below(text.Number) && !below(text.Words) {
-			if numeric++; kind == text.Words {
+			numeric++
+			if kind == text.Words {
 				words++
 			}
 		}

@@ -82,7 +82,8 @@ func Parse(field string) Cell {
 	if Missing(c.field) {
 		c.Kind = None
 	} else if is, ok := Truth(c.field); ok {
-		if c.Kind = Boolean; is {
+		c.Kind = Boolean
+		if is {
 			c.seconds[0] = 1
 		}
 	} else if !c.parseNumber() && !c.parseMoment() {

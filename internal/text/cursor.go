@@ -123,7 +123,8 @@ func (r *cursor) year() int {
 func (r *cursor) shortYear() (year int, ok bool) {
 	end := cursor{rest: strings.TrimLeft(r.rest, ". ")}
 	end.need("-/'’")
-	if year = century(end.number(2, 2, 99)); end.done() {
+	year = century(end.number(2, 2, 99))
+	if end.done() {
 		*r = end
 	}
 	return year, end.done()
@@ -179,7 +180,8 @@ func (r *cursor) clock() (seconds float64) {
 	switch am := r.cut("am", "a.m."); {
 	case am || r.cut("pm", "p.m."):
 		r.wrong = r.wrong || hour > 12
-		if hour %= 12; !am {
+		hour %= 12
+		if !am {
 			hour += 12
 		}
 	case !minutes:

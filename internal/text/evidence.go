@@ -39,7 +39,8 @@ func (e *Evidence) Add(x Example) {
 	if at >= 0 && (*e)[at].compare(x) <= 0 || at < 0 && len(*e) == mostExamples {
 		return
 	}
-	if x.Text, x.Unit = strings.Clone(x.Text), strings.Clone(x.Unit); at >= 0 {
+	x.Text, x.Unit = strings.Clone(x.Text), strings.Clone(x.Unit)
+	if at >= 0 {
 		(*e)[at] = x
 	} else {
 		*e = append(*e, x)
@@ -112,7 +113,8 @@ func Settle(formats []Format, columns []Evidence, given Conventions) (settled []
 	var all, foreign Signs // foreign: of columns whose mark is not the known one
 	for k, e := range columns {
 		s := e.Signs()
-		if all |= s; formats[k].Kind == Number && (s&Comma != 0) != (formats[k].Decimal == ",") && s&(Point|Comma) != 0 {
+		all |= s
+		if formats[k].Kind == Number && (s&Comma != 0) != (formats[k].Decimal == ",") && s&(Point|Comma) != 0 {
 			foreign |= s
 		}
 	}
@@ -151,7 +153,8 @@ func (f *Format) settleMark(e Evidence, all, foreign Signs) (assumption string) 
 	case Point | Comma:
 		f.Decimal, f.Grouped = ".", false
 	case Point:
-		if f.Grouped = false; marks&Grouped != 0 || english {
+		f.Grouped = false
+		if marks&Grouped != 0 || english {
 			f.Decimal = "."
 		} else if f.Decimal == "," {
 			f.Decimal = ""
@@ -189,7 +192,8 @@ func (f *Format) settleOrder(e Evidence) (assumption string) {
 	switch {
 	case marks == 0:
 	case len(fits) == 0: // the first date that excludes an order decides which ones are refused
-		if f.Order, f.Dots = cmp.Or(f.Order, "dmy"), true; e.First(NotDMY).Text == e.First(NotDMY|NotMDY).Text {
+		f.Order, f.Dots = cmp.Or(f.Order, "dmy"), true
+		if e.First(NotDMY).Text == e.First(NotDMY|NotMDY).Text {
 			f.Order = "mdy"
 		}
 	case len(fits) == 1:

@@ -24,7 +24,8 @@ func (c *Cell) parseMoment() bool {
 		return true
 	}
 	r = cursor{rest: c.field}
-	if c.Kind = Date; !c.parseDate(&r) {
+	c.Kind = Date
+	if !c.parseDate(&r) {
 		return false
 	}
 	if r.rest != "" {
@@ -54,7 +55,8 @@ func (c *Cell) parseDate(r *cursor) bool {
 			return true
 		}
 		r.separators()
-		if day = 1; leadingDigits(r.rest) != 4 {
+		day = 1
+		if leadingDigits(r.rest) != 4 {
 			day = r.day()
 			r.separators()
 		}

@@ -29,7 +29,8 @@ func Float(field string) (v float32, s Signs, ok bool) {
 	}
 	before, after, large := i-begin, 0, digits > Exact
 	if i < len(field) && (field[i] == '.' || field[i] == ',') {
-		if s = Point; field[i] == ',' {
+		s = Point
+		if field[i] == ',' {
 			s = Comma
 		}
 		mark := i
@@ -157,7 +158,8 @@ func unmark(body string) (plain string, signs Signs) {
 		return body[:at] + "." + body[at+1:], CommaOrThousands
 	case groups > 0 && (rest == "" || len(rest) > 1 && rest[0] != mark && (rest[0] == '.' || rest[0] == ',')):
 		_, signs = unmark("0" + rest)
-		if signs |= groupedBy[mark]; signs&(Point|Comma) == Point|Comma {
+		signs |= groupedBy[mark]
+		if signs&(Point|Comma) == Point|Comma {
 			return "", 0
 		}
 		return strings.ReplaceAll(body[:end], body[at:at+1], "") + strings.Replace(rest, ",", ".", 1), signs
@@ -181,7 +183,8 @@ func grouping(body string, at int) (end, groups int) {
 		if length != 3 && (length != 2 || body[at] != ',' || groups > 0) {
 			break
 		}
-		if i += 1 + length; length == 3 {
+		i += 1 + length
+		if length == 3 {
 			end, groups = i, n
 		}
 	}

@@ -140,7 +140,8 @@ func (r *records) unquote(record string) ([]string, error) {
 				if !closed {
 					return r.slowly(record)
 				}
-				if field += part; strings.HasPrefix(after, `"`) {
+				field += part
+				if strings.HasPrefix(after, `"`) {
 					field, rest = field+`"`, after[1:]
 					continue
 				}

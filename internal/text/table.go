@@ -54,7 +54,8 @@ func SurveyTable(f io.ReadSeeker, encoding string, comma rune) (t Table, err err
 	t.Loose = !unicode.IsSpace(comma) && strings.Contains(text, string(comma)+` "`)
 	t.Above += title(text[t.Above:], comma)
 	t.Lines = strings.Count(text[:t.Above], "\n")
-	if t.Comma = comma; comma == ',' {
+	t.Comma = comma
+	if comma == ',' {
 		t.Comma = 0
 	}
 	return t, nil

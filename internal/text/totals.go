@@ -41,7 +41,8 @@ func (t *Totals) Add(fields []string) {
 		case !ok:
 			c.texts++
 		case v != 0 && v == v:
-			if c.numbers++; c.numbers == 1 && c.texts == 0 {
+			c.numbers++
+			if c.numbers == 1 && c.texts == 0 {
 				c.first = float64(v)
 			} else {
 				c.rest += float64(v)

@@ -45,7 +45,8 @@ func undress(field string) (body string, negative bool, unit string, ok bool) {
 	if first > 0 && (field[first-1] == '.' || field[first-1] == ',') && !slices.Contains(currencies, field[:first]) {
 		first--
 	}
-	if last++; last < len(field) && field[last] == '.' {
+	last++
+	if last < len(field) && field[last] == '.' {
 		last++
 	}
 	if first == 0 && last == len(field) {

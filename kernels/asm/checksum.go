@@ -102,7 +102,8 @@ func (w *writer) move(to, from reg.VecVirtual, by power, next reg.VecVirtual) re
 func remainder(n int) uint64 {
 	r := uint64(1)
 	for range n {
-		if r <<= 1; r>>32 != 0 {
+		r <<= 1
+		if r>>32 != 0 {
 			r ^= 1<<32 | castagnoli
 		}
 	}

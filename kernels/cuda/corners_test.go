@@ -170,7 +170,8 @@ func TestReduceManyAxes(t *testing.T) {
 			shape, n, reduced := make([]int, rank), 1, 1
 			for k := range shape {
 				shape[k] = 2 + b.IntN(2)
-				if n *= shape[k]; axes>>k&1 == 0 {
+				n *= shape[k]
+				if axes>>k&1 == 0 {
 					reduced *= shape[k]
 				}
 			}

@@ -63,7 +63,8 @@ func TestMap(t *testing.T) {
 		want, slopes := make([]float64, n), make([]float64, n)
 		for i := range x {
 			want[i] = is.of(float64(x[i]))
-			if slopes[i] = float64(g[i]) * is.slope(float64(x[i]), want[i]); want[i] != want[i] {
+			slopes[i] = float64(g[i]) * is.slope(float64(x[i]), want[i])
+			if want[i] != want[i] {
 				slopes[i] = want[i] // there is no slope outside of a function's domain
 			}
 		}

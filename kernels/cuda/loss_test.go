@@ -46,7 +46,8 @@ func TestSoftmax(t *testing.T) {
 				}
 				for i, y := range shares {
 					k := at + i*l.Inner
-					if want[k], gradient[k] = y, y*(float64(g[k])-all); log {
+					want[k], gradient[k] = y, y*(float64(g[k])-all)
+					if log {
 						want[k], gradient[k] = logs[i], float64(g[k])-y*all
 					}
 				}
@@ -76,7 +77,8 @@ func TestCrossEntropy(t *testing.T) {
 			for p := row * l.Positions; p < (row+1)*l.Positions; p++ {
 				shares[p*l.Classes+b.IntN(l.Classes)] += 0.25
 				shares[p*l.Classes+b.IntN(l.Classes)] += 0.75
-				if classes[p] = float32(b.IntN(l.Classes)); p%5 == 4 {
+				classes[p] = float32(b.IntN(l.Classes))
+				if p%5 == 4 {
 					classes[p] = -1
 					continue
 				}

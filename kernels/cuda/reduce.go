@@ -54,7 +54,8 @@ func MaxGradient(s *Stream, dst, x, top, g Pointer, shape []int, axes uint) erro
 	steps := make([]Axis, len(shape))
 	for i := len(shape) - 1; i >= 0; i-- {
 		steps[i] = Axis{Size: shape[i], To: step}
-		if step *= shape[i]; axes>>i&1 == 0 {
+		step *= shape[i]
+		if axes>>i&1 == 0 {
 			steps[i].From = reduced
 			reduced *= shape[i]
 		}

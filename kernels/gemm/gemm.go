@@ -127,7 +127,8 @@ func (l *level) multiply(w *Workspace, p *Product) {
 	for i := 0; i < p.M; i += block {
 		part := *p
 		part.M, part.C = min(block, p.M-i), p.C[i*p.LDC:]
-		if part.A = p.A[i:]; !p.TransA {
+		part.A = p.A[i:]
+		if !p.TransA {
 			part.A = p.A[i*p.LDA:]
 		}
 		l.block(w, &part, gather)

@@ -156,7 +156,8 @@ func TestGathered(t *testing.T) {
 	p.TransA, p.LDA, p.Alpha = true, p.M, 1
 	eachLevel(t, func(t *testing.T, l *level) {
 		var w Workspace
-		if check(t, l.multiply, &w, p); w.gathered == nil {
+		check(t, l.multiply, &w, p)
+		if w.gathered == nil {
 			t.Error("A was read where it lies")
 		}
 	})

@@ -12,7 +12,8 @@ func SquaredDistances(dst, x, rows []float32, which []int32) {
 }
 
 func (f chosen) on(dst, x, rows []float32, which []int32) {
-	if which = which[:len(dst)]; len(x) == 0 {
+	which = which[:len(dst)]
+	if len(x) == 0 {
 		clear(dst)
 		return
 	}

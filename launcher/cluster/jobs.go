@@ -78,7 +78,8 @@ func (d *Daemon) listJobs() answer {
 	for i, e := range entries {
 		e.Command = cut(e.Command, commandBytes)
 		data, err := json.Marshal(e)
-		if size += len(data); err != nil || size > jobsBytes {
+		size += len(data)
+		if err != nil || size > jobsBytes {
 			l.Left = len(entries) - i
 			break
 		}

@@ -118,7 +118,8 @@ func TestAStopOfAJobThatWaits(t *testing.T) {
 			wants(t, l.wait(0, ticket, true), ErrStopped, "ann@h1")
 		}
 		l.withdraw(0)
-		if <-s.over; s.heard != renews {
+		<-s.over
+		if s.heard != renews {
 			t.Errorf("heard: %v, want %v", s.heard, renews)
 		}
 	}

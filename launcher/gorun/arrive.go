@@ -174,7 +174,8 @@ func (c *command) lead(cmd *cobra.Command, a reach.Arrival, s shares) error {
 		lobby.Close() // the others wait for who takes this node's place
 		return stopped
 	}
-	if c.lobby = lobby; err != nil {
+	c.lobby = lobby
+	if err != nil {
 		return err
 	}
 	o.Host, o.Hosts, o.Spread = self.Name, all(others), true

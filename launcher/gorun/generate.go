@@ -97,7 +97,8 @@ func (o *generating) complete(model *generate.Model) {
 	if samples {
 		o.Temperature = 1
 	}
-	if o.Request = model.Defaults(o.Request); samples {
+	o.Request = model.Defaults(o.Request)
+	if samples {
 		o.Temperature = cmp.Or(o.Temperature, 1)
 	}
 	for flag, restore := range map[string]func(){

@@ -52,7 +52,8 @@ func (l *jobFinder) all(cmd *cobra.Command) ([]steer.Found, error) {
 	if err != nil {
 		return nil, &launcher.Refusal{Status: 1, Text: err.Error()}
 	}
-	if l.found = jobs; !l.hasCluster() {
+	l.found = jobs
+	if !l.hasCluster() {
 		return jobs, nil
 	}
 	say := func(err error) { _, _ = fmt.Fprintf(cmd.ErrOrStderr(), "gorun: %v\n", err) } // there is nowhere else to say it

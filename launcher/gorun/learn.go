@@ -77,7 +77,8 @@ func (c *command) kindCommand(k kind, ofJobs *pflag.FlagSet) *cobra.Command {
 	f.AddFlagSet(l.flags)
 	for _, name := range slices.Concat(shownOfLearning, hiddenOfLearning) {
 		shared := *ofJobs.Lookup(name)
-		if shared.Hidden = slices.Contains(hiddenOfLearning, name); name == "np" {
+		shared.Hidden = slices.Contains(hiddenOfLearning, name)
+		if name == "np" {
 			shared.Usage = "ranks; also -np `N` (default: by the table's size)"
 		}
 		f.AddFlag(&shared)

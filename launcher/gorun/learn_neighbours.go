@@ -30,7 +30,8 @@ func (o *neighboursLearner) flags(f *pflag.FlagSet, t *table.Options) {
 
 func (o *neighboursLearner) check(bool) (table.Task, error) {
 	t := o.table
-	if t.Naming = o.ID; o.ID != "" && len(t.Columns) > 0 && !slices.Contains(t.Columns, o.ID) {
+	t.Naming = o.ID
+	if o.ID != "" && len(t.Columns) > 0 && !slices.Contains(t.Columns, o.ID) {
 		t.Columns = append(t.Columns, o.ID)
 	}
 	return table.NoTarget, o.Check()

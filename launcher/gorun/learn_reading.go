@@ -67,7 +67,8 @@ func readAs(c table.Column, one, several string) readColumn {
 	r := readColumn{Name: c.Name, Type: one, Categories: len(c.Categories), Missing: c.Missing, Spelling: c.Spelling, holds: several}
 	if c.Categories == nil {
 		r.holds = text.Format{Kind: text.Kind(c.Kind), Spelling: c.Spelling}.String()
-		if r.Type = string(c.Kind); c.Kind == table.Number {
+		r.Type = string(c.Kind)
+		if c.Kind == table.Number {
 			r.Type = "number"
 		}
 	}

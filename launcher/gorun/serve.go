@@ -95,7 +95,8 @@ func (c *command) serveCommand() *cobra.Command {
 			if os.Getenv("KUBERNETES_SERVICE_HOST") != "" && !cmd.Flags().Changed("notice") {
 				o.notice = kubernetesNotice
 			}
-			if o.refresh = storesEvery; cmd.Flags().Changed("reload") {
+			o.refresh = storesEvery
+			if cmd.Flags().Changed("reload") {
 				o.refresh = o.reload
 			}
 			return c.serve(cmd.Context(), o, args, cmd.Flags().Changed("port"))

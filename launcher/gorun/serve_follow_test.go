@@ -16,7 +16,8 @@ func insist(ts *testscript.TestScript, neg bool, args []string) {
 	look(ts, args[2], lookFor, func() bool {
 		response, err := http.Post("http://127.0.0.1:"+ts.Getenv("MASTER_PORT")+args[0], "application/json", strings.NewReader(args[1]))
 		ts.Check(err)
-		if response.Body.Close(); response.StatusCode != http.StatusOK {
+		response.Body.Close()
+		if response.StatusCode != http.StatusOK {
 			ts.Fatalf("%s", response.Status)
 		}
 		_, err = os.Stat(ts.MkAbs(args[2]))

@@ -80,7 +80,8 @@ func (o *serving) watchSecrets(ctx context.Context, s *server.Server, token stri
 func (o *serving) reloadSecret(f *secretFile) {
 	switch changed, err := f.reload(); {
 	case err == nil:
-		if f.problem = ""; changed {
+		f.problem = ""
+		if changed {
 			o.guarding.log.Append(audit.Entry{Event: f.flag, Status: "reloaded"})
 			o.say("--" + f.flag + ": reloaded " + f.path)
 		}

@@ -34,7 +34,8 @@ func TestSharesOfFourNodesWithEightCores(t *testing.T) {
 			there[i].Slots = 8
 		}
 		got := result{each: s.slots(there)[0].Slots, enough: s.enough(there)}
-		if got.np, got.least, got.most = s.ranks(there); got != c.want {
+		got.np, got.least, got.most = s.ranks(there)
+		if got != c.want {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)
 		}
 	}

@@ -89,7 +89,8 @@ func shortDashes(args []string) []string {
 			continue
 		}
 		name := strings.TrimLeft(a, longDashes+"-")
-		if args[i] = "--" + name; len(name) == 1 || name == "np" {
+		args[i] = "--" + name
+		if len(name) == 1 || name == "np" {
 			args[i] = "-" + name
 		}
 	}

@@ -90,7 +90,8 @@ func (e *ended) inTime() bool {
 
 // send signals a process, or a group by its negative ID, and notes the status that gorun then ends with.
 func (e *ended) send(pid int, what syscall.Signal) {
-	if e.status = control.StatusTemporary; what == syscall.SIGINT {
+	e.status = control.StatusTemporary
+	if what == syscall.SIGINT {
 		e.status = 128 + int(what)
 	}
 	if e.isOver() {
@@ -121,7 +122,8 @@ func bySignal(what syscall.Signal, times int) func(*ended) bool {
 }
 
 func (e *ended) signalGroup() bool {
-	if e.begin(nil); !e.moment() {
+	e.begin(nil)
+	if !e.moment() {
 		return false
 	}
 	e.send(-e.job.Process.Pid, e.anySignal())
@@ -130,7 +132,8 @@ func (e *ended) signalGroup() bool {
 
 // signalAll does as a scheduler, which signals each process of a job, in any order.
 func (e *ended) signalAll() bool {
-	if e.begin(nil); !e.moment() {
+	e.begin(nil)
+	if !e.moment() {
 		return false
 	}
 	all := append(e.living(), e.job.Process.Pid)
@@ -141,7 +144,8 @@ func (e *ended) signalAll() bool {
 }
 
 func (e *ended) stop() bool {
-	if e.begin(nil); !e.moment() {
+	e.begin(nil)
+	if !e.moment() {
 		return false
 	}
 	jobs, err := steer.FindHere(e.lists[0])
@@ -171,7 +175,8 @@ func (e *ended) signalInEvaluate() bool {
 
 // loseRank kills a rank. If stuck is set, it returns once a replacement has started that never joins.
 func (e *ended) loseRank(stuck bool, flags ...string) bool {
-	if e.begin(flags, "--stuck", e.file("stuck")); !e.moment() {
+	e.begin(flags, "--stuck", e.file("stuck"))
+	if !e.moment() {
 		return false
 	}
 	if stuck {
@@ -209,7 +214,8 @@ func byFault(faults ...string) func(*ended) bool {
 }
 
 func (e *ended) killAll() bool {
-	if e.begin(nil); !e.moment() {
+	e.begin(nil)
+	if !e.moment() {
 		return false
 	}
 	e.saved = e.newestCheckpoint()
@@ -234,7 +240,8 @@ func (e *ended) failLastSave() bool {
 		e.Fatal(err)
 	}
 	lead(kept)
-	if e.begin(nil); !e.moment() {
+	e.begin(nil)
+	if !e.moment() {
 		return false
 	}
 	e.saved = e.newestCheckpoint()

@@ -209,7 +209,8 @@ func (e *ended) stepsDone() (last int) {
 	ranks := map[int]int{}
 	for _, steps := range e.diaries() {
 		for _, step := range slices.Compact(steps) {
-			if ranks[step]++; ranks[step] >= e.np {
+			ranks[step]++
+			if ranks[step] >= e.np {
 				last = max(last, step)
 			}
 		}

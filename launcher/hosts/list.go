@@ -167,7 +167,8 @@ func (t *slotCount) add(name string, slots int) error {
 		h.Slots = 0
 		return nil
 	}
-	if h.Slots += slots; h.Slots > maxSlots {
+	h.Slots += slots
+	if h.Slots > maxSlots {
 		return fmt.Errorf("%s has more than %d slots", name, maxSlots)
 	}
 	return nil

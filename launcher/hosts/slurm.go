@@ -89,7 +89,8 @@ func checkSize(pieces []piece, room int) error {
 		for _, s := range p.spans {
 			count += s.count
 		}
-		if names *= min(count, maxHosts+1); names > maxHosts { // so that it cannot overflow
+		names *= min(count, maxHosts+1)
+		if names > maxHosts { // so that it cannot overflow
 			break
 		}
 	}

@@ -50,7 +50,8 @@ func (a *Allocation) addComponents(v variables) error {
 	if slices.ContainsFunc(a.Hosts, func(h Host) bool { return a.Components[h.Name] > 0 }) {
 		return nil
 	}
-	if a.Hosts, a.Ranks = all.hosts, 0; counted {
+	a.Hosts, a.Ranks = all.hosts, 0
+	if counted {
 		a.Ranks = ranks
 	}
 	return nil

@@ -90,7 +90,8 @@ func (w *ending) leave(p *modelRank, f control.Failure) {
 	if p.dead || p.hangs {
 		return
 	}
-	if p.left = p.knows; p.failure == nil {
+	p.left = p.knows
+	if p.failure == nil {
 		p.failure = &f
 	}
 	if p.step != p.covered {
@@ -174,7 +175,8 @@ func (w *ending) wake() {
 	broken := slices.ContainsFunc(g.Members, func(m rendezvous.Member) bool { return w.ranks[m.ID].dead || w.ranks[m.ID].left == g.ID })
 	for _, p := range w.live() {
 		if broken && !g.Done && has(g, p) && p.knows == g.ID && p.left < g.ID {
-			if p.left = g.ID; p.stopping || p.failure != nil {
+			p.left = g.ID
+			if p.stopping || p.failure != nil {
 				w.after(w.r.IntN(20), func() {
 					if p.knows == g.ID {
 						w.leave(p, stopFailure)
@@ -206,7 +208,8 @@ func (w *ending) proceed() {
 	}
 	step := slices.MaxFunc(all, func(a, b *modelRank) int { return a.step - b.step }).step
 	for _, p := range all {
-		if p.step = step; step <= w.saved {
+		p.step = step
+		if step <= w.saved {
 			p.step, p.covered = w.saved, w.saved
 		}
 	}
@@ -222,7 +225,8 @@ func (w *ending) proceed() {
 	case g.Emergency:
 		w.save(g, func() {
 			each(func(p *modelRank) {
-				if p.left = g.ID; p.failure != nil || p.stopping {
+				p.left = g.ID
+				if p.failure != nil || p.stopping {
 					w.leave(p, stopFailure)
 				}
 			})

@@ -85,7 +85,8 @@ func (j *Job) awaitFirstCause(due func(time.Time) bool, now time.Time) {
 // nameFirstCause replaces a follower by the first cause, once the last words of all ranks are known.
 func (j *Job) nameFirstCause() {
 	f := j.follower
-	if j.follower = (follower{}); f.candidate == nil {
+	j.follower = (follower{})
+	if f.candidate == nil {
 		return
 	}
 	cause, status := j.firstCause(f.candidate)

@@ -33,7 +33,8 @@ func TestIslands(t *testing.T) {
 	for k := range *voyages {
 		seed := *seedFrom + uint64(k)
 		why, v, log := playIslands(seed, false)
-		if all.add(v); why != "" {
+		all.add(v)
+		if why != "" {
 			t.Run(fmt.Sprint(seed), func(t *testing.T) {
 				t.Errorf("%s; again: go test ./launcher/job -run 'TestIslands$' -islands 1 -seed %d\n  %s", why, seed, strings.Join(log, "\n  "))
 			})
@@ -55,7 +56,8 @@ func TestAllHostsAreCutOff(t *testing.T) {
 	for k := range *voyages {
 		seed := *seedFrom + uint64(k)
 		why, v, log := playIslands(seed, true)
-		if all.add(v); why != "" || v.hostless > 0 {
+		all.add(v)
+		if why != "" || v.hostless > 0 {
 			t.Run(fmt.Sprint(seed), func(t *testing.T) {
 				t.Errorf("%s, %d times without a host; again: go test ./launcher/job -run 'TestAllHosts' -islands 1 -seed %d\n  %s", why, v.hostless, seed, strings.Join(log, "\n  "))
 			})
@@ -149,7 +151,8 @@ func playIslands(seed uint64, whole bool) (wrong string, saw voyage, log []strin
 		Job: "7f3a", Host: "keepers", Sites: w.hosts, Placed: placed, Capacity: capacity, NP: np, Spares: spares, Restarts: 1000, Source: true,
 		StartTimeout: time.Minute, Grace: 5 * time.Second, MinNP: 1, MaxNP: np, ElasticTimeout: time.Hour, Joins: seed%2 == 1,
 	}
-	if w.whole = whole; whole {
+	w.whole = whole
+	if whole {
 		rules.Joins, rules.Checkpoint = true, true
 		if seed%2 == 1 {
 			rules.MinNP, rules.MaxNP = 0, 0

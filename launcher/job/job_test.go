@@ -667,7 +667,8 @@ func TestASignalOnAllHostsIsOne(t *testing.T) {
 				t.Fatalf("decided\n%s", said)
 			}
 			p.tell(Saved{control.Saved{Path: "ck/step-000000007"}})
-			if p.did = nil; name != "gorun's never" {
+			p.did = nil
+			if name != "gorun's never" {
 				p.wait(time.Second).tell(own).want("SIGKILL 0.1", "SIGKILL 1.1", "SIGKILL 2.1")
 			}
 			p.exit("0.1", killed).exit("1.1", killed).exit("2.1", killed)

@@ -21,7 +21,8 @@ import (
 func TestNeverTwoWorlds(t *testing.T) {
 	for seed := range uint64(400) {
 		d := newDivide(t, seed)
-		if d.run(); t.Failed() {
+		d.run()
+		if t.Failed() {
 			t.Fatalf("seed %d:%s", seed, d.log)
 		}
 	}

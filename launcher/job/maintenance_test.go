@@ -24,7 +24,8 @@ func TestMaintenance(t *testing.T) {
 	for k := range *repairs {
 		seed := *seedFrom + uint64(k)
 		why, u, log := playMaintenance(seed)
-		if all.add(u); why != "" {
+		all.add(u)
+		if why != "" {
 			t.Run(fmt.Sprint(seed), func(t *testing.T) {
 				t.Errorf("%s; again: go test ./launcher/job -run 'TestMaintenance$' -maintenance 1 -seed %d\n  %s", why, seed, strings.Join(log, "\n  "))
 			})

@@ -291,7 +291,8 @@ func (w *pauseWorld) act(acts []Act) {
 			w.note("%s", a.Line)
 			if subject := fmt.Sprint(a.Rank, a.Host); strings.Contains(a.Line, awaitedNote) {
 				w.awaited++
-				if w.said[subject]++; w.said[subject] > 1 {
+				w.said[subject]++
+				if w.said[subject] > 1 {
 					w.fail("said twice: %s", a.Line)
 				}
 			}

@@ -63,7 +63,8 @@ func (j *Job) start(i int, now time.Time) {
 	s.startAt = time.Time{}
 	if !j.usable(s.site) {
 		from := j.Sites[s.site]
-		if s.site = j.refuge(); j.gangish() && !j.hasJoined() && s.current != nil {
+		s.site = j.refuge()
+		if j.gangish() && !j.hasJoined() && s.current != nil {
 			j.at(from).warn("restarting rank %d on host %s instead of %s, so that host has one more local rank", i, j.Sites[s.site], from)
 		}
 	}

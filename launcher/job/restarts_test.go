@@ -26,7 +26,8 @@ func TestRanksLostTogetherCountOnce(t *testing.T) {
 	p.exit("0.2", killed).wantRestarts(2)
 	p.exit("1.2", killed).wantRestarts(2)
 	p.wait(time.Second).register("0.3", "1.3").tell(step("2.2", 3, 42))
-	if p.exit("2.2", killed); p.job.cause == nil {
+	p.exit("2.2", killed)
+	if p.job.cause == nil {
 		t.Error("a third event has not ended a job with 2 restarts")
 	}
 }

@@ -201,7 +201,8 @@ func (w *theater) commit(g rendezvous.Generation) {
 	if last := len(w.gens); g.ID != uint64(last+1) || last > 0 && w.gens[last-1].Done {
 		w.fail("generation %d follows %d", g.ID, last)
 	}
-	if slices.Sort(ids); len(slices.Compact(ids)) != len(g.Members) || len(ids) == 0 {
+	slices.Sort(ids)
+	if len(slices.Compact(ids)) != len(g.Members) || len(ids) == 0 {
 		w.fail("generation %d has the members %v", g.ID, ids)
 	}
 	w.gens = append(w.gens, g)

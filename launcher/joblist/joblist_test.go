@@ -51,7 +51,8 @@ func TestTheListHasWhatRuns(t *testing.T) {
 	if err != nil || !all[0].Started.Equal(began) {
 		t.Fatalf("%+v (%v)", all[0], err)
 	}
-	if all[0].Started = first.Started; all[0] != first {
+	all[0].Started = first.Started
+	if all[0] != first {
 		t.Errorf("%+v, want %+v", all[0], first)
 	}
 	if text := fmt.Sprintf("%v %+v", all[0], all[0]); strings.Contains(text, "s3") || !strings.Contains(text, "job c (pid 7)") {

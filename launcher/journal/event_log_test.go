@@ -47,7 +47,8 @@ func TestTheEndIsTheLastEvent(t *testing.T) {
 	if all := s.Whole(v, time.Unix(1001, 0)); len(all) != 2 || *all[1].Status != 0 {
 		t.Errorf("the whole is %+v", all)
 	}
-	if s.over(v, time.Unix(1001, 0)); !slices.Equal(told(t, s), want) {
+	s.over(v, time.Unix(1001, 0))
+	if !slices.Equal(told(t, s), want) {
 		t.Errorf("told %q, want %q", told(t, s), want)
 	}
 }

@@ -219,7 +219,8 @@ func (w *metricsWriter) run(open func() (metricsTail, error)) {
 	tail, err := open()
 	for {
 		w.mu.Lock()
-		if w.err = err; err != nil {
+		w.err = err
+		if err != nil {
 			w.steps = nil
 		}
 		for len(w.steps) == 0 && !w.stopped {

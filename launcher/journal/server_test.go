@@ -22,7 +22,8 @@ func TestTheEndWaitsForNobodyWhoSleeps(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(d.Backlog.Close)
-	if d.log(t.Context(), control.LogRequest{Follower: "ann"}); d.Followers() != 1 {
+	d.log(t.Context(), control.LogRequest{Follower: "ann"})
+	if d.Followers() != 1 {
 		t.Fatalf("%d follow, want 1", d.Followers())
 	}
 	d.followers["ann"].seen = time.Now().Add(-2 * StayFor)

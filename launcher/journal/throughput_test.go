@@ -11,7 +11,8 @@ func TestThroughputLeavesOutStartUpAndRecovery(t *testing.T) {
 		{Generation: 2, Samples: 64, WaitMS: 3000},
 		{Generation: 2, Samples: 36, ComputeMS: 50, InputMS: 50},
 	} {
-		if rate.Add(m); m.OtherMS > 0 && rate.SamplesPerSecond() != 0 {
+		rate.Add(m)
+		if m.OtherMS > 0 && rate.SamplesPerSecond() != 0 {
 			t.Errorf("%v samples/s after the first step", rate.SamplesPerSecond())
 		}
 	}

@@ -91,7 +91,8 @@ func (o *observer) note(n *memberlist.Node, state rendezvous.State) {
 	case state == rendezvous.Dead:
 		o.doubt(s)
 	default:
-		if delete(o.doubtfuls, n.Name); state == rendezvous.Leaving {
+		delete(o.doubtfuls, n.Name)
+		if state == rendezvous.Leaving {
 			delete(o.trips, n.Name)
 		}
 		o.tellOf(s)

@@ -57,7 +57,8 @@ func (m *Membership) look(ctx context.Context, s Sighting, missed int) int {
 	if ctx.Err() != nil || time.Since(began) > probeWithin+pulseLate {
 		return missed
 	}
-	if missed++; missed < pulseMissed {
+	missed++
+	if missed < pulseMissed {
 		return missed
 	}
 	if knock(ctx, s.Addr) == present || ctx.Err() != nil {

@@ -108,7 +108,8 @@ func TestADrawnLineIsShownWithinASecond(t *testing.T) {
 		var shown, raw bytes.Buffer
 		s := &Stream{Label: &label, Emit: func(rank int, r, p []byte) {
 			raw.Write(r)
-			if shown.Write(p); r == nil && len(p) == 0 {
+			shown.Write(p)
+			if r == nil && len(p) == 0 {
 				fmt.Fprintf(&shown, "wiped %d\n", rank)
 			}
 		}}
@@ -211,7 +212,8 @@ func TestTheDumpAfterOutOfMemoryCanBeHidden(t *testing.T) {
 		var shown bytes.Buffer
 		s := &Stream{Label: new(atomic.Int32), Watch: &Tailer{}, NoDump: true, Emit: func(_ int, raw, _ []byte) { shown.Write(raw) }}
 		s.write([]byte(fatal + dump))
-		if s.Flush(); shown.String() != fatal+want {
+		s.Flush()
+		if shown.String() != fatal+want {
 			t.Errorf("shown: %q, want %q", &shown, fatal+want)
 		}
 	}

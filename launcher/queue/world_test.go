@@ -66,7 +66,8 @@ func (w *world) minute(before []Turn) []Turn {
 		r := &w.runs[i]
 		r.For += time.Minute
 		w.used[r.User] += time.Duration(r.Slots) * time.Minute
-		if r.left -= time.Minute; r.left > 0 {
+		r.left -= time.Minute
+		if r.left > 0 {
 			i++
 			continue
 		}

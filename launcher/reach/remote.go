@@ -60,7 +60,8 @@ func (g *guest) lose(why error) {
 	if r == nil {
 		return
 	}
-	if g.agent = nil; !r.closing.Load() {
+	g.agent = nil
+	if !r.closing.Load() {
 		r.err = why
 	}
 	close(r.ended)

@@ -104,7 +104,8 @@ func TestFewCheckpointsAreKept(t *testing.T) {
 			t.Fatalf("%d checkpoints are kept, want %d at most", n, most)
 		}
 		if e.Event == promoted {
-			if promotions++; gone[s.trials[e.Trial-1]] {
+			promotions++
+			if gone[s.trials[e.Trial-1]] {
 				lost++
 			}
 		}
@@ -165,7 +166,8 @@ func TestDensityIsThatOfDraws(t *testing.T) {
 	all, corner, drawn := 0.0, 0.0, 0.0
 	for range draws {
 		p := s.space.anywhere(random)
-		if all += m.density(p) / draws; p[0] < 0.2 && p[1] < 0.3 {
+		all += m.density(p) / draws
+		if p[0] < 0.2 && p[1] < 0.3 {
 			corner += m.density(p) / draws
 		}
 		if p = m.draw(random); p[0] < 0.2 && p[1] < 0.3 {

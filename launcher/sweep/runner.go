@@ -127,7 +127,8 @@ func (r *runner) fill(ctx context.Context, now time.Time) (done bool) {
 			break
 		}
 		l := &leg{trial: t, slots: free.take(r.NP), Job: subjob.Job{Dir: filepath.Join(r.Dir, trialName(t))}, began: now, curve: curve{metric: r.Metric}}
-		if r.legs[t], begun = l, append(begun, l); t.rung > 0 {
+		r.legs[t], begun = l, append(begun, l)
+		if t.rung > 0 {
 			winners = append(winners, l.slots)
 		}
 	}

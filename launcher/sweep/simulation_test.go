@@ -103,7 +103,8 @@ func (l landscape) search(t testing.TB, sampler string, trials, slots int) (regr
 		noise := rand.New(rand.NewPCG(seed, 1<<41))
 		simulate(t, s, slots, func(tr *trial) event {
 			until := float64(s.rungs[tr.rung])
-			if epochs += until; tr.rung > 0 {
+			epochs += until
+			if tr.rung > 0 {
 				epochs -= float64(s.rungs[tr.rung-1])
 			}
 			return valued(l.loss(s.space.values(tr.point), until) + 0.02*noise.NormFloat64()/math.Sqrt(until))

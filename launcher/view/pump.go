@@ -154,7 +154,8 @@ func (p *pump) insist(ctx context.Context, call func(context.Context) error) boo
 			return err == nil
 		}
 		p.complain("%v; the job goes on", err)
-		if failures++; ended && failures >= endTries {
+		failures++
+		if ended && failures >= endTries {
 			return false
 		}
 		p.rest(ctx, pause, ended)

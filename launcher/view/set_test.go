@@ -46,7 +46,8 @@ func (r *recorder) Show(ctx context.Context, b Batch) error {
 	for _, e := range b.Events {
 		r.events = append(r.events, e.Event)
 	}
-	if r.dropped += b.Dropped; b.End != nil {
+	r.dropped += b.Dropped
+	if b.End != nil {
 		r.ends++
 	}
 	return nil
@@ -158,7 +159,8 @@ func TestAViewThatFailsForAWhileCostsOneLineAndLosesNothing(t *testing.T) {
 			r.do(func() { r.fail = nil })
 			got := r.after(callWithin + lastPause)
 			wantSteps(t, got.steps, 1, 10000)
-			if end(s); !slices.Equal(r.after(0).lines, []string{want}) {
+			end(s)
+			if !slices.Equal(r.after(0).lines, []string{want}) {
 				t.Errorf("lines %q, want %q", r.lines, want)
 			}
 		})

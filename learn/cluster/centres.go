@@ -98,7 +98,8 @@ func (c *centres) nearest(b *table.Block, row int, square float64, terms int, sc
 	first, second := math.Inf(1), math.Inf(1)
 	for i := range scores {
 		if low := least(i); low < second {
-			if second = low; low < first {
+			second = low
+			if low < first {
 				centre, first, second = i, low, first
 			}
 		}

@@ -75,7 +75,8 @@ func Fit(s *worker.Session, t *table.Table, o Options) (*Model, error) {
 		if err != nil {
 			return nil, err
 		}
-		if o.Seed++; best == nil || m.Inertia < best.Inertia {
+		o.Seed++
+		if best == nil || m.Inertia < best.Inertia {
 			best = m
 		}
 	}

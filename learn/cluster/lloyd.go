@@ -125,7 +125,8 @@ func (l *lloyd) iterate() (moved, inertia float64, err error) {
 	inertia = l.squares
 	for c := range l.centres.k {
 		weight, square := l.mean(l.total, c, l.next[c*d:])
-		if inertia -= weight * square; weight == 0 {
+		inertia -= weight * square
+		if weight == 0 {
 			vacant = append(vacant, c)
 			copy(l.next[c*d:][:d], last[c*d:])
 		}
@@ -143,7 +144,8 @@ func (l *lloyd) iterate() (moved, inertia float64, err error) {
 		first, second = max(first, l.shrink[c]), max(second, min(first, l.shrink[c]))
 	}
 	for c, own := range l.shrink {
-		if l.shrink[c] = own + first; own == first {
+		l.shrink[c] = own + first
+		if own == first {
 			l.shrink[c] = own + second
 		}
 	}

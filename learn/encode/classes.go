@@ -30,7 +30,8 @@ func BalancedWeights(s *worker.Session, t *table.Table) ([]float64, error) {
 		}
 	}
 	for class, w := range weights {
-		if weights[class] = 1; w > 0 {
+		weights[class] = 1
+		if w > 0 {
 			weights[class] = total / (classes * w)
 		}
 	}

@@ -80,7 +80,8 @@ func Fit(s *worker.Session, t *table.Table, o Options) (*Encoder, error) {
 		}
 		r.first, e.width = e.width, e.width+r.width
 		e.rules[c] = r
-		if stored += r.width; r.coding != nil && r.slots != nil {
+		stored += r.width
+		if r.coding != nil && r.slots != nil {
 			stored -= max(r.width-1, 0)
 		}
 	}

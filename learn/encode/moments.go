@@ -59,7 +59,8 @@ func (f *fitting) measure() error {
 				x, categories := r.values[k], first[c+1]-first[c]-1
 				if categories > 0 || x != x {
 					sum := to.at(first[c] + level(x, categories))
-					if sum[0] += w; categories > 0 {
+					sum[0] += w
+					if categories > 0 {
 						sum[1]++
 					}
 					continue

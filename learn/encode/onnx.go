@@ -63,7 +63,8 @@ func (e *Encoder) addCategories(g *graph, c int) string {
 	r, categories := e.rules[c], len(e.from[c].Categories)
 	keys, values := make([]float32, categories+1), make([]int64, categories+1)
 	for l := range keys {
-		if keys[l], values[l] = float32(l), int64(l); r.slots != nil {
+		keys[l], values[l] = float32(l), int64(l)
+		if r.slots != nil {
 			values[l] = int64(r.slots[l])
 		}
 	}

@@ -52,7 +52,8 @@ func (r *row) read(b *table.Block, i int) {
 	for _, c := range r.categories {
 		k, stored := slices.BinarySearch(index, c)
 		r.index, r.values = append(r.index, index[:k]...), append(r.values, values[:k]...)
-		if index, values = index[k:], values[k:]; !stored {
+		index, values = index[k:], values[k:]
+		if !stored {
 			r.index, r.values = append(r.index, c), append(r.values, 0)
 		}
 	}

@@ -30,7 +30,8 @@ func oneHot(column table.Column, rows []float64, least, width int) *coding {
 	slices.Sort(seen[:own])
 	k := &coding{slots: slices.Repeat([]int32{-1}, len(rows))}
 	for i, c := range seen {
-		if k.slots[c] = int32(min(i, own)); i < own {
+		k.slots[c] = int32(min(i, own))
+		if i < own {
 			k.names = append(k.names, column.Name+"="+column.Categories[c])
 		}
 	}

@@ -124,7 +124,8 @@ func (f *fitting) standard(sums []float64, y response) (offsets, factors []float
 		if share := all[k] / all[0]; y.classes != nil {
 			m = moment{mean: share, variance: share * (1 - share)}
 		}
-		if offsets[k] = m.mean; m.variance > 0 {
+		offsets[k] = m.mean
+		if m.variance > 0 {
 			factors[k] = 1 / math.Sqrt(m.variance)
 		}
 	}

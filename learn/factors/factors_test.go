@@ -25,7 +25,8 @@ func svd(t *testing.T, m table.Memory, centred bool) (values []float64, vectors 
 	for j := range d {
 		var sum, weight float64
 		for i, w := range m.Weight {
-			if weight += float64(w); centred {
+			weight += float64(w)
+			if centred {
 				sum += float64(w) * float64(m.Dense[i*d+j])
 			}
 		}

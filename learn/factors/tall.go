@@ -73,7 +73,8 @@ func orthonormal(a, room tall) (basis, other tall) {
 		var cholesky mat.Cholesky
 		shifted := false
 		for shift := 1e-6; !cholesky.Factorize(mat.NewSymDense(n, gram)) || cholesky.Cond() > 1e8; shift *= 4 {
-			if shifted = true; shift > 1 {
+			shifted = true
+			if shift > 1 {
 				panic("factors: the Gram matrix of finite columns is not finite")
 			}
 			for i := range n {
@@ -87,7 +88,8 @@ func orthonormal(a, room tall) (basis, other tall) {
 			small[at] = float32(unit[at/n] * inverse.At(at/n, at%n))
 		}
 		a.times(small, room)
-		if a, room = room, a; !shifted && cholesky.Cond() < good {
+		a, room = room, a
+		if !shifted && cholesky.Cond() < good {
 			break
 		}
 	}

@@ -175,7 +175,8 @@ func TestScoresAndValidation(t *testing.T) {
 			if k == 1 {
 				z = []float32{0, z[0]}
 			}
-			if weight += float64(w); slices.Index(z, slices.Max(z)) == int(valid.Target[i]) {
+			weight += float64(w)
+			if slices.Index(z, slices.Max(z)) == int(valid.Target[i]) {
 				right += float64(w)
 			}
 		}

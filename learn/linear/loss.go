@@ -75,7 +75,8 @@ func (l Loss) derive(t *matrix.Thread, b *table.Block, z []float32, intercept []
 			loss, slope = 0, 0
 		case l == Poisson:
 			slope = math.Exp(score) - y
-			if loss = slope; y > 0 {
+			loss = slope
+			if y > 0 {
 				loss -= y * (score - math.Log(y))
 			}
 		case l == Huber && math.Abs(slope) > delta:

@@ -90,7 +90,8 @@ func (s *search) judge() {
 	if s.First > 0 {
 		steepest /= math.Sqrt(max(s.Value/s.First, 1e-4))
 	}
-	if s.Steepest, s.Status = steepest, searching; steepest <= s.tolerance {
+	s.Steepest, s.Status = steepest, searching
+	if steepest <= s.tolerance {
 		s.Status = converged
 	}
 }

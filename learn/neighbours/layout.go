@@ -79,7 +79,8 @@ func (l *layout) gather(s *worker.Session, t *table.Table) (numbers, ids []float
 		rows[s.Rank()] += int64(b.Rows)
 		for i := range b.Rows {
 			row, to := cellsOf(b, i, cells), numbers[(b.First+i)*width:][:width]
-			if copy(to, row[:l.idAt]); l.idAt < len(row) {
+			copy(to, row[:l.idAt])
+			if l.idAt < len(row) {
 				copy(to[l.idAt:], row[l.idAt+1:])
 				ids[b.First+i] = row[l.idAt]
 			} else if l.id != nil {
@@ -114,7 +115,8 @@ func cellsOf(b table.Block, i int, room []float32) []float32 {
 func allGather(s *worker.Session, x []float32, rows []int64, width int) error {
 	counts, from := make([]int, len(rows)), 0
 	for rank, n := range rows {
-		if counts[rank] = int(n) * width; rank < s.Rank() {
+		counts[rank] = int(n) * width
+		if rank < s.Rank() {
 			from += counts[rank]
 		}
 	}

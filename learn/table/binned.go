@@ -75,7 +75,8 @@ func (b *Bins) searches() []search {
 	all := make([]search, len(b.Edges))
 	for c, edges := range b.Edges {
 		for i := range all[c] {
-			if all[c][i] = math.MaxInt32; i < len(edges) {
+			all[c][i] = math.MaxInt32
+			if i < len(edges) {
 				all[c][i] = keyOf(edges[i])
 			}
 		}

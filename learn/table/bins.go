@@ -64,7 +64,8 @@ func (t *Table) Bins(s *worker.Session, most int) (*Bins, error) {
 	b := newBins(len(t.columns))
 	var cells []cell
 	for c, column := range t.columns {
-		if cells, _ = h.leaves(c, cells[:0], nil); column.Categories == nil {
+		cells, _ = h.leaves(c, cells[:0], nil)
+		if column.Categories == nil {
 			b.Edges[c] = edges(cells, most-1)
 			b.Counts[c] = len(b.Edges[c])
 		} else {
@@ -176,7 +177,8 @@ func decodeBins(in []byte, columns []Column) (*Bins, error) {
 		if len(in) <= n {
 			return nil, fmt.Errorf("the bins that were kept end before column %q: start without --resume", column.Name)
 		}
-		if b.Counts[c] = int(in[0]); column.Categories != nil {
+		b.Counts[c] = int(in[0])
+		if column.Categories != nil {
 			b.Categories[c] = in[1 : 1+n : 1+n]
 		} else {
 			b.Edges[c] = make([]float32, b.Counts[c])

@@ -165,7 +165,8 @@ func (c *cache) write(fill func(*draft) error) (*draft, error) {
 	if failed := cmp.Or(d.to.Flush(), f.Close()); err == nil && failed != nil {
 		err = c.failed(failed)
 	}
-	if d.to = nil; err != nil {
+	d.to = nil
+	if err != nil {
 		os.Remove(d.path)
 		return nil, err
 	}
@@ -193,7 +194,8 @@ func (d *draft) revise(which Block, f func(Block)) error {
 	at := 0
 	for k, n := range d.lengths {
 		i := k % blockArrays
-		if places[i], at = int64(at), at+padded(n); len(wanted[i]) > 0 && err == nil {
+		places[i], at = int64(at), at+padded(n)
+		if len(wanted[i]) > 0 && err == nil {
 			arrays[i] = slices.Grow(arrays[i][:0], padded(n))[:n]
 			_, err = file.ReadAt(arrays[i], places[i])
 		}

@@ -74,7 +74,8 @@ func (sc *scanner) meet(k int, cell string) int32 {
 	if code, ok := t.codes[name]; ok {
 		return code
 	}
-	if t.bytes += len(name); t.Over || len(t.names) == MostCategories || t.bytes > mostTextBytes {
+	t.bytes += len(name)
+	if t.Over || len(t.names) == MostCategories || t.bytes > mostTextBytes {
 		t.overflow()
 		t.count(kind, 1)
 		return 0

@@ -155,7 +155,8 @@ func hostPortion(s *worker.Session, files []*file, n int) (first, end int, err e
 	before, alike := 0, 0
 	for rank, stamp := range all {
 		if bytes.Equal(stamp, mine) {
-			if alike++; rank < s.Rank() {
+			alike++
+			if rank < s.Rank() {
 				before++
 			}
 		}
@@ -211,7 +212,8 @@ func (f *file) placeOf(at int64, o *Options) string {
 			case c == '"':
 				quoted = !quoted
 			case c == '\n':
-				if line++; !quoted {
+				line++
+				if !quoted {
 					column = 0
 				}
 			case !quoted && rune(c) == cmp.Or(f.head.Table.Comma, ','):

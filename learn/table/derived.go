@@ -55,7 +55,8 @@ func (t *Table) subset(id string, chosen func(first int) bool) *Table {
 	m.id, m.groups, m.firsts = id, nil, make([]int, len(t.firsts))
 	t.eachGroup(func(k, first, rows int) {
 		if chosen(first) {
-			if m.firsts[k+1] += rows; t.groups != nil {
+			m.firsts[k+1] += rows
+			if t.groups != nil {
 				m.groups = append(m.groups, int32(rows))
 			}
 		}

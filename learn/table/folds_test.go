@@ -88,7 +88,8 @@ func TestFoldsKeepGroupsWhole(t *testing.T) {
 	}
 	foldOf, counts := foldsOfRows(t, m, 3, 2), make([]int, 3)
 	for row, fold := range foldOf {
-		if counts[fold]++; fold != foldOf[row/7*7] {
+		counts[fold]++
+		if fold != foldOf[row/7*7] {
 			t.Fatalf("row %d is in another fold than its group", row)
 		}
 	}

@@ -36,11 +36,13 @@ func (g *grouping) next(key string, beyond bool) (begins bool, err error) {
 			g.skipping = false
 		}
 		g.key = strings.Clone(key)
-		if g.seen[g.key] = true; !g.skipping {
+		g.seen[g.key] = true
+		if !g.skipping {
 			g.number++
 		}
 	}
-	if g.ending = beyond; beyond && g.skipping {
+	g.ending = beyond
+	if beyond && g.skipping {
 		return false, io.EOF
 	}
 	return begins, nil

@@ -24,7 +24,8 @@ const (
 )
 
 func (f *file) describeLibsvm() error {
-	if f.names = []string{labelName, groupName}; f.head.Empty {
+	f.names = []string{labelName, groupName}
+	if f.head.Empty {
 		return nil
 	}
 	r, err := f.openLibsvm(piece{From: f.head.Start.File})
@@ -144,10 +145,12 @@ func libsvmSchema(f *file, o *Options) (*schema, error) {
 		sc.Group = groupName
 	}
 	if like := o.Like; like != nil {
-		if sc.Width = len(like.columns); like.columns[0].Name == "0" {
+		sc.Width = len(like.columns)
+		if like.columns[0].Name == "0" {
 			sc.Base = 0
 		}
-		if sc.Target = like.target != nil; !like.sparse {
+		sc.Target = like.target != nil
+		if !like.sparse {
 			return nil, errors.New("is libsvm, and the table that it validates is not: give both the same format")
 		}
 	}

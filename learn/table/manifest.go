@@ -35,7 +35,8 @@ func (m *manifest) complete(r *reading, final []field) {
 	m.Skipped = seen.skipped
 	add := func(from *ranges, at int, f field) {
 		var c Column
-		if from.describe(&c, at, seen.rows); f.Text {
+		from.describe(&c, at, seen.rows)
+		if f.Text {
 			c.Min, c.Max = 0, float32(len(f.Categories)-1)
 		}
 		m.Ranges = binary.LittleEndian.AppendUint64(m.Ranges, uint64(c.Missing))

@@ -37,7 +37,8 @@ func (r *npyRows) seek(p piece) error {
 }
 
 func (r *npyRows) next() (beyond bool, err error) {
-	if r.row++; r.row >= r.array.Len() {
+	r.row++
+	if r.row >= r.array.Len() {
 		return false, io.EOF
 	}
 	return r.row >= r.to, r.array.Read(r.row, r.values)
@@ -49,7 +50,8 @@ func (r *npyRows) key() string { return spell(r.values[r.group]) }
 
 func (r *npyRows) fill(sc *scanner) error {
 	for k, at := range r.places {
-		if sc.row[k] = r.values[at]; !sc.tallies[k].numeric && sc.Fields[k].Text {
+		sc.row[k] = r.values[at]
+		if !sc.tallies[k].numeric && sc.Fields[k].Text {
 			sc.row[k] = sc.cell(k, spell(r.values[at]))
 		} else if sc.Fields[k].Spelling.Unit != "" {
 			if err := sc.stored(k); err != nil {

@@ -23,7 +23,8 @@ func Open(s *worker.Session, o Options, paths ...string) (*Table, error) {
 		return nil, worker.BadInput(err)
 	}
 	settings, like := o, ""
-	if settings.Like = nil; o.Like != nil {
+	settings.Like = nil
+	if o.Like != nil {
 		like = o.Like.id
 	}
 	name := "table " + digest(optionsKey(settings), like, paths)

@@ -65,7 +65,8 @@ func (f *file) openParquet(sc *schema, places []int, group int) (_ *parquetRows,
 			}
 		}
 		c.unitless = !c.isText && text.Percentage(sc.Fields[k].Spelling.Unit) && f.formats[f.names[at]].Unit == ""
-		if c.selected = selected; !c.isText {
+		c.selected = selected
+		if !c.isText {
 			lists[leaf] = selected
 		}
 		r.cells = append(r.cells, c)
@@ -75,7 +76,8 @@ func (f *file) openParquet(sc *schema, places []int, group int) (_ *parquetRows,
 
 func (r *parquetRows) seek(p piece) error {
 	from := int(p.From)
-	if r.row, r.to = from-1, int(p.To); from >= r.first && from <= r.end {
+	r.row, r.to = from-1, int(p.To)
+	if from >= r.first && from <= r.end {
 		return nil
 	}
 	r.first, r.end = from, from
@@ -83,12 +85,14 @@ func (r *parquetRows) seek(p piece) error {
 }
 
 func (r *parquetRows) next() (beyond bool, err error) {
-	if r.row++; r.row == r.end {
+	r.row++
+	if r.row == r.end {
 		n, err := r.cursor.Read(BlockRows)
 		if err != nil {
 			return false, fmt.Errorf("%w: mend the file, or leave the column out by --ignore", err)
 		}
-		if r.first, r.end = r.end, r.end+n; n == 0 {
+		r.first, r.end = r.end, r.end+n
+		if n == 0 {
 			return false, io.EOF
 		}
 		for i := range r.cells {

@@ -131,8 +131,10 @@ func (c cut) find(span []byte, quoting bool) (at, line int64, err error) {
 	at, line = c.at, c.lines+1
 	for text := range bytes.Lines(span) {
 		at, line = at+int64(len(text)), line+1
-		if c.parity ^= int64(bytes.Count(text, []byte(`"`)) & 1); c.parity == 0 || !quoting {
-			if c.ends--; c.ends == 0 {
+		c.parity ^= int64(bytes.Count(text, []byte(`"`)) & 1)
+		if c.parity == 0 || !quoting {
+			c.ends--
+			if c.ends == 0 {
 				return at, line, nil
 			}
 		}

@@ -164,7 +164,8 @@ func TestRandomLibsvm(t *testing.T) {
 				for _, c := range slices.Sorted(slices.Values(indices)) {
 					row = plainly(row, fmt.Sprint(base+c), values[c])
 				}
-				if row = plainly(row, "label", label); size > 0 {
+				row = plainly(row, "label", label)
+				if size > 0 {
 					row = plainly(row, "group", fmt.Sprint(i/size))
 				}
 				want = append(want, strings.Join(row, " "))

@@ -103,7 +103,8 @@ func (sc *scanner) scan(r rows, p piece, begins bool, emit func(Block) error) er
 		if err := r.fill(sc); err != nil {
 			return err
 		}
-		if sc.add(); grouped {
+		sc.add()
+		if grouped {
 			if groups.number != last {
 				group, last = group+1, groups.number
 			}
@@ -148,7 +149,8 @@ func (sc *scanner) add() {
 		b.Starts = append(b.Starts, int32(len(b.Index)))
 	}
 	if sc.Target {
-		if b.Target = append(b.Target, sc.row[features]); !sc.Fields[features].Text {
+		b.Target = append(b.Target, sc.row[features])
+		if !sc.Fields[features].Text {
 			sc.tallies[features].distinct(sc.row[features])
 		}
 	}
@@ -195,7 +197,8 @@ func (sc *scanner) cell(k int, cell string) float32 {
 	}
 	v, err := f.format().Value(c) // the verdict finds other errors in the evidence
 	if errors.Is(err, text.ErrKind) {
-		if t.Strays++; t.Strays == 1 {
+		t.Strays++
+		if t.Strays == 1 {
 			sc.see(k, sawStray, text.Clean(cell))
 		}
 	} else if !missing(v) {

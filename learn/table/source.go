@@ -102,7 +102,8 @@ func (src *source) unite() {
 	for _, f := range src.files {
 		for at, kind := range f.kinds {
 			name := f.names[at]
-			if texts[name] = texts[name] || kind == written && !f.head.Empty; f.format == formatJSONL && !known[name] {
+			texts[name] = texts[name] || kind == written && !f.head.Empty
+			if f.format == formatJSONL && !known[name] {
 				keys, known[name] = append(keys, name), true
 			}
 		}

@@ -164,7 +164,8 @@ func (t *tally) add(other *tally) {
 		t.Parsed[i] += n
 	}
 	t.countCategories(other)
-	if t.Valued += other.Valued; other.Spanned {
+	t.Valued += other.Valued
+	if other.Spanned {
 		t.span(other.Least, other.Greatest)
 	}
 	count := func(name string, n int64) {

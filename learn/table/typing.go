@@ -35,7 +35,8 @@ func (sc *schema) retype(seen *findings, o *Options) (changed bool) {
 		if !f.settled {
 			sc.decide(k, seen, o)
 		}
-		if formats[k].Kind = text.Words; !f.Text {
+		formats[k].Kind = text.Words
+		if !f.Text {
 			formats[k], evidence[k] = text.Format{Kind: text.Kind(f.Kind), Spelling: f.trained}, seen.tallies[k].Evidence
 		}
 	}
@@ -127,7 +128,8 @@ func (seen *findings) commonest(k int, f *field) (kind Kind, fits bool) {
 	counts, least, greatest := t.Parsed, t.Least, t.Greatest
 	if !f.Text {
 		direct := seen.values(k) - t.Valued // by the fast path, or from a typed file
-		if counts[slot(text.Kind(f.Kind))] += direct; f.Kind == Number && direct > 0 {
+		counts[slot(text.Kind(f.Kind))] += direct
+		if f.Kind == Number && direct > 0 {
 			least, greatest = seen.fields.least[k], seen.fields.greatest[k]
 		}
 	}
@@ -137,7 +139,8 @@ func (seen *findings) commonest(k int, f *field) (kind Kind, fits bool) {
 	}
 	best, all := 0, 0
 	for i, n := range counts {
-		if all += n; n > counts[best] && i != slot(text.Words) {
+		all += n
+		if n > counts[best] && i != slot(text.Words) {
 			best = i
 		}
 	}

@@ -26,7 +26,8 @@ func described(t *testing.T, o Options, cells []string) (about string) {
 		if !ok {
 			c = table.columns[len(table.columns)-1]
 		}
-		if about = fmt.Sprintf("%s: %d categories, %d missing", c.Name, len(c.Categories), c.Missing); c.Categories == nil {
+		about = fmt.Sprintf("%s: %d categories, %d missing", c.Name, len(c.Categories), c.Missing)
+		if c.Categories == nil {
 			about = fmt.Sprintf("%s: %v from %s to %s, %d missing", c.Name, text.Format{Kind: text.Kind(c.Kind), Spelling: c.Spelling}, spell(c.Min), spell(c.Max), c.Missing)
 		}
 		return nil
@@ -142,7 +143,8 @@ func TestOptionsKeepTheirReleasedKey(t *testing.T) {
 	if got := fmt.Sprintf("%#v", o); got != want {
 		t.Errorf("%s\nwant %s", got, want)
 	}
-	if o.DateOrder = "dmy"; fmt.Sprintf("%#v", o) == want {
+	o.DateOrder = "dmy"
+	if fmt.Sprintf("%#v", o) == want {
 		t.Error("the date order is not a part of the key")
 	}
 }

@@ -63,7 +63,8 @@ func (v *verdict) empty(final []field) error {
 	var all, named []string
 	for k, f := range final[:v.features()] {
 		if v.o.Like == nil && v.seen.values(k) == 0 {
-			if all, final[k] = append(all, f.Name), (field{}); f.named {
+			all, final[k] = append(all, f.Name), (field{})
+			if f.named {
 				named = append(named, f.Name)
 			}
 		}
@@ -71,7 +72,8 @@ func (v *verdict) empty(final []field) error {
 	if named != nil {
 		return v.whole(fmt.Errorf("there is no value in any of the %d rows of %s: take it out of the flag that names it", v.seen.rows, columnList(named)))
 	}
-	if v.leftOut = all; len(all) == 1 {
+	v.leftOut = all
+	if len(all) == 1 {
 		v.note("column %q has no value in any row, and is left out", all[0])
 	} else if all != nil {
 		v.note("%s have no value in any row, and are left out", columnList(all))
@@ -110,7 +112,8 @@ func (v *verdict) numbers(k int) error {
 	case t.Strays > 0:
 		return v.stray(k, text.Kind(f.Kind), t.Strays)
 	case err != nil:
-		if err = text.WithFlags(err); k < v.features() && v.o.Like == nil {
+		err = text.WithFlags(err)
+		if k < v.features() && v.o.Like == nil {
 			err = fmt.Errorf("%w; or name the column in --ignore or --categories", err)
 		}
 		return v.files[x.File].cell(&cellError{place{File: x.File, Line: x.Line}, f.Name, err})

@@ -49,7 +49,8 @@ func (s *searcher) categories(index int, c *column, cells, counts []int64) {
 func (s *searcher) firstOf(bins []uint8, index int, c *column, cells, counts []int64, absent set) {
 	var ordered, orderedCounts [256]int64
 	for i, bin := range bins {
-		if ordered[i] = cells[bin]; counts != nil {
+		ordered[i] = cells[bin]
+		if counts != nil {
 			orderedCounts[i] = counts[bin]
 		}
 	}

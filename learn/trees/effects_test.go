@@ -124,7 +124,8 @@ func TestEffectsAreTheSameOnAnyRanks(t *testing.T) {
 		learntest.Run(t, 1, got.of(training, o, usualBudget))
 		learntest.Run(t, 3, got.of(training, o, usualBudget))
 		learntest.Disturbed(t, uint64(seed), got.of(training, o, usualBudget))
-		if got.alike(t, objective); got.all[0].effects == nil {
+		got.alike(t, objective)
+		if got.all[0].effects == nil {
 			t.Errorf("%s: there are no effects", objective)
 		}
 	}

@@ -35,7 +35,8 @@ func (d *dumb) derive(scores []float64, outputs, output int) {
 			g, h = p-y, p*(1-p)
 		case Softmax:
 			p := math.Exp(s) / (math.Exp(scores[3*r]) + math.Exp(scores[3*r+1]) + math.Exp(scores[3*r+2]))
-			if g, h = p, 1.5*p*(1-p); int(y) == output {
+			g, h = p, 1.5*p*(1-p)
+			if int(y) == output {
 				g--
 			}
 		}

@@ -173,7 +173,8 @@ func (r *rows) settle(t team, o *objective, target table.Column) error {
 		return nil
 	}
 	spread, _, err := r.derive(t, o)
-	if o.delta = spread.second; o.bulk.spread > 0 {
+	o.delta = spread.second
+	if o.bulk.spread > 0 {
 		o.delta = min(o.delta, o.bulk.spread)
 	}
 	return err

@@ -37,7 +37,8 @@ func TestMetricsAreThoseOfThePredictions(t *testing.T) {
 					for _, s := range row {
 						sum += math.Exp(float64(s))
 					}
-					if l, other = math.Log(sum)-float64(row[int(y)]), 0; row[int(y)] == slices.Max(row) {
+					l, other = math.Log(sum)-float64(row[int(y)]), 0
+					if row[int(y)] == slices.Max(row) {
 						other = 1
 					}
 				}
@@ -203,17 +204,20 @@ func TestSamplesAndImportance(t *testing.T) {
 		for _, n := range tree.Nodes {
 			used[n.Feature] = true
 		}
-		if splits += len(tree.Nodes) / 2; len(used) > 3+1 || !approx.Close(tree.Nodes[0].Cover, 500, 0.15) {
+		splits += len(tree.Nodes) / 2
+		if len(used) > 3+1 || !approx.Close(tree.Nodes[0].Cover, 500, 0.15) {
 			t.Errorf("tree %d has %v rows and the columns %v, want about 500 and three", i, tree.Nodes[0].Cover, used)
 		}
 	}
 	all := model.Importance()
 	for _, c := range all {
-		if splits -= c.Splits; c.Splits == 0 || c.Gain > all[2].Gain {
+		splits -= c.Splits
+		if c.Splits == 0 || c.Gain > all[2].Gain {
 			t.Errorf("%+v, want some splits and less gain than %+v", c, all[2])
 		}
 	}
-	if o.Seed++; splits != 0 || reflect.DeepEqual(alone(t, m, o).forest, model.forest) {
+	o.Seed++
+	if splits != 0 || reflect.DeepEqual(alone(t, m, o).forest, model.forest) {
 		t.Errorf("%d splits are not counted, or another seed gives the same trees", splits)
 	}
 }

@@ -102,7 +102,8 @@ func TestANewGenerationTakesScoresFromTheHostsCache(t *testing.T) {
 	}
 	learntest.Run(t, 1, train)
 	learntest.Disturbed(t, 1, train)
-	if got.alike(t, "files"); !found.Load() {
+	got.alike(t, "files")
+	if !found.Load() {
 		t.Error("no generation has found scores")
 	}
 }

@@ -41,7 +41,8 @@ type bounds struct{ low, high float64 }
 // value returns the best value of a leaf, and twice the loss that it saves.
 func (r *rules) value(cell int64, b bounds) (value, score float64) {
 	g, h := halves(cell)
-	if h += r.l2; h == 0 || math.Abs(g) <= r.l1 {
+	h += r.l2
+	if h == 0 || math.Abs(g) <= r.l1 {
 		value = min(max(0, b.low), b.high)
 	} else {
 		value = min(max((math.Copysign(r.l1, g)-g)/h, b.low), b.high)

@@ -74,7 +74,8 @@ func Start() *Rank {
 				return <-r.verdicts
 			})
 		})
-		if r.end.Status = status; err != nil {
+		r.end.Status = status
+		if err != nil {
 			r.end.Error = err.Error()
 		}
 	}()

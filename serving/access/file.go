@@ -40,7 +40,8 @@ func (f *File) Refresh() (digest string, err error) {
 	if now == f.seen {
 		return "", nil
 	}
-	if f.seen = now; err != nil {
+	f.seen = now
+	if err != nil {
 		return "", err
 	}
 	roles, err := Parse(text)

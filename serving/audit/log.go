@@ -149,7 +149,8 @@ func (l *Log) keep(e Entry) {
 		err = l.write(e)
 	}
 	if err != nil {
-		if l.lost++; l.lost == 1 {
+		l.lost++
+		if l.lost == 1 {
 			l.say("the audit log loses entries until it can be written again: " + err.Error())
 		}
 	}

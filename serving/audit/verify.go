@@ -49,7 +49,8 @@ func Verify(from io.Reader, known string) (r Report, err error) {
 		case l.Previous != r.Sum:
 			return r, fmt.Errorf("line %d or %d was replaced: the second doesn't follow the first", n-1, n)
 		}
-		if r.Head = (Head{n, sum}); sum == known {
+		r.Head = (Head{n, sum})
+		if sum == known {
 			r.Known = n
 		}
 	}

@@ -56,7 +56,8 @@ func TestEachColumnIsDescribed(t *testing.T) {
 		if approx.Equal(got[i].Mean, want[i].Mean, 1e-9) && approx.Equal(got[i].Deviation, want[i].Deviation, 1e-9) {
 			got[i].Mean, got[i].Deviation = want[i].Mean, want[i].Deviation
 		}
-		if got[i].Columns = nil; !reflect.DeepEqual(got[i], want[i]) {
+		got[i].Columns = nil
+		if !reflect.DeepEqual(got[i], want[i]) {
 			t.Errorf("got %+v\nwant %+v", got[i], want[i])
 		}
 	}

@@ -31,7 +31,8 @@ func TestRangesHaveEqualSharesAndTiesTheirOwn(t *testing.T) {
 			x[i] = c.value(float64(i))
 		}
 		column := Column{Of: Number}
-		if column.count(x, c.categorical); fmt.Sprint(column.Counts) != c.want || !column.Valid() {
+		column.count(x, c.categorical)
+		if fmt.Sprint(column.Counts) != c.want || !column.Valid() {
 			t.Errorf("%s: %+v, want the counts %s", c.name, column, c.want)
 		}
 	}

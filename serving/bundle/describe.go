@@ -128,7 +128,8 @@ func ports(values []onnx.Value) []Port {
 	for i, v := range values {
 		out[i] = Port{v.Name, kind(v), make([]int, len(v.Shape))}
 		for k, d := range v.Shape {
-			if out[i].Shape[k] = d.Size; d.Name != "" {
+			out[i].Shape[k] = d.Size
+			if d.Name != "" {
 				out[i].Shape[k] = -1
 			}
 		}

@@ -141,7 +141,8 @@ func mlModel(m *onnx.Model) string {
 			}
 			shape := make([]int, len(v.Shape))
 			for k, d := range v.Shape {
-				if shape[k] = d.Size; d.Name != "" {
+				shape[k] = d.Size
+				if d.Name != "" {
 					shape[k] = -1
 				}
 			}

@@ -132,7 +132,8 @@ func (b bom) modules() map[string][]part {
 // module describes a module.
 func module(m debug.Module) part {
 	if r := m.Replace; r != nil {
-		if m.Version = ""; r.Version != "" { // else it is replaced by a folder
+		m.Version = ""
+		if r.Version != "" { // else it is replaced by a folder
 			m.Path, m.Version = r.Path, r.Version
 		}
 	}

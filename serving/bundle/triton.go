@@ -56,7 +56,8 @@ func tritonShape(shape []onnx.Dim) string {
 	}
 	dims := make([]string, len(shape))
 	for i, d := range shape {
-		if dims[i] = strconv.Itoa(d.Size); d.Name != "" {
+		dims[i] = strconv.Itoa(d.Size)
+		if d.Name != "" {
 			dims[i] = "-1"
 		}
 	}

@@ -26,7 +26,8 @@ func TestVictim(t *testing.T) {
 	}
 	steps := 0
 	step := func() {
-		if steps++; steps == *victimStep {
+		steps++
+		if steps == *victimStep {
 			syscall.Kill(os.Getpid(), syscall.SIGKILL)
 			select {} // until the signal has come
 		}

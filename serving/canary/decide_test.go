@@ -76,7 +76,8 @@ func (w world) simulate(seed uint64) (weight, answers int) {
 			if *left == 0 && random.IntN(30) == 0 {
 				*left = 1 + random.IntN(5)
 			}
-			if took *= machine; *left > 0 {
+			took *= machine
+			if *left > 0 {
 				took, *left = 100*took, *left-1
 			}
 		}
@@ -118,7 +119,8 @@ func TestABadVersionIsRolledBackWithin1000Answers(t *testing.T) {
 		most := 0
 		for seed := range *seeds {
 			weight, answers := w.simulate(seed)
-			if most = max(most, answers); weight != RolledBack || answers > 1000 {
+			most = max(most, answers)
+			if weight != RolledBack || answers > 1000 {
 				t.Errorf("%s, seed %d: at %d %% after %d answers", name, seed, weight, answers)
 			}
 		}

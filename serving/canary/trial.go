@@ -91,7 +91,8 @@ func (t *Trial) count(change func(*tally)) {
 	if t.tally.over() {
 		return
 	}
-	if change(&t.tally); t.tally.decide(time.Now()) {
+	change(&t.tally)
+	if t.tally.decide(time.Now()) {
 		t.weight.Store(int32(t.tally.stage.Weight))
 		t.changes <- t.progress()
 	}

@@ -50,7 +50,8 @@ func rewrite(body string) string {
 			closeAt = append(closeAt, depth)
 			continue
 		}
-		if out.WriteString(w); w == "}" {
+		out.WriteString(w)
+		if w == "}" {
 			out.WriteString(" ") // the library takes the "}}" of nested dict literals for the end of a tag
 		}
 		// An argument is one primary expression, with any attributes, subscripts and calls.

@@ -178,7 +178,8 @@ func TestNoAlarmInAHundredWindowsWithoutShift(t *testing.T) {
 	} {
 		for seed := range 5 { // each has a baseline with errors of its own
 			s := serve(t, seed, c.from, c.o)
-			if s.send(c.from, 20*1000); len(s.told) > 0 || s.Report(s.version).Rows != 1000 {
+			s.send(c.from, 20*1000)
+			if len(s.told) > 0 || s.Report(s.version).Rows != 1000 {
 				t.Errorf("%s, seed %d: %v, in a window of %d rows", c.name, seed, s.told, s.Report(s.version).Rows)
 			}
 		}
@@ -187,14 +188,16 @@ func TestNoAlarmInAHundredWindowsWithoutShift(t *testing.T) {
 
 func TestATrifleIsNoAlarmHoweverLargeTheBaseline(t *testing.T) {
 	s := serve(t, 1, normal, setting{width: 1, rows: 50_000})
-	if s.send(plus(normal, 0.05, 1), 50_000); len(s.told) > 0 {
+	s.send(plus(normal, 0.05, 1), 50_000)
+	if len(s.told) > 0 {
 		t.Error(s.told)
 	}
 }
 
 func TestAnAlarmIsToldOnceAndEnds(t *testing.T) {
 	s := serve(t, 1, normal, setting{width: 2})
-	if s.send(plus(normal, 100, 2), leastRows-1); len(s.told) > 0 {
+	s.send(plus(normal, 100, 2), leastRows-1)
+	if len(s.told) > 0 {
 		t.Fatalf("too early: %v", s.told)
 	}
 	s.send(plus(normal, 0.33, 2), 30_000) // at the limit
@@ -203,7 +206,8 @@ func TestAnAlarmIsToldOnceAndEnds(t *testing.T) {
 	if len(s.told) != 1 || !s.told[0].Alarm || len(moved) != 1 || !approx.Equal(moved[0].Shift, 2, 0.2) {
 		t.Fatalf("told %v, and %+v has moved; want one alarm, and a shift of 2", s.told, moved)
 	}
-	if s.send(normal, 2000); len(s.told) != 2 || s.told[1].Alarm {
+	s.send(normal, 2000)
+	if len(s.told) != 2 || s.told[1].Alarm {
 		t.Errorf("told %v, want the alarm and its end", s.told)
 	}
 }
@@ -249,14 +253,16 @@ func TestRequestsAreCountedAtOnceAndByVersion(t *testing.T) {
 	clients.Wait()
 	shadow := s.answer(normal, 100)
 	shadow.Shadow = true
-	if s.Saw(shadow); s.Report(s.version).Rows != 400 {
+	s.Saw(shadow)
+	if s.Report(s.version).Rows != 400 {
 		t.Errorf("%d rows, want 400", s.Report(s.version).Rows)
 	}
 	old := weak.Make(s.version)
 	s.version = &repository.Version{Model: "m", Number: 1, Queue: queue.New([]serving.Model{s.model}, 8, 64, nil)}
 	s.Report(s.version) // a candidate is watched while the old version is still there
 	s.models.Put(s.version)
-	if s.send(normal, 300); len(s.told) != 1 || !strings.Contains(s.told[0].String(), "has no baseline") {
+	s.send(normal, 300)
+	if len(s.told) != 1 || !strings.Contains(s.told[0].String(), "has no baseline") {
 		t.Errorf("told %v", s.told)
 	}
 	for end := time.Now().Add(time.Minute); ; runtime.GC() {

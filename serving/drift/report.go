@@ -54,7 +54,8 @@ func (w *watch) report() Report {
 func (r Report) Moved() []Column {
 	moved := []Column{}
 	for _, c := range r.Columns {
-		if c.Ranges = nil; c.Moved {
+		c.Ranges = nil
+		if c.Moved {
 			moved = append(moved, c)
 		}
 	}

@@ -51,7 +51,8 @@ func (c *column) prepare() {
 
 func (c *column) count(at int, x float64) {
 	b, r := &c.ring[at], c.Range(x)
-	if b.counts[r]++; r < len(b.counts)-1 {
+	b.counts[r]++
+	if r < len(b.counts)-1 {
 		b.sum += x
 	}
 }
@@ -97,7 +98,8 @@ func (w *window) block() int { return w.counted / blockRows % blocks }
 // next follows a row that all columns have counted. It reports whether the alarm has begun or ended.
 func (w *window) next() (changed bool) {
 	newest := w.block()
-	if w.counted++; w.counted%blockRows != 0 {
+	w.counted++
+	if w.counted%blockRows != 0 {
 		return false
 	}
 	w.rows = min(w.counted, blocks*blockRows)

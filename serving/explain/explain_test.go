@@ -143,7 +143,8 @@ func TestIntegratedGradientsAddUp(t *testing.T) {
 			}
 			worst, steps = max(worst, off), max(steps, x.Steps)
 		}
-		if t.Logf("%s: off by %.2f %% and %d steps at most", name, 100*worst, steps); steps == firstSteps {
+		t.Logf("%s: off by %.2f %% and %d steps at most", name, 100*worst, steps)
+		if steps == firstSteps {
 			t.Errorf("%s: no row needed more steps", name)
 		}
 	}

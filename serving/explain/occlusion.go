@@ -66,7 +66,8 @@ func cellsOf(row []serving.Tensor) (c cells) {
 		}
 		for i := range elements(row[k : k+1]) {
 			c.starts = append(c.starts, at)
-			if at += t.Type.Bytes(); texts != nil {
+			at += t.Type.Bytes()
+			if texts != nil {
 				at += 4 + len(texts[i])
 			}
 		}

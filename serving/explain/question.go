@@ -88,7 +88,8 @@ func (q *question) aim(class string) (err error) {
 	if len(values) == 0 {
 		return refuse("output %s is empty for this row: there is nothing to explain", q.found.Output)
 	}
-	if q.place = max(slices.Index(values, slices.Max(values)), 0); class != "" {
+	q.place = max(slices.Index(values, slices.Max(values)), 0)
+	if class != "" {
 		if q.place, err = q.class(class, len(values)); err != nil {
 			return err
 		}

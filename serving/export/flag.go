@@ -29,7 +29,8 @@ func (*folderFlag) String() string { return "" }
 
 // Set checks the folder.
 func (f *folderFlag) Set(text string) error {
-	if f.dir = text; text == "" {
+	f.dir = text
+	if text == "" {
 		return nil
 	}
 	if err := bundle.CheckName(text); err != nil {

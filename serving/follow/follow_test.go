@@ -133,7 +133,8 @@ func TestOtherInputsAreRefused(t *testing.T) {
 	s.poll()
 	s.expect(Refused, "other inputs: z FP32 [-1 1], where the served version has x")
 	pulls := w.blobs.Load()
-	if s.poll(); w.blobs.Load() > pulls {
+	s.poll()
+	if w.blobs.Load() > pulls {
 		t.Errorf("%d blobs were fetched for what was refused before", w.blobs.Load()-pulls)
 	}
 	s.settled(1)

@@ -40,10 +40,12 @@ func (f *Follower) isNew(err error) bool {
 		f.away = err.Error()
 		return away == ""
 	}
-	if f.away, f.asked = "", time.Now(); away != "" {
+	f.away, f.asked = "", time.Now()
+	if away != "" {
 		f.Loader.Say(fmt.Sprintf("%v answers again", f.Tag))
 	}
-	if f.refusal = ""; err != nil {
+	f.refusal = ""
+	if err != nil {
 		f.refusal = err.Error()
 	}
 	return f.refusal != "" && f.refusal != refusal

@@ -65,14 +65,16 @@ func newWorld(t *testing.T, signed bool) *world {
 		handler.ServeHTTP(to, r)
 	}))
 	t.Cleanup(s.Close)
-	if w.host = strings.TrimPrefix(s.URL, "http://"); signed {
+	w.host = strings.TrimPrefix(s.URL, "http://")
+	if signed {
 		w.sign()
 	}
 	return w
 }
 
 func (w *world) check(err error) {
-	if w.Helper(); err != nil {
+	w.Helper()
+	if err != nil {
 		w.Fatal(err)
 	}
 }

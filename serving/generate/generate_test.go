@@ -120,7 +120,8 @@ func TestQueueAndCancellation(t *testing.T) {
 		}
 		ask(ctx)
 		ask(t.Context())
-		if ask(t.Context()); len(errs) != 1 || <-errs != ErrBusy {
+		ask(t.Context())
+		if len(errs) != 1 || <-errs != ErrBusy {
 			t.Fatal("a third request is not refused at once")
 		}
 		b := m.newBatch(e)
@@ -131,10 +132,12 @@ func TestQueueAndCancellation(t *testing.T) {
 			t.Errorf("a cancelled request ends with %v", err)
 		}
 		m.publish(b)
-		if m.gather(b); len(e.pool.free) != 1 {
+		m.gather(b)
+		if len(e.pool.free) != 1 {
 			t.Errorf("%d pages are free after the cancellation, want 1", len(e.pool.free))
 		}
-		if ask(t.Context()); len(errs) > 0 {
+		ask(t.Context())
+		if len(errs) > 0 {
 			t.Fatalf("the cancelled request's place is not free: %v", <-errs)
 		}
 		go m.Close()
@@ -142,7 +145,8 @@ func TestQueueAndCancellation(t *testing.T) {
 			t.Errorf("Close ends requests with %v and %v", first, second)
 		}
 		m.loop(e)
-		if ask(t.Context()); <-errs != errClosed {
+		ask(t.Context())
+		if <-errs != errClosed {
 			t.Error("a closed model takes a request")
 		}
 	})

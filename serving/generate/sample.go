@@ -95,7 +95,8 @@ func (s *sampler) draw(logits []float32, c choice) int {
 	}
 	left := c.random.Float64() * mass(kept)
 	for _, k := range kept {
-		if left -= float64(k.weight); left < 0 {
+		left -= float64(k.weight)
+		if left < 0 {
 			return int(k.token)
 		}
 	}

@@ -42,7 +42,8 @@ func TestDraws(t *testing.T) {
 			sum += w
 		}
 		for i, w := range c.want {
-			if w /= sum; !approx.Equal(got[i], draws*w, 4*math.Sqrt(draws*w*(1-w))) {
+			w /= sum
+			if !approx.Equal(got[i], draws*w, 4*math.Sqrt(draws*w*(1-w))) {
 				t.Errorf("%+v: token %d came %g times, want %.0f", c.choice, i, got[i], draws*w)
 			}
 		}
@@ -66,7 +67,8 @@ func TestLikeliestAreThoseOfSorting(t *testing.T) {
 				n++
 			}
 			got := likeliest(slices.Clone(all), enough, measure)
-			if slices.SortFunc(got, order); !slices.Equal(got, sorted[:n]) {
+			slices.SortFunc(got, order)
+			if !slices.Equal(got, sorted[:n]) {
 				t.Fatalf("%g of %v: %v, want %v", enough, all, got, sorted[:n])
 			}
 		}

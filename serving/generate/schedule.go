@@ -23,7 +23,8 @@ type progress struct{ known, cached int }
 func schedule(rows []int, requests []progress, l limits) []int {
 	pages, prompts := 0, 0
 	for _, r := range requests[:min(len(requests), l.streams)] {
-		if pages += pagesFor(r.known); pages > l.pages {
+		pages += pagesFor(r.known)
+		if pages > l.pages {
 			break
 		}
 		if r.known-r.cached == 1 {

@@ -100,7 +100,8 @@ func (l *layout) layer(ctx context.Context, entries []entry) (p packed, err erro
 func (e entry) write(ctx context.Context, out *tar.Writer) error {
 	h := &tar.Header{Name: e.name, Mode: e.mode, ModTime: time.Unix(0, 0), Typeflag: tar.TypeReg, Format: tar.FormatPAX}
 	if e.path == "" {
-		if h.Size = int64(len(e.text)); e.text == "" {
+		h.Size = int64(len(e.text))
+		if e.text == "" {
 			h.Typeflag = tar.TypeDir
 		}
 		if err := out.WriteHeader(h); err != nil {

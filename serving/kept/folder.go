@@ -157,7 +157,8 @@ func (f *folder) scan() {
 			list, _ := os.ReadDir(filepath.Join(f.dir, model.Name(), kind))
 			for _, found := range list {
 				of := file{model.Name(), kind, found.Name()}
-				if delete(gone, of); f.files[of] == nil {
+				delete(gone, of)
+				if f.files[of] == nil {
 					f.meet(of, found)
 				}
 			}
@@ -226,7 +227,8 @@ func (f *folder) trim(before time.Time, most int64) (total int64) {
 			}
 		}
 		f.forget(e)
-		if total -= e.bytes; e.kind == labelsFolder {
+		total -= e.bytes
+		if e.kind == labelsFolder {
 			labelled -= e.bytes
 		}
 	}

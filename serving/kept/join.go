@@ -30,7 +30,8 @@ type receipt struct {
 // count counts a label that joins no row, and tells of the first ones of its kind.
 func (r *receipt) count(kind *int, id, why string) {
 	const told = 3
-	if *kind++; *kind <= told {
+	*kind++
+	if *kind <= told {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("id %.80q: %s", id, why))
 	}
 }

@@ -166,7 +166,8 @@ func (k *Keeper) add(r request) {
 		k.batches[key] = new(batch)
 	}
 	k.batches[key].requests = append(k.batches[key].requests, r)
-	if k.pending += r.bytes; k.pending >= min(fileBytes, k.options.Bytes/8) {
+	k.pending += r.bytes
+	if k.pending >= min(fileBytes, k.options.Bytes/8) {
 		k.write()
 	}
 }

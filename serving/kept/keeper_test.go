@@ -89,7 +89,8 @@ func (r *rig) ask(id string, numbers ...float32) {
 	width := r.version.Inputs()[0].Row()
 	in := serving.Tensor{Name: "x", Type: serving.FP32, Shape: []int{len(numbers) / width, width}, Data: must(binary.Append(nil, binary.LittleEndian, numbers))}
 	a := r.version.Answer(r.t.Context(), []serving.Tensor{in})
-	if a.ID = id; a.Err != nil {
+	a.ID = id
+	if a.Err != nil {
 		r.t.Fatal(a.Err)
 	}
 	r.models.Tell(a)
@@ -159,7 +160,8 @@ func TestLabelsJoinTheirRowsAlsoAfterARestart(t *testing.T) {
 	for i, label := range labels {
 		rows = append(rows, fmt.Sprint(x[3*i:3*i+3], label))
 	}
-	if slices.Sort(rows); fmt.Sprint(table.Names(), rows) != "[x label] [[0 1 50]dog [1 0 10]cat [1 0 30]dog]" {
+	slices.Sort(rows)
+	if fmt.Sprint(table.Names(), rows) != "[x label] [[0 1 50]dog [1 0 10]cat [1 0 30]dog]" {
 		t.Errorf("labelled: %v %v", table.Names(), rows)
 	}
 	table = must(parquet.Open(filepath.Join(dir, "m", "rows")))
@@ -212,7 +214,8 @@ func TestRowsAreWrittenInAMinuteAndRemovedWhenOld(t *testing.T) {
 		after := func(d time.Duration, want int) {
 			t.Helper()
 			<-time.After(d)
-			if synctest.Wait(); len(files(dir)) != want {
+			synctest.Wait()
+			if len(files(dir)) != want {
 				t.Fatalf("%d files, want %d", len(files(dir)), want)
 			}
 		}

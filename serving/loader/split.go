@@ -87,7 +87,8 @@ func (l *Loader) share() error {
 		failed = errors.Join(failed, err)
 	}
 	if now := strings.Join(awaited, "; "); now != s.awaited {
-		if s.awaited = now; now != "" {
+		s.awaited = now
+		if now != "" {
 			l.Say(s.path + ": " + now)
 		}
 	}
@@ -118,7 +119,8 @@ func (l *Loader) shareAnew(asked bool) {
 	if why != "" && (why != s.why || asked) {
 		l.Say("requests are not shared out as " + s.path + " says: " + why)
 	}
-	if s.why = why; s.text != before {
+	s.why = why
+	if s.text != before {
 		l.Say("requests are shared out as " + s.path + " says")
 	}
 }

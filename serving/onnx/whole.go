@@ -110,7 +110,8 @@ func (w *whole) tensor(t *onnxpb.TensorProto) error {
 	if offset > size || length > size-offset {
 		return fmt.Errorf("tensor %s lies beyond the end of %s, which has %d bytes: copy it anew", t.GetName(), name, size)
 	}
-	if w.left -= length; w.left < 0 {
+	w.left -= length
+	if w.left < 0 {
 		return fmt.Errorf("the model has more than 2 GiB with what lies in %s, and no ONNX file can hold more", name)
 	}
 	data := make([]byte, length)

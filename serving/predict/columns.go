@@ -137,7 +137,8 @@ func openParquetCells(p *Plan) (cells, error) {
 		if k < 0 {
 			return nil, fmt.Errorf("%s has no column %q to keep", p.Input, name)
 		}
-		if s.keeps = append(s.keeps, k); k < h.Own() {
+		s.keeps = append(s.keeps, k)
+		if k < h.Own() {
 			s.kept.chosen = append(s.kept.chosen, choice{h.Leaves[k].Leaf, true, h.Types[k] != tablefile.Duration}) // seconds would round nanoseconds
 		}
 	}

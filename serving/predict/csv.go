@@ -130,7 +130,8 @@ func (s *csvSource) each(part int, do func(fields []string) error) error {
 	for row, hi := s.plan.span(part); row < hi; row++ {
 		fields, err := rows.Read()
 		if err == nil {
-			if err = do(fields); row == 0 {
+			err = do(fields)
+			if row == 0 {
 				err = s.plan.head.Explain(err)
 			}
 		}

@@ -66,7 +66,8 @@ func (o parquetOutput) finish(f *os.File, p *Plan) error {
 // element is the first of data, as a file has it, and how many bytes it takes.
 func element(t serving.Type, data []byte) (v any, size int) {
 	little := binary.LittleEndian
-	if size = t.Bytes(); t == serving.BYTES {
+	size = t.Bytes()
+	if t == serving.BYTES {
 		size = 4
 	}
 	if len(data) < size {

@@ -144,7 +144,8 @@ func TestShare(t *testing.T) {
 				return errLost
 			}
 			mine := round
-			if count++; count == 3 {
+			count++
+			if count == 3 {
 				count = 0
 				round++
 				met.Broadcast()

@@ -198,10 +198,12 @@ func plan(r Request, open engine.Opener) (*Plan, error) {
 	}
 	p.Keep, p.Verbatim = r.Keep, r.Verbatim
 	// Empty rows below a table are answered too, unless that would refuse a spreadsheet's unused rows.
-	if p.empty = text.InnerEmpty; len(p.Missing) > 0 || p.Tabular && !prepared.Table.Complete {
+	p.empty = text.InnerEmpty
+	if len(p.Missing) > 0 || p.Tabular && !prepared.Table.Complete {
 		p.empty = text.AllEmpty
 	}
-	if p.Answers = r.Answers; prepared != nil {
+	p.Answers = r.Answers
+	if prepared != nil {
 		if p.Tabular && len(p.Answers) == 0 && len(prepared.Labels) > 0 {
 			p.Answers = []string{Label, Probabilities}
 		}

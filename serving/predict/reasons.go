@@ -96,7 +96,8 @@ func (r *reasons) choose() (err error) {
 	if r.Method, err = r.explainer.Choose(r.options); err != nil {
 		return err
 	}
-	if r.options.Method = r.Method; r.HeatMaps == "" {
+	r.options.Method = r.Method
+	if r.HeatMaps == "" {
 		return nil
 	}
 	if !r.explainer.Pictures() {
@@ -118,7 +119,8 @@ func (r *reasons) columns(n int, name func(part int) string) {
 	if r.Strongest == 0 && (n == 0 || n > mostReasons) {
 		r.Strongest = fewReasons
 	}
-	if r.Strongest = min(r.Strongest, mostReasons); n > 0 {
+	r.Strongest = min(r.Strongest, mostReasons)
+	if n > 0 {
 		r.Strongest = min(r.Strongest, n)
 	}
 	for i := range r.Strongest {

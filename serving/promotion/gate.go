@@ -205,7 +205,8 @@ func (r *Record) verdict() error {
 	if first.Group != "" {
 		text = fmt.Sprintf("in the %d rows of %q, %s", first.Rows, first.Group, text)
 	}
-	if text += " " + first.Fails; len(groups) > 1 {
+	text += " " + first.Fails
+	if len(groups) > 1 {
 		text += fmt.Sprintf("; groups that fail too: %d", len(groups)-1)
 	}
 	return fmt.Errorf("version %d %w: %s", r.To.Version, ErrGate, text)

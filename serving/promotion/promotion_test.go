@@ -53,7 +53,8 @@ func TestWhatAFollowerRefuses(t *testing.T) {
 		refuses := func(seen Mark, why string) {
 			s.Helper()
 			got, err := Current(s.Context(), s.alias, s.keys, seen)
-			if s.fails(err, why); !errors.Is(err, ErrRefused) || got != (Standing{Seen: seen}) {
+			s.fails(err, why)
+			if !errors.Is(err, ErrRefused) || got != (Standing{Seen: seen}) {
 				s.Errorf("%+v, %v: want ErrRefused, and only the mark", got, err)
 			}
 		}
@@ -226,7 +227,8 @@ func TestWhatAPromotionRefuses(t *testing.T) {
 	_, promoting := Promote(t.Context(), q)
 	_, following := Current(t.Context(), s.alias, s.keys, seen)
 	for _, err := range []error{promoting, following} {
-		if s.fails(err, "/times:"); !errors.As(err, new(*registry.TransferError)) || errors.Is(err, ErrRefused) {
+		s.fails(err, "/times:")
+		if !errors.As(err, new(*registry.TransferError)) || errors.Is(err, ErrRefused) {
 			t.Errorf("%v: want a TransferError", err)
 		}
 	}

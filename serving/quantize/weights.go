@@ -44,7 +44,8 @@ func integer8(t *onnx.Tensor, axis int) (whole onnx.Tensor, scales []float32) {
 		scales[k] = max(scales[k], float32(math.Abs(float64(v))))
 	}
 	for k := range scales {
-		if scales[k] /= largest8; scales[k] == 0 {
+		scales[k] /= largest8
+		if scales[k] == 0 {
 			scales[k] = 1
 		}
 	}

@@ -77,7 +77,8 @@ func (r *Repository) Tags(ctx context.Context, prefix string) (tags []string, er
 	listed := 0
 	err = r.remote.Tags(ctx, "", func(page []string) error {
 		watch.moved()
-		if listed += max(len(page), 1); listed > mostTags {
+		listed += max(len(page), 1)
+		if listed > mostTags {
 			return fmt.Errorf("the repository has more than %d tags", mostTags)
 		}
 		tags = append(tags, slices.DeleteFunc(page, func(tag string) bool { return !strings.HasPrefix(tag, prefix) })...)

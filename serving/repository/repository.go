@@ -203,7 +203,8 @@ func (m model) choose(split []Share) *Version {
 		at := rand.IntN(total)
 		for _, s := range split {
 			if v := m[s.Version]; v != nil {
-				if at -= s.Weight; at < 0 {
+				at -= s.Weight
+				if at < 0 {
 					return v
 				}
 			}

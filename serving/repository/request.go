@@ -64,7 +64,8 @@ func (r *Repository) Ask(ctx context.Context, q Request) Answer {
 				continue
 			}
 		}
-		if a.ID = q.ID; q.Unseen != nil {
+		a.ID = q.ID
+		if q.Unseen != nil {
 			a.Unseen = q.Unseen(a.Version)
 		}
 		r.Tell(a)

@@ -47,7 +47,8 @@ func lengths(text []byte, depths int) []int {
 		case c == '"':
 			quoted = true
 		case c == '[':
-			if depth++; depth <= depths && list[depth-1] == 0 {
+			depth++
+			if depth <= depths && list[depth-1] == 0 {
 				list[depth-1] = 1
 			}
 		case c == ']':

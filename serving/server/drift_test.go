@@ -52,7 +52,8 @@ func zeroRows(rows, width int) string {
 
 func handled(t testing.TB, h http.Handler, method, path, body string, status int) string {
 	w := httptest.NewRecorder()
-	if h.ServeHTTP(w, httptest.NewRequest(method, path, strings.NewReader(body))); w.Code != status {
+	h.ServeHTTP(w, httptest.NewRequest(method, path, strings.NewReader(body)))
+	if w.Code != status {
 		t.Fatalf("%s: %d %s, want %d", path, w.Code, w.Body, status)
 	}
 	return w.Body.String()

@@ -77,7 +77,8 @@ func parseInquest(body []byte) (q inquest, o explain.Options, err error) {
 	case q.Strongest < 0:
 		return q, o, fmt.Errorf("strongest is %d: want 1 or more", q.Strongest)
 	}
-	if o.Method = q.Method; q.Class != nil && json.Unmarshal(q.Class, &o.Class) != nil {
+	o.Method = q.Method
+	if q.Class != nil && json.Unmarshal(q.Class, &o.Class) != nil {
 		o.Class = string(q.Class)
 	}
 	return q, o, nil
@@ -217,7 +218,8 @@ func instancesFor(v *repository.Version, list []json.RawMessage) (in []serving.T
 	}
 	size := 0
 	for _, t := range in {
-		if size += len(t.Data); size > explainBytes {
+		size += len(t.Data)
+		if size > explainBytes {
 			return nil, nil, large
 		}
 	}

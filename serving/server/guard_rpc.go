@@ -55,7 +55,8 @@ func (s *Server) admit(ctx context.Context, method string, request any) error {
 	if r.wait > 0 {
 		_ = grpc.SetHeader(ctx, metadata.Pairs("retry-after", r.retryAfter())) // the message says it too
 	}
-	if q.why = r; s.config.Audit != nil {
+	q.why = r
+	if s.config.Audit != nil {
 		s.account(q, "gRPC", method, code.String())
 	}
 	return grpcstatus.Error(code, r.Error())

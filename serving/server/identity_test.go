@@ -68,7 +68,8 @@ func TestACertificateNamesItsCaller(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if response.Body.Close(); response.StatusCode != c.want {
+		response.Body.Close()
+		if response.StatusCode != c.want {
 			t.Errorf("%+v: %s", c, response.Status)
 		}
 	}
@@ -119,7 +120,8 @@ func TestStrangersAreLimitedByAddress(t *testing.T) {
 	}
 	r, w := httptest.NewRequest("GET", "/metrics", nil), httptest.NewRecorder()
 	r.RemoteAddr = "192.0.2.2:1"
-	if s.Handler().ServeHTTP(w, r); !strings.Contains(w.Body.String(), `gorun_rate_limited_total{protocol="http"} 3`) {
+	s.Handler().ServeHTTP(w, r)
+	if !strings.Contains(w.Body.String(), `gorun_rate_limited_total{protocol="http"} 3`) {
 		t.Errorf("3 refusals are not counted:\n%s", w.Body)
 	}
 }

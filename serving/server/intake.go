@@ -152,7 +152,8 @@ func (i *intake) HandleRPC(ctx context.Context, s stats.RPCStats) {
 			i.bodies.held.Add(-m.parcel.bytes)
 		}
 		m.on.mu.Lock()
-		if m.on.busy--; m.on.busy == 0 {
+		m.on.busy--
+		if m.on.busy == 0 {
 			m.bytes = m.on.held
 		}
 		m.on.release(m.bytes)

@@ -77,7 +77,8 @@ func TestAnswersReturnTheIDThatLabelsNeed(t *testing.T) {
 	if w := post(path+"/infer", v2); !strings.Contains(w.Body.String(), `"id":"`+seen.id+`"`) {
 		t.Errorf("kept as %q, answered with %s", seen.id, w.Body)
 	}
-	if post("/invocations", v1, "X-Request-Id", "mine"); seen.id != "mine" {
+	post("/invocations", v1, "X-Request-Id", "mine")
+	if seen.id != "mine" {
 		t.Errorf("kept as %q, want the caller's id", seen.id)
 	}
 	if w := post(path+"/labels", "l\xednes", "Content-Type", "text/csv; charset=latin1"); w.Body.String() != v.Model+" línes true" {
@@ -97,7 +98,8 @@ func TestAnIDThatFitsNoHeaderIsOnlyInTheBody(t *testing.T) {
 				t.Fatalf("%s with the id %s: %v", path, id, err)
 			}
 			text, err := io.ReadAll(response.Body)
-			if response.Body.Close(); err != nil || !strings.Contains(string(text), `"id":`+id) || response.Header["X-Request-Id"] != nil {
+			response.Body.Close()
+			if err != nil || !strings.Contains(string(text), `"id":`+id) || response.Header["X-Request-Id"] != nil {
 				t.Errorf("%s with the id %s: %v %s, %v", path, id, response.Header, text, err)
 			}
 		}

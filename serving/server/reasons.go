@@ -37,7 +37,8 @@ func (s *Server) reasoned(x *explain.Explanation, q inquest, named bool) (r reas
 		Value: number(x.Value), Base: number(x.Base), Gap: number(x.Gap), Attributions: []float32{},
 	}
 	add := func(part int) {
-		if r.Attributions = append(r.Attributions, number(x.Attributions[part])); named {
+		r.Attributions = append(r.Attributions, number(x.Attributions[part]))
+		if named {
 			r.Names = append(r.Names, x.Name(part))
 		}
 	}

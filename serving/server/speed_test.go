@@ -46,7 +46,8 @@ func BenchmarkPredict(b *testing.B) {
 			for b.Loop() {
 				w := httptest.NewRecorder()
 				r := httptest.NewRequest("POST", c.path, strings.NewReader(c.body))
-				if h.ServeHTTP(w, r); w.Code != http.StatusOK {
+				h.ServeHTTP(w, r)
+				if w.Code != http.StatusOK {
 					b.Fatal(w.Code, w.Body)
 				}
 			}

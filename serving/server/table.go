@@ -58,7 +58,8 @@ func fromBody(body []byte, asked format) func(*table) error {
 // fromTensors reads a request of the Open Inference Protocol.
 func fromTensors(in []serving.Tensor) func(*table) error {
 	return func(t *table) (err error) {
-		if t.encoded = in; !t.reader.Encoded(in) {
+		t.encoded = in
+		if !t.reader.Encoded(in) {
 			t.rows, err = t.reader.Tensors(in)
 		}
 		return err

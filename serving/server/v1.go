@@ -140,7 +140,8 @@ func (s *Server) foretell(ctx context.Context, name string, body []byte, f, answ
 			if errors.Is(err, repository.ErrUnknown) {
 				continue
 			}
-			if answered.write = asJSON(t.predictions); answered.media == inCSV.media {
+			answered.write = asJSON(t.predictions)
+			if answered.media == inCSV.media {
 				answered.write = t.lines
 			}
 			return outputs, answered, err

@@ -43,11 +43,13 @@ func (b *Rows) spelled(column int, field string) error {
 	}
 	f := b.format(column)
 	v, signs, err := b.reader.read(f, field)
-	if signs &= text.Comma | text.PointOrThousands; signs != 0 && f.Decimal == "" {
+	signs &= text.Comma | text.PointOrThousands
+	if signs != 0 && f.Decimal == "" {
 		if b.marks == nil {
 			b.marks = make(map[int]text.Signs)
 		}
-		if b.marks[column] |= signs; b.marks[column] == text.Comma|text.PointOrThousands {
+		b.marks[column] |= signs
+		if b.marks[column] == text.Comma|text.PointOrThousands {
 			err = fmt.Errorf("%.40q stands among both decimal commas and points that may be thousands: write all the same way", field)
 		}
 	}

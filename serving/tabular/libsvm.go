@@ -25,7 +25,8 @@ func (b *Rows) Libsvm(line string) error {
 	for field := range strings.FieldsSeq(line) {
 		index, value, pair := strings.Cut(field, ":")
 		label := first && !pair && !strings.ContainsAny(field, ",;") // which a line of CSV has
-		if first = false; label || index == "qid" {
+		first = false
+		if label || index == "qid" {
 			continue
 		}
 		number, err := strconv.ParseUint(index, 10, 63)

@@ -43,13 +43,15 @@ func (r *Reader) Split(m *onnx.Model) (*Product, *onnx.Model) {
 		if len(n.In) == 0 || n.In[0] != x || len(n.Out) != 1 {
 			break
 		}
-		if x = n.Out[0]; n.Op != "Gemm" {
+		x = n.Out[0]
+		if n.Op != "Gemm" {
 			if !p.fold(m, &n) {
 				break
 			}
 			continue
 		}
-		if p.output = x; !p.multiply(m, &n) || !p.index(r.Width()) {
+		p.output = x
+		if !p.multiply(m, &n) || !p.index(r.Width()) {
 			break
 		}
 		rest := *m

@@ -78,7 +78,8 @@ func (r *Reader) Rename(names []string) error {
 	table := *r.about.Table
 	table.Numbered = nil
 	r.about.Columns, r.about.Table = names, &table
-	if r.index(); len(r.exact) < len(names) {
+	r.index()
+	if len(r.exact) < len(names) {
 		return fmt.Errorf("--columns names a column twice: want %d different ones", len(names))
 	}
 	return nil

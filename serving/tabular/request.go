@@ -77,7 +77,8 @@ func (r *Reader) CSV(body []byte) (b *Rows, headed bool, err error) {
 		return nil, false, err
 	}
 	b = r.request()
-	if lines.Keep(text.AllEmpty); r.about.Table.Complete {
+	lines.Keep(text.AllEmpty)
+	if r.about.Table.Complete {
 		lines.Keep(text.InnerEmpty)
 	}
 	var columns []int

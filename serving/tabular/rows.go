@@ -192,7 +192,8 @@ func (b *Rows) note(column int, value string) {
 		}
 	}
 	u := b.unseen[k]
-	if u.Count++; len(u.Values) <= shown && !slices.Contains(u.Values, value) {
+	u.Count++
+	if len(u.Values) <= shown && !slices.Contains(u.Values, value) {
 		u.Values = append(u.Values, strings.Clone(value))
 	}
 }

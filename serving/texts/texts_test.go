@@ -28,7 +28,8 @@ func TestHash(t *testing.T) {
 		t.Errorf("%v, want %v", got, want)
 	}
 	few := make([]int, 2)
-	if Hash("Free money", h, few); !slices.Equal(few, want[:2]) {
+	Hash("Free money", h, few)
+	if !slices.Equal(few, want[:2]) {
 		t.Errorf("%v, want %v", few, want[:2])
 	}
 }

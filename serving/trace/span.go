@@ -100,7 +100,8 @@ func (s *Span) Done(why string) {
 	if s == nil {
 		return
 	}
-	if s.End = now(); why != "" {
+	s.End = now()
+	if why != "" {
 		s.Status.Code, s.Status.Message = 2, why
 	}
 	select {

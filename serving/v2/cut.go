@@ -102,7 +102,8 @@ func closing(text []byte, i int) int {
 		case c == '[':
 			depth++
 		case c == ']':
-			if depth--; depth == 0 {
+			depth--
+			if depth == 0 {
 				return i + 1
 			}
 		case c == '"' || c == '{':

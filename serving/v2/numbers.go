@@ -37,7 +37,8 @@ func Numbers(data []byte, t serving.Type, most int) ([]byte, error) {
 			if may&opens == 0 {
 				return nil, misplaced(data, i)
 			}
-			if depth++; depth > deepest {
+			depth++
+			if depth > deepest {
 				return nil, fmt.Errorf("data is nested more than %d deep", deepest)
 			}
 			may = opens | number | closes
@@ -47,7 +48,8 @@ func Numbers(data []byte, t serving.Type, most int) ([]byte, error) {
 				return nil, misplaced(data, i)
 			}
 			may = comma | closes
-			if depth--; depth == 0 {
+			depth--
+			if depth == 0 {
 				may = 0
 			}
 			i++
@@ -60,7 +62,8 @@ func Numbers(data []byte, t serving.Type, most int) ([]byte, error) {
 			}
 			may = comma | closes
 			if t == serving.BYTES {
-				if elements++; elements > most {
+				elements++
+				if elements > most {
 					return nil, fmt.Errorf("data has more than the %d strings of its shape", most)
 				}
 				text, length, err := quoted(data[i:])
@@ -75,7 +78,8 @@ func Numbers(data []byte, t serving.Type, most int) ([]byte, error) {
 			for end < len(data) && data[end] != ',' && data[end] != ']' && data[end] > ' ' {
 				end++
 			}
-			if elements++; elements > most {
+			elements++
+			if elements > most {
 				return nil, fmt.Errorf("data has more than the %d numbers of its shape", most)
 			}
 			text := unsafe.String(unsafe.SliceData(data[i:]), end-i) // strconv keeps none of it but in errors

@@ -159,7 +159,8 @@ func (a *Archive) latest(ctx context.Context, run string, found []candidate, rea
 		if _, _, gone := a.store.stat(ctx, objectName(p.step, p.file)); errors.Is(gone, fs.ErrNotExist) || errors.Is(err, errChanged) {
 			stale = true
 		}
-		if usable++; usable == 1 {
+		usable++
+		if usable == 1 {
 			reason = err
 		}
 		f.Skipped = append(f.Skipped, err)

@@ -107,7 +107,8 @@ func complete(spans []span) error {
 		if s.from != at {
 			return fmt.Errorf("elements from %d don't continue the %d that earlier files have", s.from, at)
 		}
-		if at = s.to; i+1 < len(spans) && spans[i+1].cut.Equal(s.cut) {
+		at = s.to
+		if i+1 < len(spans) && spans[i+1].cut.Equal(s.cut) {
 			continue
 		}
 		if at != s.all {

@@ -90,7 +90,8 @@ func TestTwoRunsPublishOneStep(t *testing.T) {
 				all, err := a.List(ctx, true)
 				var got []string
 				for _, e := range all {
-					if got = append(got, e.Run); e.Problem != "" || e.Step != 5 {
+					got = append(got, e.Run)
+					if e.Problem != "" || e.Step != 5 {
 						t.Errorf("%+v", e)
 					}
 				}

@@ -45,7 +45,8 @@ type fileSum struct {
 func (m manifest) meta() Meta {
 	out := Meta{Job: m.Job, Run: m.Run, Generation: m.Generation, Ranks: m.Ranks, Step: m.Step, Epoch: m.Epoch, Seed: m.Seed, Model: m.Model, Extra: maps.Clone(m.Extra), Divided: m.Format > formatAlike}
 	delete(out.Extra, orderKey)
-	if delete(out.Extra, lineageKey); m.lineage() != m.Run {
+	delete(out.Extra, lineageKey)
+	if m.lineage() != m.Run {
 		out.Lineage = m.lineage()
 	}
 	return out

@@ -25,7 +25,8 @@ func TestImagesMove(t *testing.T) {
 			for right := -6; right <= 6; right++ {
 				got := counting(1, m.Height*m.Width).Values
 				want := m.moved(got, down, right)
-				if m.move(got, down, right); !slices.Equal(got, want) {
+				m.move(got, down, right)
+				if !slices.Equal(got, want) {
 					t.Errorf("%v down %d, right %d: %v, want %v", m, down, right, got, want)
 				}
 			}

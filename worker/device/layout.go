@@ -84,7 +84,8 @@ func (s *step) arrange() error {
 	l := &layout{external: make([]cuda.Pointer, len(s.program.Tensors)), home: make([]int, len(s.program.Tensors))}
 	s.layout = l
 	for v, t := range s.program.Tensors {
-		if l.home[v] = -1; t.Place != program.External || t.Root != program.Value(v) {
+		l.home[v] = -1
+		if t.Place != program.External || t.Root != program.Value(v) {
 			continue
 		}
 		var held bool

@@ -45,7 +45,8 @@ func (p progress) busy(ranks int) int { return min(ranks, p.batches()-p.Batch) }
 // advance returns the position after the next step.
 func (p progress) advance(ranks int) progress {
 	p.Step, p.Ranks = p.Step+1, ranks
-	if p.Batch += p.busy(ranks); p.Batch == p.batches() {
+	p.Batch += p.busy(ranks)
+	if p.Batch == p.batches() {
 		p.Epoch, p.Batch = p.Epoch+1, 0
 	}
 	return p

@@ -20,7 +20,8 @@ func TestResumeNoticesChangedFrozenWeights(t *testing.T) {
 	}{{1, false}, {1, false}, {2, true}} {
 		c := ranks(1, func(job *Job, _ int) []float64 { return withFrozen(job, run.seed, false) })
 		c.Saves = saves
-		if c.must(t); said(c, "pass frozen weights to job.Keep") != run.warns {
+		c.must(t)
+		if said(c, "pass frozen weights to job.Keep") != run.warns {
 			t.Errorf("seed %d: the job said %q", run.seed, c.Said())
 		}
 	}
@@ -69,7 +70,8 @@ func TestRandomInputsAreNotADisagreement(t *testing.T) {
 			return x, y
 		})
 	})
-	if c.must(t); len(c.Said()) > 0 {
+	c.must(t)
+	if len(c.Said()) > 0 {
 		t.Errorf("the job said %q", c.Said())
 	}
 }
@@ -91,7 +93,8 @@ func TestIgnoredBatchIsReported(t *testing.T) {
 	c := ranks(2, func(job *Job, _ int) []float64 {
 		return reading(job, func(i int) ([]float64, float64) { return sample(i % batch) })
 	})
-	if c.must(t); !said(c, "same gradients from different batches") {
+	c.must(t)
+	if !said(c, "same gradients from different batches") {
 		t.Errorf("the job said %q", c.Said())
 	}
 }
@@ -148,12 +151,14 @@ func TestOnNaN(t *testing.T) {
 		}
 	}
 	got, c := run(control.OnNaNSkip, 10)
-	if checkClose(t, got, m.weights(), 1e-12); !c.reports[10].Skipped {
+	checkClose(t, got, m.weights(), 1e-12)
+	if !c.reports[10].Skipped {
 		t.Errorf("step 11 is reported as %+v, want it skipped", c.reports[10])
 	}
 	want, _ := run(control.OnNaNStop, -1)
 	got, c = run(control.OnNaNRestore, 10)
-	if checkClose(t, got, want, 0); !said(c, "resumed from") {
+	checkClose(t, got, want, 0)
+	if !said(c, "resumed from") {
 		t.Errorf("the job said %q, want it to go back to a checkpoint", c.Said())
 	}
 }

@@ -48,7 +48,8 @@ func (j *Job) Batches(samples, size, epochs int) iter.Seq2[int, Batch] {
 		case size < 1 || samples < size || epochs < 0:
 			j.refuse("job.Batches(%d samples, size %d, %d epochs): want 1 <= size <= samples, and epochs >= 0", samples, size, epochs)
 		}
-		if j.loops++; j.loops == 1 {
+		j.loops++
+		if j.loops == 1 {
 			j.unkept.record(&j.state)
 		}
 		j.state.adoptOperators()

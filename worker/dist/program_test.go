@@ -73,7 +73,8 @@ func (c *cluster) process(ctx context.Context) (err error) {
 	var main sync.WaitGroup
 	main.Go(func() {
 		result := c.program(job, number)
-		if job.Close(); err == nil {
+		job.Close()
+		if err == nil {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			c.results = append(c.results, result)

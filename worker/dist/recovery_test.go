@@ -233,7 +233,8 @@ func TestBreakOnSharedLoss(t *testing.T) {
 				m.backward(b.Start, sample)
 				job.Loss(m.loss)
 				m.step(s)
-				if kill(b.Step == killAt); b.Step == 7 && !b.Discarded {
+				kill(b.Step == killAt)
+				if b.Step == 7 && !b.Discarded {
 					break
 				}
 			}

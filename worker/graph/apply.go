@@ -36,7 +36,8 @@ func apply(o op.Op, saver int, operands G.Nodes) (*G.Node, error) {
 		shapes[i] = op.Shape(n.Shape())
 		a.dims = append(a.dims, n.Dims())
 		a.scalars = append(a.scalars, n.IsScalar())
-		if a.integers = append(a.integers, nil); isInteger(n) {
+		a.integers = append(a.integers, nil)
+		if isInteger(n) {
 			a.integers[i] = n.Dtype()
 		}
 	}
@@ -73,7 +74,8 @@ func (a *opAdapter) Type() hm.Type {
 		if i < len(a.integers) && a.integers[i] != nil {
 			of = a.integers[i]
 		}
-		if types[i] = (G.TensorType{Dims: dims, Of: of}); a.scalars[i] {
+		types[i] = (G.TensorType{Dims: dims, Of: of})
+		if a.scalars[i] {
 			types[i] = of
 		}
 	}

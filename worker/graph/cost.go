@@ -170,7 +170,8 @@ func (d *description) splitCost(plans []termPlan) error {
 			}
 			coefficient = c.apply(by, coefficient, c.reshape(f.node, 1))
 		}
-		if share = c.apply(op.Pairwise{F: "*"}, share, coefficient); i > 0 {
+		share = c.apply(op.Pairwise{F: "*"}, share, coefficient)
+		if i > 0 {
 			share = c.apply(op.Add{}, losses, share)
 		}
 		losses = share

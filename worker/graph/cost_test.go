@@ -69,7 +69,8 @@ func onRanks(t *testing.T, d describer, batch, ranks, rows int) (first *Model, l
 		feed(m, rank*rows)
 		samples := []int{}
 		for r := range rows {
-			if m.Mask()[r] = 0; rank*rows+r < batch {
+			m.Mask()[r] = 0
+			if rank*rows+r < batch {
 				m.Mask()[r], samples = 1, append(samples, rank*rows+r)
 			}
 		}

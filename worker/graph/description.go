@@ -188,7 +188,8 @@ func (s *source) bindLeaves(d *description, params, states []worker.Tensor) (err
 		d.States = append(d.States, local[i])
 		local = slices.Delete(local, i, i+1)
 	}
-	if d.params, d.states = params, states; params == nil {
+	d.params, d.states = params, states
+	if params == nil {
 		if d.params, d.states, err = d.allocate(); err != nil {
 			return err
 		}

@@ -64,7 +64,8 @@ func TestLayersOnGPU(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if models[on] = m; m.Device() != on {
+				models[on] = m
+				if m.Device() != on {
 					t.Fatal(m.Notice())
 				}
 			}

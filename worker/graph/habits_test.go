@@ -67,7 +67,8 @@ func TestGorgoniasDropout(t *testing.T) {
 				feed(m, 70*part)
 				var samples []int
 				for r := range m.Rows() {
-					if m.Mask()[r] = 0; 70*part+r < 200 {
+					m.Mask()[r] = 0
+					if 70*part+r < 200 {
 						m.Mask()[r], samples = 1, append(samples, 70*part+r)
 					}
 				}
@@ -104,7 +105,8 @@ func TestGorgoniasBatchNorm(t *testing.T) {
 				shape[1] = 3
 				scale, bias := node(l.g, l.dt, "scale", Fill(1.5), shape...), node(l.g, l.dt, "bias", Fill(0.5), shape...)
 				y, _, _, norm, err := G.BatchNorm(x, scale, bias, 0.3, 1e-3)
-				if l.params = append(l.params, scale, bias); l.dt == tensor.Float64 {
+				l.params = append(l.params, scale, bias)
+				if l.dt == tensor.Float64 {
 					reference = norm
 				}
 				return G.Must(G.Mean(G.Must(G.Exp(G.Must(y, err)))))

@@ -157,7 +157,8 @@ func (d *description) enliven() (restore func()) {
 		case most == 0 && !slices.ContainsFunc(data, unlikeFirst):
 			was := data[0]
 			for j := range data {
-				if data[j] = 0.5 + random.Float32()/2; trained && len(data) > 1 {
+				data[j] = 0.5 + random.Float32()/2
+				if trained && len(data) > 1 {
 					data[j] = float32(usual * random.NormFloat64())
 				}
 			}

@@ -96,7 +96,8 @@ func learnsAlike(t *testing.T, path string, rate float64) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if t.Logf("losses: %.3f", want); !(want[len(want)-1] < want[0]/2) {
+	t.Logf("losses: %.3f", want)
+	if !(want[len(want)-1] < want[0]/2) {
 		t.Errorf("the loss falls from %g to %g only", want[0], want[len(want)-1])
 	}
 	port := strconv.Itoa(must(ports.Free("127.0.0.1", 1))[0])

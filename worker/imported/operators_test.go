@@ -268,7 +268,8 @@ func TestLearnedModelsAreTrainedOrRefused(t *testing.T) {
 			m, err = fed(whole(f), rows, input)
 		}
 		if err != nil {
-			if t.Logf("%s: %v", name, err); strings.Contains(err.Error(), "\n") {
+			t.Logf("%s: %v", name, err)
+			if strings.Contains(err.Error(), "\n") {
 				t.Errorf("%s is refused in several lines", name)
 			}
 			continue
@@ -278,7 +279,8 @@ func TestLearnedModelsAreTrainedOrRefused(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if slices.Sort(trained); !slices.Equal(trained, []string{"bayes", "means", "perceptron"}) {
+	slices.Sort(trained)
+	if !slices.Equal(trained, []string{"bayes", "means", "perceptron"}) {
 		t.Errorf("%q are trained", trained)
 	}
 }

@@ -40,7 +40,8 @@ func TestGradientsAreTorchs(t *testing.T) {
 			got, worst := gradients(m), 0.
 			for name, grad := range got {
 				d := approx.MaxRelDiff(grad, torch[name], 1)
-				if worst = max(worst, d); !(d <= 1e-5) {
+				worst = max(worst, d)
+				if !(d <= 1e-5) {
 					t.Errorf("the gradient of %s is off by %g", name, d)
 				}
 			}

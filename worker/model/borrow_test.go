@@ -172,12 +172,14 @@ func TestShardedParametersOutliveKillsAndResizes(t *testing.T) {
 				events[0](j)
 				events = events[1:]
 			}
-			if mu.Unlock(); due {
+			mu.Unlock()
+			if due {
 				<-time.After(time.Millisecond) // of simulated time, which passes when all ranks have heard of it
 			}
 		}
 		synctest.Test(t, func(t *testing.T) { r.run(t) })
-		if r.follows(t, want, 0); len(events) > 0 {
+		r.follows(t, want, 0)
+		if len(events) > 0 {
 			t.Errorf("%d events never came", len(events))
 		}
 	}
@@ -277,7 +279,8 @@ func TestResidentMemoryFallsWithTheRanks(t *testing.T) {
 		// Two copies of parameters, gradients and both moments. The window, the program and the mesh take
 		// less than a rank would that kept all parameters.
 		state := 2 * 4 * parameters / ranks
-		if t.Logf("%d ranks: %d KiB each, %d of them state", ranks, each>>10, state>>10); each >= state+parameters || each < state/2 {
+		t.Logf("%d ranks: %d KiB each, %d of them state", ranks, each>>10, state>>10)
+		if each >= state+parameters || each < state/2 {
 			t.Errorf("each of %d ranks has %d KiB, want %d and less than %d more", ranks, each>>10, state>>10, parameters>>10)
 		}
 	}

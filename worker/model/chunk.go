@@ -55,8 +55,10 @@ func (t *tape) schedule(c *chunk, b *Batch, built nn.Built, o outline, ops []*no
 		}
 	}
 	end, seed := c.losses, t.seed(c.losses)
-	if c.batch = append(c.batch, seed); c.out != nil {
-		if end, c.Out = c.out, c.out.shape.Size(); len(wanted) > 0 {
+	c.batch = append(c.batch, seed)
+	if c.out != nil {
+		end, c.Out = c.out, c.out.shape.Size()
+		if len(wanted) > 0 {
 			c.gradOut = t.node(node{name: "gradient of the stage", shape: end.shape, data: make([]float32, c.Out)})
 			seed, c.GradOut = c.gradOut, c.Out
 		}
@@ -82,7 +84,8 @@ func (t *tape) schedule(c *chunk, b *Batch, built nn.Built, o outline, ops []*no
 		}
 		if e.Announce {
 			e.Param = numbers[e.Param]
-			if c.Params = append(c.Params, e.Param); t.Sparse(e.Node) {
+			c.Params = append(c.Params, e.Param)
+			if t.Sparse(e.Node) {
 				b.Sparse = append(b.Sparse, e.Param)
 			}
 		}

@@ -179,7 +179,8 @@ func (s *sketch) layers(w *stopwatch) []sizing.Layer {
 			for _, x := range n.in {
 				trained, weight := s.network.weights[x]
 				if first := !counted[x]; first && trained {
-					if l.Params += numbers(x); s.sparse[x] {
+					l.Params += numbers(x)
+					if s.sparse[x] {
 						l.Sparse += numbers(x)
 					}
 				} else if first && weight {
@@ -206,7 +207,8 @@ func (s *sketch) layers(w *stopwatch) []sizing.Layer {
 		}
 		l, touched := of[s.origin(n)], 0.0
 		ns := w.time(n, s.work(n), s.given)
-		if l.SumsBackward = summed(l.SumsBackward, n); final[n] {
+		l.SumsBackward = summed(l.SumsBackward, n)
+		if final[n] {
 			l.Weights += ns
 		} else {
 			l.Input, touched = l.Input+ns, numbers(n)

@@ -55,7 +55,8 @@ func TestFrozenStatistics(t *testing.T) {
 		above := score()
 		*x -= 2 * h
 		want := (above - score()) / (2 * h)
-		if *x += h; !approx.Equal(float64(grad[1])/want, 1, 1e-2) {
+		*x += h
+		if !approx.Equal(float64(grad[1])/want, 1, 1e-2) {
 			t.Errorf("gradient of %s: %v, want %v", frozen.params[param].Name, grad[1], want)
 		}
 	})

@@ -51,7 +51,8 @@ func descend(t testing.TB, m *Model, steps int) (c course) {
 				kernels.As[float32](p.Data)[j] -= 0.002 * g
 			}
 		}
-		if c.losses = append(c.losses, float32(loss)); step == 0 {
+		c.losses = append(c.losses, float32(loss))
+		if step == 0 {
 			c.grads = grads
 		}
 	}

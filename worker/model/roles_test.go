@@ -77,7 +77,8 @@ func (p *troupe) run() error {
 		if meddle != nil {
 			meddle(j)
 		}
-		if p.mu.Unlock(); meddle != nil && p.simulated {
+		p.mu.Unlock()
+		if meddle != nil && p.simulated {
 			<-time.After(time.Millisecond) // which passes when all ranks have heard of it
 		}
 	}
@@ -202,7 +203,8 @@ func TestARoleWithoutATwinIsLost(t *testing.T) {
 		t.Errorf("without checkpoints: %v", err)
 	}
 	p := job(control.Checkpointing{Dir: t.TempDir(), Every: 3, Keep: 2})
-	if p.follows(t, onOneRank(t, poet(), 20)); !strings.Contains(p.said, "part 2 of 2 was lost with all ranks that held it: all ranks go back") {
+	p.follows(t, onOneRank(t, poet(), 20))
+	if !strings.Contains(p.said, "part 2 of 2 was lost with all ranks that held it: all ranks go back") {
 		t.Errorf("with checkpoints the job said:\n%s", p.said)
 	}
 }
@@ -266,7 +268,8 @@ func TestExtraGoesBackWithALostRole(t *testing.T) {
 				if _, err := s.Train(step); err != nil {
 					return err
 				}
-				if counted[0]++; step.Number == 4 && s.Rank() == 1 {
+				counted[0]++
+				if step.Number == 4 && s.Rank() == 1 {
 					kill.Do(func() { j.Kill(1) })
 				}
 			}

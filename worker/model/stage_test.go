@@ -169,7 +169,8 @@ func TestStagesShareTheParametersEvenly(t *testing.T) {
 		must(t, m.Take(worker.Role{Stage: stage, Stages: 4}))
 		blocks := 0
 		for _, p := range m.Params() {
-			if held++; strings.HasSuffix(p.Name, "qkv.weight") {
+			held++
+			if strings.HasSuffix(p.Name, "qkv.weight") {
 				blocks++
 			}
 		}

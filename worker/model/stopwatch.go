@@ -92,7 +92,8 @@ func (w *stopwatch) time(n *node, operations int64, given func(*node) bool) floa
 	}
 	if time.Duration(min(ns, float64(operations)*w.product)) <= longestTimed && time.Now().Before(w.until) {
 		if took, ok := w.measure(n, given); ok {
-			if ns = took; operations > largest.operations {
+			ns = took
+			if operations > largest.operations {
 				w.largest[kind] = timing{operations, took}
 			}
 		}
@@ -140,7 +141,8 @@ func (w *stopwatch) runs(b *bench, n *node, saved int, given func(*node) bool) (
 	}
 	for start := time.Now(); len(times) < 3 || len(times) < 15 && time.Since(start) < 2*time.Millisecond; {
 		for i, x := range n.in {
-			if c.In[i] = next(w.noise, &b.read, x.shape); given(x) {
+			c.In[i] = next(w.noise, &b.read, x.shape)
+			if given(x) {
 				c.In[i].Data = w.zeros[:x.shape.Size()]
 			}
 		}

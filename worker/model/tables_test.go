@@ -183,12 +183,14 @@ func TestDividedTablesSurviveEveryLoss(t *testing.T) {
 	for _, ranks := range []int{2, 3} {
 		for i := range ranks * clickSteps {
 			j := &clickJob{Job: seattest.Job{Ranks: ranks}, set: func(st *worker.State) {
-				if st.SecondCopy = ranks == 2; i%2 == 0 {
+				st.SecondCopy = ranks == 2
+				if i%2 == 0 {
 					keepsBest(st)
 				}
 			}}
 			j.at(map[int]func(*seattest.Job){1 + i/ranks: func(job *seattest.Job) { job.Kill(i % ranks) }})
-			if j.follows(t); j.wentBack() || j.Generation() < 3 {
+			j.follows(t)
+			if j.wentBack() || j.Generation() < 3 {
 				t.Errorf("rank %d of %d killed at step %d: %d generations, which said %q", i%ranks, ranks, 1+i/ranks, j.Generation(), j.Said())
 			}
 		}
@@ -199,7 +201,8 @@ func TestDividedTablesWithOneCopyGoBack(t *testing.T) {
 	for _, saves := range []control.Checkpointing{{}, {Dir: t.TempDir(), Every: 1}} {
 		j := &clickJob{Job: seattest.Job{Ranks: 2, Saves: saves}}
 		j.at(map[int]func(*seattest.Job){4: func(job *seattest.Job) { job.Kill(0) }})
-		if j.follows(t); !j.wentBack() {
+		j.follows(t)
+		if !j.wentBack() {
 			t.Errorf("the job said %q, and not that it goes back", j.Said())
 		}
 	}
@@ -212,7 +215,8 @@ func TestDividedTablesAreResized(t *testing.T) {
 			job.Resize(sizes[1])
 			<-time.After(time.Millisecond) // of simulated time, which passes when all ranks have heard of it
 		}})
-		if synctest.Test(t, j.follows); j.wentBack() || j.ranks != sizes[1] {
+		synctest.Test(t, j.follows)
+		if j.wentBack() || j.ranks != sizes[1] {
 			t.Errorf("from %d ranks to %d: it ended on %d, and said %q", sizes[0], sizes[1], j.ranks, j.Said())
 		}
 	}

@@ -43,7 +43,8 @@ func newTrace(b *Batch) (*trace, error) {
 		return nil, fmt.Errorf("the model's pass is a %T, not a program of operators", train)
 	}
 	r.mask = r.leaf("mask", op.Shape{len(b.Mask)}, b.Mask)
-	if r.weights = r.mask; b.Targets != nil {
+	r.weights = r.mask
+	if b.Targets != nil {
 		r.weights = r.leaf("mask", op.Shape{len(b.Mask)}, b.Targets.Weights)
 	}
 	r.inputs, r.params.nodes, r.states.nodes = r.leavesOf(b.Inputs), r.leavesOf(b.Params), r.leavesOf(b.States)

@@ -165,7 +165,8 @@ func TestADamagedPartIsPassedOver(t *testing.T) {
 		t.Fatal(err)
 	}
 	j := (&tale{ranks: 3, split: 3, dir: dir}).until(t, 3)
-	if j.follows(t, one, 2, 6); !strings.Contains(strings.Join(j.said, "\n"), "SHA-256 differs") {
+	j.follows(t, one, 2, 6)
+	if !strings.Contains(strings.Join(j.said, "\n"), "SHA-256 differs") {
 		t.Errorf("said %q, want why a checkpoint was skipped", j.said)
 	}
 	other := &tale{ranks: 2, split: 2, width: 12, dir: dir}
@@ -180,7 +181,8 @@ func TestALostPartComesFromTheCheckpoint(t *testing.T) {
 	(&tale{ranks: 2, split: 2, dir: dir}).until(t, 1)
 	var once sync.Once
 	j := &tale{ranks: 2, split: 2, dir: dir, heard: func(j *seattest.Job, _ control.Report) { once.Do(func() { j.Kill(0) }) }}
-	if j.until(t, 3).follows(t, one, 2, 6); strings.Count(strings.Join(j.said, "\n"), "resumed from") != 2 {
+	j.until(t, 3).follows(t, one, 2, 6)
+	if strings.Count(strings.Join(j.said, "\n"), "resumed from") != 2 {
 		t.Errorf("said %q, want that it has resumed twice", j.said)
 	}
 }
@@ -236,7 +238,8 @@ func TestRankZeroHasTheWholeModel(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%v: %v", j, err)
 		}
-		if got = append(got, out); want == nil {
+		got = append(got, out)
+		if want == nil {
 			want = got
 		}
 		wantSameTensors(t, j, got, want)

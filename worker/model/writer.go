@@ -61,7 +61,8 @@ func (w *writer) apply(n *node) {
 // plan makes a program of a schedule.
 func plan(s *autodiff.Schedule[*node], on program.Device) (*Planned, error) {
 	w := newWriter()
-	if w.write(s.Entries); w.err != nil {
+	w.write(s.Entries)
+	if w.err != nil {
 		return nil, w.err
 	}
 	var wanted []program.Value

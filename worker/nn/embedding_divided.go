@@ -57,7 +57,8 @@ func (initial Init) runs(seed uint64, name string, table Shape) iter.Seq[[]float
 		for left := table.Size(); left > 0; left -= len(run) {
 			run = run[:min(left, len(run))]
 			clear(run)
-			if initial(random, table, run); !yield(run) {
+			initial(random, table, run)
+			if !yield(run) {
 				return
 			}
 		}

@@ -176,7 +176,8 @@ func (b *Builder) OpSummed(o op.Op, operands ...Value) Value {
 func (b *Builder) onParts(o op.Op, operands []Value) Value {
 	own := make([]Value, len(operands))
 	for i, v := range operands {
-		if own[i] = v.own(); !v.Divided() {
+		own[i] = v.own()
+		if !v.Divided() {
 			own[i] = b.entered(v)
 		}
 	}

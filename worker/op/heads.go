@@ -83,7 +83,8 @@ func padding(room, mask []float32) (end int, bias []float32) {
 		end--
 	}
 	for i, m := range mask[:end] {
-		if room[i] = 0; m == 0 {
+		room[i] = 0
+		if m == 0 {
 			room[i], bias = float32(math.Inf(-1)), room
 		}
 	}

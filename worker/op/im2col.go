@@ -35,7 +35,8 @@ func (m Im2Col) Run(c *Call) {
 	for row := range s[0] {
 		x, out := c.In[0].Data[row*plane:(row+1)*plane], c.Out.Data[row*patches:(row+1)*patches]
 		m.each(s, c.Out.Shape, func(col, at int) {
-			if out[col] = 0; at >= 0 {
+			out[col] = 0
+			if at >= 0 {
 				out[col] = x[at]
 			}
 		})

@@ -105,7 +105,8 @@ func (squaredErrorGradient) Run(c *Call) {
 	width := len(y) / rows
 	for i, g := range c.In[2].Data {
 		for j := i * width; j < (i+1)*width; j++ {
-			if c.Out.Data[j] = 0; g != 0 {
+			c.Out.Data[j] = 0
+			if g != 0 {
 				c.Out.Data[j] = g * (y[j] - target[j])
 			}
 		}

@@ -51,7 +51,8 @@ func (e CrossEntropyPart) Run(c *Call) {
 		}
 		z, slot := c.In[0].Data[j*classes:][:classes], slots[j*width:][:width]
 		top := vec.Max(z)
-		if slot[2*e.Part] = top; !math.IsInf(float64(top), -1) { // a part's classes may all be ruled out
+		slot[2*e.Part] = top
+		if !math.IsInf(float64(top), -1) { // a part's classes may all be ruled out
 			slot[2*e.Part+1] = vec.SumExp(z, top)
 		}
 		if k := class(y, e.Classes) - e.From; k >= 0 && k < classes {

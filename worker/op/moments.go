@@ -42,7 +42,8 @@ func (BatchMoments) Run(c *Call) {
 	var weight float64
 	for r := range rows {
 		m := float64(mask[r])
-		if weight += m; m == 0 { // padding: it may hold anything
+		weight += m
+		if m == 0 { // padding: it may hold anything
 			x = x[channels*pixels:]
 			continue
 		}

@@ -28,10 +28,12 @@ func (p Product) Shape(in []Shape) (Shape, error) {
 // Backward is two products.
 func (p Product) Backward([]Shape) Backward {
 	var a, b Step
-	if a = (Step{Product{false, !p.TransB}, []Ref{Given, 1}}); p.TransA {
+	a = (Step{Product{false, !p.TransB}, []Ref{Given, 1}})
+	if p.TransA {
 		a = Step{Product{p.TransB, true}, []Ref{1, Given}}
 	}
-	if b = (Step{Product{!p.TransA, false}, []Ref{0, Given}}); p.TransB {
+	b = (Step{Product{!p.TransA, false}, []Ref{0, Given}})
+	if p.TransB {
 		b = Step{Product{true, p.TransA}, []Ref{Given, 0}}
 	}
 	return Backward{[]Step{a, b}, []int{0, 1}}

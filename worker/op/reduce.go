@@ -105,7 +105,8 @@ func (m maxGradient) Run(c *Call) {
 	n, stepX, stepOut := w.inner()
 	w.rows(func(i, j int) {
 		for range n {
-			if out[i] = 0; x[i] == top[j] {
+			out[i] = 0
+			if x[i] == top[j] {
 				out[i] = given[j]
 			}
 			i, j = i+stepX, j+stepOut

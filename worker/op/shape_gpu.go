@@ -15,7 +15,8 @@ func (b Broadcast) Launch(c *Launch) error {
 	to, from := stridesOf(c.Out.Shape), stridesOf(c.In[0].Shape)
 	axes := make([]cuda.Axis, len(c.Out.Shape))
 	for i, size := range c.Out.Shape {
-		if axes[i] = (cuda.Axis{Size: size, To: to[i], From: from[i]}); c.In[0].Shape[i] == 1 {
+		axes[i] = (cuda.Axis{Size: size, To: to[i], From: from[i]})
+		if c.In[0].Shape[i] == 1 {
 			axes[i].From = 0
 		}
 	}

@@ -22,7 +22,8 @@ func (t adapterTensor) layer() string { return strings.TrimSuffix(t.weight, ".we
 
 // name returns the network's name for the tensor. rename is the Name of a family.Description.
 func (t adapterTensor) name(rename func(string) (string, bool)) (name string, used bool) {
-	if name, used = rename(t.weight); t.part != "" {
+	name, used = rename(t.weight)
+	if t.part != "" {
 		name = strings.TrimSuffix(name, ".weight") + t.part
 	}
 	return name, used

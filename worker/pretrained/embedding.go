@@ -40,7 +40,8 @@ func (f *File) fitEmbedding() (err error) {
 			}
 		}
 	}
-	if f.copiesHead = f.copiesHead && !tied; tied == e.Tied && vocabulary == f.family.Vocabulary {
+	f.copiesHead = f.copiesHead && !tied
+	if tied == e.Tied && vocabulary == f.family.Vocabulary {
 		return nil
 	}
 	if f.family, err = f.family.WithEmbedding(vocabulary, tied); err != nil {

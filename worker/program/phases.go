@@ -18,7 +18,8 @@ func (b *Builder) arrangePhases(lives []*lifetime) (kept, size int) {
 	var long, short []*lifetime
 	before := make([]int, len(b.code)+1) // pauses in front of each instruction
 	for i, c := range b.code {
-		if before[i+1] = before[i]; c.pause {
+		before[i+1] = before[i]
+		if c.pause {
 			before[i+1]++
 		}
 	}

@@ -82,7 +82,8 @@ func chosen[T number](to op.Shape, in []op.Shape) func(c *op.Call) {
 		rows(to, steps, func(at []int) {
 			h, i, j := at[0], at[1], at[2]
 			for k := range out[:n] {
-				if out[k] = b[j]; by[h] != 0 {
+				out[k] = b[j]
+				if by[h] != 0 {
 					out[k] = a[i]
 				}
 				h, i, j = h+stepBy, i+stepA, j+stepB

@@ -165,7 +165,8 @@ func imputer(g *graph, n *onnx.Node) error {
 	} else {
 		values, _ := n.Attribute("imputed_value_floats").([]float32)
 		missing := float(n, "replaced_value_float", 0)
-		if run, err = imputed("imputed_value_floats", values, missing, width); x.Held == Double {
+		run, err = imputed("imputed_value_floats", values, missing, width)
+		if x.Held == Double {
 			wide, _ := g.attribute(n, "imputed_value_floats")
 			run, err = imputed("imputed_value_floats", wide, float64(missing), width)
 		}

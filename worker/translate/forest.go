@@ -161,7 +161,8 @@ func end(nodes []treeNode) error {
 			continue
 		}
 		for _, next := range []int{b.yes, b.no} {
-			if parents[next]--; parents[next] == 0 {
+			parents[next]--
+			if parents[next] == 0 {
 				open = append(open, next)
 			}
 		}

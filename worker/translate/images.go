@@ -189,11 +189,13 @@ func transposed(n *onnx.Node, x, filter op.Shape) (whole []int, cut []cutOut, er
 		c.count = all - c.from - at("pads", axes+i, 0)
 		if same := auto == "SAME_UPPER" || auto == "SAME_LOWER"; same || integers(n, "output_shape") != nil {
 			shape := integers(n, "output_shape")
-			if c.count = size * c.stride; shape != nil {
+			c.count = size * c.stride
+			if shape != nil {
 				c.count = at("output_shape", len(shape)-axes+i, 0)
 			}
 			pads := max(all-c.count, 0)
-			if c.from = pads / 2; auto == "SAME_LOWER" || auto == "NOTSET" && shape != nil {
+			c.from = pads / 2
+			if auto == "SAME_LOWER" || auto == "NOTSET" && shape != nil {
 				c.from = pads - pads/2
 			}
 		}

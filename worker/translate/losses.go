@@ -80,7 +80,8 @@ func (g *graph) likelihood(n *onnx.Node, x Value) (Value, error) {
 	weight, err := g.compute("class weights", Value{Type: onnx.Float64, Held: Double, Shape: target.Shape}, [][]int{identity(len(target.Shape)), {free}}, func(c *op.Call) {
 		out, weights := numbers[float64](c.Out.Data), numbers[float64](c.In[1].Data)
 		for i, k := range numbers[int64](c.In[0].Data) {
-			if out[i] = 0; !ignores || k != ignored {
+			out[i] = 0
+			if !ignores || k != ignored {
 				out[i] = weights[op.Position(k, classes)]
 			}
 		}
@@ -99,7 +100,8 @@ func (g *graph) likelihood(n *onnx.Node, x Value) (Value, error) {
 	v, err := g.compute("likelihood", Value{Type: onnx.Float64, Held: Double, Shape: target.Shape}, ties, func(c *op.Call) {
 		x, weight, out := numbers[float64](c.In[0].Data), numbers[float64](c.In[2].Data), numbers[float64](c.Out.Data)
 		for i, k := range numbers[int64](c.In[1].Data) {
-			if out[i] = 0; !ignores || k != ignored {
+			out[i] = 0
+			if !ignores || k != ignored {
 				out[i] = -weight[i] * x[(i/inner*classes+op.Position(k, classes))*inner+i%inner]
 			}
 		}

@@ -148,7 +148,8 @@ func dequantizeLinear(g *graph, n *onnx.Node) error {
 
 // less is whole numbers less a zero point, as int32.
 func (g *graph) less(x, zero Value) (Value, error) {
-	if x.Type, zero.Type = onnx.Int64, onnx.Int64; x.Held == Float {
+	x.Type, zero.Type = onnx.Int64, onnx.Int64
+	if x.Held == Float {
 		x.Type, zero.Type = onnx.Float32, onnx.Float32
 	}
 	v, err := combinations["-"](g, x, zero)

@@ -89,7 +89,8 @@ func (g *graph) recur(n *onnx.Node, gates int, newCell func(d *direction) cell) 
 	ties := [][]int{{free, 2, free}, none(3), none(3), none(2), {2}, {free, 2, free}, {free, 2, free}, none(2)}
 	run := func(c *op.Call) { s.run(c, cells, newCell) }
 	var v Value
-	if in = append([]Value{x, w, r}, optional...); g.training {
+	in = append([]Value{x, w, r}, optional...)
+	if g.training {
 		v, err = g.unroll(n, s, cells, in)
 	} else {
 		v, err = g.compute(n.Op, out, ties, run, in...)

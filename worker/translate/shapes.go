@@ -180,7 +180,8 @@ func unsqueezed(s op.Shape, list []int) (op.Shape, error) {
 		return nil, err
 	}
 	for i := range out {
-		if out[i] = 1; !slices.Contains(axes, i) {
+		out[i] = 1
+		if !slices.Contains(axes, i) {
 			out[i], s = s[0], s[1:]
 		}
 	}
@@ -225,7 +226,8 @@ func (g *graph) stretch(v Value, to op.Shape) (Value, error) {
 	}
 	full := make(op.Shape, len(to))
 	for i := range full {
-		if full[i] = 1; i >= len(to)-len(v.Shape) {
+		full[i] = 1
+		if i >= len(to)-len(v.Shape) {
 			full[i] = v.Shape[i-len(to)+len(v.Shape)]
 		}
 	}

@@ -63,7 +63,8 @@ func cumulated[T number](s op.Shape, a int, reverse, exclusive bool) func(c *op.
 					k = s[a] - 1 - k
 				}
 				at := begin + k*step
-				if out[at] = sum; !exclusive {
+				out[at] = sum
+				if !exclusive {
 					out[at] += x[at]
 				}
 				sum += x[at]

@@ -75,7 +75,8 @@ func (g *graph) unroll(n *onnx.Node, s sequences, cells []direction, in []Value)
 				t = s.steps - 1 - t
 			}
 			next, kept := c.step(u.part(given, 0, t, 1, s.rows, wide), state, memory)
-			if all[t] = next; has(n, 4) {
+			all[t] = next
+			if has(n, 4) {
 				within := u.do(func() (Value, error) {
 					return g.pair("<", constantOf(onnx.Int64, nil, int64(t)), lengths, pairs{Whole: with(less[int64])}, onnx.Bool)
 				})

@@ -59,7 +59,8 @@ func windowOf(n *onnx.Node, x op.Shape, kernel []int) (*window, error) {
 		case "SAME_UPPER", "SAME_LOWER":
 			w.out[i] = (size + w.stride[i] - 1) / w.stride[i]
 			all := max((w.out[i]-1)*w.stride[i]+reach-size, 0)
-			if w.before[i], w.after[i] = all/2, all-all/2; auto == "SAME_LOWER" {
+			w.before[i], w.after[i] = all/2, all-all/2
+			if auto == "SAME_LOWER" {
 				w.before[i], w.after[i] = w.after[i], w.before[i]
 			}
 		default:

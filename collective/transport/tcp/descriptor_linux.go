@@ -170,7 +170,8 @@ func (d *descriptor) discard(n uint64, until time.Time) bool {
 		if err != nil {
 			return false
 		}
-		if n -= uint64(got); got > 0 {
+		n -= uint64(got)
+		if got > 0 {
 			continue
 		}
 		left := time.Until(until)

@@ -46,7 +46,8 @@ func (m *Mesh) dial(ctx context.Context, peer transport.Peer, lane uint16) (*wir
 		m.mu.Lock()
 		m.last[peer.Rank] = err
 		m.mu.Unlock()
-		if silent++; !outOfReach(err) {
+		silent++
+		if !outOfReach(err) {
 			silent = 0
 		}
 		switch {

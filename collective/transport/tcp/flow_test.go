@@ -104,7 +104,8 @@ func exchange(w transport.Waiter, end transport.Flow, out, want [][]byte) error 
 			if err != nil {
 				return err
 			}
-			if moved += n; done {
+			moved += n
+			if done {
 				sent++
 				continue
 			}
@@ -122,7 +123,8 @@ func exchange(w transport.Waiter, end transport.Flow, out, want [][]byte) error 
 			if err != nil {
 				return err
 			}
-			if moved += n; done {
+			moved += n
+			if done {
 				if !bytes.Equal(got, want[received]) {
 					return fmt.Errorf("frame %d differs", received)
 				}

@@ -27,7 +27,8 @@ func FuzzHeader(f *testing.F) {
 		if h.decode(&b) != nil {
 			return
 		}
-		if h.encode(&again); again != b {
+		h.encode(&again)
+		if again != b {
 			t.Errorf("%x decodes to %+v, which encodes to %x", b, h, again)
 		}
 	})

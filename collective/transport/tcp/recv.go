@@ -246,12 +246,14 @@ func (l *lane) arrived(n int, p []byte, fold transport.Fold) {
 	end := in.base + min(pieceBytes, len(p)-in.base)
 	whole := in.got
 	if whole < end {
-		if whole &^= alignment - 1; whole-in.folded < foldBytes {
+		whole &^= alignment - 1
+		if whole-in.folded < foldBytes {
 			return
 		}
 	}
 	fold(p[in.folded:whole], in.piece[in.folded-in.base:whole-in.base])
-	if in.folded = whole; whole == end {
+	in.folded = whole
+	if whole == end {
 		in.base = end
 	}
 }

@@ -175,7 +175,8 @@ func (m *Mesh) doze(out, in *lane) error {
 // rest sleeps, unless there was an error, and lets go of the lanes.
 func (m *Mesh) rest(set *polled, err error, bell Bell) error {
 	if err == nil {
-		if err = set.sleep(bell); m.over.Load() {
+		err = set.sleep(bell)
+		if m.over.Load() {
 			err = m.Err()
 		}
 	}

@@ -55,7 +55,8 @@ func mixer(t *testing.T, total int) transport.Fold {
 		if off := uintptr(unsafe.Pointer(unsafe.SliceData(src))) % 8; off != 0 {
 			t.Errorf("fold of %d bytes from memory %d bytes past a multiple of 8", len(src), off)
 		}
-		if seen += len(src); seen%64 != 0 && seen != total {
+		seen += len(src)
+		if seen%64 != 0 && seen != total {
 			t.Errorf("a fold ends at byte %d of %d", seen, total)
 		}
 		copy(dst, mixed(bytes.Clone(dst), bytes.Clone(src)))

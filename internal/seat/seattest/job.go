@@ -177,7 +177,8 @@ func (r *rank) Finish(_ context.Context, f control.Finish) error {
 	} else if f.Generation != j.current.ID {
 		return nil
 	}
-	if j.finished[f.Generation]++; j.finished[f.Generation] < len(members) {
+	j.finished[f.Generation]++
+	if j.finished[f.Generation] < len(members) {
 		return nil
 	}
 	for _, other := range j.all {

@@ -34,7 +34,8 @@ func (e *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := e.send(r)
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.failure = err; err == nil {
+	e.failure = err
+	if err == nil {
 		e.answers++
 	}
 	return resp, err

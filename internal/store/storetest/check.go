@@ -141,7 +141,8 @@ func (s *Server) checkAzure(r *http.Request, body []byte) answer {
 func sharedKeyText(r *http.Request) string {
 	text := r.Method
 	for name := range strings.FieldsSeq("Content-Encoding Content-Language Content-Length Content-Md5 Content-Type Date If-Modified-Since If-Match If-None-Match If-Unmodified-Since Range") {
-		if text += "\n"; name != "Content-Length" {
+		text += "\n"
+		if name != "Content-Length" {
 			text += r.Header.Get(name)
 		} else if r.ContentLength > 0 {
 			text += fmt.Sprint(r.ContentLength)

@@ -69,7 +69,8 @@ func (m *memory) page(prefix, delimiter, from, most string, show func(key string
 			key, o = prefix+folder+"/", object{}
 		}
 		if ok && key >= from && key != last {
-			if left--; left < 0 {
+			left--
+			if left < 0 {
 				return key
 			}
 			show(key, o)

@@ -75,7 +75,8 @@ func (e Encoding) Append(out, block []byte, last bool) (text, rest []byte) {
 			if at+4 <= len(block) {
 				pair = utf16.DecodeRune(r, unit(at+2))
 			}
-			if r = pair; pair != utf8.RuneError {
+			r = pair
+			if pair != utf8.RuneError {
 				at += 2
 			}
 		}

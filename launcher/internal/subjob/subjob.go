@@ -61,7 +61,8 @@ func (j *Job) Start(cmd *exec.Cmd, ended func()) error {
 		runtime.LockOSThread() // the kernel ends the job with the thread that has started it
 		defer runtime.UnlockOSThread()
 		err := cmd.Start()
-		if started <- err; err == nil {
+		started <- err
+		if err == nil {
 			j.err = cmd.Wait()
 			ended()
 		}

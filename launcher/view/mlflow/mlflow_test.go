@@ -161,7 +161,8 @@ func (s *tracker) show(v view.View, batches ...view.Batch) (failures int) {
 	for _, b := range batches {
 		v.(*logger).next = time.Time{}
 		for err := v.Show(s.t.Context(), b); err != nil; err = v.Show(s.t.Context(), b) {
-			if failures++; failures > 3 {
+			failures++
+			if failures > 3 {
 				s.t.Fatal(err)
 			}
 		}
@@ -205,7 +206,8 @@ func TestARunIsWholeAfterAnyFailure(t *testing.T) {
 				if strings.HasPrefix(route, "-artifacts") {
 					return 0
 				}
-				if requests++; requests == n {
+				requests++
+				if requests == n {
 					return status
 				}
 				return 0
@@ -353,7 +355,8 @@ func TestCredentialsGoToTheServerAndIntoNoLine(t *testing.T) {
 func TestAServerThatHangsOrIsNone(t *testing.T) {
 	ctx, giveUp := context.WithCancel(t.Context())
 	other := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if io.Copy(io.Discard, r.Body); strings.HasPrefix(r.URL.Path, "/hangs") {
+		io.Copy(io.Discard, r.Body)
+		if strings.HasPrefix(r.URL.Path, "/hangs") {
 			giveUp()
 			<-r.Context().Done()
 		}

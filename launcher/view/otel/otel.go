@@ -131,7 +131,8 @@ func valid(text string) string { return strings.ToValidUTF8(text, "\uFFFD") }
 // Close sends what this keeper knows, where another goes on. That one ends the job's span.
 func (s *sender) Close(ctx context.Context) (err error) {
 	if !s.ended {
-		if s.next = (time.Time{}); s.tracer != nil {
+		s.next = (time.Time{})
+		if s.tracer != nil {
 			s.tracer.leave(float64(time.Now().UnixMicro()) / 1e6)
 		}
 		err = s.send(ctx)

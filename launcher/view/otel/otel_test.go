@@ -209,7 +209,8 @@ func TestAJobIsATraceAndMetrics(t *testing.T) {
 	for _, protocol := range []string{"http/protobuf", "grpc"} {
 		r := listen(t, protocol)
 		finish(t, open(t), first, last)
-		if r.wantJob(t); r.service != "gorun" {
+		r.wantJob(t)
+		if r.service != "gorun" {
 			t.Errorf("the service is %q", r.service)
 		}
 	}
@@ -226,7 +227,8 @@ func TestNothingIsLostOrCountedTwiceWhileACollectorIsDown(t *testing.T) {
 	}
 	r.setDown(false)
 	finish(t, v, last)
-	if r.wantJob(t); r.header != "secret" || r.service != "mine" {
+	r.wantJob(t)
+	if r.header != "secret" || r.service != "mine" {
 		t.Errorf("the header is %q, the service %q", r.header, r.service)
 	}
 }

@@ -70,7 +70,8 @@ func (c *curve) rollBack(step int) {
 	if n == len(c.points) {
 		return
 	}
-	if c.points = c.points[:n]; n > 0 {
+	c.points = c.points[:n]
+	if n > 0 {
 		c.newest = c.points[n-1].mean
 	} else {
 		c.width = 0

@@ -113,7 +113,8 @@ func TestWhatIsKeptIsBounded(t *testing.T) {
 	if all := ParseIndex(strings.NewReader(string(Index(state, 1<<20)))); len(all) != 2 || len(Index(state, 100)) > 0 {
 		t.Errorf("%+v", all)
 	}
-	if forgetOldest(state, 1); !slices.Equal(Names(state), []string{"b"}) {
+	forgetOldest(state, 1)
+	if !slices.Equal(Names(state), []string{"b"}) {
 		t.Errorf("%v are kept", Names(state))
 	}
 }

@@ -70,7 +70,8 @@ func fields(m []byte, field protowire.Number) (all [][]byte) {
 		if kind == protowire.BytesType {
 			value, _ = protowire.ConsumeBytes(value)
 		}
-		if m = m[n+size:]; number == field {
+		m = m[n+size:]
+		if number == field {
 			all = append(all, value)
 		}
 	}
@@ -93,7 +94,8 @@ func (b board) read(t *testing.T, file []byte) {
 		if binary.LittleEndian.Uint32(file[8:]) != maskedCRC(file[:8]) || binary.LittleEndian.Uint32(file[12+size:]) != maskedCRC(event) {
 			t.Fatal("a record has a wrong checksum")
 		}
-		if file = file[16+size:]; first != (len(fields(event, fileVersion)) == 1) {
+		file = file[16+size:]
+		if first != (len(fields(event, fileVersion)) == 1) {
 			t.Fatal("the version is not the first record, or not only that")
 		}
 		step, _ := protowire.ConsumeVarint(fields(event, 2)[0])
@@ -268,7 +270,8 @@ func BenchmarkStep(b *testing.B) {
 	batch := steps(1, 1, 200)
 	for i := 0; b.Loop(); i++ {
 		m := &batch.Steps[i%200]
-		if m.Step, m.T, m.GradNorm = i+1, float64(i)/1e3, 1; i%200 == 199 {
+		m.Step, m.T, m.GradNorm = i+1, float64(i)/1e3, 1
+		if i%200 == 199 {
 			if err := v.Show(b.Context(), batch); err != nil {
 				b.Fatal(err)
 			}

@@ -51,7 +51,8 @@ func (p population) moved(t *testing.T, seed uint64, change func(row []float32))
 		if _, ok := known[k]; !ok && training {
 			known[k], m.Columns[1].Categories = float32(len(known)), append(m.Columns[1].Categories, strconv.Itoa(k))
 		}
-		if row[1] = float32(math.NaN()); slices.Contains(m.Columns[1].Categories, strconv.Itoa(k)) {
+		row[1] = float32(math.NaN())
+		if slices.Contains(m.Columns[1].Categories, strconv.Itoa(k)) {
 			row[1] = known[k]
 		}
 		return row

@@ -50,7 +50,8 @@ func Open(path string) (*data.Array, error) {
 	if err != nil {
 		return nil, f.Fail(err)
 	}
-	if a.Name = "data file " + path; !within(a.Bytes, f.Bytes) {
+	a.Name = "data file " + path
+	if !within(a.Bytes, f.Bytes) {
 		return a, f.Close()
 	}
 	a.File = f

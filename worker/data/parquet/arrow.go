@@ -44,7 +44,8 @@ func arrowFields(f *parquet.File) map[string]arrowField {
 	budget := len(message) // fields may share children, so a damaged schema could expand without end
 	var walk func(field flat, name string)
 	walk = func(field flat, name string) {
-		if budget--; budget < 0 {
+		budget--
+		if budget < 0 {
 			panic("its Arrow schema has a cycle")
 		}
 		switch field.number(2, 0) {
@@ -112,7 +113,8 @@ func (c *Cursor) Declared() (holds []Holds, err error) {
 			a := fields[c.columns[i].name]
 			c.columns[i].category = a.dictionary && c.Leaves[i].List == 0
 			declared[i] = c.columns[i].refined(a)
-			if holds = append(holds, declared[i].holds()); declared[i].category {
+			holds = append(holds, declared[i].holds())
+			if declared[i].category {
 				holds[i] = HoldsTexts
 			}
 		}

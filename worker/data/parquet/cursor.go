@@ -54,7 +54,8 @@ func OpenCursor(path string) (*Cursor, error) {
 	if err := guarded(func() error {
 		c.groups, c.columns = f.RowGroups(), columnsOf(f)
 		for _, g := range c.groups {
-			if c.Rows += int(g.NumRows()); g.NumRows() < 0 || c.Rows < 0 {
+			c.Rows += int(g.NumRows())
+			if g.NumRows() < 0 || c.Rows < 0 {
 				return errors.New("is damaged: it counts fewer rows than none")
 			}
 		}

@@ -55,7 +55,8 @@ func (s *stream) advance(rows int) error {
 				return fmt.Errorf("ends after %d rows: the file is damaged", s.row)
 			}
 			group := s.groups[0]
-			if s.groups = s.groups[1:]; group.NumRows() == 0 {
+			s.groups = s.groups[1:]
+			if group.NumRows() == 0 {
 				continue
 			}
 			s.pages = group.ColumnChunks()[s.leaf.Index()].Pages()

@@ -28,7 +28,8 @@ func (t *Tokenizer) addTokens(added []addedToken) {
 			continue
 		}
 		id, ok := t.ID(a.Content)
-		if a.ID = int32(id); !ok {
+		a.ID = int32(id)
+		if !ok {
 			a.ID = next
 			next++
 		}

@@ -45,11 +45,13 @@ func (m *charsmap) find(s string) (string, bool) {
 	offset := func(unit uint32) uint32 { return unit >> 10 << (unit & (1 << 9) >> 6) }
 	at, size := offset(m.units[0]), uint32(len(m.units))
 	for i := 0; i < len(s) && s[i] != 0; i++ {
-		if at ^= uint32(s[i]); at >= size || m.units[at]&(1<<31|0xff) != uint32(s[i]) {
+		at ^= uint32(s[i])
+		if at >= size || m.units[at]&(1<<31|0xff) != uint32(s[i]) {
 			break
 		}
 		unit := m.units[at]
-		if at ^= offset(unit); unit&(1<<8) != 0 && at < size {
+		at ^= offset(unit)
+		if unit&(1<<8) != 0 && at < size {
 			start := m.units[at] &^ (1 << 31)
 			if start >= uint32(len(m.texts)) || !utf8.RuneStart(m.texts[start]) {
 				break

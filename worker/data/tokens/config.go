@@ -94,7 +94,8 @@ func (c *config) decodeConfig(text []byte) error {
 	if err := json.Unmarshal(text, c); err != nil {
 		return malformed(err)
 	}
-	if c.found = true; !slices.Contains([]string{"", "left", "right"}, c.Truncation) {
+	c.found = true
+	if !slices.Contains([]string{"", "left", "right"}, c.Truncation) {
 		return fmt.Errorf("truncation_side is %.20q: want left or right", c.Truncation)
 	}
 	return c.decodeSpecial(configFile, text, true, c)

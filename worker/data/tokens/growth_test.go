@@ -36,7 +36,8 @@ func TestLongTexts(t *testing.T) {
 				return processorTime(t) - start
 			}
 			short, whole := cost(256), cost(1)
-			if slowest = max(slowest, whole); whole > 30*short+100*time.Millisecond {
+			slowest = max(slowest, whole)
+			if whole > 30*short+100*time.Millisecond {
 				t.Errorf("%s: %d bytes of %q take %v as one text, and %v as 256", name, long, unit, whole, short)
 			}
 		}

@@ -123,7 +123,8 @@ func newByteTokens(f *modelFile, ids map[string]int32) *byteTokens {
 	var t byteTokens
 	for b := range t {
 		id, ok := ids[fmt.Sprintf("<0x%02X>", b)]
-		if t[b] = id; !ok {
+		t[b] = id
+		if !ok {
 			t[b] = none
 		}
 	}

@@ -56,7 +56,8 @@ func newSplitter(steps []step, changed bool) (splitter, error) {
 		case "BertPreTokenizer":
 			c = cut{scan: scanRuns(space, punctuation), drop: space}
 		case "Digits":
-			if c.scan = scanRuns(digit, 0); s.IndividualDigits {
+			c.scan = scanRuns(digit, 0)
+			if s.IndividualDigits {
 				c.scan = scanRuns(0, digit)
 			}
 		case "Split":

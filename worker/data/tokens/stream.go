@@ -69,7 +69,8 @@ func (s *Stream) Flush() string {
 		return s.stripped(s.characters(true))
 	}
 	text := string(s.held)
-	if s.held = s.held[:0]; !utf8.ValidString(text) {
+	s.held = s.held[:0]
+	if !utf8.ValidString(text) {
 		text = strings.Repeat("\ufffd", len(text))
 	}
 	return s.stripped(text)
@@ -96,7 +97,8 @@ func (s *Stream) characters(all bool) string {
 func (s *Stream) stripped(piece string) string {
 	for s.strips > 0 && piece != "" {
 		rest, found := strings.CutPrefix(piece, s.t.decoder.strip)
-		if piece, s.strips = rest, s.strips-1; !found || s.t.decoder.strip == "" {
+		piece, s.strips = rest, s.strips-1
+		if !found || s.t.decoder.strip == "" {
 			s.strips = 0
 		}
 	}

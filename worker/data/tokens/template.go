@@ -53,7 +53,8 @@ func newTemplates(steps []step, size int) (single, double template, err error) {
 		if err == nil && seen {
 			err = unknown("second post_processor", s.Type)
 		}
-		if seen = true; err != nil {
+		seen = true
+		if err != nil {
 			return nil, nil, err
 		}
 	}

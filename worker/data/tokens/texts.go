@@ -67,7 +67,8 @@ func (p padded) Read(sample int, to []float32) error {
 	}
 	tokens = p.t.single.fill(make([]int, 0, p.length), tokens[:min(len(tokens), p.room)], nil)
 	for i := range p.length {
-		if to[i] = float32(p.pad); i < len(tokens) {
+		to[i] = float32(p.pad)
+		if i < len(tokens) {
 			to[i] = float32(tokens[i])
 		}
 	}

@@ -42,7 +42,8 @@ func (s *scored) UnmarshalJSON(file []byte) error {
 	if s.score, err = strconv.ParseFloat(whole+fraction, 64); err != nil {
 		return fmt.Errorf("the token %.40q has no score", s.text)
 	}
-	if power -= len(fraction); power < 0 {
+	power -= len(fraction)
+	if power < 0 {
 		s.score /= math.Pow10(-power)
 	} else {
 		s.score *= math.Pow10(power)
@@ -73,7 +74,8 @@ func (m *unigram) encode(to []int, word string, w *workspace) []int {
 	best := sized(&w.paths, len(word)+1)
 	clear(best)
 	offer := func(start, end int, id int32, score float64) {
-		if score += best[start].score; best[end].length == 0 || score > best[end].score {
+		score += best[start].score
+		if best[end].length == 0 || score > best[end].score {
 			best[end] = path{score, id, int32(end - start)}
 		}
 	}

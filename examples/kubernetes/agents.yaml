@@ -1,4 +1,4 @@
-# Pods that offer their slots to gorun's jobs, as hosts do (docs/guides/clusters.md, Kubernetes).
+# Agent pods that offer their slots to gorun jobs. See "Running agents in pods" in docs/guides/kubernetes.md.
 apiVersion: v1
 kind: Service
 metadata:

@@ -19,7 +19,7 @@ func TestRecipes(t *testing.T) {
 		}
 		return string(text)
 	}
-	blocks := regexp.MustCompile("(?s)```go\n(.*?)```\n\n(?:It says `(.*?)`)?").FindAllStringSubmatch(must(os.ReadFile("../../docs/guides/recipes.md")), -1)
+	blocks := regexp.MustCompile("(?s)```go\n(.*?)```\n\n(?:The job prints `(.*?)`)?").FindAllStringSubmatch(must(os.ReadFile("../../docs/guides/recipes.md")), -1)
 	frame, recipes := strings.Replace(blocks[0][1], "func train", "func", 1), blocks[1:]
 	var functions strings.Builder
 	for _, recipe := range recipes {

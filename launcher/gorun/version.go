@@ -4,15 +4,18 @@ import (
 	"fmt"
 	"runtime"
 	"runtime/debug"
+	"strings"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/mod/module"
+	"golang.org/x/mod/semver"
 
 	"github.com/gorun-ml/gorun/internal/checksum"
 )
 
 func versionCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "version", Short: "Show the version", Args: arguments(0, 0), DisableFlagsInUseLine: true,
+		Use: "version", Short: "Print the version of gorun", Args: arguments(0, 0), DisableFlagsInUseLine: true,
 		Example: "  gorun version",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			_, err := fmt.Fprintln(cmd.OutOrStdout(), version())
@@ -21,24 +24,45 @@ func versionCommand() *cobra.Command {
 	}
 }
 
-// version says what this binary was built from.
+// nextRelease is the version under development. CHANGELOG.md and python/hatch_build.py name it too.
+const nextRelease = "0.3.0"
+
+// version returns the line that gorun version prints.
 func version() string {
-	name, revision, dirty := "(unknown)", "", ""
-	if info, ok := debug.ReadBuildInfo(); ok {
-		name = info.Main.Version
-		for _, s := range info.Settings {
-			switch {
-			case s.Key == "vcs.revision":
-				revision = " " + s.Value[:min(12, len(s.Value))]
-			case s.Key == "vcs.modified" && s.Value == "true":
-				dirty = " (modified)"
-			}
-		}
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		info = &debug.BuildInfo{}
 	}
-	return fmt.Sprintf("gorun %s%s%s %s %s/%s", name, revision, dirty, runtime.Version(), runtime.GOOS, runtime.GOARCH)
+	return fmt.Sprintf("gorun %s %s %s/%s", buildName(info), runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }
 
-// fullVersion is version with a digest of this binary: builds of one commit may differ.
+// buildName returns the version of a tagged release. Any other build is named as a development version of the next
+// release, followed by its commit if that is known.
+func buildName(info *debug.BuildInfo) string {
+	name, modified := strings.CutSuffix(info.Main.Version, "+dirty")
+	commit, _ := module.PseudoVersionRev(name) // empty unless name is a pseudo-version
+	if semver.IsValid(name) && commit == "" && !modified {
+		return name
+	}
+	for _, s := range info.Settings {
+		switch s.Key {
+		case "vcs.revision":
+			commit = s.Value[:min(12, len(s.Value))]
+		case "vcs.modified":
+			modified = s.Value == "true"
+		}
+	}
+	name = "v" + nextRelease + "-dev"
+	if commit != "" {
+		name += " " + commit
+	}
+	if modified {
+		name += " (modified)"
+	}
+	return name
+}
+
+// fullVersion returns version with a checksum of this binary, because two builds of one commit can differ.
 func fullVersion() (string, error) {
 	path, err := itself()
 	if err != nil {

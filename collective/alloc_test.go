@@ -9,6 +9,7 @@ import (
 
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/collective/collectivetest"
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/kernels"
 )
 
@@ -44,7 +45,8 @@ var steady = map[string]func(c *collective.Comm, x, all kernels.Vector, counts [
 }
 
 func TestNoAllocations(t *testing.T) {
-	if raceEnabled {
+	testsize.Long(t)
+	if testsize.Race {
 		t.Skip("what a program allocates is counted without the race detector")
 	}
 	for _, over := range []struct {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/collective/collectivetest"
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/topology"
 )
@@ -177,7 +178,7 @@ func (s shape) concatenated(n int) kernels.Vector {
 // that make a difference.
 func worlds(from, to int) (sizes []int) {
 	for n := from; n <= to; n++ {
-		if !raceEnabled || n <= 3 || n == 5 || n == 8 {
+		if !testsize.Small() || n <= 3 || n == 5 || n == 8 {
 			sizes = append(sizes, n)
 		}
 	}
@@ -207,7 +208,7 @@ func TestAlgorithms(t *testing.T) {
 			for _, n := range worlds(1, 9) {
 				collectivetest.Run(t, n, func(t testing.TB, rank int, c *collective.Comm) {
 					largest := 300_007
-					if n > 4 || raceEnabled && n != 3 {
+					if n > 4 || testsize.Small() && n != 3 {
 						largest /= 8 // pieces have been seen
 					}
 					if err := force(c, a, 0, 1, n-1, 100, 1001, largest/parts(a.Kind, n)); err != nil {

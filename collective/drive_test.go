@@ -19,6 +19,7 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 	"github.com/gorun-ml/gorun/collective/transport/tcp"
 	"github.com/gorun-ml/gorun/internal/late"
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/topology"
 )
@@ -56,6 +57,7 @@ func TestDrivenBesideBlocking(t *testing.T) {
 
 // No rank leaves a barrier before all have entered it.
 func TestDrivenBarrier(t *testing.T) {
+	testsize.Long(t)
 	for n := 2; n <= 7; n++ {
 		for late := range n {
 			var entered atomic.Int32
@@ -127,6 +129,7 @@ func (d *driven) run(t *testing.T, gen uint64, f func(rank int, m transport.Mesh
 
 // A rank that dies while all are in the middle of operations is known to all at once.
 func TestRankDiesDriven(t *testing.T) {
+	testsize.Long(t)
 	for _, bytes := range []int{4, 64 << 10, 8 << 20} {
 		for _, victim := range []int{0, 2} {
 			t.Run(fmt.Sprintf("%d bytes, rank %d", bytes, victim), func(t *testing.T) {
@@ -194,8 +197,9 @@ func TestCloseEndsDriven(t *testing.T) {
 
 // Generations whose lanes were driven leave nothing behind, however they end.
 func TestDrivenGenerationsLeakNothing(t *testing.T) {
+	testsize.Long(t)
 	generations := 40
-	if raceEnabled {
+	if testsize.Small() {
 		generations = 20
 	}
 	d := newDriven(t, 3)

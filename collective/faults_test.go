@@ -17,6 +17,7 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport/shm"
 	"github.com/gorun-ml/gorun/collective/transport/tcp"
 	"github.com/gorun-ml/gorun/internal/late"
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/topology"
 )
 
@@ -117,6 +118,7 @@ func badWorlds() (all []bad) {
 
 // Whatever goes wrong on the way, no sum is wrong, no rank hangs, and all soon know why.
 func TestFaults(t *testing.T) {
+	testsize.Long(t)
 	for _, b := range badWorlds() {
 		t.Run(b.name, func(t *testing.T) { b.test(t) })
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/collective/collectivetest"
 	"github.com/gorun-ml/gorun/collective/transport"
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/topology"
 )
@@ -59,6 +60,7 @@ var busy = flag.Int("busy", 25, "do 1,000 all-reduces in every so many'th genera
 
 // 100 generations leave everything where it was, those that do 1,000 all-reduces and those that do few.
 func TestNothingLeaks(t *testing.T) {
+	testsize.Long(t)
 	for name, s := range map[string]struct {
 		setup collectivetest.Setup
 		hosts []int
@@ -70,7 +72,7 @@ func TestNothingLeaks(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			ranks := len(s.hosts)
 			generations, most, few := 100, 1000, 2
-			if raceEnabled {
+			if testsize.Small() {
 				generations, most = generations/4, most/10
 			}
 			var fabrics []transport.Fabric

@@ -12,6 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/collective/collectivetest"
 	"github.com/gorun-ml/gorun/collective/transport"
 	"github.com/gorun-ml/gorun/internal/late"
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/kernels"
 )
 
@@ -164,7 +165,7 @@ func testMismatch(t *testing.T, setup collectivetest.Setup, sizes []int) {
 	for _, m := range mismatches {
 		for _, n := range sizes {
 			for odd := range n {
-				if (raceEnabled || setup.Fabric != nil) && odd > 0 && odd < n-1 {
+				if (testsize.Small() || setup.Fabric != nil) && odd > 0 && odd < n-1 {
 					continue // it is in the place of the last one
 				}
 				if m.name == "counts" && (odd == 0) != (n == 2) {

@@ -7,6 +7,7 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 	"github.com/gorun-ml/gorun/collective/transport/shm"
 	"github.com/gorun-ml/gorun/collective/transport/tcp"
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/topology"
 )
 
@@ -36,6 +37,7 @@ func TestOverSharedMemory(t *testing.T) {
 }
 
 func TestOverTwoHosts(t *testing.T) {
+	testsize.Long(t)
 	testOver(t, twoHosts(), 3, 4)
 	t.Run("equal", func(t *testing.T) { testEqual(t, twoHosts(), 4) })
 	t.Run("mismatch", func(t *testing.T) { testMismatch(t, twoHosts(), []int{4}) })

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/launcher/hosts"
 	"github.com/gorun-ml/gorun/launcher/job"
 )
@@ -83,6 +84,7 @@ func detachOn(t *testing.T, verdict string, names ...string) map[string]lasting 
 // As long as one keeper is left the job goes on. When the host of the last is about to go it
 // ends, in a way that it can go on from.
 func TestAJobEndsWellWithItsLastKeeper(t *testing.T) {
+	testsize.Long(t)
 	for _, names := range [][]string{{"h1"}, {"h1", "h2", "h3"}} {
 		t.Run(strings.Join(names, " "), func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "verdict")

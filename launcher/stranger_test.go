@@ -16,11 +16,13 @@ import (
 	"github.com/gorun-ml/gorun/internal/pinned"
 	"github.com/gorun-ml/gorun/internal/ports"
 	"github.com/gorun-ml/gorun/internal/stranger"
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 // Strangers at the broker disturb neither ranks that are there nor those that come, also
 // where there is not room for all of them.
 func TestStrangersAtTheBroker(t *testing.T) {
+	testsize.Long(t)
 	for name, most := range map[string]int{"with room for all": 0, "with room for 200": 200} {
 		t.Run(name, func(t *testing.T) {
 			secret := [control.SecretBytes]byte{1, 2, 3}
@@ -71,6 +73,7 @@ func TestStrangersAtTheBroker(t *testing.T) {
 
 // Where a job has several brokers, they meet at a port of its own.
 func TestStrangersAtTheBrokersOwnPort(t *testing.T) {
+	testsize.Long(t)
 	secret := [control.SecretBytes]byte{1, 2, 3}
 	free, err := ports.Free("127.0.0.1", 1)
 	if err != nil {

@@ -6,11 +6,14 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 // The processor's time is what counts: the clock's says how busy the machine is.
 func TestRingOf1024IsVerifiedInTwoSeconds(t *testing.T) {
-	if raceEnabled {
+	testsize.Long(t)
+	if testsize.Race {
 		t.Skip("it is about speed, and smaller worlds are verified too")
 	}
 	plans := Plans(Uniform(1024, 128), Ring)

@@ -3,6 +3,8 @@ package topology
 import (
 	"fmt"
 	"testing"
+
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 // layouts is worlds of n ranks: one host, one rank a host, even and uneven blocks, a big
@@ -37,7 +39,7 @@ type layout struct {
 // someLayouts is all layouts of few ranks and one of many, another for each number.
 func someLayouts(n int) []layout {
 	all, few := layouts(n), 32
-	if raceEnabled {
+	if testsize.Small() {
 		few = 6
 	}
 	if n > few {
@@ -51,7 +53,7 @@ func TestEveryAlgorithmIsVerified(t *testing.T) {
 		t.Run(fmt.Sprintf("%v/%s", a.Kind, a.Name), func(t *testing.T) {
 			t.Parallel()
 			most := 64
-			if raceEnabled {
+			if testsize.Small() {
 				most = 16
 			}
 			for n := 1; n <= most; n++ {

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 func find(t *testing.T, k Kind, name string) Algorithm {
@@ -104,7 +106,7 @@ func TestEstimateRanksAlgorithmsAsThePapersDo(t *testing.T) {
 func TestLowerBoundsAreBounds(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 4))
 	times := 20
-	if raceEnabled {
+	if testsize.Small() {
 		times = 3
 	}
 	for _, a := range Algorithms() {
@@ -153,7 +155,7 @@ func TestTimelineHasEveryStepOnce(t *testing.T) {
 
 func TestSelectIsWithinATenthOfTheBest(t *testing.T) {
 	worlds := []World{Uniform(1, 1), Uniform(2, 1), Uniform(4, 1), Uniform(12, 3), Uniform(13, 4), Uniform(24, 3)}
-	if raceEnabled {
+	if testsize.Small() {
 		worlds = worlds[:3]
 	}
 	for _, w := range worlds {

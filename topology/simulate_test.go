@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/approx"
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 // exactly simulates all ranks.
@@ -33,7 +34,7 @@ func clusters(hosts int) []Links {
 func TestPartsOfAWorldStandForAllOfIt(t *testing.T) {
 	worst := 0.0
 	worlds := []World{Uniform(48, 48), Uniform(16, 4), Uniform(64, 8), Uniform(128, 16), Uniform(96, 12)}
-	if raceEnabled {
+	if testsize.Small() {
 		worlds = worlds[:2]
 	}
 	for _, w := range worlds {
@@ -84,7 +85,7 @@ func TestPartsOfAWorldStandForAllOfIt(t *testing.T) {
 func TestEstimateIsExactWhereItMatters(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 8))
 	times := 6
-	if raceEnabled {
+	if testsize.Small() {
 		times = 1
 	}
 	for _, a := range AlgorithmsFor(AllReduce) {
@@ -135,7 +136,7 @@ func TestRanksTakeTurnsOnCores(t *testing.T) {
 func TestThinnedRingsAreAboutAsLong(t *testing.T) {
 	uneven := World{}
 	hosts := 250
-	if raceEnabled {
+	if testsize.Small() {
 		hosts = 100
 	}
 	for host := range hosts {

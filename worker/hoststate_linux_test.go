@@ -12,6 +12,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/segment"
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/kernels/optim"
 )
@@ -154,6 +155,7 @@ func (j hostJob) run(t *testing.T) ([]byte, *Cluster) {
 // TestSharedStateOutlivesItsRanks kills each rank at each point of an update: the bits are those of one
 // rank that shares nothing.
 func TestSharedStateOutlivesItsRanks(t *testing.T) {
+	testsize.Long(t)
 	want, _ := hostJob{hosts: "a"}.run(t)
 	if got, _ := (hostJob{hosts: "a", shared: true}).run(t); !slices.Equal(got, want) {
 		t.Error("a rank alone ends with other bits")

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 // validating is a program that evaluates its model after each epoch. It tells meddle what it is
@@ -101,6 +102,7 @@ func (v validating) run(t *testing.T, saves control.Checkpointing, epochs, victi
 
 // What a program does between two steps is done once, whenever a rank is lost.
 func TestEpochsAreValidatedOnce(t *testing.T) {
+	testsize.Long(t)
 	const epochs = 3
 	for name, program := range map[string]validating{"in the loop": inLoop, "between loops": loopEach} {
 		want, errs := program.run(t, control.Checkpointing{}, epochs, -1, "", nil)

@@ -3,6 +3,8 @@ package worker
 import (
 	"testing"
 	"testing/synctest"
+
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 // Take leaves a tally the parameters of one part; it has no rows of the others. All begin with the same values.
@@ -45,6 +47,7 @@ func divided(seed uint64, parts, ranks int) schedule {
 // TestEveryRoleIsLostAtEveryStep kills each rank in the very moment in which the first rank has applied a step. Others
 // may have applied it or not. The roles are on twins, on a spare, or in second copies.
 func TestEveryRoleIsLostAtEveryStep(t *testing.T) {
+	testsize.Long(t)
 	const steps = 4
 	var all tallies
 	for _, x := range []struct{ parts, ranks int }{{2, 4}, {2, 3}, {3, 3}, {2, 7}} {
@@ -65,8 +68,9 @@ func TestEveryRoleIsLostAtEveryStep(t *testing.T) {
 
 // TestRolesOutliveAnySchedule plays deaths, broken connections, silences, resizes and stops.
 func TestRolesOutliveAnySchedule(t *testing.T) {
+	testsize.Long(t)
 	var all tallies
-	n := (*seeds + 9) / 10
+	n := (seedCount() + 9) / 10
 	for k := range n {
 		s := divided(*seedFrom+4e6+uint64(k), 2+k/2%2, 3+k%5)
 		synctest.Test(t, func(t *testing.T) { all.add(s.play(t)) })

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/kernels"
 )
 
@@ -66,8 +67,9 @@ func (o *scattered) account(a account) account {
 // TestShardedParametersOutliveAnyRank loses one rank or host at a time. In half of the schedules that is in
 // the moment in which the first rank has applied a step, so that others have to apply it afterwards.
 func TestShardedParametersOutliveAnyRank(t *testing.T) {
+	testsize.Long(t)
 	var all tallies
-	n := *seeds / 4
+	n := seedCount() / 4
 	for k := range n {
 		s := newSchedule(*seedFrom + 4e6 + uint64(k))
 		s.sharded, s.scattered, s.ranks = false, true, 2+k%5
@@ -90,7 +92,7 @@ func TestShardedParametersOutliveAnyRank(t *testing.T) {
 
 // TestShardedParametersAreWholeOrLost plays any schedules: a job may begin anew, but never from a mixture.
 func TestShardedParametersAreWholeOrLost(t *testing.T) {
-	for k := range *seeds / 16 {
+	for k := range seedCount() / 16 {
 		s := newSchedule(*seedFrom + 5e6 + uint64(k))
 		s.sharded, s.scattered, s.loses = false, true, true
 		synctest.Test(t, func(t *testing.T) { s.play(t) })

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -10,16 +11,20 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 var (
-	seeds    = flag.Int("seeds", few(400), "schedules that TestSimulatedJobs plays")
+	seeds    = flag.Int("seeds", 0, "number of fault schedules to simulate (default 400, or 100 in a small run)")
 	seedFrom = flag.Uint64("seed", 0, "the first of them")
 )
 
-// few is n, or a quarter of it where the race detector looks on.
+func seedCount() int { return cmp.Or(*seeds, few(400)) }
+
+// few returns n, or a quarter of n in a small test run.
 func few(n int) int {
-	if raced {
+	if testsize.Small() {
 		return n / 4
 	}
 	return n
@@ -183,12 +188,12 @@ func (s schedule) play(t *testing.T) tallies {
 //	go on after a step that a planned change follows    seed 29
 func TestSimulatedJobs(t *testing.T) {
 	var all tallies
-	for k := range *seeds {
+	for k := range seedCount() {
 		s := newSchedule(*seedFrom + uint64(k))
 		synctest.Test(t, func(t *testing.T) { all.add(s.play(t)) })
 	}
-	t.Logf("%d schedules: %+v", *seeds, all)
-	if *seeds >= 100 && all.dull(*seeds) {
+	t.Logf("%d schedules: %+v", seedCount(), all)
+	if seedCount() >= 100 && all.dull(seedCount()) {
 		t.Errorf("the schedules are too dull to prove anything: %+v", all)
 	}
 }
@@ -218,6 +223,7 @@ func TestSchedulesThatFailed(t *testing.T) {
 // TestAllWhoHaveTheStateAreLost has a rank join two others, which die while it receives what they
 // have. Whatever it has by then, the job begins anew from the initial values of one process.
 func TestAllWhoHaveTheStateAreLost(t *testing.T) {
+	testsize.Long(t)
 	var all tallies
 	for seed := range uint64(few(100)) {
 		s := newSchedule(seed)
@@ -239,8 +245,9 @@ func TestAllWhoHaveTheStateAreLost(t *testing.T) {
 // and are lost one at a time. In half of them that is in the very moment in which the first rank has
 // applied a step, and in a quarter again when the first is ready to do the next.
 func TestAShardedStateOutlivesAnyRank(t *testing.T) {
+	testsize.Long(t)
 	var all tallies
-	for k := range *seeds {
+	for k := range seedCount() {
 		s := newSchedule(*seedFrom + 2e6 + uint64(k))
 		s.sharded, s.least, s.ranks = true, 3+k/3%2, 2+k%5
 		for i := range s.disturbances {
@@ -252,8 +259,8 @@ func TestAShardedStateOutlivesAnyRank(t *testing.T) {
 		}
 		synctest.Test(t, func(t *testing.T) { all.add(s.play(t)) })
 	}
-	t.Logf("%d schedules: %+v", *seeds, all)
-	if *seeds >= 100 && (all.lost < *seeds/2 || all.redone < *seeds/50 || all.caught < *seeds/10 || all.planned < *seeds/20) {
+	t.Logf("%d schedules: %+v", seedCount(), all)
+	if seedCount() >= 100 && (all.lost < seedCount()/2 || all.redone < seedCount()/50 || all.caught < seedCount()/10 || all.planned < seedCount()/20) {
 		t.Errorf("the schedules are too dull to prove anything: %+v", all)
 	}
 	if all.torn > 0 {
@@ -264,14 +271,15 @@ func TestAShardedStateOutlivesAnyRank(t *testing.T) {
 // TestAShardedStateIsWholeOrLost plays any schedules: now and then all is lost, and the job begins
 // anew, but never from a mixture.
 func TestAShardedStateIsWholeOrLost(t *testing.T) {
+	testsize.Long(t)
 	var all tallies
-	for k := range (*seeds + 1) / 2 {
+	for k := range (seedCount() + 1) / 2 {
 		s := newSchedule(*seedFrom + 3e6 + uint64(k))
 		s.sharded, s.least, s.loses = true, 3, true
 		synctest.Test(t, func(t *testing.T) { all.add(s.play(t)) })
 	}
-	t.Logf("%d schedules: %+v", *seeds, all)
-	if *seeds >= 100 && all.dull(*seeds/2) {
+	t.Logf("%d schedules: %+v", seedCount(), all)
+	if seedCount() >= 100 && all.dull(seedCount()/2) {
 		t.Errorf("the schedules are too dull to prove anything: %+v", all)
 	}
 }
@@ -279,7 +287,7 @@ func TestAShardedStateIsWholeOrLost(t *testing.T) {
 // TestSimulatedJobsReadAhead plays schedules whose ranks read ahead what then, as often as not,
 // is another rank's: each step must still consume its own samples.
 func TestSimulatedJobsReadAhead(t *testing.T) {
-	for k := range (*seeds + 3) / 4 {
+	for k := range (seedCount() + 3) / 4 {
 		s := newSchedule(*seedFrom + 1e6 + uint64(k))
 		s.reading = 2 * s.compute
 		synctest.Test(t, func(t *testing.T) { s.play(t) })

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 // TestMain makes this program a rank of the job that a test measures, as main does.
@@ -21,9 +23,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestMeasuresEachFault(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it breaks jobs again and again")
-	}
+	testsize.Long(t)
 	gorun := filepath.Join(t.TempDir(), "gorun")
 	build := exec.Command("go", "build", "-ldflags", "-s -w", "-o", gorun, "../../launcher/gorun")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0") // as users have it

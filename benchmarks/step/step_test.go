@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/approx"
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/worker"
 )
 
@@ -28,6 +29,7 @@ var all = flag.Bool("all", false, "take all steps of the golden runs")
 
 // TestLossesAreTorchs trains each model from torch's weights on torch's samples.
 func TestLossesAreTorchs(t *testing.T) {
+	testsize.Long(t)
 	for _, o := range golden {
 		t.Run(o.model, func(t *testing.T) {
 			text, err := os.ReadFile("testdata/" + o.model + ".txt")
@@ -41,7 +43,7 @@ func TestLossesAreTorchs(t *testing.T) {
 			if o.model == "resnet18" && !*all {
 				o.steps = 5
 			}
-			if raced {
+			if testsize.Small() {
 				o.steps = min(o.steps/2, 20)
 			}
 			state, data, err := o.prepare()

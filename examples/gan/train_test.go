@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/approx"
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 // asProgram makes the test binary run the example.
@@ -21,6 +22,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestLearnsTheCircleAndExports(t *testing.T) {
+	testsize.Long(t)
 	bundle := filepath.Join(t.TempDir(), "generator")
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "--epochs", "6", "--save", bundle)
 	cmd.Env = append(os.Environ(), asProgram+"=1")

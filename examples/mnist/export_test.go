@@ -7,6 +7,7 @@ import (
 
 	"github.com/gorun-ml/gorun/examples/mnist/digits"
 	"github.com/gorun-ml/gorun/internal/approx"
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
@@ -25,7 +26,7 @@ func TestBundlesAnswerAsWasTrained(t *testing.T) {
 		t.Fatal(err)
 	}
 	images := test.Len() / 5
-	if raceEnabled {
+	if testsize.Small() {
 		images /= 4
 	}
 	const batch, steps = 100, 50

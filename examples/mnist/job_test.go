@@ -23,6 +23,7 @@ import (
 
 	"github.com/gorun-ml/gorun/examples/mnist/digits"
 	"github.com/gorun-ml/gorun/internal/approx"
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/graph"
@@ -300,9 +301,10 @@ func (j *job) follows(t *testing.T, want *job, steps int, tolerance float64) {
 }
 
 func TestFourRanksFollowOne(t *testing.T) {
+	testsize.Long(t)
 	const batch, samples = 256, 6400
 	epochs := 4
-	if raceEnabled {
+	if testsize.Small() {
 		epochs = 1
 	}
 	steps := epochs * samples / batch
@@ -324,7 +326,7 @@ func TestFourRanksFollowOne(t *testing.T) {
 func TestKilledRankLosesNothing(t *testing.T) {
 	const batch, samples = 64, 6400
 	epochs := 10 // a second in which to be killed
-	if raceEnabled {
+	if testsize.Small() {
 		epochs = 2
 	}
 	steps := epochs * samples / batch

@@ -7,10 +7,12 @@ import (
 
 	"github.com/gorun-ml/gorun/examples/fashion/clothes"
 	"github.com/gorun-ml/gorun/examples/internal/pictures/picturestest"
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 // TestTrain goes through a few steps, the evaluation and the export.
 func TestTrain(t *testing.T) {
+	testsize.Long(t)
 	files = clothes.Files{Files: picturestest.Files(t, 5)}
 	*batch, *epochs, *save = 2, 1, filepath.Join(t.TempDir(), "model")
 	if err := train(t.Context()); err != nil {

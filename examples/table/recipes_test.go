@@ -8,10 +8,13 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 // TestRecipes builds one program with all recipes of the docs, and runs each on the irises, in their order.
 func TestRecipes(t *testing.T) {
+	testsize.Long(t)
 	must := func(text []byte, err error) string {
 		t.Helper()
 		if err != nil {

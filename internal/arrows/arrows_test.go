@@ -55,6 +55,8 @@ var layout = rules{
 	"internal/text/near":   {},
 	"internal/deployment":  {"examples", "worker/data"},
 	"internal/elsewhere":   {},
+	"internal/docs":        {},
+	"internal/testsize":    {},
 	"internal/stranger":    {},
 	"internal/control":     {"internal/awake", "internal/address", "internal/checksum", "internal/rendezvous", "internal/pinned", "internal/ports", "internal/wiretap", "internal/gate"},
 	"internal/family":      {"internal/settings", "worker/nn", "worker/op", "collective", "worker", "worker/model", "serving/export"}, // the last four for its tests
@@ -187,7 +189,7 @@ var layout = rules{
 }
 
 // forTests are folders that tests of any folder may import, and nothing else.
-var forTests = []string{"collective/transport/transporttest", "internal/approx", "internal/browser", "internal/late", "learn/internal/matrixtest", "learn/learntest", "internal/settings/settingstest", "internal/store/storetest", "internal/stranger", "worker/op/optest"}
+var forTests = []string{"collective/transport/transporttest", "internal/approx", "internal/browser", "internal/late", "learn/internal/matrixtest", "learn/learntest", "internal/settings/settingstest", "internal/store/storetest", "internal/stranger", "internal/testsize", "worker/op/optest"}
 
 // inTests are arrows that only tests may follow, because they point up.
 var inTests = rules{

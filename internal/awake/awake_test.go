@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 func TestBounds(t *testing.T) {
@@ -35,6 +37,7 @@ func TestBounds(t *testing.T) {
 
 // A child that is stopped for longer than its bound has yet to wait when it continues.
 func TestAPauseCountsForNothing(t *testing.T) {
+	testsize.Long(t)
 	if os.Getenv("AWAKE_CHILD") != "" {
 		over := make(chan struct{})
 		AfterFunc(5*time.Second, func() { close(over) })

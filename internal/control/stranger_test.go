@@ -8,10 +8,12 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/stranger"
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 // Strangers at rank 0's port don't disturb a job whose ranks have still to come.
 func TestStrangersAtTheBareRendezvous(t *testing.T) {
+	testsize.Long(t)
 	port := freePort(t)
 	rank0 := enter(t, 0, 3, port)
 	if rank0 == nil {

@@ -7,10 +7,12 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/stranger"
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 // Who holds the key is served at a listener that strangers attack.
 func TestStrangers(t *testing.T) {
+	testsize.Long(t)
 	ends := New(make([]byte, 32), "test/1")
 	l := listen(t, ends, nil)
 	member := func(addr string) error {

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 func TestAllApplyTheSameSequence(t *testing.T) {
@@ -108,6 +110,7 @@ func TestLeaderIsCutOff(t *testing.T) {
 // TestGoesOnWithTheOneThatIsBack cuts a follower off for long enough that raft would look
 // for it again only after seconds, and then lets the other one die.
 func TestGoesOnWithTheOneThatIsBack(t *testing.T) {
+	testsize.Long(t)
 	n := newNetwork(t)
 	members := startMembers(t, n, "a", "b", "c")
 	lead := propose(t, members, "0")

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 var seed = flag.Uint64("seed", 0, "of TestRandomFailures; 0 draws one")
@@ -18,6 +20,7 @@ var seed = flag.Uint64("seed", 0, "of TestRandomFailures; 0 draws one")
 // acknowledged is in it once, what was not once at most, and each client's entries are in
 // the order in which it has proposed them.
 func TestRandomFailures(t *testing.T) {
+	testsize.Long(t)
 	if *seed == 0 {
 		*seed = rand.Uint64()
 	}

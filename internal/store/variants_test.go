@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/store/storetest"
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 // imitated opens a bucket whose requests go to a handler. Nothing is dialled.
@@ -212,6 +213,7 @@ func (imageNet) page(_ context.Context, _ string, _ bool, token string) (objects
 }
 
 func TestALongList(t *testing.T) {
+	testsize.Long(t)
 	if all, err := (&Bucket{dialect: imageNet{}}).List(t.Context()); len(all) != 1_300_000 {
 		t.Errorf("%d objects, %v", len(all), err)
 	}

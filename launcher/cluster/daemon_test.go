@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/launcher/membership"
 )
 
@@ -116,6 +117,7 @@ func oneLine(err error) error {
 // Hosts that start before the one they are to join do so when it is there, and one that is
 // lost is joined again when it comes back.
 func TestHostsThatWereNotThereAreJoinedLater(t *testing.T) {
+	testsize.Long(t)
 	first := start(t, options("h1", "127.0.0.1"))
 	addr := first.Addr()
 	first.stop()
@@ -245,6 +247,7 @@ func processOptions(o Options) map[string]any {
 }
 
 func TestADeadHostIsKnownAndASlowOneIsNotDead(t *testing.T) {
+	testsize.Long(t)
 	a := start(t, options("h1", "127.0.0.1"))
 	b := start(t, options("h2", "127.0.0.2", a.Addr()))
 	c := start(t, options("h3", "127.0.0.3", a.Addr()))
@@ -291,8 +294,9 @@ var crowded = flag.Int("hosts", 16, "hosts in one process")
 // With a process's worth of processors for all hosts, and other tests beside it, one of
 // several attempts has to keep the bounds.
 func TestManyHostsReachOneView(t *testing.T) {
+	testsize.Long(t)
 	n := *crowded
-	if raced {
+	if testsize.Small() {
 		n = min(n, 12)
 	}
 	for attempt := range 4 {

@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/stranger"
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 func TestStrangersChangeNothing(t *testing.T) {
+	testsize.Long(t)
 	d := start(t, options("h1", "127.0.0.1"))
 	member := func(addr string) error {
 		m, err := dialControl(t.Context(), addr, d.creds)

@@ -18,6 +18,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/store/storetest"
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 func TestMain(m *testing.M) {
@@ -33,12 +34,15 @@ func TestMain(m *testing.M) {
 	})
 }
 
-// What part of the scripts shows.
+// The subsets of the scripts that run with -short and under the race detector. Otherwise all of them run.
 var (
-	quick  = []string{"build", "launch", "train"} // what a build for another platform may break, and 64 ranks
-	shared = []string{                            // all that goroutines of gorun share, for the race detector
-		"agent", "detach", "elastic", "hosts", "pause", "resize", "siege", "steer", "stop", "train",
+	// shortScripts are quick, and together run most commands once.
+	shortScripts = []string{
+		"bundle", "doctor", "elastic", "gang", "generate", "help", "kube", "learn", "maxsteps", "mismatch", "ps",
+		"records", "resize", "serve", "signals", "topology", "train", "usage",
 	}
+	// raceScripts cover the state that the command's goroutines share.
+	raceScripts = []string{"agent", "detach", "elastic", "hosts", "pause", "resize", "siege", "steer", "stop", "train"}
 )
 
 func TestScript(t *testing.T) {
@@ -60,9 +64,9 @@ func TestScript(t *testing.T) {
 	var part []string
 	switch {
 	case testing.Short():
-		part = quick
-	case raced:
-		part = shared
+		part = shortScripts
+	case testsize.Race:
+		part = raceScripts
 	}
 	for _, name := range part {
 		files = append(files, filepath.Join(dir, name+".txtar"))

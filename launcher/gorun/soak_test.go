@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
@@ -102,9 +103,7 @@ func TestSoak(t *testing.T) {
 // newSoaked builds what is to train.
 func newSoaked(t *testing.T) *soaked {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("it breaks jobs again and again")
-	}
+	testsize.Long(t)
 	if runtime.GOOS != "linux" {
 		t.Skip("/proc, and addresses of this machine beside 127.0.0.1, need Linux")
 	}

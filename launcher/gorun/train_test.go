@@ -8,10 +8,12 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 // What make train builds runs ranks here, and names the binary that does what it can't.
 func TestABinaryThatOnlyTrains(t *testing.T) {
+	testsize.Long(t)
 	home := t.TempDir()
 	binary := filepath.Join(home, "gorun-train")
 	build := exec.Command("go", "build", "-buildvcs=false", "-tags", "train", "-ldflags", "-s -w", "-o", binary, ".")

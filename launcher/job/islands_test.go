@@ -14,6 +14,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 // How many schedules TestIslands plays.
@@ -29,6 +30,7 @@ var voyages = flag.Int("islands", 500, "play so many random schedules of hosts t
 // fence stands for half as long, 59 where newcomers count as ranks that have the state, and 18
 // where a host that is back counts as lost.
 func TestIslands(t *testing.T) {
+	testsize.Long(t)
 	var all voyage
 	for k := range *voyages {
 		seed := *seedFrom + uint64(k)
@@ -52,6 +54,7 @@ func TestIslands(t *testing.T) {
 // Of the 500, 273 fail where the loss of the last host ends the job, 98 where ranks are started while there
 // is none, 58 where each host that is lost in one fault is a restart, and 37 where nothing is fenced.
 func TestAllHostsAreCutOff(t *testing.T) {
+	testsize.Long(t)
 	var all voyage
 	for k := range *voyages {
 		seed := *seedFrom + uint64(k)

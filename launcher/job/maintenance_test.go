@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 // How many schedules TestMaintenance plays.
@@ -20,6 +22,7 @@ var repairs = flag.Int("maintenance", 500, "play so many random schedules of a c
 // faults too. Without one no step may fail, and no process of a generation be killed. When all is quiet
 // the job has the size that it was asked to have, on hosts that offer slots, and holds no others.
 func TestMaintenance(t *testing.T) {
+	testsize.Long(t)
 	var all upkeep
 	for k := range *repairs {
 		seed := *seedFrom + uint64(k)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 // TestPauses plays random schedules of ranks and hosts that pause, ranks that stay in their own code and
@@ -23,6 +24,7 @@ import (
 //   - one event costs at most one restart, and
 //   - the job finishes.
 func TestPauses(t *testing.T) {
+	testsize.Long(t)
 	var awaited, expired, replaced int
 	n := max(*schedules/4, 1)
 	for k := range n {

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 func Reported(generation uint64, size, rank, step int) control.Report {
@@ -110,6 +111,7 @@ func TestStepsAreInOrderWhateverTheRanksDo(t *testing.T) {
 }
 
 func TestMemoryIsBoundedWhereOneRankNeverReports(t *testing.T) {
+	testsize.Long(t)
 	l := NewStepReports()
 	n := 0
 	for step := 1; step <= 3*maxOpen; step++ {

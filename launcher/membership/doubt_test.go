@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 // gag is a transport that sends nothing but to one address, once it is on. What comes in is
@@ -167,6 +168,7 @@ func joinFromFar(t *testing.T, m *Membership, f far) *memberlist.Memberlist {
 
 // Packets that take 50 ms more, come in another order and are lost now and then are no death.
 func TestABadLinkIsNoDeath(t *testing.T) {
+	testsize.Long(t)
 	m := startTestMember(t, "h1", 1)
 	list := joinFromFar(t, m, far{by: 50 * time.Millisecond, lose: 20})
 	select {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/late"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 // decider is a member that looks at all others itself, and has done so.
@@ -60,6 +61,7 @@ func TestWhoDecidesMissesADeadProcessWithinASecond(t *testing.T) {
 
 // A process that stands still for a second is slow, as on a busy machine, and no death: its kernel answers.
 func TestWhoDecidesWaitsForAProcessThatStandsStill(t *testing.T) {
+	testsize.Long(t)
 	a, still := stoppable(t)
 	still(true)
 	quiet := time.After(time.Second)

@@ -18,11 +18,13 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 	"github.com/gorun-ml/gorun/internal/stranger"
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 // Strangers at the gossip's port change nothing for the hosts that see each other, and keep
 // nobody from joining them.
 func TestStrangers(t *testing.T) {
+	testsize.Long(t)
 	a, b := startPatient(t, "h1"), startPatient(t, "h2")
 	if err := b.Join(t.Context(), a.Addr()); err != nil {
 		t.Fatal(err)

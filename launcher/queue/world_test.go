@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 // world is a cluster in which time passes by the minute.
@@ -154,6 +156,7 @@ func (w *world) waiting(user string, n, least, most int, takes time.Duration, on
 // Users who always want more have the same share over time, however large their jobs are, however long
 // they run and however many they queue.
 func TestSharesAreEven(t *testing.T) {
+	testsize.Long(t)
 	const days, slots = 5, 24
 	users := []string{"ann", "bob", "cleo", "dan"}
 	for _, c := range []struct {
@@ -182,6 +185,7 @@ func TestSharesAreEven(t *testing.T) {
 
 // However many others come, each job has its turn: at the latest when what its user has had no longer counts.
 func TestNobodyWaitsForEver(t *testing.T) {
+	testsize.Long(t)
 	const each, longest, most = 3, 2 * time.Hour, 3 * memory
 	w := newWorld(t, 7, 4, 2, 4, 2)
 	var before []Turn

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 // landscape is a program in name only: its loss after some epochs follows from its values. NaN diverges.
@@ -116,6 +117,7 @@ func (l landscape) search(t testing.TB, sampler string, trials, slots int) (regr
 
 // The model's trials are better, so more of them are promoted: random search gets as many epochs by more trials.
 func TestTheModelBeatsRandomSearch(t *testing.T) {
+	testsize.Long(t)
 	const epochsPerRandomTrial = 3.7
 	for _, slots := range []int{1, 4} {
 		sum := 0.0

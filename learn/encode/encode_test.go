@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/approx"
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/learn/learntest"
 	"github.com/gorun-ml/gorun/learn/table"
 	"github.com/gorun-ml/gorun/worker"
@@ -215,6 +216,7 @@ func TestHashingGoesByNames(t *testing.T) {
 }
 
 func TestSameBitsOnAnyRanks(t *testing.T) {
+	testsize.Long(t)
 	m := mixed(3500, 3)
 	for i, criterion := range []Criterion{Correlation, Information, Gain} {
 		o := Options{Impute: true, Scale: true, Categories: Target, Methods: map[string]Method{"sign": OneHot}, Select: criterion}

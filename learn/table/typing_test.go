@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/learn/learntest"
 	"github.com/gorun-ml/gorun/worker"
@@ -46,6 +47,7 @@ func counted(n int, format string) (cells []string) {
 }
 
 func TestTheOrderOfRowsDecidesNoType(t *testing.T) {
+	testsize.Long(t)
 	// block fills more rows than the first guess sees.
 	block := func(cells ...string) []string { return slices.Repeat(cells, (BlockRows+76)/len(cells)) }
 	for _, c := range []struct {

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/learn/learntest"
 	"github.com/gorun-ml/gorun/learn/table"
 	"github.com/gorun-ml/gorun/worker"
@@ -54,6 +55,7 @@ func (m *models) alike(t *testing.T, what string) {
 }
 
 func TestTheSameBitsOnAnyRanksAndInAnyMemory(t *testing.T) {
+	testsize.Long(t)
 	for seed := range uint64(12) {
 		tb, o := randomFit(t, seed)
 		var got models

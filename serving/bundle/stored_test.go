@@ -17,6 +17,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/mirror"
 	"github.com/gorun-ml/gorun/internal/store"
 	"github.com/gorun-ml/gorun/internal/store/storetest"
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 const inStore = "s3://" + storetest.Bucket
@@ -118,6 +119,7 @@ func TestAStoreHoldsWhatAFolderWould(t *testing.T) {
 }
 
 func TestAStoredVersionIsWholeWhereverItsWriterEnds(t *testing.T) {
+	testsize.Long(t)
 	allowed := aStore(t)
 	address := inStore + "/digits"
 	mustWrite(t, address)

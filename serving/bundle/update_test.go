@@ -11,6 +11,8 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 var (
@@ -46,6 +48,7 @@ func TestVictim(t *testing.T) {
 // TestAWriterIsKilled kills a writer before each change that others see. What it had ready is
 // there as soon as anybody writes, and nothing else is left of it.
 func TestAWriterIsKilled(t *testing.T) {
+	testsize.Long(t)
 	for _, c := range []struct {
 		name         string
 		before, drop int

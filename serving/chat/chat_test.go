@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 const confinedName = "confined"
@@ -116,6 +118,7 @@ func TestWhereTemplatesAreKept(t *testing.T) {
 }
 
 func TestTemplatesAreBounded(t *testing.T) {
+	testsize.Long(t)
 	for name, c := range map[string]struct{ source, want string }{
 		"time":      {`{% set s = 'ab' * 5000000 %}{% for i in range(100000) %}{% if 'ba ' in s %}{% endif %}{% endfor %}`, "computes for more than 2s"},
 		"memory":    {`{{ ('a' * 1000000000) | length }}`, "more than 256 MiB"},

@@ -13,6 +13,7 @@ import (
 	"weak"
 
 	"github.com/gorun-ml/gorun/internal/approx"
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/baseline"
 	"github.com/gorun-ml/gorun/serving/queue"
@@ -161,6 +162,7 @@ func TestAnAlarmWithinAThousandShiftedRows(t *testing.T) {
 }
 
 func TestNoAlarmInAHundredWindowsWithoutShift(t *testing.T) {
+	testsize.Long(t)
 	for _, c := range []struct {
 		name string
 		from source

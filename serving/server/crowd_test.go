@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/queue"
 	"github.com/gorun-ml/gorun/serving/repository"
@@ -144,6 +145,7 @@ func TestNobodyWhoWasLetInIsCutOff(t *testing.T) {
 // TestACrowdThatNeverAsks opens 10,000 connections that begin a request and don't go on. Each is
 // cut off, and who asks meanwhile is answered.
 func TestACrowdThatNeverAsks(t *testing.T) {
+	testsize.Long(t)
 	const crowd = 10_000
 	var files syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files); err != nil || files.Cur < crowd+3000 {

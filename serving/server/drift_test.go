@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/browser"
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/baseline"
 	"github.com/gorun-ml/gorun/serving/drift"
@@ -89,6 +90,7 @@ func TestDriftIsShownAsJSONAndMetrics(t *testing.T) {
 }
 
 func TestThePagePlotsDrift(t *testing.T) {
+	testsize.Long(t)
 	h := watching(t, mood{}, true)
 	handled(t, h, "POST", "/v1/models/m:predict", zeroRows(300, 16), http.StatusOK)
 	s := httptest.NewServer(h)

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 
 	"github.com/gorun-ml/gorun/internal/browser"
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/queue"
 	"github.com/gorun-ml/gorun/serving/repository"
@@ -103,6 +104,7 @@ func TestOneRequestIsExplainedAtATime(t *testing.T) {
 }
 
 func TestThePageSaysWhy(t *testing.T) {
+	testsize.Long(t)
 	h, models := start(t, Config{})
 	models.Put(brightVersion())
 	b := browser.Open(t, h.URL)

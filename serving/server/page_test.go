@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/browser"
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/queue"
 	"github.com/gorun-ml/gorun/serving/repository"
@@ -66,6 +67,7 @@ func (mood) Run(in []serving.Tensor) ([]serving.Tensor, error) {
 // TestThePageOnAPhone has a person write a text and ask, by keyboard alone, in a narrow window. The
 // answer is in the model's words, and stays when the table is read anew.
 func TestThePageOnAPhone(t *testing.T) {
+	testsize.Long(t)
 	h, models := start(t, Config{})
 	models.Put(&repository.Version{
 		Model: "tone", Number: 3, Queue: queue.New([]serving.Model{mood{}}, 8, 64, nil), Data: &repository.Data{
@@ -102,6 +104,7 @@ func TestThePageOnAPhone(t *testing.T) {
 
 // TestThePage has a person with a token look at the models, draw a picture, and ask.
 func TestThePage(t *testing.T) {
+	testsize.Long(t)
 	h, models := start(t, Config{Token: "secret", Version: "v7"})
 	models.Put(&repository.Version{Model: "bright", Number: 1, Queue: queue.New([]serving.Model{bright{}}, 8, 64, nil)})
 	b := browser.Open(t, h.URL)

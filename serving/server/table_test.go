@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/browser"
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/queue"
@@ -160,6 +161,7 @@ func TestWarningsOfCSV(t *testing.T) {
 
 // TestThePageOfATable has a person fill in a row, with a category of the list and with another.
 func TestThePageOfATable(t *testing.T) {
+	testsize.Long(t)
 	h, models := start(t, Config{})
 	models.Put(tableVersion("trips", false))
 	b := browser.Open(t, h.URL)

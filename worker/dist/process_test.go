@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	G "gorgonia.org/gorgonia"
+
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 // faultVariable makes the test binary a training program. Its value names a fault for step 6.
@@ -42,6 +44,7 @@ func TestMain(m *testing.M) {
 
 // TestProcesses runs Init's own path, with gorun and real processes.
 func TestProcesses(t *testing.T) {
+	testsize.Long(t)
 	dir := t.TempDir()
 	gorun := filepath.Join(dir, "gorun")
 	build := exec.Command("go", "build", "-ldflags", "-s -w", "-o", gorun, "../../launcher/gorun")

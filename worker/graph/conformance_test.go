@@ -19,6 +19,7 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/approx"
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/engine"
@@ -428,6 +429,7 @@ func measure(t *testing.T, f function) (got measured) {
 
 // TestConformance compares every function of gorgonia with the reference, and docs/reference/operators.md with the outcome.
 func TestConformance(t *testing.T) {
+	testsize.Long(t)
 	all := functions()
 	if *keep != "" {
 		keepExports(t, all)

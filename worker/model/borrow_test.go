@@ -17,6 +17,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/seat/seattest"
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/model"
@@ -245,6 +246,7 @@ func residentBytes(t *testing.T) int {
 
 // Ranks are goroutines here, so a rank's resident memory is its share of what the process gains.
 func TestResidentMemoryFallsWithTheRanks(t *testing.T) {
+	testsize.Long(t)
 	info, _ := debug.ReadBuildInfo()
 	if _, err := os.Stat("/proc/self/statm"); err != nil || slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
 		t.Skip("it takes Linux, without the race detector's memory")

@@ -18,6 +18,7 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport/shm"
 	"github.com/gorun-ml/gorun/collective/transport/tcp"
 	"github.com/gorun-ml/gorun/internal/approx"
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/topology"
 )
 
@@ -90,6 +91,7 @@ func measured(t *testing.T, w topology.World, make func(int) transport.Fabric) (
 
 // All that a world of that shape has is measured, whatever the shape.
 func TestMeasure(t *testing.T) {
+	testsize.Long(t)
 	for i, w := range []topology.World{
 		topology.Uniform(2, 1), topology.Uniform(3, 1), topology.Uniform(2, 2), topology.Uniform(5, 5),
 		topology.Uniform(4, 2), topology.Uniform(7, 3),

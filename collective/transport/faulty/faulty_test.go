@@ -15,6 +15,7 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport/shm"
 	"github.com/gorun-ml/gorun/collective/transport/tcp"
 	"github.com/gorun-ml/gorun/collective/transport/transporttest"
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 func TestHealthyFrames(t *testing.T) {
@@ -60,6 +61,7 @@ func sharing(p faulty.Plan) transporttest.Make {
 }
 
 func TestHealthySharedMemory(t *testing.T) {
+	testsize.Long(t)
 	t.Run("frames", func(t *testing.T) { transporttest.RunNear(t, sharing(faulty.Plan{})) })
 	t.Run("flows", func(t *testing.T) { transporttest.RunFlows(t, sharing(faulty.Plan{})) })
 	t.Run("windows", func(t *testing.T) { transporttest.RunWindows(t, sharing(faulty.Plan{Window: true})) })
@@ -119,6 +121,7 @@ func behind(b faulty.Bytes, encrypt bool) transporttest.Make {
 
 // Frames that come in pieces, or late, are frames.
 func TestBadNetwork(t *testing.T) {
+	testsize.Long(t)
 	pieces := faulty.Bytes{Seed: 7, Pieces: 5000}
 	t.Run("pieces", func(t *testing.T) { transporttest.RunAcross(t, behind(pieces, false)) })
 	t.Run("pieces of flows", func(t *testing.T) { transporttest.RunFlowsAcross(t, behind(pieces, false)) })

@@ -10,10 +10,12 @@ import (
 
 	"github.com/gorun-ml/gorun/collective/transport"
 	"github.com/gorun-ml/gorun/internal/stranger"
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 // Strangers at a rank's port don't disturb a job, whose next generation can be joined.
 func TestStrangers(t *testing.T) {
+	testsize.Long(t)
 	for name, encrypt := range map[string]bool{"plain": false, "encrypted": true} {
 		t.Run(name, func(t *testing.T) { attack(t, encrypt) })
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/browser"
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/journal"
 	"github.com/gorun-ml/gorun/launcher/view"
@@ -20,6 +21,7 @@ var measure = flag.Bool("measure", false, "measure how soon the page shows steps
 
 // A person with the token watches a job, all of whose texts are markup, until it fails.
 func TestInABrowser(t *testing.T) {
+	testsize.Long(t)
 	const markup = `<img src=x onerror="document.title='run'"><b>`
 	s := open(t, "127.0.0.1:0", "sesame", 4)
 	b := browser.Open(t, s.url)

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/learn"
 	"github.com/gorun-ml/gorun/learn/learntest"
@@ -117,6 +118,7 @@ func (p population) save(s *worker.Session, dir string, m table.Memory) error {
 }
 
 func TestOnlyDriftRaisesAnAlarm(t *testing.T) {
+	testsize.Long(t)
 	for name, p := range map[string]population{
 		"overfitted trees":  {width: 10, rows: 1000},
 		"validated trees":   {width: 10, rows: 1000, validate: true},

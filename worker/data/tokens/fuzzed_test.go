@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 // The digests in testdata are of Hugging Face's answers. scripts/tokens.py wrote them, and makes
@@ -141,7 +143,7 @@ func digest(answers []byte) string { return fmt.Sprintf("%.4x", sha256.Sum256(an
 func compare(t *testing.T, k *Tokenizer, digests []string) {
 	f := newFuzzer(t)
 	for b := range fuzzedTexts / block {
-		if raceEnabled && b > 2 {
+		if testsize.Small() && b > 2 {
 			break
 		}
 		var answers []byte
@@ -173,7 +175,8 @@ func TestFuzzedTextsAsHuggingFace(t *testing.T) {
 
 // Each character of the first two planes, and some of the others, is normalized and cut alike.
 func TestEachCharacterAsHuggingFace(t *testing.T) {
-	if raceEnabled {
+	testsize.Long(t)
+	if testsize.Race {
 		t.Skip("one goroutine, and slow with the detector")
 	}
 	for name, digests := range golden(t, "characters.txt") {

@@ -5,6 +5,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 // long is the length of the texts of TestLongTexts.
@@ -21,7 +23,8 @@ func processorTime(t testing.TB) time.Duration {
 // One long text costs about as much as its bytes in 256 short ones. Time that grew with the square of
 // the length would be 256 times as much.
 func TestLongTexts(t *testing.T) {
-	if raceEnabled {
+	testsize.Long(t)
+	if testsize.Race {
 		t.Skip("the detector distorts times")
 	}
 	for _, name := range []string{"gpt2", "qwen", "llama2", "t5", "uncased"} {

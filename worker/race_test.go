@@ -1,7 +1,0 @@
-//go:build race
-
-package worker
-
-// raced says that the race detector slows this run down: it sees some of what the run without it
-// sees.
-const raced = true

@@ -6,19 +6,19 @@ import (
 	"strings"
 )
 
-// Errors that callers branch on. They come wrapped in a PeerError where a peer is known.
+// Sentinel errors for use with errors.Is. They are wrapped in a [PeerError] if the peer is known.
 var (
-	ErrMismatch = errors.New("ranks disagree")           // order, shape, type or operation differ
-	ErrLost     = errors.New("connection lost")          // makes a suspect, does not convict
-	ErrAborted  = errors.New("peer gave up")             // the peer saw a failure first and said so
-	ErrCorrupt  = errors.New("corrupt frame")            // checksum or framing
-	ErrStale    = errors.New("stale generation")         // the peer is of another generation
+	ErrMismatch = errors.New("ranks disagree")           // the ranks differ in order, shape, type or operation
+	ErrLost     = errors.New("connection lost")          // the peer may have failed, but this is not proof
+	ErrAborted  = errors.New("peer gave up")             // the peer saw a failure first and reported it
+	ErrCorrupt  = errors.New("corrupt frame")            // bad checksum or framing
+	ErrStale    = errors.New("stale generation")         // the peer is in a different generation
 	ErrAuth     = errors.New("authentication failed")    // the peer doesn't know the job's secret
-	ErrVersion  = errors.New("protocol versions differ") // the peer speaks another version
+	ErrVersion  = errors.New("protocol versions differ") // the peer uses a different protocol version
 	ErrClosed   = errors.New("mesh closed")              // closed by this rank without a cause
 )
 
-// PeerError is a failure of the connection to one peer.
+// A PeerError reports a failure of the connection to one peer.
 type PeerError struct {
 	Rank int
 	Host string
@@ -30,11 +30,11 @@ func (e *PeerError) Error() string { return fmt.Sprintf("rank %d on %s: %v", e.R
 // Unwrap returns the cause.
 func (e *PeerError) Unwrap() error { return e.Err }
 
-// MismatchError is an ErrMismatch with both sides of it.
+// A MismatchError is an [ErrMismatch] that records what each of the two ranks was doing.
 type MismatchError struct {
 	Self, Peer          int
-	Want, Got           Tag // this rank's and the peer's
-	WantBytes, GotBytes int // length of the frame
+	Want, Got           Tag // this rank's tag and the peer's tag
+	WantBytes, GotBytes int // expected and actual frame length
 }
 
 // Is makes errors.Is(err, ErrMismatch) true.
@@ -48,20 +48,20 @@ func (e *MismatchError) Error() string {
 	return fmt.Sprintf("ranks disagree: rank %d is at %+v, rank %d at %+v", e.Self, e.Want, e.Peer, e.Got)
 }
 
-// AbortError is an ErrAborted with the cause that the peer gave.
+// An AbortError is an [ErrAborted] with the cause that the peer reported.
 type AbortError struct {
-	Rank  int    // whose failure it is, as far as is known: the rank that was lost, that gave up, or whose frame was damaged
-	By    int    // who saw it first
-	Cause string // in By's words
-	Kind  error  // the error of this package that By's cause is, nil where it is none
+	Rank  int    // rank at fault, as far as is known: it was lost, aborted, or sent a corrupt frame
+	By    int    // rank that first saw the failure
+	Cause string // error message from rank By
+	Kind  error  // sentinel error of this package that matches the cause, or nil
 
-	Mismatch *MismatchError // By's, where Kind is ErrMismatch and By found it itself
+	Mismatch *MismatchError // set if Kind is ErrMismatch and rank By detected the mismatch itself
 }
 
 // Is makes errors.Is(err, ErrAborted) true.
 func (e *AbortError) Is(target error) bool { return target == ErrAborted }
 
-// Unwrap returns the kind of the peer's failure, so that all ranks branch alike.
+// Unwrap returns e.Kind, so that errors.Is classifies the failure the same way on every rank.
 func (e *AbortError) Unwrap() error { return e.Kind }
 
 func (e *AbortError) Error() string {
@@ -71,8 +71,8 @@ func (e *AbortError) Error() string {
 	return fmt.Sprintf("rank %d gave up: %s", e.Rank, e.Cause)
 }
 
-// Abort is what rank self tells its peers when it gives up because of cause. What another
-// rank has reported is passed on unchanged, so that a cascade never blames the healthy.
+// Abort returns the error that rank self sends to its peers when it aborts because of cause. An AbortError from
+// another rank is forwarded unchanged, so that a cascade of aborts never blames a healthy rank.
 func Abort(self int, cause error) *AbortError {
 	if told, ok := errors.AsType[*AbortError](cause); ok {
 		return told
@@ -96,10 +96,10 @@ func Abort(self int, cause error) *AbortError {
 	return a
 }
 
-// kinds are the errors that travel with an abort. The index is the code on the wire.
+// kinds lists the sentinel errors that an abort can carry. The wire code is the index plus one.
 var kinds = [...]error{ErrMismatch, ErrLost, ErrCorrupt, ErrStale, ErrAuth, ErrVersion, ErrClosed}
 
-// KindCode is the code of an AbortError's Kind on the wire, 0 for none.
+// KindCode returns the wire code for the Kind of an [AbortError], or 0 if there is none.
 func KindCode(kind error) uint8 {
 	for i, k := range kinds {
 		if k == kind {
@@ -109,7 +109,7 @@ func KindCode(kind error) uint8 {
 	return 0
 }
 
-// KindOf undoes KindCode. Codes that a newer peer may know give nil.
+// KindOf is the inverse of KindCode. It returns nil for an unknown code, which a newer peer may send.
 func KindOf(code uint8) error {
 	if code == 0 || int(code) > len(kinds) {
 		return nil
@@ -117,7 +117,7 @@ func KindOf(code uint8) error {
 	return kinds[code-1]
 }
 
-// JoinError says who was missing when a generation did not come together.
+// A JoinError lists the peers that failed to join a generation.
 type JoinError struct {
 	Generation uint64
 	Missing    []Peer
@@ -133,8 +133,8 @@ func (e *JoinError) Error() string {
 	if len(names) > 1 {
 		noun = "ranks "
 	}
-	return fmt.Sprintf("generation %d: %s%s not there: %v", e.Generation, noun, strings.Join(names, ", "), e.Err)
+	return fmt.Sprintf("generation %d: %s%s did not join: %v", e.Generation, noun, strings.Join(names, ", "), e.Err)
 }
 
-// Unwrap returns why the wait ended.
+// Unwrap returns the reason that the wait ended.
 func (e *JoinError) Unwrap() error { return e.Err }

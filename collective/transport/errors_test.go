@@ -31,8 +31,8 @@ func TestAbort(t *testing.T) {
 		},
 		{
 			&JoinError{Generation: 2, Missing: []Peer{{Rank: 4, Host: "h", Addr: "a:1"}}, Err: context.DeadlineExceeded},
-			AbortError{Rank: 4, By: 1, Cause: "generation 2: rank 4 on h (a:1) not there: context deadline exceeded"},
-			"rank 1 reports: generation 2: rank 4 on h (a:1) not there: context deadline exceeded",
+			AbortError{Rank: 4, By: 1, Cause: "generation 2: rank 4 on h (a:1) did not join: context deadline exceeded"},
+			"rank 1 reports: generation 2: rank 4 on h (a:1) did not join: context deadline exceeded",
 		},
 	} {
 		got := Abort(1, c.cause)

@@ -2,32 +2,32 @@ package transport
 
 import "time"
 
-// Flow is a Conn whose frames can also be moved a little at a time without waiting, so that
-// one goroutine sends and receives at once. Push and Send, and Pull and Recv, may take turns
-// between frames but not within one.
+// A Flow is a Conn that also supports non-blocking, incremental transfers, so that one goroutine can send and
+// receive concurrently. Callers may switch between Push and Send, or between Pull and Recv, only at frame
+// boundaries.
 type Flow interface {
 	Conn
-	// Push sends what goes at once of a frame. It is called with the same frame until done;
-	// then p may be reused. moved is the bytes that went with this call, headers included.
+	// Push sends as much of a frame as it can without blocking. The caller must repeat the call with the same frame
+	// until done is true, after which p may be reused. moved is the number of bytes that this call sent, including
+	// headers.
 	Push(tag Tag, p []byte) (moved int, done bool, err error)
-	// Pull receives what has come of a frame. It is called with the same frame until done;
-	// until then p holds anything.
+	// Pull receives as much of a frame as has arrived. The caller must repeat the call with the same frame until
+	// done is true. Until then, the contents of p are undefined.
 	Pull(tag Tag, p []byte, fold Fold) (moved int, done bool, err error)
 }
 
-// MaxFlows is how many flows each way a goroutine may wait for at once.
+// MaxFlows is the maximum number of flows per direction that a goroutine can wait for at a time.
 const MaxFlows = 8
 
-// Waiting is what a goroutine waits for: that one of Out may take more, or one of In may
-// have more. It also counts how long nothing has moved: who drives the flows sets Tries to
-// 0 when something has.
+// Waiting is the set of flows that a goroutine waits for: until a flow in Out is writable or a flow in In is
+// readable. Tries counts the waits without progress. The caller must reset it to 0 whenever a flow makes progress.
 type Waiting struct {
 	Out, In []Flow
 	Tries   int
-	Since   time.Time // the first of them
+	Since   time.Time // time of the first try
 }
 
-// Of is w for one flow each way at most, either of which may be nil.
+// Of sets w to at most one flow per direction and returns w. Either flow may be nil.
 func (w *Waiting) Of(out, in Flow) *Waiting {
 	w.Reset()
 	if out != nil {
@@ -39,12 +39,12 @@ func (w *Waiting) Of(out, in Flow) *Waiting {
 	return w
 }
 
-// Reset empties w, for who finds out anew what to wait for.
+// Reset removes all flows from w.
 func (w *Waiting) Reset() { w.Out, w.In = w.Out[:0], w.In[:0] }
 
-// Waiter is a Mesh whose Flows can be waited for, whichever way they go.
+// A Waiter is a Mesh that can wait for several of its flows, in both directions.
 type Waiter interface {
-	// Wait returns when something of w may move, sooner without a reason, or with the cause
-	// once the mesh has ended.
+	// Wait blocks until a flow in w may be able to make progress. It may also return spuriously. If the mesh is
+	// closed, Wait returns the cause.
 	Wait(w *Waiting) error
 }

@@ -6,8 +6,7 @@ import (
 	"unsafe"
 )
 
-// Pages returns zeroed memory that starts at a page, which is what Alloc gives where peers
-// cannot reach it anyway.
+// Pages returns zeroed, page-aligned private memory. Transports without shared memory use it to implement Alloc.
 func Pages(bytes int) ([]byte, error) {
 	if bytes < 0 {
 		return nil, fmt.Errorf("cannot allocate %d bytes", bytes)

@@ -2,12 +2,12 @@ package transport
 
 import "encoding/binary"
 
-// TagBytes is the length of a tag in memory that others read, and on the wire:
+// TagBytes is the size of an encoded tag, on the wire and in shared memory:
 //
 //	seq 4 · step 2 · kind, type, op, algo 4 · root 2 · bytes 8
 const TagBytes = 20
 
-// Put writes the tag to b.
+// Put encodes the tag into b.
 func (t *Tag) Put(b *[TagBytes]byte) {
 	le := binary.LittleEndian
 	le.PutUint32(b[0:], t.Seq)
@@ -17,7 +17,7 @@ func (t *Tag) Put(b *[TagBytes]byte) {
 	le.PutUint64(b[12:], t.Bytes)
 }
 
-// TagOf reads what Put has written.
+// TagOf decodes a tag that was encoded by [Tag.Put].
 func TagOf(b *[TagBytes]byte) Tag {
 	le := binary.LittleEndian
 	return Tag{

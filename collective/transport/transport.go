@@ -1,7 +1,9 @@
-// Package transport moves frames between the ranks of one generation.
+// Package transport defines the point-to-point messaging layer beneath the collectives. Packages tcp, shm and
+// inproc implement it.
 //
-// A Fabric lives as long as its process. A Mesh is one generation's view of it and ends
-// with that generation. A Conn is one ordered lane to one peer.
+// A [Fabric] is a process's endpoint, and lives as long as the process. A [Mesh] connects the ranks of one
+// generation, which is a period with fixed membership. A [Conn] is one lane of a mesh: an ordered stream of tagged
+// frames to and from one peer.
 package transport
 
 import (
@@ -9,53 +11,53 @@ import (
 	"net/netip"
 )
 
-// A Send of at most EagerBytes does not wait for its Recv while fewer than EagerFrames
-// frames of the lane are on their way. An exchange of small frames may therefore send
-// first and then receive on one goroutine; everything else needs a goroutine to send.
+// Limits of the eager protocol. A Send of at most EagerBytes does not wait for the matching Recv, as long as fewer
+// than EagerFrames frames are in flight on the lane. One goroutine can therefore exchange small frames by sending
+// first and then receiving. Any other exchange must send on a separate goroutine.
 const (
 	EagerBytes  = 8 << 10
 	EagerFrames = 4
 )
 
-// MaxLanes is how many lanes there may be to one peer. Those from QuietLane on are for who
-// waits long for little: a transport sees to it that waiting there costs nothing.
+// MaxLanes is the maximum number of lanes per peer. Lanes from QuietLane up are for infrequent messages. Transports
+// guarantee that waiting on those lanes uses no CPU time.
 const (
 	MaxLanes  = 64
 	QuietLane = MaxLanes - 2
 )
 
-// Fold reduces src into dst, both of whole elements and of equal length.
+// A Fold reduces src into dst, element by element. Both slices have the same length and hold whole elements.
 type Fold func(dst, src []byte)
 
-// Tag says what a frame belongs to. Both ends of a lane must expect the same tag: a
-// difference is a disagreement about order, shape, type or operation, never a reason to
-// wait for another frame.
+// A Tag identifies the operation that a frame belongs to. The sender and the receiver must use the same tag. Tags
+// are not used to match messages as in MPI: a different tag is an error, which means that the ranks disagree on
+// order, shape, type or operation.
 type Tag struct {
-	Seq   uint32 // operations on this lane before this one
+	Seq   uint32 // number of earlier operations on the lane
 	Step  uint16 // step within the plan
-	Kind  uint8  // collective operation
+	Kind  uint8  // kind of collective operation
 	Type  uint8  // element type
-	Op    uint8  // reduction
-	Algo  uint8  // algorithm of the plan
+	Op    uint8  // reduction operator
+	Algo  uint8  // algorithm ID
 	Root  uint16
-	Bytes uint64 // size of the whole operation
+	Bytes uint64 // total size of the operation
 }
 
-// Peer is a rank of the generation and where it listens.
+// A Peer is a rank of a generation and its listen address.
 type Peer struct {
 	Rank int
 	ID   string // member ID
-	Host string // what its ranks share: a machine or, after HostSeparator, one of its networks
+	Host string // machine name, optionally followed by HostSeparator and a network address
 	Addr string
 }
 
-// HostSeparator stands in a host's name between its machine and its network: hosts of one
-// machine share its cores, and reach each other over links.
+// HostSeparator separates the machine from the network address in a host name. Hosts on the same machine share its
+// cores but communicate over network links.
 const HostSeparator = "/"
 
-// HostName names what ranks of a host share: a machine and a network stack. Two containers or
-// network namespaces of one machine reach each other over links like two machines, and may
-// have the same name, so the address belongs to the name where it isn't loopback.
+// HostName returns the value for Peer.Host, which identifies a machine and a network stack. Two containers or
+// network namespaces on one machine communicate like separate machines, but may have the same machine name. The
+// result therefore includes the bind address, unless that is a loopback or unspecified address.
 func HostName(machine, bind string) string {
 	ip, err := netip.ParseAddr(bind)
 	switch {
@@ -67,42 +69,44 @@ func HostName(machine, bind string) string {
 	return machine + HostSeparator + bind
 }
 
-// Conn is one ordered lane to one peer. One goroutine may send while another receives.
-// All calls end with an error once the mesh that made the connection is closed.
+// A Conn is one ordered lane to one peer. One goroutine may send while another receives. All calls return an error
+// once the mesh is closed.
 type Conn interface {
-	// Send returns when p may be reused.
+	// Send sends p as one frame. It returns when p may be reused.
 	Send(tag Tag, p []byte) error
-	// Recv fills p, or folds what arrives into p where fold is not nil. The frame's
-	// length must be len(p) and its tag must be tag. Folding goes piece by piece, from the
-	// front; a piece starts at a multiple of 64 bytes and only the last may end elsewhere.
-	// After an error p holds anything.
+	// Recv receives one frame into p. If fold is not nil, it reduces the data into p instead of copying it. The
+	// frame must have length len(p) and the given tag. fold is called on consecutive pieces, each of which starts
+	// at a multiple of 64 bytes. After an error, the contents of p are undefined.
 	Recv(tag Tag, p []byte, fold Fold) error
 }
 
-// Mesh connects the ranks of one generation.
+// A Mesh connects the ranks of one generation.
 type Mesh interface {
-	// Conn returns the lane to peer, made on first use. Both ends ask for the same lanes.
+	// Conn returns the connection to peer on the given lane, creating it on first use. Both sides must request the
+	// same lanes.
 	Conn(peer, lane int) (Conn, error)
-	// Close ends all calls on the mesh's connections with cause. Where cause is not nil,
-	// peers are told that this rank gave up and why, before the connections are closed.
-	// Where it is nil they are told that this rank leaves: their calls that need it fail
-	// with an ErrLost that says so, everything else goes on.
-	// A mesh that has failed by itself must be closed too; its first cause stands.
+	// Close makes all calls on the mesh's connections return cause.
+	//
+	// If cause is not nil, peers receive an abort with that cause before the connections close. If it is nil, peers
+	// are told that this rank is leaving. Their calls that need this rank then fail with ErrLost, and their other
+	// calls continue.
+	//
+	// A mesh that has failed must still be closed. It keeps its first cause.
 	Close(cause error) error
 }
 
-// Fabric outlives generations.
+// A Fabric is a process's communication endpoint. It outlives generations.
 type Fabric interface {
-	// Addr is what peers need in Peer.Addr.
+	// Addr returns the address that peers use in Peer.Addr.
 	Addr() string
-	// Mesh joins generation gen as rank self. It fails if not all peers have joined
-	// before ctx ends; afterwards ctx's end closes the mesh with ctx's cause.
+	// Mesh joins generation gen as rank self. It fails if ctx is done before all peers have joined. If ctx is done
+	// later, the mesh is closed with ctx's cause.
 	Mesh(ctx context.Context, gen uint64, self int, peers []Peer) (Mesh, error)
-	// Alloc returns zeroed memory that peers on this host may be able to reach. It starts
-	// at a page.
+	// Alloc returns zeroed, page-aligned memory. If the transport supports it, the memory is shared with the peers
+	// on this host.
 	Alloc(bytes int) ([]byte, error)
-	// Free gives back what Alloc has returned, whole. No operation uses it any more.
+	// Free releases memory. p must be exactly a slice returned by Alloc, and no operation may still be using it.
 	Free(p []byte) error
-	// Close closes the listener and all that is left.
+	// Close closes the listener and releases all remaining resources.
 	Close() error
 }

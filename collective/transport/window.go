@@ -1,49 +1,48 @@
 package transport
 
-// Window is a Mesh whose rank reaches the memory of other ranks: of those on its host.
+// A Window is a Mesh that gives a rank direct access to the shared memory of other ranks on its host.
 type Window interface {
 	Mesh
-	// Sharing is the ranks that reach each other's memory, ascending, this one among them.
-	// They all hold the same list. Alone, a rank shares with itself.
+	// Sharing returns the ranks that share memory with this rank, in ascending order. The list always includes this
+	// rank, and is the same on all ranks in it.
 	Sharing() []int
-	// Alloc is Fabric.Alloc.
+	// Alloc is equivalent to [Fabric.Alloc].
 	Alloc(bytes int) ([]byte, error)
-	// Free is Fabric.Free.
+	// Free is equivalent to [Fabric.Free].
 	Free(p []byte) error
-	// Place says where in this rank's shared memory p lies. Only what Alloc has returned,
-	// and parts of it, lies there.
+	// Place returns the location of p in this rank's shared memory. ok is false unless p is within memory returned
+	// by Alloc.
 	Place(p []byte) (at uint64, ok bool)
-	// Memory is n bytes of a sharing rank's memory, from what Place says there. It fails
-	// where there is no such memory. Who writes to it must be expected to, and must be done
-	// before that rank returns from the operation for which it expects it.
+	// Memory returns n bytes of another rank's shared memory, at a location that Place returned on that rank. It
+	// fails if that range is not allocated. The caller may write to the memory only during an operation in which
+	// the owner expects it, and must finish before the owner returns from that operation.
 	Memory(rank int, at uint64, n int) ([]byte, error)
-	// Board returns the lane's board, the same at each call.
+	// Board returns the lane's board. Repeated calls return the same board.
 	Board(lane int) (Board, error)
 }
 
 const (
-	// NoteBytes is what a rank can say with a tick.
+	// NoteBytes is the size of the note that accompanies a tick on a Board.
 	NoteBytes = 56
-	// AreaBytes is a rank's part of a board.
+	// AreaBytes is the size of each rank's area on a Board.
 	AreaBytes = 4 << 20
 )
 
-// Board is where the ranks of a host work together on one lane. Each has an area, which all
-// can read, and a clock. A rank writes to its area or its note, then publishes a tick; who
-// has awaited the tick sees what was written before it. On every rank one goroutine uses
-// the board at a time.
+// A Board synchronizes the ranks of a host through shared memory, for one lane. Each rank has a logical clock and a
+// buffer, called its area, that all ranks can read. A rank writes to its area or its note and then publishes a
+// tick. A peer that has awaited that tick sees all the writes that preceded it. Within a rank, a Board is not safe
+// for concurrent use.
 //
-// Clocks stand at 0 when the generation begins and are compared as a circle, so that they
-// may pass from 2³²−1 to 0.
+// Clocks start at 0 in each generation. They are compared modulo 2³², so they may wrap around.
 type Board interface {
-	// Note is the note that rank gives with tick. There are two, in turns: the note of tick
-	// t stands until rank writes that of t+2.
+	// Note returns the small buffer that accompanies the given tick of rank. Two buffers alternate, so the note for
+	// tick t is valid until rank writes the note for t+2.
 	Note(rank int, tick uint32) []byte
-	// Area is rank's area. Only rank writes to it. It begins at a page; its content is not
-	// defined when the generation begins.
+	// Area returns the area of rank, which only that rank may write to. The area is page-aligned, and its contents
+	// are undefined at the start of a generation.
 	Area(rank int) []byte
-	// Publish sets this rank's clock to tick, which is one more than the last.
+	// Publish sets this rank's clock to tick, which must be one more than its previous value.
 	Publish(tick uint32)
-	// Await returns when rank's clock has reached tick, or with the cause once the mesh has ended.
+	// Await blocks until the clock of rank reaches tick. If the mesh is closed, it returns the cause.
 	Await(rank int, tick uint32) error
 }

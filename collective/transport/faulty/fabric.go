@@ -1,6 +1,6 @@
-// Package faulty makes transports fail on purpose, the same way for the same seed.
+// Package faulty injects faults into transports. The faults are deterministic for a given seed.
 //
-// Wrap does it to the frames of any transport, Stream to the bytes under one.
+// [Wrap] injects faults into the frames of any transport. [Stream] injects them into the underlying byte stream.
 package faulty
 
 import (
@@ -13,30 +13,30 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// Plan says what goes wrong with the frames of a rank. The zero Plan is a healthy rank.
+// A Plan describes the faults to inject into the frames that a rank sends. The zero Plan injects none.
 type Plan struct {
 	Seed           uint64
-	Delay          time.Duration // a frame is held up for a random part of this
-	BytesPerSecond float64       // a frame is held up as on a link of this speed
-	ResetAfter     uint64        // frames that are sent before the connection breaks
-	StallAfter     uint64        // frames that are sent before one is stuck
-	StallFor       time.Duration // how long it is; until the mesh ends where this is 0
+	Delay          time.Duration // maximum random delay per frame
+	BytesPerSecond float64       // simulated link bandwidth
+	ResetAfter     uint64        // number of frames sent before the connection breaks
+	StallAfter     uint64        // number of frames sent before one stalls
+	StallFor       time.Duration // length of the stall; 0 means until the mesh closes
 
-	// Made, where not nil, is called when the connection breaks or a frame gets stuck.
+	// Made, if not nil, is called when the connection breaks or a frame stalls.
 	Made func()
 
-	// Window lets ranks reach each other's memory where the transport does. A tick is then a
-	// frame of NoteBytes. Otherwise all that is sent is sent as frames.
+	// Window enables shared memory if the transport supports it. Each tick then counts as a frame of NoteBytes. If
+	// Window is false, all data is sent as frames.
 	Window bool
 }
 
-// Wrap returns f with p's faults in what its rank sends.
+// Wrap returns a fabric that behaves like f, but injects the faults in p into the frames that it sends.
 func Wrap(f transport.Fabric, p Plan) transport.Fabric { return &fabric{Fabric: f, plan: p} }
 
 type fabric struct {
 	transport.Fabric
 	plan Plan
-	sent atomic.Uint64 // frames
+	sent atomic.Uint64 // number of frames
 }
 
 type mesh struct {
@@ -54,7 +54,7 @@ type conn struct {
 	peer transport.Peer
 }
 
-// Kill ends the fabric as the death of its process would, where the transport can.
+// Kill simulates a crash of the fabric's process. The wrapped fabric must have a Kill method.
 func (f *fabric) Kill() { f.Fabric.(interface{ Kill() }).Kill() }
 
 func (f *fabric) Mesh(ctx context.Context, gen uint64, self int, peers []transport.Peer) (transport.Mesh, error) {
@@ -69,10 +69,10 @@ func (f *fabric) Mesh(ctx context.Context, gen uint64, self int, peers []transpo
 	return wrapped, nil
 }
 
-// Done is closed when the mesh has ended.
+// Done returns a channel that is closed when the mesh closes or fails.
 func (m *mesh) Done() <-chan struct{} { return m.Mesh.(interface{ Done() <-chan struct{} }).Done() }
 
-// Err returns why the mesh has ended.
+// Err returns the reason that the mesh closed.
 func (m *mesh) Err() error { return m.Mesh.(interface{ Err() error }).Err() }
 
 func (m *mesh) Conn(peer, lane int) (transport.Conn, error) {
@@ -97,10 +97,10 @@ func (m *mesh) peer(rank int) transport.Peer {
 	return m.peers[slices.IndexFunc(m.peers, func(p transport.Peer) bool { return p.Rank == rank })]
 }
 
-// Unwrap is the connection without faults.
+// Unwrap returns the underlying connection.
 func (c conn) Unwrap() transport.Conn { return c.Conn }
 
-// Send sends a frame when the plan lets it.
+// Send applies the plan's faults and then sends the frame.
 func (c conn) Send(tag transport.Tag, p []byte) error {
 	if err := c.mesh.hold(c.peer, len(p)); err != nil {
 		return err
@@ -108,7 +108,7 @@ func (c conn) Send(tag transport.Tag, p []byte) error {
 	return c.Conn.Send(tag, p)
 }
 
-// hold returns when the plan lets a frame to peer go, or breaks the connection.
+// hold applies the plan to one frame for peer. It delays the frame or breaks the connection.
 func (m *mesh) hold(peer transport.Peer, bytes int) error {
 	plan := &m.fabric.plan
 	n := m.fabric.sent.Add(1)
@@ -143,7 +143,7 @@ func (m *mesh) hold(peer transport.Peer, bytes int) error {
 	return nil
 }
 
-// mix is the finish of splitmix64: a random number for every x.
+// mix is the splitmix64 finalizer. It maps x to a pseudorandom number.
 func mix(x uint64) uint64 {
 	x += 0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9

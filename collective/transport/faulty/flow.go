@@ -2,14 +2,14 @@ package faulty
 
 import "github.com/gorun-ml/gorun/collective/transport"
 
-// flow is a conn that can be driven: whoever drives it waits with it.
+// flow is a conn that also implements transport.Flow. Injected delays block the caller of Push.
 type flow struct {
 	conn
 	inner transport.Flow
-	let   bool // the frame under way may go
+	let   bool // the plan has been applied to the current frame
 }
 
-// Push sends what goes at once of a frame that the plan lets go.
+// Push applies the plan's faults once per frame, and sends as much of the frame as it can.
 func (f *flow) Push(tag transport.Tag, p []byte) (moved int, done bool, err error) {
 	if !f.let {
 		if err := f.mesh.hold(f.peer, len(p)); err != nil {
@@ -21,12 +21,12 @@ func (f *flow) Push(tag transport.Tag, p []byte) (moved int, done bool, err erro
 	return moved, done, err
 }
 
-// Pull receives what has come of a frame.
+// Pull receives as much of a frame as has arrived.
 func (f *flow) Pull(tag transport.Tag, p []byte, fold transport.Fold) (moved int, done bool, err error) {
 	return f.inner.Pull(tag, p, fold)
 }
 
-// Wait waits for flows as the transport does, which alone makes any.
+// Wait unwraps the flows and delegates to the underlying mesh, which created them.
 func (m *mesh) Wait(w *transport.Waiting) error {
 	for _, flows := range [][]transport.Flow{w.Out, w.In} {
 		for i, f := range flows {

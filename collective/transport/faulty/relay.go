@@ -7,8 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/wiretap"
 )
 
-// Relay returns f as its peers find it behind a bad network: what they get from it, on all
-// connections that they dial, has b's faults. Both ends of them are sockets as always.
+// Relay puts f behind a faulty TCP proxy. On every connection that a peer dials, the bytes from f have the faults
+// in b. Both endpoints still use real sockets.
 func Relay(f transport.Fabric, b Bytes) (transport.Fabric, error) {
 	r, err := wiretap.NewRelay(f.Addr(), Stream(b))
 	if err != nil {
@@ -24,7 +24,7 @@ type relayed struct {
 
 func (r *relayed) Addr() string { return r.relay.Addr() }
 
-// Kill ends the fabric as the death of its process would.
+// Kill simulates a crash of the fabric's process.
 func (r *relayed) Kill() { r.Fabric.(interface{ Kill() }).Kill() }
 
 func (r *relayed) Close() error { return errors.Join(r.Fabric.Close(), r.relay.Close()) }

@@ -8,21 +8,21 @@ import (
 	"time"
 )
 
-// Bytes says what goes wrong with the bytes of a connection that a rank writes. Zero fields
-// do not go wrong; positions count from 1.
+// Bytes describes the faults to inject into the bytes written to a connection. A zero field disables its fault.
+// Byte positions start at 1.
 type Bytes struct {
 	Seed    uint64
-	Pieces  int           // reads and writes go in random pieces of at most this many bytes
-	Delay   time.Duration // each write is held up for a random part of this
-	FlipAt  int64         // a bit of this byte arrives flipped
-	ResetAt int64         // the connection is reset before this byte
-	StallAt int64         // this byte and all after it are stuck until the connection is closed
+	Pieces  int           // split reads and writes into random pieces of at most this size
+	Delay   time.Duration // maximum random delay per write
+	FlipAt  int64         // flip one bit of this byte
+	ResetAt int64         // reset the connection before this byte
+	StallAt int64         // block at this byte until the connection is closed
 
-	// Made, where not nil, is called when a byte is flipped, or the connection reset or stuck.
+	// Made, if not nil, is called when a bit is flipped or the connection is reset or stalled.
 	Made func()
 }
 
-// Stream returns a wrapper for connections, each with b's faults.
+// Stream returns a function that wraps a connection to inject the faults in b.
 func Stream(b Bytes) func(net.Conn) net.Conn {
 	return func(c net.Conn) net.Conn { return &stream{Conn: c, plan: b, ended: make(chan struct{})} }
 }
@@ -59,7 +59,7 @@ func (s *stream) Write(p []byte) (n int, err error) {
 	return n, err
 }
 
-// put writes a piece up to the next fault, or makes the fault.
+// put writes p up to the position of the next fault, or injects the fault if it is due.
 func (s *stream) put(p []byte) (int, error) {
 	s.hold()
 	first := s.written + 1
@@ -92,7 +92,7 @@ func (s *stream) put(p []byte) (int, error) {
 	return n, err
 }
 
-// hold returns when the next piece may go, or the connection has ended.
+// hold sleeps for the injected delay or until the connection is closed.
 func (s *stream) hold() {
 	if s.plan.Delay == 0 {
 		return
@@ -109,7 +109,7 @@ func (s *stream) hold() {
 	}
 }
 
-// SetDeadline ends a stall too: transports set deadlines to make calls return.
+// SetDeadline also ends a stall, because transports set deadlines to interrupt blocked calls.
 func (s *stream) SetDeadline(t time.Time) error {
 	s.end.Do(func() { close(s.ended) })
 	return s.Conn.SetDeadline(t)

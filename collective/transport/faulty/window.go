@@ -2,7 +2,7 @@ package faulty
 
 import "github.com/gorun-ml/gorun/collective/transport"
 
-// window is a mesh whose ranks reach each other's memory.
+// window is a mesh that also implements transport.Window.
 type window struct {
 	*mesh
 	reach transport.Window
@@ -33,10 +33,10 @@ func (w *window) Board(lane int) (transport.Board, error) {
 type board struct {
 	transport.Board
 	window *window
-	peer   int // whose connection a reset breaks
+	peer   int // rank that an injected reset is attributed to
 }
 
-// Publish sets the clock when the plan lets it.
+// Publish applies the plan's faults and then publishes tick.
 func (b board) Publish(tick uint32) {
 	if b.window.hold(b.window.peer(b.peer), transport.NoteBytes) == nil && b.window.Err() == nil {
 		b.Board.Publish(tick)

@@ -7,20 +7,20 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// board is a lane's board, as one rank uses it.
+// board is one rank's view of a lane's transport.Board.
 type board struct {
 	mesh  *Mesh
-	peers map[int]*Mesh // by rank, this one among them
+	peers map[int]*Mesh // by rank, including this one
 	cells map[int]*cell
 }
 
-// cell is a rank's part of a board.
+// A cell is one rank's part of a board.
 type cell struct {
 	mu    sync.Mutex
-	moved sync.Cond // the clock has, or an end has ended
+	moved sync.Cond // signaled when the clock advances or a mesh closes
 	clock [2]uint32
 	note  [2][transport.NoteBytes]byte
-	area  []byte // made when it is asked for
+	area  []byte // allocated on first use
 }
 
 // Board returns the lane's board.
@@ -48,8 +48,8 @@ func (m *Mesh) Board(lane int) (transport.Board, error) {
 	return b, nil
 }
 
-// cell is this rank's part of the lane's board, also where the rank has ended: what it said
-// before can still be read.
+// cell returns this rank's part of the lane's board. It works even after the mesh has closed, so that peers can
+// still read what the rank published.
 func (m *Mesh) cell(lane int) *cell {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -75,7 +75,7 @@ func (b *board) Area(rank int) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.area == nil {
-		c.area, _ = transport.Pages(transport.AreaBytes) // fails for sizes that are none
+		c.area, _ = transport.Pages(transport.AreaBytes) // fails only for a negative size
 	}
 	return c.area
 }

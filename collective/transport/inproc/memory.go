@@ -10,10 +10,10 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// memory is what a fabric has allocated. Places in it are addresses.
+// memory tracks a fabric's allocations. Locations in it are plain addresses.
 type memory struct {
 	mu     sync.Mutex
-	blocks [][]byte // by address
+	blocks [][]byte // sorted by address
 }
 
 func address(p []byte) uint64 { return uint64(uintptr(unsafe.Pointer(unsafe.SliceData(p)))) }
@@ -38,18 +38,18 @@ func (m *memory) free(p []byte) error {
 	defer m.mu.Unlock()
 	i, ok := m.find(address(p))
 	if !ok || len(m.blocks[i]) != len(p) {
-		return fmt.Errorf("%d bytes are freed that Alloc has not returned so", len(p))
+		return fmt.Errorf("cannot free %d bytes: not a whole block returned by Alloc", len(p))
 	}
 	m.blocks = slices.Delete(m.blocks, i, i+1)
 	return nil
 }
 
-// find is the index of the block at an address, or where it would be.
+// find returns the index of the block at the given address, or the index at which to insert it.
 func (m *memory) find(at uint64) (int, bool) {
 	return slices.BinarySearchFunc(m.blocks, at, func(b []byte, at uint64) int { return cmp.Compare(address(b), at) })
 }
 
-// bytes is n bytes from at on, nil where they are not part of one block.
+// bytes returns the n bytes at address at, or nil if they are not within a single block.
 func (m *memory) bytes(at uint64, n int) []byte {
 	m.mu.Lock()
 	defer m.mu.Unlock()

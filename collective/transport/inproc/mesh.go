@@ -10,14 +10,14 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// Mesh is one rank's part of a generation.
+// Mesh implements [transport.Mesh] for one rank in one generation.
 type Mesh struct {
 	fabric *Fabric
 	gen    uint64
 	self   int
 	peers  []transport.Peer
-	met    map[int]*Mesh // by rank; guarded by the network's lock, fixed once joined
-	stop   func() bool   // ends the watch over the context
+	met    map[int]*Mesh // peers by rank; guarded by the network's lock, immutable once joined
+	stop   func() bool   // stops watching the context
 
 	dead atomic.Bool // err is set; read by pipes under their own lock
 	done chan struct{}
@@ -42,21 +42,21 @@ func newMesh(f *Fabric, gen uint64, self int, peers []transport.Peer) *Mesh {
 	}
 }
 
-// Done is closed when the mesh has ended.
+// Done returns a channel that is closed when the mesh closes or fails.
 func (m *Mesh) Done() <-chan struct{} { return m.done }
 
-// Err returns why the mesh has ended, nil while it has not.
+// Err returns the reason that the mesh closed, or nil if it is still open.
 func (m *Mesh) Err() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.err
 }
 
-// Conn returns the lane to peer.
+// Conn returns the connection to peer on the given lane.
 func (m *Mesh) Conn(peer, number int) (transport.Conn, error) {
 	other := m.met[peer]
 	if other == nil {
-		return nil, fmt.Errorf("rank %d asks for a lane to rank %d, which is not a peer of it in generation %d", m.self, peer, m.gen)
+		return nil, fmt.Errorf("rank %d requested a lane to rank %d, which is not its peer in generation %d", m.self, peer, m.gen)
 	}
 	if number < 0 || number >= transport.MaxLanes {
 		return nil, fmt.Errorf("lane %d to rank %d: lanes are numbered from 0 to %d", number, peer, transport.MaxLanes-1)
@@ -68,8 +68,8 @@ func (m *Mesh) Conn(peer, number int) (transport.Conn, error) {
 	return c, nil
 }
 
-// conn finds or makes this rank's end of a lane. Pipes belong to the lower rank's end, the
-// higher rank's end borrows them.
+// conn returns this rank's end of a lane, creating it if necessary. The lower rank's end owns the pipes, and the
+// higher rank's end shares them.
 func (m *Mesh) conn(other *Mesh, number int) (*conn, error) {
 	key := lane{other.self, number}
 	m.mu.Lock()
@@ -90,8 +90,8 @@ func (m *Mesh) conn(other *Mesh, number int) (*conn, error) {
 	return c, nil
 }
 
-// lower is conn for the other end, which gets it even where this rank has ended: what was
-// sent before the end can still be received.
+// lower is like conn, but is called by the higher rank. It works even after m has closed, so that frames sent
+// before then can still be received.
 func (m *Mesh) lower(other *Mesh, number int) *conn {
 	key := lane{other.self, number}
 	m.mu.Lock()
@@ -104,7 +104,7 @@ func (m *Mesh) lower(other *Mesh, number int) *conn {
 	return c
 }
 
-// Close ends the mesh and tells the peers.
+// Close closes the mesh and notifies the peers.
 func (m *Mesh) Close(cause error) error {
 	if cause == nil {
 		cause = transport.ErrClosed
@@ -123,9 +123,9 @@ func (m *Mesh) Close(cause error) error {
 	return nil
 }
 
-// fail ends the mesh with its first cause, tells the peers, and returns the first cause.
+// fail closes the mesh with cause unless it is already closed, and notifies the peers. It returns the first cause.
 func (m *Mesh) fail(cause error) error {
-	if !m.fall(cause) {
+	if !m.failLocally(cause) {
 		return m.Err()
 	}
 	for _, other := range m.others() {
@@ -133,16 +133,16 @@ func (m *Mesh) fail(cause error) error {
 		case errKilled:
 			other.fail(&transport.PeerError{Rank: m.self, Host: other.host(m.self), Err: transport.ErrLost})
 		case transport.ErrClosed:
-			other.wake() // who waits for this rank's data is told that it has left
+			other.wake() // calls that wait for this rank's data see that it has left
 		default:
-			other.fall(transport.Abort(m.self, cause))
+			other.failLocally(transport.Abort(m.self, cause))
 		}
 	}
 	return cause
 }
 
-// fall ends this rank's part only. It reports whether the mesh was still alive.
-func (m *Mesh) fall(cause error) bool {
+// failLocally closes the mesh without notifying the peers. It reports whether the mesh was still open.
+func (m *Mesh) failLocally(cause error) bool {
 	m.mu.Lock()
 	first := m.err == nil
 	if first {
@@ -162,7 +162,7 @@ func (m *Mesh) fall(cause error) bool {
 	return true
 }
 
-// wake makes all calls on the mesh's lanes and boards look at the state of both ends again.
+// wake makes all calls blocked on the mesh's lanes and boards recheck the state of both ends.
 func (m *Mesh) wake() {
 	m.mu.Lock()
 	conns := slices.Collect(maps.Values(m.conns))
@@ -188,7 +188,7 @@ func (m *Mesh) others() []*Mesh {
 	var found []*Mesh
 	for _, p := range m.peers {
 		if p.Rank == m.self {
-			continue // its address may be another's by now
+			continue // the address may have been reused by another fabric
 		}
 		other := m.met[p.Rank]
 		if f := n.fabrics[p.Addr]; other == nil && f != nil {
@@ -201,7 +201,7 @@ func (m *Mesh) others() []*Mesh {
 	return found
 }
 
-// gone is what others read when they need this mesh, of rank p, after its end.
+// gone returns the error that peers get when they need m, the mesh of rank p, after it has closed.
 func (m *Mesh) gone(p transport.Peer) error {
 	switch why := m.Err(); why {
 	case errKilled:
@@ -214,19 +214,19 @@ func (m *Mesh) gone(p transport.Peer) error {
 	}
 }
 
-// lost says why a call that needs peer has ended: because this mesh has, or because the
-// peer's has, of which this one may not have heard yet.
+// lost returns the error for a call that needs peer, after either m or peer has closed. In the second case, m may
+// not have been notified yet.
 func (m *Mesh) lost(peer *Mesh) error {
 	if err := m.Err(); err != nil {
 		return err
 	}
 	why := peer.gone(transport.Peer{Rank: peer.self, Host: m.host(peer.self)})
 	if abort, ok := why.(*transport.AbortError); ok {
-		m.fall(abort) // the peer tells the others
+		m.failLocally(abort) // peer notifies the other ranks
 		return m.Err()
 	}
 	if peer.Err() == transport.ErrClosed {
-		return why // the mesh goes on: others may not need that peer any more
+		return why // the mesh stays open, because other calls may not need that peer
 	}
 	return m.fail(why)
 }

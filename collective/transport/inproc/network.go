@@ -1,8 +1,7 @@
-// Package inproc connects ranks that are goroutines of one process.
+// Package inproc is a transport for ranks that run as goroutines in one process.
 //
-// A large frame is handed over by reference: the receiver copies or folds straight out of
-// the sender's memory, and the sender waits for that. All waiting is on condition
-// variables, so that ranks may live in a synctest bubble.
+// Large frames are passed by reference: the sender blocks while the receiver copies or reduces directly from the
+// sender's memory. All blocking uses condition variables, so ranks can run in a synctest bubble.
 package inproc
 
 import (
@@ -13,22 +12,22 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// Network is where fabrics find each other by name.
+// A Network lets fabrics find each other by name.
 type Network struct {
-	mu      sync.Mutex // guards the fields of the network's fabrics too, and which meshes have joined
-	changed sync.Cond  // a fabric or a mesh came or went
+	mu      sync.Mutex // also guards the fabrics' fields and which meshes have joined
+	changed sync.Cond  // signaled when a fabric or mesh is added or removed
 	fabrics map[string]*Fabric
 }
 
-// NewNetwork returns a network without fabrics.
+// NewNetwork returns an empty network.
 func NewNetwork() *Network {
 	n := &Network{fabrics: map[string]*Fabric{}}
 	n.changed.L = &n.mu
 	return n
 }
 
-// Fabric returns a new fabric whose address is name. It takes the place of an earlier one
-// of that name, as a process does that gets the port of one that has died.
+// Fabric returns a new fabric whose address is name. It replaces any earlier fabric with that name, like a process
+// that reuses the port of a dead one.
 func (n *Network) Fabric(name string) *Fabric {
 	f := &Fabric{net: n, name: name, meshes: map[uint64]*Mesh{}}
 	n.mu.Lock()
@@ -38,16 +37,16 @@ func (n *Network) Fabric(name string) *Fabric {
 	return f
 }
 
-// Fabric is one process's place on the network.
+// Fabric implements [transport.Fabric]. It represents one process on the network.
 type Fabric struct {
 	net    *Network
 	name   string
 	shared memory
 
 	// guarded by net.mu
-	ended  error            // nil while the fabric lives
+	ended  error            // nil while the fabric is open
 	newest uint64           // generation last joined
-	last   *Mesh            // of that generation
+	last   *Mesh            // mesh of generation newest
 	meshes map[uint64]*Mesh // joined or joining, by generation
 }
 
@@ -57,10 +56,10 @@ func (f *Fabric) Addr() string { return f.name }
 // Alloc returns zeroed memory.
 func (f *Fabric) Alloc(bytes int) ([]byte, error) { return f.shared.alloc(bytes) }
 
-// Free lets go of memory.
+// Free releases memory returned by Alloc.
 func (f *Fabric) Free(p []byte) error { return f.shared.free(p) }
 
-// Close closes the fabric and the meshes that are left.
+// Close closes the fabric and its remaining meshes.
 func (f *Fabric) Close() error {
 	for _, m := range f.end(transport.ErrClosed) {
 		m.Close(nil)
@@ -68,8 +67,7 @@ func (f *Fabric) Close() error {
 	return nil
 }
 
-// Kill ends the fabric as the death of its process would: nobody is told anything, peers
-// lose the connection.
+// Kill simulates a crash of the fabric's process. Peers get no notification and see a lost connection.
 func (f *Fabric) Kill() {
 	for _, m := range f.end(errKilled) {
 		m.fail(errKilled)
@@ -127,13 +125,13 @@ func (f *Fabric) Mesh(ctx context.Context, gen uint64, self int, peers []transpo
 	return m, nil
 }
 
-// join waits until all peers have joined the mesh's generation. The network is locked.
+// join waits until all peers have joined the mesh's generation. The network must be locked.
 func (m *Mesh) join(ctx context.Context) error {
 	for {
 		if err := m.Err(); err != nil {
-			return err // a peer gave up or was lost after it had joined
+			return err // a peer aborted or was lost after it joined
 		}
-		missing, err := m.meet()
+		missing, err := m.findPeers()
 		if err != nil || len(missing) == 0 {
 			return err
 		}
@@ -144,9 +142,9 @@ func (m *Mesh) join(ctx context.Context) error {
 	}
 }
 
-// meet notes the meshes of the peers that have joined and returns the peers that have not.
-// The network is locked.
-func (m *Mesh) meet() (missing []transport.Peer, err error) {
+// findPeers records the meshes of the peers that have joined, and returns the peers that have not. The network must
+// be locked.
+func (m *Mesh) findPeers() (missing []transport.Peer, err error) {
 	for _, p := range m.peers {
 		if p.Rank == m.self || m.met[p.Rank] != nil {
 			continue

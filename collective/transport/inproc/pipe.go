@@ -14,16 +14,16 @@ func (c *conn) Recv(tag transport.Tag, p []byte, fold transport.Fold) error {
 	return c.in.recv(tag, p, fold)
 }
 
-// pipe carries the frames of a lane in one direction, through a ring of slots.
+// A pipe carries the frames of a lane in one direction, through a ring buffer of slots.
 type pipe struct {
 	from, to *Mesh
 
 	mu    sync.Mutex
-	moved sync.Cond // a frame was put or taken, or an end has ended
+	moved sync.Cond // signaled when a frame is added or removed, or a mesh closes
 	slots [transport.EagerFrames]slot
-	put   uint64 // frames ever put
-	taken uint64 // frames ever taken and done with
-	busy  bool   // the receiver reads the oldest slot's memory right now
+	put   uint64 // total frames added
+	taken uint64 // total frames fully consumed
+	busy  bool   // the receiver is reading the oldest slot's memory
 }
 
 type slot struct {
@@ -69,7 +69,7 @@ func (p *pipe) send(tag transport.Tag, data []byte) error {
 	for p.taken <= mine {
 		reading := p.busy && p.taken == mine
 		if !reading && (p.from.dead.Load() || p.to.dead.Load()) {
-			p.put = mine // nobody has looked at it, nobody will
+			p.put = mine // withdraw the frame, which the receiver has not touched
 			p.mu.Unlock()
 			return p.from.lost(p.to)
 		}

@@ -9,7 +9,7 @@ import (
 
 var _ transport.Window = (*Mesh)(nil)
 
-// Sharing is the ranks of this host.
+// Sharing returns the ranks on this host.
 func (m *Mesh) Sharing() []int {
 	var ranks []int
 	for _, p := range m.peers {
@@ -21,18 +21,18 @@ func (m *Mesh) Sharing() []int {
 	return ranks
 }
 
-// Alloc is Fabric.Alloc.
+// Alloc calls [Fabric.Alloc].
 func (m *Mesh) Alloc(bytes int) ([]byte, error) { return m.fabric.Alloc(bytes) }
 
-// Free is Fabric.Free.
+// Free calls [Fabric.Free].
 func (m *Mesh) Free(p []byte) error { return m.fabric.Free(p) }
 
-// Place says where in this rank's shared memory p lies.
+// Place returns the location of p in this rank's shared memory.
 func (m *Mesh) Place(p []byte) (at uint64, ok bool) {
 	return address(p), m.fabric.shared.bytes(address(p), len(p)) != nil
 }
 
-// Memory is n bytes of a sharing rank's memory.
+// Memory returns n bytes of the shared memory of a rank on this host.
 func (m *Mesh) Memory(rank int, at uint64, n int) ([]byte, error) {
 	other := m.sharing(rank)
 	if other == nil {
@@ -40,12 +40,12 @@ func (m *Mesh) Memory(rank int, at uint64, n int) ([]byte, error) {
 	}
 	p := other.fabric.shared.bytes(at, n)
 	if p == nil {
-		return nil, fmt.Errorf("rank %d has allocated no %d bytes at %d", rank, n, at)
+		return nil, fmt.Errorf("rank %d has no allocation of %d bytes at %d", rank, n, at)
 	}
 	return p, nil
 }
 
-// sharing is a mesh on this host, nil where the rank is on another.
+// sharing returns the mesh of rank, or nil if that rank is on another host.
 func (m *Mesh) sharing(rank int) *Mesh {
 	if rank == m.self {
 		return m

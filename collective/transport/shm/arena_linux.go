@@ -22,14 +22,14 @@ type arena struct {
 
 const sealed = unix.F_SEAL_SHRINK | unix.F_SEAL_GROW | unix.F_SEAL_SEAL
 
-// newArena makes memory that reaches far, or less far where the system has not the addresses.
+// newArena creates an arena of reach bytes, or a smaller one if there is not enough address space.
 func newArena(reach uint64) (*arena, error) {
 	if reach == 0 {
 		var info unix.Sysinfo_t
 		if err := unix.Sysinfo(&info); err != nil {
-			return nil, fmt.Errorf("how much memory there is: %w", err)
+			return nil, fmt.Errorf("reading the system's memory size: %w", err)
 		}
-		reach = min(uint64(info.Totalram)*uint64(info.Unit), mostReach)
+		reach = min(uint64(info.Totalram)*uint64(info.Unit), maxReach)
 		// Under ulimit -v, the largest arena that fits would leave the program little address space.
 		var limit unix.Rlimit
 		if unix.Getrlimit(unix.RLIMIT_AS, &limit) == nil {
@@ -37,14 +37,14 @@ func newArena(reach uint64) (*arena, error) {
 		}
 	}
 	page := uint64(os.Getpagesize())
-	for size := min(up(max(reach, minReach), large), maxSize); ; size = max(up(size/2, large), minReach) {
+	for size := min(up(max(reach, minReach), hugePage), maxSize); ; size = max(up(size/2, hugePage), minReach) {
 		fd, err := newFile(size)
 		if err == nil {
 			var base unsafe.Pointer
 			base, err = mapFile(fd, nil, size)
 			if err == nil {
 				a := &arena{memory: memory{base, size, page}, fd: fd, heap: newHeap(blocksAt(size, page), size, page)}
-				if err = a.name(); err == nil {
+				if err = a.writeHeader(); err == nil {
 					return a, nil
 				}
 				a.close()
@@ -58,12 +58,12 @@ func newArena(reach uint64) (*arena, error) {
 	}
 }
 
-// newFile makes an unnamed file that neither shrinks nor grows. Who maps it need not fear
-// that the memory goes away.
+// newFile creates a memfd that is sealed against resizing, so that the memory cannot be truncated under a process
+// that has mapped it.
 func newFile(size uint64) (int, error) {
 	fd, err := unix.MemfdCreate("gorun", unix.MFD_CLOEXEC|unix.MFD_ALLOW_SEALING)
 	if err != nil {
-		return 0, fmt.Errorf("a file in memory: %w", err)
+		return 0, fmt.Errorf("creating a memfd: %w", err)
 	}
 	err = unix.Fchmod(fd, 0o600)
 	if err == nil {
@@ -74,26 +74,26 @@ func newFile(size uint64) (int, error) {
 	}
 	if err != nil {
 		unix.Close(fd)
-		return 0, fmt.Errorf("a file of %d bytes in memory: %w", size, err)
+		return 0, fmt.Errorf("creating a memfd of %d bytes: %w", size, err)
 	}
 	return fd, nil
 }
 
-// mapFile maps a file, at an address where that is not nil.
+// mapFile maps a file at address at, or at a new address if at is nil.
 func mapFile(fd int, at unsafe.Pointer, size uint64) (unsafe.Pointer, error) {
 	fresh := at == nil
 	if fresh {
-		room, err := unix.MmapPtr(-1, 0, nil, uintptr(size+large), unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_NORESERVE)
+		room, err := unix.MmapPtr(-1, 0, nil, uintptr(size+hugePage), unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_NORESERVE)
 		if err != nil {
-			return nil, fmt.Errorf("room for %d bytes: %w", size, err)
+			return nil, fmt.Errorf("reserving %d bytes of address space: %w", size, err)
 		}
-		// Large pages begin at multiples of their size.
-		before := -uintptr(room) & (large - 1)
+		// Huge pages must be aligned to their size.
+		before := -uintptr(room) & (hugePage - 1)
 		at = unsafe.Add(room, before)
 		if before > 0 {
 			unix.MunmapPtr(room, before)
 		}
-		unix.MunmapPtr(unsafe.Add(at, size), large-before)
+		unix.MunmapPtr(unsafe.Add(at, size), hugePage-before)
 	}
 	base, err := unix.MmapPtr(fd, 0, at, uintptr(size), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED|unix.MAP_NORESERVE|unix.MAP_FIXED)
 	if err != nil {
@@ -102,13 +102,13 @@ func mapFile(fd int, at unsafe.Pointer, size uint64) (unsafe.Pointer, error) {
 		}
 		return nil, fmt.Errorf("mapping %d bytes: %w", size, err)
 	}
-	// Cores of all ranks together need not hold everything many times over.
+	// Exclude the mapping from core dumps, which would otherwise repeat every rank's memory.
 	_ = unix.Madvise(unsafe.Slice((*byte)(base), size), unix.MADV_DONTDUMP)
 	return base, nil
 }
 
-// name writes the head. The memory is new.
-func (a *arena) name() error {
+// writeHeader initializes the header of a new arena.
+func (a *arena) writeHeader() error {
 	if err := a.back(0, clocksAt+transport.MaxLanes*2*lineStride); err != nil {
 		return err
 	}
@@ -118,8 +118,8 @@ func (a *arena) name() error {
 	return nil
 }
 
-// back gets memory for a part of the arena, so that the lack of it is an error and not the
-// end of the process.
+// back allocates physical memory for a range of the arena. Running out of memory is then an error here rather than
+// a fatal fault on first access.
 func (a *arena) back(from, to uint64) error {
 	from, to = from&^(a.page-1), up(to, a.page)
 	for {
@@ -134,23 +134,22 @@ func (a *arena) back(from, to uint64) error {
 	}
 }
 
-// enlarge has a part of the arena consist of large pages, if the system can do that. Each process
-// that uses the memory finds one of them in the time that it would need for a small one. Systems
-// seldom have them for files of their own accord, but make them of small ones when asked to: one is
-// enough.
-func (a *arena) enlarge(from, to uint64) {
-	to &^= large - 1
-	for at := from; at < to; at += large {
+// useHugePages backs a range of the arena with huge pages if the kernel supports it. Each process that maps the
+// range then pays one page fault per huge page rather than one per small page. Kernels rarely use huge pages for
+// files by default, but MADV_COLLAPSE creates one wherever at least one small page is present.
+func (a *arena) useHugePages(from, to uint64) {
+	to &^= hugePage - 1
+	for at := from; at < to; at += hugePage {
 		if a.back(at, at+a.page) != nil {
 			return
 		}
 	}
 	if from < to {
-		_ = unix.Madvise(a.bytes(from, int(to-from)), unix.MADV_COLLAPSE) // Linux has it since 6.1
+		_ = unix.Madvise(a.bytes(from, int(to-from)), unix.MADV_COLLAPSE) // requires Linux 6.1
 	}
 }
 
-// drop gives memory back. It reads as zeros from now on.
+// drop releases the physical memory of a range, which then reads as zeros.
 func (a *arena) drop(from, to uint64) error {
 	for {
 		err := unix.Fallocate(a.fd, unix.FALLOC_FL_KEEP_SIZE|unix.FALLOC_FL_PUNCH_HOLE, int64(from), int64(to-from))
@@ -166,11 +165,11 @@ func (a *arena) alloc(bytes int, user bool) (block, error) {
 	defer a.mu.Unlock()
 	b, ok := a.heap.take(uint64(bytes))
 	if !ok {
-		return b, fmt.Errorf("%d bytes of shared memory: %w: the reach is %d bytes in all", bytes, unix.ENOMEM, a.size)
+		return b, fmt.Errorf("%d bytes of shared memory: %w: the total limit is %d bytes", bytes, unix.ENOMEM, a.size)
 	}
-	err := a.drop(b.from, b.to) // a late writer may have left something
+	err := a.drop(b.from, b.to) // a late writer may have left data here
 	if err == nil {
-		a.enlarge(b.from, b.to)
+		a.useHugePages(b.from, b.to)
 		err = a.back(b.data, b.to)
 	}
 	pages := a.span(b.span)
@@ -188,12 +187,12 @@ func (a *arena) alloc(bytes int, user bool) (block, error) {
 	return b, nil
 }
 
-// span is where the arena says whom the pages of s belong to.
+// span returns the range of the page ownership table that covers s.
 func (a *arena) span(s span) span {
 	return span{pagesAt + s.from/a.page*4, pagesAt + (s.to-1)/a.page*4 + 4}
 }
 
-// free gives back a block.
+// free releases a block.
 func (a *arena) free(b block) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -202,7 +201,7 @@ func (a *arena) free(b block) error {
 	return a.drop(b.from, b.to)
 }
 
-// place says where p lies, if it lies in a block that Alloc has returned.
+// place returns the block and the offset of p, if p is inside a block returned by Alloc.
 func (a *arena) place(p []byte) (b block, at uint64, ok bool) {
 	if len(p) == 0 {
 		return b, 0, false
@@ -217,7 +216,7 @@ func (a *arena) place(p []byte) (b block, at uint64, ok bool) {
 	return b, at, ok && b.user
 }
 
-// restart makes the arena say nothing to anybody: clocks and ends are as new.
+// restart resets the board clocks and the lane ends to their initial state.
 func (a *arena) restart() error {
 	if err := a.drop(up(endsAt, a.page), areasAt); err != nil {
 		return err
@@ -228,7 +227,8 @@ func (a *arena) restart() error {
 
 func (a *arena) close() error {
 	err := unix.MunmapPtr(a.base, uintptr(a.size))
-	if e := unix.Close(a.fd); err == nil {
+	e := unix.Close(a.fd)
+	if err == nil {
 		err = e
 	}
 	return err

@@ -8,18 +8,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// bell wakes who sleeps until one of several things happens, sockets among them: a pipe that
-// the process itself holds at both ends. A neighbour that has something for the sleeper opens
-// it through /proc, as it has opened the memory, and writes a byte.
-type bell struct{ hear, pull int }
+// A bell is a doorbell for a goroutine that polls shared memory and sockets together. It is a pipe, and the
+// sleeping process holds both ends. To wake the sleeper, a local peer opens the pipe through /proc, as it did the
+// shared memory, and writes a byte.
+type bell struct{ readFD, writeFD int }
 
-// bells are a process's, one for each lane that ever had a use for it.
+// bells holds a process's bells, one for each lane that has needed one.
 type bells struct {
 	mu sync.Mutex
 	of map[int]bell
 }
 
-// get finds or makes a lane's bell.
+// get returns a lane's bell, creating it if necessary.
 func (b *bells) get(lane int) (bell, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -28,9 +28,9 @@ func (b *bells) get(lane int) (bell, error) {
 	}
 	var ends [2]int
 	if err := unix.Pipe2(ends[:], unix.O_CLOEXEC|unix.O_NONBLOCK); err != nil {
-		return bell{}, fmt.Errorf("a pipe to sleep at: %w", err)
+		return bell{}, fmt.Errorf("creating a wakeup pipe: %w", err)
 	}
-	made := bell{hear: ends[0], pull: ends[1]}
+	made := bell{readFD: ends[0], writeFD: ends[1]}
 	if b.of == nil {
 		b.of = map[int]bell{}
 	}
@@ -38,12 +38,12 @@ func (b *bells) get(lane int) (bell, error) {
 	return made, nil
 }
 
-// ring wakes all sleepers of this process.
+// ring wakes all sleepers in this process.
 func (b *bells) ring() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, one := range b.of {
-		strike(one.pull)
+		ringBell(one.writeFD)
 	}
 }
 
@@ -51,37 +51,36 @@ func (b *bells) close() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, one := range b.of {
-		unix.Close(one.hear)
-		unix.Close(one.pull)
+		unix.Close(one.readFD)
+		unix.Close(one.writeFD)
 	}
 	b.of = nil
 }
 
 var stroke = [1]byte{1}
 
-// strike does nothing where the pipe is full: the sleeper has not looked yet.
-func strike(fd int) { unix.Write(fd, stroke[:]) }
+// ringBell writes a byte to a bell. If the pipe is full, a wakeup is already pending and the write is dropped.
+func ringBell(fd int) { unix.Write(fd, stroke[:]) }
 
-// hush takes what was struck, so that the bell can be slept at again.
-func (b bell) hush() {
+// drain empties the pipe so that the bell can be polled again.
+func (b bell) drain() {
 	var strokes [64]byte
 	for {
-		if n, _ := unix.Read(b.hear, strokes[:]); n < len(strokes) {
+		if n, _ := unix.Read(b.readFD, strokes[:]); n < len(strokes) {
 			return
 		}
 	}
 }
 
-// ringer rings the bells of one process.
+// A ringer rings the bells of one peer process.
 type ringer struct {
 	process process
 
 	mu    sync.Mutex
-	bells map[uint64]int // descriptors by the number that the process has for them, −1 where it can't be had
+	bells map[uint64]int // maps the peer's descriptor to the local one, or to −1 if it cannot be opened
 }
 
-// wakeAt wakes who sleeps at the bell that e speaks of. Where the bell can't be reached, the
-// sleeper looks by itself, later.
+// wakeAt rings the bell named in e. If the bell cannot be opened, the sleeper wakes up later by timeout.
 func (r *ringer) wakeAt(e *end) {
 	number := e.bell.Load()
 	r.mu.Lock()
@@ -95,7 +94,7 @@ func (r *ringer) wakeAt(e *end) {
 		r.bells[number] = fd
 	}
 	if fd >= 0 {
-		strike(fd)
+		ringBell(fd)
 	}
 }
 
@@ -110,7 +109,7 @@ func (r *ringer) close() {
 	r.bells = nil
 }
 
-// openBell opens the end of a pipe that the process says to have, −1 where that fails.
+// openBell opens the pipe that has the given descriptor number in p. It returns −1 on failure.
 func (p process) openBell(number uint64) int {
 	path := fmt.Sprintf("/proc/%d/fd/%d", p.pid, number)
 	var name [64]byte

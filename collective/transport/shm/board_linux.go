@@ -6,7 +6,7 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// board is a lane's board.
+// board implements transport.Board for one lane.
 type board struct {
 	mesh *Mesh
 	lane int
@@ -19,7 +19,7 @@ func (m *Mesh) Board(lane int) (transport.Board, error) {
 		return nil, fmt.Errorf("board of lane %d: lanes are numbered from 0 to %d", lane, transport.MaxLanes-1)
 	}
 	if m.arena == nil {
-		return nil, fmt.Errorf("there are no boards: %s", m.why)
+		return nil, fmt.Errorf("shared memory is not available: %s", m.why)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -38,7 +38,7 @@ func (b *board) Area(rank int) []byte { return b.mesh.ranks[rank].area(b.lane) }
 func (b *board) Publish(tick uint32) {
 	l := b.mesh.arena.line(b.lane, tick)
 	l.now.Store(b.mesh.epoch | uint64(tick))
-	notice(&l.sleep)
+	notify(&l.sleep)
 }
 
 func (b *board) Await(rank int, tick uint32) error {

@@ -1,9 +1,8 @@
-// Package shm lets the ranks of a host reach each other's memory.
+// Package shm is a shared-memory transport for ranks on the same host.
 //
-// It stands on tcp, which says who is there, who leaves and who has died. Every process
-// keeps what it shares in one unnamed file in memory, and maps those of its neighbours
-// through /proc: there is nothing that could be left behind. Lanes between neighbours are
-// rings in that memory, lanes to other hosts are tcp's.
+// It is layered on package tcp, which handles membership and failure detection. Each process keeps its shared data
+// in one anonymous memory file (memfd), and maps the files of its local peers through /proc. A crash therefore
+// leaves no files behind. Lanes between local peers are ring buffers in that memory. Lanes to other hosts use TCP.
 package shm
 
 import (
@@ -12,40 +11,39 @@ import (
 	"time"
 )
 
-// Config says how ranks of a host share memory. The zero Config is useful.
+// Config configures shared memory between the ranks of a host. The zero value selects the defaults.
 type Config struct {
-	// Require makes it an error that ranks of a host cannot share memory. They use tcp
-	// otherwise.
+	// Require makes it an error if the ranks of a host cannot share memory. By default they fall back to TCP.
 	Require bool
-	// Forbid leaves everything to tcp.
+	// Forbid disables shared memory, so that all traffic uses TCP.
 	Forbid bool
-	// Reach is how much memory can be shared at most. It costs addresses, not memory, in every
-	// process of the host; where it is 0, what the host has, up to 128 GiB.
+	// Reach is the maximum number of bytes that a process can share. It reserves address space, not physical
+	// memory, in every process on the host. The default is the size of the host's memory, up to 128 GiB.
 	Reach uint64
-	// Ring is how many bytes are on their way on a lane at most (256 KiB).
+	// Ring is the size of a lane's ring buffer in bytes, which limits the data in flight (default 256 KiB).
 	Ring int
-	// Spin is how long to look for a neighbour's answer before sleeping, where each rank
-	// of the host has a core (300 µs). Where ranks outnumber cores, they let each other run. It
-	// has to be longer than it takes to wake one: else two that wait for each other in turns, once
-	// asleep, never stop sleeping.
+	// Spin is how long a rank busy-waits for a local peer before it sleeps (default 300 µs). It applies when every
+	// rank on the host has its own core. With more ranks than cores, ranks yield instead. Spin must exceed the
+	// wakeup latency. Otherwise, once one of two ranks that alternately wait for each other has slept, both sleep
+	// on every exchange.
 	Spin time.Duration
-	// Nap is after how long a sleeper looks by itself, in case that whoever was to wake it
-	// has died (10 ms).
+	// Nap is how long a rank sleeps before it rechecks, in case the peer that should wake it has died (default 10
+	// ms).
 	Nap time.Duration
 }
 
-const minRing = 64 << 10 // for EagerFrames frames of EagerBytes, and their headers
+const minRing = 64 << 10 // holds EagerFrames frames of EagerBytes, with their headers
 
-// complete checks c and gives what is zero its default.
+// complete validates c and fills in defaults.
 func (c Config) complete() (Config, error) {
 	c.Ring = cmp.Or(c.Ring, 256<<10)
 	c.Spin = cmp.Or(c.Spin, 300*time.Microsecond)
 	c.Nap = cmp.Or(c.Nap, 10*time.Millisecond)
 	switch {
 	case c.Require && c.Forbid:
-		return c, fmt.Errorf("sharing memory is both required and forbidden")
+		return c, fmt.Errorf("shared memory is both required and forbidden")
 	case c.Ring < minRing || c.Ring&(c.Ring-1) != 0:
-		return c, fmt.Errorf("a ring of %d bytes: it needs a power of two, %d at least", c.Ring, minRing)
+		return c, fmt.Errorf("ring size %d: must be a power of two and at least %d", c.Ring, minRing)
 	}
 	return c, nil
 }

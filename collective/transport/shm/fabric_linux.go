@@ -9,36 +9,36 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport/tcp"
 )
 
-// Fabric is a process's shared memory, and its tcp fabric.
+// Fabric implements [transport.Fabric] by combining a process's shared memory with a TCP fabric.
 type Fabric struct {
 	inner *tcp.Fabric
 	c     Config
-	arena *arena // nil where there is none
-	none  error  // why
+	arena *arena // nil if shared memory is not available
+	none  error  // why arena is nil
 
-	mu     sync.Mutex // held while joining and closing
-	closed bool
-	last   *Mesh
-	open   map[nonce]*memory  // of neighbours
-	lent   map[string]process // who has mapped the arena, by address
-	rings  map[nonce]*ringer  // of neighbours
-	bells  bells
+	mu       sync.Mutex // held while joining and closing
+	closed   bool
+	last     *Mesh
+	open     map[nonce]*memory  // mapped arenas of local peers
+	mappedBy map[string]process // processes that may have mapped this arena, by peer address
+	rings    map[nonce]*ringer  // one per local peer
+	bells    bells
 }
 
-// New lets inner's ranks share memory. The fabric closes inner when it is closed.
+// New returns a fabric that adds shared memory to inner. Closing the fabric also closes inner.
 func New(inner *tcp.Fabric, c Config) (*Fabric, error) {
 	c, err := c.complete()
 	if err != nil {
 		return nil, err
 	}
-	f := &Fabric{inner: inner, c: c, open: map[nonce]*memory{}, lent: map[string]process{}, rings: map[nonce]*ringer{}}
+	f := &Fabric{inner: inner, c: c, open: map[nonce]*memory{}, mappedBy: map[string]process{}, rings: map[nonce]*ringer{}}
 	if c.Forbid {
-		f.none = fmt.Errorf("it is told not to share memory")
+		f.none = fmt.Errorf("shared memory is disabled")
 		return f, nil
 	}
 	f.arena, f.none = newArena(c.Reach)
 	if f.none != nil && c.Require {
-		return nil, fmt.Errorf("no memory to share: %w", f.none)
+		return nil, fmt.Errorf("cannot create shared memory: %w", f.none)
 	}
 	return f, nil
 }
@@ -46,8 +46,8 @@ func New(inner *tcp.Fabric, c Config) (*Fabric, error) {
 // Addr returns the address that the tcp fabric listens on.
 func (f *Fabric) Addr() string { return f.inner.Addr() }
 
-// Alloc returns zeroed memory that the ranks of this host can reach, where they can. It is
-// there until it is freed or the fabric is closed.
+// Alloc returns zeroed memory that is shared with the ranks on this host, if shared memory is available. The memory
+// is valid until it is freed or the fabric is closed.
 func (f *Fabric) Alloc(bytes int) ([]byte, error) {
 	if f.arena == nil || bytes <= 0 {
 		return transport.Pages(bytes)
@@ -59,20 +59,20 @@ func (f *Fabric) Alloc(bytes int) ([]byte, error) {
 	return f.arena.bytes(b.data, bytes)[:bytes:bytes], nil
 }
 
-// Free gives back what Alloc has returned, whole.
+// Free releases memory. p must be exactly a slice returned by Alloc.
 func (f *Fabric) Free(p []byte) error {
 	if f.arena == nil || len(p) == 0 {
 		return nil
 	}
 	b, at, ok := f.arena.place(p)
 	if !ok || at != b.data || uint64(len(p)) != b.bytes {
-		return fmt.Errorf("%d bytes are freed that Alloc has not returned so", len(p))
+		return fmt.Errorf("cannot free %d bytes: not a whole block returned by Alloc", len(p))
 	}
 	return f.arena.free(b)
 }
 
-// Mesh joins generation gen as rank self. What the mesh before has given out of the memory
-// of others must not be used any more.
+// Mesh joins generation gen as rank self. It invalidates all slices of peers' memory that were obtained from the
+// previous mesh.
 func (f *Fabric) Mesh(ctx context.Context, gen uint64, self int, peers []transport.Peer) (transport.Mesh, error) {
 	inner, err := f.inner.Mesh(ctx, gen, self, peers)
 	if err != nil {
@@ -94,10 +94,10 @@ func (f *Fabric) Mesh(ctx context.Context, gen uint64, self int, peers []transpo
 	return m, nil
 }
 
-// Kill closes everything at once and tells nobody, as the end of the process would.
+// Kill simulates a process crash by closing all connections without notifying the peers.
 func (f *Fabric) Kill() { f.inner.Kill() }
 
-// Close closes the listener and the meshes that are left, and gives up the shared memory.
+// Close closes the listener and the remaining meshes, and releases the shared memory.
 func (f *Fabric) Close() error {
 	err := f.inner.Close()
 	f.mu.Lock()
@@ -113,7 +113,8 @@ func (f *Fabric) Close() error {
 	f.forget(nil)
 	f.bells.close()
 	if f.arena != nil {
-		if e := f.arena.close(); err == nil {
+		e := f.arena.close()
+		if err == nil {
 			err = e
 		}
 	}

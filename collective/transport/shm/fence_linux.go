@@ -4,11 +4,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// replace puts new memory under the arena's addresses, with what Alloc has returned in it.
-// Who has mapped the old memory writes to that from now on, where it is not seen.
+// replace fences off stale peers. It maps new memory at the arena's addresses and copies the allocated blocks into
+// it. A process that has mapped the old memory can still write there, but this process does not see the writes.
 //
-// A rank that was stopped, and was left behind by a new generation for it, has the memory of
-// the others still mapped. When it goes on, it does first what it was about to do.
+// This is needed because a rank that was suspended, and therefore dropped from the next generation, still has its
+// peers' memory mapped. When it resumes, it first completes whatever it was doing.
 func (a *arena) replace() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -22,7 +22,7 @@ func (a *arena) replace() error {
 		return err
 	}
 	fresh := &arena{memory: memory{base, a.size, a.page}, fd: fd}
-	err = fresh.name()
+	err = fresh.writeHeader()
 	for _, b := range a.heap.used {
 		if err != nil {
 			break

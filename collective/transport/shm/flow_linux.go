@@ -7,9 +7,9 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport/tcp"
 )
 
-// Wait returns when something of w may move: lanes to neighbours, and those to other hosts.
+// Wait blocks until a flow in w may be able to make progress. w may mix shared-memory and TCP lanes.
 func (m *Mesh) Wait(w *transport.Waiting) error {
-	var near nearby
+	var near localWaits
 	near.find(w)
 	switch {
 	case near.n == 0:
@@ -25,7 +25,7 @@ func (m *Mesh) Wait(w *transport.Waiting) error {
 	case near.over():
 		return nil
 	case near.n == len(w.Out)+len(w.In):
-		return m.either(w, &near)
+		return m.waitLocal(w, &near)
 	}
 	if again, err := m.inner.Again(w); again || err != nil {
 		return err
@@ -33,8 +33,8 @@ func (m *Mesh) Wait(w *transport.Waiting) error {
 	return m.sleep(w, &near)
 }
 
-// either waits for several lanes to neighbours.
-func (m *Mesh) either(w *transport.Waiting, near *nearby) error {
+// waitLocal waits for several shared-memory lanes, spinning before it sleeps.
+func (m *Mesh) waitLocal(w *transport.Waiting, near *localWaits) error {
 	var start time.Time
 	for i := 1; m.idle(i, &start); i++ {
 		switch {
@@ -47,18 +47,18 @@ func (m *Mesh) either(w *transport.Waiting, near *nearby) error {
 	return m.sleep(w, near)
 }
 
-// sleep sleeps until something of w may move.
-func (m *Mesh) sleep(w *transport.Waiting, near *nearby) error {
+// sleep blocks on the bell and the TCP lanes until a flow in w may be able to make progress.
+func (m *Mesh) sleep(w *transport.Waiting, near *localWaits) error {
 	bell, err := m.fabric.bells.get(near.lanes[0].number)
 	if err != nil {
 		return m.inner.Fail(err)
 	}
-	var gone *neighbour
+	var gone *localPeer
 	for i, wait := range near.waits[:near.n] {
 		if gone == nil && m.gone(wait.from) {
 			gone = wait.from
 		}
-		near.lanes[i].ours.bell.Store(uint64(bell.pull))
+		near.lanes[i].ours.bell.Store(uint64(bell.writeFD))
 		wait.sleep.Store(atBell)
 	}
 	switch {
@@ -69,23 +69,23 @@ func (m *Mesh) sleep(w *transport.Waiting, near *nearby) error {
 	case m.ended.Load():
 		return m.inner.Err()
 	}
-	err = m.inner.Sleep(w, tcp.Bell{Descriptor: bell.hear, Limit: m.fabric.c.Nap})
-	bell.hush()
+	err = m.inner.Sleep(w, tcp.Bell{Descriptor: bell.readFD, Limit: m.fabric.c.Nap})
+	bell.drain()
 	for _, wait := range near.waits[:near.n] {
 		wait.sleep.CompareAndSwap(atBell, awake)
 	}
 	return err
 }
 
-// nearby is the lanes to neighbours among what somebody waits for.
-type nearby struct {
+// localWaits holds the shared-memory lanes of a transport.Waiting.
+type localWaits struct {
 	lanes [2 * transport.MaxFlows]*lane
 	calls [2 * transport.MaxFlows]*call
 	waits [2 * transport.MaxFlows]wait
 	n     int
 }
 
-func (b *nearby) find(w *transport.Waiting) {
+func (b *localWaits) find(w *transport.Waiting) {
 	for _, f := range w.Out {
 		if l, ok := f.(*lane); ok {
 			b.lanes[b.n], b.calls[b.n], b.waits[b.n] = l, &l.sending, l.forRoom()
@@ -100,15 +100,15 @@ func (b *nearby) find(w *transport.Waiting) {
 	}
 }
 
-// occupy notes that the calls are, or are no longer, looking at shared memory.
-func (b *nearby) occupy(busy bool) {
+// occupy marks whether the calls are accessing shared memory.
+func (b *localWaits) occupy(busy bool) {
 	for _, c := range b.calls[:b.n] {
 		c.busy.Store(busy)
 	}
 }
 
-// over says whether one of the waits is.
-func (b *nearby) over() bool {
+// over reports whether any of the waits is satisfied.
+func (b *localWaits) over() bool {
 	for i := range b.waits[:b.n] {
 		if b.waits[i].over() {
 			return true

@@ -13,15 +13,15 @@ const (
 	futexWake = 1
 )
 
-// doze sleeps while f is set, until somebody wakes it or t is over.
-func doze(f *flag, t *unix.Timespec) {
+// sleepOn blocks on the futex f while it is set, until it is woken or timeout t expires.
+func sleepOn(f *flag, t *unix.Timespec) {
 	syscall.Syscall6(unix.SYS_FUTEX, uintptr(unsafe.Pointer(f)), futexWait, 1, uintptr(unsafe.Pointer(t)), 0, 0)
 }
 
-// wake wakes all that sleep at f, in any process.
+// wake wakes all sleepers on the futex f, in any process.
 func wake(f *flag) {
 	syscall.RawSyscall(unix.SYS_FUTEX, uintptr(unsafe.Pointer(f)), futexWake, math.MaxInt32)
 }
 
-// yield lets another thread run, of any process.
+// yield gives up the CPU to another thread of any process.
 func yield() { syscall.RawSyscall(unix.SYS_SCHED_YIELD, 0, 0, 0) }

@@ -5,29 +5,29 @@ import (
 	"slices"
 )
 
-// heap says which parts of a range of addresses are in use. First fit: what is shared is
-// few and large.
+// heap is a first-fit allocator for a range of addresses. First fit suffices because shared allocations are few and
+// large.
 type heap struct {
 	page uint64
-	free []span // ascending, no two of them touch
+	free []span // sorted, with adjacent spans merged
 	used []block
-	made uint32 // blocks ever
+	made uint32 // number of blocks allocated so far
 }
 
 type span struct{ from, to uint64 }
 
-// block is a span in use. What was asked for begins at data.
+// A block is an allocated span. The caller's memory starts at offset data.
 type block struct {
 	span
 	data  uint64
 	bytes uint64
-	id    uint32 // never 0, no two blocks in use have the same
+	id    uint32 // nonzero, and unique among allocated blocks
 	user  bool   // returned by Alloc
 }
 
 const (
-	large   = 2 << 20 // blocks from here on start at a multiple of this, the size of a large page
-	colours = 16      // and are shifted by this many different pages, not to compete for the same places in caches
+	hugePage = 2 << 20 // size of a huge page; blocks of at least this size are aligned to it
+	colours  = 16      // number of page offsets that large blocks cycle through, to avoid cache conflicts
 )
 
 func newHeap(from, to, page uint64) *heap {
@@ -36,11 +36,11 @@ func newHeap(from, to, page uint64) *heap {
 
 func up(n, to uint64) uint64 { return (n + to - 1) &^ (to - 1) }
 
-// take finds room for bytes, of which there must be some.
+// take allocates a block. bytes must be positive.
 func (h *heap) take(bytes uint64) (block, bool) {
 	size, align, shift := up(bytes, h.page), h.page, uint64(0)
-	if size >= large {
-		align, shift = max(large, h.page), uint64(h.made%colours)*h.page
+	if size >= hugePage {
+		align, shift = max(hugePage, h.page), uint64(h.made%colours)*h.page
 	}
 	for i, s := range h.free {
 		from := up(s.from, align)
@@ -68,12 +68,12 @@ func (h *heap) take(bytes uint64) (block, bool) {
 	return block{}, false
 }
 
-// find is the index of the block at from, or where it would be.
+// find returns the index of the block that starts at from, or the index at which to insert it.
 func (h *heap) find(from uint64) (int, bool) {
 	return slices.BinarySearchFunc(h.used, from, func(b block, from uint64) int { return cmp.Compare(b.from, from) })
 }
 
-// at returns the block that [data, data+n) is part of.
+// at returns the block that contains [data, data+n).
 func (h *heap) at(data, n uint64) (block, bool) {
 	i, found := h.find(data)
 	if !found {
@@ -90,7 +90,7 @@ func (h *heap) at(data, n uint64) (block, bool) {
 func (h *heap) give(b block) {
 	i, found := h.find(b.from)
 	if !found {
-		panic("shm: a block is freed that is not in use")
+		panic("shm: freeing a block that is not allocated")
 	}
 	h.used = slices.Delete(h.used, i, i+1)
 	s := b.span

@@ -22,7 +22,7 @@ func TestHeap(t *testing.T) {
 			if b.data < b.from || b.data+bytes > b.to || b.from < from || b.to > to || b.data%page != 0 {
 				t.Fatalf("asked for %d bytes, got %+v", bytes, b)
 			}
-			if bytes >= large && b.from%large != 0 {
+			if bytes >= hugePage && b.from%hugePage != 0 {
 				t.Errorf("%d bytes start at %#x", bytes, b.from)
 			}
 			for at := b.from; at < b.to; at += page {

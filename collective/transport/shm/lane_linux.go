@@ -7,35 +7,35 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// lane is a pair of rings, each in its sender's memory. Head and tail count its bytes. A
-// rank writes to the memory of the other only to say that it sleeps.
+// A lane is a pair of ring buffers, each in its sender's memory. Head and tail are running byte counts. A rank
+// writes to its peer's memory only to set a sleep flag.
 //
 //	tail         head
-//	  |▒▒▒▒▒▒▒▒▒▒▒▒|        A frame is a header of 32 bytes and its payload: in the
-//	read      written       header's line up to 32 bytes, from the next line on else.
+//	  |▒▒▒▒▒▒▒▒▒▒▒▒|        A frame is a 32-byte header and a payload. A payload of up to 32 bytes
+//	read      written       shares the header's cache line. A larger one starts on the next line.
 type lane struct {
 	mesh   *Mesh
-	peer   *neighbour
+	peer   *localPeer
 	number int
-	ours   *end // what this rank says
-	theirs *end // what the peer says
+	ours   *end // state published by this rank
+	theirs *end // state published by the peer
 
-	// The sender's.
-	out     []byte // made when there is something to send
+	// Sender state.
+	out     []byte // ring buffer, allocated on the first send
 	block   block
-	head    uint64 // where the next byte goes
-	room    uint64 // to here
-	begun   bool   // the header of the frame is written
-	sent    int    // bytes of its payload
-	left    int    // the others
+	head    uint64 // position of the next byte to write
+	room    uint64 // end of the space known to be free
+	begun   bool   // the current frame's header has been written
+	sent    int    // payload bytes written
+	left    int    // payload bytes remaining
 	sending call
 
-	// The receiver's.
+	// Receiver state.
 	in        []byte
-	tail      uint64 // where the next byte is
-	ready     uint64 // to here
-	opened    bool   // the header of the frame is read
-	got       int    // bytes of its payload
+	tail      uint64 // position of the next byte to read
+	ready     uint64 // end of the data known to be available
+	opened    bool   // the current frame's header has been read
+	got       int    // payload bytes read
 	receiving call
 }
 
@@ -48,15 +48,15 @@ type frame struct {
 }
 
 const (
-	unit       = 64 // frames and payloads of more than smallBytes start at multiples of it
+	unit       = 64 // alignment of frames, and of payloads larger than smallBytes
 	smallBytes = 32
-	pieceBytes = 32 << 10 // goes at once: some of it is read while more is written
+	pieceBytes = 32 << 10 // bytes published at a time, so that reading overlaps with writing
 )
 
-const _ = uint(unit - unsafe.Sizeof(frame{})) // which must not be negative
+const _ = uint(unit - unsafe.Sizeof(frame{})) // compile-time check that a frame fits in a unit
 
-// lane finds or makes the lane to a neighbour.
-func (m *Mesh) lane(peer *neighbour, number int) (transport.Conn, error) {
+// lane returns the lane to a local peer, creating it if necessary.
+func (m *Mesh) lane(peer *localPeer, number int) (transport.Conn, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if l := m.lanes[laneKey{peer.Rank, number}]; l != nil {
@@ -101,7 +101,7 @@ func (l *lane) Recv(tag transport.Tag, p []byte, fold transport.Fold) error {
 	}
 }
 
-// Push writes what there is room for of a frame.
+// Push writes as much of a frame as fits in the ring.
 func (l *lane) Push(tag transport.Tag, p []byte) (moved int, done bool, err error) {
 	l.sending.busy.Store(true)
 	defer l.sending.busy.Store(false)
@@ -147,7 +147,7 @@ func (l *lane) Push(tag transport.Tag, p []byte) (moved int, done bool, err erro
 	return int(l.head - start), false, nil
 }
 
-// open makes the ring to the peer.
+// open allocates the outgoing ring.
 func (l *lane) open() error {
 	b, err := l.mesh.arena.alloc(l.mesh.fabric.c.Ring, false)
 	if err != nil {
@@ -168,19 +168,20 @@ func (l *lane) hasRoom() bool {
 	return l.head < l.room
 }
 
-// write tells the peer how far the ring is written.
+// write publishes the head to the peer.
 func (l *lane) write() {
 	l.ours.head.Store(l.head)
-	l.notice(&l.ours.drain)
+	l.notify(&l.ours.drain)
 }
 
-// forRoom is the wait until much of what is left of the frame can go.
+// forRoom returns a wait for enough free space for the rest of the frame, or for a quarter of the ring if that is
+// less.
 func (l *lane) forRoom() wait {
 	want := min(up(uint64(unit+l.left), unit), uint64(len(l.out)/4))
 	return wait{from: l.peer, w: &l.theirs.tail, sleep: &l.theirs.space, target: l.head + max(want, unit) - uint64(len(l.out))}
 }
 
-// Pull reads what there is of a frame.
+// Pull reads as much of a frame as is available.
 func (l *lane) Pull(tag transport.Tag, p []byte, fold transport.Fold) (moved int, done bool, err error) {
 	l.receiving.busy.Store(true)
 	defer l.receiving.busy.Store(false)
@@ -230,7 +231,7 @@ func (l *lane) Pull(tag transport.Tag, p []byte, fold transport.Fold) (moved int
 	return int(l.tail - start), false, nil
 }
 
-// broken ends the mesh because the peer's memory makes no sense.
+// broken fails the mesh because the peer's shared memory is inconsistent.
 func (l *lane) broken() error {
 	return l.mesh.inner.Fail(&transport.PeerError{Rank: l.peer.Rank, Host: l.peer.Host, Err: fmt.Errorf(
 		"%w: lane %d has data but no ring", transport.ErrCorrupt, l.number)})
@@ -252,13 +253,13 @@ func (l *lane) hasData() bool {
 	return l.tail < l.ready
 }
 
-// read tells the peer how far the ring is read.
+// read publishes the tail to the peer.
 func (l *lane) read() {
 	l.ours.tail.Store(l.tail)
-	l.notice(&l.ours.space)
+	l.notify(&l.ours.space)
 }
 
-// forData is the wait until there is more of a frame.
+// forData returns a wait for more incoming data.
 func (l *lane) forData() wait {
 	return wait{from: l.peer, w: &l.theirs.head, sleep: &l.theirs.drain, target: l.tail + unit}
 }

@@ -8,36 +8,35 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// A process's shared memory, from its start. All but the blocks is touched where it is used
-// only, and what is not touched costs nothing.
+// Layout of a process's shared memory. Outside the blocks, a page uses physical memory only once it is touched.
 //
-//	head     who it is, and which generation the process has left
-//	clocks   of the boards: two lines a lane
-//	ends     of the lanes: what this process says to each neighbour about each lane
-//	areas    of the boards, one a lane
-//	pages    which block each page belongs to
-//	blocks   what Alloc returns, and rings
+//	head     identity of the memory, and the last generation that the process left
+//	clocks   board clocks, two cache lines per lane
+//	ends     lane state, per local peer and lane
+//	areas    board areas, one per lane
+//	pages    table that maps each page to its block
+//	blocks   memory returned by Alloc, and ring buffers
 const (
 	headAt   = 0
 	clocksAt = 64 << 10
 	endsAt   = clocksAt + transport.MaxLanes*2*lineStride
-	areasAt  = (endsAt + maxNeighbours*transport.MaxLanes*endBytes + pageMost - 1) &^ (pageMost - 1)
+	areasAt  = (endsAt + maxNeighbours*transport.MaxLanes*endBytes + maxPageSize - 1) &^ (maxPageSize - 1)
 	pagesAt  = areasAt + transport.MaxLanes*transport.AreaBytes
 
-	maxNeighbours = 512      // ranks of a host
-	pageMost      = 64 << 10 // of any system
-	lineStride    = 128      // processors fetch lines of 64 bytes in pairs
+	maxNeighbours = 512      // maximum number of ranks per host
+	maxPageSize   = 64 << 10 // largest page size of any system
+	lineStride    = 128      // CPUs fetch 64-byte cache lines in pairs
 	endBytes      = 4 * lineStride
 
 	minReach = pagesAt + 64<<20
 
-	// mostReach is what fits into a process once for each neighbour it may have: half of the
-	// 128 TiB of addresses that there are.
-	mostReach = 1 << 46 / maxNeighbours
+	// maxReach lets a process map the arenas of the maximum number of local peers in half of the 128 TiB address
+	// space.
+	maxReach = 1 << 46 / maxNeighbours
 )
 
-// blocksAt is where the blocks begin in memory of size bytes.
-func blocksAt(size, page uint64) uint64 { return up(pagesAt+size/page*4, large) }
+// blocksAt returns the offset of the blocks in an arena of the given size.
+func blocksAt(size, page uint64) uint64 { return up(pagesAt+size/page*4, hugePage) }
 
 // memory is a mapping of a process's shared memory.
 type memory struct {
@@ -48,12 +47,12 @@ type memory struct {
 
 func (m *memory) at(off uint64) unsafe.Pointer { return unsafe.Add(m.base, off) }
 
-// bytes is part of the memory, which must be within.
+// bytes returns n bytes at offset off. The range must be within the mapping.
 func (m *memory) bytes(off uint64, n int) []byte {
 	return unsafe.Slice((*byte)(m.at(off)), n)
 }
 
-// word is what others wait for to change, and flag is where they say that they sleep until then.
+// A word is a value that peers wait on. A flag is set by a peer that sleeps until a word changes.
 type (
 	word = atomic.Uint64
 	flag = atomic.Uint32
@@ -64,7 +63,7 @@ type head struct {
 	size  uint64
 	nonce nonce
 	_     [96]byte
-	left  word // generation left in good order last
+	left  word // last generation that the process left cleanly
 }
 
 type nonce [16]byte
@@ -73,11 +72,11 @@ const magic = 0x316d68736e75726f
 
 func (m *memory) head() *head { return (*head)(m.at(headAt)) }
 
-// line is one of the two lines of a rank's clock on a board.
+// A line is one of the two alternating slots of a rank's clock on a board.
 type line struct {
-	now   word // generation's low half, then the tick
+	now   word // low 32 bits of the generation, followed by the tick
 	note  [transport.NoteBytes]byte
-	sleep flag // set by who sleeps until now changes; in a line of its own
+	sleep flag // set by peers that sleep until now changes; in its own cache line
 	_     [60]byte
 }
 
@@ -89,19 +88,19 @@ func (m *memory) area(lane int) []byte {
 	return m.bytes(areasAt+uint64(lane)*transport.AreaBytes, transport.AreaBytes)[:transport.AreaBytes:transport.AreaBytes]
 }
 
-// end is what a process says to one neighbour about one lane. Whose memory it is writes
-// the fields, except those that say that the neighbour sleeps.
+// An end is the state of one lane that a process publishes to one local peer. The owning process writes the words,
+// and the peer sets the sleep flags.
 type end struct {
-	ring  word // where the ring to the neighbour lies, 0 while there is none
-	size  word // of the ring
-	head  word // bytes written to it
-	bell  word // descriptor of the bell at which this process sleeps
+	ring  word // offset of the outgoing ring, or 0 if it is not allocated yet
+	size  word // size of the outgoing ring
+	head  word // bytes written to the outgoing ring
+	bell  word // descriptor of the bell that this process sleeps on
 	_     [96]byte
-	drain flag // set by the neighbour, which sleeps until head changes
+	drain flag // set by the peer when it sleeps until head changes
 	_     [124]byte
-	tail  word // bytes read from the ring from the neighbour
+	tail  word // bytes read from the incoming ring
 	_     [120]byte
-	space flag // set by the neighbour, which sleeps until tail changes
+	space flag // set by the peer when it sleeps until tail changes
 	_     [124]byte
 }
 
@@ -111,7 +110,7 @@ func endAt(neighbour, lane int) uint64 {
 
 func (m *memory) end(neighbour, lane int) *end { return (*end)(m.at(endAt(neighbour, lane))) }
 
-// ring is the ring that e speaks of, nil where there is none.
+// ring returns the ring that e describes, or nil if there is no valid ring.
 func (m *memory) ring(e *end) []byte {
 	at, size := e.ring.Load(), e.size.Load()
 	if size < minRing || size > m.size || size&(size-1) != 0 || !m.holds(at, int(size)) {
@@ -120,12 +119,12 @@ func (m *memory) ring(e *end) []byte {
 	return m.bytes(at, int(size))
 }
 
-// owner is the number of the block that a page belongs to, 0 for none.
+// owner returns the ID of the block that contains the page at off. ID 0 means that the page is free.
 func (m *memory) owner(off uint64) *atomic.Uint32 {
 	return (*atomic.Uint32)(m.at(pagesAt + off/m.page*4))
 }
 
-// holds says whether [off, off+n) is part of one block.
+// holds reports whether [off, off+n) is within a single block.
 func (m *memory) holds(off uint64, n int) bool {
 	if n <= 0 || off < blocksAt(m.size, m.page) || off >= m.size || uint64(n) > m.size-off {
 		return false
@@ -134,7 +133,7 @@ func (m *memory) holds(off uint64, n int) bool {
 	return id != 0 && id == m.owner(off+uint64(n)-1).Load()
 }
 
-// mark notes which block pages belong to.
+// mark records id as the owner of the pages in s.
 func (m *memory) mark(s span, id uint32) {
 	for off := s.from; off < s.to; off += m.page {
 		m.owner(off).Store(id)

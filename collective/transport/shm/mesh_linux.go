@@ -9,21 +9,21 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport/tcp"
 )
 
-// Mesh is one rank's part of a generation.
+// Mesh implements [transport.Mesh] and [transport.Window] for one rank in one generation.
 type Mesh struct {
 	fabric *Fabric
 	inner  *tcp.Mesh
-	arena  *arena // nil where there is none
+	arena  *arena // nil if shared memory is not available
 	gen    uint64
-	epoch  uint64 // the generation's low half, as the upper half of clocks
+	epoch  uint64 // gen<<32, the upper half of the clock values
 	self   int
 
-	why      string       // memory is not shared, empty where it is
-	sharing  []int        // ranks
-	ranks    []*neighbour // by rank, this one among them; nil where memory is not shared
-	index    int          // this rank's in sharing
+	why      string       // why memory is not shared; empty if it is
+	sharing  []int        // ranks that share memory
+	ranks    []*localPeer // by rank, including this one; nil for ranks that do not share memory
+	index    int          // index of this rank in sharing
 	crowded  bool         // more ranks share memory than there are cores
-	together bool         // some of them are in this process
+	together bool         // some local peers are in this process
 
 	ended atomic.Bool
 	watch sync.WaitGroup
@@ -39,24 +39,25 @@ var (
 	_ transport.Flow   = (*lane)(nil)
 )
 
-// neighbour is a rank whose memory is mapped.
-type neighbour struct {
+// A localPeer is a rank on this host whose memory is mapped.
+type localPeer struct {
 	transport.Peer
 	*memory
-	index int // in sharing
+	index int // index in Mesh.sharing
 	*ringer
 }
 
-// start has the mesh notice its end.
+// start launches a goroutine that wakes all blocked calls when the TCP mesh closes.
 func (m *Mesh) start() {
 	m.watch.Go(func() {
 		<-m.inner.Done()
 		m.ended.Store(true)
-		m.rouse()
+		m.wakeAll()
 	})
 }
 
-// Conn returns the lane to peer. Quiet lanes are tcp's: who waits in a ring holds a thread.
+// Conn returns the connection to peer on the given lane. Quiet lanes always use TCP, because waiting on a ring
+// buffer occupies a thread.
 func (m *Mesh) Conn(peer, number int) (transport.Conn, error) {
 	if near := m.near(peer); near != nil && peer != m.self && number >= 0 && number < transport.QuietLane {
 		return m.lane(near, number)
@@ -64,26 +65,26 @@ func (m *Mesh) Conn(peer, number int) (transport.Conn, error) {
 	return m.inner.Conn(peer, number)
 }
 
-func (m *Mesh) near(rank int) *neighbour {
+func (m *Mesh) near(rank int) *localPeer {
 	if rank < 0 || rank >= len(m.ranks) {
 		return nil
 	}
 	return m.ranks[rank]
 }
 
-// Sharing is the ranks that reach each other's memory.
+// Sharing returns the ranks that share memory with this rank, including itself.
 func (m *Mesh) Sharing() []int { return m.sharing }
 
-// Shared says whether the ranks of this host share memory, and why not.
+// Shared reports whether the ranks on this host share memory, and if not, why.
 func (m *Mesh) Shared() (ok bool, why string) { return m.why == "", m.why }
 
-// Alloc is Fabric.Alloc.
+// Alloc calls [Fabric.Alloc].
 func (m *Mesh) Alloc(bytes int) ([]byte, error) { return m.fabric.Alloc(bytes) }
 
-// Free is Fabric.Free.
+// Free calls [Fabric.Free].
 func (m *Mesh) Free(p []byte) error { return m.fabric.Free(p) }
 
-// Place says where in this rank's shared memory p lies.
+// Place returns the location of p in this rank's shared memory.
 func (m *Mesh) Place(p []byte) (at uint64, ok bool) {
 	if m.arena == nil {
 		return 0, false
@@ -92,25 +93,26 @@ func (m *Mesh) Place(p []byte) (at uint64, ok bool) {
 	return at, ok
 }
 
-// Memory is n bytes of a sharing rank's memory. It holds until the fabric's next mesh.
+// Memory returns n bytes of the shared memory of a rank on this host. The slice is valid until the fabric joins its
+// next mesh.
 func (m *Mesh) Memory(rank int, at uint64, n int) ([]byte, error) {
 	near := m.near(rank)
 	if near == nil {
 		return nil, fmt.Errorf("rank %d does not share memory with rank %d in generation %d", rank, m.self, m.gen)
 	}
 	if !near.holds(at, n) {
-		return nil, fmt.Errorf("rank %d has allocated no %d bytes at %d", rank, n, at)
+		return nil, fmt.Errorf("rank %d has no allocation of %d bytes at %d", rank, n, at)
 	}
 	return near.bytes(at, n)[:n:n], nil
 }
 
-// Done is closed when the mesh has ended.
+// Done returns a channel that is closed when the mesh closes or fails.
 func (m *Mesh) Done() <-chan struct{} { return m.inner.Done() }
 
-// Err returns why the mesh has ended, nil while it has not.
+// Err returns the reason that the mesh closed, or nil if it is still open.
 func (m *Mesh) Err() error { return m.inner.Err() }
 
-// Close ends the mesh and tells the peers.
+// Close closes the mesh and notifies the peers.
 func (m *Mesh) Close(cause error) error {
 	if cause == nil && m.arena != nil && m.inner.Err() == nil {
 		m.leave()
@@ -120,7 +122,7 @@ func (m *Mesh) Close(cause error) error {
 	return err
 }
 
-// leave tells the neighbours that nothing more will come.
+// leave tells the local peers that this rank will send nothing more, and wakes them.
 func (m *Mesh) leave() {
 	m.arena.head().left.Store(m.gen)
 	m.mu.Lock()
@@ -129,12 +131,12 @@ func (m *Mesh) leave() {
 		for tick := range uint32(2) {
 			if b != nil {
 				l := m.arena.line(lane, tick)
-				notice(&l.sleep)
+				notify(&l.sleep)
 			}
 		}
 	}
 	for _, l := range m.lanes {
-		l.notice(&l.ours.drain)
-		l.notice(&l.ours.space)
+		l.notify(&l.ours.drain)
+		l.notify(&l.ours.space)
 	}
 }

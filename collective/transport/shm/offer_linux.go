@@ -8,10 +8,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// offer says where a process's shared memory is found.
+// An offer tells peers how to map a process's shared memory.
 type offer struct {
 	process
-	space uint64 // namespace of the process's number
+	space uint64 // PID namespace
 	fd    uint32
 	size  uint64
 	nonce nonce
@@ -35,24 +35,24 @@ func (o *offer) decode(b []byte) {
 	o.nonce = nonce(b[32:])
 }
 
-// open maps the memory that o offers.
+// open maps the memory that o describes.
 func (o *offer) open(page uint64) (m *memory, err error) {
 	path := fmt.Sprintf("/proc/%d/fd/%d", o.pid, o.fd)
 	switch {
 	case o.size == 0:
-		return nil, fmt.Errorf("it has none to share")
+		return nil, fmt.Errorf("the peer has no shared memory")
 	case o.space != namespace():
-		return nil, fmt.Errorf("process %d is in another process namespace", o.pid)
+		return nil, fmt.Errorf("process %d is in another PID namespace", o.pid)
 	case o.size < minReach || o.size > maxSize:
-		return nil, fmt.Errorf("it offers %d bytes", o.size)
+		return nil, fmt.Errorf("the peer offers an invalid size of %d bytes", o.size)
 	}
-	// Not to open what another process may have under that number.
+	// Check the link first, to avoid opening a file of an unrelated process with the same PID.
 	var name [64]byte
 	n, err := unix.Readlink(path, name[:])
 	switch ours := strings.HasPrefix(string(name[:max(n, 0)]), "/memfd:gorun"); {
-	case ours: // the nonce in it says whether it is what was offered
+	case ours: // the nonce is verified below
 	case !o.alive():
-		return nil, fmt.Errorf("there is no process %d here that was started then: is it in another container?", o.pid)
+		return nil, fmt.Errorf("no process %d with the expected start time exists; is it in another container?", o.pid)
 	case err != nil:
 		return nil, fmt.Errorf("%s: %w", path, err)
 	default:
@@ -69,7 +69,7 @@ func (o *offer) open(page uint64) (m *memory, err error) {
 	}
 	seals, err := unix.FcntlInt(uintptr(fd), unix.F_GET_SEALS, 0)
 	if err != nil || seals&sealed != sealed || uint64(stat.Size) != o.size {
-		return nil, fmt.Errorf("%s may change its size", path)
+		return nil, fmt.Errorf("%s is not sealed at the offered size", path)
 	}
 	base, err := mapFile(fd, nil, o.size)
 	if err != nil {
@@ -78,7 +78,7 @@ func (o *offer) open(page uint64) (m *memory, err error) {
 	m = &memory{base, o.size, page}
 	if h := m.head(); h.magic != magic || h.size != o.size || h.nonce != o.nonce {
 		m.unmap()
-		return nil, fmt.Errorf("%s is not what was offered", path)
+		return nil, fmt.Errorf("%s is not the memory that was offered", path)
 	}
 	return m, nil
 }

@@ -1,4 +1,4 @@
 package shm
 
-// pause tells the processor that the loop around it waits for another one.
+// pause executes the PAUSE instruction, which tells the CPU that the caller is in a spin loop.
 func pause()

@@ -2,7 +2,7 @@
 
 package shm
 
-// pause does nothing: a call of it takes its time.
+// pause does nothing. The overhead of the call serves as the delay.
 //
 //go:noinline
 func pause() {}

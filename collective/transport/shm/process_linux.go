@@ -9,10 +9,10 @@ import (
 	"sync"
 )
 
-// process names a process of this host, also after its number was given to another.
+// process identifies a process on this host, even if its PID is reused later.
 type process struct {
 	pid   uint32
-	start uint64 // in ticks since the system's start
+	start uint64 // start time in clock ticks since boot
 }
 
 func thisProcess() process {
@@ -21,19 +21,19 @@ func thisProcess() process {
 	return p
 }
 
-// alive says whether the process can still do something.
+// alive reports whether the process is still running.
 func (p process) alive() bool {
 	start, ok := started(p.pid)
 	return ok && start == p.start
 }
 
-// started is when a process was started, where there is one and it has not ended.
+// started returns the start time of a process. ok is false if the process does not exist or has exited.
 func started(pid uint32) (ticks uint64, ok bool) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return 0, false
 	}
-	// The name before the last parenthesis may hold anything.
+	// Skip the command name, which may contain any character.
 	fields := bytes.Fields(b[bytes.LastIndexByte(b, ')')+1:])
 	if len(fields) < 20 || fields[0][0] == 'Z' || fields[0][0] == 'X' {
 		return 0, false
@@ -42,8 +42,7 @@ func started(pid uint32) (ticks uint64, ok bool) {
 	return ticks, err == nil
 }
 
-// namespace is the number of the namespace in which this process's number holds, 0 where
-// the system does not tell.
+// namespace returns the ID of this process's PID namespace, or 0 if it is unknown.
 var namespace = sync.OnceValue(func() uint64 {
 	link, err := os.Readlink("/proc/self/ns/pid")
 	if err != nil {

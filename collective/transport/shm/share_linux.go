@@ -9,12 +9,12 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// share maps the memory of the neighbours, the ranks of this host, and theirs maps this
-// one's: all of them or none. When the peers have joined, none of them is in an earlier
-// generation any more. The fabric is locked.
+// share sets up shared memory among the ranks on this host. Either every rank maps the memory of all the others, or
+// none does. All peers have joined at this point, so none is still in an earlier generation. The fabric must be
+// locked.
 func (f *Fabric) share(m *Mesh, peers []transport.Peer) error {
-	group := neighbours(m.self, peers)
-	if err := f.turn(group); err != nil {
+	group := localPeers(m.self, peers)
+	if err := f.resetArena(group); err != nil {
 		return err
 	}
 	if f.arena != nil {
@@ -24,32 +24,32 @@ func (f *Fabric) share(m *Mesh, peers []transport.Peer) error {
 	case len(group) == 1:
 		f.forget(nil)
 		if f.arena != nil {
-			m.meet(group, []*memory{&f.arena.memory}, []*ringer{nil})
+			m.setPeers(group, []*memory{&f.arena.memory}, []*ringer{nil})
 		} else {
 			m.why = f.none.Error()
 		}
 		return nil
 	case len(group) > maxNeighbours:
-		m.why = fmt.Sprintf("%d ranks of a host, of which at most %d can share memory", len(group), maxNeighbours)
-		return f.alone(m)
+		m.why = fmt.Sprintf("the host has %d ranks, but at most %d can share memory", len(group), maxNeighbours)
+		return f.fallBack(m)
 	}
-	talk, err := m.converse(group)
+	talk, err := m.negotiate(group)
 	if err != nil {
 		return err
 	}
-	f.lend(m.self, group)
+	f.trackPeers(m.self, group)
 	offers, err := talk.offers(f.offer())
 	if err != nil {
 		return err
 	}
-	maps, failed := f.visit(m, group, offers)
+	maps, failed := f.mapPeers(m, group, offers)
 	if m.why, err = talk.agree(m.self, failed); err != nil {
 		return err
 	}
 	if m.why != "" {
-		return f.alone(m)
+		return f.fallBack(m)
 	}
-	m.meet(group, maps, f.ringers(offers))
+	m.setPeers(group, maps, f.ringers(offers))
 	m.crowded = m.inner.Crowded()
 	for i, o := range offers {
 		m.together = m.together || i != m.index && o.process == offers[m.index].process
@@ -57,8 +57,8 @@ func (f *Fabric) share(m *Mesh, peers []transport.Peer) error {
 	return nil
 }
 
-// alone lets go of the neighbours.
-func (f *Fabric) alone(m *Mesh) error {
+// fallBack unmaps the local peers' memory, so that the mesh uses TCP. It fails if Config.Require is set.
+func (f *Fabric) fallBack(m *Mesh) error {
 	f.forget(nil)
 	if f.c.Require {
 		return fmt.Errorf("ranks of this host cannot share memory: %s", m.why)
@@ -66,24 +66,24 @@ func (f *Fabric) alone(m *Mesh) error {
 	return nil
 }
 
-// neighbours are the peers on this rank's host, by rank.
-func neighbours(self int, peers []transport.Peer) []transport.Peer {
+// localPeers returns the peers on this rank's host, including itself, sorted by rank.
+func localPeers(self int, peers []transport.Peer) []transport.Peer {
 	at := slices.IndexFunc(peers, func(p transport.Peer) bool { return p.Rank == self })
 	group := slices.DeleteFunc(slices.Clone(peers), func(p transport.Peer) bool { return p.Host != peers[at].Host })
 	slices.SortFunc(group, func(a, b transport.Peer) int { return cmp.Compare(a.Rank, b.Rank) })
 	return group
 }
 
-// turn ends what the last mesh has left in shared memory, and takes the memory away from
-// processes that are not in group any more but may still write to it.
-func (f *Fabric) turn(group []transport.Peer) error {
+// resetArena clears the previous mesh's state from shared memory. It also fences off processes that are not in
+// group but may still write to the memory.
+func (f *Fabric) resetArena(group []transport.Peer) error {
 	if f.last != nil {
-		f.last.inner.Close(fmt.Errorf("%w: another one follows", transport.ErrStale))
+		f.last.inner.Close(fmt.Errorf("%w: a newer generation has started", transport.ErrStale))
 		f.last.watch.Wait()
 		f.last.settle()
 		for _, l := range f.last.lanes {
 			if l.out != nil {
-				defer f.arena.free(l.block) // once the memory is replaced: who is left behind may still read
+				defer f.arena.free(l.block) // free it only after replace, because a stale peer may still read it
 			}
 		}
 		f.last = nil
@@ -92,22 +92,22 @@ func (f *Fabric) turn(group []transport.Peer) error {
 		return nil
 	}
 	late := false
-	for addr, p := range f.lent {
+	for addr, p := range f.mappedBy {
 		if !slices.ContainsFunc(group, func(g transport.Peer) bool { return g.Addr == addr }) {
 			late = late || p == (process{}) || p.alive()
-			delete(f.lent, addr)
+			delete(f.mappedBy, addr)
 		}
 	}
 	if late {
 		if err := f.arena.replace(); err != nil {
-			return fmt.Errorf("a rank of an earlier generation lives and cannot be kept from this rank's memory: %w", err)
+			return fmt.Errorf("cannot fence off a running rank of an earlier generation from this rank's memory: %w", err)
 		}
-		clear(f.lent)
+		clear(f.mappedBy)
 	}
 	return f.arena.restart()
 }
 
-// start sets the clocks to the generation's start.
+// start initializes the clocks for a new generation.
 func (a *arena) start(epoch uint64) {
 	for lane := range transport.MaxLanes {
 		for tick := range uint32(2) {
@@ -116,7 +116,7 @@ func (a *arena) start(epoch uint64) {
 	}
 }
 
-// offer is where the neighbours find this process's memory.
+// offer returns the information that local peers need to map this process's memory.
 func (f *Fabric) offer() offer {
 	o := offer{process: thisProcess(), space: namespace()}
 	if f.arena != nil {
@@ -125,18 +125,18 @@ func (f *Fabric) offer() offer {
 	return o
 }
 
-// lend notes that the neighbours are about to learn where the memory is.
-func (f *Fabric) lend(self int, group []transport.Peer) {
+// trackPeers records that the local peers are about to receive the offer and may map this memory.
+func (f *Fabric) trackPeers(self int, group []transport.Peer) {
 	for _, p := range group {
-		if _, ok := f.lent[p.Addr]; !ok && p.Rank != self {
-			f.lent[p.Addr] = process{}
+		if _, ok := f.mappedBy[p.Addr]; !ok && p.Rank != self {
+			f.mappedBy[p.Addr] = process{}
 		}
 	}
 }
 
-// visit maps what the neighbours offer. Memory that was mapped for an earlier generation
-// stays mapped where it is still offered. failed says what does not work.
-func (f *Fabric) visit(m *Mesh, group []transport.Peer, offers []offer) (maps []*memory, failed error) {
+// mapPeers maps the memory that the local peers offer. It reuses mappings from earlier generations that are still
+// offered. failed describes the first failure.
+func (f *Fabric) mapPeers(m *Mesh, group []transport.Peer, offers []offer) (maps []*memory, failed error) {
 	if f.arena == nil {
 		return nil, f.none
 	}
@@ -146,7 +146,7 @@ func (f *Fabric) visit(m *Mesh, group []transport.Peer, offers []offer) (maps []
 			maps = append(maps, &f.arena.memory)
 			continue
 		}
-		f.lent[group[i].Addr] = o.process
+		f.mappedBy[group[i].Addr] = o.process
 		known := f.open[o.nonce]
 		if known == nil && failed == nil {
 			if known, failed = o.open(f.arena.page); failed != nil {
@@ -162,7 +162,7 @@ func (f *Fabric) visit(m *Mesh, group []transport.Peer, offers []offer) (maps []
 	return maps, failed
 }
 
-// forget unmaps the memory of all neighbours but those in keep.
+// forget unmaps the memory of all local peers except those in keep.
 func (f *Fabric) forget(keep map[nonce]bool) {
 	for n, m := range f.open {
 		if !keep[n] {
@@ -178,7 +178,7 @@ func (f *Fabric) forget(keep map[nonce]bool) {
 	}
 }
 
-// ringers are those of the neighbours, kept from generation to generation.
+// ringers returns the ringers for the local peers. They are reused across generations.
 func (f *Fabric) ringers(offers []offer) []*ringer {
 	var all []*ringer
 	for _, o := range offers {
@@ -190,12 +190,12 @@ func (f *Fabric) ringers(offers []offer) []*ringer {
 	return all
 }
 
-// meet notes whose memory is mapped where.
-func (m *Mesh) meet(group []transport.Peer, maps []*memory, ringers []*ringer) {
+// setPeers records the mapping of each local peer.
+func (m *Mesh) setPeers(group []transport.Peer, maps []*memory, ringers []*ringer) {
 	m.sharing = nil
-	m.ranks = make([]*neighbour, group[len(group)-1].Rank+1)
+	m.ranks = make([]*localPeer, group[len(group)-1].Rank+1)
 	for i, p := range group {
-		m.ranks[p.Rank] = &neighbour{Peer: p, memory: maps[i], index: i, ringer: ringers[i]}
+		m.ranks[p.Rank] = &localPeer{Peer: p, memory: maps[i], index: i, ringer: ringers[i]}
 		m.sharing = append(m.sharing, p.Rank)
 		if p.Rank == m.self {
 			m.index = i
@@ -203,20 +203,20 @@ func (m *Mesh) meet(group []transport.Peer, maps []*memory, ringers []*ringer) {
 	}
 }
 
-// talk is a conversation of the ranks of a host over tcp, before anybody else uses the lane. What one
-// of them says, all hear through the first: for each pair to have a connection would take longer than
-// all else that 64 ranks do before their first sum.
-type talk struct {
-	conns []transport.Conn // of the first to all others by place in the group, of others to the first
-	index int              // this rank's place
+// A negotiation is an exchange over TCP among the ranks of a host, before the lane is used for anything else. All
+// messages are relayed by the first rank. With 64 ranks, connecting every pair would take longer than all other
+// setup before the first all-reduce.
+type negotiation struct {
+	conns []transport.Conn // by index in the group; ranks other than the first use only conns[0]
+	index int              // this rank's index in the group
 	tag   transport.Tag
 }
 
-// talkLane is the lane for it. Nothing of the conversation is left on it.
-const talkLane = 0
+// negotiationLane is the lane that the negotiation uses. No data is left on it afterward.
+const negotiationLane = 0
 
-func (m *Mesh) converse(group []transport.Peer) (*talk, error) {
-	t := &talk{conns: make([]transport.Conn, len(group)), tag: transport.Tag{Seq: uint32(m.gen), Kind: 255}}
+func (m *Mesh) negotiate(group []transport.Peer) (*negotiation, error) {
+	t := &negotiation{conns: make([]transport.Conn, len(group)), tag: transport.Tag{Seq: uint32(m.gen), Kind: 255}}
 	for i, p := range group {
 		if p.Rank == m.self {
 			t.index = i
@@ -227,15 +227,16 @@ func (m *Mesh) converse(group []transport.Peer) (*talk, error) {
 			continue
 		}
 		var err error
-		if t.conns[i], err = m.inner.Conn(p.Rank, talkLane); err != nil {
+		if t.conns[i], err = m.inner.Conn(p.Rank, negotiationLane); err != nil {
 			return nil, err
 		}
 	}
 	return t, nil
 }
 
-// say tells all p, and returns what all have said, as long as p.
-func (t *talk) say(p []byte) ([][]byte, error) {
+// allGather sends p to all ranks of the host and returns the message of each rank. All messages have the same
+// length.
+func (t *negotiation) allGather(p []byte) ([][]byte, error) {
 	t.tag.Step++
 	all := make([]byte, len(p)*len(t.conns))
 	said := slices.Collect(slices.Chunk(all, len(p)))
@@ -259,8 +260,8 @@ func (t *talk) say(p []byte) ([][]byte, error) {
 	return said, nil
 }
 
-func (t *talk) offers(mine offer) ([]offer, error) {
-	all, err := t.say(mine.encode())
+func (t *negotiation) offers(mine offer) ([]offer, error) {
+	all, err := t.allGather(mine.encode())
 	offers := make([]offer, len(all))
 	for i, b := range all {
 		offers[i].decode(b)
@@ -270,13 +271,13 @@ func (t *talk) offers(mine offer) ([]offer, error) {
 
 const whyBytes = 240
 
-// agree says why memory is not shared. It is where all have said that they can.
-func (t *talk) agree(self int, failed error) (why string, err error) {
+// agree exchanges the ranks' mapping results. It returns the first failure, or "" if all ranks succeeded.
+func (t *negotiation) agree(self int, failed error) (why string, err error) {
 	mine := make([]byte, whyBytes)
 	if failed != nil {
 		copy(mine, fmt.Sprintf("rank %d: %v", self, failed))
 	}
-	all, err := t.say(mine)
+	all, err := t.allGather(mine)
 	for _, b := range all {
 		if text := strings.TrimRight(string(b), "\x00"); text != "" {
 			return strings.ToValidUTF8(text, ""), err

@@ -151,14 +151,14 @@ func TestBadOffers(t *testing.T) {
 	f := open(t, Config{})
 	good := f.offer()
 	for name, change := range map[string]func(*offer){
-		"none to share": func(o *offer) { o.size = 0 },
-		"namespace":     func(o *offer) { o.space++ },
-		"no process":    func(o *offer) { o.start, o.fd = o.start+1, 0 },
-		"/proc/":        func(o *offer) { o.fd = 0 },
-		"no such":       func(o *offer) { o.fd = 1 << 20 },
-		"what was":      func(o *offer) { o.nonce[3]++ },
-		"may change":    func(o *offer) { o.size += 4096 },
-		"it offers":     func(o *offer) { o.size = 4096 },
+		"no shared memory": func(o *offer) { o.size = 0 },
+		"namespace":        func(o *offer) { o.space++ },
+		"no process":       func(o *offer) { o.start, o.fd = o.start+1, 0 },
+		"/proc/":           func(o *offer) { o.fd = 0 },
+		"no such":          func(o *offer) { o.fd = 1 << 20 },
+		"that was offered": func(o *offer) { o.nonce[3]++ },
+		"not sealed":       func(o *offer) { o.size += 4096 },
+		"invalid size":     func(o *offer) { o.size = 4096 },
 	} {
 		bad := good
 		change(&bad)
@@ -203,13 +203,13 @@ func TestReach(t *testing.T) {
 
 // However much memory a host has, there are addresses for that of all neighbours.
 func TestAddressesForAllNeighbours(t *testing.T) {
-	a, err := newArena(mostReach)
+	a, err := newArena(maxReach)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer a.close()
-	if a.size != mostReach {
-		t.Fatalf("there are addresses for %d bytes, want %d", a.size, uint64(mostReach))
+	if a.size != maxReach {
+		t.Fatalf("there are addresses for %d bytes, want %d", a.size, uint64(maxReach))
 	}
 	for n := 1; n < maxNeighbours; n++ {
 		base, err := mapFile(a.fd, nil, a.size)

@@ -11,21 +11,20 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// call is one of the calls that can be under way at once: on a board, or on a lane in one
-// direction.
+// A call is the state of one potentially blocking caller. There is one per board and one per lane direction.
 type call struct {
-	busy   atomic.Bool // it may look at shared memory
+	busy   atomic.Bool // the caller may be accessing shared memory
 	asleep atomic.Pointer[flag]
 	until  unix.Timespec
 }
 
-// wait is what a call waits for: that w, in from's memory, reaches target.
+// A wait is the condition that word w, in the memory of peer from, reaches target.
 type wait struct {
-	from   *neighbour
+	from   *localPeer
 	w      *word
 	sleep  *flag
 	target uint64
-	clock  bool // the lower half of w counts in a circle, the upper half is the generation
+	clock  bool // w is a clock: its low half wraps around, and its high half is the generation
 }
 
 func (w *wait) over() bool { return reached(w.w.Load(), w.target, w.clock) }
@@ -38,17 +37,16 @@ func reached(now, target uint64, clock bool) bool {
 }
 
 const (
-	glance = 64 // looks between looks at the time
+	spinsPerCheck = 64 // spins between clock reads
 
-	crowdedPauses = 10  // before letting others run
-	crowdedYields = 200 // before sleeping
+	crowdedPauses = 10  // spins before yielding
+	crowdedYields = 200 // yields before sleeping
 )
 
-// idle spends a moment: the i-th since it makes sense to wait. It reports false when it is
-// time to sleep.
+// idle performs iteration i of a busy wait. It returns false when the caller should sleep instead.
 func (m *Mesh) idle(i int, start *time.Time) bool {
 	switch {
-	case m.together: // in this process, whose threads may all be waiting
+	case m.together: // the peer may be a goroutine that needs this thread
 		runtime.Gosched()
 		return i < crowdedYields
 	case m.crowded:
@@ -57,31 +55,31 @@ func (m *Mesh) idle(i int, start *time.Time) bool {
 			return true
 		}
 		yield()
-		if i%glance == 0 {
+		if i%spinsPerCheck == 0 {
 			runtime.Gosched()
 		}
 		return i < crowdedPauses+crowdedYields
 	}
-	// No yielding: a rank that lets a stranger run is put behind it by the scheduler.
+	// Don't yield the CPU. The OS scheduler would queue this rank behind unrelated processes.
 	pause()
-	if i%glance != 0 {
+	if i%spinsPerCheck != 0 {
 		return true
 	}
 	if start.IsZero() {
 		*start = time.Now()
 		return true
 	}
-	if i%(16*glance) == 0 {
+	if i%(16*spinsPerCheck) == 0 {
 		runtime.Gosched()
 	}
 	return time.Since(*start) < m.fabric.c.Spin
 }
 
-// await waits.
+// await blocks until w is satisfied, the peer leaves, or the mesh closes.
 func (m *Mesh) await(c *call, w wait) error {
 	c.busy.Store(true)
 	defer c.busy.Store(false)
-	if m.ended.Load() { // and maybe unmapped what w looks at, before this call was busy
+	if m.ended.Load() { // w's memory may have been unmapped before busy was set
 		return m.inner.Err()
 	}
 	var start time.Time
@@ -103,40 +101,40 @@ func (m *Mesh) await(c *call, w wait) error {
 		c.asleep.Store(w.sleep)
 		if !m.ended.Load() && !m.gone(w.from) {
 			c.until = unix.NsecToTimespec(int64(m.fabric.c.Nap))
-			doze(w.sleep, &c.until)
+			sleepOn(w.sleep, &c.until)
 		}
 		c.asleep.Store(nil)
 	}
 	return nil
 }
 
-// gone says whether a neighbour has left in good order.
-func (m *Mesh) gone(from *neighbour) bool { return from.head().left.Load() >= m.gen }
+// gone reports whether a local peer has left the generation cleanly.
+func (m *Mesh) gone(from *localPeer) bool { return from.head().left.Load() >= m.gen }
 
-// departed is the error of a call that needs such a neighbour.
-func (m *Mesh) departed(from *neighbour) error {
+// departed returns the error for a call that needs a peer that has left.
+func (m *Mesh) departed(from *localPeer) error {
 	return &transport.PeerError{Rank: from.Rank, Host: from.Host, Err: fmt.Errorf(
 		"%w: it has left generation %d", transport.ErrLost, m.gen)}
 }
 
-// What a flag says: nobody sleeps, somebody does at the flag itself, or at the bell of a lane.
+// The values of a flag: no sleeper, a sleeper on the flag's futex, or a sleeper on the lane's bell.
 const (
 	awake uint32 = iota
 	dozing
 	atBell
 )
 
-// notice wakes who sleeps until a word changes, which it has. A sleeper sets the flag, looks
-// at the word once more, and sleeps while the flag is set: either it sees the change, or the
-// flag is seen here, and then it is no longer set.
-func notice(sleep *flag) {
+// notify wakes the sleepers after a word has changed. A sleeper sets the flag, rechecks the word, and sleeps only
+// while the flag is set. No wakeup is lost: either the sleeper sees the change, or notify sees the flag and clears
+// it.
+func notify(sleep *flag) {
 	if sleep.Load() != awake && sleep.Swap(awake) == dozing {
 		wake(sleep)
 	}
 }
 
-// notice is the same where the sleeper may wait for other things too.
-func (l *lane) notice(sleep *flag) {
+// notify is like the function notify, but also handles a sleeper that waits on its bell.
+func (l *lane) notify(sleep *flag) {
 	if sleep.Load() == awake {
 		return
 	}
@@ -148,8 +146,8 @@ func (l *lane) notice(sleep *flag) {
 	}
 }
 
-// rouse wakes this rank's own calls, which look whether the mesh has ended.
-func (m *Mesh) rouse() {
+// wakeAll wakes this rank's blocked calls so that they see that the mesh has closed.
+func (m *Mesh) wakeAll() {
 	m.mu.Lock()
 	calls := m.calls()
 	m.mu.Unlock()
@@ -157,12 +155,12 @@ func (m *Mesh) rouse() {
 	for _, c := range calls {
 		for f := c.asleep.Load(); f != nil; f = c.asleep.Load() {
 			wake(f)
-			runtime.Gosched() // it may need this thread's place to go on
+			runtime.Gosched() // the woken goroutine may need this thread
 		}
 	}
 }
 
-// settle waits until no call looks at shared memory. The mesh has ended.
+// settle waits until no call is accessing shared memory. The mesh must be closed.
 func (m *Mesh) settle() {
 	m.mu.Lock()
 	calls := m.calls()
@@ -174,7 +172,7 @@ func (m *Mesh) settle() {
 	}
 }
 
-// calls are all that may be under way.
+// calls returns the call state of all boards and lanes.
 func (m *Mesh) calls() []*call {
 	var calls []*call
 	for _, b := range m.boards {

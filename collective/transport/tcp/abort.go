@@ -13,7 +13,7 @@ import (
 //	0 rank  4
 //	4 by    4
 //	8 kind  1
-//	9 found 1   1 where a mismatch follows
+//	9 found 1   1 if a mismatch follows
 //	  self 4, peer 4, bytes wanted 8, bytes got 8, tag wanted 20, tag got 20
 //	  text      the rest
 const (

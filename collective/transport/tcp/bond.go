@@ -11,36 +11,35 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// mostLeft is how many bytes of a lane are worth reading for nothing: what is next on its way
-// is the state of those who survive.
-const mostLeft = 1 << 20
+// maxDrain is the most stale data that is drained from a lane in order to reuse it. Draining more would delay the
+// transfer of the survivors' state, which follows.
+const maxDrain = 1 << 20
 
-// bond is the connections between two processes while no generation uses them. Those who
-// survive a generation that has failed begin the next with a message and its answer, where new
-// connections would take a handshake each:
+// A bond holds the idle connections between two processes from one generation to the next. After a failure, the
+// surviving ranks reuse them. Starting the next generation then takes one round trip rather than a handshake per
+// connection:
 //
-//	abort   why this rank gives up
-//	rest    how many bytes it has sent on each lane. No more follow.
-//	        … the next generation begins: D is the higher rank, A the lower one
-//	join    D → A  the generation, both ranks, the lanes that D has left
-//	joined  A → D  the lanes that both have left
+//	abort   the reason that this rank aborts
+//	rest    the total bytes that it sent on each lane; no more follow
+//	        … the next generation starts; D is the higher rank, A the lower
+//	join    D → A  the generation, both ranks, and the lanes that D has kept
+//	joined  A → D  the lanes that both have kept
 //
-// A lane may hold half a frame. Who has read as many bytes as the peer has sent finds the lane
-// as it was at first; where that is much, it is closed instead. Whatever goes wrong with a bond
-// ends it, and D dials.
+// A lane may contain a partial frame. Reading as many bytes as the peer sent returns the lane to a clean state. If
+// that exceeds maxDrain, the lane is closed instead. On any error the bond is discarded and D dials again.
 type bond struct {
 	conn  *wire
 	lanes map[int]socket
-	left  uint64 // which they were at first, a bit each
+	left  uint64 // bit set of the lanes that the bond started with
 }
 
-// close closes all that nobody has taken from the bond.
+// close closes all connections that the bond still owns.
 func (b *bond) close() {
 	b.conn.Close()
 	b.end()
 }
 
-// end closes the lanes that are left.
+// end closes the remaining lanes.
 func (b *bond) end() {
 	for _, s := range b.lanes {
 		s.close()
@@ -48,7 +47,7 @@ func (b *bond) end() {
 	clear(b.lanes)
 }
 
-// sent is how much a rank has sent on a lane.
+// sent is the number of bytes that a rank has sent on a lane.
 type sent struct {
 	lane  uint8
 	bytes uint64
@@ -69,13 +68,13 @@ func decodeRest(b []byte) ([]sent, error) {
 		all = append(all, sent{b[0], binary.LittleEndian.Uint64(b[1:])})
 	}
 	if len(b) > 0 {
-		return nil, fmt.Errorf("%w: %d bytes too many about lanes", transport.ErrCorrupt, len(b))
+		return nil, fmt.Errorf("%w: %d extra bytes in the list of lanes", transport.ErrCorrupt, len(b))
 	}
 	return all, nil
 }
 
-// account tells a peer how much this rank has sent on its lanes, which are at rest.
-func (m *Mesh) account(c *control, lanes map[int]socket) error {
+// sendTotals tells a peer how many bytes this rank has sent on each lane. The lanes must be idle.
+func (m *Mesh) sendTotals(c *control, lanes map[int]socket) error {
 	var all []sent
 	for number, s := range lanes {
 		if s.plain != nil {
@@ -85,8 +84,7 @@ func (m *Mesh) account(c *control, lanes map[int]socket) error {
 	return c.write(header{kind: kindRest}, encodeRest(all), m.fabric.c.Linger)
 }
 
-// bind makes a bond of what the mesh leaves of its connections to a peer that has said what it
-// has sent.
+// bind drains the lanes to a peer that has reported its byte totals, and returns them as a bond.
 func (m *Mesh) bind(c *control, lanes map[int]socket, until time.Time) *bond {
 	b := &bond{conn: c.conn, lanes: map[int]socket{}}
 	var mu sync.Mutex
@@ -113,10 +111,10 @@ func (m *Mesh) bind(c *control, lanes map[int]socket, until time.Time) *bond {
 	return b
 }
 
-// discard reads n bytes that nobody waits for any more. It reports whether they have come in time.
+// discard reads and drops n stale bytes. It reports whether they arrived before the deadline.
 func (s *socket) discard(n uint64, until time.Time) bool {
 	switch {
-	case s.plain == nil || n > mostLeft:
+	case s.plain == nil || n > maxDrain:
 		return false
 	case s.fd != nil:
 		return s.fd.discard(n, until)
@@ -126,7 +124,7 @@ func (s *socket) discard(n uint64, until time.Time) bool {
 	return err == nil && s.conn.SetDeadline(time.Time{}) == nil
 }
 
-// keep has the next mesh find a bond.
+// keep stores a bond for the next mesh.
 func (f *Fabric) keep(addr string, b *bond) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -137,7 +135,7 @@ func (f *Fabric) keep(addr string, b *bond) {
 	f.bonds[addr] = b
 }
 
-// inherit gives a mesh the bonds with its peers, and ends the others. The fabric is locked.
+// inherit hands m the bonds to its peers and closes all other bonds. The fabric must be locked.
 func (f *Fabric) inherit(m *Mesh) {
 	for rank, p := range m.peers {
 		if b := f.bonds[p.Addr]; b != nil {
@@ -148,7 +146,7 @@ func (f *Fabric) inherit(m *Mesh) {
 	f.release()
 }
 
-// release ends all bonds. The fabric is locked.
+// release closes all bonds. The fabric must be locked.
 func (f *Fabric) release() {
 	for addr, b := range f.bonds {
 		b.close()
@@ -156,66 +154,66 @@ func (f *Fabric) release() {
 	}
 }
 
-// joining is what the two messages say that begin a generation on a bond. The answer repeats
-// what it answers, but for the lanes.
-type joining struct {
+// joinMessage is the payload of the join and joined messages, which start a generation on a bond. The reply repeats
+// the request except for lanes.
+type joinMessage struct {
 	gen      uint64
 	from, to uint32
 	lanes    uint64
 }
 
-const joiningBytes = 24
+const joinMessageBytes = 24
 
-func (j joining) encode() []byte {
+func (j joinMessage) encode() []byte {
 	b := binary.LittleEndian.AppendUint64(nil, j.gen)
 	b = binary.LittleEndian.AppendUint32(b, j.from)
 	b = binary.LittleEndian.AppendUint32(b, j.to)
 	return binary.LittleEndian.AppendUint64(b, j.lanes)
 }
 
-// resume begins the generation on a bond with a lower rank, or reports that it can't.
+// resume starts the generation on a bond to a lower rank. It reports whether it succeeded.
 func (m *Mesh) resume(p transport.Peer, b *bond) bool {
-	ask := joining{m.gen, uint32(m.self), uint32(p.Rank), b.left}
+	ask := joinMessage{m.gen, uint32(m.self), uint32(p.Rank), b.left}
 	if writeMessage(b.conn, header{kind: kindJoin}, ask.encode(), m.fabric.c.Handshake) != nil {
 		return false
 	}
-	both, err := b.hear(kindJoined, ask) // when the peer joins the generation
+	both, err := b.readJoin(kindJoined, ask) // blocks until the peer joins the generation
 	return err == nil && m.adopt(p, b, both, nil) == nil
 }
 
-// resumed waits for a higher rank to begin the generation on a bond. It may dial instead.
-func (m *Mesh) resumed(p transport.Peer, b *bond) bool {
-	answer := joining{m.gen, uint32(p.Rank), uint32(m.self), b.left}
-	both, err := b.hear(kindJoin, answer)
+// acceptResume waits for a higher rank to start the generation on a bond, and reports whether it did. The peer may
+// dial instead.
+func (m *Mesh) acceptResume(p transport.Peer, b *bond) bool {
+	answer := joinMessage{m.gen, uint32(p.Rank), uint32(m.self), b.left}
+	both, err := b.readJoin(kindJoin, answer)
 	answer.lanes = both
 	return err == nil && m.adopt(p, b, both, func(status) error {
 		return writeMessage(b.conn, header{kind: kindJoined}, answer.encode(), m.fabric.c.Handshake)
 	}) == nil
 }
 
-// hear reads the peer's message, which must agree with what is expected, and returns the lanes
-// that both have left.
-func (b *bond) hear(kind uint8, want joining) (both uint64, err error) {
+// readJoin reads the peer's message, checks it against want, and returns the lanes that both sides have kept.
+func (b *bond) readJoin(kind uint8, want joinMessage) (both uint64, err error) {
 	b.conn.SetReadDeadline(time.Time{})
 	h, body, err := readMessage(b.conn)
 	if err != nil {
 		return 0, err
 	}
-	if h.kind != kind || len(body) != joiningBytes {
+	if h.kind != kind || len(body) != joinMessageBytes {
 		return 0, fmt.Errorf("%w: message of kind %d between generations", transport.ErrCorrupt, h.kind)
 	}
-	both = want.lanes & binary.LittleEndian.Uint64(body[joiningBytes-8:])
-	if !bytes.Equal(want.encode()[:joiningBytes-8], body[:joiningBytes-8]) {
+	both = want.lanes & binary.LittleEndian.Uint64(body[joinMessageBytes-8:])
+	if !bytes.Equal(want.encode()[:joinMessageBytes-8], body[:joinMessageBytes-8]) {
 		return 0, transport.ErrStale
 	}
 	return both, nil
 }
 
-// adopt is meet for a bond, of which lanes come too: those that both sides have left.
+// adopt is like addControl for a bond. It also takes over the lanes that both sides have kept.
 func (m *Mesh) adopt(p transport.Peer, b *bond, both uint64, answer func(status) error) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if err := m.lacks(p); err != nil {
+	if err := m.needsControl(p); err != nil {
 		return err
 	}
 	for number, s := range b.lanes {
@@ -234,8 +232,8 @@ func (m *Mesh) adopt(p transport.Peer, b *bond, both uint64, answer func(status)
 	return nil
 }
 
-// part gives a bond up that the generation could not begin on.
-func (m *Mesh) part(b *bond) {
+// dropBond closes a bond on which the generation could not be started.
+func (m *Mesh) dropBond(b *bond) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	b.close()

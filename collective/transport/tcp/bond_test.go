@@ -109,7 +109,7 @@ func TestBonds(t *testing.T) {
 				s.fabrics = append(s.fabrics, listen(t, c))
 			}
 			s.join(1)
-			small, large := []byte("small"), bytes.Repeat([]byte("large"), mostLeft/10)
+			small, large := []byte("small"), bytes.Repeat([]byte("large"), maxDrain/10)
 			if err := s.talk(small, 0); err != nil {
 				t.Fatal(err)
 			}

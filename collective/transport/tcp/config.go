@@ -9,48 +9,48 @@ import (
 	"time"
 )
 
-// Config says where a Fabric listens and whom it trusts. Zero durations mean the default.
+// Config configures a Fabric's listen address, authentication and timeouts. A zero duration selects the default.
 type Config struct {
-	Listen  string   // address to listen on, "127.0.0.1:0" where empty
+	Listen  string   // address to listen on (default "127.0.0.1:0")
 	Job     string   // name of the job
 	Secret  [32]byte // the job's secret
-	Version string   // of the protocol above; at most 31 bytes; differing versions refuse each other
-	Encrypt bool     // Fabric.Encrypt from the start
+	Version string   // application protocol version, at most 31 bytes; all peers must match
+	Encrypt bool     // call Fabric.Encrypt before accepting connections
 
-	Handshake time.Duration // for a peer to prove itself (2 s)
-	Silence   time.Duration // until a host that answers nothing is lost (3 s)
-	Linger    time.Duration // for peers to take an abort, and what was on its way to arrive (200 ms)
+	Handshake time.Duration // timeout for a peer to authenticate (default 2 s)
+	Silence   time.Duration // time after which an unresponsive host counts as lost (default 3 s)
+	Linger    time.Duration // time allowed to deliver an abort and drain in-flight data (default 200 ms)
 	Checksum  Checksum      // which frames carry a CRC32C
-	// CRC32C continues a checksum over a payload: a faster one than the standard library's,
-	// which is taken where it is nil.
+	// CRC32C updates a checksum with p. Set it to use a faster implementation than hash/crc32, which is the
+	// default.
 	CRC32C func(crc uint32, p []byte) uint32
 
-	// Cores is how many processors the ranks of this host share. The machine's where it is 0,
-	// which is too many in a container that may use a part of them.
+	// Cores is the number of CPUs that the ranks on this host share. The default is the machine's CPU count, which
+	// is too high in a container with a CPU quota.
 	Cores int
-	// Spin is how long who waits for a transport.Flow looks again and again before it sleeps.
-	// It saves the cost of waking up, and takes a core while it lasts. 0 is automatic: where
-	// every rank of this host can have a core to itself. Less is never.
+	// Spin is how long a goroutine busy-waits for a transport.Flow before it sleeps. Spinning avoids the wakeup
+	// latency but occupies a core. If Spin is 0, ranks spin only if every rank on this host can have its own core.
+	// A negative value disables spinning.
 	Spin time.Duration
 
-	// Wrap, where not nil, replaces the connection of a lane once its handshake is over.
+	// Wrap, if not nil, wraps the connection of each lane after its handshake.
 	Wrap func(net.Conn) net.Conn
-	// Refused, where not nil, hears of connections that were turned away. It is called from
-	// several goroutines and must not block.
+	// Refused, if not nil, is called for each rejected connection. It is called from several goroutines and must
+	// not block.
 	Refused func(from net.Addr, why error)
 }
 
-// Checksum says which frames carry a CRC32C of their payload.
+// Checksum selects which frames carry a CRC32C of their payload.
 type Checksum uint8
 
-// Which frames carry a checksum.
+// Checksum modes.
 const (
-	BetweenHosts Checksum = iota // those whose ends are on different hosts
+	BetweenHosts Checksum = iota // only frames between different hosts
 	Always
 	Never
 )
 
-// complete checks c and gives what is zero its default.
+// complete validates c and fills in defaults.
 func (c Config) complete() (Config, error) {
 	if len(c.Version) > versionBytes {
 		return c, fmt.Errorf("version %q has %d bytes, at most %d are allowed", c.Version, len(c.Version), versionBytes)

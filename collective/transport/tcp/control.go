@@ -13,29 +13,31 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// control is the connection to a peer that says that it lives, and why it ends.
+// control is the control connection to a peer. It detects the loss of the peer and carries the reason when the peer
+// leaves or aborts.
 type control struct {
 	peer transport.Peer
 	conn *wire
-	left chan struct{} // closed when the peer has said that it leaves
-	rest []sent        // what the peer has sent on its lanes, nil until it has said so
+	left chan struct{} // closed when the peer announces that it is leaving
+	rest []sent        // the peer's byte totals per lane; nil until it reports them
 	mu   sync.Mutex    // held while writing
 }
 
-// meet makes conn the control connection to peer. answer, for the accepting side, tells the
-// peer so.
-func (m *Mesh) meet(peer transport.Peer, conn *wire, answer func(status) error) error {
+// addControl installs conn as the control connection to peer. On the accepting side, answer sends the handshake
+// reply.
+func (m *Mesh) addControl(peer transport.Peer, conn *wire, answer func(status) error) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if err := m.lacks(peer); err != nil {
+	if err := m.needsControl(peer); err != nil {
 		return err
 	}
 	m.admit(peer, conn, answer)
 	return nil
 }
 
-// lacks returns an error where the mesh needs no control connection to peer. It is locked.
-func (m *Mesh) lacks(peer transport.Peer) error {
+// needsControl returns an error if the mesh is closed or already has a control connection to peer. The mesh must be
+// locked.
+func (m *Mesh) needsControl(peer transport.Peer) error {
 	switch {
 	case m.err != nil:
 		return errEnded
@@ -45,18 +47,18 @@ func (m *Mesh) lacks(peer transport.Peer) error {
 	return nil
 }
 
-// admit is meet, for a mesh that lacks the connection and is locked.
+// admit implements addControl. The mesh must be locked, and needsControl must have succeeded.
 func (m *Mesh) admit(peer transport.Peer, conn *wire, answer func(status) error) {
 	c := &control{peer: peer, conn: conn, left: make(chan struct{})}
 	m.controls[peer.Rank] = c
 	if b := m.bonds[peer.Rank]; b != nil && b.conn != conn {
-		b.close() // the peer has given it up
+		b.close() // the peer has discarded the bond
 	}
 	delete(m.bonds, peer.Rank)
-	m.work.Go(func() { m.hear(c, answer) })
+	m.work.Go(func() { m.readControl(c, answer) })
 }
 
-// joined notes that peer has joined too.
+// joined records that one more peer has joined.
 func (m *Mesh) joined() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -66,8 +68,8 @@ func (m *Mesh) joined() {
 	}
 }
 
-// hear reads what a peer says until it has nothing more to say.
-func (m *Mesh) hear(c *control, answer func(status) error) {
+// readControl handles a peer's control messages until the last message or an error.
+func (m *Mesh) readControl(c *control, answer func(status) error) {
 	var err error
 	if answer != nil {
 		err = answer(statusTaken)
@@ -106,14 +108,14 @@ func (m *Mesh) hear(c *control, answer func(status) error) {
 	}
 }
 
-// tell says goodbye to all peers, or that this rank gives up and why.
-func (m *Mesh) tell(controls []*control, cause error) {
+// notifyPeers sends all peers a goodbye, or an abort with its cause.
+func (m *Mesh) notifyPeers(controls []*control, cause error) {
 	h, body := header{kind: kindBye}, []byte(nil)
 	if cause != transport.ErrClosed {
 		h.kind, body = kindAbort, encodeAbort(transport.Abort(m.self, cause))
 	}
 	for _, c := range controls {
-		c.write(h, body, m.fabric.c.Linger) // who can't be told has been lost
+		c.write(h, body, m.fabric.c.Linger) // an error means that the peer is already lost
 	}
 }
 
@@ -123,8 +125,8 @@ func (c *control) write(h header, body []byte, within time.Duration) error {
 	return writeMessage(c.conn, h, body, within)
 }
 
-// request is write for what a mesh wants of a peer. One that has ended wants nothing: the connection
-// may be the next generation's by now.
+// request sends a control message unless the mesh is closed. After that, the connection may belong to the next
+// generation.
 func (m *Mesh) request(c *control, h header) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -134,7 +136,7 @@ func (m *Mesh) request(c *control, h header) error {
 	return writeMessage(c.conn, h, nil, m.fabric.c.Silence)
 }
 
-// writeMessage writes a frame of a control connection.
+// writeMessage writes a frame to a control connection.
 func writeMessage(c *wire, h header, body []byte, within time.Duration) error {
 	h.flags, h.length = flagSum, uint64(len(body))
 	var head [headerBytes]byte
@@ -146,7 +148,7 @@ func writeMessage(c *wire, h header, body []byte, within time.Duration) error {
 	return err
 }
 
-// readMessage reads a frame of a control connection, whose payload is small.
+// readMessage reads a frame from a control connection. Control payloads are small.
 func readMessage(r io.Reader) (h header, body []byte, err error) {
 	var head [headerBytes]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
@@ -169,7 +171,7 @@ func readMessage(r io.Reader) (h header, body []byte, err error) {
 	return h, body, nil
 }
 
-// opened dials a lane because the peer, which can't, wants it.
+// opened dials a lane at the request of the peer, which has the lower rank and therefore does not dial.
 func (m *Mesh) opened(key laneKey) {
 	if l, first := m.lane(key); first {
 		m.begin(func() { m.open(l) })
@@ -178,10 +180,10 @@ func (m *Mesh) opened(key laneKey) {
 
 // open dials a lane.
 func (m *Mesh) open(l *lane) {
-	ctx, cancel := context.WithTimeout(m.ctx, laneWithin)
+	ctx, cancel := context.WithTimeout(m.ctx, laneTimeout)
 	defer cancel()
 	var c *wire
-	err := m.turn(ctx)
+	err := m.acquireHandshake(ctx)
 	if err == nil {
 		c, err = m.dial(ctx, l.peer, uint16(l.number))
 	}

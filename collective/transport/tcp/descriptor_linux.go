@@ -13,19 +13,19 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// flows says that lanes can be used as transport.Flow.
+// flows reports whether lanes implement transport.Flow on this system.
 const flows = true
 
-// descriptor is a socket that is read and written without the runtime's poller, whose
-// threads would be woken by all that arrives. One goroutine writes while another reads.
+// A descriptor is a socket that bypasses the runtime's network poller, whose threads would otherwise be woken by
+// every arrival. One goroutine may write while another reads.
 type descriptor struct {
 	fd       int
-	out, in  [3]unix.Iovec // parts of what is written and read
+	out, in  [3]unix.Iovec // I/O vectors for writing and reading
 	outgoing unix.Msghdr
 }
 
-// describe duplicates c's descriptor.
-func describe(c *net.TCPConn) (*descriptor, error) {
+// dupDescriptor duplicates c's descriptor.
+func dupDescriptor(c *net.TCPConn) (*descriptor, error) {
 	raw, err := c.SyscallConn()
 	if err != nil {
 		return nil, err
@@ -45,9 +45,10 @@ func describe(c *net.TCPConn) (*descriptor, error) {
 	return d, nil
 }
 
-// The calls below take microseconds, and are made without a word to the scheduler.
+// The calls below take microseconds, so they use raw system calls that do not notify the Go scheduler.
 
-// write writes what goes at once of the parts, of which b and c may be empty. 0 is nothing.
+// write writes as much of a, b and c as it can without blocking. b and c may be empty. It returns 0 if the socket
+// is not writable.
 func (d *descriptor) write(a, b, c []byte) (int, error) {
 	var n uintptr
 	var errno syscall.Errno
@@ -66,7 +67,8 @@ func (d *descriptor) write(a, b, c []byte) (int, error) {
 	return moved(n, errno)
 }
 
-// read reads what is there into the parts, one after the other, which may be empty. 0 is nothing.
+// read reads the available data into a, b and c, in order. Any of them may be empty. It returns 0 if no data is
+// available.
 func (d *descriptor) read(a, b, c []byte) (int, error) {
 	if len(a) == 0 {
 		a, b, c = b, c, nil
@@ -90,7 +92,7 @@ func (d *descriptor) read(a, b, c []byte) (int, error) {
 	return moved(n, errno)
 }
 
-// fillVector puts the parts that aren't empty into v.
+// fillVector stores the non-empty parts in v and returns their number.
 func fillVector(v *[3]unix.Iovec, parts ...[]byte) (n int) {
 	for _, p := range parts {
 		if len(p) > 0 {
@@ -113,15 +115,15 @@ func moved(n uintptr, errno syscall.Errno) (int, error) {
 	}
 }
 
-// polled is lanes that somebody sleeps on, held open meanwhile.
-type polled struct {
+// A pollSet is a set of lanes to poll. Their descriptors are held open while they are in the set.
+type pollSet struct {
 	lanes [2 * transport.MaxFlows]*lane
 	fds   [2*transport.MaxFlows + 2]unix.PollFd
 	n     int
 }
 
-// add adds one way of a lane.
-func (p *polled) add(l *lane, out bool) error {
+// add adds one direction of a lane to the set.
+func (p *pollSet) add(l *lane, out bool) error {
 	at := slices.Index(p.lanes[:p.n], l)
 	if at < 0 {
 		if err := l.hold(); err != nil {
@@ -140,8 +142,8 @@ func (p *polled) add(l *lane, out bool) error {
 	return nil
 }
 
-// sleep returns when a lane may move, or is interrupted, or when the bell rings.
-func (p *polled) sleep(bell Bell) error {
+// sleep blocks until a lane is ready, the mesh closes, or the bell rings or times out.
+func (p *pollSet) sleep(bell Bell) error {
 	n := p.n
 	if n > 0 {
 		p.fds[n] = unix.PollFd{Fd: int32(p.lanes[0].mesh.alarm), Events: unix.POLLIN}
@@ -162,7 +164,7 @@ func (p *polled) sleep(bell Bell) error {
 	return nil
 }
 
-// discard reads n bytes that nobody waits for any more. It reports whether they have come in time.
+// discard reads and drops n stale bytes. It reports whether they arrived before the deadline.
 func (d *descriptor) discard(n uint64, until time.Time) bool {
 	var waste [16 << 10]byte
 	for n > 0 {
@@ -188,7 +190,7 @@ func (d *descriptor) discard(n uint64, until time.Time) bool {
 
 func (d *descriptor) close() { unix.Close(d.fd) }
 
-// alarm wakes all who sleep on a mesh's lanes, once and for all.
+// An alarm is an eventfd that wakes every goroutine that polls a mesh's lanes. Once rung, it stays set.
 type alarm int
 
 func newAlarm() (alarm, error) {
@@ -199,5 +201,5 @@ func newAlarm() (alarm, error) {
 func (a alarm) ring()  { _, _ = unix.Write(int(a), []byte{1, 0, 0, 0, 0, 0, 0, 0}) }
 func (a alarm) close() { _ = unix.Close(int(a)) }
 
-// yield lets another process have the core.
+// yield gives up the CPU to another process.
 func yield() { unix.RawSyscall(unix.SYS_SCHED_YIELD, 0, 0, 0) }

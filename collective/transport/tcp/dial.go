@@ -13,25 +13,25 @@ import (
 )
 
 const (
-	// A peer that refuses connections for this long has gone: it listened before its
-	// address became known.
+	// A peer that refuses connections for this long is considered dead, because it was already listening when its
+	// address was published.
 	refusedFor = time.Second
-	// A peer that leaves so many connections in a row unanswered, each for as long as a
-	// handshake may take, is out of reach: its host's kernel would answer for it.
+	// A peer is considered unreachable after this many consecutive dials time out, each after the handshake
+	// timeout. On a reachable host, the kernel would respond even if the process were busy.
 	unanswered = 4
-	// How long a lane may take to be made. The peer lives and needs to do nothing for it.
-	laneWithin = 10 * time.Second
-	// How many handshakes a rank begins at once. With all of them at once, those of 64 ranks
-	// on two cores keep each other from ending within their bound.
-	mostGreetings = 8
+	// laneTimeout bounds the creation of a lane. The peer is known to be alive, and it accepts lanes in the
+	// background.
+	laneTimeout = 10 * time.Second
+	// maxHandshakes limits a rank's concurrent handshakes. Without a limit, the handshakes of 64 ranks on two cores
+	// slow each other down until they time out.
+	maxHandshakes = 8
 )
 
-// dial connects to a peer for a lane or as control connection, and tries again until ctx
-// ends where that may help. It returns a PeerError of what doesn't get better. The caller has
-// its turn for the first handshake.
+// dial opens a lane or a control connection to peer. It retries transient failures until ctx is done, and returns a
+// PeerError for permanent ones. The caller must have called acquireHandshake for the first attempt.
 func (m *Mesh) dial(ctx context.Context, peer transport.Peer, lane uint16) (*wire, error) {
-	var refused time.Time // since when
-	silent := 0           // in a row
+	var refused time.Time // start of the current run of refusals
+	silent := 0           // consecutive timeouts
 	for wait := time.Millisecond; ; wait = min(2*wait, 100*time.Millisecond) {
 		c, again, err := m.try(ctx, peer, lane)
 		if err == nil {
@@ -60,35 +60,35 @@ func (m *Mesh) dial(ctx context.Context, peer transport.Peer, lane uint16) (*wir
 			refused = time.Now()
 		case time.Since(refused) > refusedFor:
 			return nil, &transport.PeerError{Rank: peer.Rank, Host: peer.Host, Err: fmt.Errorf(
-				"%w: nobody listens at %s any more", transport.ErrLost, peer.Addr)}
+				"%w: nothing is listening at %s anymore", transport.ErrLost, peer.Addr)}
 		}
 		pause(ctx, wait)
-		if err := m.turn(ctx); err != nil {
+		if err := m.acquireHandshake(ctx); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// outOfReach says whether a connection was not answered at all, for as long as it might have
-// been.
+// outOfReach reports whether err is a dial timeout.
 func outOfReach(err error) bool {
 	op, ok := errors.AsType[*net.OpError](err)
 	return ok && op.Op == "dial" && op.Timeout()
 }
 
-// turn waits until this rank may begin another handshake.
-func (m *Mesh) turn(ctx context.Context) error {
+// acquireHandshake blocks until this rank may start another handshake.
+func (m *Mesh) acquireHandshake(ctx context.Context) error {
 	select {
-	case m.greetings <- struct{}{}:
+	case m.handshakes <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 }
 
-// try connects once. It is its turn, which it gives back. again says whether a failure may pass.
+// try makes one connection attempt and releases the caller's handshake slot. again reports whether a failure may be
+// transient.
 func (m *Mesh) try(ctx context.Context, peer transport.Peer, lane uint16) (conn *wire, again bool, err error) {
-	greeted := sync.OnceFunc(func() { <-m.greetings })
+	greeted := sync.OnceFunc(func() { <-m.handshakes })
 	defer greeted()
 	f := m.fabric
 	dialer := net.Dialer{Timeout: f.c.Handshake}
@@ -123,8 +123,8 @@ func (m *Mesh) try(ctx context.Context, peer transport.Peer, lane uint16) (conn 
 		return nil, false, err
 	}
 	greeted()
-	c.SetDeadline(time.Time{}) // the peer answers when it joins the generation
-	no, err := script.verdict(w, theirs)
+	c.SetDeadline(time.Time{}) // the peer replies only when it joins the generation
+	no, err := script.readReply(w, theirs)
 	switch {
 	case errors.Is(err, transport.ErrAuth):
 		return nil, false, err
@@ -139,14 +139,14 @@ func (m *Mesh) try(ctx context.Context, peer transport.Peer, lane uint16) (conn 
 	case statusStale:
 		return nil, false, staleError(m.gen, no.newest)
 	case statusBusy:
-		return nil, true, fmt.Errorf("rank %d has no room for early connections", peer.Rank)
+		return nil, true, fmt.Errorf("rank %d has too many connections waiting for future generations", peer.Rank)
 	default:
-		return nil, false, fmt.Errorf("%w: %s is not rank %d of generation %d, or has rank %d already",
+		return nil, false, fmt.Errorf("%w: %s is not rank %d of generation %d, or is already connected to rank %d",
 			transport.ErrLost, peer.Addr, peer.Rank, m.gen, m.self)
 	}
 }
 
-// pause waits for d or until ctx ends.
+// pause sleeps for d or until ctx is done.
 func pause(ctx context.Context, d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

@@ -1,9 +1,11 @@
-// Package tcp connects the ranks of a job over TCP.
+// Package tcp is a transport that connects the ranks of a job over TCP. Start with [Listen].
 //
-// Every pair of ranks has one control connection, which says that the peer lives, and one
-// connection for every lane in use. All of them begin with a handshake in which both sides
-// prove the job's secret, and outlive a generation that fails: see bond. Frames travel as they
-// are, with checksums where they cross hosts, or all of it is encrypted.
+// Each pair of ranks has one control connection, which detects failures, and one connection for each lane in use.
+// Every connection starts with a handshake in which both sides prove that they know the job's secret. When a
+// generation fails, the surviving ranks reuse their connections for the next one.
+//
+// By default, frames are sent in plaintext, with checksums between different hosts. [Fabric.Encrypt] encrypts all
+// traffic.
 package tcp
 
 import (
@@ -19,28 +21,28 @@ import (
 	"github.com/gorun-ml/gorun/internal/pinned"
 )
 
-// Fabric listens for peers and makes meshes.
+// Fabric implements [transport.Fabric]. It listens for peers and creates meshes.
 type Fabric struct {
 	c        Config
 	key      []byte
 	listener *net.TCPListener
-	ctx      context.Context // ends with the fabric
+	ctx      context.Context // canceled when the fabric closes
 	cancel   context.CancelCauseFunc
 	work     sync.WaitGroup // the accept loop and handshakes
 
-	ends atomic.Pointer[pinned.Ends] // of TLS; nil where nothing is encrypted
+	ends atomic.Pointer[pinned.Ends] // TLS configurations; nil if encryption is off
 
-	mu     sync.Mutex
-	ended  error
-	newest uint64           // generation last joined
-	meshes map[uint64]*Mesh // that have not ended
-	young  []net.Conn       // not proved yet, oldest first
-	parked map[parking]*guest
-	bonds  map[string]*bond // with those of the last mesh, by address
-	turned error            // the last stranger turned away since a mesh was joined
+	mu              sync.Mutex
+	ended           error
+	newest          uint64           // generation last joined
+	meshes          map[uint64]*Mesh // open meshes, by generation
+	unauthenticated []net.Conn       // connections not yet authenticated, oldest first
+	parked          map[parking]*inbound
+	bonds           map[string]*bond // idle connections from the last mesh, by peer address
+	lastRejection   error            // the last rejected connection since a mesh was joined
 }
 
-// Listen opens the fabric's listener.
+// Listen returns a fabric that listens on c.Listen.
 func Listen(c Config) (*Fabric, error) {
 	c, err := c.complete()
 	if err != nil {
@@ -56,7 +58,7 @@ func Listen(c Config) (*Fabric, error) {
 	}
 	f := &Fabric{
 		c: c, key: key, listener: listener.(*net.TCPListener),
-		meshes: map[uint64]*Mesh{}, parked: map[parking]*guest{}, bonds: map[string]*bond{},
+		meshes: map[uint64]*Mesh{}, parked: map[parking]*inbound{}, bonds: map[string]*bond{},
 	}
 	if c.Encrypt {
 		f.Encrypt()
@@ -72,13 +74,13 @@ func (f *Fabric) Addr() string { return f.listener.Addr().String() }
 // Alloc returns zeroed memory.
 func (f *Fabric) Alloc(bytes int) ([]byte, error) { return transport.Pages(bytes) }
 
-// Free lets go of memory.
+// Free does nothing, because the memory is garbage collected.
 func (f *Fabric) Free([]byte) error { return nil }
 
-// Close closes the listener and the meshes that are left.
+// Close closes the listener and the remaining meshes.
 func (f *Fabric) Close() error { return f.end(transport.ErrClosed) }
 
-// Kill closes everything at once and tells nobody, as the end of the process would.
+// Kill simulates a process crash by closing all connections without notifying the peers.
 func (f *Fabric) Kill() { f.end(errKilled) }
 
 var errKilled = fmt.Errorf("%w: the fabric was killed", transport.ErrLost)
@@ -92,7 +94,7 @@ func (f *Fabric) end(why error) error {
 	for _, m := range f.meshes {
 		left = append(left, m)
 	}
-	for _, c := range f.young {
+	for _, c := range f.unauthenticated {
 		c.Close()
 	}
 	for at, g := range f.parked {
@@ -135,7 +137,7 @@ func (f *Fabric) Mesh(ctx context.Context, gen uint64, self int, peers []transpo
 		g.conn.Close()
 	}
 	for _, g := range guests {
-		if m.welcome(g) != nil {
+		if m.acceptInbound(g) != nil {
 			g.conn.Close()
 		}
 	}
@@ -145,13 +147,13 @@ func (f *Fabric) Mesh(ctx context.Context, gen uint64, self int, peers []transpo
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.turned = nil
+	f.lastRejection = nil
 	return m, nil
 }
 
-// open registers a mesh, and gives it what waits for it: guests who are early, and bonds. It
-// returns those too who wait for a generation that will not come any more.
-func (f *Fabric) open(m *Mesh) (guests, late []*guest, err error) {
+// open registers a mesh and hands it the bonds. It returns the parked connections for the mesh's generation, and
+// separately those for earlier generations, which this rank has skipped.
+func (f *Fabric) open(m *Mesh) (guests, late []*inbound, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.ended != nil {
@@ -177,7 +179,7 @@ func (f *Fabric) open(m *Mesh) (guests, late []*guest, err error) {
 	return guests, late, nil
 }
 
-// forget ends a mesh's registration.
+// forget unregisters a mesh.
 func (f *Fabric) forget(m *Mesh) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

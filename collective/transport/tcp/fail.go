@@ -1,5 +1,5 @@
 package tcp
 
-// Fail ends the mesh with cause, as a failure that it has found itself would, and returns
-// its first cause. The mesh must still be closed.
+// Fail fails the mesh with cause, as if the mesh had detected the failure itself, and returns the first cause. The
+// caller must still call Close.
 func (m *Mesh) Fail(cause error) error { return m.fail(cause) }

@@ -53,10 +53,10 @@ func testFlood(t *testing.T, c Config) {
 		strangers = append(strangers, s)
 	}
 	fabrics[0].mu.Lock()
-	young := len(fabrics[0].young)
+	young := len(fabrics[0].unauthenticated)
 	fabrics[0].mu.Unlock()
-	if young > maxYoung {
-		t.Errorf("%d connections wait for their handshake, want %d at most", young, maxYoung)
+	if young > maxUnauthenticated {
+		t.Errorf("%d connections wait for their handshake, want %d at most", young, maxUnauthenticated)
 	}
 
 	p := make([]byte, 100)
@@ -164,7 +164,7 @@ func enter(t *testing.T, f *Fabric, lane uint16) net.Conn {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if no, err := s.verdict(c, theirs); err != nil || no != nil {
+	if no, err := s.readReply(c, theirs); err != nil || no != nil {
 		t.Fatal(no, err)
 	}
 	return c

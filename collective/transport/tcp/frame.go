@@ -8,14 +8,14 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// A frame is a header, the payload, and where flagSum is set the payload's CRC32C.
+// A frame consists of a header, the payload and, if flagSum is set, the payload's CRC32C. The header is:
 //
 //	0  magic   2
-//	2  kind    1   data, or of a message
+//	2  kind    1   data, or a control message type
 //	3  flags   1
 //	4  length  8   of the payload
 //	12 tag    20
-//	32 CRC32C  4   of the bytes before
+//	32 CRC32C  4   of the preceding bytes
 const (
 	headerBytes  = 36
 	trailerBytes = 4
@@ -26,11 +26,11 @@ const (
 
 const (
 	kindData  = 1 + iota
-	kindAbort // the sender gives up, the payload says why
-	kindBye   // the sender leaves in good order
-	kindOpen  // dial the lane that Tag.Seq names
-	kindRest  // after an abort: how much went over which lane
-	kindJoin  // the next generation begins on this connection
+	kindAbort // the sender aborts; the payload holds the cause
+	kindBye   // the sender is leaving cleanly
+	kindOpen  // request to dial the lane in Tag.Seq
+	kindRest  // follows an abort: total bytes sent per lane
+	kindJoin  // starts the next generation on this connection
 	kindJoined
 )
 
@@ -44,8 +44,8 @@ type header struct {
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 var (
-	errMagic = errors.New("no frame begins here")
-	errSum   = errors.New("checksum differs")
+	errMagic = errors.New("bad frame magic number")
+	errSum   = errors.New("checksum mismatch")
 	errFrame = errors.New("unknown kind or flag")
 )
 

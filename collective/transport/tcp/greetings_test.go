@@ -31,7 +31,7 @@ func TestHandshakesAreBegunByAndBy(t *testing.T) {
 		joined <- err
 	}()
 	// Nobody is answered, so that those who come first stay for as long as they may.
-	for range mostGreetings {
+	for range maxHandshakes {
 		c, err := silent.Accept()
 		if err != nil {
 			t.Fatal(err)
@@ -45,14 +45,14 @@ func TestHandshakesAreBegunByAndBy(t *testing.T) {
 		if err := h.decode(&b); err != nil {
 			t.Fatal(err)
 		}
-		if h.to < ranks-1-2*mostGreetings { // they start in order, and may overtake each other
+		if h.to < ranks-1-2*maxHandshakes { // they start in order, and may overtake each other
 			t.Errorf("rank %d is dialled among the first, want those next to rank %d", h.to, ranks-1)
 		}
 	}
 	silent.(*net.TCPListener).SetDeadline(time.Now().Add(500 * time.Millisecond))
 	if c, err := silent.Accept(); err == nil {
 		c.Close()
-		t.Errorf("more than %d handshakes at once", mostGreetings)
+		t.Errorf("more than %d handshakes at once", maxHandshakes)
 	}
 	cancel()
 	if err := <-joined; err == nil {

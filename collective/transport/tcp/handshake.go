@@ -14,21 +14,21 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// The handshake, all of fixed size, D dials and A accepts:
+// The handshake consists of four fixed-size messages. D is the dialer and A is the acceptor:
 //
-//	D → A  hello      what D wants: generation, ranks, lane; its version; a nonce
+//	D → A  hello      the requested generation, ranks and lane; D's version and nonce
 //	A → D  challenge  A's version and nonce
-//	D → A  proof      HMAC over both under the job's key
-//	A → D  verdict    taken or why not, and A's HMAC over everything before
+//	D → A  proof      HMAC of both messages under the job's key
+//	A → D  reply      the status, and A's HMAC of everything so far
 //
-// The key is made from the job's secret and name. D proves first, so that A does nothing
-// for strangers, and every reason but a wrong proof is told with A's proof under it. The
-// verdict may be a while in coming: A answers when it has joined D's generation.
+// The key is derived from the job's secret and name. D authenticates first, so A does no work for unauthenticated
+// peers. Every reply is authenticated by A's HMAC, except the one that rejects a wrong proof. The reply may be
+// delayed, because A sends it only after joining D's generation.
 const (
 	helloBytes     = 96
 	challengeBytes = 72
 	proofBytes     = sha256.Size
-	verdictBytes   = 16 + sha256.Size
+	replyBytes     = 16 + sha256.Size
 
 	greeting     = "gorun/1\n"
 	versionBytes = 31
@@ -86,7 +86,7 @@ func (c *challenge) encode(b *[challengeBytes]byte) {
 func (c *challenge) decode(b *[challengeBytes]byte) error {
 	switch string(b[:8]) {
 	case greeting:
-	case encrypting:
+	case encryptedGreeting:
 		return errTheyEncrypt
 	default:
 		return errGreeting
@@ -110,25 +110,25 @@ func version(b []byte) (string, error) {
 	return string(b[1 : 1+n]), nil
 }
 
-var errGreeting = errors.New("not a rank of gorun, or one that greets differently")
+var errGreeting = errors.New("the peer is not a gorun rank, or uses a different handshake")
 
-// status is what a verdict says.
+// status is the result code in a handshake reply.
 type status uint8
 
 const (
 	statusTaken status = 1 + iota
 	statusAuth         // the proof is wrong
 	statusVersion
-	statusStale // the generation is over for A
-	statusRank  // A is not the rank that D looks for, or has D already
-	statusBusy  // come back later
+	statusStale // A has already left the generation
+	statusRank  // A is not the rank that D asked for, or is already connected to D
+	statusBusy  // D should retry later
 )
 
 func jobKey(secret [32]byte, job string) ([]byte, error) {
 	return hkdf.Key(sha256.New, secret[:], nil, "gorun data connection of job "+job, sha256.Size)
 }
 
-// transcript is what the two sides have said, and the proofs over it.
+// A transcript holds the handshake messages and computes the proofs over them.
 type transcript struct {
 	key       []byte
 	hello     [helloBytes]byte
@@ -152,14 +152,14 @@ func (t *transcript) mac(role string, said []byte) []byte {
 	return h.Sum(nil)
 }
 
-// refusal is a verdict other than taken.
+// A refusal is a handshake reply whose status is not statusTaken.
 type refusal struct {
 	status status
 	newest uint64 // A's generation
 	theirs string // A's version
 }
 
-// greet is the dialer's part until its proof is sent. The verdict is read by verdict.
+// greet runs the dialer's side of the handshake, up to and including its proof. The caller then calls readReply.
 func greet(c net.Conn, key []byte, h hello) (*transcript, string, error) {
 	rand.Read(h.nonce[:])
 	t := &transcript{key: key}
@@ -182,19 +182,19 @@ func greet(c net.Conn, key []byte, h hello) (*transcript, string, error) {
 	return t, ch.version, err
 }
 
-// verdict reads the acceptor's answer. A nil refusal and error means that it took D.
-func (t *transcript) verdict(c net.Conn, theirs string) (*refusal, error) {
-	var b [verdictBytes]byte
+// readReply reads the acceptor's reply. Both results are nil if the connection was accepted.
+func (t *transcript) readReply(c net.Conn, theirs string) (*refusal, error) {
+	var b [replyBytes]byte
 	if _, err := io.ReadFull(c, b[:]); err != nil {
 		return nil, err
 	}
 	said := b[:16]
 	r := &refusal{status: status(b[0]), newest: binary.LittleEndian.Uint64(b[8:]), theirs: theirs}
 	if r.status == statusAuth {
-		return nil, fmt.Errorf("%w: it refuses this rank's proof; are both of one job?", transport.ErrAuth)
+		return nil, fmt.Errorf("%w: the peer rejected this rank's credentials; are both in the same job?", transport.ErrAuth)
 	}
 	if !hmac.Equal(b[16:], t.acceptorProof(said)) {
-		return nil, fmt.Errorf("%w: its proof is wrong; is it of this job?", transport.ErrAuth)
+		return nil, fmt.Errorf("%w: the peer's credentials are wrong; does it belong to this job?", transport.ErrAuth)
 	}
 	if r.status == statusTaken {
 		return nil, nil
@@ -202,7 +202,7 @@ func (t *transcript) verdict(c net.Conn, theirs string) (*refusal, error) {
 	return r, nil
 }
 
-// receive is the acceptor's part until the dialer has proved itself.
+// receive runs the acceptor's side of the handshake until the dialer has authenticated.
 func receive(c net.Conn, key []byte, ours string) (*transcript, hello, error) {
 	t := &transcript{key: key}
 	var h hello
@@ -223,15 +223,15 @@ func receive(c net.Conn, key []byte, ours string) (*transcript, hello, error) {
 		return nil, h, err
 	}
 	if !hmac.Equal(proof[:], t.dialerProof()) {
-		c.Write(append([]byte{byte(statusAuth)}, make([]byte, verdictBytes-1)...))
+		c.Write(append([]byte{byte(statusAuth)}, make([]byte, replyBytes-1)...))
 		return nil, h, transport.ErrAuth
 	}
 	return t, h, nil
 }
 
-// answer sends the verdict.
+// answer sends the reply.
 func (t *transcript) answer(c net.Conn, s status, newest uint64) error {
-	var b [verdictBytes]byte
+	var b [replyBytes]byte
 	b[0] = byte(s)
 	binary.LittleEndian.PutUint64(b[8:], newest)
 	copy(b[16:], t.acceptorProof(b[:16]))

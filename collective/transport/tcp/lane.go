@@ -10,84 +10,84 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// lane is one connection to one peer. Blocking calls go through the runtime's poller, until
-// the lane is first used as a transport.Flow: then its descriptor is taken from there.
+// A lane is one data connection to a peer. Blocking calls use the runtime's network poller until the lane is first
+// used as a transport.Flow. From then on, all calls use a raw descriptor.
 type lane struct {
 	mesh   *Mesh
 	peer   transport.Peer
 	number int
-	ready  chan struct{} // closed when the socket is there
+	ready  chan struct{} // closed when the socket is connected
 	socket
 
-	blocking sync.RWMutex // held for reading by calls on conn
-	taken    atomic.Bool  // fd is there
-	use      sync.RWMutex // held for reading while fd is in use, so that nobody closes it
-	closed   bool         // the socket is, or another mesh has it
+	blocking sync.RWMutex // read-locked by blocking calls on conn
+	taken    atomic.Bool  // fd is set
+	use      sync.RWMutex // read-locked while fd is in use, to keep it open
+	closed   bool         // the socket is closed or has been handed to another mesh
 
 	crc32c func(crc uint32, p []byte) uint32
-	sealed *sealed // nil where nothing is encrypted
+	sealed *sealed // nil if encryption is off
 
-	// The sender's.
+	// Sender state.
 	outgoing outgoing
 	sum      bool // frames carry a checksum
 	queue    net.Buffers
 
-	// The receiver's.
+	// Receiver state.
 	incoming incoming
 }
 
-// socket is what a lane moves bytes by.
+// socket is the underlying connection of a lane.
 type socket struct {
 	conn    net.Conn
-	plain   *net.TCPConn // conn, where nothing was wrapped around that
+	plain   *net.TCPConn // same as conn; nil if Config.Wrap wrapped it
 	fd      *descriptor  // nil until the lane is used as a transport.Flow
-	out, in uint64       // bytes that this mesh has moved
+	out, in uint64       // bytes sent and received in this mesh
 }
 
-// steady is a lane that offers nothing but blocking calls.
-type steady struct{ transport.Conn }
+// blockingConn hides a lane's transport.Flow methods.
+type blockingConn struct{ transport.Conn }
 
-// Conn returns a lane to peer.
+// Conn returns the connection to peer on the given lane, creating it on first use.
 func (m *Mesh) Conn(peer, number int) (transport.Conn, error) {
 	if number < 0 || number >= transport.MaxLanes {
 		return nil, fmt.Errorf("lane %d to rank %d: lanes are numbered from 0 to %d", number, peer, transport.MaxLanes-1)
 	}
 	if _, ok := m.peers[peer]; !ok {
-		return nil, fmt.Errorf("rank %d asks for a lane to rank %d, which is not a peer of it in generation %d", m.self, peer, m.gen)
+		return nil, fmt.Errorf("rank %d requested a lane to rank %d, which is not its peer in generation %d", m.self, peer, m.gen)
 	}
 	l, first := m.lane(laneKey{peer, number})
 	if first {
-		if err := m.ask(l); err != nil {
+		if err := m.establish(l); err != nil {
 			return nil, err
 		}
 	}
 	m.mu.Lock()
 	left := m.controls[peer].left
 	m.mu.Unlock()
-	timer := time.NewTimer(laneWithin)
+	timer := time.NewTimer(laneTimeout)
 	defer timer.Stop()
 	for {
 		select {
 		case <-l.ready:
 			if !flows || l.plain == nil {
-				return steady{l}, nil
+				return blockingConn{l}, nil
 			}
 			return l, nil
 		case <-m.done:
 			return nil, m.Err()
 		case <-left:
-			// The peer may have made the lane, used it and left while this side's handshake is still
-			// under way: on a busy machine for as long as one may take.
+			// The peer may have opened the lane, used it and left while this side's handshake is still running. On
+			// a busy machine, that can take up to the handshake timeout.
 			left = nil
 			timer.Reset(m.fabric.c.Handshake)
 		case <-timer.C:
-			return nil, m.lost(l.peer, fmt.Errorf("lane %d was not made within %v", number, laneWithin))
+			return nil, m.lost(l.peer, fmt.Errorf("lane %d was not established within %v", number, laneTimeout))
 		}
 	}
 }
 
-// lane finds or makes an unconnected lane. first says that the caller must see to it that
-// the lane gets its connection.
+// lane returns the lane for key, creating an unconnected one if necessary. If first is true, the caller must
+// arrange for it to be connected.
 func (m *Mesh) lane(key laneKey) (l *lane, first bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -110,8 +110,8 @@ func (m *Mesh) newLane(key laneKey) *lane {
 	return l
 }
 
-// ask dials, or has the peer dial where this rank is the lower one.
-func (m *Mesh) ask(l *lane) error {
+// establish dials the lane, or asks the peer to dial if this rank is the lower one.
+func (m *Mesh) establish(l *lane) error {
 	if m.self > l.peer.Rank {
 		if !m.begin(func() { m.open(l) }) {
 			return m.Err()
@@ -128,7 +128,7 @@ func (m *Mesh) ask(l *lane) error {
 	return nil
 }
 
-// attach gives a lane its connection. answer, for the accepting side, tells the peer so.
+// attach installs c as a lane's connection. On the accepting side, answer sends the handshake reply.
 func (m *Mesh) attach(key laneKey, c *wire, answer func(status) error) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -167,7 +167,7 @@ func (l *lane) connect(s socket) {
 	close(l.ready)
 }
 
-// encrypt gives the lane its keys, where connections are encrypted: those of c's session.
+// encrypt derives the lane's keys from c's TLS session, if c is encrypted.
 func (l *lane) encrypt(c *wire, dialer bool) error {
 	if c.tls == nil {
 		return nil
@@ -176,11 +176,12 @@ func (l *lane) encrypt(c *wire, dialer bool) error {
 	if err != nil {
 		return err
 	}
-	l.sum, l.sealed = false, newSealed(out, in) // a tag is a better checksum
+	l.sum, l.sealed = false, newSealed(out, in) // the authentication tag replaces the checksum
 	return nil
 }
 
-// enter says how a blocking call moves its frame: raw, or else on conn until leave.
+// enter starts a blocking call and reports whether it must use the raw descriptor. If not, the caller may use conn
+// until it calls leave.
 func (l *lane) enter() (raw bool) {
 	l.blocking.RLock()
 	if l.taken.Load() {
@@ -192,8 +193,8 @@ func (l *lane) enter() (raw bool) {
 
 func (l *lane) leave() { l.blocking.RUnlock() }
 
-// take takes the descriptor from the runtime's poller. If a blocking call is under way, the
-// poller keeps its own too.
+// take switches the lane to a raw descriptor and closes the poller's copy. If a blocking call is in progress, that
+// copy stays open.
 func (l *lane) take() error {
 	l.use.Lock()
 	defer l.use.Unlock()
@@ -203,7 +204,7 @@ func (l *lane) take() error {
 	if l.closed {
 		return l.mesh.Err()
 	}
-	fd, err := describe(l.plain)
+	fd, err := dupDescriptor(l.plain)
 	if err != nil {
 		return l.mesh.fail(fmt.Errorf("lane %d to rank %d: %w", l.number, l.peer.Rank, err))
 	}
@@ -216,7 +217,7 @@ func (l *lane) take() error {
 	return nil
 }
 
-// hold keeps fd open until use is unlocked for reading.
+// hold keeps fd open until the caller calls l.use.RUnlock.
 func (l *lane) hold() error {
 	if l.mesh.over.Load() {
 		return l.mesh.Err()
@@ -229,16 +230,16 @@ func (l *lane) hold() error {
 	return nil
 }
 
-// interrupt makes blocking calls return. The mesh's error is set, and its alarm has woken who
-// sleeps.
+// interrupt makes blocking calls on conn return. The mesh's error must be set, and its alarm must have woken the
+// goroutines that poll descriptors.
 func (l *lane) interrupt() {
 	if l.conn != nil {
 		l.conn.SetDeadline(time.Unix(1, 0))
 	}
 }
 
-// give takes the socket from the lane, when no call uses it any more.
-func (l *lane) give() socket {
+// detach waits until no call is using the socket, marks the lane closed, and returns the socket.
+func (l *lane) detach() socket {
 	l.blocking.Lock()
 	defer l.blocking.Unlock()
 	l.use.Lock()

@@ -16,36 +16,36 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// Mesh is one rank's part of a generation.
+// Mesh implements [transport.Mesh] for one rank in one generation.
 type Mesh struct {
 	fabric *Fabric
 	gen    uint64
 	self   int
 	host   string
-	peers  map[int]transport.Peer // without self
+	peers  map[int]transport.Peer // excluding this rank
 
-	ctx    context.Context // ends with the mesh, for dialling
+	ctx    context.Context // used for dialing; canceled when the mesh closes
 	cancel context.CancelCauseFunc
 	done   chan struct{}  // closed when err is set
-	full   chan struct{}  // closed when all control connections are there
-	work   sync.WaitGroup // control readers and dialling; added to only while err is nil
-	ended  chan struct{}  // closed when all is closed and joined
-	stop   func() bool    // ends the watch over the context
+	full   chan struct{}  // closed when all control connections are established
+	work   sync.WaitGroup // control readers and dialers; added to only while err is nil
+	ended  chan struct{}  // closed when shutdown is complete
+	stop   func() bool    // stops watching the context
 
-	greetings chan struct{} // a token for each handshake that this rank has begun
-	alarm     alarm         // rings when the mesh has ended
+	handshakes chan struct{} // semaphore that limits outgoing handshakes
+	alarm      alarm         // rung when the mesh closes
 
-	over     atomic.Bool // err is set
-	near     int         // peers on this machine
-	patience patience
+	over       atomic.Bool // err is set
+	near       int         // number of peers on this machine
+	spinPolicy spinPolicy
 
 	mu       sync.Mutex
 	err      error         // first cause
-	present  int           // peers that have joined
-	bonds    map[int]*bond // that the generation has not begun on yet
+	present  int           // number of peers that have joined
+	bonds    map[int]*bond // inherited bonds that have not been resumed yet
 	controls map[int]*control
 	lanes    map[laneKey]*lane
-	last     map[int]error // why the last try to dial a peer has failed
+	last     map[int]error // last dial error, by peer
 }
 
 type laneKey struct{ peer, number int }
@@ -53,9 +53,9 @@ type laneKey struct{ peer, number int }
 func newMesh(f *Fabric, gen uint64, self int, peers []transport.Peer) (*Mesh, error) {
 	m := &Mesh{
 		fabric: f, gen: gen, self: self,
-		peers:     make(map[int]transport.Peer, len(peers)),
-		greetings: make(chan struct{}, mostGreetings),
-		done:      make(chan struct{}), full: make(chan struct{}), ended: make(chan struct{}),
+		peers:      make(map[int]transport.Peer, len(peers)),
+		handshakes: make(chan struct{}, maxHandshakes),
+		done:       make(chan struct{}), full: make(chan struct{}), ended: make(chan struct{}),
 		bonds: map[int]*bond{}, controls: map[int]*control{}, lanes: map[laneKey]*lane{}, last: map[int]error{},
 	}
 	found := false
@@ -67,13 +67,13 @@ func newMesh(f *Fabric, gen uint64, self int, peers []transport.Peer) (*Mesh, er
 		m.peers[p.Rank] = p
 	}
 	if !found || len(m.peers) != len(peers)-1 {
-		return nil, fmt.Errorf("generation %d: the %d peers name rank %d not once, or another rank twice", gen, len(peers), self)
+		return nil, fmt.Errorf("generation %d: the list of %d peers must contain rank %d and no duplicate ranks", gen, len(peers), self)
 	}
 	if len(m.peers) == 0 {
 		close(m.full)
 	}
-	m.near = neighbours(m.peers, m.host, f.Addr())
-	m.patience = f.c.patience(m.Crowded())
+	m.near = countLocalPeers(m.peers, m.host, f.Addr())
+	m.spinPolicy = f.c.spinPolicy(m.Crowded())
 	var err error
 	if m.alarm, err = newAlarm(); err != nil {
 		return nil, err
@@ -82,8 +82,8 @@ func newMesh(f *Fabric, gen uint64, self int, peers []transport.Peer) (*Mesh, er
 	return m, nil
 }
 
-// join makes the control connections: a rank dials those below it and waits for those above,
-// unless they have a bond. It begins with the next, so that not all come to rank 0 at once.
+// join establishes the control connections. A rank resumes its bonds, dials the remaining lower ranks, and waits
+// for the higher ranks. It dials in descending order, so that not all ranks connect to rank 0 at the same time.
 func (m *Mesh) join(ctx context.Context) error {
 	m.mu.Lock()
 	bonds := maps.Clone(m.bonds)
@@ -92,12 +92,12 @@ func (m *Mesh) join(ctx context.Context) error {
 		m.begin(func() {
 			p := m.peers[rank]
 			switch {
-			case rank > m.self && !m.resumed(p, b):
-				m.part(b)
+			case rank > m.self && !m.acceptResume(p, b):
+				m.dropBond(b)
 			case rank < m.self && !m.resume(p, b):
-				m.part(b)
-				if m.turn(m.ctx) == nil {
-					m.greet(p)
+				m.dropBond(b)
+				if m.acquireHandshake(m.ctx) == nil {
+					m.dialControl(p)
 				}
 			}
 		})
@@ -108,10 +108,10 @@ func (m *Mesh) join(ctx context.Context) error {
 			if !ok || bonds[rank] != nil {
 				continue
 			}
-			if m.turn(m.ctx) != nil {
-				return // the mesh has ended
+			if m.acquireHandshake(m.ctx) != nil {
+				return // the mesh is closed
 			}
-			m.begin(func() { m.greet(p) })
+			m.begin(func() { m.dialControl(p) })
 		}
 	})
 	select {
@@ -131,19 +131,19 @@ func (m *Mesh) join(ctx context.Context) error {
 	return m.err
 }
 
-// greet makes the control connection to a lower rank. It is its turn.
-func (m *Mesh) greet(p transport.Peer) {
+// dialControl opens the control connection to a lower rank. The caller must have called acquireHandshake.
+func (m *Mesh) dialControl(p transport.Peer) {
 	c, err := m.dial(m.ctx, p, controlLane)
 	if err != nil {
 		m.fail(err)
 		return
 	}
-	if err := m.meet(p, c, nil); err != nil {
+	if err := m.addControl(p, c, nil); err != nil {
 		c.Close()
 	}
 }
 
-// begin runs work that the mesh's end waits for. It reports false where the mesh has ended.
+// begin runs work on a goroutine that shutdown waits for. It returns false if the mesh is already closed.
 func (m *Mesh) begin(work func()) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -153,11 +153,11 @@ func (m *Mesh) begin(work func()) bool {
 	return m.err == nil
 }
 
-// missing is the error of a generation that did not come together. It says what has gone
-// wrong on the way, which is likely why.
+// missing returns the error for a generation that some peers did not join. It includes recent dial errors and
+// rejections, which are likely causes.
 func (m *Mesh) missing(cause error) error {
 	m.fabric.mu.Lock()
-	turned := m.fabric.turned
+	turned := m.fabric.lastRejection
 	m.fabric.mu.Unlock()
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -168,7 +168,7 @@ func (m *Mesh) missing(cause error) error {
 		}
 		e.Missing = append(e.Missing, m.peers[rank])
 		if last := m.last[rank]; last != nil {
-			e.Err = fmt.Errorf("%w; dialling rank %d: %s", e.Err, rank, reason(last))
+			e.Err = fmt.Errorf("%w; dialing rank %d: %s", e.Err, rank, reason(last))
 		}
 	}
 	if turned != nil {
@@ -177,9 +177,9 @@ func (m *Mesh) missing(cause error) error {
 	return e
 }
 
-// welcome takes in a guest of this generation. The caller closes the connection where that
-// returns an error.
-func (m *Mesh) welcome(g *guest) error {
+// acceptInbound adds an authenticated connection to the mesh. If it returns an error, the caller must close the
+// connection.
+func (m *Mesh) acceptInbound(g *inbound) error {
 	from, number := int(g.hello.from), int(g.hello.lane)
 	peer, ok := m.peers[from]
 	control := number == controlLane
@@ -194,7 +194,7 @@ func (m *Mesh) welcome(g *guest) error {
 	answer := func(s status) error { return g.script.answer(g.conn, s, m.gen) }
 	var err error
 	if control {
-		err = m.meet(peer, g.conn, answer)
+		err = m.addControl(peer, g.conn, answer)
 	} else {
 		err = m.attach(laneKey{from, number}, g.conn, answer)
 	}
@@ -208,28 +208,28 @@ func (m *Mesh) welcome(g *guest) error {
 }
 
 var (
-	errTaken = errors.New("this connection is there already")
-	errEnded = errors.New("the mesh has ended")
+	errTaken = errors.New("the connection already exists")
+	errEnded = errors.New("the mesh is closed")
 )
 
-// refuse ends the mesh because a peer has proved that it can't join.
+// refuse fails the mesh because an authenticated peer is unable to join.
 func (m *Mesh) refuse(rank int, why error) {
 	if peer, ok := m.peers[rank]; ok {
 		m.fail(&transport.PeerError{Rank: rank, Host: peer.Host, Err: why})
 	}
 }
 
-// Done is closed when the mesh has ended.
+// Done returns a channel that is closed when the mesh closes or fails.
 func (m *Mesh) Done() <-chan struct{} { return m.done }
 
-// Err returns why the mesh has ended, nil while it has not.
+// Err returns the reason that the mesh closed, or nil if it is still open.
 func (m *Mesh) Err() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.err
 }
 
-// Close ends the mesh, tells the peers, and waits until nothing of it is left.
+// Close closes the mesh, notifies the peers, and waits for the shutdown to complete.
 func (m *Mesh) Close(cause error) error {
 	if cause == nil {
 		cause = transport.ErrClosed
@@ -239,7 +239,7 @@ func (m *Mesh) Close(cause error) error {
 	return nil
 }
 
-// fail ends the mesh with its first cause and returns that.
+// fail starts shutting down the mesh with cause, unless it is already closed. It returns the first cause.
 func (m *Mesh) fail(cause error) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -253,12 +253,11 @@ func (m *Mesh) fail(cause error) error {
 	return m.err
 }
 
-// hearsay is how long a lane that broke waits for the control connection to say why.
-const hearsay = 100 * time.Millisecond
+// causeTimeout is how long a broken lane waits for the control connection to report the cause.
+const causeTimeout = 100 * time.Millisecond
 
-// lost ends the mesh because a lane to peer broke. The control connection may know better
-// why: that the peer gave up, and because of whom. If it says that the peer has left in good
-// order, only this call fails.
+// lost fails the mesh because a lane to peer broke. It first waits briefly for the control connection, which may
+// report that the peer aborted and which rank is at fault. If the peer has left cleanly, only this call fails.
 func (m *Mesh) lost(peer transport.Peer, why error) error {
 	m.mu.Lock()
 	err, control := m.err, m.controls[peer.Rank]
@@ -266,7 +265,7 @@ func (m *Mesh) lost(peer transport.Peer, why error) error {
 	if err != nil {
 		return err
 	}
-	timer := time.NewTimer(hearsay)
+	timer := time.NewTimer(causeTimeout)
 	defer timer.Stop()
 	select {
 	case <-m.done:
@@ -279,15 +278,15 @@ func (m *Mesh) lost(peer transport.Peer, why error) error {
 	return m.fail(&transport.PeerError{Rank: peer.Rank, Host: peer.Host, Err: why})
 }
 
-// departed is the error of a call that needs a peer which has left in good order. The mesh
-// goes on: others may not need that peer any more.
+// departed returns the error for a call that needs a peer that has left cleanly. The mesh stays open, because other
+// calls may not need that peer.
 func (m *Mesh) departed(peer transport.Peer) error {
 	return &transport.PeerError{Rank: peer.Rank, Host: peer.Host, Err: fmt.Errorf(
 		"%w: it has left generation %d", transport.ErrLost, m.gen)}
 }
 
-// end closes what the mesh has: first this rank's calls return, then the peers are told,
-// then, when they have heard it, the connections are closed.
+// end shuts down the mesh. It interrupts this rank's calls, notifies the peers, and waits for their responses. It
+// then closes the connections or keeps them as bonds.
 func (m *Mesh) end(cause error) {
 	m.mu.Lock()
 	controls := slices.Collect(maps.Values(m.controls))
@@ -306,19 +305,19 @@ func (m *Mesh) end(cause error) {
 		stop()
 	}
 	if cause != errKilled {
-		m.tell(controls, cause)
+		m.notifyPeers(controls, cause)
 	}
 	sockets := map[int]map[int]socket{}
 	for key, l := range lanes {
 		if sockets[key.peer] == nil {
 			sockets[key.peer] = map[int]socket{}
 		}
-		sockets[key.peer][key.number] = l.give()
+		sockets[key.peer][key.number] = l.detach()
 	}
 	m.alarm.close()
 	until := time.Now().Add(m.fabric.c.Linger)
 	for _, c := range controls {
-		if cause == errKilled || cause == transport.ErrClosed || m.account(c, sockets[c.peer.Rank]) != nil {
+		if cause == errKilled || cause == transport.ErrClosed || m.sendTotals(c, sockets[c.peer.Rank]) != nil {
 			c.conn.Close()
 		} else {
 			c.conn.SetReadDeadline(until)
@@ -343,7 +342,7 @@ func (m *Mesh) end(cause error) {
 	close(m.ended)
 }
 
-// reason cuts from a network error what only repeats who speaks to whom.
+// reason returns the message of a network error without the operation and addresses.
 func reason(err error) string {
 	var op *net.OpError
 	for errors.As(err, &op) {

@@ -69,7 +69,7 @@ func TestDuplicateRank(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		no, err := s.verdict(second, theirs)
+		no, err := s.readReply(second, theirs)
 		if err != nil || no == nil || no.status != statusRank {
 			t.Errorf("lane %d: a second rank 1 is answered with %+v, %v", lane, no, err)
 		}
@@ -104,7 +104,7 @@ func TestWrongGuests(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if no, err := s.verdict(c, theirs); err != nil || no == nil {
+		if no, err := s.readReply(c, theirs); err != nil || no == nil {
 			t.Errorf("%s: answered with %+v, %v", name, no, err)
 		}
 	}

@@ -10,27 +10,27 @@ import (
 )
 
 const (
-	inBytes    = 16 << 10  // read at once where a small payload is expected
-	pieceBytes = 128 << 10 // folded at once at most, to be still in the cache
-	foldBytes  = 16 << 10  // folded at once at least
+	inBytes    = 16 << 10  // read size when a small payload is expected
+	pieceBytes = 128 << 10 // most bytes reduced at a time, so that they are still in the cache
+	foldBytes  = 16 << 10  // fewest bytes reduced at a time
 	alignment  = 64
 )
 
-// incoming is how far the frame that is being received has come.
+// incoming is the progress of the frame being received.
 type incoming struct {
-	begun  bool // its header has come and is right
-	summed bool // it carries a checksum
+	begun  bool // the header has been received and validated
+	summed bool // the frame carries a checksum
 	sum    uint32
-	got    int // bytes of the payload that are here
-	folded int // bytes of the payload that are in their place
+	got    int // payload bytes received
+	folded int // payload bytes reduced into the destination
 
-	buf      []byte // what was read and not yet used is buf[from:to]
+	buf      []byte // buf[from:to] has been read but not consumed
 	from, to int
-	piece    []byte // what is folded next, made on first use
-	base     int    // where in the payload piece begins
+	piece    []byte // staging buffer for reductions, allocated on first use
+	base     int    // offset of piece in the payload
 }
 
-// start is where the buffer is filled from, so that the payload after a header is aligned.
+// start is the offset at which buf is filled, chosen so that the payload after a header is aligned.
 const start = alignment - headerBytes
 
 // Recv reads a frame.
@@ -49,14 +49,14 @@ func (l *lane) Recv(tag transport.Tag, p []byte, fold transport.Fold) error {
 			return err
 		}
 		if n == 0 {
-			if err := l.mesh.doze(nil, l); err != nil {
+			if err := l.mesh.sleepLanes(nil, l); err != nil {
 				return err
 			}
 		}
 	}
 }
 
-// Pull receives what has come of a frame.
+// Pull receives as much of a frame as has arrived.
 func (l *lane) Pull(tag transport.Tag, p []byte, fold transport.Fold) (moved int, done bool, err error) {
 	if !l.taken.Load() {
 		if err := l.take(); err != nil {
@@ -66,7 +66,7 @@ func (l *lane) Pull(tag transport.Tag, p []byte, fold transport.Fold) (moved int
 	return l.pull(tag, p, fold, true)
 }
 
-// pull reads once, if what is in the buffer does not do.
+// pull advances the current frame. It reads from the socket only if the buffered data is not enough.
 func (l *lane) pull(tag transport.Tag, p []byte, fold transport.Fold, raw bool) (moved int, done bool, err error) {
 	if l.sealed != nil {
 		return l.pullSealed(tag, p, fold, raw)
@@ -79,7 +79,7 @@ func (l *lane) pull(tag transport.Tag, p []byte, fold transport.Fold, raw bool) 
 		}
 		moved = n
 		if n == 0 {
-			moved = headerBytes // they were in the buffer
+			moved = headerBytes // the header was already buffered
 		}
 	}
 	if in.got < len(p) {
@@ -111,11 +111,11 @@ func (l *lane) pull(tag transport.Tag, p []byte, fold transport.Fold, raw bool) 
 	return moved, true, nil
 }
 
-// begin reads a header, and what comes with it: a small payload, or the beginning of a large
-// one right to where it belongs. whole says that the header is here.
+// begin reads a header together with the data that follows it. A small payload goes to the buffer, and the start of
+// a large payload goes directly to its destination. whole reports whether the header is complete.
 func (l *lane) begin(tag transport.Tag, p []byte, fold transport.Fold, raw bool) (moved int, whole bool, err error) {
 	in := &l.incoming
-	direct := 0 // bytes of the payload that have been read to where they belong
+	direct := 0 // payload bytes read directly to their destination
 	if have := in.to - in.from; have < headerBytes {
 		if len(p) <= smallBytes || !raw {
 			limit := headerBytes
@@ -150,7 +150,7 @@ func (l *lane) begin(tag transport.Tag, p []byte, fold transport.Fold, raw bool)
 	return moved, true, nil
 }
 
-// header is that of the frame which begins here, if it is the one that is expected.
+// header decodes a frame header and verifies that it matches the expected tag and length.
 func (l *lane) header(b *[headerBytes]byte, tag transport.Tag, p []byte) (h header, err error) {
 	if err := h.decode(b); err != nil {
 		return h, l.broken(fmt.Errorf("%w: %w", transport.ErrCorrupt, err))
@@ -167,7 +167,7 @@ func (l *lane) header(b *[headerBytes]byte, tag transport.Tag, p []byte) (h head
 	return h, nil
 }
 
-// target is where the payload goes from byte at on, as much of it as one call may read.
+// target returns the destination for the payload from byte at on, limited to the size of one read.
 func (l *lane) target(at int, p []byte, fold transport.Fold) []byte {
 	in := &l.incoming
 	if fold == nil {
@@ -183,8 +183,8 @@ func (l *lane) target(at int, p []byte, fold transport.Fold) []byte {
 	return in.piece[at-base : min(pieceBytes, len(p)-base)]
 }
 
-// ahead is where the checksum goes, from byte at of the buffer on, if the end of the payload is
-// read: it comes with it, and would take a call of its own.
+// ahead returns space for the checksum at offset at of the buffer, if the read includes the end of the payload.
+// Reading both together saves a system call.
 func (l *lane) ahead(at int, end bool) []byte {
 	if !end {
 		return nil
@@ -192,8 +192,8 @@ func (l *lane) ahead(at int, end bool) []byte {
 	return l.incoming.buf[at : at+trailerBytes]
 }
 
-// more takes the payload from the buffer, or else reads. Where settled is set it does
-// without reading: the call before has taken what there was.
+// more consumes payload from the buffer, or reads from the socket if the buffer is empty. If settled is set, it
+// skips the read, because the previous call has just drained the socket.
 func (l *lane) more(p []byte, fold transport.Fold, settled, raw bool) (moved int, err error) {
 	in := &l.incoming
 	if have := in.to - in.from; have > 0 {
@@ -221,15 +221,15 @@ func (l *lane) more(p []byte, fold transport.Fold, settled, raw bool) (moved int
 	l.room(trailerBytes)
 	body := l.target(in.got, p, fold)
 	n, err := l.get(raw, nil, body, l.ahead(in.to, in.summed && in.got+len(body) == len(p)))
-	if direct := min(n, len(body)); n > 0 {
+	direct := min(n, len(body))
+	if n > 0 {
 		in.to += n - direct
 		l.arrived(direct, p, fold)
 	}
 	return n, err
 }
 
-// arrived takes note of n more bytes of the payload at their target, and folds in what is
-// worth it.
+// arrived accounts for n more payload bytes at their target, and reduces them once enough have accumulated.
 func (l *lane) arrived(n int, p []byte, fold transport.Fold) {
 	in := &l.incoming
 	if in.summed {
@@ -258,7 +258,7 @@ func (l *lane) arrived(n int, p []byte, fold transport.Fold) {
 	}
 }
 
-// broken ends the mesh because a frame did not arrive, or not as it was sent.
+// broken fails the mesh because a frame was lost or corrupted.
 func (l *lane) broken(err error) error {
 	if errors.Is(err, transport.ErrCorrupt) {
 		return l.mesh.fail(&transport.PeerError{Rank: l.peer.Rank, Host: l.peer.Host, Err: err})
@@ -266,8 +266,7 @@ func (l *lane) broken(err error) error {
 	return l.mesh.lost(l.peer, err)
 }
 
-// fill reads, once where it doesn't wait, until there are need bytes in the buffer, and at
-// most limit.
+// fill reads until the buffer holds need bytes, buffering at most limit bytes. In raw mode it reads only once.
 func (l *lane) fill(need, limit int, raw bool) (moved int, whole bool, err error) {
 	in := &l.incoming
 	if in.to-in.from >= need {
@@ -289,7 +288,7 @@ func (l *lane) fill(need, limit int, raw bool) (moved int, whole bool, err error
 	return moved, in.to-in.from >= need, nil
 }
 
-// room sees to it that the buffer has room for need bytes from where it is used.
+// room makes space in the buffer for need bytes starting at in.from.
 func (l *lane) room(need int) {
 	in := &l.incoming
 	if in.from == in.to {
@@ -300,8 +299,8 @@ func (l *lane) room(need int) {
 	}
 }
 
-// get reads from the descriptor, into one part after the other, or waits and reads from the
-// connection: into a, or where that is empty into b.
+// get reads from the socket. In raw mode, it does a non-blocking read into a, b and c. Otherwise it does a blocking
+// read into a, or into b if a is empty.
 func (l *lane) get(raw bool, a, b, c []byte) (n int, err error) {
 	if raw {
 		if err := l.hold(); err != nil {

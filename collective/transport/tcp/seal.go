@@ -12,56 +12,54 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// A lane that is encrypted carries records:
+// An encrypted lane carries records:
 //
 //	0 length      4   of the payload, L
-//	4 ^length     4   so that a damaged length is found, and not waited for
+//	4 ^length     4   detects a corrupt length before the receiver waits for that many bytes
 //	8 ciphertext  L
-//	  tag        16   over the length too
+//	  tag        16   also authenticates the length
 //
-// A small frame is one record. A large one is a record with its header, and one for every
-// recordBytes of its payload, which is opened right to where it belongs:
+// A small frame is a single record. A large frame is one record for the header and one for every recordBytes of
+// payload, which are decrypted directly into the destination:
 //
 //	├ header ┤├──── p[0:128 KiB] ────┤├──── p[128 KiB:256 KiB] ────┤├ … ┤
 //
-// The cipher, the nonces (a counter under a mask, one a direction) and the limit on what a key
-// is used for are those of TLS 1.3 (RFC 8446, 5.3 and 5.5; AES-128-GCM is its first choice
-// too). The framing is not: crypto/tls allocates with every record that it reads, copies what
-// it has opened once more, makes a call for every 16 KiB, and needs the runtime's poller.
-// Records of 128 KiB measure best: they are still in the cache when the kernel copies them.
-// Frames carry no checksum: the tag is a better one.
+// The cipher (AES-128-GCM), the nonces (a masked counter per direction) and the key usage limit follow TLS 1.3 (RFC
+// 8446, 5.3 and 5.5). The framing differs for performance. crypto/tls allocates for every record that it reads,
+// copies the plaintext again, makes a system call per 16 KiB, and needs the runtime's poller. Records of 128 KiB
+// were fastest in measurements, since they are still in the cache when the kernel copies them. Frames carry no
+// checksum, because the authentication tag is stronger.
 const (
 	recordHead  = 8
-	recordBytes = pieceBytes // of a payload in a record
+	recordBytes = pieceBytes // maximum payload per record
 	tagBytes    = 16
 	keyBytes    = 16
 	nonceBytes  = 12
 
-	// keyRecords is how many records a key is used for at most: 2³⁷ bytes, where TLS allows
-	// 2³⁸.
+	// keyRecords is the maximum number of records per key. That is 2³⁷ bytes, and TLS allows 2³⁸.
 	keyRecords = 1 << 20
 )
 
-var errSeal = errors.New("a record is not what was sent")
+var errSeal = errors.New("an encrypted record failed authentication")
 
-// half is one direction of an encrypted lane.
-type half struct {
-	secret []byte // of the keys from now on
+// cipherState is one direction of an encrypted lane.
+type cipherState struct {
+	secret []byte // secret from which the future keys are derived
 	aead   cipher.AEAD
 	mask   [nonceBytes]byte
 	nonce  [nonceBytes]byte
-	used   uint64 // records under this key
+	used   uint64 // records processed with the current key
 	most   uint64
 }
 
-// newHalf makes the end of a direction from its first secret.
-func newHalf(secret []byte) (*half, error) {
-	h := &half{secret: secret, most: keyRecords}
+// newCipherState returns the state of one direction, given its initial secret.
+func newCipherState(secret []byte) (*cipherState, error) {
+	h := &cipherState{secret: secret, most: keyRecords}
 	return h, h.renew()
 }
 
-// renew goes on to the next key. Who has it can't find those before.
-func (h *half) renew() error {
+// renew advances to the next key. Earlier keys cannot be derived from it.
+func (h *cipherState) renew() error {
 	block, err := aes.NewCipher(expand(h.secret, nil, "key")[:keyBytes])
 	if err != nil {
 		return err
@@ -74,8 +72,8 @@ func (h *half) renew() error {
 	return nil
 }
 
-// next is the nonce of the next record, which is used once.
-func (h *half) next() ([]byte, error) {
+// next returns the nonce for the next record. No nonce is used twice with the same key.
+func (h *cipherState) next() ([]byte, error) {
 	if h.used == h.most {
 		if err := h.renew(); err != nil {
 			return nil, err
@@ -88,7 +86,7 @@ func (h *half) next() ([]byte, error) {
 	return h.nonce[:], nil
 }
 
-// expand makes a key for one purpose from what is secret (RFC 5869).
+// expand derives a key for the given purpose from secret, using HKDF (RFC 5869).
 func expand(secret, salt []byte, purpose string) []byte {
 	key, err := hkdf.Key(sha256.New, secret, salt, purpose, sha256.Size)
 	if err != nil {
@@ -97,34 +95,34 @@ func expand(secret, salt []byte, purpose string) []byte {
 	return key
 }
 
-// sealed is what an encrypted lane has beside a plain one.
+// sealed is the additional state of an encrypted lane.
 type sealed struct {
-	out, in *half
-	// Records that have not gone yet are going[sent:end], and have at bytes of the payload.
-	going     []byte
+	out, in *cipherState
+	// sendBuf[sent:end] holds the unsent records. The first at bytes of the payload have been encrypted.
+	sendBuf   []byte
 	sent, end int
 	at        int
-	begun     bool // the frame is
-	// What was read and not yet opened is come[from:to].
-	come     []byte
+	begun     bool // a frame is in progress
+	// recvBuf[from:to] has been read but not decrypted.
+	recvBuf  []byte
 	from, to int
 }
 
-func newSealed(out, in *half) *sealed {
+func newSealed(out, in *cipherState) *sealed {
 	const header = recordHead + headerBytes + tagBytes
 	return &sealed{
 		out: out, in: in,
-		going: make([]byte, 0, header+recordHead+recordBytes+tagBytes),
-		come:  make([]byte, inBytes+header+recordHead+recordBytes+tagBytes),
+		sendBuf: make([]byte, 0, header+recordHead+recordBytes+tagBytes),
+		recvBuf: make([]byte, inBytes+header+recordHead+recordBytes+tagBytes),
 	}
 }
 
-// pushSealed writes once. It seals more only when all before has gone, so that what the
-// kernel takes is still in the cache, and what arrives meanwhile gets its turn.
+// pushSealed makes one write. It encrypts more data only after all earlier records have been sent. The ciphertext
+// is then still in the cache when the kernel copies it, and receives can be interleaved.
 func (l *lane) pushSealed(tag transport.Tag, p []byte, raw bool) (moved int, done bool, err error) {
 	s, o := l.sealed, &l.outgoing
 	if s.sent == s.end {
-		s.going = s.going[:0]
+		s.sendBuf = s.sendBuf[:0]
 		if !s.begun {
 			l.pack(tag, p)
 			first := o.buf[:headerBytes]
@@ -143,9 +141,9 @@ func (l *lane) pushSealed(tag transport.Tag, p []byte, raw bool) (moved int, don
 			}
 			s.at += n
 		}
-		s.sent, s.end = 0, len(s.going)
+		s.sent, s.end = 0, len(s.sendBuf)
 	}
-	n, err := l.put(raw, s.going[s.sent:s.end], nil, nil)
+	n, err := l.put(raw, s.sendBuf[s.sent:s.end], nil, nil)
 	if err != nil {
 		return 0, false, l.mesh.lost(l.peer, err)
 	}
@@ -155,20 +153,20 @@ func (l *lane) pushSealed(tag transport.Tag, p []byte, raw bool) (moved int, don
 	return n, done, nil
 }
 
-// seal appends a record.
+// seal encrypts p and appends it to the send buffer as a record.
 func (s *sealed) seal(p []byte) error {
 	nonce, err := s.out.next()
 	if err != nil {
 		return err
 	}
-	head := len(s.going)
-	b := binary.LittleEndian.AppendUint32(s.going, uint32(len(p)))
+	head := len(s.sendBuf)
+	b := binary.LittleEndian.AppendUint32(s.sendBuf, uint32(len(p)))
 	b = binary.LittleEndian.AppendUint32(b, ^uint32(len(p)))
-	s.going = s.out.aead.Seal(b, nonce, p, b[head:])
+	s.sendBuf = s.out.aead.Seal(b, nonce, p, b[head:])
 	return nil
 }
 
-// pullSealed reads once, if what is here does not do.
+// pullSealed decrypts the buffered records, and reads at most once if they do not complete the frame.
 func (l *lane) pullSealed(tag transport.Tag, p []byte, fold transport.Fold, raw bool) (moved int, done bool, err error) {
 	s, in := l.sealed, &l.incoming
 	for read := false; ; {
@@ -198,9 +196,9 @@ func (l *lane) pullSealed(tag transport.Tag, p []byte, fold transport.Fold, raw 
 	}
 }
 
-// whole is the length of the next record's payload, -1 as long as not all of it is here.
+// whole returns the payload length of the next record, or -1 if the record is incomplete.
 func (s *sealed) whole() (int, error) {
-	b := s.come[s.from:s.to]
+	b := s.recvBuf[s.from:s.to]
 	if len(b) < recordHead {
 		return -1, nil
 	}
@@ -214,9 +212,8 @@ func (s *sealed) whole() (int, error) {
 	return int(n), nil
 }
 
-// room is where to read what is missing of the next record, and no more than of that: what
-// is copied later costs more than another call. Only around small frames it is as much as
-// may come.
+// room returns the buffer for the next read. It covers only the rest of the next record, because moving excess data
+// later costs more than another system call. Only small frames read ahead.
 func (s *sealed) room(begun bool, frame, got int) []byte {
 	if s.from == s.to {
 		s.from, s.to = 0, 0
@@ -231,27 +228,26 @@ func (s *sealed) room(begun bool, frame, got int) []byte {
 	default:
 		want = recordHead + headerBytes + tagBytes + recordHead + min(recordBytes, frame) + tagBytes
 	}
-	if have >= recordHead { // and then less than it takes
-		want = max(want, recordHead+int(binary.LittleEndian.Uint32(s.come[s.from:]))+tagBytes)
+	if have >= recordHead { // the record's length is known, but the record is incomplete
+		want = max(want, recordHead+int(binary.LittleEndian.Uint32(s.recvBuf[s.from:]))+tagBytes)
 	}
 	want = max(want, have+1)
-	if s.from+want > len(s.come) {
-		s.to = copy(s.come, s.come[s.from:s.to])
+	if s.from+want > len(s.recvBuf) {
+		s.to = copy(s.recvBuf, s.recvBuf[s.from:s.to])
 		s.from = 0
 	}
-	return s.come[s.to:min(s.from+want, len(s.come))]
+	return s.recvBuf[s.to:min(s.from+want, len(s.recvBuf))]
 }
 
-// open opens the next record, of n bytes: the one that begins a frame, or the next of its
-// payload.
+// open decrypts the next record, which has n bytes. The record either starts a frame or continues its payload.
 func (l *lane) open(n int, tag transport.Tag, p []byte, fold transport.Fold) error {
 	s, in := l.sealed, &l.incoming
 	nonce, err := s.in.next()
 	if err != nil {
 		return l.mesh.fail(err)
 	}
-	head := s.come[s.from : s.from+recordHead]
-	record := s.come[s.from+recordHead : s.from+recordHead+n+tagBytes]
+	head := s.recvBuf[s.from : s.from+recordHead]
+	record := s.recvBuf[s.from+recordHead : s.from+recordHead+n+tagBytes]
 	s.from += len(head) + len(record)
 	var to []byte
 	switch {
@@ -287,7 +283,7 @@ func (l *lane) open(n int, tag transport.Tag, p []byte, fold transport.Fold) err
 	case len(p) > smallBytes && len(b) == 0:
 		return nil
 	case len(b) != len(p):
-		return l.broken(fmt.Errorf("%w: a frame of %d bytes comes with %d", transport.ErrCorrupt, len(p), len(b)))
+		return l.broken(fmt.Errorf("%w: a frame of %d bytes contains %d", transport.ErrCorrupt, len(p), len(b)))
 	case fold == nil:
 		copy(p, b)
 	case len(p) > 0:

@@ -13,7 +13,7 @@ func halves(t testing.TB, secret string, most uint64) (out, in *sealed) {
 	t.Helper()
 	var ends [2]*sealed
 	for i := range ends {
-		h, err := newHalf([]byte(secret))
+		h, err := newCipherState([]byte(secret))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -26,11 +26,11 @@ func halves(t testing.TB, secret string, most uint64) (out, in *sealed) {
 // record seals p alone.
 func record(t testing.TB, s *sealed, p []byte) []byte {
 	t.Helper()
-	s.going = s.going[:0]
+	s.sendBuf = s.sendBuf[:0]
 	if err := s.seal(p); err != nil {
 		t.Fatal(err)
 	}
-	return bytes.Clone(s.going)
+	return bytes.Clone(s.sendBuf)
 }
 
 // opened opens a record.
@@ -116,7 +116,7 @@ func FuzzRecord(f *testing.F) {
 		_, s := halves(t, "secret", 9)
 		for len(data) > 0 {
 			room := s.room(true, 1<<30, 0)
-			if len(room) == 0 || len(room) > len(s.come) {
+			if len(room) == 0 || len(room) > len(s.recvBuf) {
 				t.Fatalf("room for %d bytes", len(room))
 			}
 			n := copy(room, data)
@@ -135,7 +135,7 @@ func FuzzRecord(f *testing.F) {
 			if n < 0 {
 				continue
 			}
-			got, err := opened(s, s.come[s.from:s.from+recordHead+n+tagBytes])
+			got, err := opened(s, s.recvBuf[s.from:s.from+recordHead+n+tagBytes])
 			if err == nil && !bytes.Equal(got, p) {
 				t.Errorf("%x is accepted", got)
 			}

@@ -13,34 +13,34 @@ import (
 	"github.com/gorun-ml/gorun/internal/pinned"
 )
 
-// An encrypted connection begins with TLS 1.3, in which both sides show that they hold the
-// job's key. The handshake of every connection is said inside of it, and all that a control
-// connection carries. A lane goes on with records of its own: see seal.
+// An encrypted connection starts with a TLS 1.3 handshake, in which both sides prove that they hold the job's key.
+// The gorun handshake and all control messages are sent inside TLS. A lane then switches to its own record format,
+// which is described in seal.go.
 
-// tlsProtocol is what the two sides of an encrypted connection say that they speak.
+// tlsProtocol is the ALPN protocol name of encrypted connections.
 const tlsProtocol = "gorun-data-1"
 
-// encrypting is the greeting of who encrypts, to who does not: the one thing that an
-// encrypting rank says in plain.
-const encrypting = "gorun/1s"
+// encryptedGreeting tells a peer without encryption that this rank requires it. It is the only plaintext that an
+// encrypting rank sends.
+const encryptedGreeting = "gorun/1s"
 
 var (
 	errTheyEncrypt = fmt.Errorf("%w: the peer encrypts, this rank does not: start all ranks with --encrypt, or none", transport.ErrVersion)
 	errWeEncrypt   = fmt.Errorf("%w: this rank encrypts, the peer does not: start all ranks with --encrypt, or none", transport.ErrVersion)
 )
 
-// Encrypt has what begins from now on encrypted: all connections to and from this fabric. It
-// is called before peers know the fabric's address, and on all ranks or on none.
+// Encrypt enables encryption for all future connections to and from the fabric. It must be called before peers
+// learn the fabric's address, and either on all ranks or on none.
 func (f *Fabric) Encrypt() {
 	ends := pinned.New(expand(f.key, nil, "gorun data connection TLS"), tlsProtocol)
 	f.ends.Store(&ends)
 }
 
-// wire is a connection to a peer, from its handshake on. It is closed without a word of TLS,
-// which could wait: who leaves in good order has said so in a message.
+// A wire is a connection to a peer, optionally with TLS. Closing it sends no TLS close_notify, which could block. A
+// rank that leaves cleanly has already sent a goodbye message.
 type wire struct {
 	*net.TCPConn
-	tls *tls.Conn // what is said goes through it; nil where nothing is encrypted
+	tls *tls.Conn // nil if encryption is off
 }
 
 func (w *wire) Read(p []byte) (int, error) {
@@ -57,7 +57,7 @@ func (w *wire) Write(p []byte) (int, error) {
 	return w.TCPConn.Write(p)
 }
 
-// wrap does the dialer's or the acceptor's part of TLS, where the fabric encrypts.
+// wrap runs the client or server side of the TLS handshake, if encryption is on.
 func (f *Fabric) wrap(ctx context.Context, c *net.TCPConn, dialer bool) (*wire, error) {
 	w := &wire{TCPConn: c}
 	ends := f.ends.Load()
@@ -65,9 +65,9 @@ func (f *Fabric) wrap(ctx context.Context, c *net.TCPConn, dialer bool) (*wire, 
 		return w, nil
 	}
 	if dialer {
-		w.tls = tls.Client(&records{Conn: c, from: recordHeader}, ends.Client)
+		w.tls = tls.Client(&recordReader{Conn: c, from: recordHeader}, ends.Client)
 	} else {
-		w.tls = tls.Server(&records{Conn: c, from: recordHeader}, ends.Server)
+		w.tls = tls.Server(&recordReader{Conn: c, from: recordHeader}, ends.Server)
 	}
 	err := w.tls.HandshakeContext(ctx)
 	if err == nil {
@@ -76,45 +76,45 @@ func (f *Fabric) wrap(ctx context.Context, c *net.TCPConn, dialer bool) (*wire, 
 	var op *net.OpError
 	if bad, ok := errors.AsType[tls.RecordHeaderError](err); ok && string(bad.RecordHeader[:]) == greeting[:len(bad.RecordHeader)] {
 		if !dialer {
-			refuse(c, encrypting)
+			refuse(c, encryptedGreeting)
 		}
 		return nil, errWeEncrypt
 	}
 	switch {
 	case errors.Is(err, pinned.ErrOther):
-		return nil, fmt.Errorf("%w: its certificate is of another key; is it of this job?", transport.ErrAuth)
+		return nil, fmt.Errorf("%w: the peer's certificate has a different key; does it belong to this job?", transport.ErrAuth)
 	case errors.As(err, &op) && op.Op == "remote error":
-		return nil, fmt.Errorf("%w: it refuses this rank's handshake; are both of one job?", transport.ErrAuth)
+		return nil, fmt.Errorf("%w: the peer rejected this rank's handshake; are both in the same job?", transport.ErrAuth)
 	}
 	return nil, err
 }
 
-// refuse answers, in plain, who has begun in another way than this rank does. What they
-// have said is read to its end, so that the answer is not lost.
+// refuse sends a plaintext greeting to a peer whose encryption setting differs. It then drains the peer's data, so
+// that closing the connection does not discard the greeting.
 func refuse(c *net.TCPConn, greeting string) {
 	var b [challengeBytes]byte
 	copy(b[:], greeting)
 	if _, err := c.Write(b[:]); err == nil && c.CloseWrite() == nil {
-		_, _ = io.Copy(io.Discard, io.LimitReader(c, 64<<10)) // until the deadline of the handshake
+		_, _ = io.Copy(io.Discard, io.LimitReader(c, 64<<10)) // bounded by the handshake deadline
 	}
 }
 
-// The beginning of a TLS record, of which the last two bytes are how many follow.
+// The header of a TLS record. Its last two bytes hold the length of the body.
 const (
 	recordHeader = 5
 	tlsHandshake = 22 // the first byte of a client's first record
-	tlsVersion   = 3  // the second
+	tlsVersion   = 3  // the second byte
 )
 
-// records gives its reader no byte from beyond the TLS record that it asks for: what follows
-// the last one of a handshake belongs to the lane.
-type records struct {
+// recordReader never reads past the end of the current TLS record. The bytes after the last record of the handshake
+// belong to the lane.
+type recordReader struct {
 	net.Conn
 	head       [recordHeader]byte
-	from, left int // what is not given yet of the record: head[from:], and so many bytes after it
+	from, left int // head[from:] and left more bytes of the record are unread
 }
 
-func (r *records) Read(p []byte) (n int, err error) {
+func (r *recordReader) Read(p []byte) (n int, err error) {
 	if r.from == len(r.head) && r.left == 0 {
 		if _, err := io.ReadFull(r.Conn, r.head[:]); err != nil {
 			return 0, err
@@ -131,24 +131,23 @@ func (r *records) Read(p []byte) (n int, err error) {
 	return n, err
 }
 
-// keys are what a lane seals and opens its records with. They come from the TLS session, so
-// that they are its own, and from the job's key, so that whoever will be able to undo the key
-// exchange of what they have recorded still lacks the secret.
+// keys derives a lane's keys for both directions. They depend on the TLS session, which makes them unique to it.
+// They also depend on the job's key, so breaking the key exchange of recorded traffic is not enough to decrypt it.
 //
-// A generation may have a lane from the one before, and then keys from the session of the
-// control connection: they differ by generation and lane.
-func (w *wire) keys(jobKey []byte, gen uint64, lane int, dialer bool) (ours, theirs *half, err error) {
+// A lane that is inherited from an earlier generation derives its keys from the control connection's session. The
+// keys therefore also depend on the generation and the lane number.
+func (w *wire) keys(jobKey []byte, gen uint64, lane int, dialer bool) (ours, theirs *cipherState, err error) {
 	s := w.tls.ConnectionState()
 	use := binary.LittleEndian.AppendUint16(binary.LittleEndian.AppendUint64(nil, gen), uint16(lane))
 	exported, err := s.ExportKeyingMaterial("EXPORTER gorun lane", use, 32)
 	if err != nil {
 		return nil, nil, err
 	}
-	dialers, err := newHalf(expand(exported, jobKey, "gorun lane dialer"))
+	dialers, err := newCipherState(expand(exported, jobKey, "gorun lane dialer"))
 	if err != nil {
 		return nil, nil, err
 	}
-	acceptors, err := newHalf(expand(exported, jobKey, "gorun lane acceptor"))
+	acceptors, err := newCipherState(expand(exported, jobKey, "gorun lane acceptor"))
 	if dialer {
 		return dialers, acceptors, err
 	}

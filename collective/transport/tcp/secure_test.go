@@ -146,7 +146,7 @@ func TestRecordsEndWithTheHandshake(t *testing.T) {
 		b.Write([]byte("\x16\x03\x01\x00\x03abc\x17\x03\x03\x00\x00\x17\x03\x03\x00\x05defghbeyond"))
 		b.Close()
 	}()
-	r := &records{Conn: a, from: recordHeader}
+	r := &recordReader{Conn: a, from: recordHeader}
 	var got []byte
 	for len(got) < 8+5+10 {
 		p := make([]byte, 4096)

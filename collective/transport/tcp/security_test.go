@@ -95,7 +95,7 @@ func joinApart(t *testing.T, fabrics []*Fabric, peers []transport.Peer) (errs [2
 	_, errs[1] = fabrics[1].Mesh(bound, 1, 1, peers)
 	for turned := error(nil); turned == nil && bound.Err() == nil; runtime.Gosched() {
 		fabrics[0].mu.Lock()
-		turned = fabrics[0].turned
+		turned = fabrics[0].lastRejection
 		fabrics[0].mu.Unlock()
 	}
 	cancel()
@@ -156,7 +156,7 @@ func TestFalseAcceptor(t *testing.T) {
 		c.Write(out[:])
 		var proof [proofBytes]byte
 		io.ReadFull(c, proof[:])
-		verdict := make([]byte, verdictBytes)
+		verdict := make([]byte, replyBytes)
 		verdict[0] = byte(statusTaken)
 		copy(verdict[16:], proof[:]) // reflected
 		c.Write(verdict)
@@ -208,7 +208,7 @@ func TestReplay(t *testing.T) {
 		t.Errorf("a replayed handshake is refused with %v", why)
 	}
 	said, _ := io.ReadAll(second)
-	if len(said) != challengeBytes+verdictBytes || said[challengeBytes] != byte(statusAuth) {
+	if len(said) != challengeBytes+replyBytes || said[challengeBytes] != byte(statusAuth) {
 		t.Errorf("a replayed handshake is answered with %d bytes", len(said))
 	}
 }

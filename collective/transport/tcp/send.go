@@ -7,18 +7,18 @@ import (
 )
 
 const (
-	smallBytes = 4 << 10   // up to where a payload travels with its header in one buffer
-	callBytes  = 256 << 10 // of a payload, moved with one call at most
+	smallBytes = 4 << 10   // largest payload that is copied into one buffer with its header
+	callBytes  = 256 << 10 // most payload bytes per system call
 )
 
-// outgoing is how far the frame that is being sent has come.
+// outgoing is the progress of the frame being sent.
 type outgoing struct {
-	gone   int // bytes of header, payload and trailer
-	small  int // bytes in buf of a frame that is there as a whole, else 0
-	summed int // bytes of the payload that sum covers
+	gone   int // bytes sent, counting header, payload and trailer
+	small  int // length of the frame if all of it is in buf, otherwise 0
+	summed int // payload bytes that sum covers
 	sum    uint32
 	tail   [trailerBytes]byte
-	buf    []byte // header, and all the rest of a small frame
+	buf    []byte // the header, or the whole of a small frame
 	parts  [3][]byte
 }
 
@@ -38,14 +38,14 @@ func (l *lane) Send(tag transport.Tag, p []byte) error {
 			return err
 		}
 		if n == 0 {
-			if err := l.mesh.doze(l, nil); err != nil {
+			if err := l.mesh.sleepLanes(l, nil); err != nil {
 				return err
 			}
 		}
 	}
 }
 
-// Push sends what goes at once of a frame.
+// Push sends as much of a frame as it can without blocking.
 func (l *lane) Push(tag transport.Tag, p []byte) (moved int, done bool, err error) {
 	if !l.taken.Load() {
 		if err := l.take(); err != nil {
@@ -55,7 +55,7 @@ func (l *lane) Push(tag transport.Tag, p []byte) (moved int, done bool, err erro
 	return l.push(tag, p, true)
 }
 
-// push writes once. done says that the frame has gone.
+// push makes one write. done reports whether the frame is complete.
 func (l *lane) push(tag transport.Tag, p []byte, raw bool) (moved int, done bool, err error) {
 	if l.sealed != nil {
 		return l.pushSealed(tag, p, raw)
@@ -87,7 +87,7 @@ func (l *lane) push(tag transport.Tag, p []byte, raw bool) (moved int, done bool
 	return n, true, nil
 }
 
-// pack begins a frame: its header, and with that a small payload and its checksum.
+// pack encodes a frame's header. For a small frame, it also appends the payload and the checksum.
 func (l *lane) pack(tag transport.Tag, p []byte) {
 	o := &l.outgoing
 	h := header{kind: kindData, length: uint64(len(p)), tag: tag}
@@ -106,9 +106,8 @@ func (l *lane) pack(tag transport.Tag, p []byte) {
 	o.small = len(b)
 }
 
-// cut is what the next call may write of a large frame. The payload goes in pieces, so that
-// what is copied to the kernel is still in the cache from being summed, and so that what
-// arrives meanwhile gets its turn.
+// cut returns the parts of a large frame for the next write. The payload is written in pieces, so that each piece
+// is still in the cache after it is checksummed, and so that receives can be interleaved.
 func (l *lane) cut(p []byte) (a, b, c []byte) {
 	o := &l.outgoing
 	at := o.gone - headerBytes
@@ -132,7 +131,7 @@ func (l *lane) cut(p []byte) (a, b, c []byte) {
 	return a, p[at:o.summed], c
 }
 
-// put writes to the descriptor, or waits and writes all to the connection.
+// put writes to the socket. In raw mode it does not block. Otherwise it blocks until everything is written.
 func (l *lane) put(raw bool, a, b, c []byte) (n int, err error) {
 	if raw {
 		if err := l.hold(); err != nil {

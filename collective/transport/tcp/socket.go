@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// tune prepares a connection. Only control connections, which are always read, get a bound
-// on unacknowledged data: Linux counts a full receive window as unacknowledged, and a rank
-// that is late in receiving is not a rank that is lost.
+// tune sets the socket options of a connection. Only control connections, which are always being read, get a
+// timeout for unacknowledged data. Linux also applies that timeout to a full receive window, so on a lane it would
+// mistake a slow receiver for a lost one.
 func tune(c *net.TCPConn, control bool, silence time.Duration) error {
 	second := max(silence/3, time.Second)
 	err := c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: second, Interval: second, Count: 3})
@@ -17,17 +17,16 @@ func tune(c *net.TCPConn, control bool, silence time.Duration) error {
 		err = setUserTimeout(c, silence)
 	case sameHost(c):
 		err = c.SetWriteBuffer(loopbackBytes)
-		setCongestion(c, "reno") // where it can't be had, the system's will do
+		setCongestion(c, "reno") // on failure, the system default is good enough
 	}
 	return err
 }
 
-// loopbackBytes is on its way between two ranks of a host at most: what the one has written
-// should still be in the cache when the other reads it. The system's own choice grows to
-// several MiB, which halves the speed.
+// loopbackBytes limits the data in flight between two ranks on one host, so that it is still in the cache when the
+// receiver reads it. The system default grows to several MiB, which halves the throughput.
 const loopbackBytes = 128 << 10
 
-// sameHost tells whether a connection ends where it begins.
+// sameHost reports whether both ends of a connection have the same IP address.
 func sameHost(c *net.TCPConn) bool {
 	here, ok := c.LocalAddr().(*net.TCPAddr)
 	there, also := c.RemoteAddr().(*net.TCPAddr)

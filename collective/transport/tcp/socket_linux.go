@@ -14,8 +14,7 @@ func setUserTimeout(c *net.TCPConn, d time.Duration) error {
 	})
 }
 
-// setCongestion chooses how fast to send. Loopback needs no pacing, which is all that some
-// algorithms do there.
+// setCongestion selects the congestion control algorithm. On loopback, some algorithms only add needless pacing.
 func setCongestion(c *net.TCPConn, algorithm string) error {
 	return set(c, func(fd int) error {
 		return unix.SetsockoptString(fd, unix.IPPROTO_TCP, unix.TCP_CONGESTION, algorithm)

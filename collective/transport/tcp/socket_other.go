@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// setUserTimeout does nothing here: keep-alive finds a silent peer later.
+// setUserTimeout does nothing on this system. TCP keep-alive still detects an unresponsive peer, but later.
 func setUserTimeout(*net.TCPConn, time.Duration) error { return nil }
 
-// setCongestion does nothing here.
+// setCongestion does nothing on this system.
 func setCongestion(*net.TCPConn, string) error { return nil }

@@ -55,7 +55,7 @@ func attack(t *testing.T, encrypt bool) {
 		if err != nil {
 			return err
 		}
-		if no, err := s.verdict(w, theirs); err != nil || no == nil || no.status != statusStale {
+		if no, err := s.readReply(w, theirs); err != nil || no == nil || no.status != statusStale {
 			return fmt.Errorf("it was answered %+v, %w", no, err)
 		}
 		p := make([]byte, 100)
@@ -71,7 +71,7 @@ func attack(t *testing.T, encrypt bool) {
 		Openings: [][]byte{[]byte(greeting), []byte("GET / HTTP/1.1\r\n"), {22, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3}},
 		Claims:   [][]byte{huge, make([]byte, helloBytes), {22, 3, 1, 0x3f, 0xff, 1, 0xff, 0xff, 0xff}},
 		Replayed: func(answer []byte) error {
-			if !encrypt && (len(answer) != challengeBytes+verdictBytes || status(answer[challengeBytes]) != statusAuth) {
+			if !encrypt && (len(answer) != challengeBytes+replyBytes || status(answer[challengeBytes]) != statusAuth) {
 				return fmt.Errorf("is answered with %d bytes, want that its proof is wrong", len(answer))
 			}
 			return nil

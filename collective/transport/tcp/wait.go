@@ -10,49 +10,49 @@ import (
 )
 
 const (
-	// Where every rank has a core to itself, who waits keeps it for a few round trips of
-	// loopback. Then it offers it to others while it goes on looking: for long, because the
-	// first wake-up makes the peer wait, and sleep, too.
+	// If every rank has its own core, a waiter spins without yielding for keepFor, which is a few loopback round
+	// trips. It then keeps polling, but yields, until spinFor. That limit is long because once one rank sleeps, its
+	// wakeup latency makes the peer sleep too.
 	keepFor  = 15 * time.Microsecond
 	spinFor  = time.Millisecond
-	spinTurn = 8 // looks between two at the clock
+	spinTurn = 8 // polls between clock reads
 
-	// The other goroutines of the process get their turn now and then: each time Go wakes a
-	// thread for them, if one sleeps, which then takes a core from the ranks for a while.
-	takeTurns = 32
+	// goschedEvery controls how often a waiter yields to other goroutines. It does so rarely, because each time Go
+	// may wake an idle thread, which takes a core from the ranks for a while.
+	goschedEvery = 32
 
-	// Where ranks share cores, who waits offers its core so often before it sleeps: most
-	// often the one it waits for is ready to run, and the kernel need not wake it up.
+	// If ranks share cores, a waiter yields the CPU this many times before it sleeps. Usually the awaited peer is
+	// runnable, and yielding avoids a kernel wakeup.
 	yieldTimes = 100
 )
 
-// patience is what who waits does before it sleeps.
-type patience struct {
-	spin   time.Duration // looks again and again for so long
-	yields int           // or lets others have the core so often
+// A spinPolicy describes how a waiter polls before it sleeps.
+type spinPolicy struct {
+	spin   time.Duration // how long to spin
+	yields int           // how many times to yield, if spin is 0
 }
 
-// patience is that of a rank that shares its core with others, or not.
-func (c *Config) patience(crowded bool) patience {
+// spinPolicy returns the policy for a rank. crowded is true if the rank shares its core.
+func (c *Config) spinPolicy(crowded bool) spinPolicy {
 	switch {
 	case c.Spin > 0:
-		return patience{spin: c.Spin}
+		return spinPolicy{spin: c.Spin}
 	case c.Spin < 0:
-		return patience{}
+		return spinPolicy{}
 	case crowded:
-		return patience{yields: yieldTimes}
+		return spinPolicy{yields: yieldTimes}
 	default:
-		return patience{spin: spinFor}
+		return spinPolicy{spin: spinFor}
 	}
 }
 
-// Crowded reports whether more ranks are on this machine than may have a core each, or Go may
-// run on one only: who waits there takes it from those that it waits for.
+// Crowded reports whether this machine has more ranks than cores, or GOMAXPROCS is 1. In that case, a busy wait
+// takes CPU time from the ranks that it is waiting for.
 func (m *Mesh) Crowded() bool { return m.near+1 > m.fabric.c.Cores || runtime.GOMAXPROCS(0) == 1 }
 
-// neighbours is how many peers are on this machine: on this host, at this fabric's own IP
-// address, or on a host of the same machine with a network of its own.
-func neighbours(peers map[int]transport.Peer, host, addr string) (n int) {
+// countLocalPeers returns the number of peers on this machine. That includes peers with this fabric's IP address,
+// and peers in another network namespace of the machine.
+func countLocalPeers(peers map[int]transport.Peer, host, addr string) (n int) {
 	own, _, _ := net.SplitHostPort(addr)
 	machine, _, _ := strings.Cut(host, transport.HostSeparator)
 	for _, p := range peers {
@@ -65,7 +65,7 @@ func neighbours(peers map[int]transport.Peer, host, addr string) (n int) {
 	return n
 }
 
-// Wait returns when something of w may move.
+// Wait blocks until a flow in w may be able to make progress.
 func (m *Mesh) Wait(w *transport.Waiting) error {
 	again, err := m.Again(w)
 	if again || err != nil {
@@ -74,7 +74,8 @@ func (m *Mesh) Wait(w *transport.Waiting) error {
 	return m.Sleep(w, Bell{})
 }
 
-// Again says whether it is worth looking again before sleeping, having spent a moment.
+// Again performs one iteration of a busy wait. It reports whether the caller should poll the flows again rather
+// than sleep.
 func (m *Mesh) Again(w *transport.Waiting) (bool, error) {
 	for _, flows := range [][]transport.Flow{w.Out, w.In} {
 		for _, f := range flows {
@@ -88,18 +89,18 @@ func (m *Mesh) Again(w *transport.Waiting) (bool, error) {
 	if m.over.Load() {
 		return false, m.Err()
 	}
-	return m.patience.again(w), nil
+	return m.spinPolicy.again(w), nil
 }
 
-// again spends a moment of who is patient.
-func (p patience) again(w *transport.Waiting) bool {
+// again performs one iteration of a busy wait, and reports whether to keep polling.
+func (p spinPolicy) again(w *transport.Waiting) bool {
 	w.Tries++
 	if p.spin == 0 {
 		if w.Tries > p.yields {
 			return false
 		}
 		yield()
-		if w.Tries%takeTurns == 0 {
+		if w.Tries%goschedEvery == 0 {
 			runtime.Gosched()
 		}
 		return true
@@ -114,34 +115,33 @@ func (p patience) again(w *transport.Waiting) bool {
 	}
 	past := now.Sub(w.Since)
 	if past > p.spin {
-		w.Tries-- // look at the clock again when next asked
+		w.Tries-- // read the clock again on the next call
 		return false
 	}
 	if past > keepFor {
-		yield() // there may be fewer cores than it seems
+		yield() // there may be fewer cores than reported
 	}
-	if w.Tries%(spinTurn*takeTurns) == 1 {
+	if w.Tries%(spinTurn*goschedEvery) == 1 {
 		runtime.Gosched()
 	}
 	return true
 }
 
-// Bell is what else wakes who sleeps: that its descriptor can be read, if it has one, or the
-// end of Limit.
+// A Bell gives [Mesh.Sleep] two more reasons to return: Descriptor becomes readable, or the timeout Limit expires.
 type Bell struct {
 	Descriptor int // 0 for none
 	Limit      time.Duration
 }
 
-// Sleep returns when something of w may move, those flows of it that are this mesh's, or
-// when the bell rings.
+// Sleep blocks until one of this mesh's flows in w may be able to make progress, or until the bell rings. It
+// ignores flows of other transports.
 func (m *Mesh) Sleep(w *transport.Waiting, bell Bell) error {
-	var set polled
-	return m.rest(&set, m.hold(&set, w), bell)
+	var set pollSet
+	return m.pollAndRelease(&set, m.hold(&set, w), bell)
 }
 
-// hold adds the lanes of w to a set, which keeps their descriptors open.
-func (m *Mesh) hold(set *polled, w *transport.Waiting) error {
+// hold adds the lanes in w to set, which keeps their descriptors open.
+func (m *Mesh) hold(set *pollSet, w *transport.Waiting) error {
 	for _, f := range w.Out {
 		if l, ok := f.(*lane); ok {
 			if err := set.add(l, true); err != nil {
@@ -159,9 +159,9 @@ func (m *Mesh) hold(set *polled, w *transport.Waiting) error {
 	return nil
 }
 
-// doze is Sleep for one lane alone, or both ways of it.
-func (m *Mesh) doze(out, in *lane) error {
-	var set polled
+// sleepLanes is like Sleep for one outgoing and one incoming lane. Either may be nil.
+func (m *Mesh) sleepLanes(out, in *lane) error {
+	var set pollSet
 	var err error
 	if out != nil {
 		err = set.add(out, true)
@@ -169,11 +169,11 @@ func (m *Mesh) doze(out, in *lane) error {
 	if in != nil && err == nil {
 		err = set.add(in, false)
 	}
-	return m.rest(&set, err, Bell{})
+	return m.pollAndRelease(&set, err, Bell{})
 }
 
-// rest sleeps, unless there was an error, and lets go of the lanes.
-func (m *Mesh) rest(set *polled, err error, bell Bell) error {
+// pollAndRelease polls the set unless err is not nil, and then releases its lanes.
+func (m *Mesh) pollAndRelease(set *pollSet, err error, bell Bell) error {
 	if err == nil {
 		err = set.sleep(bell)
 		if m.over.Load() {

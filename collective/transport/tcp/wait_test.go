@@ -15,7 +15,7 @@ func TestNeighbours(t *testing.T) {
 		5: {Host: "ab", Addr: "10.0.0.5:1"},
 	}
 	for host, want := range map[string]int{"a": 3, "a/10.0.0.1": 3, "b": 2, "c": 1} {
-		if n := neighbours(peers, host, "10.0.0.1:5"); n != want {
+		if n := countLocalPeers(peers, host, "10.0.0.1:5"); n != want {
 			t.Errorf("host %s has %d neighbours, want %d", host, n, want)
 		}
 	}

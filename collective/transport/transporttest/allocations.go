@@ -5,11 +5,11 @@ import (
 	"testing"
 )
 
-// attempts is how often allocations are counted. A process also allocates when it first has to
-// sleep until a peer goes on, which ends, and what a call allocates does not.
+// attempts is the number of times that allocations are measured. A process also allocates when it first sleeps on a
+// peer. Such one-time allocations disappear in later attempts, but per-call allocations do not.
 const attempts = 4
 
-// calls is how often leastAllocations calls f.
+// calls returns the number of times that leastAllocations calls f.
 func calls(rounds int) int {
 	if raced {
 		return attempts
@@ -17,10 +17,9 @@ func calls(rounds int) int {
 	return attempts * (rounds + 1)
 }
 
-// leastAllocations is how often the process allocates in a round of f, in the best of some
-// attempts.
+// leastAllocations returns the process's allocations per call of f, as the minimum over several attempts.
 func leastAllocations(rounds int, f func()) float64 {
-	if raced { // it looks on, and nothing is counted
+	if raced { // run f for the race detector, without counting
 		for range calls(rounds) {
 			f()
 		}

@@ -13,11 +13,11 @@ import (
 	"github.com/gorun-ml/gorun/internal/late"
 )
 
-// soon is how long a failure may take to reach all ranks of one host, beyond what the machine
-// is late by itself.
-const soon = 100 * time.Millisecond
+// failureBound is how long a failure may take to reach all ranks on a host, in addition to the machine's scheduling
+// delay.
+const failureBound = 100 * time.Millisecond
 
-// blocked is ranks that wait for data that does not come, on several lanes.
+// blocked is a set of calls, on several ranks and lanes, that wait for data that never arrives.
 type blocked struct {
 	w     *world
 	calls sync.WaitGroup
@@ -25,8 +25,8 @@ type blocked struct {
 	errs  map[int][]error
 }
 
-// block lets every rank wait for its left neighbour on two lanes and, on a third, send to
-// its right more than fits anywhere. It returns when all lanes are made.
+// block makes each given rank receive from its left neighbor on two lanes. On a third lane, the rank sends its
+// right neighbor a frame that exceeds every buffer. block returns once all lanes are connected.
 func (w *world) block(ranks ...int) *blocked {
 	w.t.Helper()
 	b := &blocked{w: w, errs: map[int][]error{}}
@@ -38,7 +38,7 @@ func (w *world) block(ranks ...int) *blocked {
 		}
 		return nil
 	})
-	large := make([]byte, 32<<20) // only read
+	large := make([]byte, 32<<20) // read-only
 	for _, rank := range ranks {
 		for lane := range 3 {
 			b.calls.Go(func() {
@@ -57,13 +57,13 @@ func (w *world) block(ranks ...int) *blocked {
 	return b
 }
 
-// wait waits for the calls and returns one error a rank, which all its calls must share.
+// wait waits for the calls and returns one error per rank. All calls of a rank must fail with the same error.
 func (b *blocked) wait() map[int]error {
 	b.w.t.Helper()
 	start, lateness := time.Now(), late.Watch()
 	wait(b.w.t, &b.calls)
-	if took, by := time.Since(start), lateness(); took > soon+by {
-		b.w.t.Errorf("the failure took %v to reach all calls, want %v at most on a machine that is late by %v", took, soon, by)
+	if took, by := time.Since(start), lateness(); took > failureBound+by {
+		b.w.t.Errorf("the failure took %v to reach all calls, want %v at most plus a scheduling delay of %v", took, failureBound, by)
 	}
 	one := map[int]error{}
 	for rank, errs := range b.errs {
@@ -79,7 +79,7 @@ func (b *blocked) wait() map[int]error {
 	return one
 }
 
-// blames returns the rank that an error is about, -1 where it is about none.
+// blames returns the rank that err blames, or -1.
 func blames(err error) int {
 	if abort, ok := errors.AsType[*transport.AbortError](err); ok {
 		return abort.Rank
@@ -109,7 +109,7 @@ func testMismatch(t *testing.T, s setup, call func(c transport.Conn, rank int) (
 	w := joined(t, s, 3)
 	conns := []transport.Conn{w.conn(0, 1, 0), w.conn(1, 0, 0), w.conn(2, 0, 0)}
 	w.each(func(rank int) error {
-		if rank == 2 { // an onlooker learns of it too
+		if rank == 2 { // an uninvolved rank gets the error too
 			return mismatch(conns[2].Recv(tag(1), make([]byte, 8), nil))
 		}
 		_, err := call(conns[rank], rank)
@@ -194,7 +194,7 @@ func testLost(t *testing.T, s setup) {
 	}
 	w.close()
 
-	// The others go on without it.
+	// The other ranks continue without it.
 	w.fabrics = append(w.fabrics[:2], w.fabrics[3:]...)
 	w.peers = w.peersOf(w.fabrics...)
 	w.join(t.Context(), 2)
@@ -207,7 +207,7 @@ func testLeft(t *testing.T, s setup) {
 	for rank := range 3 {
 		w.conn(rank, (rank+1)%3, 0)
 	}
-	b := w.block(0) // on its left, 2, and sending to its right, 1
+	b := w.block(0) // receives from rank 2 and sends to rank 1
 	w.meshes[1].Close(nil)
 	left := func(what string, err error) {
 		if blames(err) != 1 || !errors.Is(err, transport.ErrLost) || !strings.Contains(err.Error(), "left") {
@@ -222,14 +222,14 @@ func testLeft(t *testing.T, s setup) {
 		err = c.Recv(tag(1), make([]byte, 1), nil)
 	}
 	left("a new lane to", err)
-	if took := time.Since(start); took > patience/4 {
+	if took := time.Since(start); took > hangTimeout/4 {
 		t.Errorf("a new lane to a rank that has left failed after %v", took)
 	}
 
-	// Who does not need it goes on.
+	// Calls that do not need rank 1 still work.
 	a, z := w.conn(0, 2, 5), w.conn(2, 0, 5)
 	if err := errors.Join(a.Send(tag(1), []byte{1}), z.Recv(tag(1), []byte{1}, nil)); err != nil {
-		t.Errorf("ranks 0 and 2 can't go on when rank 1 has left: %v", err)
+		t.Errorf("ranks 0 and 2 cannot continue after rank 1 has left: %v", err)
 	}
 	w.meshes[0].Close(errors.New("enough"))
 	wait(t, &b.calls)

@@ -9,15 +9,16 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// RunFlows runs the suite for meshes whose lanes are Flows, with every rank on a host of its
-// own, all on one, or two on each.
+// RunFlows runs the tests for transports whose lanes implement [transport.Flow]. It uses three placements: one rank
+// per host, all ranks on one host, and two ranks per host.
 func RunFlows(t *testing.T, open Make) {
 	for _, s := range []setup{apart(open), near(open), pairs(open)} {
 		t.Run(s.host(2), func(t *testing.T) { s.run(t, append(flows, frugalFlows)) })
 	}
 }
 
-// RunFlowsAcross is RunFlows over a network of the test's own, where all ranks are on hosts of their own.
+// RunFlowsAcross is like RunFlows for a network that the test provides. It uses one rank per host and does not
+// count allocations.
 func RunFlowsAcross(t *testing.T, open Make) { apart(open).run(t, flows) }
 
 var flows = []testCase{
@@ -30,12 +31,12 @@ var flows = []testCase{
 
 var frugalFlows = testCase{"flows allocate nothing", testFlowAllocations}
 
-// cross sends and receives a frame at once. Either flow may be nil.
+// cross sends one frame and receives one frame concurrently. Either flow may be nil.
 func cross(m transport.Mesh, to, from transport.Flow, seq int, out, in []byte, fold transport.Fold) error {
 	return crossWith(new(transport.Waiting), m, to, from, seq, out, in, fold)
 }
 
-// crossWith is cross for who keeps w.
+// crossWith is like cross, but reuses w.
 func crossWith(w *transport.Waiting, m transport.Mesh, to, from transport.Flow, seq int, out, in []byte, fold transport.Fold) error {
 	for sent, got := to == nil, from == nil; !sent || !got; {
 		var moved, n int
@@ -90,7 +91,7 @@ func testFlow(t *testing.T, s setup) {
 					return fmt.Errorf("%d bytes: %w", size, err)
 				}
 				if !bytes.Equal(in, want) {
-					return fmt.Errorf("%d bytes, fold %v: other bytes arrived than were sent", size, folds)
+					return fmt.Errorf("%d bytes, fold %v: received data differs from sent data", size, folds)
 				}
 			}
 		}
@@ -119,7 +120,7 @@ func testTurns(t *testing.T, s setup) {
 				return fmt.Errorf("%d bytes: %w", size, err)
 			}
 			if !bytes.Equal(in, out) {
-				return fmt.Errorf("%d bytes: others arrived", size)
+				return fmt.Errorf("%d bytes: received data differs from sent data", size)
 			}
 		}
 		return nil
@@ -135,7 +136,7 @@ func testFlowMismatch(t *testing.T, s setup) {
 	w.close()
 }
 
-// lanesTo makes lane 0 of one rank to all others.
+// lanesTo connects lane 0 between rank one and every other rank.
 func (w *world) lanesTo(one int) {
 	w.t.Helper()
 	w.each(func(rank int) error {
@@ -148,7 +149,7 @@ func (w *world) lanesTo(one int) {
 	})
 }
 
-// flowsTo is lane 0 to a peer from each rank, had before anything can end them.
+// flowsTo returns lane 0 from each other rank to peer. Tests call it before they inject a failure.
 func (w *world) flowsTo(peer int) map[int]transport.Flow {
 	w.t.Helper()
 	flows := map[int]transport.Flow{}
@@ -190,7 +191,7 @@ func testFlowLeft(t *testing.T, s setup) {
 		c := flows[rank]
 		err := cross(w.meshes[rank], nil, c, 1, nil, make([]byte, 1), nil)
 		if blames(err) != 1 || !errors.Is(err, transport.ErrLost) {
-			return fmt.Errorf("got %v, want to hear that rank 1 has left", err)
+			return fmt.Errorf("got %v, want an error that rank 1 has left", err)
 		}
 		return nil
 	})
@@ -222,7 +223,7 @@ func testFlowAllocations(t *testing.T, s setup) {
 	}
 	round()
 	if got := leastAllocations(rounds, round); got != 0 {
-		t.Errorf("%v allocations an exchange, want none", got)
+		t.Errorf("%v allocations per exchange, want none", got)
 	}
 	<-done
 }

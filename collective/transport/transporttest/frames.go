@@ -15,26 +15,26 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// sizes are around every border that a transport may have.
+// sizes lists frame sizes around every threshold that a transport may have.
 var sizes = append([]int{
 	0, 1, 3, 8, 27, 28, 29, 63, 64, 65, 1000, 4096, 8191, 8192, 8193, 16<<10 - 36, 16 << 10, 16<<10 + 1,
 	64<<10 - 1, 64 << 10, 128<<10 - 1, 128 << 10, 128<<10 + 1, 1<<20 + 3,
 }, larger...)
 
-// noise is n bytes, others for each seed. What makes them is fast under the race detector, too.
+// noise returns n pseudorandom bytes for the seed. It uses AES, which is fast even under the race detector.
 func noise(seed uint64, n int) []byte {
 	var key, iv [aes.BlockSize]byte
 	binary.LittleEndian.PutUint64(key[:], seed)
 	block, err := aes.NewCipher(key[:])
 	if err != nil {
-		panic(err) // a key of that size is one
+		panic(err) // the key size is valid
 	}
 	b := make([]byte, n)
 	cipher.NewCTR(block, iv[:]).XORKeyStream(b, b)
 	return b
 }
 
-// mixed is what a fold of mixer makes of a and b.
+// mixed returns the XOR of a and b, which is the result of a fold from mixer.
 func mixed(a, b []byte) []byte {
 	c := make([]byte, len(a))
 	subtle.XORBytes(c, a, b)
@@ -43,8 +43,8 @@ func mixed(a, b []byte) []byte {
 
 func tag(seq int) transport.Tag { return transport.Tag{Seq: uint32(seq), Step: 3, Kind: 1, Bytes: 12} }
 
-// mixer is a fold of bytes that checks what it is given. What it reads and writes it copies, which
-// the race detector sees as a whole.
+// mixer returns a Fold that XORs bytes and validates its arguments. It works on copies, because the race detector
+// checks a copy as one access.
 func mixer(t *testing.T, total int) transport.Fold {
 	seen := 0
 	return func(dst, src []byte) {
@@ -88,7 +88,7 @@ func testFrames(t *testing.T, s setup) {
 					return fmt.Errorf("%d bytes, fold %v: %w", n, fold, err)
 				}
 				if !bytes.Equal(got, want) {
-					return fmt.Errorf("%d bytes, fold %v: other bytes arrived than were sent", n, fold)
+					return fmt.Errorf("%d bytes, fold %v: received data differs from sent data", n, fold)
 				}
 			}
 		}
@@ -118,12 +118,13 @@ func testEager(t *testing.T, s setup) {
 	})
 }
 
-// exchange sends and receives n bytes at once.
+// exchange sends out and receives in concurrently.
 func exchange(c transport.Conn, seq int, out, in []byte) error {
 	sent := make(chan error, 1)
 	go func() { sent <- c.Send(tag(seq), out) }()
 	err := c.Recv(tag(seq), in, nil)
-	if e := <-sent; err == nil {
+	e := <-sent
+	if err == nil {
 		err = e
 	}
 	return err
@@ -140,7 +141,7 @@ func testDuplex(t *testing.T, s setup) {
 			return err
 		}
 		if !bytes.Equal(in, frames[1-rank]) {
-			return errors.New("other bytes arrived than were sent")
+			return errors.New("received data differs from sent data")
 		}
 		return nil
 	})
@@ -160,7 +161,7 @@ func testLanes(t *testing.T, s setup) {
 				work.Go(func() {
 					c := w.conn(rank, peer, lane)
 					if again := w.conn(rank, peer, lane); again != c {
-						t.Errorf("rank %d: lane %d to rank %d is another the second time", rank, lane, peer)
+						t.Errorf("rank %d: lane %d to rank %d differs on the second call", rank, lane, peer)
 					}
 					for round := range rounds {
 						size := 1 + (lane+1)*round*round*700
@@ -197,14 +198,14 @@ func testAllocations(t *testing.T, s setup) {
 	for _, n := range []int{4, transport.EagerBytes, 1 << 20} {
 		for _, f := range []transport.Fold{nil, func(dst, src []byte) {}} {
 			if got := allocationsOfFrames(t, s, n, f); got != 0 {
-				t.Errorf("%d bytes, fold %v: %v allocations there and back, want none", n, f != nil, got)
+				t.Errorf("%d bytes, fold %v: %v allocations per round trip, want none", n, f != nil, got)
 			}
 		}
 	}
 }
 
-// allocationsOfFrames is how often a frame of n bytes that comes back allocates. Each size has a
-// mesh and so a time limit of its own.
+// allocationsOfFrames returns the allocations per round trip of an n-byte frame. Each size uses its own mesh, and
+// therefore has its own timeout.
 func allocationsOfFrames(t *testing.T, s setup, n int, f transport.Fold) float64 {
 	w := joined(t, s, 2)
 	defer w.close()

@@ -14,7 +14,7 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// ring passes a frame around.
+// ring sends one frame from every rank to its right neighbor.
 func (w *world) ring() {
 	w.t.Helper()
 	n := len(w.fabrics)
@@ -50,10 +50,10 @@ func testMissing(t *testing.T, s setup) {
 		err := <-here
 		join, ok := errors.AsType[*transport.JoinError](err)
 		if !ok && (errors.Is(err, transport.ErrAborted) || errors.Is(err, transport.ErrStale)) {
-			continue // the other rank's wait ended first, or before this one had met it
+			continue // the other rank aborted first, possibly before the two had connected
 		}
 		if !ok || !errors.Is(err, why) || join.Generation != 1 {
-			t.Errorf("got %v, want to read who is missing", err)
+			t.Errorf("got %v, want an error that lists the missing ranks", err)
 			continue
 		}
 		var missing []int
@@ -85,7 +85,7 @@ func testEarly(t *testing.T, s setup) {
 	}
 }
 
-// observed is a context that says when somebody has begun to wait for it.
+// observed is a context that closes seen on the first call of Done.
 type observed struct {
 	context.Context
 	seen chan struct{}
@@ -108,7 +108,7 @@ func testStale(t *testing.T, s setup) {
 	w.close()
 
 	late := all[2]
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), hangTimeout)
 	defer cancel()
 	_, err := late.Mesh(ctx, 3, 1, w.peersOf(all[0], late))
 	if !errors.Is(err, transport.ErrStale) || !strings.Contains(err.Error(), "generation 3 is over, this is 5") || blames(err) != 0 {
@@ -136,7 +136,7 @@ func testGenerations(t *testing.T, s setup) {
 	for gen := uint64(1); gen < 10; gen++ {
 		w.join(t.Context(), gen)
 		w.ring()
-		if gen%2 == 0 { // ended by a failure that one rank has seen, the next follows at once
+		if gen%2 == 0 { // one rank fails the generation, and the next starts immediately
 			b := w.block(0, 1, 2)
 			w.meshes[gen%3].Close(errors.New("try again"))
 			b.wait()
@@ -153,7 +153,7 @@ func testLeaks(t *testing.T, s setup) {
 		ctx, cancel := context.WithCancel(t.Context())
 		w.join(ctx, gen+1)
 		w.ring()
-		if gen%10 == 8 { // not the last, whose connections would be kept for the next
+		if gen%10 == 8 { // not the last generation, whose connections would be kept for reuse
 			w.meshes[1].Close(errors.New("try again"))
 		}
 		w.close()
@@ -162,8 +162,8 @@ func testLeaks(t *testing.T, s setup) {
 			goroutines, descriptors = runtime.NumGoroutine(), openDescriptors()
 		}
 	}
-	// A context's functions may outlive its end by a moment, and so may connections in a relay.
-	for start := time.Now(); (runtime.NumGoroutine() > goroutines || openDescriptors() > descriptors) && time.Since(start) < patience; {
+	// Context callbacks and relayed connections may take a moment to finish.
+	for start := time.Now(); (runtime.NumGoroutine() > goroutines || openDescriptors() > descriptors) && time.Since(start) < hangTimeout; {
 		runtime.Gosched()
 	}
 	if n := runtime.NumGoroutine(); n > goroutines {
@@ -175,7 +175,7 @@ func testLeaks(t *testing.T, s setup) {
 	}
 }
 
-// openDescriptors counts the open descriptors of this process, where the system tells.
+// openDescriptors returns the number of open file descriptors in this process, or 0 if it is unknown.
 func openDescriptors() int {
 	entries, err := os.ReadDir("/proc/self/fd")
 	if err != nil {

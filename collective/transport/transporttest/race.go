@@ -2,8 +2,8 @@
 
 package transporttest
 
-// The race detector sees what the run without it sees, in fewer and smaller frames, as it is slow.
-// Only that run counts allocations.
+// The race detector is slow, so it runs the same tests with fewer and smaller frames. Allocations are counted only
+// without it.
 const raced = true
 
-var larger []int // sizes that only that run has
+var larger []int // additional frame sizes, used only without the race detector

@@ -1,4 +1,4 @@
-// Package transporttest is the suite that every transport passes.
+// Package transporttest is the conformance test suite for implementations of package transport. Start with [Run].
 package transporttest
 
 import (
@@ -11,13 +11,13 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// Make returns n fabrics that reach each other, each of them a Killer. The suite closes them.
+// A Make function returns n fabrics that can reach each other. Each must implement [Killer]. The suite closes them.
 type Make func(t *testing.T, n int) []transport.Fabric
 
-// Killer is a fabric that can end as the death of its process would end it.
+// A Killer is a fabric that can simulate a crash of its process.
 type Killer interface{ Kill() }
 
-// setup is how the worlds of a suite are made.
+// setup describes how a test creates its fabrics and places its ranks.
 type setup struct {
 	open Make
 	host func(rank int) string
@@ -28,12 +28,13 @@ type testCase struct {
 	test func(*testing.T, setup)
 }
 
-// Run runs the suite with every rank on a host of its own.
+// Run runs the suite with one rank per host.
 func Run(t *testing.T, open Make) {
 	apart(open).run(t, append(cases, frugal))
 }
 
-// RunAcross is Run over a network of the test's own, whose allocations would be counted too.
+// RunAcross is like Run for a network that the test provides. It skips the allocation test, which would count that
+// network's allocations too.
 func RunAcross(t *testing.T, open Make) { apart(open).run(t, cases) }
 
 // RunNear runs the suite with all ranks on one host.
@@ -45,7 +46,7 @@ func apart(open Make) setup {
 
 func near(open Make) setup { return setup{open, func(int) string { return "h" }} }
 
-// pairs is two ranks on each host.
+// pairs places two ranks on each host.
 func pairs(open Make) setup {
 	return setup{open, func(rank int) string { return fmt.Sprint("pair", rank/2) }}
 }
@@ -80,7 +81,7 @@ var cases = []testCase{
 
 var frugal = testCase{"no allocations", testAllocations}
 
-// world is n ranks in one generation.
+// A world is the ranks of one test.
 type world struct {
 	t       *testing.T
 	setup   setup
@@ -89,8 +90,8 @@ type world struct {
 	meshes  []transport.Mesh
 }
 
-// patience bounds what must not hang, on a machine that may be busy with something else.
-const patience = 2 * time.Minute
+// hangTimeout bounds calls that must not hang. It is generous because the machine may be busy.
+const hangTimeout = 2 * time.Minute
 
 func newWorld(t *testing.T, s setup, n int) *world {
 	t.Helper()
@@ -126,7 +127,7 @@ func (w *world) join(ctx context.Context, gen uint64) {
 	w.t.Helper()
 	w.meshes = make([]transport.Mesh, len(w.fabrics))
 	w.each(func(rank int) error {
-		limited, cancel := context.WithTimeout(ctx, patience)
+		limited, cancel := context.WithTimeout(ctx, hangTimeout)
 		w.t.Cleanup(cancel)
 		m, err := w.fabrics[rank].Mesh(limited, gen, rank, w.peers)
 		w.meshes[rank] = m
@@ -137,7 +138,7 @@ func (w *world) join(ctx context.Context, gen uint64) {
 	}
 }
 
-// each runs f for all ranks at once and waits for them.
+// each runs f concurrently for all ranks and waits for the calls to return.
 func (w *world) each(f func(rank int) error) {
 	w.t.Helper()
 	var ranks sync.WaitGroup
@@ -151,7 +152,7 @@ func (w *world) each(f func(rank int) error) {
 	wait(w.t, &ranks)
 }
 
-// close closes all meshes in good order.
+// close closes all meshes cleanly.
 func (w *world) close() {
 	w.t.Helper()
 	w.each(func(rank int) error { return w.meshes[rank].Close(nil) })
@@ -176,7 +177,7 @@ func wait(t *testing.T, group *sync.WaitGroup) {
 	}()
 	select {
 	case <-done:
-	case <-time.After(patience):
+	case <-time.After(hangTimeout):
 		panic("ranks hang")
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// RunWindows runs the suite for meshes that are Windows, of ranks that all share memory.
+// RunWindows runs the tests for transports that implement [transport.Window]. All ranks share memory.
 func RunWindows(t *testing.T, open Make) {
 	near(open).run(t, []testCase{
 		{"all share", testSharing},
@@ -61,12 +61,12 @@ func testSharing(t *testing.T, s setup) {
 			}
 		}
 		if w.board(rank, 5) != w.board(rank, 5) {
-			t.Error("a board is another the second time")
+			t.Error("the second call returned a different board")
 		}
 	}
 }
 
-// round lets a rank say something with a tick and checks what the others say with it.
+// round publishes a tick with a note and area contents, and verifies those of every rank.
 func (w *world) round(b transport.Board, rank int, tick uint32) error {
 	n := len(w.fabrics)
 	say := func(r int) []byte { return fmt.Appendf(nil, "rank %d at %d", r, tick) }
@@ -83,7 +83,7 @@ func (w *world) round(b transport.Board, rank int, tick uint32) error {
 			return fmt.Errorf("the note is %q, want %q", got, want)
 		}
 		if got := b.Area(r)[place : place+len(want)]; !bytes.Equal(got, want) {
-			return fmt.Errorf("the area says %q, want %q", got, want)
+			return fmt.Errorf("the area holds %q, want %q", got, want)
 		}
 	}
 	return nil
@@ -101,7 +101,7 @@ func testBoard(t *testing.T, s setup) {
 			return fmt.Errorf("the note has %d bytes", n)
 		}
 		if err := b.Await((rank+1)%4, 0); err != nil {
-			return fmt.Errorf("clocks do not stand at 0: %w", err)
+			return fmt.Errorf("clocks do not start at 0: %w", err)
 		}
 		for tick := uint32(1); tick < 500; tick++ {
 			if err := w.round(b, rank, tick); err != nil {
@@ -128,7 +128,7 @@ func testCircle(t *testing.T, s setup) {
 	})
 }
 
-// testPace has one rank late by far more than any other waits awake.
+// testPace delays one rank for much longer than its peers spin, so that they sleep.
 func testPace(t *testing.T, s setup) {
 	w := joined(t, s, 3)
 	defer w.close()
@@ -167,7 +167,7 @@ func testBoards(t *testing.T, s setup) {
 	})
 }
 
-// testReach has every rank read the memory of the next, and write to it.
+// testReach makes every rank read and write the memory of the next rank.
 func testReach(t *testing.T, s setup) {
 	const n, size = 3, 1<<20 + 100
 	w := joined(t, s, n)
@@ -224,7 +224,7 @@ func testReuse(t *testing.T, s setup) {
 		f := w.window(rank)
 		var held [][]byte
 		for round := range 30 {
-			size := 1 + (round%10)*(round%10)*30_000 // up to some that have large pages
+			size := 1 + (round%10)*(round%10)*30_000 // the largest sizes use huge pages
 			p, err := f.Alloc(size)
 			if err != nil {
 				return err
@@ -240,7 +240,7 @@ func testReuse(t *testing.T, s setup) {
 			if round%3 != 2 {
 				continue
 			}
-			i := 3 * round % len(held) // soon a large one
+			i := 3 * round % len(held) // soon picks a large block
 			if bytes.Count(held[i], held[i][:1]) != len(held[i]) {
 				return errors.New("memory is used twice")
 			}
@@ -320,7 +320,7 @@ func testWild(t *testing.T, s setup) {
 	}
 }
 
-// stuck has ranks wait for a tick, on two lanes, that rank silent does not publish.
+// stuck makes ranks wait, on two lanes, for a tick that rank silent never publishes.
 func (w *world) stuck(tick uint32, silent int, ranks ...int) *blocked {
 	w.t.Helper()
 	b := &blocked{w: w, errs: map[int][]error{}}
@@ -342,7 +342,7 @@ func (w *world) stuck(tick uint32, silent int, ranks ...int) *blocked {
 		}
 	}
 	waiting.Wait()
-	<-time.After(2 * time.Millisecond) // most of them sleep by now
+	<-time.After(2 * time.Millisecond) // by then, most of the calls are asleep
 	return b
 }
 
@@ -393,7 +393,7 @@ func testBoardLost(t *testing.T, s setup) {
 	}
 	w.close()
 
-	// The others go on without it, and keep what they have.
+	// The other ranks continue without it and keep their memory.
 	w.fabrics = append(w.fabrics[:2], w.fabrics[3:]...)
 	w.peers = w.peersOf(w.fabrics...)
 	kept := make([][]byte, len(w.fabrics))
@@ -418,10 +418,10 @@ func testBoardLost(t *testing.T, s setup) {
 func testBoardLeft(t *testing.T, s setup) {
 	w := joined(t, s, 3)
 	w.board(1, 0).Publish(1)
-	b := w.stuck(1, 2, 0) // which will not leave
+	b := w.stuck(1, 2, 0) // waits for rank 2, which stays
 	var last sync.WaitGroup
 	last.Go(func() {
-		err := w.board(2, 3).Await(1, 1) // which will
+		err := w.board(2, 3).Await(1, 1) // waits for rank 1, which leaves
 		if blames(err) != 1 || !errors.Is(err, transport.ErrLost) || !strings.Contains(err.Error(), "left") {
 			t.Errorf("waiting for rank 1, which leaves: got %v", err)
 		}
@@ -437,7 +437,7 @@ func testBoardLeft(t *testing.T, s setup) {
 	wait(t, &b.calls)
 	for _, err := range b.errs[0] {
 		if err != nil {
-			t.Errorf("ranks 0 and 2 can't go on when rank 1 has left: %v", err)
+			t.Errorf("ranks 0 and 2 cannot continue after rank 1 has left: %v", err)
 		}
 	}
 	w.close()
@@ -469,7 +469,7 @@ func testBoardAllocations(t *testing.T, s setup) {
 		round(0, tick)
 	})
 	if got != 0 {
-		t.Errorf("%v allocations a tick, want none", got)
+		t.Errorf("%v allocations per tick, want none", got)
 	}
 	wait(t, &echo)
 }

@@ -10,12 +10,12 @@ import (
 )
 
 const (
-	maxYoung  = 64  // connections that have not proved themselves yet
-	maxParked = 256 // connections for generations that this rank has not joined yet
+	maxUnauthenticated = 64  // limit on unauthenticated connections
+	maxParked          = 256 // limit on connections for generations that this rank has not joined yet
 )
 
-// guest is a peer that has proved itself.
-type guest struct {
+// An inbound is an accepted connection whose peer has authenticated.
+type inbound struct {
 	conn   *wire
 	hello  hello
 	script *transcript
@@ -26,25 +26,25 @@ type parking struct {
 	from uint32
 }
 
-// accept takes connections until the listener is closed.
+// accept accepts connections until the listener is closed.
 func (f *Fabric) accept() {
 	for {
 		c, err := f.listener.AcceptTCP()
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		if err != nil { // out of descriptors, most likely
+		if err != nil { // most likely out of file descriptors
 			pause(f.ctx, 10*time.Millisecond)
 			continue
 		}
 		if f.admit(c) {
-			f.work.Go(func() { f.meet(c) })
+			f.work.Go(func() { f.authenticate(c) })
 		}
 	}
 }
 
-// admit makes room for a connection that has not proved itself. In a flood the oldest goes:
-// a peer needs a millisecond to prove itself, a stranger stays as long as it may.
+// admit registers an unauthenticated connection. At the limit, it evicts the oldest one. A real peer authenticates
+// within a millisecond, so the oldest connection is unlikely to be from one.
 func (f *Fabric) admit(c *net.TCPConn) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -52,16 +52,16 @@ func (f *Fabric) admit(c *net.TCPConn) bool {
 		c.Close()
 		return false
 	}
-	if len(f.young) == maxYoung {
-		f.young[0].Close()
-		f.young = append(f.young[:0], f.young[1:]...)
+	if len(f.unauthenticated) == maxUnauthenticated {
+		f.unauthenticated[0].Close()
+		f.unauthenticated = append(f.unauthenticated[:0], f.unauthenticated[1:]...)
 	}
-	f.young = append(f.young, c)
+	f.unauthenticated = append(f.unauthenticated, c)
 	return true
 }
 
-// meet does the handshake with whoever has connected.
-func (f *Fabric) meet(c *net.TCPConn) {
+// authenticate runs the accepting side of the handshake.
+func (f *Fabric) authenticate(c *net.TCPConn) {
 	c.SetDeadline(time.Now().Add(f.c.Handshake))
 	var script *transcript
 	var h hello
@@ -73,35 +73,34 @@ func (f *Fabric) meet(c *net.TCPConn) {
 		refuse(c, greeting)
 	}
 	f.mu.Lock()
-	for i, young := range f.young {
+	for i, young := range f.unauthenticated {
 		if young == c {
-			f.young = append(f.young[:i], f.young[i+1:]...)
+			f.unauthenticated = append(f.unauthenticated[:i], f.unauthenticated[i+1:]...)
 			break
 		}
 	}
 	f.mu.Unlock()
 	if err == nil {
-		err = f.place(&guest{conn: w, hello: h, script: script})
+		err = f.place(&inbound{conn: w, hello: h, script: script})
 	}
 	if err != nil {
 		c.Close()
-		f.turnAway(c.RemoteAddr(), err)
+		f.reject(c.RemoteAddr(), err)
 	}
 }
 
-// turnAway keeps in mind who was refused: where a rank stays missing, that may be why.
-func (f *Fabric) turnAway(from net.Addr, why error) {
+// reject records a rejected connection, which may explain why a rank fails to join.
+func (f *Fabric) reject(from net.Addr, why error) {
 	f.mu.Lock()
-	f.turned = fmt.Errorf("turned away %v: %w", from, why)
+	f.lastRejection = fmt.Errorf("rejected a connection from %v: %w", from, why)
 	f.mu.Unlock()
 	if f.c.Refused != nil {
 		f.c.Refused(from, why)
 	}
 }
 
-// place hands a guest to its mesh, parks it where its generation is yet to come, or sends
-// it away.
-func (f *Fabric) place(g *guest) error {
+// place hands an authenticated connection to its mesh, parks it if its generation is in the future, or rejects it.
+func (f *Fabric) place(g *inbound) error {
 	if g.hello.version != f.c.Version {
 		g.script.answer(g.conn, statusVersion, 0)
 		err := versionError(f.c.Version, g.hello.version)
@@ -124,18 +123,18 @@ func (f *Fabric) place(g *guest) error {
 		g.script.answer(g.conn, statusStale, newest)
 		return staleError(g.hello.gen, newest)
 	}
-	return m.welcome(g)
+	return m.acceptInbound(g)
 }
 
-// park keeps a guest until this rank joins its generation. A peer that gave up and dialled
-// again takes the place of its first try. The fabric is locked.
-func (f *Fabric) park(g *guest) error {
+// park holds a connection until this rank joins its generation. If the peer dials again, the new connection
+// replaces the old one. The fabric must be locked.
+func (f *Fabric) park(g *inbound) error {
 	at := parking{g.hello.gen, g.hello.from}
 	if old := f.parked[at]; old != nil {
 		old.conn.Close()
 	} else if len(f.parked) == maxParked {
 		g.script.answer(g.conn, statusBusy, f.newest)
-		return fmt.Errorf("rank %d is too early for generation %d, and %d others are", g.hello.from, g.hello.gen, maxParked)
+		return fmt.Errorf("rank %d is too early for generation %d, and %d other connections are already waiting", g.hello.from, g.hello.gen, maxParked)
 	}
 	g.conn.SetDeadline(time.Time{})
 	f.parked[at] = g

@@ -5,7 +5,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// AllToAll is Comm.AllToAll on this lane.
+// AllToAll runs [Comm.AllToAll] on this lane.
 func (l *Lane) AllToAll(dst, src kernels.Vector) error {
 	l.lock()
 	defer l.mu.Unlock()
@@ -18,7 +18,7 @@ func (l *Lane) AllToAll(dst, src kernels.Vector) error {
 		return err
 	}
 	if src.Len()%n != 0 {
-		return l.invalid(&c, "src has %d elements, which %d ranks cannot share evenly: use AllToAllV", src.Len(), n)
+		return l.invalid(&c, "src has %d elements, which cannot be divided evenly among %d ranks; use AllToAllV", src.Len(), n)
 	}
 	prog, tag, err := l.begin(&c)
 	if err != nil {
@@ -28,7 +28,7 @@ func (l *Lane) AllToAll(dst, src kernels.Vector) error {
 	return l.exchange(&c, prog, tag, from, to)
 }
 
-// AllToAllV is Comm.AllToAllV on this lane.
+// AllToAllV runs [Comm.AllToAllV] on this lane.
 func (l *Lane) AllToAllV(dst kernels.Vector, dstCounts []int, src kernels.Vector, srcCounts []int) error {
 	l.lock()
 	defer l.mu.Unlock()
@@ -37,7 +37,7 @@ func (l *Lane) AllToAllV(dst kernels.Vector, dstCounts []int, src kernels.Vector
 		return err
 	}
 	if dst.Type != src.Type {
-		return l.invalid(&c, "dst is %s, src %s: want one type", dst.Type, src.Type)
+		return l.invalid(&c, "dst is %s but src is %s: the types must match", dst.Type, src.Type)
 	}
 	if err := l.checkCounts(&c, "dst", dst, "dstCounts", dstCounts); err != nil {
 		return err
@@ -56,33 +56,33 @@ func (l *Lane) AllToAllV(dst kernels.Vector, dstCounts []int, src kernels.Vector
 	return l.exchange(&c, prog, tag, uneven(src.Bytes, l.cut(0, srcCounts, size)), uneven(dst.Bytes, l.cut(1, dstCounts, size)))
 }
 
-// exchange runs an all-to-all. Empty messages of the uneven one are sent too, so that ranks
-// whose counts don't agree hear of it.
+// exchange runs an all-to-all. AllToAllV also sends its empty messages, so that ranks whose counts disagree detect
+// the mismatch.
 func (l *Lane) exchange(c *call, prog *program, tag transport.Tag, from, to view) error {
 	rank := l.comm.rank
 	copy(to.bytes(rank, rank+1), from.bytes(rank, rank+1))
 	return l.end(c, tag, l.exec.run(prog, tag, nil, c.kind == allToAllV, [2]view{from, to}))
 }
 
-// checkCounts finds out whether counts has a part of x for each rank.
+// checkCounts verifies that counts has one non-negative entry per rank and sums to the length of x.
 func (l *Lane) checkCounts(c *call, name string, x kernels.Vector, countsName string, counts []int) error {
 	if len(counts) != l.comm.Size() {
-		return l.invalid(c, "%s has %d numbers, want one for each of %d ranks", countsName, len(counts), l.comm.Size())
+		return l.invalid(c, "%s has %d entries, want one for each of %d ranks", countsName, len(counts), l.comm.Size())
 	}
 	sum := 0
 	for r, n := range counts {
 		if n < 0 {
-			return l.invalid(c, "%s[%d] is %d: want no negative numbers", countsName, r, n)
+			return l.invalid(c, "%s[%d] is %d: must not be negative", countsName, r, n)
 		}
 		sum += n
 	}
 	if sum != x.Len() {
-		return l.invalid(c, "%s has %d elements, %s adds up to %d", name, x.Len(), countsName, sum)
+		return l.invalid(c, "%s has %d elements, but %s adds up to %d", name, x.Len(), countsName, sum)
 	}
 	return nil
 }
 
-// hash tells apart the counts that ranks were called with.
+// hash returns a 16-bit hash of counts, which is used to detect ranks that passed different counts.
 func hash(counts []int) uint16 {
 	h := digest(counts)
 	return uint16(h ^ h>>16)

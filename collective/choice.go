@@ -8,20 +8,20 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// choice picks the algorithm of an operation. It looks at what is the same on all ranks
-// alone, so that all ranks choose alike without asking each other.
-type choice struct {
+// A selector picks the algorithm for each operation. It uses only inputs that are identical on all ranks, so every
+// rank makes the same choice without communicating.
+type selector struct {
 	world  topology.World
 	links  topology.Links
-	forced uint8 // all-reduce algorithm whatever the size, 0 for none
-	shares bool  // all ranks reach each other's memory
+	forced uint8 // ID of the all-reduce algorithm for all sizes; 0 if none is forced
+	shares bool  // all ranks share memory
 	byID   map[uint8]topology.Named
-	// The choice of each kind and class of sizes, 0 where none was made yet. Any lane may
-	// make it.
+	// made caches the chosen algorithm ID by operation kind and size class. An entry is 0 until the first lane that
+	// needs it fills it in.
 	made [watching + 1][66]atomic.Uint32
 }
 
-func (c *choice) init(w topology.World, links *topology.Links, forced string, shares bool) error {
+func (c *selector) init(w topology.World, links *topology.Links, forced string, shares bool) error {
 	c.world, c.links, c.shares = w, linksOf(w), shares
 	if links != nil {
 		c.links = *links
@@ -36,15 +36,15 @@ func (c *choice) init(w topology.World, links *topology.Links, forced string, sh
 	case forced == sharedName && (shares || w.Size() == 1):
 		return nil
 	case forced == sharedName:
-		return fmt.Errorf("algorithm %s needs ranks that share memory: all on one host, over shm", sharedName)
+		return fmt.Errorf("algorithm %s requires shared memory: all ranks must be on one host and use the shm transport", sharedName)
 	}
 	n, err := topology.Find(topology.AllReduce, forced)
 	c.forced = n.ID
 	return err
 }
 
-// algorithm returns the ID of the algorithm for an operation on that many bytes.
-func (c *choice) algorithm(k kind, bytes int) uint8 {
+// algorithm returns the ID of the algorithm for an operation of the given kind and size.
+func (c *selector) algorithm(k kind, bytes int) uint8 {
 	if k == allReduce && c.forced != 0 {
 		return c.forced
 	}
@@ -58,20 +58,21 @@ func (c *choice) algorithm(k kind, bytes int) uint8 {
 	return id
 }
 
-// class is n for the sizes around 2ⁿ⁻¹ bytes: from ¾ of it to 1½ times it.
+// class returns the size class of bytes. Class n covers 0.75 to 1.5 times 2ⁿ⁻¹ bytes.
 func class(bytes int) int { return bits.Len(uint(bytes) + uint(bytes)/3) }
 
-// choose decides for a class of sizes, by the power of two in it.
-func (c *choice) choose(k kind, class int) uint8 {
+// choose selects the algorithm for a size class, using the power of two in that class as the size.
+func (c *selector) choose(k kind, class int) uint8 {
 	bytes := 1 << max(0, class-1)
-	// Root sends a short broadcast and goes on. In shared memory it waits until all have read it.
+	// Small broadcasts use messages, because the root can send and continue. With shared memory it would have to
+	// wait until every rank has read the data.
 	if c.shares && k.shared() && (k != broadcast || bytes > onceBytes) {
 		return sharedAlgorithm
 	}
 	return topology.Select(c.world, topology.Collective{Kind: k.contract()}, int64(bytes), c.links).ID
 }
 
-// linksOf is what communication is taken to cost in a world of which nothing is known.
+// linksOf returns the default cost model for w, for use when the caller provides none.
 func linksOf(w topology.World) topology.Links {
 	if len(w.ByHost()) == 1 {
 		return topology.Loopback()
@@ -79,15 +80,15 @@ func linksOf(w topology.World) topology.Links {
 	return topology.TenGigabit()
 }
 
-// plan builds rank's plan of an operation.
-func (c *choice) plan(key programKey, rank int) topology.Plan {
+// plan builds the given rank's plan for an operation.
+func (c *selector) plan(key programKey, rank int) topology.Plan {
 	if key.kind == barrier {
 		return topology.Barrier(c.world, rank)
 	}
 	return c.byID[key.algo].Algorithm(key.root)(c.world, rank)
 }
 
-// algorithmName names an algorithm that a frame carried.
+// algorithmName returns the name of the algorithm with the given wire ID.
 func algorithmName(id uint8) string {
 	for _, n := range topology.Algorithms() {
 		if n.ID == id {

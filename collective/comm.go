@@ -1,8 +1,15 @@
-// Package collective makes the ranks of a mesh compute together: each operation is a plan
-// from topology that every rank runs over its connections, folding with kernels.
+// Package collective implements collective communication: all-reduce, broadcast, reduce, all-gather, gather,
+// scatter, reduce-scatter, all-to-all and barrier, as in MPI, NCCL and Gloo.
 //
-// An operation that fails, fails on all ranks and ends the mesh; every call then returns
-// the first cause. Ranks that call different operations are told so at once, by name.
+// Start with [New], which returns a communicator ([Comm]) on top of a [transport.Mesh]. A Comm has several lanes
+// ([Lane]), which run operations concurrently. [Comm.Sub] creates a process group from a subset of the ranks, and
+// [Comm.Pipe] creates the point-to-point channels for pipeline parallelism.
+//
+// For each operation, every rank executes a plan from package topology over its connections and reduces the data
+// with package kernels. Ranks that all share memory run the most common operations there, without messages.
+//
+// If an operation fails, it fails on all ranks and closes the mesh. Every later call returns the original cause. If
+// ranks call different operations, they promptly get an error that names both operations.
 package collective
 
 import (
@@ -16,22 +23,21 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// Options are a communicator's settings, the same on all ranks. The zero value is useful.
+// Options configures a communicator. All ranks must use the same options. The zero value selects the defaults.
 type Options struct {
-	// Lanes is how many operations may run at once (default 4).
+	// Lanes is the number of operations that can run concurrently (default 4).
 	Lanes int
-	// Tracks is how many tracks the plan of one operation may have (default 4). Each is a
-	// connection to a peer, of which there are 62 in all.
+	// Tracks is the maximum number of concurrent step sequences in one operation's plan (default 4). Each track of
+	// each lane needs its own connection to a peer, and a mesh provides 62 per peer.
 	Tracks int
-	// GroupLanes is Lanes of the communicators that Sub makes (default 2, at most Lanes).
+	// GroupLanes is the number of lanes in communicators created by Sub (default 2, at most Lanes).
 	GroupLanes int
-	// Queue is how many operations may be started on a lane and not have ended (default 64).
+	// Queue is the maximum number of pending asynchronous operations per lane (default 64).
 	Queue int
-	// Algorithm is the all-reduce to use whatever the size, by its name in topology.
-	// Empty chooses by size and world.
+	// Algorithm forces an all-reduce algorithm for all message sizes. It is a name from package topology. If it is
+	// empty, the algorithm is selected by message size and world.
 	Algorithm string
-	// Links is what communication costs, for the choice of algorithms. nil stands for
-	// constants of a usual network.
+	// Links is the cost model used to select algorithms. If it is nil, constants for a typical network are used.
 	Links *topology.Links
 }
 
@@ -48,52 +54,54 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// errClosed is what operations on a closed communicator return.
+// errClosed is returned by operations on a closed communicator.
 var errClosed = errors.New("the communicator is closed")
 
-// Comm is one rank's end of a communicator: the ranks of a mesh, or a group of them.
-// Its own operations run on lane 0.
+// A Comm is one rank's handle on a communicator, which consists of all ranks of a mesh or of a subset of them. The
+// collective methods of Comm run on lane 0.
 type Comm struct {
 	core    *core
 	options Options
 	world   topology.World
 	rank    int
-	ranks   []int  // ranks of the mesh, by rank of the communicator
-	group   uint64 // number of the group, 0 for all ranks
-	used    uint64 // transport lanes, as bits
-	shares  bool   // all ranks reach each other's memory
-	tick    uint32 // where the clocks of the boards begin
+	ranks   []int  // maps communicator rank to mesh rank
+	group   uint64 // group ID; 0 for the communicator of all ranks
+	used    uint64 // bit set of the transport lanes in use
+	shares  bool   // all ranks share memory
+	tick    uint32 // initial tick of the shared-memory boards
 	lanes   []*Lane
-	choice  choice
+	choice  selector
 	closing sync.Once
 }
 
-// New returns rank's end of a communicator of all ranks of w over mesh m, which may be nil
-// in a world of one rank. All ranks call it once a mesh. It panics if the options cannot be
-// had: an algorithm that does not exist, more connections to a peer than a mesh has.
+// New returns the given rank's communicator for all ranks of w, connected by mesh m. The mesh may be nil if the
+// world has a single rank. Every rank must call New once per mesh.
+//
+// New panics if the options name an unknown algorithm or need more connections per peer than a mesh provides.
 func New(m transport.Mesh, w topology.World, rank int, o Options) *Comm {
 	o = o.withDefaults()
 	need := o.Lanes * o.Tracks
 	if need > transport.MaxLanes-2 {
-		panic(fmt.Sprintf("collective: %d lanes of %d tracks need %d connections to each peer, there are %d", o.Lanes, o.Tracks, need, transport.MaxLanes-2))
+		panic(fmt.Sprintf("collective: %d lanes of %d tracks need %d connections to each peer, but only %d are available",
+			o.Lanes, o.Tracks, need, transport.MaxLanes-2))
 	}
 	core := &core{mesh: m, rank: rank, over: make(chan struct{}), free: freeLanes}
 	ranks := make([]int, w.Size())
 	for r := range ranks {
 		ranks[r] = r
 	}
-	core.watch = newWatch(core, w.Size())
-	return newComm(core, o, w, ranks, rank, 0, start{lane: take(freeLanes, need)})
+	core.watch = newWatchdog(core, w.Size())
+	return newComm(core, o, w, ranks, rank, 0, start{lane: findLanes(freeLanes, need)})
 }
 
-// start is where a communicator begins: the first of its transport lanes, and a tick that
-// none of its ranks' clocks on the lanes' boards has passed.
+// start holds the initial state that the ranks of a communicator agree on: its first transport lane, and a tick
+// that no rank's clock on those lanes' boards has passed.
 type start struct {
 	lane int
 	tick uint32
 }
 
-// newComm makes a communicator.
+// newComm creates a communicator and reserves its transport lanes.
 func newComm(core *core, o Options, w topology.World, ranks []int, rank int, group uint64, at start) *Comm {
 	c := &Comm{core: core, options: o, world: w, rank: rank, ranks: ranks, group: group}
 	c.shares, c.tick = shares(core.mesh, ranks), at.tick
@@ -112,24 +120,24 @@ func newComm(core *core, o Options, w topology.World, ranks []int, rank int, gro
 	return c
 }
 
-// Rank is this rank in the communicator.
+// Rank returns the caller's rank in the communicator.
 func (c *Comm) Rank() int { return c.rank }
 
-// Size is the number of ranks.
+// Size returns the number of ranks in the communicator.
 func (c *Comm) Size() int { return len(c.ranks) }
 
-// World says which ranks share a host.
+// World returns the placement of the communicator's ranks on hosts.
 func (c *Comm) World() topology.World { return c.world }
 
-// Lanes is the number of lanes.
+// Lanes returns the number of lanes.
 func (c *Comm) Lanes() int { return len(c.lanes) }
 
 // Lane returns lane i.
 func (c *Comm) Lane(i int) *Lane { return c.lanes[i] }
 
-// Alloc returns zeroed memory that the other ranks of this host reach where they can:
-// operations on vectors in it need no copies. It lives on after the communicator, until
-// Free or the end of the process.
+// Alloc returns zeroed memory that is shared with the other ranks on this host, if the transport supports that.
+// Operations on vectors in shared memory avoid copies. The memory outlives the communicator and is valid until Free
+// is called or the process exits.
 func (c *Comm) Alloc(bytes int) ([]byte, error) {
 	if w, ok := c.core.mesh.(transport.Window); ok {
 		return w.Alloc(bytes)
@@ -137,7 +145,7 @@ func (c *Comm) Alloc(bytes int) ([]byte, error) {
 	return transport.Pages(bytes)
 }
 
-// Free gives back what Alloc has returned.
+// Free releases memory returned by Alloc.
 func (c *Comm) Free(p []byte) error {
 	if w, ok := c.core.mesh.(transport.Window); ok {
 		return w.Free(p)
@@ -145,8 +153,9 @@ func (c *Comm) Free(p []byte) error {
 	return nil
 }
 
-// Leave says that this rank begins no operation any more. Another rank may wait in one for it,
-// which nothing else would end: then over is closed, and Err names both.
+// Leave declares that this rank will start no more operations. If another rank is waiting for this one in an
+// operation, which would otherwise hang forever, the returned channel is closed and Err returns an error that names
+// both ranks.
 func (c *Comm) Leave() (over <-chan struct{}) {
 	l := c.lanes[0]
 	l.lock()
@@ -155,12 +164,12 @@ func (c *Comm) Leave() (over <-chan struct{}) {
 	return c.core.over
 }
 
-// Err is the first failure of an operation, of this communicator or another one of its mesh.
+// Err returns the first failure of any operation on c or on another communicator of the same mesh.
 func (c *Comm) Err() error { return c.core.failed() }
 
-// Close ends the communicator's goroutines. It waits for operations that are under way or
-// queued: to give those up, close the mesh with the cause first. The mesh stays open.
-// Groups are closed by themselves, before the communicator that they were made from.
+// Close waits for running and queued operations and then stops the communicator's goroutines. To abandon those
+// operations instead, first close the mesh with a cause. Close does not close the mesh or any groups. Close each
+// group before the communicator that it was created from.
 func (c *Comm) Close() error {
 	c.closing.Do(func() {
 		free := true
@@ -180,13 +189,12 @@ func (c *Comm) Close() error {
 	return nil
 }
 
-// AllReduce leaves in x, on every rank, the reduction of all ranks' x. All ranks hold the
-// same bits afterwards.
+// AllReduce reduces x across all ranks, in place. The result is bitwise identical on every rank.
 func (c *Comm) AllReduce(x kernels.Vector, op kernels.Op) error { return c.lanes[0].AllReduce(x, op) }
 
-// AllReduceAll is AllReduce of several vectors as one call. Short ones travel together, long
-// ones from where they lie. All ranks give vectors of the same names, types and lengths, in
-// the same order, or are told that they differ.
+// AllReduceAll all-reduces several vectors in one call. Small vectors are fused into one buffer, and large vectors
+// are reduced in place. All ranks must pass vectors with the same names, types and lengths, in the same order.
+// Otherwise the call returns a mismatch error.
 func (c *Comm) AllReduceAll(xs []Named, op kernels.Op) error {
 	return c.lanes[0].AllReduceAll(xs, op)
 }
@@ -194,54 +202,52 @@ func (c *Comm) AllReduceAll(xs []Named, op kernels.Op) error {
 // Broadcast copies root's x to every rank's x.
 func (c *Comm) Broadcast(x kernels.Vector, root int) error { return c.lanes[0].Broadcast(x, root) }
 
-// Reduce leaves in root's x the reduction of all ranks' x. On other ranks x holds anything
-// afterwards.
+// Reduce reduces x across all ranks and stores the result in root's x. On the other ranks, the contents of x are
+// undefined afterward.
 func (c *Comm) Reduce(x kernels.Vector, op kernels.Op, root int) error {
 	return c.lanes[0].Reduce(x, op, root)
 }
 
-// AllGather concatenates all ranks' src, equally long, in the order of ranks, in every
-// rank's dst. src may be this rank's part of dst.
+// AllGather concatenates the src of all ranks, in rank order, into every rank's dst. Each src must have the same
+// length. src may alias this rank's part of dst.
 func (c *Comm) AllGather(dst, src kernels.Vector) error { return c.lanes[0].AllGather(dst, src) }
 
-// AllGatherV is AllGather where rank r's src has counts[r] elements. All ranks give the
-// same counts.
+// AllGatherV is like AllGather, but rank r contributes counts[r] elements. All ranks must pass the same counts.
 func (c *Comm) AllGatherV(dst kernels.Vector, counts []int, src kernels.Vector) error {
 	return c.lanes[0].AllGatherV(dst, counts, src)
 }
 
-// Gather concatenates all ranks' src, equally long, in root's dst. Elsewhere dst is not
-// looked at.
+// Gather concatenates the src of all ranks into root's dst. Each src must have the same length. The other ranks
+// ignore dst.
 func (c *Comm) Gather(dst, src kernels.Vector, root int) error {
 	return c.lanes[0].Gather(dst, src, root)
 }
 
-// Scatter gives each rank, in dst, its part of root's src, all equally long. Elsewhere src
-// is not looked at.
+// Scatter splits root's src into equal parts and stores part r in the dst of rank r. The other ranks ignore src.
 func (c *Comm) Scatter(dst, src kernels.Vector, root int) error {
 	return c.lanes[0].Scatter(dst, src, root)
 }
 
-// ReduceScatter reduces all ranks' src, which has a part for each rank, and leaves in dst
-// this rank's part of the result. dst may be this rank's part of src.
+// ReduceScatter reduces src across all ranks, splits the result into one part per rank, and stores this rank's part
+// in dst. dst may alias this rank's part of src.
 func (c *Comm) ReduceScatter(dst, src kernels.Vector, op kernels.Op) error {
 	return c.lanes[0].ReduceScatter(dst, src, op)
 }
 
-// AllToAll sends part r of src to rank r, and receives into part r of dst what rank r sends.
-// All parts are equally long.
+// AllToAll sends part r of src to rank r, and receives the data from rank r into part r of dst. All parts have the
+// same length.
 func (c *Comm) AllToAll(dst, src kernels.Vector) error { return c.lanes[0].AllToAll(dst, src) }
 
-// AllToAllV is AllToAll with parts of different lengths: srcCounts[r] elements go to rank
-// r, dstCounts[r] come from it.
+// AllToAllV is like AllToAll, but the parts may differ in length. It sends srcCounts[r] elements to rank r and
+// receives dstCounts[r] elements from rank r.
 func (c *Comm) AllToAllV(dst kernels.Vector, dstCounts []int, src kernels.Vector, srcCounts []int) error {
 	return c.lanes[0].AllToAllV(dst, dstCounts, src, srcCounts)
 }
 
-// Barrier returns when all ranks have called it.
+// Barrier blocks until all ranks have called it.
 func (c *Comm) Barrier() error { return c.lanes[0].Barrier() }
 
-// ranksText lists ranks for an error text.
+// ranksText formats a list of ranks for an error message.
 func ranksText(ranks []int) string {
 	const most = 8
 	words := make([]string, 0, most+1)

@@ -8,22 +8,25 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// copying decides how a rank copies what others are going to read: past its caches, or into them.
-// Which of them is sooner depends on the processor, on the length, and on which cores the ranks run: cores
-// that share a cache read from each other twice as fast as from memory, others half as fast. So operations of
-// each kind and length try both, and again from time to time, since systems move processes. All ranks try the
-// same at a time, because it is who reads that has to wait. Then each decides for itself: results are the same.
-type copying struct {
+// A copyTuner decides how a rank copies data that other ranks will read: with ordinary stores, or with non-temporal
+// stores that bypass the cache. Which is faster depends on the CPU, the size, and the cores that the ranks run on.
+// Cores that share a cache read each other's data twice as fast as main memory, and other cores read it half as
+// fast.
+//
+// The tuner therefore times both methods for each operation kind and size. It repeats the trial periodically,
+// because the OS migrates processes. All ranks try the same method at the same time, since the reader pays for the
+// writer's choice. Each rank then decides independently, which does not affect the results.
+type copyTuner struct {
 	trials [stagings][bits.UintSize]trial
 
-	past  bool   // the caches, in this operation
-	trial *trial // that this operation is part of, nil where it was decided before
+	past  bool   // the current operation bypasses the cache
+	trial *trial // trial of the current operation; nil if it is not being timed
 	bytes int
-	since time.Time     // it goes on
-	took  time.Duration // so far, without waiting
+	since time.Time     // when timing last started or resumed
+	took  time.Duration // elapsed time, excluding waits
 }
 
-// staging is an operation that goes through the areas.
+// staging identifies a kind of operation that copies through the shared staging areas.
 type staging int
 
 const (
@@ -35,20 +38,20 @@ const (
 	stagings
 )
 
-// trial is how long operations of a kind and a length took.
+// A trial holds the timings for one operation kind and size class.
 type trial struct {
 	begun int
-	least [2]float64 // seconds a byte, into the caches and past them
+	least [2]float64 // best seconds per byte, with cached and with non-temporal stores
 }
 
 const (
-	tries = 4   // operations that go either way
-	again = 256 // operations from one trial to the next
+	tries       = 4   // timed operations per method
+	trialPeriod = 256 // operations between the starts of two trials
 )
 
-// next says which way the next operation goes, and whether that is tried or was decided.
+// next reports whether the next operation bypasses the cache, and whether it should be timed.
 func (t *trial) next() (past, trying bool) {
-	turn := t.begun % again
+	turn := t.begun % trialPeriod
 	t.begun++
 	if turn == 0 {
 		t.least = [2]float64{math.Inf(1), math.Inf(1)}
@@ -59,7 +62,7 @@ func (t *trial) next() (past, trying bool) {
 	return t.least[1] < t.least[0], false
 }
 
-// add takes in how long an operation took.
+// add records the time of an operation.
 func (t *trial) add(past bool, perByte float64) {
 	way := &t.least[0]
 	if past {
@@ -68,8 +71,8 @@ func (t *trial) add(past bool, perByte float64) {
 	*way = min(*way, perByte)
 }
 
-// begin begins an operation over vectors of some bytes.
-func (c *copying) begin(kind staging, bytes int) {
+// begin starts an operation on vectors of the given size.
+func (c *copyTuner) begin(kind staging, bytes int) {
 	t := &c.trials[kind][bits.Len(uint(bytes))]
 	past, trying := t.next()
 	c.past, c.trial = past, nil
@@ -78,21 +81,21 @@ func (c *copying) begin(kind staging, bytes int) {
 	}
 }
 
-// pause begins a wait for others, and resume ends it.
-func (c *copying) pause() {
+// pause stops the timer while the rank waits for its peers. resume restarts it.
+func (c *copyTuner) pause() {
 	if c.trial != nil {
 		c.took += time.Since(c.since)
 	}
 }
 
-func (c *copying) resume() {
+func (c *copyTuner) resume() {
 	if c.trial != nil {
 		c.since = time.Now()
 	}
 }
 
-// end ends the operation.
-func (c *copying) end() {
+// end finishes the operation and records its time if it was part of a trial.
+func (c *copyTuner) end() {
 	if c.trial != nil {
 		c.pause()
 		c.trial.add(c.past, c.took.Seconds()/float64(max(c.bytes, 1)))
@@ -100,8 +103,8 @@ func (c *copying) end() {
 	}
 }
 
-// put copies src to dst, from where others read it.
-func (c *copying) put(dst, src []byte) {
+// put copies src to dst, where other ranks will read it.
+func (c *copyTuner) put(dst, src []byte) {
 	if c.past {
 		kernels.Stream(dst, src)
 	} else {

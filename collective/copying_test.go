@@ -7,7 +7,7 @@ func TestTrial(t *testing.T) {
 	var tr trial
 	for round, faster := range []bool{true, false, false, true} { // past the caches
 		ways := map[bool]int{}
-		for i := range again {
+		for i := range trialPeriod {
 			past, trying := tr.next()
 			ways[past]++
 			if trying != (i < 2*tries) {
@@ -28,7 +28,7 @@ func TestTrial(t *testing.T) {
 			}
 		}
 		if slow := ways[!faster]; slow != tries {
-			t.Errorf("round %d: %d of %d operations went the slower way, want %d", round, slow, again, tries)
+			t.Errorf("round %d: %d of %d operations went the slower way, want %d", round, slow, trialPeriod, tries)
 		}
 	}
 }

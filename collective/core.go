@@ -8,35 +8,35 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// Of the transport's lanes, the quiet ones serve all communicators of a mesh; the others
-// are lent to communicators, lane by lane, so that nothing of theirs ever mixes.
+// The transport's quiet lanes are shared by all communicators of a mesh. Every other lane is assigned to at most
+// one communicator, so that traffic of different communicators never mixes.
 const (
 	watchLane = transport.QuietLane
 	groupLane = transport.QuietLane + 1
 	freeLanes = ^uint64(1<<watchLane | 1<<groupLane)
 )
 
-// core is what a communicator and the groups made from it share: the mesh, how it ended,
-// and who uses which of its lanes.
+// core is the state that a communicator shares with its groups: the mesh, its first failure, and the allocation of
+// transport lanes.
 type core struct {
 	mesh  transport.Mesh
-	rank  int // in the mesh
-	watch *watch
-	step  atomic.Int64 // that operations are noted for
+	rank  int // mesh rank
+	watch *watchdog
+	step  atomic.Int64 // training step that the flight recorder attaches to new operations
 
-	over chan struct{} // closed with the first failure
+	over chan struct{} // closed on the first failure
 
 	mu    sync.Mutex
 	cause error  // the first failure
-	free  uint64 // transport lanes that no communicator of this rank uses, as bits
-	epoch uint64 // highest number of a group that this rank is or was in
-	tick  uint32 // latest that this rank's clocks show on lanes that are free again
+	free  uint64 // bit set of the transport lanes unused on this rank
+	epoch uint64 // highest epoch of any group that this rank has joined
+	tick  uint32 // latest tick of this rank's clocks on released lanes
 
-	grouping sync.Mutex // one group is made at a time
+	grouping sync.Mutex // serializes group creation
 }
 
-// fail notes err as the first failure, unless there is one, and ends the mesh with it, so
-// that all ranks end. It returns the first failure.
+// fail records err if it is the first failure, and closes the mesh with it so that all ranks fail. It returns the
+// first failure.
 func (c *core) fail(err error) error {
 	c.mu.Lock()
 	first := c.cause == nil
@@ -46,22 +46,22 @@ func (c *core) fail(err error) error {
 	}
 	cause := c.cause
 	c.mu.Unlock()
-	// A peer that gave up has told everybody itself, and a closed mesh needs no closing.
+	// A peer that aborted has already notified all ranks, and a closed mesh need not be closed again.
 	if first && !errors.Is(err, transport.ErrAborted) && !errors.Is(err, transport.ErrClosed) {
 		c.mesh.Close(err)
 	}
 	return cause
 }
 
-// failed returns the first failure, nil if there is none.
+// failed returns the first failure, or nil.
 func (c *core) failed() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.cause
 }
 
-// take returns the first of n neighbouring transport lanes that are free, -1 if there are none.
-func take(free uint64, n int) int {
+// findLanes returns the first of n consecutive free transport lanes, or -1 if there is no such range.
+func findLanes(free uint64, n int) int {
 	for first := 0; first+n <= transport.MaxLanes; first++ {
 		if want := laneBits(first, n); free&want == want {
 			return first
@@ -72,7 +72,7 @@ func take(free uint64, n int) int {
 
 func laneBits(first, n int) uint64 { return (1<<n - 1) << first }
 
-// occupy marks transport lanes as used, or as free again.
+// occupy marks transport lanes as in use. release frees them.
 func (c *core) occupy(lanes uint64) {
 	c.mu.Lock()
 	c.free &^= lanes
@@ -85,14 +85,14 @@ func (c *core) release(lanes uint64) {
 	c.mu.Unlock()
 }
 
-// passed notes where a clock of a lane that is free again has come.
+// passed records the final tick of a lane that is being released.
 func (c *core) passed(tick uint32) {
 	c.mu.Lock()
 	c.tick = later(c.tick, tick)
 	c.mu.Unlock()
 }
 
-// later is the later of two ticks.
+// later returns the later of two ticks, allowing for wraparound.
 func later(a, b uint32) uint32 {
 	if int32(b-a) > 0 {
 		return b

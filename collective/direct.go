@@ -5,13 +5,13 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// allReduce runs one all-reduce.
+// allReduce runs an all-reduce through shared memory.
 func (s *shared) allReduce(tag transport.Tag, x kernels.Vector, op kernels.Op) error {
 	defer s.end()
 	if err := s.begin(tag, x.Bytes); err != nil {
 		return err
 	}
-	reached, err := s.look(len(x.Bytes))
+	reached, err := s.loadSources(len(x.Bytes))
 	switch {
 	case err != nil:
 		return err
@@ -27,10 +27,10 @@ func (s *shared) allReduce(tag transport.Tag, x kernels.Vector, op kernels.Op) e
 	}
 }
 
-// direct is the all-reduce of vectors that lie in shared memory. Each rank reads n times its
-// part and writes it n times, all at once from the first cache: no rank copies anything.
+// direct all-reduces vectors that are already in shared memory, without staging copies. Each rank reads its part
+// from all n vectors and writes the result back to all n, in blocks that fit in the L1 cache.
 func (s *shared) direct(x kernels.Vector, op kernels.Op) error {
-	f := foldingOf(x, op)
+	f := reducerFor(x, op)
 	lo, end := s.part(x, s.me)
 	for ; lo < end; lo += blockBytes {
 		hi := min(lo+blockBytes, end)
@@ -43,21 +43,20 @@ func (s *shared) direct(x kernels.Vector, op kernels.Op) error {
 	return s.finish(len(x.Bytes))
 }
 
-// reduceScatter leaves in dst the reduction of this rank's part of all src. dst may be that
-// part of its own.
+// reduceScatter reduces this rank's part of every rank's src into dst. dst may alias this rank's part of src.
 func (s *shared) reduceScatter(tag transport.Tag, dst, src kernels.Vector, op kernels.Op) error {
 	defer s.end()
 	if err := s.begin(tag, src.Bytes); err != nil {
 		return err
 	}
-	reached, err := s.look(len(src.Bytes))
+	reached, err := s.loadSources(len(src.Bytes))
 	if err != nil {
 		return err
 	}
 	if !reached {
 		return s.scatterParts(dst, src, op)
 	}
-	f, part := foldingOf(dst, op), len(dst.Bytes)
+	f, part := reducerFor(dst, op), len(dst.Bytes)
 	for lo := 0; lo < part; lo += blockBytes {
 		hi := min(lo+blockBytes, part)
 		sum := s.sum[:hi-lo]
@@ -67,7 +66,7 @@ func (s *shared) reduceScatter(tag transport.Tag, dst, src kernels.Vector, op ke
 	return s.finish(len(src.Bytes))
 }
 
-// allGather copies all ranks' parts of v, where each has put its own.
+// allGather copies the other ranks' parts into v. Each rank has already stored its own part in v.
 func (s *shared) allGather(tag transport.Tag, v view) error {
 	defer s.end()
 	if err := s.begin(tag, v.bytes(s.me, s.me+1)); err != nil {
@@ -76,7 +75,7 @@ func (s *shared) allGather(tag transport.Tag, v view) error {
 	longest, reached := 0, true
 	for r := range s.ranks {
 		n := len(v.bytes(r, r+1))
-		p, err := s.shown(r, n)
+		p, err := s.exposed(r, n)
 		if err != nil {
 			return err
 		}
@@ -93,7 +92,7 @@ func (s *shared) allGather(tag transport.Tag, v view) error {
 	return s.finish(longest)
 }
 
-// broadcast copies root's x.
+// broadcast copies root's x to every rank.
 func (s *shared) broadcast(tag transport.Tag, x []byte, root int) error {
 	defer s.end()
 	var own []byte
@@ -103,7 +102,7 @@ func (s *shared) broadcast(tag transport.Tag, x []byte, root int) error {
 	if err := s.begin(tag, own); err != nil {
 		return err
 	}
-	p, err := s.shown(root, len(x))
+	p, err := s.exposed(root, len(x))
 	switch {
 	case err != nil:
 		return err
@@ -115,8 +114,8 @@ func (s *shared) broadcast(tag transport.Tag, x []byte, root int) error {
 	return s.finish(len(x))
 }
 
-// reduce leaves in dst the reduction of what the sources have at [lo, hi).
-func (s *shared) reduce(f *folding, dst []byte, lo, hi int) {
+// reduce reduces bytes [lo, hi) of all sources into dst.
+func (s *shared) reduce(f *reducer, dst []byte, lo, hi int) {
 	f.into(dst, s.sources[0][lo:hi], s.sources[1][lo:hi])
 	for _, src := range s.sources[2:] {
 		f.fold(dst, src[lo:hi])
@@ -126,28 +125,28 @@ func (s *shared) reduce(f *folding, dst []byte, lo, hi int) {
 	}
 }
 
-// folding is a reduction of a type of elements, looked up once.
-type folding struct {
+// A reducer caches the kernels for one reduction operator and element type.
+type reducer struct {
 	typ  kernels.Type
 	op   kernels.Op
 	fold func(dst, src []byte)
 	into func(dst, a, b []byte)
 }
 
-func foldingOf(x kernels.Vector, op kernels.Op) folding {
-	return folding{x.Type, op, kernels.Folder(op, x.Type), kernels.IntoFolder(op, x.Type)}
+func reducerFor(x kernels.Vector, op kernels.Op) reducer {
+	return reducer{x.Type, op, kernels.Folder(op, x.Type), kernels.IntoFolder(op, x.Type)}
 }
 
-// fold leaves in x the reduction of the sources.
+// fold reduces all sources into x.
 func (s *shared) fold(x kernels.Vector, op kernels.Op) {
-	f := foldingOf(x, op)
+	f := reducerFor(x, op)
 	for lo := 0; lo < len(x.Bytes); lo += blockBytes {
 		hi := min(lo+blockBytes, len(x.Bytes))
 		s.reduce(&f, x.Bytes[lo:hi], lo, hi)
 	}
 }
 
-// part is the bytes [lo, hi) of x that rank r folds.
+// part returns the byte range [lo, hi) of x that rank r reduces.
 func (s *shared) part(x kernels.Vector, r int) (lo, hi int) {
 	n, size := x.Len(), x.Type.Size()
 	return n * r / len(s.ranks) * size, n * (r + 1) / len(s.ranks) * size

@@ -7,10 +7,10 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// disagreement is an ErrMismatch in words.
+// A disagreement is a transport.ErrMismatch with a human-readable explanation.
 type disagreement struct {
 	text string
-	err  error // what the transport said
+	err  error // the transport's error
 }
 
 func (d *disagreement) Error() string { return d.text }
@@ -21,9 +21,9 @@ func (d *disagreement) Is(target error) bool { return target == transport.ErrMis
 // Unwrap returns the transport's error.
 func (d *disagreement) Unwrap() error { return d.err }
 
-// explain turns a mismatch that the transport has found, here or at a peer, into words.
-// look names the lane, if it is known, and may put in what this rank knows better; note is
-// what it knows besides.
+// explain converts a mismatch that the transport detected, locally or at a peer, into a disagreement. Other errors
+// are returned unchanged. The look callback may refine the mismatch from this rank's history. It returns the name
+// of the lane, if known, and an optional note to append.
 func explain(err error, look func(m *transport.MismatchError) (where, note string)) error {
 	if _, ok := errors.AsType[*disagreement](err); ok {
 		return err
@@ -41,17 +41,19 @@ func explain(err error, look func(m *transport.MismatchError) (where, note strin
 	return err
 }
 
-// differ says how the operations of two ranks differ.
+// differ describes how the operations of two ranks differ.
 func differ(where string, m *transport.MismatchError) string {
 	a, want, b, got := m.Self, m.Want, m.Peer, m.Got
 	mine, theirs := describe(want), describe(got)
 	switch {
 	case want.Kind == uint8(grouping) && got.Kind == want.Kind:
-		return fmt.Sprintf("ranks disagree on a group: rank %d and rank %d make groups of different ranks, or in a different order", a, b)
+		return fmt.Sprintf("ranks disagree on a group: rank %d and rank %d create groups with different members, or in a different order", a, b)
 	case want.Kind == uint8(leaving):
-		return fmt.Sprintf("ranks disagree at operation %d%s: rank %d runs %s, which all ranks have to call, and rank %d has finished", got.Seq, where, b, theirs, a)
+		return fmt.Sprintf("ranks disagree at operation %d%s: rank %d runs %s, which all ranks must call, but rank %d has finished",
+			got.Seq, where, b, theirs, a)
 	case got.Kind == uint8(leaving):
-		return fmt.Sprintf("ranks disagree at operation %d%s: rank %d runs %s, which all ranks have to call, and rank %d has finished", want.Seq, where, a, mine, b)
+		return fmt.Sprintf("ranks disagree at operation %d%s: rank %d runs %s, which all ranks must call, but rank %d has finished",
+			want.Seq, where, a, mine, b)
 	case want.Seq != got.Seq:
 		return fmt.Sprintf("ranks disagree on the order of operations%s: rank %d runs operation %d, %s, rank %d operation %d, %s",
 			where, a, want.Seq, mine, b, got.Seq, theirs)
@@ -65,7 +67,7 @@ func differ(where string, m *transport.MismatchError) string {
 			want.Seq, where, mine, a, b)
 	case want.Bytes != got.Bytes:
 		return fmt.Sprintf("ranks disagree at operation %d%s, %s: rank %d and rank %d were called with different counts", want.Seq, where, mine, a, b)
-	case want.Root != got.Root: // there is no root, so it stands for the past
+	case want.Root != got.Root: // in an unrooted operation, Root carries the history hash
 		return fmt.Sprintf("ranks disagree: rank %d and rank %d have run different operations before operation %d%s, %s", a, b, want.Seq, where, mine)
 	case want.Step != got.Step:
 		return fmt.Sprintf("ranks disagree at operation %d%s, %s: rank %d expects message %d, rank %d sends message %d; give all ranks the same World",

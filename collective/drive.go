@@ -5,24 +5,24 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// drive runs a plan on the caller's goroutine, with two cursors a track that take turns: one sends
-// what goes at once, the other receives what has come. Only when none moves does the goroutine
-// wait, for all.
+// drive executes the program on the caller's goroutine. Each track has a send cursor and a receive cursor, and
+// drive advances each in turn as far as it can without blocking. Only when no cursor makes progress does it block,
+// on all of them at once.
 //
-//	send     ──p0──p1──┤ waits for what it sends to have been received, or for room
-//	receive  ──p0──┤     waits for data, or for what it overwrites to have left
+//	send     ──p0──p1──┤ waits until the data to send has been received, or for buffer space
+//	receive  ──p0──┤     waits for data, or until the data it overwrites has been sent
 func (e *executor) drive() fault {
 	tracks := e.prog.tracks
-	for len(e.turns) < len(tracks) {
-		e.turns = append(e.turns, turn{})
+	for len(e.tracks) < len(tracks) {
+		e.tracks = append(e.tracks, trackState{})
 	}
-	for t := range e.turns {
-		e.turns[t].out, e.turns[t].in = cursor{}, cursor{}
+	for t := range e.tracks {
+		e.tracks[t].out, e.tracks[t].in = cursor{}, cursor{}
 	}
 	for {
 		moved, left := false, false
 		for t := range tracks {
-			turn, steps := &e.turns[t], tracks[t]
+			turn, steps := &e.tracks[t], tracks[t]
 			sent, err := e.push(turn, steps)
 			if err != nil {
 				return fault{turn.out.step, err}
@@ -47,12 +47,12 @@ func (e *executor) drive() fault {
 	}
 }
 
-// wait waits for all that is under way. None moves, so some flow is waited for and not only
-// each other: a plan has no such circle.
+// wait blocks until one of the active flows can make progress. At least one cursor is waiting for a flow rather
+// than for another cursor, because plans have no cyclic dependencies.
 func (e *executor) wait() error {
 	e.waiting.Reset()
 	for t := range e.prog.tracks {
-		turn := &e.turns[t]
+		turn := &e.tracks[t]
 		if turn.out.flow != nil {
 			e.waiting.Out = append(e.waiting.Out, turn.out.flow)
 		}
@@ -63,10 +63,10 @@ func (e *executor) wait() error {
 	return e.prog.waiter.Wait(&e.waiting)
 }
 
-// waited is the first step that was waited for, of a receiving direction if there is one.
+// waited returns the step to report when a wait fails, preferring a blocked receive to a blocked send.
 func (e *executor) waited() (step int) {
 	for t := range e.prog.tracks {
-		switch turn := &e.turns[t]; {
+		switch turn := &e.tracks[t]; {
 		case turn.in.flow != nil:
 			return turn.in.step
 		case turn.out.flow != nil:
@@ -76,59 +76,59 @@ func (e *executor) waited() (step int) {
 	return step
 }
 
-// turn is how far a track has come.
-type turn struct {
+// trackState is the progress of one track.
+type trackState struct {
 	out, in cursor
-	scratch []byte // what must not be folded in yet
+	scratch []byte // received data that cannot be reduced into place yet
 }
 
-// cursor is how far one direction has come.
+// A cursor is the progress of a track in one direction.
 type cursor struct {
 	step int
-	at   uint64         // mark that it has reached
-	open bool           // the step's message is being cut into pieces
-	busy bool           // a piece is under way
-	call bool           // which a call sends
-	flow transport.Flow // what can be waited for, nil while the other direction is
+	at   uint64         // position reached; see mark
+	open bool           // iteration over the step's pieces has started
+	busy bool           // a piece is in flight
+	call bool           // the piece is sent with a blocking call
+	flow transport.Flow // flow to wait for; nil while waiting for another cursor
 
-	pieces pieces
-	piece  []byte
-	tag    transport.Tag
-	fold   transport.Fold
-	beside bool // what is received is not folded in at once
-	whole  bool // and that is so for the whole message
-	held   bool // a piece is here and not folded in
+	pieces    pieces
+	piece     []byte
+	tag       transport.Tag
+	fold      transport.Fold
+	inScratch bool // the piece is received into scratch memory and reduced later
+	whole     bool // the entire message is received into scratch memory
+	held      bool // the piece has arrived but is not reduced yet
 }
 
-// mark is a point in a direction of a track: bytes of step are done, and all of the steps
-// before. All of a step is the start of the next.
+// mark encodes a position in one direction of a track: all earlier steps and the given bytes of step are complete.
+// The end of a step is encoded as the start of the next.
 func mark(step, bytes int) uint64 { return uint64(step)<<40 | uint64(bytes) }
 
-// pass goes on to the next step.
-func (c *cursor) pass() {
+// nextStep advances the cursor to the next step.
+func (c *cursor) nextStep() {
 	c.step++
 	c.open = false
 	c.at = mark(c.step, 0)
 }
 
-// reached says that w need not be waited for by the piece that ends at hi bytes. An empty
-// message, as in a barrier, waits for the step as a whole.
-func (c *cursor) reached(w wait, hi int) bool {
+// reached reports whether c satisfies dependency w for the piece that ends at byte hi. An empty message, as in a
+// barrier, depends on the whole step.
+func (c *cursor) reached(w dependency, hi int) bool {
 	return w.step < 0 || c.step > w.step || hi > 0 && c.at >= w.mark(hi)
 }
 
-// passed says whether steps of other tracks have ended.
+// passed reports whether the referenced steps of other tracks are complete.
 func (e *executor) passed(refs []topology.Ref) bool {
 	for _, r := range refs {
-		if t := &e.turns[r.Track]; t.out.step <= r.Step || t.in.step <= r.Step {
+		if t := &e.tracks[r.Track]; t.out.step <= r.Step || t.in.step <= r.Step {
 			return false
 		}
 	}
 	return true
 }
 
-// push sends a piece, or what goes of one. It reports whether anything went.
-func (e *executor) push(t *turn, steps []step) (bool, error) {
+// push sends as much of one piece as it can without blocking. It reports whether it made progress.
+func (e *executor) push(t *trackState, steps []step) (bool, error) {
 	c := &t.out
 	c.flow = nil
 	passed := false
@@ -141,14 +141,14 @@ func (e *executor) push(t *turn, steps []step) (bool, error) {
 			return passed, nil
 		}
 		if s.to == nil {
-			c.pass()
+			c.nextStep()
 			passed = true
 			continue
 		}
 		if !c.open {
 			c.pieces, c.open = e.pieces(s.send), true
 			if !c.pieces.next() {
-				c.pass()
+				c.nextStep()
 				passed = true
 				continue
 			}
@@ -157,8 +157,8 @@ func (e *executor) push(t *turn, steps []step) (bool, error) {
 			return passed, nil
 		}
 		c.piece, c.tag, c.busy = c.pieces.bytes(), e.tagged(s.sendNo), true
-		// Of all ranks the one that is furthest behind in the plan has no older frame on its way to
-		// anyone, so a call for a small one does not wait.
+		// A blocking send of a small frame cannot deadlock here. The rank that is furthest behind in the plan has
+		// no older frame in flight to any peer, so its send returns immediately.
 		c.call = e.prog.calls && len(c.piece) <= transport.EagerBytes && t.in.step >= c.step
 	}
 	flow := steps[c.step].out
@@ -178,13 +178,13 @@ func (e *executor) push(t *turn, steps []step) (bool, error) {
 	c.busy = false
 	c.at = mark(c.step, c.pieces.hi)
 	if !c.pieces.next() {
-		c.pass()
+		c.nextStep()
 	}
 	return true, nil
 }
 
-// pull receives a piece, or what has come of one. It reports whether anything came.
-func (e *executor) pull(t *turn, steps []step) (bool, error) {
+// pull receives as much of one piece as has arrived. It reports whether it made progress.
+func (e *executor) pull(t *trackState, steps []step) (bool, error) {
 	c := &t.in
 	c.flow = nil
 	passed := false
@@ -197,14 +197,14 @@ func (e *executor) pull(t *turn, steps []step) (bool, error) {
 			return passed, nil
 		}
 		if s.from == nil {
-			c.pass()
+			c.nextStep()
 			passed = true
 			continue
 		}
 		if !c.open {
 			c.pieces, c.open = e.pieces(s.recv), true
 			if !c.pieces.next() {
-				c.pass()
+				c.nextStep()
 				passed = true
 				continue
 			}
@@ -216,7 +216,7 @@ func (e *executor) pull(t *turn, steps []step) (bool, error) {
 	}
 	s := &steps[c.step]
 	if c.held {
-		return e.land(t, s) || passed, nil
+		return e.commit(t, s) || passed, nil
 	}
 	moved, done, err := s.in.Pull(c.tag, c.piece, c.fold)
 	if err != nil {
@@ -226,26 +226,26 @@ func (e *executor) pull(t *turn, steps []step) (bool, error) {
 		c.flow = s.in
 		return passed || moved > 0, nil
 	}
-	if c.beside {
+	if c.inScratch {
 		c.held = true
-		e.land(t, s)
+		e.commit(t, s)
 		return true, nil
 	}
 	e.arrived(c)
 	return true, nil
 }
 
-// place says where the next piece goes: to where it belongs, or beside that where the bytes
-// there have not left. It reports false where that must be waited for.
-func (e *executor) place(t *turn, s *step) bool {
+// place chooses the destination of the next piece: its final position, or scratch memory if the data at that
+// position has not been sent yet. It returns false if the piece must wait instead.
+func (e *executor) place(t *trackState, s *step) bool {
 	c := &t.in
-	c.piece, c.fold, c.beside = c.pieces.bytes(), e.folding(s), false
+	c.piece, c.fold, c.inScratch = c.pieces.bytes(), e.folding(s), false
 	switch {
 	case c.whole:
-		c.piece, c.fold, c.beside = t.room(len(c.pieces.all))[c.pieces.lo:c.pieces.hi], nil, true
+		c.piece, c.fold, c.inScratch = t.room(len(c.pieces.all))[c.pieces.lo:c.pieces.hi], nil, true
 	case t.out.reached(s.ahead, c.pieces.hi):
 	case s.apart:
-		c.piece, c.fold, c.beside = t.room(c.pieces.hi-c.pieces.lo), nil, true
+		c.piece, c.fold, c.inScratch = t.room(c.pieces.hi-c.pieces.lo), nil, true
 	default:
 		return false
 	}
@@ -253,8 +253,9 @@ func (e *executor) place(t *turn, s *step) bool {
 	return true
 }
 
-// land folds in what was received beside its place, once that may be.
-func (e *executor) land(t *turn, s *step) bool {
+// commit reduces data from scratch memory into its final position. It returns false if the data at that position
+// has not been sent yet.
+func (e *executor) commit(t *trackState, s *step) bool {
 	c := &t.in
 	to, last := c.pieces.bytes(), true
 	if c.whole {
@@ -273,19 +274,19 @@ func (e *executor) land(t *turn, s *step) bool {
 	return true
 }
 
-// arrived notes that a piece is in its place.
+// arrived advances c past a piece that has been received.
 func (e *executor) arrived(c *cursor) {
 	c.busy = false
 	if !c.whole {
 		c.at = mark(c.step, c.pieces.hi)
 	}
 	if !c.pieces.next() {
-		c.pass()
+		c.nextStep()
 	}
 }
 
-// room returns scratch memory. What it held stays where there was enough of it.
-func (t *turn) room(bytes int) []byte {
+// room returns scratch memory. The contents are preserved unless the buffer must grow.
+func (t *trackState) room(bytes int) []byte {
 	if cap(t.scratch) < bytes {
 		t.scratch = make([]byte, bytes)
 	}

@@ -8,14 +8,14 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// Error is the failure of an operation.
+// An Error describes a failed operation.
 type Error struct {
-	Operation string // all-reduce 17
-	Name      string // what the caller calls it: bucket conv2.w; may be empty
-	Step      int    // of this rank's plan; -1 if it failed outside of a step
+	Operation string // kind and sequence number, such as "all-reduce 17"
+	Name      string // optional label from the caller, such as "bucket conv2.w"
+	Step      int    // step of this rank's plan, or -1 for a failure outside any step
 	Err       error  // the first cause
 
-	detail string // 64 KiB float32 sum
+	detail string // such as "64 KiB float32 sum"
 }
 
 func (e *Error) Error() string {
@@ -37,7 +37,7 @@ func (e *Error) Error() string {
 // Unwrap returns the first cause.
 func (e *Error) Unwrap() error { return e.Err }
 
-// detail is an operation's size, type and reduction for an error text.
+// detail formats an operation's size, element type and reduction for an error message.
 func detail(t transport.Tag) string {
 	ty := kernels.Type(t.Type)
 	if !ty.Known() {
@@ -56,7 +56,7 @@ func detail(t transport.Tag) string {
 	return strings.Join(words, " ")
 }
 
-// size is a number of bytes for people.
+// size formats a byte count with a binary unit.
 func size(bytes uint64) string {
 	const units = "KMGTPE"
 	if bytes < 1<<10 {

@@ -5,33 +5,33 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// PieceBytes is how much of a message travels as one frame at most. Messages are cut, so that
-// a piece can be folded and passed on while the next is on its way: smaller pieces overlap
-// better, larger ones cost fewer frames. topology.Piece finds the middle.
+// PieceBytes is the maximum payload of one frame. Messages are split into pieces so that one piece can be reduced
+// and forwarded while the next is in flight. Smaller pieces overlap better, and larger pieces need fewer frames.
+// [topology.Piece] chooses the size for each message.
 const PieceBytes = 256 << 10
 
-// executor runs programs on one lane, one at a time, on the caller's goroutine. All it needs is
-// allocated when a program first needs it.
+// An executor runs the programs of one lane, one at a time, on the caller's goroutine. It allocates its buffers on
+// first use and then reuses them.
 type executor struct {
-	pumps pumps // where connections only block
+	pumps pumps // adapters for connections that have only blocking calls
 
-	// The run under way.
+	// State of the current run.
 	prog    *program
 	tag     transport.Tag
 	fold    transport.Fold
 	views   [2]view
-	every   bool   // empty messages are sent too
-	turns   []turn // one a track
+	every   bool         // send empty messages too
+	tracks  []trackState // one per track
 	waiting transport.Waiting
 }
 
-// fault is where a run failed and why.
+// A fault records the step at which a run failed, and the error.
 type fault struct {
 	step int
 	err  error
 }
 
-// run executes prog over the views. Where it fails, they may be in use until settle returns.
+// run executes prog on the views. After a failure, the views may remain in use until pumps.settle returns.
 func (e *executor) run(prog *program, tag transport.Tag, fold transport.Fold, every bool, views [2]view) fault {
 	e.prog, e.tag, e.fold, e.every, e.views = prog, tag, fold, every, views
 	f := e.drive()
@@ -39,11 +39,11 @@ func (e *executor) run(prog *program, tag transport.Tag, fold transport.Fold, ev
 	return f
 }
 
-// forget lets go of what the run was called with.
+// forget drops all references to the arguments of the last run.
 func (e *executor) forget() {
 	e.views, e.fold, e.prog = [2]view{}, nil, nil
-	for t := range e.turns {
-		e.turns[t].out, e.turns[t].in = cursor{}, cursor{}
+	for t := range e.tracks {
+		e.tracks[t].out, e.tracks[t].in = cursor{}, cursor{}
 	}
 	clear(e.waiting.Out[:cap(e.waiting.Out)])
 	clear(e.waiting.In[:cap(e.waiting.In)])
@@ -63,12 +63,13 @@ func (e *executor) folding(s *step) transport.Fold {
 	return nil
 }
 
-// pieces iterates over the frames of one message. Both ends cut alike, by length alone.
+// pieces iterates over the frames of one message. The split depends only on the length, so the sender and the
+// receiver agree on it.
 type pieces struct {
 	all    []byte
-	size   int // of all but the last
+	size   int // size of every piece but the last
 	lo, hi int
-	again  bool // an empty message that is sent all the same
+	again  bool // yield one piece even if the message is empty
 }
 
 func (e *executor) pieces(s topology.Span) pieces {

@@ -117,22 +117,22 @@ func TestWrongArguments(t *testing.T) {
 	collectivetest.Run(t, 2, func(t testing.TB, rank int, c *collective.Comm) {
 		two := floats(2)
 		for want, err := range map[string]error{
-			"all-reduce 0: the vector has no element type":    c.AllReduce(kernels.Vector{}, kernels.Sum),
-			"there is no reduction 9":                         c.AllReduce(two, 9),
-			"there is no max of block8":                       c.AllReduce(kernels.Vector{Type: kernels.Block8, Bytes: make([]byte, 32)}, kernels.Max),
-			"the vector has 3 bytes, not a multiple of 4":     c.AllReduce(kernels.Vector{Type: kernels.Float32, Bytes: make([]byte, 3)}, kernels.Sum),
-			"the root is rank 2, want 0 to 1":                 c.Broadcast(two, 2),
-			"the root is rank -1, want 0 to 1":                c.Reduce(two, kernels.Sum, -1),
-			"dst has 3 elements, want 4: 2 ranks times the 2": c.AllGather(floats(3), two),
-			"dst is int64, src float32: want one type":        c.AllGather(kernels.Of(make([]int64, 4)), two),
-			"src has 2 elements, want 6: 2 ranks times the 3": c.ReduceScatter(floats(3), two, kernels.Max),
-			"dst has 3 elements, want 2":                      c.AllToAll(floats(3), two),
-			"src has 3 elements, which 2 ranks cannot share":  c.AllToAll(floats(3), floats(3)),
-			"counts has 1 numbers, want one for each of 2":    c.AllGatherV(two, []int{2}, two),
-			"counts[1] is -1":                                 c.AllGatherV(two, []int{3, -1}, two),
-			"dst has 2 elements, counts adds up to 5":         c.AllGatherV(two, []int{2, 3}, two),
-			"src has 2 elements, counts says":                 c.AllGatherV(two, []int{1, 1}, two),
-			"sends itself":                                    c.AllToAllV(two, []int{1, 1}, two, []int{2 - 2*rank, 2 * rank}),
+			"all-reduce 0: the vector has no element type":               c.AllReduce(kernels.Vector{}, kernels.Sum),
+			"unknown reduction 9":                                        c.AllReduce(two, 9),
+			"max is not supported for block8":                            c.AllReduce(kernels.Vector{Type: kernels.Block8, Bytes: make([]byte, 32)}, kernels.Max),
+			"the vector has 3 bytes, not a multiple of 4":                c.AllReduce(kernels.Vector{Type: kernels.Float32, Bytes: make([]byte, 3)}, kernels.Sum),
+			"the root is rank 2, want 0 to 1":                            c.Broadcast(two, 2),
+			"the root is rank -1, want 0 to 1":                           c.Reduce(two, kernels.Sum, -1),
+			"dst has 3 elements, want 4: 2 ranks times the 2":            c.AllGather(floats(3), two),
+			"dst is int64 but src is float32: the types must match":      c.AllGather(kernels.Of(make([]int64, 4)), two),
+			"src has 2 elements, want 6: 2 ranks times the 3":            c.ReduceScatter(floats(3), two, kernels.Max),
+			"dst has 3 elements, want 2":                                 c.AllToAll(floats(3), two),
+			"src has 3 elements, which cannot be divided evenly among 2": c.AllToAll(floats(3), floats(3)),
+			"counts has 1 entries, want one for each of 2":               c.AllGatherV(two, []int{2}, two),
+			"counts[1] is -1":                                            c.AllGatherV(two, []int{3, -1}, two),
+			"dst has 2 elements, but counts adds up to 5":                c.AllGatherV(two, []int{2, 3}, two),
+			"src has 2 elements, but counts specifies":                   c.AllGatherV(two, []int{1, 1}, two),
+			"sends itself": c.AllToAllV(two, []int{1, 1}, two, []int{2 - 2*rank, 2 * rank}),
 		} {
 			if err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%v, want %q", err, want)

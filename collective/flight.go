@@ -9,38 +9,38 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// Flown is an operation that a rank has begun, as its flight recorder knows it.
+// Flown is a flight recorder entry. It describes one operation that this rank has started.
 type Flown struct {
-	Operation string // all-reduce
-	Name      string // what the caller calls it; may be empty
-	Type      string // of the elements; "" for an operation that has none
-	Bytes     int64  // of the whole operation
-	Group     uint64 // number of the group, 0 for all ranks
+	Operation string // kind of operation, such as "all-reduce"
+	Name      string // optional label from the caller
+	Type      string // element type; empty if the operation has none
+	Bytes     int64  // total size of the operation
+	Group     uint64 // group ID; 0 for the communicator of all ranks
 	Lane      int
-	Seq       uint32 // operations of that lane before it
-	Step      int    // that At was told before
+	Seq       uint32 // number of earlier operations on the lane
+	Step      int    // training step last passed to Comm.At
 	Begun     time.Time
-	Ended     time.Time // zero while it is under way, and where it has failed
+	Ended     time.Time // zero if the operation is still running or has failed
 }
 
-// flownBack is how many operations Flight tells of.
-const flownBack = 256
+// flightEntries is the maximum number of operations that Flight returns.
+const flightEntries = 256
 
-// span is when an operation of a record was under way, since the watch began. It lies beside
-// the operation's tag, so that noting it takes two looks at the clock and nothing else.
+// A span holds the start and end of an operation, relative to the start of the watchdog. It is stored next to the
+// operation's tag, so recording it costs only two clock reads.
 type span struct {
 	begun, ended time.Duration
 	step         int64
 	name         string
-	over         bool // and well
+	over         bool // the operation completed successfully
 }
 
-// At says that operations from now on belong to a step, for Flight.
+// At sets the training step that the flight recorder attaches to subsequent operations. See [Comm.Flight].
 func (c *Comm) At(step int) { c.core.step.Store(int64(step)) }
 
-// Flight is the last operations of this rank in the order in which they began: of c, and of
-// all communicators that share its mesh and are not closed. It may be called at any time,
-// also after a failure.
+// Flight returns the contents of the flight recorder: this rank's most recent operations, ordered by start time. It
+// covers c and every open communicator on the same mesh. Flight may be called at any time, including after a
+// failure.
 func (c *Comm) Flight() []Flown {
 	w := c.core.watch
 	w.mu.Lock()
@@ -54,15 +54,15 @@ func (c *Comm) Flight() []Flown {
 		all = r.flown(all, w.began)
 	}
 	slices.SortFunc(all, func(a, b Flown) int { return cmp.Or(a.Begun.Compare(b.Begun), cmp.Compare(a.Lane, b.Lane)) })
-	return all[max(0, len(all)-flownBack):]
+	return all[max(0, len(all)-flightEntries):]
 }
 
-// flown adds what a record remembers.
+// flown appends the operations in r to all.
 func (r *record) flown(all []Flown, began time.Time) []Flown {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for seq := r.begun - min(r.begun, memory); seq != r.begun; seq++ {
-		tag, s := r.tags[seq%memory], r.spans[seq%memory]
+	for seq := r.begun - min(r.begun, historyLen); seq != r.begun; seq++ {
+		tag, s := r.tags[seq%historyLen], r.spans[seq%historyLen]
 		f := Flown{
 			Operation: kind(tag.Kind).String(), Name: s.name, Type: element(tag), Bytes: int64(sizeOf(tag)),
 			Group: r.key.group, Lane: int(r.key.lane), Seq: seq, Step: int(s.step), Begun: began.Add(s.begun),
@@ -75,7 +75,7 @@ func (r *record) flown(all []Flown, began time.Time) []Flown {
 	return all
 }
 
-// element is the type of an operation's elements.
+// element returns the name of an operation's element type, or "" if it has none.
 func element(t transport.Tag) string {
 	if ty := kernels.Type(t.Type); ty.Known() {
 		return ty.String()

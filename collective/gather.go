@@ -4,7 +4,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// Broadcast is Comm.Broadcast on this lane.
+// Broadcast runs [Comm.Broadcast] on this lane.
 func (l *Lane) Broadcast(x kernels.Vector, root int) error {
 	l.lock()
 	defer l.mu.Unlock()
@@ -22,7 +22,7 @@ func (l *Lane) Broadcast(x kernels.Vector, root int) error {
 	return l.end(&c, tag, l.exec.run(prog, tag, nil, false, [2]view{even(x.Bytes, x.Type.Size(), prog.chunks)}))
 }
 
-// AllGather is Comm.AllGather on this lane.
+// AllGather runs [Comm.AllGather] on this lane.
 func (l *Lane) AllGather(dst, src kernels.Vector) error {
 	l.lock()
 	defer l.mu.Unlock()
@@ -44,7 +44,7 @@ func (l *Lane) AllGather(dst, src kernels.Vector) error {
 	return l.end(&c, tag, l.exec.run(prog, tag, nil, false, [2]view{even(dst.Bytes, src.Type.Size(), prog.chunks)}))
 }
 
-// AllGatherV is Comm.AllGatherV on this lane.
+// AllGatherV runs [Comm.AllGatherV] on this lane.
 func (l *Lane) AllGatherV(dst kernels.Vector, counts []int, src kernels.Vector) error {
 	l.lock()
 	defer l.mu.Unlock()
@@ -56,10 +56,10 @@ func (l *Lane) AllGatherV(dst kernels.Vector, counts []int, src kernels.Vector) 
 		return err
 	}
 	if dst.Type != src.Type {
-		return l.invalid(&c, "dst is %s, src %s: want one type", dst.Type, src.Type)
+		return l.invalid(&c, "dst is %s but src is %s: the types must match", dst.Type, src.Type)
 	}
 	if want := counts[l.comm.rank]; src.Len() != want {
-		return l.invalid(&c, "src has %d elements, counts says %d for rank %d", src.Len(), want, l.comm.rank)
+		return l.invalid(&c, "src has %d elements, but counts specifies %d for rank %d", src.Len(), want, l.comm.rank)
 	}
 	prog, tag, err := l.begin(&c)
 	if err != nil {
@@ -73,7 +73,7 @@ func (l *Lane) AllGatherV(dst kernels.Vector, counts []int, src kernels.Vector) 
 	return l.end(&c, tag, l.exec.run(prog, tag, nil, false, [2]view{uneven(dst.Bytes, cuts)}))
 }
 
-// Gather is Comm.Gather on this lane.
+// Gather runs [Comm.Gather] on this lane.
 func (l *Lane) Gather(dst, src kernels.Vector, root int) error {
 	l.lock()
 	defer l.mu.Unlock()
@@ -99,7 +99,7 @@ func (l *Lane) Gather(dst, src kernels.Vector, root int) error {
 	return l.end(&c, tag, l.exec.run(prog, tag, nil, false, [2]view{v}))
 }
 
-// Scatter is Comm.Scatter on this lane.
+// Scatter runs [Comm.Scatter] on this lane.
 func (l *Lane) Scatter(dst, src kernels.Vector, root int) error {
 	l.lock()
 	defer l.mu.Unlock()
@@ -128,8 +128,8 @@ func (l *Lane) Scatter(dst, src kernels.Vector, root int) error {
 	return l.end(&c, tag, f)
 }
 
-// partial is the view of a rank that has only its own part of a buffer: the part itself, or
-// scratch where the plan has the rank pass on parts of others.
+// partial returns the view for a rank that holds only its own part of a buffer. The view is backed by that part, or
+// by scratch memory if the plan makes the rank forward other ranks' parts.
 func (l *Lane) partial(prog *program, own kernels.Vector) view {
 	rank := l.comm.rank
 	v := view{data: own.Bytes, count: l.comm.Size() * own.Len(), chunks: prog.chunks, size: own.Type.Size()}

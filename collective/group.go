@@ -10,13 +10,12 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// Sub makes a communicator of some ranks of c, which get the ranks 0, 1, … in the order
-// given. All of those ranks call it, with the same list; others need not. A rank that is
-// to be in several groups makes them in the same order as the other members do.
+// Sub creates a process group: a communicator for a subset of the ranks of c, renumbered 0, 1, … in the order
+// given. Every member must call Sub with the same list. Other ranks need not call it. A rank that belongs to
+// several groups must create them in the same order as the other members.
 //
-// Operations of a group are apart from all others: it has connections of its own, which
-// limits how many groups of two ranks or more a rank can be in at once. Close gives them
-// back.
+// A group has its own connections, so its operations are independent of all others. This limits how many groups of
+// two or more ranks a rank can belong to at a time. Close releases the connections.
 func (c *Comm) Sub(ranks []int) (*Comm, error) {
 	members, me, err := c.members(ranks)
 	if err != nil {
@@ -32,8 +31,8 @@ func (c *Comm) Sub(ranks []int) (*Comm, error) {
 	return c.join("group of "+ranksText(ranks), members, me, w, o)
 }
 
-// join makes a communicator of members, ranks of the mesh, of which this one is number me.
-// Errors call it what.
+// join creates a communicator for members, which are mesh ranks. The caller is members[me]. Errors are prefixed
+// with what.
 func (c *Comm) join(what string, members []int, me int, w topology.World, o Options) (*Comm, error) {
 	c.core.grouping.Lock()
 	defer c.core.grouping.Unlock()
@@ -50,7 +49,7 @@ func (c *Comm) join(what string, members []int, me int, w topology.World, o Opti
 	return newComm(c.core, o, w, members, me, epoch<<32|uint64(digest(members)), at), nil
 }
 
-// members turns ranks of c into ranks of the mesh and finds this one among them.
+// members translates ranks of c to mesh ranks and returns the caller's index among them.
 func (c *Comm) members(ranks []int) (members []int, me int, err error) {
 	me = -1
 	for i, r := range ranks {
@@ -66,13 +65,13 @@ func (c *Comm) members(ranks []int) (members []int, me int, err error) {
 		members = append(members, c.ranks[r])
 	}
 	if me < 0 {
-		return nil, 0, fmt.Errorf("rank %d makes it and is not in it", c.rank)
+		return nil, 0, fmt.Errorf("rank %d is creating the group but is not a member", c.rank)
 	}
 	return members, me, nil
 }
 
-// worldOf is the part of the world that ranks are in, and the numbers that hosts have there: -1 for
-// those without any of them.
+// worldOf returns the world that consists of the given ranks, and a map from old to new host numbers. A host that
+// has none of the ranks maps to -1.
 func (c *Comm) worldOf(ranks []int) (w topology.World, number []int) {
 	w.Hosts = make([]int, len(ranks))
 	number = slices.Repeat([]int{-1}, 1+slices.Max(c.world.Hosts))
@@ -88,14 +87,15 @@ func (c *Comm) worldOf(ranks []int) (w topology.World, number []int) {
 	return w, number
 }
 
-var errNoRoom = errors.New("its members have no connections left in common: close groups that are not needed, or have fewer Options.GroupLanes or Options.Tracks")
+var errNoRoom = errors.New("the members have no free connections in common; " +
+	"close unused groups, or reduce Options.GroupLanes or Options.Tracks")
 
-// noLane is the answer that there is no room.
+// noLane is sent in place of a lane number if no common range of lanes is free.
 const noLane = 1 << 8
 
-// agree finds n neighbouring transport lanes that none of the members uses, where to begin
-// on them, and a number that no group of theirs has had. The first member collects what all
-// have and decides.
+// agree negotiates the resources for a new group: n consecutive transport lanes that are free on every member, the
+// initial tick for them, and an epoch that no member has used. The first member collects the state of the others
+// and decides.
 func (c *core) agree(members []int, n int) (at start, epoch uint64, err error) {
 	c.mu.Lock()
 	free, epoch, tick := c.free, c.epoch+1, c.tick
@@ -132,7 +132,7 @@ func (c *core) agree(members []int, n int) (at start, epoch uint64, err error) {
 			epoch = max(epoch, le.Uint64(frame[8:]))
 			tick = later(tick, le.Uint32(frame[16:]))
 		}
-		if first = take(free, n); first < 0 {
+		if first = findLanes(free, n); first < 0 {
 			first = noLane
 		}
 		le.PutUint64(frame[:], uint64(first))
@@ -153,7 +153,7 @@ func (c *core) agree(members []int, n int) (at start, epoch uint64, err error) {
 	return start{first, tick}, epoch, nil
 }
 
-// digest tells lists of numbers apart (FNV-1a).
+// digest returns the FNV-1a hash of a list of integers.
 func digest(numbers []int) uint32 {
 	h := uint32(2166136261)
 	for _, n := range numbers {

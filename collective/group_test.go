@@ -76,7 +76,7 @@ func TestGroupsAreLimited(t *testing.T) {
 		for {
 			g, err := c.Sub([]int{0, 1, 2})
 			if err != nil {
-				if !strings.Contains(err.Error(), "close groups") {
+				if !strings.Contains(err.Error(), "close unused groups") {
 					t.Error(err)
 				}
 				break
@@ -205,7 +205,7 @@ func TestGroupArguments(t *testing.T) {
 		for want, ranks := range map[string][]int{
 			"there is no rank 2":    {rank, 2},
 			"is listed twice":       {rank, rank},
-			"makes it and is not":   {1 - rank},
+			"is not a member":       {1 - rank},
 			"group of no ranks: ra": nil,
 		} {
 			if _, err := c.Sub(ranks); err == nil || !strings.Contains(err.Error(), want) {

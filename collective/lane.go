@@ -8,28 +8,28 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// Lane runs one operation at a time, on connections of its own. Operations on different
-// lanes run at once. All ranks of the communicator must run the same operations in the same
-// order on a lane; the order between lanes does not matter.
+// A Lane runs one operation at a time on its own connections, much like a CUDA stream. Operations on different
+// lanes run concurrently. On each lane, all ranks of the communicator must run the same operations in the same
+// order. The order across lanes does not matter.
 //
-// Vectors belong to the lane until the operation has ended. After a failure they hold
-// anything, and so does every later operation fail: the mesh has ended on all ranks.
+// The lane owns an operation's vectors until the operation completes. After a failure their contents are undefined,
+// and all later operations fail too, because the mesh is closed on every rank.
 type Lane struct {
 	comm   *Comm
 	number int
 	first  int // transport lane of track 0
 
 	mu       sync.Mutex // held while an operation runs
-	seq      uint32     // operations before
-	past     uint64     // digest of them
+	seq      uint32     // number of earlier operations
+	history  uint64     // hash of the earlier operations
 	exec     executor
 	programs map[programKey]*program
 	recent   recent
-	cuts     [2][]int // uneven chunks of the views
-	scratch  []byte   // what a plan needs beside the caller's vectors
-	pack     []byte   // short vectors on their way together, made on first use
-	record   *record  // what the watch knows
-	shared   *shared  // made on first use, where all ranks share memory
+	cuts     [2][]int // chunk offsets for views with uneven chunks
+	scratch  []byte   // temporary buffer for plans
+	pack     []byte   // fusion buffer for small vectors, allocated on first use
+	record   *record  // recent operations, for the watchdog and the flight recorder
+	shared   *shared  // created on first use if all ranks share memory
 	closed   bool
 
 	queue queue
@@ -41,29 +41,29 @@ type programKey struct {
 	root int
 }
 
-// recent is the program that was looked up last.
+// recent caches the most recently used program.
 type recent struct {
 	key  programKey
 	prog *program
 }
 
-// call is one operation as the lane runs it.
+// A call holds the arguments of one operation.
 type call struct {
 	kind kind
 	typ  kernels.Type
 	op   kernels.Op
 	root int
 	algo uint8
-	hash uint16 // of the counts, for uneven parts
-	size int    // bytes of the whole operation
+	hash uint16 // hash of the counts, for uneven parts
+	size int    // total size of the operation in bytes
 	name string
 }
 
-// tag is what frames of the operation carry. Where there is no root, its place is taken by
-// what the lane has run before, so that ranks which have disagreed without noticing, each
-// sending what nobody waited for, notice in the next operation that has no root.
-func (c *call) tag(seq uint32, past uint64) transport.Tag {
-	tag := transport.Tag{Seq: seq, Kind: uint8(c.kind), Type: uint8(c.typ), Op: uint8(c.op), Algo: c.algo, Root: uint16(past >> 48)}
+// tag returns the tag for the operation's frames. An unrooted operation uses the Root field for a hash of the
+// lane's history. Ranks can diverge unnoticed, if each sends data that no peer waits for. The hash exposes that in
+// the next unrooted operation.
+func (c *call) tag(seq uint32, history uint64) transport.Tag {
+	tag := transport.Tag{Seq: seq, Kind: uint8(c.kind), Type: uint8(c.typ), Op: uint8(c.op), Algo: c.algo, Root: uint16(history >> 48)}
 	tag.Bytes = uint64(c.size) | uint64(c.hash)<<sizeBits
 	if c.kind.rooted() {
 		tag.Root = uint16(c.root)
@@ -71,35 +71,35 @@ func (c *call) tag(seq uint32, past uint64) transport.Tag {
 	return tag
 }
 
-// pass adds an operation to what the lane has run before.
-func pass(past uint64, t transport.Tag) uint64 {
+// extendHistory mixes an operation into a lane's history hash.
+func extendHistory(history uint64, t transport.Tag) uint64 {
 	const prime = 0x9e3779b97f4a7c15
-	past ^= uint64(t.Kind) | uint64(t.Type)<<8 | uint64(t.Op)<<16 | uint64(t.Algo)<<24 | uint64(t.Root)<<32
-	past *= prime
-	past ^= past>>32 ^ t.Bytes
-	return past * prime
+	history ^= uint64(t.Kind) | uint64(t.Type)<<8 | uint64(t.Op)<<16 | uint64(t.Algo)<<24 | uint64(t.Root)<<32
+	history *= prime
+	history ^= history>>32 ^ t.Bytes
+	return history * prime
 }
 
-// Number is the lane's number in its communicator.
+// Number returns the index of the lane in its communicator.
 func (l *Lane) Number() int { return l.number }
 
-// lock waits for the operations that were started, and keeps others out.
+// lock waits for pending asynchronous operations and then locks the lane.
 func (l *Lane) lock() {
 	l.queue.drain()
 	l.mu.Lock()
 }
 
-// begin starts an operation: it is counted, known to the watch, and has a program, unless it
-// runs through shared memory. The lane is locked.
+// begin assigns the operation a sequence number, registers it with the watchdog and returns its program. The
+// program is nil if the operation runs through shared memory. The lane must be locked.
 func (l *Lane) begin(c *call) (*program, transport.Tag, error) {
 	if c.kind != barrier {
 		c.algo = l.comm.choice.algorithm(c.kind, c.size)
 	}
-	tag := c.tag(l.seq, l.past)
+	tag := c.tag(l.seq, l.history)
 	if l.closed {
 		return nil, tag, l.wrap(c, tag, fault{-1, errClosed})
 	}
-	l.seq, l.past = l.seq+1, pass(l.past, tag)
+	l.seq, l.history = l.seq+1, extendHistory(l.history, tag)
 	core := l.comm.core
 	if err := core.failed(); err != nil {
 		return nil, tag, l.wrap(c, tag, fault{-1, err})
@@ -118,12 +118,12 @@ func (l *Lane) begin(c *call) (*program, transport.Tag, error) {
 	return prog, tag, nil
 }
 
-// sharing tells whether an operation runs through shared memory.
+// sharing reports whether the operation runs through shared memory.
 func (l *Lane) sharing(c *call) bool {
 	return l.comm.shares && (c.algo == sharedAlgorithm || c.kind == barrier)
 }
 
-// share makes l.shared.
+// share initializes l.shared on first use.
 func (l *Lane) share() error {
 	if l.shared != nil {
 		return nil
@@ -134,7 +134,7 @@ func (l *Lane) share() error {
 	return err
 }
 
-// end is begin's counterpart.
+// end completes an operation started by begin. If the operation failed, end closes the mesh and returns the error.
 func (l *Lane) end(c *call, tag transport.Tag, f fault) error {
 	l.comm.core.watch.end(l.record, f.err != nil)
 	if f.err == nil {
@@ -145,7 +145,7 @@ func (l *Lane) end(c *call, tag transport.Tag, f fault) error {
 	return l.wrap(c, tag, f)
 }
 
-// explain puts a mismatch into words.
+// explain adds a readable description to a mismatch error, using the lane's history.
 func (l *Lane) explain(tag transport.Tag, err error) error {
 	return explain(err, func(m *transport.MismatchError) (where, note string) {
 		self := l.comm.core.rank
@@ -154,13 +154,13 @@ func (l *Lane) explain(tag transport.Tag, err error) error {
 			mine, theirs = theirs, mine
 		}
 		if !same(tag, *mine) {
-			return "", "" // it was on another lane, or between other ranks
+			return "", "" // the mismatch is on another lane or between other ranks
 		}
-		// If this rank is ahead, what it ran at the other's place tells more.
+		// If this rank is ahead, report the operation that it ran at the peer's sequence number.
 		if earlier, ok := l.record.at(theirs.Seq); ok && !same(earlier, *theirs) {
 			*mine = earlier
 		}
-		// If only the past differs, each rank can tell its own.
+		// If only the history hashes differ, add this rank's previous operation.
 		if last, ok := l.record.at(mine.Seq - 1); ok && mine.Root != theirs.Root && describe(*mine) == describe(*theirs) {
 			note = fmt.Sprintf("; rank %d ran %s as operation %d", self, describe(last), last.Seq)
 		}
@@ -168,7 +168,7 @@ func (l *Lane) explain(tag transport.Tag, err error) error {
 	})
 }
 
-// where tells the lane from others in an error text.
+// where identifies the lane in an error message.
 func (l *Lane) where() string {
 	s := ""
 	if l.number != 0 {
@@ -187,7 +187,7 @@ func (l *Lane) wrap(c *call, tag transport.Tag, f fault) error {
 	}
 }
 
-// program returns the plan of an operation, ready to run.
+// program returns the compiled plan for an operation, compiling and caching it on first use.
 func (l *Lane) program(key programKey) (*program, error) {
 	if l.recent.prog != nil && l.recent.key == key {
 		return l.recent.prog, nil
@@ -196,7 +196,7 @@ func (l *Lane) program(key programKey) (*program, error) {
 	if prog == nil {
 		plan := l.comm.choice.plan(key, l.comm.rank)
 		if tracks := l.comm.options.Tracks; len(plan.Tracks) > tracks {
-			return nil, fmt.Errorf("the plan of algorithm %s has %d tracks, Options.Tracks is %d", algorithmName(key.algo), len(plan.Tracks), tracks)
+			return nil, fmt.Errorf("the plan of algorithm %s has %d tracks, but Options.Tracks is %d", algorithmName(key.algo), len(plan.Tracks), tracks)
 		}
 		var err error
 		prog, err = compile(plan, l.comm.core.mesh, &l.exec.pumps, func(track, peer int) (transport.Conn, error) {
@@ -211,7 +211,7 @@ func (l *Lane) program(key programKey) (*program, error) {
 	return prog, nil
 }
 
-// room returns scratch memory that is kept for the next operation.
+// room returns scratch memory, which is reused by later operations.
 func (l *Lane) room(bytes int) []byte {
 	if cap(l.scratch) < bytes {
 		l.scratch = make([]byte, bytes)
@@ -219,7 +219,7 @@ func (l *Lane) room(bytes int) []byte {
 	return l.scratch[:bytes]
 }
 
-// cut turns counts of elements into byte offsets, kept by the lane until the next operation.
+// cut converts element counts to byte offsets. The result is valid until the lane's next operation.
 func (l *Lane) cut(i int, counts []int, size int) []int {
 	cuts := append(l.cuts[i][:0], 0)
 	for _, n := range counts {
@@ -229,15 +229,15 @@ func (l *Lane) cut(i int, counts []int, size int) []int {
 	return cuts
 }
 
-// close returns the tick that the clock on the lane's board has come to, and whether others may
-// use the lane.
+// close shuts down the lane. It returns the final tick of the lane's board, and whether the transport lanes can be
+// reused.
 func (l *Lane) close() (tick uint32, free bool) {
 	l.queue.close()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closed = true
 	l.exec.pumps.close()
-	_ = l.comm.Free(l.pack) // which Alloc has returned
+	_ = l.comm.Free(l.pack) // cannot fail: pack came from Alloc
 	l.pack = nil
 	if l.shared == nil {
 		return 0, true

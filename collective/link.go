@@ -6,21 +6,20 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// link is the watch's connection to one peer. It ends, without ending the mesh, when each
-// end has said that it leaves; an end that hears it first answers at once, whatever else
-// its rank is doing.
+// A link is the watchdog's connection to one peer. It shuts down, without closing the mesh, once both sides have
+// sent a goodbye. The side that receives a goodbye first replies immediately, regardless of what its rank is doing.
 type link struct {
 	peer int
 
 	mu    sync.Mutex
 	conn  transport.Conn   // nil until connected
-	left  bool             // this end has said so, or is to say so once connected
-	frame [frameBytes]byte // what is being sent
+	left  bool             // a goodbye has been sent, or will be sent on connecting
+	frame [frameBytes]byte // send buffer
 }
 
 var linkTag = transport.Tag{Kind: uint8(watching)}
 
-// send sends a report, unless this end has left. Errors end the mesh and show there.
+// send sends a report unless this side has left. Errors are ignored here because they also fail the mesh.
 func (l *link) send(r report) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -30,7 +29,7 @@ func (l *link) send(r report) {
 	}
 }
 
-// leave says that this end will send no more.
+// leave tells the peer that this side will send no more reports.
 func (l *link) leave() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -48,7 +47,7 @@ func (l *link) goodbye() {
 	_ = l.conn.Send(linkTag, l.frame[:])
 }
 
-// connect notes the connection, and says goodbye over it if the link has been left already.
+// connect stores the connection. If leave was already called, it sends the goodbye.
 func (l *link) connect(conn transport.Conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -58,8 +57,8 @@ func (l *link) connect(conn transport.Conn) {
 	}
 }
 
-// listen hears what the peer says until it leaves or the mesh ends.
-func (w *watch) listen(l *link) {
+// listen handles the peer's reports until the peer leaves or the mesh closes.
+func (w *watchdog) listen(l *link) {
 	conn, err := w.core.mesh.Conn(l.peer, watchLane)
 	if err != nil {
 		return
@@ -75,6 +74,6 @@ func (w *watch) listen(l *link) {
 			l.leave()
 			return
 		}
-		w.hear(r)
+		w.handle(r)
 	}
 }

@@ -130,7 +130,8 @@ func TestAnOperationThatOthersNeverBegin(t *testing.T) {
 							return
 						}
 						err := c.AllReduce(floats(2), kernels.Sum)
-						if want := fmt.Sprintf("rank %d runs all-reduce of 2 float32 (sum), which all ranks have to call, and rank ", odd); !errors.Is(err, transport.ErrMismatch) || !strings.Contains(err.Error(), want) {
+						want := fmt.Sprintf("rank %d runs all-reduce of 2 float32 (sum), which all ranks must call, but rank ", odd)
+						if !errors.Is(err, transport.ErrMismatch) || !strings.Contains(err.Error(), want) {
 							t.Errorf("err = %v, want one with %q", err, want)
 						}
 						if took := time.Since(begin); took > long+time.Second {

@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// kind is what an operation is, as frames carry it.
+// kind identifies the type of an operation. Its values are part of the wire format.
 type kind uint8
 
 const (
@@ -24,11 +24,11 @@ const (
 	allGatherV
 	allToAllV
 	barrier
-	grouping // members of a new group agree on its lanes
-	watching // reports of ranks that wait for others
-	leaving  // no operation follows
-	transfer // a message of a pipe, as its frames have it
-	sending  // the same, as the flight records of its two ends have it
+	grouping // the members of a new group negotiate its lanes
+	watching // a watchdog report from a blocked rank
+	leaving  // the rank will start no more operations
+	transfer // a Pipe message, on the wire
+	sending  // a Pipe message, in the flight recorder (as is receiving)
 	receiving
 )
 
@@ -46,10 +46,10 @@ func (k kind) String() string {
 	return fmt.Sprintf("operation of unknown kind %d", uint8(k))
 }
 
-// rooted is set for operations in which one rank differs from the others.
+// rooted reports whether the operation has a root rank.
 func (k kind) rooted() bool { return k == broadcast || k == reduce || k == gather || k == scatter }
 
-// shared is set for operations that run without messages where all ranks share memory.
+// shared reports whether the operation has a shared-memory implementation.
 func (k kind) shared() bool {
 	switch k {
 	case allReduce, reduceScatter, allGather, allGatherV, broadcast:
@@ -58,7 +58,7 @@ func (k kind) shared() bool {
 	return false
 }
 
-// contract is the operation as topology knows it.
+// contract returns the corresponding topology.Kind.
 func (k kind) contract() topology.Kind {
 	switch k {
 	case reduceScatter:
@@ -80,19 +80,19 @@ func (k kind) contract() topology.Kind {
 	}
 }
 
-// sizeBits is how much of Tag.Bytes is the operation's size. Above it is a digest of the
-// counts that an operation on uneven parts was called with.
+// sizeBits is the number of low bits of Tag.Bytes that hold the operation's size. The high bits hold a hash of the
+// counts, for operations on uneven parts.
 const sizeBits = 48
 
 func sizeOf(t transport.Tag) uint64 { return t.Bytes & (1<<sizeBits - 1) }
 
-// same tells whether two ranks run the same operation, whatever step they are at.
+// same reports whether two tags describe the same operation, ignoring the step.
 func same(a, b transport.Tag) bool {
 	a.Step, b.Step = 0, 0
 	return a == b
 }
 
-// describe says in words what a rank runs: all-reduce of 64 float32 (sum).
+// describe formats an operation, as in "all-reduce of 64 float32 (sum)".
 func describe(t transport.Tag) string {
 	var b strings.Builder
 	b.WriteString(kind(t.Kind).String())

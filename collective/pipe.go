@@ -11,19 +11,19 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// Pipe carries messages to one rank and from one rank, first in, first out, on connections of its
-// own. A pipeline has two: one for activations, and one for gradients the other way round.
+// A Pipe is a point-to-point FIFO channel that sends to one rank and receives from one rank, on its own
+// connections. Pipeline parallelism uses two: one for activations, and one in the opposite direction for gradients.
 //
-// One goroutine at a time uses a Pipe. A failure ends the mesh, as that of any operation does.
+// A Pipe is not safe for concurrent use. Like a failed collective, a failed transfer closes the mesh.
 type Pipe struct {
 	core    *core
 	name    string
-	used    uint64 // its transport lane, as a bit
+	used    uint64 // bit set that holds the pipe's transport lane
 	out, in pipeEnd
 
-	queue  chan kernels.Vector // copies that wait to be sent
-	free   chan []byte         // their memory, once they have gone
-	made   int                 // of such memory, at most cap(free)
+	queue  chan kernels.Vector // copies of messages waiting to be sent
+	free   chan []byte         // buffers of sent messages, for reuse
+	made   int                 // number of buffers allocated, at most cap(free)
 	unsent sync.WaitGroup
 	sender sync.WaitGroup
 	closed bool
@@ -32,15 +32,15 @@ type Pipe struct {
 // pipeEnd is one direction of a pipe.
 type pipeEnd struct {
 	kind   kind
-	peer   int // rank of the mesh
+	peer   int // mesh rank
 	conn   transport.Conn
 	seq    uint32
 	record *record
 }
 
-// Pipe makes a pipe from this rank to rank to, and from rank from to this one. Either may be
-// topology.None. All ranks of c call it, in the same order as Sub. Up to buffers messages may wait
-// for their receiver before Send does. Errors and flight records call the messages name.
+// Pipe creates a pipe that sends to rank to and receives from rank from. Either may be [topology.None]. All ranks
+// of c must call Pipe, in the same order relative to other calls of Pipe and Sub. Send blocks once buffers messages
+// are waiting for the receiver. The name labels the messages in errors and in the flight recorder.
 func (c *Comm) Pipe(name string, to, from, buffers int) (*Pipe, error) {
 	for _, peer := range []int{to, from} {
 		if peer != topology.None && (peer < 0 || peer >= c.Size() || peer == c.rank) {
@@ -59,7 +59,7 @@ func (c *Comm) Pipe(name string, to, from, buffers int) (*Pipe, error) {
 	}
 	c.core.occupy(p.used)
 	for lane, end := range []*pipeEnd{&p.out, &p.in} {
-		end.record = c.core.watch.keep(&record{key: recordKey{group, uint32(lane)}, alone: true})
+		end.record = c.core.watch.register(&record{key: recordKey{group, uint32(lane)}, alone: true})
 	}
 	buffers = max(buffers, 1)
 	p.queue, p.free = make(chan kernels.Vector, buffers), make(chan []byte, buffers)
@@ -67,7 +67,7 @@ func (c *Comm) Pipe(name string, to, from, buffers int) (*Pipe, error) {
 	return p, nil
 }
 
-// connect agrees on a transport lane and opens it to the peers. It returns the pipe's number as a group.
+// connect negotiates a transport lane and opens it to the peers. It returns the pipe's group ID.
 func (p *Pipe) connect(c *Comm, to, from int) (group uint64, err error) {
 	if err := c.core.failed(); err != nil {
 		return 0, err
@@ -88,8 +88,8 @@ func (p *Pipe) connect(c *Comm, to, from int) (group uint64, err error) {
 	return epoch<<32 | uint64(digest(c.ranks)), nil
 }
 
-// Send copies x and returns: the copy travels while the caller computes. Where it then fails,
-// later calls say so.
+// Send copies x and sends the copy in the background, so that the transfer overlaps with the caller's computation.
+// If the transfer fails, later calls return the error.
 func (p *Pipe) Send(x kernels.Vector) error {
 	if err := p.check(&p.out, x); err != nil {
 		return err
@@ -103,20 +103,20 @@ func (p *Pipe) Send(x kernels.Vector) error {
 	x.Bytes = append(room[:0], x.Bytes...)
 	p.unsent.Add(1)
 	p.queue <- x
-	runtime.Gosched() // the message leaves now, also where Go has one processor
+	runtime.Gosched() // let the send start now, even with GOMAXPROCS=1
 	return nil
 }
 
-// work sends what is queued.
+// work sends the queued messages.
 func (p *Pipe) work() {
 	for x := range p.queue {
-		_ = p.move(&p.out, x) // a failure is the mesh's, which every later call returns
+		_ = p.move(&p.out, x) // the mesh records a failure, and later calls return it
 		p.free <- x.Bytes
 		p.unsent.Done()
 	}
 }
 
-// Receive waits for the next message, which must be of x's type and length, and puts it into x.
+// Receive waits for the next message and stores it in x. The message must have the same type and length as x.
 func (p *Pipe) Receive(x kernels.Vector) error {
 	if err := p.check(&p.in, x); err != nil {
 		return err
@@ -124,7 +124,7 @@ func (p *Pipe) Receive(x kernels.Vector) error {
 	return p.wrap(&p.in, x, p.move(&p.in, x))
 }
 
-// Flush waits until all that was sent has left this rank.
+// Flush waits until all queued messages have been sent.
 func (p *Pipe) Flush() error {
 	p.unsent.Wait()
 	return p.wrap(&p.out, kernels.Vector{}, p.core.failed())
@@ -154,21 +154,21 @@ func (p *Pipe) move(end *pipeEnd, x kernels.Vector) (err error) {
 	return nil
 }
 
-// fail ends the mesh, and returns its first failure.
+// fail closes the mesh and returns its first failure.
 func (p *Pipe) fail(err error) error {
 	return p.core.fail(explain(err, func(*transport.MismatchError) (where, note string) { return "", "" }))
 }
 
-// check finds out whether x can travel by an end.
+// check verifies that the pipe is usable in the given direction and that x has an element type.
 func (p *Pipe) check(end *pipeEnd, x kernels.Vector) error {
 	err := p.core.failed()
 	switch {
 	case p.closed:
 		err = errClosed
 	case end.conn == nil:
-		return fmt.Errorf("%v of %s: the pipe was made without a peer for that", end.kind, p.name)
+		return fmt.Errorf("%v of %s: the pipe has no peer in that direction", end.kind, p.name)
 	case !x.Type.Known():
-		err = errors.New("the vector has no element type: make it with kernels.Of")
+		err = errors.New("the vector has no element type; create it with kernels.Of")
 	}
 	return p.wrap(end, x, err)
 }
@@ -184,8 +184,8 @@ func (p *Pipe) wrap(end *pipeEnd, x kernels.Vector, err error) error {
 	return &Error{Operation: operation, Name: p.name, Step: -1, Err: err, detail: detail(transport.Tag{Type: uint8(x.Type), Bytes: uint64(len(x.Bytes))})}
 }
 
-// Close waits for messages that have not left: to give those up, close the mesh with the cause
-// first. A pipe is closed before the communicator that it was made from.
+// Close waits for queued messages to be sent and releases the pipe. To abandon those messages instead, first close
+// the mesh with a cause. Close a pipe before the communicator that it was created from.
 func (p *Pipe) Close() error {
 	if p.closed {
 		return nil

@@ -7,58 +7,57 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// program is a plan made ready to run on one lane: connections in place of ranks, and what
-// each half of a step waits for.
+// A program is a plan compiled for one lane. Peer ranks are resolved to connections, and the send and the receive
+// of each step have explicit dependencies.
 //
-// A plan's steps are duplex and run one after the other. Run literally, each step would
-// wait for its slower half. But a half needs less: what is sent must have been received
-// before, and what is overwritten must have been sent before. So a track runs as two
-// streams, sends in order and receives in order, which wait for each other only where
-// their spans overlap. Where the spans are the same, they wait piece by piece: a piece is
-// passed on while the next one is still on its way.
+// The steps of a plan are full duplex and sequential. If they were executed literally, each step would wait for its
+// slower direction. Only two orderings are really needed: data must be received before it is forwarded, and it must
+// be sent before it is overwritten. A track therefore runs as two ordered streams, one of sends and one of
+// receives, which wait for each other only where their spans overlap. If the spans are identical, the streams
+// synchronize per piece, so that one piece is forwarded while the next is still arriving.
 //
 //	receive  | chunk 3: p0 p1 p2 p3 | chunk 2: p0 p1 p2 p3 | …
 //	send     | chunk 0 …            |  chunk 3: p0 p1 p2 p3  | …
 type program struct {
 	chunks int
 	tracks [][]step
-	touch  [2]run           // chunks of each buffer that any step touches
+	touch  [2]chunkRange    // range of chunks that the steps touch, per buffer
 	waiter transport.Waiter // waits for the steps' flows
-	calls  bool             // small frames are sent by calls
+	calls  bool             // send small frames with blocking calls
 }
 
-// run is a range of chunks.
-type run struct{ lo, hi int }
+// A chunkRange is the chunks [lo, hi).
+type chunkRange struct{ lo, hi int }
 
 type step struct {
-	to, from   transport.Conn // nil where there is none
-	out, in    transport.Flow // the same, as they are driven
+	to, from   transport.Conn // nil if the step does not send or does not receive
+	out, in    transport.Flow // the same connections, as non-blocking flows
 	send, recv topology.Span
 	reduce     bool
-	// What the frames' tags carry: which message to that peer this is, as both ends count.
+	// Per-peer message numbers for the frame tags. The sender and the receiver count them identically.
 	sendNo, recvNo uint16
 
-	// behind is the last earlier receive that overlaps send; the bytes must have arrived.
-	behind wait
-	// ahead is the last earlier send that overlaps recv; the bytes must have left.
-	ahead wait
-	// apart is set where send and recv of this very step overlap: the bytes are received
-	// beside the buffer and folded in once the old ones have left.
+	// behind is the last earlier receive that overlaps send. Its data must arrive before the send starts.
+	behind dependency
+	// ahead is the last earlier send that overlaps recv. Its data must be sent before it is overwritten.
+	ahead dependency
+	// apart is set if this step's own send and recv overlap. The incoming data is then received into scratch
+	// memory, and reduced into place after the old data has been sent.
 	apart bool
 
 	after []topology.Ref
 }
 
-// wait names a step of the other direction. exact is set where the spans are the same, so
-// that pieces can be waited for one by one.
-type wait struct {
-	step  int // -1: nothing to wait for
+// A dependency refers to a step in the opposite direction of the same track. If exact is set, the two spans are
+// identical and the dependency is tracked per piece.
+type dependency struct {
+	step  int // -1 if there is no dependency
 	exact bool
 }
 
-// mark is what the other direction must have reached before the piece that ends at
-// hi bytes into the span may go on.
-func (w wait) mark(hi int) uint64 {
+// mark returns the position that the opposite direction must reach before the piece that ends at byte hi of the
+// span can proceed.
+func (w dependency) mark(hi int) uint64 {
 	if w.exact {
 		return mark(w.step, hi)
 	}
@@ -69,22 +68,22 @@ func overlap(a, b topology.Span) bool {
 	return a.Buf == b.Buf && a.Lo < b.Hi && b.Lo < a.Hi
 }
 
-// compile makes p runnable on a mesh, through pumps where its connections only block. connect returns
-// the connection of a track to a peer.
+// compile turns plan p into a program for mesh. It uses pumps if the connections have only blocking calls. connect
+// returns a track's connection to a peer.
 func compile(p topology.Plan, mesh transport.Mesh, pumps *pumps, connect func(track, peer int) (transport.Conn, error)) (*program, error) {
 	g := &program{chunks: p.Chunks, tracks: make([][]step, len(p.Tracks))}
 	for i := range g.touch {
-		g.touch[i] = run{lo: p.Chunks}
+		g.touch[i] = chunkRange{lo: p.Chunks}
 	}
 	for t, steps := range p.Tracks {
 		if len(steps) >= 1<<16 {
-			return nil, fmt.Errorf("the plan has %d steps on track %d: a frame's tag has room for %d", len(steps), t, 1<<16-1)
+			return nil, fmt.Errorf("the plan has %d steps on track %d, but a frame tag allows at most %d", len(steps), t, 1<<16-1)
 		}
 		sent, received := map[int]uint16{}, map[int]uint16{}
 		made := make([]step, len(steps))
 		g.tracks[t] = made
 		for k, s := range steps {
-			d := step{send: s.Send, recv: s.Recv, reduce: s.Reduce, after: s.After, behind: wait{step: -1}, ahead: wait{step: -1}}
+			d := step{send: s.Send, recv: s.Recv, reduce: s.Reduce, after: s.After, behind: dependency{step: -1}, ahead: dependency{step: -1}}
 			var err error
 			if s.SendTo != topology.None {
 				if d.to, err = connect(t, s.SendTo); err != nil {
@@ -105,7 +104,7 @@ func compile(p topology.Plan, mesh transport.Mesh, pumps *pumps, connect func(tr
 				d.ahead = last(made[:k], s.Recv, true)
 				if d.to != nil && overlap(s.Send, s.Recv) {
 					d.apart = true
-					d.ahead = wait{step: k, exact: s.Send == s.Recv}
+					d.ahead = dependency{step: k, exact: s.Send == s.Recv}
 				}
 			}
 			made[k] = d
@@ -119,13 +118,14 @@ func compile(p topology.Plan, mesh transport.Mesh, pumps *pumps, connect func(tr
 	return g, nil
 }
 
-// native is a connection as the transport drives it, nil where it only blocks.
+// native returns the transport's own Flow for c, or nil if c has only blocking calls.
 func native(c transport.Conn) transport.Flow {
 	f, _ := c.(transport.Flow)
 	return f
 }
 
-// flow notes the steps' connections as flows. It reports false where some are none.
+// flow sets the flows of all steps by calling of on their connections. It returns false if a connection has no
+// flow.
 func (g *program) flow(of func(transport.Conn) transport.Flow) (all bool) {
 	for _, steps := range g.tracks {
 		for k := range steps {
@@ -144,7 +144,7 @@ func (g *program) flow(of func(transport.Conn) transport.Flow) (all bool) {
 	return true
 }
 
-// span notes that a step touches s.
+// span extends g.touch to cover s.
 func (g *program) span(s topology.Span) {
 	if s.Hi <= s.Lo {
 		return
@@ -153,16 +153,16 @@ func (g *program) span(s topology.Span) {
 	t.lo, t.hi = min(t.lo, s.Lo), max(t.hi, s.Hi)
 }
 
-// last finds the last step that sends (or else receives) something of s.
-func last(steps []step, s topology.Span, sends bool) wait {
+// last returns a dependency on the last step whose send (if sends is set) or receive overlaps s.
+func last(steps []step, s topology.Span, sends bool) dependency {
 	for k := len(steps) - 1; k >= 0; k-- {
 		conn, other := steps[k].from, steps[k].recv
 		if sends {
 			conn, other = steps[k].to, steps[k].send
 		}
 		if conn != nil && overlap(s, other) {
-			return wait{step: k, exact: s == other}
+			return dependency{step: k, exact: s == other}
 		}
 	}
-	return wait{step: -1}
+	return dependency{step: -1}
 }

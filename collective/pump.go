@@ -6,13 +6,14 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// pumps make flows of connections that only block: of those within a process, those that a program
-// has wrapped, and those of other systems than Linux. Who would wait for one call alone makes it
-// itself; else each direction of a connection has a goroutine for its calls.
+// pumps adapts connections that have only blocking calls to transport.Flow. These are in-process connections,
+// connections wrapped by the application, and connections on systems other than Linux. If only one call is pending,
+// the waiting goroutine makes the call itself. Otherwise each direction of each connection makes its calls on its
+// own goroutine.
 type pumps struct {
 	pumps   map[transport.Conn]*pump
-	moved   chan struct{}  // capacity 1: a call has returned
-	calls   sync.WaitGroup // of the goroutines
+	moved   chan struct{}  // capacity 1; signals that a call has returned
+	calls   sync.WaitGroup // calls running on worker goroutines
 	workers sync.WaitGroup
 }
 
@@ -24,10 +25,10 @@ type pump struct {
 // half is one direction of a pump.
 type half struct {
 	call   func(frame) error
-	frame  frame // to be moved
+	frame  frame // frame to transfer
 	state  state
-	ended  chan error // what the call has returned; capacity 1
-	frames chan frame // to the goroutine; nil before the first
+	ended  chan error // result of the call; capacity 1
+	frames chan frame // input of the worker goroutine; nil until it is started
 }
 
 type frame struct {
@@ -40,8 +41,8 @@ type state uint8
 
 const (
 	idle   state = iota
-	wanted       // there is a frame
-	called       // and a call that moves it
+	wanted       // a frame is waiting for a call
+	called       // the call has been made
 )
 
 // flow returns the pump of a connection.
@@ -61,12 +62,12 @@ func (s *pumps) flow(c transport.Conn) transport.Flow {
 	return p
 }
 
-// Push has a frame sent, and tells whether it has gone.
+// Push schedules a frame to be sent and reports whether the send is complete.
 func (p *pump) Push(tag transport.Tag, b []byte) (moved int, done bool, err error) {
 	return p.out.move(frame{tag: tag, bytes: b})
 }
 
-// Pull has a frame received, and tells whether it has come.
+// Pull schedules a frame to be received and reports whether the receive is complete.
 func (p *pump) Pull(tag transport.Tag, b []byte, fold transport.Fold) (moved int, done bool, err error) {
 	return p.in.move(frame{tag, b, fold})
 }
@@ -84,7 +85,7 @@ func (h *half) move(f frame) (moved int, done bool, err error) {
 	}
 }
 
-// Wait makes the calls that are wanted, and returns when one has ended.
+// Wait starts the scheduled calls and blocks until one call returns.
 func (s *pumps) Wait(w *transport.Waiting) error {
 	alone := len(w.Out)+len(w.In) == 1
 	for _, f := range w.Out {
@@ -101,7 +102,8 @@ func (s *pumps) Wait(w *transport.Waiting) error {
 	return nil
 }
 
-// begin makes a call if it is wanted: here, or else by the goroutine. It reports whether it has ended.
+// begin starts the call that is scheduled on h, if any: inline if here is set, otherwise on the worker goroutine.
+// It reports whether the call has returned.
 func (s *pumps) begin(h *half, here bool) (ended bool) {
 	if h.state != wanted {
 		return false
@@ -126,15 +128,15 @@ func (s *pumps) work(h *half) {
 		s.calls.Done()
 		select {
 		case s.moved <- struct{}{}:
-		default: // who waits will look at all calls
+		default: // a signal is pending, and the waiter checks all calls
 		}
 	}
 }
 
-// settle waits for the calls that a failed run has left. The mesh has ended, and so do they.
+// settle waits for the calls left over from a failed run. They return promptly because the mesh is closed.
 func (s *pumps) settle() { s.calls.Wait() }
 
-// close ends the goroutines. No call is under way.
+// close stops the worker goroutines. No call may be in progress.
 func (s *pumps) close() {
 	for _, p := range s.pumps {
 		for _, h := range []*half{&p.out, &p.in} {

@@ -7,8 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// Handle is an operation that was started and not waited for. It belongs to its lane: once
-// Wait has returned, the lane uses it again.
+// A Handle represents an asynchronous operation. The lane reuses the Handle, so it must not be used after Wait
+// returns.
 type Handle struct {
 	lane *Lane
 	call call
@@ -17,7 +17,7 @@ type Handle struct {
 	done chan struct{} // capacity 1
 }
 
-// Wait returns when the operation has ended, with its error. It is called once.
+// Wait blocks until the operation completes and returns its error. It must be called only once.
 func (h *Handle) Wait() error {
 	<-h.done
 	err, l := h.err, h.lane
@@ -26,20 +26,20 @@ func (h *Handle) Wait() error {
 	return err
 }
 
-// queue is a lane's operations that were started and have not ended, in order.
+// A queue holds a lane's pending asynchronous operations, in order.
 type queue struct {
-	mu      sync.Mutex // held while an operation is put in
+	mu      sync.Mutex // held while enqueuing
 	tasks   chan *Handle
-	open    bool // the goroutine runs
+	open    bool // the worker goroutine has been started
 	closed  bool
-	pending atomic.Int32 // started and not ended
+	pending atomic.Int32 // operations started but not complete
 	living  sync.WaitGroup
 
 	idleMu sync.Mutex
-	idle   sync.Cond // pending has become 0
+	idle   sync.Cond // signaled when pending drops to 0
 
 	freeMu sync.Mutex
-	free   []*Handle // waited for; as many as were ever in use at once
+	free   []*Handle // reusable handles; grows to the peak number in use
 }
 
 func (q *queue) init(length int) {
@@ -47,7 +47,7 @@ func (q *queue) init(length int) {
 	q.idle.L = &q.idleMu
 }
 
-// get returns a handle that is not in use.
+// get returns an unused handle.
 func (q *queue) get(l *Lane) *Handle {
 	q.freeMu.Lock()
 	defer q.freeMu.Unlock()
@@ -65,13 +65,12 @@ func (q *queue) put(h *Handle) {
 	q.free = append(q.free, h)
 }
 
-// Start begins an all-reduce of x and returns at once, unless Options.Queue operations are
-// waiting on this lane already. Operations of a lane run in the order in which they were
-// started; blocking ones wait for those started before. x belongs to the lane until Wait
-// has returned.
+// Start begins an asynchronous all-reduce of x. It returns immediately unless Options.Queue operations are already
+// queued on the lane. A lane runs its operations in the order in which they were started, so a blocking call first
+// waits for earlier asynchronous ones. The lane owns x until [Handle.Wait] returns.
 func (l *Lane) Start(x kernels.Vector, op kernels.Op) *Handle { return l.StartNamed("", x, op) }
 
-// StartNamed is Start for an operation that errors name: bucket conv2.w.
+// StartNamed is like Start, but labels the operation in errors with name, such as "bucket conv2.w".
 func (l *Lane) StartNamed(name string, x kernels.Vector, op kernels.Op) *Handle {
 	q := &l.queue
 	h := q.get(l)
@@ -93,7 +92,7 @@ func (l *Lane) StartNamed(name string, x kernels.Vector, op kernels.Op) *Handle 
 	return h
 }
 
-// work runs the queue's operations.
+// work runs the queued operations.
 func (l *Lane) work() {
 	q := &l.queue
 	for h := range q.tasks {
@@ -109,7 +108,7 @@ func (l *Lane) work() {
 	}
 }
 
-// drain waits until the operations that were started have ended.
+// drain waits until all pending operations are complete.
 func (q *queue) drain() {
 	if q.pending.Load() == 0 {
 		return

@@ -7,12 +7,12 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// AllReduce is Comm.AllReduce on this lane.
+// AllReduce runs [Comm.AllReduce] on this lane.
 func (l *Lane) AllReduce(x kernels.Vector, op kernels.Op) error {
 	return l.AllReduceNamed("", x, op)
 }
 
-// AllReduceNamed is AllReduce for an operation that errors name: bucket conv2.w.
+// AllReduceNamed is like AllReduce, but labels the operation in errors with name, such as "bucket conv2.w".
 func (l *Lane) AllReduceNamed(name string, x kernels.Vector, op kernels.Op) error {
 	l.lock()
 	defer l.mu.Unlock()
@@ -20,7 +20,7 @@ func (l *Lane) AllReduceNamed(name string, x kernels.Vector, op kernels.Op) erro
 	return l.allReduce(&c, x)
 }
 
-// allReduce is called with the lane locked.
+// allReduce runs one all-reduce. The lane must be locked.
 func (l *Lane) allReduce(c *call, x kernels.Vector) error {
 	if err := l.checkReduction(c, x); err != nil {
 		return err
@@ -39,7 +39,7 @@ func (l *Lane) allReduce(c *call, x kernels.Vector) error {
 	return l.end(c, tag, f)
 }
 
-// Reduce is Comm.Reduce on this lane.
+// Reduce runs [Comm.Reduce] on this lane.
 func (l *Lane) Reduce(x kernels.Vector, op kernels.Op, root int) error {
 	l.lock()
 	defer l.mu.Unlock()
@@ -58,7 +58,7 @@ func (l *Lane) Reduce(x kernels.Vector, op kernels.Op, root int) error {
 	return l.end(&c, tag, f)
 }
 
-// ReduceScatter is Comm.ReduceScatter on this lane.
+// ReduceScatter runs [Comm.ReduceScatter] on this lane.
 func (l *Lane) ReduceScatter(dst, src kernels.Vector, op kernels.Op) error {
 	l.lock()
 	defer l.mu.Unlock()
@@ -75,7 +75,7 @@ func (l *Lane) ReduceScatter(dst, src kernels.Vector, op kernels.Op) error {
 		return err
 	}
 	work := src.Bytes
-	if !l.sharing(&c) || hides(dst.Bytes, src.Bytes, l.comm.rank*part) {
+	if !l.sharing(&c) || overlapsOthers(dst.Bytes, src.Bytes, l.comm.rank*part) {
 		work = l.room(len(src.Bytes))
 		copy(work, src.Bytes)
 	}
@@ -92,14 +92,14 @@ func (l *Lane) ReduceScatter(dst, src kernels.Vector, op kernels.Op) error {
 	return l.end(&c, tag, f)
 }
 
-// hides tells whether dst lies on parts of src other than the one at byte own, which other
-// ranks may still read when dst is written.
-func hides(dst, src []byte, own int) bool {
+// overlapsOthers reports whether dst overlaps src anywhere but at this rank's own part, which starts at byte own.
+// Other ranks may still be reading their parts when dst is written.
+func overlapsOthers(dst, src []byte, own int) bool {
 	d, s := uintptr(unsafe.Pointer(unsafe.SliceData(dst))), uintptr(unsafe.Pointer(unsafe.SliceData(src)))
 	return d < s+uintptr(len(src)) && s < d+uintptr(len(dst)) && d != s+uintptr(own)
 }
 
-// Barrier is Comm.Barrier on this lane.
+// Barrier runs [Comm.Barrier] on this lane.
 func (l *Lane) Barrier() error {
 	l.lock()
 	defer l.mu.Unlock()
@@ -114,25 +114,25 @@ func (l *Lane) Barrier() error {
 	return l.end(&c, tag, l.exec.run(prog, tag, nil, true, [2]view{}))
 }
 
-// invalid is an operation that was called wrongly. Nothing has been sent.
+// invalid returns the error for a call with invalid arguments. Nothing has been sent at that point.
 func (l *Lane) invalid(c *call, format string, args ...any) error {
-	return l.wrap(c, c.tag(l.seq, l.past), fault{-1, fmt.Errorf(format, args...)})
+	return l.wrap(c, c.tag(l.seq, l.history), fault{-1, fmt.Errorf(format, args...)})
 }
 
 func (l *Lane) checkReduction(c *call, x kernels.Vector) error {
 	if c.op < kernels.Sum || c.op > kernels.Average {
-		return l.invalid(c, "there is no reduction %d", c.op)
+		return l.invalid(c, "unknown reduction %d", c.op)
 	}
 	if x.Type.Known() && !c.op.Folds(x.Type) {
-		return l.invalid(c, "there is no %s of %s: want kernels.Sum or Average", c.op, x.Type)
+		return l.invalid(c, "%s is not supported for %s; use kernels.Sum or Average", c.op, x.Type)
 	}
 	return l.check(c, x)
 }
 
-// check finds out whether x is a vector and the root a rank.
+// check verifies that x is a well-formed vector and that the root is a valid rank.
 func (l *Lane) check(c *call, x kernels.Vector) error {
 	if !x.Type.Known() {
-		return l.invalid(c, "the vector has no element type: make it with kernels.Of")
+		return l.invalid(c, "the vector has no element type; create it with kernels.Of")
 	}
 	if len(x.Bytes)%x.Type.Size() != 0 {
 		return l.invalid(c, "the vector has %d bytes, not a multiple of %d, the size of a %s", len(x.Bytes), x.Type.Size(), x.Type)
@@ -143,10 +143,10 @@ func (l *Lane) check(c *call, x kernels.Vector) error {
 	return nil
 }
 
-// checkParts finds out whether whole has n parts like part.
+// checkParts verifies that whole has the same type as part and is n times as long.
 func (l *Lane) checkParts(c *call, wholeName string, whole kernels.Vector, partName string, part kernels.Vector, n int) error {
 	if whole.Type != part.Type {
-		return l.invalid(c, "%s is %s, %s %s: want one type", wholeName, whole.Type, partName, part.Type)
+		return l.invalid(c, "%s is %s but %s is %s: the types must match", wholeName, whole.Type, partName, part.Type)
 	}
 	if len(whole.Bytes) != n*len(part.Bytes) {
 		return l.invalid(c, "%s has %d elements, want %d: %d ranks times the %d of %s", wholeName, whole.Len(), n*part.Len(), n, part.Len(), partName)

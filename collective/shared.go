@@ -11,68 +11,68 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// sharedAlgorithm is what frames and flags call an all-reduce through shared memory.
+// The wire ID and the name of the shared-memory algorithm.
 const (
 	sharedAlgorithm = 200
 	sharedName      = "shared"
 )
 
-// shared is a lane of ranks that reach each other's memory. Its operations send nothing:
-// ranks write where others can read, and tell them so by a tick of their clock.
+// shared implements a lane for ranks that share memory. Its operations send no messages. A rank writes to memory
+// that its peers can read, and signals them by publishing the next tick of its clock (see transport.Board).
 //
-// An operation begins with a tick whose note says what the rank runs, and shows the others
-// what they need of the rank's vector: all of it if that is tiny, else where it lies. What
-// follows depends on the length and on where all ranks' vectors lie, which all know by then:
+// Every operation starts with a tick. The tick's note identifies the operation and exposes the rank's vector: a
+// copy if the vector is small, otherwise its location. All ranks then know the length and the locations, and choose
+// the same one of three strategies:
 //
-//	once    every rank has copied its vector to its area, and reads those of all
-//	direct  vectors lie in shared memory: a rank reads from all of them what it needs
-//	staged  they don't: the same in pieces that are copied through the areas
+//	once    small vectors: each rank has copied its vector to its area and reads all the copies
+//	direct  vectors in shared memory: each rank reads what it needs from its peers' vectors
+//	staged  vectors in private memory: like direct, but pieces are copied through the areas
 //
-// What is reduced is folded in the order of ranks, each part by one rank or by all alike, so
-// that all ranks hold the same bits.
+// Reductions are done in rank order. Each part is reduced either by a single rank or identically by all, so the
+// result is bitwise identical on every rank.
 type shared struct {
 	window transport.Window
 	board  transport.Board
-	ranks  []int // ranks of the mesh, by rank of the communicator
+	ranks  []int // maps communicator rank to mesh rank
 	me     int
-	tick   uint32 // the clock of all ranks when no operation is under way
+	tick   uint32 // between operations, the value of every rank's clock
 
-	copying copying
-	sources [][]byte // of each rank, what is read
-	sum     []byte   // a block of the result
+	copying copyTuner
+	sources [][]byte // input of the current reduction, per rank
+	sum     []byte   // one block of the result
 }
 
-// A note begins with the operation, followed by where the vector lies or by the vector.
+// A note holds the operation's tag, followed by the location of the vector or by the vector itself.
 const (
 	notePlace = 24
 	noteBody  = 32
 	bodyBytes = transport.NoteBytes - noteBody
 
-	// private is the place of a vector that others can't reach.
+	// private is the location of a vector that is not in shared memory.
 	private = ^uint64(0)
 )
 
 const (
-	// blockBytes is how much is folded at once. All ranks' blocks fit into the first cache.
+	// blockBytes is the number of bytes reduced at a time. The blocks of all ranks fit in the L1 cache.
 	blockBytes = 8 << 10
-	// onceBytes is the longest vector that all ranks fold whole.
+	// onceBytes is the size of the largest vector that every rank reduces in full.
 	onceBytes = 16 << 10
-	// stageBytes is the longest piece that is copied at once, for each rank. Shorter ones stay
-	// in closer caches, longer ones cost less waiting: where ranks outnumber cores, each wait
-	// is a round of all of them through the scheduler.
+	// stageBytes is the size of the largest piece that is staged at a time, per rank. Smaller pieces stay in faster
+	// caches, and larger pieces need fewer waits. If there are more ranks than cores, each wait costs a full
+	// scheduler round.
 	stageBytes = 256 << 10
-	// stages is how many pieces the areas hold; see swap and scatter.
+	// stages is the number of pieces that an area holds. See swap and scatter.
 	stages = 4
 )
 
-// An area holds the vectors of two operations that run once, in turns, then the stages, and
-// at its end the tick with which the rank has last ended an operation.
+// An area starts with two buffers for the "once" strategy, which are used alternately. The staging buffers follow.
+// The end of the area holds the tick at which the rank last finished an operation.
 const (
 	stagesAt = 2 * onceBytes
 	endedAt  = transport.AreaBytes - 64
 )
 
-// shares tells whether all ranks share memory, and there are any to share it with.
+// shares reports whether there are at least two ranks and all of them share memory.
 func shares(m transport.Mesh, ranks []int) bool {
 	w, ok := m.(transport.Window)
 	if !ok || len(ranks) < 2 {
@@ -87,7 +87,8 @@ func shares(m transport.Mesh, ranks []int) bool {
 	return true
 }
 
-// newShared returns rank me's end of a lane. All ranks' clocks on that board show at most tick.
+// newShared returns the shared-memory state of a lane for rank me. No rank's clock on the lane's board may be past
+// tick.
 func newShared(w transport.Window, ranks []int, me, lane int, tick uint32) (*shared, error) {
 	board, err := w.Board(lane)
 	if err != nil {
@@ -101,25 +102,25 @@ func newShared(w transport.Window, ranks []int, me, lane int, tick uint32) (*sha
 	return s, nil
 }
 
-// ended is the tick with which rank r has last ended an operation.
+// ended returns the tick at which rank r last finished an operation.
 func (s *shared) ended(r int) *atomic.Uint32 {
 	return (*atomic.Uint32)(unsafe.Pointer(&s.board.Area(s.ranks[r])[endedAt]))
 }
 
-// end says that this rank reads nothing of the operation any more.
+// end signals that this rank has finished reading the operation's data.
 func (s *shared) end() { s.ended(s.me).Store(s.tick) }
 
-// lingers bounds how long a rank that leaves waits for the others to read what it wrote.
-const lingers = time.Second
+// leaveTimeout bounds how long a leaving rank waits for its peers to read its data.
+const leaveTimeout = time.Second
 
-// leave returns when no rank reads this one's notes and areas any more, so that others may
-// use the lane. All have begun the last operation that this rank has ended, and end it soon
-// unless they are lost, or stand still: then it reports false.
+// leave waits until no peer is reading this rank's notes and areas, so that the lane can be reused. Every peer has
+// already started the last operation that this rank finished, so the wait is normally short. leave returns false if
+// it times out because a peer is dead or stalled.
 func (s *shared) leave() bool {
 	start := time.Now()
 	for r := range s.ranks {
 		for int32(s.ended(r).Load()-s.tick) < 0 {
-			if time.Since(start) >= lingers {
+			if time.Since(start) >= leaveTimeout {
 				return false
 			}
 			runtime.Gosched()
@@ -128,13 +129,13 @@ func (s *shared) leave() bool {
 	return true
 }
 
-// barrier returns when all ranks are there.
+// barrier blocks until all ranks have reached it.
 func (s *shared) barrier(tag transport.Tag) error {
 	defer s.end()
 	return s.begin(tag, nil)
 }
 
-// begin shows p to the others, and returns when all ranks have begun the operation.
+// begin exposes p to the peers and waits until all ranks have started the operation.
 func (s *shared) begin(tag transport.Tag, p []byte) error {
 	note := s.board.Note(s.ranks[s.me], s.tick+1)
 	tag.Put((*[transport.TagBytes]byte)(note))
@@ -151,11 +152,11 @@ func (s *shared) begin(tag transport.Tag, p []byte) error {
 		binary.LittleEndian.PutUint64(note[notePlace:], at)
 	}
 	s.publish()
-	return s.meet(tag)
+	return s.awaitStart(tag)
 }
 
-// shown is the n bytes that rank r has begun with, nil where others can't reach them.
-func (s *shared) shown(r, n int) ([]byte, error) {
+// exposed returns the n bytes that rank r passed to begin, or nil if they are in private memory.
+func (s *shared) exposed(r, n int) ([]byte, error) {
 	switch {
 	case n <= bodyBytes:
 		return s.note(r)[noteBody : noteBody+n], nil
@@ -169,12 +170,12 @@ func (s *shared) shown(r, n int) ([]byte, error) {
 	return s.window.Memory(s.ranks[r], at, n)
 }
 
-// look makes what all ranks have begun with, n bytes each, the sources. It reports false
-// where some can't be reached.
-func (s *shared) look(n int) (reached bool, err error) {
+// loadSources sets s.sources to the n bytes that each rank passed to begin. It reports whether all of them are
+// accessible.
+func (s *shared) loadSources(n int) (reached bool, err error) {
 	reached = true
 	for r := range s.ranks {
-		if s.sources[r], err = s.shown(r, n); err != nil {
+		if s.sources[r], err = s.exposed(r, n); err != nil {
 			return false, err
 		}
 		reached = reached && s.sources[r] != nil
@@ -182,8 +183,8 @@ func (s *shared) look(n int) (reached bool, err error) {
 	return reached, nil
 }
 
-// finish returns when no rank reads or writes another's vector any more, where the longest
-// has n bytes: shorter ones were copied before.
+// finish waits until no rank is accessing another rank's vector. n is the size of the longest vector. Up to
+// onceBytes no wait is needed, because the peers read copies.
 func (s *shared) finish(n int) error {
 	if n <= onceBytes {
 		return nil
@@ -192,13 +193,13 @@ func (s *shared) finish(n int) error {
 	return s.await(s.tick)
 }
 
-// publish shows the next tick.
+// publish advances this rank's clock by one tick.
 func (s *shared) publish() {
 	s.tick++
 	s.board.Publish(s.tick)
 }
 
-// await waits until all ranks show a tick.
+// await waits until all peers have published tick.
 func (s *shared) await(tick uint32) error {
 	for r := range s.ranks {
 		if r != s.me {
@@ -210,7 +211,7 @@ func (s *shared) await(tick uint32) error {
 	return nil
 }
 
-// awaitOne waits until rank r shows a tick.
+// awaitOne waits until rank r has published tick.
 func (s *shared) awaitOne(r int, tick uint32) error {
 	s.copying.pause()
 	err := s.board.Await(s.ranks[r], tick)
@@ -218,8 +219,8 @@ func (s *shared) awaitOne(r int, tick uint32) error {
 	return err
 }
 
-// meet waits until all ranks have begun the operation, and finds out whether it is the same.
-func (s *shared) meet(tag transport.Tag) error {
+// awaitStart waits until all ranks have started an operation, and verifies that it is the same operation.
+func (s *shared) awaitStart(tag transport.Tag) error {
 	for r, rank := range s.ranks {
 		if r == s.me {
 			continue
@@ -234,12 +235,12 @@ func (s *shared) meet(tag transport.Tag) error {
 	return nil
 }
 
-// note is what rank r of the communicator says with the tick of now.
+// note returns the note of communicator rank r for the current tick.
 func (s *shared) note(r int) []byte { return s.board.Note(s.ranks[r], s.tick) }
 
-// once is where rank r keeps a vector that all fold whole, in the operation of a tick. Who
-// begins the operation after the next has ended the next, which all others had begun then:
-// nobody reads this one's any more.
+// once returns rank r's "once" buffer for the operation that starts at tick. Two alternating buffers are enough. A
+// rank that starts operation k+2 has finished k+1, which every peer must have started, so no peer is still reading
+// the buffer of operation k.
 func (s *shared) once(r int, tick uint32) []byte {
 	return s.board.Area(s.ranks[r])[int(tick&1)*onceBytes:][:onceBytes]
 }

@@ -4,14 +4,14 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// swap is the all-reduce of two ranks whose vectors others can't reach: each copies its own
-// to its area, piece by piece, and folds the other's pieces into its own. While a rank folds
-// piece k the other may be copying piece k+1:
+// swap is the all-reduce for two ranks whose vectors are in private memory. Each rank copies its vector to its area
+// piece by piece, and reduces the peer's pieces into its own vector. While a rank reduces piece k, the peer may be
+// copying piece k+1:
 //
-//	copy 0, tick, copy 1, tick, fold 0, copy 2, tick, fold 1, …
+//	copy 0, tick, copy 1, tick, reduce 0, copy 2, tick, reduce 1, …
 //
-// Piece k takes the place of piece k−4. The other has ended its fold of that before its
-// tick of piece k−2, which this rank has awaited to fold its own.
+// Piece k overwrites piece k−4. This is safe because the peer reduced piece k−4 before it published piece k−2, and
+// this rank has already waited for that piece.
 func (s *shared) swap(x kernels.Vector, op kernels.Op) error {
 	s.copying.begin(swapped, len(x.Bytes))
 	defer s.copying.end()
@@ -40,15 +40,15 @@ func (s *shared) swap(x kernels.Vector, op kernels.Op) error {
 	return nil
 }
 
-// scatter is the all-reduce of vectors that others can't reach. The part that a rank folds
-// is cut into pieces. For each, a rank copies the others' pieces of its own vector to its
-// area; then folds its piece of all, into its vector and its area; then copies the others'
-// results from there:
+// scatter is the all-reduce for vectors in private memory. Each rank is responsible for one part, and the parts are
+// split into pieces. For each piece, a rank first copies the data that its peers reduce to its area (out). It then
+// reduces its own piece of all vectors into its vector and its area. Finally it copies the peers' results from
+// their areas (in):
 //
-//	out 0, tick, out 1, tick, fold 0, tick, in 0, out 2, tick, fold 1, tick, in 1, …
+//	out 0, tick, out 1, tick, reduce 0, tick, in 0, out 2, tick, reduce 1, tick, in 1, …
 //
-// Piece k takes the place of piece k−4, with which the others have long ended: their tick of
-// fold k−2, awaited before in k−2, comes after in k−3.
+// Piece k overwrites piece k−4, which no peer still needs. Before "in k−2", this rank waited for the peers' tick of
+// "reduce k−2", which they publish after "in k−3".
 func (s *shared) scatter(x kernels.Vector, op kernels.Op) error {
 	s.copying.begin(scattered, len(x.Bytes))
 	defer s.copying.end()
@@ -69,11 +69,11 @@ func (s *shared) scatter(x kernels.Vector, op kernels.Op) error {
 		if k == 0 {
 			continue
 		}
-		// The ticks are those of out 0, out 1, fold 0, out 2, fold 1, …; nothing goes out last.
+		// The ticks follow out 0, out 1, reduce 0, out 2, reduce 1, and so on. The last round has no out.
 		if err := s.await(first + tickOut(k-1)); err != nil {
 			return err
 		}
-		s.sumUp(x, op, k-1, piece)
+		s.reducePiece(x, op, k-1, piece)
 		s.publish()
 		if err := s.await(first + tickFold(k-1, count)); err != nil {
 			return err
@@ -92,26 +92,26 @@ func tickOut(k int) uint32 {
 
 func tickFold(k, count int) uint32 {
 	if k == count-1 {
-		return uint32(2 * count) // no piece has gone out in between
+		return uint32(2 * count) // the last round has no out
 	}
 	return uint32(2*k + 3)
 }
 
-// stages is where rank r keeps the pieces.
+// stages returns the staging buffers of rank r.
 func (s *shared) stages(r int) []byte { return s.board.Area(s.ranks[r])[stagesAt:endedAt] }
 
-// stage is where rank r keeps piece k of part p.
+// stage returns rank r's staging buffer for piece k of part p.
 func (s *shared) stage(r, p, k, piece int) []byte {
 	return s.stages(r)[(k%stages*len(s.ranks)+p)*piece:][:piece]
 }
 
-// piece is piece k of part p of x, which may be empty.
+// piece returns piece k of part p of x. It may be empty.
 func (s *shared) piece(x kernels.Vector, p, k, piece int) []byte {
 	lo, hi := s.part(x, p)
 	return x.Bytes[min(lo+k*piece, hi):min(lo+(k+1)*piece, hi)]
 }
 
-// out copies to this rank's area what others fold.
+// out copies piece k of each peer's part to this rank's area.
 func (s *shared) out(x kernels.Vector, k, piece int) {
 	for p := range s.ranks {
 		if p != s.me {
@@ -120,15 +120,15 @@ func (s *shared) out(x kernels.Vector, k, piece int) {
 	}
 }
 
-// sumUp folds this rank's piece of all vectors.
-func (s *shared) sumUp(x kernels.Vector, op kernels.Op, k, piece int) {
+// reducePiece reduces piece k of this rank's part across all vectors.
+func (s *shared) reducePiece(x kernels.Vector, op kernels.Op, k, piece int) {
 	mine := s.piece(x, s.me, k, piece)
 	for r := range s.ranks {
 		s.sources[r] = s.stage(r, s.me, k, piece)[:len(mine)]
 	}
 	result := s.sources[s.me]
 	s.sources[s.me] = mine
-	f := foldingOf(x, op)
+	f := reducerFor(x, op)
 	for lo := 0; lo < len(mine); lo += blockBytes {
 		hi := min(lo+blockBytes, len(mine))
 		sum := s.sum[:hi-lo]
@@ -138,7 +138,7 @@ func (s *shared) sumUp(x kernels.Vector, op kernels.Op, k, piece int) {
 	}
 }
 
-// in copies the others' results from their areas.
+// in copies the peers' results for piece k from their areas.
 func (s *shared) in(x kernels.Vector, k, piece int) {
 	for p := range s.ranks {
 		if p != s.me {
@@ -147,13 +147,12 @@ func (s *shared) in(x kernels.Vector, k, piece int) {
 	}
 }
 
-// scatterParts is the reduce-scatter of vectors that others can't reach: the first half of
-// scatter, with the results in dst. Piece k takes the place of piece k−4, which the others
-// have folded before their tick of piece k−3.
+// scatterParts is the reduce-scatter for vectors in private memory. It is the first half of scatter, with the
+// result in dst. Piece k overwrites piece k−4, which the peers reduced before they published piece k−3.
 func (s *shared) scatterParts(dst, src kernels.Vector, op kernels.Op) error {
 	s.copying.begin(scatteredParts, len(src.Bytes))
 	defer s.copying.end()
-	f, part := foldingOf(dst, op), len(dst.Bytes)
+	f, part := reducerFor(dst, op), len(dst.Bytes)
 	piece := min(stageBytes, len(s.stages(s.me))/(len(s.ranks)*stages)) &^ 63
 	for k := range (part + piece - 1) / piece {
 		s.out(src, k, piece)
@@ -176,8 +175,8 @@ func (s *shared) scatterParts(dst, src kernels.Vector, op kernels.Op) error {
 	return nil
 }
 
-// gatherPieces is the all-gather of parts, of longest bytes at most, that others can't reach:
-// a rank copies its own to its area, piece by piece, and the others' from theirs.
+// gatherPieces is the all-gather for parts in private memory, the largest of which has longest bytes. Piece by
+// piece, each rank copies its own part to its area and copies the other parts from the peers' areas.
 func (s *shared) gatherPieces(v view, longest int) error {
 	s.copying.begin(gathered, longest)
 	defer s.copying.end()
@@ -198,8 +197,7 @@ func (s *shared) gatherPieces(v view, longest int) error {
 	return nil
 }
 
-// spread is the broadcast of a vector that others can't reach. Root is up to 4 pieces ahead
-// of who copies them.
+// spread is the broadcast for a vector in private memory. The root runs up to 4 pieces ahead of the readers.
 func (s *shared) spread(x []byte, root int) error {
 	s.copying.begin(spread, len(x))
 	defer s.copying.end()
@@ -224,5 +222,5 @@ func (s *shared) spread(x []byte, root int) error {
 	return s.await(s.tick)
 }
 
-// slice is piece k of p, which may be empty.
+// slice returns piece k of p. It may be empty.
 func slice(p []byte, k, size int) []byte { return p[min(k*size, len(p)):min((k+1)*size, len(p))] }

@@ -2,23 +2,23 @@ package collective
 
 import "github.com/gorun-ml/gorun/topology"
 
-// With makes a communicator of the same ranks whose all-reduce is the algorithm of that
-// name, whatever the size. Like Sub, every rank calls it and closes what it returns.
+// With returns a communicator for the same ranks that uses the named all-reduce algorithm for all message sizes. As
+// with Sub, every rank must call With and close the result.
 func (c *Comm) With(algorithm string) (*Comm, error) {
 	o := c.options
 	o.Lanes, o.Algorithm = 1, algorithm
-	if err := new(choice).init(c.world, o.Links, algorithm, c.shares); err != nil {
+	if err := new(selector).init(c.world, o.Links, algorithm, c.shares); err != nil {
 		return nil, err
 	}
 	return c.join("communicator for "+algorithm, c.ranks, c.rank, c.world, o)
 }
 
-// Algorithm is the name of the all-reduce for a vector of that many bytes.
+// Algorithm returns the name of the all-reduce algorithm that c uses for a vector of the given size.
 func (c *Comm) Algorithm(bytes int) string {
 	return algorithmName(c.choice.algorithm(allReduce, bytes))
 }
 
-// Algorithms is the names that With takes, the preferred first.
+// Algorithms returns the names that With accepts, in order of preference.
 func (c *Comm) Algorithms() []string {
 	var names []string
 	if c.shares {

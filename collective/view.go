@@ -1,9 +1,8 @@
 package collective
 
-// view says where the chunks of one buffer of a plan lie in memory. The zero view is a
-// buffer without bytes.
+// A view maps the chunks of one of a plan's buffers to memory. The zero view is an empty buffer.
 type view struct {
-	data []byte // starts at chunk first
+	data []byte // the buffer from byte shift on
 	// Even chunks: chunk c of chunks starts at element count*c/chunks.
 	count, chunks, size int
 	// Uneven chunks: chunk c is [cuts[c], cuts[c+1]) in bytes. nil for even chunks.
@@ -11,15 +10,15 @@ type view struct {
 	shift int // byte offset of data[0] in the whole buffer
 }
 
-// even divides data, elements of size bytes, into chunks of nearly equal length.
+// even splits data into chunks of nearly equal length. size is the element size in bytes.
 func even(data []byte, size, chunks int) view {
 	return view{data: data, count: len(data) / size, chunks: chunks, size: size}
 }
 
-// uneven divides data at cuts, of which there is one more than there are chunks.
+// uneven splits data at the byte offsets in cuts, which has one more entry than there are chunks.
 func uneven(data []byte, cuts []int) view { return view{data: data, cuts: cuts} }
 
-// at is the byte offset of chunk c in the whole buffer.
+// at returns the byte offset of chunk c in the whole buffer.
 func (v *view) at(c int) int {
 	if v.cuts != nil {
 		return v.cuts[c]
@@ -30,7 +29,7 @@ func (v *view) at(c int) int {
 	return v.count * c / v.chunks * v.size
 }
 
-// bytes is the memory of chunks [lo, hi).
+// bytes returns the memory of chunks [lo, hi).
 func (v *view) bytes(lo, hi int) []byte {
 	if hi <= lo {
 		return nil

@@ -1,4 +1,4 @@
-// Package collectivetest runs the ranks of a communicator as goroutines of one test.
+// Package collectivetest runs the ranks of a communicator as goroutines within a single test.
 package collectivetest
 
 import (
@@ -16,30 +16,31 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// Limit is how long the ranks have. Under a *testing.T and without a Fabric time stands
-// still while any rank computes, so that only ranks that all wait can use it up.
+// Limit is the timeout for all ranks to finish. With a *testing.T and no custom Fabric, the ranks run on a fake
+// clock that advances only while all of them are blocked, so computation does not count against Limit.
 const Limit = time.Minute
 
-// Run calls f on n goroutines, each with its rank's end of a communicator over inproc. It
-// returns when all have returned. A failure reads "rank 3 of 8: …" and ends the mesh, so
-// that the other ranks end too; ranks that wait for each other for good fail, and so does
-// a goroutine that is left over.
+// Run calls f on n goroutines, one per rank, and returns when all calls have returned. The ranks' communicators are
+// connected by the inproc transport.
 //
-// Under a *testing.T the ranks live in a synctest bubble.
+// A test failure is prefixed with its rank ("rank 3 of 8: …") and closes the mesh, which unblocks the other ranks.
+// A deadlock or a leaked goroutine also fails the test.
+//
+// If t is a *testing.T, the ranks run in a synctest bubble.
 func Run(t testing.TB, n int, f func(t testing.TB, rank int, c *collective.Comm)) {
 	t.Helper()
 	Setup{}.Run(t, n, f)
 }
 
-// Setup is where the ranks live. The zero value is one host, default options, and inproc.
+// Setup configures the ranks of a test. The zero value means one host, default options and the inproc transport.
 type Setup struct {
 	World   func(n int) topology.World
 	Options collective.Options
-	// Fabric returns the fabric of a rank, which Run closes.
+	// Fabric returns the fabric for a rank. Run closes it.
 	Fabric func(rank int) (transport.Fabric, error)
 }
 
-// Run is the function Run in this setup.
+// Run is like the package-level [Run], but uses the configuration in s.
 func (s Setup) Run(t testing.TB, n int, f func(t testing.TB, rank int, c *collective.Comm)) {
 	t.Helper()
 	if s.World == nil {
@@ -60,7 +61,7 @@ func (s Setup) run(t testing.TB, n int, f func(t testing.TB, rank int, c *collec
 		s.Fabric = func(rank int) (transport.Fabric, error) { return net.Fabric(fmt.Sprintf("rank %d", rank)), nil }
 	}
 	ctx, cancel := context.WithTimeoutCause(context.Background(), Limit,
-		fmt.Errorf("collectivetest: the ranks have not ended in %v", Limit))
+		fmt.Errorf("collectivetest: the ranks did not finish within %v", Limit))
 	defer cancel()
 
 	world := s.World(n)
@@ -80,10 +81,10 @@ func (s Setup) run(t testing.TB, n int, f func(t testing.TB, rank int, c *collec
 	through.Add(n)
 	for r := range n {
 		all.Go(func() {
-			one := &member{TB: t, rank: r, size: n}
+			one := &rankTB{TB: t, rank: r, size: n}
 			mesh, err := fabrics[r].Mesh(ctx, 1, r, peers)
 			joined.Done()
-			joined.Wait() // a mesh that fails early fails those that join late
+			joined.Wait() // an early failure would break the ranks that are still joining
 			if err != nil {
 				through.Done()
 				one.Errorf("mesh: %v", err)
@@ -95,7 +96,7 @@ func (s Setup) run(t testing.TB, n int, f func(t testing.TB, rank int, c *collec
 					mesh.Close(errors.New("its test failed"))
 				}
 				through.Done()
-				through.Wait() // a mesh that is closed early fails the others
+				through.Wait() // closing the mesh early would fail the other ranks
 				if err := comm.Close(); err != nil {
 					one.Errorf("close: %v", err)
 				}

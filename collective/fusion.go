@@ -8,22 +8,21 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// Named is a vector and what errors call it.
+// Named is a vector with a name, which is used in error messages.
 type Named struct {
 	Name string
 	kernels.Vector
 }
 
 const (
-	// shortBytes is the longest vector that travels with others: copying it there and back
-	// costs less than an operation of its own.
+	// shortBytes is the size of the largest vector that is fused with others. Up to this size, copying a vector in
+	// and out costs less than a separate operation.
 	shortBytes = 16 << 10
-	// packBytes is how much travels together at most. Beside so much, what an operation costs
-	// whatever its size is little.
+	// packBytes is the size of the fusion buffer. At this size, the fixed overhead per operation is negligible.
 	packBytes = 1 << 20
 )
 
-// AllReduceAll is Comm.AllReduceAll on this lane.
+// AllReduceAll runs [Comm.AllReduceAll] on this lane.
 func (l *Lane) AllReduceAll(xs []Named, op kernels.Op) error {
 	l.lock()
 	defer l.mu.Unlock()
@@ -33,7 +32,7 @@ func (l *Lane) AllReduceAll(xs []Named, op kernels.Op) error {
 			return err
 		}
 	}
-	like := likeness(xs)
+	like := signature(xs)
 	for rest := xs; len(rest) > 0; {
 		n, err := l.reduceShort(rest, op, like)
 		if err != nil {
@@ -58,15 +57,14 @@ func (x *Named) reduction(op kernels.Op, hash uint16) call {
 	return call{kind: allReduce, typ: x.Type, op: op, size: len(x.Bytes), hash: hash, name: x.Name}
 }
 
-// reduceShort reduces the short vectors among those at the front of xs that go together, and
-// says how many these are.
+// reduceShort fuses and all-reduces the short vectors in a prefix of xs. It returns the length of the prefix.
 func (l *Lane) reduceShort(xs []Named, op kernels.Op, like uint16) (n int, err error) {
 	if l.pack == nil {
 		if l.pack, err = l.comm.Alloc(packBytes); err != nil {
 			return 0, fmt.Errorf("all-reduce of %d vectors: %w", len(xs), err)
 		}
 	}
-	n, typ := together(xs)
+	n, typ := fusiblePrefix(xs)
 	if typ == 0 {
 		return n, nil
 	}
@@ -92,9 +90,9 @@ func (l *Lane) reduceShort(xs []Named, op kernels.Op, like uint16) (n int, err e
 	return n, nil
 }
 
-// together counts the vectors from the front of xs whose short ones are of one type and fit
-// into one buffer. The type is 0 where there are no short ones.
-func together(xs []Named) (n int, typ kernels.Type) {
+// fusiblePrefix returns the length of the longest prefix of xs whose short vectors have one type and fit in the
+// fusion buffer. The returned type is 0 if there are no short vectors.
+func fusiblePrefix(xs []Named) (n int, typ kernels.Type) {
 	used := 0
 	for i := range xs {
 		x := &xs[i]
@@ -110,8 +108,9 @@ func together(xs []Named) (n int, typ kernels.Type) {
 	return len(xs), typ
 }
 
-// likeness tells vectors of other names, types or lengths apart, as hash does counts (FNV-1a).
-func likeness(xs []Named) uint16 {
+// signature returns a hash of the names, types and lengths of xs (FNV-1a). It is used to detect ranks that passed
+// different vectors.
+func signature(xs []Named) uint16 {
 	const prime = 16777619
 	h := uint32(2166136261)
 	for i := range xs {
@@ -119,13 +118,13 @@ func likeness(xs []Named) uint16 {
 		for k := range len(x.Name) {
 			h = (h ^ uint32(x.Name[k])) * prime
 		}
-		h = (h ^ uint32(x.Type)<<8) * prime // which no letter is
+		h = (h ^ uint32(x.Type)<<8) * prime // shifted so that it cannot collide with a byte of a name
 		h = (h ^ uint32(len(x.Bytes))) * prime
 	}
 	return uint16(h ^ h>>16)
 }
 
-// names lists vectors for an error text.
+// names formats the names of xs for an error message.
 func names(xs []Named) string {
 	const most = 8
 	var all []string

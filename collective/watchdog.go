@@ -1,0 +1,287 @@
+package collective
+
+import (
+	"encoding/binary"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/gorun-ml/gorun/collective/transport"
+)
+
+// watchInterval is the period of the watchdog's timer. A rank that is blocked in an operation reports it to its
+// peers after 2, 4, 8, … periods.
+const watchInterval = 50 * time.Millisecond
+
+// The watchdog detects mismatched operations that frame tags cannot reveal. Either all ranks are waiting for frames
+// that the other ranks' plans never send, or some ranks have finished an operation that others are still in.
+//
+// A rank that has been blocked for a while reports its operation to rank 0, which relays the report to all ranks. A
+// rank that started a different operation at the same sequence number of that lane closes the mesh, with an error
+// that names both operations. While operations complete promptly, the only costs are recording each operation and
+// running a timer.
+type watchdog struct {
+	core  *core
+	size  int
+	began time.Time // origin of the recorded times
+
+	armed atomic.Bool   // the timer is running
+	wake  chan struct{} // capacity 1; starts the timer
+	stop  chan struct{}
+	done  sync.WaitGroup
+	links []*link // on rank 0, one per peer; on other ranks, one to rank 0
+
+	mu      sync.Mutex
+	records map[recordKey]*record
+	relayed map[recordKey]report // on rank 0, the last report relayed for each lane
+	found   []*record
+}
+
+type recordKey struct {
+	group uint64
+	lane  uint32
+}
+
+// historyLen is the number of operations that a record retains.
+const historyLen = 256
+
+// A record holds the current and recent operations of one lane.
+type record struct {
+	key   recordKey
+	where string // names the lane in error messages
+	alone bool   // not a collective, so it is never reported to peers
+
+	mu    sync.Mutex
+	tags  [historyLen]transport.Tag // indexed by sequence number
+	spans [historyLen]span          // indexed like tags
+	begun uint32                    // number of operations started
+	busy  bool
+	ticks int // timer ticks since the current operation started
+}
+
+// A report announces that a rank is blocked in an operation.
+type report struct {
+	rank int
+	key  recordKey
+	tag  transport.Tag
+}
+
+func newWatchdog(c *core, size int) *watchdog {
+	w := &watchdog{
+		core: c, size: size, began: time.Now(),
+		wake: make(chan struct{}, 1), stop: make(chan struct{}),
+		records: map[recordKey]*record{}, relayed: map[recordKey]report{},
+	}
+	if size < 2 {
+		return w
+	}
+	if c.rank == 0 {
+		for r := 1; r < size; r++ {
+			w.links = append(w.links, &link{peer: r})
+		}
+	} else {
+		w.links = append(w.links, &link{peer: 0})
+	}
+	for _, l := range w.links {
+		w.done.Go(func() { w.listen(l) })
+	}
+	w.done.Go(w.tick)
+	return w
+}
+
+// add creates and registers the record for a lane.
+func (w *watchdog) add(group uint64, lane int, where string) *record {
+	return w.register(&record{key: recordKey{group, uint32(lane)}, where: where})
+}
+
+// register makes r visible to the watchdog and to Flight until remove is called.
+func (w *watchdog) register(r *record) *record {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.records[r.key] = r
+	return r
+}
+
+func (w *watchdog) remove(r *record) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	delete(w.records, r.key)
+	delete(w.relayed, r.key)
+}
+
+// begin records that a lane has started the operation with the given tag.
+func (w *watchdog) begin(r *record, tag transport.Tag, name string) {
+	now := time.Since(w.began)
+	r.mu.Lock()
+	r.tags[tag.Seq%historyLen] = tag
+	r.spans[tag.Seq%historyLen] = span{begun: now, step: w.core.step.Load(), name: name}
+	r.begun = tag.Seq + 1
+	r.busy, r.ticks = true, 0
+	r.mu.Unlock()
+	if !w.armed.Load() && w.armed.CompareAndSwap(false, true) {
+		w.wake <- struct{}{}
+	}
+}
+
+// end records that the lane's current operation has completed or failed.
+func (w *watchdog) end(r *record, failed bool) {
+	now := time.Since(w.began)
+	r.mu.Lock()
+	r.busy = false
+	s := &r.spans[(r.begun-1)%historyLen]
+	if !failed {
+		s.ended, s.over = now, true
+	}
+	r.mu.Unlock()
+}
+
+// tick checks the lanes periodically while any of them is busy.
+func (w *watchdog) tick() {
+	timer := time.NewTimer(watchInterval)
+	timer.Stop()
+	defer timer.Stop()
+	for {
+		select {
+		case <-w.stop:
+			return
+		case <-w.wake:
+			timer.Reset(watchInterval)
+		case <-timer.C:
+			if w.check() {
+				timer.Reset(watchInterval)
+				continue
+			}
+			w.armed.Store(false)
+			// A lane that has just started an operation may still have seen the timer as armed.
+			if w.busy() && w.armed.CompareAndSwap(false, true) {
+				timer.Reset(watchInterval)
+			}
+		}
+	}
+}
+
+// check sends reports for operations that have been blocked for a long time. It reports whether any lane is busy.
+func (w *watchdog) check() bool {
+	busy := false
+	for _, r := range w.all() {
+		r.mu.Lock()
+		if r.busy {
+			busy = true
+			r.ticks++
+		}
+		// Skip the first tick, which may fire right after the operation starts.
+		late := r.busy && !r.alone && r.ticks >= 2 && r.ticks&(r.ticks-1) == 0
+		due := report{rank: w.core.rank, key: r.key, tag: r.tags[(r.begun-1)%historyLen]}
+		r.mu.Unlock()
+		if late {
+			w.forward(due)
+		}
+	}
+	return busy
+}
+
+func (w *watchdog) busy() bool {
+	for _, r := range w.all() {
+		r.mu.Lock()
+		busy := r.busy
+		r.mu.Unlock()
+		if busy {
+			return true
+		}
+	}
+	return false
+}
+
+// all returns all records. The slice is valid until the next call. Only the timer goroutine may call it.
+func (w *watchdog) all() []*record {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.found = w.found[:0]
+	for _, r := range w.records {
+		w.found = append(w.found, r)
+	}
+	return w.found
+}
+
+// forward sends a report to rank 0. On rank 0, it sends the report to every rank but its author.
+func (w *watchdog) forward(r report) {
+	for _, l := range w.links {
+		if l.peer != r.rank {
+			l.send(r)
+		}
+	}
+}
+
+// handle compares a peer's report with this rank's current and past operations.
+func (w *watchdog) handle(r report) {
+	w.mu.Lock()
+	mine := w.records[r.key]
+	pass := false
+	if w.core.rank == 0 {
+		// Many ranks may be blocked in the same operation. Relaying one rank's reports is enough.
+		last, seen := w.relayed[r.key]
+		if pass = !seen || last.tag != r.tag || last.rank == r.rank; pass {
+			w.relayed[r.key] = r
+		}
+	}
+	w.mu.Unlock()
+	if mine != nil {
+		if tag, ok := mine.at(r.tag.Seq); ok && !same(tag, r.tag) {
+			m := &transport.MismatchError{Self: w.core.rank, Want: tag, Peer: r.rank, Got: r.tag}
+			w.core.fail(&disagreement{text: differ(mine.where, m), err: m})
+			return
+		}
+	}
+	if pass {
+		w.forward(r)
+	}
+}
+
+// at returns the tag of the lane's operation seq, if that operation has started and is still retained.
+func (r *record) at(seq uint32) (transport.Tag, bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	back := r.begun - seq
+	if back == 0 || back > historyLen {
+		return transport.Tag{}, false
+	}
+	return r.tags[seq%historyLen], true
+}
+
+// close stops the watchdog's goroutines, and the peers' goroutines that serve its links.
+func (w *watchdog) close() {
+	if w.size < 2 {
+		return
+	}
+	close(w.stop)
+	for _, l := range w.links {
+		l.leave()
+	}
+	w.done.Wait()
+}
+
+// frameBytes is the length of a report on the wire:
+//
+//	rank 4 · lane 4 · group 8 · tag 20
+//
+// Reports do not use the tag's Step field. A nonzero Step marks a goodbye.
+const (
+	frameBytes = reportTag + transport.TagBytes
+	reportTag  = 16
+)
+
+func (r report) put(b []byte) {
+	le := binary.LittleEndian
+	le.PutUint32(b, uint32(r.rank))
+	le.PutUint32(b[4:], r.key.lane)
+	le.PutUint64(b[8:], r.key.group)
+	r.tag.Put((*[transport.TagBytes]byte)(b[reportTag:]))
+}
+
+func readReport(b []byte) (r report, leaves bool) {
+	le := binary.LittleEndian
+	r.rank = int(le.Uint32(b))
+	r.key = recordKey{lane: le.Uint32(b[4:]), group: le.Uint64(b[8:])}
+	r.tag = transport.TagOf((*[transport.TagBytes]byte)(b[reportTag:]))
+	return r, r.tag.Step != 0
+}

@@ -2,23 +2,23 @@ package topology
 
 import "fmt"
 
-// Named is an algorithm with what flags, logs and frames call it.
+// Named is a registered algorithm, with the ID and name that identify it in frames, flags and logs.
 type Named struct {
-	ID   uint8  // in frames; never given to another algorithm
-	Name string // unique among those of a Kind
+	ID   uint8  // wire ID; never reused for another algorithm
+	Name string // unique within a Kind
 	Kind Kind
 	make func(root int) Algorithm
 }
 
-// Algorithm is the algorithm itself. The root matters to rooted operations only.
+// Algorithm returns the algorithm for the given root. Operations without a root ignore the argument.
 func (n Named) Algorithm(root int) Algorithm { return n.make(root) }
 
-// Algorithms is all algorithms of all operations, those of an operation next to each other.
-// The number in a name is the number of segments, or of rings.
+// Algorithms returns all registered algorithms, grouped by operation. A number in a name is the number of segments
+// or rings.
 func Algorithms() []Named { return append([]Named(nil), algorithms...) }
 
-// AlgorithmsFor is the algorithms that carry out an operation, in the order in which Select
-// prefers them: the plain first, and of those that cut the data those that pipeline best.
+// AlgorithmsFor returns the algorithms for an operation, in the order that Select prefers them. Simple algorithms
+// come first, and among the segmented ones, those that pipeline best.
 func AlgorithmsFor(k Kind) []Named {
 	var of []Named
 	for _, n := range algorithms {
@@ -29,7 +29,7 @@ func AlgorithmsFor(k Kind) []Named {
 	return of
 }
 
-// Find is the algorithm of that name for an operation.
+// Find returns the algorithm with the given name for an operation.
 func Find(k Kind, name string) (Named, error) {
 	names := ""
 	for _, n := range AlgorithmsFor(k) {
@@ -39,24 +39,25 @@ func Find(k Kind, name string) (Named, error) {
 		names += ", " + n.Name
 	}
 	if names == "" {
-		return Named{}, fmt.Errorf("topology: there is no operation %d", k)
+		return Named{}, fmt.Errorf("topology: unknown operation %d", k)
 	}
-	return Named{}, fmt.Errorf("topology: there is no %v algorithm %q: choose one of %s", k, name, names[2:])
+	return Named{}, fmt.Errorf("topology: unknown %v algorithm %q; choose one of %s", k, name, names[2:])
 }
 
-// Barrier is a plan that no rank ends before all have begun it: an all-reduce of a chunk
-// that must not be empty.
+// Barrier returns a plan that no rank can finish until all ranks have started it. It is an all-reduce of a single
+// chunk, whose messages must not be skipped as empty.
 func Barrier(w World, rank int) Plan { return Doubling(w, rank) }
 
-// severalRings is the number of an algorithm that is for networks which divide a host's rate.
+// severalRings is the ID of the multi-ring algorithm, for networks that limit each connection to a fraction of the
+// host's bandwidth.
 const severalRings = 14
 
 // parameterServer is the ID of an algorithm that exists for comparison. Select never chooses it.
 const parameterServer = 15
 
 var algorithms = []Named{
-	// First those that pass piece after piece round a ring: a rank that is late by less than
-	// what its neighbours hold makes nobody wait.
+	// The pipelined ring algorithms come first because they tolerate jitter. A rank delays no other rank unless it
+	// falls behind by more than its neighbors have buffered.
 	{1, "ring", AllReduce, unrooted(Ring)},
 	{13, "hierarchical-16", AllReduce, unrooted(HierarchicalIn(16))},
 	{12, "hierarchical-4", AllReduce, unrooted(HierarchicalIn(4))},
@@ -91,5 +92,5 @@ var algorithms = []Named{
 	{80, "direct", AllToAll, unrooted(Exchange)},
 }
 
-// unrooted is an algorithm without a root.
+// unrooted adapts an algorithm that has no root.
 func unrooted(a Algorithm) func(root int) Algorithm { return func(int) Algorithm { return a } }

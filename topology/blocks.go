@@ -1,24 +1,23 @@
 package topology
 
-// blocks is what each member of a group ends a reduce-scatter with: member i has span
-// at(i). It is a rule where that can be, so that the plan of one rank of thousands costs
-// no list of thousands.
+// blocks assigns a span to each member of a group. After a reduce-scatter, member i holds span at(i). The spans are
+// computed where possible, so that building one rank's plan does not allocate a list of all ranks.
 type blocks struct {
-	lo, n int    // one chunk each, of buffer 0, from lo on
-	ranks []int  // instead: the chunk that has the number of the member's rank
-	spans []Span // instead: these
+	lo, n int    // by default, block i is chunk lo+i of buffer 0
+	ranks []int  // if set, block i is chunk ranks[i]
+	spans []Span // if set, block i is spans[i]
 }
 
-// units is n one-chunk blocks of buffer 0 from chunk lo on.
+// units returns n single-chunk blocks of buffer 0, starting at chunk lo.
 func units(lo, n int) blocks { return blocks{lo: lo, n: n} }
 
-// own is the one-chunk block of each member of the group where chunk r is rank r's.
+// own returns the blocks in which each member has the chunk numbered by its rank.
 func (g group) own() blocks { return blocks{n: len(g.ranks), ranks: g.ranks} }
 
-// size is the number of blocks.
+// size returns the number of blocks.
 func (b blocks) size() int { return b.n }
 
-// at is block i.
+// at returns block i.
 func (b blocks) at(i int) Span {
 	switch {
 	case b.spans != nil:
@@ -29,7 +28,7 @@ func (b blocks) at(i int) Span {
 	return Span{0, b.lo + i, b.lo + i + 1}
 }
 
-// join is blocks [i, j), which lie one behind the other.
+// join returns the span of blocks [i, j), which must be contiguous.
 func (b blocks) join(i, j int) Span {
 	first, last := b.at(i), b.at(j-1)
 	return Span{first.Buf, first.Lo, last.Hi}

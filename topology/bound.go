@@ -1,8 +1,8 @@
 package topology
 
-// lower is a time that a takes at least, from the plans of a few ranks: all of a host and
-// those at the ends. It is cheap, so that Select can leave out what cannot win.
-func lower(w World, a Algorithm, bytes int64, l Links) float64 {
+// lowerBound returns a lower bound on the run time of a. It uses the plans of only a few ranks: the first, the
+// last, and those of one host. It is cheap, so Select uses it to prune candidates.
+func lowerBound(w World, a Algorithm, bytes int64, l Links) float64 {
 	n := w.Size()
 	ranks := []int{0, n / 2, n - 1}
 	for _, host := range w.ByHost() {
@@ -19,21 +19,21 @@ func lower(w World, a Algorithm, bytes int64, l Links) float64 {
 		added[rank] = true
 		p := a(w, rank)
 		if s == nil {
-			s = newScript(w, &l, bytes, p, wheel{})
+			s = newScript(w, &l, bytes, p, symmetry{})
 		}
 		s.add(p)
 	}
 	return s.least()
 }
 
-// boundRanks is how many ranks of a host are asked for a bound.
+// boundRanks is the maximum number of one host's ranks that lowerBound examines.
 const boundRanks = 16
 
-// load is what a host's ranks have its shared parts do.
+// load is the time that a host's ranks occupy each of its shared resources.
 type load struct{ bus, out, cores float64 }
 
-// least is a time that a script takes at least even if nobody ever waits for a message: what
-// sending and what receiving cost a rank alone, and a host's ranks together.
+// least returns a lower bound on the script's run time, assuming that no rank ever waits for a message. It counts
+// the send and receive costs per rank and per host.
 func (s *script) least() float64 {
 	l := s.links
 	longest := 0.0
@@ -45,23 +45,23 @@ func (s *script) least() float64 {
 			m := &s.moves[i]
 			if m.out > 0 {
 				pieces, _, _ := l.pieces(m.out)
-				work := pieces*float64(l.Overhead) + over(m.out, l.CopyGBps)
+				work := pieces*float64(l.Overhead) + transferNs(m.out, l.CopyGBps)
 				works += work
 				if !track.inline {
-					work = max(work, float64(l.Overhead)+over(m.out, s.costs[m.link].GBps))
+					work = max(work, float64(l.Overhead)+transferNs(m.out, s.costs[m.link].GBps))
 				}
 				sends += work
 				if m.far {
-					host.out += over(m.out, l.NICGBps)
+					host.out += transferNs(m.out, l.NICGBps)
 				} else {
-					host.bus += over(m.out, l.HostGBps)
+					host.bus += transferNs(m.out, l.HostGBps)
 				}
 			}
 			if m.in > 0 {
 				pieces, _, _ := l.pieces(m.in)
-				work := pieces*float64(l.Overhead) + over(m.in, l.CopyGBps)
+				work := pieces*float64(l.Overhead) + transferNs(m.in, l.CopyGBps)
 				if m.reduce {
-					work += over(m.in, l.FoldGBps)
+					work += transferNs(m.in, l.FoldGBps)
 				}
 				works += work
 				recvs += work

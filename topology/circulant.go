@@ -2,31 +2,30 @@ package topology
 
 import "math/bits"
 
-// circulant halves the number of blocks a rank still folds in each of its ⌈log₂ n⌉ rounds,
-// for any n, and moves the least data possible all the same: (n−1)/n of it in each half
-// (Träff, Optimal, Non-pipelined Reduce-scatter and Allreduce Algorithms, arXiv 2410.14234,
-// 2024). Rank p sends the further half of the blocks that it is partial for, those of
-// p+h … p+s−1, to rank p+h, and is sent blocks p … p+s−h−1 by rank p−h.
+// circulant takes ⌈log₂ n⌉ rounds per phase for any n, and each round halves the number of blocks that a rank is
+// still reducing. It moves the minimum amount of data, (n−1)/n per phase (Träff, Optimal, Non-pipelined
+// Reduce-scatter and Allreduce Algorithms, arXiv 2410.14234, 2024). Rank p holds partial sums of s blocks. It sends
+// the far half, blocks p+h … p+s−1, to rank p+h, and receives blocks p … p+s−h−1 from rank p−h.
 //
-//	n = 5, rank 0:   partial for 0 1 2 3 4
-//	s = 5, h = 3     send [3 4] to 3, fold [0 1] from 2
-//	s = 3, h = 2     send [2]   to 2, fold [0]   from 3
-//	s = 2, h = 1     send [1]   to 1, fold [0]   from 4
+//	n = 5, rank 0:   partial sums of 0 1 2 3 4
+//	s = 5, h = 3     send [3 4] to 3, reduce [0 1] from 2
+//	s = 3, h = 2     send [2]   to 2, reduce [0]   from 3
+//	s = 2, h = 1     send [1]   to 1, reduce [0]   from 4
 //
-// The all-gather goes through the same rounds backwards. Runs of blocks that go round the
-// end of the group take two steps.
-var circulant = halves{group.circulantReduceScatter, group.circulantAllGather}
+// The all-gather runs the same rounds in reverse. A range of blocks that wraps around the end of the group takes
+// two steps.
+var circulant = phases{group.circulantReduceScatter, group.circulantAllGather}
 
-// Circulant is an all-reduce in 2⌈log₂ n⌉ rounds for any n, moving as little as Ring does.
+// Circulant is an all-reduce that takes 2⌈log₂ n⌉ rounds for any n, and is bandwidth-optimal like [Ring].
 func Circulant(w World, rank int) Plan { return circulant.allReduce(w, rank) }
 
-// CirculantReduceScatter is the first half of Circulant: rank r ends with the sum of chunk r.
+// CirculantReduceScatter is the first phase of [Circulant]. It leaves rank r with the sum of chunk r.
 func CirculantReduceScatter(w World, rank int) Plan {
 	g := natural(w, rank)
 	return single(w, rank, w.Size(), g.circulantReduceScatter(g.own()))
 }
 
-// CirculantAllGather is the second half of Circulant: all ranks end with everyone's chunk.
+// CirculantAllGather is the second phase of [Circulant]. It leaves every rank with all chunks.
 func CirculantAllGather(w World, rank int) Plan {
 	g := natural(w, rank)
 	return single(w, rank, w.Size(), g.circulantAllGather(g.own()))
@@ -37,7 +36,7 @@ func (g group) circulantReduceScatter(b blocks) []Step {
 	for s := g.size(); s > 1; s = (s + 1) / 2 {
 		h := (s + 1) / 2
 		steps = swap(steps,
-			g.at(g.me+h), b.arc(g.turn(g.me+h), s-h),
+			g.at(g.me+h), b.arc(g.wrap(g.me+h), s-h),
 			g.at(g.me-h), b.arc(g.me, s-h), true)
 	}
 	return steps
@@ -54,18 +53,18 @@ func (g group) circulantAllGather(b blocks) []Step {
 		h := (s + 1) / 2
 		steps = swap(steps,
 			g.at(g.me-h), b.arc(g.me, s-h),
-			g.at(g.me+h), b.arc(g.turn(g.me+h), s-h), false)
+			g.at(g.me+h), b.arc(g.wrap(g.me+h), s-h), false)
 	}
 	return steps
 }
 
-// arc is a run of blocks that may go round the end of the group: one or two spans.
+// An arc is a range of blocks that may wrap around the end of the group. It has one or two spans.
 type arc struct {
 	spans [2]Span
 	n     int
 }
 
-// arc is n blocks from block lo on, counted round. The blocks lie one behind the other.
+// arc returns n blocks starting at block lo, wrapping around. The blocks must be contiguous.
 func (b blocks) arc(lo, n int) arc {
 	if over := lo + n - b.size(); over > 0 {
 		return arc{[2]Span{b.join(lo, b.size()), b.join(0, over)}, 2}
@@ -73,8 +72,8 @@ func (b blocks) arc(lo, n int) arc {
 	return arc{[2]Span{b.join(lo, lo+n)}, 1}
 }
 
-// swap appends the steps that send an arc to one peer while they receive another arc from
-// another peer, as many as the longer one has spans.
+// swap appends steps that send the arc out to one peer while receiving the arc in from another. It adds two steps
+// if either arc wraps around.
 func swap(steps []Step, to int, out arc, from int, in arc, reduce bool) []Step {
 	for i := range max(out.n, in.n) {
 		step := Step{SendTo: None, RecvFrom: None}

@@ -9,35 +9,35 @@ import (
 	"time"
 )
 
-// Cluster describes machines that need not be there: hosts of as many ranks each, on
-// switches of as many hosts each.
+// A Cluster describes a hypothetical cluster for performance predictions. All hosts have the same number of ranks,
+// and all racks have the same number of hosts.
 //
 //	          rack 0                   rack 1         uplink of a rack:
 //	         ┌──┴──┐                  ┌──┴──┐           hosts × rate ÷ oversubscription
 //	host  0  1  2 …  31           32  33 … 63         link of a host: rate
 //	rank  0–7 8–15                                    inside a host: Inside
 type Cluster struct {
-	Hosts, Ranks     int           // hosts, and ranks on each
-	GBps             float64       // of a host's link, each way
-	Latency          time.Duration // between ranks of different hosts
-	Rack             int           // hosts on a switch; 0: all on one
-	Oversubscription float64       // all hosts of a rack together over what leaves it; 0 is 1
-	Inside           Links         // costs inside a host, and of a message on either end
+	Hosts, Ranks     int           // number of hosts, and ranks per host
+	GBps             float64       // bandwidth of a host's link, per direction
+	Latency          time.Duration // between ranks on different hosts
+	Rack             int           // hosts per switch; 0 means a single switch
+	Oversubscription float64       // total bandwidth of a rack's hosts divided by its uplink's; 0 means 1
+	Inside           Links         // costs within a host, and per-message costs at the endpoints
 }
 
-// Limits of a description, so that a slip of the pen is no hour of work.
+// Limits on a Cluster, so that a typo does not cause an hour-long simulation.
 const (
-	mostRanks = 1 << 16
-	mostGBps  = 1e6
+	maxRanks = 1 << 16
+	maxGBps  = 1e6
 )
 
-// Check says what is wrong with a description.
+// Check returns an error if c is invalid.
 func (c Cluster) Check() error {
 	switch {
-	case c.Hosts < 1 || c.Ranks < 1 || c.Hosts > mostRanks || c.Ranks > mostRanks || c.Hosts*c.Ranks > mostRanks:
-		return fmt.Errorf("topology: %d hosts of %d ranks: want 1 to %d ranks in all", c.Hosts, c.Ranks, mostRanks)
-	case !(c.GBps > 0 && c.GBps <= mostGBps):
-		return fmt.Errorf("topology: links of %g GB/s: want more than 0 and at most %g", c.GBps, float64(mostGBps))
+	case c.Hosts < 1 || c.Ranks < 1 || c.Hosts > maxRanks || c.Ranks > maxRanks || c.Hosts*c.Ranks > maxRanks:
+		return fmt.Errorf("topology: %d hosts of %d ranks: want 1 to %d ranks in all", c.Hosts, c.Ranks, maxRanks)
+	case !(c.GBps > 0 && c.GBps <= maxGBps):
+		return fmt.Errorf("topology: links of %g GB/s: want more than 0 and at most %g", c.GBps, float64(maxGBps))
 	case c.Latency < 0 || c.Latency > time.Minute:
 		return fmt.Errorf("topology: a latency of %v: want 0 to 1m", c.Latency)
 	case c.Rack < 0:
@@ -48,10 +48,10 @@ func (c Cluster) Check() error {
 	return nil
 }
 
-// World is the cluster's ranks, in blocks over its hosts.
+// World returns the cluster's ranks, with consecutive ranks on the same host.
 func (c Cluster) World() World { return Uniform(c.Hosts*c.Ranks, c.Hosts) }
 
-// Links is what communication costs in the cluster.
+// Links returns the cluster's communication cost model.
 func (c Cluster) Links() Links {
 	l := c.Inside
 	l.Remote, l.NICGBps = Link{c.Latency, c.GBps}, c.GBps
@@ -65,9 +65,8 @@ func (c Cluster) Links() Links {
 	return l
 }
 
-// Of is the same cluster with as many ranks, on as few of its hosts as hold them: whole
-// hosts, or a part of one. It refuses numbers that leave a host with fewer ranks than
-// another.
+// Of returns the cluster resized to the given number of ranks, on as few hosts as possible. The ranks must fit on
+// one host or fill a whole number of hosts.
 func (c Cluster) Of(ranks int) (Cluster, error) {
 	switch {
 	case ranks >= 1 && ranks <= c.Ranks:
@@ -75,12 +74,12 @@ func (c Cluster) Of(ranks int) (Cluster, error) {
 	case ranks > 0 && ranks%c.Ranks == 0:
 		c.Hosts = ranks / c.Ranks
 	default:
-		return c, fmt.Errorf("topology: %d ranks on hosts of %d: want fewer, or a multiple", ranks, c.Ranks)
+		return c, fmt.Errorf("topology: %d ranks on hosts of %d: must fit on one host or be a multiple of the ranks per host", ranks, c.Ranks)
 	}
 	return c, nil
 }
 
-// String is the description that ParseCluster reads.
+// String formats c in the syntax that [ParseCluster] accepts.
 func (c Cluster) String() string {
 	s := fmt.Sprintf("%dx%d rate=%sGB/s latency=%v", c.Hosts, c.Ranks, strconv.FormatFloat(c.GBps, 'g', -1, 64), c.Latency)
 	if c.Rack > 0 {
@@ -98,19 +97,20 @@ func (c Cluster) String() string {
 	return s
 }
 
-// ParseCluster reads a description: the hosts and the ranks of each, then what is not as in
-// hosts of one rank with 10 Gbit/s Ethernet, in any order, apart by spaces or commas.
+// ParseCluster parses a cluster description. It starts with HOSTSxRANKS, where RANKS is per host and defaults to 1.
+// Optional name=value settings follow in any order, separated by spaces or commas. The default network is 10 Gbit/s
+// Ethernet.
 //
 //	128x8 rate=100Gbit/s latency=5us rack=32 oversubscription=4 cores=96 memory=200GB/s
 //	128x8,rate=12.5GB/s
 //
-// Rates are in bit/s, kbit/s, Mbit/s, Gbit/s, MB/s or GB/s; 0.112 GB/s are what 1 Gbit/s
-// carries at best, frames taken off.
+// Rates are in bit/s, kbit/s, Mbit/s, Gbit/s, MB/s or GB/s. After framing overhead, a 1 Gbit/s link carries at most
+// 0.112 GB/s.
 func ParseCluster(text string) (Cluster, error) {
 	c := Cluster{GBps: TenGigabit().NICGBps, Latency: TenGigabit().Remote.Latency, Inside: inside(Loopback().Memory.GBps)}
 	words := strings.FieldsFunc(text, func(r rune) bool { return r == ' ' || r == ',' || r == '\t' || r == '\n' })
 	if len(words) == 0 {
-		return c, errors.New("topology: an empty description of a cluster: want something like 128x8 rate=10Gbit/s")
+		return c, errors.New("topology: empty cluster description: want something like 128x8 rate=10Gbit/s")
 	}
 	hosts, ranks, found := strings.Cut(words[0], "x")
 	var err, err2 error
@@ -120,16 +120,16 @@ func ParseCluster(text string) (Cluster, error) {
 		c.Ranks, err2 = strconv.Atoi(ranks)
 	}
 	if err != nil || err2 != nil {
-		return c, fmt.Errorf("topology: cluster %q: want hosts and ranks of each first, like 128x8", words[0])
+		return c, fmt.Errorf("topology: cluster %q: must start with the number of hosts and the ranks per host, like 128x8", words[0])
 	}
 	seen := make(map[string]bool)
 	for _, word := range words[1:] {
 		name, value, found := strings.Cut(word, "=")
 		if !found {
-			return c, fmt.Errorf("topology: cluster: %q: want name=value, of %s", word, clusterNames)
+			return c, fmt.Errorf("topology: cluster: %q: want name=value, where name is one of %s", word, clusterNames)
 		}
 		if seen[name] {
-			return c, fmt.Errorf("topology: cluster: %s is there twice", name)
+			return c, fmt.Errorf("topology: cluster: %s is given twice", name)
 		}
 		seen[name] = true
 		if err := c.set(name, value); err != nil {
@@ -141,9 +141,9 @@ func ParseCluster(text string) (Cluster, error) {
 
 const clusterNames = "rate, latency, rack, oversubscription, cores, memory"
 
-// inside is a host whose ranks reach each other through memory that all its cores together
-// read and write at a rate. A byte is read and written on its way to another rank, and then
-// folded into one that is read and written too.
+// inside returns the costs within a host whose ranks communicate through memory with the given total bandwidth.
+// Each byte takes four memory accesses: a read and a write for the transfer, and a read and a write for the
+// reduction.
 func inside(gbps float64) Links {
 	l := TenGigabit()
 	l.Local = Link{Latency: time.Microsecond}
@@ -160,29 +160,29 @@ func (c *Cluster) set(name, value string) (err error) {
 		want = "a rate like 10Gbit/s or 1.25GB/s"
 	case "latency":
 		c.Latency, err = time.ParseDuration(value)
-		want = "a time like 30us"
+		want = "a duration like 30us"
 	case "rack":
 		c.Rack, err = strconv.Atoi(value)
-		want = "hosts on a switch"
+		want = "the number of hosts per switch"
 	case "oversubscription":
 		c.Oversubscription, err = strconv.ParseFloat(value, 64)
-		want = "a number from 1"
+		want = "a number of at least 1"
 	case "cores":
-		if c.Inside.Cores, err = strconv.Atoi(value); err == nil && (c.Inside.Cores < 0 || c.Inside.Cores > mostRanks) {
+		if c.Inside.Cores, err = strconv.Atoi(value); err == nil && (c.Inside.Cores < 0 || c.Inside.Cores > maxRanks) {
 			err = strconv.ErrRange
 		}
-		want = "cores of a host, or 0 for as many as it takes"
+		want = "the number of cores per host, or 0 for unlimited"
 	case "memory":
 		var gbps float64
-		if gbps, err = parseRate(value); err == nil && !(gbps > 0 && gbps <= mostGBps) {
+		if gbps, err = parseRate(value); err == nil && !(gbps > 0 && gbps <= maxGBps) {
 			err = strconv.ErrRange
 		}
 		cores := c.Inside.Cores
 		c.Inside = inside(gbps)
 		c.Inside.Cores = cores
-		want = "what all cores of a host read and write at once, like 100GB/s"
+		want = "a host's total memory bandwidth, like 100GB/s"
 	default:
-		return fmt.Errorf("topology: cluster: there is no %q: choose of %s", name, clusterNames)
+		return fmt.Errorf("topology: cluster: unknown setting %q; choose one of %s", name, clusterNames)
 	}
 	if err != nil {
 		return fmt.Errorf("topology: cluster: %s=%s: want %s", name, value, want)
@@ -190,7 +190,7 @@ func (c *Cluster) set(name, value string) (err error) {
 	return nil
 }
 
-// parseRate reads a rate as GB/s.
+// parseRate parses a rate and returns it in GB/s.
 func parseRate(text string) (float64, error) {
 	for _, unit := range rateUnits {
 		if number, found := strings.CutSuffix(text, unit.name); found {
@@ -204,7 +204,7 @@ func parseRate(text string) (float64, error) {
 	return 0, strconv.ErrSyntax
 }
 
-// The longer names come before those that they end with.
+// A unit must come before any unit that is a suffix of it.
 var rateUnits = []struct {
 	name string
 	gbps float64

@@ -19,19 +19,19 @@ func TestClustersAreRead(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		"":                        "empty description",
-		"8by4":                    `"8by4": want hosts and ranks`,
+		"":                        "empty cluster description",
+		"8by4":                    `"8by4": must start with the number of hosts`,
 		"0x4":                     "0 hosts of 4 ranks: want 1 to 65536",
 		"65536x65536":             "want 1 to 65536",
 		"4x4 fast":                `"fast": want name=value`,
-		"4x4 speed=1":             `no "speed": choose of rate, latency`,
+		"4x4 speed=1":             `unknown setting "speed"; choose one of rate, latency`,
 		"4x4 rate=10":             "rate=10: want a rate like",
 		"4x4 rate=0GB/s":          "links of 0 GB/s",
-		"4x4 latency=5":           "latency=5: want a time like 30us",
-		"4x4 rack=2 rack=3":       "rack is there twice",
+		"4x4 latency=5":           "latency=5: want a duration like 30us",
+		"4x4 rack=2 rack=3":       "rack is given twice",
 		"4x4 oversubscription=.5": "oversubscription of 0.5: want 1 to 1000",
-		"4x4 memory=0GB/s":        "memory=0GB/s: want what all cores",
-		"4x4 cores=-1":            "cores=-1: want cores of a host",
+		"4x4 memory=0GB/s":        "memory=0GB/s: want a host's total memory bandwidth",
+		"4x4 cores=-1":            "cores=-1: want the number of cores",
 	} {
 		if _, err := ParseCluster(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %q", text, err, want)

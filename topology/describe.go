@@ -10,11 +10,11 @@ import (
 	"text/tabwriter"
 )
 
-// shown is how many steps Describe lists; a plan beyond that is for machines.
-const shown = 400
+// maxListedSteps is the maximum number of steps that Describe lists.
+const maxListedSteps = 400
 
-// Describe writes a picture as text: what each rank sends in all and to whom, then every
-// step with its predicted times.
+// Describe writes p as text. It lists each rank's total traffic and peers, and then every step with its predicted
+// start and end.
 func Describe(out io.Writer, p Picture) error {
 	buffer := bufio.NewWriter(out)
 	fmt.Fprintf(buffer, "%s; plans verified\n", p.Title())
@@ -65,7 +65,7 @@ func describeSteps(out io.Writer, p Picture) {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprint(table, "\nrank\ttrack\tstep\tfrom\tuntil\tsends\treceives\n")
 	for i, e := range events {
-		if i == shown {
+		if i == maxListedSteps {
 			break
 		}
 		s := p.step(e)
@@ -76,19 +76,19 @@ func describeSteps(out io.Writer, p Picture) {
 		if e.RecvBytes > 0 {
 			verb := "stores"
 			if s.Reduce {
-				verb = "folds"
+				verb = "reduces"
 			}
 			receives = fmt.Sprintf("%s %s from %d", verb, chunks(s.Recv), s.RecvFrom)
 		}
 		fmt.Fprintf(table, "%d\t%d\t%d\t%v\t%v\t%s\t%s\n", e.Rank, e.Track, e.Step, round(e.Start), round(e.End), sends, receives)
 	}
 	table.Flush()
-	if more := len(events) - shown; more > 0 {
+	if more := len(events) - maxListedSteps; more > 0 {
 		fmt.Fprintf(out, "… and %d more steps\n", more)
 	}
 }
 
-// chunks is a span as people write it, last chunk included.
+// chunks formats a span as an inclusive range.
 func chunks(s Span) string {
 	if s.Hi == s.Lo+1 {
 		return fmt.Sprintf("chunk %d", s.Lo)

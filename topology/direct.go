@@ -1,28 +1,28 @@
 package topology
 
-// direct sends every block straight to the rank that folds it, and every folded block
-// straight to all. No rank waits for what another has to fold first, and nothing is
-// forwarded: one latency a half, at the price of a message to everyone.
-var direct = halves{group.directReduceScatter, group.directAllGather}
+// direct sends every block straight to the rank that reduces it, and every reduced block straight to all ranks.
+// Nothing is forwarded, so no send waits for another rank's reduction. Each phase costs one latency, but needs a
+// message to every peer.
+var direct = phases{group.directReduceScatter, group.directAllGather}
 
-// Direct is the all-reduce without forwarding, for few ranks and few bytes.
+// Direct is an all-reduce in which every rank exchanges data with every other, without forwarding. It suits small
+// messages and few ranks.
 func Direct(w World, rank int) Plan { return direct.allReduce(w, rank) }
 
-// DirectReduceScatter sends chunk r of every rank to rank r.
+// DirectReduceScatter is a reduce-scatter in which every rank sends chunk r straight to rank r.
 func DirectReduceScatter(w World, rank int) Plan {
 	g := w.group(rank)
 	return single(w, rank, w.Size(), g.directReduceScatter(g.own()))
 }
 
-// DirectAllGather sends every rank's chunk to all.
+// DirectAllGather is an all-gather in which every rank sends its chunk straight to all other ranks.
 func DirectAllGather(w World, rank int) Plan {
 	g := w.group(rank)
 	return single(w, rank, w.Size(), g.directAllGather(g.own()))
 }
 
-// Exchange is the all-to-all: in step k each rank sends to the k-th after it and receives
-// from the k-th before it, so that no rank is sent to by two at once (Thakur et al. 2005,
-// §4.3, pairwise exchange).
+// Exchange is the pairwise-exchange all-to-all (Thakur et al. 2005, §4.3). In step k, each rank sends to the rank k
+// places after it and receives from the rank k places before it. No rank receives from two peers in the same step.
 func Exchange(w World, rank int) Plan {
 	g := w.group(rank)
 	steps := make([]Step, 0, 2*g.size())
@@ -36,8 +36,8 @@ func Exchange(w World, rank int) Plan {
 	return single(w, rank, w.Size(), steps)
 }
 
-// GatherTo has every rank send its chunk straight to root, whose link has to take all of
-// them anyhow. Ranks other than root touch no chunk but their own.
+// GatherTo returns a gather in which every rank sends its chunk straight to root. A tree would not help, since
+// root's link must carry all the chunks anyway. Ranks other than root access only their own chunk.
 func GatherTo(root int) Algorithm {
 	return func(w World, rank int) Plan {
 		var steps []Step
@@ -51,8 +51,8 @@ func GatherTo(root int) Algorithm {
 	}
 }
 
-// ScatterFrom has root send each rank its chunk. Ranks other than root touch no chunk but
-// their own.
+// ScatterFrom returns a scatter in which root sends each rank its chunk directly. Ranks other than root access only
+// their own chunk.
 func ScatterFrom(root int) Algorithm {
 	return func(w World, rank int) Plan {
 		var steps []Step
@@ -66,7 +66,7 @@ func ScatterFrom(root int) Algorithm {
 	}
 }
 
-// others is whom the root has to do with, and nobody for the rest.
+// others returns all other ranks if rank is the root, and nil otherwise.
 func others(w World, rank, root int) []int {
 	if rank != root {
 		return nil
@@ -78,7 +78,7 @@ func (g group) directReduceScatter(b blocks) []Step {
 	steps := make([]Step, 0, 2*g.size())
 	for k := 1; k < g.size(); k++ {
 		steps = append(steps, Step{
-			SendTo: g.at(g.me + k), Send: b.at(g.turn(g.me + k)),
+			SendTo: g.at(g.me + k), Send: b.at(g.wrap(g.me + k)),
 			RecvFrom: g.at(g.me - k), Recv: b.at(g.me), Reduce: true,
 		})
 	}
@@ -90,7 +90,7 @@ func (g group) directAllGather(b blocks) []Step {
 	for k := 1; k < g.size(); k++ {
 		steps = append(steps, Step{
 			SendTo: g.at(g.me + k), Send: b.at(g.me),
-			RecvFrom: g.at(g.me - k), Recv: b.at(g.turn(g.me - k)),
+			RecvFrom: g.at(g.me - k), Recv: b.at(g.wrap(g.me - k)),
 		})
 	}
 	return steps

@@ -1,10 +1,10 @@
 package topology
 
-// other is the second of two binary trees over the same ranks, in which those are leaves
-// that are inner nodes of inorder: the mirror image for even n, moved on by one for odd n
-// (Sanders, Speck and Träff, Two-tree algorithms for full bandwidth broadcast, reduction
-// and scan, Parallel Computing 35, 2009, §3). A leaf of a tree leaves half of its link
-// idle; with half of the data on each tree both directions of all links are busy.
+// complement is the second tree of a double binary tree. Its leaves are the inner nodes of inorder. It is the
+// mirror image of inorder for even n, and inorder shifted by one for odd n (Sanders, Speck and Träff, Two-tree
+// algorithms for full bandwidth broadcast, reduction and scan, Parallel Computing 35, 2009, §3). In a single tree,
+// a leaf uses only one direction of its link. With half of the data on each tree, both directions of every link are
+// busy.
 //
 //	n = 6        3                     2
 //	          ╱     ╲               ╱     ╲
@@ -12,9 +12,9 @@ package topology
 //	        ╱ ╲     ╱             ╱ ╲     ╱
 //	       0   2   4             5   3   1
 //
-// The paper also colours the edges so that a rank which can do one thing at a time never
-// has to choose between the trees. Here each tree has tracks of its own instead.
-func other(pos, n int) (int, []int) {
+// The paper also colors the edges, so that a rank that can do only one transfer at a time never has a conflict
+// between the trees. This implementation gives each tree its own tracks instead.
+func complement(pos, n int) (int, []int) {
 	there := func(p int) int { return (p + 1) % n }
 	back := func(p int) int { return (p + n - 1) % n }
 	if n%2 == 0 {
@@ -31,18 +31,18 @@ func other(pos, n int) (int, []int) {
 	return parent, children
 }
 
-// DoubleTree is the all-reduce over two trees with a half of the data each: latency grows
-// with log₂ n, so it is for large worlds.
+// DoubleTree is the double binary tree all-reduce, in which each of two trees carries half of the data. Its latency
+// grows with log₂ n, so it suits large worlds.
 func DoubleTree(w World, rank int) Plan { return DoubleTreeIn(1)(w, rank) }
 
-// DoubleTreeIn is DoubleTree with the data of each tree in segments.
+// DoubleTreeIn returns a pipelined [DoubleTree] that splits each tree's data into the given number of segments.
 func DoubleTreeIn(segments int) Algorithm {
 	return func(w World, rank int) Plan {
 		g := w.group(rank)
 		p := Plan{Rank: rank, Size: w.Size(), Chunks: 2 * segments}
 		p.Tracks = append(
 			g.upAndDown(inorder, units(0, segments), 0),
-			g.upAndDown(other, units(segments, segments), 2)...)
+			g.upAndDown(complement, units(segments, segments), 2)...)
 		return p
 	}
 }

@@ -1,9 +1,9 @@
 package topology
 
-// Doubling is the recursive-doubling all-reduce: all data exchanged log₂ n times, which is
-// best where latency is everything (Thakur et al. 2005, §4.5). What is sent overlaps what
-// is received; both partners fold the same two operands, so that the results are equal.
-// Where n is not a power of two some ranks hand their data over first and get it back last.
+// Doubling is the recursive-doubling all-reduce (Thakur et al. 2005, §4.5). It exchanges the whole buffer log₂ n
+// times, which is best when latency dominates. Each step sends and receives the same span. Both partners reduce the
+// same two operands, so their results are identical. If n is not a power of two, the extra ranks first send their
+// data to a neighbor and receive the result at the end.
 func Doubling(w World, rank int) Plan {
 	g := w.group(rank)
 	core, role := g.foldIn()

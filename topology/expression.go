@@ -5,26 +5,26 @@ import (
 	"strconv"
 )
 
-// expression is what a chunk holds, as the number of a node in an expressions. Equal
-// numbers mean equal trees up to the order of the two operands of a fold, hence equal bits:
-// floating-point addition commutes but does not associate.
+// An expression is the symbolic content of a chunk, stored as a node index in an expressions forest. Equal indices
+// mean equal trees, up to the order of each reduction's two operands. That implies bitwise identical results,
+// because floating-point addition is commutative, though not associative.
 type expression int32
 
-// nothing is the content of a chunk that has none yet.
+// nothing is the content of an uninitialized chunk.
 const nothing expression = -1
 
-// expressions is a hash-consed forest: each fold of the same two operands is one node, so
-// that comparing trees is comparing numbers. Node r < ranks is rank r's contribution.
+// expressions is a hash-consed forest. All reductions of the same two operands share one node, so trees can be
+// compared by index. Node r, for r < ranks, is the contribution of rank r.
 type expressions struct {
 	nodes  []fold
 	ranks  int
-	table  []expression // open addressing, a power of two in size, nothing where free
+	table  []expression // open-addressing hash table; its size is a power of two, and free slots hold nothing
 	folded int
 }
 
 type fold struct {
 	a, b   expression
-	leaves int32 // contributions, capped at many
+	leaves int32 // number of contributions, capped at many
 }
 
 const many = 1 << 30
@@ -38,7 +38,7 @@ func newExpressions(ranks int) *expressions {
 	return e
 }
 
-// fold is the node of a and b folded.
+// fold returns the node for the reduction of a and b.
 func (e *expressions) fold(a, b expression) expression {
 	if a > b {
 		a, b = b, a
@@ -77,7 +77,7 @@ func (e *expressions) grow(size int) {
 	}
 }
 
-// complete says why n is not the fold of every rank's contribution exactly once.
+// complete returns an error unless n contains every rank's contribution exactly once.
 func (e *expressions) complete(n expression, seen []bool) error {
 	if n == nothing {
 		return fmt.Errorf("holds nothing")
@@ -90,7 +90,7 @@ func (e *expressions) complete(n expression, seen []bool) error {
 			stack = append(stack, e.nodes[top].a, e.nodes[top].b)
 			continue
 		}
-		if seen[top] { // after at most ranks+1 contributions
+		if seen[top] { // a duplicate shows up within ranks+1 leaves
 			return fmt.Errorf("holds the contribution of rank %d more than once%s", top, e.text(n))
 		}
 		seen[top] = true
@@ -103,7 +103,7 @@ func (e *expressions) complete(n expression, seen []bool) error {
 	return nil
 }
 
-// text is ": " and the tree, where it is small enough to help.
+// text returns ": " followed by the tree of n, or "" if the tree is empty or too large to be useful.
 func (e *expressions) text(n expression) string {
 	if n == nothing || e.nodes[n].leaves > 16 {
 		return ""

@@ -9,29 +9,28 @@ import (
 	"time"
 )
 
-// Sample is how long a probe took for that many bytes.
+// A Sample is the measured time of a probe for one message size.
 type Sample struct {
 	Bytes int64
 	Time  time.Duration
 }
 
-// Probes are the times that Fit makes Links of. Those that are empty leave their parameters
-// as they are.
+// Probes holds the measurements from which [Fit] derives a cost model. An empty field leaves the corresponding
+// parameters unchanged.
 type Probes struct {
-	Local    []Sample // half a round trip between two ranks of a host, all else quiet, small messages and long ones
-	Remote   []Sample // the same between hosts
-	Burst    []Sample // many messages of that size one way between two ranks of a host: the time a message
-	Together []Sample // every rank of a host sends to the next at once: the time of a rank's message
-	Outward  []Sample // every rank of a host sends to another host at once: the time of a rank's message
-	Fold     []Sample // one rank folds
-	Tick     []Sample // all ranks of a host arrive at a point in shared memory; bytes do not matter
-	Memory   []Sample // all ranks of a host copy at once, bytes read and written by each
-	Ranks    int      // of a host, in Together, Outward and Memory
+	Local    []Sample // half the round-trip time between two ranks on an idle host, for small and large messages
+	Remote   []Sample // like Local, but between two hosts
+	Burst    []Sample // time per message in a one-way burst between two ranks on a host
+	Together []Sample // time per message when all ranks on a host send to their neighbor concurrently
+	Outward  []Sample // time per message when all ranks on a host send to another host concurrently
+	Fold     []Sample // time for one rank to reduce a buffer
+	Tick     []Sample // time of a shared-memory barrier among the ranks on a host; Bytes is ignored
+	Memory   []Sample // time for all ranks on a host to copy concurrently; Bytes counts each rank's reads and writes
+	Ranks    int      // ranks per host in Together, Outward and Memory
 }
 
-// Fit makes Links of probes, the rest as in l. It also says by how much, in the median, the
-// fit misses the samples, relative to them. It has no opinion of its own: the same probes
-// give the same Links.
+// Fit returns a copy of l with its parameters fitted to the probes. residual is the median relative error of the
+// fit. The result depends only on the arguments.
 func Fit(p Probes, l Links) (fitted Links, residual float64, err error) {
 	f := fitter{}
 	if len(p.Burst) > 0 {
@@ -42,13 +41,12 @@ func Fit(p Probes, l Links) (fitted Links, residual float64, err error) {
 		_, rate := f.line("messages of all ranks", p.Together)
 		l.HostGBps = rate * ranks
 		if l.Cores > 0 && p.Ranks >= l.Cores {
-			// A core has to do with a byte twice, at the sender and at the receiver, and
-			// all cores are busy with those of all ranks.
+			// Each byte takes CPU time twice, at the sender and at the receiver, and the ranks keep all cores busy.
 			l.CopyGBps = 2 * l.HostGBps / float64(l.Cores)
 		}
 	}
 	if len(p.Local) > 0 {
-		l.Local = f.link("messages in a host", p.Local, l.Overhead)
+		l.Local = f.link("messages within a host", p.Local, l.Overhead)
 	}
 	if len(p.Remote) > 0 {
 		l.Remote = f.link("messages between hosts", p.Remote, l.Overhead)
@@ -58,7 +56,7 @@ func Fit(p Probes, l Links) (fitted Links, residual float64, err error) {
 		l.NICGBps = rate * ranks
 	}
 	if len(p.Fold) > 0 {
-		_, l.FoldGBps = f.line("folding", p.Fold)
+		_, l.FoldGBps = f.line("reductions", p.Fold)
 	}
 	if len(p.Tick) > 0 {
 		l.Memory.Tick = f.level("ticks", p.Tick)
@@ -75,34 +73,34 @@ func Fit(p Probes, l Links) (fitted Links, residual float64, err error) {
 	return l, median(f.misses), f.err
 }
 
-// FitLink is the latency and the bandwidth of messages that take Latency + bytes/GBps, and
-// the median by which it misses the samples.
+// FitLink fits the model time = Latency + bytes/GBps to the samples. residual is the median relative error.
 func FitLink(samples []Sample) (link Link, residual float64, err error) {
 	f := fitter{}
 	latency, rate := f.line("messages", samples)
 	return Link{duration(latency), rate}, median(f.misses), f.err
 }
 
-// FitRate is the rate of something that takes bytes/GBps and a start, which is left out.
+// FitRate fits the model time = startup + bytes/gbps to the samples, and returns the rate and the median relative
+// error.
 func FitRate(samples []Sample) (gbps, residual float64, err error) {
 	f := fitter{}
 	_, rate := f.line("bytes", samples)
 	return rate, median(f.misses), f.err
 }
 
-// fitter gathers by how much fits miss, and the first that fails.
+// A fitter accumulates the relative errors of several fits, and the first failure.
 type fitter struct {
 	misses []float64
 	err    error
 }
 
-// link is a line from which a message's overhead on both ends is taken.
+// link fits a line and subtracts the sender's and the receiver's overhead from its latency.
 func (f *fitter) link(what string, samples []Sample, overhead time.Duration) Link {
 	latency, rate := f.line(what, samples)
 	return Link{duration(max(0, latency-2*float64(overhead))), rate}
 }
 
-// level is the median of times that do not depend on bytes.
+// level fits a constant time, which is the median over all sizes.
 func (f *fitter) level(what string, samples []Sample) time.Duration {
 	points := medians(samples)
 	if len(points) == 0 {
@@ -120,9 +118,9 @@ func (f *fitter) level(what string, samples []Sample) time.Duration {
 	return duration(at)
 }
 
-// line is a and the inverse of b in time = a + b·bytes, a and b not negative, in nanoseconds.
-// The sum of squared relative errors is least over the medians of each size; what misses by
-// far more than the rest is then left out once, as long as most remains.
+// line fits time = a + b·bytes, in nanoseconds and with a, b ≥ 0. It returns a and 1/b. It minimizes the squared
+// relative error over the median time of each size. It then refits once without outliers, provided that most points
+// remain.
 func (f *fitter) line(what string, samples []Sample) (start, gbps float64) {
 	points := medians(samples)
 	if len(points) == 0 {
@@ -130,7 +128,8 @@ func (f *fitter) line(what string, samples []Sample) (start, gbps float64) {
 		return 0, 0
 	}
 	a, b := weighted(points)
-	if misses := missesOf(points, a, b); len(points) > 4 {
+	misses := missesOf(points, a, b)
+	if len(points) > 4 {
 		limit := max(4*median(misses), 0.02)
 		kept := make([]point, 0, len(points))
 		for i, p := range points {
@@ -145,9 +144,9 @@ func (f *fitter) line(what string, samples []Sample) (start, gbps float64) {
 	f.misses = append(f.misses, missesOf(points, a, b)...)
 	if b <= 0 {
 		if spread(points) {
-			return a, 0 // as fast as can be told
+			return a, 0 // too fast to measure; 0 means unlimited
 		}
-		f.fail(what, "all samples have the same size, and one can't tell the start from the rate")
+		f.fail(what, "all samples have the same size, so latency and bandwidth cannot be separated")
 		return a, 0
 	}
 	return a, 1 / b
@@ -155,13 +154,13 @@ func (f *fitter) line(what string, samples []Sample) (start, gbps float64) {
 
 func (f *fitter) fail(what, why string) {
 	if f.err == nil {
-		f.err = fmt.Errorf("topology: can't fit %s: %w", what, errors.New(why))
+		f.err = fmt.Errorf("topology: cannot fit %s: %w", what, errors.New(why))
 	}
 }
 
 type point struct{ x, y float64 }
 
-// medians is a point for each size. Times that are not above 0 are no times.
+// medians returns the median time for each size. It ignores times that are not positive.
 func medians(samples []Sample) []point {
 	bySize := make(map[int64][]float64)
 	for _, s := range samples {
@@ -177,10 +176,10 @@ func medians(samples []Sample) []point {
 	return points
 }
 
-// spread says whether there are two sizes, so that a line has a slope.
+// spread reports whether there are at least two sizes, which a slope requires.
 func spread(points []point) bool { return len(points) > 1 }
 
-// weighted is the line of least squared relative error, neither a nor b negative.
+// weighted returns the line a + b·x with the least squared relative error, subject to a, b ≥ 0.
 func weighted(points []point) (a, b float64) {
 	var w, wx, wxx, wy, wxy float64
 	for _, p := range points {
@@ -207,7 +206,7 @@ func missesOf(points []point, a, b float64) []float64 {
 	return misses
 }
 
-// median is 0 of nothing.
+// median returns the median of x, or 0 if x is empty.
 func median(x []float64) float64 {
 	if len(x) == 0 {
 		return 0

@@ -31,16 +31,16 @@ func TestFitFindsWhatTheSamplesWereMadeOf(t *testing.T) {
 		CopyGBps: 4, FoldGBps: 6, Cores: 2, HostGBps: 4, NICGBps: 1.15, Memory: Memory{Tick: 500 * time.Nanosecond, GBps: 20, CoreGBps: 10},
 	}
 	pair := func(l Link) func(int64) float64 {
-		return func(bytes int64) float64 { return float64(l.Latency+2*want.Overhead) + over(bytes, l.GBps) }
+		return func(bytes int64) float64 { return float64(l.Latency+2*want.Overhead) + transferNs(bytes, l.GBps) }
 	}
 	each := func(gbps float64) func(int64) float64 { // of 4 ranks
-		return func(bytes int64) float64 { return 20e3 + over(4*bytes, gbps) }
+		return func(bytes int64) float64 { return 20e3 + transferNs(4*bytes, gbps) }
 	}
 	got, residual, err := Fit(Probes{
 		Local: noisy(random, pair(want.Local)), Remote: noisy(random, pair(want.Remote)),
 		Burst:    noisy(random, func(int64) float64 { return float64(want.Overhead) })[:30],
 		Together: noisy(random, each(want.HostGBps)), Outward: noisy(random, each(want.NICGBps)),
-		Fold:   noisy(random, func(bytes int64) float64 { return 30 + over(bytes, want.FoldGBps) }),
+		Fold:   noisy(random, func(bytes int64) float64 { return 30 + transferNs(bytes, want.FoldGBps) }),
 		Tick:   noisy(random, func(int64) float64 { return float64(want.Memory.Tick) }),
 		Memory: noisy(random, each(want.Memory.GBps)), Ranks: 4,
 	}, Links{Cores: 2})

@@ -1,13 +1,13 @@
 package topology
 
-// group is some ranks in the order in which an algorithm numbers them, seen from the one
-// at position me.
+// A group is a list of ranks in the order that an algorithm numbers them. me is the position of the rank whose plan
+// is being built.
 type group struct {
 	ranks []int
 	me    int
 }
 
-// groupOf is ranks seen from rank.
+// groupOf returns the group of ranks, with me set to the position of rank.
 func groupOf(ranks []int, rank int) group {
 	for i, r := range ranks {
 		if r == rank {
@@ -17,7 +17,7 @@ func groupOf(ranks []int, rank int) group {
 	panic("topology: rank is not in its group")
 }
 
-// group is all ranks host by host, seen from rank.
+// group returns the group of all ranks, ordered by host.
 func (w World) group(rank int) group {
 	if w.index != nil {
 		return group{w.index.order, w.index.at[rank]}
@@ -25,7 +25,7 @@ func (w World) group(rank int) group {
 	return groupOf(w.order(), rank)
 }
 
-// natural is the group of all ranks in their own order.
+// natural returns the group of all ranks, in rank order.
 func natural(w World, rank int) group {
 	if w.index != nil {
 		return group{w.index.natural, rank}
@@ -35,11 +35,11 @@ func natural(w World, rank int) group {
 
 func (g group) size() int { return len(g.ranks) }
 
-// at is the rank at a position, counted round the group.
-func (g group) at(pos int) int { return g.ranks[g.turn(pos)] }
+// at returns the rank at a position, wrapping around.
+func (g group) at(pos int) int { return g.ranks[g.wrap(pos)] }
 
-// turn brings a position that is off by up to one round back into the group.
-func (g group) turn(pos int) int {
+// wrap maps a position in [−n, 2n) to [0, n), where n is the size of the group.
+func (g group) wrap(pos int) int {
 	switch n := len(g.ranks); {
 	case pos < 0:
 		return pos + n
@@ -49,21 +49,21 @@ func (g group) turn(pos int) int {
 	return pos
 }
 
-// halves are the two halves of an all-reduce over a group: after reduceScatter the rank at
-// position p holds the reduced block p; allGather starts from there. Algorithms given as
-// halves compose: Hierarchical runs one pair in the hosts and another between them.
-type halves struct {
+// phases holds the two phases of an all-reduce over a group. After reduceScatter, the rank at position p holds the
+// reduced block p, and allGather starts from that state. Phases compose: Hierarchical uses one pair within the
+// hosts and another between them.
+type phases struct {
 	reduceScatter, allGather func(g group, b blocks) []Step
 }
 
-// allReduce runs both halves over all ranks, host by host, with one chunk a rank.
-func (h halves) allReduce(w World, rank int) Plan {
+// allReduce runs both phases over all ranks, ordered by host, with one chunk per rank.
+func (h phases) allReduce(w World, rank int) Plan {
 	g := w.group(rank)
 	b := units(0, g.size())
 	return single(w, rank, b.size(), append(h.reduceScatter(g, b), h.allGather(g, b)...))
 }
 
-// single is a plan of one track.
+// single returns a plan with one track.
 func single(w World, rank, chunks int, steps []Step) Plan {
 	return Plan{Rank: rank, Size: w.Size(), Chunks: chunks, Tracks: [][]Step{steps}}
 }

@@ -1,17 +1,16 @@
 package topology
 
-// HalvingDoubling is Rabenseifner's all-reduce: recursive halving as the reduce-scatter,
-// recursive doubling as the all-gather, 2·log₂ n steps and 2(n−1)/n of the data where n is
-// a power of two (Thakur, Rabenseifner and Gropp, Optimization of Collective Communication
-// Operations in MPICH, IJHPCA 19, 2005, §4.5). The first and largest exchange is with the
-// neighbour, which is likely on the same host.
+// HalvingDoubling is Rabenseifner's all-reduce: a reduce-scatter by recursive halving, followed by an all-gather by
+// recursive doubling. If n is a power of two, it takes 2·log₂ n steps and sends 2(n−1)/n of the data (Thakur,
+// Rabenseifner and Gropp, Optimization of Collective Communication Operations in MPICH, IJHPCA 19, 2005, §4.5). The
+// first and largest exchange is with the adjacent rank, which is likely to be on the same host.
 //
-//	n = 4, what a rank keeps:      0      1      2      3
+//	n = 4, chunks kept by rank     0      1      2      3
 //	exchange halves with r^1      [01]   [23]   [01]   [23]
 //	exchange halves with r^2      [0]    [2]    [1]    [3]
 //
-// Otherwise the first 2(n−2^k) ranks form pairs. The two of a pair exchange halves and fold
-// them, the second hands its half to the first and waits for the result at the end.
+// If n is not a power of two, the first 2(n−2^k) ranks form pairs. The ranks of a pair exchange and reduce halves.
+// The second rank then sends its half to the first, and waits for the final result.
 func HalvingDoubling(w World, rank int) Plan {
 	g := w.group(rank)
 	core, role := g.foldIn()
@@ -35,7 +34,7 @@ func HalvingDoubling(w World, rank int) Plan {
 	return single(w, rank, core.size(), steps)
 }
 
-// halveAndDouble needs a group of 2^k ranks and a span of as many chunks.
+// halveAndDouble returns the steps for a group of 2^k ranks and a span of 2^k chunks.
 func (g group) halveAndDouble(all Span) []Step {
 	var steps, back []Step
 	for bit := 1; bit < g.size(); bit *= 2 {
@@ -57,15 +56,15 @@ func (g group) halveAndDouble(all Span) []Step {
 	return steps
 }
 
-// Roles of the ranks that a power of two leaves over.
+// The roles of ranks when a group is reduced to a power of two.
 const (
-	alone  = iota // takes part
-	helped        // takes part, for the next rank too
-	helper        // has handed its data to the rank before it
+	alone  = iota // participates for itself
+	helped        // participates for itself and the next rank
+	helper        // sends its data to the previous rank and does not participate
 )
 
-// foldIn is the largest power-of-two group in g: of the first 2·(n−2^k) ranks every other,
-// and all further ones. A helper gets a group that it is not in.
+// foldIn returns the largest power-of-two subgroup of g, and this rank's role. The subgroup has every second one of
+// the first 2·(n−2^k) ranks, and all remaining ranks. A helper is not a member of it.
 func (g group) foldIn() (core group, role int) {
 	n := 1
 	for 2*n <= g.size() {

@@ -1,9 +1,9 @@
 package topology
 
-// Hierarchical is the all-reduce in levels: reduce-scatter in each host, all-reduce between
-// the ranks of different hosts that hold the same part (a rail), all-gather in each host.
-// Each host's link carries the data once each way whatever the number of its ranks, in the
-// ⌈log₂ hosts⌉ rounds of Circulant; the ranks of a host form a ring.
+// Hierarchical is a two-level all-reduce. It runs a ring reduce-scatter within each host, an all-reduce across
+// hosts, and a ring all-gather within each host. The ranks on different hosts that hold the same part of the data
+// form a rail, and each rail runs [Circulant], in ⌈log₂ hosts⌉ rounds per phase. A host's link carries the data
+// once in each direction, regardless of the number of ranks on the host.
 //
 //	          host 0         host 1
 //	          0 ─ 1          2 ─ 3 ─ 4        track 0   reduce-scatter in the host
@@ -12,15 +12,15 @@ package topology
 //	rail 2        1 ──────────────── 4
 //	          0 ─ 1          2 ─ 3 ─ 4        track 2   all-gather in the host
 //
-// There are as many rails as the largest host has ranks; those of smaller hosts are on
-// several.
+// The number of rails equals the number of ranks on the largest host. A rank on a smaller host may belong to
+// several rails.
 func Hierarchical(w World, rank int) Plan { return HierarchicalIn(1)(w, rank) }
 
-// ringHosts is up to how many hosts segments go round them in a ring.
+// ringHosts is the largest number of hosts for which segmented rails use a ring.
 const ringHosts = 16
 
-// HierarchicalIn is Hierarchical with the data in segments: while one is between the hosts
-// the next is reduced in them and the one before is gathered.
+// HierarchicalIn returns a pipelined [Hierarchical] that splits the data into segments. While one segment crosses
+// between hosts, the next is reduced within the hosts and the previous one is gathered.
 func HierarchicalIn(segments int) Algorithm {
 	return func(w World, rank int) Plan {
 		hosts := w.ByHost()
@@ -50,8 +50,8 @@ func HierarchicalIn(segments int) Algorithm {
 	}
 }
 
-// extend puts steps at the end of a track, to begin after the steps in before, and is what
-// has to come before whatever follows them.
+// extend appends steps to a track and makes them depend on the steps in before. It returns the dependencies for the
+// steps that follow.
 func (p *Plan) extend(track int, steps []Step, before []Ref) []Ref {
 	if len(steps) == 0 {
 		return before
@@ -61,16 +61,16 @@ func (p *Plan) extend(track int, steps []Step, before []Ref) []Ref {
 	return []Ref{{track, len(p.Tracks[track]) - 1}}
 }
 
-// level is the hosts as the rails see them: rail j carries len(hosts) chunks.
+// level describes the inter-host level. Each rail carries len(hosts) chunks.
 type level struct {
 	hosts [][]int
 	rails int
 }
 
-// share is the rails [lo, hi) of position pos in a host of n ranks.
+// share returns the rails [lo, hi) of the rank at position pos on a host with n ranks.
 func (l level) share(pos, n int) (lo, hi int) { return pos * l.rails / n, (pos + 1) * l.rails / n }
 
-// parts is what each rank of a host is left with after the reduce-scatter in it.
+// parts returns the span that each rank of a host holds after the reduce-scatter within the host.
 func (l level) parts(host group, base int) blocks {
 	parts := make([]Span, host.size())
 	for pos := range parts {
@@ -80,13 +80,13 @@ func (l level) parts(host group, base int) blocks {
 	return blocks{n: len(parts), spans: parts}
 }
 
-// rail is one part of the data between the hosts.
+// A rail is the group of ranks, one per host, that all-reduces one part of the data.
 type rail struct {
 	number int
 	group
 }
 
-// railsOf is the rails that a rank of a host is on.
+// railsOf returns the rails that the rank host.me belongs to.
 func (l level) railsOf(host group) []rail {
 	var rails []rail
 	lo, hi := l.share(host.me, host.size())
@@ -104,9 +104,9 @@ func (l level) railsOf(host group) []rail {
 	return rails
 }
 
-// between is a rank's rails one after the other. All go through theirs in the same order,
-// so none can wait for another in a circle.
-func (l level) between(h halves, rails []rail, base int) []Step {
+// between returns the inter-host steps for a rank's rails, one rail after another. All ranks process their rails in
+// the same order, which rules out deadlock.
+func (l level) between(h phases, rails []rail, base int) []Step {
 	var steps []Step
 	for _, r := range rails {
 		b := units(base+r.number*len(l.hosts), len(l.hosts))

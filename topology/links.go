@@ -7,64 +7,63 @@ import (
 	"time"
 )
 
-// Link is what a message between two ranks costs: Latency, and its bytes at GBps.
-// Zero GBps is no limit; 1 GBps is 1e9 bytes a second.
+// A Link models the connection between two ranks. A message takes Latency plus its size divided by GBps. GBps is in
+// units of 1e9 bytes per second, and 0 means unlimited.
 type Link struct {
 	Latency time.Duration
 	GBps    float64
 }
 
-// Links is what communication costs in a world. The model is LogGP (Alexandrov, Ionescu,
-// Schauser and Scheiman, LogGP: Incorporating Long Messages into the LogP Model, SPAA
-// 1995): a latency, an overhead a message, a gap a byte. To it come what the ranks of a
-// host share, and messages that travel in pieces, so that a long one is folded and passed
-// on while it still arrives.
+// Links is the communication cost model of a world. It is based on LogGP, which has a latency, an overhead per
+// message and a gap per byte (Alexandrov, Ionescu, Schauser and Scheiman, LogGP: Incorporating Long Messages into
+// the LogP Model, SPAA 1995). Links adds contention for the resources that the ranks of a host share. It also
+// models messages that are split into pieces, so that a large message is reduced and forwarded while it is still
+// arriving.
 //
-// Every parameter can be found by a probe, and Fit takes the probes' times; zero is "costs
-// nothing" or "no limit" throughout.
+// A zero cost means free, and a zero rate means unlimited. [Fit] derives the parameters from these measurements:
 //
-//	Latency, GBps   messages to and fro between two ranks, all else quiet: half a round
-//	                trip is Latency + 2·Overhead + bytes/GBps
-//	Overhead        many small messages one way: the time between two of them
-//	CopyGBps        long messages, every rank to the next, all at once, where the ranks of
-//	                a host keep all its cores busy: a byte then costs a core 2/CopyGBps
-//	HostGBps        the same, all bytes of the host together
-//	NICGBps         the same to ranks of another host, bytes in one direction
-//	FoldGBps        folding a piece that is in the cache, one core
+//	Latency, GBps   ping-pong between two ranks on an idle system; half a round trip
+//	                takes Latency + 2·Overhead + bytes/GBps
+//	Overhead        the interval between messages in a one-way burst of small messages
+//	CopyGBps        all ranks send large messages to their neighbor concurrently and keep
+//	                all cores busy; a byte then takes 2/CopyGBps of core time
+//	HostGBps        the host's total throughput in the same test
+//	NICGBps         the same test between hosts, counting one direction
+//	FoldGBps        one core reduces a piece that is in the cache
 type Links struct {
-	Local  Link            // between ranks of a host
-	Remote Link            // between ranks of different hosts
-	Pairs  map[[2]int]Link // instead of Remote from one host to another, as numbered in World.Hosts
+	Local  Link            // between ranks on the same host
+	Remote Link            // between ranks on different hosts
+	Pairs  map[[2]int]Link // overrides Remote for a (from, to) pair of hosts, numbered as in World.Hosts
 
-	Overhead time.Duration // a message, or a piece of one, keeps the sender busy for this long, and the receiver
-	CopyGBps float64       // a message's bytes keep a core of the sender busy at this rate, and one of the receiver
-	FoldGBps float64       // folding received data, one rank
-	Cores    int           // of a host: Overhead, CopyGBps and FoldGBps are what they have to do; 0: as many as it takes
-	HostGBps float64       // all messages inside a host together
-	NICGBps  float64       // all that a host sends to others, and all that it receives
+	Overhead time.Duration // CPU time per message or piece, at both the sender and the receiver
+	CopyGBps float64       // rate at which one core copies message data, at both the sender and the receiver
+	FoldGBps float64       // rate at which one rank reduces received data
+	Cores    int           // cores per host, which bear the three costs above; 0 means unlimited
+	HostGBps float64       // total bandwidth for messages within a host
+	NICGBps  float64       // a host's network bandwidth, per direction
 
-	Racks    []int   // of each host, as numbered in World.Hosts; nil: all on one switch
-	RackGBps float64 // all that a rack sends to other racks, and all that it receives
+	Racks    []int   // rack of each host, indexed as in World.Hosts; nil means a single switch
+	RackGBps float64 // a rack's uplink bandwidth, per direction
 
-	// Handoff is what each message costs more in a plan of several tracks, which a rank runs on
-	// goroutines that block and wake each other. Where cores are limited, their bytes cost
-	// twice as much, too: what one goroutine has in its cache another works on.
+	// Handoff is the extra overhead per message in a plan with several tracks. It models goroutines that block and
+	// wake each other. If Cores is set, the copy cost of such plans also doubles, because data moves between the
+	// goroutines' caches.
 	Handoff time.Duration
 
-	PieceBytes  int64 // the most of a message that travels as one frame, as Piece has it; 0: messages are not cut
-	InlineBytes int64 // a rank whose messages are not longer first sends in a step and then receives
+	PieceBytes  int64 // maximum frame payload (see Piece); 0 means that messages are not split
+	InlineBytes int64 // if a rank's messages are at most this size, each step sends first and then receives
 
-	Memory Memory // shared by the ranks of a host
+	Memory Memory // costs of operations in shared memory
 }
 
-// What the runtime does with messages of any network.
+// Parameters of the collective runtime, which apply to every network.
 const (
 	pieceBytes  = 256 << 10
 	inlineBytes = 8 << 10
 	handoff     = 30 * time.Microsecond
 )
 
-// Renumbered is l for a world in which hosts have other numbers: h is to[h] there, or missing where that
+// Renumbered returns l for a world with different host numbers. Host h becomes host to[h], or is dropped if to[h]
 // is negative.
 func (l Links) Renumbered(to []int) Links {
 	pairs, racks := l.Pairs, l.Racks
@@ -89,7 +88,7 @@ func (l Links) Renumbered(to []int) Links {
 	return l
 }
 
-// divided reports whether the network holds a connection to a part of what a host has.
+// divided reports whether the network limits a single connection to well below a host's bandwidth.
 func (l *Links) divided() bool {
 	held := func(k Link) bool { return k.GBps > 0 && 3*k.GBps < 2*l.NICGBps }
 	for _, k := range l.Pairs {
@@ -100,7 +99,7 @@ func (l *Links) divided() bool {
 	return len(l.Pairs) == 0 && held(l.Remote)
 }
 
-// inTracks is the links as a plan of several tracks meets them.
+// inTracks returns l with the extra costs of a plan that has several tracks.
 func (l *Links) inTracks() *Links {
 	turned := *l
 	turned.Overhead += l.Handoff
@@ -110,8 +109,8 @@ func (l *Links) inTracks() *Links {
 	return &turned
 }
 
-// Loopback is one host of few cores over loopback TCP: one copy into and one out of the
-// kernel for each byte, and a wake-up for each message.
+// Loopback returns the cost model for loopback TCP on one host with few cores. Each byte is copied into and out of
+// the kernel, and each message costs a wakeup.
 func Loopback() Links {
 	return Links{
 		Local: Link{10 * time.Microsecond, 4}, Remote: Link{10 * time.Microsecond, 4},
@@ -122,13 +121,14 @@ func Loopback() Links {
 	}
 }
 
-// Gigabit is hosts with 1 Gbit/s Ethernet.
+// Gigabit returns the cost model for hosts connected by 1 Gbit/s Ethernet.
 func Gigabit() Links { return ethernet(60*time.Microsecond, 0.112) }
 
-// TenGigabit is hosts with 10 Gbit/s Ethernet.
+// TenGigabit returns the cost model for hosts connected by 10 Gbit/s Ethernet.
 func TenGigabit() Links { return ethernet(30*time.Microsecond, 1.12) }
 
-// ethernet has hosts of as many cores as it takes: who has a network has more than two.
+// ethernet returns a network cost model. It does not limit cores, because cluster hosts have more than the two that
+// Loopback assumes.
 func ethernet(latency time.Duration, gbps float64) Links {
 	l := Loopback()
 	l.Remote, l.NICGBps = Link{latency, gbps}, gbps
@@ -136,7 +136,7 @@ func ethernet(latency time.Duration, gbps float64) Links {
 	return l
 }
 
-// Network is the constant Links of a kind of network, by the name a flag has for it.
+// Network returns a predefined cost model by name: "loopback", "1g" or "10g".
 func Network(name string) (Links, error) {
 	names := make([]string, len(networks))
 	for i, n := range networks {
@@ -145,7 +145,7 @@ func Network(name string) (Links, error) {
 		}
 		names[i] = n.name
 	}
-	return Links{}, fmt.Errorf("topology: there is no network %q: choose one of %s", name, strings.Join(names, ", "))
+	return Links{}, fmt.Errorf("topology: unknown network %q; choose one of %s", name, strings.Join(names, ", "))
 }
 
 var networks = []struct {
@@ -153,7 +153,7 @@ var networks = []struct {
 	links func() Links
 }{{"loopback", Loopback}, {"1g", Gigabit}, {"10g", TenGigabit}}
 
-// between is the link from one host to another or inside one.
+// between returns the link between two hosts, which may be the same host.
 func (l *Links) between(from, to int) Link {
 	if from == to {
 		return l.Local
@@ -164,13 +164,13 @@ func (l *Links) between(from, to int) Link {
 	return l.Remote
 }
 
-// Message is how long one message takes from a host to another, or inside one, while all else is quiet.
+// Message returns the time for one message from host from to host to on an idle network. The hosts may be the same.
 func (l *Links) Message(from, to int, bytes int64) time.Duration {
 	link := l.between(from, to)
-	return link.Latency + 2*l.Overhead + duration(over(bytes, link.GBps))
+	return link.Latency + 2*l.Overhead + duration(transferNs(bytes, link.GBps))
 }
 
-// rack is the rack of a host, 0 where nothing is said.
+// rack returns the rack of a host, or 0 if none is specified.
 func (l *Links) rack(host int) int {
 	if host < len(l.Racks) {
 		return l.Racks[host]
@@ -178,18 +178,18 @@ func (l *Links) rack(host int) int {
 	return 0
 }
 
-// over is the nanoseconds that bytes take; a GBps is a byte a nanosecond.
-func over(bytes int64, gbps float64) float64 {
+// transferNs returns the nanoseconds needed to move bytes at the given rate. 1 GB/s is one byte per nanosecond.
+func transferNs(bytes int64, gbps float64) float64 {
 	if gbps <= 0 {
 		return 0
 	}
 	return float64(bytes) / gbps
 }
 
-// gap is the nanoseconds a byte takes.
-func gap(gbps float64) float64 { return over(1, gbps) }
+// gap returns the nanoseconds per byte at the given rate.
+func gap(gbps float64) float64 { return transferNs(1, gbps) }
 
-// duration rounds nanoseconds up.
+// duration converts nanoseconds to a Duration, rounding up.
 func duration(ns float64) time.Duration {
 	if ns >= math.MaxInt64 {
 		return math.MaxInt64

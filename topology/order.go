@@ -1,12 +1,11 @@
 package topology
 
-// checkOrder proves that the tracks of one rank do not race: of two steps of different
-// tracks that touch the same chunk, one at least writing, one must come after the other by
-// the order of the tracks and by After. It also finds steps that wait for each other.
+// checkOrder verifies that the tracks of one rank have no data races and no cyclic dependencies. If steps on
+// different tracks access the same chunk and at least one of them writes it, they must be ordered by track order
+// and After.
 //
-// It walks the steps in an order that respects both, keeps for each step how far along
-// every track everything before it reaches (a vector clock), and for each chunk who last
-// read and wrote it in each track.
+// It visits the steps in topological order and computes a vector clock for each step. For each chunk, it records
+// the last read and the last write on each track.
 func checkOrder(p Plan) error {
 	tracks := len(p.Tracks)
 	if tracks < 2 {
@@ -47,13 +46,13 @@ func checkOrder(p Plan) error {
 
 type order struct {
 	plan   Plan
-	clocks [][]int // [track][step·tracks + other]: steps of the other track that came before
+	clocks [][]int // [track][step·tracks + other]: number of steps of track other that happen before
 	next   []int   // first step of each track not yet visited
 	last   [2][]access
 }
 
-// access is one more than the steps of a track that read or wrote a chunk last, so that
-// zero is none.
+// access records the last steps of a track that read and wrote a chunk. The values are step indices plus one, so
+// zero means none.
 type access struct{ read, wrote int }
 
 func (o *order) ready(after []Ref) bool {

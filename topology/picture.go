@@ -2,20 +2,20 @@ package topology
 
 import "fmt"
 
-// Picture is one operation laid out for people to look at: Describe writes it as text,
-// DrawSVG as a drawing.
+// A Picture holds the plans and the predicted timeline of one operation, for visualization. [Describe] renders it
+// as text and [DrawSVG] as an image.
 type Picture struct {
 	World      World
 	Collective Collective
-	Name       string // of the algorithm
-	Why        string // why this algorithm, empty where it was asked for
+	Name       string // name of the algorithm
+	Why        string // why Select chose the algorithm; empty if the caller named it
 	Bytes      int64
 	Plans      []Plan
 	Events     []Event
 }
 
-// NewPicture plans c with the named algorithm, or the one that Select chooses where name
-// is empty, verifies the plans and predicts their course.
+// NewPicture builds and verifies the plans for c, and predicts their timeline. It uses the named algorithm, or the
+// one that [Select] chooses if name is empty.
 func NewPicture(w World, c Collective, name string, bytes int64, l Links) (Picture, error) {
 	p := Picture{World: w, Collective: c, Name: name, Bytes: bytes}
 	if w.Size() == 0 {
@@ -43,7 +43,7 @@ func NewPicture(w World, c Collective, name string, bytes int64, l Links) (Pictu
 	return p, nil
 }
 
-// Title says what the picture shows and the predicted time.
+// Title returns a one-line summary of the operation and its predicted time.
 func (p Picture) Title() string {
 	end := Event{}
 	if len(p.Events) > 0 {
@@ -52,7 +52,7 @@ func (p Picture) Title() string {
 	return fmt.Sprintf("%v of %s by %s, %v, predicted %v", p.Collective.Kind, size(p.Bytes), p.Name, p.World, round(end.End))
 }
 
-// busy is the events of steps that move bytes in this run.
+// busy returns the events of the steps that transfer data.
 func (p Picture) busy() []Event {
 	var busy []Event
 	for _, e := range p.Events {

@@ -6,28 +6,31 @@ import (
 	"strings"
 )
 
-// PipelineKind is an order in which the stages of a pipeline work on micro-batches.
+// A PipelineKind is a pipeline-parallel schedule: the order in which stages process micro-batches.
 type PipelineKind uint8
 
-// The kinds of pipelines, for p stages and m micro-batches. In each, a run of layers meets the
-// micro-batches in ascending order, so that gradients add up as they do on one rank.
+// The pipeline schedules. Below, p is the number of stages and m the number of micro-batches. In every schedule,
+// each model chunk processes the micro-batches in ascending order, so gradients accumulate in the same order as on
+// a single rank.
 const (
-	// OneForwardOneBackward is 1F1B (Narayanan et al., Memory-Efficient Pipeline-Parallel DNN
-	// Training, 2021). It idles (p−1)/(m+p−1) of the time and keeps at most p micro-batches.
+	// OneForwardOneBackward is 1F1B (Narayanan et al., Memory-Efficient Pipeline-Parallel DNN Training, 2021). Its
+	// bubble is (p−1)/(m+p−1) of the step, and a stage holds the activations of at most p micro-batches.
 	OneForwardOneBackward PipelineKind = iota
-	// GPipe runs all forward passes first (Huang et al., 2019). It idles as long and keeps all m.
+	// GPipe runs all forward passes first (Huang et al., 2019). It has the same bubble as 1F1B, but holds the
+	// activations of all m micro-batches.
 	GPipe
-	// Interleaved gives each stage v runs of layers (Narayanan et al., Efficient Large-Scale Language
-	// Model Training on GPU Clusters, 2021). It idles (p−1)/(vm+p−1) and sends v times as much.
+	// Interleaved gives each stage v model chunks (Narayanan et al., Efficient Large-Scale Language Model Training
+	// on GPU Clusters, 2021). Its bubble is (p−1)/(vm+p−1), and it sends v times as much data.
 	Interleaved
-	// ZeroBubble fills waits with the gradients of weights (ZB-H1 of Qi et al., Zero Bubble Pipeline
-	// Parallelism, 2024). It idles about a third as long as 1F1B, and every stage keeps p.
+	// ZeroBubble fills idle time with the computation of weight gradients (ZB-H1 in Qi et al., Zero Bubble Pipeline
+	// Parallelism, 2024). Its bubble is about a third of 1F1B's, and every stage holds the activations of p
+	// micro-batches.
 	ZeroBubble
 )
 
 var pipelineNames = [...]string{OneForwardOneBackward: "1f1b", GPipe: "gpipe", Interleaved: "interleaved", ZeroBubble: "zero-bubble"}
 
-// String is the kind's name, as flags have it.
+// String returns the name of the schedule, as used in flags.
 func (k PipelineKind) String() string {
 	if int(k) >= len(pipelineNames) {
 		return fmt.Sprintf("pipeline of unknown kind %d", uint8(k))
@@ -35,34 +38,34 @@ func (k PipelineKind) String() string {
 	return pipelineNames[k]
 }
 
-// MarshalText is String, for JSON and flag.TextVar.
+// MarshalText implements encoding.TextMarshaler. It returns the same name as String.
 func (k PipelineKind) MarshalText() ([]byte, error) { return []byte(k.String()), nil }
 
-// UnmarshalText reads a kind's name, in either case.
+// UnmarshalText parses the name of a schedule, ignoring case.
 func (k *PipelineKind) UnmarshalText(name []byte) error {
 	i := slices.Index(pipelineNames[:], strings.ToLower(string(name)))
 	if i < 0 {
-		return fmt.Errorf("there is no pipeline %q: choose one of %s", name, strings.Join(pipelineNames[:], ", "))
+		return fmt.Errorf("unknown pipeline schedule %q; choose one of %s", name, strings.Join(pipelineNames[:], ", "))
 	}
 	*k = PipelineKind(i)
 	return nil
 }
 
-// Verb is what an Action does.
+// A Verb is the type of an [Action]: a compute pass, a send or a receive.
 type Verb uint8
 
-// Activations go to the next stage and gradients to the one before, the last and the first being
-// neighbours. Each of the two ways is first in, first out. A receive waits for its message. A
-// send copies, and waits only while Schedule.Buffers messages of its way are not received.
+// The verbs. Activations flow to the next stage and gradients to the previous one, wrapping around between the last
+// stage and the first. Each direction is a FIFO channel. A receive blocks until its message arrives. A send copies
+// its data, and blocks only while Schedule.Buffers messages are outstanding on its channel.
 const (
-	Forward           Verb = iota // of the last run of layers: with the loss
-	Backward                      // BackwardInput and BackwardWeights in one
-	BackwardInput                 // the gradient of the run's input
-	BackwardWeights               // the gradients of its parameters
-	ReceiveActivation             // the input of the Forward that follows
-	SendActivation                // the output of the Forward before
-	ReceiveGradient               // of the output, for the Backward or BackwardInput that follows
-	SendGradient                  // of the input, from the Backward or BackwardInput before
+	Forward           Verb = iota // forward pass; includes the loss in the model's last chunk
+	Backward                      // BackwardInput and BackwardWeights combined
+	BackwardInput                 // computes the gradient of the chunk's input
+	BackwardWeights               // computes the gradients of the chunk's parameters
+	ReceiveActivation             // receives the input of the next Forward
+	SendActivation                // sends the output of the preceding Forward
+	ReceiveGradient               // receives the output gradient for the next Backward or BackwardInput
+	SendGradient                  // sends the input gradient from the preceding Backward or BackwardInput
 )
 
 var verbNames = [...]string{
@@ -71,7 +74,7 @@ var verbNames = [...]string{
 	ReceiveGradient: "receive the gradient", SendGradient: "send the gradient",
 }
 
-// String is the verb in words.
+// String returns a description of the verb.
 func (v Verb) String() string {
 	if int(v) >= len(verbNames) {
 		return fmt.Sprintf("unknown verb %d", uint8(v))
@@ -79,36 +82,37 @@ func (v Verb) String() string {
 	return verbNames[v]
 }
 
-// Computes reports whether the verb is a pass, and no message.
+// Computes reports whether v is a compute pass rather than a send or a receive.
 func (v Verb) Computes() bool { return v <= BackwardWeights }
 
-// Action is one thing that a stage does with one micro-batch.
+// An Action is one operation that a stage performs on one micro-batch.
 type Action struct {
 	Verb  Verb
-	Chunk int // which of the stage's runs of layers
+	Chunk int // index of the model chunk within the stage
 	Micro int
-	Slot  int // of that chunk, which holds the micro-batch from its first action to its last
+	Slot  int // the chunk's activation buffer that the micro-batch uses from its first action to its last
 }
 
-// String is the action in words.
+// String returns a description of the action.
 func (a Action) String() string {
 	return fmt.Sprintf("%v (micro-batch %d, chunk %d, slot %d)", a.Verb, a.Micro, a.Chunk, a.Slot)
 }
 
-// Schedule is one step of a pipeline. The model is cut into Stages × Chunks runs of layers, and
-// run r is chunk r / Stages of stage r % Stages.
+// A Schedule lists the actions of every pipeline stage for one training step. The model is split into Stages ×
+// Chunks chunks of consecutive layers, which are called runs when they are numbered across the whole model. Run r
+// is chunk r / Stages of stage r % Stages.
 type Schedule struct {
 	Kind                         PipelineKind
 	Stages, Chunks, MicroBatches int
-	Buffers                      int        // messages that may be on one way at once; with so many no send waits
-	Actions                      [][]Action // of each stage, one after the other
+	Buffers                      int        // capacity of each channel in messages; large enough that no send blocks
+	Actions                      [][]Action // per stage, in execution order
 }
 
-// mostPasses bounds the forward passes of a schedule, and so its memory.
-const mostPasses = 1 << 20
+// maxPasses limits the number of forward passes in a schedule, which bounds its memory use.
+const maxPasses = 1 << 20
 
-// Pipeline makes a schedule. Only Interleaved has more than one chunk a stage, and 0 chunks are two
-// there. A single stage always has one chunk.
+// Pipeline builds a schedule. chunks is the number of model chunks per stage. Only Interleaved allows more than
+// one, and for it 0 means 2. A pipeline with a single stage always has one chunk.
 func Pipeline(kind PipelineKind, stages, chunks, microBatches int) (Schedule, error) {
 	if kind == Interleaved && chunks == 0 {
 		chunks = 2
@@ -117,32 +121,34 @@ func Pipeline(kind PipelineKind, stages, chunks, microBatches int) (Schedule, er
 	case int(kind) >= len(pipelineNames):
 		return Schedule{}, fmt.Errorf("a %v: choose one of %s", kind, strings.Join(pipelineNames[:], ", "))
 	case stages < 1 || microBatches < 1 || chunks < 0:
-		return Schedule{}, fmt.Errorf("a pipeline of %d stages, %d chunks a stage and %d micro-batches: want one or more of each", stages, chunks, microBatches)
+		return Schedule{}, fmt.Errorf("a pipeline of %d stages, %d chunks per stage and %d micro-batches: each must be at least 1",
+			stages, chunks, microBatches)
 	case chunks > 1 && kind != Interleaved:
-		return Schedule{}, fmt.Errorf("%v has one chunk a stage, not %d: take %v", kind, chunks, Interleaved)
-	case microBatches > mostPasses/stages/max(chunks, 1):
-		return Schedule{}, fmt.Errorf("a pipeline of %d stages and %d micro-batches has more than %d forward passes: take fewer", stages, microBatches, mostPasses)
+		return Schedule{}, fmt.Errorf("%v has one chunk per stage, not %d; use %v", kind, chunks, Interleaved)
+	case microBatches > maxPasses/stages/max(chunks, 1):
+		return Schedule{}, fmt.Errorf("a pipeline of %d stages and %d micro-batches has more than %d forward passes; use fewer",
+			stages, microBatches, maxPasses)
 	}
 	if chunks == 0 || stages == 1 {
 		chunks = 1
 	}
 	s := Schedule{Kind: kind, Stages: stages, Chunks: chunks, MicroBatches: microBatches, Actions: make([][]Action, stages)}
 	for stage := range stages {
-		s.Actions[stage] = s.withMessages(stage, s.slotted(s.passes(stage)))
+		s.Actions[stage] = s.withMessages(stage, s.assignSlots(s.passes(stage)))
 		kept := 0
 		for chunk := range chunks {
 			kept += s.SlotsOf(stage, chunk)
 		}
-		// A message on its way belongs to a micro-batch that one of its two stages keeps.
+		// Every message in flight belongs to a micro-batch that occupies a slot on one of the two stages.
 		s.Buffers = max(s.Buffers, kept)
 	}
 	return s, nil
 }
 
-// Run is which run of layers a chunk of a stage is.
+// Run returns the position of a stage's chunk among all chunks of the model.
 func (s Schedule) Run(stage, chunk int) int { return chunk*s.Stages + stage }
 
-// Slots is the most slots that any chunk of a stage uses.
+// Slots returns the largest number of slots that any chunk of the stage uses.
 func (s Schedule) Slots(stage int) (n int) {
 	for _, a := range s.Actions[stage] {
 		n = max(n, a.Slot+1)
@@ -150,7 +156,7 @@ func (s Schedule) Slots(stage int) (n int) {
 	return n
 }
 
-// SlotsOf is how many micro-batches a chunk of a stage keeps at once.
+// SlotsOf returns the peak number of micro-batches that a chunk of the stage holds.
 func (s Schedule) SlotsOf(stage, chunk int) (n int) {
 	for _, a := range s.Actions[stage] {
 		if a.Chunk == chunk {
@@ -160,7 +166,7 @@ func (s Schedule) SlotsOf(stage, chunk int) (n int) {
 	return n
 }
 
-// String says what the schedule is of: 1f1b, 4 stages, 8 micro-batches.
+// String returns a summary, such as "1f1b, 4 stages, 8 micro-batches".
 func (s Schedule) String() string {
 	text := fmt.Sprintf("%v, %s", s.Kind, count(s.Stages, "stage"))
 	if s.Chunks > 1 {

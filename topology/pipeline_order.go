@@ -2,15 +2,15 @@ package topology
 
 import "slices"
 
-// passes is what a stage computes. All kinds run some forward passes ahead, and then one backward
-// pass after each further one. They differ in how far ahead:
+// passes returns the compute actions of a stage. Every schedule starts with some warmup forward passes, and then
+// alternates forward and backward passes. The schedules differ in the length of the warmup:
 //
 //	1f1b         stage 0   F0 F1 F2          B0    F3 B1    …
 //	             stage 1      F0 F1    B0    F2 B1    F3 …
 //	             stage 2         F0 B0 F1 B1 F2 B2 …
 //
-// ZeroBubble parts each backward pass in two, and stage s puts the weights' half off by s
-// micro-batches. The input's half, which the stage before waits for, then comes sooner.
+// ZeroBubble splits each backward pass in two, and stage s delays the weight gradients by s micro-batches. The
+// input gradient, which the previous stage is waiting for, is then ready sooner.
 func (s Schedule) passes(stage int) []Action {
 	forward, backward, round := s.rounds()
 	ahead := s.Stages - 1 - stage
@@ -43,9 +43,9 @@ func (s Schedule) passes(stage int) []Action {
 	return all
 }
 
-// rounds is the order of the forward passes and that of the backward passes, the same on all stages.
-// Micro-batches go through all chunks in rounds, of which the longest has so many. A round has at
-// least one for each stage, where there are enough, because a shorter one leaves stages idle.
+// rounds returns the order of the forward passes and of the backward passes, which is the same on all stages.
+// Micro-batches go through all chunks in rounds, and longest is the size of the largest round. If possible, a round
+// has at least one micro-batch per stage, because a shorter round leaves stages idle.
 func (s Schedule) rounds() (forward, backward []Action, longest int) {
 	n := max(1, s.MicroBatches/s.Stages)
 	for round, first := 0, 0; round < n; round++ {
@@ -61,8 +61,8 @@ func (s Schedule) rounds() (forward, backward []Action, longest int) {
 	return forward, backward, longest
 }
 
-// slotted gives each micro-batch a slot of its chunk: one that has become free, or else a new one.
-func (s Schedule) slotted(passes []Action) []Action {
+// assignSlots gives each micro-batch a slot in its chunk, reusing a free slot if there is one.
+func (s Schedule) assignSlots(passes []Action) []Action {
 	free, made := make([][]int, s.Chunks), make([]int, s.Chunks)
 	slots := make([]int, s.Chunks*s.MicroBatches)
 	for i, a := range passes {
@@ -81,7 +81,7 @@ func (s Schedule) slotted(passes []Action) []Action {
 	return passes
 }
 
-// withMessages puts a receive before each pass that needs one, and a send after each that others need.
+// withMessages inserts the receives and sends that each pass needs.
 func (s Schedule) withMessages(stage int, passes []Action) []Action {
 	all := make([]Action, 0, 3*len(passes))
 	for _, pass := range passes {
@@ -101,8 +101,8 @@ func (s Schedule) withMessages(stage int, passes []Action) []Action {
 	return all
 }
 
-// life is all that a run of layers does with a micro-batch, in order. halves says that the
-// backward pass is parted.
+// life returns the verbs that a run applies to each micro-batch, in order. If halves is set, the backward pass is
+// split in two.
 func (s Schedule) life(run int, halves bool) []Verb {
 	verbs := []Verb{ReceiveActivation, Forward, SendActivation, ReceiveGradient, Backward, SendGradient, BackwardWeights}
 	if halves {

@@ -10,18 +10,18 @@ import (
 	"time"
 )
 
-// cellsMost is how many moments of a pipeline its chart in text has.
-const cellsMost = 120
+// maxColumns is the maximum number of time columns in the text chart.
+const maxColumns = 120
 
-// Title says what is priced, and how much of the time stages are idle.
+// Title returns a one-line summary of the schedule, its predicted time and its idle fraction.
 func (p Priced) Title() string {
 	return fmt.Sprintf("%v, predicted %v, idle %.1f %%", p.Schedule, round(p.Time), 100*p.Idle())
 }
 
-// letters stand for the verbs that compute.
+// letters abbreviates the compute verbs, indexed by Verb.
 const letters = "FBIW"
 
-// label is a pass in a few letters: F3. With several chunks it is F3a, F3b and so on.
+// label returns a short name for a pass, such as F3. With several chunks, the names are F3a, F3b and so on.
 func (p Priced) label(a Action) string {
 	text := fmt.Sprintf("%c%d", letters[a.Verb], a.Micro)
 	if p.Chunks > 1 {
@@ -30,7 +30,7 @@ func (p Priced) label(a Action) string {
 	return text
 }
 
-// legend says what the labels stand for.
+// legend returns an explanation of the labels.
 func (p Priced) legend() string {
 	text := "F forward, B backward"
 	if p.Kind == ZeroBubble {
@@ -43,7 +43,8 @@ func (p Priced) legend() string {
 	return text
 }
 
-// Describe writes the course as text: a line a stage over time, then what each keeps and sends.
+// Describe writes the timeline as a text chart with one line per stage, followed by a table of each stage's times,
+// slots and messages.
 func (p Priced) Describe(out io.Writer) error {
 	b := bufio.NewWriter(out)
 	fmt.Fprintf(b, "%s\n\n", p.Title())
@@ -66,7 +67,7 @@ func (p Priced) Describe(out io.Writer) error {
 	return b.Flush()
 }
 
-// chart has a column for each stretch of time that is as long as the shortest pass.
+// chart writes the timeline. Each column is as long as the shortest pass.
 func (p Priced) chart(out io.Writer) {
 	cell, width := p.Time, 0
 	for _, pass := range slices.Concat(p.Passes...) {
@@ -75,7 +76,7 @@ func (p Priced) chart(out io.Writer) {
 	cell = max(cell, 1)
 	column := func(t time.Duration) int { return int((t + cell/2) / cell) }
 	for stage, passes := range p.Passes {
-		cells := slices.Repeat([]string{"."}, min(column(p.Time), cellsMost))
+		cells := slices.Repeat([]string{"."}, min(column(p.Time), maxColumns))
 		for _, pass := range passes {
 			for i := column(pass.Start); i < min(column(pass.End), len(cells)); i++ {
 				cells[i] = "-"
@@ -90,8 +91,8 @@ func (p Priced) chart(out io.Writer) {
 		}
 		fmt.Fprintln(out, strings.TrimRight(line, " "))
 	}
-	fmt.Fprintf(out, "%s; - goes on, . idle; a column is %v\n", p.legend(), round(cell))
-	if more := column(p.Time) - cellsMost; more > 0 {
+	fmt.Fprintf(out, "%s; - continues, . idle; a column is %v\n", p.legend(), round(cell))
+	if more := column(p.Time) - maxColumns; more > 0 {
 		fmt.Fprintf(out, "… and %d more columns\n", more)
 	}
 }
@@ -99,13 +100,14 @@ func (p Priced) chart(out io.Writer) {
 // stageHigh is the height of a stage's lane, in pixels.
 const stageHigh = 26
 
-// DrawSVG draws the course as lanes over time: one lane a stage, and a bar for each pass.
+// DrawSVG draws the timeline as a Gantt chart, with a row for each stage and a bar for each pass.
 func (p Priced) DrawSVG(out io.Writer) error {
 	fills := [...]string{Forward: "#1d4ed8", Backward: "#15803d", BackwardInput: "#15803d", BackwardWeights: "#c2410c"}
 	width, bottom := 2*margins+labels+laneWidth, heading+p.Stages*(stageHigh+laneGap)
 	x := func(t time.Duration) float64 { return margins + labels + laneWidth*float64(t)/float64(max(p.Time, 1)) }
 	b := bufio.NewWriter(out)
-	fmt.Fprintf(b, `<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" font-family="system-ui, sans-serif" font-size="11">`+"\n", width, bottom+2*margins)
+	fmt.Fprintf(b, `<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" `+
+		`font-family="system-ui, sans-serif" font-size="11">`+"\n", width, bottom+2*margins)
 	fmt.Fprintf(b, `<rect width="%d" height="%d" fill="#fff"/>`+"\n", width, bottom+2*margins)
 	fmt.Fprintf(b, `<text x="%d" y="%d" font-size="15">%s</text>`+"\n", margins, margins+4, p.Title())
 	fmt.Fprintf(b, `<text x="%d" y="%d" fill="#555">%s; grey is idle</text>`+"\n", margins, margins+22, p.legend())
@@ -120,7 +122,8 @@ func (p Priced) DrawSVG(out io.Writer) error {
 		fmt.Fprintf(b, `<text x="%d" y="%d">stage %d</text>`+"\n", margins+6, top+17, stage)
 		for _, pass := range passes {
 			from, to := x(pass.Start), x(pass.End)
-			fmt.Fprintf(b, `<rect x="%.1f" y="%d" width="%.1f" height="%d" fill="%s" fill-opacity="%.2f" stroke="#fff" stroke-width="0.5"><title>%v: %v to %v</title></rect>`,
+			fmt.Fprintf(b, `<rect x="%.1f" y="%d" width="%.1f" height="%d" fill="%s" fill-opacity="%.2f" `+
+				`stroke="#fff" stroke-width="0.5"><title>%v: %v to %v</title></rect>`,
 				from, top, to-from, stageHigh, fills[pass.Verb], 1-0.3*float64(pass.Chunk%2), pass.Action, round(pass.Start), round(pass.End))
 			if label := p.label(pass.Action); to-from >= 6*float64(len(label)) {
 				fmt.Fprintf(b, `<text x="%.1f" y="%d" text-anchor="middle" fill="#fff" font-size="10">%s</text>`, (from+to)/2, top+17, label)

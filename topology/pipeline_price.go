@@ -5,10 +5,11 @@ import (
 	"time"
 )
 
-// Work is how long one micro-batch takes in one run of layers. Backward takes its two halves together.
+// Work holds the times that one model chunk needs for one micro-batch. A Backward action takes BackwardInput plus
+// BackwardWeights.
 type Work struct {
 	Forward, BackwardInput, BackwardWeights time.Duration
-	Message                                 time.Duration // of the run's output to the next run, or of its gradient back
+	Message                                 time.Duration // time to send the chunk's output to the next chunk, or its gradient back
 }
 
 func (w Work) of(v Verb) time.Duration {
@@ -23,20 +24,20 @@ func (w Work) of(v Verb) time.Duration {
 	return w.BackwardInput + w.BackwardWeights
 }
 
-// Pass is an action that computes, and when it does.
+// A Pass is a compute action with its predicted start and end.
 type Pass struct {
 	Action
 	Start, End time.Duration
 }
 
-// Priced is the predicted course of a schedule.
+// Priced is a schedule with its predicted timeline, as returned by [Schedule.Price].
 type Priced struct {
 	Schedule
-	Passes [][]Pass      // of each stage
-	Time   time.Duration // until the last stage is done
+	Passes [][]Pass      // per stage
+	Time   time.Duration // time until the last stage finishes
 }
 
-// Busy is how long a stage computes.
+// Busy returns the total compute time of a stage.
 func (p Priced) Busy(stage int) (busy time.Duration) {
 	for _, pass := range p.Passes[stage] {
 		busy += pass.End - pass.Start
@@ -44,7 +45,7 @@ func (p Priced) Busy(stage int) (busy time.Duration) {
 	return busy
 }
 
-// Idle is the share of all stages' time in which they don't compute: the bubble.
+// Idle returns the pipeline bubble: the fraction of the total time of all stages that is not spent computing.
 func (p Priced) Idle() float64 {
 	if p.Time == 0 {
 		return 0
@@ -56,39 +57,39 @@ func (p Priced) Idle() float64 {
 	return 1 - busy/float64(p.Stages)/float64(p.Time)
 }
 
-// way is the messages from a stage to one of its neighbours.
-type way struct {
-	sent     []letter
-	received []time.Duration // when
+// A channel holds the messages from a stage to one of its neighbors.
+type channel struct {
+	sent     []stageMessage
+	received []time.Duration // time at which each message was received
 }
 
-// letter is a message for a run of layers.
-type letter struct {
+// A stageMessage is an activation or a gradient on its way to a run.
+type stageMessage struct {
 	run, micro int
 	arrives    time.Duration
 }
 
-// flow is a schedule that is being played.
-type flow struct {
+// pipelineSim is the state of a schedule's simulation.
+type pipelineSim struct {
 	Priced
 	work                   []Work
-	next                   []int           // action of each stage
-	now                    []time.Duration // of each stage
-	activations, gradients []way           // by the stage that sends
+	next                   []int           // index of each stage's next action
+	now                    []time.Duration // clock of each stage
+	activations, gradients []channel       // indexed by the sending stage
 }
 
-// Price plays the schedule with one Work for each run of layers. It fails where a message is not
-// the one that is expected, or where stages wait for each other.
+// Price simulates the schedule and returns its predicted timeline. work has one entry per model chunk, indexed by
+// [Schedule.Run]. Price returns an error if a stage receives an unexpected message or if the stages deadlock.
 func (s Schedule) Price(work []Work) (Priced, error) {
 	if len(work) != s.Stages*s.Chunks {
-		return Priced{}, fmt.Errorf("%v: the work of %d runs of layers, want %d", s, len(work), s.Stages*s.Chunks)
+		return Priced{}, fmt.Errorf("%v: got times for %d model chunks, want %d", s, len(work), s.Stages*s.Chunks)
 	}
 	n := s.Stages
-	f := flow{
+	f := pipelineSim{
 		Priced: Priced{Schedule: s, Passes: make([][]Pass, n)}, work: work,
-		next: make([]int, n), now: make([]time.Duration, n), activations: make([]way, n), gradients: make([]way, n),
+		next: make([]int, n), now: make([]time.Duration, n), activations: make([]channel, n), gradients: make([]channel, n),
 	}
-	// Only a neighbour can end a stage's wait.
+	// A blocked stage can be unblocked only by a neighbor.
 	for awake := naturals(n); len(awake) > 0; awake = awake[1:] {
 		stage := awake[0]
 		before := f.next[stage]
@@ -101,15 +102,15 @@ func (s Schedule) Price(work []Work) (Priced, error) {
 	}
 	for stage, next := range f.next {
 		if next < len(s.Actions[stage]) {
-			return Priced{}, fmt.Errorf("%v: stage %d waits for ever to %v", s, stage, s.Actions[stage][next])
+			return Priced{}, fmt.Errorf("%v: stage %d waits forever to %v", s, stage, s.Actions[stage][next])
 		}
 		f.Time = max(f.Time, f.now[stage])
 	}
 	return f.Priced, nil
 }
 
-// advance plays the actions of a stage until it has to wait.
-func (f *flow) advance(stage int) error {
+// advance simulates the actions of a stage until it blocks.
+func (f *pipelineSim) advance(stage int) error {
 	now := &f.now[stage]
 	for ; f.next[stage] < len(f.Actions[stage]); f.next[stage]++ {
 		a := f.Actions[stage][f.next[stage]]
@@ -119,14 +120,14 @@ func (f *flow) advance(stage int) error {
 			f.Passes[stage], *now = append(f.Passes[stage], Pass{a, *now, end}), end
 			continue
 		}
-		w, other := f.way(stage, run, a.Verb)
+		w, other := f.channel(stage, run, a.Verb)
 		if a.Verb.sends() {
 			if older := len(w.sent) - f.Buffers; older >= len(w.received) {
 				return nil
 			} else if older >= 0 {
 				*now = max(*now, w.received[older])
 			}
-			w.sent = append(w.sent, letter{other, a.Micro, *now + f.work[min(run, other)].Message})
+			w.sent = append(w.sent, stageMessage{other, a.Micro, *now + f.work[min(run, other)].Message})
 			continue
 		}
 		if len(w.received) == len(w.sent) {
@@ -134,7 +135,7 @@ func (f *flow) advance(stage int) error {
 		}
 		l := w.sent[len(w.received)]
 		if l.run != run || l.micro != a.Micro {
-			return fmt.Errorf("it is to %v, and gets micro-batch %d for chunk %d", a, l.micro, l.run/f.Stages)
+			return fmt.Errorf("it expects to %v, but gets micro-batch %d for chunk %d", a, l.micro, l.run/f.Stages)
 		}
 		*now = max(*now, l.arrives)
 		w.received = append(w.received, *now)
@@ -142,8 +143,8 @@ func (f *flow) advance(stage int) error {
 	return nil
 }
 
-// way is where a message of a run travels, and the run at its other end.
-func (f *flow) way(stage, run int, v Verb) (w *way, other int) {
+// channel returns the channel that a run uses for verb v, and the run at its other end.
+func (f *pipelineSim) channel(stage, run int, v Verb) (w *channel, other int) {
 	switch v {
 	case SendActivation:
 		return &f.activations[stage], run + 1

@@ -99,12 +99,12 @@ func TestWrongPipelinesAreRejected(t *testing.T) {
 			}
 		},
 		// The first stage waits for a gradient before it sends what the second wants first.
-		"waits for ever to receive": func(s *Schedule) {
+		"waits forever to receive": func(s *Schedule) {
 			*s = pipelineOf(t, OneForwardOneBackward, 2, 1, 8)
 			s.Actions[1] = pipelineOf(t, GPipe, 2, 1, 8).Actions[1]
 		},
-		"waits for ever to send": func(s *Schedule) { s.Buffers, s.Actions = 1, breadthFirst(*s) },
-		"and gets micro-batch":   func(s *Schedule) { s.Actions[0] = breadthFirst(*s)[0] },
+		"waits forever to send": func(s *Schedule) { s.Buffers, s.Actions = 1, breadthFirst(*s) },
+		"but gets micro-batch":  func(s *Schedule) { s.Actions[0] = breadthFirst(*s)[0] },
 	} {
 		s := pipelineOf(t, Interleaved, 2, 2, 8)
 		change(&s)
@@ -121,7 +121,7 @@ func breadthFirst(s Schedule) (all [][]Action) {
 		s.Stages = s.MicroBatches // makes one round
 		forward, backward, _ := s.rounds()
 		s.Stages = stages
-		all = append(all, s.withMessages(stage, s.slotted(append(forward, backward...))))
+		all = append(all, s.withMessages(stage, s.assignSlots(append(forward, backward...))))
 	}
 	return all
 }
@@ -132,11 +132,11 @@ func TestPipelineRefusesWhatIsNone(t *testing.T) {
 		stages, chunks, micro int
 		want                  string
 	}{
-		{GPipe, 0, 1, 1, "want one or more"},
-		{GPipe, 2, 1, 0, "want one or more"},
-		{GPipe, 2, 2, 4, "take interleaved"},
+		{GPipe, 0, 1, 1, "must be at least 1"},
+		{GPipe, 2, 1, 0, "must be at least 1"},
+		{GPipe, 2, 2, 4, "use interleaved"},
 		{9, 2, 1, 4, "choose one of 1f1b, gpipe"},
-		{Interleaved, 1 << 30, 1 << 30, 1 << 30, "take fewer"},
+		{Interleaved, 1 << 30, 1 << 30, 1 << 30, "use fewer"},
 	} {
 		if _, err := Pipeline(c.kind, c.stages, c.chunks, c.micro); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%+v: got %v", c, err)

@@ -5,9 +5,10 @@ import (
 	"slices"
 )
 
-// Verify checks that a schedule trains. Each run of layers takes each micro-batch forward and
-// backward once, in ascending order, after what that needs. No slot holds two at once. Each
-// message is the one that its receiver expects, and no stage waits for ever.
+// Verify checks that the schedule is correct. Every model chunk must run the forward and backward passes of every
+// micro-batch exactly once, in ascending order, and after their inputs are available. No slot may hold two
+// micro-batches at a time. Every message must be the one that its receiver expects, and the stages must not
+// deadlock.
 func (s Schedule) Verify() error {
 	if s.Stages < 1 || s.Chunks < 1 || s.MicroBatches < 1 || s.Buffers < 1 || len(s.Actions) != s.Stages {
 		return fmt.Errorf("%v, %d buffers, actions for %d stages: want one or more of each, and actions for every stage", s, s.Buffers, len(s.Actions))
@@ -21,7 +22,7 @@ func (s Schedule) Verify() error {
 	return err
 }
 
-// verifyStage checks what a stage can get wrong alone.
+// verifyStage checks the conditions that involve only one stage.
 func (s Schedule) verifyStage(stage int) error {
 	type progress struct{ done, slot int }
 	batches := make([]progress, s.Chunks*s.MicroBatches)
@@ -39,7 +40,7 @@ func (s Schedule) verifyStage(stage int) error {
 		holder, held := holders[slot]
 		switch {
 		case b.done == len(life) || slices.Contains(life[:b.done], a.Verb):
-			return fmt.Errorf("action %d, %v: it is one too many", i, a)
+			return fmt.Errorf("action %d, %v: it is a duplicate or an extra action", i, a)
 		case life[b.done] != a.Verb:
 			return fmt.Errorf("action %d, %v: %q must come first", i, a, life[b.done])
 		case a.Micro > 0 && batches[at-1].done <= b.done:

@@ -1,49 +1,61 @@
-// Package topology says who talks to whom and in what order, as data.
+// Package topology builds, verifies and simulates the algorithms for collective communication. It does no I/O.
+// Package collective executes the results.
+//
+// An [Algorithm], such as [Ring], [HalvingDoubling], [DoubleTree] or [Hierarchical], returns a [Plan]: the sends
+// and receives of one rank, as data. Its input is a [World], which places ranks on hosts. [Verify] proves that a
+// set of plans implements a collective. [Estimate] predicts their run time under a cost model ([Links]), and
+// [Select] uses such predictions to choose an algorithm.
+//
+// [Pipeline] builds schedules for pipeline parallelism: 1F1B, GPipe, interleaved and zero-bubble.
 package topology
 
-// None stands for "no peer" in a Step.
+// None means "no peer" in a [Step].
 const None = -1
 
-// Span is the chunks [Lo, Hi) of buffer Buf. Where a chunk's bytes lie is an argument
-// of a run: chunks may be empty then, and both ends of an exchange skip empty spans.
+// A Span is the chunks [Lo, Hi) of buffer Buf. Chunks are mapped to bytes only when the plan runs. A span may then
+// turn out to be empty, in which case both the sender and the receiver skip it.
 type Span struct{ Buf, Lo, Hi int }
 
-// Ref names a step of a track of the same plan.
+// A Ref identifies a step within the same plan.
 type Ref struct{ Track, Step int }
 
-// Step is one duplex exchange: Send goes to SendTo while Recv arrives from RecvFrom,
-// either of which may be None. A received span is folded into the buffer where Reduce
-// is set and replaces its content otherwise. Send and Recv may overlap only if Reduce
-// is set; what is sent is then the content from before the fold.
+// A Step is one full-duplex exchange. It sends Send to rank SendTo while it receives Recv from rank RecvFrom.
+// Either rank may be [None]. If Reduce is set, the received data is reduced into the buffer. Otherwise it
+// overwrites the buffer. Send and Recv may overlap only if Reduce is set, and the step then sends the data from
+// before the reduction.
 type Step struct {
 	SendTo, RecvFrom int
 	Send, Recv       Span
 	Reduce           bool
-	After            []Ref // steps of other tracks that must have ended
+	After            []Ref // steps on other tracks that must finish first
 }
 
-// Plan is what one rank does in one collective operation. Tracks run at once, each on
-// connections of its own; the steps of a track run one after the other. The k-th message
-// that a rank sends to a peer on a track is the k-th that the peer receives from it on
-// that track; the two steps need not have the same index. A track may be empty.
+// A Plan lists the steps of one rank in one collective operation. The steps are organized in tracks. Tracks run
+// concurrently on separate connections, and the steps of a track run in order. A track may be empty.
+//
+// On each track, the k-th message that a rank sends to a peer matches the k-th message that the peer receives from
+// that rank. The two steps need not have the same index.
 type Plan struct {
 	Rank, Size, Chunks int
 	Tracks             [][]Step
 }
 
-// Algorithm builds the plan of one rank. It is called on every rank for itself, never
-// for all ranks at one place.
+// An Algorithm builds the plan of one rank. Each rank calls it independently, so running a collective needs no
+// central planner.
 type Algorithm func(w World, rank int) Plan
 
-// Kind is a collective operation's contract, as Verify checks it.
+// A Kind is a type of collective operation. It determines the preconditions and postconditions that [Verify]
+// checks.
 type Kind uint8
 
-// The collective operations. Buffer 0 is the operation's data, in place. It has
-// Plan.Chunks chunks for AllReduce, Broadcast and Reduce, and one chunk a rank for
-// ReduceScatter, AllGather, Gather and Scatter (chunk r is rank r's). AllToAll sends from
-// buffer 0 (chunk r goes to rank r) and receives into buffer 1 (chunk r comes from rank r),
-// each rank copying its own chunk itself. On ranks other than the root, Reduce leaves
-// partial sums in the buffer; so does ReduceScatter in chunks of other ranks.
+// The collective operations. Buffer 0 holds the operation's data and is updated in place.
+//
+// For AllReduce, Broadcast and Reduce, the algorithm chooses the number of chunks. For ReduceScatter, AllGather,
+// Gather and Scatter, there is one chunk per rank, and chunk r belongs to rank r. AllToAll sends chunk r of buffer
+// 0 to rank r, and receives chunk r of buffer 1 from rank r. Each rank copies its own chunk locally.
+//
+// Reduce leaves partial sums on ranks other than the root. ReduceScatter leaves partial sums in the chunks of other
+// ranks.
 const (
 	AllReduce Kind = iota
 	ReduceScatter
@@ -55,7 +67,7 @@ const (
 	AllToAll
 )
 
-// String is the operation's name: all-reduce, broadcast, …
+// String returns the name of the operation, such as "all-reduce".
 func (k Kind) String() string { return kindNames[k] }
 
 var kindNames = [...]string{
@@ -63,8 +75,7 @@ var kindNames = [...]string{
 	Reduce: "reduce", Gather: "gather", Scatter: "scatter", AllToAll: "all-to-all",
 }
 
-// Plans builds the plans of all ranks, for those who look at an operation as a whole:
-// Verify, Estimate, the drawings.
+// Plans builds the plans of all ranks, for verifying, simulating or drawing a whole operation.
 func Plans(w World, a Algorithm) []Plan {
 	w = w.indexed()
 	plans := make([]Plan, w.Size())
@@ -74,7 +85,7 @@ func Plans(w World, a Algorithm) []Plan {
 	return plans
 }
 
-// Collective is an operation and, for the rooted ones, its root.
+// A Collective is a kind of operation and its root rank, if it has one.
 type Collective struct {
 	Kind Kind
 	Root int

@@ -1,23 +1,22 @@
 package topology
 
-// ring passes blocks round the group. Each rank sends to the next and receives from the
-// one before, n−1 times in each half, one block of n at a time, so that every link carries
-// 2(n−1)/n of the data, the least possible (Patarasuk and Yuan, Bandwidth optimal
-// all-reduce algorithms for clusters of workstations, JPDC 69, 2009).
+// ring passes blocks around the group. In each phase, every rank sends n−1 blocks to the next rank and receives n−1
+// from the previous one. Every link therefore carries 2(n−1)/n of the data, which is optimal (Patarasuk and Yuan,
+// Bandwidth optimal all-reduce algorithms for clusters of workstations, JPDC 69, 2009).
 //
 //	step      0        1        2             block that a rank sends; after the last
 //	rank 0    3 →1     2 →1     1 →1          step rank p has the sum of block p
 //	rank 1    0 →2     3 →2     2 →2
 //	rank 2    1 →3     0 →3     3 →3
 //	rank 3    2 →0     1 →0     0 →0
-var ring = halves{group.ringReduceScatter, group.ringAllGather}
+var ring = phases{group.ringReduceScatter, group.ringAllGather}
 
-// Ring is the bandwidth-optimal all-reduce: 2(n−1) steps of one n-th of the data. The ring
-// goes host by host, so that each host's link carries the data once in and once out.
+// Ring is the bandwidth-optimal ring all-reduce. It takes 2(n−1) steps, each of which sends 1/n of the data. The
+// ring is ordered by host, so it enters and leaves each host only once.
 func Ring(w World, rank int) Plan { return ring.allReduce(w, rank) }
 
-// RingsIn is that many rings at once, each with a part of the data and on connections of its
-// own: many networks give a connection a fraction of what a host has.
+// RingsIn returns an all-reduce that runs several rings concurrently, each with a share of the data and its own
+// connections. It helps on networks that limit each connection to a fraction of the host's bandwidth.
 func RingsIn(rings int) Algorithm {
 	return func(w World, rank int) Plan {
 		g := w.group(rank)
@@ -30,13 +29,13 @@ func RingsIn(rings int) Algorithm {
 	}
 }
 
-// RingReduceScatter is the first half of Ring: rank r ends with the sum of chunk r.
+// RingReduceScatter is the first phase of [Ring]. It leaves rank r with the sum of chunk r.
 func RingReduceScatter(w World, rank int) Plan {
 	g := w.group(rank)
 	return single(w, rank, w.Size(), g.ringReduceScatter(g.own()))
 }
 
-// RingAllGather is the second half of Ring: all ranks end with everyone's chunk.
+// RingAllGather is the second phase of [Ring]. It leaves every rank with all chunks.
 func RingAllGather(w World, rank int) Plan {
 	g := w.group(rank)
 	return single(w, rank, w.Size(), g.ringAllGather(g.own()))
@@ -46,8 +45,8 @@ func (g group) ringReduceScatter(b blocks) []Step {
 	steps := make([]Step, 0, 2*g.size())
 	for k := range g.size() - 1 {
 		steps = append(steps, Step{
-			SendTo: g.at(g.me + 1), Send: b.at(g.turn(g.me - 1 - k)),
-			RecvFrom: g.at(g.me - 1), Recv: b.at(g.turn(g.me - 2 - k)), Reduce: true,
+			SendTo: g.at(g.me + 1), Send: b.at(g.wrap(g.me - 1 - k)),
+			RecvFrom: g.at(g.me - 1), Recv: b.at(g.wrap(g.me - 2 - k)), Reduce: true,
 		})
 	}
 	return steps
@@ -57,8 +56,8 @@ func (g group) ringAllGather(b blocks) []Step {
 	steps := make([]Step, 0, g.size())
 	for k := range g.size() - 1 {
 		steps = append(steps, Step{
-			SendTo: g.at(g.me + 1), Send: b.at(g.turn(g.me - k)),
-			RecvFrom: g.at(g.me - 1), Recv: b.at(g.turn(g.me - 1 - k)),
+			SendTo: g.at(g.me + 1), Send: b.at(g.wrap(g.me - k)),
+			RecvFrom: g.at(g.me - 1), Recv: b.at(g.wrap(g.me - 1 - k)),
 		})
 	}
 	return steps

@@ -1,27 +1,27 @@
 package topology
 
-// BroadcastFrom sends root's data down a binomial tree: ⌈log₂ n⌉ latencies, for small data.
+// BroadcastFrom returns a binomial-tree broadcast from root. It takes ⌈log₂ n⌉ rounds and suits small messages.
 func BroadcastFrom(root int) Algorithm { return broadcast(root, 1, binomial) }
 
-// BroadcastChain passes root's data from rank to rank, host by host, in segments that
-// follow each other: every link carries the data once, for large data and few ranks.
+// BroadcastChain returns a pipelined broadcast that passes segments from root along a chain of ranks, ordered by
+// host. Every link carries the data once. It suits large messages and few ranks.
 func BroadcastChain(root, segments int) Algorithm { return broadcast(root, segments, chain) }
 
-// BroadcastDoubleTree sends half of root's data down each of two binary trees, in segments
+// BroadcastDoubleTree returns a pipelined broadcast that sends half of root's data down each of two binary trees
 // (Sanders, Speck and Träff 2009, §3).
 func BroadcastDoubleTree(root, segments int) Algorithm {
-	return broadcast(root, segments, hung(inorder), hung(other))
+	return broadcast(root, segments, withRoot(inorder), withRoot(complement))
 }
 
-// ReduceTo folds everyone's data into root's up a binomial tree.
+// ReduceTo returns a binomial-tree reduction to root.
 func ReduceTo(root int) Algorithm { return reduce(root, 1, binomial) }
 
-// ReduceChain is BroadcastChain the other way round.
+// ReduceChain returns a pipelined reduction along a chain. It is [BroadcastChain] in reverse.
 func ReduceChain(root, segments int) Algorithm { return reduce(root, segments, chain) }
 
-// ReduceDoubleTree is BroadcastDoubleTree the other way round.
+// ReduceDoubleTree returns a pipelined reduction over two binary trees. It is [BroadcastDoubleTree] in reverse.
 func ReduceDoubleTree(root, segments int) Algorithm {
-	return reduce(root, segments, hung(inorder), hung(other))
+	return reduce(root, segments, withRoot(inorder), withRoot(complement))
 }
 
 func broadcast(root, segments int, trees ...shape) Algorithm {

@@ -1,57 +1,58 @@
 package topology
 
-// script is plans as a simulation needs them: bytes in place of spans, and what each half
-// of a step waits for. It keeps nothing of the plans that it was made from, so that those of
-// thousands of ranks need not exist at the same time.
+// A script is the compact form of an operation's plans that the simulator runs. It has byte counts instead of
+// spans, and explicit dependencies for each send and receive. It does not reference the plans, so the plans of
+// thousands of ranks need not be in memory together.
 type script struct {
-	world  World
-	links  *Links
-	bounds []int64 // bytes before each chunk
-	wheel  wheel
-	keep   bool // steps that move nothing too, so that steps have their numbers
+	world    World
+	links    *Links
+	bounds   []int64 // byte offset of each chunk
+	symmetry symmetry
+	keep     bool // keep empty steps too, so that step indices match the plans
 
-	first  []int32 // number of each rank's first track; one entry more than ranks
-	tracks []trackOf
+	first  []int32 // index of each rank's first track, plus a final end index
+	tracks []scriptTrack
 	moves  []move
 	refs   []Ref
-	costs  []Link // of moves
+	costs  []Link // distinct links that the moves use
 
-	host   []int32        // of each rank that is simulated, counted from 0 without gaps
-	rack   []int32        // of each rank that is simulated
-	pairs  map[Link]int32 // position in costs
+	host   []int32        // host of each simulated rank, numbered densely from 0
+	rack   []int32        // rack of each simulated rank
+	pairs  map[Link]int32 // index in costs
 	chunks int
 }
 
-// trackOf is one track of one rank: moves [lo, hi).
-type trackOf struct {
-	rank, lo, hi int32 // the rank by its number in the simulation
+// A scriptTrack is one track of one rank. It consists of moves [lo, hi).
+type scriptTrack struct {
+	rank, lo, hi int32 // rank is the number within the simulation
 	inline       bool  // each step sends first and then receives
 }
 
-// move is one step. Its two halves go on by themselves: what is sent must have been received
-// before, and a track sends in order and receives in order.
+// A move is one step. Its send and its receive proceed independently, except that data must be received before it
+// is forwarded, and a track's sends and receives each stay in order.
 type move struct {
-	out, in  int64 // bytes; 0 where nothing is sent or received
-	to       int32 // number of the rank that takes it
-	key      int32 // who the receiver takes this rank for
-	from     int32 // the key of whom this rank receives from
-	behind   int32 // the last move before that received some of what is sent; −1 if none did
-	refs     int32 // where the steps of After begin in refs
-	link     int32 // position in costs
+	out, in  int64 // bytes sent and received
+	to       int32 // simulated rank that receives the message
+	key      int32 // sender's number from the receiver's point of view
+	from     int32 // key of the message that this move receives
+	behind   int32 // last earlier move that received any of the data to send, or −1
+	refs     int32 // index in script.refs of the first dependency
+	link     int32 // index in script.costs
 	after    uint16
-	exact    bool // behind receives just what is sent, so that it is passed on piece by piece
-	apart    bool // what arrives is folded into what is sent
+	exact    bool // behind receives exactly the data to send, so it is forwarded piece by piece
+	apart    bool // the received data is reduced into the span being sent
 	reduce   bool
-	far      bool // to another host
-	farthest bool // to another rack
+	far      bool // the message goes to another host
+	farthest bool // the message goes to another rack
 }
 
-// newScript writes the script of a world's operation; bytes are cut as cuts says.
-func newScript(w World, l *Links, bytes int64, shape Plan, turn wheel) *script {
+// newScript returns an empty script for an operation of the given size. shape is any rank's plan, and determines
+// the chunks.
+func newScript(w World, l *Links, bytes int64, shape Plan, turn symmetry) *script {
 	if len(shape.Tracks) > 1 {
 		l = l.inTracks()
 	}
-	s := &script{world: w, links: l, bounds: cuts(bytes, shape), wheel: turn, chunks: shape.Chunks, pairs: make(map[Link]int32)}
+	s := &script{world: w, links: l, bounds: cuts(bytes, shape), symmetry: turn, chunks: shape.Chunks, pairs: make(map[Link]int32)}
 	n := turn.size(w)
 	s.host, s.rack = make([]int32, n), make([]int32, n)
 	for h, ranks := range w.ByHost() {
@@ -64,7 +65,7 @@ func newScript(w World, l *Links, bytes int64, shape Plan, turn wheel) *script {
 	return s
 }
 
-// add appends a rank's plan. Ranks are added in the order of their numbers.
+// add appends a rank's plan. Ranks must be added in the order of their numbers.
 func (s *script) add(p Plan) {
 	s.first = append(s.first, int32(len(s.tracks)))
 	widest := 0
@@ -84,18 +85,18 @@ func (s *script) add(p Plan) {
 	for i, steps := range p.Tracks {
 		kept[i] = s.track(p.Rank, steps, inline, len(p.Tracks) > 1)
 	}
-	// What waits for a step that is not kept waits for the one before.
+	// Redirect dependencies on omitted steps to the preceding step.
 	for i := refs; i < len(s.refs); i++ {
 		if k := kept[s.refs[i].Track]; k != nil {
-			s.refs[i].Step = int(k[s.refs[i].Step]) - 1 // −1: for none
+			s.refs[i].Step = int(k[s.refs[i].Step]) - 1 // −1 means no dependency
 		}
 	}
 }
 
-// reserve makes room for n ranks whose plans are about as long as p.
+// reserve preallocates space for n ranks whose plans are about as long as p.
 func (s *script) reserve(n int, p Plan) {
 	s.first = make([]int32, 0, n+1)
-	s.tracks = make([]trackOf, 0, n*len(p.Tracks))
+	s.tracks = make([]scriptTrack, 0, n*len(p.Tracks))
 	moving := 0
 	for _, steps := range p.Tracks {
 		for i := range steps {
@@ -107,10 +108,10 @@ func (s *script) reserve(n int, p Plan) {
 	s.moves = make([]move, 0, n*(moving+2))
 }
 
-// end is called when all ranks have been added.
+// end must be called after all ranks have been added.
 func (s *script) end() { s.first = append(s.first, int32(len(s.tracks))) }
 
-// longest is the bytes of the longest chunk.
+// longest returns the size of the largest chunk in bytes.
 func (s *script) longest() int64 {
 	return 4 * ((s.bounds[s.chunks]/4 + int64(s.chunks) - 1) / int64(max(1, s.chunks)))
 }
@@ -122,15 +123,15 @@ func (s *script) bytes(peer int, span Span) int64 {
 	return s.bounds[span.Hi] - s.bounds[span.Lo]
 }
 
-// track appends a track. Steps that move nothing are left out unless all are to be kept;
-// kept says, where others may ask, how many of the first steps were, for each step.
+// track appends a track. It omits empty steps unless s.keep is set. If asked is set and steps may be omitted,
+// kept[i] is the number of moves emitted for steps 0 through i.
 func (s *script) track(rank int, steps []Step, inline, asked bool) (kept []int32) {
 	lo := len(s.moves)
 	received := s.receipts(steps)
 	if asked && !s.keep {
 		kept = make([]int32, len(steps))
 	}
-	refs := len(s.refs) // of the steps left out since the last one that was kept, too
+	refs := len(s.refs) // a move inherits the dependencies of the omitted steps before it
 	for i := range steps {
 		step := &steps[i]
 		m := move{behind: -1, reduce: step.Reduce}
@@ -145,7 +146,7 @@ func (s *script) track(rank int, steps []Step, inline, asked bool) (kept []int32
 			kept[i] = int32(len(s.moves) - lo)
 		}
 	}
-	s.tracks = append(s.tracks, trackOf{int32(s.wheel.number(rank)), int32(lo), int32(len(s.moves)), inline})
+	s.tracks = append(s.tracks, scriptTrack{int32(s.symmetry.number(rank)), int32(lo), int32(len(s.moves)), inline})
 	return kept
 }
 
@@ -153,20 +154,20 @@ func (s *script) track(rank int, steps []Step, inline, asked bool) (kept []int32
 func (s *script) move(rank int, step *Step, m move, received *receipts) {
 	if m.out > 0 {
 		src, dst := s.world.Hosts[rank], s.world.Hosts[step.SendTo]
-		m.to, m.key = s.wheel.sends(rank, step.SendTo)
+		m.to, m.key = s.symmetry.sends(rank, step.SendTo)
 		m.far, m.farthest = src != dst, s.links.rack(src) != s.links.rack(dst)
 		m.link = s.cost(s.links.between(src, dst))
 		m.behind, m.exact = received.last(step.Send)
 	}
 	if m.in > 0 {
-		m.from = int32(s.wheel.number(step.RecvFrom))
+		m.from = int32(s.symmetry.number(step.RecvFrom))
 		m.apart = m.out > 0 && overlap(step.Send, step.Recv)
 		received.add(step.Recv, int32(len(s.moves)))
 	}
 	s.moves = append(s.moves, m)
 }
 
-// cost is the position of a link in costs.
+// cost returns the index of l in s.costs, adding it if necessary.
 func (s *script) cost(l Link) int32 {
 	at, known := s.pairs[l]
 	if !known {
@@ -177,13 +178,13 @@ func (s *script) cost(l Link) int32 {
 	return at
 }
 
-// receipts is what a track has received so far.
+// receipts records the spans that a track has received so far.
 type receipts struct {
-	// Where spans are few chunks wide, the last receipt of each chunk: one more than the
-	// move, so that zero is none.
+	// If spans are narrow, chunks holds the last receipt of each chunk. Its move indices are offset by one, so zero
+	// means none.
 	chunks []receipt
-	width  int // of a buffer
-	// Otherwise all receipts, in order.
+	width  int // chunks per buffer
+	// Otherwise, list holds all receipts in order.
 	list []receipt
 }
 
@@ -192,7 +193,7 @@ type receipt struct {
 	move int32
 }
 
-// receipts starts a track: a table where that is less work than looking through a list.
+// receipts returns an empty record for a track. It uses a table if that is cheaper than searching a list.
 func (s *script) receipts(steps []Step) *receipts {
 	wide := 0
 	for i := range steps {
@@ -221,7 +222,7 @@ func (r *receipts) add(span Span, move int32) {
 	}
 }
 
-// last is the last receipt that overlaps a span, and whether it is of just that span.
+// last returns the last move that received data overlapping span, and whether it received exactly that span.
 func (r *receipts) last(span Span) (move int32, exact bool) {
 	if r.chunks == nil {
 		for i := len(r.list) - 1; i >= 0; i-- {
@@ -240,9 +241,9 @@ func (r *receipts) last(span Span) (move int32, exact bool) {
 	return found.move - 1, found.span == span
 }
 
-// cuts is where a plan's chunks begin if bytes are cut evenly between elements of four
-// bytes. Chunks of an all-to-all are all rounded up: what one rank has for another has one
-// length, under the number of either.
+// cuts returns the byte offsets of a plan's chunks when the data is split evenly into 4-byte elements. For an
+// all-to-all, all chunks are rounded up to the same size, because the sender and the receiver use different chunk
+// numbers for the same message.
 func cuts(bytes int64, p Plan) []int64 {
 	elements, n := (bytes+3)/4, int64(p.Chunks)
 	for _, steps := range p.Tracks {

@@ -8,33 +8,34 @@ import (
 	"time"
 )
 
-// Choice is the algorithm for an operation, and why.
+// A Choice is the algorithm that [Select] chose, with the reason.
 type Choice struct {
 	ID        uint8  // as in Named
 	Name      string // as in Named
 	Algorithm Algorithm
-	Time      time.Duration // predicted
-	Why       string        // for people: what it was compared with
+	Time      time.Duration // predicted run time
+	Why       string        // human-readable comparison with the runner-up
 }
 
-// margin is how much better than a plainer algorithm a prediction has to be, so that what
-// the model leaves out does not decide.
+// margin is the factor by which an algorithm must beat a preferred one. It keeps inaccuracies of the model from
+// deciding.
 const margin = 1.1
 
-// smallWorld is up to how many ranks all plans of all algorithms are made.
+// smallWorld is the largest world for which Select builds all plans of all algorithms.
 const smallWorld = 8
 
-// Select is the first algorithm, in the order of Algorithms, whose time for c on that many
-// bytes is predicted to be at most a tenth above the best. It depends on nothing but its
-// arguments, so ranks that have the same links choose alike. It simulates what may win, in
-// the order of what each takes at least, no longer than the best so far and only until
-// the choice is known. That takes milliseconds for 16 ranks and up to a second for 1,024:
-// call it once for a class of sizes and keep what it says. It never chooses ParameterServer.
+// Select chooses an algorithm for collective c on the given number of bytes. It returns the first algorithm, in the
+// order of [Algorithms], whose predicted time is within 10% of the best. It never chooses [ParameterServer]. The
+// result depends only on the arguments, so ranks with the same Links make the same choice.
+//
+// Select simulates the candidates in order of their lower bounds, cuts off those that cannot win, and stops once
+// the choice is certain. That takes milliseconds for 16 ranks and up to a second for 1,024, so callers should cache
+// the result per size class.
 func Select(w World, c Collective, bytes int64, l Links) Choice {
 	w = w.indexed()
 	candidates := AlgorithmsFor(c.Kind)
 	times, least := make([]float64, len(candidates)), make([]float64, len(candidates))
-	small := w.Size() <= smallWorld // where the bound costs as much as all it takes to know
+	small := w.Size() <= smallWorld // estimating a bound would cost as much as building all plans
 	scripts := make([]*script, len(candidates))
 	for i, n := range candidates {
 		a := n.Algorithm(c.Root)
@@ -44,14 +45,14 @@ func Select(w World, c Collective, bytes int64, l Links) Choice {
 			continue
 		}
 		if small {
-			scripts[i] = written(w, a, a(w, w.order()[0]), bytes, &l, wheel{})
+			scripts[i] = buildScript(w, a, a(w, w.order()[0]), bytes, &l, symmetry{})
 			least[i] = scripts[i].least()
 		} else {
-			least[i] = lower(w, a, bytes, l)
+			least[i] = lowerBound(w, a, bytes, l)
 		}
 	}
 	best := math.Inf(1)
-	for _, i := range promising(least) {
+	for _, i := range simulationOrder(least) {
 		if least[i] > margin*best {
 			continue
 		}
@@ -80,14 +81,14 @@ func Select(w World, c Collective, bytes int64, l Links) Choice {
 	case next >= 0:
 		why += fmt.Sprintf(", %s %v", candidates[next].Name, round(duration(times[next])))
 	case len(candidates) > 1:
-		why += ", the rest slower or little faster"
+		why += ", the others are slower or only slightly faster"
 	}
 	return Choice{ID: n.ID, Name: n.Name, Algorithm: n.Algorithm(c.Root), Time: duration(times[winner]), Why: why}
 }
 
-// promising is the order in which to simulate algorithms of which it is known what they
-// take at least: plain ones first where that is near the least of all, then the rest by it.
-func promising(least []float64) []int {
+// simulationOrder returns the order in which to simulate the candidates, given their lower bounds. Candidates near
+// the smallest bound come first, in order of preference. The rest are sorted by bound.
+func simulationOrder(least []float64) []int {
 	near := margin * slices.Min(least)
 	order := naturals(len(least))
 	slices.SortStableFunc(order, func(i, j int) int {
@@ -96,8 +97,8 @@ func promising(least []float64) []int {
 	return order
 }
 
-// decided says whether the first good algorithm is found, whatever the others turn out to
-// take: all plainer ones are too slow, and none can be better by more than the margin.
+// decided reports whether the winner is known regardless of the remaining simulations. That holds if an algorithm
+// is within the margin of every lower bound, and all algorithms preferred to it are too slow.
 func decided(least, times []float64, best float64) bool {
 	good := margin * slices.Min(least)
 	for i, took := range times {
@@ -111,7 +112,7 @@ func decided(least, times []float64, best float64) bool {
 	return false
 }
 
-// size is bytes as people write them: 64 KiB, 1.5 MiB.
+// size formats a byte count, as in "64 KiB" or "1.5 MiB".
 func size(bytes int64) string {
 	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
 	x, unit := float64(bytes), 0
@@ -122,7 +123,7 @@ func size(bytes int64) string {
 	return fmt.Sprintf("%.4g %s", x, units[unit])
 }
 
-// round keeps three digits.
+// round rounds d to three significant digits.
 func round(d time.Duration) time.Duration {
 	unit := time.Duration(1)
 	for d/unit >= 1000 {

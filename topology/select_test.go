@@ -116,7 +116,7 @@ func TestLowerBoundsAreBounds(t *testing.T) {
 			for _, n := range networks {
 				l := n.links()
 				took := newTimeline(w, Plans(w, a.Algorithm(0)), bytes, l).run(1e18)
-				if low := lower(w, a.Algorithm(0), bytes, l); low > took*(1+1e-9) {
+				if low := lowerBound(w, a.Algorithm(0), bytes, l); low > took*(1+1e-9) {
 					t.Errorf("%v %s, %v, %s: at least %v, predicted %v", a.Kind, a.Name, w, size(bytes), low, took)
 				}
 			}
@@ -192,14 +192,14 @@ func TestNetworksAreNamed(t *testing.T) {
 	if _, err := Network("10g"); err != nil {
 		t.Error(err)
 	}
-	if _, err := Network("pigeon"); err == nil || !strings.Contains(err.Error(), `no network "pigeon": choose one of loopback, 1g, 10g`) {
+	if _, err := Network("pigeon"); err == nil || !strings.Contains(err.Error(), `unknown network "pigeon"; choose one of loopback, 1g, 10g`) {
 		t.Errorf("got %v", err)
 	}
 }
 
 func TestAgendaIsInOrder(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 5))
-	var a agenda
+	var a eventQueue
 	last := moment{}
 	for i := range 10000 {
 		if len(a) == 0 || random.IntN(2) == 0 {

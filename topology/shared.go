@@ -2,26 +2,27 @@ package topology
 
 import "time"
 
-// Memory is what an operation through memory that the ranks of a host share costs.
+// Memory is the cost model for operations in the shared memory of one host. Its fields come from these
+// measurements:
 //
-//	Tick      ranks tell each other that they have arrived, nothing else: the time of one round
-//	GBps      every core copies at once: bytes read and bytes written, all together
-//	CoreGBps  one core copies, the others rest: bytes read and bytes written
-//	Cache     the same for data that stays in the caches, where it was measured
-//	Sums      all-reduces of Ranks ranks as they were measured, by the bytes of each rank, ascending
+//	Tick      the time of a barrier among the host's ranks
+//	GBps      total bytes read and written while all cores copy concurrently
+//	CoreGBps  bytes read and written while only one core copies
+//	Cache     the same rates for data that fits in the caches, if measured
+//	Sums      all-reduce times for Ranks ranks, in ascending order of bytes per rank
 //
-// Zero rates are no limit.
+// A zero rate means unlimited.
 type Memory struct {
-	Tick     time.Duration // until every rank knows that all have come to some point
-	GBps     float64       // all cores together
-	CoreGBps float64       // one core
+	Tick     time.Duration // barrier latency
+	GBps     float64       // total bandwidth of all cores
+	CoreGBps float64       // bandwidth of one core
 	Cache    Cache
 	Ranks    int
 	Sums     []Sample
 }
 
-// measured is the time of an all-reduce between those that were measured: straight lines lead from
-// one to the next. Longer ones than the last take as long for a byte.
+// measured interpolates the time of an all-reduce linearly between the samples in m.Sums. Beyond the last sample,
+// it assumes the same time per byte.
 func (m *Memory) measured(ranks int, bytes int64) (ns float64, ok bool) {
 	if ranks != m.Ranks || len(m.Sums) < 2 {
 		return 0, false
@@ -38,24 +39,26 @@ func (m *Memory) measured(ranks int, bytes int64) (ns float64, ok bool) {
 	return float64(a.Time) + slope*float64(bytes-a.Bytes), true
 }
 
-// Cache is the rates for operations whose data stays in the caches of a host.
+// Cache holds the memory bandwidths for operations whose data fits in a host's caches.
 type Cache struct {
-	Bytes          int64 // that all ranks' data may have together; 0: not measured
+	Bytes          int64 // maximum total size of all ranks' data; 0 if not measured
 	GBps, CoreGBps float64
 }
 
-// SharedTime predicts an all-reduce among the ranks of one host that fold straight out of
-// each other's memory:
+// SharedTime predicts the time of an all-reduce among the ranks of one host, which reduce directly from each
+// other's memory:
 //
-//	tick                 all have arrived
+//	tick                 all ranks have started
 //	ranks × share        each rank reads its share of all ranks' data and writes the sum to all
-//	tick                 all have left
+//	tick                 all ranks have finished
 //
-// A share is an n-th of the data, so each rank reads and writes the data once. With copies
-// the data lies in slices of each rank's own: it is copied into shared memory first (once
-// read, once written), the sum of a share is written once, and after the second tick every
-// rank copies all of it out. Ranks that are more than the cores take turns. Where all-reduces of as
-// many ranks were measured, they count, and only the copies are added.
+// A share is 1/n of the data, so each rank reads and writes the data size once. If there are more ranks than cores,
+// the ranks take turns.
+//
+// If copies is set, the data is in private memory. Each rank then first copies its data to shared memory, writes
+// the sum of its share once, and copies the whole result out after the second tick.
+//
+// If l has measured all-reduce times for this number of ranks, SharedTime uses them and adds only the copies.
 func SharedTime(ranks int, bytes int64, l Links, copies bool) time.Duration {
 	if ranks <= 1 {
 		return 0

@@ -1,8 +1,8 @@
 package topology
 
-// simulate is the time that a takes, or infinity where that is more than limit. All ranks
-// are simulated where that is little work, or where they differ. Otherwise those are that
-// stand for the rest, and where none can, for lack of evenness, those of some of the hosts.
+// simulate returns the run time of a in nanoseconds, or infinity if it exceeds limit. It simulates all ranks if
+// that is cheap. Otherwise it exploits symmetry and simulates only representative ranks. If there is no symmetry
+// and the plans are very long, it extrapolates from a subset of the hosts.
 func simulate(w World, a Algorithm, bytes int64, l Links, limit float64) float64 {
 	w = w.indexed()
 	if w.Size() == 0 {
@@ -10,26 +10,27 @@ func simulate(w World, a Algorithm, bytes int64, l Links, limit float64) float64
 	}
 	first := a(w, w.order()[0])
 	if all := w.Size() * first.steps(); all > wholeSteps {
-		if turn, near, ok := turning(w, a, first, bytes, &l); ok {
+		if turn, near, ok := findSymmetry(w, a, first, bytes, &l); ok {
 			t := play(w, a, first, near, &l, turn)
-			if took := t.run(limit); t.last > limit || t.complete() {
+			took := t.run(limit)
+			if t.last > limit || t.complete() {
 				return took
 			}
 		}
-		if all > mostSteps && first.steps() >= w.Size()-1 {
-			return thinned(w, a, bytes, l, limit)
+		if all > maxSteps && first.steps() >= w.Size()-1 {
+			return extrapolate(w, a, bytes, l, limit)
 		}
 	}
-	return play(w, a, first, bytes, &l, wheel{}).run(limit)
+	return play(w, a, first, bytes, &l, symmetry{}).run(limit)
 }
 
-// play is before the first step of a's plans.
-func play(w World, a Algorithm, first Plan, bytes int64, l *Links, turn wheel) *timeline {
-	return start(written(w, a, first, bytes, l, turn))
+// play returns a simulation of a's plans that is ready to run.
+func play(w World, a Algorithm, first Plan, bytes int64, l *Links, turn symmetry) *timeline {
+	return start(buildScript(w, a, first, bytes, l, turn))
 }
 
-// written is the script of a's plans.
-func written(w World, a Algorithm, first Plan, bytes int64, l *Links, turn wheel) *script {
+// buildScript returns the script for a's plans.
+func buildScript(w World, a Algorithm, first Plan, bytes int64, l *Links, turn symmetry) *script {
 	s := newScript(w, l, bytes, first, turn)
 	n := turn.size(w)
 	s.reserve(n, a(w, w.order()[n/2]))
@@ -43,24 +44,23 @@ func written(w World, a Algorithm, first Plan, bytes int64, l *Links, turn wheel
 	return s
 }
 
-// complete says whether all steps have happened, as they do unless the plans do not fit
-// together.
+// complete reports whether all steps were executed. That fails only if the plans do not match each other.
 func (t *timeline) complete() bool {
-	for n := range t.courses {
-		if c, length := &t.courses[n], t.tracks[n].hi-t.tracks[n].lo; c.sends < length || c.recvs < length {
+	for n := range t.progress {
+		if c, length := &t.progress[n], t.tracks[n].hi-t.tracks[n].lo; c.sends < length || c.recvs < length {
 			return false
 		}
 	}
 	return true
 }
 
-// thinned is about the time of a plan whose steps grow with the ranks, one part of the data
-// a rank: that of the same plan over some of the hosts, with as long parts, times the ranks
-// that this leaves out.
-func thinned(w World, a Algorithm, bytes int64, l Links, limit float64) float64 {
+// extrapolate approximates the run time of a plan that has one chunk per rank and whose length grows with the
+// number of ranks. It simulates a subset of the hosts with the same chunk size, and scales the time by the ratio of
+// the rank counts.
+func extrapolate(w World, a Algorithm, bytes int64, l Links, limit float64) float64 {
 	hosts := w.ByHost()
 	stride := 2
-	for n := w.Size() / stride; 2*n*n > mostSteps; n = w.Size() / stride {
+	for n := w.Size() / stride; 2*n*n > maxSteps; n = w.Size() / stride {
 		stride++
 	}
 	largest := 0
@@ -79,7 +79,7 @@ func thinned(w World, a Algorithm, bytes int64, l Links, limit float64) float64 
 	}
 	n := fewer.Size()
 	if n < 2 || n == w.Size() {
-		return play(w, a, a(w, w.order()[0]), bytes, &l, wheel{}).run(limit)
+		return play(w, a, a(w, w.order()[0]), bytes, &l, symmetry{}).run(limit)
 	}
 	times := float64(w.Size()-1) / float64(n-1)
 	return times * simulate(fewer, a, max(4, bytes/int64(w.Size())*int64(n)), l, limit/times)

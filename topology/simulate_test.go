@@ -46,7 +46,7 @@ func TestPartsOfAWorldStandForAllOfIt(t *testing.T) {
 				}
 				for _, n := range AlgorithmsFor(AllReduce) {
 					a := n.Algorithm(0)
-					turn, near, ok := turning(w, a, a(w, w.order()[0]), bytes, &l)
+					turn, near, ok := findSymmetry(w, a, a(w, w.order()[0]), bytes, &l)
 					if !ok {
 						if n.Name == "ring" || n.Name == "direct" {
 							t.Errorf("%v, links %d, %s: %s does not turn", w, number, size(bytes), n.Name)
@@ -146,8 +146,8 @@ func TestThinnedRingsAreAboutAsLong(t *testing.T) {
 	}
 	uneven = uneven.indexed()
 	for _, bytes := range []int64{64 << 10, 64 << 20} {
-		want := play(uneven, Ring, Ring(uneven, 0), bytes, new(TenGigabit()), wheel{}).run(math.Inf(1))
-		if got := thinned(uneven, Ring, bytes, TenGigabit(), math.Inf(1)); !approx.Equal(got, want, 0.1*want) {
+		want := play(uneven, Ring, Ring(uneven, 0), bytes, new(TenGigabit()), symmetry{}).run(math.Inf(1))
+		if got := extrapolate(uneven, Ring, bytes, TenGigabit(), math.Inf(1)); !approx.Equal(got, want, 0.1*want) {
 			t.Errorf("%s: %v, want %v", size(bytes), duration(got), duration(want))
 		}
 	}
@@ -163,7 +163,7 @@ func TestLinksThatAreAboutTheSameTurn(t *testing.T) {
 		l.Pairs[[2]int{h, h ^ 1}] = Link{time.Duration(noise * float64(l.Remote.Latency)), l.Remote.GBps / noise}
 	}
 	a := Algorithm(Ring)
-	turn, _, ok := turning(w, a, a(w, 0), 1<<20, &l)
+	turn, _, ok := findSymmetry(w, a, a(w, 0), 1<<20, &l)
 	if !ok {
 		t.Fatal("a ring over 256 like hosts is played whole")
 	}
@@ -171,7 +171,7 @@ func TestLinksThatAreAboutTheSameTurn(t *testing.T) {
 		t.Errorf("%d hosts take %v, all take %v", turn.few, duration(got), duration(want))
 	}
 	l.Pairs[[2]int{3, 2}] = Link{l.Remote.Latency, l.Remote.GBps / 10}
-	if _, _, ok := turning(w, a, a(w, 0), 1<<20, &l); ok {
+	if _, _, ok := findSymmetry(w, a, a(w, 0), 1<<20, &l); ok {
 		t.Error("a slow link was overlooked")
 	}
 }

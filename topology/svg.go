@@ -9,28 +9,31 @@ import (
 	"time"
 )
 
-// Measures of a drawing, in pixels.
+// Dimensions of a drawing, in pixels.
 const (
 	margins   = 24
-	labels    = 110 // left of the lanes
+	labels    = 110 // width of the label column
 	laneWidth = 1000
 	trackHigh = 14
 	laneGap   = 8
 	heading   = 66
-	arrowsMax = 3000 // more hide what they cross
+	arrowsMax = 3000 // more arrows would hide the bars
 )
 
-// DrawSVG draws a picture as lanes over predicted time: one lane a rank, one row in it for
-// each track, a bar for each step and an arrow for each message. Bars are dark where what
-// arrives is folded.
+// DrawSVG draws p as a Gantt chart over predicted time. Each rank has a lane with one row per track. Steps are
+// bars, and messages are arrows. Dark bars are steps that reduce the received data.
 func DrawSVG(out io.Writer, p Picture) error {
 	d := newDrawing(p)
 	b := bufio.NewWriter(out)
 	fmt.Fprintf(b, `<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" font-family="system-ui, sans-serif" font-size="11">`+"\n", d.width, d.height)
-	fmt.Fprint(b, `<defs><marker id="tip" viewBox="0 0 6 6" refX="6" refY="3" markerWidth="5" markerHeight="5" orient="auto"><path d="M0 0L6 3L0 6z" fill="#c2410c"/></marker></defs>`+"\n")
+	fmt.Fprint(b, `<defs><marker id="tip" viewBox="0 0 6 6" refX="6" refY="3" markerWidth="5" markerHeight="5" orient="auto">`+
+		`<path d="M0 0L6 3L0 6z" fill="#c2410c"/></marker></defs>`+"\n")
 	fmt.Fprintf(b, `<rect width="%d" height="%d" fill="#fff"/>`+"\n", d.width, d.height)
 	fmt.Fprintf(b, `<text x="%d" y="%d" font-size="15">%s</text>`+"\n", margins, margins+4, p.Title())
-	fmt.Fprintf(b, `<text x="%d" y="%d" fill="#555">bars: <tspan fill="#1d4ed8">fold what arrives</tspan>, <tspan fill="#60a5fa">store what arrives</tspan>, <tspan fill="#9ca3af">only send</tspan>; arrows: <tspan fill="#c2410c">to another host</tspan>, <tspan fill="#9ca3af">on the host</tspan></text>`+"\n", margins, margins+22)
+	fmt.Fprintf(b, `<text x="%d" y="%d" fill="#555">bars: <tspan fill="#1d4ed8">receive and reduce</tspan>, `+
+		`<tspan fill="#60a5fa">receive and store</tspan>, <tspan fill="#9ca3af">send only</tspan>; `+
+		`arrows: <tspan fill="#c2410c">to another host</tspan>, <tspan fill="#9ca3af">within a host</tspan></text>`+"\n",
+		margins, margins+22)
 	d.lanes(b)
 	d.bars(b)
 	d.arrows(b)
@@ -41,8 +44,8 @@ func DrawSVG(out io.Writer, p Picture) error {
 type drawing struct {
 	Picture
 	events        []Event
-	tops          []int // of each rank's lane
-	rows          int   // in a lane
+	tops          []int // y coordinate of each rank's lane
+	rows          int   // rows per lane
 	width, height int
 	end           time.Duration
 }
@@ -68,7 +71,7 @@ func (d *drawing) x(t time.Duration) float64 {
 	return margins + labels + laneWidth*float64(t)/float64(d.end)
 }
 
-// middle is the height of a track's row.
+// middle returns the y coordinate of the center of a track's row.
 func (d *drawing) middle(rank, track int) int {
 	return d.tops[rank] + track*trackHigh + trackHigh/2
 }
@@ -112,8 +115,7 @@ func (d *drawing) bars(b io.Writer) {
 	}
 }
 
-// arrows joins the k-th message from a rank to a peer on a track with the k-th that the
-// peer receives from it there.
+// arrows draws an arrow from each send to the matching receive.
 func (d *drawing) arrows(b io.Writer) {
 	type lane struct{ from, to, track int }
 	sent := make(map[lane][]Event)

@@ -7,17 +7,17 @@ import (
 	"time"
 )
 
-// Event is a step as it is predicted to happen: from where its first half begins, sending
-// or taking in what has arrived, until both have ended. Steps of a track overlap where
-// messages travel in pieces. A step whose spans have no bytes in this run takes no time.
+// An Event is the predicted execution of one step. It starts when the step begins to send or to process received
+// data, and ends when both directions are complete. Steps of the same track can overlap if their messages are split
+// into pieces. A step with empty spans takes no time.
 type Event struct {
 	Rank, Track, Step    int
 	Start, End           time.Duration
 	SendBytes, RecvBytes int64
 }
 
-// Timeline predicts when each step of plans happens, in order of their ends. The plans
-// must be such as Verify accepts.
+// Timeline predicts when each step of the plans runs, and returns the events sorted by end time. The plans must
+// pass [Verify].
 func Timeline(w World, plans []Plan, bytes int64, l Links) []Event {
 	t := newTimeline(w, plans, bytes, l)
 	t.begins = make([][2]float64, len(t.moves))
@@ -39,61 +39,59 @@ func Timeline(w World, plans []Plan, bytes int64, l Links) []Event {
 	return events
 }
 
-// timeline simulates a script in time, as collective runs it: each track sends in order and
-// receives in order, and what it sends it must have received before. A message leaves when
-// its sender comes to it, whether or not the receiver waits for it. What the ranks of a host
-// share serves messages one after the other, in the order in which they are sent, each at
-// full rate.
+// timeline is a discrete-event simulation of a script. It models how package collective runs a plan: each track
+// sends in order and receives in order, and forwards data only after receiving it. A message leaves as soon as its
+// sender is ready, whether or not the receiver is. A host's shared resources serve messages one at a time, in the
+// order sent, at full rate.
 //
-// A message is one event however many pieces it has. It is known by the time its first piece
-// is in, its head, and the time its last one is, its tail: what passes it on may begin at
-// the head, and ends one piece after the tail at the earliest (cut-through; Kermani and
-// Kleinrock, Virtual cut-through, Computer Networks 3, 1979).
+// A message is a single event regardless of its number of pieces. It is described by the arrival times of its first
+// piece (the head) and its last piece (the tail). Forwarding can start at the head, and ends no earlier than one
+// piece after the tail (Kermani and Kleinrock, Virtual cut-through, Computer Networks 3, 1979).
 type timeline struct {
 	*script
-	courses  []course
-	agenda   agenda
-	restless []int32 // tracks that may go on
+	progress []trackProgress
+	queue    eventQueue
+	runnable []int32 // tracks that may be able to advance
 
-	sent   []float64    // of each move, when its message was out
-	done   []stretch    // of each move, when what it received was folded or stored
-	begins [][2]float64 // of each move, when its halves began; nil if nobody asks
+	sent   []float64    // per move, when its send finished
+	done   []interval   // per move, when its received data was reduced or stored
+	begins [][2]float64 // per move, when its send and its receive started; nil unless requested
 
-	cores                  [][]float64 // of each host, when each is free again
-	bus, out, in, up, down []float64   // when a host's memory, its link each way, and a rack's, are free again
+	cores                  [][]float64 // per host, when each core becomes free
+	bus, out, in, up, down []float64   // when each host's memory bus and NIC, and each rack's uplink, become free
 	last                   float64
 }
 
-// stretch is the time from the first piece of a message to its last one.
-type stretch struct{ head, tail float64 }
+// An interval holds the times of a message's first and last piece.
+type interval struct{ head, tail float64 }
 
-// course is how far a track has come.
-type course struct {
-	sends, recvs         int32 // moves of which that half is over, as far as it is known
-	sending, receiving   state // of the next half of each kind
+// trackProgress is the simulation state of one track.
+type trackProgress struct {
+	sends, recvs         int32 // number of sends and receives simulated so far
+	sending, receiving   state // state of the next send and the next receive
 	sendsFree, recvsFree float64
-	taking               stretch  // the message that is on the agenda
-	inbox                []parcel // from read on
+	taking               interval  // the incoming message that is in the event queue
+	inbox                []arrival // inbox[read:] has not been received yet
 	read                 int
 }
 
-// state says what a half waits for, so that nobody looks at it before that may have come.
+// state records what a send or a receive is waiting for, so that it is not rechecked too early.
 type state uint8
 
 const (
-	ready   state = iota // nobody has looked yet
-	queued               // it is on the agenda
-	blocked              // the other half of its track, or a message
-	held                 // a step of another track
+	ready   state = iota // needs to be checked
+	queued               // is in the event queue
+	blocked              // waits for the track's other direction, or for a message
+	held                 // waits for a step of another track
 )
 
-type parcel struct {
+type arrival struct {
 	from int32
-	stretch
+	interval
 }
 
 func newTimeline(w World, plans []Plan, bytes int64, l Links) *timeline {
-	s := newScript(w, &l, bytes, plans[0], wheel{})
+	s := newScript(w, &l, bytes, plans[0], symmetry{})
 	s.keep = true
 	for _, p := range plans {
 		s.add(p)
@@ -101,7 +99,7 @@ func newTimeline(w World, plans []Plan, bytes int64, l Links) *timeline {
 	return start(s)
 }
 
-// start is before the first step of a script.
+// start returns a simulation of s that is ready to run.
 func start(s *script) *timeline {
 	s.end()
 	hosts, racks := 0, 0
@@ -110,7 +108,7 @@ func start(s *script) *timeline {
 	}
 	free := make([]float64, 3*hosts+2*racks)
 	t := &timeline{
-		script: s, courses: make([]course, len(s.tracks)), sent: make([]float64, len(s.moves)), done: make([]stretch, len(s.moves)),
+		script: s, progress: make([]trackProgress, len(s.tracks)), sent: make([]float64, len(s.moves)), done: make([]interval, len(s.moves)),
 		bus: free[:hosts], out: free[hosts : 2*hosts], in: free[2*hosts : 3*hosts], up: free[3*hosts : 3*hosts+racks], down: free[3*hosts+racks:],
 	}
 	if n := s.links.Cores; n > 0 {
@@ -122,25 +120,26 @@ func start(s *script) *timeline {
 	return t
 }
 
-// run is when the last step ends, or infinity where that is after limit.
+// run returns the time at which the last step ends, or infinity if that exceeds limit.
 func (t *timeline) run(limit float64) float64 {
 	for n := range t.tracks {
 		t.settle(int32(n))
 	}
 	for {
-		for len(t.restless) > 0 {
-			n := t.restless[len(t.restless)-1]
-			t.restless = t.restless[:len(t.restless)-1]
+		for len(t.runnable) > 0 {
+			n := t.runnable[len(t.runnable)-1]
+			t.runnable = t.runnable[:len(t.runnable)-1]
 			t.settle(n)
 		}
 		if t.last > limit {
 			return math.Inf(1)
 		}
-		if len(t.agenda) == 0 {
+		if len(t.queue) == 0 {
 			return t.last
 		}
-		m := t.agenda.next()
-		if n := m.actor / 2; m.actor%2 == 0 {
+		m := t.queue.next()
+		n := m.actor / 2
+		if m.actor%2 == 0 {
 			t.send(n, m.at)
 		} else {
 			t.take(n, m.at)
@@ -148,25 +147,25 @@ func (t *timeline) run(limit float64) float64 {
 	}
 }
 
-// settle puts on the agenda whatever of a track's next halves can be told a time.
+// settle schedules the next sends and receives of track n whose start times are known.
 func (t *timeline) settle(n int32) {
 	for t.maySend(n) || t.mayReceive(n) {
 	}
 }
 
-// stir has those looked at that may have waited for a half of track n that is over.
-func (t *timeline) stir(n int32) {
-	t.restless = append(t.restless, n)
+// wake marks track n for rechecking after a send or a receive, along with the rank's tracks that may depend on it.
+func (t *timeline) wake(n int32) {
+	t.runnable = append(t.runnable, n)
 	rank := t.tracks[n].rank
 	for other := t.first[rank]; other < t.first[rank+1]; other++ {
-		if c := &t.courses[other]; c.sending == held || c.receiving == held {
+		if c := &t.progress[other]; c.sending == held || c.receiving == held {
 			c.sending, c.receiving = c.sending.free(held), c.receiving.free(held)
-			t.restless = append(t.restless, other)
+			t.runnable = append(t.runnable, other)
 		}
 	}
 }
 
-// free is ready for what waited for that.
+// free returns ready if s equals waited, and s otherwise.
 func (s state) free(waited state) state {
 	if s == waited {
 		return ready
@@ -174,10 +173,10 @@ func (s state) free(waited state) state {
 	return s
 }
 
-// maySend brings a track's next sending half onto the agenda, or past it where there is
-// nothing to send. It reports whether a half is over.
+// maySend schedules the track's next send if its start time is known. An empty send completes immediately. It
+// reports whether a send was completed.
 func (t *timeline) maySend(n int32) bool {
-	c, track := &t.courses[n], &t.tracks[n]
+	c, track := &t.progress[n], &t.tracks[n]
 	k := track.lo + c.sends
 	if c.sending != ready || k == track.hi {
 		return false
@@ -196,11 +195,11 @@ func (t *timeline) maySend(n int32) bool {
 		at = max(at, t.done[k-1].tail)
 	}
 	if m.out == 0 {
-		t.over(k, 0, at)
+		t.recordStart(k, 0, at)
 		t.sent[k], c.sendsFree = at, at
 		c.sends++
 		c.receiving = c.receiving.free(blocked)
-		t.stir(n)
+		t.wake(n)
 		return true
 	}
 	if m.behind >= 0 {
@@ -215,13 +214,13 @@ func (t *timeline) maySend(n int32) bool {
 		}
 	}
 	c.sending = queued
-	t.agenda.add(moment{at, 2 * n})
+	t.queue.add(moment{at, 2 * n})
 	return false
 }
 
-// mayReceive is maySend for the receiving half.
+// mayReceive is like maySend for the track's next receive.
 func (t *timeline) mayReceive(n int32) bool {
-	c, track := &t.courses[n], &t.tracks[n]
+	c, track := &t.progress[n], &t.tracks[n]
 	k := track.lo + c.recvs
 	if c.receiving != ready || k == track.hi {
 		return false
@@ -240,19 +239,19 @@ func (t *timeline) mayReceive(n int32) bool {
 		at = max(at, t.sent[k])
 	}
 	if m.in == 0 {
-		t.over(k, 1, at)
-		t.done[k], c.recvsFree = stretch{at, at}, at
+		t.recordStart(k, 1, at)
+		t.done[k], c.recvsFree = interval{at, at}, at
 		c.recvs++
 		c.sending = c.sending.free(blocked)
-		t.stir(n)
+		t.wake(n)
 		return true
 	}
 	for i := c.read; i < len(c.inbox); i++ {
 		if c.inbox[i].from != m.from {
 			continue
 		}
-		c.taking = c.inbox[i].stretch
-		copy(c.inbox[c.read+1:i+1], c.inbox[c.read:i]) // few: most come as they are received
+		c.taking = c.inbox[i].interval
+		copy(c.inbox[c.read+1:i+1], c.inbox[c.read:i]) // usually short, because most messages arrive in order
 		c.read++
 		if c.read == len(c.inbox) {
 			c.inbox, c.read = c.inbox[:0], 0
@@ -263,21 +262,21 @@ func (t *timeline) mayReceive(n int32) bool {
 			return true
 		}
 		c.receiving = queued
-		t.agenda.add(moment{at, 2*n + 1})
+		t.queue.add(moment{at, 2*n + 1})
 		return false
 	}
 	c.receiving = blocked
 	return false
 }
 
-// after is when a half may begin that waits for steps of other tracks, if that is known yet.
+// after returns the earliest start time that m's dependencies on other tracks allow, if it is known yet.
 func (t *timeline) after(rank int32, m *move, now float64) (at float64, known bool) {
 	for _, ref := range t.refs[m.refs : m.refs+int32(m.after)] {
 		if ref.Step < 0 {
 			continue
 		}
 		n := t.first[rank] + int32(ref.Track)
-		if c := &t.courses[n]; int(c.sends) <= ref.Step || int(c.recvs) <= ref.Step {
+		if c := &t.progress[n]; int(c.sends) <= ref.Step || int(c.recvs) <= ref.Step {
 			return 0, false
 		}
 		k := t.tracks[n].lo + int32(ref.Step)
@@ -286,14 +285,15 @@ func (t *timeline) after(rank int32, m *move, now float64) (at float64, known bo
 	return now, true
 }
 
-// over notes that a half has ended.
-func (t *timeline) over(k int32, half int, began float64) {
+// recordStart records when the send (half 0) or the receive (half 1) of move k started.
+func (t *timeline) recordStart(k int32, half int, began float64) {
 	if t.begins != nil {
 		t.begins[k][half] = began
 	}
 }
 
-// work has a host's cores busy with something that can begin at now, and is when it begins.
+// work schedules a task of length takes on the host's first free core, no earlier than now. It returns the start
+// time.
 func (t *timeline) work(host int32, now, takes float64) float64 {
 	if t.cores == nil {
 		return now

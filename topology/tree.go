@@ -1,11 +1,11 @@
 package topology
 
-// shape is a tree over positions 0 … n−1: the parent of one, None for the root, and its
-// children, those with the most below them first.
+// A shape defines a tree over positions 0 … n−1. It returns the parent of pos, or None for the root, and the
+// children of pos, largest subtree first.
 type shape func(pos, n int) (parent int, children []int)
 
-// inorder is the balanced binary tree whose in-order walk is 0 … n−1. With positions
-// counted from 1 the lowest set bit is the height: odd ones are leaves.
+// inorder is the balanced binary tree whose in-order traversal is 0 … n−1. If positions are counted from 1, the
+// lowest set bit gives a node's height, and odd positions are leaves.
 //
 //	       3                 Ranks of a host are next to each other, so
 //	    ╱     ╲              most edges stay inside hosts.
@@ -26,7 +26,7 @@ func inorder(pos, n int) (int, []int) {
 	if bit > 1 {
 		children = append(children, i-bit/2-1)
 	}
-	for b := bit / 2; b > 0; b /= 2 { // the right child, or what is below it
+	for b := bit / 2; b > 0; b /= 2 { // the right child, or its first descendant that exists
 		if i+b <= n {
 			children = append(children, i+b-1)
 			break
@@ -35,9 +35,8 @@ func inorder(pos, n int) (int, []int) {
 	return parent, children
 }
 
-// binomial is the tree in which position p's parent is p without its lowest set bit: all
-// who have the data send it on at the same time, so that n ranks have it after ⌈log₂ n⌉
-// messages.
+// binomial is the binomial tree, in which the parent of position p is p with its lowest set bit cleared. All ranks
+// that have the data forward it concurrently, so it reaches n ranks in ⌈log₂ n⌉ rounds.
 func binomial(pos, n int) (int, []int) {
 	parent, bit := None, 1
 	if pos > 0 {
@@ -57,16 +56,17 @@ func binomial(pos, n int) (int, []int) {
 	return parent, children
 }
 
-// chain is the tree of one branch.
+// chain is the tree that consists of a single path.
 func chain(pos, n int) (int, []int) {
 	if pos+1 == n {
-		return pos - 1, nil // None for the only one
+		return pos - 1, nil // the parent is None if n is 1
 	}
 	return pos - 1, []int{pos + 1}
 }
 
-// hung puts position 0 above the root of a tree of the others.
-func hung(s shape) shape {
+// withRoot returns a tree with position 0 as its root, whose only child is the root of shape s over the other
+// positions.
+func withRoot(s shape) shape {
 	return func(pos, n int) (int, []int) {
 		if pos == 0 {
 			for p := range n - 1 {
@@ -84,11 +84,11 @@ func hung(s shape) shape {
 	}
 }
 
-// Tree is the all-reduce up and down one binary tree, for the smallest messages.
+// Tree is an all-reduce that reduces up a binary tree and broadcasts back down. It suits the smallest messages.
 func Tree(w World, rank int) Plan { return TreeIn(1)(w, rank) }
 
-// TreeIn is Tree with the data in segments that follow each other through the tree. What
-// goes up and what goes down are tracks of their own and run at once.
+// TreeIn returns a pipelined [Tree] that splits the data into segments. The reduction and the broadcast run
+// concurrently on separate tracks.
 func TreeIn(segments int) Algorithm {
 	return func(w World, rank int) Plan {
 		p := Plan{Rank: rank, Size: w.Size(), Chunks: segments}
@@ -98,8 +98,8 @@ func TreeIn(segments int) Algorithm {
 	}
 }
 
-// upAndDown reduces to the root of a tree on track number track and broadcasts from it on
-// the next. A segment comes down after it has gone up.
+// upAndDown returns two tracks, numbered track and track+1. The first reduces to the root of a tree, and the second
+// broadcasts from it. Each segment's broadcast depends on its reduction.
 func (g group) upAndDown(s shape, segments blocks, track int) [][]Step {
 	up, done := g.up(s, segments)
 	after := make([][]Ref, segments.size())
@@ -111,9 +111,8 @@ func (g group) upAndDown(s shape, segments blocks, track int) [][]Step {
 	return [][]Step{up, g.down(s, segments, after)}
 }
 
-// up reduces segments towards the root. While a segment arrives from the first child the
-// one before goes to the parent. done[i] is the step after which this rank is through with
-// segment i.
+// up returns the steps that reduce segments toward the root. A rank sends the previous segment to its parent while
+// it receives the next one from a child. done[i] is this rank's last step for segment i.
 func (g group) up(s shape, segments blocks) (steps []Step, done []int) {
 	parent, children := s(g.me, g.size())
 	done = make([]int, segments.size())
@@ -138,8 +137,8 @@ func (g group) up(s shape, segments blocks) (steps []Step, done []int) {
 	return steps, done
 }
 
-// down broadcasts segments from the root, segment i after after[i] where after is not nil.
-// While a segment arrives the one before goes to the last child.
+// down returns the steps that broadcast segments from the root. If after is not nil, segment i waits for after[i].
+// A rank sends the previous segment to its last child while it receives the next one.
 func (g group) down(s shape, segments blocks, after [][]Ref) []Step {
 	parent, children := s(g.me, g.size())
 	steps := make([]Step, 0, segments.size()*max(1, len(children))+1)

@@ -5,14 +5,13 @@ import (
 	"fmt"
 )
 
-// Verify proves that plans, one a rank in order, carry out c: the steps are well formed,
-// no two tracks race, nothing deadlocks, every contribution arrives exactly once, and all
-// ranks end with the same expression tree, hence the same bits.
+// Verify proves that plans, indexed by rank, implement collective c. It checks that the steps are well formed, that
+// no two tracks race, that nothing deadlocks, and that every contribution arrives exactly once. It also checks that
+// all ranks end with the same expression tree, which makes their results bitwise identical.
 //
-// It runs the plans on expression trees instead of numbers, a message being passed only
-// when both ends have come to it. Each end takes its messages in an order of its own that
-// nothing can change, so one such run stands for all: with buffers in between a rank waits
-// less and for nothing new, and the same messages meet.
+// Verify executes the plans symbolically, with unbuffered messages. Each track sends and receives in a fixed order,
+// so this one execution represents all others. Buffering can only remove waits, and does not change which sends
+// match which receives.
 func Verify(c Collective, plans []Plan) error {
 	if err := verify(c, plans); err != nil {
 		return fmt.Errorf("topology: %v over %d ranks: %w", c.Kind, len(plans), err)
@@ -22,7 +21,7 @@ func Verify(c Collective, plans []Plan) error {
 
 func verify(c Collective, plans []Plan) error {
 	if int(c.Kind) >= len(kindNames) {
-		return fmt.Errorf("there is no kind %d", c.Kind)
+		return fmt.Errorf("unknown kind %d", c.Kind)
 	}
 	if len(plans) == 0 {
 		return errors.New("there are no plans")
@@ -38,7 +37,7 @@ func verify(c Collective, plans []Plan) error {
 			return err
 		}
 	}
-	run := newRehearsal(c, plans)
+	run := newInterpreter(c, plans)
 	if err := run.play(); err != nil {
 		return err
 	}
@@ -53,7 +52,7 @@ func (c Collective) rooted() bool {
 	return false
 }
 
-// chunkPerRank says whether chunk r belongs to rank r.
+// chunkPerRank reports whether chunk r belongs to rank r.
 func (c Collective) chunkPerRank() bool {
 	switch c.Kind {
 	case ReduceScatter, AllGather, Gather, Scatter, AllToAll:
@@ -62,7 +61,7 @@ func (c Collective) chunkPerRank() bool {
 	return false
 }
 
-// stepError places what is wrong.
+// stepError returns an error prefixed with the position of a step.
 func stepError(rank, track, step int, format string, args ...any) error {
 	return fmt.Errorf("rank %d track %d step %d: %s", rank, track, step, fmt.Sprintf(format, args...))
 }
@@ -78,7 +77,7 @@ func (c Collective) checkPlan(p Plan, rank, chunks, size int) error {
 	case chunks < 1:
 		return fmt.Errorf("rank %d: its plan has %d chunks: want one or more", rank, chunks)
 	case c.chunkPerRank() && chunks != size:
-		return fmt.Errorf("rank %d: its plan has %d chunks: want %d, one a rank", rank, chunks, size)
+		return fmt.Errorf("rank %d: its plan has %d chunks: want %d, one per rank", rank, chunks, size)
 	}
 	for t, track := range p.Tracks {
 		for i := range track {

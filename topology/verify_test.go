@@ -32,12 +32,12 @@ func TestVerifySaysWhatIsWrong(t *testing.T) {
 		want  string // empty: nothing
 	}{
 		{"nobody", Collective{}, nil, "there are no plans"},
-		{"no such operation", Collective{Kind: 99}, plansOf(1, nil), "no kind 99"},
+		{"no such operation", Collective{Kind: 99}, plansOf(1, nil), "unknown kind 99"},
 		{"no such root", Collective{Kind: Broadcast, Root: 2}, plansOf(1, nil, nil), "root 2 is not a rank: want 0 to 1"},
 		{"plan of another rank", Collective{}, []Plan{{Rank: 1, Size: 1, Chunks: 1}}, "rank 0: its plan is for rank 1"},
 		{"plan of another world", Collective{}, []Plan{{Size: 2, Chunks: 1}}, "for 2 ranks"},
 		{"no chunks", Collective{}, []Plan{{Size: 1}}, "0 chunks: want one or more"},
-		{"chunks per rank", Collective{Kind: Gather}, plansOf(1, nil, nil), "1 chunks: want 2, one a rank"},
+		{"chunks per rank", Collective{Kind: Gather}, plansOf(1, nil, nil), "1 chunks: want 2, one per rank"},
 		{"one rank", Collective{}, plansOf(1, nil), ""},
 		{"itself", Collective{}, plansOf(1, []Step{send(0, one)}, nil), "rank 0 track 0 step 0: sends to itself"},
 		{"a stranger", Collective{}, plansOf(1, []Step{recv(2, one, true)}, nil), "rank 0 track 0 step 0: receives from rank 2, which is not one of 2"},
@@ -90,7 +90,7 @@ func TestVerifySaysWhatIsWrong(t *testing.T) {
 				[]Step{{SendTo: 1, RecvFrom: 1, Send: one, Recv: one, Reduce: true}, recv(2, one, true), send(2, one)},
 				[]Step{{SendTo: 0, RecvFrom: 2, Send: one, Recv: one, Reduce: true}, recv(0, one, true)},
 				[]Step{send(1, one), send(0, one), recv(0, one, false)}),
-			"rank 1: chunk 0 is folded in another order than on rank 0: (0+(1+2)), there (2+(0+1))",
+			"rank 1: chunk 0 is reduced in a different order than on rank 0: (0+(1+2)) versus (2+(0+1))",
 		},
 		{
 			"sent too early",
@@ -102,7 +102,7 @@ func TestVerifySaysWhatIsWrong(t *testing.T) {
 			"folded into nothing",
 			Collective{Kind: Broadcast},
 			plansOf(1, []Step{send(1, one)}, []Step{recv(0, one, true)}),
-			"rank 1 track 0 step 0: folds into chunk 0, which holds nothing yet",
+			"rank 1 track 0 step 0: reduces into chunk 0, which holds nothing yet",
 		},
 		{"not arrived", Collective{Kind: Broadcast}, plansOf(1, nil, nil), "rank 1: chunk 0 ends as nothing: want rank 0's"},
 		{"tracks in order", Collective{}, twoTracks([]Ref{{0, 0}}), ""},

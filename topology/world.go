@@ -2,23 +2,22 @@ package topology
 
 import "fmt"
 
-// World says which host each rank runs on. Hosts are numbered from 0 in order of
-// first appearance; Hosts[r] is the host of rank r.
+// A World describes the placement of ranks on hosts. Hosts[r] is the host of rank r. Hosts are numbered from 0 in
+// order of first appearance.
 type World struct {
 	Hosts []int
 
 	index *index
 }
 
-// index is what a world says about its hosts and their order, kept for those who ask once
-// for every rank.
+// index caches a world's grouping and ordering of ranks, for callers that build a plan for every rank.
 type index struct {
 	byHost         [][]int
 	order, natural []int
-	at             []int // of each rank in order
+	at             []int // position of each rank in order
 }
 
-// indexed is the same world with its index.
+// indexed returns w with its index built.
 func (w World) indexed() World {
 	if w.index != nil {
 		return w
@@ -30,7 +29,7 @@ func (w World) indexed() World {
 	return World{w.Hosts, x}
 }
 
-// naturals is 0, 1, … n−1.
+// naturals returns 0, 1, … n−1.
 func naturals(n int) []int {
 	numbers := make([]int, n)
 	for i := range numbers {
@@ -39,13 +38,13 @@ func naturals(n int) []int {
 	return numbers
 }
 
-// Uniform is np ranks in blocks over hosts, the first hosts having one rank more where
-// np is not a multiple of hosts. With more hosts than ranks each rank has its own.
+// Uniform returns a world of np ranks, spread evenly over the hosts in consecutive blocks. If np is not a multiple
+// of hosts, the first hosts get one extra rank. If there are more hosts than ranks, each rank gets its own host.
 func Uniform(np, hosts int) World {
 	hosts = max(1, min(hosts, np))
 	w := World{Hosts: make([]int, np)}
 	for h := range hosts {
-		// The front of the list gets what the division leaves over.
+		// The first hosts get the remainder.
 		for r := h*(np/hosts) + min(h, np%hosts); r < (h+1)*(np/hosts)+min(h+1, np%hosts); r++ {
 			w.Hosts[r] = h
 		}
@@ -53,11 +52,11 @@ func Uniform(np, hosts int) World {
 	return w
 }
 
-// Size is the number of ranks.
+// Size returns the number of ranks.
 func (w World) Size() int { return len(w.Hosts) }
 
-// ByHost is the ranks of each host, hosts in order of first appearance, ranks ascending.
-// Numbers that no rank has leave no gap.
+// ByHost returns the ranks of each host in ascending order. Hosts are listed in order of first appearance, and host
+// numbers without ranks are skipped.
 func (w World) ByHost() [][]int {
 	if w.index != nil {
 		return w.index.byHost
@@ -66,7 +65,7 @@ func (w World) ByHost() [][]int {
 	for _, host := range w.Hosts {
 		highest = max(highest, host)
 	}
-	at, ranks := make([]int, highest+1), make([]int, highest+1) // position from 1, number of ranks
+	at, ranks := make([]int, highest+1), make([]int, highest+1) // per host: its 1-based position and its number of ranks
 	hosts := 0
 	for _, host := range w.Hosts {
 		ranks[host]++
@@ -86,8 +85,7 @@ func (w World) ByHost() [][]int {
 	return byHost
 }
 
-// order is all ranks, those of a host next to each other, so that a walk over them
-// crosses between two hosts only once a host.
+// order returns all ranks grouped by host, so that a walk over them enters each host only once.
 func (w World) order() []int {
 	if w.index != nil {
 		return w.index.order
@@ -99,7 +97,7 @@ func (w World) order() []int {
 	return order
 }
 
-// orderFrom is order, turned so that root and the ranks of its host come first.
+// orderFrom is like order, but rotated so that root comes first, followed by the other ranks of its host.
 func (w World) orderFrom(root int) []int {
 	order := w.order()
 	at := 0
@@ -107,7 +105,7 @@ func (w World) orderFrom(root int) []int {
 		at++
 	}
 	turned := append(order[at:len(order):len(order)], order[:at]...)
-	// The root's neighbours on its host that were before it are now last: bring them back.
+	// The rotation moved the ranks that precede root on its host to the end. Move them forward.
 	sorted := make([]int, 0, len(turned))
 	for _, mine := range []bool{true, false} {
 		for _, rank := range turned {
@@ -119,7 +117,7 @@ func (w World) orderFrom(root int) []int {
 	return sorted
 }
 
-// String is the world's size: 12 ranks on 3 hosts.
+// String returns a summary, such as "12 ranks on 3 hosts".
 func (w World) String() string {
 	return fmt.Sprintf("%s on %s", count(w.Size(), "rank"), count(len(w.ByHost()), "host"))
 }

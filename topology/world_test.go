@@ -41,8 +41,8 @@ func TestOrderKeepsHostsTogether(t *testing.T) {
 
 func TestTreesAreTrees(t *testing.T) {
 	for name, s := range map[string]shape{
-		"inorder": inorder, "other": other, "binomial": binomial, "chain": chain,
-		"hung inorder": hung(inorder), "hung other": hung(other),
+		"inorder": inorder, "other": complement, "binomial": binomial, "chain": chain,
+		"hung inorder": withRoot(inorder), "hung other": withRoot(complement),
 	} {
 		for n := 1; n <= 66; n++ {
 			roots := 0
@@ -78,7 +78,7 @@ func TestDoubleTreesShareNoInnerNode(t *testing.T) {
 	for n := 1; n <= 150; n++ {
 		for pos := range n {
 			_, one := inorder(pos, n)
-			_, two := other(pos, n)
+			_, two := complement(pos, n)
 			if len(one) > 0 && len(two) > 0 {
 				t.Fatalf("%d of %d has children %v and %v", pos, n, one, two)
 			}

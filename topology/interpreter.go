@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// rehearsal runs plans on expressions.
-type rehearsal struct {
+// An interpreter executes plans symbolically, on expressions rather than on numbers.
+type interpreter struct {
 	c      Collective
 	plans  []Plan
 	chunks int
@@ -16,19 +16,19 @@ type rehearsal struct {
 	queue  []*actor
 }
 
-// actor is one track of one rank.
+// An actor is the execution state of one track of one rank.
 type actor struct {
 	rank, track    int
 	steps          []Step
 	pc             int
-	begun          bool // the step's After has been met and its content taken
+	begun          bool // the step's dependencies are met and content has been captured
 	sent, received bool
-	content        []expression // what the step sends, from when it began
+	content        []expression // the data to send, as of the start of the step
 	queued         bool
 }
 
-func newRehearsal(c Collective, plans []Plan) *rehearsal {
-	r := &rehearsal{c: c, plans: plans, chunks: plans[0].Chunks, forest: newExpressions(len(plans))}
+func newInterpreter(c Collective, plans []Plan) *interpreter {
+	r := &interpreter{c: c, plans: plans, chunks: plans[0].Chunks, forest: newExpressions(len(plans))}
 	for b := range r.values {
 		if b == 1 && c.Kind != AllToAll {
 			break
@@ -53,7 +53,7 @@ func newRehearsal(c Collective, plans []Plan) *rehearsal {
 	return r
 }
 
-// holds says whether a rank has data in a chunk of buffer 0 when the operation starts.
+// holds reports whether a rank has data in a chunk of buffer 0 at the start of the operation.
 func (c Collective) holds(rank, chunk int) bool {
 	switch c.Kind {
 	case Broadcast, Scatter:
@@ -64,15 +64,15 @@ func (c Collective) holds(rank, chunk int) bool {
 	return true
 }
 
-func (r *rehearsal) enqueue(a *actor) {
+func (r *interpreter) enqueue(a *actor) {
 	if !a.queued {
 		a.queued = true
 		r.queue = append(r.queue, a)
 	}
 }
 
-// play runs until no rank can go on and says who is stuck.
-func (r *rehearsal) play() error {
+// play runs until no actor can make progress. It returns a deadlock error if any steps remain.
+func (r *interpreter) play() error {
 	for len(r.queue) > 0 {
 		a := r.queue[len(r.queue)-1]
 		r.queue = r.queue[:len(r.queue)-1]
@@ -91,8 +91,8 @@ func (r *rehearsal) play() error {
 	return nil
 }
 
-// advance takes a through as many steps as its peers allow.
-func (r *rehearsal) advance(a *actor) error {
+// advance executes the steps of a until it blocks.
+func (r *interpreter) advance(a *actor) error {
 	for a.pc < len(a.steps) {
 		s := &a.steps[a.pc]
 		if !a.begun {
@@ -121,7 +121,7 @@ func (r *rehearsal) advance(a *actor) error {
 		a.begun = false
 		a.pc++
 		for t := range r.actors[a.rank] {
-			if t != a.track { // may have waited for this step
+			if t != a.track { // the other track may be waiting for this step
 				r.enqueue(&r.actors[a.rank][t])
 			}
 		}
@@ -129,8 +129,8 @@ func (r *rehearsal) advance(a *actor) error {
 	return nil
 }
 
-// peer is the other end of a track, if it has steps left.
-func (r *rehearsal) peer(rank, track int) *actor {
+// peer returns the actor for a track of rank, or nil if it has no steps left.
+func (r *interpreter) peer(rank, track int) *actor {
 	if rank == None || track >= len(r.actors[rank]) {
 		return nil
 	}
@@ -140,7 +140,7 @@ func (r *rehearsal) peer(rank, track int) *actor {
 	return nil
 }
 
-func (r *rehearsal) met(rank int, after []Ref) bool {
+func (r *interpreter) met(rank int, after []Ref) bool {
 	for _, ref := range after {
 		if r.actors[rank][ref.Track].pc <= ref.Step {
 			return false
@@ -149,7 +149,7 @@ func (r *rehearsal) met(rank int, after []Ref) bool {
 	return true
 }
 
-func (r *rehearsal) begin(a *actor, s *Step) error {
+func (r *interpreter) begin(a *actor, s *Step) error {
 	a.begun, a.sent, a.received = true, s.SendTo == None, s.RecvFrom == None
 	if a.sent {
 		return nil
@@ -163,12 +163,12 @@ func (r *rehearsal) begin(a *actor, s *Step) error {
 	return nil
 }
 
-func (r *rehearsal) cells(rank int, s Span) []expression {
+func (r *interpreter) cells(rank int, s Span) []expression {
 	return r.values[s.Buf][rank*r.chunks+s.Lo : rank*r.chunks+s.Hi]
 }
 
-// pass hands over the message that both ends have come to.
-func (r *rehearsal) pass(from, to *actor) error {
+// pass delivers a message once both the sender and the receiver have reached it.
+func (r *interpreter) pass(from, to *actor) error {
 	out, in := &from.steps[from.pc], &to.steps[to.pc]
 	if err := r.agree(from, to, out.Send, in.Recv); err != nil {
 		return err
@@ -180,7 +180,7 @@ func (r *rehearsal) pass(from, to *actor) error {
 		case !in.Reduce:
 			cells[i] = e
 		case cells[i] == nothing:
-			return stepError(to.rank, to.track, to.pc, "folds into chunk %d, which holds nothing yet", in.Recv.Lo+i)
+			return stepError(to.rank, to.track, to.pc, "reduces into chunk %d, which holds nothing yet", in.Recv.Lo+i)
 		default:
 			cells[i] = r.forest.fold(cells[i], e)
 		}
@@ -188,11 +188,11 @@ func (r *rehearsal) pass(from, to *actor) error {
 	return nil
 }
 
-// agree checks that a message is of the same chunks at both ends, so that its length is
-// the same however a run cuts its data.
-func (r *rehearsal) agree(from, to *actor, out, in Span) error {
+// agree checks that the sender and the receiver name the same chunks, so that the lengths match however the data is
+// split.
+func (r *interpreter) agree(from, to *actor, out, in Span) error {
 	same := out.Lo == in.Lo && out.Hi == in.Hi
-	if r.c.Kind == AllToAll { // what s has for r is of its own length, and goes nowhere else
+	if r.c.Kind == AllToAll { // each pair's data has its own length and must not be forwarded
 		same = out == Span{0, to.rank, to.rank + 1} && in == Span{1, from.rank, from.rank + 1}
 	}
 	if same {
@@ -202,8 +202,8 @@ func (r *rehearsal) agree(from, to *actor, out, in Span) error {
 		in.Lo, in.Hi, from.rank, from.pc, out.Lo, out.Hi)
 }
 
-// stuck follows who waits for whom from a on, until it comes round or to an end.
-func (r *rehearsal) stuck(a *actor) error {
+// stuck returns a deadlock error. It follows the chain of waits from a until the chain loops or ends.
+func (r *interpreter) stuck(a *actor) error {
 	var chain []string
 	first := a
 	for visited := map[*actor]bool{}; !visited[a] && len(chain) < 8; {
@@ -235,8 +235,8 @@ func (r *rehearsal) stuck(a *actor) error {
 	return stepError(first.rank, first.track, first.pc, "deadlock: %s", strings.Join(chain, "; "))
 }
 
-// result checks what the collective promises.
-func (r *rehearsal) result() error {
+// result checks the collective's postcondition.
+func (r *interpreter) result() error {
 	seen := make([]bool, len(r.plans))
 	checked := make(map[expression]bool)
 	reference := make([]expression, r.chunks)
@@ -264,7 +264,7 @@ func (r *rehearsal) result() error {
 			if rank == 0 {
 				reference[chunk] = got
 			} else if r.c.Kind == AllReduce && got != reference[chunk] {
-				return fmt.Errorf("rank %d: chunk %d is folded in another order than on rank 0: %s, there %s",
+				return fmt.Errorf("rank %d: chunk %d is reduced in a different order than on rank 0: %s versus %s",
 					rank, chunk, r.describe(got), r.describe(reference[chunk]))
 			}
 		}
@@ -272,7 +272,7 @@ func (r *rehearsal) result() error {
 	return nil
 }
 
-// promises says whether a rank's chunk has a defined content at the end.
+// promises reports whether the collective defines the final content of a rank's chunk.
 func (c Collective) promises(rank, chunk int) bool {
 	switch c.Kind {
 	case Reduce, Gather:
@@ -285,7 +285,7 @@ func (c Collective) promises(rank, chunk int) bool {
 	return true
 }
 
-// source is the rank that a chunk's content comes from, where it is a single one.
+// source returns the rank that a chunk's final content comes from. one is false if the chunk is a reduction.
 func (c Collective) source(chunk int) (rank int, one bool) {
 	switch c.Kind {
 	case Broadcast, Scatter:
@@ -296,12 +296,12 @@ func (c Collective) source(chunk int) (rank int, one bool) {
 	return 0, false
 }
 
-func (r *rehearsal) describe(e expression) string {
+func (r *interpreter) describe(e expression) string {
 	if e == nothing {
 		return "nothing"
 	}
 	if text := r.forest.text(e); text != "" {
 		return text[2:]
 	}
-	return fmt.Sprintf("a fold of %d contributions", r.forest.nodes[e].leaves)
+	return fmt.Sprintf("a reduction of %d contributions", r.forest.nodes[e].leaves)
 }

@@ -1,8 +1,8 @@
 package topology
 
-// agenda is what happens next in a simulation: a heap of moments by time and, at the same
-// time, by actor, so that a simulation takes the same course every time.
-type agenda []moment
+// eventQueue is the simulator's priority queue. It is a min-heap ordered by time, with ties broken by actor so that
+// simulations are deterministic.
+type eventQueue []moment
 
 type moment struct {
 	at    float64
@@ -11,7 +11,7 @@ type moment struct {
 
 func (m moment) before(o moment) bool { return m.at < o.at || m.at == o.at && m.actor < o.actor }
 
-func (a *agenda) add(m moment) {
+func (a *eventQueue) add(m moment) {
 	h := append(*a, m)
 	i := len(h) - 1
 	for i > 0 && m.before(h[(i-1)/2]) {
@@ -22,7 +22,7 @@ func (a *agenda) add(m moment) {
 	*a = h
 }
 
-func (a *agenda) next() moment {
+func (a *eventQueue) next() moment {
 	h := *a
 	first, last := h[0], h[len(h)-1]
 	h = h[:len(h)-1]

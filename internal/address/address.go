@@ -1,4 +1,4 @@
-// Package address says which addresses this host has, and by which of them others reach it.
+// Package address finds this host's IP addresses and chooses the one that other hosts can reach.
 package address
 
 import (
@@ -9,14 +9,14 @@ import (
 	"strings"
 )
 
-// An Address is one of a host's, and the interface that has it.
+// An Address is an IP address of a host, with its network interface.
 type Address struct {
 	NIC     string
-	IP      netip.Addr // an IPv4 address is never written as an IPv6 one
-	Carrier bool       // the interface has a link, or needs none
+	IP      netip.Addr // never an IPv4-mapped IPv6 address
+	Carrier bool       // the interface has a link, or does not need one
 }
 
-// Own are the addresses of this host's interfaces that are up.
+// Own returns the addresses of this host's interfaces that are up.
 func Own() (all []Address, err error) {
 	nics, err := net.Interfaces()
 	if err != nil {
@@ -28,7 +28,7 @@ func Own() (all []Address, err error) {
 		}
 		addrs, err := n.Addrs()
 		if err != nil {
-			continue // it has gone meanwhile
+			continue // the interface has disappeared
 		}
 		for _, a := range addrs {
 			if p, err := netip.ParsePrefix(a.String()); err == nil {
@@ -39,21 +39,24 @@ func Own() (all []Address, err error) {
 	return all, nil
 }
 
-// Local says whether an address leads to the host that has these addresses: what it connects
-// to there never leaves it.
+// Local reports whether ip refers to the host that has the addresses in have, so that a connection to ip stays on
+// that host.
 func Local(have []Address, ip netip.Addr) bool {
 	ip = ip.Unmap()
 	return ip.IsLoopback() || ip.IsUnspecified() ||
 		slices.ContainsFunc(have, func(a Address) bool { return a.IP == ip.WithZone("") || a.IP == ip })
 }
 
-// inside begins the names of interfaces that lead to containers and virtual machines of the
-// host itself. Every host may have the same addresses there.
-var inside = []string{"docker", "br-", "virbr", "veth", "vmnet", "vboxnet", "lxc", "lxd", "incus", "podman", "cni", "cali", "flannel", "weave", "kube", "nodelocaldns"}
+// virtualNICs lists name prefixes of interfaces to the host's own containers and virtual machines. Their addresses
+// may be the same on every host.
+var virtualNICs = []string{
+	"docker", "br-", "virbr", "veth", "vmnet", "vboxnet", "lxc", "lxd", "incus", "podman",
+	"cni", "cali", "flannel", "weave", "kube", "nodelocaldns",
+}
 
-// Reachable is the address by which other hosts most likely reach the one that has these. It
-// is not valid if there is none: loopback stays on the host, and a link-local IPv6 address means
-// nothing without the interface of whoever uses it.
+// Reachable returns the address in have that other hosts are most likely to reach, or the zero Addr if there is
+// none. It excludes loopback addresses, and link-local IPv6 addresses, which are usable only with the client's
+// interface name.
 func Reachable(have []Address) (best netip.Addr) {
 	least := 0
 	for _, a := range have {
@@ -62,9 +65,9 @@ func Reachable(have []Address) (best netip.Addr) {
 		}
 		doubt := 1
 		for i, odd := range []bool{
-			a.IP.Is6(), // IPv4 first, as everywhere in gorun
+			a.IP.Is6(), // prefer IPv4, as the rest of gorun does
 			!a.Carrier,
-			slices.ContainsFunc(inside, func(prefix string) bool { return strings.HasPrefix(a.NIC, prefix) }),
+			slices.ContainsFunc(virtualNICs, func(prefix string) bool { return strings.HasPrefix(a.NIC, prefix) }),
 			a.IP.IsLinkLocalUnicast(),
 		} {
 			if odd {
@@ -78,24 +81,25 @@ func Reachable(have []Address) (best netip.Addr) {
 	return best
 }
 
-// Stays says whether an address or a name is asked for that never leaves the host it is used on.
+// Stays reports whether host is a loopback address or "localhost".
 func Stays(host string) bool {
 	ip, err := netip.ParseAddr(host)
 	return err == nil && ip.IsLoopback() || strings.EqualFold(host, "localhost")
 }
 
-// A Lookup finds the addresses of a name, as net.Resolver.LookupNetIP does.
+// A Lookup resolves a host name, like net.Resolver.LookupNetIP.
 type Lookup func(ctx context.Context, network, host string) ([]netip.Addr, error)
 
-// Seen is a host by an address that all hosts may use. That is the host as it was given, unless it
-// is the name of this one and leads to loopback here, as on Debian: then it is outward's.
+// Seen returns a name or address for host that all hosts can use. This is normally host itself. If host is a name
+// other than "localhost" that resolves only to loopback, as a machine's own name does on Debian, Seen returns the
+// address from outward.
 func Seen(ctx context.Context, host string, lookup Lookup, outward func() netip.Addr) string {
 	if _, err := netip.ParseAddr(host); err == nil || Stays(host) {
 		return host
 	}
 	found, err := lookup(ctx, "ip", host)
 	if err != nil || slices.ContainsFunc(found, func(ip netip.Addr) bool { return !ip.IsLoopback() }) {
-		return host // whoever connects there says what is wrong
+		return host // a lookup error is reported when connecting
 	}
 	if own := outward(); own.IsValid() {
 		return own.String()
@@ -103,8 +107,7 @@ func Seen(ctx context.Context, host string, lookup Lookup, outward func() netip.
 	return host
 }
 
-// Towards is the address of this host that a connection to HOST:PORT would come from. Nothing
-// is sent.
+// Towards returns the local address that a connection to addr (HOST:PORT) would use. It sends no packets.
 func Towards(d net.Dialer, addr string) (netip.Addr, error) {
 	c, err := d.Dial("udp", addr)
 	if err != nil {
@@ -115,11 +118,10 @@ func Towards(d net.Dialer, addr string) (netip.Addr, error) {
 	return from.Addr().Unmap(), err
 }
 
-// Outward is the address of this host by which hosts of other networks see it or, where no
-// route leads out of its own, the one that is most likely reached from there. It is not valid
-// if others can't reach this host at all.
+// Outward returns the local address on this host's default route. Without a default route, it returns the result of
+// [Reachable]. It returns the zero Addr if other hosts cannot reach this one.
 func Outward() netip.Addr {
-	for _, nobody := range []string{"192.0.2.1:9", "[2001:db8::1]:9"} { // RFC 5737 and 3849: they go where all does
+	for _, nobody := range []string{"192.0.2.1:9", "[2001:db8::1]:9"} { // documentation addresses (RFC 5737, 3849) take the default route
 		if ip, err := Towards(net.Dialer{}, nobody); err == nil && !ip.IsLoopback() && !ip.IsLinkLocalUnicast() {
 			return ip
 		}

@@ -13,17 +13,18 @@ import (
 )
 
 const (
-	firstPause    = 25 * time.Millisecond  // between two attempts; it doubles
-	longestPause  = 400 * time.Millisecond // hundreds of nodes may ask one name server
+	firstPause    = 25 * time.Millisecond  // delay between attempts; doubles each time
+	longestPause  = 400 * time.Millisecond // hundreds of nodes may be querying one DNS server
 	attemptWithin = 5 * time.Second
 	hostsFile     = "/etc/hosts"
 )
 
-// ErrNoAnswer means that no attempt to connect had come to an end.
+// ErrNoAnswer means that no connection attempt completed.
 var ErrNoAnswer = errors.New("no answer")
 
-// Await connects to HOST:PORT as soon as its name resolves and somebody listens there. Attempts overlap,
-// so that one that gets no answer doesn't hold up the next. When ctx ends it says why the last has failed.
+// Await connects to addr (HOST:PORT), retrying until the name resolves and the port accepts connections. Attempts
+// overlap, so a hung attempt does not delay the next. If ctx is done first, Await returns the error of the last
+// failed attempt.
 func Await(ctx context.Context, d net.Dialer, addr string) (net.Conn, error) {
 	return await(ctx, func(ctx context.Context) (net.Conn, error) {
 		host, port, err := net.SplitHostPort(addr)
@@ -31,7 +32,7 @@ func Await(ctx context.Context, d net.Dialer, addr string) (net.Conn, error) {
 			return nil, err
 		}
 		own := d
-		own.Resolver = new(net.Resolver) // a shared one has all attempts wait for the first question
+		own.Resolver = new(net.Resolver) // a shared resolver would make all attempts wait for the first query
 		return Dial(ctx, own, net.JoinHostPort(fresh(host), port))
 	})
 }
@@ -59,7 +60,7 @@ func await(ctx context.Context, attempt func(context.Context) (net.Conn, error))
 				case results <- result{c, err}:
 				case <-ctx.Done():
 					if err == nil {
-						_ = c.Close() // another was faster
+						_ = c.Close() // another attempt won
 					}
 				}
 			})
@@ -78,26 +79,26 @@ func await(ctx context.Context, attempt func(context.Context) (net.Conn, error))
 	}
 }
 
-// Dial makes one TCP connection. It refuses one that has met itself, which TCP allows where nobody
-// listens on a port that the kernel hands out.
+// Dial opens one TCP connection. It rejects a self-connection, which TCP allows when dialing a local ephemeral port
+// that has no listener.
 func Dial(ctx context.Context, d net.Dialer, addr string) (net.Conn, error) {
 	c, err := d.DialContext(ctx, "tcp", addr)
 	if err == nil && c.LocalAddr().String() == c.RemoteAddr().String() {
 		_ = c.Close() // nothing was sent
-		return nil, errors.New("nobody listens there yet")
+		return nil, errors.New("nothing is listening there yet")
 	}
 	return c, err
 }
 
-// fresh is a host's address where the file of hosts has it, else its name. Package net reads that
-// file once in five seconds, and some platforms add names to it while their nodes run.
+// fresh returns the address of host from /etc/hosts, or host itself if it is not listed. Package net caches that
+// file for five seconds, and some platforms add names to it while the nodes are running.
 func fresh(host string) string {
-	text, _ := os.ReadFile(hostsFile) // without one, name servers are asked
+	text, _ := os.ReadFile(hostsFile) // without the file, DNS is used
 	return listedIn(string(text), host)
 }
 
-// listedIn is the only address that a file of hosts has for a name, or else the name. Loopback
-// doesn't count, since package net knows what localhost stands for.
+// listedIn returns the address of host in text, which is in /etc/hosts format. It returns host itself unless there
+// is exactly one address. Loopback entries are left to package net.
 func listedIn(text, host string) string {
 	var found []string
 	for line := range strings.Lines(text) {
@@ -115,8 +116,8 @@ func listedIn(text, host string) string {
 	return host
 }
 
-// ToListen is where a host listens that others know by a name which may not resolve yet: on all its
-// addresses, unless the name is one of loopback.
+// ToListen returns the host to listen on, for a server whose name may not resolve yet. It returns "", meaning all
+// addresses, unless host is a loopback name.
 func ToListen(host string) string {
 	if Stays(host) {
 		return host
@@ -124,10 +125,11 @@ func ToListen(host string) string {
 	return ""
 }
 
-// Names is what this host, which calls itself host, may be listed as: that name, and its addresses.
+// Names returns the names under which this host may appear in a host list: the given host name and its IP
+// addresses.
 func Names(host string) []string {
 	names := []string{host}
-	own, _ := Own() // then the name must do
+	own, _ := Own() // on error, return only the name
 	for _, a := range own {
 		names = append(names, a.IP.String())
 	}

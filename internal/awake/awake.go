@@ -1,5 +1,5 @@
-// Package awake has bounds on waiting that count only time in which this process runs: not that in
-// which it was stopped, or its machine was paused. Who waits for it was not late then.
+// Package awake provides suspend-aware timeouts. They count only the time during which this process runs, so a
+// stopped process or a paused machine does not cause spurious timeouts when it resumes.
 package awake
 
 import (
@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// slice is the most that a pause adds to the time that is counted.
+// slice is the timer's period, and therefore the most that a suspension counts toward a timeout.
 const slice = time.Second
 
-// Timer calls a function, unless it is stopped before.
+// A Timer calls a function after a timeout, unless it is stopped first.
 type Timer struct {
 	mu      sync.Mutex
 	left    time.Duration
@@ -19,8 +19,8 @@ type Timer struct {
 	stopped bool
 }
 
-// AfterFunc calls f in a goroutine of its own when this process has run for d. A timer that is late,
-// as all are after a pause, counts as one slice.
+// AfterFunc calls f in its own goroutine after this process has run for d. A suspension of any length counts as at
+// most one second.
 func AfterFunc(d time.Duration, f func()) *Timer {
 	t := &Timer{left: d}
 	t.mu.Lock()
@@ -42,7 +42,7 @@ func (t *Timer) tick(f func()) {
 	}
 }
 
-// Stop has f not be called, unless that has begun.
+// Stop prevents the call of the function, unless the call has already started.
 func (t *Timer) Stop() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -50,14 +50,14 @@ func (t *Timer) Stop() {
 	t.timer.Stop()
 }
 
-// After is closed when this process has run for d.
+// After returns a channel that is closed after this process has run for d.
 func After(d time.Duration) <-chan struct{} {
 	over := make(chan struct{})
 	AfterFunc(d, func() { close(over) })
 	return over
 }
 
-// WithTimeoutCause is a context that ends with cause when this process has run for d.
+// WithTimeoutCause returns a context that is canceled with cause after this process has run for d.
 func WithTimeoutCause(ctx context.Context, d time.Duration, cause error) (context.Context, context.CancelFunc) {
 	ctx, end := context.WithCancelCause(ctx)
 	t := AfterFunc(d, func() { end(cause) })

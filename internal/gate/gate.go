@@ -1,4 +1,4 @@
-// Package gate bounds how many strangers a listener listens to.
+// Package gate is a connection limiter. It bounds the number of unauthenticated connections to a listener.
 package gate
 
 import (
@@ -7,31 +7,31 @@ import (
 	"sync"
 )
 
-// Gate counts who has come. One stranger too many turns out the one that has been there for
-// longest: a member needs a few milliseconds to prove itself, so that a crowd of silent ones
-// can't keep it out. The fields are set before use.
+// A Gate tracks a listener's connections. At the limit of unauthenticated connections, it evicts the oldest one. A
+// legitimate peer authenticates within milliseconds, so a flood of idle connections cannot lock it out. The
+// exported fields must be set before use.
 type Gate struct {
-	Strangers int // connections that have not proved anything yet
-	Members   int // connections that have; 0 for any number
+	Strangers int // maximum number of unauthenticated connections
+	Members   int // maximum number of authenticated connections; 0 means unlimited
 
 	mu      sync.Mutex
-	waiting []net.Conn // in the order of their coming
+	waiting []net.Conn // unauthenticated connections, oldest first
 	members int
 }
 
-// Enter lets a stranger in.
+// Enter registers a new, unauthenticated connection.
 func (g *Gate) Enter(c net.Conn) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if len(g.waiting) == g.Strangers {
-		_ = g.waiting[0].Close() // who reads from it notices
+		_ = g.waiting[0].Close() // its reader sees the error
 		g.waiting = slices.Delete(g.waiting, 0, 1)
 	}
 	g.waiting = append(g.waiting, c)
 }
 
-// Prove ends a stranger's time: it has become a member, or not. It says whether there is
-// room for it.
+// Prove records the outcome of c's authentication, which succeeded if member is true. It reports whether the
+// connection is admitted, which also requires room under the Members limit.
 func (g *Gate) Prove(c net.Conn, member bool) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -45,14 +45,14 @@ func (g *Gate) Prove(c net.Conn, member bool) bool {
 	return true
 }
 
-// Leave ends a member's time.
+// Leave records that an admitted connection has closed.
 func (g *Gate) Leave() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.members--
 }
 
-// Waiting is how many strangers there are.
+// Waiting returns the number of unauthenticated connections.
 func (g *Gate) Waiting() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -1,5 +1,5 @@
-// Package late tells tests how late the machine is that they run on: a bound on how soon
-// something must be noticed says nothing where processors are busy with something else.
+// Package late measures scheduling delay for tests. Tests add it to their latency bounds, so that they do not fail
+// on a busy machine.
 package late
 
 import (
@@ -7,22 +7,21 @@ import (
 	"time"
 )
 
-// every is how often a look is taken.
+// every is the sampling interval.
 const every = 2 * time.Millisecond
 
-// handovers is how many goroutines wake each other until news has arrived, each of which may have to
-// wait for a processor: one that finds a connection broken, two of a relay, one that is told, and
-// the call that ends.
+// handovers is the number of goroutine wakeups needed to propagate a failure, each of which may wait for a CPU. One
+// goroutine detects the broken connection, two are in a relay, one receives the notification, and one is the
+// blocked call.
 const handovers = 5
 
-// Watch looks at the clock again and again until the function that it returns is called,
-// which tells how late news may come because the machine is busy: every goroutine on its way may have
-// waited as long for a processor as the latest of these looks.
+// Watch samples the scheduling delay until stop is called. stop returns the extra time to allow for a failure
+// notification, assuming that every wakeup on its path suffered the worst observed delay.
 func Watch() (stop func() time.Duration) {
 	end := make(chan struct{})
 	var most time.Duration
 	var watching sync.WaitGroup
-	at := time.Now().Add(every) // also where the goroutine itself begins late
+	at := time.Now().Add(every) // set here to include the goroutine's own start delay
 	watching.Go(func() {
 		for {
 			due := time.NewTimer(time.Until(at))

@@ -14,24 +14,23 @@ import (
 )
 
 const (
-	maxStrangers   = 64              // connections that have not proved anything yet
-	handshakeBound = 2 * time.Second // for a stranger to prove the key
-	acceptPause    = 50 * time.Millisecond
+	maxUnauthenticated = 64              // limit on unauthenticated connections
+	handshakeBound     = 2 * time.Second // time that a peer has to authenticate
+	acceptPause        = 50 * time.Millisecond
 )
 
-// keepAlive makes a connection whose other end is gone without a word break in 3.5 s.
+// keepAlive detects a peer that has silently disappeared in about 3.5 s.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: 3}
 
-// Listener is a net.Listener that hands out only connections whose peers have proved the
-// key. Who has not is a stranger, and turned out after 2 s; there are 64 of them at most.
-// One too many turns out the one that has been there for longest: a member needs a few
-// milliseconds, so that a crowd of silent ones can't keep it out.
+// A Listener is a net.Listener that returns only connections whose peers have proved that they hold the key. It
+// allows 64 unauthenticated connections at a time, for 2 s each. At the limit, it evicts the oldest one. A
+// legitimate peer authenticates within milliseconds, so a flood of idle connections cannot lock it out.
 type Listener struct {
 	net.Listener
 	server  *tls.Config
 	refused func(net.Addr, error)
 
-	ctx      context.Context // ends with the listener
+	ctx      context.Context // canceled when the listener closes
 	end      context.CancelFunc
 	admitted chan net.Conn
 	running  sync.WaitGroup
@@ -39,13 +38,14 @@ type Listener struct {
 	gate gate.Gate
 }
 
-// Listen takes over a listener. What it hands out is an accepted *tls.Conn. If refused is
-// not nil, it is called for each stranger that was turned out, from several goroutines.
+// Listen wraps l and takes ownership of it. The connections that the result accepts are of type *tls.Conn and have
+// completed their handshake. If refused is not nil, it is called, possibly concurrently, for each rejected
+// connection.
 func (e Ends) Listen(l net.Listener, refused func(addr net.Addr, why error)) *Listener {
 	if refused == nil {
 		refused = func(net.Addr, error) {}
 	}
-	p := &Listener{Listener: l, server: e.Server, refused: refused, admitted: make(chan net.Conn), gate: gate.Gate{Strangers: maxStrangers}}
+	p := &Listener{Listener: l, server: e.Server, refused: refused, admitted: make(chan net.Conn), gate: gate.Gate{Strangers: maxUnauthenticated}}
 	p.ctx, p.end = context.WithCancel(context.Background())
 	p.running.Go(p.accept)
 	return p
@@ -61,8 +61,7 @@ func (l *Listener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close ends the listener and what it has not handed out, and returns when all of it has
-// ended.
+// Close closes the listener and all connections that Accept has not returned, and waits for its goroutines to exit.
 func (l *Listener) Close() error {
 	l.end()
 	err := l.Listener.Close()
@@ -73,7 +72,7 @@ func (l *Listener) Close() error {
 	return err
 }
 
-// accept takes connections until the listener is closed.
+// accept accepts connections until the listener is closed.
 func (l *Listener) accept() {
 	for {
 		c, err := l.Listener.Accept()
@@ -82,7 +81,7 @@ func (l *Listener) accept() {
 				l.end()
 				return
 			}
-			pause := time.NewTimer(acceptPause) // no descriptors, or one that has gone again
+			pause := time.NewTimer(acceptPause) // out of descriptors, or the connection was aborted
 			select {
 			case <-pause.C:
 			case <-l.ctx.Done():
@@ -109,7 +108,7 @@ func (l *Listener) accept() {
 	}
 }
 
-// admit makes a stranger a member, or fails within the bound.
+// admit runs the TLS handshake, with a timeout.
 func (l *Listener) admit(c net.Conn) (*tls.Conn, error) {
 	if t, ok := c.(*net.TCPConn); ok {
 		if err := t.SetKeepAliveConfig(keepAlive); err != nil {
@@ -117,7 +116,7 @@ func (l *Listener) admit(c net.Conn) (*tls.Conn, error) {
 		}
 	}
 	ctx, cancel := context.WithTimeoutCause(l.ctx, handshakeBound,
-		fmt.Errorf("it has not proved the key within %v", handshakeBound))
+		fmt.Errorf("the peer did not authenticate within %v", handshakeBound))
 	defer cancel()
 	t := tls.Server(c, l.server)
 	if err := t.HandshakeContext(ctx); err != nil {
@@ -127,12 +126,12 @@ func (l *Listener) admit(c net.Conn) (*tls.Conn, error) {
 		return nil, err
 	}
 	if p := t.ConnectionState().NegotiatedProtocol; !slices.Contains(l.server.NextProtos, p) {
-		return nil, fmt.Errorf("it speaks %q, not %s", p, l.server.NextProtos[0])
+		return nil, fmt.Errorf("the peer uses protocol %q, not %s", p, l.server.NextProtos[0])
 	}
 	return t, nil
 }
 
-// Dial connects to a Listener of the same key.
+// Dial connects to a [Listener] that has the same key.
 func (e Ends) Dial(ctx context.Context, addr string) (*tls.Conn, error) {
 	d := net.Dialer{KeepAliveConfig: keepAlive}
 	c, err := d.DialContext(ctx, "tcp", addr)

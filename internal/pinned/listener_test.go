@@ -91,8 +91,8 @@ func TestListenerTurnsStrangersOut(t *testing.T) {
 	if err := echo(t, ends, l); err != nil {
 		t.Errorf("a member in a crowd: %v", err)
 	}
-	if n := l.gate.Waiting(); n > maxStrangers {
-		t.Errorf("%d strangers at once, want at most %d", n, maxStrangers)
+	if n := l.gate.Waiting(); n > maxUnauthenticated {
+		t.Errorf("%d strangers at once, want at most %d", n, maxUnauthenticated)
 	}
 	for _, c := range crowd {
 		_ = c.SetReadDeadline(time.Now().Add(limit))

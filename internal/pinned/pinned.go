@@ -1,6 +1,6 @@
-// Package pinned is TLS between those who hold one key: each side shows a certificate of the
-// key pair that comes from it and accepts no other, whatever name, date or authority it
-// bears. Nothing depends on what a clock says.
+// Package pinned provides mutual TLS between parties that share a secret key. Both sides derive the same key pair
+// from the secret, and accept only a certificate for that public key. Names, dates and authorities are ignored, so
+// the handshake does not depend on clocks.
 package pinned
 
 import (
@@ -12,21 +12,20 @@ import (
 	"time"
 )
 
-// ErrOther means that the peer holds another key.
-var ErrOther = errors.New("another key is held there")
+// ErrOther means that the peer has a different key.
+var ErrOther = errors.New("the peer has a different key")
 
-// Ends are the two ends of a connection.
+// Ends holds the TLS configurations for the two ends of a connection.
 type Ends struct{ Server, Client *tls.Config }
 
-// New makes the ends from a key's seed, of ed25519.SeedSize bytes, that is derived for this
-// purpose alone. Both speak one protocol, named with its version; who speaks another is
-// refused.
+// New returns the TLS configurations for a seed of ed25519.SeedSize bytes. The seed must not be used for any other
+// purpose. protocol is the ALPN name, including a version. A peer with a different protocol is rejected.
 func New(seed []byte, protocol string) Ends {
 	private := ed25519.NewKeyFromSeed(seed)
-	public, _ := private.Public().(ed25519.PublicKey) // it is one
+	public, _ := private.Public().(ed25519.PublicKey) // cannot fail
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(1),
-		NotBefore:    time.Unix(0, 0), NotAfter: time.Unix(1<<32, 0), // not looked at
+		NotBefore:    time.Unix(0, 0), NotAfter: time.Unix(1<<32, 0), // never checked
 	}
 	der, err := x509.CreateCertificate(nil, template, template, public, private)
 	if err != nil {
@@ -38,8 +37,8 @@ func New(seed []byte, protocol string) Ends {
 		Certificates: []tls.Certificate{{
 			Certificate: [][]byte{der}, PrivateKey: private,
 		}},
-		// The peer has proved, by the handshake, that it holds the private key of its
-		// certificate. Whether that is this one is the only question.
+		// The handshake proves that the peer holds the private key of its certificate. All that remains is to check
+		// that it is the pinned key.
 		VerifyConnection: func(s tls.ConnectionState) error {
 			if len(s.PeerCertificates) > 0 {
 				if theirs, ok := s.PeerCertificates[0].PublicKey.(ed25519.PublicKey); ok && theirs.Equal(public) {
@@ -52,6 +51,6 @@ func New(seed []byte, protocol string) Ends {
 	}
 	server, client := base.Clone(), base.Clone()
 	server.ClientAuth = tls.RequireAnyClientCert
-	client.InsecureSkipVerify = true // of names, dates and authorities: VerifyConnection decides
+	client.InsecureSkipVerify = true // VerifyConnection replaces the checks of names, dates and authorities
 	return Ends{Server: server, Client: client}
 }

@@ -1,4 +1,4 @@
-// Package ports finds ports for programs that are yet to start.
+// Package ports finds free TCP ports for programs that have not started yet.
 package ports
 
 import (
@@ -9,14 +9,14 @@ import (
 	"strconv"
 )
 
-// Ports from which some are chosen: above those of well-known services, and without those that
-// Kubernetes forwards to its own (30000–32767).
+// The candidate ports are above those of well-known services, and exclude the Kubernetes NodePort range
+// (30000–32767).
 var open = []span{{10000, 29999}, {32768, 65535}}
 
-// span is the ports from its first to its last.
+// A span is an inclusive range of ports.
 type span struct{ first, last int }
 
-// Free finds ports of an address on which nobody listens, for whoever will.
+// Free returns n ports on addr that are not in use.
 func Free(addr string, n int) ([]int, error) {
 	release, ports, err := Hold(addr, n)
 	if err != nil {
@@ -26,19 +26,18 @@ func Free(addr string, n int) ([]int, error) {
 	return ports, nil
 }
 
-// Hold finds ports like Free, and keeps others from them until they are released. They are not
-// among those that the system itself gives to connections: one of these could be taken the next
-// moment, long before the program that is to listen there has started.
+// Hold is like Free, but keeps the ports bound until release is called. It avoids the system's ephemeral range,
+// where an outgoing connection could take a port before the program starts to listen on it.
 func Hold(addr string, n int) (release func(), ports []int, err error) {
 	var held []net.Listener
 	release = func() {
 		for _, l := range held {
-			_ = l.Close() // nobody has connected
+			_ = l.Close() // no connections were accepted
 		}
 	}
-	spans := without(open, systems())
+	spans := without(open, ephemeralRange())
 	for tries := 0; len(held) < n; tries++ {
-		port := 0 // any, where none is left or most are taken
+		port := 0 // let the system choose if the candidates are exhausted or mostly taken
 		if tries < 100+n {
 			port = pick(spans)
 		}
@@ -51,14 +50,14 @@ func Hold(addr string, n int) (release func(), ports []int, err error) {
 			return nil, nil, err
 		}
 		held = append(held, l)
-		ports = append(ports, l.Addr().(*net.TCPAddr).Port) // the address of a TCP listener
+		ports = append(ports, l.Addr().(*net.TCPAddr).Port) // always a TCPAddr
 	}
 	return release, ports, nil
 }
 
-// systems are the ports that the system gives to connections and to listeners that name none.
-func systems() span {
-	s := span{32768, 65535} // which holds all that any system does by default
+// ephemeralRange returns the system's ephemeral port range.
+func ephemeralRange() span {
+	s := span{32768, 65535} // covers the default range of every system
 	if text, err := os.ReadFile("/proc/sys/net/ipv4/ip_local_port_range"); err == nil {
 		var told span
 		if _, err := fmt.Sscan(string(text), &told.first, &told.last); err == nil {
@@ -68,7 +67,7 @@ func systems() span {
 	return s
 }
 
-// without is what is left of spans.
+// without returns spans with the ports in taken removed.
 func without(spans []span, taken span) (left []span) {
 	for _, s := range spans {
 		for _, part := range []span{{s.first, min(s.last, taken.first-1)}, {max(s.first, taken.last+1), s.last}} {
@@ -80,7 +79,7 @@ func without(spans []span, taken span) (left []span) {
 	return left
 }
 
-// pick draws a port, 0 where there is none.
+// pick returns a random port from spans, or 0 if they are empty.
 func pick(spans []span) int {
 	count := 0
 	for _, s := range spans {

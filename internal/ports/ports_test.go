@@ -17,7 +17,7 @@ func TestFree(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	system := systems()
+	system := ephemeralRange()
 	all := append(held, free...)
 	slices.Sort(all)
 	if len(slices.Compact(slices.Clone(all))) != 40 {

@@ -7,21 +7,20 @@ import (
 	"sync"
 )
 
-// Memory is a Store in this process's memory. It holds the current generation only, so its
-// size doesn't grow with the length of the chain.
+// Memory is an in-memory [Store]. It keeps only the current generation, so its size is bounded.
 type Memory struct {
 	mu      sync.Mutex
 	current Generation
 	changed chan struct{} // closed by the commit that replaces current
 }
 
-// NewMemory returns a store that holds no generation yet.
+// NewMemory returns an empty store.
 func NewMemory() *Memory {
 	return &Memory{changed: make(chan struct{})}
 }
 
-// Commit makes next the current generation if prev still is. Repeating the commit that made
-// the current generation succeeds: its first answer may have been lost on the way.
+// Commit makes next the current generation if the current ID is still prev. It is idempotent: repeating the last
+// successful commit succeeds, because the response to the first attempt may have been lost.
 func (m *Memory) Commit(ctx context.Context, prev uint64, next Generation) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -37,7 +36,7 @@ func (m *Memory) Commit(ctx context.Context, prev uint64, next Generation) error
 	case m.current.Done && !slices.ContainsFunc(next.Members, func(o Member) bool { return o.After == prev }):
 		return fmt.Errorf("%w: %d was the job's last", ErrConflict, m.current.ID)
 	case m.current.ID != prev:
-		return fmt.Errorf("%w: the commit follows %d, the current one is %d", ErrConflict, prev, m.current.ID)
+		return fmt.Errorf("%w: the commit is based on %d, but the current generation is %d", ErrConflict, prev, m.current.ID)
 	}
 	m.current = next.clone()
 	close(m.changed)
@@ -45,8 +44,8 @@ func (m *Memory) Commit(ctx context.Context, prev uint64, next Generation) error
 	return nil
 }
 
-// Watch returns the current generation as soon as it is later than after. Who was away for
-// several generations sees the newest only: the ones between have no live members to join.
+// Watch blocks until the current generation's ID is greater than after, and returns that generation. A caller that
+// is several generations behind sees only the newest, since the ones in between can no longer be joined.
 func (m *Memory) Watch(ctx context.Context, after uint64) (Generation, error) {
 	for {
 		m.mu.Lock()
@@ -63,7 +62,7 @@ func (m *Memory) Watch(ctx context.Context, after uint64) (Generation, error) {
 	}
 }
 
-// Current returns the current generation, without waiting.
+// Current returns the current generation without blocking.
 func (m *Memory) Current() Generation {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -79,7 +78,7 @@ func (g Generation) equal(o Generation) bool {
 	return g.ID == o.ID && g.Why == o.Why && g.Done == o.Done && g.Planned == o.Planned && g.Emergency == o.Emergency && slices.Equal(g.Members, o.Members)
 }
 
-// Rank returns the rank of the member with the given ID, or false where it has none.
+// Rank returns the rank of the member with the given ID. It returns false if there is no such member.
 func (g Generation) Rank(id string) (int, bool) {
 	r := slices.IndexFunc(g.Members, func(m Member) bool { return m.ID == id })
 	return r, r >= 0

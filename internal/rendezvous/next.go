@@ -7,26 +7,26 @@ import (
 	"time"
 )
 
-// Next decides who is in the generation after prev. It reads no clock and does no I/O: the
-// same arguments give the same answer, in whatever order the sightings come.
+// Next computes the membership of the generation after prev. It is a pure function: it reads no clock, does no I/O,
+// and does not depend on the order of the sightings. The rules are:
 //
-//   - Survivors keep their order; newcomers come after them, by slot, then by ID.
-//   - A member leaves when somebody has seen it Dead or Leaving, which can't be taken back.
-//     Suspicion alone changes nothing. A member nobody has seen stays.
-//   - Only Registered members join, one for each slot; one that is suspected waits.
-//   - A loss is acted on at once, if p.Min members are there. While fewer are, everybody
-//     waits for newcomers, and they are taken as soon as there are enough.
-//   - Growth that nobody waits for is acted on when a newcomer has been there for p.Settle,
-//     doubled for each failure of its slot, so that a flapping one can't cause a storm.
-//     It takes along whoever has never failed. Where a rank has finished, nobody joins.
-//   - A loss takes nobody else along: who is one too many, beyond p.Max, leaves with the change
-//     after it, which is planned, so that the others can take over what only that rank has.
-//   - Members that are stranded in prev, while all of them live, begin a new generation as
-//     they are: their connections are made anew.
-//   - A start, first or after the loss of all, waits for p.Max members, for p.Settle.
+//   - Survivors keep their order. Newcomers follow them, sorted by slot.
+//   - A member is removed once any observer reports it as Dead or Leaving, which is final. A member that is only
+//     suspected, or has no sightings, stays.
+//   - Only Registered members join, at most one per slot. A suspected newcomer waits.
+//   - A loss starts a new generation immediately if at least p.Min members are available. Otherwise the job waits,
+//     and admits newcomers as soon as there are enough.
+//   - A healthy job grows once a newcomer has been registered for p.Settle. That delay doubles with each failure of
+//     the slot, so that a flapping rank cannot cause constant reconfiguration. All newcomers whose slots have never
+//     failed join at the same time. The job does not grow once a rank has finished.
+//   - Ranks in excess of p.Max are not removed together with a loss. They leave in the following change, which is
+//     planned, so that the remaining ranks can take over state that only they hold.
+//   - If members lost their connections in prev although all of them are alive, the same members start a new
+//     generation and reconnect.
+//   - The first start, and a restart after all ranks were lost, waits up to p.Settle for p.Max members.
 //
-// why says in a sentence what happened or, where ok is false, what is waited for; "" if the
-// membership is as it should be.
+// why is a sentence that describes the change. If ok is false, it describes what the job is waiting for, or is
+// empty if no change is needed.
 func Next(prev Generation, seen []Sighting, now time.Time, p Policy) (next Generation, why string, ok bool) {
 	if prev.Done {
 		return Generation{}, "", false
@@ -35,24 +35,24 @@ func Next(prev Generation, seen []Sighting, now time.Time, p Policy) (next Gener
 	p.Max = max(p.Max, p.Min)
 
 	c := change{from: prev, policy: p}
-	known := census(seen)
+	known := summarize(seen)
 	c.sort(known)
 	candidates := newcomers(known, c.stay, prev)
 	total := len(c.stay) + len(candidates)
-	ripe := slices.ContainsFunc(candidates, func(s standing) bool { return s.ripe(now, p) })
+	ripe := slices.ContainsFunc(candidates, func(s memberStatus) bool { return s.settled(now, p) })
 
 	switch {
 	case total < p.Min:
 		return Generation{}, c.waiting(total), false
 	case len(c.stay) == 0:
 		if total < p.Max && !ripe {
-			return Generation{}, fmt.Sprintf("%d ranks are ready: waiting a little for up to %d", total, p.Max), false
+			return Generation{}, fmt.Sprintf("%d ranks are ready; waiting briefly for up to %d", total, p.Max), false
 		}
 		c.admit(candidates)
 	case len(c.stay) < p.Min:
 		c.admit(candidates)
 	case c.loses() || c.stranded != nil || ripe && !c.finished:
-		candidates = slices.DeleteFunc(candidates, func(s standing) bool { return s.failures > 0 && !s.ripe(now, p) })
+		candidates = slices.DeleteFunc(candidates, func(s memberStatus) bool { return s.failures > 0 && !s.settled(now, p) })
 		c.admit(candidates)
 	}
 	if !c.loses() && len(c.join) == 0 && c.stranded == nil {
@@ -63,20 +63,20 @@ func Next(prev Generation, seen []Sighting, now time.Time, p Policy) (next Gener
 	return Generation{ID: prev.ID + 1, Members: slices.Concat(c.stay, c.join), Why: why, Planned: planned}, why, true
 }
 
-// change is the step from one generation to the next.
+// A change is the transition from one generation to the next.
 type change struct {
 	from   Generation
 	policy Policy
 
-	died, left, released []int    // ranks of from
-	stranded             []int    // ranks of from that stay and need new connections
+	died, left, released []int    // ranks in from
+	stranded             []int    // ranks in from that stay but need new connections
 	stay                 []Member // in the order of from
 	join                 []Member
-	finished             bool // one of stay has finished
+	finished             bool // a member of stay has finished
 }
 
-// sort says what becomes of the members there were.
-func (c *change) sort(known map[string]standing) {
+// sort classifies the members of the previous generation.
+func (c *change) sort(known map[string]memberStatus) {
 	broken := slices.ContainsFunc(c.from.Members, func(m Member) bool {
 		s := known[m.ID]
 		return s.state == Dead || s.stranded == c.from.ID && c.from.ID > 0
@@ -102,39 +102,39 @@ func (c *change) sort(known map[string]standing) {
 
 func (c *change) loses() bool { return len(c.stay) < len(c.from.Members) }
 
-// admit lets in as many as there is room for.
-func (c *change) admit(candidates []standing) {
+// admit adds candidates until the world reaches its maximum size.
+func (c *change) admit(candidates []memberStatus) {
 	for _, s := range candidates[:min(len(candidates), max(c.policy.Max-len(c.stay), 0))] {
 		c.join = append(c.join, s.member)
 	}
 }
 
-// standing is what all sightings together say of one member.
-type standing struct {
+// memberStatus summarizes all sightings of one member.
+type memberStatus struct {
 	member   Member
 	state    State
-	since    time.Time // of its newest registration
+	since    time.Time // time of the newest registration
 	failures int
 	stranded uint64
 }
 
-// ripe says whether a newcomer has been there for long enough to disturb the others.
-func (s standing) ripe(now time.Time, p Policy) bool {
+// settled reports whether a newcomer has been registered long enough to justify interrupting the job.
+func (s memberStatus) settled(now time.Time, p Policy) bool {
 	return now.Sub(s.since) >= p.Settle<<min(s.failures, 6)
 }
 
-// newcomers are the members that could join, in the order in which they would.
-func newcomers(known map[string]standing, stay []Member, prev Generation) []standing {
+// newcomers returns the members that could join, in the order of admission.
+func newcomers(known map[string]memberStatus, stay []Member, prev Generation) []memberStatus {
 	was := make(map[string]bool, len(prev.Members))
 	for _, m := range prev.Members {
 		was[m.ID] = true
 	}
-	// A slot has one rank. Who holds it keeps it, and of several the first has it.
+	// Each slot has one rank. A current holder keeps its slot, and otherwise the earliest registration wins.
 	held := make(map[int]bool, len(stay))
 	for _, m := range stay {
 		held[m.Slot] = true
 	}
-	first := make(map[int]standing)
+	first := make(map[int]memberStatus)
 	for _, s := range known {
 		if was[s.member.ID] || s.state != Registered || held[s.member.Slot] {
 			continue
@@ -144,10 +144,10 @@ func newcomers(known map[string]standing, stay []Member, prev Generation) []stan
 			first[s.member.Slot] = s
 		}
 	}
-	all := make([]standing, 0, len(first))
+	all := make([]memberStatus, 0, len(first))
 	for _, s := range first {
 		all = append(all, s)
 	}
-	slices.SortFunc(all, func(a, b standing) int { return cmp.Compare(a.member.Slot, b.member.Slot) })
+	slices.SortFunc(all, func(a, b memberStatus) int { return cmp.Compare(a.member.Slot, b.member.Slot) })
 	return all
 }

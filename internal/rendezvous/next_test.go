@@ -112,7 +112,7 @@ func TestNext(t *testing.T) {
 		{"suspicion is not enough", four, all(Suspect, 0, a, b, c, d), 100, fixed(4), "", ""},
 		{
 			"stranded ranks connect anew", four, join(registered(a, c, d), []Sighting{sight(b, Registered, 0).stranded(7)}), 100, fixed(4),
-			"0.1 1.1 2.1 3.1", "rank 1 (pid 101 on h1) lost connections to ranks that live; connecting anew",
+			"0.1 1.1 2.1 3.1", "rank 1 (pid 101 on h1) lost connections to live ranks; reconnecting",
 		},
 		{"stranded in a former generation", four, []Sighting{sight(b, Registered, 0).stranded(6)}, 100, fixed(4), "", ""},
 		{
@@ -153,7 +153,7 @@ func TestNext(t *testing.T) {
 		{
 			"after the loss of all it starts anew", generation(7, a, b),
 			join(all(Dead, 1, a, b), registered(member(1, 2), member(0, 2))), 2, fixed(2),
-			"0.2 1.2", "all 2 ranks were lost; started anew with 2 ranks on 1 host",
+			"0.2 1.2", "all 2 ranks were lost; restarted with 2 ranks on 1 host",
 		},
 		{
 			"a held slot can't be taken", four, registered(a, b, c, d, c2), 100, elastic(2, 8), "", "",
@@ -174,7 +174,7 @@ func TestNext(t *testing.T) {
 		},
 		{
 			"dead wins over leaving", four, join(all(Dead, 50, c), all(Leaving, 60, c)), 100, elastic(2, 4),
-			"0.1 1.1 3.1", "rank 2 (pid 102 on h1) died; going on with 3 ranks",
+			"0.1 1.1 3.1", "rank 2 (pid 102 on h1) died; continuing with 3 ranks",
 		},
 		{
 			"the dead of long ago don't matter", four, join(all(Dead, 50, member(2, 0)), registered(a, b, c, d)), 100, fixed(4),
@@ -210,14 +210,14 @@ func TestNext(t *testing.T) {
 			"a start waits for the wanted size",
 			Generation{},
 			registered(a, b), 5, elastic(2, 4),
-			"", "2 ranks are ready: waiting a little for up to 4",
+			"", "2 ranks are ready; waiting briefly for up to 4",
 		},
 		{"but not for ever", Generation{}, registered(a, b), 10, elastic(2, 4), "0.1 1.1", "2 ranks on 1 host"},
 		{"nor when all are there", Generation{}, registered(a, b, c, d), 0, elastic(2, 4), "0.1 1.1 2.1 3.1", "4 ranks on 1 host"},
 		{"nor for more", Generation{}, registered(a, b, c, d), 0, elastic(2, 3), "0.1 1.1 2.1", "3 ranks on 1 host"},
 		{
 			"a loss is acted on at once", four, join(registered(a, b, d), all(Dead, 100, c)), 100, elastic(2, 4),
-			"0.1 1.1 3.1", "rank 2 (pid 102 on h1) died; going on with 3 ranks",
+			"0.1 1.1 3.1", "rank 2 (pid 102 on h1) died; continuing with 3 ranks",
 		},
 		{
 			"but not below the minimum", generation(7, a, b), all(Dead, 100, b), 100, elastic(2, 4),
@@ -255,24 +255,24 @@ func TestNext(t *testing.T) {
 		},
 		{
 			"a lower limit releases the last", four, registered(a, b, c, d), 100, elastic(1, 2),
-			"0.1 1.1", "ranks 2 (pid 102 on h1) and 3 (pid 103 on h1) released, the limit is 2; going on with 2 ranks",
+			"0.1 1.1", "ranks 2 (pid 102 on h1) and 3 (pid 103 on h1) released, the limit is 2; continuing with 2 ranks",
 		},
 		{
 			"a loss takes nobody else along", four, join(registered(a, b, c), all(Dead, 0, d)), 100, elastic(1, 2),
-			"0.1 1.1 2.1", "rank 3 (pid 103 on h1) died; going on with 3 ranks",
+			"0.1 1.1 2.1", "rank 3 (pid 103 on h1) died; continuing with 3 ranks",
 		},
 		{
 			"nor do new connections", four, join(registered(a, b, c), []Sighting{sight(d, Registered, 0).stranded(7)}), 100, elastic(1, 2),
-			"0.1 1.1 2.1 3.1", "rank 3 (pid 103 on h1) lost connections to ranks that live; connecting anew",
+			"0.1 1.1 2.1 3.1", "rank 3 (pid 103 on h1) lost connections to live ranks; reconnecting",
 		},
 		{
 			"who is one too many leaves after it", generation(8, a, b, c), registered(a, b, c), 100, elastic(1, 2),
-			"0.1 1.1", "rank 2 (pid 102 on h1) released, the limit is 2; going on with 2 ranks",
+			"0.1 1.1", "rank 2 (pid 102 on h1) released, the limit is 2; continuing with 2 ranks",
 		},
 		{
 			"many are counted, not named", generation(7, member(0, 1), member(1, 1), member(2, 1), member(3, 1), member(4, 1), member(5, 1)),
 			all(Dead, 0, member(1, 1), member(2, 1), member(3, 1), member(4, 1), member(5, 1)), 100, elastic(1, 6),
-			"0.1", "ranks 1 (pid 101 on h1), 2 (pid 102 on h1), 3 (pid 103 on h1) and 2 others died; going on with 1 rank",
+			"0.1", "ranks 1 (pid 101 on h1), 2 (pid 102 on h1), 3 (pid 103 on h1) and 2 others died; continuing with 1 rank",
 		},
 		{"a policy of nothing is one rank", Generation{}, registered(a, b), 0, Policy{}, "0.1", "1 rank on 1 host"},
 	} {

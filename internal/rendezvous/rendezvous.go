@@ -1,6 +1,8 @@
-// Package rendezvous says who is in the job, one Generation at a time.
+// Package rendezvous manages the membership of an elastic job as a sequence of generations. A [Generation] is a
+// period with a fixed set of ranks.
 //
-// Sightings suspect, Next decides, Store.Commit commits, workers watch.
+// Agents and members report their observations as [Sighting] values. [Next] computes the next generation from them,
+// a [Store] commits it, and the workers watch the store.
 package rendezvous
 
 import (
@@ -9,75 +11,78 @@ import (
 	"time"
 )
 
-// Member is one incarnation of a rank's process. A process started anew is a new member.
+// A Member is one incarnation of a rank's process. A restarted process is a new member.
 type Member struct {
-	ID   string `json:"id"`   // unique in the job
-	Host string `json:"host"` // name of the host it runs on
-	Addr string `json:"addr"` // where its fabric listens
-	Slot int    `json:"slot"` // its place in the launch: the rank it would have in generation 1
+	ID   string `json:"id"`   // unique within the job
+	Host string `json:"host"` // name of the member's host
+	Addr string `json:"addr"` // listen address of the member's transport
+	Slot int    `json:"slot"` // position at launch, which is its rank in generation 1
 	PID  int    `json:"pid"`
-	// Fixed says that its program can't go on with other ranks. A member registers again when that changes.
+	// Fixed means that the member's program cannot continue with a different set of ranks. The member registers
+	// again if this changes.
 	Fixed bool `json:"fixed,omitempty"`
-	// Gang says that it joins only to report steps. Its job fails, stops and restarts as if no rank had joined.
+	// Gang means that the member joins only to report its steps. Its job fails, stops and restarts as if no rank
+	// had joined.
 	Gang bool `json:"gang,omitempty"`
-	// Least is how many ranks hold its model together; 0 where one does.
+	// Least is the number of ranks that together hold the member's model. It is 0 if a single rank holds it.
 	Least int `json:"least,omitempty"`
-	// After is the Done generation after which the member has registered again, for another phase.
+	// After is set when the member registers again for another phase. It is the ID of the Done generation that
+	// ended the previous phase.
 	After uint64 `json:"after,omitempty"`
-	// Phase is how many calls of worker.Run it has completed.
+	// Phase is the number of worker.Run calls that the member has completed.
 	Phase int `json:"phase,omitempty"`
 }
 
-// Generation is the membership at one time. Members[r] is rank r. ID 0 is "none yet".
+// A Generation is a period with fixed membership. Members[r] is rank r. ID 0 means that there is no generation yet.
 type Generation struct {
 	ID      uint64   `json:"id"`
 	Members []Member `json:"members"`
-	Why     string   `json:"why"`  // what led to it, for people
-	Done    bool     `json:"done"` // every rank has finished: the last of its phase
-	// Planned means that all members of the generation before it live. It begins after a
-	// step that they complete, and who isn't part of it is released.
+	Why     string   `json:"why"`  // human-readable reason for the change
+	Done    bool     `json:"done"` // every rank has finished; this is the last generation of its phase
+	// Planned means that all members of the previous generation are alive. They complete a step before this
+	// generation starts, and members that are not part of it are released.
 	Planned bool `json:"planned,omitempty"`
 	// Emergency means that the members do not train. They only save the state that they hold.
 	Emergency bool `json:"emergency,omitempty"`
 }
 
-// State is what a sighting says of a member.
+// State is the observed state of a member.
 type State uint8
 
 // The states of a member.
 const (
-	Registered State = iota // alive and ready to be ranked
-	Suspect                 // unreachable to somebody: not enough to act on
-	Dead                    // its parent or its host says so
-	Leaving                 // will leave as planned
+	Registered State = iota // alive and ready to be assigned a rank
+	Suspect                 // unreachable from one observer, which is not enough to remove it
+	Dead                    // confirmed dead by its parent process or its host
+	Leaving                 // about to leave in a planned way
 	Finished                // its training function returned without error
 )
 
-// Sighting is what somebody saw of a member.
+// A Sighting is one observer's report about a member.
 type Sighting struct {
 	Member   Member
-	By       string // who saw it: an agent's or a member's name
+	By       string // name of the observer, an agent or a member
 	State    State
-	Since    time.Time // by the clock of who calls Next
-	Failures int       // how often this slot has failed so far
-	// Stranded is the generation in which the member, alive itself, has lost connections
-	// to others that live; 0 for none.
+	Since    time.Time // on the clock of the process that calls Next
+	Failures int       // number of failures of the member's slot so far
+	// Stranded is the ID of the generation in which the member lost its connections to other members, although all
+	// of them are alive. It is 0 if that has not happened.
 	Stranded uint64
 }
 
-// Policy is what Next may do.
+// A Policy constrains the decisions of [Next].
 type Policy struct {
-	Min, Max int           // ranks; equal for a fixed world
-	Settle   time.Duration // how long a newcomer must have been there before it may disturb the others
+	Min, Max int           // bounds on the world size; equal for a job of fixed size
+	Settle   time.Duration // how long a newcomer must be registered before the job is interrupted to admit it
 }
 
-// ErrConflict means that the store's generation is not the one the commit was based on.
+// ErrConflict means that a commit was based on a generation that is not the store's current one.
 var ErrConflict = errors.New("rendezvous: generation has moved on")
 
-// Store holds the chain of generations.
+// A Store holds the sequence of generations.
 type Store interface {
-	// Commit makes next the current generation if prev still is.
+	// Commit makes next the current generation if the current ID is still prev.
 	Commit(ctx context.Context, prev uint64, next Generation) error
-	// Watch returns the newest generation once it is later than after, waiting for it.
+	// Watch blocks until the newest generation's ID is greater than after, and returns that generation.
 	Watch(ctx context.Context, after uint64) (Generation, error)
 }

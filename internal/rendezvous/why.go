@@ -5,32 +5,32 @@ import (
 	"strings"
 )
 
-// mostNamed is how many members a sentence names; of the others it gives the number.
-const mostNamed = 3
+// maxNamed is the maximum number of members that a message lists. The rest are only counted.
+const maxNamed = 3
 
-// why tells the change as one sentence.
+// why describes the change in one sentence.
 func (c *change) why() string {
 	switch lost := len(c.died) + len(c.left) + len(c.released); {
 	case len(c.stay) == 0 && c.from.ID == 0:
 		return worldText(c.join)
 	case len(c.stay) == 0:
-		return fmt.Sprintf("all %d ranks were lost; started anew with %s", lost, worldText(c.join))
+		return fmt.Sprintf("all %d ranks were lost; restarted with %s", lost, worldText(c.join))
 	case lost == 0 && len(c.join) == 0:
-		return c.lossText(c.stranded) + " lost connections to ranks that live; connecting anew"
+		return c.lossText(c.stranded) + " lost connections to live ranks; reconnecting"
 	case lost == 0:
 		return "joined by " + c.joinText(true)
 	}
 	parts := c.losses()
 	switch {
 	case len(c.join) == 0:
-		parts = append(parts, fmt.Sprintf("going on with %s", ranks(len(c.stay))))
+		parts = append(parts, fmt.Sprintf("continuing with %s", ranks(len(c.stay))))
 	default:
 		parts = append(parts, "replaced by "+c.joinText(false))
 	}
 	return strings.Join(parts, "; ")
 }
 
-// waiting tells what keeps the next generation from being made.
+// waiting describes what the next generation is waiting for.
 func (c *change) waiting(total int) string {
 	wait := fmt.Sprintf("%d of %s ready: waiting for %d more", total, ranks(c.policy.Min), c.policy.Min-total)
 	return strings.Join(append(c.losses(), wait), "; ")
@@ -50,10 +50,10 @@ func (c *change) losses() []string {
 	return parts
 }
 
-// lossText names members by their rank before the change.
+// lossText lists members by their rank before the change.
 func (c *change) lossText(lost []int) string {
-	names := make([]string, 0, mostNamed)
-	for _, r := range lost[:min(len(lost), mostNamed)] {
+	names := make([]string, 0, maxNamed)
+	for _, r := range lost[:min(len(lost), maxNamed)] {
 		m := c.from.Members[r]
 		names = append(names, fmt.Sprintf("%d (pid %d on %s)", r, m.PID, m.Host))
 	}
@@ -63,8 +63,8 @@ func (c *change) lossText(lost []int) string {
 	return "ranks " + list(names, len(lost))
 }
 
-// joinText names members by their rank after the change. The host is left out where it is
-// the one where all the lost ones were.
+// joinText lists the newcomers by their rank after the change. Unless hosts is set, it omits the host if the
+// newcomers and the lost members all share it.
 func (c *change) joinText(hosts bool) string {
 	for _, lost := range [][]int{c.died, c.left, c.released} {
 		for _, r := range lost {
@@ -73,8 +73,8 @@ func (c *change) joinText(hosts bool) string {
 			}
 		}
 	}
-	names := make([]string, 0, mostNamed)
-	for i, m := range c.join[:min(len(c.join), mostNamed)] {
+	names := make([]string, 0, maxNamed)
+	for i, m := range c.join[:min(len(c.join), maxNamed)] {
 		host := ""
 		if hosts {
 			host = " on " + m.Host
@@ -84,7 +84,7 @@ func (c *change) joinText(hosts bool) string {
 	return list(names, len(c.join))
 }
 
-// list joins names; total is how many there would be.
+// list joins names into an English list. If total exceeds len(names), it mentions how many were omitted.
 func list(names []string, total int) string {
 	switch last := len(names) - 1; {
 	case total == len(names)+1:
@@ -98,7 +98,7 @@ func list(names []string, total int) string {
 	}
 }
 
-// worldText tells the size of a world.
+// worldText describes the size of a world.
 func worldText(members []Member) string {
 	hosts := make(map[string]bool)
 	for _, m := range members {

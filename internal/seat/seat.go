@@ -1,5 +1,5 @@
-// Package seat lets tests outside of worker run ranks as goroutines: a context tells worker.Run which job
-// to join, in place of the environment.
+// Package seat lets tests outside package worker run ranks as goroutines. It passes a rank's job to worker.Run in a
+// context instead of in environment variables.
 package seat
 
 import (
@@ -10,8 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// Job is a rank's line to the rest of its job: the launcher's control plane, the bare
-// rendezvous of rank 0, or nobody.
+// A Job is a rank's connection to the rest of its job. It is backed by the launcher's control plane, by the
+// standalone rendezvous on rank 0, or by nothing.
 type Job interface {
 	Register(ctx context.Context, m rendezvous.Member) error
 	Watch(ctx context.Context, after uint64) (rendezvous.Generation, error)
@@ -25,9 +25,9 @@ type Job interface {
 	Close() error
 }
 
-// Seat is a rank's place in an elastic job.
+// A Seat holds everything that an in-process rank needs to join an elastic job.
 type Seat struct {
-	Name   string // of the job, unlike any other's
+	Name   string // unique name of the job
 	Job    Job
 	Fabric transport.Fabric
 	Self   rendezvous.Member
@@ -37,10 +37,10 @@ type Seat struct {
 
 type key struct{}
 
-// With is ctx for a rank that takes a seat.
+// With returns a copy of ctx that carries s.
 func With(ctx context.Context, s Seat) context.Context { return context.WithValue(ctx, key{}, s) }
 
-// Of is the seat that ctx has, if any.
+// Of returns the Seat that ctx carries, if any.
 func Of(ctx context.Context) (Seat, bool) {
 	s, ok := ctx.Value(key{}).(Seat)
 	return s, ok

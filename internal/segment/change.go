@@ -1,12 +1,14 @@
-// Package segment is memory that the processes of a host change together, and that none of them tears by dying.
+// Package segment provides shared memory that the processes of a host update together. Updates are atomic even if a
+// process dies in the middle of one.
 //
-// A Change is decided in one atomic word, and then done in pieces. Each writer has a share of them, a stamp, and
-// room for a copy of one piece:
+// A [Change] is committed by one atomic write, and then applied in pieces. Each writer has a share of the pieces, a
+// progress stamp, and an undo buffer for one piece:
 //
-//	copy what piece i changes ─► stamp "i is begun" ─► run it ─► stamp "i is done"
+//	save what piece i changes ─► stamp "i started" ─► run piece i ─► stamp "i done"
 //
-// Whoever knows the same Change can go on from a dead writer's stamp: it puts the copy back, and runs the rest.
-// A writer that is only stopped would go on when it wakes up, so Fence ends it first.
+// Any process that knows the same Change can resume from a dead writer's stamp. It restores the undo buffer and
+// runs the remaining pieces. A writer that is only suspended would continue when it resumes, so [Segment.Fence]
+// kills it first.
 package segment
 
 import (
@@ -17,55 +19,55 @@ import (
 // Limits of a Change.
 const (
 	MostWriters = 256
-	MostNumbers = 3 * 4096 // that a piece changes
+	MostNumbers = 3 * 4096 // maximum number of elements that one piece changes
 	Phases      = 2
 )
 
-// ErrFenced means that a later generation has taken the segment over.
-var ErrFenced = errors.New("a later generation has the shared state")
+// ErrFenced means that a later generation has taken over the segment.
+var ErrFenced = errors.New("a later generation has taken over the shared state")
 
-// Work is a change of a segment in pieces. No piece reads or writes what another one writes. All processes
-// have the same pieces.
+// Work is an update of a segment, divided into pieces. A piece must not read or write memory that another piece
+// writes. All processes must use the same pieces.
 type Work interface {
 	Pieces() int
-	// Changes is the memory that has to be put back before a piece runs again.
+	// Changes returns the memory that a piece modifies, which must be restored before the piece is run again.
 	Changes(piece int) [3][]float32
-	// Run does a piece.
+	// Run applies one piece.
 	Run(piece int)
 }
 
-// Change is what happens to a segment wholly or not at all.
+// A Change is an all-or-nothing update of a segment.
 type Change struct {
-	Generation, Turn uint64 // turns count from 1 in each generation
+	Generation, Turn uint64 // Turn numbers the changes of a generation, from 1
 	Writers          int
-	// Work is done in phases, each after all writers have completed the one before. One may be nil.
+	// Work holds the work of each phase, or nil. A phase starts after all writers have completed the previous one.
 	Work [Phases]Work
 }
 
-// serial grows from change to change, and is even.
+// serial returns an even number that increases with every change.
 func (c *Change) serial() uint64 { return c.Generation<<40 | c.Turn<<1 }
 
-// ledger is what a segment says about itself. It lies behind the data.
+// ledger is the metadata of a segment. It is stored after the data.
 type ledger struct {
 	nonce      [2]int64
-	generation atomic.Uint64 // the newest that has fenced the others
-	decision   atomic.Uint64 // the serial of the last change, + 1 if it is committed
+	generation atomic.Uint64 // newest generation that has called Fence
+	decision   atomic.Uint64 // serial of the last change, plus 1 if it was committed
 	_          [32]byte
 	stamps     [MostWriters]stamps
 	copies     [MostWriters][MostNumbers]float32
 }
 
-// stamps are a writer's, in a cache line of their own.
+// stamps holds one writer's progress, in its own cache line.
 type stamps struct {
 	of [Phases]struct {
 		serial   atomic.Uint64
-		progress atomic.Uint64 // twice the pieces that are done, + 1 while the next is begun
+		progress atomic.Uint64 // twice the number of completed pieces, plus 1 while the next is running
 	}
 	_ [64 - 16*Phases]byte
 }
 
-// Decide proposes to commit a change, or to abort it, and reports whether it is committed. The first proposal
-// wins. Commit only once all writers know the change, and have completed the one before.
+// Decide proposes to commit or abort a change, and reports whether the change is committed. The first proposal
+// wins. Propose a commit only after all writers know the change and have completed the previous one.
 func (s *Segment) Decide(c *Change, commit bool) (committed bool) {
 	serial, proposal := c.serial(), c.serial()
 	if commit {
@@ -82,8 +84,8 @@ func (s *Segment) Decide(c *Change, commit bool) (committed bool) {
 	}
 }
 
-// Write does what is left of a writer's share in a phase of a committed change. No other process of this
-// generation works on that share meanwhile.
+// Write applies the rest of a writer's share of one phase of a committed change. No other process of this
+// generation may work on that share concurrently.
 func (s *Segment) Write(c *Change, phase, writer int) (err error) {
 	work := c.Work[phase]
 	if work == nil || writer >= c.Writers {
@@ -93,7 +95,7 @@ func (s *Segment) Write(c *Change, phase, writer int) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, s.hold(false)) }()
-	if s.ledger.generation.Load() != s.generation { // after the lock, which Fence looks for after its store
+	if s.ledger.generation.Load() != s.generation { // check after locking; Fence stores first and then looks for locks
 		return ErrFenced
 	}
 	stamp, saved := &s.ledger.stamps[writer].of[phase], s.ledger.copies[writer][:]
@@ -108,7 +110,7 @@ func (s *Segment) Write(c *Change, phase, writer int) (err error) {
 		switch {
 		case progress%2 == 1:
 			restore(work.Changes(piece), saved)
-		case c.Writers > 1: // the segment goes with a writer that is alone
+		case c.Writers > 1: // a sole writer needs no undo, since the segment dies with it
 			save(saved, work.Changes(piece))
 			stamp.progress.Store(progress + 1)
 		}
@@ -119,7 +121,7 @@ func (s *Segment) Write(c *Change, phase, writer int) (err error) {
 	return nil
 }
 
-// Finish does all that the writers of a committed change have left. It follows Fence.
+// Finish applies all remaining pieces of a committed change, for every writer. Call it after Fence.
 func (s *Segment) Finish(c *Change) error {
 	for phase := range Phases {
 		for writer := range c.Writers {

@@ -6,42 +6,45 @@ import (
 	"time"
 )
 
-// Segment is a file in memory that has no name. Only its user's processes can open it, through one that has it
-// open. It goes with the last of them, however that ends. One goroutine uses a Segment.
+// A Segment is an anonymous file in memory (memfd). Only processes of the same user can open it, through a process
+// that already has it open. It is freed when the last such process exits, even by crashing. A Segment is not safe
+// for concurrent use.
 type Segment struct {
 	fd         int
-	bytes      int // of data, in whole pages
+	bytes      int // size of the data, a multiple of the page size
 	ledger     *ledger
-	generation uint64 // that this process writes in
+	generation uint64 // generation in which this process writes
 	process    int
 }
 
-// Offer tells other processes of the host where a segment is, as long as the one that offers it keeps it open.
+// An Offer lets other processes on the host open a segment. It is valid while the offering process keeps the
+// segment open.
 type Offer [5]int64
 
 const (
 	offerProcess = iota
 	offerDescriptor
 	offerBytes
-	offerNonce // and the next
+	offerNonce // two elements
 )
 
-// Offer is for Open.
+// Offer returns the value that other processes pass to [Open].
 func (s *Segment) Offer() Offer {
 	return Offer{int64(s.process), int64(s.fd), int64(s.bytes), s.ledger.nonce[0], s.ledger.nonce[1]}
 }
 
-// Is reports whether s is what is offered. A nil Segment is not.
+// Is reports whether s is the segment that o offers. It returns false if s is nil.
 func (s *Segment) Is(o Offer) bool { return s != nil && s.ledger.nonce == [2]int64(o[offerNonce:]) }
 
-// Pages rounds bytes up to whole pages, of which segments and windows consist.
+// Pages rounds bytes up to a whole number of pages, and at least one. Segments and windows must have such sizes.
 func Pages(bytes int) int {
 	page := os.Getpagesize()
 	return max((bytes+page-1)/page, 1) * page
 }
 
-// Fence has this process write in a generation from now on, and returns when no earlier one can write any more.
-// A process that is in the midst of such a write is killed: it is not in this generation, and may never go on.
+// Fence makes this process a writer of the given generation, and waits until no earlier generation can write. It
+// kills any process that is in the middle of such a write, because that process is not in this generation and might
+// never resume.
 func (s *Segment) Fence(ctx context.Context, generation uint64) error {
 	s.generation = generation
 	for newest := &s.ledger.generation; ; {
@@ -50,7 +53,7 @@ func (s *Segment) Fence(ctx context.Context, generation uint64) error {
 		}
 	}
 	for {
-		process, err := s.straggler()
+		process, err := s.staleWriter()
 		if err == nil && process != 0 && process != s.process {
 			err = s.kill(process)
 		}
@@ -65,20 +68,20 @@ func (s *Segment) Fence(ctx context.Context, generation uint64) error {
 	}
 }
 
-// kill ends a straggler, and no process that has got its number since.
+// kill kills a stale writer, guarding against reuse of its PID.
 func (s *Segment) kill(process int) error {
-	p, err := os.FindProcess(process) // a handle, which stays with that process
+	p, err := os.FindProcess(process) // the handle keeps referring to this process
 	if err != nil {
 		return err
 	}
 	defer p.Release()
-	if still, err := s.straggler(); err != nil || still != process {
+	if still, err := s.staleWriter(); err != nil || still != process {
 		return err
 	}
-	_ = p.Kill() // it may have ended; its lock says when it has
+	_ = p.Kill() // it may have exited already; the release of its lock confirms the exit
 	return nil
 }
 
-// Window is a range of addresses that shows segments. It lasts as long as the process, so that slices of it
-// stay valid.
+// A Window is an address range into which segments are mapped. It is never unmapped, so slices of it stay valid for
+// the life of the process.
 type Window struct{ Bytes []byte }

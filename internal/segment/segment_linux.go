@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Supported says whether this system has segments.
+// Supported reports whether segments are available on this system.
 const Supported = true
 
 const (
@@ -20,7 +20,8 @@ const (
 	largePage   = 2 << 20
 )
 
-// Create makes a segment of so many bytes, which are whole pages, and has fill write them before others can.
+// Create creates a segment of the given size, which must be a multiple of the page size. It calls fill to
+// initialize the data before any other process can open the segment.
 func Create(bytes int, fill func(data []byte) error) (*Segment, error) {
 	fd, err := unix.MemfdCreate(name, unix.MFD_CLOEXEC)
 	if err == nil {
@@ -51,7 +52,7 @@ func (s *Segment) fill(fill func(data []byte) error) error {
 	if err := s.mapTo(w.Bytes, 0, unix.MAP_SHARED); err != nil {
 		return err
 	}
-	// Linux makes a large page of a small one when it is asked to. Where it doesn't, small ones do.
+	// Try to use huge pages. MADV_COLLAPSE needs one small page in each. If it fails, small pages are used.
 	large := s.bytes &^ (largePage - 1)
 	for at := 0; at < large; at += largePage {
 		_ = s.back(at, 1)
@@ -63,7 +64,8 @@ func (s *Segment) fill(fill func(data []byte) error) error {
 	return fill(w.Bytes)
 }
 
-// back gets pages, so that the lack of them is an error and not the end of the process.
+// back allocates physical pages. Running out of memory is then an error here rather than a fatal fault on first
+// access.
 func (s *Segment) back(at, bytes int) error {
 	for {
 		if err := unix.Fallocate(s.fd, 0, int64(at), int64(bytes)); err != unix.EINTR {
@@ -72,7 +74,7 @@ func (s *Segment) back(at, bytes int) error {
 	}
 }
 
-// Open opens what another process of this host offers.
+// Open opens a segment that another process on this host offers.
 func Open(o Offer) (*Segment, error) {
 	path := fmt.Sprintf("/proc/%d/fd/%d", o[offerProcess], o[offerDescriptor])
 	other := fmt.Errorf("%s is not the segment that was offered", path)
@@ -99,7 +101,7 @@ func Open(o Offer) (*Segment, error) {
 	return s, err
 }
 
-// attach takes a descriptor over.
+// attach returns a Segment that owns fd.
 func attach(fd, bytes int) (*Segment, error) {
 	at, err := unix.MmapPtr(fd, int64(bytes), nil, uintptr(ledgerBytes), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 	if err != nil {
@@ -109,7 +111,7 @@ func attach(fd, bytes int) (*Segment, error) {
 	return &Segment{fd: fd, bytes: bytes, ledger: (*ledger)(at), process: os.Getpid()}, nil
 }
 
-// Close lets go of the segment. Windows go on showing it. A nil Segment has nothing to close.
+// Close releases the segment. Existing mappings in windows stay valid. Closing a nil Segment does nothing.
 func (s *Segment) Close() error {
 	if s == nil {
 		return nil
@@ -117,8 +119,8 @@ func (s *Segment) Close() error {
 	return errors.Join(unix.MunmapPtr(unsafe.Pointer(s.ledger), uintptr(ledgerBytes)), unix.Close(s.fd))
 }
 
-// hold takes or drops the lock that a process has while it writes. Its place in the file names the generation
-// and the process. The kernel drops it once all threads of that process have ended.
+// hold acquires or releases the file lock that a process holds while it writes. The lock's offset encodes the
+// generation and the PID. The kernel releases it once all threads of the process have exited.
 func (s *Segment) hold(writes bool) error {
 	lock := unix.Flock_t{Type: unix.F_UNLCK, Start: int64(s.generation)<<32 | int64(s.process), Len: 1}
 	if writes {
@@ -127,8 +129,8 @@ func (s *Segment) hold(writes bool) error {
 	return os.NewSyscallError("locking shared memory", unix.FcntlFlock(uintptr(s.fd), unix.F_OFD_SETLK, &lock))
 }
 
-// straggler is a process that writes in an earlier generation, or 0.
-func (s *Segment) straggler() (process int, err error) {
+// staleWriter returns the PID of a process that is writing in an earlier generation, or 0.
+func (s *Segment) staleWriter() (process int, err error) {
 	lock := unix.Flock_t{Type: unix.F_WRLCK, Len: max(int64(s.generation)<<32, 1)}
 	if err := unix.FcntlFlock(uintptr(s.fd), unix.F_OFD_GETLK, &lock); err != nil || lock.Type == unix.F_UNLCK {
 		return 0, os.NewSyscallError("looking for locks on shared memory", err)
@@ -136,29 +138,29 @@ func (s *Segment) straggler() (process int, err error) {
 	return int(int32(lock.Start)), nil
 }
 
-// Reserve makes a window of so many bytes, which are whole pages. It shows nothing yet.
+// Reserve returns an unmapped window of the given size, which must be a multiple of the page size.
 func Reserve(bytes int) (Window, error) {
 	w, _, err := reserve(bytes)
 	return w, err
 }
 
-// reserve finds addresses that begin at a large page, within room.
+// reserve returns a window aligned to a huge page, and the larger reservation that contains it.
 func reserve(bytes int) (w Window, room []byte, err error) {
 	room, err = unix.Mmap(-1, 0, bytes+largePage, unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_NORESERVE)
 	if err != nil {
-		return w, nil, fmt.Errorf("room for %d bytes: %w", bytes, err)
+		return w, nil, fmt.Errorf("reserving %d bytes of address space: %w", bytes, err)
 	}
 	before := -uintptr(unsafe.Pointer(&room[0])) & (largePage - 1)
 	return Window{room[before:][:bytes:bytes]}, room, nil
 }
 
-// Show has the window begin with so many bytes of s, from an offset on. Both are whole pages.
+// Show maps the range [from, from+bytes) of s at the start of the window. Both values must be multiples of the page
+// size.
 func (w Window) Show(s *Segment, from, bytes int) error {
 	return s.mapTo(w.Bytes[:bytes], from, unix.MAP_SHARED|unix.MAP_POPULATE)
 }
 
-// Keep has the window show all of s, and what this process writes from now on stay its own. Nothing is copied
-// until then.
+// Keep maps all of s into the window copy-on-write, so that this process's later writes are private.
 func (w Window) Keep(s *Segment) error {
 	return s.mapTo(w.Bytes, 0, unix.MAP_PRIVATE|unix.MAP_NORESERVE)
 }

@@ -156,7 +156,7 @@ func TestFenceEndsAStoppedWriter(t *testing.T) {
 	stopped := writer(t, s, 1, 3) // in the midst of a piece
 	must(t, stopped.Process.Signal(syscall.SIGSTOP))
 	must(t, s.Fence(t.Context(), 1))
-	if process, err := s.straggler(); process != 0 || err != nil {
+	if process, err := s.staleWriter(); process != 0 || err != nil {
 		t.Fatalf("a writer of the same generation is a straggler: %d, %v", process, err)
 	}
 	must(t, s.Fence(t.Context(), 2))

@@ -4,26 +4,26 @@ package segment
 
 import "errors"
 
-// Supported says whether this system has segments.
+// Supported reports whether segments are available on this system.
 const Supported = false
 
-// Create fails: segments need Linux.
+// Create returns errors.ErrUnsupported, because segments require Linux.
 func Create(int, func([]byte) error) (*Segment, error) { return nil, errors.ErrUnsupported }
 
-// Open fails.
+// Open returns errors.ErrUnsupported.
 func Open(Offer) (*Segment, error) { return nil, errors.ErrUnsupported }
 
-// Close has nothing to close.
+// Close does nothing.
 func (*Segment) Close() error { return nil }
 
-func (*Segment) hold(bool) error         { return errors.ErrUnsupported }
-func (*Segment) straggler() (int, error) { return 0, errors.ErrUnsupported }
+func (*Segment) hold(bool) error           { return errors.ErrUnsupported }
+func (*Segment) staleWriter() (int, error) { return 0, errors.ErrUnsupported }
 
-// Reserve fails.
+// Reserve returns errors.ErrUnsupported.
 func Reserve(int) (Window, error) { return Window{}, errors.ErrUnsupported }
 
-// Show fails.
+// Show returns errors.ErrUnsupported.
 func (Window) Show(*Segment, int, int) error { return errors.ErrUnsupported }
 
-// Keep fails.
+// Keep returns errors.ErrUnsupported.
 func (Window) Keep(*Segment) error { return errors.ErrUnsupported }

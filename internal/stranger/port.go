@@ -1,5 +1,5 @@
-// Package stranger attacks a port as somebody does who reaches it and holds no key. The
-// tests of all that listens call it.
+// Package stranger is a hostile test client. It checks that a listener withstands unauthenticated peers, and is
+// used by the tests of every gorun server.
 package stranger
 
 import (
@@ -15,50 +15,51 @@ import (
 	"time"
 )
 
-// Port is what is attacked. Whoever listens there is part of this process: what strangers
-// use up is measured here.
+// A Port describes the listener under test. The listener must run in this process, because its resource usage is
+// measured here.
 type Port struct {
 	Addr string // TCP, host:port
-	// Member comes to an address as one who belongs there does, is served, and leaves
-	// without a trace. It is called before, amid and after strangers.
+	// Member connects to addr as a legitimate client, checks that it is served, and disconnects cleanly. It is
+	// called before, during and after the attacks.
 	Member func(addr string) error
-	// Patience is how long a stranger may stay, whatever it does.
+	// Patience is the longest that the server may keep an unauthenticated connection open.
 	Patience time.Duration
-	// Openings are beginnings of what a member says. Nonsense follows, or nothing.
+	// Openings are valid prefixes of a legitimate client's traffic. The tests follow them with random bytes or with
+	// silence.
 	Openings [][]byte
-	// Claims are messages that say that there are many bytes to come. Some do.
+	// Claims are message headers that announce a very large payload. The tests send part of that payload.
 	Claims [][]byte
-	// Memory is what all strangers together may use up, in bytes.
+	// Memory is the number of bytes of heap that all unauthenticated connections together may use.
 	Memory uint64
-	// Replayed judges what comes back where a member's words are said again; nil takes
-	// anything.
+	// Replayed checks the server's response to a replay of a legitimate client's traffic. If it is nil, any
+	// response is accepted.
 	Replayed func(answer []byte) error
 }
 
 const (
 	crowd    = 1000
-	slack    = 10 * time.Second // for a machine that has other things to do
+	slack    = 10 * time.Second // allowance for a busy machine
 	sendMost = 32 << 20
 )
 
-// Attack tries all it knows, and fails the test where a member is not served any more, a
-// stranger stays, or something stays behind.
+// Attack runs all attacks against p. It fails the test if a legitimate client is not served, an unauthenticated
+// connection stays open, or resources leak.
 func Attack(t *testing.T, p Port) {
 	p.member(t, "at first")
 	before := measure(t)
 	t.Run("random bytes", p.noise)
 	t.Run("claims of many bytes", p.claims)
-	t.Run("replayed words", p.replay)
+	t.Run("replayed traffic", p.replay)
 	t.Run("slow-loris", p.drip)
 	t.Run("1,000 connections", p.crowd)
 	p.member(t, "at last")
-	before.returns(t)
+	before.awaitBaseline(t)
 }
 
 func (p Port) member(t *testing.T, when string) {
 	t.Helper()
 	if err := p.Member(p.Addr); err != nil {
-		t.Errorf("a member that came %s: %v", when, err)
+		t.Errorf("legitimate client %s: %v", when, err)
 	}
 }
 
@@ -71,16 +72,16 @@ func (p Port) dial(t *testing.T) net.Conn {
 	return c
 }
 
-// closed waits until the other side has closed the connection, and returns what it said.
+// closed waits until the server closes the connection, and returns the data that the server sent.
 func (p Port) closed(t *testing.T, c net.Conn) []byte {
 	t.Helper()
 	bound := p.Patience + slack
 	_ = c.SetReadDeadline(time.Now().Add(bound))
 	said, err := io.ReadAll(c)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("a stranger is still connected after %v", bound)
+		t.Errorf("an unauthenticated client is still connected after %v", bound)
 	}
-	_ = c.Close() // it is of no use any more
+	_ = c.Close()
 	return said
 }
 
@@ -88,7 +89,7 @@ func (p Port) noise(t *testing.T) {
 	for n := range 64 {
 		c := p.dial(t)
 		if n > 0 && len(p.Openings) > 0 {
-			_, _ = c.Write(p.Openings[n%len(p.Openings)]) // it may be sent away at once
+			_, _ = c.Write(p.Openings[n%len(p.Openings)]) // the server may already have closed the connection
 		}
 		noise := make([]byte, 1<<(n%14))
 		_, _ = rand.Read(noise) // never fails
@@ -100,7 +101,7 @@ func (p Port) noise(t *testing.T) {
 }
 
 func (p Port) claims(t *testing.T) {
-	most := p.most(func() {
+	most := p.peakHeap(func() {
 		var all sync.WaitGroup
 		defer all.Wait()
 		for range 16 {
@@ -120,33 +121,33 @@ func (p Port) claims(t *testing.T) {
 	})
 	t.Logf("%d KiB at most", most>>10)
 	if most > p.Memory {
-		t.Errorf("strangers had %d KiB, want at most %d", most>>10, p.Memory>>10)
+		t.Errorf("unauthenticated clients used %d KiB, want at most %d", most>>10, p.Memory>>10)
 	}
 	p.member(t, "after claims")
 }
 
-// replay says again what members have said, to whom they have said it.
+// replay records a legitimate client's traffic and sends it to the server again.
 func (p Port) replay(t *testing.T) {
 	words, err := record(p.Addr, p.Member)
 	if err != nil {
-		t.Fatalf("a member whose words are recorded: %v", err)
+		t.Fatalf("recording a legitimate client: %v", err)
 	}
 	for _, w := range words {
 		c := p.dial(t)
-		_, _ = c.Write(w) // it may be sent away at once
+		_, _ = c.Write(w) // the server may already have closed the connection
 		_ = c.(*net.TCPConn).CloseWrite()
 		answer := p.closed(t, c)
 		if p.Replayed == nil {
 			continue
 		}
 		if err := p.Replayed(answer); err != nil {
-			t.Errorf("who says again what a member has said: %v", err)
+			t.Errorf("replaying a legitimate client's traffic: %v", err)
 		}
 	}
 	p.member(t, "after a replay")
 }
 
-// drip says a byte at a time, so that there is always something to wait for.
+// drip is a slowloris attack. It sends one byte at a time, so the connection is never idle.
 func (p Port) drip(t *testing.T) {
 	var all sync.WaitGroup
 	defer all.Wait()
@@ -160,10 +161,10 @@ func (p Port) dripInto(t *testing.T, c net.Conn, opening []byte) {
 	gone := make(chan struct{})
 	go func() {
 		defer close(gone)
-		_, _ = io.Copy(io.Discard, c) // until it is sent away
+		_, _ = io.Copy(io.Discard, c) // until the server disconnects
 	}()
 	defer func() {
-		_ = c.Close() // so that who reads ends
+		_ = c.Close() // unblocks the reader
 		<-gone
 	}()
 	began, bound := time.Now(), p.Patience+slack
@@ -172,18 +173,18 @@ func (p Port) dripInto(t *testing.T, c net.Conn, opening []byte) {
 	for i := 0; time.Since(began) < bound; i++ {
 		select {
 		case <-tick.C:
-			_, _ = c.Write(opening[i%len(opening) : i%len(opening)+1]) // it may be sent away just now
+			_, _ = c.Write(opening[i%len(opening) : i%len(opening)+1]) // the server may already have closed the connection
 		case <-gone:
-			t.Logf("turned out after %v", time.Since(began).Round(time.Millisecond))
+			t.Logf("disconnected after %v", time.Since(began).Round(time.Millisecond))
 			return
 		}
 	}
-	t.Errorf("a stranger that says a byte of %.20q at a time is still connected after %v", opening, bound)
+	t.Errorf("an unauthenticated client that sends one byte of %.20q at a time is still connected after %v", opening, bound)
 }
 
 func (p Port) crowd(t *testing.T) {
 	var all []net.Conn
-	most := p.most(func() {
+	most := p.peakHeap(func() {
 		for n := range crowd {
 			c := p.dial(t)
 			all = append(all, c)
@@ -191,19 +192,18 @@ func (p Port) crowd(t *testing.T) {
 				_, _ = c.Write(p.Openings[n%len(p.Openings)])
 			}
 		}
-		p.member(t, fmt.Sprintf("amid %d strangers", crowd))
+		p.member(t, fmt.Sprintf("among %d unauthenticated clients", crowd))
 	})
 	for _, c := range all {
 		p.closed(t, c)
 	}
 	t.Logf("%d KiB at most", most>>10)
 	if most > p.Memory {
-		t.Errorf("%d strangers had %d KiB, want at most %d", crowd, most>>10, p.Memory>>10)
+		t.Errorf("%d unauthenticated clients used %d KiB, want at most %d", crowd, most>>10, p.Memory>>10)
 	}
 }
 
-// record lets a member come by way of a proxy, and returns what it has said on each of its
-// connections.
+// record runs a legitimate client through a proxy, and returns the bytes that it sent on each connection.
 func record(addr string, member func(addr string) error) ([][]byte, error) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -226,7 +226,7 @@ func record(addr string, member func(addr string) error) ([][]byte, error) {
 		}
 	})
 	err = member(ln.Addr().String())
-	_ = ln.Close() // nobody else is to come
+	_ = ln.Close() // stops the accept loop
 	busy.Wait()
 	var all [][]byte
 	for _, w := range words {
@@ -235,9 +235,9 @@ func record(addr string, member func(addr string) error) ([][]byte, error) {
 	return all, err
 }
 
-// relay passes a connection on until both sides have ended.
+// relay forwards a connection until both sides have closed it.
 func relay(c net.Conn, addr string, said *bytes.Buffer) {
-	defer func() { _ = c.Close() }() // all was passed on
+	defer func() { _ = c.Close() }() // everything has been forwarded
 	far, err := net.Dial("tcp", addr)
 	if err != nil {
 		return
@@ -250,5 +250,5 @@ func relay(c net.Conn, addr string, said *bytes.Buffer) {
 	_, _ = io.Copy(io.MultiWriter(far, said), c)
 	_ = far.(*net.TCPConn).CloseWrite()
 	back.Wait()
-	_ = far.Close() // all was passed on
+	_ = far.Close() // everything has been forwarded
 }

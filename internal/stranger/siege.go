@@ -12,44 +12,44 @@ import (
 )
 
 const (
-	besiegers = 4                     // at each port, besides those that say nothing
-	silent    = 100                   // of these
-	sallies   = 20 * time.Millisecond // between two of one besieger
+	besiegers    = 4                     // clients per port that send garbage
+	silent       = 100                   // idle connections per port
+	dialInterval = 20 * time.Millisecond // interval between a client's connections
 )
 
-// Besiege sends strangers to ports of other processes until ctx ends, and returns how many
-// connections they have made. The last of them are gone when it returns.
+// Besiege floods the given ports of other processes with unauthenticated connections until ctx is done. It closes
+// all of them before it returns, and returns the number of connections made.
 func Besiege(ctx context.Context, tcp, udp []string) (made int) {
 	var n atomic.Int64
 	var all sync.WaitGroup
 	for _, addr := range tcp {
-		all.Go(func() { n.Add(int64(sit(ctx, addr))) })
+		all.Go(func() { n.Add(int64(holdIdle(ctx, addr))) })
 		for range besiegers {
-			all.Go(func() { n.Add(int64(sally(ctx, "tcp", addr))) })
+			all.Go(func() { n.Add(int64(sendGarbage(ctx, "tcp", addr))) })
 		}
 	}
 	for _, addr := range udp {
 		for range besiegers {
-			all.Go(func() { n.Add(int64(sally(ctx, "udp", addr))) })
+			all.Go(func() { n.Add(int64(sendGarbage(ctx, "udp", addr))) })
 		}
 	}
 	all.Wait()
 	return int(n.Load())
 }
 
-// sit connects and says nothing. Who is sent away comes back.
-func sit(ctx context.Context, addr string) (made int) {
+// holdIdle keeps opening connections that send nothing, replacing the oldest.
+func holdIdle(ctx context.Context, addr string) (made int) {
 	var there []net.Conn
 	defer func() {
 		for _, c := range there {
-			_ = c.Close() // nothing was said
+			_ = c.Close() // nothing was sent
 		}
 	}()
-	tick := time.NewTicker(sallies)
+	tick := time.NewTicker(dialInterval)
 	defer tick.Stop()
 	for ctx.Err() == nil {
 		if len(there) == silent {
-			_ = there[0].Close() // nothing was said
+			_ = there[0].Close() // nothing was sent
 			there = there[1:]
 		}
 		if c, err := net.DialTimeout("tcp", addr, time.Second); err == nil {
@@ -64,23 +64,24 @@ func sit(ctx context.Context, addr string) (made int) {
 	return made
 }
 
-// sally says nonsense, after what may look like the beginning of something, again and again.
-func sally(ctx context.Context, network, addr string) (made int) {
+// sendGarbage repeatedly connects and sends random bytes, most often after a plausible protocol prefix.
+func sendGarbage(ctx context.Context, network, addr string) (made int) {
 	beginnings := [][]byte{nil, {22, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3}, []byte("gorun/1\n"), []byte("CONNECT {"), {244, 4}, []byte(`{"id":1,"op":"hello"`)}
 	noise := make([]byte, 32<<10)
-	tick := time.NewTicker(sallies)
+	tick := time.NewTicker(dialInterval)
 	defer tick.Stop()
 	for ctx.Err() == nil {
 		if c, err := net.DialTimeout(network, addr, time.Second); err == nil {
 			_, _ = rand.Read(noise) // never fails
 			size, _ := rand.Int(rand.Reader, big.NewInt(int64(len(noise))))
 			_ = c.SetDeadline(time.Now().Add(time.Second))
-			_, _ = c.Write(append(append([]byte{}, beginnings[made%len(beginnings)]...), noise[:size.Int64()]...)) // it may be sent away
+			// The server may already have closed the connection.
+			_, _ = c.Write(append(append([]byte{}, beginnings[made%len(beginnings)]...), noise[:size.Int64()]...))
 			if network == "tcp" {
-				_ = c.SetReadDeadline(time.Now().Add(sallies))
+				_ = c.SetReadDeadline(time.Now().Add(dialInterval))
 				_, _ = io.Copy(io.Discard, c)
 			}
-			_ = c.Close() // all was said
+			_ = c.Close() // nothing more to send
 			made++
 		}
 		select {

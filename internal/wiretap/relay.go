@@ -7,8 +7,7 @@ import (
 	"sync"
 )
 
-// Relay stands between those who connect to it and an address. How a connection ends on one
-// side is how it ends on the other.
+// A Relay is a TCP proxy to a fixed address. It propagates both clean closes and resets from one side to the other.
 type Relay struct {
 	to       string
 	change   func(net.Conn) net.Conn
@@ -20,8 +19,7 @@ type Relay struct {
 	open   map[net.Conn]bool
 }
 
-// NewRelay makes a relay on the way to an address. It reads and writes the connections that
-// come in through what change returns for them.
+// NewRelay starts a relay to the address to. It wraps each accepted connection with change.
 func NewRelay(to string, change func(net.Conn) net.Conn) (*Relay, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -32,7 +30,7 @@ func NewRelay(to string, change func(net.Conn) net.Conn) (*Relay, error) {
 	return r, nil
 }
 
-// Addr is where to connect instead.
+// Addr returns the address that the relay listens on.
 func (r *Relay) Addr() string { return r.listener.Addr().String() }
 
 func (r *Relay) accept() {
@@ -50,7 +48,7 @@ func (r *Relay) accept() {
 	}
 }
 
-// join returns when both directions have ended.
+// join copies data in both directions until both are finished.
 func (r *Relay) join(c, d *net.TCPConn) {
 	changed := r.change(c)
 	r.mu.Lock()
@@ -64,7 +62,7 @@ func (r *Relay) join(c, d *net.TCPConn) {
 			_ = end.CloseWrite()
 			return
 		}
-		_, _ = c.SetLinger(0), d.SetLinger(0) // both sides hear of a reset
+		_, _ = c.SetLinger(0), d.SetLinger(0) // reset both sides
 		_, _ = changed.Close(), d.Close()
 	}
 	var back sync.WaitGroup
@@ -78,12 +76,12 @@ func (r *Relay) join(c, d *net.TCPConn) {
 	delete(r.open, d)
 }
 
-// Close ends the relay and its connections, and returns when nothing of it runs any more.
+// Close closes the relay and its connections, and waits for its goroutines to exit.
 func (r *Relay) Close() error {
 	r.mu.Lock()
 	r.closed = true
 	for c := range r.open {
-		_ = c.Close() // join may have
+		_ = c.Close() // join may have closed it already
 	}
 	r.mu.Unlock()
 	err := r.listener.Close()

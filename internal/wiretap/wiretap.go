@@ -1,5 +1,4 @@
-// Package wiretap stands in the way of TCP connections, for tests of what can be read there
-// and of what can go wrong.
+// Package wiretap provides TCP proxies for tests, to inspect traffic and to inject faults.
 package wiretap
 
 import (
@@ -8,62 +7,62 @@ import (
 	"sync"
 )
 
-// Tap is a relay that keeps all that crosses.
+// A Tap is a relay that records all traffic.
 type Tap struct {
 	*Relay
 	mu    sync.Mutex
-	heard []*bytes.Buffer // one a direction of a connection
+	heard []*bytes.Buffer // one per connection and direction
 }
 
-// Listen makes a tap on the way to an address.
+// Listen starts a tap in front of the address to.
 func Listen(to string) (*Tap, error) {
 	t := new(Tap)
 	var err error
-	t.Relay, err = NewRelay(to, func(c net.Conn) net.Conn { return ears{c, t.hear(), t.hear()} })
+	t.Relay, err = NewRelay(to, func(c net.Conn) net.Conn { return tappedConn{c, t.newRecorder(), t.newRecorder()} })
 	if err != nil {
 		return nil, err
 	}
 	return t, nil
 }
 
-// ears are a connection whose two directions are heard.
-type ears struct {
+// tappedConn is a connection that records both directions.
+type tappedConn struct {
 	net.Conn
-	in, out ear
+	in, out recorder
 }
 
-func (e ears) Read(p []byte) (int, error) {
+func (e tappedConn) Read(p []byte) (int, error) {
 	n, err := e.Conn.Read(p)
 	e.in.keep(p[:n])
 	return n, err
 }
 
-func (e ears) Write(p []byte) (int, error) {
+func (e tappedConn) Write(p []byte) (int, error) {
 	e.out.keep(p)
 	return e.Conn.Write(p)
 }
 
-// ear is a direction's buffer.
-type ear struct {
+// A recorder stores the traffic of one direction.
+type recorder struct {
 	t *Tap
 	b *bytes.Buffer
 }
 
-func (t *Tap) hear() ear {
+func (t *Tap) newRecorder() recorder {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	b := new(bytes.Buffer)
 	t.heard = append(t.heard, b)
-	return ear{t, b}
+	return recorder{t, b}
 }
 
-func (e ear) keep(p []byte) {
+func (e recorder) keep(p []byte) {
 	e.t.mu.Lock()
 	defer e.t.mu.Unlock()
 	e.b.Write(p)
 }
 
-// Heard says whether p has crossed in one piece.
+// Heard reports whether p appears contiguously in the traffic of any connection.
 func (t *Tap) Heard(p []byte) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -75,7 +74,7 @@ func (t *Tap) Heard(p []byte) bool {
 	return false
 }
 
-// Bytes is how many have crossed.
+// Bytes returns the total number of bytes recorded.
 func (t *Tap) Bytes() (n int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

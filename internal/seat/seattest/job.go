@@ -1,5 +1,5 @@
-// Package seattest plays the launcher for ranks that are goroutines of a test: it starts them, kills them
-// and resizes their job. Loop, rendezvous and collectives are the real ones.
+// Package seattest is a fake launcher for ranks that run as goroutines in a test. It starts and kills ranks
+// and resizes their job. The training loop, the rendezvous and the collectives are real.
 package seattest
 
 import (
@@ -18,14 +18,14 @@ import (
 	"github.com/gorun-ml/gorun/internal/seat"
 )
 
-// Job is one job. Its methods may be called from its ranks and from Heard.
+// A Job is an in-process elastic job. Its methods may be called from its ranks and from Heard.
 type Job struct {
 	Ranks int
-	// Main is a rank's program, which passes ctx to worker.Run.
+	// Main is the program of each rank. It must pass ctx to worker.Run.
 	Main   func(ctx context.Context) error
 	Saves  control.Checkpointing
-	Guards control.Guards // the zero value compares nothing between ranks
-	// Heard is told of each report of a living rank, on that rank's goroutine.
+	Guards control.Guards // the zero value disables comparisons between ranks
+	// Heard is called for each report from a live rank, on that rank's goroutine.
 	Heard func(j *Job, r control.Report)
 
 	name    string
@@ -36,22 +36,23 @@ type Job struct {
 	mu       sync.Mutex
 	current  rendezvous.Generation
 	all      map[string]*rank
-	before   []rendezvous.Member // of the generation before
-	finished map[uint64]int      // ranks, by generation
+	before   []rendezvous.Member // members of the previous generation
+	finished map[uint64]int      // number of finished ranks, by generation
 	err      error
 	said     []string
 }
 
-// rank is one process of a job.
+// A rank simulates one process of a job.
 type rank struct {
 	job    *Job
 	self   rendezvous.Member
 	fabric *inproc.Fabric
 	end    context.CancelCauseFunc
-	gone   bool // killed or released: nothing that it says counts
+	gone   bool // killed or released, so its messages are ignored
 }
 
-// Run returns when all ranks have ended, with the first error of one that was neither killed nor released.
+// Run starts the ranks and waits for all of them to exit. It returns the first error from a rank that was
+// neither killed nor released.
 func (j *Job) Run() error {
 	j.name, j.network, j.store = strings.ToLower(rand.Text()[:12]), inproc.NewNetwork(), rendezvous.NewMemory()
 	j.all, j.finished = map[string]*rank{}, map[uint64]int{}
@@ -62,7 +63,7 @@ func (j *Job) Run() error {
 	return j.err
 }
 
-// Kill ends a rank of the current generation as kill -9 would. Its replacement becomes the last rank.
+// Kill simulates kill -9 of a rank in the current generation. Its replacement becomes the last rank.
 func (j *Job) Kill(number int) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -78,7 +79,7 @@ func (j *Job) Kill(number int) {
 	j.commit(j.filled(slices.Delete(slices.Clone(members), number, number+1), len(members)), false)
 }
 
-// Resize has the job go on with n ranks after the step under way. The last ones leave.
+// Resize changes the job to n ranks after the current step. If the job shrinks, the highest ranks leave.
 func (j *Job) Resize(n int) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -92,14 +93,14 @@ func (j *Job) Resize(n int) {
 	j.commit(j.filled(slices.Clone(members[:min(n, len(members))]), n), true)
 }
 
-// Generation is the number of the newest one.
+// Generation returns the ID of the newest generation.
 func (j *Job) Generation() uint64 {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.current.ID
 }
 
-// Said is what ranks have logged.
+// Said returns the output that the ranks have logged.
 func (j *Job) Said() []string {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -126,12 +127,12 @@ func (j *Job) commit(members []rendezvous.Member, planned bool) {
 
 func (j *Job) begin(next rendezvous.Generation) {
 	if err := j.store.Commit(context.Background(), j.current.ID, next); err != nil {
-		panic(err) // nobody else commits
+		panic(err) // there is no other committer
 	}
 	j.current, j.before = next, j.current.Members
 }
 
-// ended ends the job with its first failure.
+// ended handles the exit of a rank. The first failure stops the job.
 func (r *rank) ended(err error) {
 	r.end(nil)
 	r.heard(func(j *Job) {
@@ -166,7 +167,7 @@ func (r *rank) Report(report control.Report) error {
 	return nil
 }
 
-// Finish ends the job with its last rank, also where a planned generation was to begin after another step.
+// Finish completes the job once its last rank has finished, even if a planned generation is pending.
 func (r *rank) Finish(_ context.Context, f control.Finish) error {
 	j := r.job
 	j.mu.Lock()

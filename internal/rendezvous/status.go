@@ -2,17 +2,16 @@ package rendezvous
 
 import "cmp"
 
-// census folds sightings into one standing for each member. Its result doesn't depend on
-// their order.
+// summarize merges the sightings into one status per member. The result does not depend on their order.
 //
-// Dead and Leaving are final, whoever says so and whenever: an ID is one incarnation of a
-// process. Of the other states each observer's newest counts, the worse of two at one time;
-// between observers, one suspicion outweighs any registration until its observer takes it
-// back. (Who collects sightings drops those of an observer that is gone.)
-func census(seen []Sighting) map[string]standing {
+// Dead and Leaving are final, regardless of who reports them and when, because an ID names a single incarnation of
+// a process. For the other states, each observer's newest sighting counts, and ties go to the worse state. Across
+// observers, a suspicion overrides any registration until its observer retracts it. The caller must drop the
+// sightings of observers that have exited.
+func summarize(seen []Sighting) map[string]memberStatus {
 	type view struct{ member, by string }
 	newest := make(map[view]Sighting)
-	known := make(map[string]standing)
+	known := make(map[string]memberStatus)
 	record := make(map[string]Sighting) // the first registration
 	for _, s := range seen {
 		id := s.Member.ID
@@ -21,7 +20,7 @@ func census(seen []Sighting) map[string]standing {
 		}
 		k, met := known[id]
 		if !met {
-			k = standing{member: s.Member, state: Registered}
+			k = memberStatus{member: s.Member, state: Registered}
 		}
 		k.failures = max(k.failures, s.Failures)
 		k.stranded = max(k.stranded, s.Stranded)
@@ -59,7 +58,7 @@ func census(seen []Sighting) map[string]standing {
 			k.member = r.Member
 		}
 		if k.state == Registered && !registered[id] {
-			k.state = Suspect // seen, but never to register
+			k.state = Suspect // observed, but not registered
 		}
 		known[id] = k
 	}
@@ -68,7 +67,7 @@ func census(seen []Sighting) map[string]standing {
 
 func final(s State) bool { return s == Dead || s == Leaving }
 
-// weight orders the states by what they keep a member from.
+// weight orders the states by severity.
 func weight(s State) int {
 	switch s {
 	case Registered:
@@ -80,7 +79,7 @@ func weight(s State) int {
 	case Leaving:
 		return 3
 	default:
-		return 4 // Dead; a state of a later version can't be ranked either
+		return 4 // Dead, or an unknown state from a later version
 	}
 }
 
@@ -88,7 +87,7 @@ func later(a, b Sighting) bool {
 	return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(weight(a.State), weight(b.State))) > 0
 }
 
-// earlier orders registrations that contradict each other.
+// earlier defines a total order on conflicting registrations.
 func earlier(a, b Sighting) bool {
 	x, y := a.Member, b.Member
 	return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(x.Host, y.Host), cmp.Compare(x.Addr, y.Addr),

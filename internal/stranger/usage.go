@@ -7,23 +7,23 @@ import (
 	"time"
 )
 
-// footing is what strangers could use up.
-type footing struct {
+// usage is a snapshot of the resources that unauthenticated clients could exhaust.
+type usage struct {
 	goroutines, files int
 	heap              uint64
 }
 
 const (
 	lookEvery = 5 * time.Millisecond
-	heapMore  = 4 << 20 // that may remain: buffers that libraries keep for the next to come
+	heapMore  = 4 << 20 // allowed heap growth, for buffers that libraries keep for reuse
 )
 
-func measure(t *testing.T) footing {
+func measure(t *testing.T) usage {
 	t.Helper()
 	runtime.GC()
-	runtime.GC() // what the first finalized
-	f := footing{goroutines: runtime.NumGoroutine(), heap: heap()}
-	if all, err := os.ReadDir("/proc/self/fd"); err == nil { // else there is none to count in
+	runtime.GC() // collect what the first cycle finalized
+	f := usage{goroutines: runtime.NumGoroutine(), heap: heap()}
+	if all, err := os.ReadDir("/proc/self/fd"); err == nil { // without /proc, descriptors are not counted
 		f.files = len(all)
 	}
 	return f
@@ -35,8 +35,8 @@ func heap() uint64 {
 	return m.HeapAlloc
 }
 
-// returns waits until all is as it was.
-func (f footing) returns(t *testing.T) {
+// awaitBaseline waits until resource usage is back at f, and fails the test on a timeout.
+func (f usage) awaitBaseline(t *testing.T) {
 	t.Helper()
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
@@ -47,15 +47,16 @@ func (f footing) returns(t *testing.T) {
 			return
 		}
 		if time.Since(began) > 2*slack {
-			t.Errorf("goroutines %d → %d, descriptors %d → %d, heap %d KiB → %d KiB: something has stayed", f.goroutines, now.goroutines, f.files, now.files, f.heap>>10, now.heap>>10)
+			t.Errorf("goroutines %d → %d, descriptors %d → %d, heap %d KiB → %d KiB: something leaked",
+				f.goroutines, now.goroutines, f.files, now.files, f.heap>>10, now.heap>>10)
 			return
 		}
 	}
 }
 
-// most is how many bytes more than before were in use at some time while f ran. Garbage
-// counts where it does no harm.
-func (p Port) most(f func()) (most uint64) {
+// peakHeap returns the peak heap growth while f runs. It forces a garbage collection only when the growth exceeds
+// p.Memory, so smaller results may include garbage.
+func (p Port) peakHeap(f func()) (most uint64) {
 	runtime.GC()
 	before := heap()
 	over, looked := make(chan struct{}), make(chan struct{})

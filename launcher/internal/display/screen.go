@@ -1,4 +1,4 @@
-// Package display formats what commands show in a terminal: aligned tables, and status rows that are redrawn in place.
+// Package display formats terminal output for commands: aligned tables, and status rows that are redrawn in place.
 package display
 
 import (
@@ -11,25 +11,25 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// Screen shows lines that stay and, on a terminal, rows below them that change. It ignores write
-// errors, because nothing depends on whether anybody can read it.
+// A Screen prints permanent lines and, on a terminal, status rows below them that are redrawn. It ignores write
+// errors, because nothing depends on its output being read.
 type Screen struct {
 	To   *journal.Sink
-	rows []string // that are drawn
+	rows []string // the status rows currently on screen
 }
 
-// Say adds a line that begins with "gorun:".
+// Say prints a permanent line with the prefix "gorun: ".
 func (s *Screen) Say(format string, args ...any) {
 	s.Print("gorun: " + words.Line(fmt.Sprintf(format, args...)))
 }
 
-// Print adds lines as they are.
+// Print prints permanent lines verbatim.
 func (s *Screen) Print(lines ...string) {
 	s.Draw(nil)
 	_, _ = io.WriteString(s.To.W, strings.Join(lines, "\n")+"\n")
 }
 
-// Draw replaces the rows of the previous call.
+// Draw replaces the status rows.
 func (s *Screen) Draw(rows []string) {
 	if slices.Equal(rows, s.rows) {
 		return

@@ -17,24 +17,24 @@ type Table struct {
 	rows *tabwriter.Writer
 }
 
-// NewTable returns a table without rows.
+// NewTable returns an empty table.
 func NewTable() *Table {
 	t := new(Table)
 	t.rows = tabwriter.NewWriter(&t.text, 0, 0, 2, ' ', 0)
 	return t
 }
 
-// Row adds a row. It may change cells.
+// Row adds a row. It may modify the cells slice.
 func (t *Table) Row(cells ...string) {
 	for i, cell := range cells {
 		cells[i] = words.Line(cell)
 	}
-	_, _ = fmt.Fprintln(t.rows, strings.Join(cells, "\t")) // into memory
+	_, _ = fmt.Fprintln(t.rows, strings.Join(cells, "\t")) // writing to memory cannot fail
 }
 
 // Print writes the table, without trailing spaces.
 func (t *Table) Print(w io.Writer) error {
-	_ = t.rows.Flush() // into memory
+	_ = t.rows.Flush() // writing to memory cannot fail
 	var text strings.Builder
 	for line := range strings.Lines(t.text.String()) {
 		text.WriteString(strings.TrimRight(line, " \n") + "\n")

@@ -6,31 +6,31 @@ import (
 	"slices"
 )
 
-// State is what the hosts' records say of a job.
+// State is the state of a job according to the records on its hosts.
 type State int
 
 // The states of a job.
 const (
-	Running     State = iota // a keeper that has its state lives
-	Ended                    // a host knows that it has ended for good
-	Unknown                  // too few of its voters answer: it may be running on the others
-	Interrupted              // a majority of its voters have a record and no keeper
-	Lost                     // all its voters answer, and most have lost their record
+	Running     State = iota // a coordinator replica that has the job's state is alive
+	Ended                    // some host has recorded that the job ended permanently
+	Unknown                  // too few voters respond, so the job may be running on the rest
+	Interrupted              // no coordinator is running, and a majority of voters have a record
+	Lost                     // all voters respond, but most have lost their record
 )
 
-// Assessment is the state of one job.
+// An Assessment describes the state of one job.
 type Assessment struct {
-	Record // the newest
+	Record // the newest record
 	State  State
 
-	Holders []string // sorted hosts that have a copy
-	Busy    bool     // a keeper lives, if only a standby or one of an earlier attempt
-	Missing []string // voters that don't answer
-	Absent  bool     // a voter, or a host that may have ranks, doesn't answer
-	Quorum  []string // hosts on which keepers must start for an Interrupted job to resume
+	Holders []string // hosts that have a copy of the record, sorted
+	Busy    bool     // some coordinator is alive, possibly a standby or from an earlier attempt
+	Missing []string // voters that did not respond
+	Absent  bool     // a voter, or a host that may have ranks, did not respond
+	Quorum  []string // hosts on which coordinators must start to resume an Interrupted job
 }
 
-// AssessAll returns the state of each job that some host has a copy of, the oldest job first.
+// AssessAll returns the state of every job that appears in the reports, oldest first.
 func AssessAll(reports map[string]Report) (all []Assessment) {
 	ids := map[string]bool{}
 	for _, r := range reports {
@@ -45,7 +45,7 @@ func AssessAll(reports map[string]Report) (all []Assessment) {
 	return all
 }
 
-// Assess returns the state of a job. reports has the hosts that answer, by name.
+// Assess returns the state of a job. reports maps the name of each host that responded to its report.
 func Assess(id string, reports map[string]Report) (a Assessment) {
 	var copies []Copy
 	ended := false
@@ -70,8 +70,8 @@ func Assess(id string, reports map[string]Report) (a Assessment) {
 		_, answers := reports[host]
 		return !answers
 	}
-	// A voter without a copy may have forgotten that the job ended, so it doesn't count. One of Next may never
-	// have had a copy.
+	// A voter without a copy does not count, because it may have forgotten that the job ended. A host in Next
+	// counts regardless, because it may never have had a copy.
 	voters := slices.DeleteFunc(slices.Clone(a.Voters), func(host string) bool { return !slices.Contains(a.Holders, host) })
 	next := slices.DeleteFunc(slices.Clone(a.Next), silent)
 	a.Missing = slices.DeleteFunc(union(a.Voters, a.Next), func(host string) bool { return !silent(host) })

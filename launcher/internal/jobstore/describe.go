@@ -10,16 +10,17 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// String says what has happened to a job without keepers and what it waits for, as a clause without a subject.
+// String describes what happened to a job that lost its coordinators, and what it is waiting for. The text is meant
+// to follow "job NAME".
 func (a Assessment) String() string {
 	if a.State == Running {
 		return fmt.Sprintf("was interrupted at step %d and is resuming", a.Steps)
 	}
 	text := fmt.Sprintf("was interrupted at step %d and ", a.Steps)
 	if a.Checkpoints && a.StoppedBy == "" && a.Verdict == nil {
-		text += "resumes"
+		text += "will resume"
 	} else {
-		text += "gets its verdict"
+		text += "will be finalized"
 	}
 	switch {
 	case a.State == Unknown:
@@ -27,15 +28,16 @@ func (a Assessment) String() string {
 	case a.Checkpoints:
 		return text + " when the cluster has enough free slots"
 	}
-	return text + " in a moment"
+	return text + " shortly"
 }
 
-// Story returns the events of a job that has the verdict v.
+// Story returns the job's event log, ending with the verdict v.
 func (r Record) Story(v job.Verdict) []control.Event {
 	return r.endedWith(v.Status, cmp.Or(v.Line(), "every rank has ended with status 0"))
 }
 
-// StorySoFar returns the events of a job without keepers. The last says what it waits for.
+// StorySoFar returns the event log of a job that lost its coordinators. The last event says what the job is waiting
+// for.
 func (a Assessment) StorySoFar() []control.Event {
 	return a.endedWith(control.StatusTemporary, "job "+a.Job+" "+a.String())
 }
@@ -47,7 +49,10 @@ func (r Record) endedWith(status int, line string) []control.Event {
 	}
 	events := slices.Clone(r.Events)
 	if r.Verdict == nil {
-		events = append(events, control.Event{T: end.T, Job: r.Job, Event: control.EventInterrupted, Step: r.Steps, Rank: -1, Detail: "the job lost all its keepers"})
+		events = append(events, control.Event{
+			T: end.T, Job: r.Job, Event: control.EventInterrupted, Step: r.Steps, Rank: -1,
+			Detail: "the job lost all its coordinator replicas",
+		})
 	}
 	return append(events, end)
 }

@@ -1,9 +1,9 @@
-// Package jobstore keeps detached jobs on disk, so that they survive the loss of all their processes.
+// Package jobstore stores detached jobs on disk, so that they can resume after all their processes are lost.
 //
-// Each keeper of a job writes a record to its host's Store, and holds a lock on it while it lives. When no
-// keeper is left, the agents compare their copies with Assess. The job may resume only if a majority of its last
-// voters have a copy. The new keepers start on those hosts and must take their locks. Any two majorities share a
-// host, so the job resumes once, in whatever order and groups the hosts return.
+// Each coordinator replica of a job writes a Record to its host's Store, and holds a lock on the record while it
+// runs. When no replica is left, the agents compare their copies with Assess. The job may resume only if a majority
+// of its last voters have a copy. The new replicas start on those hosts and must acquire their locks. Any two
+// majorities share a host, so the job resumes only once, regardless of the order in which hosts come back.
 package jobstore
 
 import (
@@ -15,72 +15,74 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// Format is the version of the records that this package writes. It ignores newer ones.
+// Format is the record format version that this package writes. Records with a newer version are ignored.
 const Format = 1
 
-// Record is what one keeper knew of a job when it last wrote.
+// A Record is a coordinator replica's most recently saved view of a job.
 type Record struct {
 	Format  int       `json:"format"`
-	ID      string    `json:"id"` // unique, unlike the name
+	ID      string    `json:"id"` // unique, unlike the job's name
 	Job     string    `json:"job"`
 	User    string    `json:"user,omitempty"`
 	Command string    `json:"command"`
 	Started time.Time `json:"started"`
 	Written time.Time `json:"written"`
 
-	// Attempt counts the attempts to resume. Term and Index are the end of the keeper's log in that attempt.
+	// Attempt counts the attempts to resume the job. Term and Index identify the last entry of the replica's Raft
+	// log in that attempt.
 	Attempt int    `json:"attempt"`
 	Term    uint64 `json:"term"`
 	Index   uint64 `json:"index"`
-	// Voters is the hosts of the voting keepers. While an attempt starts it is still those of the one before,
-	// and Next is the new ones: either group may have written a newer record.
+	// Voters lists the hosts of the voting replicas. While a new attempt is starting, Voters still lists the
+	// previous attempt's voters and Next lists the new ones. Either group may have written a newer record.
 	Voters []string `json:"voters"`
 	Next   []string `json:"next,omitempty"`
-	Hosts  []string `json:"hosts"` // that may have ranks
+	Hosts  []string `json:"hosts"` // hosts that may be running ranks
 
-	PID      int  `json:"pid"`                // of the keeper
-	Member   bool `json:"member,omitempty"`   // it has the job's state; a standby doesn't
-	Orphaned bool `json:"orphaned,omitempty"` // it reaches no leader
+	PID      int  `json:"pid"`                // of the coordinator replica
+	Member   bool `json:"member,omitempty"`   // the replica has the job's state, unlike a standby
+	Orphaned bool `json:"orphaned,omitempty"` // the replica cannot reach a leader
 
 	Begun       bool            `json:"begun,omitempty"`
-	Checkpoints bool            `json:"checkpoints,omitempty"` // the job has a place for them
+	Checkpoints bool            `json:"checkpoints,omitempty"` // the job has a checkpoint directory
 	Ranks       int             `json:"ranks,omitempty"`       // set by gorun resize
 	Steps       int             `json:"steps"`
 	Saved       string          `json:"saved,omitempty"`     // the newest checkpoint
-	Run         string          `json:"run,omitempty"`       // that it belongs to
-	Fruitless   int             `json:"fruitless,omitempty"` // resumes in a row that saved no newer checkpoint
+	Run         string          `json:"run,omitempty"`       // the run that Saved belongs to
+	Fruitless   int             `json:"fruitless,omitempty"` // consecutive resumes that saved no new checkpoint
 	StoppedBy   string          `json:"stopped_by,omitempty"`
-	Verdict     *job.Verdict    `json:"verdict,omitempty"` // set once the job has ended for good
-	Events      []control.Event `json:"events,omitempty"`  // without an end
+	Verdict     *job.Verdict    `json:"verdict,omitempty"` // set once the job has ended permanently
+	Events      []control.Event `json:"events,omitempty"`  // excludes the end event
 }
 
-// compare orders two records of one job by age, the newer last.
+// compare orders two records of the same job from older to newer.
 func compare(a, b Record) int {
 	return cmp.Or(cmp.Compare(a.Attempt, b.Attempt), cmp.Compare(a.Term, b.Term), cmp.Compare(a.Index, b.Index), cmp.Compare(a.Steps, b.Steps))
 }
 
-// Copy is a record as a host has it now.
+// A Copy is a record as currently stored on one host.
 type Copy struct {
 	Record
-	Live bool `json:"live,omitempty"` // its keeper runs
+	Live bool `json:"live,omitempty"` // the record's coordinator replica is running
 }
 
-// Report is what one host's store contains.
+// A Report lists the contents of one host's store.
 type Report struct {
 	Copies []Copy   `json:"copies,omitempty"`
-	Ended  []string `json:"ended,omitempty"` // IDs of jobs that have ended for good
+	Ended  []string `json:"ended,omitempty"` // IDs of jobs that have ended permanently
 }
 
-// Query asks a host for its Report.
+// A Query requests a host's Report.
 type Query struct {
-	Events string `json:"events,omitempty"` // include the events of jobs whose name begins with this; "" for none
-	Stop   string `json:"stop,omitempty"`   // first end the job of this ID, unless its keeper runs
-	By     string `json:"by,omitempty"`     // who stops it
+	Events string `json:"events,omitempty"` // include the events of jobs with this name prefix; "" for none
+	Stop   string `json:"stop,omitempty"`   // first end the job with this ID, unless its coordinator is running
+	By     string `json:"by,omitempty"`     // who requested Stop
 }
 
-// Collect returns the reports of the hosts that answer a query. ask sends it to all, and returns their answers.
+// Collect returns the reports of the hosts that respond to a query. ask must send the encoded query to all hosts
+// and return their responses.
 func Collect(q Query, ask func(query []byte) map[string][]byte) map[string]Report {
-	query, _ := json.Marshal(q) // it has only strings
+	query, _ := json.Marshal(q) // cannot fail: Query has only strings
 	reports := map[string]Report{}
 	for host, text := range ask(query) {
 		var r Report

@@ -17,13 +17,13 @@ import (
 	"github.com/gorun-ml/gorun/launcher/private"
 )
 
-// Store is the folder in which one host of one cluster keeps detached jobs. Only its user can read it.
+// A Store is the directory in which one host of one cluster stores detached jobs. Only its owner can read it.
 //
-//	ID/lock         locked by the job's keeper
+//	ID/lock         locked by the job's coordinator replica
 //	ID/spec         how the job was started
 //	ID/files/       its program and files, by digest
 //	ID/record.json  written last
-//	ID.ended        replaces the folder when the job has ended for good
+//	ID.ended        replaces the directory once the job has ended permanently
 type Store string
 
 const (
@@ -33,15 +33,17 @@ const (
 	filesFolder = "files"
 	endedSuffix = ".ended"
 
-	mostEnded  = 1000 // jobs that are remembered
+	maxEnded   = 1000 // number of ended jobs to remember
 	lockWithin = time.Second
-	lockLook   = 10 * time.Millisecond
+	lockPoll   = 10 * time.Millisecond
 )
 
-// ErrTaken means that another keeper holds a job's record, or that the job has moved on.
-var ErrTaken = errors.New("the job has ended or has other keepers")
+// ErrTaken means that another coordinator holds a job's record, or that the job has ended or started a later
+// attempt.
+var ErrTaken = errors.New("the job has ended or has another coordinator")
 
-// Folder returns where a cluster's hosts have their stores below a state folder, or "" if there is none.
+// Folder returns the directory under state that holds the stores of a cluster's hosts. It returns "" if state is
+// empty.
 func Folder(state, cluster string) string {
 	if state == "" {
 		return ""
@@ -49,7 +51,7 @@ func Folder(state, cluster string) string {
 	return filepath.Join(state, "detached", cluster)
 }
 
-// Open returns a host's store in a cluster's Folder. Hosts may share a state folder.
+// Open returns a host's store within a cluster's Folder. Several hosts may share a state directory.
 func Open(folder, host string) Store {
 	if folder == "" {
 		return ""
@@ -57,7 +59,7 @@ func Open(folder, host string) Store {
 	return Store(filepath.Join(folder, host))
 }
 
-// ReportAll returns the reports of all stores below a state folder, by host.
+// ReportAll returns the reports of all stores under a state directory, keyed by host.
 func ReportAll(state string) map[string]Report {
 	all := map[string]Report{}
 	if state == "" {
@@ -75,9 +77,9 @@ func (s Store) path(id string, names ...string) string {
 	return filepath.Join(append([]string{string(s), id}, names...)...)
 }
 
-// Report returns what the store contains. Records that can't be read are left out.
+// Report returns the store's contents. Unreadable records are omitted.
 func (s Store) Report() (r Report) {
-	entries, _ := os.ReadDir(string(s)) // without a folder there are none
+	entries, _ := os.ReadDir(string(s)) // a missing directory has no records
 	for _, e := range entries {
 		if id, ended := strings.CutSuffix(e.Name(), endedSuffix); ended {
 			r.Ended = append(r.Ended, id)
@@ -98,11 +100,11 @@ func (s Store) locked(id string) bool {
 	if err != nil {
 		return false
 	}
-	defer func() { _ = f.Close() }() // which unlocks it
+	defer func() { _ = f.Close() }() // also releases the lock
 	return syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB) != nil
 }
 
-// Spec returns how a job was started, and the paths of its files.
+// Spec returns a job's launch specification and the paths of its files.
 func (s Store) Spec(id string) (spec []byte, files []string, err error) {
 	if spec, err = os.ReadFile(s.path(id, specFile)); err != nil {
 		return nil, nil, err
@@ -114,26 +116,26 @@ func (s Store) Spec(id string) (spec []byte, files []string, err error) {
 	return spec, files, err
 }
 
-// Held is a job's record while this process has its lock.
+// Held is a job's record that this process has locked.
 type Held struct {
 	store Store
 	id    string
 	lock  *os.File
 }
 
-// Hold locks a job's record. It fails with ErrTaken if another process has the lock, if the job has ended, or if
-// the record is of a later attempt than the given one.
+// Hold locks a job's record. It returns ErrTaken if another process holds the lock, if the job has ended, or if the
+// record belongs to a later attempt than the given one.
 func (s Store) Hold(id string, attempt int) (*Held, error) {
 	if s == "" {
-		return nil, errors.New("there is no state folder: set HOME or XDG_STATE_HOME for the agent")
+		return nil, errors.New("no state directory; set HOME or XDG_STATE_HOME for the agent")
 	}
 	if !filepath.IsLocal(id) || filepath.Base(id) != id {
-		return nil, fmt.Errorf("%q is not the ID of a job", id)
+		return nil, fmt.Errorf("invalid job ID %q", id)
 	}
 	h := &Held{store: s, id: id}
-	tick := time.NewTicker(lockLook)
+	tick := time.NewTicker(lockPoll)
 	defer tick.Stop()
-	for began := time.Now(); h.lock == nil; { // Report takes the lock for a moment
+	for began := time.Now(); h.lock == nil; { // retry, because Report takes the lock briefly
 		if err := h.tryLock(); err != nil {
 			return nil, err
 		}
@@ -164,7 +166,7 @@ func (h *Held) tryLock() error {
 	}
 	if private.Lock(f) == nil {
 		opened, _ := f.Stat()
-		if now, err := os.Stat(path); err == nil && os.SameFile(opened, now) { // else its last holder has removed it
+		if now, err := os.Stat(path); err == nil && os.SameFile(opened, now) { // otherwise the previous holder removed the file
 			h.lock = f
 			return nil
 		}
@@ -172,7 +174,7 @@ func (h *Held) tryLock() error {
 	return f.Close()
 }
 
-// Keep makes durable how the job was started, and its files, whose names are their digests.
+// Keep durably stores the job's launch specification and files. Each file's base name must be its digest.
 func (h *Held) Keep(spec []byte, files []string) error {
 	for _, from := range files {
 		if err := keepFile(from, h.store.path(h.id, filesFolder, filepath.Base(from))); err != nil {
@@ -183,29 +185,29 @@ func (h *Held) Keep(spec []byte, files []string) error {
 		return err
 	}
 	err := flush(h.store.path(h.id, filesFolder))
-	for dir, up := string(h.store), 0; up < 4; dir, up = filepath.Dir(dir), up+1 { // these may all be new
+	for dir, up := string(h.store), 0; up < 4; dir, up = filepath.Dir(dir), up+1 { // any of these directories may be new
 		err = errors.Join(err, flush(dir))
 	}
 	return err
 }
 
-// keepFile links a file, or copies it if it is on another file system.
+// keepFile hard-links a file, or copies it if it is on another file system.
 func keepFile(from, to string) error {
-	if err := os.Link(from, to); err == nil || errors.Is(err, fs.ErrExist) { // its name is its digest
+	if err := os.Link(from, to); err == nil || errors.Is(err, fs.ErrExist) { // the name is a digest, so an existing file is identical
 		return flush(to)
 	}
 	f, err := os.Open(from)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = f.Close() }() // only read from
+	defer func() { _ = f.Close() }() // opened read-only
 	return disk.Replace(to, func(w io.Writer) error {
 		_, err := io.Copy(w, f)
 		return err
 	})
 }
 
-// Write makes a record durable.
+// Write durably stores a record.
 func (h *Held) Write(r Record) error {
 	r.Format, r.Written, r.PID = Format, time.Now(), os.Getpid()
 	data, err := json.Marshal(r)
@@ -215,7 +217,7 @@ func (h *Held) Write(r Record) error {
 	return replace(h.store.path(h.id, recordFile), data)
 }
 
-// End notes that the job has ended for good, removes its record and files, and releases the lock.
+// End marks the job as permanently ended, removes its record and files, and releases the lock.
 func (h *Held) End() error {
 	err := replace(h.store.path(h.id+endedSuffix), nil)
 	h.Remove()
@@ -223,19 +225,19 @@ func (h *Held) End() error {
 	return err
 }
 
-// Remove removes the record and the files without a claim about the job, and releases the lock.
+// Remove removes the record and files without marking the job as ended, and releases the lock.
 func (h *Held) Remove() {
-	_ = os.Remove(h.store.path(h.id, recordFile)) // first, so that no record lacks its files
-	_ = os.RemoveAll(h.store.path(h.id))          // else Sweep does
+	_ = os.Remove(h.store.path(h.id, recordFile)) // first, so that a record never exists without its files
+	_ = os.RemoveAll(h.store.path(h.id))          // on failure, Sweep cleans up later
 	h.Release()
 }
 
-// Release releases the lock, and leaves the record.
+// Release releases the lock and keeps the record.
 func (h *Held) Release() { _ = h.lock.Close() } // nothing was written to it
 
-// Sweep removes what keepers have left that died before they wrote a record.
+// Sweep removes the leftovers of coordinators that died before they wrote a record.
 func (s Store) Sweep() {
-	entries, _ := os.ReadDir(string(s)) // without a folder there is nothing
+	entries, _ := os.ReadDir(string(s)) // a missing directory has nothing to remove
 	for _, e := range entries {
 		unrecorded := func() bool {
 			_, err := os.Stat(s.path(e.Name(), recordFile))
@@ -254,9 +256,9 @@ func (s Store) Sweep() {
 	}
 }
 
-// forget removes the oldest notes of jobs that have ended.
+// forget removes the oldest markers of ended jobs, beyond maxEnded.
 func (s Store) forget() {
-	entries, _ := os.ReadDir(string(s)) // else the next job's end does
+	entries, _ := os.ReadDir(string(s)) // on failure, this is retried when the next job ends
 	var ended []fs.FileInfo
 	for _, e := range entries {
 		if info, err := e.Info(); err == nil && strings.HasSuffix(e.Name(), endedSuffix) {
@@ -264,7 +266,7 @@ func (s Store) forget() {
 		}
 	}
 	slices.SortFunc(ended, func(a, b fs.FileInfo) int { return b.ModTime().Compare(a.ModTime()) })
-	for _, old := range ended[min(len(ended), mostEnded):] {
+	for _, old := range ended[min(len(ended), maxEnded):] {
 		_ = os.Remove(s.path(old.Name()))
 	}
 }
@@ -280,7 +282,7 @@ func replace(path string, data []byte) error {
 	return flush(filepath.Dir(path))
 }
 
-// flush makes a file's content, or the names in a folder, durable.
+// flush syncs a file's contents, or a directory's entries, to disk.
 func flush(path string) error {
 	f, err := os.Open(path)
 	if err != nil {

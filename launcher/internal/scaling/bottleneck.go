@@ -6,25 +6,25 @@ import (
 	"slices"
 )
 
-// goodEfficiency is the efficiency from which no bottleneck is named.
+// goodEfficiency is the efficiency at or above which no bottleneck is reported.
 const goodEfficiency = 0.9
 
-// suspect is a part of a step that may limit scaling.
+// A suspect is a phase of a step that may limit scaling.
 type suspect struct {
 	part        func(Split) float64
 	name, cause string
 }
 
-// bottleneck says in one sentence what limits the fastest algorithm at the largest size.
+// bottleneck returns a sentence that explains what limits the fastest algorithm at the largest size.
 //
-// With perfect scaling, each part of a step would cost as much rank time per sample as at the
-// baseline. The bottleneck is the part whose cost has grown most.
+// With perfect scaling, each phase of a step would cost the same rank time per sample as at the baseline. The
+// bottleneck is the phase whose cost has grown most.
 func (r Report) bottleneck() string {
 	base, p := r.Points[0], r.atLargest()[0]
 	share := func(ms float64) string { return percent(ms / p.Step.total()) }
 	switch {
 	case p.Ranks == base.Ranks:
-		return fmt.Sprintf("One size shows no bottleneck: at %v, communication takes %s of a step and waiting %s.",
+		return fmt.Sprintf("A single size cannot show a bottleneck: at %v, communication takes %s of a step and waiting %s.",
 			p.variant(), share(p.Step.Comm), share(p.Step.Wait))
 	case p.Efficiency >= goodEfficiency:
 		return fmt.Sprintf("There is no bottleneck up to %v: efficiency is %s.", p.variant(), percent(p.Efficiency))
@@ -34,7 +34,7 @@ func (r Report) bottleneck() string {
 	worst := slices.MaxFunc(suspects, func(a, b suspect) int {
 		return cmp.Compare(cost(p, a)-cost(base, a), cost(p, b)-cost(base, b))
 	})
-	// Sharing cores slows down every part. Only a network is blamed instead, if it costs more than that.
+	// Sharing cores slows down every phase, so blame the CPU unless the network costs even more.
 	pool := tightest(p.setups)
 	limit := pool.share(r.Threads) / tightest(base.setups).share(r.Threads)
 	network := p.Hosts > 1 && worst.name == suspects[0].name && p.Efficiency/limit < limit
@@ -46,7 +46,7 @@ func (r Report) bottleneck() string {
 		p.variant(), worst.name, share(worst.part(p.Step)), worst.cause)
 }
 
-// suspects returns the parts of a point's step, communication first.
+// suspects returns the phases of a point's step, with communication first.
 func (r Report) suspects(p Point) []suspect {
 	communication := "try a larger batch per rank"
 	if p.Hosts > 1 {

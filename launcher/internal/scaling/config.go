@@ -1,7 +1,8 @@
-// Package scaling measures how a training program's throughput grows with its ranks, for gorun bench scaling.
+// Package scaling implements gorun bench scaling, which measures how a training program's throughput scales with
+// the number of ranks.
 //
-// Run starts one short job after another and collects their step times. Everything that follows from
-// those measurements is computed by pure functions:
+// Run starts a sequence of short jobs and collects their step times. Everything derived from those measurements is
+// computed by pure functions:
 //
 //	jobs ──► measurements ──► Report ──► table, plot, JSON
 package scaling
@@ -26,31 +27,31 @@ import (
 const (
 	maxSteps     = 10_000_000
 	maxRepeats   = 1000
-	maxPredicted = 4096 // ranks; simulating more takes minutes
+	maxPredicted = 4096 // in ranks; simulating more takes minutes
 )
 
 // Plan describes the measurements of a benchmark.
 type Plan struct {
-	Program    string   // its name, for messages
-	Ranks      Sizes    // to measure
-	Predict    Sizes    // nil for the default
-	Algorithms []string // to compare; none for the job's default
+	Program    string   // the program's name, for messages
+	Ranks      Sizes    // job sizes to measure
+	Predict    Sizes    // job sizes to predict; nil for the default
+	Algorithms []string // all-reduce algorithms to compare; empty for the job's default
 	Weak       bool     // ask the program to scale its batch with the ranks
-	Warmup     int      // steps of each job that are not timed
-	Steps      int      // that are timed
+	Warmup     int      // untimed steps per job
+	Steps      int      // timed steps per job
 	Repeats    int
-	Threads    int // per rank; 0 for as many as a rank of the largest job can have
+	Threads    int // per rank; 0 for the number available to a rank of the largest job
 }
 
-// Config is a Plan, and how to run its jobs.
+// A Config is a Plan plus the settings for running its jobs.
 type Config struct {
 	Plan
 	Gorun        string        // path of the command that runs a job
-	Flags        []string      // of each job
-	Forwarded    []string      // the variables that Flags pass to ranks, as NAME or NAME=VALUE
-	StartTimeout time.Duration // for a job's first step
-	Executable   string        // Program, built
-	Python       bool          // Program is in Python
+	Flags        []string      // gorun flags for each job
+	Forwarded    []string      // environment variables that Flags pass to ranks, as NAME or NAME=VALUE
+	StartTimeout time.Duration // timeout for a job's first step
+	Executable   string        // the compiled Program
+	Python       bool          // Program is a Python program
 	Args         []string
 	Environ      []string
 
@@ -59,10 +60,10 @@ type Config struct {
 	Stdout, Stderr *os.File
 }
 
-// threadVariables limit the threads of a rank in Go, and of one that uses OpenMP.
+// threadVariables are the environment variables that limit a rank's threads, for Go and for OpenMP.
 var threadVariables = []string{"GOMAXPROCS", "OMP_NUM_THREADS"}
 
-// Check returns a refusal if the benchmark could not be run, or its plot not be written.
+// Check returns an error if the settings are invalid or the plot cannot be written.
 func (c *Config) Check() error {
 	switch {
 	case len(c.Ranks) == 0:
@@ -109,7 +110,7 @@ func checkWritable(path string) error {
 	return unix.Access(path, unix.W_OK)
 }
 
-// inherit fills in the settings that the environment has and the flags do not.
+// inherit fills in unset settings from the environment.
 func (c *Config) inherit() {
 	lookup := func(name string) (value string) {
 		for _, variable := range c.Environ {
@@ -143,7 +144,7 @@ func (v variant) String() string {
 	return words.Plural(v.ranks, "rank") + " with " + v.algorithm
 }
 
-// variants returns what is measured, from the smallest size to the largest.
+// variants returns the variants to measure, from the smallest size to the largest.
 func (p Plan) variants() (all []variant) {
 	for _, ranks := range p.Ranks {
 		if ranks == 1 {
@@ -168,10 +169,10 @@ func (p Plan) schedule() (jobs []variant) {
 	return jobs
 }
 
-// Sizes is a sorted list of distinct numbers of ranks. It is a flag's value.
+// Sizes is a sorted list of distinct job sizes, in ranks. It implements pflag.Value.
 type Sizes []int
 
-// Doublings returns the powers of two below ranks, and ranks.
+// Doublings returns the powers of two below ranks, followed by ranks itself.
 func Doublings(ranks int) (s Sizes) {
 	for n := 1; n < ranks; n *= 2 {
 		s = append(s, n)

@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// pool is a set of cores that some of a job's ranks share: those of a host, or of a machine that
+// A pool is a set of cores that some of a job's ranks share. It is either a host, or a physical machine that
 // several hosts run on.
 type pool struct {
 	hosts        []string
@@ -22,7 +22,7 @@ func hostsOf(setups []control.Setup) []pool {
 	return group(setups, func(s control.Setup) (string, int) { return s.Host, s.Cores })
 }
 
-// group returns a pool for each key that of returns. It leaves out ranks whose key is empty.
+// group groups ranks into pools by the key that the function of returns. It omits ranks whose key is empty.
 func group(setups []control.Setup, of func(control.Setup) (key string, cores int)) (pools []pool) {
 	index := map[string]int{}
 	for _, s := range setups {
@@ -42,7 +42,7 @@ func group(setups []control.Setup, of func(control.Setup) (key string, cores int
 	return pools
 }
 
-// tightest returns the pool with the fewest cores per rank. The job must have a rank.
+// tightest returns the pool with the fewest cores per rank. setups must not be empty.
 func tightest(setups []control.Setup) pool {
 	machines := group(setups, func(s control.Setup) (string, int) { return s.Machine, s.MachineCores })
 	return slices.MinFunc(append(hostsOf(setups), machines...), func(a, b pool) int {
@@ -56,7 +56,7 @@ func (p pool) threadsPerRank() int { return max(1, p.cores/p.ranks) }
 // share returns the fraction of a core that each thread gets, at most 1.
 func (p pool) share(threads int) float64 { return min(1, float64(p.cores)/float64(p.ranks*threads)) }
 
-// describe says who shares the pool's cores.
+// describe returns a description of the ranks that share the pool's cores.
 func (p pool) describe(threads int) string {
 	who := words.Plural(p.ranks, "rank")
 	if threads > 1 {

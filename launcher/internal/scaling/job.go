@@ -43,8 +43,8 @@ func (r *runner) command(j *subjob.Job, v variant, steps int) *exec.Cmd {
 	return cmd
 }
 
-// runJob runs a variant for limit steps, and shows its progress under a label. It returns the setup of
-// each rank, and the steps.
+// runJob runs a variant for limit steps and shows its progress under label. It returns each rank's setup and the
+// metrics of each step.
 func (r *runner) runJob(label string, v variant, limit int) ([]control.Setup, []journal.Metrics, error) {
 	j := &subjob.Job{Dir: filepath.Join(r.dir, label)}
 	ended := make(chan struct{})
@@ -60,8 +60,8 @@ func (r *runner) runJob(label string, v variant, limit int) ([]control.Setup, []
 	return verdict.Setups, steps, r.judge(verdict, v, limit)
 }
 
-// follow returns a job's steps once it has ended. It stops the job, and returns an error, if a signal
-// arrives or the first step takes too long. Once it has stepped, the job's own gorun finds ranks that hang.
+// follow waits for a job to end and returns its steps. It stops the job and returns an error if a signal arrives or
+// the first step times out. After the first step, the job's own launcher detects stalled ranks.
 func (r *runner) follow(j *subjob.Job, ended <-chan struct{}, status func(done int) string) (steps []journal.Metrics, err error) {
 	var offset int64
 	add := func(m journal.Metrics) { steps = append(steps, m) }
@@ -103,7 +103,7 @@ func (r *runner) interrupted(s os.Signal) error {
 	return &words.Refusal{Status: 128 + int(number), Text: text}
 }
 
-// passWarnings shows each warning of the jobs once, because it may explain the figures.
+// passWarnings prints each distinct warning from the jobs once, because warnings may explain the results.
 func (r *runner) passWarnings(j *subjob.Job) {
 	log, _ := os.ReadFile(filepath.Join(j.Dir, subjob.LogName)) // the verdict does not depend on it
 	for line := range strings.Lines(string(log)) {
@@ -114,7 +114,7 @@ func (r *runner) passWarnings(j *subjob.Job) {
 	}
 }
 
-// judge returns a refusal unless a job has run limit steps of the variant that it was asked for.
+// judge returns an error unless the job ran exactly limit steps of the requested variant.
 func (p Plan) judge(verdict job.Verdict, v variant, limit int) error {
 	switch {
 	case !verdict.OK:
@@ -133,7 +133,7 @@ func (p Plan) judge(verdict job.Verdict, v variant, limit int) error {
 			p.Program, words.Plural(verdict.Steps, "step"), v, p.Warmup+p.Steps)
 	case len(verdict.Setups) != v.ranks:
 		return &words.Refusal{Status: control.StatusTemporary, Text: fmt.Sprintf(
-			"%s at %v: only %d of them reported the end of the job: run the benchmark again", p.Program, v, len(verdict.Setups))}
+			"%s at %v: only %d ranks reported the end of the job: run the benchmark again", p.Program, v, len(verdict.Setups))}
 	}
 	used := verdict.Setups[0].Algorithm
 	if v.algorithm != "" && v.algorithm != control.AlgorithmAuto && used != v.algorithm {

@@ -7,12 +7,12 @@ import (
 	"github.com/gorun-ml/gorun/launcher/journal"
 )
 
-// Split is where the time of a mean step goes, in milliseconds, averaged over the ranks.
+// Split is the time breakdown of an average step, in milliseconds, averaged over the ranks.
 type Split struct {
 	Compute   float64 `json:"compute"` // the forward and backward pass
 	Optimizer float64 `json:"optimizer"`
 	Comm      float64 `json:"comm"` // communication that the backward pass does not hide
-	Wait      float64 `json:"wait"` // for the slowest rank
+	Wait      float64 `json:"wait"` // waiting for the slowest rank
 	Input     float64 `json:"input"`
 	Other     float64 `json:"other"` // the program's own code between steps
 }
@@ -29,7 +29,7 @@ type measurement struct {
 	setups  []control.Setup // one per rank
 	step    Split
 	batch   int     // the largest global batch; 0 if the program reports no samples
-	samples float64 // per mean step; without reported samples, each rank's batch counts as one
+	samples float64 // per step on average; if samples are not reported, each rank's batch counts as one
 }
 
 // measure averages a job's steps after the warm-up. It reports false if none of them can be timed.
@@ -37,7 +37,7 @@ func measure(v variant, setups []control.Setup, steps []journal.Metrics, warmup 
 	counted := slices.ContainsFunc(steps, func(s journal.Metrics) bool { return s.Step > warmup && s.Samples > 0 })
 	m, n := measurement{variant: v, setups: setups}, 0.0
 	for i, s := range steps {
-		startsUp := i == 0 || s.Generation != steps[i-1].Generation // as a later phase does
+		startsUp := i == 0 || s.Generation != steps[i-1].Generation // the first step of any generation includes startup time
 		if s.Step <= warmup || startsUp || counted && s.Samples == 0 {
 			continue
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/plot"
 )
 
-// drawSVG draws speed-up above efficiency, both over the ranks.
+// drawSVG draws two charts against the number of ranks: speed-up, and efficiency below it.
 func (r Report) drawSVG(w io.Writer) error {
 	base, last := r.Points[0], r.Points[len(r.Points)-1]
 	ranks := plot.Axis{Name: "ranks", Unit: plot.Powers, Log: true}

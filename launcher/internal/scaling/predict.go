@@ -15,7 +15,7 @@ import (
 // maxPredictedByDefault keeps the simulation of the default sizes within about a second.
 const maxPredictedByDefault = 1024
 
-// model predicts steps on hosts like the measured ones, where no ranks share cores.
+// A model predicts step times on hosts like the measured ones, assuming that ranks do not share cores.
 type model struct {
 	scaling string
 	cluster topology.Cluster // Hosts is not used
@@ -67,7 +67,7 @@ func newModel(scaling string, measured, anchors []Point) model {
 			m.cluster.Ranks = max(m.cluster.Ranks, host.ranks)
 		}
 	}
-	for _, p := range measured { // the largest job has the last word
+	for _, p := range measured { // the largest job's measurement takes precedence
 		s := p.setups[0]
 		m.bytes = max(m.bytes, s.Bytes)
 		if s.GBps > 0 {
@@ -77,10 +77,12 @@ func newModel(scaling string, measured, anchors []Point) model {
 	return m
 }
 
-// point extrapolates from the largest anchor that is smaller than v, or else from the first.
+// point extrapolates to v from the largest anchor that is smaller than v, or else from the first anchor. An anchor
+// is a measured point at which ranks did not share cores.
 //
-// Computation follows the batch per rank. Communication is the simulated all-reduce, corrected by what
-// the anchor shows: either the backward pass hides a part of it, or a step has an overhead on top of it.
+// Computation time is proportional to the batch per rank. Communication time is that of a simulated all-reduce,
+// corrected by the anchor's measurement: either the backward pass hides part of it, or each step has extra
+// overhead.
 func (m model) point(anchors []Point, v variant) (Point, bool) {
 	if v.ranks == 1 {
 		v.algorithm = ""
@@ -101,7 +103,7 @@ func (m model) point(anchors []Point, v variant) (Point, bool) {
 	} else {
 		p.Step.Compute, p.Step.Input, p.Step.Wait = p.Step.Compute/growth, p.Step.Input/growth, p.Step.Wait/growth
 	}
-	before, _ := m.allReduce(from) // it has run
+	before, _ := m.allReduce(from) // cannot fail, since the anchor was measured
 	after, ok := m.allReduce(p)
 	if !ok || p.Batch > 0 && p.Batch < p.Ranks {
 		return p, false
@@ -116,7 +118,8 @@ func (m model) point(anchors []Point, v variant) (Point, bool) {
 	return p, true
 }
 
-// allReduce simulates the all-reduce of a point's step. It reports false if the algorithm can't run there.
+// allReduce simulates the all-reduce of a point's step. It returns false if the algorithm does not support that job
+// size.
 func (m model) allReduce(p Point) (time.Duration, bool) {
 	world, links := topology.Uniform(p.Ranks, p.Hosts), m.cluster.Links()
 	switch p.Algorithm {

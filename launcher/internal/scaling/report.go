@@ -10,11 +10,11 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// How the global batch has changed with the ranks.
+// Kinds of scaling, by how the global batch changes with the number of ranks.
 const (
-	strong  = "strong"  // not at all
-	weak    = "weak"    // in proportion
-	mixed   = "mixed"   // in another way
+	strong  = "strong"  // constant
+	weak    = "weak"    // proportional
+	mixed   = "mixed"   // neither
 	unknown = "unknown" // only one size was measured
 )
 
@@ -27,35 +27,36 @@ const (
 type Report struct {
 	Program string `json:"program"`
 	Scaling string `json:"scaling"` // strong, weak, mixed or unknown
-	// Unit is the unit of throughput: "samples", or "batches" of one rank if the program reports no samples.
+	// Unit is the unit of throughput: "samples", or per-rank "batches" if the program reports no samples.
 	Unit       string   `json:"unit"`
 	Warmup     int      `json:"warmup"`
 	Steps      int      `json:"steps"`
 	Repeats    int      `json:"repeats"`
 	Threads    int      `json:"threads"`  // per rank
 	Complete   bool     `json:"complete"` // all jobs have run
-	Points     []Point  `json:"points"`   // by size; the first is the baseline
+	Points     []Point  `json:"points"`   // sorted by size; the first is the baseline
 	Bottleneck string   `json:"bottleneck"`
 	Notes      []string `json:"notes"`
-	Plot       string   `json:"plot,omitempty"` // the file
+	Plot       string   `json:"plot,omitempty"` // path of the SVG file
 }
 
-// Point is the result for one size and algorithm. If it is measured, it describes the repeat with the median throughput.
+// A Point is the result for one size and algorithm. A measured point describes the repeat with the median
+// throughput.
 type Point struct {
 	Ranks          int       `json:"ranks"`
 	Hosts          int       `json:"hosts"`
-	Algorithm      string    `json:"algorithm,omitempty"` // none for one rank
+	Algorithm      string    `json:"algorithm,omitempty"` // empty for a single rank
 	Predicted      bool      `json:"predicted"`
 	Oversubscribed bool      `json:"oversubscribed"`  // threads outnumber cores on some host or machine
 	Batch          int       `json:"batch,omitempty"` // global
 	PerSecond      float64   `json:"samples_per_second"`
-	SpeedUp        float64   `json:"speed_up"`          // PerSecond over the baseline's
-	Efficiency     float64   `json:"efficiency"`        // SpeedUp over the growth in ranks
-	Spread         *float64  `json:"spread"`            // the range of Repeats over PerSecond; null for fewer than two
+	SpeedUp        float64   `json:"speed_up"`          // PerSecond divided by the baseline's
+	Efficiency     float64   `json:"efficiency"`        // SpeedUp divided by the ratio of ranks
+	Spread         *float64  `json:"spread"`            // range of Repeats divided by PerSecond; null for fewer than two
 	Repeats        []float64 `json:"repeats,omitempty"` // the throughput of each job, in the order in which they ran
 	Step           Split     `json:"step_ms"`
 
-	samples float64 // per mean step
+	samples float64 // per step on average
 	setups  []control.Setup
 }
 
@@ -96,7 +97,8 @@ func summarize(plan Plan, done []measurement) Report {
 	return r
 }
 
-// pointOf combines the repeats of one variant. Of two middle ones it takes the slower.
+// pointOf combines the repeats of one variant. With an even number of repeats, it uses the slower of the two middle
+// ones.
 func pointOf(repeats []measurement, threads int) Point {
 	sorted := slices.SortedFunc(slices.Values(repeats), func(a, b measurement) int {
 		return cmp.Compare(a.perSecond(), b.perSecond())
@@ -115,7 +117,7 @@ func pointOf(repeats []measurement, threads int) Point {
 	return p
 }
 
-// scalingOf finds out from the reported samples how the batch has changed, whatever was asked for.
+// scalingOf infers the kind of scaling from the reported batch sizes, regardless of what was requested.
 func scalingOf(measured []Point) string {
 	base := measured[0]
 	grows := func(factor func(Point) float64) bool {
@@ -166,7 +168,7 @@ func (r Report) ranking() string {
 	return text + "."
 }
 
-// batchNote says if the batch has not changed as the user asked.
+// batchNote returns a note if the batch did not scale as the user requested.
 func (r Report) batchNote(wantWeak bool) string {
 	switch {
 	case r.Unit != "samples":
@@ -180,7 +182,7 @@ func (r Report) batchNote(wantWeak bool) string {
 	return ""
 }
 
-// coresNote names the smallest size at which ranks share cores.
+// coresNote returns a note on the smallest size at which ranks share cores.
 func (r Report) coresNote() string {
 	at := slices.IndexFunc(r.Points, func(p Point) bool { return p.Oversubscribed })
 	if at < 0 {
@@ -195,7 +197,7 @@ func (r Report) coresNote() string {
 		what, p.Ranks, pool.describe(r.Threads))
 }
 
-// noiseNote warns if repeats differ much.
+// noiseNote returns a warning if the repeats vary widely.
 func (r Report) noiseNote() string {
 	worst := 0.0
 	for _, p := range r.Points {

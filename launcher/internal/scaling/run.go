@@ -18,8 +18,8 @@ type runner struct {
 	Config
 	signals <-chan os.Signal
 	screen  *display.Screen
-	dir     string          // temporary, for the jobs' files
-	warned  map[string]bool // warnings of jobs that were passed on
+	dir     string          // temporary directory for the jobs' files
+	warned  map[string]bool // job warnings that were already printed
 	done    []measurement
 }
 
@@ -28,7 +28,7 @@ type runner struct {
 func Run(c Config, signals <-chan os.Signal) error {
 	dir, err := os.MkdirTemp("", "gorun-scaling-")
 	if err != nil {
-		return words.Refuse("folder for the benchmark: %v: name another with TMPDIR", err)
+		return words.Refuse("cannot create a directory for the benchmark: %v; set TMPDIR to another location", err)
 	}
 	defer func() { _ = os.RemoveAll(dir) }() // it is temporary
 	c.inherit()
@@ -73,7 +73,8 @@ func (r *runner) measureAll() error {
 	return nil
 }
 
-// publish writes the plot, the table and the JSON. A plot that can't be written costs nothing else.
+// publish writes the plot, the table and the JSON. If the plot cannot be written, the other output is still
+// produced.
 func (r *runner) publish(report Report) error {
 	var svg bytes.Buffer
 	plotErr := report.drawSVG(&svg)
@@ -86,7 +87,7 @@ func (r *runner) publish(report Report) error {
 	}
 	var err error
 	if r.JSON {
-		_ = report.writeText(r.Stderr) // the JSON has it all
+		_ = report.writeText(r.Stderr) // the JSON has the same information
 		err = json.NewEncoder(r.Stdout).Encode(report)
 	} else {
 		err = report.writeText(r.Stdout)

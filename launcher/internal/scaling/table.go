@@ -87,7 +87,7 @@ func (r Report) writeText(w io.Writer) error {
 	}
 	var text strings.Builder
 	fmt.Fprintf(&text, "%s\n%s\n\n", r.title(), r.method())
-	_ = t.Print(&text) // into memory
+	_ = t.Print(&text) // writing to memory cannot fail
 	fmt.Fprintf(&text, "\n%s\n", words.Line(r.Bottleneck))
 	for _, note := range r.Notes {
 		fmt.Fprintln(&text, words.Line(note))

@@ -1,5 +1,5 @@
-// Package subjob runs a job in a child gorun process, for commands that run many jobs. The job's
-// output, metrics and verdict go to files in a separate folder.
+// Package subjob runs a job in a child gorun process, for commands that run many jobs. Each job's output, metrics
+// and verdict are written to files in its own directory.
 package subjob
 
 import (
@@ -22,27 +22,28 @@ import (
 	"github.com/gorun-ml/gorun/launcher/process"
 )
 
-// The files in a job's folder.
+// Names of the files in a job's directory.
 const (
 	LogName     = "log"
 	MetricsName = "metrics.jsonl"
 	VerdictName = "verdict.json"
 )
 
-// Job is one child gorun.
+// A Job is one child gorun process.
 type Job struct {
 	Dir string
 
 	process *os.Process
-	err     error // of the process, once it has ended
+	err     error // the result of waiting for the process
 }
 
-// Flags returns the flags that make gorun write its metrics and verdict to the job's folder.
+// Flags returns the flags that make gorun write its metrics and verdict to the job's directory.
 func (j *Job) Flags() []string {
 	return []string{"--metrics", filepath.Join(j.Dir, MetricsName), "--verdict", filepath.Join(j.Dir, VerdictName)}
 }
 
-// Start starts cmd, which dies with this process. If it succeeds, another goroutine calls ended when cmd has exited.
+// Start starts cmd so that it is killed if this process dies. If Start succeeds, ended is called from another
+// goroutine when cmd exits.
 func (j *Job) Start(cmd *exec.Cmd, ended func()) error {
 	if err := os.MkdirAll(j.Dir, 0o755); err != nil {
 		return err
@@ -54,11 +55,11 @@ func (j *Job) Start(cmd *exec.Cmd, ended func()) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = log.Close() }() // the job has its own
+	defer func() { _ = log.Close() }() // the child has its own descriptor
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, process.GroupOfItsOwn()
 	started := make(chan error)
 	go func() {
-		runtime.LockOSThread() // the kernel ends the job with the thread that has started it
+		runtime.LockOSThread() // the parent-death signal fires when this thread exits
 		defer runtime.UnlockOSThread()
 		err := cmd.Start()
 		started <- err
@@ -72,41 +73,43 @@ func (j *Job) Start(cmd *exec.Cmd, ended func()) error {
 	return err
 }
 
-// Stop asks the job to save and end. Asked again, it ends at once unless it still has to save.
+// Stop asks the job to checkpoint and exit. After a second call, the job exits immediately unless it is still
+// saving.
 func (j *Job) Stop() {
-	_ = j.process.Signal(syscall.SIGTERM) // it may have ended
+	_ = j.process.Signal(syscall.SIGTERM) // the process may have exited already
 }
 
-// Verdict returns how the job has ended, even if its gorun wrote no verdict.
+// Verdict returns the job's verdict. If the child process wrote none, Verdict synthesizes one.
 func (j *Job) Verdict() (v job.Verdict) {
 	text, err := os.ReadFile(filepath.Join(j.Dir, VerdictName))
 	if err == nil && json.Unmarshal(text, &v) == nil && (v.OK || v.Cause != nil) {
 		return v
 	}
-	v.Cause = &job.Cause{Rank: -1, Kind: control.KindStopped, Detail: fmt.Sprintf("its gorun has left no verdict: %v", j.err)}
+	v.Cause = &job.Cause{Rank: -1, Kind: control.KindStopped, Detail: fmt.Sprintf("its launcher left no verdict: %v", j.err)}
 	if exit, ok := errors.AsType[*exec.ExitError](j.err); ok && exit.Exited() {
-		v.Status, v.Cause.Kind = control.StatusCheckpoint, control.KindCheckpoint // it could not write
+		// It exited normally, so writing the verdict must have failed.
+		v.Status, v.Cause.Kind = control.StatusCheckpoint, control.KindCheckpoint
 	}
 	return v
 }
 
-// ReadSteps calls add for each complete line of a metrics file from a byte offset on, and returns the
-// offset to continue from. A missing file has no lines: the job's verdict has the reason.
+// ReadSteps calls add for each complete line of a metrics file, starting at a byte offset, and returns the offset
+// to continue from. A missing file is treated as empty, since the job's verdict reports the cause.
 func ReadSteps(path string, offset int64, add func(journal.Metrics)) int64 {
 	f, err := os.Open(path)
 	if err != nil {
 		return offset
 	}
-	defer func() { _ = f.Close() }() // only read from
+	defer func() { _ = f.Close() }() // opened read-only
 	lines := bufio.NewReader(io.NewSectionReader(f, offset, math.MaxInt64-offset))
 	for {
 		line, err := lines.ReadBytes('\n')
 		if err != nil {
-			return offset // the rest of it is yet to be written
+			return offset // the last line is still incomplete
 		}
 		offset += int64(len(line))
 		var m journal.Metrics
-		if json.Unmarshal(line, &m) == nil { // a job that was killed leaves half a line
+		if json.Unmarshal(line, &m) == nil { // a killed job may leave a partial line
 			add(m)
 		}
 	}

@@ -11,26 +11,27 @@ import (
 )
 
 const (
-	attachLines = 10                     // shown of what was before
-	attachLook  = 500 * time.Millisecond // between two looks at the progress, on a terminal
-	letGo       = time.Second            // for a terminal that takes nothing, when detaching
+	attachLines   = 10                     // earlier lines to show on attaching
+	attachPoll    = 500 * time.Millisecond // progress refresh interval on a terminal
+	detachTimeout = time.Second            // how long detaching waits for a blocked terminal
 )
 
-// errDetached ends an attach that somebody has had enough of.
+// errDetached is the cancellation cause when the user detaches.
 var errDetached = errors.New("detached")
 
-// StatusDetached is the exit status of an attach that was ended by Ctrl-C.
+// StatusDetached is the exit status of gorun attach after Ctrl-C.
 const StatusDetached = 130
 
-// Attach shows a job as its own terminal does, to its end, and returns its status. A signal
-// ends the showing, not the job.
+// Attach shows a job's output as the terminal that started the job does. It returns the job's exit status when the
+// job ends. A signal detaches and leaves the job running.
 func Attach(ctx context.Context, f Found, signals <-chan os.Signal, stdout, stderr *os.File) (status int, err error) {
 	v, err := f.Visit(ctx)
 	if err != nil {
 		return 0, err
 	}
 	defer v.Close()
-	o, err := journal.NewOutput(journal.NewSink(stdout), journal.NewSink(stderr), journal.Manner{Waits: true}) // nothing but this is held up
+	// A blocked terminal delays only this command.
+	o, err := journal.NewOutput(journal.NewSink(stdout), journal.NewSink(stderr), journal.Manner{Waits: true})
 	if err != nil {
 		return 0, err
 	}
@@ -47,11 +48,11 @@ func Attach(ctx context.Context, f Found, signals <-chan os.Signal, stdout, stde
 	case <-over:
 	case <-signals:
 		cancel(errDetached)
-		late := time.NewTimer(letGo)
+		late := time.NewTimer(detachTimeout)
 		defer late.Stop()
 		select {
 		case <-over:
-		case <-late.C: // it waits for the terminal: the process is about to end
+		case <-late.C: // follow is blocked on the terminal, but the process is about to exit
 			return StatusDetached, o.Close(detached(f))
 		}
 	}
@@ -59,7 +60,7 @@ func Attach(ctx context.Context, f Found, signals <-chan os.Signal, stdout, stde
 	case errors.Is(failed, errDetached):
 		return StatusDetached, o.Close(detached(f))
 	case failed != nil:
-		_ = o.Close() // there is something worse to say
+		_ = o.Close() // the other error is more important
 		return 0, f.unanswered(failed)
 	case !end.OK:
 		return end.Status, o.Close("gorun: " + end.Line)
@@ -70,10 +71,10 @@ func Attach(ctx context.Context, f Found, signals <-chan os.Signal, stdout, stde
 }
 
 func detached(f Found) string {
-	return "gorun: job " + f.Job + " goes on: gorun attach " + f.Job + " shows it again, gorun stop " + f.Job + " ends it"
+	return "gorun: job " + f.Job + " is still running: gorun attach " + f.Job + " shows it again, gorun stop " + f.Job + " stops it"
 }
 
-// follow shows all that a job shows from a little before now to its end.
+// follow copies a job's output to o, starting with the last few lines, until the job ends.
 func follow(ctx context.Context, v *control.Visitor, o *journal.Output) (*control.End, error) {
 	last := attachLines
 	q := control.LogRequest{Last: &last, Notes: true, Follower: v.Name()}
@@ -99,7 +100,7 @@ func follow(ctx context.Context, v *control.Visitor, o *journal.Output) (*contro
 		o.Progress(r.Live)
 		q.From, q.Last, q.Hold = r.Next, nil, holdFor
 		if o.Stderr.Terminal {
-			q.Hold = attachLook
+			q.Hold = attachPoll
 		}
 	}
 }

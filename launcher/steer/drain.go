@@ -13,17 +13,16 @@ import (
 // ErrAbsent means that a job has no ranks on a host.
 var ErrAbsent = errors.New("has no ranks there")
 
-// Drain has a job's ranks leave a host, and waits until they have, which it says on stdout.
-// With Undo the job may use it again. Where the job doesn't use the host it fails with
-// ErrAbsent.
+// Drain moves a job's ranks off a host, waits until they have left, and prints a confirmation to stdout. With
+// q.Undo, it allows the job to use the host again. It returns ErrAbsent if the job does not use the host.
 func Drain(ctx context.Context, f Found, q control.DrainRequest, stdout, stderr *os.File) error {
 	host, undo := q.Host, q.Undo
-	v, seen, err := f.look(ctx)
+	v, seen, err := f.subscribe(ctx)
 	if err != nil {
 		return err
 	}
 	defer v.Close()
-	if f.Keeper != "" { // of an ended job some may be left, and none that decides
+	if f.Keeper != "" { // an ended job may still have coordinator replicas, but no leader
 		if k, err := v.Keepers(ctx); err == nil && k.End != nil {
 			return fmt.Errorf("job %s %w: it has ended", f.Job, ErrAbsent)
 		}
@@ -40,13 +39,13 @@ func Drain(ctx context.Context, f Found, q control.DrainRequest, stdout, stderr 
 		_, err = fmt.Fprintf(stdout, "job %s may use host %s\n", f.Job, host)
 		return err
 	case asked.Done:
-		_, err = fmt.Fprintf(stdout, "job %s has left host %s already\n", f.Job, host)
+		_, err = fmt.Fprintf(stdout, "job %s has already left host %s\n", f.Job, host)
 		return err
 	}
 	stays := ""
-	end, err := f.wait(ctx, v, seen, waiting{
+	end, err := f.wait(ctx, v, seen, waitSpec{
 		what: fmt.Sprintf("job %s is leaving host %s", f.Job, host), within: resizeWithin,
-		late: fmt.Sprintf("still has ranks on host %s after %v: gorun logs and events tell why", host, resizeWithin),
+		late: fmt.Sprintf("still has ranks on host %s after %v: gorun logs and events show why", host, resizeWithin),
 		done: func(e control.Event) bool {
 			if e.Event == control.EventStays && e.Host == host {
 				stays = e.Detail
@@ -58,7 +57,7 @@ func Drain(ctx context.Context, f Found, q control.DrainRequest, stdout, stderr 
 	case err != nil:
 		return err
 	case end != nil:
-		return &words.Refusal{Status: control.StatusTemporary, Text: fmt.Sprintf("job %s has ended before: %s", f.Job, end.Line)}
+		return &words.Refusal{Status: control.StatusTemporary, Text: fmt.Sprintf("job %s ended before the drain completed: %s", f.Job, end.Line)}
 	case stays != "":
 		return words.Refuse("job %s: %s", f.Job, stays)
 	}

@@ -16,31 +16,31 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// Account is a job's story added up, from its events.
+// An Account summarizes a job's history from its events.
 type Account struct {
 	Job           string          `json:"job"`
 	Started       float64         `json:"started"` // Unix seconds
-	Seconds       float64         `json:"seconds"` // to its end, or to its newest event
+	Seconds       float64         `json:"seconds"` // duration up to the job's end, or to its latest event
 	Generations   uint64          `json:"generations"`
 	Steps         int             `json:"steps"`
 	RanksLost     int             `json:"ranks_lost"`
 	HostsLost     int             `json:"hosts_lost"`
-	Stalls        int             `json:"stalls"`         // ranks that hung
-	Repair        float64         `json:"repair_seconds"` // without a step, after losses
+	Stalls        int             `json:"stalls"`         // stalled ranks
+	Repair        float64         `json:"repair_seconds"` // training time lost to recovery from failures
 	Checkpoints   int             `json:"checkpoints"`
 	FailedSaves   int             `json:"failed_saves,omitempty"`  // checkpoints that could not be written
-	Unsaved       int             `json:"unsaved_steps,omitempty"` // that a job which ended early has in no checkpoint
-	Interruptions int             `json:"interruptions,omitempty"` // times that a detached job lost all its keepers
+	Unsaved       int             `json:"unsaved_steps,omitempty"` // steps after the last checkpoint, if the job ended early
+	Interruptions int             `json:"interruptions,omitempty"` // times that a detached job lost all its coordinator replicas
 	Resizes       int             `json:"resizes"`
-	Missed        uint64          `json:"missed,omitempty"` // events that weren't kept
+	Missed        uint64          `json:"missed,omitempty"` // events that were dropped from the log
 	Ended         bool            `json:"ended"`
 	Status        *int            `json:"status,omitempty"`
 	End           string          `json:"end,omitempty"`
-	Flight        string          `json:"flight,omitempty"` // folder of what ranks did last before failures
+	Flight        string          `json:"flight,omitempty"` // directory of the flight records written on failures
 	Events        []control.Event `json:"events"`
 }
 
-// account adds events up. Their order is that in which they happened.
+// account summarizes events, which must be in chronological order.
 func account(events []control.Event, missed uint64) Account {
 	a := Account{Events: events, Missed: missed}
 	if len(events) == 0 {
@@ -86,7 +86,7 @@ func account(events []control.Event, missed uint64) Account {
 	return a
 }
 
-// write tells the account to people: when what happened, what it cost, how it ended.
+// write prints the account as text: a timeline, the cost of failures, and the outcome.
 func (a Account) write(w io.Writer) error {
 	if len(a.Events) == 0 {
 		_, err := fmt.Fprintln(w, "nothing has happened yet")
@@ -95,22 +95,22 @@ func (a Account) write(w io.Writer) error {
 	p := &printer{w: w}
 	p.line("job %s · %s", a.Job, time.UnixMicro(int64(a.Started*1e6)).Format("2006-01-02 15:04:05"))
 	if a.Missed > 0 {
-		p.line("%s missing: the newest are kept", words.Plural(int(a.Missed), "event"))
+		p.line("%s missing: only the newest are kept", words.Plural(int(a.Missed), "event"))
 	}
 	lost := 0.0
 	for i, e := range a.Events {
 		text := journal.EventLine(e)
 		switch e.Event {
 		case control.EventEnd:
-			continue // the last line
+			continue // printed last, below
 		case control.EventFinished:
 			text = "finished: " + text
 		case control.EventSaved:
 			if i+1 < len(a.Events) && a.Events[i+1].Event == control.EventSaved {
-				continue // of several in a row the newest counts
+				continue // show only the newest of consecutive checkpoints
 			}
 			if n := inARow(a.Events[:i+1]); n > 1 {
-				text = fmt.Sprintf("%d checkpoints saved, the newest of step %d: %s", n, e.Step, e.Detail)
+				text = fmt.Sprintf("%d checkpoints saved, the newest at step %d: %s", n, e.Step, e.Detail)
 			}
 		case control.EventRankLost, control.EventHostLost:
 			if lost == 0 {
@@ -126,7 +126,7 @@ func (a Account) write(w io.Writer) error {
 	}
 	p.line("%s", a.sum())
 	if a.Flight != "" {
-		p.line("what ranks did last before failures: %s", a.Flight)
+		p.line("flight records of the failures: %s", a.Flight)
 	}
 	switch {
 	case !a.Ended:
@@ -134,12 +134,12 @@ func (a Account) write(w io.Writer) error {
 	case a.Status != nil && *a.Status != 0:
 		p.line("ended with status %d after %s: %s", *a.Status, words.Lasted(seconds(a.Seconds)), a.End)
 	default:
-		p.line("ended well after %s: %s", words.Lasted(seconds(a.Seconds)), a.End)
+		p.line("ended successfully after %s: %s", words.Lasted(seconds(a.Seconds)), a.End)
 	}
 	return p.err
 }
 
-// sum is what there was of each, and what losses cost.
+// sum returns a line with the account's totals and the cost of failures.
 func (a Account) sum() string {
 	text := fmt.Sprintf("%s · %s · %s", words.Plural(int(a.Generations), "generation"), words.Plural(a.Steps, "step"), words.Plural(a.Checkpoints, "checkpoint"))
 	if a.FailedSaves > 0 {
@@ -164,12 +164,12 @@ func (a Account) sum() string {
 		text += " · " + words.Plural(a.HostsLost, "host") + " lost"
 	}
 	if a.Repair > 0 {
-		text += ", " + words.Moment(a.Repair) + " until training went on"
+		text += ", " + words.Moment(a.Repair) + " until training resumed"
 	}
 	return text
 }
 
-// inARow is how many of the last events are checkpoints.
+// inARow returns the number of consecutive checkpoint events at the end of events.
 func inARow(events []control.Event) (n int) {
 	for i := len(events) - 1; i >= 0 && events[i].Event == control.EventSaved; i-- {
 		n++
@@ -179,7 +179,7 @@ func inARow(events []control.Event) (n int) {
 
 func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 
-// printer writes lines until one can't be written.
+// A printer writes lines and stops at the first error.
 type printer struct {
 	w   io.Writer
 	err error
@@ -191,7 +191,8 @@ func (p *printer) line(format string, args ...any) {
 	}
 }
 
-// Explain tells the story of a job that is running, or that its keepers still tell of.
+// Explain writes a summary of a job's history to w. The job must be running, or its coordinators must still be
+// reachable.
 func Explain(ctx context.Context, f Found, asJSON bool, w io.Writer) error {
 	v, err := f.Visit(ctx)
 	if err != nil {
@@ -206,10 +207,11 @@ func Explain(ctx context.Context, f Found, asJSON bool, w io.Writer) error {
 	if err != nil {
 		return f.unanswered(err)
 	}
-	return told.tell(w, asJSON)
+	return told.print(w, asJSON)
 }
 
-// allEvents asks for all that has happened so far. The last answer counts all events that were missed.
+// allEvents fetches all of a job's events so far. last is the final response, with Missed totaled over all
+// responses.
 func allEvents(ctx context.Context, v *control.Visitor) (all []control.Event, last control.EventsReply, err error) {
 	for {
 		missed := last.Missed
@@ -223,8 +225,8 @@ func allEvents(ctx context.Context, v *control.Visitor) (all []control.Event, la
 	}
 }
 
-// newest is the step that a running job has come to, at least so many: most steps are no
-// event.
+// newest returns a running job's latest step, or steps if that is larger. It queries the ranks because most steps
+// produce no event.
 func newest(ctx context.Context, v *control.Visitor, steps int) (int, error) {
 	var ranks []job.RankState
 	data, err := v.PS(ctx)
@@ -237,45 +239,46 @@ func newest(ctx context.Context, v *control.Visitor, steps int) (int, error) {
 	return steps, err
 }
 
-// tell writes the account for people or, as one object, for machines.
-func (a Account) tell(w io.Writer, asJSON bool) error {
+// print writes the account as text or as one JSON object.
+func (a Account) print(w io.Writer, asJSON bool) error {
 	var err error
 	if asJSON {
 		lines := json.NewEncoder(w)
-		lines.SetEscapeHTML(false) // commands are easier to read as they were typed
+		lines.SetEscapeHTML(false) // keep command lines readable
 		err = lines.Encode(a)
 	} else {
 		err = a.write(w)
 	}
 	if err != nil {
-		return writing(err)
+		return outputError(err)
 	}
 	return nil
 }
 
-// pastBytes is how much of a file of events is read.
+// pastBytes limits how much of an event log is read.
 const pastBytes = 16 << 20
 
-// ExplainFile tells the story of the events in a file, as gorun events --json writes them.
+// ExplainFile is like Explain, but reads the events from a file written by gorun events --json.
 func ExplainFile(path string, asJSON bool, w io.Writer) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return words.Refuse("%s", strings.TrimPrefix(err.Error(), "open "))
 	}
-	defer func() { _ = f.Close() }() // it was only read
+	defer func() { _ = f.Close() }() // opened read-only
 	return ExplainPast(path, f, asJSON, w)
 }
 
-// ExplainPast tells the story of events that come from a place.
+// ExplainPast is like Explain, but reads JSON events from a reader. place names the source in error messages.
 func ExplainPast(place string, from io.Reader, asJSON bool, w io.Writer) error {
 	events, err := readEvents(place, from)
 	if err != nil {
 		return err
 	}
-	return account(events, 0).tell(w, asJSON)
+	return account(events, 0).print(w, asJSON)
 }
 
-// PastEvents writes events that come from a place, a line each.
+// PastEvents reads JSON events from a reader and writes them to w, one per line. place names the source in error
+// messages.
 func PastEvents(place string, from io.Reader, asJSON bool, w io.Writer) error {
 	events, err := readEvents(place, from)
 	if err != nil {
@@ -283,7 +286,7 @@ func PastEvents(place string, from io.Reader, asJSON bool, w io.Writer) error {
 	}
 	for _, e := range events {
 		if err := writeEvent(w, e, asJSON); err != nil {
-			return writing(err)
+			return outputError(err)
 		}
 	}
 	return nil
@@ -297,15 +300,15 @@ func readEvents(place string, from io.Reader) (events []control.Event, err error
 			break
 		}
 		if err == nil && (e.Job == "" || e.Event == "") {
-			err = fmt.Errorf("an object without job and event")
+			err = fmt.Errorf("missing job or event field")
 		}
 		if err != nil {
-			return nil, words.Refuse("%s", fmt.Sprintf("%s: line %d: %v: want what gorun events --json writes", place, len(events)+1, err))
+			return nil, words.Refuse("%s", fmt.Sprintf("%s: line %d: %v; expected the output of gorun events --json", place, len(events)+1, err))
 		}
 		events = append(events, e)
 	}
 	if len(events) == 0 {
-		return nil, words.Refuse("%s", place+": it has no events: want what gorun events --json writes")
+		return nil, words.Refuse("%s", place+": no events; expected the output of gorun events --json")
 	}
 	return events, nil
 }

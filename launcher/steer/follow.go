@@ -15,18 +15,17 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// holdFor is how long a launcher is asked to wait for news before it says that there are
-// none.
+// holdFor is the long-poll timeout: how long a launcher waits for new output before it sends an empty response.
 const holdFor = 10 * time.Second
 
-// LogOptions is which lines of a job are wanted.
+// LogOptions selects the lines that Logs writes.
 type LogOptions struct {
-	Follow bool // until the job ends
-	Rank   *int // of this rank only
-	Last   *int // so many of the newest; nil for all that are kept
+	Follow bool // keep writing until the job ends
+	Rank   *int // only this rank's lines; nil for all ranks
+	Last   *int // only the last n lines; nil for all retained lines
 }
 
-// Logs writes what a job's ranks have written.
+// Logs writes the output of a job's ranks to stdout and stderr.
 func Logs(ctx context.Context, f Found, o LogOptions, stdout, stderr io.Writer) error {
 	v, err := f.Visit(ctx)
 	if err != nil {
@@ -34,16 +33,16 @@ func Logs(ctx context.Context, f Found, o LogOptions, stdout, stderr io.Writer) 
 	}
 	defer v.Close()
 	q := control.LogRequest{Rank: o.Rank, Last: o.Last}
-	until := uint64(0) // the first answer says
+	until := uint64(0) // set by the first response
 	screen, _ := stderr.(*os.File)
-	unseen := screen != nil && journal.NewSink(screen).Terminal && (o.Last == nil || *o.Last > 0) // who asked has not seen a line yet
+	unseen := screen != nil && journal.NewSink(screen).Terminal && (o.Last == nil || *o.Last > 0) // the user has not seen any output yet
 	for first := true; ; first = false {
 		r, err := v.Log(ctx, q)
 		if err != nil {
 			return f.unanswered(err)
 		}
 		if r.Missed > 0 {
-			_, _ = fmt.Fprintln(stderr, "gorun: "+missing(r.Missed)) // there is nowhere else to say it
+			_, _ = fmt.Fprintln(stderr, "gorun: "+missing(r.Missed)) // nowhere to report a write error
 		}
 		for _, l := range r.Lines {
 			to := stdout
@@ -51,7 +50,7 @@ func Logs(ctx context.Context, f Found, o LogOptions, stdout, stderr io.Writer) 
 				to = stderr
 			}
 			if _, err := to.Write(l.Text); err != nil {
-				return writing(err)
+				return outputError(err)
 			}
 		}
 		if first {
@@ -59,7 +58,8 @@ func Logs(ctx context.Context, f Found, o LogOptions, stdout, stderr io.Writer) 
 		}
 		unseen = unseen && r.Missed == 0 && len(r.Lines) == 0
 		if unseen && r.End == nil && r.Next >= until {
-			_, _ = fmt.Fprintf(stderr, "gorun: nothing to show yet: gorun attach %s shows the job's progress\n", f.Job) // there is nowhere else to say it
+			// Nowhere to report a write error.
+			_, _ = fmt.Fprintf(stderr, "gorun: nothing to show yet: gorun attach %s shows the job's progress\n", f.Job)
 			unseen = false
 		}
 		if r.End != nil || !o.Follow && r.Next >= until {
@@ -72,22 +72,22 @@ func Logs(ctx context.Context, f Found, o LogOptions, stdout, stderr io.Writer) 
 	}
 }
 
-// missing says that lines are gone.
+// missing returns a notice that lines were dropped from the log.
 func missing(lines uint64) string {
-	return fmt.Sprintf("%s missing here: the newest %d MiB of a job's output are kept", words.Plural(int(lines), "line"), journal.BacklogBytes>>20)
+	return fmt.Sprintf("%s missing here: only the newest %d MiB of a job's output are kept", words.Plural(int(lines), "line"), journal.BacklogBytes>>20)
 }
 
-// writing is the error of an output; nil where its reader has gone, which is how people end
-// what they have seen enough of.
-func writing(err error) error {
+// outputError wraps an error from writing to standard output. It returns nil for a closed pipe, which is how
+// readers such as head stop the output.
+func outputError(err error) error {
 	if errors.Is(err, syscall.EPIPE) {
 		return nil
 	}
 	return fmt.Errorf("standard output: %w", err)
 }
 
-// Events writes what has happened to a job, a line each, and what happens until it ends if
-// they are to be followed.
+// Events writes a job's events to stdout, one per line. If follow is set, it keeps writing new events until the job
+// ends.
 func Events(ctx context.Context, f Found, follow, asJSON bool, stdout, stderr io.Writer) error {
 	v, err := f.Visit(ctx)
 	if err != nil {
@@ -101,11 +101,12 @@ func Events(ctx context.Context, f Found, follow, asJSON bool, stdout, stderr io
 			return f.unanswered(err)
 		}
 		if r.Missed > 0 {
-			_, _ = fmt.Fprintf(stderr, "gorun: %s missing here: the newest %d are kept\n", words.Plural(int(r.Missed), "event"), journal.StoryEvents) // there is nowhere else to say it
+			_, _ = fmt.Fprintf(stderr, "gorun: %s missing here: only the newest %d are kept\n",
+				words.Plural(int(r.Missed), "event"), journal.StoryEvents) // nowhere to report a write error
 		}
 		for _, e := range r.Events {
 			if err := writeEvent(stdout, e, asJSON); err != nil {
-				return writing(err)
+				return outputError(err)
 			}
 		}
 		if r.End != nil || !follow && len(r.Events) < journal.StoryAnswer {
@@ -121,7 +122,7 @@ func Events(ctx context.Context, f Found, follow, asJSON bool, stdout, stderr io
 func writeEvent(w io.Writer, e control.Event, asJSON bool) error {
 	if asJSON {
 		lines := json.NewEncoder(w)
-		lines.SetEscapeHTML(false) // commands are easier to read as they were typed
+		lines.SetEscapeHTML(false) // keep command lines readable
 		return lines.Encode(e)
 	}
 	_, err := fmt.Fprintf(w, "%s  %s\n", time.UnixMicro(int64(e.T*1e6)).Format("2006-01-02 15:04:05.000"), journal.EventLine(e))

@@ -1,4 +1,8 @@
-// Package steer is what other terminals ask of a running job: to show itself, to stop, or to change.
+// Package steer is the client for inspecting and controlling running jobs. It implements the commands ps, logs,
+// events, explain, trace, attach, stop, resize and drain.
+//
+// Start with FindHere to list the jobs on this host and Pick to select one. Then pass the result to a function such
+// as Logs, Stop or Resize.
 package steer
 
 import (
@@ -15,14 +19,14 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// Found is a job that runs on this host or on another.
+// Found identifies a running job on this host or another.
 type Found struct {
 	joblist.Entry
-	Host string // the launcher's
-	Here bool   // it is this one
+	Host string // the launcher's host
+	Here bool   // the launcher runs on this host
 }
 
-// FindHere is this user's jobs on this host, as its runtime folder lists them.
+// FindHere returns this user's jobs on this host, as listed in the given runtime directory.
 func FindHere(runtime string) ([]Found, error) {
 	entries, err := joblist.Read(runtime)
 	if err != nil {
@@ -31,12 +35,12 @@ func FindHere(runtime string) ([]Found, error) {
 	host, _ := os.Hostname()
 	var all []Found
 	for _, e := range entries {
-		all = Add(all, []Found{{Entry: e, Host: host, Here: true}}) // one of several keepers is enough
+		all = Add(all, []Found{{Entry: e, Host: host, Here: true}}) // deduplicate the coordinator replicas of a job
 	}
 	return all, nil
 }
 
-// Add is jobs with those of others that aren't among them.
+// Add appends to jobs each job in others that it does not already contain.
 func Add(jobs, others []Found) []Found {
 	for _, f := range others {
 		if !slices.ContainsFunc(jobs, func(g Found) bool { return g.Seed == f.Seed }) {
@@ -46,7 +50,7 @@ func Add(jobs, others []Found) []Found {
 	return jobs
 }
 
-// Match is the jobs whose name is name or, where there is none, begins with it.
+// Match returns the jobs that are named name or, if there are none, the jobs whose names start with name.
 func Match(jobs []Found, name string) []Found {
 	named := func(same func(job string) bool) (all []Found) {
 		for _, f := range jobs {
@@ -62,7 +66,7 @@ func Match(jobs []Found, name string) []Found {
 	return named(func(job string) bool { return strings.HasPrefix(job, name) })
 }
 
-// Pick is the one job that a name means.
+// Pick returns the job that matches a name or name prefix. It returns an error unless exactly one job matches.
 func Pick(jobs []Found, name string) (Found, error) {
 	all := Match(jobs, name)
 	switch {
@@ -71,17 +75,17 @@ func Pick(jobs []Found, name string) (Found, error) {
 	case len(jobs) == 0:
 		return Found{}, words.Refuse("job %s: no jobs are running", name)
 	case len(all) == 0:
-		return Found{}, words.Refuse("job %s: there is none of that name: there is %s", name, listed(jobs))
+		return Found{}, words.Refuse("job %s: no such job; running jobs: %s", name, listed(jobs))
 	}
-	return Found{}, words.Refuse("job %s: %d have a name like that: choose one of %s", name, len(all), listed(all))
+	return Found{}, words.Refuse("job %s: matches %d jobs; choose one of %s", name, len(all), listed(all))
 }
 
-// mostListed jobs are named in one line.
-const mostListed = 16
+// maxListed is the maximum number of jobs that an error message lists.
+const maxListed = 16
 
 func listed(jobs []Found) string {
 	var names []string
-	for _, f := range jobs[:min(len(jobs), mostListed)] {
+	for _, f := range jobs[:min(len(jobs), maxListed)] {
 		names = append(names, f.Job+" on "+f.Host)
 	}
 	if more := len(jobs) - len(names); more > 0 {
@@ -93,7 +97,8 @@ func listed(jobs []Found) string {
 // Visit connects to the job's launcher.
 func (f Found) Visit(ctx context.Context) (*control.Visitor, error) {
 	if !f.Here && f.Local() {
-		return nil, &words.Refusal{Status: control.StatusNoHost, Text: fmt.Sprintf("job %s listens on %s of host %s only: ask there, or start it with --bind and that host's address", f.Job, f.Broker, f.Host)}
+		return nil, &words.Refusal{Status: control.StatusNoHost, Text: fmt.Sprintf(
+			"job %s listens only on %s of host %s; run this command there, or start the job with --bind and that host's address", f.Job, f.Broker, f.Host)}
 	}
 	v, err := control.Visit(ctx, f.Job, f.Broker, f.Seed)
 	if err != nil {
@@ -102,14 +107,14 @@ func (f Found) Visit(ctx context.Context) (*control.Visitor, error) {
 	return v, nil
 }
 
-// unanswered is the refusal for a launcher that doesn't answer.
+// unanswered converts a failed request to the launcher into an error with advice and an exit status.
 func (f Found) unanswered(err error) error {
 	r := &words.Refusal{Status: control.StatusTemporary}
 	who := fmt.Sprintf("job %s: its launcher (pid %d on %s)", f.Job, f.PID, f.Host)
 	switch {
 	case f.Here && process.Paused(f.PID):
 		r.Text = fmt.Sprintf("job %s is paused: continue it with fg, or kill -CONT %d", f.Job, f.PID)
-		if f.Keeper != "" { // no shell has it as a job
+		if f.Keeper != "" { // a coordinator is not a shell job, so fg would not work
 			r.Text = fmt.Sprintf("job %s is paused: continue it with kill -CONT %d", f.Job, f.PID)
 		}
 	case errors.Is(err, control.ErrUnreachable):
@@ -121,7 +126,7 @@ func (f Found) unanswered(err error) error {
 	case errors.Is(err, control.ErrSilent):
 		r.Text = fmt.Sprintf("%s %v: it may be stopped, or its host overloaded: try again", who, err)
 	case errors.Is(err, control.ErrLost):
-		r.Text = fmt.Sprintf("%s has ended, or is out of reach: %v", who, err)
+		r.Text = fmt.Sprintf("%s has exited or is unreachable: %v", who, err)
 	default:
 		r.Text = fmt.Sprintf("%s: %v", who, err)
 	}

@@ -21,7 +21,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// RuntimeFolder is where running jobs are listed.
+// RuntimeFolder returns the directory in which running jobs register themselves. lookup reads environment
+// variables.
 func RuntimeFolder(lookup func(string) (string, bool)) string {
 	if dir, ok := lookup("XDG_RUNTIME_DIR"); ok && filepath.IsAbs(dir) {
 		return filepath.Join(dir, "gorun")
@@ -29,20 +30,20 @@ func RuntimeFolder(lookup func(string) (string, bool)) string {
 	return filepath.Join(os.TempDir(), fmt.Sprintf("gorun-%d", os.Getuid()))
 }
 
-// JobState is a running job as gorun ps shows it.
+// JobState is the state of a running job, as gorun ps shows it.
 type JobState struct {
 	Found
 	Ranks   []job.RankState
-	Keepers control.Keepers // of a detached job
-	Outside bool            // it can't be asked from this host
-	Age     time.Duration   // by its own clock; 0 where that is not known
+	Keepers control.Keepers // the coordinator replicas of a detached job
+	Outside bool            // the job is unreachable from this host
+	Age     time.Duration   // by the job's own clock; 0 if unknown
 }
 
-// askAtOnce is how many launchers are asked at the same time.
-const askAtOnce = 32
+// maxConcurrent is the number of launchers that are queried concurrently.
+const maxConcurrent = 32
 
-// Jobs asks all running jobs of this user on this host for their state. Those that don't
-// answer are named in the error.
+// Jobs returns the state of this user's running jobs on this host, as listed in the runtime directory dir. The
+// error names any jobs that did not respond.
 func Jobs(dir string) ([]JobState, error) {
 	found, err := FindHere(dir)
 	if err != nil {
@@ -51,12 +52,12 @@ func Jobs(dir string) ([]JobState, error) {
 	return States(context.Background(), found)
 }
 
-// States asks jobs for their state, all at once. Those that don't answer are named in the
-// error.
+// States queries the state of the given jobs concurrently. It returns the states of the jobs that responded, and an
+// error that names the rest.
 func States(ctx context.Context, found []Found) ([]JobState, error) {
 	all := make([]JobState, len(found))
 	errs := make([]error, len(found))
-	turn := make(chan struct{}, askAtOnce)
+	turn := make(chan struct{}, maxConcurrent)
 	var asked sync.WaitGroup
 	for i, f := range found {
 		asked.Go(func() {
@@ -78,7 +79,7 @@ func States(ctx context.Context, found []Found) ([]JobState, error) {
 	return states, errors.Join(errs...)
 }
 
-// ask asks a job for its state.
+// ask fetches the job's state.
 func (j *JobState) ask(ctx context.Context) error {
 	v, err := j.Visit(ctx)
 	if err != nil {
@@ -103,19 +104,19 @@ func (j *JobState) ask(ctx context.Context) error {
 	return nil
 }
 
-// psLine is what gorun ps tells machines of one rank.
+// A RankLine describes one rank in the output of gorun ps --json.
 type RankLine struct {
 	Job        string `json:"job"`
 	Rank       int    `json:"rank"`
 	Host       string `json:"host"`
-	Launcher   string `json:"launcher"` // its host
+	Launcher   string `json:"launcher"` // the launcher's host
 	PID        int    `json:"pid"`
 	Generation uint64 `json:"generation"`
 	Step       int    `json:"step"`
 	User       string `json:"user,omitempty"` // the job's owner
 }
 
-// WriteJobs shows jobs to people or, as one array with an object a rank, to machines.
+// WriteJobs writes jobs as text, or as a JSON array with one RankLine per rank.
 func WriteJobs(w io.Writer, jobs []JobState, asJSON bool, now time.Time) error {
 	if asJSON {
 		lines := []RankLine{}
@@ -160,13 +161,13 @@ func WriteJobs(w io.Writer, jobs []JobState, asJSON bool, now time.Time) error {
 	return nil
 }
 
-// heading returns the job's first line. It leaves out what is not known.
+// heading returns the first line for the job, omitting unknown values.
 func (j JobState) heading(now time.Time) string {
 	parts := []string{"job " + j.Job, fmt.Sprintf("pid %d", j.PID), words.Lasted(cmp.Or(j.Age, now.Sub(j.Started))), words.Line(j.User), words.Line(j.Command)}
 	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" || part == "pid 0" }), " · ")
 }
 
-// where is who runs the job.
+// where describes where the job's launcher or coordinators run.
 func (j JobState) where() string {
 	if j.Keeper == "" || j.Outside {
 		return fmt.Sprintf("launcher on %s at %s", j.Found.Host, j.Broker)
@@ -177,16 +178,16 @@ func (j JobState) where() string {
 	hosts := slices.Clone(j.Keepers.Hosts)
 	for i, h := range hosts {
 		if h == j.Keepers.Leader {
-			hosts[i] += " (leads)"
+			hosts[i] += " (leader)"
 		}
 	}
-	return "kept by " + strings.Join(hosts, ", ")
+	return "coordinators on " + strings.Join(hosts, ", ")
 }
 
-// remark says that a job can't be asked from here.
+// remark returns a note if the job is unreachable from this host.
 func (j JobState) remark() string {
 	if j.Outside {
-		return ": it can be asked there only"
+		return ": reachable only from that host"
 	}
 	return ""
 }

@@ -10,17 +10,16 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// resizeWithin is how long new ranks may take to begin to train: to be started, and to read
-// their data.
+// resizeWithin is how long new ranks may take to start, read their data and begin training.
 const resizeWithin = StartTimeout + 30*time.Second
 
-// StartTimeout is how long ranks may take until they have called worker.Run, where nothing else was asked for.
+// StartTimeout is the default time that ranks may take to call worker.Run.
 const StartTimeout = 2 * time.Minute
 
-// Resize asks a job for another number of ranks, and waits until that many train, which it
-// says on stdout. What happens meanwhile it says on stderr.
+// Resize changes a job's number of ranks and waits until the new ranks are training. It prints progress to stderr
+// and the result to stdout. by identifies the requester in messages.
 func Resize(ctx context.Context, f Found, ranks int, by string, stdout, stderr *os.File) error {
-	v, seen, err := f.look(ctx)
+	v, seen, err := f.subscribe(ctx)
 	if err != nil {
 		return err
 	}
@@ -32,19 +31,19 @@ func Resize(ctx context.Context, f Found, ranks int, by string, stdout, stderr *
 	case asked.Refused != "":
 		return words.Refuse("job %s: %s", f.Job, asked.Refused)
 	case asked.Ranks == ranks:
-		_, err = fmt.Fprintf(stdout, "job %s has %s already\n", f.Job, words.Plural(ranks, "rank"))
+		_, err = fmt.Fprintf(stdout, "job %s already has %s\n", f.Job, words.Plural(ranks, "rank"))
 		return err
 	}
-	end, err := f.wait(ctx, v, seen, waiting{
+	end, err := f.wait(ctx, v, seen, waitSpec{
 		what: fmt.Sprintf("job %s: from %d to %s", f.Job, asked.Ranks, words.Plural(ranks, "rank")), within: resizeWithin,
-		late: fmt.Sprintf("has not %s after %v: gorun logs and events tell why", words.Plural(ranks, "rank"), resizeWithin),
+		late: fmt.Sprintf("has not reached %s after %v: gorun logs and events show why", words.Plural(ranks, "rank"), resizeWithin),
 		done: func(e control.Event) bool { return e.Event == control.EventGeneration && e.Size == ranks },
 	}, stdout, stderr)
 	switch {
 	case err != nil:
 		return err
 	case end != nil:
-		return &words.Refusal{Status: control.StatusTemporary, Text: fmt.Sprintf("job %s has ended before: %s", f.Job, end.Line)}
+		return &words.Refusal{Status: control.StatusTemporary, Text: fmt.Sprintf("job %s ended before the resize completed: %s", f.Job, end.Line)}
 	}
 	_, err = fmt.Fprintf(stdout, "job %s has %s\n", f.Job, words.Plural(ranks, "rank"))
 	return err

@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	stopMargin = 10 * time.Second       // beyond a job's grace, until it must have ended
-	stopLook   = 500 * time.Millisecond // between two looks at how long it has taken
+	stopMargin = 10 * time.Second       // extra time for a job to end after its grace period
+	stopPoll   = 500 * time.Millisecond // progress refresh interval
 )
 
-// Stop asks a job to stop, as a signal to its gorun would, and waits until it has ended,
-// which it says on stdout. What happens meanwhile it says on stderr. With now set, ranks are
-// killed at once. by is who asks, for people.
+// Stop stops a job, as a signal to its launcher would, and waits until it has ended. It prints progress to stderr
+// and the result to stdout. If now is set, the ranks are killed immediately. by identifies the requester in
+// messages.
 func Stop(ctx context.Context, f Found, now bool, by string, stdout, stderr *os.File) error {
-	v, seen, err := f.look(ctx)
+	v, seen, err := f.subscribe(ctx)
 	if err != nil {
 		return err
 	}
@@ -30,9 +30,9 @@ func Stop(ctx context.Context, f Found, now bool, by string, stdout, stderr *os.
 	if err != nil {
 		return f.unanswered(err)
 	}
-	w := waiting{
+	w := waitSpec{
 		what: fmt.Sprintf("job %s is stopping", f.Job), within: asked.Grace + stopMargin,
-		late: fmt.Sprintf("has not ended within %v: gorun stop --now %s kills its ranks at once", asked.Grace+stopMargin, f.Job),
+		late: fmt.Sprintf("has not ended within %v: gorun stop --now %s kills its ranks immediately", asked.Grace+stopMargin, f.Job),
 	}
 	if now {
 		w.within = stopMargin
@@ -43,18 +43,18 @@ func Stop(ctx context.Context, f Found, now bool, by string, stdout, stderr *os.
 		return err
 	}
 	line := end.Line
-	if end.Status == control.StatusCheckpoint { // it has stopped, but could not save
+	if end.Status == control.StatusCheckpoint { // the job stopped but failed to save its checkpoint
 		return &words.Refusal{Status: end.Status, Text: line}
 	}
 	if end.OK {
-		line = fmt.Sprintf("job %s had finished: %s", f.Job, line)
+		line = fmt.Sprintf("job %s had already finished: %s", f.Job, line)
 	}
 	_, err = fmt.Fprintln(stdout, line)
 	return err
 }
 
-// look begins to follow what happens to a job from now on.
-func (f Found) look(ctx context.Context) (*control.Visitor, control.EventsReply, error) {
+// subscribe connects to the job and starts following its new events.
+func (f Found) subscribe(ctx context.Context) (*control.Visitor, control.EventsReply, error) {
 	v, err := f.Visit(ctx)
 	if err != nil {
 		return nil, control.EventsReply{}, err
@@ -67,17 +67,17 @@ func (f Found) look(ctx context.Context) (*control.Visitor, control.EventsReply,
 	return v, r, nil
 }
 
-// waiting is what is waited for.
-type waiting struct {
-	what   string // as progress shows it
+// waitSpec describes the event that wait waits for.
+type waitSpec struct {
+	what   string // label of the progress line
 	within time.Duration
-	late   string                   // what to say when it takes longer
-	done   func(control.Event) bool // nil for the job's end
+	late   string                   // error text on timeout
+	done   func(control.Event) bool // nil to wait for the job's end
 }
 
-// wait shows what happens to a job until it has ended, or what is waited for has come: then
-// it returns nil. A job's end it doesn't show.
-func (f Found) wait(ctx context.Context, v *control.Visitor, r control.EventsReply, w waiting, stdout, stderr *os.File) (*control.End, error) {
+// wait prints a job's events until w.done matches one, in which case it returns nil, or until the job ends. It
+// returns the job's end without printing it.
+func (f Found) wait(ctx context.Context, v *control.Visitor, r control.EventsReply, w waitSpec, stdout, stderr *os.File) (*control.End, error) {
 	o, err := journal.NewOutput(journal.NewSink(stdout), journal.NewSink(stderr), journal.Manner{})
 	if err != nil {
 		return nil, err
@@ -86,12 +86,12 @@ func (f Found) wait(ctx context.Context, v *control.Visitor, r control.EventsRep
 	for began := time.Now(); r.End == nil && !done; {
 		took := time.Since(began)
 		if took > w.within {
-			_ = o.Close() // what it has shown is no result
+			_ = o.Close() // only progress was written
 			return nil, &words.Refusal{Status: control.StatusTemporary, Text: fmt.Sprintf("job %s %s", f.Job, w.late)}
 		}
 		o.Progress(fmt.Sprintf("%s · %s of at most %s", w.what, words.Lasted(took), words.Lasted(w.within)))
-		if r, err = v.Events(ctx, control.EventsRequest{From: r.Next, Follower: v.Name(), Hold: stopLook}); err != nil {
-			_ = o.Close() // what it has shown is no result
+		if r, err = v.Events(ctx, control.EventsRequest{From: r.Next, Follower: v.Name(), Hold: stopPoll}); err != nil {
+			_ = o.Close() // only progress was written
 			return nil, f.unanswered(err)
 		}
 		for _, e := range r.Events {

@@ -18,11 +18,12 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// flightsWithin is how long ranks have to answer with what they did last.
+// flightsWithin is the timeout for ranks to send their flight records.
 const flightsWithin = 5 * time.Second
 
-// Trace asks a job's ranks what they did lately. Of a job that has ended it reads the records that
-// they have left, below the state folder of this host unless the job says where.
+// Trace fetches the flight records of a job's ranks, which describe their recent activity. For a job that has
+// ended, it reads the records that the ranks wrote to the job's flight directory, by default under the state
+// directory.
 func Trace(ctx context.Context, f Found, state string) (trace.Job, error) {
 	v, err := f.Visit(ctx)
 	if err != nil {
@@ -40,10 +41,11 @@ func Trace(ctx context.Context, f Found, state string) (trace.Job, error) {
 		return traceEnded(j.Events, state)
 	}
 	return j, &words.Refusal{Status: control.StatusTemporary, Text: "job " + f.Job +
-		": no rank has told what it does: ask again once it trains; ranks that don't call worker.Run, or are of an older release, never tell"}
+		": no rank sent a flight record; retry once the job is training (ranks that don't call worker.Run, " +
+		"or that use an older release, never send one)"}
 }
 
-// askFlights asks for the records, and for the job's clock before and after.
+// askFlights requests the flight records, and reads the job's clock before and after the request.
 func askFlights(ctx context.Context, v *control.Visitor) (j trace.Job, err error) {
 	var ranks []job.RankState
 	data, err := v.PS(ctx)
@@ -67,7 +69,8 @@ func askFlights(ctx context.Context, v *control.Visitor) (j trace.Job, err error
 	return j, err
 }
 
-// TracePast reads the records of a job that has ended, whose events come from a place.
+// TracePast reads the flight records of a job that has ended, given its JSON events. place names the source of the
+// events in error messages.
 func TracePast(place string, from io.Reader, state string) (trace.Job, error) {
 	events, err := readEvents(place, from)
 	if err != nil {
@@ -86,22 +89,22 @@ func traceEnded(events []control.Event, state string) (j trace.Job, err error) {
 	case len(j.Flights) > 0:
 		return j, nil
 	case a.Status != nil && *a.Status == 0 && a.RanksLost+a.HostsLost == 0:
-		return j, words.Refuse("job %s has ended well, and only a failure leaves records: type gorun trace while a job runs", a.Job)
+		return j, words.Refuse("job %s ended successfully, and only failures leave flight records; run gorun trace while a job is running", a.Job)
 	}
-	return j, words.Refuse("job %s has ended, and its ranks have left no records on this host: ask on a host of theirs, or while a job runs", a.Job)
+	return j, words.Refuse("job %s has ended and left no flight records on this host; try one of its hosts, or trace a running job", a.Job)
 }
 
-// TraceFolder reads the records in a folder.
+// TraceFolder reads the flight records in a directory.
 func TraceFolder(dir string) (j trace.Job, err error) {
 	if j.Flights, err = trace.Read(dir); err != nil {
 		return j, words.Refuse("%s: %v", dir, words.Reason(err))
 	}
 	if len(j.Flights) == 0 {
-		return j, words.Refuse("%s has no flight records: name the folder of one job, with its rank-N-generation-G.jsonl", dir)
+		return j, words.Refuse("%s has no flight records; expected one job's directory, with rank-N-generation-G.jsonl files", dir)
 	}
 	j.Name, j.Left = j.Flights[0].Head.Job, true
 	if slices.ContainsFunc(j.Flights, func(f control.Flight) bool { return f.Head.Job != j.Name }) {
-		return j, words.Refuse("%s has flight records of several jobs: give each a folder", dir)
+		return j, words.Refuse("%s has flight records of several jobs; put each job's records in a separate directory", dir)
 	}
 	return j, nil
 }

@@ -9,15 +9,16 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// Asynchronous successive halving (Li et al. 2020, "A System for Massively Parallel Hyperparameter
-// Tuning", algorithm 2): a free slot promotes a trial that is in the best third of its rung so far, or
-// else begins a new one. Nobody waits for a rung to fill.
+// This file implements asynchronous successive halving, ASHA (Li et al. 2020, "A System for Massively Parallel
+// Hyperparameter Tuning", algorithm 2). When a slot is free, it promotes a trial that is in the best third of its
+// rung so far, or else starts a new trial. No trial waits for a rung to fill.
 //
 //	epochs   1  ●●●●●●●●●
 //	         3  ●●●
 //	         9  ●
 
-// next is the event that gives a free slot more work; false where there is none now.
+// next returns the event that creates or promotes a trial for a free slot. It returns false if there is currently
+// no work.
 func (s *study) next() (event, bool) {
 	for rung := len(s.rungs) - 2; rung >= 0; rung-- {
 		if t := s.promotable(rung, false); t != nil {
@@ -28,7 +29,8 @@ func (s *study) next() (event, bool) {
 		p := s.draw()
 		return event{Event: created, Trial: len(s.trials) + 1, Point: p, Settings: s.space.settings(p)}, true
 	}
-	// The best of a rung that nobody else can reach goes on in any case, so that some trial comes to the end.
+	// Once no more trials can reach a rung, promote its best trial regardless, so that some trial reaches the last
+	// rung.
 	for rung := range len(s.rungs) - 1 {
 		if slices.ContainsFunc(s.trials, func(t *trial) bool { return t.due() && t.rung == rung }) {
 			break
@@ -40,7 +42,8 @@ func (s *study) next() (event, bool) {
 	return event{}, false
 }
 
-// promotable is the best trial that has earned a promotion from a rung; nil for none.
+// promotable returns the best paused trial that qualifies for promotion from a rung, or nil. If closed is set, the
+// rung's best trial always qualifies.
 func (s *study) promotable(rung int, closed bool) *trial {
 	all, places := s.standings(rung)
 	if closed {
@@ -54,8 +57,8 @@ func (s *study) promotable(rung int, closed bool) *trial {
 	return nil
 }
 
-// standings are the trials that have reached a rung, the best first, and how many of them go on. One that
-// has failed, there or later, counts as the worst.
+// standings returns the trials that have reached a rung, best first, and how many of them qualify for promotion. A
+// trial that failed at this rung or a later one counts as the worst.
 func (s *study) standings(rung int) (all []*trial, places int) {
 	all = s.sorted(
 		func(t *trial) bool { return len(t.values) > rung && !t.failed() },
@@ -69,7 +72,7 @@ func (s *study) standings(rung int) (all []*trial, places int) {
 	return all, arrived / s.factor
 }
 
-// compare is negative where a is the better value.
+// compare returns a negative number if a is the better value.
 func (s *study) compare(a, b float64) int {
 	if s.Maximize {
 		return cmp.Compare(b, a)
@@ -77,8 +80,8 @@ func (s *study) compare(a, b float64) int {
 	return cmp.Compare(a, b)
 }
 
-// ranking is the trials that have a value and have not failed: those that have come further first, then
-// the better ones. Complete ones have come equally far.
+// ranking returns the trials that have a value and have not failed, ordered by the rung they reached and then by
+// value. All complete trials count as having reached the last rung.
 func (s *study) ranking() []*trial {
 	height := func(t *trial) int {
 		if s.complete(t) {
@@ -91,7 +94,7 @@ func (s *study) ranking() []*trial {
 		func(a, b *trial) int { return cmp.Or(height(b)-height(a), s.compare(a.value(), b.value())) })
 }
 
-// best is the first of the ranking; nil for none.
+// best returns the top-ranked trial, or nil.
 func (s *study) best() *trial {
 	if all := s.ranking(); len(all) > 0 {
 		return all[0]
@@ -99,11 +102,11 @@ func (s *study) best() *trial {
 	return nil
 }
 
-// runnersUp is how many trials of a rung keep their checkpoints, beside those that have earned a promotion.
+// runnersUp is the number of trials per rung that keep their checkpoints without qualifying for promotion.
 const runnersUp = 8
 
-// keeps are the trials whose checkpoints are worth their room. Any other that is promoted after all trains
-// from the beginning, which costs time and changes no result.
+// keeps returns the trials whose checkpoints are worth storing. If another trial is promoted after all, it retrains
+// from scratch, which costs time but does not change the result.
 func (s *study) keeps() map[*trial]bool {
 	kept := map[*trial]bool{s.best(): true}
 	for _, t := range s.trials {
@@ -118,7 +121,8 @@ func (s *study) keeps() map[*trial]bool {
 	return kept
 }
 
-// So many trials show by failing alike that the rest would. Where they diverge, a wide range may be why.
+// A sweep gives up if this many initial trials all fail in the same way. The limit is higher for divergence, which
+// a wide search range can cause.
 const (
 	alikeFailures    = 8
 	alikeDivergences = 16
@@ -126,7 +130,8 @@ const (
 
 var numbers = regexp.MustCompile(number)
 
-// hopeless is the first trial if no trial has a value, and the first ones have all failed alike; else nil.
+// hopeless returns the first trial if no trial has a value and the initial trials all failed in the same way.
+// Otherwise it returns nil.
 func (s *study) hopeless() *trial {
 	if len(s.trials) == 0 || s.measured() {
 		return nil
@@ -146,7 +151,7 @@ func (s *study) hopeless() *trial {
 	return first
 }
 
-// gist is the cause of a failure without what differs from trial to trial.
+// gist returns the cause of a trial's failure, with trial-specific details removed.
 func (s *study) gist(t *trial) string {
 	if t.kind == control.KindNonFinite {
 		return string(t.kind)

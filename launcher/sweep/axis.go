@@ -10,21 +10,21 @@ import (
 	"strings"
 )
 
-// axis is the values that one argument may take: a list, or the numbers between two ends.
-// Samplers see each axis as the interval from 0 to 1.
+// An axis is the set of values that one argument can take: a list or a numeric range. Samplers treat every axis as
+// the interval [0, 1].
 type axis struct {
 	choices []string // nil for a range
-	ordered bool     // neighbours are alike, as numbers are
+	ordered bool     // adjacent values are similar, as with sorted numbers
 
 	low, high  float64
 	whole, log bool
 }
 
-// mostWhole bounds whole numbers to those that a float64 counts one by one.
-const mostWhole = 1e15
+// maxWhole limits integer ranges to values that a float64 represents exactly.
+const maxWhole = 1e15
 
 var (
-	// meantAsRange finds two dots beside a number, in a word that is no path.
+	// meantAsRange matches a word that has two dots next to a number and is not a path.
 	meantAsRange = regexp.MustCompile(`^([-+]?\.?\d[^/\\]*\.\.[^/]*|\.\.[-+]?\d[^/]*)$`)
 	rangeParts   = regexp.MustCompile(`^(` + number + `)\.\.(` + number + `)(log)?$`)
 	wholeNumber  = regexp.MustCompile(`^[-+]?\d+$`)
@@ -32,7 +32,8 @@ var (
 
 const number = `[-+]?\d+(?:\.\d+)?(?:[eE][-+]?\d+)?`
 
-// parseAxis reads a word. One that is neither a range nor a list comes back as literal, without its escapes.
+// parseAxis parses a word as a range or a list. If it is neither, parseAxis returns it as literal, with escapes
+// removed.
 func parseAxis(word string) (a *axis, literal string, err error) {
 	items := splitList(word)
 	switch {
@@ -46,7 +47,7 @@ func parseAxis(word string) (a *axis, literal string, err error) {
 	return a, literal, err
 }
 
-// splitList cuts a word at the commas that have no backslash before them.
+// splitList splits a word at unescaped commas.
 func splitList(word string) (items []string) {
 	from := 0
 	for i := range len(word) {
@@ -60,7 +61,7 @@ func splitList(word string) (items []string) {
 func unescaped(word string) string { return strings.NewReplacer(`\,`, ",", `\..`, "..").Replace(word) }
 
 func parseList(items []string) (*axis, error) {
-	const instead = `for a comma that the program gets, type \, inside quotes`
+	const instead = `to pass a literal comma, write \, inside quotes`
 	a, seen := &axis{}, map[string]bool{}
 	var numbers []float64
 	for _, item := range items {
@@ -88,23 +89,23 @@ func parseList(items []string) (*axis, error) {
 func parseRange(word string) (*axis, error) {
 	parts := rangeParts.FindStringSubmatch(word)
 	if parts == nil {
-		return nil, errors.New(`is no range: want two numbers, as in 1..8, 0.0..0.5 or 1e-4..1log; for dots that the program gets, type \.. inside quotes`)
+		return nil, errors.New(`invalid range: want two numbers, as in 1..8, 0.0..0.5 or 1e-4..1log; to pass literal dots, write \.. inside quotes`)
 	}
 	a := &axis{ordered: true, whole: wholeNumber.MatchString(parts[1]) && wholeNumber.MatchString(parts[2]), log: parts[3] != ""}
-	a.low, _ = strconv.ParseFloat(parts[1], 64) // one that is too large is infinite
+	a.low, _ = strconv.ParseFloat(parts[1], 64) // overflow yields infinity, which is rejected below
 	a.high, _ = strconv.ParseFloat(parts[2], 64)
 	switch largest := max(-a.low, a.high); {
 	case a.low >= a.high:
-		return nil, errors.New("want a first number that is less than the second")
-	case math.IsInf(largest, 0), a.whole && largest > mostWhole:
-		return nil, fmt.Errorf("is too large: want finite numbers, and whole ones up to %g", mostWhole)
+		return nil, errors.New("the first number must be less than the second")
+	case math.IsInf(largest, 0), a.whole && largest > maxWhole:
+		return nil, fmt.Errorf("out of range: want finite numbers, and integers up to %g", maxWhole)
 	case a.log && a.low <= 0:
 		return nil, errors.New("a logarithmic range must begin above 0")
 	}
 	return a, nil
 }
 
-// size is how many values there are: infinite for real numbers.
+// size returns the number of values, which is infinite for a range of real numbers.
 func (a *axis) size() float64 {
 	switch {
 	case a.choices != nil:
@@ -115,16 +116,16 @@ func (a *axis) size() float64 {
 	return math.Inf(1)
 }
 
-// choice is the item of a list at u.
+// choice returns the index of the list item at position u.
 func (a *axis) choice(u float64) int { return min(int(u*a.size()), len(a.choices)-1) }
 
-// value is the argument at u, from 0 to 1.
+// value returns the argument at position u in [0, 1].
 func (a *axis) value(u float64) string {
 	if a.choices != nil {
 		return a.choices[a.choice(u)]
 	}
 	low, high := a.low, a.high
-	if a.whole { // so that both ends are as likely as their neighbours
+	if a.whole { // make the endpoints as likely as other integers
 		low, high = low-0.5, high+0.5
 	}
 	x := low*(1-u) + high*u
@@ -134,13 +135,13 @@ func (a *axis) value(u float64) string {
 	if a.whole {
 		return strconv.FormatInt(int64(min(max(math.Round(x), a.low), a.high)), 10)
 	}
-	// People read and type it: it gets the digits that tell a thousand places of the range apart.
+	// Users read and retype this value, so keep only enough digits to resolve a thousandth of the range.
 	narrow := math.Log10(max(-low, high) / (high - low))
 	x, _ = strconv.ParseFloat(strconv.FormatFloat(x, 'g', 3+int(math.Ceil(min(max(narrow, 0), 14))), 64), 64)
 	return strconv.FormatFloat(min(max(x, low), high), 'g', -1, 64)
 }
 
-// String says how the word was understood.
+// String describes how the argument was interpreted.
 func (a *axis) String() string {
 	if a.choices != nil {
 		return "one of " + strings.Join(a.choices, " | ")

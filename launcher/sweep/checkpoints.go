@@ -11,13 +11,13 @@ import (
 	"github.com/gorun-ml/gorun/internal/store"
 )
 
-// removeWithin bounds the wait for an object store.
+// removeWithin is the timeout for removing checkpoints from an object store.
 const removeWithin = 30 * time.Second
 
-// saves reports whether trials take checkpoints.
+// saves reports whether trials save checkpoints.
 func (r *runner) saves() bool { return r.ASHA != "" || r.Checkpoint != "" }
 
-// checkpoints is the address of a trial's.
+// checkpoints returns the location of a trial's checkpoints.
 func (r *runner) checkpoints(t *trial) string {
 	root := strings.TrimSuffix(r.Checkpoint, "/")
 	if r.Checkpoint == "" {
@@ -26,7 +26,7 @@ func (r *runner) checkpoints(t *trial) string {
 	return root + "/" + r.state.Run + "/" + trialName(t)
 }
 
-// tidy removes the checkpoints of trials that are not to be kept.
+// tidy removes the checkpoints of the trials that are not in kept.
 func (r *runner) tidy(ctx context.Context, kept map[*trial]bool) {
 	for t := range r.saved {
 		if kept[t] {
@@ -34,7 +34,7 @@ func (r *runner) tidy(ctx context.Context, kept map[*trial]bool) {
 		}
 		delete(r.saved, t)
 		if err := r.remove(ctx, r.checkpoints(t)); err != nil {
-			r.screen.Say("the checkpoints of trial %d stay: %v", t.number, err)
+			r.screen.Say("cannot remove the checkpoints of trial %d: %v", t.number, err)
 		}
 	}
 }
@@ -57,7 +57,7 @@ func (r *runner) remove(ctx context.Context, address string) error {
 	return err
 }
 
-// lookup finds a variable in the environment of the sweep.
+// lookup looks up a variable in the sweep's environment.
 func (r *runner) lookup(name string) (string, bool) {
 	for _, variable := range r.Environ {
 		if value, ok := strings.CutPrefix(variable, name+"="); ok {

@@ -9,33 +9,33 @@ import (
 	"github.com/gorun-ml/gorun/launcher/journal"
 )
 
-// trainingLoss is the metric that stands for the mean loss of an epoch.
+// trainingLoss is the name of the metric for an epoch's mean training loss.
 const trainingLoss = "loss"
 
-// curve is a metric by epoch, as far as a trial's --metrics have told it.
+// A curve holds a metric's value per epoch, as read so far from a trial's --metrics file.
 type curve struct {
 	metric string
-	read   int64 // bytes
-	step   int   // the highest
-	epoch  int   // of that step
+	read   int64 // bytes of the file read so far
+	step   int   // highest step seen
+	epoch  int   // epoch of that step
 	means  map[int]mean
-	losses bool // the program tells its loss
+	losses bool // the program reports its loss
 }
 
-// mean is a weighted one.
+// mean is a weighted mean.
 type mean struct{ sum, weight float64 }
 
-// follow takes in the lines that a file has gained.
+// follow reads the new lines of a metrics file.
 func (c *curve) follow(path string) { c.read = subjob.ReadSteps(path, c.read, c.add) }
 
-// add takes in a step. One that is done again after a loss or a pause counts once.
+// add records a step. A step that is repeated after a failure or a pause counts only once.
 func (c *curve) add(m journal.Metrics) {
 	if c.means == nil {
 		c.means = map[int]mean{}
 	}
 	if m.Values.Has(c.metric) {
 		epoch := m.Epoch
-		// What a Python program reports between two epochs comes with the first step of the second.
+		// A value that a Python program reports between two epochs arrives with the first step of the second epoch.
 		if _, has := c.means[c.epoch]; epoch > c.epoch && c.epoch > 0 && !has {
 			epoch = c.epoch
 		}
@@ -52,15 +52,16 @@ func (c *curve) add(m journal.Metrics) {
 	switch {
 	case m.Loss != nil:
 		c.means[m.Epoch] = mean{was.sum + *m.Loss*weight, was.weight + weight}
-	case c.losses && (m.Samples > 0 || was.weight == 0): // else it is a step that has no loss to tell
+	case c.losses && (m.Samples > 0 || was.weight == 0): // otherwise the step simply has no loss to report
 		c.means[m.Epoch] = mean{math.NaN(), 1}
 	}
 }
 
-// samples are the values up to an epoch, in order; for 0, all of them.
+// samples returns the values up to epoch last, in order. If last is 0, it returns all values.
 func (c *curve) samples(last int) (all []sample) {
 	for _, epoch := range slices.Sorted(maps.Keys(c.means)) {
-		if m := c.means[epoch]; last == 0 || epoch <= last {
+		if last == 0 || epoch <= last {
+			m := c.means[epoch]
 			all = append(all, sample{epoch, m.sum / m.weight})
 		}
 	}

@@ -13,21 +13,22 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// fate is what the end of a job means to its sweep.
-type fate int
+// An outcome classifies how a trial's job ended.
+type outcome int
 
 const (
-	decided     fate = iota // the trial has a value, or has failed
-	interrupted             // it goes on
-	homeless                // it goes on where its host is not in the way
-	fatal                   // no other trial would fare better
+	decided     outcome = iota // the trial has a value or has failed
+	interrupted                // the trial can be resumed
+	hostFailed                 // a host failed; the trial can be resumed on a working one
+	fatal                      // any other trial would fail too
 )
 
-// kindSilent is the failure of a trial that has ended well without the metric.
+// kindSilent is the failure kind of a trial that succeeded without reporting the metric.
 const kindSilent control.Kind = "unreported"
 
-// judge says what a verdict means. The event has the value, or the cause. limit is the job's --stop-after.
-func judge(v job.Verdict, c *curve, limit int) (fate, event) {
+// judge classifies a job's verdict. The returned event has the metric's value or the cause of the failure. limit is
+// the job's --stop-after.
+func judge(v job.Verdict, c *curve, limit int) (outcome, event) {
 	if v.OK || v.Cause.Kind == control.KindPaused {
 		return decided, measure(v, c, limit)
 	}
@@ -37,20 +38,20 @@ func judge(v job.Verdict, c *curve, limit int) (fate, event) {
 		e.Cause += ": " + said[len(said)-1]
 	}
 	e.Cause = words.Line(e.Cause)
-	own := kind == control.KindExit || kind == control.KindError // the status is the program's
+	own := kind == control.KindExit || kind == control.KindError // the exit status is the program's own
 	switch {
 	case kind == control.KindStopped && !strings.Contains(e.Cause, "gorun stop"):
 		return interrupted, e
 	case kind == control.KindHost, kind == control.KindLost, v.Status == control.StatusNoHost && !own,
 		kind == control.KindLaunch && v.Status == control.StatusTemporary:
-		return homeless, e
+		return hostFailed, e
 	case kind == control.KindLaunch, kind == control.KindCheckpoint && v.Status == control.StatusCheckpoint:
 		return fatal, e
 	}
 	return decided, e
 }
 
-// measure finds the metric of a job that has trained for as long as it was to.
+// measure extracts the metric from a job that trained for its full duration.
 func measure(v job.Verdict, c *curve, limit int) event {
 	if v.OK {
 		limit = 0
@@ -62,7 +63,7 @@ func measure(v job.Verdict, c *curve, limit int) event {
 	case slices.Contains(v.NotFinite, c.metric):
 	case v.Values.Has(c.metric):
 		value = (*v.Values)[c.metric]
-	case len(samples) > 0: // an earlier job of the trial has reported it
+	case len(samples) > 0: // an earlier job of this trial reported it
 		value = samples[len(samples)-1].Value
 	default:
 		known = false
@@ -75,7 +76,7 @@ func measure(v job.Verdict, c *curve, limit int) event {
 	}
 	samples = slices.DeleteFunc(samples, func(s sample) bool { return !finite(s.Value) })
 	epochs := cmp.Or(limit, c.epoch)
-	if len(samples) == 0 { // it was reported after the last step
+	if len(samples) == 0 { // the value was reported after the last step
 		samples = []sample{{epochs, value}}
 	}
 	return event{Event: reached, Value: &value, Epochs: epochs, Curve: samples, Finished: v.OK, Saved: v.Saved}
@@ -83,7 +84,8 @@ func measure(v job.Verdict, c *curve, limit int) event {
 
 func finite(x float64) bool { return !math.IsNaN(x) && !math.IsInf(x, 0) }
 
-// unreported names the metrics that a job has reported in the place of the one that is asked for.
+// unreported returns the error text for a job that did not report the requested metric. It lists the metrics that
+// the job did report.
 func unreported(v job.Verdict, c *curve, limit int) string {
 	var names []string
 	if v.Values != nil {

@@ -10,37 +10,37 @@ import (
 	"strings"
 )
 
-// Plan is what makes a sweep the one it is: the same plan goes on where it has ended.
+// A Plan holds the settings that identify a sweep. Running the same plan again resumes the sweep.
 type Plan struct {
 	Program  string   `json:"program"`
-	Args     []string `json:"args"`   // with ranges and lists
+	Args     []string `json:"args"`   // the program's arguments, including ranges and lists
 	Metric   string   `json:"metric"` // "loss", or a name that the program reports
 	Maximize bool     `json:"maximize"`
-	ASHA     string   `json:"asha"`    // FIRST:LAST or FIRST:LAST:FACTOR; "" lets all trials run to their end
+	ASHA     string   `json:"asha"`    // FIRST:LAST or FIRST:LAST:FACTOR; "" runs every trial to completion
 	Sampler  string   `json:"sampler"` // one of Samplers
 	Seed     uint64   `json:"seed"`
-	NP       int      `json:"np"` // ranks that a trial begins with
+	NP       int      `json:"np"` // initial number of ranks per trial
 }
 
-// Bounds on a plan.
+// Limits on a plan.
 const (
-	mostTrials = 10_000
-	mostEpochs = 1_000_000
+	maxTrials = 10_000
+	maxEpochs = 1_000_000
 )
 
-// id is the same for equal plans only.
+// id returns a hash that identifies the plan.
 func (p Plan) id() string {
-	text, _ := json.Marshal(p) // words and numbers
+	text, _ := json.Marshal(p) // cannot fail: Plan has only strings, numbers and booleans
 	return fmt.Sprintf("%x", sha256.Sum256(text))
 }
 
-// folder is where a plan is kept unless its user says where.
+// folder returns the sweep's default directory.
 func (p Plan) folder() string {
 	name := strings.Trim(strings.TrimSuffix(filepath.Base(p.Program), filepath.Ext(p.Program)), "./")
 	return filepath.Join("sweeps", strings.TrimPrefix(name+"-"+p.id()[:6], "-"))
 }
 
-// goal is the flag that names the metric.
+// goal returns the --minimize or --maximize flag, with its metric.
 func (p Plan) goal() string {
 	if p.Maximize {
 		return "--maximize " + p.Metric
@@ -48,11 +48,11 @@ func (p Plan) goal() string {
 	return "--minimize " + p.Metric
 }
 
-// study begins the search of a plan, with so many trials at most.
+// study returns a new study for the plan, limited to the given number of trials.
 func (p Plan) study(trials int) (*study, error) {
 	switch {
-	case trials < 1 || trials > mostTrials:
-		return nil, fmt.Errorf("--trials %d: want 1 to %d", trials, mostTrials)
+	case trials < 1 || trials > maxTrials:
+		return nil, fmt.Errorf("--trials %d: want 1 to %d", trials, maxTrials)
 	case !slices.Contains(Samplers(), p.Sampler):
 		return nil, fmt.Errorf("--sampler %s: want one of %s", p.Sampler, strings.Join(Samplers(), ", "))
 	}
@@ -67,18 +67,19 @@ func (p Plan) study(trials int) (*study, error) {
 	return &study{Plan: p, space: space, rungs: rungs, factor: factor, most: int(min(float64(trials), space.size())), tried: map[string]bool{}}, nil
 }
 
-// parseRungs reads --asha: the epochs after which trials are compared. Without it there is one rung, of 0.
+// parseRungs parses --asha and returns the epochs at which trials are compared. Without --asha, there is a single
+// rung, 0.
 func parseRungs(text string) (rungs []int, factor int, err error) {
 	if text == "" {
 		return []int{0}, 3, nil
 	}
 	parts, n := strings.Split(text, ":"), [3]int{2: 3}
 	for i, part := range parts[:min(len(parts), len(n))] {
-		n[i], _ = strconv.Atoi(part) // 0 or too large otherwise
+		n[i], _ = strconv.Atoi(part) // an invalid number yields 0 or a huge value, which is rejected below
 	}
 	first, last, factor := n[0], n[1], n[2]
-	if len(parts) > len(n) || first < 1 || last <= first || factor < 2 || max(last, factor) > mostEpochs {
-		return nil, 0, fmt.Errorf("--asha %s: want the epochs of the first comparison and of the last, as in 1:27; 1:16:2 keeps the best half", text)
+	if len(parts) > len(n) || first < 1 || last <= first || factor < 2 || max(last, factor) > maxEpochs {
+		return nil, 0, fmt.Errorf("--asha %s: want the epochs of the first and last comparison, as in 1:27; 1:16:2 keeps the best half", text)
 	}
 	for epochs := int64(first); epochs < int64(last); epochs *= int64(factor) {
 		rungs = append(rungs, int(epochs))

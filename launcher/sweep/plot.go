@@ -14,13 +14,13 @@ import (
 
 const plotName = "sweep.svg"
 
-// How many of the best trials are drawn, and have their names beside them.
+// The number of best trials that are drawn, and the number that are labeled.
 const (
 	drawnCurves = 50
 	namedCurves = 4
 )
 
-// draw writes the charts of a sweep to its folder, and shows the best curves on a terminal.
+// draw writes the sweep's charts to its directory and, on a terminal, also shows the best curves.
 func (r *runner) draw() (path string, err error) {
 	var text, svg bytes.Buffer
 	if r.screen.To.Terminal {
@@ -42,7 +42,7 @@ func (r *runner) draw() (path string, err error) {
 	return path, os.WriteFile(path, svg.Bytes(), 0o644)
 }
 
-// curves is the metric over the epochs, of so many of the best trials.
+// curves returns a chart of the metric per epoch for the best trials, up to most of them.
 func (s *study) curves(most int) plot.Chart {
 	c := plot.Chart{Title: s.Metric + " of the best trials", X: plot.Axis{Name: "epoch"}}
 	ranking := s.ranking()
@@ -60,7 +60,7 @@ func (s *study) curves(most int) plot.Chart {
 	return c
 }
 
-// effect is the newest value of each trial over one dimension, with a colour for each rung.
+// effect returns a chart of each trial's latest value against one dimension, with one color per rung.
 func (s *study) effect(i int, d dimension) plot.Chart {
 	c := plot.Chart{Title: s.Metric + " by " + d.name, X: plot.Axis{Name: d.name, Log: d.log}}
 	if !d.ordered {
@@ -89,16 +89,16 @@ func (s *study) effect(i int, d dimension) plot.Chart {
 	return c
 }
 
-// place is where the value at u lies on a chart: a number, or an item's count from 1.
+// place returns the chart coordinate of the value at u: the number itself, or an unordered item's 1-based index.
 func (a *axis) place(u float64) float64 {
 	if !a.ordered {
 		return float64(a.choice(u) + 1)
 	}
-	x, _ := strconv.ParseFloat(a.value(u), 64) // that is what ordered says
+	x, _ := strconv.ParseFloat(a.value(u), 64) // the values of an ordered axis are numbers
 	return x
 }
 
-// metricAxis is logarithmic where bad values would leave no room for good ones.
+// metricAxis returns the metric's axis. It is logarithmic if bad values would otherwise flatten the good ones.
 func (s *study) metricAxis(lines []plot.Line) plot.Axis {
 	var all []float64
 	for _, l := range lines {

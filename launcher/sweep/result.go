@@ -13,7 +13,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// The states of a trial that doesn't run.
+// The states of a trial that is not running.
 const (
 	stateWaiting  = "waiting"
 	statePaused   = "paused"
@@ -36,7 +36,7 @@ func (s *study) stateOf(t *trial) string {
 	return statePaused
 }
 
-// result is what --json writes.
+// result is the output of --json.
 type result struct {
 	Dir        string    `json:"dir"`
 	Metric     string    `json:"metric"`
@@ -47,7 +47,7 @@ type result struct {
 	Trials     []summary `json:"trials"`
 }
 
-// summary is a trial in a result.
+// summary describes one trial in a result.
 type summary struct {
 	Trial    int               `json:"trial"`
 	State    string            `json:"state"`
@@ -70,13 +70,14 @@ func (s *study) summary(t *trial) summary {
 	return told
 }
 
-// conclude tells the result of a sweep whose trials are all done, and keeps only the best one's checkpoint.
+// conclude prints the result once all trials are done, and removes all checkpoints except the best trial's.
 func (r *runner) conclude(ctx context.Context) error {
 	best := r.study.best()
 	r.tidy(ctx, map[*trial]bool{best: true})
 	if best == nil {
 		first := r.study.trials[0]
-		return &words.Refusal{Status: 1, Text: fmt.Sprintf("all trials have failed, the first one so: %s; see %s", first.cause, filepath.Join(r.Dir, trialName(first), subjob.LogName))}
+		return &words.Refusal{Status: 1, Text: fmt.Sprintf(
+			"all trials failed; the first failure was: %s; see %s", first.cause, filepath.Join(r.Dir, trialName(first), subjob.LogName))}
 	}
 	all := result{Dir: r.Dir, Metric: r.Metric, Best: r.study.summary(best), Checkpoint: best.saved}
 	all.Command = words.Quote(slices.Concat(r.Typed, []string{r.Program}, all.Best.Args))
@@ -86,7 +87,7 @@ func (r *runner) conclude(ctx context.Context) error {
 	var err error
 	if all.Plot, err = r.draw(); err != nil {
 		all.Plot = ""
-		r.screen.Say("there is no plot: %v", err)
+		r.screen.Say("cannot write the plot: %v", err)
 	}
 	r.screen.Print(r.finalTable()...)
 	line := fmt.Sprintf("trial %d is best: %s", best.number, r.score(best))

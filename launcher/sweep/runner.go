@@ -17,46 +17,46 @@ import (
 )
 
 const (
-	lookEvery  = 500 * time.Millisecond // at the hosts' slots, and at what trials have measured
-	growAfter  = 5 * time.Second        // a shorter leg isn't worth a new start with more ranks
-	tellAfter  = 5 * time.Second        // of waiting for hosts: a cluster takes a moment to free a job's slots
-	mostBreaks = 5                      // of a trial that trains, before it counts as failed
+	pollEvery        = 500 * time.Millisecond // interval for polling free slots and trial metrics
+	growAfter        = 5 * time.Second        // a job that has run for less is not worth restarting with more ranks
+	tellAfter        = 5 * time.Second        // delay before reporting a wait for hosts, since a cluster frees slots with a lag
+	maxInterruptions = 5                      // interruptions after which a trial counts as failed
 )
 
-// runner is the loop that acts on what a study decides.
+// A runner is the event loop that carries out a study's decisions.
 type runner struct {
 	Config
 	study   *study
 	state   *state
 	screen  *display.Screen
-	program string // as built
+	program string // the compiled program
 
-	hosts  []Host
-	legs   map[*trial]*leg // that run
-	ended  chan *leg
-	saved  map[*trial]bool // trials that may have checkpoints
-	rests  map[string]rest // by host
-	breaks map[*trial]int  // how often a leg has ended without a result
+	hosts         []Host
+	jobs          map[*trial]*trialJob // running jobs
+	ended         chan *trialJob
+	saved         map[*trial]bool    // trials that may have checkpoints
+	backoffs      map[string]backoff // keyed by host
+	interruptions map[*trial]int     // number of jobs that ended without a result
 
-	stuck   time.Time // since when nothing could train; zero while something can
-	trouble string    // why
-	told    bool      // that it waits
-	err     error     // that ends the sweep, once its legs have ended
+	stuck   time.Time // since when no trial has been able to run; zero if one can
+	trouble string    // why no trial can run
+	told    bool      // the wait has been reported
+	err     error     // ends the sweep once its jobs have exited
 }
 
 func (r *runner) loop(ctx context.Context, signals <-chan os.Signal) error {
-	ticks := time.NewTicker(lookEvery)
+	ticks := time.NewTicker(pollEvery)
 	defer ticks.Stop()
 	defer r.screen.Draw(nil)
 	for {
 		done := r.err != nil || r.fill(ctx, time.Now())
-		if len(r.legs) == 0 && (done || r.err != nil) {
+		if len(r.jobs) == 0 && (done || r.err != nil) {
 			return r.err
 		}
 		r.show()
 		select {
 		case l := <-r.ended:
-			delete(r.legs, l.trial)
+			delete(r.jobs, l.trial)
 			r.settle(l, time.Now())
 			r.tidy(ctx, r.study.keeps())
 		case s := <-signals:
@@ -66,13 +66,13 @@ func (r *runner) loop(ctx context.Context, signals <-chan os.Signal) error {
 	}
 }
 
-// end has all legs save and end. The first cause counts.
+// end ends the sweep with an error, and asks all jobs to checkpoint and exit. Only the first call has an effect.
 func (r *runner) end(status int, format string, args ...any) {
 	if r.err != nil {
 		return
 	}
 	r.err = &words.Refusal{Status: status, Text: fmt.Sprintf(format, args...)}
-	for _, l := range r.legs {
+	for _, l := range r.jobs {
 		if !l.stopped {
 			l.stop()
 		}
@@ -81,7 +81,7 @@ func (r *runner) end(status int, format string, args ...any) {
 
 func (r *runner) signalled(s os.Signal) {
 	if r.err != nil {
-		for _, l := range r.legs {
+		for _, l := range r.jobs {
 			l.stop()
 		}
 		return
@@ -90,44 +90,44 @@ func (r *runner) signalled(s os.Signal) {
 	if s == os.Interrupt {
 		status = 128 + int(syscall.SIGINT)
 	}
-	r.screen.Say("%s: trials save a checkpoint after their step and end", words.Signal(s))
-	r.end(status, "the sweep was stopped by %s: the same command goes on", words.Signal(s))
+	r.screen.Say("%s: trials will save a checkpoint after their current step and exit", words.Signal(s))
+	r.end(status, "the sweep was stopped by %s; run the same command to resume", words.Signal(s))
 }
 
-// record makes an event durable, and then part of the study.
+// record writes an event to disk and then applies it to the study.
 func (r *runner) record(e event) bool {
 	if err := r.state.append(e); err != nil {
-		r.end(control.StatusCheckpoint, "%v: mend that, and the same command goes on", err)
+		r.end(control.StatusCheckpoint, "%v; fix that and run the same command to resume", err)
 		return false
 	}
 	if err := r.study.apply(e); err != nil {
-		panic(err) // the study has asked for it
+		panic(err) // the study itself proposed this event
 	}
 	return true
 }
 
-// fill gives work to the free slots. It reports whether there is none left that isn't under way.
+// fill starts trials on the free slots. It reports whether all remaining work is already running.
 func (r *runner) fill(ctx context.Context, now time.Time) (done bool) {
 	var err error
 	if r.hosts, err = r.Hosts(ctx); err != nil {
 		r.trouble = err.Error()
 	}
 	taken := slots{}
-	for _, l := range r.legs {
+	for _, l := range r.jobs {
 		for name, n := range l.slots {
 			taken[name] += n
 		}
 	}
-	free := vacant(r.hosts, taken, r.rests, now)
+	free := vacant(r.hosts, taken, r.backoffs, now)
 	var winners []slots
-	var begun []*leg
-	for !done && r.err == nil && (free.total() >= r.NP || len(r.legs) == 0) {
+	var begun []*trialJob
+	for !done && r.err == nil && (free.total() >= r.NP || len(r.jobs) == 0) {
 		t := r.work()
 		if done = t == nil; done || free.total() < r.NP {
 			break
 		}
-		l := &leg{trial: t, slots: free.take(r.NP), Job: subjob.Job{Dir: filepath.Join(r.Dir, trialName(t))}, began: now, curve: curve{metric: r.Metric}}
-		r.legs[t], begun = l, append(begun, l)
+		l := &trialJob{trial: t, slots: free.take(r.NP), Job: subjob.Job{Dir: filepath.Join(r.Dir, trialName(t))}, began: now, curve: curve{metric: r.Metric}}
+		r.jobs[t], begun = l, append(begun, l)
 		if t.rung > 0 {
 			winners = append(winners, l.slots)
 		}
@@ -140,15 +140,16 @@ func (r *runner) fill(ctx context.Context, now time.Time) (done bool) {
 	case r.err != nil:
 	case done:
 		r.grow(free, now)
-	case len(r.legs) == 0:
+	case len(r.jobs) == 0:
 		r.wait(now)
 	}
 	return done
 }
 
-// work is a trial that has training to do and doesn't run; nil for none.
+// work returns a trial that needs training and is not running, creating or promoting one if necessary. It returns
+// nil if there is none.
 func (r *runner) work() *trial {
-	if at := slices.IndexFunc(r.study.trials, func(t *trial) bool { return t.due() && r.legs[t] == nil }); at >= 0 {
+	if at := slices.IndexFunc(r.study.trials, func(t *trial) bool { return t.due() && r.jobs[t] == nil }); at >= 0 {
 		return r.study.trials[at]
 	}
 	e, ok := r.study.next()
@@ -158,9 +159,9 @@ func (r *runner) work() *trial {
 	return r.study.trials[e.Trial-1]
 }
 
-func (r *runner) start(legs []*leg) {
+func (r *runner) start(legs []*trialJob) {
 	for _, l := range legs {
-		delete(r.legs, l.trial) // until it has a process
+		delete(r.jobs, l.trial) // added back once its process has started
 	}
 	for _, l := range legs {
 		if r.err != nil {
@@ -169,21 +170,22 @@ func (r *runner) start(legs []*leg) {
 		cmd := exec.Command(r.Gorun, r.command(l)...)
 		cmd.Env = r.Environ
 		if err := l.Start(cmd, func() { r.ended <- l }); err != nil {
-			r.end(control.StatusCheckpoint, "starting trial %d: %v: mend that, and the same command goes on", l.trial.number, err)
+			r.end(control.StatusCheckpoint, "starting trial %d: %v; fix that and run the same command to resume", l.trial.number, err)
 			return
 		}
-		r.legs[l.trial], r.saved[l.trial] = l, true
+		r.jobs[l.trial], r.saved[l.trial] = l, true
 	}
 }
 
-// grow stops a promoted trial whose ranks can be doubled. It resumes from its checkpoint with the free slots.
+// grow stops a promoted trial if the free slots would double its ranks. The trial then resumes from its checkpoint
+// with those slots.
 func (r *runner) grow(free slots, now time.Time) {
 	ranking := r.study.ranking()
-	if slices.ContainsFunc(ranking, func(t *trial) bool { return r.legs[t] != nil && r.legs[t].stopped }) {
-		return // the slots are meant for that one
+	if slices.ContainsFunc(ranking, func(t *trial) bool { return r.jobs[t] != nil && r.jobs[t].stopped }) {
+		return // the free slots are reserved for the trial that is already stopping
 	}
 	for _, t := range ranking {
-		if l := r.legs[t]; l != nil && now.Sub(l.began) >= growAfter && free.doubles(l.slots, r.MaxNP) {
+		if l := r.jobs[t]; l != nil && now.Sub(l.began) >= growAfter && free.doubles(l.slots, r.MaxNP) {
 			r.screen.Say("trial %d gets more ranks, because slots are free", t.number)
 			l.stop()
 			return
@@ -191,7 +193,7 @@ func (r *runner) grow(free slots, now time.Time) {
 	}
 }
 
-// wait bounds the time in which there is work, and no slot for it.
+// wait is called while there is work but no slot for it. It ends the sweep if that lasts too long.
 func (r *runner) wait(now time.Time) {
 	why := "no host has " + words.Plural(r.NP, "free slot")
 	if r.trouble != "" {
@@ -204,56 +206,56 @@ func (r *runner) wait(now time.Time) {
 		r.told = true
 		r.screen.Say("waiting for hosts: %s", why)
 	}
-	// Hosts of which none has ever worked are likely to be mistyped.
-	untried := slices.ContainsFunc(r.hosts, func(h Host) bool { return r.rests[h.Name].losses == 0 })
-	if now.Sub(r.stuck) >= r.Patience || !r.Shared && !untried && len(r.breaks) == 0 && !r.study.measured() {
-		r.end(control.StatusNoHost, "no trial can run: %s; the same command goes on", why)
+	// If no host has ever worked, the host names are probably mistyped.
+	untried := slices.ContainsFunc(r.hosts, func(h Host) bool { return r.backoffs[h.Name].losses == 0 })
+	if now.Sub(r.stuck) >= r.Patience || !r.Shared && !untried && len(r.interruptions) == 0 && !r.study.measured() {
+		r.end(control.StatusNoHost, "no trial can run: %s; run the same command to resume", why)
 	}
 }
 
-// settle takes in the end of a leg.
-func (r *runner) settle(l *leg, now time.Time) {
+// settle processes the end of a trial's job.
+func (r *runner) settle(l *trialJob, now time.Time) {
 	l.follow()
 	t, v := l.trial, l.Verdict()
 	fate, e := judge(v, &l.curve, r.study.rungs[t.rung])
 	e.Trial, e.Seconds = t.number, now.Sub(l.began).Round(time.Millisecond).Seconds()
-	trained := fate != homeless || v.Steps > 0
+	trained := fate != hostFailed || v.Steps > 0
 	if trained {
 		r.stuck, r.trouble = time.Time{}, ""
 		for name := range l.slots {
-			delete(r.rests, name)
+			delete(r.backoffs, name)
 		}
 	}
 	if l.stopped && e.Event != reached {
-		return // whatever it has ended with may be the signal's doing
+		return // any failure may have been caused by the stop signal
 	}
 	if trained && fate != decided {
-		r.breaks[t]++
+		r.interruptions[t]++
 	}
-	if fate == homeless {
+	if fate == hostFailed {
 		r.trouble = e.Cause
 		for name := range l.slots {
-			r.rests[name] = r.rests[name].longer(now)
+			r.backoffs[name] = r.backoffs[name].longer(now)
 		}
 	}
 	switch {
 	case fate == fatal:
 		r.end(v.Status, "trial %d: %s", t.number, e.Cause)
-	case fate != decided && r.breaks[t] < mostBreaks:
-		r.screen.Say("trial %d will go on: %s", t.number, e.Cause)
+	case fate != decided && r.interruptions[t] < maxInterruptions:
+		r.screen.Say("trial %d will be resumed: %s", t.number, e.Cause)
 	case r.record(e):
 		r.judged(t)
 	}
 }
 
-// judged tells of a trial's result, and ends a sweep that can't come to any.
+// judged prints a trial's result, and ends the sweep if it cannot succeed.
 func (r *runner) judged(t *trial) {
 	if t.kind == kindSilent && !r.study.measured() {
 		r.end(control.StatusUsage, "%s: trial %d %s", r.goal(), t.number, t.cause)
 		return
 	}
-	r.tell(t)
+	r.printResult(t)
 	if first := r.study.hopeless(); first != nil {
-		r.end(1, "all trials fail alike: %s; see %s", first.cause, filepath.Join(r.Dir, trialName(first), subjob.LogName))
+		r.end(1, "all trials fail in the same way: %s; see %s", first.cause, filepath.Join(r.Dir, trialName(first), subjob.LogName))
 	}
 }

@@ -2,13 +2,13 @@ package sweep
 
 import "math/rand/v2"
 
-// Samplers are the ways to choose a trial's values; the first is the default.
+// Samplers returns the names of the sampling algorithms. The first is the default.
 func Samplers() []string { return []string{"tpe", "random"} }
 
-// mostDraws bounds the search for a point that no trial has had, where nearly all are taken.
-const mostDraws = 100_000
+// maxDraws limits the search for an untried point when nearly all points have been tried.
+const maxDraws = 100_000
 
-// draw is the point of the next trial. It depends only on the seed and on what the study knows.
+// draw samples the point for the next trial. The result depends only on the seed and the study's state.
 func (s *study) draw() point {
 	random := rand.New(rand.NewPCG(s.Seed, uint64(len(s.trials))))
 	if s.Sampler == "tpe" {
@@ -17,13 +17,13 @@ func (s *study) draw() point {
 		}
 	}
 	p := s.space.anywhere(random)
-	for i := 0; i < mostDraws && s.tried[s.space.key(p)]; i++ {
+	for i := 0; i < maxDraws && s.tried[s.space.key(p)]; i++ {
 		p = s.space.anywhere(random)
 	}
 	return p
 }
 
-// anywhere draws a point with equal chances.
+// anywhere samples a point uniformly.
 func (s space) anywhere(random *rand.Rand) point {
 	p := make(point, len(s.dims))
 	for i, d := range s.dims {
@@ -32,7 +32,7 @@ func (s space) anywhere(random *rand.Rand) point {
 	return p
 }
 
-// centred is the middle of the list's item at u, and u itself in a range.
+// centred snaps u to the center of its list item's interval. For a range, it returns u unchanged.
 func (a *axis) centred(u float64) float64 {
 	if a.choices == nil {
 		return u

@@ -9,14 +9,14 @@ import (
 	"github.com/gorun-ml/gorun/launcher/hosts"
 )
 
-// Host is a place for trials.
+// A Host is a machine that can run trials.
 type Host struct {
-	Name  string // "" for this host, where there is no other
+	Name  string // "" if the sweep runs only on this host
 	Slots int
-	Free  int // of them now, as far as the host knows
+	Free  int // currently free slots, as reported by the host
 }
 
-// slots are a number of them on each host, by its name.
+// slots maps host names to slot counts.
 type slots map[string]int
 
 func (s slots) total() (n int) {
@@ -26,14 +26,14 @@ func (s slots) total() (n int) {
 	return n
 }
 
-// names are the hosts, those with more slots first.
+// names returns the host names in order of decreasing slot count.
 func (s slots) names() []string {
 	names := slices.Sorted(maps.Keys(s))
 	slices.SortStableFunc(names, func(a, b string) int { return s[b] - s[a] })
 	return names
 }
 
-// String is the slots as -H takes them.
+// String formats the slots in the syntax of -H.
 func (s slots) String() string {
 	var list []string
 	for _, name := range s.names() {
@@ -42,7 +42,7 @@ func (s slots) String() string {
 	return strings.Join(list, ",")
 }
 
-// take moves n slots out of s, which has as many, from as few hosts as possible.
+// take removes n slots from s, using as few hosts as possible, and returns them. s must have at least n slots.
 func (s slots) take(n int) slots {
 	taken := slots{}
 	for _, name := range s.names() {
@@ -53,7 +53,8 @@ func (s slots) take(n int) slots {
 	return taken
 }
 
-// share deals the slots of s to trials on the same hosts, one at a time, until each has most.
+// share distributes the slots of s round-robin to the trials in among, on the hosts that they already use. No trial
+// grows beyond most slots.
 func (s slots) share(among []slots, most int) {
 	for dealt := true; dealt; {
 		dealt = false
@@ -67,26 +68,27 @@ func (s slots) share(among []slots, most int) {
 	}
 }
 
-// doubles reports whether s has the slots to give a trial twice as many ranks on its hosts.
+// doubles reports whether s has enough slots to double a trial's ranks on its current hosts.
 func (s slots) doubles(own slots, most int) bool {
 	grown := maps.Clone(own)
 	maps.Clone(s).share([]slots{grown}, most)
 	return grown.total() >= 2*own.total()
 }
 
-// rest is the time for which a host is left alone, after trials were lost there.
-type rest struct {
-	losses int // in a row
+// backoff is the period during which a host is avoided after trials were lost on it.
+type backoff struct {
+	losses int // consecutive losses
 	until  time.Time
 }
 
-// longer is the rest after one more loss: 1 s, twice as long each time, and about a minute at most.
-func (r rest) longer(now time.Time) rest {
-	return rest{r.losses + 1, now.Add(time.Second << min(r.losses, 6))}
+// longer returns the backoff after one more loss. It starts at 1 s and doubles each time, up to about a minute.
+func (r backoff) longer(now time.Time) backoff {
+	return backoff{r.losses + 1, now.Add(time.Second << min(r.losses, 6))}
 }
 
-// vacant is the slots that trials can be given now. A host may not yet know of those that were just taken.
-func vacant(all []Host, taken slots, rests map[string]rest, now time.Time) slots {
+// vacant returns the slots that are currently available to trials. It accounts for taken, because a host may not
+// yet know about slots that were just assigned.
+func vacant(all []Host, taken slots, rests map[string]backoff, now time.Time) slots {
 	free := slots{}
 	for _, h := range all {
 		if n := min(h.Free, h.Slots-taken[h.Name]); n > 0 && !now.Before(rests[h.Name].until) {

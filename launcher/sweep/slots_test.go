@@ -14,7 +14,7 @@ func TestSlots(t *testing.T) {
 		}
 	}
 	now := time.Unix(1000, 0)
-	all, rests := []Host{{"a", 4, 4}, {"b", 8, 5}, {"c", 4, 4}}, map[string]rest{"c": rest{}.longer(now).longer(now)}
+	all, rests := []Host{{"a", 4, 4}, {"b", 8, 5}, {"c", 4, 4}}, map[string]backoff{"c": backoff{}.longer(now).longer(now)}
 	is(vacant(all, nil, rests, now.Add(2*time.Second)), "b:5,a:4,c:4")
 	free := vacant(all, slots{"a": 1, "b": 1}, rests, now.Add(time.Second))
 	is(free, "b:5,a:3")

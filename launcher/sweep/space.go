@@ -11,28 +11,28 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// space is a program's arguments, of which some vary.
+// A space is a search space: a program's arguments, some of which vary.
 type space struct {
-	args []string // those that vary have only what precedes their value
+	args []string // for an argument that varies, only the prefix before its value
 	dims []dimension
 }
 
-// dimension is an argument that varies.
+// A dimension is an argument that varies.
 type dimension struct {
 	*axis
 	name string
-	at   int // in args
+	at   int // index in args
 }
 
-// point is a place in a space: a number from 0 to 1 for each dimension.
+// A point is a position in a space, with one coordinate in [0, 1] per dimension.
 type point []float64
 
-// trialMark in an argument stands for the trial's number.
+// trialMark is replaced by the trial's number wherever it appears in an argument.
 const trialMark = "{trial}"
 
 var (
 	flagName = regexp.MustCompile(`^--?[A-Za-z_][^=]*$`)
-	// joinedName finds --rate= before any value, and rate= before one without another =.
+	// joinedName matches a prefix like --rate= before any value, or like rate= before a value that contains no "=".
 	joinedName = regexp.MustCompile(`^(--?[A-Za-z_][^=,]*=)|^([A-Za-z_][\w.-]*=)[^=]*$`)
 )
 
@@ -66,7 +66,7 @@ func parseSpace(args []string) (space, error) {
 	return s, nil
 }
 
-// size is how many different command lines there are.
+// size returns the number of distinct command lines in the space.
 func (s space) size() float64 {
 	size := 1.0
 	for _, d := range s.dims {
@@ -75,7 +75,7 @@ func (s space) size() float64 {
 	return size
 }
 
-// values are those of the dimensions at a point.
+// values returns the value of each dimension at a point.
 func (s space) values(p point) []string {
 	values := make([]string, len(s.dims))
 	for i, d := range s.dims {
@@ -84,10 +84,10 @@ func (s space) values(p point) []string {
 	return values
 }
 
-// key is the same for points that give the same command line.
+// key returns a string that is equal for points that produce the same command line.
 func (s space) key(p point) string { return words.Quote(s.values(p)) }
 
-// arguments are what the program gets in a trial.
+// arguments returns the program's arguments for a trial.
 func (s space) arguments(p point, trial int) []string {
 	args := slices.Clone(s.args)
 	for i, value := range s.values(p) {
@@ -99,7 +99,7 @@ func (s space) arguments(p point, trial int) []string {
 	return args
 }
 
-// settings are the values at a point, by name.
+// settings returns the values at a point, keyed by dimension name.
 func (s space) settings(p point) map[string]string {
 	named := map[string]string{}
 	for i, value := range s.values(p) {
@@ -108,7 +108,7 @@ func (s space) settings(p point) map[string]string {
 	return named
 }
 
-// describe is the values at a point, for people.
+// describe formats the values at a point for display.
 func (s space) describe(p point) string {
 	values := s.values(p)
 	for i, d := range s.dims {
@@ -117,7 +117,7 @@ func (s space) describe(p point) string {
 	return strings.Join(values, ", ")
 }
 
-// has reports whether a point lies in the space.
+// has reports whether a point is inside the space.
 func (s space) has(p point) bool {
 	return len(p) == len(s.dims) && !slices.ContainsFunc(p, func(u float64) bool { return u < 0 || u > 1 })
 }

@@ -44,8 +44,8 @@ func TestSpacesAroundItemsAreDropped(t *testing.T) {
 func TestRangesThatMakeNoSense(t *testing.T) {
 	for word, want := range map[string]string{
 		"1..1": "less than", "2..1": "less than", "0..1log": "above 0", "-1.0..1log": "above 0",
-		"1..": "no range", "..5": "no range", "1...5": "no range", ".1...5": "no range", "0.1..1lg": "no range", "1..2..3": "no range", "1..inf": "no range",
-		"1..1e999": "too large", "1..9999999999999999": "too large",
+		"1..": "invalid range", "..5": "invalid range", "1...5": "invalid range", ".1...5": "invalid range", "0.1..1lg": "invalid range", "1..2..3": "invalid range", "1..inf": "invalid range",
+		"1..1e999": "out of range", "1..9999999999999999": "out of range",
 		"1,,2": "empty", "1,": "empty", "1, ": "empty", "1, 1": "twice", "5, 1..3": "both", "64,64": "twice", "1..3,5": "both", "fixed": "nothing to search",
 	} {
 		if _, err := parseSpace([]string{"--x", word}); err == nil || !strings.Contains(err.Error(), want) {

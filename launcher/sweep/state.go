@@ -17,49 +17,49 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// stateName is the file of a sweep's folder that has a header, and then an event a line.
+// stateName is the name of a sweep's state file, which has a header line followed by one event per line.
 const stateName = "sweep.jsonl"
 
 const stateFormat = 1
 
-// header is the first line of the state.
+// header is the first line of the state file.
 type header struct {
 	Format int    `json:"format"`
-	Run    string `json:"run"` // keeps checkpoints apart from those of an earlier sweep in the same place
+	Run    string `json:"run"` // separates checkpoints from those of an earlier sweep in the same location
 	Plan   Plan   `json:"plan"`
-	Digest string `json:"digest,omitempty"` // of the program that the sweep began with
+	Digest string `json:"digest,omitempty"` // digest of the program when the sweep started
 }
 
-// state is the file of a sweep, locked as long as it is open.
+// state is a sweep's state file. It is locked while it is open.
 type state struct {
 	header
 	file *os.File
 }
 
-// openState gives an empty study what its folder knows. An earlier sweep there that has no value to lose
-// is given up if it has failed or had another plan, because its user has mended something since.
+// openState opens the state file in dir and replays its events into the empty study s. An earlier sweep in dir that
+// has no results is discarded if it failed or had a different plan, since the user has presumably fixed something.
 func openState(dir string, s *study, digest string) (_ *state, err error) {
 	path := filepath.Join(dir, stateName)
-	entries, _ := os.ReadDir(dir) // the next calls say what is wrong
+	entries, _ := os.ReadDir(dir) // the calls below report any error
 	if len(entries) > 0 && !slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == stateName }) {
-		return nil, errors.New("has other files: name a new or empty folder with --dir")
+		return nil, errors.New("contains other files; choose a new or empty directory with --dir")
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return nil, fmt.Errorf("%w: name another folder with --dir", words.Reason(err))
+		return nil, fmt.Errorf("%w; choose another directory with --dir", words.Reason(err))
 	}
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR|os.O_APPEND, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("%w: name another folder with --dir", words.Reason(err))
+		return nil, fmt.Errorf("%w; choose another directory with --dir", words.Reason(err))
 	}
 	defer func() {
 		if err != nil {
-			_ = f.Close() // the first error counts
+			_ = f.Close() // the first error takes precedence
 		}
 	}()
 	if err := private.Lock(f); errors.Is(err, syscall.EWOULDBLOCK) {
-		return nil, errors.New("another sweep is running there: wait for its end, or name another folder with --dir")
+		return nil, errors.New("another sweep is running there; wait for it to finish, or choose another directory with --dir")
 	} else if err != nil {
-		return nil, fmt.Errorf("can't be locked: %w: name another folder with --dir", err)
+		return nil, fmt.Errorf("can't be locked: %w; choose another directory with --dir", err)
 	}
 	text, err := io.ReadAll(f)
 	if err != nil {
@@ -77,7 +77,8 @@ func openState(dir string, s *study, digest string) (_ *state, err error) {
 	case !has(reached) && (!same || has(failed) || !has(created)):
 		return st, st.begin(dir, s.Plan, digest)
 	case !same:
-		return nil, fmt.Errorf("has another sweep, of %s: name another folder with --dir", words.Quote(append([]string{h.Plan.Program}, h.Plan.Args...)))
+		return nil, fmt.Errorf("contains a different sweep, of %s; choose another directory with --dir",
+			words.Quote(append([]string{h.Plan.Program}, h.Plan.Args...)))
 	}
 	for i, e := range events {
 		if err := s.apply(e); err != nil {
@@ -87,8 +88,8 @@ func openState(dir string, s *study, digest string) (_ *state, err error) {
 	return st, f.Truncate(int64(whole))
 }
 
-// parseState reads the lines of a state, and says how many bytes they are. A last line without its end is
-// left out: its writer has died.
+// parseState parses a state file, and returns the total length of its complete lines as whole. It ignores an
+// incomplete last line, which a crash can leave.
 func parseState(text []byte) (h header, events []event, whole int, err error) {
 	whole = bytes.LastIndexByte(text, '\n') + 1
 	for i, line := range slices.Collect(bytes.Lines(text[:whole])) {
@@ -101,17 +102,18 @@ func parseState(text []byte) (h header, events []event, whole int, err error) {
 			return h, nil, 0, damaged(i+1, err)
 		}
 		if h.Format != stateFormat {
-			return h, nil, 0, fmt.Errorf("%s has format %d, and this gorun reads %d: use the gorun that wrote it, or another --dir", stateName, h.Format, stateFormat)
+			return h, nil, 0, fmt.Errorf("%s has format %d, and this gorun reads %d: use the gorun that wrote it, or another --dir",
+				stateName, h.Format, stateFormat)
 		}
 	}
 	return h, events, whole, nil
 }
 
 func damaged(line int, err error) error {
-	return fmt.Errorf("line %d of %s is damaged: %w: remove the lines from there on", line, stateName, err)
+	return fmt.Errorf("line %d of %s is damaged: %w; remove that line and all later ones", line, stateName, err)
 }
 
-// begin empties the folder of an earlier sweep's files, and writes the header.
+// begin removes an earlier sweep's files from dir, and writes a new header.
 func (st *state) begin(dir string, p Plan, digest string) error {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
@@ -126,7 +128,7 @@ func (st *state) begin(dir string, p Plan, digest string) error {
 	return st.append(st.header)
 }
 
-// append adds a line, and returns when it is on the disk.
+// append appends a line and syncs it to disk.
 func (st *state) append(v any) error {
 	line, err := json.Marshal(v)
 	if err != nil {

@@ -77,7 +77,7 @@ func TestFoldersThatAreRefused(t *testing.T) {
 		return err
 	}
 	for want, err := range map[string]error{
-		"another sweep is running": locked, "has other files": foreign, "has another sweep, of train.go --lr 0.0..1": another,
+		"another sweep is running": locked, "contains other files": foreign, "contains a different sweep, of train.go --lr 0.0..1": another,
 		"line 3 of sweep.jsonl is damaged": changed(`"value"`, "\x00"), "line 2 of sweep.jsonl is damaged": changed(`"trial":1`, `"trial":5`),
 		"has format 2": changed(`"format":1`, `"format":2`),
 	} {
@@ -107,7 +107,7 @@ func TestAChangedProgramIsTold(t *testing.T) {
 		var shown strings.Builder
 		r := &runner{Config: Config{Dir: dir, Digest: x.digest}, study: s, state: st, screen: &display.Screen{To: &journal.Sink{W: &shown}}}
 		r.introduce()
-		if strings.Contains(shown.String(), "to begin anew, remove "+dir) != x.told {
+		if strings.Contains(shown.String(), "to start over, remove "+dir) != x.told {
 			t.Errorf("%s: %q, want a warning: %t", x.name, shown.String(), x.told)
 		}
 	}

@@ -8,34 +8,34 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// study is all that is known of a search. Only events change it, so a file of them restores it.
+// A study is the complete state of a search. It changes only through events, so replaying them restores it.
 type study struct {
 	Plan
 	space  space
-	rungs  []int // epochs
-	factor int   // one of so many trials goes on
-	most   int   // trials
+	rungs  []int // the epochs at which trials are compared
+	factor int   // one in factor trials is promoted
+	most   int   // maximum number of trials
 
 	trials []*trial
-	tried  map[string]bool // keys of their points
+	tried  map[string]bool // keys of the trials' points
 }
 
-// trial is one command line, and how it has fared.
+// A trial is one command line and its results.
 type trial struct {
-	number   int // from 1
+	number   int // starting at 1
 	point    point
-	rung     int       // that it has reached, or is to
-	values   []float64 // of the metric, at each rung
+	rung     int       // the rung that the trial has reached or is training toward
+	values   []float64 // the metric at each rung
 	curve    []sample
-	epochs   int  // that it has trained; 0 where its program counts none
-	finished bool // its program has come to its end
+	epochs   int  // epochs trained; 0 if the program does not count epochs
+	finished bool // the program ran to completion
 	cause    string
-	kind     control.Kind // of the cause
+	kind     control.Kind // the kind of failure
 	saved    string       // newest checkpoint
 	seconds  float64
 }
 
-// sample is the metric in an epoch.
+// A sample is the metric's value in one epoch.
 type sample struct {
 	Epoch int     `json:"epoch"`
 	Value float64 `json:"value"`
@@ -43,10 +43,10 @@ type sample struct {
 
 func (t *trial) failed() bool { return t.cause != "" }
 
-// due reports whether the trial has training to do.
+// due reports whether the trial needs more training to reach its rung.
 func (t *trial) due() bool { return !t.failed() && len(t.values) == t.rung }
 
-// value is the newest of a trial that has any.
+// value returns the trial's latest value. The trial must have one.
 func (t *trial) value() float64 { return t.values[len(t.values)-1] }
 
 // The kinds of events.
@@ -57,13 +57,13 @@ const (
 	failed   = "failed"
 )
 
-// event is one change of a study.
+// An event is one change to a study.
 type event struct {
 	Event string `json:"event"`
 	Trial int    `json:"trial"`
 
 	Point    point             `json:"point,omitempty"`
-	Settings map[string]string `json:"settings,omitempty"` // for who reads the file
+	Settings map[string]string `json:"settings,omitempty"` // only for people who read the file
 
 	Value    *float64     `json:"value,omitempty"`
 	Epochs   int          `json:"epochs,omitempty"`
@@ -75,7 +75,7 @@ type event struct {
 	Seconds  float64      `json:"seconds,omitempty"`
 }
 
-// apply takes in an event, and refuses one that can't follow the others.
+// apply applies an event. It returns an error if the event is invalid in the study's current state.
 func (s *study) apply(e event) error {
 	if e.Event == created {
 		if e.Trial != len(s.trials)+1 || !s.space.has(e.Point) {
@@ -97,24 +97,24 @@ func (s *study) apply(e event) error {
 	case e.Event == failed && t.due() && e.Cause != "":
 		t.cause, t.kind = e.Cause, e.Kind
 	default:
-		return fmt.Errorf("trial %d can't have %q now", e.Trial, e.Event)
+		return fmt.Errorf("trial %d: unexpected event %q", e.Trial, e.Event)
 	}
 	t.seconds += e.Seconds
 	return nil
 }
 
-// complete reports whether a trial has trained for as long as any may.
+// complete reports whether a trial has finished or reached the last rung.
 func (s *study) complete(t *trial) bool { return t.finished || len(t.values) == len(s.rungs) }
 
-// paused reports whether a trial waits at a rung, from which it could go on.
+// paused reports whether a trial is waiting at a rung and could be promoted.
 func (s *study) paused(t *trial) bool { return !t.failed() && !t.due() && !s.complete(t) }
 
-// measured reports whether any trial has had a value.
+// measured reports whether any trial has reported a value.
 func (s *study) measured() bool {
 	return slices.ContainsFunc(s.trials, func(t *trial) bool { return len(t.values) > 0 })
 }
 
-// sorted is the trials that keep says, in an order.
+// sorted returns the trials for which keep is true, stably sorted by order.
 func (s *study) sorted(keep func(*trial) bool, order func(a, b *trial) int) (some []*trial) {
 	for _, t := range s.trials {
 		if keep(t) {

@@ -1,7 +1,9 @@
-// Package sweep searches for the best values of a program's flags, by running it as many jobs.
+// Package sweep implements gorun sweep, a hyperparameter search over a program's command-line flags. It samples
+// trials with TPE or at random, optionally stops poor trials early with ASHA, and runs the trials as gorun jobs.
+// The entry point is Run.
 //
-// A study decides which trial is next, from events alone. The runner writes each event to a file before
-// it acts on it, and starts a gorun for each leg of a trial.
+// Internally, a study decides which trial is next, based only on past events. The runner writes each event to a
+// file before acting on it, and starts a gorun process to train a trial up to each rung.
 package sweep
 
 import (
@@ -15,34 +17,34 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// Config is what one call of Run is to do.
+// Config configures a call to Run.
 type Config struct {
 	Plan
 	Trials     int
-	Dir        string // of the state and the trials' files; "" for one that follows from the plan
-	Checkpoint string // folder or bucket for checkpoints; "" for Dir with ASHA, and none without
+	Dir        string // directory for the state and the trials' files; "" derives one from the plan
+	Checkpoint string // directory or URL for checkpoints; if "", Dir is used with ASHA, and otherwise none are saved
 
-	// Hosts tells where trials can run. It is asked again and again.
+	// Hosts returns the hosts on which trials can run. It is polled throughout the sweep.
 	Hosts func(ctx context.Context) ([]Host, error)
-	// Shared says that others use the hosts too, which may come and go.
+	// Shared is true if the hosts belong to a cluster that others also use, and whose hosts may join and leave.
 	Shared   bool
-	Patience time.Duration // for hosts, while no trial can train
-	MaxNP    int           // ranks that a promoted trial grows to
+	Patience time.Duration // how long to wait for hosts while no trial can run
+	MaxNP    int           // maximum number of ranks for a promoted trial
 
-	// Build returns what trials run in the place of the plan's program.
+	// Build compiles the plan's program and returns the executable that trials run.
 	Build   func() (program string, err error)
-	Digest  string   // changes with the program; "" where it is unknown
-	Gorun   string   // the executable
-	Flags   []string // of each job
-	Typed   []string // what precedes the program in the best command line
+	Digest  string   // digest of the program, to detect changes; "" if unknown
+	Gorun   string   // path of the gorun executable
+	Flags   []string // gorun flags for each job
+	Typed   []string // the words before the program in the printed best command line
 	Environ []string
 
-	JSON           bool // the result is for machines
+	JSON           bool // print the result as JSON
 	Stdout, Stderr *os.File
 }
 
-// Run searches until all trials are done, or a signal arrives, and tells the result. An error is one
-// line for the user; nothing is left running.
+// Run runs the sweep until all trials are done or a signal arrives, and prints the result. A returned error is a
+// one-line message for the user. No jobs are left running when Run returns.
 func Run(ctx context.Context, c Config, signals <-chan os.Signal) error {
 	s, err := c.study(c.Trials)
 	if err != nil {
@@ -57,13 +59,13 @@ func Run(ctx context.Context, c Config, signals <-chan os.Signal) error {
 	if err != nil {
 		return words.Refuse("%s: %v", c.Dir, err)
 	}
-	defer func() { _ = st.file.Close() }() // each line is on the disk already
+	defer func() { _ = st.file.Close() }() // every line is already synced
 	r := &runner{
 		Config: c, study: s, state: st, program: program, screen: &display.Screen{To: journal.NewSink(c.Stderr)},
-		legs: map[*trial]*leg{}, ended: make(chan *leg), saved: map[*trial]bool{}, rests: map[string]rest{}, breaks: map[*trial]int{},
+		jobs: map[*trial]*trialJob{}, ended: make(chan *trialJob), saved: map[*trial]bool{}, backoffs: map[string]backoff{}, interruptions: map[*trial]int{},
 	}
 	for _, t := range s.trials {
-		r.saved[t] = true // it may have died before it could remove them
+		r.saved[t] = true // an earlier process may have died before removing the checkpoints
 	}
 	r.introduce()
 	if err := r.loop(ctx, signals); err != nil {

@@ -10,13 +10,13 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// Rows of the table: so many of the best trials, and so many more that run.
+// The table shows up to bestRows of the best trials, plus up to runningRows running trials.
 const (
 	bestRows    = 8
 	runningRows = 8
 )
 
-// introduce says how the command was understood.
+// introduce prints how the command line was interpreted.
 func (r *runner) introduce() {
 	s := r.study
 	head := fmt.Sprintf("sweep of %s in %s", words.Plural(s.most, "trial"), r.Dir)
@@ -27,19 +27,21 @@ func (r *runner) introduce() {
 		head += " · compared after " + strings.ReplaceAll(strings.Trim(fmt.Sprint(s.rungs), "[]"), " ", ", ") + " epochs"
 	}
 	if len(s.trials) > 0 {
-		head += fmt.Sprintf(" · going on after %d", len(s.trials))
+		head += fmt.Sprintf(" · resuming after trial %d", len(s.trials))
 	}
 	r.screen.Say("%s", head)
 	if was := r.state.Digest; was != "" && r.Digest != "" && was != r.Digest {
-		r.screen.Say("the program has changed since this sweep began, and old and new trials are ranked together: to begin anew, remove %s or name another --dir", r.Dir)
+		r.screen.Say("the program has changed since this sweep began, and old and new trials are ranked together; "+
+			"to start over, remove %s or choose another --dir", r.Dir)
 	}
 	for _, d := range s.space.dims {
 		r.screen.Say("%s: %v", d.name, d.axis)
 	}
 }
 
-// tell says how a leg has ended. A terminal has results in its table.
-func (r *runner) tell(t *trial) {
+// printResult prints how a trial's job ended. On a terminal it prints only failures, because the live table shows
+// the results.
+func (r *runner) printResult(t *trial) {
 	name := fmt.Sprintf("trial %d of %d (%s)", t.number, r.study.most, r.study.space.describe(t.point))
 	switch {
 	case t.failed():
@@ -49,7 +51,7 @@ func (r *runner) tell(t *trial) {
 	}
 }
 
-// score is a trial's value, and how long it has trained for it.
+// score formats a trial's value and the number of epochs that it trained.
 func (r *runner) score(t *trial) string {
 	text := r.Metric + " " + figure(t.value())
 	if t.epochs > 0 {
@@ -65,13 +67,13 @@ func (r *runner) show() {
 	if !r.screen.To.Terminal {
 		return
 	}
-	running := r.study.sorted(func(t *trial) bool { return r.legs[t] != nil }, func(a, b *trial) int { return b.rung - a.rung })
-	others := slices.DeleteFunc(r.study.ranking(), func(t *trial) bool { return r.legs[t] != nil })
+	running := r.study.sorted(func(t *trial) bool { return r.jobs[t] != nil }, func(a, b *trial) int { return b.rung - a.rung })
+	others := slices.DeleteFunc(r.study.ranking(), func(t *trial) bool { return r.jobs[t] != nil })
 	rows := r.table(slices.Concat(others[:min(len(others), bestRows)], running[:min(len(running), runningRows)]))
 	r.screen.Draw(append(rows, r.tally()))
 }
 
-// finalTable has the best trials, and says how many it leaves out.
+// finalTable returns a table of the best trials, with a count of the omitted ones.
 func (r *runner) finalTable() []string {
 	ranking := r.study.ranking()
 	shown := ranking[:min(len(ranking), bestRows)]
@@ -88,7 +90,7 @@ func (r *runner) tally() string {
 	for _, t := range r.study.trials {
 		counts[r.study.stateOf(t)]++
 	}
-	counts["running"], counts[stateWaiting] = len(r.legs), counts[stateWaiting]-len(r.legs)
+	counts["running"], counts[stateWaiting] = len(r.jobs), counts[stateWaiting]-len(r.jobs)
 	text := fmt.Sprintf("%d of %s", len(r.study.trials), words.Plural(r.study.most, "trial"))
 	for _, state := range []string{"running", stateWaiting, stateComplete, statePaused, stateDiverged, stateFailed} {
 		if counts[state] > 0 {
@@ -98,7 +100,7 @@ func (r *runner) tally() string {
 	return text
 }
 
-// table is a head, and a row for each of some trials.
+// table returns a header line and one line per trial.
 func (r *runner) table(trials []*trial) []string {
 	var text strings.Builder
 	w := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
@@ -106,7 +108,7 @@ func (r *runner) table(trials []*trial) []string {
 		for i := range cells {
 			cells[i] = words.Line(cells[i])
 		}
-		_, _ = fmt.Fprintln(w, strings.Join(cells, "\t")) // into memory
+		_, _ = fmt.Fprintln(w, strings.Join(cells, "\t")) // writing to memory cannot fail
 	}
 	head := []string{"trial", r.Metric, "epochs"}
 	for _, d := range r.study.space.dims {
@@ -118,7 +120,7 @@ func (r *runner) table(trials []*trial) []string {
 		if len(t.values) > 0 {
 			value = figure(t.value())
 		}
-		if l := r.legs[t]; l != nil {
+		if l := r.jobs[t]; l != nil {
 			l.follow()
 			if all := l.curve.samples(0); len(all) > 0 {
 				value = figure(all[len(all)-1].Value)
@@ -130,6 +132,6 @@ func (r *runner) table(trials []*trial) []string {
 		}
 		row(slices.Concat([]string{strconv.Itoa(t.number), value, epochs}, r.study.space.values(t.point), []string{state})...)
 	}
-	_ = w.Flush() // into memory
+	_ = w.Flush() // writing to memory cannot fail
 	return strings.Split(strings.TrimSuffix(text.String(), "\n"), "\n")
 }

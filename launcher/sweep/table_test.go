@@ -17,7 +17,7 @@ func TestTheLiveTableIsDrawnInPlace(t *testing.T) {
 	mustApply(t, s, event{Event: created, Trial: 2, Point: point{1}})
 	mustApply(t, s, event{Event: reached, Trial: 1, Value: new(0.25), Epochs: 1, Curve: []sample{{1, 0.25}}})
 	r := &runner{
-		Config: Config{Plan: p}, study: s, legs: map[*trial]*leg{s.trials[1]: {slots: slots{"h1": 2}, Job: subjob.Job{Dir: t.TempDir()}}},
+		Config: Config{Plan: p}, study: s, jobs: map[*trial]*trialJob{s.trials[1]: {slots: slots{"h1": 2}, Job: subjob.Job{Dir: t.TempDir()}}},
 		screen: &display.Screen{To: &journal.Sink{W: &shown, Terminal: true, Width: func() int { return 40 }}},
 	}
 	r.show()

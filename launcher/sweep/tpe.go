@@ -12,25 +12,25 @@ import (
 // (Falkner et al. 2018, "BOHB", section 4.1), and better trials weigh more (Watanabe 2023, "Tree-Structured
 // Parzen Estimator", section 3.2).
 const (
-	warmUp     = 10  // trials with a result before the model is asked
-	goodShare  = 0.1 // of them
-	mostGood   = 25
+	warmUp     = 10  // trials that must have a result before the model is used
+	goodShare  = 0.1 // fraction of those trials that count as good
+	maxGood    = 25
 	candidates = 24
-	priorShare = 1.0 // of an even density, in trials
+	priorShare = 1.0 // weight of the uniform prior, in trials
 
-	firstWidth = 0.14 // of the good trials' kernels; it falls with the root of the number of trials
+	firstWidth = 0.14 // initial kernel width for good trials; shrinks with the square root of the trial count
 	leastWidth = 0.03
-	otherWidth = 0.6 // times that: wider kernels would drive the search out of a valley that has many trials
-	anyItem    = 0.8 // the part of a kernel that is spread evenly over a list without an order
+	otherWidth = 0.6 // relative width for the other trials; wider kernels would push the search out of a well-sampled valley
+	anyItem    = 0.8 // fraction of a kernel that is spread uniformly over an unordered list
 )
 
-// promising is the model's choice among points that no trial has had; nil where it has none.
+// promising returns the untried point that the model rates highest, or nil if the model has no proposal.
 func (s *study) promising(random *rand.Rand) point {
 	ranked := s.merit()
 	if len(ranked) < warmUp || ranked[0].failed() {
 		return nil
 	}
-	best := ranked[:min(int(math.Ceil(goodShare*float64(len(ranked)))), mostGood)]
+	best := ranked[:min(int(math.Ceil(goodShare*float64(len(ranked)))), maxGood)]
 	best = slices.DeleteFunc(best, (*trial).failed)
 	width := max(firstWidth*math.Sqrt(warmUp/float64(len(ranked))), leastWidth)
 	good, other := parzen{dims: s.space.dims, width: width}, parzen{dims: s.space.dims, width: width * otherWidth}
@@ -38,7 +38,7 @@ func (s *study) promising(random *rand.Rand) point {
 		good.add(t.point, 2*float64(len(best)-i)/float64(len(best)+1))
 	}
 	for _, t := range s.trials {
-		if !slices.Contains(best, t) { // also those under way, so that free slots don't all try the same
+		if !slices.Contains(best, t) { // include running trials, so that free slots don't all try the same point
 			other.add(t.point, 1)
 		}
 	}
@@ -53,8 +53,8 @@ func (s *study) promising(random *rand.Rand) point {
 	return chosen
 }
 
-// merit orders the trials that have a result, the best first. Values of different rungs can't be compared:
-// the first rung orders all, and each later one reorders its own trials among their places.
+// merit orders the trials that have a result, best first. Values from different rungs are not comparable, so the
+// first rung orders all trials, and each later rung reorders its own trials among the positions that they occupy.
 func (s *study) merit() []*trial {
 	order, _ := s.standings(0)
 	for rung := 1; rung < len(s.rungs); rung++ {
@@ -73,20 +73,20 @@ func (s *study) merit() []*trial {
 	return order
 }
 
-// parzen is a density over a space: an even one, and a kernel around each of some points.
+// parzen is a mixture density over a space: a uniform prior plus one kernel per point.
 type parzen struct {
 	dims    []dimension
 	width   float64 // the kernels' standard deviation
 	points  []point
 	weights []float64
-	total   float64 // of the weights
+	total   float64 // sum of the weights
 }
 
 func (m *parzen) add(p point, weight float64) {
 	m.points, m.weights, m.total = append(m.points, p), append(m.weights, weight), m.total+weight
 }
 
-// widthIn is the kernels' width in a dimension: enough to reach the neighbours of an item.
+// widthIn returns the kernel width in a dimension. It is wide enough to reach an item's neighbors.
 func (m *parzen) widthIn(d dimension) float64 {
 	if !d.ordered {
 		return anyItem
@@ -113,7 +113,7 @@ func (m *parzen) draw(random *rand.Rand) point {
 	return p
 }
 
-// reflected folds a number into the interval from 0 to 1, as between two mirrors.
+// reflected folds u into [0, 1] by reflecting it at the boundaries.
 func reflected(u float64) float64 { return math.Abs(math.Remainder(u, 2)) }
 
 func (m *parzen) density(p point) float64 {
@@ -128,7 +128,7 @@ func (m *parzen) density(p point) float64 {
 	return sum / (m.total + priorShare)
 }
 
-// kernel is the density at u of what draw makes of a centre.
+// kernel returns the density at u of the distribution that draw samples around a center.
 func kernel(d dimension, width, centre, u float64) (density float64) {
 	switch {
 	case d.ordered:

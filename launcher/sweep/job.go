@@ -10,29 +10,30 @@ import (
 	"github.com/gorun-ml/gorun/launcher/internal/subjob"
 )
 
-// What a sweep's folder has, beside its state.
+// Names of the entries in a sweep's directory, besides the state file.
 const (
 	trialPrefix     = "trial-"
 	checkpointsName = "checkpoints"
 )
 
-// leg is one job of a trial: it trains up to the trial's next rung.
-type leg struct {
+// A trialJob is one job of a trial. It trains the trial up to its next rung.
+type trialJob struct {
 	subjob.Job
 	trial   *trial
 	slots   slots
 	began   time.Time
 	curve   curve
-	stopped bool // by the sweep
+	stopped bool // the sweep stopped the job
 }
 
 func trialName(t *trial) string { return fmt.Sprintf("%s%03d", trialPrefix, t.number) }
 
-// command is the arguments of a leg's gorun. The user's flags come after the defaults that they override.
-func (r *runner) command(l *leg) []string {
+// command returns the gorun arguments for a trial's job. The user's flags come after the defaults so that they
+// override them.
+func (r *runner) command(l *trialJob) []string {
 	threads, _ := r.lookup("OMP_NUM_THREADS")
 	if threads == "" {
-		threads = "1" // each job would take all processors of its host for its own
+		threads = "1" // otherwise each job would use all CPUs of its host
 	}
 	flags := []string{"--grace", "30s", "--elastic-timeout", "0", "--env", "OMP_NUM_THREADS=" + threads}
 	if r.saves() {
@@ -46,11 +47,12 @@ func (r *runner) command(l *leg) []string {
 	}, l.Flags(), []string{"--", r.program}, r.study.space.arguments(l.trial.point, l.trial.number))
 }
 
-// stop has the job save and end. Asked again, it ends at once unless it still has to save.
-func (l *leg) stop() {
+// stop asks the job to checkpoint and exit. After a second call, the job exits immediately unless it is still
+// saving.
+func (l *trialJob) stop() {
 	l.stopped = true
 	l.Stop()
 }
 
-// follow reads what the job has measured since.
-func (l *leg) follow() { l.curve.follow(filepath.Join(l.Dir, subjob.MetricsName)) }
+// follow reads the job's new metrics.
+func (l *trialJob) follow() { l.curve.follow(filepath.Join(l.Dir, subjob.MetricsName)) }

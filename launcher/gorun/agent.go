@@ -28,9 +28,11 @@ func (c *command) agentCommand() *cobra.Command {
 	var keyFile string
 	var job, installs bool
 	cmd := &cobra.Command{
-		Use: "agent [--join HOST[:PORT],...] [flags]", Short: "Offer this host's slots", Args: arguments(0, 0), DisableFlagsInUseLine: true,
-		Long: "Offer this host's slots to the jobs of a cluster, until it is stopped. Agents find each\n" +
-			"other by gossip: name any that runs with --join. They share a key, which the first makes.",
+		Use: "agent [--join HOST[:PORT],...] [flags]", Short: "Run an agent that adds this host to a cluster",
+		Args: arguments(0, 0), DisableFlagsInUseLine: true,
+		Long: `Run an agent, which offers this host's slots to the jobs of a cluster until it
+is stopped. Each slot runs one rank. Agents discover each other by gossip: pass
+any running agent to --join. All agents share a key, which the first creates.`,
 		Example: "  gorun agent --join h1 --slots 4",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := launcher.Alone(); err != nil {
@@ -59,7 +61,7 @@ func (c *command) agentCommand() *cobra.Command {
 					return clusterRefusal(err)
 				}
 				if keyFile != "" && !filepath.IsAbs(keyFile) {
-					return launcher.Usage(fmt.Sprintf("--key %s: with --install give its whole path: a service has another working folder", keyFile))
+					return launcher.Usage(fmt.Sprintf("--key %s: --install needs an absolute path, because the service runs in another directory", keyFile))
 				}
 				args := slices.DeleteFunc(slices.Clone(os.Args[1:]), func(a string) bool { return strings.HasPrefix(a, "--install") })
 				return install(args, cmp.Or(o.LeaveBound, 15*time.Second), func(line string) { log.Info().Msg(line) })
@@ -70,40 +72,43 @@ func (c *command) agentCommand() *cobra.Command {
 	host, _ := os.Hostname()
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.StringSliceVar(&o.Join, "join", nil, "find the others through agents at `HOST[:PORT],...`; one that answers is enough")
-	f.IntVar(&o.Slots, "slots", launcher.Processors(), "offer `N` slots, for a rank each")
-	f.StringArrayVar(&labels, "label", nil, "tell `NAME=VALUE` of this host; may be repeated")
+	f.StringSliceVar(&o.Join, "join", nil, "join through the agents at `HOST[:PORT],...`; only one needs to respond")
+	f.IntVar(&o.Slots, "slots", launcher.Processors(), "offer `N` slots, each of which runs one rank")
+	f.StringArrayVar(&labels, "label", nil, "label this host with `NAME=VALUE`; may be repeated")
 	f.StringVar(&o.Name, "name", host, "this host's `NAME`, unique in the cluster")
-	f.StringVar(&o.Bind, "bind", "", "listen on this `IP` (default: the one that leads to the others)")
-	f.IntVar(&o.Port, "port", cluster.DefaultPort, "gossip on port `P`, UDP and TCP; take orders on P+1, TCP; 0: any two")
-	durationVar(f, &o.LeaveBound, "grace", 0, "`TIME` for ranks to leave this host when it is asked to end (default 15s)")
-	f.StringVar(&keyFile, "key", "", "take the cluster's key from `FILE` (default "+cluster.KeyFile(lookupShort)+")")
-	f.BoolVar(&installs, "install", false, "write a service of systemd that runs this agent, with these flags")
-	f.BoolVar(&job, "job", false, "serve one job: its launcher starts it so")
+	f.StringVar(&o.Bind, "bind", "", "listen on this `IP` (default: the address that routes to the other agents)")
+	f.IntVar(&o.Port, "port", cluster.DefaultPort, "gossip on port `P` (UDP and TCP) and accept requests on P+1 (TCP); 0 picks free ports")
+	durationVar(f, &o.LeaveBound, "grace", 0, "`TIME` for ranks to leave this host when the agent is stopped (default 15s)")
+	f.StringVar(&keyFile, "key", "", "read the cluster key from `FILE` (default "+cluster.KeyFile(lookupShort)+")")
+	f.BoolVar(&installs, "install", false, "write a systemd service that runs the agent with these flags")
+	f.BoolVar(&job, "job", false, "run the ranks of a single job (used by the launcher)")
 	_ = f.MarkHidden("job") // the flag exists
 	c.logFlags(f)
 	return cmd
 }
 
-// jobAgent serves the job whose configuration comes on standard input.
+// jobAgent runs this host's ranks of the job whose configuration arrives on standard input.
 func (c *command) jobAgent(keyFile string) error {
 	version, err := fullVersion()
 	if err != nil {
 		return err
 	}
-	c.listen(syscall.SIGUSR1, syscall.SIGUSR2) // the host is about to go, or Slurm signals the job
-	syscall.CloseOnExec(3)                     // where the host's agent has left a lock that is this process's alone
+	c.listen(syscall.SIGUSR1, syscall.SIGUSR2) // a preemption notice, or Slurm signaling the job
+	syscall.CloseOnExec(3)                     // the host's agent passes a lock here, which ranks must not inherit
 	stores, storeKey := "", []byte(nil)
-	if key, err := cluster.ReadKey(keyFile); err == nil { // else no agent of a cluster has started this process
+	if key, err := cluster.ReadKey(keyFile); err == nil { // without a key, no cluster agent started this process
 		stores, storeKey = storesOf(key), key.StoreKey()
 	}
 	c.status = launcher.JobAgent{
-		Stores: stores, StoreKey: storeKey, Version: version, Reach: func() launcher.Reach { return newRoster(nil, keyFile).lasting() }, Environ: os.Environ(), Setenv: os.Setenv, Runtime: steer.RuntimeFolder(os.LookupEnv), In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Signals: c.signals,
+		Stores: stores, StoreKey: storeKey, Version: version,
+		Reach:   func() launcher.Reach { return newHostTracker(nil, keyFile).lasting() },
+		Environ: os.Environ(), Setenv: os.Setenv, Runtime: steer.RuntimeFolder(os.LookupEnv),
+		In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Signals: c.signals,
 	}.Run()
 	return nil
 }
 
-// jobAgentWith is how job agents are started, which may ask this cluster's agents.
+// jobAgentWith returns the command line that starts a job agent with access to the cluster that keyFile belongs to.
 func (c *command) jobAgentWith(keyFile string) ([]string, error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -115,8 +120,8 @@ func (c *command) jobAgentWith(keyFile string) ([]string, error) {
 	return append([]string{self}, append(jobAgent, "--key", keyFile)...), nil
 }
 
-// agent offers this host's slots until a signal comes. A second one leaves job agents no
-// time to end.
+// agent offers this host's slots until it receives a signal. A second signal kills the job agents without a grace
+// period.
 func (c *command) agent(cmd *cobra.Command, o cluster.Options, keyFile string) error {
 	if keyFile == "" {
 		keyFile = cluster.KeyFile(os.LookupEnv)
@@ -135,7 +140,7 @@ func (c *command) agent(cmd *cobra.Command, o cluster.Options, keyFile string) e
 	}
 	if o.Bind == "" {
 		if o.Bind = cluster.OwnAddress(o.Join); len(o.Join) == 0 && net.ParseIP(o.Bind).IsLoopback() {
-			say("this host has no address that others reach: only agents of its own can join, unless --bind names one")
+			say("this host has no externally reachable address: only local agents can join, unless you set --bind")
 		}
 	}
 	health := machine.Examine(cmd.Context(), os.Environ())
@@ -148,7 +153,7 @@ func (c *command) agent(cmd *cobra.Command, o cluster.Options, keyFile string) e
 	o.Gossip = logs.Library(log, "memberlist")
 	o.Runs = ownRuns
 	o.Past = func(job string) []byte {
-		story, _ := ownPast(job) // else another host has it
+		story, _ := ownPast(job) // on error, another host has the job's events
 		return story
 	}
 	if cache, err := os.UserCacheDir(); err == nil {
@@ -198,14 +203,14 @@ func (c *command) agent(cmd *cobra.Command, o cluster.Options, keyFile string) e
 	err = d.Serve(ctx)
 	close(over)
 	<-heard
-	_, _ = steer.FindHere(o.Runtime) // which removes what killed keepers have left: no further job may come to do it
+	_, _ = steer.FindHere(o.Runtime) // removes files left by killed coordinators, since no later job may run here to do so
 	return clusterRefusal(err)
 }
 
-// lookupShort finds no variable but HOME, as it is written: for help.
+// lookupShort is an environment lookup for help texts. It maps HOME to "~" and finds no other variable.
 func lookupShort(name string) (string, bool) { return "~", name == "HOME" }
 
-// clusterRefusal gives an error of the cluster its status. nil stays nil.
+// clusterRefusal attaches an exit status to a cluster error. It returns nil if err is nil.
 func clusterRefusal(err error) error {
 	if err == nil {
 		return nil

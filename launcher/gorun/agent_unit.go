@@ -10,19 +10,20 @@ import (
 	"github.com/gorun-ml/gorun/launcher"
 )
 
-// unitName is the agent's among systemd's services.
+// unitName is the name of the agent's systemd service.
 const unitName = "gorun-agent.service"
 
-// uninstalled says why there is no service, and what to do.
-func uninstalled(err error, root bool) error {
-	remedy := "set HOME or XDG_CONFIG_HOME to a folder that you can write to, or run this as root for a service of the system"
+// installError explains why the service could not be installed, and suggests a remedy.
+func installError(err error, root bool) error {
+	remedy := "set HOME or XDG_CONFIG_HOME to a writable directory, or run as root to install a system service"
 	if root {
-		remedy = "make that writable, or start gorun agent by other means"
+		remedy = "make the directory writable, or start gorun agent by other means"
 	}
 	return launcher.Usage(fmt.Sprintf("--install: %v: %s", err, remedy))
 }
 
-// unitFolder is where systemd finds services: those of the system for root, else those of the user.
+// unitFolder returns the directory for systemd units, and the matching systemctl command. Root gets the system's
+// directory, and other users get their own.
 func unitFolder() (folder, control string, err error) {
 	if os.Geteuid() == 0 {
 		return "/etc/systemd/system", "systemctl", nil
@@ -31,8 +32,9 @@ func unitFolder() (folder, control string, err error) {
 	return filepath.Join(config, "systemd", "user"), "systemctl --user", err
 }
 
-// unit is the agent as a service of systemd, with the flags that it was typed with. A stop tells the agent
-// alone: it has ranks leave the host before it ends what is left. Where it crashes its jobs are the next one's.
+// unit returns a systemd unit that runs the agent with the given arguments. Stopping the service signals only the
+// agent, which drains its ranks from the host before it kills what remains. If the agent crashes, its jobs keep
+// running and the next agent takes them over.
 func unit(args []string, grace time.Duration, environ []string) string {
 	var b strings.Builder
 	b.WriteString("[Unit]\nDescription=gorun agent: offers this host's slots\nWants=network-online.target\nAfter=network-online.target\n\n[Service]\n")
@@ -43,7 +45,8 @@ func unit(args []string, grace time.Duration, environ []string) string {
 	for i, a := range args {
 		words[i] = strings.ReplaceAll(unitWord(a), "$", "$$")
 	}
-	fmt.Fprintf(&b, "ExecStart=%s\nKillMode=process\nTimeoutStopSec=%d\nRestart=on-failure\nRestartSec=1\nLimitNOFILE=65536\n\n", strings.Join(words, " "), int((grace + 15*time.Second).Seconds()))
+	fmt.Fprintf(&b, "ExecStart=%s\nKillMode=process\nTimeoutStopSec=%d\nRestart=on-failure\nRestartSec=1\nLimitNOFILE=65536\n\n",
+		strings.Join(words, " "), int((grace + 15*time.Second).Seconds()))
 	target := "default.target"
 	if os.Geteuid() == 0 {
 		target = "multi-user.target"
@@ -52,13 +55,13 @@ func unit(args []string, grace time.Duration, environ []string) string {
 	return b.String()
 }
 
-// unitWord is a word as systemd reads it back.
+// unitWord quotes s so that systemd parses it as a single word.
 func unitWord(s string) string {
 	s = strings.NewReplacer("\\", "\\\\", `"`, `\"`, "%", "%%", "\n", `\n`, "\t", `\t`).Replace(s)
 	return `"` + s + `"`
 }
 
-// install writes the service, and says how it is started. args is the command without --install.
+// install writes the service file and reports how to start the service. args is the command line without --install.
 func install(args []string, grace time.Duration, say func(string)) error {
 	self, err := itself()
 	if err != nil {
@@ -69,7 +72,7 @@ func install(args []string, grace time.Duration, say func(string)) error {
 	}
 	folder, control, err := unitFolder()
 	if err != nil {
-		return uninstalled(err, os.Geteuid() == 0)
+		return installError(err, os.Geteuid() == 0)
 	}
 	var environ []string
 	for _, name := range []string{"HOME", "PATH", "XDG_CONFIG_HOME", "XDG_CACHE_HOME", "XDG_STATE_HOME"} {
@@ -79,11 +82,11 @@ func install(args []string, grace time.Duration, say func(string)) error {
 	}
 	path := filepath.Join(folder, unitName)
 	if err := os.MkdirAll(folder, 0o755); err != nil {
-		return uninstalled(err, os.Geteuid() == 0)
+		return installError(err, os.Geteuid() == 0)
 	}
 	if err := os.WriteFile(path, []byte(unit(append([]string{self}, args...), grace, environ)), 0o644); err != nil {
-		return uninstalled(err, os.Geteuid() == 0)
+		return installError(err, os.Geteuid() == 0)
 	}
-	say(fmt.Sprintf("%s is written; now: %s daemon-reload && %s enable --now %s", path, control, control, strings.TrimSuffix(unitName, ".service")))
+	say(fmt.Sprintf("wrote %s; to start it, run: %s daemon-reload && %s enable --now %s", path, control, control, strings.TrimSuffix(unitName, ".service")))
 	return nil
 }

@@ -36,11 +36,11 @@ func TestServiceOfAnAgent(t *testing.T) {
 }
 
 func TestWhoCantInstallAnAgentIsToldWhatToDo(t *testing.T) {
-	err := uninstalled(errors.New("mkdir /nowhere: permission denied"), false).Error()
+	err := installError(errors.New("mkdir /nowhere: permission denied"), false).Error()
 	if err != "--install: mkdir /nowhere: permission denied: set HOME or XDG_CONFIG_HOME to a folder that you can write to, or run this as root for a service of the system" {
 		t.Error(err)
 	}
-	if err := uninstalled(errors.New("read-only file system"), true).Error(); strings.Contains(err, "as root") {
+	if err := installError(errors.New("read-only file system"), true).Error(); strings.Contains(err, "as root") {
 		t.Errorf("root is told: %s", err)
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// oneCheckpoint says whether an address is that of a checkpoint, and which archive has it. It sees
-// through "." and links, because ranks would write into the checkpoint all the same.
+// oneCheckpoint reports whether address names a single checkpoint, and returns the archive that contains it. It
+// resolves "." and symbolic links, because ranks would otherwise write into the checkpoint through them.
 func oneCheckpoint(address string) (archive string, ok bool) {
 	if archive, _, ok = checkpoint.Split(address); ok || store.IsAddress(address) {
 		return archive, ok
@@ -30,8 +30,8 @@ func oneCheckpoint(address string) (archive string, ok bool) {
 	return archive, ok
 }
 
-// checkArchive refuses a place for checkpoints that a job can't use as it was asked to, before the
-// program is built. local says that all ranks see the folders of this host.
+// checkArchive rejects a checkpoint location that the job cannot use as requested. It runs before the program is
+// built. local is true if all ranks see this host's file system.
 func checkArchive(ctx context.Context, c control.Checkpointing, local bool) error {
 	if c.Dir == "" {
 		return nil
@@ -41,7 +41,7 @@ func checkArchive(ctx context.Context, c control.Checkpointing, local bool) erro
 		if c.Run != "" {
 			resume += "=" + c.Run
 		}
-		return launcher.Usage(fmt.Sprintf("--checkpoint %s: is one checkpoint, want the folder that has it: to resume from the newest there, type %s",
+		return launcher.Usage(fmt.Sprintf("--checkpoint %s: this is a single checkpoint, not a checkpoint directory; to resume from the newest, use %s",
 			c.Dir, launcher.Quote([]string{"--checkpoint", archive, resume})))
 	}
 	if c.Run == "" || !local || store.IsAddress(c.Dir) {
@@ -55,5 +55,5 @@ func checkArchive(ctx context.Context, c control.Checkpointing, local bool) erro
 	if _, err = a.Find(ctx, c.Run); errors.Is(err, checkpoint.ErrNoRun) {
 		return launcher.Usage("--resume: " + err.Error())
 	}
-	return nil // ranks say what else is wrong there
+	return nil // the ranks report any other problem
 }

@@ -11,10 +11,11 @@ import (
 func (c *command) attachCommand() *cobra.Command {
 	var look jobFinder
 	cmd := &cobra.Command{
-		Use: "attach [--join HOST[:PORT],...] JOB", Short: "Show a job as its own terminal does", Args: oneJob, DisableFlagsInUseLine: true, ValidArgsFunction: jobNames,
-		Long: "Show a job as its own terminal does, to its end, and end with its status. Ctrl-C leaves\n" +
-			"it running, and ends with status 130. JOB is a name that gorun ps shows, or the\n" +
-			"beginning of one.",
+		Use: "attach [--join HOST[:PORT],...] JOB", Short: "Attach to a running job and show its live output",
+		Args: oneJob, DisableFlagsInUseLine: true, ValidArgsFunction: jobNames,
+		Long: `Show a job's output as the terminal that started it does, until the job ends,
+and exit with the job's exit status. Ctrl-C detaches with exit status 130 and
+leaves the job running. JOB is a name from gorun ps, or a prefix of one.`,
 		Example: "  gorun attach 7f3a",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f, err := look.one(cmd, args[0])

@@ -17,40 +17,41 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// rankName is the command that gorun starts itself with, for each rank of a benchmark.
+// rankName is the hidden subcommand that each rank of a benchmark runs.
 const rankName = "allreduce-rank"
 
-func (c *command) benchCommand(ofJobs *pflag.FlagSet) *cobra.Command {
+func (c *command) benchCommand(jobFlags *pflag.FlagSet) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "bench {allreduce|scaling} [flags]", Short: "Time all-reduces, or how a program scales", DisableFlagsInUseLine: true,
+		Use: "bench {allreduce|scaling} [flags]", Short: "Benchmark all-reduce, or measure how a program scales", DisableFlagsInUseLine: true,
 		Example: "  gorun bench scaling -np 1,2,4 train.go",
 		Args:    cobra.ArbitraryArgs,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return launcher.Usage("bench " + args[0] + ": there is no such benchmark: type gorun bench allreduce or gorun bench scaling")
+				return launcher.Usage("bench " + args[0] + ": unknown benchmark; use gorun bench allreduce or gorun bench scaling")
 			}
-			return launcher.Usage("bench: of what? type gorun bench allreduce or gorun bench scaling")
+			return launcher.Usage("bench: missing benchmark name; use gorun bench allreduce or gorun bench scaling")
 		},
 	}
-	cmd.AddCommand(c.allreduceCommand(), c.scalingCommand(ofJobs))
+	cmd.AddCommand(c.allreduceCommand(), c.scalingCommand(jobFlags))
 	return cmd
 }
 
 func (c *command) allreduceCommand() *cobra.Command {
 	var o bench.Options
 	cmd := &cobra.Command{
-		Use: "allreduce [flags]", Short: "Time sums of float32 over all ranks", Args: arguments(0, 0), DisableFlagsInUseLine: true,
-		Long: "Time sums of float32 over ranks of this machine, check them, and print a line a\nsize:\n" +
-			"  peer,np,bytes,iters,min_us,median_us,p99_us,algbw_GBs,busbw_GBs",
+		Use: "allreduce [flags]", Short: "Benchmark all-reduce latency and bandwidth", Args: arguments(0, 0), DisableFlagsInUseLine: true,
+		Long: `Time float32 sum all-reduces across ranks on this machine, verify the results,
+and print one CSV line per message size:
+  peer,np,bytes,iters,min_us,median_us,p99_us,algbw_GBs,busbw_GBs`,
 		Example: "  gorun bench allreduce -np 4 -s 64K,16M",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return c.bench(cmd, &o) },
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.StringVarP(&c.ranks, "np", "n", "", "`N` ranks, also as -np N (default: one a core)")
+	f.StringVarP(&c.ranks, "np", "n", "", "run `N` ranks; also -np (default: one per core)")
 	f.AddGoFlagSet(benchFlags(&o))
-	_ = f.MarkHidden("ranks") // -np says that
-	f.BoolVar(&c.options.Oversubscribe, "oversubscribe", false, "allow more than 64 ranks a core")
+	_ = f.MarkHidden("ranks") // set by -np
+	f.BoolVar(&c.options.Oversubscribe, "oversubscribe", false, "allow more than 64 ranks per core")
 	return cmd
 }
 
@@ -61,7 +62,7 @@ func benchFlags(o *bench.Options) *flag.FlagSet {
 	return fs
 }
 
-// bench starts this program once a rank.
+// bench runs the benchmark by starting this executable once per rank.
 func (c *command) bench(cmd *cobra.Command, b *bench.Options) error {
 	if err := b.Check(); err != nil {
 		return launcher.Usage(err.Error())
@@ -80,7 +81,7 @@ func (c *command) bench(cmd *cobra.Command, b *bench.Options) error {
 	if o.NP, err = c.np(cmd); err != nil {
 		return err
 	}
-	if b.Transport == bench.InProcess { // one rank stands for all
+	if b.Transport == bench.InProcess { // one process runs all ranks
 		o.Args = append(o.Args, "-ranks="+strconv.Itoa(o.NP))
 		o.NP = 1
 	} else {
@@ -93,7 +94,7 @@ func (c *command) bench(cmd *cobra.Command, b *bench.Options) error {
 	return c.launch()
 }
 
-// rankCommand is what the ranks of a benchmark run. It doesn't return.
+// rankCommand returns the command that the ranks of a benchmark run. Running it exits the process.
 func rankCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: rankName, Hidden: true, DisableFlagParsing: true,
@@ -110,8 +111,8 @@ func rankCommand() *cobra.Command {
 	}
 }
 
-// itself is the path to this program, by the name that it was called by: links to it may
-// have others.
+// itself returns the path of this executable under the name it was invoked by, which may be a link with a
+// different name.
 func itself() (string, error) {
 	self, err := os.Executable()
 	if err != nil {

@@ -12,20 +12,20 @@ import (
 	"github.com/gorun-ml/gorun/launcher/internal/scaling"
 )
 
-// flagsOfScaling are the flags of a job that gorun bench scaling passes on to each of its jobs.
+// flagsOfScaling are the job flags that gorun bench scaling passes to each of its jobs.
 var flagsOfScaling = []string{
 	"host", "join", "hostfile", "key", "on", "wait", "spread", "oversubscribe", "ssh", "nic", "bind", "env", "file",
 	"device", "transport", "encrypt", "deterministic", "verify-every", "stall", "start-timeout",
 }
 
-// scalingCommand shares the flags of its jobs with ofJobs.
-func (c *command) scalingCommand(ofJobs *pflag.FlagSet) *cobra.Command {
+// scalingCommand returns gorun bench scaling. It shares the job flags in jobFlags.
+func (c *command) scalingCommand(jobFlags *pflag.FlagSet) *cobra.Command {
 	var s scaling.Config
 	cmd := &cobra.Command{
-		Use: "scaling [flags] PROGRAM [ARGS...]", Short: "Measure how a program's throughput grows with its ranks",
+		Use: "scaling [flags] PROGRAM [ARGS...]", Short: "Measure how a program's throughput scales with the number of ranks",
 		Long: "Run PROGRAM for a fixed number of steps at several job sizes. Print throughput,\n" +
 			"speed-up, efficiency and the bottleneck, and predict larger sizes. No model is\n" +
-			"saved. Flags such as --device, --spread and -x go to each job.",
+			"saved. Flags such as --device, --spread and -x are passed to each job.",
 		Example:     "  gorun bench scaling -np 1,2,4,8 train.go --batch 256",
 		Annotations: map[string]string{takesProgram: "true"}, DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error { return c.scaling(cmd, s, args) },
@@ -33,18 +33,18 @@ func (c *command) scalingCommand(ofJobs *pflag.FlagSet) *cobra.Command {
 	f := cmd.Flags()
 	f.SetInterspersed(false)
 	f.SortFlags = false
-	f.VarP(&s.Ranks, "np", "n", "job `SIZES` (default: 1,2,4,… up to all slots)")
-	f.BoolVar(&s.Weak, "weak", false, "grow the global batch with the ranks")
-	f.StringSliceVar(&s.Algorithms, "algorithm", nil, "compare these `NAMES`: ring,tree,parameter-server")
+	f.VarP(&s.Ranks, "np", "n", "`SIZES` in ranks (default: 1,2,4,… up to all slots)")
+	f.BoolVar(&s.Weak, "weak", false, "weak scaling: grow the global batch with the ranks")
+	f.StringSliceVar(&s.Algorithms, "algorithm", nil, "all-reduce `NAMES`: ring, tree, parameter-server")
 	f.IntVar(&s.Steps, "steps", 50, "time `N` steps of each job")
-	f.IntVar(&s.Warmup, "warmup", 10, "after `N` steps that are not timed")
+	f.IntVar(&s.Warmup, "warmup", 10, "run `N` untimed steps first")
 	f.IntVar(&s.Repeats, "repeats", 3, "run each size `N` times")
-	f.IntVar(&s.Threads, "threads", 0, "`N` per rank (default: as at the largest size)")
-	f.Var(&s.Predict, "predict", "`SIZES` to predict, or none (default: 2 more)")
+	f.IntVar(&s.Threads, "threads", 0, "`N` threads per rank (default: as in the largest job)")
+	f.Var(&s.Predict, "predict", "job `SIZES` to predict, or none (default: the next 2)")
 	f.StringVarP(&s.Plot, "output", "o", "scaling.svg", "write the plot to `FILE`")
-	f.BoolVar(&s.JSON, "json", false, "print JSON, and the table on standard error")
+	f.BoolVar(&s.JSON, "json", false, "print JSON; the table goes to standard error")
 	for _, name := range flagsOfScaling {
-		shared := *ofJobs.Lookup(name)
+		shared := *jobFlags.Lookup(name)
 		shared.Hidden = name != "host" && name != "join"
 		f.AddFlag(&shared)
 	}
@@ -53,12 +53,12 @@ func (c *command) scalingCommand(ofJobs *pflag.FlagSet) *cobra.Command {
 
 func (c *command) scaling(cmd *cobra.Command, s scaling.Config, args []string) (err error) {
 	if len(args) == 0 {
-		return launcher.Usage("bench scaling: no program given: type gorun bench scaling -np 1,2,4 train.go")
+		return launcher.Usage("bench scaling: no program given; for example: gorun bench scaling -np 1,2,4 train.go")
 	}
 	s.Program, s.Args, s.Python = args[0], args[1:], launcher.IsPython(args[0])
 	script := slices.IndexFunc(args, func(arg string) bool { return strings.HasSuffix(arg, ".py") })
 	if s.Python && script > 0 {
-		s.Program = args[script] // the script says more than its interpreter
+		s.Program = args[script] // the script's name is more informative than the interpreter's
 	}
 	s.Forwarded, s.StartTimeout = c.options.Forward, c.options.StartTimeout+c.where.wait
 	for _, name := range s.Algorithms {
@@ -91,7 +91,7 @@ func (c *command) scaling(cmd *cobra.Command, s scaling.Config, args []string) (
 	return scaling.Run(s, c.signals)
 }
 
-// slots returns how many ranks the job's hosts take. A host without a count takes one.
+// slots returns the total number of slots on the job's hosts. A host without a slot count has one.
 func (c *command) slots() (n int) {
 	if len(c.options.Hosts) == 0 {
 		return launcher.Processors()

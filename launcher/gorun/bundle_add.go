@@ -15,23 +15,24 @@ import (
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
 
-// adding is the flags of gorun bundle add.
-type adding struct {
+// addFlags holds the flags of gorun bundle add.
+type addFlags struct {
 	classes string
-	engine  choice
+	engine  engineFlag
 }
 
 func addCommand() *cobra.Command {
-	var o adding
+	var o addFlags
 	cmd := &cobra.Command{
-		Use: "add [--classes FILE] MODEL.onnx BUNDLE", Short: "Take in a model of another program", DisableFlagsInUseLine: true,
-		Long: "Add a model that another program has written, as PyTorch or scikit-learn do, to a bundle: as its\n" +
-			"next version, or its first. Weights that lie in files beside it are taken in. Nothing is written\n" +
-			"if the model could not be served.",
+		Use: "add [--classes FILE] MODEL.onnx BUNDLE", Short: "Import an ONNX model into a bundle", DisableFlagsInUseLine: true,
+		Long: `Add an ONNX model from another framework, such as PyTorch or scikit-learn, to a
+bundle as its next version, creating the bundle if necessary. Weights stored in
+external files next to the model are included. Nothing is written if the model
+cannot be served.`,
 		Example: "  gorun bundle add --classes names.txt resnet18.onnx models/resnet18",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 2 {
-				return launcher.Usage("bundle add: what, to where? gorun bundle add MODEL.onnx BUNDLE")
+				return launcher.Usage("bundle add: expected a model and a bundle; usage: gorun bundle add MODEL.onnx BUNDLE")
 			}
 			made, err := o.run(args[0], args[1])
 			if err != nil {
@@ -43,13 +44,13 @@ func addCommand() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.StringVar(&o.classes, "classes", "", "names of the model's classes in their order, one a line, in `FILE`")
+	f.StringVar(&o.classes, "classes", "", "read the model's class names from `FILE`, one per line, in order")
 	o.engine.flag(f)
 	return cmd
 }
 
-// run adds the model in a file, and says what was made.
-func (o *adding) run(file, dir string) (string, error) {
+// run adds the model in file to the bundle in dir, and returns a summary to print.
+func (o *addFlags) run(file, dir string) (string, error) {
 	if err := bundle.CheckName(dir); err != nil {
 		return "", err
 	}
@@ -71,41 +72,42 @@ func (o *adding) run(file, dir string) (string, error) {
 		if classes, err = readClasses(o.classes); err != nil {
 			return "", fmt.Errorf("--classes: %w", err)
 		}
-		if !tell(answers, classes) {
-			return "", fmt.Errorf("--classes: %s has %d names, and the model answers %s", o.classes, len(classes), listed(answers))
+		if !matchesClasses(answers, classes) {
+			return "", fmt.Errorf("--classes: %s has %d names, but the model's outputs are %s", o.classes, len(classes), formatPorts(answers))
 		}
 	}
-	if len(classes) > 0 && tell(answers, classes) {
+	if len(classes) > 0 && matchesClasses(answers, classes) {
 		v.Preprocessing = &bundle.Preprocessing{Labels: classes}
 	}
 	number, err := bundle.Write(dir, v)
 	if err != nil {
 		return "", err
 	}
-	made := fmt.Sprintf("%s, version %d, takes %s and answers %s", dir, number, listed(takes), listed(answers))
+	made := fmt.Sprintf("%s, version %d, takes %s and returns %s", dir, number, formatPorts(takes), formatPorts(answers))
 	if before, now := inputs(dir, number-1), inputs(dir, number); before != "" && before != now {
-		made += fmt.Sprintf("\nversion %d takes %s: clients that name no version get the new one now (gorun bundle drop %s:%d takes it out)", number-1, before, dir, number)
+		made += fmt.Sprintf("\nversion %d takes %s: clients that request no version now get the new one "+
+			"(gorun bundle drop %s:%d removes it)", number-1, before, dir, number)
 	}
 	return made, nil
 }
 
-// inputs are what a version takes, as it declares them; "" where there is none.
+// inputs returns the declared inputs of a version, or "" if the version does not exist.
 func inputs(dir string, number int) string {
 	d, err := bundle.Describe(dir, number)
 	if err != nil {
 		return ""
 	}
-	return listed(d.Inputs)
+	return formatPorts(d.Inputs)
 }
 
-// tell says whether an output may have a number for each of the classes.
-func tell(outputs []bundle.Port, classes []string) bool {
+// matchesClasses reports whether some output can have one value per class.
+func matchesClasses(outputs []bundle.Port, classes []string) bool {
 	return slices.ContainsFunc(outputs, func(p bundle.Port) bool {
 		return len(p.Shape) > 1 && (p.Shape[len(p.Shape)-1] == len(classes) || p.Shape[len(p.Shape)-1] < 0)
 	})
 }
 
-// readClasses reads a name a line.
+// readClasses reads class names from a file, one per line.
 func readClasses(file string) ([]string, error) {
 	raw, err := os.ReadFile(file)
 	if err != nil {
@@ -117,13 +119,13 @@ func readClasses(file string) ([]string, error) {
 	names := strings.Split(strings.TrimRight(string(raw), " \t\r\n"), "\n")
 	for i, name := range names {
 		if names[i] = text.Clean(name); names[i] == "" {
-			return nil, fmt.Errorf("%s:%d: a class has no name", file, i+1)
+			return nil, fmt.Errorf("%s:%d: empty class name", file, i+1)
 		}
 	}
 	return names, nil
 }
 
-func listed(ports []bundle.Port) string {
+func formatPorts(ports []bundle.Port) string {
 	said := make([]string, len(ports))
 	for i, p := range ports {
 		said[i] = p.String()

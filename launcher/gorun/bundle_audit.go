@@ -17,16 +17,17 @@ func auditCommand() *cobra.Command {
 	var head string
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "audit [--head SUM] FILE", Short: "Check the audit log of a server", DisableFlagsInUseLine: true,
-		Long: "Check the chain that gorun serve --audit writes. The first line that was changed, dropped or\n" +
-			"moved is named. Keep the head that is printed elsewhere: with --head, a later check also\n" +
-			"finds a log that was cut short or written anew.",
+		Use: "audit [--head SUM] FILE", Short: "Verify a model server's audit log", DisableFlagsInUseLine: true,
+		Long: `Verify the hash chain that gorun serve --audit writes, and report the first line
+that was modified, removed or moved. The command prints the chain's head, the
+checksum of its last line. Store it elsewhere and pass it to --head later, to
+also detect a log that was truncated or rewritten.`,
 		Example: "  gorun bundle audit audit.jsonl",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return launcher.Usage("bundle audit: which file? gorun bundle audit FILE")
+				return launcher.Usage("bundle audit: expected one file; usage: gorun bundle audit FILE")
 			}
-			if cmd.Flags().Changed("head") && head == "" { // as a script's unset variable gives it
+			if cmd.Flags().Changed("head") && head == "" { // for example, an unset variable in a script
 				return launcher.Usage("bundle audit: --head is empty: want the head that an earlier check printed")
 			}
 			file, err := os.Open(args[0])
@@ -45,22 +46,22 @@ func auditCommand() *cobra.Command {
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&head, "head", "", "a line must have `SUM`, the head of an earlier check")
+	cmd.Flags().StringVar(&head, "head", "", "require a line with checksum `SUM`, the head printed by an earlier check")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
 
-// soundLog describes a chain that has no fault.
+// soundLog describes a log whose hash chain is intact.
 func soundLog(r audit.Report) string {
-	text := "has no whole line"
+	text := "has no complete line"
 	if r.Lines > 0 {
 		text = fmt.Sprintf("is unbroken up to line %d, head %s", r.Lines, r.Sum)
 	}
 	if r.Known > 0 {
-		text += fmt.Sprintf("\nthe earlier head is that of line %d", r.Known)
+		text += fmt.Sprintf("\nthe earlier head matches line %d", r.Known)
 	}
 	if r.Torn {
-		text += "\nan unfinished line follows, from a crash or a write under way"
+		text += "\nan incomplete line follows, from a crash or a write in progress"
 	}
 	return text
 }

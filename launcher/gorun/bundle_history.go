@@ -25,19 +25,20 @@ func (c *command) historyCommand() *cobra.Command {
 	var key string
 	var plain, asJSON bool
 	cmd := &cobra.Command{
-		Use: "history [--json] HOST/NAME[:ALIAS]", Short: "Show who has promoted what", DisableFlagsInUseLine: true,
-		Long: "Show the promotions of each alias: who, when, from, to, what was measured, and why. The status\n" +
-			"is 76 where a history forks, a record is missing or not trusted, or a tag was moved without one.",
+		Use: "history [--json] HOST/NAME[:ALIAS]", Short: "Show the promotion history of a model's aliases", DisableFlagsInUseLine: true,
+		Long: `List the promotions of each alias: who made them, when and why, the old and new
+versions, and the test results. The exit status is 76 if a history forks, a
+record is missing or untrusted, or a tag was moved without a record.`,
 		Example: "  gorun bundle history --key release.pub registry.example.com/digits",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return launcher.Usage("bundle history: of what? gorun bundle history HOST/NAME")
+				return launcher.Usage("bundle history: expected one repository; usage: gorun bundle history HOST/NAME")
 			}
-			keys, err := trusted(key)
+			keys, err := trustedKeys(key)
 			if err != nil {
 				return refused("bundle history", err)
 			}
-			from, err := registry.OpenAll(args[0], plainly(cmd, plain))
+			from, err := registry.OpenAll(args[0], plainHTTPMode(cmd, plain))
 			if err == nil && from.Reference() != "" {
 				err = promotion.CheckAlias(from.Reference())
 			}
@@ -50,7 +51,7 @@ func (c *command) historyCommand() *cobra.Command {
 					return err
 				}
 				if asJSON {
-					return indented(cmd.OutOrStdout(), chains)
+					return writeIndentedJSON(cmd.OutOrStdout(), chains)
 				}
 				return showHistory(cmd.OutOrStdout(), args[0], chains, key != "")
 			})
@@ -60,9 +61,9 @@ func (c *command) historyCommand() *cobra.Command {
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&key, "key", "", "each record must be signed by a public key in `FILE`, PEM")
-	cmd.Flags().BoolVar(&plain, "plain-http", false, "speak HTTP without TLS (default: with registries on this machine)")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "for machines")
+	cmd.Flags().StringVar(&key, "key", "", "require each record to be signed by a public key in `FILE` (PEM)")
+	cmd.Flags().BoolVar(&plain, "plain-http", false, "use HTTP without TLS (default: only for registries on this machine)")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
 
@@ -84,7 +85,8 @@ func showHistory(w io.Writer, name string, chains []promotion.Chain, checked boo
 			if e.From != nil {
 				from = e.From.String()
 			}
-			fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%v\t%s\t%s\t%s\n", number, e.When.Format(time.RFC3339), inCell(e.Who), inCell(from), e.To, inCell(measuredOf(e)), signerOf(e, checked), inCell(cmp.Or(e.Reason, "-")))
+			fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%v\t%s\t%s\t%s\n", number, e.When.Format(time.RFC3339), inCell(e.Who), inCell(from), e.To,
+				inCell(measuredOf(e)), signerOf(e, checked), inCell(cmp.Or(e.Reason, "-")))
 		}
 		for _, fault := range c.Faults {
 			fmt.Fprintf(t, "fault: %s\n", fault)
@@ -93,10 +95,10 @@ func showHistory(w io.Writer, name string, chains []promotion.Chain, checked boo
 	return t.Flush()
 }
 
-// measuredOf is a record's figures of all rows, in short.
+// measuredOf summarizes a record's test results over all rows.
 func measuredOf(e *promotion.Entry) string {
 	if e.Measured == nil || len(e.Measured.Figures) == 0 {
-		return "went back"
+		return "rollback"
 	}
 	all := e.Measured.Figures[0]
 	text := fmt.Sprintf("%s %s", e.Measured.Metric, promotion.Number(all.New))
@@ -122,7 +124,7 @@ func signerOf(e *promotion.Entry, checked bool) string {
 	return "not checked"
 }
 
-// inCell quotes a text of somebody else's that would break a table, or steer a terminal.
+// inCell quotes untrusted text if it contains characters that could break a table or control a terminal.
 func inCell(text string) string {
 	if strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }) {
 		return strconv.Quote(text)

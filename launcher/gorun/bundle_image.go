@@ -22,17 +22,18 @@ func (c *command) imageCommand() *cobra.Command {
 	var key, output, program string
 	var plain bool
 	cmd := &cobra.Command{
-		Use: "image BUNDLE -o {FOLDER|HOST/NAME:TAG}", Short: "Make a container image that serves a bundle", DisableFlagsInUseLine: true,
-		Long: "Make a container image of a bundle and this program, without a container engine: as an OCI\n" +
-			"layout in a folder, or in a registry. It serves the model on port 8080, as nobody, and does\n" +
-			"so too if it is run with the argument serve, as SageMaker does. The same bundle and the same\n" +
-			"gorun give the same digest.",
+		Use: "image BUNDLE -o {DIR|HOST/NAME:TAG}", Short: "Build a container image that serves a bundle", DisableFlagsInUseLine: true,
+		Long: `Build a container image that contains a bundle and this gorun executable. No
+container engine is needed. The image is written to a directory as an OCI
+layout, or pushed to a registry. It serves the model on port 8080 as the user
+nobody, also when it is run with the argument "serve", as SageMaker does. The
+build is reproducible: the same bundle and gorun produce the same digest.`,
 		Example: "  gorun bundle image out/mnist -o registry.example.com/mnist:2",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 || output == "" {
-				return launcher.Usage("bundle image: of what, to where? gorun bundle image BUNDLE -o {FOLDER|HOST/NAME:TAG}")
+				return launcher.Usage("bundle image: expected a bundle and -o; usage: gorun bundle image BUNDLE -o {DIR|HOST/NAME:TAG}")
 			}
-			keys, err := trusted(key)
+			keys, err := trustedKeys(key)
 			if err != nil {
 				return refused("bundle image", err)
 			}
@@ -47,7 +48,7 @@ func (c *command) imageCommand() *cobra.Command {
 			}
 			layout, to := output, (*registry.Repository)(nil)
 			if inRegistry(output) {
-				if to, err = registry.Open(output, plainly(cmd, plain)); err != nil {
+				if to, err = registry.Open(output, plainHTTPMode(cmd, plain)); err != nil {
 					return refused("bundle image: -o", err)
 				}
 			}
@@ -72,14 +73,14 @@ func (c *command) imageCommand() *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringVarP(&output, "output", "o", "", "write an OCI layout to `FOLDER`, or send the image to HOST/NAME:TAG")
-	cmd.Flags().StringVar(&program, "gorun", "", "the gorun that serves, a `FILE` for Linux (default: this one)")
+	cmd.Flags().StringVarP(&output, "output", "o", "", "write an OCI layout to `DIR`, or push the image to HOST/NAME:TAG")
+	cmd.Flags().StringVar(&program, "gorun", "", "put the Linux gorun executable `FILE` in the image (default: this one)")
 	registryFlags(cmd, &key, &plain)
 	return cmd
 }
 
-// inRegistry tells HOST/NAME:TAG from a folder, as container engines do: its first part has a
-// dot or a port, or is localhost.
+// inRegistry reports whether output is HOST/NAME:TAG rather than a directory. As in container engines, it is if its
+// first element contains a dot or a port, or is localhost.
 func inRegistry(output string) bool {
 	host, _, nested := strings.Cut(output, "/")
 	return nested && host != "" && host[0] != '.' && (host == "localhost" || strings.ContainsAny(host, ".:"))

@@ -24,34 +24,37 @@ import (
 	"github.com/gorun-ml/gorun/serving/signature"
 )
 
-// statusGate is the status of a version that is not good enough, which scripts tell from bad input.
+// statusGate is the exit status for a version that fails the promotion gate. It lets scripts distinguish that case
+// from bad input.
 const statusGate = 65
 
-// promoting is the flags of gorun bundle promote.
-type promoting struct {
+// promoteFlags holds the flags of gorun bundle promote.
+type promoteFlags struct {
 	set                   evaluate.Set
 	gate                  promotion.Gate
 	minAccuracy, maxError float64
 	minAUC, maxLogLoss    float64
 	tolerance             float64
-	engine                choice
+	engine                engineFlag
 	key, trust            string
 	by, reason            string
 	plain, json           bool
 }
 
 func (c *command) promoteCommand() *cobra.Command {
-	var p promoting
+	var p promoteFlags
 	cmd := &cobra.Command{
-		Use: "promote HOST/NAME:VERSION ALIAS {--test FILE|--reason TEXT}", Short: "Move an alias to a version that passes a test", DisableFlagsInUseLine: true,
-		Long: "Test the newest version of a pushed bundle beside the one that ALIAS stands for. If it passes,\n" +
-			"on all rows and in each group, record that and move the tag ALIAS. If not, the status is 65.\n" +
-			"Going back to what ALIAS has stood for before needs --reason and no test.",
+		Use:   "promote HOST/NAME:VERSION ALIAS {--test FILE|--reason TEXT}",
+		Short: "Point an alias at a model version that passes a test", DisableFlagsInUseLine: true,
+		Long: `Evaluate the newest version in a pushed bundle against the version that ALIAS
+points to. If it passes, on the whole test set and in each group, record the
+promotion and move the tag ALIAS. Otherwise the exit status is 65. Rolling back
+to a version that ALIAS pointed to before requires --reason and no test.`,
 		Example: "  gorun bundle promote registry.example.com/digits:5 champion --test test.npy --labels y.npy --min-accuracy 0.97 --key release.key\n" +
 			"  gorun bundle promote registry.example.com/digits:4 champion --reason drift --key release.key",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 2 {
-				return launcher.Usage("bundle promote: what, to which alias? gorun bundle promote HOST/NAME:VERSION ALIAS --test FILE")
+				return launcher.Usage("bundle promote: expected a version and an alias; usage: gorun bundle promote HOST/NAME:VERSION ALIAS --test FILE")
 			}
 			q, err := p.request(cmd, args[0], args[1])
 			if err != nil {
@@ -79,35 +82,35 @@ func (c *command) promoteCommand() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.StringVar(&p.set.Test, "test", "", "rows to test with, in `FILE`, as gorun predict reads them")
-	f.StringSliceVar(&p.set.Columns, "columns", nil, "`NAMES` of a table's columns that go to the model, in its order")
-	f.StringVar(&p.set.Labels, "labels", "", "the right answers of those rows, in `FILE` (default: a column of --test)")
-	f.StringVar(&p.set.LabelColumn, "label-column", "", "`NAME` of the labels' column (default: the file's only one, or a table's target)")
-	f.Float64Var(&p.minAccuracy, "min-accuracy", 0, "the `SHARE` of rows that a classifier must answer right")
-	f.Float64Var(&p.minAUC, "min-auc", 0, "the least `AUC` of a classifier")
-	f.Float64Var(&p.maxLogLoss, "max-log-loss", 0, "the largest log `LOSS` of a classifier")
-	f.Float64Var(&p.maxError, "max-error", 0, "the largest root mean squared `ERROR` of a regression")
-	f.Float64Var(&p.gate.Margin, "margin", 0, "it must beat the alias's version by `X` (default: be as good); below 0 it may be worse")
-	f.StringVar((*string)(&p.gate.Metric), "metric", "", "the `METRIC` of --margin: accuracy, auc or log_loss (default: accuracy, or a regression's rmse)")
-	f.Float64Var(&p.tolerance, "tolerance", promotion.DefaultTolerance, "a classifier's other two metrics may be worse by `X`")
-	f.StringArrayVar(&p.set.Groups, "group", nil, "it must also pass in each group of rows, by a `COLUMN` of --test or a file with one column")
-	f.Float64Var(&p.gate.GroupMargin, "group-margin", 0, "the margin `X` in groups (default: --margin)")
-	f.IntVar(&p.gate.MinGroup, "min-group", 30, "a group with fewer `ROWS` decides nothing, and a test with fewer is refused")
-	f.StringVar(&p.reason, "reason", "", "why, as `TEXT` for the record")
-	f.StringVar(&p.by, "by", "", "who promotes, as `NAME` for the record (default: user@host)")
+	f.StringVar(&p.set.Test, "test", "", "read the test set from `FILE`, in any format that gorun predict reads")
+	f.StringSliceVar(&p.set.Columns, "columns", nil, "`NAMES` of the table columns to feed to the model, in input order")
+	f.StringVar(&p.set.Labels, "labels", "", "read the test set's labels from `FILE` (default: a column of --test)")
+	f.StringVar(&p.set.LabelColumn, "label-column", "", "`NAME` of the label column (default: the file's only column, or the model's target)")
+	f.Float64Var(&p.minAccuracy, "min-accuracy", 0, "require a classifier's accuracy to be at least `SHARE`")
+	f.Float64Var(&p.minAUC, "min-auc", 0, "require a classifier's ROC AUC to be at least `AUC`")
+	f.Float64Var(&p.maxLogLoss, "max-log-loss", 0, "require a classifier's log loss to be at most `LOSS`")
+	f.Float64Var(&p.maxError, "max-error", 0, "require a regression model's RMSE to be at most `ERROR`")
+	f.Float64Var(&p.gate.Margin, "margin", 0, "require beating the alias's current version by `X`; a negative X allows a worse result (default 0)")
+	f.StringVar((*string)(&p.gate.Metric), "metric", "", "`METRIC` for --margin: accuracy, auc or log_loss (default: accuracy; rmse for regression)")
+	f.Float64Var(&p.tolerance, "tolerance", promotion.DefaultTolerance, "allow a classifier's other two metrics to get worse by `X`")
+	f.StringArrayVar(&p.set.Groups, "group", nil, "also require passing in each group of rows, defined by a `COLUMN` of --test or a one-column file")
+	f.Float64Var(&p.gate.GroupMargin, "group-margin", 0, "use margin `X` within groups (default: --margin)")
+	f.IntVar(&p.gate.MinGroup, "min-group", 30, "ignore groups with fewer than `ROWS` rows, and reject a smaller test set")
+	f.StringVar(&p.reason, "reason", "", "record `TEXT` as the reason for the promotion")
+	f.StringVar(&p.by, "by", "", "record `NAME` as the author of the promotion (default: user@host)")
 	f.StringVar(&p.key, "key", "", "sign the record with the private key in `FILE`; the bundle must be signed too")
-	f.StringVar(&p.trust, "trust", "", "public keys in `FILE` of others who may have signed the bundle or earlier records")
-	f.BoolVar(&p.plain, "plain-http", false, "speak HTTP without TLS (default: with registries on this machine)")
+	f.StringVar(&p.trust, "trust", "", "also trust the public keys in `FILE` for the bundle and earlier records")
+	f.BoolVar(&p.plain, "plain-http", false, "use HTTP without TLS (default: only for registries on this machine)")
 	p.engine.flag(f)
-	f.BoolVar(&p.json, "json", false, "for machines")
+	f.BoolVar(&p.json, "json", false, "print JSON")
 	return cmd
 }
 
-// request is what the flags mean.
-func (p *promoting) request(cmd *cobra.Command, version, alias string) (q promotion.Request, err error) {
+// request converts the flags to a promotion request.
+func (p *promoteFlags) request(cmd *cobra.Command, version, alias string) (q promotion.Request, err error) {
 	given := cmd.Flags().Changed
 	q = promotion.Request{Alias: alias, Who: cmp.Or(p.by, promoter()), Reason: p.reason, Gate: p.gate}
-	if q.Version, err = registry.Open(version, plainly(cmd, p.plain)); err != nil {
+	if q.Version, err = registry.Open(version, plainHTTPMode(cmd, p.plain)); err != nil {
 		return q, err
 	}
 	if p.key != "" {
@@ -121,9 +124,12 @@ func (p *promoting) request(cmd *cobra.Command, version, alias string) (q promot
 		}
 	}
 	if p.set.Test == "" {
-		for _, name := range []string{"columns", "labels", "label-column", "min-accuracy", "min-auc", "max-log-loss", "max-error", "margin", "metric", "tolerance", "group", "group-margin", "min-group"} {
+		for _, name := range []string{
+			"columns", "labels", "label-column", "min-accuracy", "min-auc", "max-log-loss", "max-error",
+			"margin", "metric", "tolerance", "group", "group-margin", "min-group",
+		} {
 			if given(name) {
-				return q, fmt.Errorf("--%s needs rows to test with: give --test FILE", name)
+				return q, fmt.Errorf("--%s requires a test set; add --test FILE", name)
 			}
 		}
 		return q, nil
@@ -149,7 +155,7 @@ func (p *promoting) request(cmd *cobra.Command, version, alias string) (q promot
 	return q, err
 }
 
-// promoter is user@host, as far as this machine knows them.
+// promoter returns user@host. It falls back to the numeric user ID, and omits an unknown host name.
 func promoter() string {
 	name := strconv.Itoa(os.Getuid())
 	if u, err := user.Current(); err == nil {
@@ -161,9 +167,9 @@ func promoter() string {
 	return name
 }
 
-func (p *promoting) show(w io.Writer, q promotion.Request, o *promotion.Outcome) error {
+func (p *promoteFlags) show(w io.Writer, q promotion.Request, o *promotion.Outcome) error {
 	if p.json {
-		return indented(w, o)
+		return writeIndentedJSON(w, o)
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	if o.Measured != nil && !o.Already {
@@ -171,9 +177,9 @@ func (p *promoting) show(w io.Writer, q promotion.Request, o *promotion.Outcome)
 	}
 	switch alias := q.Version.At(q.Alias); {
 	case o.PutBack:
-		fmt.Fprintf(t, "%v was not where record %d says: the tag was put back to %v, without a test\n", alias, o.Number, o.To)
+		fmt.Fprintf(t, "%v did not match record %d: the tag was restored to %v, without a test\n", alias, o.Number, o.To)
 	case o.Already:
-		fmt.Fprintf(t, "%v is %v, as record %d says already: nothing was tested\n", alias, o.To, o.Number)
+		fmt.Fprintf(t, "%v is %v, already recorded in record %d: nothing was tested\n", alias, o.To, o.Number)
 	case o.Digest != "" && q.Key == nil:
 		fmt.Fprintf(t, "%v is %v: record %d, not signed\n", alias, o.To, o.Number)
 	case o.Digest != "":
@@ -184,7 +190,7 @@ func (p *promoting) show(w io.Writer, q promotion.Request, o *promotion.Outcome)
 
 func showFigures(t io.Writer, r *promotion.Record) {
 	for _, f := range slices.Concat(r.Measured.Figures, r.Measured.Others) {
-		if f.Group == "" { // each metric begins with all rows
+		if f.Group == "" { // each metric starts with its result over all rows
 			fmt.Fprintf(t, "%s\trows\tversion %d\t%s\n", cmp.Or(f.Metric, r.Measured.Metric), r.To.Version, r.Alias)
 		}
 		old := "-"

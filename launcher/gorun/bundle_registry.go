@@ -22,18 +22,19 @@ func (c *command) pushCommand() *cobra.Command {
 	var key string
 	var plain bool
 	cmd := &cobra.Command{
-		Use: "push BUNDLE HOST/NAME:TAG", Short: "Send a bundle to an OCI registry", DisableFlagsInUseLine: true,
-		Long:    "Verify a bundle and send it to an OCI registry, with its signature, as a ModelPack artifact.\nCredentials are those of docker login.",
+		Use: "push BUNDLE HOST/NAME:TAG", Short: "Push a bundle to an OCI registry", DisableFlagsInUseLine: true,
+		Long: `Verify a bundle and push it, with its signature, to an OCI registry as a
+ModelPack artifact. The credentials stored by docker login are used.`,
 		Example: "  gorun bundle push out/mnist registry.example.com/mnist:2",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 2 {
-				return launcher.Usage("bundle push: what, to where? gorun bundle push BUNDLE HOST/NAME:TAG")
+				return launcher.Usage("bundle push: expected a bundle and a destination; usage: gorun bundle push BUNDLE HOST/NAME:TAG")
 			}
-			keys, err := trusted(key)
+			keys, err := trustedKeys(key)
 			if err != nil {
 				return refused("bundle push", err)
 			}
-			to, err := registry.Open(args[1], plainly(cmd, plain))
+			to, err := registry.Open(args[1], plainHTTPMode(cmd, plain))
 			if err != nil {
 				return refused("bundle push", err)
 			}
@@ -46,7 +47,7 @@ func (c *command) pushCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%v is %s: %s\n", to, args[0], digest)
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "pushed %s to %v: %s\n", args[0], to, digest)
 				return err
 			})
 		},
@@ -59,18 +60,19 @@ func (c *command) pullCommand() *cobra.Command {
 	var key, output string
 	var plain, replace bool
 	cmd := &cobra.Command{
-		Use: "pull HOST/NAME:TAG [-o FOLDER]", Short: "Fetch a bundle from an OCI registry", DisableFlagsInUseLine: true,
-		Long:    "Fetch a bundle that gorun bundle push has sent. All digests are compared before the folder\nappears, and with --key the signature is checked.",
+		Use: "pull HOST/NAME:TAG [-o DIR]", Short: "Pull a bundle from an OCI registry", DisableFlagsInUseLine: true,
+		Long: `Download a bundle that was uploaded with gorun bundle push. The output directory
+appears only after all digests, and with --key the signature, are verified.`,
 		Example: "  gorun bundle pull registry.example.com/mnist:2 -o mnist",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return launcher.Usage("bundle pull: which? gorun bundle pull HOST/NAME:TAG [-o FOLDER]")
+				return launcher.Usage("bundle pull: expected one reference; usage: gorun bundle pull HOST/NAME:TAG [-o DIR]")
 			}
-			keys, err := trusted(key)
+			keys, err := trustedKeys(key)
 			if err != nil {
 				return refused("bundle pull", err)
 			}
-			from, err := registry.Open(args[0], plainly(cmd, plain))
+			from, err := registry.Open(args[0], plainHTTPMode(cmd, plain))
 			if err != nil {
 				return refused("bundle pull", err)
 			}
@@ -79,23 +81,23 @@ func (c *command) pullCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is %v: %s\n", folder, from, digest)
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "pulled %v to %s: %s\n", from, folder, digest)
 				return err
 			})
 		},
 	}
 	registryFlags(cmd, &key, &plain)
-	cmd.Flags().BoolVar(&replace, "replace", false, "in place of the bundle that is in the folder, which gorun serve then loads again")
-	cmd.Flags().StringVarP(&output, "output", "o", "", "`FOLDER` of the bundle, which names the model (default: its name when it was pushed)")
+	cmd.Flags().BoolVar(&replace, "replace", false, "replace the bundle in the output directory; gorun serve then reloads it")
+	cmd.Flags().StringVarP(&output, "output", "o", "", "write the bundle to `DIR`, whose name becomes the model's (default: its name when pushed)")
 	return cmd
 }
 
 func registryFlags(cmd *cobra.Command, key *string, plain *bool) {
-	cmd.Flags().StringVar(key, "key", "", "the bundle must be signed by a public key in `FILE`, PEM")
-	cmd.Flags().BoolVar(plain, "plain-http", false, "speak HTTP without TLS (default: with registries on this machine)")
+	cmd.Flags().StringVar(key, "key", "", "require the bundle to be signed by a public key in `FILE` (PEM)")
+	cmd.Flags().BoolVar(plain, "plain-http", false, "use HTTP without TLS (default: only for registries on this machine)")
 }
 
-func plainly(cmd *cobra.Command, plain bool) registry.Plain {
+func plainHTTPMode(cmd *cobra.Command, plain bool) registry.Plain {
 	switch {
 	case !cmd.Flags().Changed("plain-http"):
 		return registry.PlainLoopback
@@ -105,7 +107,7 @@ func plainly(cmd *cobra.Command, plain bool) registry.Plain {
 	return registry.PlainNever
 }
 
-// untilSignalled does work that a signal ends, after it has cleaned up.
+// untilSignalled runs work with a context that a signal cancels, and waits for work to clean up and return.
 func (c *command) untilSignalled(cmd *cobra.Command, name string, work func(ctx context.Context) error) error {
 	ctx, stop := context.WithCancel(cmd.Context())
 	defer stop()
@@ -130,7 +132,7 @@ func (c *command) untilSignalled(cmd *cobra.Command, name string, work func(ctx 
 		if s, ok := received.(syscall.Signal); ok {
 			c.status = 128 + int(s)
 		}
-		fmt.Fprintf(os.Stderr, "gorun: %s: %v: it was not done\n", name, received)
+		fmt.Fprintf(os.Stderr, "gorun: %s: %v: interrupted before completion\n", name, received)
 		return nil
 	case errors.As(err, new(*registry.TransferError)):
 		return &launcher.Refusal{Status: control.StatusCheckpoint, Text: name + ": " + err.Error()}

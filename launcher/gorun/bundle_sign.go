@@ -18,18 +18,19 @@ import (
 
 func keygenCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "keygen NAME", Short: "Make a pair of keys", DisableFlagsInUseLine: true,
-		Long: "Make a key to sign bundles with, NAME.key, and one to check them with, NAME.pub. Whoever\n" +
-			"has NAME.key can sign: keep it away from where bundles are served.",
+		Use: "keygen NAME", Short: "Generate a key pair for signing bundles", DisableFlagsInUseLine: true,
+		Long: `Generate a private key for signing bundles, NAME.key, and a public key for
+verifying them, NAME.pub. Anyone who has NAME.key can sign, so keep it off the
+machines that serve bundles.`,
 		Example: "  gorun bundle keygen ann",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 || args[0] == "" || strings.HasSuffix(args[0], "/") {
-				return launcher.Usage("bundle keygen: called what? gorun bundle keygen NAME")
+				return launcher.Usage("bundle keygen: expected a key name; usage: gorun bundle keygen NAME")
 			}
 			if err := signature.WriteKeys(args[0]); err != nil {
 				return refused("bundle keygen", err)
 			}
-			_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s.key signs, and is secret; %[1]s.pub checks\n", args[0])
+			_, err := fmt.Fprintf(cmd.OutOrStdout(), "wrote %s.key (private, for signing) and %[1]s.pub (public, for verifying)\n", args[0])
 			return err
 		},
 	}
@@ -38,12 +39,13 @@ func keygenCommand() *cobra.Command {
 func signCommand() *cobra.Command {
 	var path string
 	cmd := &cobra.Command{
-		Use: "sign --key NAME.key BUNDLE...", Short: "Vouch for bundles", DisableFlagsInUseLine: true,
-		Long:    "Verify bundles and sign them: their files as they are, and no others. A new version ends\nthe signature.",
+		Use: "sign --key NAME.key BUNDLE...", Short: "Sign bundles", DisableFlagsInUseLine: true,
+		Long: `Verify bundles and sign them. The signature covers exactly the files that a
+bundle currently has, so adding a version invalidates it.`,
 		Example: "  gorun bundle sign --key ann.key out/mnist",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 || path == "" {
-				return launcher.Usage("bundle sign: what, with which key? gorun bundle sign --key NAME.key BUNDLE...")
+				return launcher.Usage("bundle sign: expected --key and a bundle; usage: gorun bundle sign --key NAME.key BUNDLE...")
 			}
 			key, err := signature.ReadPrivate(path)
 			if err != nil {
@@ -62,12 +64,12 @@ func signCommand() *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&path, "key", "", "the private key in `FILE`, PEM")
+	cmd.Flags().StringVar(&path, "key", "", "sign with the private key in `FILE` (PEM)")
 	return cmd
 }
 
-// trusted are the public keys in a file, none without one.
-func trusted(path string) (signature.Keys, error) {
+// trustedKeys reads the public keys in a file. It returns nil if path is empty.
+func trustedKeys(path string) (signature.Keys, error) {
 	if path == "" {
 		return nil, nil
 	}
@@ -78,7 +80,7 @@ func trusted(path string) (signature.Keys, error) {
 	return keys, nil
 }
 
-// sign signs a bundle in a folder, or in a store by this host's copy of it.
+// sign signs a bundle. For a bundle in an object store, it signs this host's copy and uploads the signature.
 func sign(ctx context.Context, name string, key *ecdsa.PrivateKey) error {
 	dir, err := bundle.Fetch(ctx, name)
 	if err == nil {

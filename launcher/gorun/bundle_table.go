@@ -10,24 +10,24 @@ import (
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
 
-// learnt is how much a model has learnt: its trees, or else its parameters.
-func learnt(d bundle.Description) string {
+// modelSize describes a model's size as its number of trees or, if it has none, of parameters.
+func modelSize(d bundle.Description) string {
 	if d.Trees > 0 {
 		return fmt.Sprintf("%d trees", d.Trees)
 	}
 	return fmt.Sprintf("%d parameters", d.Parameters)
 }
 
-// shownColumns is how many columns get a line each; --json has them all.
+// shownColumns is the maximum number of columns that are listed individually. --json lists all of them.
 const shownColumns = 32
 
-// showColumns tells which columns a table's model takes, and which it answers.
+// showColumns prints the feature and target columns of a tabular model.
 func showColumns(w io.Writer, p *bundle.Preprocessing) {
 	if p == nil || p.Table == nil || p.Width() == 0 {
 		return
 	}
 	if p.Width() > shownColumns {
-		fmt.Fprintf(w, "columns\t%d: %q … %q, %d of them with categories\n", p.Width(), p.Column(0), p.Column(p.Width()-1), len(p.Table.Categories))
+		fmt.Fprintf(w, "columns\t%d: %q … %q, %d categorical\n", p.Width(), p.Column(0), p.Column(p.Width()-1), len(p.Table.Categories))
 	} else {
 		for at := range p.Width() {
 			holds := text.Format{Kind: text.Kind(p.Table.Kinds[p.Column(at)]), Spelling: text.Spelling(p.Table.Spellings[p.Column(at)])}.String()

@@ -24,11 +24,12 @@ import (
 func checkpointsCommand() *cobra.Command {
 	var asJSON, verify bool
 	cmd := &cobra.Command{
-		Use: "checkpoints [--json] [--verify] {DIR|s3://BUCKET/PREFIX}", Short: "List checkpoints", Args: arguments(1, 1), DisableFlagsInUseLine: true,
-		Long: "List the checkpoints of a folder or an object store, the newest first: step, epoch, size,\n" +
-			"ranks that wrote it, run, age, and whether it is whole. The latest run comes first, which\n" +
-			"gorun --resume continues; --resume=RUN chooses another. --verify reads every byte.\n" +
-			"It ends with status 74 if one is damaged.",
+		Use: "checkpoints [--json] [--verify] {DIR|s3://BUCKET/PREFIX}", Short: "List and verify checkpoints",
+		Args: arguments(1, 1), DisableFlagsInUseLine: true,
+		Long: `List the checkpoints in a directory or object store, newest first, with their
+step, epoch, size, number of ranks, run, age and state. The latest run, which
+gorun --resume continues, is listed first; --resume=RUN selects another run.
+The exit status is 74 if any checkpoint is damaged.`,
 		Example: "  gorun checkpoints --verify ck",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			a, err := checkpoint.Open(args[0], os.LookupEnv)
@@ -36,7 +37,7 @@ func checkpointsCommand() *cobra.Command {
 				return &launcher.Refusal{Status: control.StatusUsage, Text: err.Error()}
 			}
 			defer a.Close()
-			if err := listable(args[0]); err != nil {
+			if err := checkListable(args[0]); err != nil {
 				return err
 			}
 			all, err := a.List(cmd.Context(), verify)
@@ -62,21 +63,22 @@ func checkpointsCommand() *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "for machines")
-	cmd.Flags().BoolVar(&verify, "verify", false, "read every byte")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	cmd.Flags().BoolVar(&verify, "verify", false, "read each checkpoint in full and verify its checksums")
 	return cmd
 }
 
-// listable refuses what can have no checkpoints, because "none" would hide a mistyped name.
-func listable(address string) error {
+// checkListable rejects an address that cannot contain checkpoints, because printing "no checkpoints" would hide a
+// typo.
+func checkListable(address string) error {
 	if archive, one := oneCheckpoint(address); one {
-		return launcher.Usage(fmt.Sprintf("%s: is one checkpoint: type %s", address, launcher.Quote([]string{"gorun", "checkpoints", archive})))
+		return launcher.Usage(fmt.Sprintf("%s: this is a single checkpoint; use %s", address, launcher.Quote([]string{"gorun", "checkpoints", archive})))
 	}
 	if store.IsAddress(address) {
 		return nil
 	}
 	if _, err := os.Stat(location.Path(address)); errors.Is(err, fs.ErrNotExist) {
-		return launcher.Usage(address + ": no such folder")
+		return launcher.Usage(address + ": no such directory")
 	}
 	return nil
 }
@@ -103,14 +105,14 @@ func writeCheckpoints(w io.Writer, all []checkpoint.Entry, now time.Time) error 
 	for _, e := range all {
 		state := e.Problem
 		if state == "" {
-			state = "whole"
+			state = "intact"
 		}
 		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%s\t%s\t%s\n", e.Step, orDash(e.Epoch), inBytes(e.Bytes), orDash(e.Ranks), cmp.Or(e.Run, "-"), age(now.Sub(e.Created)), state)
 	}
 	return t.Flush()
 }
 
-// inBytes is a size with three digits.
+// inBytes formats a size with three significant digits.
 func inBytes(n int64) string {
 	x, units := float64(n), []string{"B", "kB", "MB", "GB", "TB"}
 	for x >= 1000 && len(units) > 1 {
@@ -119,7 +121,7 @@ func inBytes(n int64) string {
 	return fmt.Sprintf("%.3g %s", x, units[0])
 }
 
-// age is a duration in its largest unit.
+// age formats a duration in a single, coarse unit.
 func age(d time.Duration) string {
 	switch {
 	case d < 2*time.Minute:
@@ -132,15 +134,15 @@ func age(d time.Duration) string {
 	return fmt.Sprintf("%d d", int(d.Hours()/24))
 }
 
-// every is the value of --checkpoint-every: a number of steps, or a time.
-type every struct {
+// intervalValue is the value of --checkpoint-every: a number of steps or a duration.
+type intervalValue struct {
 	c   *control.Checkpointing
 	set *bool
 }
 
-var errEvery = errors.New("want a number of steps, such as 500, or a time, such as 5m")
+var errEvery = errors.New("want a number of steps, such as 500, or a duration, such as 5m")
 
-func (e every) Set(text string) error {
+func (e intervalValue) Set(text string) error {
 	*e.set = true
 	if steps, err := strconv.Atoi(text); err == nil {
 		e.c.Every, e.c.Interval = steps, 0
@@ -154,7 +156,7 @@ func (e every) Set(text string) error {
 	return nil
 }
 
-func (e every) String() string {
+func (e intervalValue) String() string {
 	if e.c == nil {
 		return ""
 	}
@@ -164,29 +166,29 @@ func (e every) String() string {
 	return strconv.Itoa(e.c.Every)
 }
 
-func (every) Type() string { return "STEPS|TIME" }
+func (intervalValue) Type() string { return "STEPS|TIME" }
 
-// resumption is the value of --resume, which needs none: a run, by its own name or a job's.
-type resumption struct{ c *control.Checkpointing }
+// resumeValue is the optional value of --resume: the name of a run or of a job.
+type resumeValue struct{ c *control.Checkpointing }
 
-func (r resumption) Set(text string) error {
+func (r resumeValue) Set(text string) error {
 	if on, err := strconv.ParseBool(text); err == nil {
 		r.c.Resume, r.c.Run = on, ""
 		return nil
 	}
 	if text == "" {
-		return errors.New("want a run, as gorun checkpoints lists them, or --resume alone for the latest")
+		return errors.New("want a run listed by gorun checkpoints, or --resume without a value for the latest run")
 	}
 	r.c.Resume, r.c.Run = true, text
 	return nil
 }
 
-func (r resumption) String() string {
+func (r resumeValue) String() string {
 	if r.c == nil {
 		return ""
 	}
 	return r.c.Run
 }
 
-// Type has the help show a flag that needs no value.
-func (resumption) Type() string { return "bool" }
+// Type returns "bool" so that the help shows the flag without a value.
+func (resumeValue) Type() string { return "bool" }

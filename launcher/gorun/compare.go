@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	mostCompared = 8 // runs, whose lines can be told apart
+	maxCompared  = 8 // more runs could not be told apart in a plot
 	chartRows    = 12
-	chartColumns = 120 // at most
+	chartColumns = 120 // maximum width
 )
 
 func compareCommand() *cobra.Command {
@@ -28,18 +28,18 @@ func compareCommand() *cobra.Command {
 	var svg, metric string
 	var look jobFinder
 	cmd := &cobra.Command{
-		Use: "compare [--json] [-o FILE.svg] [--metric NAME] JOB JOB...", Short: "Show how runs differ", DisableFlagsInUseLine: true,
-		Long: "Show how runs differ: their code, the settings that are not alike, and the loss and\n" +
-			"reported values at equal steps and at equal time, as a table and a plot.\n" +
-			"JOB is a name that gorun runs shows, or the beginning of one.",
+		Use: "compare [--json] [-o FILE.svg] [--metric NAME] JOB JOB...", Short: "Compare the settings and metrics of runs", DisableFlagsInUseLine: true,
+		Long: `Compare recorded runs: their code, the settings that differ, and their loss and
+reported metrics at equal steps and at equal time, as a table and a plot.
+JOB is a name from gorun runs, or a prefix of one.`,
 		Example: "  gorun compare 7f3a c01d -o plot.svg",
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 			return runs.Names(journal.StateFolder(os.LookupEnv)), cobra.ShellCompDirectiveNoFileComp
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
-			case len(args) < 2 || len(args) > mostCompared:
-				return words.Refuse("gorun compare: want 2 to %d jobs, as gorun runs names them", mostCompared)
+			case len(args) < 2 || len(args) > maxCompared:
+				return words.Refuse("gorun compare: want 2 to %d job names from gorun runs", maxCompared)
 			case svg != "" && !strings.EqualFold(filepath.Ext(svg), ".svg"):
 				return words.Refuse("-o %s: the plot is SVG: want a name that ends in .svg", svg)
 			}
@@ -75,13 +75,13 @@ func compareCommand() *cobra.Command {
 	}
 	look.flags(cmd.Flags())
 	f := cmd.Flags()
-	f.StringVarP(&svg, "output", "o", "", "draw the metrics into `FILE`.svg, not the first in the terminal")
+	f.StringVarP(&svg, "output", "o", "", "plot all metrics to `FILE`.svg instead of plotting the first in the terminal")
 	f.StringVar(&metric, "metric", "", "show only the metric `NAME`")
-	f.BoolVar(&asJSON, "json", false, "for machines")
+	f.BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
 
-// compare finds runs by their names, and compares them.
+// compare looks up runs by name and compares them.
 func (l *jobFinder) compare(cmd *cobra.Command, names []string) (c runs.Comparison, err error) {
 	all, err := l.runs(cmd)
 	if err != nil {
@@ -96,7 +96,7 @@ func (l *jobFinder) compare(cmd *cobra.Command, names []string) (c runs.Comparis
 	return runs.Compare(found), nil
 }
 
-// writePlot draws a comparison into a file, if one is named.
+// writePlot writes a comparison to file as SVG. It does nothing if file is empty.
 func writePlot(c runs.Comparison, file string) error {
 	if file == "" {
 		return nil

@@ -47,7 +47,7 @@ func TestExportIsDocumented(t *testing.T) {
 // TestForeignersAreForeign finds a row that gorun's own flags hide, or that is there twice.
 func TestForeignersAreForeign(t *testing.T) {
 	root, seen := (&command{}).root(), map[string]bool{}
-	for _, f := range foreigners {
+	for _, f := range foreignFlags {
 		if f.as != "" && root.Flags().Lookup(f.as) == nil {
 			t.Errorf("%s: gorun has no --%s", f.names[0], f.as)
 		}

@@ -17,8 +17,10 @@ func (c *command) doctorCommand() *cobra.Command {
 	var asJSON bool
 	var dial string
 	cmd := &cobra.Command{
-		Use: "doctor [--json] [-H HOSTS]", Short: "Show what this machine, or others, can do", Args: arguments(0, 0), DisableFlagsInUseLine: true,
-		Long:    "Show what this machine can do for a job or, with -H or --hostfile, what others can\nand whether they reach this one.",
+		Use: "doctor [--json] [-H HOSTS]", Short: "Check the capabilities of this machine or of remote hosts",
+		Args: arguments(0, 0), DisableFlagsInUseLine: true,
+		Long: `Report the hardware and software that this machine offers to a job. With -H or
+--hostfile, check those hosts instead, and whether they can reach this one.`,
 		Example: "  gorun doctor -H h1,h2",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			all, err := c.where.read()
@@ -26,7 +28,7 @@ func (c *command) doctorCommand() *cobra.Command {
 				return err
 			}
 			if len(all) > 0 {
-				return c.survey(cmd, all, asJSON)
+				return c.checkHosts(cmd, all, asJSON)
 			}
 			h := machine.Examine(cmd.Context(), os.Environ())
 			if dial != "" {
@@ -36,15 +38,15 @@ func (c *command) doctorCommand() *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.BoolVar(&asJSON, "json", false, "for machines")
+	f.BoolVar(&asJSON, "json", false, "print JSON")
 	c.where.named(f)
-	f.StringVar(&dial, "dial", "", "whether `ADDRESS` is reached")
+	f.StringVar(&dial, "dial", "", "check that `ADDRESS` is reachable")
 	_ = f.MarkHidden("dial") // the flag exists
 	return cmd
 }
 
-// survey asks hosts by ssh, and fails where one can't be used.
-func (c *command) survey(cmd *cobra.Command, all []hosts.Host, asJSON bool) error {
+// checkHosts examines hosts over ssh and prints the results. It fails if any host is unusable.
+func (c *command) checkHosts(cmd *cobra.Command, all []hosts.Host, asJSON bool) error {
 	_, found, err := c.examine(cmd, all)
 	if err != nil {
 		return err
@@ -55,7 +57,8 @@ func (c *command) survey(cmd *cobra.Command, all []hosts.Host, asJSON bool) erro
 	return &launcher.Refusal{Status: control.StatusNoHost, Text: "not all hosts can be used"}
 }
 
-// examine asks hosts by ssh what they can do. It returns each once, and their answers in that order.
+// examine queries the capabilities of hosts over ssh. It returns the hosts without duplicates, and their results in
+// the same order.
 func (c *command) examine(cmd *cobra.Command, all []hosts.Host) ([]hosts.Host, machine.Survey, error) {
 	ssh, err := c.remote(nil)
 	if err != nil {
@@ -72,13 +75,14 @@ func (c *command) examine(cmd *cobra.Command, all []hosts.Host) ([]hosts.Host, m
 			others = append(others, h.Name)
 		}
 	}
-	found, err := machine.ExamineHosts(cmd.Context(), names, launcher.WayOut(others, ssh.Addr), func(ctx context.Context, host string, args []string) ([]byte, error) {
-		if host == own { // which may not log in to itself
+	query := func(ctx context.Context, host string, args []string) ([]byte, error) {
+		if host == own { // a host may be unable to ssh to itself
 			return exec.CommandContext(ctx, ssh.Program, args...).Output()
 		}
 		ssh := ssh
 		ssh.Args = args
 		return ssh.Output(ctx, host)
-	})
+	}
+	found, err := machine.ExamineHosts(cmd.Context(), names, launcher.WayOut(others, ssh.Addr), query)
 	return all, found, err
 }

@@ -25,19 +25,20 @@ func drainCommand() *cobra.Command {
 	var job string
 	var undo bool
 	cmd := &cobra.Command{
-		Use: "drain [--undo] [--job JOB] [--join HOST[:PORT],...] HOST", Short: "Have ranks leave a host", DisableFlagsInUseLine: true,
-		Long: "Have ranks leave a host without a failed step, and wait until they have: they go on on other\n" +
-			"hosts or, where --min-np allows it, there are fewer. Nothing is started on the host until\n" +
-			"gorun drain --undo, or until its gorun agent is started anew.",
+		Use: "drain [--undo] [--job JOB] [--join HOST[:PORT],...] HOST", Short: "Move ranks off a host without failing a step", DisableFlagsInUseLine: true,
+		Long: `Move all ranks off a host without failing a step, and wait until they have left.
+The ranks continue on other hosts, or the job shrinks if --min-np allows it.
+Nothing new is started on the host until you run gorun drain --undo or restart
+its agent.`,
 		Example: "  gorun drain h2",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 || args[0] == "" {
-				return launcher.Usage("gorun drain: want one HOST, as gorun ps and gorun hosts name it")
+				return launcher.Usage("gorun drain: want one HOST, as shown by gorun ps or gorun hosts")
 			}
 			if job != "" {
 				f, err := look.one(cmd, job)
 				if err == nil {
-					err = steer.Drain(cmd.Context(), f, control.DrainRequest{Host: args[0], Undo: undo, By: myself()}, os.Stdout, os.Stderr)
+					err = steer.Drain(cmd.Context(), f, control.DrainRequest{Host: args[0], Undo: undo, By: userAtHost()}, os.Stdout, os.Stderr)
 				}
 				if errors.Is(err, steer.ErrAbsent) {
 					return launcher.Usage(err.Error())
@@ -48,24 +49,24 @@ func drainCommand() *cobra.Command {
 		},
 	}
 	look.flags(cmd.Flags())
-	cmd.Flags().StringVar(&job, "job", "", "only the ranks of `JOB`; others may be started there")
-	cmd.Flags().BoolVar(&undo, "undo", false, "let ranks come back")
+	cmd.Flags().StringVar(&job, "job", "", "drain only the ranks of `JOB`; other jobs may still use the host")
+	cmd.Flags().BoolVar(&undo, "undo", false, "allow ranks on the host again")
 	return cmd
 }
 
 const (
-	vacateWithin = 15 * time.Second // for jobs that are starting or ending to answer, or to free their slots
-	vacateLook   = 200 * time.Millisecond
+	vacateWithin = 15 * time.Second // time for starting or ending jobs to respond or free their slots
+	vacatePoll   = 200 * time.Millisecond
 )
 
-// drain has all jobs leave a host, and keeps new ones from it.
+// drain moves all jobs off a host and keeps new jobs from starting there.
 func (l *jobFinder) drain(cmd *cobra.Command, host string, undo bool) error {
 	l.joinOwnCluster()
 	var client *cluster.Client
 	reopen := func() error { return nil }
 	if l.hasCluster() {
 		var err error
-		if client, err = find(cmd.Context(), l.join, l.key, ""); err != nil {
+		if client, err = findCluster(cmd.Context(), l.join, l.key, ""); err != nil {
 			return err
 		}
 		if err := client.Drain(cmd.Context(), host, undo); err != nil {
@@ -75,7 +76,7 @@ func (l *jobFinder) drain(cmd *cobra.Command, host string, undo bool) error {
 			reopen = func() error { return client.Drain(cmd.Context(), host, true) }
 		}
 	}
-	d := draining{look: l, cmd: cmd, request: control.DrainRequest{Host: host, Undo: undo, Closed: client != nil && !undo, By: myself()}}
+	d := drainState{look: l, cmd: cmd, request: control.DrainRequest{Host: host, Undo: undo, Closed: client != nil && !undo, By: userAtHost()}}
 	err := d.askAll()
 	if err == nil && d.request.Closed {
 		err = d.confirm(client)
@@ -89,7 +90,7 @@ func (l *jobFinder) drain(cmd *cobra.Command, host string, undo bool) error {
 		return err
 	}
 	if client == nil && len(d.done) == 0 {
-		return launcher.Usage(fmt.Sprintf("host %s: none of %d jobs uses it", host, len(d.jobs)))
+		return launcher.Usage(fmt.Sprintf("host %s: not used by any of the %d jobs", host, len(d.jobs)))
 	}
 	state := "is drained"
 	if undo {
@@ -99,30 +100,31 @@ func (l *jobFinder) drain(cmd *cobra.Command, host string, undo bool) error {
 	return err
 }
 
-// joinOwnCluster makes a host without an agent ask the cluster on which this user's jobs run, if there is one.
+// joinOwnCluster makes l query the cluster that runs this user's jobs, if there is one and this host has no agent.
 func (l *jobFinder) joinOwnCluster() {
 	if l.hasCluster() {
 		return
 	}
-	own, _ := steer.FindHere(steer.RuntimeFolder(os.LookupEnv)) // all reports the error
+	own, _ := steer.FindHere(steer.RuntimeFolder(os.LookupEnv)) // l.all reports the error
 	if i := slices.IndexFunc(own, func(f steer.Found) bool { return f.Agents != "" }); i >= 0 {
 		l.join = strings.Split(own[i].Agents, ",")
 	}
 }
 
-// draining is the progress of one gorun drain.
-type draining struct {
+// drainState tracks the progress of one gorun drain.
+type drainState struct {
 	look    *jobFinder
 	cmd     *cobra.Command
 	request control.DrainRequest
 
-	jobs  []steer.Found // as they were last listed
-	done  []string      // names of the jobs that have done what was asked
-	stays bool          // a job can't leave the host
+	jobs  []steer.Found // from the most recent listing
+	done  []string      // names of the jobs that have completed the request
+	stays bool          // some job cannot leave the host
 }
 
-// askAll asks the jobs that are not done yet. It returns the last error, and prints the others.
-func (d *draining) askAll() (failed error) {
+// askAll sends the request to the jobs that have not completed it. It returns the last error and prints any earlier
+// ones.
+func (d *drainState) askAll() (failed error) {
 	if d.jobs, failed = d.look.all(d.cmd); failed != nil {
 		return failed
 	}
@@ -135,7 +137,7 @@ func (d *draining) askAll() (failed error) {
 		switch {
 		case errors.Is(err, steer.ErrAbsent):
 		case err != nil && failed != nil:
-			_, _ = fmt.Fprintf(d.cmd.ErrOrStderr(), "gorun: %v\n", failed) // there is nowhere else to say it
+			_, _ = fmt.Fprintf(d.cmd.ErrOrStderr(), "gorun: %v\n", failed) // nowhere to report a write error
 			failed = err
 		case err != nil:
 			failed = err
@@ -146,9 +148,10 @@ func (d *draining) askAll() (failed error) {
 	return failed
 }
 
-// confirm returns when every job that holds slots of the host has left it. The host's agent knows them all,
-// also those that were not listed or had not begun when they were asked. These are asked again.
-func (d *draining) confirm(client *cluster.Client) error {
+// confirm waits until every job that holds slots on the host has left. The host's agent knows of all such jobs,
+// including any that were unlisted or had not started when the request was sent. confirm sends the request to those
+// again.
+func (d *drainState) confirm(client *cluster.Client) error {
 	ctx, host := d.cmd.Context(), d.request.Host
 	for began := time.Now(); ; {
 		holds, err := client.Holds(ctx, host)
@@ -159,13 +162,15 @@ func (d *draining) confirm(client *cluster.Client) error {
 		if i < 0 {
 			return nil
 		}
-		if h := holds[i]; time.Since(began) > vacateWithin {
+		h := holds[i]
+		if time.Since(began) > vacateWithin {
 			return &launcher.Refusal{Status: control.StatusTemporary, Text: fmt.Sprintf(
-				"host %s is not drained: job %s of %s still has %s there and can't be asked to leave: stop the job, or send SIGTERM to the host's agent, which moves its ranks",
+				"host %s is not drained: job %s of %s still has %s there and cannot be told to leave; "+
+					"stop the job, or send SIGTERM to the host's agent, which moves its ranks",
 				host, h.Job, cmp.Or(h.User, "an unknown user"), words.Plural(h.Slots, "slot"))}
 		}
 		select {
-		case <-time.After(vacateLook):
+		case <-time.After(vacatePoll):
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -175,13 +180,14 @@ func (d *draining) confirm(client *cluster.Client) error {
 	}
 }
 
-// isUsage says whether a job has refused what it was asked.
+// isUsage reports whether err means that a job rejected the request.
 func isUsage(err error) bool {
 	refused, ok := errors.AsType[*launcher.Refusal](err)
 	return ok && refused.Status == control.StatusUsage
 }
 
-// drainJob asks one job. One that doesn't answer is looked for again, because the job may have ended since it was found.
+// drainJob sends the request to one job. If the job does not respond, drainJob looks it up again, because it may
+// have ended in the meantime.
 func (l *jobFinder) drainJob(cmd *cobra.Command, f steer.Found, q control.DrainRequest) error {
 	err := steer.Drain(cmd.Context(), f, q, os.Stdout, os.Stderr)
 	if err == nil || isUsage(err) || errors.Is(err, steer.ErrAbsent) {
@@ -193,8 +199,8 @@ func (l *jobFinder) drainJob(cmd *cobra.Command, f steer.Found, q control.DrainR
 		return err
 	case !slices.ContainsFunc(jobs, func(g steer.Found) bool { return g.Seed == f.Seed }):
 		return steer.ErrAbsent
-	case !q.Undo: // it may have waited for long
+	case !q.Undo: // the first attempt may already have waited a long time
 		return err
 	}
-	return steer.Drain(cmd.Context(), f, q, os.Stdout, os.Stderr) // keepers stay listed, and tell of the end
+	return steer.Drain(cmd.Context(), f, q, os.Stdout, os.Stderr) // a coordinator stays listed after its job ends, and reports that
 }

@@ -8,13 +8,12 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// duration is the value of a flag that takes a time: 5s, 2m, 1h30m, or seconds as a number alone,
-// which is how other launchers take it.
+// duration is a flag value such as 5s, 2m or 1h30m. As in other launchers, a bare number means seconds.
 type duration struct{ d *time.Duration }
 
-var errDuration = errors.New("want a time such as 5s, 2m or 1h30m; a number alone is seconds")
+var errDuration = errors.New("want a duration such as 5s, 2m or 1h30m, or a number of seconds")
 
-// durationVar declares such a flag.
+// durationVar defines a duration flag.
 func durationVar(f *pflag.FlagSet, d *time.Duration, name string, standard time.Duration, usage string) {
 	*d = standard
 	f.Var(duration{d}, name, usage)

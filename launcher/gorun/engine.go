@@ -20,45 +20,46 @@ import (
 	"github.com/gorun-ml/gorun/serving/engine/onnxruntime"
 )
 
-// onnxRuntime is the engine that isn't gorun's own.
+// onnxRuntime is the name of the only external inference engine.
 const onnxRuntime = "onnxruntime"
 
-// choice is the engine that --engine names: none for gorun's own, or onnxruntime[=FILE].
-type choice string
+// engineFlag is the value of --engine: empty for gorun's built-in engine, or onnxruntime[=FILE].
+type engineFlag string
 
-func (c *choice) flag(f *pflag.FlagSet) {
-	f.Var(c, "engine", "compute with `onnxruntime`[=FILE], its library, instead of gorun's own engine")
+func (c *engineFlag) flag(f *pflag.FlagSet) {
+	f.Var(c, "engine", "run models with `onnxruntime`[=FILE] instead of the built-in engine; FILE is its shared library")
 }
 
-// Set checks it. Ranks have other folders, so that the file's path must be whole.
-func (c *choice) Set(text string) error {
+// Set validates the value. It makes the library's path absolute, because ranks run in other directories.
+func (c *engineFlag) Set(text string) error {
 	kind, library, named := strings.Cut(text, "=")
 	if kind != onnxRuntime || named && library == "" {
-		return errors.New("want onnxruntime or onnxruntime=FILE; without the flag it is gorun's own")
+		return errors.New("want onnxruntime or onnxruntime=FILE; omit the flag to use the built-in engine")
 	}
-	*c = choice(text)
+	*c = engineFlag(text)
 	if named {
 		library, err := filepath.Abs(library)
-		*c = choice(kind + "=" + library)
+		*c = engineFlag(kind + "=" + library)
 		return err
 	}
 	return nil
 }
 
-// String is what was given.
-func (c *choice) String() string { return string(*c) }
+// String implements pflag.Value.
+func (c *engineFlag) String() string { return string(*c) }
 
-// Type is what usage calls it.
-func (c *choice) Type() string { return "engine" }
+// Type implements pflag.Value.
+func (c *engineFlag) Type() string { return "engine" }
 
-// opener is that of the engine, for so many batches at once, which share the cores.
-func (c choice) opener(batches int) (engine.Opener, error) {
+// opener returns the function that loads models into the engine. The cores are divided among the given number of
+// concurrent batches.
+func (c engineFlag) opener(batches int) (engine.Opener, error) {
 	if c == "" {
 		return engine.Open, nil
 	}
 	_, library, named := strings.Cut(string(c), "=")
 	if !onnxruntime.Supported {
-		return nil, fmt.Errorf("--engine %s: %w", c, handOver())
+		return nil, fmt.Errorf("--engine %s: %w", c, execDynamicBuild())
 	}
 	l, err := onnxruntime.Open(library, max(runtime.GOMAXPROCS(0)/batches, 1))
 	switch {
@@ -67,12 +68,14 @@ func (c choice) opener(batches int) (engine.Opener, error) {
 	case named:
 		return nil, fmt.Errorf("--engine: %w", err)
 	}
-	return nil, fmt.Errorf("--engine %s: %w: unpack a release of github.com/microsoft/onnxruntime and name the library: --engine onnxruntime=FILE", c, err)
+	return nil, fmt.Errorf("--engine %s: %w: unpack a release of github.com/microsoft/onnxruntime "+
+		"and pass its library: --engine onnxruntime=FILE", c, err)
 }
 
-// handOver has the gorun beside this one go on that can open libraries. This one is linked to
-// none, so that it starts everywhere. It returns only if there is no other.
-func handOver() error {
+// execDynamicBuild replaces this process with the gorun-onnxruntime executable next to it, which can load shared
+// libraries. This executable is statically linked so that it runs everywhere. execDynamicBuild returns only on
+// failure.
+func execDynamicBuild() error {
 	self, err := itself()
 	if err != nil {
 		return err
@@ -80,13 +83,13 @@ func handOver() error {
 	other := self + "-" + onnxRuntime
 	info, err := buildinfo.ReadFile(other)
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("this gorun can't open libraries, and there is no %s, which could: make onnxruntime builds it", other)
+		return fmt.Errorf("this gorun cannot load shared libraries, and %s does not exist; build it with make onnxruntime", other)
 	}
 	if err != nil {
 		return err
 	}
 	if own, ok := debug.ReadBuildInfo(); ok && own.Main.Version != info.Main.Version {
-		return fmt.Errorf("%s is %s and this is %s: make onnxruntime builds it anew", other, info.Main.Version, own.Main.Version)
+		return fmt.Errorf("%s is version %s, but this gorun is %s; rebuild it with make onnxruntime", other, info.Main.Version, own.Main.Version)
 	}
 	return syscall.Exec(other, os.Args, os.Environ())
 }

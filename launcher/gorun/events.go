@@ -12,11 +12,13 @@ func eventsCommand() *cobra.Command {
 	var follow, asJSON bool
 	var look jobFinder
 	cmd := &cobra.Command{
-		Use: "events [-f] [--json] [--join HOST[:PORT],...] JOB", Short: "Show what has happened to a job", Args: oneJob, DisableFlagsInUseLine: true, ValidArgsFunction: jobNames,
-		Long: "Show what has happened to a job, a line each: its start, generations and why they came,\n" +
-			"ranks and hosts that were lost, checkpoints, who has stopped it, how it ended.\n" +
-			"With --json it is one object a line: t job event generation size step rank host detail,\n" +
-			"and status with the end. JOB is a name that gorun ps shows, or the beginning of one.",
+		Use: "events [-f] [--json] [--join HOST[:PORT],...] JOB", Short: "Show a job's event log",
+		Args: oneJob, DisableFlagsInUseLine: true, ValidArgsFunction: jobNames,
+		Long: `Print a job's events, one per line: its start, each new generation (a change of
+membership) and its cause, lost ranks and hosts, checkpoints, stop requests and
+the job's end. With --json, each line is an object with the fields t, job,
+event, generation, size, step, rank, host and detail, plus status at the end.
+JOB is a name from gorun ps, or a prefix of one.`,
 		Example: "  gorun events -f 7f3a",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f, err := look.one(cmd, args[0])
@@ -32,7 +34,7 @@ func eventsCommand() *cobra.Command {
 	}
 	look.flags(cmd.Flags())
 	f := cmd.Flags()
-	f.BoolVarP(&follow, "follow", "f", false, "go on until the job ends")
-	f.BoolVar(&asJSON, "json", false, "for machines")
+	f.BoolVarP(&follow, "follow", "f", false, "keep printing events until the job ends")
+	f.BoolVar(&asJSON, "json", false, "print one JSON object per line")
 	return cmd
 }

@@ -14,11 +14,13 @@ func explainCommand() *cobra.Command {
 	var asJSON bool
 	var look jobFinder
 	cmd := &cobra.Command{
-		Use: "explain [--json] [--join HOST[:PORT],...] {JOB|FILE}", Short: "Tell a job's story", Args: oneJob, DisableFlagsInUseLine: true, ValidArgsFunction: jobNames,
-		Long: "Tell what has happened to a job that runs, or that has ended: when its generations came and\n" +
-			"why, who was lost and how, what that cost, checkpoints, and in the last line how it ended.\n" +
-			"JOB is a name as gorun said it when the job began, or the beginning of one; FILE, with a dot\n" +
-			"or a slash in its name, has what gorun events --json has written.",
+		Use: "explain [--json] [--join HOST[:PORT],...] {JOB|FILE}", Short: "Summarize a job's failures, recoveries and outcome",
+		Args: oneJob, DisableFlagsInUseLine: true, ValidArgsFunction: jobNames,
+		Long: `Summarize the history of a running or finished job: when and why its membership
+changed, which ranks and hosts were lost and at what cost, its checkpoints, and,
+on the last line, how it ended. JOB is the name that gorun printed when the job
+started, or a prefix of it. FILE holds the output of gorun events --json, and
+its name must contain a dot or a slash.`,
 		Example: "  gorun explain 7f3a",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name, w := args[0], cmd.OutOrStdout()
@@ -38,19 +40,19 @@ func explainCommand() *cobra.Command {
 				if err == nil {
 					return nil
 				}
-				if story, missing := look.past(cmd, name); missing == nil { // it has ended, and who kept it is out of reach
+				if story, missing := look.past(cmd, name); missing == nil { // the job has ended and its coordinator is unreachable
 					return steer.ExplainPast(name, bytes.NewReader(story), asJSON, w)
 				}
 				return err
 			}
 			story, err := look.past(cmd, name)
 			if err != nil {
-				return cmp.Or(look.unbegun(cmd.Context(), name), err)
+				return cmp.Or(look.notRunning(cmd.Context(), name), err)
 			}
 			return steer.ExplainPast(name, bytes.NewReader(story), asJSON, w)
 		},
 	}
 	look.flags(cmd.Flags())
-	cmd.Flags().BoolVar(&asJSON, "json", false, "for machines")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }

@@ -20,14 +20,16 @@ import (
 func exportCommand() *cobra.Command {
 	var output, run string
 	cmd := &cobra.Command{
-		Use: "export [--run RUN] {DIR|s3://BUCKET/PREFIX}[/step-N] -o BUNDLE", Short: "Make a serving bundle of a checkpoint", DisableFlagsInUseLine: true,
-		Long: "Add a checkpoint's model to a bundle, which gorun serve and other tools read. Without a step\n" +
-			"it is the newest of the latest run that is whole, or of RUN: gorun checkpoints lists them.\n" +
-			"The program must have noted its network: see docs/guides/serving.md. The same checkpoint gives the same bytes.",
+		Use: "export [--run RUN] {DIR|s3://BUCKET/PREFIX}[/step-N] -o BUNDLE", Short: "Export a checkpoint as a bundle for serving", DisableFlagsInUseLine: true,
+		Long: `Add a checkpoint's model to a bundle, which gorun serve and other tools can load.
+Without a step, export uses the newest intact checkpoint of RUN, or of the latest
+run; gorun checkpoints lists them. The training program must have recorded its
+network in the checkpoint: see docs/guides/serving.md. Exporting the same
+checkpoint always produces the same bytes.`,
 		Example: "  gorun export ck -o out/mnist",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 || output == "" {
-				return launcher.Usage("export: of what, to where? gorun export CHECKPOINT -o BUNDLE")
+				return launcher.Usage("export: expected a checkpoint and -o; usage: gorun export CHECKPOINT -o BUNDLE")
 			}
 			meta, tensors, path, err := readCheckpoint(cmd.Context(), args[0], run)
 			if err != nil {
@@ -39,20 +41,20 @@ func exportCommand() *cobra.Command {
 			} else if err != nil {
 				return refused("export", fmt.Errorf("%s: %w", path, err))
 			}
-			was := "is"
+			was := "was exported to"
 			if !added {
-				was = "was already"
+				was = "was already exported to"
 			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s %s %s, version %d\n", path, was, output, version)
 			return err
 		},
 	}
-	cmd.Flags().StringVarP(&output, "output", "o", "", "`FOLDER` or address of the bundle, which names the model")
-	cmd.Flags().StringVar(&run, "run", "", "`RUN` whose newest checkpoint it is (default: the latest)")
+	cmd.Flags().StringVarP(&output, "output", "o", "", "write to the bundle at `DIR`, a path or URL whose last element names the model")
+	cmd.Flags().StringVar(&run, "run", "", "export the newest checkpoint of `RUN` (default: the latest run)")
 	return cmd
 }
 
-// readCheckpoint reads the checkpoint of that path, or the newest of a run in an archive.
+// readCheckpoint reads the checkpoint at address or, if address is an archive, the newest checkpoint of run in it.
 func readCheckpoint(ctx context.Context, address, run string) (checkpoint.Meta, []checkpoint.Tensor, string, error) {
 	archive, step, one := checkpoint.Split(address)
 	if !one {
@@ -64,14 +66,14 @@ func readCheckpoint(ctx context.Context, address, run string) (checkpoint.Meta, 
 	}
 	defer a.Close()
 	if one && run != "" {
-		return checkpoint.Meta{}, nil, "", fmt.Errorf("%s is one checkpoint: leave out --run, or the step", address)
+		return checkpoint.Meta{}, nil, "", fmt.Errorf("%s is a single checkpoint; omit either --run or the step", address)
 	}
 	if one {
 		meta, tensors, err := a.Read(ctx, step)
 		if err != nil {
 			there, unlisted := a.List(ctx, false)
 			if unlisted == nil && !slices.ContainsFunc(there, func(e checkpoint.Entry) bool { return e.Step == step }) {
-				err = fmt.Errorf("%s: %w: gorun checkpoints %s lists those that are there", address, checkpoint.ErrNone, archive)
+				err = fmt.Errorf("%s: %w: gorun checkpoints %s lists the available ones", address, checkpoint.ErrNone, archive)
 			}
 		}
 		return meta, tensors, address, err

@@ -14,10 +14,11 @@ import (
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
 
-// storesEvery is how often a server asks stores for its bundles, which charge for each request.
+// storesEvery is how often a server polls object stores for its bundles. Stores charge per request.
 const storesEvery = 10 * time.Second
 
-// fetchAll are the folders of the bundles that arguments name; other arguments stay as they are.
+// fetchAll returns the local directory of each bundle in args, downloading it if necessary. Other arguments are
+// returned unchanged.
 func fetchAll(ctx context.Context, args []string) (dirs []string, err error) {
 	dirs = make([]string, len(args))
 	for i, arg := range args {
@@ -28,8 +29,9 @@ func fetchAll(ctx context.Context, args []string) (dirs []string, err error) {
 	return dirs, nil
 }
 
-// follow keeps the copy of a stored bundle up to date, until ctx ends. It reports each error once.
-func (o *serving) follow(ctx context.Context, address string) {
+// follow keeps the local copy of a bundle in an object store up to date until ctx is done. It reports a repeated
+// error only once.
+func (o *serveFlags) follow(ctx context.Context, address string) {
 	ctx = store.KeepCredentials(ctx)
 	for said := ""; ; {
 		select {
@@ -42,15 +44,15 @@ func (o *serving) follow(ctx context.Context, address string) {
 			said = ""
 		case err.Error() != said && ctx.Err() == nil:
 			said = err.Error()
-			o.say("not fetched again: " + said)
+			o.say("cannot refresh the bundle: " + said)
 		}
 	}
 }
 
-// fetchFor gives a prediction the paths of its bundle and its input.
+// fetchFor returns local paths for the bundle and the input of a prediction, downloading them if necessary.
 func (c *command) fetchFor(ctx context.Context, model, input string) (dir, file string, err error) {
 	if len(c.options.Hosts) > 0 && (store.IsAddress(model) || store.IsAddress(input)) {
-		return "", "", errors.New("ranks of several hosts read bundle and input in a folder that they share: copy them from the store to one")
+		return "", "", errors.New("on several hosts, the bundle and the input must be in a shared directory; copy them there from the object store")
 	}
 	if dir, err = bundle.Fetch(ctx, model); err != nil {
 		return "", "", err

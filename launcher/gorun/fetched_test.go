@@ -29,7 +29,7 @@ func TestPollsOfAStoreAssumeARoleOnce(t *testing.T) {
 		}
 		return storetest.None
 	})
-	(&serving{refresh: time.Millisecond}).follow(ctx, server.Address("digits"))
+	(&serveFlags{refresh: time.Millisecond}).follow(ctx, server.Address("digits"))
 	if issued, _ := server.Tokens(); issued != 1 {
 		t.Errorf("the role was assumed %d times, want once", issued)
 	}

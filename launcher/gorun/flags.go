@@ -21,27 +21,27 @@ import (
 	"github.com/gorun-ml/gorun/launcher/steer"
 )
 
-// command is one call of gorun.
+// A command holds the state of one invocation of gorun.
 type command struct {
-	options launcher.Options
-	ranks   string // -np as typed
-	perNode string // --nproc-per-node as typed
-	nodes   torchrunNodes
-	where   where
-	signals <-chan os.Signal
-	listen  func(more ...os.Signal) // begins to take signals instead of dying from them
-	status  int
-	kept    int          // free slots that are kept for others, who wait
-	waits   bool         // another task of the same step launches, or another node
-	arrives bool         // it joins the other nodes of a platform, as a job does and a sweep doesn't
-	lobby   *reach.Lobby // where those arrive, on the first
-	vigil   *os.File     // its end tells the other tasks of this step that this one's has come
+	options    launcher.Options
+	ranks      string // -np as typed
+	perNode    string // --nproc-per-node as typed
+	nodes      torchrunNodes
+	where      hostFlags
+	signals    <-chan os.Signal
+	listen     func(more ...os.Signal) // starts delivering signals to the signals channel instead of exiting on them
+	status     int
+	reserved   int          // free slots that are reserved for queued jobs
+	waits      bool         // another task of this Slurm step, or another node, launches the job
+	arrives    bool         // this command joins the platform's other nodes: true for a job, false for a sweep
+	rendezvous *reach.Lobby // on node 0, the rendezvous listener for the other nodes
+	exitPipe   *os.File     // closed on exit, which tells the other tasks of this Slurm step to exit
 }
 
 func (c *command) root() *cobra.Command {
 	root := &cobra.Command{
 		Use:                   "gorun [flags] PROGRAM [ARGS...]",
-		Short:                 "Train on several ranks",
+		Short:                 "Launch fault-tolerant distributed training jobs",
 		Long:                  long,
 		Example:               examples,
 		Version:               version(),
@@ -58,56 +58,62 @@ func (c *command) root() *cobra.Command {
 	f := root.Flags()
 	f.SetInterspersed(false)
 	f.SortFlags = false
-	f.StringVarP(&c.ranks, "np", "n", "", fmt.Sprintf("ranks; also -np `N` (default: one a core, %d)", launcher.Processors()))
-	f.IntVar(&o.Restarts, "restarts", launcher.DefaultRestarts, "start dead ranks anew, `N` times")
-	f.IntVar(&o.MinNP, "min-np", 0, "go on with `N` ranks if hosts are lost (default: -np)")
-	f.IntVar(&o.MaxNP, "max-np", 0, "grow to `N` ranks as hosts have slots (default: -np)")
-	durationVar(f, &o.ElasticTimeout, "elastic-timeout", launcher.DefaultElasticTimeout, "`TIME` to wait for hosts below --min-np")
-	f.IntVar(&o.Spares, "spares", 0, "keep `N` more ready to take a dead rank's place")
-	f.StringVar(&o.Checkpoint.Dir, "checkpoint", "", "keep checkpoints in `DIR`, s3://, gs:// or az://")
-	f.Var(every{&o.Checkpoint, &o.EverySet}, "checkpoint-every", "every `STEPS` or time (10m); 0: only at the end")
-	f.IntVar(&o.Checkpoint.Keep, "checkpoint-keep", launcher.DefaultKeep, "keep the newest `N`")
-	durationVar(f, &o.Checkpoint.KeepFor, "checkpoint-keep-for", 0, "keep each for `TIME` at least")
-	f.StringVar(&o.Guards.OnNaN, "on-nan", control.OnNaNStop, "a value is not finite: stop, skip or restore")
-	f.IntVar(&o.Guards.VerifyEvery, "verify-every", control.DefaultVerifyEvery, "compare ranks' state every `STEPS`; 0: never")
-	f.Var(resumption{&o.Checkpoint}, "resume", "go on from the newest checkpoint; =RUN: of RUN")
+	f.StringVarP(&c.ranks, "np", "n", "", fmt.Sprintf("`N` ranks; also -np (default: one per core, %d)", launcher.Processors()))
+	f.IntVar(&o.Restarts, "restarts", launcher.DefaultRestarts, "restart failed ranks up to `N` times")
+	f.IntVar(&o.MinNP, "min-np", 0, "shrink to as few as `N` ranks if hosts are lost (default: -np)")
+	f.IntVar(&o.MaxNP, "max-np", 0, "grow to up to `N` ranks as slots become free (default: -np)")
+	durationVar(f, &o.ElasticTimeout, "elastic-timeout", launcher.DefaultElasticTimeout, "`TIME` to wait for hosts when the job is below --min-np")
+	f.IntVar(&o.Spares, "spares", 0, "keep `N` spare processes ready to replace failed ranks")
+	f.StringVar(&o.Checkpoint.Dir, "checkpoint", "", "save checkpoints to `DIR`, s3://, gs:// or az://")
+	f.Var(intervalValue{&o.Checkpoint, &o.EverySet}, "checkpoint-every", "save every `STEPS` or time (10m); 0: at the end")
+	f.IntVar(&o.Checkpoint.Keep, "checkpoint-keep", launcher.DefaultKeep, "keep the newest `N` checkpoints")
+	durationVar(f, &o.Checkpoint.KeepFor, "checkpoint-keep-for", 0, "keep each checkpoint for at least `TIME`")
+	f.StringVar(&o.Guards.OnNaN, "on-nan", control.OnNaNStop, "`ACTION` on a NaN or infinite value: stop, skip or restore")
+	f.IntVar(&o.Guards.VerifyEvery, "verify-every", control.DefaultVerifyEvery, "check that the replicas' state matches every `STEPS`; 0: never")
+	f.Var(resumeValue{&o.Checkpoint}, "resume", "resume the latest checkpointed run, or =RUN")
 	f.Lookup("resume").NoOptDefVal = "true"
-	f.IntVar(&o.Guards.StopAfter, "stop-after", 0, "save and stop after so many `EPOCHS`")
+	f.IntVar(&o.Guards.StopAfter, "stop-after", 0, "save a checkpoint and stop after `EPOCHS` epochs")
 	_ = f.MarkHidden("stop-after") // the flag exists
-	f.IntVar(&o.Guards.MaxSteps, "max-steps", 0, "save and end with status 0 after `N` steps")
-	f.StringVar(&o.Output, "output", "", "keep what ranks write in `DIR`/rank-N.log")
-	f.StringVar(&o.Metrics, "metrics", "", "write a line of JSON a step to `FILE`")
-	f.StringVar(&o.Verdict, "verdict", "", "write how the job ended to `FILE`, as JSON")
-	f.StringVar(&o.Flight, "flight", "", "leave what ranks did last before a failure in `DIR`")
-	f.BoolVar(&o.Gang, "gang", false, "the program does not call worker.Run")
-	f.BoolVarP(&o.Quiet, "quiet", "q", false, "show nothing but why the job failed")
-	durationVar(f, &o.Stall, "stall", launcher.DefaultStall, "replace a rank or host silent for `TIME`; 0: never")
-	f.Float64Var(&o.EvictSlow, "evict-slow", 0, "replace a rank that works `FACTOR` times as long as others; 0: never")
-	durationVar(f, &o.StartTimeout, "start-timeout", launcher.DefaultStartTimeout, "`TIME` until worker.Run is called")
-	durationVar(f, &o.Grace, "grace", launcher.DefaultGrace, "`TIME` for ranks to end")
-	f.BoolVar(&o.Spot, "spot", false, "leave a host whose cloud gives notice")
+	f.IntVar(&o.Guards.MaxSteps, "max-steps", 0, "save a checkpoint and exit with status 0 after `N` steps")
+	f.StringVar(&o.Output, "output", "", "save each rank's output to `DIR`/rank-N.log")
+	f.StringVar(&o.Metrics, "metrics", "", "write per-step metrics to `FILE` as JSON lines")
+	f.StringVar(&o.Verdict, "verdict", "", "write the job's outcome to `FILE` as JSON")
+	f.StringVar(&o.Flight, "flight", "", "on failure, write each rank's flight record (its last operations) to `DIR`")
+	f.BoolVar(&o.Gang, "gang", false, "PROGRAM doesn't use the worker API (worker.Run)")
+	f.BoolVarP(&o.Quiet, "quiet", "q", false, "print only the reason for a failure")
+	durationVar(f, &o.Stall, "stall", launcher.DefaultStall, "replace a rank or host that is unresponsive for `TIME`; 0: never")
+	f.Float64Var(&o.EvictSlow, "evict-slow", 0, "replace a straggler that computes `FACTOR` times as long as other ranks; 0: never")
+	durationVar(f, &o.StartTimeout, "start-timeout", launcher.DefaultStartTimeout, "`TIME` allowed for a rank to start and call worker.Run")
+	durationVar(f, &o.Grace, "grace", launcher.DefaultGrace, "`TIME` allowed for ranks to exit before they are killed")
+	f.BoolVar(&o.Spot, "spot", false, "drain a spot instance when its cloud sends a preemption notice")
 	_ = f.MarkHidden("spot") // the flag exists
 	f.StringVar(&o.Bind, "bind", launcher.DefaultBind, "listen on this `IP`")
-	f.StringVar(&o.Transport, "transport", "", "between ranks of a host: auto, shm or tcp")
-	f.StringVar(&o.Algorithm, "algorithm", "", "all-reduce by `NAME`: auto, ring, tree, …")
-	f.BoolVar(&o.Encrypt, "encrypt", false, "encrypt what ranks send to other hosts")
-	f.BoolVar(&o.Deterministic, "deterministic", false, "measure nothing that changes rounding")
+	f.StringVar(&o.Transport, "transport", "", "`TRANSPORT` between ranks on the same host: auto, shm or tcp")
+	f.StringVar(&o.Algorithm, "algorithm", "", "all-reduce algorithm `NAME`: auto, ring, tree, …")
+	f.BoolVar(&o.Encrypt, "encrypt", false, "encrypt traffic between ranks on different hosts")
+	f.BoolVar(&o.Deterministic, "deterministic", false, "disable auto-tuning that could change floating-point rounding")
 	f.StringVar(&o.Device, "device", "", "compute on `DEVICE`: auto, cpu, cuda or cuda:N")
-	f.BoolVar(&o.Profile, "profile", false, "say which operators took the time of a step")
-	f.BoolVar(&o.ScaleBatch, "scale-batch", false, "give each rank the program's batch, and scale its learning rate")
+	f.BoolVar(&o.Profile, "profile", false, "report the time that each operator takes in a step")
+	f.BoolVar(&o.ScaleBatch, "scale-batch", false, "use the program's batch size per rank, and scale the learning rate")
 	viewFlags(f, &o.Views)
 	c.where.flags(f, o)
-	f.BoolVar(&o.Detach, "detach", false, "leave the job to agents of its hosts")
-	f.BoolVar(&o.Oversubscribe, "oversubscribe", false, "allow more than 64 ranks a core")
+	f.BoolVar(&o.Detach, "detach", false, "run in the background, under the hosts' agents")
+	f.BoolVar(&o.Oversubscribe, "oversubscribe", false, "allow more than 64 ranks per core")
 	c.logFlags(f)
 	f.BoolP("help", "h", false, "show the flags that most jobs need")
 	f.Bool("help-all", false, "show all flags")
 	root.InitDefaultVersionFlag()
-	for _, rare := range []string{"oversubscribe", "encrypt", "help", "help-all", "version", "env", "file", "ssh", "key", "on", "wait", "discovery-script", "nic", "spread", "checkpoint-keep", "checkpoint-keep-for", "deterministic", "start-timeout", "stall", "evict-slow", "min-np", "max-np", "elastic-timeout", "spares", "grace", "bind", "transport", "on-nan", "verify-every", "flight", "profile", "device", "scale-batch", "max-steps", "algorithm", "log-format", "log-level"} { // the screen has 24 lines
+	// Hide all but the most common flags, so that --help fits in 24 lines.
+	for _, rare := range []string{
+		"oversubscribe", "encrypt", "help", "help-all", "version", "env", "file", "ssh", "key", "on", "wait",
+		"discovery-script", "nic", "spread", "checkpoint-keep", "checkpoint-keep-for", "deterministic", "start-timeout",
+		"stall", "evict-slow", "min-np", "max-np", "elastic-timeout", "spares", "grace", "bind", "transport", "on-nan",
+		"verify-every", "flight", "profile", "device", "scale-batch", "max-steps", "algorithm", "log-format", "log-level",
+	} {
 		_ = f.MarkHidden(rare) // the flags exist
 	}
 	root.SetFlagErrorFunc(refusedFlag)
-	root.SetGlobalNormalizationFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName { // torchrun's way of writing them
+	root.SetGlobalNormalizationFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName { // accept underscores, as torchrun does
 		return pflag.NormalizedName(strings.ReplaceAll(name, "_", "-"))
 	})
 	root.SetVersionTemplate("{{.Version}}\n")
@@ -126,7 +132,7 @@ func (c *command) root() *cobra.Command {
 		checkpointsCommand())
 	root.AddCommand(c.sweepCommand(f), c.planCommand(), c.nodeCommand(f))
 	root.AddCommand(c.servingCommands(f)...)
-	c.torchrunFlags(f) // after the commands, which share the other flags
+	c.torchrunFlags(f) // added last, so that subcommands share only the other flags
 	root.SetHelpCommand(helpCommand())
 	root.InitDefaultCompletionCmd()
 	if completion, _, err := root.Find([]string{"completion"}); err == nil {
@@ -134,7 +140,7 @@ func (c *command) root() *cobra.Command {
 		completion.Args = cobra.ArbitraryArgs
 		completion.RunE = func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return launcher.Usage(fmt.Sprintf("completion: there is none for %q: type bash, zsh, fish or powershell", args[0]))
+				return launcher.Usage(fmt.Sprintf("completion: unsupported shell %q; use bash, zsh, fish or powershell", args[0]))
 			}
 			return cmd.Help()
 		}
@@ -143,7 +149,7 @@ func (c *command) root() *cobra.Command {
 	return root
 }
 
-// run is gorun with a program.
+// run implements gorun PROGRAM.
 func (c *command) run(cmd *cobra.Command, args []string) (err error) {
 	o := &c.options
 	o.RestartsSet, o.StallSet = cmd.Flags().Changed("restarts"), cmd.Flags().Changed("stall")
@@ -155,7 +161,7 @@ func (c *command) run(cmd *cobra.Command, args []string) (err error) {
 	if all, err := cmd.Flags().GetBool("help-all"); all || err != nil {
 		return errors.Join(err, showAll(cmd))
 	}
-	if err := c.mistaken(cmd, args); err != nil {
+	if err := c.checkMistypedCommand(cmd, args); err != nil {
 		return err
 	}
 	if cmd.HasParent() {
@@ -166,7 +172,7 @@ func (c *command) run(cmd *cobra.Command, args []string) (err error) {
 	if err = c.hosts(cmd); err != nil || c.waits {
 		return err
 	}
-	if o.Hosts, err = narrowed(o.Hosts, c.where.only); err != nil {
+	if o.Hosts, err = selectHosts(o.Hosts, c.where.only); err != nil {
 		return err
 	}
 	if err := cmp.Or(c.checkNodes(), c.placePerNode(cmd)); err != nil {
@@ -175,7 +181,7 @@ func (c *command) run(cmd *cobra.Command, args []string) (err error) {
 	if o.NP, err = c.np(cmd); err != nil {
 		return err
 	}
-	if err := c.yields(o.NP); err != nil {
+	if err := c.checkReserved(o.NP); err != nil {
 		return err
 	}
 	if err := c.adopt(cmd); err != nil {
@@ -188,25 +194,25 @@ func (c *command) run(cmd *cobra.Command, args []string) (err error) {
 	if err != nil {
 		return err
 	}
-	found := c.astray(cmd)
+	found := c.findMisplacedFlag(cmd)
 	if found.ranks && !o.Quiet {
-		found.say(log)
+		found.warn(log)
 	}
 	o.Stdin = os.Stdin
 	err = c.launch()
 	if found.flag != "" && slices.Contains(statusesOfFlags, c.status) {
-		found.say(log)
+		found.warn(log)
 	}
 	return err
 }
 
-// np is how many ranks were asked for.
+// np returns the requested number of ranks.
 func (c *command) np(cmd *cobra.Command) (int, error) {
 	if c.options.NP > 0 {
-		return c.options.NP, nil // a platform's nodes or --nproc-per-node have settled it
+		return c.options.NP, nil // already determined by the platform's nodes or --nproc-per-node
 	}
 	if len(c.options.Hosts) > 0 && !cmd.Flags().Changed("np") {
-		return 0, nil // all that they take
+		return 0, nil // use all slots of the hosts
 	}
 	if !cmd.Flags().Changed("np") {
 		return launcher.Processors(), nil
@@ -214,7 +220,7 @@ func (c *command) np(cmd *cobra.Command) (int, error) {
 	return launcher.ParseRanks(c.ranks)
 }
 
-// launch runs the job of the options.
+// launch runs the job that c.options describes.
 func (c *command) launch() error {
 	o := &c.options
 	o.Environ = os.Environ()
@@ -222,7 +228,7 @@ func (c *command) launch() error {
 		return err
 	}
 	o.Runtime, o.State = steer.RuntimeFolder(os.LookupEnv), journal.StateFolder(os.LookupEnv)
-	o.User, o.AddVersion = person(), addVersion
+	o.User, o.AddVersion = jobOwner(), addVersion
 	o.Stdout, o.Stderr = os.Stdout, os.Stderr
 	c.listen(syscall.SIGQUIT) // Go's default would kill the ranks without a checkpoint
 	c.status = launcher.Run(*o, c.signals)

@@ -26,8 +26,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/pretrained"
 )
 
-// generating is the flags of gorun generate.
-type generating struct {
+// generateFlags holds the flags of gorun generate.
+type generateFlags struct {
 	generate.Request
 	given  func(flag string) bool
 	piped  bool // the prompt is on standard input
@@ -38,15 +38,15 @@ type generating struct {
 }
 
 func (c *command) generateCommand() *cobra.Command {
-	var o generating
+	var o generateFlags
 	cmd := &cobra.Command{
-		Use: "generate MODEL --prompt TEXT [flags]", Short: "Write text with a language model", Args: arguments(1, 1), DisableFlagsInUseLine: true,
-		Long: "Continue a prompt with MODEL, and print the text as it is written. MODEL is a\n" +
-			"folder with config.json, one with PEFT adapters, or a name on Hugging Face's hub.\n" +
-			"The model's generation_config.json replaces the defaults below.",
+		Use: "generate MODEL --prompt TEXT [flags]", Short: "Generate text with a language model", Args: arguments(1, 1), DisableFlagsInUseLine: true,
+		Long: `Continue a prompt with a language model, and stream the generated text. MODEL is
+a directory with config.json or PEFT adapters, or a Hugging Face Hub name.
+The model's generation_config.json overrides the defaults below.`,
 		Example: "  gorun generate openai-community/gpt2 --prompt Once --seed 1",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := o.settle(cmd.Flags()); err != nil {
+			if err := o.validate(cmd.Flags()); err != nil {
 				return err
 			}
 			return c.interruptibly(cmd.Context(), func(ctx context.Context) error { return o.write(ctx, args[0]) })
@@ -55,43 +55,46 @@ func (c *command) generateCommand() *cobra.Command {
 	f := cmd.Flags()
 	f.SortFlags = false
 	f.StringVar(&o.Prompt, "prompt", "", "the `TEXT` to continue (default: standard input)")
-	f.IntVar(&o.MaxTokens, "max-tokens", 256, "write at most `N` tokens; 0 for all that fit")
-	f.Float64Var(&o.Temperature, "temperature", 0, "draw tokens at `T`; 0 takes the likeliest (default 0, or 1 with --top-k, --top-p, --min-p or --seed)")
-	f.IntVar(&o.TopK, "top-k", 0, "draw from the `K` likeliest tokens")
-	f.Float64Var(&o.TopP, "top-p", 1, "draw from the likeliest tokens that have probability `P`")
-	f.Float64Var(&o.MinP, "min-p", 0, "draw from tokens at least `P` times as likely as the likeliest")
-	f.Float64Var(&o.RepetitionPenalty, "repetition-penalty", 1, "a `FACTOR` above 1 discourages tokens that have occurred")
-	f.Uint64Var(&o.Seed, "seed", 0, "the same `N` draws the same text (default: any)")
-	f.StringArrayVar(&o.Stop, "stop", nil, "end before `TEXT`; may be repeated")
-	f.BoolVar(&o.chat, "chat", false, "the prompt is a user's message: apply the chat template")
-	f.StringVar(&o.system, "system", "", "a system message, `TEXT`; implies --chat")
+	f.IntVar(&o.MaxTokens, "max-tokens", 256, "generate at most `N` tokens; 0: until the context is full")
+	f.Float64Var(&o.Temperature, "temperature", 0, "sampling temperature `T`; 0 is greedy (default 0, or 1 with --top-k, --top-p, --min-p or --seed)")
+	f.IntVar(&o.TopK, "top-k", 0, "sample from the `K` most likely tokens")
+	f.Float64Var(&o.TopP, "top-p", 1, "sample from the most likely tokens with total probability `P`")
+	f.Float64Var(&o.MinP, "min-p", 0, "sample from tokens at least `P` times as likely as the top token")
+	f.Float64Var(&o.RepetitionPenalty, "repetition-penalty", 1, "a `FACTOR` above 1 penalizes tokens that already occurred")
+	f.Uint64Var(&o.Seed, "seed", 0, "seed the sampler with `N`, for reproducible text (default: random)")
+	f.StringArrayVar(&o.Stop, "stop", nil, "stop generating before `TEXT`; may be repeated")
+	f.BoolVar(&o.chat, "chat", false, "treat the prompt as a user message and apply the chat template")
+	f.StringVar(&o.system, "system", "", "use `TEXT` as the system message; implies --chat")
 	o.engine.flags(f)
-	f.BoolVar(&o.json, "json", false, "print one object at the end: text, tokens, seed, times")
+	f.BoolVar(&o.json, "json", false, "print one JSON object at the end, with text, tokens, seed and timings")
 	return cmd
 }
 
-// settle checks the flags before a model is fetched.
-func (o *generating) settle(f *pflag.FlagSet) error {
+// validate checks the flags before the model is downloaded.
+func (o *generateFlags) validate(f *pflag.FlagSet) error {
 	o.given = f.Changed
 	o.piped, o.chat = !f.Changed("prompt"), o.chat || f.Changed("system")
 	switch {
 	case o.piped && term.IsTerminal(int(os.Stdin.Fd())):
-		return launcher.Usage("generate: what is the prompt? give --prompt TEXT, or pipe it in")
+		return launcher.Usage("generate: missing prompt; pass --prompt TEXT, or pipe it in")
 	case !(o.RepetitionPenalty > 0):
 		return launcher.Usage(fmt.Sprintf("generate: --repetition-penalty %v: want 1 for none, or a factor such as 1.1", o.RepetitionPenalty))
 	case !(o.TopP > 0 && o.TopP <= 1):
 		return launcher.Usage(fmt.Sprintf("generate: --top-p %v: want a probability above 0 and up to 1, such as 0.9", o.TopP))
 	}
-	for name, n := range map[string]float64{"max-tokens": float64(o.MaxTokens), "top-k": float64(o.TopK), "threads": float64(o.engine.Threads), "temperature": o.Temperature} {
+	for name, n := range map[string]float64{
+		"max-tokens": float64(o.MaxTokens), "top-k": float64(o.TopK), "threads": float64(o.engine.Threads), "temperature": o.Temperature,
+	} {
 		if !(n >= 0) {
-			return launcher.Usage(fmt.Sprintf("generate: --%s %v: want a number from 0", name, n))
+			return launcher.Usage(fmt.Sprintf("generate: --%s %v: must be at least 0", name, n))
 		}
 	}
 	return nil
 }
 
-// complete fills in the settings that no flag gave: the model's, else the flags' defaults.
-func (o *generating) complete(model *generate.Model) {
+// complete fills in settings that were not given as flags, from the model's defaults or else from the flags'
+// defaults.
+func (o *generateFlags) complete(model *generate.Model) {
 	given := o.Request
 	samples := slices.ContainsFunc([]string{"top-k", "top-p", "min-p", "seed"}, o.given)
 	if samples {
@@ -115,15 +118,15 @@ func (o *generating) complete(model *generate.Model) {
 		}
 	}
 	if !o.given("seed") && o.Temperature > 0 {
-		o.Seed = uint64(rand.Uint32()) // short enough to type, and exact in any reader of JSON
+		o.Seed = uint64(rand.Uint32()) // short enough to type, and exact in any JSON parser
 	}
 }
 
-// tidying is how long interrupted work may take to remove what it has half written.
-const tidying = 200 * time.Millisecond
+// cleanupTimeout is how long interrupted work may take to remove partially written files.
+const cleanupTimeout = 200 * time.Millisecond
 
-// interruptibly does work that a signal ends at once, even while it reads a pipe or computes.
-// A reader that goes away ends it as SIGPIPE would.
+// interruptibly runs work, and returns promptly on a signal even if work is computing or blocked on a pipe. If the
+// reader of the output goes away, the exit status is that of SIGPIPE.
 func (c *command) interruptibly(ctx context.Context, work func(context.Context) error) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -143,21 +146,21 @@ func (c *command) interruptibly(ctx context.Context, work func(context.Context) 
 		stop()
 		select {
 		case <-done:
-		case <-time.After(tidying): // the process ends, and the work with it
+		case <-time.After(cleanupTimeout): // the work ends when the process exits
 		}
 	}
 	return nil
 }
 
-// write has the model continue the prompt.
-func (o *generating) write(ctx context.Context, name string) (err error) {
+// write generates and prints the continuation of the prompt.
+func (o *generateFlags) write(ctx context.Context, name string) (err error) {
 	if o.piped {
 		if o.Prompt, err = readPrompt(os.Stdin); err != nil {
 			return err
 		}
 	}
 	if o.Prompt == "" {
-		return errors.New("the prompt is empty: give --prompt TEXT, or pipe it in")
+		return errors.New("the prompt is empty; pass --prompt TEXT, or pipe it in")
 	}
 	file, err := pretrained.OpenContext(ctx, name)
 	if err != nil {
@@ -165,7 +168,7 @@ func (o *generating) write(ctx context.Context, name string) (err error) {
 	}
 	defer file.Close()
 	if o.chat {
-		if err := o.converse(ctx, file); err != nil {
+		if err := o.applyChatTemplate(ctx, file); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
@@ -183,26 +186,27 @@ func (o *generating) write(ctx context.Context, name string) (err error) {
 	return o.report(result, out)
 }
 
-// mostPrompt is more bytes than any model has places for.
-const mostPrompt = 16 << 20
+// maxPromptBytes is larger than any model's context.
+const maxPromptBytes = 16 << 20
 
-// readPrompt leaves out the newline that ends a file or an echo, because a model would continue after it.
+// readPrompt reads the prompt and strips the trailing newline that a file or echo adds, because the model would
+// otherwise continue on a new line.
 func readPrompt(from io.Reader) (string, error) {
-	text, err := io.ReadAll(io.LimitReader(from, mostPrompt+1))
+	text, err := io.ReadAll(io.LimitReader(from, maxPromptBytes+1))
 	if err != nil {
 		return "", err
 	}
-	if len(text) > mostPrompt {
-		return "", fmt.Errorf("the prompt has more than %d MiB: shorten it", mostPrompt>>20)
+	if len(text) > maxPromptBytes {
+		return "", fmt.Errorf("the prompt is larger than %d MiB: shorten it", maxPromptBytes>>20)
 	}
 	return strings.TrimSuffix(strings.TrimSuffix(string(bom.Decode(text)), "\n"), "\r"), nil
 }
 
-// converse replaces the prompt by the tokens of a conversation in which the user says it.
-func (o *generating) converse(ctx context.Context, file *pretrained.File) error {
+// applyChatTemplate replaces the prompt with the tokens of a conversation in which it is the user's message.
+func (o *generateFlags) applyChatTemplate(ctx context.Context, file *pretrained.File) error {
 	tokens, err := chatWith(file)
 	if errors.Is(err, chat.ErrNone) {
-		return fmt.Errorf("%w: leave out --chat and --system, or take a model that was tuned for chat", err)
+		return fmt.Errorf("%w: omit --chat and --system, or use a model that was tuned for chat", err)
 	}
 	if err != nil {
 		return err

@@ -14,13 +14,13 @@ import (
 	"github.com/gorun-ml/gorun/serving/generate"
 )
 
-// printer shows text on standard output as a model writes it.
+// A printer streams generated text to standard output.
 type printer struct {
-	quiet    bool // only the time is noted
+	quiet    bool // print nothing, and only record timings
 	terminal bool
 	began    time.Time
-	first    time.Duration // until the first piece
-	open     bool          // a line has begun
+	first    time.Duration // time to the first piece of text
+	open     bool          // the last line has no newline yet
 }
 
 func (p *printer) print(text string) error {
@@ -28,7 +28,7 @@ func (p *printer) print(text string) error {
 		p.first = time.Since(p.began)
 	}
 	if p.terminal {
-		text = strings.Map(harmless, text)
+		text = strings.Map(dropControl, text)
 	}
 	if p.quiet || text == "" {
 		return nil
@@ -38,15 +38,16 @@ func (p *printer) print(text string) error {
 	return err
 }
 
-// harmless drops the characters by which a model could steer a terminal.
-func harmless(r rune) rune {
+// dropControl is a strings.Map function that removes control characters, so that a model cannot control the
+// terminal.
+func dropControl(r rune) rune {
 	if unicode.IsControl(r) && r != '\n' && r != '\t' {
 		return -1
 	}
 	return r
 }
 
-// end ends the last line.
+// end terminates the last line.
 func (p *printer) end() error {
 	if !p.open {
 		return nil
@@ -54,8 +55,8 @@ func (p *printer) end() error {
 	return p.print("\n")
 }
 
-// report says what was written: as JSON, or in a line on standard error.
-func (o *generating) report(r generate.Result, p *printer) error {
+// report prints a summary of the generation, either as JSON or as one line on standard error.
+func (o *generateFlags) report(r generate.Result, p *printer) error {
 	took := time.Since(p.began)
 	if o.json {
 		out := json.NewEncoder(os.Stdout)
@@ -76,9 +77,9 @@ func (o *generating) report(r generate.Result, p *printer) error {
 	}
 	switch {
 	case r.Reason == "length" && len(r.Tokens) == o.MaxTokens:
-		line += " · ended by --max-tokens"
+		line += " · stopped by --max-tokens"
 	case r.Reason == "length":
-		line += " · no more tokens fit"
+		line += " · context is full"
 	}
 	fmt.Fprintln(os.Stderr, line)
 	return nil

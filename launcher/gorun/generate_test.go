@@ -34,7 +34,7 @@ func tiny(ts *testscript.TestScript, neg bool, args []string) {
 }
 
 func TestAModelCannotSteerATerminal(t *testing.T) {
-	if got, want := strings.Map(harmless, "a\x1b]0;b\a\r\u009b\n\tü"), "a]0;b\n\tü"; got != want {
+	if got, want := strings.Map(dropControl, "a\x1b]0;b\a\r\u009b\n\tü"), "a]0;b\n\tü"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 }

@@ -10,10 +10,10 @@ import (
 	"github.com/gorun-ml/gorun/launcher"
 )
 
-const long = `Start PROGRAM on several ranks, connect them and keep them alive. PROGRAM is a
-.go or .py file, a Go package or any executable; ARGS go to it untouched:`
+const long = `gorun is a fault-tolerant runtime for distributed training. It runs PROGRAM (a
+.go or .py file, a Go package or any executable) with ARGS on several ranks:`
 
-const examples = `  gorun -np 4 train.go --epochs 3      built once, trained by 4 ranks
+const examples = `  gorun -np 4 train.go --epochs 3      build once, then train on 4 ranks
   gorun -np 4 train.py                 Python, with RANK and WORLD_SIZE set`
 
 const helpTemplate = `{{if .HasParent}}{{or .Long .Short}}
@@ -28,10 +28,10 @@ COMMANDS
 {{.LocalFlags.FlagUsages | trimTrailingWhitespaces}}
 {{end}}`
 
-// screenWidth is that of the narrowest terminal that help is written for.
+// screenWidth is the width of the narrowest terminal that the help is formatted for.
 const screenWidth = 80
 
-// usageOfAll names all commands, on as many lines as that takes.
+// usageOfAll returns a usage line that lists all commands, wrapped to screenWidth.
 func usageOfAll(root *cobra.Command) string {
 	var text strings.Builder
 	line := "       gorun {"
@@ -45,10 +45,10 @@ func usageOfAll(root *cobra.Command) string {
 	return text.String() + strings.TrimSuffix(line, "|") + "}\n"
 }
 
-// helpCommand is gorun help COMMAND, the same as gorun COMMAND --help.
+// helpCommand returns gorun help COMMAND, which is equivalent to gorun COMMAND --help.
 func helpCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "help [COMMAND]", Short: "Show what a command does", Hidden: true,
+		Use: "help [COMMAND]", Short: "Show help for a command", Hidden: true,
 		Example: "  gorun help logs",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			about, rest, err := cmd.Root().Find(args)
@@ -59,9 +59,9 @@ func helpCommand() *cobra.Command {
 				return showAll(cmd.Root())
 			}
 			if len(rest) > 0 {
-				text := fmt.Sprintf("help %s: gorun has no such command: gorun --help lists them", rest[0])
-				if name := meant(rest[0], true, commandNames(cmd.Root())); name != "" {
-					text = fmt.Sprintf("help %s: gorun has no such command: type gorun %s", rest[0], name)
+				text := fmt.Sprintf("help %s: unknown command; gorun --help lists the commands", rest[0])
+				if name := likelyCommand(rest[0], true, commandNames(cmd.Root())); name != "" {
+					text = fmt.Sprintf("help %s: unknown command; did you mean gorun %s?", rest[0], name)
 				}
 				return launcher.Usage(text)
 			}
@@ -71,10 +71,11 @@ func helpCommand() *cobra.Command {
 	}
 }
 
-// showAll shows what every command is for, and all flags of a job.
+// showAll prints a summary of every command, and all job flags.
 func showAll(root *cobra.Command) error {
 	out := root.OutOrStdout()
-	if _, err := fmt.Fprintf(out, "Usage: gorun [flags] PROGRAM [ARGS...]\n       gorun COMMAND [--help]\n\n%s\n%s\n\nCommands:\n", root.Long, root.Example); err != nil {
+	const header = "Usage: gorun [flags] PROGRAM [ARGS...]\n       gorun COMMAND [--help]\n\n%s\n%s\n\nCommands:\n"
+	if _, err := fmt.Fprintf(out, header, root.Long, root.Example); err != nil {
 		return err
 	}
 	for _, sub := range root.Commands() {

@@ -11,9 +11,9 @@ import (
 	"github.com/gorun-ml/gorun/launcher/steer"
 )
 
-// find asks an agent for the cluster's hosts. binary is this gorun, where it is to be
-// started there.
-func find(ctx context.Context, join []string, keyFile, binary string) (*cluster.Client, error) {
+// findCluster asks an agent for the cluster's hosts. binary identifies this gorun if it is to be started on them,
+// and is otherwise empty.
+func findCluster(ctx context.Context, join []string, keyFile, binary string) (*cluster.Client, error) {
 	if keyFile == "" {
 		keyFile = cluster.KeyFile(os.LookupEnv)
 	}
@@ -30,19 +30,19 @@ func hostsCommand() *cobra.Command {
 	var join []string
 	var keyFile string
 	cmd := &cobra.Command{
-		Use: "hosts [--json] [--join HOST[:PORT],...]", Short: "Show the hosts of the cluster", Args: arguments(0, 0), DisableFlagsInUseLine: true,
-		Long: "Show the hosts whose agents have found each other, as the agent of this host sees them,\n" +
-			"or the first that answers of those named with --join; whose jobs have their slots; and who\n" +
-			"waits for some.",
+		Use: "hosts [--json] [--join HOST[:PORT],...]", Short: "List the cluster's hosts, slots and queued jobs", Args: arguments(0, 0), DisableFlagsInUseLine: true,
+		Long: `List the cluster's hosts, the jobs that hold their slots, and the jobs that are
+waiting for slots. The list comes from this host's agent or, with --join, from
+the first of the given agents that responds.`,
 		Example: "  gorun hosts --join h1",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			found, err := find(cmd.Context(), join, keyFile, "")
+			found, err := findCluster(cmd.Context(), join, keyFile, "")
 			if err != nil {
 				return err
 			}
 			q := found.Queue(cmd.Context())
 			for _, err := range q.Missing {
-				_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "gorun: %v\n", err) // there is nowhere else to say it
+				_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "gorun: %v\n", err) // nowhere to report a write error
 			}
 			out, turns := cmd.OutOrStdout(), q.Turns()
 			if err := cluster.WriteHosts(out, q.Told(), asJSON); err != nil || asJSON || len(turns) == 0 {
@@ -56,8 +56,8 @@ func hostsCommand() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.BoolVar(&asJSON, "json", false, "for machines")
-	f.StringSliceVar(&join, "join", nil, "ask the agent at `HOST[:PORT],...`")
-	f.StringVar(&keyFile, "key", "", "take the cluster's key from `FILE` (default "+cluster.KeyFile(lookupShort)+")")
+	f.BoolVar(&asJSON, "json", false, "print JSON")
+	f.StringSliceVar(&join, "join", nil, "query the agent at `HOST[:PORT],...`")
+	f.StringVar(&keyFile, "key", "", "read the cluster key from `FILE` (default "+cluster.KeyFile(lookupShort)+")")
 	return cmd
 }

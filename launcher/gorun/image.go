@@ -21,40 +21,41 @@ import (
 	"github.com/gorun-ml/gorun/serving/registry"
 )
 
-// platformsOfImages are those that gorun is built for.
+// platformsOfImages are the platforms that gorun can be built for.
 var platformsOfImages = []string{"linux/amd64", "linux/arm64", "linux/riscv64"}
 
-// imaging is gorun image, as typed.
-type imaging struct {
+// imageFlags holds the arguments and flags of gorun image.
+type imageFlags struct {
 	program, output       string
 	files                 []string
 	platform, base, gorun string
 	gpu, plain            bool
 
-	to, from *registry.Repository // of output and base; nil for none
+	to, from *registry.Repository // repositories of output and base; nil if not in a registry
 }
 
 func (c *command) trainingImageCommand() *cobra.Command {
-	var o imaging
+	var o imageFlags
 	cmd := &cobra.Command{
-		Use: "image PROGRAM -o {HOST/NAME:TAG|FILE.tar|FOLDER}", Short: "Make a container image that trains", DisableFlagsInUseLine: true,
-		Long: "Make a container image of a training program and gorun, without a container\n" +
-			"engine. It trains on Kubernetes, SageMaker, Vertex AI and Azure ML; its\n" +
-			"arguments go to the program. The same source and gorun give the same digest.",
+		Use: "image PROGRAM -o {HOST/NAME:TAG|FILE.tar|DIR}", Short: "Build a container image for a training program", DisableFlagsInUseLine: true,
+		Long: `Build a container image of a training program and gorun, without a container
+engine. The image runs on Kubernetes, SageMaker, Vertex AI and Azure ML, and
+passes its arguments to the program. The build is reproducible: the same source
+and gorun produce the same digest.`,
 		Example: "  gorun image train.go -o registry.example.com/digits-train:1",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 || o.output == "" {
-				return launcher.Usage("image: of which program, to where? gorun image PROGRAM -o {HOST/NAME:TAG|FILE.tar|FOLDER}")
+				return launcher.Usage("image: expected a program and -o; usage: gorun image PROGRAM -o {HOST/NAME:TAG|FILE.tar|DIR}")
 			}
 			o.program = args[0]
-			if err := o.check(plainly(cmd, o.plain)); err != nil {
+			if err := o.check(plainHTTPMode(cmd, o.plain)); err != nil {
 				return refused("image", err)
 			}
 			log, err := c.logger()
 			if err != nil {
 				return err
 			}
-			var unbuilt *launcher.Refusal // it has the compiler's lines
+			var unbuilt *launcher.Refusal // a build failure, with the compiler's output
 			err = c.untilSignalled(cmd, "image", func(ctx context.Context) error {
 				made, err := o.make(log.WithContext(ctx))
 				if err != nil {
@@ -72,30 +73,31 @@ func (c *command) trainingImageCommand() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.StringVarP(&o.output, "output", "o", "", "`HOST/NAME:TAG`, FILE.tar, or a folder")
-	f.StringArrayVar(&o.files, "file", nil, "the program finds `PATH` in its folder")
-	f.StringVar(&o.platform, "platform", "", "`linux/amd64` (default) or linux/arm64")
-	f.StringVar(&o.base, "base", "", "build on `HOST/NAME:TAG`, for its libraries")
+	f.StringVarP(&o.output, "output", "o", "", "write to `HOST/NAME:TAG`, FILE.tar or a directory")
+	f.StringArrayVar(&o.files, "file", nil, "copy `PATH` into the program's directory")
+	f.StringVar(&o.platform, "platform", "", "build for `linux/amd64` (default) or linux/arm64")
+	f.StringVar(&o.base, "base", "", "use `HOST/NAME:TAG` as the base image")
 	f.BoolVar(&o.gpu, "gpu", false, "build for GPUs; needs a --base with glibc")
-	f.StringVar(&o.gorun, "gorun", "", "the image's gorun, a `FILE` (default: this one)")
-	f.BoolVar(&o.plain, "plain-http", false, "speak HTTP without TLS to registries")
+	f.StringVar(&o.gorun, "gorun", "", "gorun executable `FILE` to use (default: this one)")
+	f.BoolVar(&o.plain, "plain-http", false, "connect to registries by HTTP without TLS")
 	_ = cmd.RegisterFlagCompletionFunc("platform", cobra.FixedCompletions(platformsOfImages, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
 	return cmd
 }
 
-// check refuses what it can before anything is compiled, and opens the repositories.
-func (o *imaging) check(plain registry.Plain) (err error) {
-	switch versions, _ := bundle.Versions(o.program); { // most programs are no folders
+// check validates as much as possible before anything is compiled, and opens the repositories.
+func (o *imageFlags) check(plain registry.Plain) (err error) {
+	switch versions, _ := bundle.Versions(o.program); { // usually fails, since most programs are not directories
 	case o.platform != "" && !slices.Contains(platformsOfImages, o.platform):
 		return fmt.Errorf("--platform %q: want one of %s", o.platform, strings.Join(platformsOfImages, ", "))
 	case launcher.IsPython(o.program):
-		return fmt.Errorf("%s: Python needs its packages: install them and gorun by a Dockerfile, with ENTRYPOINT [\"gorun\", \"node\", %q]", o.program, filepath.Base(o.program))
+		return fmt.Errorf("%s: a Python program needs its packages; install them and gorun in a Dockerfile, "+
+			"with ENTRYPOINT [\"gorun\", \"node\", %q]", o.program, filepath.Base(o.program))
 	case len(versions) > 0 && bundle.Verify(o.program) == nil:
-		return fmt.Errorf("%s: is a bundle: for an image that serves it, type gorun bundle image", o.program)
+		return fmt.Errorf("%s: this is a bundle; to build an image that serves it, use gorun bundle image", o.program)
 	case o.gpu && o.base == "":
-		return errors.New("--gpu: NVIDIA's driver needs glibc: add an image that has it, as in --base docker.io/library/debian:stable-slim")
+		return errors.New("--gpu: NVIDIA's driver needs glibc: add a base image that has it, as in --base docker.io/library/debian:stable-slim")
 	case o.gpu && cmp.Or(o.platform, platformsOfImages[0]) != platformsOfImages[0]:
-		return fmt.Errorf("--gpu: is for %s only", platformsOfImages[0])
+		return fmt.Errorf("--gpu: supported only on %s", platformsOfImages[0])
 	}
 	if o.base != "" {
 		if o.from, err = registry.Open(o.base, plain); err != nil {
@@ -112,16 +114,16 @@ func (o *imaging) check(plain registry.Plain) (err error) {
 		return nil
 	}
 	if strings.Contains(filepath.Base(o.output), ":") && !strings.HasPrefix(o.output, ".") && !filepath.IsAbs(o.output) {
-		return fmt.Errorf("-o %s: which registry? want HOST/NAME:TAG, as in docker.io/me/digits:1; for a folder type ./%[1]s", o.output)
+		return fmt.Errorf("-o %s: missing registry; use HOST/NAME:TAG, as in docker.io/me/digits:1, or for a directory ./%[1]s", o.output)
 	}
 	if _, err := os.Lstat(o.output); err == nil {
-		return fmt.Errorf("%s exists: remove it, or name another", o.output)
+		return fmt.Errorf("%s already exists; remove it or choose another name", o.output)
 	}
 	return nil
 }
 
-// make builds the image and puts it where it is wanted.
-func (o *imaging) make(ctx context.Context) (made image.Image, err error) {
+// make builds the image and writes it to its destination.
+func (o *imageFlags) make(ctx context.Context) (made image.Image, err error) {
 	t := image.Training{Title: titleOf(o.program), GPU: o.gpu}
 	if t.Files, err = image.Collect(o.files); err != nil {
 		return made, fmt.Errorf("--file %w", err)
@@ -155,18 +157,18 @@ func (o *imaging) make(ctx context.Context) (made image.Image, err error) {
 	return made, err
 }
 
-// programs gives the image its program and a gorun, and returns their architecture. A program
-// that is built already has its own; source is built for what most clusters have.
-func (o *imaging) programs(ctx context.Context, t *image.Training, folder string) (arch string, err error) {
+// programs adds the program and a gorun executable to the image, and returns their architecture. A prebuilt program
+// determines the architecture. Source is built for --platform, by default amd64.
+func (o *imageFlags) programs(ctx context.Context, t *image.Training, folder string) (arch string, err error) {
 	build := launcher.Portable{Architecture: strings.TrimPrefix(cmp.Or(o.platform, platformsOfImages[0]), "linux/"), Folder: folder, Progress: os.Stderr}
 	if t.Program, err = build.Program(ctx, o.program, o.gpu); err != nil {
 		return "", err
 	}
 	if arch, err = image.Architecture(t.Program, true); err != nil {
-		return "", fmt.Errorf("%w: name Go source, or a program that is built for Linux", err)
+		return "", fmt.Errorf("%w: pass Go source, or an executable built for Linux", err)
 	}
 	if o.platform != "" && arch != build.Architecture {
-		return "", fmt.Errorf("--platform %s: %s is built for %s: name its source", o.platform, o.program, arch)
+		return "", fmt.Errorf("--platform %s: %s is built for %s: pass its source instead", o.platform, o.program, arch)
 	}
 	if t.Gorun = o.gorun; t.Gorun != "" {
 		return arch, nil
@@ -174,14 +176,14 @@ func (o *imaging) programs(ctx context.Context, t *image.Training, folder string
 	if t.Gorun, err = itself(); err != nil {
 		return "", err
 	}
-	if own, _ := image.Architecture(t.Gorun, false); own != arch { // "" for one that can't run there
+	if own, _ := image.Architecture(t.Gorun, false); own != arch { // own is "" if this gorun cannot run in a container
 		build.Architecture = arch
 		t.Gorun, err = build.Gorun(ctx, o.program)
 	}
 	return arch, err
 }
 
-// titleOf is what people call a program: train for train.go, mnist for ./mnist and mnist/main.go.
+// titleOf returns a program's short name: train for train.go, and mnist for ./mnist or mnist/main.go.
 func titleOf(program string) string {
 	if whole, err := filepath.Abs(program); err == nil {
 		program = whole

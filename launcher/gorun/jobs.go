@@ -20,22 +20,22 @@ import (
 	"github.com/gorun-ml/gorun/launcher/steer"
 )
 
-// jobFinder is where a command looks for jobs.
+// A jobFinder locates jobs on this host and in its cluster.
 type jobFinder struct {
-	join []string // agents to ask; none for the one of this host, if it has one
-	key  string   // file with the cluster's key
+	join []string // agents to query; if empty, this host's agent, if any
+	key  string   // path of the cluster key
 
-	client *cluster.Client // once all has found the cluster; nil for none
-	found  []steer.Found   // the jobs that ran there then
+	client *cluster.Client // set when the all method finds a cluster; otherwise nil
+	found  []steer.Found   // the jobs that all last found
 }
 
 func (l *jobFinder) flags(f *pflag.FlagSet) {
 	f.SortFlags = false
-	f.StringSliceVar(&l.join, "join", nil, "ask the agent at `HOST[:PORT],...` for jobs of its cluster")
-	f.StringVar(&l.key, "key", "", "take the cluster's key from `FILE` (default "+cluster.KeyFile(lookupShort)+")")
+	f.StringSliceVar(&l.join, "join", nil, "look for jobs in the cluster of the agent at `HOST[:PORT],...`")
+	f.StringVar(&l.key, "key", "", "read the cluster key from `FILE` (default "+cluster.KeyFile(lookupShort)+")")
 }
 
-// hasCluster reports whether there is an agent to ask: one that was named, or one of any user on this host.
+// hasCluster reports whether there is an agent to query: one given with --join, or any user's agent on this host.
 func (l *jobFinder) hasCluster() bool {
 	if len(l.join) > 0 || cluster.Here(steer.RuntimeFolder(os.LookupEnv)) {
 		return true
@@ -44,8 +44,8 @@ func (l *jobFinder) hasCluster() bool {
 	return err == nil && cluster.Shared(key)
 }
 
-// all is the jobs of this host, and of its cluster's others. Hosts that don't answer are
-// named on standard error.
+// all returns the jobs on this host and on the other hosts of its cluster. It reports unresponsive hosts on
+// standard error.
 func (l *jobFinder) all(cmd *cobra.Command) ([]steer.Found, error) {
 	runtime := steer.RuntimeFolder(os.LookupEnv)
 	jobs, err := steer.FindHere(runtime)
@@ -56,13 +56,13 @@ func (l *jobFinder) all(cmd *cobra.Command) ([]steer.Found, error) {
 	if !l.hasCluster() {
 		return jobs, nil
 	}
-	say := func(err error) { _, _ = fmt.Fprintf(cmd.ErrOrStderr(), "gorun: %v\n", err) } // there is nowhere else to say it
-	client, err := find(cmd.Context(), l.join, l.key, "")
+	say := func(err error) { _, _ = fmt.Fprintf(cmd.ErrOrStderr(), "gorun: %v\n", err) } // nowhere to report a write error
+	client, err := findCluster(cmd.Context(), l.join, l.key, "")
 	if err != nil {
 		if len(l.join) > 0 {
 			return nil, err
 		}
-		say(fmt.Errorf("jobs of other hosts aren't looked for: %w", err))
+		say(fmt.Errorf("cannot look for jobs on other hosts: %w", err))
 		return jobs, nil
 	}
 	l.client = client
@@ -79,8 +79,8 @@ func (l *jobFinder) all(cmd *cobra.Command) ([]steer.Found, error) {
 	return l.found, nil
 }
 
-// waiting is who waits for slots of the cluster whose jobs were looked for: those whose job's name begins
-// so.
+// waiting returns the jobs that are queued for slots in the cluster found by l.all, and whose names start with
+// prefix.
 func (l *jobFinder) waiting(ctx context.Context, prefix string) []queue.Turn {
 	if l.client == nil {
 		return nil
@@ -88,8 +88,8 @@ func (l *jobFinder) waiting(ctx context.Context, prefix string) []queue.Turn {
 	return slices.DeleteFunc(l.client.Queue(ctx).Turns(), func(t queue.Turn) bool { return !strings.HasPrefix(t.Job, prefix) })
 }
 
-// one is the job that a name, or the beginning of one, means. A whole name of this host's is
-// not looked for elsewhere.
+// one returns the job that matches a name or name prefix. If name is the full name of a job on this host, other
+// hosts are not queried.
 func (l *jobFinder) one(cmd *cobra.Command, name string) (steer.Found, error) {
 	here, err := steer.FindHere(steer.RuntimeFolder(os.LookupEnv))
 	if err == nil {
@@ -105,15 +105,15 @@ func (l *jobFinder) one(cmd *cobra.Command, name string) (steer.Found, error) {
 	}
 	f, err := steer.Pick(all, name)
 	if err != nil && len(steer.Match(all, name)) == 0 {
-		err = cmp.Or(l.unbegun(cmd.Context(), name), err)
+		err = cmp.Or(l.notRunning(cmd.Context(), name), err)
 	}
 	return f, err
 }
 
-// unbegun refuses a job that waits for slots or waits to resume; nil if none of the name does.
-func (l *jobFinder) unbegun(ctx context.Context, name string) error {
+// notRunning returns an error if the named job is waiting for slots or waiting to resume, and otherwise nil.
+func (l *jobFinder) notRunning(ctx context.Context, name string) error {
 	if turns := l.waiting(ctx, name); len(turns) > 0 {
-		return launcher.Usage(fmt.Sprintf("job %s waits for slots, and has not begun: gorun ps shows its place", turns[0].Job))
+		return launcher.Usage(fmt.Sprintf("job %s has not started and is waiting for slots; gorun ps shows its position in the queue", turns[0].Job))
 	}
 	if jobs := l.interrupted(ctx, name); len(jobs) > 0 {
 		return launcher.Usage(fmt.Sprintf("job %s %s", jobs[0].Job, jobs[0]))
@@ -121,18 +121,19 @@ func (l *jobFinder) unbegun(ctx context.Context, name string) error {
 	return nil
 }
 
-// past is the story of a job that has ended or was interrupted, from this host or another of the cluster.
+// past returns the event log of a job that has ended or was interrupted, from this host or another host of the
+// cluster.
 func (l *jobFinder) past(cmd *cobra.Command, name string) (story []byte, err error) {
 	if story, err = ownPast(name); err == nil {
 		return story, nil
 	}
 	if l.hasCluster() {
-		if client, missing := find(cmd.Context(), l.join, l.key, ""); missing == nil {
+		if client, missing := findCluster(cmd.Context(), l.join, l.key, ""); missing == nil {
 			story = client.Past(cmd.Context(), name)
 		}
 	}
 	if len(story) == 0 {
-		story = l.interruptedStory(cmd.Context(), name)
+		story = l.interruptedEvents(cmd.Context(), name)
 	}
 	if len(story) > 0 {
 		return story, nil
@@ -140,7 +141,7 @@ func (l *jobFinder) past(cmd *cobra.Command, name string) (story []byte, err err
 	return nil, err
 }
 
-// ownPast is what this host keeps of it.
+// ownPast returns this host's copy of a past job's event log.
 func ownPast(name string) ([]byte, error) {
 	file, err := journal.PastJob(journal.StateFolder(os.LookupEnv), name)
 	if err != nil {
@@ -149,15 +150,15 @@ func ownPast(name string) ([]byte, error) {
 	return os.ReadFile(file)
 }
 
-// oneJob wants exactly one argument, and says so to people.
+// oneJob checks that there is exactly one JOB argument.
 func oneJob(cmd *cobra.Command, args []string) error {
-	if len(args) != 1 || args[0] == "" { // which all names begin with
-		return launcher.Usage(fmt.Sprintf("gorun %s: want one JOB, as gorun ps names it", cmd.Name()))
+	if len(args) != 1 || args[0] == "" { // an empty prefix would match every job
+		return launcher.Usage(fmt.Sprintf("gorun %s: want one JOB, as shown by gorun ps", cmd.Name()))
 	}
 	return nil
 }
 
-// jobNames completes JOB.
+// jobNames provides shell completion for JOB.
 func jobNames(_ *cobra.Command, args []string, _ string) (names []string, _ cobra.ShellCompDirective) {
 	here, err := steer.FindHere(steer.RuntimeFolder(os.LookupEnv))
 	if err == nil && len(args) == 0 {
@@ -170,7 +171,7 @@ func jobNames(_ *cobra.Command, args []string, _ string) (names []string, _ cobr
 
 func ownAddresses() map[string]bool {
 	own := map[string]bool{}
-	addrs, _ := net.InterfaceAddrs() // without them, hosts are taken for others
+	addrs, _ := net.InterfaceAddrs() // on error, every host is treated as remote
 	for _, a := range addrs {
 		if n, ok := a.(*net.IPNet); ok {
 			own[n.IP.String()] = true
@@ -179,8 +180,8 @@ func ownAddresses() map[string]bool {
 	return own
 }
 
-// myself is who calls this command, for people.
-func myself() string {
+// userAtHost identifies the caller of this command in messages.
+func userAtHost() string {
 	host, _ := os.Hostname()
 	return account() + "@" + host
 }
@@ -192,6 +193,6 @@ func account() string {
 	return fmt.Sprintf("user %d", os.Getuid())
 }
 
-// person is whose jobs this command starts, for those who share a cluster: several people may have one
-// account, as in containers.
-func person() string { return cmp.Or(os.Getenv("GORUN_USER"), account()) }
+// jobOwner returns the name under which this command's jobs appear in a shared cluster. GORUN_USER overrides the
+// account name, because several people may share an account, as in containers.
+func jobOwner() string { return cmp.Or(os.Getenv("GORUN_USER"), account()) }

@@ -21,29 +21,29 @@ import (
 	"github.com/gorun-ml/gorun/serving/image"
 )
 
-const podsAreHosts = "the job's pods are its hosts: --per-node and --node-selector say which"
+const podsAreHosts = "the job's pods are its hosts; place them with --per-node and --node-selector"
 
-// notInPods are the flags of a job that make no sense in a manifest, and what to do instead.
+// notInPods maps the job flags that make no sense in a manifest to advice on what to do instead.
 var notInPods = map[string]string{
 	"host": podsAreHosts, "hostfile": podsAreHosts, "discovery-script": podsAreHosts, "join": podsAreHosts,
 	"only": podsAreHosts, "on": podsAreHosts, "ssh": podsAreHosts, "bind": podsAreHosts,
-	"key":        "name a Secret that has the key, with --key-secret",
-	"wait":       "name a queue of Kueue, with --queue",
-	"detach":     "leave it out: the job runs without a terminal",
+	"key":        "put the key in a Secret and use --key-secret",
+	"wait":       "select a Kueue queue with --queue",
+	"detach":     "omit it: the job runs without a terminal",
 	"file":       "put it into the image with gorun image --file, or mount it with --volume",
-	"stop-after": "leave it out: Kubernetes would start the job again at once",
-	"notify":     "all who see the job would see it: export GORUN_NOTIFY and type -x GORUN_NOTIFY, which puts it into a Secret",
+	"stop-after": "omit it: Kubernetes would restart the job immediately",
+	"notify":     "anyone who can view the job would see it; export GORUN_NOTIFY and use -x GORUN_NOTIFY, which stores it in a Secret",
 }
 
-// passed is a flag of a job that goes to its pods as it was typed.
-type passed struct {
+// A forwardedFlag is a job flag that is passed to the pods verbatim.
+type forwardedFlag struct {
 	pflag.Value
 	name  string
 	typed *[]string
 }
 
-// Set checks the value as a job would, and notes it.
-func (p passed) Set(text string) error {
+// Set validates the value as a job would, and records it.
+func (p forwardedFlag) Set(text string) error {
 	if instead, ok := notInPods[p.name]; ok {
 		return errors.New(instead)
 	}
@@ -51,20 +51,20 @@ func (p passed) Set(text string) error {
 	return p.Value.Set(text)
 }
 
-// kubeCommand passes on the flags of ofJobs.
-func (c *command) kubeCommand(ofJobs *pflag.FlagSet) *cobra.Command {
+// kubeCommand returns gorun kube, which forwards the flags in jobFlags to the pods.
+func (c *command) kubeCommand(jobFlags *pflag.FlagSet) *cobra.Command {
 	var t kube.Training
 	var own bool
 	cmd := &cobra.Command{
-		Use: "kube PROGRAM --np N --image IMAGE [flags] [-- ARGS...]", Short: "Write manifests that train on Kubernetes", DisableFlagsInUseLine: true,
-		Long: "Write the manifests of a training job, for kubectl apply -f -. IMAGE is what\n" +
-			"gorun image has made of PROGRAM. Flags of jobs, such as --checkpoint and\n" +
-			"--min-np, go to gorun in the pods, and ARGS to the program. For a model that\n" +
-			"is trained there is gorun kube serve.",
+		Use: "kube PROGRAM --np N --image IMAGE [flags] [-- ARGS...]", Short: "Generate Kubernetes manifests for a training job", DisableFlagsInUseLine: true,
+		Long: `Print the Kubernetes manifests of a training job, for kubectl apply -f -. IMAGE
+is the image that gorun image built from PROGRAM. Job flags, such as --checkpoint
+and --min-np, are passed to gorun in the pods, and ARGS to the program. To serve
+a trained model, see gorun kube serve.`,
 		Example: "  gorun kube train.go --np 16 --image ghcr.io/me/train:1",
 		Args:    cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			program, err := subject(cmd, args, &t.Pod)
+			program, err := podArgument(cmd, args, &t.Pod)
 			if err != nil {
 				return err
 			}
@@ -80,36 +80,37 @@ func (c *command) kubeCommand(ofJobs *pflag.FlagSet) *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.IntVarP(&t.Ranks, "np", "n", 0, "`N` ranks in all")
-	f.IntVar(&t.PerNode, "per-node", 0, "`N` ranks a pod (default: 1, or one a GPU)")
-	f.IntVar(&t.GPUs, "gpus", 0, "`N` GPUs a pod")
-	f.StringVar(&t.Kind, "kind", kube.Job, "`KIND`: job, jobset or trainjob")
-	f.StringVar(&t.Queue, "queue", "", "wait in Kueue's queue `NAME`")
-	f.IntVar(&t.Retries, "retries", 3, "all pods may fail `N` times")
-	durationVar(f, &t.Deadline, "deadline", 0, "the job fails after `TIME`; 0: never")
-	f.StringVar(&t.KeySecret, "key-secret", "", "the Secret `NAME` has the key; else one is made")
-	f.BoolVar(&own, "own-image", false, "IMAGE has PROGRAM as typed, and gorun in PATH")
+	f.IntVarP(&t.Ranks, "np", "n", 0, "run `N` ranks in total")
+	f.IntVar(&t.PerNode, "per-node", 0, "run `N` ranks per pod (default: 1, or one per GPU)")
+	f.IntVar(&t.GPUs, "gpus", 0, "request `N` GPUs per pod")
+	f.StringVar(&t.Kind, "kind", kube.Job, "`KIND` of workload: job, jobset or trainjob")
+	f.StringVar(&t.Queue, "queue", "", "submit to the Kueue queue `NAME`")
+	f.IntVar(&t.Retries, "retries", 3, "allow all pods to fail `N` times")
+	durationVar(f, &t.Deadline, "deadline", 0, "fail the job after `TIME`; 0: never")
+	f.StringVar(&t.KeySecret, "key-secret", "", "read the job's key from the Secret `NAME` (default: generate one)")
+	f.BoolVar(&own, "own-image", false, "IMAGE is a custom image, with PROGRAM at the given path and gorun in PATH")
 	podFlags(cmd, &t.Pod)
-	ofJobs.VisitAll(func(job *pflag.Flag) {
+	jobFlags.VisitAll(func(job *pflag.Flag) {
 		if f.Lookup(job.Name) == nil && !slices.Contains([]string{"help", "help-all", "version"}, job.Name) {
 			shared := *job
-			shared.Value, shared.Hidden = passed{job.Value, job.Name, &t.Flags}, true
+			shared.Value, shared.Hidden = forwardedFlag{job.Value, job.Name, &t.Flags}, true
 			f.AddFlag(&shared)
 		}
 	})
-	_ = cmd.RegisterFlagCompletionFunc("kind", cobra.FixedCompletions([]string{kube.Job, kube.JobSet, kube.TrainJob}, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
+	_ = cmd.RegisterFlagCompletionFunc("kind",
+		cobra.FixedCompletions([]string{kube.Job, kube.JobSet, kube.TrainJob}, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
 	cmd.AddCommand(kubeServeCommand())
 	return cmd
 }
 
-// describe completes a job by the flags that go to its pods, and refuses those that they would.
+// describe completes t from the flags that are passed to the pods, and rejects flags that the pods would reject.
 func (c *command) describe(cmd *cobra.Command, t *kube.Training) error {
 	if !cmd.Flags().Changed("np") {
-		return launcher.Usage("kube: how many ranks? type --np N")
+		return launcher.Usage("kube: missing number of ranks; add --np N")
 	}
 	o := c.options
 	o.NP, o.Program = t.Ranks, t.Program
-	if o.Checkpoint.Dir != "" && !cmd.Flags().Changed("resume") { // pods are started again
+	if o.Checkpoint.Dir != "" && !cmd.Flags().Changed("resume") { // restarted pods must resume
 		t.Flags = append(t.Flags, "--resume")
 	}
 	if t.GPUs > 0 && o.Device == "" {
@@ -135,8 +136,8 @@ func (c *command) describe(cmd *cobra.Command, t *kube.Training) error {
 	return nil
 }
 
-// seedOfKeys is this user's secret, from which the keys of jobs are derived. Who has no folder
-// for settings gets another each time.
+// seedOfKeys returns this user's secret, from which job keys are derived. A user without a configuration directory
+// gets a new secret each time.
 func seedOfKeys() ([]byte, error) {
 	settings, err := os.UserConfigDir()
 	folder := filepath.Join(settings, "gorun")

@@ -12,19 +12,19 @@ import (
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
 
-// growth is how many times its least number of pods a server may have, unless told.
-const growth = 4
+// maxReplicasFactor is the default ratio of --max-replicas to --replicas.
+const maxReplicasFactor = 4
 
 func kubeServeCommand() *cobra.Command {
 	var s kube.Serving
 	cmd := &cobra.Command{
-		Use: "serve BUNDLE --image IMAGE [flags] [-- FLAGS...]", Short: "Write manifests that serve a model", DisableFlagsInUseLine: true,
-		Long: "Write a Deployment with probes, its Service and an autoscaler, or KServe's\n" +
-			"InferenceService, for kubectl apply -f -. IMAGE is what gorun bundle image has\n" +
-			"made of BUNDLE. FLAGS go to gorun serve.",
+		Use: "serve BUNDLE --image IMAGE [flags] [-- FLAGS...]", Short: "Generate Kubernetes manifests that serve a model", DisableFlagsInUseLine: true,
+		Long: `Print a Deployment with probes, a Service and an autoscaler, or a KServe
+InferenceService, for kubectl apply -f -. IMAGE is the image that gorun bundle
+image built from BUNDLE. FLAGS are passed to gorun serve.`,
 		Example: "  gorun kube serve out/mnist --image ghcr.io/me/mnist:2",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			dir, err := subject(cmd, args, &s.Pod)
+			dir, err := podArgument(cmd, args, &s.Pod)
 			if err != nil {
 				return err
 			}
@@ -33,10 +33,10 @@ func kubeServeCommand() *cobra.Command {
 			}
 			s.Model = bundle.Name(dir)
 			if !cmd.Flags().Changed("max-replicas") {
-				s.Most = growth * max(s.Least, 1)
+				s.Most = maxReplicasFactor * max(s.Least, 1)
 			}
 			if s.Kind == kube.KServe && cmd.Flags().Changed("queue-length") {
-				return launcher.Usage("kube serve: --queue-length: KServe scales by its own measure: leave it out")
+				return launcher.Usage("kube serve: --queue-length: KServe scales by its own metric; omit this flag")
 			}
 			if err := readServeFlags(&s); err != nil {
 				return err
@@ -52,16 +52,18 @@ func kubeServeCommand() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.StringVar(&s.Kind, "kind", kube.Deployment, "`KIND`: deployment or kserve")
-	f.IntVar(&s.Least, "replicas", 1, "`N` pods at least")
-	f.IntVar(&s.Most, "max-replicas", 0, fmt.Sprintf("`N` pods at most (default: %d times as many)", growth))
-	f.IntVar(&s.Waiting, "queue-length", 4, "add pods where `N` requests wait in each")
+	f.StringVar(&s.Kind, "kind", kube.Deployment, "`KIND` of workload: deployment or kserve")
+	f.IntVar(&s.Least, "replicas", 1, "run at least `N` pods")
+	f.IntVar(&s.Most, "max-replicas", 0, fmt.Sprintf("run at most `N` pods (default: %d times --replicas)", maxReplicasFactor))
+	f.IntVar(&s.Waiting, "queue-length", 4, "scale up when `N` requests are queued per pod")
 	podFlags(cmd, &s.Pod)
-	_ = cmd.RegisterFlagCompletionFunc("kind", cobra.FixedCompletions([]string{kube.Deployment, kube.KServe}, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
+	_ = cmd.RegisterFlagCompletionFunc("kind",
+		cobra.FixedCompletions([]string{kube.Deployment, kube.KServe}, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
 	return cmd
 }
 
-// readServeFlags reads a server's arguments as gorun serve will, for what its probes and ports depend on.
+// readServeFlags parses the server's arguments as gorun serve will, to find the settings that affect probes and
+// ports.
 func readServeFlags(s *kube.Serving) (err error) {
 	serve := new(command).serveCommand()
 	(&cobra.Command{Use: "gorun"}).AddCommand(serve)
@@ -71,7 +73,8 @@ func readServeFlags(s *kube.Serving) (err error) {
 	f := serve.Flags()
 	for _, name := range []string{"bind", "port", "grace", "notice"} {
 		if f.Changed(name) {
-			return launcher.Usage(fmt.Sprintf("kube serve: --%s after --: the manifests settle address, port and the time to end: leave it out, or type --grace before --", name))
+			return launcher.Usage(fmt.Sprintf("kube serve: --%s after --: the manifests set the address, port and grace period; "+
+				"omit it, or put --grace before --", name))
 		}
 	}
 	s.TLS, s.ClientCert = f.Changed("tls-cert"), f.Changed("client-ca")

@@ -21,10 +21,10 @@ import (
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
 
-// The flags of a job that gorun learn takes: those that its help shows, and the others.
+// The job flags that gorun learn accepts, split by whether its help shows them.
 var (
-	shownOfLearning  = []string{"np", "host", "checkpoint", "resume", "metrics", "quiet"}
-	hiddenOfLearning = []string{
+	shownLearnFlags  = []string{"np", "host", "checkpoint", "resume", "metrics", "quiet"}
+	hiddenLearnFlags = []string{
 		"hostfile", "discovery-script", "join", "key", "on", "wait", "spread", "ssh", "nic", "bind", "env", "oversubscribe",
 		"min-np", "max-np", "elastic-timeout", "spares", "restarts", "spot", "stall", "evict-slow", "start-timeout", "grace",
 		"checkpoint-every", "checkpoint-keep", "checkpoint-keep-for", "transport", "encrypt", "verdict", "flight",
@@ -32,20 +32,23 @@ var (
 	}
 )
 
-// learnCommand shares the flags of its jobs with ofJobs.
-func (c *command) learnCommand(ofJobs *pflag.FlagSet) *cobra.Command {
+// learnCommand returns gorun learn. It shares the job flags in jobFlags.
+func (c *command) learnCommand(jobFlags *pflag.FlagSet) *cobra.Command {
 	var names []string
-	long := "Learn a model from the rows of CSV, Parquet, libsvm or NPY files, and add it to\n" +
-		"BUNDLE, for gorun predict and gorun serve. It is the same on any number of\n" +
-		"ranks, and after faults. gorun learn KIND --help has the flags of each KIND:\n"
+	long := `Train a classical model on CSV, Parquet, libsvm or NPY files, and add it to
+BUNDLE for gorun predict and gorun serve. The result does not depend on the
+number of ranks or on failures. gorun learn KIND --help lists each KIND's flags.
+`
 	cmd := &cobra.Command{
-		Use: "learn KIND FILE... -o BUNDLE [flags]", Short: "Learn trees, linear models, clusters and more from a table", Example: kinds[0].example,
-		Args: cobra.ArbitraryArgs, DisableFlagsInUseLine: true, FParseErrWhitelist: cobra.FParseErrWhitelist{UnknownFlags: true}, // they are the kind's
+		Use: "learn KIND FILE... -o BUNDLE [flags]", Short: "Train boosted trees, linear models and more on tabular data",
+		Example: kinds[0].example,
+		// Unknown flags belong to the KIND subcommand.
+		Args: cobra.ArbitraryArgs, DisableFlagsInUseLine: true, FParseErrWhitelist: cobra.FParseErrWhitelist{UnknownFlags: true},
 		RunE: func(_ *cobra.Command, args []string) error {
-			line := "learn: what? type gorun learn {" + strings.Join(names, "|") + "} FILE... -o BUNDLE"
+			line := "learn: missing model kind; usage: gorun learn {" + strings.Join(names, "|") + "} FILE... -o BUNDLE"
 			if len(args) > 0 {
 				if name := near.Nearest(args[0], names, 2); name != "" {
-					line = fmt.Sprintf("learn %s: there is no such kind: type gorun learn %s", args[0], name)
+					line = fmt.Sprintf("learn %s: unknown model kind; did you mean gorun learn %s?", args[0], name)
 				}
 			}
 			return launcher.Usage(line)
@@ -53,19 +56,20 @@ func (c *command) learnCommand(ofJobs *pflag.FlagSet) *cobra.Command {
 	}
 	for _, k := range kinds {
 		names, long = append(names, k.name), long+fmt.Sprintf("\n  %-12s%s", k.name, k.short)
-		cmd.AddCommand(c.kindCommand(k, ofJobs))
+		cmd.AddCommand(c.kindCommand(k, jobFlags))
 	}
 	cmd.Long = long
 	return cmd
 }
 
-func (c *command) kindCommand(k kind, ofJobs *pflag.FlagSet) *cobra.Command {
-	l := newLesson(k)
+func (c *command) kindCommand(k kind, jobFlags *pflag.FlagSet) *cobra.Command {
+	l := newLearnOptions(k)
 	cmd := &cobra.Command{
 		Use: k.name + " FILE... -o BUNDLE [flags]", Short: k.short, Example: k.example, Args: cobra.ArbitraryArgs, DisableFlagsInUseLine: true,
-		Long: k.short + ". FILE is CSV, Parquet, libsvm or NPY,\n" +
-			"a folder or a pattern. It also takes a job's flags for hosts, faults and views,\n" +
-			"such as --min-np, --verdict and --listen: see gorun --help-all.",
+		Long: k.short + `.
+FILE is a CSV, Parquet, libsvm or NPY file, a directory or a glob pattern. Job
+flags for hosts, fault tolerance and monitoring also apply, such as --min-np,
+--verdict and --listen: see gorun --help-all.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			l.files = args
 			return c.learn(cmd, l)
@@ -75,19 +79,19 @@ func (c *command) kindCommand(k kind, ofJobs *pflag.FlagSet) *cobra.Command {
 	f := cmd.Flags()
 	f.SortFlags = false
 	f.AddFlagSet(l.flags)
-	for _, name := range slices.Concat(shownOfLearning, hiddenOfLearning) {
-		shared := *ofJobs.Lookup(name)
-		shared.Hidden = slices.Contains(hiddenOfLearning, name)
+	for _, name := range slices.Concat(shownLearnFlags, hiddenLearnFlags) {
+		shared := *jobFlags.Lookup(name)
+		shared.Hidden = slices.Contains(hiddenLearnFlags, name)
 		if name == "np" {
-			shared.Usage = "ranks; also -np `N` (default: by the table's size)"
+			shared.Usage = "run `N` ranks; also -np (default: by data size)"
 		}
 		f.AddFlag(&shared)
 	}
 	return cmd
 }
 
-// learn refuses what it can, and then has ranks of this very program learn the lesson.
-func (c *command) learn(cmd *cobra.Command, l *lesson) error {
+// learn validates the options and launches a job whose ranks run this executable to train the model.
+func (c *command) learn(cmd *cobra.Command, l *learnOptions) error {
 	name, o := "learn "+l.name, &c.options
 	if err := l.check(); err != nil {
 		return refused(name, err)
@@ -102,38 +106,38 @@ func (c *command) learn(cmd *cobra.Command, l *lesson) error {
 	if o.NP, err = c.np(cmd); err != nil {
 		return err
 	}
-	var told []string // to ranks, beside the lesson
+	var extraArgs []string // extra arguments for the ranks
 	switch {
-	case len(o.Hosts) == 0: // other hosts may have other files
+	case len(o.Hosts) == 0: // check files only for a local job, since other hosts may have different ones
 		err = c.learnHere(cmd, l)
-	case !store.IsAddress(l.output): // on a host without this folder, ranks run in one that goes with the job
+	case !store.IsAddress(l.output): // on a host that lacks this directory, ranks run in a temporary one
 		l.output, err = filepath.Abs(location.Path(l.output))
-		told = append(told, "--elsewhere")
+		extraArgs = append(extraArgs, "--elsewhere")
 	}
 	if err != nil {
 		return refused(name, err)
 	}
 	if o.Quiet {
-		told = append(told, "--quiet")
+		extraArgs = append(extraArgs, "--quiet")
 	}
-	if err := c.yields(o.NP); err != nil {
+	if err := c.checkReserved(o.NP); err != nil {
 		return err
 	}
 	if err := checkArchive(cmd.Context(), o.Checkpoint, len(o.Hosts) == 0); err != nil {
 		return err
 	}
 	o.Program, o.Own, o.Learns = self, true, true
-	o.MemoryAdvice = "raise the limit, or " + l.smaller
-	o.Forward = append([]string{"GOTRACEBACK=none"}, o.Forward...) // no dump if memory runs out; ranks turn other tracebacks on again
-	o.Args = slices.Concat([]string{learnName, l.name}, l.arguments(), told, []string{"--"}, l.files)
+	o.MemoryAdvice = "raise the limit, or " + l.memoryAdvice
+	o.Forward = append([]string{"GOTRACEBACK=none"}, o.Forward...) // no stack dump on out-of-memory; the ranks re-enable other tracebacks
+	o.Args = slices.Concat([]string{learnName, l.name}, l.arguments(), extraArgs, []string{"--"}, l.files)
 	o.RestartsSet, o.StallSet = cmd.Flags().Changed("restarts"), cmd.Flags().Changed("stall")
 	o.Command = os.Args[1:]
-	o.ProgramAt = cmp.Or(slices.Index(o.Command, "--")+1, len(o.Command)) // where --resume can be put
+	o.ProgramAt = cmp.Or(slices.Index(o.Command, "--")+1, len(o.Command)) // where --resume can be inserted
 	return c.launch()
 }
 
-// learnHere checks this host's files, and gives a small table few ranks.
-func (c *command) learnHere(cmd *cobra.Command, l *lesson) error {
+// learnHere checks the files on this host, and reduces the number of ranks for a small table.
+func (c *command) learnHere(cmd *cobra.Command, l *learnOptions) error {
 	bytes, err := sizeOf(l.files)
 	if err != nil {
 		return err
@@ -153,7 +157,7 @@ func (c *command) learnHere(cmd *cobra.Command, l *lesson) error {
 	o := &c.options
 	most := min(o.NP, cmp.Or(o.MaxNP, o.NP))
 	if o.NP = ranksFor(bytes, o.MinNP, most); o.NP < most && !o.Quiet {
-		log.Info().Msgf("the table is small, and gets %s: -np N asks for more, which learn the same model", words.Plural(o.NP, "rank"))
+		log.Info().Msgf("using %s because the table is small; -np N uses more and trains the same model", words.Plural(o.NP, "rank"))
 	}
 	return nil
 }

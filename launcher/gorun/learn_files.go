@@ -8,13 +8,13 @@ import (
 	"github.com/gorun-ml/gorun/internal/tablefile"
 )
 
-// bytesOfRank is how much of a table's files is worth a rank: with less, ranks mostly wait for each other.
-const bytesOfRank = 2 << 20
+// bytesPerRank is the amount of input that justifies one more rank. With less, ranks mostly wait for each other.
+const bytesPerRank = 2 << 20
 
-// unknownSize is that of files in a store.
+// unknownSize stands for the size of files in an object store.
 const unknownSize = -1
 
-// sizeOf adds up the bytes of files, folders and patterns, and refuses those that aren't there.
+// sizeOf returns the total size of the given files, directories and patterns. It fails if any does not exist.
 func sizeOf(paths []string) (bytes int64, err error) {
 	stored := false
 	for _, path := range paths {
@@ -39,10 +39,10 @@ func sizeOf(paths []string) (bytes int64, err error) {
 	return bytes, nil
 }
 
-// ranksFor is how many ranks a table of so many bytes is worth, from least to most.
+// ranksFor returns a suitable number of ranks for a table of the given size, between least and most.
 func ranksFor(bytes int64, least, most int) int {
 	if bytes != unknownSize {
-		most = int(min(int64(most), bytes/bytesOfRank))
+		most = int(min(int64(most), bytes/bytesPerRank))
 	}
 	return max(most, least, 1)
 }

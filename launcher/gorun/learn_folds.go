@@ -19,17 +19,17 @@ type crossValidation struct {
 	Metrics map[string]foldMetric `json:"metrics"`
 }
 
-// foldMetric is one metric of the held-out folds. A fold in which it is undefined, as the AUC of
-// a single class is, has no value.
+// foldMetric summarizes one metric over the held-out folds. Values omits folds in which the metric is undefined,
+// such as the AUC of a fold with a single class.
 type foldMetric struct {
 	Mean   float64   `json:"mean"`
-	Std    float64   `json:"std"` // of the values as a population, as NumPy's default
+	Std    float64   `json:"std"` // population standard deviation, NumPy's default
 	Values []float64 `json:"values"`
 }
 
-// crossValidate learns a model for each fold and measures it on the held-out rows. Each model's
-// preparation and class weights come from its own training rows.
-func (l *lesson) crossValidate(s *worker.Session, t *table.Table) (*crossValidation, error) {
+// crossValidate trains a model for each fold and evaluates it on the held-out rows. Each model's preprocessing and
+// class weights are derived from its own training rows.
+func (l *learnOptions) crossValidate(s *worker.Session, t *table.Table) (*crossValidation, error) {
 	folds, err := t.Folds(s, l.folds, l.seed)
 	if err != nil {
 		return nil, err
@@ -37,7 +37,7 @@ func (l *lesson) crossValidate(s *worker.Session, t *table.Table) (*crossValidat
 	values := map[string][]float64{}
 	for i, fold := range folds {
 		s.Log("cross-validation: fold %d of %d", i+1, len(folds))
-		in := &study{train: fold.Train, held: fold.Held, seed: l.seed, trial: true}
+		in := &fitState{train: fold.Train, held: fold.Held, seed: l.seed, trial: true}
 		if err := l.fit(s, in); err != nil {
 			return nil, fmt.Errorf("fold %d of %d: %w", i+1, len(folds), err)
 		}
@@ -50,7 +50,7 @@ func (l *lesson) crossValidate(s *worker.Session, t *table.Table) (*crossValidat
 	result := &crossValidation{Folds: len(folds), Metrics: map[string]foldMetric{}}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		result.Metrics[name] = summarizeFolds(values[name])
-		s.Report("val_"+name, result.Metrics[name].Mean) // or the job's verdict would keep the last fold's
+		s.Report("val_"+name, result.Metrics[name].Mean) // otherwise the job's verdict would have the last fold's value
 	}
 	return result, nil
 }

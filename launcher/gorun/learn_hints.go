@@ -14,7 +14,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher"
 )
 
-// otherNames lists, for a flag of gorun learn, what XGBoost, LightGBM and scikit-learn call it.
+// otherNames maps each flag of gorun learn to its names in XGBoost, LightGBM and scikit-learn.
 var otherNames = map[string][]string{
 	"rate":           {"learning-rate", "eta", "lr", "shrinkage-rate"},
 	"depth":          {"max-depth"},
@@ -55,11 +55,12 @@ func refusedLearnFlag(cmd *cobra.Command, err error) error {
 	typed := unknown.GetSpecifiedName()
 	name := strings.ReplaceAll(typed, "_", "-")
 	if slices.Contains([]string{"metric", "eval-metric", "scoring"}, name) {
-		return launcher.Usage(fmt.Sprintf("unknown flag: --%s: leave it out: all metrics that fit the model are reported, AUC and log loss for classes", typed))
+		return launcher.Usage(fmt.Sprintf(
+			"unknown flag: --%s: omit it: all applicable metrics are reported, including AUC and log loss for classifiers", typed))
 	}
-	for own, others := range otherNames { // no kind has two flags for one name
+	for own, others := range otherNames { // at most one flag of a kind matches, so the order is irrelevant
 		if slices.Contains(others, name) && cmd.Flags().Lookup(own) != nil {
-			return launcher.Usage(fmt.Sprintf("unknown flag: --%s: type --%s", typed, own))
+			return launcher.Usage(fmt.Sprintf("unknown flag: --%s; did you mean --%s?", typed, own))
 		}
 	}
 	return refusedFlag(cmd, err)

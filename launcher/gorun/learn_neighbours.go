@@ -12,7 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// neighboursLearner is the flags of gorun learn neighbours.
+// neighboursLearner implements gorun learn neighbours.
 type neighboursLearner struct {
 	neighbours.Options
 	table *table.Options
@@ -20,12 +20,12 @@ type neighboursLearner struct {
 
 func (o *neighboursLearner) flags(f *pflag.FlagSet, t *table.Options) {
 	o.table = t
-	f.IntVarP(&o.K, "k", "k", 10, "`N` neighbours in an answer")
-	f.StringVar(&o.Metric, "metric", neighbours.L2, "`NAME`: l2, cosine or dot")
-	f.StringVar(&o.ID, "id", "", "the `COLUMN` that names rows in answers")
-	f.IntVar(&o.Links, "links", 16, "`N` links a row: HNSW's M")
-	f.IntVar(&o.BuildEffort, "build-effort", 100, "`N` candidates for links")
-	f.IntVar(&o.SearchEffort, "search-effort", 50, "`N` candidates for an answer")
+	f.IntVarP(&o.K, "k", "k", 10, "return `N` neighbors per query")
+	f.StringVar(&o.Metric, "metric", neighbours.L2, "distance `NAME`: l2, cosine or dot")
+	f.StringVar(&o.ID, "id", "", "`COLUMN` that identifies rows in results")
+	f.IntVar(&o.Links, "links", 16, "`N` graph links per row, HNSW's M")
+	f.IntVar(&o.BuildEffort, "build-effort", 100, "consider `N` candidates per inserted row,\nHNSW's efConstruction")
+	f.IntVar(&o.SearchEffort, "search-effort", 50, "`N` candidates per query, HNSW's ef")
 }
 
 func (o *neighboursLearner) check(bool) (table.Task, error) {
@@ -37,7 +37,7 @@ func (o *neighboursLearner) check(bool) (table.Task, error) {
 	return table.NoTarget, o.Check()
 }
 
-func (o *neighboursLearner) fit(s *worker.Session, in *study) error {
+func (o *neighboursLearner) fit(s *worker.Session, in *fitState) error {
 	o.Seed = in.seed
 	m, err := neighbours.Fit(s, in.train, o.Options)
 	if err != nil {

@@ -15,21 +15,22 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// preparing is the flags that say how columns are prepared.
-type preparing struct {
+// preprocessFlags holds the flags for feature preprocessing.
+type preprocessFlags struct {
 	encode.Options
 	methods []string // METHOD or COLUMN=METHOD
 	flagged *pflag.FlagSet
 }
 
-// unscaled leaves numbers in their units, as distances and variances are usually meant.
+// unscaled returns preprocessing that leaves numbers in their original units, which is what users usually want for
+// distances and variances.
 func unscaled() *encode.Options {
 	o := encode.Numeric()
 	o.Scale = false
 	return &o
 }
 
-func (o *preparing) flags(f *pflag.FlagSet, k kind) {
+func (o *preprocessFlags) flags(f *pflag.FlagSet, k kind) {
 	if k.prepares == nil {
 		return
 	}
@@ -42,21 +43,21 @@ func (o *preparing) flags(f *pflag.FlagSet, k kind) {
 	if usual == "" {
 		usual = encode.Keep
 	}
-	f.BoolVar(&o.Scale, "scale", o.Scale, "give numbers mean 0 and variance 1")
-	f.BoolVar(&o.Impute, "impute", o.Impute, "a missing number becomes the mean")
-	f.StringSliceVar(&o.methods, "encode", nil, "`[COLUMN=]HOW` categories become numbers:\n"+methods+" (default "+string(usual)+")")
-	f.IntVar(&o.Width, "encode-width", 1024, "into `N` columns each, at most")
-	f.IntVar(&o.LeastRows, "encode-least-rows", max(o.LeastRows, 1), "`N` rows earn a category its own column")
+	f.BoolVar(&o.Scale, "scale", o.Scale, "standardize numeric columns to mean 0 and\nvariance 1")
+	f.BoolVar(&o.Impute, "impute", o.Impute, "replace missing numbers with the mean of\ntheir column")
+	f.StringSliceVar(&o.methods, "encode", nil, "encode categorical columns, as `[COLUMN=]HOW`:\n"+methods+" (default "+string(usual)+")")
+	f.IntVar(&o.Width, "encode-width", 1024, "encode each categorical column into at most\n`N` columns")
+	f.IntVar(&o.LeastRows, "encode-least-rows", max(o.LeastRows, 1), "give a category its own column if it has\nat least `N` rows")
 	if k.predicts {
-		f.IntVar(&o.Folds, "encode-folds", 5, "`N` parts for encoding by the target")
-		f.Float64Var(&o.Smoothing, "encode-smoothing", 10, "with `N` more average rows a category")
+		f.IntVar(&o.Folds, "encode-folds", 5, "use `N` folds for target encoding")
+		f.Float64Var(&o.Smoothing, "encode-smoothing", 10, "smooth target encoding with `N` average rows\nper category")
 	}
-	f.StringVar((*string)(&o.Select), "select", "", "drop columns that have no `SCORE`: "+criteria)
-	f.IntVar(&o.Best, "best", 0, "with --select, keep `N` columns at most")
+	f.StringVar((*string)(&o.Select), "select", "", "drop columns whose `SCORE` is zero: "+criteria)
+	f.IntVar(&o.Best, "best", 0, "with --select, keep at most `N` columns")
 }
 
-// check reads --encode too.
-func (o *preparing) check() error {
+// check parses --encode and validates the options.
+func (o *preprocessFlags) check() error {
 	o.Methods = map[string]encode.Method{}
 	for _, typed := range o.methods {
 		switch at := strings.LastIndex(typed, "="); {
@@ -69,13 +70,13 @@ func (o *preparing) check() error {
 		}
 	}
 	if o.Best > 0 && o.Select == "" {
-		return errors.New("--best: by which score? add --select variance, correlation, information or gain")
+		return errors.New("--best requires --select variance, correlation, information or gain")
 	}
 	return o.Check()
 }
 
-// changes says whether preparing does anything to a table, or was asked for by name.
-func (o *preparing) changes(t *table.Table) bool {
+// changes reports whether preprocessing would modify t, or was explicitly requested.
+func (o *preprocessFlags) changes(t *table.Table) bool {
 	if o.flagged == nil {
 		return false
 	}
@@ -86,8 +87,8 @@ func (o *preparing) changes(t *table.Table) bool {
 		})
 }
 
-// apply learns an encoder from the training rows alone, and puts its tables in the place of a study's.
-func (o *preparing) apply(s *worker.Session, in *study) error {
+// apply fits an encoder on the training rows only, and replaces the tables of in with their encoded versions.
+func (o *preprocessFlags) apply(s *worker.Session, in *fitState) error {
 	if !o.changes(in.train) && (in.held == nil || !o.changes(in.held)) {
 		return nil
 	}

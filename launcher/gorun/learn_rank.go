@@ -19,10 +19,10 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// learnName is the command that gorun starts itself with, for each rank that learns.
+// learnName is the hidden subcommand that each rank of gorun learn runs.
 const learnName = "learn-rank"
 
-// learnRankCommand is what those ranks run. It doesn't return.
+// learnRankCommand returns the command that the ranks of gorun learn run. Running it exits the process.
 func learnRankCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: learnName, Hidden: true, DisableFlagParsing: true, Args: cobra.MinimumNArgs(1),
@@ -36,9 +36,9 @@ func learnRankCommand() *cobra.Command {
 func learnAsRank(ctx context.Context, name string, args []string) error {
 	at := slices.IndexFunc(kinds, func(k kind) bool { return k.name == name })
 	if at < 0 {
-		return worker.BadInput(fmt.Errorf("there is no kind %q", name))
+		return worker.BadInput(fmt.Errorf("unknown model kind %q", name))
 	}
-	l := newLesson(kinds[at])
+	l := newLearnOptions(kinds[at])
 	quiet, elsewhere := l.flags.Bool("quiet", false, ""), l.flags.Bool("elsewhere", false, "")
 	if err := l.flags.Parse(args); err != nil {
 		return worker.BadInput(err)
@@ -50,10 +50,10 @@ func learnAsRank(ctx context.Context, name string, args []string) error {
 	var result report
 	limited := debug.SetMemoryLimit(-1) < math.MaxInt64 // by GOMEMLIMIT
 	first := false
-	state := &worker.State{CheckOutput: export.Check(l.output, export.Trained{})} // the launcher may not see that folder
+	state := &worker.State{CheckOutput: export.Check(l.output, export.Trained{})} // the launcher may not see the output directory
 	err := worker.Run(ctx, state, func(_ context.Context, s *worker.Session) (err error) {
 		first = s.Rank() == 0
-		if !limited { // garbage is collected before it exhausts the memory
+		if !limited { // make the garbage collector run before memory is exhausted
 			sharing := s.Size()
 			if *elsewhere {
 				sharing = 1
@@ -65,9 +65,9 @@ func learnAsRank(ctx context.Context, name string, args []string) error {
 		return err
 	})
 	if *elsewhere {
-		result.Host, _ = os.Hostname() // the verdict has it too
+		result.Host, _ = os.Hostname() // on error, the verdict still has the host name
 	}
-	switch { // after Run, so that no further generation says it again
+	switch { // print after Run, so that a later generation does not repeat the output
 	case err != nil || !first:
 		return err
 	case l.json:
@@ -78,8 +78,8 @@ func learnAsRank(ctx context.Context, name string, args []string) error {
 	return result.writeText(os.Stdout)
 }
 
-// learn is the training function: each generation goes through it, and finds done what is done.
-func (l *lesson) learn(s *worker.Session) (r report, err error) {
+// learn is the training function. It runs from the start in each generation, and skips work that is already done.
+func (l *learnOptions) learn(s *worker.Session) (r report, err error) {
 	fresh, err := l.checkSettings(s)
 	if err != nil {
 		return r, err
@@ -90,7 +90,7 @@ func (l *lesson) learn(s *worker.Session) (r report, err error) {
 	}
 	defer opened.Close()
 	if _, ok := opened.Target(); l.predicts && !ok {
-		return r, worker.BadInput(errors.New("no column was named by --target, to be predicted"))
+		return r, worker.BadInput(errors.New("missing --target: name the column to predict"))
 	}
 	train, held := opened, (*table.Table)(nil)
 	switch file, fraction := l.validation(); {
@@ -103,16 +103,18 @@ func (l *lesson) learn(s *worker.Session) (r report, err error) {
 		defer held.Close()
 	case fraction > 0:
 		if train, held = opened.Split(fraction, l.seed); train.Rows() == 0 || held.Rows() == 0 {
-			return r, worker.BadInput(fmt.Errorf("--validate %v leaves %d rows to learn from and %d to validate with: give another fraction", fraction, train.Rows(), held.Rows()))
+			return r, worker.BadInput(fmt.Errorf(
+				"--validate %v leaves %d training rows and %d validation rows; choose another fraction",
+				fraction, train.Rows(), held.Rows()))
 		}
 	}
-	if fresh { // only now, so that no checkpoint has a name that was misspelt
+	if fresh { // after opening the table, so that no checkpoint records a misspelled name
 		if err := l.keepSettings(s); err != nil {
 			return r, err
 		}
 	}
-	in := &study{opened: opened, train: train, held: held, rawTrain: train, rawHeld: held, seed: l.seed}
-	in.result = report{Kind: l.name, Bundle: l.output, Rows: train.Rows(), Columns: len(opened.Columns()), Read: readingOf(opened)}
+	in := &fitState{opened: opened, train: train, held: held, rawTrain: train, rawHeld: held, seed: l.seed}
+	in.result = report{Kind: l.name, Bundle: l.output, Rows: train.Rows(), Columns: len(opened.Columns()), Read: summarizeInput(opened)}
 	if held != nil {
 		in.result.Held = held.Rows()
 	}
@@ -128,9 +130,9 @@ func (l *lesson) learn(s *worker.Session) (r report, err error) {
 	return in.result, err
 }
 
-// fit prepares a study's tables, and learns from them.
-func (l *lesson) fit(s *worker.Session, in *study) error {
-	if err := l.preparing.apply(s, in); err != nil {
+// fit preprocesses the tables of in and trains the model.
+func (l *learnOptions) fit(s *worker.Session, in *fitState) error {
+	if err := l.preprocess.apply(s, in); err != nil {
 		return err
 	}
 	if err := classWeights(l.classes).apply(s, in); err != nil {

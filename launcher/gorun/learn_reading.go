@@ -15,23 +15,23 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// conventionFlags adds the flags that settle ambiguous cells, for gorun learn and gorun predict.
+// conventionFlags defines the flags of gorun learn and gorun predict that disambiguate numbers and dates.
 func conventionFlags(f *pflag.FlagSet, decimal, order *string) {
-	f.StringVar(decimal, "decimal", "", "the decimal `MARK`: point or comma")
-	f.StringVar(order, "date-order", "", "the `ORDER` in 01/02/24: dmy, mdy or ymd")
+	f.StringVar(decimal, "decimal", "", "decimal `MARK` in numbers: point or comma")
+	f.StringVar(order, "date-order", "", "`ORDER` of dates like 01/02/24: dmy, mdy or ymd")
 }
 
-// reading is how gorun learn has read the files.
-type reading struct {
+// inputSummary describes how gorun learn interpreted its input files.
+type inputSummary struct {
 	Features []readColumn `json:"features"`
 	Target   *readColumn  `json:"target,omitempty"`
 	LeftOut  []string     `json:"left_out,omitempty"`
 	Skipped  int          `json:"skipped_rows,omitempty"`
-	// SkippedHeld are the rows without a target in the file of --validate.
+	// SkippedHeld is the number of rows without a target in the --validate file.
 	SkippedHeld int `json:"skipped_validation_rows,omitempty"`
 }
 
-// readColumn is how one column was read, or all columns of a sparse table.
+// readColumn describes how one column, or all columns of a sparse table, were interpreted.
 type readColumn struct {
 	Name       string `json:"name"`
 	Type       string `json:"type"` // number, boolean, date, time, clock, category or class
@@ -39,14 +39,14 @@ type readColumn struct {
 	Missing    int    `json:"missing"`
 	text.Spelling
 
-	holds string // in words
+	holds string // the type, for display
 }
 
-func readingOf(t *table.Table) *reading {
-	r := new(reading)
+func summarizeInput(t *table.Table) *inputSummary {
+	r := new(inputSummary)
 	r.LeftOut, r.Skipped = t.Omitted()
 	columns := t.Columns()
-	if t.Sparse() { // there may be millions, all of numbers
+	if t.Sparse() { // there may be millions of columns, all numeric
 		all := table.Column{Name: columns[0].Name + " to " + columns[len(columns)-1].Name}
 		for _, c := range columns {
 			all.Missing += c.Missing
@@ -62,7 +62,7 @@ func readingOf(t *table.Table) *reading {
 	return r
 }
 
-// readAs describes a column. one and several are the words for its texts.
+// readAs describes a column. one and several are the singular and plural type names to use if it is categorical.
 func readAs(c table.Column, one, several string) readColumn {
 	r := readColumn{Name: c.Name, Type: one, Categories: len(c.Categories), Missing: c.Missing, Spelling: c.Spelling, holds: several}
 	if c.Categories == nil {
@@ -75,7 +75,7 @@ func readAs(c table.Column, one, several string) readColumn {
 	return r
 }
 
-// String is the column's name, with its numbers of categories and of missing values.
+// String returns the column's name with its counts of categories and missing values.
 func (c readColumn) String() string {
 	var counts []string
 	if c.Categories > 0 {
@@ -92,7 +92,7 @@ func (c readColumn) String() string {
 }
 
 // write prints a line for each type of column.
-func (r *reading) write(w io.Writer) {
+func (r *inputSummary) write(w io.Writer) {
 	var types []string
 	columns := map[string][]string{}
 	// Columns with many categories come first, as those are the likeliest to be misread.
@@ -114,7 +114,7 @@ func (r *reading) write(w io.Writer) {
 		for _, name := range r.LeftOut {
 			names = append(names, readColumn{Name: name}.String())
 		}
-		fmt.Fprintf(w, "  left out: %s\n", firstFew(names))
+		fmt.Fprintf(w, "  ignored: %s\n", firstFew(names))
 	}
 	if r.Skipped > 0 {
 		fmt.Fprintf(w, "skipped %s without a target\n", words.Plural(r.Skipped, "row"))
@@ -124,7 +124,7 @@ func (r *reading) write(w io.Writer) {
 	}
 }
 
-// firstFew joins as many names as fit in about two lines, and counts the others.
+// firstFew joins as many names as fit in about two lines, and appends a count of the rest.
 func firstFew(names []string) string {
 	const room = 120
 	n, length := 1, len(names[0])

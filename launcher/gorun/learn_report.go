@@ -16,48 +16,48 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// report is what gorun learn says at its end.
+// report is the summary that gorun learn prints when it finishes.
 type report struct {
 	Kind    string             `json:"kind"`
 	Bundle  string             `json:"bundle"`
-	Host    string             `json:"host,omitempty"` // that has the bundle, of a job with hosts
+	Host    string             `json:"host,omitempty"` // the host that has the bundle, for a job on named hosts
 	Rows    int                `json:"rows"`
 	Held    int                `json:"validation_rows,omitempty"`
 	Columns int                `json:"columns"`
-	Scaled  bool               `json:"scaled"` // columns were, before the learner saw them
+	Scaled  bool               `json:"scaled"` // whether columns were standardized before training
 	Metrics map[string]float64 `json:"metrics"`
-	Read    *reading           `json:"read,omitempty"`
-	// With some flags only:
+	Read    *inputSummary      `json:"read,omitempty"`
+	// Set only with the corresponding flags.
 	CrossValidation *crossValidation `json:"cross_validation,omitempty"`
-	ClassWeights    []named          `json:"class_weights,omitempty"`
-	// Of some kinds only:
-	Importance   []named `json:"importance,omitempty"`
-	Coefficients []named `json:"coefficients,omitempty"`
-	Intercepts   []named `json:"intercepts,omitempty"`
-	Clusters     []named `json:"clusters,omitempty"`
-	Explained    []named `json:"explained,omitempty"`
+	ClassWeights    []namedValue     `json:"class_weights,omitempty"`
+	// Set only by some kinds of model.
+	Importance   []namedValue `json:"importance,omitempty"`
+	Coefficients []namedValue `json:"coefficients,omitempty"`
+	Intercepts   []namedValue `json:"intercepts,omitempty"`
+	Clusters     []namedValue `json:"clusters,omitempty"`
+	Explained    []namedValue `json:"explained,omitempty"`
 }
 
-// named is a number of a column, a cluster or a component.
-type named struct {
+// namedValue is a value that belongs to a column, cluster or component.
+type namedValue struct {
 	Name  string  `json:"name"`
 	Class string  `json:"class,omitempty"`
 	Value float64 `json:"value"`
 }
 
-// Room for the plot.
+// Size of the bar charts.
 const (
-	mostBars   = 10
+	maxBars    = 10
 	barColumns = 72
 )
 
-// largestFirst sorts by magnitude.
-func largestFirst(all []named) []named {
-	slices.SortStableFunc(all, func(a, b named) int { return cmp.Compare(math.Abs(b.Value), math.Abs(a.Value)) })
+// largestFirst sorts all by decreasing magnitude.
+func largestFirst(all []namedValue) []namedValue {
+	slices.SortStableFunc(all, func(a, b namedValue) int { return cmp.Compare(math.Abs(b.Value), math.Abs(a.Value)) })
 	return all
 }
 
-// writeJSON leaves out metrics that are not finite, which JSON doesn't have.
+// writeJSON writes the report as JSON. It omits non-finite metrics, which JSON cannot represent.
 func (r report) writeJSON(out io.Writer) error {
 	r.Metrics = maps.Clone(r.Metrics)
 	maps.DeleteFunc(r.Metrics, func(_ string, x float64) bool { return math.IsNaN(x) || math.IsInf(x, 0) })
@@ -71,7 +71,7 @@ func (r report) writeText(out io.Writer) error {
 	}
 	fmt.Fprintf(&text, "%s of %s and %s", r.Kind, words.Plural(r.Rows, "row"), words.Plural(r.Columns, "column"))
 	if r.Held > 0 {
-		fmt.Fprintf(&text, ", validated on %d others", r.Held)
+		fmt.Fprintf(&text, ", validated on %d more rows", r.Held)
 	}
 	text.WriteString("\n")
 	names, width := slices.Sorted(maps.Keys(r.Metrics)), 0
@@ -82,15 +82,15 @@ func (r report) writeText(out io.Writer) error {
 		fmt.Fprintf(&text, "  %-*s  %.6g\n", width, name, r.Metrics[name])
 	}
 	r.CrossValidation.writeText(&text)
-	writeBars(&text, "class weights, which training metrics include and validation metrics don't", r.ClassWeights, plot.Number)
+	writeBars(&text, "class weights (applied to training metrics, not to validation metrics)", r.ClassWeights, plot.Number)
 	writeBars(&text, "importance", r.Importance, plot.Percent)
 	coefficients := "coefficients"
 	if r.Scaled {
 		coefficients += " of scaled columns"
 	}
 	writeBars(&text, coefficients, r.Coefficients, plot.Number)
-	writeBars(&text, "rows of each cluster", r.Clusters, plot.Percent)
-	writeBars(&text, "variance that is explained", r.Explained, plot.Percent)
+	writeBars(&text, "rows per cluster", r.Clusters, plot.Percent)
+	writeBars(&text, "explained variance", r.Explained, plot.Percent)
 	text.WriteString("saved to " + words.Line(r.Bundle))
 	if r.Host != "" {
 		text.WriteString(" on " + r.Host)
@@ -99,20 +99,20 @@ func (r report) writeText(out io.Writer) error {
 	return err
 }
 
-func writeBars(text *strings.Builder, title string, all []named, unit plot.Unit) {
+func writeBars(text *strings.Builder, title string, all []namedValue, unit plot.Unit) {
 	if len(all) == 0 {
 		return
 	}
-	if len(all) > mostBars {
-		title = fmt.Sprintf("%s, the largest %d of %d", title, mostBars, len(all))
+	if len(all) > maxBars {
+		title = fmt.Sprintf("%s, the largest %d of %d", title, maxBars, len(all))
 	}
 	var bars []plot.Bar
-	for _, n := range all[:min(len(all), mostBars)] {
+	for _, n := range all[:min(len(all), maxBars)] {
 		if n.Class != "" {
 			n.Name = n.Class + ": " + n.Name
 		}
 		bars = append(bars, plot.Bar{Name: words.Line(n.Name), Value: n.Value})
 	}
 	text.WriteString(title + "\n")
-	_ = plot.DrawBars(text, bars, unit, barColumns) // into memory
+	_ = plot.DrawBars(text, bars, unit, barColumns) // writing to memory cannot fail
 }

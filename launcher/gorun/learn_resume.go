@@ -14,25 +14,25 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// settingsName is what the session keeps a lesson's settings as.
+// settingsName is the key under which the session stores the settings.
 const settingsName = "settings of gorun learn"
 
-// settings are all that a resumed job must have as it was. Learners refuse other ones too, but know
-// only their digests.
+// settings holds everything that must stay the same when a job resumes. Learners also reject changed settings, but
+// they store only a digest and cannot say what changed.
 type settings struct {
 	Kind  string
-	Files string // quoted, as the texts of flags are, because JSON would change bytes that are no UTF-8
+	Files string // quoted, like flag values, because JSON would alter invalid UTF-8
 	Flags map[string]string
 }
 
-// ofResult are the flags that only say where the result goes.
-var ofResult = []string{"output", "json", "quiet", "elsewhere"}
+// outputFlags are the flags that affect only where and how the result is written.
+var outputFlags = []string{"output", "json", "quiet", "elsewhere"}
 
-func (l *lesson) settings() settings {
+func (l *learnOptions) settings() settings {
 	s := settings{Kind: l.name, Files: strings.Trim(fmt.Sprintf("%q", l.files), "[]"), Flags: map[string]string{}}
 	l.flags.VisitAll(func(f *pflag.Flag) {
 		switch value := flagText(f); {
-		case slices.Contains(ofResult, f.Name) || slices.Contains(l.free, f.Name):
+		case slices.Contains(outputFlags, f.Name) || slices.Contains(l.mutable, f.Name):
 		case value == "" || value == "0" && strings.Contains(f.Usage, "(default"):
 			s.Flags[f.Name] = "not given"
 		case f.Value.Type() == "string" || f.Value.Type() == "stringSlice":
@@ -44,7 +44,7 @@ func (l *lesson) settings() settings {
 	return s
 }
 
-// changes names the settings that differ from earlier ones, with both values.
+// changes describes each setting that differs from was, with its old and new values.
 func (s settings) changes(was settings) (all []string) {
 	if s.Kind != was.Kind {
 		return []string{fmt.Sprintf("the kind was %s, and is %s now", was.Kind, s.Kind)}
@@ -53,15 +53,16 @@ func (s settings) changes(was settings) (all []string) {
 		all = append(all, fmt.Sprintf("the files were %s, and are %s now", was.Files, s.Files))
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Flags)) {
-		if before, known := was.Flags[name]; known && before != s.Flags[name] { // an older gorun has fewer flags
+		if before, known := was.Flags[name]; known && before != s.Flags[name] { // checkpoints of an older gorun have fewer flags
 			all = append(all, fmt.Sprintf("--%s was %s, and is %s now", name, before, s.Flags[name]))
 		}
 	}
 	return all
 }
 
-// checkSettings refuses a checkpoint of other settings. fresh says that the session has kept none yet.
-func (l *lesson) checkSettings(s *worker.Session) (fresh bool, err error) {
+// checkSettings rejects a checkpoint that was written with different settings. fresh is true if the session has no
+// stored settings yet.
+func (l *learnOptions) checkSettings(s *worker.Session) (fresh bool, err error) {
 	kept, err := s.Kept(settingsName)
 	if err != nil || kept == nil {
 		return true, err
@@ -71,13 +72,14 @@ func (l *lesson) checkSettings(s *worker.Session) (fresh bool, err error) {
 		return false, worker.BadInput(fmt.Errorf("the checkpoint's settings are damaged (%w): start without --resume", err))
 	}
 	if all := l.settings().changes(was); all != nil {
-		return false, worker.BadInput(fmt.Errorf("the checkpoint has other settings: %s: resume with the same, or start without --resume", strings.Join(all, "; ")))
+		return false, worker.BadInput(fmt.Errorf(
+			"the checkpoint has different settings: %s; resume with the same settings, or start without --resume", strings.Join(all, "; ")))
 	}
 	return false, nil
 }
 
-// keepSettings is a step that makes them a part of all later checkpoints.
-func (l *lesson) keepSettings(s *worker.Session) error {
+// keepSettings runs a step that stores the settings in the session, so that all later checkpoints include them.
+func (l *learnOptions) keepSettings(s *worker.Session) error {
 	text, err := json.Marshal(l.settings())
 	if err != nil {
 		return err

@@ -19,7 +19,7 @@ func TestSmallTablesGetFewRanks(t *testing.T) {
 		bytes             int64
 		least, most, want int
 	}{
-		{0, 0, 8, 1}, {3 * bytesOfRank, 0, 8, 3}, {1 << 40, 0, 8, 8}, {100, 2, 8, 2}, {unknownSize, 0, 8, 8}, {1 << 40, 16, 8, 16},
+		{0, 0, 8, 1}, {3 * bytesPerRank, 0, 8, 3}, {1 << 40, 0, 8, 8}, {100, 2, 8, 2}, {unknownSize, 0, 8, 8}, {1 << 40, 16, 8, 16},
 	} {
 		if got := ranksFor(c.bytes, c.least, c.most); got != c.want {
 			t.Errorf("%d bytes get %d of %d to %d ranks, want %d", c.bytes, got, c.least, c.most, c.want)
@@ -43,7 +43,7 @@ func TestTheSizeOfFilesFoldersAndPatterns(t *testing.T) {
 
 func TestWhatWasLearntIsOneLineOfJSON(t *testing.T) {
 	var got strings.Builder
-	l := report{Kind: "trees", Bundle: "m", Rows: 3, Columns: 1, Metrics: map[string]float64{"loss": 1, "auc": math.NaN()}, Importance: []named{{Name: "a\nb", Value: 1}}}
+	l := report{Kind: "trees", Bundle: "m", Rows: 3, Columns: 1, Metrics: map[string]float64{"loss": 1, "auc": math.NaN()}, Importance: []namedValue{{Name: "a\nb", Value: 1}}}
 	want := `{"kind":"trees","bundle":"m","rows":3,"columns":1,"scaled":false,"metrics":{"loss":1},"importance":[{"name":"a\nb","value":1}]}` + "\n"
 	if err := l.writeJSON(&got); err != nil || got.String() != want {
 		t.Errorf("%v: %swant %s", err, &got, want)
@@ -52,7 +52,7 @@ func TestWhatWasLearntIsOneLineOfJSON(t *testing.T) {
 
 // Ranks get the values that were typed, also names with commas and quotes.
 func TestRanksGetTheFlagsOfALesson(t *testing.T) {
-	typed, got := newLesson(kinds[0]), newLesson(kinds[0])
+	typed, got := newLearnOptions(kinds[0]), newLearnOptions(kinds[0])
 	if err := typed.flags.Parse([]string{"--target", "-a b", "--ignore", `"x,y","""z"`, "--ignore", "[w]", "--rate", "0.123456789", "--json"}); err != nil {
 		t.Fatal(err)
 	}
@@ -69,7 +69,7 @@ func TestRanksGetTheFlagsOfALesson(t *testing.T) {
 // An option that a learner gains needs a flag.
 func TestEveryOptionOfALearnerHasAFlag(t *testing.T) {
 	for _, k := range kinds {
-		l := newLesson(k)
+		l := newLearnOptions(k)
 		l.flags.VisitAll(func(f *pflag.Flag) {
 			if err := f.Value.Set("1"); err != nil {
 				t.Errorf("%s --%s: %v", k.name, f.Name, err)
@@ -77,7 +77,7 @@ func TestEveryOptionOfALearnerHasAFlag(t *testing.T) {
 		})
 		all := []reflect.Value{reflect.ValueOf(l.learner).Elem().Field(0)}
 		if k.name == "linear" {
-			all = append(all, reflect.ValueOf(l.preparing.Options))
+			all = append(all, reflect.ValueOf(l.preprocess.Options))
 		}
 		for _, options := range all {
 			for field, value := range options.Fields() {
@@ -106,7 +106,7 @@ func TestTheHelpOfLearnFitsTheScreensWidth(t *testing.T) {
 func TestChangedSettingsAreNamedWithBothValues(t *testing.T) {
 	typed := func(line string) settings {
 		args := strings.Fields(line)
-		l := newLesson(kinds[slices.IndexFunc(kinds, func(k kind) bool { return k.name == args[0] })])
+		l := newLearnOptions(kinds[slices.IndexFunc(kinds, func(k kind) bool { return k.name == args[0] })])
 		if err := l.flags.Parse(args[1:]); err != nil {
 			t.Fatal(err)
 		}

@@ -7,17 +7,17 @@ import (
 	"syscall"
 )
 
-// listen has the signals that ask a process to end arrive at to, and more of them. One that was
-// ignored when gorun started stays ignored: nohup and a shell's & rely on it.
+// listen delivers termination signals, and those in more, to the channel to. A signal that was ignored when gorun
+// started stays ignored, because nohup and the shell's & rely on that.
 func listen(to chan<- os.Signal, more ...os.Signal) {
-	// Now others need us: a reader of our output that goes away is not our death any more.
+	// Other processes depend on this one, so it must survive a closed output pipe.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	if signal.Ignored(os.Interrupt) {
-		// Shells ignore both for what runs in the background, but Go reports only the first.
+		// Shells ignore both SIGINT and SIGQUIT for background jobs, but Go reports only the first.
 		signal.Ignore(syscall.SIGQUIT)
 	}
 	heeded := slices.DeleteFunc(append(more, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP), signal.Ignored)
 	if len(heeded) > 0 {
-		signal.Notify(to, heeded...) // without any it would take all signals
+		signal.Notify(to, heeded...) // with an empty list, Notify would relay all signals
 	}
 }

@@ -10,13 +10,13 @@ import (
 	"github.com/gorun-ml/gorun/launcher"
 )
 
-// logFlags say how a command that runs for long writes.
+// logFlags defines the logging flags of long-running commands.
 func (c *command) logFlags(f *pflag.FlagSet) {
-	f.StringVar(&c.options.LogFormat, "log-format", "", "write lines as `FORMAT`: text (the default), or json for machines")
-	f.StringVar(&c.options.LogLevel, "log-level", "", "write lines of `LEVEL` and above: trace, debug, info (the default), warn or error")
+	f.StringVar(&c.options.LogFormat, "log-format", "", "log `FORMAT`: text (default) or json")
+	f.StringVar(&c.options.LogLevel, "log-level", "", "minimum log `LEVEL`: trace, debug, info (default), warn or error")
 }
 
-// logger writes as those flags say.
+// logger returns a logger configured by the logging flags.
 func (c *command) logger() (zerolog.Logger, error) {
 	style := logs.Style{Format: c.options.LogFormat, Level: c.options.LogLevel}
 	if err := style.Check(); err != nil {

@@ -14,10 +14,12 @@ func logsCommand() *cobra.Command {
 	var rank, last int
 	var look jobFinder
 	cmd := &cobra.Command{
-		Use: "logs [-f] [--rank N] [--tail N] [--join HOST[:PORT],...] JOB", Short: "Show what a job's ranks have written", Args: oneJob, DisableFlagsInUseLine: true, ValidArgsFunction: jobNames,
-		Long: "Show what a job's ranks have written, each line with its rank in front: their standard\n" +
-			"output on standard output, their standard error on standard error. Of a job's output\n" +
-			"the newest 64 MiB are kept. JOB is a name that gorun ps shows, or the beginning of one.",
+		Use: "logs [-f] [--rank N] [--tail N] [--join HOST[:PORT],...] JOB", Short: "Show the output of a job's ranks",
+		Args: oneJob, DisableFlagsInUseLine: true, ValidArgsFunction: jobNames,
+		Long: `Print the output of a job's ranks, with each line prefixed by its rank. Their
+standard output and standard error go to the corresponding streams of this
+command. The most recent 64 MiB of a job's output are kept. JOB is a name from
+gorun ps, or a prefix of one.`,
 		Example: "  gorun logs -f --rank 0 7f3a",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, n := range []struct {
@@ -42,8 +44,8 @@ func logsCommand() *cobra.Command {
 	}
 	look.flags(cmd.Flags())
 	f := cmd.Flags()
-	f.BoolVarP(&o.Follow, "follow", "f", false, "go on until the job ends")
-	f.IntVar(&rank, "rank", 0, "of rank `N` only")
-	f.IntVar(&last, "tail", 0, "begin with the newest `N` lines")
+	f.BoolVarP(&o.Follow, "follow", "f", false, "keep printing output until the job ends")
+	f.IntVar(&rank, "rank", 0, "show only the output of rank `N`")
+	f.IntVar(&last, "tail", 0, "start with the last `N` lines")
 	return cmd
 }

@@ -1,4 +1,8 @@
-// Command gorun starts a training program on several ranks and keeps them alive.
+// Command gorun launches fault-tolerant distributed training jobs. It starts a program on several ranks, on one or
+// many hosts, connects the ranks, and restarts those that fail. Its subcommands inspect and control jobs, run
+// cluster agents, and export and serve trained models.
+//
+// Run "gorun --help-all" for a list of commands and flags.
 package main
 
 import (
@@ -14,7 +18,7 @@ func main() {
 	os.Exit(run(os.Args[1:]))
 }
 
-// run is main without the exit.
+// run executes the command line and returns the exit status.
 func run(args []string) int {
 	signals := make(chan os.Signal, 2)
 	cmd := &command{signals: signals, listen: func(more ...os.Signal) { listen(signals, more...) }}

@@ -14,10 +14,11 @@ import (
 	"github.com/gorun-ml/gorun/launcher"
 )
 
-// byHostFile takes the workers of an MPIJob, which are reached by ssh once their names resolve.
+// byHostFile uses the workers of a Kubeflow MPIJob as the job's hosts. It waits until each worker accepts ssh
+// connections.
 func (c *command) byHostFile(cmd *cobra.Command, file string) (err error) {
 	o := &c.options
-	if o.Hosts, err = (&where{file: file}).read(); err != nil {
+	if o.Hosts, err = (&hostFlags{file: file}).read(); err != nil {
 		return err
 	}
 	log, err := c.logger()
@@ -36,11 +37,11 @@ func (c *command) byHostFile(cmd *cobra.Command, file string) (err error) {
 	for _, h := range o.Hosts {
 		way := o.Reach.Route(h.Name)
 		if way.Via != "" {
-			continue // only ssh finds it
+			continue // behind a proxy, so only ssh can reach it
 		}
 		at := net.JoinHostPort(way.Host, cmp.Or(way.Port, "22"))
 		say := time.AfterFunc(2*time.Second, func() {
-			log.Info().Msgf("waiting for the sshd of %s, a worker in %s; for %v at most", at, file, within)
+			log.Info().Msgf("waiting for sshd on %s, a worker in %s, for up to %v", at, file, within)
 		})
 		conn, err := address.Await(late, net.Dialer{}, at)
 		say.Stop()
@@ -49,7 +50,7 @@ func (c *command) byHostFile(cmd *cobra.Command, file string) (err error) {
 			return context.Cause(ctx)
 		case err != nil:
 			return &launcher.Refusal{Status: control.StatusTemporary, Text: fmt.Sprintf(
-				"waited %v for the sshd of %s, a worker in %s: %v; --start-timeout allows more time", within, at, file, err)}
+				"waited %v for sshd on %s, a worker in %s: %v; --start-timeout allows more time", within, at, file, err)}
 		}
 		_ = conn.Close() // nothing was sent
 	}

@@ -12,21 +12,21 @@ import (
 	"github.com/gorun-ml/gorun/launcher"
 )
 
-// flagsOfNodes are those that the help of gorun node shows. It takes all of a job's.
+// flagsOfNodes are the flags that the help of gorun node shows. The command accepts all job flags.
 var flagsOfNodes = []string{"np", "min-np", "checkpoint", "checkpoint-every", "metrics", "key"}
 
-// withoutVariable are the flags that no variable stands for: GORUN_GRACE is the platform's grace, and
-// the others would mean something else in an image.
+// withoutVariable are the flags that cannot be set by an environment variable. GORUN_GRACE holds the platform's
+// grace period, and the other names would mean something else in an image.
 var withoutVariable = []string{"help", "help-all", "version", "grace", "host", "key"}
 
-// nodeCommand is gorun as a platform starts it on each node. It shares the flags of jobs.
-func (c *command) nodeCommand(ofJobs *pflag.FlagSet) *cobra.Command {
+// nodeCommand returns gorun node, which a platform starts on each node. It shares the job flags in jobFlags.
+func (c *command) nodeCommand(jobFlags *pflag.FlagSet) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "node [flags] PROGRAM [ARGS...]", Short: "Train on the nodes that a platform has started", DisableFlagsInUseLine: true,
-		Long: "Be one of the nodes that Kubernetes, SageMaker, Vertex AI or Azure has started\n" +
-			"with this command. Node 0 launches PROGRAM; the others run its ranks, and end\n" +
-			"with its status. It takes all flags of gorun --help-all, also from variables:\n" +
-			"GORUN_MIN_NP=4 is --min-np 4.",
+		Use: "node [flags] PROGRAM [ARGS...]", Short: "Run one node of a job on Kubernetes or a cloud platform", DisableFlagsInUseLine: true,
+		Long: `Run one node of a job. Kubernetes, SageMaker, Vertex AI or Azure starts this
+command on every node. Node 0 launches PROGRAM. The other nodes run its ranks
+and exit with its status. All flags in gorun --help-all are accepted, and can
+also be set by environment variables: GORUN_MIN_NP=4 means --min-np 4.`,
 		Example:     "  gorun node --checkpoint s3://runs/digits /train --epochs 3",
 		Annotations: map[string]string{takesProgram: "true"},
 		RunE:        c.node,
@@ -34,7 +34,7 @@ func (c *command) nodeCommand(ofJobs *pflag.FlagSet) *cobra.Command {
 	f := cmd.Flags()
 	f.SetInterspersed(false)
 	f.SortFlags = false
-	ofJobs.VisitAll(func(flag *pflag.Flag) {
+	jobFlags.VisitAll(func(flag *pflag.Flag) {
 		if flag.Name != "help" && flag.Name != "version" {
 			shared := *flag
 			shared.Hidden = !slices.Contains(flagsOfNodes, flag.Name)
@@ -44,9 +44,9 @@ func (c *command) nodeCommand(ofJobs *pflag.FlagSet) *cobra.Command {
 	return cmd
 }
 
-// node is gorun node.
+// node implements gorun node.
 func (c *command) node(cmd *cobra.Command, args []string) error {
-	if _, rank := os.LookupEnv("GORUN_JOB"); !rank { // whose variables are what its launcher has told it
+	if _, rank := os.LookupEnv("GORUN_JOB"); !rank { // inside a rank, these variables come from its launcher
 		if err := flagsFromVariables(cmd.Flags()); err != nil {
 			return err
 		}
@@ -54,8 +54,9 @@ func (c *command) node(cmd *cobra.Command, args []string) error {
 	return c.run(cmd, args)
 }
 
-// flagsFromVariables sets each flag that was not typed from its variable, since an image's entrypoint is
-// fixed. The variable is unset, because ranks read some of these names as their launcher's word.
+// flagsFromVariables sets each flag that is not on the command line from its environment variable, since an image's
+// entrypoint is fixed. It unsets the variables, because ranks would mistake some of them for settings from the
+// launcher.
 func flagsFromVariables(f *pflag.FlagSet) (err error) {
 	f.VisitAll(func(flag *pflag.Flag) {
 		name := "GORUN_" + strings.ToUpper(strings.ReplaceAll(flag.Name, "-", "_"))

@@ -10,13 +10,13 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// narrowed is the part of a job's hosts and slots that --only names.
-func narrowed(all []hosts.Host, only string) ([]hosts.Host, error) {
+// selectHosts returns the subset of a job's hosts and slots that --only names.
+func selectHosts(all []hosts.Host, only string) ([]hosts.Host, error) {
 	if only == "" {
 		return all, nil
 	}
 	if len(all) == 0 {
-		return nil, launcher.Usage("--only " + only + ": chooses among several hosts: name them with -H or --join")
+		return nil, launcher.Usage("--only " + only + ": requires a list of hosts from -H or --join")
 	}
 	some, err := hosts.ParseList(only)
 	if err != nil {

@@ -9,7 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher"
 )
 
-// places are those of the platform that has started this process. They are not for a job that a rank starts.
+// places returns the default locations of the platform that started this process. They do not apply to a job that
+// is started by a rank.
 func places() (platform.Places, error) {
 	if _, rank := os.LookupEnv("GORUN_JOB"); rank {
 		return platform.Places{}, nil
@@ -17,7 +18,7 @@ func places() (platform.Places, error) {
 	return platform.OwnPlaces()
 }
 
-// adopt takes the platform's places for the flags that were not given, and says what it has found.
+// adopt uses the platform's defaults for flags that were not given, and logs them.
 func (c *command) adopt(cmd *cobra.Command) error {
 	p, err := places()
 	if err != nil {
@@ -39,12 +40,12 @@ func (c *command) adopt(cmd *cobra.Command) error {
 	return nil
 }
 
-// failureFile is where the platform shows why a command was refused; "" for nowhere, and for the
-// commands that people type beside the one that the container is for.
+// failureFile returns the file from which the platform reads a command's failure reason. It returns "" if there is
+// none, and for auxiliary commands that a user might run inside the container.
 func failureFile(cmd *cobra.Command) string {
 	if cmd == nil || cmd.HasParent() && cmd.Name() != "node" && cmd.Name() != "serve" {
 		return ""
 	}
-	p, _ := places() // which may be the refusal
+	p, _ := places() // this may be the error that is being reported
 	return p.Failure
 }

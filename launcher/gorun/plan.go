@@ -20,8 +20,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher"
 )
 
-// planning is gorun plan, as typed.
-type planning struct {
+// planFlags holds the flags of gorun plan.
+type planFlags struct {
 	hosts, cores, batch int
 	memory, network     string
 	within              time.Duration
@@ -29,40 +29,42 @@ type planning struct {
 }
 
 func (c *command) planCommand() *cobra.Command {
-	var p planning
+	var p planFlags
 	cmd := &cobra.Command{
-		Use: "plan PROGRAM [flags] [-- ARGS...]", Short: "Say how to divide a model, and how long a step will take", DisableFlagsInUseLine: true,
-		Long: "Say which Split and Stages fit PROGRAM's model into the hosts' memory, how long a\n" +
-			"step will take, and why. PROGRAM runs once on this machine, and trains nothing.",
+		Use: "plan PROGRAM [flags] [-- ARGS...]", Short: "Recommend a parallelism layout and predict the step time", DisableFlagsInUseLine: true,
+		Long: `Recommend the tensor-parallel degree (Split) and number of pipeline stages
+(Stages) that fit PROGRAM's model into the hosts' memory, and predict and explain
+the step time. PROGRAM runs once on this machine to describe its model, and
+does not train.`,
 		Example: "  gorun plan train.go -np 64 --hosts 8 --memory 64GiB -- --width 4096",
 		RunE:    func(cmd *cobra.Command, args []string) error { return c.plan(cmd, &p, args) },
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.StringVarP(&c.ranks, "np", "n", "", "`N` ranks, also as -np N (default: all slots)")
+	f.StringVarP(&c.ranks, "np", "n", "", "plan for `N` ranks; also -np (default: all slots)")
 	c.where.named(f)
-	f.IntVar(&p.hosts, "hosts", 1, "or `N` hosts like this one")
-	f.StringVar(&p.memory, "memory", "", "`SIZE` of a host's; then no host is asked")
-	f.IntVar(&p.cores, "cores", 0, "`N` of a host (with --memory: one a rank)")
-	f.StringVar(&p.network, "network", "10g", "between hosts: 1g or 10g, or loopback")
-	f.IntVar(&p.batch, "batch", 0, "`N` samples a step (default: the program's)")
-	durationVar(f, &p.within, "start-timeout", launcher.DefaultStartTimeout, "`TIME` until the model is described")
-	f.BoolVar(&p.json, "json", false, "for machines, with all divisions")
+	f.IntVar(&p.hosts, "hosts", 1, "plan for `N` hosts like this one, instead of -H")
+	f.StringVar(&p.memory, "memory", "", "memory `SIZE` of each host, instead of querying the hosts")
+	f.IntVar(&p.cores, "cores", 0, "`N` cores per host (default with --memory: one per rank)")
+	f.StringVar(&p.network, "network", "10g", "`NETWORK` between hosts: 1g, 10g or loopback")
+	f.IntVar(&p.batch, "batch", 0, "`N` samples per step (default: the program's)")
+	durationVar(f, &p.within, "start-timeout", launcher.DefaultStartTimeout, "`TIME` allowed for PROGRAM to describe its model")
+	f.BoolVar(&p.json, "json", false, "print JSON, with all candidate layouts")
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		if flag, unknown := strings.CutPrefix(err.Error(), "unknown flag: "); unknown && cmd.Flags().NArg() > 0 {
-			return launcher.Usage(fmt.Sprintf("plan has no flag %s: the program's own follow --, as in gorun plan train.go -np 8 -- %[1]s", flag))
+			return launcher.Usage(fmt.Sprintf("plan has no flag %s; the program's flags go after --, as in gorun plan train.go -np 8 -- %[1]s", flag))
 		}
 		return refusedFlag(cmd, err)
 	})
 	return cmd
 }
 
-func (c *command) plan(cmd *cobra.Command, p *planning, args []string) error {
+func (c *command) plan(cmd *cobra.Command, p *planFlags, args []string) error {
 	switch {
 	case len(args) == 0:
-		return launcher.Usage("plan: no program given: type gorun plan train.go -np 8")
+		return launcher.Usage("plan: no program given; for example: gorun plan train.go -np 8")
 	case launcher.IsPython(args[0]):
-		return launcher.Usage("plan " + args[0] + ": only the models of Go programs can be divided and planned")
+		return launcher.Usage("plan " + args[0] + ": only Go programs can be planned")
 	case p.batch < 0 || p.batch > 1<<30:
 		return launcher.Usage(fmt.Sprintf("--batch %d: want 1 to %d samples", p.batch, 1<<30))
 	}
@@ -91,7 +93,8 @@ func (c *command) plan(cmd *cobra.Command, p *planning, args []string) error {
 	return err
 }
 
-// description builds a program and has it describe its model. What it prints goes to standard error.
+// description builds a program and runs it to obtain a description of its model. The program's output goes to
+// standard error.
 func (c *command) description(ctx context.Context, args []string, r sizing.Request, within time.Duration) (*sizing.Description, error) {
 	c.listen()
 	program, remove, err := launcher.Prebuild(launcher.Options{Program: args[0], Environ: os.Environ(), Stderr: os.Stderr}, c.signals)
@@ -101,7 +104,7 @@ func (c *command) description(ctx context.Context, args []string, r sizing.Reque
 	defer remove()
 	dir, err := os.MkdirTemp("", "gorun-plan-")
 	if err != nil {
-		return nil, refused("a folder for the description", err)
+		return nil, refused("creating a directory for the model description", err)
 	}
 	defer os.RemoveAll(dir)
 	text, err := json.Marshal(r)
@@ -109,7 +112,7 @@ func (c *command) description(ctx context.Context, args []string, r sizing.Reque
 		err = os.WriteFile(filepath.Join(dir, sizing.RequestFile), text, 0o600)
 	}
 	if err != nil {
-		return nil, refused("the request to "+args[0], err)
+		return nil, refused("writing the request for "+args[0], err)
 	}
 	run := exec.CommandContext(ctx, program, args[1:]...)
 	run.Env, run.Stdout, run.Stderr = append(os.Environ(), sizing.Variable+"="+dir), os.Stderr, os.Stderr
@@ -118,17 +121,17 @@ func (c *command) description(ctx context.Context, args []string, r sizing.Reque
 	}
 	var d sizing.Description
 	if text, err = os.ReadFile(filepath.Join(dir, sizing.DescriptionFile)); errors.Is(err, fs.ErrNotExist) {
-		return nil, launcher.Usage(args[0] + " has described no model: it must call worker.Run, of this version of gorun")
+		return nil, launcher.Usage(args[0] + " did not describe a model; it must call worker.Run from this version of gorun")
 	} else if err == nil {
 		err = json.Unmarshal(text, &d)
 	}
 	if err != nil {
-		return nil, refused("the description of "+args[0], err)
+		return nil, refused("reading the model description of "+args[0], err)
 	}
 	return &d, nil
 }
 
-// await runs a program until it ends, a signal comes, or its time is over.
+// await runs a program until it exits, a signal arrives, or the timeout expires.
 func (c *command) await(run *exec.Cmd, name string, within time.Duration) error {
 	if err := run.Start(); err != nil {
 		return refused(name, err)
@@ -139,15 +142,15 @@ func (c *command) await(run *exec.Cmd, name string, within time.Duration) error 
 	select {
 	case err := <-ended:
 		if err != nil {
-			return &launcher.Refusal{Status: max(run.ProcessState.ExitCode(), 1), Text: fmt.Sprintf("%s has described no model: %v", name, err)}
+			return &launcher.Refusal{Status: max(run.ProcessState.ExitCode(), 1), Text: fmt.Sprintf("%s did not describe a model: %v", name, err)}
 		}
 		return nil
 	case s := <-c.signals:
-		refusal = &launcher.Refusal{Status: 128 + int(s.(syscall.Signal)), Text: "stopped before " + name + " had described its model"}
+		refusal = &launcher.Refusal{Status: 128 + int(s.(syscall.Signal)), Text: "stopped before " + name + " described its model"}
 	case <-time.After(within):
-		refusal = launcher.Usage(fmt.Sprintf("%s has described no model within %v: it must call worker.Run, or needs a longer --start-timeout", name, within))
+		refusal = launcher.Usage(fmt.Sprintf("%s did not describe a model within %v; it must call worker.Run, or needs a longer --start-timeout", name, within))
 	}
-	_ = run.Process.Kill() // fails where it has just ended
+	_ = run.Process.Kill() // fails only if the process has just exited
 	<-ended
 	return refusal
 }

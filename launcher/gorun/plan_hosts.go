@@ -18,8 +18,8 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// cluster is the hosts that a plan is for, with their ranks.
-func (c *command) cluster(cmd *cobra.Command, p *planning) (all sizing.Cluster, err error) {
+// cluster returns the hosts to plan for, with their ranks.
+func (c *command) cluster(cmd *cobra.Command, p *planFlags) (all sizing.Cluster, err error) {
 	if all.Links, err = topology.Network(p.network); err != nil {
 		return all, launcher.Usage(fmt.Sprintf("--network %s: %v", p.network, err))
 	}
@@ -32,7 +32,7 @@ func (c *command) cluster(cmd *cobra.Command, p *planning) (all sizing.Cluster, 
 	case p.cores < 0 || p.cores > 1<<16:
 		return all, launcher.Usage(fmt.Sprintf("--cores %d: want 1 to %d", p.cores, 1<<16))
 	case len(named) > 0 && cmd.Flags().Changed("hosts"):
-		return all, launcher.Usage("--hosts and -H or --hostfile: choose one of them")
+		return all, launcher.Usage("--hosts cannot be combined with -H or --hostfile")
 	}
 	like := sizing.Host{Cores: cmp.Or(p.cores, launcher.Processors()), Memory: int64(ram.Total())}
 	if cmd.Flags().Changed("memory") {
@@ -43,34 +43,36 @@ func (c *command) cluster(cmd *cobra.Command, p *planning) (all sizing.Cluster, 
 	}
 	all.Hosts = slices.Repeat([]sizing.Host{like}, cmp.Or(len(named), p.hosts))
 	if len(named) > 0 && p.memory == "" {
-		if named, all.Hosts, err = c.asked(cmd, named, p.cores); err != nil {
+		if named, all.Hosts, err = c.queryHosts(cmd, named, p.cores); err != nil {
 			return all, err
 		}
 	}
 	if slices.ContainsFunc(all.Hosts, func(h sizing.Host) bool { return h.Memory == 0 }) {
-		return all, launcher.Usage("the memory of a host is not known: say it with --memory")
+		return all, launcher.Usage("the memory size of a host is unknown; set it with --memory")
 	}
-	all.Hosts, err = c.seated(cmd, named, all.Hosts)
+	all.Hosts, err = c.placeRanks(cmd, named, all.Hosts)
 	return all, err
 }
 
-// asked has hosts say what memory and cores they have. Each is then listed once.
-func (c *command) asked(cmd *cobra.Command, named []hosts.Host, cores int) (once []hosts.Host, all []sizing.Host, err error) {
+// queryHosts asks the hosts for their memory and cores. The results list each host once.
+func (c *command) queryHosts(cmd *cobra.Command, named []hosts.Host, cores int) (once []hosts.Host, all []sizing.Host, err error) {
 	once, found, err := c.examine(cmd, named)
 	if err != nil {
 		return nil, nil, err
 	}
 	for _, h := range found {
 		if h.Health == nil {
-			return nil, nil, &launcher.Refusal{Status: control.StatusNoHost, Text: fmt.Sprintf("%s: %s: with --memory no host is asked", h.Name, strings.Join(h.Problems, "; "))}
+			return nil, nil, &launcher.Refusal{Status: control.StatusNoHost, Text: fmt.Sprintf(
+				"%s: %s; use --memory to plan without querying hosts", h.Name, strings.Join(h.Problems, "; "))}
 		}
 		all = append(all, sizing.Host{Cores: cmp.Or(cores, h.Health.UsableCores), Memory: int64(h.Health.MemoryBytes)})
 	}
 	return once, all, nil
 }
 
-// seated deals the ranks to hosts as a job does, or evenly where they have no slots. Hosts without any are left out.
-func (c *command) seated(cmd *cobra.Command, named []hosts.Host, all []sizing.Host) (_ []sizing.Host, err error) {
+// placeRanks assigns ranks to hosts as a job would, or evenly if the hosts have no slot counts. It omits hosts that
+// get no ranks.
+func (c *command) placeRanks(cmd *cobra.Command, named []hosts.Host, all []sizing.Host) (_ []sizing.Host, err error) {
 	np, slots := 0, true
 	for i, h := range all {
 		if named != nil {
@@ -84,7 +86,7 @@ func (c *command) seated(cmd *cobra.Command, named []hosts.Host, all []sizing.Ho
 			return nil, err
 		}
 	} else if !slots {
-		return nil, launcher.Usage("--memory: how many ranks? Add -np, --cores, or slots as in -H h1:8")
+		return nil, launcher.Usage("--memory: the number of ranks is unknown; add -np, --cores, or slots as in -H h1:8")
 	}
 	if np > sizing.MostRanks {
 		return nil, launcher.Usage(fmt.Sprintf("-np %d: plans are for 1 to %d ranks", np, sizing.MostRanks))
@@ -104,7 +106,7 @@ func (c *command) seated(cmd *cobra.Command, named []hosts.Host, all []sizing.Ho
 	return slices.DeleteFunc(all, func(h sizing.Host) bool { return h.Ranks == 0 }), nil
 }
 
-// parseMemory reads a size with a unit. G and GB are GiB, as they are on memory modules.
+// parseMemory parses a size with a unit. G and GB mean GiB, as on memory modules.
 func parseMemory(s string) (int64, error) {
 	text := strings.TrimSuffix(strings.TrimSuffix(strings.ToUpper(strings.TrimSpace(s)), "B"), "I")
 	for i, unit := range []string{"M", "G", "T"} {

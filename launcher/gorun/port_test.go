@@ -17,7 +17,7 @@ func TestThePlatformChoosesThePort(t *testing.T) {
 		{map[string]string{"PORT": "http"}, 8080, `PORT is "http": want the number of a port`},
 		{map[string]string{"AIP_HTTP_PORT": "70000"}, 8080, `AIP_HTTP_PORT is "70000"`},
 	} {
-		o := serving{port: 8080}
+		o := serveFlags{port: 8080}
 		err := o.portFrom(func(name string) (string, bool) {
 			value, ok := c.environment[name]
 			return value, ok

@@ -24,13 +24,13 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// predictName is the command that gorun starts itself with, for each rank of a prediction.
+// predictName is the hidden subcommand that each rank of gorun predict runs.
 const predictName = "predict-rank"
 
-const verbatimUsage = "write texts to CSV unchanged (default: an apostrophe before what a spreadsheet would run as a formula)"
+const verbatimUsage = "write text to CSV unchanged (default: prefix an apostrophe to text that a spreadsheet would run as a formula)"
 
-// predicting is the flags of gorun predict.
-type predicting struct {
+// predictFlags holds the flags of gorun predict.
+type predictFlags struct {
 	output  string
 	columns []string
 	answers []string
@@ -42,7 +42,7 @@ type predicting struct {
 	decimal string
 	order   string
 	key     string
-	engine  choice
+	engine  engineFlag
 	batch   int
 	workers int
 	reasons predict.Reasons
@@ -51,71 +51,75 @@ type predicting struct {
 }
 
 func (c *command) predictCommand() *cobra.Command {
-	var o predicting
+	var o predictFlags
 	cmd := &cobra.Command{
-		Use: "predict BUNDLE[:VERSION] INPUT -o OUTPUT [flags]", Short: "Answer the rows of a file with a trained model", Args: cobra.ArbitraryArgs, DisableFlagsInUseLine: true,
-		Long: "Answer the rows of INPUT with a version of BUNDLE's model, the newest if none is named, in their\n" +
-			"order, to OUTPUT (.csv, .jsonl, .npy or .parquet). INPUT is CSV, JSON Lines, Parquet, xlsx, NPY or\n" +
-			"libsvm: a file, which may be packed with gzip, a folder, or a pattern in quotes. To resume after\n" +
-			"an interruption, give the same command again. With -np, ranks share the rows; one that is lost\n" +
-			"is replaced. A model of gorun learn finds its columns by their names.",
+		Use: "predict BUNDLE[:VERSION] INPUT -o OUTPUT [flags]", Short: "Run batch inference on a file",
+		Args: cobra.ArbitraryArgs, DisableFlagsInUseLine: true,
+		Long: `Run a model on the rows of INPUT, and write the predictions to OUTPUT (.csv,
+.jsonl, .npy or .parquet) in the same order. The default is BUNDLE's newest
+version. INPUT is CSV, JSON Lines, Parquet, xlsx, NPY or libsvm data, given as a
+file (optionally gzipped), a directory or a quoted glob pattern. To resume after
+an interruption, run the same command again. With -np, the rows are divided
+among ranks, and a failed rank is replaced. A model from gorun learn finds its
+columns by name.`,
 		Example: "  gorun predict out/mnist rows.csv -o answers.csv",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 2 && o.output == "" {
-				return launcher.Usage("predict: name a file for the answers, as in -o answers.csv")
+				return launcher.Usage("predict: missing output file; add one, as in -o answers.csv")
 			}
 			if len(args) == 3 && cmd.Flags().Changed("explain") {
-				return launcher.Usage("predict: one argument too many: name a method with =, as in --explain=occlusion")
+				return launcher.Usage("predict: too many arguments; give the method after =, as in --explain=occlusion")
 			}
 			if len(args) > 2 && o.output != "" {
-				return launcher.Usage("predict: one INPUT only: name a folder, or put a pattern in quotes, as in 'rows/*.csv'")
+				return launcher.Usage("predict: only one INPUT is allowed; use a directory or a quoted pattern, as in 'rows/*.csv'")
 			}
 			if len(args) != 2 {
-				return launcher.Usage("predict: of what, to where? gorun predict BUNDLE[:VERSION] INPUT -o OUTPUT")
+				return launcher.Usage("predict: expected a bundle and an input; usage: gorun predict BUNDLE[:VERSION] INPUT -o OUTPUT")
 			}
 			if o.batch < 1 || o.workers < 0 {
-				return launcher.Usage("predict: --batch must be above 0, --workers not below")
+				return launcher.Usage("predict: --batch must be positive, and --workers must not be negative")
 			}
 			return c.predict(cmd, o, args[0], args[1])
 		},
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.StringVarP(&o.output, "output", "o", "", "write the answers to `FILE`")
-	f.StringSliceVar(&o.columns, "columns", nil, "`NAMES` of a table's columns that go to the model, in its order")
-	f.StringSliceVar(&o.missing, "missing", nil, "`NUMBERS` that stand for missing values: one, or one for each column")
-	f.BoolVar(&o.strict, "strict", false, "refuse a category that training never saw (default: take it as missing, and warn)")
-	f.StringVar(&o.charset, "encoding", "", "the input's `ENCODING`, such as windows-1252, where it isn't found out")
-	f.StringSliceVar(&o.names, "names", nil, "the columns' `NAMES`, where INPUT has no header; ... stands for all others")
+	f.StringVarP(&o.output, "output", "o", "", "write the predictions to `FILE`")
+	f.StringSliceVar(&o.columns, "columns", nil, "`NAMES` of the table columns to feed to the model, in input order")
+	f.StringSliceVar(&o.missing, "missing", nil, "treat `NUMBERS` as missing values: one for all columns, or one per column")
+	f.BoolVar(&o.strict, "strict", false, "reject categories not seen in training (default: warn and treat them as missing)")
+	f.StringVar(&o.charset, "encoding", "", "text `ENCODING` of INPUT, such as windows-1252 (default: detected)")
+	f.StringSliceVar(&o.names, "names", nil, "column `NAMES` for an INPUT without a header; ... stands for the remaining columns")
 	conventionFlags(f, &o.decimal, &o.order)
-	f.StringSliceVar(&o.answers, "answers", nil, "what to write of each answer, a `LIST` of "+predict.AnswerNames()+" (default output; label,probabilities for a table's classes)")
-	f.StringSliceVar(&o.keep, "keep", nil, "`NAMES` of columns of INPUT to write before the answers, as an id")
+	f.StringSliceVar(&o.answers, "answers", nil, "`LIST` of fields to write per prediction, from "+predict.AnswerNames()+
+		" (default: output; label,probabilities for a tabular classifier)")
+	f.StringSliceVar(&o.keep, "keep", nil, "copy the INPUT columns with these `NAMES`, such as an ID, to the output")
 	f.BoolVar(&o.verbatim, "verbatim-csv", false, verbatimUsage)
 	reasonFlags(f, &o.reasons)
-	f.StringVar(&o.key, "key", "", "the bundle must be signed by a public key in `FILE`, PEM: see gorun bundle sign")
+	f.StringVar(&o.key, "key", "", "require the bundle to be signed by a public key in `FILE` (PEM); see gorun bundle sign")
 	o.engine.flag(f)
-	f.IntVar(&o.batch, "batch", 256, "rows that go through the model at once")
-	f.IntVar(&o.workers, "workers", 0, "batches at once, without -np (default: one a core)")
-	f.StringVarP(&c.ranks, "np", "n", "", "share the rows out to `N` ranks, also as -np N")
+	f.IntVar(&o.batch, "batch", 256, "run the model on batches of `N` rows")
+	f.IntVar(&o.workers, "workers", 0, "without -np, run `N` batches concurrently (default: one per core)")
+	f.StringVarP(&c.ranks, "np", "n", "", "divide the rows among `N` ranks; also -np")
 	c.where.named(f)
 	return cmd
 }
 
-func (c *command) predict(cmd *cobra.Command, o predicting, bundle, input string) (err error) {
+func (c *command) predict(cmd *cobra.Command, o predictFlags, bundle, input string) (err error) {
 	shared := cmd.Flags().Changed("np") || cmd.Flags().Changed("host") || cmd.Flags().Changed("hostfile")
 	if shared && o.workers != 0 {
-		return launcher.Usage("predict: --workers is for one process: each rank of -np computes one batch at a time")
+		return launcher.Usage("predict: --workers applies only without -np: each rank of -np computes one batch at a time")
 	}
 	reasons, err := askedReasons(cmd.Flags(), o.reasons)
 	if err != nil {
 		return err
 	}
-	if shared { // before anything is claimed: of several tasks only the first works
+	if shared { // before claiming the output, because only the first of several Slurm tasks proceeds
 		if err := c.hosts(cmd); err != nil || c.waits {
 			return err
 		}
 	}
-	keys, err := trusted(o.key)
+	keys, err := trustedKeys(o.key)
 	if err != nil {
 		return refused("predict", err)
 	}
@@ -123,16 +127,17 @@ func (c *command) predict(cmd *cobra.Command, o predicting, bundle, input string
 	if err != nil {
 		return refused("predict", err)
 	}
-	dir, version, named := versioned(bundle)
-	if named && version == 0 { // which is the newest in a request
+	dir, version, named := splitVersion(bundle)
+	if named && version == 0 { // in a request, 0 would mean the newest version
 		return refused("predict", fmt.Errorf("bundle %s has no version 0", dir))
 	}
 	if dir, input, err = c.fetchFor(cmd.Context(), dir, input); err != nil {
 		return refused("predict", err)
 	}
-	begun := time.Now() // reading the input is a part of the work
+	begun := time.Now() // the reported time includes reading the input
 	plan, err := predict.New(predict.Request{
-		Bundle: dir, Version: version, Trusted: keys, Input: input, Columns: o.columns, Output: o.output, Batch: o.batch, Engine: string(o.engine), Answers: o.answers, Keep: o.keep,
+		Bundle: dir, Version: version, Trusted: keys, Input: input, Columns: o.columns, Output: o.output,
+		Batch: o.batch, Engine: string(o.engine), Answers: o.answers, Keep: o.keep,
 		Missing: o.missing, Encoding: o.charset, Names: o.names, Strict: o.strict, Reasons: reasons, Verbatim: o.verbatim,
 		Decimal: o.decimal, DateOrder: o.order,
 	}, open)
@@ -143,10 +148,10 @@ func (c *command) predict(cmd *cobra.Command, o predicting, bundle, input string
 		fmt.Fprintf(os.Stderr, "gorun: explaining by %s\n", plan.Reasons.Method)
 	}
 	if plan.Counted {
-		fmt.Fprintf(os.Stderr, "gorun: the first row of %s was taken for a header: if it is data, put a line with the columns' names above it\n", input)
+		fmt.Fprintf(os.Stderr, "gorun: the first row of %s was treated as a header; if it is data, add a line of column names above it\n", input)
 	}
 	if len(plan.Guessed) > 0 {
-		fmt.Fprintf(os.Stderr, "gorun: warning: these go to the model, in this order: %q; if it wants another, give it by --columns\n", plan.Guessed)
+		fmt.Fprintf(os.Stderr, "gorun: warning: passing these columns to the model, in this order: %q; use --columns to change that\n", plan.Guessed)
 	}
 	for _, note := range plan.Notes {
 		fmt.Fprintf(os.Stderr, "gorun: note: %s\n", note)
@@ -172,7 +177,7 @@ func (c *command) predict(cmd *cobra.Command, o predicting, bundle, input string
 	defer func() { err = errors.Join(err, claim.Close()) }()
 	if done > 0 {
 		done = plan.RowsDone(plan.Parts())
-		fmt.Fprintf(os.Stderr, "gorun: going on: %d of %d rows were done before\n", done, plan.Rows)
+		fmt.Fprintf(os.Stderr, "gorun: resuming: %d of %d rows are already done\n", done, plan.Rows)
 	}
 	if shared {
 		err = c.predictRanks(cmd, plan.Output)
@@ -183,11 +188,11 @@ func (c *command) predict(cmd *cobra.Command, o predicting, bundle, input string
 		return err
 	}
 	if err := w.Finish(); err != nil {
-		return unwritten(err)
+		return outputError(err)
 	}
 	guarded, err := w.Guarded()
 	if err != nil {
-		return unwritten(err)
+		return outputError(err)
 	}
 	if guarded > 0 {
 		fmt.Fprintf(os.Stderr, "gorun: warning: %s: %s\n", o.output, rows.GuardNotice(guarded))
@@ -197,7 +202,7 @@ func (c *command) predict(cmd *cobra.Command, o predicting, bundle, input string
 	return nil
 }
 
-// predictHere computes in this process. done is the number of rows that were done before.
+// predictHere runs the prediction in this process. done is the number of rows that an earlier attempt completed.
 func (c *command) predictHere(ctx context.Context, w *predict.Worker, plan *predict.Plan, done, workers int) error {
 	if workers == 0 {
 		workers = runtime.GOMAXPROCS(0)
@@ -214,8 +219,8 @@ func (c *command) predictHere(ctx context.Context, w *predict.Worker, plan *pred
 		case <-ctx.Done():
 		}
 	})
-	said := counter{rows: plan.Rows, done: done, last: time.Now(), to: os.Stderr}
-	err := predict.Run(ctx, w, workers, said.add)
+	progress := progressCounter{rows: plan.Rows, done: done, last: time.Now(), to: os.Stderr}
+	err := predict.Run(ctx, w, workers, progress.add)
 	stop()
 	listening.Wait()
 	switch {
@@ -224,24 +229,24 @@ func (c *command) predictHere(ctx context.Context, w *predict.Worker, plan *pred
 		if s, ok := received.(syscall.Signal); ok {
 			c.status = 128 + int(s)
 		}
-		fmt.Fprintf(os.Stderr, "gorun: predict: %v: what is done stays in %s.parts: give the same command to go on\n", received, plan.Output)
+		fmt.Fprintf(os.Stderr, "gorun: predict: %v: partial results are kept in %s.parts; run the same command to resume\n", received, plan.Output)
 		return nil
 	case errors.As(err, new(*predict.InputError)):
 		return refused("predict", err)
 	case err != nil:
-		return unwritten(err)
+		return outputError(err)
 	}
 	return nil
 }
 
-// unwritten is a disk that failed.
-func unwritten(err error) error {
+// outputError wraps a failure to write the predictions.
+func outputError(err error) error {
 	err = &checkpoint.IOError{What: "answers", Err: err}
 	return &launcher.Refusal{Status: control.StatusCheckpoint, Text: "predict: " + err.Error()}
 }
 
-// counter says how far it is, now and then.
-type counter struct {
+// A progressCounter periodically prints the number of completed rows.
+type progressCounter struct {
 	rows int
 	to   io.Writer
 
@@ -252,7 +257,7 @@ type counter struct {
 
 const countEvery = 5 * time.Second
 
-func (c *counter) add(rows int) {
+func (c *progressCounter) add(rows int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.done += rows
@@ -262,7 +267,7 @@ func (c *counter) add(rows int) {
 	}
 }
 
-// predictRanks has ranks of a job compute, on the hosts that are chosen.
+// predictRanks runs the prediction as a job on the selected hosts.
 func (c *command) predictRanks(cmd *cobra.Command, output string) error {
 	self, err := itself()
 	if err != nil {
@@ -270,7 +275,7 @@ func (c *command) predictRanks(cmd *cobra.Command, output string) error {
 	}
 	o := &c.options
 	o.Program, o.Args, o.Own = self, []string{predictName, output}, true
-	o.RestartsSet = true // what is done stays, so all ranks may begin again too
+	o.RestartsSet = true // finished parts are kept, so restarting all ranks is safe too
 	if o.NP, err = c.np(cmd); err != nil {
 		return err
 	}
@@ -279,7 +284,7 @@ func (c *command) predictRanks(cmd *cobra.Command, output string) error {
 	return c.launch()
 }
 
-// predictRankCommand is what the ranks of a prediction run. It doesn't return.
+// predictRankCommand returns the command that the ranks of gorun predict run. Running it exits the process.
 func predictRankCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: predictName, Hidden: true, DisableFlagParsing: true, Args: arguments(1, 1),
@@ -289,7 +294,7 @@ func predictRankCommand() *cobra.Command {
 				if err != nil {
 					return worker.BadInput(err)
 				}
-				open, err := choice(plan.Engine).opener(runtime.GOMAXPROCS(0))
+				open, err := engineFlag(plan.Engine).opener(runtime.GOMAXPROCS(0))
 				if err != nil {
 					return worker.BadInput(err)
 				}

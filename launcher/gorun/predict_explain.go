@@ -10,17 +10,18 @@ import (
 	"github.com/gorun-ml/gorun/serving/predict"
 )
 
-// reasonFlags adds those of gorun predict that ask for reasons.
+// reasonFlags defines the feature attribution flags of gorun predict.
 func reasonFlags(f *pflag.FlagSet, r *predict.Reasons) {
-	f.StringVar((*string)(&r.Method), "explain", "", "add the reasons of each answer, by a `METHOD`: treeshap, gradients or occlusion")
+	f.StringVar((*string)(&r.Method), "explain", "", "add feature attributions to each prediction, by `METHOD`: treeshap, gradients or occlusion")
 	f.Lookup("explain").NoOptDefVal = string(explain.Auto)
-	f.StringVar(&r.Class, "class", "", "explain this `CLASS` (default: the answered one)")
-	f.StringSliceVar(&r.Reference, "reference", nil, "`NUMBERS` that rows are compared with: one, or one for each column (default: the baseline's)")
-	f.IntVar(&r.Strongest, "strongest", 0, "write only the `N` strongest reasons (default: all; 5 of texts and wide rows)")
-	f.StringVar(&r.HeatMaps, "heat-maps", "", "draw the reasons of each picture as a PNG in `DIR`")
+	f.StringVar(&r.Class, "class", "", "explain the prediction for `CLASS` (default: the predicted class)")
+	f.StringSliceVar(&r.Reference, "reference", nil,
+		"attribute relative to these `NUMBERS`: one for all columns, or one per column (default: from the bundle's baseline)")
+	f.IntVar(&r.Strongest, "strongest", 0, "write only the `N` largest attributions (default: all; 5 for text and wide rows)")
+	f.StringVar(&r.HeatMaps, "heat-maps", "", "write a PNG heat map of each image's attributions to `DIR`")
 }
 
-// askedReasons is what those flags ask for; nil for no reasons.
+// askedReasons returns the attribution options, or nil without --explain.
 func askedReasons(f *pflag.FlagSet, r predict.Reasons) (*predict.Reasons, error) {
 	if f.Changed("explain") {
 		if f.Changed("strongest") && (r.Strongest < 1 || r.Strongest > 1024) {

@@ -20,26 +20,28 @@ func psCommand() *cobra.Command {
 	var asJSON bool
 	var look jobFinder
 	cmd := &cobra.Command{
-		Use: "ps [--json] [--join HOST[:PORT],...] [JOB]", Short: "Show the jobs that are running", Args: arguments(0, 1), DisableFlagsInUseLine: true, ValidArgsFunction: jobNames,
-		Long: "Show the jobs that are running, here and on the hosts of the cluster, and each rank's\n" +
-			"host, pid, generation and last step; then those that wait for slots, the next one first.\n" +
-			"JOB is a job's name, or the beginning of some.\n" +
-			"With --json it is one array with an object a rank:\n" +
-			"job rank host launcher pid generation step, and on a cluster user.",
+		Use: "ps [--json] [--join HOST[:PORT],...] [JOB]", Short: "List running and queued jobs",
+		Args: arguments(0, 1), DisableFlagsInUseLine: true, ValidArgsFunction: jobNames,
+		Long: `List the jobs running on this host and its cluster, with each rank's host, PID,
+generation and last step. Jobs that are waiting for slots follow, in queue order.
+JOB limits the list to jobs whose names start with it. With --json, the output is
+an array with one object per rank, whose fields are job, rank, host, launcher,
+pid, generation, step and, on a cluster, user.`,
 		Example: "  gorun ps --json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			found, err := look.all(cmd)
 			if err != nil {
 				return err
 			}
-			if look.client == nil { // all are this user's
+			if look.client == nil { // without a cluster, all jobs are this user's
 				for i := range found {
 					found[i].User = ""
 				}
 			}
 			var waiting []queue.Turn
 			var interrupted []jobstore.Assessment
-			if prefix := strings.Join(args, ""); !asJSON && look.client != nil {
+			if !asJSON && look.client != nil {
+				prefix := strings.Join(args, "")
 				waiting, interrupted = look.waiting(cmd.Context(), prefix), look.interrupted(cmd.Context(), prefix)
 			}
 			writeIdle := func() error {
@@ -56,7 +58,7 @@ func psCommand() *cobra.Command {
 				}
 			}
 			jobs, failed := steer.States(cmd.Context(), found)
-			if asJSON || failed == nil || len(jobs) > 0 { // else it is not so that there are none
+			if asJSON || failed == nil || len(jobs) > 0 { // don't claim that there are no jobs if the query failed
 				if err := steer.WriteJobs(cmd.OutOrStdout(), jobs, asJSON, time.Now()); err != nil {
 					return err
 				}
@@ -74,6 +76,6 @@ func psCommand() *cobra.Command {
 		},
 	}
 	look.flags(cmd.Flags())
-	cmd.Flags().BoolVar(&asJSON, "json", false, "for machines")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }

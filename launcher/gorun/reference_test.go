@@ -100,7 +100,7 @@ func flagTable(flags *pflag.FlagSet) string {
 func foreignFlagTable() string {
 	var table strings.Builder
 	table.WriteString("| Flag | Launcher | In gorun |\n|---|---|---|\n")
-	for _, f := range foreigners {
+	for _, f := range foreignFlags {
 		var names []string
 		for _, name := range f.names {
 			dash := "--"

@@ -13,34 +13,34 @@ import (
 	"github.com/gorun-ml/gorun/launcher"
 )
 
-// usage turns what is wrong with the command line into one clear line.
+// usage converts a command-line error to a one-line refusal.
 func usage(err error) *launcher.Refusal {
 	return &launcher.Refusal{Status: statusOf(err), Text: err.Error()}
 }
 
-// arguments wants so many of them, and else shows how the command is typed.
+// arguments returns a validator that requires between least and most arguments, and otherwise shows the usage line.
 func arguments(least, most int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		switch {
 		case len(args) > most:
-			return launcher.Usage(fmt.Sprintf("%s: %s is too much: type %s", cmd.Name(), args[most], cmd.UseLine()))
+			return launcher.Usage(fmt.Sprintf("%s: unexpected argument %s; usage: %s", cmd.Name(), args[most], cmd.UseLine()))
 		case len(args) < least:
-			return launcher.Usage(fmt.Sprintf("%s: something is missing: type %s", cmd.Name(), cmd.UseLine()))
+			return launcher.Usage(fmt.Sprintf("%s: missing argument; usage: %s", cmd.Name(), cmd.UseLine()))
 		}
 		return nil
 	}
 }
 
-// refused is why a command came to nothing.
+// refused wraps err as the failure of the named command, with a matching exit status.
 func refused(name string, err error) error {
 	text := name + ": " + err.Error()
 	if is(err, syscall.ENOSPC, syscall.EDQUOT) {
-		text += ": free some or choose another folder"
+		text += "; free some space or choose another directory"
 	}
 	return &launcher.Refusal{Status: statusOf(err), Text: text}
 }
 
-// statusOf tells a machine that fails from a command that asks for what can't be.
+// statusOf returns the exit status for err. It distinguishes I/O failures and rate limits from usage errors.
 func statusOf(err error) int {
 	if is(err, syscall.EIO, syscall.ENOSPC, syscall.EDQUOT, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM) {
 		return control.StatusCheckpoint

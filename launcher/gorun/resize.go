@@ -10,22 +10,24 @@ import (
 	"github.com/gorun-ml/gorun/launcher/steer"
 )
 
-// noRanks refuses what is no number of ranks.
+// noRanks returns the error message for an invalid number of ranks.
 func noRanks(typed string) string {
-	return fmt.Sprintf("gorun resize: %s: want a whole number of ranks, from 1", typed)
+	return fmt.Sprintf("gorun resize: %s: the number of ranks must be an integer of at least 1", typed)
 }
 
 func resizeCommand() *cobra.Command {
 	var look jobFinder
 	cmd := &cobra.Command{
-		Use: "resize [--join HOST[:PORT],...] JOB N", Short: "Give a job another number of ranks", DisableFlagsInUseLine: true, ValidArgsFunction: jobNames,
-		Long: "Give a job N ranks from its next step on, and wait until they train. Its ranks have to\n" +
-			"call worker.Run; the batch stays the same, so that the job takes the same way. JOB is a\n" +
-			"name that gorun ps shows, or the beginning of one.",
+		Use: "resize [--join HOST[:PORT],...] JOB N", Short: "Change the number of ranks of a running job",
+		DisableFlagsInUseLine: true, ValidArgsFunction: jobNames,
+		Long: `Resize a job to N ranks, starting with its next step, and wait until they are
+training. The program must call worker.Run. The global batch size does not
+change, so training follows the same trajectory. JOB is a name from gorun ps, or
+a prefix of one.`,
 		Example: "  gorun resize 7f3a 8",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 2 {
-				return launcher.Usage("gorun resize: want one JOB, as gorun ps names it, and its new number of ranks")
+				return launcher.Usage("gorun resize: want one JOB, as shown by gorun ps, and its new number of ranks")
 			}
 			ranks, err := launcher.ParseRanks(args[1])
 			if err != nil {
@@ -35,7 +37,7 @@ func resizeCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return steer.Resize(cmd.Context(), f, ranks, myself(), os.Stdout, os.Stderr)
+			return steer.Resize(cmd.Context(), f, ranks, userAtHost(), os.Stdout, os.Stderr)
 		},
 	}
 	look.flags(cmd.Flags())

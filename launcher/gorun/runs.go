@@ -23,10 +23,10 @@ func runsCommand() *cobra.Command {
 	var last int
 	var look jobFinder
 	cmd := &cobra.Command{
-		Use: "runs [--json] [--last N] [--join HOST[:PORT],...]", Short: "List the runs that are kept", Args: arguments(0, 0), DisableFlagsInUseLine: true,
-		Long: "List the jobs that have done steps, here and on the hosts of the cluster, the newest first:\n" +
-			"state, steps, time, the last epoch's mean loss, code version and settings.\n" +
-			"gorun compare shows how some of them differ.",
+		Use: "runs [--json] [--last N] [--join HOST[:PORT],...]", Short: "List the run history", Args: arguments(0, 0), DisableFlagsInUseLine: true,
+		Long: `List the jobs that have run training steps on this host and its cluster, newest
+first, with their state, steps, time, mean loss in the last epoch, code version
+and settings. Use gorun compare to see how runs differ.`,
 		Example: "  gorun runs --last 5",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if last < 0 {
@@ -44,25 +44,25 @@ func runsCommand() *cobra.Command {
 			case asJSON:
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(append([]runs.Summary{}, shown...))
 			case len(all) == 0:
-				cmd.PrintErrln("gorun: no runs are kept yet: every job that does steps leaves one")
+				cmd.PrintErrln("gorun: no runs recorded yet; every job that runs training steps is recorded")
 				return nil
 			}
 			if err := runs.WriteList(cmd.OutOrStdout(), shown, time.Local); err != nil {
 				return err
 			}
 			if len(shown) < len(all) {
-				cmd.PrintErrf("gorun: and %s: --last 0 lists all\n", words.Plural(len(all)-len(shown), "older run"))
+				cmd.PrintErrf("gorun: %s not shown; --last 0 lists all\n", words.Plural(len(all)-len(shown), "older run"))
 			}
 			return nil
 		},
 	}
 	look.flags(cmd.Flags())
-	cmd.Flags().IntVar(&last, "last", 20, "only the newest `N`; 0, and the default with --json: all")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "for machines")
+	cmd.Flags().IntVar(&last, "last", 20, "list only the newest `N` runs; 0 lists all, as does --json without this flag")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
 
-// runs is those that this host keeps, and the others of its cluster, the newest first.
+// runs returns the runs recorded on this host and the other hosts of its cluster, newest first.
 func (l *jobFinder) runs(cmd *cobra.Command) ([]runs.Summary, error) {
 	jobs, err := l.all(cmd)
 	if err != nil {
@@ -83,7 +83,8 @@ func (l *jobFinder) runs(cmd *cobra.Command) ([]runs.Summary, error) {
 	return all, nil
 }
 
-// run is the one of some runs that a name, or the beginning of one, means. It comes from the host that knows most of it.
+// run returns the run in all that matches a name or name prefix. It is read from the host with the most complete
+// record.
 func (l *jobFinder) run(cmd *cobra.Command, all []runs.Summary, name string) (run runs.Kept, err error) {
 	like := slices.DeleteFunc(slices.Clone(all), func(s runs.Summary) bool { return name == "" || !strings.HasPrefix(s.Job, name) })
 	if at := slices.IndexFunc(like, func(s runs.Summary) bool { return s.Job == name }); at >= 0 {
@@ -91,9 +92,9 @@ func (l *jobFinder) run(cmd *cobra.Command, all []runs.Summary, name string) (ru
 	}
 	switch {
 	case len(like) == 0:
-		return run, words.Refuse("job %s: no run of that name is kept: gorun runs lists those that are", words.Line(name))
+		return run, words.Refuse("job %s: no such run; gorun runs lists the recorded runs", words.Line(name))
 	case len(like) > 1:
-		return run, words.Refuse("job %s: %d runs have a name like that: write more of it", name, len(like))
+		return run, words.Refuse("job %s: matches %d runs; use a longer prefix", name, len(like))
 	}
 	want := like[0]
 	files := [][]byte{ownRuns(want.Job, 0)}
@@ -107,14 +108,15 @@ func (l *jobFinder) run(cmd *cobra.Command, all []runs.Summary, name string) (ru
 	}
 	switch {
 	case run.Job == "":
-		return run, &launcher.Refusal{Status: 1, Text: fmt.Sprintf("job %s: its curves can't be read: the file is damaged, or its host doesn't answer", want.Job)}
+		return run, &launcher.Refusal{Status: 1, Text: fmt.Sprintf("job %s: cannot read its metrics: the file is damaged or its host is not responding", want.Job)}
 	case run.State == runs.Unfinished:
 		run.State = want.State
 	}
 	return run, nil
 }
 
-// ownRuns is what this host keeps of a job, or with no job its list of runs in so many bytes.
+// ownRuns returns this host's record of a job. If job is empty, it returns the index of this host's runs, limited
+// to room bytes.
 func ownRuns(job string, room int) []byte {
 	state := journal.StateFolder(os.LookupEnv)
 	if job == "" {
@@ -123,6 +125,6 @@ func ownRuns(job string, room int) []byte {
 	if !slices.Contains(runs.Names(state), job) {
 		return nil
 	}
-	file, _ := runs.File(state, job) // else another host has it
+	file, _ := runs.File(state, job) // on error, another host has the record
 	return file
 }

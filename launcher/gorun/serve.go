@@ -30,53 +30,54 @@ import (
 	"github.com/gorun-ml/gorun/serving/server"
 )
 
-// serving is the flags of gorun serve.
-type serving struct {
-	bind      string
-	port, rpc int
-	model     string // for requests whose path names none
-	split     []string
-	splitFile string
-	tokenFile string
-	issuer    string
-	audience  string
-	cert, key string
-	clientCA  string
-	trusted   string
-	container bool
-	engine    choice
-	text      textEngine
-	workers   int
-	rows      int
-	waiting   int
-	otlp      string
-	body      int64
-	bodies    int64
-	grace     time.Duration
-	notice    time.Duration
-	reload    time.Duration
-	refresh   time.Duration // between two looks at a store or a registry
-	following following
-	log       bool
-	notifying notifying
-	keeping   keeping
-	drifting  drifting
-	guarding  guarding
-	own       zerolog.Logger // what the server says of itself
+// serveFlags holds the flags and state of gorun serve.
+type serveFlags struct {
+	bind          string
+	port, rpc     int
+	model         string // default model, for requests whose path names none
+	split         []string
+	splitFile     string
+	tokenFile     string
+	issuer        string
+	audience      string
+	cert, key     string
+	clientCA      string
+	trusted       string
+	container     bool
+	engine        engineFlag
+	text          textEngine
+	workers       int
+	rows          int
+	waiting       int
+	otlp          string
+	body          int64
+	bodies        int64
+	grace         time.Duration
+	notice        time.Duration
+	reload        time.Duration
+	refresh       time.Duration // polling interval for object stores and registries
+	rollouts      rolloutFlags
+	log           bool
+	notifier      notifier
+	predictionLog predictionLogFlags
+	drift         driftFlags
+	access        accessFlags
+	own           zerolog.Logger // the server's own log, as opposed to the request log
 }
 
-func (o *serving) say(line string) { o.own.Info().Msg(line) }
+func (o *serveFlags) say(line string) { o.own.Info().Msg(line) }
 
 func (c *command) serveCommand() *cobra.Command {
-	var o serving
+	var o serveFlags
 	cmd := &cobra.Command{
-		Use: "serve BUNDLE...", Short: "Answer inference requests with trained models", Args: cobra.ArbitraryArgs, DisableFlagsInUseLine: true,
-		Long: "Answer inference requests over HTTP with the models of bundles, which a program's\n" +
-			"--save writes: the Open Inference Protocol v2 (Triton, KServe; also over gRPC), KServe v1,\n" +
-			"Vertex AI, SageMaker and Azure ML. A bundle that changes on disk is loaded again.\n" +
-			"HOST/NAME:TAG is a bundle in a registry, which is followed when the tag moves.\n" +
-			"In the place of a bundle, a language model's folder or its name on Hugging Face's hub\n" +
-			"answers OpenAI's clients, on /v1/completions and /v1/chat/completions.",
+		Use: "serve BUNDLE...", Short: "Serve trained models over HTTP and gRPC", Args: cobra.ArbitraryArgs, DisableFlagsInUseLine: true,
+		Long: `Serve the models in bundles, as written by a training program's --save flag. The
+server speaks the Open Inference Protocol v2 (Triton, KServe) over HTTP and gRPC,
+and the protocols of KServe v1, Vertex AI, SageMaker and Azure ML. A bundle is
+reloaded when it changes on disk. BUNDLE may also be:
+  - HOST/NAME:TAG, a bundle in a registry, which is reloaded when the tag moves;
+  - a language model's directory or Hugging Face Hub name, which is served by the
+    OpenAI-compatible routes /v1/completions and /v1/chat/completions.`,
 		Example: "  gorun serve out/mnist --port 8080",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
@@ -84,12 +85,12 @@ func (c *command) serveCommand() *cobra.Command {
 				return err
 			}
 			if o.container {
-				args = o.contained(args, cmd.Flags().Changed("bind"))
+				args = o.containerArgs(args, cmd.Flags().Changed("bind"))
 			}
 			if len(args) == 0 {
-				return launcher.Usage("serve: which model? gorun serve BUNDLE...")
+				return launcher.Usage("serve: missing bundle; usage: gorun serve BUNDLE...")
 			}
-			if args, err = o.following.take(cmd, args); err != nil {
+			if args, err = o.rollouts.take(cmd, args); err != nil {
 				return err
 			}
 			if os.Getenv("KUBERNETES_SERVICE_HOST") != "" && !cmd.Flags().Changed("notice") {
@@ -104,60 +105,62 @@ func (c *command) serveCommand() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.StringVar(&o.bind, "bind", "127.0.0.1", "listen on `ADDRESS`; 0.0.0.0 for all")
-	f.IntVar(&o.port, "port", 8080, "listen on port `N` (default also from AIP_HTTP_PORT or PORT)")
-	f.IntVar(&o.rpc, "grpc-port", 0, "answer over gRPC too, on port `N`")
-	f.StringVar(&o.model, "default", "", "`MODEL` for requests whose path names none")
-	f.StringArrayVar(&o.split, "split", nil, "`MODEL=VERSION:WEIGHT,...`: share out requests that name no version; the newest gets them if not given")
-	f.StringVar(&o.splitFile, "split-file", "", "the same in `FILE`, a line a model; read again when it changes")
-	o.following.flags(f)
-	f.StringVar(&o.tokenFile, "token-file", "", "requests must bear the token in `FILE`; read again when it changes")
-	f.StringVar(&o.issuer, "oidc-issuer", "", "requests may bear tokens of the OpenID Connect issuer at `URL`")
-	f.StringVar(&o.audience, "oidc-audience", "", "that are for `NAME`")
-	f.StringVar(&o.cert, "tls-cert", "", "answer over TLS with the certificate in `FILE`, PEM; read again when it changes")
-	f.StringVar(&o.key, "tls-key", "", "its key, `FILE`")
-	f.StringVar(&o.clientCA, "client-ca", "", "clients must have a certificate of the authorities in `FILE`")
-	o.guarding.flags(f)
-	f.StringVar(&o.trusted, "key", "", "bundles must be signed by a public key in `FILE`, PEM: see gorun bundle sign")
+	f.StringVar(&o.bind, "bind", "127.0.0.1", "listen on `ADDRESS`; 0.0.0.0 for all interfaces")
+	f.IntVar(&o.port, "port", 8080, "listen on port `N` (if unset, AIP_HTTP_PORT or PORT overrides the default)")
+	f.IntVar(&o.rpc, "grpc-port", 0, "also serve gRPC on port `N`")
+	f.StringVar(&o.model, "default", "", "use `MODEL` for requests whose path has no model name")
+	f.StringArrayVar(&o.split, "split", nil, "split requests that name no version, as `MODEL=VERSION:WEIGHT,...` (default: all to the newest)")
+	f.StringVar(&o.splitFile, "split-file", "", "read --split values from `FILE`, one model per line; reloaded on change")
+	o.rollouts.flags(f)
+	f.StringVar(&o.tokenFile, "token-file", "", "require the bearer token in `FILE`; reloaded on change")
+	f.StringVar(&o.issuer, "oidc-issuer", "", "accept bearer tokens from the OpenID Connect issuer at `URL`")
+	f.StringVar(&o.audience, "oidc-audience", "", "require OpenID Connect tokens to have the audience `NAME`")
+	f.StringVar(&o.cert, "tls-cert", "", "serve TLS with the certificate in `FILE` (PEM); reloaded on change")
+	f.StringVar(&o.key, "tls-key", "", "read the private key of --tls-cert from `FILE`")
+	f.StringVar(&o.clientCA, "client-ca", "", "require client certificates signed by a CA in `FILE`")
+	o.access.flags(f)
+	f.StringVar(&o.trusted, "key", "", "require bundles to be signed by a public key in `FILE` (PEM); see gorun bundle sign")
 	o.engine.flag(f)
-	f.IntVar(&o.workers, "workers", 0, "batches that a version computes at once (default: one a core, but one is left to the network)")
-	f.IntVar(&o.rows, "max-batch", 256, "rows of a batch; a request of more is computed in parts")
-	f.IntVar(&o.waiting, "max-waiting", 1024, "requests that may wait for a version")
+	f.IntVar(&o.workers, "workers", 0, "run `N` batches concurrently per version (default: one per core, less one core for networking)")
+	f.IntVar(&o.rows, "max-batch", 256, "batch at most `N` rows; larger requests are split")
+	f.IntVar(&o.waiting, "max-waiting", 1024, "queue at most `N` requests per version")
 	o.text.flags(f)
-	f.IntVar(&o.text.Streams, "max-streams", 16, "texts that a text model writes at once")
-	f.Int64Var(&o.text.CacheBytes, "max-cache", 2<<30, "bytes of a text model's keys and values")
-	f.Int64Var(&o.body, "max-body", 64<<20, "bytes of a request")
-	f.Int64Var(&o.bodies, "max-bodies", 1<<30, "bytes of all requests that are under way")
-	durationVar(f, &o.grace, "grace", 30*time.Second, "when told to stop, time for requests that are under way")
-	durationVar(f, &o.notice, "notice", time.Second, "when told to stop, time for balancers to see it; requests are still taken (in Kubernetes 5s if not given)")
-	durationVar(f, &o.reload, "reload", time.Second, "look at the bundles every `TIME`")
-	f.BoolVar(&o.container, "container", false, "as an image runs it: listen on all addresses; the argument serve, which SageMaker gives, is no bundle")
-	f.StringVar(&o.otlp, "otlp", "", "send traces to the OpenTelemetry collector at `URL`, by HTTP (default from OTEL_EXPORTER_OTLP_ENDPOINT)")
-	o.drifting.flags(f)
-	o.notifying.flags(f)
-	o.keeping.flags(f)
+	f.IntVar(&o.text.Streams, "max-streams", 16, "generate at most `N` sequences concurrently per language model")
+	f.Int64Var(&o.text.CacheBytes, "max-cache", 2<<30, "limit a language model's KV cache to `BYTES`")
+	f.Int64Var(&o.body, "max-body", 64<<20, "limit a request body to `BYTES`")
+	f.Int64Var(&o.bodies, "max-bodies", 1<<30, "limit the bodies of all in-flight requests to `BYTES` in total")
+	durationVar(f, &o.grace, "grace", 30*time.Second, "on shutdown, wait up to `TIME` for in-flight requests")
+	durationVar(f, &o.notice, "notice", time.Second, "on shutdown, keep accepting requests for `TIME` while load balancers react; 5s in Kubernetes")
+	durationVar(f, &o.reload, "reload", time.Second, "check bundles for changes every `TIME`")
+	f.BoolVar(&o.container, "container", false, "container mode: listen on all interfaces, and ignore the argument \"serve\" that SageMaker adds")
+	f.StringVar(&o.otlp, "otlp", "", "send traces to the OpenTelemetry collector at `URL` over HTTP (default: OTEL_EXPORTER_OTLP_ENDPOINT)")
+	o.drift.flags(f)
+	o.notifier.flags(f)
+	o.predictionLog.flags(f)
 	c.logFlags(f)
-	f.BoolVar(&o.log, "log", false, "a line of JSON for each request on standard output")
+	f.BoolVar(&o.log, "log", false, "log each request to standard output as a JSON line")
 	return cmd
 }
 
-// kubernetesNotice is for how long all nodes of a cluster may send requests to a pod that ends.
+// kubernetesNotice is how long cluster nodes may keep routing requests to a terminating pod.
 const kubernetesNotice = 5 * time.Second
 
-func (c *command) serve(ctx context.Context, o serving, args []string, portGiven bool) error {
+func (c *command) serve(ctx context.Context, o serveFlags, args []string, portGiven bool) error {
 	if o.rows < 1 || o.waiting < 1 || o.body < 1 || o.bodies < 1 || o.reload <= 0 || o.workers < 0 || o.grace < 0 || o.notice < 0 {
-		return launcher.Usage("serve: --max-batch, --max-waiting, --max-body, --max-bodies and --reload must be above 0, --workers, --grace and --notice not below")
+		return launcher.Usage("serve: --max-batch, --max-waiting, --max-body, --max-bodies and --reload must be positive, " +
+			"and --workers, --grace and --notice must not be negative")
 	}
 	if o.text.Streams < 1 || o.text.CacheBytes < 1 || o.text.Threads < 0 {
-		return launcher.Usage("serve: --max-streams and --max-cache must be above 0, --threads not below")
+		return launcher.Usage("serve: --max-streams and --max-cache must be positive, and --threads must not be negative")
 	}
 	for _, port := range []int{o.port, o.rpc} {
-		if port < 0 || port > mostPort {
-			return launcher.Usage(fmt.Sprintf("serve: %d is no port: want 0 to %d", port, mostPort))
+		if port < 0 || port > maxPort {
+			return launcher.Usage(fmt.Sprintf("serve: invalid port %d: want 0 to %d", port, maxPort))
 		}
 	}
 	if o.workers == 0 {
-		// Where all cores compute, requests come in one by one, and so are computed.
+		// Leave one core for the network. If all cores compute, requests are read one at a time and never form
+		// batches.
 		o.workers = max(runtime.GOMAXPROCS(0)-1, 1)
 	}
 	open, err := o.engine.opener(o.workers)
@@ -178,11 +181,11 @@ func (c *command) serve(ctx context.Context, o serving, args []string, portGiven
 		return err
 	}
 	defer unguard()
-	if err := o.notifying.start(o.say); err != nil {
+	if err := o.notifier.start(o.say); err != nil {
 		return err
 	}
-	defer o.notifying.stop(o.grace)
-	keys, err := trusted(o.trusted)
+	defer o.notifier.stop(o.grace)
+	keys, err := trustedKeys(o.trusted)
 	if err != nil {
 		return refused("serve", err)
 	}
@@ -190,17 +193,17 @@ func (c *command) serve(ctx context.Context, o serving, args []string, portGiven
 	if args, err = fetchAll(ctx, typed); err != nil {
 		return refused("serve", err)
 	}
-	texts, bundles, err := o.openWriters(ctx, args)
+	texts, bundles, err := o.openTextModels(ctx, args)
 	defer texts.close()
 	if err != nil {
 		return refused("serve", err)
 	}
 	models := new(repository.Repository)
 	defer models.Close()
-	o.guarding.follow(models)
+	o.access.follow(models)
 	s := server.NewWriting(models, config, texts.served...)
 	o.watchDrift(models, s)
-	stopKeeping, err := o.keeping.start(models, s, o.say)
+	stopKeeping, err := o.predictionLog.start(models, s, o.say)
 	if err != nil {
 		return err
 	}
@@ -214,8 +217,10 @@ func (c *command) serve(ctx context.Context, o serving, args []string, portGiven
 		return err
 	}
 	for _, dir := range bundles {
-		if whole, version, named := versioned(dir); named && bundle.Verify(whole) == nil {
-			return launcher.Usage(fmt.Sprintf("serve: %s: all versions are served, and requests may name one; for the others: gorun serve --split %s=%d:1 %s", dir, bundle.Name(whole), version, whole))
+		if whole, version, named := splitVersion(dir); named && bundle.Verify(whole) == nil {
+			return launcher.Usage(fmt.Sprintf(
+				"serve: %s: all versions are served, and a request may name one; to set the default, use gorun serve --split %s=%d:1 %s",
+				dir, bundle.Name(whole), version, whole))
 		}
 		err := l.Add(dir)
 		if errors.Is(err, loader.ErrSameName) {
@@ -233,13 +238,14 @@ func (c *command) serve(ctx context.Context, o serving, args []string, portGiven
 			o.say("not served: " + err.Error())
 		}
 	}
-	for i, err := range failed { // whatever is wrong with one model, the others are needed
+	for i, err := range failed { // one broken model must not keep the others from being served
 		if i == len(failed)-1 && len(models.List())+len(texts.served) == 0 {
 			return refused("serve", err)
 		}
-		o.say("not served until it is mended: " + err.Error())
+		o.say("not served until it is fixed: " + err.Error())
 	}
-	if o.model != "" && !texts.has(o.model) && !o.following.has(o.model) && !slices.ContainsFunc(bundles, func(dir string) bool { return bundle.Name(dir) == o.model }) {
+	if o.model != "" && !texts.has(o.model) && !o.rollouts.has(o.model) &&
+		!slices.ContainsFunc(bundles, func(dir string) bool { return bundle.Name(dir) == o.model }) {
 		return refused("serve: --default", fmt.Errorf("model %s: %w", o.model, repository.ErrUnknown))
 	}
 	for _, split := range o.split {
@@ -252,7 +258,7 @@ func (c *command) serve(ctx context.Context, o serving, args []string, portGiven
 			return refused("serve: --split-file", err)
 		}
 	}
-	lambda := os.Getenv("AWS_LAMBDA_RUNTIME_API") // there requests are fetched
+	lambda := os.Getenv("AWS_LAMBDA_RUNTIME_API") // on Lambda, the server polls for requests
 	var listener net.Listener
 	if lambda == "" {
 		if listener, err = o.listen(ctx, o.port); err != nil {
@@ -295,9 +301,9 @@ func (c *command) serve(ctx context.Context, o serving, args []string, portGiven
 		for {
 			select {
 			case received := <-c.signals:
-				if received == syscall.SIGINT { // the next one ends the process
+				if received == syscall.SIGINT { // a second SIGINT kills the process
 					signal.Reset(received)
-					o.say("no longer serving when requests under way are answered: interrupt again to cut them off")
+					o.say("shutting down after in-flight requests finish; interrupt again to abort them")
 				}
 				if received != syscall.SIGHUP {
 					stop()
@@ -336,23 +342,25 @@ func (c *command) serve(ctx context.Context, o serving, args []string, portGiven
 	return nil
 }
 
-const mostPort = 1<<16 - 1
+const maxPort = 1<<16 - 1
 
-// listen is on a port of the address.
-func (o *serving) listen(ctx context.Context, port int) (net.Listener, error) {
+// listen listens on the given port of the --bind address.
+func (o *serveFlags) listen(ctx context.Context, port int) (net.Listener, error) {
 	l, err := server.Listen(ctx, net.JoinHostPort(o.bind, strconv.Itoa(port)))
 	if err != nil {
 		remedy := ""
 		if errors.Is(err, syscall.EADDRINUSE) {
 			remedy = ": choose another port"
 		}
-		return nil, &launcher.Refusal{Status: control.StatusNoHost, Text: fmt.Sprintf("serve: can't listen on %s, port %d: %v%s", o.bind, port, errors.Unwrap(err), remedy)}
+		return nil, &launcher.Refusal{Status: control.StatusNoHost, Text: fmt.Sprintf(
+			"serve: can't listen on %s, port %d: %v%s", o.bind, port, errors.Unwrap(err), remedy)}
 	}
 	return l, nil
 }
 
-// contained is what an image means by its arguments.
-func (o *serving) contained(args []string, bound bool) []string {
+// containerArgs applies --container. It listens on all interfaces unless bound is set, and drops a trailing "serve"
+// argument.
+func (o *serveFlags) containerArgs(args []string, bound bool) []string {
 	if !bound {
 		o.bind = ""
 	}
@@ -362,16 +370,16 @@ func (o *serving) contained(args []string, bound bool) []string {
 	return args
 }
 
-// portFrom takes the port that a platform chose.
-func (o *serving) portFrom(lookup func(string) (string, bool)) error {
+// portFrom sets the port from the platform's environment variables, if any.
+func (o *serveFlags) portFrom(lookup func(string) (string, bool)) error {
 	for _, name := range []string{"AIP_HTTP_PORT", "PORT"} {
 		text, ok := lookup(name)
 		if !ok {
 			continue
 		}
 		port, err := strconv.Atoi(text)
-		if err != nil || port < 0 || port > mostPort {
-			return launcher.Usage(fmt.Sprintf("serve: %s is %q: want the number of a port", name, text))
+		if err != nil || port < 0 || port > maxPort {
+			return launcher.Usage(fmt.Sprintf("serve: %s is %q: want a port number", name, text))
 		}
 		o.port = port
 		return nil

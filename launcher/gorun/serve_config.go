@@ -16,15 +16,15 @@ import (
 	"github.com/gorun-ml/gorun/serving/trace"
 )
 
-// config is what flags, files and the platform say of the server.
-func (o *serving) config(ctx context.Context) (config server.Config, err error) {
+// config builds the server's configuration from flags, files and the environment.
+func (o *serveFlags) config(ctx context.Context) (config server.Config, err error) {
 	config = server.Config{
 		Version: version(), Default: o.model, Body: o.body, Bodies: o.bodies, Notice: o.notice,
 		Routes: server.Routes{Health: os.Getenv("AIP_HEALTH_ROUTE"), Predict: os.Getenv("AIP_PREDICT_ROUTE")},
 	}
 	if collector := cmp.Or(o.otlp, os.Getenv("OTEL_EXPORTER_OTLP_ENDPOINT")); collector != "" {
 		if u, err := url.Parse(collector); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-			return config, launcher.Usage(fmt.Sprintf("serve: traces can't go to %q: want the URL of a collector, as http://localhost:4318", collector))
+			return config, launcher.Usage(fmt.Sprintf("serve: invalid trace collector %q: want a URL such as http://localhost:4318", collector))
 		}
 		config.Traces = trace.New(collector, cmp.Or(os.Getenv("OTEL_SERVICE_NAME"), "gorun"), o.say)
 		headers := cmp.Or(os.Getenv("OTEL_EXPORTER_OTLP_TRACES_HEADERS"), os.Getenv("OTEL_EXPORTER_OTLP_HEADERS"))
@@ -42,7 +42,7 @@ func (o *serving) config(ctx context.Context) (config server.Config, err error) 
 	}
 	if o.issuer != "" || o.audience != "" {
 		if o.issuer == "" || o.audience == "" {
-			return config, launcher.Usage("serve: --oidc-issuer and --oidc-audience are needed, both, to take tokens of others")
+			return config, launcher.Usage("serve: --oidc-issuer and --oidc-audience must be used together")
 		}
 		if config.Issuer, err = server.NewIssuer(ctx, o.issuer, o.audience); err != nil {
 			return config, &launcher.Refusal{Status: control.StatusNoHost, Text: "serve: --oidc-issuer: " + err.Error()}
@@ -50,7 +50,7 @@ func (o *serving) config(ctx context.Context) (config server.Config, err error) 
 	}
 	if o.cert != "" || o.key != "" || o.clientCA != "" {
 		if o.cert == "" || o.key == "" {
-			return config, launcher.Usage("serve: --tls-cert and --tls-key are needed, both, to answer over TLS")
+			return config, launcher.Usage("serve: --tls-cert and --tls-key are both required for TLS")
 		}
 		certificate := &server.Certificate{Cert: o.cert, Key: o.key, ClientCA: o.clientCA, Say: o.say}
 		if config.TLS, err = certificate.Config(); err != nil {

@@ -10,21 +10,22 @@ import (
 	"github.com/gorun-ml/gorun/serving/server"
 )
 
-// drifting is whether versions are watched for drift.
-type drifting struct {
+// driftFlags holds the flag that enables drift detection.
+type driftFlags struct {
 	on   bool
 	flag *pflag.Flag
 }
 
-func (d *drifting) flags(f *pflag.FlagSet) {
-	f.BoolVar(&d.on, "drift", false, "compare inputs and answers with the bundle's baseline (default with --notify)")
+func (d *driftFlags) flags(f *pflag.FlagSet) {
+	f.BoolVar(&d.on, "drift", false, "detect drift of inputs and predictions from the bundle's baseline (default: on with --notify)")
 	d.flag = f.Lookup("drift")
 }
 
-// watchDrift says and notifies when an alarm begins or ends.
-func (o *serving) watchDrift(models *repository.Repository, s *server.Server) {
-	implied := o.notifying.queue != nil && !o.drifting.flag.Changed
-	if !o.drifting.on && !implied {
+// watchDrift starts drift detection if it is enabled. It logs and sends a notification when an alarm starts or
+// ends.
+func (o *serveFlags) watchDrift(models *repository.Repository, s *server.Server) {
+	implied := o.notifier.queue != nil && !o.drift.flag.Changed
+	if !o.drift.on && !implied {
 		return
 	}
 	s.ShowDrift(drift.Watch(models, func(r drift.Report) {
@@ -34,7 +35,7 @@ func (o *serving) watchDrift(models *repository.Repository, s *server.Server) {
 		}
 		say().Msg(r.String())
 		if r.Why == "" {
-			o.notifying.tell(event, r.Model, r.Version, r.String(), map[string]any{"rows": r.Rows, "columns": r.Moved()})
+			o.notifier.send(event, r.Model, r.Version, r.String(), map[string]any{"rows": r.Rows, "columns": r.Moved()})
 		}
 	}))
 }

@@ -31,8 +31,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/server"
 )
 
-// following is the tags that gorun serve follows, and how.
-type following struct {
+// rolloutFlags holds the registry tags that gorun serve follows, and the canary rules for their new versions.
+type rolloutFlags struct {
 	rules                  canary.Rules
 	failures, disagreement float64 // percent
 	state                  string
@@ -40,21 +40,21 @@ type following struct {
 	followers              []*follow.Follower
 }
 
-func (t *following) flags(f *pflag.FlagSet) {
+func (t *rolloutFlags) flags(f *pflag.FlagSet) {
 	d := canary.Defaults()
-	f.IntVar(&t.rules.First, "canary", 0, "try a tag's new version on `PERCENT` of the requests, then on half; roll it back if it is worse")
-	f.Float64Var(&t.rules.Shadow, "shadow", 0, "have the canary also compute `PERCENT` of the other requests, to count disagreement")
-	f.IntVar(&t.rules.Answers, "canary-answers", d.Answers, "answers of a canary before its share grows")
-	durationVar(f, &t.rules.Time, "canary-time", d.Time, "least `TIME` before its share grows")
-	f.Float64Var(&t.failures, "canary-failures", 100*d.Failures, "`PERCENT` of requests that it may fail on, beyond the served version")
-	f.Float64Var(&t.rules.Slower, "canary-slower", d.Slower, "most of its answers may take `FACTOR` times as long")
-	f.Float64Var(&t.disagreement, "canary-disagreement", 100*d.Disagreement, "`PERCENT` of shadowed rows that it may answer otherwise")
-	f.Float64Var(&t.rules.Distance, "canary-distance", d.Distance, "rows of numbers without labels disagree beyond this relative `DISTANCE`")
-	f.StringVar(&t.state, "state", "", "keep pulled bundles and rollbacks in `FOLDER` (default ~/.local/state/gorun/serve)")
-	f.BoolVar(&t.plain, "plain-http", false, "speak HTTP without TLS (default: with registries on this machine)")
+	f.IntVar(&t.rules.First, "canary", 0, "roll out a tag's new version to `PERCENT` of requests, then to half; roll it back if it is worse")
+	f.Float64Var(&t.rules.Shadow, "shadow", 0, "also mirror `PERCENT` of the other requests to the canary, to measure disagreement")
+	f.IntVar(&t.rules.Answers, "canary-answers", d.Answers, "require `N` responses from a canary before increasing its traffic")
+	durationVar(f, &t.rules.Time, "canary-time", d.Time, "wait at least `TIME` before increasing a canary's traffic")
+	f.Float64Var(&t.failures, "canary-failures", 100*d.Failures, "allow a canary to fail `PERCENT` of requests more than the current version")
+	f.Float64Var(&t.rules.Slower, "canary-slower", d.Slower, "allow most of a canary's responses to take `FACTOR` times as long as the current version's")
+	f.Float64Var(&t.disagreement, "canary-disagreement", 100*d.Disagreement, "allow a canary to disagree on `PERCENT` of mirrored rows")
+	f.Float64Var(&t.rules.Distance, "canary-distance", d.Distance, "count numeric outputs without labels as disagreeing beyond this relative `DISTANCE`")
+	f.StringVar(&t.state, "state", "", "store pulled bundles and rollback records in `DIR` (default ~/.local/state/gorun/serve)")
+	f.BoolVar(&t.plain, "plain-http", false, "use HTTP without TLS (default: only for registries on this machine)")
 }
 
-// isTag tells HOST/NAME:TAG from a folder, a store's address and a name on a hub.
+// isTag reports whether arg is HOST/NAME:TAG rather than a directory, an object store URL or a Hub name.
 func isTag(arg string) bool {
 	host, name, _ := strings.Cut(arg, "/")
 	if store.IsAddress(arg) || !inRegistry(arg) || !strings.Contains(name, ":") {
@@ -64,14 +64,14 @@ func isTag(arg string) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// check refuses flags that mean nothing.
-func (t *following) check(f *pflag.FlagSet, tags bool) (err error) {
+// check rejects flags that are out of range or would have no effect.
+func (t *rolloutFlags) check(f *pflag.FlagSet, tags bool) (err error) {
 	r := &t.rules
 	r.Failures, r.Disagreement = t.failures/100, t.disagreement/100
 	f.Visit(func(flag *pflag.Flag) {
 		switch name := flag.Name; {
 		case !tags && (name == "canary" || name == "state"):
-			err = launcher.Usage("serve: --" + name + " is for a tag in a registry, HOST/NAME:TAG: for the versions in a folder there is --split")
+			err = launcher.Usage("serve: --" + name + " requires a registry tag, HOST/NAME:TAG; for versions in a directory, use --split")
 		case err == nil && r.First == 0 && (name == "shadow" || strings.HasPrefix(name, "canary-")):
 			err = launcher.Usage("serve: --" + name + " needs --canary PERCENT")
 		}
@@ -96,8 +96,8 @@ func (t *following) check(f *pflag.FlagSet, tags bool) (err error) {
 	return err
 }
 
-// take keeps the tags among the arguments, and returns the others.
-func (t *following) take(cmd *cobra.Command, args []string) (others []string, err error) {
+// take sets up a follower for each registry tag in args, and returns the remaining arguments.
+func (t *rolloutFlags) take(cmd *cobra.Command, args []string) (others []string, err error) {
 	others = slices.DeleteFunc(slices.Clone(args), isTag)
 	if err := t.check(cmd.Flags(), len(others) < len(args)); err != nil {
 		return nil, err
@@ -106,7 +106,7 @@ func (t *following) take(cmd *cobra.Command, args []string) (others []string, er
 		if !isTag(arg) {
 			continue
 		}
-		tag, err := registry.Open(arg, plainly(cmd, t.plain))
+		tag, err := registry.Open(arg, plainHTTPMode(cmd, t.plain))
 		if err == nil && t.state == "" {
 			t.state, err = stateFolder()
 		}
@@ -115,14 +115,15 @@ func (t *following) take(cmd *cobra.Command, args []string) (others []string, er
 		}
 		f := &follow.Follower{Tag: tag, Rules: t.rules, State: t.state}
 		if t.has(f.Model()) || slices.ContainsFunc(others, func(dir string) bool { return bundle.Name(dir) == f.Model() }) {
-			return nil, launcher.Usage(fmt.Sprintf("serve: %s and another argument are both named %s: give each a server of its own", arg, f.Model()))
+			return nil, launcher.Usage(fmt.Sprintf("serve: %s and another argument are both named %s; serve them from separate servers", arg, f.Model()))
 		}
 		t.followers = append(t.followers, f)
 	}
 	return others, nil
 }
 
-// stateFolder is beside gorun's other state. The user of a container often has no home.
+// stateFolder returns the default for --state, inside gorun's state directory. It falls back to a temporary
+// directory, because the user in a container often has no home.
 func stateFolder() (string, error) {
 	if dir := journal.StateFolder(os.LookupEnv); dir != "" {
 		if dir = filepath.Join(dir, "serve"); os.MkdirAll(dir, 0o700) == nil {
@@ -133,15 +134,16 @@ func stateFolder() (string, error) {
 	return dir, disk.Private(dir)
 }
 
-func (t *following) has(model string) bool {
+func (t *rolloutFlags) has(model string) bool {
 	return slices.ContainsFunc(t.followers, func(f *follow.Follower) bool { return f.Model() == model })
 }
 
-// startFollowing serves what the tags stand for, beside so many other models, and returns why it can't for some.
-func (o *serving) startFollowing(ctx context.Context, s *server.Server, l *loader.Loader, others int) (failed []error, err error) {
-	alone := others == 0 && len(o.following.followers) == 1
+// startFollowing loads the versions that the tags point to, and returns the errors of the tags that failed. others
+// is the number of other models being served.
+func (o *serveFlags) startFollowing(ctx context.Context, s *server.Server, l *loader.Loader, others int) (failed []error, err error) {
+	alone := others == 0 && len(o.rollouts.followers) == 1
 	statuses := make(map[string]func() canary.Status)
-	for _, f := range o.following.followers {
+	for _, f := range o.rollouts.followers {
 		f.Loader, f.Tell, statuses[f.Model()] = l, o.rolledOut, f.Status
 		switch err := f.Start(ctx); {
 		case errors.Is(err, follow.ErrState):
@@ -158,22 +160,22 @@ func (o *serving) startFollowing(ctx context.Context, s *server.Server, l *loade
 	return failed, nil
 }
 
-// keepFollowing follows the tags until ctx ends.
-func (o *serving) keepFollowing(ctx context.Context, background *sync.WaitGroup) {
-	for _, f := range o.following.followers {
+// keepFollowing polls the tags until ctx is done.
+func (o *serveFlags) keepFollowing(ctx context.Context, background *sync.WaitGroup) {
+	for _, f := range o.rollouts.followers {
 		background.Go(func() { f.Run(ctx, o.refresh) })
 	}
 }
 
-// rolledOut says what has happened to a followed model, and notifies of outcomes.
-func (o *serving) rolledOut(e follow.Event) {
+// rolledOut logs a rollout event, and sends a notification if it is an outcome.
+func (o *serveFlags) rolledOut(e follow.Event) {
 	if e.Kind == follow.Rollback || e.Kind == follow.Refused {
 		o.own.Warn().Msg(e.Text)
 	} else {
 		o.say(e.Text)
 	}
 	if e.Kind == follow.Promoted || e.Kind == follow.Rollback || e.Kind == follow.Refused {
-		o.notifying.tell(e.Kind, e.Model, e.Version, e.Text, struct {
+		o.notifier.send(e.Kind, e.Model, e.Version, e.Text, struct {
 			Digest string           `json:"digest,omitempty"`
 			Trial  *canary.Progress `json:"trial,omitempty"`
 		}{e.Digest, e.Progress})

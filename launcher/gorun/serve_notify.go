@@ -15,18 +15,18 @@ import (
 	"github.com/gorun-ml/gorun/serving/audit"
 )
 
-// notifying is who hears of what happens to served models.
-type notifying struct {
+// A notifier sends events about served models to the --notify targets and the audit log.
+type notifier struct {
 	targets []string
-	queue   *notify.Queue // nil for nobody
-	audit   *audit.Log    // keeps every event; nil for none
+	queue   *notify.Queue // nil if there are no targets
+	audit   *audit.Log    // records every event; may be nil
 }
 
-func (n *notifying) flags(f *pflag.FlagSet) {
-	f.StringArrayVar(&n.targets, "notify", nil, "tell a `URL` or a command of drift, promotions and rollbacks (default from GORUN_NOTIFY)")
+func (n *notifier) flags(f *pflag.FlagSet) {
+	f.StringArrayVar(&n.targets, "notify", nil, "report drift, promotions and rollbacks to a `URL` or command (default: GORUN_NOTIFY)")
 }
 
-func (n *notifying) start(say func(line string)) error {
+func (n *notifier) start(say func(line string)) error {
 	targets, source := n.targets, "--notify"
 	if target := os.Getenv("GORUN_NOTIFY"); target != "" && len(targets) == 0 {
 		targets, source = []string{target}, "GORUN_NOTIFY"
@@ -42,11 +42,11 @@ func (n *notifying) start(say func(line string)) error {
 	return nil
 }
 
-func (n *notifying) stop(grace time.Duration) { n.queue.Close(grace) }
+func (n *notifier) stop(grace time.Duration) { n.queue.Close(grace) }
 
-// tell hands an event to the targets of --notify, if there are any, without waiting for them, and to the audit log.
-// It doesn't say the text. Details become JSON, and may be nil.
-func (n *notifying) tell(event, model string, version int, text string, details any) {
+// send queues an event for the --notify targets without waiting for delivery, and appends it to the audit log. It
+// does not log text. details is encoded as JSON and may be nil.
+func (n *notifier) send(event, model string, version int, text string, details any) {
 	e := audit.Entry{Event: event, Model: model, Reason: text}
 	if version > 0 {
 		e.Version = strconv.Itoa(version)

@@ -19,28 +19,28 @@ import (
 	"github.com/gorun-ml/gorun/serving/server"
 )
 
-// guarding is who may do what with served models, and where that is written down.
-type guarding struct {
+// accessFlags holds the flags for access control, rate limits and auditing.
+type accessFlags struct {
 	roles, audit, rate, round string
 	verbatim                  bool
 	log                       *audit.Log // nil for none
 }
 
-func (g *guarding) flags(f *pflag.FlagSet) {
-	f.StringVar(&g.roles, "roles", "", "who may predict, observe, explain and promote is in `FILE`, YAML; read again when it changes")
-	f.StringVar(&g.audit, "audit", "", "append who did what to `FILE`: see gorun bundle audit")
-	f.StringVar(&g.rate, "rate-limit", "", "requests of one caller: a `RATE` as 50/s, 600/m or 1000/h; a bare number is per second")
-	f.StringVar(&g.round, "round", "", "round the floats of answers to `N` digits after the point")
+func (g *accessFlags) flags(f *pflag.FlagSet) {
+	f.StringVar(&g.roles, "roles", "", "read from `FILE` (YAML) who may predict, observe, explain and promote; reloaded on change")
+	f.StringVar(&g.audit, "audit", "", "append an audit log to `FILE`; see gorun bundle audit")
+	f.StringVar(&g.rate, "rate-limit", "", "limit each caller to `RATE` requests, such as 50/s, 600/m or 1000/h; a bare number is per second")
+	f.StringVar(&g.round, "round", "", "round floats in responses to `N` decimal places")
 	f.BoolVar(&g.verbatim, "verbatim-csv", false, verbatimUsage)
 }
 
-// mostDigits is as many as a float64 always holds.
-const mostDigits = 15
+// maxDigits is the number of decimal digits that a float64 always preserves.
+const maxDigits = 15
 
-// guard adds roles, limits and the audit log to a server's configuration, and keeps the roles up to date
-// until stop is called.
-func (o *serving) guard(ctx context.Context, config *server.Config) (stop func(), err error) {
-	g := &o.guarding
+// guard adds roles, limits and the audit log to a server's configuration, and keeps the roles up to date until stop
+// is called.
+func (o *serveFlags) guard(ctx context.Context, config *server.Config) (stop func(), err error) {
+	g := &o.access
 	if err := g.limits(config); err != nil {
 		return nil, err
 	}
@@ -51,14 +51,14 @@ func (o *serving) guard(ctx context.Context, config *server.Config) (stop func()
 			return nil, refused("serve: --roles", err)
 		}
 		if o.tokenFile == "" && o.issuer == "" && o.clientCA == "" {
-			return nil, launcher.Usage("serve: --roles needs to know who asks: add --oidc-issuer, --client-ca or --token-file")
+			return nil, launcher.Usage("serve: --roles requires authentication; add --oidc-issuer, --client-ca or --token-file")
 		}
 	}
 	if g.audit != "" {
 		if g.log, err = audit.Open(g.audit, o.say); err != nil {
 			return nil, refused("serve: --audit", err)
 		}
-		config.Audit, o.notifying.audit = g.log, g.log
+		config.Audit, o.notifier.audit = g.log, g.log
 		g.log.Append(audit.Entry{Event: "started", Who: "uid=" + strconv.Itoa(os.Getuid()), Version: version()})
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -74,7 +74,7 @@ func (o *serving) guard(ctx context.Context, config *server.Config) (stop func()
 	}, nil
 }
 
-func (g *guarding) limits(config *server.Config) (err error) {
+func (g *accessFlags) limits(config *server.Config) (err error) {
 	config.VerbatimCSV = g.verbatim
 	if g.rate != "" {
 		if config.Rate, err = access.ParseRate(g.rate); err != nil {
@@ -83,16 +83,16 @@ func (g *guarding) limits(config *server.Config) (err error) {
 	}
 	if g.round != "" {
 		digits, err := strconv.Atoi(g.round)
-		if err != nil || digits < 0 || digits > mostDigits {
-			return launcher.Usage(fmt.Sprintf("serve: --round is %q: want 0 to %d digits", g.round, mostDigits))
+		if err != nil || digits < 0 || digits > maxDigits {
+			return launcher.Usage(fmt.Sprintf("serve: --round is %q: want 0 to %d digits", g.round, maxDigits))
 		}
 		config.Round = &digits
 	}
 	return nil
 }
 
-// watch reads the roles again until ctx ends.
-func (g *guarding) watch(ctx context.Context, roles *access.File, every time.Duration, say func(string)) {
+// watch reloads the roles periodically until ctx is done.
+func (g *accessFlags) watch(ctx context.Context, roles *access.File, every time.Duration, say func(string)) {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
 	for {
@@ -104,16 +104,16 @@ func (g *guarding) watch(ctx context.Context, roles *access.File, every time.Dur
 		switch digest, err := roles.Refresh(); {
 		case err != nil:
 			g.log.Append(audit.Entry{Event: "roles", Status: "refused", Reason: err.Error()})
-			say("the roles stay as they were: " + err.Error())
+			say("keeping the previous roles: " + err.Error())
 		case digest != "":
 			g.log.Append(audit.Entry{Event: "roles", Digest: digest})
-			say("roles are as " + g.roles + " says")
+			say("reloaded the roles from " + g.roles)
 		}
 	}
 }
 
-// follow has the audit log told of versions that come and go.
-func (g *guarding) follow(models *repository.Repository) {
+// follow records in the audit log when model versions are loaded and unloaded.
+func (g *accessFlags) follow(models *repository.Repository) {
 	if g.log == nil {
 		return
 	}
@@ -126,14 +126,15 @@ func (g *guarding) follow(models *repository.Repository) {
 	})
 }
 
-// close says the head, so that the server's own log keeps it where the audit log's writers can't reach.
-func (g *guarding) close(say func(string)) {
+// close closes the audit log and writes its head checksum to the server's own log, which is out of reach of anyone
+// who can modify the audit log.
+func (g *accessFlags) close(say func(string)) {
 	if g.log == nil {
 		return
 	}
 	g.log.Append(audit.Entry{Event: "stopped"})
 	if err := g.log.Close(); err != nil {
-		say("the audit log may not be on the disk: " + err.Error())
+		say("the audit log may not have been flushed to disk: " + err.Error())
 	}
 	head := g.log.Head()
 	say(fmt.Sprintf("%s has %d lines, head %s", g.audit, head.Lines, head.Sum))

@@ -30,16 +30,16 @@ func readToken(path string) (string, error) {
 	return token, nil
 }
 
-// secretFile is a file that a server reads again and again.
+// A secretFile is a file that the server reloads periodically.
 type secretFile struct {
 	flag, path string
 	reload     func() (changed bool, err error)
 	problem    string // the error that was last reported
 }
 
-// watchSecrets reloads --token-file and --key until ctx ends. The server began with token. After
-// the keys have changed it sends to again, so that bundles that were refused get another try.
-func (o *serving) watchSecrets(ctx context.Context, s *server.Server, token string, l *loader.Loader, again chan<- struct{}) {
+// watchSecrets reloads --token-file and --key until ctx is done. token is the server's initial token. When the keys
+// change, watchSecrets signals on again, so that rejected bundles are retried.
+func (o *serveFlags) watchSecrets(ctx context.Context, s *server.Server, token string, l *loader.Loader, again chan<- struct{}) {
 	files := []*secretFile{{flag: "token-file", path: o.tokenFile, reload: func() (bool, error) {
 		next, err := readToken(o.tokenFile)
 		if err != nil || next == token {
@@ -62,7 +62,7 @@ func (o *serving) watchSecrets(ctx context.Context, s *server.Server, token stri
 	}}}
 	files = slices.DeleteFunc(files, func(f *secretFile) bool {
 		info, err := os.Stat(f.path)
-		return f.path == "" || err == nil && !info.Mode().IsRegular() // a pipe, as from <(command), can be read once
+		return f.path == "" || err == nil && !info.Mode().IsRegular() // a pipe, as from <(command), can be read only once
 	})
 	for len(files) > 0 {
 		select {
@@ -76,18 +76,18 @@ func (o *serving) watchSecrets(ctx context.Context, s *server.Server, token stri
 	}
 }
 
-// reloadSecret reports a change, and each problem once.
-func (o *serving) reloadSecret(f *secretFile) {
+// reloadSecret reloads f. It logs each change, and logs a repeated error only once.
+func (o *serveFlags) reloadSecret(f *secretFile) {
 	switch changed, err := f.reload(); {
 	case err == nil:
 		f.problem = ""
 		if changed {
-			o.guarding.log.Append(audit.Entry{Event: f.flag, Status: "reloaded"})
+			o.access.log.Append(audit.Entry{Event: f.flag, Status: "reloaded"})
 			o.say("--" + f.flag + ": reloaded " + f.path)
 		}
 	case err.Error() != f.problem:
 		f.problem = err.Error()
-		o.guarding.log.Append(audit.Entry{Event: f.flag, Status: "refused", Reason: f.problem})
-		o.own.Warn().Msg("--" + f.flag + " is not reloaded, so its last value stays in use: " + f.problem)
+		o.access.log.Append(audit.Entry{Event: f.flag, Status: "refused", Reason: f.problem})
+		o.own.Warn().Msg("--" + f.flag + " could not be reloaded, so its previous value stays in use: " + f.problem)
 	}
 }

@@ -20,27 +20,27 @@ import (
 	"github.com/gorun-ml/gorun/worker/pretrained"
 )
 
-// writers are the models of a server that write text.
-type writers struct {
+// textModels holds a server's language models.
+type textModels struct {
 	served []server.Writer
 	open   []io.Closer
-	failed map[string]error // by argument
+	failed map[string]error // keyed by command-line argument
 }
 
-func (w *writers) close() {
-	for _, c := range slices.Backward(w.open) { // a model before its file
+func (w *textModels) close() {
+	for _, c := range slices.Backward(w.open) { // close each model before its file
 		c.Close()
 	}
 }
 
-func (w *writers) has(name string) bool {
+func (w *textModels) has(name string) bool {
 	return slices.ContainsFunc(w.served, func(s server.Writer) bool { return s.Name == name })
 }
 
-// openWriters loads the arguments that are text models, and returns the others, which are bundles.
-// A name that the hub doesn't have stays among those, because its folder may come later.
-func (o *serving) openWriters(ctx context.Context, args []string) (w *writers, bundles []string, err error) {
-	w = &writers{failed: make(map[string]error)}
+// openTextModels loads the arguments that are language models, and returns the rest, which are bundles. A name that
+// cannot be loaded from the Hub is returned as a bundle, because its directory may appear later.
+func (o *serveFlags) openTextModels(ctx context.Context, args []string) (w *textModels, bundles []string, err error) {
+	w = &textModels{failed: make(map[string]error)}
 	for _, arg := range args {
 		name, onHub := bundle.Name(arg), hubName(arg)
 		if onHub {
@@ -52,7 +52,7 @@ func (o *serving) openWriters(ctx context.Context, args []string) (w *writers, b
 		if w.has(name) {
 			return w, nil, fmt.Errorf("%s and another model are both named %s: %w", arg, name, loader.ErrSameName)
 		}
-		if err := o.openWriter(ctx, w, arg, name); err != nil {
+		if err := o.openTextModel(ctx, w, arg, name); err != nil {
 			w.failed[arg] = err
 			if onHub {
 				bundles = append(bundles, arg)
@@ -67,12 +67,12 @@ func (o *serving) openWriters(ctx context.Context, args []string) (w *writers, b
 	return w, bundles, nil
 }
 
-func (o *serving) openWriter(ctx context.Context, w *writers, arg, name string) error {
+func (o *serveFlags) openTextModel(ctx context.Context, w *textModels, arg, name string) error {
 	switch {
 	case o.trusted != "" && hubName(arg):
-		return fmt.Errorf("%s: there is no such folder, and with --key the hub is not asked: name a signed bundle", arg)
+		return fmt.Errorf("%s: no such directory, and --key disables downloads from the Hub; use a signed bundle", arg)
 	case o.trusted != "":
-		return fmt.Errorf("%s is no signed bundle, and --key admits nothing else: serve text models by a server without --key", arg)
+		return fmt.Errorf("%s is not a signed bundle, which --key requires; serve language models from a server without --key", arg)
 	}
 	file, err := pretrained.OpenContext(ctx, arg)
 	if err != nil {
@@ -98,7 +98,7 @@ func (o *serving) openWriter(ctx context.Context, w *writers, arg, name string) 
 	return nil
 }
 
-// textFolder tells whether dir has a model as transformers or PEFT save it, and is no bundle.
+// textFolder reports whether dir holds a model in the format of transformers or PEFT, and is not a bundle.
 func textFolder(dir string) bool {
 	has := func(name string) bool {
 		_, err := os.Stat(filepath.Join(dir, name))
@@ -109,7 +109,8 @@ func textFolder(dir string) bool {
 
 var ownerAndName = regexp.MustCompile(`^(\w[\w.-]*)/\w[\w.-]*(@.+)?$`)
 
-// hubName tells whether arg is OWNER/NAME on the hub. Where a folder OWNER exists, it is a mistyped path.
+// hubName reports whether arg is a Hub name, OWNER/NAME. If a directory OWNER exists, arg is considered a mistyped
+// path instead.
 func hubName(arg string) bool {
 	parts := ownerAndName.FindStringSubmatch(arg)
 	if parts == nil {

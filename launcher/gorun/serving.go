@@ -9,14 +9,14 @@ import (
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
 
-// addVersion is launcher.Options.AddVersion.
+// addVersion is the value of launcher.Options.AddVersion.
 var addVersion = bundle.CopyVersion
 
-// servingCommands are those for what comes after training, and for images. They take a third of
-// the time that gorun takes to compile; build tag train leaves them out.
-func (c *command) servingCommands(ofJobs *pflag.FlagSet) []*cobra.Command {
+// servingCommands returns the commands for inference, bundles, classical models and images. They account for a
+// third of gorun's compile time, so the train build tag omits them.
+func (c *command) servingCommands(jobFlags *pflag.FlagSet) []*cobra.Command {
 	return []*cobra.Command{
 		c.bundleCommand(), exportCommand(), c.serveCommand(), c.predictCommand(), predictRankCommand(), c.generateCommand(), templateCommand(),
-		c.trainingImageCommand(), c.kubeCommand(ofJobs), c.learnCommand(ofJobs), learnRankCommand(),
+		c.trainingImageCommand(), c.kubeCommand(jobFlags), c.learnCommand(jobFlags), learnRankCommand(),
 	}
 }

@@ -12,13 +12,13 @@ import (
 // addVersion is nil, because this binary does not link the code for bundles.
 var addVersion func(dir, from string, version int) (int, error)
 
-// servingCommands say where they are.
+// servingCommands returns stubs that refer the user to the full binary.
 func (c *command) servingCommands(*pflag.FlagSet) (all []*cobra.Command) {
 	for _, name := range []string{"bundle", "export", "serve", "predict", "generate", "image", "kube", "learn"} {
 		all = append(all, &cobra.Command{
-			Use: name, Short: "Not in this binary", DisableFlagParsing: true,
+			Use: name, Short: "Not included in this build", DisableFlagParsing: true,
 			RunE: func(*cobra.Command, []string) error {
-				return launcher.Usage("gorun " + name + ": this binary only trains; make build makes bin/gorun, which has all commands")
+				return launcher.Usage("gorun " + name + ": this binary only trains; make build creates bin/gorun, which has all commands")
 			},
 		})
 	}

@@ -138,7 +138,7 @@ func (c *soakedCluster) there() []*soakedHost {
 
 // look is what a host knows of all.
 func (c *soakedCluster) look(h *soakedHost) (all []cluster.HostInfo) {
-	found, err := find(c.Context(), []string{h.addr()}, filepath.Join(c.dir, "gorun", "cluster.key"), "")
+	found, err := findCluster(c.Context(), []string{h.addr()}, filepath.Join(c.dir, "gorun", "cluster.key"), "")
 	if err != nil {
 		return nil
 	}

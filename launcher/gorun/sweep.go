@@ -17,30 +17,30 @@ import (
 	"github.com/gorun-ml/gorun/launcher/sweep"
 )
 
-// takesProgram marks a command whose flags end at PROGRAM.
+// takesProgram is the annotation of commands whose flags end at PROGRAM.
 const takesProgram = "program"
 
-// flagsOfTrials are those of a job that a sweep passes on to each of its own.
+// flagsOfTrials are the job flags that a sweep passes to each trial.
 var flagsOfTrials = []string{
 	"host", "hostfile", "join", "key", "on", "ssh", "nic", "bind", "env", "file", "device", "transport", "encrypt", "deterministic",
 	"restarts", "checkpoint-every", "on-nan", "verify-every", "stall", "start-timeout", "grace", "tensorboard", "histograms", "no-mlflow",
 	"max-steps", "algorithm",
 }
 
-// search is gorun sweep, as typed.
-type search struct {
+// sweepFlags holds the flags of gorun sweep.
+type sweepFlags struct {
 	sweep.Config
 	minimize, maximize string
 }
 
-// sweepCommand shares the flags of trials with ofJobs.
-func (c *command) sweepCommand(ofJobs *pflag.FlagSet) *cobra.Command {
-	var s search
+// sweepCommand returns gorun sweep. It shares the job flags in jobFlags.
+func (c *command) sweepCommand(jobFlags *pflag.FlagSet) *cobra.Command {
+	var s sweepFlags
 	cmd := &cobra.Command{
-		Use: "sweep --minimize METRIC [flags] PROGRAM [ARGS...]", Short: "Search for the best values of a program's flags", DisableFlagsInUseLine: true,
-		Long: "Run PROGRAM with values from the ranges (0.0..0.5, 1..8, 0.001..1log) and lists\n" +
-			"(a,b,c) among its ARGS, and print the best command line. After an interruption\n" +
-			"the same command goes on. Flags such as --device and -x go to each trial's job.",
+		Use: "sweep --minimize METRIC [flags] PROGRAM [ARGS...]", Short: "Run a hyperparameter search over a program's flags", DisableFlagsInUseLine: true,
+		Long: `Search hyperparameters: run PROGRAM with values from the ranges (0.0..0.5, 1..8,
+0.001..1log) and lists (a,b,c) in ARGS, and print the best command line. Rerun
+the command to resume. Job flags such as --device and -x apply to each trial.`,
 		Example:     "  gorun sweep --minimize loss --asha 1:27 train.go --lr 0.001..1log",
 		Annotations: map[string]string{takesProgram: "true"},
 		RunE:        func(cmd *cobra.Command, args []string) error { return c.sweep(cmd, s, args) },
@@ -48,35 +48,35 @@ func (c *command) sweepCommand(ofJobs *pflag.FlagSet) *cobra.Command {
 	f := cmd.Flags()
 	f.SetInterspersed(false)
 	f.SortFlags = false
-	f.StringVar(&s.minimize, "minimize", "", "loss, or a `METRIC` that the program reports")
-	f.StringVar(&s.maximize, "maximize", "", "a `METRIC` that is better when it is higher")
-	f.IntVar(&s.Trials, "trials", 30, "try `N` command lines")
-	f.StringVar(&s.ASHA, "asha", "", "`EPOCHS` 1:27: the best third goes on at 1, 3, 9")
-	f.StringVar(&s.Sampler, "sampler", sweep.Samplers()[0], "`NAME`: "+strings.Join(sweep.Samplers(), " or "))
-	f.Uint64Var(&s.Seed, "seed", 1, "the sampler's seed, `N`")
-	f.StringVar(&s.Dir, "dir", "", "keep the sweep in `DIR` (default: below sweeps)")
-	f.StringVar(&s.Checkpoint, "checkpoint", "", "checkpoints in `DIR`, s3://, gs:// or az://")
-	f.IntVarP(&s.NP, "np", "n", 1, "`N` ranks a trial")
-	f.IntVar(&s.MaxNP, "max-np", 0, "winners grow to `N` ranks where slots are free")
-	f.BoolVar(&s.JSON, "json", false, "the result for machines")
-	f.Var(patience{&s.Patience}, "wait", "wait for hosts for days, not 2m; =TIME: so long")
+	f.StringVar(&s.minimize, "minimize", "", "minimize `METRIC`: loss, or one that PROGRAM reports")
+	f.StringVar(&s.maximize, "maximize", "", "maximize `METRIC` instead")
+	f.IntVar(&s.Trials, "trials", 30, "run `N` trials")
+	f.StringVar(&s.ASHA, "asha", "", "ASHA `EPOCHS`; 1:27 keeps the best third at 1, 3 and 9")
+	f.StringVar(&s.Sampler, "sampler", sweep.Samplers()[0], "sampler `NAME`: "+strings.Join(sweep.Samplers(), " or "))
+	f.Uint64Var(&s.Seed, "seed", 1, "seed the sampler with `N`")
+	f.StringVar(&s.Dir, "dir", "", "store the sweep in `DIR` (default: under ./sweeps)")
+	f.StringVar(&s.Checkpoint, "checkpoint", "", "save checkpoints to `DIR`, s3://, gs:// or az://")
+	f.IntVarP(&s.NP, "np", "n", 1, "run `N` ranks per trial")
+	f.IntVar(&s.MaxNP, "max-np", 0, "grow promoted trials to `N` ranks if slots are free")
+	f.BoolVar(&s.JSON, "json", false, "print the result as JSON")
+	f.Var(waitValue{&s.Patience}, "wait", "wait for hosts for days instead of 2m; =TIME sets the limit")
 	f.Lookup("wait").NoOptDefVal, f.Lookup("wait").Hidden = longestWait, true
 	for _, name := range flagsOfTrials {
-		shared := *ofJobs.Lookup(name)
+		shared := *jobFlags.Lookup(name)
 		shared.Hidden = name != "host" && name != "join"
 		f.AddFlag(&shared)
 	}
 	return cmd
 }
 
-func (c *command) sweep(cmd *cobra.Command, s search, args []string) (err error) {
+func (c *command) sweep(cmd *cobra.Command, s sweepFlags, args []string) (err error) {
 	if err := s.check(args); err != nil {
 		return err
 	}
 	s.Program, s.Args, s.Checkpoint = args[0], args[1:], location.Path(s.Checkpoint)
 	s.Metric, s.Maximize = s.minimize+s.maximize, s.maximize != ""
 	s.Patience = cmp.Or(s.Patience, launcher.DefaultElasticTimeout)
-	if s.MaxNP == 0 && !launcher.IsPython(s.Program) { // whose batch grows with its ranks, which changes its results
+	if s.MaxNP == 0 && !launcher.IsPython(s.Program) { // a Python program's batch grows with its ranks, which changes its results
 		s.MaxNP = math.MaxInt
 	}
 	typed := normalise(cmd, os.Args[2:])
@@ -109,7 +109,7 @@ func (c *command) sweep(cmd *cobra.Command, s search, args []string) (err error)
 	return sweep.Run(cmd.Context(), s.Config, c.signals)
 }
 
-// prebuild compiles a program once, for a command that runs it as many jobs.
+// prebuild compiles a program once, for a command that runs it in many jobs.
 func (c *command) prebuild(program string) (path string, remove func(), err error) {
 	o := launcher.Options{Program: program, Device: c.options.Device, Environ: os.Environ(), Stderr: os.Stderr}
 	if err := o.Inherit(os.LookupEnv); err != nil {
@@ -118,16 +118,16 @@ func (c *command) prebuild(program string) (path string, remove func(), err erro
 	return launcher.Prebuild(o, c.signals)
 }
 
-func (s search) check(args []string) error {
+func (s sweepFlags) check(args []string) error {
 	switch {
 	case len(args) == 0:
-		return launcher.Usage("sweep: no program given: type gorun sweep --minimize loss train.go --lr 0.001..1log")
+		return launcher.Usage("sweep: no program given; for example: gorun sweep --minimize loss train.go --lr 0.001..1log")
 	case (s.minimize == "") == (s.maximize == ""):
 		return launcher.Usage("sweep: give either --minimize or --maximize before the program, as in --minimize val_loss")
 	case s.NP < 1:
 		return launcher.Usage(fmt.Sprintf("-np %d: want at least 1 rank", s.NP))
 	case s.MaxNP != 0 && s.MaxNP < s.NP:
-		return launcher.Usage(fmt.Sprintf("--max-np %d: is less than -np %d", s.MaxNP, s.NP))
+		return launcher.Usage(fmt.Sprintf("--max-np %d: must be at least -np %d", s.MaxNP, s.NP))
 	}
 	if err := location.CheckFile(s.Dir); err != nil {
 		return launcher.Usage("--dir " + err.Error())
@@ -138,14 +138,14 @@ func (s search) check(args []string) error {
 	return nil
 }
 
-// needsCheckpoint finds the flags that a job without --checkpoint refuses.
+// needsCheckpoint returns a predicate for the flags that a job rejects without --checkpoint.
 func needsCheckpoint(cmd *cobra.Command) func(name string) bool {
 	return func(name string) bool {
 		return name == "checkpoint-every" || name == "on-nan" && cmd.Flag(name).Value.String() == "restore"
 	}
 }
 
-// flagsAmong picks some flags, with their values, from a command's.
+// flagsAmong returns the flags in typed that are listed in names, with their values.
 func flagsAmong(cmd *cobra.Command, typed, names []string) (picked []string) {
 	for len(typed) > 0 && typed[0] != "--" {
 		word, n := typed[0], 1

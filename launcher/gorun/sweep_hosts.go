@@ -13,7 +13,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// hostsOfSweep returns what tells a sweep where trials of np ranks can run.
+// hostsOfSweep returns a function that lists the hosts on which a sweep can run trials of np ranks.
 func (c *command) hostsOfSweep(cmd *cobra.Command, np int) (func(context.Context) ([]sweep.Host, error), error) {
 	if len(c.where.join) > 0 {
 		return c.clusterOfSweep(cmd.Context())
@@ -29,7 +29,7 @@ func (c *command) hostsOfSweep(cmd *cobra.Command, np int) (func(context.Context
 	total := 0
 	for _, h := range listed {
 		if h.Slots == 0 {
-			return nil, launcher.Usage(fmt.Sprintf("host %s: a sweep has to know its slots: type %s", h.Name, hosts.Host{Name: h.Name, Slots: 4}))
+			return nil, launcher.Usage(fmt.Sprintf("host %s: a sweep needs the number of slots, as in %s", h.Name, hosts.Host{Name: h.Name, Slots: 4}))
 		}
 		all, total = append(all, sweep.Host{Name: h.Name, Slots: h.Slots, Free: h.Slots}), total+h.Slots
 	}
@@ -39,7 +39,8 @@ func (c *command) hostsOfSweep(cmd *cobra.Command, np int) (func(context.Context
 	return func(context.Context) ([]sweep.Host, error) { return all, nil }, nil
 }
 
-// clusterOfSweep is hostsOfSweep for agents. Slots that are kept for jobs that wait are not free.
+// clusterOfSweep is hostsOfSweep for a cluster of agents. Slots that are reserved for queued jobs do not count as
+// free.
 func (c *command) clusterOfSweep(ctx context.Context) (func(context.Context) ([]sweep.Host, error), error) {
 	if err := c.where.one(); err != nil {
 		return nil, err
@@ -48,11 +49,11 @@ func (c *command) clusterOfSweep(ctx context.Context) (func(context.Context) ([]
 	if err != nil {
 		return nil, err
 	}
-	client, err := find(ctx, c.where.join, c.where.key, self)
+	client, err := findCluster(ctx, c.where.join, c.where.key, self)
 	if err != nil {
 		return nil, err
 	}
-	roster := newRoster(client, c.where.key)
+	roster := newHostTracker(client, c.where.key)
 	roster.on = c.options.On
 	return func(ctx context.Context) (all []sweep.Host, err error) {
 		free, err := roster.spare(ctx)

@@ -8,20 +8,18 @@ import (
 	"syscall"
 )
 
-// srun runs the same command as several tasks: srun -n 8 gorun train.go. The first launches
-// the job, on all nodes, and the others have nothing to do but not to end before it: Slurm
-// may be configured to end a step some time after its first task has ended.
+// srun can run the same command as several tasks: srun -n 8 gorun train.go. Task 0 launches the job on all nodes.
+// The other tasks only wait for it, because Slurm may be configured to end a step some time after any task exits.
 //
-//	task 0   gorun ──────────────────────────── ends, however
-//	         └ shell, its own orphan: waits for that, then has Slurm send ┐
-//	task 1   gorun waits ─────────────────────────────────── SIGWINCH ────┘ ends
+//	task 0   gorun ──────────────────────────── exits, for any reason
+//	         └ orphaned shell: waits for the exit, then runs scancel ─────┐
+//	task 1   gorun waits ─────────────────────────────────── SIGWINCH ────┘ exits
 //
-// Slurm carries the word, so that there is no port and nobody else can say it. The signal is
-// one that ends nobody who does not wait for it, and is sent until the step is over: a task
-// may be late.
+// Slurm delivers the signal, so no port is needed and no one else can send it. SIGWINCH is harmless to processes
+// that are not waiting for it. It is sent repeatedly until the step ends, because a task may start late.
 
-// vigil is what the shell runs. Its standard input ends with gorun.
-const vigil = `trap '' HUP INT TERM
+// exitWatchScript is the script of that shell. Its standard input reaches EOF when gorun exits.
+const exitWatchScript = `trap '' HUP INT TERM
 exec 3<&0
 {
 	cat <&3
@@ -32,24 +30,24 @@ exec 3<&0
 	done
 } </dev/null >/dev/null 2>&1 &`
 
-// watchOver leaves a process behind that ends the waiting of this step's other tasks when
-// this process has ended. What it returns must be kept open until then.
-func watchOver(step string) (*os.File, error) {
+// releaseTasksOnExit starts a background process that releases the other tasks of this Slurm step when this process
+// exits. The caller must keep the returned file open until then.
+func releaseTasksOnExit(step string) (*os.File, error) {
 	r, w, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = r.Close() }() // the shell has its own
-	cmd := exec.Command("/bin/sh", "-c", vigil, "sh", step, strconv.Itoa(int(syscall.SIGWINCH)))
+	defer func() { _ = r.Close() }() // the shell has its own copy
+	cmd := exec.Command("/bin/sh", "-c", exitWatchScript, "sh", step, strconv.Itoa(int(syscall.SIGWINCH)))
 	cmd.Stdin = r
-	if err := cmd.Run(); err != nil { // what goes on does so in the background
-		_ = w.Close() // nobody reads it
-		return nil, fmt.Errorf("srun has started %s as several tasks, and a shell to end them could not be: %w", step, err)
+	if err := cmd.Run(); err != nil { // the shell exits and leaves the watcher in the background
+		_ = w.Close() // the pipe has no reader
+		return nil, fmt.Errorf("srun started %s as several tasks, but the shell that ends them failed to start: %w", step, err)
 	}
 	return w, nil
 }
 
-// waitForTask returns when the task that launches has ended, or this one is to end.
+// waitForTask blocks until the launching task has exited or this task receives a termination signal.
 func waitForTask() {
 	over := make(chan os.Signal, 1)
 	listen(over, syscall.SIGWINCH)

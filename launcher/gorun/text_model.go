@@ -14,28 +14,29 @@ import (
 	"github.com/gorun-ml/gorun/worker/pretrained"
 )
 
-// textEngine is the flags that say how a model that writes text is computed.
+// textEngine holds the flags that control how a language model is run.
 type textEngine struct {
 	generate.Options
 	half bool
 }
 
 func (e *textEngine) flags(f *pflag.FlagSet) {
-	f.BoolVar(&e.half, "bfloat16", false, "keep a text model's matrices in bfloat16: half the memory")
-	f.IntVar(&e.Threads, "threads", 0, "`N` threads compute a text model (default: one a core)")
+	f.BoolVar(&e.half, "bfloat16", false, "store a language model's matrices in bfloat16, which halves their memory")
+	f.IntVar(&e.Threads, "threads", 0, "run a language model on `N` threads (default: one per core)")
 }
 
-// load prepares an open model for writing.
+// load prepares an open model for text generation.
 func (e *textEngine) load(file *pretrained.File) (*generate.Model, error) {
 	file.BFloat16 = e.half
 	return generate.Load(file, e.Options)
 }
 
-// chatter gives the tokens of the prompt for a conversation.
-type chatter func(context.Context, []chat.Message) ([]int, error)
+// A chatEncoder converts a conversation to prompt tokens.
+type chatEncoder func(context.Context, []chat.Message) ([]int, error)
 
-// chatWith reads a model's chat template. Each conversation is rendered by a process of its own.
-func chatWith(file *pretrained.File) (chatter, error) {
+// chatWith reads a model's chat template and returns its encoder. Each conversation is rendered in a separate
+// process.
+func chatWith(file *pretrained.File) (chatEncoder, error) {
 	template, err := chat.ReadFiles(file.Path)
 	if err != nil {
 		return nil, err
@@ -58,7 +59,7 @@ func chatWith(file *pretrained.File) (chatter, error) {
 	}, nil
 }
 
-// templateName is the command that gorun starts itself with, to render a chat template.
+// templateName is the hidden subcommand that renders a chat template.
 const templateName = "chat-template"
 
 func templateCommand() *cobra.Command {

@@ -14,11 +14,11 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// mostDrawn bounds the worlds that are laid out for people.
-const mostDrawn = 1024
+// maxDrawn is the largest number of ranks that gorun topology displays.
+const maxDrawn = 1024
 
-// plan is what gorun topology is asked to show.
-type plan struct {
+// topologyFlags holds the flags of gorun topology.
+type topologyFlags struct {
 	ranks, hosts int
 	operation    string
 	algorithm    string
@@ -30,28 +30,31 @@ type plan struct {
 }
 
 func topologyCommand() *cobra.Command {
-	p := &plan{}
+	p := &topologyFlags{}
 	cmd := &cobra.Command{
-		Use: "topology [flags]", Short: "Show who sends what to whom, and how long it takes", Args: arguments(0, 0), DisableFlagsInUseLine: true,
-		Long:    "Show who sends what to whom in a collective operation, step by step, and how long\nthat is predicted to take. With --pipeline, show what each stage computes when.",
+		Use: "topology [flags]", Short: "Show a collective's or pipeline's schedule and predicted time",
+		Args: arguments(0, 0), DisableFlagsInUseLine: true,
+		Long: `Show the messages that ranks exchange in each step of a collective operation,
+and the operation's predicted time. With --pipeline, show the schedule of each
+pipeline-parallel stage instead.`,
 		Example: "  gorun topology -np 8 --hosts 2",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return p.show(cmd) },
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.IntVarP(&p.ranks, "np", "n", 4, "`N` ranks, also as -np N")
-	f.IntVar(&p.hosts, "hosts", 1, "`N` hosts that they are spread over")
-	f.StringVar(&p.operation, "operation", topology.AllReduce.String(), "one of "+strings.Join(operations(), ", "))
-	f.StringVar(&p.algorithm, "algorithm", "", "its `NAME`; chosen by predicted time if not given")
+	f.IntVarP(&p.ranks, "np", "n", 4, "use `N` ranks; also -np")
+	f.IntVar(&p.hosts, "hosts", 1, "spread the ranks over `N` hosts")
+	f.StringVar(&p.operation, "operation", topology.AllReduce.String(), "collective `NAME`: "+strings.Join(operations(), ", "))
+	f.StringVar(&p.algorithm, "algorithm", "", "algorithm `NAME` (default: the fastest by predicted time)")
 	f.StringVar(&p.bytes, "bytes", "1MiB", "`SIZE` of the data, such as 4096, 64KiB or 16MiB")
-	f.IntVar(&p.root, "root", 0, "`RANK` that sends or collects, where there is one")
-	f.StringVar(&p.network, "network", "10g", "between hosts: 1g or 10g, or loopback")
+	f.IntVar(&p.root, "root", 0, "root `RANK`, for operations that have one")
+	f.StringVar(&p.network, "network", "10g", "`NETWORK` between hosts: 1g, 10g or loopback")
 	p.pipeline.flags(f)
-	f.StringVar(&p.svg, "svg", "", "draw to `FILE` instead")
+	f.StringVar(&p.svg, "svg", "", "write an SVG diagram to `FILE` instead of printing text")
 	return cmd
 }
 
-// operations are the names of the operations that can be shown.
+// operations returns the names of the collective operations that can be shown.
 func operations() []string {
 	seen := map[topology.Kind]bool{}
 	var names []string
@@ -64,7 +67,7 @@ func operations() []string {
 	return names
 }
 
-// figure is something that can be written as text or drawn.
+// A figure can be rendered as text or as SVG.
 type figure interface {
 	Title() string
 	Describe(out io.Writer) error
@@ -77,7 +80,7 @@ type operation struct{ topology.Picture }
 func (o operation) Describe(out io.Writer) error { return topology.Describe(out, o.Picture) }
 func (o operation) DrawSVG(out io.Writer) error  { return topology.DrawSVG(out, o.Picture) }
 
-func (p *plan) show(cmd *cobra.Command) error {
+func (p *topologyFlags) show(cmd *cobra.Command) error {
 	picture, err := p.picture(cmd.Flags())
 	if err != nil {
 		return launcher.Usage(err.Error())
@@ -90,8 +93,9 @@ func (p *plan) show(cmd *cobra.Command) error {
 		return refused("--svg", err)
 	}
 	err = picture.DrawSVG(f)
-	if bad := f.Close(); err == nil {
-		err = bad
+	closeErr := f.Close()
+	if err == nil {
+		err = closeErr
 	}
 	if err != nil {
 		return refused("--svg", err)
@@ -100,15 +104,15 @@ func (p *plan) show(cmd *cobra.Command) error {
 	return err
 }
 
-func (p *plan) picture(f *pflag.FlagSet) (figure, error) {
+func (p *topologyFlags) picture(f *pflag.FlagSet) (figure, error) {
 	if err := p.pipeline.check(f); err != nil {
 		return nil, err
 	}
 	switch {
-	case p.ranks < 1 || p.ranks > mostDrawn:
-		return nil, fmt.Errorf("-np %d: want 1 to %d ranks", p.ranks, mostDrawn)
+	case p.ranks < 1 || p.ranks > maxDrawn:
+		return nil, fmt.Errorf("-np %d: want 1 to %d ranks", p.ranks, maxDrawn)
 	case p.hosts < 1 || p.hosts > p.ranks:
-		return nil, fmt.Errorf("--hosts %d: want 1 to %d, one a rank", p.hosts, p.ranks)
+		return nil, fmt.Errorf("--hosts %d: want 1 to %d, the number of ranks", p.hosts, p.ranks)
 	}
 	bytes, err := parseBytes(p.bytes)
 	if err != nil {
@@ -121,7 +125,7 @@ func (p *plan) picture(f *pflag.FlagSet) (figure, error) {
 	world := topology.Uniform(p.ranks, p.hosts)
 	if f.Changed("pipeline") {
 		if !f.Changed("bytes") {
-			bytes = 0 // messages cost nothing, as in the papers
+			bytes = 0 // assume free communication, as the papers do
 		}
 		return p.pipeline.priced(world, bytes, links)
 	}
@@ -134,7 +138,7 @@ func (p *plan) picture(f *pflag.FlagSet) (figure, error) {
 	return nil, fmt.Errorf("--operation %s: want one of %s", p.operation, strings.Join(operations(), ", "))
 }
 
-// parseBytes reads a size: a number, perhaps with KiB, MiB or GiB.
+// parseBytes parses a size: an integer with an optional KiB, MiB or GiB suffix.
 func parseBytes(s string) (int64, error) {
 	number, factor := strings.TrimSpace(s), int64(1)
 	for unit, f := range map[string]int64{"KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30} {

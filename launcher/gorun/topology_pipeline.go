@@ -10,10 +10,10 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// mostPassesDrawn bounds the pipelines that are laid out for people.
-const mostPassesDrawn = 1 << 16
+// maxPassesDrawn is the largest number of forward passes that gorun topology displays.
+const maxPassesDrawn = 1 << 16
 
-// pipeline is the schedule that gorun topology is asked to show.
+// pipeline holds the pipeline flags of gorun topology.
 type pipeline struct {
 	kind          string
 	chunks, micro int
@@ -21,17 +21,17 @@ type pipeline struct {
 }
 
 func (p *pipeline) flags(f *pflag.FlagSet) {
-	f.StringVar(&p.kind, "pipeline", "", "show a `SCHEDULE` of -np stages instead: 1f1b, gpipe, interleaved or zero-bubble")
-	f.IntVar(&p.micro, "micro-batches", 0, "`N` of them in its step (default: two a stage)")
-	f.IntVar(&p.chunks, "chunks", 0, "`N` runs of layers a stage, where it is interleaved (default 2)")
-	durationVar(f, &p.forward, "forward", 10*time.Millisecond, "`TIME` of a stage's forward pass; backward takes twice that")
+	f.StringVar(&p.kind, "pipeline", "", "show a pipeline `SCHEDULE` with -np stages: 1f1b, gpipe, interleaved or zero-bubble")
+	f.IntVar(&p.micro, "micro-batches", 0, "`N` micro-batches per pipeline step (default: two per stage)")
+	f.IntVar(&p.chunks, "chunks", 0, "`N` chunks of layers per stage, for the interleaved schedule (default 2)")
+	durationVar(f, &p.forward, "forward", 10*time.Millisecond, "`TIME` of a stage's forward pass; backward takes twice as long")
 }
 
-// check refuses flags that belong to the other kind of picture.
+// check rejects pipeline flags without --pipeline, and collective flags with it.
 func (p *pipeline) check(f *pflag.FlagSet) error {
-	others, why := []string{"micro-batches", "chunks", "forward"}, "is for a pipeline: add --pipeline 1f1b"
+	others, why := []string{"micro-batches", "chunks", "forward"}, "applies only to pipelines; add --pipeline 1f1b"
 	if f.Changed("pipeline") {
-		others, why = []string{"operation", "algorithm", "root"}, "is for a collective operation: leave it or --pipeline out"
+		others, why = []string{"operation", "algorithm", "root"}, "cannot be combined with --pipeline"
 	}
 	if i := slices.IndexFunc(others, f.Changed); i >= 0 {
 		return fmt.Errorf("--%s %s", others[i], why)
@@ -39,7 +39,8 @@ func (p *pipeline) check(f *pflag.FlagSet) error {
 	return nil
 }
 
-// priced verifies the schedule of a stage a rank, and predicts its course with messages of so many bytes.
+// priced builds and verifies a schedule with one stage per rank, and predicts its timing for the given message
+// size.
 func (p *pipeline) priced(w topology.World, bytes int64, l topology.Links) (none topology.Priced, err error) {
 	var kind topology.PipelineKind
 	if err := kind.UnmarshalText([]byte(p.kind)); err != nil {
@@ -55,8 +56,8 @@ func (p *pipeline) priced(w topology.World, bytes int64, l topology.Links) (none
 	if err != nil {
 		return none, err
 	}
-	if s.Stages*s.Chunks*s.MicroBatches > mostPassesDrawn {
-		return none, fmt.Errorf("%v: more than %d forward passes can't be shown: take fewer --micro-batches", s, mostPassesDrawn)
+	if s.Stages*s.Chunks*s.MicroBatches > maxPassesDrawn {
+		return none, fmt.Errorf("%v: more than %d forward passes can't be shown; use fewer --micro-batches", s, maxPassesDrawn)
 	}
 	if err := s.Verify(); err != nil {
 		return none, err

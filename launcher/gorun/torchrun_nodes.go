@@ -25,7 +25,7 @@ type torchrunNodes struct {
 	master string // HOST[:PORT]
 }
 
-// bounds parses --nnodes, and checks --node-rank against it.
+// bounds parses --nnodes and checks --node-rank against it.
 func (t torchrunNodes) bounds() (least, most int, err error) {
 	first, second, elastic := strings.Cut(cmp.Or(t.count, "1"), ":")
 	if !elastic {
@@ -35,17 +35,17 @@ func (t torchrunNodes) bounds() (least, most int, err error) {
 	most, _ = strconv.Atoi(second)
 	switch {
 	case least < 1 || most < least:
-		return 0, 0, launcher.Usage("--nnodes " + t.count + ": want a number of hosts from 1, or MIN:MAX")
+		return 0, 0, launcher.Usage("--nnodes " + t.count + ": want a positive number of hosts, or MIN:MAX")
 	case t.rank < 0 || t.rank >= most:
 		return 0, 0, launcher.Usage(fmt.Sprintf("--node-rank %d: want a number below --nnodes, which is %d", t.rank, most))
 	}
 	return least, most, nil
 }
 
-// findNodes returns the nodes that torchrun's flags describe, or else those that a platform has started.
-// Either way they meet in the same manner: the others dial node 0, which launches the job.
+// findNodes returns the nodes that torchrun's flags describe, or else the nodes that a platform started. The
+// rendezvous is the same in both cases: the other nodes connect to node 0, which launches the job.
 func (c *command) findNodes(cmd *cobra.Command) (platform.Nodes, error) {
-	host, _ := os.Hostname() // few platforms need it, and they say so
+	host, _ := os.Hostname() // the few platforms that need the name report its absence
 	here := platform.Here{Environ: os.Environ(), Read: os.ReadFile, Names: address.Names(host)}
 	least, most, err := c.nodes.bounds()
 	if err != nil {
@@ -59,7 +59,7 @@ func (c *command) findNodes(cmd *cobra.Command) (platform.Nodes, error) {
 		first := c.nodes.master
 		if _, _, err := net.SplitHostPort(first); err != nil {
 			first = net.JoinHostPort(strings.Trim(first, "[]"), strconv.Itoa(cmp.Or(c.options.MasterPort, torchrunPort)))
-			c.options.MasterPort = 0 // the nodes meet there, so the ranks get a free port
+			c.options.MasterPort = 0 // the rendezvous uses this port, so the ranks get a free one
 		}
 		here.Environ = append(here.Environ, "GORUN_NODES="+strconv.Itoa(most), "GORUN_NODE="+strconv.Itoa(c.nodes.rank), "GORUN_FIRST_NODE="+first)
 	}
@@ -79,16 +79,16 @@ func (c *command) findNodes(cmd *cobra.Command) (platform.Nodes, error) {
 	return nodes, err
 }
 
-// checkNodes refuses torchrun's flags where they contradict the hosts that were named in another way.
+// checkNodes rejects torchrun flags that contradict a host list given by other means.
 func (c *command) checkNodes() error {
 	least, most, err := c.nodes.bounds()
 	switch hosts := len(c.options.Hosts); {
-	case err != nil || most == 1 || c.lobby != nil:
+	case err != nil || most == 1 || c.rendezvous != nil:
 		return err
 	case c.nodes.rank > 0:
-		return launcher.Usage("--node-rank: this gorun would start the ranks of all hosts: start it once, without this flag")
+		return launcher.Usage("--node-rank: this gorun would start the ranks of all hosts; start it once, without this flag")
 	case hosts < least || hosts > most:
-		return launcher.Usage(fmt.Sprintf("--nnodes %s: the job has %d hosts: leave the flag out, or name other hosts", c.nodes.count, hosts))
+		return launcher.Usage(fmt.Sprintf("--nnodes %s: the job has %d hosts; omit the flag or change the hosts", c.nodes.count, hosts))
 	}
 	return nil
 }

@@ -19,11 +19,13 @@ func traceCommand() *cobra.Command {
 	var output string
 	var look jobFinder
 	cmd := &cobra.Command{
-		Use: "trace [-o FILE] [--join HOST[:PORT],...] {JOB|DIR}", Short: "Write what a job's ranks did lately, for Perfetto", Args: oneJob, DisableFlagsInUseLine: true, ValidArgsFunction: jobNames,
-		Long: "Write what all ranks of a job did lately, on one clock, in Chrome's trace format, which\n" +
-			"Perfetto opens: steps and their parts, buckets, waits, saves, generations.\n" +
-			"JOB runs, or has left flight records at a failure; DIR, with a dot or a slash in its name,\n" +
-			"has the flight records of a job.",
+		Use: "trace [-o FILE] [--join HOST[:PORT],...] {JOB|DIR}", Short: "Export a timeline of a job's recent activity for Perfetto",
+		Args: oneJob, DisableFlagsInUseLine: true, ValidArgsFunction: jobNames,
+		Long: `Write a timeline of the recent activity of all ranks, on a common clock, in the
+Chrome trace format that Perfetto opens. It shows steps and their phases, gradient
+buckets, waits, checkpoints and generations. JOB is a running job, or one that
+left flight records when it failed. DIR is a directory of one job's flight
+records, and its name must contain a dot or a slash.`,
 		Example: "  gorun trace 7f3a -o trace.json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			j, err := look.flights(cmd, args[0])
@@ -43,16 +45,16 @@ func traceCommand() *cobra.Command {
 			if err != nil {
 				return refused("trace: -o "+output, words.Reason(err))
 			}
-			_, err = fmt.Fprintf(cmd.ErrOrStderr(), "gorun: %s: %s\n", output, traced(j, summary))
+			_, err = fmt.Fprintf(cmd.ErrOrStderr(), "gorun: %s: %s\n", output, traceSummary(j, summary))
 			return err
 		},
 	}
-	cmd.Flags().StringVarP(&output, "output", "o", "trace.json", "write it to `FILE`; - for standard output")
+	cmd.Flags().StringVarP(&output, "output", "o", "trace.json", "write the trace to `FILE`; - for standard output")
 	look.flags(cmd.Flags())
 	return cmd
 }
 
-// flights is what the ranks did of a job that runs or has ended, or what a folder has of it.
+// flights returns the flight records of a running or finished job, or those in a directory.
 func (l *jobFinder) flights(cmd *cobra.Command, name string) (trace.Job, error) {
 	if strings.ContainsAny(name, "./") {
 		return steer.TraceFolder(name)
@@ -69,14 +71,14 @@ func (l *jobFinder) flights(cmd *cobra.Command, name string) (trace.Job, error) 
 	return steer.TracePast(name, bytes.NewReader(story), state)
 }
 
-// mostNamed ranks are named of those that a trace lacks.
-const mostNamed = 8
+// maxNamed is the number of missing ranks that a trace's summary lists.
+const maxNamed = 8
 
-// traced says what a trace has, and lacks.
-func traced(j trace.Job, s trace.Summary) string {
+// traceSummary describes what a trace covers and which ranks are missing.
+func traceSummary(j trace.Job, s trace.Summary) string {
 	line := words.Moment(s.Seconds) + " of " + words.Plural(len(s.Ranks), "rank")
 	if j.Left {
-		line = "the records left at a failure: " + line
+		line = "records from a failure: " + line
 	}
 	if s.Last > 0 {
 		line += fmt.Sprintf(", steps %d to %d", s.First, s.Last)
@@ -88,13 +90,13 @@ func traced(j trace.Job, s trace.Summary) string {
 		}
 	}
 	var lacks []string
-	for rank := 0; rank < newest.Size && len(lacks) <= mostNamed; rank++ {
+	for rank := 0; rank < newest.Size && len(lacks) <= maxNamed; rank++ {
 		if _, has := slices.BinarySearch(s.Ranks, rank); !has {
 			lacks = append(lacks, fmt.Sprint(rank))
 		}
 	}
-	if len(lacks) > mostNamed {
-		lacks[mostNamed] = "…"
+	if len(lacks) > maxNamed {
+		lacks[maxNamed] = "…"
 	}
 	if len(lacks) > 0 {
 		line += "; no record of rank " + strings.Join(lacks, ", ")

@@ -28,11 +28,11 @@ func TestABinaryThatOnlyTrains(t *testing.T) {
 	}{
 		{"-np 2 echo trained", 0, "trained"},
 		{"-np 2 --min-np 1 echo trained", 0, "trained"},
-		{"--detach -np 2 echo trained", control.StatusUsage, "make build makes bin/gorun, "},
-		{"agent", control.StatusUsage, "make build makes bin/gorun, "},
-		{"generate", control.StatusUsage, "make build makes bin/gorun, "},
-		{"learn trees", control.StatusUsage, "make build makes bin/gorun, "},
-		{"serve", control.StatusUsage, "make build makes bin/gorun, "},
+		{"--detach -np 2 echo trained", control.StatusUsage, "make build creates bin/gorun, "},
+		{"agent", control.StatusUsage, "make build creates bin/gorun, "},
+		{"generate", control.StatusUsage, "make build creates bin/gorun, "},
+		{"learn trees", control.StatusUsage, "make build creates bin/gorun, "},
+		{"serve", control.StatusUsage, "make build creates bin/gorun, "},
 	} {
 		cmd := exec.Command(binary, strings.Fields(c.args)...)
 		cmd.Env = append(os.Environ(), "HOME="+home, "XDG_CONFIG_HOME=", "XDG_STATE_HOME=", "XDG_RUNTIME_DIR="+home)

@@ -14,9 +14,9 @@ import (
 	"github.com/gorun-ml/gorun/launcher"
 )
 
-// normalise writes flags the way the parser knows them: -np and other names with one dash, as mpirun
-// and Go programs take them, and those of other launchers. It stops at PROGRAM, because what comes
-// after it belongs to the program.
+// normalise rewrites flags into the form that the parser accepts. It handles -np and other long names with a single
+// dash, as mpirun and Go programs use them, and the flags of other launchers. It stops at PROGRAM, because the
+// remaining arguments belong to the program.
 func normalise(cmd *cobra.Command, args []string) []string {
 	if cmd.DisableFlagParsing || len(args) == 0 {
 		return args
@@ -30,11 +30,12 @@ func normalise(cmd *cobra.Command, args []string) []string {
 	for len(args) > 0 && args[0] != "--" {
 		a := args[0]
 		switch name, _, _ := strings.Cut(a, "="); {
-		case !strings.HasPrefix(a, "-") && cmd.HasParent() && cmd.Annotations[takesProgram] == "": // a command's flags may come after its arguments
+		// A subcommand's flags may follow its arguments.
+		case !strings.HasPrefix(a, "-") && cmd.HasParent() && cmd.Annotations[takesProgram] == "":
 			known, args = append(known, a), args[1:]
 			continue
 		case !strings.HasPrefix(a, "-") && !cmd.HasParent() && (slices.Contains(known, "-m") || slices.Contains(known, "--module")):
-			return slices.Concat(known, []string{"--"}, args) // a module may have the name of a command
+			return slices.Concat(known, []string{"--"}, args) // a module may have the same name as a subcommand
 		case !strings.HasPrefix(a, "-"):
 			return append(known, args...)
 		case strings.HasPrefix(name, "-np") && isNumber(name[3:]):
@@ -44,7 +45,7 @@ func normalise(cmd *cobra.Command, args []string) []string {
 		}
 		if f, ok := foreignNamed(a); ok && !cmd.HasParent() && !owned(cmd, a) {
 			words, taken := f.translate(a, args[1:])
-			if taken == 0 { // the parser refuses it, and refusedFlag says what to type instead
+			if taken == 0 { // the parser rejects it, and refusedFlag suggests an alternative
 				return append(append(known, a), args[1:]...)
 			}
 			known, args = append(known, words...), args[taken:]
@@ -52,7 +53,7 @@ func normalise(cmd *cobra.Command, args []string) []string {
 		}
 		known, args = append(known, a), args[1:]
 		if takesNext(cmd, a) && len(args) > 0 {
-			if isFlag(cmd, args[0]) { // the value was forgotten: the parser says so where nothing follows
+			if isFlag(cmd, args[0]) { // the value is missing; drop the rest so that the parser reports it
 				return known
 			}
 			known, args = append(known, args[0]), args[1:]
@@ -66,7 +67,7 @@ func isNumber(text string) bool {
 	return err == nil
 }
 
-// isLong says whether a name with one dash is a long one, which has two.
+// isLong reports whether typed is a long flag that was written with a single dash.
 func isLong(cmd *cobra.Command, typed string) bool {
 	if strings.HasPrefix(typed, "--") {
 		return false
@@ -75,7 +76,7 @@ func isLong(cmd *cobra.Command, typed string) bool {
 	return cmd.Flags().Lookup(typed[1:]) != nil && !slices.Contains(f.names, typed) || ok && !cmd.HasParent() && !owned(cmd, "-"+typed)
 }
 
-// owned says whether a flag, as typed, is one that gorun has itself.
+// owned reports whether typed is one of cmd's own flags.
 func owned(cmd *cobra.Command, typed string) bool {
 	typed, _, _ = strings.Cut(typed, "=")
 	if name, long := strings.CutPrefix(typed, "--"); long {
@@ -84,7 +85,7 @@ func owned(cmd *cobra.Command, typed string) bool {
 	return len(typed) == 2 && cmd.Flags().ShorthandLookup(typed[1:]) != nil
 }
 
-// takesNext says whether the value of a flag is the argument after it.
+// takesNext reports whether the flag arg takes the next argument as its value.
 func takesNext(cmd *cobra.Command, arg string) bool {
 	if strings.Contains(arg, "=") || len(arg) < 2 {
 		return false
@@ -93,18 +94,18 @@ func takesNext(cmd *cobra.Command, arg string) bool {
 		f := cmd.Flags().Lookup(name)
 		return f != nil && f.NoOptDefVal == ""
 	}
-	last := arg[len(arg)-1:] // of shorthands written together
+	last := arg[len(arg)-1:] // the last of several combined shorthands
 	f := cmd.Flags().ShorthandLookup(last)
 	return f != nil && f.NoOptDefVal == ""
 }
 
-// isFlag says whether a word is a flag's name with two dashes, and so hardly the value of another.
+// isFlag reports whether word is "--" or a long flag of cmd, and thus unlikely to be another flag's value.
 func isFlag(cmd *cobra.Command, word string) bool {
 	name, long := strings.CutPrefix(word, "--")
 	return long && (name == "" || owned(cmd, word))
 }
 
-// refusedFlag says what is wrong with a flag, and what to type instead.
+// refusedFlag converts a flag parsing error to a message with advice.
 func refusedFlag(cmd *cobra.Command, err error) error {
 	var unknown *pflag.NotExistError
 	var invalid *pflag.InvalidValueError
@@ -115,12 +116,12 @@ func refusedFlag(cmd *cobra.Command, err error) error {
 	case errors.As(err, &invalid):
 		return launcher.Usage(fmt.Sprintf("--%s %s: %s", invalid.GetFlag().Name, invalid.GetValue(), wanted(invalid)))
 	case errors.As(err, &bare):
-		return launcher.Usage(fmt.Sprintf("--%s: its value is missing: %s --help shows what it takes", bare.GetFlag().Name, cmd.CommandPath()))
+		return launcher.Usage(fmt.Sprintf("--%s: missing value; see %s --help", bare.GetFlag().Name, cmd.CommandPath()))
 	}
 	return err
 }
 
-// unknownFlag answers a flag that gorun doesn't have.
+// unknownFlag returns the error message for a flag that gorun does not have.
 func unknownFlag(cmd *cobra.Command, err *pflag.NotExistError) string {
 	typed := "--" + err.GetSpecifiedName()
 	if letters := err.GetSpecifiedShortnames(); letters != "" {
@@ -135,18 +136,19 @@ func unknownFlag(cmd *cobra.Command, err *pflag.NotExistError) string {
 	var names []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
 	if name := near.Nearest(strings.TrimLeft(typed, "-"), names, 2); name != "" {
-		return fmt.Sprintf("unknown flag: %s: type --%s", typed, name)
+		return fmt.Sprintf("unknown flag: %s; did you mean --%s?", typed, name)
 	}
 	if name := strings.TrimLeft(typed, "-"); !cmd.HasParent() && strings.HasPrefix(name, "n") && near.Mistakes(name, "np") == 1 {
-		return fmt.Sprintf("unknown flag: %s: type -np", typed)
+		return fmt.Sprintf("unknown flag: %s; did you mean -np?", typed)
 	}
 	if cmd.HasParent() {
-		return fmt.Sprintf("unknown flag: %s: %s --help lists those that it has", typed, cmd.CommandPath())
+		return fmt.Sprintf("unknown flag: %s; %s --help lists the valid flags", typed, cmd.CommandPath())
 	}
-	return fmt.Sprintf("unknown flag: %s: gorun --help-all lists gorun's own; a program's flags come after PROGRAM", typed)
+	return fmt.Sprintf("unknown flag: %s; gorun --help-all lists gorun's flags, and a program's flags go after PROGRAM", typed)
 }
 
-// wanted says what a flag takes: its own words, unless it is one of the library's.
+// wanted describes the values that a flag accepts. It keeps the errors of gorun's own flag types, and rewords those
+// of pflag and strconv.
 func wanted(err *pflag.InvalidValueError) string {
 	if number := (*strconv.NumError)(nil); !errors.As(err, &number) && !strings.HasPrefix(err.Unwrap().Error(), "must be ") { // pflag's wording
 		return err.Unwrap().Error()

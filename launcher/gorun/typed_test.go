@@ -124,10 +124,10 @@ func TestMeant(t *testing.T) {
 		{"mpirun", "", ""},
 		{"", "", ""},
 	} {
-		if got := meant(c.word, true, commands); got != c.first {
+		if got := likelyCommand(c.word, true, commands); got != c.first {
 			t.Errorf("gorun %s: %q, want %q", c.word, got, c.first)
 		}
-		if got := meant(c.word, false, commands); got != c.later {
+		if got := likelyCommand(c.word, false, commands); got != c.later {
 			t.Errorf("gorun -np 2 %s: %q, want %q", c.word, got, c.later)
 		}
 	}

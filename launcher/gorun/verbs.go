@@ -14,11 +14,11 @@ import (
 	"github.com/gorun-ml/gorun/launcher"
 )
 
-// verb is a word that other tools take as a command.
+// A verb is a word that other tools use as a subcommand.
 type verb struct {
 	words   []string
-	instead string // what does that here
-	program bool   // people have programs of these names: after a flag they are run
+	instead string // the gorun equivalent
+	program bool   // also a plausible program name, so it is run if it follows a flag
 }
 
 var verbs = []verb{
@@ -35,11 +35,11 @@ var verbs = []verb{
 	{words: []string{"scale"}, instead: "resize JOB N", program: true},
 }
 
-// meant is the command that a word in the place of PROGRAM is likely to stand for; "" for none.
-// direct says that the word follows gorun at once, where commands stand: only there a typing
-// mistake, or a word that may well be a program, counts. A first letter is rarely mistyped, and
-// train is not drain. Nor is sleep a mistyped sweep.
-func meant(word string, direct bool, commands []string) string {
+// likelyCommand returns the command that a word in PROGRAM's position probably stands for, or "". direct is true if
+// the word immediately follows "gorun", where subcommands go. Only there are typos, and verbs that could be program
+// names, considered. The first letter must match, so that "train" is not mistaken for "drain". "sleep" is exempt,
+// although it resembles "sweep".
+func likelyCommand(word string, direct bool, commands []string) string {
 	for _, v := range verbs {
 		if slices.Contains(v.words, word) && (direct || !v.program) {
 			return v.instead
@@ -52,54 +52,55 @@ func meant(word string, direct bool, commands []string) string {
 	return near.Nearest(word, alike, 1)
 }
 
-// mistaken refuses a PROGRAM that looks like a wrong command of gorun's, although PATH may have one of
-// that name: gorun kill 4711 must not kill the process 4711. A path, or -- before it, says that a
-// program is meant.
-func (c *command) mistaken(cmd *cobra.Command, args []string) error {
+// checkMistypedCommand rejects a PROGRAM that looks like a mistaken gorun subcommand, even if PATH has a program of
+// that name: "gorun kill 4711" must not kill process 4711. Giving a path, or a preceding "--", marks the word as a
+// program.
+func (c *command) checkMistypedCommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 || cmd.ArgsLenAtDash() == 0 {
 		return nil
 	}
-	if err := c.several(cmd, args); err != nil {
+	if err := c.checkSingleProgram(cmd, args); err != nil {
 		return err
 	}
 	word := args[0]
 	if c.options.ProgramAt > 0 && len(args) > 1 && (word == "true" || word == "false") && c.options.Command[c.options.ProgramAt-1] == "--resume" {
-		return launcher.Usage("--resume " + word + ": its value follows =, and is the run to go on with: type --resume or --resume=RUN")
+		return launcher.Usage("--resume " + word + ": the value is the run to resume and must follow =; use --resume or --resume=RUN")
 	}
-	if at := c.options.ProgramAt; at > 0 && len(args) > 1 && strings.TrimLeft(c.options.Command[at-1], "-") == "wait" && (patience{new(time.Duration)}).Set(word) == nil {
-		return launcher.Usage("--wait " + word + ": its value follows =: type --wait=" + word)
+	if at := c.options.ProgramAt; at > 0 && len(args) > 1 && strings.TrimLeft(c.options.Command[at-1], "-") == "wait" &&
+		(waitValue{new(time.Duration)}).Set(word) == nil {
+		return launcher.Usage("--wait " + word + ": the value must follow =; use --wait=" + word)
 	}
 	if strings.ContainsRune(word, os.PathSeparator) || strings.HasSuffix(word, ".go") {
-		return c.slipped(cmd, args)
+		return c.checkProgramTypo(cmd, args)
 	}
 	_, missing := exec.LookPath(word)
 	if _, err := os.Stat(word); missing != nil && err == nil {
-		return nil // a Go package, or a file that needs ./ before it
+		return nil // a Go package, or a file that needs a ./ prefix
 	}
 	direct := c.options.ProgramAt == 0
 	commands := append(commandNames(cmd.Root()), "help")
-	instead := meant(word, direct, commands)
-	if instead == "" && missing != nil { // nothing could be run: a wider guess does no harm
+	instead := likelyCommand(word, direct, commands)
+	if instead == "" && missing != nil { // there is no such program, so a looser guess does no harm
 		instead = near.Nearest(word, commands, 2)
 	}
 	if instead == "" {
-		return c.slipped(cmd, args)
+		return c.checkProgramTypo(cmd, args)
 	}
-	text := fmt.Sprintf("%s: gorun has no such command: type gorun %s", word, instead)
+	text := fmt.Sprintf("%s: unknown command; did you mean gorun %s?", word, instead)
 	if instead == "PROGRAM" {
-		text = fmt.Sprintf("%s: gorun has no such command, and starts a program without one: type gorun PROGRAM", word)
+		text = fmt.Sprintf("%s: unknown command; no subcommand is needed to start a program: use gorun PROGRAM", word)
 		if len(args) > 1 {
-			text = fmt.Sprintf("%s: gorun has no such command, and starts a program without one: type %s",
+			text = fmt.Sprintf("%s: unknown command; no subcommand is needed to start a program: use %s",
 				word, launcher.Quote(slices.Concat([]string{"gorun"}, c.options.Command[:c.options.ProgramAt], args[1:])))
 		}
 	}
 	if missing == nil {
-		text += fmt.Sprintf("; to run the program %s, gorun -- %s", word, word)
+		text += fmt.Sprintf(" (to run the program %s, use gorun -- %s)", word, word)
 	}
 	return launcher.Usage(text)
 }
 
-// commandNames are those that people type.
+// commandNames returns the names of the visible subcommands.
 func commandNames(root *cobra.Command) (names []string) {
 	for _, c := range root.Commands() {
 		if c.IsAvailableCommand() {

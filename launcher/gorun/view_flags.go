@@ -6,16 +6,16 @@ import (
 	"github.com/gorun-ml/gorun/launcher"
 )
 
-// viewFlags are the flags that say how a run is shown. Only --help-all has them.
+// viewFlags defines the monitoring flags. Only --help-all lists them.
 func viewFlags(all *pflag.FlagSet, v *launcher.Views) {
 	f := pflag.NewFlagSet("views", pflag.ContinueOnError)
 	f.SortFlags = false
-	f.StringArrayVar(&v.Notify, "notify", nil, "tell a `URL` or a command of losses, failures and the end")
-	f.StringVar(&v.TensorBoard, "tensorboard", "", "write the run for TensorBoard below `DIR`, s3://, gs:// or az://")
-	f.IntVar(&v.Histograms, "histograms", 0, "with histograms of the parameters every `STEPS`")
-	f.BoolVar(&v.NoMLflow, "no-mlflow", false, "don't log the run to the server that MLFLOW_TRACKING_URI names")
-	f.StringVar(&v.Listen, "listen", "", "serve a live page and /metrics at `[IP]:PORT`")
-	f.StringVar(&v.TokenFile, "token-file", "", "the page asks for the token in `FILE`, and serves other hosts too")
+	f.StringArrayVar(&v.Notify, "notify", nil, "notify a `URL` or command of lost ranks, failures and the job's end")
+	f.StringVar(&v.TensorBoard, "tensorboard", "", "write TensorBoard logs under `DIR`, s3://, gs:// or az://")
+	f.IntVar(&v.Histograms, "histograms", 0, "add parameter histograms to the TensorBoard logs every `STEPS`")
+	f.BoolVar(&v.NoMLflow, "no-mlflow", false, "don't log the run to the server in MLFLOW_TRACKING_URI")
+	f.StringVar(&v.Listen, "listen", "", "serve a live dashboard and Prometheus /metrics at `[IP]:PORT`")
+	f.StringVar(&v.TokenFile, "token-file", "", "protect the dashboard with the token in `FILE`, and allow remote access")
 
 	f.VisitAll(func(flag *pflag.Flag) { flag.Hidden = true })
 	all.AddFlagSet(f)

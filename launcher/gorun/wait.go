@@ -19,40 +19,40 @@ import (
 )
 
 const (
-	longestWait  = "168h"           // with --wait alone
-	sayEvery     = 10 * time.Second // how a waiting job stands, at most
-	silentFor    = 30 * time.Second // agents, before a job that waits gives up
-	lookLeast    = time.Second      // between two looks at the queue
-	lookPerHost  = 20 * time.Millisecond
-	lookMost     = 20 * time.Second // a place ends after a minute without a word
-	lookScatters = 250 * time.Millisecond
+	longestWait = "168h"           // timeout of --wait without a value
+	sayEvery    = 10 * time.Second // minimum interval between queue status messages
+	silentFor   = 30 * time.Second // how long agents may be unreachable before a queued job gives up
+	minPoll     = time.Second      // minimum interval between queue polls
+	pollPerHost = 20 * time.Millisecond
+	maxPoll     = 20 * time.Second // a queue entry expires unless it is renewed within a minute
+	pollJitter  = 250 * time.Millisecond
 )
 
-var errWaited = errors.New("the bound of --wait has passed")
+var errWaited = errors.New("the --wait timeout has expired")
 
-// waiter has a job wait for its turn in the queue of a cluster.
+// A waiter holds a job's position in a cluster's queue.
 type waiter struct {
-	roster *roster
+	roster *hostTracker
 	bound  time.Duration
 	spread bool
 
 	since  time.Time
 	id     string
-	place  *cluster.Place // nil for none
+	place  *cluster.Place // nil if not enqueued
 	outrun atomic.Bool
 }
 
-// Wait returns when it is the job's turn.
+// Wait blocks until it is the job's turn.
 func (w *waiter) Wait(ctx context.Context, want launcher.Wanted, say func(string)) (free []hosts.Host, keep []string, err error) {
 	if w.since.IsZero() {
 		w.since, w.id = time.Now(), rand.Text()
 	}
 	ctx, cancel := context.WithDeadlineCause(ctx, w.since.Add(w.bound), errWaited)
 	defer cancel()
-	tells, heard, stands := teller{}, time.Now(), "waits for its turn"
+	throttle, heard, status := statusThrottle{}, time.Now(), "waits for its turn"
 	for again := w.outrun.Swap(false); ; again = true {
 		if again {
-			pause := time.NewTimer(lookAgain(len(w.roster.known().Hosts())) + mathrand.N(lookScatters))
+			pause := time.NewTimer(pollInterval(len(w.roster.known().Hosts())) + mathrand.N(pollJitter))
 			select {
 			case <-pause.C:
 			case <-ctx.Done():
@@ -65,7 +65,7 @@ func (w *waiter) Wait(ctx context.Context, want launcher.Wanted, say func(string
 		}
 		switch {
 		case errors.Is(context.Cause(ctx), errWaited):
-			return nil, nil, &launcher.Refusal{Status: control.StatusTemporary, Text: queue.Late(w.bound, stands)}
+			return nil, nil, &launcher.Refusal{Status: control.StatusTemporary, Text: queue.Late(w.bound, status)}
 		case ctx.Err() != nil:
 			return nil, nil, context.Cause(ctx)
 		case errors.Is(err, cluster.ErrStopped):
@@ -77,20 +77,20 @@ func (w *waiter) Wait(ctx context.Context, want launcher.Wanted, say func(string
 		case turn.Now:
 			return free, keep, nil
 		}
-		heard, stands = time.Now(), turn.String()
-		if tells.tell(stands, heard) {
-			say(stands)
+		heard, status = time.Now(), turn.String()
+		if throttle.allow(status, heard) {
+			say(status)
 		}
 	}
 }
 
-// look asks all hosts how the queue is, having said that this job is in it.
+// look renews the job's queue entry and then reads the queue from all hosts.
 func (w *waiter) look(ctx context.Context, want launcher.Wanted) (turn queue.Turn, free []hosts.Host, keep []string, err error) {
 	if _, err = w.roster.all(ctx); err != nil {
 		return turn, nil, nil, err
 	}
 	client := w.roster.known()
-	own := queue.Ticket{ID: w.id, User: person(), Job: want.Job, Slots: want.Slots, On: w.roster.on, Spread: w.spread, Waited: time.Since(w.since)}
+	own := queue.Ticket{ID: w.id, User: jobOwner(), Job: want.Job, Slots: want.Slots, On: w.roster.on, Spread: w.spread, Waited: time.Since(w.since)}
 	if w.place != nil {
 		if err = w.place.Renew(own); errors.Is(err, cluster.ErrStopped) {
 			return turn, nil, nil, err
@@ -99,7 +99,7 @@ func (w *waiter) look(ctx context.Context, want launcher.Wanted) (turn queue.Tur
 	if w.place == nil || err != nil {
 		w.Leave()
 		if w.place, err = client.Enqueue(ctx, own); errors.Is(err, cluster.ErrUsage) {
-			err = nil // agents are older, and keep no places: it waits without one
+			err = nil // older agents have no queue, so wait without an entry
 		}
 	}
 	q := client.Queue(ctx)
@@ -121,17 +121,17 @@ func (w *waiter) look(ctx context.Context, want launcher.Wanted) (turn queue.Tur
 	return turn, free, keep, err
 }
 
-// Outrun says whether a host had fewer slots than it was asked for, or was lost.
+// Outrun reports whether a host turned out to have too few slots, or was lost, when the job tried to start.
 func (w *waiter) Outrun() bool { return w.outrun.Load() }
 
-// refused hears why a host has started no agent.
+// refused is called with the error when a host fails to start a job agent.
 func (w *waiter) refused(err error) {
 	if errors.Is(err, cluster.ErrSlots) || errors.Is(err, cluster.ErrLost) || errors.Is(err, cluster.ErrNobody) {
 		w.outrun.Store(true)
 	}
 }
 
-// Leave gives the place up.
+// Leave removes the job from the queue.
 func (w *waiter) Leave() {
 	w.place.Leave()
 	w.place = nil
@@ -144,15 +144,16 @@ func openOn(open []queue.Host, name string) int {
 	return 0
 }
 
-// lookAgain is how long to wait between two looks. It takes a connection to each host.
-func lookAgain(hosts int) time.Duration {
-	return min(max(time.Duration(hosts)*lookPerHost, lookLeast), lookMost)
+// pollInterval returns the time between queue polls. It grows with the cluster, because a poll connects to every
+// host.
+func pollInterval(hosts int) time.Duration {
+	return min(max(time.Duration(hosts)*pollPerHost, minPoll), maxPoll)
 }
 
-// patience is the value of --wait, which needs none.
-type patience struct{ d *time.Duration }
+// waitValue is the optional value of --wait.
+type waitValue struct{ d *time.Duration }
 
-func (p patience) Set(text string) error {
+func (p waitValue) Set(text string) error {
 	d := time.Duration(0)
 	if err := (duration{&d}).Set(text); err != nil || d <= 0 {
 		return errDuration
@@ -161,18 +162,18 @@ func (p patience) Set(text string) error {
 	return nil
 }
 
-func (p patience) String() string { return duration(p).String() }
+func (p waitValue) String() string { return duration(p).String() }
 
-// Type has the help show a flag that needs no value.
-func (patience) Type() string { return "bool" }
+// Type returns "bool" so that the help shows the flag without a value.
+func (waitValue) Type() string { return "bool" }
 
-// teller says only what is new, and not all the time.
-type teller struct {
+// A statusThrottle suppresses messages that are unchanged or too frequent.
+type statusThrottle struct {
 	last string
 	at   time.Time
 }
 
-func (t *teller) tell(text string, now time.Time) bool {
+func (t *statusThrottle) allow(text string, now time.Time) bool {
 	if text == t.last || !t.at.IsZero() && now.Sub(t.at) < sayEvery {
 		return false
 	}
@@ -180,18 +181,20 @@ func (t *teller) tell(text string, now time.Time) bool {
 	return true
 }
 
-// yields refuses a job that doesn't wait, if others do and there are not enough slots beside theirs.
-func (c *command) yields(np int) error {
+// checkReserved rejects a job without --wait if it would need slots that are reserved for queued jobs.
+func (c *command) checkReserved(np int) error {
 	open := 0
 	for _, h := range c.options.Hosts {
 		open += h.Slots
 	}
-	if c.kept == 0 || open > 0 && np <= open {
+	if c.reserved == 0 || open > 0 && np <= open {
 		return nil
 	}
 	instead := ""
 	if open > 0 {
 		instead = fmt.Sprintf(", or lower -np to %d", open)
 	}
-	return &launcher.Refusal{Status: control.StatusTemporary, Text: fmt.Sprintf("free slots: %d, and %d of them kept for jobs that wait, which gorun ps shows: take a place in the queue with --wait%s", open+c.kept, c.kept, instead)}
+	return &launcher.Refusal{Status: control.StatusTemporary, Text: fmt.Sprintf(
+		"free slots: %d, of which %d reserved for queued jobs (see gorun ps); join the queue with --wait%s",
+		open+c.reserved, c.reserved, instead)}
 }

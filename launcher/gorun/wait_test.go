@@ -6,7 +6,7 @@ import (
 )
 
 func TestAWaitingJobSaysWhatIsNew(t *testing.T) {
-	var said teller
+	var said statusThrottle
 	now := time.Unix(1000, 0)
 	for _, c := range []struct {
 		after time.Duration
@@ -20,7 +20,7 @@ func TestAWaitingJobSaysWhatIsNew(t *testing.T) {
 		{time.Minute + sayEvery, "first of 1", true},
 		{time.Hour, "first of 1", false},
 	} {
-		if got := said.tell(c.text, now.Add(c.after)); got != c.want {
+		if got := said.allow(c.text, now.Add(c.after)); got != c.want {
 			t.Errorf("after %v %q is told: %v, want %v", c.after, c.text, got, c.want)
 		}
 	}
@@ -30,7 +30,7 @@ func TestAWaitingJobSaysWhatIsNew(t *testing.T) {
 // but often enough to keep its place.
 func TestLookingTakesLittle(t *testing.T) {
 	for hosts, want := range map[int]time.Duration{1: time.Second, 50: time.Second, 100: 2 * time.Second, 10000: 20 * time.Second} {
-		if got := lookAgain(hosts); got != want {
+		if got := pollInterval(hosts); got != want {
 			t.Errorf("with %d hosts every %v, want %v", hosts, got, want)
 		}
 	}

@@ -8,15 +8,15 @@ import (
 	"github.com/gorun-ml/gorun/launcher/hosts"
 )
 
-// shares decides how many ranks the nodes of a platform get.
-type shares struct {
+// nodeSizer decides how many ranks each node of a platform runs.
+type nodeSizer struct {
 	nodes   platform.Nodes
-	options launcher.Options // as typed
+	options launcher.Options // as given on the command line
 }
 
-// slots turns what nodes offer into their slots, in place. With -np all get the same, so that a node
-// that returns takes only what was its own.
-func (s shares) slots(nodes []hosts.Host) []hosts.Host {
+// slots sets each node's slot count, in place. With -np, all nodes get the same count, so that a returning node
+// takes back only its own share.
+func (s nodeSizer) slots(nodes []hosts.Host) []hosts.Host {
 	o, each := s.options, 0
 	if o.NP > 0 {
 		each = (max(o.NP, o.MaxNP) + o.Spares + s.nodes.Count - 1) / s.nodes.Count
@@ -34,16 +34,16 @@ func slotsOf(nodes []hosts.Host) (n int) {
 	return n
 }
 
-// enough says whether a job may begin with some of its nodes: only one that was asked to.
-func (s shares) enough(there []hosts.Host) bool {
+// enough reports whether the job may start with only the given nodes, which requires an explicit minimum size.
+func (s nodeSizer) enough(there []hosts.Host) bool {
 	o := s.options
 	return !o.Gang && (o.MinNP > 0 || s.nodes.Least > 0) && slotsOf(there) >= o.MinNP && len(there) >= s.nodes.Least
 }
 
-// ranks is how many a job begins with on the nodes that are there, and between how many it goes on. It
-// outlives all nodes but the first by default, because the global batch stays the same. Where that
-// follows the ranks, it waits for them instead.
-func (s shares) ranks(there []hosts.Host) (np, least, most int) {
+// ranks returns the job's initial number of ranks on the given nodes, and its elastic bounds. By default the job
+// survives the loss of every node but node 0, because the global batch size is fixed. If the batch scales with the
+// ranks, the job waits for lost nodes instead.
+func (s nodeSizer) ranks(there []hosts.Host) (np, least, most int) {
 	o, slots := s.options, slotsOf(there)
 	np = min(cmp.Or(o.NP, o.MaxNP, slots), slots)
 	if o.Gang {

@@ -29,7 +29,7 @@ func TestSharesOfFourNodesWithEightCores(t *testing.T) {
 		"--gang":          {typed: launcher.Options{Gang: true}, there: 4, want: result{8, 32, 0, 0, false}},
 	} {
 		c.nodes.Count = 4
-		s, there := shares{c.nodes, c.typed}, make([]hosts.Host, c.there)
+		s, there := nodeSizer{c.nodes, c.typed}, make([]hosts.Host, c.there)
 		for i := range there {
 			there[i].Slots = 8
 		}

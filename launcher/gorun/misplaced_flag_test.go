@@ -15,7 +15,7 @@ func TestAstrayAmongManyArguments(t *testing.T) {
 		c.options.Program, c.options.Args = "train", append(slices.Repeat([]string{arg}, n), "-np", "4")
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		found := c.astray(root)
+		found := c.findMisplacedFlag(root)
 		runtime.ReadMemStats(&after)
 		if found.flag != "-np" {
 			t.Errorf("after %d times %s: found %q, want -np", n, arg, found.flag)

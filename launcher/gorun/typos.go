@@ -14,12 +14,12 @@ import (
 	"github.com/gorun-ml/gorun/launcher"
 )
 
-// longDashes are what web pages and word processors make of the dash that begins a flag.
+// longDashes are the characters that web pages and word processors substitute for a flag's leading hyphen.
 const longDashes = "\u2010\u2011\u2012\u2013\u2014\u2015\u2212"
 
-// several refuses mpirun's form for several programs, PROGRAM : -np N PROGRAM, since the first one
-// would get all the rest as arguments.
-func (c *command) several(cmd *cobra.Command, args []string) error {
+// checkSingleProgram rejects mpirun's multi-program syntax, PROGRAM : -np N PROGRAM, in which the first program
+// would receive the rest as arguments.
+func (c *command) checkSingleProgram(cmd *cobra.Command, args []string) error {
 	for i, a := range args {
 		if a != ":" || i == 0 || i+1 == len(args) {
 			continue
@@ -29,23 +29,25 @@ func (c *command) several(cmd *cobra.Command, args []string) error {
 			continue
 		}
 		before := c.options.Command[:c.options.ProgramAt]
-		return launcher.Usage(fmt.Sprintf("%q before %s begins another program for mpirun, but gorun starts one: start one that chooses by RANK; if %s is to get these arguments, type %s",
+		return launcher.Usage(fmt.Sprintf("%q before %s is mpirun's syntax for a second program, but gorun runs only one; "+
+			"use a program that branches on RANK or, to pass these arguments to %s, use %s",
 			a, next, args[0], launcher.Quote(slices.Concat([]string{"gorun"}, before, []string{"--"}, args))))
 	}
 	return nil
 }
 
-// slipped refuses a PROGRAM that can't be one, where what was meant can be told.
-func (c *command) slipped(cmd *cobra.Command, args []string) error {
-	why, instead := slip(c.options.Command[:c.options.ProgramAt], args, cmd.Flags().Changed("np"))
+// checkProgramTypo rejects a PROGRAM that does not exist, if it can guess the intended command.
+func (c *command) checkProgramTypo(cmd *cobra.Command, args []string) error {
+	why, instead := guessCommand(c.options.Command[:c.options.ProgramAt], args, cmd.Flags().Changed("np"))
 	if instead == "" {
 		return nil
 	}
-	return launcher.Usage(fmt.Sprintf("%s: %s: type %s", args[0], why, instead))
+	return launcher.Usage(fmt.Sprintf("%s: %s; try %s", args[0], why, instead))
 }
 
-// slip is the command that was probably meant where PROGRAM is none, and why; "" if unknown.
-func slip(before, args []string, sized bool) (why, instead string) {
+// guessCommand returns a diagnosis and the command that was probably intended if args[0] is not a program. It
+// returns empty strings if it has no guess.
+func guessCommand(before, args []string, sized bool) (why, instead string) {
 	word, rest := args[0], args[1:]
 	if _, err := os.Stat(word); err == nil {
 		return "", ""
@@ -57,21 +59,21 @@ func slip(before, args []string, sized bool) (why, instead string) {
 	first := strings.Fields(word + " ")
 	switch {
 	case strings.IndexAny(word, longDashes) == 0:
-		return "it begins with a long dash, as on web pages", typed(shortDashes(args)...)
+		return "starts with a typographic dash, as if copied from a web page", typed(shortDashes(args)...)
 	case isNumber(word) && len(rest) > 0 && !sized:
-		return "the number of ranks has a flag", typed(slices.Concat([]string{"-np"}, args)...)
+		return "the number of ranks needs the flag -np", typed(slices.Concat([]string{"-np"}, args)...)
 	case len(first) > 1:
 		if _, err := exec.LookPath(first[0]); err != nil {
 			return "", ""
 		}
-		if strings.ContainsAny(word, "$|&;<>()`*?~\n") { // which a shell reads
-			return "a program's name has no such characters, and a shell takes a whole command", typed(slices.Concat([]string{"sh", "-c", word}, rest)...)
+		if strings.ContainsAny(word, "$|&;<>()`*?~\n") { // shell metacharacters
+			return "this is a shell command, not a program name", typed(slices.Concat([]string{"sh", "-c", word}, rest)...)
 		}
 		instead = typed() + " " + word
 		if len(rest) > 0 {
 			instead += " " + launcher.Quote(rest)
 		}
-		return "a program and its arguments are words of their own, without quotes around them all", instead
+		return "the program and its arguments must not be quoted as one word", instead
 	case strings.ContainsRune(word, os.PathSeparator) || strings.Contains(word, "."):
 		return "", ""
 	}
@@ -81,7 +83,8 @@ func slip(before, args []string, sized bool) (why, instead string) {
 	return "", ""
 }
 
-// shortDashes writes flags as they are typed. Which of them had two dashes can't be seen any more.
+// shortDashes replaces typographic dashes with hyphens. The original number of hyphens is lost, so it is guessed
+// from the flag's name.
 func shortDashes(args []string) []string {
 	args = slices.Clone(args)
 	for i, a := range args {
@@ -97,15 +100,15 @@ func shortDashes(args []string) []string {
 	return args
 }
 
-// programLike is the program in PATH whose name was probably mistyped; "" for none. A first letter
-// rarely is.
+// programLike returns the program in PATH that word is probably a typo of, or "". It assumes that the first letter
+// is correct.
 func programLike(word, path string) string {
 	var names []string
-	if len(word) < 4 { // much is like it
+	if len(word) < 4 { // too many names resemble a short word
 		return ""
 	}
 	for _, dir := range filepath.SplitList(path) {
-		entries, _ := os.ReadDir(dir) // PATH may name folders that don't exist
+		entries, _ := os.ReadDir(dir) // PATH may list directories that don't exist
 		for _, e := range entries {
 			if e.Name()[0] == word[0] && len(e.Name()) > 3 {
 				names = append(names, e.Name())

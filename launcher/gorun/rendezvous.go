@@ -23,8 +23,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// onPlatform takes the hosts from a platform, where one has started this process. On any node but the
-// first it returns when the job has ended.
+// onPlatform takes the job's hosts from the platform, such as Kubernetes, that started this process, if any. On
+// every node but node 0, it returns only after the job has ended.
 func (c *command) onPlatform(cmd *cobra.Command) error {
 	o := &c.options
 	nodes, err := c.findNodes(cmd)
@@ -33,10 +33,10 @@ func (c *command) onPlatform(cmd *cobra.Command) error {
 	}
 	file := platform.HostFile(os.Environ())
 	if started := nodes.Count > 1 || file != "" || cmd.HasParent(); started && o.Checkpoint.Dir != "" && !cmd.Flags().Changed("resume") {
-		o.Checkpoint.Resume = true // a platform starts the same command again
+		o.Checkpoint.Resume = true // platforms restart a job with the same command line
 	}
 	switch {
-	case o.Program == "": // which is refused without a wait
+	case o.Program == "": // the caller rejects this, so don't wait for other nodes
 		return nil
 	case nodes.Count > 1:
 		return c.arrive(cmd, nodes)
@@ -48,10 +48,10 @@ func (c *command) onPlatform(cmd *cobra.Command) error {
 	if nodes.Count == 1 {
 		return nil
 	}
-	return promised("set GORUN_NODES, GORUN_NODE and GORUN_FIRST_NODE on each")
+	return checkSingleNode("set GORUN_NODES, GORUN_NODE and GORUN_FIRST_NODE on each node")
 }
 
-// startWithin is how long nodes wait for each other at the start.
+// startWithin returns how long nodes wait for each other at startup.
 func (c *command) startWithin(cmd *cobra.Command) time.Duration {
 	if cmd.Flags().Changed("start-timeout") {
 		return c.options.StartTimeout
@@ -59,7 +59,7 @@ func (c *command) startWithin(cmd *cobra.Command) time.Duration {
 	return platform.ArriveWithin
 }
 
-// arrive makes this process one of several nodes.
+// arrive joins the rendezvous of a multi-node job, as node 0 or as a follower.
 func (c *command) arrive(cmd *cobra.Command, nodes platform.Nodes) (err error) {
 	o := &c.options
 	if err := cmp.Or(launcher.Alone(), c.sameVersion()); err != nil {
@@ -67,7 +67,7 @@ func (c *command) arrive(cmd *cobra.Command, nodes platform.Nodes) (err error) {
 	}
 	nodes.KeyFile = cmp.Or(c.where.key, nodes.KeyFile)
 	a := reach.Arrival{Nodes: nodes, Command: append([]string{o.Program}, o.Args...), Version: o.Version, Cores: cmp.Or(nodes.Slots, launcher.Processors())}
-	dir, _ := os.Getwd() // the launch reports a working directory that is gone
+	dir, _ := os.Getwd() // a missing working directory is reported at launch
 	a.Setup = fmt.Sprintf("%q %q %q %q", dir, o.Forward, o.Output, os.Getenv("PYTHON_EXEC"))
 	if a.Key, err = platform.ReadKey(nodes.KeyFile); err != nil {
 		return &launcher.Refusal{Status: control.StatusAuth, Text: err.Error()}
@@ -80,7 +80,7 @@ func (c *command) arrive(cmd *cobra.Command, nodes platform.Nodes) (err error) {
 	if o.Quiet {
 		a.Say = func(string) {}
 	}
-	s := shares{nodes: nodes, options: *o}
+	s := nodeSizer{nodes: nodes, options: *o}
 	if cmd.Flags().Changed("np") {
 		if s.options.NP, err = launcher.ParseRanks(c.ranks); err != nil {
 			return err
@@ -93,20 +93,21 @@ func (c *command) arrive(cmd *cobra.Command, nodes platform.Nodes) (err error) {
 	return c.lead(cmd, a, s)
 }
 
-// leaveWithin is how long a node's ranks may take to leave or save where the platform sets no deadline.
+// leaveWithin is how long a node's ranks may take to leave or checkpoint if the platform sets no deadline.
 const leaveWithin = 10 * time.Minute
 
-// replacedWithin is how long a node waits for node 0 to return where giving up would fail the whole job.
-// Such a platform either moves node 0 to another machine or ends the job itself.
+// replacedWithin is how long a node waits for node 0 to return on platforms where giving up would fail the whole
+// job. Such a platform either moves node 0 to another machine or ends the job itself.
 const replacedWithin = time.Hour
 
-// follow runs ranks for node 0. The first signal has them leave before the platform's deadline; the second ends them.
+// follow runs ranks on behalf of node 0. The first signal makes the ranks leave before the platform's deadline, and
+// the second kills them.
 func (c *command) follow(cmd *cobra.Command, a reach.Arrival) error {
 	self, err := os.Executable()
 	if err != nil {
 		return launcher.Usage(err.Error())
 	}
-	p, _ := places() // node 0 refuses the job for what is wrong with them
+	p, _ := places() // node 0 reports any error and rejects the job
 	c.options.Adopt(platform.Places{Grace: p.Grace}, cmd.Flags().Changed)
 	within := cmp.Or(c.options.Deadline, max(c.options.Grace, leaveWithin))
 	var watching sync.WaitGroup
@@ -128,19 +129,19 @@ func (c *command) follow(cmd *cobra.Command, a reach.Arrival) error {
 	if a.Nodes.NoRestarts && !cmd.Flags().Changed("elastic-timeout") {
 		n.Return = replacedWithin
 	}
-	c.options.Verdict = "" // which is node 0's to write, maybe to the same file
+	c.options.Verdict = "" // node 0 writes the verdict, possibly to the same file
 	return n.Serve(ctx, leave)
 }
 
-// untilSignal is a context that a signal ends, with a refusal for its cause. Once done has returned,
-// others get the signals.
+// untilSignal returns a context that is canceled by a signal, with a launcher.Refusal as its cause. After done
+// returns, signals go to other readers of c.signals.
 func (c *command) untilSignal(parent context.Context) (ctx context.Context, done func()) {
 	ctx, cancel := context.WithCancelCause(parent)
 	var watching sync.WaitGroup
 	watching.Go(func() {
 		select {
 		case s := <-c.signals:
-			n, _ := s.(syscall.Signal) // all are
+			n, _ := s.(syscall.Signal) // always succeeds
 			cancel(&launcher.Refusal{Status: 128 + int(n), Text: "stopped by " + words.Signal(s)})
 		case <-ctx.Done():
 		}
@@ -151,8 +152,8 @@ func (c *command) untilSignal(parent context.Context) (ctx context.Context, done
 	}
 }
 
-// lead waits for the other nodes, and makes them the job's hosts.
-func (c *command) lead(cmd *cobra.Command, a reach.Arrival, s shares) error {
+// lead waits for the other nodes and makes them the job's hosts.
+func (c *command) lead(cmd *cobra.Command, a reach.Arrival, s nodeSizer) error {
 	o := &c.options
 	bind := address.ToListen(a.Nodes.First)
 	if o.BindSet {
@@ -171,10 +172,10 @@ func (c *command) lead(cmd *cobra.Command, a reach.Arrival, s shares) error {
 	others, err := lobby.Gather(ctx, c.startWithin(cmd), func(others []hosts.Host) bool { return s.enough(all(others)) })
 	done()
 	if stopped := context.Cause(ctx); !errors.Is(stopped, context.Canceled) {
-		lobby.Close() // the others wait for who takes this node's place
+		lobby.Close() // the other nodes wait for this node's replacement
 		return stopped
 	}
-	c.lobby = lobby
+	c.rendezvous = lobby
 	if err != nil {
 		return err
 	}
@@ -199,7 +200,8 @@ func (c *command) lead(cmd *cobra.Command, a reach.Arrival, s shares) error {
 	return nil
 }
 
-// ownAddress is where nodes will reach node 0, which listens on bind, if none has yet.
+// ownAddress returns the address at which other nodes will reach node 0, which listens on bind. It is used if no
+// node has connected yet.
 func ownAddress(bind string) string {
 	switch {
 	case bind == "":
@@ -210,15 +212,15 @@ func ownAddress(bind string) string {
 	return bind
 }
 
-// dismissNodes has the other nodes end as this one does.
+// dismissNodes tells the other nodes to exit with the same status as this node.
 func (c *command) dismissNodes(err error) {
 	switch r := (*launcher.Refusal)(nil); {
-	case c.lobby == nil:
+	case c.rendezvous == nil:
 	case err == nil:
-		c.lobby.End(c.status, "")
+		c.rendezvous.End(c.status, "")
 	case errors.As(err, &r):
-		c.lobby.End(r.Status, r.Text)
+		c.rendezvous.End(r.Status, r.Text)
 	default:
-		c.lobby.End(statusOf(err), err.Error())
+		c.rendezvous.End(statusOf(err), err.Error())
 	}
 }

@@ -20,46 +20,46 @@ import (
 	"github.com/gorun-ml/gorun/launcher/reach"
 )
 
-// where is which hosts a job is to use, as typed.
-type where struct {
+// hostFlags holds the flags that select a job's hosts.
+type hostFlags struct {
 	list, file string
-	only       string // of those hosts
-	script     string // that prints hosts
+	only       string // a subset of the hosts
+	script     string // a program that prints the hosts
 	ssh        string
-	join       []string      // agents to ask for hosts
-	key        string        // file with the cluster's key
-	wait       time.Duration // for free slots; 0 for not at all
+	join       []string      // agents to query for hosts
+	key        string        // path of the cluster key
+	wait       time.Duration // how long to wait for free slots; 0 means don't wait
 }
 
-// jobAgent is how gorun is started on other hosts.
+// jobAgent holds the arguments with which gorun is started on other hosts.
 var jobAgent = []string{"agent", "--job"}
 
-// named are the flags that name hosts.
-func (w *where) named(f *pflag.FlagSet) {
-	f.StringVarP(&w.list, "host", "H", "", "on these `HOSTS`, as in h1:4,h2:4, by ssh")
-	f.StringVar(&w.file, "hostfile", "", "hosts from `FILE`")
-	f.StringVar(&w.ssh, "ssh", "", "`COMMAND` to reach hosts with (default: ssh)")
+// named defines the flags that list hosts explicitly.
+func (w *hostFlags) named(f *pflag.FlagSet) {
+	f.StringVarP(&w.list, "host", "H", "", "run on `HOSTS` over ssh, as in h1:4,h2:4")
+	f.StringVar(&w.file, "hostfile", "", "read the hosts from `FILE`")
+	f.StringVar(&w.ssh, "ssh", "", "connect to hosts with `COMMAND` (default: ssh)")
 	_ = f.MarkHidden("ssh") // the flag exists
 }
 
-func (w *where) flags(f *pflag.FlagSet, o *launcher.Options) {
+func (w *hostFlags) flags(f *pflag.FlagSet, o *launcher.Options) {
 	w.named(f)
-	f.StringArrayVarP(&o.Forward, "env", "x", nil, "ranks get `NAME`[=VALUE], on other hosts too")
-	f.StringArrayVar(&o.Files, "file", nil, "ranks on other hosts find `PATH` in their folder")
-	f.StringSliceVar(&w.join, "join", nil, "on hosts that the agent at `HOST` knows of")
-	f.StringSliceVar(&o.NICs, "nic", nil, "listen on the interface `NAME`, or a subnet, on all hosts")
-	f.StringVar(&w.script, "discovery-script", "", "hosts that the program `FILE` prints")
-	f.StringArrayVar(&o.On, "on", nil, "with --join, on hosts that have the label `NAME=VALUE`")
-	f.Var(patience{&w.wait}, "wait", "with --join, start when it is this job's turn; =TIME: within TIME")
+	f.StringArrayVarP(&o.Forward, "env", "x", nil, "pass the environment variable `NAME`[=VALUE] to the ranks on all hosts")
+	f.StringArrayVar(&o.Files, "file", nil, "copy `PATH` to the ranks' working directory on other hosts")
+	f.StringSliceVar(&w.join, "join", nil, "run on the cluster of the agent at `HOST`")
+	f.StringSliceVar(&o.NICs, "nic", nil, "listen on the network interface or subnet `NAME` on all hosts")
+	f.StringVar(&w.script, "discovery-script", "", "run the program `FILE` to get the list of hosts")
+	f.StringArrayVar(&o.On, "on", nil, "with --join, use only hosts with the label `NAME=VALUE`")
+	f.Var(waitValue{&w.wait}, "wait", "with --join, queue until slots are free; =TIME sets a timeout")
 	f.Lookup("wait").NoOptDefVal = longestWait
-	f.StringVar(&w.key, "key", "", "the cluster's key, from `FILE`")
-	f.StringVar(&w.only, "only", "", "of all hosts, start on these `HOSTS` and slots, as in h2:1")
+	f.StringVar(&w.key, "key", "", "read the cluster key from `FILE`")
+	f.StringVar(&w.only, "only", "", "start on this subset of the `HOSTS` and slots, as in h2:1")
 	_ = f.MarkHidden("only") // the flag exists
-	f.BoolVar(&o.Spread, "spread", false, "use all hosts, where a few have the slots")
+	f.BoolVar(&o.Spread, "spread", false, "spread the ranks over all hosts instead of packing them")
 }
 
-// one refuses two ways to name hosts at once.
-func (w *where) one() error {
+// one checks that at most one source of hosts was given.
+func (w *hostFlags) one() error {
 	var given []string
 	for _, x := range []struct {
 		flag string
@@ -72,11 +72,11 @@ func (w *where) one() error {
 	if len(given) < 2 {
 		return nil
 	}
-	return launcher.Usage(strings.Join(given, " and ") + ": choose one of them")
+	return launcher.Usage(strings.Join(given, " and ") + " cannot be combined")
 }
 
-// read is the hosts that flags name, none where they don't.
-func (w *where) read() (all []hosts.Host, err error) {
+// read returns the hosts given by -H or --hostfile, if any.
+func (w *hostFlags) read() (all []hosts.Host, err error) {
 	if err := w.one(); err != nil {
 		return nil, err
 	}
@@ -95,7 +95,7 @@ func (w *where) read() (all []hosts.Host, err error) {
 	return all, nil
 }
 
-// hosts takes the hosts from flags, or from the scheduler in whose allocation gorun runs.
+// hosts determines the job's hosts from the flags, or from the scheduler allocation in which gorun is running.
 func (c *command) hosts(cmd *cobra.Command) (err error) {
 	c.options.BindSet = cmd.Flags().Changed("bind")
 	w := &c.where
@@ -110,20 +110,20 @@ func (c *command) hosts(cmd *cobra.Command) (err error) {
 	}
 	switch {
 	case c.options.Detach && len(c.options.Hosts) > 0:
-		return launcher.Usage("--detach and -H or --hostfile: choose one: a detached job is left to hosts that run gorun agent")
+		return launcher.Usage("--detach cannot be combined with -H or --hostfile: a detached job needs hosts that run gorun agent")
 	case len(w.join) > 0, c.options.Detach:
 		return c.byAgents(cmd.Context())
 	case len(c.options.On) > 0:
-		return launcher.Usage("--on " + c.options.On[0] + ": chooses among the hosts of a cluster: name one of its agents with --join")
+		return launcher.Usage("--on " + c.options.On[0] + ": requires a cluster; name one of its agents with --join")
 	case w.wait > 0:
-		return launcher.Usage("--wait: waits for the slots of a cluster: name one of its agents with --join")
+		return launcher.Usage("--wait: requires a cluster; name one of its agents with --join")
 	case len(c.options.Hosts) == 0:
 		return c.allocation(cmd)
 	}
 	return c.bySSH()
 }
 
-// remote is how this gorun is run on hosts by ssh.
+// remote returns the configuration for running this executable with args on other hosts over ssh.
 func (c *command) remote(args []string) (reach.SSH, error) {
 	self, err := itself()
 	if err != nil {
@@ -136,7 +136,7 @@ func (c *command) remote(args []string) (reach.SSH, error) {
 	return reach.SSH{Command: strings.Fields(words), Program: self, Args: args}, nil
 }
 
-// bySSH has agents started by ssh.
+// bySSH configures the job to start its agents over ssh.
 func (c *command) bySSH() error {
 	ssh, err := c.remote(jobAgent)
 	if err != nil {
@@ -156,7 +156,7 @@ func (c *command) bySSH() error {
 	return c.sameVersion()
 }
 
-// routeOf is where names lead by ssh.
+// routeOf returns a function that resolves host names as ssh does.
 func routeOf(ssh reach.SSH) func(host string) launcher.Route {
 	return func(host string) (w launcher.Route) {
 		w.Host, w.Port, w.Via = ssh.Way(host)
@@ -164,7 +164,7 @@ func routeOf(ssh reach.SSH) func(host string) launcher.Route {
 	}
 }
 
-// byAgents has the agents of a cluster start job agents, on the hosts with free slots.
+// byAgents configures the job to start through a cluster's agents, on the hosts that have free slots.
 func (c *command) byAgents(ctx context.Context) error {
 	if err := launcher.Alone(); err != nil {
 		return err
@@ -178,7 +178,7 @@ func (c *command) byAgents(ctx context.Context) error {
 	if err != nil {
 		return launcher.Usage(err.Error())
 	}
-	client, err := find(ctx, c.where.join, c.where.key, self)
+	client, err := findCluster(ctx, c.where.join, c.where.key, self)
 	if err != nil {
 		return err
 	}
@@ -190,13 +190,14 @@ func (c *command) byAgents(ctx context.Context) error {
 	}
 	for _, h := range q.Hosts {
 		if !client.Suits(h) {
-			log.Warn().Str("host", h.Name).Msgf("host %s is left out: it has %s, which takes no jobs of this one: install the same there", h.Name, h.Version)
+			log.Warn().Str("host", h.Name).Msgf(
+				"skipping host %s: it has %s, which is incompatible with this gorun; install the same version there", h.Name, h.Version)
 			continue
 		}
-		o.Reach.Hosts = append(o.Reach.Hosts, h.Name) // which may keep the job all the same
+		o.Reach.Hosts = append(o.Reach.Hosts, h.Name) // even a host without free slots can run a coordinator
 		free := h.Free
 		switch {
-		case c.where.wait > 0: // until then all of them are possible
+		case c.where.wait > 0: // any host may have free slots by the time the job starts
 			o.Hosts = append(o.Hosts, hosts.Host{Name: h.Name, Slots: h.Slots})
 			continue
 		case !h.Has(o.On):
@@ -204,13 +205,13 @@ func (c *command) byAgents(ctx context.Context) error {
 		case len(waiting) > 0:
 			free = openOn(open, h.Name)
 		}
-		c.kept += h.Free - free
+		c.reserved += h.Free - free
 		if free > 0 {
 			o.Hosts = append(o.Hosts, hosts.Host{Name: h.Name, Slots: free})
 		}
 	}
-	if len(o.Hosts) == 0 && c.kept > 0 {
-		return c.yields(0)
+	if len(o.Hosts) == 0 && c.reserved > 0 {
+		return c.checkReserved(0)
 	}
 	if len(o.Hosts) == 0 {
 		text, instead := "no host of the cluster has a free slot for this gorun", ""
@@ -218,13 +219,13 @@ func (c *command) byAgents(ctx context.Context) error {
 			text = "no host of the cluster has both the label " + strings.Join(o.On, " and ") + " and a free slot"
 		}
 		if slices.ContainsFunc(q.Hosts, func(h cluster.HostInfo) bool { return client.Suits(h) && !h.Drained && h.Has(o.On) }) {
-			instead = "; with --wait the job starts when there are enough"
+			instead = "; with --wait the job starts when enough slots are free"
 		}
-		return &launcher.Refusal{Status: control.StatusNoHost, Text: text + ": gorun hosts shows them" + instead}
+		return &launcher.Refusal{Status: control.StatusNoHost, Text: text + "; gorun hosts lists the hosts" + instead}
 	}
 	own, _ := os.Hostname()
-	o.Host = "launcher@" + own // this host's ranks belong to its agent, which counts them
-	roster := newRoster(client, c.where.key)
+	o.Host = "launcher@" + own // the launcher is not a host: this host's ranks are started and counted by its agent
+	roster := newHostTracker(client, c.where.key)
 	roster.on = o.On
 	if c.where.wait > 0 {
 		w := &waiter{roster: roster, bound: c.where.wait, spread: o.Spread}
@@ -246,17 +247,17 @@ func someAgents(all []cluster.HostInfo) string {
 	return strings.Join(addrs, ",")
 }
 
-// allocation takes the hosts from a scheduler, where one has given some to this process.
+// allocation takes the hosts from the scheduler allocation that this process runs in, if any.
 func (c *command) allocation(cmd *cobra.Command) error {
 	a, found, err := hosts.FromScheduler(os.LookupEnv, os.ReadFile)
-	_, rank := os.LookupEnv("GORUN_JOB") // which starts a job of its own
+	_, rank := os.LookupEnv("GORUN_JOB") // a rank is starting a nested job
 	switch {
 	case err != nil:
 		return launcher.Usage(err.Error() + ", or this one alone with -H localhost:N")
 	case !found && !rank && c.arrives:
 		return c.onPlatform(cmd)
 	case !found && !rank:
-		return promised("run gorun agent on each and gorun --join HOST on one")
+		return checkSingleNode("run gorun agent on each host and gorun --join HOST on one")
 	case !found || len(a.Hosts) == 0:
 		return nil
 	}
@@ -265,7 +266,7 @@ func (c *command) allocation(cmd *cobra.Command) error {
 			waitForTask()
 			return nil
 		}
-		if c.vigil, err = watchOver(a.Step); err != nil {
+		if c.exitPipe, err = releaseTasksOnExit(a.Step); err != nil {
 			return launcher.Usage(err.Error())
 		}
 	}
@@ -294,26 +295,27 @@ func (c *command) allocation(cmd *cobra.Command) error {
 	return c.sameVersion()
 }
 
-// promised refuses to train on this host alone where a platform has started others for the same
-// job: each of them would do so, and report success.
-func promised(remedy string) error {
+// checkSingleNode refuses to train on this host alone if a platform has started other nodes for the same job.
+// Otherwise every node would train independently and report success.
+func checkSingleNode(remedy string) error {
 	p, found := platform.Promised(os.Environ(), os.ReadFile)
 	switch {
 	case !found:
 		return nil
 	case p.Variable == platform.Ranked:
-		return launcher.Usage(p.String() + ": run the program without gorun, since it finds the others by RANK, or train on this host alone with -H localhost:N")
+		return launcher.Usage(p.String() + ": run the program without gorun, since it finds its peers by RANK, " +
+			"or train on this host alone with -H localhost:N")
 	}
 	return launcher.Usage(p.String() + ": " + remedy + ", or train on this host alone with -H localhost:N")
 }
 
-// sameVersion has other hosts prove that their gorun is this one.
+// sameVersion makes the job verify that all hosts run this exact gorun executable.
 func (c *command) sameVersion() (err error) {
 	c.options.Version, err = fullVersion()
 	return err
 }
 
-// jobName is a scheduler's job ID as part of a job's name: 12345[7].head.example is 12345-7.
+// jobName converts a scheduler's job ID for use in a job name: 12345[7].head.example becomes 12345-7.
 func jobName(id string) string {
 	id, _, _ = strings.Cut(id, ".")
 	id = strings.Trim(strings.Map(func(r rune) rune {

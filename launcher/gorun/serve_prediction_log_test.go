@@ -19,7 +19,7 @@ func TestFlagsOfKeptRowsAreChecked(t *testing.T) {
 		"--keep-rows kept --keep-bytes 10": "--keep-bytes 1048576 at least",
 		"--keep-rows s3://bucket/kept":     "want a folder of this machine",
 	} {
-		var k keeping
+		var k predictionLogFlags
 		f := pflag.NewFlagSet("serve", pflag.ContinueOnError)
 		k.flags(f)
 		err := f.Parse(strings.Fields(line))

@@ -1,27 +1,27 @@
-// Package cgroup says what the kernel's control groups allow this process. Ranks ask that too, so the
-// code is in internal/cgroup: these are the names that it was released with.
+// Package cgroup reports the CPU and memory limits that Linux control groups impose on this process. It forwards to
+// internal/cgroup, which ranks use too.
 package cgroup
 
 import "github.com/gorun-ml/gorun/internal/cgroup"
 
 type (
-	// Group is where the kernel keeps the limits of a process for one resource.
+	// A Group is a process's control group for one controller.
 	Group = cgroup.Group
-	// Memory is the group that holds this process to a limit of memory.
+	// Memory is the control group that limits this process's memory.
 	Memory = cgroup.Memory
 )
 
-// Processors is how many processors this process can keep busy.
+// Processors returns the number of CPUs that this process can use.
 func Processors() int { return cgroup.Processors() }
 
-// Own is this process's group for "memory" or "cpu".
+// Own returns this process's group for the controller "memory" or "cpu".
 func Own(controller string) Group { return cgroup.Own(controller) }
 
-// Of finds a process's group from its /proc/PID/cgroup and mountinfo.
+// Of returns a process's group for a controller, given the contents of its /proc/PID/cgroup and mountinfo.
 func Of(cgroups, mounts, controller string) Group { return cgroup.Of(cgroups, mounts, controller) }
 
-// MemoryOf is nil where the group's files can't be seen.
+// MemoryOf returns the Memory of a group, or nil if the group's files are not visible.
 func MemoryOf(group Group) *Memory { return cgroup.MemoryOf(group) }
 
-// OwnMemory is nil where the kernel doesn't tell.
+// OwnMemory returns this process's Memory, or nil if it is unavailable.
 func OwnMemory() *Memory { return cgroup.OwnMemory() }

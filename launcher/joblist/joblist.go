@@ -1,5 +1,5 @@
-// Package joblist lists the jobs that run on a host, in a folder that only their user can
-// read.
+// Package joblist maintains the list of jobs running on a host, which gorun ps reads. The list is a directory that
+// only the jobs' user can read.
 package joblist
 
 import (
@@ -18,25 +18,24 @@ import (
 	"github.com/gorun-ml/gorun/launcher/private"
 )
 
-// Entry is what a launcher tells of its job. Its file is 0600, and locked as long as the
-// launcher lives.
+// An Entry describes a running job. Its file has mode 0600, and is locked for as long as the launcher runs.
 type Entry struct {
 	Job     string    `json:"job"`
 	PID     int       `json:"pid"`
-	Broker  string    `json:"broker"` // host:port, or several with commas between them
-	Seed    string    `json:"seed"`   // of the key that opens the broker
+	Broker  string    `json:"broker"` // comma-separated host:port addresses
+	Seed    string    `json:"seed"`   // seed of the key that authenticates to the broker
 	Started time.Time `json:"started"`
 	Command string    `json:"command"`
-	Folder  string    `json:"folder"` // to be removed if the launcher could not
+	Folder  string    `json:"folder"` // the job's temporary directory, removed here if the launcher was killed
 
-	Keeper string `json:"keeper,omitempty"` // host, where several keep the job
+	Keeper string `json:"keeper,omitempty"` // the coordinator replica's host, for a detached job
 
 	User     string `json:"user,omitempty"`     // the job's owner
 	Launcher string `json:"launcher,omitempty"` // the launcher's host, if another host lists the job
-	Agents   string `json:"agents,omitempty"`   // addresses of agents of the job's cluster, separated by commas
+	Agents   string `json:"agents,omitempty"`   // comma-separated addresses of agents in the job's cluster
 }
 
-// file is the entry's name in its folder.
+// file returns the entry's file name.
 func (e Entry) file() string {
 	if e.Keeper != "" {
 		return e.Job + "@" + e.Keeper + ".json"
@@ -44,16 +43,16 @@ func (e Entry) file() string {
 	return e.Job + ".json"
 }
 
-// String doesn't tell the seed, so that no log does.
+// String describes the entry without its seed, to keep the seed out of logs.
 func (e Entry) String() string { return fmt.Sprintf("job %s (pid %d)", e.Job, e.PID) }
 
-// Held is an entry as its launcher holds it. A nil one is none.
+// Held is a launcher's handle on its listed entry. A nil Held is valid and does nothing.
 type Held struct {
 	path string
 	f    *os.File // nil once it is off the list
 }
 
-// Enter lists a job in the folder dir, and removes what launchers that were killed have left.
+// Enter lists a job in dir, and removes the stale entries of killed launchers.
 func Enter(dir string, e Entry) (*Held, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -66,7 +65,7 @@ func Enter(dir string, e Entry) (*Held, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Locked before it has its name, so that it never looks left behind.
+	// Lock the file before naming it, so that it never looks stale.
 	f, err := os.CreateTemp(dir, ".new-*") // 0600
 	if err != nil {
 		return nil, err
@@ -86,18 +85,17 @@ func Enter(dir string, e Entry) (*Held, error) {
 	return &Held{path, f}, nil
 }
 
-// Leave takes the job off the list. It may be called again.
+// Leave removes the job from the list. It is idempotent.
 func (h *Held) Leave() {
 	if h == nil || h.f == nil {
 		return
 	}
-	_ = os.Remove(h.path) // else the next to look removes it
+	_ = os.Remove(h.path) // on failure, the next scan removes it
 	_ = h.f.Close()
 	h.f = nil
 }
 
-// Read is the jobs of the folder dir in the order of their start. Where there is no folder
-// there are none.
+// Read returns the jobs listed in dir, ordered by start time. A missing directory is an empty list.
 func Read(dir string) ([]Entry, error) {
 	if _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) {
 		return nil, nil
@@ -108,7 +106,7 @@ func Read(dir string) ([]Entry, error) {
 	return scan(dir), nil
 }
 
-// scan reads the list and takes off it what no launcher holds any more.
+// scan reads the list and removes entries that are no longer locked.
 func scan(dir string) []Entry {
 	names, err := filepath.Glob(filepath.Join(dir, "*.json"))
 	if err != nil {
@@ -130,14 +128,15 @@ func scan(dir string) []Entry {
 		} else if bad == nil {
 			all = append(all, e)
 		}
-		_ = f.Close() // only read from
+		_ = f.Close() // read-only
 	}
 	slices.SortFunc(all, func(a, b Entry) int { return cmp.Or(a.Started.Compare(b.Started), cmp.Compare(a.Job, b.Job)) })
-	return slices.CompactFunc(all, func(a, b Entry) bool { return a.Job == b.Job && a.Seed == b.Seed }) // one of several keepers is enough
+	// One entry per job, even with several replicas.
+	return slices.CompactFunc(all, func(a, b Entry) bool { return a.Job == b.Job && a.Seed == b.Seed })
 }
 
-// From is the entry as it looks from another host, where the launcher's is reached at addr:
-// a broker that listens on all addresses is reached at that one.
+// From returns the entry for use on another host, which reaches the launcher's host at addr. Wildcard broker
+// addresses are replaced with addr.
 func (e Entry) From(addr string) Entry {
 	brokers := strings.Split(e.Broker, ",")
 	for i, b := range brokers {
@@ -149,7 +148,7 @@ func (e Entry) From(addr string) Entry {
 	return e
 }
 
-// Local says whether the job's broker can be reached from the launcher's host alone.
+// Local reports whether the job's brokers only listen on loopback addresses.
 func (e Entry) Local() bool {
 	for b := range strings.SplitSeq(e.Broker, ",") {
 		host, _, err := net.SplitHostPort(b)

@@ -1,4 +1,4 @@
-// Package private is for what one user's processes leave for each other in a folder.
+// Package private checks and locks the files that one user's gorun processes share.
 package private
 
 import (
@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// Folder refuses a folder that others could have made or could write to: whoever owns the
-// list of jobs could send gorun ps to a broker of theirs.
+// Folder returns an error unless dir is a directory that this user owns and no other user can access. Anyone who
+// controls the job list could direct gorun ps to their own broker.
 func Folder(dir string) error {
 	info, err := os.Lstat(dir)
 	if err != nil {
@@ -17,14 +17,14 @@ func Folder(dir string) error {
 	st, ok := info.Sys().(*syscall.Stat_t)
 	switch {
 	case !info.IsDir():
-		return fmt.Errorf("%s is not a folder: remove it", dir)
+		return fmt.Errorf("%s is not a directory: remove it", dir)
 	case ok && int(st.Uid) != os.Geteuid():
-		return fmt.Errorf("%s belongs to user %d: set XDG_RUNTIME_DIR to a folder of yours", dir, st.Uid)
+		return fmt.Errorf("%s belongs to user %d: set XDG_RUNTIME_DIR to a directory that you own", dir, st.Uid)
 	case info.Mode().Perm()&0o077 != 0:
-		return fmt.Errorf("%s is open to others: chmod 700 it", dir)
+		return fmt.Errorf("%s is accessible to other users: chmod 700 it", dir)
 	}
 	return nil
 }
 
-// Lock takes the lock on an open file, or fails where another process holds it.
+// Lock takes an exclusive lock on an open file. It fails immediately if another process holds the lock.
 func Lock(f *os.File) error { return syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) }

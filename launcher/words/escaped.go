@@ -8,9 +8,9 @@ import (
 	"unicode/utf8"
 )
 
-// Escaped returns a writer that spells control characters as \u001b, so that names from a user's files
-// can't steer a terminal. Tabs and line feeds pass, and JSON keeps its meaning. Each Write must hold
-// whole characters.
+// Escaped returns a writer that escapes control characters, as in \u001b, so that names from a user's files can't
+// control a terminal. Tabs and newlines are unchanged, and JSON keeps its meaning. Each Write must contain whole
+// characters.
 func Escaped(w io.Writer) io.Writer { return escaped{w} }
 
 type escaped struct{ to io.Writer }

@@ -2,7 +2,7 @@ package words
 
 import "strings"
 
-// Quote writes words so that a shell reads the same.
+// Quote joins words into a command line, quoting them for a POSIX shell where needed.
 func Quote(words []string) string {
 	quoted := make([]string, len(words))
 	for i, w := range words {

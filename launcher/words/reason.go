@@ -5,7 +5,8 @@ import (
 	"io/fs"
 )
 
-// Reason is what the system said, without the path that callers name themselves.
+// Reason returns the underlying error of an fs.PathError, for callers that name the path themselves. Other errors
+// are returned unchanged.
 func Reason(err error) error {
 	var p *fs.PathError
 	if errors.As(err, &p) {

@@ -6,17 +6,17 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// Refusal is why something was not done: what is wrong and what to do, in one line.
+// A Refusal is an error with an exit status. Its text names the problem and the remedy in one line.
 type Refusal struct {
 	Status int
 	Text   string
-	Lines  []string // what another program said about it
+	Lines  []string // further detail, such as another program's output
 }
 
-// Error is the refusal as one line.
+// Error returns r.Text.
 func (r *Refusal) Error() string { return r.Text }
 
-// Refuse is the refusal of a command line.
+// Refuse returns a Refusal with the exit status for a usage error.
 func Refuse(format string, args ...any) *Refusal {
 	return &Refusal{Status: control.StatusUsage, Text: fmt.Sprintf(format, args...)}
 }

@@ -1,4 +1,4 @@
-// Package words writes numbers, times and what programs say as people read them.
+// Package words formats numbers, durations, command lines and errors for display.
 package words
 
 import (
@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Signal is its name, such as SIGTERM.
+// Signal returns a signal's name, such as SIGTERM.
 func Signal(s os.Signal) string {
 	if n, ok := s.(unix.Signal); ok {
 		if name := unix.SignalName(n); name != "" {
@@ -22,7 +22,7 @@ func Signal(s os.Signal) string {
 	return s.String()
 }
 
-// Line keeps what people read on one line, whatever a program has put into it.
+// Line makes s a single line, by replacing control characters with spaces and trimming the result.
 func Line(s string) string {
 	return strings.TrimSpace(strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
@@ -32,7 +32,7 @@ func Line(s string) string {
 	}, s))
 }
 
-// Lasted writes a duration as people say it: 1.9 s, 38 s, 2 min 5 s, 1 h 12 min.
+// Lasted formats a duration, as in 1.9 s, 38 s, 2 min 5 s or 1 h 12 min.
 func Lasted(d time.Duration) string {
 	switch {
 	case d < 10*time.Second:
@@ -48,7 +48,7 @@ func Lasted(d time.Duration) string {
 	}
 }
 
-// Plural counts things: 1 rank, 2 ranks.
+// Plural formats a count with its noun, as in 1 rank or 2 ranks.
 func Plural(n int, one string) string {
 	if n == 1 {
 		return "1 " + one
@@ -56,7 +56,7 @@ func Plural(n int, one string) string {
 	return fmt.Sprintf("%d %ss", n, one)
 }
 
-// Moment writes seconds to the millisecond as long as they are few.
+// Moment formats seconds with millisecond precision below one minute, and like Lasted otherwise.
 func Moment(s float64) string {
 	if s < 60 {
 		return fmt.Sprintf("%.3f s", s)

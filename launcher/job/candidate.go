@@ -8,70 +8,71 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// candidate is one process that the job has started, as the job sees it.
+// A candidate is the job's view of one process that it has started. It becomes a rank when it is part of a
+// generation.
 type candidate struct {
-	member     string // unique in the job
+	member     string // ID, unique within the job
 	slot       int
-	rank       int // in the newest generation that it is or was part of; its slot before
+	rank       int // rank in its latest generation; initially its slot
 	host       string
 	pid        int
 	started    time.Time
-	advice     string    // follows the cause if it ran out of memory
-	restarts   int       // that the job had counted when it was started, forgiven ones included
-	since      time.Time // of its last change of state
+	advice     string    // appended to the cause if it ran out of memory
+	restarts   int       // the job's restart count when it started, including forgiven restarts
+	since      time.Time // time of its last state change
 	registered bool
-	record     rendezvous.Member // what it registered as
-	generation uint64            // newest that it is part of
-	fixed      bool              // its program can't go on with other ranks
-	holds      bool              // the job's state, for all that is known
-	shards     []control.Shard   // which part of it, if the ranks divide it
+	record     rendezvous.Member // its registration
+	generation uint64            // its latest generation
+	fixed      bool              // its program can't handle membership changes
+	holds      bool              // it is believed to hold the training state
+	shards     []control.Shard   // the shards that it holds, if the state is sharded
 	stranded   uint64            // the generation in which it has lost its connections
 	unsaved    bool              // it waits for an emergency generation before it exits
-	finished   uint64            // the generation it has sent a finish record for
+	finished   uint64            // the generation for which it has sent a finish record
 	summary    []string
-	released   bool             // the job has become smaller, and needs it no more
-	failure    *control.Failure // its own word on why it ends
-	setup      *control.Setup   // what it ran on, in a benchmark
-	step       int              // last reported
+	released   bool             // it is no longer needed, because the job has shrunk
+	failure    *control.Failure // the failure that it reported itself
+	setup      *control.Setup   // its hardware and settings, in a benchmark
+	step       int              // last reported step
 	exited     bool
 	drained    bool
 	end        Ending
 	tail       Tail
-	stalled    string    // why it is taken for hung
-	silent     bool      // that is for missing heartbeats
-	stalledIn  uint64    // and in which generation: it may be part of later ones until it has ended
-	late       bool      // it has kept others waiting for long, which has been told
-	awaited    bool      // the job has said that it waits for this rank's state
-	awaitedAt  int       // steps done then
-	killAt     time.Time // when it is killed, if it has not ended; zero for never
-	slow       bool      // it works much longer than others, which has been told
-	evicted    bool      // another is to take its place for that
-	settles    time.Time // until when it isn't to be
-	frozen     frozen    // in a gang
-	remedy     string    // what is done about its death, told once its last words are known
+	stalled    string    // why it is considered stalled; "" if it isn't
+	silent     bool      // the stall is due to missing heartbeats
+	stalledIn  uint64    // generation of the stall; it may be in later ones until it exits
+	late       bool      // a warning that it keeps its peers waiting has been logged
+	awaited    bool      // the job has logged that it waits for this rank's state
+	awaitedAt  int       // the job's step count at that time
+	killAt     time.Time // when to kill it if it hasn't exited; zero for never
+	slow       bool      // it has been reported as a straggler
+	evicted    bool      // it is being replaced or moved
+	settles    time.Time // it is not evicted before this time
+	frozen     frozen    // only used in a gang
+	remedy     string    // the response to its death, logged once its output is drained
 }
 
 func (c *candidate) alive() bool { return !c.exited }
 
-// slot is one place in the launch: a sequence of candidates, one at a time.
+// A slot is a position in the job. It is filled by a sequence of candidates, one at a time.
 type slot struct {
-	site     int  // number of its host
-	retired  bool // the job has become smaller: nothing is started here
+	site     int  // index of its host
+	retired  bool // the job has shrunk, and no candidate is started here
 	current  *candidate
 	started  int       // candidates so far
 	failures int       // candidates that had to be replaced
-	startAt  time.Time // when to start the next one; zero for no plan to
+	startAt  time.Time // when to start the next candidate; zero if none is scheduled
 }
 
-// memberID names the n-th candidate of a slot, from 1.
+// memberID returns the ID of a slot's n-th candidate, counting from 1.
 func memberID(slot, n int) string { return fmt.Sprintf("%d.%d", slot, n) }
 
-// longestPause is the most that a slot's next candidate is waited with.
+// longestPause is the maximum backoff before a slot's next candidate starts.
 const longestPause = 10 * time.Second
 
-// backOff is how long to wait before a slot's next candidate is started. The first death
-// costs nothing, a program that keeps dying doesn't keep the machine busy. Failures count
-// from the last candidate that lived for longer than the longest pause.
+// backOff returns the delay before starting a slot's next candidate. The first restart is immediate, and later ones
+// back off exponentially so that a crash loop doesn't keep the machine busy. The failure count resets when a
+// candidate lives longer than longestPause.
 func backOff(failures int) time.Duration {
 	if failures <= 1 {
 		return 0
@@ -79,7 +80,7 @@ func backOff(failures int) time.Duration {
 	return min(100*time.Millisecond<<min(failures-2, 7), longestPause)
 }
 
-// state is what a sighting says of the candidate.
+// state returns the candidate's membership state.
 func (c *candidate) state() rendezvous.State {
 	if c.exited || c.failure != nil {
 		return rendezvous.Dead

@@ -10,27 +10,28 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// Cause is the first thing that went wrong. What followed from it is not told.
+// A Cause is the root cause of a job's failure. Later failures that resulted from it are not reported.
 type Cause struct {
-	Rank   int          `json:"rank"` // -1 where no rank is to blame
+	Rank   int          `json:"rank"` // -1 if no rank is to blame
 	Host   string       `json:"host"`
 	Kind   control.Kind `json:"kind"`
 	Detail string       `json:"detail"`
 	Step   int          `json:"step"`
-	Times  int          `json:"times,omitempty"` // in a row, at this step; where that ended the job
+	Times  int          `json:"times,omitempty"` // consecutive failures at this step, if they ended the job
 	PID    int          `json:"pid,omitempty"`
-	Stderr []string     `json:"stderr,omitempty"` // the last lines of it
+	Stderr []string     `json:"stderr,omitempty"` // last lines of the rank's standard error
 
 	member string
 }
 
-// namesStep finds a step in what a rank has said.
+// namesStep matches a message that already mentions a step.
 var namesStep = regexp.MustCompile(`\bstep \d`)
 
-// advises finds an error that may end in advice. The step follows it in brackets, so that it doesn't read as advice.
+// advises matches an error that may end in advice. The step is then added in parentheses, so that it doesn't read
+// as part of the advice.
 var advises = regexp.MustCompile(`^failed: .*: `)
 
-// String is the cause as a clause for people: who, and what.
+// String returns the cause as a clause that names the rank and what happened.
 func (c Cause) String() string {
 	var b strings.Builder
 	switch {
@@ -54,7 +55,7 @@ func (c Cause) String() string {
 	return b.String()
 }
 
-// deterministic says whether starting the rank anew would end the same way.
+// deterministic reports whether a restarted rank would fail the same way.
 func deterministic(f control.Failure) bool {
 	switch f.Kind {
 	case control.KindStopped, control.KindMismatch, control.KindData, control.KindNonFinite, control.KindCheckpoint, control.KindNoFinish, control.KindLaunch:
@@ -68,8 +69,8 @@ func deterministic(f control.Failure) bool {
 	return false
 }
 
-// causeOf says what a rank's end, or its own word before it, means. Steps is how many the
-// job has done: ranks do them together, and the last reports of one that dies are lost.
+// causeOf returns the cause and exit status for a rank's exit or reported failure. steps is the job's step count.
+// It is used because ranks step together and a dying rank's last reports are lost.
 func causeOf(c *candidate, steps int) (Cause, int) {
 	cause := Cause{Rank: c.rank, Host: c.host, Step: max(c.step, steps), PID: c.pid, member: c.member, Stderr: c.tail.Lines}
 	if f := c.failure; f != nil {
@@ -94,29 +95,30 @@ func causeOf(c *candidate, steps int) (Cause, int) {
 	case c.tail.Panic != "" && c.end.Signal == 0:
 		cause.Kind, cause.Detail = control.KindPanic, "panicked: "+c.tail.Panic
 	case c.end.Starved:
-		cause.Kind, cause.Detail = control.KindMemory, starved(c.end.Limit)
+		cause.Kind, cause.Detail = control.KindMemory, oomDetail(c.end.Limit)
 	case c.end.Signal != 0:
-		cause.Kind, cause.Detail = control.KindSignal, "was ended by "+words.Signal(c.end.Signal)
+		cause.Kind, cause.Detail = control.KindSignal, "was killed by "+words.Signal(c.end.Signal)
 	case c.end.Status == 0 && c.registered:
-		cause.Kind, cause.Detail = control.KindNoFinish, "ended with status 0 before its training function had returned, "+
-			"or without calling job.Close of package dist: what it trained is not counted"
+		cause.Kind, cause.Detail = control.KindNoFinish, "exited with status 0 before its training function returned, "+
+			"or without calling job.Close of package dist: its training is not counted"
 		return cause, control.StatusDisagree
 	case c.end.Status == 0:
-		cause.Kind, cause.Detail = control.KindNoFinish, "ended with status 0 without having called worker.Run: nothing was trained; pass --gang if it isn't meant to"
+		cause.Kind, cause.Detail = control.KindNoFinish, "exited with status 0 without calling worker.Run: "+
+			"nothing was trained; pass --gang if the program doesn't use the worker API"
 		return cause, control.StatusDisagree
 	default:
 		cause.Kind, cause.Detail = control.KindExit, fmt.Sprintf("exited with status %d", c.end.Status)+raised(c.tail.Lines)
-		if c.end.Status == 1 && c.tail.Raised != "" && raised(c.tail.Lines) == "" { // other lines have followed it
+		if c.end.Status == 1 && c.tail.Raised != "" && raised(c.tail.Lines) == "" { // other lines followed the exception
 			cause.Detail += ": " + words.Line(c.tail.Raised)
 		}
 	}
 	return cause, c.end.Status
 }
 
-// exception is the line with which a traceback of Python ends. torch puts the rank before it.
+// exception matches the last line of a Python traceback, which torch may prefix with the rank.
 var exception = regexp.MustCompile(`^(?:\[rank\d+\]: )*([\w.]+(?:Error|Exception): .+)`)
 
-// raised is the last exception that a rank has written, to follow its status; "" for none.
+// raised returns the last exception in stderr, prefixed with ": ", or "" if there is none.
 func raised(stderr []string) string {
 	for _, line := range slices.Backward(stderr) {
 		if m := exception.FindStringSubmatch(line); m != nil {
@@ -126,35 +128,35 @@ func raised(stderr []string) string {
 	return ""
 }
 
-// statusGoFatal is the exit status after a fatal error of Go's runtime.
+// statusGoFatal is the exit status after a fatal error in the Go runtime.
 const statusGoFatal = 2
 
-// OutOfMemory reports whether a line is the fatal error with which Go's runtime runs out of memory.
+// OutOfMemory reports whether line is the Go runtime's fatal out-of-memory error.
 func OutOfMemory(line string) bool {
 	return strings.HasPrefix(line, "fatal error: ") && (strings.Contains(line, "out of memory") || strings.Contains(line, "cannot allocate memory"))
 }
 
-// starved says why a rank was killed for memory.
-func starved(limit int64) string {
+// oomDetail describes a kill by the kernel's OOM killer.
+func oomDetail(limit int64) string {
 	if limit == 0 {
-		return "was killed for memory: its host has none left"
+		return "was killed: its host ran out of memory"
 	}
-	return fmt.Sprintf("was killed for memory: the limit of its cgroup is %d MiB", limit>>20)
+	return fmt.Sprintf("was killed: out of memory at its cgroup's limit of %d MiB", limit>>20)
 }
 
-// verb begins the clause about a rank that told its failure itself.
+// verb returns the prefix for a failure that a rank reported itself.
 func verb(k control.Kind) string {
 	switch k {
 	case control.KindPanic:
 		return "panicked: "
 	case control.KindMismatch:
-		return "is at odds with the others: "
+		return "disagrees with the other ranks: "
 	case control.KindNonFinite:
-		return "met a value that is not finite: "
+		return "got a non-finite value: "
 	case control.KindLost:
 		return "lost its peers: "
 	case control.KindTimeout:
-		return "ran out of time: "
+		return "timed out: "
 	case control.KindStopped:
 		return ""
 	default:

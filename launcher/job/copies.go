@@ -7,8 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// Whatever kills or gives up a live rank asks onlyCopy first. If the answer is yes, it waits
-// control.StallOnlyCopy times the stall limit, or takes another way.
+// Code that kills or abandons a live rank must call onlyCopy first. If it returns true, the job waits for
+// control.StallOnlyCopy times the stall timeout, or avoids giving up the rank.
 
 // onlyCopy reports whether giving up the candidates for which lost is true would lose trained state.
 func (j *Job) onlyCopy(lost func(*candidate) bool) bool {
@@ -30,7 +30,7 @@ func (j *Job) survives(lost func(*candidate) bool) bool {
 	return complete(left)
 }
 
-// copies returns the shards that c holds. A rank that holds state and has named none is a full replica.
+// copies returns the shards that c holds. A rank that holds state but has reported no shards is a full replica.
 func (c *candidate) copies() []control.Shard {
 	switch {
 	case c.exited || c.failure != nil || c.stalled != "":
@@ -66,7 +66,7 @@ func onHost(host string) func(*candidate) bool {
 // awaitedNote is part of every line that says why the job waits for a rank or a host.
 const awaitedNote = ": giving it up would lose trained state: waiting up to "
 
-// awaitRank says that the job waits for a rank, once until another step is done.
+// awaitRank logs that the job is waiting for a rank, at most once per step.
 func (j *Job) awaitRank(e Awaited) {
 	if c := j.members[e.Member]; c != nil && !c.exited && !j.announced(c) {
 		c.awaited, c.awaitedAt = true, j.steps
@@ -74,5 +74,5 @@ func (j *Job) awaitRank(e Awaited) {
 	}
 }
 
-// announced reports whether the job has said, since its last step, that it waits for c.
+// announced reports whether the job has logged, since its last step, that it is waiting for c.
 func (j *Job) announced(c *candidate) bool { return c.awaited && c.awaitedAt == j.steps }

@@ -68,7 +68,7 @@ func TestAStepShowsThatAPausedRankIsBack(t *testing.T) {
 	p, s := started(t, nil).holding(3, []int{0}, []int{1}, []int{2}).wait(time.Minute), NewStalls(5*time.Second)
 	waits := life{0, control.Waits, 8 * time.Second}
 	p.look(s, map[string]life{"0.1": waits, "1.1": waits, "2.1": {8 * time.Second, control.Works, 0}})
-	p.want("note rank 2 (host h, pid 4713) gave no sign of life for 8s (is it stopped?): giving it up would lose trained state: waiting up to 10m0s (see --stall)")
+	p.want("note rank 2 (host h, pid 4713) sent no heartbeat for 8s (is it stopped?): giving it up would lose trained state: waiting up to 10m0s (see --stall)")
 	p.tell(step("0.1", 1, 7)).look(s, nil).want()
 }
 

@@ -11,18 +11,18 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// errEnding is why a job changes no more.
+// errEnding is the error for a change to a job that is already ending.
 var errEnding = errors.New("the job is about to end")
 
-// Unused is why ranks can't leave a host: the job has none there.
+// Unused is the error for draining a host that the job doesn't use.
 type Unused string
 
-// Error names the hosts that the job uses.
+// Error returns the message, which lists the hosts that the job uses.
 func (u Unused) Error() string { return string(u) }
 
-// drains says whether ranks are to leave: their host, or for being slow.
+// drains reports whether any ranks must move, because their host is draining or they were evicted.
 func (j *Job) drains() bool {
-	for site, s := range j.stays {
+	for site, s := range j.hostRecords {
 		if _, gone := j.lost[site]; s.draining && !gone {
 			return true
 		}
@@ -30,9 +30,9 @@ func (j *Job) drains() bool {
 	return j.evicts()
 }
 
-// hostGoes says whether ranks are to leave a host that is about to go.
+// hostGoes reports whether a draining host is about to shut down.
 func (j *Job) hostGoes() bool {
-	for site, s := range j.stays {
+	for site, s := range j.hostRecords {
 		if _, gone := j.lost[site]; s.draining && s.leaves && !gone {
 			return true
 		}
@@ -40,13 +40,13 @@ func (j *Job) hostGoes() bool {
 	return false
 }
 
-// MayReturn says whether the job keeps off a host because it was asked to.
+// MayReturn reports whether host is drained or draining, so that the drain can be undone.
 func (j *Job) MayReturn(host string) bool {
 	site := slices.Index(j.Sites, host)
-	return site >= 0 && j.stayAt(site).draining
+	return site >= 0 && j.hostAt(site).draining
 }
 
-// MayDrain says why ranks can't leave a host, nil if they can, and whether they have.
+// MayDrain returns an error if host can't be drained. done reports whether its ranks have already left.
 func (j *Job) MayDrain(host string) (done bool, err error) {
 	site := slices.Index(j.Sites, host)
 	if _, gone := j.lost[site]; site < 0 || gone {
@@ -56,20 +56,20 @@ func (j *Job) MayDrain(host string) (done bool, err error) {
 	case j.phase != training:
 		return false, errEnding
 	case j.gen.ID == 0:
-		return false, fmt.Errorf("its ranks have not begun to train, or never call worker.Run: only a job that trains can leave a host")
+		return false, fmt.Errorf("its ranks have not begun to train, or never call worker.Run: only a job that is training can be drained")
 	case j.fixed():
 		return false, errFixed
 	}
-	s := j.stayAt(site)
-	if err := j.fits(site); err != nil && !j.Joins { // else hosts may join
+	s := j.hostAt(site)
+	if err := j.fits(site); err != nil && !j.Joins { // with Joins, more hosts may join
 		return false, err
 	}
-	return s.told, nil
+	return s.emptied, nil
 }
 
-// fits says why the job can't do without a host, as far as slots go.
+// fits returns an error if the job would have too few slots without a host.
 func (j *Job) fits(site int) error {
-	s := j.stayAt(site)
+	s := j.hostAt(site)
 	was := s.draining
 	s.draining = true
 	room, left := j.room(), j.shortText()
@@ -81,43 +81,45 @@ func (j *Job) fits(site int) error {
 	if room >= need {
 		return nil
 	}
-	return fmt.Errorf("%s without host %s: there is %s: add a host, or start the job anew: %s", words.Plural(need, "rank"), j.Sites[site], left, remedy)
+	return fmt.Errorf("no room for %s without host %s: that leaves %s: add a host, or restart the job: %s",
+		words.Plural(need, "rank"), j.Sites[site], left, remedy)
 }
 
-// Ranks that are to leave a host wait for so long for others to join, and after each for the next.
+// Ranks on a draining host wait roomWithin for another host to join, and at least roomNext after each host that
+// does.
 const (
 	roomWithin = 6 * time.Second
 	roomNext   = 3 * time.Second
 )
 
-// await has ranks that are to leave a host wait for more hosts, where one has joined just now.
+// await extends the time that draining hosts wait for room, because a host has just joined.
 func (j *Job) await(now time.Time) {
-	for site, s := range j.stays {
+	for site, s := range j.hostRecords {
 		if next := now.Add(roomNext); s.draining && !s.roomBy.IsZero() && s.roomBy.Before(next) && j.fits(site) != nil {
 			s.roomBy = next
 		}
 	}
 }
 
-// crowds is what becomes of a host that can't be left, because none has joined.
-func (j *Job) crowds(site int, now time.Time) {
-	s := j.stayAt(site)
+// onNoRoom handles a draining host whose wait for room elsewhere has timed out.
+func (j *Job) onNoRoom(site int, now time.Time) {
+	s := j.hostAt(site)
 	s.roomBy = time.Time{}
 	err := j.fits(site)
-	if _, gone := j.lost[site]; gone || !s.draining || s.told || err == nil {
+	if _, gone := j.lost[site]; gone || !s.draining || s.emptied || err == nil {
 		return
 	}
 	if s.leaves {
-		j.cramp(site, DrainAsked{By: "its agent was asked to end"}, now)
+		j.overcommit(site, DrainAsked{By: "its agent was asked to stop"}, now)
 	} else {
 		j.stay(site, err.Error())
 	}
 	j.adapt(now)
 }
 
-// expects says whether a host is to be left, and others may yet join that have room.
+// expects reports whether a draining host is still waiting for other hosts to join.
 func (j *Job) expects() bool {
-	for site, s := range j.stays {
+	for site, s := range j.hostRecords {
 		if _, gone := j.lost[site]; !gone && s.draining && !s.roomBy.IsZero() {
 			return true
 		}
@@ -125,11 +127,11 @@ func (j *Job) expects() bool {
 	return false
 }
 
-// drain has ranks leave a host, after a step that all complete, or lets them come back.
-// Where the host is about to go, and there is no room elsewhere, the job saves and ends.
+// drain moves ranks off a host at a step boundary, or undoes a drain. If the host is about to shut down and there
+// is no room elsewhere, the job saves a checkpoint and ends.
 func (j *Job) drain(e DrainAsked, now time.Time) {
 	if e.Last {
-		j.goWith(e, "no other keeps the job", now)
+		j.stopWithHost(e, "no other host has a coordinator replica", now)
 		return
 	}
 	site := slices.Index(j.Sites, e.Host)
@@ -149,10 +151,10 @@ func (j *Job) drain(e DrainAsked, now time.Time) {
 	if site < 0 || j.phase != training {
 		return
 	}
-	host, s := j.Sites[site], j.stayAt(site)
+	host, s := j.Sites[site], j.hostAt(site)
 	if e.Undo {
 		if s.draining && !s.leaves {
-			s.draining, s.told = false, false
+			s.draining, s.emptied = false, false
 			j.at(host).note("gorun drain --undo (%s): host %s may be used again", e.By, host)
 		}
 		return
@@ -162,18 +164,18 @@ func (j *Job) drain(e DrainAsked, now time.Time) {
 	case s.draining && (s.leaves || !e.Leaves):
 		return
 	case err != nil && !e.Leaves:
-		return // it was refused, or is about to be
+		return // the request was rejected, or is about to be
 	case err != nil && j.gen.ID == 0:
-		j.endAgents(site) // as if it were lost
+		j.endAgents(site) // treat the host as lost
 		return
 	case errors.Is(err, errFixed) && j.occupied(site):
 		e.Host = host
-		j.goWith(e, "its program needs the ranks that it has", now)
+		j.stopWithHost(e, "the program needs a fixed set of ranks", now)
 		return
-	case err != nil && !j.cramp(site, e, now):
+	case err != nil && !j.overcommit(site, e, now):
 		return
 	}
-	s.draining, s.closed, s.leaves, s.told, s.roomBy = true, e.Closed, e.Leaves, false, time.Time{}
+	s.draining, s.closed, s.leaves, s.emptied, s.roomBy = true, e.Closed, e.Leaves, false, time.Time{}
 	if err == nil && j.fits(site) != nil {
 		s.roomBy = now.Add(roomWithin)
 	}
@@ -187,48 +189,52 @@ func (j *Job) drain(e DrainAsked, now time.Time) {
 	if n == 1 {
 		move = "moves"
 	}
-	j.at(host).note("host %s is to be left (%s): its %s %s to other hosts, or the job becomes smaller", host, e.By, words.Plural(n, "rank"), move)
-	for i := range j.slots { // who has no rank goes at once
+	j.at(host).note("draining host %s (%s): its %s %s to other hosts, or the job shrinks", host, e.By, words.Plural(n, "rank"), move)
+	for i := range j.slots { // dismiss candidates without a rank immediately
 		if c := j.slots[i].current; c != nil && j.leaving(c) && !j.ranked(c) {
 			j.dismiss(c)
 		}
 	}
 }
 
-// cramp says whether ranks move from a host that goes although others have no slots for them. Those of an
-// elastic job don't: it goes on with the state that others have, as if the host were lost.
-func (j *Job) cramp(site int, e DrainAsked, now time.Time) bool {
+// overcommit handles a host that is shutting down when the other hosts lack slots. It reports whether the ranks
+// move anyway. In an elastic job they don't: the job continues with the other ranks' state, as if the host were
+// lost.
+func (j *Job) overcommit(site int, e DrainAsked, now time.Time) bool {
 	e.Host = j.Sites[site]
-	j.recall("host " + e.Host + " is about to go (" + e.By + "), and there is no room elsewhere")
+	j.cancelDrains("host " + e.Host + " is about to shut down (" + e.By + "), and there is no room elsewhere")
 	if j.fits(site) == nil {
 		return true
 	}
 	switch {
 	case !j.elsewhere(site), j.elastic() && !j.survives(onHost(e.Host)):
-		j.goWith(e, "there is no room elsewhere", now)
+		j.stopWithHost(e, "there is no room elsewhere", now)
 	case j.elastic():
 		j.endAgents(site)
 	default:
-		j.stayAt(site).cramped = true
-		j.at(e.Host).note("no host has slots for the ranks of host %s, which is about to go: they move all the same", e.Host)
+		j.hostAt(site).overcommitted = true
+		j.at(e.Host).note("no host has slots for the ranks of host %s, which is about to shut down: moving them anyway", e.Host)
 		return true
 	}
 	return false
 }
 
-// goWith ends the job well, as it can't do without a host that is about to go.
-func (j *Job) goWith(e DrainAsked, why string, now time.Time) {
+// stopWithHost stops the job gracefully, because it can't continue without a host that is shutting down.
+func (j *Job) stopWithHost(e DrainAsked, why string, now time.Time) {
 	if j.phase != training && j.phase != restarting {
 		return
 	}
-	j.at(e.Host).note("host %s is about to go (%s), and %s: ranks end after the same step", e.Host, e.By, why)
-	j.fare(Cause{Rank: -1, Host: e.Host, Step: j.steps, Kind: control.KindStopped, Detail: "was stopped: host " + e.Host + " is about to go, and " + why}, now)
+	j.at(e.Host).note("host %s is about to shut down (%s), and %s: ranks stop after the same step", e.Host, e.By, why)
+	j.stopResumable(Cause{
+		Rank: -1, Host: e.Host, Step: j.steps, Kind: control.KindStopped,
+		Detail: "was stopped: host " + e.Host + " is about to shut down, and " + why,
+	}, now)
 }
 
-// shutFor is how long after a host was closed an agent may say hello that was started there before.
+// shutFor is how long hellos from a closed host are rejected. They come from agents started before it was closed.
 const shutFor = 3 * time.Second
 
-// elsewhere says whether ranks can be on another host.
+// elsewhere reports whether any other host is usable.
 func (j *Job) elsewhere(than int) bool {
 	for site := range j.Sites {
 		if site != than && j.usable(site) {
@@ -238,23 +244,23 @@ func (j *Job) elsewhere(than int) bool {
 	return false
 }
 
-// drainedNote is what is said of a host that ranks have left.
+// drainedNote follows a host's name in the message that it is drained.
 const drainedNote = " is drained: none of the job's ranks is left there"
 
-// hasLeft is why a host is gone whose ranks have left it.
+// hasLeft is the reason recorded for a host that shut down after being drained.
 const hasLeft = "it has left"
 
-// emptied says that hosts have no ranks any more, and lets agents end whose hosts go.
+// emptied logs the hosts that have finished draining, and dismisses the agents of those that are shutting down.
 func (j *Job) emptied(now time.Time) {
 	for site := range j.Sites {
-		s := j.stays[site]
-		if _, gone := j.lost[site]; s == nil || !s.draining || s.told || gone {
+		s := j.hostRecords[site]
+		if _, gone := j.lost[site]; s == nil || !s.draining || s.emptied || gone {
 			continue
 		}
-		if j.occupied(site) || !s.leaves && j.fits(site) != nil { // it may be needed, if no other joins
+		if j.occupied(site) || !s.leaves && j.fits(site) != nil { // the host may still be needed if no other joins
 			continue
 		}
-		s.told = true
+		s.emptied = true
 		j.at(j.Sites[site]).note("host %s%s", j.Sites[site], drainedNote)
 		if s.leaves {
 			j.lost[site] = hasLeft
@@ -264,7 +270,7 @@ func (j *Job) emptied(now time.Time) {
 	}
 }
 
-// moved says whether all that take the places of ranks that leave are there.
+// moved reports whether all replacements for departing ranks have registered.
 func (j *Job) moved() bool {
 	ready := 0
 	for _, m := range j.gen.Members {
@@ -272,7 +278,7 @@ func (j *Job) moved() bool {
 			ready++
 		}
 	}
-	for _, i := range j.beside() {
+	for _, i := range j.unrankedSlots() {
 		if c := j.slots[i].current; c.registered && !c.exited && !c.released && c.failure == nil && !j.leaving(c) {
 			ready++
 		}
@@ -280,9 +286,9 @@ func (j *Job) moved() bool {
 	return ready >= j.NP
 }
 
-// bequeaths is a rank that is to leave and stays for one generation more, because none that stays has the
-// job's state yet: those that come get it from this one. "" where it takes none.
-func (j *Job) bequeaths() string {
+// stateDonor returns a departing rank that must stay for one more generation, because no remaining rank has the
+// training state yet. New ranks receive the state from it. It returns "" if no donor is needed.
+func (j *Job) stateDonor() string {
 	first := ""
 	for _, m := range j.gen.Members {
 		c := j.members[m.ID]
@@ -297,12 +303,13 @@ func (j *Job) bequeaths() string {
 	return first
 }
 
-// inherits says whether a report shows that all ranks have the job's state, which one that is to leave waits for.
+// inherits reports whether r shows that all ranks have received the training state, which a departing rank waits
+// for.
 func (j *Job) inherits(r control.Report) bool {
 	return !j.held && r.Generation == j.gen.ID && j.drains()
 }
 
-// dismiss ends a candidate that has no rank.
+// dismiss stops a candidate that has no rank.
 func (j *Job) dismiss(c *candidate) {
 	c.released = true
 	j.slots[c.slot].retired, j.slots[c.slot].startAt = true, time.Time{}
@@ -311,25 +318,25 @@ func (j *Job) dismiss(c *candidate) {
 	}
 }
 
-// recall has ranks stay on hosts that they were to leave: who was to take their places
-// can't.
-func (j *Job) recall(why string) {
+// cancelDrains cancels pending drains and evictions, because the replacement ranks are unavailable. Hosts that are
+// shutting down keep draining.
+func (j *Job) cancelDrains(why string) {
 	for site := range j.Sites {
-		if s := j.stays[site]; s != nil && s.draining && !s.leaves && !s.told {
+		if s := j.hostRecords[site]; s != nil && s.draining && !s.leaves && !s.emptied {
 			j.stay(site, why)
 		}
 	}
-	j.spareSlow()
+	j.cancelEvictions()
 }
 
-// staysNote and notDrained stand around a host that ranks can't leave, before why.
+// staysNote and notDrained surround the host's name in the message that a drain was canceled. The reason follows.
 const (
 	staysNote  = "ranks stay on "
 	notDrained = ", which is not drained: "
 )
 
-// stay has ranks stay on a host that they were to leave.
+// stay cancels the drain of one host.
 func (j *Job) stay(site int, why string) {
-	j.stayAt(site).draining = false
+	j.hostAt(site).draining = false
 	j.at(j.Sites[site]).note("%s%s%s%s", staysNote, j.Sites[site], notDrained, why)
 }

@@ -10,62 +10,61 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// An elastic job has as many ranks as its hosts have slots for, from MinNP up to MaxNP. It
-// loses a host: it goes on with fewer. A host joins: it grows, after a step that all ranks
-// complete. With less than MinNP it waits for hosts, and at last ends as it can be resumed.
+// An elastic job has as many ranks as its hosts have slots, between MinNP and MaxNP. It shrinks when a host is
+// lost, and grows at a step boundary when a host joins. With fewer than MinNP slots it waits for hosts, and
+// eventually ends in a resumable state.
 
 const (
-	// coolFirst is how long a host that was lost is left alone. It doubles with each loss, so
-	// that one that comes and goes doesn't keep the others from training.
+	// coolFirst is the initial cooldown before a lost host is used again. It doubles with each loss, so that a
+	// flapping host doesn't keep the others from training.
 	coolFirst = time.Second
 	coolMost  = 5 * time.Minute
-	// steadyFor is how long a host must have been there for its losses to be forgotten.
+	// steadyFor is how long a host must stay up for its loss count to reset.
 	steadyFor = 10 * time.Minute
-	// unbounded is the room of a host that takes as many as it is given.
+	// unbounded is the capacity of a host without a slot limit.
 	unbounded = 1 << 20
 )
 
-// hostRecord is what the job remembers of a host.
+// hostRecord is the job's state for one host.
 type hostRecord struct {
-	agent    string     // the name of the agent that counts; "" for the host's own
-	lost     time.Time  // when it was, last
-	up       time.Time  // since when it is there; zero for since the start
-	losses   int        // that are not forgotten
-	draining bool       // it is to have no ranks
-	closed   bool       // that is the host's own word too, which offers slots when it is over
-	leaves   bool       // it is about to go, and its agent ends once it has none
-	told     bool       // that it has none
-	roomBy   time.Time  // when its ranks stay, or the job ends, unless there is room elsewhere; zero where there is
-	cramped  bool       // there was none, and they move all the same
-	idle     time.Time  // since when the job has slots of it that it doesn't need; zero where that isn't so
-	holders  []Share    // agents that hold more of its slots for the job
-	pause    *hostPause // nil while it runs
+	agent    string     // name of its current agent; "" if that is the host's name
+	lost     time.Time  // when it was last lost
+	up       time.Time  // when it joined; zero if it was there from the start
+	losses   int        // number of recent losses
+	draining bool       // its ranks must leave
+	closed   bool       // the host itself is drained too, and offers slots again when that ends
+	leaves   bool       // it is shutting down; its agent exits once it has no ranks
+	emptied     bool       // the end of the drain has been logged
+	roomBy   time.Time  // deadline for finding room elsewhere, or the drain is canceled or the job ends; zero if there is room
+	overcommitted  bool       // there was no room, and its ranks move anyway
+	idle     time.Time  // since when the job has held surplus slots on it; zero if it holds none
+	holders  []Share    // additional agents that hold its slots for the job
+	pause    *hostPause // nil unless it is paused
 	shrunk   bool       // its agents were started with more slots than they hold
 }
 
-// cool is when a host that was lost may be used again.
+// cool returns when a lost host may be used again.
 func (s *hostRecord) cool() time.Time {
 	return s.lost.Add(min(coolFirst<<min(max(s.losses-1, 0), 20), coolMost))
 }
 
-// elastic says whether the number of ranks follows from the slots that there are.
+// elastic reports whether the number of ranks adapts to the available slots.
 func (j *Job) elastic() bool { return j.MinNP > 0 }
 
-// stayAt is what is remembered of a host by number.
-func (j *Job) stayAt(site int) *hostRecord {
-	s := j.stays[site]
+// hostAt returns the record of the host with the given index, creating it if needed.
+func (j *Job) hostAt(site int) *hostRecord {
+	s := j.hostRecords[site]
 	if s == nil {
 		s = &hostRecord{}
-		j.stays[site] = s
+		j.hostRecords[site] = s
 	}
 	return s
 }
 
-// siteOf is the number of the host whose agent goes by a name; -1 for none. That of an
-// agent whose place another has taken is none.
+// siteOf returns the index of an agent's host. It returns -1 if the agent is unknown or has been replaced.
 func (j *Job) siteOf(agent string) int {
 	for site, host := range j.Sites {
-		if s := j.stays[site]; s != nil && s.agent != "" {
+		if s := j.hostRecords[site]; s != nil && s.agent != "" {
 			host = s.agent
 		}
 		if host == agent {
@@ -75,14 +74,14 @@ func (j *Job) siteOf(agent string) int {
 	return -1
 }
 
-// usable says whether ranks may be started on a host.
+// usable reports whether ranks may be started on a host.
 func (j *Job) usable(site int) bool {
 	_, gone := j.lost[site]
-	s := j.stays[site]
+	s := j.hostRecords[site]
 	return !gone && (s == nil || !s.draining)
 }
 
-// room is how many ranks the hosts take.
+// room returns the total capacity of the usable hosts.
 func (j *Job) room() int {
 	total := 0
 	for site, n := range j.Capacity {
@@ -97,14 +96,14 @@ func (j *Job) room() int {
 	return total
 }
 
-// leaving says whether a rank is to make room: its host is, or it is too slow.
+// leaving reports whether a rank must leave, because its host is draining or it was evicted.
 func (j *Job) leaving(c *candidate) bool {
-	s := j.stays[j.slots[c.slot].site]
+	s := j.hostRecords[j.slots[c.slot].site]
 	return !c.exited && (c.evicted || s != nil && s.draining)
 }
 
-// staying is how many of the generation's ranks are on hosts that they may stay on, or have died and
-// are started anew.
+// staying returns the number of the generation's ranks that aren't leaving, including dead ones that will be
+// restarted.
 func (j *Job) staying() (n int) {
 	for _, m := range j.gen.Members {
 		if c := j.members[m.ID]; !j.leaving(c) && !(c.exited && j.slots[c.slot].retired) {
@@ -114,7 +113,7 @@ func (j *Job) staying() (n int) {
 	return n
 }
 
-// adapt has the number of ranks follow from the slots, and starts what is missing.
+// adapt adjusts the number of ranks to the available slots, and starts missing candidates.
 func (j *Job) adapt(now time.Time) {
 	if j.phase != training || j.gen.ID == 0 || j.suspect != nil {
 		return
@@ -127,10 +126,10 @@ func (j *Job) adapt(now time.Time) {
 			fit = j.NP
 		case fit >= j.MinNP && !j.short.IsZero():
 			j.short = time.Time{}
-			j.note("there are slots for %s: going on", words.Plural(fit, "rank"))
+			j.note("there are slots for %s: continuing", words.Plural(fit, "rank"))
 		case fit < j.MinNP && j.short.IsZero():
 			j.short = now
-			j.at("").warn("the hosts that are left have %s and --min-np is %d: waiting up to %v for hosts", words.Plural(room, "slot"), j.MinNP, j.ElasticTimeout)
+			j.at("").warn("the remaining hosts have %s and --min-np is %d: waiting up to %v for hosts", words.Plural(room, "slot"), j.MinNP, j.ElasticTimeout)
 		}
 		j.NP = max(fit, j.MinNP)
 	}
@@ -142,8 +141,7 @@ func (j *Job) adapt(now time.Time) {
 	}
 }
 
-// useRoom has a job of a fixed size use the slots that there are: for what is missing, and for ranks of
-// hosts that have more of them than slots.
+// useRoom uses the free slots of a fixed-size job to start missing ranks and to relieve oversubscribed hosts.
 func (j *Job) useRoom(now time.Time) {
 	if j.Joins && !j.drains() {
 		j.relieve()
@@ -152,8 +150,7 @@ func (j *Job) useRoom(now time.Time) {
 	j.add(min(j.awaited(), j.vacant()), now)
 }
 
-// fill starts as many candidates as are missing, as far as there is room, and forgets those
-// that there is no room for.
+// fill starts missing candidates while there is room, and cancels scheduled starts for which there is none.
 func (j *Job) fill(now time.Time) {
 	allowed, active := min(j.NP+j.Spares, j.room()), 0
 	for i := range j.slots {
@@ -163,7 +160,7 @@ func (j *Job) fill(now time.Time) {
 			continue
 		}
 		if c.exited && s.startAt.IsZero() && c.finished != j.gen.ID {
-			continue // nobody takes its place
+			continue // it won't be replaced
 		}
 		active++
 	}
@@ -179,7 +176,7 @@ func (j *Job) fill(now time.Time) {
 	j.add(allowed-active, now)
 }
 
-// starveAt is when a job without enough slots ends; zero for never.
+// starveAt returns when a job with too few slots gives up, or zero for never.
 func (j *Job) starveAt() time.Time {
 	if j.short.IsZero() {
 		return j.short
@@ -187,33 +184,35 @@ func (j *Job) starveAt() time.Time {
 	return j.short.Add(j.ElasticTimeout)
 }
 
-// starves ends a job that has waited for hosts in vain: ranks that live save and end.
+// starves ends a job that has timed out waiting for hosts. Live ranks save a checkpoint and exit.
 func (j *Job) starves(now time.Time) {
 	cause := Cause{
 		Rank: -1, Host: j.Host, Step: j.steps, Kind: control.KindHost,
-		Detail: fmt.Sprintf("found slots for %d of the %s that --min-np wants, and waited %v for hosts", j.room(), words.Plural(j.MinNP, "rank"), j.ElasticTimeout),
+		Detail: fmt.Sprintf("found slots for %d of the %s that --min-np requires, and waited %v for hosts",
+			j.room(), words.Plural(j.MinNP, "rank"), j.ElasticTimeout),
 	}
 	if !j.elastic() {
 		cause.Detail = fmt.Sprintf("had no host left, and waited %v for one", j.ElasticTimeout)
 	}
 	if n := len(j.holders()); n > 0 && j.Checkpoint {
-		j.at("").warn("no hosts came within %v: %s that are left save a checkpoint and end", j.ElasticTimeout, words.Plural(n, "rank"))
+		j.at("").warn("no hosts joined within %v: the remaining %s will save a checkpoint and exit", j.ElasticTimeout, words.Plural(n, "rank"))
 	}
 	j.fail(cause, control.StatusTemporary, now)
 }
 
-// hostUp takes in a host whose agent is ready: a new one, or one that was lost and is back.
+// hostUp handles a host whose agent is ready. The host is either new or returning after a loss.
 func (j *Job) hostUp(e HostUp, now time.Time) {
 	site := slices.Index(j.Sites, e.host)
 	_, gone := j.lost[site]
 	present := site >= 0 && !gone
 	shut, closed := j.shut[e.host]
-	if j.phase != training || closed && now.Sub(shut) < shutFor || !j.elastic() && !j.Joins || present && (!j.Joins || !j.usable(site)) || (present || !j.elastic()) && j.missing() == 0 {
+	if j.phase != training || closed && now.Sub(shut) < shutFor || !j.elastic() && !j.Joins ||
+		present && (!j.Joins || !j.usable(site)) || (present || !j.elastic()) && j.missing() == 0 {
 		j.do(DismissAgent{e.agent})
 		return
 	}
 	if present {
-		j.stayAt(site).holders = append(j.stayAt(site).holders, Share{e.host, e.agent, e.slots})
+		j.hostAt(site).holders = append(j.hostAt(site).holders, Share{e.host, e.agent, e.slots})
 		j.Capacity[site] += e.slots
 		j.do(UseAgent{e.agent, e.agent, e.hello})
 		j.at(e.host).note("host %s has %s more for the job", e.host, words.Plural(e.slots, "slot"))
@@ -228,19 +227,19 @@ func (j *Job) hostUp(e HostUp, now time.Time) {
 		how = "is back"
 		delete(j.lost, site)
 	}
-	s := j.stayAt(site)
+	s := j.hostAt(site)
 	if !j.elastic() {
 		j.short = time.Time{}
 	}
 	j.Capacity[site], s.agent, s.up, s.pause = e.slots, e.agent, now, nil
-	s.draining, s.leaves, s.told, s.cramped = false, false, false, false // else nobody had asked it
+	s.draining, s.leaves, s.emptied, s.overcommitted = false, false, false, false // a host that was still draining would not have been recruited
 	j.do(UseAgent{e.host, e.agent, e.hello})
 	j.at(e.host).note("host %s %s with %s", e.host, how, words.Plural(e.slots, "slot"))
 	j.await(now)
 }
 
-// relieve has ranks leave hosts that have more of them than slots, as far as others have slots now: those
-// of a host that was lost may have had nowhere else to go.
+// relieve moves ranks from oversubscribed hosts to free slots elsewhere. A host can be oversubscribed if the ranks
+// of a lost host had nowhere else to go.
 func (j *Job) relieve() {
 	if j.Oversubscribe || j.grows() {
 		return
@@ -258,7 +257,7 @@ func (j *Job) relieve() {
 	}
 }
 
-// load is how many candidates each host has, or is to have, but for those that are to leave.
+// load returns the number of running or scheduled candidates on each host, excluding evicted ones.
 func (j *Job) load() []int {
 	load := make([]int, len(j.Sites))
 	for i := range j.slots {
@@ -269,9 +268,9 @@ func (j *Job) load() []int {
 	return load
 }
 
-// strike counts that a host was lost, for how long it is left alone.
-func (j *Job) strike(site int, now time.Time) {
-	s := j.stayAt(site)
+// countLoss records the loss of a host, which determines its cooldown.
+func (j *Job) countLoss(site int, now time.Time) {
+	s := j.hostAt(site)
 	from := s.up
 	if from.IsZero() {
 		from = j.Started
@@ -283,24 +282,24 @@ func (j *Job) strike(site int, now time.Time) {
 	s.lost = now
 }
 
-// A recruiting is what hosts a job looks for.
+// Recruiting describes the additional slots that a job is looking for.
 type Recruiting struct {
 	Slots  int
-	Grows  bool            // it goes on well without them
-	Except map[string]bool // hosts that it has, or wants to leave alone
-	Shrunk []Share         // what it still holds, where hosts are to free the rest
+	Grows  bool            // the job runs fine without them
+	Except map[string]bool // hosts to skip, because they are in use, draining or cooling down
+	Shrunk []Share         // slots that the job still holds on hosts that should free the rest
 }
 
-// Recruits says what hosts the job looks for now: none where it has what it may have.
+// Recruits returns the slots that the job is looking for. Slots is 0 if the job is at its maximum size.
 func (j *Job) Recruits(now time.Time) (r Recruiting) {
 	if j.phase != training || !j.elastic() && !j.Joins || j.gen.ID == 0 {
 		return r
 	}
 	r.Slots, r.Shrunk = j.missing(), j.shrunk()
-	r.Grows = j.elastic() && j.short.IsZero() || !j.elastic() && j.room() >= j.NP // of a fixed size: it lacks spares
+	r.Grows = j.elastic() && j.short.IsZero() || !j.elastic() && j.room() >= j.NP // a fixed-size job only lacks spares then
 	r.Except = map[string]bool{}
 	for site, host := range j.Sites {
-		s := j.stayAt(site)
+		s := j.hostAt(site)
 		if _, gone := j.lost[site]; !gone && !j.Joins || s.draining && !(gone && s.closed) || gone && now.Before(s.cool()) {
 			r.Except[host] = true
 		}
@@ -308,18 +307,18 @@ func (j *Job) Recruits(now time.Time) (r Recruiting) {
 	return r
 }
 
-// occupied says whether a candidate of the job is on a host.
+// occupied reports whether the job has a candidate on a host.
 func (j *Job) occupied(site int) bool {
 	return slices.ContainsFunc(j.candidates(), func(c *candidate) bool { return j.slots[c.slot].site == site && !(c.exited && c.drained) })
 }
 
-// missing is how many slots the job lacks.
+// missing returns the number of slots that the job lacks.
 func (j *Job) missing() int { return j.Lacks(max(j.top, j.NP)) }
 
-// endAgents has the agents of a host end.
+// endAgents stops all agents on a host.
 func (j *Job) endAgents(site int) {
 	j.do(EndAgent{j.Sites[site]})
-	if s := j.stays[site]; s != nil {
+	if s := j.hostRecords[site]; s != nil {
 		for _, h := range s.holders {
 			j.do(DismissAgent{h.Agent})
 		}
@@ -327,7 +326,7 @@ func (j *Job) endAgents(site int) {
 	}
 }
 
-// shortText names the hosts that ranks can be on.
+// shortText lists the usable hosts as host:slots.
 func (j *Job) shortText() string {
 	var names []string
 	for site, host := range j.Sites {

@@ -103,7 +103,7 @@ func TestAHostThatIsBackIsUsed(t *testing.T) {
 		t.Errorf("%d ranks after the end of an agent that isn't used", n)
 	}
 	p.tell(HostLost{"h3+1", "gone again"}).wantMembers("0.1 1.1 2.1 3.1 6.1 7.1")
-	if cool := p.job.stays[2].cool().Sub(p.now); cool != 2*coolFirst {
+	if cool := p.job.hostRecords[2].cool().Sub(p.now); cool != 2*coolFirst {
 		t.Errorf("it is left alone for %v after its second loss, want %v", cool, 2*coolFirst)
 	}
 }
@@ -123,7 +123,7 @@ func TestAJobGrowsOntoNewHosts(t *testing.T) {
 // Who asks for as many ranks as there are wants no more when a host joins.
 func TestAJobStaysAsBigAsItWasAskedToBe(t *testing.T) {
 	p := elastic(t, func(r *Rules) { r.MaxNP = 11 })
-	p.tell(ResizeAsked{NP: 8, By: "ann"}).want("note gorun resize (ann): the job is to have 8 ranks at most")
+	p.tell(ResizeAsked{NP: 8, By: "ann"}).want("note gorun resize (ann): the job will have 8 ranks at most")
 	if r := p.job.Recruits(p.now); r.Slots != 0 {
 		t.Errorf("looks for %+v", r)
 	}
@@ -135,13 +135,13 @@ func TestAJobWithTooFewSlotsWaits(t *testing.T) {
 	p := elastic(t, func(r *Rules) { r.MinNP = 6 })
 	p.tell(HostLost{"h3", "gone"})
 	p.did = nil
-	p.tell(HostLost{"h4", "gone"}).wantNote("the hosts that are left have 4 slots and --min-np is 6: waiting up to 1m0s for hosts")
+	p.tell(HostLost{"h4", "gone"}).wantNote("the remaining hosts have 4 slots and --min-np is 6: waiting up to 1m0s for hosts")
 	if p.job.gen.ID != 2 || p.job.phase != training {
 		t.Fatalf("generation %d, phase %d; decided %q", p.job.gen.ID, p.job.phase, p.did)
 	}
 	p.wait(50 * time.Second)
 	p.did = nil
-	p.tell(HostUp{host: "h9", agent: "h9+1", slots: 2}).wantNote("there are slots for 6 ranks: going on")
+	p.tell(HostUp{host: "h9", agent: "h9+1", slots: 2}).wantNote("there are slots for 6 ranks: continuing")
 	for _, c := range p.job.candidates() {
 		if c.alive() && !c.registered {
 			p.register(c.member)
@@ -159,14 +159,14 @@ func TestAJobWithTooFewSlotsWaits(t *testing.T) {
 func TestAJobThatFindsNoHostsSavesAndEnds(t *testing.T) {
 	p := elastic(t, func(r *Rules) { r.MinNP, r.Checkpoint = 7, true })
 	p.tell(HostLost{"h3", "gone"})
-	p.wait(time.Minute).wantNote("no hosts came within 1m0s: 6 ranks that are left save a checkpoint and end")
+	p.wait(time.Minute).wantNote("no hosts joined within 1m0s: the remaining 6 ranks will save a checkpoint and exit")
 	p.tell(Stranded{Stranded: control.Stranded{Member: "0.1", Generation: 1, Unsaved: 9}}).wantMembers("0.1 1.1 2.1 3.1 6.1 7.1")
 	p.tell(Saved{control.Saved{Generation: 2, Step: 9, Path: "/x"}})
 	for _, m := range p.job.gen.Members {
 		p.exit(m.ID, Ending{Status: 1})
 	}
 	v := p.verdict()
-	if v.Status != control.StatusTemporary || v.Saved != "/x" || !strings.Contains(v.Line(), "found slots for 6 of the 7 ranks that --min-np wants") {
+	if v.Status != control.StatusTemporary || v.Saved != "/x" || !strings.Contains(v.Line(), "found slots for 6 of the 7 ranks that --min-np requires") {
 		t.Errorf("verdict %+v: %s", v, v.Line())
 	}
 }
@@ -185,7 +185,7 @@ func TestAFlappingHostCoolsDown(t *testing.T) {
 	agent, last := "h3", time.Duration(0)
 	for i := range 12 {
 		p.tell(HostLost{agent, "gone"})
-		cool := p.job.stays[2].cool().Sub(p.now)
+		cool := p.job.hostRecords[2].cool().Sub(p.now)
 		if cool < last || cool > coolMost || cool == 0 {
 			t.Fatalf("loss %d: %v after %v", i+1, cool, last)
 		}
@@ -202,7 +202,7 @@ func TestAFlappingHostCoolsDown(t *testing.T) {
 	}
 	p.now = p.now.Add(steadyFor)
 	p.tell(HostLost{agent, "gone"})
-	if cool := p.job.stays[2].cool().Sub(p.now); cool != coolFirst {
+	if cool := p.job.hostRecords[2].cool().Sub(p.now); cool != coolFirst {
 		t.Errorf("%v after it had been there for long, want %v", cool, coolFirst)
 	}
 }
@@ -212,7 +212,7 @@ func TestRanksLeaveAHost(t *testing.T) {
 	if _, err := p.job.MayDrain("h3"); err != nil {
 		t.Fatal(err)
 	}
-	p.tell(DrainAsked{Host: "h3", By: "ann"}).want("note host h3 is to be left (ann): its 2 ranks move to other hosts, or the job becomes smaller", "start 8.1", "start 9.1")
+	p.tell(DrainAsked{Host: "h3", By: "ann"}).want("note draining host h3 (ann): its 2 ranks move to other hosts, or the job shrinks", "start 8.1", "start 9.1")
 	p.register("8.1")
 	p.wantMembers("0.1 1.1 2.1 3.1 4.1 5.1 6.1 7.1") // until all are there
 	p.did = nil
@@ -253,7 +253,7 @@ func TestAJobBecomesSmallerToLeaveAHost(t *testing.T) {
 		t.Error(err)
 	}
 	p.job.MinNP = 6
-	if _, err := p.job.MayDrain("h4"); err == nil || !strings.Contains(err.Error(), "6 ranks without host h4: there is h:2 h2:2") {
+	if _, err := p.job.MayDrain("h4"); err == nil || !strings.Contains(err.Error(), "no room for 6 ranks without host h4: that leaves h:2 h2:2") {
 		t.Errorf("leaving h4 too: %v", err)
 	}
 	if _, err := p.job.MayDrain("h7"); !errors.As(err, new(Unused)) {
@@ -263,7 +263,7 @@ func TestAJobBecomesSmallerToLeaveAHost(t *testing.T) {
 
 func TestAHostThatIsAboutToGoIsLeft(t *testing.T) {
 	p := elastic(t, nil)
-	p.tell(DrainAsked{Host: "h3", By: "its agent was asked to end", Leaves: true}).wantMembers("0.1 1.1 2.1 3.1 6.1 7.1")
+	p.tell(DrainAsked{Host: "h3", By: "its agent was asked to stop", Leaves: true}).wantMembers("0.1 1.1 2.1 3.1 6.1 7.1")
 	p.exit("4.1", well).exit("5.1", well)
 	p.did = nil
 	p.tell(HostLost{"h3", "its agent has left"}).want()
@@ -275,14 +275,14 @@ func TestAHostThatIsAboutToGoIsLeft(t *testing.T) {
 func TestHostsThatGoAtOnceAreLeftOneGenerationAtATime(t *testing.T) {
 	p := elastic(t, func(r *Rules) { r.MinNP = 1 })
 	for _, host := range []string{"h3", "h2"} {
-		p.tell(DrainAsked{Host: host, By: "its agent was asked to end", Leaves: true}).wantMembers("0.1 1.1 2.1 3.1 6.1 7.1")
+		p.tell(DrainAsked{Host: host, By: "its agent was asked to stop", Leaves: true}).wantMembers("0.1 1.1 2.1 3.1 6.1 7.1")
 	}
 	p.tell(Reported{control.Report{Member: "0.1", Generation: 2, Step: 9}}).wantMembers("0.1 1.1 6.1 7.1")
 }
 
 func TestTheLastHostIsAboutToGo(t *testing.T) {
 	p := started(t, func(r *Rules) { r.Checkpoint = true })
-	p.tell(DrainAsked{Host: "h", By: "its agent was asked to end", Leaves: true}).wantNote("there is no room elsewhere: ranks end after the same step")
+	p.tell(DrainAsked{Host: "h", By: "its agent was asked to stop", Leaves: true}).wantNote("there is no room elsewhere: ranks stop after the same step")
 	if last := p.did[len(p.did)-1]; last != "command stop=true checkpoint=true" {
 		t.Errorf("decided %q", p.did)
 	}
@@ -299,11 +299,11 @@ func TestTheHostOfTheLastKeeperIsAboutToGo(t *testing.T) {
 	p := elastic(t, func(r *Rules) { r.Checkpoint = true })
 	p.exit("7.1", killed)
 	p.did = nil
-	p.tell(DrainAsked{Host: "h", By: "its agent was asked to end", Leaves: true, Last: true}).want(
-		"note host h is about to go (its agent was asked to end), and no other keeps the job: ranks end after the same step",
+	p.tell(DrainAsked{Host: "h", By: "its agent was asked to stop", Leaves: true, Last: true}).want(
+		"note host h is about to shut down (its agent was asked to stop), and no other host has a coordinator replica: ranks stop after the same step",
 		"command stop=true checkpoint=true", "SIGTERM 7.2",
 	)
-	p.tell(DrainAsked{Host: "h", By: "its agent was asked to end", Leaves: true, Last: true}).want()
+	p.tell(DrainAsked{Host: "h", By: "its agent was asked to stop", Leaves: true, Last: true}).want()
 }
 
 func TestRanksOfAJobThatIsNotElasticMove(t *testing.T) {
@@ -350,7 +350,7 @@ func TestRanksMoveToHostsThatJoin(t *testing.T) {
 	if _, err := p.job.MayDrain("h"); err != nil {
 		t.Errorf("leaving h: %v", err)
 	}
-	p.tell(DrainAsked{Host: "h", By: "its agent was asked to end", Leaves: true})
+	p.tell(DrainAsked{Host: "h", By: "its agent was asked to stop", Leaves: true})
 	if r := p.job.Recruits(p.now); r.Slots != 2 || !r.Except["h"] || r.Except["h2"] {
 		t.Errorf("looks for %+v, want 2 slots, of h2 too", r)
 	}
@@ -374,12 +374,12 @@ func TestRanksMoveToHostsThatJoin(t *testing.T) {
 func TestNoHostJoins(t *testing.T) {
 	p := started(t, fixed)
 	p.tell(DrainAsked{Host: "h", By: "ann"}).wait(roomWithin)
-	p.wantNote("ranks stay on h, which is not drained: 3 ranks without host h: there is h2:1").wantMembers("0.1 1.1 2.1")
+	p.wantNote("ranks stay on h, which is not drained: no room for 3 ranks without host h: that leaves h2:1").wantMembers("0.1 1.1 2.1")
 	if last := p.story[len(p.story)-1]; !strings.HasPrefix(last, "stays g1 n3 s0 (rank -1 on h): ranks stay on h") {
 		t.Errorf("told %q", last)
 	}
-	p.tell(DrainAsked{Host: "h", By: "its agent was asked to end", Leaves: true}).wait(roomWithin)
-	p.wantNote("no host has slots for the ranks of host h, which is about to go: they move all the same")
+	p.tell(DrainAsked{Host: "h", By: "its agent was asked to stop", Leaves: true}).wait(roomWithin)
+	p.wantNote("no host has slots for the ranks of host h, which is about to shut down: moving them anyway")
 	p.register("3.1").register("4.1").wantMembers("2.1 3.1 4.1")
 	for _, m := range []string{"3.1", "4.1"} {
 		if host := p.job.members[m].host; host != "h2" {
@@ -406,7 +406,7 @@ func TestDamagedFrames(t *testing.T) {
 		p.did = nil
 		p.tell(Stranded{Stranded: control.Stranded{Member: "0.1", Generation: gen + 1, Damaged: []string{"2.1", "1.1"}}})
 		for _, line := range p.did {
-			if strings.Contains(line, "bytes change on their way between h and h2") {
+			if strings.Contains(line, "data is corrupted in transit between h and h2") {
 				told++
 			}
 		}

@@ -11,25 +11,25 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// A job ends early in one way, whatever the reason. Ranks are asked to stop, and those that hold
-// unsaved steps are neither signalled nor killed until they have saved them: see saves.go.
+// A job that ends early always takes the same path, whatever the reason. Ranks are asked to stop. Ranks with
+// unsaved steps are neither signaled nor killed until they have saved them; see saves.go.
 
 const (
-	// echoWithin is how soon after a signal another one is taken for the same request. A closed
-	// terminal and timeout(1) both send two.
+	// echoWithin is the period in which a repeated signal counts as the same request. A closed terminal and
+	// timeout(1) both send two signals.
 	echoWithin = 500 * time.Millisecond
-	// exitFactor times the grace period is how long a program may work after worker.Run: an hour
-	// by default.
+	// exitFactor times the grace period is how long a program may keep running after worker.Run returns. The
+	// default is an hour.
 	exitFactor = 720
 )
 
-// blame makes a candidate's end, or its own word, the cause of the job's end.
+// blame fails the job, with a candidate's exit or reported failure as the cause.
 func (j *Job) blame(c *candidate, now time.Time) {
 	cause, status := causeOf(c, j.steps)
 	j.fail(cause, status, now)
 }
 
-// fail ends the job. The first cause counts: what fails later is a consequence of it.
+// fail ends the job. Only the first cause is kept, because later failures are its consequences.
 func (j *Job) fail(cause Cause, status int, now time.Time) {
 	if j.cause != nil || j.phase == over {
 		return
@@ -38,16 +38,16 @@ func (j *Job) fail(cause Cause, status int, now time.Time) {
 	j.stop(words.Line(cause.String()), j.Checkpoint && !j.fixed(), now)
 }
 
-// fare ends the job with the status that asks for it to be resumed.
-func (j *Job) fare(cause Cause, now time.Time) {
+// stopResumable ends the job with the exit status that asks for it to be resumed.
+func (j *Job) stopResumable(cause Cause, now time.Time) {
 	j.cause, j.status = &cause, control.StatusTemporary
 	j.cause.Step = j.steps
 	j.stop(words.Line(cause.String()), true, now)
 }
 
-// stop begins the end of all processes, which are killed when their time is over. With orderly,
-// ranks that are training get only a command, so that they end after the same step. All other
-// processes get SIGTERM.
+// stop asks all processes to exit, and schedules their kill for the end of the grace period. If orderly is set,
+// ranks that are training get only a command, so that they stop after the same step. All other processes get
+// SIGTERM.
 func (j *Job) stop(why string, orderly bool, now time.Time) {
 	trained := j.phase == training
 	if j.counts() && j.atMaxSteps() { // all ranks are about to exit, and have nothing to save
@@ -77,8 +77,8 @@ func (j *Job) windDown(c control.Command, now time.Time) {
 	j.killAt = j.graceFrom(now)
 }
 
-// graceFrom returns when processes are killed that are asked to end now. A tenth of the grace
-// period is left for the killing, so that all are gone within it.
+// graceFrom returns when to kill processes that are asked to exit now. Up to a tenth of the grace period is
+// reserved for the kill, so that all processes are gone within it.
 func (j *Job) graceFrom(now time.Time) time.Time {
 	return j.beforeDeadline(now.Add(j.Grace - min(j.Grace/10, 500*time.Millisecond)))
 }
@@ -91,7 +91,7 @@ func (j *Job) beforeDeadline(t time.Time) time.Time {
 	return t
 }
 
-// expire kills what remains, unless that would lose work that may still be saved.
+// expire kills the remaining processes, unless that would lose work that may still be saved.
 func (j *Job) expire(now time.Time) {
 	if j.phase == finishing {
 		j.blameLateExit()
@@ -111,7 +111,7 @@ func (j *Job) exitWithin() time.Duration {
 	return min(j.Grace, math.MaxInt64/exitFactor) * exitFactor
 }
 
-// lateExitAt returns when to say that the job waits for work after worker.Run, or zero for never.
+// lateExitAt returns when to log that the job is waiting for a program's work after worker.Run, or zero for never.
 func (j *Job) lateExitAt() time.Time {
 	if j.phase != finishing || j.finishedAt.IsZero() {
 		return time.Time{}
@@ -136,7 +136,7 @@ func (j *Job) announceLateExit() {
 	}
 }
 
-// blameLateExit fails a job whose program is about to be killed in its work after worker.Run.
+// blameLateExit fails a job whose program is about to be killed while still running after worker.Run.
 func (j *Job) blameLateExit() {
 	c := j.lateExit()
 	if c == nil {
@@ -149,7 +149,7 @@ func (j *Job) blameLateExit() {
 	}
 }
 
-// dropStarts forgets candidates that were to be started.
+// dropStarts cancels all scheduled starts.
 func (j *Job) dropStarts() {
 	for i := range j.slots {
 		j.slots[i].startAt = time.Time{}
@@ -164,8 +164,8 @@ func (j *Job) signalAll(s syscall.Signal) {
 	}
 }
 
-// signalled stops the job on request: ranks that have joined end after the same step, and the
-// others get SIGTERM.
+// signalled handles a stop request. Ranks that have joined stop after the same step, and other processes get
+// SIGTERM.
 func (j *Job) signalled(e StopAsked, now time.Time) {
 	if j.phase == over {
 		return
@@ -189,20 +189,20 @@ func (j *Job) signalled(e StopAsked, now time.Time) {
 	j.status = 128 + int(e.Signal)
 	how, saving := "ranks get SIGTERM", false
 	if j.hasJoined() && j.phase == training {
-		how, saving = "ranks end after the same step", j.Checkpoint
+		how, saving = "ranks stop after the same step", j.Checkpoint
 	}
 	if saving {
-		how = "ranks save a checkpoint after the same step and end"
+		how = "ranks save a checkpoint after the same step and exit"
 	}
 	switch {
 	case e.Now:
-		j.note("%s: ranks are killed at once", what)
+		j.note("%s: ranks are killed immediately", what)
 	case e.By != "":
-		j.note("%s: %s; --now kills them at once", what, how)
+		j.note("%s: %s; --now kills them immediately", what, how)
 	case saving || e.Signal == syscall.SIGHUP:
-		j.note("%s: %s; gorun stop --now kills them at once", what, how)
+		j.note("%s: %s; gorun stop --now kills them immediately", what, how)
 	default:
-		j.note("%s: %s; a second one kills them at once", what, how)
+		j.note("%s: %s; a second signal kills them immediately", what, how)
 	}
 	j.stop(what, true, now)
 	if e.Now {
@@ -210,9 +210,9 @@ func (j *Job) signalled(e StopAsked, now time.Time) {
 	}
 }
 
-// signalledAgain handles a request to stop a job that is already ending. A second signal to gorun
-// kills the ranks. While they owe a checkpoint only a person can ask for that, by gorun stop --now
-// or by a Ctrl-C after a warning: schedulers and shells repeat their signals.
+// signalledAgain handles a request to stop a job that is already ending. A second signal to gorun kills the ranks.
+// While a checkpoint is pending, only gorun stop --now or a Ctrl-C after a warning kills them, because schedulers
+// and shells repeat their signals.
 func (j *Job) signalledAgain(e StopAsked, now time.Time) {
 	if !j.killAt.IsZero() {
 		j.killAt = j.beforeDeadline(j.killAt)
@@ -235,7 +235,7 @@ func (j *Job) signalledAgain(e StopAsked, now time.Time) {
 	}
 }
 
-// abandon kills the ranks at once, whether or not they have saved.
+// abandon kills the ranks immediately, whether or not they have saved.
 func (j *Job) abandon(why string, now time.Time) {
 	if j.saving() {
 		j.saves.owed, j.saves.failure = false, why
@@ -245,7 +245,7 @@ func (j *Job) abandon(why string, now time.Time) {
 	}
 }
 
-// lateCause names the ranks that have not registered in time.
+// lateCause returns the cause for ranks that did not register in time.
 func lateCause(late []*candidate, np int, bound time.Duration) Cause {
 	names := make([]string, len(late))
 	for i, c := range late {
@@ -254,10 +254,10 @@ func lateCause(late []*candidate, np int, bound time.Duration) Cause {
 	cause := Cause{Rank: late[0].rank, Host: late[0].host, PID: late[0].pid, Kind: control.KindTimeout, member: late[0].member}
 	cause.Detail = fmt.Sprintf("had not called worker.Run %v after it was started; --start-timeout allows more time", bound)
 	if late[0].pid == 0 {
-		cause.Detail = fmt.Sprintf("was not started within %v, while its program and files were on their way; --start-timeout allows more time", bound)
+		cause.Detail = fmt.Sprintf("was not started within %v, while its program and files were being copied; --start-timeout allows more time", bound)
 	}
 	if len(late) > 1 {
-		cause.Detail += fmt.Sprintf(" (so had %d of %d ranks: %s)", len(late), np, strings.Join(names, ", "))
+		cause.Detail += fmt.Sprintf(" (this affects %d of %d ranks: %s)", len(late), np, strings.Join(names, ", "))
 	}
 	return cause
 }

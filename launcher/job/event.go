@@ -9,31 +9,32 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// An Event is something that happened to a job. They are handled one at a time.
+// An Event is an input to a job's state machine. Events are handled one at a time.
 type Event interface{ isEvent() }
 
 type (
-	// Started: the agent has started a candidate.
+	// Started reports that an agent has started a candidate.
 	Started struct {
 		Member string
 		PID    int
 	}
-	// NotStarted: the agent could not start a candidate.
+	// NotStarted reports that an agent could not start a candidate.
 	NotStarted struct {
 		Member string
 		Err    error
 	}
-	// Exited: a candidate's process has ended, and its process group with it.
+	// Exited reports that a candidate's process and its process group have exited.
 	Exited struct {
 		Member string
 		End    Ending
 	}
-	// Drained: all that a candidate has written has been read. It follows Exited.
+	// Drained reports that all of a candidate's output has been read. It follows Exited.
 	Drained struct {
 		Member string
 		Tail   Tail
 	}
-	// Frozen: a process of a candidate was stopped by a signal. PID is 0 when all of them run again.
+	// Frozen reports that one of a candidate's processes was stopped by a signal. PID is 0 when all of them are
+	// running again.
 	Frozen struct {
 		Member string
 		PID    int
@@ -43,78 +44,78 @@ type (
 	Failed     struct{ Failure control.Failure }
 	Finished   struct{ Finish control.Finish }
 	Saved      struct{ Saved control.Saved }
-	// Stranded: a rank lives and has lost its connections, or could make none, where late
-	// is still at what it did before.
+	// Stranded reports that a live rank has lost its connections to its peers, or could not establish them.
 	Stranded struct {
 		Stranded control.Stranded
-		late     string // member; "" for nobody
+		late     string // the member that is still busy with earlier work and holds it up; "" for none
 	}
 	Said   struct{ Member, Line string }
 	Pulsed struct{ Pulse control.Pulse }
-	// Stalled: a rank hangs. One that is silent can't say where. One that is early is only
-	// told of: it may yet come.
+	// Stalled reports that a rank hangs. If silent is set, its heartbeats have stopped, so it is unknown where it
+	// hangs. If early is set, the event is only a warning, and the rank may still recover.
 	Stalled struct {
 		member string
 		why    string
 		silent bool
 		early  bool
 	}
-	// Holds: a rank's heartbeats name other shards of the state than before.
+	// Holds reports that a rank's heartbeats list different state shards than before.
 	Holds struct {
 		Member string          `json:"member"`
 		Shards []control.Shard `json:"shards"`
 	}
-	// Awaited: a rank would be taken for hung, but it holds the only copy of some state.
+	// Awaited reports that a rank would be considered stalled, but holds the only copy of some state.
 	Awaited struct {
 		Member string        `json:"member"`
 		Why    string        `json:"why"`
 		Within time.Duration `json:"within"`
 	}
-	// HostPaused: a host's kernel answers but its agent doesn't, or that is over.
+	// HostPaused reports that a host's kernel responds but its agent doesn't. Over is set when the pause has ended.
 	HostPaused struct {
 		Host string `json:"host"`
 		Over bool   `json:"over,omitempty"`
 	}
-	// Slowed: a rank keeps others waiting at each step, by working longer than they do.
+	// Slowed reports a straggler: a rank that keeps its peers waiting at every step.
 	Slowed struct{ slowness }
-	// HostLost: a host doesn't answer any more, or its agent has ended.
+	// HostLost reports that a host has stopped responding, or that its agent has exited.
 	HostLost struct{ Host, Why string }
-	// StopAsked: somebody wants the job to stop. One that was relayed from another host is
-	// no second one: schedulers signal all processes of a job. Nor is one that was asked for
-	// by gorun stop, which may ask again for want of an answer, and says so if it means it.
+	// StopAsked is a request to stop the job. A request relayed from another host doesn't count as a second signal,
+	// because schedulers signal all processes of a job. Neither does one from gorun stop, which may retry and sets
+	// Now to force a kill.
 	StopAsked struct {
 		Signal  syscall.Signal
 		Relayed bool
-		By      string // who has asked for it by gorun stop; "" for nobody
-		Now     bool   // without waiting for ranks to end by themselves
+		By      string // the user who ran gorun stop; "" for a signal
+		Now     bool   // kill the ranks instead of waiting for them to exit
 		// Within is the time left until a scheduler kills the job, or 0 if there is no such deadline.
 		Within time.Duration
 	}
-	// HostUp: the agent of a host that was not used is ready, for so many ranks.
+	// HostUp reports that a new agent is ready and offers slots.
 	HostUp struct {
 		host  string
-		agent string // by which the agent goes
+		agent string // the agent's name
 		slots int
 		hello control.AgentHello
 	}
-	// DrainAsked: ranks are to leave a host, or may come back. One that leaves is about to go:
-	// host is its agent's name then. The job ends with the last host that keeps it.
+	// DrainAsked is a request to move ranks off a host or, with Undo, to allow them back. Leaves means that the
+	// host is about to shut down, and Host is then the agent's name. Last means that the host runs the job's last
+	// coordinator or its launcher, so the job must end.
 	DrainAsked struct {
 		Host   string
 		By     string
 		Undo   bool
 		Leaves bool
 		Last   bool
-		Closed bool // the host itself offers no slots until it may be used again: the job need not remember
+		Closed bool // the host itself offers no slots until it is undrained, so the job need not remember it
 	}
-	// ResizeAsked: somebody wants another number of ranks, from now on.
+	// ResizeAsked is a request to change the number of ranks.
 	ResizeAsked struct {
 		NP int
-		By string // who
+		By string // the requesting user
 	}
-	// Broken: the launcher itself cannot go on.
+	// Broken reports that the launcher itself cannot continue.
 	Broken struct{ Err error }
-	// Tick: a deadline may have passed.
+	// Tick prompts the job to check its deadlines.
 	Tick struct{}
 )
 
@@ -144,7 +145,7 @@ func (DrainAsked) isEvent()  {}
 func (Broken) isEvent()      {}
 func (Tick) isEvent()        {}
 
-// asked says who wants the job to stop, and how.
+// asked describes the origin of the stop request.
 func (e StopAsked) asked() string {
 	switch {
 	case e.By != "" && e.Now:
@@ -157,17 +158,17 @@ func (e StopAsked) asked() string {
 	return words.Signal(e.Signal) + " to gorun"
 }
 
-// An Act is what is to be done about an event.
+// An Act is an action that the job's caller must perform in response to an event.
 type Act interface{ isAct() }
 
 type (
-	// Start starts a candidate. Attempt counts how often a gang was started.
+	// Start starts a candidate. Attempt counts the starts of a gang.
 	Start struct {
 		Member  string
 		Slot    int
 		Attempt int
 		Place   Place
-		// Restarts is how many the job has made, and MaxRestarts how many it may make.
+		// Restarts is the job's restart count, and MaxRestarts is its limit.
 		Restarts, MaxRestarts int
 	}
 	// Signal sends a signal to a candidate's process group.
@@ -180,31 +181,31 @@ type (
 		Prev uint64
 		Next rendezvous.Generation
 	}
-	// Command asks all ranks for something.
+	// Command sends a command to all ranks.
 	Command struct{ Command control.Command }
-	// Label says which rank a candidate's output is to be shown as.
+	// Label sets the rank shown in front of a candidate's output.
 	Label struct {
 		Member string
 		Rank   int
 	}
-	// EndAgent has the agent of a host that was lost end, should it be there still.
+	// EndAgent stops the agent of a lost host, in case it is still running.
 	EndAgent struct{ Host string }
-	// UseAgent has a host reached by an agent from now on.
+	// UseAgent makes Agent the agent for Host.
 	UseAgent struct {
 		Host, Agent string
 		Hello       control.AgentHello
 	}
-	// DismissAgent has an agent end that is not used.
+	// DismissAgent stops an agent that is not needed.
 	DismissAgent struct{ Agent string }
-	// Resumed tells that training goes on after an outage, with a step that was done.
+	// Resumed reports that a step has completed after an outage.
 	Resumed struct {
 		step  int
 		after time.Duration
 	}
-	// Note tells people something. Machines are also told what it is about.
+	// Note logs a message for the user. The other fields become structured log fields.
 	Note struct {
 		Line       string
-		Trouble    bool   // something has failed, though the job goes on
+		Trouble    bool   // something has failed, but the job continues
 		Rank       int    // -1 for none
 		Host       string // "" for none
 		Generation uint64 // 0 before the first
@@ -222,21 +223,21 @@ func (DismissAgent) isAct() {}
 func (Resumed) isAct()      {}
 func (Note) isAct()         {}
 
-// Ending is how a process ended: with a status, by a signal, or with its host.
+// An Ending describes how a process ended: with an exit status, by a signal, or by the loss of its host.
 type Ending struct {
 	Status int
 	Signal syscall.Signal // 0 for none
-	lost   string         // why its host is gone
+	lost   string         // why its host was lost
 
-	Starved bool  // it was killed for memory
-	Limit   int64 // then, the limit that holds in bytes; 0 for none
+	Starved bool  // it was killed by the OOM killer
+	Limit   int64 // if Starved, the memory limit in bytes; 0 for none
 
 	LostPeer bool // see Tail.LostPeer
 }
 
-// Tail is the end of what a candidate wrote to its standard error.
+// Tail is the end of a candidate's standard error.
 type Tail struct {
 	Lines  []string
-	Panic  string // the line that says why a Go program panicked, if it did
+	Panic  string // the panic message of a Go program, if any
 	Raised string // the last exception of a Python program, if it is recent
 }

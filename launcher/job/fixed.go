@@ -2,15 +2,15 @@ package job
 
 import "errors"
 
-// errFixed is why a job with fixed ranks is neither resized nor moved.
-var errFixed = errors.New("its program needs the ranks that it has: a Python program can change them only inside hvd.elastic.run")
+// errFixed is the error for resizing or draining a job with fixed ranks.
+var errFixed = errors.New("the program needs a fixed set of ranks: a Python program can change them only inside hvd.elastic.run")
 
-// stallFixed takes the place of control.StallWorks, because to give up a fixed rank ends the job. By default
-// it makes 30 minutes, as torch's timeout is. Ranks that have finished wait for any time.
+// stallFixed replaces control.StallWorks in a job with fixed ranks, because giving up a rank ends that job. By
+// default it yields 30 minutes, like torch's timeout. Ranks that have finished wait indefinitely.
 const stallFixed = 360
 
-// fixed says whether the program can't go on with other ranks. Then no generation follows, and a lost rank
-// ends the job.
+// fixed reports whether the program can't handle membership changes. If so, there is only one generation, and
+// losing a rank ends the job.
 func (j *Job) fixed() bool {
 	for _, c := range j.members {
 		if c.fixed {

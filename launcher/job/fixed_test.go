@@ -39,7 +39,7 @@ func TestFixedRanksAreNotResizedUntilAllLetGo(t *testing.T) {
 
 func TestFixedRanksSaveWhenAHostIsAboutToGo(t *testing.T) {
 	p := elastic(t, func(r *Rules) { r.Checkpoint = true }).fix("0.1", true)
-	p.tell(DrainAsked{Host: "h3", By: "its agent was asked to end", Leaves: true}).wantNote("its program needs the ranks that it has: ranks end after the same step")
+	p.tell(DrainAsked{Host: "h3", By: "its agent was asked to stop", Leaves: true}).wantNote("the program needs a fixed set of ranks: ranks stop after the same step")
 	if last := p.did[len(p.did)-1]; last != "command stop=true checkpoint=true" {
 		t.Errorf("decided %q", p.did)
 	}
@@ -90,7 +90,7 @@ func TestAGangThatReportsStepsRestartsAsAWhole(t *testing.T) {
 
 func TestAGangThatReportsStepsIsStoppedBySignals(t *testing.T) {
 	counting(t).tell(StopAsked{Signal: syscall.SIGTERM}).want(
-		"note SIGTERM: ranks get SIGTERM; a second one kills them at once", "SIGTERM 0.1", "SIGTERM 1.1", "SIGTERM 2.1")
+		"note SIGTERM: ranks get SIGTERM; a second signal kills them immediately", "SIGTERM 0.1", "SIGTERM 1.1", "SIGTERM 2.1")
 }
 
 func TestAGangExitsUndisturbedAtMaxSteps(t *testing.T) {

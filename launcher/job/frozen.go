@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// frozen is a stopped process of a gang's rank. Ranks that have registered are judged by their heartbeats instead.
+// frozen describes a stopped process of a gang's rank. Ranks that have registered are judged by their heartbeats
+// instead.
 type frozen struct {
 	pid   int // 0 for none
 	since time.Time
@@ -20,9 +21,9 @@ func (j *Job) freeze(e Frozen, now time.Time) {
 	}
 	if e.PID == 0 {
 		if c.frozen.named && j.phase == training {
-			j.about(c).note("rank %d (host %s, pid %d) runs again", c.rank, c.host, c.pid)
+			j.about(c).note("rank %d (host %s, pid %d) is running again", c.rank, c.host, c.pid)
 		}
-		for _, o := range j.candidates() { // those that were stopped with it get time to follow
+		for _, o := range j.candidates() { // give ranks that were stopped with it time to continue too
 			o.frozen.since, o.frozen.named = now, false
 		}
 	}
@@ -37,8 +38,8 @@ func (j *Job) frozenAt(c *candidate) time.Time {
 	return c.frozen.since.Add(j.Stall)
 }
 
-// judgeFrozen names the ranks that have been stopped for too long. To kill one loses the work of the whole gang,
-// so that happens only if --stall was given, and not if all ranks are stopped together.
+// judgeFrozen warns about ranks that have been stopped for too long. Killing one loses the whole gang's work, so it
+// only does that if --stall was given and not all ranks are stopped.
 func (j *Job) judgeFrozen(due func(time.Time) bool, now time.Time) {
 	all := j.candidates()
 	for _, c := range all {
@@ -48,7 +49,8 @@ func (j *Job) judgeFrozen(due func(time.Time) bool, now time.Time) {
 			j.killFrozen(c, now)
 		default:
 			c.frozen.named = true
-			j.about(c).warn("rank %d (host %s, pid %d) %s: the job waits for it; kill -CONT %d continues it", c.rank, c.host, c.pid, c.frozenFor(now), c.frozen.pid)
+			j.about(c).warn("rank %d (host %s, pid %d) %s: the job waits for it; kill -CONT %d continues it",
+				c.rank, c.host, c.pid, c.frozenFor(now), c.frozen.pid)
 		}
 	}
 }

@@ -11,10 +11,11 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// The ranks of a gang tell the launcher nothing, and the first one to exit need not be the first that failed:
-// a rank that raises an exception closes its connections, and may exit long after the peers that notice it.
+// A gang is a job whose ranks don't use the worker API and restart together. They report nothing to the launcher,
+// and the first rank to exit need not be the first that failed: a rank that raises an exception closes its
+// connections, and may exit long after the peers that notice.
 
-// consequence matches the exceptions of a rank that has lost another one, or that gorun is stopping.
+// consequence matches the exceptions of a rank that has lost a peer, or that gorun is stopping.
 var consequence = regexp.MustCompile(`gloo.*(by peer|Timed out|Read error|Broken pipe|Socket closed|Connection reset)` +
 	`|Connection closed by peer|Dist(Network|Store|Backend)Error: .*(Failed to recv|reset by peer|Broken pipe|[Tt]imed out|wait timeout)` +
 	`|ncclRemoteError|remote process exited|Watchdog caught collective` +
@@ -24,23 +25,23 @@ var consequence = regexp.MustCompile(`gloo.*(by peer|Timed out|Read error|Broken
 // LostPeer reports whether the last exception follows from another rank's failure or absence.
 func (t Tail) LostPeer() bool { return consequence.MatchString(t.Raised) }
 
-// follower is the first rank of a gang that has exited because it lost a peer.
+// A follower is the first rank of a gang that exited because it lost a peer.
 type follower struct {
 	*candidate           // nil for none
-	until      time.Time // when the wait for the first cause ends; zero once it has
-	remedy     string    // for the line about a restart
+	until      time.Time // deadline for finding the root cause; zero after it has passed
+	remedy     string    // for the restart message
 }
 
 // maxRestarts returns how many restarts the job may make, as far as its kind is known.
 func (j *Job) maxRestarts() int {
-	if j.gangish() && !j.hasJoined() && !j.GangRestarts {
+	if j.mayBeGang() && !j.hasJoined() && !j.GangRestarts {
 		return 0
 	}
 	return j.Restarts
 }
 
-// gangExit handles a rank that has failed. If it has only lost a peer, the others get the grace period to
-// show the first cause.
+// gangExit handles a failed rank. If it only lost a peer, the other ranks get the grace period to reveal the root
+// cause.
 func (j *Job) gangExit(c *candidate, now time.Time) {
 	switch {
 	case !c.end.LostPeer:
@@ -66,10 +67,10 @@ func (j *Job) endAttempt(c *candidate, now time.Time) (remedy string) {
 	j.phase = restarting
 	j.killAt = now.Add(j.Grace)
 	j.signalAll(syscall.SIGTERM)
-	return fmt.Sprintf("starting all ranks anew (restart %d of %d)", j.restarts, j.Restarts)
+	return fmt.Sprintf("restarting all ranks (restart %d of %d)", j.restarts, j.Restarts)
 }
 
-// awaitFirstCause ends the attempt when no other rank has failed by itself in time.
+// awaitFirstCause ends the attempt if no other rank has failed on its own by the deadline.
 func (j *Job) awaitFirstCause(due func(time.Time) bool, now time.Time) {
 	f := &j.follower
 	switch {
@@ -82,7 +83,7 @@ func (j *Job) awaitFirstCause(due func(time.Time) bool, now time.Time) {
 	}
 }
 
-// nameFirstCause replaces a follower by the first cause, once the last words of all ranks are known.
+// nameFirstCause replaces a follower's failure with the root cause, once all ranks' output has been read.
 func (j *Job) nameFirstCause() {
 	f := j.follower
 	j.follower = (follower{})
@@ -98,8 +99,8 @@ func (j *Job) nameFirstCause() {
 	}
 }
 
-// firstCause returns why lost has lost a peer: another rank has raised an exception, or all ranks but one
-// have lost a peer. Failing that, it returns the failure of lost itself.
+// firstCause returns why the given rank lost a peer. It blames another rank that raised an exception, or else the
+// only rank that did not lose a peer. Failing that, it returns the rank's own failure.
 func (j *Job) firstCause(lost *candidate) (Cause, int) {
 	noticed, status := causeOf(lost, j.steps)
 	others := slices.DeleteFunc(j.candidates(), func(c *candidate) bool { return c.end.LostPeer })

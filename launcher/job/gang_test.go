@@ -45,7 +45,7 @@ func TestGangNamesFirstCause(t *testing.T) {
 
 	startedGang(t, func(r *Rules) { r.GangRestarts = true }).raises("0.1", Ending{Status: 1}, closedByPeer).wait(5*time.Second).
 		raises("1.1", terminated, "ValueError: 17").
-		want("SIGTERM 1.1", "note "+rank1+"raised ValueError: 17: starting all ranks anew (restart 1 of 3)", "start 0.2", "start 1.2")
+		want("SIGTERM 1.1", "note "+rank1+"raised ValueError: 17: restarting all ranks (restart 1 of 3)", "start 0.2", "start 1.2")
 }
 
 func TestFrozenRankOfGang(t *testing.T) {
@@ -54,7 +54,7 @@ func TestFrozenRankOfGang(t *testing.T) {
 	given := func(r *Rules) { r.HostStall = r.Stall }
 
 	startedGang(t, nil).tell(Frozen{"1.1", 4712}).wait(time.Hour).want("note " + frozen + ": the job waits for it; kill -CONT 4712 continues it").
-		tell(Frozen{"1.1", 0}).want("note rank 1 (host h, pid 4712) runs again")
+		tell(Frozen{"1.1", 0}).want("note rank 1 (host h, pid 4712) is running again")
 	startedGang(t, given).tell(Frozen{"1.1", 4712}).wait(4 * time.Second).tell(Frozen{"1.1", 0}).wait(time.Hour).want()
 	startedGang(t, given).tell(Frozen{"1.1", 4712}).wait(5*time.Second).want("SIGKILL 1.1").
 		exit("1.1", killed).exit("0.1", killed).failedWith(75, frozen)
@@ -62,7 +62,7 @@ func TestFrozenRankOfGang(t *testing.T) {
 	// Ranks that were suspended together are not killed, although one continues first.
 	p := startedGang(t, given).tell(Frozen{"0.1", 4711}, Frozen{"1.1", 4712}).wait(time.Hour)
 	p.did = nil
-	p.tell(Frozen{"0.1", 0}).wait(time.Second).want("note rank 0 (host h, pid 4711) runs again")
+	p.tell(Frozen{"0.1", 0}).wait(time.Second).want("note rank 0 (host h, pid 4711) is running again")
 }
 
 func TestSparesStartOnceTheProgramJoins(t *testing.T) {

@@ -9,17 +9,17 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// Place is where a candidate runs, as programs are told it.
+// A Place is a candidate's position among the job's hosts, as passed to the program.
 type Place struct {
 	Host                 string
 	LocalRank, LocalSize int
-	HostRank, HostsInUse int    // HOROVOD_CROSS_*: number of its host among those in use
-	First                string // host of slot 0, where a gang meets
+	HostRank, HostsInUse int    // HOROVOD_CROSS_RANK and HOROVOD_CROSS_SIZE
+	First                string // host of slot 0, where a gang's rendezvous is
 	WorldSize            int
 }
 
-// placeOf says where a slot's candidate runs: its rank among those of its host, in the order
-// of slots. Spares come after all ranks and don't count.
+// placeOf returns the Place of slot i. Local ranks follow the order of slots. Spares come after all ranks and don't
+// count toward the sizes.
 func (j *Job) placeOf(i int) Place {
 	p := Place{Host: j.Sites[j.slots[i].site], First: j.Sites[j.slots[0].site], WorldSize: j.NP}
 	met := map[int]bool{}
@@ -46,10 +46,10 @@ func (j *Job) placeOf(i int) Place {
 	return p
 }
 
-// refuge is the host that takes a spare, or a slot whose own host is lost: the first of those with the
-// most room or, where none has any, with the least beyond it. With all lost it doesn't
-// matter: the job is about to end.
-func (j *Job) refuge() int {
+// pickHost returns the host for a spare, or for a slot whose host is lost. It picks the first host with the most
+// free slots, or else the least oversubscribed one. If all hosts are lost, the job is about to end and the result
+// doesn't matter.
+func (j *Job) pickHost() int {
 	room := make([]int, len(j.Sites))
 	copy(room, j.Capacity)
 	for i := range j.slots {
@@ -66,8 +66,8 @@ func (j *Job) refuge() int {
 	return max(best, 0)
 }
 
-// hostLost takes all that ran on a host for dead, and moves it to other hosts. Who is only
-// cut off notices that the broker is, and ends by itself.
+// hostLost marks all candidates on a host as dead and moves them to other hosts. A process that is only partitioned
+// notices the loss of the broker and exits by itself.
 func (j *Job) hostLost(host, why string, now time.Time) {
 	site := j.siteOf(host)
 	if _, known := j.lost[site]; known || site < 0 || j.phase == over {
@@ -77,9 +77,9 @@ func (j *Job) hostLost(host, why string, now time.Time) {
 	j.lost[site] = why
 	j.forgive(now)
 	together := j.lostTogether(site)
-	j.strike(site, now)
+	j.countLoss(site, now)
 	gone := Ending{Status: control.StatusNoHost, lost: why}
-	j.endAgents(site) // who was only away for a while must not go on beside the others
+	j.endAgents(site) // if the host returns, its old ranks must not keep running
 	var there, ranks []*candidate
 	for _, c := range j.candidates() {
 		if c.host == host && !c.drained {
@@ -92,12 +92,14 @@ func (j *Job) hostLost(host, why string, now time.Time) {
 	if j.phase == training && len(ranks) > 0 {
 		switch {
 		case len(j.lost) == len(j.Sites) && !j.awaitsHosts():
-			j.fail(Cause{Rank: -1, Host: host, Step: j.steps, Kind: control.KindHost, Detail: fmt.Sprintf("no host is left: %s was lost: %s", host, why)}, control.StatusNoHost, now)
+			detail := fmt.Sprintf("no host is left: %s was lost: %s", host, why)
+			j.fail(Cause{Rank: -1, Host: host, Step: j.steps, Kind: control.KindHost, Detail: detail}, control.StatusNoHost, now)
 		case j.elastic() && j.gen.ID > 0:
 			j.at(host).warn("host %s was lost: %s: it had %s", host, why, words.Plural(len(ranks), "rank"))
 		case len(j.lost) == len(j.Sites):
 			j.short = now
-			j.at(host).warn("host %s was lost: %s: no host is left: waiting up to %v for one, to go on from the newest checkpoint", host, why, j.ElasticTimeout)
+			j.at(host).warn("host %s was lost: %s: no host is left: waiting up to %v for one, to resume from the newest checkpoint",
+				host, why, j.ElasticTimeout)
 		case j.hasJoined() && (together || slices.ContainsFunc(ranks, j.sameEvent)):
 			j.at(host).warn("host %s was lost too: %s: starting its %s on other hosts", host, why, words.Plural(len(ranks), "rank"))
 		case j.hasJoined() && j.restarts >= j.Restarts:
@@ -105,43 +107,44 @@ func (j *Job) hostLost(host, why string, now time.Time) {
 			j.blame(ranks[0], now)
 		case j.hasJoined():
 			j.restart(now)
-			j.at(host).warn("host %s was lost: %s: starting its %s on other hosts (restart %d of %d)", host, why, words.Plural(len(ranks), "rank"), j.restarts, j.Restarts)
+			j.at(host).warn("host %s was lost: %s: starting its %s on other hosts (restart %d of %d)",
+				host, why, words.Plural(len(ranks), "rank"), j.restarts, j.Restarts)
 		default:
 			j.at(host).warn("host %s was lost: %s", host, why)
 		}
 	}
 	for _, c := range there {
 		j.exited(c, gone, now)
-		c.remedy = "" // said once for the host
+		c.remedy = "" // logged once for the whole host
 		j.drained(c, c.tail)
 	}
 	j.fence(now)
 }
 
-// awaitsHosts says whether the job outlives the loss of all its hosts: others of the cluster, or the same
-// once the network is whole again, start from its newest checkpoint.
+// awaitsHosts reports whether the job survives the loss of all its hosts. It then resumes from its newest
+// checkpoint on other cluster hosts, or on the same hosts when the partition heals.
 func (j *Job) awaitsHosts() bool {
 	return j.Joins && j.Checkpoint && j.gen.ID > 0 && j.ElasticTimeout > 0
 }
 
-// lostTogether says whether a host is lost when others were, and no step was done since: that is one
-// fault, as where a switch fails. A host that is lost again meanwhile is another.
+// lostTogether reports whether another host was lost during the current outage. Such losses count as one fault, as
+// when a switch fails. A second loss of the same host counts as a new fault.
 func (j *Job) lostTogether(site int) bool {
 	since := func(s *hostRecord) bool { return s != nil && !s.lost.Before(j.outage.since) && s.losses > 0 }
-	if j.outage.since.IsZero() || since(j.stays[site]) {
+	if j.outage.since.IsZero() || since(j.hostRecords[site]) {
 		return false
 	}
 	for other := range j.Sites {
-		if since(j.stays[other]) {
+		if since(j.hostRecords[other]) {
 			return true
 		}
 	}
 	return false
 }
 
-// fence has no generation follow, and nothing started, as long as ranks that are out of sight
-// may still train: a host that is cut off has no word of the next one. Where some rank lives
-// that has their state, they can't, since it does no step with them.
+// fence blocks new generations and new processes while unreachable ranks may still be training, because a
+// partitioned host would not learn of the next generation. No fence is needed if a reachable rank shares their
+// state, because they can't complete a step without it.
 func (j *Job) fence(now time.Time) {
 	if j.phase != training || j.gen.ID == 0 || now.Before(j.fenced) {
 		return
@@ -163,11 +166,12 @@ func (j *Job) fence(now time.Time) {
 			s.startAt = j.fenced
 		}
 	}
-	j.at("").warn("no rank with the job's state is in sight: waiting %v for those that may live to have ended, then starting from the newest checkpoint", control.LeaseWithin)
+	j.at("").warn("no rank with the job's state is reachable: waiting %v for any survivors to exit, "+
+		"then resuming from the newest checkpoint", control.LeaseWithin)
 }
 
-// hold notes that all ranks of the newest generation have the job's state, for all that is
-// known: it has done a step, or none of them had one and it begins anew.
+// hold marks all ranks of the newest generation as holding the training state. That is known once the generation
+// has completed a step, or if it starts without any previous state.
 func (j *Job) hold() {
 	j.held = true
 	for _, m := range j.gen.Members {

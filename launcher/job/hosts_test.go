@@ -120,7 +120,7 @@ func TestNobodyBeginsWhileAGenerationMayStillTrain(t *testing.T) {
 	p := started(t, func(r *Rules) { r.Sites, r.Placed, r.Capacity = []string{"h2", "h"}, []int{0, 0, 0}, []int{3, 3} })
 	p.tell(HostLost{"h2", "gone"}).want(
 		"note host h2 was lost: gone: starting its 3 ranks on other hosts (restart 1 of 3)",
-		"note no rank with the job's state is in sight: waiting 16s for those that may live to have ended, then starting from the newest checkpoint",
+		"note no rank with the job's state is reachable: waiting 16s for any survivors to exit, then resuming from the newest checkpoint",
 	)
 	p.wait(control.LeaseWithin - time.Millisecond).want()
 	p.wait(time.Millisecond).want("start 0.2", "start 1.2", "start 2.2")

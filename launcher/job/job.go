@@ -1,6 +1,10 @@
-// Package job decides what becomes of a job. It is told events and the time, and answers with acts: it
-// reads no clock and touches no process, file or socket. Events are in the past tense, acts in the
-// imperative.
+// Package job is the deterministic state machine that supervises a training job. It decides when to start and
+// restart ranks, form a new generation, resize, drain a host, and end the job. A generation is a period with fixed
+// membership.
+//
+// The caller passes each [Event] and the current time to [Job.Handle], and performs the returned [Act] values. The
+// package reads no clock and touches no process, file or socket, so replicas that apply the same events make the
+// same decisions. Events are named in the past tense, and actions in the imperative.
 package job
 
 import (
@@ -16,151 +20,155 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// Rules is what a job may do.
+// Rules holds a job's configuration and limits.
 type Rules struct {
 	Job           string
-	Host          string   // the launcher's
-	Sites         []string // hosts by number, the launcher's alone where empty
-	Placed        []int    // host of each slot at the start
-	Capacity      []int    // slots of each host; 0: as many as it takes
+	Host          string   // the launcher's host
+	Sites         []string // host names by index; if empty, only Host is used
+	Placed        []int    // initial host index of each slot
+	Capacity      []int    // slots of each host; 0 means unlimited
 	NP            int
-	Spares        int  // ranks more that are started, and wait to take the place of a dead one
-	Oversubscribe bool // more ranks than slots are fine
-	Restarts      int  // processes; of a gang: the gang
+	Spares        int  // extra processes that stand by to replace a failed rank
+	Oversubscribe bool // allow more ranks than slots
+	Restarts      int  // restarts allowed; a gang's ranks restart together and count once
 	GangRestarts  bool // Restarts applies to gangs
-	// MemoryAdvice, if set, says how to need less memory, and that a restarted rank would need as much again.
+	// MemoryAdvice, if set, tells the user how to reduce memory use. A rank that runs out of memory is then not
+	// restarted, because it would need as much again.
 	MemoryAdvice string `json:",omitempty"`
-	Gang         bool   // the ranks never join
-	Source       bool   // built from Go source: expected to join unless Gang
+	Gang         bool   // the ranks don't use the worker API, and restart together
+	Source       bool   // built from Go source, so ranks are expected to register unless Gang is set
 	StartTimeout time.Duration
 	Grace        time.Duration
-	Checkpoint   bool   // there is a folder for checkpoints
-	Stacks       string // ", in" the folder where ranks of the launcher's host write down where they are; "" if unknown
-	// Stall is the limit from which waits for paused hosts are scaled; 0: they are never given up.
-	// HostStall is how long a host may be paused if others have its state.
+	Checkpoint   bool   // the job has a checkpoint directory
+	Stacks       string // ", in DIR", where DIR receives the stack dumps on the launcher's host; "" if unknown
+	// Stall is the heartbeat timeout, from which the timeouts for paused hosts are derived. If it is 0, paused
+	// hosts are never given up. HostStall is how long a host may be paused if other hosts have its state.
 	Stall, HostStall time.Duration
-	// An elastic job has from MinNP to MaxNP ranks; both are 0 for one that is not.
+	// MinNP and MaxNP bound the size of an elastic job. Both are 0 for a fixed-size job.
 	MinNP, MaxNP   int
-	ElasticTimeout time.Duration // below MinNP, until it ends
-	Joins          bool          // hosts of a cluster join where slots are missing, whatever the job's size
-	EvictSlow      float64       // a rank that works so many times as long as others is replaced; 0: never
+	ElasticTimeout time.Duration // how long to wait with fewer than MinNP ranks
+	Joins          bool          // cluster hosts may join to provide missing slots, even in a fixed-size job
+	EvictSlow      float64       // slowdown factor at which a straggler is replaced; 0 disables it
 }
 
-// phase is where a job is between its start and its end.
+// A phase is a stage in a job's lifecycle.
 type phase uint8
 
 const (
 	training   phase = iota
-	finishing        // every rank has finished; processes may still end on their own
-	restarting       // a gang's remains are being stopped before it starts anew
+	finishing        // every rank has finished, and the processes are exiting by themselves
+	restarting       // a gang's remaining processes are being stopped before a restart
 	stopping         // the verdict is known; processes are being stopped
 	over
 )
 
 const (
-	// settleLost is how long a rank that lost its peers waits to be blamed: the one that
-	// really failed is likely to be heard of within it.
+	// settleLost is the delay before blaming a rank that lost its peers. The rank that really failed is likely to
+	// be reported within this time.
 	settleLost = 500 * time.Millisecond
-	// DrainWithin ends the wait for processes that even SIGKILL doesn't end, and for output
-	// that processes outside the group hold open.
+	// DrainWithin limits the wait for processes that survive SIGKILL, and for output pipes that processes outside
+	// the process group hold open.
 	DrainWithin = 2 * time.Second
-	// uselessFor is how long a process that was to join may take to end once every rank has
-	// finished. It holds nothing that anybody waits for.
+	// uselessFor is how long a process that has not yet joined may take to exit once every rank has finished. It
+	// holds no state that is needed.
 	uselessFor = time.Second
-	// mostStranded is how many generations may fail for their connections alone before a
-	// step is done.
-	mostStranded = 3
+	// maxStranded is the number of generations that may fail from connection errors alone before a step completes.
+	maxStranded = 3
 )
 
-// Job is one job from first rank to verdict.
+// A Job is the state of one job, from its first rank to its verdict. It is not safe for concurrent use.
 type Job struct {
 	Rules
 	Started             time.Time
-	handled             time.Time // of the last event
+	handled             time.Time // time of the last event
 	phase               phase
 	slots               []slot
-	members             map[string]*candidate   // by member ID, dead ones too
-	gen                 rendezvous.Generation   // the newest committed
-	since               time.Time               // of that
-	held                bool                    // all its ranks have the job's state
-	earlier             []rendezvous.Generation // before gen, whose ranks may still be in them
-	fenced              time.Time               // until when ranks out of sight may train, and no generation follows
+	members             map[string]*candidate   // by member ID, including dead ones
+	gen                 rendezvous.Generation   // the newest committed generation
+	since               time.Time               // when gen was committed
+	held                bool                    // all of gen's ranks hold the training state
+	earlier             []rendezvous.Generation // older generations that ranks may still be running in
+	fenced              time.Time               // no generation is formed before this time, as unreachable ranks may still train
 	joined              time.Time               // when the first rank registered; zero if none has
-	values, finalValues *control.Values         // of reports, and of rank 0's finish
-	bundle              *control.Bundle         // of rank 0's finish
-	summaries           map[int][]string        // of earlier phases, by their number
+	values, finalValues *control.Values         // from step reports, and from rank 0's finish record
+	bundle              *control.Bundle         // from rank 0's finish record
+	summaries           map[int][]string        // summaries of earlier training phases, by phase number
 	throughput          float64                 // in samples per second; 0 if unknown
 	leftOut             []string                // names whose last value was not finite
 
-	counted time.Time // when the first rank of this attempt of a gang registered to report steps; zero if none has
+	counted time.Time // when the first rank of this gang attempt registered to report steps; zero if none has
 
-	attempt    int  // of a gang, from 1
-	recovering bool // no step has been done since the last restart
+	attempt    int  // a gang's attempt number, from 1
+	recovering bool // no step has completed since the last restart
 
-	lost       map[int]string // hosts that are gone, and why
-	stays      map[int]*hostRecord
-	shut       map[string]time.Time // hosts that it doesn't use and that were closed, and when: an agent may be on its way
-	top        int                  // ranks that an elastic job grows to
-	short      time.Time            // since when it has too few slots; zero if it hasn't
-	restarts   int                  // that are not forgiven
-	forgiven   int                  // restarts
-	restarted  time.Time            // last
-	resteps    int                  // steps done then
+	lost       map[int]string // lost hosts, with the reason
+	hostRecords      map[int]*hostRecord
+	shut       map[string]time.Time // when unused hosts were closed; an agent may still be starting there
+	top        int                  // size that an elastic job grows to
+	short      time.Time            // since when it has had too few slots; zero if it has enough
+	restarts   int                  // restarts that count against the limit
+	forgiven   int                  // restarts that no longer count
+	restarted  time.Time            // time of the last restart
+	restartSteps    int                  // step count at the last restart
 	evictions  int
 	steps      int
 	epochs     int
 	saves      saves
-	stuckAt    int               // steps done when a rank was first stranded there
-	anew       string            // why the ranks want to start over
-	stuckFrom  uint64            // the generation then
-	broken     map[link][]uint64 // the generations in which a link has failed, since brokenAt
-	brokenAt   int               // steps done
-	damaged    map[link]int      // frames that have arrived otherwise than they were sent
+	stuckAt    int               // step count when ranks first became stranded
+	regroupWhy       string            // why the ranks have asked for a new generation
+	stuckFrom  uint64            // generation in which ranks first became stranded
+	broken     map[link][]uint64 // the generations in which each link has failed since brokenAt
+	brokenAt   int               // step count when broken was last cleared
+	damaged    map[link]int      // corrupted frames per link
 	repeated   sameStepFailures
 	outage     outage
 	cause      *Cause
 	status     int
-	suspect    *Cause // lost its peers, and nobody else is to blame yet
-	suspectS   int
+	suspect    *Cause // a rank that lost its peers, blamed unless another cause turns up
+	suspectStatus   int
 	blameAt    time.Time
 	follower   follower
 	stopped    syscall.Signal
 	asked      time.Time // when gorun itself last got a signal that counted; zero if it has not
-	warned     bool      // the user was told that another Ctrl-C loses the checkpoint
+	warned     bool      // the user was warned that another Ctrl-C loses the checkpoint
 	deadline   time.Time // when a scheduler kills the job; zero if none does
-	killAt     time.Time // when what remains is killed; zero for no plan to
+	killAt     time.Time // when to kill the remaining processes; zero if not scheduled
 	finishedAt time.Time // when all ranks had finished; zero once the wait for them was announced
-	giveUpAt   time.Time // when waiting for the killed ends
+	giveUpAt   time.Time // when to stop waiting for killed processes
 
 	acts []Act
 }
 
-// New is a job whose ranks are to be started by Begin.
+// New returns a job with the given rules. Call Begin to start its ranks.
 func New(r Rules, now time.Time) *Job {
 	if len(r.Sites) == 0 {
 		r.Sites, r.Placed, r.Capacity = []string{r.Host}, make([]int, r.NP), []int{0}
 	}
 	r.Sites, r.Capacity = slices.Clone(r.Sites), slices.Clone(r.Capacity) // hosts may join
-	j := &Job{Rules: r, Started: now, members: map[string]*candidate{}, lost: map[int]string{}, stays: map[int]*hostRecord{}, shut: map[string]time.Time{}, broken: map[link][]uint64{}, damaged: map[link]int{}, summaries: map[int][]string{}, top: r.MaxNP, attempt: 1}
+	j := &Job{
+		Rules: r, Started: now, top: r.MaxNP, attempt: 1,
+		members: map[string]*candidate{}, lost: map[int]string{}, hostRecords: map[int]*hostRecord{}, shut: map[string]time.Time{},
+		broken: map[link][]uint64{}, damaged: map[link]int{}, summaries: map[int][]string{},
+	}
 	for _, site := range r.Placed {
 		j.slots = append(j.slots, slot{site: site})
 	}
-	if !j.gangish() {
+	if !j.mayBeGang() {
 		j.addSpares()
 	}
 	return j
 }
 
-// Begin starts all candidates.
+// Begin returns the actions that start all candidates.
 func (j *Job) Begin(now time.Time) []Act {
 	j.startAll(now)
 	return j.take()
 }
 
-// Handle is told of an event and says what to do about it.
+// Handle applies an event and returns the actions to perform.
 func (j *Job) Handle(e Event, now time.Time) []Act {
 	if r, ok := e.(Reported); ok && !j.outage.ends(r.Report) && !j.inherits(r.Report) {
-		j.report(r.Report) // there are many of them, and nothing else follows from one
+		j.report(r.Report) // fast path: reports are frequent and rarely trigger anything
 		return j.take()
 	}
 	j.handled = now
@@ -169,7 +177,7 @@ func (j *Job) Handle(e Event, now time.Time) []Act {
 		if c := j.members[e.Member]; c != nil {
 			c.pid = e.PID
 		}
-		if j.cause != nil && j.cause.member == e.Member { // it has ended before its start was told
+		if j.cause != nil && j.cause.member == e.Member { // its exit was reported before its start
 			j.cause.PID = e.PID
 		}
 	case NotStarted:
@@ -204,7 +212,7 @@ func (j *Job) Handle(e Event, now time.Time) []Act {
 			j.about(c).note("%s", words.Line(e.Line))
 		}
 	case Exited:
-		if c := j.members[e.Member]; c != nil { // else its host was lost, and is back
+		if c := j.members[e.Member]; c != nil { // unknown if its host was lost and has returned
 			j.exited(c, e.End, now)
 		}
 	case Drained:
@@ -244,7 +252,7 @@ func (j *Job) Handle(e Event, now time.Time) []Act {
 	j.adapt(now)
 	j.clock(now)
 	if !j.emergency(now) && j.regroup(now) {
-		j.adapt(now) // there may be more to do in the new one
+		j.adapt(now) // the new generation may need further changes
 	}
 	j.emptied(now)
 	j.giveBack(now)
@@ -252,11 +260,12 @@ func (j *Job) Handle(e Event, now time.Time) []Act {
 	return j.take()
 }
 
-// Deadline is when handle must be called again, even without an event. Zero is never.
+// Deadline returns when Handle must be called again, with a Tick if no other event occurs. The zero time means
+// never.
 func (j *Job) Deadline() time.Time {
 	first := time.Time{}
 	earlier := func(t time.Time) {
-		if t.After(j.handled) && (first.IsZero() || t.Before(first)) { // what was due then has been done, if it could be
+		if t.After(j.handled) && (first.IsZero() || t.Before(first)) { // earlier deadlines have been handled as far as possible
 			first = t
 		}
 	}
@@ -269,7 +278,7 @@ func (j *Job) Deadline() time.Time {
 	if j.phase == training {
 		earlier(j.starveAt())
 		earlier(j.fenced)
-		for _, s := range j.stays {
+		for _, s := range j.hostRecords {
 			earlier(s.roomBy)
 			if !s.idle.IsZero() {
 				earlier(s.idle.Add(idleFor))
@@ -280,7 +289,7 @@ func (j *Job) Deadline() time.Time {
 		earlier(j.slots[i].startAt)
 		if c := j.slots[i].current; c != nil {
 			earlier(j.mustRegister(c))
-			earlier(j.ripens(c))
+			earlier(j.settledAt(c))
 			earlier(c.killAt)
 			earlier(j.frozenAt(c))
 		}
@@ -296,10 +305,10 @@ func (j *Job) take() []Act {
 	return acts
 }
 
-// note tells people something that is about no rank and no host alone.
+// note logs a message about the job as a whole.
 func (j *Job) note(format string, args ...any) { j.at("").note(format, args...) }
 
-// subject is what a note is about.
+// A subject is the rank or host that a log message is about.
 type subject struct {
 	job     *Job
 	rank    int
@@ -314,24 +323,24 @@ func (s subject) note(format string, args ...any) {
 	s.job.do(Note{Line: fmt.Sprintf(format, args...), Trouble: s.trouble, Rank: s.rank, Host: s.host, Generation: s.job.gen.ID})
 }
 
-// warn is a note that something has failed, though the job goes on.
+// warn logs a failure that the job survives.
 func (s subject) warn(format string, args ...any) {
 	s.trouble = true
 	s.note(format, args...)
 }
 
-// clock does what is due.
+// clock handles the deadlines that have passed.
 func (j *Job) clock(now time.Time) {
 	due := func(t time.Time) bool { return !t.IsZero() && !now.Before(t) }
 	if due(j.blameAt) {
-		j.fail(*j.suspect, j.suspectS, now)
+		j.fail(*j.suspect, j.suspectStatus, now)
 	}
 	if j.phase == training && due(j.starveAt()) {
 		j.starves(now)
 	}
 	for site := range j.Sites {
-		if s := j.stays[site]; s != nil && due(s.roomBy) {
-			j.crowds(site, now)
+		if s := j.hostRecords[site]; s != nil && due(s.roomBy) {
+			j.onNoRoom(site, now)
 		}
 	}
 	for i := range j.slots {
@@ -367,7 +376,7 @@ func (j *Job) clock(now time.Time) {
 	}
 }
 
-// settle ends a phase that waits for processes.
+// settle advances the phase once all processes have exited, or the wait for them has timed out.
 func (j *Job) settle(now time.Time) {
 	gone := true
 	for _, c := range j.candidates() {
@@ -387,13 +396,13 @@ func (j *Job) settle(now time.Time) {
 		j.startAll(now)
 	case finishing:
 		if j.suspect != nil {
-			j.cause, j.status = j.suspect, j.suspectS
+			j.cause, j.status = j.suspect, j.suspectStatus
 		}
 		j.phase = over
 	case stopping:
 		j.phase = over
 	case training:
-		if !j.hasJoined() && j.gangish() { // all have ended with status 0
+		if !j.hasJoined() && j.mayBeGang() { // all have exited with status 0
 			j.phase = over
 		}
 	}
@@ -402,19 +411,19 @@ func (j *Job) settle(now time.Time) {
 	}
 }
 
-// generations is how many there were: for a gang, how often it was started.
+// generations returns the number of generations so far. For a gang, that is the number of attempts.
 func (j *Job) generations() uint64 {
 	switch {
 	case !j.hasJoined():
 		return uint64(j.attempt)
 	case j.gen.Done:
-		return j.gen.ID - 1 // the last only says that the job is done
+		return j.gen.ID - 1 // the last generation only marks the job as done
 	default:
 		return j.gen.ID
 	}
 }
 
-// Verdict is how the job has ended.
+// Verdict returns the job's result as of now.
 func (j *Job) Verdict(now time.Time) Verdict {
 	v := Verdict{
 		Job: j.Job, OK: j.cause == nil, Status: j.status, Cause: j.cause,
@@ -428,7 +437,7 @@ func (j *Job) Verdict(now time.Time) Verdict {
 		v.Status = control.StatusTemporary
 	}
 	j.judgeSaves(&v)
-	// Reports of steps that were done before may come after the word of what went wrong.
+	// Reports of earlier steps may arrive after the failure report.
 	if c := v.Cause; c != nil && c.Times == 0 {
 		c.Step = max(c.Step, j.steps)
 	}
@@ -439,13 +448,13 @@ func (j *Job) Verdict(now time.Time) Verdict {
 	return v
 }
 
-// unfit is Verdict.Unfit.
+// unfit computes the value of Verdict.Unfit.
 func (j *Job) unfit() bool {
 	refused := j.status == control.StatusUsage || j.status == control.StatusDisagree
 	return refused && j.saves.path != "" && j.saves.path == j.saves.resumed.Path && j.steps <= j.saves.resumed.Step
 }
 
-// summary is what a job that trained says last.
+// summary returns the final line of a successful training job.
 func (j *Job) summary(now time.Time, maxSteps bool) string {
 	var phrases []string
 	for _, phase := range slices.Sorted(maps.Keys(j.summaries)) {

@@ -187,7 +187,7 @@ func TestSurvivorsGoOnWhenADeadRankIsBack(t *testing.T) {
 	p := started(t, nil)
 	p.tell(Reported{control.Report{Member: "1.1", Step: 120}})
 	p.exit("1.1", killed)
-	p.want("start 1.2", "note rank 1 (host h, pid 4712) was ended by SIGKILL at step 120: starting it anew (restart 1 of 3)")
+	p.want("start 1.2", "note rank 1 (host h, pid 4712) was killed by SIGKILL at step 120: restarting it (restart 1 of 3)")
 	p.register("1.2")
 	if len(p.did) != 4 || p.did[0] != "commit 2: 0.1 2.1 1.2" || p.did[2] != "label 2.1 1" || p.did[3] != "label 1.2 2" {
 		t.Fatalf("decided %q", p.did)
@@ -239,7 +239,7 @@ func TestStrandedRanksConnectAnew(t *testing.T) {
 	}
 	strand(6, "0.1")
 	p.exit("0.1", killed).exit("1.1", killed).exit("2.1", killed)
-	p.wantCause(75, control.KindLost, "lost its connections again after connecting anew 3 times without a step between: corrupt frame")
+	p.wantCause(75, control.KindLost, "lost its connections again after reconnecting 3 times without completing a step: corrupt frame")
 }
 
 // Ranks of a new generation wait for one that is still in its own code for longer than they may
@@ -256,7 +256,7 @@ func TestWhoWaitsForALateRankIsNoFailure(t *testing.T) {
 		}
 		p.tell(s.Explain(Stranded{Stranded: control.Stranded{Member: "2.2", Generation: generation, Detail: "not all ranks connected", Peer: "1.1"}}, p.job, p.now))
 		p.want(fmt.Sprintf("commit %d: 0.1 1.1 2.2", generation+1),
-			fmt.Sprintf("note generation %d: rank 1 (pid 4712 on h) is still in its own code: others go on waiting for it", generation+1))
+			fmt.Sprintf("note generation %d: rank 1 (pid 4712 on h) is still in its own code: others continue to wait for it", generation+1))
 	}
 }
 
@@ -293,7 +293,7 @@ func TestARankThatFinishedAndLeftIsNeededAgain(t *testing.T) {
 	p.finish(1, "0.1").exit("0.1", well).want()
 	p.tell(Reported{control.Report{Member: "2.1", Step: 90}})
 	p.exit("2.1", killed)
-	p.want("start 0.2", "start 2.2", "note rank 2 (host h, pid 4713) was ended by SIGKILL at step 90: starting it anew (restart 1 of 3)")
+	p.want("start 0.2", "start 2.2", "note rank 2 (host h, pid 4713) was killed by SIGKILL at step 90: restarting it (restart 1 of 3)")
 }
 
 func TestRestartsBackOffAndEnd(t *testing.T) {
@@ -380,13 +380,13 @@ func TestWhoIsToBlame(t *testing.T) {
 	t.Run("status 0 is no finish", func(t *testing.T) {
 		p := started(t, nil)
 		p.exit("1.1", well).exit("0.1", well).exit("2.1", well)
-		p.wantCause(76, control.KindNoFinish, "before its training function had returned")
+		p.wantCause(76, control.KindNoFinish, "before its training function returned")
 	})
 	t.Run("reports come after its end", func(t *testing.T) {
 		p := started(t, none)
 		p.exit("1.1", killed).tell(Reported{control.Report{Member: "0.1", Generation: 1, Step: 20}})
 		p.exit("0.1", well).exit("2.1", well)
-		p.wantCause(137, control.KindSignal, "was ended by SIGKILL at step 20")
+		p.wantCause(137, control.KindSignal, "was killed by SIGKILL at step 20")
 	})
 	t.Run("after the finish", func(t *testing.T) {
 		p := started(t, nil)
@@ -406,14 +406,14 @@ func TestNobodyHasJoined(t *testing.T) {
 	t.Run("Go source must", func(t *testing.T) {
 		p := newPlay(t, nil)
 		p.exit("2.1", well).exit("0.1", well).exit("1.1", well)
-		p.wantCause(76, control.KindNoFinish, "without having called worker.Run")
+		p.wantCause(76, control.KindNoFinish, "without calling worker.Run")
 	})
 	t.Run("Go source must in time", func(t *testing.T) {
 		p := newPlay(t, nil)
 		p.wait(time.Minute-1).want("start 0.1", "start 1.1", "start 2.1")
 		p.wait(1).want("SIGTERM 0.1", "SIGTERM 1.1", "SIGTERM 2.1")
 		p.exit("0.1", killed).exit("1.1", killed).exit("2.1", killed)
-		p.wantCause(75, control.KindTimeout, "(so had 3 of 3 ranks: 0, 1, 2)")
+		p.wantCause(75, control.KindTimeout, "(this affects 3 of 3 ranks: 0, 1, 2)")
 	})
 	t.Run("others need not", func(t *testing.T) {
 		p := newPlay(t, func(r *Rules) { r.Source = false })
@@ -432,7 +432,7 @@ func TestNobodyHasJoined(t *testing.T) {
 		p := newPlay(t, func(r *Rules) { r.Source, r.GangRestarts, r.Restarts = false, true, 1 })
 		p.did = nil
 		p.exit("1.1", Ending{Status: 9})
-		p.want("SIGTERM 0.1", "SIGTERM 2.1", "note rank 1 (host h, pid 4712) exited with status 9: starting all ranks anew (restart 1 of 1)")
+		p.want("SIGTERM 0.1", "SIGTERM 2.1", "note rank 1 (host h, pid 4712) exited with status 9: restarting all ranks (restart 1 of 1)")
 		p.exit("0.1", killed).want()
 		p.wait(5 * time.Second).want("SIGKILL 2.1")
 		p.exit("2.1", killed).want("start 0.2", "start 1.2", "start 2.2")
@@ -510,7 +510,7 @@ func TestSignals(t *testing.T) {
 	t.Run("asked", func(t *testing.T) {
 		p := started(t, func(r *Rules) { r.Checkpoint = true })
 		p.tell(StopAsked{Signal: syscall.SIGTERM})
-		p.want("note SIGTERM: ranks save a checkpoint after the same step and end; gorun stop --now kills them at once", "command stop=true checkpoint=true")
+		p.want("note SIGTERM: ranks save a checkpoint after the same step and exit; gorun stop --now kills them immediately", "command stop=true checkpoint=true")
 		p.tell(Saved{control.Saved{Step: 9, Path: "ck/step-9"}})
 		p.exit("0.1", Ending{Status: 1}).exit("1.1", Ending{Status: 1}).exit("2.1", Ending{Status: 1}).want()
 		p.wantCause(75, control.KindStopped, "was stopped by SIGTERM")
@@ -540,7 +540,7 @@ func TestSignals(t *testing.T) {
 	t.Run("asked for by gorun stop", func(t *testing.T) {
 		ask := StopAsked{Signal: syscall.SIGTERM, By: "ann@h2"}
 		p := started(t, nil)
-		p.tell(ask).want("note gorun stop (ann@h2): ranks end after the same step; --now kills them at once", "command stop=true checkpoint=false")
+		p.tell(ask).want("note gorun stop (ann@h2): ranks stop after the same step; --now kills them immediately", "command stop=true checkpoint=false")
 		p.tell(ask, ask).want() // it was asked again for want of an answer
 		ask.Now = true
 		p.tell(ask).want("SIGKILL 0.1", "SIGKILL 1.1", "SIGKILL 2.1")
@@ -556,7 +556,7 @@ func TestSignals(t *testing.T) {
 	t.Run("asked for by gorun stop --now", func(t *testing.T) {
 		p := started(t, func(r *Rules) { r.Checkpoint = true })
 		p.tell(StopAsked{Signal: syscall.SIGTERM, By: "ann@h2", Now: true})
-		p.want("note gorun stop --now (ann@h2): ranks are killed at once", "command stop=true checkpoint=true", "SIGKILL 0.1", "SIGKILL 1.1", "SIGKILL 2.1")
+		p.want("note gorun stop --now (ann@h2): ranks are killed immediately", "command stop=true checkpoint=true", "SIGKILL 0.1", "SIGKILL 1.1", "SIGKILL 2.1")
 	})
 	t.Run("while a rank is missing", func(t *testing.T) {
 		p := started(t, nil)
@@ -574,7 +574,7 @@ func TestSignals(t *testing.T) {
 		p.finish(1, "0.1", "1.1", "2.1").exit("1.1", well)
 		p.did = nil
 		p.tell(StopAsked{Signal: syscall.SIGINT})
-		p.want("note SIGINT: ranks get SIGTERM; a second one kills them at once", "command stop=true checkpoint=false", "SIGTERM 0.1", "SIGTERM 2.1")
+		p.want("note SIGINT: ranks get SIGTERM; a second signal kills them immediately", "command stop=true checkpoint=false", "SIGTERM 0.1", "SIGTERM 2.1")
 	})
 }
 

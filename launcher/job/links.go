@@ -9,23 +9,23 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// A link between two hosts may be broken although each of them reaches everybody else, and
-// gossip finds nothing wrong. Then connecting anew is of no use: one of the two is left.
+// The link between two hosts may be broken even though each of them reaches all other hosts, so gossip detects
+// nothing. Reconnecting doesn't help then, and the job drops one of the two hosts.
 
 const (
-	// mostBroken is how many generations a link may fail without a step between.
-	mostBroken = 2
-	// linkLosses is for how many losses a host counts that was left for a link: it is there,
-	// and would be used again at once.
+	// maxLinkFailures is the number of generations in which a link may fail without a completed step.
+	maxLinkFailures = 2
+	// linkLosses is the loss count given to a host that was dropped for a broken link. The host is still up, so
+	// without a long cooldown it would be reused immediately.
 	linkLosses = 7
 )
 
-// A link is two hosts, in the order of their names.
+// A link is a pair of hosts, sorted by name.
 type link [2]string
 
 func (l link) String() string { return l[0] + " and " + l[1] }
 
-// linkOf is the link between two members that live; none where they are on one host.
+// linkOf returns the link between two live members. ok is false if they are on the same host.
 func (j *Job) linkOf(one, other string) (l link, ok bool) {
 	a, b := j.members[one], j.members[other]
 	if a == nil || b == nil || a.exited || b.exited || a.host == b.host {
@@ -34,11 +34,10 @@ func (j *Job) linkOf(one, other string) (l link, ok bool) {
 	return link{min(a.host, b.host), max(a.host, b.host)}, true
 }
 
-// unlink takes in which connection has failed, and leaves a host where those of a link do
-// again and again.
+// unlink records a failed connection, and drops a host if the same link fails repeatedly.
 func (j *Job) unlink(s control.Stranded, now time.Time) {
 	if j.steps > j.brokenAt {
-		clear(j.broken) // they have worked since
+		clear(j.broken) // the links have worked since
 		j.brokenAt = j.steps
 	}
 	l, ok := j.linkOf(s.Member, s.Peer)
@@ -46,13 +45,12 @@ func (j *Job) unlink(s control.Stranded, now time.Time) {
 		return
 	}
 	j.broken[l] = append(j.broken[l], s.Generation)
-	if len(j.broken[l]) >= mostBroken {
-		j.leaveFor(l, now)
+	if len(j.broken[l]) >= maxLinkFailures {
+		j.dropHostOf(l, now)
 	}
 }
 
-// damage names the hosts between which bytes change: when it happens first, and each time that it has
-// happened ten times as often.
+// damage warns about corrupted frames between two hosts, at the 1st, 10th, 100th occurrence and so on.
 func (j *Job) damage(s control.Stranded) {
 	if len(s.Damaged) != 2 {
 		return
@@ -64,35 +62,36 @@ func (j *Job) damage(s control.Stranded) {
 	j.damaged[l]++
 	for n := j.damaged[l]; n%10 == 0 || n == 1; n /= 10 {
 		if n == 1 {
-			j.at("").warn("bytes change on their way between %s (%s so far): no rank has used them; check the cables and network cards", l, words.Plural(j.damaged[l], "damaged frame"))
+			j.at("").warn("data is corrupted in transit between %s (%s so far): no rank has used it; "+
+				"check the cables and network cards", l, words.Plural(j.damaged[l], "damaged frame"))
 			return
 		}
 	}
 }
 
-// leaveFor takes one of the two hosts of a link for lost.
-func (j *Job) leaveFor(l link, now time.Time) {
+// dropHostOf treats one of a broken link's two hosts as lost.
+func (j *Job) dropHostOf(l link, now time.Time) {
 	host := j.worse(l)
 	for other := range j.broken {
 		if slices.Contains(other[:], host) {
 			delete(j.broken, other)
 		}
 	}
-	s := j.stayAt(slices.Index(j.Sites, host))
-	j.hostLost(j.agentOf(host), fmt.Sprintf("%s don't reach each other, though both answer", l), now)
+	s := j.hostAt(slices.Index(j.Sites, host))
+	j.hostLost(j.agentOf(host), fmt.Sprintf("%s can't reach each other, although both are up", l), now)
 	s.losses = max(s.losses, linkLosses)
 }
 
-// agentOf is the name of a host's agent.
+// agentOf returns the name of a host's agent.
 func (j *Job) agentOf(host string) string {
-	if s := j.stays[slices.Index(j.Sites, host)]; s != nil && s.agent != "" {
+	if s := j.hostRecords[slices.Index(j.Sites, host)]; s != nil && s.agent != "" {
 		return s.agent
 	}
 	return host
 }
 
-// worse returns the host of a link to give up: one whose state others have, else the one with more
-// broken links, else that of the highest rank. The launcher's own can't be given up.
+// worse returns the host of a link to drop. It prefers a host whose state is replicated elsewhere, then the one
+// with more broken links, then the one with the highest rank. It never returns the launcher's host.
 func (j *Job) worse(l link) string {
 	var broken, top [2]int
 	for i, host := range l {

@@ -34,13 +34,13 @@ func TestAHostIsLeftForABrokenLink(t *testing.T) {
 	p.cut(1, "2.1", "1.1") // the same, said by the other
 	p.did = nil
 	p.cut(2, "2.1", "1.1")
-	p.wantNote("host h3 was lost: h2 and h3 don't reach each other, though both answer: starting its 1 rank on other hosts (restart 1 of 3)")
+	p.wantNote("host h3 was lost: h2 and h3 can't reach each other, although both are up: starting its 1 rank on other hosts (restart 1 of 3)")
 	if c := p.job.slots[2].current; c.member != "2.2" || c.host != "h1" {
 		t.Fatalf("%s on %s; decided %q", c.member, c.host, p.did)
 	}
 	p.register("2.2").wantMembers("0.1 1.1 2.2")
 	lines := p.story
-	if last := lines[len(lines)-2]; !strings.HasPrefix(last, "host-lost") || !strings.Contains(last, "h2 and h3 don't reach each other") {
+	if last := lines[len(lines)-2]; !strings.HasPrefix(last, "host-lost") || !strings.Contains(last, "h2 and h3 can't reach each other") {
 		t.Errorf("told %q", lines)
 	}
 	p.tell(HostLost{"h3", "its agent has ended"}) // as it was asked to
@@ -52,12 +52,12 @@ func TestAHostIsLeftForABrokenLink(t *testing.T) {
 // The host that more others don't reach is left.
 func TestTheWorseHostIsLeft(t *testing.T) {
 	p := threeHosts(t, nil)
-	p.cut(1, "1.1", "2.1").cut(1, "1.1", "0.1").cut(2, "0.1", "1.1").wantNote("host h2 was lost: h1 and h2 don't reach each other")
+	p.cut(1, "1.1", "2.1").cut(1, "1.1", "0.1").cut(2, "0.1", "1.1").wantNote("host h2 was lost: h1 and h2 can't reach each other")
 }
 
 func TestTheLaunchersHostIsNotLeft(t *testing.T) {
 	p := threeHosts(t, func(r *Rules) { r.Host = "h3" })
-	p.cut(1, "1.1", "2.1").cut(2, "1.1", "2.1").wantNote("host h2 was lost: h2 and h3 don't reach each other")
+	p.cut(1, "1.1", "2.1").cut(2, "1.1", "2.1").wantNote("host h2 was lost: h2 and h3 can't reach each other")
 }
 
 // A link that works again for a step is not broken, nor is one inside a host.
@@ -78,14 +78,14 @@ func TestABrokenLinkEndsAJobWithoutRestarts(t *testing.T) {
 	p := threeHosts(t, func(r *Rules) { r.Restarts = 0 })
 	p.cut(1, "1.1", "2.1").cut(2, "1.1", "2.1")
 	p.exit("0.1", killed).exit("1.1", killed)
-	p.wantCause(control.StatusNoHost, control.KindHost, "was lost with its host: h2 and h3 don't reach each other")
+	p.wantCause(control.StatusNoHost, control.KindHost, "was lost with its host: h2 and h3 can't reach each other")
 }
 
 // An elastic job goes on with fewer ranks, and doesn't want the host back at once.
 func TestAnElasticJobLeavesABrokenLink(t *testing.T) {
 	p := elastic(t, nil)
 	p.cut(1, "3.1", "5.1").cut(2, "2.1", "4.1").wantMembers("0.1 1.1 2.1 3.1 6.1 7.1")
-	if cool := p.job.stays[2].cool().Sub(p.now); cool < 60*coolFirst {
+	if cool := p.job.hostRecords[2].cool().Sub(p.now); cool < 60*coolFirst {
 		t.Errorf("h3 is left alone for %v", cool)
 	}
 }

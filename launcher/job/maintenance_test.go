@@ -221,7 +221,7 @@ func (c *cluster) leave(host string, back time.Duration) {
 	for _, agent := range slices.Sorted(maps.Keys(o.agents)) {
 		c.after(max(o.hello.Sub(c.now), 0), func() {
 			if _, there := o.agents[agent]; there {
-				c.tell(DrainAsked{Host: agent, By: "its agent was asked to end", Leaves: true})
+				c.tell(DrainAsked{Host: agent, By: "its agent was asked to stop", Leaves: true})
 			}
 		})
 	}

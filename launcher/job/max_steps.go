@@ -12,9 +12,9 @@ import (
 
 func (j *Job) atMaxSteps() bool { return j.cause != nil && j.cause.Kind == control.KindMaxSteps }
 
-// counts reports whether the job is a gang whose ranks have registered only to report their steps, as those of
-// a torch.distributed program do under --max-steps. They form a generation, but the job has not joined: it
-// fails, stops and restarts like any gang.
+// counts reports whether the job is a gang whose ranks have registered only to report their steps, as the ranks of
+// a torch.distributed program do under --max-steps. They form a generation, but the job still fails, stops and
+// restarts like any gang.
 func (j *Job) counts() bool { return !j.counted.IsZero() }
 
 // stopCounting lets the next attempt of a gang form a new generation.
@@ -25,7 +25,7 @@ func (j *Job) stopCounting() {
 	}
 }
 
-// judgeMaxSteps turns the verdict of such a job into a success.
+// judgeMaxSteps turns the verdict into a success if the job reached --max-steps.
 func (j *Job) judgeMaxSteps(v *Verdict) {
 	if !j.atMaxSteps() {
 		return
@@ -38,7 +38,7 @@ func (j *Job) judgeMaxSteps(v *Verdict) {
 	}
 }
 
-// maxStepsPhrases returns what the last line of such a job says about its end.
+// maxStepsPhrases returns the summary phrases for a job that reached --max-steps.
 func (j *Job) maxStepsPhrases() []string {
 	phrases := []string{"reached --max-steps after " + words.Plural(j.steps, "step") + "; the rest of the program was skipped"}
 	if j.saves.path != "" {

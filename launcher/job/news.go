@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// EventOf is what news of an agent are to the job; nil for what it isn't told.
+// EventOf converts an agent's message to an event. It returns nil if the message doesn't concern the state machine.
 func EventOf(n control.AgentNews) Event {
 	switch {
 	case n.Started != nil:
@@ -16,7 +16,10 @@ func EventOf(n control.AgentNews) Event {
 	case n.NotStarted != nil:
 		return NotStarted{n.NotStarted.Member, errors.New(n.NotStarted.Error)}
 	case n.Exited != nil:
-		return Exited{n.Exited.Member, Ending{Status: n.Exited.Status, Signal: syscall.Signal(n.Exited.Signal), Starved: n.Exited.Starved, Limit: n.Exited.Limit, LostPeer: n.Exited.LostPeer}}
+		return Exited{n.Exited.Member, Ending{
+			Status: n.Exited.Status, Signal: syscall.Signal(n.Exited.Signal),
+			Starved: n.Exited.Starved, Limit: n.Exited.Limit, LostPeer: n.Exited.LostPeer,
+		}}
 	case n.Frozen != nil:
 		return Frozen(*n.Frozen)
 	case n.Drained != nil:
@@ -24,14 +27,14 @@ func EventOf(n control.AgentNews) Event {
 	case n.Hello != nil && n.Hello.Slots > 0:
 		return HostUp{n.Hello.Host, n.Host, n.Hello.Slots, *n.Hello}
 	case n.Leaves:
-		return DrainAsked{Host: n.Host, By: cmp.Or(n.Notice, "its agent was asked to end"), Leaves: true}
+		return DrainAsked{Host: n.Host, By: cmp.Or(n.Notice, "its agent was asked to stop"), Leaves: true}
 	case n.Signalled != 0:
 		return StopAsked{Signal: syscall.Signal(n.Signalled), Relayed: true}
 	}
 	return nil
 }
 
-// NewsOf is EventOf's inverse, for what an agent's processes cause; nil for the rest.
+// NewsOf is the inverse of EventOf for events that originate in an agent. It returns nil for other events.
 func NewsOf(e Event) *control.AgentNews {
 	switch e := e.(type) {
 	case Started:
@@ -39,7 +42,10 @@ func NewsOf(e Event) *control.AgentNews {
 	case NotStarted:
 		return &control.AgentNews{NotStarted: &control.AgentNotStarted{Member: e.Member, Error: e.Err.Error()}}
 	case Exited:
-		return &control.AgentNews{Exited: &control.AgentExited{Member: e.Member, Status: e.End.Status, Signal: int(e.End.Signal), Starved: e.End.Starved, Limit: e.End.Limit, LostPeer: e.End.LostPeer}}
+		return &control.AgentNews{Exited: &control.AgentExited{
+			Member: e.Member, Status: e.End.Status, Signal: int(e.End.Signal),
+			Starved: e.End.Starved, Limit: e.End.Limit, LostPeer: e.End.LostPeer,
+		}}
 	case Frozen:
 		return &control.AgentNews{Frozen: &control.AgentFrozen{Member: e.Member, PID: e.PID}}
 	case Drained:

@@ -6,16 +6,16 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// outage is the time in which no step is done since a rank was lost or hangs. It ends with
-// the first step of a later generation.
+// An outage is the period without completed steps after a rank is lost or stalls. It ends with the first step of a
+// later generation.
 type outage struct {
 	since time.Time // zero for none
-	gen   uint64    // the generation that has ended with it
+	gen   uint64    // the generation that failed
 }
 
 func (o *outage) begin(gen uint64, now time.Time) {
 	if gen == 0 {
-		return // nothing has been trained
+		return // training has not begun
 	}
 	if o.since.IsZero() {
 		o.since = now
@@ -23,10 +23,10 @@ func (o *outage) begin(gen uint64, now time.Time) {
 	o.gen = gen
 }
 
-// ends says whether a report shows that training goes on.
+// ends reports whether r shows that training has resumed.
 func (o *outage) ends(r control.Report) bool { return !o.since.IsZero() && r.Generation > o.gen }
 
-// trains notes that a step was done.
+// trains ends the outage if r shows that training has resumed.
 func (j *Job) trains(r control.Report, now time.Time) {
 	if !j.outage.ends(r) {
 		return

@@ -12,34 +12,34 @@ import (
 // pauseNoticed is about how long a host has been paused when gossip reports it.
 const pauseNoticed = 2 * time.Second
 
-// Unanswered is why a host is lost that has not said that it leaves.
+// Unanswered is the reason recorded for a host that was lost without announcing its departure.
 const Unanswered = "it doesn't answer any more"
 
-// hostPause is what the job knows of a paused host.
+// hostPause is the job's state for a paused host.
 type hostPause struct {
 	since     time.Time
-	briefly   time.Time // until when it is waited for even if others have its state
-	steps     int       // done at since
+	briefly   time.Time // wait at least until then, even if other hosts have its state
+	steps     int       // step count when the pause began
 	announced bool
 }
 
-// hostPaused records that a host is paused, or runs again.
+// hostPaused records that a host has paused or resumed.
 func (j *Job) hostPaused(e HostPaused, now time.Time) {
 	if !j.Uses(e.Host) {
 		return
 	}
 	site := j.siteOf(e.Host)
-	s := j.stayAt(site)
+	s := j.hostAt(site)
 	switch {
 	case !e.Over && s.pause == nil:
 		since := now.Add(-pauseNoticed)
 		s.pause = &hostPause{since: since, briefly: since.Add(j.HostStall), steps: j.steps}
 	case e.Over && s.pause != nil:
 		if s.pause.announced {
-			j.at(j.Sites[site]).note("host %s answers again after %v", j.Sites[site], round(now.Sub(s.pause.since)))
+			j.at(j.Sites[site]).note("host %s is responding again after %v", j.Sites[site], round(now.Sub(s.pause.since)))
 		}
 		s.pause = nil
-		for _, other := range j.stays { // hosts that paused together don't wake at the same instant
+		for _, other := range j.hostRecords { // hosts that paused together don't wake at the same instant
 			if other.pause != nil {
 				other.pause.briefly = now.Add(max(j.HostStall, pauseNoticed))
 			}
@@ -47,7 +47,7 @@ func (j *Job) hostPaused(e HostPaused, now time.Time) {
 	}
 }
 
-// PausedAgents returns the agents whose hosts the job takes for paused.
+// PausedAgents returns the agents whose hosts the job considers paused.
 func (j *Job) PausedAgents() (agents []string) {
 	for site, host := range j.Sites {
 		if j.pauseOf(site) != nil {
@@ -59,10 +59,10 @@ func (j *Job) PausedAgents() (agents []string) {
 
 // pauseOf returns the pause of a host, or nil if it runs or is lost.
 func (j *Job) pauseOf(site int) *hostPause {
-	if _, gone := j.lost[site]; gone || j.stays[site] == nil {
+	if _, gone := j.lost[site]; gone || j.hostRecords[site] == nil {
 		return nil
 	}
-	return j.stays[site].pause
+	return j.hostRecords[site].pause
 }
 
 // onPausedHost reports whether c's host is paused.
@@ -78,8 +78,8 @@ func (j *Job) pauseDeadlines(at func(time.Time)) {
 	}
 }
 
-// giveUpPaused gives up the paused hosts whose time is over. It judges them together, because none of
-// them is sure to come back.
+// giveUpPaused gives up the paused hosts whose timeouts have expired. It judges all paused hosts together, because
+// none of them is sure to return.
 func (j *Job) giveUpPaused(now time.Time) {
 	for site, host := range j.Sites {
 		p := j.pauseOf(site)

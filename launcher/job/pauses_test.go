@@ -263,7 +263,8 @@ func (w *pauseWorld) heartbeat(p *simRank) {
 		pulse.Generation, pulse.Doing = p.generation, control.Works
 	}
 	for i := range w.pieces {
-		if n := float64(w.pieces); w.pieces > 1 && p.pieces&(1<<i) != 0 {
+		n := float64(w.pieces)
+		if w.pieces > 1 && p.pieces&(1<<i) != 0 {
 			pulse.Shards = new(append(pulse.Held(), control.Shard{From: float64(i) / n, To: float64(i+1) / n}))
 		}
 	}
@@ -291,7 +292,8 @@ func (w *pauseWorld) act(acts []Act) {
 			w.gen = a.Next
 		case Note:
 			w.note("%s", a.Line)
-			if subject := fmt.Sprint(a.Rank, a.Host); strings.Contains(a.Line, awaitedNote) {
+			subject := fmt.Sprint(a.Rank, a.Host)
+			if strings.Contains(a.Line, awaitedNote) {
 				w.awaited++
 				w.said[subject]++
 				if w.said[subject] > 1 {

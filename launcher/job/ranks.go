@@ -14,12 +14,12 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// gangish says whether the program may do without joining.
-func (j *Job) gangish() bool { return j.Gang || !j.Source }
+// mayBeGang reports whether the program is allowed to run without using the worker API.
+func (j *Job) mayBeGang() bool { return j.Gang || !j.Source }
 
 func (j *Job) hasJoined() bool { return !j.joined.IsZero() }
 
-// candidates yields the current candidate of each slot.
+// candidates returns the current candidate of each slot.
 func (j *Job) candidates() []*candidate {
 	var all []*candidate
 	for i := range j.slots {
@@ -30,7 +30,7 @@ func (j *Job) candidates() []*candidate {
 	return all
 }
 
-// ranked says whether a candidate is part of the generation, or of the first that is to be.
+// ranked reports whether a candidate is part of the current generation, or of the planned first one.
 func (j *Job) ranked(c *candidate) bool {
 	if j.gen.ID == 0 {
 		return c.slot < j.NP
@@ -42,11 +42,11 @@ func (j *Job) ranked(c *candidate) bool {
 	return c.generation == j.gen.ID
 }
 
-// useless says whether every rank has finished, and the candidate was none of them: whatever
-// becomes of it, the job has ended well.
+// useless reports whether training has finished without this candidate. Its failure then doesn't affect the
+// verdict.
 func (j *Job) useless(c *candidate) bool { return j.phase == finishing && !j.ranked(c) }
 
-// spare is a candidate that waits to take a rank's place.
+// spare returns a candidate that is ready to replace a rank, or nil.
 func (j *Job) spare() *candidate {
 	for _, c := range j.candidates() {
 		if c.registered && !c.exited && c.failure == nil && !j.ranked(c) {
@@ -63,8 +63,8 @@ func (j *Job) start(i int, now time.Time) {
 	s.startAt = time.Time{}
 	if !j.usable(s.site) {
 		from := j.Sites[s.site]
-		s.site = j.refuge()
-		if j.gangish() && !j.hasJoined() && s.current != nil {
+		s.site = j.pickHost()
+		if j.mayBeGang() && !j.hasJoined() && s.current != nil {
 			j.at(from).warn("restarting rank %d on host %s instead of %s, so that host has one more local rank", i, j.Sites[s.site], from)
 		}
 	}
@@ -92,11 +92,11 @@ func (j *Job) startAll(now time.Time) {
 	}
 }
 
-// addSpares adds the slots of spares. It is called once the program is known to join: in a gang, a spare
-// would run the whole program as one rank too many.
+// addSpares adds the slots for spares. It is only called once the program is known to use the worker API, because
+// in a gang a spare would run the whole program as an extra rank.
 func (j *Job) addSpares() {
 	for range j.Spares {
-		j.slots = append(j.slots, slot{site: j.refuge()})
+		j.slots = append(j.slots, slot{site: j.pickHost()})
 	}
 }
 
@@ -113,10 +113,13 @@ func (j *Job) register(m rendezvous.Member, now time.Time) {
 		return
 	}
 	if j.Gang {
-		j.fail(Cause{Rank: c.rank, Host: c.host, PID: c.pid, Kind: control.KindLaunch, member: c.member, Detail: "called worker.Run although --gang says that no rank does: leave out --gang"}, control.StatusUsage, now)
+		j.fail(Cause{
+			Rank: c.rank, Host: c.host, PID: c.pid, Kind: control.KindLaunch, member: c.member,
+			Detail: "called worker.Run although --gang says that no rank does: remove --gang",
+		}, control.StatusUsage, now)
 		return
 	}
-	m.Slot = c.slot // the launcher's word counts
+	m.Slot = c.slot // the launcher's slot is authoritative
 	if m.PID == 0 {
 		m.PID = c.pid
 	}
@@ -130,13 +133,14 @@ func (j *Job) register(m rendezvous.Member, now time.Time) {
 	default:
 		j.joined = now
 	}
-	for _, other := range j.candidates() { // those that ended before it was clear that ranks join
+	for _, other := range j.candidates() { // find ranks that exited before the program was known to use the worker API
 		if other.exited && other.end.Status == 0 {
 			j.blame(other, now)
 			return
 		}
 	}
-	if first := len(j.slots); j.hasJoined() && j.gangish() {
+	first := len(j.slots)
+	if j.hasJoined() && j.mayBeGang() {
 		j.addSpares()
 		for i := first; i < len(j.slots); i++ {
 			j.start(i, now)
@@ -144,7 +148,7 @@ func (j *Job) register(m rendezvous.Member, now time.Time) {
 	}
 }
 
-// Count takes in how far a rank says that it is.
+// Count updates the job's step count, epoch count and values from a rank's report.
 func (j *Job) Count(r control.Report) {
 	if c := j.members[r.Member]; c != nil {
 		c.step = max(c.step, r.Step)
@@ -164,18 +168,18 @@ func (j *Job) Count(r control.Report) {
 
 func (j *Job) report(r control.Report) {
 	j.Count(r)
-	j.repeated.heard(r.Generation, r.Step)
+	j.repeated.observe(r.Generation, r.Step)
 	j.recovering = j.recovering && !j.recovers(r)
 	if r.Generation == j.gen.ID && !j.held {
 		j.hold()
-		j.earlier = nil // its ranks have left it
+		j.earlier = nil // all ranks have left the older generations
 		j.wake()
 	}
 }
 
-// wake ends processes that were part of a generation for so short a time that they have not heard of it:
-// they wait for one to this day. It is no use to them before the others have left that generation, in which
-// a rank that gets a signal stops all.
+// wake stops released processes that were in a generation so briefly that they never learned of it, and are still
+// waiting for one. This must wait until the other ranks have left that generation, because a signal to one rank
+// stops the whole generation.
 func (j *Job) wake() {
 	for _, c := range j.candidates() {
 		if c.released && c.alive() && !c.holds && j.phase == training {
@@ -204,7 +208,7 @@ func (j *Job) failed(f control.Failure, now time.Time) {
 		c.failure, c.since = &f, now
 	}
 	if own && j.cause != nil && j.cause.member == c.member && j.cause.Kind == f.Kind {
-		j.cause.Detail = verb(f.Kind) + f.Detail // it knows best
+		j.cause.Detail = verb(f.Kind) + f.Detail // a rank's own report is the most accurate
 	}
 	if f.Saved != "" && j.saves.path == "" {
 		j.saves.path, j.saves.run = f.Saved, f.SavedRun
@@ -215,17 +219,17 @@ func (j *Job) failed(f control.Failure, now time.Time) {
 	if f.Kind == control.KindPaused || f.Kind == control.KindMaxSteps {
 		j.finalValues, j.steps = control.Merged(j.finalValues, f.Values), max(j.steps, f.Step)
 		if j.phase == training {
-			j.fare(Cause{Rank: -1, Host: j.Host, Kind: f.Kind, Detail: f.Detail}, now)
+			j.stopResumable(Cause{Rank: -1, Host: j.Host, Kind: f.Kind, Detail: f.Detail}, now)
 		}
 		return
 	}
-	if deterministic(f) && !j.dispensable(c) { // else its end says so
+	if deterministic(f) && !j.dispensable(c) { // otherwise it is handled when the process exits
 		j.blame(c, now)
 	}
 }
 
-// stranded has the ranks connect anew, unless that has not helped before. Where one of them was
-// late, it may help as often as it takes.
+// stranded makes the ranks reconnect in a new generation, and fails the job if that repeatedly doesn't help.
+// Retries are unlimited if the cause is a late rank.
 func (j *Job) stranded(e Stranded, now time.Time) {
 	s := e.Stranded
 	c := j.members[s.Member]
@@ -239,19 +243,19 @@ func (j *Job) stranded(e Stranded, now time.Time) {
 	j.damage(s)
 	late := j.members[e.late]
 	if late == nil {
-		j.unlink(s, now) // a word that comes late counts too
+		j.unlink(s, now) // reports from older generations count too
 	}
 	if c.exited || s.Generation != j.gen.ID || j.phase != training {
 		return
 	}
 	c.stranded = s.Generation
-	if j.anew = words.Line(s.Why); j.anew != "" {
-		return // the ranks count themselves
+	if j.regroupWhy = words.Line(s.Why); j.regroupWhy != "" {
+		return // the ranks limit these retries themselves
 	}
 	if late != nil {
-		j.anew = fmt.Sprintf("rank %d (pid %d on %s) is still in its own code: others go on waiting for it", late.rank, late.pid, late.host)
+		j.regroupWhy = fmt.Sprintf("rank %d (pid %d on %s) is still in its own code: others continue to wait for it", late.rank, late.pid, late.host)
 		if j.announced(late) || j.onPausedHost(late) {
-			j.anew = fmt.Sprintf("rank %d (pid %d on %s) has not connected yet: others continue to wait for it", late.rank, late.pid, late.host)
+			j.regroupWhy = fmt.Sprintf("rank %d (pid %d on %s) has not connected yet: others continue to wait for it", late.rank, late.pid, late.host)
 		}
 		j.stuckFrom = 0
 		return
@@ -259,10 +263,10 @@ func (j *Job) stranded(e Stranded, now time.Time) {
 	if j.steps > j.stuckAt || j.stuckFrom == 0 {
 		j.stuckAt, j.stuckFrom = j.steps, s.Generation
 	}
-	if tried := s.Generation - j.stuckFrom; tried >= mostStranded {
+	if tried := s.Generation - j.stuckFrom; tried >= maxStranded {
 		j.fail(Cause{
 			Rank: c.rank, Host: c.host, PID: c.pid, Step: j.steps, Kind: control.KindLost, member: c.member,
-			Detail: fmt.Sprintf("lost its connections again after connecting anew %d times without a step between: %s", tried, s.Detail),
+			Detail: fmt.Sprintf("lost its connections again after reconnecting %d times without completing a step: %s", tried, s.Detail),
 		}, control.StatusTemporary, now)
 	}
 }
@@ -273,7 +277,7 @@ func (j *Job) finish(f control.Finish, now time.Time) {
 		return
 	}
 	if f.Generation < c.finished {
-		return // it was sent before the one that is known, and has come late
+		return // an older record that arrived late
 	}
 	c.finished, c.summary, c.since, c.holds = f.Generation, f.Summary, now, true
 	j.finalValues, j.bundle = control.Merged(j.finalValues, f.Values), cmp.Or(f.Bundle, j.bundle)
@@ -297,20 +301,20 @@ func (j *Job) finish(f control.Finish, now time.Time) {
 		case c.exited || j.ranked(c):
 		case c.registered:
 			c.killAt = now.Add(j.Grace)
-		default: // it was to join, and hears of nothing yet
+		default: // it has not registered, so it receives no commands
 			c.killAt = now.Add(min(j.Grace, uselessFor))
 			j.do(Signal{c.member, syscall.SIGTERM})
 		}
 	}
 }
 
-// finished is the generation whose ranks have all finished. It may be an older one: ranks that
-// join wait for the next step of the others, and after the last step there is none.
+// finished returns the generation whose ranks have all finished, if any. It may be an older generation: joining
+// ranks wait for the next step of the existing ranks, and after the last step there is none.
 func (j *Job) finished() (g rendezvous.Generation, all bool) {
 	for _, g := range append(j.earlier[:len(j.earlier):len(j.earlier)], j.gen) {
 		if !slices.ContainsFunc(g.Members, func(m rendezvous.Member) bool {
 			c := j.members[m.ID]
-			return c == nil || c.finished != g.ID || c.end.Status != 0 // then its work after worker.Run is not done
+			return c == nil || c.finished != g.ID || c.end.Status != 0 // a failed exit means that its work after worker.Run is incomplete
 		}) {
 			return g, true
 		}
@@ -332,15 +336,15 @@ func (j *Job) exited(c *candidate, end Ending, now time.Time) {
 		if end.Status != 0 || c.failure != nil || c.finished != j.gen.ID || j.gen.ID == 0 {
 			j.replace(c, now)
 		}
-	case end.Status == 0 && c.failure == nil && j.gangish():
-	case j.gangish():
+	case end.Status == 0 && c.failure == nil && j.mayBeGang():
+	case j.mayBeGang():
 		j.gangExit(c, now)
 	default:
 		j.blame(c, now)
 	}
 }
 
-// replace starts a joined rank anew, or ends the job where that is not allowed or no use.
+// replace restarts a rank that had joined. It fails the job if a restart is not allowed or would not help.
 func (j *Job) replace(c *candidate, now time.Time) {
 	f := c.failure
 	useless := f == nil && c.end.Status == 0 || f != nil && deterministic(*f)
@@ -358,8 +362,8 @@ func (j *Job) replace(c *candidate, now time.Time) {
 		j.blame(c, now)
 		return
 	}
-	if !j.dispensable(c) && c.ownFault() && (counts || !c.silent) { // ranks that paused together are found one by one
-		if n := j.repeated.fails(cmp.Or(c.stalledIn, c.generation), j.slots[c.slot].started, j.steps, now); n >= mostAgain {
+	if !j.dispensable(c) && c.ownFault() && (counts || !c.silent) { // ranks that paused together are detected one at a time
+		if n := j.repeated.fails(cmp.Or(c.stalledIn, c.generation), j.slots[c.slot].started, j.steps, now); n >= maxSameStepFailures {
 			cause, status := causeOf(c, j.steps)
 			cause.Times = n
 			j.fail(cause, status, now)
@@ -370,7 +374,7 @@ func (j *Job) replace(c *candidate, now time.Time) {
 		if f != nil && f.Kind == control.KindLost {
 			if j.suspect == nil {
 				cause, status := causeOf(c, j.steps)
-				j.suspect, j.suspectS = &cause, status
+				j.suspect, j.suspectStatus = &cause, status
 				j.blameAt = now.Add(settleLost)
 			}
 			return
@@ -378,7 +382,7 @@ func (j *Job) replace(c *candidate, now time.Time) {
 		j.blame(c, now)
 		return
 	}
-	if now.Sub(c.started) > longestPause { // it lived: what has ended it is another thing
+	if now.Sub(c.started) > longestPause { // it ran for a while, so this is not a crash loop
 		j.slots[c.slot].failures = 0
 	}
 	if counts {
@@ -392,11 +396,11 @@ func (j *Job) replace(c *candidate, now time.Time) {
 	if j.ranked(c) {
 		j.outage.begin(j.gen.ID, now)
 	}
-	c.remedy = fmt.Sprintf("starting it anew (restart %d of %d)", j.restarts, j.Restarts)
+	c.remedy = fmt.Sprintf("restarting it (restart %d of %d)", j.restarts, j.Restarts)
 	if j.ranked(c) && j.spare() != nil {
-		c.remedy = fmt.Sprintf("a spare takes its place, another is started (restart %d of %d)", j.restarts, j.Restarts)
+		c.remedy = fmt.Sprintf("a spare takes its place, and a new spare is started (restart %d of %d)", j.restarts, j.Restarts)
 	}
-	for i := range j.slots { // who finished and left before it was known that all had is needed again
+	for i := range j.slots { // restart ranks that had already finished and exited, since they are needed again
 		if o := j.slots[i].current; o.exited && j.slots[i].startAt.IsZero() && !j.slots[i].retired {
 			j.slots[i].startAt = now
 		}
@@ -412,7 +416,7 @@ func (j *Job) drained(c *candidate, t Tail) {
 	if c.remedy != "" {
 		j.about(c).warn("%s: %s", words.Line(cause.String()), c.remedy)
 	}
-	// Its last words may say more than its status did.
+	// Standard error may explain more than the exit status did.
 	if j.cause != nil && j.cause.member == c.member && c.end.Signal == 0 && j.cause.Kind == control.KindExit {
 		cause.Times = j.cause.Times
 		j.cause, j.status = &cause, status
@@ -421,13 +425,13 @@ func (j *Job) drained(c *candidate, t Tail) {
 	}
 }
 
-// mustRegister is when a candidate has to have registered; zero for never.
+// mustRegister returns a candidate's registration deadline, or zero if it has none.
 func (j *Job) mustRegister(c *candidate) time.Time {
 	if c.registered || c.exited || c.released || j.phase != training {
 		return time.Time{}
 	}
 	from := c.started
-	if j.gangish() && c.pid != 0 { // without one its host has not said that it runs
+	if j.mayBeGang() && c.pid != 0 { // a PID of 0 means that its agent has not confirmed the start
 		first := cmp.Or(j.joined, j.counted)
 		if first.IsZero() {
 			return time.Time{}
@@ -439,24 +443,24 @@ func (j *Job) mustRegister(c *candidate) time.Time {
 	return from.Add(j.StartTimeout)
 }
 
-// regroup commits the next generation if there is to be one.
+// regroup commits the next generation if one is due, and reports whether it did.
 func (j *Job) regroup(now time.Time) (committed bool) {
 	if j.phase != training || !j.hasJoined() && !j.counts() || now.Before(j.fenced) || j.fixed() {
 		return false
 	}
 	leave := j.drains() && j.moved()
-	heir := ""
+	donor := ""
 	if leave {
-		heir = j.bequeaths()
+		donor = j.stateDonor()
 	}
 	var seen []rendezvous.Sighting
 	for _, c := range j.members {
 		if j.gen.ID == 0 && c.slot >= j.NP {
-			continue // so that it starts as it was placed
+			continue // keep spares out, so that the first generation matches the placement
 		}
 		if c.registered && !c.released && (j.slots[c.slot].current == c || c.generation == j.gen.ID) {
 			state := c.state()
-			if leave && state == rendezvous.Registered && j.leaving(c) && c.member != heir {
+			if leave && state == rendezvous.Registered && j.leaving(c) && c.member != donor {
 				state = rendezvous.Leaving
 			}
 			seen = append(seen, rendezvous.Sighting{
@@ -466,29 +470,30 @@ func (j *Job) regroup(now time.Time) (committed bool) {
 	}
 	slices.SortFunc(seen, func(a, b rendezvous.Sighting) int { return strings.Compare(a.Member.ID, b.Member.ID) })
 	policy := j.policy()
-	if heir != "" && policy.Max == 1 { // it and the one that takes its place
+	if donor != "" && policy.Max == 1 { // the donor and its replacement
 		policy.Min, policy.Max = 2, 2
 	}
 	next, why, ok := rendezvous.Next(j.gen, seen, now, policy)
-	// Ranks follow one planned generation at a time. Two ahead, they would be fenced from the checkpoint
-	// of a stop, which comes just then where a platform ends all hosts at once.
+	// Ranks follow one planned generation at a time. If the job were two ahead, they would be fenced from writing
+	// the checkpoint for a stop. Such a stop comes at just this moment when a platform shuts down all hosts
+	// together.
 	if !ok || next.Planned && j.gen.Planned && !j.held && j.hostGoes() {
 		return false
 	}
 	switch {
-	case j.anew == "":
+	case j.regroupWhy == "":
 	case slices.Equal(next.Members, j.gen.Members):
-		why = j.anew
+		why = j.regroupWhy
 	default:
-		why += "; " + j.anew
+		why += "; " + j.regroupWhy
 	}
-	j.anew = ""
+	j.regroupWhy = ""
 	next.Why = why
 	j.advance(next, now)
 	return true
 }
 
-// advance commits a generation, and gives its members their ranks.
+// advance commits a generation and assigns ranks to its members.
 func (j *Job) advance(next rendezvous.Generation, now time.Time) {
 	j.do(Commit{j.gen.ID, next})
 	before := j.gen

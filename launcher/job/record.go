@@ -12,11 +12,11 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// Record is an event, and when it happened, as the replicas of a job hold it: one of the
-// pointers is set, or none where only time has passed.
+// A Record is a timestamped event in the form that is replicated. At most one of the event fields is set. A record
+// without any is a Tick.
 type Record struct {
-	decided    bool               // in a history
-	Seq        uint64             `json:"seq,omitempty"` // from 1, known once it is held
+	decided    bool               // the job acted on it; only set in a History
+	Seq        uint64             `json:"seq,omitempty"` // sequence number from 1, assigned when the record is applied
 	At         time.Time          `json:"at"`
 	Agent      *control.AgentNews `json:"agent,omitempty"`
 	Registered *rendezvous.Member `json:"registered,omitempty"`
@@ -25,7 +25,7 @@ type Record struct {
 	Finished   *control.Finish    `json:"finished,omitempty"`
 	Saved      *control.Saved     `json:"saved,omitempty"`
 	Stranded   *strandedRecord    `json:"stranded,omitempty"`
-	Said       *said              `json:"said,omitempty"`
+	Said       *messageRecord              `json:"said,omitempty"`
 	HostLost   *hostLoss          `json:"host_lost,omitempty"`
 	Stalled    *stallRecord       `json:"stalled,omitempty"`
 	Holds      *Holds             `json:"holds,omitempty"`
@@ -37,11 +37,11 @@ type Record struct {
 	HostUp     *hostUp            `json:"host_up,omitempty"`
 	Drain      *drainRecord       `json:"drain,omitempty"`
 	Broken     string             `json:"broken,omitempty"`
-	Shown      map[string]Mark    `json:"shown,omitempty"` // how far the views are, by name
-	Told       bool               `json:"told,omitempty"`  // how the job has ended is where it was to be written
+	Shown      map[string]Mark    `json:"shown,omitempty"` // positions of the views, by name
+	Told       bool               `json:"told,omitempty"`  // the verdict and metrics have been written
 }
 
-type said struct {
+type messageRecord struct {
 	Member string `json:"member"`
 	Line   string `json:"line"`
 }
@@ -92,7 +92,7 @@ type signalRecord struct {
 	Within  time.Duration `json:"within,omitempty"`
 }
 
-// RecordOf is an event as replicas hold it.
+// RecordOf returns the record for an event that happened at the given time.
 func RecordOf(e Event, at time.Time) Record {
 	r := Record{At: at}
 	switch e := e.(type) {
@@ -109,7 +109,7 @@ func RecordOf(e Event, at time.Time) Record {
 	case Stranded:
 		r.Stranded = &strandedRecord{e.Stranded, e.late}
 	case Said:
-		r.Said = &said{e.Member, e.Line}
+		r.Said = &messageRecord{e.Member, e.Line}
 	case HostLost:
 		r.HostLost = &hostLoss{e.Host, e.Why}
 	case Stalled:
@@ -139,7 +139,7 @@ func RecordOf(e Event, at time.Time) Record {
 	return r
 }
 
-// Event is RecordOf's inverse.
+// Event returns the recorded event. It is the inverse of RecordOf.
 func (r Record) Event() Event {
 	switch {
 	case r.Agent != nil:
@@ -184,16 +184,16 @@ func (r Record) Event() Event {
 	return Tick{}
 }
 
-// Encode is what DecodeRecord reads.
+// Encode returns the record in the form that DecodeRecord reads.
 func (r Record) Encode() []byte {
 	data, err := json.Marshal(r)
 	if err != nil {
-		panic("launcher: record: " + err.Error()) // words and numbers
+		panic("launcher: record: " + err.Error()) // strings and numbers always marshal
 	}
 	return data
 }
 
-// DecodeRecord reads a record of the same version.
+// DecodeRecord decodes a record that the same version of gorun encoded.
 func DecodeRecord(data []byte) (r Record, err error) {
 	if err := json.Unmarshal(data, &r); err != nil {
 		return r, fmt.Errorf("record of an event: %w", err)
@@ -201,19 +201,18 @@ func DecodeRecord(data []byte) (r Record, err error) {
 	return r, nil
 }
 
-// History is all that a job was told, so that who reads it from the start knows what who was
-// told knows. Of reports between two decisions it keeps the last, and of what
-// is only told to people the newest: a job that runs for weeks has a short one.
+// A History is a compacted log of a job's records. Replaying it reproduces the job's state. It keeps only the last
+// reports between two decisions and the newest log messages, so it stays short even if the job runs for weeks.
 type History []Record
 
-// Add takes in a record, on which something was decided or not.
+// Add appends a record and compacts the history. decided reports whether the job acted on the record.
 func (h *History) Add(r Record, decided bool) {
 	r.decided = decided
 	switch {
 	case r.Shown != nil:
 		h.forget(func(o Record) bool { return o.Shown != nil }, 1)
 	case r.Event() == Event(Tick{}) && !decided && !r.Told:
-		return // time has passed, as the next record says too
+		return // the next record's timestamp makes this tick redundant
 	case r.Said != nil:
 		h.forget(func(o Record) bool { return o.Said != nil }, maxSaid)
 	case r.Saved != nil:
@@ -221,7 +220,7 @@ func (h *History) Add(r Record, decided bool) {
 	}
 	if r.idle() {
 		for i := len(*h) - 1; i >= 0 && (*h)[i].idle(); i-- {
-			if r.voids((*h)[i]) {
+			if r.supersedes((*h)[i]) {
 				*h = append((*h)[:i], (*h)[i+1:]...)
 				break
 			}
@@ -230,13 +229,13 @@ func (h *History) Add(r Record, decided bool) {
 	*h = append(*h, r)
 }
 
-// maxSaid is how many lines of workers are remembered: nothing follows from them.
+// maxSaid is the number of workers' messages that are kept. No decision depends on them.
 const maxSaid = 1024
 
-// maxSaved is how many checkpoints are.
+// maxSaved is the number of checkpoint records that are kept.
 const maxSaved = 4096
 
-// forget leaves out the oldest records of a kind that are more than most.
+// forget drops the oldest records of a kind, leaving room for one more within the limit most.
 func (h *History) forget(kind func(Record) bool, most int) {
 	n := 0
 	for _, r := range *h {
@@ -256,10 +255,11 @@ func (h *History) forget(kind func(Record) bool, most int) {
 	})
 }
 
-// idle says whether nothing was decided on this record.
+// idle reports whether r is a step report or view position that caused no action.
 func (r Record) idle() bool { return r.Reported != nil && !r.decided || r.Shown != nil }
 
-// voids says whether nothing is known from another, earlier record that isn't from this one.
-func (r Record) voids(o Record) bool {
-	return r.Reported != nil && o.Reported != nil && o.Reported.Member == r.Reported.Member && o.Reported.Step <= r.Reported.Step && o.Reported.Epoch <= r.Reported.Epoch
+// supersedes reports whether r makes the earlier record o redundant.
+func (r Record) supersedes(o Record) bool {
+	return r.Reported != nil && o.Reported != nil && o.Reported.Member == r.Reported.Member &&
+		o.Reported.Step <= r.Reported.Step && o.Reported.Epoch <= r.Reported.Epoch
 }

@@ -7,21 +7,21 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// mostAgain is how many failures without a step between end a job: what fails there does so
-// each time, however many restarts are left.
-const mostAgain = 3
+// maxSameStepFailures is the number of failures at one step that end the job, however many restarts are left. Such
+// a failure is assumed to be deterministic.
+const maxSameStepFailures = 3
 
 // sameStepFailures counts failures at one step. Ranks that fail together count once.
 type sameStepFailures struct {
-	step  int    // steps done then
-	times int    // failures since it was done
-	gen   uint64 // newest generation of which a rank has failed
-	tries int    // and of those that were in none, how often their slots had been started
+	step  int    // step count at the failures
+	times int    // failures since that step
+	gen   uint64 // newest generation in which a rank has failed
+	tries int    // highest start count of a slot whose rank failed before joining a generation
 	last  time.Time
 }
 
-// fails counts a rank that has failed, and returns how many have in a row. Where a program tells
-// of no steps, those count that follow each other within a while.
+// fails records a rank's failure and returns the number of consecutive failures. If the program reports no steps,
+// failures count as consecutive when they are less than steadyFor apart.
 func (a *sameStepFailures) fails(generation uint64, tries, steps int, now time.Time) int {
 	if steps > a.step || steps == 0 && now.Sub(a.last) >= steadyFor {
 		*a = sameStepFailures{step: steps, gen: a.gen, tries: a.tries}
@@ -37,8 +37,8 @@ func (a *sameStepFailures) fails(generation uint64, tries, steps int, now time.T
 	return a.times
 }
 
-// heard takes in a report: those of steps before a failure may come after it.
-func (a *sameStepFailures) heard(generation uint64, step int) {
+// observe records a step report. Reports of steps before a failure may arrive after the failure.
+func (a *sameStepFailures) observe(generation uint64, step int) {
 	if generation <= a.gen {
 		a.step = max(a.step, step)
 	}
@@ -47,12 +47,12 @@ func (a *sameStepFailures) heard(generation uint64, step int) {
 // restart counts one event after which ranks, or a gang, are restarted.
 func (j *Job) restart(now time.Time) {
 	j.restarts++
-	j.restarted, j.resteps, j.recovering = now, j.steps, true
+	j.restarted, j.restartSteps, j.recovering = now, j.steps, true
 }
 
-// sameEvent reports whether the loss of c belongs to the event that the last restart has counted:
-// c was already running then, and no step has been done since. A process that was started later
-// counts again, so a crash loop uses up its restarts.
+// sameEvent reports whether the loss of c belongs to the fault that the last restart counted. That is so if c was
+// already running then and no step has completed since. A process that was started later counts again, so a crash
+// loop uses up its restarts.
 //
 // The report of a step can arrive after the death that follows it. So a process that exits well after the
 // restart, in a generation that was formed since, counts again too.
@@ -61,26 +61,26 @@ func (j *Job) sameEvent(c *candidate) bool {
 	return j.recovering && c.restarts < j.restarts+j.forgiven && !later
 }
 
-// togetherWithin is how far apart the job may hear of processes that were killed at once.
+// togetherWithin is the maximum spread between the exit reports of processes that were killed together.
 const togetherWithin = 250 * time.Millisecond
 
 // recovers reports whether r shows a step after the last restart. Reports of the failed generation
 // can arrive late, so during an outage only a later generation counts.
 func (j *Job) recovers(r control.Report) bool {
-	return j.outage.ends(r) || j.outage.since.IsZero() && r.Step > j.resteps
+	return j.outage.ends(r) || j.outage.since.IsZero() && r.Step > j.restartSteps
 }
 
-// forgive forgets restarts after which the job has trained for a while: in a month something
-// happens now and then. A program that tells of no steps may do the same over and over.
+// forgive resets the restart count once the job has trained for a while, because a long job will see occasional
+// faults. It doesn't do so for a program that reports no steps, which might be repeating the same work.
 func (j *Job) forgive(now time.Time) {
-	if j.steps > j.resteps && now.Sub(j.restarted) >= steadyFor {
+	if j.steps > j.restartSteps && now.Sub(j.restarted) >= steadyFor {
 		j.forgiven += j.restarts
 		j.restarts = 0
 	}
 }
 
-// ownFault says whether a candidate that has ended did so by what it has done: not because
-// somebody else killed it, or was lost.
+// ownFault reports whether an exited candidate failed by itself, rather than being killed externally or losing a
+// peer or its host.
 func (c *candidate) ownFault() bool {
 	switch {
 	case c.failure != nil:

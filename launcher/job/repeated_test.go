@@ -98,7 +98,7 @@ func TestWhatFailsAtOneStepIsNotStartedForEver(t *testing.T) {
 		p.wait(longestPause)
 		p.register("0.3", "1.3")
 		p.exit("2.2", Ending{Status: 134, Signal: syscall.SIGABRT})
-		if want := "rank 0 (host h, pid 4716) failed 3 times before its first step: was ended by SIGABRT"; p.job.cause == nil || p.job.status != 134 || p.job.cause.String() != want {
+		if want := "rank 0 (host h, pid 4716) failed 3 times before its first step: was killed by SIGABRT"; p.job.cause == nil || p.job.status != 134 || p.job.cause.String() != want {
 			t.Errorf("status %d: %v, want %q", p.job.status, p.job.cause, want)
 		}
 	})

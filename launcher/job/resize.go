@@ -10,11 +10,11 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// growSettle is how long ranks that make the job bigger wait for each other, so that they
-// cost the others one generation and not one each.
+// growSettle is how long new ranks wait for each other, so that they cause one generation change instead of one
+// each.
 const growSettle = 500 * time.Millisecond
 
-// MayResize says why the job can't have another number of ranks, nil if it can.
+// MayResize returns an error if the job can't be resized to np ranks.
 func (j *Job) MayResize(np int) error {
 	total, known := 0, true
 	for site, n := range j.Capacity {
@@ -29,18 +29,19 @@ func (j *Job) MayResize(np int) error {
 	case j.phase != training:
 		return errEnding
 	case j.gen.ID == 0:
-		return fmt.Errorf("its ranks have not begun to train, or never call worker.Run: only a job that trains can be resized")
+		return fmt.Errorf("its ranks have not begun to train, or never call worker.Run: only a job that is training can be resized")
 	case j.fixed():
 		return errFixed
 	case np < j.least():
-		return fmt.Errorf("%s: its model is divided among %d, so want at least as many", words.Plural(np, "rank"), j.least())
+		return fmt.Errorf("%s: the model is sharded across %d, so want at least as many", words.Plural(np, "rank"), j.least())
 	case known && np+j.Spares > total && !j.Oversubscribe && !j.Joins:
-		return fmt.Errorf("%s: its hosts have slots for %d: only a job that was started with --oversubscribe may have more", words.Plural(np, "rank"), total-j.Spares)
+		return fmt.Errorf("%s: its hosts have slots for %d: only a job that was started with --oversubscribe may have more",
+			words.Plural(np, "rank"), total-j.Spares)
 	}
 	return nil
 }
 
-// least is how many ranks hold the program's model together; 0 where one does.
+// least returns the number of ranks that the model is sharded across, or 0 if it isn't sharded.
 func (j *Job) least() (n int) {
 	for _, m := range j.gen.Members {
 		n = max(n, m.Least)
@@ -48,25 +49,26 @@ func (j *Job) least() (n int) {
 	return n
 }
 
-// needs raises --min-np to the ranks that hold the model. A job that has fewer is refused by its ranks.
+// needs raises --min-np to the number of ranks that the model is sharded across. If the job has fewer ranks than
+// that, the ranks report the error.
 func (j *Job) needs(least int) {
 	if j.elastic() && j.MinNP < least && least <= j.NP {
-		j.note("the model is divided among %d ranks: --min-np is %[1]d instead of %d", least, j.MinNP)
+		j.note("the model is sharded across %d ranks: --min-np is %[1]d instead of %d", least, j.MinNP)
 		j.MinNP = least
 	}
 }
 
-// resize makes the job bigger or smaller, after a step that all of its ranks complete.
+// resize grows or shrinks the job at a step boundary.
 func (j *Job) resize(e ResizeAsked, now time.Time) {
 	np := e.NP
 	if j.elastic() && np == j.top || !j.elastic() && np == j.NP || j.MayResize(np) != nil {
 		return
 	}
 	change := fmt.Sprintf("instead of %d", j.NP)
-	if np == j.NP { // and would have more once there are slots
+	if np == j.NP { // an elastic job that would otherwise grow further
 		change = "at most"
 	}
-	j.note("gorun resize (%s): the job is to have %s %s", e.By, words.Plural(np, "rank"), change)
+	j.note("gorun resize (%s): the job will have %s %s", e.By, words.Plural(np, "rank"), change)
 	j.NP, j.top = np, np
 	if j.elastic() {
 		j.MinNP = min(j.MinNP, np)
@@ -75,13 +77,14 @@ func (j *Job) resize(e ResizeAsked, now time.Time) {
 	j.trim()
 }
 
-// Lacks is how many slots the job would lack with so many ranks.
+// Lacks returns the number of slots that the job would be short of with np ranks.
 func (j *Job) Lacks(np int) int { return max(np+j.Spares-j.room(), 0) }
 
-// awaited is how many candidates are missing.
-func (j *Job) awaited() int { return j.NP - j.staying() + j.Spares - len(j.beside()) }
+// awaited returns the number of missing candidates.
+func (j *Job) awaited() int { return j.NP - j.staying() + j.Spares - len(j.unrankedSlots()) }
 
-// vacant is how many of them can be started: all, unless hosts may join first.
+// vacant returns how many candidates can be started now. There is no limit unless hosts may join or a drain is in
+// progress.
 func (j *Job) vacant() int {
 	switch {
 	case !j.Joins && !j.drains():
@@ -91,10 +94,10 @@ func (j *Job) vacant() int {
 	}
 	n, load := 0, j.load()
 	for site, slots := range j.Capacity {
-		s, known := j.stays[site]
+		s, known := j.hostRecords[site]
 		_, gone := j.lost[site]
 		switch {
-		case known && !gone && s.draining && s.cramped:
+		case known && !gone && s.draining && s.overcommitted:
 			return unbounded
 		case !j.usable(site):
 		case slots == 0 || j.Oversubscribe && !j.elastic():
@@ -106,7 +109,7 @@ func (j *Job) vacant() int {
 	return n
 }
 
-// add starts so many candidates more.
+// add starts n more candidates.
 func (j *Job) add(n int, now time.Time) {
 	for range n {
 		i := slices.IndexFunc(j.slots, func(s slot) bool { return s.retired && s.current.exited && s.current.drained })
@@ -114,14 +117,14 @@ func (j *Job) add(n int, now time.Time) {
 			i = len(j.slots)
 			j.slots = append(j.slots, slot{retired: true})
 		}
-		j.slots[i].site = j.refuge()
+		j.slots[i].site = j.pickHost()
 		j.slots[i].retired = false
 		j.start(i, now)
 	}
 }
 
-// beside is the slots in use that the generation has no rank from.
-func (j *Job) beside() []int {
+// unrankedSlots returns the active slots that have no rank in the current generation.
+func (j *Job) unrankedSlots() []int {
 	held := make([]bool, len(j.slots))
 	for _, m := range j.gen.Members {
 		held[m.Slot] = true
@@ -135,9 +138,9 @@ func (j *Job) beside() []int {
 	return all
 }
 
-// trim gives up slots that nobody will need any more: those in which nobody runs, then the last.
+// trim retires slots that are no longer needed: first those without a running process, then the last ones.
 func (j *Job) trim() {
-	all := j.beside()
+	all := j.unrankedSlots()
 	keep := j.Spares + max(0, j.NP-j.staying())
 	for _, m := range j.gen.Members {
 		if s := &j.slots[m.Slot]; len(all) > keep && !s.retired && s.current.exited && !s.startAt.IsZero() {
@@ -154,11 +157,11 @@ func (j *Job) trim() {
 	}
 }
 
-// grows says whether ranks are on their way that make the job bigger.
+// grows reports whether the job is waiting for additional ranks.
 func (j *Job) grows() bool { return j.gen.ID > 0 && len(j.gen.Members) < j.NP }
 
-// dispensable says whether the job does without a candidate that no rank waits for: a spare,
-// or one that was to make the job bigger.
+// dispensable reports whether the job can do without a candidate, because no rank is waiting for it. That applies
+// to spares and to candidates that would grow the job.
 func (j *Job) dispensable(c *candidate) bool {
 	if j.gen.ID == 0 || j.phase != training || j.ranked(c) {
 		return false
@@ -171,7 +174,7 @@ func (j *Job) dispensable(c *candidate) bool {
 	return true
 }
 
-// giveUp goes on without a candidate, and without what it was for.
+// giveUp drops a candidate, and cancels the growth, move or spare that it was started for.
 func (j *Job) giveUp(c *candidate, why string) {
 	if c.released {
 		return
@@ -179,8 +182,8 @@ func (j *Job) giveUp(c *candidate, why string) {
 	what := "a spare"
 	switch {
 	case j.staying() < len(j.gen.Members):
-		what = "in the place of one that is to leave"
-		j.recall(fmt.Sprintf("pid %d on %s, which was to take a place, %s", c.pid, c.host, words.Line(why)))
+		what = "the replacement for a departing rank"
+		j.cancelDrains(fmt.Sprintf("pid %d on %s, started as a replacement, %s", c.pid, c.host, words.Line(why)))
 	case j.grows():
 		what = fmt.Sprintf("one of %s", words.Plural(j.NP, "rank"))
 		j.NP--
@@ -189,7 +192,7 @@ func (j *Job) giveUp(c *candidate, why string) {
 	default:
 		j.Spares--
 	}
-	j.about(c).warn("pid %d on %s, to be %s, %s: the job goes on without it", c.pid, c.host, what, words.Line(why))
+	j.about(c).warn("pid %d on %s, started as %s, %s: the job continues without it", c.pid, c.host, what, words.Line(why))
 	c.released = true
 	j.slots[c.slot].retired, j.slots[c.slot].startAt = true, time.Time{}
 	if c.alive() {
@@ -197,10 +200,10 @@ func (j *Job) giveUp(c *candidate, why string) {
 	}
 }
 
-// policy is how many ranks there are to be. While a job grows the ranks that it has train.
+// policy returns the size limits for the next generation. While a job grows, its existing ranks keep training.
 func (j *Job) policy() rendezvous.Policy {
 	p := rendezvous.Policy{Min: j.NP, Max: j.NP}
-	if j.elastic() && j.gen.ID > 0 { // fewer train while others are on their way
+	if j.elastic() && j.gen.ID > 0 { // train with fewer ranks while others start
 		p.Min, p.Settle = j.MinNP, growSettle
 		return p
 	}
@@ -210,17 +213,17 @@ func (j *Job) policy() rendezvous.Policy {
 	return p
 }
 
-// ripens is when a rank that makes the job bigger has waited for others for long enough;
-// zero where it isn't one.
-func (j *Job) ripens(c *candidate) time.Time {
+// settledAt returns when a rank that grows the job stops waiting for other new ranks. It returns zero for any other
+// candidate.
+func (j *Job) settledAt(c *candidate) time.Time {
 	if j.phase != training || !j.grows() || !c.registered || c.exited || c.released || j.ranked(c) {
 		return time.Time{}
 	}
 	return c.since.Add(growSettle << min(j.slots[c.slot].failures, 6))
 }
 
-// release lets go of who was part of the generation before, lives, and is not part of this
-// one. They end by themselves once they hear of it.
+// release releases the members of the previous generation that are not in the planned new one. They exit by
+// themselves when they learn of it.
 func (j *Job) release(before rendezvous.Generation) {
 	for _, m := range before.Members {
 		c := j.members[m.ID]

@@ -14,7 +14,7 @@ import (
 
 func TestAJobGrowsOnce(t *testing.T) {
 	p := started(t, nil)
-	p.tell(ResizeAsked{NP: 5, By: "ann"}).want("note gorun resize (ann): the job is to have 5 ranks instead of 3", "start 3.1", "start 4.1")
+	p.tell(ResizeAsked{NP: 5, By: "ann"}).want("note gorun resize (ann): the job will have 5 ranks instead of 3", "start 3.1", "start 4.1")
 	p.register("3.1").want() // the other one may be near
 	p.wait(300 * time.Millisecond).register("4.1").want()
 	p.wait(200*time.Millisecond).want("commit 2: 0.1 1.1 2.1 3.1 4.1", "note generation 2: joined by pid 4714 on h as rank 3 and pid 4715 on h as rank 4")
@@ -32,11 +32,11 @@ func TestAJobGrowsOnce(t *testing.T) {
 
 func TestAJobShrinksAndGrowsAgain(t *testing.T) {
 	p := started(t, nil)
-	p.tell(ResizeAsked{NP: 1, By: "ann"}).want("note gorun resize (ann): the job is to have 1 rank instead of 3", "commit 2: 0.1",
+	p.tell(ResizeAsked{NP: 1, By: "ann"}).want("note gorun resize (ann): the job will have 1 rank instead of 3", "commit 2: 0.1",
 		"note generation 2: ranks 1 (pid 4712 on h) and 2 (pid 4713 on h) released, the limit is 1; going on with 1 rank")
 	p.exit("1.1", well).want()
 	p.exit("2.1", Ending{Status: 1}).want() // however they end
-	p.tell(ResizeAsked{NP: 2, By: "ann"}).want("note gorun resize (ann): the job is to have 2 ranks instead of 1", "start 1.2")
+	p.tell(ResizeAsked{NP: 2, By: "ann"}).want("note gorun resize (ann): the job will have 2 ranks instead of 1", "start 1.2")
 	p.register("1.2").wait(time.Second)
 	if p.did[0] != "commit 3: 0.1 1.2" {
 		t.Fatalf("decided %q", p.did)
@@ -64,9 +64,9 @@ func TestAJobThatGrowsLosesARank(t *testing.T) {
 
 func TestAResizeIsTakenBack(t *testing.T) {
 	p := spared(t, nil) // whose slot 3 is the spare's
-	p.tell(ResizeAsked{NP: 5, By: "ann"}).want("note gorun resize (ann): the job is to have 5 ranks instead of 3", "start 4.1", "start 5.1")
+	p.tell(ResizeAsked{NP: 5, By: "ann"}).want("note gorun resize (ann): the job will have 5 ranks instead of 3", "start 4.1", "start 5.1")
 	p.register("4.1")
-	p.tell(ResizeAsked{NP: 3, By: "ann"}).want("note gorun resize (ann): the job is to have 3 ranks instead of 5", "SIGTERM 5.1", "SIGTERM 4.1")
+	p.tell(ResizeAsked{NP: 3, By: "ann"}).want("note gorun resize (ann): the job will have 3 ranks instead of 5", "SIGTERM 5.1", "SIGTERM 4.1")
 	p.exit("4.1", Ending{Status: 143}).exit("5.1", Ending{Signal: 15, Status: 143}).wait(time.Minute).want()
 	p.exit("1.1", killed) // the spare is still there
 	if p.did[1] != "commit 2: 0.1 2.1 3.1" {
@@ -79,10 +79,10 @@ func TestAJobThatCannotGrowGoesOn(t *testing.T) {
 	p := started(t, func(r *Rules) { r.Restarts = 0 })
 	p.tell(ResizeAsked{NP: 7, By: "ann"})
 	p.did = nil
-	p.tell(NotStarted{"3.1", errors.New("no such file")}).want("note pid 4714 on h, to be one of 7 ranks, could not be started: no such file: the job goes on without it")
-	p.exit("4.1", Ending{Status: 64}).want("note pid 4715 on h, to be one of 6 ranks, exited with status 64: the job goes on without it")
+	p.tell(NotStarted{"3.1", errors.New("no such file")}).want("note pid 4714 on h, started as one of 7 ranks, could not be started: no such file: the job continues without it")
+	p.exit("4.1", Ending{Status: 64}).want("note pid 4715 on h, started as one of 6 ranks, exited with status 64: the job continues without it")
 	p.register("5.1").wait(time.Minute)
-	if p.did[0] != "note pid 4717 on h, to be one of 5 ranks, had not called worker.Run 1m0s after it was started: the job goes on without it" && p.did[0] != "commit 2: 0.1 1.1 2.1 5.1" {
+	if p.did[0] != "note pid 4717 on h, started as one of 5 ranks, had not called worker.Run 1m0s after it was started: the job continues without it" && p.did[0] != "commit 2: 0.1 1.1 2.1 5.1" {
 		t.Fatalf("decided %q", p.did)
 	}
 	if n := len(p.job.gen.Members); n != 4 || p.job.NP != 4 || p.job.phase != training {
@@ -150,7 +150,7 @@ func TestADividedModelKeepsItsRanks(t *testing.T) {
 	for _, id := range []string{"0.1", "1.1", "2.1"} {
 		p.tell(Registered{rendezvous.Member{ID: id, Host: "h", Addr: "a:" + id, Least: 2}})
 	}
-	if err := p.job.MayResize(1); err == nil || !strings.Contains(err.Error(), "1 rank: its model is divided among 2") {
+	if err := p.job.MayResize(1); err == nil || !strings.Contains(err.Error(), "1 rank: the model is sharded across 2") {
 		t.Errorf("a resize to 1 rank: %v", err)
 	}
 	if err := p.job.MayResize(2); err != nil {

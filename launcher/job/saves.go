@@ -14,28 +14,28 @@ import (
 // to stop normally save after their next step. A rank that cannot reach a step, because a peer is
 // gone or its own program has failed, asks for an emergency generation before it exits:
 //
-//	rank    Stranded{Unsaved} ──►           connect, synchronise, save ──► Saved ──► exit
+//	rank    Stranded{Unsaved} ──►           connect, synchronize, save ──► Saved ──► exit
 //	job                    commit the live ranks, with Emergency set
 //
 // Until the checkpoint is written the grace period does not apply. The wait ends only at the
 // scheduler's deadline, or after control.SavePatience without progress.
 
-// saves is what the job knows of its checkpoints.
+// saves is the job's checkpoint state.
 type saves struct {
 	path, run string        // of the newest checkpoint
 	step      int           // of that checkpoint
 	resumed   control.Saved // the checkpoint that the ranks resumed from last
 	failed    int           // checkpoints that could not be written
-	owed      bool          // the job is ending, and its last checkpoint is still to come
-	concluded bool          // it has come, or has failed
+	owed      bool          // the job is ending and expects a final checkpoint
+	concluded bool          // the final checkpoint was written or has failed
 	progress  time.Time     // when that checkpoint last made progress
-	announced bool          // the user was told that the job waits for it
+	announced bool          // the job has logged that it is waiting for it
 	failure   string        // why there will be no last checkpoint
 	fallback  string        // a copy of the checkpoint that could not be written
-	unwritten bool          // the reason is that it could not be written
+	unwritten bool          // failure is a write error
 }
 
-// recordSave takes in a rank's report on a checkpoint.
+// recordSave handles a rank's report about a checkpoint.
 func (j *Job) recordSave(s control.Saved, now time.Time) {
 	v := &j.saves
 	if !s.Resumed {
@@ -86,7 +86,7 @@ func (j *Job) holders() (all []*candidate) {
 // saving reports whether the job is ending and its ranks may still write a last checkpoint.
 func (j *Job) saving() bool { return j.saves.owed && !j.saves.concluded && len(j.holders()) > 0 }
 
-// awaitSave extends the time of ranks that hold unsaved steps, and reports whether it did.
+// awaitSave extends the kill deadline of ranks that hold unsaved steps, and reports whether it did.
 func (j *Job) awaitSave(now time.Time) bool {
 	v := &j.saves
 	if !j.saving() || j.steps <= v.step {
@@ -110,8 +110,7 @@ func (j *Job) awaitSave(now time.Time) bool {
 	return true
 }
 
-// askedToSave takes in a rank's request for an emergency generation, or for another one in place of
-// one whose connections have failed.
+// askedToSave handles a rank's request for an emergency generation, which may replace one whose connections failed.
 func (j *Job) askedToSave(c *candidate, s control.Stranded) {
 	if s.Generation == j.gen.ID {
 		c.stranded = s.Generation
@@ -122,8 +121,8 @@ func (j *Job) askedToSave(c *candidate, s control.Stranded) {
 	}
 }
 
-// emergency commits an emergency generation if a rank waits for one. It reports whether a rank
-// does, in which case no other generation may follow yet.
+// emergency commits an emergency generation if a rank is waiting for one. It reports whether a rank is waiting, in
+// which case no other generation may be formed yet.
 func (j *Job) emergency(now time.Time) bool {
 	if j.phase != training && j.phase != stopping || j.gen.Done || !j.giveUpAt.IsZero() {
 		return false
@@ -144,14 +143,14 @@ func (j *Job) emergency(now time.Time) bool {
 	return true
 }
 
-// holdUpSave returns the ranks that keep the others from saving the last checkpoint, if the others hold
-// all of the state. A job that is ending has no use for them, so they get no longer than a silent rank does.
+// holdUpSave returns Stalled events for ranks that block the final checkpoint, provided that the other ranks hold
+// all of the state. An ending job doesn't need those ranks, so they get no more time than the heartbeat timeout.
 func (s *Stalls) holdUpSave(j *Job, now time.Time) (all []Event) {
 	limit := max(min(s.limit, j.Grace), 3*control.PulseEvery(s.limit))
 	var late []string
 	waiting := false
 	for _, c := range j.holders() {
-		h := s.heard[c.member]
+		h := s.heartbeats[c.member]
 		switch quiet := now.Sub(h.at); {
 		case h.at.IsZero():
 		case quiet >= limit, h.pulse.Doing == control.Works && h.pulse.For()+quiet >= limit:
@@ -167,8 +166,8 @@ func (s *Stalls) holdUpSave(j *Job, now time.Time) (all []Event) {
 	return all
 }
 
-// judgeSaves adds to a verdict what was not saved. A stop whose checkpoint could not be written
-// must not look like one that can be resumed without loss.
+// judgeSaves adds information about unsaved steps to a verdict. A stop whose checkpoint could not be written must
+// not look like one that can be resumed without loss.
 func (j *Job) judgeSaves(v *Verdict) {
 	s := j.saves
 	v.FailedSaves = s.failed
@@ -177,7 +176,7 @@ func (j *Job) judgeSaves(v *Verdict) {
 	}
 	v.Fallback = s.fallback
 	v.Unsaved = cmp.Or(s.failure, "no rank that could save it was left")
-	if s.concluded && !s.unwritten { // the job had gone back to a checkpoint, or to a snapshot
+	if s.concluded && !s.unwritten { // the job had rolled back to a checkpoint or a snapshot
 		v.Unsaved = fmt.Sprintf("the ranks held only step %d", s.step)
 	}
 	if s.unwritten && v.Stopped() {

@@ -10,56 +10,58 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// A slow rank keeps the others waiting at the end of each step, since its own part of it
-// (reading samples, computing) takes it much longer than others theirs.
+// A straggler is a rank whose local work (reading samples and computing) takes much longer than its peers', so that
+// they wait for it at the end of every step.
 
 const (
-	// slowFactor is how many times as long as others a rank must work to be told of.
+	// slowFactor is the slowdown at which a rank is reported as a straggler.
 	slowFactor = 2
-	// LeastEvict and MostEvict bound the factor for which a rank is replaced: less is noise.
+	// LeastEvict and MostEvict bound the slowdown factor at which a straggler is replaced. Smaller factors are
+	// noise.
 	LeastEvict = 1.5
 	MostEvict  = 1000
-	// slowLeast is what a rank's part of a step must take for it to matter, in milliseconds.
+	// slowLeast is the minimum local work per step, in milliseconds, for a rank to count as a straggler.
 	slowLeast = 1.0
-	// slowSteps and slowFor are for how long a rank must be slow, both.
+	// A rank must be slow for at least slowSteps steps and at least slowFor.
 	slowSteps = 50
 	slowFor   = 5 * time.Second
-	// paceFrom is how many steps of each rank there must be to compare them.
+	// paceFrom is the number of steps needed from each rank before ranks are compared.
 	paceFrom = 10
-	// PaceEvery is how often to look.
+	// PaceEvery is the interval at which to call Paces.Find.
 	PaceEvery = time.Second
-	// mostEvicted bounds the ranks that a job replaces for being slow: if that doesn't help,
-	// the next one doesn't either.
-	mostEvicted = 3
-	// settleIn is how long a new process is left alone: it may have much to read at first.
+	// maxEvictions limits how many stragglers a job replaces. If that many replacements don't help, another won't
+	// either.
+	maxEvictions = 3
+	// settleIn is the time during which a new process is not evicted, because it may have much data to read at
+	// first.
 	settleIn = time.Minute
 )
 
-// Paces is how long each rank's own part of its last steps took, to tell which of them is
-// slow. It is used by one goroutine, and knows no clock.
+// Paces detects stragglers from the time that each rank spent on local work in its recent steps. It reads no clock
+// and is not safe for concurrent use.
 type Paces struct {
-	evict      float64 // from which factor on a rank is replaced; 0: never
-	generation uint64  // shares of a step are equal in one only
+	evict      float64 // slowdown factor at which a rank is replaced; 0 disables it
+	generation uint64  // ranks' shares of a step are only comparable within a generation
 	ranks      map[string]*pace
 }
 
-// pace is that of one rank.
+// pace holds one rank's recent timings.
 type pace struct {
-	own   [slowSteps]float64 // milliseconds, a ring
+	own   [slowSteps]float64 // ring buffer of local work times, in milliseconds
 	steps int
-	slow  streak // for a report
+	slow  streak // for a warning
 	late  streak // for an eviction
 }
 
-// streak is a time in which something holds, so far.
+// A streak is a period in which a condition has held continuously.
 type streak struct {
 	on    bool
 	since time.Time
-	from  int // the step
+	from  int // the step at which it began
 }
 
-// is notes whether it holds, and says whether it has done so for long.
-func (s *streak) is(on bool, steps int, now time.Time) (long bool) {
+// update records whether the condition holds, and reports whether it has held for long enough.
+func (s *streak) update(on bool, steps int, now time.Time) (long bool) {
 	if !on || !s.on {
 		*s = streak{on, now, steps}
 		return false
@@ -67,19 +69,20 @@ func (s *streak) is(on bool, steps int, now time.Time) (long bool) {
 	return steps-s.from >= slowSteps && now.Sub(s.since) >= slowFor
 }
 
-// slowness is what makes a rank a slow one.
+// slowness holds the measurements that identify a straggler.
 type slowness struct {
 	Member  string  `json:"member"`
-	Own     float64 `json:"own"`     // the median of its part of a step, in milliseconds
+	Own     float64 `json:"own"`     // its median local work time per step, in milliseconds
 	Typical float64 `json:"typical"` // the median of all ranks' medians
-	Steps   int     `json:"steps"`   // in which it was so
+	Steps   int     `json:"steps"`   // number of steps for which it has been slow
 	Evict   bool    `json:"evict,omitempty"`
 }
 
-// NewPaces has ranks replaced that work evict times as long as others; 0 for none.
+// NewPaces returns a detector that evicts ranks which are evict times slower than the median. If evict is 0, it
+// only warns.
 func NewPaces(evict float64) *Paces { return &Paces{evict: evict, ranks: map[string]*pace{}} }
 
-// Hear takes in a report. Those of a generation that has ended say nothing of this one.
+// Hear records a step report. It ignores reports from older generations.
 func (p *Paces) Hear(r control.Report) {
 	if r.Generation > p.generation {
 		p.generation = r.Generation
@@ -97,17 +100,17 @@ func (p *Paces) Hear(r control.Report) {
 	one.steps++
 }
 
-// median is that of the last steps.
-func (p *pace) median() float64 { return middle(p.own[:min(p.steps, slowSteps)]) }
+// median returns the median local work time of the recent steps.
+func (p *pace) median() float64 { return lowerMedian(p.own[:min(p.steps, slowSteps)]) }
 
-// middle is the median: of two that are in the middle the lower, so that of two ranks the
-// faster is the measure.
-func middle(of []float64) float64 {
+// lowerMedian returns the median, or the lower of the two middle values. With two ranks, the faster one is thus the
+// baseline.
+func lowerMedian(of []float64) float64 {
 	sorted := slices.Sorted(slices.Values(of))
 	return sorted[(len(sorted)-1)/2]
 }
 
-// Find says which ranks are slow, and have been for long.
+// Find returns a Slowed event for each persistent straggler that should be reported or evicted.
 func (p *Paces) Find(j *Job, now time.Time) []Event {
 	members := j.gen.Members
 	if j.phase != training || p.generation != j.gen.ID || len(members) < 2 {
@@ -121,12 +124,12 @@ func (p *Paces) Find(j *Job, now time.Time) []Event {
 		}
 		medians[i] = one.median()
 	}
-	typical := middle(medians)
+	typical := lowerMedian(medians)
 	var found []Event
 	for i, m := range members {
 		one, own := p.ranks[m.ID], medians[i]
-		slow := one.slow.is(own >= slowLeast && own >= slowFactor*typical, one.steps, now)
-		late := one.late.is(p.evict > 0 && own >= slowLeast && own >= p.evict*typical, one.steps, now)
+		slow := one.slow.update(own >= slowLeast && own >= slowFactor*typical, one.steps, now)
+		late := one.late.update(p.evict > 0 && own >= slowLeast && own >= p.evict*typical, one.steps, now)
 		c := j.members[m.ID]
 		e := Slowed{slowness{Member: m.ID, Own: own, Typical: typical}}
 		switch {
@@ -142,10 +145,11 @@ func (p *Paces) Find(j *Job, now time.Time) []Event {
 	return found
 }
 
-// text says it for people.
+// text returns the message for the user.
 func (s slowness) text(c *candidate, ranks int) string {
-	return fmt.Sprintf("rank %d (host %s, pid %d) is %.1f x slower than the median of %s for %s: %s of its own work a step instead of %s",
-		c.rank, c.host, c.pid, s.Own/max(s.Typical, 0.001), words.Plural(ranks, "rank"), words.Plural(s.Steps, "step"), millis(s.Own), millis(s.Typical))
+	return fmt.Sprintf("rank %d (host %s, pid %d) is %.1f x slower than the median of %s for %s: %s of local work per step instead of %s",
+		c.rank, c.host, c.pid, s.Own/max(s.Typical, 0.001),
+		words.Plural(ranks, "rank"), words.Plural(s.Steps, "step"), millis(s.Own), millis(s.Typical))
 }
 
 func millis(ms float64) string {
@@ -155,7 +159,7 @@ func millis(ms float64) string {
 	return fmt.Sprintf("%.0f ms", ms)
 }
 
-// slow tells of a slow rank, once, or has another take its place.
+// slow warns about a straggler once, or evicts it.
 func (j *Job) slow(e Slowed, now time.Time) {
 	c := j.members[e.Member]
 	if c == nil || c.exited || c.generation != j.gen.ID || j.phase != training {
@@ -166,7 +170,7 @@ func (j *Job) slow(e Slowed, now time.Time) {
 		if j.mayEvict(c, now) {
 			c.slow, c.evicted = true, true
 			j.evictions++
-			j.about(c).warn("%s: another takes its place (%d of %d)", text, j.evictions, mostEvicted)
+			j.about(c).warn("%s: replacing it (%d of %d)", text, j.evictions, maxEvictions)
 		}
 		return
 	}
@@ -174,16 +178,16 @@ func (j *Job) slow(e Slowed, now time.Time) {
 		return
 	}
 	c.slow = true
-	if j.EvictSlow > 0 && j.evictions >= mostEvicted {
-		text += fmt.Sprintf(": it stays, %s were replaced before", words.Plural(mostEvicted, "rank"))
+	if j.EvictSlow > 0 && j.evictions >= maxEvictions {
+		text += fmt.Sprintf(": keeping it, because %s were already replaced", words.Plural(maxEvictions, "rank"))
 	}
 	j.about(c).warn("%s", text)
 }
 
-// mayEvict says whether a rank may be replaced for being slow: not while the job is about to
-// change anyway, not a process that has hardly begun, and not without end.
+// mayEvict reports whether a straggler may be replaced now. It may not if the job's membership is about to change
+// anyway, if the process has only just started, or if the eviction limit is reached.
 func (j *Job) mayEvict(c *candidate, now time.Time) bool {
-	if j.EvictSlow == 0 || j.evictions >= mostEvicted || now.Before(c.settles) || j.phase != training || j.suspect != nil || j.grows() || j.drains() {
+	if j.EvictSlow == 0 || j.evictions >= maxEvictions || now.Before(c.settles) || j.phase != training || j.suspect != nil || j.grows() || j.drains() {
 		return false
 	}
 	for _, m := range j.gen.Members {
@@ -194,32 +198,32 @@ func (j *Job) mayEvict(c *candidate, now time.Time) bool {
 	return true
 }
 
-// evicts says whether a rank that lives is to be replaced for being slow.
+// evicts reports whether a live rank is being evicted.
 func (j *Job) evicts() bool {
 	return slices.ContainsFunc(j.candidates(), func(c *candidate) bool { return c.evicted && !c.exited && !c.released })
 }
 
-// shuns says whether a rank is to leave a host for being slow there.
+// shuns reports whether a rank is being evicted from a host.
 func (j *Job) shuns(site int) bool {
 	return slices.ContainsFunc(j.candidates(), func(c *candidate) bool {
 		return c.evicted && !c.released && j.slots[c.slot].site == site
 	})
 }
 
-// spareSlow has slow ranks stay: who was to take their places can't.
-func (j *Job) spareSlow() {
+// cancelEvictions keeps evicted ranks, because their replacements are unavailable.
+func (j *Job) cancelEvictions() {
 	for _, c := range j.candidates() {
 		if c.evicted && !c.exited && !c.released {
 			c.evicted, c.settles = false, j.handled.Add(settleIn)
 			if c.slow {
-				j.about(c).note("rank %d (host %s, pid %d) stays, slow as it is", c.rank, c.host, c.pid)
+				j.about(c).note("rank %d (host %s, pid %d) is kept although it is slow", c.rank, c.host, c.pid)
 			}
 		}
 	}
 }
 
-// roomier says whether a host is the better one for a new process: one with room that no
-// rank leaves, else the one with the most room, or with the least beyond it.
+// roomier reports whether host a is better than host b for a new process. It prefers a host with free slots from
+// which no rank is being evicted, and then the host with more room or less oversubscription.
 func (j *Job) roomier(room []int, a, b int) bool {
 	free := func(site int) int {
 		if room[site] > 0 && !j.shuns(site) {

@@ -83,7 +83,7 @@ func TestPausesAreNotSlow(t *testing.T) {
 func TestASlowRankIsToldOfOnce(t *testing.T) {
 	p := started(t, nil)
 	race(p, NewPaces(0), 2000, 50*time.Millisecond, 10, 10, 41)
-	p.want("note rank 2 (host h, pid 4713) is 4.1 x slower than the median of 3 ranks for 100 steps: 41 ms of its own work a step instead of 10 ms")
+	p.want("note rank 2 (host h, pid 4713) is 4.1 x slower than the median of 3 ranks for 100 steps: 41 ms of local work per step instead of 10 ms")
 	if lines := p.story; len(lines) != 2 || !strings.HasPrefix(lines[1], "slow g1 n3 s0 (rank 2 on h): rank 2 (host h, pid 4713) is 4.1 x slower") {
 		t.Errorf("told %q", lines)
 	}
@@ -113,7 +113,7 @@ func evicting(t *testing.T, change func(*Rules)) (*play, *Paces) {
 
 func TestASlowRankIsReplacedElsewhere(t *testing.T) {
 	p, s := evicting(t, nil)
-	p.wantNote("another takes its place (1 of 3)")
+	p.wantNote("replacing it (1 of 3)")
 	if p.did[1] != "start 3.1" || p.job.members["3.1"].host != "h3" {
 		t.Fatalf("decided %q, on %s", p.did, p.job.members["3.1"].host)
 	}
@@ -125,12 +125,12 @@ func TestASlowRankIsReplacedElsewhere(t *testing.T) {
 	p.exit("1.1", well).want()
 	// The new one is as slow, and has a minute until it is replaced.
 	race(p, s, 500, 50*time.Millisecond, 10, 10, 41)
-	p.wantNote("41 ms of its own work a step instead of 10 ms")
+	p.wantNote("41 ms of local work per step instead of 10 ms")
 	if p.job.evictions != 1 {
 		t.Fatalf("decided %q", p.did)
 	}
 	race(p, s, 1000, 50*time.Millisecond, 10, 10, 41)
-	p.wantNote("another takes its place (2 of 3)")
+	p.wantNote("replacing it (2 of 3)")
 	if c := p.job.slots[1].current; c.member != "1.2" || c.host != "h2" {
 		t.Errorf("%s was started on %s, want the other host; decided %q", c.member, c.host, p.did)
 	}
@@ -174,17 +174,17 @@ func TestEvictionsEnd(t *testing.T) {
 			}
 		}
 	}
-	if p.job.evictions != mostEvicted || p.job.phase != training || p.job.gen.ID != 1+mostEvicted {
+	if p.job.evictions != maxEvictions || p.job.phase != training || p.job.gen.ID != 1+maxEvictions {
 		t.Errorf("%d were replaced, in generation %d", p.job.evictions, p.job.gen.ID)
 	}
-	p.wantNote("it stays, 3 ranks were replaced before")
+	p.wantNote("keeping it, because 3 ranks were already replaced")
 }
 
 // Who was to take the place does not come: the slow one stays, and the job goes on.
 func TestASlowRankStaysForWantOfAnother(t *testing.T) {
 	p, _ := evicting(t, nil)
-	p.wait(time.Minute).wantNote("to be in the place of one that is to leave, had not called worker.Run")
-	p.wantNote("rank 1 (host h2, pid 4712) stays, slow as it is")
+	p.wait(time.Minute).wantNote("started as the replacement for a departing rank, had not called worker.Run")
+	p.wantNote("rank 1 (host h2, pid 4712) is kept although it is slow")
 	p.exit("3.1", Ending{Status: 143})
 	if p.job.drains() || p.job.gen.ID != 1 || p.job.phase != training {
 		t.Errorf("generation %d; decided %q", p.job.gen.ID, p.did)

@@ -25,7 +25,7 @@ func TestASpareTakesADeadRanksPlace(t *testing.T) {
 	p.tell(Reported{control.Report{Member: "1.1", Step: 120}})
 	p.tell(Exited{"1.1", killed}).want("start 1.2",
 		"commit 2: 0.1 2.1 3.1", "note generation 2: rank 1 (pid 4712 on h) died; replaced by pid 4714 as rank 2", "label 2.1 1", "label 3.1 2")
-	p.tell(Drained{"1.1", Tail{}}).want("note rank 1 (host h, pid 4712) was ended by SIGKILL at step 120: a spare takes its place, another is started (restart 1 of 3)")
+	p.tell(Drained{"1.1", Tail{}}).want("note rank 1 (host h, pid 4712) was killed by SIGKILL at step 120: a spare takes its place, and a new spare is started (restart 1 of 3)")
 	p.register("1.2").want()    // the next spare
 	p.tell(step("0.1", 2, 120)) // what follows is another event
 	p.did = nil
@@ -44,8 +44,8 @@ func TestASpareTakesADeadRanksPlace(t *testing.T) {
 
 func TestASpareThatDiesEndsNoJob(t *testing.T) {
 	p := spared(t, func(r *Rules) { r.Restarts = 1 })
-	p.exit("3.1", killed).want("start 3.2", "note rank 3 (host h, pid 4714) was ended by SIGKILL: starting it anew (restart 1 of 1)")
-	p.register("3.2").exit("3.2", killed).want("note pid 4715 on h, to be a spare, was ended by SIGKILL: the job goes on without it")
+	p.exit("3.1", killed).want("start 3.2", "note rank 3 (host h, pid 4714) was killed by SIGKILL: restarting it (restart 1 of 1)")
+	p.register("3.2").exit("3.2", killed).want("note pid 4715 on h, started as a spare, was killed by SIGKILL: the job continues without it")
 	p.finish(1, "0.1", "1.1", "2.1").want("commit 2: 0.1 1.1 2.1 done")
 	p.exit("0.1", well).exit("1.1", well).exit("2.1", well)
 	if v := p.verdict(); !v.OK {

@@ -12,63 +12,63 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// stallSaves is control.StallWorks for a rank that writes a file.
+// stallSaves replaces control.StallWorks for a rank that is writing a file.
 const stallSaves = 60
 
-// dumpFor is how long a hung rank has to write down where it is, after SIGQUIT.
+// dumpFor is how long a hung rank has to dump its stacks after SIGQUIT.
 const dumpFor = time.Second
 
-// Stalls is what ranks were heard of, to tell which of them hangs. It is used by one
-// goroutine, and knows no clock.
+// Stalls detects hung ranks from their heartbeats. It reads no clock and is not safe for concurrent use.
 type Stalls struct {
-	limit time.Duration // without a sign of life; 0: nobody ever hangs
-	heard map[string]heartbeat
-	gen   uint64    // that was looked at last
-	steps int       // done at that look
-	held  bool      // Job.held at that look
-	moved time.Time // when the job was last seen to make progress; nobody has kept it waiting for longer
-	woke  time.Time // when a paused rank last came back; those that paused with it get time to follow
+	limit time.Duration // heartbeat timeout; 0 disables detection
+	heartbeats map[string]heartbeat
+	gen   uint64    // generation at the last check
+	steps int       // step count at the last check
+	held  bool      // Job.held at the last check
+	moved time.Time // when the job last made progress; no wait counts as longer than this
+	woke  time.Time // when a paused rank last resumed; ranks that paused with it get time to follow
 }
 
-// heartbeat is a rank's last sign of life.
+// heartbeat is a rank's last heartbeat.
 type heartbeat struct {
 	at      time.Time
 	pulse   control.Pulse
-	assumed bool // nothing was heard of the rank since its generation has begun
-	overdue bool // the rank has been silent for too long since then
+	assumed bool // a placeholder: no heartbeat has arrived since the generation began
+	overdue bool // the next heartbeat is overdue
 }
 
-// NewStalls takes ranks for hung that are silent for longer than limit; 0 for none.
+// NewStalls returns a detector with the heartbeat timeout limit. A limit of 0 disables detection.
 func NewStalls(limit time.Duration) *Stalls {
-	return &Stalls{limit: limit, heard: map[string]heartbeat{}}
+	return &Stalls{limit: limit, heartbeats: map[string]heartbeat{}}
 }
 
-// Every is how often to look.
+// Every returns the interval at which to call Find.
 func (s *Stalls) Every() time.Duration {
 	return control.PulseEvery(s.limit) / 2
 }
 
-// Hear takes in a sign of life. A rank that was paused counts that time too: it has done nothing for
-// longer than since it was heard last, and what it had done for so long by then.
+// Hear records a heartbeat. The duration that a rank reports for its current activity is capped at the previous
+// duration plus the time since the previous heartbeat, so that time in which the job was paused doesn't count.
 func (s *Stalls) Hear(p control.Pulse, now time.Time) {
-	h, known := s.heard[p.Member]
+	h, known := s.heartbeats[p.Member]
 	if h.overdue {
 		s.woke, s.moved = now, now
 	}
 	if known && !h.assumed {
 		p.ForMS = min(p.ForMS, h.pulse.ForMS+float64(now.Sub(h.at))/float64(time.Millisecond))
 	}
-	s.heard[p.Member] = heartbeat{at: now, pulse: p}
+	s.heartbeats[p.Member] = heartbeat{at: now, pulse: p}
 }
 
-// where is what a rank is at that keeps others waiting.
-var where = map[control.Doing]string{control.Works: "is in its own code", control.Saves: "writes a file"}
+// where describes the activity of a rank that keeps its peers waiting.
+var where = map[control.Doing]string{control.Works: "is in its own code", control.Saves: "is writing a file"}
 
-// Find says which ranks hang. A rank does where others have to wait for it: either it gives
-// no sign of life and some rank that does is held up, or others that were as far have long
-// waited while it was about its own: a newcomer may meet all of them in the midst of that.
-// Where nobody is held up, or all are, nobody hangs. Find also passes on which shards the ranks hold,
-// because heartbeats are not replicated.
+// Find returns events for hung ranks. A rank only counts as hung if other ranks must wait for it. Either its
+// heartbeats have stopped while a responsive rank is blocked, or it is busy with local work while ranks that hold
+// the state have waited for a long time. A newcomer's wait doesn't count, because it may join while all other ranks
+// are busy. If no rank is blocked, or all are, none is hung.
+//
+// Find also returns events for changes in the shards that ranks hold, because heartbeats are not replicated.
 func (s *Stalls) Find(j *Job, now time.Time) []Event {
 	s.progress(j, now)
 	s.forget(j)
@@ -85,16 +85,16 @@ func (s *Stalls) Find(j *Job, now time.Time) []Event {
 	if fixed {
 		works = stallFixed * s.limit
 	}
-	heldUp, waited := false, time.Duration(0) // and for how long the most patient one has
+	heldUp, waited := false, time.Duration(0) // whether any rank is blocked, and the longest wait
 	for _, m := range j.gen.Members {
 		c := j.members[m.ID]
 		if c.exited || c.failure != nil || c.stalled != "" {
-			return nil // the next generation is on its way
+			return nil // a new generation is already pending
 		}
-		h, known := s.heard[m.ID]
-		if !known || h.at.Before(j.since) && !h.assumed { // generations that fail for a silent rank don't extend its time
+		h, known := s.heartbeats[m.ID]
+		if !known || h.at.Before(j.since) && !h.assumed { // failed generations don't extend the timeout of a stalled rank
 			h = heartbeat{at: j.since, pulse: control.Pulse{Doing: control.Waits}, assumed: true}
-			s.heard[m.ID] = h
+			s.heartbeats[m.ID] = h
 		}
 		if quiet := now.Sub(h.at); quiet < s.limit/2 {
 			held := h.pulse.For() + quiet
@@ -109,25 +109,25 @@ func (s *Stalls) Find(j *Job, now time.Time) []Event {
 	}
 	waited = min(waited, now.Sub(s.moved))
 	var silent []hanging
-	var quietOnes []string // the silent ranks, and those that are about to be
+	var quietOnes []string // ranks whose heartbeats are overdue, or nearly so
 	var busy, late hanging
 	for _, m := range j.gen.Members {
-		h := s.heard[m.ID]
+		h := s.heartbeats[m.ID]
 		quiet := now.Sub(h.at)
 		kept := min(h.pulse.For()+quiet, waited)
 		if quiet >= s.limit/2 {
 			quietOnes = append(quietOnes, m.ID)
 		}
 		switch {
-		case quiet >= s.named():
+		case quiet >= s.reportAfter():
 			h.overdue = true
-			s.heard[m.ID] = h
+			s.heartbeats[m.ID] = h
 			silent = append(silent, hanging{Stalled{m.ID, silentFor(quiet), true, false}, quiet})
 		case h.pulse.Doing == control.Works && kept >= works, h.pulse.Doing == control.Saves && kept >= stallSaves*s.limit:
 			if kept > busy.since {
 				busy = hanging{Stalled{m.ID, keeps("kept", kept, h.pulse.Doing), false, false}, kept}
 			}
-		case h.pulse.Doing == control.Works && kept >= s.named() && kept > late.since && !j.members[m.ID].late:
+		case h.pulse.Doing == control.Works && kept >= s.reportAfter() && kept > late.since && !j.members[m.ID].late:
 			late = hanging{Stalled{m.ID, keeps("keeps", kept, h.pulse.Doing), false, true}, kept}
 		}
 	}
@@ -135,10 +135,10 @@ func (s *Stalls) Find(j *Job, now time.Time) []Event {
 	case slices.ContainsFunc(silent, func(h hanging) bool { return j.onPausedHost(j.members[h.member]) }):
 		s.woke = now // the job decides about the host as a whole
 	case heldUp && len(silent) > 0:
-		if only := j.onlyCopy(among(quietOnes...)); only || now.Sub(s.woke) >= s.named() {
+		if only := j.onlyCopy(among(quietOnes...)); only || now.Sub(s.woke) >= s.reportAfter() {
 			return s.judge(j, only, silent...)
 		}
-	case busy.since > 0: // one at a time: who waits for it may be why others are late
+	case busy.since > 0: // one at a time, because other ranks may be late only because of this one
 		return s.judge(j, j.onlyCopy(among(busy.member)), busy)
 	case late.since > 0:
 		return []Event{late.Stalled}
@@ -146,34 +146,35 @@ func (s *Stalls) Find(j *Job, now time.Time) []Event {
 	return nil
 }
 
-// named is the silence after which a rank is named, so that this happens within the limit.
-func (s *Stalls) named() time.Duration { return s.limit * 8 / 10 }
+// reportAfter returns how long a rank may be silent before it is reported. The margin ensures a report within the
+// timeout.
+func (s *Stalls) reportAfter() time.Duration { return s.limit * 8 / 10 }
 
-// progress notices that a step was done. Heartbeats from before it describe a wait that is over.
+// progress notes that a step has completed. Earlier heartbeats describe a wait that is over.
 func (s *Stalls) progress(j *Job, now time.Time) {
 	if s.gen > 0 && (j.steps > s.steps || j.held && !s.held) {
 		s.moved = now
-		for member, h := range s.heard {
+		for member, h := range s.heartbeats {
 			if h.overdue { // it took part in that step, so it is back
-				s.heard[member] = heartbeat{at: now, pulse: control.Pulse{Doing: control.Waits}, assumed: true}
+				s.heartbeats[member] = heartbeat{at: now, pulse: control.Pulse{Doing: control.Waits}, assumed: true}
 			}
 		}
 	}
 	s.steps, s.held = j.steps, j.held
 }
 
-// holdings returns the shards that heartbeats have named and that the job doesn't know yet.
+// holdings returns a Holds event for each rank whose heartbeat lists shards that differ from the job's record.
 func (s *Stalls) holdings(j *Job) (news []Event) {
 	for _, c := range j.candidates() {
-		if h, heard := s.heard[c.member]; heard && !h.assumed && !slices.Equal(h.pulse.Held(), c.shards) {
+		if h, heard := s.heartbeats[c.member]; heard && !h.assumed && !slices.Equal(h.pulse.Held(), c.shards) {
 			news = append(news, Holds{c.member, h.pulse.Held()})
 		}
 	}
 	return news
 }
 
-// judge returns the events for ranks that hang. If they hold the only copy of some state, they are
-// waited for much longer first.
+// judge returns the events for hung ranks. If they hold the only copy of some state, it waits much longer before
+// declaring them stalled.
 func (s *Stalls) judge(j *Job, onlyCopy bool, ranks ...hanging) (all []Event) {
 	within := control.StallOnlyCopy * s.limit
 	for _, h := range ranks {
@@ -187,8 +188,9 @@ func (s *Stalls) judge(j *Job, onlyCopy bool, ranks ...hanging) (all []Event) {
 	return all
 }
 
-// lingering finds ranks that the job has released, and that neither end nor give a sign of life. The others
-// may wait for one in their last common step. Else it has longer, because it may finish a checkpoint in silence.
+// lingering finds released ranks that neither exit nor send heartbeats. The normal timeout applies if other ranks
+// are waiting for them in their last common step. Otherwise they get longer, because they may be finishing a
+// checkpoint.
 func (s *Stalls) lingering(j *Job, now time.Time) (all []Event) {
 	for _, c := range j.candidates() {
 		if !c.departs() || c.stalled != "" {
@@ -196,12 +198,12 @@ func (s *Stalls) lingering(j *Job, now time.Time) (all []Event) {
 		}
 		limit := stallSaves * s.limit
 		for _, m := range j.gen.Members {
-			if p := s.heard[m.ID].pulse; p.Generation > 0 && p.Generation <= c.generation && p.Doing == control.Waits && p.For() >= s.limit/2 {
+			if p := s.heartbeats[m.ID].pulse; p.Generation > 0 && p.Generation <= c.generation && p.Doing == control.Waits && p.For() >= s.limit/2 {
 				limit = s.limit
 			}
 		}
-		if h, known := s.heard[c.member]; !known {
-			s.heard[c.member] = heartbeat{at: now, assumed: true}
+		if h, known := s.heartbeats[c.member]; !known {
+			s.heartbeats[c.member] = heartbeat{at: now, assumed: true}
 		} else if quiet := now.Sub(h.at); quiet >= limit {
 			all = append(all, s.judge(j, j.onlyCopy(among(c.member)), hanging{Stalled{c.member, silentFor(quiet), true, false}, quiet})...)
 		}
@@ -209,22 +211,23 @@ func (s *Stalls) lingering(j *Job, now time.Time) (all []Event) {
 	return all
 }
 
-// departs says whether a candidate was a rank, is released, and has not ended yet.
+// departs reports whether a candidate is a released rank that has not exited yet.
 func (c *candidate) departs() bool { return c != nil && c.released && !c.exited && c.generation > 0 }
 
 func silentFor(d time.Duration) string {
-	return fmt.Sprintf("gave no sign of life for %v (is it stopped?)", round(d))
+	return fmt.Sprintf("sent no heartbeat for %v (is it stopped?)", round(d))
 }
 
-// Explain says of a rank that could not connect for whom it has waited: one that has not been heard in
-// this generation, because it is busy or paused. Find decides how long that may last.
+// Explain adds to a Stranded event the rank that it was waiting for: one that has sent no heartbeat in this
+// generation, because it is busy or paused. Find decides how long that may last. Other events are returned
+// unchanged.
 func (s *Stalls) Explain(e Event, j *Job, _ time.Time) Event {
 	stranded, is := e.(Stranded)
 	if !is || stranded.Stranded.Generation != j.gen.ID {
 		return e
 	}
 	for _, m := range j.gen.Members {
-		h, heard := s.heard[m.ID]
+		h, heard := s.heartbeats[m.ID]
 		if heard && h.pulse.Generation < j.gen.ID && m.ID != stranded.Stranded.Member {
 			stranded.late = m.ID
 		}
@@ -232,29 +235,30 @@ func (s *Stalls) Explain(e Event, j *Job, _ time.Time) Event {
 	return stranded
 }
 
-// keeps says of a rank what it does to others.
+// keeps describes a rank that keeps its peers waiting.
 func keeps(verb string, since time.Duration, doing control.Doing) string {
 	return fmt.Sprintf("%s others waiting for %v (it %s)", verb, round(since), where[doing])
 }
 
-// hanging is a rank that hangs, and for how long.
+// hanging is a hung rank and the duration of its hang.
 type hanging struct {
 	Stalled
 	since time.Duration
 }
 
-// forget leaves out who is in the newest generation no more, unless it has yet to end.
+// forget drops the heartbeats of members that have left the newest generation, except for released ranks that are
+// still running.
 func (s *Stalls) forget(j *Job) {
 	if s.gen == j.gen.ID {
 		return
 	}
 	s.gen = j.gen.ID
-	maps.DeleteFunc(s.heard, func(member string, _ heartbeat) bool {
+	maps.DeleteFunc(s.heartbeats, func(member string, _ heartbeat) bool {
 		return !j.members[member].departs() && !slices.ContainsFunc(j.gen.Members, func(m rendezvous.Member) bool { return m.ID == member })
 	})
 }
 
-// round keeps what people want to know of how long something hung.
+// round rounds a duration for display.
 func round(d time.Duration) time.Duration {
 	if d > 10*time.Second {
 		return d.Round(time.Second)
@@ -262,9 +266,9 @@ func round(d time.Duration) time.Duration {
 	return d.Round(10 * time.Millisecond)
 }
 
-// stall ends a rank that hangs, so that another takes its place. One that lives says before
-// where it is. Long before that, all say so without being ended: what it waits for itself may be
-// another's fault.
+// stall kills a hung rank, so that it is replaced. A rank that still sends heartbeats is first made to dump its
+// stacks. An early event only makes all ranks dump their stacks, because the rank may itself be waiting for
+// another.
 func (j *Job) stall(e Stalled, now time.Time) {
 	c := j.members[e.member]
 	if c.departs() && e.silent && c.stalled == "" {
@@ -277,7 +281,7 @@ func (j *Job) stall(e Stalled, now time.Time) {
 	if e.early {
 		if !c.late {
 			c.late = true
-			j.about(c).warn("rank %d (host %s, pid %d) %s: all ranks write down where they are%s", c.rank, c.host, c.pid, e.why, j.Stacks)
+			j.about(c).warn("rank %d (host %s, pid %d) %s: all ranks dump their stacks%s", c.rank, c.host, c.pid, e.why, j.Stacks)
 			j.do(Command{control.Command{Stacks: true, Why: e.why}})
 		}
 		return
@@ -286,14 +290,14 @@ func (j *Job) stall(e Stalled, now time.Time) {
 	j.outage.begin(j.gen.ID, now)
 	if !e.silent {
 		cause, _ := causeOf(c, j.steps)
-		j.about(c).warn("%s: where it is follows, then it is ended", words.Line(cause.String()))
+		j.about(c).warn("%s: dumping its stacks, then killing it", words.Line(cause.String()))
 		c.killAt = now.Add(dumpFor)
 		j.do(Signal{c.member, syscall.SIGQUIT})
 	}
 }
 
-// killDue kills candidates whose time to end by themselves is over: those that hang, and those
-// that a finished job has no use for.
+// killDue kills the candidates whose kill time has passed: hung ranks, and processes that a finished job doesn't
+// need.
 func (j *Job) killDue(due func(time.Time) bool) {
 	for _, c := range j.candidates() {
 		if !c.exited && due(c.killAt) {

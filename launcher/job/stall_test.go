@@ -142,17 +142,17 @@ func TestWhoIsNotHeardOf(t *testing.T) {
 
 func TestAStoppedRankIsReplaced(t *testing.T) {
 	p := started(t, nil)
-	p.tell(Stalled{"1.1", "gave no sign of life for 4s", true, false}).want("SIGKILL 1.1")
-	p.tell(Stalled{"1.1", "gave no sign of life for 4s", true, false}).want()
-	p.exit("1.1", killed).want("start 1.2", "note rank 1 (host h, pid 4712) gave no sign of life for 4s: starting it anew (restart 1 of 3)")
+	p.tell(Stalled{"1.1", "sent no heartbeat for 4s", true, false}).want("SIGKILL 1.1")
+	p.tell(Stalled{"1.1", "sent no heartbeat for 4s", true, false}).want()
+	p.exit("1.1", killed).want("start 1.2", "note rank 1 (host h, pid 4712) sent no heartbeat for 4s: restarting it (restart 1 of 3)")
 	p.register("1.2").want("commit 2: 0.1 2.1 1.2", "note generation 2: rank 1 (pid 4712 on h) died; replaced by pid 4714 as rank 2", "label 2.1 1", "label 1.2 2")
-	p.tell(Stalled{"1.1", "gave no sign of life for 9s", true, false}).want()
+	p.tell(Stalled{"1.1", "sent no heartbeat for 9s", true, false}).want()
 }
 
 func TestARankThatHangsSaysWhere(t *testing.T) {
 	p := started(t, func(r *Rules) { r.Restarts = 0 })
 	p.tell(Stalled{"1.1", "kept others waiting for 1m0s (it is in its own code)", false, false}).
-		want("note rank 1 (host h, pid 4712) kept others waiting for 1m0s (it is in its own code): where it is follows, then it is ended", "SIGQUIT 1.1")
+		want("note rank 1 (host h, pid 4712) kept others waiting for 1m0s (it is in its own code): dumping its stacks, then killing it", "SIGQUIT 1.1")
 	p.wait(2 * time.Second).want("SIGKILL 1.1") // it has not heard
 	for _, m := range []string{"1.1", "0.1", "2.1"} {
 		p.exit(m, killed)
@@ -166,7 +166,7 @@ func TestARankThatHangsSaysWhere(t *testing.T) {
 func TestALateRankIsNamed(t *testing.T) {
 	p := started(t, func(r *Rules) { r.Stacks = ", in /f" })
 	late := Stalled{"1.1", "keeps others waiting for 4s (it is in its own code)", false, true}
-	p.tell(late).want("note rank 1 (host h, pid 4712) keeps others waiting for 4s (it is in its own code): all ranks write down where they are, in /f", "command stop=false checkpoint=false")
+	p.tell(late).want("note rank 1 (host h, pid 4712) keeps others waiting for 4s (it is in its own code): all ranks dump their stacks, in /f", "command stop=false checkpoint=false")
 	p.tell(late).want()
 }
 

@@ -7,7 +7,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// RankState is what gorun ps tells of one rank.
+// RankState is the state of one rank, as gorun ps shows it.
 type RankState struct {
 	Job        string `json:"job"`
 	Rank       int    `json:"rank"`
@@ -17,12 +17,12 @@ type RankState struct {
 	Step       int    `json:"step"`
 }
 
-// Ranks is the state of the processes that train, or are to: each has a number of its own. Those that the
-// job has let go are none of them, though they may live for a moment.
+// Ranks returns the states of the processes that are training or about to, each with a distinct rank. It omits
+// released processes, even if they are still running.
 func (j *Job) Ranks() []RankState {
 	ranks, taken := []RankState{}, map[int]bool{}
 	all := slices.DeleteFunc(j.candidates(), func(c *candidate) bool { return c.exited || c.released })
-	slices.SortStableFunc(all, func(a, b *candidate) int { return cmp.Compare(b.generation, a.generation) }) // newcomers take what is left
+	slices.SortStableFunc(all, func(a, b *candidate) int { return cmp.Compare(b.generation, a.generation) }) // newcomers get the unused ranks
 	for _, c := range all {
 		r := RankState{j.Job, c.rank, c.host, c.pid, c.generation, c.step}
 		for r.Rank = c.rank; taken[r.Rank]; {
@@ -38,7 +38,7 @@ func (j *Job) Ranks() []RankState {
 	return ranks
 }
 
-// Living are the candidates whose processes run.
+// Living returns the member IDs of the running candidates.
 func (j *Job) Living() (members []string) {
 	for _, c := range j.candidates() {
 		if c.alive() {
@@ -48,13 +48,13 @@ func (j *Job) Living() (members []string) {
 	return members
 }
 
-// Size is how many ranks the newest generation has.
+// Size returns the number of ranks in the newest generation.
 func (j *Job) Size() int { return len(j.gen.Members) }
 
-// Ended says whether the job is over, with nothing left of it.
+// Ended reports whether the job is over and no longer waits for any process.
 func (j *Job) Ended() bool { return j.phase == over }
 
-// HostOf is the host of an agent; "" where the job has none.
+// HostOf returns an agent's host, or "" if the agent is unknown.
 func (j *Job) HostOf(agent string) string {
 	if site := j.siteOf(agent); site >= 0 {
 		return j.Sites[site]
@@ -62,14 +62,14 @@ func (j *Job) HostOf(agent string) string {
 	return ""
 }
 
-// Uses reports whether an agent is that of one of the job's hosts, and that host is not lost.
+// Uses reports whether agent is the current agent of one of the job's hosts, and that host is not lost.
 func (j *Job) Uses(agent string) bool {
 	site := j.siteOf(agent)
 	_, gone := j.lost[site]
 	return site >= 0 && !gone
 }
 
-// HostOfMember is the host of a candidate; "" where the job has none.
+// HostOfMember returns a candidate's host, or "" if the member is unknown.
 func (j *Job) HostOfMember(member string) string {
 	if c := j.members[member]; c != nil {
 		return c.host
@@ -88,8 +88,8 @@ func (j *Job) FirstHost() string {
 	return j.Sites[j.slots[0].site]
 }
 
-// Hear notes for people how far a rank is, on which nothing is decided, and says whether something
-// is to be decided on it.
+// Hear records a rank's step for display only. It reports whether the report would trigger a decision, and must
+// therefore be passed to Handle.
 func (j *Job) Hear(r control.Report) (decides bool) {
 	if c := j.members[r.Member]; c != nil {
 		c.step = max(c.step, r.Step)
@@ -100,7 +100,7 @@ func (j *Job) Hear(r control.Report) (decides bool) {
 // SetThroughput sets the samples per second that the verdict reports. No decision depends on it.
 func (j *Job) SetThroughput(samplesPerSecond float64) { j.throughput = samplesPerSecond }
 
-// Idle says whether a job ended without worker.Run although nothing went wrong.
+// Idle reports whether the job succeeded or was stopped without any rank calling worker.Run.
 func (j *Job) Idle(v Verdict) bool {
-	return !j.hasJoined() && j.gangish() && (v.OK || v.Cause.Kind == control.KindStopped)
+	return !j.hasJoined() && j.mayBeGang() && (v.OK || v.Cause.Kind == control.KindStopped)
 }

@@ -11,16 +11,16 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// Story is what an event was to the job, which has just handled it and decided on these acts. When
-// it was, and of which job, is for who writes it down.
-func (j *Job) Story(e Event, acts []Act) (told []control.Event) {
+// Story returns the event log entries for an event that the job has just handled, given the resulting actions. The
+// caller fills in their timestamps and the job's name.
+func (j *Job) Story(e Event, acts []Act) (entries []control.Event) {
 	if _, report := e.(Reported); report && len(acts) == 0 {
-		return nil // there are thousands a second
+		return nil // there are thousands per second
 	}
 	add := func(kind string, change func(e *control.Event)) {
 		next := control.Event{Event: kind, Generation: j.gen.ID, Size: len(j.gen.Members), Step: j.steps, Rank: -1}
 		change(&next)
-		told = append(told, next)
+		entries = append(entries, next)
 	}
 	rank := func(kind, member, detail string) {
 		c := j.members[member]
@@ -38,13 +38,13 @@ func (j *Job) Story(e Event, acts []Act) (told []control.Event) {
 		if note := noteOf(acts, "rank "); e.early && note != "" {
 			rank(control.EventSlow, e.member, note)
 		}
-		ends := syscall.SIGQUIT // with its stack
+		ends := syscall.SIGQUIT // SIGQUIT dumps its stacks
 		if e.silent {
 			ends = syscall.SIGKILL
 		}
 		if c := j.members[e.member]; c != nil && slices.Contains(acts, Act(Signal{e.member, ends})) {
 			cause, _ := causeOf(c, j.steps)
-			rank(control.EventStalled, e.member, words.Line(cause.String())+": it is ended")
+			rank(control.EventStalled, e.member, words.Line(cause.String())+": killing it")
 		}
 	case HostLost:
 		if site := j.siteOf(e.Host); site >= 0 && slices.Contains(acts, Act(EndAgent{j.Sites[site]})) && j.lost[site] != hasLeft {
@@ -71,7 +71,7 @@ func (j *Job) Story(e Event, acts []Act) (told []control.Event) {
 			rank(control.EventSlow, e.Member, note)
 		}
 	case StopAsked:
-		if len(acts) > 0 { // else it was asked again, for want of an answer
+		if len(acts) > 0 { // no actions means that it was a retry
 			add(control.EventStop, func(s *control.Event) { s.Detail = e.asked() })
 		}
 	case HostUp:
@@ -80,7 +80,7 @@ func (j *Job) Story(e Event, acts []Act) (told []control.Event) {
 		}
 	case DrainAsked:
 		for _, name := range j.Sites {
-			if note := noteOf(acts, "host "+name+" is to be left "); note != "" {
+			if note := noteOf(acts, "draining host "+name+" "); note != "" {
 				host(control.EventDrain, name, note)
 			}
 		}
@@ -115,11 +115,11 @@ func (j *Job) Story(e Event, acts []Act) (told []control.Event) {
 			add(kind, func(e *control.Event) { e.Generation, e.Size, e.Detail = a.Next.ID, len(a.Next.Members), a.Next.Why })
 		}
 	}
-	return told
+	return entries
 }
 
-// deathOf is what the end of a process was to the job, once its last words are known; "" for nothing
-// that anybody has to know.
+// deathOf returns the event kind and detail for a process that has exited and whose output has been read. kind is
+// "" if the exit is not worth logging.
 func (j *Job) deathOf(member string) (kind, detail string) {
 	c := j.members[member]
 	if c == nil || c.remedy == "" && (j.cause == nil || j.cause.member != member) {
@@ -131,13 +131,13 @@ func (j *Job) deathOf(member string) (kind, detail string) {
 	}
 	kind = control.EventRankLost
 	if c.failure != nil && deterministic(*c.failure) {
-		kind = control.EventFailed // it was there to the end
+		kind = control.EventFailed // it reported the failure itself, so it was not lost
 	}
 	cause.Times = j.cause.Times
 	return kind, words.Line(cause.String()) + ": the job ends"
 }
 
-// noteOf is the note among acts that begins so; "" for none.
+// noteOf returns the first note in acts that starts with begins, or "".
 func noteOf(acts []Act, begins string) string {
 	for _, a := range acts {
 		if n, ok := a.(Note); ok && strings.HasPrefix(n.Line, begins) {
@@ -147,7 +147,7 @@ func noteOf(acts []Act, begins string) string {
 	return ""
 }
 
-// noteAfter is what that note says after its beginning.
+// noteAfter is like noteOf, but strips the prefix.
 func noteAfter(acts []Act, begins string) string {
 	return strings.TrimPrefix(noteOf(acts, begins), begins)
 }

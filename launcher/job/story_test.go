@@ -25,21 +25,21 @@ func TestStory(t *testing.T) {
 		p.tell(Reported{control.Report{Member: "0.1", Generation: 2, Step: 121}}, Reported{control.Report{Member: "2.1", Generation: 2, Step: 121}})
 		p.finish(2, "0.1", "2.1", "1.2").exit("0.1", well).exit("2.1", well).exit("1.2", well)
 		want(t, p, "generation g1 n3 s0",
-			"rank-lost g1 n3 s120 (rank 1 on h): rank 1 (host h, pid 4712) was ended by SIGKILL at step 120: starting it anew (restart 1 of 3)",
+			"rank-lost g1 n3 s120 (rank 1 on h): rank 1 (host h, pid 4712) was killed by SIGKILL at step 120: restarting it (restart 1 of 3)",
 			"generation g2 n3 s120",
 			"training g2 n3 s121: training again after 0.310 s, step 121",
 			"finished g3 n3 s121: every rank has finished")
 	})
 	t.Run("a rank hangs", func(t *testing.T) {
 		p := started(t, nil)
-		hangs := Stalled{"1.1", "gave no sign of life for 4s", true, false}
+		hangs := Stalled{"1.1", "sent no heartbeat for 4s", true, false}
 		p.tell(hangs, hangs)
 		p.now = p.now.Add(time.Second)
 		p.exit("1.1", killed).register("1.2")
 		p.tell(Reported{control.Report{Member: "1.2", Generation: 2, Step: 1}})
 		want(t, p, "generation g1 n3 s0",
-			"stalled g1 n3 s0 (rank 1 on h): rank 1 (host h, pid 4712) gave no sign of life for 4s: it is ended",
-			"rank-lost g1 n3 s0 (rank 1 on h): rank 1 (host h, pid 4712) gave no sign of life for 4s: starting it anew (restart 1 of 3)",
+			"stalled g1 n3 s0 (rank 1 on h): rank 1 (host h, pid 4712) sent no heartbeat for 4s: killing it",
+			"rank-lost g1 n3 s0 (rank 1 on h): rank 1 (host h, pid 4712) sent no heartbeat for 4s: restarting it (restart 1 of 3)",
 			"generation g2 n3 s0",
 			"training g2 n3 s1: training again after 1.000 s, step 1")
 	})
@@ -50,7 +50,7 @@ func TestStory(t *testing.T) {
 		for _, m := range []string{"0.1", "1.1", "2.1"} {
 			p.exit(m, Ending{Status: 1})
 		}
-		want(t, p, "generation g1 n3 s0", "failed g1 n3 s0 (rank 1 on h): rank 1 (host h, pid 4712) met a value that is not finite: step 8: the job ends")
+		want(t, p, "generation g1 n3 s0", "failed g1 n3 s0 (rank 1 on h): rank 1 (host h, pid 4712) got a non-finite value: step 8: the job ends")
 	})
 	t.Run("a checkpoint, a stop", func(t *testing.T) {
 		p := started(t, func(r *Rules) { r.Checkpoint = true })

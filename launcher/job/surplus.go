@@ -7,22 +7,23 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// idleFor is how long a job keeps slots that it doesn't need.
+// idleFor is how long a job keeps surplus slots.
 const idleFor = 3 * time.Second
 
-// A Share is the slots of a host that one agent holds for the job. It never grows: more slots take another agent.
+// A Share is the slots that one agent holds for the job on a host. It never grows: additional slots need another
+// agent.
 type Share struct {
 	Host, Agent string
 	Slots       int
 }
 
-// giveBack lets others have the slots of a cluster that the job does without. It may take them again.
+// giveBack returns surplus slots to the cluster. The job may take them again later.
 func (j *Job) giveBack(now time.Time) {
 	if !j.Joins || j.phase != training || j.gen.ID == 0 || !j.short.IsZero() {
 		return
 	}
 	for site, host := range j.Sites {
-		s, surplus := j.stayAt(site), j.surplus(site)
+		s, surplus := j.hostAt(site), j.surplus(site)
 		switch {
 		case surplus == 0:
 			s.idle = time.Time{}
@@ -32,7 +33,7 @@ func (j *Job) giveBack(now time.Time) {
 		case surplus < j.Capacity[site]:
 			s.idle = time.Time{}
 			j.shrink(site, surplus)
-			j.at(host).note("the job gives back %s of host %s", words.Plural(surplus, "slot"), host)
+			j.at(host).note("the job releases %s on host %s", words.Plural(surplus, "slot"), host)
 		default:
 			j.lost[site] = hasLeft
 			s.idle, s.lost, s.losses = time.Time{}, now, 0
@@ -42,14 +43,14 @@ func (j *Job) giveBack(now time.Time) {
 	}
 }
 
-// surplus is how many slots of a host the job has and doesn't need.
+// surplus returns the number of slots on a host that the job holds but doesn't need.
 func (j *Job) surplus(site int) int {
 	if _, gone := j.lost[site]; gone || j.Sites[site] == j.Host {
 		return 0
 	}
 	spare, has := j.room()-max(j.top, j.NP)-j.Spares, j.Capacity[site]
 	if !j.occupied(site) {
-		if j.usable(site) && spare >= has || !j.usable(site) && j.stayAt(site).told {
+		if j.usable(site) && spare >= has || !j.usable(site) && j.hostAt(site).emptied {
 			return has
 		}
 		return 0
@@ -65,9 +66,9 @@ func (j *Job) surplus(site int) int {
 	return max(min(has, spare), 0)
 }
 
-// shrink gives up slots of a host, those of its newest agents first.
+// shrink releases slots on a host, starting with those of its newest agents.
 func (j *Job) shrink(site, by int) {
-	s := j.stayAt(site)
+	s := j.hostAt(site)
 	j.Capacity[site] -= by
 	s.shrunk = true
 	for by > 0 && len(s.holders) > 0 {
@@ -81,10 +82,10 @@ func (j *Job) shrink(site, by int) {
 	}
 }
 
-// shrunk is what the job's agents still hold, on the hosts of which it has given back some slots.
+// shrunk returns the shares that the job still holds on hosts where it has released some slots.
 func (j *Job) shrunk() (shares []Share) {
 	for site, host := range j.Sites {
-		s := j.stays[site]
+		s := j.hostRecords[site]
 		if s == nil || !s.shrunk {
 			continue
 		}

@@ -31,8 +31,8 @@ func TestVerdictForPeople(t *testing.T) {
 			"job 7f3a failed: rank 0 (host h) failed: Save is called in a loop: call it afterwards (at step 20)",
 		},
 		{ // it says itself which step it was
-			Verdict{Job: "7f3a", Cause: &Cause{Rank: 0, Host: "h", Kind: control.KindNonFinite, Detail: "met a value that is not finite: the loss at step 21; mend it", Step: 20}},
-			"job 7f3a failed: rank 0 (host h) met a value that is not finite: the loss at step 21; mend it",
+			Verdict{Job: "7f3a", Cause: &Cause{Rank: 0, Host: "h", Kind: control.KindNonFinite, Detail: "got a non-finite value: the loss at step 21; mend it", Step: 20}},
+			"job 7f3a failed: rank 0 (host h) got a non-finite value: the loss at step 21; mend it",
 		},
 	} {
 		if got := c.v.Line(); got != c.want {

@@ -14,17 +14,17 @@ import (
 )
 
 const (
-	BacklogBytes = 64 << 20  // of a job's output are kept; the oldest go
-	blockBytes   = 64 << 10  // are written to the file at once
-	answerBytes  = 256 << 10 // of lines in one answer, or one line if that is longer
-	answerBlocks = 64        // are looked through for one answer
+	BacklogBytes = 64 << 20  // limit on a job's stored output; the oldest is dropped
+	blockBytes   = 64 << 10  // size of one write to the file
+	answerBytes  = 256 << 10 // limit on one response, unless a single line is longer
+	answerBlocks = 64        // blocks scanned for one response
 )
 
-// Backlog keeps the newest of what ranks have written and gorun has said, as it was shown,
-// for who asks later or from elsewhere. Lines are numbered from 0. Adding copies to memory,
-// and writes to the file once a block: nobody who reads holds up who adds.
+// A Backlog stores the most recent output of the ranks and of gorun, as it was displayed, for gorun logs and other
+// clients. Lines are numbered from 0. Add copies lines to memory and writes to the file once per block. Readers
+// never block writers.
 //
-// The file is a ring of blocks, which are sequences of pieces:
+// The file is a ring of blocks. Each block is a sequence of pieces, whose header fields have these sizes in bytes:
 //
 //	│ origin 1 │ rank 4 │ lines 4 │ bytes 4 │ text │ origin │ …
 type Backlog struct {
@@ -32,17 +32,17 @@ type Backlog struct {
 	file *os.File
 
 	mu     sync.Mutex
-	blocks []block // in the file, the oldest first; there may be gaps where it was full
+	blocks []block // blocks in the file, oldest first; a full disk leaves gaps
 	newest []byte  // a block that is not in the file yet
 	first  uint64  // number of its first line
 	next   uint64  // number of the next line
-	at     int64   // in the file, where the next block goes
+	at     int64   // file offset for the next block
 	more   chan struct{}
 	ended  bool
 	failed bool
 }
 
-// block is where so many lines are in the file.
+// A block locates a range of lines in the file.
 type block struct {
 	first, lines uint64
 	at           int64
@@ -51,7 +51,7 @@ type block struct {
 
 const pieceHead = 13
 
-// NewBacklog keeps lines in a new file at path, of room bytes at most.
+// NewBacklog returns a backlog that stores at most room bytes in a new file at path.
 func NewBacklog(path string, room int64) (*Backlog, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
@@ -60,13 +60,13 @@ func NewBacklog(path string, room int64) (*Backlog, error) {
 	return &Backlog{room: room, file: f}, nil
 }
 
-// Add keeps whole lines. It returns an error for the first that could not be kept, and no
-// other: later ones may find room. A nil backlog keeps nothing.
+// Add stores whole lines. It only returns the first write error, and keeps trying with later lines. On a nil
+// Backlog it does nothing.
 func (b *Backlog) Add(from control.Origin, rank int, text []byte) (err error) {
 	if b == nil || len(text) == 0 {
 		return nil
 	}
-	cut := text[len(text)-1] != '\n' // by gorun, where lines are shown as they are
+	cut := text[len(text)-1] != '\n' // gorun split a long line of bare output
 	lines := bytes.Count(text, []byte("\n"))
 	size := len(text)
 	if cut {
@@ -94,7 +94,7 @@ func (b *Backlog) Add(from control.Origin, rank int, text []byte) (err error) {
 	return err
 }
 
-// flush writes the newest block to the file, over the oldest ones.
+// flush writes the newest block to the file, overwriting the oldest ones.
 func (b *Backlog) flush() error {
 	size := int64(len(b.newest))
 	if b.at+size > b.room {
@@ -123,7 +123,7 @@ func (b *Backlog) wake() {
 	}
 }
 
-// end says that there will be no more lines.
+// end marks that no more lines will be added.
 func (b *Backlog) end() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -131,17 +131,17 @@ func (b *Backlog) end() {
 	b.wake()
 }
 
-// Close gives the file up. What is left of it is removed with its folder.
+// Close closes the file. The file is removed later, with its directory.
 func (b *Backlog) Close() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.ended, b.blocks = true, nil
 	b.wake()
-	_ = b.file.Close() // nothing in it is needed any more
+	_ = b.file.Close() // the contents are no longer needed
 }
 
-// wait returns when there is a line with the number from, none will come, or ctx ends. It
-// says whether it has seen lines come, of which there may be more in a moment.
+// wait blocks until line from exists, the backlog has ended, or ctx is done. It reports whether new lines arrived
+// during the wait, in which case more may follow shortly.
 func (b *Backlog) wait(ctx context.Context, from uint64) (coming bool) {
 	b.mu.Lock()
 	if b.next > from || b.ended {
@@ -163,21 +163,21 @@ func (b *Backlog) wait(ctx context.Context, from uint64) (coming bool) {
 	return !b.ended
 }
 
-// after is the number of the line that comes next, and whether none will.
+// after returns the number of the next line, and whether the backlog has ended.
 func (b *Backlog) after() (next uint64, ended bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.next, b.ended
 }
 
-// filter says which pieces are wanted.
+// A filter selects pieces.
 type filter func(from control.Origin, rank int) bool
 
-// read is lines from a number on, as many as go into an answer. It says where to go on, and
-// how many lines were asked for that aren't kept any more.
+// read returns the lines starting at from, as many as fit into one response. next is the line to continue from, and
+// missed counts the requested lines that are no longer stored.
 func (b *Backlog) read(from uint64, want filter) (out []control.LogLines, next, missed uint64) {
 	b.mu.Lock()
-	next = min(from, b.next) // who took over from another launcher may have fewer
+	next = min(from, b.next) // a replica that took over may have fewer lines
 	b.mu.Unlock()
 	room := answerBytes
 	for range answerBlocks {
@@ -214,7 +214,7 @@ func (b *Backlog) read(from uint64, want filter) (out []control.LogLines, next, 
 	return out, next, missed
 }
 
-// last is where to begin to read the n newest lines that are wanted.
+// last returns the line to start from in order to read the n newest lines that match want.
 func (b *Backlog) last(n int, want filter) (from uint64) {
 	b.mu.Lock()
 	before := b.next
@@ -222,10 +222,10 @@ func (b *Backlog) last(n int, want filter) (from uint64) {
 	for n > 0 && before > 0 {
 		data, first := b.load(before - 1)
 		if len(data) == 0 || first >= before {
-			return before // what is older isn't kept
+			return before // older lines are no longer stored
 		}
 		found := 0
-		var starts []uint64 // of each wanted piece, and after how many wanted lines
+		var starts []uint64 // first line of each matching piece; counts has the matching lines before it
 		var counts []int
 		for at := first; len(data) > 0; {
 			var p piece
@@ -237,7 +237,7 @@ func (b *Backlog) last(n int, want filter) (from uint64) {
 			at += p.lines
 		}
 		if found >= n {
-			i := sort.SearchInts(counts, found-n+1) - 1 // the piece in which the first of them is
+			i := sort.SearchInts(counts, found-n+1) - 1 // the piece that contains the first requested line
 			return starts[i] + uint64(found-n-counts[i])
 		}
 		n -= found
@@ -246,8 +246,8 @@ func (b *Backlog) last(n int, want filter) (from uint64) {
 	return before
 }
 
-// load is the block that has line n, or else the first after it, and the number of its first
-// line. The block is the caller's. It is empty where there is no such line yet.
+// load returns a copy of the block that contains line n, or else of the first block after it, and the number of the
+// block's first line. data is empty if there is no such line yet.
 func (b *Backlog) load(n uint64) (data []byte, first uint64) {
 	for {
 		b.mu.Lock()
@@ -262,9 +262,9 @@ func (b *Backlog) load(n uint64) (data []byte, first uint64) {
 		found := b.blocks[i]
 		b.mu.Unlock()
 		data = make([]byte, found.size)
-		_, err := b.file.ReadAt(data, found.at) // who adds doesn't wait for it
+		_, err := b.file.ReadAt(data, found.at) // without the lock, so that Add isn't blocked
 		b.mu.Lock()
-		kept := slices.Contains(b.blocks, found) // not written over meanwhile
+		kept := slices.Contains(b.blocks, found) // not overwritten in the meantime
 		b.mu.Unlock()
 		switch {
 		case kept && err == nil:
@@ -275,7 +275,7 @@ func (b *Backlog) load(n uint64) (data []byte, first uint64) {
 	}
 }
 
-// piece is whole lines of one origin.
+// A piece is a run of whole lines from one origin.
 type piece struct {
 	origin control.Origin
 	rank   int
@@ -283,7 +283,7 @@ type piece struct {
 	text   []byte
 }
 
-// cutPiece takes the first piece off a block.
+// cutPiece splits the first piece off a block.
 func cutPiece(data []byte) (p piece, rest []byte) {
 	size := int(wire.BigEndian.Uint32(data[9:]))
 	return piece{
@@ -294,7 +294,7 @@ func cutPiece(data []byte) (p piece, rest []byte) {
 	}, data[pieceHead+size:]
 }
 
-// skipLines is text without its first n lines.
+// skipLines returns text without its first n lines.
 func skipLines(text []byte, n uint64) []byte {
 	for ; n > 0; n-- {
 		text = text[bytes.IndexByte(text, '\n')+1:]
@@ -302,7 +302,7 @@ func skipLines(text []byte, n uint64) []byte {
 	return text
 }
 
-// firstLines is the lines of text that go into room bytes, at least one.
+// firstLines returns the leading lines of text that fit into room bytes, but at least one line.
 func firstLines(text []byte, room int) []byte {
 	if len(text) <= room {
 		return text

@@ -3,38 +3,38 @@ package journal
 import "time"
 
 const (
-	// alike is how far clocks of hosts may be apart for times to stay as they were told.
-	alike = 0.1
-	// trusted is for how long the quickest report says how far a clock is behind: it may be set meanwhile.
-	trusted = 30.0
+	// skewTolerance is the clock offset, in seconds, below which timestamps are not corrected.
+	skewTolerance = 0.1
+	// skewWindow is how many seconds an offset estimate stays valid, since a clock may be adjusted.
+	skewWindow = 30.0
 )
 
-// Clocks is how far the clocks of hosts are behind the job's, by name. What a report takes to come counts
-// too: the least of it in a while.
+// Clocks estimates how far each host's clock is behind the job's, by host name. An estimate is the smallest recent
+// difference between a report's timestamp and its arrival, so it includes the minimum latency.
 type Clocks map[string]*lag
 
 type lag struct {
-	least, before float64 // seconds, now and in the time before
+	least, before float64 // smallest offset in seconds, in this window and the previous one
 	since         float64
 }
 
-// Job is when something was by the job's clock, that was at t by a host's. It is told at now.
+// Job converts t from a host's clock to the job's clock. Both are in Unix seconds. now is when the report arrived.
 func (c Clocks) Job(host string, t float64, now time.Time) float64 {
 	at := unixSeconds(now)
 	behind := at - t
 	l := c[host]
 	switch {
 	case l == nil:
-		if len(c) >= maxOpen { // of hosts that are no more
+		if len(c) >= maxOpen { // drop entries of hosts that are gone
 			clear(c)
 		}
 		l = &lag{least: behind, before: behind, since: at}
 		c[host] = l
-	case at-l.since > trusted:
+	case at-l.since > skewWindow:
 		*l = lag{least: behind, before: l.least, since: at}
 	}
 	l.least = min(l.least, behind)
-	if off := min(l.least, l.before); off > alike || off < -alike {
+	if off := min(l.least, l.before); off > skewTolerance || off < -skewTolerance {
 		return t + off
 	}
 	return t

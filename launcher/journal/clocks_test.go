@@ -21,7 +21,7 @@ func TestTimesAreThoseOfTheJobsClock(t *testing.T) {
 			took = 3 * time.Second
 		}
 		got := c.Job("1.1", unixSeconds(made)-late, made.Add(took))
-		if settled := step < 500 || step > 500+2*trusted*10; settled && !approx.Equal(got, unixSeconds(made), 0.01) {
+		if settled := step < 500 || step > 500+2*skewWindow*10; settled && !approx.Equal(got, unixSeconds(made), 0.01) {
 			t.Fatalf("step %d was at %f, want %f", step, got, unixSeconds(made))
 		}
 		if own := unixSeconds(made); c.Job("0.1", own, made.Add(took)) != own {

@@ -7,7 +7,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// EventLine is an event as people read it.
+// EventLine formats an event as a line of text.
 func EventLine(e control.Event) string {
 	switch e.Event {
 	case control.EventGeneration:

@@ -12,23 +12,24 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// StoryEvents is how many events are kept; the oldest go. An answer takes up to StoryAnswer.
+// StoryEvents is the number of most recent events that are kept. StoryAnswer limits the events in one response.
 const (
 	StoryEvents = 4096
 	StoryAnswer = 256
 )
 
-// EventLog is what has happened to a job, an event at a time, for who asks later or from
-// elsewhere. Events are numbered from 0. A nil EventLog takes nothing down.
+// An EventLog records a job's events for clients such as gorun events and gorun explain. Events are numbered from
+// 0. See does nothing on a nil EventLog.
 type EventLog struct {
 	job string
-	// Also is told of each event but the end, and must not wait. It is set before the first, or nil.
+	// Also, if not nil, is called with every event except the job's end. It must not block, and must be set before
+	// the first event.
 	Also func(control.Event)
 
 	mu     sync.Mutex
 	began  float64 // Unix seconds
-	lasted float64 // seconds, once it has ended
-	first  uint64  // number of the oldest that is kept
+	lasted float64 // the job's duration in seconds, once it has ended
+	first  uint64  // number of the oldest stored event
 	events []control.Event
 	more   chan struct{}
 	end    *control.End
@@ -36,7 +37,7 @@ type EventLog struct {
 
 func newEventLog(job string) *EventLog { return &EventLog{job: job} }
 
-// See takes down what an event was to a job that has just handled it, and what it decided.
+// See records an event that j has just handled, and the actions that resulted.
 func (s *EventLog) See(e job.Event, acts []job.Act, j *job.Job, now time.Time) {
 	if s == nil {
 		return
@@ -47,7 +48,7 @@ func (s *EventLog) See(e job.Event, acts []job.Act, j *job.Job, now time.Time) {
 	}
 }
 
-// Begin takes down that a job has started.
+// Begin records the start of a job.
 func (s *EventLog) Begin(size, hosts int, command string, now time.Time) {
 	s.mu.Lock()
 	s.began = unixSeconds(now)
@@ -58,19 +59,19 @@ func (s *EventLog) Begin(size, hosts int, command string, now time.Time) {
 	})
 }
 
-// over takes down how the job has ended. Nothing happens after it.
+// over records the end of the job, which is its last event.
 func (s *EventLog) over(v job.Verdict, now time.Time) {
 	end, e := s.ended(v, now)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.end != nil {
-		return // a keeper concludes again when it begins to lead
+		return // a coordinator replica concludes again when it becomes the leader
 	}
 	s.end, s.lasted = end, v.Seconds
 	s.append(e)
 }
 
-// age is how old the job is, whose clock shows now, or how long it took.
+// age returns the job's age in seconds at job time now, or its duration if it has ended.
 func (s *EventLog) age(now time.Time) float64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -83,7 +84,7 @@ func (s *EventLog) age(now time.Time) float64 {
 	return unixSeconds(now) - s.began
 }
 
-// Whole is all events that are kept, with the job's end as the last, before it is over.
+// Whole returns all stored events, followed by an end event for v. It doesn't record that end event.
 func (s *EventLog) Whole(v job.Verdict, now time.Time) []control.Event {
 	_, e := s.ended(v, now)
 	s.mu.Lock()
@@ -91,11 +92,11 @@ func (s *EventLog) Whole(v job.Verdict, now time.Time) []control.Event {
 	return append(slices.Clone(s.events), e)
 }
 
-// ended is a verdict for those who ask, and as an event.
+// ended converts a verdict to a response for clients and to an event.
 func (s *EventLog) ended(v job.Verdict, now time.Time) (*control.End, control.Event) {
 	end := &control.End{OK: v.OK, Status: v.Status, Line: v.Line()}
 	t := unixSeconds(now)
-	if v.Started > 0 { // both say the same
+	if v.Started > 0 { // match the verdict's end time
 		t = v.Started + v.Seconds
 	}
 	e := control.Event{
@@ -106,12 +107,12 @@ func (s *EventLog) ended(v job.Verdict, now time.Time) (*control.End, control.Ev
 		e.Rank, e.Host = v.Cause.Rank, v.Cause.Host
 	}
 	if v.OK && e.Detail == "" {
-		e.Detail = "every rank has ended with status 0"
+		e.Detail = "every rank exited with status 0"
 	}
 	return end, e
 }
 
-// Add takes down an event.
+// Add records an event.
 func (s *EventLog) Add(e control.Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -121,7 +122,7 @@ func (s *EventLog) Add(e control.Event) {
 	}
 }
 
-// append adds an event, under mu.
+// append adds an event. It is called with mu held.
 func (s *EventLog) append(e control.Event) {
 	if len(s.events) == StoryEvents {
 		s.events = slices.Delete(s.events, 0, 1)
@@ -134,15 +135,14 @@ func (s *EventLog) append(e control.Event) {
 	}
 }
 
-// Ending is how the job has ended; nil as long as it has not.
+// Ending returns how the job ended, or nil if it is still running.
 func (s *EventLog) Ending() *control.End {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.end
 }
 
-// read waits until there is the event with the number from, the job has ended or ctx has,
-// and returns what there is.
+// read waits until event from exists, the job has ended or ctx is done, and returns the available events.
 func (s *EventLog) read(ctx context.Context, from uint64) control.EventsReply {
 	s.mu.Lock()
 	for from >= s.first+uint64(len(s.events)) && s.end == nil && ctx.Err() == nil {
@@ -159,7 +159,7 @@ func (s *EventLog) read(ctx context.Context, from uint64) control.EventsReply {
 	}
 	defer s.mu.Unlock()
 	after := s.first + uint64(len(s.events))
-	begin := min(max(from, s.first), after) // who took over from another launcher may have fewer
+	begin := min(max(from, s.first), after) // a replica that took over may have fewer events
 	r := control.EventsReply{Next: min(begin+StoryAnswer, after)}
 	if begin > from {
 		r.Missed = begin - from

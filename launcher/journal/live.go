@@ -12,18 +12,19 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// mostSketches is how many lines that ranks draw are shown at once: those of many ranks are alike.
-const mostSketches = 8
+// maxSketches limits how many sketches are shown at a time, since those of different ranks are usually alike. A
+// sketch is the current state of a line that a rank keeps redrawing, such as a progress bar.
+const maxSketches = 8
 
-// drawer is who draws a line.
-type drawer struct {
+// A lineSource identifies one output stream of one rank.
+type lineSource struct {
 	rank int
 	from control.Origin
 }
 
-// sketched takes in how the line looks that a rank draws, empty for a line that was wiped. It returns
-// whether the line is to be shown as any other: no terminal shows it in its place.
-func (o *Output) sketched(to *Sink, by drawer, line []byte) bool {
+// sketched records the current state of a line that a rank is redrawing. An empty line means that it was erased. It
+// reports whether the line must be printed normally, because there is no terminal to update it in place.
+func (o *Output) sketched(to *Sink, by lineSource, line []byte) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if len(line) == 0 {
@@ -34,8 +35,9 @@ func (o *Output) sketched(to *Sink, by drawer, line []byte) bool {
 	return !o.inPlace(to)
 }
 
-// finished returns those of a rank's lines that were not shown yet: the first may be as it was drawn.
-func (o *Output) finished(by drawer, lines []byte) []byte {
+// finished returns the part of a rank's lines that has not been printed yet. The first line may already have been
+// printed as a sketch.
+func (o *Output) finished(by lineSource, lines []byte) []byte {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	last, drawn := o.sketches[by]
@@ -49,25 +51,25 @@ func (o *Output) finished(by drawer, lines []byte) []byte {
 	return lines
 }
 
-// inPlace says whether lines are drawn in their place, above the live line.
+// inPlace reports whether sketches are updated in place, above the live line.
 func (o *Output) inPlace(to *Sink) bool { return to.Terminal && o.Live() }
 
-// sketchOf is a line that a rank draws.
+// sketchOf is the current state of a line that a rank is redrawing.
 type sketchOf struct {
 	line    string
 	inPlace bool
 }
 
-// rows is what stands at the bottom of a terminal: what ranks draw, and the live line.
+// rows returns the rows at the bottom of the terminal: the ranks' sketches, and then the live line.
 func (o *Output) rows() (rows []string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	columns := o.Stderr.Width() - 1
-	all := slices.SortedFunc(maps.Keys(o.sketches), func(a, b drawer) int {
+	all := slices.SortedFunc(maps.Keys(o.sketches), func(a, b lineSource) int {
 		return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.from, b.from))
 	})
 	for _, by := range all {
-		if s := o.sketches[by]; s.inPlace && len(rows) < mostSketches {
+		if s := o.sketches[by]; s.inPlace && len(rows) < maxSketches {
 			rows = append(rows, Clip(printable(s.line), columns))
 		}
 	}
@@ -77,10 +79,10 @@ func (o *Output) rows() (rows []string) {
 	return rows
 }
 
-// escapes are the sequences that colour text or move the cursor (ECMA-48, control sequences).
+// escapes matches the ECMA-48 control sequences that color text or move the cursor.
 var escapes = regexp.MustCompile("\x1b\\[[0-?]*[ -/]*[@-~]")
 
-// printable leaves out of a line what would move the cursor.
+// printable removes the control characters and sequences from a line.
 func printable(line string) string {
 	return strings.Map(func(r rune) rune {
 		switch {
@@ -93,7 +95,7 @@ func printable(line string) string {
 	}, escapes.ReplaceAllString(line, ""))
 }
 
-// redrawn is what has a terminal show rows in the place of others, below all that was written.
+// redrawn returns the terminal output that replaces the bottom rows old with rows.
 func redrawn(old, rows []string) string {
 	if len(old) <= 1 && len(rows) == 1 {
 		return "\r" + rows[0] + "\x1b[K"
@@ -101,7 +103,7 @@ func redrawn(old, rows []string) string {
 	return wiped(old) + strings.Join(rows, "\n")
 }
 
-// wiped is what has a terminal remove rows.
+// wiped returns the terminal output that erases the bottom rows.
 func wiped(rows []string) string {
 	switch len(rows) {
 	case 0:

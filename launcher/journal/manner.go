@@ -12,19 +12,19 @@ import (
 	"github.com/gorun-ml/gorun/internal/logs"
 )
 
-// Manner is how an output shows what it is given.
+// Manner configures an Output.
 type Manner struct {
-	Files  string     // folder for what ranks write, a file each; "" for none
-	Append bool       // to the files that are there, instead of emptying them
-	Quiet  bool       // nothing is shown but the last lines
-	Bare   bool       // ranks' lines are shown without their numbers
-	Result bool       // what ranks write to standard output is shown in spite of Quiet
-	Waits  bool       // a terminal that takes nothing makes ranks wait too
-	Style  logs.Style // of gorun's own lines, and of ranks' unless they are bare
-	Job    string     // that records are about
+	Files  string     // directory for per-rank log files; "" for none
+	Append bool       // append to existing files instead of replacing them
+	Quiet  bool       // show only the final lines
+	Bare   bool       // omit the rank prefix from ranks' lines
+	Result bool       // show the ranks' standard output despite Quiet
+	Waits  bool       // a blocked terminal blocks the ranks instead of dropping lines
+	Style  logs.Style // format of gorun's own lines, and of ranks' lines unless Bare is set
+	Job    string     // job name for structured log records
 }
 
-// Logger writes to w in this manner.
+// Logger returns a logger that writes to w in the configured style.
 func (m Manner) Logger(w io.Writer) zerolog.Logger {
 	log := m.Style.To(w)
 	if m.Job != "" {
@@ -33,8 +33,8 @@ func (m Manner) Logger(w io.Writer) zerolog.Logger {
 	return log
 }
 
-// records are lines of a rank for machines.
-func (o *Output) records(by drawer, lines []byte) []byte {
+// records converts a rank's lines to JSON log records.
+func (o *Output) records(by lineSource, lines []byte) []byte {
 	var all bytes.Buffer
 	log, stream := o.manner.Logger(&all), "stdout"
 	if by.from == control.FromStderr {
@@ -42,7 +42,9 @@ func (o *Output) records(by drawer, lines []byte) []byte {
 	}
 	for line := range bytes.Lines(lines) {
 		text := strings.TrimPrefix(string(bytes.TrimRight(line, "\r\n")), fmt.Sprintf("[%d] ", by.rank))
-		log.Log().Str(zerolog.LevelFieldName, zerolog.LevelInfoValue).Int("rank", by.rank).Str(logs.Stream, stream).Str(zerolog.MessageFieldName, text).Send() // whatever the least level: it is the program's
+		// Log bypasses the minimum level, which doesn't apply to the program's own output.
+		log.Log().Str(zerolog.LevelFieldName, zerolog.LevelInfoValue).Int("rank", by.rank).
+			Str(logs.Stream, stream).Str(zerolog.MessageFieldName, text).Send()
 	}
 	return all.Bytes()
 }

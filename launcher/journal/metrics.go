@@ -10,10 +10,10 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// Metrics is one completed step, as a line of the metrics file. For a step that was done
-// again, in a later generation, there are several lines: the highest generation counts.
+// Metrics describes one completed step, and is one line of the metrics file. A step that was repeated in a later
+// generation has several lines, of which the one with the highest generation counts.
 type Metrics struct {
-	T          float64  `json:"t"` // Unix seconds with microseconds, of the last rank
+	T          float64  `json:"t"` // when the last rank finished, in Unix seconds with microseconds
 	Generation uint64   `json:"generation"`
 	Size       int      `json:"size"`
 	Step       int      `json:"step"`
@@ -21,7 +21,7 @@ type Metrics struct {
 	Loss       *float64 `json:"loss"` // null if it was not finite
 	GradNorm   float64  `json:"grad_norm,omitempty"`
 	Samples    int      `json:"samples"`
-	// Where a step's time went, means over the ranks: together they are the step.
+	// The step timings, averaged over the ranks. They add up to the step's duration.
 	ComputeMS   float64 `json:"compute_ms"`
 	CommMS      float64 `json:"comm_ms"`
 	InputMS     float64 `json:"input_ms"`
@@ -29,30 +29,31 @@ type Metrics struct {
 	OptimizerMS float64 `json:"optimizer_ms"`
 	SaveMS      float64 `json:"save_ms"`
 	OtherMS     float64 `json:"other_ms"`
-	Slowest     *int    `json:"slowest,omitempty"` // the rank that waited least, where the others did for it
-	Skipped     bool    `json:"skipped,omitempty"` // it was not finite, and not applied
-	// Values are the program's own numbers, and those of a validation.
+	Slowest     *int    `json:"slowest,omitempty"` // the rank that waited least, if any rank waited
+	Skipped     bool    `json:"skipped,omitempty"` // the update was not finite, and was not applied
+	// Values holds the program's own metrics and validation results.
 	Values *control.Values `json:"values,omitempty"`
-	// Histograms of the parameters are for views: they are in no line.
+	// Histograms holds parameter histograms for views. They are not written to the file.
 	Histograms *control.Histograms `json:"-"`
 
-	last position // for progress
+	last position // for the progress line
 }
 
-// position is where a step stands in its run. It is less than a report, because each view gets a copy of every step.
+// position is a step's position in its run. It is smaller than a report, because every view gets a copy of every
+// step.
 type position struct {
 	Step, Steps, Epoch, Epochs, StepOfEpoch, StepsPerEpoch int
 	What                                                   string
 	NoLoss                                                 bool
 }
 
-// StepReports puts the reports of all ranks together, step by step.
+// StepReports merges the reports of all ranks into one Metrics per step.
 type StepReports struct {
 	open map[StepID]*stepReport
-	last StepID // the newest that was closed
+	last StepID // the newest closed step
 }
 
-// StepID is a step of a generation.
+// A StepID identifies a step within a generation.
 type StepID struct {
 	generation uint64
 	step       int
@@ -68,7 +69,7 @@ func (a StepID) Compare(b StepID) int {
 	}
 }
 
-// StepOf is the step that a report is about.
+// StepOf returns the step that a report describes.
 func StepOf(r control.Report) StepID { return StepID{r.Generation, r.Step} }
 
 // stepReport is a step that some ranks have reported.
@@ -78,20 +79,18 @@ type stepReport struct {
 	m       Metrics
 	loss    float64
 	slowest int     // the rank that waited least
-	least   float64 // and its wait
+	least   float64 // that rank's wait time
 }
 
-// maxOpen bounds how far ranks may be apart, in steps, before a step is closed without those
-// that have not reported it.
+// maxOpen limits the number of incomplete steps. Beyond it, the oldest step is closed without its missing reports.
 const maxOpen = 4096
 
-// NewStepReports has heard of no step.
+// NewStepReports returns an empty StepReports.
 func NewStepReports() *StepReports { return &StepReports{open: map[StepID]*stepReport{}} }
 
-// Add takes one rank's report and returns the steps that it closes, in order. A step is
-// closed when all ranks of its generation have reported it. Since the reports of a rank
-// arrive in order, what older steps and generations still miss then will not come any more,
-// unless all ranks that did a step have left: that step is waited for.
+// Add records one rank's report and returns the steps that it closes, in order. A step is closed when all ranks of
+// its generation have reported it. Each rank's reports arrive in order, so older steps are then closed too. The
+// exception is a step whose ranks have all left the job: Add waits briefly for its reports.
 func (l *StepReports) Add(r control.Report) []Metrics {
 	id := StepOf(r)
 	if id.Compare(l.last) <= 0 {
@@ -99,7 +98,10 @@ func (l *StepReports) Add(r control.Report) []Metrics {
 	}
 	t := l.open[id]
 	if t == nil {
-		t = &stepReport{id: id, loss: r.Loss, m: Metrics{Generation: r.Generation, Size: r.Size, Step: r.Step, Epoch: r.Epoch, GradNorm: r.GradNorm, Samples: r.Samples, Skipped: r.Skipped}}
+		t = &stepReport{id: id, loss: r.Loss, m: Metrics{
+			Generation: r.Generation, Size: r.Size, Step: r.Step, Epoch: r.Epoch,
+			GradNorm: r.GradNorm, Samples: r.Samples, Skipped: r.Skipped,
+		}}
 		if !r.NotFinite {
 			t.m.Loss = &t.loss
 		}
@@ -135,10 +137,11 @@ func (l *StepReports) Add(r control.Report) []Metrics {
 	return nil
 }
 
-// lateSeconds is how long the reports of a rank that has left may take: it may have to find another broker.
+// lateSeconds is how long to wait for the reports of a rank that has left. It may need to reconnect to another
+// broker.
 const lateSeconds = 3
 
-// awaits says whether a step before t's generation is unheard of, and its reports may still come.
+// awaits reports whether a step from before t's generation is unreported, and its reports may still arrive.
 func (l *StepReports) awaits(t *stepReport) bool {
 	if l.last == (StepID{}) || t.id.generation == l.last.generation {
 		return false
@@ -159,7 +162,7 @@ func (l *StepReports) awaits(t *stepReport) bool {
 	return step < first.id.step && t.m.T-first.m.T < lateSeconds
 }
 
-// Rest closes everything: no more reports will come.
+// Rest closes and returns all remaining steps. Call it when no more reports will arrive.
 func (l *StepReports) Rest() []Metrics {
 	newest := l.last
 	for id := range l.open {
@@ -184,7 +187,7 @@ func (l *StepReports) closeUpTo(id StepID) []Metrics {
 	for i, t := range closed {
 		n := float64(len(t.members))
 		for _, part := range parts(&t.m) {
-			*part = math.Round(*part/n*1e4) / 1e4 // ranks tell whole microseconds
+			*part = math.Round(*part/n*1e4) / 1e4 // ranks report whole microseconds
 		}
 		if t.m.WaitMS > 0 {
 			t.m.Slowest = &t.slowest
@@ -194,15 +197,15 @@ func (l *StepReports) closeUpTo(id StepID) []Metrics {
 	return lines
 }
 
-// parts are a step's times in the order in which progress names them.
+// parts returns pointers to a step's timings, in the order of PartNames.
 func parts(m *Metrics) [7]*float64 {
 	return [...]*float64{&m.ComputeMS, &m.CommMS, &m.WaitMS, &m.InputMS, &m.OptimizerMS, &m.SaveMS, &m.OtherMS}
 }
 
-// PartNames says where a step's time goes, in the order of Parts.
+// PartNames names the components of a step's time, in the order of Parts.
 var PartNames = [...]string{"compute", "comm", "wait", "input", "optimizer", "save", "other"}
 
-// Parts is the milliseconds that the step has spent on each of PartNames.
+// Parts returns the milliseconds that the step spent on each of PartNames.
 func (m *Metrics) Parts() (ms [len(PartNames)]float64) {
 	for i, part := range parts(m) {
 		ms[i] = *part
@@ -210,16 +213,16 @@ func (m *Metrics) Parts() (ms [len(PartNames)]float64) {
 	return ms
 }
 
-// Planned is how many steps and epochs the whole run has; 0 for what is unknown.
+// Planned returns the total number of steps and epochs in the run. Each is 0 if unknown.
 func (m *Metrics) Planned() (steps, epochs int) { return m.last.Steps, m.last.Epochs }
 
-// times are the same of one rank.
+// times returns one rank's step timings, in the order of PartNames.
 func times(r *control.Report) [7]float64 {
 	return [...]float64{r.ComputeMS, r.CommMS, r.WaitMS, r.InputMS, r.OptimizerMS, r.SaveMS, r.OtherMS}
 }
 
-// line is the step as one line of JSON. Time is written with all its microseconds, which
-// the shortest form of a float64 would not show.
+// line encodes the step as one line of JSON. The time always has six decimals, which the default float64 format
+// doesn't guarantee.
 func (m Metrics) line() ([]byte, error) {
 	type fields Metrics // without the method
 	data, err := json.Marshal(struct {

@@ -14,31 +14,31 @@ import (
 )
 
 const (
-	// maxHeld bounds the steps that can pass before a keeper takes another's place.
+	// maxHeld limits the steps that a follower buffers in case it becomes the leader.
 	maxHeld = 4096
-	// maxUnwritten bounds the steps that wait for a slow disk, or reader.
+	// maxUnwritten limits the steps queued for a slow disk or pipe reader.
 	maxUnwritten = 1 << 16
-	// flushWithin bounds the wait for them at the end.
+	// flushWithin is the timeout for writing the queued steps at the end.
 	flushWithin = 5 * time.Second
 )
 
-var errUnwritten = errors.New("is not written as fast as steps are done")
+var errUnwritten = errors.New("writing can't keep up with the steps")
 
-// MetricsFile is where --metrics goes, a line a step. A goroutine writes it, so that nobody
-// waits for a slow disk. One of several keepers writes; the others hold the newest steps, for
-// when it is their turn.
+// A MetricsFile writes the --metrics file, one line per step. It writes in the background, so a slow disk blocks no
+// caller. In a detached job only the leading coordinator replica writes. The other replicas buffer the newest steps
+// in case they take over.
 type MetricsFile struct {
 	mu     sync.Mutex
-	writer *metricsWriter // nil for who holds
-	over   chan struct{}  // closed when the newest writer has ended
-	told   bool           // that steps are missing
+	writer *metricsWriter // nil while steps are only buffered
+	over   chan struct{}  // closed when the newest writer has exited
+	warned   bool           // missing steps have been reported
 	held   []Metrics
-	began  float64 // the job, in Unix seconds
+	began  float64 // the job's start time, in Unix seconds
 }
 
-// OpenMetrics empties the file, or goes on with it.
-func OpenMetrics(path string, goOn bool) (*MetricsFile, error) {
-	f, err := openLines(path, goOn)
+// OpenMetrics opens a metrics file. It appends to the file if resume is set, and otherwise truncates it.
+func OpenMetrics(path string, resume bool) (*MetricsFile, error) {
+	f, err := openLines(path, resume)
 	if err != nil {
 		return nil, err
 	}
@@ -48,31 +48,32 @@ func OpenMetrics(path string, goOn bool) (*MetricsFile, error) {
 	return &MetricsFile{writer: w}, nil
 }
 
-func openLines(path string, goOn bool) (*os.File, error) {
+func openLines(path string, resume bool) (*os.File, error) {
 	flags := os.O_CREATE | os.O_WRONLY | os.O_APPEND
-	if !goOn {
+	if !resume {
 		flags |= os.O_TRUNC
 	}
 	return os.OpenFile(path, flags, 0o644)
 }
 
-// Take begins to write where another has ended, or anew.
-func (m *MetricsFile) Take(path string, anew bool) {
+// Take makes this replica the writer. It continues after the previous writer's last line, or truncates the file if
+// truncate is set.
+func (m *MetricsFile) Take(path string, truncate bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	w, before := newMetricsWriter(), m.over
-	_ = w.add(m.held, m.began) // that few have room
-	m.writer, m.over, m.told, m.held = w, w.ended, false, nil
+	_ = w.add(m.held, m.began) // maxHeld steps always fit
+	m.writer, m.over, m.warned, m.held = w, w.ended, false, nil
 	go w.run(func() (metricsTail, error) {
 		if before != nil {
-			<-before // it may just be writing what was held
+			<-before // it may still be writing the buffered steps
 		}
-		f, err := openLines(path, !anew)
+		f, err := openLines(path, !truncate)
 		return metricsTail{f: f, shared: true}, err
 	})
 }
 
-// Begin says when the job began: older lines in the file are another job's.
+// Begin sets the job's start time. Older lines in the file belong to another job.
 func (m *MetricsFile) Begin(at time.Time) {
 	if m == nil {
 		return
@@ -82,7 +83,7 @@ func (m *MetricsFile) Begin(at time.Time) {
 	m.began = unixSeconds(at)
 }
 
-// Receipt tells ranks which reports to keep, because their steps are not in the file yet.
+// Receipt returns the newest written step. Ranks must keep their reports of later steps.
 func (m *MetricsFile) Receipt() control.Receipt {
 	if m == nil {
 		return control.Receipt{}
@@ -98,7 +99,7 @@ func (m *MetricsFile) Receipt() control.Receipt {
 	return control.Receipt{Keep: w.err == nil, Generation: w.written.generation, Step: w.written.step}
 }
 
-// Yield leaves the writing to another, with what is not written yet.
+// Yield stops writing, so that another replica can take over. Unwritten steps are buffered.
 func (m *MetricsFile) Yield() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -108,7 +109,7 @@ func (m *MetricsFile) Yield() {
 	}
 }
 
-// HandOver is Yield for who asks another to go on: it returns once nothing more is written.
+// HandOver is like Yield, but also waits for the writer to exit, with a timeout.
 func (m *MetricsFile) HandOver() {
 	if m == nil {
 		return
@@ -128,13 +129,13 @@ func (m *MetricsFile) HandOver() {
 	}
 }
 
-// hold keeps the newest steps.
+// hold buffers steps, keeping the newest maxHeld.
 func (m *MetricsFile) hold(steps []Metrics) {
 	m.held = append(m.held, steps...)
 	m.held = slices.Delete(m.held, 0, max(len(m.held)-maxHeld, 0))
 }
 
-// Write has steps written. It says once why they are missing: training doesn't end for it.
+// Write queues steps for writing. It only returns the first error, because training continues regardless.
 func (m *MetricsFile) Write(steps []Metrics) error {
 	if m == nil {
 		return nil
@@ -146,20 +147,20 @@ func (m *MetricsFile) Write(steps []Metrics) error {
 		return nil
 	}
 	err := m.writer.add(steps, m.began)
-	if err == nil || m.told {
+	if err == nil || m.warned {
 		return nil
 	}
-	m.told = true
+	m.warned = true
 	return err
 }
 
-// Flush returns when all steps so far are written, or when it has waited long enough.
+// Flush waits until all queued steps are written, with a timeout.
 func (m *MetricsFile) Flush() error {
 	if m == nil {
 		return nil
 	}
 	m.mu.Lock()
-	w, told := m.writer, m.told
+	w, told := m.writer, m.warned
 	m.mu.Unlock()
 	if w == nil {
 		return nil
@@ -171,7 +172,7 @@ func (m *MetricsFile) Flush() error {
 	return err
 }
 
-// Close writes what is left. A nil MetricsFile has nothing.
+// Close writes the remaining steps and stops the writer. On a nil MetricsFile it does nothing.
 func (m *MetricsFile) Close() error {
 	err := m.Flush()
 	if m != nil {
@@ -184,9 +185,9 @@ func (m *MetricsFile) Close() error {
 type metricsWriter struct {
 	mu      sync.Mutex
 	changed *sync.Cond
-	steps   []Metrics // that are not written, those that just are being included
-	missing int       // steps between those that were added
-	written StepID    // the newest in the file
+	steps   []Metrics // unwritten steps, including those being written
+	missing int       // number of steps skipped between the added ones
+	written StepID    // the newest step in the file
 	began   float64
 	err     error
 	stopped bool
@@ -213,7 +214,7 @@ func (w *metricsWriter) add(steps []Metrics, began float64) error {
 	return nil
 }
 
-// run opens the file, and writes until stop.
+// run opens the file and writes steps until stop is called.
 func (w *metricsWriter) run(open func() (metricsTail, error)) {
 	defer close(w.ended)
 	tail, err := open()
@@ -224,14 +225,14 @@ func (w *metricsWriter) run(open func() (metricsTail, error)) {
 			w.steps = nil
 		}
 		for len(w.steps) == 0 && !w.stopped {
-			w.changed.Broadcast() // to who waits for all to be written
+			w.changed.Broadcast() // wake flush
 			w.changed.Wait()
 		}
 		steps, began, stopped := w.steps, w.began, w.stopped
 		w.mu.Unlock()
 		if stopped {
 			if tail.f != nil {
-				_ = tail.f.Close() // all of it was written, or is another's to write
+				_ = tail.f.Close() // remaining steps are left to the next writer
 			}
 			return
 		}
@@ -243,7 +244,7 @@ func (w *metricsWriter) run(open func() (metricsTail, error)) {
 	}
 }
 
-// flush returns when nothing is left to write, or after a time.
+// flush waits until all steps are written or the timeout expires.
 func (w *metricsWriter) flush(within time.Duration) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -262,12 +263,12 @@ func (w *metricsWriter) flush(within time.Duration) error {
 		return fmt.Errorf("the last %s were not written within %v", words.Plural(len(w.steps), "step"), within)
 	}
 	if w.err == nil && w.missing > 0 {
-		return fmt.Errorf("%s are missing: they could not be told in time", words.Plural(w.missing, "step"))
+		return fmt.Errorf("%s are missing: their reports did not arrive in time", words.Plural(w.missing, "step"))
 	}
 	return w.err
 }
 
-// stop has run return, and returns what may not be written.
+// stop makes run return, and returns the steps that may not have been written.
 func (w *metricsWriter) stop() []Metrics {
 	w.mu.Lock()
 	defer w.mu.Unlock()

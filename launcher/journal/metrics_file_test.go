@@ -97,7 +97,7 @@ func TestMissingSteps(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := m.Close(); err == nil || err.Error() != "3 steps are missing: they could not be told in time" {
+	if err := m.Close(); err == nil || err.Error() != "3 steps are missing: their reports did not arrive in time" {
 		t.Error(err)
 	}
 }

@@ -12,23 +12,23 @@ import (
 )
 
 const (
-	// lockWithin bounds the wait for another keeper, which may have been stopped while it wrote.
+	// lockWithin is the timeout for the file lock. Its holder may have been stopped in the middle of a write.
 	lockWithin = 2 * time.Second
 	lockEvery  = 5 * time.Millisecond
 )
 
-// metricsTail is the end of a metrics file. A keeper may learn late that another leads, so two may write
-// for a moment. Each therefore locks the file and appends only what follows its last line.
+// A metricsTail appends to a metrics file. A replica may learn late that it has lost leadership, so two replicas
+// may briefly write concurrently. Each therefore locks the file and appends only the steps after its last line.
 type metricsTail struct {
 	f       *os.File
-	shared  bool    // with other keepers
-	size    int64   // after this one's last write
+	shared  bool    // other coordinator replicas may write too
+	size    int64   // file size after this writer's last write
 	last    StepID  // the job's newest step in the file
-	at      float64 // and its time
-	missing int     // steps between those that this one wrote
+	at      float64 // that step's time
+	missing int     // number of steps skipped between those that this writer wrote
 }
 
-// append writes the steps that the file lacks, of a job that began at some Unix seconds; 0 if unknown.
+// append writes the steps that the file lacks. began is the job's start time in Unix seconds, or 0 if unknown.
 func (t *metricsTail) append(steps []Metrics, began float64) (err error) {
 	var lines []byte
 	if t.shared {
@@ -46,7 +46,7 @@ func (t *metricsTail) append(steps []Metrics, began float64) (err error) {
 			t.missing += max(id.step-t.last.step-1, 0)
 		}
 		if began > 0 {
-			m.T = max(m.T, t.at, began) // the offsets of clocks are estimates, the order of steps is certain
+			m.T = max(m.T, t.at, began) // clock offsets are estimates, but the order of steps is certain
 		}
 		t.last, t.at = id, m.T
 		line, err := m.line()
@@ -60,7 +60,8 @@ func (t *metricsTail) append(steps []Metrics, began float64) (err error) {
 	return err
 }
 
-// catchUp reads the last whole line, if others have written. It returns the end that a torn line lacks.
+// catchUp reads the last complete line if another replica has written. It returns a newline if the file ends in a
+// torn line.
 func (t *metricsTail) catchUp(began float64) (end []byte, err error) {
 	info, err := t.f.Stat()
 	if err != nil || !info.Mode().IsRegular() || info.Size() == t.size {
@@ -74,8 +75,8 @@ func (t *metricsTail) catchUp(began float64) (end []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = f.Close() }()          // only read from
-	data := make([]byte, min(t.size, 64<<10)) // two lines with all the values that they may have
+	defer func() { _ = f.Close() }()          // read-only
+	data := make([]byte, min(t.size, 64<<10)) // enough for two lines of maximum length
 	n, err := f.ReadAt(data, t.size-int64(len(data)))
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
@@ -85,14 +86,14 @@ func (t *metricsTail) catchUp(began float64) (end []byte, err error) {
 		switch {
 		case !bytes.HasSuffix(line, []byte("\n")):
 			end = []byte("\n")
-		case json.Unmarshal(line, &m) == nil && m.T >= began: // else it is of the job that this one resumes
+		case json.Unmarshal(line, &m) == nil && m.T >= began: // older lines belong to the job that this one resumes
 			t.last, t.at = StepID{m.Generation, m.Step}, m.T
 		}
 	}
 	return end, nil
 }
 
-// lock keeps other keepers from writing until unlock, where the file system has locks.
+// lock excludes other replicas from writing until unlock is called, if the file system supports locks.
 func lock(f *os.File) (unlock func()) {
 	fd := int(f.Fd())
 	again := time.NewTicker(lockEvery) // flock has no timeout
@@ -103,5 +104,5 @@ func lock(f *os.File) (unlock func()) {
 		}
 		<-again.C
 	}
-	return func() { _ = syscall.Flock(fd, syscall.LOCK_UN) } // else it ends with the file
+	return func() { _ = syscall.Flock(fd, syscall.LOCK_UN) } // closing the file also unlocks it
 }

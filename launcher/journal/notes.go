@@ -5,13 +5,13 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// Note says something to people.
+// Note logs an informational message.
 func (o *Output) Note(line string) { o.Log.Info().Msg(line) }
 
-// Warn says that something is wrong, though the job goes on.
+// Warn logs a problem that the job survives.
 func (o *Output) Warn(line string) { o.Log.Warn().Msg(line) }
 
-// Tell says what a job has decided, and to machines whom it is about.
+// Tell logs a job's note, with its generation, host and rank as structured fields.
 func (o *Output) Tell(n job.Note) {
 	e := o.Log.Info()
 	if n.Trouble {
@@ -29,10 +29,10 @@ func (o *Output) Tell(n job.Note) {
 	e.Msg(n.Line)
 }
 
-// ownLines is where Output.Log writes to. A line that finds 256 others waiting for the terminal is dropped.
+// ownLines is the writer behind Output.Log. It drops a line if 256 others are already queued for the terminal.
 type ownLines struct{ *Output }
 
-// Write takes one line.
+// Write queues one line.
 func (o ownLines) Write(line []byte) (int, error) {
 	o.remember(control.FromGorun, -1, line)
 	if !o.manner.Quiet {

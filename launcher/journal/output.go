@@ -1,4 +1,6 @@
-// Package journal shows what a job writes and how far it is, and keeps what others ask for later.
+// Package journal displays and records a job's output and progress. [Output] multiplexes the ranks' output, gorun's
+// own messages and the live progress line. [MetricsFile] writes per-step metrics. [Server] serves the stored output
+// and events to clients such as gorun logs.
 package journal
 
 import (
@@ -22,23 +24,23 @@ import (
 )
 
 const (
-	queueChunks = 64                     // of at most 32 KiB plus prefixes each
-	redraw      = 100 * time.Millisecond // of the live line, at most this often
-	patience    = time.Second            // with a terminal that takes nothing
-	lastWords   = 2 * time.Second        // for the queue to empty at the end
+	queueChunks = 64                     // each at most 32 KiB plus prefixes
+	redraw      = 100 * time.Millisecond // minimum interval between redraws of the live line
+	terminalTimeout    = time.Second            // wait for a blocked terminal before dropping lines
+	closeTimeout   = 2 * time.Second        // timeout for emptying the queue at the end
 )
 
-// Output shows what ranks write, what gorun says and the live progress line, and keeps one
-// file a rank. One goroutine writes to the terminal, so that nothing is cut in two.
+// Output displays the ranks' output, gorun's messages and the live progress line, and can write one log file per
+// rank. A single goroutine writes to the terminal, so lines are never interleaved.
 //
-// Where ranks write faster than their output is taken, a file or a pipe makes them wait, as
-// it would without gorun. A terminal doesn't: what it cannot take within a second is dropped
-// and counted. Files of ranks are always complete.
+// If ranks write faster than a file or pipe accepts, they block, as they would without gorun. A terminal doesn't
+// block them: lines that it can't accept within a second are dropped and counted. The per-rank files are always
+// complete.
 type Output struct {
-	Log    zerolog.Logger // what gorun itself says; it never waits
+	Log    zerolog.Logger // gorun's own log; it never blocks
 	Stdout *Sink
 	Stderr *Sink
-	Kept   *Backlog // of what is shown, for who asks; nil for none. Set before any is
+	Kept   *Backlog // stores displayed lines for clients; may be nil; set it before any output
 	manner Manner
 
 	chunks chan chunk
@@ -46,15 +48,15 @@ type Output struct {
 	stop   chan struct{}
 	done   chan struct{}
 
-	Moved atomic.Bool // the terminal's cursor: others have written since
+	Moved atomic.Bool // another process has written to the terminal and moved the cursor
 
 	mu       sync.Mutex
 	live     string
-	sketches map[drawer]sketchOf
+	sketches map[lineSource]sketchOf
 	files    map[int]*os.File
 	fileErr  bool
 	dropped  int
-	stuck    bool // the terminal has taken nothing for a while
+	stuck    bool // the terminal has been blocked for a while
 }
 
 type chunk struct {
@@ -62,7 +64,7 @@ type chunk struct {
 	data []byte
 }
 
-// Sink is one of gorun's own outputs.
+// A Sink is gorun's standard output or standard error.
 type Sink struct {
 	W        io.Writer
 	Terminal bool
@@ -70,7 +72,7 @@ type Sink struct {
 	failed   bool // used by the output's goroutine only
 }
 
-// NewSink is one of gorun's own outputs, which may be a terminal.
+// NewSink returns a Sink that writes to f, which may be a terminal.
 func NewSink(f *os.File) *Sink {
 	fd := int(f.Fd())
 	return &Sink{W: f, Terminal: term.IsTerminal(fd), Width: func() int {
@@ -81,12 +83,12 @@ func NewSink(f *os.File) *Sink {
 	}}
 }
 
-// NewOutput begins to show.
+// NewOutput returns an Output and starts its writer goroutine. The caller must call Close.
 func NewOutput(stdout, stderr *Sink, m Manner) (*Output, error) {
 	o := &Output{
 		Stdout: stdout, Stderr: stderr, manner: m,
 		chunks: make(chan chunk, queueChunks), notes: make(chan string, 256),
-		stop: make(chan struct{}), done: make(chan struct{}), files: map[int]*os.File{}, sketches: map[drawer]sketchOf{},
+		stop: make(chan struct{}), done: make(chan struct{}), files: map[int]*os.File{}, sketches: map[lineSource]sketchOf{},
 	}
 	o.Log = m.Logger(ownLines{o})
 	if m.Files != "" {
@@ -106,8 +108,8 @@ func NewOutput(stdout, stderr *Sink, m Manner) (*Output, error) {
 	return o, nil
 }
 
-// Rank passes on whole lines of a rank: raw to its file, prefixed to where people look. A line that
-// the rank is still drawing comes without raw. It returns when both may be used again.
+// Rank outputs whole lines of a rank. raw goes to the rank's log file, and prefixed to the sink. raw is nil for a
+// line that the rank is still redrawing. The caller may reuse both slices after Rank returns.
 func (o *Output) Rank(to *Sink, rank int, raw, prefixed []byte) {
 	if o.manner.Files != "" && len(raw) > 0 {
 		o.keep(rank, raw)
@@ -116,7 +118,7 @@ func (o *Output) Rank(to *Sink, rank int, raw, prefixed []byte) {
 	if o.manner.Bare {
 		shown = raw
 	}
-	by := drawer{rank, control.FromStdout}
+	by := lineSource{rank, control.FromStdout}
 	if to == o.Stderr {
 		by.from = control.FromStderr
 	}
@@ -157,7 +159,7 @@ func (o *Output) Rank(to *Sink, rank int, raw, prefixed []byte) {
 		o.flow(countLines(prefixed))
 		return
 	}
-	wait := time.NewTimer(patience)
+	wait := time.NewTimer(terminalTimeout)
 	defer wait.Stop()
 	select {
 	case o.chunks <- c:
@@ -168,7 +170,7 @@ func (o *Output) Rank(to *Sink, rank int, raw, prefixed []byte) {
 	}
 }
 
-// Lines is rank by which of a rank's outputs it is, as an agent emits it.
+// Lines is like Rank, but selects the sink by a flag. It is a process.Emitter.
 func (o *Output) Lines(stderr bool, rank int, raw, prefixed []byte) {
 	to := o.Stdout
 	if stderr {
@@ -177,7 +179,7 @@ func (o *Output) Lines(stderr bool, rank int, raw, prefixed []byte) {
 	o.Rank(to, rank, raw, prefixed)
 }
 
-// flow records that lines were dropped or, if none were, that the terminal takes lines again.
+// flow counts dropped lines. If dropped is 0, the terminal has recovered, and flow reports the total.
 func (o *Output) flow(dropped int) {
 	o.mu.Lock()
 	said := 0
@@ -187,7 +189,7 @@ func (o *Output) flow(dropped int) {
 	o.dropped += dropped
 	o.mu.Unlock()
 	if said > 0 {
-		o.Warn(fmt.Sprintf("%s of ranks not shown: the terminal is too slow for them; --output DIR keeps them all", words.Plural(said, "line")))
+		o.Warn(fmt.Sprintf("%s of rank output not shown: the terminal is too slow; --output DIR keeps them all", words.Plural(said, "line")))
 	}
 }
 
@@ -200,7 +202,7 @@ func countLines(p []byte) (n int) {
 	return n
 }
 
-// keep adds to a rank's file.
+// keep appends to a rank's log file.
 func (o *Output) keep(rank int, raw []byte) {
 	o.mu.Lock()
 	f := o.files[rank]
@@ -214,7 +216,7 @@ func (o *Output) keep(rank int, raw []byte) {
 	}
 	o.mu.Unlock()
 	if err == nil {
-		_, err = f.Write(raw) // appended in one piece: both outputs of a rank go to one file
+		_, err = f.Write(raw) // a single append, because both of a rank's streams share the file
 	}
 	if err == nil {
 		return
@@ -224,21 +226,21 @@ func (o *Output) keep(rank int, raw []byte) {
 	o.fileErr = true
 	o.mu.Unlock()
 	if first {
-		o.Warn(fmt.Sprintf("--output: %v: lines of ranks are missing there; the job goes on", err))
+		o.Warn(fmt.Sprintf("--output: %v: some rank output is lost; the job continues", err))
 	}
 }
 
-// remember keeps lines for who asks for them.
+// remember stores lines in the backlog.
 func (o *Output) remember(from control.Origin, rank int, lines []byte) {
 	if err := o.Kept.Add(from, rank, lines); err != nil {
-		o.Warn(fmt.Sprintf("%v: gorun logs misses some lines; the job goes on", err))
+		o.Warn(fmt.Sprintf("%v: gorun logs will miss some lines; the job continues", err))
 	}
 }
 
-// Live says whether people see the live line, at the bottom of a terminal.
+// Live reports whether the live line is displayed at the bottom of a terminal.
 func (o *Output) Live() bool { return o.Stderr.Terminal && !o.manner.Style.ForMachines() }
 
-// now is the live line, shown or not.
+// now returns the live line, even if it isn't displayed.
 func (o *Output) now() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -252,8 +254,8 @@ func (o *Output) Progress(line string) {
 	o.mu.Unlock()
 }
 
-// Close shows what is still waiting, and then the last lines, quiet or not. It gives up on
-// a terminal or pipe that takes nothing for lastWords.
+// Close flushes the queued output and then prints the last lines, even if Quiet is set. It gives up after two
+// seconds if the terminal or pipe is blocked.
 func (o *Output) Close(last ...string) error {
 	o.Progress("")
 	o.mu.Lock()
@@ -262,11 +264,11 @@ func (o *Output) Close(last ...string) error {
 	if dropped > 0 {
 		var lost logs.Lines
 		log := o.manner.Logger(&lost)
-		log.Warn().Msg(words.Plural(dropped, "line") + " of ranks not shown: the terminal was too slow for them; --output DIR keeps them all")
+		log.Warn().Msg(words.Plural(dropped, "line") + " of rank output not shown: the terminal was too slow; --output DIR keeps them all")
 		last = append(lost, last...)
 	}
 	final := make(chan struct{})
-	go func() { // not joined where a terminal takes nothing: the process is about to end
+	go func() { // not joined if the terminal is blocked, because the process then exits
 		defer close(final)
 		close(o.stop)
 		<-o.done
@@ -274,12 +276,12 @@ func (o *Output) Close(last ...string) error {
 			_ = o.Stderr.write([]byte(line + "\n"))
 		}
 	}()
-	timer := time.NewTimer(lastWords)
+	timer := time.NewTimer(closeTimeout)
 	defer timer.Stop()
 	select {
 	case <-final:
 	case <-timer.C:
-		return errors.New("output: the terminal or pipe takes nothing: last lines are lost")
+		return errors.New("output: the terminal or pipe is blocked: the last lines are lost")
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -290,7 +292,7 @@ func (o *Output) Close(last ...string) error {
 	return errors.Join(errs...)
 }
 
-// run writes until it is told to stop and nothing waits.
+// run writes output until stop is closed and the queues are empty.
 func (o *Output) run() {
 	defer close(o.done)
 	var tick <-chan time.Time
@@ -313,14 +315,14 @@ func (o *Output) run() {
 		if err := to.write(data); err != nil && to == o.Stdout {
 			var lost logs.Lines
 			log := o.manner.Logger(&lost)
-			log.Warn().Msg("standard output: " + err.Error() + ": lines of ranks are missing there; the job goes on")
+			log.Warn().Msg("standard output: " + err.Error() + ": some rank output is lost; the job continues")
 			for _, line := range lost {
 				_ = o.Stderr.write([]byte(line + "\n"))
 			}
 		}
 	}
 	for {
-		select { // notes first: they were said before what ranks wrote since
+		select { // gorun's messages first, as they precede the ranks' later output
 		case line := <-o.notes:
 			put(o.Stderr, []byte(line))
 			continue
@@ -361,11 +363,10 @@ func (o *Output) run() {
 	}
 }
 
-// write passes p on. It returns an error once: what a reader that is gone misses is not
-// told again and again.
+// write writes p. It only returns the first error, so that a closed pipe is reported once.
 func (s *Sink) write(p []byte) error {
 	if s.failed {
-		_, _ = s.W.Write(p) // a full disk may have room again; that lines are missing was said
+		_, _ = s.W.Write(p) // a full disk may have space again; the loss was already reported
 		return nil
 	}
 	_, err := s.W.Write(p)
@@ -373,7 +374,7 @@ func (s *Sink) write(p []byte) error {
 	return err
 }
 
-// Clip cuts a line to so many columns, so that redrawing it stays on one row.
+// Clip truncates a line to the given number of columns, so that redrawing it stays on one row.
 func Clip(line string, columns int) string {
 	n := 0
 	for i := range line {

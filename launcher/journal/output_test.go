@@ -27,8 +27,8 @@ func TestASlowTerminalDoesNotBlockRanks(t *testing.T) {
 		for range 10_000 {
 			o.Rank(terminal, 0, []byte("a\n"), []byte("[0] a\n"))
 		}
-		if took := time.Since(began); took != patience {
-			t.Errorf("ranks were held up for %v, want %v once", took, patience)
+		if took := time.Since(began); took != terminalTimeout {
+			t.Errorf("ranks were held up for %v, want %v once", took, terminalTimeout)
 		}
 		close(screen.open)
 		synctest.Wait()
@@ -36,7 +36,7 @@ func TestASlowTerminalDoesNotBlockRanks(t *testing.T) {
 			t.Fatal(err)
 		}
 		shown := strings.Count(screen.String(), "[0] a\n")
-		if want := fmt.Sprintf("gorun: %d lines of ranks not shown: the terminal was too slow", 10_000-shown); !strings.Contains(screen.String(), want) {
+		if want := fmt.Sprintf("gorun: %d lines of rank output not shown: the terminal was too slow", 10_000-shown); !strings.Contains(screen.String(), want) {
 			t.Errorf("%d lines shown; want %q in %q", shown, want, screen.String())
 		}
 	})
@@ -54,8 +54,8 @@ func TestAStuckPipeDoesNotHoldUpTheEnd(t *testing.T) {
 		if err := o.Close("the end"); err == nil {
 			t.Error("last lines were lost without an error")
 		}
-		if took := time.Since(began); took != lastWords {
-			t.Errorf("took %v, want %v", took, lastWords)
+		if took := time.Since(began); took != closeTimeout {
+			t.Errorf("took %v, want %v", took, closeTimeout)
 		}
 		close(stuck.open) // so that the test leaves nothing behind
 		synctest.Wait()

@@ -13,15 +13,15 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// Of how many jobs that have ended the stories are kept, and of each how many events: its
-// first and the newest.
+// The events of the last pastJobs finished jobs are stored. Each job keeps at most pastEvents: its first event and
+// its newest.
 const (
 	pastJobs   = 100
 	pastEvents = 1024
 )
 
-// StateFolder is where stories of jobs that have ended are kept; "" for a user without a
-// home.
+// StateFolder returns the directory that stores the events of finished jobs, or "" if the user has no home
+// directory.
 func StateFolder(lookup func(string) (string, bool)) string {
 	if dir, ok := lookup("XDG_STATE_HOME"); ok && filepath.IsAbs(dir) {
 		return filepath.Join(dir, "gorun")
@@ -33,7 +33,7 @@ func StateFolder(lookup func(string) (string, bool)) string {
 	return filepath.Join(home, ".local", "state", "gorun")
 }
 
-// KeepPast leaves a job's events for gorun explain, and forgets the oldest of others.
+// KeepPast stores a job's events for gorun explain, and removes those of the oldest jobs.
 func KeepPast(dir string, events []control.Event) error {
 	if dir == "" || len(events) == 0 {
 		return nil
@@ -52,12 +52,12 @@ func KeepPast(dir string, events []control.Event) error {
 	}
 	files := PastFiles(dir)
 	for _, old := range files[:max(0, len(files)-pastJobs)] {
-		_ = os.Remove(old) // else the next job does
+		_ = os.Remove(old) // the next job retries
 	}
 	return nil
 }
 
-// Replace writes a file that only this user reads, whole or not at all, and makes its folder.
+// Replace atomically writes a file that only this user can read, and creates its directory if needed.
 func Replace(path string, data []byte) error {
 	dir := filepath.Dir(path)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -78,7 +78,7 @@ func Replace(path string, data []byte) error {
 	return nil
 }
 
-// Shorten leaves out events after the first, where there are more than so many.
+// Shorten limits events to most entries, keeping the first event and the newest ones.
 func Shorten(events []control.Event, most int) []control.Event {
 	if n := len(events); n > most {
 		return append(events[:1:1], events[n-most+1:]...)
@@ -86,7 +86,7 @@ func Shorten(events []control.Event, most int) []control.Event {
 	return events
 }
 
-// HasPast says whether a job's events are kept already, or there is nothing to keep.
+// HasPast reports whether a job's events are already stored. It also returns true if events is empty.
 func HasPast(dir string, events []control.Event) bool {
 	if len(events) == 0 {
 		return true
@@ -95,9 +95,9 @@ func HasPast(dir string, events []control.Event) bool {
 	return err == nil
 }
 
-// PastFiles is the files of jobs that have ended, the oldest first.
+// PastFiles returns the event files of finished jobs, oldest first.
 func PastFiles(dir string) []string {
-	names, _ := filepath.Glob(filepath.Join(dir, "*.jsonl")) // no pattern of ours is bad
+	names, _ := filepath.Glob(filepath.Join(dir, "*.jsonl")) // the pattern is valid
 	age := map[string]int64{}
 	for _, name := range names {
 		if info, err := os.Stat(name); err == nil {
@@ -116,11 +116,10 @@ func PastFiles(dir string) []string {
 	return names
 }
 
-// PastName is the job that a file of pastFiles is about.
+// PastName returns the job name for a path from PastFiles.
 func PastName(file string) string { return strings.TrimSuffix(filepath.Base(file), ".jsonl") }
 
-// PastJob is the file of the one job that has ended and has the name, or one that begins
-// with it.
+// PastJob returns the event file of the finished job whose name is name or uniquely starts with it.
 func PastJob(dir, name string) (string, error) {
 	var like []string
 	for _, file := range PastFiles(dir) {
@@ -134,9 +133,10 @@ func PastJob(dir, name string) (string, error) {
 	}
 	switch len(like) {
 	case 0:
-		return "", words.Refuse("job %s: it isn't running, and not one of the last %d that have ended on this host (gorun ps lists those that run)", name, pastJobs)
+		return "", words.Refuse("job %s: it isn't running, and is not among the last %d finished jobs on this host "+
+			"(gorun ps lists running jobs)", name, pastJobs)
 	case 1:
 		return like[0], nil
 	}
-	return "", words.Refuse("job %s: %d that have ended have a name like that: write more of it", name, len(like))
+	return "", words.Refuse("job %s: matches %d finished jobs: give more of the name", name, len(like))
 }

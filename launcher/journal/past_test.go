@@ -45,7 +45,7 @@ func TestPastIsBounded(t *testing.T) {
 	if _, err := PastJob(dir, "first"); err == nil {
 		t.Error("the oldest job is kept, want the newest")
 	}
-	if _, err := PastJob(dir, "j0"); err == nil || !strings.Contains(err.Error(), "100 that have ended have a name like that") {
+	if _, err := PastJob(dir, "j0"); err == nil || !strings.Contains(err.Error(), "matches 100 finished jobs") {
 		t.Errorf("a name that many begin with: %v", err)
 	}
 	if file, err := PastJob(dir, "j042"); err != nil || filepath.Base(file) != "j042.jsonl" {

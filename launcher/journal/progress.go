@@ -11,16 +11,17 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// PlainEvery is how often progress is said where there is no live line, beside once an epoch.
+// PlainEvery is the interval between progress lines when there is no live line. A line is also printed after each
+// epoch.
 const PlainEvery = 10 * time.Second
 
-// Of many short epochs not all are worth a line: after so many there is one every so often.
+// Short epochs would flood the log. After epochLines lines, at most one epoch line is printed per epochEvery.
 const (
 	epochLines = 20
 	epochEvery = time.Second
 )
 
-// Progress turns completed steps into the line that people watch.
+// Progress turns completed steps into a progress line.
 type Progress struct {
 	epoch      int
 	generation uint64
@@ -30,20 +31,20 @@ type Progress struct {
 	times      [len(PartNames)]float64
 	lastT      float64
 
-	losses, weight float64         // of the epoch so far
-	values         *control.Values // the last of each name in it
+	losses, weight float64         // weighted loss sum and total weight of the epoch so far
+	values         *control.Values // the epoch's last value for each name
 
-	said  time.Time // when the last line to keep was said
-	lines int       // how many
-	none  bool      // no line so far
+	printedAt  time.Time // when the last permanent line was printed
+	lines int       // permanent lines so far
+	none  bool      // no step has completed yet
 	now   Metrics
 }
 
-// NewProgress is that of a job which begins now.
-func NewProgress(now time.Time) *Progress { return &Progress{said: now, none: true} }
+// NewProgress returns a Progress for a job that starts at now.
+func NewProgress(now time.Time) *Progress { return &Progress{printedAt: now, none: true} }
 
-// Add takes the next completed step. It returns the line to keep, if this is a moment for
-// one: the end of an epoch, or, where plain is set, of ten seconds.
+// Add records the next completed step. It returns a line to print permanently at the end of an epoch and, if plain
+// is set, every PlainEvery. Otherwise it returns "".
 func (p *Progress) Add(m Metrics, now time.Time, plain bool) (keep string) {
 	p.average(m)
 	if m.Epoch != p.epoch || m.Generation != p.generation || m.last.What != p.now.last.What {
@@ -64,13 +65,13 @@ func (p *Progress) Add(m Metrics, now time.Time, plain bool) (keep string) {
 	}
 	p.lastT, p.now = m.T, m
 	p.none = false
-	r, since := m.last, now.Sub(p.said)
+	r, since := m.last, now.Sub(p.printedAt)
 	epoch := r.StepsPerEpoch > 0 && r.StepOfEpoch == r.StepsPerEpoch && (r.What == "" || !r.NoLoss) &&
 		(p.lines < epochLines || since >= epochEvery || r.Epoch == r.Epochs)
 	if !epoch && !(plain && since >= PlainEvery) {
 		return ""
 	}
-	p.said = now
+	p.printedAt = now
 	p.lines++
 	return p.Line() + p.named()
 }
@@ -87,10 +88,10 @@ func (p *Progress) average(m Metrics) {
 	p.values = control.Merged(p.values, m.Values)
 }
 
-// shownValues is how many of the program's numbers a line has room for.
+// shownValues limits how many of the program's own values a line shows.
 const shownValues = 6
 
-// named is the program's own numbers, for the end of a line.
+// named formats the program's own values for the end of a line.
 func (p *Progress) named() string {
 	if p.values == nil {
 		return ""
@@ -107,7 +108,7 @@ func (p *Progress) named() string {
 	return b.String()
 }
 
-// Line is the progress so far.
+// Line returns the current progress line, or "" before the first step.
 func (p *Progress) Line() string {
 	if p.none {
 		return ""
@@ -140,7 +141,7 @@ func (p *Progress) Line() string {
 	return b.String()
 }
 
-// shares says where the time went, as far as it makes a per cent.
+// shares appends the breakdown of step time, omitting parts that round to 0 %.
 func (p *Progress) shares(b *strings.Builder) {
 	all := 0.0
 	for _, t := range p.times {
@@ -157,7 +158,7 @@ func (p *Progress) shares(b *strings.Builder) {
 
 const barCells = 18
 
-// bar draws how much is done.
+// bar draws a progress bar.
 func bar(done, of int) string {
 	full := min(barCells, max(0, barCells*done/max(of, 1)))
 	return strings.Repeat("━", full) + strings.Repeat("─", barCells-full)

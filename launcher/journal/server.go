@@ -14,58 +14,62 @@ import (
 )
 
 const (
-	// gatherFor lets lines come together that a held request is answered with.
+	// gatherFor is how long a long-poll request waits for further lines, to batch them into one response.
 	gatherFor = 20 * time.Millisecond
-	// StayFor is how long a launcher whose job has ended waits for those who follow it to
-	// hear the rest and leave, and how recently they must have asked.
+	// StayFor is how long a finished job's launcher waits for followers to read the remaining output. A follower
+	// that has sent no request for this long counts as gone.
 	StayFor = 2 * time.Second
 )
 
-// mostFollowers are known before those that ask no more are looked for.
-const mostFollowers = 64
+// maxFollowers is the number of followers above which idle ones are purged.
+const maxFollowers = 64
 
-// Server answers those who ask about a job, or ask it to stop, from other processes. Nobody
-// who asks slowly holds up the job.
+// A Server handles other processes' requests to read a job's output and events, or to stop, resize or drain it.
+// Slow clients never block the job.
 type Server struct {
 	Backlog  *Backlog
 	EventLog *EventLog
 	Now      func() time.Time // the job's clock; nil for this host's
-	live     func() string    // the progress right now
+	live     func() string    // returns the current progress line
 	grace    time.Duration
-	tell     func(job.Event) error
-	may      func(np int) (was int, err error)                   // the job have so many ranks
-	mayGo    func(q control.DrainRequest) (done bool, err error) // ranks leave a host, or come back
+	post     func(job.Event) error
+	checkResize      func(np int) (was int, err error)                   // checks a resize
+	checkDrain    func(q control.DrainRequest) (done bool, err error) // checks a drain or its undo
 
 	mu        sync.Mutex
 	followers map[string]*follower
 	changed   chan struct{} // closed when a follower is gone
 }
 
-// follower is one that asks again and again.
+// A follower is a client that polls continuously.
 type follower struct {
-	held int       // of its requests
+	held int       // its pending requests
 	seen time.Time // when it was last answered
 }
 
-// NewServer keeps what out shows in a file from now on.
-func NewServer(file, name string, out *Output, grace time.Duration, tell func(job.Event) error, may func(np int) (int, error), mayGo func(control.DrainRequest) (bool, error)) (*Server, error) {
+// NewServer returns a server for the job called name. From now on, everything that out displays is also stored in
+// file. post passes an event to the job. checkResize checks a resize request, and checkDrain a drain request.
+func NewServer(
+	file, name string, out *Output, grace time.Duration, post func(job.Event) error,
+	checkResize func(np int) (int, error), checkDrain func(control.DrainRequest) (bool, error),
+) (*Server, error) {
 	b, err := NewBacklog(file, BacklogBytes)
 	if err != nil {
 		return nil, err
 	}
 	out.Kept = b
 	return &Server{
-		Backlog: b, EventLog: newEventLog(name), live: out.now, grace: grace, tell: tell, may: may, mayGo: mayGo,
+		Backlog: b, EventLog: newEventLog(name), live: out.now, grace: grace, post: post, checkResize: checkResize, checkDrain: checkDrain,
 		followers: map[string]*follower{}, changed: make(chan struct{}),
 	}, nil
 }
 
-// Steering is its answers by question.
+// Steering returns the server's request handlers.
 func (d *Server) Steering() control.Steering {
 	return control.Steering{Log: d.log, Events: d.events, Stop: d.stop, Resize: d.resize, Drain: d.drain, Leave: d.leave}
 }
 
-// log answers with lines.
+// log handles a request for output lines.
 func (d *Server) log(ctx context.Context, q control.LogRequest) control.LogReply {
 	want := func(from control.Origin, rank int) bool {
 		if from == control.FromGorun {
@@ -99,7 +103,7 @@ func (d *Server) log(ctx context.Context, q control.LogRequest) control.LogReply
 	return r
 }
 
-// events answers with what has happened.
+// events handles a request for events.
 func (d *Server) events(ctx context.Context, q control.EventsRequest) control.EventsReply {
 	defer d.follow(q.Follower)()
 	held, cancel := context.WithTimeout(ctx, q.Hold)
@@ -113,45 +117,45 @@ func (d *Server) events(ctx context.Context, q control.EventsRequest) control.Ev
 	return r
 }
 
-// stop passes on that somebody wants the job to stop.
+// stop forwards a stop request to the job.
 func (d *Server) stop(q control.StopRequest) (control.StopReply, error) {
-	err := d.tell(job.StopAsked{Signal: syscall.SIGTERM, By: visitorName(q.By), Now: q.Now})
+	err := d.post(job.StopAsked{Signal: syscall.SIGTERM, By: visitorName(q.By), Now: q.Now})
 	return control.StopReply{Grace: d.grace}, err
 }
 
-// resize passes on that somebody wants another number of ranks.
+// resize checks a resize request and forwards it to the job.
 func (d *Server) resize(q control.ResizeRequest) (control.ResizeReply, error) {
-	was, err := d.may(q.Ranks)
+	was, err := d.checkResize(q.Ranks)
 	if errors.Is(err, control.ErrLater) {
 		return control.ResizeReply{}, err
 	}
 	if err != nil {
 		return control.ResizeReply{Ranks: was, Refused: words.Line(err.Error())}, nil
 	}
-	return control.ResizeReply{Ranks: was}, d.tell(job.ResizeAsked{NP: q.Ranks, By: visitorName(q.By)})
+	return control.ResizeReply{Ranks: was}, d.post(job.ResizeAsked{NP: q.Ranks, By: visitorName(q.By)})
 }
 
-// drain passes on that somebody wants ranks to leave a host.
+// drain checks a drain request and forwards it to the job.
 func (d *Server) drain(q control.DrainRequest) (control.DrainReply, error) {
-	done, err := d.mayGo(q)
+	done, err := d.checkDrain(q)
 	_, absent := errors.AsType[job.Unused](err)
 	if !q.Undo && (err != nil || done) || absent {
 		r := control.DrainReply{Absent: absent, Done: done}
 		if err != nil {
 			r.Refused = words.Line(err.Error())
 		}
-		if absent && q.Closed { // an agent may be on its way from there
-			return r, d.tell(job.DrainAsked{Host: q.Host, By: visitorName(q.By), Closed: true})
+		if absent && q.Closed { // an agent may still be starting there
+			return r, d.post(job.DrainAsked{Host: q.Host, By: visitorName(q.By), Closed: true})
 		}
 		return r, nil
 	}
-	return control.DrainReply{}, d.tell(job.DrainAsked{Host: q.Host, By: visitorName(q.By), Undo: q.Undo, Closed: q.Closed})
+	return control.DrainReply{}, d.post(job.DrainAsked{Host: q.Host, By: visitorName(q.By), Undo: q.Undo, Closed: q.Closed})
 }
 
-// visitorName is who asks, as it is shown.
+// visitorName sanitizes a client's user name for display.
 func visitorName(by string) string { return cmp.Or(words.Line(by[:min(len(by), 128)]), "somebody") }
 
-// follow notes that a follower is waiting for an answer. The caller says when it has one.
+// follow records a follower's pending request. The caller must call answered after responding.
 func (d *Server) follow(name string) (answered func()) {
 	if name == "" {
 		return func() {}
@@ -159,8 +163,8 @@ func (d *Server) follow(name string) (answered func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	f := d.followers[name]
-	if f == nil && len(d.followers) >= mostFollowers {
-		for other, o := range d.followers { // those that went without a word
+	if f == nil && len(d.followers) >= maxFollowers {
+		for other, o := range d.followers { // purge followers that left without notice
 			if o.held == 0 && time.Since(o.seen) > StayFor {
 				delete(d.followers, other)
 			}
@@ -179,7 +183,7 @@ func (d *Server) follow(name string) (answered func()) {
 	}
 }
 
-// Followers is how many follow the job.
+// Followers returns the number of clients that follow the job.
 func (d *Server) Followers() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -195,14 +199,13 @@ func (d *Server) leave(name string) {
 	d.changed = make(chan struct{})
 }
 
-// Finish tells all how the job has ended.
+// Finish publishes the job's verdict to all clients.
 func (d *Server) Finish(v job.Verdict, now time.Time) {
 	d.EventLog.over(v, now)
 	d.Backlog.end()
 }
 
-// Close tells all how the job has ended, and waits a moment for those who follow it to have
-// heard of it.
+// Close is like Finish, but also waits up to StayFor for followers to receive the verdict.
 func (d *Server) Close(v job.Verdict) {
 	d.Finish(v, time.Now())
 	late := time.NewTimer(StayFor)
@@ -220,8 +223,8 @@ func (d *Server) Close(v job.Verdict) {
 	}
 }
 
-// following says whether there is a follower, and forgets those that ask no more. The channel
-// is closed when another is gone.
+// following purges idle followers and reports whether any remain. The channel is closed when another follower
+// leaves.
 func (d *Server) following() (some bool, changed <-chan struct{}) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -11,7 +11,7 @@ type Throughput struct {
 	ms         float64
 }
 
-// Add takes the next completed step.
+// Add records the next completed step.
 func (t *Throughput) Add(m Metrics) {
 	first := m.Generation != t.generation
 	t.generation = m.Generation

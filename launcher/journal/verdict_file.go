@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// WriteVerdict leaves the verdict in a file: all of it or, after an error, none.
+// WriteVerdict atomically writes the verdict to a file as JSON.
 func WriteVerdict(v job.Verdict, path string) error {
 	data, err := json.Marshal(v)
 	if err != nil {
@@ -24,7 +24,8 @@ func WriteVerdict(v job.Verdict, path string) error {
 	if err == nil {
 		err = f.Chmod(0o644)
 	}
-	if bad := f.Close(); err == nil {
+	bad := f.Close()
+	if err == nil {
 		err = bad
 	}
 	if err == nil {

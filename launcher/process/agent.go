@@ -1,4 +1,5 @@
-// Package process starts, signals and reaps the ranks of this host, and reads what they write.
+// Package process starts, signals and reaps the rank processes on this host, and reads their output. Start with
+// [NewAgent].
 package process
 
 import (
@@ -17,51 +18,50 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// Spec is what an agent needs to start one candidate.
+// A Spec describes how to start one candidate, which is a process that may become a rank.
 type Spec struct {
 	Member string
 	Host   string
-	Rank   int    // to label its output with
-	Path   string // of the program
-	Held   string // what is executed where another program is at path by now; else ""
+	Rank   int    // label for its output
+	Path   string // the program
+	Held   string // executed instead of Path if the file there was replaced; otherwise ""
 	Args   []string
-	Env    []string // on another host, beside what its agent and the task have
-	Dir    string   // to run in; "" for the agent's own
-	Task   string   // for another host, digest of the control.Task, which has the rest
+	Env    []string // on another host, added to the agent's and the task's environment
+	Dir    string   // working directory; "" means the agent's
+	Task   string   // on another host, digest of the control.Task that has the remaining fields
 	Stdin  *os.File // nil for empty input
 }
 
-// Emitter takes whole lines of a rank: as it wrote them, and with its number in front. It
-// returns when both may be used again. A line that the rank is still drawing comes without what it
-// wrote, which is nil then.
+// An Emitter receives whole lines of a rank's output, both raw and prefixed with the rank. It must not retain the
+// slices. raw is nil for a line that the rank is still redrawing.
 type Emitter func(stderr bool, rank int, raw, prefixed []byte)
 
 // drainAfterExit bounds how long output is read after a process group is gone: only a
 // process that has left the group can still hold the pipe.
 const drainAfterExit = time.Second
 
-// Agent starts the candidates of one host, watches them, and ends them. It is told by
-// orders and tells by events, so that it can be a process of its own on another host.
+// An Agent starts, monitors and stops the candidates on one host. It takes orders and reports events, so it can run
+// in the launcher or in a separate process on another host.
 //
-// A candidate leads a process group, which is killed as a whole when the candidate has
-// ended. It gets SIGKILL from the kernel when the launcher is gone, however that came. What
-// it has started itself doesn't get that: workers notice that the control plane is gone.
+// Each candidate leads a process group, which is killed when the candidate exits. The kernel sends the candidate
+// SIGKILL if the agent's process dies for any reason. The candidate's own children don't get that signal, but
+// workers among them notice that the control plane is gone.
 type Agent struct {
 	secret []byte
 	emit   Emitter
-	tell   func(job.Event)
-	adopts bool // all children of this process are the agent's
+	post   func(job.Event)
+	adopts bool // the agent reaps all children of this process
 	memory *cgroup.Memory
 
 	forks   chan func() // run by one thread, which lives as long as the agent
 	forking sync.WaitGroup
 	running sync.WaitGroup
 	reaping sync.WaitGroup
-	reaped  chan struct{} // closed when nothing is left to be reaped
+	reaped  chan struct{} // closed to stop reaping orphans
 
 	mu    sync.Mutex
 	procs map[string]*process
-	guard *guard // while they are paused; else nil
+	guard *guard // non-nil while the candidates are paused
 }
 
 // process is one candidate's process.
@@ -69,20 +69,24 @@ type process struct {
 	cmd   *exec.Cmd
 	label atomic.Int32
 	mu    sync.Mutex
-	gone  bool // reaped: its number may be another process's
+	gone  bool // reaped, so its PID may have been reused
 
 	interactive bool // it reads from a terminal
 
-	starved int64       // of its memory group, how many had been killed before it
-	killed  atomic.Bool // by the agent
+	oomKills int64       // its cgroup's OOM kill count when it started
+	killed  atomic.Bool // the agent sent it SIGKILL
 }
 
-// NewAgent gives each candidate the secret, its output to emit, and tells of their ends.
-func NewAgent(secret []byte, emit Emitter, tell func(job.Event)) *Agent {
-	a := &Agent{secret: secret, emit: emit, tell: tell, memory: cgroup.OwnMemory(), forks: make(chan func()), reaped: make(chan struct{}), procs: map[string]*process{}}
+// NewAgent returns an agent that passes secret to each candidate, sends their output to emit, and reports their
+// events to post.
+func NewAgent(secret []byte, emit Emitter, post func(job.Event)) *Agent {
+	a := &Agent{
+		secret: secret, emit: emit, post: post, memory: cgroup.OwnMemory(),
+		forks: make(chan func()), reaped: make(chan struct{}), procs: map[string]*process{},
+	}
 	a.forking.Go(func() {
-		// The kernel sends the parent-death signal when the thread that forked ends, not the
-		// process. This one forks all candidates and ends after the last of them.
+		// The kernel sends the parent-death signal when the forking thread exits, not the process. So this thread
+		// forks all candidates and outlives them.
 		runtime.LockOSThread()
 		for f := range a.forks {
 			f()
@@ -91,15 +95,15 @@ func NewAgent(secret []byte, emit Emitter, tell func(job.Event)) *Agent {
 	return a
 }
 
-// Adopt has the agent look after what its candidates leave behind, where that is possible. All
-// children of this process are the agent's from then on.
+// Adopt makes the agent reap its candidates' orphaned descendants, if the system supports that. From then on, the
+// agent owns all children of this process.
 func (a *Agent) Adopt() {
-	if a.adopts = adoptOrphans() == nil; a.adopts { // else what leaves its group is on its own
+	if a.adopts = adoptOrphans() == nil; a.adopts { // on failure, processes that leave their group are not tracked
 		a.reaping.Go(func() { a.reapOrphans(a.reaped) })
 	}
 }
 
-// Start starts a candidate. How it ends is told by Exited and then Drained.
+// Start starts a candidate. Its exit is reported by a job.Exited event, followed by job.Drained.
 func (a *Agent) Start(o Spec) (pid int, err error) {
 	p, pipes, err := a.fork(o)
 	if err != nil {
@@ -115,7 +119,10 @@ func (a *Agent) Start(o Spec) (pid int, err error) {
 	w := &Tailer{}
 	streams := []*Stream{
 		{Label: &p.label, Emit: func(rank int, raw, prefixed []byte) { a.emit(false, rank, raw, prefixed) }},
-		{Label: &p.label, Emit: func(rank int, raw, prefixed []byte) { a.emit(true, rank, raw, prefixed) }, Watch: w, NoDump: slices.Contains(o.Env, "GOTRACEBACK=none")},
+		{
+			Label: &p.label, Emit: func(rank int, raw, prefixed []byte) { a.emit(true, rank, raw, prefixed) },
+			Watch: w, NoDump: slices.Contains(o.Env, "GOTRACEBACK=none"),
+		},
 	}
 	var reading sync.WaitGroup
 	for i, s := range streams {
@@ -133,26 +140,26 @@ func (a *Agent) Start(o Spec) (pid int, err error) {
 		stopWatching()
 		end := a.ending(p)
 		end.LostPeer = lostPeer(end, w, read)
-		a.tell(job.Exited{Member: o.Member, End: end})
+		a.post(job.Exited{Member: o.Member, End: end})
 		p.awaitGroup()
 		for _, r := range pipes {
 			_ = r.SetReadDeadline(time.Now().Add(drainAfterExit)) // pipes support deadlines
 		}
 		<-read
 		for _, r := range pipes {
-			_ = r.Close() // only read from
+			_ = r.Close() // read-only
 		}
 		a.mu.Lock()
 		delete(a.procs, o.Member)
 		a.mu.Unlock()
-		a.tell(job.Drained{Member: o.Member, Tail: w.Tail()})
+		a.post(job.Drained{Member: o.Member, Tail: w.Tail()})
 	})
 	return p.cmd.Process.Pid, nil
 }
 
-// fork starts the process and returns the ends of its outputs that are read.
+// fork starts the process and returns the read ends of its output pipes.
 func (a *Agent) fork(o Spec) (*process, []*os.File, error) {
-	var mine, theirs []*os.File
+	var parentEnds, childEnds []*os.File
 	closeAll := func(files []*os.File) {
 		for _, f := range files {
 			_ = f.Close() // nothing was written that could be lost
@@ -161,42 +168,43 @@ func (a *Agent) fork(o Spec) (*process, []*os.File, error) {
 	for range 3 { // standard output, standard error, secret
 		r, w, err := os.Pipe()
 		if err != nil {
-			closeAll(append(mine, theirs...))
+			closeAll(append(parentEnds, childEnds...))
 			return nil, nil, fmt.Errorf("pipe: %w: raise ulimit -n or lower -np", err)
 		}
-		mine, theirs = append(mine, r), append(theirs, w)
+		parentEnds, childEnds = append(parentEnds, r), append(childEnds, w)
 	}
-	mine[2], theirs[2] = theirs[2], mine[2] // the secret flows the other way
-	defer func() { closeAll(theirs) }()
+	parentEnds[2], childEnds[2] = childEnds[2], parentEnds[2] // the secret flows the other way
+	defer func() { closeAll(childEnds) }()
 
 	cmd := exec.Command(o.Path, o.Args...)
 	if o.Held != "" {
-		cmd.Path = o.Held // it is called as before
+		cmd.Path = o.Held // argv[0] stays the same
 	}
-	cmd.Env, cmd.Dir = append(withDefaults(o.Env), control.SecretPipeVariable+"="+control.PipeID(int(theirs[2].Fd()))), o.Dir
-	cmd.Stdout, cmd.Stderr = theirs[0], theirs[1]
-	cmd.ExtraFiles = []*os.File{theirs[2]}
+	cmd.Env, cmd.Dir = append(withDefaults(o.Env), control.SecretPipeVariable+"="+control.PipeID(int(childEnds[2].Fd()))), o.Dir
+	cmd.Stdout, cmd.Stderr = childEnds[0], childEnds[1]
+	cmd.ExtraFiles = []*os.File{childEnds[2]}
 	cmd.SysProcAttr = GroupOfItsOwn()
 	p := &process{cmd: cmd, interactive: connectInput(cmd, o.Stdin)}
-	p.starved, _ = a.memory.Kills()
+	p.oomKills, _ = a.memory.Kills()
 	p.label.Store(int32(o.Rank))
 
 	started := make(chan error, 1)
 	a.forks <- func() { started <- cmd.Start() }
 	if err := <-started; err != nil {
-		closeAll(mine)
-		return nil, nil, unstarted(cmd.Path, o.Path, o.Dir, TooLong(err, cmd.Args, cmd.Env, stackLimit()))
+		closeAll(parentEnds)
+		return nil, nil, startError(cmd.Path, o.Path, o.Dir, TooLong(err, cmd.Args, cmd.Env, stackLimit()))
 	}
-	offer(cmd.Process.Pid)
-	_, err := mine[2].Write(a.secret) // fits into the pipe: never waits
-	if bad := mine[2].Close(); err == nil {
+	raiseOOMScore(cmd.Process.Pid)
+	_, err := parentEnds[2].Write(a.secret) // fits into the pipe's buffer, so it never blocks
+	bad := parentEnds[2].Close()
+	if err == nil {
 		err = bad
 	}
-	_ = err // the candidate is gone already, or says what it misses
-	return p, mine[:2], nil
+	_ = err // the candidate has exited, or reports the missing secret itself
+	return p, parentEnds[:2], nil
 }
 
-// Signal sends s to the candidate's process group. One that has ended is left alone.
+// Signal sends s to the candidate's process group. It does nothing if the candidate has exited.
 func (a *Agent) Signal(member string, s syscall.Signal) {
 	a.mu.Lock()
 	p := a.procs[member]
@@ -209,11 +217,11 @@ func (a *Agent) Signal(member string, s syscall.Signal) {
 	}
 }
 
-// ending is how a process ended. One that was killed, and not by the agent, was it for
-// memory if the kernel has counted it.
+// ending returns how a process ended. A SIGKILL that the agent didn't send is attributed to the OOM killer if the
+// cgroup has counted a kill.
 func (a *Agent) ending(p *process) job.Ending {
 	end := EndingOf(p.cmd.ProcessState)
-	if end.Signal == syscall.SIGKILL && !p.killed.Load() && a.memory.Claim(p.starved) {
+	if end.Signal == syscall.SIGKILL && !p.killed.Load() && a.memory.Claim(p.oomKills) {
 		end.Starved, end.Limit = true, a.memory.Limit()
 	}
 	return end
@@ -223,11 +231,11 @@ func (p *process) signal(s syscall.Signal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.gone {
-		_ = syscall.Kill(-p.cmd.Process.Pid, s) // the group may have ended already
+		_ = syscall.Kill(-p.cmd.Process.Pid, s) // the group may have exited already
 	}
 }
 
-// Label says which rank the candidate's output is to be shown as from now on.
+// Label sets the rank shown in front of the candidate's output.
 func (a *Agent) Label(member string, rank int) {
 	a.mu.Lock()
 	p := a.procs[member]
@@ -237,8 +245,8 @@ func (a *Agent) Label(member string, rank int) {
 	}
 }
 
-// Close kills what still runs and waits for it, within bound. It returns how many processes
-// could not be waited for.
+// Close kills the remaining processes and waits for them for at most bound. It returns the number that have not
+// exited.
 func (a *Agent) Close(bound time.Duration) int {
 	a.mu.Lock()
 	left := make([]*process, 0, len(a.procs))
@@ -251,7 +259,7 @@ func (a *Agent) Close(bound time.Duration) int {
 		p.signal(syscall.SIGKILL)
 	}
 	done := make(chan struct{})
-	go func() { // not joined where a process can't be killed: the launcher is about to end
+	go func() { // not joined if a process can't be killed, because the launcher then exits
 		a.running.Wait()
 		close(a.forks)
 		a.forking.Wait()
@@ -274,7 +282,7 @@ func (a *Agent) Close(bound time.Duration) int {
 	}
 }
 
-// EndingOf is how a process ended.
+// EndingOf returns how a process ended.
 func EndingOf(state *os.ProcessState) job.Ending {
 	if ws, ok := state.Sys().(syscall.WaitStatus); ok && ws.Signaled() {
 		return job.Ending{Status: 128 + int(ws.Signal()), Signal: ws.Signal()}

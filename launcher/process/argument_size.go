@@ -8,12 +8,12 @@ import (
 )
 
 const (
-	LongestString = 128 << 10 // that Linux passes to a program, with the zero byte at its end
-	leastStrings  = 128 << 10 // of all together, however small the stack
-	mostStrings   = 6 << 20   // of all together, however large
+	LongestString = 128 << 10 // Linux's limit on one argument or variable, including the final NUL
+	leastStrings  = 128 << 10 // the limit on their total is at least this, however small the stack
+	mostStrings   = 6 << 20   // and at most this, however large
 )
 
-// stackLimit is ulimit -s in bytes, of which Linux gives a quarter to arguments and environment.
+// stackLimit returns ulimit -s in bytes. Linux allows a quarter of it for arguments and environment.
 func stackLimit() uint64 {
 	var r syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_STACK, &r) != nil {
@@ -22,8 +22,8 @@ func stackLimit() uint64 {
 	return uint64(r.Cur)
 }
 
-// TooLong adds to the error of a program that could not be started what of its arguments and its
-// environment the kernel did not take.
+// TooLong explains an E2BIG error from starting a program, by naming the limit that the arguments or environment
+// exceed. stack is the stack limit in bytes. Other errors are returned unchanged.
 func TooLong(err error, args, env []string, stack uint64) error {
 	if !errors.Is(err, syscall.E2BIG) {
 		return err
@@ -46,10 +46,11 @@ func TooLong(err error, args, env []string, stack uint64) error {
 		arg = variable
 	}
 	if arg != "" {
-		return fmt.Errorf("%w: %s, and the kernel takes %d in one: pass it in a file", syscall.E2BIG, arg, LongestString-1)
+		return fmt.Errorf("%w: %s, and the kernel's limit is %d: pass it in a file", syscall.E2BIG, arg, LongestString-1)
 	}
 	most := min(max(stack/4, leastStrings), mostStrings)
-	return fmt.Errorf("%w: the arguments have %s and the environment has %s, and the kernel takes %s together: pass them in a file, or raise ulimit -s",
+	return fmt.Errorf("%w: the arguments have %s and the environment has %s, and the kernel's limit for both is %s: "+
+		"pass them in a file, or raise ulimit -s",
 		syscall.E2BIG, kib(ofArgs), kib(ofEnv), kib(int(most)))
 }
 

@@ -7,27 +7,27 @@ import (
 	"strings"
 )
 
-// withDefaults adds variables that programs in other languages need to behave well as one
-// rank of several. What the user has set stays.
+// withDefaults adds environment variables that programs in other languages need to behave well as one of several
+// ranks. It never overrides the user's settings.
 func withDefaults(env []string) []string {
 	return addDefaults(env, runtime.GOMAXPROCS(0))
 }
 
-// addDefaults is withDefaults on a host of so many processors.
+// addDefaults is withDefaults for a host with the given number of CPUs.
 func addDefaults(env []string, processors int) []string {
 	values := map[string]string{}
-	for _, kv := range env { // the last of several counts
+	for _, kv := range env { // the last duplicate wins
 		name, value, _ := strings.Cut(kv, "=")
 		values[name] = value
 	}
 	defaults := []string{
-		// Python keeps back what it prints into a pipe until 8 KiB have come together.
+		// Python buffers up to 8 KiB of output to a pipe.
 		"PYTHONUNBUFFERED=1",
 		// As under torchrun, a failed NCCL operation aborts its communicator and ends the process.
 		"TORCH_NCCL_ASYNC_ERROR_HANDLING=1",
 	}
 	if ranks, err := strconv.Atoi(values["LOCAL_WORLD_SIZE"]); err == nil && ranks > 0 {
-		// OpenMP, and with it PyTorch, starts a thread for each processor in every rank.
+		// By default OpenMP, and so PyTorch, starts one thread per CPU in every rank.
 		defaults = append(defaults, "OMP_NUM_THREADS="+strconv.Itoa(max(1, processors/ranks)))
 	}
 	env = slices.Clone(env)

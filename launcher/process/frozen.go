@@ -14,8 +14,8 @@ import (
 // frozenEvery is how often the state of a candidate's processes is read.
 const frozenEvery = 400 * time.Millisecond
 
-// watchFrozen reports when a candidate is stopped by a signal that is not the agent's, and when it continues.
-// Programs that send no heartbeats are noticed only this way.
+// watchFrozen reports when a candidate is stopped by a signal that the agent didn't send, and when it continues.
+// For programs that send no heartbeats, this is the only way to notice.
 func (a *Agent) watchFrozen(member string, pid int) (stop func()) {
 	over := make(chan struct{})
 	var watching sync.WaitGroup
@@ -35,7 +35,7 @@ func (a *Agent) watchFrozen(member string, pid int) (stop func()) {
 			}
 			if now == before && now != reported { // seen twice, so it is not the end of a pause
 				reported = now
-				a.tell(job.Frozen{Member: member, PID: now})
+				a.post(job.Frozen{Member: member, PID: now})
 			}
 			before = now
 		}

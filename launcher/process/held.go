@@ -5,19 +5,19 @@ import (
 	"path/filepath"
 )
 
-// Held is an executable that a job keeps to where it is built anew meanwhile: a rank that is started
-// later must not be another program than the rest.
+// Held pins an executable in case it is rebuilt during the job. A rank that starts later must run the same program
+// as the other ranks.
 type Held struct {
 	file *os.File // open as long as the launcher lives
-	Link string   // to the file itself, by the program's name
+	Link string   // link to the open file, named like the program
 }
 
-// Hold has the link in dir. It returns nil where that can't be, and for scripts: they may look
-// for files beside them, by the name that they are called by.
+// Hold pins the executable at path with a link in dir. It returns nil if that fails. It also returns nil for
+// scripts, which may locate their files relative to the path that they were started by.
 func Hold(path, dir string) *Held {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil // who may run it need not be able to read it
+		return nil // the file may be executable but not readable
 	}
 	h := &Held{f, filepath.Join(dir, filepath.Base(path))}
 	var begins [2]byte
@@ -29,11 +29,11 @@ func Hold(path, dir string) *Held {
 			return h
 		}
 	}
-	_ = f.Close() // only read from
+	_ = f.Close() // read-only
 	return nil
 }
 
-// Instead is the link where another file is at path by now, else "".
+// Instead returns the link if the file at path has been replaced or removed, and "" otherwise.
 func (h *Held) Instead(path string) string {
 	if h == nil {
 		return ""

@@ -14,9 +14,9 @@ import (
 // connectInput gives cmd the descriptor in as its standard input, and reports whether that is a terminal.
 // gorun reads nothing itself, so input that the rank doesn't read stays for the shell.
 //
-// A rank has its own process group, which the kernel would stop for reading its controlling terminal. So the
-// rank gives up that terminal, and reads it like any other device. A job in the background gets empty input,
-// because it would take what is typed for the shell.
+// A rank has its own process group, which the kernel would stop for reading its controlling terminal. So the rank
+// detaches from that terminal and reads it like any other device. A background job gets empty input, because it
+// would otherwise steal the shell's input.
 func connectInput(cmd *exec.Cmd, in *os.File) (terminal bool) {
 	if in == nil {
 		return false
@@ -37,10 +37,10 @@ func connectInput(cmd *exec.Cmd, in *os.File) (terminal bool) {
 // prompt matches the end of a line that asks for input, such as "(Pdb) " or "Continue? [y/N] ".
 var prompt = regexp.MustCompile(`[)>:?\]] $`)
 
-// promptAfter is how long such a line has to stay unfinished to be shown.
+// promptAfter is how long a prompt must stay unfinished before it is shown.
 const promptAfter = 100 * time.Millisecond
 
-// planPrompt has an unfinished line shown soon if it looks like a prompt. It is called with mu held.
+// planPrompt schedules the display of an unfinished line that looks like a prompt. It is called with mu held.
 func (s *Stream) planPrompt() {
 	if s.promptTimer != nil {
 		s.promptTimer.Stop()

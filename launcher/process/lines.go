@@ -14,27 +14,27 @@ import (
 )
 
 const (
-	readBytes = 32 << 10 // read at once from a rank
-	lineBytes = 64 << 10 // longest line that is kept whole; longer ones are cut into several
+	readBytes = 32 << 10 // size of one read from a rank
+	lineBytes = 64 << 10 // longer lines are split
 	TailLines = 10
-	tailBytes = 512 // of each line
+	tailBytes = 512 // kept of each tail line
 )
 
-// Stream cuts what one rank writes to one of its outputs into whole lines, and passes them
-// on with the rank in front. Memory is bounded whatever the rank writes.
+// A Stream splits one of a rank's output streams into whole lines, and emits them prefixed with the rank. Its
+// memory use is bounded, whatever the rank writes.
 //
-// A line that is drawn again after a carriage return, as progress bars are, is passed on as it looks
-// at its end. Until then, sketches show how it looks.
+// A line that is redrawn after a carriage return, such as a progress bar, is emitted in its final state. Until then
+// the Stream periodically emits sketches, which show the line's current state.
 type Stream struct {
 	Label *atomic.Int32 // the rank
 	Emit  func(rank int, raw, prefixed []byte)
-	Watch *Tailer // of standard error; nil for standard output
-	// NoDump hides the stacks that follow when Go's runtime is out of memory. The runtime
-	// prints them even under GOTRACEBACK=none.
+	Watch *Tailer // set for standard error; nil for standard output
+	// NoDump hides the stack traces that follow an out-of-memory error of the Go runtime. The runtime prints them
+	// even under GOTRACEBACK=none.
 	NoDump bool
 
 	mu      sync.Mutex
-	partial []byte // the beginning of a line whose end has not come yet
+	partial []byte // the current unfinished line
 	raw     []byte
 	out     []byte
 	sketch  sketch
@@ -43,20 +43,20 @@ type Stream struct {
 	promptTimer *time.Timer
 }
 
-// copy reads r to its end and flushes the last line, whole or not.
+// copy reads r until EOF and flushes the last line, even if it is unfinished.
 func (s *Stream) copy(r io.Reader) {
 	buf := make([]byte, readBytes)
 	for {
 		n, err := r.Read(buf)
 		s.write(buf[:n])
-		if err != nil { // the end, or a deadline set because nobody will write any more
+		if err != nil { // EOF, or the deadline that is set after the process exits
 			s.Flush()
 			return
 		}
 	}
 }
 
-// Write takes what was written, for commands that are run.
+// Write implements io.Writer, so that a Stream can be a command's output.
 func (s *Stream) Write(p []byte) (int, error) {
 	s.write(p)
 	return len(p), nil
@@ -100,8 +100,8 @@ func (s *Stream) write(p []byte) {
 	s.planPrompt()
 }
 
-// characters is how many of the first n bytes of p, which has more, are whole characters of UTF-8. What is no text
-// is cut after n.
+// characters returns the largest length up to n at which p can be cut without splitting a UTF-8 character. p must
+// be longer than n. For invalid UTF-8 it returns n.
 func characters(p []byte, n int) int {
 	for back := range utf8.UTFMax {
 		if n >= back && utf8.RuneStart(p[n-back]) {
@@ -111,7 +111,7 @@ func characters(p []byte, n int) int {
 	return n
 }
 
-// Flush ends a line that its rank has not ended.
+// Flush emits the unfinished last line, if any.
 func (s *Stream) Flush() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -122,7 +122,7 @@ func (s *Stream) Flush() {
 	s.endLine()
 }
 
-// endLine passes on the unfinished line as a whole one.
+// endLine emits the unfinished line as a whole line.
 func (s *Stream) endLine() {
 	s.raw, s.out = s.raw[:0], s.out[:0]
 	s.line(s.prefix(), s.partial, nil, '\n')
@@ -130,8 +130,8 @@ func (s *Stream) endLine() {
 	s.pass()
 }
 
-// line adds one line, given in two parts, to what is passed on. A line that gorun has cut
-// is ended by it where people read, and left as it was in the rank's file.
+// line appends one line, given in two parts, to the pending output. A line that gorun has split gets the terminator
+// end in the prefixed output, but not in the raw output.
 func (s *Stream) line(prefix string, a, b []byte, end byte) {
 	s.move()
 	if s.NoDump && s.Watch.outOfMemory() {
@@ -139,14 +139,14 @@ func (s *Stream) line(prefix string, a, b []byte, end byte) {
 	}
 	s.raw = append(append(s.raw, a...), b...)
 	if len(s.sketch.before) > 0 && len(bytes.TrimRight(a, "\r")) == 0 && len(bytes.TrimRight(b, "\r\n")) == 0 {
-		a, b = s.sketch.before, bytes.TrimLeft(b, "\r") // nothing was drawn over it
+		a, b = s.sketch.before, bytes.TrimLeft(b, "\r") // nothing overwrote it
 	}
 	s.out = append(append(append(s.out, prefix...), a...), b...)
 	if end != 0 {
 		s.out = append(s.out, end)
 	}
 	if s.sketch.shown != nil && bytes.HasSuffix(s.out, []byte("\r\n")) {
-		s.out = append(s.out[:len(s.out)-2], '\n') // as it was shown
+		s.out = append(s.out[:len(s.out)-2], '\n') // match the sketch that was shown
 	}
 	if s.Watch != nil {
 		s.Watch.line(a, b)
@@ -165,8 +165,7 @@ func (s *Stream) pass() {
 
 func (s *Stream) prefix() string { return "[" + strconv.Itoa(int(s.Label.Load())) + "] " }
 
-// Tailer keeps a rank's last lines and notices when they say that a Go program panicked, or
-// that a Python program raised an exception.
+// A Tailer keeps the last lines of a rank's standard error, and detects Go panics and Python exceptions in it.
 type Tailer struct {
 	mu        sync.Mutex
 	last      []string
@@ -199,7 +198,7 @@ func (w *Tailer) outOfMemory() bool {
 	return job.OutOfMemory(w.why)
 }
 
-// Tail is the end of what it has seen.
+// Tail returns the last lines, and any panic or exception that was detected.
 func (w *Tailer) Tail() job.Tail {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -2,5 +2,5 @@
 
 package process
 
-// MountedNoexec is not known here.
+// MountedNoexec always returns false on this system.
 func MountedNoexec(string) bool { return false }

@@ -13,21 +13,20 @@ import (
 )
 
 const (
-	reapPause = 100 * time.Millisecond // between two looks: many may end at once
-	reapOwn   = 5 * time.Second        // for os/exec to wait for a command that this process has started
+	reapPause = 100 * time.Millisecond // delay between scans, since many processes may exit together
+	reapOwn   = 5 * time.Second        // time left for os/exec to reap a command that this process started
 )
 
-// adoptOrphans makes this process the parent of what its candidates leave behind, so that
-// it can wait until that has ended. It concerns all children of the process.
+// adoptOrphans makes this process a subreaper, so that it can wait for its candidates' orphaned descendants. This
+// affects all children of the process.
 func adoptOrphans() error { return unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) }
 
-// reapOrphans takes note of orphans that have ended until over is closed: as long as nobody does,
-// the kernel keeps their numbers, of which it has few.
+// reapOrphans reaps exited orphans until over is closed. Zombies would otherwise use up the kernel's limited PIDs.
 func (a *Agent) reapOrphans(over <-chan struct{}) {
 	ended := make(chan os.Signal, 1)
 	signal.Notify(ended, unix.SIGCHLD)
 	defer signal.Stop(ended)
-	seen := map[int]time.Time{} // those that may be commands of this process, since when
+	seen := map[int]time.Time{} // when zombies that may be this process's own commands were first seen
 	for {
 		again := (<-chan time.Time)(nil)
 		if len(seen) > 0 {
@@ -42,7 +41,7 @@ func (a *Agent) reapOrphans(over <-chan struct{}) {
 		now := time.Now()
 		still := map[int]time.Time{}
 		for _, pid := range children(os.Getpid()) {
-			switch whose(pid) {
+			switch ownerOf(pid) {
 			case orphans:
 				reapNow(pid)
 			case unclear:
@@ -66,7 +65,7 @@ func (a *Agent) reapOrphans(over <-chan struct{}) {
 	}
 }
 
-// runs says whether a process is a candidate, for which its own goroutine waits.
+// runs reports whether pid is a candidate, which its own goroutine reaps.
 func (a *Agent) runs(pid int) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -86,20 +85,20 @@ func reapNow(pid int) {
 	}
 }
 
-// owner is who waits for a child of this process that has ended.
+// owner says who is responsible for reaping a child of this process.
 type owner uint8
 
 const (
-	nobodys owner = iota // it runs, or os/exec waits for it
+	nobodys owner = iota // it is still running, or os/exec reaps it
 	unclear              // it leads a group: a candidate, ssh, or an orphan of a shell with job control
 	orphans
 )
 
-// whose tells by a child's group who waits for it. Candidates have groups of their own, so that
-// what they leave is never in the group of this process, unlike most commands that this one starts.
-func whose(pid int) owner {
+// ownerOf uses a child's process group to determine who reaps it. Candidates have their own groups, so their
+// orphans are never in this process's group, unlike most commands that this process starts.
+func ownerOf(pid int) owner {
 	group, session, ended := zombie(pid)
-	own, _ := unix.Getsid(0) // of the caller there is one
+	own, _ := unix.Getsid(0) // never fails for the caller
 	switch {
 	case !ended || group == unix.Getpgrp():
 		return nobodys
@@ -109,14 +108,14 @@ func whose(pid int) owner {
 	return orphans
 }
 
-// zombie is the group and session of a process that has ended, as proc_pid_stat(5) has them.
+// zombie returns the process group and session of an exited process, from proc_pid_stat(5).
 func zombie(pid int) (group, session int, ended bool) {
 	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return 0, 0, false
 	}
 	text := string(data)
-	fields := strings.Fields(text[strings.LastIndexByte(text, ')')+1:]) // a name may hold anything
+	fields := strings.Fields(text[strings.LastIndexByte(text, ')')+1:]) // the command name may contain any character
 	if len(fields) < 4 || fields[0] != "Z" {
 		return 0, 0, false
 	}

@@ -6,23 +6,23 @@ import (
 )
 
 const (
-	sketchFirst = 100 * time.Millisecond // for a line to be drawn whole before it is shown
-	sketchEvery = 800 * time.Millisecond // of a line that is drawn again and again
+	sketchFirst = 100 * time.Millisecond // delay before the first sketch, so that the line is fully drawn
+	sketchEvery = 800 * time.Millisecond // interval between sketches of a line that keeps changing
 )
 
-// sketch is how a line looks that a rank draws again and again, as far as it was shown. It belongs
-// to its stream, whose lock it is under.
+// A sketch is the display state of a line that a rank keeps redrawing, such as a progress bar. Its stream's mu
+// guards it.
 type sketch struct {
 	before []byte    // the line as it was before the last carriage return
-	drawn  bool      // there was one
-	shown  []byte    // how it was shown last; nil if it was not
-	rank   int       // as whose
-	at     time.Time // when
+	drawn  bool      // the line has had a carriage return
+	shown  []byte    // the last emitted state; nil if none
+	rank   int       // the rank that it was emitted for
+	at     time.Time // when it was emitted
 	next   *time.Timer
-	ended  bool // no more is shown
+	ended  bool // no more sketches are emitted
 }
 
-// over forgets a line that has ended.
+// over resets the sketch at the end of a line.
 func (k *sketch) over() { k.before, k.drawn, k.shown = nil, false, nil }
 
 func (k *sketch) end() {
@@ -32,10 +32,10 @@ func (k *sketch) end() {
 	}
 }
 
-// returned says whether a line is to be drawn again from its beginning.
+// returned reports whether a line ends in a carriage return.
 func returned(line []byte) bool { return len(line) > 0 && line[len(line)-1] == '\r' }
 
-// redraw begins the line under way again, over what stands there.
+// redraw restarts the current line after a carriage return.
 func (s *Stream) redraw() {
 	s.raw = append(s.raw, s.partial...)
 	if text := s.partial[:len(s.partial)-1]; len(text) > 0 {
@@ -45,7 +45,7 @@ func (s *Stream) redraw() {
 	s.partial = s.partial[:0]
 }
 
-// looks is how the line under way looks; empty where it was wiped, or is an ordinary one.
+// looks returns the current state of a redrawn line. It is empty if the line was erased or is an ordinary line.
 func (s *Stream) looks() []byte {
 	if !s.sketch.drawn && !returned(s.partial) {
 		return nil
@@ -60,7 +60,7 @@ func (s *Stream) looks() []byte {
 	return line
 }
 
-// plan has the line under way shown soon if it looks different from what is shown.
+// plan schedules a sketch if the current line differs from the last one emitted.
 func (s *Stream) plan() {
 	k := &s.sketch
 	if k.next != nil || k.ended || bytes.Equal(s.looks(), k.shown) {
@@ -69,8 +69,7 @@ func (s *Stream) plan() {
 	k.next = time.AfterFunc(max(sketchFirst, sketchEvery-time.Since(k.at)), s.show)
 }
 
-// show passes on how the line under way looks: as a line without anything that was written. It is
-// empty for one that was wiped.
+// show emits a sketch of the current line, with nil as its raw output. The sketch is empty if the line was erased.
 func (s *Stream) show() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -89,7 +88,7 @@ func (s *Stream) show() {
 	s.Emit(k.rank, nil, out)
 }
 
-// move wipes what was shown as another rank's: the process has got another number.
+// move erases a sketch that was emitted under another rank, after the process's rank has changed.
 func (s *Stream) move() {
 	if k := &s.sketch; k.shown != nil && k.rank != int(s.Label.Load()) {
 		s.Emit(k.rank, nil, nil)

@@ -11,19 +11,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// GroupOfItsOwn makes a process lead a group, and end with the thread that started it.
+// GroupOfItsOwn returns attributes that make a process a group leader, and kill it when the thread that started it
+// exits.
 func GroupOfItsOwn() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }
 
-// linkTo makes a link to an open file, whatever becomes of its name. Who runs it finds itself, and
-// what lies beside it, where it was.
+// linkTo creates a link to an open file, which stays valid if the file is renamed or replaced. A program run
+// through the link still sees its original path, and so finds the files next to it.
 func linkTo(f *os.File, link string) error {
 	return os.Symlink(fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), f.Fd()), link)
 }
 
-// StartedIgnoring says whether this process has inherited that it ignores a signal, and has not
-// changed that since. Package os/signal can't tell for all signals.
+// StartedIgnoring reports whether this process ignores s, as it may have inherited from its parent. Package
+// os/signal can't report that for all signals.
 func StartedIgnoring(s syscall.Signal) bool {
 	data, _ := os.ReadFile("/proc/self/status")
 	_, after, _ := strings.Cut(string(data), "\nSigIgn:")
@@ -32,27 +33,27 @@ func StartedIgnoring(s syscall.Signal) bool {
 	return err == nil && ignored>>(s-1)&1 != 0
 }
 
-// Paused says whether a process is stopped, as by Ctrl-Z.
+// Paused reports whether a process is stopped, as by Ctrl-Z.
 func Paused(pid int) bool {
 	data, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	name := strings.LastIndex(string(data), ") ") // which may have brackets itself
+	name := strings.LastIndex(string(data), ") ") // the command name may itself contain parentheses
 	return name >= 0 && strings.HasPrefix(string(data[name:]), ") T ")
 }
 
-// offered is by how many thousandths of the memory a rank counts for more than it has.
-const offered = 200
+// rankOOMScoreAdj is added to a rank's oom_score_adj. The unit is a thousandth of the available memory.
+const rankOOMScoreAdj = 200
 
-// offer has the kernel take a rank where memory is short, not gorun, which can replace one. While
-// the first that it has killed is still there it may take another.
-func offer(pid int) {
+// raiseOOMScore makes the OOM killer choose a rank rather than gorun, which can replace the rank. The kernel may
+// pick a second victim while the first is still exiting.
+func raiseOOMScore(pid int) {
 	data, _ := os.ReadFile("/proc/self/oom_score_adj")
 	own, _ := strconv.Atoi(strings.TrimSpace(string(data)))
-	// Where that is not allowed, or the rank has ended, all is as it would be without.
-	_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", pid), []byte(strconv.Itoa(min(own+offered, 1000))), 0)
+	// This is best effort: it may not be permitted, or the rank may have exited.
+	_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", pid), []byte(strconv.Itoa(min(own+rankOOMScoreAdj, 1000))), 0)
 }
 
-// reap waits for the process to end and kills the rest of its group while its leader is a
-// zombie: as long as it is one, the group's number can't be another group's.
+// reap waits for the process to exit, and kills the rest of its group while the leader is still a zombie. Until the
+// leader is reaped, the group ID can't be reused.
 func (p *process) reap() {
 	for errors.Is(unix.Waitid(unix.P_PID, p.cmd.Process.Pid, nil, unix.WEXITED|unix.WNOWAIT, nil), unix.EINTR) {
 		continue
@@ -64,7 +65,7 @@ func (p *process) reap() {
 	p.gone = true
 }
 
-// awaitGroup waits for those of the group that were adopted. They have been killed.
+// awaitGroup reaps the adopted members of the process group, which have already been killed.
 func (p *process) awaitGroup() {
 	for {
 		_, err := unix.Wait4(-p.cmd.Process.Pid, nil, 0, nil)
@@ -74,8 +75,8 @@ func (p *process) awaitGroup() {
 	}
 }
 
-// sweep kills and awaits all children of this process: those that candidates left behind,
-// in groups of their own. Killing one may hand its children to us, hence the loop.
+// sweep kills and reaps all children of this process, which are the orphans that left their candidates' groups. It
+// loops, because killing one makes this process adopt that one's children.
 func sweep() {
 	for range 100 {
 		pids := children(os.Getpid())
@@ -83,7 +84,7 @@ func sweep() {
 			return
 		}
 		for _, pid := range pids {
-			_ = unix.Kill(pid, unix.SIGKILL) // it may have ended
+			_ = unix.Kill(pid, unix.SIGKILL) // it may have exited
 			for {
 				if _, err := unix.Wait4(pid, nil, 0, nil); !errors.Is(err, unix.EINTR) {
 					break
@@ -93,7 +94,7 @@ func sweep() {
 	}
 }
 
-// children are the processes whose parent is pid.
+// children returns the PIDs of a process's children.
 func children(pid int) []int {
 	tasks, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
 	if err != nil {

@@ -7,15 +7,15 @@ import (
 	"syscall"
 )
 
-// GroupOfItsOwn makes a process lead a group. Where there is no parent-death signal, ranks
-// outlive a launcher that is killed until they notice that the control plane is gone.
+// GroupOfItsOwn returns attributes that make a process a group leader. This system has no parent-death signal, so
+// ranks outlive a killed launcher until they notice that the control plane is gone.
 func GroupOfItsOwn() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
-// linkTo makes a link to an open file, whatever becomes of its name, on the same file system only.
+// linkTo creates a hard link to an open file. That only works within one file system.
 func linkTo(f *os.File, link string) error { return os.Link(f.Name(), link) }
 
-// reap waits for the process to end and kills the rest of its group. In the moment between
-// the two, the group's number could be given away; nothing better is portable.
+// reap waits for the process to exit and kills the rest of its group. The group ID could be reused between the two
+// steps, but there is no portable way to prevent that.
 func (p *process) reap() {
 	_ = p.cmd.Wait() // its status is in ProcessState
 	p.signal(syscall.SIGKILL)
@@ -24,16 +24,16 @@ func (p *process) reap() {
 	p.gone = true
 }
 
-// StartedIgnoring can't be told here.
+// StartedIgnoring always returns false on this system.
 func StartedIgnoring(syscall.Signal) bool { return false }
 
-// Paused can't be told here.
+// Paused always returns false on this system.
 func Paused(int) bool { return false }
 
-// offer does nothing: who is killed for memory can't be chosen here.
-func offer(int) {}
+// raiseOOMScore does nothing on this system.
+func raiseOOMScore(int) {}
 
-// adoptOrphans can't be done here: what has left its group is not found.
+// adoptOrphans does nothing on this system, so processes that leave their group are not found.
 func adoptOrphans() error { return nil }
 
 func (*Agent) reapOrphans(over <-chan struct{}) { <-over }

@@ -9,17 +9,17 @@ import (
 )
 
 const (
-	// tracebackLines is how many lines may follow an exception until it counts as handled.
+	// tracebackLines is the number of lines after an exception beyond which it counts as handled.
 	tracebackLines = 200
-	// lastWordsWithin bounds the wait for the standard error of a process that has ended.
-	lastWordsWithin = 500 * time.Millisecond
+	// stderrTimeout limits the wait for the standard error of a process that has exited.
+	stderrTimeout = 500 * time.Millisecond
 )
 
 // traceback finds the last exception in a rank's standard error.
 type traceback struct {
 	inside    bool // between a traceback's first line and its exception
 	exception string
-	since     int // lines
+	since     int // lines since the exception
 }
 
 func (t *traceback) line(line string) {
@@ -27,7 +27,7 @@ func (t *traceback) line(line string) {
 		_, line, _ = strings.Cut(line, "]: ")
 	}
 	t.since++
-	uncaught, cxx := strings.CutPrefix(line, "  what():  ") // as NCCL's watchdog ends a process
+	uncaught, cxx := strings.CutPrefix(line, "  what():  ") // an uncaught C++ exception, as from NCCL's watchdog
 	switch {
 	case strings.HasSuffix(line, "Traceback (most recent call last):"):
 		t.inside = true
@@ -40,15 +40,15 @@ func (t *traceback) line(line string) {
 	}
 }
 
-// lostPeer reports whether a process has ended with an exception about another rank. read is closed
-// when all its output has been read.
+// lostPeer reports whether a process exited with an exception caused by another rank. read is closed when all of
+// its output has been read.
 func lostPeer(end job.Ending, stderr *Tailer, read <-chan struct{}) bool {
 	if end.Status != 1 && end.Signal != syscall.SIGABRT {
 		return false
 	}
 	select {
 	case <-read:
-	case <-time.After(lastWordsWithin):
+	case <-time.After(stderrTimeout):
 	}
 	return stderr.Tail().LostPeer()
 }

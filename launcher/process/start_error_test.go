@@ -38,13 +38,13 @@ func TestUnstarted(t *testing.T) {
 		mode    os.FileMode
 		want    string
 	}{
-		"windows":     {"#!/bin/sh\r\necho hi\r\n", 0o755, `its lines end as on Windows, so that the first one asks for "/bin/sh\r": type sed -i 's/\r$//' ./windows`},
+		"windows":     {"#!/bin/sh\r\necho hi\r\n", 0o755, `it has Windows line endings, so its first line asks for "/bin/sh\r": run sed -i 's/\r$//' ./windows`},
 		"interpreter": {"#!/no/such/python -u\n", 0o755, "its interpreter /no/such/python: no such file or directory"},
 		"none":        {"#!\n", 0o755, "its first line names no interpreter"},
-		"plain":       {"echo hi\n", 0o755, "it has no first line that names its interpreter: write one, such as #!/bin/sh, or give gorun the interpreter: gorun sh ./plain"},
+		"plain":       {"echo hi\n", 0o755, "it has no first line that names its interpreter: add one, such as #!/bin/sh, or pass the interpreter: gorun sh ./plain"},
 		"empty":       {"", 0o755, "it is empty"},
-		"arm64":       {elfProgram(t, elf.EM_AARCH64, ""), 0o755, "it is a program for another processor (EM_AARCH64): build it for amd64"},
-		"musl":        {elfProgram(t, elf.EM_X86_64, "/lib/ld-none.so.1\x00"), 0o755, "it was built for another system, whose /lib/ld-none.so.1 isn't here"},
+		"arm64":       {elfProgram(t, elf.EM_AARCH64, ""), 0o755, "it is a program for another CPU architecture (EM_AARCH64): build it for amd64"},
+		"musl":        {elfProgram(t, elf.EM_X86_64, "/lib/ld-none.so.1\x00"), 0o755, "it was built for another system, and its loader /lib/ld-none.so.1 is missing here"},
 		"exe":         {"MZ\x90\x00", 0o755, "it is a program for Windows"},
 		"short":       {"\x7fELF", 0o755, "it is damaged"},
 		"mode":        {"#!/bin/sh\n", 0o644, "it is not executable: chmod +x it"},
@@ -61,13 +61,13 @@ func TestUnstarted(t *testing.T) {
 			t.Errorf("%s: it ran", name)
 			continue
 		}
-		if got := unstarted(path, "./"+name, "", err); !strings.HasPrefix(got.Error(), "./"+name+": "+c.want) {
+		if got := startError(path, "./"+name, "", err); !strings.HasPrefix(got.Error(), "./"+name+": "+c.want) {
 			t.Errorf("%s: %v: %v, want %s", name, err, got, c.want)
 		}
 	}
 	gone := filepath.Join(t.TempDir(), "gone")
 	err := (&exec.Cmd{Path: "/bin/sh", Dir: gone}).Run()
-	if got := unstarted("/bin/sh", "sh", gone, err); got.Error() != "the folder to run in, "+gone+": no such file or directory" {
+	if got := startError("/bin/sh", "sh", gone, err); got.Error() != "working directory "+gone+": no such file or directory" {
 		t.Error(got)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// Pause stops the candidates, and those that are started from now on.
+// Pause stops all candidates with SIGSTOP, including any that are started before Resume.
 func (a *Agent) Pause() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -23,7 +23,7 @@ func (a *Agent) Pause() {
 	a.guard.begin(groups)
 }
 
-// Resume continues them.
+// Resume continues the candidates that Pause stopped.
 func (a *Agent) Resume() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -37,14 +37,14 @@ func (a *Agent) Resume() {
 	}
 }
 
-// guard is a shell that kills process groups when this process has died: the kernel ends their
-// leaders then, and nobody would ever continue the rest.
+// A guard is a shell that kills the paused process groups if this process dies. The kernel would only kill the
+// group leaders, and the other processes would stay stopped forever.
 type guard struct {
 	cmd *exec.Cmd
-	in  *os.File // its standard input ends with this process
+	in  *os.File // the shell's standard input, which closes when this process dies
 }
 
-const guarding = `trap '' HUP INT TERM TSTP
+const guardScript = `trap '' HUP INT TERM TSTP
 read -r word || for group; do kill -s KILL -- "-$group"; done 2>/dev/null`
 
 func (g *guard) begin(groups []string) {
@@ -52,10 +52,10 @@ func (g *guard) begin(groups []string) {
 	if err != nil {
 		return
 	}
-	defer func() { _ = r.Close() }() // the shell has its own
-	cmd := exec.Command("/bin/sh", append([]string{"-c", guarding, "sh"}, groups...)...)
+	defer func() { _ = r.Close() }() // the shell has its own copy
+	cmd := exec.Command("/bin/sh", append([]string{"-c", guardScript, "sh"}, groups...)...)
 	cmd.Stdin, cmd.SysProcAttr = r, &syscall.SysProcAttr{Setpgid: true}
-	if len(groups) == 0 || cmd.Start() != nil { // without a shell all but such orphans is as it should be
+	if len(groups) == 0 || cmd.Start() != nil { // without a shell, only the cleanup of such orphans is lost
 		_ = w.Close() // nobody reads it
 		return
 	}
@@ -66,7 +66,7 @@ func (g *guard) end() {
 	if g.cmd == nil {
 		return
 	}
-	_, _ = g.in.WriteString("go on\n") // else it has been killed
+	_, _ = g.in.WriteString("go on\n") // fails only if the shell was killed
 	_ = g.in.Close()
-	_ = g.cmd.Wait() // how it ended is no news
+	_ = g.cmd.Wait() // its exit status doesn't matter
 }

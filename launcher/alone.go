@@ -2,16 +2,16 @@ package launcher
 
 import "github.com/gorun-ml/gorun/launcher/membership"
 
-// Alone refuses what takes other hosts or their agents, in a gorun that was built for training on
-// this host; nil in others.
+// Alone returns a usage error if this binary was built for single-host training, and nil otherwise. Features that
+// need other hosts or their agents call it first.
 func Alone() error {
 	if membership.Linked {
 		return nil
 	}
-	return Usage("this binary only trains on this host; make build makes bin/gorun, which uses others")
+	return Usage("this binary only trains on this host; for multi-host jobs, use bin/gorun from make build")
 }
 
-// mayUse refuses hosts beside this one where gorun can't use them.
+// mayUse returns an error if s lists other hosts and this binary only supports single-host training.
 func (l *launch) mayUse(s *sites) error {
 	for _, h := range s.listed {
 		if h.Name != l.host {

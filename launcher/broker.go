@@ -21,12 +21,12 @@ import (
 	"github.com/gorun-ml/gorun/launcher/machine"
 )
 
-// brokerReady bounds the start of a broker. It takes milliseconds on an idle machine.
+// brokerReady is the timeout for starting a broker. Startup takes milliseconds on an idle machine.
 const brokerReady = 10 * time.Second
 
-// broker carries a job's control plane: a NATS server inside the launcher, on a port of its
-// own, that knows one user, by the job's key. It keeps nothing: what must survive is
-// state that its clients ask for again.
+// A broker carries a job's control plane. It is a NATS server embedded in the launcher, with its own port and a
+// single user, who authenticates with the job's key. It stores nothing: clients must request again any state that
+// has to survive.
 type broker struct {
 	server *server.Server
 	secret [control.SecretBytes]byte
@@ -38,21 +38,21 @@ func startBroker(ctx context.Context, bind string, secret [control.SecretBytes]b
 }
 
 func startBrokerOn(ctx context.Context, bind string, port int, secret [control.SecretBytes]byte) (*broker, error) {
-	return startBrokerAmong(ctx, bind, port, secret, brokers{})
+	return startBrokerAmong(ctx, bind, port, secret, brokerCluster{})
 }
 
-// brokers are the others of a job that has several: what one is told, all tell.
-type brokers struct {
-	self   string // name of this one; "" for one that is alone
-	port   int    // that others connect to
+// brokerCluster describes the brokers of a job that has several. They forward every message to each other.
+type brokerCluster struct {
+	self   string // this broker's name; "" if it is the only one
+	port   int    // port that the other brokers connect to
 	others []string
 }
 
-// routes is how brokers of a job meet: those that hold its secret, by TLS. Each tells its clients of
-// brokers that join later.
-func (o brokers) routes(secret [control.SecretBytes]byte, bind string) (c server.ClusterOpts, routes []*url.URL) {
+// routes returns the NATS cluster options and the URLs of the other brokers. Brokers authenticate each other over
+// TLS with the job's secret. Each one announces brokers that join later to its clients.
+func (o brokerCluster) routes(secret [control.SecretBytes]byte, bind string) (c server.ClusterOpts, routes []*url.URL) {
 	ends := pinned.New(control.BrokersKey(secret), brokersProtocol)
-	config := ends.Server.Clone() // both ends, for the library: either side may connect
+	config := ends.Server.Clone() // NATS uses one config for both dialing and accepting
 	config.InsecureSkipVerify = true
 	for _, addr := range o.others {
 		routes = append(routes, &url.URL{Scheme: "nats-route", Host: addr})
@@ -63,11 +63,11 @@ func (o brokers) routes(secret [control.SecretBytes]byte, bind string) (c server
 	}, routes
 }
 
-// brokersProtocol is the version of what brokers of a job say to each other.
+// brokersProtocol is the version of the protocol between a job's brokers.
 const brokersProtocol = "gorun-brokers-1"
 
 // startBrokerAmong starts one of several brokers of a job.
-func startBrokerAmong(ctx context.Context, bind string, port int, secret [control.SecretBytes]byte, others brokers) (*broker, error) {
+func startBrokerAmong(ctx context.Context, bind string, port int, secret [control.SecretBytes]byte, others brokerCluster) (*broker, error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
@@ -75,7 +75,7 @@ func startBrokerAmong(ctx context.Context, bind string, port int, secret [contro
 		return nil, err
 	}
 	options := brokerOptions(bind, port, secret)
-	options.ServerName = strings.Join(strings.Fields("gorun "+others.self), "-") // different from the others'
+	options.ServerName = strings.Join(strings.Fields("gorun "+others.self), "-") // must be unique in the cluster
 	if others.self != "" {
 		if err := canListen(ctx, bind, others.port); err != nil {
 			return nil, err
@@ -91,7 +91,7 @@ func startBrokerAmong(ctx context.Context, bind string, port int, secret [contro
 	}
 	s.Start()
 	b := &broker{server: s, secret: secret}
-	for waited := time.Duration(0); !s.ReadyForConnections(time.Second); waited += time.Second { // a pause is no wait
+	for waited := time.Duration(0); !s.ReadyForConnections(time.Second); waited += time.Second { // time spent suspended doesn't count
 		if waited >= brokerReady {
 			b.close()
 			return nil, fmt.Errorf("control plane on %s: not ready after %v: is the machine overloaded?", bind, brokerReady)
@@ -100,7 +100,8 @@ func startBrokerAmong(ctx context.Context, bind string, port int, secret [contro
 	return b, nil
 }
 
-// brokerLog passes on what the server says. What it complains about, gorun handles.
+// brokerLog forwards the NATS server's log at debug and trace level. gorun itself handles the errors that it
+// reports.
 type brokerLog struct{ log zerolog.Logger }
 
 func (b brokerLog) Noticef(format string, v ...any) { b.log.Debug().Msgf(format, v...) }
@@ -111,18 +112,18 @@ func (b brokerLog) Debugf(format string, v ...any)  { b.log.Trace().Msgf(format,
 func (b brokerLog) Tracef(format string, v ...any)  { b.log.Trace().Msgf(format, v...) }
 
 const (
-	strangerSeconds = 2        // for a connection to prove the job's key
-	mostConnections = 16 << 10 // of members, and of strangers until they are sent away
+	authTimeoutSeconds = 2        // time for a connection to authenticate with the job's key
+	maxConnections = 16 << 10 // includes connections that have not authenticated yet
 )
 
-// connections is how many the broker takes, where this process may open so many files: half
-// of them remain for the launcher's own, and members that find no room try again for longer
-// than strangers may stay.
+// connections returns the broker's connection limit, given the process's limit on open files. Half of the
+// descriptors are left for the launcher. A member that is rejected retries for longer than an unauthenticated
+// client can stay connected.
 func connections(files uint64) int {
 	if files == 0 {
-		return mostConnections
+		return maxConnections
 	}
-	return int(min(mostConnections, files/2))
+	return int(min(maxConnections, files/2))
 }
 
 func brokerOptions(bind string, port int, secret [control.SecretBytes]byte) *server.Options {
@@ -130,16 +131,16 @@ func brokerOptions(bind string, port int, secret [control.SecretBytes]byte) *ser
 		Host:        bind,
 		Port:        port,
 		Nkeys:       []*server.NkeyUser{{Nkey: control.BrokerUser(secret)}},
-		AuthTimeout: strangerSeconds,
+		AuthTimeout: authTimeoutSeconds,
 		MaxConn:     connections(machine.Here().Files),
-		// All is said in TLS, from the first byte on: ranks and agents may be anywhere.
+		// Use TLS from the first byte, because ranks and agents may be on any network.
 		TLSConfig:         control.BrokerTLS(secret),
 		TLSHandshakeFirst: true,
 		MaxPayload:        control.MaxMessage,
-		PingInterval:      2 * time.Second, // a dead host's connection is closed after two without an answer
+		PingInterval:      2 * time.Second, // two unanswered pings close a dead host's connection
 		MaxPingsOut:       2,
-		// A stopped worker must not hold up the others: its connection is closed when it
-		// doesn't read for so long, or when so much is waiting for it.
+		// A stopped worker must not block the other clients. Its connection is closed when a write times out or too
+		// much data is queued for it.
 		WriteDeadline:    2 * time.Second,
 		MaxPending:       16 << 20,
 		NoLog:            true,
@@ -150,7 +151,7 @@ func brokerOptions(bind string, port int, secret [control.SecretBytes]byte) *ser
 	}
 }
 
-// canListen says why an address can't be listened on. The server itself would only log it.
+// canListen returns an error if the address can't be listened on. The NATS server would only log that error.
 func canListen(ctx context.Context, bind string, port int) error {
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", net.JoinHostPort(bind, fmt.Sprint(port)))
 	switch {
@@ -164,11 +165,11 @@ func canListen(ctx context.Context, bind string, port int) error {
 	return fmt.Errorf("control plane on %s: %w", bind, err)
 }
 
-// addr is where workers reach the broker, as host:port.
+// addr returns the broker's address as host:port.
 func (b *broker) addr() string { return b.server.Addr().String() }
 
-// connect returns a connection for the launcher's own use. It is one as all others have: over
-// a pipe in the process the server would speak in plain to a client that is slow to begin.
+// connect returns a connection for the launcher's own use. It is an ordinary TCP connection, because over an
+// in-process pipe the server would fall back to plaintext if the client is slow to start the handshake.
 func (b *broker) connect() (*nats.Conn, error) {
 	within, cancel := awake.WithTimeoutCause(context.Background(), brokerReady, nil)
 	defer cancel()
@@ -181,13 +182,13 @@ func (b *broker) connect() (*nats.Conn, error) {
 		switch {
 		case err == nil:
 			return nc, nil
-		case within.Err() != nil: // each attempt has a bound of its own
+		case within.Err() != nil: // each attempt has its own timeout
 			return nil, fmt.Errorf("control plane: the launcher's own connection: %w: is the machine overloaded?", err)
 		}
 	}
 }
 
-// close ends the broker and its connections, and returns when its goroutines have ended.
+// close shuts down the broker and its connections, and waits for its goroutines to exit.
 func (b *broker) close() {
 	b.server.Shutdown()
 	b.server.WaitForShutdown()

@@ -23,26 +23,26 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// binary is what ranks execute.
+// A binary is the executable that ranks run.
 type binary struct {
 	path   string
 	source bool   // built from Go source
-	name   string // what was built, for people
+	name   string // display name of the program
 	took   time.Duration
-	held   *process.Held // where another may take its place meanwhile; nil for none
+	held   *process.Held // pins the file in case it is replaced during the job; may be nil
 }
 
-// target is what PROGRAM names, before anything is built.
+// A target is the resolved PROGRAM argument, before anything is built.
 type target struct {
-	executable string // path, if it is one
-	pkg        string // else what go build is given
-	dir        string // where go build runs; "" for here
-	name       string // for people
+	executable string // path, if PROGRAM is an executable
+	pkg        string // otherwise, the argument for go build
+	dir        string // where go build runs; "" for the working directory
+	name       string // display name
 
-	env, flags []string // of go build, for a program that is to run elsewhere
+	env, flags []string // for go build, when the program will run on another system
 }
 
-// resolve says what PROGRAM names: a .go file, an executable, or a package, in this order.
+// resolve interprets PROGRAM as a .go file, an executable or a package, in that order.
 func resolve(ctx context.Context, program string) (target, error) {
 	info, err := os.Stat(program)
 	switch {
@@ -53,7 +53,7 @@ func resolve(ctx context.Context, program string) (target, error) {
 		case err != nil:
 			return target{}, refuse("%s: %v", program, words.Reason(err))
 		case info.IsDir():
-			return target{}, refuse("%s: is a folder, want a .go file", program)
+			return target{}, refuse("%s: is a directory, want a .go file", program)
 		}
 		t := target{pkg: program, name: filepath.Dir(program)}
 		if t.name == "." {
@@ -71,24 +71,26 @@ func resolve(ctx context.Context, program string) (target, error) {
 		if err == nil {
 			return target{}, notInPath(program)
 		}
-		return target{}, nowhere(program)
+		return target{}, notFound(program)
 	case err == nil && info.IsDir():
 		return folder(program)
 	case err == nil && info.Mode()&0o111 == 0:
-		return target{}, refuse("%s: is not executable: chmod +x it, or name its interpreter, as in gorun %s %s", program, cmp.Or(process.InterpreterOf(program), "python3"), program)
+		interpreter := cmp.Or(process.InterpreterOf(program), "python3")
+		return target{}, refuse("%s: is not executable: chmod +x it, or name its interpreter, as in gorun %s %s",
+			program, interpreter, program)
 	case err == nil:
 		path, err := filepath.Abs(program)
 		return target{executable: path}, err
 	case !errors.Is(err, fs.ErrNotExist):
 		return target{}, refuse("%s: %v", program, words.Reason(err))
 	case filepath.IsAbs(program) || strings.HasPrefix(program, "."):
-		return target{}, refuse("%s: no such file or folder", program)
+		return target{}, refuse("%s: no such file or directory", program)
 	}
 	// Perhaps an import path.
 	out, err := exec.CommandContext(ctx, "go", "list", "-find", "-f", "{{.Name}}", "--", program).Output()
 	switch {
 	case err != nil:
-		return target{}, refuse("%s: no such file, folder or Go package", program)
+		return target{}, refuse("%s: no such file, directory or Go package", program)
 	case strings.TrimSpace(string(out)) != "main":
 		return target{}, refuse("%s: is package %s, want a package main", program, strings.TrimSpace(string(out)))
 	}
@@ -98,7 +100,7 @@ func resolve(ctx context.Context, program string) (target, error) {
 func folder(dir string) (target, error) {
 	sources, err := filepath.Glob(filepath.Join(dir, "*.go"))
 	if err != nil || len(sources) == 0 {
-		return target{}, refuse("%s: is a folder without .go files, want a Go package or a program", dir)
+		return target{}, refuse("%s: is a directory without .go files, want a Go package or a program", dir)
 	}
 	abs, err := filepath.Abs(dir)
 	if err != nil {
@@ -111,8 +113,8 @@ func folder(dir string) (target, error) {
 	return inItsModule(target{pkg: abs, name: name}, dir)
 }
 
-// inItsModule makes go build run in the module that a source belongs to. One that belongs
-// to none is built in the module of the working directory.
+// inItsModule makes go build run in the module that contains dir. Source outside any module is built in the working
+// directory's module.
 func inItsModule(t target, dir string) (target, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -144,13 +146,13 @@ func moduleRoot(dir string) string {
 	}
 }
 
-// command names what is built as its users know it: train for train.go, mnist for ./mnist.
+// command returns the executable's name: train for train.go, mnist for ./mnist.
 func (t target) command() string {
 	return strings.TrimSuffix(filepath.Base(t.pkg), ".go")
 }
 
-// source is what go build is given: the folder of a file that is all of its package, as only a
-// package's program says which commit it was built from.
+// source returns the argument for go build. If a .go file is the only file of its package, source returns the
+// directory, because go build only records the commit when it builds a package.
 func (t target) source() string {
 	dir, err := filepath.Abs(filepath.Join(t.dir, filepath.Dir(t.pkg)))
 	if !strings.HasSuffix(t.pkg, ".go") || err != nil || moduleRoot(dir) == "" {
@@ -163,8 +165,8 @@ func (t target) source() string {
 	return dir
 }
 
-// goSetting is one of the user's settings of the go command. Without a go command it is empty, and the
-// build says why.
+// goSetting returns the value of a go env setting. It returns "" if there is no go command, which the build then
+// reports.
 func goSetting(ctx context.Context, dir, name string) string {
 	cmd := exec.CommandContext(ctx, "go", "env", name)
 	cmd.Dir = dir
@@ -172,7 +174,7 @@ func goSetting(ctx context.Context, dir, name string) string {
 	return strings.TrimSpace(string(set))
 }
 
-// withTag is the flag that adds a build tag to those that the user has set for all builds.
+// withTag returns a -tags flag that adds tag to the build tags in the user's GOFLAGS.
 func withTag(ctx context.Context, dir, tag string) string {
 	for _, f := range strings.Fields(goSetting(ctx, dir, "GOFLAGS")) {
 		if tags, ok := strings.CutPrefix(strings.TrimPrefix(f, "-"), "-tags="); ok {
@@ -182,8 +184,8 @@ func withTag(ctx context.Context, dir, tag string) string {
 	return "-tags=" + tag
 }
 
-// build makes the program executable, once for all ranks, with support for GPUs if asked for.
-// What it builds goes into folder; to, if not nil, is told how far a long build is.
+// build resolves the program and, if it is Go source, compiles it into folder once for all ranks. If gpu is set, it
+// includes GPU support. A long build reports its progress on to, which may be nil.
 func build(ctx context.Context, program, folder string, gpu bool, to *journal.Sink) (binary, error) {
 	t, err := resolve(ctx, program)
 	if err != nil {
@@ -209,7 +211,7 @@ func build(ctx context.Context, program, folder string, gpu bool, to *journal.Si
 	return t.build(ctx, program, folder, gpu, to)
 }
 
-// build compiles a target that is source, which its user calls program.
+// build compiles a source target. program is the name that the user typed.
 func (t target) build(ctx context.Context, program, folder string, gpu bool, to *journal.Sink) (binary, error) {
 	began := time.Now()
 	b := binary{path: filepath.Join(folder, "bin", t.command()), source: true, name: t.name}
@@ -218,7 +220,7 @@ func (t target) build(ctx context.Context, program, folder string, gpu bool, to 
 		flags = append(flags, withTag(ctx, t.dir, "gpu"))
 	}
 	said, err := compile(ctx, t, b.path, to, flags...)
-	if err != nil && strings.Contains(said, "-buildvcs=false") { // git doesn't tell: the folder is somebody else's
+	if err != nil && strings.Contains(said, "-buildvcs=false") { // git refuses to read a repository that another user owns
 		said, err = compile(ctx, t, b.path, to, append(flags, "-buildvcs=false")...)
 	}
 	b.took = time.Since(began)
@@ -227,14 +229,14 @@ func (t target) build(ctx context.Context, program, folder string, gpu bool, to 
 	case ctx.Err() != nil:
 		return binary{}, context.Cause(ctx)
 	case errors.Is(err, exec.ErrNotFound):
-		return binary{}, refuse("%s: the go command that builds it is not in PATH: install Go, or give a program that is built already", program)
+		return binary{}, refuse("%s: cannot build: the go command is not in PATH; install Go, or pass a prebuilt program", program)
 	default:
 		if lacks := untidy(said); lacks != "" {
 			return binary{}, refuse("%s could not be built: %s: run go mod tidy%s", program, lacks, t.where())
 		}
 		r := refuse("%s does not compile:", program)
 		for line := range strings.Lines(said) {
-			if remedy := hindered(line); remedy != "" {
+			if remedy := buildRemedy(line); remedy != "" {
 				return binary{}, refuse("%s could not be built: %s%s", program, strings.TrimSpace(line), remedy)
 			}
 			r.Lines = append(r.Lines, strings.TrimRight(line, "\r\n"))
@@ -267,14 +269,14 @@ func (t target) siblingsHint(program, said string) string {
 	if filepath.IsLocal(dir) && dir != "." {
 		dir = "./" + dir
 	}
-	return fmt.Sprintf("only %s was compiled: for a program of several files, name its folder, as in gorun %s", program, dir)
+	return fmt.Sprintf("only %s was compiled: for a program of several files, pass its directory, as in gorun %s", program, dir)
 }
 
-// compile runs go build, and returns what it says is wrong.
+// compile runs go build and returns its error output.
 func compile(ctx context.Context, t target, path string, to *journal.Sink, flags ...string) (said string, err error) {
-	shown := &builder{to: to, now: building{name: t.name, done: map[string]bool{}}}
+	shown := &builder{to: to, now: buildState{name: t.name, done: map[string]bool{}}}
 	env := slices.Clone(t.env)
-	if goSetting(ctx, t.dir, "GOTMPDIR") == "" { // a go command that is killed leaves its files
+	if goSetting(ctx, t.dir, "GOTMPDIR") == "" { // a killed go command leaves temporary files behind
 		env = append(env, "GOTMPDIR="+filepath.Dir(filepath.Dir(path)))
 	}
 	cmd := goCommand(ctx, t.dir, env, slices.Concat([]string{"build", "-v", "-o", path}, flags, []string{"--", t.source()})...)
@@ -285,20 +287,20 @@ func compile(ctx context.Context, t target, path string, to *journal.Sink, flags
 		stale := []string{"list", "-deps", "-f", "{{if .Stale}}{{.ImportPath}}{{end}}"}
 		shown.show(watched, goCommand(watched, t.dir, env, slices.Concat(stale, flags, []string{"--", t.source()})...))
 	})
-	runtime.LockOSThread() // what ends the group with this process goes by the thread
+	runtime.LockOSThread() // the parent-death signal is tied to the starting thread
 	err = cmd.Run()
 	runtime.UnlockOSThread()
 	stop()
 	watching.Wait()
-	return shown.wrong(), err
+	return shown.errorOutput(), err
 }
 
-// goCommand is a go command, with some more variables, that ends with ctx and with this process, and
-// with it the compilers that it has started.
+// goCommand returns a go command with extra environment variables. The command and its compilers are killed when
+// ctx is done or this process exits.
 func goCommand(ctx context.Context, dir string, env []string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Dir = dir
-	// The build asks git for the commit. If it is killed then, git must not leave the repository locked.
+	// The build runs git to find the commit. If git is killed, it must not leave the repository locked.
 	cmd.Env = append(append(cmd.Environ(), "GIT_OPTIONAL_LOCKS=0"), env...)
 	cmd.SysProcAttr = process.GroupOfItsOwn()
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
@@ -306,7 +308,7 @@ func goCommand(ctx context.Context, dir string, env []string, args ...string) *e
 	return cmd
 }
 
-// describe is the beginning of the first line of a job.
+// describe returns the prefix of the job's first line of output, or "" if nothing was built.
 func (b binary) describe() string {
 	if !b.source {
 		return ""
@@ -314,8 +316,8 @@ func (b binary) describe() string {
 	return fmt.Sprintf("built %s (%s) · ", b.name, words.Lasted(b.took))
 }
 
-// forGPU says whether programs are built with support for GPUs: where that is asked for, or of
-// use.
+// forGPU reports whether to build with GPU support. That requires linux/amd64, and either a GPU driver or an
+// explicit request for CUDA.
 func (o *Options) forGPU(system, arch string, driver bool) bool {
 	on := cmp.Or(o.Device, control.DeviceDefault)
 	return system == "linux" && arch == "amd64" && on != control.DeviceCPU &&

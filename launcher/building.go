@@ -15,24 +15,24 @@ import (
 	"github.com/gorun-ml/gorun/launcher/journal"
 )
 
-// A build that takes longer than buildSilent is the first on its machine, or the first after a
-// change of much: people see then what it does.
+// Progress is shown for builds that take longer than buildSilent. These are usually the first build on a machine or
+// the first after a large change.
 const (
 	buildSilent = time.Second
 	buildRedraw = 200 * time.Millisecond
 )
 
-// building is what a go build -v has told so far.
-type building struct {
+// buildState is the progress of a build, parsed from the output of go build -v.
+type buildState struct {
 	name  string
-	stale map[string]bool // packages that had to be compiled when go list was asked; nil before
+	stale map[string]bool // packages that go list reported as stale; nil until it has answered
 	done  map[string]bool // packages whose compilation has begun
 	now   string
-	said  strings.Builder // all else: what is wrong
+	errText  strings.Builder // all other output, which is error messages
 }
 
-// hear takes a line of go build's.
-func (b *building) hear(line string) {
+// parse processes one line of go build's output.
+func (b *buildState) parse(line string) {
 	text := strings.TrimRight(line, "\r\n")
 	module, downloads := strings.CutPrefix(text, "go: downloading ")
 	switch {
@@ -42,12 +42,12 @@ func (b *building) hear(line string) {
 		b.done[text] = true
 		b.now = "compiling " + text
 	default:
-		b.said.WriteString(line)
+		b.errText.WriteString(line)
 	}
 }
 
-// line says how far the build is, or nothing before it has begun to do anything.
-func (b *building) line() string {
+// line returns the progress line, or "" if the build has not started any work.
+func (b *buildState) line() string {
 	switch {
 	case b.now != "":
 	case b.stale == nil:
@@ -72,17 +72,17 @@ func (b *building) line() string {
 	return fmt.Sprintf("building %s: %d%s %s · %s", b.name, len(b.done), of, packages, b.now)
 }
 
-// builder shows a build to people, who may be none: to is nil then. A terminal has a live line; elsewhere
-// the context's logger gets a line every PlainEvery.
+// A builder displays the progress of a build, unless to is nil. On a terminal it redraws a live line. Otherwise it
+// logs a line to the context's logger every PlainEvery.
 type builder struct {
 	to *journal.Sink
 
 	mu   sync.Mutex
-	now  building
-	rest string // a line that has not ended yet
+	now  buildState
+	rest string // an incomplete last line
 }
 
-// Write takes what go build says.
+// Write consumes the output of go build.
 func (b *builder) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -92,18 +92,18 @@ func (b *builder) Write(p []byte) (int, error) {
 		if !ended {
 			return len(p), nil
 		}
-		b.now.hear(line + "\n")
+		b.now.parse(line + "\n")
 		b.rest = rest
 	}
 }
 
-// wrong is what go build has said of the program, all of it.
-func (b *builder) wrong() string {
+// errorOutput returns all error messages that go build has printed.
+func (b *builder) errorOutput() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.now.said.WriteString(b.rest)
+	b.now.errText.WriteString(b.rest)
 	b.rest = ""
-	return b.now.said.String()
+	return b.now.errText.String()
 }
 
 func (b *builder) line() string {
@@ -112,7 +112,7 @@ func (b *builder) line() string {
 	return b.now.line()
 }
 
-// show follows the build until ctx ends.
+// show displays the build's progress until ctx is done.
 func (b *builder) show(ctx context.Context, list *exec.Cmd) {
 	if b.to == nil {
 		return
@@ -127,14 +127,14 @@ func (b *builder) show(ctx context.Context, list *exec.Cmd) {
 	case <-time.After(buildSilent):
 	}
 	var counted sync.WaitGroup
-	defer counted.Wait() // list ends with ctx
+	defer counted.Wait() // list is killed when ctx is done
 	counted.Go(func() { b.count(list) })
 	ticks := time.NewTicker(every)
 	defer ticks.Stop()
 	drawn := false
 	for {
 		if line := b.line(); b.to.Terminal && line != "" {
-			_, _ = io.WriteString(b.to.W, "\r\x1b[K"+journal.Clip("gorun: "+line, b.to.Width()-1)) // who looks away misses a line
+			_, _ = io.WriteString(b.to.W, "\r\x1b[K"+journal.Clip("gorun: "+line, b.to.Width()-1)) // progress output is best effort
 			drawn = true
 		}
 		select {
@@ -151,7 +151,7 @@ func (b *builder) show(ctx context.Context, list *exec.Cmd) {
 	}
 }
 
-// count asks which packages are not in the build cache. Without an answer there is no total.
+// count runs list to find the packages that are not in the build cache. If that fails, no total is shown.
 func (b *builder) count(list *exec.Cmd) {
 	runtime.LockOSThread() // as in compile
 	out, err := list.Output()

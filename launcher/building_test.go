@@ -7,7 +7,7 @@ import (
 
 // What go build -v says becomes a line for people, and leaves what is wrong.
 func TestBuilding(t *testing.T) {
-	b := building{name: "examples/mnist", done: map[string]bool{}}
+	b := buildState{name: "examples/mnist", done: map[string]bool{}}
 	b.stale = map[string]bool{}
 	if got := b.line(); got != "building examples/mnist: linking" {
 		t.Errorf("%q where all is in the cache", got)
@@ -24,7 +24,7 @@ func TestBuilding(t *testing.T) {
 		{"./train.go:3:14: undefined: nothing\n", "2 packages · compiling net/http"},
 		{"command-line-arguments\n", "3 packages · compiling command-line-arguments"},
 	} {
-		b.hear(c.hear)
+		b.parse(c.hear)
 		if want := "building examples/mnist: " + c.line; b.line() != want {
 			t.Errorf("after %q: %q, want %q", strings.TrimSpace(c.hear), b.line(), want)
 		}
@@ -34,7 +34,7 @@ func TestBuilding(t *testing.T) {
 	if got := b.line(); !strings.Contains(got, ": 3 of 4 packages ·") {
 		t.Errorf("%q, want 3 of 4 packages", got)
 	}
-	if want := "# example.org/line\n./train.go:3:14: undefined: nothing\n"; b.said.String() != want {
-		t.Errorf("wrong are %q, want %q", b.said.String(), want)
+	if want := "# example.org/line\n./train.go:3:14: undefined: nothing\n"; b.errText.String() != want {
+		t.Errorf("wrong are %q, want %q", b.errText.String(), want)
 	}
 }

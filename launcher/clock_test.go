@@ -106,7 +106,7 @@ func TestALaunchWarnsOfWrongClocks(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	for host, off := range map[string]string{"early": "(1h0m0s|59m[0-9]+s)", "late": "-1h0m[0-9]+s"} { // a word may take a while
-		want := "(?m)^gorun: warning: the clock of host " + host + " is " + off + " off: times that it writes are wrong, nothing else$"
+		want := "(?m)^gorun: warning: the clock of host " + host + " is " + off + " off; this only affects the timestamps that it writes$"
 		if n := len(regexp.MustCompile(want).FindAll(out, -1)); n != 1 {
 			t.Errorf("%d lines are %s, want one:\n%s", n, want, out)
 		}

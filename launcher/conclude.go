@@ -15,7 +15,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// refused is the verdict of a job that did not come to start its ranks.
+// refused returns the verdict of a job that failed before its ranks started.
 func (l *launch) refused(err error) job.Verdict {
 	v := job.Verdict{
 		Job: l.job, Status: control.StatusTemporary, Seconds: time.Since(l.began).Seconds(),
@@ -35,26 +35,27 @@ func (l *launch) refused(err error) job.Verdict {
 	return v
 }
 
-// conclude tells the verdict, and why it was refused if it was.
+// conclude prints and writes the verdict, and returns the exit status. refused is the error that kept the job from
+// starting, if any.
 func (l *launch) conclude(v job.Verdict, refused error) int {
 	v.Resume = l.resumeAfter(v)
 	var last logs.Lines
 	log := l.manner().Logger(&last)
-	for _, err := range l.uploads.end() { // before the verdict, which others wait for
+	for _, err := range l.uploads.end() { // finish before writing the verdict, which other programs wait for
 		log.Warn().Msg(err.Error())
 	}
 	switch {
 	case refused != nil:
-		tellRefusal(log, refused, v.Status)
-	case v.OK && (l.Quiet || l.Own && !v.MaxStepsReached): // gorun says itself what came of its own programs
+		logRefusal(log, refused, v.Status)
+	case v.OK && (l.Quiet || l.Own && !v.MaxStepsReached): // gorun's built-in programs print their own results
 	case v.OK && v.Summary != "":
 		log.Info().Str(logs.Kind, logs.Result).Int("status", v.Status).Uint64("generation", v.Generations).Int("step", v.Steps).Msg(v.Summary)
-	case v.OK && l.style().ForMachines() && !l.Detach: // people see that it has ended
+	case v.OK && l.style().ForMachines() && !l.Detach: // on a terminal, the exit is obvious
 		log.Info().Str(logs.Kind, logs.Result).Int("status", v.Status).Msg("job " + v.Job + " has finished")
 	case !v.OK:
-		l.tellFailure(log, v)
+		l.logFailure(log, v)
 	}
-	if l.Verdict != "" && !(l.Detach && v.OK) { // which is how the job began, not how it ended
+	if l.Verdict != "" && !(l.Detach && v.OK) { // a successful detach only means that the job has started
 		if err := l.writeVerdict(v); err != nil {
 			log.Error().Msg(err.Error())
 			if v.OK {
@@ -64,21 +65,21 @@ func (l *launch) conclude(v job.Verdict, refused error) int {
 	}
 	if l.Failure != "" && v.Cause != nil {
 		if err := writeFailure(v, l.Failure); err != nil {
-			log.Warn().Msg("the platform won't show why: " + err.Error())
+			log.Warn().Msg("cannot report the failure to the platform: " + err.Error())
 		}
 	}
 	if l.out == nil {
 		for _, line := range last {
-			_, _ = fmt.Fprintln(l.Stderr, line) // there is nowhere else to say it
+			_, _ = fmt.Fprintln(l.Stderr, line) // nowhere to report a write error
 		}
 		return v.Status
 	}
-	_ = l.out.Close(last...) // there is nowhere else to say it
+	_ = l.out.Close(last...) // nowhere to report a write error
 	return v.Status
 }
 
-// tellRefusal says why a job was not started.
-func tellRefusal(log zerolog.Logger, err error, status int) {
+// logRefusal logs why a job was not started.
+func logRefusal(log zerolog.Logger, err error, status int) {
 	said := log.Error().Int("status", status)
 	var r *Refusal
 	if errors.As(err, &r) && len(r.Lines) > 0 {
@@ -87,15 +88,15 @@ func tellRefusal(log zerolog.Logger, err error, status int) {
 	said.Msg(words.Line(err.Error()))
 }
 
-// tellFailure says why a job has failed.
-func (l *launch) tellFailure(log zerolog.Logger, v job.Verdict) {
+// logFailure logs why a job failed.
+func (l *launch) logFailure(log zerolog.Logger, v job.Verdict) {
 	if l.Quiet {
 		for _, line := range v.Cause.Stderr {
 			log.Error().Int("rank", v.Cause.Rank).Str(logs.Stream, "stderr").Msg(line)
 		}
 	}
 	if v.Flight != "" && !l.Quiet {
-		log.Error().Msg("what its ranks did last is in " + v.Flight)
+		log.Error().Msg("the ranks' last operations are recorded in " + v.Flight)
 	}
 	said := log.Error().Int("status", v.Status).Uint64("generation", v.Generations).Int("step", v.Steps).Str("host", v.Cause.Host)
 	if v.Cause.Rank >= 0 {
@@ -104,13 +105,13 @@ func (l *launch) tellFailure(log zerolog.Logger, v job.Verdict) {
 	said.Msg(v.Line())
 }
 
-// Refuse tells a refusal that came before Run could be called, such as a flag that does not
-// exist: one line, and the verdict file if there is to be one. It returns the exit status.
+// Refuse reports an error that occurred before Run could be called, such as an unknown flag. It prints one line,
+// writes the verdict file if verdict is not empty, and returns the exit status.
 func Refuse(err error, verdict string, stderr *os.File) int {
 	return Options{Verdict: verdict, Stderr: stderr}.Refuse(err)
 }
 
-// Refuse is the function of that name, in the format that the options ask for.
+// Refuse is like the function [Refuse], but uses the log format in o.
 func (o Options) Refuse(err error) int {
 	l := &launch{Options: o, began: time.Now()}
 	l.host, _ = os.Hostname()

@@ -17,13 +17,13 @@ import (
 )
 
 const (
-	codeDigits = 12              // of a commit or a digest
-	gitWithin  = 2 * time.Second // for git to say which commit a script is of
+	codeDigits = 12              // digits shown of a commit or a digest
+	gitWithin  = 2 * time.Second // timeout for asking git for a script's commit
 )
 
 // typed is the program and its arguments as the user gave them, without a script's interpreter.
 func (o *Options) typed() (program string, args []string) {
-	if o.Learns { // its arguments are the ranks' command, the kind, and the rest
+	if o.Learns { // Args is the ranks' subcommand, the model kind, and then the user's arguments
 		return "learn " + o.Args[1], o.Args[2:]
 	}
 	if o.ProgramAt < len(o.Command) {
@@ -32,8 +32,8 @@ func (o *Options) typed() (program string, args []string) {
 	return o.Program, o.Args
 }
 
-// recordedArguments returns the program's arguments as its checkpoints record them. Secrets are masked
-// first, so a new token is no change. gorun's own programs compare their settings themselves.
+// recordedArguments returns the program's arguments as its checkpoints record them. Secrets are masked first, so a
+// new token does not count as a change. gorun's built-in programs compare their settings themselves.
 func (o *Options) recordedArguments() string {
 	if o.Checkpoint.Dir == "" || o.Own {
 		return ""
@@ -45,7 +45,7 @@ func (o *Options) recordedArguments() string {
 	return control.EncodeArguments(arguments)
 }
 
-// described is what views know of the job before its first step.
+// described returns the description of the job that views receive before its first step.
 func (l *launch) described(started time.Time) view.Run {
 	program, args := l.typed()
 	run := view.Run{
@@ -70,8 +70,8 @@ func (l *launch) described(started time.Time) view.Run {
 	return run
 }
 
-// codeVersion is the program's commit, or else its digest. Code that differs from its commit has both,
-// so that two such runs can be told apart.
+// codeVersion returns the program's commit, or its digest if it has no commit. For uncommitted changes it returns
+// both, so that two modified runs can be told apart.
 func (l *launch) codeVersion() string {
 	if l.Own {
 		return ""
@@ -81,13 +81,13 @@ func (l *launch) codeVersion() string {
 		file = l.bin.path
 	}
 	commit, modified, built := builtFrom(l.bin.path)
-	if !built || commit == "" && strings.HasSuffix(file, ".go") { // the go command notes none for a single file
+	if !built || commit == "" && strings.HasSuffix(file, ".go") { // go build records no commit for a single file
 		commit, modified = checkedOut(file)
 	}
 	if commit = commit[:min(len(commit), codeDigits)]; commit != "" && !modified {
 		return commit
 	}
-	digestOf := checksum.Program // which remembers what it has read
+	digestOf := checksum.Program // caches its results
 	if l.bin.source || !built {
 		digestOf = checksum.File
 	}
@@ -101,7 +101,7 @@ func (l *launch) codeVersion() string {
 	return "sha256:" + digest[:codeDigits]
 }
 
-// builtFrom is the commit that the go command has noted in a program, and whether it is a Go program at all.
+// builtFrom returns the commit that go build recorded in a program. built reports whether it is a Go program.
 func builtFrom(path string) (commit string, modified, built bool) {
 	info, err := buildinfo.ReadFile(path)
 	if err != nil {
@@ -118,7 +118,7 @@ func builtFrom(path string) (commit string, modified, built bool) {
 	return commit, modified, true
 }
 
-// checkedOut is the commit of the git repository that has a file; "" for none.
+// checkedOut returns the HEAD commit of the git repository that tracks file, or "" if none does.
 func checkedOut(file string) (commit string, modified bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), gitWithin)
 	defer cancel()

@@ -20,18 +20,18 @@ import (
 )
 
 const (
-	firstKeepers = 3                // that hold a job's state: any of them may die
-	mostKeepers  = 5                // with those that take a dead one's place
-	beginWithin  = 30 * time.Second // for a detached job to begin
+	maxVoters = 3                // voters, so that any one of them may fail
+	maxReplicas  = 5                // voters plus standbys
+	beginWithin  = 30 * time.Second // timeout for a detached job to start
 	beginPoll    = 50 * time.Millisecond
-	mostCommand  = 64 << 10        // bytes of a command that keepers are told
-	askWithin    = 2 * time.Second // for a keeper to answer
+	maxCommandBytes  = 64 << 10        // limit in bytes on the command line sent to coordinators
+	askWithin    = 2 * time.Second // timeout for a coordinator's response
 )
 
-// A Lasting is a job agent or a keeper that can be left to its host.
+// A Lasting is a job agent or coordinator that can outlive the process that started it. Leave detaches it.
 type Lasting interface{ Leave() error }
 
-// detach leaves the job to keepers on its hosts, and returns when it has begun there.
+// detach hands the job over to coordinators on its hosts, and returns once the job has started.
 func (l *launch) detach(signals <-chan os.Signal) (job.Verdict, error) {
 	if err := l.checkReadable(); err != nil {
 		return job.Verdict{}, err
@@ -40,7 +40,7 @@ func (l *launch) detach(signals <-chan os.Signal) (job.Verdict, error) {
 	defer cancel(nil)
 	left := make(chan struct{})
 	defer close(left)
-	go func() { // ends with this call
+	go func() { // exits when detach returns
 		select {
 		case s := <-signals:
 			if n, ok := s.(syscall.Signal); ok {
@@ -65,16 +65,16 @@ func (l *launch) detach(signals <-chan os.Signal) (job.Verdict, error) {
 	if err != nil {
 		return job.Verdict{}, err
 	}
-	defer func() { _ = hub.Close() }() // it has told all it had to tell
+	defer func() { _ = hub.Close() }() // nothing is left to send
 	l.broker = b.addr()
-	ended := func(e job.Event) { // of what was started, before all was
+	ended := func(e job.Event) { // called if an agent or coordinator exits during startup
 		if lost, ok := e.(job.HostLost); ok {
 			cancel(&Refusal{Status: control.StatusNoHost, Text: fmt.Sprintf("host %s: %s", lost.Host, lost.Why)})
 		}
 	}
-	spec, keepers, err := l.findKeepers(ctx, hub, secret, ended, cancel)
-	if keepers != nil {
-		defer keepers.close()
+	spec, replicas, err := l.startCoordinators(ctx, hub, secret, ended, cancel)
+	if replicas != nil {
+		defer replicas.close()
 	}
 	if err != nil {
 		return job.Verdict{}, err
@@ -82,33 +82,41 @@ func (l *launch) detach(signals <-chan os.Signal) (job.Verdict, error) {
 	l.brokers = spec.Keepers.brokers
 	agents := newRemoteAgents(l, ended, map[string]control.AgentHello{}, len(l.sites.others))
 	defer agents.close()
-	failed := agents.boot(ctx, l.sites.others, agentConfig{Job: l.job, Broker: spec.Keepers.brokers(""), Gossip: spec.Keepers.gossip(), Secret: secret[:], Version: l.Version, NICs: l.NICs, Spot: l.Spot, Lasting: true})
+	failed := agents.boot(ctx, l.sites.others, agentConfig{
+		Job: l.job, Broker: spec.Keepers.brokers(""), Gossip: spec.Keepers.gossip(), Secret: secret[:],
+		Version: l.Version, NICs: l.NICs, Spot: l.Spot, Lasting: true,
+	})
 	if len(failed) > 0 {
-		return job.Verdict{}, first(ctx, failed.refusal())
+		return job.Verdict{}, rootCause(ctx, failed.refusal())
 	}
-	l.seated()
+	l.leaveQueue()
 	if err := l.begun(ctx, spec, secret); err != nil {
 		return job.Verdict{}, err
 	}
-	for _, c := range []*remoteAgents{keepers, agents} {
+	for _, c := range []*remoteAgents{replicas, agents} {
 		c.leave()
 	}
-	l.out.Note(l.bin.describe() + words.Plural(l.NP, "rank") + " on " + words.Plural(len(l.sites.names), "host") + l.means() + " · job " + l.job + ": see gorun logs -f " + l.job)
-	l.tellPages()
+	l.out.Note(l.bin.describe() + words.Plural(l.NP, "rank") + " on " + words.Plural(len(l.sites.names), "host") + l.means() +
+		" · job " + l.job + ": see gorun logs -f " + l.job)
+	l.printPageURLs()
 	return job.Verdict{Job: l.job, OK: true}, nil
 }
 
-// findKeepers starts the keepers and has them know the job. It calls refused if one can't keep it.
-func (l *launch) findKeepers(ctx context.Context, hub *control.Hub, secret [control.SecretBytes]byte, ended func(job.Event), refused func(error)) (spec keepSpec, c *remoteAgents, err error) {
+// startCoordinators starts the coordinator replicas and sends them the job. It calls refused if a replica rejects
+// the job.
+func (l *launch) startCoordinators(
+	ctx context.Context, hub *control.Hub, secret [control.SecretBytes]byte,
+	ended func(job.Event), refused func(error),
+) (spec coordinatorSpec, c *remoteAgents, err error) {
 	own := *l
 	own.Reach = Reach{Each: l.Reach.Keep, Addr: l.Reach.Addr}
-	names := l.keeperHosts()
+	names := l.coordinatorHosts()
 	c = newRemoteAgents(&own, ended, map[string]control.AgentHello{}, len(names))
-	kept := make(chan control.AgentNews, len(names))
+	accepted := make(chan control.AgentNews, len(names))
 	c.agents, err = hub.ServeAgents(func(n control.AgentNews) error {
 		switch {
 		case n.Kept:
-			kept <- n // once each
+			accepted <- n // once per replica
 		case n.Refused != "":
 			refused(refuse("%s", n.Refused))
 		default:
@@ -119,17 +127,20 @@ func (l *launch) findKeepers(ctx context.Context, hub *control.Hub, secret [cont
 	if err != nil {
 		return spec, c, err
 	}
-	within, cancel := context.WithTimeoutCause(ctx, enlistWithin, fmt.Errorf("no word from its keeper within %v", enlistWithin))
+	within, cancel := context.WithTimeoutCause(ctx, helloTimeout, fmt.Errorf("no response from its coordinator within %v", helloTimeout))
 	defer cancel()
 	defer l.startProbe()()
-	failed := c.boot(within, names, agentConfig{Probe: l.probe, Job: l.job, Broker: l.broker, Secret: secret[:], Version: l.Version, NICs: l.NICs, Lasting: true, Keeper: true})
+	failed := c.boot(within, names, agentConfig{
+		Probe: l.probe, Job: l.job, Broker: l.broker, Secret: secret[:],
+		Version: l.Version, NICs: l.NICs, Lasting: true, Keeper: true,
+	})
 	if len(failed) == 0 {
 		failed = c.await(within, names)
 	}
 	if len(failed) > 0 {
-		return spec, c, first(ctx, failed.refusal())
+		return spec, c, rootCause(ctx, failed.refusal())
 	}
-	if err := l.shareCheckpoints(c.hello); err != nil { // all have said hello: nobody writes to it
+	if err := l.shareCheckpoints(c.hello); err != nil { // no lock needed: all hellos have arrived
 		return spec, c, err
 	}
 	offer := own.offer
@@ -139,7 +150,7 @@ func (l *launch) findKeepers(ctx context.Context, hub *control.Hub, secret [cont
 	if err := offer(c.agents); err != nil {
 		return spec, c, err
 	}
-	if spec, err = l.keepSpec(c, names, &own); err != nil {
+	if spec, err = l.coordinatorSpec(c, names, &own); err != nil {
 		return spec, c, err
 	}
 	order, err := json.Marshal(spec)
@@ -151,17 +162,18 @@ func (l *launch) findKeepers(ctx context.Context, hub *control.Hub, secret [cont
 	}
 	for range names {
 		select {
-		case <-kept:
-		case <-ctx.Done(): // a keeper has ended, or a signal came: else it is fetching files
-			return spec, c, first(ctx, context.Cause(ctx))
+		case <-accepted:
+		case <-ctx.Done(): // a replica exited or a signal arrived; no timeout, as fetching files may be slow
+			return spec, c, rootCause(ctx, context.Cause(ctx))
 		}
 	}
 	return spec, c, nil
 }
 
-// keeperHosts are the hosts that keep the job: with three or more any of them may be lost,
-// with fewer one does as well. A job that resumes needs those whose records allow it.
-func (l *launch) keeperHosts() []string {
+// coordinatorHosts returns the hosts that run coordinator replicas. With three or more, the job survives the loss
+// of any one. Two are no better than one, so then only one is used. A resumed job must include the hosts whose
+// stored records form its quorum.
+func (l *launch) coordinatorHosts() []string {
 	var names, quorum []string
 	if l.resumed != nil {
 		quorum = l.resumed.Quorum
@@ -171,20 +183,21 @@ func (l *launch) keeperHosts() []string {
 			names = append(names, h)
 		}
 	}
-	if len(names) < firstKeepers {
+	if len(names) < maxVoters {
 		return names[:max(1, len(quorum))]
 	}
-	return names[:max(min(len(names), mostKeepers), len(quorum))]
+	return names[:max(min(len(names), maxReplicas), len(quorum))]
 }
 
-// keepSpec is what the keepers are told.
-func (l *launch) keepSpec(c *remoteAgents, names []string, offered *launch) (keepSpec, error) {
-	s := keepSpec{
-		Options: l.Options, First: min(len(names), firstKeepers), Wanted: len(names), Source: l.bin.source, Task: offered.task,
+// coordinatorSpec returns the job description that is sent to the coordinator replicas.
+func (l *launch) coordinatorSpec(c *remoteAgents, names []string, offered *launch) (coordinatorSpec, error) {
+	s := coordinatorSpec{
+		Options: l.Options, First: min(len(names), maxVoters), Wanted: len(names), Source: l.bin.source, Task: offered.task,
 		Names: l.sites.names, Capacity: l.sites.capacity, Placed: l.sites.placed, UID: os.Geteuid(), Began: l.began,
 		Shown: words.Plural(l.NP, "rank") + " on " + words.Plural(len(l.sites.names), "host") + l.means() + " · job " + l.job,
 	}
-	if voters := names[:s.First]; l.resumed != nil {
+	voters := names[:s.First]
+	if l.resumed != nil {
 		l.resumed.carryOver(&s, voters)
 	} else {
 		s.Run = l.described(l.began)
@@ -194,35 +207,35 @@ func (l *launch) keepSpec(c *remoteAgents, names []string, offered *launch) (kee
 		}
 	}
 	s.Options.Command = abridged(l.Command, l.ProgramAt)
-	s.Options.Hosts, s.Options.Args, s.Options.Files, s.Options.Forward = nil, nil, nil, nil // the task has what they mean
+	s.Options.Hosts, s.Options.Args, s.Options.Files, s.Options.Forward = nil, nil, nil, nil // the task covers these
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, host := range names {
-		var at keeperAddr
+		var at coordinatorAddr
 		if err := json.Unmarshal([]byte(c.hello[host].Addr), &at); err != nil {
-			return s, fmt.Errorf("keeper on %s: where it is reached: %w", host, err)
+			return s, fmt.Errorf("coordinator on %s: invalid address: %w", host, err)
 		}
 		s.Keepers = append(s.Keepers, at)
 	}
 	return s, nil
 }
 
-// abridged returns a command that fits into a message. Of very many arguments it keeps the first, and "...".
-// Ranks get all of them from the task.
+// abridged shortens a command line to fit into a message, by replacing excess arguments with "...". Ranks get the
+// full arguments from the task.
 func abridged(command []string, programAt int) []string {
 	bytes := 0
 	for i, word := range command {
 		bytes += len(word) + 1
-		if bytes > mostCommand && i > programAt {
+		if bytes > maxCommandBytes && i > programAt {
 			return append(slices.Clone(command[:i]), "...")
 		}
 	}
 	return command
 }
 
-// begun waits until the keepers say that the job has begun.
-func (l *launch) begun(ctx context.Context, spec keepSpec, secret [control.SecretBytes]byte) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, beginWithin, fmt.Errorf("the job had not begun after %v", beginWithin))
+// begun waits until the coordinator reports that the job has started.
+func (l *launch) begun(ctx context.Context, spec coordinatorSpec, secret [control.SecretBytes]byte) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, beginWithin, fmt.Errorf("the job did not start within %v", beginWithin))
 	defer cancel()
 	var last error
 	for {
@@ -235,14 +248,14 @@ func (l *launch) begun(ctx context.Context, spec keepSpec, secret [control.Secre
 		case <-timer.C:
 		case <-ctx.Done():
 			timer.Stop()
-			return first(ctx, &Refusal{Status: control.StatusNoHost, Text: fmt.Sprintf("%v: %v", context.Cause(ctx), last)})
+			return rootCause(ctx, &Refusal{Status: control.StatusNoHost, Text: fmt.Sprintf("%v: %v", context.Cause(ctx), last)})
 		}
 	}
 }
 
-// first is why it can't be: that something has ended, or a signal, comes before what follows
-// from it.
-func first(ctx context.Context, err error) error {
+// rootCause returns the signal or Refusal that canceled ctx, if any, because err is then only a consequence of it.
+// Otherwise it returns err.
+func rootCause(ctx context.Context, err error) error {
 	var stopped errSignalled
 	var ended *Refusal
 	switch cause := context.Cause(ctx); {
@@ -265,12 +278,12 @@ func askBegun(ctx context.Context, brokers, seed, job string) error {
 		return err
 	}
 	if len(missing) > 0 {
-		return fmt.Errorf("no word from %s", strings.Join(missing, ", "))
+		return fmt.Errorf("no response from %s", strings.Join(missing, ", "))
 	}
 	return nil
 }
 
-// leave leaves all that was started to its hosts.
+// leave detaches from all started processes and leaves them running.
 func (c *remoteAgents) leave() {
 	c.mu.Lock()
 	c.ending = true
@@ -278,13 +291,13 @@ func (c *remoteAgents) leave() {
 	c.mu.Unlock()
 	for _, b := range booted {
 		if l, ok := b.(Lasting); ok {
-			_ = l.Leave() // a host that is lost just now is lost to the job, which goes on
+			_ = l.Leave() // the job handles a lost host itself
 		}
 	}
 	c.watch.Wait()
 }
 
-// refusal says why the hosts can't be used.
+// refusal returns an error that lists the failed hosts and their reasons.
 func (f failures) refusal() *Refusal {
 	return &Refusal{Status: statusOf(f[0].err), Text: f[0].String(), Lines: f.rest()}
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/checksum"
 )
 
-// sourcesFormat has go list print what a package is made of: a released module's version, or else files.
+// sourcesFormat is a go list template that prints a package's inputs: the version of a released module, or else its
+// source files.
 const sourcesFormat = `{{if .Standard}}{{else if and .Module .Module.Version (not .Module.Replace)}}module {{.Module.Path}} {{.Module.Version}}
 {{else}}{{range .GoFiles}}file {{$.Dir}}/{{.}}
 {{end}}{{range .CgoFiles}}file {{$.Dir}}/{{.}}
@@ -19,10 +20,11 @@ const sourcesFormat = `{{if .Standard}}{{else if and .Module .Module.Version (no
 {{end}}{{range .EmbedFiles}}file {{$.Dir}}/{{.}}
 {{end}}{{end}}`
 
-// ProgramDigest changes when a program does; it is "" for one that can't be read. Go source counts with
-// all that it imports. Its binary would not do, because that changes with each commit and each untracked file.
+// ProgramDigest returns a digest that changes whenever the program does, or "" if the program can't be read. For Go
+// source, it covers all imported packages. Hashing the binary would not work, because the binary changes with every
+// commit and every untracked file.
 func ProgramDigest(ctx context.Context, program string, args []string) string {
-	parts, sum := partsOf(ctx, program, args), sha256.New()
+	parts, sum := inputsOf(ctx, program, args), sha256.New()
 	if len(parts) == 0 {
 		return ""
 	}
@@ -33,13 +35,13 @@ func ProgramDigest(ctx context.Context, program string, args []string) string {
 				return ""
 			}
 		}
-		_, _ = fmt.Fprintln(sum, part) // into memory
+		_, _ = fmt.Fprintln(sum, part) // writing to a hash never fails
 	}
 	return fmt.Sprintf("%x", sum.Sum(nil))
 }
 
-// partsOf lists what a program is made of, as sourcesFormat does; nil where that is unknown.
-func partsOf(ctx context.Context, program string, args []string) []string {
+// inputsOf lists a program's inputs in the format of sourcesFormat. It returns nil if they are unknown.
+func inputsOf(ctx context.Context, program string, args []string) []string {
 	if IsPython(program) {
 		command := append([]string{program}, args...)
 		if at := slices.IndexFunc(command, func(word string) bool { return filepath.Ext(word) == ".py" }); at >= 0 {

@@ -22,7 +22,7 @@ import (
 
 const (
 	discoverWithin = 30 * time.Second
-	discoverBytes  = 8 << 20 // all hosts that a list may have, with long names
+	discoverBytes  = 8 << 20 // enough for the largest host list, with long names
 )
 
 var (
@@ -30,9 +30,8 @@ var (
 	errLate    = errors.New("too late")
 )
 
-// Discover asks a script for the hosts that a job may use: it prints one a line, as host or
-// host:slots, which is what Horovod expects of its discovery scripts. A signal ends it, and
-// all that it has started.
+// Discover runs a host discovery script and returns the hosts that a job may use. As in Horovod, the script prints
+// one host or host:slots per line. A signal kills the script and its child processes.
 func Discover(script string, signals <-chan os.Signal) ([]hosts.Host, error) {
 	return discover(script, signals, discoverWithin)
 }
@@ -48,12 +47,12 @@ func discover(script string, signals <-chan os.Signal, within time.Duration) ([]
 	case err != nil:
 		return nil, refuse("--discovery-script %s: %v", script, words.Reason(err))
 	case info.IsDir():
-		return nil, refuse("--discovery-script %s: is a folder, want a program that prints hosts", script)
+		return nil, refuse("--discovery-script %s: is a directory, want a program that prints hosts", script)
 	case info.Mode()&0o111 == 0:
 		return nil, refuse("--discovery-script %s: is not executable: chmod +x it", script)
 	}
 	ctx, done := untilSignal(signals)
-	defer func() { _ = done() }() // ctx has told
+	defer func() { _ = done() }() // the signal is read from ctx
 	ctx, cancel := context.WithTimeoutCause(ctx, within, errLate)
 	defer cancel()
 	out := &limited{most: discoverBytes}
@@ -63,7 +62,7 @@ func discover(script string, signals <-chan os.Signal, within time.Duration) ([]
 	cmd.SysProcAttr = process.GroupOfItsOwn()
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = time.Second
-	runtime.LockOSThread() // what ends the group with this process goes by the thread
+	runtime.LockOSThread() // the parent-death signal is tied to the starting thread
 	err = cmd.Run()
 	runtime.UnlockOSThread()
 	said.Flush()
@@ -77,18 +76,18 @@ func discover(script string, signals <-chan os.Signal, within time.Duration) ([]
 	case errors.As(context.Cause(ctx), &stopped):
 		return nil, &Refusal{Status: 128 + int(stopped.signal), Text: fmt.Sprintf("--discovery-script %s: %v", script, stopped)}
 	case ctx.Err() != nil:
-		return nil, failed("had not ended after %v and was killed", within)
+		return nil, failed("did not finish within %v and was killed", within)
 	case out.over:
-		return nil, failed("has printed more than %d MiB: want a host a line", discoverBytes>>20)
+		return nil, failed("printed more than %d MiB: want one host per line", discoverBytes>>20)
 	case errors.As(err, &ended):
 		if e := process.EndingOf(ended.ProcessState); e.Signal != 0 {
-			return nil, failed("was ended by %s", words.Signal(e.Signal))
+			return nil, failed("was killed by %s", words.Signal(e.Signal))
 		}
-		return nil, failed("ended with status %d", ended.ExitCode())
+		return nil, failed("exited with status %d", ended.ExitCode())
 	case err != nil:
-		return nil, refuse("--discovery-script %s: %v: a script begins with a line such as #!/bin/sh", script, words.Reason(err))
+		return nil, refuse("--discovery-script %s: %v: a script must begin with a line such as #!/bin/sh", script, words.Reason(err))
 	case len(bytes.TrimSpace(out.text)) == 0:
-		return nil, failed("has printed no host: want one a line, such as h1 or h1:4")
+		return nil, failed("printed no hosts: want one per line, such as h1 or h1:4")
 	}
 	all, err := hosts.ParseFile("output of "+script, out.text)
 	if err != nil {
@@ -97,7 +96,7 @@ func discover(script string, signals <-chan os.Signal, within time.Duration) ([]
 	return all, nil
 }
 
-// limited keeps what is written to it, up to a bound. What comes after fails.
+// limited is a buffer of bounded size. A write that exceeds the limit fails, as do all later writes.
 type limited struct {
 	text []byte
 	most int

@@ -17,7 +17,7 @@ func TestDiscoverIsBounded(t *testing.T) {
 	}
 	_, err := discover(script, nil, 500*time.Millisecond)
 	var r *Refusal
-	if !errors.As(err, &r) || r.Status != control.StatusNoHost || !strings.Contains(r.Text, "had not ended after 500ms and was killed") {
+	if !errors.As(err, &r) || r.Status != control.StatusNoHost || !strings.Contains(r.Text, "did not finish within 500ms and was killed") {
 		t.Errorf("a script that doesn't end: %+v (%v)", r, err)
 	}
 }

@@ -17,25 +17,25 @@ import (
 	"github.com/gorun-ml/gorun/launcher/view"
 )
 
-// starter starts and ends candidates: the boundary between decisions and processes. An
-// agent is one.
+// A starter starts and stops candidate processes, locally or through agents. It separates the job's decisions from
+// process management.
 type starter interface {
 	start(o process.Spec) (pid int, err error)
 	signal(member string, s syscall.Signal)
-	isLocal(member string) bool // it runs on this host
+	isLocal(member string) bool // reports whether the member runs on this host
 	label(member string, rank int)
-	end(host string) // another host's agent
+	end(host string) // stops another host's agent
 	use(host, agent string)
 	dismiss(agent string)
-	endAll() // agents that have joined
+	endAll() // stops all agents that have joined
 }
 
-// engine carries a job from its first rank to its verdict: it takes in events one at a time, has the
-// job decide, and does what the job says. A launcher has one. Each keeper of a detached job has one
-// too, and all of them take in the same events in the same order.
+// An engine runs a job from its first rank to its verdict. It passes events to the job state machine one at a time,
+// and performs the resulting actions. A launcher has one engine. In a detached job, each coordinator replica has
+// one, and all of them apply the same events in the same order.
 //
-//	workers, agents, signals ──► hear ──► agree ──► take ──► job
-//	what is due, who hangs ─────────────────┘         └────► processes, other hosts, people
+//	workers, agents, signals ──► receive ──► commit ──► take ──► job
+//	timers, stall detection ───────────────────┘          └────► processes, other hosts, output
 type engine struct {
 	store    rendezvous.Store
 	agent    starter
@@ -45,16 +45,16 @@ type engine struct {
 	out      *journal.Output
 	eventLog *journal.EventLog
 	plain    bool                                        // no live line
-	stops    <-chan os.Signal                            // that are to pause the job; nil for none
-	pause    func(members []string)                      // stops those that live, and this process; returns when all goes on
-	share    func(job.Event) error                       // has the engines of all keepers take in an event; nil where there is one
-	leads    atomic.Bool                                 // of several, this one has events shared
-	look     func(context.Context) ([]hosts.Host, error) // finds free slots in the cluster; nil where there is none
+	stops    <-chan os.Signal                            // signals that pause the job; may be nil
+	pause    func(members []string)                      // stops the members and this process, and returns when they continue
+	share    func(job.Event) error                       // replicates an event to all engines; nil if there is only one
+	leads    atomic.Bool                                 // whether this replica is the leader
+	look     func(context.Context) ([]hosts.Host, error) // finds free slots in the cluster; nil without a cluster
 	atEnd    func()                                      // called once the job is over, with mu held; may be nil
 
 	events  chan job.Event
-	changed chan struct{} // one token if another has taken in an event for it
-	over    chan struct{} // closed with the job
+	changed chan struct{} // signaled when another goroutine has applied an event
+	over    chan struct{} // closed when the job ends
 
 	mu       sync.Mutex
 	job      *job.Job // nil until it begins
@@ -64,16 +64,16 @@ type engine struct {
 	views    *view.Set
 	reports  *journal.StepReports
 	clocks   journal.Clocks
-	values   *control.Values           // the last of each name that was reported
-	news     map[string]control.Report // the newest of each rank that others don't know yet
+	values   *control.Values           // the last reported value for each name
+	news     map[string]control.Report // each rank's newest report that is not replicated yet
 	progress *journal.Progress
 	rate     journal.Throughput
-	moved    bool // since the live line was written
-	clock    running
-	sentOn   signalAt  // the last user signal that ranks were sent
-	at       time.Time // of the newest event, by the clock of who has shared it
-	applied  time.Time // when that was, by this clock
-	stale    bool      // that was long ago: this engine has just joined others
+	moved    bool // whether the live line is out of date
+	clock    awakeClock
+	sentOn   signalAt  // the last user signal forwarded to ranks
+	at       time.Time // time of the newest event, by the clock of the leader that proposed it
+	applied  time.Time // the same moment by the local clock
+	stale    bool      // this engine has just joined and is still catching up
 }
 
 func newEngine() *engine {
@@ -83,8 +83,8 @@ func newEngine() *engine {
 	}
 }
 
-// tell hands an event to watch. After the job's end it does nothing.
-func (e *engine) tell(ev job.Event) {
+// post queues an event for watch. It does nothing after the job has ended.
+func (e *engine) post(ev job.Event) {
 	select {
 	case e.events <- ev:
 		return
@@ -96,7 +96,7 @@ func (e *engine) tell(ev job.Event) {
 	}
 }
 
-// supervise runs a job that no other engine has a part in, from its first rank to its end.
+// supervise runs a job with a single engine, from its first rank to its end.
 func (e *engine) supervise(ctx context.Context, j *job.Job) job.Verdict {
 	e.mu.Lock()
 	e.begin(j, e.time())
@@ -104,7 +104,7 @@ func (e *engine) supervise(ctx context.Context, j *job.Job) job.Verdict {
 	e.watch(ctx)
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	for { // reports that were on their way
+	for { // drain the reports that are still queued
 		select {
 		case ev := <-e.events:
 			if r, ok := ev.(job.Reported); ok {
@@ -120,15 +120,15 @@ func (e *engine) supervise(ctx context.Context, j *job.Job) job.Verdict {
 	return j.Verdict(time.Now())
 }
 
-// begin starts the first ranks of its job. It is called with mu held.
+// begin starts the job's first ranks. It is called with mu held.
 func (e *engine) begin(j *job.Job, at time.Time) {
 	e.job, e.progress = j, journal.NewProgress(j.Started)
 	e.metrics.Begin(j.Started)
-	e.passes(at)
+	e.advance(at)
 	e.act(j.Begin(at), at)
 }
 
-// watch has all that is due decided, until the job or ctx is over.
+// watch processes events and timers until the job ends or ctx is done.
 func (e *engine) watch(ctx context.Context) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
@@ -140,13 +140,13 @@ func (e *engine) watch(ctx context.Context) {
 		timer.Reset(e.untilDeadline())
 		select {
 		case ev := <-e.events:
-			_ = e.hear(ev) // alone it can't fail
+			_ = e.receive(ev) // can't fail with a single engine
 		case <-e.stops:
 			e.mu.Lock()
 			e.clock.pause(func() { e.pause(e.job.Living()) })
 			e.mu.Unlock()
 		case <-timer.C:
-			_ = e.agree(job.Tick{}) // else who leads then does
+			_ = e.commit(job.Tick{}) // on failure, the next leader ticks
 		case <-look.C:
 			e.find(func(now time.Time) []job.Event { return e.stalls.Find(e.job, now) })
 		case <-pace.C:
@@ -162,7 +162,7 @@ func (e *engine) watch(ctx context.Context) {
 	}
 }
 
-// find has all know of ranks that hang, or are slow.
+// find runs a stall or straggler detector and commits the events that it returns.
 func (e *engine) find(look func(now time.Time) []job.Event) {
 	var found []job.Event
 	e.ask(func() {
@@ -171,28 +171,28 @@ func (e *engine) find(look func(now time.Time) []job.Event) {
 		}
 	})
 	for _, ev := range found {
-		_ = e.agree(ev) // else who leads then finds it too
+		_ = e.commit(ev) // on failure, the next leader detects it too
 	}
 }
 
-// decides says whether this engine has events taken in, as one of several does.
+// decides reports whether this engine may commit events, as the only engine or as the leader.
 func (e *engine) decides() bool { return e.share == nil || e.leads.Load() }
 
-// agree has all engines of the job take in an event.
-func (e *engine) agree(ev job.Event) error {
+// commit applies an event on all of the job's engines.
+func (e *engine) commit(ev job.Event) error {
 	if e.share != nil {
 		return e.share(ev)
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	now := e.time()
-	e.passes(now)
+	e.advance(now)
 	e.take(ev, now)
 	return nil
 }
 
-// take has the job decide on an event, and does what it says. It returns whether anything was decided.
-// It is called with mu held.
+// take passes an event to the job and performs the resulting actions. It reports whether there were any. It is
+// called with mu held.
 func (e *engine) take(ev job.Event, at time.Time) (decided bool) {
 	acts := e.decide(ev, at)
 	e.act(acts, at)
@@ -205,7 +205,7 @@ func (e *engine) decide(ev job.Event, at time.Time) []job.Act {
 	return acts
 }
 
-// act does what the job decided. What comes of it is decided on at once, before other events.
+// act performs the job's actions. Events that result from them are handled immediately, before any other event.
 func (e *engine) act(acts []job.Act, at time.Time) {
 	for len(acts) > 0 {
 		a := acts[0]
@@ -253,7 +253,7 @@ func (e *engine) act(acts []job.Act, at time.Time) {
 	}
 }
 
-// end says that the job is over. It is called with mu held.
+// end marks the job as over. It is called with mu held.
 func (e *engine) end() {
 	if e.atEnd != nil {
 		e.atEnd()
@@ -271,15 +271,15 @@ func (e *engine) isOver() bool {
 }
 
 const (
-	// drift is how much faster than another a host's clock may run: by one part in so many.
+	// drift bounds the difference between the clock rates of two hosts to one part in drift.
 	drift = 1000
-	// leap is how far the job's time may jump until the hosts' clocks are compared with it anew.
+	// leap is the largest jump in job time that doesn't reset the estimated offsets of the hosts' clocks.
 	leap = 50 * time.Millisecond
 )
 
-// passes notes when the newest event was. An event that took long to be agreed on doesn't set the job's
-// time back: a follower gives way only as far as clocks drift. It is called with mu held.
-func (e *engine) passes(at time.Time) {
+// advance records the time of the newest event. An event that took long to replicate doesn't set job time back: a
+// follower corrects its clock only by as much as clocks can drift. It is called with mu held.
+func (e *engine) advance(at time.Time) {
 	now, took := e.clock.now(), time.Duration(0)
 	if !e.at.IsZero() {
 		took = e.at.Add(now.Sub(e.applied)).Sub(at)
@@ -293,22 +293,22 @@ func (e *engine) passes(at time.Time) {
 	e.at, e.applied = at, now.Add(-max(took, 0))
 }
 
-// now is the job's time: that of the newest event, and what has passed since. Clocks of
-// different hosts don't agree.
+// now returns the job time, which is the time of the newest event plus the time elapsed since. The hosts' own
+// clocks can't be used, because they disagree.
 func (e *engine) now() time.Time {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.time()
 }
 
-// wall is the job's time of day.
+// wall returns the current job time as wall-clock time.
 func (e *engine) wall() time.Time {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.shown(e.time())
 }
 
-// shown is a time as it is told to people. Engines that share events show the same.
+// shown converts a job time to the time displayed to users. All replicas display the same time.
 func (e *engine) shown(at time.Time) time.Time {
 	if e.share != nil {
 		return at
@@ -316,7 +316,7 @@ func (e *engine) shown(at time.Time) time.Time {
 	return e.clock.wall(at)
 }
 
-// time is now, called with mu held: once a second at least, as its clock wants.
+// time is like now, but is called with mu held. The clock requires a call at least once per second.
 func (e *engine) time() time.Time {
 	if e.at.IsZero() {
 		return time.Now().Round(0)
@@ -324,7 +324,7 @@ func (e *engine) time() time.Time {
 	return e.at.Add(e.clock.now().Sub(e.applied))
 }
 
-// untilDeadline is how long the job has nothing to do without an event.
+// untilDeadline returns the time until the job's next timer expires.
 func (e *engine) untilDeadline() time.Duration {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -337,7 +337,7 @@ func (e *engine) untilDeadline() time.Duration {
 	}
 	least := time.Duration(0)
 	if e.share != nil {
-		least = time.Millisecond // the others may not have agreed
+		least = time.Millisecond // avoid spinning if the last tick failed to commit
 	}
 	return max(d.Sub(e.time()), least)
 }

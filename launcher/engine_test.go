@@ -60,8 +60,8 @@ func perform(t *testing.T, deaf bool, play func(e *engine, g *stage, store *rend
 			if deaf && sig != syscall.SIGKILL {
 				return
 			}
-			go e.tell(job.Exited{Member: member, End: job.Ending{Status: 128 + int(sig), Signal: sig}})
-			go e.tell(job.Drained{Member: member, Tail: job.Tail{}})
+			go e.post(job.Exited{Member: member, End: job.Ending{Status: 128 + int(sig), Signal: sig}})
+			go e.post(job.Drained{Member: member, Tail: job.Tail{}})
 		}
 		e.store, e.agent, e.out, e.plain = store, g, out, true
 		e.command = func(control.Command) error { return nil }
@@ -80,7 +80,7 @@ func perform(t *testing.T, deaf bool, play func(e *engine, g *stage, store *rend
 var killed = job.Ending{Status: 137, Signal: syscall.SIGKILL}
 
 func workersOf(e *engine) workerEvents {
-	return workerEvents{func(ev job.Event) error { e.tell(ev); return nil }}
+	return workerEvents{func(ev job.Event) error { e.post(ev); return nil }}
 }
 
 func member(id string) rendezvous.Member { return rendezvous.Member{ID: id, Host: "h"} }
@@ -97,8 +97,8 @@ func TestEngineCarriesAJobOverALoss(t *testing.T) {
 			workersOf(e).Reported(control.Report{Member: "0.1", Rank: 0, Generation: 1, Size: 2, Step: step, Epoch: 1})
 			workersOf(e).Reported(control.Report{Member: "1.1", Rank: 1, Generation: 1, Size: 2, Step: step, Epoch: 1})
 		}
-		e.tell(job.Exited{Member: "1.1", End: killed})
-		e.tell(job.Drained{Member: "1.1", Tail: job.Tail{}})
+		e.post(job.Exited{Member: "1.1", End: killed})
+		e.post(job.Drained{Member: "1.1", Tail: job.Tail{}})
 		_ = workersOf(e).Registered(member(<-g.starts))
 		second, err := store.Watch(context.Background(), first.ID)
 		if err != nil || second.Members[1].ID != "1.2" {
@@ -114,15 +114,15 @@ func TestEngineCarriesAJobOverALoss(t *testing.T) {
 			t.Errorf("generation %+v, %v", last, err)
 		}
 		for _, m := range second.Members {
-			e.tell(job.Exited{Member: m.ID, End: job.Ending{}})
-			e.tell(job.Drained{Member: m.ID, Tail: job.Tail{}})
+			e.post(job.Exited{Member: m.ID, End: job.Ending{}})
+			e.post(job.Drained{Member: m.ID, Tail: job.Tail{}})
 		}
 	})
 	if !v.OK || v.Steps != 10 || v.Generations != 2 {
 		t.Errorf("verdict %+v", v)
 	}
 	for _, want := range []string{
-		"gorun: rank 1 (host h, pid 42) was ended by SIGKILL at step 3: starting it anew (restart 1 of 1)\n",
+		"gorun: rank 1 (host h, pid 42) was killed by SIGKILL at step 3: restarting it (restart 1 of 1)\n",
 		"gorun: generation 2: ", "accuracy 97 % · 1 epoch · 0.0 s\n",
 	} {
 		if !strings.Contains(said, want) {
@@ -148,7 +148,7 @@ func TestEngineEndsWhereTheLauncherCanNotGoOn(t *testing.T) {
 	v, _ := perform(t, false, func(e *engine, g *stage, _ *rendezvous.Memory) {
 		<-g.starts
 		<-g.starts
-		e.tell(job.Broken{Err: errors.New("control plane is gone")})
+		e.post(job.Broken{Err: errors.New("control plane is gone")})
 	})
 	if v.Status != control.StatusTemporary || v.Cause.String() != "control plane is gone" {
 		t.Errorf("verdict %+v, cause %v", v, v.Cause)
@@ -166,8 +166,8 @@ func TestTheJobsTimeIsNotSetBack(t *testing.T) {
 		for i := range 1000 {
 			at := leader.now()
 			<-time.After(time.Duration(i%2) * 350 * time.Millisecond)
-			leader.passes(at)
-			follower.passes(slower(at))
+			leader.advance(at)
+			follower.advance(slower(at))
 			if off := time.Until(leader.now()); off != 0 {
 				t.Fatalf("event %d: the leader's time is %v off", i, off)
 			}
@@ -184,9 +184,9 @@ func TestClocksAreComparedAnewAfterCatchingUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, now := newEngine(), time.Now()
 		want := float64(now.Unix())
-		e.passes(now.Add(-time.Minute))
+		e.advance(now.Add(-time.Minute))
 		e.clocks.Job("h", want, e.now())
-		e.passes(now)
+		e.advance(now)
 		if got := e.clocks.Job("h", want, e.now()); got != want {
 			t.Errorf("a step's time is %g s off", got-want)
 		}

@@ -10,11 +10,11 @@ import (
 	"github.com/gorun-ml/gorun/launcher/journal"
 )
 
-// Ranks whose generation fails leave their last operations in a folder of the job's. Of how
-// many jobs these are kept where gorun explain looks: the newest.
+// pastFlights is the number of recent jobs whose flight records are kept for gorun explain. A flight record lists a
+// rank's last operations, and is written when its generation fails.
 const pastFlights = 16
 
-// flightFolder is where the ranks of a host leave them, "" where the host's agent knows.
+// flightFolder returns the directory for a host's flight records, or "" if the host's agent chooses it.
 func (l *launch) flightFolder(host string) string {
 	switch {
 	case l.Flight != "":
@@ -25,8 +25,8 @@ func (l *launch) flightFolder(host string) string {
 	return ""
 }
 
-// flown is the folder where this host's ranks have left something, "" for none.
-func (l *launch) flown() string {
+// recordedFlights returns the directory with this host's flight records, or "" if there are none.
+func (l *launch) recordedFlights() string {
 	dir := l.flightFolder(l.host)
 	if entries, err := os.ReadDir(dir); dir == "" || err != nil || len(entries) == 0 {
 		return ""
@@ -34,8 +34,7 @@ func (l *launch) flown() string {
 	return dir
 }
 
-// withFlights has ranks of this host leave them where this user's gorun explain looks, unless
-// they were told where.
+// withFlights sets GORUN_FLIGHT to the directory that this user's gorun explain reads, unless it is already set.
 func withFlights(env []string) []string {
 	look := lookIn(env)
 	asked, _ := look("GORUN_FLIGHT")
@@ -47,7 +46,7 @@ func withFlights(env []string) []string {
 	return merge(env, []string{"GORUN_FLIGHT=" + filepath.Join(state, "flight", job)})
 }
 
-// lookIn is os.LookupEnv for an environment that is not this process's.
+// lookIn returns a function like os.LookupEnv that searches env.
 func lookIn(env []string) func(name string) (string, bool) {
 	return func(name string) (value string, ok bool) {
 		for _, kv := range env { // the last one counts
@@ -59,7 +58,7 @@ func lookIn(env []string) func(name string) (string, bool) {
 	}
 }
 
-// forgetFlights removes those of the oldest jobs.
+// forgetFlights removes the flight records of the oldest jobs.
 func forgetFlights(state string) {
 	if state == "" {
 		return
@@ -79,6 +78,6 @@ func forgetFlights(state string) {
 	}
 	slices.SortFunc(jobs, func(a, b string) int { return age[a].Compare(age[b]) })
 	for _, old := range jobs[:max(0, len(jobs)-pastFlights)] {
-		_ = os.RemoveAll(filepath.Join(dir, old)) // else the next job does
+		_ = os.RemoveAll(filepath.Join(dir, old)) // the next job retries
 	}
 }

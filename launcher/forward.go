@@ -14,8 +14,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// offer lets the agents of other hosts fetch what they start ranks with: the program, an
-// interpreter's script, and the files that ranks are to find.
+// offer publishes the files that other hosts' agents need to start ranks: the program, its script if it is an
+// interpreter, and the --file inputs.
 func (l *launch) offer(agents *control.Agents) (err error) {
 	if agents == nil {
 		return nil
@@ -23,11 +23,11 @@ func (l *launch) offer(agents *control.Agents) (err error) {
 	t := control.Task{Path: l.bin.path, Args: l.Args, Script: -1, Env: l.forwarded(), Dir: l.dir}
 	switch {
 	case l.bin.source:
-		t.Path = filepath.Base(t.Path) // the folder is this job's own
+		t.Path = filepath.Base(t.Path) // the build directory exists only on this host
 		t.Digest, err = agents.Offer(l.bin.path)
 	case !strings.ContainsRune(l.Program, filepath.Separator):
 		t.Name = l.Program
-		t.Digest, _ = checksum.Program(t.Path) // what can't be read is looked up
+		t.Digest, _ = checksum.Program(t.Path) // if it is unreadable, agents search PATH by name
 	case l.bin.held != nil: // hosts may join later
 		t.Held = true
 		t.Digest, err = agents.Offer(l.bin.held.Link)
@@ -38,7 +38,7 @@ func (l *launch) offer(agents *control.Agents) (err error) {
 		return refuse("%s: %v", l.Program, words.Reason(err))
 	}
 	if i := scriptIn(l.Program, l.Args); i >= 0 {
-		if info, err := os.Stat(l.Args[i]); err == nil && info.Mode().IsRegular() { // else the interpreter says what is wrong
+		if info, err := os.Stat(l.Args[i]); err == nil && info.Mode().IsRegular() { // otherwise the interpreter reports the error
 			t.Script = i
 			if t.ScriptDigest, err = offerScript(agents, l.Args[i]); err != nil {
 				return refuse("%s: %v", l.Args[i], words.Reason(err))
@@ -47,7 +47,7 @@ func (l *launch) offer(agents *control.Agents) (err error) {
 	}
 	for _, name := range l.Files {
 		if !filepath.IsLocal(name) {
-			return refuse("--file %s: want a path below the working directory, where ranks on other hosts find it too", name)
+			return refuse("--file %s: want a path below the working directory, so that it is valid on other hosts too", name)
 		}
 		if err := offerFile(agents, &t, name, nil); err != nil {
 			return err
@@ -57,7 +57,7 @@ func (l *launch) offer(agents *control.Agents) (err error) {
 	return err
 }
 
-// offerScript offers a script as it is now: its author may go on writing while the job runs.
+// offerScript publishes a snapshot of a script, because its author may edit it while the job runs.
 func offerScript(agents *control.Agents, path string) (digest string, err error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -66,8 +66,8 @@ func offerScript(agents *control.Agents, path string) (digest string, err error)
 	return agents.OfferBytes(text), nil
 }
 
-// offerFile offers a file, or all that is in a folder. Links are followed, except for those that lead
-// nowhere or back to a folder that they are in: ranks find these as they are.
+// offerFile publishes a file or a directory tree. It follows symbolic links, except that dangling and cyclic links
+// are copied as links.
 func offerFile(agents *control.Agents, t *control.Task, name string, within []os.FileInfo) error {
 	info, err := os.Stat(name)
 	back := err == nil && slices.ContainsFunc(within, func(up os.FileInfo) bool { return os.SameFile(up, info) })
@@ -104,13 +104,14 @@ func offerFile(agents *control.Agents, t *control.Task, name string, within []os
 	return nil
 }
 
-// forwarded is the variables that ranks on other hosts get beside gorun's own: those asked
-// for by -x, and those of an object store that the job uses, with the values that they have here.
+// forwarded returns the environment variables to pass to ranks on other hosts, in addition to gorun's own. They are
+// the variables named by -x and the settings of any object store that the job uses, with their local values.
 func (l *launch) forwarded() []string {
 	var env []string
 	names := l.Forward
 	for _, arg := range append(slices.Clone(l.Args), l.Checkpoint.Dir) {
-		if _, value, _ := strings.Cut(arg, "="); !store.IsAddress(arg) {
+		_, value, _ := strings.Cut(arg, "=")
+		if !store.IsAddress(arg) {
 			arg = value
 		}
 		if store.IsAddress(arg) {
@@ -129,11 +130,10 @@ func (l *launch) forwarded() []string {
 	return env
 }
 
-// remoteCheckpoints says whether they go to an object store.
+// remoteCheckpoints reports whether checkpoints go to an object store.
 func (l *launch) remoteCheckpoints() bool { return store.IsAddress(l.Checkpoint.Dir) }
 
-// checkBucket refuses an object store that can't be reached with what is known of it, before
-// anything is started. It sends nothing.
+// checkBucket validates the object store's URL and settings before anything is started. It sends no requests.
 func (l *launch) checkBucket() error {
 	b, err := store.Open(l.Checkpoint.Dir, func(name string) (string, bool) {
 		for _, kv := range slices.Backward(l.Environ) {

@@ -11,9 +11,9 @@ import (
 	"github.com/gorun-ml/gorun/launcher/journal"
 )
 
-// hear takes in what a worker or an agent says. Reports of steps are many, and nothing but the end of an
-// outage follows from one: several engines tell each other of them once a second.
-func (e *engine) hear(ev job.Event) error {
+// receive handles an event from a worker or an agent. Step reports are frequent and can only trigger the end of an
+// outage, so they are normally replicated just once per second.
+func (e *engine) receive(ev job.Event) error {
 	switch ev := ev.(type) {
 	case job.Pulsed:
 		e.mu.Lock()
@@ -27,14 +27,14 @@ func (e *engine) hear(ev job.Event) error {
 		if !e.reported(ev.Report) {
 			return nil
 		}
-		return e.agree(ev) // there is nothing to explain
+		return e.commit(ev) // reports need no stall information
 	case job.Finished:
-		e.tellReports() // so that all know how far it came
+		e.commitReports() // so that all replicas know the final step
 	}
-	return e.agree(e.explain(ev))
+	return e.commit(e.explain(ev))
 }
 
-// explain adds to an event what only this engine has heard.
+// explain adds stall information, which only this engine has, to an event.
 func (e *engine) explain(ev job.Event) job.Event {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -44,7 +44,7 @@ func (e *engine) explain(ev job.Event) job.Event {
 	return e.stalls.Explain(ev, e.job, e.time())
 }
 
-// reported takes in a report, and returns whether all are to know of it at once.
+// reported records a step report, and reports whether it must be committed immediately.
 func (e *engine) reported(r control.Report) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -60,29 +60,29 @@ func (e *engine) reported(r control.Report) bool {
 	return e.job.Hear(r)
 }
 
-// tellReports has the others know how far the ranks are. They know what is reported
-// themselves; what follows from it has to be decided by all on the same grounds.
-func (e *engine) tellReports() {
+// commitReports replicates the ranks' latest progress. Every replica receives the reports itself, but decisions
+// must be based on replicated state so that all replicas decide alike.
+func (e *engine) commitReports() {
 	e.mu.Lock()
 	var last *control.Report
 	for _, r := range e.news {
 		if last == nil || journal.StepOf(r).Compare(journal.StepOf(*last)) > 0 {
-			last, r.Values = &r, e.values // it stands for all reports before it
+			last, r.Values = &r, e.values // summarizes all earlier reports
 		}
 	}
 	e.mu.Unlock()
 	if last != nil {
-		_ = e.agree(job.Reported{Report: *last}) // else it is told later, by this engine or the one that leads then
+		_ = e.commit(job.Reported{Report: *last}) // on failure, this or the next leader retries later
 	}
 }
 
-// forget forgets what all know now. It is called with mu held.
+// forget drops the pending reports that last covers. It is called with mu held.
 func (e *engine) forget(last control.Report) {
 	maps.DeleteFunc(e.news, func(_ string, r control.Report) bool { return journal.StepOf(r).Compare(journal.StepOf(last)) <= 0 })
 }
 
-// report has a step counted and written down once all ranks have reported it. It is called with mu
-// held, as are completed and show.
+// report records one rank's report. A step is counted and written once all ranks have reported it. Like completed
+// and show, it is called with mu held.
 func (e *engine) report(r control.Report) {
 	if r.Size < 1 || r.Step < 0 {
 		return
@@ -97,7 +97,7 @@ func (e *engine) completed(steps []journal.Metrics) {
 		return
 	}
 	if err := e.metrics.Write(steps); err != nil {
-		e.out.Warn("--metrics: " + err.Error() + ": steps are missing there; the job goes on")
+		e.out.Warn("--metrics: " + err.Error() + ": the file will miss some steps; the job continues")
 	}
 	e.views.Steps(steps)
 	for _, m := range steps {
@@ -111,8 +111,8 @@ func (e *engine) completed(steps []journal.Metrics) {
 	e.show()
 }
 
-// show has the live line say how far the job is, once no more reports wait: thousands may come a
-// second, in bursts.
+// show updates the live progress line once the event queue is empty. Reports can arrive in bursts of thousands per
+// second.
 func (e *engine) show() {
 	if e.moved && len(e.events) == 0 {
 		e.moved = false

@@ -26,78 +26,81 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// AgentReady is what a job agent writes to standard output once it serves its launcher.
+// AgentReady is the line that a job agent prints on standard output once it is connected to its launcher.
 const AgentReady = "gorun agent ready"
 
-// agentConfig is all that a job agent has to know. It is the first line of its standard input,
-// whatever has started it: the secret in it is for nobody else's eyes.
+// agentConfig is a job agent's configuration. It contains the job's secret, so it is always passed as the first
+// line of standard input, where other users can't see it.
 type agentConfig struct {
 	Job     string   `json:"job"`
-	Host    string   `json:"host"`   // how the job calls this host; "" for what the host calls itself
-	Broker  string   `json:"broker"` // one, or several with commas between
-	Gossip  string   `json:"gossip"` // address of the launcher's membership, or of several
+	Host    string   `json:"host"`   // the job's name for this host; "" means the hostname
+	Broker  string   `json:"broker"` // comma-separated addresses
+	Gossip  string   `json:"gossip"` // comma-separated gossip addresses to join
 	Secret  []byte   `json:"secret"`
 	Version string   `json:"version"`
-	Lasting bool     `json:"lasting,omitempty"` // it lives on when its standard input ends
+	Lasting bool     `json:"lasting,omitempty"` // keep running after EOF on standard input
 	NICs    []string `json:"nics,omitempty"`    // interfaces or subnets to use
-	Agent   string   `json:"agent,omitempty"`   // the agent's name, where it is not the first of its host
-	Slots   int      `json:"slots,omitempty"`   // that it takes, where the job runs already
-	Spot    bool     `json:"spot,omitempty"`    // it asks its cloud whether the host is about to go
-	Keeper  bool     `json:"keeper,omitempty"`  // it is to keep the job, not to run ranks
-	Step    bool     `json:"step,omitempty"`    // srun has started it, so that its signals are meant for the whole job
-	User    string   `json:"user,omitempty"`    // whose job it is: the host's agent reads it, and tells who asks
+	Agent   string   `json:"agent,omitempty"`   // the agent's name, if it is not the first on its host
+	Slots   int      `json:"slots,omitempty"`   // slots to take when joining a running job
+	Spot    bool     `json:"spot,omitempty"`    // poll the cloud for preemption notices
+	Keeper  bool     `json:"keeper,omitempty"`  // run a coordinator replica instead of ranks
+	Step    bool     `json:"step,omitempty"`    // started by srun, so signals are meant for the whole job
+	User    string   `json:"user,omitempty"`    // the job's owner, which the cluster agent reports to clients
 
 	// Listing lets the host's agent list an attached job, whose launcher may be another user's or on a host without an agent.
 	Listing *joblist.Entry `json:"listing,omitempty"`
-	// Probe asks for the agent's access to the checkpoint folder.
+	// Probe asks the agent to test its access to the checkpoint directory.
 	Probe *folderProbe `json:"probe,omitempty"`
 }
 
-// leaveSignal tells a job agent that its host is about to go: ranks are to leave it.
+// leaveSignal notifies a job agent that its host is about to shut down and must be drained.
 const leaveSignal = syscall.SIGUSR1
 
 const (
-	letterBytes  = 64 << 10
-	letterWithin = 10 * time.Second
+	maxConfigBytes  = 64 << 10
+	configTimeout = 10 * time.Second
 	freePorts    = 8
 	agentLeave   = 2 * time.Second
 )
 
-// JobAgent runs one host's share of a job: it starts and watches candidates as the launcher
-// orders, and ends all of them when its standard input ends or the launcher can't be reached
-// any more. Signals it passes on.
+// A JobAgent runs one host's share of a job. It starts and monitors candidate processes on the launcher's orders,
+// and stops them all when its standard input is closed or the launcher becomes unreachable. It forwards signals to
+// the launcher.
 type JobAgent struct {
-	Version  string                         // of gorun
-	Environ  []string                       // that candidates inherit
+	Version  string                         // gorun's version
+	Environ  []string                       // environment that candidates inherit
 	Setenv   func(name, value string) error // changes this process's environment, for libraries that read it
-	Runtime  string                         // folder that gorun ps looks into
-	Stores   string                         // folder in which the cluster's hosts store detached jobs; "" for none
+	Runtime  string                         // directory that gorun ps reads
+	Stores   string                         // directory in which cluster hosts store detached jobs; "" for none
 	StoreKey []byte                         // 32 bytes that encrypt the secrets there
 	In       io.Reader
 	Out      io.Writer
 	Err      io.Writer
 	Signals  <-chan os.Signal
-	Reach    func() Reach     // how a keeper has agents started on hosts that join; nil where it can't
-	Now      func() time.Time // this host's clock; nil for the real one
+	Reach    func() Reach     // lets a coordinator start agents on joining hosts; may be nil
+	Now      func() time.Time // this host's clock; nil means time.Now
 }
 
-// Run returns the exit status.
+// Run runs the agent until it is done, and returns the exit status.
 func (a JobAgent) Run() int {
-	l, rest, err := readLetter(a.In)
+	l, rest, err := readConfig(a.In)
 	if err == nil && l.Version != a.Version {
-		err = &Refusal{Status: control.StatusDisagree, Text: fmt.Sprintf("this host has gorun %s, the launcher is %s: install the same on all hosts", a.Version, l.Version)}
+		err = &Refusal{
+			Status: control.StatusDisagree,
+			Text:   fmt.Sprintf("this host has gorun %s, the launcher is %s: install the same version on all hosts", a.Version, l.Version),
+		}
 	}
 	switch {
 	case err != nil:
 	case l.Keeper:
-		err = a.keep(l)
+		err = a.coordinate(l)
 	default:
 		err = a.serve(l, rest)
 	}
 	if err == nil {
 		return 0
 	}
-	_, _ = fmt.Fprintln(a.Err, words.Line(err.Error())) // there is nowhere else to say it
+	_, _ = fmt.Fprintln(a.Err, words.Line(err.Error())) // nowhere to report a write error
 	var r *Refusal
 	if errors.As(err, &r) {
 		return r.Status
@@ -108,34 +111,34 @@ func (a JobAgent) Run() int {
 	return control.StatusTemporary
 }
 
-// readLetter takes the first line off in. Memory is bounded, and so is the wait.
-func readLetter(in io.Reader) (l agentConfig, rest io.Reader, err error) {
-	r := bufio.NewReaderSize(in, letterBytes)
+// readConfig reads the agentConfig from the first line of in, with a size limit and a timeout.
+func readConfig(in io.Reader) (l agentConfig, rest io.Reader, err error) {
+	r := bufio.NewReaderSize(in, maxConfigBytes)
 	type result struct {
 		line []byte
 		err  error
 	}
 	read := make(chan result, 1)
-	go func() { // not joined where nothing comes: the process is about to end
+	go func() { // not joined after a timeout, because the process then exits
 		line, err := r.ReadSlice('\n')
 		read <- result{line, err}
 	}()
-	const remedy = "gorun agent --job is started by gorun, not by people"
-	timer := time.NewTimer(letterWithin)
+	const remedy = "gorun agent --job is started by gorun, not by hand"
+	timer := time.NewTimer(configTimeout)
 	defer timer.Stop()
 	select {
 	case got := <-read:
 		if got.err != nil {
-			return l, nil, fmt.Errorf("no letter from a launcher on standard input: %w: %s", got.err, remedy)
+			return l, nil, fmt.Errorf("no configuration from a launcher on standard input: %w: %s", got.err, remedy)
 		}
 		if err := json.Unmarshal(got.line, &l); err != nil {
-			return l, nil, fmt.Errorf("the letter on standard input is malformed: %w: %s", err, remedy)
+			return l, nil, fmt.Errorf("the configuration on standard input is malformed: %w: %s", err, remedy)
 		}
 	case <-timer.C:
-		return l, nil, fmt.Errorf("no letter from a launcher on standard input within %v: %s", letterWithin, remedy)
+		return l, nil, fmt.Errorf("no configuration from a launcher on standard input within %v: %s", configTimeout, remedy)
 	}
 	if len(l.Secret) != control.SecretBytes {
-		return l, nil, fmt.Errorf("the letter's secret has %d bytes, want %d: %s", len(l.Secret), control.SecretBytes, remedy)
+		return l, nil, fmt.Errorf("the configuration's secret has %d bytes, want %d: %s", len(l.Secret), control.SecretBytes, remedy)
 	}
 	if l.Host == "" {
 		l.Host, _ = os.Hostname()
@@ -143,12 +146,12 @@ func readLetter(in io.Reader) (l agentConfig, rest io.Reader, err error) {
 	return l, r, nil
 }
 
-// routed is the address of this host that its part of the job listens on: the one from which
-// the launcher is reached, where nothing else was asked for.
+// routed returns the address that the job listens on at this host. Unless NICs is set, it is the source address of
+// connections to the launcher.
 func (l agentConfig) routed() (string, error) {
 	first, _, _ := strings.Cut(l.Broker, ",")
 	if len(l.NICs) > 0 {
-		there, _, _ := net.SplitHostPort(first) // dialling it says what is wrong
+		there, _, _ := net.SplitHostPort(first) // dialing reports a malformed address
 		addr, err := machine.OwnAddress(l.NICs, there)
 		if err != nil {
 			return "", &Refusal{Status: control.StatusNoHost, Text: err.Error()}
@@ -157,25 +160,25 @@ func (l agentConfig) routed() (string, error) {
 	}
 	addr, err := machine.RouteTo(first)
 	if err != nil {
-		return "", fmt.Errorf("no way from %s to the launcher at %s: %w", l.Host, first, err)
+		return "", fmt.Errorf("no route from %s to the launcher at %s: %w", l.Host, first, err)
 	}
 	return addr, nil
 }
 
-// hostAgent is a job agent at work.
+// hostAgent is the state of a running job agent.
 type hostAgent struct {
 	host    string
-	name    string // of the agent
+	name    string // the agent's name
 	environ []string
 	client  *control.Client
 	agent   *process.Agent
 	ctx     context.Context
-	stock   *supplies
+	stager   *stager
 	files   *fileSender
-	done    uint64 // the last order that was carried out
+	done    uint64 // sequence number of the last executed order
 }
 
-// serve does all the work of a job agent.
+// serve runs the job agent's main loop.
 func (a JobAgent) serve(l agentConfig, rest io.Reader) error {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
@@ -185,24 +188,24 @@ func (a JobAgent) serve(l agentConfig, rest io.Reader) error {
 	if err != nil {
 		return err
 	}
-	client, err := control.Dial(ctx, control.Env{Job: l.Job, Broker: l.Broker, Member: "agent " + l.known(), Host: l.Host}, secret)
+	client, err := control.Dial(ctx, control.Env{Job: l.Job, Broker: l.Broker, Member: "agent " + l.agentName(), Host: l.Host}, secret)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = client.Close() }() // the launcher is gone, or has all it needs
+	defer func() { _ = client.Close() }() // nothing is left to send
 	folder, remove, err := workFolder(l.Job)
 	if err != nil {
-		return fmt.Errorf("folder for the job on %s: %w%s", l.Host, err, room(err))
+		return fmt.Errorf("cannot create the job's directory on %s: %w%s", l.Host, err, room(err))
 	}
 	defer remove()
-	if resolved, err := filepath.EvalSymlinks(folder); err == nil { // as ranks will name it
+	if resolved, err := filepath.EvalSymlinks(folder); err == nil { // the path that ranks will see
 		folder = resolved
 	}
-	hosts, err := membership.Start(membership.Config{Group: "gorun " + l.Job, Host: l.known(), Bind: addr, Key: control.GossipKey(secret)})
+	hosts, err := membership.Start(membership.Config{Group: "gorun " + l.Job, Host: l.agentName(), Bind: addr, Key: control.GossipKey(secret)})
 	if err != nil {
 		return err
 	}
-	defer func() { _ = hosts.Close() }() // nobody is left to be told
+	defer func() { _ = hosts.Close() }() // a failure can't be reported anywhere
 	if err := hosts.Join(ctx, strings.Split(l.Gossip, ",")...); err != nil {
 		return err
 	}
@@ -212,10 +215,10 @@ func (a JobAgent) serve(l agentConfig, rest io.Reader) error {
 	}
 	serving, endServing := context.WithCancel(ctx)
 	defer endServing()
-	h := &hostAgent{host: l.Host, name: l.known(), environ: a.Environ, client: client, ctx: serving}
+	h := &hostAgent{host: l.Host, name: l.agentName(), environ: a.Environ, client: client, ctx: serving}
 	h.files = &fileSender{host: l.Host, folder: folder, news: h.newsWithin}
-	h.stock = newSupplies(folder, programCache(), func(digest string, w io.Writer) error { return client.Fetch(ctx, digest, w) })
-	h.agent = process.NewAgent(secret[:], h.lines, h.tell)
+	h.stager = newStager(folder, programCache(), func(digest string, w io.Writer) error { return client.Fetch(ctx, digest, w) })
+	h.agent = process.NewAgent(secret[:], h.lines, h.post)
 	h.agent.Adopt()
 	forgetFlights(journal.StateFolder(lookIn(a.Environ)))
 	free, err := ports.Free(addr, freePorts)
@@ -231,42 +234,42 @@ func (a JobAgent) serve(l agentConfig, rest io.Reader) error {
 	if _, err := fmt.Fprintln(a.Out, AgentReady); err != nil {
 		return fmt.Errorf("standard output: %w", err)
 	}
-	go func() { // ends with the process
+	go func() { // runs until the process exits
 		_, _ = io.Copy(io.Discard, rest)
 		if !l.Lasting {
 			cancel(errEnded)
 		}
 	}()
-	go func() { // ends with the process
+	go func() { // runs until the process exits
 		for s := range a.Signals {
 			n, ok := s.(syscall.Signal)
 			switch {
 			case ok && isUserSignal(n) && l.Step:
-				h.tell(job.StopAsked{Signal: n}) // the launcher only sends it on
-			case ok && n == syscall.SIGUSR2: // means nothing to an agent
+				h.post(job.StopAsked{Signal: n}) // the launcher only forwards it to ranks
+			case ok && n == syscall.SIGUSR2: // agents ignore it
 			case ok && n == leaveSignal:
-				h.tell(job.DrainAsked{Leaves: true})
-			case ok && l.Lasting: // nobody waits at a terminal: this host leaves the job
+				h.post(job.DrainAsked{Leaves: true})
+			case ok && l.Lasting: // a detached job continues without this host
 				cancel(errEnded)
 			case ok:
-				h.tell(job.StopAsked{Signal: n}) // what follows from it is the launcher's to decide
+				h.post(job.StopAsked{Signal: n}) // the launcher decides what to do
 			}
 		}
 	}()
-	go func() { // a host that sees the launcher's no more has nothing to do with it: client ends
+	go func() { // discard gossip; the control client detects the loss of the launcher
 		for range hosts.Sightings() {
 		}
 	}()
-	warn := func(line string) { _, _ = fmt.Fprintln(a.Err, line) } // there is nowhere else to say it
-	defer heedNotice(l.Spot, a.Environ, warn, func(notice string) { h.tell(job.DrainAsked{By: notice, Leaves: true}) })()
-	err = h.obey()
+	warn := func(line string) { _, _ = fmt.Fprintln(a.Err, line) } // nowhere to report a write error
+	defer watchPreemption(l.Spot, a.Environ, warn, func(notice string) { h.post(job.DrainAsked{By: notice, Leaves: true}) })()
+	err = h.executeOrders()
 	if errors.Is(err, errDismissed) {
-		defer func() { _ = hosts.Vanish() }() // its slots are wanted
+		defer func() { _ = hosts.Vanish() }() // exit quickly to free the slots
 	}
-	endServing() // what still waits to be told isn't any more
+	endServing() // abandon messages that are still unsent
 	h.agent.Close(job.DrainWithin)
 	if errors.Is(err, errDismissed) && h.files.finish(ctx, !l.Lasting) && h.awaitReceipt() {
-		_ = os.RemoveAll(h.stock.work) // a leftover only costs space
+		_ = os.RemoveAll(h.stager.work) // a leftover only costs space
 	}
 	cancel(err)
 	if errors.Is(context.Cause(ctx), errEnded) {
@@ -276,14 +279,14 @@ func (a JobAgent) serve(l agentConfig, rest io.Reader) error {
 }
 
 var (
-	// errEnded means that the launcher wants this agent no more, or is gone.
-	errEnded = errors.New("the launcher has ended it")
-	// errDismissed means that it has said so.
+	// errEnded means that the launcher has stopped this agent or is gone.
+	errEnded = errors.New("the launcher stopped this agent")
+	// errDismissed means that the launcher sent an explicit order to stop.
 	errDismissed = fmt.Errorf("%w by an order", errEnded)
 )
 
-// obey carries out orders until there can be none any more.
-func (h *hostAgent) obey() error {
+// executeOrders executes the launcher's orders until it is dismissed or the connection fails.
+func (h *hostAgent) executeOrders() error {
 	for {
 		orders, err := h.client.Orders(h.ctx, h.name, h.done)
 		if err != nil {
@@ -304,13 +307,13 @@ func (h *hostAgent) obey() error {
 			case o.Pause:
 				h.client.LauncherPauses(true)
 				h.agent.Pause()
-				_ = h.news(control.AgentNews{Paused: true}) // obey notices what is wrong
+				_ = h.news(control.AgentNews{Paused: true}) // executeOrders detects a broken connection
 			case o.Resume:
 				h.agent.Resume()
 				h.client.LauncherPauses(false)
 			case o.End:
 				if dir := journal.StateFolder(lookIn(h.environ)); !journal.HasPast(dir, o.Past) {
-					_ = journal.KeepPast(dir, o.Past) // else other hosts know
+					_ = journal.KeepPast(dir, o.Past) // other hosts have a copy
 				}
 				return errDismissed
 			}
@@ -336,32 +339,33 @@ func (h *hostAgent) awaitReceipt() bool {
 	}
 }
 
-// start starts a candidate, and tells whether it runs.
+// start starts a candidate and reports the result to the launcher.
 func (h *hostAgent) start(o control.StartOrder) {
 	pid := 0
-	spec, err := h.stock.ready(o.Task)
+	spec, err := h.stager.ready(o.Task)
 	if err == nil {
 		spec.Member, spec.Rank = o.Member, o.Rank
 		spec.Env = withFlights(merge(merge(h.environ, spec.Env), strings.Split(string(o.Env), "\x00")))
-		if spec.Dir == h.stock.work {
+		if spec.Dir == h.stager.work {
 			h.files.starting(h.ctx, o.Member)
 		}
 		pid, err = h.agent.Start(spec)
 	}
 	if err != nil {
-		h.tell(job.NotStarted{Member: o.Member, Err: fmt.Errorf("on %s: %w", h.host, err)})
+		h.post(job.NotStarted{Member: o.Member, Err: fmt.Errorf("on %s: %w", h.host, err)})
 		return
 	}
-	h.tell(job.Started{Member: o.Member, PID: pid})
+	h.post(job.Started{Member: o.Member, PID: pid})
 }
 
-// lines tells what a rank has written.
+// lines forwards a rank's output.
 func (h *hostAgent) lines(stderr bool, rank int, raw, prefixed []byte) {
-	_ = h.news(control.AgentNews{Output: &control.AgentOutput{Rank: rank, Error: stderr, Raw: raw, Shown: prefixed}}) // obey notices what is wrong
+	// executeOrders detects a broken connection.
+	_ = h.news(control.AgentNews{Output: &control.AgentOutput{Rank: rank, Error: stderr, Raw: raw, Shown: prefixed}})
 }
 
-// tell tells what has become of a candidate.
-func (h *hostAgent) tell(e job.Event) {
+// post sends an event to the launcher.
+func (h *hostAgent) post(e job.Event) {
 	switch e := e.(type) {
 	case job.Exited:
 		h.files.exited(h.ctx, e.Member)
@@ -369,7 +373,7 @@ func (h *hostAgent) tell(e job.Event) {
 		h.files.exited(h.ctx, e.Member)
 	}
 	if n := job.NewsOf(e); n != nil {
-		_ = h.news(*n) // obey notices what is wrong
+		_ = h.news(*n) // executeOrders detects a broken connection
 	}
 }
 

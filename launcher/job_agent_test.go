@@ -20,9 +20,9 @@ func FuzzLetter(f *testing.F) {
 	f.Add(append(good, "\nrest"...))
 	f.Add([]byte("{}\n"))
 	f.Add([]byte("\n"))
-	f.Add(bytes.Repeat([]byte("x"), letterBytes+1))
+	f.Add(bytes.Repeat([]byte("x"), maxConfigBytes+1))
 	f.Fuzz(func(t *testing.T, in []byte) {
-		l, rest, err := readLetter(bytes.NewReader(in))
+		l, rest, err := readConfig(bytes.NewReader(in))
 		if err != nil {
 			if strings.ContainsRune(err.Error(), '\n') {
 				t.Errorf("%q: more than one line", err)
@@ -44,7 +44,7 @@ func TestALetterThatDoesNotComeIsNotWaitedForForEver(t *testing.T) {
 		r, w := io.Pipe()
 		defer func() { _ = w.Close() }() // so that the reader ends
 		var said bytes.Buffer
-		if status := (JobAgent{Version: "v", In: r, Out: io.Discard, Err: &said}).Run(); status != control.StatusTemporary || !strings.Contains(said.String(), "no letter from a launcher on standard input within 10s") {
+		if status := (JobAgent{Version: "v", In: r, Out: io.Discard, Err: &said}).Run(); status != control.StatusTemporary || !strings.Contains(said.String(), "no configuration from a launcher on standard input within 10s") {
 			t.Errorf("status %d, %q", status, said.String())
 		}
 	})

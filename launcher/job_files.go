@@ -18,27 +18,26 @@ import (
 	"github.com/gorun-ml/gorun/launcher/process"
 )
 
-// supplies is what this host has for a job's ranks: the program, its script, files and the folder
-// to run in. What is here under the same path as on the launcher's host is used in place, so that a
-// program finds what belongs to it there: modules, a virtual environment, libraries. The rest is
-// fetched, once a host.
-type supplies struct {
-	folder string // of the job on this host
-	cache  string // where programs are kept for the next job; "" for nowhere
+// A stager provides what a job's ranks need on this host: the program, its script, input files and a working
+// directory. A file that is identical to the launcher's and has the same path is used in place, so that the program
+// finds its modules, virtual environment and libraries. Other files are fetched once per host.
+type stager struct {
+	folder string // the job's directory on this host
+	cache  string // directory that caches programs across jobs; "" for none
 	fetch  func(digest string, w io.Writer) error
 
 	tasks map[string]*control.Task // by digest
-	found map[string]os.FileInfo   // files that were the launcher's when looked at, by path
-	given map[string]supplied      // files that were put into the job's own folder
-	work  string                   // the job's own folder, once its files are there
+	found map[string]os.FileInfo   // local files that matched the launcher's digest, by path
+	given map[string]supplied      // files placed in the job's working directory
+	work  string                   // the job's working directory, once it is populated
 }
 
-func newSupplies(folder, cache string, fetch func(digest string, w io.Writer) error) *supplies {
-	return &supplies{folder: folder, cache: cache, fetch: fetch, tasks: map[string]*control.Task{}, found: map[string]os.FileInfo{}, given: map[string]supplied{}}
+func newStager(folder, cache string, fetch func(digest string, w io.Writer) error) *stager {
+	return &stager{folder: folder, cache: cache, fetch: fetch, tasks: map[string]*control.Task{}, found: map[string]os.FileInfo{}, given: map[string]supplied{}}
 }
 
-// ready has all that a rank needs on this host, and returns how it is started.
-func (s *supplies) ready(digest string) (o process.Spec, err error) {
+// ready stages the task with the given digest, and returns the spec for starting a rank.
+func (s *stager) ready(digest string) (o process.Spec, err error) {
 	t := s.tasks[digest]
 	if t == nil {
 		var text bytes.Buffer
@@ -61,10 +60,10 @@ func (s *supplies) ready(digest string) (o process.Spec, err error) {
 	return o, err
 }
 
-// program is what ranks on this host execute.
-func (s *supplies) program(t *control.Task) (string, error) {
+// program returns the path of the executable on this host.
+func (s *stager) program(t *control.Task) (string, error) {
 	if filepath.IsAbs(t.Path) && s.same(t.Path, t.Digest, t.Held) {
-		if path, err := exec.LookPath(t.Path); err == nil { // it may be executed here
+		if path, err := exec.LookPath(t.Path); err == nil { // checks that it is executable
 			return path, nil
 		}
 	}
@@ -73,13 +72,13 @@ func (s *supplies) program(t *control.Task) (string, error) {
 	}
 	path, err := exec.LookPath(t.Name)
 	if err != nil {
-		return "", fmt.Errorf("%s: not in PATH there: install it, or give gorun its path", t.Name)
+		return "", fmt.Errorf("%s: not in PATH on that host: install it, or give gorun its path", t.Name)
 	}
 	return path, nil
 }
 
-// args are the program's arguments, with the place of its script on this host.
-func (s *supplies) args(t *control.Task, dir string) ([]string, error) {
+// args returns the program's arguments, with the script's path on this host.
+func (s *stager) args(t *control.Task, dir string) ([]string, error) {
 	if t.ScriptDigest == "" {
 		return t.Args, nil
 	}
@@ -91,7 +90,7 @@ func (s *supplies) args(t *control.Task, dir string) ([]string, error) {
 		return t.Args, nil
 	}
 	if _, err := os.Lstat(path); dir == s.work && filepath.IsLocal(t.Args[t.Script]) && errors.Is(err, os.ErrNotExist) {
-		if err := s.put(t.ScriptDigest, path, 0o700); err != nil { // beside the job's files, which may be its modules
+		if err := s.put(t.ScriptDigest, path, 0o700); err != nil { // next to the job's files, which it may import
 			return nil, err
 		}
 		return t.Args, s.record([]control.File{{Name: t.Args[t.Script], Digest: t.ScriptDigest}})
@@ -105,9 +104,9 @@ func (s *supplies) args(t *control.Task, dir string) ([]string, error) {
 	return args, nil
 }
 
-// same says whether the file at path is the one with a digest. One that isn't held may change later,
-// and is used all the same: so do the ranks of the launcher's host.
-func (s *supplies) same(path, digest string, held bool) bool {
+// same reports whether the file at path has the given digest. Unless held is set, a file that matched once is used
+// even if it changes later, as it is on the launcher's host.
+func (s *stager) same(path, digest string, held bool) bool {
 	info, err := os.Stat(path)
 	if err != nil || !info.Mode().IsRegular() {
 		return false
@@ -122,8 +121,8 @@ func (s *supplies) same(path, digest string, held bool) bool {
 	return true
 }
 
-// copied is a copy of one of the launcher's files, which is kept under its digest.
-func (s *supplies) copied(digest, name string) (string, error) {
+// copied returns the path of a local copy of one of the launcher's files. Copies are cached by digest.
+func (s *stager) copied(digest, name string) (string, error) {
 	cache := s.cache
 	if cache == "" {
 		cache = filepath.Join(s.folder, copiesFolder)
@@ -131,7 +130,7 @@ func (s *supplies) copied(digest, name string) (string, error) {
 	path := filepath.Join(cache, digest, name)
 	if _, err := os.Stat(path); err == nil {
 		now := time.Now()
-		_ = os.Chtimes(filepath.Dir(path), now, now) // else it may be fetched again in some days
+		_ = os.Chtimes(filepath.Dir(path), now, now) // at worst it expires and is fetched again
 		return path, nil
 	}
 	tidy(cache, time.Now().Add(-programAge))
@@ -141,8 +140,8 @@ func (s *supplies) copied(digest, name string) (string, error) {
 	return path, nil
 }
 
-// workdir is the folder to run in.
-func (s *supplies) workdir(t *control.Task) (string, error) {
+// workdir returns the ranks' working directory, creating and populating it if needed.
+func (s *stager) workdir(t *control.Task) (string, error) {
 	if len(t.Files) == 0 {
 		if info, err := os.Stat(t.Dir); err == nil && info.IsDir() {
 			return t.Dir, nil
@@ -159,7 +158,7 @@ func (s *supplies) workdir(t *control.Task) (string, error) {
 	all.SetLimit(fetchAtOnce)
 	for _, f := range t.Files {
 		if !filepath.IsLocal(f.Name) {
-			return "", fmt.Errorf("file %q: is outside of the job's folder", f.Name)
+			return "", fmt.Errorf("file %q: is outside the job's directory", f.Name)
 		}
 		if f.Digest == "" {
 			continue
@@ -174,7 +173,7 @@ func (s *supplies) workdir(t *control.Task) (string, error) {
 	if err := all.Wait(); err != nil {
 		return "", err
 	}
-	for _, f := range t.Files { // links come last: nothing is written through them
+	for _, f := range t.Files { // create links last, so that nothing is written through them
 		path := filepath.Join(dir, f.Name)
 		var err error
 		switch {
@@ -196,8 +195,9 @@ func (s *supplies) workdir(t *control.Task) (string, error) {
 	return dir, nil
 }
 
-// record notes files that gorun has put into the ranks' folder, to tell them from those that ranks save.
-func (s *supplies) record(files []control.File) error {
+// record notes the files that gorun placed in the working directory, to distinguish them from files that ranks
+// write.
+func (s *stager) record(files []control.File) error {
 	for _, f := range files {
 		name := filepath.Join(ranksFolder, f.Name)
 		if info, err := os.Lstat(filepath.Join(s.folder, name)); err == nil && !info.IsDir() {
@@ -207,11 +207,11 @@ func (s *supplies) record(files []control.File) error {
 	return roomThere(writeSupplied(s.folder, s.given))
 }
 
-// fetchAtOnce is how many files are fetched at a time: most are small, and cost a round trip.
+// fetchAtOnce is the number of concurrent fetches. Most files are small, so latency dominates.
 const fetchAtOnce = 16
 
-// put puts a file of the launcher's at path: whole, or not at all.
-func (s *supplies) put(digest, path string, mode os.FileMode) error {
+// put fetches one of the launcher's files and stores it at path atomically.
+func (s *stager) put(digest, path string, mode os.FileMode) error {
 	dir := filepath.Dir(path)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return roomThere(err)
@@ -225,10 +225,11 @@ func (s *supplies) put(digest, path string, mode os.FileMode) error {
 	if err == nil {
 		err = f.Chmod(mode)
 	}
-	if bad := f.Close(); err == nil {
+	bad := f.Close()
+	if err == nil {
 		err = bad
 	}
-	if err == nil { // so that a rank's write changes the time even where file times are coarse
+	if err == nil { // backdate it, so that a rank's write changes the mtime even at coarse resolution
 		err = os.Chtimes(f.Name(), time.Time{}, time.Now().Add(-2*time.Second))
 	}
 	if err == nil {
@@ -237,16 +238,16 @@ func (s *supplies) put(digest, path string, mode os.FileMode) error {
 	return roomThere(err)
 }
 
-// roomThere adds what to do about a full disk of another host.
+// roomThere adds advice to a disk-full error that will be reported on another host.
 func roomThere(err error) error {
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
-		return fmt.Errorf("%w: free some there", err)
+		return fmt.Errorf("%w: free some space on that host", err)
 	}
 	return err
 }
 
-// all fetches a task and all that it needs, for a keeper that passes them on, and returns the files.
-func (s *supplies) all(digest string) (paths []string, err error) {
+// all fetches a task and all of its files, and returns their paths. A coordinator uses it to serve them to agents.
+func (s *stager) all(digest string) (paths []string, err error) {
 	path := filepath.Join(s.folder, digest)
 	if err := s.put(digest, path, 0o600); err != nil {
 		return nil, err
@@ -255,7 +256,7 @@ func (s *supplies) all(digest string) (paths []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = f.Close() }() // only read from
+	defer func() { _ = f.Close() }() // read-only
 	t, err := control.ReadTask(f)
 	if err != nil {
 		return nil, err
@@ -276,7 +277,7 @@ func (s *supplies) all(digest string) (paths []string, err error) {
 	return paths, fetching.Wait()
 }
 
-// programCache is where programs are kept for the next job; "" for nowhere.
+// programCache returns the directory that caches programs across jobs, or "" if there is none.
 func programCache() string {
 	dir, err := os.UserCacheDir()
 	if err != nil {
@@ -288,15 +289,15 @@ func programCache() string {
 // programAge is how long a program is kept after its last use.
 const programAge = 7 * 24 * time.Hour
 
-// tidy removes programs that were not used since a time.
+// tidy removes cached programs that were last used before since.
 func tidy(cache string, since time.Time) {
 	all, err := os.ReadDir(cache)
 	if err != nil {
-		return // there is none yet
+		return // no cache yet
 	}
 	for _, d := range all {
 		if info, err := d.Info(); err == nil && len(d.Name()) == 64 && info.ModTime().Before(since) {
-			_ = os.RemoveAll(filepath.Join(cache, d.Name())) // the next to come tries again
+			_ = os.RemoveAll(filepath.Join(cache, d.Name())) // the next job retries
 		}
 	}
 }

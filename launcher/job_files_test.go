@@ -19,7 +19,7 @@ import (
 )
 
 // farHost is a job's agents, and the supplies of another host, with the real control plane between.
-func farHost(t *testing.T) (*control.Agents, *supplies) {
+func farHost(t *testing.T) (*control.Agents, *stager) {
 	t.Helper()
 	secret := [control.SecretBytes]byte{1, 2, 3}
 	b, hub := plane(t, secret)
@@ -35,8 +35,8 @@ func farHost(t *testing.T) (*control.Agents, *supplies) {
 	return agents, suppliesOf(t, far)
 }
 
-func suppliesOf(t *testing.T, far *control.Client) *supplies {
-	return newSupplies(t.TempDir(), "", func(digest string, w io.Writer) error { return far.Fetch(t.Context(), digest, w) })
+func suppliesOf(t *testing.T, far *control.Client) *stager {
+	return newStager(t.TempDir(), "", func(digest string, w io.Writer) error { return far.Fetch(t.Context(), digest, w) })
 }
 
 func write(t *testing.T, path, text string) {
@@ -154,10 +154,10 @@ func TestProgramsInPath(t *testing.T) {
 		t.Errorf("runs %s (%v), want %s", o.Path, err, path)
 	}
 	write(t, path, "#!/bin/zsh\n")
-	s = newSupplies(s.folder, "", s.fetch) // of another host
+	s = newStager(s.folder, "", s.fetch) // of another host
 	there := t.TempDir()
 	t.Setenv("PATH", there)
-	if _, err := s.ready(l.task); err == nil || err.Error() != "python: not in PATH there: install it, or give gorun its path" {
+	if _, err := s.ready(l.task); err == nil || err.Error() != "python: not in PATH on that host: install it, or give gorun its path" {
 		t.Errorf("a program that the other host lacks: %v", err)
 	}
 	write(t, filepath.Join(there, "python"), "")
@@ -263,7 +263,7 @@ func TestAKeeperPassesOnWhatRanksNeed(t *testing.T) {
 	if err != nil || len(paths) != 3 {
 		t.Fatalf("a keeper has %q (%v), want the task, the script and a file", paths, err)
 	}
-	second := newSupplies(t.TempDir(), "", func(digest string, w io.Writer) error {
+	second := newStager(t.TempDir(), "", func(digest string, w io.Writer) error {
 		for _, path := range paths {
 			if got, err := checksum.File(path); err != nil || got == digest {
 				text, err := os.ReadFile(path)
@@ -287,9 +287,9 @@ func TestArgumentsThatAreTooLong(t *testing.T) {
 		want      string
 	}{
 		{syscall.ENOENT, []string{"a"}, nil, "no such file or directory"},
-		{syscall.E2BIG, []string{"a", strings.Repeat("x", process.LongestString)}, nil, "argument list too long: argument 1 has 131072 bytes, and the kernel takes 131071 in one: pass it in a file"},
-		{syscall.E2BIG, []string{"a"}, []string{"BIG=" + strings.Repeat("x", process.LongestString)}, "argument list too long: variable BIG has 131076 bytes, and the kernel takes 131071 in one: pass it in a file"},
-		{syscall.E2BIG, many, []string{"A=b"}, "argument list too long: the arguments have 2957 KiB and the environment has 1 KiB, and the kernel takes 2048 KiB together: pass them in a file, or raise ulimit -s"},
+		{syscall.E2BIG, []string{"a", strings.Repeat("x", process.LongestString)}, nil, "argument list too long: argument 1 has 131072 bytes, and the kernel's limit is 131071: pass it in a file"},
+		{syscall.E2BIG, []string{"a"}, []string{"BIG=" + strings.Repeat("x", process.LongestString)}, "argument list too long: variable BIG has 131076 bytes, and the kernel's limit is 131071: pass it in a file"},
+		{syscall.E2BIG, many, []string{"A=b"}, "argument list too long: the arguments have 2957 KiB and the environment has 1 KiB, and the kernel's limit for both is 2048 KiB: pass them in a file, or raise ulimit -s"},
 	} {
 		if got := process.TooLong(c.err, c.args, c.env, 8<<20); got.Error() != c.want || !errors.Is(got, c.err) {
 			t.Errorf("%v\nwant %s", got, c.want)

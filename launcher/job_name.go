@@ -9,11 +9,10 @@ import (
 	"github.com/gorun-ml/gorun/launcher/view/runs"
 )
 
-// mostDraws bounds the search for a free name. Where nearly all are taken, one is used again.
+// mostDraws limits the attempts to find an unused name. If nearly all names are taken, one is reused.
 const mostDraws = 1000
 
-// drawName draws a job's name, after the ID that a scheduler gave it, if any. It draws again while
-// another job is known by that name.
+// drawName returns a random job name that is not in known. The scheduler's job ID, if any, is its prefix.
 func drawName(id string, known map[string]bool, random io.Reader) (name string) {
 	for range mostDraws {
 		var drawn [2]byte
@@ -29,8 +28,8 @@ func drawName(id string, known map[string]bool, random io.Reader) (name string) 
 	return name
 }
 
-// knownJobs is the names of jobs that run on this host, and of those that have ended and that gorun
-// explain or gorun runs still knows. What can't be read has no names: a job starts without it too.
+// knownJobs returns the names of jobs running on this host, and of finished jobs that gorun explain or gorun runs
+// still lists. Read errors are ignored, because they must not keep a job from starting.
 func knownJobs(runtime, state string) map[string]bool {
 	known := map[string]bool{}
 	running, _ := joblist.Read(runtime)

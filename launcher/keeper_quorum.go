@@ -14,47 +14,49 @@ import (
 	"github.com/gorun-ml/gorun/internal/replica"
 )
 
-// Raft can't tell a dead quorum from one that is cut off, but the hosts' agents can: they count processes.
-// A keeper without a leader calls the roll, and compares who answers with that count. If all that live
-// have answered and are no quorum, the one with the newest log goes on alone, and adds others.
+// Raft can't distinguish a dead quorum from a partitioned one, but the cluster's agents can, because they count
+// processes. A replica without a leader broadcasts a roll call and compares the responses with that count. If all
+// live replicas respond and they don't form a quorum, the replica with the newest log continues alone and adds new
+// replicas.
 //
-// That log may lack the last decisions of the dead. So it waits until the job's agents have ended with
-// their leases, and the job resumes from its checkpoint.
+// That log may lack the last decisions of the dead replicas. Recovery therefore waits until the job's agents have
+// exited because their leases expired, and the job resumes from its checkpoint.
 const (
-	rollSubject = "keepers.roll" // the brokers serve one job
-	rollFor     = time.Second    // for keepers to answer
+	rollSubject = "keepers.roll" // needs no job name, because brokers serve a single job
+	rollFor     = time.Second    // how long to collect responses
 )
 
-// Presence is what a host has of one job, as the host's agent tells it.
+// Presence describes a job's processes and slots on one host, as reported by the host's cluster agent.
 type Presence struct {
-	Keepers int // processes that live, whether they answer or not
+	Keepers int // live coordinator processes, responsive or not
 	Slots   int
-	Ended   bool // the host knows how the job has ended
+	Ended   bool // the host has the job's verdict
 }
 
-// standing is a keeper's answer to the roll call.
-type standing struct {
+// replicaStatus is a replica's response to a roll call.
+type replicaStatus struct {
 	Name  string
 	Led   bool // it knows of a leader
-	Ended bool // it knows that the job has
+	Ended bool // it knows that the job has ended
 	Log   replica.Position
 }
 
-// heir is the keeper that may go on without a quorum; "" for none. hosts are those that may have a keeper.
-func heir(roll []standing, census map[string]Presence, hosts []string) string {
+// heir returns the replica that may continue without a quorum, or "" if none may. hosts lists the hosts that might
+// run a replica.
+func heir(roll []replicaStatus, census map[string]Presence, hosts []string) string {
 	answered, alive := map[string]int{}, map[string]bool{}
 	for _, s := range roll {
-		answered[hostOfKeeper(s.Name)]++
+		answered[hostOfReplica(s.Name)]++
 		alive[s.Name] = true
 	}
 	if len(roll) == 0 || anyLed(roll) {
 		return ""
 	}
-	newest := slices.MaxFunc(roll, func(a, b standing) int { return cmp.Or(a.Log.Compare(b.Log), cmp.Compare(a.Name, b.Name)) })
+	newest := slices.MaxFunc(roll, func(a, b replicaStatus) int { return cmp.Or(a.Log.Compare(b.Log), cmp.Compare(a.Name, b.Name)) })
 	hosts = slices.AppendSeq(slices.Clone(hosts), maps.Keys(census))
 	votes := 0
 	for _, name := range newest.Log.Voters {
-		hosts = append(hosts, hostOfKeeper(name))
+		hosts = append(hosts, hostOfReplica(name))
 		if alive[name] {
 			votes++
 		}
@@ -70,44 +72,44 @@ func heir(roll []standing, census map[string]Presence, hosts []string) string {
 	return newest.Name
 }
 
-func anyLed(roll []standing) bool {
-	return slices.ContainsFunc(roll, func(s standing) bool { return s.Led })
+func anyLed(roll []replicaStatus) bool {
+	return slices.ContainsFunc(roll, func(s replicaStatus) bool { return s.Led })
 }
 
-// awaited says what a roll call means to a standby, which has no log to tell it: whether a member is left
-// that could add it, and whether the job has ended.
-func awaited(roll []standing) (member, ended bool) {
+// awaited interprets a roll call for a standby, which has no log. It reports whether a member remains that could
+// add the standby, and whether the job has ended.
+func awaited(roll []replicaStatus) (member, ended bool) {
 	for _, s := range roll {
 		member, ended = member || s.Log.Index > 0, ended || s.Ended
 	}
 	return member, ended
 }
 
-// answerRoll has this keeper answer roll calls as long as its connection lasts.
-func (k *keeper) answerRoll() error {
+// answerRoll subscribes this replica to roll calls for the lifetime of its connection.
+func (k *coordinator) answerRoll() error {
 	_, err := k.nc.Subscribe(rollSubject, func(m *nats.Msg) {
 		g := k.group.Load()
-		if own, err := json.Marshal(standing{k.self, g.Leader() != "", k.isOver(), g.Position()}); err == nil {
-			_ = m.Respond(own) // else the caller asks again
+		if own, err := json.Marshal(replicaStatus{k.self, g.Leader() != "", k.isOver(), g.Position()}); err == nil {
+			_ = m.Respond(own) // the caller retries
 		}
 	})
 	return err
 }
 
-// callRoll returns the keepers that answer in time, this one among them.
-func (k *keeper) callRoll(ctx context.Context) (roll []standing) {
+// callRoll returns the replicas that respond in time, including this one.
+func (k *coordinator) callRoll(ctx context.Context) (roll []replicaStatus) {
 	ctx, cancel := context.WithTimeout(ctx, rollFor)
 	defer cancel()
 	answers, err := k.nc.SubscribeSync(k.nc.NewInbox())
 	if err != nil {
 		return nil
 	}
-	defer func() { _ = answers.Unsubscribe() }() // else it ends with the connection
+	defer func() { _ = answers.Unsubscribe() }() // otherwise it is closed with the connection
 	if k.nc.PublishRequest(rollSubject, answers.Subject, nil) != nil {
 		return nil
 	}
 	for {
-		var s standing
+		var s replicaStatus
 		if m, err := answers.NextMsgWithContext(ctx); err != nil || json.Unmarshal(m.Data, &s) != nil {
 			return roll
 		}
@@ -115,14 +117,15 @@ func (k *keeper) callRoll(ctx context.Context) (roll []standing) {
 	}
 }
 
-// outlive has the job go on if its quorum dies, and a standby find out that it is not needed, until ctx ends.
-func (k *keeper) outlive(ctx context.Context) {
+// watchQuorum recovers the job if its quorum dies, and lets a standby detect that it isn't needed. It runs until
+// ctx is done.
+func (k *coordinator) watchQuorum(ctx context.Context) {
 	if k.l.Reach.Census == nil || k.spec.Wanted < 2 {
 		return
 	}
 	tick := time.NewTicker(refreshEvery)
 	defer tick.Stop()
-	var hosts []string // where a leader that is cut off from here may have started keepers
+	var hosts []string // hosts where a partitioned leader may have started replicas
 	for asked := (time.Time{}); !k.isOver(); {
 		select {
 		case <-tick.C:
@@ -131,7 +134,7 @@ func (k *keeper) outlive(ctx context.Context) {
 		}
 		within, cancel := context.WithTimeout(ctx, changeWithin)
 		switch g := k.group.Load(); {
-		case !k.knows.Load():
+		case !k.hasState.Load():
 			member, ended := awaited(k.callRoll(within))
 			k.orphaned.Store(!member)
 			k.spare.Store(ended || k.spare.Load())
@@ -139,21 +142,22 @@ func (k *keeper) outlive(ctx context.Context) {
 			if there, err := k.l.Reach.Roster(within); err == nil && g.Leader() != "" {
 				hosts, asked = there, time.Now()
 			}
-		case time.Since(time.Unix(0, k.led.Load())) > wayward:
+		case time.Since(time.Unix(0, k.led.Load())) > leaderGrace:
 			k.inherit(within, hosts)
 		}
 		cancel()
 	}
 }
 
-// inherit makes this keeper the only member of the group, if it is the heir.
-func (k *keeper) inherit(ctx context.Context, hosts []string) {
-	// The census comes first: a keeper that dies between the two is then missed, and the next call decides.
+// inherit makes this replica the only member of the group, if heir selects it.
+func (k *coordinator) inherit(ctx context.Context, hosts []string) {
+	// Take the census first. If a replica dies before the roll call, the counts then differ, and the next call
+	// decides.
 	census, err := k.l.Reach.Census(ctx, k.l.job)
 	roll := k.callRoll(ctx)
 	k.orphaned.Store(!anyLed(roll))
 	if err != nil || heir(roll, census, hosts) != k.self || k.group.Load().Recover() != nil {
 		return
 	}
-	k.l.out.Warn(fmt.Sprintf("most of the job's keepers have died: the one on %s goes on, and starts others", hostOfKeeper(k.self)))
+	k.l.out.Warn(fmt.Sprintf("the job's coordinator replicas lost their quorum: the one on %s takes over and starts new ones", hostOfReplica(k.self)))
 }

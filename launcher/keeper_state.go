@@ -12,15 +12,16 @@ import (
 	"github.com/gorun-ml/gorun/launcher/journal"
 )
 
-// vacated waits until the job's slots are free: who hears that it has ended may start the next.
-func (k *keeper) vacated() {
+// vacated waits until the job's slots are free, because a client that sees the job end may start another one
+// immediately.
+func (k *coordinator) vacated() {
 	if k.l.Reach.Vacated == nil {
 		return
 	}
 	on := k.spec.Names
 	k.mu.Lock()
 	if k.job != nil {
-		on = slices.Clone(k.job.Sites) // others have joined
+		on = slices.Clone(k.job.Sites) // includes hosts that joined later
 	}
 	k.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), vacatedWithin)
@@ -28,12 +29,12 @@ func (k *keeper) vacated() {
 	k.l.Reach.Vacated(ctx, k.l.job, on)
 }
 
-// conclude tells how the job has ended, and writes the verdict if this keeper leads.
-func (k *keeper) conclude() {
+// conclude publishes the job's result, and writes the verdict file if this replica is the leader.
+func (k *coordinator) conclude() {
 	k.persist(true) // a power failure from here on must not resume a job that has ended
 	suspended := k.isSuspended()
 	if suspended {
-		k.l.out.Note("the job resumes by itself when its hosts are back, unless gorun stop ends it first")
+		k.l.out.Note("the job resumes automatically when its hosts are back, unless gorun stop ends it first")
 	} else {
 		defer k.endRecord()
 	}
@@ -49,11 +50,11 @@ func (k *keeper) conclude() {
 		k.l.out.Warn(line)
 	}
 	v.Resume = k.l.resumeAfter(v)
-	v.Flight = k.l.flown()
+	v.Flight = k.l.recordedFlights()
 	forgetFlights(k.l.State)
-	if k.server.EventLog.Ending() == nil && !suspended { // else it is told again, by another that leads
+	if k.server.EventLog.Ending() == nil && !suspended { // a new leader may call conclude a second time
 		if err := journal.KeepPast(k.l.State, k.server.EventLog.Whole(v, at)); err != nil {
-			k.l.out.Warn(fmt.Sprintf("%v: gorun explain won't know this job on host %s for long", err, hostOfKeeper(k.self)))
+			k.l.out.Warn(fmt.Sprintf("%v: gorun explain won't know this job on host %s for long", err, hostOfReplica(k.self)))
 		}
 	}
 	k.l.endViews(k.engine, v, at)
@@ -66,72 +67,75 @@ func (k *keeper) conclude() {
 			k.l.out.Warn(err.Error())
 		}
 	}
-	_ = k.record(job.Record{At: at, Told: true}) // if this keeper leads; else the next one writes it again
+	_ = k.record(job.Record{At: at, Told: true}) // only the leader succeeds; on failure, the next leader writes the verdict again
 }
 
-func (k *keeper) isSuspended() bool {
+func (k *coordinator) isSuspended() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.suspended
 }
 
-func (k *keeper) isTold() bool {
+func (k *coordinator) isFinalized() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.told
+	return k.finalized
 }
 
-// verdict is how the job has ended. It is called with mu held.
-func (k *keeper) verdict() job.Verdict {
+// verdict returns the job's verdict. It is called with mu held.
+func (k *coordinator) verdict() job.Verdict {
 	if k.job == nil {
-		return job.Verdict{Job: k.l.job, Status: control.StatusTemporary, Cause: &job.Cause{Rank: -1, Host: keepersName, Kind: control.KindStopped, Detail: "was ended before it began"}}
+		return job.Verdict{
+			Job: k.l.job, Status: control.StatusTemporary,
+			Cause: &job.Cause{Rank: -1, Host: coordinatorsName, Kind: control.KindStopped, Detail: "was stopped before it began"},
+		}
 	}
 	return k.folders.correct(k.job.Verdict(k.ended), k.job.FirstHost(), "", "")
 }
 
-// write has this keeper, and no other, write the metrics and show the views, or leaves it to another.
-func (k *keeper) write(lead bool) {
+// write acquires or gives up the leader's exclusive right to write the metrics file and update the views.
+func (k *coordinator) write(lead bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.views.Lead(lead && !k.told)
+	k.views.Lead(lead && !k.finalized)
 	if k.l.Metrics == "" {
 		return
 	}
 	k.metrics.Yield()
-	if lead && !k.told { // the file may be another job's by now
+	if lead && !k.finalized { // after the end, another job may be using the file
 		begins := k.seq == 0 && !k.l.Checkpoint.Resume
 		k.metrics.Take(k.l.Metrics, begins)
 	}
 }
 
-// tellShown has the other keepers know how far the views are, if this one leads.
-func (k *keeper) tellShown() {
+// commitViewMarks replicates the positions of the views, if this replica is the leader.
+func (k *coordinator) commitViewMarks() {
 	k.mu.Lock()
 	marks := k.views.Marks()
-	known := k.told || maps.Equal(marks, k.marks)
+	known := k.finalized || maps.Equal(marks, k.marks)
 	k.mu.Unlock()
 	if !known {
-		_ = k.record(job.Record{At: k.now(), Shown: marks}) // else the next leader shows more again
+		_ = k.record(job.Record{At: k.now(), Shown: marks}) // on failure, the next leader repeats some output
 	}
 }
 
-// propose has all keepers know of an event, this one if it leads.
-func (k *keeper) propose(e job.Event) error { return k.record(job.RecordOf(e, k.now())) }
+// propose commits an event on all replicas. It fails unless this replica is the leader.
+func (k *coordinator) propose(e job.Event) error { return k.record(job.RecordOf(e, k.now())) }
 
-func (k *keeper) record(r job.Record) error {
+func (k *coordinator) record(r job.Record) error {
 	if !k.leads.Load() {
 		return control.ErrElsewhere
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), proposeWithin)
 	defer cancel()
 	if _, err := k.group.Load().Propose(ctx, r.Encode()); err != nil {
-		return control.ErrElsewhere // who said it says it again, to who leads then
+		return control.ErrElsewhere // the client retries with the next leader
 	}
 	return nil
 }
 
-// heard takes in what an agent says.
-func (k *keeper) heard(n control.AgentNews) error {
+// onAgentNews handles a message from an agent.
+func (k *coordinator) onAgentNews(n control.AgentNews) error {
 	switch {
 	case n.Output != nil:
 		k.l.out.Lines(n.Output.Error, n.Output.Rank, n.Output.Raw, n.Output.Shown)
@@ -147,16 +151,16 @@ func (k *keeper) heard(n control.AgentNews) error {
 		return nil
 	}
 	if n.Exited != nil {
-		k.tellReports() // so that all know at which step that was
+		k.commitReports() // so that all replicas know the step of the exit
 	}
 	return k.propose(e)
 }
 
-// Apply takes in a record, as all keepers do.
-func (k *keeper) Apply(_ uint64, entry []byte) any {
+// Apply applies a committed record. It runs on every replica.
+func (k *coordinator) Apply(_ uint64, entry []byte) any {
 	r, err := job.DecodeRecord(entry)
 	if err != nil {
-		return err // of a keeper that is none of this version's: no letter has told it
+		return err // from another version of gorun, which the version check should have excluded
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -164,19 +168,19 @@ func (k *keeper) Apply(_ uint64, entry []byte) any {
 	return nil
 }
 
-// toldEvents is how much of a job's story the hosts keep that had ranks.
-const toldEvents = 256
+// sharedEvents limits the number of events in the history stored on each host that ran ranks.
+const sharedEvents = 256
 
-// dismiss has all agents end, after the last step was counted.
-func (k *keeper) dismiss() {
+// dismiss counts the last steps and orders all agents to exit.
+func (k *coordinator) dismiss() {
 	k.ended = k.at
 	k.suspended = (k.job != nil || k.spec.Record.Begun) && k.intents.suspends(&k.spec.Options, k.verdict(), k.at)
 	if f, ok := k.agent.(*spawner); ok && k.job != nil {
 		k.completed(k.reports.Rest())
 		v := k.verdict()
 		v.Resume = k.l.resumeAfter(v)
-		if !k.suspended { // else the keepers' records have the story, which is not over
-			f.past = journal.Shorten(k.server.EventLog.Whole(v, k.at), toldEvents)
+		if !k.suspended { // a suspended job's history stays in the replicas' records
+			f.past = journal.Shorten(k.server.EventLog.Whole(v, k.at), sharedEvents)
 		}
 	}
 	for _, host := range k.spec.Names {
@@ -185,7 +189,7 @@ func (k *keeper) dismiss() {
 	k.agent.endAll()
 }
 
-func (k *keeper) apply(r job.Record) {
+func (k *coordinator) apply(r job.Record) {
 	if r.At.Before(k.at) {
 		r.At = k.at
 	}
@@ -198,13 +202,13 @@ func (k *keeper) apply(r job.Record) {
 		k.history.Add(r, false)
 		return
 	}
-	if r.Told { // nothing of the job itself
-		k.told = true
+	if r.Told { // doesn't affect the job's state
+		k.finalized = true
 		k.history.Add(r, false)
 		return
 	}
 	if r.Agent != nil && r.Agent.Hello != nil && r.Agent.Hello.Keeper {
-		k.passes(r.At)
+		k.advance(r.At)
 		k.welcome(*r.Agent)
 		k.history.Add(r, true)
 		return
@@ -217,13 +221,13 @@ func (k *keeper) apply(r job.Record) {
 	if r.Reported != nil {
 		k.forget(*r.Reported)
 	}
-	k.passes(r.At)
-	k.knows.Store(true)
+	k.advance(r.At)
+	k.hasState.Store(true)
 	decided := false
-	k.intents.note(r, false) // before the job may end because of it
+	k.intents.note(r, false) // first, because the record may end the job
 	switch {
 	case k.isOver():
-		if r.Agent != nil && r.Agent.Hello != nil { // it was on its way when the others were told to end
+		if r.Agent != nil && r.Agent.Hello != nil { // the agent was still starting when the others were dismissed
 			k.agent.dismiss(r.Agent.Host)
 		}
 	case k.job != nil:
@@ -235,7 +239,7 @@ func (k *keeper) apply(r job.Record) {
 			k.recall(r.At)
 			k.eventLog.Begin(k.spec.Options.NP, len(k.spec.Names), k.command(), r.At)
 			run := k.spec.Run
-			run.Started, run.Inherited = r.At, !slices.ContainsFunc(k.spec.Keepers[:k.spec.First], func(o keeperAddr) bool { return o.Host == k.self })
+			run.Started, run.Inherited = r.At, !slices.ContainsFunc(k.spec.Keepers[:k.spec.First], func(o coordinatorAddr) bool { return o.Host == k.self })
 			k.views.Begin(run)
 			k.begin(job.New(k.l.rules(), r.At), r.At)
 			decided = true
@@ -257,15 +261,15 @@ func (k *keeper) apply(r job.Record) {
 	}
 }
 
-// Snapshot is all records so far.
-func (k *keeper) Snapshot() ([]byte, error) {
+// Snapshot returns the encoded history of records.
+func (k *coordinator) Snapshot() ([]byte, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return json.Marshal(k.history)
 }
 
-// Restore takes in the records that this keeper has missed.
-func (k *keeper) Restore(snapshot []byte) error {
+// Restore applies the records in snapshot that this replica has missed.
+func (k *coordinator) Restore(snapshot []byte) error {
 	var all job.History
 	if err := json.Unmarshal(snapshot, &all); err != nil {
 		return err
@@ -280,8 +284,8 @@ func (k *keeper) Restore(snapshot []byte) error {
 	return nil
 }
 
-// waitsFor is the hosts that have not said hello. It is called with mu held.
-func (k *keeper) waitsFor() []string {
+// waitsFor returns the hosts whose hello has not arrived. It is called with mu held.
+func (k *coordinator) waitsFor() []string {
 	missing := []string{}
 	for _, host := range k.spec.Names {
 		if _, there := k.hello[host]; !there {
@@ -291,8 +295,9 @@ func (k *keeper) waitsFor() []string {
 	return missing
 }
 
-// missing answers the launcher, which leaves once no host is missing. By then the record says that the job has begun.
-func (k *keeper) missing() []string {
+// missing returns the hosts that the job still waits for. The launcher exits once there are none, so missing first
+// persists that the job has begun.
+func (k *coordinator) missing() []string {
 	k.mu.Lock()
 	missing := k.waitsFor()
 	k.mu.Unlock()

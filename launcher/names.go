@@ -16,54 +16,54 @@ import (
 	"github.com/gorun-ml/gorun/launcher/hosts"
 )
 
-// A host is one host under all its names and addresses: its ranks share devices and memory,
-// which they number by LOCAL_RANK, and this host needs no ssh.
+// All names and addresses of a host must be recognized as the same host. Its ranks share devices and memory, which
+// they index by LOCAL_RANK, and the local host needs no ssh.
 
-// A Route is where a name of the host list leads, as ssh knows it.
+// A Route is the destination of a host name according to the ssh configuration.
 type Route struct {
 	Host string // name or address that ssh connects to
-	Port string // "" if ssh doesn't say
-	Via  string // another host, or a command, that connects there; "" for none
+	Port string // "" if ssh doesn't report it
+	Via  string // jump host or proxy command; "" for none
 }
 
 const (
-	lookupWithin  = 5 * time.Second // for one name
+	lookupWithin  = 5 * time.Second // timeout for resolving one name
 	lookupsAtOnce = 16
 )
 
-// destination is what is known of a listed host before it is reached.
+// A destination is the route and the resolved addresses of a listed host.
 type destination struct {
 	route Route
 	addrs []netip.Addr
-	err   error // why there are none
+	err   error // the lookup error
 }
 
-// isHere says whether a listed name means the host that has these addresses. A port of its own
-// behind an alias is another system, such as a container whose port is published here.
+// isHere reports whether name refers to the local host, whose addresses are in have. An alias with a nonstandard
+// port is a different system, such as a container whose port is published on this host.
 func (p destination) isHere(name string, have []address.Address) bool {
 	alias := !strings.EqualFold(p.route.Host, name)
 	literal, err := netip.ParseAddr(p.route.Host)
 	switch {
-	case p.route.Via != "" || strings.Contains(name, "@"): // ranks are to run as somebody else
+	case p.route.Via != "" || strings.Contains(name, "@"): // a proxy, or a different user
 		return false
 	case alias && p.route.Port != "" && p.route.Port != sshPort:
 		return false
 	case alias && p.route.Port == "" && err == nil && literal.IsLoopback():
-		return false // it takes ssh's own port to be sure that this is no tunnel
+		return false // without the port, this could be a tunnel
 	}
 	return slices.ContainsFunc(p.addrs, func(ip netip.Addr) bool { return address.Local(have, ip) })
 }
 
 const sshPort = "22"
 
-// same says whether two names lead to one host: both have an address, and the same door there.
+// same reports whether p and q are the same host. They must share an address, the port and the proxy.
 func (p destination) same(q destination) bool {
 	return p.route.Port == q.route.Port && p.route.Via == q.route.Via && slices.ContainsFunc(p.addrs, func(ip netip.Addr) bool {
 		return !ip.IsLoopback() && slices.Contains(q.addrs, ip)
 	})
 }
 
-// ownName says whether a listed name means this host by its text alone.
+// ownName reports whether name refers to this host, without a DNS lookup.
 func ownName(name, host string, have []address.Address) bool {
 	name = strings.ToLower(strings.TrimSuffix(name, "."))
 	host = strings.ToLower(host)
@@ -74,7 +74,7 @@ func ownName(name, host string, have []address.Address) bool {
 	return name == host || name == short || slices.Contains([]string{"localhost", "localhost.localdomain", "ip6-localhost"}, name)
 }
 
-// withoutUser is the name without a user who is this process's own anyway.
+// withoutUser strips a user@ prefix that names the current user.
 func withoutUser(name string) string {
 	who, host, found := strings.Cut(name, "@")
 	if !found {
@@ -86,8 +86,8 @@ func withoutUser(name string) string {
 	return name
 }
 
-// identify lists each host once: this one by its own name, and another by the first of its names.
-// That two names are one host is known only where both were looked up.
+// identify merges entries that refer to the same host. The local host gets its own name, and any other host its
+// first listed name. Two remote names are only merged if both have been resolved.
 func identify(all []hosts.Host, host string, have []address.Address, places map[string]destination) []hosts.Host {
 	all = slices.Clone(all)
 	for i := range all {
@@ -107,8 +107,8 @@ func identify(all []hosts.Host, host string, have []address.Address, places map[
 	return hosts.Merge(all)
 }
 
-// Identify lists each host once, and this one, which calls itself host, by that name. route says
-// where the other names lead.
+// Identify merges entries of a host list that refer to the same host. The local host gets the name host. route
+// returns the ssh destination of each other name.
 func Identify(all []hosts.Host, host string, route func(string) Route) ([]hosts.Host, error) {
 	have, err := address.Own()
 	if err != nil {
@@ -125,7 +125,7 @@ func Identify(all []hosts.Host, host string, route func(string) Route) ([]hosts.
 	return identify(all, host, have, places), nil
 }
 
-// lookUp finds where names lead, several at once. It says whether any is new.
+// lookUp resolves names concurrently and adds them to places. It reports whether any name was new.
 func lookUp(places map[string]destination, names []string, route func(string) Route) bool {
 	if route == nil {
 		return false // a scheduler or a cluster has one name for each host
@@ -158,8 +158,8 @@ func lookUpOne(route Route) destination {
 	return destination{route, addrs, err}
 }
 
-// machineID is the same for all processes that share a kernel, a network and processes, and "" if
-// that can't be told. Two containers of one machine differ in it.
+// machineID returns an ID shared by all processes with the same kernel, network namespace and PID namespace, or ""
+// if it is unavailable. Two containers on one machine have different IDs.
 func machineID() string {
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
@@ -176,8 +176,8 @@ func machineID() string {
 	return id
 }
 
-// reachedAs is the machine of an agent that sshd has started: one that was reached otherwise has one
-// name, since a scheduler or a cluster has given it.
+// reachedAs returns the machineID if sshd started this agent, and "" otherwise. Hosts named by a scheduler or a
+// cluster have only one name, so they need no ID.
 func reachedAs(lookup func(string) (string, bool)) string {
 	if from, _ := lookup("SSH_CONNECTION"); from == "" {
 		return ""
@@ -185,11 +185,11 @@ func reachedAs(lookup func(string) (string, bool)) string {
 	return machineID()
 }
 
-// unite takes in that agents of several names have found themselves on one machine, which has
-// networks with names of their own: it is one host, and its other agents get no ranks.
+// unite merges hosts whose agents report the same machineID, as happens when a machine has a different name on each
+// network. The redundant agents get no ranks.
 func (l *launch) unite(s *sites) error {
 	if l.Reach.Route == nil {
-		return nil // each name is an agent's, which counts its own slots
+		return nil // each name is a cluster agent with its own slots
 	}
 	first := map[string]string{machineID(): l.host}
 	united := false
@@ -212,7 +212,7 @@ func (l *launch) unite(s *sites) error {
 	return l.place(s)
 }
 
-// addrOfName is the address of a listed host.
+// addrOfName returns the address of a listed host.
 func (l *launch) addrOfName(s *sites, name string) (string, error) {
 	if p, found := s.places[name]; found {
 		if p.err != nil || len(p.addrs) == 0 {

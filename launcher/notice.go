@@ -8,14 +8,15 @@ import (
 	"github.com/gorun-ml/gorun/internal/spot"
 )
 
-// heedNotice calls goes if this host's cloud gives notice, where that is asked for, until end is called.
-func heedNotice(asked bool, environ []string, warn, goes func(line string)) (end func()) {
+// watchPreemption polls this host's cloud for a preemption notice, if asked is set, and calls goes when one
+// arrives. It stops when end is called.
+func watchPreemption(asked bool, environ []string, warn, goes func(line string)) (end func()) {
 	if !asked {
 		return func() {}
 	}
 	cloud, found := spot.Find(lookIn(environ), os.ReadFile)
 	if !found {
-		warn("--spot: this host is no machine of AWS, Google Cloud or Azure, so that no notice comes")
+		warn("--spot: this host is not an AWS, Google Cloud or Azure instance, so it gets no preemption notices")
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(context.Background())

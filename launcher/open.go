@@ -12,21 +12,22 @@ import (
 	"github.com/gorun-ml/gorun/launcher/journal"
 )
 
-// desk is where an engine hears from its ranks, and answers those who ask about the job.
-type desk struct {
+// endpoints are an engine's control plane endpoints. They receive messages from ranks and answer queries about the
+// job.
+type endpoints struct {
 	nc     *nats.Conn
 	hub    *control.Hub
 	server *journal.Server
 }
 
-// teller takes in events for an engine.
-type teller func(job.Event) error
+// An eventSink delivers an event to an engine.
+type eventSink func(job.Event) error
 
-// open connects an engine to its broker and gives it what it acts by. What is shown is kept in its folder
-// from now on. A launcher and a keeper differ in their part among the hubs of the job, and in how the engine
-// is told what ranks say and what people ask for.
-func (l *launch) open(e *engine, b *broker, folder string, role func() control.Role, ranks, people teller) (_ *desk, err error) {
-	d := new(desk)
+// open connects an engine to its broker and sets its dependencies. From then on, the job's output is also stored in
+// folder. Launchers and coordinator replicas differ only in their role among the job's hubs, and in the sinks for
+// events from ranks and from users.
+func (l *launch) open(e *engine, b *broker, folder string, role func() control.Role, ranks, users eventSink) (_ *endpoints, err error) {
+	d := new(endpoints)
 	defer func() {
 		if err != nil {
 			d.close()
@@ -38,14 +39,14 @@ func (l *launch) open(e *engine, b *broker, folder string, role func() control.R
 	store := rendezvous.NewMemory()
 	var handler control.Handler = workerEvents{ranks}
 	if e.share != nil {
-		handler = keptEvents{workerEvents{ranks}, e}
+		handler = replicatedEvents{workerEvents{ranks}, e}
 	}
 	if d.hub, err = control.NewSharedHub(d.nc, l.job, store, handler, role); err != nil {
 		return nil, err
 	}
-	d.server, err = journal.NewServer(outputIn(folder), l.job, l.out, l.stopWithin(), people, e.mayResize, e.mayDrain)
+	d.server, err = journal.NewServer(outputIn(folder), l.job, l.out, l.stopWithin(), users, e.mayResize, e.mayDrain)
 	if err != nil {
-		return nil, refuse("folder for the job: %v", err)
+		return nil, refuse("cannot create the job's directory: %v", err)
 	}
 	d.server.Now = e.wall
 	e.mu.Lock()
@@ -59,20 +60,20 @@ func (l *launch) open(e *engine, b *broker, folder string, role func() control.R
 	return d, errors.Join(d.hub.ServeSteering(d.server.Steering()), d.hub.ServePS(e.ps))
 }
 
-// close ends what was opened so far.
-func (d *desk) close() {
+// close closes whatever has been opened.
+func (d *endpoints) close() {
 	if d.server != nil {
 		d.server.Backlog.Close()
 	}
 	if d.hub != nil {
-		_ = d.hub.Close() // it has told all it had to tell, or other keepers tell it
+		_ = d.hub.Close() // nothing is left to send, or another replica sends it
 	}
 	if d.nc != nil {
 		d.nc.Close()
 	}
 }
 
-// stopWithin returns how long the job may take to end once it is asked to.
+// stopWithin returns how long the job may take to end after a stop request.
 func (l *launch) stopWithin() time.Duration {
 	if l.Checkpoint.Dir == "" {
 		return l.Grace

@@ -23,86 +23,87 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// Options is what one job is asked to do.
+// Options configures a job. Most fields correspond to flags of the gorun command.
 type Options struct {
 	Program string   // a .go file, a package or an executable
-	Args    []string // for the program, untouched
+	Args    []string // passed to the program unchanged
 	Module  bool     // Program is a Python module
 
-	MasterPort int    // 0 for a free one
+	MasterPort int    // MASTER_PORT; 0 picks a free port
 	Role       string // ROLE_NAME; "" for torchrun's default
 	RunID      string // TORCHELASTIC_RUN_ID; "" for the job's ID
 
-	NP             int // ranks; 0 for one a core
+	NP             int // number of ranks; 0 means one per core
 	Oversubscribe  bool
-	Spares         int           // more that wait to take the place of a dead rank
-	On             []string      // labels that hosts of a cluster must have, as NAME=VALUE
-	MinNP          int           // ranks that the job goes on with; 0 for NP
-	MaxNP          int           // ranks that it grows to; 0 for NP
-	ElasticTimeout time.Duration // with fewer than MinNP, until it ends
-	Restarts       int           // processes started anew, before the job fails
-	RestartsSet    bool          // Restarts was asked for: it applies to gangs too
-	Gang           bool          // the ranks never join
-	Output         string        // folder for one file a rank
-	Verdict        string        // file
-	Failure        string        // file in which a platform looks for the cause of a failure
-	Spot           bool          // hosts ask their cloud whether they are about to go
-	Metrics        string        // file
-	Flight         string        // folder for what ranks did last before a failure; "" for that of State
-	Views          Views         // that show the run
+	Spares         int           // extra processes that stand by to replace a failed rank
+	On             []string      // labels that cluster hosts must have, as NAME=VALUE
+	MinNP          int           // minimum number of ranks of an elastic job; 0 means NP
+	MaxNP          int           // maximum number of ranks of an elastic job; 0 means NP
+	ElasticTimeout time.Duration // how long to wait with fewer than MinNP ranks
+	Restarts       int           // restarts allowed before the job fails
+	RestartsSet    bool          // Restarts was set explicitly, so it also applies to gangs
+	Gang           bool          // the ranks don't use the worker API, and restart together
+	Output         string        // directory for per-rank log files
+	Verdict        string        // file for the JSON record of how the job ended
+	Failure        string        // file from which a platform reads the cause of a failure
+	Spot           bool          // hosts poll their cloud for preemption notices
+	Metrics        string        // file for per-step metrics
+	Flight         string        // directory for the ranks' flight records; "" means under State
+	Views          Views         // dashboards and notifications
 	Checkpoint     control.Checkpointing
-	EverySet       bool // Checkpoint.Every or Interval was asked for: if both are 0, the job saves only at its end
+	EverySet       bool // Checkpoint.Every or Interval was set explicitly; if both are 0, the job saves only at its end
 	Guards         control.Guards
 	StartTimeout   time.Duration
-	Stall          time.Duration // without a sign of life, until a rank is replaced; 0: never
-	StallSet       bool          // Stall was asked for: a paused host has as long
-	EvictSlow      float64       // a rank that works so many times as long as others is replaced; 0: never
+	Stall          time.Duration // heartbeat timeout after which a rank is replaced; 0 disables it
+	StallSet       bool          // Stall was set explicitly, so it also applies to paused hosts
+	EvictSlow      float64       // slowdown factor at which a straggler is replaced; 0 disables it
 	Grace          time.Duration
-	Deadline       time.Duration // from a platform's SIGTERM until ranks are killed, even while they save; 0 for none
+	Deadline       time.Duration // time from a platform's SIGTERM until ranks are killed, even while saving; 0 for none
 	Bind           string
-	BindSet        bool         // Bind was asked for
-	NICs           []string     // interfaces or subnets to use on every host; none for the way to the others
-	Hosts          []hosts.Host // with the ranks that each takes; none for this host alone
-	HostsFrom      string       // what has named Hosts, where the user hasn't
-	Spread         bool         // ranks over all hosts, where a few would hold them
+	BindSet        bool         // Bind was set explicitly
+	NICs           []string     // interfaces or subnets to use on every host; if empty, routing decides
+	Hosts          []hosts.Host // hosts and their slots; if empty, only this host is used
+	HostsFrom      string       // where Hosts came from, if not from the user
+	Spread         bool         // spread ranks over all hosts instead of packing them
 	Reach          Reach        `json:"-"` // how agents on other hosts are started
-	Files          []string     // that ranks on other hosts find in their folder
-	Forward        []string     // variables that ranks on other hosts get too, NAME or NAME=VALUE
-	Version        string       // of gorun, which all hosts must have in common
-	Host           string       // how Hosts calls this one; "" for what it calls itself
-	JobID          string       // a scheduler's, to be part of the job's name
-	Transport      string       // how ranks of a host communicate, one of Transports; "" for auto
-	Algorithm      string       // the all-reduce, one of Algorithms; "" for auto
-	Encrypt        bool         // what ranks send over TCP
-	Deterministic  bool         // nothing follows from what communication was measured to cost
-	Device         string       // what ranks compute on, one of control.Devices; "" for auto
-	Profile        bool         // ranks take the time of their operators
-	ScaleBatch     bool         // the program's batch is one for each rank, and its learning rate that of one
-	Detach         bool         // the job is left to agents of its hosts
-	User           string       // whose job it is, for those who share a cluster
-	Own            bool         // the program is gorun's own: it joins, and what it writes is shown as it is
+	Files          []string     // files to copy to the ranks' working directory on other hosts
+	Forward        []string     // environment variables for ranks on other hosts, as NAME or NAME=VALUE
+	Version        string       // gorun's version, which must match on all hosts
+	Host           string       // this host's name in Hosts; "" means the hostname
+	JobID          string       // a scheduler's job ID, used as a prefix of the job's name
+	Transport      string       // transport between ranks on one host, one of Transports; "" means auto
+	Algorithm      string       // all-reduce algorithm, one of Algorithms; "" means auto
+	Encrypt        bool         // encrypt TCP traffic between ranks
+	Deterministic  bool         // don't base any choice on measured communication costs
+	Device         string       // compute device, one of control.Devices; "" means auto
+	Profile        bool         // ranks time their operators
+	ScaleBatch     bool         // the program's batch size and learning rate are those of a single rank
+	Detach         bool         // run the job in the background, on the cluster's agents
+	User           string       // the job's owner, as shown on a shared cluster
+	Own            bool         // the program is built into gorun: it uses the worker API, and its output has no rank prefix
 	MemoryAdvice   string       `json:",omitempty"` // if set, a rank that runs out of memory ends the job with this advice
-	Learns         bool         // with Own: the job is a run all the same, and its standard output is its result
+	Learns         bool         // with Own: the job is recorded as a run, and its standard output is its result
 	Quiet          bool
-	LogFormat      string // of what gorun and ranks write: text or json; "" for text
-	LogLevel       string // the least important of gorun's own lines: trace, debug, info, warn or error; "" for info
+	LogFormat      string // format of gorun's and the ranks' output, text or json; "" means text
+	LogLevel       string // minimum level of gorun's own log: trace, debug, info, warn or error; "" means info
 
-	Command        []string // as typed, for messages and gorun ps
-	ProgramAt      int      // where Program is in Command
-	Environ        []string `json:"-"` // that ranks inherit
-	Runtime        string   // folder that gorun ps looks into
-	State          string   // folder that gorun explain looks into; "" for none
+	Command        []string // the command line as typed, for messages and gorun ps
+	ProgramAt      int      // index of Program in Command
+	Environ        []string `json:"-"` // environment that ranks inherit
+	Runtime        string   // directory that gorun ps reads
+	State          string   // directory that gorun explain reads; "" for none
 	Stdout, Stderr *os.File `json:"-"`
 	Stdin          *os.File `json:"-"` // for rank 0, if it runs on this host; nil for none
 
-	// AddVersion copies a version of the bundle from into the bundle dir, and returns its number there. It is
-	// used for a bundle that ranks saved on another host. If it is nil, that bundle is kept in a folder of its own.
+	// AddVersion copies a version of the bundle from into the bundle dir, and returns its new version number. It is
+	// used for bundles that ranks saved on another host. If it is nil, such a bundle is kept in a separate
+	// directory.
 	AddVersion func(dir, from string, version int) (int, error) `json:"-"`
 
 	slurm *slurmJob // nil outside Slurm
 }
 
-// The defaults of options.
+// Default values for Options.
 const (
 	DefaultRestarts       = 3
 	DefaultElasticTimeout = 2 * time.Minute
@@ -111,16 +112,16 @@ const (
 	DefaultStall          = 5 * time.Second
 	DefaultBind           = "127.0.0.1"
 	DefaultKeep           = 3
-	DefaultInterval       = 10 * time.Minute // between two checkpoints
+	DefaultInterval       = 10 * time.Minute // time between checkpoints
 )
 
-// leastStall is what a rank may be silent for without being taken for hung, on any machine.
-const leastStall = 500 * time.Millisecond
+// minStall is the shortest heartbeat timeout that is safe on any machine.
+const minStall = 500 * time.Millisecond
 
-// Transports are the values of Options.Transport.
+// Transports returns the valid values of Options.Transport.
 func Transports() []string { return []string{"auto", "shm", "tcp"} }
 
-// Algorithms returns the values of Options.Algorithm.
+// Algorithms returns the valid values of Options.Algorithm.
 func Algorithms() []string {
 	names := []string{control.AlgorithmAuto, "shared"}
 	for _, a := range topology.AlgorithmsFor(topology.AllReduce) {
@@ -129,7 +130,7 @@ func Algorithms() []string {
 	return names
 }
 
-// CheckAlgorithm refuses a value of --algorithm that is not one of Algorithms.
+// CheckAlgorithm returns an error if name is neither empty nor one of Algorithms.
 func CheckAlgorithm(name string) error {
 	if name != "" && !slices.Contains(Algorithms(), name) {
 		return refuse("--algorithm %s: want one of %s", name, strings.Join(Algorithms(), ", "))
@@ -137,19 +138,19 @@ func CheckAlgorithm(name string) error {
 	return nil
 }
 
-// ParseRanks reads the value of -np.
+// ParseRanks parses the value of -np.
 func ParseRanks(s string) (int, error) {
 	n, err := strconv.Atoi(strings.TrimSpace(s))
 	switch {
 	case err != nil:
-		return 0, refuse("-np %s: want a whole number of ranks, from 1", s)
+		return 0, refuse("-np %s: want a whole number of ranks, at least 1", s)
 	case n < 1:
 		return 0, refuse("-np %d: want at least 1 rank", n)
 	}
 	return n, nil
 }
 
-// checkpointing returns Checkpoint with its defaults, as ranks are told it.
+// checkpointing returns Checkpoint with defaults applied, as it is passed to ranks.
 func (o *Options) checkpointing() control.Checkpointing {
 	c := o.Checkpoint
 	if c.Dir != "" && !o.EverySet && c.Every == 0 && c.Interval == 0 {
@@ -158,10 +159,10 @@ func (o *Options) checkpointing() control.Checkpointing {
 	return c
 }
 
-// elastic says whether the number of ranks may follow from the slots that there are.
+// elastic reports whether the number of ranks adapts to the available slots.
 func (o *Options) elastic() bool { return o.MinNP > 0 || o.MaxNP > 0 }
 
-// isRun finds what gorun calls runs and jobs.
+// isRun matches job names and run IDs.
 var isRun = regexp.MustCompile(`^([0-9a-f]{4}|[0-9a-f]{12})$`)
 
 func isProgram(name string) bool {
@@ -170,17 +171,17 @@ func isProgram(name string) bool {
 	return missing == nil || unknown == nil
 }
 
-// style is how gorun's lines look.
+// style returns the log format and level.
 func (o *Options) style() logs.Style { return logs.Style{Format: o.LogFormat, Level: o.LogLevel} }
 
-// check refuses options that make no sense, before anything is started.
+// check validates the options before anything is started.
 func (o *Options) check() error {
 	if err := o.style().Check(); err != nil {
 		return refuse("%v", err)
 	}
 	switch {
 	case o.Program == "":
-		return refuse("no program given: gorun [flags] PROGRAM [ARGS...], for example gorun -np 4 train.go; gorun --help says more")
+		return refuse("no program given: gorun [flags] PROGRAM [ARGS...], for example gorun -np 4 train.go; see gorun --help")
 	case o.NP < 1 && len(o.Hosts) == 0:
 		return refuse("-np %d: want at least 1 rank", o.NP)
 	case o.MasterPort < 0 || o.MasterPort > 65535:
@@ -188,7 +189,7 @@ func (o *Options) check() error {
 	case o.Spares < 0:
 		return refuse("--spares %d: want 0 or more", o.Spares)
 	case o.Spares > 0 && o.Gang:
-		return refuse("--spares and --gang: choose one: only a rank that calls worker.Run can take another's place")
+		return refuse("--spares and --gang: choose one: only a rank that calls worker.Run can replace another rank")
 	case o.MinNP < 0 || o.MaxNP < 0:
 		return refuse("--min-np %d, --max-np %d: want at least 1 rank", o.MinNP, o.MaxNP)
 	case o.NP > 0 && o.MinNP > o.NP:
@@ -196,19 +197,19 @@ func (o *Options) check() error {
 	case o.MaxNP > 0 && o.MaxNP < max(o.NP, o.MinNP):
 		return refuse("--max-np %d: is less than -np or --min-np, %d", o.MaxNP, max(o.NP, o.MinNP))
 	case (o.MinNP > 0 || o.MaxNP > 0) && o.Gang:
-		return refuse("--min-np or --max-np, and --gang: choose one: only ranks that call worker.Run can be fewer or more while they train")
+		return refuse("--min-np or --max-np, and --gang: choose one: only a job that calls worker.Run can be resized while it trains")
 	case o.ElasticTimeout < 0:
 		return refuse("--elastic-timeout %v: want a duration such as 2m, or 0 not to wait", o.ElasticTimeout)
 	case o.Restarts < 0:
 		return refuse("--restarts %d: want 0 or more", o.Restarts)
 	case o.StartTimeout <= 0:
 		return refuse("--start-timeout %v: want a duration above 0, such as 2m", o.StartTimeout)
-	case o.Stall < 0 || o.Stall > 0 && o.Stall < leastStall:
-		return refuse("--stall %v: want %v at least, or 0 for never", o.Stall, leastStall)
+	case o.Stall < 0 || o.Stall > 0 && o.Stall < minStall:
+		return refuse("--stall %v: want at least %v, or 0 for never", o.Stall, minStall)
 	case o.EvictSlow != 0 && !(o.EvictSlow >= job.LeastEvict && o.EvictSlow <= job.MostEvict):
 		return refuse("--evict-slow %v: want a factor from %v to %v, or 0 for never", o.EvictSlow, job.LeastEvict, job.MostEvict)
 	case o.EvictSlow != 0 && o.Gang:
-		return refuse("--evict-slow and --gang: choose one: only ranks that call worker.Run tell how long a step takes them")
+		return refuse("--evict-slow and --gang: choose one: only ranks that call worker.Run report their step times")
 	case o.Grace <= 0:
 		return refuse("--grace %v: want a duration above 0, such as 5s", o.Grace)
 	case o.Checkpoint.Every < 0:
@@ -216,43 +217,46 @@ func (o *Options) check() error {
 	case o.Checkpoint.Keep < 1:
 		return refuse("--checkpoint-keep %d: want at least 1", o.Checkpoint.Keep)
 	case o.Checkpoint.Dir == "" && o.Checkpoint.Resume:
-		return refuse("--resume: from where? name the folder with --checkpoint DIR")
+		return refuse("--resume: needs a checkpoint directory: add --checkpoint DIR")
 	case o.Checkpoint.Resume && o.Checkpoint.Run == "" && isRun.MatchString(o.Program) && !isProgram(o.Program):
-		return refuse("--resume %s: there is no program of that name: a run is named by --resume=%s", o.Program, o.Program)
+		return refuse("--resume %s: no such program: to resume a run, write --resume=%s", o.Program, o.Program)
 	case o.Checkpoint.KeepFor < 0:
 		return refuse("--checkpoint-keep-for %v: want a duration such as 24h", o.Checkpoint.KeepFor)
 	case o.Checkpoint.Dir == "" && o.Checkpoint.Every > 0:
-		return refuse("--checkpoint-every %d: where to? name the folder with --checkpoint DIR", o.Checkpoint.Every)
+		return refuse("--checkpoint-every %d: needs a checkpoint directory: add --checkpoint DIR", o.Checkpoint.Every)
 	case o.Checkpoint.Dir == "" && o.Checkpoint.Interval > 0:
-		return refuse("--checkpoint-every %v: where to? name the folder with --checkpoint DIR", o.Checkpoint.Interval)
+		return refuse("--checkpoint-every %v: needs a checkpoint directory: add --checkpoint DIR", o.Checkpoint.Interval)
 	case o.Guards.OnNaN != "" && !slices.Contains(control.OnNaNs(), o.Guards.OnNaN):
 		return refuse("--on-nan %s: want one of %s", o.Guards.OnNaN, strings.Join(control.OnNaNs(), ", "))
 	case o.Guards.OnNaN == control.OnNaNRestore && o.Checkpoint.Dir == "":
-		return refuse("--on-nan restore: from where? name the folder with --checkpoint DIR")
+		return refuse("--on-nan restore: needs a checkpoint directory: add --checkpoint DIR")
 	case o.Gang && o.Guards.OnNaN != "" && o.Guards.OnNaN != control.OnNaNStop:
-		return refuse("--on-nan and --gang: choose one: gorun sees no values of a program that does not call worker.Run")
+		return refuse("--on-nan and --gang: choose one: gorun can't check the values of a program that does not call worker.Run")
 	case o.Guards.VerifyEvery < 0:
 		return refuse("--verify-every %d: want a number of steps, or 0 for never", o.Guards.VerifyEvery)
 	case o.Guards.StopAfter < 0:
 		return refuse("--stop-after %d: want a number of epochs, or 0 for never", o.Guards.StopAfter)
 	case o.Guards.StopAfter > 0 && o.Gang:
-		return refuse("--stop-after and --gang: choose one: gorun sees no epochs of a program that does not call worker.Run")
+		return refuse("--stop-after and --gang: choose one: gorun can't count the epochs of a program that does not call worker.Run")
 	case o.Guards.MaxSteps < 0:
 		return refuse("--max-steps %d: want a number of steps, or 0 for no limit", o.Guards.MaxSteps)
 	case o.Guards.MaxSteps > 0 && o.Gang:
-		return refuse("--max-steps and --gang: choose one: gorun sees no steps of a program that does not call worker.Run")
+		return refuse("--max-steps and --gang: choose one: gorun can't count the steps of a program that does not call worker.Run")
 	case o.Transport != "" && !slices.Contains(Transports(), o.Transport):
 		return refuse("--transport %s: want one of %s", o.Transport, strings.Join(Transports(), ", "))
 	case !isDevice(o.Device):
 		return refuse("--device %s: want one of %s", o.Device, strings.Join(control.Devices(), ", "))
 	case o.Detach && o.Output != "":
-		return refuse("--output and --detach: choose one: gorun logs shows what the ranks of a detached job write")
-	case o.Detach && (o.Metrics != "" && !filepath.IsAbs(strings.TrimPrefix(o.Metrics, "file://")) || o.Verdict != "" && !filepath.IsAbs(strings.TrimPrefix(o.Verdict, "file://"))):
-		return refuse("--metrics and --verdict of a detached job are written on one of its hosts: give absolute paths, on a file system that they share")
+		return refuse("--output and --detach: choose one: gorun logs shows the output of a detached job")
+	case o.Detach && (o.Metrics != "" && !filepath.IsAbs(strings.TrimPrefix(o.Metrics, "file://")) ||
+		o.Verdict != "" && !filepath.IsAbs(strings.TrimPrefix(o.Verdict, "file://"))):
+		return refuse("--metrics and --verdict of a detached job are written on one of its hosts: " +
+			"give absolute paths on a shared file system")
 	case o.ScaleBatch && o.Gang:
 		return refuse("--scale-batch and --gang: choose one: only ranks that call worker.Run share a batch")
 	case o.Encrypt && o.Gang:
-		return refuse("--encrypt with --gang: such ranks bring connections of their own, which gorun can't encrypt: leave out --encrypt (or GORUN_ENCRYPT)")
+		return refuse("--encrypt with --gang: the ranks open their own connections, which gorun can't encrypt: " +
+			"remove --encrypt (or GORUN_ENCRYPT)")
 	case net.ParseIP(o.Bind) == nil:
 		return refuse("--bind %s: want an IP address of this machine, such as 127.0.0.1", o.Bind)
 	}
@@ -280,25 +284,25 @@ func (o *Options) check() error {
 	}
 	for _, f := range []struct{ flag, path string }{{"--output", o.Output}, {"--checkpoint", o.Checkpoint.Dir}, {"--flight", o.Flight}} {
 		if info, err := os.Stat(f.path); f.path != "" && err == nil && !info.IsDir() {
-			return refuse("%s %s: is a file, want a folder", f.flag, f.path)
+			return refuse("%s %s: is a file, want a directory", f.flag, f.path)
 		}
 	}
 	for _, f := range []struct{ flag, path string }{{"--verdict", o.Verdict}, {"--metrics", o.Metrics}} {
 		if info, err := os.Stat(f.path); f.path != "" && err == nil && info.IsDir() {
 			if f.path == o.Verdict {
-				o.Verdict = "" // as above
+				o.Verdict = "" // don't try to write the verdict there
 			}
-			return refuse("%s %s: is a folder, want a file", f.flag, f.path)
+			return refuse("%s %s: is a directory, want a file", f.flag, f.path)
 		}
 	}
 	if len(o.Hosts) > 0 {
-		return nil // they say what they take
+		return nil // the hosts' slots set the limit
 	}
 	return machine.CheckRanks(o.NP+o.Spares, o.Oversubscribe, machine.Here())
 }
 
-// Inherit takes from the environment how ranks communicate, and whether they take the time,
-// where no flag says so.
+// Inherit fills in options that no flag has set from GORUN_* environment variables, such as the transport, the
+// device and profiling.
 func (o *Options) Inherit(lookup func(string) (string, bool)) error {
 	if t, _ := lookup("GORUN_TRANSPORT"); o.Transport == "" && t != "" {
 		if !slices.Contains(Transports(), t) {
@@ -312,7 +316,8 @@ func (o *Options) Inherit(lookup func(string) (string, bool)) error {
 		}
 		o.Device = d
 	}
-	if a, _ := lookup("GORUN_ALGORITHM"); o.Algorithm == "" {
+	a, _ := lookup("GORUN_ALGORITHM")
+	if o.Algorithm == "" {
 		if CheckAlgorithm(a) != nil {
 			return refuse("GORUN_ALGORITHM=%s: want one of %s", a, strings.Join(Algorithms(), ", "))
 		}
@@ -342,8 +347,8 @@ func isDevice(text string) bool {
 	return err == nil
 }
 
-// resumeAfter is the command that resumes a job which has ended so; "" where there is none, or it
-// would fail as this one did.
+// resumeAfter returns the command that resumes a job with verdict v. It returns "" if the job can't be resumed or
+// would fail the same way again.
 func (o *Options) resumeAfter(v job.Verdict) string {
 	switch {
 	case v.Saved == "" || v.Unfit():
@@ -358,7 +363,7 @@ func (o *Options) resumeAfter(v job.Verdict) string {
 	return o.resume(v.Run)
 }
 
-// without returns the options as if a flag that takes a value had not been typed.
+// without returns a copy of o whose Command omits a flag and its value.
 func (o Options) without(flag string) *Options {
 	var flags []string
 	for i := 0; i < o.ProgramAt; i++ {
@@ -373,7 +378,7 @@ func (o Options) without(flag string) *Options {
 	return &o
 }
 
-// resume is the command that goes on from the newest checkpoint of a run, "" for the latest.
+// resume returns the command that resumes a run from its newest checkpoint. An empty run means the latest one.
 func (o *Options) resume(run string) string {
 	flag := "--resume"
 	if run != "" {
@@ -384,7 +389,7 @@ func (o *Options) resume(run string) string {
 	switch at := slices.IndexFunc(typed, is); {
 	case at >= 0:
 		typed[at] = flag
-	case len(typed) > 0 && typed[len(typed)-1] == "--": // after which typed are the program's
+	case len(typed) > 0 && typed[len(typed)-1] == "--": // arguments after "--" belong to the program
 		typed = slices.Insert(typed, len(typed)-1, flag)
 	case o.Checkpoint.Resume && run == "":
 	default:
@@ -393,10 +398,10 @@ func (o *Options) resume(run string) string {
 	return words.Quote(slices.Concat([]string{"gorun"}, typed, o.Command[o.ProgramAt:]))
 }
 
-// longestCommand is how much of a command line is kept to show a job by: arguments may have megabytes.
+// longestCommand limits the length of a displayed command line. Arguments can be megabytes long.
 const longestCommand = 4 << 10
 
-// commandLine is what a job was started with, to show it by. It has no secrets.
+// commandLine returns a job's command line for display, with secrets masked.
 func commandLine(typed []string) string {
 	s := words.Quote(append([]string{"gorun"}, view.Masked(typed)...))
 	if len(s) > longestCommand {

@@ -15,7 +15,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/process"
 )
 
-// order says how to start a candidate.
+// order returns the process spec for starting a candidate.
 func (l *launch) order(a job.Start) (process.Spec, error) {
 	port, err := l.masterPort(a.Place.First, a.Attempt)
 	if err != nil {
@@ -23,16 +23,21 @@ func (l *launch) order(a job.Start) (process.Spec, error) {
 	}
 	env := control.Env{
 		Job: l.job, Broker: l.brokersFor(a.Place.Host), Member: a.Member, Host: a.Place.Host, Slot: a.Slot, Bind: l.addrOf(a.Place.Host),
-		SecretFD: 3, Checkpoint: l.checkpointing(), Emergency: l.Checkpoint.Dir != "", Fallback: l.fallbackFolder(), Guards: l.Guards, Histograms: l.Views.Histograms, Flight: l.flightFolder(a.Place.Host), Stall: l.Stall, Patience: l.StartTimeout + l.ElasticTimeout, Grace: l.Grace,
+		SecretFD: 3, Checkpoint: l.checkpointing(), Emergency: l.Checkpoint.Dir != "", Fallback: l.fallbackFolder(),
+		Guards: l.Guards, Histograms: l.Views.Histograms, Flight: l.flightFolder(a.Place.Host),
+		Stall: l.Stall, Patience: l.StartTimeout + l.ElasticTimeout, Grace: l.Grace,
 		Rank: a.Slot, LocalRank: a.Place.LocalRank, WorldSize: a.Place.WorldSize, LocalWorldSize: a.Place.LocalSize,
 		CrossRank: a.Place.HostRank, CrossSize: a.Place.HostsInUse,
 		MasterAddr: l.addrOf(a.Place.First), MasterPort: port,
 	}
 	if ip := net.ParseIP(env.MasterAddr); ip != nil && ip.IsUnspecified() {
-		env.MasterAddr = DefaultBind // an address that can be connected to
+		env.MasterAddr = DefaultBind // a wildcard address can't be dialed
 	}
 	own := slices.Concat(env.Environ(), l.network(), l.torchrunVariables(a, port))
-	own = append(own, "GORUN_PROFILE="+strconv.FormatBool(l.Profile), "GORUN_DEVICE="+cmp.Or(l.Device, control.DeviceDefault), "GORUN_SCALE_BATCH="+strconv.FormatBool(l.ScaleBatch))
+	own = append(own,
+		"GORUN_PROFILE="+strconv.FormatBool(l.Profile),
+		"GORUN_DEVICE="+cmp.Or(l.Device, control.DeviceDefault),
+		"GORUN_SCALE_BATCH="+strconv.FormatBool(l.ScaleBatch))
 	o := process.Spec{Member: a.Member, Host: a.Place.Host, Rank: a.Slot}
 	if o.Host != l.host {
 		o.Env, o.Task = own, l.task
@@ -46,8 +51,8 @@ func (l *launch) order(a job.Start) (process.Spec, error) {
 	return o, nil
 }
 
-// torchrunVariables returns the variables that torchrun sets beside those of control.Env. Libraries such as
-// Lightning trust RANK only if they see them.
+// torchrunVariables returns the environment variables that torchrun sets in addition to those of control.Env.
+// Libraries such as Lightning trust RANK only if these are set too.
 func (l *launch) torchrunVariables(a job.Start, port int) []string {
 	n, run := strconv.Itoa, cmp.Or(l.RunID, l.job)
 	return []string{
@@ -55,12 +60,12 @@ func (l *launch) torchrunVariables(a job.Start, port int) []string {
 		"ROLE_NAME=" + cmp.Or(l.Role, "default"), "ROLE_RANK=" + n(a.Slot), "ROLE_WORLD_SIZE=" + n(a.Place.WorldSize),
 		"TORCHELASTIC_RUN_ID=" + run, "TORCHELASTIC_RESTART_COUNT=" + n(a.Restarts), "TORCHELASTIC_MAX_RESTARTS=" + n(a.MaxRestarts),
 		"TORCHELASTIC_USE_AGENT_STORE=False", "TORCHELASTIC_ERROR_FILE=",
-		// By these copies the Python package notices that a script or a nested launcher has changed the originals.
+		// The Python package uses these copies to detect that a script or a nested launcher changed the originals.
 		"GORUN_TORCH_RUN_ID=" + run, "GORUN_TORCH_PORT=" + n(port),
 	}
 }
 
-// fallbackFolder returns where ranks put a checkpoint that its own folder does not take, or "".
+// fallbackFolder returns where ranks write a checkpoint if writing to the checkpoint directory fails, or "".
 func (l *launch) fallbackFolder() string {
 	if l.State == "" || l.Checkpoint.Dir == "" {
 		return ""
@@ -68,7 +73,7 @@ func (l *launch) fallbackFolder() string {
 	return filepath.Join(l.State, "fallback", l.job)
 }
 
-// brokersFor is where the ranks of a host reach the job's broker, or brokers.
+// brokersFor returns the broker addresses for the ranks on a host.
 func (l *launch) brokersFor(host string) string {
 	if l.brokers == nil {
 		return l.broker
@@ -76,7 +81,7 @@ func (l *launch) brokersFor(host string) string {
 	return l.brokers(host)
 }
 
-// addrOf is the address that a host's part of the job listens on.
+// addrOf returns the address that the job listens on at a host.
 func (l *launch) addrOf(host string) string {
 	if h, other := l.sites.hello[host]; other {
 		return h.Addr
@@ -84,7 +89,7 @@ func (l *launch) addrOf(host string) string {
 	return l.Bind
 }
 
-// network tells ranks how to communicate, in any language: worker reads it too.
+// network returns the environment variables that configure communication. Ranks in every language read them.
 func (l *launch) network() []string {
 	algorithm := l.Algorithm
 	if algorithm == control.AlgorithmAuto {
@@ -98,8 +103,8 @@ func (l *launch) network() []string {
 	}
 }
 
-// masterPort is a free port for a gang's own rendezvous on a host, another one each time it
-// starts: the former may still be held by what is closing.
+// masterPort returns a free port on a host for a gang's own rendezvous. Each attempt gets a different port, because
+// exiting processes may still hold the previous one.
 func (l *launch) masterPort(host string, attempt int) (int, error) {
 	if l.MasterPort != 0 {
 		return l.MasterPort, nil
@@ -121,7 +126,7 @@ func (l *launch) masterPort(host string, attempt int) (int, error) {
 	return free[0], nil
 }
 
-// merge is base with the variables of own in place of those of the same name.
+// merge returns the environment base with own added, overriding variables of the same name.
 func merge(base, own []string) []string {
 	names := map[string]bool{}
 	for _, kv := range own {

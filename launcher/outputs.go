@@ -12,24 +12,25 @@ import (
 	"github.com/gorun-ml/gorun/internal/store"
 )
 
-// checkOutputs refuses a job whose --verdict or --output could not be written. The verdict is written
-// only at the end, and a rank's log at its first line. --metrics is opened before the ranks start.
+// checkOutputs returns an error if --verdict or --output is not writable. Otherwise the problem would show late:
+// the verdict is written at the end, and a rank's log at its first line. --metrics is opened before the ranks
+// start.
 func (l *launch) checkOutputs() error {
 	if l.Detach { // other hosts write them
 		return nil
 	}
 	if path := l.Verdict; path != "" {
 		if err := l.checkVerdict(); err != nil {
-			l.Verdict = "" // there is nowhere to write it to
-			return &Refusal{Status: control.StatusCheckpoint, Text: fmt.Sprintf("--verdict %s: %v: name a file that you can write to", path, err)}
+			l.Verdict = "" // don't try to write the verdict there
+			return &Refusal{Status: control.StatusCheckpoint, Text: fmt.Sprintf("--verdict %s: %v: choose a writable file", path, err)}
 		}
 	}
 	if l.Output == "" || store.IsAddress(l.Output) {
 		return nil
 	}
-	// A full disk costs only log lines, and may have room again soon.
+	// A full disk only loses log lines, and may have space again soon.
 	if err := disk.Writable(l.Output); err != nil && !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
-		return refuse("--output %s: %v: name a folder that you can write to", l.Output, err)
+		return refuse("--output %s: %v: choose a writable directory", l.Output, err)
 	}
 	return nil
 }
@@ -44,5 +45,5 @@ func (l *launch) checkVerdict() error {
 		return err
 	}
 	defer b.Close()
-	return b.Probe(context.Background(), "."+name+".probe") // others may be waiting for the verdict to appear
+	return b.Probe(context.Background(), "."+name+".probe") // use another name, because programs may be waiting for the verdict to appear
 }

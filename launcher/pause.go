@@ -12,33 +12,33 @@ import (
 	"github.com/gorun-ml/gorun/launcher/process"
 )
 
-// Ctrl-Z pauses a job: the ranks of all hosts stand still, and then gorun itself, so that its shell
-// says so. With fg or bg it continues, and its ranks after it.
+// Ctrl-Z pauses a job. The ranks on all hosts are stopped first, and then gorun itself, so that its shell reports
+// the job as stopped. After fg or bg, gorun continues and then resumes its ranks.
 //
 //	terminal ── SIGTSTP ──► gorun ── order ──► agents of other hosts
 //	                          │ SIGSTOP             │ SIGSTOP, and wait for gorun however long it takes
 //	                          ▼                     ▼
 //	                    ranks, itself             ranks
 //
-// Ranks have groups of their own, which no terminal reaches.
+// Ranks run in their own process groups, so the terminal's signals don't reach them.
 
 const (
-	pausedWithin = 10 * time.Second // for agents to say that their ranks stand still
-	mostPaused   = 1 << 12          // words of that kind that wait to be heard
+	pausedWithin = 10 * time.Second // timeout for agents to acknowledge a pause
+	pauseAckBuffer   = 1 << 12          // buffer size for those acknowledgments
 )
 
-// pauses stops a job and this process.
+// pauses suspends a job and this process on job control signals.
 type pauses struct {
 	asked     <-chan os.Signal
 	continued chan os.Signal
 	out       *journal.Output
 
-	spawner *spawner // set before pause is called, as others is
+	spawner *spawner // spawner and others are set before pause is called
 	others  *remoteAgents
 }
 
-// newPauses listens to what stops processes at a terminal: Ctrl-Z, and reading or writing in the
-// background. What is ignored stays so. Who asks early waits until the ranks are there.
+// newPauses subscribes to the terminal's stop signals: Ctrl-Z, and reading or writing in the background. Ignored
+// signals stay ignored. A signal that arrives early is handled once the ranks have started.
 func newPauses(out *journal.Output) *pauses {
 	asked := make(chan os.Signal, 1)
 	p := &pauses{asked: asked, continued: make(chan os.Signal, 1), out: out}
@@ -51,16 +51,16 @@ func newPauses(out *journal.Output) *pauses {
 	return p
 }
 
-// pause stops the candidates that live, and this process. It returns when the job goes on.
+// pause stops the living candidates and this process. It returns when the job continues.
 func (p *pauses) pause(living []string) {
 	select {
-	case <-p.continued: // an earlier pause
+	case <-p.continued: // left over from an earlier pause
 	default:
 	}
 	p.spawner.own.Pause()
 	p.others.pause(p.spawner.agentsOf(living))
 	select {
-	case <-p.continued: // already
+	case <-p.continued: // already continued
 	default:
 		if syscall.Kill(os.Getpid(), syscall.SIGSTOP) == nil {
 			<-p.continued
@@ -68,19 +68,19 @@ func (p *pauses) pause(living []string) {
 		}
 	}
 	select {
-	case <-p.asked: // several signals are one pause
+	case <-p.asked: // coalesce repeated signals
 	default:
 	}
 	p.spawner.own.Resume()
 	p.others.resume()
 }
 
-// end leaves the signals to the system again.
+// end restores the default handling of the signals.
 func (p *pauses) end() {
 	signal.Reset(syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU, syscall.SIGCONT)
 }
 
-// agentsOf is the agents on other hosts that have started candidates.
+// agentsOf returns the remote agents that started the given members.
 func (f *spawner) agentsOf(members []string) (agents []string) {
 	for _, m := range members {
 		if a := f.at[m]; a != f.host && !slices.Contains(agents, a) {
@@ -90,9 +90,9 @@ func (f *spawner) agentsOf(members []string) (agents []string) {
 	return agents
 }
 
-// pause has the agents of other hosts stop their ranks, and waits until those that have some did.
+// pause orders all remote agents to stop their ranks, and waits for acknowledgments from the agents in ranked.
 func (c *remoteAgents) pause(ranked []string) {
-	c.tellAll(control.AgentOrder{Pause: true})
+	c.orderAll(control.AgentOrder{Pause: true})
 	timer := time.NewTimer(pausedWithin)
 	defer timer.Stop()
 	for len(ranked) > 0 {
@@ -100,15 +100,15 @@ func (c *remoteAgents) pause(ranked []string) {
 		case agent := <-c.paused:
 			ranked = slices.DeleteFunc(ranked, func(a string) bool { return a == agent })
 		case <-timer.C:
-			return // it stops them when it has the order
+			return // a late agent stops its ranks when the order arrives
 		}
 	}
 }
 
-func (c *remoteAgents) resume() { c.tellAll(control.AgentOrder{Resume: true}) }
+func (c *remoteAgents) resume() { c.orderAll(control.AgentOrder{Resume: true}) }
 
-// tellAll gives an order to all agents of other hosts.
-func (c *remoteAgents) tellAll(o control.AgentOrder) {
+// orderAll sends an order to all remote agents.
+func (c *remoteAgents) orderAll(o control.AgentOrder) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	all := slices.Clone(c.late)

@@ -13,8 +13,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// Adopt takes a platform's places for the flags that were not given. It returns what it has found,
-// as a line; "" where no platform has places.
+// Adopt uses a platform's paths and settings as defaults for flags that were not given. It returns a line that
+// describes them, or "" if no platform was detected.
 func (o *Options) Adopt(p platform.Places, given func(flag string) bool) (found string) {
 	var all []string
 	if len(p.Channels) > 0 {
@@ -23,7 +23,8 @@ func (o *Options) Adopt(p platform.Places, given func(flag string) bool) (found 
 	if names := o.adoptSettings(p.Settings); len(names) > 0 {
 		all = append(all, "flags "+strings.Join(names, " ")) // values may be secrets
 	}
-	if c := &o.Checkpoint; p.Checkpoint != "" && !given("checkpoint") && !o.Gang {
+	c := &o.Checkpoint
+	if p.Checkpoint != "" && !given("checkpoint") && !o.Gang {
 		c.Dir, c.Resume = p.Checkpoint, c.Resume || !given("resume")
 		all = append(all, "checkpoints in "+c.Dir)
 	}
@@ -32,7 +33,7 @@ func (o *Options) Adopt(p platform.Places, given func(flag string) bool) (found 
 		all = append(all, "TensorBoard in "+p.TensorBoard)
 	}
 	if p.Model != "" {
-		all = append(all, "place for the model "+p.Model)
+		all = append(all, "model directory "+p.Model)
 	}
 	if o.adoptGrace(p, given("grace")) {
 		all = append(all, o.Grace.String()+" to save after SIGTERM")
@@ -43,14 +44,14 @@ func (o *Options) Adopt(p platform.Places, given func(flag string) bool) (found 
 	return words.Line(p.Platform + ": " + strings.Join(all, " · "))
 }
 
-// adoptGrace takes over the time between SIGTERM and SIGKILL, and reports whether it has set Grace.
+// adoptGrace adopts the platform's time between SIGTERM and SIGKILL, and reports whether it set Grace.
 func (o *Options) adoptGrace(p platform.Places, given bool) bool {
 	grace := p.Grace
 	switch {
-	case p.SlurmJob != "" && !o.Detach: // whose deadline depends on why the signal was sent
+	case p.SlurmJob != "" && !o.Detach: // Slurm's deadline depends on why the signal was sent
 		o.slurm = newSlurmJob(p.SlurmJob, o.Environ)
 		grace = cmp.Or(grace, o.slurm.killWait)
-	case grace > 0 && given: // the platform's grace may be only a default, so a longer --grace counts
+	case grace > 0 && given: // the platform's grace may be only a default, so a longer --grace wins
 		o.Deadline = max(lessMargin(grace), o.Grace)
 	default:
 		o.Deadline = lessMargin(grace)
@@ -62,7 +63,8 @@ func (o *Options) adoptGrace(p platform.Places, given bool) bool {
 	return true
 }
 
-// adoptSettings gives the program the flags that its arguments lack, and names them.
+// adoptSettings adds settings to the program's arguments as flags, unless they are already there. It returns the
+// added flags' names.
 func (o *Options) adoptSettings(settings map[string]string) (names []string) {
 	own := o.Args
 	if end := slices.Index(own, "--"); end >= 0 {
@@ -77,7 +79,7 @@ func (o *Options) adoptSettings(settings map[string]string) (names []string) {
 			names, flags = append(names, "--"+name), append(flags, "--"+name+"="+settings[name])
 		}
 	}
-	at := 0 // Go's flags end at the first other argument
+	at := 0 // Go's flag package stops at the first non-flag argument
 	if _, interprets := interpreters[strings.TrimRight(filepath.Base(o.Program), "0123456789.")]; interprets {
 		at = len(own)
 	}
@@ -85,11 +87,11 @@ func (o *Options) adoptSettings(settings map[string]string) (names []string) {
 	return names
 }
 
-// mostFailure is what Kubernetes keeps of a container's last words. SageMaker shows the first 1,024 characters.
-const mostFailure = 4096
+// maxFailureBytes is Kubernetes' limit on a termination message. SageMaker shows the first 1,024 characters.
+const maxFailureBytes = 4096
 
-// writeFailure leaves the first cause of a failure where a platform shows it. The file is
-// written in its place, because Kubernetes has mounted it.
+// writeFailure writes the root cause of a failure to the file that the platform displays. The file is written in
+// place, because Kubernetes mounts it.
 func writeFailure(v job.Verdict, file string) error {
 	line := v.Line()
 	if v.Job == "" {
@@ -99,5 +101,5 @@ func writeFailure(v job.Verdict, file string) error {
 	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 		return err
 	}
-	return os.WriteFile(file, []byte(strings.ToValidUTF8(text[:min(len(text), mostFailure)], "")), 0o644)
+	return os.WriteFile(file, []byte(strings.ToValidUTF8(text[:min(len(text), maxFailureBytes)], "")), 0o644)
 }

@@ -10,18 +10,19 @@ import (
 	"github.com/gorun-ml/gorun/launcher/journal"
 )
 
-// module is where gorun's source is.
+// module is gorun's module path.
 const module = "github.com/gorun-ml/gorun"
 
-// Portable builds programs for Linux on another machine: without cgo, and without this machine's
-// paths, so that the same source gives the same bytes.
+// Portable cross-compiles programs for Linux. It disables cgo and trims local paths, so that builds are
+// reproducible.
 type Portable struct {
 	Architecture string   // as GOARCH
-	Folder       string   // takes what is built
-	Progress     *os.File // hears how far a long build is
+	Folder       string   // output directory
+	Progress     *os.File // receives the progress of a long build
 }
 
-// Program is the file that a job would run for PROGRAM. Source is built, with support for GPUs if asked for.
+// Program returns the executable that a job would run for program. Go source is compiled, with GPU support if gpu
+// is set.
 func (p Portable) Program(ctx context.Context, program string, gpu bool) (file string, err error) {
 	t, err := resolve(ctx, program)
 	if err != nil || t.executable != "" {
@@ -30,7 +31,7 @@ func (p Portable) Program(ctx context.Context, program string, gpu bool) (file s
 	return p.build(ctx, t, program, "program", gpu)
 }
 
-// Gorun builds the command gorun, in the version that the module of a program requires.
+// Gorun builds the gorun command at the version that the program's module requires.
 func (p Portable) Gorun(ctx context.Context, program string) (file string, err error) {
 	t, err := resolve(ctx, program)
 	if err != nil {
@@ -39,7 +40,8 @@ func (p Portable) Gorun(ctx context.Context, program string) (file string, err e
 	out, err := goCommand(ctx, t.dir, nil, "list", "-m", "-f", "{{.Dir}}", module).Output()
 	source := strings.TrimSpace(string(out))
 	if err != nil || source == "" {
-		return "", refuse("the image needs a gorun for linux/%s, and the module of %s doesn't have its source: name one, built with CGO_ENABLED=0, with --gorun FILE", p.Architecture, program)
+		return "", refuse("the image needs a gorun for linux/%s, but the module of %s doesn't include gorun's source: "+
+			"pass a binary built with CGO_ENABLED=0 as --gorun FILE", p.Architecture, program)
 	}
 	return p.build(ctx, target{pkg: "./launcher/gorun", dir: source, name: "gorun", env: []string{"GOWORK=off"}}, "gorun", "gorun", false)
 }
@@ -55,8 +57,8 @@ func (p Portable) build(ctx context.Context, t target, program, folder string, g
 	return b.path, err
 }
 
-// CheckFlags refuses options that make no sense, for a job that another machine will launch.
+// CheckFlags validates the options of a job that another machine will launch.
 func (o Options) CheckFlags() error {
-	o.Hosts = make([]hosts.Host, 1) // this machine's limits don't count
+	o.Hosts = make([]hosts.Host, 1) // skip the check against this machine's limits
 	return o.check()
 }

@@ -7,12 +7,12 @@ import (
 	"strings"
 )
 
-// Prebuild compiles the program of the options once, for many jobs, and refuses one that can't be run.
-// It returns what those jobs name as their program, which stays until remove is called.
+// Prebuild compiles o.Program once for use by many jobs, and returns an error if it can't be run. Those jobs should
+// use the returned program, which is valid until remove is called.
 func Prebuild(o Options, signals <-chan os.Signal) (program string, remove func(), err error) {
 	folder, remove, err := workFolder("sweep")
 	if err != nil {
-		return "", nil, refuse("folder for the program: %v%s", err, room(err))
+		return "", nil, refuse("cannot create a directory for the program: %v%s", err, room(err))
 	}
 	b, err := (&launch{Options: o}).build(folder, signals)
 	if s, stopped := errors.AsType[errSignalled](err); stopped {
@@ -28,7 +28,7 @@ func Prebuild(o Options, signals <-chan os.Signal) (program string, remove func(
 	return o.Program, remove, nil
 }
 
-// IsPython reports whether a program is a script or an interpreter of that language.
+// IsPython reports whether program is a Python script or interpreter.
 func IsPython(program string) bool {
 	return filepath.Ext(program) == ".py" || strings.HasPrefix(filepath.Base(program), "python")
 }

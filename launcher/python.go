@@ -12,7 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// python is the interpreter's name in environments and in PATH.
+// python is the interpreter's name in virtual environments and in PATH.
 const python = "python3"
 
 // interpret rewrites "train.py ARGS" to "python3 train.py ARGS", or a module to "python3 -m", and returns that Python's path.
@@ -50,9 +50,9 @@ func (o *Options) interpret() (string, error) {
 // byPython makes Python the program, with args before the program's own. It returns that Python's path.
 func (o *Options) byPython(args ...string) (string, error) {
 	name, program := o.Program, python
-	self, _ := os.Executable() // without it, no environment is gorun's own
+	self, _ := os.Executable() // on failure, gorun's own environment is skipped
 	path, err := findPython(self, o.Environ)
-	if chosen, _ := lookIn(o.Environ)("PYTHON_EXEC"); chosen != "" { // as for torchrun
+	if chosen, _ := lookIn(o.Environ)("PYTHON_EXEC"); chosen != "" { // as in torchrun
 		if path, err = exec.LookPath(chosen); err != nil {
 			return "", refuse("PYTHON_EXEC=%s: no such program: name a Python, or unset it", chosen)
 		}
@@ -73,13 +73,14 @@ func runsAlone(script string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	defer func() { _ = f.Close() }() // only read from
+	defer func() { _ = f.Close() }() // read-only
 	start, err := io.ReadAll(io.LimitReader(f, 2))
 	_, forbidden := exec.LookPath(script)
 	return string(start) == "#!" && forbidden == nil, err
 }
 
-// findPython returns the Python of gorun's own environment, of the active one, or of PATH, in this order.
+// findPython returns the Python of the environment that gorun is installed in, of the active virtual environment,
+// or in PATH, in that order.
 func findPython(self string, environ []string) (string, error) {
 	// Only environments count, because /usr/bin/gorun must not prefer the system's Python to the active one.
 	root := filepath.Dir(filepath.Dir(self))

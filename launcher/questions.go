@@ -11,9 +11,9 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// What other processes ask about a job while it runs. Any goroutine may call these.
+// This file answers other processes' queries about a running job. Its methods are safe for concurrent use.
 
-// ask has f look at the job, if it has begun and isn't over.
+// ask calls f with mu held if the job is running, and reports whether it did.
 func (e *engine) ask(f func()) (answered bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -24,19 +24,19 @@ func (e *engine) ask(f func()) (answered bool) {
 	return true
 }
 
-// lookWithin is how long an agent may take to tell the free slots of its cluster.
+// lookWithin is the timeout for querying the cluster's free slots.
 const lookWithin = time.Second
 
 const notRunning = "the job has not begun, or has ended"
 
-// ps is the state for gorun ps.
+// ps returns the ranks' states for gorun ps.
 func (e *engine) ps() any {
 	ranks := []job.RankState{}
 	e.ask(func() { ranks = e.job.Ranks() })
 	return ranks
 }
 
-// mayResize says how many ranks the job has, and why it can't have another number.
+// mayResize returns the job's number of ranks, and an error if it can't be resized to np.
 func (e *engine) mayResize(np int) (was int, err error) {
 	err = errors.New(notRunning)
 	lacks := 0
@@ -51,19 +51,20 @@ func (e *engine) mayResize(np int) (was int, err error) {
 	defer cancel()
 	found, err := look(ctx)
 	if err != nil {
-		return was, fmt.Errorf("%s: whether there is room can't be told: %w: %w", words.Plural(np, "rank"), err, control.ErrLater)
+		return was, fmt.Errorf("%s: cannot determine the free slots: %w: %w", words.Plural(np, "rank"), err, control.ErrLater)
 	}
 	free := 0
 	for _, h := range found {
 		free += h.Slots
 	}
 	if free < lacks {
-		return was, fmt.Errorf("%s: its hosts and the free slots of the cluster take %d", words.Plural(np, "rank"), np-lacks+free)
+		return was, fmt.Errorf("%s: the job's hosts and the cluster's free slots have room for %d", words.Plural(np, "rank"), np-lacks+free)
 	}
 	return was, nil
 }
 
-// mayDrain says why ranks can't leave a host, or come back there, nil if they can, and whether they have left.
+// mayDrain returns an error if a host can't be drained, or if its drain can't be undone. done reports whether the
+// ranks have already left.
 func (e *engine) mayDrain(q control.DrainRequest) (done bool, err error) {
 	err = job.Unused(notRunning)
 	e.ask(func() {
@@ -76,7 +77,7 @@ func (e *engine) mayDrain(q control.DrainRequest) (done bool, err error) {
 	return done, err
 }
 
-// recruits says what hosts the job looks for: none where another keeper leads.
+// recruits returns the slots that the job is looking for. It returns none on a follower.
 func (e *engine) recruits() (r job.Recruiting) {
 	e.ask(func() {
 		if e.decides() {

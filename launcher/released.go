@@ -15,136 +15,136 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// Names by which programs know what lies in packages of its own.
+// Aliases for types that are defined in subpackages.
 type (
-	// Verdict is how it ended.
+	// A Verdict records how a job ended.
 	Verdict = job.Verdict
-	// Cause is the first thing that went wrong.
+	// A Cause is the root cause of a job's failure.
 	Cause = job.Cause
-	// Metrics is what is known of a step.
+	// Metrics holds the measurements of one step.
 	Metrics = journal.Metrics
-	// RankState is what gorun ps tells of one rank.
+	// RankState is the state of one rank, as gorun ps shows it.
 	RankState = job.RankState
-	// Refusal is a job that was not started, or not built: what is wrong and what to do.
+	// A Refusal is the error for a job that could not be built or started. It names the problem and the remedy.
 	Refusal = words.Refusal
-	// Found is a job that runs, and where it was found.
+	// Found identifies a running job and where it was found.
 	Found = steer.Found
 	// JobState is a running job as gorun ps shows it.
 	JobState = steer.JobState
-	// LogOptions is which lines of a job are wanted.
+	// LogOptions selects lines of a job's output.
 	LogOptions = steer.LogOptions
-	// Account is a job's events, added up.
+	// An Account summarizes a job's events.
 	Account = steer.Account
-	// Health is what a host has, and what is in the way.
+	// Health describes a host's resources and any problems found on it.
 	Health = machine.Health
-	// Way is how a host reaches another.
+	// A Way describes the network path from one host to another.
 	Way = machine.Way
-	// Survey is what several hosts can do for a job.
+	// A Survey is the result of checking several hosts for use in a job.
 	Survey = machine.Survey
-	// HostHealth is one host of a survey.
+	// HostHealth is one host's entry in a Survey.
 	HostHealth = machine.HostHealth
-	// Examination is how a host is asked for its health: with the arguments for gorun there.
+	// An Examination queries a host's health by running gorun there with the given arguments.
 	Examination = machine.Examination
 )
 
-// StatusDetached is the exit status of an attach that was ended by Ctrl-C.
+// StatusDetached is the exit status of gorun attach after Ctrl-C.
 const StatusDetached = steer.StatusDetached
 
-// ErrAbsent is steer.ErrAbsent.
+// ErrAbsent is the same error as [steer.ErrAbsent].
 var ErrAbsent = steer.ErrAbsent
 
-// Usage is the refusal of a command line.
+// Usage returns the error for an invalid command line.
 func Usage(text string) *Refusal { return words.Refuse("%s", text) }
 
 func refuse(format string, args ...any) *Refusal { return words.Refuse(format, args...) }
 
-// What else programs know, by the names that it has in those packages.
+// The remaining functions forward to subpackages.
 
-// FindHere is steer.FindHere.
+// FindHere returns the jobs running on this host. See [steer.FindHere].
 func FindHere(runtime string) ([]Found, error) { return steer.FindHere(runtime) }
 
-// Add is steer.Add.
+// Add merges two lists of jobs. See [steer.Add].
 func Add(jobs, others []Found) []Found { return steer.Add(jobs, others) }
 
-// Match is steer.Match.
+// Match returns the jobs that match name. See [steer.Match].
 func Match(jobs []Found, name string) []Found { return steer.Match(jobs, name) }
 
-// Pick is steer.Pick.
+// Pick returns the one job that name identifies. See [steer.Pick].
 func Pick(jobs []Found, name string) (Found, error) { return steer.Pick(jobs, name) }
 
-// Logs is steer.Logs.
+// Logs prints a job's output. See [steer.Logs].
 func Logs(ctx context.Context, f Found, o LogOptions, stdout, stderr io.Writer) error {
 	return steer.Logs(ctx, f, o, stdout, stderr)
 }
 
-// Events is steer.Events.
+// Events prints a job's events. See [steer.Events].
 func Events(ctx context.Context, f Found, follow, asJSON bool, stdout, stderr io.Writer) error {
 	return steer.Events(ctx, f, follow, asJSON, stdout, stderr)
 }
 
-// Attach is steer.Attach.
+// Attach shows a running job as if it had been started from this terminal. See [steer.Attach].
 func Attach(ctx context.Context, f Found, signals <-chan os.Signal, stdout, stderr *os.File) (status int, err error) {
 	return steer.Attach(ctx, f, signals, stdout, stderr)
 }
 
-// RuntimeFolder is steer.RuntimeFolder.
+// RuntimeFolder returns the directory that lists this user's running jobs. See [steer.RuntimeFolder].
 func RuntimeFolder(lookup func(string) (string, bool)) string { return steer.RuntimeFolder(lookup) }
 
-// Jobs is steer.Jobs.
+// Jobs returns the states of the jobs listed in dir. See [steer.Jobs].
 func Jobs(dir string) ([]JobState, error) { return steer.Jobs(dir) }
 
-// States is steer.States.
+// States queries the states of the given jobs. See [steer.States].
 func States(ctx context.Context, found []Found) ([]JobState, error) { return steer.States(ctx, found) }
 
-// WriteJobs is steer.WriteJobs.
+// WriteJobs prints jobs as gorun ps does. See [steer.WriteJobs].
 func WriteJobs(w io.Writer, jobs []JobState, asJSON bool, now time.Time) error {
 	return steer.WriteJobs(w, jobs, asJSON, now)
 }
 
-// Stop is steer.Stop.
+// Stop stops a job. See [steer.Stop].
 func Stop(ctx context.Context, f Found, now bool, by string, stdout, stderr *os.File) error {
 	return steer.Stop(ctx, f, now, by, stdout, stderr)
 }
 
-// Resize is steer.Resize.
+// Resize changes a job's number of ranks. See [steer.Resize].
 func Resize(ctx context.Context, f Found, ranks int, by string, stdout, stderr *os.File) error {
 	return steer.Resize(ctx, f, ranks, by, stdout, stderr)
 }
 
-// Drain is steer.Drain.
+// Drain moves a job's ranks off a host, or allows them back if undo is set. See [steer.Drain].
 func Drain(ctx context.Context, f Found, host string, undo bool, by string, stdout, stderr *os.File) error {
 	return steer.Drain(ctx, f, control.DrainRequest{Host: host, Undo: undo, By: by}, stdout, stderr)
 }
 
-// Explain is steer.Explain.
+// Explain prints a summary of a job's events. See [steer.Explain].
 func Explain(ctx context.Context, f Found, asJSON bool, w io.Writer) error {
 	return steer.Explain(ctx, f, asJSON, w)
 }
 
-// ExplainFile is steer.ExplainFile.
+// ExplainFile prints a summary of the events stored in a file. See [steer.ExplainFile].
 func ExplainFile(path string, asJSON bool, w io.Writer) error {
 	return steer.ExplainFile(path, asJSON, w)
 }
 
-// StateFolder is journal.StateFolder.
+// StateFolder returns the directory for the records of finished jobs. See [journal.StateFolder].
 func StateFolder(lookup func(string) (string, bool)) string { return journal.StateFolder(lookup) }
 
-// PastJob is journal.PastJob.
+// PastJob returns the path of a finished job's event file. See [journal.PastJob].
 func PastJob(dir, name string) (string, error) { return journal.PastJob(dir, name) }
 
-// WayTo is machine.WayTo.
+// WayTo checks the network path from this host to addr. See [machine.WayTo].
 func WayTo(ctx context.Context, addr string) *Way { return machine.WayTo(ctx, addr) }
 
-// Examine is machine.Examine.
+// Examine checks this host's health. See [machine.Examine].
 func Examine(ctx context.Context, environ []string) Health { return machine.Examine(ctx, environ) }
 
-// ExamineHosts is machine.ExamineHosts.
+// ExamineHosts checks the health of several hosts. See [machine.ExamineHosts].
 func ExamineHosts(ctx context.Context, names []string, bind string, ask Examination) (Survey, error) {
 	return machine.ExamineHosts(ctx, names, bind, ask)
 }
 
-// Processors is how many of the machine's this process may use, at least one.
+// Processors returns the number of CPUs that this process may use, which is at least one.
 func Processors() int { return cgroup.Processors() }
 
-// Quote writes words so that a shell reads the same.
+// Quote joins arguments into a command line, quoting them for a shell.
 func Quote(typed []string) string { return words.Quote(typed) }

@@ -10,17 +10,17 @@ import (
 	"github.com/gorun-ml/gorun/launcher/process"
 )
 
-// spawner starts candidates where they belong: by this host's agent, or by another's.
+// A spawner starts each candidate on its host, through the local process agent or a remote job agent.
 type spawner struct {
-	host   string // this one
+	host   string // the local host
 	own    *process.Agent
-	agents *control.Agents   // nil where there are no other hosts
-	at     map[string]string // agent by member; used by the engine's goroutine only, as known is
-	known  map[string]string // agent by host, of hosts that have joined
-	past   []control.Event   // that agents are told when the job has ended
+	agents *control.Agents   // nil if there are no other hosts
+	at     map[string]string // agent by member; like known, only used by the engine's goroutine
+	known  map[string]string // agent by host, for hosts that joined later
+	past   []control.Event   // the job's history, sent to agents when it ends
 }
 
-// agent is the name of a host's agent.
+// agent returns the name of a host's agent.
 func (f *spawner) agent(host string) string {
 	if a, joined := f.known[host]; joined {
 		return a
@@ -43,7 +43,7 @@ func (f *spawner) start(o process.Spec) (pid int, err error) {
 	f.agents.Order(f.agent(o.Host), control.AgentOrder{Start: &control.StartOrder{
 		Member: o.Member, Rank: o.Rank, Task: o.Task, Env: []byte(strings.Join(o.Env, "\x00")),
 	}})
-	return 0, nil // the agent tells
+	return 0, nil // the agent reports the PID
 }
 
 func (f *spawner) isLocal(member string) bool { return f.at[member] == f.host }

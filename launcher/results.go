@@ -15,24 +15,24 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// On a shared cluster, ranks and keepers run as the agents' user, who may not be the job's owner. They must be
-// able to write the job's results, and the owner must be able to read them. Both are settled before ranks start:
+// On a shared cluster, ranks and coordinators run as the agents' user, who may not be the job's owner. They must be
+// able to write the job's results, and the owner must be able to read them. Both are arranged before ranks start:
 //
-//	launcher  puts a marker file in the checkpoint folder
-//	agents    report whose the marker is, and what they may do there
-//	launcher  lets their user write to a new folder, or refuses the job
+//	launcher  puts a marker file in the checkpoint directory
+//	agents    report the marker's owner, and their own permissions there
+//	launcher  lets their user write to a new directory, or rejects the job
 //	ranks     give the marker's owner access to each checkpoint
 //
-// The marker proves that both sides see the same folder. Equal paths or user IDs don't.
+// The marker proves that both sides see the same directory. Equal paths or user IDs don't.
 
-// folderProbe asks an agent to look at the checkpoint folder.
+// A folderProbe asks an agent to check its access to the checkpoint directory.
 type folderProbe struct {
 	Dir     string `json:"dir"`
 	Marker  string `json:"marker,omitempty"` // path; "" if the launcher may not write there
-	UID     int    `json:"uid"`              // the launcher's
+	UID     int    `json:"uid"`              // the launcher's user ID
 	Resumes bool   `json:"resumes,omitempty"`
 
-	empty bool // the folder had no files
+	empty bool // the directory had no files
 }
 
 // Permission bits of access(2).
@@ -42,7 +42,7 @@ const (
 	mayEnter = 1
 )
 
-// startProbe prepares the question for the agents that are started next. The caller must call done.
+// startProbe prepares a probe for the agents that are started next. The caller must call done.
 func (l *launch) startProbe() (done func()) {
 	if l.Reach.Agents == "" || l.Checkpoint.Dir == "" || l.remoteCheckpoints() {
 		return func() {}
@@ -56,13 +56,13 @@ func (l *launch) startProbe() (done func()) {
 	}
 	l.probe = p
 	return func() {
-		_ = os.Remove(p.Marker) // if it stays, it is an empty hidden file
+		_ = os.Remove(p.Marker) // at worst an empty hidden file remains
 		l.probe = nil
 	}
 }
 
-// answer returns how the folder looks to this process. It returns the zero value if this is the job's owner,
-// or if this host doesn't share the folder.
+// answer returns this process's access to the directory. It returns the zero value if the process runs as the job's
+// owner, or if this host doesn't share the directory.
 func (p *folderProbe) answer() control.FolderAccess {
 	if p == nil || p.UID == os.Geteuid() {
 		return control.FolderAccess{}
@@ -85,7 +85,8 @@ func (p *folderProbe) answer() control.FolderAccess {
 	a.Writes = syscall.Access(p.Dir, mayRead|mayWrite|mayEnter) == nil
 	steps, _ := os.ReadDir(p.Dir) // Writes is false if this fails
 	for _, step := range steps {
-		if p.Resumes && step.IsDir() && isStepFolder(step.Name()) && errors.Is(syscall.Access(filepath.Join(p.Dir, step.Name()), mayRead|mayEnter), fs.ErrPermission) {
+		if p.Resumes && step.IsDir() && isStepFolder(step.Name()) &&
+			errors.Is(syscall.Access(filepath.Join(p.Dir, step.Name()), mayRead|mayEnter), fs.ErrPermission) {
 			a.Closed = step.Name()
 		}
 	}
@@ -120,18 +121,18 @@ func (l *launch) shareCheckpoints(hello map[string]control.AgentHello) error {
 }
 
 // share lets an agent's user write checkpoints that the owner can read. It returns why that is impossible, or "".
-// It opens only an empty folder, because everyone who holds the cluster's key can act as that user.
+// It only grants access to an empty directory, because anyone with the cluster's key can act as that user.
 func (p *folderProbe) share(a control.FolderAccess) (problem string) {
 	grant := words.Quote([]string{"setfacl", "-R", "-m", "u:" + a.User + ":rwX", p.Dir})
 	switch {
 	case a.Hidden:
-		return "who can't reach that folder: choose a new one outside your private folders, or an object store"
+		return "who can't reach that directory: choose a new one outside your private directories, or an object store"
 	case syscall.Access(p.Dir, mayRead|mayEnter) != nil:
-		return "and you can't read that folder: choose a new one, or an object store"
+		return "and you can't read that directory: choose a new one, or an object store"
 	case a.Closed != "":
 		return fmt.Sprintf("who can't read %s there: allow it with %s", a.Closed, grant)
 	case !a.Writes && (!p.empty || p.Marker == ""):
-		return "who can't write there: choose a new folder, or allow it with " + grant
+		return "who can't write there: choose a new directory, or allow it with " + grant
 	}
 	var err error
 	switch {
@@ -143,42 +144,44 @@ func (p *folderProbe) share(a control.FolderAccess) (problem string) {
 		err = access.Allow(p.Marker, a.UID) // ranks will do the same for the owner
 	}
 	if err != nil {
-		return fmt.Sprintf("and the folder can't be shared with that user (%v): use a file system with POSIX ACLs or an object store, or start the job as %s", words.Reason(err), a.User)
+		return fmt.Sprintf("and the directory can't be shared with that user (%v): "+
+			"use a file system with POSIX ACLs or an object store, or start the job as %s", words.Reason(err), a.User)
 	}
 	return ""
 }
 
-// resultFile is a file that the leading keeper of a detached job writes.
+// A resultFile is a file that the leading coordinator replica of a detached job writes.
 type resultFile struct{ flag, path string }
 
 func (o *Options) resultFiles() []resultFile {
 	return slices.DeleteFunc([]resultFile{{"--verdict", o.Verdict}, {"--metrics", o.Metrics}}, func(f resultFile) bool { return f.path == "" })
 }
 
-// checkReadable refuses a detached job whose owner could not read its verdict or metrics.
+// checkReadable returns an error if a detached job's owner could not read its verdict or metrics.
 func (o *Options) checkReadable() error {
 	for _, f := range o.resultFiles() {
 		if _, err := os.Stat(f.path); errors.Is(err, fs.ErrPermission) {
-			return refuse("%s %s: you can't read that folder: choose one that you share with the agents' user", f.flag, f.path)
+			return refuse("%s %s: you can't read that directory: choose one that you share with the agents' user", f.flag, f.path)
 		}
 	}
 	return nil
 }
 
-// tryResults checks that this keeper can write the job's verdict and metrics, and lets the owner read them.
-func (s *keepSpec) tryResults(host string) error {
+// tryResults checks that this replica can write the job's verdict and metrics, and lets the owner read them.
+func (s *coordinatorSpec) tryResults(host string) error {
 	for _, f := range s.Options.resultFiles() {
 		if err := s.tryResult(f.path, f.path == s.Options.Verdict); err != nil {
 			user := access.Name(os.Geteuid())
-			return fmt.Errorf("%s %s: host %s writes it as user %s, and can't (%v): choose a path that %s can write to on all hosts, such as one in a new --checkpoint folder",
+			return fmt.Errorf("%s %s: host %s can't write it as user %s (%v): "+
+				"choose a path that %s can write to on all hosts, such as one in a new --checkpoint directory",
 				f.flag, f.path, host, user, words.Reason(err), user)
 		}
 	}
 	return nil
 }
 
-// tryResult tries one file, which is either replaced by a rename or appended to.
-func (s *keepSpec) tryResult(path string, replaced bool) error {
+// tryResult checks one file, which will be either replaced by a rename or appended to.
+func (s *coordinatorSpec) tryResult(path string, replaced bool) error {
 	dir := filepath.Dir(path)
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -201,8 +204,8 @@ func (s *keepSpec) tryResult(path string, replaced bool) error {
 	return errors.Join(f.Close(), s.showOwner(path))
 }
 
-// showOwner gives the job's owner access to something of this user's that the umask has made private.
-func (s *keepSpec) showOwner(path string) error {
+// showOwner gives the job's owner access to a file or directory that this user's umask has made private.
+func (s *coordinatorSpec) showOwner(path string) error {
 	info, err := os.Stat(path)
 	if err != nil || s.UID == 0 || s.UID == os.Geteuid() || ownerOf(info) != os.Geteuid() || info.Mode()&mayRead != 0 {
 		return err
@@ -222,7 +225,7 @@ func tryReplace(path string) error {
 	old, missing := os.Lstat(path)
 	dir, err := os.Stat(filepath.Dir(path))
 	if me := os.Geteuid(); err == nil && missing == nil && dir.Mode()&fs.ModeSticky != 0 && me != 0 && me != ownerOf(old) && me != ownerOf(dir) {
-		return errors.New("another user's file of that name is in the way")
+		return errors.New("a file of that name exists and belongs to another user")
 	}
 	return err
 }

@@ -14,44 +14,44 @@ import (
 )
 
 const (
-	resumeLook = time.Second // between two looks at the host's store
-	// The pause between two questions to the cluster about one job doubles up to these.
+	resumeLook = time.Second // interval between scans of the host's store
+	// The interval between cluster queries about one job doubles up to these limits.
 	resumePauseWaiting = 4 * time.Second
 	resumePauseRunning = 30 * time.Second
-	// resumeTurn is how long each host leaves an interrupted job to the one before it in the order of names.
+	// resumeTurn staggers the hosts' attempts to resume a job. In order of names, each host waits this much longer.
 	resumeTurn = 20 * time.Second
 )
 
-// A Resumer is the part of a host's agent that looks after detached jobs whose keepers are all gone, as after a
-// power cycle. It starts a job with checkpoints again, and gives any other a verdict.
+// A Resumer runs in a host's cluster agent and handles detached jobs that have lost all coordinator replicas, as
+// after a power cycle. It restarts jobs that have checkpoints, and writes a verdict for the others.
 type Resumer struct {
 	Host     string // the agent's name
 	Bind     string // its IP address
-	Stores   string // folder in which the cluster's hosts store detached jobs; "" for none
+	Stores   string // directory in which cluster hosts store detached jobs; "" for none
 	StoreKey []byte // 32 bytes that encrypt the secrets there
-	State    string // folder that gorun explain looks into
-	Version  string // of this gorun
+	State    string // directory that gorun explain reads
+	Version  string // gorun's version
 
-	Reach func() Reach // returns a new way to the cluster's hosts
-	// Ask returns what Answer returns on each host that answers, by name.
+	Reach func() Reach // returns a new Reach for the cluster's hosts
+	// Ask calls Answer on every reachable host, and returns the responses by host name.
 	Ask func(ctx context.Context, query []byte) map[string][]byte
-	// FindRun returns the run of which a job has written checkpoints to dir, or "" if it has written none.
-	// environ has the variables that the job's ranks get.
+	// FindRun returns the ID of the run whose checkpoints the job has written to dir, or "" if there are none.
+	// environ holds the environment variables of the job's ranks.
 	FindRun func(ctx context.Context, dir, job string, environ []string) (string, error)
 	Log     func(line string)
 }
 
-// followed is what a Resumer remembers of one job between two looks.
+// followed is a Resumer's state for one job.
 type followed struct {
-	next  time.Time // when the cluster is asked again
+	next  time.Time // when to query the cluster again
 	pause time.Duration
-	since time.Time // when it was first found without keepers; zero if it has some
-	said  string    // the last line of the log about it
+	since time.Time // when it was first seen without a coordinator; zero if it has one
+	lastLine  string    // the last line logged about it
 }
 
 func (r *Resumer) store() jobstore.Store { return jobstore.Open(r.Stores, r.Host) }
 
-// Answer answers another host's Ask.
+// Answer responds to another host's Ask with the jobs in this host's store.
 func (r *Resumer) Answer(query []byte) []byte {
 	var q jobstore.Query
 	if json.Unmarshal(query, &q) != nil {
@@ -69,11 +69,11 @@ func (r *Resumer) Answer(query []byte) []byte {
 			c.Events = nil
 		}
 	}
-	text, _ := json.Marshal(report) // else this host counts as silent
+	text, _ := json.Marshal(report) // on failure, this host counts as unreachable
 	return text
 }
 
-// Run looks after the jobs in the host's store until ctx ends.
+// Run monitors the jobs in the host's store until ctx is done.
 func (r *Resumer) Run(ctx context.Context) {
 	r.store().Sweep()
 	tick := time.NewTicker(resumeLook)
@@ -104,7 +104,7 @@ func (r *Resumer) Run(ctx context.Context) {
 	}
 }
 
-// look asks the cluster about a job, and does what is due. It returns the longest pause until the next look.
+// look queries the cluster about a job and acts on the result. It returns the maximum delay before the next query.
 func (r *Resumer) look(ctx context.Context, own jobstore.Copy, f *followed) time.Duration {
 	reports := jobstore.Collect(jobstore.Query{Events: own.Job}, func(query []byte) map[string][]byte { return r.Ask(ctx, query) })
 	a := jobstore.Assess(own.ID, reports)
@@ -126,38 +126,40 @@ func (r *Resumer) look(ctx context.Context, own jobstore.Copy, f *followed) time
 		return resumePauseRunning
 	case a.Busy:
 	case a.State == jobstore.Unknown && time.Since(a.Written) < resumeWithin:
-		r.say(f, "job "+a.Job+" "+a.String())
+		r.log(f, "job "+a.Job+" "+a.String())
 	case !a.Begun:
 		r.conclude(own.Record, nil)
 	case end != nil:
 		r.conclude(a.Record, end)
 	case time.Since(f.since) < time.Duration(turn)*resumeTurn:
-	case a.Absent && time.Since(f.since) < control.LeaseWithin: // ranks that are only cut off end by then
+	case a.Absent && time.Since(f.since) < control.LeaseWithin: // partitioned ranks exit when their leases expire
 	default:
 		if err := r.resume(ctx, a, f.since); err != nil {
-			r.say(f, fmt.Sprintf("job %s can't resume yet: %v", a.Job, err))
+			r.log(f, fmt.Sprintf("job %s can't resume yet: %v", a.Job, err))
 		} else {
-			r.say(f, fmt.Sprintf("job %s was interrupted at step %d, and has resumed", a.Job, a.Steps))
+			r.log(f, fmt.Sprintf("job %s was interrupted at step %d, and has resumed", a.Job, a.Steps))
 		}
 	}
 	return resumePauseWaiting
 }
 
-// say logs a line about a job, unless it repeats the last.
-func (r *Resumer) say(f *followed, line string) {
-	if line != f.said {
+// log logs a line about a job, unless it repeats the previous line.
+func (r *Resumer) log(f *followed, line string) {
+	if line != f.lastLine {
 		r.Log(line)
 	}
-	f.said = line
+	f.lastLine = line
 }
 
-// dismiss ends this host's keeper if it waits for a leader that won't come. It would wait for an hour.
+// dismiss stops this host's coordinator replica if it is waiting for a leader that will never appear. The replica
+// would otherwise wait for an hour.
 func (r *Resumer) dismiss(own jobstore.Copy, a jobstore.Assessment) {
 	if a.State != jobstore.Ended && a.State != jobstore.Interrupted && a.Attempt == own.Attempt {
 		return
 	}
-	// The record is read again, because only its lock proves that the process ID is still the keeper's.
-	if slices.ContainsFunc(r.store().Report().Copies, func(c jobstore.Copy) bool { return c.ID == own.ID && c.Live && c.Orphaned && c.PID == own.PID }) && own.PID > 1 {
-		_ = syscall.Kill(own.PID, syscall.SIGTERM) // it may have ended just now
+	// Read the record again, because only its lock proves that the PID still belongs to the replica.
+	orphan := func(c jobstore.Copy) bool { return c.ID == own.ID && c.Live && c.Orphaned && c.PID == own.PID }
+	if slices.ContainsFunc(r.store().Report().Copies, orphan) && own.PID > 1 {
+		_ = syscall.Kill(own.PID, syscall.SIGTERM) // it may have just exited
 	}
 }

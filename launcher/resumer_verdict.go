@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	resumeWithin  = 30 * 24 * time.Hour // after its interruption, or a job is given up
-	mostFruitless = 5                   // resumes in a row without a newer checkpoint: the job may be what kills its hosts
+	resumeWithin  = 30 * 24 * time.Hour // a job is abandoned if it can't resume within this time
+	maxFruitless = 5                   // limit on consecutive resumes without a new checkpoint, in case the job crashes its hosts
 )
 
-// ending returns the verdict of a job without keepers that is not to resume, or nil if it is to.
+// ending returns the verdict for a job without a coordinator, or nil if the job should resume.
 func ending(a jobstore.Assessment, now time.Time) *job.Verdict {
 	status, kind, why := control.StatusNoHost, control.KindHost, "was interrupted when its hosts went down, and "
 	switch {
@@ -34,7 +34,7 @@ func ending(a jobstore.Assessment, now time.Time) *job.Verdict {
 		why += "has no --checkpoint to resume from"
 	case a.State == jobstore.Lost:
 		why += "most of them have lost its record"
-	case a.Fruitless >= mostFruitless:
+	case a.Fruitless >= maxFruitless:
 		why += fmt.Sprintf("has resumed %d times without saving a newer checkpoint", a.Fruitless)
 	case now.Sub(a.Written) >= resumeWithin:
 		why += fmt.Sprintf("could not resume within %d days", resumeWithin/(24*time.Hour))
@@ -42,7 +42,7 @@ func ending(a jobstore.Assessment, now time.Time) *job.Verdict {
 		return nil
 	}
 	v := &job.Verdict{
-		Job: a.Job, Status: status, Cause: &job.Cause{Rank: -1, Host: keepersName, Kind: kind, Detail: why, Step: a.Steps},
+		Job: a.Job, Status: status, Cause: &job.Cause{Rank: -1, Host: coordinatorsName, Kind: kind, Detail: why, Step: a.Steps},
 		Steps: a.Steps, Saved: a.Saved, Run: a.Run, Started: float64(a.Started.UnixMicro()) / 1e6, Seconds: max(a.Written.Sub(a.Started).Seconds(), 0),
 	}
 	for _, e := range a.Events {
@@ -51,11 +51,11 @@ func ending(a jobstore.Assessment, now time.Time) *job.Verdict {
 	return v
 }
 
-// conclude removes a job from this host's store for good. Before that it publishes v, unless that is nil.
+// conclude permanently removes a job from this host's store. It first publishes v, unless v is nil.
 func (r *Resumer) conclude(record jobstore.Record, v *job.Verdict) {
 	held, err := r.store().Hold(record.ID, math.MaxInt)
 	if err != nil {
-		return // a keeper has it, or it is gone
+		return // a coordinator replica holds it, or it is gone
 	}
 	if v != nil {
 		r.publish(record, *v)
@@ -65,12 +65,13 @@ func (r *Resumer) conclude(record jobstore.Record, v *job.Verdict) {
 	}
 }
 
-// publish leaves a job's verdict in the log, for gorun explain, and in the file of --verdict.
+// publish writes a job's verdict to the log, to the history for gorun explain, and to the --verdict file.
 func (r *Resumer) publish(record jobstore.Record, v job.Verdict) {
 	stored, _, err := r.stored(record.ID)
-	if spec := stored.Spec; err == nil {
+	spec := stored.Spec
+	if err == nil {
 		v.Resume = spec.Options.resumeAfter(v)
-		// The file stays if keepers have written it, or if it is a later job's.
+		// Keep an existing file if the coordinator wrote it, or if it belongs to a later job.
 		if was, ok := readVerdict(spec.Options.Verdict); spec.Options.Verdict != "" && (!ok || was.Job != v.Job && was.Started < v.Started) {
 			err = journal.WriteVerdict(v, spec.Options.Verdict)
 		}
@@ -93,9 +94,9 @@ func readVerdict(path string) (v job.Verdict, ok bool) {
 	return v, err == nil && json.Unmarshal(text, &v) == nil
 }
 
-// withdrawVerdict removes the verdict that a job left when its hosts shut down, because it is running again.
+// withdrawVerdict removes the verdict that a job wrote when its hosts shut down, because the job is running again.
 func withdrawVerdict(path, name string) {
 	if was, ok := readVerdict(path); ok && was.Job == name {
-		_ = os.Remove(path) // another keeper may have been faster
+		_ = os.Remove(path) // another replica may have removed it already
 	}
 }

@@ -17,18 +17,18 @@ import (
 	"github.com/gorun-ml/gorun/launcher/journal"
 )
 
-// mountWithin is how long a job waits for a checkpoint folder that is missing, as one is before it is mounted.
+// mountWithin is how long a job waits for a missing checkpoint directory, which may not be mounted yet.
 const mountWithin = 5 * time.Minute
 
-// resumption is an attempt to start an interrupted job again, from what a host has stored.
+// A resumption is an attempt to restart an interrupted job from a host's stored record.
 type resumption struct {
 	jobstore.Assessment
-	spec  keepSpec // of the attempt that this host has stored
+	spec  coordinatorSpec // spec of the attempt that this host has stored
 	task  []byte
-	files []string // that the task needs
+	files []string // files that the task needs
 }
 
-// stored returns how a job was started, and the paths of its files.
+// stored returns a job's stored spec and the paths of its files.
 func (r *Resumer) stored(id string) (s storedSpec, files []string, err error) {
 	sealed, files, err := r.store().Spec(id)
 	if err == nil {
@@ -37,7 +37,8 @@ func (r *Resumer) stored(id string) (s storedSpec, files []string, err error) {
 	return s, files, err
 }
 
-// resume starts a job again under its name, as gorun --detach does. since is when it was found without keepers.
+// resume restarts a job under its old name, as gorun --detach would. since is when the job was first seen without a
+// coordinator.
 func (r *Resumer) resume(ctx context.Context, a jobstore.Assessment, since time.Time) error {
 	stored, files, err := r.stored(a.ID)
 	if err != nil {
@@ -55,7 +56,7 @@ func (r *Resumer) resume(ctx context.Context, a jobstore.Assessment, since time.
 	}
 	for host, p := range census {
 		if p.Slots > 0 {
-			return fmt.Errorf("its ranks on host %s have not ended", host)
+			return fmt.Errorf("its ranks on host %s are still running", host)
 		}
 	}
 	if a.Saved != "" && !l.remoteCheckpoints() && time.Since(since) < mountWithin {
@@ -79,8 +80,8 @@ func (r *Resumer) resume(ctx context.Context, a jobstore.Assessment, since time.
 	return l.detachQuietly(ctx)
 }
 
-// resize sets the number of ranks that a job resumes with. ranks is what gorun resize has asked for, or 0.
-// An elastic job starts on the slots that are free, and grows later.
+// resize sets the number of ranks that a job resumes with. ranks is the number requested by gorun resize, or 0. An
+// elastic job starts on the free slots and grows later.
 func (o *Options) resize(ranks int, free []hosts.Host) {
 	if !o.elastic() {
 		o.NP = cmp.Or(ranks, o.NP)
@@ -114,24 +115,24 @@ func (r *Resumer) chooseRun(ctx context.Context, l *launch) error {
 	return nil
 }
 
-// detachQuietly is detach for a job that nobody watches. The end of ctx cancels it.
+// detachQuietly is like detach, but discards its output. It stops when ctx is done.
 func (l *launch) detachQuietly(ctx context.Context) error {
 	null, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = null.Close() }() // nothing is kept there
+	defer func() { _ = null.Close() }()
 	if l.out, err = journal.NewOutput(journal.NewSink(null), journal.NewSink(null), journal.Manner{Job: l.job}); err != nil {
 		return err
 	}
-	defer func() { _ = l.out.Close() }() // nobody waits for it
+	defer func() { _ = l.out.Close() }() // the output is discarded
 	signals := make(chan os.Signal, 1)
 	defer context.AfterFunc(ctx, func() { signals <- syscall.SIGTERM })()
 	_, err = l.detach(signals)
 	return err
 }
 
-// offer lets the new keepers fetch the stored files.
+// offer publishes the stored files to the new coordinator replicas.
 func (r *resumption) offer(agents *control.Agents) error {
 	agents.OfferBytes(r.task)
 	for _, path := range r.files {
@@ -142,8 +143,8 @@ func (r *resumption) offer(agents *control.Agents) error {
 	return nil
 }
 
-// carryOver completes the spec of the new attempt, whose first keepers are on the hosts voters.
-func (r *resumption) carryOver(s *keepSpec, voters []string) {
+// carryOver completes the spec of the new attempt. voters lists the hosts of its initial replicas.
+func (r *resumption) carryOver(s *coordinatorSpec, voters []string) {
 	s.UID, s.Wanted = r.spec.UID, max(s.Wanted, r.spec.Wanted)
 	s.Run = r.spec.Run
 	s.Run.Ranks, s.Run.Hosts, s.Run.Resumed = s.Options.NP, s.Names, s.Options.Checkpoint.Resume

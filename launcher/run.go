@@ -1,7 +1,13 @@
-// Package launcher starts the ranks of a job and keeps them alive until there is a verdict.
+// Package launcher runs a distributed training job, as torchrun and horovodrun do. It builds the program, starts
+// its ranks on one or more hosts, and supervises them. It restarts failed ranks, resizes elastic jobs, and reports
+// how the job ended in a [Verdict]. Start with [Run] and [Options].
 //
-// An agent starts candidates and tells of their ends; ranks tell of themselves over the
-// broker; the engine has job decide what to do about it, and does it.
+// An agent on each host starts candidates, which are processes that may become ranks, and reports their exits.
+// Ranks send heartbeats and progress through the broker, an embedded NATS server. The launcher's engine passes
+// these events to the state machine in package job, and performs the actions that it returns.
+//
+// A detached job has no launcher process. Instead, coordinator replicas on its hosts run the same engine and
+// replicate its events with raft. Some exported names and wire formats call these replicas keepers.
 package launcher
 
 import (
@@ -30,18 +36,17 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// errSignalled ends what comes before the ranks.
+// errSignalled is the error for a signal that arrives before the ranks have started.
 type errSignalled struct{ signal syscall.Signal }
 
 func (e errSignalled) Error() string { return "stopped by " + words.Signal(e.signal) }
 
-// Run runs one job to its end, tells people and machines how it ended, and returns the exit
-// status. Each signal that arrives asks it to stop.
-// At its end nothing is left running: it kills all children of this process, whoever
-// started them.
+// Run runs a job to completion, prints and records its verdict, and returns the exit status. Each signal received
+// from signals is a request to stop the job. Before returning, Run kills all child processes of this process,
+// including those that it did not start.
 func Run(o Options, signals <-chan os.Signal) int {
 	began := time.Now()
-	if o.Guards.Benchmark { // leaves no records, and ignores a platform's place for checkpoints
+	if o.Guards.Benchmark { // a benchmark leaves no records, and ignores a platform's checkpoint directory
 		o.State, o.Checkpoint.Dir, o.Checkpoint.Resume = "", "", false
 	}
 	l := &launch{Options: o, job: drawName(o.JobID, knownJobs(o.Runtime, o.State), rand.Reader), began: began}
@@ -58,7 +63,7 @@ func Run(o Options, signals <-chan os.Signal) int {
 	return l.conclude(v, err)
 }
 
-// launch is one call of Run.
+// launch is the state of one call of Run.
 type launch struct {
 	Options
 	job     string
@@ -66,21 +71,21 @@ type launch struct {
 	began   time.Time
 	bin     binary
 	broker  string
-	brokers func(host string) string // of which there are several; nil where there is one
-	ports   map[int]int              // by attempt of a gang
+	brokers func(host string) string // returns a host's broker addresses; nil if there is only one broker
+	ports   map[int]int              // MASTER_PORT by gang attempt
 	out     *journal.Output
 	uploads uploads
 	sites   *sites
 	code    string                         // the program's commit or digest
-	own     []string                       // a keeper's environment
-	setenv  func(name, value string) error // changes that of a keeper's process
-	task    string                         // digest of what other hosts start ranks with
-	dir     string                         // that ranks run in
-	resumed *resumption                    // of a detached job that was interrupted; nil for a new job
+	own     []string                       // a coordinator replica's own environment
+	setenv  func(name, value string) error // changes a coordinator replica's environment
+	task    string                         // digest of the task that other hosts run
+	dir     string                         // the ranks' working directory
+	resumed *resumption                    // set when an interrupted detached job resumes
 	probe   *folderProbe                   // for the agents that are being started; nil for none
 }
 
-// run does all of Run but telling the verdict.
+// run does the work of Run, except for reporting the verdict.
 func (l *launch) run(signals <-chan os.Signal) (job.Verdict, error) {
 	if err := l.check(); err != nil {
 		return job.Verdict{}, err
@@ -103,7 +108,7 @@ func (l *launch) run(signals <-chan os.Signal) (job.Verdict, error) {
 	}
 	folder, remove, err := workFolder(l.job)
 	if err != nil {
-		return job.Verdict{}, refuse("folder for the job: %v%s", err, room(err))
+		return job.Verdict{}, refuse("cannot create the job's directory: %v%s", err, room(err))
 	}
 	defer remove()
 	l.bin, err = l.build(folder, signals)
@@ -130,7 +135,7 @@ func (l *launch) run(signals <-chan os.Signal) (job.Verdict, error) {
 	return l.start(folder, signals)
 }
 
-// settle says which hosts the job uses, and where this one listens.
+// settle chooses the job's hosts and the local listening address.
 func (l *launch) settle() (err error) {
 	if l.sites, err = l.list(); err != nil {
 		return err
@@ -141,7 +146,7 @@ func (l *launch) settle() (err error) {
 	return l.listenFor(l.sites)
 }
 
-// start starts the ranks, here or by those that the job is left to.
+// start runs the job in this process, or detaches it.
 func (l *launch) start(folder string, signals <-chan os.Signal) (job.Verdict, error) {
 	if l.Detach {
 		return l.detach(signals)
@@ -149,24 +154,25 @@ func (l *launch) start(folder string, signals <-chan os.Signal) (job.Verdict, er
 	return l.launch(folder, signals)
 }
 
-// manner is how this process shows the job.
+// manner returns the settings for the job's output.
 func (l *launch) manner() journal.Manner {
 	return journal.Manner{Files: l.Output, Append: l.Checkpoint.Resume, Quiet: l.Quiet, Bare: l.Own, Result: l.Learns, Style: l.style(), Job: l.job}
 }
 
-// room says what to do where there is none for the job's own files.
+// room returns advice for an error in creating the job's temporary files, or "".
 func room(err error) string {
 	switch {
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
-		return ": free some, or name another folder by TMPDIR"
+		return ": free some space, or set TMPDIR to another directory"
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS):
-		return ": name a folder by TMPDIR that you can write to"
+		return ": set TMPDIR to a writable directory"
 	}
 	return ""
 }
 
-// means says by what gradients travel, where ranks are expected to join, and whether they can
-// be read on the way. That ranks of a host can't share memory after all, they say themselves.
+// means returns the part of the job's first line that names the transport and whether it is encrypted. The
+// transport is only shown for ranks that are expected to use the worker API. If shared memory turns out to be
+// unavailable, the ranks report that themselves.
 func (l *launch) means() string {
 	means := ""
 	switch {
@@ -184,7 +190,7 @@ func (l *launch) means() string {
 	return means
 }
 
-// absolute makes the paths that ranks are told independent of where they run.
+// absolute creates the output directories, and makes the paths that are passed to ranks absolute.
 func (l *launch) absolute() error {
 	if l.Flight != "" {
 		dir, err := filepath.Abs(l.Flight)
@@ -197,12 +203,12 @@ func (l *launch) absolute() error {
 		l.Flight = dir
 	}
 	for _, f := range []struct{ flag, path string }{{"--verdict", l.Verdict}, {"--metrics", l.Metrics}} {
-		if f.path == "" || store.IsAddress(f.path) || l.Detach { // whose hosts write them
+		if f.path == "" || store.IsAddress(f.path) || l.Detach { // a detached job's hosts write them
 			continue
 		}
-		if err := os.MkdirAll(filepath.Dir(f.path), 0o755); err != nil { // known now, not at the end
+		if err := os.MkdirAll(filepath.Dir(f.path), 0o755); err != nil { // fail now rather than at the end
 			if f.path == l.Verdict {
-				l.Verdict = "" // there is nowhere to write it to
+				l.Verdict = "" // don't try to write the verdict there
 			}
 			return refuse("%s: %v", f.flag, err)
 		}
@@ -227,7 +233,7 @@ func (l *launch) absolute() error {
 	return nil
 }
 
-// build makes the program executable. A signal ends it.
+// build resolves and compiles the program. A signal cancels it.
 func (l *launch) build(folder string, signals <-chan os.Signal) (binary, error) {
 	if path, err := l.interpret(); path != "" || err != nil {
 		return binary{path: path, name: l.Program}, err
@@ -246,8 +252,8 @@ func (l *launch) build(folder string, signals <-chan os.Signal) (binary, error) 
 	return b, err
 }
 
-// untilSignal is a context that a signal ends, with errSignalled. Until done is called,
-// nobody else gets signals. It returns that error if there was one.
+// untilSignal returns a context that the next signal cancels, with an errSignalled as its cause. It consumes
+// signals until done is called. done returns the errSignalled, if any.
 func untilSignal(signals <-chan os.Signal) (ctx context.Context, done func() error) {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	over, watched := make(chan struct{}), make(chan struct{})
@@ -269,7 +275,7 @@ func untilSignal(signals <-chan os.Signal) (ctx context.Context, done func() err
 	}
 }
 
-// launch starts the control plane and the ranks, and returns when nothing runs any more.
+// launch starts the control plane and the ranks, and returns when everything has exited.
 func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, error) {
 	ctx, cancel := context.WithCancel(l.out.Log.WithContext(context.Background()))
 	defer cancel()
@@ -285,44 +291,47 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 	}
 	defer b.close()
 	l.broker = b.addr()
-	hosts, err := membership.Start(membership.Config{Group: "gorun " + l.job, Host: l.host, Bind: l.Bind, Key: control.GossipKey(secret), Log: logs.Library(l.out.Log, "memberlist"), Decides: true, Pauses: true})
+	hosts, err := membership.Start(membership.Config{
+		Group: "gorun " + l.job, Host: l.host, Bind: l.Bind, Key: control.GossipKey(secret),
+		Log: logs.Library(l.out.Log, "memberlist"), Decides: true, Pauses: true,
+	})
 	if err != nil {
 		return job.Verdict{}, &Refusal{Status: control.StatusNoHost, Text: err.Error()}
 	}
-	defer func() { _ = hosts.Close() }() // nobody is left to be told
+	defer func() { _ = hosts.Close() }() // a failure can't be reported anywhere
 
 	e := newEngine()
-	queue := func(ev job.Event) error { e.tell(ev); return nil }
-	desk, err := l.open(e, b, folder, func() control.Role { return control.Leads }, queue, queue)
+	queue := func(ev job.Event) error { e.post(ev); return nil }
+	endpoints, err := l.open(e, b, folder, func() control.Role { return control.Leads }, queue, queue)
 	if err != nil {
 		return job.Verdict{}, err
 	}
-	defer desk.close()
-	pauses := newPauses(l.out) // agents that are about to start would not wait for this process
+	defer endpoints.close()
+	pauses := newPauses(l.out) // before agents start, because they would not wait for a stopped launcher
 	defer pauses.end()
-	stops := newDeadlines(l.Options, e.tell)
+	stops := newDeadlines(l.Options, e.post)
 	fromAgents := func(ev job.Event) {
 		switch stop, signalled := ev.(job.StopAsked); {
 		case !signalled:
-			e.tell(ev)
+			e.post(ev)
 		case isUserSignal(stop.Signal):
 			e.ask(func() { e.sendOnHere(stop.Signal, time.Now()) })
 		default:
 			stops.stop(stop)
 		}
 	}
-	enlisting, enlisted := untilSignal(signals)
-	others, err := l.enlist(enlisting, desk.hub, l.sites, hosts.Addr(), secret[:], fromAgents)
+	starting, doneStarting := untilSignal(signals)
+	others, err := l.startAgents(starting, endpoints.hub, l.sites, hosts.Addr(), secret[:], fromAgents)
 	if err == nil {
 		defer others.close()
 	}
-	if stopped := enlisted(); stopped != nil {
+	if stopped := doneStarting(); stopped != nil {
 		err = stopped
 	}
 	if err != nil {
 		return job.Verdict{}, err
 	}
-	l.seated()
+	l.leaveQueue()
 	if l.sites.placed == nil {
 		if err := l.place(l.sites); err != nil {
 			return job.Verdict{}, err
@@ -332,7 +341,7 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 	if err := l.offer(others.agents); err != nil {
 		return job.Verdict{}, err
 	}
-	agent := process.NewAgent(secret[:], l.out.Lines, e.tell)
+	agent := process.NewAgent(secret[:], l.out.Lines, e.post)
 	agent.Adopt()
 	spawner := &spawner{host: l.host, own: agent, agents: others.agents, at: map[string]string{}}
 	pauses.spawner, pauses.others = spawner, others
@@ -346,21 +355,24 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 		l.out.Warn(fmt.Sprintf("%v: gorun ps won't show this job", err))
 	}
 	defer entry.Leave()
-	desk.server.EventLog.Begin(l.NP, len(l.sites.names), command, j.Started)
+	endpoints.server.EventLog.Begin(l.NP, len(l.sites.names), command, j.Started)
 	e.views.Lead(true)
 	e.views.Begin(l.described(j.Started))
 
-	scouted := make(chan struct{})
-	scouting, endScouting := context.WithCancel(ctx)
-	defer endScouting()
+	recruited := make(chan struct{})
+	recruiting, stopRecruiting := context.WithCancel(ctx)
+	defer stopRecruiting()
 	go func() {
-		defer close(scouted)
-		others.scout(scouting, e.recruits, agentConfig{Job: l.job, Broker: l.broker, Gossip: hosts.Addr(), Secret: secret[:], Version: l.Version, NICs: l.NICs, Spot: l.Spot})
+		defer close(recruited)
+		others.recruit(recruiting, e.recruits, agentConfig{
+			Job: l.job, Broker: l.broker, Gossip: hosts.Addr(), Secret: secret[:],
+			Version: l.Version, NICs: l.NICs, Spot: l.Spot,
+		})
 	}()
 	asked := make(chan struct{})
 	go func() {
 		defer close(asked)
-		stops.askSlurm(scouting)
+		stops.askSlurm(recruiting)
 	}()
 	relayed := make(chan struct{})
 	go func() {
@@ -374,9 +386,9 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 			case h := <-hosts.Sightings():
 				switch h.State {
 				case rendezvous.Dead:
-					e.tell(job.HostLost{Host: h.Host, Why: job.Unanswered})
+					e.post(job.HostLost{Host: h.Host, Why: job.Unanswered})
 				case rendezvous.Suspect, rendezvous.Registered:
-					e.tell(job.HostPaused{Host: h.Host, Over: h.State == rendezvous.Registered})
+					e.post(job.HostPaused{Host: h.Host, Over: h.State == rendezvous.Registered})
 				}
 			case <-e.over:
 				return
@@ -385,40 +397,40 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 	}()
 	l.out.Note(l.bin.describe() + words.Plural(l.NP, "rank") + " on " + words.Plural(len(l.sites.names), "host") + l.means() + " · job " + l.job)
 	endUserSignals := sendOnUserSignals(e)
-	unheeded := heedNotice(l.Spot, l.Environ, l.out.Warn, func(notice string) {
-		e.tell(job.DrainAsked{Host: l.host, By: notice, Leaves: true, Last: true})
+	stopWatching := watchPreemption(l.Spot, l.Environ, l.out.Warn, func(notice string) {
+		e.post(job.DrainAsked{Host: l.host, By: notice, Leaves: true, Last: true})
 	})
 	v := e.supervise(ctx, j)
-	unheeded()
+	stopWatching()
 	endUserSignals()
 	if ignored := l.ignored(v, j.Idle(v)); ignored != "" {
 		l.out.Note(ignored)
 	}
 	<-relayed
-	endScouting()
-	<-scouted
+	stopRecruiting()
+	<-recruited
 	<-asked
 	v = l.bringBack(others, j.FirstHost(), v, signals)
-	others.close() // before this host's agent ends all that is left, what reaches them too
+	others.close() // before agent.Close, which kills all child processes, including ssh and srun
 	ending, ended := untilSignal(signals)
 	context.AfterFunc(ending, e.views.Hurry)
-	l.endViews(e, v, time.Now()) // and the commands of views
-	_ = ended()                  // the job has its status already
+	l.endViews(e, v, time.Now()) // likewise, because views may run commands
+	_ = ended()                  // the exit status is already decided
 	if left := agent.Close(job.DrainWithin); left > 0 {
-		l.out.Warn(fmt.Sprintf("processes that can't be killed, waiting in the kernel: %d", left))
+		l.out.Warn(fmt.Sprintf("processes that can't be killed because they are blocked in the kernel: %d", left))
 	}
 	if err := metrics.Close(); err != nil {
 		l.out.Warn("--metrics: " + err.Error())
 	}
-	v.Flight = l.flown()
+	v.Flight = l.recordedFlights()
 	forgetFlights(l.State)
 	told := v
 	told.Resume = l.resumeAfter(v)
-	if err := journal.KeepPast(l.State, desk.server.EventLog.Whole(told, time.Now())); err != nil {
-		l.out.Warn(fmt.Sprintf("%v: gorun explain won't know this job; XDG_STATE_HOME names another folder for that", err))
+	if err := journal.KeepPast(l.State, endpoints.server.EventLog.Whole(told, time.Now())); err != nil {
+		l.out.Warn(fmt.Sprintf("%v: gorun explain won't know this job; set XDG_STATE_HOME to use another directory", err))
 	}
-	entry.Leave() // who hears of the end finds the job no more
-	desk.server.Close(told)
+	entry.Leave() // first, so that a client that sees the end no longer finds the job listed
+	endpoints.server.Close(told)
 	return v, nil
 }
 
@@ -439,11 +451,11 @@ func (l *launch) rules() job.Rules {
 		least, most = cmp.Or(l.MinNP, l.NP), cmp.Or(l.MaxNP, l.NP)
 	}
 	capacity := l.sites.capacity
-	if len(l.Hosts) == 0 && l.host != keepersName {
-		capacity = []int{machine.Here().Cores * machine.RanksPerCore} // what check allows
+	if len(l.Hosts) == 0 && l.host != coordinatorsName {
+		capacity = []int{machine.Here().Cores * machine.RanksPerCore} // the limit that check enforces
 	}
 	stacks := ""
-	if dir := l.flightFolder(l.host); dir != "" && l.host != keepersName {
+	if dir := l.flightFolder(l.host); dir != "" && l.host != coordinatorsName {
 		stacks = ", in " + dir
 	}
 	var hostStall time.Duration // by default, only until gossip reports the pause
@@ -455,7 +467,7 @@ func (l *launch) rules() job.Rules {
 		Stacks: stacks, Job: l.job, Host: l.host, NP: l.NP, Spares: l.Spares, Oversubscribe: l.Oversubscribe, Restarts: l.Restarts, GangRestarts: l.RestartsSet,
 		MemoryAdvice: l.MemoryAdvice, Gang: l.Gang, Source: l.bin.source, StartTimeout: l.StartTimeout, Grace: l.Grace,
 		Checkpoint: l.Checkpoint.Dir != "", MinNP: least, MaxNP: most, ElasticTimeout: l.ElasticTimeout, EvictSlow: l.EvictSlow,
-		Joins: l.host == keepersName || l.Reach.Look != nil,
+		Joins: l.host == coordinatorsName || l.Reach.Look != nil,
 		Sites: l.sites.names, Capacity: capacity, Placed: l.sites.placed,
 	}
 }

@@ -19,15 +19,15 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// bundleSums is the file by which a folder is recognized as a bundle.
+// bundleSums is the file that identifies a directory as a bundle.
 const bundleSums = "SHA256SUMS"
 
-// stagingFolder is where files from other hosts wait until the job ends. It is visible, because it
-// has the only copy if gorun is killed before then.
+// stagingFolder returns the directory that holds files from other hosts until the job ends. It is not hidden,
+// because it has the only copy if gorun is killed before then.
 func (l *launch) stagingFolder() string { return filepath.Join(l.dir, "gorun-"+l.job+"-files") }
 
-// placer moves received files into the working directory. It never destroys a file: the program
-// may have meant to append to one, or to refuse it, had it run here.
+// A placer moves received files into the working directory. It never destroys an existing file, because a local run
+// of the program might have appended to that file or refused to overwrite it.
 type placer struct {
 	dir        string // the working directory
 	job        string
@@ -90,7 +90,8 @@ func (p placer) placeAll(f *remoteFolder, first bool) {
 	p.note(fmt.Sprintf("copied %s from host %s to %s", what, f.Host, p.dir))
 }
 
-// placeFile gives a received file its name. If another file has that name, one of the two is renamed.
+// placeFile moves a received file to its destination. If a different file is already there, one of the two is
+// renamed.
 func (p placer) placeFile(f *remoteFolder, name string, first bool) error {
 	from, to := filepath.Join(f.staging, name), filepath.Join(p.dir, name)
 	if err := os.MkdirAll(filepath.Dir(to), 0o777); err != nil {
@@ -104,7 +105,7 @@ func (p placer) placeFile(f *remoteFolder, name string, first bool) error {
 		return err
 	}
 	if existing.IsDir() {
-		return errors.New("a folder has that name here")
+		return errors.New("a directory of that name exists here")
 	}
 	switch here := contentOf(to); {
 	case here != "" && here == contentOf(from):
@@ -127,8 +128,8 @@ func (p placer) placeFile(f *remoteFolder, name string, first bool) error {
 	return moveFile(from, to)
 }
 
-// isSecondBundle reports whether the ranks began a bundle in a folder that holds one here too.
-// Mixing the files of the two would damage both.
+// isSecondBundle reports whether the ranks created a new bundle at a path that holds a different bundle on this
+// host. Mixing their files would corrupt both.
 func (p placer) isSecondBundle(f *remoteFolder, name string) bool {
 	sums := filepath.Join(name, bundleSums)
 	here := contentOf(filepath.Join(p.dir, sums))
@@ -137,7 +138,7 @@ func (p placer) isSecondBundle(f *remoteFolder, name string) bool {
 
 // bundleVersions returns the numbers of the versions that have a model in dir, in order.
 func bundleVersions(dir string) (versions []int) {
-	entries, _ := os.ReadDir(dir) // an unreadable folder is not a bundle
+	entries, _ := os.ReadDir(dir) // an unreadable directory is not a bundle
 	for _, e := range entries {
 		version, notNumber := strconv.Atoi(e.Name())
 		if _, err := os.Stat(filepath.Join(dir, e.Name(), "model.onnx")); err == nil && notNumber == nil {
@@ -151,7 +152,7 @@ func bundleVersions(dir string) (versions []int) {
 // addVersions adds the versions of a received bundle to the local one, as ranks on this host would have.
 func (p placer) addVersions(f *remoteFolder, name string) error {
 	if p.addVersion == nil {
-		return errors.New("a bundle has that name here, and this gorun binary can't add versions to it")
+		return errors.New("a bundle of that name exists here, and this gorun binary can't add versions to it")
 	}
 	from, to := filepath.Join(f.staging, name), filepath.Join(p.dir, name)
 	for _, version := range bundleVersions(from) {
@@ -198,14 +199,14 @@ func moveFile(from, to string) error {
 	if err != nil {
 		return err
 	}
-	defer f.Close() // only read from
+	defer f.Close() // read-only
 	if err := disk.Replace(to, func(w io.Writer) error { _, err := io.Copy(w, f); return err }); err != nil {
 		return err
 	}
 	return cmp.Or(os.Chmod(to, info.Mode().Perm()), os.Remove(from))
 }
 
-// removeEmptyFolders removes dir and the folders below it, except those that contain a file.
+// removeEmptyFolders removes dir and its subdirectories, except those that contain a file.
 func removeEmptyFolders(dir string) {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {

@@ -19,24 +19,24 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// remoteFolder holds the state of one agent's temporary folder, as a launcher or keeper knows it.
+// remoteFolder is the launcher's or coordinator's view of one agent's temporary directory.
 type remoteFolder struct {
 	control.AgentFolder
 	agent string
 
-	staging   string            // local folder that received files are written to; "" before the first
-	originals map[string]string // by name, the digests that changed files were supplied with
-	file      *os.File          // being received
-	sum       hash.Hash         // of file, so far
-	err       error             // the first error of receiving
-	moved     map[string]string // by name, where files are that don't have their own name here
+	staging   string            // local directory for received files; "" before the first file
+	originals map[string]string // original digests of the supplied files that ranks changed, by name
+	file      *os.File          // the file being received
+	sum       hash.Hash         // running checksum of file
+	err       error             // the first receive error
+	moved     map[string]string // new paths of files that were renamed here, by name
 }
 
-// remoteFolders collects the files that ranks have saved in temporary folders on other hosts.
+// remoteFolders collects the files that ranks have saved in temporary directories on other hosts.
 type remoteFolders struct {
 	mu       sync.Mutex
 	all      []*remoteFolder
-	progress chan struct{} // gets a token when an agent is heard; may be nil
+	progress chan struct{} // signaled on each message from an agent; may be nil
 	closed   bool          // no more files are accepted
 }
 
@@ -52,8 +52,8 @@ func (r *remoteFolders) of(agent string) *remoteFolder {
 	return r.all[at]
 }
 
-// note records the state of an agent's folder. It reports whether all of its files have arrived
-// here, so that the agent may delete them.
+// note records the state of an agent's directory. It reports whether all of its files have arrived, in which case
+// the agent may delete them.
 func (r *remoteFolders) note(agent string, state control.AgentFolder) (received bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -70,7 +70,7 @@ func (r *remoteFolders) note(agent string, state control.AgentFolder) (received 
 
 var errTransferOver = errors.New("the launcher accepts no more files")
 
-// receive writes the next piece of a file to a folder of the agent's name below staging.
+// receive writes the next piece of a file to the agent's subdirectory of staging.
 func (r *remoteFolders) receive(agent, staging string, piece control.FilePiece) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -108,7 +108,7 @@ func (f *remoteFolder) write(piece control.FilePiece) error {
 	return err
 }
 
-// create begins a file or makes a link. Names can't lead out of the staging folder.
+// create creates a file or a link. Names can't escape the staging directory.
 func (f *remoteFolder) create(piece control.FilePiece) error {
 	if err := os.MkdirAll(f.staging, 0o777); err != nil {
 		return err
@@ -130,7 +130,7 @@ func (f *remoteFolder) create(piece control.FilePiece) error {
 	return err
 }
 
-// pending returns the agents that have files which have not all arrived.
+// pending returns the agents whose files have not all arrived.
 func (r *remoteFolders) pending() (agents []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -142,8 +142,8 @@ func (r *remoteFolders) pending() (agents []string) {
 	return agents
 }
 
-// await returns when no files are pending, when no agent was heard for transferSilence, or when ctx ends.
-// Files that have not arrived by then stay on their hosts.
+// await waits until no files are pending, no agent has sent anything for transferSilence, or ctx is done. Files
+// that have not arrived by then stay on their hosts.
 func (r *remoteFolders) await(ctx context.Context) {
 	for silent := false; !silent && ctx.Err() == nil && len(r.pending()) > 0; {
 		select {
@@ -166,15 +166,16 @@ func (r *remoteFolders) await(ctx context.Context) {
 	}
 }
 
-// bringBack copies the files that ranks have saved in temporary folders into the working directory,
-// and returns the verdict with their new places. firstHost had rank 0. A signal leaves the files on their hosts.
+// bringBack copies the files that ranks saved in temporary directories into the working directory, and returns the
+// verdict with their new paths. firstHost is the host of rank 0. A signal cancels the copy and leaves the files on
+// their hosts.
 func (l *launch) bringBack(c *remoteAgents, firstHost string, v job.Verdict, signals <-chan os.Signal) job.Verdict {
 	for _, agent := range c.folders.pending() {
 		c.agents.Order(agent, control.AgentOrder{End: true})
 	}
 	ctx, done := untilSignal(signals)
 	c.folders.await(ctx)
-	_ = done() // the job has its status already
+	_ = done() // the exit status is already decided
 	l.placeFiles(c.folders, firstHost)
 	for _, line := range c.folders.warnings() {
 		l.out.Warn(line)

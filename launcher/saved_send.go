@@ -16,23 +16,23 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// transferSilence is how long an agent and its launcher wait for each other while saved files are sent.
+// transferSilence is the idle timeout for transferring saved files from an agent to its launcher.
 const transferSilence = 20 * time.Second
 
-// fileSender is the agent's side of saving the files that ranks write into a temporary folder.
-// It keeps the launcher informed of the folder's state, and sends the files when the agent is dismissed.
-// The files are deleted only after the launcher has confirmed that it has all of them.
+// A fileSender runs in an agent and sends back the files that ranks write into a temporary directory. It keeps the
+// launcher informed of the directory's state, and sends the files when the agent is dismissed. The files are
+// deleted only after the launcher has confirmed that it has all of them.
 type fileSender struct {
 	host   string
-	folder string // the agent's
+	folder string // the agent's directory
 	news   func(context.Context, control.AgentNews) error
 
 	mu      sync.Mutex
-	running map[string]bool     // members that run in the temporary folder
+	running map[string]bool     // members that run in the temporary directory
 	state   control.FolderState // as last reported; "" if no rank has run there
 }
 
-// report tells the launcher of a change of state. It is called with mu held.
+// report sends a state change to the launcher. It is called with mu held.
 func (s *fileSender) report(ctx context.Context, state control.FolderState) error {
 	if state == s.state {
 		return nil
@@ -41,7 +41,7 @@ func (s *fileSender) report(ctx context.Context, state control.FolderState) erro
 	return s.news(ctx, control.AgentNews{Folder: &control.AgentFolder{Host: s.host, Path: filepath.Join(s.folder, ranksFolder), State: state}})
 }
 
-// starting is called before a rank starts in the temporary folder.
+// starting is called before a rank starts in the temporary directory.
 func (s *fileSender) starting(ctx context.Context, member string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -54,8 +54,8 @@ func (s *fileSender) starting(ctx context.Context, member string) {
 	}
 }
 
-// exited is called before the launcher hears that a rank has ended, so that the launcher knows of
-// all files by the time that the job ends.
+// exited is called before a rank's exit is reported, so that the launcher knows about all files by the time the job
+// ends.
 func (s *fileSender) exited(ctx context.Context, member string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -70,8 +70,8 @@ func (s *fileSender) exited(ctx context.Context, member string) {
 	_ = s.report(ctx, state) // the agent notices a lost launcher by itself
 }
 
-// finish is called when all ranks have ended. With send it sends the saved files to the launcher,
-// and reports whether all of them were sent.
+// finish is called when all ranks have exited. If send is set, it sends the saved files to the launcher and reports
+// whether all of them were sent.
 func (s *fileSender) finish(ctx context.Context, send bool) (sent bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -85,9 +85,9 @@ func (s *fileSender) finish(ctx context.Context, send bool) (sent bool) {
 	case send && s.sendAll(ctx) == nil:
 		state = control.FolderSent
 	case !send && s.state == control.FolderHasFiles:
-		return false // that is known already
+		return false // the launcher already knows
 	}
-	if state == control.FolderSent { // the launcher may end ctx as soon as it hears this
+	if state == control.FolderSent { // the launcher may cancel ctx as soon as it receives this
 		ctx = context.WithoutCancel(ctx)
 	}
 	ctx, cancel := context.WithTimeout(ctx, agentLeave)
@@ -126,7 +126,7 @@ func (s *fileSender) sendFile(ctx context.Context, path string, piece control.Fi
 	if err != nil {
 		return err
 	}
-	defer f.Close() // only read from
+	defer f.Close() // read-only
 	sum := sha256.New()
 	for piece.SHA256 == "" {
 		n, err := io.ReadFull(f, buffer)

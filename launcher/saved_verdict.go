@@ -15,7 +15,7 @@ import (
 // savedPhrase matches the phrase that Session.Save, export and pretrained add to a job's last line.
 var savedPhrase = regexp.MustCompile(`^((?:model|adapters) saved to )(.+?)(?:, version ([0-9]+))?$`)
 
-// warnings returns a line for each folder that stays on its host.
+// warnings returns a line for each directory whose files remain on a remote host.
 func (r *remoteFolders) warnings() (lines []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -26,21 +26,23 @@ func (r *remoteFolders) warnings() (lines []string) {
 		case f.State == control.FolderInUse:
 			lines = append(lines, fmt.Sprintf("warning: if the ranks on host %s saved any files, they are in %s", f.Host, place))
 		case f.err != nil:
-			lines = append(lines, fmt.Sprintf("warning: the files that ranks saved stay in the temporary folder %s, because copying them here failed: %v", place, f.err))
+			lines = append(lines, fmt.Sprintf("warning: the files that ranks saved stay in the temporary directory %s, "+
+				"because copying them here failed: %v", place, f.err))
 		default:
-			lines = append(lines, fmt.Sprintf("warning: the files that ranks saved are in the temporary folder %s: copy them before the host clears it", place))
+			lines = append(lines, fmt.Sprintf("warning: the files that ranks saved are in the temporary directory %s: "+
+				"copy them before the host clears it", place))
 		}
 	}
 	return lines
 }
 
-// stays reports whether the folder may still have files on its host.
+// stays reports whether files may remain in the directory on its host.
 func (f *remoteFolder) stays() bool {
 	return f.State != control.FolderEmpty && f.State != control.FolderSent
 }
 
-// correct returns the verdict with the places where the saved files are now. firstHost had rank 0.
-// Files that were received are in dir on ownHost.
+// correct returns the verdict with the current locations of the saved files. firstHost is the host of rank 0.
+// Received files are in dir on ownHost.
 func (r *remoteFolders) correct(v job.Verdict, firstHost, ownHost, dir string) job.Verdict {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -87,7 +89,7 @@ func (r *remoteFolders) correct(v job.Verdict, firstHost, ownHost, dir string) j
 // dir is the working directory.
 func nameHost(phrase, host, dir string) string {
 	match := savedPhrase.FindStringSubmatch(phrase)
-	if match == nil || strings.Contains(match[2], ":") { // an address, or it has its host
+	if match == nil || strings.Contains(match[2], ":") { // a URL, or already prefixed with a host
 		return phrase
 	}
 	path := match[2]
@@ -100,7 +102,7 @@ func nameHost(phrase, host, dir string) string {
 	return match[1] + host + ":" + path + strings.TrimPrefix(phrase, match[1]+match[2])
 }
 
-// nameOf returns a rank's path relative to the folder, and whether it is inside.
+// nameOf returns a rank's path relative to the directory, and whether the path is inside it.
 func (f *remoteFolder) nameOf(path string) (name string, inside bool) {
 	if !filepath.IsAbs(path) {
 		return filepath.Clean(path), !store.IsAddress(path) && !strings.HasPrefix(path, "file:")
@@ -108,7 +110,7 @@ func (f *remoteFolder) nameOf(path string) (name string, inside bool) {
 	return strings.CutPrefix(path, f.Path+string(filepath.Separator))
 }
 
-// localPath returns where a received file or folder was placed.
+// localPath returns where a received file or directory was placed.
 func (f *remoteFolder) localPath(name, dir string) string {
 	for above := name; above != "." && above != ".."; above = filepath.Dir(above) {
 		if to, ok := f.moved[above]; ok {

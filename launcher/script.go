@@ -6,19 +6,19 @@ import (
 	"strings"
 )
 
-// interpreters are programs that are given a script, perhaps with a version: python3.12. Each has the
-// letters of the options that take code or a module instead.
+// interpreters lists programs that take a script argument. Their names may have a version suffix, as in python3.12.
+// Each value holds the option letters that take code or a module instead of a script.
 var interpreters = map[string]string{
 	"bash": "c", "dash": "c", "fish": "c", "ksh": "c", "sh": "c", "zsh": "c",
 	"pypy": "cm", "python": "cm",
 	"julia": "eE", "lua": "e", "node": "ep", "perl": "eE", "php": "r", "Rscript": "e", "ruby": "e", "tclsh": "",
 }
 
-// withValue are the options of python that the next argument belongs to.
+// withValue lists the Python options that take a separate value argument.
 var withValue = []string{"-X", "-W"}
 
-// scriptIn is the number of the argument that is an interpreter's script, -1 for none: the first
-// one that is no option.
+// scriptIn returns the index of an interpreter's script, which is its first non-option argument, or -1 if there is
+// none.
 func scriptIn(program string, args []string) int {
 	name := strings.TrimRight(filepath.Base(program), "0123456789.")
 	code, known := interpreters[name]

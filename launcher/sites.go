@@ -10,21 +10,21 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// sites are the hosts with ranks, and where the slots are at the start.
+// sites holds the job's hosts and the initial placement of its slots.
 type sites struct {
 	listed   []hosts.Host
-	names    []string // in order of their first rank
+	names    []string // hosts with ranks, ordered by their first rank
 	capacity []int
-	placed   []int    // number of the host of each slot; nil as long as slots are not known
-	others   []string // that need an agent
-	taken    []int    // slots of each host that the job takes; nil for those of its ranks
+	placed   []int    // host index of each slot; nil until slot counts are known
+	others   []string // remote hosts, which need an agent
+	taken    []int    // slots that the job takes on each host; nil means one per rank
 	hello    map[string]control.AgentHello
-	places   map[string]destination // where names lead, as far as they were looked up
+	places   map[string]destination // the names resolved so far
 }
 
-// list is the hosts that the job may use, each once and this one by its own name, with the
-// ranks placed where it is known how many each takes. Only hosts that may get ranks are looked
-// up, so that each round can find more of them to be one.
+// list returns the hosts that the job may use, without duplicates, and places the ranks if all slot counts are
+// known. Only hosts that may get ranks are resolved. That can reveal duplicates and change the placement, so list
+// repeats until there are no new names.
 func (l *launch) list() (*sites, error) {
 	s := &sites{listed: slices.Clone(l.Hosts), hello: map[string]control.AgentHello{}, places: map[string]destination{}}
 	if len(s.listed) == 0 {
@@ -36,7 +36,7 @@ func (l *launch) list() (*sites, error) {
 		return nil, refuse("addresses of this host: %v", err)
 	}
 	for np := l.NP; ; l.NP = np {
-		if l.Reach.Keep == nil { // else names are those of agents, and this host has one too
+		if l.Reach.Keep == nil { // on a cluster, the names are those of agents, including this host's
 			s.listed = identify(l.Hosts, l.host, have, s.places)
 		}
 		s.others = nil
@@ -54,7 +54,7 @@ func (l *launch) list() (*sites, error) {
 				return nil, err
 			}
 		}
-		if !l.elastic() { // else it may come to use all of them
+		if !l.elastic() { // an elastic job may use all of them
 			unsure = s.others
 		}
 		if !lookUp(s.places, unsure, l.Reach.Route) {
@@ -63,7 +63,7 @@ func (l *launch) list() (*sites, error) {
 	}
 }
 
-// place puts the ranks on hosts. Hosts without ranks are left out.
+// place assigns ranks to hosts, and drops hosts without ranks.
 func (l *launch) place(s *sites) (err error) {
 	defer func() { err = l.sourced(err) }()
 	for i := range s.listed {
@@ -90,7 +90,7 @@ func (l *launch) place(s *sites) (err error) {
 	switch {
 	case l.Spread:
 		policy = hosts.Spread
-	case l.Reach.Look != nil: // nobody has put the hosts of a cluster in order
+	case l.Reach.Look != nil: // a cluster's hosts have no user-defined order
 		policy = hosts.Fewest
 	}
 	placed, err := hosts.Place(s.listed, l.NP, policy, l.Oversubscribe)
@@ -116,13 +116,13 @@ func (l *launch) place(s *sites) (err error) {
 	case l.Oversubscribe:
 	case l.elastic():
 		s.take(l.MaxNP)
-	case l.Reach.Look != nil: // the rest of the cluster's slots are for all
+	case l.Reach.Look != nil: // leave the cluster's other slots to other jobs
 		s.take(l.NP)
 	}
 	return nil
 }
 
-// take has each host take as many ranks as it has, and what the job may grow to of the rest.
+// take limits each host's capacity to its placed ranks, plus free slots for growth. most is the size limit.
 func (s *sites) take(most int) {
 	more := most - len(s.placed)
 	for i, slots := range s.capacity {
@@ -138,7 +138,7 @@ func (s *sites) take(most int) {
 	s.taken = s.capacity
 }
 
-// ranksOn is how many ranks are placed on a host: as long as none are, one.
+// ranksOn returns the number of slots that the job takes on a host. Before placement it returns 1.
 func (s *sites) ranksOn(name string) (n int) {
 	if i := slices.Index(s.names, name); s.taken != nil && i >= 0 {
 		return s.taken[i]

@@ -15,20 +15,20 @@ const scontrolWithin = 2 * time.Second
 // slurmJob is the Slurm job that gorun runs in.
 type slurmJob struct {
 	id       string
-	scontrol func(ctx context.Context, args ...string) string // its output; "" if it fails
+	scontrol func(ctx context.Context, args ...string) string // returns its output, or "" if it fails
 	killWait time.Duration                                    // from SIGTERM to SIGKILL; 0 if unknown
-	overTime time.Duration                                    // that a job may run past its end time; below 0 for no limit
-	end      time.Time                                        // as the environment has it; zero if unknown
+	overTime time.Duration                                    // how long a job may run past its end time; negative for no limit
+	end      time.Time                                        // end time from the environment; zero if unknown
 }
 
-// newSlurmJob asks Slurm how it ends jobs. If Slurm does not answer, gorun knows of no deadline.
+// newSlurmJob queries Slurm's settings for terminating jobs. If Slurm does not answer, gorun assumes no deadline.
 func newSlurmJob(id string, environ []string) *slurmJob {
 	s := &slurmJob{id: id, scontrol: func(ctx context.Context, args ...string) string {
 		ctx, cancel := context.WithTimeout(ctx, scontrolWithin)
 		defer cancel()
 		cmd := exec.CommandContext(ctx, "scontrol", args...)
 		cmd.Env, cmd.WaitDelay = append(slices.Clone(environ), "SLURM_TIME_FORMAT=%s"), time.Second/10
-		out, _ := cmd.Output() // then it has printed nothing of use
+		out, _ := cmd.Output() // a failed command prints nothing useful
 		return string(out)
 	}}
 	end, _ := lookIn(environ)("SLURM_JOB_END_TIME")
@@ -56,12 +56,12 @@ func (s *slurmJob) configure(config string) {
 	}
 }
 
-// slurmEnding are the states of a job whose processes Slurm kills after KillWait.
+// slurmEnding lists the job states in which Slurm kills processes after KillWait.
 var slurmEnding = []string{"COMPLETING", "CANCELLED", "TIMEOUT", "PREEMPTED", "DEADLINE", "NODE_FAIL", "FAILED", "OUT_OF_MEMORY", "REQUEUED", "PENDING"}
 
-// killsAt returns when gorun's ranks must have ended, after a signal that came at the given time. It
-// returns the zero time if there is no deadline or Slurm does not tell. A signal to a job that still
-// runs is only a warning, so its deadline follows from the job's end time.
+// killsAt returns the deadline for gorun's ranks to exit after a signal at the given time. It returns the zero time
+// if there is no deadline or it is unknown. A signal to a job that is still running is only a warning, so the
+// deadline then depends on the job's end time.
 func (s *slurmJob) killsAt(ctx context.Context, signalled time.Time) time.Time {
 	if s.killWait == 0 {
 		return time.Time{}

@@ -9,15 +9,15 @@ import (
 	"path/filepath"
 )
 
-// storedSpec is how a detached job was started, as keepers store it. It is encrypted on disk, because it has
-// tokens and forwarded variables, and state folders are often shared or backed up.
+// storedSpec is the stored description of how a detached job was started. It is encrypted on disk, because it
+// contains tokens and forwarded environment variables, and state directories are often shared or backed up.
 type storedSpec struct {
-	Spec keepSpec
-	Task []byte // what ranks are started with; nil for a job that can't resume
+	Spec coordinatorSpec
+	Task []byte // the encoded control.Task; nil for a job that can't resume
 }
 
 // sealSpec returns a spec in its stored form, and the paths of the other files that the job needs to resume.
-func sealSpec(spec *keepSpec, key []byte) (sealed []byte, files []string, err error) {
+func sealSpec(spec *coordinatorSpec, key []byte) (sealed []byte, files []string, err error) {
 	s := storedSpec{Spec: *spec}
 	for _, path := range spec.offers {
 		switch {
@@ -41,7 +41,7 @@ func sealSpec(spec *keepSpec, key []byte) (sealed []byte, files []string, err er
 	return box.Seal(nil, nil, text, nil), files, nil
 }
 
-// openSpec reads what sealSpec has returned.
+// openSpec decrypts and decodes the result of sealSpec.
 func openSpec(sealed, key []byte) (s storedSpec, err error) {
 	box, err := specCipher(key)
 	if err != nil {

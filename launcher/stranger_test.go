@@ -63,7 +63,7 @@ func TestStrangersAtTheBroker(t *testing.T) {
 			}
 			hello := []byte{22, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3} // the beginning of one of TLS
 			stranger.Attack(t, stranger.Port{
-				Addr: b.addr(), Member: member, Patience: strangerSeconds * time.Second, Memory: 64 << 20,
+				Addr: b.addr(), Member: member, Patience: authTimeoutSeconds * time.Second, Memory: 64 << 20,
 				Openings: [][]byte{hello, []byte("CONNECT {"), []byte("PUB job 1000\r\n")},
 				Claims:   [][]byte{{22, 3, 1, 0x3f, 0xff, 1, 0xff, 0xff, 0xff}, []byte("PUB job 2000000000\r\n"), []byte("CONNECT ")},
 			})
@@ -79,7 +79,7 @@ func TestStrangersAtTheBrokersOwnPort(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, err := startBrokerAmong(t.Context(), "127.0.0.1", server.RANDOM_PORT, secret, brokers{self: "a", port: free[0]})
+	b, err := startBrokerAmong(t.Context(), "127.0.0.1", server.RANDOM_PORT, secret, brokerCluster{self: "a", port: free[0]})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,14 +102,14 @@ func TestStrangersAtTheBrokersOwnPort(t *testing.T) {
 	}
 	hello := []byte{22, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3}
 	stranger.Attack(t, stranger.Port{
-		Addr: net.JoinHostPort("127.0.0.1", strconv.Itoa(free[0])), Member: member, Patience: strangerSeconds * time.Second, Memory: 64 << 20,
+		Addr: net.JoinHostPort("127.0.0.1", strconv.Itoa(free[0])), Member: member, Patience: authTimeoutSeconds * time.Second, Memory: 64 << 20,
 		Openings: [][]byte{hello, []byte("CONNECT {")},
 		Claims:   [][]byte{{22, 3, 1, 0x3f, 0xff, 1, 0xff, 0xff, 0xff}, []byte("RMSG job 2000000000\r\n")},
 	})
 }
 
 func TestHalfOfTheFilesAreForTheBroker(t *testing.T) {
-	for files, want := range map[uint64]int{0: mostConnections, 1024: 512, 1 << 40: mostConnections} {
+	for files, want := range map[uint64]int{0: maxConnections, 1024: 512, 1 << 40: maxConnections} {
 		if got := connections(files); got != want {
 			t.Errorf("of %d files %d are for connections, want %d", files, got, want)
 		}

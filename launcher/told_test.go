@@ -19,8 +19,8 @@ import (
 // more, also one that knows of it from another's memory alone.
 func TestNobodyWritesAfterTheEnd(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "m.jsonl")
-	newKeeper := func() *keeper {
-		k := &keeper{engine: newEngine(), l: &launch{Options: Options{Metrics: path}}}
+	newKeeper := func() *coordinator {
+		k := &coordinator{engine: newEngine(), l: &launch{Options: Options{Metrics: path}}}
 		k.metrics = new(journal.MetricsFile)
 		if err := k.metrics.Write([]journal.Metrics{{Generation: 1, Step: 7}}); err != nil {
 			t.Fatal(err)
@@ -58,9 +58,9 @@ func TestNobodyWritesAfterTheEnd(t *testing.T) {
 	if err := second.Restore(memory); err != nil {
 		t.Fatal(err)
 	}
-	for _, k := range []*keeper{first, second} {
+	for _, k := range []*coordinator{first, second} {
 		k.write(true)
-		if there() || !k.isTold() {
+		if there() || !k.isFinalized() {
 			t.Error("a keeper writes metrics that were moved away")
 		}
 	}
@@ -70,9 +70,9 @@ func TestNobodyWritesAfterTheEnd(t *testing.T) {
 // waits reports no more: who leads next tells of them.
 func TestReportsAreKeptUntilTold(t *testing.T) {
 	far, near := control.Report{Member: "a", Generation: 2, Step: 9}, control.Report{Member: "b", Generation: 2, Step: 7}
-	k := &keeper{engine: newEngine()}
+	k := &coordinator{engine: newEngine()}
 	k.news, k.share = map[string]control.Report{"a": far, "b": near}, k.propose
-	k.tellReports() // another leads
+	k.commitReports() // another leads
 	if len(k.news) != 2 {
 		t.Fatalf("a keeper that doesn't lead forgets: %v are left", k.news)
 	}
@@ -99,7 +99,7 @@ func (d *dismissals) dismiss(agent string) { d.agents = append(d.agents, agent) 
 
 func TestAnAgentThatComesAfterTheEndIsToldToEnd(t *testing.T) {
 	told := &dismissals{}
-	k := &keeper{engine: newEngine()}
+	k := &coordinator{engine: newEngine()}
 	k.agent = told
 	close(k.over)
 	late := control.AgentNews{Host: "h5+3fa2c1", Hello: &control.AgentHello{Host: "h5", Slots: 2}}

@@ -11,30 +11,30 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// A Queue is where a job waits for slots of a cluster.
+// A Queue is where a job waits for a cluster's slots.
 type Queue interface {
-	// Wait returns when it is the job's turn: the hosts with the slots that it may take, and those that
-	// may keep it if it is detached. say is told how it stands.
+	// Wait blocks until it is the job's turn. It returns the hosts with the slots that the job may take, and the
+	// hosts that may run a detached job's coordinator replicas. It calls say with status updates.
 	Wait(ctx context.Context, w Wanted, say func(string)) (free []hosts.Host, keep []string, err error)
-	// Outrun says whether somebody else has had the slots since: the job waits on.
+	// Outrun reports whether another job took the slots first. If so, the job keeps waiting.
 	Outrun() bool
-	// Leave gives the job's place up. It may be called again.
+	// Leave gives up the job's place in the queue. It is idempotent.
 	Leave()
 }
 
-// Wanted is what a job waits for.
+// Wanted describes the slots that a job is waiting for.
 type Wanted struct {
 	Job   string
-	Slots int  // without which it doesn't begin
-	More  bool // it also takes slots that nobody else waits for
+	Slots int  // minimum number needed to start
+	More  bool // the job also takes slots that no other job is waiting for
 }
 
-// wanted is what the job needs to begin with np ranks, 0 for as many as there are slots.
+// wanted returns what the job needs to start with np ranks. If np is 0, it takes all available slots.
 func (l *launch) wanted(np int) Wanted {
 	return Wanted{Job: l.job, Slots: max(np, l.MinNP, 1) + l.Spares, More: np == 0 || l.MaxNP > np}
 }
 
-// inTurn begins the job when it is its turn. All that can be wrong with the program is known by then.
+// inTurn waits in the queue and then starts the job. The program has already been built and checked.
 func (l *launch) inTurn(folder string, signals <-chan os.Signal) (job.Verdict, error) {
 	defer l.Reach.Queue.Leave()
 	for np := l.NP; ; {
@@ -54,23 +54,23 @@ func (l *launch) inTurn(folder string, signals <-chan os.Signal) (job.Verdict, e
 		if stopped := (errSignalled{}); err == nil || errors.As(err, &stopped) || !l.Reach.Queue.Outrun() {
 			return v, err
 		}
-		if err := os.RemoveAll(outputIn(folder)); err != nil { // else the next turn finds it there
+		if err := os.RemoveAll(outputIn(folder)); err != nil { // the next attempt must not find old output
 			return v, err
 		}
 	}
 }
 
-// outputIn is where a job's output is kept in its folder.
+// outputIn returns the path of the stored output in a job's directory.
 func outputIn(folder string) string { return filepath.Join(folder, "output") }
 
-// seated is called when the job has its slots.
-func (l *launch) seated() {
+// leaveQueue is called when the job has its slots.
+func (l *launch) leaveQueue() {
 	if l.Reach.Queue != nil {
 		l.Reach.Queue.Leave()
 	}
 }
 
-// spare finds slots for a job that grows.
+// spare returns the function that finds slots for a growing job.
 func (r Reach) spare() func(context.Context) ([]hosts.Host, error) {
 	if r.Spare != nil {
 		return r.Spare
@@ -78,13 +78,13 @@ func (r Reach) spare() func(context.Context) ([]hosts.Host, error) {
 	return r.Look
 }
 
-// mayWait says what else to do where there are too few slots; "" where waiting would be of no use.
+// mayWait returns a hint about --wait for an error about too few slots, or "" if waiting would not help.
 func (l *launch) mayWait(free []hosts.Host) string {
 	slots := 0
 	for _, h := range free {
 		slots += h.Slots
 	}
-	if l.Reach.Keep == nil || l.NP <= slots { // not by agents
+	if l.Reach.Keep == nil || l.NP <= slots { // Keep is nil without a cluster
 		return ""
 	}
 	return "; with --wait the job starts when there are enough"

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// untidyLines are what go build says where go.mod or go.sum lacks a module. Its own advice, go get, fails
-// for a module that is replaced by a folder, and names one package of many.
+// untidyLines match go build's errors for a module that is missing from go.mod or go.sum. Its own advice, go get,
+// fails for a module that is replaced by a directory, and names only one of many packages.
 var untidyLines = []*regexp.Regexp{
 	regexp.MustCompile(`(missing go\.sum entry .*?)(?: \(imported by .*\))?; to add`),
 	regexp.MustCompile(`(no required module provides package \S+); to add`),
@@ -14,7 +14,7 @@ var untidyLines = []*regexp.Regexp{
 	regexp.MustCompile(`(updates to go\.mod needed)`),
 }
 
-// untidy is what go.mod or go.sum lacks by the first such line; "" for nothing.
+// untidy returns the first such error in go build's output, or "" if there is none.
 func untidy(said string) string {
 	for line := range strings.Lines(said) {
 		for _, pattern := range untidyLines {
@@ -26,7 +26,7 @@ func untidy(said string) string {
 	return ""
 }
 
-// where says in which folder a go command is to be run, if not in this one.
+// where returns " in DIR" if go commands must run in another directory, and "" otherwise.
 func (t target) where() string {
 	if t.dir == "" {
 		return ""

@@ -6,8 +6,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// ignored returns a line about the flags that had no effect on a job that has ended; "" for none. An idle job is one
-// whose ranks never called worker.Run.
+// ignored returns a line about the flags that had no effect on a finished job, or "". idle reports whether the
+// ranks never called worker.Run.
 func (o *Options) ignored(v job.Verdict, idle bool) string {
 	limit := o.Guards.MaxSteps
 	switch {
@@ -23,8 +23,8 @@ func (o *Options) ignored(v job.Verdict, idle bool) string {
 	return ""
 }
 
-// unused returns a line about the flags that had nothing to do in a job without worker.Run; "" for none.
-// stepped is set if its ranks have reported steps nevertheless.
+// unused returns a line about the flags that had no effect on a job without worker.Run, or "". stepped reports
+// whether its ranks reported steps anyway.
 func (o *Options) unused(stepped bool) string {
 	var flags []string
 	for _, f := range []struct {
@@ -45,9 +45,9 @@ func (o *Options) unused(stepped bool) string {
 	if flags == nil {
 		return ""
 	}
-	line := strings.Join(flags, ", ") + ": no rank has called worker.Run, so that the program has to do this itself"
+	line := strings.Join(flags, ", ") + ": no rank called worker.Run, so the program must do this itself"
 	if strings.HasSuffix(o.Program, ".py") {
-		line += ", or to train in elastic.run of gorun's Python package"
+		line += ", or train inside elastic.run of gorun's Python package"
 	}
 	if o.Encrypt {
 		line += `; torch's backend "gorun" does encrypt`

@@ -21,14 +21,15 @@ import (
 	"github.com/gorun-ml/gorun/launcher/journal"
 )
 
-// Objects can't grow, so a file is sent whole each time: after uploadEvery, and so much later where
-// it is large that uploadRate bytes a second are not exceeded.
+// Objects can't be appended to, so a file is uploaded whole each time. That happens every uploadEvery, or less
+// often if needed to stay below uploadRate bytes per second.
 const (
 	uploadEvery = 30 * time.Second
 	uploadRate  = 1 << 20
 )
 
-// upload is a folder that stands for objects of a store: --metrics or --output with an address.
+// An upload is a local directory that is mirrored to an object store. It is used when --metrics or --output is a
+// URL.
 type upload struct {
 	flag   string
 	bucket *store.Bucket
@@ -36,25 +37,25 @@ type upload struct {
 	sent   map[string]sent // by name
 }
 
-// sent is what the store has of a file.
+// sent records the last upload of a file.
 type sent struct {
 	bytes int64
 	at    time.Time
 }
 
-// due says whether a file that has grown to a size is sent again while the job runs.
+// due reports whether the rate limit allows another upload of a file of the given size.
 func (s sent) due(bytes int64, now time.Time) bool {
 	return now.Sub(s.at) >= time.Duration(bytes/uploadRate)*time.Second
 }
 
-// uploads sends the files of a job to their stores, while it runs and at its end.
+// uploads sends a job's files to their object stores, periodically and at the end of the job.
 type uploads struct {
 	all  []*upload
-	stop context.CancelFunc // nil until they are followed
+	stop context.CancelFunc // nil until follow is called
 	busy *sync.WaitGroup
 }
 
-// resolve turns file:// into paths, and refuses addresses that gorun can't write to.
+// resolve converts file:// URLs to paths, and rejects URLs that gorun can't write to.
 func (o *Options) resolve() error {
 	for _, f := range []struct {
 		flag string
@@ -65,7 +66,7 @@ func (o *Options) resolve() error {
 			err = o.checkObjects(place, f.path != &o.Output)
 		}
 		if err != nil {
-			*f.path = "" // there is nowhere to write it to
+			*f.path = "" // don't try to write there
 			return refuse("%s %v", f.flag, err)
 		}
 		*f.path = place
@@ -73,10 +74,10 @@ func (o *Options) resolve() error {
 	return nil
 }
 
-// checkObjects refuses an address that can't be reached with what is known of it. It sends nothing.
+// checkObjects validates an object store URL and its settings. It sends no requests.
 func (o *Options) checkObjects(address string, one bool) error {
 	if _, name := mirror.Split(address); one && name == "" {
-		return fmt.Errorf("%s: is a folder, want a file", address)
+		return fmt.Errorf("%s: is a directory, want a file", address)
 	}
 	b, err := store.Open(address, lookIn(o.Environ))
 	if err != nil {
@@ -86,8 +87,8 @@ func (o *Options) checkObjects(address string, one bool) error {
 	return nil
 }
 
-// stage has the job write files in the place of objects. They begin as what the store has where
-// the job resumes; else the store's are emptied, as files would be.
+// stage redirects outputs that are object store URLs to local files. A resumed job first downloads the existing
+// objects. A new job truncates them, as it would files.
 func (l *launch) stage(ctx context.Context) error {
 	if store.IsAddress(l.Metrics) {
 		prefix, name := mirror.Split(l.Metrics)
@@ -127,10 +128,11 @@ func (l *launch) newUpload(flag, prefix string) (*upload, error) {
 	return u, nil
 }
 
-// begin takes over an object, or makes it an empty one. Either shows now whether the store can be used.
-func (u *upload) begin(ctx context.Context, name string, goOn bool) error {
+// begin downloads an object if resume is set, and otherwise truncates it. Either way, an unusable store is detected
+// early.
+func (u *upload) begin(ctx context.Context, name string, resume bool) error {
 	file := filepath.Join(u.dir, name)
-	if goOn {
+	if resume {
 		err := u.bucket.Download(ctx, name, file)
 		if info, unseen := os.Stat(file); err == nil && unseen == nil {
 			u.sent[name] = sent{bytes: info.Size()}
@@ -143,13 +145,13 @@ func (u *upload) begin(ctx context.Context, name string, goOn bool) error {
 	return u.bucket.Put(ctx, name, mirror.Body(nil))
 }
 
-// beginLogs takes over the files of an earlier job's ranks, or removes them.
-func (u *upload) beginLogs(ctx context.Context, goOn bool) error {
+// beginLogs downloads an earlier job's rank logs if resume is set, and otherwise deletes them.
+func (u *upload) beginLogs(ctx context.Context, resume bool) error {
 	objects, err := u.bucket.List(ctx)
 	for _, o := range objects {
 		switch ours, _ := path.Match("rank-*.log", o.Name); {
 		case err != nil || !ours:
-		case goOn:
+		case resume:
 			err = u.begin(ctx, o.Name, true)
 		default:
 			err = u.bucket.Delete(ctx, o.Name)
@@ -158,7 +160,7 @@ func (u *upload) beginLogs(ctx context.Context, goOn bool) error {
 	return err
 }
 
-// send uploads the files that have grown: all of them, or those that are due.
+// send uploads the files that have grown. Unless all is set, it skips those that are not due.
 func (u *upload) send(ctx context.Context, all bool) error {
 	files, err := os.ReadDir(u.dir)
 	for _, f := range files {
@@ -167,7 +169,7 @@ func (u *upload) send(ctx context.Context, all bool) error {
 			continue
 		}
 		if err = u.sendFile(ctx, f.Name(), info.Size()); err != nil {
-			break // the others would wait as long
+			break // the other files would time out too
 		}
 	}
 	if err != nil {
@@ -176,13 +178,13 @@ func (u *upload) send(ctx context.Context, all bool) error {
 	return nil
 }
 
-// sendFile uploads the first bytes of a file, by a copy, because it may grow meanwhile.
+// sendFile uploads a copy of the first bytes of a file, because the file may grow during the upload.
 func (u *upload) sendFile(ctx context.Context, name string, bytes int64) error {
 	f, err := os.Open(filepath.Join(u.dir, name))
 	if err != nil {
 		return err
 	}
-	defer f.Close() // only read from
+	defer f.Close() // read-only
 	draft, err := disk.Draft(u.dir, func(w io.Writer) error {
 		_, err := io.CopyN(w, f, bytes)
 		return err
@@ -197,7 +199,8 @@ func (u *upload) sendFile(ctx context.Context, name string, bytes int64) error {
 	return err
 }
 
-// follow sends what has grown, every so often, until end is called. It warns once of each store that fails.
+// follow periodically uploads the files that have grown, until end is called. It warns once for each store that
+// fails.
 func (us *uploads) follow(every time.Duration, warn func(string)) {
 	var ctx context.Context
 	ctx, us.stop = context.WithCancel(context.Background())
@@ -212,14 +215,15 @@ func (us *uploads) follow(every time.Duration, warn func(string)) {
 				}
 				if err := u.send(ctx, false); err != nil && !warned && ctx.Err() == nil {
 					warned = true
-					warn(err.Error() + ": it is tried again")
+					warn(err.Error() + ": will retry")
 				}
 			}
 		})
 	}
 }
 
-// end sends the rest. What can't be sent stays on this host, and the errors say where.
+// end uploads the remaining data. Files that can't be uploaded stay on this host, and the errors name their
+// directory.
 func (us *uploads) end() (failed []error) {
 	if us.stop != nil {
 		us.stop()
@@ -227,16 +231,16 @@ func (us *uploads) end() (failed []error) {
 	}
 	for _, u := range us.all {
 		if err := u.send(context.Background(), true); err != nil {
-			failed = append(failed, fmt.Errorf("%w: it is kept in %s", err, u.dir))
+			failed = append(failed, fmt.Errorf("%w: a local copy is kept in %s", err, u.dir))
 		} else {
-			_ = os.RemoveAll(u.dir) // a temporary folder
+			_ = os.RemoveAll(u.dir) // a temporary directory
 		}
 		u.bucket.Close()
 	}
 	return failed
 }
 
-// writeVerdict leaves the verdict in a file or in an object, whole or not at all.
+// writeVerdict atomically writes the verdict to a file or an object.
 func (l *launch) writeVerdict(v job.Verdict) error {
 	place, err := mirror.Resolve(l.Verdict)
 	if err != nil {
@@ -248,7 +252,7 @@ func (l *launch) writeVerdict(v job.Verdict) error {
 	prefix, name := mirror.Split(place)
 	text, err := json.Marshal(v)
 	if err != nil || name == "" {
-		return fmt.Errorf("verdict: %s: %w", place, cmp.Or(err, errors.New("is a folder, want a file")))
+		return fmt.Errorf("verdict: %s: %w", place, cmp.Or(err, errors.New("is a directory, want a file")))
 	}
 	b, err := store.Open(prefix, lookIn(l.Environ))
 	if err == nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// sendOnUserSignals sends SIGUSR1 and SIGUSR2 on to all ranks, until end is called. What they
-// mean is the program's matter: schedulers announce with them that a job's time is almost over.
+// sendOnUserSignals forwards SIGUSR1 and SIGUSR2 to all ranks until end is called. The program decides what they
+// mean. Schedulers use them to announce that a job's time is almost up.
 func sendOnUserSignals(e *engine) (end func()) {
 	received, over, done := make(chan os.Signal, 1), make(chan struct{}), make(chan struct{})
 	signal.Notify(received, syscall.SIGUSR1, syscall.SIGUSR2)
@@ -19,7 +19,7 @@ func sendOnUserSignals(e *engine) (end func()) {
 		for {
 			select {
 			case n := <-received:
-				e.ask(func() { e.sendOn(n.(syscall.Signal)) }) // Notify was asked for no others
+				e.ask(func() { e.sendOn(n.(syscall.Signal)) }) // both subscribed signals have this type
 			case <-over:
 				return
 			}
@@ -32,26 +32,26 @@ func sendOnUserSignals(e *engine) (end func()) {
 	}
 }
 
-// sendOn sends a signal to the processes of all ranks. It is called with mu held.
+// sendOn forwards a signal to all ranks. It is called with mu held.
 func (e *engine) sendOn(n syscall.Signal) {
-	e.out.Note(words.Signal(n) + ": sent on to all ranks")
+	e.out.Note(words.Signal(n) + ": forwarded to all ranks")
 	e.sentOn = signalAt{n, time.Now()}
 	for _, member := range e.job.Living() {
 		e.agent.signal(member, n)
 	}
 }
 
-// sameSignalWithin is the time in which Slurm is taken to deliver one signal to all nodes.
+// sameSignalWithin is the time within which Slurm is assumed to deliver one signal to all nodes.
 const sameSignalWithin = time.Second
 
-// sendOnHere sends a signal to the ranks of this host, once. Slurm has sent it to the job's steps, and
-// so to all other ranks, but not to the batch script. It is called with mu held.
+// sendOnHere forwards a signal once to the ranks on this host. Slurm sent it to the job's steps, and so to all
+// other ranks, but not to the batch script. It is called with mu held.
 func (e *engine) sendOnHere(n syscall.Signal, now time.Time) {
 	if e.sentOn.signal == n && now.Sub(e.sentOn.at) < sameSignalWithin {
 		return
 	}
 	e.sentOn = signalAt{n, now}
-	e.out.Note(words.Signal(n) + " to the job's steps: sent on to the ranks of this host")
+	e.out.Note(words.Signal(n) + " to the job's steps: forwarded to the ranks on this host")
 	for _, member := range e.job.Living() {
 		if e.agent.isLocal(member) {
 			e.agent.signal(member, n)
@@ -59,5 +59,5 @@ func (e *engine) sendOnHere(n syscall.Signal, now time.Time) {
 	}
 }
 
-// isUserSignal reports whether a signal's meaning is the program's matter.
+// isUserSignal reports whether n is SIGUSR1 or SIGUSR2, whose meaning is up to the program.
 func isUserSignal(n syscall.Signal) bool { return n == syscall.SIGUSR1 || n == syscall.SIGUSR2 }

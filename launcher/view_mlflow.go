@@ -7,18 +7,18 @@ import (
 	"github.com/gorun-ml/gorun/launcher/view/mlflow"
 )
 
-// mlflowView is on where MLFLOW_TRACKING_URI is set. It never refuses a job, because the variable may be
+// mlflowView is enabled if MLFLOW_TRACKING_URI is set. Its errors never fail a job, because the variable may be
 // meant for the program.
 func mlflowView() viewKind {
 	const name = "MLFLOW_TRACKING_URI"
 	return viewKind{
 		name: name, variables: []string{"MLFLOW_*"}, holds: mlflow.Holds,
 		count: func(l *launch) int { return one(l.viewSetting(name) != "" && !l.Views.NoMLflow) },
-		open: func(_ context.Context, at viewing, run view.Run) (view.View, error) {
+		open: func(_ context.Context, at viewContext, run view.Run) (view.View, error) {
 			v, err := mlflow.Open(mlflow.Config{Lookup: at.viewVariable, Note: at.out.Note, Warn: at.warner(name)}, run)
 			if err != nil {
-				at.warner(name)(err.Error() + "; the job goes on, and --no-mlflow leaves the variable to the program")
-				return unseen{}, nil
+				at.warner(name)(err.Error() + "; the job continues, and --no-mlflow leaves the variable to the program")
+				return noopView{}, nil
 			}
 			return v, nil
 		},

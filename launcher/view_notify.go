@@ -8,10 +8,10 @@ import (
 	"github.com/gorun-ml/gorun/launcher/view/notify"
 )
 
-// mostNotified bounds how often --notify is given.
-const mostNotified = 16
+// maxNotifyTargets limits how often --notify may be given.
+const maxNotifyTargets = 16
 
-// notified are the targets of --notify, or else that of GORUN_NOTIFY.
+// notified returns the targets of --notify, or else the one in GORUN_NOTIFY.
 func (l *launch) notified() []string {
 	if target, _ := lookIn(l.Views.Environ)("GORUN_NOTIFY"); target != "" && len(l.Views.Notify) == 0 {
 		return []string{target}
@@ -24,8 +24,8 @@ func notifyView() viewKind {
 		name: "--notify", variables: []string{"GORUN_NOTIFY"},
 		count: func(l *launch) int { return len(l.notified()) },
 		check: func(l *launch) error {
-			if len(l.notified()) > mostNotified {
-				return errors.New("is given more than 16 times: have one command tell the others")
+			if len(l.notified()) > maxNotifyTargets {
+				return errors.New("is given more than 16 times: use one command that notifies several targets")
 			}
 			for _, target := range l.notified() {
 				if err := notify.Check(target, !l.Detach); err != nil && len(l.Views.Notify) == 0 {
@@ -36,7 +36,7 @@ func notifyView() viewKind {
 			}
 			return nil
 		},
-		open: func(_ context.Context, at viewing, run view.Run) (view.View, error) {
+		open: func(_ context.Context, at viewContext, run view.Run) (view.View, error) {
 			return notify.New(at.notified()[at.nth], merge(at.own, at.Environ), run), nil
 		},
 	}

@@ -10,7 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/view/otel"
 )
 
-// openOTel gives a keeper's process the user's variables first, because the library reads them there.
+// openOTel opens the OpenTelemetry view. On a coordinator replica it first sets the user's OTEL_* variables,
+// because the library reads the process environment.
 func (l *launch) openOTel(ctx context.Context, warn func(string), run view.Run) (view.View, error) {
 	for _, variable := range variablesIn(l.Views.Environ, []string{"OTEL_*"}) {
 		name, value, _ := strings.Cut(variable, "=")

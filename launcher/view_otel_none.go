@@ -10,5 +10,5 @@ import (
 )
 
 func (*launch) openOTel(context.Context, func(string), view.Run) (view.View, error) {
-	return nil, errors.New("this binary only trains; make build makes bin/gorun, which has all views")
+	return nil, errors.New("this binary only trains; for this feature, use bin/gorun from make build")
 }

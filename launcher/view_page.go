@@ -16,7 +16,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// pageView is the live page. Every keeper serves it, so that it outlives any of them.
+// pageView is the live page. Every coordinator replica serves it, so that it survives the loss of any one.
 func pageView() viewKind {
 	return viewKind{
 		name: "--listen", everywhere: true, check: (*launch).checkPage, open: openPage,
@@ -24,7 +24,7 @@ func pageView() viewKind {
 	}
 }
 
-// checkPage reads the token, completes the address, and refuses a port that is taken.
+// checkPage reads the token, completes the address, and checks that the port is free.
 func (l *launch) checkPage() (err error) {
 	v := &l.Views
 	if v.Listen == "" {
@@ -41,7 +41,7 @@ func (l *launch) checkPage() (err error) {
 	case !l.Detach:
 		err = page.Free(address)
 	case strings.HasSuffix(address, ":0"):
-		err = errors.New("the keepers of a detached job need a port that you know, such as :9400")
+		err = errors.New("a detached job needs a fixed port, such as :9400")
 	}
 	if err != nil {
 		return refuse("--listen %s: %v", words.Line(v.Listen), err)
@@ -50,7 +50,7 @@ func (l *launch) checkPage() (err error) {
 	return nil
 }
 
-// Bounds on the length of a token. Nothing limits how often it can be guessed.
+// Limits on a token's length. It must be long, because guesses are not rate-limited.
 const shortestToken, longestToken = 16, 1024
 
 func readToken(path string) (string, error) {
@@ -58,19 +58,20 @@ func readToken(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	defer func() { _ = f.Close() }() // only read from
+	defer func() { _ = f.Close() }() // read-only
 	text, err := io.ReadAll(io.LimitReader(f, 4*longestToken))
 	if err != nil {
 		return "", err
 	}
 	token := strings.TrimSpace(string(bom.Decode(text)))
 	if len(token) < shortestToken || len(token) > longestToken || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		return "", fmt.Errorf("want one word of %d to %d ASCII characters, as openssl rand -hex 16 writes it", shortestToken, longestToken)
+		return "", fmt.Errorf("want one word of %d to %d ASCII characters, such as the output of openssl rand -hex 16", shortestToken, longestToken)
 	}
 	return token, nil
 }
 
-// pagePort says why a keeper can't have the page's port. It tries for a while, because other keepers of its host try too.
+// pagePort returns an error if a coordinator replica can't get the page's port. It retries briefly, because other
+// replicas on the host probe the port too.
 func pagePort(v Views) (err error) {
 	if v.Listen == "" {
 		return nil
@@ -86,13 +87,13 @@ func pagePort(v Views) (err error) {
 	return refuse("--listen %s: %v", v.Listen, err)
 }
 
-func openPage(_ context.Context, at viewing, run view.Run) (view.View, error) {
+func openPage(_ context.Context, at viewContext, run view.Run) (view.View, error) {
 	return page.Open(page.Config{
-		Address: at.Views.Listen, Token: at.Views.Token, Log: at.desk.server.Steering().Log,
+		Address: at.Views.Listen, Token: at.Views.Token, Log: at.endpoints.server.Steering().Log,
 		Ranks: func() []job.RankState { return at.engine.ps().([]job.RankState) },
 		Listening: func(url string, err error) {
 			if err != nil {
-				at.out.Warn(fmt.Sprintf("--listen: %v; the job goes on, and its page comes when the port is free", err))
+				at.out.Warn(fmt.Sprintf("--listen: %v; the job continues, and serves its page once the port is free", err))
 				return
 			}
 			at.out.Note("live page at " + url)
@@ -100,12 +101,12 @@ func openPage(_ context.Context, at viewing, run view.Run) (view.View, error) {
 	}, run), nil
 }
 
-// tellPages says where the keepers of a detached job serve its page.
-func (l *launch) tellPages() {
+// printPageURLs prints where a detached job's coordinator replicas serve its live page.
+func (l *launch) printPageURLs() {
 	if l.Views.Listen == "" {
 		return
 	}
-	hosts := l.keeperHosts()
-	hosts = hosts[:min(len(hosts), firstKeepers)]
-	l.out.Note("live page at " + page.URL(l.Views.Listen, hosts[0]) + ", on each host that keeps the job: " + strings.Join(hosts, ", "))
+	hosts := l.coordinatorHosts()
+	hosts = hosts[:min(len(hosts), maxVoters)]
+	l.out.Note("live page at " + page.URL(l.Views.Listen, hosts[0]) + ", on each coordinator host: " + strings.Join(hosts, ", "))
 }

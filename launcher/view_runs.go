@@ -7,12 +7,12 @@ import (
 	"github.com/gorun-ml/gorun/launcher/view/runs"
 )
 
-// runsView keeps every run for gorun runs and gorun compare. Each keeper does so on its own host.
+// runsView records every run for gorun runs and gorun compare. Each coordinator replica records it on its own host.
 func runsView() viewKind {
 	return viewKind{
 		name: "gorun runs", everywhere: true,
 		count: func(l *launch) int { return one(l.State != "") },
-		open: func(_ context.Context, at viewing, run view.Run) (view.View, error) {
+		open: func(_ context.Context, at viewContext, run view.Run) (view.View, error) {
 			return runs.Keep(at.State, run), nil
 		},
 	}

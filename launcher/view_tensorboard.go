@@ -11,8 +11,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/view/tensorboard"
 )
 
-// tensorboardView is --tensorboard with a folder or, where remote is true, with an object store.
-// Only that needs credentials, and keeps steps waiting.
+// tensorboardView is --tensorboard with a directory or, if remote is set, with an object store. Only the remote
+// kind needs credentials and buffers steps.
 func tensorboardView(remote bool) viewKind {
 	kind := viewKind{
 		name: "--tensorboard",
@@ -25,14 +25,15 @@ func tensorboardView(remote bool) viewKind {
 				return err
 			}
 			if info, err := os.Stat(dir); err == nil && !info.IsDir() {
-				return refuse("--tensorboard %s: is a file, want a folder", dir)
+				return refuse("--tensorboard %s: is a file, want a directory", dir)
 			}
 			if l.Detach && !filepath.IsAbs(dir) {
-				return refuse("--tensorboard of a detached job is written on one of its hosts: give an absolute path on a file system that they share, or s3://BUCKET/PREFIX")
+				return refuse("--tensorboard of a detached job is written on one of its hosts: " +
+					"give an absolute path on a shared file system, or s3://BUCKET/PREFIX")
 			}
 			return nil
 		},
-		open: func(_ context.Context, at viewing, run view.Run) (view.View, error) {
+		open: func(_ context.Context, at viewContext, run view.Run) (view.View, error) {
 			return tensorboard.Open(at.Views.TensorBoard, at.viewVariable, run)
 		},
 	}
@@ -42,15 +43,15 @@ func tensorboardView(remote bool) viewKind {
 	return kind
 }
 
-// checkHistograms refuses histograms that nobody would take, or see.
+// checkHistograms validates --histograms, which needs --tensorboard and the worker API.
 func (o *Options) checkHistograms() error {
 	switch n := o.Views.Histograms; {
 	case n < 0:
 		return refuse("--histograms %d: want a number of steps, such as 100", n)
 	case n > 0 && o.Views.TensorBoard == "":
-		return refuse("--histograms %d: where to? name the folder with --tensorboard DIR", n)
+		return refuse("--histograms %d: needs a TensorBoard directory: add --tensorboard DIR", n)
 	case n > 0 && o.Gang:
-		return refuse("--histograms and --gang: choose one: gorun sees no parameters of a program that does not call worker.Run")
+		return refuse("--histograms and --gang: choose one: gorun can't read the parameters of a program that does not call worker.Run")
 	}
 	return nil
 }

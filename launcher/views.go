@@ -13,36 +13,37 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// Views says how a run is shown. Keepers get it as JSON.
+// Views configures a run's dashboards and notifications. Coordinator replicas receive it as JSON.
 type Views struct {
-	Notify      []string // webhooks and commands that hear of losses and of the end
-	TensorBoard string   // a folder, or s3://bucket/prefix
-	Histograms  int      // steps between two histograms of the parameters; 0 for none
-	NoMLflow    bool     // MLFLOW_TRACKING_URI is the program's alone
+	Notify      []string // webhooks and commands to notify of failures and of the job's end
+	TensorBoard string   // a directory, or s3://bucket/prefix
+	Histograms  int      // steps between parameter histograms; 0 for none
+	NoMLflow    bool     // ignore MLFLOW_TRACKING_URI, which is meant for the program
 
-	// Environ has the variables of Options.Environ that views read. Run fills it.
+	// Environ holds the variables of Options.Environ that views read. Run fills it in.
 	Environ []string
 
 	Listen    string // address of the live page; "" for none
-	TokenFile string // has what the page asks for
+	TokenFile string // file with the live page's access token
 	Token     string // Run reads it from TokenFile
 }
 
-// viewKind is a row of the table of views.
+// A viewKind describes one kind of view.
 type viewKind struct {
-	name       string        // as the user asks for it; lines about the view begin so
-	variables  []string      // that it reads by l.viewVariable, also on keepers; NAME* for all that begin so
-	everywhere bool          // every keeper runs it, not only the leader
-	holds      time.Duration // how long it may keep steps in memory before it writes them
-	// count is how many of this kind the job has: one(condition) for most.
+	name       string        // the flag or variable that enables it; prefixes its messages
+	variables  []string      // variables that it reads with l.viewVariable, also on coordinators; NAME* matches a prefix
+	everywhere bool          // every coordinator replica runs it, not only the leader
+	holds      time.Duration // how long it may buffer steps before writing them
+	// count returns the job's number of views of this kind. Most kinds use one(condition).
 	count func(l *launch) int
-	// check refuses bad input, where gorun was typed and before the program is built. It may complete l.Views.
+	// check validates the settings on the launcher's host, before the program is built. It may complete l.Views.
 	check func(l *launch) error
-	// open runs on the view's own goroutine, on the launcher or a keeper. It is nil where the build lacks the view.
-	open func(ctx context.Context, at viewing, run view.Run) (view.View, error)
+	// open runs on the view's own goroutine, in the launcher or a coordinator replica. It is nil if the build omits
+	// the view.
+	open func(ctx context.Context, at viewContext, run view.Run) (view.View, error)
 }
 
-// viewKinds is the table of views. Each row's function stands in a file view_NAME.go.
+// viewKinds returns all kinds of views. Each is defined in a file view_NAME.go.
 func viewKinds() []viewKind {
 	return []viewKind{
 		runsView(),
@@ -54,12 +55,12 @@ func viewKinds() []viewKind {
 	}
 }
 
-// viewing is what a view may ask about the job. The engine's mutex is not held while it does.
-type viewing struct {
+// viewContext gives a view access to the job. The view uses it without holding the engine's mutex.
+type viewContext struct {
 	*launch
 	engine *engine
-	desk   *desk
-	nth    int // of its kind, from 0
+	endpoints   *endpoints
+	nth    int // index among the views of its kind
 }
 
 func one(asked bool) int {
@@ -69,7 +70,7 @@ func one(asked bool) int {
 	return 0
 }
 
-// viewVariable is os.LookupEnv for views: what the user had set, or else what a keeper's host has.
+// viewVariable is os.LookupEnv for views. It prefers the user's environment to that of a coordinator's host.
 func (l *launch) viewVariable(name string) (string, bool) {
 	if value, ok := lookIn(l.Views.Environ)(name); ok {
 		return value, true
@@ -77,27 +78,27 @@ func (l *launch) viewVariable(name string) (string, bool) {
 	return lookIn(l.own)(name)
 }
 
-// viewSetting is a variable without the space around it; "" where it is not set.
+// viewSetting returns a variable's value with surrounding space trimmed, or "" if it is not set.
 func (l *launch) viewSetting(name string) string {
 	value, _ := l.viewVariable(name)
 	return strings.TrimSpace(value)
 }
 
-// warner has a view warn the user under its name.
+// warner returns a function that prints warnings prefixed with a view's name.
 func (l *launch) warner(name string) func(line string) {
 	return func(line string) { l.out.Warn(name + ": " + words.Line(line)) }
 }
 
-// unseen stands for a view that can't work, once the user has read why.
-type unseen struct{}
+// noopView replaces a view that failed to open, after the user has been warned.
+type noopView struct{}
 
-func (unseen) Show(context.Context, view.Batch) error { return nil }
-func (unseen) Close(context.Context) error            { return nil }
+func (noopView) Show(context.Context, view.Batch) error { return nil }
+func (noopView) Close(context.Context) error            { return nil }
 
-// isRun reports whether views show the job. They leave out benchmarks, and gorun's own programs that don't learn.
+// isRun reports whether views show the job. They skip benchmarks and built-in programs that don't train.
 func (l *launch) isRun() bool { return !l.Guards.Benchmark && (!l.Own || l.Learns) }
 
-// checkViews takes the views' variables from the environment, and refuses what a view can't do.
+// checkViews copies the views' variables from the environment and validates each view's settings.
 func (l *launch) checkViews() error {
 	l.Views.Environ = nil
 	if !l.isRun() {
@@ -109,9 +110,9 @@ func (l *launch) checkViews() error {
 		var err error
 		switch {
 		case kind.count(l) == 0:
-			l.Views.Environ = before // keepers get no secret that they don't need
+			l.Views.Environ = before // don't send coordinators secrets that they don't need
 		case kind.open == nil:
-			err = errors.New("this binary only trains; make build makes bin/gorun, which has all views")
+			err = errors.New("this binary only trains; for this feature, use bin/gorun from make build")
 		case kind.check != nil:
 			err = kind.check(l)
 		}
@@ -124,7 +125,7 @@ func (l *launch) checkViews() error {
 	return nil
 }
 
-// variablesIn picks variables by their names, or by the beginnings of those.
+// variablesIn returns the variables in environ that match one of names. A trailing * matches a prefix.
 func variablesIn(environ, names []string) []string {
 	return slices.DeleteFunc(slices.Clone(environ), func(variable string) bool {
 		return !slices.ContainsFunc(names, func(name string) bool {
@@ -134,8 +135,8 @@ func variablesIn(environ, names []string) []string {
 	})
 }
 
-// newViews are the views that the job has asked for.
-func (l *launch) newViews(e *engine, d *desk) *view.Set {
+// newViews returns the views that are enabled for the job.
+func (l *launch) newViews(e *engine, d *endpoints) *view.Set {
 	var sources []view.Source
 	for _, kind := range viewKinds() {
 		if !l.isRun() || kind.open == nil {
@@ -148,7 +149,7 @@ func (l *launch) newViews(e *engine, d *desk) *view.Set {
 				s.Name = fmt.Sprintf("%s (%d of %d)", kind.name, i+1, n)
 			}
 			s.Open = func(ctx context.Context, run view.Run) (view.View, error) {
-				return kind.open(ctx, viewing{l, e, d, i}, run)
+				return kind.open(ctx, viewContext{l, e, d, i}, run)
 			}
 			sources = append(sources, s)
 		}
@@ -156,11 +157,11 @@ func (l *launch) newViews(e *engine, d *desk) *view.Set {
 	return view.NewSet(sources, l.out.Warn)
 }
 
-// endViews shows how the job has ended, and waits a few seconds for the views at most.
+// endViews sends the verdict to the views, and waits at most a few seconds for them to finish.
 func (l *launch) endViews(e *engine, v job.Verdict, at time.Time) {
 	public := l.Options
 	public.Command = view.Masked(l.Command)
-	v.Resume, v.Flight = public.resumeAfter(v), l.flown()
+	v.Resume, v.Flight = public.resumeAfter(v), l.recordedFlights()
 	events := e.eventLog.Whole(v, at)
 	e.views.End(events[len(events)-1], v)
 }

@@ -13,16 +13,16 @@ import (
 	"github.com/gorun-ml/gorun/launcher/private"
 )
 
-// Names in the temporary folder that a gorun process has for a job.
+// Names in a gorun process's temporary directory for a job.
 const (
 	heldFile     = ".held"     // locked while the process lives
 	suppliedFile = ".supplied" // lists the files that gorun put into ranksFolder
-	copiesFolder = ".programs" // copies of programs, on a host without a cache folder
+	copiesFolder = ".programs" // copies of programs, on a host without a cache directory
 	ranksFolder  = "work"      // where ranks run, on a host that lacks the launcher's working directory
 )
 
-// workFolder makes a folder for a job's files on this host, and cleans up after processes that were killed.
-// remove deletes the folder, except for files that ranks have saved in it.
+// workFolder creates a directory for a job's files on this host, and cleans up after killed processes. remove
+// deletes the directory, except for files that ranks have saved in it.
 func workFolder(job string) (path string, remove func(), err error) {
 	sweep(os.TempDir())
 	if path, err = os.MkdirTemp("", "gorun-"+job+"-"); err != nil { // 0700
@@ -32,7 +32,7 @@ func workFolder(job string) (path string, remove func(), err error) {
 	if err != nil {
 		return "", nil, errors.Join(err, os.RemoveAll(path))
 	}
-	// Locked before it has its name, or another process would take the folder for left behind.
+	// Lock the file before naming it, or another process could take the directory for abandoned.
 	if err = private.Lock(held); err == nil {
 		err = os.Rename(held.Name(), filepath.Join(path, heldFile))
 	}
@@ -45,9 +45,9 @@ func workFolder(job string) (path string, remove func(), err error) {
 	}, nil
 }
 
-// sweep cleans the folders of processes that no longer run.
+// sweep cleans up the directories of processes that have exited.
 func sweep(dir string) {
-	left, _ := filepath.Glob(filepath.Join(dir, "gorun-*", heldFile)) // no pattern of ours is bad
+	left, _ := filepath.Glob(filepath.Join(dir, "gorun-*", heldFile)) // the pattern is valid
 	for _, name := range left {
 		f, err := os.OpenFile(name, os.O_RDWR, 0)
 		if err != nil {
@@ -60,11 +60,11 @@ func sweep(dir string) {
 	}
 }
 
-// cleanFolder removes a job's folder. If ranks have saved files in it, only gorun's own files are
-// removed. That includes heldFile, so no later sweep looks at the folder again.
+// cleanFolder removes a job's directory. If ranks have saved files in it, only gorun's own files are removed. That
+// includes heldFile, so later sweeps skip the directory.
 func cleanFolder(folder string) {
 	if _, err := os.Lstat(filepath.Join(folder, ranksFolder)); errors.Is(err, fs.ErrNotExist) || !hasSavedFiles(folder) {
-		_ = os.RemoveAll(folder) // what stays is in the system's folder for such files
+		_ = os.RemoveAll(folder) // leftovers are in the system's temporary directory
 		return
 	}
 	for name, original := range readSupplied(folder) {
@@ -78,7 +78,7 @@ func cleanFolder(folder string) {
 	}
 }
 
-// ownFiles are the entries of an agent's folder that no rank has saved.
+// ownFiles lists gorun's own entries in an agent's directory.
 var ownFiles = []string{copiesFolder, suppliedFile, heldFile}
 
 // supplied describes a file as gorun put it into ranksFolder.
@@ -93,8 +93,8 @@ func (s supplied) matches(info fs.FileInfo) bool {
 	return info.Size() == s.Bytes && info.ModTime().UnixNano() == s.Modified
 }
 
-// writeSupplied stores the list of supplied files, by their paths relative to folder. It is on
-// disk so that another process can clean the folder if this one is killed.
+// writeSupplied stores the list of supplied files, by their paths relative to folder. The list is on disk so that
+// another process can clean up if this one is killed.
 func writeSupplied(folder string, files map[string]supplied) error {
 	return disk.Replace(filepath.Join(folder, suppliedFile), func(w io.Writer) error { return gob.NewEncoder(w).Encode(files) })
 }
@@ -105,7 +105,7 @@ func readSupplied(folder string) (files map[string]supplied) {
 	if err != nil {
 		return nil
 	}
-	defer f.Close() // only read from
+	defer f.Close() // read-only
 	if gob.NewDecoder(f).Decode(&files) != nil {
 		return nil
 	}
@@ -143,7 +143,7 @@ func walkSavedFiles(folder string, visit func(name string, info fs.FileInfo, ori
 	})
 }
 
-// hasSavedFiles reports whether ranks have saved files in folder. A folder that can't be read may have some.
+// hasSavedFiles reports whether ranks have saved files in folder. It returns true if folder can't be read.
 func hasSavedFiles(folder string) bool {
 	return walkSavedFiles(folder, func(string, fs.FileInfo, string) error { return fs.ErrExist }) != nil
 }

@@ -79,7 +79,7 @@ func TestFoldersOfJobsThatStartTogether(t *testing.T) {
 func TestSweepKeepsSavedFiles(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{"gorun-saved-1", "gorun-idle-1"} {
-		s := newSupplies(filepath.Join(dir, name), "", func(_ string, w io.Writer) error {
+		s := newStager(filepath.Join(dir, name), "", func(_ string, w io.Writer) error {
 			_, err := io.WriteString(w, "given")
 			return err
 		})

@@ -6,47 +6,47 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// workerEvents makes events of what workers say, and hands them to tell: a control.Handler.
-type workerEvents struct{ tell func(job.Event) error }
+// workerEvents is a control.Handler that converts workers' messages to events and passes them to post.
+type workerEvents struct{ post func(job.Event) error }
 
-// Registered tells that a candidate is ready.
-func (v workerEvents) Registered(m rendezvous.Member) error { return v.tell(job.Registered{Member: m}) }
+// Registered is called when a candidate is ready to join.
+func (v workerEvents) Registered(m rendezvous.Member) error { return v.post(job.Registered{Member: m}) }
 
-// Reported tells of a step that one rank has completed.
-func (v workerEvents) Reported(r control.Report) { _ = v.tell(job.Reported{Report: r}) } // it may be lost
+// Reported is called when a rank has completed a step.
+func (v workerEvents) Reported(r control.Report) { _ = v.post(job.Reported{Report: r}) } // best effort
 
-// Pulsed tells that a rank lives.
-func (v workerEvents) Pulsed(p control.Pulse) { _ = v.tell(job.Pulsed{Pulse: p}) } // it may be lost
+// Pulsed is called for each heartbeat.
+func (v workerEvents) Pulsed(p control.Pulse) { _ = v.post(job.Pulsed{Pulse: p}) } // best effort
 
-// Failed tells why a rank gives up.
-func (v workerEvents) Failed(f control.Failure) error { return v.tell(job.Failed{Failure: f}) }
+// Failed is called when a rank reports its own failure.
+func (v workerEvents) Failed(f control.Failure) error { return v.post(job.Failed{Failure: f}) }
 
-// Finished tells that a rank's training function has returned.
-func (v workerEvents) Finished(f control.Finish) error { return v.tell(job.Finished{Finish: f}) }
+// Finished is called when a rank's training function has returned.
+func (v workerEvents) Finished(f control.Finish) error { return v.post(job.Finished{Finish: f}) }
 
-// Saved tells of a durable checkpoint.
-func (v workerEvents) Saved(c control.Saved) error { return v.tell(job.Saved{Saved: c}) }
+// Saved is called when a checkpoint is durable.
+func (v workerEvents) Saved(c control.Saved) error { return v.post(job.Saved{Saved: c}) }
 
-// Stranded tells of a rank that lives and has lost its connections.
-func (v workerEvents) Stranded(c control.Stranded) error { return v.tell(job.Stranded{Stranded: c}) }
+// Stranded is called when a live rank has lost its connections to its peers.
+func (v workerEvents) Stranded(c control.Stranded) error { return v.post(job.Stranded{Stranded: c}) }
 
-// Current is told by who knows all that was decided: of several keepers, one whose word the
-// others take in.
-func (v workerEvents) Current() error { return v.tell(job.Tick{}) }
+// Current returns nil if this engine's state is up to date. A coordinator replica proves that by committing a tick.
+func (v workerEvents) Current() error { return v.post(job.Tick{}) }
 
-// Said tells what a worker wants people to read.
+// Said is called with a worker's message for the user.
 func (v workerEvents) Said(member, line string) error {
-	return v.tell(job.Said{Member: member, Line: line})
+	return v.post(job.Said{Member: member, Line: line})
 }
 
-// keptEvents is workerEvents for one of several engines: a control.Recorder.
-type keptEvents struct {
+// replicatedEvents extends workerEvents to a control.Recorder, for an engine in a coordinator replica.
+type replicatedEvents struct {
 	workerEvents
 	e *engine
 }
 
-// Recorded tells ranks which reports another keeper may still need.
-func (v keptEvents) Recorded() (written control.Receipt, ready bool) {
+// Recorded returns a receipt for the reports written so far. Ranks keep later reports, which another replica may
+// need.
+func (v replicatedEvents) Recorded() (written control.Receipt, ready bool) {
 	v.e.mu.Lock()
 	defer v.e.mu.Unlock()
 	if v.e.job == nil || v.e.stale {

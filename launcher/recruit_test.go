@@ -22,7 +22,7 @@ func scouted(ctx context.Context, boot func(ctx context.Context, host string) er
 		return nil, boot(ctx, names[0])
 	}
 	want := func() job.Recruiting { return job.Recruiting{Slots: 2} }
-	newRemoteAgents(l, func(job.Event) {}, nil, 0).scout(ctx, want, agentConfig{Lasting: true})
+	newRemoteAgents(l, func(job.Event) {}, nil, 0).recruit(ctx, want, agentConfig{Lasting: true})
 }
 
 // unreachable takes as long as ssh to a host that is off.
@@ -72,8 +72,8 @@ func TestASlowHostDelaysTheNextByASecond(t *testing.T) {
 			cancel()
 			return nil
 		}, "slow", "good")
-		if took := time.Since(began); took != scoutEvery+scoutNext || slow != 1 {
-			t.Errorf("the second host was tried after %v and the first %d times, want %v and once", took, slow, scoutEvery+scoutNext)
+		if took := time.Since(began); took != recruitEvery+recruitStagger || slow != 1 {
+			t.Errorf("the second host was tried after %v and the first %d times, want %v and once", took, slow, recruitEvery+recruitStagger)
 		}
 	})
 }
@@ -84,9 +84,10 @@ func TestAnUnreachableHostIsLeftAlone(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		var failed time.Time
-		want := scoutPause
+		want := recruitBackoff
 		scouted(ctx, func(ctx context.Context, _ string) error {
-			if pause := time.Since(failed); !failed.IsZero() {
+			pause := time.Since(failed)
+			if !failed.IsZero() {
 				if pause < want {
 					t.Errorf("it is tried again after %v, want %v at least", pause, want)
 				}
@@ -96,7 +97,7 @@ func TestAnUnreachableHostIsLeftAlone(t *testing.T) {
 			failed = time.Now()
 			return err
 		}, "x1")
-		if want == scoutPause {
+		if want == recruitBackoff {
 			t.Error("it is never tried again")
 		}
 	})

@@ -17,34 +17,35 @@ import (
 )
 
 const (
-	storeLook     = time.Second      // between two looks at whether the record has changed
-	storeProgress = 3 * time.Second  // between two writes if only steps and events have
-	storeAgain    = 30 * time.Second // until a store that has failed is tried again
-	// departureEchoes is how long after its own bounds a job's failure is still blamed on a host that shut down.
+	storeLook     = time.Second      // interval between checks for a changed record
+	storeProgress = 3 * time.Second  // interval between writes if only steps and events have changed
+	storeAgain    = 30 * time.Second // delay before retrying a store that failed
+	// departureEchoes is added to the job's own timeouts to get the period in which a failure is attributed to a
+	// host shutdown.
 	departureEchoes = time.Minute
 )
 
-// storedJob is a keeper's record of its job on the host's disk.
+// storedJob is a coordinator replica's record of its job on the local disk.
 type storedJob struct {
 	store jobstore.Store
 	key   []byte // encrypts the spec
 
 	mu      sync.Mutex
-	held    *jobstore.Held  // nil until it has the lock
-	closed  bool            // nothing is written any more
-	essence jobstore.Record // of the last write, without what changes all the time
+	held    *jobstore.Held  // nil until the lock is acquired
+	closed  bool            // no further writes are allowed
+	essence jobstore.Record // the last written record, without its fast-changing fields
 	written time.Time
-	failed  time.Time // when it last did
+	failed  time.Time // time of the last failed write
 }
 
-// intents is what a job's log says about whether it should resume. The engine's mu guards it.
+// intents holds the facts from a job's log that determine whether it should resume. The engine's mu guards it.
 type intents struct {
-	stoppedBy string    // who has asked for a stop
+	stoppedBy string    // who requested a stop
 	departed  time.Time // when a host was last about to shut down
 	ranks     int       // after gorun resize
 }
 
-// note takes in a record of the log. decided reports whether the job acted on it.
+// note updates i from a log record. decided reports whether the job acted on the record.
 func (i *intents) note(r job.Record, decided bool) {
 	switch {
 	case r.Signal != nil:
@@ -70,13 +71,13 @@ func (i intents) suspends(o *Options, v job.Verdict, ended time.Time) bool {
 	return false
 }
 
-// claim writes the first record of a keeper that the launcher has started. An attempt to resume fails unless it
-// gets the records of the last voters. Any other failure is reported in the job's log, by the next write.
-func (s *storedJob) claim(spec *keepSpec, host string) error {
+// claim writes the first record of a replica that the launcher started. An attempt to resume fails unless it
+// acquires the records of the last voters. Any other failure is reported in the job's log by the next write.
+func (s *storedJob) claim(spec *coordinatorSpec, host string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := spec.Record
-	r.Member = slices.ContainsFunc(spec.Keepers[:spec.First], func(o keeperAddr) bool { return o.Host == host })
+	r.Member = slices.ContainsFunc(spec.Keepers[:spec.First], func(o coordinatorAddr) bool { return o.Host == host })
 	err := s.write(spec, r, r.Attempt-1)
 	if r.Attempt > 0 && err != nil && (errors.Is(err, jobstore.ErrTaken) || slices.Contains(r.Voters, host)) {
 		return fmt.Errorf("record of job %s on host %s: %w", r.Job, host, err)
@@ -84,9 +85,9 @@ func (s *storedJob) claim(spec *keepSpec, host string) error {
 	return nil
 }
 
-// write writes a record. The first time it takes the lock, unless the store has an attempt later than newest.
+// write writes a record. The first call acquires the lock, and fails if the store has an attempt later than newest.
 // It is called with mu held.
-func (s *storedJob) write(spec *keepSpec, r jobstore.Record, newest int) error {
+func (s *storedJob) write(spec *coordinatorSpec, r jobstore.Record, newest int) error {
 	if s.held == nil {
 		held, err := s.store.Hold(r.ID, newest)
 		if err != nil {
@@ -105,7 +106,7 @@ func (s *storedJob) write(spec *keepSpec, r jobstore.Record, newest int) error {
 	return s.held.Write(r)
 }
 
-// close releases the record, after last has had it if there is one.
+// close stops further writes. If the record is held, close passes it to last, which releases it.
 func (s *storedJob) close(last func(*jobstore.Held)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -116,12 +117,12 @@ func (s *storedJob) close(last func(*jobstore.Held)) {
 }
 
 // current returns the job's record as of now, and the spec to store with it.
-func (k *keeper) current() (r jobstore.Record, spec keepSpec) {
+func (k *coordinator) current() (r jobstore.Record, spec coordinatorSpec) {
 	log := k.group.Load().Position()
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	r = k.spec.Record
-	r.Member, r.Orphaned = k.knows.Load(), k.orphaned.Load()
+	r.Member, r.Orphaned = k.hasState.Load(), k.orphaned.Load()
 	r.StoppedBy, r.Ranks = k.intents.stoppedBy, cmp.Or(k.intents.ranks, r.Ranks)
 	if k.job == nil {
 		if k.isOver() && !k.suspended {
@@ -132,7 +133,7 @@ func (k *keeper) current() (r jobstore.Record, spec keepSpec) {
 	if len(log.Voters) > 0 {
 		r.Term, r.Index, r.Voters, r.Next = log.Term, log.Index, nil, nil
 		for _, name := range log.Voters {
-			r.Voters = append(r.Voters, hostOfKeeper(name))
+			r.Voters = append(r.Voters, hostOfReplica(name))
 		}
 		r.Voters = slices.Compact(slices.Sorted(slices.Values(r.Voters)))
 	}
@@ -144,16 +145,16 @@ func (k *keeper) current() (r jobstore.Record, spec keepSpec) {
 	}
 	r.Saved, r.Run = cmp.Or(v.Saved, r.Saved), cmp.Or(v.Run, r.Run)
 	events := k.eventLog.Whole(job.Verdict{OK: true}, k.at)
-	r.Events = journal.Shorten(slices.DeleteFunc(events, func(e control.Event) bool { return e.Event == control.EventEnd }), toldEvents)
+	r.Events = journal.Shorten(slices.DeleteFunc(events, func(e control.Event) bool { return e.Event == control.EventEnd }), sharedEvents)
 	if k.isOver() && !k.suspended {
 		r.Verdict = new(k.verdict())
 	}
 	return r, k.spec
 }
 
-// persist writes the job's record if it has changed. Steps and events alone are written only now and then, unless
-// all is set.
-func (k *keeper) persist(all bool) {
+// persist writes the job's record if it has changed. Changes to steps and events alone are rate-limited, unless all
+// is set.
+func (k *coordinator) persist(all bool) {
 	s := k.stored
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -172,13 +173,13 @@ func (k *keeper) persist(all bool) {
 		return
 	}
 	if s.failed.IsZero() && r.Checkpoints && !errors.Is(err, jobstore.ErrTaken) {
-		k.l.out.Warn(fmt.Sprintf("host %s can't store the job, which may not resume after a power cycle: %v", hostOfKeeper(k.self), err))
+		k.l.out.Warn(fmt.Sprintf("host %s can't store the job, which may not resume after a power cycle: %v", hostOfReplica(k.self), err))
 	}
 	s.failed = time.Now()
 }
 
-// keepStored keeps the job's record up to date until ctx ends.
-func (k *keeper) keepStored(ctx context.Context) {
+// keepStored keeps the job's record up to date until ctx is done.
+func (k *coordinator) keepStored(ctx context.Context) {
 	tick := time.NewTicker(storeLook)
 	defer tick.Stop()
 	for {
@@ -192,9 +193,9 @@ func (k *keeper) keepStored(ctx context.Context) {
 	}
 }
 
-// leaveRecord leaves the record as this keeper ends. It is not needed if the job never began, or has ended
-// without this standby.
-func (k *keeper) leaveRecord() {
+// leaveRecord writes the record a last time as this replica exits. It removes the record if the job never began, or
+// ended without this standby.
+func (k *coordinator) leaveRecord() {
 	k.persist(true)
 	k.mu.Lock()
 	needless := k.job == nil && !k.spec.Record.Begun && k.spec.First > 0 || k.spare.Load()
@@ -204,17 +205,18 @@ func (k *keeper) leaveRecord() {
 	}
 }
 
-// endRecord notes that the job has ended for good.
-func (k *keeper) endRecord() {
+// endRecord marks the job as permanently ended.
+func (k *coordinator) endRecord() {
 	k.stored.close(func(h *jobstore.Held) {
 		if err := h.End(); err != nil {
-			k.l.out.Warn(fmt.Sprintf("host %s: %v", hostOfKeeper(k.self), err))
+			k.l.out.Warn(fmt.Sprintf("host %s: %v", hostOfReplica(k.self), err))
 		}
 	})
 }
 
-// recall adds the events of earlier attempts to the job's. Views have shown them already. It is called with mu held.
-func (k *keeper) recall(at time.Time) {
+// recall prepends the events of earlier attempts to the event log, without sending them to the views again. It is
+// called with mu held.
+func (k *coordinator) recall(at time.Time) {
 	r := k.spec.Record
 	if r.Attempt == 0 {
 		return
@@ -225,7 +227,7 @@ func (k *keeper) recall(at time.Time) {
 		k.eventLog.Add(e)
 	}
 	k.eventLog.Also = also
-	line := fmt.Sprintf("the job was interrupted at step %d when its hosts went down, and is started again", r.Steps)
+	line := fmt.Sprintf("the job was interrupted at step %d when its hosts went down, and is restarting", r.Steps)
 	k.l.out.Note(line)
 	k.eventLog.Add(control.Event{T: float64(at.UnixMicro()) / 1e6, Job: r.Job, Event: control.EventInterrupted, Step: r.Steps, Rank: -1, Detail: line})
 }

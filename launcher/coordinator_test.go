@@ -72,7 +72,7 @@ func detachOn(t *testing.T, verdict string, names ...string) map[string]lasting 
 	status := Run(Options{
 		Program: "sleep", Args: []string{"1000"}, NP: len(names), Hosts: on, Detach: true, Verdict: verdict,
 		StartTimeout: DefaultStartTimeout, Grace: DefaultGrace, Bind: DefaultBind, Checkpoint: control.Checkpointing{Keep: 1},
-		Reach:   Reach{Each: boot(""), Keep: boot(keeperPrefix), Addr: func(string) (string, error) { return "127.0.0.1", nil }},
+		Reach:   Reach{Each: boot(""), Keep: boot(coordinatorPrefix), Addr: func(string) (string, error) { return "127.0.0.1", nil }},
 		Version: "v", Environ: os.Environ(), Runtime: os.Getenv("XDG_RUNTIME_DIR"), Stdout: os.Stdout, Stderr: os.Stderr,
 	}, nil)
 	if status != 0 {
@@ -93,7 +93,7 @@ func TestAJobEndsWellWithItsLastKeeper(t *testing.T) {
 				if _, err := os.Stat(path); err == nil {
 					t.Fatalf("the job has ended before the keeper of %s was to leave", host)
 				}
-				keeper := there[keeperPrefix+host]
+				keeper := there[coordinatorPrefix+host]
 				if err := keeper.process.Signal(leaveSignal); err != nil {
 					t.Fatal(err)
 				}
@@ -116,7 +116,7 @@ func TestAJobEndsWellWithItsLastKeeper(t *testing.T) {
 			if err := json.Unmarshal(data, &v); err != nil {
 				t.Fatal(err)
 			}
-			if v.Status != control.StatusTemporary || v.Cause == nil || !strings.HasSuffix(v.Cause.Detail, "is about to go, and no other keeps the job") {
+			if v.Status != control.StatusTemporary || v.Cause == nil || !strings.HasSuffix(v.Cause.Detail, "is about to shut down, and no other host has a coordinator replica") {
 				t.Errorf("the job has ended with %s", data)
 			}
 		})
@@ -140,12 +140,12 @@ func TestAKeeperHasTheProgramToItself(t *testing.T) {
 	if err := l.offer(agents); err != nil {
 		t.Fatal(err)
 	}
-	order, err := json.Marshal(keepSpec{Task: l.task})
+	order, err := json.Marshal(coordinatorSpec{Task: l.task})
 	if err != nil {
 		t.Fatal(err)
 	}
 	agents.Order("h1", control.AgentOrder{Keep: order})
-	spec, err := JobAgent{Out: io.Discard}.spec(agentConfig{Job: "j1", Host: "h1", Broker: b.addr()}, secret, keeperAddr{}, t.TempDir(), new(storedJob))
+	spec, err := JobAgent{Out: io.Discard}.spec(agentConfig{Job: "j1", Host: "h1", Broker: b.addr()}, secret, coordinatorAddr{}, t.TempDir(), new(storedJob))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,38 +9,39 @@ import (
 	"github.com/gorun-ml/gorun/launcher/process"
 )
 
-// mayRun refuses a folder for a program that is built, if it could not run there.
+// mayRun returns an error if a program built in folder could not be executed there.
 func mayRun(folder string) error {
 	if !process.MountedNoexec(folder) {
 		return nil
 	}
-	return refuse("%s is mounted noexec, so that a program that is built there can't run: name another folder, as in TMPDIR=$HOME gorun ...", filepath.Dir(folder))
+	return refuse("%s is mounted noexec, so a program built there can't run: "+
+		"choose another directory, as in TMPDIR=$HOME gorun ...", filepath.Dir(folder))
 }
 
-// hindered is what to do about a line of go build's that blames the machine, not the program; "" for
-// others.
-func hindered(line string) string {
+// buildRemedy returns advice for a go build error that is caused by the machine rather than the program. It returns
+// "" for other lines.
+func buildRemedy(line string) string {
 	if strings.Contains(line, "no space left on device") {
 		return room(syscall.ENOSPC)
 	}
 	for _, cache := range []string{"build cache is required", "failed to initialize build cache", "module cache not found", "could not create module cache"} {
 		if strings.Contains(line, cache) {
-			return ": set HOME to a folder that you can write to, or GOCACHE and GOMODCACHE"
+			return ": set HOME to a writable directory, or set GOCACHE and GOMODCACHE"
 		}
 	}
 	return ""
 }
 
-// notInPath says how to run a file of this folder that was named without one.
+// notInPath returns the error for a file in the working directory that was named without "./".
 func notInPath(program string) error {
 	if interpreter := process.InterpreterOf(program); interpreter != "" {
 		return refuse("%s: name its interpreter too: gorun %s %s", program, interpreter, program)
 	}
-	return refuse("%s: not in PATH; to run the file in this folder, give ./%s", program, program)
+	return refuse("%s: not in PATH; to run the file in this directory, use ./%s", program, program)
 }
 
-// nowhere is the answer where a name stands for nothing. Many systems have Python as python3 only.
-func nowhere(program string) error {
+// notFound returns the error for a program name that matches nothing. Many systems have python3 but no python.
+func notFound(program string) error {
 	if _, err := exec.LookPath("python3"); program == "python" && err == nil {
 		return refuse("python: not in PATH, but python3 is: type gorun python3 ...")
 	}

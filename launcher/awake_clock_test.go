@@ -7,7 +7,7 @@ import (
 
 func TestAClockThatLeavesOutPauses(t *testing.T) {
 	began := time.Unix(1e9, 0)
-	var r running
+	var r awakeClock
 	for _, c := range []struct{ at, shows time.Duration }{
 		{0, 0},
 		{time.Second, time.Second},

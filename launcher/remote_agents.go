@@ -22,76 +22,79 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// A Booted is a job agent that was started on another host. It lives no longer than its
-// launcher wants it to.
+// A Booted is a handle on a job agent that was started on another host. The launcher controls the agent's lifetime.
 type Booted interface {
-	Ended() <-chan struct{} // closed when it has ended
-	Err() error             // why; nil where Close ended it
-	Close() error           // ends it, and all that it has started
+	Ended() <-chan struct{} // closed when the agent has exited
+	Err() error             // why it exited; nil if Close stopped it
+	Close() error           // stops the agent and its child processes
 }
 
-// Boot starts job agents on hosts, for so many ranks on each, and hands each the configuration, in
-// whatever way hosts are reached.
+// A Boot starts a job agent on each named host and sends it config. ranks[i] is the number of ranks for names[i].
+// There is one implementation for each way of reaching hosts.
 type Boot func(ctx context.Context, names []string, ranks []int, config []byte) (Booted, error)
 
-// Reach is how the agents of a job's other hosts come to be started.
+// Reach describes how to start agents on a job's other hosts, and how to query the cluster.
 type Reach struct {
-	Each  Boot                              // on one host at a time: ssh, or an agent that is there
-	All   Boot                              // on all at once: srun; nil for none
-	Addr  func(host string) (string, error) // address to connect to; nil for the name itself
-	Route func(host string) Route           // where ssh connects to; nil where each host has one name
+	Each  Boot                              // starts one host's agent, through ssh or the host's cluster agent
+	All   Boot                              // starts all agents together, through srun; may be nil
+	Addr  func(host string) (string, error) // returns a host's address; if nil, the name is used
+	Route func(host string) Route           // returns where ssh connects to; nil if each host has only one name
 
 	// Components gives each host's component of a heterogeneous Slurm job. All is called once for each
 	// component. It is nil for other jobs.
 	Components map[string]int
 
-	// Arrived is the hosts that have come by themselves and have no agent, and a channel that is closed
-	// when that changes; nil where hosts are asked instead.
+	// Arrived returns the hosts that registered themselves and have no job agent yet, and a channel that is closed
+	// when that set changes. It is nil if hosts are polled instead.
 	Arrived func() (idle []hosts.Host, changed <-chan struct{})
 
-	// Look finds the hosts that can take ranks now, for a job that lacks some; nil for those of the list.
+	// Look returns the hosts that can accept ranks now, for a job that is short of ranks. If it is nil, the host
+	// list is used.
 	Look func(ctx context.Context) ([]hosts.Host, error)
-	// Spare is Look without the slots that others wait for, for a job that only grows; nil for Look.
+	// Spare is like Look, but omits slots that other jobs are waiting for. It is used by a job that only wants to
+	// grow. If it is nil, Look is used.
 	Spare func(ctx context.Context) ([]hosts.Host, error)
-	// Shrink frees all but so many of the slots that an agent of a job has; nil where nobody counts them.
+	// Shrink reduces the slots held by one of a job's agents to the given number. It is nil if slots are not
+	// tracked.
 	Shrink func(ctx context.Context, host, job, agent string, slots int) error
-	Queue  Queue // where the job waits for its slots; nil for one that doesn't
+	Queue  Queue // where the job waits for its slots; nil if it isn't queued
 
-	Keep  Boot     // keepers of a detached job, that take no slots
-	Hosts []string // that may keep one beside those with ranks
-	// Agents is the addresses of some agents of the cluster, separated by commas; "" without a cluster.
+	Keep  Boot     // starts a detached job's coordinator replicas, which use no slots
+	Hosts []string // hosts without ranks that may also run a coordinator replica
+	// Agents is a comma-separated list of some cluster agents' addresses, or "" without a cluster.
 	Agents string
-	// Roster finds the hosts that could keep a job now, for one that has lost some; nil for none.
+	// Roster returns the hosts that can currently run a replacement coordinator replica. It may be nil.
 	Roster func(ctx context.Context) ([]string, error)
-	// Census asks all hosts what they have of a job, and fails if one doesn't tell; nil where Roster is.
+	// Census asks every host what it has of a job, and fails if any host doesn't respond. It is nil if Roster is
+	// nil.
 	Census func(ctx context.Context, job string) (map[string]Presence, error)
-	// Vacated waits until a job has no slots of some hosts any more; nil where nobody counts them.
+	// Vacated waits until the job holds no slots on the given hosts. It is nil if slots are not tracked.
 	Vacated func(ctx context.Context, job string, hosts []string)
-	// On is the same way to hosts with some labels alone, but for those that only keep a job; nil where
-	// hosts have none.
+	// On returns a Reach that places ranks only on hosts with the given labels. Coordinator replicas are not
+	// restricted. It is nil if hosts have no labels.
 	On func(labels []string) Reach
 }
 
 const (
-	enlistWithin = 30 * time.Second // for all agents to have said hello
+	helloTimeout = 30 * time.Second // timeout for all agents' hello messages
 )
 
 var errNoReach = errors.New("there is no way to start an agent on it")
 
-// sourced adds to a refusal where the list of hosts came from, if nobody has typed one: what a
-// scheduler has said may be left from a job that is over, or have been passed into a container.
+// sourced adds the origin of the host list to a Refusal, if the user didn't type the list. A scheduler's variables
+// may be left over from a finished job, or may have been passed into a container.
 func (l *launch) sourced(err error) error {
 	r, refused := err.(*Refusal)
 	if !refused || l.HostsFrom == "" || strings.Contains(r.Text, l.HostsFrom) {
 		return err
 	}
 	own := *r
-	own.Text += fmt.Sprintf("; the hosts are those of %s: for this host alone type -H localhost:%d", l.HostsFrom, max(l.NP, 1))
+	own.Text += fmt.Sprintf("; the host list comes from %s: to use only this host, pass -H localhost:%d", l.HostsFrom, max(l.NP, 1))
 	return &own
 }
 
-// listenFor settles the address that this host's part of the job listens on: the one from
-// which connections to the other hosts come, unless --bind or --nic says otherwise.
+// listenFor chooses the address that the job listens on at this host. Unless --bind or --nic is given, it is the
+// source address of connections to the other hosts.
 func (l *launch) listenFor(s *sites) (err error) {
 	defer func() { err = l.sourced(err) }()
 	if len(l.NICs) > 0 {
@@ -101,7 +104,7 @@ func (l *launch) listenFor(s *sites) (err error) {
 		return nil
 	}
 	others := s.others
-	if l.elastic() { // it may come to use them
+	if l.elastic() { // the job may grow onto any listed host
 		others = nil
 		for _, h := range s.listed {
 			if h.Name != l.host {
@@ -120,17 +123,21 @@ func (l *launch) listenFor(s *sites) (err error) {
 		own, err := machine.RouteTo(net.JoinHostPort(addr, "9"))
 		switch {
 		case err != nil:
-			return &Refusal{Status: control.StatusNoHost, Text: fmt.Sprintf("host %s: %v: check its name and the network, or name this host's address by --bind", host, err)}
+			return &Refusal{
+				Status: control.StatusNoHost,
+				Text:   fmt.Sprintf("host %s: %v: check its name and the network, or set this host's address with --bind", host, err),
+			}
 		case i > 0 && own != l.Bind:
-			return refuse("hosts %s and %s are reached from different addresses of this host, %s and %s: choose one that all can reach by --bind", others[0], host, l.Bind, own)
+			return refuse("hosts %s and %s are reached from different addresses of this host, %s and %s: "+
+				"use --bind to choose one that all hosts can reach", others[0], host, l.Bind, own)
 		}
 		l.Bind = own
 	}
 	return nil
 }
 
-// WayOut is the address of this host from which the first of the hosts whose name resolves
-// is reached; loopback where none does.
+// WayOut returns the local address used to reach the first of the named hosts that can be resolved and routed to.
+// If there is none, it returns the loopback address.
 func WayOut(names []string, addr func(host string) (string, error)) string {
 	for _, host := range names {
 		there, err := addr(host)
@@ -147,52 +154,55 @@ func WayOut(names []string, addr func(host string) (string, error)) string {
 // remoteAgents are the agents of a job's other hosts.
 type remoteAgents struct {
 	launch *launch
-	tell   func(job.Event)
+	post   func(job.Event)
 	agents *control.Agents
 
 	folders *remoteFolders
 
 	mu     sync.Mutex
 	hello  map[string]control.AgentHello
-	skew   map[string]time.Duration // of its clock, when it said hello
-	all    chan struct{}            // closed when all that are waited for have said hello
+	skew   map[string]time.Duration // each host's clock skew at the time of its hello
+	all    chan struct{}            // closed when all expected hellos have arrived
 	wanted int
 	booted []Booted
-	paused chan string // agents whose ranks stand still
-	late   []string    // names of agents that were started for a job that runs
+	paused chan string // agents that have paused their ranks
+	late   []string    // names of agents started after the job began
 	ending bool
 	watch  sync.WaitGroup
 }
 
-// newRemoteAgents waits for so many hellos, which it notes in hello.
+// newRemoteAgents returns a remoteAgents that expects wanted hello messages and stores them in hello.
 func newRemoteAgents(l *launch, tell func(job.Event), hello map[string]control.AgentHello, wanted int) *remoteAgents {
 	return &remoteAgents{
-		launch: l, tell: tell, hello: hello, skew: map[string]time.Duration{}, all: make(chan struct{}), wanted: wanted, paused: make(chan string, mostPaused),
+		launch: l, post: tell, hello: hello, skew: map[string]time.Duration{}, all: make(chan struct{}), wanted: wanted, paused: make(chan string, pauseAckBuffer),
 		folders: &remoteFolders{progress: make(chan struct{}, 1)},
 	}
 }
 
-// enlist starts the agents of all other hosts and waits until each has said hello, with a
-// bound. Where one can't be had none is kept, and the refusal names all that failed.
-func (l *launch) enlist(ctx context.Context, hub *control.Hub, s *sites, gossip string, secret []byte, tell func(job.Event)) (c *remoteAgents, err error) {
+// startAgents starts the agents of all other hosts and waits for their hello messages, with a timeout. If any agent
+// fails, all are stopped, and the error lists every host that failed.
+func (l *launch) startAgents(ctx context.Context, hub *control.Hub, s *sites, gossip string, secret []byte, tell func(job.Event)) (c *remoteAgents, err error) {
 	defer func() { err = l.sourced(err) }()
 	c = newRemoteAgents(l, tell, s.hello, len(s.others))
 	if len(s.others) == 0 && !l.elastic() {
 		return c, nil
 	}
 	if len(s.others) == 0 {
-		close(c.all) // none is waited for
+		close(c.all) // no hellos are expected
 	}
 	if c.agents, err = hub.ServeAgents(c.news); err != nil {
 		return nil, err
 	}
-	within, cancel := awake.WithTimeoutCause(ctx, enlistWithin, fmt.Errorf("no word from its agent within %v", enlistWithin))
+	within, cancel := awake.WithTimeoutCause(ctx, helloTimeout, fmt.Errorf("no response from its agent within %v", helloTimeout))
 	defer cancel()
 	if len(s.others) == 0 {
 		return c, nil
 	}
 	defer l.startProbe()()
-	failed := c.boot(within, s.others, agentConfig{Probe: l.probe, Job: l.job, Broker: l.broker, Gossip: gossip, Secret: secret, Version: l.Version, NICs: l.NICs, Spot: l.Spot})
+	failed := c.boot(within, s.others, agentConfig{
+		Probe: l.probe, Job: l.job, Broker: l.broker, Gossip: gossip, Secret: secret,
+		Version: l.Version, NICs: l.NICs, Spot: l.Spot,
+	})
 	if len(failed) == 0 {
 		failed = c.await(within, s.others)
 	}
@@ -201,8 +211,8 @@ func (l *launch) enlist(ctx context.Context, hub *control.Hub, s *sites, gossip 
 		return nil, failed.refusal()
 	}
 	for _, host := range s.others {
-		if skew := c.skew[host]; skew.Abs() > machine.MostSkew { // all have said hello: nobody writes to it
-			l.out.Warn(fmt.Sprintf("warning: the clock of host %s is %v off: times that it writes are wrong, nothing else", host, skew.Round(time.Second)))
+		if skew := c.skew[host]; skew.Abs() > machine.MostSkew { // no lock needed: all hellos have arrived
+			l.out.Warn(fmt.Sprintf("warning: the clock of host %s is %v off; this only affects the timestamps that it writes", host, skew.Round(time.Second)))
 		}
 	}
 	if err = l.shareCheckpoints(s.hello); err == nil {
@@ -215,7 +225,7 @@ func (l *launch) enlist(ctx context.Context, hub *control.Hub, s *sites, gossip 
 	return c, nil
 }
 
-// failures are the hosts that can't be used, and why.
+// failures lists the hosts that can't be used, with the reasons.
 type failures []failure
 
 type failure struct {
@@ -234,7 +244,7 @@ func (f failures) rest() (lines []string) {
 	return lines
 }
 
-// statusOf is the exit status for a host that can't be used.
+// statusOf returns the exit status for a host that can't be used.
 func statusOf(err error) int {
 	status := 0
 	var said interface{ ExitCode() int }
@@ -251,7 +261,7 @@ func statusOf(err error) int {
 	return control.StatusNoHost
 }
 
-// boot starts the agents, all at once.
+// boot starts the agents concurrently.
 func (c *remoteAgents) boot(ctx context.Context, names []string, l agentConfig) (failed failures) {
 	reach := c.launch.Reach
 	if reach.All != nil {
@@ -284,8 +294,8 @@ func (c *remoteAgents) boot(ctx context.Context, names []string, l agentConfig) 
 	return slices.Concat(found...)
 }
 
-// listing returns what a cluster's agents add to their letter's name, broker and owner to list an attached job.
-// It returns nil for other jobs.
+// listing returns the job list entry of an attached job on a cluster, and nil for other jobs. The cluster's agents
+// complete it with the name, broker and owner from the agentConfig.
 func (l *launch) listing() *joblist.Entry {
 	if l.Reach.Agents == "" || l.Detach {
 		return nil
@@ -298,7 +308,7 @@ func (c *remoteAgents) bootOne(ctx context.Context, boot Boot, names []string, l
 	l.User, l.Listing = c.launch.User, c.launch.listing()
 	text, err := json.Marshal(l)
 	if err != nil {
-		panic("launcher: " + err.Error()) // words and bytes
+		panic("launcher: " + err.Error()) // strings and bytes always marshal
 	}
 	ranks := make([]int, len(names))
 	for i, name := range names {
@@ -314,7 +324,7 @@ func (c *remoteAgents) bootOne(ctx context.Context, boot Boot, names []string, l
 	c.mu.Lock()
 	c.booted = append(c.booted, b)
 	c.mu.Unlock()
-	c.watch.Go(func() { // ends with the agent, which close ends
+	c.watch.Go(func() { // returns when the agent exits, at the latest in close
 		<-b.Ended()
 		c.mu.Lock()
 		ending := c.ending
@@ -322,22 +332,22 @@ func (c *remoteAgents) bootOne(ctx context.Context, boot Boot, names []string, l
 		if ending {
 			return
 		}
-		why := "its agent has ended"
+		why := "its agent has exited"
 		if err := b.Err(); err != nil {
 			why = words.Line(err.Error())
 		}
 		for _, host := range names {
 			if l.Agent != "" {
-				c.tell(job.HostLost{Host: l.Agent, Why: strings.TrimPrefix(why, host+": ")})
+				c.post(job.HostLost{Host: l.Agent, Why: strings.TrimPrefix(why, host+": ")})
 				continue
 			}
-			c.tell(job.HostLost{Host: host, Why: strings.TrimPrefix(why, host+": ")})
+			c.post(job.HostLost{Host: host, Why: strings.TrimPrefix(why, host+": ")})
 		}
 	})
 	return nil
 }
 
-// await waits for the hellos.
+// await waits for the agents' hello messages.
 func (c *remoteAgents) await(ctx context.Context, names []string) (failed failures) {
 	select {
 	case <-c.all:
@@ -354,7 +364,7 @@ func (c *remoteAgents) await(ctx context.Context, names []string) (failed failur
 	return failed
 }
 
-// news takes what agents tell.
+// news handles a message from an agent.
 func (c *remoteAgents) news(n control.AgentNews) error {
 	switch {
 	case n.Hello != nil && n.Hello.Slots == 0:
@@ -370,7 +380,7 @@ func (c *remoteAgents) news(n control.AgentNews) error {
 	case n.Paused:
 		select {
 		case c.paused <- n.Host:
-		default: // nobody waits for so many
+		default: // more acknowledgments than any caller waits for
 		}
 	case n.Folder != nil:
 		if c.folders.note(n.Host, *n.Folder) {
@@ -382,13 +392,13 @@ func (c *remoteAgents) news(n control.AgentNews) error {
 		c.launch.out.Lines(n.Output.Error, n.Output.Rank, n.Output.Raw, n.Output.Shown)
 	default:
 		if e := job.EventOf(n); e != nil {
-			c.tell(e)
+			c.post(e)
 		}
 	}
 	return nil
 }
 
-// close ends all agents, at once, and waits for them. It may be called again.
+// close stops all agents concurrently and waits for them. It is idempotent.
 func (c *remoteAgents) close() {
 	c.mu.Lock()
 	again := c.ending
@@ -399,11 +409,11 @@ func (c *remoteAgents) close() {
 		return
 	}
 	for _, host := range there {
-		c.agents.Order(host, control.AgentOrder{End: true}) // srun may pass on no end of input any more
+		c.agents.Order(host, control.AgentOrder{End: true}) // srun may no longer forward EOF on standard input
 	}
 	var all sync.WaitGroup
 	for _, b := range booted {
-		all.Go(func() { _ = b.Close() }) // bounded; what is left ends without its launcher
+		all.Go(func() { _ = b.Close() }) // has a timeout; a remaining agent exits once the launcher is gone
 	}
 	all.Wait()
 	c.watch.Wait()

@@ -24,7 +24,7 @@ func TestTheNextChangeOfKeepers(t *testing.T) {
 		{"or is not needed any more", "a b c", "d", "a b c d", "a b c d", "", "d"},
 	} {
 		f := strings.Fields
-		add, remove := seating{"a", 3, f(x.voters), f(x.learners), f(x.living), f(x.hosts)}.next()
+		add, remove := raftMembers{"a", 3, f(x.voters), f(x.learners), f(x.living), f(x.hosts)}.next()
 		if !slices.Equal(add, f(x.add)) || remove != x.remove {
 			t.Errorf("%s: adds %v and removes %q, want [%s] and %q", x.what, add, remove, x.add, x.remove)
 		}
@@ -39,7 +39,7 @@ func TestKeepersSettleFromAnyState(t *testing.T) {
 	}
 	others := func() []string { return some("a~1", "b", "b~1", "c", "d", "e") }
 	for range 20000 {
-		s := seating{self: "a", size: 3, voters: append([]string{"a"}, others()...), living: append(others(), "a"), hosts: some("a", "b", "c", "d", "e")}
+		s := raftMembers{self: "a", size: 3, voters: append([]string{"a"}, others()...), living: append(others(), "a"), hosts: some("a", "b", "c", "d", "e")}
 		s.learners = slices.DeleteFunc(others(), func(name string) bool { return slices.Contains(s.voters, name) })
 		first := s
 		for n := 0; ; n++ {
@@ -47,7 +47,7 @@ func TestKeepersSettleFromAnyState(t *testing.T) {
 			if len(add) == 0 && remove == "" {
 				break
 			}
-			if n == 2*mostKeepers {
+			if n == 2*maxReplicas {
 				t.Fatalf("%+v: still changes at %+v", first, s)
 			}
 			s.voters = without(s.voters, remove)
@@ -61,8 +61,8 @@ func TestKeepersSettleFromAnyState(t *testing.T) {
 		good := func(names []string) int {
 			hosts := map[string]bool{}
 			for _, name := range names {
-				if slices.Contains(s.living, name) && slices.Contains(s.hosts, hostOfKeeper(name)) {
-					hosts[hostOfKeeper(name)] = true
+				if slices.Contains(s.living, name) && slices.Contains(s.hosts, hostOfReplica(name)) {
+					hosts[hostOfReplica(name)] = true
 				}
 			}
 			return len(hosts)

@@ -113,7 +113,7 @@ func (b brokerLog) Tracef(format string, v ...any)  { b.log.Trace().Msgf(format,
 
 const (
 	authTimeoutSeconds = 2        // time for a connection to authenticate with the job's key
-	maxConnections = 16 << 10 // includes connections that have not authenticated yet
+	maxConnections     = 16 << 10 // includes connections that have not authenticated yet
 )
 
 // connections returns the broker's connection limit, given the process's limit on open files. Half of the

@@ -24,11 +24,11 @@ const (
 
 // buildState is the progress of a build, parsed from the output of go build -v.
 type buildState struct {
-	name  string
-	stale map[string]bool // packages that go list reported as stale; nil until it has answered
-	done  map[string]bool // packages whose compilation has begun
-	now   string
-	errText  strings.Builder // all other output, which is error messages
+	name    string
+	stale   map[string]bool // packages that go list reported as stale; nil until it has answered
+	done    map[string]bool // packages whose compilation has begun
+	now     string
+	errText strings.Builder // all other output, which is error messages
 }
 
 // parse processes one line of go build's output.

@@ -34,22 +34,22 @@ import (
 type coordinator struct {
 	*engine
 	*endpoints
-	spec   coordinatorSpec
-	self   string
-	l      *launch
-	agents *control.Agents
-	group  atomic.Pointer[replica.Group]
-	led    atomic.Int64 // when a leader was last known, in Unix nanoseconds
-	hasState  atomic.Bool  // it has the job's state, as an initial voter or from the log
+	spec     coordinatorSpec
+	self     string
+	l        *launch
+	agents   *control.Agents
+	group    atomic.Pointer[replica.Group]
+	led      atomic.Int64 // when a leader was last known, in Unix nanoseconds
+	hasState atomic.Bool  // it has the job's state, as an initial voter or from the log
 
 	present  atomic.Pointer[coordinatorAddrs] // replicas that are not known to be gone
-	orphaned atomic.Bool                 // no reachable replica has a leader, so this one has not been replaced
-	spare    atomic.Bool                 // the job has ended without this standby
-	entered  bool                        // it has replayed the log up to its own hello; only Apply and Restore use it
-	clients  func() int                  // counts the clients of this host's broker
-	routes   func() int                  // counts that broker's routes to other replicas' brokers
-	changes  sync.WaitGroup              // membership changes in progress
-	changing sync.Mutex                  // held during a membership change
+	orphaned atomic.Bool                      // no reachable replica has a leader, so this one has not been replaced
+	spare    atomic.Bool                      // the job has ended without this standby
+	entered  bool                             // it has replayed the log up to its own hello; only Apply and Restore use it
+	clients  func() int                       // counts the clients of this host's broker
+	routes   func() int                       // counts that broker's routes to other replicas' brokers
+	changes  sync.WaitGroup                   // membership changes in progress
+	changing sync.Mutex                       // held during a membership change
 	stored   *storedJob
 	intended chan struct{} // signaled when a stop or resize must be persisted promptly
 
@@ -57,7 +57,7 @@ type coordinator struct {
 	hello     map[string]control.AgentHello
 	folders   remoteFolders
 	history   job.History
-	finalized      bool                // the metrics and verdict are final and must not be written again
+	finalized bool                // the metrics and verdict are final and must not be written again
 	ended     time.Time           // when the job ended, in job time
 	seq       uint64              // sequence number of the newest record
 	marks     map[string]job.Mark // replicated positions of the views
@@ -124,17 +124,17 @@ func (s coordinatorAddrs) gossip() string {
 }
 
 const (
-	proposeWithin = 2 * time.Second  // timeout for committing an event
-	reportEvery   = time.Second      // interval at which step progress is replicated
-	leaderlessTimeout     = time.Hour        // a leaderless replica exits after this; the others may only be partitioned
+	proposeWithin     = 2 * time.Second  // timeout for committing an event
+	reportEvery       = time.Second      // interval at which step progress is replicated
+	leaderlessTimeout = time.Hour        // a leaderless replica exits after this; the others may only be partitioned
 	replacedTimeout   = time.Minute      // the same if other replicas are reachable, which means that it was replaced
 	leaderGrace       = 5 * time.Second  // after this, a leaderless replica leaves requests to other replicas
-	changeWithin  = 15 * time.Second // timeout for replacing a replica
-	leaveWithin   = 3 * time.Second  // timeout for removing a departing replica from the group
-	leaveLook     = 20 * time.Millisecond
-	lingerFor       = 10 * time.Minute // how long a replica answers queries after the job has ended
-	specTimeout    = 20 * time.Second // timeout for receiving the coordinatorSpec
-	vacatedWithin = 3 * time.Second  // timeout for a finished job's slots to be freed
+	changeWithin      = 15 * time.Second // timeout for replacing a replica
+	leaveWithin       = 3 * time.Second  // timeout for removing a departing replica from the group
+	leaveLook         = 20 * time.Millisecond
+	lingerFor         = 10 * time.Minute // how long a replica answers queries after the job has ended
+	specTimeout       = 20 * time.Second // timeout for receiving the coordinatorSpec
+	vacatedWithin     = 3 * time.Second  // timeout for a finished job's slots to be freed
 )
 
 // coordinate runs this process as a coordinator replica, until some time after the job has ended.

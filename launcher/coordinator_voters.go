@@ -20,9 +20,9 @@ type raftMembers struct {
 
 // How suitable a replica is as a voter, from worst to best.
 const (
-	voterDead    = iota // dead or leaving
-	voterDrained        // its host is about to shut down
-	voterColocated         // its host has another voter
+	voterDead      = iota // dead or leaving
+	voterDrained          // its host is about to shut down
+	voterColocated        // its host has another voter
 	voterGood
 	voterLeader
 )

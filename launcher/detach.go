@@ -20,12 +20,12 @@ import (
 )
 
 const (
-	maxVoters = 3                // voters, so that any one of them may fail
-	maxReplicas  = 5                // voters plus standbys
-	beginWithin  = 30 * time.Second // timeout for a detached job to start
-	beginPoll    = 50 * time.Millisecond
-	maxCommandBytes  = 64 << 10        // limit in bytes on the command line sent to coordinators
-	askWithin    = 2 * time.Second // timeout for a coordinator's response
+	maxVoters       = 3                // voters, so that any one of them may fail
+	maxReplicas     = 5                // voters plus standbys
+	beginWithin     = 30 * time.Second // timeout for a detached job to start
+	beginPoll       = 50 * time.Millisecond
+	maxCommandBytes = 64 << 10        // limit in bytes on the command line sent to coordinators
+	askWithin       = 2 * time.Second // timeout for a coordinator's response
 )
 
 // A Lasting is a job agent or coordinator that can outlive the process that started it. Leave detaches it.

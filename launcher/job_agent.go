@@ -57,10 +57,10 @@ type agentConfig struct {
 const leaveSignal = syscall.SIGUSR1
 
 const (
-	maxConfigBytes  = 64 << 10
-	configTimeout = 10 * time.Second
-	freePorts    = 8
-	agentLeave   = 2 * time.Second
+	maxConfigBytes = 64 << 10
+	configTimeout  = 10 * time.Second
+	freePorts      = 8
+	agentLeave     = 2 * time.Second
 )
 
 // A JobAgent runs one host's share of a job. It starts and monitors candidate processes on the launcher's orders,
@@ -173,7 +173,7 @@ type hostAgent struct {
 	client  *control.Client
 	agent   *process.Agent
 	ctx     context.Context
-	stager   *stager
+	stager  *stager
 	files   *fileSender
 	done    uint64 // sequence number of the last executed order
 }

@@ -23,8 +23,8 @@ import (
 // Ranks run in their own process groups, so the terminal's signals don't reach them.
 
 const (
-	pausedWithin = 10 * time.Second // timeout for agents to acknowledge a pause
-	pauseAckBuffer   = 1 << 12          // buffer size for those acknowledgments
+	pausedWithin   = 10 * time.Second // timeout for agents to acknowledge a pause
+	pauseAckBuffer = 1 << 12          // buffer size for those acknowledgments
 )
 
 // pauses suspends a job and this process on job control signals.

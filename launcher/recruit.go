@@ -16,12 +16,12 @@ import (
 )
 
 const (
-	recruitEvery  = 500 * time.Millisecond // interval between searches for usable hosts
-	recruitTimeout = 15 * time.Second       // timeout for a search, or for an agent to become ready
-	recruitBackoff  = 2 * time.Second        // initial backoff after a host fails; it doubles each time
-	recruitMaxBackoff   = time.Minute
-	recruitStagger   = time.Second     // wait for a host before trying the next one concurrently
-	helloWithin = 5 * time.Second // time allowed for a ready agent to join the job
+	recruitEvery      = 500 * time.Millisecond // interval between searches for usable hosts
+	recruitTimeout    = 15 * time.Second       // timeout for a search, or for an agent to become ready
+	recruitBackoff    = 2 * time.Second        // initial backoff after a host fails; it doubles each time
+	recruitMaxBackoff = time.Minute
+	recruitStagger    = time.Second     // wait for a host before trying the next one concurrently
+	helloWithin       = 5 * time.Second // time allowed for a ready agent to join the job
 )
 
 // recruit starts agents on additional hosts while the job needs slots, until ctx is done. The job learns about the
@@ -68,11 +68,11 @@ func (c *remoteAgents) recruit(ctx context.Context, recruits func() job.Recruiti
 
 // A recruiter tracks the attempts to start agents on additional hosts.
 type recruiter struct {
-	remote *remoteAgents
-	config agentConfig
-	notified   []job.Share // shares that hosts have been notified of
-	retryAt time.Time   // when to retry failed notifications
-	busy   sync.WaitGroup
+	remote   *remoteAgents
+	config   agentConfig
+	notified []job.Share // shares that hosts have been notified of
+	retryAt  time.Time   // when to retry failed notifications
+	busy     sync.WaitGroup
 
 	mu    sync.Mutex
 	again map[string]time.Time // earliest next attempt, by host

@@ -43,10 +43,10 @@ type Resumer struct {
 
 // followed is a Resumer's state for one job.
 type followed struct {
-	next  time.Time // when to query the cluster again
-	pause time.Duration
-	since time.Time // when it was first seen without a coordinator; zero if it has one
-	lastLine  string    // the last line logged about it
+	next     time.Time // when to query the cluster again
+	pause    time.Duration
+	since    time.Time // when it was first seen without a coordinator; zero if it has one
+	lastLine string    // the last line logged about it
 }
 
 func (r *Resumer) store() jobstore.Store { return jobstore.Open(r.Stores, r.Host) }

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	resumeWithin  = 30 * 24 * time.Hour // a job is abandoned if it can't resume within this time
+	resumeWithin = 30 * 24 * time.Hour // a job is abandoned if it can't resume within this time
 	maxFruitless = 5                   // limit on consecutive resumes without a new checkpoint, in case the job crashes its hosts
 )
 

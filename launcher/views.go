@@ -58,9 +58,9 @@ func viewKinds() []viewKind {
 // viewContext gives a view access to the job. The view uses it without holding the engine's mutex.
 type viewContext struct {
 	*launch
-	engine *engine
-	endpoints   *endpoints
-	nth    int // index among the views of its kind
+	engine    *engine
+	endpoints *endpoints
+	nth       int // index among the views of its kind
 }
 
 func one(asked bool) int {

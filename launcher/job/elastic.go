@@ -27,20 +27,20 @@ const (
 
 // hostRecord is the job's state for one host.
 type hostRecord struct {
-	agent    string     // name of its current agent; "" if that is the host's name
-	lost     time.Time  // when it was last lost
-	up       time.Time  // when it joined; zero if it was there from the start
-	losses   int        // number of recent losses
-	draining bool       // its ranks must leave
-	closed   bool       // the host itself is drained too, and offers slots again when that ends
-	leaves   bool       // it is shutting down; its agent exits once it has no ranks
-	emptied     bool       // the end of the drain has been logged
-	roomBy   time.Time  // deadline for finding room elsewhere, or the drain is canceled or the job ends; zero if there is room
-	overcommitted  bool       // there was no room, and its ranks move anyway
-	idle     time.Time  // since when the job has held surplus slots on it; zero if it holds none
-	holders  []Share    // additional agents that hold its slots for the job
-	pause    *hostPause // nil unless it is paused
-	shrunk   bool       // its agents were started with more slots than they hold
+	agent         string     // name of its current agent; "" if that is the host's name
+	lost          time.Time  // when it was last lost
+	up            time.Time  // when it joined; zero if it was there from the start
+	losses        int        // number of recent losses
+	draining      bool       // its ranks must leave
+	closed        bool       // the host itself is drained too, and offers slots again when that ends
+	leaves        bool       // it is shutting down; its agent exits once it has no ranks
+	emptied       bool       // the end of the drain has been logged
+	roomBy        time.Time  // deadline for finding room elsewhere, or the drain is canceled or the job ends; zero if there is room
+	overcommitted bool       // there was no room, and its ranks move anyway
+	idle          time.Time  // since when the job has held surplus slots on it; zero if it holds none
+	holders       []Share    // additional agents that hold its slots for the job
+	pause         *hostPause // nil unless it is paused
+	shrunk        bool       // its agents were started with more slots than they hold
 }
 
 // cool returns when a lost host may be used again.

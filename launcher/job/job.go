@@ -101,40 +101,40 @@ type Job struct {
 	attempt    int  // a gang's attempt number, from 1
 	recovering bool // no step has completed since the last restart
 
-	lost       map[int]string // lost hosts, with the reason
-	hostRecords      map[int]*hostRecord
-	shut       map[string]time.Time // when unused hosts were closed; an agent may still be starting there
-	top        int                  // size that an elastic job grows to
-	short      time.Time            // since when it has had too few slots; zero if it has enough
-	restarts   int                  // restarts that count against the limit
-	forgiven   int                  // restarts that no longer count
-	restarted  time.Time            // time of the last restart
-	restartSteps    int                  // step count at the last restart
-	evictions  int
-	steps      int
-	epochs     int
-	saves      saves
-	stuckAt    int               // step count when ranks first became stranded
-	regroupWhy       string            // why the ranks have asked for a new generation
-	stuckFrom  uint64            // generation in which ranks first became stranded
-	broken     map[link][]uint64 // the generations in which each link has failed since brokenAt
-	brokenAt   int               // step count when broken was last cleared
-	damaged    map[link]int      // corrupted frames per link
-	repeated   sameStepFailures
-	outage     outage
-	cause      *Cause
-	status     int
-	suspect    *Cause // a rank that lost its peers, blamed unless another cause turns up
-	suspectStatus   int
-	blameAt    time.Time
-	follower   follower
-	stopped    syscall.Signal
-	asked      time.Time // when gorun itself last got a signal that counted; zero if it has not
-	warned     bool      // the user was warned that another Ctrl-C loses the checkpoint
-	deadline   time.Time // when a scheduler kills the job; zero if none does
-	killAt     time.Time // when to kill the remaining processes; zero if not scheduled
-	finishedAt time.Time // when all ranks had finished; zero once the wait for them was announced
-	giveUpAt   time.Time // when to stop waiting for killed processes
+	lost          map[int]string // lost hosts, with the reason
+	hostRecords   map[int]*hostRecord
+	shut          map[string]time.Time // when unused hosts were closed; an agent may still be starting there
+	top           int                  // size that an elastic job grows to
+	short         time.Time            // since when it has had too few slots; zero if it has enough
+	restarts      int                  // restarts that count against the limit
+	forgiven      int                  // restarts that no longer count
+	restarted     time.Time            // time of the last restart
+	restartSteps  int                  // step count at the last restart
+	evictions     int
+	steps         int
+	epochs        int
+	saves         saves
+	stuckAt       int               // step count when ranks first became stranded
+	regroupWhy    string            // why the ranks have asked for a new generation
+	stuckFrom     uint64            // generation in which ranks first became stranded
+	broken        map[link][]uint64 // the generations in which each link has failed since brokenAt
+	brokenAt      int               // step count when broken was last cleared
+	damaged       map[link]int      // corrupted frames per link
+	repeated      sameStepFailures
+	outage        outage
+	cause         *Cause
+	status        int
+	suspect       *Cause // a rank that lost its peers, blamed unless another cause turns up
+	suspectStatus int
+	blameAt       time.Time
+	follower      follower
+	stopped       syscall.Signal
+	asked         time.Time // when gorun itself last got a signal that counted; zero if it has not
+	warned        bool      // the user was warned that another Ctrl-C loses the checkpoint
+	deadline      time.Time // when a scheduler kills the job; zero if none does
+	killAt        time.Time // when to kill the remaining processes; zero if not scheduled
+	finishedAt    time.Time // when all ranks had finished; zero once the wait for them was announced
+	giveUpAt      time.Time // when to stop waiting for killed processes
 
 	acts []Act
 }

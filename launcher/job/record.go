@@ -25,7 +25,7 @@ type Record struct {
 	Finished   *control.Finish    `json:"finished,omitempty"`
 	Saved      *control.Saved     `json:"saved,omitempty"`
 	Stranded   *strandedRecord    `json:"stranded,omitempty"`
-	Said       *messageRecord              `json:"said,omitempty"`
+	Said       *messageRecord     `json:"said,omitempty"`
 	HostLost   *hostLoss          `json:"host_lost,omitempty"`
 	Stalled    *stallRecord       `json:"stalled,omitempty"`
 	Holds      *Holds             `json:"holds,omitempty"`

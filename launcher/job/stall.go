@@ -20,13 +20,13 @@ const dumpFor = time.Second
 
 // Stalls detects hung ranks from their heartbeats. It reads no clock and is not safe for concurrent use.
 type Stalls struct {
-	limit time.Duration // heartbeat timeout; 0 disables detection
+	limit      time.Duration // heartbeat timeout; 0 disables detection
 	heartbeats map[string]heartbeat
-	gen   uint64    // generation at the last check
-	steps int       // step count at the last check
-	held  bool      // Job.held at the last check
-	moved time.Time // when the job last made progress; no wait counts as longer than this
-	woke  time.Time // when a paused rank last resumed; ranks that paused with it get time to follow
+	gen        uint64    // generation at the last check
+	steps      int       // step count at the last check
+	held       bool      // Job.held at the last check
+	moved      time.Time // when the job last made progress; no wait counts as longer than this
+	woke       time.Time // when a paused rank last resumed; ranks that paused with it get time to follow
 }
 
 // heartbeat is a rank's last heartbeat.

@@ -31,7 +31,7 @@ type MetricsFile struct {
 	mu     sync.Mutex
 	writer *metricsWriter // nil while steps are only buffered
 	over   chan struct{}  // closed when the newest writer has exited
-	warned   bool           // missing steps have been reported
+	warned bool           // missing steps have been reported
 	held   []Metrics
 	began  float64 // the job's start time, in Unix seconds
 }

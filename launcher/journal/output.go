@@ -24,10 +24,10 @@ import (
 )
 
 const (
-	queueChunks = 64                     // each at most 32 KiB plus prefixes
-	redraw      = 100 * time.Millisecond // minimum interval between redraws of the live line
-	terminalTimeout    = time.Second            // wait for a blocked terminal before dropping lines
-	closeTimeout   = 2 * time.Second        // timeout for emptying the queue at the end
+	queueChunks     = 64                     // each at most 32 KiB plus prefixes
+	redraw          = 100 * time.Millisecond // minimum interval between redraws of the live line
+	terminalTimeout = time.Second            // wait for a blocked terminal before dropping lines
+	closeTimeout    = 2 * time.Second        // timeout for emptying the queue at the end
 )
 
 // Output displays the ranks' output, gorun's messages and the live progress line, and can write one log file per

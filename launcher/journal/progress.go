@@ -34,10 +34,10 @@ type Progress struct {
 	losses, weight float64         // weighted loss sum and total weight of the epoch so far
 	values         *control.Values // the epoch's last value for each name
 
-	printedAt  time.Time // when the last permanent line was printed
-	lines int       // permanent lines so far
-	none  bool      // no step has completed yet
-	now   Metrics
+	printedAt time.Time // when the last permanent line was printed
+	lines     int       // permanent lines so far
+	none      bool      // no step has completed yet
+	now       Metrics
 }
 
 // NewProgress returns a Progress for a job that starts at now.

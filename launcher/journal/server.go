@@ -27,14 +27,14 @@ const maxFollowers = 64
 // A Server handles other processes' requests to read a job's output and events, or to stop, resize or drain it.
 // Slow clients never block the job.
 type Server struct {
-	Backlog  *Backlog
-	EventLog *EventLog
-	Now      func() time.Time // the job's clock; nil for this host's
-	live     func() string    // returns the current progress line
-	grace    time.Duration
-	post     func(job.Event) error
-	checkResize      func(np int) (was int, err error)                   // checks a resize
-	checkDrain    func(q control.DrainRequest) (done bool, err error) // checks a drain or its undo
+	Backlog     *Backlog
+	EventLog    *EventLog
+	Now         func() time.Time // the job's clock; nil for this host's
+	live        func() string    // returns the current progress line
+	grace       time.Duration
+	post        func(job.Event) error
+	checkResize func(np int) (was int, err error)                   // checks a resize
+	checkDrain  func(q control.DrainRequest) (done bool, err error) // checks a drain or its undo
 
 	mu        sync.Mutex
 	followers map[string]*follower

@@ -74,7 +74,7 @@ type process struct {
 	interactive bool // it reads from a terminal
 
 	oomKills int64       // its cgroup's OOM kill count when it started
-	killed  atomic.Bool // the agent sent it SIGKILL
+	killed   atomic.Bool // the agent sent it SIGKILL
 }
 
 // NewAgent returns an agent that passes secret to each candidate, sends their output to emit, and reports their

@@ -13,43 +13,43 @@ import (
 	"github.com/gorun-ml/gorun/internal/checksum"
 )
 
-// AgentOrder is what the launcher asks of the agent of one host: one of the things below.
+// An AgentOrder is a command from the launcher to the agent on one host. Each order requests one action.
 type AgentOrder struct {
-	Seq    uint64       `json:"seq"` // from 1, without gaps
+	Seq    uint64       `json:"seq"` // sequence number; starts at 1 and has no gaps
 	Start  *StartOrder  `json:"start,omitempty"`
 	Signal *SignalOrder `json:"signal,omitempty"`
 	Label  *LabelOrder  `json:"label,omitempty"`
-	End    bool         `json:"end,omitempty"`    // of all candidates, and of the agent
-	Past   []Event      `json:"past,omitempty"`   // with it, what has happened to the job: for who asks on that host
-	Pause  bool         `json:"pause,omitempty"`  // of all candidates; the launcher is about to stop too
-	Resume bool         `json:"resume,omitempty"` // of them
+	End    bool         `json:"end,omitempty"`    // stop all rank processes, then the agent
+	Past   []Event      `json:"past,omitempty"`   // with End: the job's events, for later queries on that host
+	Pause  bool         `json:"pause,omitempty"`  // suspend all rank processes; the launcher is about to suspend too
+	Resume bool         `json:"resume,omitempty"` // resume the suspended processes
 	// Received confirms that the launcher has all files that the agent sent, so the agent may delete them.
 	Received bool `json:"received,omitempty"`
-	// Keep has the host keep the job: what that takes is the launcher's to say.
+	// Keep tells the host to run a coordinator replica for the job. The launcher defines the payload.
 	Keep json.RawMessage `json:"keep,omitempty"`
 }
 
-// StartOrder has a candidate started.
+// A StartOrder tells an agent to start a candidate, which is a process that may be assigned a rank.
 type StartOrder struct {
 	Member string `json:"member"`
-	Rank   int    `json:"rank"` // to label its output with
+	Rank   int    `json:"rank"` // rank used to label the process's output
 	Task   string `json:"task"` // digest of the Task, which agents fetch
-	Env    []byte `json:"env"`  // of this rank, beside the task's: variables with a zero byte between
+	Env    []byte `json:"env"`  // per-rank environment variables, NUL-separated, added to the task's
 }
 
-// SignalOrder sends a signal to a candidate's process group.
+// A SignalOrder tells an agent to send a signal to a candidate's process group.
 type SignalOrder struct {
 	Member string `json:"member"`
 	Signal int    `json:"signal"`
 }
 
-// LabelOrder says which rank a candidate's output is shown as.
+// A LabelOrder sets the rank number that labels a candidate's output.
 type LabelOrder struct {
 	Member string `json:"member"`
 	Rank   int    `json:"rank"`
 }
 
-// AgentNews is what the agent of one host tells: one of the pointers is set.
+// AgentNews is a message from the agent on one host to the launcher. At most one of its pointer fields is set.
 type AgentNews struct {
 	Host       string           `json:"host"`
 	Hello      *AgentHello      `json:"hello,omitempty"`
@@ -61,75 +61,76 @@ type AgentNews struct {
 	Output     *AgentOutput     `json:"output,omitempty"`
 	Folder     *AgentFolder     `json:"folder,omitempty"`
 	File       *FilePiece       `json:"file,omitempty"`
-	Signalled  int              `json:"signalled,omitempty"` // the agent was sent this signal
-	Kept       bool             `json:"kept,omitempty"`      // the host keeps the job
-	Refused    string           `json:"refused,omitempty"`   // why it can't keep the job
-	Leaves     bool             `json:"leaves,omitempty"`    // the host is about to go
-	Notice     string           `json:"notice,omitempty"`    // with Leaves: what its cloud has said
-	Paused     bool             `json:"paused,omitempty"`    // its candidates stand still
+	Signalled  int              `json:"signalled,omitempty"` // number of a signal that the agent received
+	Kept       bool             `json:"kept,omitempty"`      // the host runs a coordinator replica for the job
+	Refused    string           `json:"refused,omitempty"`   // why the host cannot run a coordinator replica
+	Leaves     bool             `json:"leaves,omitempty"`    // the host is about to shut down
+	Notice     string           `json:"notice,omitempty"`    // with Leaves: the cloud provider's termination notice
+	Paused     bool             `json:"paused,omitempty"`    // the host's rank processes are suspended
 }
 
-// AgentHello is an agent's first word.
+// AgentHello is the first message that an agent sends.
 type AgentHello struct {
 	PID   int     `json:"pid"`
-	Addr  string  `json:"addr"`  // IP address that its ranks listen on
-	Ports []int   `json:"ports"` // free there a moment ago, for ranks with a rendezvous of their own
+	Addr  string  `json:"addr"`  // IP address that the host's ranks listen on
+	Ports []int   `json:"ports"` // recently free ports, for ranks that run their own rendezvous
 	Cores int     `json:"cores"`
 	Now   float64 `json:"now"` // Unix seconds
-	// Host is whose agent it is, and Slots how many ranks it takes, where it was started for
-	// a job that runs.
+	// Host is the agent's host name, and Slots is the number of ranks that it can run. Both are set if the agent
+	// was started to join a running job.
 	Host  string `json:"host,omitempty"`
 	Slots int    `json:"slots,omitempty"`
-	// Keeper says that it is one, and Addr where it is reached.
+	// Keeper is true if the agent is a coordinator replica, reachable at Addr.
 	Keeper bool `json:"keeper,omitempty"`
-	// Machine is the same for two agents of one host that was logged in to under two names.
+	// Machine identifies the machine. Two agents have the same value if one host was logged in to under two names.
 	Machine string `json:"machine,omitempty"`
-	// Access is set if the agent was asked to look at the checkpoint folder, and runs as another user than the launcher.
+	// Access is set if the agent was asked to inspect the checkpoint directory and runs as a different user than
+	// the launcher.
 	Access FolderAccess `json:"access,omitzero"`
 }
 
-// FolderAccess is how the checkpoint folder looks to an agent whose user is not the job's owner.
+// FolderAccess describes the checkpoint directory permissions of an agent that does not run as the job's owner.
 type FolderAccess struct {
-	User   string `json:"user"`             // that the agent and its ranks run as
-	UID    int    `json:"uid"`              // of that user
+	User   string `json:"user"`             // user that the agent and its ranks run as
+	UID    int    `json:"uid"`              // ID of User
 	Owner  int    `json:"owner"`            // user ID of the job's owner, as this host's file system shows it
-	Hidden bool   `json:"hidden,omitempty"` // the agent may not reach the folder
-	Writes bool   `json:"writes,omitempty"` // it may create files there
-	Closed string `json:"closed,omitempty"` // a checkpoint there that it may not read
+	Hidden bool   `json:"hidden,omitempty"` // the agent cannot access the directory
+	Writes bool   `json:"writes,omitempty"` // the agent can create files in the directory
+	Closed string `json:"closed,omitempty"` // a checkpoint in the directory that the agent cannot read
 }
 
-// AgentStarted says that a candidate runs.
+// AgentStarted reports that a candidate's process has started.
 type AgentStarted struct {
 	Member string `json:"member"`
 	PID    int    `json:"pid"`
 }
 
-// AgentNotStarted says why a candidate doesn't run.
+// AgentNotStarted reports why a candidate's process could not be started.
 type AgentNotStarted struct {
 	Member string `json:"member"`
 	Error  string `json:"error"`
 }
 
-// AgentExited says how a candidate's process has ended.
+// AgentExited reports how a candidate's process exited.
 type AgentExited struct {
 	Member string `json:"member"`
 	Status int    `json:"status"`
 	Signal int    `json:"signal,omitempty"`
-	// Starved says that the kernel has killed it for memory, and Limit how many bytes its
-	// cgroup may take; 0 for no limit.
+	// Starved is true if the kernel's OOM killer killed the process. Limit is the memory limit of its cgroup in
+	// bytes, or 0 if there is none.
 	Starved bool  `json:"starved,omitempty"`
 	Limit   int64 `json:"limit,omitempty"`
-	// LostPeer is set if its last exception was about another rank.
+	// LostPeer is true if the process's last exception was about another rank.
 	LostPeer bool `json:"lost_peer,omitempty"`
 }
 
-// AgentFrozen names a process of a candidate that is stopped. PID is 0 when all of them run again.
+// AgentFrozen reports that one of a candidate's processes is suspended. PID is 0 once all are running again.
 type AgentFrozen struct {
 	Member string `json:"member"`
 	PID    int    `json:"pid"`
 }
 
-// AgentDrained is the last word on a candidate, with the end of its standard error.
+// AgentDrained is the last message about a candidate. It carries the tail of the candidate's standard error.
 type AgentDrained struct {
 	Member string   `json:"member"`
 	Lines  []string `json:"lines,omitempty"`
@@ -137,7 +138,7 @@ type AgentDrained struct {
 	Raised string   `json:"raised,omitempty"`
 }
 
-// AgentOutput is lines of a rank: as it wrote them, and as they are shown.
+// AgentOutput holds output lines of a rank, both as the rank wrote them and as they are displayed.
 type AgentOutput struct {
 	Rank  int    `json:"rank"`
 	Error bool   `json:"error,omitempty"` // standard error
@@ -152,7 +153,7 @@ type ordersRequest struct {
 
 type ordersReply struct {
 	Orders []AgentOrder `json:"orders"`
-	Error  string       `json:"error,omitempty"` // why there can be no answer
+	Error  string       `json:"error,omitempty"` // why the request failed
 }
 
 type fileRequest struct {
@@ -160,40 +161,40 @@ type fileRequest struct {
 	Offset int64  `json:"offset"`
 }
 
-// The answer to a fileRequest is a byte and what it announces.
+// The response to a fileRequest is one of these type bytes, followed by the payload.
 const (
 	fileData  = 'd' // the next bytes of the file
-	fileLast  = 'l' // its last bytes
-	fileError = 'e' // what is wrong, as text
+	fileLast  = 'l' // the final bytes of the file
+	fileError = 'e' // an error message
 )
 
-// fileBytes is how much of a file travels in a message.
+// fileBytes is the maximum number of file bytes in one message.
 const fileBytes = 768 << 10
 
-// Agents is the hub's side of a job's agents on other hosts.
+// Agents is the hub's endpoint for communicating with a job's agents on other hosts.
 type Agents struct {
-	hub   *Hub
-	tell  func(AgentNews) error
-	heard heard // used by the loop of subjectNews only, as shown is
-	shown heard // of output, which all hubs of a job take
+	hub        *Hub
+	deliver    func(AgentNews) error
+	newsSeqs   lastSeqs // deduplicates messages; like outputSeqs, used only by the subjectNews loop
+	outputSeqs lastSeqs // deduplicates output, which every hub of a job processes
 
 	mu     sync.Mutex
-	queues map[string]*orders
+	queues map[string]*orderQueue
 	files  map[string]content // by digest
 }
 
-// orders are those of one host that its agent has not asked beyond.
-type orders struct {
+// An orderQueue holds the orders for one host that its agent has not yet acknowledged.
+type orderQueue struct {
 	seq     uint64
 	waiting []AgentOrder
-	more    chan struct{} // closed when there is another one
+	more    chan struct{} // closed when an order is added
 }
 
-// ServeAgents begins to serve agents. It tells their news one at a time, in order from each.
-// Ranks' output is among them: while tell blocks, only agents wait. What tell returns means
-// the same as a Handler's errors.
+// ServeAgents starts serving agents. It calls tell for each agent message, one at a time and in each agent's send
+// order. The messages include rank output. If tell blocks, only agents are delayed. Errors from tell are treated
+// like errors from a Handler.
 func (h *Hub) ServeAgents(tell func(AgentNews) error) (*Agents, error) {
-	a := &Agents{hub: h, tell: tell, heard: make(heard), shown: make(heard), queues: map[string]*orders{}, files: map[string]content{}}
+	a := &Agents{hub: h, deliver: tell, newsSeqs: make(lastSeqs), outputSeqs: make(lastSeqs), queues: map[string]*orderQueue{}, files: map[string]content{}}
 	err := errors.Join(h.serve(subjectOrders, a.orders), h.serve(subjectFile, a.file), h.serve(subjectNews, a.news))
 	if err == nil {
 		err = h.nc.FlushTimeout(5 * time.Second)
@@ -204,17 +205,17 @@ func (h *Hub) ServeAgents(tell func(AgentNews) error) (*Agents, error) {
 	return a, nil
 }
 
-func (a *Agents) queue(host string) *orders {
+func (a *Agents) queue(host string) *orderQueue {
 	q := a.queues[host]
 	if q == nil {
-		q = &orders{more: make(chan struct{})}
+		q = &orderQueue{more: make(chan struct{})}
 		a.queues[host] = q
 	}
 	return q
 }
 
-// Order has the agent of a host do something, after all it was asked before. It doesn't
-// wait. Orders are kept until the agent has them, over reconnects.
+// Order queues an order for the agent on host and returns without waiting. Orders are delivered in sequence and
+// retained across reconnects until the agent has received them.
 func (a *Agents) Order(host string, o AgentOrder) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -226,7 +227,7 @@ func (a *Agents) Order(host string, o AgentOrder) {
 	q.more = make(chan struct{})
 }
 
-// Offer lets agents fetch a file, under the digest that it returns.
+// Offer makes a file available for agents to fetch, and returns the digest that identifies it.
 func (a *Agents) Offer(path string) (sum string, err error) {
 	if sum, err = checksum.File(path); err != nil {
 		return "", err
@@ -237,8 +238,8 @@ func (a *Agents) Offer(path string) (sum string, err error) {
 	return sum, nil
 }
 
-// next is what waits for a host after an order that its agent has, and a channel that is
-// closed when that changes. What the agent has is forgotten.
+// next discards the host's orders up to sequence number after, which its agent has received. It returns the next
+// pending orders and a channel that is closed when another order is added.
 func (a *Agents) next(host string, after uint64) (waiting []AgentOrder, more <-chan struct{}) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -249,15 +250,15 @@ func (a *Agents) next(host string, after uint64) (waiting []AgentOrder, more <-c
 	return append([]AgentOrder(nil), q.waiting[:min(len(q.waiting), 8)]...), q.more
 }
 
-// orders answers with the orders after one, as soon as there is another, or with none when
-// the poll has ended.
+// orders handles an agent's long poll. It responds as soon as there are newer orders, or with an empty list when
+// the poll times out.
 func (a *Agents) orders(m *nats.Msg) {
 	if a.hub.role() == Absent {
 		return
 	}
 	q, err := decode[ordersRequest](m.Data)
 	if err != nil {
-		return // it asks again
+		return // the agent will retry
 	}
 	select {
 	case a.hub.watchers <- struct{}{}:
@@ -284,31 +285,32 @@ func (a *Agents) orders(m *nats.Msg) {
 	})
 }
 
-// news hands on what an agent tells, once. Output all hubs of a job keep.
+// news delivers an agent's message exactly once. Every hub of the job delivers output; only the leader delivers
+// other messages.
 func (a *Agents) news(m *nats.Msg) {
-	l, err := decode[letter](m.Data)
+	l, err := decode[envelope](m.Data)
 	var n AgentNews
 	if err == nil {
 		n, err = decode[AgentNews](l.Body)
 	}
 	if err == nil && n.Output != nil {
-		err = a.shown.once(l, func() error { return a.tell(n) })
+		err = a.outputSeqs.once(l, func() error { return a.deliver(n) })
 	}
 	if !a.hub.leads(m) {
 		return
 	}
 	if err == nil && n.Output == nil {
-		err = a.heard.once(l, func() error { return a.tell(n) })
+		err = a.newsSeqs.once(l, func() error { return a.deliver(n) })
 	}
 	if !errors.Is(err, ErrElsewhere) {
 		a.hub.answer(m, replyError(err))
 	}
 }
 
-// file answers with the next bytes of a file that was offered.
+// file responds with the next piece of an offered file.
 func (a *Agents) file(m *nats.Msg) {
 	if a.hub.role() != Leads {
-		return // or it would travel several times
+		return // only the leader responds, so that the data is sent once
 	}
 	q, err := decode[fileRequest](m.Data)
 	a.mu.Lock()
@@ -320,28 +322,28 @@ func (a *Agents) file(m *nats.Msg) {
 	answerPiece(m, file, q.Offset, err)
 }
 
-// News tells the launcher what an agent has to say, exactly once. Output waits for as long
-// as nobody takes it, until ctx ends or the launcher is gone.
+// News delivers an agent's message to the launcher exactly once. If the launcher is not consuming output, News
+// blocks until ctx is done or the launcher is gone.
 func (c *Client) News(ctx context.Context, n AgentNews) error { return c.post(ctx, subjectNews, n) }
 
-// Orders returns what the agent of a host is asked after order number after, as soon as
-// there is something. It goes on over reconnects until ctx ends or the launcher is gone.
+// Orders blocks until host has orders with a sequence number greater than after, and returns them. It retries
+// across reconnects until ctx is done or the launcher is gone.
 func (c *Client) Orders(ctx context.Context, host string, after uint64) ([]AgentOrder, error) {
 	body, err := encode(ordersRequest{Host: host, After: after})
 	if err != nil {
 		return nil, err
 	}
 	for {
-		data, err := c.ask(ctx, subjectOrders, body, pollFor+answerWithin)
+		data, err := c.ask(ctx, subjectOrders, body, pollFor+responseTimeout)
 		if err != nil {
 			return nil, fmt.Errorf("waiting for orders: %w", err)
 		}
 		r, err := decode[ordersReply](data)
 		if err != nil {
-			return nil, fmt.Errorf("control: orders of the launcher: %w", err)
+			return nil, fmt.Errorf("control: orders from the launcher: %w", err)
 		}
 		if r.Error != "" {
-			return nil, fmt.Errorf("control: orders of the launcher: %s", r.Error)
+			return nil, fmt.Errorf("control: orders from the launcher: %s", r.Error)
 		}
 		if len(r.Orders) > 0 {
 			return r.Orders, nil

@@ -104,7 +104,7 @@ func TestFetch(t *testing.T) {
 		t.Fatal(err)
 	}
 	got.Reset()
-	if err := c.Fetch(t.Context(), digest, &got); err == nil || !strings.Contains(err.Error(), "was changed meanwhile") {
+	if err := c.Fetch(t.Context(), digest, &got); err == nil || !strings.Contains(err.Error(), "the file has changed") {
 		t.Errorf("a file that was changed: %v", err)
 	}
 }

@@ -10,15 +10,15 @@ import (
 )
 
 const (
-	argumentsPrefix = "?" // tells a program without arguments from one whose arguments are unknown
+	argumentsPrefix = "?" // distinguishes "no arguments" from "arguments unknown"
 	hiddenPrefix    = "#"
-	longestShown    = 12 // bytes of a value that is stored as it is
-	longestName     = 40 // bytes of a name that is stored as it is
+	longestShown    = 12 // maximum bytes of a value that is stored verbatim
+	longestName     = 40 // maximum bytes of a name that is stored verbatim
 )
 
-// EncodeArguments returns a program's arguments, given by name, in the form that checkpoints store.
-// Checkpoints get shared, so only short numbers, booleans and durations are stored as they are. Any
-// other value is replaced by 24 bits of its digest, which show a change but not the value.
+// EncodeArguments encodes a program's named arguments for storage in checkpoints. Because checkpoints are often
+// shared, only short numbers, booleans and durations are stored verbatim. Any other value is replaced by 24 bits of
+// its hash, which is enough to detect a change without revealing the value.
 func EncodeArguments(arguments map[string]string) string {
 	values := url.Values{}
 	for name, value := range arguments {
@@ -40,7 +40,7 @@ func hide(text string) string {
 	return fmt.Sprintf("%s%x", hiddenPrefix, sum[:3])
 }
 
-// ParseArguments reads what EncodeArguments returned. ok is false for anything else.
+// ParseArguments parses the output of EncodeArguments. For any other input, ok is false.
 func ParseArguments(text string) (arguments url.Values, ok bool) {
 	query, ok := strings.CutPrefix(text, argumentsPrefix)
 	arguments, err := url.ParseQuery(query)

@@ -12,21 +12,21 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// Client has all a store needs.
 var _ rendezvous.Store = (*Client)(nil)
 
-// tell is post with a bound of its own.
+// tell calls post with a timeout of ackTimeout.
 func (c *Client) tell(ctx context.Context, subject string, v any) error {
-	ctx, cancel := withinLetter(ctx)
+	ctx, cancel := withAckTimeout(ctx)
 	defer cancel()
 	return c.post(ctx, subject, v)
 }
 
-// post sends one letter and waits until it was handled, exactly once, over reconnects.
+// post sends one message and waits until the hub has handled it. The message is handled exactly once, even across
+// reconnects.
 func (c *Client) post(ctx context.Context, subject string, v any) error {
-	// Reports that were made before the letter arrive before it.
+	// Flush earlier step reports, so that they arrive before this message.
 	if err := c.reports.drain(ctx); err != nil {
-		return c.named(subject, err)
+		return c.wrapSendError(subject, err)
 	}
 	body, err := encode(v)
 	if err != nil {
@@ -36,29 +36,29 @@ func (c *Client) post(ctx context.Context, subject string, v any) error {
 	case <-c.turn:
 		defer func() { c.turn <- struct{}{} }()
 	case <-ctx.Done():
-		return c.named(subject, context.Cause(ctx))
+		return c.wrapSendError(subject, context.Cause(ctx))
 	}
 	c.seq++
-	data, err := encode(letter{From: c.from, Seq: c.seq, Body: body})
+	data, err := encode(envelope{From: c.from, Seq: c.seq, Body: body})
 	if err != nil {
 		return err
 	}
-	if _, err := c.request(ctx, subject, data, answerWithin); err != nil {
-		return c.named(subject, err)
+	if _, err := c.request(ctx, subject, data, responseTimeout); err != nil {
+		return c.wrapSendError(subject, err)
 	}
 	return nil
 }
 
-func (c *Client) named(subject string, err error) error {
-	return fmt.Errorf("telling the launcher at %s (%s): %w", c.env.Broker, subject, err)
+func (c *Client) wrapSendError(subject string, err error) error {
+	return fmt.Errorf("sending to the launcher at %s (%s): %w", c.env.Broker, subject, err)
 }
 
-// withinLetter bounds the wait for an acknowledgement.
-func withinLetter(ctx context.Context) (context.Context, context.CancelFunc) {
-	return awake.WithTimeoutCause(ctx, letterWithin, fmt.Errorf("control: no acknowledgement within %v", letterWithin))
+// withAckTimeout returns a context that limits the wait for an acknowledgment.
+func withAckTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	return awake.WithTimeoutCause(ctx, ackTimeout, fmt.Errorf("control: no acknowledgement within %v", ackTimeout))
 }
 
-// request asks until there is an answer, and takes the answer apart.
+// request retries a request until it gets a response other than "busy", and decodes the response.
 func (c *Client) request(ctx context.Context, subject string, body []byte, within time.Duration) (reply, error) {
 	for try := 1; ; try++ {
 		data, err := c.ask(ctx, subject, body, within)
@@ -67,19 +67,19 @@ func (c *Client) request(ctx context.Context, subject string, body []byte, withi
 		}
 		r, err := decode[reply](data)
 		if err != nil {
-			return reply{}, fmt.Errorf("control: answer of the launcher: %w", err)
+			return reply{}, fmt.Errorf("control: response from the launcher: %w", err)
 		}
 		if r.Code != codeBusy {
 			return r, r.err()
 		}
-		if err := wait(ctx, pause(try)); err != nil {
+		if err := wait(ctx, backoff(try)); err != nil {
 			return reply{}, err
 		}
 	}
 }
 
-// ask sends body until an answer comes, ctx ends or the broker is gone for good. An attempt
-// ends early when the connection breaks, since its answer can't arrive any more.
+// ask resends body until a response arrives, ctx is done or the broker is permanently gone. An attempt is canceled
+// when the connection breaks, because its response can no longer arrive.
 func (c *Client) ask(ctx context.Context, subject string, body []byte, within time.Duration) ([]byte, error) {
 	for try := 1; ; try++ {
 		data, err := c.attempt(ctx, subject, body, within)
@@ -93,8 +93,8 @@ func (c *Client) ask(ctx context.Context, subject string, body []byte, within ti
 		case errors.Is(err, nats.ErrMaxPayload):
 			return nil, fmt.Errorf("control: message of %d bytes: %w", len(body), err)
 		}
-		// The broker is away, or nobody serves the job yet.
-		if err := c.pauseUnlessUp(ctx, try); err != nil {
+		// The broker is unreachable, or no hub serves the job yet.
+		if err := c.backoffUntilUp(ctx, try); err != nil {
 			return nil, err
 		}
 	}
@@ -105,17 +105,18 @@ func (c *Client) attempt(ctx context.Context, subject string, body []byte, withi
 	if err != nil {
 		return nil, err
 	}
-	return whole(m, func(subject string, body []byte) (*nats.Msg, error) {
-		return c.once(ctx, subject, body, answerWithin)
+	return fullResponse(m, func(subject string, body []byte) (*nats.Msg, error) {
+		return c.once(ctx, subject, body, responseTimeout)
 	})
 }
 
-// once sends a request, and returns the message that answers it.
+// once sends a request without retrying, and returns the response.
 func (c *Client) once(ctx context.Context, subject string, body []byte, within time.Duration) (*nats.Msg, error) {
 	return c.exchange(ctx, &nats.Msg{Subject: c.prefix + subject, Data: body}, within)
 }
 
-// exchange waits for the answer to m as long as it can come: on this connection, and in this hub's turn.
+// exchange sends m and waits for the response. It gives up early if the connection breaks or another hub becomes
+// the leader.
 func (c *Client) exchange(ctx context.Context, m *nats.Msg, within time.Duration) (*nats.Msg, error) {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
@@ -123,22 +124,22 @@ func (c *Client) exchange(ctx context.Context, m *nats.Msg, within time.Duration
 	defer stop()
 	answered := make(chan struct{})
 	defer close(answered)
-	go func(over <-chan struct{}) { // ends with the attempt
+	go func(over <-chan struct{}) { // exits when the attempt ends
 		select {
 		case <-over:
 			cancel()
 		case <-answered:
 		}
-	}(c.turned.over())
+	}(c.leader.over())
 	return c.nc.RequestMsgWithContext(ctx, m)
 }
 
-// pauseUnlessUp waits a little before the next attempt, or until the link comes up again.
-func (c *Client) pauseUnlessUp(ctx context.Context, try int) error {
+// backoffUntilUp waits for the retry backoff, or until the connection is restored if that happens first.
+func (c *Client) backoffUntilUp(ctx context.Context, try int) error {
 	select {
-	case <-c.link.raised():
+	case <-c.link.reconnected():
 		return nil
-	case <-time.After(pause(try)):
+	case <-time.After(backoff(try)):
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)
@@ -147,12 +148,12 @@ func (c *Client) pauseUnlessUp(ctx context.Context, try int) error {
 	}
 }
 
-// pause is how long to wait after a number of attempts.
-func pause(tries int) time.Duration {
-	return min(retryFirst<<min(tries, 10), retryMost)
+// backoff returns the delay before the next attempt, given the number of attempts so far.
+func backoff(tries int) time.Duration {
+	return min(minBackoff<<min(tries, 10), maxBackoff)
 }
 
-// wait returns nil after d, or the cause for which ctx ended.
+// wait sleeps for d. If ctx is done first, it returns the context's cause.
 func wait(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()

@@ -14,43 +14,43 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// Bare is a rank's end of a control plane without a launcher, where programs are told who
-// they are by RANK, WORLD_SIZE, MASTER_ADDR and MASTER_PORT. It has Client's methods.
+// Bare is a rank's control plane client for jobs that have no launcher. Ranks find each other through RANK,
+// WORLD_SIZE, MASTER_ADDR and MASTER_PORT, and rank 0 runs the server. Its methods mirror those of Client.
 type Bare struct {
 	conn     *lineConn
-	server   *bareServer // rank 0's; nil for others
+	server   *bareServer // nil except on rank 0
 	welcome  welcome
-	commands chan Command // nobody gives any
+	commands chan Command // never receives a command
 	closing  sync.Once
 
-	life   context.Context // ends with the connection, with the cause
+	life   context.Context // canceled, with the cause, when the connection ends
 	end    context.CancelCauseFunc
 	joined sync.WaitGroup
 
 	mu   sync.Mutex
-	last uint64 // number of the last request
+	last uint64 // ID of the last request
 	open map[uint64]chan bareReply
 }
 
-// errRefused is a refusal that another attempt can't change.
-var errRefused = errors.New("control: rank 0 refuses")
+// errRefused marks a rejection that retrying cannot fix.
+var errRefused = errors.New("control: rejected by rank 0")
 
-// DialBare joins the job of size ranks whose rank 0 is at the master's address. On rank 0
-// it serves the job there. The ranks may start in any order: it tries until ctx ends.
+// DialBare joins a job of size ranks whose rank 0 is at masterAddr. On rank 0 it also starts the server at that
+// address. Ranks may start in any order, because DialBare retries until ctx is done.
 func DialBare(ctx context.Context, rank, size int, masterAddr string, masterPort int) (*Bare, error) {
 	switch {
 	case size < 1:
-		return nil, fmt.Errorf("control: WORLD_SIZE=%d: want at least 1", size)
+		return nil, fmt.Errorf("control: WORLD_SIZE=%d: must be at least 1", size)
 	case rank < 0 || rank >= size:
-		return nil, fmt.Errorf("control: RANK=%d is not within 0 to %d (WORLD_SIZE=%d)", rank, size-1, size)
+		return nil, fmt.Errorf("control: RANK=%d is outside the range 0 to %d (WORLD_SIZE=%d)", rank, size-1, size)
 	case masterAddr == "":
-		return nil, errors.New("control: MASTER_ADDR is empty: set it to an address of the host of rank 0")
+		return nil, errors.New("control: MASTER_ADDR is empty: set it to an address of rank 0's host")
 	case masterPort < 1 || masterPort > 65535:
 		return nil, fmt.Errorf("control: MASTER_PORT=%d: want a port from 1 to 65535, the same on all ranks", masterPort)
 	}
 	listen := masterAddr
 	if seen := address.Seen(ctx, masterAddr, net.DefaultResolver.LookupNetIP, address.Outward); seen != masterAddr {
-		masterAddr, listen = seen, "" // the name may lead others to any address of this host
+		masterAddr, listen = seen, "" // on other hosts, the name may resolve to any address of this host
 	}
 	var server *bareServer
 	if rank == 0 {
@@ -62,14 +62,14 @@ func DialBare(ctx context.Context, rank, size int, masterAddr string, masterPort
 	at := net.JoinHostPort(masterAddr, strconv.Itoa(masterPort))
 	b, err := joinBare(ctx, server, hello{Rank: rank, Size: size}, func(ctx context.Context) (net.Conn, error) { return dialOnce(ctx, at) })
 	if err != nil && !errors.Is(err, errRefused) {
-		return nil, fmt.Errorf("control: rank %d can't reach rank 0 at %s: %w (%w): is rank 0 running, and MASTER_ADDR right?",
+		return nil, fmt.Errorf("control: rank %d can't reach rank 0 at %s: %w (%w): check that rank 0 is running and MASTER_ADDR is correct",
 			rank, at, err, context.Cause(ctx))
 	}
 	return b, err
 }
 
-// joinBare connects until rank 0 has let this rank in, or refuses it, or ctx ends. It takes over
-// the server, which is nil on other ranks.
+// joinBare retries until rank 0 admits or rejects this rank, or ctx is done. It takes ownership of server, which is
+// nil except on rank 0.
 func joinBare(ctx context.Context, server *bareServer, h hello, connect func(context.Context) (net.Conn, error)) (*Bare, error) {
 	b := &Bare{server: server, commands: make(chan Command), open: make(map[uint64]chan bareReply)}
 	b.life, b.end = context.WithCancelCause(context.Background())
@@ -83,7 +83,7 @@ func joinBare(ctx context.Context, server *bareServer, h hello, connect func(con
 			b.joined.Go(b.read)
 			return b, nil
 		}
-		if !errors.Is(err, errRefused) && wait(ctx, pause(try)) == nil {
+		if !errors.Is(err, errRefused) && wait(ctx, backoff(try)) == nil {
 			continue
 		}
 		if b.server != nil {
@@ -99,7 +99,7 @@ func dialOnce(ctx context.Context, at string) (net.Conn, error) {
 	return address.Dial(ctx, d, at)
 }
 
-// enter asks to be let in, and closes a connection on which that fails.
+// enter performs the hello exchange on raw, and closes raw if that fails.
 func (b *Bare) enter(ctx context.Context, raw net.Conn, h hello) error {
 	ctx, cancel := context.WithTimeout(ctx, helloWithin)
 	defer cancel()
@@ -132,18 +132,18 @@ func greet(c *lineConn, h hello) (welcome, error) {
 	a, err := decode[bareReply](line)
 	switch {
 	case err != nil:
-		return welcome{}, fmt.Errorf("what listens there is not gorun: %w", err)
+		return welcome{}, fmt.Errorf("the server at that address is not gorun: %w", err)
 	case a.Code == codeBusy:
 		return welcome{}, errors.New(a.Error)
 	case a.Code != "":
 		return welcome{}, fmt.Errorf("%w: %s", errRefused, a.Error)
 	case a.Welcome == nil:
-		return welcome{}, errors.New("what listens there is not gorun: it sent no welcome")
+		return welcome{}, errors.New("the server at that address is not gorun: it sent no welcome")
 	}
 	return *a.Welcome, nil
 }
 
-// read hands answers to who waits for them, until the connection ends.
+// read dispatches responses to the waiting callers until the connection ends.
 func (b *Bare) read() {
 	for {
 		line, err := b.conn.read()
@@ -160,12 +160,12 @@ func (b *Bare) read() {
 		delete(b.open, a.ID)
 		b.mu.Unlock()
 		if waiting != nil {
-			waiting <- a // has room for it
+			waiting <- a // buffered, so this never blocks
 		}
 	}
 }
 
-// ask sends a request and waits for its answer.
+// ask sends a request and waits for the response.
 func (b *Bare) ask(ctx context.Context, op string, v any) (reply, error) {
 	body, err := encode(v)
 	if err != nil {
@@ -192,7 +192,7 @@ func (b *Bare) ask(ctx context.Context, op string, v any) (reply, error) {
 		return reply{}, context.Cause(ctx)
 	case <-b.life.Done():
 		select {
-		case a := <-answer: // it came with the end
+		case a := <-answer: // the response arrived just before the connection ended
 			return a.reply, a.err()
 		default:
 			return reply{}, context.Cause(b.life)
@@ -201,22 +201,22 @@ func (b *Bare) ask(ctx context.Context, op string, v any) (reply, error) {
 }
 
 func (b *Bare) tell(ctx context.Context, op string, v any) error {
-	ctx, cancel := withinLetter(ctx)
+	ctx, cancel := withAckTimeout(ctx)
 	defer cancel()
 	if _, err := b.ask(ctx, op, v); err != nil {
-		return fmt.Errorf("telling rank 0 (%s): %w", op, err)
+		return fmt.Errorf("sending to rank 0 (%s): %w", op, err)
 	}
 	return nil
 }
 
-// Register offers m as a rank; its slot is the rank. The first generation comes when all
-// have registered.
+// Register registers m as a rank. Its slot must equal its rank. The first generation starts once all ranks have
+// registered.
 func (b *Bare) Register(ctx context.Context, m rendezvous.Member) error {
 	return b.tell(ctx, opRegister, m)
 }
 
-// Watch returns the newest generation once it is later than after. A lost rank, or rank
-// 0's leaving, ends it with ErrLost.
+// Watch blocks until there is a generation newer than after, and returns the newest. It returns ErrLost if a rank
+// is lost or rank 0 leaves.
 func (b *Bare) Watch(ctx context.Context, after uint64) (rendezvous.Generation, error) {
 	r, err := b.ask(ctx, opWatch, watchRequest{After: after})
 	if err != nil {
@@ -228,38 +228,38 @@ func (b *Bare) Watch(ctx context.Context, after uint64) (rendezvous.Generation, 
 	return *r.Generation, nil
 }
 
-// Report does nothing: nobody collects reports.
+// Report does nothing, because there is no launcher to collect reports.
 func (b *Bare) Report(Report) error { return nil }
 
-// Fail says why this rank gives up. The other ranks' watches end with it.
+// Fail reports why this rank is failing. The other ranks' Watch calls return that error.
 func (b *Bare) Fail(ctx context.Context, f Failure) error {
 	f.Detail = cut(f.Detail)
 	return b.tell(ctx, opFail, f)
 }
 
-// Finish says that this rank's training function has returned without error.
+// Finish reports that this rank's training function returned without error.
 func (b *Bare) Finish(ctx context.Context, f Finish) error { return b.tell(ctx, opFinish, f) }
 
-// Stranded does nothing: a bare job has one generation.
+// Stranded does nothing, because a job without a launcher cannot form a replacement generation.
 func (b *Bare) Stranded(context.Context, Stranded) error { return nil }
 
-// Saved says that a checkpoint is durable.
+// Saved reports that a checkpoint is durable.
 func (b *Bare) Saved(ctx context.Context, s Saved) error { return b.tell(ctx, opSaved, s) }
 
-// Say does nothing: there is no launcher to show the line.
+// Say does nothing, because there is no launcher to print the line.
 func (b *Bare) Say(context.Context, string) error { return nil }
 
-// Commands never gives one.
+// Commands returns a channel that never receives a command.
 func (b *Bare) Commands() <-chan Command { return b.commands }
 
-// Secret is the job's secret, made by rank 0.
+// Secret returns the job's secret, which rank 0 generates.
 func (b *Bare) Secret() [SecretBytes]byte { return b.welcome.Secret }
 
-// Job is the job's ID, made by rank 0.
+// Job returns the job's ID, which rank 0 generates.
 func (b *Bare) Job() string { return b.welcome.Job }
 
-// Bind is the address of this host that rank 0 can be reached from: the other ranks are
-// likely to be reached from it too.
+// Bind returns the local address of the connection to rank 0. The other ranks are probably reachable from the same
+// address.
 func (b *Bare) Bind() string {
 	host, _, err := net.SplitHostPort(b.conn.LocalAddr().String())
 	if err != nil {
@@ -268,8 +268,8 @@ func (b *Bare) Bind() string {
 	return host
 }
 
-// Close leaves the job. On rank 0 it goes on serving until the others know the end, for
-// five seconds at most.
+// Close leaves the job. On rank 0 it keeps serving for up to five seconds, until the other ranks have learned that
+// the job is over.
 func (b *Bare) Close() error {
 	b.closing.Do(func() {
 		b.end(ErrClosed)

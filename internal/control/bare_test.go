@@ -111,12 +111,12 @@ func TestBareRefusals(t *testing.T) {
 		port       int
 		want       string
 	}{
-		{"a rank that is there", 1, 3, "127.0.0.1", port, "RANK=1 is there already"},
+		{"a rank that is there", 1, 3, "127.0.0.1", port, "RANK=1 has already joined"},
 		{"another size", 2, 4, "127.0.0.1", port, "rank 2 has WORLD_SIZE=4, rank 0 has 3"},
 		{"a second rank 0", 0, 3, "127.0.0.1", port, fmt.Sprintf("MASTER_PORT=%d on 127.0.0.1 is in use", port)},
 		{"rank 0 elsewhere", 0, 3, "192.0.2.1", port, "MASTER_ADDR=192.0.2.1, which is not an address of this host"},
 		{"no size", 0, 0, "127.0.0.1", port, "WORLD_SIZE=0"},
-		{"no such rank", 3, 3, "127.0.0.1", port, "RANK=3 is not within 0 to 2"},
+		{"no such rank", 3, 3, "127.0.0.1", port, "RANK=3 is outside the range 0 to 2"},
 		{"no address", 1, 3, "", port, "MASTER_ADDR is empty"},
 		{"no port", 1, 3, "127.0.0.1", 0, "MASTER_PORT=0"},
 	} {
@@ -136,7 +136,7 @@ func TestBareRefusals(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = two.Close() }()
-	if err := two.Finish(t.Context(), Finish{}); err == nil || !strings.Contains(err.Error(), "before the job has begun") {
+	if err := two.Finish(t.Context(), Finish{}); err == nil || !strings.Contains(err.Error(), "before the job started") {
 		t.Errorf("an early finish: %v", err)
 	}
 	if err := two.Register(t.Context(), bareMember(1)); err == nil || !strings.Contains(err.Error(), "rank 2 registers for slot 1") {
@@ -164,7 +164,7 @@ func TestBareComesAgain(t *testing.T) {
 		conns = append(conns, c)
 	}
 	_ = conns[0].Close()
-	if _, err := DialBare(t.Context(), 1, 2, "127.0.0.1", port); err == nil || !strings.Contains(err.Error(), "RANK=1 is there already") {
+	if _, err := DialBare(t.Context(), 1, 2, "127.0.0.1", port); err == nil || !strings.Contains(err.Error(), "RANK=1 has already joined") {
 		t.Errorf("another process with that rank: %v", err)
 	}
 	body, err := encode(bareMember(1))
@@ -184,7 +184,7 @@ func TestBareNobodyThere(t *testing.T) {
 	ctx, cancel := context.WithTimeoutCause(t.Context(), 100*time.Millisecond, cause)
 	defer cancel()
 	_, err := DialBare(ctx, 1, 2, "127.0.0.1", freePort(t))
-	if !errors.Is(err, cause) || !strings.Contains(err.Error(), "is rank 0 running") {
+	if !errors.Is(err, cause) || !strings.Contains(err.Error(), "check that rank 0 is running") {
 		t.Errorf("dialling nobody: %v", err)
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// The control plane without a launcher: one JSON object a line, over TCP, between rank 0
-// and each rank. Requests carry a number that their answer repeats.
+// Operations of the protocol for jobs without a launcher. Each rank exchanges newline-delimited JSON with rank 0
+// over TCP. A response repeats the ID of its request.
 const (
 	opHello    = "hello"
 	opRegister = "register"
@@ -37,18 +37,18 @@ type bareReply struct {
 type hello struct {
 	Rank int    `json:"rank"`
 	Size int    `json:"size"`
-	Self string `json:"self"`          // drawn by the process, which may have to say hello again
-	Job  string `json:"job,omitempty"` // as a platform calls it
+	Self string `json:"self"`          // random process ID, used to recognize a repeated hello
+	Job  string `json:"job,omitempty"` // the platform's name for the job
 }
 
-// welcome answers it. Without a launcher nobody else could have brought the secret: who
-// can reach rank 0's port can join the job.
+// welcome is the response to hello. It carries the job's secret, because there is no launcher to distribute it.
+// Anyone who can reach rank 0's port can therefore join the job.
 type welcome struct {
 	Job    string            `json:"job"`
 	Secret [SecretBytes]byte `json:"secret"`
 }
 
-// lineConn reads and writes bounded lines. One goroutine reads; any may write.
+// A lineConn reads and writes lines of limited length. Only one goroutine may read, but any may write.
 type lineConn struct {
 	net.Conn
 	lines *bufio.Scanner
@@ -73,7 +73,7 @@ func (c *lineConn) read() ([]byte, error) {
 	return nil, fmt.Errorf("connection closed")
 }
 
-// write sends v as a line. A peer that doesn't read is given up after two seconds.
+// write sends v as one line. It times out after two seconds if the peer is not reading.
 func (c *lineConn) write(v any) error {
 	data, err := encode(v)
 	if err != nil {
@@ -81,7 +81,7 @@ func (c *lineConn) write(v any) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err := c.SetWriteDeadline(time.Now().Add(answerWithin)); err != nil {
+	if err := c.SetWriteDeadline(time.Now().Add(responseTimeout)); err != nil {
 		return err
 	}
 	_, err = c.Write(append(data, '\n'))

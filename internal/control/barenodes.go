@@ -11,27 +11,27 @@ import (
 	"github.com/gorun-ml/gorun/internal/pinned"
 )
 
-// nodesProtocol is the version of what ranks without a launcher say to each other on a platform.
+// nodesProtocol is the protocol version for ranks that run on a platform without a launcher.
 const nodesProtocol = "gorun-bare-1"
 
-// Node is one of the nodes that a platform has started, each with one rank and no launcher.
+// A Node describes one of the nodes that a platform started. Each node runs one rank and no launcher.
 type Node struct {
-	Job          string // as the platform calls it
+	Job          string // the platform's name for the job
 	Index, Count int
 	First        string // host of node 0
 	Port         int
-	Key          []byte // that all nodes hold, as pinned takes it
+	Key          []byte // key shared by all nodes, in the form that pinned.New takes
 }
 
-// DialNodes is DialBare for a platform's nodes. The name of node 0 may resolve late, also on node 0.
-// All is said in TLS between those who hold the key.
+// DialNodes is like DialBare, for the nodes of a platform. It tolerates a delay before node 0's name resolves, even
+// on node 0 itself. All traffic uses TLS, authenticated by the shared key.
 func DialNodes(ctx context.Context, n Node) (*Bare, error) {
 	ends, port := pinned.New(n.Key, nodesProtocol), strconv.Itoa(n.Port)
 	var server *bareServer
 	if n.Index == 0 {
 		l, err := net.Listen("tcp", net.JoinHostPort(address.ToListen(n.First), port))
 		if err != nil {
-			return nil, fmt.Errorf("control: node 0: %w: choose another port by GORUN_FIRST_NODE=HOST:PORT", err)
+			return nil, fmt.Errorf("control: node 0: %w: choose another port with GORUN_FIRST_NODE=HOST:PORT", err)
 		}
 		server = serveBareOn(ends.Listen(l, nil), n.Count, n.Job)
 	}
@@ -43,7 +43,8 @@ func DialNodes(ctx context.Context, n Node) (*Bare, error) {
 		}
 		c, err := handshake(ctx, ends, raw)
 		if errors.Is(err, pinned.ErrOther) {
-			err = fmt.Errorf("%w node %d: %s holds another key, or only one of them has a key: give all nodes the same GORUN_KEY_FILE (%w)", errRefused, n.Index, at, ErrAuth)
+			err = fmt.Errorf("%w: node %d and %s have different keys, or only one of them has a key: "+
+				"give all nodes the same GORUN_KEY_FILE (%w)", errRefused, n.Index, at, ErrAuth)
 		}
 		return c, err
 	})

@@ -18,57 +18,57 @@ import (
 )
 
 const (
-	helloWithin  = 2 * time.Second
-	lingerFor    = 5 * time.Second // how long rank 0 waits for the others to see the end
-	maxBareWatch = 16              // watches held on one connection
-	maxStrangers = 64              // connections that have not said hello yet
-	helloBytes   = 4 << 10         // that such a one may send
+	helloWithin        = 2 * time.Second
+	lingerFor          = 5 * time.Second // how long rank 0 waits for the other ranks to see that the job is over
+	maxBareWatch       = 16              // maximum pending watches per connection
+	maxUnauthenticated = 64              // maximum connections that have not sent a hello yet
+	helloBytes         = 4 << 10         // maximum bytes that a connection may send before its hello is accepted
 )
 
-// bareServer is the control plane that rank 0 serves where there is no launcher. It has one
-// generation of training and one that says all is done: nobody could replace a lost rank.
+// bareServer is the control plane server that rank 0 runs when there is no launcher. Each phase of the job has one
+// training generation and a final generation that marks it as done. A lost rank cannot be replaced.
 type bareServer struct {
 	size     int
-	job      string // as a platform calls it; "" without one
+	job      string // the platform's name for the job; "" without a platform
 	welcome  welcome
 	store    *rendezvous.Memory
 	listener net.Listener
 	gate     gate.Gate
 
-	life   context.Context // ends when the job can't go on, with the cause
+	life   context.Context // canceled, with the cause, when the job cannot continue
 	end    context.CancelCauseFunc
 	joined sync.WaitGroup
-	left   chan struct{} // one token when somebody left or has seen the end
+	left   chan struct{} // signaled when a rank disconnects or sees the final generation
 
 	mu       sync.Mutex
 	conns    map[*bareConn]bool
-	ranks    map[int]*bareConn // that have said hello
+	ranks    map[int]*bareConn // ranks that have sent a hello
 	seen     []rendezvous.Sighting
 	finished map[int]bool
-	done     bool // the last generation is committed
+	done     bool // the final generation is committed
 	closed   bool
 }
 
-// bareConn is one rank's connection. rank is -1 before its hello.
+// A bareConn is the server's connection to one rank. Its rank is -1 until the hello is accepted.
 type bareConn struct {
 	*lineConn
-	few        *firstWords
+	limited    *limitedConn
 	rank       int
-	self       string // of its hello
+	self       string // hello.Self
 	registered bool
 	sawDone    bool
-	continues  bool // it has registered for another phase
+	continues  bool // the rank has registered for another phase
 	watches    chan struct{}
 }
 
-// firstWords is a connection on which only so much may be said at first. What is read after
-// that is counted by nobody: one goroutine reads, and lifts the limit.
-type firstWords struct {
+// A limitedConn limits how many bytes a peer may send before its hello is accepted. It needs no lock, because the
+// goroutine that reads is also the one that lifts the limit.
+type limitedConn struct {
 	net.Conn
-	left int // bytes; below 0 for no limit
+	left int // remaining bytes; negative for no limit
 }
 
-func (f *firstWords) Read(p []byte) (int, error) {
+func (f *limitedConn) Read(p []byte) (int, error) {
 	if f.left < 0 {
 		return f.Conn.Read(p)
 	}
@@ -80,7 +80,7 @@ func (f *firstWords) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// serveBare listens on the master's address, and on that only; on all where it is "".
+// serveBare listens only on addr, or on all interfaces if addr is "".
 func serveBare(ctx context.Context, size int, addr string, port int) (*bareServer, error) {
 	at := net.JoinHostPort(addr, strconv.Itoa(port))
 	l, err := (&net.ListenConfig{KeepAliveConfig: keepAlive}).Listen(ctx, "tcp", at)
@@ -96,11 +96,11 @@ func serveBare(ctx context.Context, size int, addr string, port int) (*bareServe
 	return serveBareOn(l, size, ""), nil
 }
 
-// serveBareOn takes over a listener, for the ranks of the job that a platform calls so.
+// serveBareOn serves on l and takes ownership of it. job is the platform's name for the job.
 func serveBareOn(l net.Listener, size int, job string) *bareServer {
 	s := &bareServer{
 		size: size, job: job, store: rendezvous.NewMemory(), listener: l,
-		gate: gate.Gate{Strangers: maxStrangers, Members: 2 * size}, // one that comes back may be seen before it is seen to have gone
+		gate: gate.Gate{Strangers: maxUnauthenticated, Members: 2 * size}, // a rank may reconnect before its old connection is seen to close
 		left: make(chan struct{}, 1), conns: make(map[*bareConn]bool),
 		ranks: make(map[int]*bareConn), finished: make(map[int]bool),
 	}
@@ -113,7 +113,7 @@ func serveBareOn(l net.Listener, size int, job string) *bareServer {
 	return s
 }
 
-// keepAlive finds a dead peer in about three seconds.
+// keepAlive detects a dead peer in about three seconds.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: 3}
 
 func (s *bareServer) accept() {
@@ -126,17 +126,17 @@ func (s *bareServer) accept() {
 			if closed {
 				return
 			}
-			// Out of descriptors, most likely: they may be given back.
-			_ = wait(s.life, pause(try))
+			// Most likely out of file descriptors. Retry, because some may be released.
+			_ = wait(s.life, backoff(try))
 			continue
 		}
 		try = 0
-		few := &firstWords{Conn: c, left: helloBytes}
-		conn := &bareConn{lineConn: newLineConn(few), few: few, rank: -1, watches: make(chan struct{}, maxBareWatch)}
+		limited := &limitedConn{Conn: c, left: helloBytes}
+		conn := &bareConn{lineConn: newLineConn(limited), limited: limited, rank: -1, watches: make(chan struct{}, maxBareWatch)}
 		s.mu.Lock()
 		closed := s.closed
 		if !closed {
-			s.gate.Enter(few)
+			s.gate.Enter(limited)
 			s.conns[conn] = true
 			s.joined.Go(func() { s.serve(conn) })
 		}
@@ -147,7 +147,7 @@ func (s *bareServer) accept() {
 	}
 }
 
-// serve answers one connection's requests until it ends.
+// serve handles one connection's requests until the connection ends.
 func (s *bareServer) serve(c *bareConn) {
 	ctx, cancel := context.WithCancel(s.life)
 	var watches sync.WaitGroup
@@ -156,11 +156,11 @@ func (s *bareServer) serve(c *bareConn) {
 		watches.Wait()
 		_ = c.Close()
 		if c.rank < 0 {
-			s.gate.Prove(c.few, false)
+			s.gate.Prove(c.limited, false)
 		} else {
 			s.gate.Leave()
 		}
-		s.gone(c)
+		s.disconnected(c)
 	}()
 	_ = c.SetReadDeadline(time.Now().Add(helloWithin))
 	for {
@@ -172,7 +172,7 @@ func (s *bareServer) serve(c *bareConn) {
 		switch {
 		case err != nil:
 			_ = c.write(bareReply{reply: reply{Code: codeBad, Error: err.Error()}})
-			return // what follows can't be trusted either
+			return // the rest of the stream cannot be trusted either
 		case c.rank < 0:
 			a := s.hello(c, q)
 			if c.write(a) != nil || a.Code != "" {
@@ -194,7 +194,7 @@ func (s *bareServer) serve(c *bareConn) {
 	}
 }
 
-// hello lets a rank in, if it is who it could be.
+// hello validates a rank's first request and admits or rejects the rank.
 func (s *bareServer) hello(c *bareConn, q bareRequest) bareReply {
 	refuse := func(kind code, format string, args ...any) bareReply {
 		return bareReply{ID: q.ID, reply: reply{Code: kind, Error: fmt.Sprintf(format, args...)}}
@@ -206,28 +206,28 @@ func (s *bareServer) hello(c *bareConn, q bareRequest) bareReply {
 	case err != nil || q.Op != opHello:
 		return refuse(codeBad, "the first request must be a hello")
 	case h.Job != s.job:
-		return refuse(codeBad, "rank %d belongs to job %q, and rank 0 to job %q: give each job a name or a port of its own", h.Rank, h.Job, s.job)
+		return refuse(codeBad, "rank %d belongs to job %q, and rank 0 to job %q: give each job its own name or port", h.Rank, h.Job, s.job)
 	case h.Size != s.size:
-		return refuse(codeBad, "rank %d has WORLD_SIZE=%d, rank 0 has %d: set it alike on all ranks", h.Rank, h.Size, s.size)
+		return refuse(codeBad, "rank %d has WORLD_SIZE=%d, rank 0 has %d: use the same value on all ranks", h.Rank, h.Size, s.size)
 	case h.Rank < 0 || h.Rank >= s.size:
-		return refuse(codeBad, "RANK=%d is not within 0 to %d", h.Rank, s.size-1)
+		return refuse(codeBad, "RANK=%d is outside the range 0 to %d", h.Rank, s.size-1)
 	case s.done || s.life.Err() != nil:
-		return refuse(codeBusy, "an earlier job is just ending here")
-	case other != nil && (other.registered || other.self != h.Self): // else its welcome came too late
-		return refuse(codeBad, "RANK=%d is there already, from %s: give each process a rank of its own", h.Rank, other.RemoteAddr())
+		return refuse(codeBusy, "a previous job on this port is still shutting down")
+	case other != nil && (other.registered || other.self != h.Self): // otherwise the same process is retrying after a late welcome
+		return refuse(codeBad, "RANK=%d has already joined from %s: give each process a unique rank", h.Rank, other.RemoteAddr())
 	}
-	if !s.gate.Prove(c.few, true) {
+	if !s.gate.Prove(c.limited, true) {
 		return refuse(codeBusy, "too many connections")
 	}
-	c.few.left = -1
-	_ = c.SetReadDeadline(time.Time{}) // under mu: close sets another one
+	c.limited.left = -1
+	_ = c.SetReadDeadline(time.Time{}) // under mu, because close also sets the deadline
 	s.ranks[h.Rank], c.rank, c.self = c, h.Rank, h.Self
 	w := s.welcome
 	return bareReply{ID: q.ID, Welcome: &w}
 }
 
-// disagreed is an end for which no rank alone is to blame.
-type disagreed struct{ error }
+// disagreementError marks a job failure that no single rank is to blame for.
+type disagreementError struct{ error }
 
 func (s *bareServer) watch(ctx context.Context, c *bareConn, q bareRequest) {
 	a := bareReply{ID: q.ID}
@@ -236,7 +236,7 @@ func (s *bareServer) watch(ctx context.Context, c *bareConn, q bareRequest) {
 		a.reply = replyError(err)
 	} else if g, err := s.store.Watch(ctx, w.After); err != nil {
 		a.reply = reply{Code: codeOver, Error: err.Error()}
-		if errors.As(err, new(disagreed)) {
+		if errors.As(err, new(disagreementError)) {
 			a.Code = codeDisagree
 		}
 	} else {
@@ -250,7 +250,7 @@ func (s *bareServer) watch(ctx context.Context, c *bareConn, q bareRequest) {
 	}
 }
 
-// handle does what a rank asks for.
+// handle executes a rank's request.
 func (s *bareServer) handle(c *bareConn, q bareRequest) error {
 	switch q.Op {
 	case opRegister:
@@ -271,18 +271,18 @@ func (s *bareServer) handle(c *bareConn, q bareRequest) error {
 		}
 		end := fmt.Errorf("rank %d failed: %s", c.rank, cut(f.Detail))
 		if f.Kind == KindMismatch {
-			end = disagreed{end}
+			end = disagreementError{end}
 		}
 		s.end(end)
 		return nil
 	case opSaved, opSay:
-		return nil // nobody listens
+		return nil // there is no launcher to notify
 	default:
-		return fmt.Errorf("request %q is unknown: the ranks run different versions", q.Op)
+		return fmt.Errorf("unknown request %q: the ranks run different versions", q.Op)
 	}
 }
 
-// register notes a rank as ready. With the last one, the generation begins.
+// register marks a rank as ready. The generation starts when the last rank registers.
 func (s *bareServer) register(c *bareConn, m rendezvous.Member) error {
 	if err := checkMember(m); err != nil {
 		return err
@@ -297,7 +297,7 @@ func (s *bareServer) register(c *bareConn, m rendezvous.Member) error {
 		return s.nextPhase()
 	}
 	if c.registered {
-		return nil // its answer may have been lost
+		return nil // a retry; the first response may have been lost
 	}
 	c.registered = true
 	now := time.Now()
@@ -309,7 +309,7 @@ func (s *bareServer) register(c *bareConn, m rendezvous.Member) error {
 	return s.store.Commit(s.life, next.ID-1, next)
 }
 
-// nextPhase begins another phase once all ranks have registered for it. It is called with mu held.
+// nextPhase starts another phase once all ranks have registered for it. The caller must hold mu.
 func (s *bareServer) nextPhase() error {
 	waiting := 0
 	for _, c := range s.ranks {
@@ -335,13 +335,13 @@ func (s *bareServer) nextPhase() error {
 	return s.store.Commit(s.life, g.ID, rendezvous.Generation{ID: g.ID + 1, Members: g.Members, Why: "the next phase begins"})
 }
 
-// finish notes that a rank has finished. With the last one, the job is done.
+// finish records that a rank has finished. The job is done when the last rank finishes.
 func (s *bareServer) finish(rank int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	g := s.store.Current()
 	if g.ID == 0 {
-		return fmt.Errorf("rank %d finishes before the job has begun", rank)
+		return fmt.Errorf("rank %d finished before the job started", rank)
 	}
 	s.finished[rank] = true
 	if s.done || len(s.finished) < s.size {
@@ -351,9 +351,9 @@ func (s *bareServer) finish(rank int) error {
 	return s.store.Commit(s.life, g.ID, rendezvous.Generation{ID: g.ID + 1, Members: g.Members, Why: "every rank has finished", Done: true})
 }
 
-// gone notes the end of a connection. Before the job is done, a registered rank's is the
-// job's too.
-func (s *bareServer) gone(c *bareConn) {
+// disconnected records that a connection has ended. If it belongs to a registered rank and the job is not done, the
+// job fails.
+func (s *bareServer) disconnected(c *bareConn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.conns, c)
@@ -361,9 +361,9 @@ func (s *bareServer) gone(c *bareConn) {
 		delete(s.ranks, c.rank)
 	}
 	if c.registered && !s.done {
-		s.end(fmt.Errorf("rank %d was lost, and nobody replaces it: without gorun a lost rank ends the job", c.rank))
+		s.end(fmt.Errorf("rank %d was lost and cannot be replaced: without the gorun launcher, a lost rank ends the job", c.rank))
 	}
-	_ = s.nextPhase() // with a rank missing it commits nothing
+	_ = s.nextPhase() // commits nothing while a rank is missing
 	s.notice()
 }
 
@@ -374,8 +374,8 @@ func (s *bareServer) notice() {
 	}
 }
 
-// waitedFor says whether a rank has still to be told how the job ended.
-func (s *bareServer) waitedFor() bool {
+// ranksPending reports whether any rank has yet to learn that the job is done.
+func (s *bareServer) ranksPending() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, c := range s.ranks {
@@ -386,11 +386,11 @@ func (s *bareServer) waitedFor() bool {
 	return false
 }
 
-// close serves until all ranks know the end, for five seconds at most.
+// close shuts down the server, after waiting up to five seconds for all ranks to learn that the job is done.
 func (s *bareServer) close() {
 	limit := time.NewTimer(lingerFor)
 	defer limit.Stop()
-	for s.waitedFor() {
+	for s.ranksPending() {
 		select {
 		case <-s.left:
 			continue
@@ -398,12 +398,12 @@ func (s *bareServer) close() {
 		}
 		break
 	}
-	s.end(errors.New("rank 0 has left the job")) // answers the watches that are held
+	s.end(errors.New("rank 0 has left the job")) // completes the pending watches
 	s.mu.Lock()
 	s.closed = true
 	_ = s.listener.Close()
 	for c := range s.conns {
-		// Reading ends at once; answers under way are still written.
+		// Stop reading immediately, but let responses in progress be written.
 		_ = c.SetReadDeadline(time.Now())
 	}
 	s.mu.Unlock()

@@ -15,36 +15,36 @@ import (
 	"github.com/gorun-ml/gorun/internal/pinned"
 )
 
-// tasksProtocol is the version of what the tasks of a step say to each other.
+// tasksProtocol is the protocol version for the tasks of a scheduler's job step.
 const tasksProtocol = "gorun-tasks-1"
 
-// nextPortAfter is how long a task tries the ports so far before it adds the next one. The first
-// is nearly always the right one, and the others may belong to other programs.
+// nextPortAfter is how long a task retries its current ports before it also tries the next one. The first port is
+// almost always correct, and the others may belong to unrelated programs.
 const nextPortAfter = time.Second
 
-// StepTask is one of the processes that a scheduler has started together, without a launcher.
+// A StepTask is one of the processes that a scheduler started together as a job step, without a launcher.
 type StepTask struct {
-	Step         string // the scheduler's name for all of them
+	Step         string // the scheduler's name for the job step
 	Index, Count int
 	Command      string // tasks with equal commands form one job
-	Host         string // where the roll call is held
-	Ports        []int  // on the first of these that is free
-	Listens      bool   // whether this task holds it; exactly one does
-	Key          []byte // that all tasks have
+	Host         string // host of the roll call, where the tasks rendezvous
+	Ports        []int  // candidate ports; the roll call uses the first free one
+	Listens      bool   // whether this task serves the roll call; true for exactly one task
+	Key          []byte // key shared by all tasks
 }
 
-// Seat is a task's place after the roll call.
+// A Seat is the rank assignment that a task receives from the roll call.
 type Seat struct {
 	Rank int    `json:"rank"`
 	Size int    `json:"size"`
-	Jobs int    `json:"jobs"` // that the step's tasks form
-	Addr string `json:"addr"` // of rank 0
+	Jobs int    `json:"jobs"` // number of jobs that the step's tasks form
+	Addr string `json:"addr"` // address of rank 0
 }
 
-// DialStep waits for all tasks of a step, and joins those that have the same command. The Bare is
-// nil if no other task has it.
+// DialStep waits for all tasks of a job step, then forms a job with the tasks that run the same command. It returns
+// a nil Bare if no other task runs that command.
 func DialStep(ctx context.Context, t StepTask) (*Bare, Seat, error) {
-	// With the step's name in the key, tasks of another step on the same port fail the handshake.
+	// The key includes the step's name, so that tasks of another step on the same port fail the handshake.
 	key := sha256.Sum256(slices.Concat(t.Key, []byte(t.Step)))
 	ends := pinned.New(key[:], tasksProtocol)
 	if t.Listens {
@@ -59,8 +59,8 @@ func DialStep(ctx context.Context, t StepTask) (*Bare, Seat, error) {
 	if err != nil {
 		return nil, Seat{}, err
 	}
-	defer func() { _ = c.Close() }() // the answer has been read, or will never come
-	// Any task may turn out to be a rank 0, so each offers an address.
+	defer func() { _ = c.Close() }() // the response has been read or will never arrive
+	// Any task may become a rank 0, so every task offers an address.
 	own, err := net.Listen("tcp", net.JoinHostPort(c.LocalAddr().(*net.TCPAddr).IP.String(), "0"))
 	if err != nil {
 		return nil, Seat{}, err
@@ -70,7 +70,7 @@ func DialStep(ctx context.Context, t StepTask) (*Bare, Seat, error) {
 	if err == nil && seat.Rank == 0 && seat.Size > 1 {
 		server = serveBareOn(ends.Listen(own, nil), seat.Size, t.Step)
 	} else {
-		_ = own.Close() // nobody has connected
+		_ = own.Close() // no peer has connected
 	}
 	if err != nil || seat.Size == 1 {
 		return nil, seat, err
@@ -84,7 +84,7 @@ func DialStep(ctx context.Context, t StepTask) (*Bare, Seat, error) {
 	return b, seat, nil
 }
 
-// listen opens the first of the ports that is free.
+// listen listens on the first free port.
 func (t StepTask) listen() (l net.Listener, err error) {
 	for _, port := range t.Ports {
 		if l, err = net.Listen("tcp", net.JoinHostPort(address.ToListen(t.Host), strconv.Itoa(port))); err == nil {
@@ -94,10 +94,10 @@ func (t StepTask) listen() (l net.Listener, err error) {
 	return nil, fmt.Errorf("%w: choose another port with GORUN_FIRST_NODE=%s:PORT", err, t.Host)
 }
 
-// reach connects to the roll call. It tries until ctx ends.
+// reach connects to the roll call, retrying until ctx is done.
 func (t StepTask) reach(ctx context.Context, ends pinned.Ends) (net.Conn, error) {
 	host, began := address.Seen(ctx, t.Host, net.DefaultResolver.LookupNetIP, address.Outward), time.Now()
-	var why error // of the first port
+	var why error // error from the first port
 	for try := 1; ; try++ {
 		for i, port := range t.Ports[:min(len(t.Ports), 1+int(time.Since(began)/nextPortAfter))] {
 			c, err := dialPinned(ctx, ends, net.JoinHostPort(host, strconv.Itoa(port)))
@@ -108,9 +108,9 @@ func (t StepTask) reach(ctx context.Context, ends pinned.Ends) (net.Conn, error)
 				why = err
 			}
 		}
-		if cause := wait(ctx, pause(try)); cause != nil {
+		if cause := wait(ctx, backoff(try)); cause != nil {
 			if errors.Is(why, pinned.ErrOther) {
-				why = errors.New("it has another GORUN_KEY_FILE, or belongs to another step")
+				why = errors.New("it has a different GORUN_KEY_FILE or belongs to another step")
 			}
 			return nil, fmt.Errorf("%w from the first task on %s (%w)", cause, t.Host, why)
 		}
@@ -132,7 +132,7 @@ func handshake(ctx context.Context, ends pinned.Ends, raw net.Conn) (net.Conn, e
 	defer cancel()
 	c := tls.Client(raw, ends.Client)
 	if err := c.HandshakeContext(ctx); err != nil {
-		_ = raw.Close() // nothing was said
+		_ = raw.Close() // no data was sent
 		return nil, err
 	}
 	return c, nil

@@ -77,7 +77,7 @@ func TestStepsOnOnePortDoNotMix(t *testing.T) {
 		if c, err := net.DialTCP("tcp", nil, &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: on[0]}); err == nil {
 			_ = c.Close()
 			break
-		} else if try == 300 || wait(t.Context(), pause(try)) != nil {
+		} else if try == 300 || wait(t.Context(), backoff(try)) != nil {
 			t.Fatal(err)
 		}
 	}

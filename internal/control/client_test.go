@@ -311,7 +311,7 @@ func TestLettersAreHandledOnce(t *testing.T) {
 	j := startJob(t)
 	nc := j.connect()
 	body, _ := json.Marshal(sayRequest{Member: "m0", Line: "hello"})
-	data, _ := json.Marshal(letter{From: "x", Seq: 1, Body: body})
+	data, _ := json.Marshal(envelope{From: "x", Seq: 1, Body: body})
 	for range 3 {
 		if _, err := nc.Request("gorun.j1.up.say", data, 5*time.Second); err != nil {
 			t.Fatal(err)

@@ -2,8 +2,8 @@ package control
 
 import "sync"
 
-// commands hands the launcher's commands to whoever takes them. At most one is held; a
-// new one is merged into it.
+// commands delivers the launcher's commands on a channel. It buffers at most one command and merges new commands
+// into it.
 type commands struct {
 	ch chan Command
 
@@ -13,8 +13,8 @@ type commands struct {
 
 func newCommands() *commands { return &commands{ch: make(chan Command, 1)} }
 
-// heard takes an order that came as a message, or that was in force after a reconnect.
-func (c *commands) heard(o order) {
+// received handles an order that was broadcast or refetched after a reconnect.
+func (c *commands) received(o order) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if o.Seq <= c.seq {
@@ -24,9 +24,9 @@ func (c *commands) heard(o order) {
 	c.offer(o.Command)
 }
 
-// inForce takes the order that was in force when this client connected. A stop holds for
-// newcomers too; a checkpoint was asked of those who were there.
-func (c *commands) inForce(o order) {
+// initial handles the order that was current when this client connected. A stop also applies to ranks that join
+// later, but a checkpoint request applies only to the ranks that were present.
+func (c *commands) initial(o order) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if o.Seq <= c.seq {
@@ -38,8 +38,8 @@ func (c *commands) inForce(o order) {
 	}
 }
 
-// offer merges cmd with what wasn't taken yet. Only the holder of mu sends, so that the
-// channel has room after it was emptied.
+// offer merges cmd with any undelivered command. Only the holder of mu sends, so the channel has room once it has
+// been emptied.
 func (c *commands) offer(cmd Command) {
 	select {
 	case open := <-c.ch:

@@ -7,28 +7,28 @@ import (
 	"strings"
 )
 
-// What a rank computes on.
+// Kinds of compute device.
 const (
-	DeviceAuto = "auto" // a GPU where the program has support for them and one answers
+	DeviceAuto = "auto" // a GPU if the program supports GPUs and one is available
 	DeviceCPU  = "cpu"
-	DeviceCUDA = "cuda" // a GPU, or an error
+	DeviceCUDA = "cuda" // a GPU; fails if there is none
 
-	// DeviceDefault is the processor until the kernels for GPUs have run on real ones.
+	// DeviceDefault is the CPU, because the GPU kernels have not run on real GPUs yet.
 	DeviceDefault = DeviceCPU
 )
 
-// Devices are the values of --device.
+// Devices returns the valid values of --device.
 func Devices() []string { return []string{DeviceAuto, DeviceCPU, DeviceCUDA, DeviceCUDA + ":N"} }
 
-// Device is what a rank was asked to compute on, and which of the ranks on its host it is.
+// A Device describes the compute device requested for a rank, and the rank's position on its host.
 type Device struct {
 	Kind   string // DeviceAuto, DeviceCPU or DeviceCUDA
-	Number int    // of the GPU; -1 gives each rank of a host the next
-	Local  int    // this rank among those of its host
-	Ranks  int    // on its host
+	Number int    // GPU index; -1 assigns GPUs to local ranks round-robin
+	Local  int    // local rank
+	Ranks  int    // number of ranks on the host
 }
 
-// ParseDevice reads a value of --device. Empty is DeviceDefault.
+// ParseDevice parses a value of --device. The empty string means DeviceDefault.
 func ParseDevice(text string) (Device, error) {
 	kind, number, numbered := strings.Cut(cmp.Or(text, DeviceDefault), ":")
 	d := Device{Kind: kind, Number: -1, Ranks: 1}
@@ -43,7 +43,7 @@ func ParseDevice(text string) (Device, error) {
 	return d, nil
 }
 
-// DeviceFrom reads GORUN_DEVICE, and which rank of its host this is.
+// DeviceFrom reads GORUN_DEVICE, LOCAL_RANK and LOCAL_WORLD_SIZE through lookup.
 func DeviceFrom(lookup func(string) (string, bool)) (Device, error) {
 	text, _ := lookup("GORUN_DEVICE")
 	d, err := ParseDevice(text)
@@ -60,7 +60,8 @@ func DeviceFrom(lookup func(string) (string, bool)) (Device, error) {
 	return d, nil
 }
 
-// Choose is which of so many GPUs the rank takes, and how many ranks of its host take the same.
+// Choose returns the index of the GPU that the rank should use on a host with the given number of GPUs, and the
+// number of local ranks that share that GPU.
 func (d Device) Choose(gpus int) (number, sharing int, err error) {
 	if d.Number >= gpus {
 		return 0, 0, fmt.Errorf("there is no GPU %d: this host has %d", d.Number, gpus)

@@ -11,11 +11,11 @@ import (
 // SecretBytes is the size of a job's secret.
 const SecretBytes = 32
 
-// SavePatience is how long a job that is ending waits for a checkpoint that makes no progress.
+// SavePatience is how long a stopping job waits for a checkpoint that is making no progress.
 const SavePatience = 10 * time.Minute
 
-// Env is what a worker is told in its environment. The secret is not part of it: it comes
-// through the inherited descriptor SecretFD.
+// Env is the configuration that a worker receives in environment variables. The job's secret is not included. It is
+// passed through the inherited file descriptor SecretFD.
 type Env struct {
 	Job        string // job's ID
 	Broker     string // host:port of the control plane
@@ -24,40 +24,40 @@ type Env struct {
 	Slot       int
 	Bind       string // address that the data plane listens on
 	SecretFD   int
-	SecretPipe string        // see SecretPipeVariable; the agent that makes the pipe sets it
-	Stall      time.Duration // without a sign of life, until a rank is taken for hung; 0: never
-	Patience   time.Duration // for which the job may wait for others to start, or for hosts to come
-	Grace      time.Duration // in which ranks have to end that are asked to
+	SecretPipe string        // see SecretPipeVariable; set by the agent that creates the pipe
+	Stall      time.Duration // time without a heartbeat before a rank is considered stalled; 0 for never
+	Patience   time.Duration // how long the job may wait for ranks to start or hosts to join
+	Grace      time.Duration // how long ranks have to exit after being asked to
 	Checkpoint Checkpointing
-	Emergency  bool   // the launcher forms emergency generations, which older launchers do not
-	Fallback   string // folder for a checkpoint that ranks wait for and can't write to its own; "" for none
+	Emergency  bool   // the launcher supports emergency generations (older launchers do not)
+	Fallback   string // fallback directory for a blocking checkpoint that cannot be written; "" for none
 	Guards     Guards
-	Flight     string // folder for the last operations of ranks whose generation fails; "" for none
-	Histograms int    // steps between two histograms of the parameters; 0 for none
+	Flight     string // directory for flight records of failed generations; "" for none
+	Histograms int    // steps between parameter histograms; 0 for none
 
-	// For programs that don't know gorun.
+	// The remaining fields are for programs that don't use gorun's worker API.
 	Rank, LocalRank, WorldSize, LocalWorldSize int
-	CrossRank, CrossSize                       int // number of this host, and hosts; 0 stands for 1
+	CrossRank, CrossSize                       int // host index and number of hosts; a CrossSize of 0 means 1
 	MasterAddr                                 string
 	MasterPort                                 int
 }
 
-// Checkpointing is where and how often to save.
+// Checkpointing configures where and how often checkpoints are saved.
 type Checkpointing struct {
-	Dir      string        // a folder, or s3://bucket/prefix; "" for none
-	Every    int           // steps between two; 0 for not by steps
-	Interval time.Duration // time between two; 0 for not by time
-	Keep     int           // how many to retain
-	KeepFor  time.Duration // how long to retain each
+	Dir      string        // a directory or s3://bucket/prefix; "" for none
+	Every    int           // steps between checkpoints; 0 to disable
+	Interval time.Duration // time between checkpoints; 0 to disable
+	Keep     int           // number of checkpoints to retain
+	KeepFor  time.Duration // how long to retain each checkpoint
 	Resume   bool
-	Run      string // to resume: its own name or that of a job of it; "" for the latest
-	Owner    int    // user ID that must have access to what ranks write; 0 if that needs no action
-	// Arguments are the program's, from EncodeArguments; "" if they are not to be compared.
+	Run      string // run to resume, by its name or that of one of its jobs; "" for the latest
+	Owner    int    // user ID that needs access to the files that ranks write; 0 if no action is needed
+	// Arguments holds the program's arguments, from EncodeArguments. If it is "", arguments are not compared.
 	Arguments string
 }
 
-// Environ renders e as NAME=VALUE pairs, with the twins that torch.distributed and Horovod
-// programs look for.
+// Environ returns e as NAME=VALUE pairs, including the equivalent variables that torch.distributed and Horovod
+// programs read.
 func (e Env) Environ() []string {
 	n := strconv.Itoa
 	env := []string{
@@ -65,7 +65,8 @@ func (e Env) Environ() []string {
 		"GORUN_HOST=" + e.Host, "GORUN_SLOT=" + n(e.Slot), "GORUN_BIND=" + e.Bind,
 		"GORUN_SECRET_FD=" + n(e.SecretFD), "GORUN_STALL=" + e.Stall.String(), "GORUN_PATIENCE=" + e.Patience.String(), "GORUN_GRACE=" + e.Grace.String(),
 		"GORUN_CHECKPOINT_DIR=" + e.Checkpoint.Dir, "GORUN_CHECKPOINT_EVERY=" + n(e.Checkpoint.Every), "GORUN_CHECKPOINT_INTERVAL=" + e.Checkpoint.Interval.String(),
-		"GORUN_CHECKPOINT_KEEP=" + n(e.Checkpoint.Keep), "GORUN_CHECKPOINT_KEEP_FOR=" + e.Checkpoint.KeepFor.String(), "GORUN_RESUME=" + strconv.FormatBool(e.Checkpoint.Resume), "GORUN_RESUME_RUN=" + e.Checkpoint.Run,
+		"GORUN_CHECKPOINT_KEEP=" + n(e.Checkpoint.Keep), "GORUN_CHECKPOINT_KEEP_FOR=" + e.Checkpoint.KeepFor.String(),
+		"GORUN_RESUME=" + strconv.FormatBool(e.Checkpoint.Resume), "GORUN_RESUME_RUN=" + e.Checkpoint.Run,
 		"GORUN_CHECKPOINT_ARGUMENTS=" + e.Checkpoint.Arguments,
 		"GORUN_FLIGHT=" + e.Flight, "GORUN_HISTOGRAMS=" + n(e.Histograms), "GORUN_EMERGENCY=" + strconv.FormatBool(e.Emergency), "GORUN_FALLBACK=" + e.Fallback,
 		"RANK=" + n(e.Rank), "LOCAL_RANK=" + n(e.LocalRank), "WORLD_SIZE=" + n(e.WorldSize),
@@ -81,7 +82,7 @@ func (e Env) Environ() []string {
 	return append(env, e.Guards.environ()...)
 }
 
-// ParseEnv reads what Environ wrote. ok is false where gorun did not start this process.
+// ParseEnv parses the variables that Environ produces. If gorun did not start this process, ok is false.
 func ParseEnv(lookup func(string) (string, bool)) (e Env, ok bool, err error) {
 	e.Job, ok = lookup("GORUN_JOB")
 	if !ok {
@@ -114,7 +115,8 @@ func ParseEnv(lookup func(string) (string, bool)) (e Env, ok bool, err error) {
 	e.Stall, e.Patience, e.Grace = duration("GORUN_STALL"), duration("GORUN_PATIENCE"), duration("GORUN_GRACE")
 	e.Checkpoint = Checkpointing{
 		Dir: text("GORUN_CHECKPOINT_DIR"), Every: number("GORUN_CHECKPOINT_EVERY"), Interval: duration("GORUN_CHECKPOINT_INTERVAL"),
-		Keep: number("GORUN_CHECKPOINT_KEEP"), KeepFor: duration("GORUN_CHECKPOINT_KEEP_FOR"), Resume: strings.EqualFold(text("GORUN_RESUME"), "true"), Run: text("GORUN_RESUME_RUN"),
+		Keep: number("GORUN_CHECKPOINT_KEEP"), KeepFor: duration("GORUN_CHECKPOINT_KEEP_FOR"),
+		Resume: strings.EqualFold(text("GORUN_RESUME"), "true"), Run: text("GORUN_RESUME_RUN"),
 		Arguments: text("GORUN_CHECKPOINT_ARGUMENTS"),
 	}
 	if text("GORUN_CHECKPOINT_OWNER") != "" {

@@ -10,14 +10,15 @@ import (
 	"github.com/nats-io/nuid"
 )
 
-// Flight is what a rank did last. Its times are seconds since the rank's process began.
+// A Flight is a rank's flight record: its most recent collective operations and timing spans. Times are in seconds
+// since the rank's process started.
 type Flight struct {
 	Head       FlightHead        `json:"head"`
 	Operations []FlightOperation `json:"operations"`
 	Spans      []FlightSpan      `json:"spans"`
 }
 
-// FlightHead says whose a flight record is, and why it was taken.
+// FlightHead identifies the rank that a flight record belongs to, and the reason for the record.
 type FlightHead struct {
 	Job        string  `json:"job"`
 	T          float64 `json:"t"` // Unix seconds
@@ -27,8 +28,8 @@ type FlightHead struct {
 	Member     string  `json:"member"`
 	Host       string  `json:"host"`
 	PID        int     `json:"pid"`
-	Age        float64 `json:"age,omitempty"` // of the process at T, in seconds; older releases don't tell it
-	Steps      int     `json:"steps"`         // done
+	Age        float64 `json:"age,omitempty"` // process age at T, in seconds; older releases omit it
+	Steps      int     `json:"steps"`         // completed steps
 	Why        string  `json:"why"`
 }
 
@@ -44,27 +45,29 @@ type FlightOperation struct {
 	Step       int      `json:"step"`
 	Generation uint64   `json:"generation"`
 	Begun      float64  `json:"begun"`
-	Ended      *float64 `json:"ended"` // null where it has not ended, or failed
+	Ended      *float64 `json:"ended"` // null if the operation failed or has not completed
 }
 
-// FlightSpan is a step, or a part of one such as compute or wait.
+// A FlightSpan is the time span of a step, or of a phase within a step such as compute or wait.
 type FlightSpan struct {
 	Part  string  `json:"part,omitempty"` // "" for a whole step
-	Step  int     `json:"step,omitempty"` // of a whole step, from 1
+	Step  int     `json:"step,omitempty"` // step number, from 1; only for a whole step
 	Begun float64 `json:"begun"`
 	Ended float64 `json:"ended"`
 }
 
-// Endings of the two files of a flight record: its head and operations, and its spans. Each has an object a line.
+// File name suffixes of a flight record. FlightFile holds the head and the operations, and SpansFile holds the
+// spans. Both files have one JSON object per line.
 const (
 	FlightFile = ".jsonl"
 	SpansFile  = ".spans"
 )
 
-// ServeFlight answers visitors with what take returns, or not at all where that is nil. Any goroutine may call take.
+// ServeFlight responds to flight record requests with the result of take, and does not respond if the result is
+// nil. take may be called from any goroutine.
 //
-// All ranks take their records at once, so that these cover the same moment. Each holds its own until it is
-// fetched, because the records of many ranks together would overflow a connection.
+// All ranks capture their records concurrently, so that the records cover the same moment. Each rank holds its
+// record until it is fetched, because sending many records together would overflow a connection.
 func (c *Client) ServeFlight(take func() *Flight) error {
 	long := &longAnswers{subject: subjectLong + nuid.Next(), held: map[string]longAnswer{}}
 	_, piece := c.nc.Subscribe(c.prefix+long.subject, long.piece)
@@ -74,26 +77,27 @@ func (c *Client) ServeFlight(take func() *Flight) error {
 			return
 		}
 		if data, err := encodeWithin(f, maxAnswer); err == nil {
-			_ = m.RespondMsg(long.hold(data, time.Now())) // the visitor says who is missing
+			_ = m.RespondMsg(long.hold(data, time.Now())) // the Visitor's caller reports missing ranks
 		}
 	})
 	if err := errors.Join(piece, asked); err != nil {
-		return fmt.Errorf("control: listening for questions about flight records: %w", err)
+		return fmt.Errorf("control: listening for flight record requests: %w", err)
 	}
 	return nil
 }
 
-// Flights asks all ranks what they did last. It waits until so many have answered, or for so long.
-// Ranks of older releases don't answer. A rank that ends before its record is fetched is left out.
+// Flights collects the flight records of all ranks. It waits until the given number of ranks have responded, or
+// until within has elapsed. Ranks of older releases don't respond. A rank that exits before its record is fetched
+// is omitted.
 func (v *Visitor) Flights(ctx context.Context, ranks int, within time.Duration) ([]Flight, error) {
 	inbox := v.nc.NewInbox()
 	sub, err := v.nc.SubscribeSync(inbox)
 	if err == nil {
-		defer func() { _ = sub.Unsubscribe() }() // fails only where the connection is closed
+		defer func() { _ = sub.Unsubscribe() }() // fails only if the connection is closed
 		err = v.nc.PublishRequest(v.prefix+subjectFlight, inbox, nil)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("control: asking for flight records: %w", err)
+		return nil, fmt.Errorf("control: requesting flight records: %w", err)
 	}
 	waiting, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
@@ -101,13 +105,13 @@ func (v *Visitor) Flights(ctx context.Context, ranks int, within time.Duration) 
 	for len(answers) < ranks {
 		m, err := sub.NextMsgWithContext(waiting)
 		if err != nil {
-			break // nobody listens, or the time is over
+			break // no rank is listening, or the wait timed out
 		}
 		answers = append(answers, m)
 	}
 	var all []Flight
 	for _, m := range answers {
-		data, err := whole(m, func(subject string, body []byte) (*nats.Msg, error) { return v.once(ctx, subject, body, within) })
+		data, err := fullResponse(m, func(subject string, body []byte) (*nats.Msg, error) { return v.once(ctx, subject, body, within) })
 		if err != nil {
 			continue
 		}

@@ -1,32 +1,32 @@
 package control
 
-// AgentFolder reports on the temporary folder in which an agent runs ranks when its host
-// lacks the launcher's working directory.
+// AgentFolder reports the state of the temporary directory in which an agent runs ranks when its host lacks the
+// launcher's working directory.
 type AgentFolder struct {
 	Host  string      `json:"host"`
 	Path  string      `json:"path"` // absolute, on that host
 	State FolderState `json:"state"`
 }
 
-// FolderState says what is known of the files that ranks have saved in a temporary folder.
+// FolderState describes the files that ranks have saved in a temporary directory.
 type FolderState string
 
-// The states of a temporary folder.
+// States of a temporary directory.
 const (
 	FolderInUse    FolderState = "in use"    // ranks are running, and may save files
 	FolderEmpty    FolderState = "empty"     // all ranks have exited and saved nothing
-	FolderHasFiles FolderState = "has files" // the agent of an attached job sends them when it is dismissed
+	FolderHasFiles FolderState = "has files" // in an attached job, the agent sends the files when it is told to exit
 	FolderSent     FolderState = "sent"      // the agent has sent all files
 	FolderKept     FolderState = "kept"      // the files stay on that host
 )
 
-// FilePieceBytes is the most data in a FilePiece. It fits into a message as base64.
+// FilePieceBytes is the maximum size of FilePiece.Data. This many bytes fit in one message when base64-encoded.
 const FilePieceBytes = 512 << 10
 
 // FilePiece is the next part of a file that a rank has saved. Names are bytes because they
 // need not be UTF-8.
 type FilePiece struct {
-	Name []byte `json:"name"`           // relative to the folder
+	Name []byte `json:"name"`           // relative to the temporary directory
 	Link []byte `json:"link,omitempty"` // the target, for a symbolic link
 	Mode uint32 `json:"mode,omitempty"`
 	Data []byte `json:"data,omitempty"`

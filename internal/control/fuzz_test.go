@@ -15,7 +15,7 @@ import (
 
 // FuzzHub gives arbitrary messages to a hub's handlers.
 func FuzzHub(f *testing.F) {
-	say, _ := json.Marshal(letter{From: "a", Seq: 1, Body: json.RawMessage(`{"member":"m","line":"x"}`)})
+	say, _ := json.Marshal(envelope{From: "a", Seq: 1, Body: json.RawMessage(`{"member":"m","line":"x"}`)})
 	for _, subject := range []string{subjectRegister, subjectReport, subjectFail, subjectFinish, subjectSaved, subjectSay, "up.", ""} {
 		f.Add(subject, say)
 		f.Add(subject, []byte(`{"from":"a","seq":18446744073709551615,"body":{"id":"m0","slot":3,"step":1e99}}`))
@@ -26,17 +26,17 @@ func FuzzHub(f *testing.F) {
 	f.Add(subjectReport, row)
 	f.Add(subjectReport, row[:len(row)-1])
 	f.Fuzz(func(t *testing.T, subject string, data []byte) {
-		h := &Hub{handler: checker{t}, heard: make(heard), role: func() Role { return Leads }}
+		h := &Hub{handler: checker{t}, seqs: make(lastSeqs), role: func() Role { return Leads }}
 		if subject == subjectReport {
 			h.reported(&nats.Msg{Data: data})
 			return
 		}
-		l, err := decode[letter](data)
+		l, err := decode[envelope](data)
 		if err != nil {
 			return
 		}
-		_ = h.heard.once(l, func() error { return h.deliver(subject, l.Body) })
-		_ = h.heard.once(l, func() error {
+		_ = h.seqs.once(l, func() error { return h.deliver(subject, l.Body) })
+		_ = h.seqs.once(l, func() error {
 			t.Errorf("letter %d of %q is new twice", l.Seq, l.From)
 			return nil
 		})

@@ -8,31 +8,32 @@ import (
 	"strings"
 )
 
-// What a job does about a loss or a gradient that is not finite.
+// Actions that a job can take when a loss or gradient is NaN or infinite.
 const (
-	OnNaNStop    = "stop"    // it ends
-	OnNaNSkip    = "skip"    // the step is left out, on all ranks
-	OnNaNRestore = "restore" // all ranks go back to the newest checkpoint
+	OnNaNStop    = "stop"    // stop the job
+	OnNaNSkip    = "skip"    // skip the step on all ranks
+	OnNaNRestore = "restore" // restore the newest checkpoint on all ranks
 )
 
-// OnNaNs are the values of Guards.OnNaN.
+// OnNaNs returns the valid values of Guards.OnNaN.
 func OnNaNs() []string { return []string{OnNaNStop, OnNaNSkip, OnNaNRestore} }
 
-// DefaultVerifyEvery is in how many steps ranks compare all that they hold. An optimizer
-// reads and writes all of it in each step, so that a hundredth more to read is less than a
-// hundredth of a step.
+// DefaultVerifyEvery is the default number of steps over which ranks compare their entire state. The optimizer
+// reads and writes the entire state in every step, so reading another 1% costs less than 1% of a step.
 const DefaultVerifyEvery = 100
 
-// StepsOnlyVariable is "true" in a rank of a gang that joins its job only to report steps. The rank sets it itself.
+// StepsOnlyVariable is the environment variable that is "true" in a rank that connects to its job only to report
+// steps. Such a rank belongs to a gang (ranks that don't use the worker API and restart together), and sets the
+// variable itself.
 const StepsOnlyVariable = "GORUN_STEPS_ONLY"
 
-// Guards is what is done against training that goes wrong without a death, or goes on for too long.
+// Guards configures the protections against training that goes wrong without crashing, or runs too long.
 type Guards struct {
 	OnNaN       string // one of OnNaNs; "" for stop
-	VerifyEvery int    // steps in which ranks compare the whole of their state; 0: never
-	StopAfter   int    // epochs after which ranks save and end; 0: never
-	MaxSteps    int    // steps after which ranks save and the job ends with status 0; 0: never
-	Benchmark   bool   // the job is only timed: ranks save no model, and report their Setup
+	VerifyEvery int    // steps over which ranks compare their entire state; 0 for never
+	StopAfter   int    // epochs after which ranks save and exit; 0 for never
+	MaxSteps    int    // steps after which ranks save and the job exits with status 0; 0 for never
+	Benchmark   bool   // the job is only timed: ranks save no model and report their Setup
 }
 
 func (g Guards) environ() []string {
@@ -45,8 +46,8 @@ func (g Guards) environ() []string {
 	}
 }
 
-// ParseGuards reads guards from an environment, which may be set by hand where gorun did not
-// start the process.
+// ParseGuards reads Guards from environment variables. Users may set these by hand if gorun did not start the
+// process.
 func ParseGuards(lookup func(string) (string, bool)) (Guards, error) {
 	g := Guards{OnNaN: OnNaNStop, VerifyEvery: DefaultVerifyEvery}
 	if v, _ := lookup("GORUN_ON_NAN"); v != "" {

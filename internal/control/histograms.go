@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 )
 
-// Bins is how many counts a histogram has.
+// Bins is the number of bins in a histogram.
 const Bins = 30
 
 // Histogram describes the finite values of a parameter, or a sample of them.
@@ -17,12 +17,13 @@ type Histogram struct {
 	Counts       [Bins]uint16 // in bins of equal width from Min to Max
 }
 
-// Histograms are those of one step. As with Values, nobody changes them and structs hold them by pointer.
+// Histograms holds the histograms of one step. Like Values, it is immutable, and structs hold it by pointer.
 type Histograms []Histogram
 
 func (h *Histogram) floats() [4]*float64 { return [...]*float64{&h.Min, &h.Max, &h.Sum, &h.Squares} }
 
-// appendHistograms adds them to a row of reports: how many, then each one's name, floats and counts.
+// appendHistograms appends the encoding of all to row: the count, then each histogram's name, floats and bin
+// counts.
 func appendHistograms(row []byte, all Histograms) []byte {
 	row = binary.AppendUvarint(row, uint64(len(all)))
 	for _, h := range all {
@@ -37,7 +38,7 @@ func appendHistograms(row []byte, all Histograms) []byte {
 	return row
 }
 
-// cutHistograms takes them off a row, unless that is malformed.
+// cutHistograms decodes histograms from the start of row. If row is malformed, ok is false.
 func cutHistograms(row []byte) (_ *Histograms, rest []byte, ok bool) {
 	const numbers = 4*8 + Bins*2
 	count, n := binary.Uvarint(row)

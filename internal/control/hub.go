@@ -16,17 +16,17 @@ import (
 )
 
 const (
-	pollFor     = 10 * time.Second // how long the hub holds a watch before it says "nothing yet"
-	maxWatchers = 1 << 14          // watches held at once
-	maxSenders  = 1 << 16          // senders whose last letter is remembered
+	pollFor     = 10 * time.Second // how long the hub holds a long poll before it sends an empty response
+	maxWatchers = 1 << 14          // maximum pending watches
+	maxSenders  = 1 << 16          // maximum senders whose last sequence number is remembered
 )
 
-// Handler is told what the workers say, one call at a time and in the order in which each
-// of them said it. It must not block long, and must not call the Hub's Close. What it
-// returns no error for is held to be known for good. With ErrElsewhere the letter is not
-// answered, and not forgotten: its sender repeats it, until a hub answers.
+// A Handler receives the workers' messages, one call at a time and in each worker's send order. Its methods must
+// not block for long and must not call Hub.Close. If a method returns nil, the message is considered permanently
+// recorded. If it returns ErrElsewhere, the message is neither acknowledged nor marked as seen, and the sender
+// retries until some hub responds.
 type Handler interface {
-	Registered(m rendezvous.Member) error // a candidate is ready to be ranked
+	Registered(m rendezvous.Member) error // a candidate is ready to be assigned a rank
 	Reported(r Report)
 	Pulsed(p Pulse)
 	Failed(f Failure) error
@@ -34,15 +34,15 @@ type Handler interface {
 	Saved(s Saved) error
 	Stranded(s Stranded) error
 	Said(member, line string) error
-	// Current returns no error if the generation in the hub's store is the one that counts now.
+	// Current returns nil if the generation in the hub's store is up to date.
 	Current() error
 }
 
-// ErrElsewhere means that of several hubs of a job it is another one's turn to answer.
-var ErrElsewhere = errors.New("control: another hub of the job answers")
+// ErrElsewhere means that another of the job's hubs is responsible for the request.
+var ErrElsewhere = errors.New("control: another hub is responsible for this request")
 
-// Hub is the launcher's end of a job's control plane: it answers what workers ask and gives
-// the launcher's commands to them.
+// A Hub is the launcher's end of a job's control plane. It responds to workers' requests and broadcasts the
+// launcher's commands.
 type Hub struct {
 	nc      *nats.Conn
 	prefix  string
@@ -51,13 +51,13 @@ type Hub struct {
 	role    func() Role
 	poll    time.Duration
 
-	ctx      context.Context // ends with Close
+	ctx      context.Context // canceled by Close
 	cancel   context.CancelFunc
 	joined   sync.WaitGroup
-	watchers chan struct{} // one token a watch that is held
+	watchers chan struct{} // one token per pending watch
 
-	heard   heard             // used by the loop of subjectUp only
-	reports map[string]uint64 // so is this: the number of each sender's next report
+	seqs    lastSeqs          // used only by the subjectUp loop
+	reports map[string]uint64 // number of each sender's next report; used only by the subjectUp loop
 	long    longAnswers
 
 	mu   sync.Mutex
@@ -65,25 +65,25 @@ type Hub struct {
 	last order
 }
 
-// NewHub serves the job on nc, which stays the caller's and must outlive the hub.
+// NewHub returns a hub that serves the job on nc. The caller keeps ownership of nc, which must outlive the hub.
 func NewHub(nc *nats.Conn, job string, store rendezvous.Store, h Handler) (*Hub, error) {
 	return NewSharedHub(nc, job, store, h, func() Role { return Leads })
 }
 
-// Role is a hub's part among several of a job.
+// Role is the leadership state of one of a job's hubs.
 type Role uint8
 
 // The roles of a hub.
 const (
-	Leads      Role = iota // it takes letters
-	Follows                // another one takes them
-	Leaderless             // nobody does at present
-	Absent                 // it knows nothing of the job yet, and says nothing
+	Leads      Role = iota // this hub is the leader and handles workers' messages
+	Follows                // another hub is the leader
+	Leaderless             // there is currently no leader
+	Absent                 // this hub has no job state yet and does not respond
 )
 
-// NewSharedHub is one of several hubs of a job, whose states are kept alike. All of them
-// tell generations and orders, and are told output and reports. Letters, requests for files
-// and questions about the job are for the one that leads.
+// NewSharedHub returns one of several hubs whose job state is replicated. Every hub serves generations and orders,
+// and receives output and reports. Only the leader handles acknowledged messages, file requests and queries about
+// the job.
 func NewSharedHub(nc *nats.Conn, job string, store rendezvous.Store, h Handler, role func() Role) (*Hub, error) {
 	p, err := prefix(job)
 	if err != nil {
@@ -92,7 +92,7 @@ func NewSharedHub(nc *nats.Conn, job string, store rendezvous.Store, h Handler, 
 	hub := &Hub{
 		nc: nc, prefix: p, store: store, handler: h, role: role, poll: pollFor,
 		watchers: make(chan struct{}, maxWatchers),
-		heard:    make(heard),
+		seqs:     make(lastSeqs),
 		reports:  map[string]uint64{},
 		long:     longAnswers{subject: subjectLong + nuid.Next(), held: map[string]longAnswer{}},
 	}
@@ -106,7 +106,7 @@ func NewSharedHub(nc *nats.Conn, job string, store rendezvous.Store, h Handler, 
 		hub.serve(hub.long.subject, hub.long.piece),
 	)
 	if err == nil {
-		// Subscriptions are in force once the broker has answered.
+		// Subscriptions take effect once the broker has responded.
 		err = nc.FlushTimeout(5 * time.Second)
 	}
 	if err != nil {
@@ -115,25 +115,25 @@ func NewSharedHub(nc *nats.Conn, job string, store rendezvous.Store, h Handler, 
 	return hub, nil
 }
 
-// leads says whether a request is this hub's to answer. If it is nobody's, it is to be made
-// again.
+// leads reports whether this hub should respond to m. If there is no leader, it tells the sender to retry.
 func (h *Hub) leads(m *nats.Msg) bool {
 	role := h.role()
 	if role == Leaderless {
-		h.answer(m, reply{Code: codeBusy, Error: "nobody leads the job at present"})
+		h.answer(m, reply{Code: codeBusy, Error: "the job currently has no leader"})
 	}
 	return role == Leads
 }
 
-// Turn has all who wait for another hub's answer ask again: it is this one's turn now.
+// Turn announces that this hub has become the leader. Clients that are waiting for another hub's response resend
+// their requests.
 func (h *Hub) Turn() error {
 	if err := h.nc.Publish(h.prefix+subjectTurn, nil); err != nil {
-		return fmt.Errorf("control: telling that it is this hub's turn: %w", err)
+		return fmt.Errorf("control: announcing the new leader: %w", err)
 	}
 	return nil
 }
 
-// serve gives the messages on a subject to f, in one goroutine that Close joins.
+// serve calls f for each message on subject, from a single goroutine that Close waits for.
 func (h *Hub) serve(subject string, f func(*nats.Msg)) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -152,7 +152,7 @@ func (h *Hub) serve(subject string, f func(*nats.Msg)) error {
 			case err == nil:
 				f(m)
 			case errors.Is(err, nats.ErrSlowConsumer):
-				// Messages were dropped; who needs an answer asks again.
+				// Messages were dropped. Senders that need a response will retry.
 			default:
 				return
 			}
@@ -161,7 +161,7 @@ func (h *Hub) serve(subject string, f func(*nats.Msg)) error {
 	return nil
 }
 
-// up handles what workers tell.
+// up handles messages from workers.
 func (h *Hub) up(m *nats.Msg) {
 	subject := strings.TrimPrefix(m.Subject, h.prefix)
 	if subject == subjectReport {
@@ -181,17 +181,17 @@ func (h *Hub) up(m *nats.Msg) {
 		h.current(m)
 		return
 	}
-	l, err := decode[letter](m.Data)
+	l, err := decode[envelope](m.Data)
 	if err == nil {
-		err = h.heard.once(l, func() error { return h.deliver(subject, l.Body) })
+		err = h.seqs.once(l, func() error { return h.deliver(subject, l.Body) })
 	}
 	if !errors.Is(err, ErrElsewhere) {
 		h.answer(m, replyError(err))
 	}
 }
 
-// current tells the generation that counts. Other hubs may know an older one, as may this one
-// before it has asked them.
+// current responds with the up-to-date generation. Any hub's store may be stale, including this one's until it has
+// checked with the other hubs.
 func (h *Hub) current(m *nats.Msg) {
 	err := h.handler.Current()
 	if errors.Is(err, ErrElsewhere) {
@@ -199,9 +199,9 @@ func (h *Hub) current(m *nats.Msg) {
 	}
 	var g rendezvous.Generation
 	if err == nil {
-		ctx, cancel := context.WithTimeout(h.ctx, answerWithin)
+		ctx, cancel := context.WithTimeout(h.ctx, responseTimeout)
 		defer cancel()
-		g, err = h.store.Watch(ctx, 0) // there is one, or nobody would ask
+		g, err = h.store.Watch(ctx, 0) // doesn't block: clients ask only after the first generation
 	}
 	r := replyError(err)
 	if err == nil {
@@ -210,13 +210,12 @@ func (h *Hub) current(m *nats.Msg) {
 	h.answer(m, r)
 }
 
-// heard is the number of the last letter by sender.
-type heard map[string]uint64
+// lastSeqs maps each sender to the sequence number of its last envelope.
+type lastSeqs map[string]uint64
 
-// once hands on a letter that was not heard before, and remembers it unless it is
-// another hub's to answer. A sender has one letter under way at a time, so its last number
-// is enough.
-func (h heard) once(l letter, deliver func() error) error {
+// once calls deliver unless l is a duplicate. It records l as seen unless deliver returns ErrElsewhere. A sender
+// has only one envelope in flight, so storing its last sequence number is enough.
+func (h lastSeqs) once(l envelope, deliver func() error) error {
 	if l.Seq <= h[l.From] {
 		return nil
 	}
@@ -225,7 +224,7 @@ func (h heard) once(l letter, deliver func() error) error {
 		return err
 	}
 	if len(h) >= maxSenders {
-		clear(h) // forgetting can repeat a line, growing can end the launcher
+		clear(h) // a duplicated line is better than running out of memory
 	}
 	h[l.From] = l.Seq
 	return err
@@ -273,10 +272,10 @@ func (h *Hub) deliver(subject string, body json.RawMessage) error {
 		}
 		return h.handler.Said(s.Member, s.Line)
 	}
-	return fmt.Errorf("subject %q is unknown: worker and launcher are of different versions", subject)
+	return fmt.Errorf("unknown subject %q: the worker and the launcher run different versions", subject)
 }
 
-// watch holds the request until there is a later generation or the poll has ended.
+// watch holds the request until there is a newer generation or the poll times out.
 func (h *Hub) watch(m *nats.Msg) {
 	if h.role() == Absent {
 		return
@@ -289,7 +288,7 @@ func (h *Hub) watch(m *nats.Msg) {
 	select {
 	case h.watchers <- struct{}{}:
 	default:
-		h.answer(m, reply{Code: codeBusy, Error: fmt.Sprintf("%d watches are held already", maxWatchers)})
+		h.answer(m, reply{Code: codeBusy, Error: fmt.Sprintf("%d watches are already pending", maxWatchers)})
 		return
 	}
 	h.joined.Go(func() {
@@ -301,9 +300,9 @@ func (h *Hub) watch(m *nats.Msg) {
 		case err == nil:
 			h.answer(m, reply{Generation: &g})
 		case h.ctx.Err() != nil && h.role() != Leads:
-			// Another hub holds it too.
+			// Another hub also holds this request and will respond.
 		case h.ctx.Err() != nil:
-			h.answer(m, reply{Code: codeOver, Error: "the launcher has ended it"})
+			h.answer(m, reply{Code: codeOver, Error: "the launcher has ended the job"})
 		case ctx.Err() != nil:
 			h.answer(m, reply{})
 		default:
@@ -312,7 +311,7 @@ func (h *Hub) watch(m *nats.Msg) {
 	})
 }
 
-// commit passes a proposal on to the store.
+// commit forwards a proposed generation to the store.
 func (h *Hub) commit(m *nats.Msg) {
 	if !h.leads(m) {
 		return
@@ -324,7 +323,7 @@ func (h *Hub) commit(m *nats.Msg) {
 	h.answer(m, replyError(err))
 }
 
-// order tells the command in force.
+// order responds with the current command.
 func (h *Hub) order(m *nats.Msg) {
 	if h.role() == Absent {
 		return
@@ -335,8 +334,8 @@ func (h *Hub) order(m *nats.Msg) {
 	h.respond(m, o)
 }
 
-// Command asks all ranks for something. It stays in force: who connects later, or was away,
-// asks for it. A stop is never taken back.
+// Command broadcasts c to all ranks. The hub retains the latest command, so that clients can fetch it when they
+// connect or reconnect. A stop cannot be revoked.
 func (h *Hub) Command(c Command) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -367,8 +366,8 @@ func (h *Hub) ServePS(state func() any) error {
 	return nil
 }
 
-// serveState answers with what state returns, while this hub leads. Another can't tell how old its state is:
-// a command may reach it where no other hub does.
+// serveState responds with the result of state while this hub is the leader. Followers stay silent because they
+// cannot know how stale their state is: a CLI command may reach a hub that the other hubs cannot reach.
 func (h *Hub) serveState(subject string, state func() any) error {
 	return h.serve(subject, func(m *nats.Msg) {
 		if h.role() == Leads {
@@ -377,16 +376,16 @@ func (h *Hub) serveState(subject string, state func() any) error {
 	})
 }
 
-// ServeKeepers tells who keeps a job.
+// ServeKeepers responds to requests for the job's coordinator replicas.
 func (h *Hub) ServeKeepers(keepers func() Keepers) error {
 	if err := h.serveState(subjectKeepers, func() any { return keepers() }); err != nil {
-		return fmt.Errorf("control: serving keepers: %w", err)
+		return fmt.Errorf("control: serving the coordinator list: %w", err)
 	}
 	return nil
 }
 
-// ServeBegun tells who waits for a job to begin for which hosts it still waits. Any hub that knows the job
-// does: an old answer only has the question repeated.
+// ServeBegun responds with the hosts that the job still needs before it can start. Any hub that has the job's state
+// responds, because a stale response only makes the client ask again.
 func (h *Hub) ServeBegun(missing func() []string) error {
 	err := h.serve(subjectBegun, func(m *nats.Msg) {
 		if h.role() != Absent {
@@ -399,8 +398,7 @@ func (h *Hub) ServeBegun(missing func() []string) error {
 	return nil
 }
 
-// answer replies to a request. A reply that can't be delivered is not an error here: the
-// asking side repeats the request.
+// answer replies to a request. Delivery errors are ignored, because the sender retries.
 func (h *Hub) answer(m *nats.Msg, r reply) { h.respond(m, r) }
 
 func (h *Hub) respond(m *nats.Msg, v any) {
@@ -418,8 +416,8 @@ func (h *Hub) respond(m *nats.Msg, v any) {
 	_ = m.Respond(data)
 }
 
-// Close stops serving. Watches that are held are told that the job is over. When it
-// returns, the handler is not called any more.
+// Close stops serving and tells pending watches that the job is over. The handler is not called after Close
+// returns.
 func (h *Hub) Close() error {
 	h.cancel()
 	h.mu.Lock()
@@ -427,9 +425,9 @@ func (h *Hub) Close() error {
 	h.subs = nil
 	h.mu.Unlock()
 	for _, s := range subs {
-		_ = s.Unsubscribe() // fails only where the connection is closed already
+		_ = s.Unsubscribe() // fails only if the connection is already closed
 	}
 	h.joined.Wait()
-	_ = h.nc.FlushTimeout(time.Second) // so that last answers and commands leave
+	_ = h.nc.FlushTimeout(time.Second) // send the last responses and commands
 	return nil
 }

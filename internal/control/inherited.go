@@ -7,37 +7,39 @@ import (
 	"sync"
 )
 
-// SecretPipeVariable names the pipe that holds the job's secret, as PipeID does. A process between the launcher
-// and a rank may pass on the environment without the descriptor, whose number then belongs to another file.
+// SecretPipeVariable is the environment variable that holds the PipeID of the pipe with the job's secret. It is
+// needed because a wrapper process may pass on the environment without the descriptor, whose number may then refer
+// to another file.
 const SecretPipeVariable = "GORUN_SECRET_PIPE"
 
-// inherited is the job's secret, which a process can read once.
+// inherited caches the job's secret, which a process can read only once.
 var inherited struct {
 	sync.Once
 	secret [SecretBytes]byte
 	err    error
 }
 
-// InheritedSecret is ReadSecret for a process in which several parts need the secret. Only the first
-// call reads, because the descriptor is closed afterwards.
+// InheritedSecret is like ReadSecret, but may be called repeatedly. Only the first call reads the descriptor, and
+// later calls return the same result.
 func InheritedSecret(fd int, pipe string) ([SecretBytes]byte, error) {
 	inherited.Do(func() { inherited.secret, inherited.err = ReadSecret(fd, pipe) })
 	return inherited.secret, inherited.err
 }
 
-// ReadSecret reads the job's secret from an inherited descriptor and closes it, so that it
-// can be read once and by this process only. It leaves the descriptor alone unless it is the
-// given pipe. Older launchers name no pipe, and then any pipe is accepted.
+// ReadSecret reads the job's secret from an inherited descriptor and closes the descriptor, so that no other
+// process can read it. If the descriptor is not the given pipe, ReadSecret leaves it untouched and returns an
+// error. Older launchers don't identify the pipe, in which case any pipe is accepted.
 func ReadSecret(fd int, pipe string) (secret [SecretBytes]byte, err error) {
-	const remedy = "the launcher hands it over; start the program with gorun"
+	const remedy = "the launcher provides the secret; start the program with gorun"
 	if fd < 3 {
 		return secret, fmt.Errorf("control: GORUN_SECRET_FD=%d is not an inherited descriptor: %s", fd, remedy)
 	}
 	if id := PipeID(fd); id == "" || pipe != "" && id != pipe {
-		return secret, fmt.Errorf("control: descriptor %d is not the pipe with the job's secret: start the program with gorun, and let wrappers pass that descriptor on", fd)
+		return secret, fmt.Errorf("control: descriptor %d is not the pipe with the job's secret: "+
+			"start the program with gorun, and make sure that wrappers pass that descriptor on", fd)
 	}
 	f := os.NewFile(uintptr(fd), "secret")
-	defer func() { _ = f.Close() }() // it was only read from
+	defer func() { _ = f.Close() }() // read-only
 	all, err := io.ReadAll(io.LimitReader(f, SecretBytes+1))
 	if err != nil {
 		return secret, fmt.Errorf("control: secret on descriptor %d: %w: %s", fd, err, remedy)

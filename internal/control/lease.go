@@ -11,29 +11,29 @@ import (
 	"github.com/gorun-ml/gorun/internal/awake"
 )
 
-// Where several keepers decide for a job, a part of it can be cut off together with one of
-// them: its broker answers, and nobody there may decide anything. The others take what is on
-// this side for lost, and start it elsewhere. So a client holds a lease, which only who leads
-// renews, and ends with it; its end is known to come before control.LeaseWithin has passed.
+// In a job with several coordinator replicas, a network partition can isolate some ranks together with one replica.
+// That replica's broker still responds, but the replica cannot make decisions. The majority considers the isolated
+// ranks lost and restarts them elsewhere. To prevent split brain, each client holds a lease that only the leader
+// renews. The client shuts down when it cannot renew the lease, which is guaranteed to happen within LeaseWithin.
 //
-// A pause, of the rank or of the keepers, is no reason to end a rank that may hold the only copy of some
-// state. Then the lease runs out but the client lives on, and AwaitLease keeps the rank from training.
+// A pause of the rank or of the coordinators should not kill the rank, because it may hold the only copy of some
+// state. After a pause the lease expires but the client stays alive, and AwaitLease blocks training.
 
 const (
-	leaseFor   = goneAfter       // from when it was asked for
-	leaseEvery = 1 * time.Second // between an answer and the next question
+	leaseFor   = goneAfter       // lease term, measured from when the renewal was requested
+	leaseEvery = 1 * time.Second // delay between a renewal and the next request
 )
 
 // lease is a client's permission to train.
 type lease struct {
-	term time.Duration // 0 for a client that needs none
+	term time.Duration // 0 if the client needs no lease
 
 	mu      sync.Mutex
 	renewed time.Time
-	lapsed  bool // it has run out since AwaitLease last checked the generation
+	lapsed  bool // the lease has expired since AwaitLease last checked the generation
 }
 
-// renew starts a term at asked.
+// renew starts a new term at time asked.
 func (l *lease) renew(asked time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -41,14 +41,14 @@ func (l *lease) renew(asked time.Time) {
 	l.renewed = asked
 }
 
-// confirm starts a term at asked, when the rank was known not to have been replaced.
+// confirm starts a new term at time asked, at which the rank was known not to have been replaced.
 func (l *lease) confirm(asked time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.renewed, l.lapsed = asked, false
 }
 
-// age returns the time since the last renewal, and whether the lease has held without a gap.
+// age returns the time since the last renewal, and whether the lease has been valid without interruption.
 func (l *lease) age() (age time.Duration, valid bool) {
 	if l.term == 0 {
 		return 0, true
@@ -59,9 +59,9 @@ func (l *lease) age() (age time.Duration, valid bool) {
 	return age, age < l.term && !l.lapsed
 }
 
-// AwaitLease returns at once if the lease has held. Otherwise it returns when the leader has confirmed that
-// this rank of the given generation was not replaced, or when ctx or the client has ended.
-// A rank calls it between steps.
+// AwaitLease returns immediately if the lease has been valid without interruption. Otherwise it blocks until the
+// leader confirms that this rank of the given generation has not been replaced, ctx is done or the client shuts
+// down. Ranks call it between steps.
 func (c *Client) AwaitLease(ctx context.Context, generation uint64) {
 	for try := 1; ctx.Err() == nil && c.link.life.Err() == nil; try++ {
 		if _, valid := c.lease.age(); valid {
@@ -72,47 +72,48 @@ func (c *Client) AwaitLease(ctx context.Context, generation uint64) {
 		if _, member := g.Rank(c.env.Member); err == nil && (member || g.Planned && g.ID == generation+1) {
 			c.lease.confirm(asked)
 		} else {
-			_ = wait(ctx, pause(try)) // the rank's own watch ends ctx
+			_ = wait(ctx, backoff(try)) // if the rank was replaced, its generation watch cancels ctx
 		}
 	}
 }
 
-// keepLease renews the lease until it can't be renewed, which ends the client.
+// keepLease renews the lease periodically, and shuts down the client when renewal fails for a whole term.
 func (c *Client) keepLease() {
 	holdLease(c.link.life, c.lease.term, func(ctx context.Context) error {
 		asked := time.Now()
-		_, err := c.once(ctx, subjectLease, nil, answerWithin)
-		if excused := c.excused.Swap(false); err == nil {
+		_, err := c.once(ctx, subjectLease, nil, responseTimeout)
+		if excused := c.pauseSeen.Swap(false); err == nil {
 			c.lease.renew(asked)
 		} else if excused {
-			return nil // the client lives on, but its lease runs out
+			return nil // keep the client alive, but let its lease expire
 		}
 		return err
 	})
-	// It may have ended before.
-	c.link.end(fmt.Errorf("%w: nobody who leads the job was within reach for %v, and it may go on elsewhere", ErrLost, c.lease.term))
+	// This has no effect if the link has already ended.
+	c.link.end(fmt.Errorf("%w: the job's leader was unreachable for %v, and the job may be continuing elsewhere", ErrLost, c.lease.term))
 	c.nc.Close()
 }
 
-// holdLease returns when life has ended, or when this process has run for a term without a renewal. A term
-// counts from the attempt that was answered: later is not certain, and earlier would charge an election
-// to the next term too.
+// holdLease calls renew periodically. It returns when life is done, or when this process has run for a whole term
+// without a renewal. A term is measured from the start of the successful attempt. Measuring from later would be
+// unsafe, and measuring from earlier would also charge the duration of an election to the next term.
 func holdLease(life context.Context, term time.Duration, renew func(context.Context) error) {
-	ctx, cancel := awake.WithTimeoutCause(life, term, ErrLost) // Dial was answered
+	ctx, cancel := awake.WithTimeoutCause(life, term, ErrLost) // a successful Dial counts as the first renewal
 	for try := 1; ctx.Err() == nil; try++ {
-		if asked := time.Now(); renew(ctx) == nil {
+		asked := time.Now()
+		if renew(ctx) == nil {
 			cancel()
 			ctx, cancel = awake.WithTimeoutCause(life, term-min(time.Since(asked), term/2), ErrLost)
 			try = 0
-			_ = wait(ctx, min(leaseEvery, term/10)) // the loop sees its end
+			_ = wait(ctx, min(leaseEvery, term/10)) // the loop condition checks ctx
 		} else {
-			_ = wait(ctx, pause(try))
+			_ = wait(ctx, backoff(try))
 		}
 	}
 	cancel()
 }
 
-// lease renews a client's, if it is this hub's to say that the job goes on here.
+// lease renews a client's lease if this hub is the leader.
 func (h *Hub) lease(m *nats.Msg) {
 	if h.role() == Leads {
 		h.answer(m, reply{})

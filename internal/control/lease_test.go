@@ -56,7 +56,7 @@ func TestALeaseEndsWithTheLast(t *testing.T) {
 	second.Store(false)
 	start := time.Now()
 	_, err = c.Watch(t.Context(), 0)
-	if !errors.Is(err, ErrLost) || !strings.Contains(err.Error(), "nobody who leads the job was within reach for 300ms") {
+	if !errors.Is(err, ErrLost) || !strings.Contains(err.Error(), "the job's leader was unreachable for 300ms") {
 		t.Errorf("nobody leads, and a watch ends with %v", err)
 	}
 	if took := time.Since(start); took > 10*time.Second { // the broker's own bound, and a poll

@@ -10,39 +10,39 @@ import (
 	"github.com/gorun-ml/gorun/internal/awake"
 )
 
-// link is what a client knows of its connection: whether it is up, and whether it ever
-// will be again. A broker that stays away is given up, so that a worker whose launcher was
-// killed ends by itself.
+// A link tracks whether a client's connection is up, temporarily down or permanently lost. It gives up on a broker
+// that stays unreachable, so that a worker exits by itself if its launcher is killed.
 type link struct {
-	life context.Context // ends with the connection, for good
+	life context.Context // canceled when the connection is permanently lost or closed
 	end  context.CancelCauseFunc
 
-	mu    sync.Mutex
-	now   context.Context // ends when the connection breaks
-	drop  context.CancelFunc
-	risen chan struct{} // closed when it is up again
-	gone  *awake.Timer
-	held  bool // it is known why nobody answers: time doesn't count
+	mu       sync.Mutex
+	now      context.Context // canceled when the current connection breaks
+	drop     context.CancelFunc
+	restored chan struct{} // closed on reconnect
+	gone     *awake.Timer
+	held     bool // the timeout is suspended, because the launcher is known to be paused
 }
 
 func (l *link) init() {
 	l.life, l.end = context.WithCancelCause(context.Background())
 	l.now, l.drop = context.WithCancel(l.life)
-	l.risen = make(chan struct{})
+	l.restored = make(chan struct{})
 }
 
-// current ends when the connection that is up now breaks. While it is down, it has ended.
+// current returns a context that is canceled when the current connection breaks. While the connection is down, the
+// context is already canceled.
 func (l *link) current() context.Context {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.now
 }
 
-// raised is closed when the connection is up again.
-func (l *link) raised() <-chan struct{} {
+// reconnected returns a channel that is closed on the next reconnect.
+func (l *link) reconnected() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.risen
+	return l.restored
 }
 
 func (l *link) down(nc *nats.Conn) {
@@ -54,17 +54,17 @@ func (l *link) down(nc *nats.Conn) {
 	}
 }
 
-// extend restarts the time after which a connection that is down is given up.
+// extend restarts the timeout of a connection that is down.
 func (l *link) extend(nc *nats.Conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.gone != nil {
-		l.rest()
+		l.stopTimer()
 		l.countDown(nc)
 	}
 }
 
-// countDown ends the link after goneAfter. It is called with mu held.
+// countDown ends the link after goneAfter. The caller must hold mu.
 func (l *link) countDown(nc *nats.Conn) {
 	l.gone = awake.AfterFunc(goneAfter, func() {
 		l.end(fmt.Errorf("%w: its broker was unreachable for %v", ErrLost, goneAfter))
@@ -75,21 +75,21 @@ func (l *link) countDown(nc *nats.Conn) {
 func (l *link) up() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.rest()
+	l.stopTimer()
 	l.now, l.drop = context.WithCancel(l.life)
-	close(l.risen)
-	l.risen = make(chan struct{})
+	close(l.restored)
+	l.restored = make(chan struct{})
 }
 
 func (l *link) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.rest()
+	l.stopTimer()
 	l.drop()
 	l.end(ErrClosed)
 }
 
-func (l *link) rest() {
+func (l *link) stopTimer() {
 	if l.gone != nil {
 		l.gone.Stop()
 		l.gone = nil
@@ -98,14 +98,14 @@ func (l *link) rest() {
 
 func (l *link) err() error { return context.Cause(l.life) }
 
-// turned ends what waits for the answer of a hub when it is another one's turn to answer.
-type turned struct {
+// leaderChange notifies pending requests when another hub becomes the leader.
+type leaderChange struct {
 	mu  sync.Mutex
-	now chan struct{} // closed with the turn
+	now chan struct{} // closed at the next leader change
 }
 
-// next begins another turn.
-func (t *turned) next() {
+// next signals a leader change.
+func (t *leaderChange) next() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.now != nil {
@@ -114,7 +114,7 @@ func (t *turned) next() {
 	t.now = make(chan struct{})
 }
 
-func (t *turned) over() <-chan struct{} {
+func (t *leaderChange) over() <-chan struct{} {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.now

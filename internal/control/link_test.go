@@ -35,7 +35,7 @@ func TestLinkComesBack(t *testing.T) {
 		l.init()
 		for range 3 {
 			l.down(nil)
-			raised := l.raised()
+			raised := l.reconnected()
 			<-time.After(goneAfter - time.Second)
 			l.up()
 			<-raised
@@ -57,8 +57,8 @@ func TestLinkComesBack(t *testing.T) {
 func TestPause(t *testing.T) {
 	last := time.Duration(0)
 	for try := range 100 {
-		p := pause(try)
-		if p < last || p <= 0 || p > retryMost {
+		p := backoff(try)
+		if p < last || p <= 0 || p > maxBackoff {
 			t.Errorf("pause %d is %v after %v", try, p, last)
 		}
 		last = p

@@ -14,26 +14,26 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// A message holds MaxMessage bytes at most. An answer that is longer stays with the hub that gives
-// it: the message only says where, and the asking side fetches it from there in pieces, as agents
-// fetch files. Requests are short, because the texts in them are cut.
+// A message holds at most MaxMessage bytes. For a longer response, the hub keeps the data and replies with its
+// location. The client then fetches the data in pieces, the same way that agents fetch files. Requests are always
+// short, because the strings in them are truncated.
 
 const (
-	// longHeader of an answer has the subject of the hub that holds it, and its digest.
+	// longHeader is the response header that holds the subject to fetch the data from, and the data's digest.
 	longHeader = "Gorun-Long"
-	// longFor is how long an answer is held after a piece of it was last asked for.
+	// longFor is how long a response is retained after the last request for one of its pieces.
 	longFor = 30 * time.Second
-	// maxAnswer bounds an answer: that of a job with a million ranks.
+	// maxAnswer is the maximum response size. It is enough for a job with a million ranks.
 	maxAnswer = 256 << 20
 )
 
-// content is what can be fetched in pieces: a file, or bytes.
+// content is a file or byte slice that can be fetched in pieces.
 type content struct {
-	path string // "" for bytes
+	path string // "" for in-memory data
 	data []byte
 }
 
-// piece is the answer with the bytes from an offset on.
+// piece returns the response that carries the bytes starting at offset.
 func (c content) piece(offset int64) ([]byte, error) {
 	offset = max(offset, 0)
 	answer := make([]byte, 1, 1+fileBytes)
@@ -49,7 +49,7 @@ func (c content) piece(offset int64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = f.Close() }() // only read from
+	defer func() { _ = f.Close() }() // read-only
 	n, err := f.ReadAt(answer[1:1+fileBytes], offset)
 	if errors.Is(err, io.EOF) {
 		answer[0], err = fileLast, nil
@@ -57,7 +57,7 @@ func (c content) piece(offset int64) ([]byte, error) {
 	return answer[:1+n], err
 }
 
-// fetch writes what has a digest to w, and checks that it is whole. ask sends a fileRequest.
+// fetch downloads the content with the given digest to w, and verifies the digest. ask sends one fileRequest.
 func fetch(digest string, w io.Writer, ask func(body []byte) ([]byte, error)) error {
 	sum := sha256.New()
 	for offset, last := int64(0), false; !last; {
@@ -69,11 +69,11 @@ func fetch(digest string, w io.Writer, ask func(body []byte) ([]byte, error)) er
 		switch {
 		case err != nil:
 		case len(data) == 0:
-			err = errors.New("malformed answer")
+			err = errors.New("malformed response")
 		case data[0] == fileError:
 			err = errors.New(string(data[1:]))
 		case data[0] != fileData && data[0] != fileLast:
-			err = errors.New("malformed answer")
+			err = errors.New("malformed response")
 		}
 		if err != nil {
 			return fmt.Errorf("fetching %.12s from the launcher: %w", digest, err)
@@ -85,17 +85,17 @@ func fetch(digest string, w io.Writer, ask func(body []byte) ([]byte, error)) er
 		offset, last = offset+int64(len(data)-1), data[0] == fileLast
 	}
 	if got := hex.EncodeToString(sum.Sum(nil)); got != digest {
-		return fmt.Errorf("a file from the launcher has digest %.12s, want %.12s: it was changed meanwhile: start the job again", got, digest)
+		return fmt.Errorf("a file from the launcher has digest %.12s, want %.12s: the file has changed; restart the job", got, digest)
 	}
 	return nil
 }
 
-// longAnswers are those that a hub holds.
+// longAnswers holds oversized responses until they are fetched.
 type longAnswers struct {
-	subject string // that pieces are asked for on
+	subject string // subject on which pieces are requested
 
 	mu   sync.Mutex
-	held map[string]longAnswer // by digest, so that what many ask for is held once
+	held map[string]longAnswer // keyed by digest, so that identical responses are stored once
 }
 
 type longAnswer struct {
@@ -103,7 +103,7 @@ type longAnswer struct {
 	asked time.Time
 }
 
-// hold keeps an answer for a while, and returns the message that says where it is.
+// hold retains data for longFor and returns a message with its location.
 func (l *longAnswers) hold(data []byte, now time.Time) *nats.Msg {
 	sum := sha256.Sum256(data)
 	digest := hex.EncodeToString(sum[:])
@@ -118,7 +118,7 @@ func (l *longAnswers) hold(data []byte, now time.Time) *nats.Msg {
 	return &nats.Msg{Header: nats.Header{longHeader: {l.subject + " " + digest}}}
 }
 
-// piece answers a fileRequest.
+// piece handles a fileRequest.
 func (l *longAnswers) piece(m *nats.Msg) {
 	q, err := decode[fileRequest](m.Data)
 	l.mu.Lock()
@@ -129,12 +129,12 @@ func (l *longAnswers) piece(m *nats.Msg) {
 	}
 	l.mu.Unlock()
 	if err == nil && !held {
-		err = errors.New("the answer is not held any more")
+		err = errors.New("the response has expired")
 	}
 	answerPiece(m, a.content, q.Offset, err)
 }
 
-// answerPiece answers a fileRequest, or says what is wrong.
+// answerPiece responds to a fileRequest with a piece of c, or with err if it is not nil.
 func answerPiece(m *nats.Msg, c content, offset int64, err error) {
 	var data []byte
 	if err == nil {
@@ -144,17 +144,18 @@ func answerPiece(m *nats.Msg, c content, offset int64, err error) {
 		data = append([]byte{fileError}, cut(err.Error())...)
 	}
 	if m.Reply != "" {
-		_ = m.Respond(data) // who misses it asks again
+		_ = m.Respond(data) // the client retries if this is lost
 	}
 }
 
-// whole returns what a message answers, wherever that is. once asks for a piece, with a bound.
-func whole(m *nats.Msg, once func(subject string, body []byte) (*nats.Msg, error)) ([]byte, error) {
+// fullResponse returns the payload of m, fetching it in pieces if m holds only its location. once requests one
+// piece and must apply a timeout.
+func fullResponse(m *nats.Msg, once func(subject string, body []byte) (*nats.Msg, error)) ([]byte, error) {
 	subject, digest, long := strings.Cut(m.Header.Get(longHeader), " ")
 	if !long {
 		return m.Data, nil
 	}
-	var all limited
+	var all limitedBuffer
 	err := fetch(digest, &all, func(body []byte) ([]byte, error) {
 		m, err := once(subject, body)
 		if err != nil {
@@ -165,12 +166,12 @@ func whole(m *nats.Msg, once func(subject string, body []byte) (*nats.Msg, error
 	return all.data, err
 }
 
-// limited is an answer as it arrives.
-type limited struct{ data []byte }
+// limitedBuffer accumulates a response of up to maxAnswer bytes.
+type limitedBuffer struct{ data []byte }
 
-func (l *limited) Write(p []byte) (int, error) {
+func (l *limitedBuffer) Write(p []byte) (int, error) {
 	if len(l.data)+len(p) > maxAnswer {
-		return 0, fmt.Errorf("answer exceeds the limit of %d bytes", maxAnswer)
+		return 0, fmt.Errorf("response exceeds the limit of %d bytes", maxAnswer)
 	}
 	l.data = append(l.data, p...)
 	return len(p), nil

@@ -1,9 +1,12 @@
-// Package control is what launcher and workers say to each other: subjects and messages on
-// NATS, and the environment a worker is started with.
+// Package control implements the control plane between the launcher and its workers: the NATS subjects and
+// messages, and the environment variables that a worker is started with.
+//
+// A Hub is the launcher's end. Ranks and agents connect with a Client, and CLI commands connect with a Visitor. In
+// a job without a launcher, ranks use Bare instead, and rank 0 runs the server.
 package control
 
-// Report is what a rank says of one completed step. Samples and Loss are the whole
-// world's, the times are this rank's.
+// A Report is a rank's record of one completed step. Samples and Loss cover all ranks. The timings are those of
+// this rank.
 type Report struct {
 	Member        string  `json:"member"`
 	Rank          int     `json:"rank"`
@@ -11,106 +14,106 @@ type Report struct {
 	Size          int     `json:"size"`
 	T             float64 `json:"t"` // Unix seconds with microseconds
 	Step          int     `json:"step"`
-	Steps         int     `json:"steps"` // of the whole run; 0 if unknown
+	Steps         int     `json:"steps"` // total steps in the run; 0 if unknown
 	Epoch         int     `json:"epoch"` // from 1
 	Epochs        int     `json:"epochs"`
 	StepOfEpoch   int     `json:"step_of_epoch"`        // from 1
 	StepsPerEpoch int     `json:"steps_per_epoch"`      //
-	What          string  `json:"what,omitempty"`       // those two count in place of an epoch's steps: "trees"
-	Loss          float64 `json:"loss"`                 // 0 where it is not finite, which JSON can't say
-	NotFinite     bool    `json:"not_finite,omitempty"` // the loss
-	NoLoss        bool    `json:"no_loss,omitempty"`    // beside NotFinite: the program tells of none
-	GradNorm      float64 `json:"grad_norm,omitempty"`  // of the averaged gradients, where it was computed
+	What          string  `json:"what,omitempty"`       // unit of the two fields above if they don't count steps, such as "trees"
+	Loss          float64 `json:"loss"`                 // 0 if NaN or infinite, which JSON cannot represent
+	NotFinite     bool    `json:"not_finite,omitempty"` // the loss is NaN or infinite
+	NoLoss        bool    `json:"no_loss,omitempty"`    // with NotFinite: the program reports no loss
+	GradNorm      float64 `json:"grad_norm,omitempty"`  // norm of the averaged gradients, if computed
 	Samples       int     `json:"samples"`
-	// Where the time went since the step before was reported: all of it.
+	// The following fields account for all time since the previous report.
 	ComputeMS   float64 `json:"compute_ms"`        // forward and backward
-	CommMS      float64 `json:"comm_ms"`           // gradients still moved, after all ranks had done their backward pass
-	InputMS     float64 `json:"input_ms"`          // rows were read
-	WaitMS      float64 `json:"wait_ms"`           // the slowest rank was still at its backward pass
-	OptimizerMS float64 `json:"optimizer_ms"`      // parameters were updated
-	SaveMS      float64 `json:"save_ms"`           // a checkpoint held the step up
-	OtherMS     float64 `json:"other_ms"`          // the program's own between the steps, and the rest
-	Skipped     bool    `json:"skipped,omitempty"` // it was not finite, and not applied
-	// Values are the program's own numbers.
+	CommMS      float64 `json:"comm_ms"`           // gradient communication after all ranks finished their backward pass
+	InputMS     float64 `json:"input_ms"`          // reading input data
+	WaitMS      float64 `json:"wait_ms"`           // waiting for the slowest rank's backward pass
+	OptimizerMS float64 `json:"optimizer_ms"`      // updating parameters
+	SaveMS      float64 `json:"save_ms"`           // blocked on a checkpoint
+	OtherMS     float64 `json:"other_ms"`          // the program's own code between steps, and everything else
+	Skipped     bool    `json:"skipped,omitempty"` // the step was not finite and was not applied
+	// Values holds the program's custom metrics.
 	Values *Values `json:"values,omitempty"`
-	// Histograms of the parameters come from rank 0, now and then. Keepers don't replicate them.
+	// Histograms holds parameter histograms, which rank 0 sends periodically. Coordinators don't replicate them.
 	Histograms *Histograms `json:"-"`
-	// LeftOut has the names of those that were not finite, each with 0.
+	// LeftOut holds the names of custom metrics that were not finite, each with the value 0.
 	LeftOut *Values `json:"left_out,omitempty"`
 }
 
-// Failure is why a rank gives up, said before it exits.
+// A Failure describes why a rank is stopping. The rank sends it before exiting.
 type Failure struct {
 	Member     string `json:"member"`
-	Rank       int    `json:"rank"` // -1 before it has one
+	Rank       int    `json:"rank"` // -1 if no rank has been assigned yet
 	Generation uint64 `json:"generation"`
 	Kind       Kind   `json:"kind"`
 	Detail     string `json:"detail"` // one line
 	Step       int    `json:"step"`
-	Status     int    `json:"status"`              // the exit status it will end with
+	Status     int    `json:"status"`              // exit status that the rank will use
 	Saved      string `json:"saved,omitempty"`     // newest checkpoint, if any
 	SavedRun   string `json:"saved_run,omitempty"` // as Saved.Run
-	// Blame is the rank at fault where all ranks end for it; nil for the one that says so.
+	// Blame is the rank at fault if all ranks are exiting because of it. Nil means the sender.
 	Blame *int `json:"blame,omitempty"`
-	// Values are the program's own numbers where it pauses, from rank 0.
+	// Values holds the program's custom metrics when the job pauses. Only rank 0 sends it.
 	Values *Values `json:"values,omitempty"`
-	// Setup comes from every rank of a benchmark that has reached --max-steps.
+	// Setup is sent by every rank of a benchmark that has reached --max-steps.
 	Setup *Setup `json:"setup,omitempty"`
 }
 
-// Kind classifies a cause. It is what tools branch on.
+// Kind classifies why a rank or job ended. Tools can branch on it.
 type Kind string
 
-// The kinds of causes.
+// Values of Kind.
 const (
-	KindExit       Kind = "exit"       // a rank's process ended with a status of its own
-	KindSignal     Kind = "signal"     // a rank's process was ended by a signal
-	KindMemory     Kind = "memory"     // a rank's process was killed by the kernel for memory
+	KindExit       Kind = "exit"       // a rank's process exited with its own status
+	KindSignal     Kind = "signal"     // a rank's process was killed by a signal
+	KindMemory     Kind = "memory"     // a rank's process was killed by the OOM killer
 	KindPanic      Kind = "panic"      // a rank's process panicked
 	KindNoFinish   Kind = "no-finish"  // status 0 without a finish record
 	KindError      Kind = "error"      // the training function returned an error
 	KindMismatch   Kind = "mismatch"   // ranks disagree about order, shape, type or version
 	KindNonFinite  Kind = "non-finite" // NaN or Inf in loss or gradients
 	KindCheckpoint Kind = "checkpoint" // a checkpoint could not be written or read
-	KindData       Kind = "data"       // a data file is bad
+	KindData       Kind = "data"       // a data file is invalid
 	KindHost       Kind = "host"       // a rank's host was lost
-	KindLost       Kind = "lost"       // a peer was lost and no new generation came
-	KindTimeout    Kind = "timeout"    // something did not happen within its bound
-	KindHelp       Kind = "help"       // a rank told how its program is used, which is no failure
-	KindStopped    Kind = "stopped"    // somebody asked for it
+	KindLost       Kind = "lost"       // a peer was lost and no new generation formed
+	KindTimeout    Kind = "timeout"    // an operation timed out
+	KindHelp       Kind = "help"       // a rank printed its usage text; not a failure
+	KindStopped    Kind = "stopped"    // a stop was requested
 	KindPaused     Kind = "paused"     // the epochs of --stop-after are done
-	KindMaxSteps   Kind = "max-steps"  // the steps of --max-steps are done, which is no failure
+	KindMaxSteps   Kind = "max-steps"  // the steps of --max-steps are done; not a failure
 	KindLaunch     Kind = "launch"     // the program could not be started or built
 )
 
-// Exit statuses beside a rank's own (sysexits.h where one fits).
+// Exit statuses that gorun uses in addition to a rank's own. They follow sysexits.h where possible.
 const (
-	StatusUsage      = 64 // bad flags, or a bad file
+	StatusUsage      = 64 // invalid flags or input file
 	StatusNoHost     = 69
 	StatusCheckpoint = 74
-	StatusTemporary  = 75 // resubmit me
+	StatusTemporary  = 75 // temporary failure; resubmit the job
 	StatusDisagree   = 76
 	StatusAuth       = 77
 )
 
-// Finish is a rank's word that its training function returned without error.
+// Finish reports that a rank's training function returned without error.
 type Finish struct {
 	Member     string   `json:"member"`
 	Rank       int      `json:"rank"`
 	Generation uint64   `json:"generation"`
 	Step       int      `json:"step"`
-	Summary    []string `json:"summary,omitempty"` // phrases for the last line, from rank 0
-	// Values are the program's own numbers at its end, from rank 0.
+	Summary    []string `json:"summary,omitempty"` // phrases for the job's summary line, from rank 0
+	// Values holds the program's final custom metrics, from rank 0.
 	Values *Values `json:"values,omitempty"`
-	// Bundle is what rank 0 has exported last.
+	// Bundle is the last bundle that rank 0 exported.
 	Bundle *Bundle `json:"bundle,omitempty"`
 }
 
-// Bundle is where a job has exported its model to: one version of a bundle.
+// Bundle is the location of the bundle version that a job exported its model to.
 type Bundle struct {
 	Host   string `json:"host"`
-	Path   string `json:"path"`   // of the version's folder there, absolute
-	SHA256 string `json:"sha256"` // of its model.onnx
+	Path   string `json:"path"`   // absolute path of the version's directory on Host
+	SHA256 string `json:"sha256"` // checksum of model.onnx
 }
 
 // Saved reports that a checkpoint is durable or, if Pending or Error is set, that it is not.
@@ -118,39 +121,39 @@ type Saved struct {
 	Generation uint64 `json:"generation"`
 	Step       int    `json:"step"`
 	Path       string `json:"path"`
-	Resumed    bool   `json:"resumed,omitempty"` // it was there, and the job goes on from it
-	Run        string `json:"run,omitempty"`     // that it belongs to
-	// Seconds is the time from its snapshot until it was durable.
+	Resumed    bool   `json:"resumed,omitempty"` // the checkpoint already existed, and the job resumed from it
+	Run        string `json:"run,omitempty"`     // run that the checkpoint belongs to
+	// Seconds is the time from taking the snapshot until the checkpoint was durable.
 	Seconds float64 `json:"seconds,omitempty"`
-	// Pending is the member that holds Step and is working toward a checkpoint of it.
+	// Pending is the ID of a member that holds the state of Step and is working on a checkpoint of it.
 	Pending string `json:"pending,omitempty"`
-	// Error is why the checkpoint could not be written. Path is then that of a copy in the fallback
-	// folder, or "".
+	// Error explains why the checkpoint could not be written. In that case, Path is a copy in the fallback
+	// directory, or "" if there is none.
 	Error string `json:"error,omitempty"`
 	// Background means that the ranks did not wait for the checkpoint, and kept training.
 	Background bool `json:"background,omitempty"`
 }
 
-// Stranded is a living rank's word that its connections of a generation have failed and
-// that no death has explained it.
+// Stranded reports that a rank is alive, but its peer connections in a generation have failed and no known process
+// exit explains the failure.
 type Stranded struct {
 	Member     string `json:"member"`
 	Generation uint64 `json:"generation"`
 	Detail     string `json:"detail"`
-	Why        string `json:"why,omitempty"` // nothing has failed: the ranks want to start over
-	// Peer is the member to whom it lost its connection or could make none, "" if unknown.
+	Why        string `json:"why,omitempty"` // set if nothing failed but the ranks request a new generation
+	// Peer is the member that the rank lost or could not connect to, or "" if unknown.
 	Peer string `json:"peer,omitempty"`
-	// Damaged is two members of which one got something else than the other had sent.
+	// Damaged lists two members between which data was corrupted in transit.
 	Damaged []string `json:"damaged,omitempty"`
-	// Unsaved is the step of a state that no checkpoint has, if the rank is about to exit with it.
-	// The rank waits for an emergency generation.
+	// Unsaved is set if the rank is about to exit with state that is in no checkpoint. It is the step of that
+	// state. The rank then waits for an emergency generation.
 	Unsaved int `json:"unsaved,omitempty"`
 }
 
-// Command is what the launcher asks of all ranks. They act on it after the same step.
+// A Command is a request from the launcher to all ranks. All ranks act on it after the same step.
 type Command struct {
 	Stop       bool   `json:"stop"`
 	Checkpoint bool   `json:"checkpoint"`
-	Stacks     bool   `json:"stacks,omitempty"` // at once: to write down where they are
+	Stacks     bool   `json:"stacks,omitempty"` // dump stack traces immediately
 	Why        string `json:"why"`
 }

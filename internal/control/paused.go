@@ -11,48 +11,50 @@ import (
 	"time"
 )
 
-// The host of a launcher or a keeper can be paused without notice, as by swapping. Its kernel still accepts
-// connections. A client that sees this stays, because its rank may hold the only copy of some state. That
-// makes no second world: a paused launcher starts nothing, and with several keepers the lease still runs out.
+// The host of a launcher or coordinator can pause without notice, for example while swapping. Its kernel still
+// accepts connections. A client that detects this keeps waiting, because its rank may hold the only copy of some
+// state. Waiting cannot cause split brain: a paused launcher starts no ranks, and with several coordinator replicas
+// the lease still expires.
 
 const (
-	excuseEvery  = 3 * time.Second // between looks at brokers that don't answer
-	excuseWithin = time.Hour       // for all looks together
-	hangUpWithin = time.Second     // for a broker that runs to reject notAGreeting
+	pauseProbeEvery = 3 * time.Second // interval between probes of unresponsive brokers
+	maxPause        = time.Hour       // total time for which a pause is tolerated
+	hangUpWithin    = time.Second     // time for a running broker to reject invalidHandshake
 )
 
-// notAGreeting makes a broker hang up as soon as it runs.
-const notAGreeting = "\r\n\r\n\r\n"
+// invalidHandshake makes a running broker close the connection.
+const invalidHandshake = "\r\n\r\n\r\n"
 
-// excusePauses restarts the client's timeouts whenever it finds a broker paused, until the client ends.
-func (c *Client) excusePauses() {
+// toleratePauses restarts the client's timeouts whenever it finds a paused broker. It runs until the client shuts
+// down.
+func (c *Client) toleratePauses() {
 	var excused time.Duration
-	for wait(c.link.life, excuseEvery) == nil {
+	for wait(c.link.life, pauseProbeEvery) == nil {
 		switch age, _ := c.lease.age(); {
-		case c.nc.IsConnected() && age < excuseEvery:
+		case c.nc.IsConnected() && age < pauseProbeEvery:
 			excused = 0
-		case excused < excuseWithin && !c.paused.Load() && anyPaused(c.link.life, c.env.Broker):
-			excused += excuseEvery + hangUpWithin
-			c.excused.Store(true)
+		case excused < maxPause && !c.paused.Load() && anyPaused(c.link.life, c.env.Broker):
+			excused += pauseProbeEvery + hangUpWithin
+			c.pauseSeen.Store(true)
 			c.link.extend(c.nc)
 		}
 	}
 }
 
-// anyPaused reports whether one of the brokers accepts a connection and then doesn't react.
+// anyPaused reports whether any of the brokers accepts a connection and then does not respond.
 func anyPaused(ctx context.Context, brokers string) bool {
 	var paused atomic.Bool
 	var probes sync.WaitGroup
 	for address := range strings.SplitSeq(brokers, ",") {
 		probes.Go(func() {
-			conn, err := (&net.Dialer{Timeout: dialFor(brokers)}).DialContext(ctx, "tcp", address)
+			conn, err := (&net.Dialer{Timeout: dialTimeout(brokers)}).DialContext(ctx, "tcp", address)
 			if err != nil {
 				return
 			}
-			defer func() { _ = conn.Close() }() // nothing was said
+			defer func() { _ = conn.Close() }() // the connection carries no data
 			defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 			_ = conn.SetDeadline(time.Now().Add(hangUpWithin)) // TCP supports deadlines
-			if _, err = conn.Write([]byte(notAGreeting)); err == nil {
+			if _, err = conn.Write([]byte(invalidHandshake)); err == nil {
 				_, err = conn.Read(make([]byte, 1))
 			}
 			if errors.Is(err, os.ErrDeadlineExceeded) {

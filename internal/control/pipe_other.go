@@ -2,5 +2,5 @@
 
 package control
 
-// PipeID returns "": no launcher passes pipes on this system.
+// PipeID returns "", because launchers don't pass pipes on this operating system.
 func PipeID(int) string { return "" }

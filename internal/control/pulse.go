@@ -2,25 +2,27 @@ package control
 
 import "time"
 
-// Doing is what the goroutine that trains is at, as far as others have to wait for it.
+// Doing is the current activity of a rank's training goroutine. It shows whether the rank is holding up other
+// ranks.
 type Doing string
 
-// What a rank may be doing.
+// Values of Doing.
 const (
-	Works Doing = "works" // its own part, or what the program does between steps
-	Waits Doing = "waits" // for other ranks
-	Saves Doing = "saves" // it writes a file
+	Works Doing = "works" // computing, or running the program's code between steps
+	Waits Doing = "waits" // waiting for other ranks
+	Saves Doing = "saves" // writing a file
 )
 
-// Pulse is a rank's sign of life, which it gives every so often whatever it is doing.
+// A Pulse is a rank's heartbeat. Ranks send it periodically, whatever they are doing.
 type Pulse struct {
 	Member     string  `json:"member"`
 	Generation uint64  `json:"generation"`
 	Doing      Doing   `json:"doing"`
-	ForMS      float64 `json:"for_ms"` // since when it has been doing just that
-	// Step is the rank's last applied step. Its report may be held back, or older than the keeper that hears this.
+	ForMS      float64 `json:"for_ms"` // time spent in the current activity
+	// Step is the rank's last applied step. It is included because the step's report may be delayed, or may predate
+	// the coordinator that receives this heartbeat.
 	Step int `json:"step,omitempty"`
-	// Shards is what the rank holds of a state that the ranks divide. It is a pointer to keep Pulse comparable.
+	// Shards lists the rank's shards of the sharded state. It is a pointer so that Pulse stays comparable.
 	Shards *[]Shard `json:"shards,omitempty"`
 }
 
@@ -32,25 +34,25 @@ func (p Pulse) Held() []Shard {
 	return *p.Shards
 }
 
-// Shard is the interval [From, To) of a divided state, with the whole state as [0, 1). Fractions stay
+// A Shard is the interval [From, To) of a sharded state, where the whole state is [0, 1). Fractions remain
 // comparable when the number of ranks changes.
 type Shard struct {
 	From float64 `json:"from"`
 	To   float64 `json:"to"`
 }
 
-// For is since when the rank has been doing what it does.
+// For returns how long the rank has been in its current activity.
 func (p Pulse) For() time.Duration { return time.Duration(p.ForMS * float64(time.Millisecond)) }
 
-// StallWorks is with how much more patience a rank is waited for that lives than one that gives
-// no sign of life: so many times as long.
+// StallWorks is the factor that multiplies the stall timeout for a rank that still sends heartbeats.
 const StallWorks = 12
 
-// StallOnlyCopy is the same factor for a rank or host that holds the only copy of some state.
+// StallOnlyCopy is the factor that multiplies the stall timeout for a rank or host that holds the only copy of some
+// state.
 const StallOnlyCopy = 120
 
-// PulseEvery is how often a rank gives a sign of life where one that gives none for stall is
-// taken for hung; 0 stands for never.
+// PulseEvery returns the heartbeat interval for the given stall timeout. A timeout of 0 means that stall detection
+// is off.
 func PulseEvery(stall time.Duration) time.Duration {
 	if stall <= 0 {
 		return time.Second
@@ -58,7 +60,7 @@ func PulseEvery(stall time.Duration) time.Duration {
 	return min(max(stall/10, 20*time.Millisecond), time.Second)
 }
 
-// Pulse gives a sign of life. It is lost while the control plane is away.
+// Pulse sends a heartbeat. Heartbeats are dropped while the control plane is unreachable.
 func (c *Client) Pulse(p Pulse) error {
 	data, err := encode(p)
 	if err != nil {

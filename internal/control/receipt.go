@@ -7,41 +7,43 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// Any hub of a job may be the next to write its metrics, and any message may be lost with a broker. So a
-// rank numbers its reports and keeps them until they are written, and no hub takes one after a gap.
+// Any of a job's hubs may be the next to write the job's metrics, and any message may be lost when a broker fails.
+// Therefore a rank numbers its reports and retains them until they are written, and a hub rejects reports that
+// follow a gap.
 //
-//	rank                            hub
-//	7 to 9, keeps from 5   ──►      has up to 6: takes them; the receipt says what is written
-//	10 to 12, keeps from 8 ──╳      another hub answers
-//	13 to 15, keeps from 9 ──►      has up to 9: asks again
-//	9 to 15, keeps from 9  ──►      takes 10 to 15
+//	rank                              hub
+//	sends 7-9,   retains from 5  ──►  has up to 6: accepts; the receipt shows what is written
+//	sends 10-12, retains from 8  ──╳  another hub responds
+//	sends 13-15, retains from 9  ──►  has up to 9: requests a resend
+//	sends 9-15,  retains from 9  ──►  accepts 10-15
 
-// Receipt answers reports. Its zero value lets the rank forget them.
+// A Receipt acknowledges a batch of reports. The zero value lets the rank discard all of them.
 type Receipt struct {
-	Keep       bool   `json:"keep,omitempty"` // those after this step, because they are not written yet
+	Keep       bool   `json:"keep,omitempty"` // retain the reports after Generation and Step, which are not written yet
 	Generation uint64 `json:"generation,omitempty"`
 	Step       int    `json:"step,omitempty"`
 }
 
-// covers says whether a rank may forget a report that was taken.
+// covers reports whether the rank may discard r, which a hub has accepted.
 func (c Receipt) covers(r *Report) bool {
 	return !c.Keep || r.Generation < c.Generation || r.Generation == c.Generation && r.Step <= c.Step
 }
 
-// Recorder is a Handler that may be lost with reports that it has not written yet.
+// A Recorder is a Handler that may fail before it has written the reports that it received.
 type Recorder interface {
-	// Recorded says what is written, and whether the handler can take reports yet.
+	// Recorded returns a receipt for the reports written so far, and whether the handler is ready to accept
+	// reports.
 	Recorded() (written Receipt, ready bool)
 }
 
-// headerBatch has a message's batch. Without it, reports are taken as they come.
+// headerBatch is the message header that holds a batch. Without it, reports are accepted in arrival order.
 const headerBatch = "Batch"
 
-// batch places a row of reports among all of their sender's, which are numbered from 0.
+// A batch locates a message's reports in the sender's sequence of reports, which is numbered from 0.
 type batch struct {
 	from   string
-	first  uint64 // in the row
-	oldest uint64 // that the sender keeps
+	first  uint64 // number of the first report in the message
+	oldest uint64 // number of the oldest report that the sender retains
 }
 
 func (b batch) String() string { return fmt.Sprintf("%s %d %d", b.from, b.first, b.oldest) }
@@ -51,7 +53,8 @@ func batchOf(m *nats.Msg) (b batch, ok bool) {
 	return b, err == nil
 }
 
-// reported takes reports of one rank. Of several hubs one says that more may come.
+// reported handles a batch of reports from one rank. Followers don't acknowledge it. The leader does, or any hub if
+// there is no leader.
 func (h *Hub) reported(m *nats.Msg) {
 	receipt, ready := Receipt{}, true
 	if r, ok := h.handler.(Recorder); ok {
@@ -69,13 +72,13 @@ func (h *Hub) reported(m *nats.Msg) {
 	}
 }
 
-// take hands on each report once and in order, or asks for all again where some are missing before them.
-// What is malformed is lost, with what follows it.
+// take delivers each report to the handler once and in order. If there is a gap before the batch, it requests a
+// resend and returns false. A malformed report is dropped, together with the rest of the batch.
 func (h *Hub) take(m *nats.Msg) bool {
 	b, numbered := batchOf(m)
 	next := max(h.reports[b.from], b.oldest)
 	if numbered && b.first > next {
-		_ = h.nc.Publish(h.prefix+subjectAgain+b.from, nil) // else with its next message
+		_ = h.nc.Publish(h.prefix+subjectAgain+b.from, nil) // on failure, the sender's next message triggers another request
 		return false
 	}
 	n, member := b.first, ""
@@ -91,14 +94,14 @@ func (h *Hub) take(m *nats.Msg) bool {
 	}
 	if numbered {
 		if len(h.reports) >= maxSenders {
-			clear(h.reports) // those that live are asked again
+			clear(h.reports) // active senders will be asked to resend
 		}
 		h.reports[b.from] = max(next, n)
 	}
 	return true
 }
 
-// receiptIn reads a hub's answer. An empty one, of an older hub, has nothing kept.
+// receiptIn decodes a hub's response. Older hubs send an empty response, which means that nothing must be retained.
 func receiptIn(m *nats.Msg) (r Receipt) {
 	if json.Unmarshal(m.Data, &r) != nil {
 		return Receipt{}

@@ -8,57 +8,57 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// reporter sends reports from a goroutine of its own, so that a training step never waits
-// for a socket. Adding one allocates nothing.
+// A reporter sends step reports from a background goroutine, so that a training step never blocks on a socket.
+// Adding a report does not allocate.
 //
-// What has piled up goes in one message, and the next one when the hub has taken that, and
-// not at once: short steps would cost more to tell than to do. So a hub that is slower than
-// all ranks together has at most a message of each before it, and what ranks and newcomers
-// have to say beside that is soon heard.
+// Queued reports are batched into one message. The next message is sent only after the hub has acknowledged the
+// previous one and a short delay has passed, because reporting short steps individually would cost more than
+// running them. A slow hub therefore has at most one pending message per rank, and other messages from ranks and
+// new members are still handled promptly.
 type reporter struct {
 	send  sendReports
 	queue chan report
-	hurry chan struct{}  // somebody waits for what is in the queue
-	again chan *nats.Msg // a hub may miss reports that another has taken
-	pace  time.Duration  // between two messages
+	hurry chan struct{}  // signaled when a caller is waiting for the queue to drain
+	again chan *nats.Msg // signaled when a hub may lack reports that another hub accepted
+	pace  time.Duration  // delay between messages
 	life  context.Context
 
-	// These belong to run.
-	kept   []Report // not known to be written
-	oldest uint64   // the number of the first of them
-	taken  int      // how many of them a hub has answered
+	// Only run accesses the following fields.
+	kept   []Report // reports not yet known to be written
+	oldest uint64   // sequence number of kept[0]
+	taken  int      // number of reports in kept that a hub has acknowledged
 	row    []byte
 }
 
-// sendReports makes one attempt to have a row of reports taken.
+// sendReports makes one attempt to send a batch of encoded reports.
 type sendReports func(b batch, row []byte) (Receipt, error)
 
 func (c *Client) sendReports(b batch, row []byte) (Receipt, error) {
 	b.from = c.from
 	m := &nats.Msg{Subject: c.prefix + subjectReport, Header: nats.Header{headerBatch: {b.String()}}, Data: row}
-	answer, err := c.exchange(c.link.life, m, takenWithin)
+	answer, err := c.exchange(c.link.life, m, reportAckTimeout)
 	if err != nil {
 		return Receipt{}, err
 	}
 	return receiptIn(answer), nil
 }
 
-// maxReports is how many steps a sender may be behind, which a starved process soon is, until
-// they are missing in the metrics. It keeps as many that were taken and are not written.
+// maxReports is the queue capacity. If the sender falls further behind, which happens quickly when it is starved of
+// CPU, steps are missing from the metrics. It also limits the reports that are acknowledged but not yet written.
 const maxReports = 4096
 
 const (
-	// maxBatch is how many reports a message has at most, or bytes, whatever comes first.
+	// maxBatch and maxBatchBytes limit the number of reports and bytes in one message.
 	maxBatch      = 256
 	maxBatchBytes = MaxMessage / 4
-	// takenWithin bounds the wait until a message was taken: nobody may be there to say so.
-	takenWithin = time.Second
-	// usualPace is the time between two messages, where nobody hurries. Each costs the ranks of a
-	// machine whose cores all compute a turn: every 10 ms, a tenth of steps of 3 ms.
+	// reportAckTimeout limits the wait for an acknowledgment, because no hub may be there to send one.
+	reportAckTimeout = time.Second
+	// usualPace is the default delay between messages. When all cores are busy, each message preempts a rank: one
+	// message every 10 ms costs 10% of the time of 3 ms steps.
 	usualPace = 50 * time.Millisecond
 )
 
-// report is one entry of the queue: a Report, or where drained isn't nil a mark.
+// A report is a queue entry: either a Report or, if drained is not nil, a flush marker.
 type report struct {
 	Report
 	drained chan<- struct{}
@@ -71,7 +71,8 @@ func newReporter(life context.Context, send sendReports) *reporter {
 	}
 }
 
-// add queues r, or drops it where the queue is full. One that no hub would take would hold up all after it.
+// add queues r, or drops it if the queue is full. It also drops a report with non-finite values, which hubs would
+// reject and which would block all later reports.
 func (p *reporter) add(r Report) {
 	if !r.finite() {
 		return
@@ -82,7 +83,7 @@ func (p *reporter) add(r Report) {
 	}
 }
 
-// drain returns when all that was added before has been taken.
+// drain blocks until a hub has acknowledged all reports added so far.
 func (p *reporter) drain(ctx context.Context) error {
 	drained := make(chan struct{})
 	select {
@@ -106,7 +107,7 @@ func (p *reporter) drain(ctx context.Context) error {
 	}
 }
 
-// run sends until life ends. It reuses its buffers.
+// run sends reports until life is done. It reuses its buffers.
 func (p *reporter) run() {
 	soon := time.NewTimer(0)
 	defer soon.Stop()
@@ -132,7 +133,7 @@ func (p *reporter) run() {
 		if len(p.queue) < maxBatch {
 			soon.Reset(p.pace)
 		} else {
-			soon.Reset(0) // steps are so short that pausing would lose some
+			soon.Reset(0) // steps are so short that a delay would overflow the queue
 		}
 		if drained != nil {
 			close(drained)
@@ -140,19 +141,20 @@ func (p *reporter) run() {
 	}
 }
 
-// gather keeps r and what has piled up behind it, up to a mark, which it returns.
+// gather moves r and the queued reports after it to p.kept. If it reaches a flush marker, it stops and returns the
+// marker's channel.
 func (p *reporter) gather(r report) (drained chan<- struct{}) {
 	for n := 1; r.drained == nil; n++ {
 		p.kept = append(p.kept, r.Report)
 		if n == maxBatch || len(p.queue) == 0 {
 			break
 		}
-		r = <-p.queue // nobody else takes from it
+		r = <-p.queue // doesn't block: this is the only receiver
 	}
 	return r.drained
 }
 
-// deliver sends until all that is kept was taken. It returns false if life ends before.
+// deliver sends until a hub has acknowledged all of p.kept. It returns false if life is done first.
 func (p *reporter) deliver() bool {
 	for try := 0; ; {
 		select {
@@ -171,13 +173,16 @@ func (p *reporter) deliver() bool {
 		if err == nil {
 			p.taken = end
 			p.forget(receipt)
-		} else if try++; wait(p.life, pause(try)) != nil {
+			continue
+		}
+		try++
+		if wait(p.life, backoff(try)) != nil {
 			return false
 		}
 	}
 }
 
-// forget drops the reports that are written, and the oldest of too many.
+// forget discards the reports that have been written, and the oldest reports in excess of maxReports.
 func (p *reporter) forget(written Receipt) {
 	n := max(p.taken-maxReports, 0)
 	for n < p.taken && written.covers(&p.kept[n]) {

@@ -5,15 +5,15 @@ import (
 	"math"
 )
 
-// Reports travel in a row, as numbers: ranks tell thousands a second, and their launcher shares the
-// processors with them.
+// Reports are concatenated in a binary encoding, because ranks send thousands per second and the launcher competes
+// with them for CPU. Each report is encoded as:
 //
-//	length of the member's name, name, whole numbers, a bit for each truth, float64s
+//	length of the member ID, member ID, integers, a byte of flags, float64s
 //
-// Whole numbers are varints of encoding/binary, floats little-endian.
+// Integers are encoding/binary varints, and floats are little-endian.
 
-// wholes are the whole numbers of r in the order in which they travel.
-func (r *Report) wholes() [9]*int {
+// ints returns the integer fields of r in wire order.
+func (r *Report) ints() [9]*int {
 	return [...]*int{&r.Rank, &r.Size, &r.Step, &r.Steps, &r.Epoch, &r.Epochs, &r.StepOfEpoch, &r.StepsPerEpoch, &r.Samples}
 }
 
@@ -31,37 +31,37 @@ const (
 	bitWhat
 )
 
-// appendReport adds r to a row.
+// appendReport appends the encoding of r to row.
 func appendReport(row []byte, r *Report) []byte {
 	row = binary.AppendUvarint(row, uint64(len(r.Member)))
 	row = append(row, r.Member...)
 	row = binary.AppendUvarint(row, r.Generation)
-	for _, n := range r.wholes() {
+	for _, n := range r.ints() {
 		row = binary.AppendVarint(row, int64(*n))
 	}
-	var truths byte
+	var flags byte
 	if r.NotFinite {
-		truths |= bitNotFinite
+		flags |= bitNotFinite
 	}
 	if r.Skipped {
-		truths |= bitSkipped
+		flags |= bitSkipped
 	}
 	if r.NoLoss {
-		truths |= bitNoLoss
+		flags |= bitNoLoss
 	}
 	if r.Values != nil {
-		truths |= bitValues
+		flags |= bitValues
 	}
 	if r.Histograms != nil {
-		truths |= bitHistograms
+		flags |= bitHistograms
 	}
 	if r.LeftOut != nil {
-		truths |= bitLeftOut
+		flags |= bitLeftOut
 	}
 	if r.What != "" {
-		truths |= bitWhat
+		flags |= bitWhat
 	}
-	row = append(row, truths)
+	row = append(row, flags)
 	for _, x := range r.floats() {
 		row = binary.LittleEndian.AppendUint64(row, math.Float64bits(*x))
 	}
@@ -80,8 +80,8 @@ func appendReport(row []byte, r *Report) []byte {
 	return row
 }
 
-// cutReport takes the first report off a row, unless that is malformed. Its member's name is former,
-// where it is the same.
+// cutReport decodes the first report in row. If row is malformed, ok is false. If the member ID equals former, that
+// string is reused to avoid an allocation.
 func cutReport(row []byte, former string) (r Report, rest []byte, ok bool) {
 	size, n := binary.Uvarint(row)
 	if row = row[max(n, 0):]; n <= 0 || size > uint64(len(row)) {
@@ -96,7 +96,7 @@ func cutReport(row []byte, former string) (r Report, rest []byte, ok bool) {
 		return r, nil, false
 	}
 	row = row[n:]
-	for _, to := range r.wholes() {
+	for _, to := range r.ints() {
 		whole, n := binary.Varint(row)
 		*to = int(whole)
 		if n <= 0 {
@@ -139,7 +139,7 @@ func cutReport(row []byte, former string) (r Report, rest []byte, ok bool) {
 	return r, row, ok
 }
 
-// finite says whether JSON can say all numbers of r.
+// finite reports whether all floats in r are finite, as JSON requires.
 func (r *Report) finite() bool {
 	for _, x := range r.floats() {
 		if math.IsNaN(*x) || math.IsInf(*x, 0) {

@@ -11,13 +11,13 @@ import (
 	"time"
 )
 
-// In a roll call every task of a step sends one line, its presence, to the task that listens. Once all
-// have, each gets one line back: its seat, or why there is none.
+// A presence is the line that each task of a job step sends to the listening task in a roll call. Once all tasks
+// have sent theirs, each receives a rollReply with its Seat or an error.
 
 type presence struct {
 	Task    int    `json:"task"`
 	Command string `json:"command"`
-	Addr    string `json:"addr"` // where it would serve as rank 0
+	Addr    string `json:"addr"` // address that the task would serve on as rank 0
 }
 
 type rollReply struct {
@@ -25,7 +25,7 @@ type rollReply struct {
 	Error string `json:"error,omitempty"`
 }
 
-// seats groups tasks by command. The ranks of a job are in the order of its tasks.
+// seats groups tasks into jobs by command. Within a job, ranks are assigned in task order.
 func seats(tasks []presence) []Seat {
 	jobs := map[string][]int{}
 	for i, t := range tasks {
@@ -40,10 +40,10 @@ func seats(tasks []presence) []Seat {
 	return all
 }
 
-// answerRollCall reports a task as present and waits for its seat. It goes on waiting briefly after ctx
-// has ended, because the listening task gives up at about the same time, and knows who is missing.
+// answerRollCall reports a task as present and waits for its Seat. It keeps waiting briefly after ctx is done,
+// because the listening task times out at about the same time and reports which tasks are missing.
 func answerRollCall(ctx context.Context, raw net.Conn, p presence) (Seat, error) {
-	defer context.AfterFunc(ctx, func() { _ = raw.SetReadDeadline(time.Now().Add(answerWithin)) })()
+	defer context.AfterFunc(ctx, func() { _ = raw.SetReadDeadline(time.Now().Add(responseTimeout)) })()
 	c := newLineConn(raw)
 	var line []byte
 	err := c.write(p)
@@ -54,7 +54,7 @@ func answerRollCall(ctx context.Context, raw net.Conn, p presence) (Seat, error)
 		return Seat{}, fmt.Errorf("%w from some of the other tasks", context.Cause(ctx))
 	}
 	if err != nil {
-		return Seat{}, fmt.Errorf("the first task, at %s, has ended before all tasks had started (%w)", raw.RemoteAddr(), err)
+		return Seat{}, fmt.Errorf("the first task, at %s, exited before all tasks had started (%w)", raw.RemoteAddr(), err)
 	}
 	r, err := decode[rollReply](line)
 	if err == nil && r.Error != "" {
@@ -63,24 +63,24 @@ func answerRollCall(ctx context.Context, raw net.Conn, p presence) (Seat, error)
 	return r.Seat, err
 }
 
-// rollCall is the listening task's list of who is present.
+// rollCall is the listening task's record of which tasks are present.
 type rollCall struct {
 	end context.CancelCauseFunc
 
 	mu      sync.Mutex
 	tasks   []presence
-	conns   []*lineConn // by task; nil for those that are missing
-	extra   []*lineConn // of tasks that can't be in the step
-	refusal error       // why those can't
+	conns   []*lineConn // indexed by task; nil for missing tasks
+	extra   []*lineConn // connections with a duplicate or out-of-range task index
+	refusal error       // why the extra connections were rejected
 	present int
 }
 
-// holdRollCall takes over a listener, and serves a roll call of count tasks until all are present or ctx
-// ends. The function that it returns ends the roll call if need be, and waits until all have their answers.
+// holdRollCall takes ownership of l and serves a roll call until all count tasks are present or ctx is done. The
+// returned function ends the roll call if it is still running, and waits until all responses have been sent.
 func holdRollCall(ctx context.Context, l net.Listener, count int) (finish func()) {
 	r := &rollCall{tasks: make([]presence, count), conns: make([]*lineConn, count)}
 	ctx, r.end = context.WithCancelCause(ctx)
-	// The port is free before anybody has an answer, so that the step's next program can't reach this roll call.
+	// Release the port before responding, so that the step's next program cannot connect to this roll call.
 	context.AfterFunc(ctx, func() { _ = l.Close() })
 	var serving sync.WaitGroup
 	serving.Go(func() {
@@ -93,7 +93,7 @@ func holdRollCall(ctx context.Context, l net.Listener, count int) (finish func()
 			}
 			reading.Go(func() { r.note(ctx, newLineConn(c)) })
 		}
-		_ = l.Close() // waits for the other call
+		_ = l.Close() // waits for the concurrent Close to finish
 		reading.Wait()
 		r.answer(context.Cause(ctx))
 	})
@@ -112,7 +112,7 @@ func (r *rollCall) note(ctx context.Context, c *lineConn) {
 		p, err = decode[presence](line)
 	}
 	if err != nil {
-		_ = c.Close() // its task counts as missing
+		_ = c.Close() // the task counts as missing
 		return
 	}
 	r.mu.Lock()
@@ -130,7 +130,7 @@ func (r *rollCall) note(ctx context.Context, c *lineConn) {
 	}
 }
 
-// answer tells all who are present how the roll call has ended, and hangs up.
+// answer sends the result of the roll call to all connected tasks, and closes their connections.
 func (r *rollCall) answer(cause error) {
 	replies := make([]rollReply, len(r.conns)+len(r.extra))
 	if r.present == len(r.conns) && r.refusal == nil {
@@ -145,13 +145,13 @@ func (r *rollCall) answer(cause error) {
 	}
 	for i, c := range append(r.conns, r.extra...) {
 		if c != nil {
-			_ = c.write(replies[i]) // a task that has ended is missed by its job
+			_ = c.write(replies[i]) // if the task has exited, its job will notice
 			_ = c.Close()
 		}
 	}
 }
 
-// failure says why a roll call has failed.
+// failure returns the error message for a failed roll call.
 func (r *rollCall) failure(cause error) string {
 	const named = 8
 	var missing []string

@@ -13,8 +13,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/pinned"
 )
 
-// brokerKey is the key that all members of a job prove to its broker: an NKey, so that
-// nothing that opens the control plane is ever sent.
+// brokerKey returns the key with which all members of a job authenticate to the broker. It is an NKey, so no
+// credential is ever sent over the network.
 func brokerKey(secret [SecretBytes]byte) nkeys.KeyPair {
 	pair, err := nkeys.FromRawSeed(nkeys.PrefixByteUser, derive(secret, "gorun broker key"))
 	if err != nil {
@@ -23,8 +23,8 @@ func brokerKey(secret [SecretBytes]byte) nkeys.KeyPair {
 	return pair
 }
 
-// BrokerUser is the public half of the key that opens a job's control plane: all that the
-// broker knows of it.
+// BrokerUser returns the public key of the job's broker credentials. The broker needs only this key to authenticate
+// clients.
 func BrokerUser(secret [SecretBytes]byte) string {
 	user, err := brokerKey(secret).PublicKey()
 	if err != nil {
@@ -33,7 +33,8 @@ func BrokerUser(secret [SecretBytes]byte) string {
 	return user
 }
 
-// BrokerSeed is the private half, for Login in another process of the same user.
+// BrokerSeed returns the private key of the job's broker credentials, for use with Login in another process of the
+// same user.
 func BrokerSeed(secret [SecretBytes]byte) string {
 	seed, err := brokerKey(secret).Seed()
 	if err != nil {
@@ -42,8 +43,8 @@ func BrokerSeed(secret [SecretBytes]byte) string {
 	return string(seed)
 }
 
-// Login connects to a broker by TLS, whose key both sides have from the seed, and then proves
-// the seed by signing what the broker has drawn.
+// Login returns an option that connects to a broker over TLS, with a key that both sides derive from seed. The
+// client then authenticates by signing the broker's nonce.
 func Login(seed string) nats.Option {
 	return func(o *nats.Options) error {
 		pair, err := nkeys.FromSeed([]byte(seed))
@@ -58,12 +59,12 @@ func Login(seed string) nats.Option {
 		if err != nil {
 			return err
 		}
-		// Before the broker says anything: it would be in plain.
+		// Do the TLS handshake first, so that the broker's greeting is not sent in plaintext.
 		return errors.Join(nats.Secure(ends.Client)(o), nats.TLSHandshakeFirst()(o), nats.Nkey(user, pair.Sign)(o))
 	}
 }
 
-// BrokerTLS is the broker's end of TLS.
+// BrokerTLS returns the broker's TLS configuration.
 func BrokerTLS(secret [SecretBytes]byte) *tls.Config {
 	ends, err := brokerEnds(BrokerSeed(secret))
 	if err != nil {
@@ -72,7 +73,7 @@ func BrokerTLS(secret [SecretBytes]byte) *tls.Config {
 	return ends.Server
 }
 
-// brokerEnds come from the seed, so that who can log in needs nothing else.
+// brokerEnds derives the TLS configurations from seed, so that the seed is all that a client needs.
 func brokerEnds(seed string) (pinned.Ends, error) {
 	_, raw, err := nkeys.DecodeSeed([]byte(seed))
 	if err != nil {
@@ -81,26 +82,26 @@ func brokerEnds(seed string) (pinned.Ends, error) {
 	return pinned.New(derive([SecretBytes]byte(raw), "gorun broker TLS"), tlsProtocol), nil
 }
 
-// tlsProtocol is what both ends of a connection to a broker say that they speak.
+// tlsProtocol is the protocol name that clients and brokers negotiate in TLS.
 const tlsProtocol = "gorun-control-1"
 
-// GossipKey is the key that the agents of a job encrypt their gossip with (AES-256).
+// GossipKey returns the AES-256 key with which a job's agents encrypt their gossip.
 func GossipKey(secret [SecretBytes]byte) []byte {
 	return derive(secret, "gorun gossip key")
 }
 
-// BrokersKey is the key by which brokers of a job that has several know each other.
+// BrokersKey returns the key with which a job's brokers authenticate each other.
 func BrokersKey(secret [SecretBytes]byte) []byte {
 	return derive(secret, "gorun brokers key")
 }
 
-// ReplicaKey is the key by which the replicas of a job's state know each other.
+// ReplicaKey returns the key with which a job's coordinator replicas authenticate each other.
 func ReplicaKey(secret [SecretBytes]byte) []byte {
 	return derive(secret, "gorun replica key")
 }
 
-// derive makes a key for one purpose. The secret is uniformly random, so it needs no salt,
-// and no key tells anything about another (RFC 5869).
+// derive derives a key for one purpose with HKDF (RFC 5869). The secret is uniformly random, so no salt is needed,
+// and no derived key reveals anything about another.
 func derive(secret [SecretBytes]byte, purpose string) []byte {
 	key, err := hkdf.Key(sha256.New, secret[:], nil, purpose, 32)
 	if err != nil {

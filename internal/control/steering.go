@@ -2,158 +2,158 @@ package control
 
 import "time"
 
-// What commands ask of a running job. Each request can be repeated, to the same launcher or
-// to another that has taken over: where to go on is said by position.
+// This file defines the requests that CLI commands send to a running job. Requests carry explicit positions, so
+// they can be retried, even against a launcher that has taken over.
 
-// LogRequest asks for lines that a job has shown, from a position on.
+// A LogRequest requests a job's output lines, starting at a position.
 type LogRequest struct {
-	From  uint64        `json:"from"`            // number of a line, from 0
-	Last  *int          `json:"last,omitempty"`  // instead: so many of the newest
-	Rank  *int          `json:"rank,omitempty"`  // of this rank only
-	Notes bool          `json:"notes,omitempty"` // gorun's own lines too
-	Hold  time.Duration `json:"hold,omitempty"`  // to wait so long for a line where there is none
-	// Follower names who asks again and again, until it leaves: at the job's end the launcher
-	// waits a moment for it to have heard of it. "" for who asks once.
+	From  uint64        `json:"from"`            // first line number, from 0
+	Last  *int          `json:"last,omitempty"`  // instead of From: this many of the newest lines
+	Rank  *int          `json:"rank,omitempty"`  // only lines of this rank
+	Notes bool          `json:"notes,omitempty"` // include gorun's own lines
+	Hold  time.Duration `json:"hold,omitempty"`  // how long to wait if there are no lines yet
+	// Follower identifies a client that polls until it leaves. When the job ends, the launcher waits briefly for
+	// followers to see the end. It is "" for a one-time request.
 	Follower string `json:"follower,omitempty"`
 }
 
-// LogReply is some of the lines asked for, in their order.
+// A LogReply holds some of the requested lines, in order.
 type LogReply struct {
 	Lines  []LogLines `json:"lines,omitempty"`
-	Next   uint64     `json:"next"`             // where to go on
-	After  uint64     `json:"after"`            // number of the line that comes next
-	Missed uint64     `json:"missed,omitempty"` // lines before them that aren't kept any more
-	Live   string     `json:"live,omitempty"`   // the progress right now
-	End    *End       `json:"end,omitempty"`    // there will be no more lines
+	Next   uint64     `json:"next"`             // From for the next request
+	After  uint64     `json:"after"`            // number that the job's next output line will have
+	Missed uint64     `json:"missed,omitempty"` // number of earlier lines that are no longer retained
+	Live   string     `json:"live,omitempty"`   // current progress line
+	End    *End       `json:"end,omitempty"`    // set if there will be no more lines
 }
 
-// LogLines are whole lines of one origin.
+// LogLines holds complete lines from one origin.
 type LogLines struct {
 	Origin Origin `json:"origin"`
 	Rank   int    `json:"rank"` // -1 for gorun
-	Text   []byte `json:"text"` // as shown
+	Text   []byte `json:"text"` // as displayed
 }
 
-// Origin is who has written a line, and where to.
+// Origin identifies the stream that a line was written to.
 type Origin uint8
 
 // The origins of lines.
 const (
-	FromStdout Origin = iota // of a rank
-	FromStderr               // of a rank
+	FromStdout Origin = iota // a rank's standard output
+	FromStderr               // a rank's standard error
 	FromGorun
 )
 
-// Keepers is who keeps a detached job, as the one that leads knows it.
+// Keepers describes the coordinator replicas of a detached job, according to the leader.
 type Keepers struct {
 	Hosts  []string `json:"hosts"`
 	Leader string   `json:"leader"`
 	End    *End     `json:"end,omitempty"`
-	// PIDs are the keepers' processes by host. There are none while the keeper that answers replaces one.
+	// PIDs maps each host to its coordinator's process ID. It is empty while the leader is replacing a replica.
 	PIDs map[string]int `json:"pids,omitempty"`
 }
 
-// End is how a job has ended.
+// End describes how a job ended.
 type End struct {
 	OK     bool   `json:"ok"`
-	Status int    `json:"status"` // of gorun
-	Line   string `json:"line"`   // the verdict for people; "" where there is nothing to say
+	Status int    `json:"status"` // gorun's exit status
+	Line   string `json:"line"`   // human-readable summary; may be ""
 }
 
-// EventsRequest asks for what has happened, from a position on.
+// An EventsRequest requests a job's events, starting at a position.
 type EventsRequest struct {
-	From     uint64        `json:"from"` // number of an event, from 0
+	From     uint64        `json:"from"` // first event number, from 0
 	Hold     time.Duration `json:"hold,omitempty"`
 	Follower string        `json:"follower,omitempty"`
 }
 
-// EventsReply is some of what has happened, in its order.
+// An EventsReply holds some of the requested events, in order.
 type EventsReply struct {
 	Events []Event `json:"events,omitempty"`
 	Next   uint64  `json:"next"`
-	Missed uint64  `json:"missed,omitempty"` // events before them that aren't kept any more
-	Age    float64 `json:"age,omitempty"`    // of the job in seconds, or how long it took, by its own clock
-	End    *End    `json:"end,omitempty"`    // nothing more will happen
+	Missed uint64  `json:"missed,omitempty"` // number of earlier events that are no longer retained
+	Age    float64 `json:"age,omitempty"`    // the job's age or total duration in seconds, by its own clock
+	End    *End    `json:"end,omitempty"`    // set if there will be no more events
 }
 
-// Event is one thing that has happened to a job.
+// An Event is an entry in a job's event log.
 type Event struct {
 	T          float64 `json:"t"` // Unix seconds
 	Job        string  `json:"job"`
-	Event      string  `json:"event"` // its kind, for machines
+	Event      string  `json:"event"` // machine-readable kind
 	Generation uint64  `json:"generation"`
-	Size       int     `json:"size"` // ranks
+	Size       int     `json:"size"` // number of ranks
 	Step       int     `json:"step"`
-	Rank       int     `json:"rank"` // -1 where it isn't about one
-	Host       string  `json:"host"` // "" where it isn't about one
+	Rank       int     `json:"rank"` // -1 if the event is not about a rank
+	Host       string  `json:"host"` // "" if the event is not about a host
 	Status     *int    `json:"status,omitempty"`
-	Seconds    float64 `json:"seconds,omitempty"` // that a checkpoint took; or without a step, where training goes on
-	Flight     string  `json:"flight,omitempty"`  // at the end: folder of what ranks did last before failures
+	Seconds    float64 `json:"seconds,omitempty"` // duration of a checkpoint, or time without a step before training resumed
+	Flight     string  `json:"flight,omitempty"`  // in the end event: directory of the flight records of failures
 	Detail     string  `json:"detail"`
 }
 
 // The kinds of events.
 const (
 	EventStarted     = "started"
-	EventGeneration  = "generation" // one was committed
-	EventFinished    = "finished"   // every rank has, and the last one was
+	EventGeneration  = "generation" // a generation was committed
+	EventFinished    = "finished"   // every rank has finished, and the final generation was committed
 	EventRankLost    = "rank-lost"
 	EventHostLost    = "host-lost"
-	EventStalled     = "stalled"  // a rank hangs, and is ended
-	EventFailed      = "failed"   // a rank gave up, and with it the job
-	EventTraining    = "training" // after a loss, the first step is done
-	EventSlow        = "slow"     // a rank is
-	EventSaved       = "saved"    // a checkpoint
+	EventStalled     = "stalled"  // a rank stalled and is being killed
+	EventFailed      = "failed"   // a rank failed, which fails the job
+	EventTraining    = "training" // the first step after a rank or host loss completed
+	EventSlow        = "slow"     // a rank is a straggler
+	EventSaved       = "saved"    // a checkpoint was saved
 	EventSaveFailed  = "save-failed"
-	EventResumed     = "resumed" // from a checkpoint
-	EventStop        = "stop"    // somebody has asked for it
-	EventResize      = "resize"  // somebody has asked for it
+	EventResumed     = "resumed" // the job resumed from a checkpoint
+	EventStop        = "stop"    // a stop was requested
+	EventResize      = "resize"  // a resize was requested
 	EventHostJoined  = "host-joined"
-	EventDrain       = "drain"       // ranks are to leave a host
-	EventDrained     = "drained"     // they have
-	EventStays       = "stays"       // they can't
-	EventInterrupted = "interrupted" // a detached job lost all its keepers
-	EventEnd         = "end"         // with a status
+	EventDrain       = "drain"       // a host is being drained
+	EventDrained     = "drained"     // all ranks have left the host
+	EventStays       = "stays"       // the host cannot be drained
+	EventInterrupted = "interrupted" // a detached job lost all its coordinator replicas
+	EventEnd         = "end"         // the job ended; Status is set
 )
 
-// StopRequest asks a job to stop. One that is heard twice does no more than one.
+// A StopRequest asks a job to stop. It is idempotent.
 type StopRequest struct {
-	Now bool   `json:"now,omitempty"` // without waiting for ranks to end by themselves
-	By  string `json:"by"`            // who asks, for people
+	Now bool   `json:"now,omitempty"` // don't wait for ranks to exit by themselves
+	By  string `json:"by"`            // requester, for display
 }
 
-// leaveRequest says that a follower asks no more.
+// A leaveRequest announces that a follower has stopped polling.
 type leaveRequest struct {
 	Follower string `json:"follower"`
 }
 
-// StopReply says how long it may take.
+// A StopReply reports how long stopping may take.
 type StopReply struct {
-	Grace time.Duration `json:"grace"` // for ranks to end by themselves
+	Grace time.Duration `json:"grace"` // time that ranks have to exit by themselves
 }
 
-// ResizeRequest asks for another number of ranks.
+// A ResizeRequest asks a job to change its number of ranks.
 type ResizeRequest struct {
 	Ranks int    `json:"ranks"`
-	By    string `json:"by"` // who asks, for people
+	By    string `json:"by"` // requester, for display
 }
 
-// DrainRequest asks for ranks to leave a host, or lets them come back.
+// A DrainRequest asks a job to move its ranks off a host or, with Undo, allows it to use the host again.
 type DrainRequest struct {
 	Host   string `json:"host"`
 	Undo   bool   `json:"undo,omitempty"`
-	Closed bool   `json:"closed,omitempty"` // the host offers no slots itself, until it may be used again
-	By     string `json:"by"`               // who asks, for people
+	Closed bool   `json:"closed,omitempty"` // the host itself has withdrawn its slots until it may be used again
+	By     string `json:"by"`               // requester, for display
 }
 
-// DrainReply says why ranks can't leave it.
+// A DrainReply is the response to a DrainRequest. Refused explains why the host cannot be drained.
 type DrainReply struct {
-	Absent  bool   `json:"absent,omitempty"` // none are there
-	Done    bool   `json:"done,omitempty"`   // all have left already
+	Absent  bool   `json:"absent,omitempty"` // the job has no ranks on the host
+	Done    bool   `json:"done,omitempty"`   // all ranks have already left
 	Refused string `json:"refused,omitempty"`
 }
 
-// ResizeReply says how many it had, or why it can't have another number.
+// A ResizeReply holds the previous number of ranks, or the reason why the job cannot be resized.
 type ResizeReply struct {
 	Ranks   int    `json:"ranks"`
 	Refused string `json:"refused,omitempty"`

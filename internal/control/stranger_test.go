@@ -39,7 +39,7 @@ func TestStrangersAtTheBareRendezvous(t *testing.T) {
 		defer again.Stop()
 		for began := time.Now(); ; <-again.C {
 			err := hear(addr)
-			if err == nil || !strings.Contains(err.Error(), "is there already") || time.Since(began) > 10*time.Second {
+			if err == nil || !strings.Contains(err.Error(), "has already joined") || time.Since(began) > 10*time.Second {
 				return err
 			}
 		}

@@ -10,40 +10,40 @@ import (
 	"io"
 )
 
-// Task is what all ranks of a job on other hosts are started with. It may be long, so agents fetch
-// it once, as a file. It travels as gob and not as JSON, because names, arguments and variables may
-// be any bytes.
+// A Task specifies the program, arguments and files for all remote ranks of a job. Because it can be large, agents
+// fetch it once, like a file. It is encoded with gob rather than JSON, because names, arguments and environment
+// variables may contain arbitrary bytes.
 type Task struct {
-	// Path is where the program is on the launcher's host. It runs from the same path where the same
-	// file is there, and else from a copy, which is named alike. One without a folder is always copied.
+	// Path is the program's path on the launcher's host. A host that has an identical file at that path runs it
+	// directly. Other hosts run a copy with the same name. A path without a directory is always copied.
 	Path   string
 	Digest string
-	// Name is what the program is looked up by in a host's PATH instead of being copied; "" for one
-	// that was given by its path.
+	// Name, if set, is looked up in each host's PATH instead of copying the program. It is "" if the user specified
+	// the program by path.
 	Name string
-	// Held says that a rank that is started later is to run the same bytes, whatever is at Path then.
+	// Held requires ranks that start later to run the same bytes, even if the file at Path has changed.
 	Held bool
 
 	Args []string
-	// Script is the argument that names the script of an interpreter, -1 for none. The rule for
-	// programs holds for it too.
+	// Script is the index of the argument that names an interpreter's script, or -1. The script is located or
+	// copied by the same rule as the program.
 	Script       int
 	ScriptDigest string
 
-	Env   []string // added to the agent's own
-	Dir   string   // to run in, where the host has it
-	Files []File   // to find in it: it is the job's own then
+	Env   []string // added to the agent's environment
+	Dir   string   // working directory, if it exists on the host
+	Files []File   // files to stage; if there are any, the job gets a private working directory
 }
 
-// File is a file that the launcher has and agents may fetch, a folder, or a symbolic link.
+// A File is a regular file that agents can fetch from the launcher, a directory or a symbolic link.
 type File struct {
-	Name   string // relative to the ranks' folder
-	Digest string // "" for a folder or link
+	Name   string // relative to the ranks' working directory
+	Digest string // "" for a directory or link
 	Mode   uint32
-	Link   string // where it leads, for a link
+	Link   string // target of a symbolic link
 }
 
-// Digests are those of all that a task needs.
+// Digests returns the digests of all files that the task needs.
 func (t *Task) Digests() []string {
 	var all []string
 	if t.Name == "" {
@@ -60,25 +60,26 @@ func (t *Task) Digests() []string {
 	return all
 }
 
-// ReadTask reads what OfferTask offers.
+// ReadTask decodes a task that OfferTask encoded.
 func ReadTask(r io.Reader) (*Task, error) {
 	t := new(Task)
 	if err := gob.NewDecoder(r).Decode(t); err != nil {
-		return nil, fmt.Errorf("control: what ranks are started with: %w", err)
+		return nil, fmt.Errorf("control: decoding the task: %w", err)
 	}
 	return t, nil
 }
 
-// OfferTask lets agents fetch a task, under the digest that it returns.
+// OfferTask makes t available for agents to fetch, and returns the digest that identifies it.
 func (a *Agents) OfferTask(t *Task) (digest string, err error) {
 	var text bytes.Buffer
 	if err := gob.NewEncoder(&text).Encode(t); err != nil {
-		return "", fmt.Errorf("control: what ranks are started with: %w", err)
+		return "", fmt.Errorf("control: encoding the task: %w", err)
 	}
 	return a.OfferBytes(text.Bytes()), nil
 }
 
-// OfferBytes lets agents fetch data, which must not be changed any more, under the digest that it returns.
+// OfferBytes makes data available for agents to fetch, and returns the digest that identifies it. The caller must
+// not modify data afterwards.
 func (a *Agents) OfferBytes(data []byte) (digest string) {
 	sum := sha256.Sum256(data)
 	digest = hex.EncodeToString(sum[:])
@@ -88,7 +89,7 @@ func (a *Agents) OfferBytes(data []byte) (digest string) {
 	return digest
 }
 
-// Fetch writes a file that the launcher has offered to w, and checks that it is the one.
+// Fetch downloads a file that the launcher has offered to w, and verifies its digest.
 func (c *Client) Fetch(ctx context.Context, digest string, w io.Writer) error {
-	return fetch(digest, w, func(body []byte) ([]byte, error) { return c.ask(ctx, subjectFile, body, answerWithin) })
+	return fetch(digest, w, func(body []byte) ([]byte, error) { return c.ask(ctx, subjectFile, body, responseTimeout) })
 }

@@ -8,11 +8,11 @@ import (
 	"unicode/utf8"
 )
 
-// Values are a program's own numbers by name, all finite. Nobody changes them once they are sent. Structs
-// hold them by pointer, nil for none, in order to stay comparable.
+// Values holds a program's custom metrics by name. All values are finite, and the map must not be modified once it
+// is sent. Structs hold it by pointer (nil if there are no metrics) so that they stay comparable.
 type Values map[string]float64
 
-// appendValues adds a program's own numbers to a row of reports: how many, then each name and value.
+// appendValues appends the encoding of values to row: the count, then each name and value.
 func appendValues(row []byte, values Values) []byte {
 	row = binary.AppendUvarint(row, uint64(len(values)))
 	for _, name := range slices.Sorted(maps.Keys(values)) {
@@ -22,7 +22,7 @@ func appendValues(row []byte, values Values) []byte {
 	return row
 }
 
-// cutValues takes them off a row, unless that is malformed.
+// cutValues decodes Values from the start of row. If row is malformed, ok is false.
 func cutValues(row []byte) (_ *Values, rest []byte, ok bool) {
 	count, n := binary.Uvarint(row)
 	if n <= 0 {
@@ -43,7 +43,7 @@ func cutValues(row []byte) (_ *Values, rest []byte, ok bool) {
 	return &values, row, true
 }
 
-// Has reports whether there is a value of that name. Nil has none.
+// Has reports whether v contains name. It returns false if v is nil.
 func (v *Values) Has(name string) bool {
 	if v == nil {
 		return false
@@ -52,7 +52,7 @@ func (v *Values) Has(name string) bool {
 	return has
 }
 
-// Merged has the values of both, those of newer where both have one. It changes neither.
+// Merged returns the union of older and newer, preferring the values in newer. It modifies neither.
 func Merged(older, newer *Values) *Values {
 	switch {
 	case newer == nil:

@@ -17,35 +17,35 @@ import (
 )
 
 const (
-	visitWithin = 2 * time.Second  // for a launcher to answer a command for the first time
-	visitAgain  = 10 * time.Second // afterwards, and for one of several: another may take over
+	visitWithin = 2 * time.Second  // timeout for the launcher's first response
+	visitAgain  = 10 * time.Second // timeout for later responses, or with several replicas; allows for a failover
 	leaveWithin = time.Second
-	// visitElsewhere is the silence after which another broker is tried. Brokers pass a request on only once,
-	// so the leader is out of reach where the link between its host and this broker's is lost.
+	// visitElsewhere is how long to wait for a response before trying another broker. Brokers forward a request
+	// only one hop, so the leader is unreachable if the link between its host and this broker's host is down.
 	visitElsewhere = 3 * time.Second
 )
 
 var (
-	// ErrUnreachable means that no broker of a job can be connected to.
+	// ErrUnreachable means that none of the job's brokers accepted a connection.
 	ErrUnreachable = errors.New("can't be reached")
-	// ErrSilent means that a job's launcher doesn't answer.
+	// ErrSilent means that the job's launcher does not respond.
 	ErrSilent = errors.New("doesn't answer")
 )
 
-// Visitor is a command's connection to a running job. It keeps no state but its name: each
-// request is repeated until there is an answer, over reconnects, and can be repeated.
+// A Visitor is a CLI command's connection to a running job. Its only session state is its name. All requests are
+// idempotent, and are retried across reconnects until there is a response.
 type Visitor struct {
 	nc     *nats.Conn
 	prefix string
 	name   string
 	link   link
-	turned turned
-	met    bool // the launcher has answered, or is one of several that may be about to
-	known  bool // it has this visitor's name
+	leader leaderChange
+	met    bool // the launcher has responded, or there are several replicas that could
+	known  bool // the name has been handed out for use as a follower
 }
 
-// Visit connects to a job by one of its brokers: host:port, several with commas between.
-// A visitor belongs to one goroutine.
+// Visit connects to a job through one of its brokers, given as a comma-separated list of host:port. A Visitor is
+// not safe for concurrent use.
 func Visit(ctx context.Context, job, brokers, seed string) (*Visitor, error) {
 	p, err := prefix(job)
 	if err != nil {
@@ -56,17 +56,17 @@ func Visit(ctx context.Context, job, brokers, seed string) (*Visitor, error) {
 	}
 	bound, several := visitWithin, strings.Contains(brokers, ",")
 	if several {
-		bound /= 2 // each
+		bound /= 2 // per broker
 	}
 	v := &Visitor{prefix: p, name: nuid.Next(), met: several}
 	v.link.init()
-	v.turned.next()
+	v.leader.next()
 	v.nc, err = nats.Connect(brokers,
 		nats.Name("command"), Login(seed),
 		nats.Timeout(bound),
 		nats.PingInterval(time.Second), nats.MaxPingsOutstanding(2),
-		nats.MaxReconnects(-1), // link bounds them by time
-		nats.CustomReconnectDelay(pause), nats.ReconnectBufSize(-1),
+		nats.MaxReconnects(-1), // link enforces a time limit instead
+		nats.CustomReconnectDelay(backoff), nats.ReconnectBufSize(-1),
 		nats.NoCallbacksAfterClientClose(),
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}),
 		nats.DisconnectErrHandler(func(nc *nats.Conn, _ error) { v.link.down(nc) }),
@@ -76,13 +76,13 @@ func Visit(ctx context.Context, job, brokers, seed string) (*Visitor, error) {
 	switch {
 	case errors.Is(err, nats.ErrAuthorization), errors.Is(err, pinned.ErrOther):
 		err = fmt.Errorf("%w by the broker at %s", ErrAuth, brokers)
-	case errors.Is(err, os.ErrDeadlineExceeded) && errors.As(err, &op) && op.Op == "read": // it listens
+	case errors.Is(err, os.ErrDeadlineExceeded) && errors.As(err, &op) && op.Op == "read": // the connection was accepted
 		err = fmt.Errorf("%w within %v (%w)", ErrSilent, visitWithin, err)
 	case err != nil:
 		err = fmt.Errorf("%w at %s: %w", ErrUnreachable, brokers, err)
 	}
 	if err == nil {
-		if _, err = v.nc.Subscribe(p+subjectTurn, func(*nats.Msg) { v.turned.next() }); err != nil {
+		if _, err = v.nc.Subscribe(p+subjectTurn, func(*nats.Msg) { v.leader.next() }); err != nil {
 			v.nc.Close()
 		}
 	}
@@ -93,18 +93,19 @@ func Visit(ctx context.Context, job, brokers, seed string) (*Visitor, error) {
 	return v, nil
 }
 
-// Name names this visitor among the followers of its job. It is one until Close.
+// Name returns the name that identifies this Visitor as a follower of the job, until Close.
 func (v *Visitor) Name() string {
 	v.known = true
 	return v.name
 }
 
-// PS asks for the state of the ranks, as JSON.
+// PS returns the state of the ranks as JSON.
 func (v *Visitor) PS(ctx context.Context) (json.RawMessage, error) {
 	return v.ask(ctx, subjectPS, nil, 0)
 }
 
-// Begun asks for the hosts without which a detached job can't begin: none once it has.
+// Begun returns the hosts that a detached job still needs before it can start. It returns none once the job has
+// started.
 func (v *Visitor) Begun(ctx context.Context) (missing []string, err error) {
 	data, err := v.ask(ctx, subjectBegun, nil, 0)
 	if err != nil {
@@ -113,7 +114,7 @@ func (v *Visitor) Begun(ctx context.Context) (missing []string, err error) {
 	return decode[[]string](data)
 }
 
-// Keepers asks who keeps a detached job.
+// Keepers returns the coordinator replicas of a detached job.
 func (v *Visitor) Keepers(ctx context.Context) (k Keepers, err error) {
 	data, err := v.ask(ctx, subjectKeepers, nil, 0)
 	if err != nil {
@@ -122,35 +123,35 @@ func (v *Visitor) Keepers(ctx context.Context) (k Keepers, err error) {
 	return decode[Keepers](data)
 }
 
-// Log asks for lines.
+// Log returns lines of the job's output.
 func (v *Visitor) Log(ctx context.Context, q LogRequest) (LogReply, error) {
 	return visit[LogReply](ctx, v, subjectLog, q, q.Hold)
 }
 
-// Events asks for what has happened.
+// Events returns entries of the job's event log.
 func (v *Visitor) Events(ctx context.Context, q EventsRequest) (EventsReply, error) {
 	return visit[EventsReply](ctx, v, subjectEvents, q, q.Hold)
 }
 
-// Stop asks the job to stop. It returns when the launcher knows.
+// Stop asks the job to stop. It returns once the launcher has acknowledged the request.
 func (v *Visitor) Stop(ctx context.Context, q StopRequest) (StopReply, error) {
 	return visit[StopReply](ctx, v, subjectStop, q, 0)
 }
 
-// Resize asks for another number of ranks. It returns when the launcher knows.
+// Resize asks the job to change its number of ranks. It returns once the launcher has acknowledged the request.
 func (v *Visitor) Resize(ctx context.Context, q ResizeRequest) (ResizeReply, error) {
 	return visit[ResizeReply](ctx, v, subjectResize, q, 0)
 }
 
-// Drain asks for ranks to leave a host. It returns when the launcher knows.
+// Drain asks the job to move its ranks off a host. It returns once the launcher has acknowledged the request.
 func (v *Visitor) Drain(ctx context.Context, q DrainRequest) (DrainReply, error) {
 	return visit[DrainReply](ctx, v, subjectDrain, q, 0)
 }
 
-// Close disconnects. A follower leaves: that it has heard all is known then.
+// Close disconnects. If the Visitor is a follower, Close first tells the launcher that it has received everything.
 func (v *Visitor) Close() {
 	if body, err := encode(leaveRequest{v.name}); err == nil && v.known && v.nc.IsConnected() {
-		_ = v.nc.Publish(v.prefix+subjectLeave, body) // else the launcher waits for it for a moment
+		_ = v.nc.Publish(v.prefix+subjectLeave, body) // on failure, the launcher only waits a little longer
 		_ = v.nc.FlushTimeout(leaveWithin)
 	}
 	v.link.close()
@@ -162,7 +163,7 @@ func visit[R any](ctx context.Context, v *Visitor, subject string, q any, hold t
 	if err != nil {
 		return r, err
 	}
-	if hold > 0 && !v.met { // a launcher that doesn't answer is to be known at once
+	if hold > 0 && !v.met { // detect an unresponsive launcher before starting a long poll
 		if _, err := v.ask(ctx, subjectPS, nil, 0); err != nil {
 			return r, err
 		}
@@ -172,30 +173,30 @@ func visit[R any](ctx context.Context, v *Visitor, subject string, q any, hold t
 		if err != nil {
 			return r, err
 		}
-		s, err := decode[steered](data)
+		s, err := decode[steeringReply](data)
 		switch {
 		case err != nil:
-			return r, fmt.Errorf("control: answer of the launcher: %w", err)
+			return r, fmt.Errorf("control: response from the launcher: %w", err)
 		case s.Code == "":
 			return decode[R](s.Body)
 		case s.Code != codeBusy || time.Since(began) > visitAgain:
 			return r, errors.New("control: " + s.Error)
 		}
-		if err := wait(ctx, pause(try)); err != nil {
+		if err := wait(ctx, backoff(try)); err != nil {
 			return r, err
 		}
 	}
 }
 
-// ask repeats a request until it is answered. A launcher has two seconds to answer for the
-// first time, and ten once it has, or where there are several. hold is how long it may hold
-// the request.
+// ask retries a request until there is a response. The timeout is two seconds for the launcher's first response,
+// and ten seconds after that or if there are several replicas. hold is the additional time for which the launcher
+// may hold the request.
 func (v *Visitor) ask(ctx context.Context, subject string, body []byte, hold time.Duration) ([]byte, error) {
 	patience := visitWithin
 	if v.met {
 		patience = visitAgain
 	}
-	var silent time.Time // since when there has been no sign of the launcher
+	var silent time.Time // start of the period without a response
 	for try := 1; ; try++ {
 		due := time.Now().Add(hold)
 		data, err := v.attempt(ctx, subject, body, hold+visitWithin)
@@ -217,27 +218,27 @@ func (v *Visitor) ask(ctx context.Context, subject string, body []byte, hold tim
 		case now.Sub(silent) >= patience:
 			return nil, fmt.Errorf("%w (%w)", ErrSilent, err)
 		case now.Sub(silent) > visitElsewhere && errors.Is(err, context.DeadlineExceeded) && len(v.nc.Servers()) > 1:
-			_ = v.nc.ForceReconnect() // else this broker is asked again
+			_ = v.nc.ForceReconnect() // on failure, the same broker is tried again
 		}
-		if err := wait(ctx, pause(try)); err != nil {
+		if err := wait(ctx, backoff(try)); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// attempt asks once. It ends early when the connection breaks, as the answer is lost then, and
-// when it is another hub's turn to answer.
+// attempt sends a request once. It returns early if the connection breaks, which loses the response, or if another
+// hub becomes the leader.
 func (v *Visitor) attempt(ctx context.Context, subject string, body []byte, within time.Duration) ([]byte, error) {
 	m, err := v.once(ctx, subject, body, within)
 	if err != nil {
 		return nil, err
 	}
-	return whole(m, func(subject string, body []byte) (*nats.Msg, error) {
-		return v.once(ctx, subject, body, answerWithin)
+	return fullResponse(m, func(subject string, body []byte) (*nats.Msg, error) {
+		return v.once(ctx, subject, body, responseTimeout)
 	})
 }
 
-// once sends a request, and returns the message that answers it.
+// once sends a request without retrying, and returns the response.
 func (v *Visitor) once(ctx context.Context, subject string, body []byte, within time.Duration) (*nats.Msg, error) {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
@@ -245,12 +246,12 @@ func (v *Visitor) once(ctx context.Context, subject string, body []byte, within 
 	defer stop()
 	answered := make(chan struct{})
 	defer close(answered)
-	go func(over <-chan struct{}) { // ends with the attempt
+	go func(over <-chan struct{}) { // exits when the attempt ends
 		select {
 		case <-over:
 			cancel()
 		case <-answered:
 		}
-	}(v.turned.over())
+	}(v.leader.over())
 	return v.nc.RequestWithContext(ctx, v.prefix+subject, body)
 }

@@ -10,31 +10,31 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// The subjects of a job, after "gorun.JOB.":
+// The NATS subjects of a job, after the prefix "gorun.JOB.":
 //
-//	up.register up.fail up.finish up.saved up.say   a letter, answered when it was handled
-//	up.report                                       Reports of a rank in a row; answered with a Receipt
-//	up.pulse                                        a Pulse, not answered
-//	up.current                                      asks for the generation that counts, of who leads
-//	news                                            a letter of a host's agent
-//	watch    after which generation; answered with a later one, or with nothing yet
-//	commit   a generation and its predecessor; answered when it is committed
-//	command  the launcher's Order, to everybody who listens
-//	order    asks for the current Order
-//	ps       asks for the state of the job
-//	flight   asks all ranks what they did last; each answers where that is held
-//	turn     says that another hub of the job takes letters from now on
-//	keepers  asks who keeps the job
-//	begun    asks for the hosts without which the job can't begin
-//	log      a position; answered with lines that the job has shown since
-//	events   a position; answered with what has happened since
-//	stop     asks the job to stop; answered when the launcher knows
-//	resize   asks for another number of ranks; answered when the launcher knows
-//	leave    the name of a follower that asks no more; not answered
-//	orders   a host and the last order its agent has; answered with later ones, or with none yet
-//	file     a digest and an offset; answered with bytes
-//	again.ID asks a rank for all reports that it keeps
-//	long.HUB the same, of an answer that is longer than a message and stays with that hub
+//	up.register up.fail up.finish up.saved up.say   an envelope, acknowledged once it is handled
+//	up.report                                       a batch of a rank's Reports; the response is a Receipt
+//	up.pulse                                        a heartbeat (Pulse); no response
+//	up.current                                      requests the current generation from the leader
+//	news                                            an envelope from a host's agent
+//	watch    long poll for a generation after a given one; the response may be empty
+//	commit   a generation and its predecessor; acknowledged once it is committed
+//	command  the launcher's order, broadcast to all subscribers
+//	order    requests the current order
+//	ps       requests the state of the job
+//	flight   requests flight records; each rank responds with the location of its record
+//	turn     announces that another hub has become the leader
+//	keepers  requests the job's coordinator replicas
+//	begun    requests the hosts that the job still needs before it can start
+//	log      requests the job's output lines after a position
+//	events   requests the job's events after a position
+//	stop     asks the job to stop; acknowledged by the launcher
+//	resize   asks the job to change its number of ranks; acknowledged by the launcher
+//	leave    the name of a follower that has stopped polling; no response
+//	orders   long poll for a host's orders after the last one received; the response may be empty
+//	file     requests a piece of a file by digest and offset
+//	long.HUB like file, for an oversized response that the hub holds
+//	again.ID asks a rank to resend all reports that it retains
 const (
 	subjectRegister = "up.register"
 	subjectReport   = "up.report"
@@ -69,52 +69,52 @@ const (
 	subjectLong     = "long."
 )
 
-// MaxMessage bounds a message, in bytes: the broker refuses more. Longer answers are fetched in pieces.
+// MaxMessage is the maximum message size in bytes that the broker accepts. Longer responses are fetched in pieces.
 const MaxMessage = 1 << 20
 
-// maxText bounds a line or a detail, in bytes. Longer ones are cut: a failure with a long
-// stack must still be told.
+// maxText is the maximum length in bytes of a line or detail. Longer text is truncated, so that a failure with a
+// long stack trace can still be reported.
 const maxText = 64 << 10
 
-// Causes that callers branch on.
+// Errors that callers can test for.
 var (
 	// ErrAuth means that the control plane refused the job's secret.
 	ErrAuth = errors.New("control: the job's secret was refused")
-	// ErrLost means that the control plane is gone for good, or that it has ended the job.
-	ErrLost = errors.New("control: the job cannot go on")
-	// ErrDisagree means that a bare job has ended because its ranks disagree.
+	// ErrLost means that the control plane is permanently gone, or that it has ended the job.
+	ErrLost = errors.New("control: the job cannot continue")
+	// ErrDisagree means that a job without a launcher has ended because its ranks disagree.
 	ErrDisagree = errors.New("control: ranks disagree")
 	// ErrClosed means that this side has closed the connection.
 	ErrClosed = errors.New("control: connection is closed")
 )
 
-// letter wraps what must be handled exactly once. From and Seq tell a repetition from a new
-// letter: the sender repeats what wasn't answered.
-type letter struct {
+// An envelope wraps a message that must be handled exactly once. The sender retries until it gets a response, and
+// the receiver uses From and Seq to detect duplicates.
+type envelope struct {
 	From string          `json:"from"`
 	Seq  uint64          `json:"seq"`
 	Body json.RawMessage `json:"body"`
 }
 
-// reply answers a request. Its zero value is the plain acknowledgement.
+// A reply is the response to a request. The zero value is a plain acknowledgment.
 type reply struct {
 	Code       code                   `json:"code,omitempty"`
 	Error      string                 `json:"error,omitempty"`
-	Generation *rendezvous.Generation `json:"generation,omitempty"` // nil: nothing yet
+	Generation *rendezvous.Generation `json:"generation,omitempty"` // nil if there is no newer generation yet
 }
 
-// code is the kind of an error that the asking side branches on.
+// code classifies an error so that the client can branch on it.
 type code string
 
 const (
-	codeBad      code = "bad"      // the request is wrong: repeating it doesn't help
+	codeBad      code = "bad"      // the request is invalid; don't retry
 	codeConflict code = "conflict" // rendezvous.ErrConflict
 	codeOver     code = "over"     // the job has ended
 	codeDisagree code = "disagree" // the job has ended because its ranks disagree
-	codeBusy     code = "busy"     // repeat it later
+	codeBusy     code = "busy"     // retry later
 )
 
-// err is the error that r carries, if any.
+// err returns the error that r carries, if any.
 func (r reply) err() error {
 	switch r.Code {
 	case "":
@@ -155,14 +155,14 @@ type sayRequest struct {
 	Line   string `json:"line"`
 }
 
-// order is the Command in force. Seq rises with each, so that what was heard twice is
-// acted on once.
+// An order is the current Command with a sequence number. Seq increases with each command, so that clients can
+// ignore duplicates.
 type order struct {
 	Seq     uint64  `json:"seq"`
 	Command Command `json:"command"`
 }
 
-// decode reads one message. It refuses what is too big before looking at it.
+// decode decodes one message. It rejects oversized data without parsing it.
 func decode[T any](data []byte) (v T, err error) {
 	if len(data) > maxAnswer {
 		return v, fmt.Errorf("message of %d bytes exceeds the limit of %d", len(data), maxAnswer)
@@ -173,7 +173,7 @@ func decode[T any](data []byte) (v T, err error) {
 	return v, nil
 }
 
-// encode writes one request. All of ours can be encoded; only their size is in question.
+// encode encodes one request. All request types can be marshaled, so it fails only if the result is too large.
 func encode(v any) ([]byte, error) { return encodeWithin(v, MaxMessage) }
 
 func encodeWithin(v any, most int) ([]byte, error) {
@@ -187,7 +187,7 @@ func encodeWithin(v any, most int) ([]byte, error) {
 	return data, nil
 }
 
-// cut bounds a text that came from a user's program.
+// cut truncates text from a user's program to maxText bytes.
 func cut(s string) string {
 	if len(s) <= maxText {
 		return s
@@ -195,7 +195,7 @@ func cut(s string) string {
 	return strings.ToValidUTF8(s[:maxText], "") + "…"
 }
 
-// cutAll bounds several texts together.
+// cutAll truncates texts to a total of maxText bytes.
 func cutAll(texts []string) []string {
 	left := maxText
 	for i, s := range texts {
@@ -207,7 +207,7 @@ func cutAll(texts []string) []string {
 	return texts
 }
 
-// prefix is what the subjects of a job begin with.
+// prefix returns the subject prefix for a job.
 func prefix(job string) (string, error) {
 	ok := job != "" && len(job) <= 64
 	for _, c := range []byte(job) {
@@ -219,7 +219,7 @@ func prefix(job string) (string, error) {
 	return "gorun." + job + ".", nil
 }
 
-// checkMember refuses a member that could not be ranked.
+// checkMember returns an error if m is not a valid candidate for a rank.
 func checkMember(m rendezvous.Member) error {
 	switch {
 	case m.ID == "" || len(m.ID) > 256:

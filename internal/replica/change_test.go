@@ -51,7 +51,7 @@ func TestMembersComeAndGo(t *testing.T) {
 	}
 	_ = free.Close()
 	lead, term := leader(t, members)
-	if err := lead.Add(within(t, limit), "c", "127.0.0.1:1"); !says(err, "a new one needs a name of its own") && term.Err() == nil {
+	if err := lead.Add(within(t, limit), "c", "127.0.0.1:1"); !says(err, "a new member needs a new name") && term.Err() == nil {
 		t.Errorf("another member of the same name: %v", err)
 	}
 	if err := lead.Add(within(t, limit), "d", free.Addr().String()); !says(err, `member "d" can't be reached`) && term.Err() == nil {

@@ -1,18 +1,17 @@
-// Package replica is a small state machine kept on several hosts, by raft: all members apply
-// the same entries in the same order, an entry is applied when a majority holds it, and as
-// long as a majority lives the group goes on.
+// Package replica replicates a small state machine across hosts with Raft. All members apply the same entries in
+// the same order. An entry is applied once a majority has stored it, and the group stays available as long as a
+// majority is alive.
 //
-// Nothing goes to disk: a member lives as long as its process. So a member whose process has
-// died is lost with all it has promised, and must not come back under its name: two members
-// could lead at once if it voted again. It joins as a new one, by another name; Remove ends
-// the old one's part in the majority.
+// Nothing is written to disk, so a member exists only as long as its process. A member whose process died has lost
+// its votes and its log, and must not rejoin under the same name: if it voted again, there could be two leaders. It
+// must join as a new member with a new name. Remove takes the old member out of the quorum.
 //
-// One member leads, and proposals are its to make. A leader that dies is replaced within
-// about 0.9 s; one that is cut off from the majority stops after 0.65 s, before another can
-// be elected. A member that stands still for 0.5 s changes nothing.
+// Only the leader can propose entries. A dead leader is replaced within about 0.9 s. A leader that is partitioned
+// from the majority steps down after 0.65 s, before another can be elected. A member can pause for 0.5 s without
+// any effect.
 //
-// Members speak TLS 1.3 with a key that all of them hold. Who doesn't hold it is turned out
-// before raft reads a byte.
+// Members communicate over TLS 1.3 with a shared key. Peers without the key are rejected before Raft reads any of
+// their data.
 package replica
 
 import (
@@ -24,68 +23,67 @@ import (
 	"time"
 )
 
-// How long things take. A leader is missed by each of the others after silence, and up to
-// spread more; when a majority has missed it, one of them is elected within milliseconds,
-// or, where two stand at the same moment (2 in 100), after silence to twice silence. A
-// leader that hears of no majority for lease stops before anyone can have missed it. A
-// member can stand still without a change for lease less the time between two signs of life,
-// which is up to twice beat.
+// Timing parameters. Each follower considers the leader dead after heartbeatTimeout plus a random delay of up to
+// maxJitter. Once a majority does, a new leader is elected within milliseconds. If two followers become candidates
+// at the same moment (2% of elections), the election takes one to two more heartbeatTimeouts. A leader that has no
+// contact with a majority for leaderLease steps down before any follower times out. A member can pause without
+// effect for leaderLease minus the heartbeat interval, which is up to twice minHeartbeat.
 const (
-	silence = 700 * time.Millisecond // without a sign of the leader, until it is missed
-	spread  = 250 * time.Millisecond
-	lease   = 650 * time.Millisecond // without a majority, until a leader stops; below silence
-	beat    = 25 * time.Millisecond  // between signs of life, at least; raft takes up to twice as long
-	answer  = time.Second            // for a connection to be made, and for an answer
+	heartbeatTimeout = 700 * time.Millisecond // time without contact before a follower considers the leader dead
+	maxJitter        = 250 * time.Millisecond
+	leaderLease      = 650 * time.Millisecond // time without a majority before the leader steps down; below heartbeatTimeout
+	minHeartbeat     = 25 * time.Millisecond  // minimum heartbeat interval; Raft may take up to twice as long
+	rpcTimeout       = time.Second            // timeout for connecting and for each response
 )
 
-// How much there may be.
+// Size limits.
 const (
-	maxEntry     = 1 << 20  // bytes of an entry
-	maxBatch     = 32       // entries of a frame
-	maxSnapshot  = 32 << 20 // bytes of a snapshot
-	maxFrame     = 34 << 20 // bytes of a frame: either, with what surrounds it
-	maxProposals = 1024     // at once
+	maxEntry     = 1 << 20  // bytes per entry
+	maxBatch     = 32       // entries per frame
+	maxSnapshot  = 32 << 20 // bytes per snapshot
+	maxFrame     = 34 << 20 // bytes per frame: a batch or a snapshot, plus overhead
+	maxProposals = 1024     // concurrent proposals
 
-	snapshotEvery = time.Second // looked whether a snapshot is due; raft takes up to twice as long
-	snapshotAfter = 1024        // entries since the last
-	trailing      = 1024        // entries before a snapshot that are kept, for who is a little behind
+	snapshotEvery = time.Second // how often to check whether a snapshot is due; Raft may take up to twice as long
+	snapshotAfter = 1024        // entries between snapshots
+	trailing      = 1024        // entries retained before a snapshot, for followers that lag slightly
 )
 
-// protocol is the version of what members say to each other.
+// protocol is the version of the protocol between members.
 const protocol = "gorun-replica-1"
 
-// Config is what a member has to be told.
+// Config configures one member of a group.
 type Config struct {
-	Self    string            // this member's name, which no other ever had
-	Members map[string]string // all at the start: address by name, this one included; nil for one that is added later
+	Self    string            // this member's name; must never have been used by another member
+	Members map[string]string // addresses of the initial members by name, including Self; nil for a member that is added later
 
-	// Listener is the group's from now on; Close closes it, and so does a Start that fails.
-	// Without one the group is this member alone, for good: Propose costs a call.
+	// Listener is owned by the group. Close closes it, and so does a failed Start. If it is nil, the group
+	// permanently has this one member, and Propose is just a function call.
 	Listener net.Listener
 
-	Seed    []byte    // of the key that all members hold, ed25519.SeedSize bytes
-	Machine Machine   // in its first state, the same on all members
-	Log     io.Writer // what raft has to say, line by line; nil for nothing
+	Seed    []byte    // seed of the shared key, ed25519.SeedSize bytes
+	Machine Machine   // must be in the same initial state on all members
+	Log     io.Writer // receives Raft's log lines; nil discards them
 
-	route func(addr string) string // where tests have what is sent to an address
+	route func(addr string) string // lets tests redirect connections
 }
 
-// check says what is wrong with a configuration.
+// check validates the configuration.
 func (c Config) check() error {
 	_, included := c.Members[c.Self]
 	switch {
 	case c.Self == "":
 		return errors.New("a member needs a name")
 	case c.Machine == nil:
-		return errors.New("a member needs a machine")
+		return errors.New("a member needs a state machine")
 	case len(c.Members) > 0 && !included:
-		return fmt.Errorf("member %q is not among the members: name all, or none for one that is added later", c.Self)
+		return fmt.Errorf("member %q is not among the members: list all members, or none for a member that is added later", c.Self)
 	case c.Listener == nil && len(c.Members) > 1:
 		return fmt.Errorf("member %q has %d peers and no listener", c.Self, len(c.Members)-1)
 	case c.Listener == nil:
 		return nil
 	case len(c.Seed) != ed25519.SeedSize:
-		return fmt.Errorf("seed of %d bytes: it takes %d", len(c.Seed), ed25519.SeedSize)
+		return fmt.Errorf("seed of %d bytes: want %d", len(c.Seed), ed25519.SeedSize)
 	}
 	names := map[string]string{}
 	for name, addr := range c.Members {
@@ -100,17 +98,17 @@ func (c Config) check() error {
 	return nil
 }
 
-// checkAddr says what is wrong with a member.
+// checkAddr validates a member's name and address.
 func checkAddr(name, addr string) error {
 	host, port, err := net.SplitHostPort(addr)
 	if name == "" || err != nil || host == "" || port == "" || port == "0" {
-		return fmt.Errorf("member %q at %q: it takes a name and HOST:PORT", name, addr)
+		return fmt.Errorf("member %q at %q: want a name and HOST:PORT", name, addr)
 	}
 	return nil
 }
 
-// fits says what is wrong with something that is too long.
-func fits(what string, bytes, limit int) error {
+// checkSize returns an error if bytes exceeds limit.
+func checkSize(what string, bytes, limit int) error {
 	if bytes > limit {
 		return fmt.Errorf("%s of %d bytes: the limit is %d", what, bytes, limit)
 	}

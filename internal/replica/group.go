@@ -19,46 +19,46 @@ import (
 )
 
 var (
-	// ErrNotLeader means that another member leads, or none, and that nothing was done.
-	ErrNotLeader = errors.New("this member doesn't lead")
-	// ErrLost means that it is not known whether it was done, or will be.
-	ErrLost = errors.New("it is not known whether it was done")
-	// ErrClosed means that the member was closed, and that nothing was done.
+	// ErrNotLeader means that this member is not the leader. The operation had no effect.
+	ErrNotLeader = errors.New("this member is not the leader")
+	// ErrLost means that the outcome of the operation is unknown. It may have taken effect, or may do so later.
+	ErrLost = errors.New("the outcome of the operation is unknown")
+	// ErrClosed means that the member is closed. The operation had no effect.
 	ErrClosed = errors.New("this member is closed")
 )
 
-// Group is one member's part in it. Its methods may be called by several goroutines.
+// A Group is one member's handle on a replicated state machine. It is safe for concurrent use.
 type Group struct {
 	self  string
 	addr  string
-	alone *alone // without peers; then there is no raft
+	alone *singleMember // set if there are no peers, in which case Raft is not used
 	terms *terms
 
 	raft   *raft.Raft
 	log    *raft.InmemStore
 	wire   *transport
 	stream *stream
-	room   chan struct{} // a token for each proposal
+	room   chan struct{} // one token per pending proposal
 
 	mu       sync.Mutex
 	closed   bool
-	calls    sync.WaitGroup // what waits for raft
-	over     chan struct{}  // closed when everything has ended
-	follower sync.WaitGroup // follow
+	calls    sync.WaitGroup // calls that are waiting for Raft
+	over     chan struct{}  // closed when shutdown is complete
+	follower sync.WaitGroup // the follow goroutine
 }
 
-// Start starts a member. A first leader is elected within about 0.3 s where a majority is
-// there by then; a member without a listener leads at once.
+// Start starts a member. If a majority is running, the first leader is elected within about 0.3 s. A member without
+// a listener is the leader immediately.
 func Start(cfg Config) (*Group, error) {
 	if err := cfg.check(); err != nil {
 		if cfg.Listener != nil {
-			_ = cfg.Listener.Close() // the cause is what counts
+			_ = cfg.Listener.Close() // the configuration error takes precedence
 		}
 		return nil, err
 	}
 	g := &Group{self: cfg.Self, addr: cfg.Members[cfg.Self], terms: newTerms(), over: make(chan struct{})}
 	if cfg.Listener == nil {
-		g.alone = &alone{machine: cfg.Machine}
+		g.alone = &singleMember{machine: cfg.Machine}
 		g.terms.begin(g.terms.announce())
 		return g, nil
 	}
@@ -67,12 +67,12 @@ func Start(cfg Config) (*Group, error) {
 		g.addr = cfg.Listener.Addr().String()
 	}
 	g.room = make(chan struct{}, maxProposals)
-	g.stream = newStream(cfg.Listener, g.addr, pinned.New(cfg.Seed, protocol), refusal(logger))
+	g.stream = newStream(cfg.Listener, g.addr, pinned.New(cfg.Seed, protocol), rejectionLogger(logger))
 	g.stream.route = cfg.route
 	g.wire = newTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Logger: logger, Stream: g.stream, MaxPool: 2, Timeout: answer, MsgpackUseNewTimeFormat: true,
-		// One after the other: each batch takes all that has come meanwhile, and where they
-		// overlap raft takes a connection that breaks for a sign of life.
+		Logger: logger, Stream: g.stream, MaxPool: 2, Timeout: rpcTimeout, MsgpackUseNewTimeFormat: true,
+		// Disable pipelining. Each batch already includes all entries that arrived in the meantime, and with
+		// pipelining Raft counts a broken connection as contact with the follower.
 		MaxRPCsInFlight: 1,
 	}))
 	notify := make(chan bool, 1)
@@ -90,7 +90,7 @@ func (g *Group) startRaft(cfg Config, logger hclog.Logger, notify chan<- bool) e
 	g.log = raft.NewInmemStore()
 	if len(cfg.Members) > 0 {
 		var first raft.Configuration
-		for _, name := range slices.Sorted(maps.Keys(cfg.Members)) { // alike on all members
+		for _, name := range slices.Sorted(maps.Keys(cfg.Members)) { // same order on all members
 			first.Servers = append(first.Servers, raft.Server{ID: raft.ServerID(name), Address: raft.ServerAddress(cfg.Members[name])})
 		}
 		if err := raft.BootstrapCluster(config, g.log, g.log, snaps, g.wire, first); err != nil {
@@ -102,8 +102,8 @@ func (g *Group) startRaft(cfg Config, logger hclog.Logger, notify chan<- bool) e
 	return err
 }
 
-// refusal logs who was refused, at most once a minute.
-func refusal(logger hclog.Logger) func(net.Addr, error) {
+// rejectionLogger returns a function that logs rejected connections, at most once per minute.
+func rejectionLogger(logger hclog.Logger) func(net.Addr, error) {
 	var mu sync.Mutex
 	var last time.Time
 	return func(addr net.Addr, why error) {
@@ -111,26 +111,26 @@ func refusal(logger hclog.Logger) func(net.Addr, error) {
 		defer mu.Unlock()
 		if now := time.Now(); last.IsZero() || now.Sub(last) >= time.Minute {
 			last = now
-			logger.Warn("a stranger was refused", "address", addr.String(), "error", why)
+			logger.Warn("rejected an unauthenticated peer", "address", addr.String(), "error", why)
 		}
 	}
 }
 
-// follow begins and ends terms as raft tells, and looks for the leader in time, until the
-// group is closed. Raft stands still until it is heard.
+// follow starts and ends leadership terms as Raft reports them on notify, and triggers timely checks for a dead
+// leader. It runs until the group is closed. Raft blocks until each notification is received.
 func (g *Group) follow(notify <-chan bool) {
-	tick := time.NewTicker(beat)
+	tick := time.NewTicker(minHeartbeat)
 	defer tick.Stop()
 	w := newWatch(time.Now())
 	for {
 		select {
 		case now := <-tick.C:
 			if g.raft.State() == raft.Follower && w.due(now, g.raft.LastContact()) {
-				look(g.raft)
+				checkLeader(g.raft)
 			}
 		case leads := <-notify:
 			if !leads {
-				g.wire.setPatient(false)
+				g.wire.setRetrying(false)
 				g.terms.over(ErrNotLeader)
 				continue
 			}
@@ -150,22 +150,22 @@ func (g *Group) follow(notify <-chan bool) {
 	}
 }
 
-// barrier waits until all that was proposed in earlier terms has been applied here. It
-// returns false if this member leads no more.
+// barrier waits until this member has applied all entries from earlier terms. It returns false if this member loses
+// leadership.
 func (g *Group) barrier() bool {
 	retry := time.NewTicker(10 * time.Millisecond)
 	defer retry.Stop()
 	for {
 		err := g.raft.Barrier(0).Error()
-		if err != raft.ErrLeadershipTransferInProgress { // of an earlier term; it ends soon
+		if err != raft.ErrLeadershipTransferInProgress { // a transfer from an earlier term, which ends soon
 			return err == nil
 		}
 		<-retry.C
 	}
 }
 
-// enter begins something that waits for raft, unless the group is closed. It ends with
-// g.calls.Done.
+// enter registers a call that waits for Raft. It returns false if the group is closed. Otherwise the caller must
+// call g.calls.Done.
 func (g *Group) enter() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -175,20 +175,20 @@ func (g *Group) enter() bool {
 	return !g.closed
 }
 
-// Propose adds an entry, and returns what this member's machine has made of it once a
-// majority holds it. Only the leader can: elsewhere it returns ErrNotLeader. When it returns
-// ErrLost the entry may be in force on all members, now, later or never. The entry, of 1 MiB
-// at most, belongs to the group from now on. Entries that one goroutine proposes one after
-// the other are applied in that order; many goroutines may propose at once, which takes
-// hardly longer.
+// Propose appends an entry to the log. Once a majority has stored the entry, it returns the result of this member's
+// Machine.Apply. It returns ErrNotLeader if this member is not the leader. After ErrLost, the entry may have been
+// applied on all members, may be applied later, or may never be applied.
+//
+// The entry must be at most 1 MiB, and the group takes ownership of it. Entries from one goroutine are applied in
+// the order of the calls. Concurrent calls are allowed and add little latency.
 func (g *Group) Propose(ctx context.Context, entry []byte) (any, error) {
-	if err := fits("entry", len(entry), maxEntry); err != nil {
+	if err := checkSize("entry", len(entry), maxEntry); err != nil {
 		return nil, err
 	}
 	if g.alone != nil {
 		return g.alone.propose(ctx, entry)
 	}
-	if ctx.Err() != nil { // else the select below may still choose the room
+	if ctx.Err() != nil { // otherwise the select below could still acquire a token
 		return nil, context.Cause(ctx)
 	}
 	if !g.enter() {
@@ -211,12 +211,12 @@ func (g *Group) Propose(ctx context.Context, entry []byte) (any, error) {
 		return err
 	})
 	if err != nil {
-		return nil, err // what the call still does with the result is nobody's
+		return nil, err // the call may still write result, so don't read it
 	}
 	return result, nil
 }
 
-// call runs something that waits for raft, and returns when it has ended or ctx has.
+// call runs f, which waits for Raft, and returns when f returns or ctx is done.
 func (g *Group) call(ctx context.Context, f func() error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -227,12 +227,12 @@ func (g *Group) call(ctx context.Context, f func() error) error {
 	return g.await(ctx, f)
 }
 
-// await is call after an enter. f runs in any case.
+// await is like call, for callers that have already called enter. It always runs f.
 func (g *Group) await(ctx context.Context, f func() error) error {
 	done := make(chan error, 1)
 	go func() {
 		defer g.calls.Done()
-		done <- verdict(f())
+		done <- translateError(f())
 	}()
 	select {
 	case err := <-done:
@@ -242,8 +242,8 @@ func (g *Group) await(ctx context.Context, f func() error) error {
 	}
 }
 
-// verdict is what raft says, as callers know it.
-func verdict(err error) error {
+// translateError maps a Raft error to this package's errors.
+func translateError(err error) error {
 	switch {
 	case err == nil:
 		return nil
@@ -255,15 +255,15 @@ func verdict(err error) error {
 	return err
 }
 
-// Lead waits until this member leads and has applied all that came before, and returns the
-// term: a context that ends when it leads no more, 0.65 s after it was cut off from the
-// majority at the latest. A member whose process was stopped for longer notices when it goes
-// on; whatever it proposes then is refused by the others.
+// Lead blocks until this member is the leader and has applied all earlier entries. It returns a context for the
+// term, which is canceled when the member loses leadership. That happens at most 0.65 s after the member is
+// partitioned from the majority. If the process was suspended for longer, the context is canceled when it resumes,
+// and the other members reject its proposals.
 func (g *Group) Lead(ctx context.Context) (term context.Context, err error) {
 	return g.terms.wait(ctx)
 }
 
-// Leader returns the name of the member that leads as far as this one knows, or "".
+// Leader returns the name of the leader as known to this member, or "" if there is none.
 func (g *Group) Leader() string {
 	if g.alone != nil {
 		return g.self
@@ -272,7 +272,7 @@ func (g *Group) Leader() string {
 	return string(id)
 }
 
-// Members returns all members' addresses by name, as far as this one knows.
+// Members returns the addresses of all members by name, as known to this member.
 func (g *Group) Members() map[string]string {
 	members := map[string]string{}
 	if g.alone != nil {
@@ -285,7 +285,7 @@ func (g *Group) Members() map[string]string {
 	return members
 }
 
-// Voters returns the names of those members that count for the majority, sorted.
+// Voters returns the sorted names of the members that count toward the quorum.
 func (g *Group) Voters() (names []string) {
 	if g.alone != nil {
 		return []string{g.self}
@@ -299,10 +299,9 @@ func (g *Group) Voters() (names []string) {
 	return names
 }
 
-// Close ends this member's part. The others miss it as if it had died: a leader that leaves
-// on purpose calls Transfer before, one that won't be back is removed. What waits returns
-// ErrLost or ErrClosed. It takes 0.7 s at most, and as long as the machine needs for
-// what it was given.
+// Close shuts down this member. To the other members this looks like a crash, so a leader should call Transfer
+// first, and a member that will not return should be removed. Pending calls return ErrLost or ErrClosed. Close
+// takes at most 0.7 s, plus the time that the Machine needs to finish its work.
 func (g *Group) Close() error {
 	g.mu.Lock()
 	first := !g.closed
@@ -318,10 +317,10 @@ func (g *Group) Close() error {
 		close(g.over)
 		return nil
 	}
-	// Raft forgets what it has not applied when it is shut down, and who waits for that
-	// would wait for ever. So it is cut off first, and loses the lease.
+	// On shutdown Raft drops unapplied entries, and callers waiting for them would block forever. So disconnect
+	// first, which makes the leader lose its lease and fail those calls.
 	g.stream.cutOff()
-	g.wire.endPatience()
+	g.wire.stopRetrying()
 	g.calls.Wait()
 	err := g.raft.Shutdown().Error()
 	g.closeWire()
@@ -330,7 +329,7 @@ func (g *Group) Close() error {
 	return err
 }
 
-// closeWire ends raft's transport after the stream was cut off.
+// closeWire closes Raft's transport. The stream must already be cut off.
 func (g *Group) closeWire() {
 	_ = g.wire.Close()
 	g.wire.CloseStreams()

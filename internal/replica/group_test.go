@@ -278,15 +278,15 @@ func TestBadConfig(t *testing.T) {
 	two := map[string]string{"a": "127.0.0.1:1", "b": "127.0.0.1:2"}
 	good := Config{Self: "a", Members: two, Seed: testSeed, Machine: newSequence()}
 	for want, change := range map[string]func(*Config){
-		"a member needs a name":                                   func(c *Config) { c.Self = "" },
-		"a member needs a machine":                                func(c *Config) { c.Machine = nil },
-		`member "c" is not among the members`:                     func(c *Config) { c.Self = "c" },
-		"seed of 3 bytes: it takes 32":                            func(c *Config) { c.Seed = []byte("abc") },
-		`member "b" at "b:0": it takes a name and HOST:PORT`:      func(c *Config) { c.Members = map[string]string{"a": "a:1", "b": "b:0"} },
-		`members "a" and "b" have the same address a:1`:           func(c *Config) { c.Members = map[string]string{"a": "a:1", "b": "a:1"} },
-		`member "a" has 1 peers and no listener`:                  func(c *Config) { c.Listener = nil },
-		`member "b" at "here": it takes a name and HOST:PORT`:     func(c *Config) { c.Members = map[string]string{"a": "a:1", "b": "here"} },
-		`member "" at "127.0.0.1:2": it takes a name and HOST:PO`: func(c *Config) { c.Members = map[string]string{"a": "a:1", "": "127.0.0.1:2"} },
+		"a member needs a name":                               func(c *Config) { c.Self = "" },
+		"a member needs a state machine":                      func(c *Config) { c.Machine = nil },
+		`member "c" is not among the members`:                 func(c *Config) { c.Self = "c" },
+		"seed of 3 bytes: want 32":                            func(c *Config) { c.Seed = []byte("abc") },
+		`member "b" at "b:0": want a name and HOST:PORT`:      func(c *Config) { c.Members = map[string]string{"a": "a:1", "b": "b:0"} },
+		`members "a" and "b" have the same address a:1`:       func(c *Config) { c.Members = map[string]string{"a": "a:1", "b": "a:1"} },
+		`member "a" has 1 peers and no listener`:              func(c *Config) { c.Listener = nil },
+		`member "b" at "here": want a name and HOST:PORT`:     func(c *Config) { c.Members = map[string]string{"a": "a:1", "b": "here"} },
+		`member "" at "127.0.0.1:2": want a name and HOST:PO`: func(c *Config) { c.Members = map[string]string{"a": "a:1", "": "127.0.0.1:2"} },
 	} {
 		c := good
 		l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -11,16 +11,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// changeBound is how long a change of members may wait for an earlier one, and until members
-// have heard of it.
+// changeBound limits how long a membership change waits for an earlier change, and for members to replicate it.
 const changeBound = 10 * time.Second
 
-// errAlone is what a group of one says when it is to change.
-var errAlone = errors.New("the group is this member alone: start it with a listener")
+// errAlone is returned for membership changes in a group that has no listener.
+var errAlone = errors.New("the group is limited to this member: start it with a listener")
 
-// Add adds a member that was started without members. It takes the state first, and counts
-// for the majority from then on: one that can't be reached costs nothing. Only the leader
-// can. Adding again what is there changes nothing, and goes on with what was left half done.
+// Add adds a member that was started with an empty Config.Members. The member becomes a voter only after it has
+// caught up, so an unreachable member does not affect the quorum. Only the leader can call Add. Add is idempotent,
+// and calling it again completes an interrupted addition.
 func (g *Group) Add(ctx context.Context, name, addr string) error {
 	if g.alone != nil {
 		return errAlone
@@ -36,12 +35,12 @@ func (g *Group) Add(ctx context.Context, name, addr string) error {
 	for _, s := range g.raft.GetConfiguration().Configuration().Servers {
 		switch {
 		case s.ID == id && s.Address != at:
-			return fmt.Errorf("member %q is at %s: a new one needs a name of its own", name, s.Address)
+			return fmt.Errorf("member %q is at %s: a new member needs a new name", name, s.Address)
 		case s.ID == id && s.Suffrage == raft.Voter:
 			return nil
 		}
 	}
-	if err := g.stream.try(ctx, addr); err != nil {
+	if err := g.stream.probe(ctx, addr); err != nil {
 		return fmt.Errorf("member %q can't be reached: %w", name, err)
 	}
 	g.wire.setGone(id, false)
@@ -49,32 +48,32 @@ func (g *Group) Add(ctx context.Context, name, addr string) error {
 	if err != nil {
 		return err
 	}
-	if err := g.hold(ctx, term, id, index); err != nil {
-		return fmt.Errorf("member %q has not taken the state: %w", name, err)
+	if err := g.awaitIndex(ctx, term, id, index); err != nil {
+		return fmt.Errorf("member %q has not caught up: %w", name, err)
 	}
 	index, err = g.change(ctx, func() raft.IndexFuture { return g.raft.AddVoter(id, at, 0, changeBound) })
 	if err != nil {
 		return err
 	}
-	// A majority may be this member and the new one. If this one died now, the others could
-	// not elect the new one, of which they don't know. So it waits for those that live.
-	heard, cancel := context.WithTimeout(ctx, answer)
+	// This member and the new one may already form a majority. If this member died now, the others could not elect
+	// the new member, which they don't know about yet. So wait until all live members have the change.
+	heard, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()
 	for _, s := range g.raft.GetConfiguration().Configuration().Servers {
-		if g.wire.answers(s.ID) {
-			_ = g.hold(heard, term, s.ID, index) // else it has stopped living
+		if g.wire.responsive(s.ID) {
+			_ = g.awaitIndex(heard, term, s.ID, index) // on error, the member has died
 		}
 	}
 	return nil
 }
 
-// hold waits until a member holds an entry, as long as this one leads.
-func (g *Group) hold(ctx, term context.Context, id raft.ServerID, index uint64) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, changeBound, fmt.Errorf("%v have passed", changeBound))
+// awaitIndex waits until member id has stored the entry at index, or this member loses leadership.
+func (g *Group) awaitIndex(ctx, term context.Context, id raft.ServerID, index uint64) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, changeBound, fmt.Errorf("timed out after %v", changeBound))
 	defer cancel()
 	stop := context.AfterFunc(term, cancel)
 	defer stop()
-	if err := g.wire.hold(ctx, id, index); err != nil {
+	if err := g.wire.awaitIndex(ctx, id, index); err != nil {
 		if term.Err() != nil {
 			err = context.Cause(term)
 		}
@@ -83,8 +82,8 @@ func (g *Group) hold(ctx, term context.Context, id raft.ServerID, index uint64) 
 	return nil
 }
 
-// Remove removes a member, dead or alive; what is not there is removed already. Only the
-// leader can, also itself: then another is elected.
+// Remove removes a member, whether it is alive or dead. Removing an unknown member does nothing. Only the leader
+// can call Remove. If it removes itself, another leader is elected.
 func (g *Group) Remove(ctx context.Context, name string) error {
 	if g.alone != nil {
 		return errAlone
@@ -102,7 +101,7 @@ func (g *Group) Remove(ctx context.Context, name string) error {
 	return err
 }
 
-// change changes the members, and returns the entry that did.
+// change performs a membership change and returns the index of its log entry.
 func (g *Group) change(ctx context.Context, begin func() raft.IndexFuture) (uint64, error) {
 	var index uint64
 	err := g.call(ctx, func() error {
@@ -110,7 +109,7 @@ func (g *Group) change(ctx context.Context, begin func() raft.IndexFuture) (uint
 		err := f.Error()
 		switch {
 		case errors.Is(err, raft.ErrEnqueueTimeout):
-			return fmt.Errorf("an earlier change of members takes more than %v: %w", changeBound, err)
+			return fmt.Errorf("an earlier membership change is taking more than %v: %w", changeBound, err)
 		case err == nil:
 			index = f.Index()
 		}
@@ -122,8 +121,8 @@ func (g *Group) change(ctx context.Context, begin func() raft.IndexFuture) (uint
 	return index, nil
 }
 
-// Transfer hands leadership to another member that lives, and returns when this one leads no
-// more. Only the leader can; where no other member takes over it goes on leading.
+// Transfer hands leadership to another live member, and returns once this member has stepped down. Only the leader
+// can call Transfer. If no other member takes over, this member remains the leader.
 func (g *Group) Transfer(ctx context.Context) error {
 	if g.alone != nil {
 		return errAlone
@@ -132,19 +131,19 @@ func (g *Group) Transfer(ctx context.Context) error {
 		return ErrNotLeader
 	}
 	return g.call(ctx, func() error {
-		// Raft asks for entries to be sent until the other has all of them, and could not
-		// give up while that waits for a heartbeat.
-		g.wire.setPatient(false)
-		defer func() { g.wire.setPatient(g.raft.State() == raft.Leader) }()
-		err := errors.New("none answers")
+		// Raft sends entries until the target has caught up, and could not abort the transfer while a send is
+		// waiting for a heartbeat.
+		g.wire.setRetrying(false)
+		defer func() { g.wire.setRetrying(g.raft.State() == raft.Leader) }()
+		err := errors.New("no member responds")
 		for _, s := range g.raft.GetConfiguration().Configuration().Servers {
-			if ctx.Err() != nil || !g.wire.answers(s.ID) {
+			if ctx.Err() != nil || !g.wire.responsive(s.ID) {
 				continue
 			}
 			if err = g.raft.LeadershipTransferToServer(s.ID, s.Address).Error(); err == nil {
 				return nil
 			}
 		}
-		return fmt.Errorf("no member takes over: %w", err)
+		return fmt.Errorf("no member took over leadership: %w", err)
 	})
 }

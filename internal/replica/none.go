@@ -7,48 +7,48 @@ import (
 	"errors"
 )
 
-var errNone = errors.New("this binary only trains, and has no raft")
+var errNone = errors.New("this training-only binary was built without Raft")
 
-// Group is of nobody: build tag train leaves raft out, as only jobs without a launcher need it.
+// Group is a stub. The train build tag omits Raft, because only jobs without a launcher need it.
 type Group struct{}
 
-// Start refuses.
+// Start always fails in this build.
 func Start(cfg Config) (*Group, error) {
 	if cfg.Listener != nil {
-		_ = cfg.Listener.Close() // the cause is what counts
+		_ = cfg.Listener.Close() // errNone takes precedence
 	}
 	return nil, errNone
 }
 
-// Propose refuses, as the other methods do.
+// Propose always fails in this build.
 func (*Group) Propose(context.Context, []byte) (any, error) { return nil, errNone }
 
-// Lead refuses.
+// Lead always fails in this build.
 func (*Group) Lead(context.Context) (context.Context, error) { return nil, errNone }
 
-// Leader is nobody.
+// Leader returns "".
 func (*Group) Leader() string { return "" }
 
-// Members are none.
+// Members returns nil.
 func (*Group) Members() map[string]string { return nil }
 
-// Voters are none.
+// Voters returns nil.
 func (*Group) Voters() []string { return nil }
 
-// Add refuses.
+// Add always fails in this build.
 func (*Group) Add(context.Context, string, string) error { return errNone }
 
-// Remove refuses.
+// Remove always fails in this build.
 func (*Group) Remove(context.Context, string) error { return errNone }
 
-// Transfer refuses.
+// Transfer always fails in this build.
 func (*Group) Transfer(context.Context) error { return errNone }
 
-// Position is that of no log.
+// Position returns the zero Position.
 func (*Group) Position() Position { return Position{} }
 
-// Recover refuses.
+// Recover always fails in this build.
 func (*Group) Recover() error { return errNone }
 
-// Close has nothing to end.
+// Close does nothing.
 func (*Group) Close() error { return nil }

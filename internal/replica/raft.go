@@ -9,13 +9,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// raft is the configuration as raft takes it. It tells on notify when this member leads.
+// raft returns the Raft library's configuration. Raft reports leadership changes on notify.
 func (c Config) raft(logger hclog.Logger, notify chan<- bool) *raft.Config {
 	r := raft.DefaultConfig()
 	r.LocalID = raft.ServerID(c.Self)
-	r.HeartbeatTimeout, r.ElectionTimeout, r.LeaderLeaseTimeout, r.CommitTimeout = silence, silence+1, lease, beat // election: see look
+	r.HeartbeatTimeout, r.ElectionTimeout = heartbeatTimeout, heartbeatTimeout+1 // see checkLeader for the +1
+	r.LeaderLeaseTimeout, r.CommitTimeout = leaderLease, minHeartbeat
 	r.MaxAppendEntries = maxBatch
-	r.ShutdownOnRemove = false // the caller closes it
+	r.ShutdownOnRemove = false // the caller closes the member
 	r.SnapshotInterval, r.SnapshotThreshold, r.TrailingLogs = snapshotEvery, snapshotAfter, trailing
 	r.NotifyCh = notify
 	r.NoLegacyTelemetry = true
@@ -23,7 +24,7 @@ func (c Config) raft(logger hclog.Logger, notify chan<- bool) *raft.Config {
 	return r
 }
 
-// logger is where raft writes to.
+// logger returns the logger for Raft.
 func (c Config) logger() hclog.Logger {
 	if c.Log == nil {
 		return hclog.NewNullLogger()
@@ -31,7 +32,7 @@ func (c Config) logger() hclog.Logger {
 	return hclog.New(&hclog.LoggerOptions{Name: "raft", Level: hclog.Info, Output: c.Log})
 }
 
-// applier is a Machine as raft sees it.
+// applier adapts a Machine to raft.FSM.
 type applier struct{ machine Machine }
 
 func (a applier) Apply(l *raft.Log) any { return a.machine.Apply(l.Index, l.Data) }
@@ -41,7 +42,7 @@ func (a applier) Snapshot() (raft.FSMSnapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	return taken(state), nil
+	return fsmSnapshot(state), nil
 }
 
 func (a applier) Restore(r io.ReadCloser) error {
@@ -52,14 +53,14 @@ func (a applier) Restore(r io.ReadCloser) error {
 	return a.machine.Restore(state)
 }
 
-// taken is a state that is to be kept.
-type taken []byte
+// fsmSnapshot is an encoded state that implements raft.FSMSnapshot.
+type fsmSnapshot []byte
 
-func (t taken) Persist(s raft.SnapshotSink) error {
+func (t fsmSnapshot) Persist(s raft.SnapshotSink) error {
 	if _, err := s.Write(t); err != nil {
 		return err
 	}
 	return s.Close()
 }
 
-func (taken) Release() {}
+func (fsmSnapshot) Release() {}

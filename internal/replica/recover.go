@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Position is how far this member's log goes, and who votes as far as that tells.
+// Position returns the end of this member's log, and the voters according to that log.
 func (g *Group) Position() (p Position) {
 	if g.alone != nil {
 		return Position{Voters: []string{g.self}}
@@ -19,18 +19,19 @@ func (g *Group) Position() (p Position) {
 	for _, last := range []string{"last_snapshot", "last_log"} {
 		if index, _ := strconv.ParseUint(stats[last+"_index"], 10, 64); index >= p.Index {
 			p.Index = index
-			p.Term, _ = strconv.ParseUint(stats[last+"_term"], 10, 64) // raft wrote a number
+			p.Term, _ = strconv.ParseUint(stats[last+"_term"], 10, 64) // Raft always formats a valid number
 		}
 	}
 	p.Voters = g.Voters()
 	return p
 }
 
-// Recover makes this member the only one, so that it leads about a second later and can add others.
-// Entries that only the dead held are lost, even committed ones.
+// Recover forces this member to be the only member after a loss of quorum. It becomes the leader about a second
+// later and can then add members. Entries that only the dead members had stored are lost, even if they were
+// committed.
 //
-// The caller must know that the quorum is dead, not cut off, and that no survivor's log is newer.
-// Otherwise two members lead.
+// The caller must ensure that the majority is dead rather than partitioned, and that no survivor has a newer log.
+// Otherwise there can be two leaders.
 func (g *Group) Recover() error {
 	if g.alone != nil {
 		return errAlone
@@ -43,8 +44,8 @@ func (g *Group) Recover() error {
 	if last.Index == 0 {
 		return errors.New("this member was never added, and has no state")
 	}
-	// A configuration counts as soon as it is in the log (Ongaro's thesis, section 4.1). The member sends
-	// itself one, because raft.RecoverCluster needs a restart and would apply entries twice.
+	// A configuration takes effect as soon as it is in the log (Ongaro's thesis, section 4.1). The member sends
+	// itself a configuration entry, because raft.RecoverCluster requires a restart and would apply entries twice.
 	self := raft.Server{ID: raft.ServerID(g.self), Address: raft.ServerAddress(g.addr)}
 	entry := raft.Log{
 		Index: last.Index + 1, Term: g.raft.CurrentTerm() + 1, Type: raft.LogConfiguration,
@@ -59,7 +60,7 @@ func (g *Group) Recover() error {
 		return fmt.Errorf("member %s: %w", g.self, err)
 	}
 	if !response.Success {
-		return fmt.Errorf("member %s: its log has changed meanwhile", g.self)
+		return fmt.Errorf("member %s: its log changed during recovery", g.self)
 	}
 	return nil
 }

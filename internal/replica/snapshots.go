@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// snapshots keeps the newest snapshot in memory. One that is being written is not seen
-// before it is whole, and never replaces a newer one.
+// snapshots stores the newest snapshot in memory. A snapshot becomes visible only when it is complete, and never
+// replaces a newer one.
 type snapshots struct {
 	mu     sync.Mutex
 	newest *snapshot
@@ -20,11 +20,13 @@ type snapshots struct {
 
 type snapshot struct {
 	meta raft.SnapshotMeta
-	data []byte // not changed any more
+	data []byte // immutable
 }
 
 // Create begins a snapshot.
-func (s *snapshots) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
+func (s *snapshots) Create(
+	version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64, _ raft.Transport,
+) (raft.SnapshotSink, error) {
 	return &sink{store: s, meta: raft.SnapshotMeta{
 		Version: version, ID: fmt.Sprintf("%d-%d", term, index), Index: index, Term: term,
 		Configuration: members, ConfigurationIndex: membersIndex,
@@ -53,7 +55,7 @@ func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return &meta, reader{bytes.NewReader(s.newest.data)}, nil
 }
 
-// reader reads a snapshot, again after a Seek.
+// reader reads a snapshot. It supports Seek, so that a failed transfer can be retried.
 type reader struct{ *bytes.Reader }
 
 func (reader) Close() error { return nil }
@@ -69,14 +71,14 @@ func (s *sink) ID() string    { return s.meta.ID }
 func (s *sink) Cancel() error { return nil }
 
 func (s *sink) Write(p []byte) (int, error) {
-	if err := fits("snapshot", len(s.data)+len(p), maxSnapshot); err != nil {
+	if err := checkSize("snapshot", len(s.data)+len(p), maxSnapshot); err != nil {
 		return 0, err
 	}
 	s.data = append(s.data, p...)
 	return len(p), nil
 }
 
-// Close makes it the newest.
+// Close stores the snapshot, unless a newer one exists.
 func (s *sink) Close() error {
 	s.meta.Size = int64(len(s.data))
 	s.store.mu.Lock()

@@ -143,13 +143,13 @@ func TestPatience(t *testing.T) {
 		}
 		return nil
 	}
-	if err := w.insist("b", send); err != failed || sent != 1 {
+	if err := w.retry("b", send); err != failed || sent != 1 {
 		t.Errorf("while it doesn't lead: %v after %d tries", err, sent)
 	}
-	w.setPatient(true)
+	w.setRetrying(true)
 	sent = 0
 	done := make(chan error, 1)
-	go func() { done <- w.insist("b", send) }()
+	go func() { done <- w.retry("b", send) }()
 	waits := func() bool {
 		w.mu.Lock()
 		defer w.mu.Unlock()
@@ -168,22 +168,22 @@ func TestPatience(t *testing.T) {
 		what string
 		do   func()
 	}{
-		{"it leads no more", func() { w.setPatient(false) }},
+		{"it leads no more", func() { w.setRetrying(false) }},
 		{"the member is removed", func() { w.setGone("b", true) }},
-		{"it is closed", func() { w.endPatience() }},
+		{"it is closed", func() { w.stopRetrying() }},
 	} {
 		w.setGone("b", false)
-		w.setPatient(true)
+		w.setRetrying(true)
 		sent = 0
-		go func() { done <- w.insist("b", send) }()
+		go func() { done <- w.retry("b", send) }()
 		eventually(t, "it waits", waits)
 		end.do()
 		if err := <-done; err != failed || sent != 1 {
 			t.Errorf("%s: %v after %d tries", end.what, err, sent)
 		}
 	}
-	w.setPatient(true)
-	if err := w.insist("b", func() error { return failed }); err != failed {
+	w.setRetrying(true)
+	if err := w.retry("b", func() error { return failed }); err != failed {
 		t.Errorf("when it is closed: %v", err)
 	}
 }

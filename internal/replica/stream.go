@@ -19,29 +19,29 @@ import (
 	"github.com/gorun-ml/gorun/internal/pinned"
 )
 
-// maxLinks bounds the connections that other members have to this one. Each needs about
-// five; one too many ends the oldest, whose other end has probably gone long ago.
+// maxLinks limits inbound connections from other members. Each member needs about five. At the limit, the oldest
+// connection is closed, because its peer is probably long gone.
 const maxLinks = 256
 
-// stream is a member's connections: where raft's transport gets them from.
+// stream manages a member's connections and provides them to Raft's transport.
 type stream struct {
 	listener *pinned.Listener
 	ends     pinned.Ends
 	addr     address
-	route    func(string) string // nil, but in tests
+	route    func(string) string // nil except in tests
 
-	ctx  context.Context // ends when the member is cut off
+	ctx  context.Context // canceled by cutOff
 	cut  context.CancelFunc
-	over chan struct{} // closed when raft's transport is closed
+	over chan struct{} // closed when Raft's transport is closed
 	once sync.Once
 
 	mu       sync.Mutex
-	links    map[*link]struct{} // all that are open
-	accepted []*link            // those that others have made, in the order of their coming
-	handled  sync.WaitGroup     // accepted ones that raft's transport has not let go
+	links    map[*link]struct{} // all open connections
+	accepted []*link            // inbound connections, oldest first
+	handled  sync.WaitGroup     // inbound connections that Raft's transport has not closed yet
 }
 
-// address is where the others reach this member.
+// address is the address at which other members reach this member.
 type address string
 
 func (address) Network() string  { return "tcp" }
@@ -56,18 +56,18 @@ func newStream(l net.Listener, addr string, ends pinned.Ends, refused func(net.A
 	return s
 }
 
-// Accept returns the next connection of another member.
+// Accept returns the next inbound connection from another member.
 func (s *stream) Accept() (net.Conn, error) {
 	c, err := s.listener.Accept()
 	if err != nil {
-		<-s.over // until then it would be called again and again
+		<-s.over // block, or Raft would call Accept in a busy loop
 		return nil, err
 	}
-	l := &link{Conn: c, stream: s, theirs: true}
+	l := &link{Conn: c, stream: s, inbound: true}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.accepted) == maxLinks {
-		s.accepted[0].breakOff() // its goroutine notices
+		s.accepted[0].abort() // the connection's goroutine cleans up
 		s.accepted = slices.Delete(s.accepted, 0, 1)
 	}
 	s.accepted = append(s.accepted, l)
@@ -98,9 +98,9 @@ func (s *stream) dial(ctx context.Context, addr string) (*tls.Conn, error) {
 	return s.ends.Dial(ctx, addr)
 }
 
-// try connects to another member, and leaves it at that.
-func (s *stream) try(ctx context.Context, addr string) error {
-	ctx, cancel := context.WithTimeout(ctx, answer)
+// probe checks that the member at addr accepts connections.
+func (s *stream) probe(ctx context.Context, addr string) error {
+	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()
 	stop := context.AfterFunc(s.ctx, cancel)
 	defer stop()
@@ -111,15 +111,15 @@ func (s *stream) try(ctx context.Context, addr string) error {
 	return c.NetConn().Close()
 }
 
-// admit counts a link in, or breaks it off where the member has been cut off.
+// admit registers l, and closes it immediately if the stream has been cut off.
 func (s *stream) admit(l *link) {
 	s.links[l] = struct{}{}
 	if s.ctx.Err() != nil {
-		l.breakOff()
+		l.abort()
 	}
 }
 
-// Addr is where the others reach this member.
+// Addr returns the address at which other members reach this member.
 func (s *stream) Addr() net.Addr { return s.addr }
 
 // Close is called by raft's transport.
@@ -128,38 +128,37 @@ func (s *stream) Close() error {
 	return nil
 }
 
-// cutOff ends all connections for good. Raft goes on, like a member whose cable was pulled.
+// cutOff permanently closes all connections. Raft keeps running as if the member were partitioned.
 func (s *stream) cutOff() {
 	s.cut()
-	_ = s.listener.Close() // only its port could be left
+	_ = s.listener.Close() // at worst, the port stays open
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for l := range s.links {
-		l.breakOff()
+		l.abort()
 	}
 }
 
-// join waits until raft's transport, which has been closed, has let go of all it accepted.
+// join waits until Raft's transport, which must be closed, has released all inbound connections.
 func (s *stream) join() { s.handled.Wait() }
 
-// link is one connection, whose frames are bounded. Raft's transport reads a request and
-// answers it, or asks and reads the answer, so that what was read since the last write is a
-// frame, and a part of the next one at most.
+// A link is a connection with a limit on frame size. Raft's transport alternates between reading and writing, so
+// the bytes read since the last write are one frame plus at most part of the next.
 type link struct {
 	net.Conn
-	stream *stream
-	theirs bool // made by the other end
-	unread atomic.Int64
-	once   sync.Once
+	stream  *stream
+	inbound bool // accepted rather than dialed
+	unread  atomic.Int64
+	once    sync.Once
 }
 
 func (l *link) Read(p []byte) (int, error) {
 	n, err := l.Conn.Read(p)
 	if l.unread.Add(int64(n)) > maxFrame {
-		l.breakOff()
+		l.abort()
 		return 0, fmt.Errorf("frame of more than %d MiB from %v", maxFrame>>20, l.RemoteAddr())
 	}
-	if errors.Is(err, net.ErrClosed) { // by this end, which knows
+	if errors.Is(err, net.ErrClosed) { // closed locally, so not worth reporting
 		err = io.EOF
 	}
 	return n, err
@@ -170,15 +169,15 @@ func (l *link) Write(p []byte) (int, error) {
 	return l.Conn.Write(p)
 }
 
-// Close is called by raft's transport, when it lets go of the link.
+// Close is called by Raft's transport when it releases the link.
 func (l *link) Close() error {
-	l.breakOff()
+	l.abort()
 	l.once.Do(func() {
 		s := l.stream
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		delete(s.links, l)
-		if l.theirs {
+		if l.inbound {
 			if i := slices.Index(s.accepted, l); i >= 0 {
 				s.accepted = slices.Delete(s.accepted, i, i+1)
 			}
@@ -188,9 +187,9 @@ func (l *link) Close() error {
 	return nil
 }
 
-// breakOff ends the connection below TLS, whose parting words could wait for 5 s.
-func (l *link) breakOff() {
+// abort closes the underlying TCP connection, because a TLS close could block for 5 s.
+func (l *link) abort() {
 	if t, ok := l.Conn.(*tls.Conn); ok {
-		_ = t.NetConn().Close() // nobody waits for what it still had to say
+		_ = t.NetConn().Close() // unsent data is not needed
 	}
 }

@@ -7,19 +7,19 @@ import (
 	"sync"
 )
 
-// terms are the times in which this member leads, one after the other.
+// terms tracks the successive periods in which this member is the leader.
 type terms struct {
 	mu      sync.Mutex
-	number  int             // of the newest that has begun, or may begin yet
-	now     context.Context // the present one; nil while this member doesn't lead
+	number  int             // number of the newest term that has begun or been announced
+	now     context.Context // context of the current term; nil while this member is not the leader
 	end     context.CancelCauseFunc
-	changed chan struct{} // closed when one begins, or none will any more
-	err     error         // why none will
+	changed chan struct{} // closed when a term begins or terms is closed
+	err     error         // why terms was closed
 }
 
 func newTerms() *terms { return &terms{changed: make(chan struct{})} }
 
-// announce returns the number of a term that will begin, unless it is over before that.
+// announce reserves and returns the number of the next term. Calling over cancels the reservation.
 func (t *terms) announce() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -27,7 +27,7 @@ func (t *terms) announce() int {
 	return t.number
 }
 
-// begin begins the term of a number.
+// begin starts the announced term with the given number, unless it has been canceled.
 func (t *terms) begin(number int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -39,7 +39,7 @@ func (t *terms) begin(number int) {
 	t.changed = make(chan struct{})
 }
 
-// over ends the present term, and what has been announced.
+// over ends the current term and cancels any announced term.
 func (t *terms) over(cause error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -50,7 +50,7 @@ func (t *terms) over(cause error) {
 	}
 }
 
-// close ends the present term, and all waits.
+// close ends the current term and wakes all waiters.
 func (t *terms) close(cause error) {
 	t.over(cause)
 	t.mu.Lock()
@@ -61,7 +61,7 @@ func (t *terms) close(cause error) {
 	}
 }
 
-// wait returns the present term, or the next.
+// wait returns the current term, or waits for the next one.
 func (t *terms) wait(ctx context.Context) (context.Context, error) {
 	for {
 		t.mu.Lock()
@@ -81,7 +81,7 @@ func (t *terms) wait(ctx context.Context) (context.Context, error) {
 	}
 }
 
-// present returns the term that has begun and is not over, or nil.
+// present returns the current term, or nil if this member is not the leader.
 func (t *terms) present() context.Context {
 	t.mu.Lock()
 	defer t.mu.Unlock()

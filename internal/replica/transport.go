@@ -11,39 +11,38 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// transport is raft's, but patient. Between tries to send entries to a member that can't be
-// reached raft waits twice as long each time, up to 10 s, and doesn't look whether the
-// member is back: a majority that needs it would stand still for as long. Here such a try
-// waits for the next heartbeat that gets through (they are a quarter of a second apart, at
-// most, when the member is back) and is repeated.
+// transport wraps Raft's transport to retry failed sends promptly. When a member is unreachable, Raft backs off
+// exponentially, up to 10 s, without checking whether the member has returned. A quorum that needs the member would
+// be blocked for that long. Here, a failed send instead waits for the next successful heartbeat and is then
+// retried. Heartbeats are at most 0.25 s apart once the member is back.
 type transport struct {
 	*raft.NetworkTransport
 
-	mu      sync.Mutex
-	patient bool                            // this member leads, and does not hand over
-	ended   bool                            // for good
-	gone    map[raft.ServerID]bool          // removed: nobody waits for them
-	beat    map[raft.ServerID]chan struct{} // closed with the next heartbeat that gets through
-	heard   map[raft.ServerID]time.Time     // when a member has last answered
-	holds   map[raft.ServerID]uint64        // the newest entry that it has taken in this term
-	waiting map[*holding]struct{}           // for members to take entries
-	hurry   chan struct{}                   // closed when patience ends
+	mu          sync.Mutex
+	retrying    bool                            // failed sends are retried; true while this member leads and is not transferring leadership
+	ended       bool                            // retries are permanently disabled
+	gone        map[raft.ServerID]bool          // removed members, whose sends are not retried
+	beat        map[raft.ServerID]chan struct{} // closed at the next successful heartbeat
+	lastContact map[raft.ServerID]time.Time     // time of each member's last response
+	matchIndex  map[raft.ServerID]uint64        // newest entry that each member has stored in this term
+	waiting     map[*indexWaiter]struct{}       // pending awaitIndex calls
+	hurry       chan struct{}                   // closed when retries are disabled
 }
 
 func newTransport(t *raft.NetworkTransport) *transport {
 	return &transport{
 		NetworkTransport: t,
-		gone:             map[raft.ServerID]bool{}, beat: map[raft.ServerID]chan struct{}{}, heard: map[raft.ServerID]time.Time{},
-		holds: map[raft.ServerID]uint64{}, waiting: map[*holding]struct{}{},
+		gone:             map[raft.ServerID]bool{}, beat: map[raft.ServerID]chan struct{}{}, lastContact: map[raft.ServerID]time.Time{},
+		matchIndex: map[raft.ServerID]uint64{}, waiting: map[*indexWaiter]struct{}{},
 		hurry: make(chan struct{}),
 	}
 }
 
-// tries bounds how often in a row something is sent in vain to a member whose heartbeats get
-// through, before raft hears of it.
-const tries = 3
+// maxTries limits consecutive failed sends to a member whose heartbeats succeed. After that, the error is returned
+// to Raft.
+const maxTries = 3
 
-// AppendEntries sends entries, or a heartbeat, and waits for the answer.
+// AppendEntries sends entries or a heartbeat, and waits for the response.
 func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if args.PrevLogEntry == 0 && args.PrevLogTerm == 0 && args.LeaderCommitIndex == 0 && len(args.Entries) == 0 {
 		err := t.NetworkTransport.AppendEntries(id, addr, args, resp)
@@ -52,21 +51,24 @@ func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, arg
 		}
 		return err
 	}
-	err := t.insist(id, func() error {
-		*resp = raft.AppendEntriesResponse{} // of what a broken connection has left
+	err := t.retry(id, func() error {
+		*resp = raft.AppendEntriesResponse{} // discard any partial response from a broken connection
 		return t.NetworkTransport.AppendEntries(id, addr, args, resp)
 	})
 	if err == nil && resp.Success {
-		t.took(id, args.PrevLogEntry+uint64(len(args.Entries)))
+		t.replicated(id, args.PrevLogEntry+uint64(len(args.Entries)))
 	}
 	return err
 }
 
 // InstallSnapshot sends a snapshot, and waits until it has been restored.
-func (t *transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	return t.insist(id, func() error {
+func (t *transport) InstallSnapshot(
+	id raft.ServerID, addr raft.ServerAddress,
+	args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader,
+) error {
+	return t.retry(id, func() error {
 		*resp = raft.InstallSnapshotResponse{}
-		if s, ok := data.(io.Seeker); ok { // ours are
+		if s, ok := data.(io.Seeker); ok { // always true for this package's snapshots
 			if _, err := s.Seek(0, io.SeekStart); err != nil {
 				return err
 			}
@@ -75,20 +77,20 @@ func (t *transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, a
 	})
 }
 
-// insist sends something, again after the next heartbeat where it failed.
-func (t *transport) insist(id raft.ServerID, send func() error) error {
+// retry calls send, and after a failure calls it again once a heartbeat succeeds.
+func (t *transport) retry(id raft.ServerID, send func() error) error {
 	err := send()
-	for n := 1; err != nil && n < tries && t.wait(id); n++ {
+	for n := 1; err != nil && n < maxTries && t.wait(id); n++ {
 		err = send()
 	}
 	return err
 }
 
-// wait waits for the next heartbeat to a member. It returns false when it is not worth
-// waiting for it any longer.
+// wait waits for the next successful heartbeat to a member. It returns false if retries are disabled or the member
+// was removed.
 func (t *transport) wait(id raft.ServerID) bool {
 	t.mu.Lock()
-	if !t.patient || t.gone[id] {
+	if !t.retrying || t.gone[id] {
 		t.mu.Unlock()
 		return false
 	}
@@ -102,43 +104,43 @@ func (t *transport) wait(id raft.ServerID) bool {
 	case <-beat:
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		return t.patient && !t.gone[id]
+		return t.retrying && !t.gone[id]
 	case <-hurry:
 		return false
 	}
 }
 
-// reached wakes who waits for a member.
+// reached records a successful heartbeat and wakes the sends that are waiting for the member.
 func (t *transport) reached(id raft.ServerID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.heard[id] = time.Now()
+	t.lastContact[id] = time.Now()
 	if beat := t.beat[id]; beat != nil {
 		close(beat)
 		delete(t.beat, id)
 	}
 }
 
-// answers says whether a member has answered within the lease.
-func (t *transport) answers(id raft.ServerID) bool {
+// responsive reports whether a member has responded within leaderLease.
+func (t *transport) responsive(id raft.ServerID) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	last, ok := t.heard[id]
-	return ok && time.Since(last) < lease
+	last, ok := t.lastContact[id]
+	return ok && time.Since(last) < leaderLease
 }
 
-// holding is a wait until a member holds an entry.
-type holding struct {
+// An indexWaiter represents a pending awaitIndex call.
+type indexWaiter struct {
 	id    raft.ServerID
 	index uint64
 	done  chan struct{}
 }
 
-// hold waits until a member holds an entry, and so all before it.
-func (t *transport) hold(ctx context.Context, id raft.ServerID, index uint64) error {
-	h := &holding{id, index, make(chan struct{})}
+// awaitIndex waits until a member has stored all entries up to index.
+func (t *transport) awaitIndex(ctx context.Context, id raft.ServerID, index uint64) error {
+	h := &indexWaiter{id, index, make(chan struct{})}
 	t.mu.Lock()
-	if t.holds[id] >= index {
+	if t.matchIndex[id] >= index {
 		close(h.done)
 	} else {
 		t.waiting[h] = struct{}{}
@@ -155,12 +157,12 @@ func (t *transport) hold(ctx context.Context, id raft.ServerID, index uint64) er
 	}
 }
 
-// took tells that a member has taken all entries up to one.
-func (t *transport) took(id raft.ServerID, index uint64) {
+// replicated records that a member has stored all entries up to index.
+func (t *transport) replicated(id raft.ServerID, index uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.heard[id] = time.Now()
-	t.holds[id] = index
+	t.lastContact[id] = time.Now()
+	t.matchIndex[id] = index
 	for h := range t.waiting {
 		if h.id == id && h.index <= index {
 			close(h.done)
@@ -169,38 +171,38 @@ func (t *transport) took(id raft.ServerID, index uint64) {
 	}
 }
 
-// beginTerm begins patience, when this member begins to lead.
+// beginTerm enables retries when this member becomes the leader.
 func (t *transport) beginTerm() {
 	t.mu.Lock()
-	clear(t.holds) // of another term; it comes anew with the next sign of life
+	clear(t.matchIndex) // stale; the next successful append sets the index again
 	t.mu.Unlock()
-	t.setPatient(true)
+	t.setRetrying(true)
 }
 
-// setPatient begins or ends patience.
-func (t *transport) setPatient(patient bool) {
+// setRetrying enables or disables retries.
+func (t *transport) setRetrying(retrying bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.patient == patient || t.ended {
+	if t.retrying == retrying || t.ended {
 		return
 	}
-	t.patient = patient
-	if patient {
+	t.retrying = retrying
+	if retrying {
 		t.hurry = make(chan struct{})
 	} else {
 		close(t.hurry)
 	}
 }
 
-// endPatience ends it for good.
-func (t *transport) endPatience() {
-	t.setPatient(false)
+// stopRetrying permanently disables retries.
+func (t *transport) stopRetrying() {
+	t.setRetrying(false)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.ended = true
 }
 
-// setGone says whether a member is worth waiting for.
+// setGone records whether a member has been removed. Sends to a removed member are not retried.
 func (t *transport) setGone(id raft.ServerID, gone bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -9,23 +9,24 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// watch says when a follower should look for its leader. Raft does so now and then, so that
-// it misses one only after two to three times its timeout in the worst case, and a new one
-// is elected only when a majority does. Looking in time makes that silence, and a bit that
-// differs from member to member, so that they don't all stand for election at once.
+// A watch schedules a follower's checks for a dead leader. Raft checks only periodically, so in the worst case it
+// detects a dead leader after two to three timeouts, and an election needs a majority to have done so. Timely
+// checks reduce this to heartbeatTimeout plus a random jitter, which keeps the followers from all becoming
+// candidates at the same moment.
 type watch struct {
 	patience time.Duration
 	looked   time.Time
 }
 
-// newWatch begins as if the leader had been silent, so that the first is elected soon.
+// newWatch returns a watch that starts as if the timeout had almost expired, so that the first leader is elected
+// quickly.
 func newWatch(now time.Time) *watch {
-	return &watch{patience: silence + bit(), looked: now.Add(-silence)}
+	return &watch{patience: heartbeatTimeout + jitter(), looked: now.Add(-heartbeatTimeout)}
 }
 
-func bit() time.Duration { return rand.N(spread) }
+func jitter() time.Duration { return rand.N(maxJitter) }
 
-// due says whether it is time to look, given the last sign of the leader.
+// due reports whether a check is due, given the time of the last contact with the leader.
 func (w *watch) due(now, contact time.Time) bool {
 	since := contact
 	if w.looked.After(since) {
@@ -34,15 +35,15 @@ func (w *watch) due(now, contact time.Time) bool {
 	if now.Sub(since) < w.patience {
 		return false
 	}
-	w.patience, w.looked = silence+bit(), now
+	w.patience, w.looked = heartbeatTimeout+jitter(), now
 	return true
 }
 
-// look has raft look now whether the leader has been silent for too long, which it does when
-// the timeout becomes shorter.
-func look(r *raft.Raft) {
+// checkLeader makes Raft check immediately whether the leader has timed out. Raft does so whenever its heartbeat
+// timeout is reduced.
+func checkLeader(r *raft.Raft) {
 	c := r.ReloadableConfig()
-	for _, timeout := range []time.Duration{silence + 1, silence} {
+	for _, timeout := range []time.Duration{heartbeatTimeout + 1, heartbeatTimeout} {
 		c.HeartbeatTimeout = timeout
 		if err := r.ReloadConfig(c); err != nil {
 			panic("replica: raft refuses its own configuration: " + err.Error())

@@ -7,15 +7,15 @@ import (
 	"sync"
 )
 
-// alone is a group of one: a lock around the machine.
-type alone struct {
+// singleMember is a group with one member. It only serializes access to the state machine.
+type singleMember struct {
 	mu      sync.Mutex
 	machine Machine
 	index   uint64
 	closed  bool
 }
 
-func (a *alone) propose(ctx context.Context, entry []byte) (any, error) {
+func (a *singleMember) propose(ctx context.Context, entry []byte) (any, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.closed {
@@ -28,7 +28,7 @@ func (a *alone) propose(ctx context.Context, entry []byte) (any, error) {
 	return a.machine.Apply(a.index, entry), nil
 }
 
-func (a *alone) close() {
+func (a *singleMember) close() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.closed = true

@@ -13,39 +13,40 @@ import (
 )
 
 const (
-	// DefaultPort is where node 0 listens, unless the platform names a port for that.
+	// DefaultPort is the port that node 0 listens on unless the platform specifies one.
 	DefaultPort = 7948
-	// ArriveWithin is how long nodes wait for each other at the start: machines boot, and pull images.
+	// ArriveWithin is how long nodes wait for each other at startup. It allows for booting machines and pulling
+	// images.
 	ArriveWithin = 10 * time.Minute
 
-	mostNodes = 1 << 16
-	mostSlots = 1 << 12 // of a node
+	maxNodes = 1 << 16
+	maxSlots = 1 << 12 // per node
 )
 
-// Here is all that a node can tell its place from.
+// Here holds the inputs from which a node determines its position in a job.
 type Here struct {
 	Environ []string
 	Read    func(path string) ([]byte, error)
-	Names   []string // its host name, and then its addresses
+	Names   []string // the node's host name, followed by its addresses
 }
 
-// Nodes is the nodes that a platform has started for one job, as one of them is told.
+// Nodes describes the nodes that a platform has started for one job, as seen from one of them.
 type Nodes struct {
-	Count   int    // 0 where no platform has started any that can be joined
-	Least   int    // that the job may begin with; 0 for all
-	Index   int    // of this one
+	Count   int    // 0 if no platform has started nodes that gorun can connect
+	Least   int    // minimum number of nodes to start the job; 0 for all
+	Index   int    // index of this node
 	First   string // host of node 0
-	Port    int    // that it listens on
-	Slots   int    // ranks of each; 0 where the platform doesn't say
-	ID      string // that the platform has given the job; "" for none
+	Port    int    // port that node 0 listens on
+	Slots   int    // ranks per node; 0 if the platform doesn't specify it
+	ID      string // the platform's job ID; "" for none
 	KeyFile string // "" for none
 
-	// NoRestarts is set where a node's exit with status 75 fails the whole job, instead of restarting the
-	// node: on SageMaker and Vertex AI.
+	// NoRestarts is true if a node that exits with status 75 fails the whole job instead of being restarted. This
+	// is the case on SageMaker and Vertex AI.
 	NoRestarts bool
 }
 
-// Name is what tells the job from others.
+// Name returns a name that distinguishes the job from other jobs.
 func (n Nodes) Name() string {
 	if n.ID == "" {
 		return n.First
@@ -53,13 +54,13 @@ func (n Nodes) Name() string {
 	return n.First + " (" + n.ID + ")"
 }
 
-// node is what a platform's description is read from.
+// node holds the environment from which a platform's job description is read.
 type node struct {
 	Here
 	env map[string]string
 }
 
-// describers complete the promises that can be kept, by their variables.
+// describers maps the variable of each supported Promise to the function that fills in Nodes for it.
 var describers = map[string]func(node, *Nodes) error{
 	"PET_NNODES":           node.kubeflow,
 	"CLUSTER_SPEC":         func(h node, n *Nodes) error { return h.cluster("CLUSTER_SPEC", n) },
@@ -74,28 +75,28 @@ var describers = map[string]func(node, *Nodes) error{
 	Ranked:                 node.ranks,
 }
 
-// jobIDs are the variables in which platforms tell one job from another of the same name.
+// jobIDs lists the variables in which platforms store an ID that distinguishes jobs with the same name.
 var jobIDs = []string{"GORUN_JOB_ID", "TRAINING_JOB_NAME", "CLOUD_ML_JOB_ID", "AZUREML_RUN_ID", "AZ_BATCH_JOB_ID"}
 
-// Find says which nodes a job has. Where it finds none, Promised may still find some that can't be
-// joined. gorun's own variables count before those of a platform.
+// Find returns the nodes of the job. If it finds none, Promised may still detect nodes that gorun cannot connect.
+// gorun's own variables take precedence over the platform's.
 func Find(here Here) (Nodes, error) {
 	h := node{here, variablesOf(here.Environ)}
 	n := Nodes{Port: DefaultPort, KeyFile: h.env["GORUN_KEY_FILE"]}
-	n.Slots, _ = strconv.Atoi(h.env["PET_NPROC_PER_NODE"]) // auto, cpu and gpu leave it to gorun
-	n.Slots = min(max(n.Slots, 0), mostSlots)
+	n.Slots, _ = strconv.Atoi(h.env["PET_NPROC_PER_NODE"]) // for auto, cpu and gpu, gorun chooses the count
+	n.Slots = min(max(n.Slots, 0), maxSlots)
 	for _, name := range jobIDs {
 		n.ID = cmp.Or(n.ID, h.env[name])
 	}
 	if h.env["GORUN_NODES"] != "" {
-		if err := cmp.Or(h.told(&n), n.check()); err != nil {
+		if err := cmp.Or(h.explicit(&n), n.check()); err != nil {
 			return Nodes{}, fmt.Errorf("GORUN_NODES=%s: %w", h.env["GORUN_NODES"], err)
 		}
 		return n, nil
 	}
 	for _, name := range []string{"CLUSTER_SPEC", "TF_CONFIG", "SM_HOSTS"} {
 		if text := h.env[name]; text != "" && !json.Valid([]byte(text)) {
-			return Nodes{}, fmt.Errorf("%s is no JSON, so that this node can't find the others: mend it, or train alone with GORUN_NODES=1", name)
+			return Nodes{}, fmt.Errorf("%s is not valid JSON, so this node can't find the other nodes: fix it, or train on one node with GORUN_NODES=1", name)
 		}
 	}
 	p, found := Promised(h.Environ, h.Read)
@@ -105,7 +106,7 @@ func Find(here Here) (Nodes, error) {
 		n.Count = p.Count
 		err := describe(h, &n)
 		if err == nil && first != "" {
-			err = n.at("GORUN_FIRST_NODE", first)
+			err = n.setFirst("GORUN_FIRST_NODE", first)
 		}
 		if err = cmp.Or(err, n.check()); err != nil {
 			return Nodes{}, fmt.Errorf("%s: %s has started %d %s for one job, but %w", p.Variable, p.Platform, p.Count, p.Of, err)
@@ -116,12 +117,12 @@ func Find(here Here) (Nodes, error) {
 	return n, nil
 }
 
-// check refuses what no job can be.
+// check validates the node count and index.
 func (n *Nodes) check() error {
 	switch {
 	case n.Count == 0:
-	case n.Count > mostNodes:
-		return fmt.Errorf("gorun joins %d nodes at most", mostNodes)
+	case n.Count > maxNodes:
+		return fmt.Errorf("gorun supports at most %d nodes", maxNodes)
 	case n.Index < 0 || n.Index >= n.Count:
 		return fmt.Errorf("this node is number %d: want 0 to %d", n.Index, n.Count-1)
 	}
@@ -129,8 +130,8 @@ func (n *Nodes) check() error {
 	return nil
 }
 
-// at takes HOST[:PORT], which a variable has, for where node 0 is.
-func (n *Nodes) at(variable, value string) error {
+// setFirst sets node 0's address from value, which has the form HOST[:PORT]. variable is used in error messages.
+func (n *Nodes) setFirst(variable, value string) error {
 	if value == "" {
 		return fmt.Errorf("%s is not set: set it, or GORUN_FIRST_NODE with GORUN_NODES, to the host of node 0", variable)
 	}
@@ -146,16 +147,16 @@ func (n *Nodes) at(variable, value string) error {
 	return nil
 }
 
-// master takes node 0 from two variables, as torch has it.
+// master sets node 0's address from MASTER_ADDR and MASTER_PORT, with the given prefix.
 func (h node) master(prefix string, n *Nodes) error {
 	host, port := h.env[prefix+"MASTER_ADDR"], h.env[prefix+"MASTER_PORT"]
 	if host != "" && port != "" {
 		host = net.JoinHostPort(host, port)
 	}
-	return n.at(prefix+"MASTER_ADDR", host)
+	return n.setFirst(prefix+"MASTER_ADDR", host)
 }
 
-// index is this node's number, from the first of some variables that is set.
+// index returns this node's index, from the first of the variables that is set.
 func (h node) index(variables ...string) (int, error) {
 	for _, name := range variables {
 		if text := h.env[name]; text != "" {
@@ -169,8 +170,8 @@ func (h node) index(variables ...string) (int, error) {
 	return 0, fmt.Errorf("%s is not set: set it to this node's number, from 0", variables[0])
 }
 
-// among is the only one of some hosts that is this one; -1 if there is none, or several.
-func (h node) among(hosts []string) int {
+// indexIn returns the index of this node in hosts, or -1 if there is no unique match.
+func (h node) indexIn(hosts []string) int {
 	short := func(name string) string {
 		if host, _, err := net.SplitHostPort(name); err == nil {
 			name = host
@@ -190,10 +191,10 @@ func (h node) among(hosts []string) int {
 	return i
 }
 
-// told reads gorun's own variables, which manifests set for an Indexed Job and a JobSet.
-func (h node) told(n *Nodes) (err error) {
+// explicit reads gorun's own variables, which the manifests for an Indexed Job and a JobSet set.
+func (h node) explicit(n *Nodes) (err error) {
 	if n.Count, err = strconv.Atoi(h.env["GORUN_NODES"]); err != nil || n.Count < 1 {
-		return errors.New("want the number of nodes, from 1")
+		return errors.New("want the number of nodes, at least 1")
 	}
 	if n.Count == 1 {
 		return nil
@@ -204,5 +205,5 @@ func (h node) told(n *Nodes) (err error) {
 	if h.env["GORUN_FIRST_NODE"] == "" {
 		return errors.New("GORUN_FIRST_NODE is not set: set it to the host of node 0")
 	}
-	return n.at("GORUN_FIRST_NODE", h.env["GORUN_FIRST_NODE"])
+	return n.setFirst("GORUN_FIRST_NODE", h.env["GORUN_FIRST_NODE"])
 }

@@ -72,12 +72,12 @@ func TestFindRefuses(t *testing.T) {
 		"GORUN_NODES=2 GORUN_NODE=2 GORUN_FIRST_NODE=a":                           "this node is number 2: want 0 to 1",
 		"GORUN_NODES=2 GORUN_NODE=1 GORUN_FIRST_NODE=a:0":                         "want HOST or HOST:PORT",
 		"GORUN_NODES=2 GORUN_NODE=1 GORUN_FIRST_NODE=$(JOB)-0":                    "want HOST or HOST:PORT",
-		"GORUN_NODES=99999 GORUN_NODE=1 GORUN_FIRST_NODE=a":                       "65536 nodes at most",
+		"GORUN_NODES=99999 GORUN_NODE=1 GORUN_FIRST_NODE=a":                       "at most 65536 nodes",
 		"PET_NNODES=2 PET_NODE_RANK=0":                                            "has started 2 nodes for one job, but PET_MASTER_ADDR is not set",
-		pools + `{"type":"workerpool2","index":0}}`:                               `of type "workerpool2"`,
-		pools + `{"type":"workerpool1","index":2}}`:                               "this node is workerpool1 2, and 2 of them are listed",
-		`TF_CONFIG={"cluster":`:                                                   "TF_CONFIG is no JSON",
-		`SM_HOSTS=["a","b"]`:                                                      "is none of them",
+		pools + `{"type":"workerpool2","index":0}}`:                               `has type "workerpool2"`,
+		pools + `{"type":"workerpool1","index":2}}`:                               "this node is workerpool1 2, and the list of that type has 2 entries",
+		`TF_CONFIG={"cluster":`:                                                   "TF_CONFIG is not valid JSON",
+		`SM_HOSTS=["a","b"]`:                                                      "is not among them",
 		"AZUREML_NODE_COUNT=2":                                                    "set the job's distribution",
 		"AZUREML_NODE_COUNT=2 NODE_RANK=0 WORLD_SIZE=8 MASTER_ADDR=m":             "process_count_per_instance",
 		"AZ_BATCH_NODE_LIST=10.0.0.8;10.0.0.9 AZ_BATCH_MASTER_NODE=10.0.0.8:6000": "none of their addresses",
@@ -127,7 +127,7 @@ func TestReadKey(t *testing.T) {
 	if err != nil || len(key) != 32 || !bytes.Equal(key, line) || bytes.Equal(key, other) || bytes.Equal(key, public) {
 		t.Errorf("%x, %v; with a newline %x, another %x, none %x", key, err, line, other, public)
 	}
-	for _, text := range []string{"", "short\n", strings.Repeat("x", mostKey+1)} {
+	for _, text := range []string{"", "short\n", strings.Repeat("x", maxKeyBytes+1)} {
 		if _, err := read(text); err == nil {
 			t.Errorf("a key of %d bytes was taken", len(text))
 		}

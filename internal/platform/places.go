@@ -13,37 +13,38 @@ import (
 	"time"
 )
 
-// Places are where a platform has put a job's input, and where it looks for what the job leaves.
-// What a platform doesn't have is empty.
+// Places holds the locations where a platform provides a job's inputs and expects its outputs. Fields that don't
+// apply to the platform are empty.
 type Places struct {
-	Platform    string            // "" where there is none that has places
-	Channels    map[string]string // data by name: a folder, or objects of a store
+	Platform    string            // "" if no platform with such locations was detected
+	Channels    map[string]string // input data by channel name: a directory or an object store URL
 	Settings    map[string]string // the program's flags, by name
 	Checkpoint  string
 	Model       string
 	TensorBoard string
-	Failure     string        // the file whose text it shows when the job has failed
-	Grace       time.Duration // from SIGTERM until it kills
+	Failure     string        // file whose contents the platform displays if the job fails
+	Grace       time.Duration // time between SIGTERM and SIGKILL
 	SlurmJob    string        // the ID of the Slurm job that this process runs in
-	Warnings    []string      // what a user would expect of it, and won't get
+	Warnings    []string      // platform features that a user might expect but that gorun cannot use
 }
 
-// Files is a file system, by the paths of the host.
+// Files provides access to the host's file system.
 type Files struct {
 	Read   func(path string) ([]byte, error)
 	Exists func(path string) bool
 }
 
-// The times that platforms leave between SIGTERM and SIGKILL, unless they are told otherwise.
+// Default grace periods between SIGTERM and SIGKILL.
 const (
 	sageMakerGrace  = 120 * time.Second
 	kubernetesGrace = 30 * time.Second
 )
 
-// terminationLog is what Kubernetes shows of a container that has ended.
+// terminationLog is the file that Kubernetes displays for a terminated container.
 const terminationLog = "/dev/termination-log"
 
-// FindPlaces reads an environment and a platform's files. With an error, it still names the file for failures.
+// FindPlaces determines Places from the environment and the platform's files. It sets Failure even if it returns an
+// error.
 func FindPlaces(environ []string, files Files) (p Places, err error) {
 	env := make(map[string]string, len(environ))
 	for _, kv := range environ {
@@ -61,7 +62,7 @@ func FindPlaces(environ []string, files Files) (p Places, err error) {
 	}
 	p.SlurmJob = env["SLURM_JOB_ID"]
 	if env["KUBERNETES_SERVICE_HOST"] != "" {
-		if p.SlurmJob == "" { // else the pod is one of Slurm's nodes, and outlives the job
+		if p.SlurmJob == "" { // otherwise the pod is a Slurm node and outlives the job
 			p.Grace = cmp.Or(p.Grace, kubernetesGrace)
 		}
 		if p.Failure == "" && files.Exists(terminationLog) {
@@ -77,7 +78,8 @@ func FindPlaces(environ []string, files Files) (p Places, err error) {
 	return p, err
 }
 
-// sageMakerPlaces reads the files below root, as "How Amazon SageMaker AI Runs Your Training Image" describes them.
+// sageMakerPlaces reads the files under root that are documented in "How Amazon SageMaker AI Runs Your Training
+// Image".
 func sageMakerPlaces(root string, files Files) (Places, error) {
 	p := Places{
 		Platform: "SageMaker", Model: root + "/model", Failure: root + "/output/failure", Grace: sageMakerGrace,
@@ -92,7 +94,13 @@ func sageMakerPlaces(root string, files Files) (Places, error) {
 	for _, c := range []struct {
 		name string
 		to   any
-	}{{"resourceconfig", &resources}, {"inputdataconfig", &channels}, {"hyperparameters", &settings}, {"checkpointconfig", &checkpoints}, {"tensorboardoutputconfig", &board}} {
+	}{
+		{"resourceconfig", &resources},
+		{"inputdataconfig", &channels},
+		{"hyperparameters", &settings},
+		{"checkpointconfig", &checkpoints},
+		{"tensorboardoutputconfig", &board},
+	} {
 		file := root + "/input/config/" + c.name + ".json"
 		text, err := files.Read(file)
 		if err == nil {
@@ -106,30 +114,32 @@ func sageMakerPlaces(root string, files Files) (Places, error) {
 	for _, name := range slices.Sorted(maps.Keys(channels)) {
 		switch c := channels[name]; {
 		case c.TrainingInputMode == "Pipe":
-			p.Warnings = append(p.Warnings, "channel "+name+" is left out: it is a pipe, and samples are read by number: choose the input mode File or FastFile")
+			p.Warnings = append(p.Warnings, "channel "+name+" is ignored: it is a pipe, and gorun needs random access to samples: "+
+				"choose the input mode File or FastFile")
 		case c.S3DistributionType == "ShardedByS3Key" && several:
-			p.Warnings = append(p.Warnings, "channel "+name+" is left out: each node has a part of it, and any rank may read any sample: choose FullyReplicated")
+			p.Warnings = append(p.Warnings, "channel "+name+" is ignored: each node has only part of it, but any rank may read any sample: choose FullyReplicated")
 		default:
 			p.Channels[name] = path.Join(root, "input/data", name)
 		}
 	}
 	for name, value := range settings {
-		if !strings.HasPrefix(name, "sagemaker_") && !strings.HasPrefix(name, "_") { // which are for Amazon's own tools
-			p.Settings[name] = unquoted(unquoted(string(value))) // its Python SDK puts JSON into the strings
+		if !strings.HasPrefix(name, "sagemaker_") && !strings.HasPrefix(name, "_") { // those are for Amazon's own tools
+			p.Settings[name] = unquoted(unquoted(string(value))) // SageMaker's Python SDK stores JSON inside the strings
 		}
 	}
 	p.TensorBoard = board.LocalPath
 	switch dir := cmp.Or(checkpoints.LocalPath, root+"/checkpoints"); {
 	case !files.Exists(dir):
 	case several:
-		p.Warnings = append(p.Warnings, dir+" is left out: each node has its own, and ranks need one for all: checkpoints go only where GORUN_CHECKPOINT=s3://BUCKET/PREFIX says")
+		p.Warnings = append(p.Warnings, dir+" is ignored: it is local to each node, and ranks need a shared location: "+
+			"checkpoints are saved only if GORUN_CHECKPOINT=s3://BUCKET/PREFIX is set")
 	default:
 		p.Checkpoint = dir
 	}
 	return p, nil
 }
 
-// unquoted is the string that text is in JSON, or else text.
+// unquoted decodes text if it is a JSON string, and otherwise returns it unchanged.
 func unquoted(text string) string {
 	var s string
 	if strings.HasPrefix(text, `"`) && json.Unmarshal([]byte(text), &s) == nil {
@@ -138,7 +148,7 @@ func unquoted(text string) string {
 	return text
 }
 
-// vertexPlaces reads the variables of a custom job of Vertex AI.
+// vertexPlaces reads the variables of a Vertex AI custom job.
 func vertexPlaces(env map[string]string) Places {
 	dir := func(name string) string { return strings.TrimRight(env[name], "/") }
 	p := Places{
@@ -148,7 +158,7 @@ func vertexPlaces(env map[string]string) Places {
 	for _, name := range []string{"training", "validation", "test"} {
 		switch uri := env["AIP_"+strings.ToUpper(name)+"_DATA_URI"]; {
 		case strings.HasPrefix(uri, "bq://"):
-			p.Warnings = append(p.Warnings, "channel "+name+" is left out: it is a table of BigQuery: export the data set to Cloud Storage")
+			p.Warnings = append(p.Warnings, "channel "+name+" is ignored: it is a BigQuery table: export the data set to Cloud Storage")
 		case uri != "":
 			p.Channels[name] = uri
 		}
@@ -156,8 +166,8 @@ func vertexPlaces(env map[string]string) Places {
 	return p
 }
 
-// azurePlaces reads the variables of a command job of Azure ML, which has one for each input and output.
-// It keeps the folder outputs of any job.
+// azurePlaces reads the variables of an Azure ML command job, which has one variable per input and output. Azure ML
+// preserves the "outputs" directory of every job.
 func azurePlaces(env map[string]string) Places {
 	inputs, outputs := map[string]string{}, map[string]string{}
 	for variable, value := range env {
@@ -173,7 +183,8 @@ func azurePlaces(env map[string]string) Places {
 	}
 }
 
-// Channel is where a channel's data is, or a file of it: "train", "train/rows.csv". Case doesn't count in the channel's name.
+// Channel returns the location of a channel ("train") or of a file in it ("train/rows.csv"). The channel name is
+// case-insensitive.
 func (p Places) Channel(name string) (place string, found bool) {
 	name, file, _ := strings.Cut(name, "/")
 	if place, found = p.Channels[name]; !found {

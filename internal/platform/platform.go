@@ -1,5 +1,6 @@
-// Package platform reads what platforms say about the nodes that they have started: how many there
-// are, which one this is, and where the first is.
+// Package platform detects training platforms such as Kubeflow, SageMaker, Vertex AI, Azure ML and Slurm from their
+// environment variables and files. It determines how many nodes a job has, which node this is, the address of the
+// first node, and where the platform expects inputs and outputs.
 package platform
 
 import (
@@ -11,47 +12,47 @@ import (
 	"strings"
 )
 
-// Promise is that a platform has started the same command several times, for one job.
+// A Promise is evidence that a platform has started the same command several times for one job.
 type Promise struct {
-	Variable string // that says so
+	Variable string // environment variable or file that shows this
 	Platform string
 	Count    int
-	Of       string // nodes or processes
+	Of       string // what Count counts: "nodes" or "processes"
 }
 
-// String is the promise as a sentence begins with it.
+// String describes p as the beginning of an error message.
 func (p Promise) String() string {
 	return fmt.Sprintf("%s: %s has started %d %s for one job, and each would train by itself", p.Variable, p.Platform, p.Count, p.Of)
 }
 
-// Ranked is the variable of a promise that programs understand without gorun: with RANK,
+// Ranked is the Promise.Variable of jobs whose processes can rendezvous without the launcher, by also using RANK,
 // MASTER_ADDR and MASTER_PORT.
 const Ranked = "WORLD_SIZE"
 
-// resources is where Amazon SageMaker describes a job, in every container.
+// resources is the file in which Amazon SageMaker describes the job in every container.
 const resources = "/opt/ml/input/config/resourceconfig.json"
 
-// Promised finds the first promise of more than one node or process in an environment, and in
-// the file that SageMaker leaves. One node alone is no promise.
+// Promised returns the first evidence of more than one node or process that it finds in the environment or in
+// SageMaker's resource file. It returns false for a single node.
 func Promised(environ []string, read func(path string) ([]byte, error)) (Promise, bool) {
 	env := variablesOf(environ)
 	for _, p := range []Promise{
-		{"PET_NNODES", "Kubeflow's trainer", most(env["PET_NNODES"]), "nodes"},
+		{"PET_NNODES", "Kubeflow's trainer", maxCount(env["PET_NNODES"]), "nodes"},
 		{"CLUSTER_SPEC", "Vertex AI", members(env["CLUSTER_SPEC"]), "nodes"},
 		{"TF_CONFIG", "TensorFlow's platform", members(env["TF_CONFIG"]), "nodes"},
 		{"SM_HOSTS", "SageMaker", names(env["SM_HOSTS"]), "nodes"},
 		{"AZ_BATCH_HOST_LIST", "Azure Batch", listed(env["AZ_BATCH_HOST_LIST"]), "nodes"},
 		{"AZ_BATCH_NODE_LIST", "Azure Batch", listed(env["AZ_BATCH_NODE_LIST"]), "nodes"},
 		{"AZ_BATCH_MASTER_NODE", "Azure Batch", instances(env), "or more nodes"},
-		{"AZUREML_NODE_COUNT", "Azure ML", most(env["AZUREML_NODE_COUNT"]), "nodes"},
-		{"AWS_BATCH_JOB_NUM_NODES", "AWS Batch", most(env["AWS_BATCH_JOB_NUM_NODES"]), "nodes"},
-		{"LWS_GROUP_SIZE", "Kubernetes' LeaderWorkerSet", most(env["LWS_GROUP_SIZE"]), "nodes"},
+		{"AZUREML_NODE_COUNT", "Azure ML", maxCount(env["AZUREML_NODE_COUNT"]), "nodes"},
+		{"AWS_BATCH_JOB_NUM_NODES", "AWS Batch", maxCount(env["AWS_BATCH_JOB_NUM_NODES"]), "nodes"},
+		{"LWS_GROUP_SIZE", "Kubernetes' LeaderWorkerSet", maxCount(env["LWS_GROUP_SIZE"]), "nodes"},
 		{"TPU_WORKER_HOSTNAMES", "Google Cloud", listed(env["TPU_WORKER_HOSTNAMES"]), "nodes"},
 		{"VC_*_HOSTS", "Volcano", volcano(env), "nodes"},
 		{Ranked, "the platform", ranked(env), "processes"},
-		{"HOROVOD_SIZE", "horovodrun", most(env["HOROVOD_SIZE"]), "processes"},
-		{"OMPI_COMM_WORLD_SIZE", "mpirun", most(env["OMPI_COMM_WORLD_SIZE"]), "processes"},
-		{"PMI_SIZE", "mpirun", managed(env), "processes"},
+		{"HOROVOD_SIZE", "horovodrun", maxCount(env["HOROVOD_SIZE"]), "processes"},
+		{"OMPI_COMM_WORLD_SIZE", "mpirun", maxCount(env["OMPI_COMM_WORLD_SIZE"]), "processes"},
+		{"PMI_SIZE", "mpirun", pmiSize(env), "processes"},
 	} {
 		if p.Count > 1 {
 			return p, true
@@ -66,7 +67,7 @@ func Promised(environ []string, read func(path string) ([]byte, error)) (Promise
 	return Promise{}, false
 }
 
-// variablesOf is an environment by name.
+// variablesOf converts NAME=VALUE pairs to a map.
 func variablesOf(environ []string) map[string]string {
 	env := make(map[string]string, len(environ))
 	for _, kv := range environ {
@@ -76,8 +77,8 @@ func variablesOf(environ []string) map[string]string {
 	return env
 }
 
-// most reads N, or the greater number of torchrun's MIN:MAX; 0 if it is neither.
-func most(s string) int {
+// maxCount parses N, or MAX from torchrun's MIN:MAX. It returns 0 for any other input.
+func maxCount(s string) int {
 	_, max, elastic := strings.Cut(s, ":")
 	if !elastic {
 		max = s
@@ -86,8 +87,7 @@ func most(s string) int {
 	return n
 }
 
-// members counts the addresses of a cluster, as TF_CONFIG and CLUSTER_SPEC write it. Who only
-// evaluates is none that trains.
+// members counts the addresses in a TF_CONFIG or CLUSTER_SPEC cluster. Evaluators don't train and are not counted.
 func members(s string) (n int) {
 	var spec struct{ Cluster map[string][]string }
 	if json.Unmarshal([]byte(s), &spec) != nil {
@@ -103,11 +103,11 @@ func members(s string) (n int) {
 
 func names(s string) int {
 	var all []string
-	_ = json.Unmarshal([]byte(s), &all) // what is no list names nobody
+	_ = json.Unmarshal([]byte(s), &all) // an invalid list is treated as empty
 	return len(all)
 }
 
-// listed counts different words between commas or semicolons.
+// listed counts the distinct items in a list separated by commas or semicolons.
 func listed(s string) int {
 	all := split(s)
 	slices.Sort(all)
@@ -118,7 +118,7 @@ func split(s string) []string {
 	return strings.FieldsFunc(s, func(r rune) bool { return strings.ContainsRune(",; ", r) })
 }
 
-// volcano adds up the hosts of all tasks, each of which has a variable.
+// volcano sums the hosts of all Volcano tasks. Each task has its own variable.
 func volcano(env map[string]string) (n int) {
 	if env["VC_TASK_INDEX"] == "" && env["VK_TASK_INDEX"] == "" {
 		return 0
@@ -131,16 +131,16 @@ func volcano(env map[string]string) (n int) {
 	return n
 }
 
-// managed is the number of processes that MPICH's or Intel's mpirun has started. Slurm's srun sets
-// the variable for all tasks, also where each is to train by itself.
-func managed(env map[string]string) int {
+// pmiSize returns the number of processes that MPICH's or Intel's mpirun started. It returns 0 under Slurm, because
+// srun sets PMI_SIZE even for tasks that should train independently.
+func pmiSize(env map[string]string) int {
 	if env["SLURM_JOB_ID"] != "" {
 		return 0
 	}
-	return most(env["PMI_SIZE"])
+	return maxCount(env["PMI_SIZE"])
 }
 
-// instances is 2 for one of several nodes of Azure Batch that isn't told how many there are.
+// instances returns 2 on a multi-instance Azure Batch node whose environment lacks the node count, and 0 otherwise.
 func instances(env map[string]string) int {
 	if env["AZ_BATCH_MASTER_NODE"] == "" || env["AZ_BATCH_HOST_LIST"]+env["AZ_BATCH_NODE_LIST"]+env["AZUREML_NODE_COUNT"] != "" {
 		return 0
@@ -148,19 +148,20 @@ func instances(env map[string]string) int {
 	return 2
 }
 
-// ranked is the number of ranks that find each other by WORLD_SIZE and the address of another
-// host. On one host, the variables may be left from something else.
+// ranked returns WORLD_SIZE if MASTER_ADDR names a host other than loopback, and 0 otherwise. With a loopback
+// address, the variables may be left over from another program.
 func ranked(env map[string]string) int {
 	if master := env["MASTER_ADDR"]; master == "" || isLoopback(master) && !isMasterPod(env) {
 		return 0
 	}
-	return most(env["WORLD_SIZE"])
+	return maxCount(env["WORLD_SIZE"])
 }
 
 func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
 
-// isMasterPod recognizes the master of the older PyTorchJob. Its MASTER_ADDR is localhost, and the workers
-// get the pod's name. A launcher that starts several ranks in one pod also sets LOCAL_RANK.
+// isMasterPod reports whether this is the master pod of a legacy PyTorchJob. The master's MASTER_ADDR is localhost,
+// while the workers get the pod's name. A launcher that starts several ranks in one pod is excluded, because it
+// also sets LOCAL_RANK.
 func isMasterPod(env map[string]string) bool {
 	return env["KUBERNETES_SERVICE_HOST"] != "" && env["RANK"] == "0" && env["LOCAL_RANK"] == "" && isLoopback(env["MASTER_ADDR"])
 }

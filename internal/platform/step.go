@@ -9,35 +9,36 @@ import (
 	"time"
 )
 
-// The tasks of a step meet on a port that follows from the step's name. The range lies above
-// Linux's ephemeral ports and above the range that Slurm's manual suggests for srun.
+// The tasks of a step rendezvous on a port derived from the step's name. The range is above Linux's ephemeral ports
+// and above the range that Slurm's manual suggests for srun.
 const (
 	firstStepPort = 63100
 	stepPortCount = 2400
-	stepPortTries = 4 // ports that one step may use
+	stepPortTries = 4 // number of candidate ports per step
 )
 
-// stepWithin is how long tasks wait for each other by default. srun starts them all at once.
+// stepWithin is the default time that tasks wait for each other. It is short because srun starts all tasks
+// together.
 const stepWithin = time.Minute
 
-// Step is a Slurm job step with several tasks, as one of them sees it.
+// A Step describes a Slurm job step with several tasks, as seen from one of the tasks.
 type Step struct {
 	Name        string        // JOB.STEP
 	Task, Tasks int           // 0 <= Task < Tasks; Tasks is 0 outside such a step
-	Host        string        // where the tasks meet
-	Ports       []int         // they use the first of these that is free
-	Listens     bool          // whether this is the task that listens there
+	Host        string        // host where the tasks rendezvous
+	Ports       []int         // candidate ports; the first free one is used
+	Listens     bool          // whether this task listens on Host
 	Within      time.Duration // how long tasks wait for each other
 	KeyFile     string        // "" for none
-	Components  int           // of a heterogeneous job, if the step leaves some of its nodes out; else 0
+	Components  int           // number of components of a heterogeneous job, if the step omits some of its nodes; otherwise 0
 }
 
-// FindStep returns the step of which this process is one of several tasks. A batch script and an
-// interactive shell are not tasks, even if they have inherited a step's variables.
+// FindStep returns the Slurm step in which this process is one of several tasks, or the zero Step if there is none.
+// Batch scripts and interactive shells are not tasks, even if they inherited a step's variables.
 func FindStep(here Here) (Step, error) {
 	h := node{here, variablesOf(here.Environ)}
 	job, step := h.env["SLURM_JOB_ID"], cmp.Or(h.env["SLURM_STEP_ID"], h.env["SLURM_STEPID"])
-	tasks := most(h.env["SLURM_STEP_NUM_TASKS"])
+	tasks := maxCount(h.env["SLURM_STEP_NUM_TASKS"])
 	if job == "" || step == "" || tasks < 2 || h.inBatchScript() || h.inShell() {
 		return Step{}, nil
 	}
@@ -50,7 +51,7 @@ func FindStep(here Here) (Step, error) {
 
 func (h node) describeStep(s *Step) (err error) {
 	if s.Task, err = strconv.Atoi(h.env["SLURM_PROCID"]); err != nil || s.Task < 0 || s.Task >= s.Tasks {
-		return fmt.Errorf("SLURM_PROCID is %q: want 0 to %d, or GORUN_NODES=1 to train alone", h.env["SLURM_PROCID"], s.Tasks-1)
+		return fmt.Errorf("SLURM_PROCID is %q: want 0 to %d, or GORUN_NODES=1 to train independently", h.env["SLURM_PROCID"], s.Tasks-1)
 	}
 	if s.Within, err = time.ParseDuration(cmp.Or(h.env["GORUN_START_TIMEOUT"], stepWithin.String())); err != nil || s.Within <= 0 {
 		return fmt.Errorf("GORUN_START_TIMEOUT is %q: want a duration above 0, such as 5m", h.env["GORUN_START_TIMEOUT"])
@@ -58,10 +59,10 @@ func (h node) describeStep(s *Step) (err error) {
 	list := h.env["SLURM_STEP_NODELIST"]
 	first := firstNode(list)
 	at := Nodes{Port: DefaultPort}
-	if at.at("", first) != nil {
-		return fmt.Errorf("SLURM_STEP_NODELIST is %q: want the step's nodes, or GORUN_NODES=1 to train alone", list)
+	if at.setFirst("", first) != nil {
+		return fmt.Errorf("SLURM_STEP_NODELIST is %q: want the step's nodes, or GORUN_NODES=1 to train independently", list)
 	}
-	// Slurm sorts the list, so its first node need not have task 0, nor be node 0.
+	// Slurm sorts the list, so its first node is not necessarily node 0 or the host of task 0.
 	s.Host, s.Ports = first, stepPorts(s.Name)
 	switch name := h.env["SLURMD_NODENAME"]; {
 	case first == list:
@@ -72,7 +73,7 @@ func (h node) describeStep(s *Step) (err error) {
 		s.Listens = name == first && h.env["SLURM_LOCALID"] == "0"
 	}
 	if told := h.env["GORUN_FIRST_NODE"]; told != "" {
-		if err := at.at("GORUN_FIRST_NODE", told); err != nil {
+		if err := at.setFirst("GORUN_FIRST_NODE", told); err != nil {
 			return err
 		}
 		s.Host = at.First
@@ -116,24 +117,24 @@ func firstNode(list string) string {
 // unusedComponents returns the number of components of a heterogeneous job if the step runs on
 // fewer nodes than they have. srun uses only the first component unless it is told otherwise.
 func (h node) unusedComponents() int {
-	components, nodes := min(most(h.env["SLURM_HET_SIZE"]), mostNodes), 0
+	components, nodes := min(maxCount(h.env["SLURM_HET_SIZE"]), maxNodes), 0
 	for i := range components {
-		nodes += most(h.env["SLURM_JOB_NUM_NODES_HET_GROUP_"+strconv.Itoa(i)])
+		nodes += maxCount(h.env["SLURM_JOB_NUM_NODES_HET_GROUP_"+strconv.Itoa(i)])
 	}
-	if most(h.env["SLURM_JOB_NUM_NODES"]) >= nodes {
+	if maxCount(h.env["SLURM_JOB_NUM_NODES"]) >= nodes {
 		return 0
 	}
 	return components
 }
 
-// inBatchScript reports whether this process belongs to a batch script. One that was submitted from
-// inside a step has all of that step's variables, so only the title of its slurmstepd tells.
+// inBatchScript reports whether this process belongs to a batch script. A script submitted from inside a step
+// inherits all of that step's variables, so only the process title of its slurmstepd identifies it.
 func (h node) inBatchScript() bool {
 	parent := h.stat(h.env["SLURM_TASK_PID"], statParent)
 	if parent == "" {
 		return false
 	}
-	title, _ := h.Read("/proc/" + parent + "/cmdline") // if it is hidden, the variables count
+	title, _ := h.Read("/proc/" + parent + "/cmdline") // if unreadable, trust the variables
 	return strings.Contains(string(title), ".batch]")
 }
 
@@ -159,7 +160,7 @@ func (h node) stat(pid string, field int) string {
 	if pid == "" {
 		return ""
 	}
-	text, _ := h.Read("/proc/" + pid + "/stat") // then there are no fields
+	text, _ := h.Read("/proc/" + pid + "/stat") // an error yields no fields
 	id, rest, _ := strings.Cut(string(text), " ")
 	fields := append([]string{id, ""}, strings.Fields(rest[strings.LastIndex(rest, ")")+1:])...) // field 2 may contain spaces
 	if field > len(fields) {
@@ -168,7 +169,7 @@ func (h node) stat(pid string, field int) string {
 	return fields[field-1]
 }
 
-// Trusted says what follows from having no key.
+// Trusted returns the warning to print when the job has no key.
 func (s Step) Trusted() string {
-	return "no key (GORUN_KEY_FILE): the cluster's users are trusted: whoever reaches the tasks' ports while they start can join the job and read its data"
+	return "no key (GORUN_KEY_FILE): the cluster's users are trusted: anyone who reaches the tasks' ports during startup can join the job and read its data"
 }

@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// askAWS asks for an interruption notice, which comes two minutes ahead, and for a rebalance recommendation.
+// askAWS checks for a spot interruption notice, which arrives two minutes in advance, and for a rebalance
+// recommendation.
 func askAWS(ctx context.Context, s *server) (notice string, err error) {
 	if s.token == "" {
 		if s.token, err = s.do(ctx, http.MethodPut, "/latest/api/token", "X-aws-ec2-metadata-token-ttl-seconds", "21600"); err != nil {
@@ -33,27 +34,29 @@ func askAWS(ctx context.Context, s *server) (notice string, err error) {
 		return "", err
 	}
 	advice, found, err := entry("events/recommendations/rebalance")
-	if !found || s.isStanding(advice) {
+	if !found || s.isStale(advice) {
 		return "", err
 	}
 	return "expects to interrupt this spot instance", nil
 }
 
-// isStanding reports whether a rebalance recommendation is older than the job, and warns once if so.
-// The entry stays for as long as the instance lives, which may be hours, and would stop every new job on it.
-func (s *server) isStanding(advice string) bool {
+// isStale reports whether a rebalance recommendation predates the job, and warns once if so. The recommendation
+// remains for the life of the instance, which may be hours, and would otherwise stop every new job on it.
+func (s *server) isStale(advice string) bool {
 	var r struct{ NoticeTime time.Time }
 	if json.Unmarshal([]byte(advice), &r) != nil || r.NoticeTime.IsZero() || !r.NoticeTime.Before(s.began.Truncate(time.Second)) {
 		return false
 	}
-	if !r.NoticeTime.Equal(s.standing) {
-		s.standing = r.NoticeTime
-		s.warn("--spot: AWS recommended a rebalance at " + r.NoticeTime.Format(time.RFC3339) + ", before this job started: running until an interruption notice comes")
+	if !r.NoticeTime.Equal(s.ignored) {
+		s.ignored = r.NoticeTime
+		s.warn("--spot: AWS recommended a rebalance at " + r.NoticeTime.Format(time.RFC3339) +
+			", before this job started: running until an interruption notice arrives")
 	}
 	return true
 }
 
-// askGoogle asks for a preemption, and for maintenance that the machine doesn't live through, as those with GPUs don't.
+// askGoogle checks for preemption, and for host maintenance that terminates the machine, as it does for machines
+// with GPUs.
 func askGoogle(ctx context.Context, s *server) (notice string, err error) {
 	for _, e := range []struct{ path, value, means string }{
 		{"preempted", "TRUE", "preempts this machine"},
@@ -69,10 +72,12 @@ func askGoogle(ctx context.Context, s *server) (notice string, err error) {
 	return "", err
 }
 
-// azureEnablesWithin bounds the first request for scheduled events, which enables them and may take two minutes.
+// azureEnablesWithin is the timeout for the first scheduled events request, which enables the service and may take
+// two minutes.
 const azureEnablesWithin = 150 * time.Second
 
-// askAzure asks for scheduled events. They are those of a whole scale set, and a machine lives through a Freeze.
+// askAzure checks for scheduled events. It ignores events for other machines of the scale set, and Freeze events,
+// which the machine survives.
 func askAzure(ctx context.Context, s *server) (notice string, err error) {
 	if s.name == "" {
 		if s.name, err = s.do(ctx, http.MethodGet, "/metadata/instance/compute/name?api-version=2021-02-01&format=text", "Metadata", "true"); err != nil {
@@ -86,7 +91,7 @@ func askAzure(ctx context.Context, s *server) (notice string, err error) {
 	if err != nil {
 		return "", err
 	}
-	s.enabled, s.client.Timeout = true, answerWithin
+	s.enabled, s.client.Timeout = true, requestTimeout
 	var scheduled struct {
 		Events []struct {
 			EventType string

@@ -1,5 +1,5 @@
-// Package spot waits for a cloud's notice that it is about to take this machine away. Each cloud
-// has a metadata server that only the machine itself reaches, and that has to be asked.
+// Package spot waits for a cloud provider's notice that this spot or preemptible machine is about to be terminated.
+// It polls the provider's metadata server, which is reachable only from the machine itself.
 package spot
 
 import (
@@ -13,21 +13,21 @@ import (
 	"time"
 )
 
-// Every is the time between two questions. The shortest notice, Google's and Azure's, is 30 s.
+// Every is the polling interval. The shortest notice period, on Google Cloud and Azure, is 30 s.
 const Every = time.Second
 
-// answerWithin bounds a request to a metadata server.
-const answerWithin = 5 * time.Second
+// requestTimeout is the timeout for a request to a metadata server.
+const requestTimeout = 5 * time.Second
 
-// Cloud is the metadata server of the cloud that a machine is on.
+// A Cloud is the metadata server of the cloud that this machine runs in.
 type Cloud struct {
 	Name string
 	URL  string
 	ask  func(ctx context.Context, s *server) (notice string, err error)
 }
 
-// Find tells the cloud by the provider's own variable for its server's address, or else by the
-// machine's firmware. It sends nothing.
+// Find detects the cloud from the provider's environment variable for the metadata server's address or, failing
+// that, from the machine's firmware data. It makes no network requests.
 func Find(lookup func(name string) (string, bool), read func(path string) ([]byte, error)) (Cloud, bool) {
 	const linkLocal = "http://169.254.169.254"
 	clouds := []struct {
@@ -58,13 +58,13 @@ func Find(lookup func(name string) (string, bool), read func(path string) ([]byt
 	return Cloud{}, false
 }
 
-// Wait asks every so often until there is a notice, which it returns in words; "" when ctx ends.
-// It warns once if the server fails several times in a row, and goes on.
+// Wait polls at the given interval until there is a termination notice, and returns a description of it. It returns
+// "" when ctx is done. If several consecutive requests fail, it warns once and keeps polling.
 func (c Cloud) Wait(ctx context.Context, every time.Duration, warn func(line string)) string {
 	const patience = 3
 	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	s := &server{url: c.URL, warn: warn, began: time.Now()}
-	s.client = http.Client{Transport: new(http.Transport), Timeout: answerWithin, CheckRedirect: stay} // without a proxy
+	s.client = http.Client{Transport: new(http.Transport), Timeout: requestTimeout, CheckRedirect: stay} // no proxy
 	defer s.client.CloseIdleConnections()
 	for failed, warned := 0, false; ; {
 		notice, err := c.ask(ctx, s)
@@ -79,7 +79,7 @@ func (c Cloud) Wait(ctx context.Context, every time.Duration, warn func(line str
 			failed++
 			if failed == patience && !warned {
 				warned = true
-				warn(fmt.Sprintf("--spot: %s's metadata server tells no notices: %v", c.Name, err))
+				warn(fmt.Sprintf("--spot: cannot get termination notices from %s's metadata server: %v", c.Name, err))
 			}
 		}
 		select {
@@ -89,23 +89,23 @@ func (c Cloud) Wait(ctx context.Context, every time.Duration, warn func(line str
 	}
 }
 
-// server is a metadata server, and what is remembered between two questions.
+// server is a metadata server client and the state that it keeps between polls.
 type server struct {
 	url    string
 	client http.Client
 	warn   func(line string)
-	began  time.Time // of the first request
+	began  time.Time // time of the first request
 
-	token    string    // of AWS's session
-	standing time.Time // of the rebalance recommendation that was ignored
-	name     string    // of the machine, on Azure
-	enabled  bool      // Azure has answered a request for scheduled events
+	token   string    // AWS session token
+	ignored time.Time // time of the rebalance recommendation that was ignored
+	name    string    // machine name, on Azure
+	enabled bool      // Azure has answered a request for scheduled events
 }
 
-// errAbsent is an entry that the server doesn't have.
+// errAbsent means that the server doesn't have the requested entry.
 var errAbsent = errors.New("404 Not Found")
 
-// do is the answer to a request with one header.
+// do sends a request with one header and returns the response body.
 func (s *server) do(ctx context.Context, method, path, header, value string) (string, error) {
 	q, err := http.NewRequestWithContext(ctx, method, s.url+path, nil)
 	if err != nil {
@@ -116,7 +116,7 @@ func (s *server) do(ctx context.Context, method, path, header, value string) (st
 	if err != nil {
 		return "", err
 	}
-	defer a.Body.Close() // only read from
+	defer a.Body.Close() // read-only
 	text, err := io.ReadAll(io.LimitReader(a.Body, 1<<20))
 	switch a.StatusCode {
 	case http.StatusOK:

@@ -8,8 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/hosts"
 )
 
-// OwnAddress is the address of this host by which the hosts that it joins see it, or else by
-// which other hosts reach it: 127.0.0.1 if it has none. Nothing is sent.
+// OwnAddress returns this host's address on the route to the hosts in join. Failing that, it returns the address at
+// which other hosts can reach this host, or 127.0.0.1 if there is none. It sends no packets.
 func OwnAddress(join []string) string {
 	for _, addr := range join {
 		host, port, err := splitAddr(addr)
@@ -18,8 +18,8 @@ func OwnAddress(join []string) string {
 		}
 		own, err := address.Towards(net.Dialer{Timeout: dialBound}, net.JoinHostPort(host, strconv.Itoa(port)))
 		switch {
-		case err != nil || own.IsLinkLocalUnicast() && own.Is6(): // which others can't use without a zone
-		case own.IsLoopback() && !address.Stays(host): // the list is for all hosts, and this is one of them
+		case err != nil || own.IsLinkLocalUnicast() && own.Is6(): // other hosts can't use a link-local address without a zone
+		case own.IsLoopback() && !address.Stays(host): // the list is shared by all hosts, and this entry is this host
 		default:
 			return own.String()
 		}
@@ -30,20 +30,20 @@ func OwnAddress(join []string) string {
 	return "127.0.0.1"
 }
 
-// seen is an address of a joined name as others see it: this host's own name may lead to loopback
-// here, where its daemon does not listen.
-func (d *Daemon) seen(host, ip string) string {
-	own, _, _ := net.SplitHostPort(d.Addr()) // gossip listens there
+// externalAddr maps a resolved address of a --join name to the address that other hosts see. This host's own name
+// may resolve to loopback locally, where the daemon does not listen.
+func (d *Daemon) externalAddr(host, ip string) string {
+	own, _, _ := net.SplitHostPort(d.Addr()) // always a valid address
 	if address.Stays(ip) && !address.Stays(host) && !address.Stays(own) {
 		return own
 	}
 	return ip
 }
 
-// splitAddr reads HOST[:PORT], the address that a daemon gossips at.
+// splitAddr parses a daemon's gossip address, HOST[:PORT].
 func splitAddr(addr string) (host string, port int, err error) {
 	host, port, err = hosts.ParseAddress(addr)
-	if err != nil || port == 65535 { // the next one is for orders
+	if err != nil || port == 65535 { // the control port is port+1
 		return "", 0, usage("--join %q: want HOST or HOST:PORT", addr)
 	}
 	if port == 0 {

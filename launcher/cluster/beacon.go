@@ -10,11 +10,12 @@ import (
 	"time"
 )
 
-// Other users of a host can't read a daemon's runtime folder. On Linux they find the daemon by its beacon: a
-// socket in the abstract namespace, which belongs to the host's network and disappears with the process. It tells
-// only the control address. The daemon there must still prove the cluster's key.
+// Other users on a host cannot read a daemon's runtime directory. On Linux they find the daemon through its beacon,
+// a Unix socket in the abstract namespace, which is scoped to the host's network and disappears with the process.
+// The beacon reveals only the control address. The daemon at that address must still authenticate with the cluster
+// key.
 
-// beacon is what a daemon tells whoever connects.
+// beacon is the message that a daemon sends to anyone who connects to its beacon socket.
 type beacon struct {
 	Control string `json:"control"` // host:port
 	UID     int    `json:"uid"`
@@ -24,14 +25,15 @@ const beaconBound = time.Second
 
 func beaconName(key Key) string { return "@gorun-agent-" + key.ID() }
 
-// serveBeacon answers at the cluster's beacon until ctx ends, unless another daemon of this host does.
+// serveBeacon serves the cluster's beacon socket until ctx is done, unless another daemon on this host already
+// does.
 func (d *Daemon) serveBeacon(ctx context.Context) {
 	if runtime.GOOS != "linux" || d.o.Runtime == "" {
 		return
 	}
 	l, err := net.Listen("unix", beaconName(d.o.Key))
 	if err != nil {
-		return // other users find that daemon, or name one with --join
+		return // other users find the other daemon, or specify one with --join
 	}
 	context.AfterFunc(ctx, func() { _ = l.Close() })
 	for {
@@ -44,7 +46,7 @@ func (d *Daemon) serveBeacon(ctx context.Context) {
 				return
 			}
 		}
-		_ = json.NewEncoder(c).Encode(beacon{d.controlAddr(), os.Geteuid()}) // it fits the socket's buffer, so this doesn't wait
+		_ = json.NewEncoder(c).Encode(beacon{d.controlAddr(), os.Geteuid()}) // fits in the socket buffer, so it doesn't block
 		_ = c.Close()
 	}
 }
@@ -58,11 +60,11 @@ func sharedDaemon(key Key) string {
 	if err != nil {
 		return ""
 	}
-	defer func() { _ = c.Close() }() // only read from
+	defer func() { _ = c.Close() }() // read-only
 	_ = c.SetDeadline(time.Now().Add(beaconBound))
 	var b beacon
 	if json.NewDecoder(io.LimitReader(c, 1<<10)).Decode(&b) != nil || b.UID == os.Geteuid() {
-		return "" // a user's own daemons are those of the runtime folder
+		return "" // a user's own daemons are found through the runtime directory
 	}
 	return b.Control
 }

@@ -5,11 +5,11 @@ import (
 	"fmt"
 )
 
-// Presence is what a host has of one job.
+// Presence describes a job's processes on one host.
 type Presence struct {
-	Keepers int  `json:"keepers"` // processes that live, whether they answer or not
+	Keepers int  `json:"keepers"` // live coordinator processes, responsive or not
 	Slots   int  `json:"slots"`
-	Ended   bool `json:"ended"` // the host knows how the job has ended
+	Ended   bool `json:"ended"` // the host has a record of how the job ended
 }
 
 // presence counts the processes that were started for a job.
@@ -26,23 +26,23 @@ func (d *Daemon) presence(job string) *Presence {
 		}
 	}
 	d.mu.Unlock()
-	p.Ended = len(d.past(job).Past) > 0 // after counting, because keepers write it before they end
+	p.Ended = len(d.past(job).Past) > 0 // checked after counting, because coordinators write the record before they exit
 	return p
 }
 
-// Census asks all hosts what they have of a job. It fails if one doesn't tell.
+// Census returns the Presence of a job on every host. It fails if any host does not respond.
 func (c *Client) Census(ctx context.Context, job string) (map[string]Presence, error) {
-	answers, errs := make([]answer, len(c.hosts)), make([]error, len(c.hosts))
+	answers, errs := make([]response, len(c.hosts)), make([]error, len(c.hosts))
 	c.each(func(i int, h HostInfo) { answers[i], errs[i] = c.call(ctx, h.Name, request{Census: job}) })
 	all := map[string]Presence{}
 	for i, h := range c.hosts {
 		switch {
-		case !c.Suits(h): // it can have nothing of this gorun
+		case !c.Suits(h): // the host cannot run jobs of this gorun version
 			continue
 		case errs[i] != nil:
 			return nil, fmt.Errorf("host %s: %w", h.Name, errs[i])
 		case answers[i].Presence == nil:
-			return nil, fmt.Errorf("host %s: its answer is one to another question", h.Name)
+			return nil, fmt.Errorf("host %s: unexpected response type", h.Name)
 		}
 		all[h.Name] = *answers[i].Presence
 	}

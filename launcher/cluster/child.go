@@ -17,37 +17,37 @@ import (
 	"github.com/gorun-ml/gorun/launcher/joblist"
 )
 
-// Ready is the line by which a job agent says, on its standard output, that it has
-// understood its configuration and takes orders.
+// Ready is the line that a job agent prints to standard output once it has parsed its configuration and accepts
+// orders.
 const Ready = "gorun agent ready"
 
 const (
-	drainBound = time.Second     // reading output after a child's end: only who has left its group can write
-	killBound  = 5 * time.Second // waiting for what was killed: only the kernel can hold it up
-	wordLines  = 10              // of standard error that are kept
-	wordBytes  = 512             // of each line
+	drainBound      = time.Second     // time to read output after a child exits; only processes that left its group can still write
+	killBound       = 5 * time.Second // time to wait for a killed process; only the kernel can delay its exit
+	stderrLines     = 10              // lines of standard error to retain
+	stderrLineBytes = 512             // bytes to retain per line
 )
 
-// child is a job agent's process. It leads a process group, which is killed as a whole.
+// A child is a job agent process. It leads a process group, which is killed as a whole.
 type child struct {
 	claim *claim
-	cmd   *exec.Cmd     // nil for one that the daemon before this one has started
-	stdin *os.File      // and this
-	ready chan struct{} // closed when it has said so
-	done  chan struct{} // closed when it is gone and all it wrote was read
+	cmd   *exec.Cmd     // nil if inherited from a previous daemon
+	stdin *os.File      // nil if inherited from a previous daemon
+	ready chan struct{} // closed when the child prints Ready
+	done  chan struct{} // closed when the child has exited and all its output has been read
 
 	job *joblist.Entry // the attached job that it serves, while its launcher is connected; guarded by the daemon's mu
 
-	ends   ended  // valid then
-	giveUp func() // its slots, in the ledger
+	exit        exitInfo // valid once done is closed
+	releaseHold func()   // releases the child's slots in the ledger
 
-	mu    sync.Mutex
-	gone  bool // reaped: its number may be another process's
-	words []string
+	mu     sync.Mutex
+	gone   bool // reaped, so the PID may have been reused
+	stderr []string
 }
 
-// startChild starts a job agent, which holds the claim from then on, and hands it its configuration, for
-// which it has until the bound.
+// startChild starts a job agent, passes the claim to it, and writes config to its standard input. The job agent
+// must read config within bound.
 func startChild(command []string, config []byte, held *claim, bound time.Duration) (*child, error) {
 	var files []*os.File
 	pipe := func() (r, w *os.File, err error) {
@@ -58,7 +58,7 @@ func startChild(command []string, config []byte, held *claim, bound time.Duratio
 	}
 	closeAll := func(files ...*os.File) {
 		for _, f := range files {
-			_ = f.Close() // nothing was written that could be lost
+			_ = f.Close() // no written data can be lost
 		}
 	}
 	theirIn, in, err := pipe()
@@ -85,17 +85,18 @@ func startChild(command []string, config []byte, held *claim, bound time.Duratio
 		closeAll(in, out, errs)
 		return nil, err
 	}
-	held.leave(cmd.Process.Pid)
+	held.handOver(cmd.Process.Pid)
 	c := &child{claim: held, cmd: cmd, stdin: in, ready: make(chan struct{}), done: make(chan struct{})}
 	var busy sync.WaitGroup
 	busy.Go(func() {
-		// A configuration may be longer than the pipe takes. Who doesn't read it isn't ready either.
+		// The configuration may exceed the pipe's capacity. Errors are ignored, because a child that doesn't read
+		// it never becomes ready.
 		_ = in.SetWriteDeadline(time.Now().Add(bound))
-		_, _ = in.Write(slices.Concat(bytes.TrimRight(config, "\n"), []byte("\n"))) // the caller still reads config
+		_, _ = in.Write(slices.Concat(bytes.TrimRight(config, "\n"), []byte("\n"))) // copy, because the caller still reads config
 	})
 	busy.Go(func() { c.awaitReady(out) })
 	busy.Go(func() { c.listen(errs) })
-	go func() { // ends with the child
+	go func() { // exits when the child does
 		c.reap()
 		_ = in.Close()
 		for _, r := range []*os.File{out, errs} {
@@ -103,38 +104,37 @@ func startChild(command []string, config []byte, held *claim, bound time.Duratio
 		}
 		busy.Wait()
 		closeAll(out, errs)
-		c.ends = ended{How: ending(cmd.ProcessState), Stderr: c.lastWords()}
+		c.exit = exitInfo{How: describeExit(cmd.ProcessState), Stderr: c.stderrTail()}
 		close(c.done)
 	}()
 	return c, nil
 }
 
-// awaitReady reads standard output to its end, and notices the line.
+// awaitReady reads standard output until EOF, and closes c.ready when it sees the Ready line.
 func (c *child) awaitReady(r io.Reader) {
-	said := false
+	seen := false
 	lines(r, len(Ready)+2, func(line []byte) {
-		if !said && string(line) == Ready {
-			said = true
+		if !seen && string(line) == Ready {
+			seen = true
 			close(c.ready)
 		}
 	})
 }
 
-// listen reads standard error to its end and keeps the last of it.
+// listen reads standard error until EOF and retains the last lines.
 func (c *child) listen(r io.Reader) {
-	lines(r, wordBytes, func(line []byte) {
+	lines(r, stderrLineBytes, func(line []byte) {
 		text := strings.ToValidUTF8(string(line), "?")
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if len(c.words) == wordLines {
-			c.words = append(c.words[:0], c.words[1:]...)
+		if len(c.stderr) == stderrLines {
+			c.stderr = append(c.stderr[:0], c.stderr[1:]...)
 		}
-		c.words = append(c.words, text)
+		c.stderr = append(c.stderr, text)
 	})
 }
 
-// lines calls f for each line, of which it gives the first bytes, in a buffer that is used
-// again.
+// lines calls f with the first bytesKept bytes of each line. The slice is reused between calls.
 func lines(r io.Reader, bytesKept int, f func([]byte)) {
 	b := bufio.NewReaderSize(r, max(bytesKept, 16))
 	for {
@@ -142,7 +142,7 @@ func lines(r io.Reader, bytesKept int, f func([]byte)) {
 		if len(line) > 0 {
 			f(bytes.TrimRight(line[:min(len(line), bytesKept)], "\r\n"))
 		}
-		for errors.Is(err, bufio.ErrBufferFull) { // the rest of a long one
+		for errors.Is(err, bufio.ErrBufferFull) { // skip the rest of a long line
 			_, err = b.ReadSlice('\n')
 		}
 		if err != nil {
@@ -151,13 +151,13 @@ func lines(r io.Reader, bytesKept int, f func([]byte)) {
 	}
 }
 
-func (c *child) lastWords() []string {
+func (c *child) stderrTail() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return append([]string(nil), c.words...)
+	return append([]string(nil), c.stderr...)
 }
 
-// kill ends the child's process group.
+// kill kills the child's process group.
 func (c *child) kill() { c.signal(syscall.SIGKILL) }
 
 // signal sends a signal to the child's process group.
@@ -165,15 +165,15 @@ func (c *child) signal(s syscall.Signal) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if pid := c.claim.PID; !c.gone && (c.cmd != nil || pid > 1 && c.claim.held()) {
-		_ = syscall.Kill(-pid, s) // it may have ended already
+		_ = syscall.Kill(-pid, s) // it may have exited already
 	}
 }
 
-// end tells the child to end, by the end of its standard input and by SIGTERM, and kills it
-// after grace or when now is closed. It says whether the child is gone.
+// end asks the child to exit by closing its standard input and, for a lasting child, sending SIGTERM. It kills the
+// child after grace, or as soon as now is closed. It reports whether the child has exited.
 func (c *child) end(grace time.Duration, now <-chan struct{}) bool {
 	_ = c.stdin.Close()
-	if c.claim.Lasting { // the end of its input means nothing to it
+	if c.claim.Lasting { // a lasting child ignores EOF on its input
 		c.signal(syscall.SIGTERM)
 	}
 	timer := time.NewTimer(grace)
@@ -194,8 +194,8 @@ func (c *child) end(grace time.Duration, now <-chan struct{}) bool {
 	}
 }
 
-// ending says how a process ended, "" for status 0.
-func ending(s *os.ProcessState) string {
+// describeExit describes how a process exited. It returns "" for status 0.
+func describeExit(s *os.ProcessState) string {
 	if ws, ok := s.Sys().(syscall.WaitStatus); ok && ws.Signaled() {
 		return fmt.Sprintf("signal %d (%s)", int(ws.Signal()), ws.Signal())
 	}

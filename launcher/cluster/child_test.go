@@ -47,7 +47,7 @@ func TestJobAgentsAreStartedAndEnded(t *testing.T) {
 	}
 	freeOn(t, a, "h2", 1, 1)
 	_, err = c.Start(t.Context(), "h2", 2, []byte("{}"))
-	wants(t, err, ErrSlots, "h2", "1 of 4 slots", "2 were asked for")
+	wants(t, err, ErrSlots, "h2", "1 of 4 slots", "2 were requested")
 	second, err := c.Start(t.Context(), "h2", 1, []byte("{}\n"))
 	if err != nil {
 		t.Fatal(err)
@@ -79,7 +79,7 @@ func TestJobAgentsAreStartedAndEnded(t *testing.T) {
 	_, err = c.Start(t.Context(), "h1", 0, []byte("{}"))
 	wants(t, err, ErrUsage, "0 slots")
 	_, err = c.Start(t.Context(), "h1", 1, []byte("{}\n{}"))
-	wants(t, err, ErrUsage, "letter")
+	wants(t, err, ErrUsage, "configuration must be a single line")
 	_, err = c.Start(t.Context(), "h2", 1, []byte("{}"))
 	wants(t, err, ErrNobody, "h2")
 }

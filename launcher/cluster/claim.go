@@ -15,42 +15,45 @@ import (
 	"github.com/gorun-ml/gorun/launcher/queue"
 )
 
-// A daemon that is killed leaves job agents behind, with ranks on slots that the next one must not offer.
-// So each job agent holds a claim: a file in the runtime folder whose lock it inherits. The lock lives
-// exactly as long as the job agent, which the number of a process doesn't prove: numbers are used again.
+// A killed daemon leaves job agents behind, and the next daemon must not offer the slots that their ranks use. Each
+// job agent therefore holds a claim, which is a file in the runtime directory whose lock the job agent inherits.
+// The lock lasts exactly as long as the job agent. A PID would not prove that the job agent is alive, because PIDs
+// are reused.
 //
-//	h1-5e2a90c1.claims          locked by the daemon, so that no other takes its job agents over
+//	h1-5e2a90c1.claims          locked by the daemon, so that no other daemon adopts its job agents
 //	h1-5e2a90c1.31415926.claim  locked by a job agent: {"user":"ann","job":"7f3a","slots":4,"lasting":true} {"pid":4711}
 
-// claims are those of one daemon, and of who had its name before. A nil one makes none.
+// claims manages the claim files of a daemon, and of earlier daemons with the same name. A nil *claims writes no
+// files.
 type claims struct {
 	dir, owner string
 	lock       *os.File
 }
 
-// claim is what a job agent has of its host.
+// A claim records the slots that a job agent holds on its host.
 type claim struct {
 	queue.Hold
-	Agent   string `json:"agent,omitempty"` // its name among those of its job
+	Agent   string `json:"agent,omitempty"` // the agent's name within its job
 	Lasting bool   `json:"lasting"`
 	started
 
 	since time.Time
 	path  string
-	file  *os.File // until the job agent has it, and where the daemon before this one had started that
+	file  *os.File // open until the job agent inherits it, or for an agent adopted from a previous daemon
 }
 
-// started is what is known of a job agent once it is.
+// started is the part of a claim that is appended after the job agent has started.
 type started struct {
-	PID int `json:"pid,omitempty"` // 0: the daemon was killed at that moment
+	PID int `json:"pid,omitempty"` // 0 if the daemon was killed before recording it
 }
 
 const (
-	claimsBound = time.Second            // for a daemon that was killed to be gone
-	claimLook   = 100 * time.Millisecond // between two looks at whether a job agent has ended that is no child
+	claimsBound = time.Second            // time to wait for a killed daemon to exit
+	claimPoll   = 100 * time.Millisecond // polling interval for the exit of an adopted job agent
 )
 
-// openClaims takes over what a daemon of the same name and cluster has left in the folder.
+// openClaims locks the claims in dir for the given daemon name and cluster, and returns the live claims that a
+// previous daemon left.
 func openClaims(dir, name string, key Key) (c *claims, left []*claim, err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, nil, err
@@ -66,7 +69,7 @@ func openClaims(dir, name string, key Key) (c *claims, left []*claim, err error)
 	defer tick.Stop()
 	for began := time.Now(); private.Lock(c.lock) != nil; <-tick.C {
 		if time.Since(began) > claimsBound {
-			return nil, nil, errors.Join(fmt.Errorf("another agent %s of this cluster runs on this host", name), c.lock.Close())
+			return nil, nil, errors.Join(fmt.Errorf("another agent named %s is already running on this host for this cluster", name), c.lock.Close())
 		}
 	}
 	paths, err := filepath.Glob(filepath.Join(dir, c.owner+".*.claim"))
@@ -89,7 +92,7 @@ func (c *claims) close() {
 	}
 }
 
-// add writes a claim down for a job agent that is to inherit its file.
+// add writes and locks a claim file for a job agent to inherit.
 func (c *claims) add(l *claim) error {
 	if c == nil {
 		return nil
@@ -108,24 +111,24 @@ func (c *claims) add(l *claim) error {
 	return err
 }
 
-// leave leaves the claim to a job agent that has inherited its file.
-func (l *claim) leave(pid int) {
+// handOver records the PID of the job agent that inherited the claim file, and closes the daemon's descriptor.
+func (l *claim) handOver(pid int) {
 	l.PID = pid
 	if l.file != nil {
-		_ = json.NewEncoder(l.file).Encode(l.started) // without it the slots count all the same
+		_ = json.NewEncoder(l.file).Encode(l.started) // the slots are counted even without the PID
 		_ = l.file.Close()
 		l.file = nil
 	}
 }
 
-// agentOf is the name that a job agent's letter gives it.
-func agentOf(letter []byte) string {
+// agentOf returns the agent name in a job agent's configuration.
+func agentOf(config []byte) string {
 	var of struct{ Agent, Host string }
-	_ = json.Unmarshal(letter, &of) // else it has none
+	_ = json.Unmarshal(config, &of) // on error, the name is empty
 	return cmp.Or(of.Agent, of.Host)
 }
 
-// shrink notes that the job agent has fewer slots from now on.
+// shrink records the job agent's reduced number of slots.
 func (l *claim) shrink(slots int) error {
 	l.Slots = slots
 	if l.path == "" {
@@ -138,12 +141,13 @@ func (l *claim) shrink(slots int) error {
 	return errors.Join(json.NewEncoder(f).Encode(map[string]int{"slots": slots}), f.Close())
 }
 
-// readClaim reads what a job agent has. It was written in parts, of which later ones count.
+// readClaim reads a claim file. The file is a sequence of JSON objects, in which later fields override earlier
+// ones.
 func readClaim(path string) *claim {
 	l := &claim{path: path}
 	f, err := os.Open(path)
 	if err != nil {
-		return l // it has just ended
+		return l // the job agent has just exited
 	}
 	l.file = f
 	if info, err := f.Stat(); err == nil {
@@ -155,14 +159,14 @@ func readClaim(path string) *claim {
 	return l
 }
 
-// held says whether the job agent lives, for who has read its claim.
+// held reports whether the job agent is alive. It is valid only for a claim from readClaim.
 func (l *claim) held() bool { return l.file != nil && private.Lock(l.file) != nil }
 
-// drop removes the claim of a job agent that has ended.
+// drop removes the claim of a job agent that has exited.
 func (l *claim) drop() {
 	if l.path != "" {
-		_ = os.Remove(l.path) // else the next daemon does
+		_ = os.Remove(l.path) // on failure, the next daemon removes it
 	}
-	_ = l.file.Close() // it may be closed, or none
+	_ = l.file.Close() // the file may be nil or already closed
 	l.file = nil
 }

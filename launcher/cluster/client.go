@@ -18,30 +18,30 @@ import (
 	"github.com/gorun-ml/gorun/internal/checksum"
 )
 
-// Caller is what Find has to know of the process that calls it.
+// Caller describes the process that calls Find.
 type Caller struct {
-	Runtime string // folder in which the daemon of this host leaves its address
-	Version string // of this gorun, for people
-	Binary  string // file of this gorun; "" for the program that runs
+	Runtime string // directory in which the local daemon records its address
+	Version string // gorun version, for display
+	Binary  string // path of the gorun binary; "" for the running executable
 }
 
-// Client knows the hosts of a cluster.
+// A Client holds the list of a cluster's hosts and sends requests to their daemons.
 type Client struct {
 	creds  credentials
 	caller Caller
-	gorun  string // the program
+	gorun  string // path of the gorun binary
 	hosts  []HostInfo
-	self   string // the host that was asked
+	self   string // the host that Find queried
 }
 
 const (
-	dialBound   = 3 * time.Second  // for a daemon to accept and to prove itself
-	statusBound = 3 * time.Second  // to answer
-	startBound  = 30 * time.Second // to start a job agent, or to say why not
+	dialBound   = 3 * time.Second  // timeout for connecting to and authenticating a daemon
+	statusBound = 3 * time.Second  // timeout for a response
+	startBound  = 30 * time.Second // timeout for a request to start a job agent
 )
 
-// Find asks a daemon for all hosts: one of those at the addresses in join (HOST or
-// HOST:PORT), or else the one of this host. The first that answers is enough.
+// Find fetches the list of hosts from the first daemon that responds. It tries the addresses in join (HOST or
+// HOST:PORT), or the local daemons if join is empty.
 func Find(ctx context.Context, join []string, key Key, caller Caller) (*Client, error) {
 	c := &Client{creds: newCredentials(key), caller: caller}
 	if c.caller.Binary == "" {
@@ -72,12 +72,12 @@ func Find(ctx context.Context, join []string, key Key, caller Caller) (*Client, 
 	return nil, oneOf(errs)
 }
 
-// findHere asks the daemons of this host.
+// findHere queries the daemons on this host.
 func (c *Client) findHere(ctx context.Context, key Key) error {
-	here, err := traces(c.caller.Runtime)
+	here, err := readDaemonFiles(c.caller.Runtime)
 	if len(here) == 0 {
 		if addr := sharedDaemon(key); addr != "" {
-			here, err = []trace{{Control: addr}}, nil
+			here, err = []daemonFile{{Control: addr}}, nil
 		}
 	}
 	if err != nil {
@@ -100,7 +100,7 @@ func (c *Client) findHere(ctx context.Context, key Key) error {
 	return oneOf(errs)
 }
 
-// oneOf is the error to show of several: the one that trying elsewhere can't mend.
+// oneOf picks the error to report. It prefers ErrKey, which trying another host cannot fix.
 func oneOf(errs []error) error {
 	for _, err := range errs {
 		if errors.Is(err, ErrKey) {
@@ -121,7 +121,7 @@ func dial(ctx context.Context, addr string, creds credentials) (*tls.Conn, error
 	host = address.Seen(bounded, host, net.DefaultResolver.LookupNetIP, address.Outward)
 	order := strconv.Itoa(port + 1)
 	c, err := dialNamed(ctx, net.JoinHostPort(host, order), net.JoinHostPort(host, strconv.Itoa(port)), creds)
-	if err != nil && address.Stays(host) { // this host's daemon may listen only where others reach it
+	if err != nil && address.Stays(host) { // the local daemon may listen only on its external address
 		if own := address.Outward(); own.IsValid() {
 			if there, missing := dialControl(ctx, net.JoinHostPort(own.String(), order), creds); missing == nil {
 				return there, nil
@@ -135,7 +135,7 @@ func dialControl(ctx context.Context, addr string, creds credentials) (*tls.Conn
 	return dialNamed(ctx, addr, addr, creds)
 }
 
-// dialNamed connects to the control port at at, which people know as addr.
+// dialNamed connects to the control port at the address at. Error messages show addr, the address that users know.
 func dialNamed(ctx context.Context, at, addr string, creds credentials) (*tls.Conn, error) {
 	bounded, cancel := context.WithTimeout(ctx, dialBound)
 	defer cancel()
@@ -145,20 +145,20 @@ func dialNamed(ctx context.Context, at, addr string, creds credentials) (*tls.Co
 		if err = t.HandshakeContext(bounded); err == nil {
 			return t, nil
 		}
-		_ = c.Close() // nothing was said
+		_ = c.Close() // no data was sent
 	}
 	switch {
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
 	case errors.Is(err, ErrKey):
-		return nil, fmt.Errorf("agent at %s: %w: copy the key file from there", addr, err)
+		return nil, fmt.Errorf("agent at %s: %w: copy the key file from that host", addr, err)
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return nil, fmt.Errorf("%w at %s: start one there with gorun agent, or name another with --join", ErrNobody, addr)
 	}
 	return nil, fmt.Errorf("%w at %s (%w): start one there with gorun agent, or name another with --join", ErrNobody, addr, err)
 }
 
-// ask takes over what a daemon knows. It closes the connection.
+// ask fetches the daemon's host list into c, and closes the connection.
 func (c *Client) ask(ctx context.Context, t *tls.Conn) error {
 	s, err := query(ctx, t)
 	if err == nil {
@@ -167,20 +167,20 @@ func (c *Client) ask(ctx context.Context, t *tls.Conn) error {
 	return err
 }
 
-// exchange asks a daemon one thing, and closes the connection. took is how long it was on
-// its way there and back.
-func exchange(ctx context.Context, t *tls.Conn, r request) (a answer, took time.Duration, err error) {
+// exchange sends one request to a daemon, reads the response and closes the connection. took is the round-trip
+// time.
+func exchange(ctx context.Context, t *tls.Conn, r request) (a response, took time.Duration, err error) {
 	return exchangeWithin(ctx, t, r, statusBound)
 }
 
-func exchangeWithin(ctx context.Context, t *tls.Conn, r request, bound time.Duration) (a answer, took time.Duration, err error) {
-	defer func() { _ = t.Close() }() // all was said
+func exchangeWithin(ctx context.Context, t *tls.Conn, r request, bound time.Duration) (a response, took time.Duration, err error) {
+	defer func() { _ = t.Close() }() // the exchange is over
 	stop := context.AfterFunc(ctx, func() { _ = t.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
 	_ = t.SetDeadline(time.Now().Add(bound))
 	asked := time.Now()
 	if err = writeFrame(t, r); err == nil {
-		a, err = readFrame[answer](t)
+		a, err = readFrame[response](t)
 	}
 	took = time.Since(asked)
 	switch {
@@ -194,7 +194,7 @@ func exchangeWithin(ctx context.Context, t *tls.Conn, r request, bound time.Dura
 	return a, took, nil
 }
 
-// reach connects to the daemon of a host, by its name.
+// reach connects to the daemon of the named host.
 func (c *Client) reach(ctx context.Context, host string) (*tls.Conn, error) {
 	i := slices.IndexFunc(c.hosts, func(h HostInfo) bool { return h.Name == host })
 	if i < 0 {
@@ -203,24 +203,24 @@ func (c *Client) reach(ctx context.Context, host string) (*tls.Conn, error) {
 	return c.connect(ctx, c.hosts[i])
 }
 
-// call asks the daemon of a host one thing.
-func (c *Client) call(ctx context.Context, host string, r request) (answer, error) {
+// call sends one request to the daemon of the named host.
+func (c *Client) call(ctx context.Context, host string, r request) (response, error) {
 	t, err := c.reach(ctx, host)
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	a, _, err := exchange(ctx, t, r)
 	return a, err
 }
 
-// query asks a daemon for what it knows, and closes the connection.
+// query requests a daemon's status and closes the connection.
 func query(ctx context.Context, t *tls.Conn) (*status, error) {
 	a, took, err := exchange(ctx, t, request{Status: true})
 	switch {
 	case err != nil:
 		return nil, err
 	case a.Status == nil:
-		return nil, fmt.Errorf("%w at %s: its answer is one to another question", ErrNobody, t.RemoteAddr())
+		return nil, fmt.Errorf("%w at %s: unexpected response type", ErrNobody, t.RemoteAddr())
 	}
 	for i := range a.Status.Hosts {
 		if a.Status.Hosts[i].Name == a.Status.Self {
@@ -230,12 +230,12 @@ func query(ctx context.Context, t *tls.Conn) (*status, error) {
 	return a.Status, nil
 }
 
-// Refresh asks the hosts on which slots are taken, each by itself: that a job has ended a
-// moment ago is not yet gossip. What one that doesn't answer has told before stays.
+// Refresh updates the free slots of every host that has slots in use by querying the host directly, because gossip
+// lags behind jobs that have just ended. Hosts that don't respond keep their previous values.
 func (c *Client) Refresh(ctx context.Context) {
 	var all sync.WaitGroup
 	for i := range c.hosts {
-		h := &c.hosts[i] // of this goroutine alone, until all are done
+		h := &c.hosts[i] // owned by one goroutine until all are done
 		if h.Free == h.Slots {
 			continue
 		}
@@ -262,51 +262,51 @@ func (c *Client) Refresh(ctx context.Context) {
 	all.Wait()
 }
 
-// alert tells a daemon's refusal of the key from other ends of a connection: it comes when
-// this side has taken its own part of the handshake for done.
+// alert converts a TLS alert from the daemon to ErrKey. The daemon's rejection of the key arrives only after the
+// client has finished its side of the handshake.
 func alert(err error) error {
 	var op *net.OpError
 	if errors.As(err, &op) && op.Op == "remote error" {
-		return fmt.Errorf("%w: it was refused: %w", ErrKey, err)
+		return fmt.Errorf("%w: rejected by the agent: %w", ErrKey, err)
 	}
 	return err
 }
 
-// Suits says whether a host starts agents of this gorun: it has the same, or takes any.
+// Suits reports whether h can run jobs of this gorun version, because it has the same version or accepts any.
 func (c *Client) Suits(h HostInfo) bool {
 	return h.AnyVersion || h.Version == cut(plain(c.caller.Version), maxName)
 }
 
-// Hosts is all hosts by name, as they were when Find asked.
+// Hosts returns all hosts, sorted by name, as of the call to Find.
 func (c *Client) Hosts() []HostInfo { return slices.Clone(c.hosts) }
 
-// Start has the daemon of a host start a job agent, with its configuration, that takes so many
-// slots. It returns when the job agent is ready.
+// Start asks a host's daemon to start a job agent with the given configuration and number of slots. It returns once
+// the job agent is ready.
 func (c *Client) Start(ctx context.Context, host string, slots int, config []byte) (*Agent, error) {
 	return c.start(ctx, host, startRequest{Slots: slots, Letter: config})
 }
 
-// StartLasting is Start for a job agent that may be left to its host. One that takes no
-// slots keeps a job.
+// StartLasting is like Start, but the job agent can be detached with Agent.Leave. A job agent with 0 slots is a
+// coordinator replica.
 func (c *Client) StartLasting(ctx context.Context, host string, slots int, config []byte) (*Agent, error) {
 	return c.start(ctx, host, startRequest{Slots: slots, Letter: config, Lasting: true})
 }
 
-// unknown is the refusal of a host that the cluster doesn't have.
+// unknown returns the error for a host that is not in the cluster.
 func (c *Client) unknown(host string) error {
 	var names []string
 	for _, h := range c.hosts {
 		names = append(names, h.Name)
 	}
-	return usage("no host %s in the cluster: there is %s", host, strings.Join(names, ", "))
+	return usage("no host %s in the cluster: its hosts are %s", host, strings.Join(names, ", "))
 }
 
-// askStart asks for a job agent on a connection.
-func askStart(t *tls.Conn, r startRequest) (a answer, err error) {
+// askStart sends a start request on t and reads the response.
+func askStart(t *tls.Conn, r startRequest) (a response, err error) {
 	if err := writeFrame(t, request{Start: &r}); err != nil {
 		return a, err
 	}
-	return readFrame[answer](t)
+	return readFrame[response](t)
 }
 
 func (c *Client) start(ctx context.Context, host string, r startRequest) (*Agent, error) {
@@ -335,7 +335,7 @@ func (c *Client) start(ctx context.Context, host string, r startRequest) (*Agent
 			a, err = askStart(t, r)
 		}
 	}
-	if !stop() && err == nil { // ctx has ended just now
+	if !stop() && err == nil { // ctx was canceled just now
 		err = context.Cause(ctx)
 	}
 	switch {
@@ -348,10 +348,10 @@ func (c *Client) start(ctx context.Context, host string, r startRequest) (*Agent
 	case a.Ended != nil:
 		err = fmt.Errorf("host %s: %w: its agent is being stopped", host, ErrLost)
 	case !a.Started:
-		err = fmt.Errorf("host %s: %w: its answer is one to another question", host, ErrLost)
+		err = fmt.Errorf("host %s: %w: unexpected response type", host, ErrLost)
 	}
 	if err != nil {
-		_ = t.Close() // which ends what was started
+		_ = t.Close() // also stops the job agent, if one was started
 		return nil, err
 	}
 	_ = t.SetDeadline(time.Time{})

@@ -1,7 +1,8 @@
-// Package cluster is hosts that offer their slots, found by gossip.
+// Package cluster implements a pool of hosts that offer slots to jobs and discover each other by gossip.
 //
-// A Daemon offers the slots of its host, and starts job agents there for who holds the
-// cluster's key. A Client finds the hosts and has job agents started.
+// A Daemon (gorun agent) runs on each host. It offers the host's slots, and starts job agents for clients that hold
+// the cluster key. A job agent is the process that runs one job's ranks on a host. A Client discovers the hosts and
+// asks their daemons to start job agents.
 package cluster
 
 import (
@@ -13,52 +14,54 @@ import (
 	"github.com/gorun-ml/gorun/launcher/queue"
 )
 
-// DefaultPort is where daemons gossip, over UDP and TCP. On the next one they take orders.
+// DefaultPort is the default gossip port, for both UDP and TCP. The control port, for client requests, is the next
+// one.
 const DefaultPort = 7946
 
-// HostInfo is one host of the cluster, as the daemon that was asked sees it.
+// HostInfo describes one host of the cluster, as seen by the daemon that was queried.
 type HostInfo struct {
 	Name        string            `json:"name"`
-	Addr        string            `json:"addr"`         // where it gossips: what others join
-	ControlPort int               `json:"control_port"` // where it takes orders, at the same address
+	Addr        string            `json:"addr"`         // gossip address, which other hosts join
+	ControlPort int               `json:"control_port"` // port for client requests, on the same IP address
 	Slots       int               `json:"slots"`
-	Free        int               `json:"free"` // slots not taken
+	Free        int               `json:"free"` // unused slots
 	Cores       int               `json:"cores"`
 	MemoryBytes uint64            `json:"memory_bytes"`
 	GPUs        []string          `json:"gpus"`
 	Labels      map[string]string `json:"labels"`
 	Version     string            `json:"version"`
-	Jobs        int               `json:"jobs"`                  // job agents that run there
-	AnyVersion  bool              `json:"any_version,omitempty"` // it takes jobs of other goruns
-	Drained     bool              `json:"drained,omitempty"`     // it offers no slots, because gorun drain said so
-	// RTT is there and back from the daemon that was asked, for itself from who asked.
+	Jobs        int               `json:"jobs"`                  // number of running job agents
+	AnyVersion  bool              `json:"any_version,omitempty"` // the host accepts jobs from other gorun versions
+	Drained     bool              `json:"drained,omitempty"`     // the host offers no slots because of gorun drain
+	// RTT is the round-trip time from the queried daemon. For that daemon's own host, it is the round-trip time
+	// from the client.
 	RTT time.Duration `json:"rtt_ns"` // 0 if not measured yet
 
-	Held    []queue.Hold `json:"held,omitempty"`    // who has its slots: only Queue.Told says it
-	Waiting []queue.Turn `json:"waiting,omitempty"` // who waits for slots of the cluster, and told this host
+	Held    []queue.Hold `json:"held,omitempty"`    // jobs that hold the host's slots; set only by Queue.Told
+	Waiting []queue.Turn `json:"waiting,omitempty"` // queued jobs whose tickets this host holds
 }
 
-// Causes that callers branch on.
+// Errors that callers can test for.
 var (
-	// ErrKey means that a key can't be used, or that another one is held there.
+	// ErrKey means that the cluster key is unusable, or that the peer has a different key.
 	ErrKey = errors.New("the cluster's key")
-	// ErrNobody means that no daemon could be asked.
+	// ErrNobody means that no daemon responded.
 	ErrNobody = errors.New("no gorun agent answers")
-	// ErrListen means that the daemon's ports can't be had.
+	// ErrListen means that the daemon cannot listen on its ports.
 	ErrListen = errors.New("cannot listen")
-	// ErrUsage means that an option or an argument is wrong.
+	// ErrUsage means that an option or argument is invalid.
 	ErrUsage = errors.New("usage")
-	// ErrVersion means that a host has another gorun.
-	ErrVersion = errors.New("gorun differs")
-	// ErrSlots means that a host has fewer free slots than were asked for.
+	// ErrVersion means that a host has a different gorun version.
+	ErrVersion = errors.New("gorun version mismatch")
+	// ErrSlots means that a host has fewer free slots than requested.
 	ErrSlots = errors.New("too few slots")
-	// ErrChild means that a job agent didn't start, or ended otherwise than it was asked to.
+	// ErrChild means that a job agent failed to start or exited unexpectedly.
 	ErrChild = errors.New("job agent")
-	// ErrLost means that the daemon of a job agent is out of reach.
+	// ErrLost means that a job agent's daemon is unreachable.
 	ErrLost = errors.New("lost")
 )
 
-// Status is the exit status that an error of this package stands for.
+// Status returns the exit status for an error from this package.
 func Status(err error) int {
 	for _, c := range []struct {
 		cause  error

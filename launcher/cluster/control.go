@@ -16,15 +16,15 @@ import (
 )
 
 const (
-	idleBound   = time.Minute     // between two requests on a connection
-	answerBound = 2 * time.Second // for the peer to take an answer
+	idleBound   = time.Minute     // maximum time between requests on a connection
+	answerBound = 2 * time.Second // write timeout for a response
 	acceptPause = 50 * time.Millisecond
 )
 
-// keepAlive makes a connection whose other end is gone without a word break in 3.5 s.
+// keepAlive breaks a connection within 3.5 s if its peer disappears silently.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: 3}
 
-// accept takes connections until the listener is closed, and returns when all have ended.
+// accept serves connections until the listener is closed, and returns once all of them have ended.
 func (d *Daemon) accept(ctx context.Context) {
 	var talking sync.WaitGroup
 	defer talking.Wait()
@@ -33,7 +33,7 @@ func (d *Daemon) accept(ctx context.Context) {
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		if err != nil { // no descriptors, or one that has gone again
+		if err != nil { // out of file descriptors, or the connection was aborted
 			pause := time.NewTimer(acceptPause)
 			select {
 			case <-pause.C:
@@ -44,23 +44,23 @@ func (d *Daemon) accept(ctx context.Context) {
 		}
 		d.gate.Enter(c)
 		talking.Go(func() {
-			defer func() { _ = c.Close() }() // all was said
+			defer func() { _ = c.Close() }() // the exchange is over
 			stop := context.AfterFunc(ctx, func() { _ = c.SetReadDeadline(time.Unix(1, 0)) })
 			defer stop()
 			t, err := d.admit(ctx, c)
 			if !d.gate.Prove(c, err == nil) {
-				if from := hostOf(c); err != nil && ctx.Err() == nil && d.throttled.may(from, time.Now()) {
-					d.o.Warn(fmt.Sprintf("a stranger at %s was refused: %v", from, whyRefused(err)))
+				if from := hostOf(c); err != nil && ctx.Err() == nil && d.throttled.allow(from, time.Now()) {
+					d.o.Warn(fmt.Sprintf("rejected an unauthenticated peer at %s: %v", from, whyRefused(err)))
 				}
 				return
 			}
 			defer d.gate.Leave()
-			d.talk(ctx, t)
+			d.serveConn(ctx, t)
 		})
 	}
 }
 
-// admit makes a stranger a member, or fails within the bound.
+// admit authenticates a connection with a TLS handshake, within handshakeBound.
 func (d *Daemon) admit(ctx context.Context, c net.Conn) (*tls.Conn, error) {
 	if t, ok := c.(*net.TCPConn); ok {
 		if err := t.SetKeepAliveConfig(keepAlive); err != nil {
@@ -74,18 +74,18 @@ func (d *Daemon) admit(ctx context.Context, c net.Conn) (*tls.Conn, error) {
 		return nil, err
 	}
 	if p := t.ConnectionState().NegotiatedProtocol; p != protocol {
-		return nil, fmt.Errorf("it speaks %q, not %s", p, protocol)
+		return nil, fmt.Errorf("it uses protocol %q, not %s", p, protocol)
 	}
 	return t, nil
 }
 
-// whyRefused says in a few plain words why one was refused.
+// whyRefused returns a short, printable reason why a peer was rejected.
 func whyRefused(err error) string {
 	switch {
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, net.ErrClosed):
 		return "it did not prove that it holds this cluster's key"
 	case errors.Is(err, io.EOF):
-		return "it went away"
+		return "it closed the connection"
 	}
 	return plain(cut(err.Error(), 200))
 }
@@ -98,17 +98,17 @@ func hostOf(c net.Conn) string {
 	return host
 }
 
-// talk answers a member's requests.
-func (d *Daemon) talk(ctx context.Context, t *tls.Conn) {
+// serveConn handles an authenticated client's requests.
+func (d *Daemon) serveConn(ctx context.Context, t *tls.Conn) {
 	defer d.ledger.withdraw(t)
 	for {
-		if t.SetReadDeadline(time.Now().Add(idleBound)) != nil || ctx.Err() != nil { // in this order: the end of ctx sets it too
+		if t.SetReadDeadline(time.Now().Add(idleBound)) != nil || ctx.Err() != nil { // order matters: canceling ctx also sets the deadline
 			return
 		}
 		r, err := readFrame[request](t)
 		if err != nil {
 			if !errors.Is(err, io.EOF) && ctx.Err() == nil {
-				d.say(t, refuse(usage("%v", err)))
+				d.respond(t, refuse(usage("%v", err)))
 			}
 			return
 		}
@@ -118,7 +118,7 @@ func (d *Daemon) talk(ctx context.Context, t *tls.Conn) {
 			if err != nil {
 				refused := refuse(err)
 				refused.Bring = lacks
-				if !d.say(t, refused) || !lacks {
+				if !d.respond(t, refused) || !lacks {
 					return
 				}
 				continue
@@ -126,98 +126,99 @@ func (d *Daemon) talk(ctx context.Context, t *tls.Conn) {
 			d.run(ctx, t, *r.Start, command)
 			return
 		case r.Past != "":
-			if !d.say(t, d.past(r.Past)) {
+			if !d.respond(t, d.past(r.Past)) {
 				return
 			}
 		case r.Runs != nil:
-			if !d.say(t, d.runs(*r.Runs)) {
+			if !d.respond(t, d.runs(*r.Runs)) {
 				return
 			}
 		case r.Stored != nil:
-			if !d.say(t, d.stored(r.Stored)) {
+			if !d.respond(t, d.stored(r.Stored)) {
 				return
 			}
 		case r.Census != "":
-			if !d.say(t, answer{Presence: d.presence(r.Census)}) {
+			if !d.respond(t, response{Presence: d.presence(r.Census)}) {
 				return
 			}
 		case r.Shrink != nil:
-			if !d.say(t, d.shrink(*r.Shrink)) {
+			if !d.respond(t, d.shrink(*r.Shrink)) {
 				return
 			}
 		case r.Program != nil:
 			if err := d.receive(t, *r.Program); err != nil {
-				d.say(t, refuse(err))
+				d.respond(t, refuse(err))
 				return
 			}
-			if !d.say(t, answer{}) {
+			if !d.respond(t, response{}) {
 				return
 			}
 		case r.Queue:
-			if !d.say(t, d.tellQueue()) {
+			if !d.respond(t, d.queueState()) {
 				return
 			}
 		case r.Wait != nil:
 			if err := d.ledger.wait(t, *r.Wait, r.Stoppable); err != nil {
-				d.say(t, refuse(err))
+				d.respond(t, refuse(err))
 				return
 			}
-			if !d.say(t, answer{Started: true}) {
+			if !d.respond(t, response{Started: true}) {
 				return
 			}
 		case r.Stop != nil:
-			if !d.say(t, d.stopWaiting(ctx, *r.Stop)) {
+			if !d.respond(t, d.stopWaiting(ctx, *r.Stop)) {
 				return
 			}
 		case r.Status:
-			if !d.say(t, answer{Status: d.status()}) {
+			if !d.respond(t, response{Status: d.status()}) {
 				return
 			}
 		case r.Drain != nil:
 			d.setDrained(!r.Drain.Undo)
-			if !d.say(t, answer{Status: d.status()}) {
+			if !d.respond(t, response{Status: d.status()}) {
 				return
 			}
 		case r.Jobs:
-			if !d.say(t, d.listJobs()) {
+			if !d.respond(t, d.listJobs()) {
 				return
 			}
 		default:
-			d.say(t, refuse(usage("a request that this gorun doesn't know (version %s)", d.o.Version)))
+			d.respond(t, refuse(usage("request not supported by this gorun (version %s)", d.o.Version)))
 			return
 		}
 	}
 }
 
-func (d *Daemon) say(t *tls.Conn, a answer) bool {
+func (d *Daemon) respond(t *tls.Conn, a response) bool {
 	return t.SetWriteDeadline(time.Now().Add(answerBound)) == nil && writeFrame(t, a) == nil
 }
 
-// run starts a job agent and stays with it to its end. It ends with the connection.
+// run starts a job agent and supervises it until it exits. Unless the client detaches it, the job agent is stopped
+// when the connection ends.
 func (d *Daemon) run(ctx context.Context, t *tls.Conn, r startRequest, command []string) {
 	if bytes.ContainsRune(bytes.TrimSuffix(r.Letter, []byte("\n")), '\n') {
-		d.say(t, refuse(usage("a letter of several lines: want one")))
+		d.respond(t, refuse(usage("the job agent's configuration must be a single line")))
 		return
 	}
-	if err := d.take(r.Slots, r.Lasting); err != nil {
-		d.say(t, refuse(err))
+	if err := d.acquire(r.Slots, r.Lasting); err != nil {
+		d.respond(t, refuse(err))
 		return
 	}
 	held := &claim{Hold: holdOf(r.Letter, r.Slots), Agent: agentOf(r.Letter), Lasting: r.Lasting}
 	if err := d.claims.add(held); err != nil {
-		d.o.Warn(fmt.Sprintf("%v: if this agent is killed, the next one takes %s for free that a job uses", err, words.Plural(r.Slots, "slot")))
+		d.o.Warn(fmt.Sprintf("%v: if this agent is killed, the next one will offer %s that a job still uses", err, words.Plural(r.Slots, "slot")))
 	}
 	giveUp := d.ledger.hold(held.Hold, time.Now())
 	c, err := startChild(command, r.Letter, held, d.o.ReadyBound)
 	if err != nil {
 		giveUp()
 		held.drop()
-		d.give(r.Slots)
-		d.say(t, refuse(fmt.Errorf("%w on host %s could not be started: %w", ErrChild, d.o.Name, err)))
+		d.release(r.Slots)
+		d.respond(t, refuse(fmt.Errorf("%w on host %s could not be started: %w", ErrChild, d.o.Name, err)))
 		return
 	}
-	c.giveUp = giveUp
-	if !r.Lasting { // keepers list a detached job
+	c.releaseHold = giveUp
+	if !r.Lasting { // detached jobs are listed by their coordinators
 		c.job = entryOf(r.Letter)
 	}
 	d.mu.Lock()
@@ -226,23 +227,23 @@ func (d *Daemon) run(ctx context.Context, t *tls.Conn, r startRequest, command [
 	var listening sync.WaitGroup
 	given := make(chan struct{})
 	listening.Go(func() {
-		<-c.done // however long the kernel holds it
-		d.leftBy(c)
+		<-c.done // may take as long as the kernel blocks the process
+		d.childExited(c)
 		close(given)
 	})
-	_ = t.SetReadDeadline(time.Time{}) // who has gone without a word is noticed by keepAlive
+	_ = t.SetReadDeadline(time.Time{}) // keepAlive detects a client that disappears
 	left := make(chan struct{})
 	listening.Go(func() {
 		defer close(left)
 		defer d.unlist(c)
-		for { // until it says end, or is gone, or says anything else
+		for { // until the client sends End or Leave, or disconnects
 			q, err := readFrame[request](t)
 			switch {
 			case err == nil && q.Leave && r.Lasting:
-				d.say(t, answer{Started: true})
+				d.respond(t, response{Started: true})
 				select {
 				case <-c.done:
-				case <-ctx.Done(): // which ends it
+				case <-ctx.Done(): // daemon shutdown stops the job agent
 				}
 				return
 			case err != nil || q.End:
@@ -250,23 +251,23 @@ func (d *Daemon) run(ctx context.Context, t *tls.Conn, r startRequest, command [
 			}
 		}
 	})
-	d.attend(ctx, t, c, given, left)
-	_ = t.SetReadDeadline(time.Unix(1, 0)) // whoever listens, stops
+	d.supervise(ctx, t, c, given, left)
+	_ = t.SetReadDeadline(time.Unix(1, 0)) // unblock the reading goroutine
 	<-left
 	select {
 	case <-c.done:
 		listening.Wait()
-	default: // the kernel holds it: drain counts it
+	default: // the process is stuck in the kernel; drain reports it
 	}
 }
 
-// attend waits until the job agent is ready, and then until it ends or is to end.
-func (d *Daemon) attend(ctx context.Context, t *tls.Conn, c *child, given, left <-chan struct{}) {
+// supervise waits until the job agent is ready, and then until it exits or must be stopped.
+func (d *Daemon) supervise(ctx context.Context, t *tls.Conn, c *child, given, left <-chan struct{}) {
 	bound := time.NewTimer(d.o.ReadyBound)
 	defer bound.Stop()
 	select {
 	case <-c.ready:
-		if d.say(t, answer{Started: true}) {
+		if d.respond(t, response{Started: true}) {
 			select {
 			case <-c.done:
 			case <-left:
@@ -274,12 +275,12 @@ func (d *Daemon) attend(ctx context.Context, t *tls.Conn, c *child, given, left 
 			}
 		}
 	case <-c.done:
-		d.say(t, refuse(fmt.Errorf("%w on host %s ended with %s before it was ready%s", ErrChild, d.o.Name, orZero(c.ends.How), lastWords(c.ends.Stderr))))
+		d.respond(t, refuse(fmt.Errorf("%w on host %s ended with %s before it was ready%s", ErrChild, d.o.Name, orZero(c.exit.How), formatStderr(c.exit.Stderr))))
 		return
 	case <-bound.C:
 		c.kill()
 		if c.end(d.o.Grace, d.kill) {
-			d.say(t, refuse(fmt.Errorf("%w on host %s was not ready after %v and was killed%s", ErrChild, d.o.Name, d.o.ReadyBound, lastWords(c.lastWords()))))
+			d.respond(t, refuse(fmt.Errorf("%w on host %s was not ready after %v and was killed%s", ErrChild, d.o.Name, d.o.ReadyBound, formatStderr(c.stderrTail()))))
 		}
 		return
 	case <-left:
@@ -288,8 +289,8 @@ func (d *Daemon) attend(ctx context.Context, t *tls.Conn, c *child, given, left 
 	if !d.finish(c) {
 		return
 	}
-	<-given // whoever is told that it has ended counts on its slots
-	d.say(t, answer{Ended: &c.ends})
+	<-given // the client may reuse the slots as soon as it gets the response
+	d.respond(t, response{Ended: &c.exit})
 }
 
 func orZero(how string) string {
@@ -299,8 +300,8 @@ func orZero(how string) string {
 	return how
 }
 
-// differs is the refusal of another gorun.
-func differs(host, version, digest string, r startRequest) error {
-	return fmt.Errorf("%w: host %s has %s (sha256 %s…), this is %s (sha256 %s…): install the same gorun on both and start gorun agent anew",
+// versionError returns the error for a request from a different gorun binary.
+func versionError(host, version, digest string, r startRequest) error {
+	return fmt.Errorf("%w: host %s has %s (sha256 %s…), this is %s (sha256 %s…): install the same gorun on both and restart gorun agent",
 		ErrVersion, host, strings.TrimSpace(version), short(digest), plain(cut(r.Version, maxName)), plain(short(r.Digest)))
 }

@@ -16,22 +16,23 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// Options is what a daemon offers, and how it is reached.
+// Options configures the resources that a daemon offers and the address that it listens on.
 type Options struct {
 	Key      Key
 	Name     string // unique in the cluster
 	Bind     string // an IP address of this host
-	Port     int    // for gossip; orders go to the next one. 0 for any two that are free
+	Port     int    // gossip port; the control port is the next one. 0 picks any two free ports
 	Join     []string
 	Slots    int
 	Labels   map[string]string
 	Version  string
-	Programs string // folder for other goruns, whose jobs the host then takes; "" for none
-	Runtime  string // folder to leave this daemon's address in; "" for none
+	Programs string // cache directory for other gorun binaries; if set, the host accepts their jobs
+	Runtime  string // directory in which to record this daemon's address; "" for none
 
-	// Past is the story of a job that has ended, if this host keeps it; nil for a host that keeps none.
+	// Past returns the event log of a job that has ended, if this host has it. It may be nil.
 	Past func(job string) []byte
-	// Runs is a run that this host keeps, or with no job a list of them in so many bytes. It may be nil.
+	// Runs returns a run recorded on this host or, if job is "", a list of runs of at most room bytes. It may be
+	// nil.
 	Runs func(job string, room int) []byte
 	// Stored answers a query about the detached jobs on this host's disk. It may be nil.
 	Stored func(query []byte) []byte `json:"-"`
@@ -40,55 +41,55 @@ type Options struct {
 	MemoryBytes uint64
 	GPUs        []string
 
-	// Lookup gives the addresses of a name; nil for what this host knows.
+	// Lookup resolves a host name. If it is nil, the system resolver is used.
 	Lookup func(ctx context.Context, host string) ([]string, error)
 
-	Child      []string      // a job agent's command; nil for this program with agent --job
-	ReadyBound time.Duration // for a job agent to be ready; 0 for 30 s
-	Grace      time.Duration // for a job agent to end when it is told to; 0 for 5 s
-	LeaveBound time.Duration // for ranks to leave a host that is about to go; 0 for 15 s
-	Log        func(string)  // a line for people; nil for nobody
-	Warn       func(string)  // the same where something is wrong; nil for Log
-	Gossip     io.Writer     // what the gossip's library has to say; nil for nothing
+	Child      []string      // command for job agents; nil for this executable with agent --job
+	ReadyBound time.Duration // time for a job agent to become ready; 0 for 30 s
+	Grace      time.Duration // time for a job agent to exit when asked to; 0 for 5 s
+	LeaveBound time.Duration // time for ranks to move off a host that is shutting down; 0 for 15 s
+	Log        func(string)  // prints a line for the user; nil discards it
+	Warn       func(string)  // prints a warning; nil uses Log
+	Gossip     io.Writer     // receives the gossip library's log; nil discards it
 }
 
 const (
-	defaultReady = 30 * time.Second // a busy host takes longer than 10 s
+	defaultReady = 30 * time.Second // a busy host can take more than 10 s
 	defaultGrace = 5 * time.Second
-	// patience makes a host dead 1.4 to 2 s after its last word, so that one that is stopped
-	// for a second is not.
+	// patience makes gossip declare a host dead 1.4 to 2 s after its last message, so that a host survives a
+	// one-second pause.
 	patience    = 6
 	rejoinEvery = 5 * time.Second
-	rejoinHosts = 3 // at once
+	rejoinHosts = 3 // lost hosts to retry per round
 	listenTries = 64
 	groupName   = "gorun cluster"
 )
 
-// Daemon offers one host's slots.
+// A Daemon offers one host's slots to the cluster.
 type Daemon struct {
 	o         Options
 	creds     credentials
-	gorun     string // what job agents are started from; it may be replaced on disk meanwhile
+	gorun     string // binary that job agents run; may be replaced on disk at any time
 	control   net.Listener
 	hosts     *membership.Membership
 	gate      gate.Gate
 	throttled throttledLog
 	ledger    ledger
 	claims    *claims
-	changed   chan struct{} // one token if the offer has
-	kill      chan struct{} // closed when job agents have no time left
+	changed   chan struct{} // signaled when the offer changes
+	kill      chan struct{} // closed to kill job agents without a grace period
 
 	mu       sync.Mutex
 	view     *view
 	free     int
 	jobs     int
-	drained  bool // the host takes no job agents
+	drained  bool // the host accepts no new job agents
 	children map[*child]bool
 	killed   bool
-	idle     *sync.Cond // of mu: a job agent is gone, or waiting for it is over
+	idle     *sync.Cond // uses mu; signaled when a job agent exits or a wait times out
 }
 
-// Listen opens the daemon's ports. Serve has to follow.
+// Listen opens the daemon's ports. The caller must then call Serve.
 func Listen(o Options) (*Daemon, error) {
 	if err := o.check(); err != nil {
 		return nil, err
@@ -112,7 +113,7 @@ func Listen(o Options) (*Daemon, error) {
 	o.ReadyBound, o.Grace, o.LeaveBound = cmp.Or(o.ReadyBound, defaultReady), cmp.Or(o.Grace, defaultGrace), cmp.Or(o.LeaveBound, defaultLeave)
 	d := &Daemon{
 		o: o, creds: newCredentials(o.Key), gorun: path, view: newView(), free: o.Slots, children: map[*child]bool{},
-		gate:    gate.Gate{Strangers: maxStrangers, Members: maxMembers},
+		gate:    gate.Gate{Strangers: maxUnauthenticated, Members: maxMembers},
 		changed: make(chan struct{}, 1), kill: make(chan struct{}),
 	}
 	d.idle = sync.NewCond(&d.mu)
@@ -124,7 +125,7 @@ func Listen(o Options) (*Daemon, error) {
 	return d, nil
 }
 
-// Check says what is wrong with options, whose Bind may still be open.
+// Check validates the options. Bind may still be empty.
 func (o Options) Check() error {
 	if o.Bind == "" {
 		o.Bind = "127.0.0.1"
@@ -158,7 +159,7 @@ func (o *Options) check() error {
 	return err
 }
 
-// offer is what the host tells while nothing runs on it.
+// offer returns the host's offer when no jobs are running.
 func (o *Options) offer(port int) offer {
 	return offer{
 		Port: port, Slots: o.Slots, Free: o.Slots, Cores: o.Cores, Memory: o.MemoryBytes >> 20,
@@ -166,37 +167,36 @@ func (o *Options) offer(port int) offer {
 	}
 }
 
-// Addr is where other daemons join this one.
+// Addr returns the gossip address that other daemons join.
 func (d *Daemon) Addr() string { return d.hosts.Addr() }
 
-// controlAddr is where clients of this host reach the daemon.
+// controlAddr returns the address at which local clients reach the daemon.
 func (d *Daemon) controlAddr() string {
-	host, _, _ := net.SplitHostPort(d.Addr()) // gossip listens there
+	host, _, _ := net.SplitHostPort(d.Addr()) // always a valid address
 	return net.JoinHostPort(host, strconv.Itoa(tcpPort(d.control.Addr())))
 }
 
-// Serve joins the others and takes orders, until ctx ends. Then it ends the job agents it
-// has started and leaves the others in an orderly way. It fails where the host can't be
-// part of the cluster: another key, a name that is another's.
+// Serve joins the cluster and handles requests until ctx is done. It then stops its job agents and leaves the
+// cluster gracefully. It returns an error if the host cannot join, because the key differs or its name is taken.
 func (d *Daemon) Serve(ctx context.Context) (err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var busy sync.WaitGroup
 	defer func() {
 		cancel(err)
-		_ = d.control.Close() // no more orders
+		_ = d.control.Close() // stop accepting requests
 		if left := d.drain(); left > 0 && err == nil {
-			err = fmt.Errorf("%w: %s can't be killed, waiting in the kernel", ErrChild, words.Plural(left, "job agent"))
+			err = fmt.Errorf("%w: %s can't be killed, blocked in the kernel", ErrChild, words.Plural(left, "job agent"))
 		}
 		busy.Wait()
-		_ = d.hosts.Close() // nobody is left to be told
+		_ = d.hosts.Close() // there is no caller left to report an error to
 		d.claims.close()
 	}()
 	for _, c := range d.inherited() {
-		busy.Go(func() { d.mind(ctx, c) })
+		busy.Go(func() { d.superviseInherited(ctx, c) })
 	}
 	busy.Go(func() { d.accept(ctx) })
-	busy.Go(func() { d.tell(ctx) })
+	busy.Go(func() { d.advertise(ctx) })
 	busy.Go(func() { d.serveBeacon(ctx) })
 	broken := make(chan error, 1)
 	busy.Go(func() {
@@ -225,7 +225,7 @@ func (d *Daemon) Serve(ctx context.Context) (err error) {
 	}
 }
 
-// Kill makes Serve end job agents at once, whatever their time to end.
+// Kill makes Serve kill job agents immediately, without a grace period.
 func (d *Daemon) Kill() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -235,12 +235,11 @@ func (d *Daemon) Kill() {
 	}
 }
 
-// announce says that this host is part of the cluster: to people, and to commands of this
-// host that look for it.
+// announce logs that this host has joined the cluster, and records the daemon's address for local commands.
 func (d *Daemon) announce() (withdraw func()) {
 	withdraw = func() {}
 	if d.o.Runtime != "" {
-		remove, err := leaveTrace(d.o.Runtime, trace{Name: d.o.Name, Control: d.controlAddr(), PID: os.Getpid()})
+		remove, err := writeDaemonFile(d.o.Runtime, daemonFile{Name: d.o.Name, Control: d.controlAddr(), PID: os.Getpid()})
 		if err != nil {
 			d.o.Warn(fmt.Sprintf("%v: gorun hosts finds this agent only with --join %s", err, d.Addr()))
 		} else {

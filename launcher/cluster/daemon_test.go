@@ -111,7 +111,7 @@ func TestAnotherKeyIsRefused(t *testing.T) {
 
 // oneLine is an error of gossip's library without the lines it adds.
 func oneLine(err error) error {
-	return told{cause: err, text: strings.ReplaceAll(fmt.Sprint(err), "\n", " ")}
+	return messageError{cause: err, text: strings.ReplaceAll(fmt.Sprint(err), "\n", " ")}
 }
 
 // Hosts that start before the one they are to join do so when it is there, and one that is

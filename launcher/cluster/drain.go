@@ -11,17 +11,17 @@ import (
 	"time"
 )
 
-// leaveSignal tells a job agent that its host is about to go, so that ranks leave it.
+// leaveSignal tells a job agent that its host is shutting down, so that the job moves its ranks elsewhere.
 const leaveSignal = syscall.SIGUSR1
 
 const defaultLeave = 15 * time.Second
 
-// drainRequest has a host take no job agents any more, or again.
+// A drainRequest makes a host stop accepting job agents or, with Undo, accept them again.
 type drainRequest struct {
 	Undo bool `json:"undo,omitempty"`
 }
 
-// setDrained says whether the host takes job agents.
+// setDrained sets whether the host is drained.
 func (d *Daemon) setDrained(on bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -29,7 +29,7 @@ func (d *Daemon) setDrained(on bool) {
 		return
 	}
 	d.drained = on
-	d.note()
+	d.offerChanged()
 	state := "is drained: it offers no slots until gorun drain --undo " + d.o.Name
 	if !on {
 		state = "offers its slots again"
@@ -37,20 +37,20 @@ func (d *Daemon) setDrained(on bool) {
 	d.o.Log("host " + d.o.Name + " " + state)
 }
 
-// offered is the slots that others may take. It is called with mu held.
+// offered returns the number of slots available to new jobs. The caller must hold mu.
 func (d *Daemon) offered() int {
 	if d.drained {
 		return 0
 	}
-	return max(d.free, 0) // a daemon before this one may have offered more slots
+	return max(d.free, 0) // free is negative if a previous daemon offered more slots
 }
 
-// Leave has ranks leave the host, and waits until all job agents are gone: for a bounded
-// time, or until ctx ends. Those that are left then end with Serve.
+// Leave asks jobs to move their ranks off this host. It waits until all job agents have exited, Options.LeaveBound
+// has passed or ctx is done. Serve stops any remaining job agents when it returns.
 func (d *Daemon) Leave(ctx context.Context) {
 	d.mu.Lock()
 	d.drained = true
-	d.note()
+	d.offerChanged()
 	children := slices.Collect(maps.Keys(d.children))
 	d.mu.Unlock()
 	for _, c := range children {
@@ -71,7 +71,7 @@ func (d *Daemon) Leave(ctx context.Context) {
 	}
 }
 
-// Drain has a host offer no slots any more or, with undo, again.
+// Drain makes a host stop offering its slots or, with undo, offer them again.
 func (c *Client) Drain(ctx context.Context, host string, undo bool) error {
 	i := slices.IndexFunc(c.hosts, func(h HostInfo) bool { return h.Name == host })
 	if i < 0 {

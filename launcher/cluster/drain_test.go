@@ -28,7 +28,7 @@ func TestADrainedHostTakesNoJobAgents(t *testing.T) {
 		t.Fatal(err)
 	}
 	freeOn(t, a, "h2", 3, 1)
-	wants(t, c.Drain(t.Context(), "h9", false), ErrUsage, "no host h9 in the cluster: there is h1, h2")
+	wants(t, c.Drain(t.Context(), "h9", false), ErrUsage, "no host h9 in the cluster: its hosts are h1, h2")
 
 	// Job agents are told when the host is about to go.
 	b.Leave(context.Background())

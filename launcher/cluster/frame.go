@@ -7,10 +7,10 @@ import (
 	"io"
 )
 
-// maxFrame bounds a frame, in bytes, before memory is allocated for it.
+// maxFrame is the maximum frame size in bytes. It is checked before memory is allocated.
 const maxFrame = 1 << 20
 
-// writeFrame sends a message: its length in 4 bytes, big-endian, and JSON.
+// writeFrame sends a message as a 4-byte big-endian length followed by JSON.
 func writeFrame(w io.Writer, message any) error {
 	data, err := json.Marshal(message)
 	if err != nil {
@@ -20,11 +20,11 @@ func writeFrame(w io.Writer, message any) error {
 		return fmt.Errorf("message of %d bytes: the limit is %d", len(data), maxFrame)
 	}
 	frame := binary.BigEndian.AppendUint32(make([]byte, 0, 4+len(data)), uint32(len(data)))
-	_, err = w.Write(append(frame, data...)) // at once: one record, one packet
+	_, err = w.Write(append(frame, data...)) // a single write, for one TLS record and one packet
 	return err
 }
 
-// readFrame receives a message. io.EOF is the end between two frames.
+// readFrame receives a message. It returns io.EOF only if the stream ends between frames.
 func readFrame[T any](r io.Reader) (message T, err error) {
 	var head [4]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
@@ -44,7 +44,7 @@ func readFrame[T any](r io.Reader) (message T, err error) {
 	return message, nil
 }
 
-// noEOF is err, where an end of the stream is one too early.
+// noEOF converts io.EOF to io.ErrUnexpectedEOF.
 func noEOF(err error) error {
 	if err == io.EOF {
 		return io.ErrUnexpectedEOF

@@ -14,8 +14,8 @@ func FuzzFrame(f *testing.F) {
 		request{Status: true},
 		request{End: true},
 		request{Start: &startRequest{Letter: []byte("{}"), Slots: 2, Digest: "ab", Version: "v1"}},
-		answer{Refused: &refusal{Kind: "slots", Text: "no"}},
-		answer{Ended: &ended{How: "status 1", Stderr: []string{"x"}}},
+		response{Refused: &refusal{Kind: "slots", Text: "no"}},
+		response{Ended: &exitInfo{How: "status 1", Stderr: []string{"x"}}},
 	} {
 		seeds.Reset()
 		_ = writeFrame(&seeds, m)
@@ -24,7 +24,7 @@ func FuzzFrame(f *testing.F) {
 	f.Add([]byte{0xff, 0xff, 0xff, 0xff})
 	f.Add([]byte{0, 0, 0, 4, '{', '}'})
 	f.Fuzz(func(t *testing.T, data []byte) {
-		_, _ = readFrame[answer](bytes.NewReader(data))
+		_, _ = readFrame[response](bytes.NewReader(data))
 		r, err := readFrame[request](bytes.NewReader(data))
 		if err == io.EOF && len(data) > 0 {
 			t.Fatalf("%d bytes were taken for none", len(data))

@@ -10,8 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// inherit takes over the job agents that a daemon which was killed has left. It comes before anybody can
-// ask for slots.
+// inherit adopts the job agents that a killed daemon left behind. It must run before any client can request slots.
 func (d *Daemon) inherit() {
 	if d.o.Runtime == "" {
 		return
@@ -23,31 +22,31 @@ func (d *Daemon) inherit() {
 		return
 	}
 	for _, l := range left {
-		d.children[&child{claim: l, giveUp: d.ledger.hold(l.Hold, l.since), done: make(chan struct{})}] = true
+		d.children[&child{claim: l, releaseHold: d.ledger.hold(l.Hold, l.since), done: make(chan struct{})}] = true
 		d.free -= l.Slots
 		d.jobs++
 	}
 	if d.jobs > 0 {
-		d.o.Log(fmt.Sprintf("%s of an agent that was killed still run here, with %s", words.Plural(d.jobs, "job agent"), words.Plural(d.o.Slots-d.free, "slot")))
+		d.o.Log(fmt.Sprintf("%s left by a killed agent still running here, using %s", words.Plural(d.jobs, "job agent"), words.Plural(d.o.Slots-d.free, "slot")))
 	}
 }
 
-// inherited are those job agents, as long as there are no others.
+// inherited returns the adopted job agents. It must be called before any new job agent starts.
 func (d *Daemon) inherited() []*child {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return slices.Collect(maps.Keys(d.children))
 }
 
-// mind stays with a job agent that was inherited, to its end. That comes with the end of ctx at the latest.
-func (d *Daemon) mind(ctx context.Context, c *child) {
-	go func() { // ends with the job agent, however long the kernel holds it
-		tick := time.NewTicker(claimLook)
+// superviseInherited waits for an adopted job agent to exit, and stops it when ctx is done.
+func (d *Daemon) superviseInherited(ctx context.Context, c *child) {
+	go func() { // exits when the job agent does, however long the kernel blocks that
+		tick := time.NewTicker(claimPoll)
 		defer tick.Stop()
-		for c.lives() {
+		for c.alive() {
 			<-tick.C
 		}
-		d.leftBy(c)
+		d.childExited(c)
 		close(c.done)
 	}()
 	select {
@@ -57,29 +56,30 @@ func (d *Daemon) mind(ctx context.Context, c *child) {
 	}
 }
 
-// lives says whether a job agent that was inherited is still there.
-func (c *child) lives() bool {
+// alive reports whether an adopted job agent is still running.
+func (c *child) alive() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.gone = c.gone || !c.claim.held()
 	return !c.gone
 }
 
-// leftBy gives the slots of a job agent back that has ended. Who hears that none are held finds them free.
-func (d *Daemon) leftBy(c *child) {
+// childExited frees the slots of a job agent that has exited. It updates the ledger last, so that a client that
+// sees no holds also finds the slots free.
+func (d *Daemon) childExited(c *child) {
 	d.mu.Lock()
-	delete(d.children, c) // so its claim shrinks no more
+	delete(d.children, c) // prevents further shrinking of its claim
 	d.mu.Unlock()
 	c.claim.drop()
-	d.give(c.claim.Slots)
-	c.giveUp()
+	d.release(c.claim.Slots)
+	c.releaseHold()
 }
 
-// finish ends a job agent, and says whether it is gone.
+// finish stops a job agent and reports whether it has exited.
 func (d *Daemon) finish(c *child) bool {
 	if c.end(d.o.Grace, d.kill) {
 		return true
 	}
-	d.o.Warn(fmt.Sprintf("job agent (pid %d) can't be killed, waiting in the kernel", c.claim.PID))
+	d.o.Warn(fmt.Sprintf("job agent (pid %d) can't be killed, blocked in the kernel", c.claim.PID))
 	return false
 }

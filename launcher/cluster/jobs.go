@@ -17,21 +17,21 @@ import (
 )
 
 const (
-	commandBytes = 1 << 10         // of a job's command line that are told
-	jobsBytes    = maxFrame / 2    // of all jobs of a host
-	jobsBound    = 2 * time.Second // for a host to tell its jobs
-	jobsAtOnce   = 64              // hosts that are asked at the same time
-	vacatedLook  = 20 * time.Millisecond
+	commandBytes = 1 << 10         // maximum reported length of a job's command line
+	jobsBytes    = maxFrame / 2    // maximum size of a host's job list
+	jobsBound    = 2 * time.Second // timeout for a host to list its jobs
+	jobsAtOnce   = 64              // number of hosts queried concurrently
+	vacatedPoll  = 20 * time.Millisecond
 )
 
-// entryOf returns the list entry of the job that a job agent's letter names, or nil if it names none.
-func entryOf(letter []byte) *joblist.Entry {
+// entryOf returns the list entry for the job in a job agent's configuration, or nil if there is none.
+func entryOf(config []byte) *joblist.Entry {
 	var of struct {
 		Job, Broker, User string
 		Secret            []byte
 		Listing           joblist.Entry // older launchers send none
 	}
-	if json.Unmarshal(letter, &of) != nil || of.Job == "" || len(of.Secret) != control.SecretBytes {
+	if json.Unmarshal(config, &of) != nil || of.Job == "" || len(of.Secret) != control.SecretBytes {
 		return nil
 	}
 	e := of.Listing
@@ -50,7 +50,7 @@ func (d *Daemon) unlist(c *child) {
 	c.job = nil
 }
 
-// withServed adds to entries the attached jobs that have slots of this host.
+// withServed adds to entries the attached jobs that use slots on this host.
 func (d *Daemon) withServed(entries []joblist.Entry) []joblist.Entry {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -62,9 +62,10 @@ func (d *Daemon) withServed(entries []joblist.Entry) []joblist.Entry {
 	return entries
 }
 
-// listJobs returns the jobs that this daemon's user has started on this host, and those of any user that have
-// slots here. Whoever holds the cluster's key can run programs as this daemon's user, and so may know their seeds.
-func (d *Daemon) listJobs() answer {
+// listJobs returns the jobs that this daemon's user started on this host, and any user's jobs that use slots here.
+// The entries include the jobs' credentials. That is safe, because anyone with the cluster key can already run
+// programs as this daemon's user.
+func (d *Daemon) listJobs() response {
 	var entries []joblist.Entry
 	if d.o.Runtime != "" {
 		var err error
@@ -85,12 +86,12 @@ func (d *Daemon) listJobs() answer {
 		}
 		l.Entries = append(l.Entries, e)
 	}
-	return answer{Jobs: l}
+	return response{Jobs: l}
 }
 
-// Vacated waits until a job has no slots of some hosts any more, or ctx ends.
+// Vacated waits until a job holds no slots on the given hosts, or ctx is done.
 func (c *Client) Vacated(ctx context.Context, job string, on []string) {
-	tick := time.NewTicker(vacatedLook)
+	tick := time.NewTicker(vacatedPoll)
 	defer tick.Stop()
 	for c.taken(ctx, job, on) > 0 {
 		select {
@@ -101,7 +102,7 @@ func (c *Client) Vacated(ctx context.Context, job string, on []string) {
 	}
 }
 
-// taken is the slots that a job has of some hosts. One that doesn't answer has none to give.
+// taken returns the number of slots that a job holds on the given hosts. Hosts that don't respond count as 0.
 func (c *Client) taken(ctx context.Context, job string, on []string) (total int) {
 	slots := make([]int, len(c.hosts))
 	c.each(func(i int, h HostInfo) {
@@ -122,7 +123,7 @@ func (c *Client) taken(ctx context.Context, job string, on []string) (total int)
 	return total
 }
 
-// each calls ask for every host, many at once, and returns when all have been asked.
+// each calls ask concurrently for every host, and returns when all calls have returned.
 func (c *Client) each(ask func(i int, h HostInfo)) {
 	turn := make(chan struct{}, jobsAtOnce)
 	var asked sync.WaitGroup
@@ -136,15 +137,15 @@ func (c *Client) each(ask func(i int, h HostInfo)) {
 	asked.Wait()
 }
 
-// Job is one that runs on a host of the cluster.
+// A Job is a job that is running in the cluster.
 type Job struct {
-	joblist.Entry        // as it looks from here
-	Host          string // its launcher's
-	Addr          string // IP address of that
+	joblist.Entry        // with addresses as seen from this host
+	Host          string // the launcher's host
+	Addr          string // IP address of Host
 }
 
-// Jobs asks all hosts for their jobs, all at once. Those that don't answer, or not with all
-// they have, are named in the errors.
+// Jobs queries all hosts concurrently for their jobs. missing has an error for each host that did not respond or
+// returned an incomplete list.
 func (c *Client) Jobs(ctx context.Context) (all []Job, missing []error) {
 	found := make([][]Job, len(c.hosts))
 	errs := make([]error, len(c.hosts))
@@ -154,7 +155,7 @@ func (c *Client) Jobs(ctx context.Context) (all []Job, missing []error) {
 	for _, j := range all {
 		listed[j.Seed] = listed[j.Seed] || j.Launcher == ""
 	}
-	all = slices.DeleteFunc(all, func(j Job) bool { // the launcher's own entry counts, else the first
+	all = slices.DeleteFunc(all, func(j Job) bool { // deduplicate: keep the launcher's own entry, or else the first
 		again := j.Launcher != "" && listed[j.Seed]
 		listed[j.Seed] = true
 		return again
@@ -171,32 +172,32 @@ func (c *Client) jobsOf(ctx context.Context, h HostInfo) ([]Job, error) {
 		return nil, fmt.Errorf("host %s at %q: %w", h.Name, h.Addr, err)
 	}
 	t, err := dialControl(bounded, net.JoinHostPort(ip, strconv.Itoa(h.ControlPort)), c.creds)
-	var a answer
+	var a response
 	if err == nil {
 		a, _, err = exchange(bounded, t, request{Jobs: true})
 	}
 	if err == nil && a.Jobs == nil {
-		err = errors.New("its answer is one to another question")
+		err = errors.New("unexpected response type")
 	}
 	if err != nil {
-		return nil, fmt.Errorf("host %s doesn't tell its jobs: %w", h.Name, err)
+		return nil, fmt.Errorf("cannot list the jobs of host %s: %w", h.Name, err)
 	}
 	var all []Job
 	for _, e := range a.Jobs.Entries {
 		j := Job{e.From(ip), cmp.Or(e.Launcher, h.Name), ip}
 		if e.Launcher != "" && !e.Local() {
-			j.Addr, _, _ = net.SplitHostPort(j.Broker) // dialling it says what is wrong
+			j.Addr, _, _ = net.SplitHostPort(j.Broker) // an invalid address is reported when it is dialed
 		}
 		all = append(all, j)
 	}
 	if a.Jobs.Left > 0 {
-		err = fmt.Errorf("host %s has %d more jobs than it can tell", h.Name, a.Jobs.Left)
+		err = fmt.Errorf("host %s has %d more jobs than fit in its response", h.Name, a.Jobs.Left)
 	}
 	return all, err
 }
 
-// Here says whether a daemon of this host has left its address in the folder.
+// Here reports whether a running local daemon has recorded its address in the runtime directory.
 func Here(runtime string) bool {
-	all, err := traces(runtime)
+	all, err := readDaemonFiles(runtime)
 	return err == nil && len(all) > 0
 }

@@ -55,7 +55,7 @@ func TestJobsOfAllHosts(t *testing.T) {
 		t.Errorf("job bb02: %+v", b)
 	}
 	// One that doesn't answer is named, and costs no more than its time.
-	if len(missing) != 1 || !strings.HasPrefix(missing[0].Error(), "host h4 doesn't tell its jobs: ") || strings.Contains(missing[0].Error(), "\n") {
+	if len(missing) != 1 || !strings.HasPrefix(missing[0].Error(), "cannot list the jobs of host h4: ") || strings.Contains(missing[0].Error(), "\n") {
 		t.Errorf("missing %v, want host h4", missing)
 	}
 	if strings.Contains(fmt.Sprintf("%v %+v", jobs[0], jobs[0]), "s2") {
@@ -75,7 +75,7 @@ func TestJobsThatCannotBeTold(t *testing.T) {
 		enter(t, o.Runtime, joblist.Entry{Job: fmt.Sprintf("j%03d", n), Seed: fmt.Sprint(n), Command: strings.Repeat("<", commandBytes)})
 	}
 	jobs, missing := find(t, a.Addr()).Jobs(t.Context())
-	want := fmt.Sprintf("host h1 has %d more jobs than it can tell", many-len(jobs))
+	want := fmt.Sprintf("host h1 has %d more jobs than fit in its response", many-len(jobs))
 	if len(jobs) < 50 || len(jobs) >= many || len(missing) != 1 || missing[0].Error() != want {
 		t.Errorf("%d jobs, missing %v, want %q", len(jobs), missing, want)
 	}

@@ -12,9 +12,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/membership"
 )
 
-// keepJoined joins the hosts that were named, and goes on trying those that aren't there:
-// they may start later, or come back, or the network between here and there may. It fails
-// where trying again is of no use.
+// keepJoined joins the hosts in Options.Join and keeps retrying the unreachable ones, because they may start later
+// or the host or network may recover. It returns an error if retrying cannot help.
 func (d *Daemon) keepJoined(ctx context.Context) error {
 	tick := time.NewTicker(rejoinEvery)
 	defer tick.Stop()
@@ -22,7 +21,7 @@ func (d *Daemon) keepJoined(ctx context.Context) error {
 		var failed []error
 		met := false
 		for _, addr := range d.missing(ctx) {
-			err := d.meet(ctx, addr)
+			err := d.joinAddr(ctx, addr)
 			switch {
 			case ctx.Err() != nil:
 				return nil
@@ -41,7 +40,7 @@ func (d *Daemon) keepJoined(ctx context.Context) error {
 			d.o.Warn(fmt.Sprintf("%v: trying again every %v", failed[0], rejoinEvery))
 		}
 		for _, err := range failed {
-			if !first && errors.Is(err, ErrKey) && d.throttled.may("join", time.Now()) {
+			if !first && errors.Is(err, ErrKey) && d.throttled.allow("join", time.Now()) {
 				d.o.Warn(err.Error())
 			}
 		}
@@ -53,11 +52,11 @@ func (d *Daemon) keepJoined(ctx context.Context) error {
 	}
 }
 
-// missing is whom to look for: all that were named and aren't known, and some of the lost.
+// missing returns the addresses to try: all Options.Join hosts that are not members, and some of the lost hosts.
 func (d *Daemon) missing(ctx context.Context) []string {
 	named := map[string][]string{}
 	for _, addr := range d.o.Join {
-		named[addr] = d.places(ctx, addr)
+		named[addr] = d.resolve(ctx, addr)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -67,7 +66,7 @@ func (d *Daemon) missing(ctx context.Context) []string {
 			switch {
 			case at == d.Addr() || d.view.at(at):
 			case len(places) == 1:
-				addrs = append(addrs, addr) // as people know it
+				addrs = append(addrs, addr) // the form that the user gave, for error messages
 			default:
 				addrs = append(addrs, at)
 			}
@@ -81,9 +80,9 @@ func (d *Daemon) missing(ctx context.Context) []string {
 	return append(addrs, lost[:min(len(lost), rejoinHosts)]...)
 }
 
-// places are the addresses that a name stands for now. It may be several hosts' and change, as
-// that of a headless service in Kubernetes, which has all its pods'.
-func (d *Daemon) places(ctx context.Context, addr string) []string {
+// resolve returns the current addresses of a name. A name can resolve to a changing set of hosts, such as the pods
+// of a Kubernetes headless service.
+func (d *Daemon) resolve(ctx context.Context, addr string) []string {
 	host, port, err := splitAddr(addr)
 	if err != nil {
 		return []string{addr}
@@ -92,23 +91,23 @@ func (d *Daemon) places(ctx context.Context, addr string) []string {
 	defer cancel()
 	found, err := d.o.Lookup(bounded, host)
 	if err != nil || len(found) == 0 {
-		return []string{addr} // who dials it says why not
+		return []string{addr} // dialing will report the error
 	}
 	for i, ip := range found {
-		found[i] = net.JoinHostPort(d.seen(host, ip), strconv.Itoa(port))
+		found[i] = net.JoinHostPort(d.externalAddr(host, ip), strconv.Itoa(port))
 	}
 	return found
 }
 
-// meet joins the daemon at an address, having seen on its control port that it holds the
-// same key: gossip itself can't tell a stranger from nobody.
-func (d *Daemon) meet(ctx context.Context, addr string) error {
+// joinAddr joins the daemon at addr. It first checks on the control port that the daemon has the same key, because
+// gossip cannot distinguish a wrong key from no response.
+func (d *Daemon) joinAddr(ctx context.Context, addr string) error {
 	c, err := dial(ctx, addr, d.creds)
 	if err != nil {
 		return err
 	}
-	host, _, _ := net.SplitHostPort(c.RemoteAddr().String()) // it is connected
-	_ = c.Close()                                            // nothing was asked
+	host, _, _ := net.SplitHostPort(c.RemoteAddr().String()) // always a valid address
+	_ = c.Close()                                            // no request was sent
 	_, port, err := splitAddr(addr)
 	if err != nil {
 		return err

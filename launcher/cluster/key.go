@@ -14,14 +14,14 @@ import (
 	"syscall"
 )
 
-// Key is what the hosts of a cluster have in common, and nobody else.
+// A Key is the secret that the hosts of a cluster share.
 type Key [32]byte
 
-// String doesn't tell the key, so that no log does.
+// String returns a placeholder, so that the key never appears in logs.
 func (Key) String() string { return "a cluster key" }
 
-// derive makes a key for one purpose. The cluster's key is uniformly random, so it needs no
-// salt, and no key tells anything about another (RFC 5869).
+// derive derives a key for one purpose with HKDF (RFC 5869). The cluster key is uniformly random, so no salt is
+// needed, and no derived key reveals anything about another.
 func (k Key) derive(purpose string) []byte {
 	key, err := hkdf.Key(sha256.New, k[:], nil, purpose, 32)
 	if err != nil {
@@ -33,39 +33,40 @@ func (k Key) derive(purpose string) []byte {
 // ID returns a name for the cluster that reveals nothing about its key.
 func (k Key) ID() string { return hex.EncodeToString(k.derive("gorun cluster id")[:8]) }
 
-// StoreKey returns the key that encrypts what hosts store of detached jobs.
+// StoreKey returns the key that encrypts the state of detached jobs on the hosts' disks.
 func (k Key) StoreKey() []byte { return k.derive("gorun stored jobs") }
 
-// KeyFile is where the key of a user's cluster is kept.
+// KeyFile returns the default path of the user's cluster key, or "" if it cannot be determined.
 func KeyFile(lookup func(string) (string, bool)) string {
 	if dir, ok := lookup("XDG_CONFIG_HOME"); ok && filepath.IsAbs(dir) {
 		return filepath.Join(dir, "gorun", "cluster.key")
 	}
 	home, _ := lookup("HOME")
 	if home == "" {
-		return "" // not in whatever folder this is
+		return "" // don't fall back to the working directory
 	}
 	return filepath.Join(home, ".config", "gorun", "cluster.key")
 }
 
-// ReadKey reads a key that nobody but this user can read or replace.
+// ReadKey reads a key file. It fails if other users can read or replace the file.
 func ReadKey(path string) (Key, error) {
 	k, err := readKey(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return Key{}, fmt.Errorf("%w: %s doesn't exist: start gorun agent here, which makes it, or copy it from a host that has it, by typing there, with this host for HOST: %s", ErrKey, path, copying(path))
+		return Key{}, fmt.Errorf("%w: %s doesn't exist: start gorun agent here to create it, "+
+			"or run this on a host that has it, with this host as HOST: %s", ErrKey, path, copyCommand(path))
 	}
 	return k, err
 }
 
 func readKey(path string) (k Key, err error) {
 	if path == "" {
-		return Key{}, fmt.Errorf("%w: HOME is not set, so that it has no place: set it, or name a file with --key", ErrKey)
+		return Key{}, fmt.Errorf("%w: HOME is not set, so there is no default location: set it, or name a file with --key", ErrKey)
 	}
-	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // a FIFO must not wait
+	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // don't block on a FIFO
 	if err != nil {
 		return Key{}, fmt.Errorf("%w: %w", ErrKey, err)
 	}
-	defer func() { _ = f.Close() }() // only read from
+	defer func() { _ = f.Close() }() // read-only
 	for _, check := range []struct {
 		path   string
 		stat   func() (fs.FileInfo, error)
@@ -85,10 +86,11 @@ func readKey(path string) (k Key, err error) {
 			owner = int(st.Uid)
 		}
 		if owner != os.Geteuid() && owner != 0 {
-			return Key{}, fmt.Errorf("%w: %s belongs to user %d: make one of yours, or name another with --key", ErrKey, check.path, owner)
+			return Key{}, fmt.Errorf("%w: %s belongs to user %d: create your own key, or name another file with --key", ErrKey, check.path, owner)
 		}
-		if m := info.Mode().Perm(); m&check.denied&^lent(owner, os.Geteuid()) != 0 && info.Mode()&fs.ModeSticky == 0 {
-			return Key{}, fmt.Errorf("%w: %s has mode %03o, so that %s it: chmod %s %s, and make a new key if others have used it", ErrKey, check.path, m, check.what, check.mode, check.path)
+		if m := info.Mode().Perm(); m&check.denied&^allowedGroupMode(owner, os.Geteuid()) != 0 && info.Mode()&fs.ModeSticky == 0 {
+			return Key{}, fmt.Errorf("%w: %s has mode %03o, so %s it: chmod %s %s, and make a new key if others have used it",
+				ErrKey, check.path, m, check.what, check.mode, check.path)
 		}
 	}
 	data, err := io.ReadAll(io.LimitReader(f, int64(len(k))+1))
@@ -96,43 +98,44 @@ func readKey(path string) (k Key, err error) {
 		return Key{}, fmt.Errorf("%w: %w", ErrKey, err)
 	}
 	if len(data) != len(k) {
-		return Key{}, fmt.Errorf("%w: %s has not %d bytes: copy it anew from a host that has it, by typing there, with this host for HOST: %s", ErrKey, path, len(k), copying(path))
+		return Key{}, fmt.Errorf("%w: %s is not %d bytes long: "+
+			"copy it again by running this on a host that has it, with this host as HOST: %s", ErrKey, path, len(k), copyCommand(path))
 	}
 	copy(k[:], data)
 	return k, nil
 }
 
-// lent is what root may allow a file's group, so that a user can read it who isn't root:
-// Kubernetes hands secrets to pods in this way.
-func lent(owner, user int) fs.FileMode {
+// allowedGroupMode returns the group permissions that are tolerated on a file. A root-owned file may be
+// group-readable for a non-root user, because Kubernetes mounts secrets that way.
+func allowedGroupMode(owner, user int) fs.FileMode {
 	if owner == 0 && user != 0 {
 		return 0o040
 	}
 	return 0
 }
 
-// EnsureKey reads the key, or makes it where there is none. A key that was made has to be
-// copied to the other hosts: made says how, in one line.
+// EnsureKey reads the key, creating it first if it doesn't exist. For a new key, made is a one-line message that
+// explains how to copy it to the other hosts.
 func EnsureKey(path string) (k Key, made string, err error) {
 	if k, err = readKey(path); !errors.Is(err, fs.ErrNotExist) {
 		return k, "", err
 	}
-	if err = makeKey(path); err != nil && !errors.Is(err, fs.ErrExist) { // another has been faster
+	if err = makeKey(path); err != nil && !errors.Is(err, fs.ErrExist) { // ErrExist: another process created it first
 		return Key{}, "", fmt.Errorf("%w: %w", ErrKey, err)
 	}
 	if err == nil {
-		made = fmt.Sprintf("made a key for this cluster, %s; to copy it to another host: %s", path, copying(path))
+		made = fmt.Sprintf("made a key for this cluster, %s; to copy it to another host: %s", path, copyCommand(path))
 	}
 	k, err = readKey(path)
 	return k, made, err
 }
 
-// copying is the command that copies the key to another host.
-func copying(path string) string {
+// copyCommand returns the shell command that copies the key to another host.
+func copyCommand(path string) string {
 	return fmt.Sprintf("ssh HOST 'umask 077; mkdir -p %s; cat >%s' <%s", filepath.Dir(path), path, path)
 }
 
-// makeKey makes a key file that is there whole or not at all. It replaces none.
+// makeKey creates a key file atomically. It never replaces an existing file.
 func makeKey(path string) (err error) {
 	dir := filepath.Dir(path)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -142,7 +145,7 @@ func makeKey(path string) (err error) {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = os.Remove(f.Name()) }() // linked under its name, or of no use
+	defer func() { _ = os.Remove(f.Name()) }() // the file is either linked at path or not needed
 	var k Key
 	_, _ = rand.Read(k[:]) // never fails
 	_, err = f.Write(k[:])

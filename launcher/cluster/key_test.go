@@ -60,7 +60,7 @@ func TestLentKeys(t *testing.T) {
 		owner, user int
 		want        os.FileMode
 	}{{0, 65532, 0o040}, {0, 0, 0}, {1000, 1000, 0}} {
-		if got := lent(c.owner, c.user); got != c.want {
+		if got := allowedGroupMode(c.owner, c.user); got != c.want {
 			t.Errorf("user %d may read a file of user %d by %03o, want %03o", c.user, c.owner, got, c.want)
 		}
 	}

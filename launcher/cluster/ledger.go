@@ -9,60 +9,60 @@ import (
 )
 
 const (
-	maxTickets  = 500 // that one host holds
-	maxUsers    = 500 // whose use it remembers
-	ticketBytes = 512 // of each
+	maxTickets  = 500 // queue tickets per host
+	maxUsers    = 500 // users whose past usage is remembered
+	ticketBytes = 512 // maximum size of a ticket
 )
 
-// ledger is who has slots of this host, and who waits for slots of the cluster over a connection
-// to it. Times are this host's own: others are told how long it has been.
+// A ledger records the jobs that hold this host's slots, and the queued jobs that are connected to this host.
+// Timestamps use this host's clock, so they are sent to other hosts as durations.
 type ledger struct {
 	mu      sync.Mutex
-	holds   map[*held]bool
-	uses    map[string]used // by jobs that have ended, by user
-	tickets map[any]waiting // by connection, with which they end
+	holds   map[*timedHold]bool
+	uses    map[string]timedUse  // usage of finished jobs, by user
+	tickets map[any]queuedTicket // keyed by connection; a ticket ends with its connection
 }
 
-type held struct {
+type timedHold struct {
 	queue.Hold
 	since time.Time
 }
 
-type used struct {
+type timedUse struct {
 	queue.Use
-	at time.Time // when it was so much
+	at time.Time // time at which Use was computed
 }
 
-type waiting struct {
+type queuedTicket struct {
 	queue.Ticket
 	since     time.Time
 	stoppable bool
-	stop      *stopping // nil unless it was asked for
+	stop      *pendingStop // nil unless a stop was requested
 }
 
-// accounts is a ledger as others are told of it.
+// accounts is a snapshot of a ledger, as sent to clients.
 type accounts struct {
 	Holds   []queue.Hold   `json:"holds"`
 	Uses    []queue.Use    `json:"uses"`
 	Tickets []queue.Ticket `json:"tickets"`
 }
 
-// holdOf is the slots that a job agent is to have. Its letter says whose it is.
-func holdOf(letter []byte, slots int) queue.Hold {
+// holdOf returns the hold for a job agent's slots. The job and user come from the agent's configuration.
+func holdOf(config []byte, slots int) queue.Hold {
 	var of struct{ Job, User string }
-	_ = json.Unmarshal(letter, &of) // that of a gorun which tells no user
+	_ = json.Unmarshal(config, &of) // some gorun versions send no user
 	return queue.Hold{User: cut(plain(of.User), maxName), Job: cut(plain(of.Job), maxName), Slots: slots}
 }
 
-// hold notes that a job agent has slots, until they are given back.
+// hold records that a job agent holds slots, and returns a function that releases them.
 func (l *ledger) hold(slots queue.Hold, since time.Time) (give func()) {
-	h := &held{slots, since}
+	h := &timedHold{slots, since}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.holds == nil {
-		l.holds = map[*held]bool{}
+		l.holds = map[*timedHold]bool{}
 	}
-	if h.Slots > 0 { // else it only keeps a job
+	if h.Slots > 0 { // coordinators hold no slots
 		l.holds[h] = true
 	}
 	return func() {
@@ -76,10 +76,10 @@ func (l *ledger) hold(slots queue.Hold, since time.Time) (give func()) {
 	}
 }
 
-// remember adds what a job has had to what its user had before. It is called with mu held.
+// remember adds a finished job's usage to its user's total. The caller must hold mu.
 func (l *ledger) remember(u queue.Use) {
 	if l.uses == nil {
-		l.uses = map[string]used{}
+		l.uses = map[string]timedUse{}
 	}
 	before, known := l.uses[u.User]
 	if !known && len(l.uses) == maxUsers {
@@ -87,33 +87,33 @@ func (l *ledger) remember(u queue.Use) {
 	}
 	now := time.Now()
 	u.Time += before.Fade(now.Sub(before.at)).Time
-	l.uses[u.User] = used{u, now}
+	l.uses[u.User] = timedUse{u, now}
 }
 
-// wait takes a ticket in, or says again that its gorun still waits.
+// wait adds or renews the ticket of a connection.
 func (l *ledger) wait(by any, t queue.Ticket, stoppable bool) error {
 	t.User, t.Job = cut(plain(t.User), maxName), cut(plain(t.Job), maxName)
 	data, err := json.Marshal(t)
 	if err != nil || len(data) > ticketBytes || t.ID == "" || t.Slots < 1 || t.Waited < 0 {
-		return usage("a ticket of %d bytes for %d slots: want at most %d bytes, and 1 slot: name fewer labels with --on", len(data), t.Slots, ticketBytes)
+		return usage("a ticket of %d bytes for %d slots: want at most %d bytes and at least 1 slot: name fewer labels with --on", len(data), t.Slots, ticketBytes)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if s := l.tickets[by].stop; s != nil {
 		s.heard = true
-		return told{ErrStopped, "stopped by gorun stop (" + s.by + ") while it waited"}
+		return messageError{ErrStopped, "stopped by gorun stop (" + s.by + ") while queued"}
 	}
 	if _, again := l.tickets[by]; !again && len(l.tickets) == maxTickets {
-		return usage("%d jobs wait here already", maxTickets)
+		return usage("%d jobs are already queued on this host", maxTickets)
 	}
 	if l.tickets == nil {
-		l.tickets = map[any]waiting{}
+		l.tickets = map[any]queuedTicket{}
 	}
-	l.tickets[by] = waiting{Ticket: t, since: time.Now().Add(-t.Waited), stoppable: stoppable}
+	l.tickets[by] = queuedTicket{Ticket: t, since: time.Now().Add(-t.Waited), stoppable: stoppable}
 	return nil
 }
 
-// withdraw ends the ticket of a connection, if it has one.
+// withdraw removes the ticket of a connection, if it has one.
 func (l *ledger) withdraw(by any) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -123,7 +123,7 @@ func (l *ledger) withdraw(by any) {
 	delete(l.tickets, by)
 }
 
-// accounts is all that is in the ledger now.
+// accounts returns a snapshot of the ledger.
 func (l *ledger) accounts() *accounts {
 	l.mu.Lock()
 	defer l.mu.Unlock()

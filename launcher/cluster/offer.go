@@ -12,8 +12,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/queue"
 )
 
-// offer is what a host tells of itself by gossip. It has to fit into membership.MaxMeta, so
-// that its names are short.
+// An offer is the description of itself that a host gossips. The JSON field names are short, because it must fit in
+// membership.MaxMeta bytes.
 type offer struct {
 	Port    int               `json:"p"`
 	Slots   int               `json:"s"`
@@ -25,10 +25,10 @@ type offer struct {
 	Labels  map[string]string `json:"l,omitempty"`
 	Version string            `json:"v,omitempty"`
 	Drained bool              `json:"d,omitempty"`
-	Any     bool              `json:"a,omitempty"` // it takes jobs of other goruns
+	Any     bool              `json:"a,omitempty"` // the host accepts jobs from other gorun versions
 }
 
-// gpus is how often a host has one kind of GPU.
+// gpus is the number of GPUs of one model on a host.
 type gpus struct {
 	Name string `json:"n"`
 	N    int    `json:"x"`
@@ -36,31 +36,32 @@ type gpus struct {
 
 const (
 	maxSlots   = 1 << 16
-	maxName    = 64 // bytes of a host's name, and of a version
-	maxGPUName = 48 // bytes of the name of a GPU that are told
-	gpuKinds   = 3  // that are told; the rest is "other"
+	maxName    = 64 // maximum bytes of a host name or version
+	maxGPUName = 48 // maximum bytes of a GPU name
+	gpuKinds   = 3  // GPU models that are reported; the rest become "other"
 	maxGPUs    = 64
 )
 
-// encode writes an offer. One that doesn't fit is refused.
+// encode encodes the offer, and fails if it is too large for gossip.
 func (o offer) encode() ([]byte, error) {
 	data, err := json.Marshal(o)
 	if err != nil {
 		return nil, err
 	}
 	if len(data) > membership.MaxMeta {
-		return nil, usage("what this host tells of itself takes %d bytes and gossip carries %d: use fewer or shorter labels than %s", len(data), membership.MaxMeta, showLabels(o.Labels, " "))
+		return nil, usage("this host's description takes %d bytes and gossip carries at most %d: use fewer or shorter labels than %s",
+			len(data), membership.MaxMeta, showLabels(o.Labels, " "))
 	}
 	return data, nil
 }
 
-// widest is the offer at its longest: its numbers change while the daemon runs.
+// widest returns the offer with its changing fields set to their longest encoding.
 func (o offer) widest() offer {
 	o.Free, o.Jobs, o.Drained = o.Slots, o.Slots, true
 	return o
 }
 
-// decodeOffer reads what another host tells of itself. A later version may tell more.
+// decodeOffer decodes and validates another host's offer. Unknown fields from later versions are ignored.
 func decodeOffer(data []byte) (offer, error) {
 	var o offer
 	if len(data) > membership.MaxMeta {
@@ -98,7 +99,7 @@ func decodeOffer(data []byte) (offer, error) {
 	return o, nil
 }
 
-// info is the offer as callers see it.
+// info converts the offer to a HostInfo.
 func (o offer) info(name, addr string) HostInfo {
 	h := HostInfo{
 		Name: name, Addr: addr, ControlPort: o.Port, Slots: o.Slots, Free: o.Free, Cores: o.Cores,
@@ -111,7 +112,7 @@ func (o offer) info(name, addr string) HostInfo {
 	return h
 }
 
-// countGPUs says each kind once. What doesn't fit is told as "other".
+// countGPUs groups GPUs by model. Models beyond the limit are grouped as "other".
 func countGPUs(names []string) []gpus {
 	var kinds []gpus
 	for _, name := range names[:min(len(names), maxGPUs)] {
@@ -129,7 +130,7 @@ func countGPUs(names []string) []gpus {
 	return kinds
 }
 
-// ParseLabel reads a label: k=v.
+// ParseLabel parses a label of the form NAME=VALUE.
 func ParseLabel(s string) (key, value string, err error) {
 	key, value, ok := strings.Cut(s, "=")
 	if !ok {
@@ -156,7 +157,7 @@ func checkLabel(key, value string) error {
 	return nil
 }
 
-// checkName refuses what can't be a host's name.
+// checkName validates a host name.
 func checkName(name string) error {
 	if name == "" || len(name) > maxName || name[0] == '.' || strings.ContainsFunc(name, func(r rune) bool { return !nameRune(r) }) {
 		return usage("host name %q: want 1 to %d letters, digits, - _ or .: choose one with --name", name, maxName)
@@ -168,12 +169,12 @@ func nameRune(r rune) bool {
 	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '-' || r == '_' || r == '.'
 }
 
-// Has says whether the host has all of some labels, each as NAME=VALUE.
+// Has reports whether the host has all of the given NAME=VALUE labels.
 func (h HostInfo) Has(labels []string) bool {
 	return queue.Has(h.Labels, labels)
 }
 
-// showLabels writes labels in the order of their names.
+// showLabels formats labels, sorted by name.
 func showLabels(labels map[string]string, between string) string {
 	var all []string
 	for _, k := range slices.Sorted(maps.Keys(labels)) {
@@ -182,7 +183,7 @@ func showLabels(labels map[string]string, between string) string {
 	return strings.Join(all, between)
 }
 
-// plain is text that can be shown on a terminal.
+// plain replaces everything but printable ASCII with "?", so that s is safe to print on a terminal.
 func plain(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r < ' ' || r > '~' {
@@ -194,5 +195,5 @@ func plain(s string) string {
 
 func cut(s string, n int) string { return s[:min(len(s), n)] }
 
-// short is as much of a digest as people compare.
+// short abbreviates a digest for display.
 func short(digest string) string { return cut(digest, 12) }

@@ -2,8 +2,8 @@ package cluster
 
 import "context"
 
-// past answers with the story of a job that has ended, if it fits.
-func (d *Daemon) past(job string) (a answer) {
+// past responds with the event log of a job that has ended, if it fits in a response.
+func (d *Daemon) past(job string) (a response) {
 	if d.o.Past != nil {
 		a.Past = d.o.Past(job)
 	}
@@ -13,7 +13,7 @@ func (d *Daemon) past(job string) (a answer) {
 	return a
 }
 
-// Past is the story of a job that has ended, from the host that knows most of it; nil where none does.
+// Past returns the longest event log that any host has for a job that has ended, or nil if no host has one.
 func (c *Client) Past(ctx context.Context, job string) (story []byte) {
 	for _, one := range c.recall(ctx, request{Past: job}) {
 		if len(one) > len(story) {
@@ -24,7 +24,7 @@ func (c *Client) Past(ctx context.Context, job string) (story []byte) {
 }
 
 // stored answers a query about the detached jobs on this host's disk.
-func (d *Daemon) stored(query []byte) (a answer) {
+func (d *Daemon) stored(query []byte) (a response) {
 	if d.o.Stored != nil {
 		a.Past = d.o.Stored(query)
 	}
@@ -42,7 +42,7 @@ func (c *Client) Stored(ctx context.Context, query []byte) map[string][]byte {
 	return answers
 }
 
-// recall asks all hosts for something that they keep.
+// recall sends r to all hosts and returns the Past field of each response.
 func (c *Client) recall(ctx context.Context, r request) [][]byte {
 	ctx, cancel := context.WithTimeout(ctx, jobsBound)
 	defer cancel()
@@ -50,7 +50,7 @@ func (c *Client) recall(ctx context.Context, r request) [][]byte {
 	c.each(func(i int, h HostInfo) {
 		t, err := c.connect(ctx, h)
 		if err != nil {
-			return // others may know
+			return // another host may have the data
 		}
 		if a, _, err := exchange(ctx, t, r); err == nil {
 			told[i] = a.Past

@@ -10,8 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/membership"
 )
 
-// listen opens two neighbouring ports: orders are taken on the one after gossip's, so that
-// one address is enough to know.
+// listen opens the gossip port and the control port. They are adjacent, so that users need only one address.
 func (d *Daemon) listen() (err error) {
 	for range listenTries {
 		port := 0
@@ -35,7 +34,7 @@ func (d *Daemon) listen() (err error) {
 		if err == nil {
 			return nil
 		}
-		_ = d.control.Close() // nobody has come
+		_ = d.control.Close() // no client has connected
 		if d.o.Port > 0 {
 			return d.unusable(d.o.Port, err)
 		}
@@ -44,15 +43,15 @@ func (d *Daemon) listen() (err error) {
 }
 
 func (d *Daemon) unusable(port int, err error) error {
-	remedy := "does an agent run here already? choose another port with --port"
+	remedy := "if an agent is already running here, choose another port with --port"
 	if !errors.Is(err, syscall.EADDRINUSE) {
 		remedy = "choose an address of this host with --bind"
 	}
 	return fmt.Errorf("%w on port %d of %s (%w): %s", ErrListen, port, d.o.Bind, err, remedy)
 }
 
-// freePort says whether gossip could listen there. Its library would try only one of the
-// two, and not say which.
+// freePort checks that a port is free for both TCP and UDP. The gossip library would try only one of them, and not
+// report which.
 func freePort(bind string, port int) error {
 	addr := net.JoinHostPort(bind, strconv.Itoa(port))
 	ln, err := net.Listen("tcp", addr)
@@ -67,6 +66,6 @@ func freePort(bind string, port int) error {
 }
 
 func tcpPort(a net.Addr) int {
-	t, _ := a.(*net.TCPAddr) // the address of a TCP listener
+	t, _ := a.(*net.TCPAddr) // a TCP listener always has a TCP address
 	return t.Port
 }

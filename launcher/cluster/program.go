@@ -15,58 +15,60 @@ import (
 	"github.com/gorun-ml/gorun/internal/checksum"
 )
 
-// A job is served by one gorun on all of its hosts: what launchers, keepers and job agents say to each
-// other belongs to a version. A host that has another is sent the job's, and keeps it for the next time.
+// All hosts of a job must run the same gorun binary, because the protocol between launchers, coordinators and job
+// agents is specific to a version. If a host has a different binary, the client uploads its own, and the host
+// caches it.
 
 const (
-	mostProgram  = 1 << 30          // bytes
-	programBound = 5 * time.Minute  // to send one
-	programPart  = 30 * time.Second // for the next bytes of it to come
+	maxProgramBytes = 1 << 30          // maximum size of a binary, in bytes
+	programBound    = 5 * time.Minute  // timeout for the whole upload
+	programPart     = 30 * time.Second // timeout for each part of the upload
 )
 
-// programRequest announces a gorun, which follows.
+// A programRequest announces the upload of a gorun binary, whose bytes follow the frame.
 type programRequest struct {
 	Digest string `json:"digest"`
 	Bytes  int64  `json:"bytes"`
 }
 
-// platform is what programs run on.
+// platform returns this binary's GOOS/GOARCH.
 func platform() string { return runtime.GOOS + "/" + runtime.GOARCH }
 
-// commandFor is how job agents are started for a client: from its own gorun, if the host has that. lacks
-// says that it may send it.
+// commandFor returns the command that starts a job agent from the same binary as the client's. If the host doesn't
+// have that binary, it returns an error, and lacks reports whether the client may upload it.
 func (d *Daemon) commandFor(r startRequest) (command []string, lacks bool, err error) {
-	mine, err := checksum.Program(d.gorun)
+	local, err := checksum.Program(d.gorun)
 	if err != nil {
 		return nil, false, fmt.Errorf("%w on host %s: %w", ErrChild, d.o.Name, err)
 	}
-	if r.Digest == mine {
+	if r.Digest == local {
 		return d.o.Child, false, nil
 	}
-	held := d.held(r.Digest)
+	held := d.cachePath(r.Digest)
 	if held != "" {
 		if _, err := os.Stat(held); err == nil {
 			now := time.Now()
-			_ = os.Chtimes(filepath.Dir(held), now, now) // it is kept for as long as it is used
+			_ = os.Chtimes(filepath.Dir(held), now, now) // mark it as recently used, so that it stays cached
 			return append([]string{held}, d.o.Child[1:]...), false, nil
 		}
 	}
-	return nil, held != "" && r.Platform == platform(), differs(d.o.Name, d.o.Version, mine, r)
+	return nil, held != "" && r.Platform == platform(), versionError(d.o.Name, d.o.Version, local, r)
 }
 
-// held is where another gorun is kept; "" where none is.
-func (d *Daemon) held(digest string) string {
+// cachePath returns the cache path for the binary with the given digest, or "" if the digest is invalid or caching
+// is off.
+func (d *Daemon) cachePath(digest string) string {
 	if _, err := hex.DecodeString(digest); err != nil || len(digest) != 2*sha256.Size || d.o.Programs == "" {
 		return ""
 	}
 	return filepath.Join(d.o.Programs, digest, "gorun")
 }
 
-// receive takes a gorun that a client sends.
+// receive stores a gorun binary that a client uploads.
 func (d *Daemon) receive(t *tls.Conn, p programRequest) error {
-	held := d.held(p.Digest)
-	if held == "" || p.Bytes < 1 || p.Bytes > mostProgram {
-		return usage("a program of %d bytes", p.Bytes)
+	held := d.cachePath(p.Digest)
+	if held == "" || p.Bytes < 1 || p.Bytes > maxProgramBytes {
+		return usage("cannot accept an uploaded binary of %d bytes", p.Bytes)
 	}
 	if err := os.MkdirAll(d.o.Programs, 0o700); err != nil {
 		return err
@@ -75,7 +77,7 @@ func (d *Daemon) receive(t *tls.Conn, p programRequest) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = os.RemoveAll(folder) }() // unless it has its name
+	defer func() { _ = os.RemoveAll(folder) }() // no effect after a successful rename
 	f, err := os.OpenFile(filepath.Join(folder, "gorun"), os.O_CREATE|os.O_WRONLY|os.O_EXCL, 0o700)
 	if err != nil {
 		return err
@@ -91,23 +93,23 @@ func (d *Daemon) receive(t *tls.Conn, p programRequest) error {
 		return fmt.Errorf("gorun for host %s: %w", d.o.Name, err)
 	}
 	if hex.EncodeToString(sum.Sum(nil)) != p.Digest {
-		return fmt.Errorf("gorun for host %s: it is not what was announced", d.o.Name)
+		return fmt.Errorf("gorun for host %s: checksum mismatch", d.o.Name)
 	}
 	if err := os.Rename(folder, filepath.Dir(held)); err != nil {
-		if _, there := os.Stat(held); there != nil { // else another client was faster
+		if _, there := os.Stat(held); there != nil { // if it exists, another client uploaded it first
 			return err
 		}
 	}
 	return nil
 }
 
-// send sends this gorun to a daemon that lacks it.
+// send uploads this gorun binary to a daemon.
 func (c *Client) send(t *tls.Conn, digest string) error {
 	f, err := os.Open(c.gorun)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = f.Close() }() // it was only read
+	defer func() { _ = f.Close() }() // read-only
 	info, err := f.Stat()
 	if err != nil {
 		return err
@@ -120,7 +122,7 @@ func (c *Client) send(t *tls.Conn, digest string) error {
 	if _, err := io.CopyN(t, f, info.Size()); err != nil {
 		return err
 	}
-	a, err := readFrame[answer](t)
+	a, err := readFrame[response](t)
 	if err == nil && a.Refused != nil {
 		err = a.Refused.err()
 	}

@@ -79,8 +79,8 @@ func TestAnotherGorunIsSent(t *testing.T) {
 	if _, err := conn.Write([]byte("ls\n")); err != nil {
 		t.Fatal(err)
 	}
-	got, err := readFrame[answer](conn)
-	if err != nil || got.Refused == nil || !strings.Contains(got.Refused.Text, "not what was announced") {
+	got, err := readFrame[response](conn)
+	if err != nil || got.Refused == nil || !strings.Contains(got.Refused.Text, "checksum mismatch") {
 		t.Errorf("another program than was announced: %+v, %v", got.Refused, err)
 	}
 	if held, _ := os.ReadDir(o.Programs); len(held) != 1 {

@@ -13,25 +13,25 @@ import (
 	"github.com/gorun-ml/gorun/launcher/queue"
 )
 
-// tellQueue is this host's slots, who has them, and who waits here.
-func (d *Daemon) tellQueue() answer {
+// queueState returns this host's slots, the jobs that hold them, and the jobs queued here.
+func (d *Daemon) queueState() response {
 	s := d.status()
 	s.Hosts = slices.DeleteFunc(s.Hosts, func(h HostInfo) bool { return h.Name != s.Self })
-	return answer{Status: s, Queue: d.ledger.accounts()}
+	return response{Status: s, Queue: d.ledger.accounts()}
 }
 
-// Queue is who has slots of a cluster and who waits for some, as its hosts have told it.
+// A Queue is a snapshot of the running and queued jobs of a cluster, as reported by its hosts.
 type Queue struct {
-	Hosts   []HostInfo // all that Find has found, with what is free there now
+	Hosts   []HostInfo // all hosts from Find, with up-to-date free slots
 	Holds   []queue.Hold
-	Uses    []queue.Use // by jobs that have ended
+	Uses    []queue.Use // usage of finished jobs
 	Tickets []queue.Ticket
-	Missing []error // hosts that don't answer
+	Missing []error // errors of hosts that didn't respond
 
-	offers []queue.Host // of those that answer
+	offers []queue.Host // usable hosts that responded
 }
 
-// Queue asks all hosts who has their slots and who waits, all at once.
+// Queue queries all hosts concurrently for their running and queued jobs.
 func (c *Client) Queue(ctx context.Context) Queue {
 	q := Queue{Hosts: c.Hosts()}
 	told := make([]*accounts, len(q.Hosts))
@@ -46,7 +46,7 @@ func (c *Client) Queue(ctx context.Context) Queue {
 			q.offers = append(q.offers, queue.Host{Name: h.Name, Slots: h.Slots, Free: h.Free, Labels: h.Labels})
 		}
 		if told[i] == nil {
-			continue // it is older, and keeps no ledger
+			continue // an older daemon keeps no ledger
 		}
 		for _, held := range told[i].Holds {
 			held.Host = h.Name
@@ -64,7 +64,7 @@ func (c *Client) Queue(ctx context.Context) Queue {
 	return q
 }
 
-// Holds returns who has slots of one host now.
+// Holds returns the jobs that currently hold slots on a host.
 func (c *Client) Holds(ctx context.Context, host string) ([]queue.Hold, error) {
 	a, err := c.call(ctx, host, request{Status: true, Queue: true})
 	if err != nil || a.Queue == nil { // an older daemon keeps no ledger
@@ -73,8 +73,8 @@ func (c *Client) Holds(ctx context.Context, host string) ([]queue.Hold, error) {
 	return a.Queue.Holds, nil
 }
 
-// Line is the order of those who wait, with own if it isn't among them, and the slots that are
-// open to all.
+// Line returns the queued jobs in start order, and the slots that are available to any job. The tickets in own are
+// added unless they are already queued.
 func (q Queue) Line(own ...queue.Ticket) (turns []queue.Turn, open []queue.Host) {
 	all := slices.Clone(q.Tickets)
 	for _, t := range own {
@@ -85,17 +85,17 @@ func (q Queue) Line(own ...queue.Ticket) (turns []queue.Turn, open []queue.Host)
 	return queue.Line(q.offers, q.Holds, q.Uses, all)
 }
 
-// accountsOf asks one host, and notes what is free there. An older one tells only that.
+// accountsOf fetches a host's ledger and updates its free slots in h. An older daemon reports only the free slots.
 func (c *Client) accountsOf(ctx context.Context, h *HostInfo) (*accounts, error) {
 	bounded, cancel := context.WithTimeoutCause(ctx, jobsBound, fmt.Errorf("no answer within %v", jobsBound))
 	defer cancel()
 	t, err := c.connect(bounded, *h)
-	var a answer
+	var a response
 	if err == nil {
 		a, _, err = exchange(bounded, t, request{Status: true, Queue: true})
 	}
 	if err != nil {
-		return nil, fmt.Errorf("host %s doesn't tell who has its slots: %w", h.Name, err)
+		return nil, fmt.Errorf("cannot get the slot usage of host %s: %w", h.Name, err)
 	}
 	if a.Status != nil {
 		for _, own := range a.Status.Hosts {
@@ -107,7 +107,7 @@ func (c *Client) accountsOf(ctx context.Context, h *HostInfo) (*accounts, error)
 	return a.Queue, nil
 }
 
-// connect connects to a host that was told of.
+// connect connects to the control port of h.
 func (c *Client) connect(ctx context.Context, h HostInfo) (*tls.Conn, error) {
 	ip, _, err := net.SplitHostPort(h.Addr)
 	if err != nil {
@@ -116,14 +116,14 @@ func (c *Client) connect(ctx context.Context, h HostInfo) (*tls.Conn, error) {
 	return dialControl(ctx, net.JoinHostPort(ip, strconv.Itoa(h.ControlPort)), c.creds)
 }
 
-// Place is a place in the queue, at one of the cluster's hosts. It lasts as long as the
-// connection does.
+// A Place is a job's entry in the queue, held by one of the cluster's hosts. It lasts as long as the connection to
+// that host.
 type Place struct {
 	Host string
 	conn *tls.Conn
 }
 
-// Enqueue takes a place at a host that keeps a ledger; the one that Find has asked comes first.
+// Enqueue adds a ticket to the queue at a host that keeps a ledger. It prefers the host that Find queried.
 func (c *Client) Enqueue(ctx context.Context, t queue.Ticket) (*Place, error) {
 	all := slices.Clone(c.hosts)
 	slices.SortStableFunc(all, func(a, b HostInfo) int { return cmp.Compare(asked(b, c.self), asked(a, c.self)) })
@@ -149,14 +149,14 @@ func asked(h HostInfo, self string) int {
 	return 0
 }
 
-// Renew says that its gorun still waits. It has to within a minute, so that one which is stopped
-// holds up nobody for longer.
+// Renew confirms that the job is still waiting. It must be called at least once per minute, so that a suspended
+// client cannot block the queue for longer.
 func (p *Place) Renew(t queue.Ticket) error {
 	_ = p.conn.SetDeadline(time.Now().Add(statusBound))
-	a := answer{}
+	a := response{}
 	err := writeFrame(p.conn, request{Wait: &t, Stoppable: true})
 	if err == nil {
-		a, err = readFrame[answer](p.conn)
+		a, err = readFrame[response](p.conn)
 	}
 	switch {
 	case err != nil:
@@ -167,20 +167,20 @@ func (p *Place) Renew(t queue.Ticket) error {
 	return nil
 }
 
-// Leave gives the place up. It may be called on none, and again.
+// Leave removes the job from the queue. It is safe to call on a nil Place, and more than once.
 func (p *Place) Leave() {
 	if p != nil {
-		_ = p.conn.Close() // which says it
+		_ = p.conn.Close() // closing the connection withdraws the ticket
 	}
 }
 
-// Turns is who waits, in the order in which they start.
+// Turns returns the queued jobs in start order.
 func (q Queue) Turns() []queue.Turn {
 	turns, _ := q.Line()
 	return turns
 }
 
-// Told is the hosts with who has their slots, each job once, and with who waits there.
+// Told returns the hosts with their Held and Waiting fields filled in. Held has one entry per job.
 func (q Queue) Told() []HostInfo {
 	turns := q.Turns()
 	hosts := slices.Clone(q.Hosts)
@@ -192,7 +192,7 @@ func (q Queue) Told() []HostInfo {
 			case held.Host != h.Name:
 			case at < 0:
 				h.Held = append(h.Held, held)
-			default: // it has come to have more
+			default: // the job acquired more slots later
 				h.Held[at].Slots += held.Slots
 				h.Held[at].For = max(h.Held[at].For, held.For)
 			}

@@ -86,14 +86,14 @@ func TestTicketsAreBounded(t *testing.T) {
 	for _, ticket := range []queue.Ticket{
 		{Slots: 1}, {ID: "1"}, {ID: "1", Slots: 1, Waited: -1}, {ID: "1", Slots: 1, On: strings.Fields(strings.Repeat("rack=3 ", 100))},
 	} {
-		wants(t, l.wait(0, ticket, true), ErrUsage, "want at most 512 bytes, and 1 slot")
+		wants(t, l.wait(0, ticket, true), ErrUsage, "want at most 512 bytes and at least 1 slot")
 	}
 	for i := range maxTickets {
 		if err := l.wait(i, queue.Ticket{ID: fmt.Sprint(i), Slots: 1, User: strings.Repeat("é", 100)}, true); err != nil {
 			t.Fatal(err)
 		}
 	}
-	wants(t, l.wait(-1, queue.Ticket{ID: "one more", Slots: 1}, true), ErrUsage, "500 jobs wait here already")
+	wants(t, l.wait(-1, queue.Ticket{ID: "one more", Slots: 1}, true), ErrUsage, "500 jobs are already queued on this host")
 	if err := l.wait(7, queue.Ticket{ID: "7", Slots: 2}, true); err != nil {
 		t.Errorf("one that waits says so again: %v", err)
 	}

@@ -2,13 +2,13 @@ package cluster
 
 import "context"
 
-// runsRequest asks for a run that a host keeps, or with no job for the list of them.
+// A runsRequest requests a job's recorded run or, if Job is "", the host's list of runs.
 type runsRequest struct {
 	Job string `json:"job,omitempty"`
 }
 
-// runs answers with what fits.
-func (d *Daemon) runs(r runsRequest) (a answer) {
+// runs handles a runsRequest. The response is empty if the result is too large.
+func (d *Daemon) runs(r runsRequest) (a response) {
 	if d.o.Runs != nil {
 		a.Past = d.o.Runs(r.Job, jobsBytes)
 	}
@@ -18,7 +18,8 @@ func (d *Daemon) runs(r runsRequest) (a answer) {
 	return a
 }
 
-// Runs is what each host keeps of a job's run, or with no job its list of runs. A host that doesn't answer has nil.
+// Runs returns each host's record of a job's run or, if job is "", each host's list of runs. The entry for a host
+// that doesn't respond is nil.
 func (c *Client) Runs(ctx context.Context, job string) [][]byte {
 	return c.recall(ctx, request{Runs: &runsRequest{Job: job}})
 }

@@ -8,21 +8,21 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// shrinkRequest says how many slots a job agent still needs. Repeating it changes nothing.
+// A shrinkRequest reduces a job agent's slots to Slots. It is idempotent.
 type shrinkRequest struct {
 	Job   string `json:"job"`
 	Agent string `json:"agent"`
 	Slots int    `json:"slots"`
 }
 
-// Shrink frees all but so many of the slots that an agent of a job has on a host.
+// Shrink reduces the slots that a job's agent holds on a host to the given number, and frees the rest.
 func (c *Client) Shrink(ctx context.Context, host, job, agent string, slots int) error {
 	_, err := c.call(ctx, host, request{Shrink: &shrinkRequest{job, agent, slots}})
 	return err
 }
 
-// shrink frees slots of a job agent that goes on running.
-func (d *Daemon) shrink(r shrinkRequest) answer {
+// shrink frees some of the slots of a running job agent.
+func (d *Daemon) shrink(r shrinkRequest) response {
 	if r.Slots < 1 {
 		return refuse(usage("%d slots of host %s: want at least 1", r.Slots, d.o.Name))
 	}
@@ -38,9 +38,9 @@ func (d *Daemon) shrink(r shrinkRequest) answer {
 			d.o.Warn(fmt.Sprintf("%v: if this agent is killed, the next one offers %s too few", err, words.Plural(freed, "slot")))
 		}
 		d.free += freed
-		c.giveUp()
-		c.giveUp = d.ledger.hold(l.Hold, time.Now())
-		d.note()
+		c.releaseHold()
+		c.releaseHold = d.ledger.hold(l.Hold, time.Now())
+		d.offerChanged()
 	}
-	return answer{}
+	return response{}
 }

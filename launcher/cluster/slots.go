@@ -10,21 +10,21 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// tell keeps what the others hear of this host up to date.
-func (d *Daemon) tell(ctx context.Context) {
+// advertise gossips this host's offer whenever it changes.
+func (d *Daemon) advertise(ctx context.Context) {
 	for {
 		select {
 		case <-d.changed:
 		case <-ctx.Done():
 			return
 		}
-		if data, err := d.offer(tcpPort(d.control.Addr())).encode(); err == nil { // it fits: the widest did
+		if data, err := d.offer(tcpPort(d.control.Addr())).encode(); err == nil { // always fits, because the widest offer was checked
 			_ = d.hosts.SetMeta(data)
 		}
 	}
 }
 
-// offer is what the host tells now.
+// offer returns the host's current offer.
 func (d *Daemon) offer(port int) offer {
 	o := d.o.offer(port)
 	d.mu.Lock()
@@ -33,8 +33,8 @@ func (d *Daemon) offer(port int) offer {
 	return o
 }
 
-// take takes slots for a job agent. One that only keeps a job needs none.
-func (d *Daemon) take(slots int, keeps bool) error {
+// acquire reserves slots for a job agent. A coordinator needs none.
+func (d *Daemon) acquire(slots int, keeps bool) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if slots < 0 || slots == 0 && !keeps {
@@ -44,32 +44,33 @@ func (d *Daemon) take(slots int, keeps bool) error {
 		return fmt.Errorf("%w: host %s is drained: use another, or gorun drain --undo %s", ErrSlots, d.o.Name, d.o.Name)
 	}
 	if slots > d.free {
-		return fmt.Errorf("%w: host %s has %d of %s free and %d were asked for: ask for fewer, or wait until a job ends", ErrSlots, d.o.Name, max(d.free, 0), words.Plural(d.o.Slots, "slot"), slots)
+		return fmt.Errorf("%w: host %s has %d of %s free and %d were requested: request fewer, or wait until a job ends",
+			ErrSlots, d.o.Name, max(d.free, 0), words.Plural(d.o.Slots, "slot"), slots)
 	}
 	d.free -= slots
 	d.jobs++
-	d.note()
+	d.offerChanged()
 	return nil
 }
 
-// give gives slots back: the job agent is gone.
-func (d *Daemon) give(slots int) {
+// release frees the slots of a job agent that has exited.
+func (d *Daemon) release(slots int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.free += slots
 	d.jobs--
-	d.note()
+	d.offerChanged()
 	d.idle.Broadcast()
 }
 
-func (d *Daemon) note() {
+func (d *Daemon) offerChanged() {
 	select {
 	case d.changed <- struct{}{}:
 	default:
 	}
 }
 
-// status is all hosts that this daemon knows, itself included.
+// status returns all hosts that this daemon knows, including its own.
 func (d *Daemon) status() *status {
 	self := d.offer(tcpPort(d.control.Addr())).info(d.o.Name, d.Addr())
 	d.mu.Lock()
@@ -84,7 +85,7 @@ func (d *Daemon) status() *status {
 	return &status{Self: d.o.Name, Hosts: hosts}
 }
 
-// drain waits until the job agents are gone. It returns how many are not.
+// drain waits a limited time for all job agents to exit, and returns the number that remain.
 func (d *Daemon) drain() int {
 	late := false
 	bound := time.AfterFunc(d.o.Grace+killBound+time.Second, func() {

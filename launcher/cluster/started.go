@@ -9,28 +9,28 @@ import (
 	"time"
 )
 
-// Agent is a job agent that was started on another host.
+// An Agent is a client's handle on a job agent that it started on a host.
 type Agent struct {
 	host string
 	conn *tls.Conn
 	over chan struct{}
 
 	mu     sync.Mutex
-	asked  bool // to end
-	left   bool // to its host
+	asked  bool // Close was called
+	left   bool // Leave was called
 	err    error
 	closed sync.Once
 }
 
-// closeBound is for a daemon to tell that a job agent has ended that it was asked to end: it
-// kills it after its grace.
+// closeBound is how long Close waits for the daemon to report the job agent's exit. It includes the grace period,
+// after which the daemon kills the job agent.
 const closeBound = defaultGrace + killBound + 2*time.Second
 
-// listen waits for the end.
+// listen waits for the daemon's final response and records the result.
 func (a *Agent) listen() {
 	defer close(a.over)
-	defer func() { _ = a.conn.Close() }() // all was said
-	answer, err := readFrame[answer](a.conn)
+	defer func() { _ = a.conn.Close() }() // the exchange is over
+	answer, err := readFrame[response](a.conn)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	switch {
@@ -38,7 +38,7 @@ func (a *Agent) listen() {
 	case err == nil && answer.Ended != nil && !a.asked:
 		a.err = answer.Ended.err(a.host)
 	case err == nil && answer.Ended != nil:
-		// As it was asked to, however it did it.
+		// The exit was requested, so its status doesn't matter.
 	case err == nil || errors.Is(err, io.EOF):
 		a.err = fmt.Errorf("agent of host %s: %w: it has closed the connection", a.host, ErrLost)
 	default:
@@ -46,23 +46,23 @@ func (a *Agent) listen() {
 	}
 }
 
-// Ended is closed when the job agent has ended, or its daemon is out of reach.
+// Ended returns a channel that is closed when the job agent has exited or its daemon is unreachable.
 func (a *Agent) Ended() <-chan struct{} { return a.over }
 
-// Err is why it has ended: nil if it was asked to, or did with status 0.
+// Err returns why the job agent ended. It returns nil if the exit was requested or had status 0.
 func (a *Agent) Err() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.err
 }
 
-// Close ends the job agent and waits until it is gone, or the bound has passed.
+// Close stops the job agent and waits, with a timeout, for it to exit.
 func (a *Agent) Close() error {
 	a.closed.Do(func() {
 		a.mu.Lock()
 		a.asked = true
 		a.mu.Unlock()
-		// The daemon takes a broken connection for the same.
+		// Errors are ignored, because the daemon also stops the job agent if the connection breaks.
 		_ = a.conn.SetWriteDeadline(time.Now().Add(answerBound))
 		_ = writeFrame(a.conn, request{End: true})
 		_ = a.conn.SetReadDeadline(time.Now().Add(closeBound))
@@ -71,15 +71,15 @@ func (a *Agent) Close() error {
 	return a.Err()
 }
 
-// Leave leaves a lasting job agent to its host, and returns when that has it. The agent is
-// none of this client's any more.
+// Leave detaches a job agent from StartLasting, so that it keeps running without this client. It returns once the
+// daemon has confirmed.
 func (a *Agent) Leave() error {
 	a.closed.Do(func() {
 		a.mu.Lock()
 		a.left = true
 		a.mu.Unlock()
 		_ = a.conn.SetDeadline(time.Now().Add(statusBound))
-		_ = writeFrame(a.conn, request{Leave: true}) // what is wrong, listen notices
+		_ = writeFrame(a.conn, request{Leave: true}) // listen reports any error
 	})
 	<-a.over
 	return a.Err()

@@ -9,27 +9,27 @@ import (
 	"github.com/gorun-ml/gorun/launcher/queue"
 )
 
-// ErrStopped means that gorun stop has ended a place in the queue.
+// ErrStopped means that gorun stop removed the job from the queue.
 var ErrStopped = errors.New("stopped")
 
-// stopBound is for a gorun that waits to renew its place, which is when it hears of a stop.
+// stopBound is how long to wait for a queued client to renew its ticket, which is when it learns of a stop.
 const stopBound = 30 * time.Second
 
-// stopRequest ends the wait of a ticket.
+// A stopRequest cancels a queued job's ticket.
 type stopRequest struct {
 	ID string `json:"id"`
-	By string `json:"by"` // for people
+	By string `json:"by"` // requester, for display
 }
 
-// stopping is a stop that a ticket's gorun has yet to hear of.
-type stopping struct {
+// A pendingStop is a stop request that the ticket's client has not received yet.
+type pendingStop struct {
 	by    string
-	heard bool          // valid once over is closed
-	over  chan struct{} // closed with the ticket's end
+	heard bool          // the client received it; valid once over is closed
+	over  chan struct{} // closed when the ticket is withdrawn
 }
 
-// Stop has a job stop waiting, and returns when its gorun has heard of it. It returns false if the job
-// has left the queue before, as one does that begins.
+// Stop cancels a queued job, and returns once the job's client has been notified. It returns false if the job had
+// already left the queue, for example because it started.
 func (c *Client) Stop(ctx context.Context, t queue.Ticket, by string) (stopped bool, err error) {
 	conn, err := c.reach(ctx, t.Host)
 	if err != nil {
@@ -39,27 +39,27 @@ func (c *Client) Stop(ctx context.Context, t queue.Ticket, by string) (stopped b
 	return a.Stopped, err
 }
 
-// stopWaiting answers a stopRequest.
-func (d *Daemon) stopWaiting(ctx context.Context, r stopRequest) answer {
+// stopWaiting handles a stopRequest.
+func (d *Daemon) stopWaiting(ctx context.Context, r stopRequest) response {
 	s, err := d.ledger.stop(r)
 	if err != nil {
 		return refuse(err)
 	}
 	if s == nil {
-		return answer{}
+		return response{}
 	}
 	ctx, cancel := context.WithTimeout(ctx, stopBound)
 	defer cancel()
 	select {
 	case <-s.over:
-		return answer{Stopped: s.heard}
+		return response{Stopped: s.heard}
 	case <-ctx.Done():
-		return refuse(fmt.Errorf("its gorun has not answered within %v", stopBound))
+		return refuse(fmt.Errorf("the job's gorun process did not respond within %v", stopBound))
 	}
 }
 
-// stop marks a ticket. It returns nil if there is none.
-func (l *ledger) stop(r stopRequest) (*stopping, error) {
+// stop marks a ticket as stopped. It returns nil if there is no such ticket.
+func (l *ledger) stop(r stopRequest) (*pendingStop, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for conn, t := range l.tickets {
@@ -67,9 +67,9 @@ func (l *ledger) stop(r stopRequest) (*stopping, error) {
 		case t.ID != r.ID:
 			continue
 		case !t.stoppable:
-			return nil, told{ErrVersion, "its gorun is older, and hears of no stop"}
+			return nil, messageError{ErrVersion, "the job was queued by an older gorun that cannot be stopped remotely"}
 		case t.stop == nil:
-			t.stop = &stopping{by: cut(plain(r.By), 2*maxName), over: make(chan struct{})}
+			t.stop = &pendingStop{by: cut(plain(r.By), 2*maxName), over: make(chan struct{})}
 			l.tickets[conn] = t
 		}
 		return t.stop, nil

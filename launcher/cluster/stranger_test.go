@@ -39,7 +39,7 @@ func TestStrangersChangeNothing(t *testing.T) {
 	})
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if len(d.logs) != 2 || !strings.Contains(d.logs[1], "a stranger at 127.0.0.1 was refused: ") {
+	if len(d.logs) != 2 || !strings.Contains(d.logs[1], "rejected an unauthenticated peer at 127.0.0.1: ") {
 		t.Errorf("want one line in the log about the strangers at one address: %q", d.logs)
 	}
 }
@@ -55,7 +55,7 @@ func TestAnOversizedFrameOfAMemberIsRefused(t *testing.T) {
 	if err := binary.Write(m, binary.BigEndian, uint32(1<<31)); err != nil {
 		t.Fatal(err)
 	}
-	if a, err := readFrame[answer](m); err != nil || a.Refused == nil {
+	if a, err := readFrame[response](m); err != nil || a.Refused == nil {
 		t.Errorf("a frame of 2 GiB: %+v (%v), want a refusal", a, err)
 	}
 }
@@ -73,7 +73,7 @@ func TestNoCertificateOrAnothersIsRefused(t *testing.T) {
 		_ = c.SetDeadline(time.Now().Add(30 * time.Second))
 		m := tls.Client(c, config)
 		if err := writeFrame(m, request{Status: true}); err == nil {
-			if a, err := readFrame[answer](m); err == nil {
+			if a, err := readFrame[response](m); err == nil {
 				t.Errorf("a stranger was answered %+v", a)
 			}
 		}
@@ -84,16 +84,16 @@ func TestNoCertificateOrAnothersIsRefused(t *testing.T) {
 func TestLogIsQuietAboutStrangers(t *testing.T) {
 	var q throttledLog
 	now := time.Unix(1000, 0)
-	if !q.may("a", now) || q.may("a", now.Add(59*time.Second)) || !q.may("b", now) || !q.may("a", now.Add(61*time.Second)) {
+	if !q.allow("a", now) || q.allow("a", now.Add(59*time.Second)) || !q.allow("b", now) || !q.allow("a", now.Add(61*time.Second)) {
 		t.Error("want a line an address a minute")
 	}
 	for i := range 2 * quietEntries {
-		q.may(fmt.Sprint(i), now.Add(61*time.Second))
+		q.allow(fmt.Sprint(i), now.Add(61*time.Second))
 	}
-	if len(q.said) > quietEntries {
-		t.Errorf("%d addresses remembered, want at most %d", len(q.said), quietEntries)
+	if len(q.logged) > quietEntries {
+		t.Errorf("%d addresses remembered, want at most %d", len(q.logged), quietEntries)
 	}
-	if !q.may("c", now.Add(3*time.Minute)) {
+	if !q.allow("c", now.Add(3*time.Minute)) {
 		t.Error("no line once the others are old")
 	}
 }

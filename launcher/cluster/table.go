@@ -14,7 +14,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// WriteHosts shows hosts to people or, as one array, to machines.
+// WriteHosts writes hosts as a table or, if asJSON is set, as a JSON array.
 func WriteHosts(w io.Writer, hosts []HostInfo, asJSON bool) error {
 	if asJSON {
 		return json.NewEncoder(w).Encode(hosts)
@@ -61,7 +61,7 @@ func memory(n uint64) string {
 	return fmt.Sprintf("%d MiB", n>>20)
 }
 
-// showGPUs says each kind once, with how many there are.
+// showGPUs formats the number of GPUs of each model.
 func showGPUs(names []string) string {
 	var all []string
 	for _, g := range countGPUs(names) {
@@ -77,7 +77,7 @@ func trip(d time.Duration) string {
 	return fmt.Sprintf("%.1f ms", d.Seconds()*1e3)
 }
 
-// showHolds says whose jobs have slots of a host.
+// showHolds formats the jobs that hold a host's slots, with their users.
 func showHolds(holds []queue.Hold) string {
 	var all []string
 	for _, h := range holds {
@@ -86,7 +86,7 @@ func showHolds(holds []queue.Hold) string {
 	return strings.Join(all, "; ")
 }
 
-// WriteWaiting shows who waits, in the order in which they start, a line each.
+// WriteWaiting writes one line per queued job, in start order.
 func WriteWaiting(w io.Writer, turns []queue.Turn) error {
 	for _, t := range turns {
 		if _, err := fmt.Fprintf(w, "job %s · %s · %s · %s\n", t.Job, cmp.Or(t.User, "somebody"), words.Lasted(t.Waited), t); err != nil {

@@ -6,9 +6,9 @@ import (
 )
 
 const (
-	maxStrangers   = 64              // connections that have not proved anything yet
-	maxMembers     = 1024            // connections that have
-	handshakeBound = 2 * time.Second // for a stranger to become a member
+	maxUnauthenticated = 64              // maximum unauthenticated connections
+	maxMembers         = 1024            // maximum authenticated connections
+	handshakeBound     = 2 * time.Second // time for a connection to authenticate
 )
 
 const (
@@ -16,32 +16,33 @@ const (
 	quietEntries = 1024
 )
 
-// throttledLog keeps the log short: a line an address a minute, whatever strangers do.
+// throttledLog limits logging to one line per address per minute, so that unauthenticated peers cannot flood the
+// log.
 type throttledLog struct {
-	mu   sync.Mutex
-	said map[string]time.Time
+	mu     sync.Mutex
+	logged map[string]time.Time
 }
 
-// may says whether there may be a line about the address.
-func (q *throttledLog) may(addr string, now time.Time) bool {
+// allow reports whether a line about addr may be logged.
+func (q *throttledLog) allow(addr string, now time.Time) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if last, ok := q.said[addr]; ok && now.Sub(last) < quietFor {
+	if last, ok := q.logged[addr]; ok && now.Sub(last) < quietFor {
 		return false
 	}
-	if len(q.said) >= quietEntries {
-		for a, last := range q.said {
+	if len(q.logged) >= quietEntries {
+		for a, last := range q.logged {
 			if now.Sub(last) >= quietFor {
-				delete(q.said, a)
+				delete(q.logged, a)
 			}
 		}
-		if len(q.said) >= quietEntries {
+		if len(q.logged) >= quietEntries {
 			return false
 		}
 	}
-	if q.said == nil {
-		q.said = map[string]time.Time{}
+	if q.logged == nil {
+		q.logged = map[string]time.Time{}
 	}
-	q.said[addr] = now
+	q.logged[addr] = now
 	return true
 }

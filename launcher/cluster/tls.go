@@ -8,11 +8,11 @@ import (
 	"github.com/gorun-ml/gorun/internal/pinned"
 )
 
-// protocol is the version of what is said on a control connection.
+// protocol is the version of the protocol on control connections.
 const protocol = "gorun-cluster-1"
 
-// credentials are the two ends of a control connection: who holds the cluster's key is a
-// member, whatever its name.
+// credentials holds the TLS configurations for both ends of a control connection. Any peer with the cluster key is
+// accepted, regardless of its name.
 type credentials struct{ server, client *tls.Config }
 
 func newCredentials(k Key) credentials {
@@ -22,7 +22,7 @@ func newCredentials(k Key) credentials {
 		c.VerifyConnection = func(s tls.ConnectionState) error {
 			err := verify(s)
 			if errors.Is(err, pinned.ErrOther) {
-				return fmt.Errorf("%w: another one is held there", ErrKey)
+				return fmt.Errorf("%w: the peer has a different key", ErrKey)
 			}
 			return err
 		}

@@ -12,21 +12,21 @@ import (
 )
 
 const (
-	maxLost   = 64        // hosts that are remembered, to be joined again
-	forgetful = time.Hour // for how long
+	maxLost     = 64        // maximum lost hosts that are remembered for rejoining
+	forgetAfter = time.Hour // how long a lost host is remembered
 )
 
-// view is the other hosts, as gossip shows them.
+// view holds the other hosts according to gossip.
 type view struct {
 	hosts map[string]HostInfo
-	lost  map[string]time.Time // addresses
+	lost  map[string]time.Time // time of loss, by address
 }
 
 func newView() *view {
 	return &view{hosts: map[string]HostInfo{}, lost: map[string]time.Time{}}
 }
 
-// see takes a sighting in. It returns what people are told, "" for nothing new.
+// see applies a sighting. It returns a line to log, or "" if there is nothing to report.
 func (v *view) see(s membership.Sighting) string {
 	if err := checkName(s.Host); err != nil {
 		return ""
@@ -37,7 +37,7 @@ func (v *view) see(s membership.Sighting) string {
 		o, err := decodeOffer(s.Meta)
 		if err != nil {
 			delete(v.hosts, s.Host)
-			return fmt.Sprintf("host %s at %s offers what this gorun doesn't understand (%v): it isn't listed", s.Host, s.Addr, err)
+			return fmt.Sprintf("host %s at %s is ignored, because this gorun cannot parse its description (%v)", s.Host, s.Addr, err)
 		}
 		v.hosts[s.Host] = o.info(s.Host, s.Addr)
 		delete(v.lost, s.Addr)
@@ -59,10 +59,10 @@ func (v *view) see(s membership.Sighting) string {
 	return ""
 }
 
-// lose remembers an address: the host may come back, or the network.
+// lose remembers the address of a lost host, because the host or the network may recover.
 func (v *view) lose(addr string, now time.Time) {
 	for a, since := range v.lost {
-		if now.Sub(since) > forgetful {
+		if now.Sub(since) > forgetAfter {
 			delete(v.lost, a)
 		}
 	}
@@ -71,7 +71,7 @@ func (v *view) lose(addr string, now time.Time) {
 	}
 }
 
-// at says whether there is a host at the address.
+// at reports whether a known host has the address addr.
 func (v *view) at(addr string) bool {
 	for _, h := range v.hosts {
 		if h.Addr == addr {
@@ -81,7 +81,7 @@ func (v *view) at(addr string) bool {
 	return false
 }
 
-// list is all hosts by name.
+// list returns all hosts, sorted by name.
 func (v *view) list() []HostInfo {
 	all := make([]HostInfo, 0, len(v.hosts)+1)
 	for _, h := range v.hosts {

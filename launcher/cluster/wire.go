@@ -9,121 +9,122 @@ import (
 	"github.com/gorun-ml/gorun/launcher/queue"
 )
 
-// request is what a client says: one of them, but for Queue.
+// A request is a message from a client. It asks for one operation, except that Queue accompanies Status.
 type request struct {
 	Status bool           `json:"status,omitempty"`
 	Jobs   bool           `json:"jobs,omitempty"`
 	Drain  *drainRequest  `json:"drain,omitempty"`
 	Shrink *shrinkRequest `json:"shrink,omitempty"`
 	Start  *startRequest  `json:"start,omitempty"`
-	// Queue asks with Status for this host alone, and who has its slots or waits. Older daemons see Status.
+	// Queue, sent with Status, requests only this host, together with its ledger. Older daemons see just Status.
 	Queue bool `json:"queue,omitempty"`
 	// Wait holds a place in the queue for as long as the connection lasts.
 	Wait *queue.Ticket `json:"wait,omitempty"`
-	// Stoppable says with Wait that the client ends when it is refused with ErrStopped. Older ones would queue again.
+	// Stoppable, sent with Wait, means that the client exits on ErrStopped. Older clients would queue again.
 	Stoppable bool         `json:"stoppable,omitempty"`
 	Stop      *stopRequest `json:"stop,omitempty"`
-	// Past is a job that has ended, whose story is asked for.
+	// Past requests the event log of the given finished job.
 	Past string `json:"past,omitempty"`
-	// Runs is answered in Past too.
+	// Runs requests recorded runs. The response is in its Past field.
 	Runs *runsRequest `json:"runs,omitempty"`
-	// Stored asks about the detached jobs on the host's disk, and is answered in Past too.
+	// Stored is a query about the detached jobs on the host's disk. The response is in its Past field.
 	Stored []byte `json:"stored,omitempty"`
-	// Census is a job whose processes on this host are asked for.
+	// Census requests the processes of the given job on this host.
 	Census string `json:"census,omitempty"`
-	// Program is followed by a gorun that the daemon lacks.
+	// Program announces the upload of a gorun binary that the daemon lacks.
 	Program *programRequest `json:"program,omitempty"`
-	End     bool            `json:"end,omitempty"`   // the job agent that was started on this connection
-	Leave   bool            `json:"leave,omitempty"` // it to its host: it is not to end with the connection
+	End     bool            `json:"end,omitempty"`   // stop the job agent that was started on this connection
+	Leave   bool            `json:"leave,omitempty"` // detach that job agent, so that it outlives the connection
 }
 
-// startRequest asks for a job agent.
+// A startRequest asks a daemon to start a job agent.
 type startRequest struct {
-	Letter   []byte `json:"letter"` // a line, for its standard input
+	Letter   []byte `json:"letter"` // configuration: one line for the job agent's standard input
 	Slots    int    `json:"slots"`
 	Digest   string `json:"digest"`             // SHA-256 of the client's gorun, in hexadecimal
-	Version  string `json:"version"`            // for people
-	Platform string `json:"platform,omitempty"` // that it runs on
-	Lasting  bool   `json:"lasting,omitempty"`  // it may be left; one that is to keep a job takes no slots
+	Version  string `json:"version"`            // for display
+	Platform string `json:"platform,omitempty"` // GOOS/GOARCH of the client's gorun
+	Lasting  bool   `json:"lasting,omitempty"`  // the job agent may be detached; coordinators take no slots
 }
 
-// answer is what a daemon says: one of them, but for Queue, which comes with Status. Ended comes by itself.
-type answer struct {
+// A response is a message from a daemon. It carries one result, except that Queue accompanies Status. Ended is sent
+// without a request.
+type response struct {
 	Refused  *refusal  `json:"refused,omitempty"`
-	Bring    bool      `json:"bring,omitempty"` // it was refused for the client's gorun, which may be sent
+	Bring    bool      `json:"bring,omitempty"` // refused because the daemon lacks the client's binary, which the client may upload
 	Status   *status   `json:"status,omitempty"`
 	Queue    *accounts `json:"queue,omitempty"`
 	Jobs     *jobList  `json:"jobs,omitempty"`
 	Past     []byte    `json:"past,omitempty"`
 	Presence *Presence `json:"presence,omitempty"`
-	Started  bool      `json:"started,omitempty"` // the job agent is ready, or the place taken
-	Stopped  bool      `json:"stopped,omitempty"` // the job waits no more, and won't begin
-	Ended    *ended    `json:"ended,omitempty"`
+	Started  bool      `json:"started,omitempty"` // the job agent is ready, or the ticket was accepted
+	Stopped  bool      `json:"stopped,omitempty"` // the job has left the queue and will not start
+	Ended    *exitInfo `json:"ended,omitempty"`
 }
 
-// status is all hosts that a daemon knows, and which of them it is.
+// status holds all hosts that a daemon knows, and the name of its own host.
 type status struct {
 	Self  string     `json:"self"`
 	Hosts []HostInfo `json:"hosts"`
 }
 
-// jobList is what runs on a daemon's host, as far as it fits into an answer.
+// jobList holds as many of a host's jobs as fit in a response.
 type jobList struct {
 	Entries []joblist.Entry `json:"entries"`
-	Left    int             `json:"left,omitempty"` // that didn't fit
+	Left    int             `json:"left,omitempty"` // number of jobs that didn't fit
 }
 
-// ended is how a job agent has ended.
-type ended struct {
+// exitInfo describes how a job agent exited.
+type exitInfo struct {
 	How    string   `json:"how"`              // "status 1", "signal 9"; "" for status 0
-	Stderr []string `json:"stderr,omitempty"` // its last words
+	Stderr []string `json:"stderr,omitempty"` // last lines of standard error
 }
 
-// err is nil for an end that was to be expected.
-func (e ended) err(host string) error {
+// err returns nil if the job agent exited with status 0.
+func (e exitInfo) err(host string) error {
 	if e.How == "" {
 		return nil
 	}
-	return fmt.Errorf("%w on host %s ended with %s%s", ErrChild, host, e.How, lastWords(e.Stderr))
+	return fmt.Errorf("%w on host %s ended with %s%s", ErrChild, host, e.How, formatStderr(e.Stderr))
 }
 
-func lastWords(lines []string) string {
+func formatStderr(lines []string) string {
 	if len(lines) == 0 {
 		return ""
 	}
 	return ": " + strings.Join(lines, " | ")
 }
 
-// refusal is an error on its way to the client. Its kind says which of this package's.
+// A refusal is an error in wire form. Kind identifies the sentinel error that it wraps.
 type refusal struct {
 	Kind string `json:"kind"`
 	Text string `json:"text"`
 }
 
-// kinds are the errors that have a name on the wire.
+// kinds maps wire names to sentinel errors.
 var kinds = map[string]error{"version": ErrVersion, "slots": ErrSlots, "child": ErrChild, "usage": ErrUsage, "stopped": ErrStopped}
 
-func refuse(err error) answer {
+func refuse(err error) response {
 	for kind, cause := range kinds {
 		if errors.Is(err, cause) {
-			return answer{Refused: &refusal{Kind: kind, Text: err.Error()}}
+			return response{Refused: &refusal{Kind: kind, Text: err.Error()}}
 		}
 	}
-	return answer{Refused: &refusal{Text: err.Error()}}
+	return response{Refused: &refusal{Text: err.Error()}}
 }
 
-// told is an error in its own words, of a cause that callers branch on.
-type told struct {
+// A messageError wraps a sentinel error without including the sentinel's text.
+type messageError struct {
 	cause error
 	text  string
 }
 
-func (t told) Error() string { return t.text }
-func (t told) Unwrap() error { return t.cause }
+func (t messageError) Error() string { return t.text }
+func (t messageError) Unwrap() error { return t.cause }
 
-// usage is an ErrUsage that doesn't say so.
+// usage returns an error that wraps ErrUsage but shows only the formatted message.
 func usage(format string, args ...any) error {
-	return told{cause: ErrUsage, text: fmt.Sprintf(format, args...)}
+	return messageError{cause: ErrUsage, text: fmt.Sprintf(format, args...)}
 }
 
 func (r refusal) err() error {
@@ -131,5 +132,5 @@ func (r refusal) err() error {
 	if !known {
 		cause = ErrChild
 	}
-	return told{cause: cause, text: r.Text}
+	return messageError{cause: cause, text: r.Text}
 }

@@ -12,34 +12,34 @@ import (
 	"github.com/gorun-ml/gorun/launcher/private"
 )
 
-// trace is what a daemon leaves in the runtime folder, so that commands on its host find it
-// without being told. Its file is 0600, and locked as long as the daemon lives.
-type trace struct {
+// A daemonFile is the record that a daemon writes to the runtime directory, so that local commands can find the
+// daemon. The file has mode 0600 and is locked for as long as the daemon runs.
+type daemonFile struct {
 	Name    string `json:"name"`
 	Control string `json:"control"` // host:port
 	PID     int    `json:"pid"`
 }
 
-const traceSuffix = ".agent"
+const daemonFileSuffix = ".agent"
 
-// leaveTrace writes the file. What it returns removes it again.
-func leaveTrace(dir string, t trace) (remove func(), err error) {
+// writeDaemonFile writes the file and returns a function that removes it.
+func writeDaemonFile(dir string, t daemonFile) (remove func(), err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	if _, err := traces(dir); err != nil { // it checks the folder, and removes what a killed daemon has left
+	if _, err := readDaemonFiles(dir); err != nil { // checks the directory and removes the files of killed daemons
 		return nil, err
 	}
 	data, err := json.Marshal(t)
 	if err != nil {
 		return nil, err
 	}
-	// Locked before it has its name, so that it never looks left behind.
+	// Lock the file before renaming it, so that it never looks stale.
 	f, err := os.CreateTemp(dir, ".new-*") // 0600
 	if err != nil {
 		return nil, err
 	}
-	path := filepath.Join(dir, strconv.Itoa(t.PID)+traceSuffix)
+	path := filepath.Join(dir, strconv.Itoa(t.PID)+daemonFileSuffix)
 	err = private.Lock(f)
 	if err == nil {
 		_, err = f.Write(data)
@@ -52,37 +52,37 @@ func leaveTrace(dir string, t trace) (remove func(), err error) {
 		return nil, errors.Join(err, f.Close())
 	}
 	return func() {
-		_ = os.Remove(path) // else the next to look removes it
+		_ = os.Remove(path) // on failure, the next reader removes it
 		_ = f.Close()
 	}, nil
 }
 
-// traces reads what living daemons have left, and removes what dead ones have.
-func traces(dir string) ([]trace, error) {
+// readDaemonFiles reads the files of running daemons, and removes those of dead daemons.
+func readDaemonFiles(dir string) ([]daemonFile, error) {
 	if _, err := os.Lstat(dir); errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	if err := private.Folder(dir); err != nil {
 		return nil, err
 	}
-	names, err := filepath.Glob(filepath.Join(dir, "*"+traceSuffix))
+	names, err := filepath.Glob(filepath.Join(dir, "*"+daemonFileSuffix))
 	if err != nil {
 		return nil, err
 	}
-	var all []trace
+	var all []daemonFile
 	for _, name := range names {
 		f, err := os.Open(name)
 		if err != nil {
-			continue // it has just gone
+			continue // the file was just removed
 		}
-		var t trace
+		var t daemonFile
 		bad := json.NewDecoder(io.LimitReader(f, 4096)).Decode(&t)
-		if private.Lock(f) == nil { // its daemon is gone
+		if private.Lock(f) == nil { // its daemon has exited
 			_ = os.Remove(name)
 		} else if bad == nil {
 			all = append(all, t)
 		}
-		_ = f.Close() // only read from
+		_ = f.Close() // read-only
 	}
 	return all, nil
 }

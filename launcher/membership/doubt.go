@@ -10,22 +10,21 @@ import (
 	"time"
 )
 
-// A word that a host is dead may come from one that was cut off itself: that one takes all
-// others for dead, and says so when it is back. So a death is told of only when the host
-// doesn't answer this one either. Until it has refuted the word it is asked again and again,
-// since the library doesn't look after the dead.
+// A report that a host is dead may come from a host that was itself partitioned, which considers all others dead
+// and gossips that when it reconnects. A death is therefore reported only if the host doesn't respond to this host
+// either. The host is probed repeatedly until it refutes the rumor, because memberlist does not probe dead hosts.
 
 const (
-	doubtPings = 2                      // of 100 ms each, without an answer: then it is dead
-	doubtEvery = 200 * time.Millisecond // from question to question
-	doubtFar   = time.Second            // for one that is far away to answer over TCP
-	doubtMeets = 5                      // at how many of these it is told itself, if gossip hasn't reached it
-	doubtStill = time.Second            // more for one whose kernel answers: its processes stand still, or are slow
-	doubtLong  = 10 * time.Second       // the same where Patience is asked for
+	doubtPings = 2                      // unanswered pings, of 100 ms each, that confirm a death
+	doubtEvery = 200 * time.Millisecond // interval between probes
+	doubtFar   = time.Second            // time for a distant host to respond over TCP
+	doubtMeets = 5                      // every this many probes, sync with the host directly, in case the rumor hasn't reached it
+	doubtStill = time.Second            // extra time for a host whose kernel responds but whose process is paused or slow
+	doubtLong  = 10 * time.Second       // replaces doubtStill if Config.Patience is set
 )
 
-// doubts looks after deaths that were heard of until ctx ends.
-func (m *Membership) doubts(ctx context.Context) {
+// verifyDeaths verifies reported deaths until ctx is done.
+func (m *Membership) verifyDeaths(ctx context.Context) {
 	var asking sync.WaitGroup
 	defer asking.Wait()
 	for {
@@ -34,25 +33,25 @@ func (m *Membership) doubts(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		for _, s := range m.observer.heard() {
-			asking.Go(func() { m.ask(ctx, s) })
+		for _, s := range m.observer.takeRumors() {
+			asking.Go(func() { m.verifyDeath(ctx, s) })
 		}
 	}
 }
 
-// ask finds out about one death.
-func (m *Membership) ask(ctx context.Context, s Sighting) {
+// verifyDeath probes one host until its reported death is confirmed or refuted.
+func (m *Membership) verifyDeath(ctx context.Context, s Sighting) {
 	tick := time.NewTicker(doubtEvery)
 	defer tick.Stop()
 	for n := 1; m.observer.doubted(s); n++ {
-		if !m.answers(ctx, s) && !m.awaitPaused(ctx, s) {
-			if ctx.Err() == nil { // else it is this one that is going
-				m.observer.convict(s)
+		if !m.responds(ctx, s) && !m.awaitPaused(ctx, s) {
+			if ctx.Err() == nil { // otherwise this host is shutting down
+				m.observer.confirmDeath(s)
 			}
 			return
 		}
 		if n%doubtMeets == 0 {
-			m.meet(s.Addr)
+			m.syncWith(s.Addr)
 		}
 		select {
 		case <-tick.C:
@@ -62,21 +61,21 @@ func (m *Membership) ask(ctx context.Context, s Sighting) {
 	}
 }
 
-// answers says whether a host is there. One that has never answered a probe in time is too far
-// away for that, and is asked over TCP.
-func (m *Membership) answers(ctx context.Context, s Sighting) bool {
-	if knock(ctx, s.Addr) == ended {
+// responds reports whether a host is alive. A host that has never answered a ping in time is too distant for pings,
+// and is checked over TCP.
+func (m *Membership) responds(ctx context.Context, s Sighting) bool {
+	if probeTCP(ctx, s.Addr) == ended {
 		return false
 	}
 	began := time.Now()
-	if m.pings(s, doubtPings) || time.Since(began) > doubtPings*probeWithin+pulseLate { // or this host is late itself
+	if m.pings(s, doubtPings) || time.Since(began) > doubtPings*probeWithin+maxLocalDelay { // or this host itself is delayed
 		return true
 	}
 	if m.observer.roundTrip(s.Host) != 0 {
-		return time.Since(s.Since) < m.still && knock(ctx, s.Addr) == present
+		return time.Since(s.Since) < m.still && probeTCP(ctx, s.Addr) == present
 	}
 	there := make(chan bool, 1)
-	m.joined.Go(func() { there <- m.meet(s.Addr) })
+	m.joined.Go(func() { there <- m.syncWith(s.Addr) })
 	select {
 	case answered := <-there:
 		return answered
@@ -85,7 +84,7 @@ func (m *Membership) answers(ctx context.Context, s Sighting) bool {
 	}
 }
 
-// pings says whether a host answers one of so many.
+// pings reports whether a host answers at least one of up to most pings.
 func (m *Membership) pings(s Sighting, most int) bool {
 	addr, err := netip.ParseAddrPort(s.Addr)
 	if err != nil {
@@ -99,39 +98,39 @@ func (m *Membership) pings(s Sighting, most int) bool {
 	return false
 }
 
-// doubt notes that a host is said to be dead. The observer is locked.
+// doubt records that a host is reported dead. The caller must hold o.mu.
 func (o *observer) doubt(s Sighting) {
-	o.doubtfuls[s.Host] = s
-	o.rumours = append(o.rumours, s)
+	o.suspects[s.Host] = s
+	o.rumors = append(o.rumors, s)
 	select {
 	case o.doubtful <- struct{}{}:
 	default:
 	}
 }
 
-// heard takes what was noted since it was last called.
-func (o *observer) heard() []Sighting {
+// takeRumors returns the deaths reported since the last call.
+func (o *observer) takeRumors() []Sighting {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	rumours := o.rumours
-	o.rumours = nil
-	return rumours
+	rumors := o.rumors
+	o.rumors = nil
+	return rumors
 }
 
-// doubted is whether nothing else was heard of the host since.
+// doubted reports whether s is still the latest news about its host.
 func (o *observer) doubted(s Sighting) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.doubtfuls[s.Host].Since.Equal(s.Since)
+	return o.suspects[s.Host].Since.Equal(s.Since)
 }
 
-// convict tells of a death, unless something else was heard since.
-func (o *observer) convict(s Sighting) {
+// confirmDeath reports the host as dead, unless there is newer news about it.
+func (o *observer) confirmDeath(s Sighting) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.doubtfuls[s.Host].Since.Equal(s.Since) {
-		delete(o.doubtfuls, s.Host)
+	if o.suspects[s.Host].Since.Equal(s.Since) {
+		delete(o.suspects, s.Host)
 		delete(o.trips, s.Host)
-		o.tellOf(s)
+		o.enqueue(s)
 	}
 }

@@ -186,13 +186,13 @@ func TestAFarHostAnswers(t *testing.T) {
 	near := startTestMember(t, "h1", 1)
 	list := joinFromFar(t, near, far{by: 150 * time.Millisecond})
 	s := Sighting{Host: "h2", Addr: list.LocalNode().Address()}
-	if !near.answers(t.Context(), s) {
+	if !near.responds(t.Context(), s) {
 		t.Error("a host that is far away is taken for dead")
 	}
 	if err := list.Shutdown(); err != nil {
 		t.Fatal(err)
 	}
-	if near.answers(t.Context(), s) {
+	if near.responds(t.Context(), s) {
 		t.Error("a host that is far away, and gone, answers")
 	}
 }

@@ -14,45 +14,44 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Linked says whether this binary gossips: build tag train leaves it out.
+// Linked reports whether this binary includes gossip. The train build tag omits it.
 const Linked = true
 
-// MaxMeta bounds what a host tells of itself, in bytes: with it go name and address, into
-// one packet.
+// MaxMeta is the maximum size of a host's metadata, in bytes. The metadata must fit in one packet with the host's
+// name and address.
 const MaxMeta = memberlist.MetaMaxSize
 
-// Membership is the hosts that see each other. Nothing waits for it: who needs to know who
-// is there asks the hosts themselves.
+// A Membership is this host's view of a gossip group. It is advisory, and nothing should block on it. Callers that
+// need to be sure whether a host is alive contact that host directly.
 type Membership struct {
 	self     string
 	addr     string
 	list     *memberlist.Memberlist
 	observer *observer
 	stop     context.CancelFunc
-	still    time.Duration // for a process that doesn't answer, on a host that does
+	still    time.Duration // how long to tolerate an unresponsive process on a responsive host
 	pauses   bool          // Config.Pauses
-	settle   chan struct{} // one token if others were joined and not all they know has come
+	settle   chan struct{} // signaled after a join, to start resync
 	joined   sync.WaitGroup
 	closing  sync.Once
 }
 
 const (
-	tellWithin  = 500 * time.Millisecond // for a word of this host to get out
-	joinWithin  = 2 * time.Second        // for one host to answer
-	probeWithin = 100 * time.Millisecond // for it to answer a ping
-	settleAfter = 700 * time.Millisecond // from having joined until others are asked too, and until they are asked again
-	settleHosts = 3                      // how many
-	settleMost  = 8                      // times, as long as they know of more
+	broadcastTimeout = 500 * time.Millisecond // time for a broadcast from this host to be sent
+	joinWithin       = 2 * time.Second        // timeout for one host to respond to a join
+	probeWithin      = 100 * time.Millisecond // ping timeout
+	settleAfter      = 700 * time.Millisecond // delay before the first resync after a join, and between resyncs
+	settleHosts      = 3                      // hosts per resync
+	settleMost       = 8                      // maximum resyncs; they stop once no new hosts appear
 )
 
-// Start listens on the bind address. The membership is this host alone
-// until it joins others or they join it.
+// Start listens on the bind address. The group contains only this host until it joins other hosts or they join it.
 func Start(cfg Config) (*Membership, error) {
 	if cfg.Log == nil {
 		cfg.Log = io.Discard
 	}
 	o := newObserver(cfg.Host)
-	if err := o.tells(cfg.Meta); err != nil {
+	if err := o.setMeta(cfg.Meta); err != nil {
 		return nil, err
 	}
 	c := memberlist.DefaultLANConfig()
@@ -61,19 +60,19 @@ func Start(cfg Config) (*Membership, error) {
 	c.SecretKey = cfg.Key
 	c.Events, c.Merge, c.Conflict, c.Delegate, c.Ping = o, o, o, o, o
 	c.Logger = log.New(cfg.Log, "", log.LstdFlags|log.Lmicroseconds)
-	// With the defaults a crash is known to all after 5 to 8 s.
+	// With memberlist's defaults, it takes 5 to 8 s for all hosts to learn of a crash.
 	c.ProbeInterval, c.ProbeTimeout = 200*time.Millisecond, probeWithin
 	c.SuspicionMult = 3
 	if cfg.Patience > 0 {
-		// A suspicion that nobody shares takes three times as long, no more: the suspicious
-		// host may be the one that is too slow, and there may be nobody else to ask.
+		// Limit an unconfirmed suspicion to three times the normal timeout. The suspecting host may itself be the
+		// slow one, and there may be no other host to confirm.
 		c.SuspicionMult, c.SuspicionMaxTimeoutMult = cfg.Patience, 3
 	}
 	c.GossipInterval = 100 * time.Millisecond
-	c.PushPullInterval = 5 * time.Second // heals what a partition or a lost packet left behind
+	c.PushPullInterval = 5 * time.Second // repairs state after a partition or packet loss
 	c.TCPTimeout = joinWithin
-	c.EnableCompression = false             // it took a fifth of the processor's time and spares no packet
-	c.DeadNodeReclaimTime = time.Nanosecond // a host that died may come back at another port
+	c.EnableCompression = false             // it used a fifth of the CPU time and saved no packets
+	c.DeadNodeReclaimTime = time.Nanosecond // a dead host may rejoin on another port
 	list, err := create(c)
 	if err != nil {
 		return nil, fmt.Errorf("membership of host %s on %s: %w", cfg.Host, cfg.Bind, err)
@@ -83,31 +82,34 @@ func Start(cfg Config) (*Membership, error) {
 	if cfg.Patience > 0 {
 		still = doubtLong
 	}
-	m := &Membership{still: still, pauses: cfg.Pauses, self: cfg.Host, addr: list.LocalNode().Address(), list: list, observer: o, stop: stop, settle: make(chan struct{}, 1)}
+	m := &Membership{
+		still: still, pauses: cfg.Pauses, self: cfg.Host, addr: list.LocalNode().Address(),
+		list: list, observer: o, stop: stop, settle: make(chan struct{}, 1),
+	}
 	m.joined.Go(func() { o.deliver(ctx) })
-	m.joined.Go(func() { m.settles(ctx) })
-	m.joined.Go(func() { m.doubts(ctx) })
+	m.joined.Go(func() { m.resync(ctx) })
+	m.joined.Go(func() { m.verifyDeaths(ctx) })
 	if cfg.Decides {
-		m.joined.Go(func() { m.pulse(ctx) })
+		m.joined.Go(func() { m.heartbeat(ctx) })
 	}
 	return m, nil
 }
 
-// Addr is where other hosts join this one, as host:port.
+// Addr returns the host:port at which other hosts can join this one.
 func (m *Membership) Addr() string { return m.addr }
 
-// Join meets the hosts at the given addresses, and through them all that they know. One
-// that answers is enough.
+// Join joins the hosts at the given addresses and, through them, the rest of their group. It succeeds if at least
+// one responds.
 func (m *Membership) Join(ctx context.Context, addrs ...string) error {
-	_ = m.observer.refusal() // of an earlier attempt
+	_ = m.observer.takeRefusal() // clear the error of an earlier attempt
 	result := make(chan error, 1)
-	m.joined.Go(func() { // bounded by joinWithin for each address
+	m.joined.Go(func() { // takes at most joinWithin per address
 		_, err := m.list.Join(addrs)
 		result <- err
 	})
 	select {
 	case err := <-result:
-		if taken := m.observer.refusal(); taken != nil {
+		if taken := m.observer.takeRefusal(); taken != nil {
 			return taken
 		}
 		if err == nil {
@@ -123,11 +125,11 @@ func (m *Membership) Join(ctx context.Context, addrs ...string) error {
 	}
 }
 
-// settles asks a few others for all they know, a while after this host has joined, and again until that is
-// nothing new. Hosts that join at the same time as it aren't known to whom it has joined, and the word that
-// they are there is sent to few: one that misses it would wait for the next exchange of its own, which took
-// up to 33 s.
-func (m *Membership) settles(ctx context.Context) {
+// resync exchanges state with a few random hosts shortly after a join, and repeats this until no new hosts appear.
+// It is needed when hosts join concurrently. The seed host doesn't know all of them yet, and each join is gossiped
+// to only a few hosts. A host that missed one would have to wait for its next periodic exchange, which took up to
+// 33 s.
+func (m *Membership) resync(ctx context.Context) {
 	for {
 		select {
 		case <-m.settle:
@@ -147,65 +149,64 @@ func (m *Membership) settles(ctx context.Context) {
 			rand.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
 			for _, addr := range others[:min(len(others), settleHosts)] {
 				if ctx.Err() == nil {
-					m.meet(addr)
+					m.syncWith(addr)
 				}
 			}
 		}
 	}
 }
 
-// meet exchanges all that is known with one host, if it is there.
-func (m *Membership) meet(addr string) (there bool) {
-	_ = m.observer.refusal()            // of one who came here with this host's name
-	n, _ := m.list.Join([]string{addr}) // who is gone has nothing to say
-	m.observer.yields()
+// syncWith exchanges full state with one host, and reports whether the host responded.
+func (m *Membership) syncWith(addr string) (there bool) {
+	_ = m.observer.takeRefusal()        // clear the error from a peer that tried to join with this host's name
+	n, _ := m.list.Join([]string{addr}) // an unreachable host is not an error
+	m.observer.checkConflict()
 	return n > 0
 }
 
-// SetMeta changes what this host tells of itself: at most MaxMeta bytes. The others hear of
-// it soon.
+// SetMeta replaces this host's metadata, which may be at most MaxMeta bytes. Other hosts receive it asynchronously.
 func (m *Membership) SetMeta(meta []byte) error {
-	if err := m.observer.tells(meta); err != nil {
+	if err := m.observer.setMeta(meta); err != nil {
 		return err
 	}
-	_ = m.list.UpdateNode(tellWithin) // else it is still on its way
+	_ = m.list.UpdateNode(broadcastTimeout) // on timeout, the broadcast continues
 	return nil
 }
 
-// RTT is how long the last probe of a host took there and back; 0 if there was none yet.
+// RTT returns the round-trip time of the last probe of a host, or 0 if there has been none.
 func (m *Membership) RTT(host string) time.Duration { return m.observer.roundTrip(host) }
 
-// Conflict tells, at most once, that another host of this one's name has joined elsewhere at
-// the same time, and that this host is the one to go.
+// Conflict returns a channel that receives at most one error. It does so if another host with the same name joined
+// concurrently and this host must leave.
 func (m *Membership) Conflict() <-chan error { return m.observer.conflict }
 
-// Sightings gives what changed since it was last looked at: the newest word on each host.
-// It is closed by Close.
+// Sightings returns a channel of membership changes. Undelivered changes are coalesced, so that only the newest
+// state of each host is delivered. Close closes the channel.
 func (m *Membership) Sightings() <-chan Sighting { return m.observer.out }
 
-// Close leaves the others, so that they know it was planned, and ends.
+// Close leaves the group gracefully, so that other hosts don't mistake it for a crash, and shuts down.
 func (m *Membership) Close() error {
 	return m.end(func() {
-		// Nobody to tell, or nobody who answers, is no reason not to go.
+		// Leave even if there are no peers or none responds.
 		m.Leave()
-		_ = m.list.Leave(tellWithin)
+		_ = m.list.Leave(broadcastTimeout)
 	})
 }
 
-// Leave tells the others that this host is about to leave, before it does so by Close: that
-// it is gone may reach some of them before the reason.
+// Leave announces that this host is about to leave. Announcing before Close matters, because otherwise some hosts
+// may see the departure before they learn that it was planned.
 func (m *Membership) Leave() {
 	m.observer.leaves()
-	_ = m.list.UpdateNode(tellWithin) // else it is still on its way
+	_ = m.list.UpdateNode(broadcastTimeout) // on timeout, the broadcast continues
 }
 
-// Vanish ends without a word to the others, who don't count on this host any more.
+// Vanish shuts down without notifying other hosts. It is for a host that the others no longer depend on.
 func (m *Membership) Vanish() error { return m.end(func() {}) }
 
 func (m *Membership) end(farewell func()) (err error) {
 	m.closing.Do(func() {
 		farewell()
-		m.stop() // nobody's silence means anything from here
+		m.stop() // stop failure detection first
 		err = m.list.Shutdown()
 		m.joined.Wait()
 	})

@@ -9,49 +9,49 @@ import (
 	"time"
 )
 
-// Linked says whether this binary gossips. Build tag train leaves that out, as one host has nobody
-// to see and the library takes long to compile.
+// Linked reports whether this binary includes gossip. The train build tag omits it, because a single host doesn't
+// need it and the library is slow to compile.
 const Linked = false
 
-// MaxMeta bounds what a host tells of itself, in bytes.
+// MaxMeta is the maximum size of a host's metadata, in bytes.
 const MaxMeta = 512
 
-// Membership is this host alone.
+// Membership is a stub that contains only this host.
 type Membership struct {
 	sightings chan Sighting
 	closing   sync.Once
 }
 
-// Start listens nowhere.
+// Start returns a stub that does not listen.
 func Start(Config) (*Membership, error) { return &Membership{sightings: make(chan Sighting)}, nil }
 
-// Addr is empty: nobody can join.
+// Addr returns "", because no host can join.
 func (m *Membership) Addr() string { return "" }
 
-// Join meets nobody.
+// Join always fails in this build.
 func (m *Membership) Join(context.Context, ...string) error {
-	return errors.New("this binary sees no other hosts")
+	return errors.New("this binary was built without gossip and cannot join other hosts")
 }
 
-// SetMeta has nobody to tell.
+// SetMeta does nothing.
 func (m *Membership) SetMeta([]byte) error { return nil }
 
-// RTT is 0, as there was no probe.
+// RTT returns 0.
 func (m *Membership) RTT(string) time.Duration { return 0 }
 
-// Conflict never tells of one.
+// Conflict returns a nil channel.
 func (m *Membership) Conflict() <-chan error { return nil }
 
-// Sightings gives none. It is closed by Close.
+// Sightings returns a channel that never receives a value. Close closes it.
 func (m *Membership) Sightings() <-chan Sighting { return m.sightings }
 
-// Leave has nobody to tell.
+// Leave does nothing.
 func (m *Membership) Leave() {}
 
-// Vanish is Close.
+// Vanish calls Close.
 func (m *Membership) Vanish() error { return m.Close() }
 
-// Close ends it.
+// Close closes the Sightings channel.
 func (m *Membership) Close() error {
 	m.closing.Do(func() { close(m.sightings) })
 	return nil

@@ -14,37 +14,38 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// observer turns the library's callbacks into sightings. The callbacks hold the library's
-// locks, so that they only note; what is noted is bounded by the number of hosts.
+// observer converts memberlist's callbacks to sightings. The callbacks run under memberlist's locks, so they only
+// record state. That state is bounded by the number of hosts.
 type observer struct {
 	self     string
 	out      chan Sighting
-	wake     chan struct{} // one token if there is news
-	doubtful chan struct{} // one token if there are rumours
-	conflict chan error    // room for the one that is told
+	wake     chan struct{} // signaled when there are sightings to deliver
+	doubtful chan struct{} // signaled when there are new rumors
+	conflict chan error    // buffers the single conflict error
 
-	mu        sync.Mutex
-	meta      []byte                   // what this host tells of itself
-	trips     map[string]time.Duration // there and back, by host
-	alive     map[string]Sighting      // by host, this one included
-	missed    map[string]bool          // of those, who was told to be lost because it doesn't answer this host
-	news      map[string]Sighting      // not yet delivered
-	order     []string                 // of news
-	doubtfuls map[string]Sighting      // said to be dead, and asked whether they are
-	rumours   []Sighting               // of them, nobody asked yet
-	leaving   bool                     // this agent is
-	refused   error                    // this agent's own name is another's
-	rival     string                   // where that one is
+	mu       sync.Mutex
+	meta     []byte                   // this host's metadata
+	trips    map[string]time.Duration // round-trip times, by host
+	alive    map[string]Sighting      // by host, including this one
+	missed   map[string]bool          // hosts in alive that were reported dead because they don't respond to this host
+	news     map[string]Sighting      // not yet delivered
+	order    []string                 // delivery order of news
+	suspects map[string]Sighting      // hosts reported dead, pending verification
+	rumors   []Sighting               // entries of suspects whose verification has not started
+	leaving  bool                     // this host is leaving
+	refused  error                    // set if another host has this host's name
+	rival    string                   // address of that host
 }
 
 func newObserver(self string) *observer {
 	return &observer{
 		self: self, out: make(chan Sighting), wake: make(chan struct{}, 1), doubtful: make(chan struct{}, 1), conflict: make(chan error, 1),
-		doubtfuls: make(map[string]Sighting), alive: make(map[string]Sighting), missed: make(map[string]bool), news: make(map[string]Sighting), trips: make(map[string]time.Duration),
+		suspects: make(map[string]Sighting), alive: make(map[string]Sighting), missed: make(map[string]bool),
+		news: make(map[string]Sighting), trips: make(map[string]time.Duration),
 	}
 }
 
-// deliver hands out news until ctx ends.
+// deliver sends pending sightings to o.out until ctx is done.
 func (o *observer) deliver(ctx context.Context) {
 	defer close(o.out)
 	for {
@@ -81,7 +82,7 @@ func (o *observer) note(n *memberlist.Node, state rendezvous.State) {
 	s := Sighting{Host: n.Name, Addr: n.Address(), State: state, Since: time.Now()}
 	delete(o.missed, n.Name)
 	if state == rendezvous.Registered {
-		s.Meta = slices.Clone(n.Meta) // the library's own may be reused
+		s.Meta = slices.Clone(n.Meta) // memberlist may reuse its buffer
 		o.alive[n.Name] = s
 	} else {
 		delete(o.alive, n.Name)
@@ -91,17 +92,17 @@ func (o *observer) note(n *memberlist.Node, state rendezvous.State) {
 	case state == rendezvous.Dead:
 		o.doubt(s)
 	default:
-		delete(o.doubtfuls, n.Name)
+		delete(o.suspects, n.Name)
 		if state == rendezvous.Leaving {
 			delete(o.trips, n.Name)
 		}
-		o.tellOf(s)
+		o.enqueue(s)
 	}
 }
 
-// tellOf has a sighting delivered, in the place of one of the same host that waits. The
-// observer is locked.
-func (o *observer) tellOf(s Sighting) {
+// enqueue queues a sighting for delivery, replacing any pending sighting of the same host. The caller must hold
+// o.mu.
+func (o *observer) enqueue(s Sighting) {
 	if _, waits := o.news[s.Host]; !waits {
 		o.order = append(o.order, s.Host)
 	}
@@ -112,17 +113,17 @@ func (o *observer) tellOf(s Sighting) {
 	}
 }
 
-// leavingMeta is what an agent says of itself before it leaves. The library tells a crash
-// from a leave among its members, but not to those who listen.
+// leavingMeta is the metadata that a host sets before it leaves. memberlist distinguishes a crash from a leave
+// internally, but not in its event callbacks.
 const leavingMeta = "leaving"
 
-// tells sets what this host tells of itself.
-func (o *observer) tells(meta []byte) error {
+// setMeta sets this host's metadata.
+func (o *observer) setMeta(meta []byte) error {
 	switch {
 	case len(meta) > MaxMeta:
-		return fmt.Errorf("%d bytes: %w, which carries %d for each host: tell less", len(meta), ErrMeta, MaxMeta)
+		return fmt.Errorf("%w: %d bytes exceed the limit of %d per host", ErrMeta, len(meta), MaxMeta)
 	case string(meta) == leavingMeta:
-		return fmt.Errorf("%q: %w, where it means that the host leaves", meta, ErrMeta)
+		return fmt.Errorf("%w: %q is reserved for a host that is leaving", ErrMeta, meta)
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -130,7 +131,8 @@ func (o *observer) tells(meta []byte) error {
 	return nil
 }
 
-// others is where the other hosts are. The library's own list changes while it is read.
+// others returns the addresses of the other hosts. memberlist's own list is not used, because it can change while
+// being read.
 func (o *observer) others() []string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -143,7 +145,7 @@ func (o *observer) others() []string {
 	return addrs
 }
 
-// near is the other hosts that have answered a probe in time.
+// near returns the other hosts that have answered a ping in time.
 func (o *observer) near() (all []Sighting) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -155,23 +157,23 @@ func (o *observer) near() (all []Sighting) {
 	return all
 }
 
-// miss tells that a host is lost which gossip takes to be there.
+// miss reports a host as dead although gossip still considers it alive.
 func (o *observer) miss(s Sighting) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if now, there := o.alive[s.Host]; there && now.Since.Equal(s.Since) && !o.missed[s.Host] {
 		o.missed[s.Host] = true
-		o.tellOf(Sighting{Host: s.Host, Addr: s.Addr, State: rendezvous.Dead, Since: time.Now()})
+		o.enqueue(Sighting{Host: s.Host, Addr: s.Addr, State: rendezvous.Dead, Since: time.Now()})
 	}
 }
 
-// revive tells that it answers again.
+// revive reports that a host passed to miss is responding again.
 func (o *observer) revive(s Sighting) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if now, there := o.alive[s.Host]; there && o.missed[s.Host] {
 		delete(o.missed, s.Host)
-		o.tellOf(now)
+		o.enqueue(now)
 	}
 }
 
@@ -190,7 +192,7 @@ func (o *observer) NotifyPingComplete(n *memberlist.Node, took time.Duration, _ 
 	}
 }
 
-// AckPayload adds nothing to an answer.
+// AckPayload adds no data to ping acknowledgments.
 func (o *observer) AckPayload() []byte { return nil }
 
 func (o *observer) leaves() {
@@ -199,7 +201,7 @@ func (o *observer) leaves() {
 	o.leaving = true
 }
 
-// NodeMeta is asked for what this host says of itself.
+// NodeMeta returns this host's metadata.
 func (o *observer) NodeMeta(int) []byte {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -209,24 +211,24 @@ func (o *observer) NodeMeta(int) []byte {
 	return o.meta
 }
 
-// The library's other ways to carry data are not used.
+// memberlist's other ways to carry data are unused.
 
 // NotifyMsg does nothing.
 func (o *observer) NotifyMsg([]byte) {}
 
-// GetBroadcasts has nothing to send.
+// GetBroadcasts returns nil.
 func (o *observer) GetBroadcasts(int, int) [][]byte { return nil }
 
-// LocalState has nothing to add.
+// LocalState returns nil.
 func (o *observer) LocalState(bool) []byte { return nil }
 
-// MergeRemoteState takes nothing over.
+// MergeRemoteState does nothing.
 func (o *observer) MergeRemoteState([]byte, bool) {}
 
 // NotifyJoin is called when a host appears or comes back.
 func (o *observer) NotifyJoin(n *memberlist.Node) { o.NotifyUpdate(n) }
 
-// NotifyUpdate is called when a host's address, or what it says of itself, changes.
+// NotifyUpdate is called when a host's address or metadata changes.
 func (o *observer) NotifyUpdate(n *memberlist.Node) {
 	if string(n.Meta) == leavingMeta {
 		o.note(n, rendezvous.Leaving)
@@ -235,15 +237,15 @@ func (o *observer) NotifyUpdate(n *memberlist.Node) {
 	}
 }
 
-// NotifyLeave is called when a host has left, or didn't answer for long enough.
+// NotifyLeave is called when a host has left or has timed out.
 func (o *observer) NotifyLeave(n *memberlist.Node) {
-	if string(n.Meta) != leavingMeta { // of the others it is known
+	if string(n.Meta) != leavingMeta { // a graceful leave was already reported
 		o.note(n, rendezvous.Dead)
 	}
 }
 
-// NotifyMerge is asked, on both sides, before an agent joins. It refuses one whose name is
-// another's: the library would let it in without a word.
+// NotifyMerge is called on both sides before a join. It rejects a host whose name is already taken, which
+// memberlist would silently accept.
 func (o *observer) NotifyMerge(peers []*memberlist.Node) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -262,43 +264,43 @@ func (o *observer) NotifyMerge(peers []*memberlist.Node) error {
 	return nil
 }
 
-// NotifyConflict is called when gossip, not a join, brings a second agent of one name.
+// NotifyConflict is called when a duplicate host name is discovered through gossip rather than a join.
 func (o *observer) NotifyConflict(existing, other *memberlist.Node) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if existing.Name == o.self {
 		o.refused = nameTaken(existing.Name, existing.Address(), other.Address())
 		o.rival = other.Address()
-		o.yield()
+		o.checkConflictLocked()
 	}
 }
 
-// yields decides after an exchange that this host has asked for, when it had joined long
-// before, whether it has to give its name up.
-func (o *observer) yields() {
+// checkConflict decides, after a state exchange that this host initiated long after joining, whether this host must
+// give up its name.
+func (o *observer) checkConflict() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.yield()
+	o.checkConflictLocked()
 }
 
-// yield tells, if two hosts of one name have both joined and this is the one to go. Both
-// can tell which: the one whose address is the greater.
-func (o *observer) yield() {
+// checkConflictLocked reports a conflict if two hosts with the same name have joined and this host must leave. Both
+// hosts apply the same rule: the one with the greater address leaves.
+func (o *observer) checkConflictLocked() {
 	if o.refused == nil || o.alive[o.self].Addr < o.rival {
 		return
 	}
 	select {
 	case o.conflict <- o.refused:
-	default: // it was told
+	default: // already reported
 	}
 }
 
 func nameTaken(name, first, second string) error {
-	return fmt.Errorf("%w: agents at %s and %s both go by %q: give each host a name of its own", ErrNameTaken, first, second, name)
+	return fmt.Errorf("%w: agents at %s and %s are both named %q: give each host a unique name", ErrNameTaken, first, second, name)
 }
 
-// refusal takes the reason for which this agent can't join, if it is its own name.
-func (o *observer) refusal() error {
+// takeRefusal returns and clears the error that another host has this host's name.
+func (o *observer) takeRefusal() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	err := o.refused

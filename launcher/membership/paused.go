@@ -11,14 +11,14 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// pausedProbes notice within 4 s that the kernel of a paused host has stopped answering.
+// pausedProbes detects within 4 s that the kernel of a paused host has stopped responding.
 var pausedProbes = net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: 3}
 
-// awaitPaused reports whether a host that doesn't answer is only paused. If so, it reports the host as
-// Suspect and returns when that may have changed. It holds one connection open meanwhile: repeated knocks
-// would fill the paused process's accept queue, and the host would look absent.
+// awaitPaused reports whether an unresponsive host is only paused. If so, it marks the host as Suspect and blocks
+// until that may have changed. It holds a single connection open while waiting, because repeated probes would fill
+// the paused process's accept queue and make the host look absent.
 func (m *Membership) awaitPaused(ctx context.Context, s Sighting) bool {
-	if !m.pauses || knock(ctx, s.Addr) != present {
+	if !m.pauses || probeTCP(ctx, s.Addr) != present {
 		return false
 	}
 	conn, err := (&net.Dialer{Timeout: joinWithin, KeepAliveConfig: pausedProbes}).DialContext(ctx, "tcp", s.Addr)
@@ -28,18 +28,18 @@ func (m *Membership) awaitPaused(ctx context.Context, s Sighting) bool {
 	closed := make(chan struct{})
 	go func() {
 		defer close(closed)
-		_, _ = io.Copy(io.Discard, conn) // only its end matters
+		_, _ = io.Copy(io.Discard, conn) // wait for the connection to close
 	}()
 	defer func() {
-		_ = conn.Close() // nothing was said
+		_ = conn.Close() // no data was sent
 		<-closed
 	}()
-	m.observer.tellDoubted(s, rendezvous.Suspect)
+	m.observer.reportSuspect(s, rendezvous.Suspect)
 	tick := time.NewTicker(doubtEvery)
 	defer tick.Stop()
 	for m.observer.doubted(s) {
 		if m.pings(s, 1) {
-			m.observer.tellDoubted(s, rendezvous.Registered)
+			m.observer.reportSuspect(s, rendezvous.Registered)
 			break
 		}
 		select {
@@ -53,11 +53,11 @@ func (m *Membership) awaitPaused(ctx context.Context, s Sighting) bool {
 	return true
 }
 
-// tellDoubted reports the state of a host that is said to be dead, unless something else was heard since.
-func (o *observer) tellDoubted(s Sighting, state rendezvous.State) {
+// reportSuspect delivers the state of a host that is reported dead, unless there is newer news about it.
+func (o *observer) reportSuspect(s Sighting, state rendezvous.State) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.doubtfuls[s.Host].Since.Equal(s.Since) {
-		o.tellOf(Sighting{Host: s.Host, Addr: s.Addr, State: state, Since: time.Now()})
+	if o.suspects[s.Host].Since.Equal(s.Since) {
+		o.enqueue(Sighting{Host: s.Host, Addr: s.Addr, State: state, Since: time.Now()})
 	}
 }

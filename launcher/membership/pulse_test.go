@@ -87,7 +87,7 @@ func TestKnock(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = open.Close() }()
-	if knock(t.Context(), open.Addr().String()) != present {
+	if probeTCP(t.Context(), open.Addr().String()) != present {
 		t.Error("a process that listens is taken for absent")
 	}
 	closed, err := net.Listen("tcp", "127.0.0.1:0")
@@ -97,7 +97,7 @@ func TestKnock(t *testing.T) {
 	if err := closed.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if knock(t.Context(), closed.Addr().String()) != ended {
+	if probeTCP(t.Context(), closed.Addr().String()) != ended {
 		t.Error("a process that has ended is taken for present")
 	}
 	// Where nobody accepts and the queue is full, the kernel loses who comes.
@@ -123,7 +123,7 @@ func TestKnock(t *testing.T) {
 		}
 	}
 	lateness := late.Watch()
-	if answer := knock(t.Context(), addr); answer != absent && lateness() < pulseLate {
+	if answer := probeTCP(t.Context(), addr); answer != absent && lateness() < maxLocalDelay {
 		t.Error("a host that loses packets is taken for present")
 	}
 }

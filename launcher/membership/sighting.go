@@ -1,4 +1,4 @@
-// Package membership is hosts that see each other come, die and leave, by gossip.
+// Package membership uses gossip (hashicorp/memberlist) to detect hosts that join, fail and leave.
 package membership
 
 import (
@@ -9,41 +9,41 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// Sighting is what this host's gossip says of another host. It is one observer's word: it
-// suggests, others decide.
+// A Sighting is this host's observation of another host's state. It is only one observer's view, so callers should
+// treat it as a hint.
 type Sighting struct {
 	Host, Addr string
 	State      rendezvous.State // Registered, Dead or Leaving; with Config.Pauses also Suspect
 	Since      time.Time
-	Meta       []byte // what it tells of itself, while it is Registered
+	Meta       []byte // the host's metadata, while it is Registered
 }
 
-// Config is how a host takes part.
+// Config configures a host's participation in a gossip group.
 type Config struct {
-	Group string    // whose members these are; gossip of another group is dropped
+	Group string    // group name; gossip from other groups is dropped
 	Host  string    // this host's name, unique in the group
 	Bind  string    // address, without a port
-	Port  int       // 0 for any that is free
+	Port  int       // 0 for any free port
 	Key   []byte    // encrypts the gossip (32 bytes: AES-256)
-	Meta  []byte    // what this host tells of itself, see SetMeta
-	Log   io.Writer // what the library has to say; nil for nothing
-	// Patience is for how many probes, of 200 ms each and more with over 10 hosts, a host
-	// may be silent until it is dead. 0 is 3: a crash is known to all in 1.1 to 1.8 s, and
-	// one that is stopped for a second is as good as dead.
+	Meta  []byte    // this host's metadata; see SetMeta
+	Log   io.Writer // receives memberlist's log; nil discards it
+	// Patience is the number of probe intervals for which a host may be silent before it is declared dead. An
+	// interval is 200 ms, and longer with more than 10 hosts. 0 means 3, with which all hosts learn of a crash in
+	// 1.1 to 1.8 s, and a host that pauses for a second is likely to be declared dead.
 	Patience int
-	// Decides has this host look at each of the others ten times a second, so that it misses one that is
-	// off or cut off within 0.7 s. It is for the few that decide what follows.
+	// Decides makes this host ping every other host ten times per second, so that it detects a host that is down or
+	// partitioned within 0.7 s. It is meant for the few hosts that act on failures.
 	Decides bool
-	// Pauses reports a host as Suspect instead of Dead for as long as its kernel still accepts connections
-	// to its process. Registered follows when it answers again, and Dead when the kernel stops answering.
+	// Pauses reports a host as Suspect instead of Dead while its kernel still accepts connections to its process.
+	// The host becomes Registered when it responds again, or Dead when its kernel stops responding.
 	Pauses bool
 }
 
 var (
-	// ErrNameTaken means that two hosts go by one name.
+	// ErrNameTaken means that two hosts have the same name.
 	ErrNameTaken = errors.New("host name is taken")
-	// ErrStranger means that nobody there accepted this host's key.
-	ErrStranger = errors.New("no agent there, or one that holds another key")
-	// ErrMeta means that a host can't tell this of itself.
-	ErrMeta = errors.New("not to be told by gossip")
+	// ErrStranger means that no host at the address accepted this host's key.
+	ErrStranger = errors.New("no agent at that address, or it has a different key")
+	// ErrMeta means that the metadata cannot be gossiped.
+	ErrMeta = errors.New("invalid gossip metadata")
 )

@@ -14,34 +14,33 @@ import (
 )
 
 const (
-	mostVisits = 128      // streams from others at once; the library serves no more exchanges
-	visitBytes = 2 << 20  // that one may send: all that is told of 2,000 hosts
-	heldBytes  = 16 << 20 // that all may have sent, together
-	portTries  = 10
+	maxStreams     = 128      // concurrent inbound streams; memberlist serves no more exchanges than this
+	maxStreamBytes = 2 << 20  // bytes per stream; enough for the state of 2,000 hosts
+	maxTotalBytes  = 16 << 20 // bytes across all streams
+	portTries      = 10
 )
 
-var errTooMuch = fmt.Errorf("more than %d MiB from one host, or in the way of others", visitBytes>>20)
+var errTooMuch = fmt.Errorf("more than %d MiB from one host, or the largest stream while the total limit was exceeded", maxStreamBytes>>20)
 
-// streamLimiter is the library's transport with a bound on what comes in by TCP. There the library
-// reads up to 20 MiB of a stream before it can tell whether who sends it holds the key, and
-// of as many streams as there are. Who holds it sends a few KiB, in some milliseconds: one
-// stream too many ends the oldest, and where all have sent too much the one that has sent
-// most ends. Time is bounded by the library, for each stream.
+// streamLimiter wraps memberlist's transport and limits inbound TCP data. memberlist reads up to 20 MiB from each
+// of any number of streams before it checks the sender's key, whereas a legitimate peer sends a few KiB within
+// milliseconds. If there are too many streams, the limiter closes the oldest. If their total size is too large, it
+// closes the largest. memberlist itself enforces a timeout on each stream.
 type streamLimiter struct {
 	*memberlist.NetTransport
 	streams chan net.Conn
 	over    chan struct{}
 	passing sync.WaitGroup
 
-	mu     sync.Mutex
-	visits []*visit // in the order of their coming
-	held   int
+	mu   sync.Mutex
+	open []*inboundStream // oldest first
+	held int
 }
 
 // openStreamLimiter listens on UDP and TCP, on the same port.
 func openStreamLimiter(bind string, port int, logger *log.Logger) (d *streamLimiter, err error) {
 	d = &streamLimiter{streams: make(chan net.Conn), over: make(chan struct{})}
-	for range portTries { // any that is free for TCP may be another's for UDP
+	for range portTries { // a port that is free for TCP may be taken for UDP
 		d.NetTransport, err = memberlist.NewNetTransport(&memberlist.NetTransportConfig{BindAddrs: []string{bind}, BindPort: port, Logger: logger})
 		if err == nil || port != 0 {
 			break
@@ -54,7 +53,7 @@ func openStreamLimiter(bind string, port int, logger *log.Logger) (d *streamLimi
 	return d, nil
 }
 
-// pass hands streams on until it is closed.
+// pass forwards inbound streams to memberlist until shutdown.
 func (d *streamLimiter) pass() {
 	for {
 		select {
@@ -63,7 +62,7 @@ func (d *streamLimiter) pass() {
 			select {
 			case d.streams <- v:
 			case <-d.over:
-				_ = v.Close() // nothing was said
+				_ = v.Close() // no data was sent
 			}
 		case <-d.over:
 			return
@@ -71,68 +70,67 @@ func (d *streamLimiter) pass() {
 	}
 }
 
-// StreamCh gives streams whose bytes are counted.
+// StreamCh returns the channel of inbound streams, whose bytes are counted.
 func (d *streamLimiter) StreamCh() <-chan net.Conn { return d.streams }
 
-// Shutdown closes the ports and ends the streams that are left.
+// Shutdown closes the ports and all remaining streams.
 func (d *streamLimiter) Shutdown() error {
-	err := d.NetTransport.Shutdown() // what it has taken already is still passed on
+	err := d.NetTransport.Shutdown() // streams that were already accepted are still forwarded
 	close(d.over)
 	d.passing.Wait()
 	d.mu.Lock()
-	left := slices.Clone(d.visits)
+	left := slices.Clone(d.open)
 	d.mu.Unlock()
 	for _, v := range left {
-		_ = v.Close() // the library notices
+		_ = v.Close() // memberlist sees a read error
 	}
 	return err
 }
 
-// visit is a stream from another host, or from a stranger.
-type visit struct {
+// An inboundStream is a TCP stream from a peer that may be unauthenticated.
+type inboundStream struct {
 	net.Conn
 	streams *streamLimiter
-	sent    int // of the limiter's
+	sent    int // bytes received; guarded by the limiter's mu
 }
 
-func (d *streamLimiter) enter(c net.Conn) *visit {
+func (d *streamLimiter) enter(c net.Conn) *inboundStream {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if len(d.visits) == mostVisits {
-		d.end(d.visits[0])
+	if len(d.open) == maxStreams {
+		d.end(d.open[0])
 	}
-	v := &visit{Conn: c, streams: d}
-	d.visits = append(d.visits, v)
+	v := &inboundStream{Conn: c, streams: d}
+	d.open = append(d.open, v)
 	return v
 }
 
-// end ends a stream, and what it has sent counts no more. The limiter is locked. It may be
-// called again.
-func (d *streamLimiter) end(v *visit) {
-	if i := slices.Index(d.visits, v); i >= 0 {
-		d.visits = slices.Delete(d.visits, i, i+1)
+// end closes a stream and stops counting its bytes. It is idempotent. The caller must hold d.mu.
+func (d *streamLimiter) end(v *inboundStream) {
+	if i := slices.Index(d.open, v); i >= 0 {
+		d.open = slices.Delete(d.open, i, i+1)
 		d.held -= v.sent
-		_ = v.Conn.Close() // who reads from it notices
+		_ = v.Conn.Close() // the reader sees an error
 	}
 }
 
-// Read ends the stream where it has sent too much.
-func (v *visit) Read(p []byte) (int, error) {
+// Read reads from the stream, and closes it if it exceeds the limits.
+func (v *inboundStream) Read(p []byte) (int, error) {
 	n, err := v.Conn.Read(p)
 	d := v.streams
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if !slices.Contains(d.visits, v) {
+	if !slices.Contains(d.open, v) {
 		return 0, net.ErrClosed
 	}
 	v.sent += n
 	d.held += n
-	if v.sent > visitBytes {
+	if v.sent > maxStreamBytes {
 		d.end(v)
 		return 0, errTooMuch
 	}
-	for d.held > heldBytes {
-		most := slices.MaxFunc(d.visits, func(a, b *visit) int { return a.sent - b.sent })
+	for d.held > maxTotalBytes {
+		most := slices.MaxFunc(d.open, func(a, b *inboundStream) int { return a.sent - b.sent })
 		d.end(most)
 		if most == v {
 			return 0, errTooMuch
@@ -141,8 +139,8 @@ func (v *visit) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Close ends the stream.
-func (v *visit) Close() error {
+// Close closes the stream.
+func (v *inboundStream) Close() error {
 	v.streams.mu.Lock()
 	defer v.streams.mu.Unlock()
 	v.streams.end(v)
@@ -151,7 +149,7 @@ func (v *visit) Close() error {
 
 var _ memberlist.NodeAwareTransport = (*streamLimiter)(nil)
 
-// create makes a member behind a streamLimiter, which listens where c says.
+// create creates a memberlist behind a streamLimiter that listens on c's bind address.
 func create(c *memberlist.Config) (*memberlist.Memberlist, error) {
 	d, err := openStreamLimiter(c.BindAddr, c.BindPort, c.Logger)
 	if err != nil {

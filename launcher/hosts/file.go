@@ -10,9 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/text/bom"
 )
 
-// ParseFile reads a host file: a host a line, as Horovod and Open MPI write it
-// (h1 slots=4 max_slots=8), as MPICH does (h1:4 binding=user:0,1), or only its name. The
-// file's name is for messages.
+// ParseFile parses a hostfile with one host per line. A line may use the Horovod and Open MPI format (h1 slots=4
+// max_slots=8), the MPICH format (h1:4 binding=user:0,1), or just a name. name is the file name for error messages.
 func ParseFile(name string, file []byte) ([]Host, error) {
 	var hosts slotCount
 	first := make(map[string]int) // identity → line
@@ -27,8 +26,8 @@ func ParseFile(name string, file []byte) ([]Host, error) {
 			return nil, fmt.Errorf("%s:%d:%d: %w", name, n, s.start+1, err)
 		}
 		id := identity(h.Name)
-		if before, found := first[id]; found && (h.Slots == 0 || !respelled(hosts.find(h.Name).Name, h.Name)) {
-			return nil, fmt.Errorf("%s:%d:%d: %s is already in line %d: list a host once, with all its slots", name, n, s.first+1, h.Name, before)
+		if before, found := first[id]; found && (h.Slots == 0 || !differInCase(hosts.find(h.Name).Name, h.Name)) {
+			return nil, fmt.Errorf("%s:%d:%d: %s is already listed on line %d: list a host once, with all its slots", name, n, s.first+1, h.Name, before)
 		}
 		if err := hosts.add(h.Name, h.Slots); err != nil {
 			return nil, fmt.Errorf("%s:%d: %w", name, n, err)
@@ -36,12 +35,12 @@ func ParseFile(name string, file []byte) ([]Host, error) {
 		first[id] = n
 	}
 	if len(hosts.hosts) == 0 {
-		return nil, fmt.Errorf("%s: no host in it: want one a line, such as h1 slots=4", name)
+		return nil, fmt.Errorf("%s: no hosts in the file: want one per line, such as h1 slots=4", name)
 	}
 	return hosts.hosts, nil
 }
 
-// lines numbers the lines of a text from 1. Windows' line ends are no part of them.
+// lines iterates over the lines of text, numbered from 1. It strips Windows line endings.
 func lines(text []byte) iter.Seq2[int, string] {
 	return func(yield func(int, string) bool) {
 		n := 0
@@ -54,24 +53,24 @@ func lines(text []byte) iter.Seq2[int, string] {
 	}
 }
 
-// scanner reads one line of a host file.
+// scanner reads one line of a hostfile.
 type scanner struct {
 	line  string
 	at    int
-	first int // where the host stands
-	start int // of the word that is being read, for messages
+	first int // offset of the host name
+	start int // offset of the current word, for error messages
 }
 
 const blanks = " \t\f\v"
 
-// done skips blanks and says whether the line has ended.
+// done skips blanks and reports whether the end of the line was reached.
 func (s *scanner) done() bool {
 	rest := strings.TrimLeft(s.line[s.at:], blanks)
 	s.at = len(s.line) - len(rest)
 	return rest == ""
 }
 
-// word reads to the next blank, or to one of stop.
+// word reads up to the next blank or character in stop.
 func (s *scanner) word(stop string) string {
 	end := strings.IndexAny(s.line[s.at:], blanks+stop)
 	if end < 0 {
@@ -90,12 +89,12 @@ func (s *scanner) equals() bool {
 	return true
 }
 
-// host reads a host and its attributes. At an error, start is where.
+// host reads a host and its attributes. After an error, s.start is the error's offset.
 func (s *scanner) host() (Host, error) {
 	s.first, s.start = s.at, s.at
 	entry := s.word("=")
 	if s.equals() {
-		return Host{}, fmt.Errorf("%s: a host name comes first", show(strings.TrimRight(s.line[s.start:], blanks)))
+		return Host{}, fmt.Errorf("%s: the line must start with a host name", show(strings.TrimRight(s.line[s.start:], blanks)))
 	}
 	name, slots, _, err := parseEntry(entry)
 	if err != nil {
@@ -116,27 +115,26 @@ func (s *scanner) host() (Host, error) {
 	}
 	s.start = s.first
 	switch {
-	case a.most > 0 && a.slots > a.most:
-		return Host{}, fmt.Errorf("%s: %d slots, but max_slots is %d", show(entry), a.slots, a.most)
+	case a.maxSlots > 0 && a.slots > a.maxSlots:
+		return Host{}, fmt.Errorf("%s: %d slots, but max_slots is %d", show(entry), a.slots, a.maxSlots)
 	case a.user != "" && strings.Contains(name, "@"):
 		return Host{}, fmt.Errorf("%s: two users for one host", show(entry))
 	case a.user != "":
 		name = a.user + "@" + name
 	}
 	if a.slots == 0 {
-		a.slots = a.most // as Open MPI has it
+		a.slots = a.maxSlots // as in Open MPI
 	}
 	return Host{Name: name, Slots: a.slots}, nil
 }
 
-// attributes are what follows a name.
+// attributes holds the KEY=VALUE pairs that follow a host name.
 type attributes struct {
-	slots, most int
-	user        string
+	slots, maxSlots int
+	user            string
 }
 
-// set takes one attribute. What ranks are bound to, and by which of its names a host is
-// reached (MPICH), is read and not used.
+// set applies one attribute. MPICH's binding (CPU binding) and ifhn (interface host name) are accepted but ignored.
 func (a *attributes) set(key, value string) error {
 	if strings.Contains(value, "=") {
 		return errors.New("want one value")
@@ -149,10 +147,10 @@ func (a *attributes) set(key, value string) error {
 		}
 		a.slots, err = parseSlots(value)
 	case "max_slots", "slots_max", "max_cpu", "cpu_max", "max_count", "count_max":
-		if a.most > 0 {
-			return errors.New("the most slots are given twice")
+		if a.maxSlots > 0 {
+			return errors.New("max_slots is given twice")
 		}
-		a.most, err = parseSlots(value)
+		a.maxSlots, err = parseSlots(value)
 	case "user", "username", "user_name":
 		if a.user != "" {
 			return errors.New("a user is given twice")
@@ -165,7 +163,7 @@ func (a *attributes) set(key, value string) error {
 	case "":
 		err = errors.New("a key is missing")
 	default:
-		err = errors.New("not a known key: want slots, max_slots, user, binding or ifhn")
+		err = errors.New("unknown key: want slots, max_slots, user, binding or ifhn")
 	}
 	return err
 }

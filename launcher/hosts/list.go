@@ -1,6 +1,6 @@
-// Package hosts says which hosts a job may use, and how many ranks each takes: it reads
-// host lists, host files and what schedulers say, and places ranks. It is pure; whoever
-// calls it reads environment and files.
+// Package hosts determines which hosts a job may use and how many ranks each one runs. It parses host lists,
+// hostfiles and scheduler allocations, and places ranks on hosts. It does no I/O itself: callers supply the
+// environment and the files.
 package hosts
 
 import (
@@ -10,22 +10,22 @@ import (
 	"strings"
 )
 
-// What is read is bounded before memory is taken.
+// Limits on input, which are checked before memory is allocated.
 const (
 	maxHosts = 1 << 16
-	maxSlots = 1 << 16 // of one host
+	maxSlots = 1 << 16 // per host
 )
 
-// A Host is a host and the ranks that it may take.
+// A Host is a host name and the number of ranks that the host may run.
 type Host struct {
-	// Name is safe as an argument of a command: a host name, an IPv4 address, or an IPv6
-	// address without brackets, each with "user@" in front where that was said.
+	// Name is a host name, an IPv4 address or an IPv6 address without brackets, optionally preceded by "user@". It
+	// is safe to use as a command argument.
 	Name string
-	// Slots is 0 where nothing was said: as many as the host has cores.
+	// Slots is 0 if unspecified, which means one slot per CPU core.
 	Slots int
 }
 
-// String writes the host as ParseList reads it.
+// String formats h in the syntax that ParseList accepts.
 func (h Host) String() string {
 	user, host, found := strings.Cut(h.Name, "@")
 	if !found {
@@ -42,9 +42,9 @@ func (h Host) String() string {
 	return user + host + ":" + strconv.Itoa(h.Slots)
 }
 
-// ParseList reads the value of -H: names with slots, as for Horovod and MPICH (h1:4,h2:4),
-// or names each mention of which is a slot, as for Open MPI (h1,h1,h2). As many slots as
-// cores are h1:auto or h1:*. The hosts come in the order of their first mention.
+// ParseList parses the value of -H. It accepts names with slot counts, as in Horovod and MPICH (h1:4,h2:4), or
+// repeated names that count as one slot each, as in Open MPI (h1,h1,h2). h1:auto and h1:* mean one slot per CPU
+// core. Hosts are returned in order of first appearance.
 func ParseList(s string) ([]Host, error) {
 	hosts, err := parseList(s)
 	if err != nil {
@@ -62,13 +62,13 @@ func parseList(s string) ([]Host, error) {
 	for entry := range strings.SplitSeq(s, ",") {
 		entry = strings.TrimSpace(entry)
 		if entry == "" {
-			return nil, fmt.Errorf("%s: a name is missing beside a comma", show(s))
+			return nil, fmt.Errorf("%s: a name is missing next to a comma", show(s))
 		}
-		name, slots, said, err := parseEntry(entry)
+		name, slots, explicit, err := parseEntry(entry)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", show(entry), err)
 		}
-		if !said {
+		if !explicit {
 			slots = 1
 		}
 		id := identity(name)
@@ -76,11 +76,11 @@ func parseList(s string) ([]Host, error) {
 			switch {
 			case !strings.EqualFold(before.Name, name):
 				return nil, fmt.Errorf("%s: the host is listed twice, the first time as %s: list it once", show(entry), before.Name)
-			case (said || counted[id]) && !respelled(before.Name, name):
+			case (explicit || counted[id]) && !differInCase(before.Name, name):
 				return nil, fmt.Errorf("%s: %s is listed twice: list it once, with all its slots", show(s), before.Name)
 			}
 		}
-		counted[id] = said
+		counted[id] = explicit
 		if err := hosts.add(name, slots); err != nil {
 			return nil, err
 		}
@@ -88,34 +88,34 @@ func parseList(s string) ([]Host, error) {
 	return hosts.hosts, nil
 }
 
-// parseEntry reads a name with or without slots: h1, h1:4, h1:auto, user@[::1]:4.
-func parseEntry(s string) (name string, slots int, said bool, err error) {
+// parseEntry parses a name with an optional slot count: h1, h1:4, h1:auto, user@[::1]:4.
+func parseEntry(s string) (name string, slots int, explicit bool, err error) {
 	host, count := s, ""
 	if end := strings.LastIndexByte(s, ']'); end >= 0 {
 		host, count = s[:end+1], s[end+1:]
-		if said = count != ""; said {
+		if explicit = count != ""; explicit {
 			var colon bool
 			if count, colon = strings.CutPrefix(count, ":"); !colon {
 				return "", 0, false, errors.New("want nothing, or a colon and slots, after the bracket")
 			}
 		}
 	} else {
-		host, count, said = strings.Cut(s, ":")
+		host, count, explicit = strings.Cut(s, ":")
 		if strings.Contains(count, ":") {
-			return "", 0, false, errors.New("an IPv6 address stands in brackets, such as [fe80::1]:4")
+			return "", 0, false, errors.New("an IPv6 address must be in brackets, such as [fe80::1]:4")
 		}
 	}
 	if name, err = parseName(host); err != nil {
-		if before, after, equals := strings.Cut(s, "="); equals && !said {
+		if before, after, equals := strings.Cut(s, "="); equals && !explicit {
 			_, badName := parseName(before)
 			if _, badSlots := parseSlots(after); badName == nil && badSlots == nil {
-				err = fmt.Errorf("slots stand after a colon: type %s:%s", before, after)
+				err = fmt.Errorf("the slot count follows a colon: use %s:%s", before, after)
 			}
 		}
 		return "", 0, false, err
 	}
-	if !said || count == "auto" || count == "*" {
-		return name, 0, said, nil
+	if !explicit || count == "auto" || count == "*" {
+		return name, 0, explicit, nil
 	}
 	if slots, err = parseSlots(count); err != nil {
 		return "", 0, false, fmt.Errorf("slots %s: %w", show(count), err)
@@ -125,22 +125,22 @@ func parseEntry(s string) (name string, slots int, said bool, err error) {
 
 func parseSlots(s string) (int, error) {
 	if s == "" || strings.Trim(s, "0123456789") != "" {
-		return 0, errors.New("want a whole number from 1")
+		return 0, errors.New("want a positive integer")
 	}
 	switch n, err := strconv.ParseUint(s, 10, 64); {
 	case err != nil || n > maxSlots:
 		return 0, fmt.Errorf("want at most %d", maxSlots)
 	case n == 0:
-		return 0, errors.New("want a whole number from 1")
+		return 0, errors.New("want a positive integer")
 	default:
 		return int(n), nil
 	}
 }
 
-// slotCount adds up slots of hosts that may be mentioned often.
+// slotCount sums the slots of hosts that may be listed several times.
 type slotCount struct {
 	hosts []Host
-	at    map[string]int // identity → place in hosts
+	at    map[string]int // identity → index in hosts
 }
 
 func (t *slotCount) find(name string) *Host {
@@ -163,7 +163,7 @@ func (t *slotCount) add(name string, slots int) error {
 		t.hosts = append(t.hosts, Host{Name: name, Slots: slots})
 		return nil
 	}
-	if h.Slots == 0 || slots == 0 { // as many as cores, however often it is mentioned
+	if h.Slots == 0 || slots == 0 { // "one slot per core" doesn't add up
 		h.Slots = 0
 		return nil
 	}

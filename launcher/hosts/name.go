@@ -9,15 +9,15 @@ import (
 )
 
 const (
-	maxName  = 253 // bytes of a name, and maxLabel of a part between dots (RFC 1035)
+	maxName  = 253 // bytes per name; maxLabel is bytes per dot-separated label (RFC 1035)
 	maxLabel = 63
 )
 
-// parseName reads [user@]name, where name is a host name, an IPv4 address, or an IPv6
-// address in brackets. The result has no brackets, and one spelling for an address.
+// parseName parses [user@]name, where name is a host name, an IPv4 address or an IPv6 address in brackets. The
+// result has no brackets, and addresses are in canonical form.
 //
-// A name becomes an argument of ssh and srun, so it is what may pass that is listed here:
-// no leading "-", which would make it an option, and nothing that a shell reads.
+// Names become arguments of ssh and srun, so only an allowlist of characters is accepted. It excludes a leading
+// "-", which would be read as an option, and all shell metacharacters.
 func parseName(s string) (string, error) {
 	user, host, found := strings.Cut(s, "@")
 	if !found {
@@ -33,8 +33,8 @@ func parseName(s string) (string, error) {
 	return user + "@" + name, nil
 }
 
-// ParseAddress reads where a host is reached: a name or an address as in a host list, with or
-// without a port. An IPv6 address without a port needs no brackets. port is 0 if none is said.
+// ParseAddress parses a host name or address, as in a host list, with an optional port. An IPv6 address without a
+// port needs no brackets. port is 0 if none is given.
 func ParseAddress(s string) (host string, port int, err error) {
 	s = strings.TrimSpace(s)
 	if addr, err := netip.ParseAddr(s); err == nil && addr.Is6() {
@@ -52,7 +52,7 @@ func ParseAddress(s string) (host string, port int, err error) {
 	if err != nil {
 		return "", 0, err
 	}
-	return host[strings.LastIndexByte(host, '@')+1:], port, nil // nobody logs in there
+	return host[strings.LastIndexByte(host, '@')+1:], port, nil // drop the user, since there is no login
 }
 
 func parseHost(s string) (string, error) {
@@ -62,14 +62,14 @@ func parseHost(s string) (string, error) {
 	if err := checkWord(s, "host name"); err != nil {
 		return "", err
 	}
-	s = strings.TrimSuffix(s, ".") // which only says that the name is whole
+	s = strings.TrimSuffix(s, ".") // a trailing dot only marks a fully qualified name
 	labels := strings.Split(s, ".")
 	for _, l := range labels {
 		if l == "" || len(l) > maxLabel || l[0] == '-' || l[len(l)-1] == '-' {
-			return "", fmt.Errorf("the part %s between dots is not that of a host name", strconv.Quote(cut(l)))
+			return "", fmt.Errorf("%s is not a valid label of a host name", strconv.Quote(cut(l)))
 		}
 	}
-	// ssh takes a number as an address, so that 4 would be the host 0.0.0.4.
+	// ssh treats a number as an address, so 4 would mean the host 0.0.0.4.
 	if strings.Trim(labels[len(labels)-1], "0123456789") == "" {
 		if _, err := netip.ParseAddr(s); err != nil {
 			return "", errors.New("is a number, want a host name or an IPv4 address")
@@ -95,26 +95,26 @@ func parseIPv6(s string) (string, error) {
 	return addr.String(), nil
 }
 
-// checkWord refuses what is no user, host or zone, whatever its structure.
+// checkWord checks the length and characters of a user name, host name or zone.
 func checkWord(s, what string) error {
 	switch {
 	case s == "":
 		return fmt.Errorf("a %s is missing", what)
 	case s[0] == '-':
-		return fmt.Errorf(`a %s does not begin with "-"`, what)
+		return fmt.Errorf(`a %s must not begin with "-"`, what)
 	case len(s) > maxName:
 		return fmt.Errorf("a %s has at most %d characters", what, maxName)
 	}
 	for _, r := range s {
 		letter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9'
 		if !letter && !strings.ContainsRune("-._", r) {
-			return fmt.Errorf("%s does not belong in a %s", strconv.Quote(string(r)), what)
+			return fmt.Errorf("%s is not allowed in a %s", strconv.Quote(string(r)), what)
 		}
 	}
 	return nil
 }
 
-// identity is equal for two names of one host: the user does not matter, nor does case.
+// identity returns a key that is equal for all spellings of a host. It ignores the user and letter case.
 func identity(name string) string {
 	_, host, found := strings.Cut(name, "@")
 	if !found {
@@ -123,11 +123,11 @@ func identity(name string) string {
 	return strings.ToLower(host)
 }
 
-// respelled says whether two names of one host differ in their letters' case only: then both are
-// meant, while a line that was copied may be a slip.
-func respelled(a, b string) bool { return a != b && strings.EqualFold(a, b) }
+// differInCase reports whether two names differ only in letter case. Such duplicates are taken as intentional,
+// whereas an exact duplicate is probably a mistake.
+func differInCase(a, b string) bool { return a != b && strings.EqualFold(a, b) }
 
-// show is s as it can stand in a message: short, on one line, and harmless to a terminal.
+// show formats s for an error message: truncated, on one line and safe for a terminal.
 func show(s string) string {
 	s = cut(s)
 	plain := s != "" && !strings.ContainsFunc(s, func(r rune) bool { return !strconv.IsPrint(r) || r == '\ufffd' })

@@ -8,29 +8,29 @@ import (
 	"strings"
 )
 
-const maxRanks = 1 << 20 // of a job
+const maxRanks = 1 << 20 // per job
 
-// A Policy says which slots are taken where there are more than ranks.
+// A Policy determines which slots are used when there are more slots than ranks.
 type Policy uint8
 
 const (
-	Pack   Policy = iota // fill a host before the next
-	Spread               // give every host as many, as far as its slots go
-	Fewest               // use as few hosts as possible, where their order means nothing
+	Pack   Policy = iota // fill each host before using the next
+	Spread               // distribute ranks evenly, up to each host's slots
+	Fewest               // use as few hosts as possible, ignoring their order
 )
 
-// Place gives each rank its host, as an index of hosts. Ranks of a host are neighbours,
-// under any policy: most of what a rank sends goes to its neighbours.
+// Place assigns np ranks to hosts, and returns each rank's index in hosts. Under every policy, the ranks on a host
+// are consecutive, because most of a rank's traffic goes to its neighbors.
 //
-// If there are fewer slots than ranks, and oversubscribe allows it, all hosts get more than
-// their slots in the same proportion.
+// If there are fewer slots than ranks and oversubscribe is true, all hosts are oversubscribed in the same
+// proportion.
 func Place(hosts []Host, np int, p Policy, oversubscribe bool) ([]int, error) {
 	slots := 0
 	for _, h := range hosts {
 		if h.Slots < 1 || h.Slots > maxSlots {
 			return nil, fmt.Errorf("%s has %d slots, want 1 to %d", h.Name, h.Slots, maxSlots)
 		}
-		slots += min(h.Slots, maxRanks-min(slots, maxRanks)) // more are of no use
+		slots += min(h.Slots, maxRanks-min(slots, maxRanks)) // slots beyond maxRanks are never used
 	}
 	switch {
 	case len(hosts) == 0:
@@ -62,8 +62,8 @@ func Place(hosts []Host, np int, p Policy, oversubscribe bool) ([]int, error) {
 	return places, nil
 }
 
-// Merge lists each name once, where it first stands, with the slots of all its mentions. One
-// that is to take as many ranks as the host has cores takes no more for being mentioned again.
+// Merge combines entries with the same name and sums their slots, keeping the order of first appearance. If any
+// entry for a host has Slots 0 (one slot per core), so does the result.
 func Merge(all []Host) []Host {
 	var merged []Host
 	at := make(map[string]int, len(all))
@@ -82,7 +82,7 @@ func Merge(all []Host) []Host {
 	return merged
 }
 
-// fill gives each host all of its slots until no rank is left.
+// fill fills the hosts in order until all ranks are placed.
 func fill(hosts []Host, np int) []int {
 	shares := make([]int, len(hosts))
 	for i, h := range hosts {
@@ -92,7 +92,7 @@ func fill(hosts []Host, np int) []int {
 	return shares
 }
 
-// fewest fills the largest hosts, until the first that takes all ranks that are left.
+// fewest fills the largest hosts until the remaining ranks fit on one host, and puts those on the first such host.
 func fewest(hosts []Host, np int) []int {
 	shares := make([]int, len(hosts))
 	for np > 0 {
@@ -108,9 +108,8 @@ func fewest(hosts []Host, np int) []int {
 	return shares
 }
 
-// level pours ranks over the hosts like water over vessels of different depth: up to the
-// same level in all that are deep enough. What does not suffice for another level goes to
-// the first of them.
+// level distributes ranks by water-filling: every host gets the same number, or all its slots if it has fewer. The
+// remaining ranks go to the first hosts that have room, one each.
 func level(hosts []Host, np int) []int {
 	shares := make([]int, len(hosts))
 	pour := func(depth int) (sum int) {
@@ -120,7 +119,7 @@ func level(hosts []Host, np int) []int {
 		}
 		return sum
 	}
-	// The greatest depth that np suffices for.
+	// Find the highest level that np ranks can fill.
 	low, high := 0, maxSlots
 	for low < high {
 		if middle := (low + high + 1) / 2; pour(middle) <= np {
@@ -139,7 +138,7 @@ func level(hosts []Host, np int) []int {
 	return shares
 }
 
-// proportional gives each host np/slots of its slots, rounded by the largest remainder.
+// proportional assigns ranks in proportion to slots, rounding by the largest remainder method.
 func proportional(hosts []Host, np, slots int) []int {
 	shares := make([]int, len(hosts))
 	order := make([]int, len(hosts))
@@ -157,7 +156,7 @@ func proportional(hosts []Host, np, slots int) []int {
 	return shares
 }
 
-// summary lists hosts and slots, shortened where there are many.
+// summary formats hosts and their slots, and truncates a long list.
 func summary(hosts []Host) string {
 	const most = 8
 	var words []string

@@ -9,17 +9,17 @@ import (
 	"unicode"
 )
 
-// An Allocation is what a scheduler has given to a job.
+// An Allocation describes the resources that a scheduler has assigned to a job.
 type Allocation struct {
 	Scheduler string // Slurm, PBS, LSF or SGE
 	JobID     string
 	JobName   string
 	Hosts     []Host
-	Ranks     int    // as the scheduler says; 0 if it does not
+	Ranks     int    // number of ranks that the scheduler specifies; 0 if it doesn't
 	Self      string // this node's name; "" if unknown
 
-	// Of several tasks that run the same command, which is this; and what the scheduler
-	// calls them together. Tasks is 0 where there are not several.
+	// Task is this process's index among Tasks processes that run the same command, and Step is the scheduler's
+	// name for that group. Tasks is 0 unless there are several.
 	Task, Tasks int
 	Step        string
 
@@ -27,19 +27,21 @@ type Allocation struct {
 	Components map[string]int
 }
 
-// Source says where the list of hosts came from, for people who expected none.
+// Source describes where the host list came from, for users who didn't expect one.
 func (a Allocation) Source() string {
-	variable := map[string]string{"Slurm": "SLURM_JOB_NODELIST", "PBS": "PBS_NODEFILE", "LSF": "LSB_DJOB_HOSTFILE or LSB_MCPU_HOSTS", "SGE": "PE_HOSTFILE"}[a.Scheduler]
+	variable := map[string]string{
+		"Slurm": "SLURM_JOB_NODELIST", "PBS": "PBS_NODEFILE", "LSF": "LSB_DJOB_HOSTFILE or LSB_MCPU_HOSTS", "SGE": "PE_HOSTFILE",
+	}[a.Scheduler]
 	return fmt.Sprintf("%s job %s (%s)", a.Scheduler, a.JobID, variable)
 }
 
-// FromScheduler reads what the scheduler says in the environment of this process, and in
-// the node file that it names. It finds nothing where no scheduler has started the process.
+// FromScheduler reads a scheduler's allocation from environment variables and from the node file that they name. If
+// no scheduler started this process, found is false.
 func FromScheduler(lookup func(string) (string, bool), read func(string) ([]byte, error)) (a Allocation, found bool, err error) {
 	v := variables{lookup}
 	for _, s := range []struct {
 		name string
-		sign string // the variable that shows that the scheduler is there
+		sign string // variable whose presence identifies the scheduler
 		id   string
 		from func(variables, func(string) ([]byte, error)) (Allocation, error)
 	}{
@@ -60,7 +62,7 @@ func FromScheduler(lookup func(string) (string, bool), read func(string) ([]byte
 	return Allocation{}, false, nil
 }
 
-// variables is an environment in which empty means not set.
+// variables is an environment in which an empty value counts as unset.
 type variables struct {
 	lookup func(string) (string, bool)
 }
@@ -70,13 +72,13 @@ func (v variables) get(name string) string {
 	return value
 }
 
-// fromPBS reads PBS_NODEFILE, which has a line a slot.
+// fromPBS reads PBS_NODEFILE, which has one line per slot.
 func fromPBS(v variables, read func(string) ([]byte, error)) (Allocation, error) {
 	hosts, err := readNodes("PBS_NODEFILE", v.get("PBS_NODEFILE"), read, oneSlot)
 	return Allocation{JobName: label(v.get("PBS_JOBNAME")), Hosts: hosts.hosts, Ranks: hosts.slots()}, err
 }
 
-// fromLSF reads LSB_DJOB_HOSTFILE, which has a line a slot, or LSB_MCPU_HOSTS: h1 4 h2 4.
+// fromLSF reads LSB_DJOB_HOSTFILE, which has one line per slot, or LSB_MCPU_HOSTS, as in "h1 4 h2 4".
 func fromLSF(v variables, read func(string) ([]byte, error)) (Allocation, error) {
 	var hosts slotCount
 	var err error
@@ -101,18 +103,18 @@ func fromSGE(v variables, read func(string) ([]byte, error)) (Allocation, error)
 
 func oneSlot(words []string) (string, error) {
 	if len(words) != 1 {
-		return "", errors.New("want one name a line")
+		return "", errors.New("want one name per line")
 	}
 	return "1", nil
 }
 
-// readNodes adds up the lines of a scheduler's node file. It begins each line with a name;
-// slots finds the number of slots in it.
+// readNodes sums the slots in a scheduler's node file. Each line starts with a host name, and slots extracts the
+// line's slot count.
 func readNodes(which, path string, read func(string) ([]byte, error), slots func(words []string) (string, error)) (slotCount, error) {
 	var hosts slotCount
 	text, err := read(path)
 	if err != nil {
-		var at *fs.PathError // repeats the path
+		var at *fs.PathError // unwrap it, because it repeats the path
 		if errors.As(err, &at) {
 			err = at.Err
 		}
@@ -132,7 +134,7 @@ func readNodes(which, path string, read func(string) ([]byte, error), slots func
 		}
 	}
 	if len(hosts.hosts) == 0 {
-		return hosts, fmt.Errorf("%s=%s: no host in it", which, show(path))
+		return hosts, fmt.Errorf("%s=%s: no hosts in the file", which, show(path))
 	}
 	return hosts, nil
 }
@@ -155,7 +157,7 @@ func parsePairs(which, text string) (slotCount, error) {
 	return hosts, nil
 }
 
-// mention adds slots to a host that schedulers may list in several places.
+// mention adds slots to a host, which a scheduler may list several times.
 func (t *slotCount) mention(name, count string) error {
 	host, err := parseHost(name)
 	if err != nil {
@@ -171,12 +173,12 @@ func (t *slotCount) mention(name, count string) error {
 func parseRanks(s string) (int, error) {
 	n, err := strconv.ParseUint(s, 10, 64)
 	if err != nil || n == 0 || n > maxRanks {
-		return 0, fmt.Errorf("want a whole number from 1 to %d", maxRanks)
+		return 0, fmt.Errorf("want an integer from 1 to %d", maxRanks)
 	}
 	return int(n), nil
 }
 
-// label is a text that a scheduler passes on, as it can stand in a line of output.
+// label truncates and sanitizes text from a scheduler so that it is safe to print.
 func label(s string) string {
 	s = strings.Map(func(r rune) rune {
 		if !unicode.IsPrint(r) {

@@ -7,10 +7,10 @@ import (
 	"strings"
 )
 
-// ExpandNodes reads a node list as Slurm writes it: n[1-3,7,09-11] for n1, n2, n3, n7, n09,
-// n10, n11, and a[1-2]b[3-4] for a1b3, a1b4, a2b3, a2b4. It is done here because scontrol
-// needs the configuration of the cluster. Beyond what scontrol knows, text may follow the
-// last bracket, and of three or more brackets the last always counts fastest.
+// ExpandNodes expands a Slurm node list. For example, n[1-3,7,09-11] expands to n1, n2, n3, n7, n09, n10, n11, and
+// a[1-2]b[3-4] to a1b3, a1b4, a2b3, a2b4. It doesn't call scontrol, which needs the cluster's configuration. Unlike
+// scontrol, it allows text after the last bracket, and the last bracket varies fastest even if there are three or
+// more.
 func ExpandNodes(list string) ([]string, error) {
 	names, err := expand(list)
 	if err != nil {
@@ -21,7 +21,7 @@ func ExpandNodes(list string) ([]string, error) {
 
 func expand(list string) ([]string, error) {
 	if list == "" {
-		return nil, errors.New("no node in it")
+		return nil, errors.New("the list is empty")
 	}
 	var names []string
 	for more := true; more; {
@@ -64,7 +64,7 @@ func cutItem(s string) (item, rest string, more bool) {
 	return s, "", false
 }
 
-// A piece of a name is fixed text, or any number of some spans.
+// A piece is part of a name pattern: either literal text or a bracketed list of spans.
 type piece struct {
 	text  string
 	spans []span
@@ -76,7 +76,7 @@ type span struct {
 	width      int
 }
 
-// checkSize refuses more names than room, and names that are too long, before any is made.
+// checkSize rejects a pattern that would expand to more than room names or to overlong names, without expanding it.
 func checkSize(pieces []piece, room int) error {
 	names, length := uint64(1), 0
 	for _, p := range pieces {
@@ -84,13 +84,13 @@ func checkSize(pieces []piece, room int) error {
 		if p.spans == nil {
 			continue
 		}
-		length++ // at least
+		length++ // at least one digit
 		count := uint64(0)
 		for _, s := range p.spans {
 			count += s.count
 		}
 		names *= min(count, maxHosts+1)
-		if names > maxHosts { // so that it cannot overflow
+		if names > maxHosts { // stop before names can overflow
 			break
 		}
 	}
@@ -103,7 +103,8 @@ func checkSize(pieces []piece, room int) error {
 	return nil
 }
 
-// product passes on every name that pieces make after prefix; the last bracket counts fastest.
+// product calls emit for every name that consists of prefix and an expansion of pieces. The last bracket varies
+// fastest.
 func product(prefix []byte, pieces []piece, emit func(string) error) error {
 	if len(pieces) == 0 {
 		return emit(string(prefix))
@@ -133,7 +134,7 @@ func appendNumber(b []byte, n uint64, width int) []byte {
 
 func parsePieces(s string) ([]piece, error) {
 	if s == "" {
-		return nil, errors.New("a name is missing beside a comma")
+		return nil, errors.New("a name is missing next to a comma")
 	}
 	var pieces []piece
 	for s != "" {
@@ -187,7 +188,7 @@ func parseSpans(s string) ([]span, error) {
 	return spans, nil
 }
 
-// parseNumber reads digits, and nothing that overflows or takes long to write.
+// parseNumber parses up to 18 decimal digits, which cannot overflow or produce very long names.
 func parseNumber(s string) (uint64, error) {
 	if s == "" || len(s) > 18 || strings.Trim(s, "0123456789") != "" {
 		return 0, errors.New("not a number")
@@ -195,7 +196,7 @@ func parseNumber(s string) (uint64, error) {
 	return strconv.ParseUint(s, 10, 64)
 }
 
-// parseCounts reads a number for each node as Slurm writes it: 2(x3),1 for 2, 2, 2, 1.
+// parseCounts parses Slurm's per-node counts, in which 2(x3),1 means 2, 2, 2, 1.
 func parseCounts(s string) ([]int, error) {
 	var counts []int
 	for text := range strings.SplitSeq(s, ",") {
@@ -276,8 +277,8 @@ func slurmNodes(v variables) (Allocation, error) {
 	return a, nil
 }
 
-// taskOf reads which task of a step this is. A batch script is no step, though it has a
-// number, and may have been told how many tasks its steps are to have.
+// taskOf reads this process's task index within a step. A batch script is not a step, although it has a task number
+// and may specify a task count for its steps.
 func (a *Allocation) taskOf(v variables) error {
 	tasks, step := v.get("SLURM_STEP_NUM_TASKS"), v.get("SLURM_STEP_ID")
 	if tasks == "" || step == "" {
@@ -303,9 +304,9 @@ func (a *Allocation) taskOf(v variables) error {
 	return nil
 }
 
-// slurmCounts is the slots of each node, if anything is said about them: tasks, else
-// processors. Inside a step of fewer nodes than the job has, what is said of tasks is about
-// the step, while the node list, which gorun uses, remains the job's: then ours is false.
+// slurmCounts returns each node's slots from its task count or, failing that, its CPU count. It returns nil if
+// neither is set. In a step with fewer nodes than the job, the task variables describe the step, while the node
+// list that gorun uses still describes the job. In that case, ours is false.
 func slurmCounts(v variables, nodes int) (counts []int, ours bool, err error) {
 	var mismatch error
 	for _, name := range []string{"SLURM_TASKS_PER_NODE", "SLURM_JOB_CPUS_PER_NODE"} {
@@ -321,7 +322,7 @@ func slurmCounts(v variables, nodes int) (counts []int, ours bool, err error) {
 			return counts, mismatch == nil, nil
 		}
 		if mismatch == nil {
-			mismatch = fmt.Errorf("%s=%s: is for %s, but SLURM_JOB_NODELIST has %d", name, show(text), number(len(counts), "node"), nodes)
+			mismatch = fmt.Errorf("%s=%s: describes %s, but SLURM_JOB_NODELIST has %d", name, show(text), number(len(counts), "node"), nodes)
 		}
 	}
 	return nil, true, mismatch

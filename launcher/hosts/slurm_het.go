@@ -7,8 +7,9 @@ import (
 	"strconv"
 )
 
-// addComponents extends an allocation to all components of a heterogeneous job. Slurm's usual variables
-// describe only the first, except in a step that was started on others, which keeps its own nodes.
+// addComponents extends an allocation to all components of a heterogeneous job. Slurm's regular variables describe
+// only the first component. The exception is a step that was started on other components, whose nodes are left
+// unchanged.
 func (a *Allocation) addComponents(v variables) error {
 	size := cmp.Or(v.get("SLURM_HET_SIZE"), v.get("SLURM_PACK_SIZE"))
 	if size == "" {
@@ -35,7 +36,7 @@ func (a *Allocation) addComponents(v variables) error {
 			return fmt.Errorf("component %d of the heterogeneous job: %w", n, err)
 		}
 		for _, h := range c.Hosts {
-			if all.find(h.Name) == nil { // a node of several components has one agent, with the first one's resources
+			if all.find(h.Name) == nil { // a node in several components runs one agent, with the first component's resources
 				a.Components[h.Name] = n
 			}
 			if err := all.add(h.Name, h.Slots); err != nil {
@@ -57,7 +58,8 @@ func (a *Allocation) addComponents(v variables) error {
 	return nil
 }
 
-// component returns the variables of component n, without their suffix. Slurm before 20.02 has another suffix.
+// component returns the variables of component n, without their suffix. Slurm versions before 20.02 use a different
+// suffix.
 func (v variables) component(n int) variables {
 	return variables{func(name string) (string, bool) {
 		value := cmp.Or(v.get(name+"_HET_GROUP_"+strconv.Itoa(n)), v.get(name+"_PACK_GROUP_"+strconv.Itoa(n)))

@@ -61,10 +61,10 @@ func TestExpandNodesLikeSlurm(t *testing.T) {
 
 func TestExpandNodesRefuses(t *testing.T) {
 	for list, want := range map[string]string{
-		"":                                `node list "": no node in it`,
-		",":                               "node list ,: a name is missing beside a comma",
-		"n1,,n2":                          "node list n1,,n2: a name is missing beside a comma",
-		"n[1-2],":                         "node list n[1-2],: a name is missing beside a comma",
+		"":                                `node list "": the list is empty`,
+		",":                               "node list ,: a name is missing next to a comma",
+		"n1,,n2":                          "node list n1,,n2: a name is missing next to a comma",
+		"n[1-2],":                         "node list n[1-2],: a name is missing next to a comma",
 		"n[1-3":                           `node list n[1-3: "[" without "]"`,
 		"n[":                              `node list n[: "[" without "]"`,
 		"n1]":                             `node list n1]: "]" without "["`,
@@ -86,9 +86,9 @@ func TestExpandNodesRefuses(t *testing.T) {
 		"n" + strings.Repeat("[1-2]", 17): "node list n" + strings.Repeat("[1-2]", 15) + "[1-2…: more than 65536 nodes",
 		strings.Repeat("[1]", 300):        "node list " + strings.Repeat("[1]", 26) + "[1…: a host name has at most 253 characters",
 		"[1-2]":                           "node list [1-2]: is a number, want a host name or an IPv4 address",
-		"-n[1-2]":                         `node list -n[1-2]: a host name does not begin with "-"`,
-		"n1 n2":                           `node list n1 n2: " " does not belong in a host name`,
-		"(null)":                          `node list (null): "(" does not belong in a host name`,
+		"-n[1-2]":                         `node list -n[1-2]: a host name must not begin with "-"`,
+		"n1 n2":                           `node list n1 n2: " " is not allowed in a host name`,
+		"(null)":                          `node list (null): "(" is not allowed in a host name`,
 		"bg[000x133]":                     "node list bg[000x133]: 000x133 between brackets: want numbers, such as 1-3,7",
 	} {
 		got, err := ExpandNodes(list)

@@ -7,14 +7,16 @@ import (
 	"time"
 )
 
-// pool is the hosts that have some labels, and what each user has and has had of them. Who has
-// many slots of one kind of host, such as those without GPUs, waits no longer for another kind.
-// What users have had counts because a job that takes all slots leaves its user with none when it
-// ends: who queues a hundred such jobs would have them all before the next user's first.
+// A pool is the set of hosts that match some labels, with each user's current and past usage of them. Usage is
+// tracked per pool so that heavy use of one kind of host, such as those without GPUs, does not delay a user's jobs
+// on another kind.
+//
+// Past usage counts because a user holds no slots at the moment when a cluster-wide job ends. Without it, a user
+// who queued a hundred such jobs would run them all before the next user's first.
 type pool struct {
 	hosts       map[string]bool
 	slots, free int
-	users       map[string]float64 // slots by user: now, on average, and for tickets that come before
+	users       map[string]float64 // slots per user: held now, plus average past usage, plus tickets earlier in the queue
 }
 
 func newPool(labels []string, all []Host, holds []Hold, uses []Use) *pool {
@@ -38,11 +40,11 @@ func newPool(labels []string, all []Host, holds []Hold, uses []Use) *pool {
 	return p
 }
 
-// average is the use as slots that were held all the time.
-func (u Use) average() float64 { return u.Time.Hours() / memory.Hours() }
+// average returns u as an equivalent number of continuously held slots.
+func (u Use) average() float64 { return u.Time.Hours() / decayTime.Hours() }
 
-// shares says whether two pools have a host in common.
-func (p *pool) shares(other *pool) bool {
+// overlaps reports whether two pools have a host in common.
+func (p *pool) overlaps(other *pool) bool {
 	for name := range p.hosts {
 		if other.hosts[name] {
 			return true
@@ -51,7 +53,7 @@ func (p *pool) shares(other *pool) bool {
 	return false
 }
 
-// entry is a ticket with the hosts that it is for.
+// An entry is a ticket and the pool of hosts that it can use.
 type entry struct {
 	Ticket
 	of *pool
@@ -59,11 +61,11 @@ type entry struct {
 
 type pools []*pool
 
-// enter finds the hosts of each ticket.
+// enter assigns each ticket to its pool.
 func enter(all []Host, holds []Hold, uses []Use, tickets []Ticket) (entries []entry, every pools) {
 	known := map[string]*pool{}
 	for _, t := range tickets {
-		name := strings.Join(t.On, ",") // which no label has in it
+		name := strings.Join(t.On, ",") // labels cannot contain commas
 		if known[name] == nil {
 			known[name] = newPool(t.On, all, holds, uses)
 			every = append(every, known[name])
@@ -73,17 +75,17 @@ func enter(all []Host, holds []Hold, uses []Use, tickets []Ticket) (entries []en
 	return entries, every
 }
 
-// add counts a ticket's slots as its user's, so that users take turns.
+// add charges a ticket's slots to its user, so that users take turns.
 func (all pools) add(e entry) {
 	for _, p := range all {
-		if p == e.of || p.shares(e.of) {
+		if p == e.of || p.overlaps(e.of) {
 			p.users[e.User] += float64(e.Slots)
 		}
 	}
 }
 
-// compare is below 0 if e comes before o. Waiting counts in whole seconds: all who decide must find
-// the same order, and they hear of it some milliseconds apart.
+// compare returns a negative number if e is ahead of o in the queue. Wait times are truncated to whole seconds,
+// because all clients must compute the same order from snapshots taken milliseconds apart.
 func (e entry) compare(o entry) int {
 	return cmp.Or(
 		cmp.Compare(e.of.users[e.User], o.of.users[o.User]),
@@ -92,7 +94,7 @@ func (e entry) compare(o entry) int {
 	)
 }
 
-// Has says whether a host with these labels has all that are wanted, each as NAME=VALUE.
+// Has reports whether labels contains every NAME=VALUE pair in wanted.
 func Has(labels map[string]string, wanted []string) bool {
 	return !slices.ContainsFunc(wanted, func(l string) bool {
 		name, value, _ := strings.Cut(l, "=")

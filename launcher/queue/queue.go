@@ -1,8 +1,8 @@
-// Package queue decides whose turn it is, where several people want the slots of one cluster.
+// Package queue implements fair-share scheduling of the jobs that wait for a cluster's slots.
 //
-// Everybody who waits asks all hosts for the same lists and decides alike, so that no server
-// keeps the order. Lists that were read at different moments may differ: then two take
-// themselves for the next, and the host, which gives no slot twice, refuses one of them.
+// There is no central server. Every waiting client fetches the same lists from all hosts and computes the same
+// order. Lists fetched at different times may differ, so two clients may both conclude that they are next. Hosts
+// never grant a slot twice, so one of the two is then refused.
 package queue
 
 import (
@@ -13,71 +13,70 @@ import (
 	"github.com/gorun-ml/gorun/launcher/hosts"
 )
 
-// A Host is one whose slots may be had.
+// A Host is a host whose slots can be allocated.
 type Host struct {
 	Name   string
-	Slots  int // 0 for one that takes no jobs now, as Free is
+	Slots  int // 0, like Free, if the host currently accepts no jobs
 	Free   int
 	Labels map[string]string
 }
 
-// A Hold is slots of one host that a job has.
+// A Hold records the slots that a job holds on one host.
 type Hold struct {
-	User  string        `json:"user"` // "" where its gorun doesn't tell
+	User  string        `json:"user"` // "" if the job's gorun version doesn't report it
 	Job   string        `json:"job"`
 	Slots int           `json:"slots"`
-	For   time.Duration `json:"for_ns"` // since it has the first of them
+	For   time.Duration `json:"for_ns"` // time since the job acquired its first slot here
 	Host  string        `json:"-"`
 }
 
-// A Use is what jobs of a user that have ended had of a host.
+// A Use records how much of a host a user's finished jobs consumed.
 type Use struct {
 	User string        `json:"user"`
-	Time time.Duration `json:"slot_ns"` // of a slot; the longer ago, the less of it counts
+	Time time.Duration `json:"slot_ns"` // slot time, which decays with age
 	Host string        `json:"-"`
 }
 
-// memory is how long use counts: a day later a third of it does.
-const memory = 24 * time.Hour
+// decayTime is the time constant with which usage decays. After one day, about a third remains.
+const decayTime = 24 * time.Hour
 
-// Fade is what is left of use after some time.
+// Fade returns u after it has decayed for the given time.
 func (u Use) Fade(after time.Duration) Use {
-	u.Time = time.Duration(float64(u.Time) * math.Exp(-float64(after)/float64(memory)))
+	u.Time = time.Duration(float64(u.Time) * math.Exp(-float64(after)/float64(decayTime)))
 	return u
 }
 
-// Use is what the job has had of the host so far, of which the first part counts less already.
+// Use returns the job's usage of the host so far, with decay applied to the earlier part.
 func (h Hold) Use() Use {
-	whole := Use{Time: memory}
-	return Use{User: h.User, Host: h.Host, Time: time.Duration(h.Slots) * (memory - whole.Fade(h.For).Time)}
+	whole := Use{Time: decayTime}
+	return Use{User: h.User, Host: h.Host, Time: time.Duration(h.Slots) * (decayTime - whole.Fade(h.For).Time)}
 }
 
-// A Ticket is who waits, and for what.
+// A Ticket is a queued job's request for slots.
 type Ticket struct {
 	ID     string        `json:"id"` // unique
 	User   string        `json:"user"`
 	Job    string        `json:"job"`
-	Slots  int           `json:"slots"`            // without which it doesn't start
+	Slots  int           `json:"slots"`            // minimum number of slots needed to start
 	On     []string      `json:"on,omitempty"`     // labels that its hosts must have, as NAME=VALUE
-	Spread bool          `json:"spread,omitempty"` // it takes them from all hosts
+	Spread bool          `json:"spread,omitempty"` // spread the slots across all hosts
 	Waited time.Duration `json:"waited_ns"`
-	Host   string        `json:"-"` // that holds it
+	Host   string        `json:"-"` // host that stores the ticket
 }
 
-// A Turn is a ticket in its place in the queue, the first of which is 1.
+// A Turn is a ticket and its position in the queue. The first Place is 1.
 type Turn struct {
 	Ticket
 	Place int            `json:"place"`
-	Of    int            `json:"-"` // who wait
-	Free  int            `json:"-"` // slots of its hosts that nobody has
-	Most  int            `json:"-"` // slots of its hosts
-	Kept  map[string]int `json:"-"` // free slots by host that are kept for it
-	Now   bool           `json:"-"` // these are enough
+	Of    int            `json:"-"` // number of queued tickets
+	Free  int            `json:"-"` // free slots on the matching hosts
+	Most  int            `json:"-"` // total slots on the matching hosts
+	Kept  map[string]int `json:"-"` // free slots reserved for this ticket, by host
+	Now   bool           `json:"-"` // the reserved slots are enough to start
 }
 
-// Line puts tickets in their order, and keeps free slots for them. First comes the user with the
-// smallest share of the hosts that the ticket is for, then who has waited longest. The rest of the
-// slots, which is open to all, is in the order of the hosts.
+// Line sorts tickets into queue order and reserves free slots for them. Tickets are ordered by their user's share
+// of the matching hosts, smallest first, and then by longest wait. open holds the unreserved slots, in host order.
 func Line(all []Host, holds []Hold, uses []Use, tickets []Ticket) (turns []Turn, open []Host) {
 	open = slices.Clone(all)
 	rest, pools := enter(all, holds, uses, tickets)
@@ -91,8 +90,8 @@ func Line(all []Host, holds []Hold, uses []Use, tickets []Ticket) (turns []Turn,
 		e := rest[next]
 		rest = slices.Delete(rest, next, next+1)
 		t := Turn{Ticket: e.Ticket, Place: len(turns) + 1, Of: len(tickets), Free: e.of.free, Most: e.of.slots}
-		if t.Slots <= t.Most { // else it waits for hosts, and nobody waits for it
-			t.Kept, t.Now = t.keep(open)
+		if t.Slots <= t.Most { // otherwise the job needs more hosts, and doesn't block other jobs
+			t.Kept, t.Now = t.reserve(open)
 		}
 		pools.add(e)
 		turns = append(turns, t)
@@ -100,8 +99,8 @@ func Line(all []Host, holds []Hold, uses []Use, tickets []Ticket) (turns []Turn,
 	return turns, slices.DeleteFunc(open, func(h Host) bool { return h.Free == 0 })
 }
 
-// keep takes the ticket's slots off those that are open: all that there are, if they are too few.
-func (t Ticket) keep(open []Host) (kept map[string]int, enough bool) {
+// reserve takes the ticket's slots from open. If too few are free, it takes all of them.
+func (t Ticket) reserve(open []Host) (kept map[string]int, enough bool) {
 	var there []hosts.Host
 	var at []int
 	total := 0

@@ -91,9 +91,9 @@ func TestWhatIsSaid(t *testing.T) {
 	for want, turn := range map[string]Turn{
 		"waits for 8 slots: 3 of 16 are free; second of 3 in the queue":                                {Ticket: Ticket{Slots: 8}, Place: 2, Of: 3, Free: 3, Most: 16},
 		"waits for 1 slot: 0 of 16 are free":                                                           {Ticket: Ticket{Slots: 1}, Place: 1, Of: 1, Most: 16},
-		"waits for 2 slots: 3 of 16 are free, and kept for others; 12th of 12 in the queue":            {Ticket: Ticket{Slots: 2}, Place: 12, Of: 12, Free: 3, Most: 16},
-		"waits for 32 slots: there are 16: it starts once more have joined":                            {Ticket: Ticket{Slots: 32}, Place: 1, Of: 1, Free: 3, Most: 16},
-		"waits for 2 slots: no host that takes jobs has the label a=b: it starts once one has joined":  {Ticket: Ticket{Slots: 2, On: []string{"a=b"}}, Place: 1, Of: 1},
+		"waits for 2 slots: 3 of 16 are free, but reserved for other jobs; 12th of 12 in the queue":    {Ticket: Ticket{Slots: 2}, Place: 12, Of: 12, Free: 3, Most: 16},
+		"waits for 32 slots: there are 16: it starts once more hosts join":                             {Ticket: Ticket{Slots: 32}, Place: 1, Of: 1, Free: 3, Most: 16},
+		"waits for 2 slots: no available host has the label a=b: it starts once such a host joins":     {Ticket: Ticket{Slots: 2, On: []string{"a=b"}}, Place: 1, Of: 1},
 		"waits for 2 slots: 1 of 4 on hosts that have the label a=b are free; 21st of 21 in the queue": {Ticket: Ticket{Slots: 2, On: []string{"a=b"}}, Place: 21, Of: 21, Free: 1, Most: 4},
 	} {
 		if got := turn.String(); got != want {

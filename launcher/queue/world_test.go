@@ -186,7 +186,7 @@ func TestSharesAreEven(t *testing.T) {
 // However many others come, each job has its turn: at the latest when what its user has had no longer counts.
 func TestNobodyWaitsForEver(t *testing.T) {
 	testsize.Long(t)
-	const each, longest, most = 3, 2 * time.Hour, 3 * memory
+	const each, longest, most = 3, 2 * time.Hour, 3 * decayTime
 	w := newWorld(t, 7, 4, 2, 4, 2)
 	var before []Turn
 	for range 4 * most / time.Minute {

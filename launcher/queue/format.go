@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// String says what the ticket waits for, and why.
+// String describes what the job is waiting for, and why.
 func (t Turn) String() string {
 	s := "waits for " + words.Plural(t.Slots, "slot") + ": "
 	on := ""
@@ -17,13 +17,13 @@ func (t Turn) String() string {
 	}
 	switch {
 	case t.Most == 0 && on != "":
-		return s + "no host that takes jobs has the label " + strings.Join(t.On, " and ") + ": it starts once one has joined"
+		return s + "no available host has the label " + strings.Join(t.On, " and ") + ": it starts once such a host joins"
 	case t.Slots > t.Most:
-		return s + fmt.Sprintf("there are %d%s: it starts once more have joined", t.Most, on)
+		return s + fmt.Sprintf("there are %d%s: it starts once more hosts join", t.Most, on)
 	}
 	s += fmt.Sprintf("%d of %d%s are free", t.Free, t.Most, on)
 	if t.Free >= t.Slots && !t.Now {
-		s += ", and kept for others"
+		s += ", but reserved for other jobs"
 	}
 	if t.Of > 1 {
 		s += fmt.Sprintf("; %s of %d in the queue", ordinal(t.Place), t.Of)
@@ -31,12 +31,13 @@ func (t Turn) String() string {
 	return s
 }
 
-// Late says that a job's turn has not come in time, and how it stands.
+// Late returns the error message for a job that did not start within bound. stands describes its state in the
+// queue.
 func Late(bound time.Duration, stands string) string {
-	return fmt.Sprintf("the job's turn has not come within %s, the bound of --wait: it %s", words.Lasted(bound), stands)
+	return fmt.Sprintf("the job did not start within the --wait limit of %s: it %s", words.Lasted(bound), stands)
 }
 
-// ordinal is first, second, third, 4th, 21st.
+// ordinal formats n as first, second, third, 4th, 21st and so on.
 func ordinal(n int) string {
 	if n >= 1 && n <= 3 {
 		return []string{"first", "second", "third"}[n-1]

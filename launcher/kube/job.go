@@ -10,12 +10,12 @@ import (
 const (
 	jobSetAPI  = "jobset.x-k8s.io/v1alpha2"
 	trainerAPI = "trainer.kubeflow.org/v1alpha1"
-	// nodeName is that of the container, and of a JobSet's Job. Kubeflow Trainer looks for it.
+	// nodeName is the name of the container and of a JobSet's Job. Kubeflow Trainer requires this name.
 	nodeName = "node"
 )
 
-// failurePolicy says what a pod's end means for the job. The first rule that fits counts; a pod
-// that none fits is replaced, up to the backoff limit.
+// failurePolicy returns the Job's pod failure policy. The first matching rule applies. A pod that matches no rule
+// is replaced, up to the backoff limit.
 func (t Training) failurePolicy() Object {
 	onStatus := func(action string, statuses ...int) Object {
 		return Object{"action": action, "onExitCodes": Object{"containerName": nodeName, "operator": "In", "values": statuses}}
@@ -24,20 +24,21 @@ func (t Training) failurePolicy() Object {
 		{"action": "Ignore", "onPodConditions": []Object{{"type": "DisruptionTarget", "status": "True"}}},
 		onStatus("FailJob", control.StatusUsage, control.StatusCheckpoint, control.StatusDisagree, control.StatusAuth),
 	}
-	if t.Checkpoint != "" { // without one, a job that is always stopped would begin anew for ever
+	if t.Checkpoint != "" { // without a checkpoint, a job that keeps being stopped would restart from scratch forever
 		rules = append(rules, onStatus("Ignore", control.StatusTemporary))
 	}
 	return Object{"rules": rules}
 }
 
-// job is the spec of an Indexed Job around a pod.
+// job returns the spec of an Indexed Job for the given pod.
 func (t Training) job(w workload, pod Object) Object {
 	spec := Object{
 		"completionMode": "Indexed", "completions": t.pods(), "parallelism": t.pods(),
-		"backoffLimit":         t.Retries * t.pods(), // Kubernetes counts pods, and a job that fails takes all with it
+		"backoffLimit":         t.Retries * t.pods(), // Kubernetes counts pod failures, and a failing job fails all its pods
 		"podFailurePolicy":     t.failurePolicy(),
-		"podReplacementPolicy": "Failed", // never two pods of one name
-		// The launcher knows when training is over: a pod that comes after that has nobody to wait for.
+		"podReplacementPolicy": "Failed", // never run two pods with the same name
+		// The job succeeds when the launcher's pod does. A pod that started after that would have no launcher to
+		// connect to.
 		"successPolicy": Object{"rules": []Object{{"succeededIndexes": "0"}}},
 		"template":      Object{"metadata": Object{"labels": w.labels}, "spec": pod},
 	}
@@ -47,13 +48,13 @@ func (t Training) job(w workload, pod Object) Object {
 	return spec
 }
 
-// queued hands an object to Kueue, if the job has a queue.
+// queued adds Kueue's queue label to o, if the job has a queue.
 func (t Training) queued(o Object) Object {
 	o["metadata"].(Object)["labels"].(Object).with(queueLabel, t.Queue)
 	return o
 }
 
-// indexedJob is a Job, and the headless Service that gives its pods their names.
+// indexedJob returns a Job and the headless Service that gives its pods DNS names.
 func (t Training) indexedJob(w workload) []Object {
 	return []Object{
 		w.object("v1", "Service", t.Name).with("spec", Object{"clusterIP": "None", "publishNotReadyAddresses": true, "selector": w.selector}),
@@ -61,8 +62,8 @@ func (t Training) indexedJob(w workload) []Object {
 	}
 }
 
-// jobSet is the spec of a JobSet, which makes the Service itself. It restarts nothing: its Job
-// replaces single pods, while the others keep their state.
+// jobSet returns the spec of a JobSet, which creates its own Service. The JobSet restarts nothing. Its Job replaces
+// individual pods, so that the other pods keep their state.
 func (t Training) jobSet(w workload) Object {
 	labels := maps.Clone(w.labels)
 	if t.Kind == TrainJob {
@@ -77,7 +78,7 @@ func (t Training) jobSet(w workload) Object {
 	}
 }
 
-// trainJob is a TrainJob with a runtime of its own, because only a runtime can have a failure policy.
+// trainJob returns a TrainJob with its own TrainingRuntime, because only a runtime can specify a failure policy.
 func (t Training) trainJob(w workload) []Object {
 	return []Object{
 		w.object(trainerAPI, "TrainingRuntime", t.Name).with("spec", Object{

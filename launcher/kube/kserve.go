@@ -8,22 +8,22 @@ import (
 	"time"
 )
 
-// kserveGrace is the shortest grace period that KServe's modes give a pod. A manifest can't set one, because
-// Knative refuses the field.
+// kserveGrace is the shortest grace period among KServe's deployment modes. A manifest cannot set the period,
+// because Knative rejects the field.
 const kserveGrace = 30 * time.Second
 
-// Knative reserves these for itself.
+// Environment variables and mount paths that Knative reserves.
 var (
 	knativeVariables = []string{"K_SERVICE", "K_CONFIGURATION", "K_REVISION"}
 	knativePaths     = []string{"/dev", "/dev/log", "/tmp", "/var", "/var/log"}
 )
 
-// inferenceService leaves routing and scaling to KServe. In its default mode KServe passes the pod to
-// Knative, whose webhook allows only some fields of a pod (pkg/apis/serving/fieldmask.go).
+// inferenceService returns an InferenceService, which leaves routing and scaling to KServe. In its default mode,
+// KServe passes the pod to Knative, whose webhook allows only some pod fields (pkg/apis/serving/fieldmask.go).
 func (s Serving) inferenceService(w workload) (Object, error) {
 	for _, name := range w.variables() {
 		if slices.Contains(knativeVariables, name) {
-			return nil, fmt.Errorf("--env %s: Knative sets it for each pod: leave it out", name)
+			return nil, fmt.Errorf("--env %s: Knative sets it for each pod: remove it", name)
 		}
 	}
 	for _, v := range w.volumes {
@@ -35,7 +35,7 @@ func (s Serving) inferenceService(w workload) (Object, error) {
 	predictor := w.spec(container, nil)
 
 	security := predictor["securityContext"].(Object)
-	delete(security, "fsGroup") // these two exist only for pods
+	delete(security, "fsGroup") // these two fields are valid only at pod level
 	delete(security, "fsGroupChangePolicy")
 	own, _ := container["securityContext"].(Object)
 	maps.Copy(security, own)
@@ -46,11 +46,11 @@ func (s Serving) inferenceService(w workload) (Object, error) {
 		delete(predictor, "automountServiceAccountToken") // Knative allows only false, and true is the default
 	}
 
-	maps.Copy(predictor, Object{"minReplicas": s.Least, "maxReplicas": s.Most, "annotations": s.scraped()})
+	maps.Copy(predictor, Object{"minReplicas": s.Least, "maxReplicas": s.Most, "annotations": s.scrapeAnnotations()})
 	return w.object("serving.kserve.io/v1beta1", "InferenceService", s.Name).with("spec", Object{"predictor": predictor}), nil
 }
 
-// Notes returns what the cluster must be set up for, beyond its defaults, to run the objects as described.
+// Notes returns the non-default cluster settings that the objects need in order to run as specified.
 func (s Serving) Notes() (lines []string) {
 	w, err := newWorkload(s.Pod, "serving")
 	if s.Kind != KServe || err != nil {

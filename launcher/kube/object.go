@@ -1,7 +1,7 @@
-// Package kube describes training jobs and model servers to Kubernetes: options in, objects out.
-// It asks no cluster, and reads no file, clock or environment.
+// Package kube generates Kubernetes manifests for training jobs and model servers. It does not contact a cluster,
+// and does not read files, the clock or the environment.
 //
-// What it refuses is worded for the command line: errors name the flags of gorun kube.
+// Errors are worded for the command line and name the flags of gorun kube.
 package kube
 
 import (
@@ -11,10 +11,10 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Object is a resource of Kubernetes, or a part of one, under the names of its API.
+// An Object is a Kubernetes resource or a part of one, keyed by API field names.
 type Object map[string]any
 
-// Write writes objects as YAML documents, with sorted keys as kubectl has them.
+// Write writes objects as YAML documents. Keys are sorted, as in kubectl's output.
 func Write(w io.Writer, objects []Object) error {
 	out := yaml.NewEncoder(w)
 	out.SetIndent(2)
@@ -45,17 +45,17 @@ func (o Object) with(name string, value any) Object {
 	return o
 }
 
-// text is what a user has typed. It is always quoted, because versions of YAML disagree about
-// which bare words are numbers, times or truth values.
+// text is a user-supplied string. It is always quoted, because YAML versions disagree about which unquoted words
+// are numbers, timestamps or booleans.
 type text string
 
-// MarshalYAML quotes.
+// MarshalYAML encodes t as a double-quoted string.
 func (t text) MarshalYAML() (any, error) {
 	return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Style: yaml.DoubleQuotedStyle, Value: string(t)}, nil
 }
 
-// verbatim is text for a container's command, arguments or variables. There the kubelet
-// replaces $(NAME) by a variable, and $$ by $.
+// verbatim escapes s for a container's command, arguments or environment, in which the kubelet expands $(NAME) and
+// replaces $$ with $.
 func verbatim(s string) text { return text(strings.ReplaceAll(s, "$", "$$")) }
 
 func allVerbatim(words []string) []text {

@@ -9,14 +9,14 @@ import (
 )
 
 const (
-	gpuResource  = "nvidia.com/gpu" // also the taint of such nodes
+	gpuResource  = "nvidia.com/gpu" // also the taint on GPU nodes
 	defaultGrace = time.Minute
 )
 
-// spot is how a provider marks nodes that it may take back.
+// spot describes how a provider labels its spot nodes.
 type spot struct {
-	label string        // KEY=VALUE, and the taint where there is one
-	grace time.Duration // that pods can count on then; 0 if the default fits
+	label string        // KEY=VALUE; also the taint, if the provider sets one
+	grace time.Duration // grace period that pods get on preemption; 0 if the default applies
 }
 
 var spots = map[string]spot{
@@ -26,16 +26,16 @@ var spots = map[string]spot{
 	"karpenter": {"karpenter.sh/capacity-type=spot", 0},
 }
 
-// Spots are the providers whose spot nodes a Pod can ask for.
+// Spots returns the valid values of Pod.Spot.
 func Spots() []string { return slices.Sorted(maps.Keys(spots)) }
 
-// placement is the fields of a pod's spec that say on which nodes it runs.
+// placement returns the pod spec fields that select nodes.
 func (p Pod) placement() (Object, error) {
 	selectors, taints := slices.Clone(p.Selectors), slices.Clone(p.Tolerations)
 	if p.Spot != "" {
 		s, ok := spots[p.Spot]
 		if !ok {
-			return nil, fmt.Errorf("--spot %q: want one of %s; for others there are --node-selector and --tolerate", p.Spot, strings.Join(Spots(), ", "))
+			return nil, fmt.Errorf("--spot %q: want one of %s; for other providers, use --node-selector and --tolerate", p.Spot, strings.Join(Spots(), ", "))
 		}
 		selectors, taints = append(selectors, s.label), append(taints, s.label)
 	}
@@ -49,7 +49,7 @@ func (p Pod) placement() (Object, error) {
 	var tolerations []Object
 	for _, taint := range taints {
 		key, value, _ := strings.Cut(taint, "=")
-		if !has(keyForm, key) || value != "" && !has(valueForm, value) {
+		if !matches(keyForm, key) || value != "" && !matches(valueForm, value) {
 			return nil, fmt.Errorf("--tolerate %q: want a taint's KEY or KEY=VALUE, without its effect", taint)
 		}
 		toleration := Object{"key": text(key), "operator": "Exists"}

@@ -11,13 +11,13 @@ import (
 	"time"
 )
 
-// Nobody is the user that gorun's images have beside root.
+// Nobody is the ID of the non-root user in gorun's images.
 const Nobody = 65532
 
-// Pod is what the pods of jobs and of servers have in common.
+// Pod holds the options that training pods and serving pods have in common.
 type Pod struct {
-	Name      string // of the objects; "" for one that is derived
-	Namespace string // "" for that of kubectl's context
+	Name      string // name of the objects; "" derives one
+	Namespace string // "" for the namespace of kubectl's context
 	Labels    []string
 
 	Image       string
@@ -25,16 +25,16 @@ type Pod struct {
 	Args        []string
 	User        int64
 	Account     string        // the service account
-	Grace       time.Duration // between SIGTERM and SIGKILL; 0 for what suits the nodes
+	Grace       time.Duration // time between SIGTERM and SIGKILL; 0 for a default that suits the nodes
 
 	Env        []string          // NAME=VALUE
-	Hidden     map[string]string // variables whose values go into a Secret
-	EnvSecrets []string          // Secrets whose entries all become variables
+	Hidden     map[string]string // environment variables whose values are stored in a Secret
+	EnvSecrets []string          // Secrets whose entries all become environment variables
 	Volumes    []string          // [secret/|configmap/]NAME:/PATH[:ro]
 
-	CPU, Memory string // of each pod, as Kubernetes writes them
+	CPU, Memory string // per pod, in Kubernetes quantity syntax
 	GPUs        int
-	Spot        string   // whose spot nodes: one of Spots
+	Spot        string   // provider of spot nodes, one of Spots
 	Selectors   []string // KEY=VALUE
 	Tolerations []string // KEY or KEY=VALUE
 }
@@ -48,16 +48,16 @@ const (
 	azureIdentityLabel = "azure.workload.identity/use"
 )
 
-// workload is a Pod that was checked, and has its name.
+// A workload is a validated Pod with its final name.
 type workload struct {
 	Pod
-	selector Object // finds its pods, and no others
+	selector Object // matches exactly this workload's pods
 	labels   Object
 	volumes  []volume
-	placing  Object // fields of a pod's spec
+	placing  Object // pod spec fields that select nodes
 }
 
-// newWorkload checks p, which has a name. Volumes may not hide the paths that are taken.
+// newWorkload validates p, which must have a name. Volumes must not hide any of the paths in taken.
 func newWorkload(p Pod, component string, taken ...string) (w workload, err error) {
 	w = workload{Pod: p, selector: Object{instanceLabel: p.Name, componentLabel: component}}
 	if err := p.check(); err != nil {
@@ -68,7 +68,7 @@ func newWorkload(p Pod, component string, taken ...string) (w workload, err erro
 	}
 	for _, own := range []string{instanceLabel, componentLabel} {
 		if w.labels[own] != nil {
-			return w, fmt.Errorf("--label %s: gorun finds its pods by this label: choose another", own)
+			return w, fmt.Errorf("--label %s: gorun finds its pods with this label: choose another", own)
 		}
 	}
 	w.labels[managerLabel] = cmp.Or(w.labels[managerLabel], any("gorun"))
@@ -81,8 +81,8 @@ func newWorkload(p Pod, component string, taken ...string) (w workload, err erro
 	return w, err
 }
 
-// useAzureIdentity adds the label without which AKS gives a pod no identity, if the workload has a service
-// account and shows that it runs on Azure. gorun's flags are passed in, as Pod has only the program's.
+// useAzureIdentity adds the label that AKS requires for workload identity, if the workload has a service account
+// and appears to run on Azure. gorun's flags are passed separately, because Pod holds only the program's arguments.
 func (w workload) useAzureIdentity(flags ...string) {
 	inAzure := func(arg string) bool { return strings.Contains(arg, "az://") || strings.Contains(arg, ".azurecr.io/") }
 	if w.Account != "" && (w.Spot == "aks" || slices.ContainsFunc(slices.Concat(flags, w.Args, w.Env, []string{w.Image}), inAzure)) {
@@ -93,21 +93,21 @@ func (w workload) useAzureIdentity(flags ...string) {
 func (p Pod) check() error {
 	switch {
 	case p.Image == "":
-		return errors.New("which image? name it with --image HOST/NAME:TAG")
-	case !has(imageForm, p.Image) || strings.Contains(p.Image, "://") || strings.HasSuffix(p.Image, ".tar"):
+		return errors.New("no image given: specify one with --image HOST/NAME:TAG")
+	case !matches(imageForm, p.Image) || strings.Contains(p.Image, "://") || strings.HasSuffix(p.Image, ".tar"):
 		return fmt.Errorf("--image %q: want HOST/NAME:TAG, as in ghcr.io/me/digits:1", p.Image)
-	case p.Namespace != "" && !has(labelForm, p.Namespace):
-		return fmt.Errorf("--namespace %q: want at most 63 small letters, digits and -", p.Namespace)
-	case p.CPU != "" && !has(quantityForm+`|[1-9][0-9]*m`, p.CPU):
-		return fmt.Errorf("--cpu %q: want the cores of a pod, as in 4, 0.5 or 500m", p.CPU)
-	case p.Memory != "" && !has(quantityForm+`[MGT]i?`, p.Memory):
-		return fmt.Errorf("--memory %q: want the memory of a pod, as in 512Mi or 16Gi", p.Memory)
+	case p.Namespace != "" && !matches(labelForm, p.Namespace):
+		return fmt.Errorf("--namespace %q: want at most 63 lowercase letters, digits and -", p.Namespace)
+	case p.CPU != "" && !matches(quantityForm+`|[1-9][0-9]*m`, p.CPU):
+		return fmt.Errorf("--cpu %q: want the CPU cores per pod, as in 4, 0.5 or 500m", p.CPU)
+	case p.Memory != "" && !matches(quantityForm+`[MGT]i?`, p.Memory):
+		return fmt.Errorf("--memory %q: want the memory per pod, as in 512Mi or 16Gi", p.Memory)
 	case p.GPUs < 0:
 		return fmt.Errorf("--gpus %d: want 0 or more", p.GPUs)
 	case p.User < 0 || p.User >= 1<<31:
-		return fmt.Errorf("--user %d: want the number of a user, 0 for root", p.User)
+		return fmt.Errorf("--user %d: want a numeric user ID, 0 for root", p.User)
 	case p.Grace != 0 && p.Grace < time.Second:
-		return fmt.Errorf("--grace %v: want 1s at least", p.Grace)
+		return fmt.Errorf("--grace %v: want at least 1s", p.Grace)
 	}
 	wrong := []error{checkName(p.Name), checkTexts(p.Args...), checkTexts(p.Env...), checkTexts(p.Volumes...)}
 	if p.Account != "" {
@@ -120,14 +120,14 @@ func (p Pod) check() error {
 		wrong = append(wrong, checkReference("--env-from", name))
 	}
 	for _, name := range p.variables() {
-		if !has(variableForm, name) {
+		if !matches(variableForm, name) {
 			wrong = append(wrong, fmt.Errorf("--env %q: want a name of letters, digits and _, as in -x SEED=1", name))
 		}
 	}
 	return cmp.Or(wrong...)
 }
 
-// variables are the names of those that the user sets.
+// variables returns the names of the environment variables that the user sets.
 func (p Pod) variables() []string {
 	names := slices.Sorted(maps.Keys(p.Hidden))
 	for _, pair := range p.Env {
@@ -137,7 +137,7 @@ func (p Pod) variables() []string {
 	return names
 }
 
-// object is a resource of the workload, without its spec.
+// object returns a resource with the workload's metadata and no spec.
 func (w workload) object(version, kind, name string) Object {
 	return Object{
 		"apiVersion": version, "kind": kind,
@@ -145,7 +145,7 @@ func (w workload) object(version, kind, name string) Object {
 	}
 }
 
-// secret holds entries.
+// secret returns a Secret with the given entries.
 func (w workload) secret(name string, entries map[string]string) Object {
 	data := Object{}
 	for key, value := range entries {
@@ -154,10 +154,10 @@ func (w workload) secret(name string, entries map[string]string) Object {
 	return w.object("v1", "Secret", name).with("data", data)
 }
 
-// hiddenName is that of the Secret with the hidden variables.
+// hiddenName returns the name of the Secret that holds Pod.Hidden.
 func (w workload) hiddenName() string { return w.Name + "-env" }
 
-// hidden is that Secret, if there are any.
+// hidden returns the Secret that holds Pod.Hidden, or nil if that is empty.
 func (w workload) hidden() []Object {
 	if len(w.Hidden) == 0 {
 		return nil
@@ -165,7 +165,7 @@ func (w workload) hidden() []Object {
 	return []Object{w.secret(w.hiddenName(), w.Hidden)}
 }
 
-// environment is gorun's variables and the user's, each once. Of two values the later counts.
+// environment merges gorun's environment variables with the user's. Later values override earlier ones.
 func (w workload) environment(own []string) (env []Object) {
 	all := map[string]Object{}
 	for _, pair := range slices.Concat(own, w.Env) {
@@ -181,8 +181,8 @@ func (w workload) environment(own []string) (env []Object) {
 	return env
 }
 
-// resources are requested and limited alike, because gorun sizes its threads by the limit, and
-// the slowest rank sets the pace of all.
+// resources returns equal requests and limits, because gorun sizes its thread pools by the limit and the slowest
+// rank sets the pace for all ranks.
 func (w workload) resources() Object {
 	amounts := Object{"cpu": text(cmp.Or(w.CPU, "1"))}.with("memory", w.Memory)
 	if w.GPUs > 0 {
@@ -191,8 +191,8 @@ func (w workload) resources() Object {
 	return Object{"requests": amounts, "limits": amounts}
 }
 
-// spec is a pod around a container, to which it adds what all have. Unless its user is root, it
-// meets the Pod Security Standard "restricted".
+// spec returns a pod spec for container, and adds the common settings to container. Unless the user is root, the
+// pod meets the "restricted" Pod Security Standard.
 func (w workload) spec(container Object, env []string, own ...volume) Object {
 	var volumes, mounts, from, pulls []Object
 	for _, v := range slices.Concat(own, w.volumes) {
@@ -210,8 +210,8 @@ func (w workload) spec(container Object, env []string, own ...volume) Object {
 	security := Object{"runAsUser": w.User, "runAsGroup": w.User, "seccompProfile": Object{"type": "RuntimeDefault"}}
 	if w.User != 0 {
 		security["runAsNonRoot"] = true
-		security["fsGroup"] = w.User                       // may read Secrets and write to claims
-		security["fsGroupChangePolicy"] = "OnRootMismatch" // else each start walks the whole data set
+		security["fsGroup"] = w.User                       // allows reading Secrets and writing to volume claims
+		security["fsGroupChangePolicy"] = "OnRootMismatch" // otherwise every start walks the whole data set
 		container["securityContext"] = Object{"allowPrivilegeEscalation": false, "capabilities": Object{"drop": []string{"ALL"}}}
 	}
 	container.with("image", text(w.Image)).with("args", allVerbatim(w.Args)).with("resources", w.resources()).

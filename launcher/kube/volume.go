@@ -6,13 +6,13 @@ import (
 	"strings"
 )
 
-// claim is the kind of volume that outlasts its pod.
+// claim is the kind of volume that outlives its pod.
 const claim = "persistentVolumeClaim"
 
-// volume is one, and where it is mounted.
+// A volume is a pod volume and its mount point.
 type volume struct {
 	name     string
-	kind     string // the field that has its source
+	kind     string // name of the volume source field
 	source   Object
 	path     string
 	readOnly bool
@@ -26,7 +26,8 @@ func (v volume) mount() Object {
 	return mount
 }
 
-// parseVolumes reads [secret/|configmap/]NAME:/PATH[:ro]; a name alone is that of a claim.
+// parseVolumes parses volumes of the form [secret/|configmap/]NAME:/PATH[:ro]. A name without a prefix is a
+// PersistentVolumeClaim.
 func parseVolumes(typed, taken []string) ([]volume, error) {
 	var all []volume
 	for _, t := range typed {
@@ -36,7 +37,7 @@ func parseVolumes(typed, taken []string) ([]volume, error) {
 		if !named {
 			kind, name = "pvc", source
 		}
-		v := volume{name: slug(name) + mark(kind+"/"+name), path: path.Clean(at), readOnly: readOnly || kind != "pvc"}
+		v := volume{name: slug(name) + hashSuffix(kind+"/"+name), path: path.Clean(at), readOnly: readOnly || kind != "pvc"}
 		switch kind {
 		case "pvc":
 			v.kind, v.source = claim, Object{"claimName": name}
@@ -58,7 +59,7 @@ func parseVolumes(typed, taken []string) ([]volume, error) {
 		}
 		for _, other := range all {
 			if other.path == v.path {
-				return nil, fmt.Errorf("--volume %q: another volume is there already: choose another path", t)
+				return nil, fmt.Errorf("--volume %q: another volume is already mounted there: choose another path", t)
 			}
 		}
 		all = append(all, v)
@@ -66,16 +67,16 @@ func parseVolumes(typed, taken []string) ([]volume, error) {
 	return all, nil
 }
 
-// within says whether a clean path is a folder, or below it.
-func within(file, folder string) bool {
-	return file == folder || strings.HasPrefix(file, strings.TrimSuffix(folder, "/")+"/")
+// within reports whether the clean path file is equal to dir or inside it.
+func within(file, dir string) bool {
+	return file == dir || strings.HasPrefix(file, strings.TrimSuffix(dir, "/")+"/")
 }
 
-// lasts says whether what a pod writes to a folder outlasts it.
-func lasts(folder string, volumes []volume) bool {
+// isPersistent reports whether files that a pod writes to dir outlive the pod.
+func isPersistent(dir string, volumes []volume) bool {
 	var innermost volume
 	for _, v := range volumes {
-		if within(path.Clean(folder), v.path) && len(v.path) > len(innermost.path) {
+		if within(path.Clean(dir), v.path) && len(v.path) > len(innermost.path) {
 			innermost = v
 		}
 	}

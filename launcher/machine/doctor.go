@@ -1,4 +1,5 @@
-// Package machine finds out what a host has, and what is in the way of ranks there.
+// Package machine inspects a host's resources and limits, and diagnoses problems that would prevent ranks from
+// running there.
 package machine
 
 import (
@@ -18,29 +19,29 @@ import (
 	"github.com/gorun-ml/gorun/internal/ram"
 )
 
-// Health is what this machine can do for a job.
+// Health describes a machine's resources and problems, as reported by gorun doctor.
 type Health struct {
 	Host            string   `json:"host"`
 	OS              string   `json:"os"`
 	Arch            string   `json:"arch"`
-	Cores           int      `json:"cores"`        // of the machine
-	UsableCores     int      `json:"usable_cores"` // by this process: fewer under a quota
+	Cores           int      `json:"cores"`        // total CPU cores
+	UsableCores     int      `json:"usable_cores"` // cores available to this process; fewer under a CPU quota
 	GoProcs         int      `json:"gomaxprocs"`
-	ProcessorLimit  float64  `json:"cpu_limit"`    // of the control groups that this process is in; 0: none
-	MemoryLimit     uint64   `json:"memory_limit"` // the same for memory
-	MemoryBytes     uint64   `json:"memory_bytes"` // that this process and its children may have
+	ProcessorLimit  float64  `json:"cpu_limit"`    // CPU limit of this process's cgroups; 0 for none
+	MemoryLimit     uint64   `json:"memory_limit"` // memory limit of this process's cgroups; 0 for none
+	MemoryBytes     uint64   `json:"memory_bytes"` // memory available to this process and its children
 	FreeMemoryBytes uint64   `json:"free_memory_bytes"`
-	SharedBytes     uint64   `json:"shm_bytes"` // that ranks can share; 0 if they can't
+	SharedBytes     uint64   `json:"shm_bytes"` // shared memory available to ranks; 0 if they cannot share memory
 	FreeSharedBytes uint64   `json:"free_shm_bytes"`
 	OpenFiles       uint64   `json:"ulimit_files"`     // 0: no limit
 	Processes       uint64   `json:"ulimit_processes"` // 0: no limit
 	LockedBytes     uint64   `json:"ulimit_memlock"`   // 0: no limit
-	MostRanks       int      `json:"most_ranks"`       // that gorun starts here
+	MostRanks       int      `json:"most_ranks"`       // maximum number of ranks that gorun will start here
 	GPUs            []string `json:"gpus"`
-	Device          string   `json:"device"`              // what ranks compute on with --device auto
-	GPUNotes        []string `json:"gpu_notes,omitempty"` // what may keep ranks from a GPU, or GPUs from each other
-	Engine          string   `json:"engine"`              // what gorun serve answers with
-	Ports           string   `json:"ports"`               // the system's range of free ports
+	Device          string   `json:"device"`              // device that ranks use with --device auto
+	GPUNotes        []string `json:"gpu_notes,omitempty"` // possible obstacles to using a GPU or to peer-to-peer GPU copies
+	Engine          string   `json:"engine"`              // inference engines available to gorun serve
+	Ports           string   `json:"ports"`               // the system's ephemeral port range
 	Loopback        bool     `json:"loopback"`
 	Go              string   `json:"go"`  // version of the go command; "" if there is none
 	Now             float64  `json:"now"` // Unix seconds
@@ -48,19 +49,19 @@ type Health struct {
 	Problems        []string `json:"problems"`
 }
 
-// Way is how a machine reaches another one.
+// A Way describes the network route from this machine to another.
 type Way struct {
 	To        string `json:"to"`
-	From      string `json:"from"` // this machine's address on it
+	From      string `json:"from"` // local address on the route
 	Interface string `json:"interface"`
 	MTU       int    `json:"mtu"`
-	Error     string `json:"error,omitempty"` // why nothing arrives there
+	Error     string `json:"error,omitempty"` // why the connection failed
 }
 
-// dialWithin bounds an attempt to reach another machine.
+// dialWithin is the timeout for connecting to another machine.
 const dialWithin = 3 * time.Second
 
-// WayTo tries to reach an address, given as host:port.
+// WayTo tries to connect to addr (host:port) and describes the route.
 func WayTo(ctx context.Context, addr string) *Way {
 	w := &Way{To: addr}
 	ctx, cancel := context.WithTimeout(ctx, dialWithin)
@@ -79,7 +80,7 @@ func WayTo(ctx context.Context, addr string) *Way {
 	return w
 }
 
-// interfaceOf is the interface with an address, and its MTU.
+// interfaceOf returns the name and MTU of the interface that has the given address.
 func interfaceOf(addr string) (name string, mtu int) {
 	all, err := net.Interfaces()
 	if err != nil {
@@ -101,17 +102,18 @@ func interfaceOf(addr string) (name string, mtu int) {
 
 const gpuBound = 5 * time.Second
 
-// Examine finds out what this machine can do for programs that are started with these variables.
+// Examine inspects this machine, assuming that programs are started with the environment environ.
 func Examine(ctx context.Context, environ []string) Health {
 	h := Health{
 		OS: runtime.GOOS, Arch: runtime.GOARCH, Cores: runtime.NumCPU(), UsableCores: cgroup.Processors(), GoProcs: runtime.GOMAXPROCS(0),
-		MemoryBytes: ram.Total(), FreeMemoryBytes: ram.Info("MemAvailable"), GPUs: gpus(ctx), Device: computesOn(environ), Engine: answersWith(environ), Problems: []string{},
+		MemoryBytes: ram.Total(), FreeMemoryBytes: ram.Info("MemAvailable"),
+		GPUs: gpus(ctx), Device: describeDevice(environ), Engine: describeEngines(environ), Problems: []string{},
 		Now: float64(time.Now().UnixMicro()) / 1e6,
 	}
-	h.Host, _ = os.Hostname() // an empty name says as much
+	h.Host, _ = os.Hostname() // empty on error
 	h.GPUNotes = gpuNotes()
 	h.limits()
-	h.MostRanks = mostRanks(Here())
+	h.MostRanks = maxRanks(Here())
 	h.network()
 	h.golang(ctx)
 	if h.MostRanks < h.UsableCores {
@@ -120,15 +122,15 @@ func Examine(ctx context.Context, environ []string) Health {
 	return h
 }
 
-// loopback is where ranks of one host listen.
+// loopback is the address that ranks listen on in a single-host job.
 const loopback = "127.0.0.1"
 
 func (h *Health) problem(format string, args ...any) {
 	h.Problems = append(h.Problems, fmt.Sprintf(format, args...))
 }
 
-// mostRanks is the largest -np that is not refused.
-func mostRanks(m Limits) int {
+// maxRanks returns the largest -np that CheckRanks accepts.
+func maxRanks(m Limits) int {
 	lo, hi := 0, m.Cores*RanksPerCore
 	for lo < hi {
 		mid := (lo + hi + 1) / 2
@@ -163,7 +165,7 @@ func (h *Health) golang(ctx context.Context) {
 	h.Go = strings.TrimSpace(string(out))
 }
 
-// gpus names the GPUs, as nvidia-smi does or else the driver's files.
+// gpus lists the GPUs according to nvidia-smi or, failing that, the driver's files in /proc.
 func gpus(ctx context.Context) []string {
 	ctx, cancel := context.WithTimeout(ctx, gpuBound)
 	defer cancel()
@@ -191,7 +193,7 @@ func gpus(ctx context.Context) []string {
 	return found
 }
 
-// Write shows the machine's health to people or machines.
+// Write writes h as text or, if asJSON is set, as JSON.
 func (h Health) Write(w io.Writer, asJSON bool) error {
 	if asJSON {
 		e := json.NewEncoder(w)
@@ -217,7 +219,8 @@ func (h Health) Write(w io.Writer, asJSON bool) error {
 		{"memory", fmt.Sprintf("%s, %s free", size(h.MemoryBytes), size(h.FreeMemoryBytes))},
 		{"shm", h.shared()},
 		{"limits", fmt.Sprintf("control group: %s; GOMAXPROCS: %d", h.groupLimits(), h.GoProcs)},
-		{"ulimits", fmt.Sprintf("files %s, processes %s, locked memory %s", unlimited(h.OpenFiles, number), unlimited(h.Processes, number), unlimited(h.LockedBytes, size))},
+		{"ulimits", fmt.Sprintf("files %s, processes %s, locked memory %s",
+			unlimited(h.OpenFiles, number), unlimited(h.Processes, number), unlimited(h.LockedBytes, size))},
 		{"ranks", fmt.Sprintf("at most %d", h.MostRanks)},
 		{"GPUs", or(strings.Join(h.GPUs, "; "), "none found")},
 		{"device", h.Device},
@@ -245,19 +248,19 @@ func (h Health) Write(w io.Writer, asJSON bool) error {
 	return nil
 }
 
-// shared is what ranks of this host can share.
+// shared describes the shared memory that is available to ranks.
 func (h Health) shared() string {
 	if h.SharedBytes == 0 {
 		return "none"
 	}
-	return size(h.FreeSharedBytes) + " free for ranks to share, of the same memory"
+	return size(h.FreeSharedBytes) + " free for ranks to share (part of the memory above)"
 }
 
-// groupLimits is what the control groups around this process allow it.
+// groupLimits describes the cgroup limits of this process.
 func (h Health) groupLimits() string {
 	var limits []string
 	if h.ProcessorLimit > 0 {
-		limits = append(limits, fmt.Sprintf("processors %.3g", h.ProcessorLimit))
+		limits = append(limits, fmt.Sprintf("CPUs %.3g", h.ProcessorLimit))
 	}
 	if h.MemoryLimit > 0 {
 		limits = append(limits, "memory "+size(h.MemoryLimit))
@@ -268,7 +271,7 @@ func (h Health) groupLimits() string {
 	return strings.Join(limits, ", ")
 }
 
-// size writes bytes as people say them.
+// size formats a byte count for display.
 func size(n uint64) string {
 	switch {
 	case n == 0:

@@ -8,14 +8,14 @@ import (
 	"github.com/gorun-ml/gorun/kernels/cuda"
 )
 
-// driverLibrary is what NVIDIA's driver leaves on a machine.
+// driverLibrary is the library that NVIDIA's driver installs.
 const driverLibrary = "libcuda.so.1"
 
-// HasDriver says whether programs that are started with these variables would find the driver.
+// HasDriver reports whether a program started with the environment environ would find NVIDIA's driver.
 func HasDriver(environ []string) bool { return hasLibrary(environ, driverLibrary) }
 
-// computesOn says what ranks compute on with --device auto, and why.
-func computesOn(environ []string) string {
+// describeDevice describes the device that ranks use with --device auto, and why.
+func describeDevice(environ []string) string {
 	gpus, err := cuda.Devices("")
 	switch {
 	case err == nil && len(gpus) == 1:
@@ -23,16 +23,17 @@ func computesOn(environ []string) string {
 	case err == nil:
 		return fmt.Sprintf("%d GPUs with --device auto, the first: %v", len(gpus), gpus[0])
 	case !HasDriver(environ):
-		return "the processor: there is no NVIDIA driver, " + driverLibrary
+		return "CPU: no NVIDIA driver found (" + driverLibrary + ")"
 	case !cuda.Supported && runtime.GOOS == "linux" && runtime.GOARCH == "amd64":
-		return "GPUs with --device auto, if the driver has any: programs are built with support for them; this gorun has none itself (make gpu) and can't ask it"
+		return "GPUs with --device auto, if the driver finds any: programs are built with GPU support, " +
+			"but this gorun is not (make gpu) and can't query the driver"
 	}
-	return fmt.Sprintf("the processor: %v", err)
+	return fmt.Sprintf("CPU: %v", err)
 }
 
-// gpuNotes say what may keep ranks from using a GPU, or GPUs from adding up gradients among themselves.
+// gpuNotes returns possible obstacles to using a GPU, or to reducing gradients directly between GPUs.
 func gpuNotes() (notes []string) {
-	gpus, _ := cuda.Devices("") // computesOn says why there are none
+	gpus, _ := cuda.Devices("") // describeDevice reports the error
 	for _, gpu := range gpus {
 		if why := gpu.Restriction(); why != "" {
 			notes = append(notes, why)

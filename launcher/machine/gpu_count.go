@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// CountGPUs returns how many NVIDIA GPUs a process of this host sees. It doesn't load the driver, which not
-// every build of gorun can: it counts device files, and applies CUDA_VISIBLE_DEVICES.
+// CountGPUs returns the number of NVIDIA GPUs that are visible to a process on this host. It counts device files
+// and applies CUDA_VISIBLE_DEVICES, because not every build of gorun can load the driver.
 func CountGPUs(root fs.FS, lookup func(string) (string, bool)) int {
 	files, _ := fs.Glob(root, "dev/nvidia[0-9]*") // the pattern is valid
 	visible, limited := lookup("CUDA_VISIBLE_DEVICES")

@@ -7,14 +7,15 @@ import (
 	"strings"
 )
 
-// translatedGPUs says why the GPUs of this host may not reach each other's memory, or nothing. NVIDIA doesn't
-// support copies between GPUs over PCIe where an IOMMU translates their addresses. Root is the file system.
+// translatedGPUs returns a warning if an IOMMU may prevent this host's GPUs from accessing each other's memory, and
+// "" otherwise. NVIDIA doesn't support peer-to-peer copies over PCIe when an IOMMU translates the GPUs' addresses.
+// root is the root file system.
 func translatedGPUs(root fs.FS) string {
 	read := func(name ...string) string {
-		text, _ := fs.ReadFile(root, path.Join(name...)) // what is missing is no GPU, or has no IOMMU
+		text, _ := fs.ReadFile(root, path.Join(name...)) // a missing file means no GPU or no IOMMU
 		return strings.TrimSpace(string(text))
 	}
-	devices, _ := fs.Glob(root, "sys/bus/pci/devices/*") // the pattern is right
+	devices, _ := fs.Glob(root, "sys/bus/pci/devices/*") // the pattern is valid
 	const nvidia, display = "0x10de", "0x03"
 	gpus, translated := 0, 0
 	for _, d := range devices {
@@ -29,5 +30,6 @@ func translatedGPUs(root fs.FS) string {
 	if gpus < 2 || translated == 0 {
 		return ""
 	}
-	return fmt.Sprintf("the IOMMU translates for %d of %d GPUs, so copies between them over PCIe may go wrong; ranks try, and then add up through the host: boot with iommu=pt or iommu=off", translated, gpus)
+	return fmt.Sprintf("the IOMMU translates addresses for %d of %d GPUs, so peer-to-peer copies over PCIe may fail; "+
+		"ranks test them and fall back to reducing through host memory: boot with iommu=pt or iommu=off", translated, gpus)
 }

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// hasLibrary says whether programs that are started with these variables would find a library:
-// in their folders, or where the system has them.
+// hasLibrary reports whether a program started with the environment environ would find the shared library, in
+// LD_LIBRARY_PATH or in the system's library cache.
 func hasLibrary(environ []string, name string) bool {
 	for _, kv := range environ {
 		folders, ok := strings.CutPrefix(kv, "LD_LIBRARY_PATH=")
@@ -18,12 +18,12 @@ func hasLibrary(environ []string, name string) bool {
 			}
 		}
 	}
-	known, err := os.ReadFile("/etc/ld.so.cache") // by the system's linker
+	known, err := os.ReadFile("/etc/ld.so.cache") // the dynamic linker's cache
 	return err == nil && bytes.Contains(known, []byte(name+"\x00"))
 }
 
-// answersWith says what computes the models of gorun serve.
-func answersWith(environ []string) string {
+// describeEngines describes the inference engines that are available to gorun serve.
+func describeEngines(environ []string) string {
 	if hasLibrary(environ, "libonnxruntime.so.1") || hasLibrary(environ, "libonnxruntime.so") {
 		return "gorun's own, or ONNX Runtime with --engine onnxruntime"
 	}

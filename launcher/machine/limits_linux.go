@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/ram"
 )
 
-// Here is the limits of this machine.
+// Here returns the limits of this machine.
 func Here() Limits {
 	return Limits{
 		Cores:     cgroup.Processors(),
@@ -20,7 +20,8 @@ func Here() Limits {
 	}
 }
 
-// processLimit is how many processes and threads this user may have; root is not limited.
+// processLimit returns the maximum number of processes and threads for this user, or 0 for no limit. Root has no
+// limit.
 func processLimit() uint64 {
 	if os.Geteuid() == 0 {
 		return 0
@@ -28,7 +29,7 @@ func processLimit() uint64 {
 	return softLimit(unix.RLIMIT_NPROC)
 }
 
-// softLimit is a limit in force, 0 for none.
+// softLimit returns the current soft limit for a resource, or 0 for no limit.
 func softLimit(resource int) uint64 {
 	var l unix.Rlimit
 	if unix.Getrlimit(resource, &l) != nil || l.Cur == unix.RLIM_INFINITY {
@@ -37,7 +38,7 @@ func softLimit(resource int) uint64 {
 	return l.Cur
 }
 
-// limits fills in what the system bounds.
+// limits fills in the ulimits, the cgroup limits and the available shared memory.
 func (h *Health) limits() {
 	h.OpenFiles = softLimit(unix.RLIMIT_NOFILE)
 	h.Processes = softLimit(unix.RLIMIT_NPROC)
@@ -47,16 +48,16 @@ func (h *Health) limits() {
 	if h.MemoryLimit, free = cgroup.Own("memory").Memory(); h.MemoryLimit > 0 {
 		h.FreeMemoryBytes = min(h.FreeMemoryBytes, free)
 	}
-	if err := sharesMemory(); err != nil {
-		h.problem("ranks of one host can't share memory, and use TCP: %v", err)
+	if err := checkSharedMemory(); err != nil {
+		h.problem("ranks on this host can't share memory and will use TCP: %v", err)
 		return
 	}
 	h.SharedBytes, h.FreeSharedBytes = h.MemoryBytes, h.FreeMemoryBytes
 }
 
-// sharesMemory tries what ranks do: memory in a file without a name, which another process opens
-// through /proc. It counts as the process's memory, and /dev/shm has no part in it.
-func sharesMemory() error {
+// checkSharedMemory tests the mechanism that ranks use: an anonymous memory file that another process opens through
+// /proc. Such memory is charged to the process and does not use /dev/shm.
+func checkSharedMemory() error {
 	fd, err := unix.MemfdCreate("gorun doctor", unix.MFD_CLOEXEC)
 	if err != nil {
 		return fmt.Errorf("memfd_create: %w", err)

@@ -4,8 +4,8 @@ package machine
 
 import "github.com/gorun-ml/gorun/internal/cgroup"
 
-// Here is the limits of this machine.
+// Here returns the limits of this machine.
 func Here() Limits { return Limits{Cores: cgroup.Processors()} }
 
-// limits is not known here.
+// limits does nothing, because the limits are unknown on this operating system.
 func (h *Health) limits() {}

@@ -11,7 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// CheckNICs refuses what can be neither an interface nor a subnet.
+// CheckNICs returns an error if a --nic value is neither a valid interface name nor a subnet.
 func CheckNICs(asked []string) error {
 	for _, a := range asked {
 		if strings.Contains(a, "/") {
@@ -25,9 +25,8 @@ func CheckNICs(asked []string) error {
 	return nil
 }
 
-// pick is the address to listen on: the first of an interface, or in a subnet, that was
-// asked for. It is of the family of like, an address that is to be reached; where there is
-// none, IPv4 comes first.
+// pick returns the address to listen on, which is the first one that matches a requested interface or subnet. If
+// like is valid, the result has the same address family. Otherwise IPv4 is preferred.
 func pick(asked []string, have []address.Address, like netip.Addr) (string, error) {
 	for _, six := range []bool{false, true} {
 		if like.IsValid() && six != like.Is6() {
@@ -46,23 +45,23 @@ func pick(asked []string, have []address.Address, like netip.Addr) (string, erro
 	for _, a := range have {
 		list = append(list, a.NIC+" "+a.IP.String())
 	}
-	return "", fmt.Errorf("no interface that is up matches --nic %s: it has %s", strings.Join(asked, ","), strings.Join(list, ", "))
+	return "", fmt.Errorf("no interface that is up matches --nic %s: this host has %s", strings.Join(asked, ","), strings.Join(list, ", "))
 }
 
-// OwnAddress is the address of this host that --nic asks for, to be connected to from where
-// like is; "" for anywhere.
+// OwnAddress returns the address of this host that matches the --nic values in asked. like is the address of a peer
+// that will connect, or "" for any peer.
 func OwnAddress(asked []string, like string) (string, error) {
 	have, err := address.Own()
 	if err != nil {
 		return "", fmt.Errorf("--nic: %w", err)
 	}
-	// One that needs a zone, as fe80:: does, is of no use to others.
+	// Link-local addresses such as fe80:: need a zone, so other hosts cannot use them.
 	have = slices.DeleteFunc(have, func(a address.Address) bool { return a.IP.IsLinkLocalUnicast() })
 	ip, _ := netip.ParseAddr(like)
 	return pick(asked, have, ip.Unmap())
 }
 
-// RouteTo is the address of this host that a connection to addr would come from.
+// RouteTo returns the local address that a connection to addr would use.
 func RouteTo(addr string) (string, error) {
 	c, err := net.Dial("udp", addr) // sends nothing
 	if err != nil {

@@ -6,23 +6,23 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// Limits is what bounds the number of ranks.
+// Limits holds the resources that limit the number of ranks on a machine.
 type Limits struct {
 	Cores     int
 	memory    uint64 // bytes; 0 if unknown
-	processes uint64 // that this user may still start; 0 for no limit
-	Files     uint64 // that this process may open; 0 for no limit
+	processes uint64 // processes that this user may start; 0 for no limit
+	Files     uint64 // files that this process may open; 0 for no limit
 }
 
 const (
-	RanksPerCore  = 64       // more make no sense, and are likely to be a slip
-	bytesPerRank  = 16 << 20 // the least that a rank takes
-	threadsRank   = 8        // RLIMIT_NPROC counts threads
-	filesPerRank  = 6        // two pipes, a process and a connection to the broker, and some
-	filesReserved = 64
+	RanksPerCore   = 64       // more ranks per core are probably a mistake
+	bytesPerRank   = 16 << 20 // minimum memory per rank
+	threadsPerRank = 8        // RLIMIT_NPROC counts threads
+	filesPerRank   = 6        // two pipes, a process handle, a broker connection and some slack
+	filesReserved  = 64
 )
 
-// CheckRanks refuses more ranks than the machine can bear, saying what the limit is.
+// CheckRanks returns an error if the machine cannot support np ranks. The error names the tightest limit.
 func CheckRanks(np int, oversubscribe bool, m Limits) error {
 	type bound struct {
 		ranks  uint64
@@ -31,16 +31,19 @@ func CheckRanks(np int, oversubscribe bool, m Limits) error {
 	}
 	var bounds []bound
 	if !oversubscribe {
-		bounds = append(bounds, bound{uint64(m.Cores * RanksPerCore), fmt.Sprintf("%d for each of its %s", RanksPerCore, words.Plural(m.Cores, "core")), ", or pass --oversubscribe"})
+		why := fmt.Sprintf("%d for each of its %s", RanksPerCore, words.Plural(m.Cores, "core"))
+		bounds = append(bounds, bound{uint64(m.Cores * RanksPerCore), why, ", or pass --oversubscribe"})
 	}
 	if m.processes > 0 {
-		bounds = append(bounds, bound{m.processes / threadsRank, fmt.Sprintf("ulimit -u is %d and a rank has about %d threads", m.processes, threadsRank), ", or raise ulimit -u"})
+		why := fmt.Sprintf("ulimit -u is %d and a rank has about %d threads", m.processes, threadsPerRank)
+		bounds = append(bounds, bound{m.processes / threadsPerRank, why, ", or raise ulimit -u"})
 	}
 	if m.Files > 0 {
-		bounds = append(bounds, bound{(max(m.Files, filesReserved) - filesReserved) / filesPerRank, fmt.Sprintf("ulimit -n is %d and a rank takes %d files", m.Files, filesPerRank), ", or raise ulimit -n"})
+		why := fmt.Sprintf("ulimit -n is %d and a rank takes %d files", m.Files, filesPerRank)
+		bounds = append(bounds, bound{(max(m.Files, filesReserved) - filesReserved) / filesPerRank, why, ", or raise ulimit -n"})
 	}
 	if m.memory > 0 {
-		bounds = append(bounds, bound{m.memory / bytesPerRank, fmt.Sprintf("%d MiB of memory, at least %d for a rank", m.memory>>20, bytesPerRank>>20), ""})
+		bounds = append(bounds, bound{m.memory / bytesPerRank, fmt.Sprintf("%d MiB of memory, at least %d per rank", m.memory>>20, bytesPerRank>>20), ""})
 	}
 	if len(bounds) == 0 {
 		return nil
@@ -54,5 +57,5 @@ func CheckRanks(np int, oversubscribe bool, m Limits) error {
 	if uint64(np) <= least.ranks {
 		return nil
 	}
-	return words.Refuse("-np %d: this machine takes at most %d ranks (%s): lower -np%s", np, least.ranks, least.why, least.remedy)
+	return words.Refuse("-np %d: this machine supports at most %d ranks (%s): lower -np%s", np, least.ranks, least.why, least.remedy)
 }

@@ -15,31 +15,31 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// MostSkew is what may lie between two hosts' clocks before it is said.
+// MostSkew is the largest clock skew between two hosts that is not reported as a problem.
 const MostSkew = 5 * time.Second
 
-// Survey is what several hosts can do for a job.
+// A Survey holds the health of several hosts.
 type Survey []HostHealth
 
-// HostHealth is one host of a survey.
+// HostHealth is the result for one host in a Survey.
 type HostHealth struct {
 	Name     string   `json:"name"`
-	Health   *Health  `json:"health,omitempty"` // nil where it can't be had
-	Skew     float64  `json:"skew_seconds"`     // its clock, ahead of this one's
+	Health   *Health  `json:"health,omitempty"` // nil if the host could not be examined
+	Skew     float64  `json:"skew_seconds"`     // how far the host's clock is ahead of the local clock
 	Problems []string `json:"problems"`
 }
 
-// Examination is how a host is asked for its health: with the arguments for gorun there.
+// An Examination runs gorun with args on a host and returns its output.
 type Examination func(ctx context.Context, host string, args []string) ([]byte, error)
 
-// ExamineHosts asks all hosts at once. Each is to reach this one at an address of it, on
-// which it listens meanwhile.
+// ExamineHosts examines all hosts concurrently. It listens on bind while it does so, and each host checks that it
+// can connect back.
 func ExamineHosts(ctx context.Context, names []string, bind string, ask Examination) (Survey, error) {
 	l, err := net.Listen("tcp", net.JoinHostPort(bind, "0"))
 	if err != nil {
 		return nil, &words.Refusal{Status: control.StatusNoHost, Text: err.Error()}
 	}
-	defer func() { _ = l.Close() }() // whoever has connected says nothing
+	defer func() { _ = l.Close() }() // the connections carry no data
 	_, mtu := interfaceOf(bind)
 	all := make(Survey, len(names))
 	var asked sync.WaitGroup
@@ -54,14 +54,14 @@ func ExamineHosts(ctx context.Context, names []string, bind string, ask Examinat
 	return all, nil
 }
 
-// judge reads a host's answer, which was asked for and came at these times.
+// judge evaluates a host's output. asked and came are the times of the request and the response.
 func judge(name string, out []byte, err error, mtu int, asked, came time.Time) HostHealth {
 	h := HostHealth{Name: name, Problems: []string{}}
 	problem := func(format string, args ...any) { h.Problems = append(h.Problems, fmt.Sprintf(format, args...)) }
 	var health Health
 	if err == nil {
 		if bad := json.Unmarshal(out, &health); bad != nil {
-			err = fmt.Errorf("its gorun doctor says %.60q", out)
+			err = fmt.Errorf("unexpected output from gorun doctor: %.60q", out)
 		}
 	}
 	if err != nil {
@@ -70,11 +70,11 @@ func judge(name string, out []byte, err error, mtu int, asked, came time.Time) H
 	}
 	h.Health = &health
 	for _, p := range health.Problems {
-		if !strings.HasPrefix(p, "no go command") { // programs are built here
+		if !strings.HasPrefix(p, "no go command") { // programs are built on the launcher's host
 			problem("%s", p)
 		}
 	}
-	// Its clock was read between the two times.
+	// The host read its clock between the two times.
 	before, after := float64(asked.UnixMicro())/1e6, float64(came.UnixMicro())/1e6
 	switch {
 	case health.Now < before:
@@ -88,14 +88,14 @@ func judge(name string, out []byte, err error, mtu int, asked, came time.Time) H
 	switch w := health.Way; {
 	case w == nil:
 	case w.Error != "":
-		problem("it can't connect to this host: %s: a firewall? gorun needs all ports above 1024", w.Error)
+		problem("it can't connect to this host: %s: check for a firewall; gorun needs all ports above 1024", w.Error)
 	case mtu > 0 && w.MTU > 0 && w.MTU != mtu:
-		problem("%s has an MTU of %d, this host's interface %d: large frames may be lost", w.Interface, w.MTU, mtu)
+		problem("%s has an MTU of %d, but this host's interface has %d: large frames may be lost", w.Interface, w.MTU, mtu)
 	}
 	return h
 }
 
-// OK says whether all hosts can be used.
+// OK reports whether no host has any problems.
 func (s Survey) OK() bool {
 	for _, h := range s {
 		if len(h.Problems) > 0 {
@@ -105,7 +105,7 @@ func (s Survey) OK() bool {
 	return true
 }
 
-// Write shows a survey to people or machines.
+// Write writes s as a table or, if asJSON is set, as JSON.
 func (s Survey) Write(w io.Writer, asJSON bool) error {
 	if asJSON {
 		e := json.NewEncoder(w)
@@ -113,7 +113,7 @@ func (s Survey) Write(w io.Writer, asJSON bool) error {
 		return e.Encode(s)
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	_, _ = fmt.Fprintln(t, "host\taddress\tcores\tmemory\tshm\tGPUs\tclock\t") // kept until Flush
+	_, _ = fmt.Fprintln(t, "host\taddress\tcores\tmemory\tshm\tGPUs\tclock\t") // Flush returns the error
 	for _, h := range s {
 		row := "–\t–\t–\t–\t–\t–"
 		if x := h.Health; x != nil {

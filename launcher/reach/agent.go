@@ -1,5 +1,5 @@
-// Package reach starts one process of gorun on other hosts, and ends it: by ssh, by srun, or on the
-// nodes of a platform, which arrive by themselves.
+// Package reach starts and stops a gorun process on remote hosts. It uses ssh, Slurm's srun or, on a platform that
+// starts the nodes itself, the connections that those nodes make to node 0.
 package reach
 
 import (
@@ -17,53 +17,53 @@ import (
 	"time"
 )
 
-// Ready is the line by which what was started says that it runs.
+// Ready is the line that a started agent prints once it is running.
 const Ready = "gorun agent ready"
 
 const (
 	lastLines = 10
-	lineBytes = 1 << 10 // of each line that is kept
+	lineBytes = 1 << 10 // bytes retained per line
 )
 
-// bounds are how long to wait; tests have less time.
-type bounds struct {
-	send  time.Duration // the program, over a slow line
-	ready time.Duration // from the configuration to the ready line
-	leave time.Duration // from the end of its standard input, or output, to its own
+// timeouts holds the time limits for starting and stopping an agent. Tests use shorter ones.
+type timeouts struct {
+	send  time.Duration // to upload the binary over a slow link
+	ready time.Duration // from sending the configuration until the ready line
+	leave time.Duration // from closing standard input or output until the process exits
 }
 
-func (b bounds) orDefault() bounds {
-	return bounds{
+func (b timeouts) orDefault() timeouts {
+	return timeouts{
 		send:  cmp.Or(b.send, 2*time.Minute),
 		ready: cmp.Or(b.ready, 20*time.Second),
 		leave: cmp.Or(b.leave, 3*time.Second),
 	}
 }
 
-// Agent is a process on other hosts that lives no longer than this one wants it to: its
-// standard input is held open, and its end is what it ends by.
+// An Agent is a handle on a remote gorun process. The process exits when its standard input is closed, so it cannot
+// outlive this process.
 type Agent struct {
-	name  string // of its host, for errors
-	cmd   *exec.Cmd
-	in    io.WriteCloser
-	pipe  io.Closer // what out reads from
-	out   *bufio.Reader
-	words *outputTail
-	leave time.Duration
-	ended chan struct{}
+	name   string // host name, for error messages
+	cmd    *exec.Cmd
+	in     io.WriteCloser
+	pipe   io.Closer // the pipe underlying out
+	out    *bufio.Reader
+	stderr *outputTail
+	leave  time.Duration
+	ended  chan struct{}
 
 	mu      sync.Mutex
 	closing bool
 	err     error
 }
 
-// start starts a command whose standard input and output are ours to use. Its environment is this
-// process's if environ is nil.
+// start starts a command with pipes for its standard input and output. If environ is nil, the command inherits this
+// process's environment.
 func start(name string, words, environ []string, leave time.Duration) (*Agent, error) {
-	a := &Agent{name: name, words: newOutputTail(), leave: leave, ended: make(chan struct{})}
+	a := &Agent{name: name, stderr: newOutputTail(), leave: leave, ended: make(chan struct{})}
 	a.cmd = exec.Command(words[0], words[1:]...)
-	a.cmd.Stderr, a.cmd.Env = a.words, environ
-	a.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // a Ctrl-C is gorun's to act on
+	a.cmd.Stderr, a.cmd.Env = a.stderr, environ
+	a.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // let gorun handle Ctrl-C
 	a.cmd.WaitDelay = time.Second
 	var out io.ReadCloser
 	var err error
@@ -83,9 +83,9 @@ func start(name string, words, environ []string, leave time.Duration) (*Agent, e
 	return a, nil
 }
 
-// within runs f, which talks to the process, and ends the process if f fails or takes
-// longer than ctx allows. Where f failed because the process hung up, what the process said
-// itself is the better reason; where f refused it, that may be no more than a greeting.
+// within runs f, which communicates with the process, and stops the process if f fails or ctx is done. If f failed
+// because the process closed its pipes, the error is taken from the process's standard error. Otherwise f's error
+// is returned, because standard error may hold only a login banner.
 func (a *Agent) within(ctx context.Context, f func() error) error {
 	stop := context.AfterFunc(ctx, a.kill)
 	err := f()
@@ -96,37 +96,37 @@ func (a *Agent) within(ctx context.Context, f func() error) error {
 		return nil
 	}
 	hungUp := ctx.Err() == nil && (errors.Is(err, io.EOF) || errors.Is(err, syscall.EPIPE))
-	_ = a.in.Close() // it may have ended
+	_ = a.in.Close() // the process may have exited
 	if hungUp {
-		// ssh closes its standard output before it knows the status.
+		// Give ssh time to exit. It closes its standard output before it knows the exit status.
 		defer time.AfterFunc(a.leave, a.kill).Stop()
 	} else {
 		a.kill()
 	}
-	_ = a.cmd.Wait() // how it ended is no news
-	if said := a.words.reason(); hungUp && said != "" {
+	_ = a.cmd.Wait() // the exit status is in ProcessState
+	if said := a.stderr.reason(); hungUp && said != "" {
 		return &Failure{Host: a.name, Status: a.cmd.ProcessState.ExitCode(), Text: said}
 	}
 	return fmt.Errorf("%s: %w", a.name, err)
 }
 
-// Failure is what a process on another host said before it ended.
+// A Failure holds the exit status and last error message of a remote process.
 type Failure struct {
 	Host   string
 	Status int
 	Text   string
 }
 
-// Error names the host and its words.
+// Error returns the host name and the message.
 func (f *Failure) Error() string { return f.Host + ": " + f.Text }
 
-// ExitCode is the status that the process ended with.
+// ExitCode returns the process's exit status.
 func (f *Failure) ExitCode() int { return f.Status }
 
-// serve hands over the configuration, waits for as many ready lines, and then watches.
+// serve sends the configuration and waits for the given number of agents to print Ready.
 func (a *Agent) serve(config []byte, agents int) error {
 	if _, err := a.in.Write(config); err != nil {
-		return fmt.Errorf("handing over the letter: %w", err)
+		return fmt.Errorf("sending the agent's configuration: %w", err)
 	}
 	for agents > 0 {
 		line, err := a.line()
@@ -140,7 +140,7 @@ func (a *Agent) serve(config []byte, agents int) error {
 	return nil
 }
 
-// line is the next line of standard output, cut where it is long.
+// line returns the next line of standard output, truncated to lineBytes.
 func (a *Agent) line() (string, error) {
 	slice, err := a.out.ReadSlice('\n')
 	line := string(slice[:min(len(slice), lineBytes)]) // the next call overwrites the slice
@@ -148,70 +148,70 @@ func (a *Agent) line() (string, error) {
 		_, err = a.out.ReadSlice('\n')
 	}
 	if err != nil {
-		return "", fmt.Errorf("ended without a word: %w", err)
+		return "", fmt.Errorf("exited without output: %w", err)
 	}
 	return strings.TrimRight(line, "\r\n"), nil
 }
 
-// watch waits for the end. It is called once, when all went well.
+// watch waits in the background for the process to exit. It is called once, after a successful start.
 func (a *Agent) watch() {
-	go func() { // Close joins it
+	go func() { // Close waits for this goroutine
 		defer close(a.ended)
-		_, _ = io.Copy(io.Discard, a.out) // an agent has nothing more to say there
+		_, _ = io.Copy(io.Discard, a.out) // agents print nothing after Ready
 		err := a.cmd.Wait()
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		switch {
 		case a.closing:
-		case a.exited() && a.words.reason() != "": // who is killed has no last words
-			a.err = &Failure{Host: a.name, Status: a.cmd.ProcessState.ExitCode(), Text: a.words.reason()}
+		case a.exited() && a.stderr.reason() != "": // the last output of a killed process doesn't explain its exit
+			a.err = &Failure{Host: a.name, Status: a.cmd.ProcessState.ExitCode(), Text: a.stderr.reason()}
 		case err != nil:
-			a.err = fmt.Errorf("%s: its agent has ended: %w", a.name, err)
+			a.err = fmt.Errorf("%s: its agent has exited: %w", a.name, err)
 		default:
-			a.err = fmt.Errorf("%s: its agent has ended", a.name)
+			a.err = fmt.Errorf("%s: its agent has exited", a.name)
 		}
 	}()
 }
 
-// exited says whether the process ended by itself. Its state is not known where the launcher
-// swept it away with what ranks had left.
+// exited reports whether the process exited by itself. Its state is unknown if the launcher reaped it while
+// cleaning up processes that ranks left behind.
 func (a *Agent) exited() bool {
 	state := a.cmd.ProcessState
 	return state != nil && state.Exited()
 }
 
-// Ended is closed when the process has ended.
+// Ended returns a channel that is closed when the process has exited.
 func (a *Agent) Ended() <-chan struct{} { return a.ended }
 
-// Err says why it has ended: nil where Close ended it.
+// Err returns why the process exited, or nil if Close stopped it.
 func (a *Agent) Err() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.err
 }
 
-// Close ends the process and waits for it, for a bounded time, whoever else may have its
-// standard output. What is cut off from here ends by itself.
+// Close stops the process and waits for it. The wait is limited, even if another process holds its standard output
+// open. An agent that is unreachable from here exits by itself.
 func (a *Agent) Close() error {
 	a.mu.Lock()
 	a.closing = true
 	a.mu.Unlock()
-	_ = a.in.Close() // it may have ended
+	_ = a.in.Close() // the process may have exited
 	timer := time.NewTimer(a.leave)
 	defer timer.Stop()
 	select {
 	case <-a.ended:
 	case <-timer.C:
 		a.kill()
-		_ = a.pipe.Close() // only read from
+		_ = a.pipe.Close() // read-only
 		<-a.ended
 	}
 	return nil
 }
 
-func (a *Agent) kill() { _ = syscall.Kill(-a.cmd.Process.Pid, syscall.SIGKILL) } // it may have ended
+func (a *Agent) kill() { _ = syscall.Kill(-a.cmd.Process.Pid, syscall.SIGKILL) } // the process may have exited
 
-// outputTail is the last lines of a standard error.
+// outputTail retains the last lines of a process's standard error.
 type outputTail struct {
 	mu   sync.Mutex
 	last []string
@@ -220,7 +220,7 @@ type outputTail struct {
 
 func newOutputTail() *outputTail { return &outputTail{} }
 
-// Write takes lines apart, however they come.
+// Write splits p into lines. A line may span several calls.
 func (w *outputTail) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -248,7 +248,7 @@ func (w *outputTail) keep() {
 	w.last = append(w.last, line)
 }
 
-// reason is the line that says most.
+// reason returns the last non-empty line, which usually explains a failure.
 func (w *outputTail) reason() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()

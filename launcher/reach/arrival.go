@@ -17,23 +17,23 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// Arrival is how hosts are reached that a platform has started by itself, each with the same command.
-// Node 0 launches. The others dial it, and their connection stands in for ssh's:
+// Arrival configures the rendezvous of nodes that a platform has started, each with the same command. Node 0 is the
+// launcher. The other nodes connect to it, and that connection takes the place of ssh:
 //
 //	node i                          node 0
 //	hello ────────────────────────► welcome, busy or refused
-//	starts a job agent ◄─────────── start, with the letter   ┐
-//	ready ────────────────────────►                          │ as often as
-//	ends it ◄────────────────────── stop                     │ the job wants
+//	starts a job agent ◄─────────── start, with its config   ┐
+//	ready ────────────────────────►                          │ repeated as
+//	stops it ◄───────────────────── stop                     │ needed
 //	ended ────────────────────────►                          ┘
 //	exits ◄──────────────────────── over, with the job's status
 type Arrival struct {
 	Nodes   platform.Nodes
 	Key     []byte   // from platform.ReadKey
-	Command []string // the program and its arguments, which nodes have in common
-	Version string   // of gorun, likewise
-	Cores   int      // of this node, or the ranks that it asks for
-	Setup   string   // its working directory and flags for ranks; those of node 0 apply to all
+	Command []string // the program and its arguments; must be the same on all nodes
+	Version string   // gorun version; must be the same on all nodes
+	Cores   int      // this node's CPU cores, or the number of ranks that it requests
+	Setup   string   // this node's working directory and rank flags; node 0's apply to all nodes
 
 	Say, Warn func(line string)
 }
@@ -41,33 +41,33 @@ type Arrival struct {
 const (
 	arrivalProtocol = "gorun-nodes-1"
 
-	messageBytes = 128 << 10 // a letter, in base64
-	talkWithin   = 10 * time.Second
-	sayFirst     = 2 * time.Second // of a wait, until it says whom it is for
-	sayEvery     = 30 * time.Second
+	messageBytes   = 128 << 10 // enough for an agent's configuration in base64
+	messageTimeout = 10 * time.Second
+	sayFirst       = 2 * time.Second // delay before the first progress line while waiting
+	sayEvery       = 30 * time.Second
 )
 
-// keepAlive breaks a connection in four seconds whose other end is gone without a word.
+// keepAlive breaks a connection within four seconds if its peer disappears silently.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: 3}
 
-// NodeName is what a job calls a node, whichever address it has.
+// NodeName returns the host name that a job uses for a node, regardless of the node's address.
 func NodeName(index int) string { return "node-" + strconv.Itoa(index) }
 
 // The kinds of messages.
 const (
 	kindHello   = "hello"
 	kindWelcome = "welcome"
-	kindBusy    = "busy" // another has the node's number, and may be about to go
+	kindBusy    = "busy" // another node has this index, but may be about to disconnect
 	kindRefused = "refused"
 	kindStart   = "start"
 	kindReady   = "ready"
 	kindStop    = "stop"
 	kindEnded   = "ended"
-	kindLeaving = "leaving" // the node takes no further agent
+	kindLeaving = "leaving" // the node accepts no more agents
 	kindOver    = "over"
 )
 
-// message is a line of JSON between two nodes.
+// A message is one line of JSON exchanged between two nodes.
 type message struct {
 	Kind   string `json:"kind"`
 	Hello  hello  `json:"hello,omitzero"`
@@ -76,7 +76,7 @@ type message struct {
 	Text   string `json:"text,omitempty"`
 }
 
-// hello is who a node is.
+// hello identifies a node to node 0.
 type hello struct {
 	Job     string `json:"job"`
 	Nodes   int    `json:"nodes"`
@@ -97,30 +97,30 @@ func (a Arrival) hello() hello {
 	}
 }
 
-// refuses says why node 0, which is own, doesn't take another; nil if it does.
+// refuses compares a node's hello with node 0's own, and returns the reason for rejecting the node, or nil.
 func (own hello) refuses(h hello) *words.Refusal {
 	status, why := control.StatusDisagree, ""
 	switch {
 	case h.Job != own.Job:
-		why = fmt.Sprintf("it belongs to job %.200q, and node-0 to job %q: give each job a name or a port of its own", h.Job, own.Job)
+		why = fmt.Sprintf("it belongs to job %.200q, and node-0 to job %q: give each job its own name or port", h.Job, own.Job)
 	case h.Nodes != own.Nodes:
-		why = fmt.Sprintf("its job has %d nodes, and that of node-0 has %d: give each job a name of its own", h.Nodes, own.Nodes)
+		why = fmt.Sprintf("its job has %d nodes, and node-0's job has %d: give each job its own name", h.Nodes, own.Nodes)
 	case h.Command != own.Command:
-		why = "it has another program or other arguments than node-0: start all nodes alike, and give each job a name of its own"
+		why = "its program or arguments differ from node-0's: start all nodes with the same command, and give each job its own name"
 	case h.Version != own.Version:
-		why = fmt.Sprintf("it has %.200s, and node-0 has %s: start all nodes from one image", h.Version, own.Version)
+		why = fmt.Sprintf("it has %.200s, and node-0 has %s: start all nodes from the same image", h.Version, own.Version)
 	case h.Node < 1 || h.Node >= own.Nodes || h.Cores < 1:
-		status, why = control.StatusUsage, fmt.Sprintf("want a node from 1 to %d, with a core", own.Nodes-1)
+		status, why = control.StatusUsage, fmt.Sprintf("want a node index from 1 to %d and at least one core", own.Nodes-1)
 	default:
 		return nil
 	}
 	return &words.Refusal{Status: status, Text: words.Line(why)}
 }
 
-// otherKey is why a node is refused that can't prove the key.
-const otherKey = "it holds another key than node-0, or only one of them has a key: give all nodes the same GORUN_KEY_FILE"
+// otherKey is the message for a node that fails authentication.
+const otherKey = "its key differs from node-0's, or only one of them has a key: give all nodes the same GORUN_KEY_FILE"
 
-// link is a connection between two nodes. One goroutine receives; any may send.
+// A link is a connection between two nodes. Only one goroutine may receive, but any may send.
 type link struct {
 	net.Conn
 	lines   *bufio.Scanner
@@ -133,12 +133,12 @@ func newLink(c net.Conn) *link {
 	return l
 }
 
-// send closes a link on which a message can't be sent, so that who receives notices.
+// send sends m. On failure it closes the link, so that the receiving goroutine sees the error.
 func (l *link) send(m message) {
 	l.sending.Lock()
 	defer l.sending.Unlock()
-	if l.SetWriteDeadline(time.Now().Add(talkWithin)) != nil || json.NewEncoder(l.Conn).Encode(m) != nil {
-		_ = l.Close() // it is broken
+	if l.SetWriteDeadline(time.Now().Add(messageTimeout)) != nil || json.NewEncoder(l.Conn).Encode(m) != nil {
+		_ = l.Close() // the link is already broken
 	}
 }
 
@@ -153,9 +153,9 @@ func (l *link) receive() (m message, err error) {
 	return m, err
 }
 
-// first is the message that a link begins with, for which nobody waits long.
+// first receives the link's first message, with a timeout.
 func (l *link) first() (message, error) {
-	late := time.AfterFunc(talkWithin, func() { _ = l.Close() }) // receive tells
+	late := time.AfterFunc(messageTimeout, func() { _ = l.Close() }) // receive returns the error
 	defer late.Stop()
 	return l.receive()
 }

@@ -15,12 +15,12 @@ import (
 )
 
 const (
-	stragglers = 5 * time.Second // for which a job that has enough nodes waits for the rest
-	mostNamed  = 8               // of the nodes that are missing
+	lateNodeWait = 5 * time.Second // how long a job that has enough nodes waits for the rest
+	maxNamed     = 8               // missing nodes to list in a message
 )
 
-// Idle is the nodes that can take an agent now, in order, each with its cores for slots. The channel
-// is closed when that may have changed.
+// Idle returns the nodes that can start an agent, in index order, with one slot per core. The channel is closed
+// when the result may have changed.
 func (l *Lobby) Idle() (idle []hosts.Host, changed <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -32,10 +32,10 @@ func (l *Lobby) Idle() (idle []hosts.Host, changed <-chan struct{}) {
 	return idle, l.changed
 }
 
-func (g *guest) idle() bool { return g != nil && g.agent == nil && !g.leaving }
+func (g *connectedNode) idle() bool { return g != nil && g.agent == nil && !g.leaving }
 
-// Gather waits until all nodes are there, and returns the others. Once there are enough it waits for
-// the rest only briefly, since they can join later.
+// Gather waits until all nodes have connected, and returns those other than node 0. Once enough reports true, it
+// waits only briefly for the rest, because they can join later.
 func (l *Lobby) Gather(ctx context.Context, within time.Duration, enough func(others []hosts.Host) bool) ([]hosts.Host, error) {
 	late, cancel := awake.WithTimeoutCause(context.Background(), within, nil)
 	defer cancel()
@@ -48,16 +48,17 @@ func (l *Lobby) Gather(ctx context.Context, within time.Duration, enough func(ot
 		case len(there) == l.Nodes.Count-1:
 			return there, nil
 		case suffice && (last || late.Err() != nil):
-			l.Warn(fmt.Sprintf("beginning without %s, which may join later", l.missing(there)))
+			l.Warn(fmt.Sprintf("starting without %s, which may join later", l.missing(there)))
 			return there, nil
 		case late.Err() != nil:
 			return nil, &words.Refusal{Status: control.StatusTemporary, Text: fmt.Sprintf(
-				"node-0 has waited %v for %s: see whether the platform has started them, and whether they reach %s; --start-timeout allows more time, --min-np fewer",
+				"node-0 has waited %v for %s: check that the platform has started them and that they can reach %s; "+
+					"--start-timeout allows more time, and --min-np allows fewer ranks",
 				within, l.missing(there), l.first())}
 		case !suffice:
 			settled, last = nil, false
 		case settled == nil:
-			settled = time.After(stragglers)
+			settled = time.After(lateNodeWait)
 		}
 		select {
 		case <-changed:
@@ -65,7 +66,7 @@ func (l *Lobby) Gather(ctx context.Context, within time.Duration, enough func(ot
 		case <-settled:
 			last = true
 		case <-say.C:
-			l.Say(fmt.Sprintf("node-0 waits for %s: %d of %d nodes are there; for %v at most", l.missing(there), len(there)+1, l.Nodes.Count, within))
+			l.Say(fmt.Sprintf("node-0 is waiting for %s: %d of %d nodes have connected; timeout %v", l.missing(there), len(there)+1, l.Nodes.Count, within))
 			say.Reset(sayEvery)
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
@@ -73,11 +74,11 @@ func (l *Lobby) Gather(ctx context.Context, within time.Duration, enough func(ot
 	}
 }
 
-// missing names the nodes that are not there.
+// missing formats the names of the nodes that have not connected.
 func (l *Lobby) missing(there []hosts.Host) string {
 	lack := l.Nodes.Count - 1 - len(there)
 	var names []string
-	for i := 1; i < l.Nodes.Count && len(names) < mostNamed; i++ {
+	for i := 1; i < l.Nodes.Count && len(names) < maxNamed; i++ {
 		if len(there) > 0 && there[0].Name == NodeName(i) {
 			there = there[1:]
 			continue

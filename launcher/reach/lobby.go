@@ -17,49 +17,51 @@ import (
 )
 
 const (
-	mostRefusals = 64              // that are told; a node that is refused may come again and again
-	partWithin   = 5 * time.Second // for nodes to have heard of the job's end
+	maxRefusals = 64              // maximum distinct rejections to log; a rejected node may retry repeatedly
+	partWithin  = 5 * time.Second // time for nodes to disconnect after the job ends
 )
 
-// isNodeName finds what NodeName makes.
+// isNodeName matches the names that NodeName returns.
 var isNodeName = regexp.MustCompile(`^node-[0-9]{1,6}$`)
 
-// Lobby is where the other nodes arrive on node 0, and stay for as long as the job runs.
+// A Lobby is the rendezvous listener on node 0. The other nodes connect to it and stay connected while the job
+// runs.
 type Lobby struct {
 	Arrival
 	listener net.Listener
-	life     context.Context // ends with Close
+	life     context.Context // canceled by Close
 	end      context.CancelFunc
 	running  sync.WaitGroup
-	claims   sync.Map // what strangers call themselves, by address
+	claims   sync.Map // node names claimed by unauthenticated peers, by address
 
 	mu      sync.Mutex
-	nodes   map[int]*guest
-	changed chan struct{}   // closed when nodes does, or one of them
-	told    map[string]bool // refusals
-	addr    string          // of this host, by which a node has reached it
+	nodes   map[int]*connectedNode
+	changed chan struct{}   // closed when nodes or one of its entries changes
+	logged  map[string]bool // rejections already logged
+	addr    string          // local address at which a node has connected
 	over    *message        // nil while the job runs
 }
 
-// guest is a node that has arrived. The lobby's lock guards it.
-type guest struct {
+// A connectedNode is a node that the Lobby has admitted. It is guarded by the Lobby's mu.
+type connectedNode struct {
 	*link
 	cores   int
 	leaving bool
-	agent   *Remote // nil while it has none
+	agent   *Remote // nil while the node runs no agent
 }
 
-// Listen opens the lobby, on one address of this host or, with "", on all.
+// Listen opens the Lobby on the given local address, or on all addresses if bind is "".
 func (a Arrival) Listen(bind string) (*Lobby, error) {
 	raw, err := net.Listen("tcp", net.JoinHostPort(bind, strconv.Itoa(a.Nodes.Port)))
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return nil, &words.Refusal{Status: control.StatusNoHost, Text: fmt.Sprintf(
-			"node-0: port %d is in use, maybe by another job of this name: name another on all nodes, by GORUN_FIRST_NODE=%s:PORT", a.Nodes.Port, a.Nodes.First)}
+			"node-0: port %d is in use, maybe by another job with this name: choose another port on all nodes with GORUN_FIRST_NODE=%s:PORT",
+			a.Nodes.Port, a.Nodes.First)}
 	case err != nil:
 		return nil, &words.Refusal{Status: control.StatusNoHost, Text: "node-0: " + err.Error()}
 	}
-	l := &Lobby{Arrival: a, nodes: map[int]*guest{}, changed: make(chan struct{}), told: map[string]bool{}}
+	l := &Lobby{Arrival: a, nodes: map[int]*connectedNode{}, changed: make(chan struct{}), logged: map[string]bool{}}
 	l.life, l.end = context.WithCancel(context.Background())
 	ends := a.ends()
 	ends.Server.GetConfigForClient = func(h *tls.ClientHelloInfo) (*tls.Config, error) {
@@ -68,12 +70,12 @@ func (a Arrival) Listen(bind string) (*Lobby, error) {
 		}
 		return nil, nil
 	}
-	l.listener = ends.Listen(raw, l.stranger)
+	l.listener = ends.Listen(raw, l.handshakeFailed)
 	l.running.Go(func() {
 		for {
 			c, err := l.listener.Accept()
 			if err != nil {
-				return // it was closed
+				return // the listener was closed
 			}
 			l.claims.Delete(c.RemoteAddr().String())
 			l.running.Go(func() { l.serve(newLink(c)) })
@@ -82,21 +84,21 @@ func (a Arrival) Listen(bind string) (*Lobby, error) {
 	return l, nil
 }
 
-// stranger tells of a node that has found another key here. Who is no node, such as a probe, is no news.
-func (l *Lobby) stranger(from net.Addr, why error) {
+// handshakeFailed logs a node whose key differs. It ignores peers that are not nodes, such as health probes.
+func (l *Lobby) handshakeFailed(from net.Addr, why error) {
 	name, claimed := l.claims.LoadAndDelete(from.String())
 	if alert := (*net.OpError)(nil); claimed && errors.As(why, &alert) && alert.Op == "remote error" {
 		l.refused(fmt.Sprint(name), from, otherKey)
 	}
 }
 
-// refused says once why a node is not let in.
+// refused logs why a node was rejected, once per distinct message.
 func (l *Lobby) refused(name string, from net.Addr, why string) {
-	line := fmt.Sprintf("%s at %s is refused: %s", name, hostOf(from), why)
+	line := fmt.Sprintf("%s at %s was rejected: %s", name, hostOf(from), why)
 	l.mu.Lock()
-	news := !l.told[line] && len(l.told) < mostRefusals
+	news := !l.logged[line] && len(l.logged) < maxRefusals
 	if news {
-		l.told[line] = true
+		l.logged[line] = true
 	}
 	l.mu.Unlock()
 	if news {
@@ -105,13 +107,13 @@ func (l *Lobby) refused(name string, from net.Addr, why string) {
 }
 
 func hostOf(addr net.Addr) string {
-	host, _, _ := net.SplitHostPort(addr.String()) // it is one of TCP
+	host, _, _ := net.SplitHostPort(addr.String()) // a TCP address is always valid
 	return host
 }
 
-// serve keeps a node until its connection ends.
+// serve handles a node's connection until it ends.
 func (l *Lobby) serve(c *link) {
-	hangUp := func() { _ = c.Close() } // all is said
+	hangUp := func() { _ = c.Close() } // the exchange is over
 	defer hangUp()
 	defer context.AfterFunc(l.life, hangUp)()
 	m, err := c.first()
@@ -124,32 +126,32 @@ func (l *Lobby) serve(c *link) {
 		c.send(message{Kind: kindRefused, Status: r.Status, Text: r.Text})
 		return
 	}
-	g := &guest{link: c, cores: h.Cores}
+	g := &connectedNode{link: c, cores: h.Cores}
 	if !l.admit(h.Node, g) {
 		return
 	}
 	if h.Setup != l.hello().Setup {
-		l.Warn(NodeName(h.Node) + " was started with another working directory, -x, --output or PYTHON_EXEC: its ranks get those of node-0")
+		l.Warn(NodeName(h.Node) + " was started with a different working directory, -x, --output or PYTHON_EXEC: its ranks use node-0's settings")
 	}
 	for err == nil {
 		if m, err = c.receive(); err == nil {
-			l.hear(h.Node, g, m)
+			l.handle(h.Node, g, m)
 		}
 	}
 	l.change(func() {
 		delete(l.nodes, h.Node)
-		g.lose(errors.New("its connection has ended"))
+		g.lose(errors.New("its connection was closed"))
 	})
 }
 
-// admit answers a node's hello, and says whether it stays.
-func (l *Lobby) admit(index int, g *guest) (stays bool) {
-	l.change(func() { // the answer is sent before any other message can be, and fits into the socket
+// admit responds to a node's hello, and reports whether the node was admitted.
+func (l *Lobby) admit(index int, g *connectedNode) (stays bool) {
+	l.change(func() { // send under the lock, so that the response is the first message; it fits in the socket buffer
 		switch other := l.nodes[index]; {
 		case l.over != nil:
 			g.send(*l.over)
 		case other != nil:
-			g.send(message{Kind: kindBusy, Text: fmt.Sprintf("it has a %s already, at %s", NodeName(index), hostOf(other.RemoteAddr()))})
+			g.send(message{Kind: kindBusy, Text: fmt.Sprintf("%s is already connected from %s", NodeName(index), hostOf(other.RemoteAddr()))})
 		default:
 			l.nodes[index], l.addr, stays = g, hostOf(g.LocalAddr()), true
 			g.send(message{Kind: kindWelcome})
@@ -158,8 +160,8 @@ func (l *Lobby) admit(index int, g *guest) (stays bool) {
 	return stays
 }
 
-// hear takes in what a node says.
-func (l *Lobby) hear(index int, g *guest, m message) {
+// handle processes a message from a node.
+func (l *Lobby) handle(index int, g *connectedNode, m message) {
 	l.change(func() {
 		switch m.Kind {
 		case kindLeaving:
@@ -174,7 +176,7 @@ func (l *Lobby) hear(index int, g *guest, m message) {
 	})
 }
 
-// change calls f under the lock, and wakes who waits for nodes.
+// change calls f with the lock held, and wakes the goroutines that wait for node changes.
 func (l *Lobby) change(f func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -183,14 +185,14 @@ func (l *Lobby) change(f func()) {
 	l.changed = make(chan struct{})
 }
 
-// Addr is the address by which nodes reach this host; "" if none has.
+// Addr returns the local address at which nodes have connected, or "" if none has.
 func (l *Lobby) Addr() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.addr
 }
 
-// End has all nodes end with the job's status, and closes the lobby. why may be empty.
+// End tells all nodes to exit with the job's status, and closes the Lobby. why may be empty.
 func (l *Lobby) End(status int, why string) {
 	over := message{Kind: kindOver, Status: status, Text: why}
 	var telling sync.WaitGroup
@@ -202,19 +204,19 @@ func (l *Lobby) End(status int, why string) {
 	})
 	ctx, cancel := context.WithTimeout(context.Background(), partWithin)
 	defer cancel()
-	_ = l.until(ctx, func() bool { return len(l.nodes) == 0 }) // who is left finds node 0 gone
+	_ = l.until(ctx, func() bool { return len(l.nodes) == 0 }) // remaining nodes will see the connection close
 	l.Close()
 	telling.Wait()
 }
 
-// Close hangs up on all nodes, which then wait for node 0 to return.
+// Close disconnects all nodes, which then wait for node 0 to return.
 func (l *Lobby) Close() {
 	l.end()
-	_ = l.listener.Close() // nobody is let in any more
+	_ = l.listener.Close() // stop accepting nodes
 	l.running.Wait()
 }
 
-// until returns when done, which is called under the lock, or ctx is.
+// until blocks until done returns true or ctx is done. It calls done with the lock held.
 func (l *Lobby) until(ctx context.Context, done func() bool) error {
 	for {
 		l.mu.Lock()

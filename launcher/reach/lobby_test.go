@@ -72,7 +72,7 @@ func TestANodeWaitsForItsPredecessorToGo(t *testing.T) {
 	old, remove := context.WithCancel(t.Context())
 	removed := served(old, n)
 	gathered(t, l)
-	if _, _, err := n.knock(t.Context(), t.Context()); err == nil || err.Error() != "it has a node-1 already, at 127.0.0.1" {
+	if _, _, err := n.connect(t.Context(), t.Context()); err == nil || err.Error() != "node-1 is already connected from 127.0.0.1" {
 		t.Errorf("a second node 1: %v", err)
 	}
 	n.Cores = 5

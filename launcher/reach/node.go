@@ -18,26 +18,29 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// knockEvery is the pause after node 0 has answered, and has not let this node in.
-const knockEvery = 200 * time.Millisecond
+// retryEvery is the delay before retrying after node 0 has responded without admitting this node.
+const retryEvery = 200 * time.Millisecond
 
-// errGone means that the connection to node 0 has ended before the job.
+// errGone means that the connection to node 0 was lost before the job ended.
 var errGone = errors.New("node-0 is gone")
 
-// errLeaves means that this node was asked to leave before node 0 let it in.
-var errLeaves = errors.New("the node leaves")
+// errLeaves means that this node was asked to leave before node 0 admitted it.
+var errLeaves = errors.New("the node is leaving")
 
-// Node is any node but the first: it runs the job agents that node 0 asks for.
+// A Node is any node other than node 0. It runs the job agents that node 0 requests.
 type Node struct {
 	Arrival
 	Agent  []string      // the command of a job agent
-	Start  time.Duration // for node 0 to answer
-	Return time.Duration // for it to answer again, once it was lost
+	Start  time.Duration // how long to wait for node 0 at startup
+	Return time.Duration // how long to wait for node 0 after losing the connection
 }
 
-// Serve returns when the job has ended: nil if it went well, and else a words.Refusal with its status.
-// When leave ends, the ranks leave this node after a step that all complete. When ctx ends, they are
-// killed. ctx ends leave too. A node that has left returns status 75, or nil if the platform does not restart nodes.
+// Serve runs the node until the job ends. It returns nil if the job succeeded, and otherwise a words.Refusal with
+// the job's status.
+//
+// When leave is done, the ranks leave this node after a step that all ranks complete. When ctx is done, they are
+// killed. leave must be done whenever ctx is. A node that has left returns status 75, or nil if the platform does
+// not restart nodes.
 func (n Node) Serve(ctx, leave context.Context) error {
 	for within, again := n.Start, false; ; within, again = n.Return, true {
 		l, answer, err := n.arrive(leave, within, again)
@@ -47,29 +50,29 @@ func (n Node) Serve(ctx, leave context.Context) error {
 			return err
 		}
 		if answer.Kind == kindOver {
-			_ = l.Close() // all is said
-			return verdict(answer)
+			_ = l.Close() // the exchange is over
+			return jobResult(answer)
 		}
-		n.Say(fmt.Sprintf("%s has arrived at node-0 (%s), which shows what the job does", n.name(), n.first()))
-		if err = n.obey(ctx, leave, l); !errors.Is(err, errGone) {
+		n.Say(fmt.Sprintf("%s has connected to node-0 (%s), which prints the job's output", n.name(), n.first()))
+		if err = n.followOrders(ctx, leave, l); !errors.Is(err, errGone) {
 			return err
 		}
-		n.Warn(fmt.Sprintf("%v: the ranks of %s have ended; waiting up to %v for it to return", err, n.name(), n.Return))
+		n.Warn(fmt.Sprintf("%v: the ranks of %s have stopped; waiting up to %v for it to return", err, n.name(), n.Return))
 	}
 }
 
 func (n Node) name() string { return NodeName(n.Nodes.Index) }
 
-// first is where node 0 listens.
+// first returns the address that node 0 listens on.
 func (a Arrival) first() string { return net.JoinHostPort(a.Nodes.First, strconv.Itoa(a.Nodes.Port)) }
 
-// verdict is how a job has ended.
-func verdict(over message) error {
+// jobResult converts the job's final message to an error, or to nil on success.
+func jobResult(over message) error {
 	switch {
 	case over.Status == 0:
 		return nil
 	case over.Text == "":
-		over.Text = "the output of node-0 says why"
+		over.Text = "see the output of node-0"
 	}
 	return &words.Refusal{Status: over.Status, Text: fmt.Sprintf("the job has ended with status %d: %s", over.Status, words.Line(over.Text))}
 }
@@ -85,8 +88,8 @@ func (n Node) left(leave context.Context) error {
 	return &words.Refusal{Status: control.StatusTemporary, Text: text}
 }
 
-// arrive dials node 0 until it is let in. A node that comes again outlasts a refusal, because the
-// old address of node 0 may be another job's by now.
+// arrive connects to node 0, retrying until this node is admitted. When reconnecting, it also retries after a
+// rejection, because node 0's old address may now belong to another job.
 func (n Node) arrive(leave context.Context, within time.Duration, again bool) (*link, message, error) {
 	ctx, cancel := awake.WithTimeoutCause(leave, within, nil)
 	defer cancel()
@@ -94,7 +97,7 @@ func (n Node) arrive(leave context.Context, within time.Duration, again bool) (*
 	for round := sayFirst; ; round = sayEvery {
 		until, cancel := context.WithTimeout(ctx, round)
 		for until.Err() == nil {
-			l, answer, err := n.knock(ctx, until)
+			l, answer, err := n.connect(ctx, until)
 			if refusal := (*words.Refusal)(nil); err == nil || errors.As(err, &refusal) && !again {
 				cancel()
 				return l, answer, err
@@ -103,7 +106,7 @@ func (n Node) arrive(leave context.Context, within time.Duration, again bool) (*
 				why = err
 			}
 			select {
-			case <-time.After(knockEvery):
+			case <-time.After(retryEvery):
 			case <-until.Done():
 			}
 		}
@@ -116,27 +119,27 @@ func (n Node) arrive(leave context.Context, within time.Duration, again bool) (*
 			return nil, message{}, &words.Refusal{Status: control.StatusTemporary, Text: fmt.Sprintf(
 				"%s has waited %v for node-0 at %s: %v; %s allows more time", n.name(), within, n.first(), why, flag)}
 		}
-		n.Say(fmt.Sprintf("%s waits for node-0 at %s: %v; for %v at most", n.name(), n.first(), why, within))
+		n.Say(fmt.Sprintf("%s is waiting for node-0 at %s: %v; timeout %v", n.name(), n.first(), why, within))
 	}
 }
 
-// knock connects before until ends, and says hello before ctx does.
-func (n Node) knock(ctx, until context.Context) (_ *link, answer message, err error) {
+// connect dials node 0 and exchanges the hello. until limits the dial, and ctx limits the exchange.
+func (n Node) connect(ctx, until context.Context) (_ *link, answer message, err error) {
 	raw, err := address.Await(until, net.Dialer{KeepAliveConfig: keepAlive}, n.first())
 	if err != nil {
 		return nil, answer, err
 	}
 	config := n.ends().Client
-	config.ServerName = n.name() // so that node 0 can name who holds another key
+	config.ServerName = n.name() // lets node 0 name the node if the keys differ
 	l := newLink(tls.Client(raw, config))
-	hangUp := func() { _ = raw.Close() } // what waits for it tells
+	hangUp := func() { _ = raw.Close() } // the blocked call returns the error
 	defer context.AfterFunc(ctx, hangUp)()
-	defer time.AfterFunc(talkWithin, hangUp).Stop()
+	defer time.AfterFunc(messageTimeout, hangUp).Stop()
 	if err = l.Conn.(*tls.Conn).HandshakeContext(ctx); err == nil {
 		l.send(message{Kind: kindHello, Hello: n.hello()})
 		answer, err = l.receive()
 	}
-	refused := fmt.Sprintf("%s is refused at %s: ", n.name(), n.first())
+	refused := fmt.Sprintf("%s was rejected at %s: ", n.name(), n.first())
 	switch {
 	case errors.Is(err, pinned.ErrOther):
 		err = &words.Refusal{Status: control.StatusAuth, Text: refused + otherKey}
@@ -152,8 +155,8 @@ func (n Node) knock(ctx, until context.Context) (_ *link, answer message, err er
 	return nil, answer, err
 }
 
-// obey does what node 0 says. Whatever ends it, no rank is left on this node then.
-func (n Node) obey(ctx, leave context.Context, l *link) error {
+// followOrders executes node 0's orders. When it returns, for any reason, no rank is running on this node.
+func (n Node) followOrders(ctx, leave context.Context, l *link) error {
 	orders, done := make(chan message), make(chan struct{})
 	var broken error // set before orders is closed
 	var receiving sync.WaitGroup
@@ -176,7 +179,7 @@ func (n Node) obey(ctx, leave context.Context, l *link) error {
 			_ = agent.Close() // never fails
 		}
 		close(done)
-		_ = l.Close() // which tells node 0
+		_ = l.Close() // notifies node 0
 		receiving.Wait()
 	}()
 	for asked := leave.Done(); asked != nil || agent != nil; {
@@ -188,7 +191,7 @@ func (n Node) obey(ctx, leave context.Context, l *link) error {
 			case !open:
 				return fmt.Errorf("%w (%v)", errGone, words.Reason(broken))
 			case m.Kind == kindOver:
-				return verdict(m)
+				return jobResult(m)
 			case m.Kind == kindStop && agent != nil:
 				_ = agent.Close() // never fails
 			case m.Kind == kindStart && agent == nil:
@@ -203,7 +206,7 @@ func (n Node) obey(ctx, leave context.Context, l *link) error {
 			asked = nil
 			l.send(message{Kind: kindLeaving})
 			if agent != nil {
-				_ = agent.cmd.Process.Signal(syscall.SIGUSR1) // its ranks are to leave; it may have ended
+				_ = agent.cmd.Process.Signal(syscall.SIGUSR1) // asks its ranks to leave; it may have exited
 			}
 		case <-ctx.Done():
 			return n.left(leave)
@@ -212,14 +215,14 @@ func (n Node) obey(ctx, leave context.Context, l *link) error {
 	return n.left(leave)
 }
 
-// start starts a job agent, and tells node 0 what came of that. It returns nil if it doesn't run.
-func (n Node) start(ctx context.Context, l *link, letter []byte) *Agent {
-	b := bounds{}.orDefault()
+// start starts a job agent and reports the result to node 0. It returns nil on failure.
+func (n Node) start(ctx context.Context, l *link, config []byte) *Agent {
+	b := timeouts{}.orDefault()
 	ctx, cancel := awake.WithTimeoutCause(ctx, b.ready, fmt.Errorf("its agent was not ready within %v", b.ready))
 	defer cancel()
 	a, err := start(n.name(), n.Agent, nil, b.leave)
 	if err == nil {
-		err = a.within(ctx, func() error { return a.serve(letter, 1) })
+		err = a.within(ctx, func() error { return a.serve(config, 1) })
 	}
 	if err != nil {
 		n.Warn(words.Line(err.Error()))
@@ -231,9 +234,9 @@ func (n Node) start(ctx context.Context, l *link, letter []byte) *Agent {
 	return a
 }
 
-// endedBy tells why an agent has ended.
+// endedBy returns the message that reports why an agent exited.
 func endedBy(err error) message {
-	m := message{Kind: kindEnded, Text: "its agent has ended"}
+	m := message{Kind: kindEnded, Text: "its agent has exited"}
 	if f := (*Failure)(nil); errors.As(err, &f) {
 		m.Status, m.Text = f.Status, f.Text
 	} else if cause := errors.Unwrap(err); cause != nil {

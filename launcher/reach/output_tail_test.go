@@ -98,8 +98,8 @@ func TestRunsHere(t *testing.T) {
 
 func TestPlain(t *testing.T) {
 	for said, want := range map[string]string{
-		"root@h1: Permission denied (publickey).":                       "h1: ssh may not log in without a password (root@h1: Permission denied (publickey)): set up a key, for example with ssh-copy-id h1",
-		"Host key verification failed.":                                 "h1: its host key is not the one that is known, or none is: log in once with ssh h1 and look at it",
+		"root@h1: Permission denied (publickey).":                       "h1: ssh cannot log in without a password (root@h1: Permission denied (publickey)): set up a key, for example with ssh-copy-id h1",
+		"Host key verification failed.":                                 "h1: its host key is unknown or has changed: log in once with ssh h1 and verify it",
 		"ssh: Could not resolve hostname h1: Name or service not known": "h1: its name does not resolve: h1: Name or service not known",
 		"ssh: connect to host h1 port 22: Connection refused":           "h1: connect to host h1 port 22: Connection refused",
 		"kex_exchange_identification: Connection closed by remote host": "h1: kex_exchange_identification: Connection closed by remote host",
@@ -111,11 +111,11 @@ func TestPlain(t *testing.T) {
 		}
 	}
 	other := errors.New("h1: else")
-	if got := plain("h1", other); !errors.Is(got, other) {
+	if got := explainSSHError("h1", other); !errors.Is(got, other) {
 		t.Errorf("plain changes %v to %v", other, got)
 	}
 	agents := fmt.Errorf("x: %w", &Failure{Host: "h1", Status: 69, Text: "ssh: Permission denied"})
-	if got := plain("h1", agents); got.Error() != agents.Error() {
+	if got := explainSSHError("h1", agents); got.Error() != agents.Error() {
 		t.Errorf("plain changes what an agent said to %v", got)
 	}
 }

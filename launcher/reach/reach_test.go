@@ -110,7 +110,7 @@ func TestOtherPlatformIsRefused(t *testing.T) {
 			s := newStage(t)
 			s.tools("uname=echo Plan9 mips", "mkdir", "mktemp", "head", "wc", "rm", "sha256sum")
 			_, err := s.ssh(mode, "serves").Start(t.Context(), "h1", config)
-			want := fmt.Sprintf("h1: is Plan9 mips, this gorun is for %s/%s", runtime.GOOS, runtime.GOARCH)
+			want := fmt.Sprintf("h1: runs Plan9 mips, but this gorun is built for %s/%s", runtime.GOOS, runtime.GOARCH)
 			if err == nil || err.Error() != want {
 				t.Errorf("error is %v, want %s", err, want)
 			}
@@ -155,9 +155,9 @@ func TestAgentDiesLater(t *testing.T) {
 func TestNeverReady(t *testing.T) {
 	s := newStage(t)
 	ssh := s.ssh("far", "silent")
-	ssh.Connect, ssh.bounds = time.Millisecond, bounds{send: time.Millisecond, ready: time.Millisecond}
+	ssh.Connect, ssh.bounds = time.Millisecond, timeouts{send: time.Millisecond, ready: time.Millisecond}
 	_, err := ssh.Start(t.Context(), "h1", config)
-	if want := "h1: ssh takes too long"; err == nil || !strings.HasPrefix(err.Error(), want) { // perhaps before the shell began
+	if want := "h1: ssh timed out"; err == nil || !strings.HasPrefix(err.Error(), want) { // perhaps before the shell began
 		t.Errorf("error is %v, want %s", err, want)
 	}
 }
@@ -217,7 +217,7 @@ func TestKilledSSHEndsTheAgent(t *testing.T) {
 	}
 	c.ended(t)
 	<-a.Ended()
-	if want := "h1: its agent has ended: signal: killed"; a.Err() == nil || a.Err().Error() != want {
+	if want := "h1: its agent has exited: signal: killed"; a.Err() == nil || a.Err().Error() != want {
 		t.Errorf("error is %v, want %s", a.Err(), want)
 	}
 	_ = a.Close() // returns no error
@@ -256,7 +256,7 @@ func TestSrun(t *testing.T) {
 	srun.Args[1] = "silent"
 	srun.bounds.ready = time.Millisecond
 	_, err := srun.Start(t.Context(), []string{"n1", "n2"}, config)
-	if want := "n1,n2: srun takes too long"; err == nil || err.Error() != want {
+	if want := "n1,n2: srun timed out"; err == nil || err.Error() != want {
 		t.Errorf("error is %v, want %s", err, want)
 	}
 }

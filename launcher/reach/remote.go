@@ -12,10 +12,10 @@ import (
 	"time"
 )
 
-// stopWithin is how long a node may take to end its agent. The node itself allows it less.
+// stopWithin is how long a node may take to stop its agent. The node's own timeout for the agent is shorter.
 const stopWithin = 5 * time.Second
 
-// Remote is a job agent that a node runs for node 0.
+// A Remote is node 0's handle on a job agent that another node runs.
 type Remote struct {
 	link    *link
 	ready   chan struct{}
@@ -25,11 +25,12 @@ type Remote struct {
 	closing atomic.Bool
 }
 
-// Start returns when a node runs a job agent with a configuration. It waits for a node that is away.
+// Start starts a job agent with the given configuration on the named node, and returns once the agent is ready. If
+// the node is disconnected, Start waits for it.
 func (l *Lobby) Start(ctx context.Context, name string, config []byte) (*Remote, error) {
 	index, err := strconv.Atoi(strings.TrimPrefix(name, "node-"))
 	if err != nil {
-		return nil, fmt.Errorf("%s: is none of the job's nodes", name)
+		return nil, fmt.Errorf("%s: not one of the job's nodes", name)
 	}
 	r := &Remote{ready: make(chan struct{}), ended: make(chan struct{})}
 	r.isReady = sync.OnceFunc(func() { close(r.ready) })
@@ -40,22 +41,22 @@ func (l *Lobby) Start(ctx context.Context, name string, config []byte) (*Remote,
 		return r.link != nil
 	})
 	if err != nil {
-		return nil, fmt.Errorf("%s: it has left again: %w", name, err)
+		return nil, fmt.Errorf("%s: the node has disconnected: %w", name, err)
 	}
 	r.link.send(message{Kind: kindStart, Letter: config})
 	select {
 	case <-r.ready:
 		return r, nil
 	case <-r.ended:
-		return nil, cmp.Or(r.err, errors.New("its agent has ended"))
+		return nil, cmp.Or(r.err, errors.New("its agent has exited"))
 	case <-ctx.Done():
 		_ = r.Close() // never fails
 		return nil, fmt.Errorf("%s: %w", name, context.Cause(ctx))
 	}
 }
 
-// lose notes that a node's agent has ended, if it has one.
-func (g *guest) lose(why error) {
+// lose records that the node's agent, if any, has exited.
+func (g *connectedNode) lose(why error) {
 	r := g.agent
 	if r == nil {
 		return
@@ -67,10 +68,10 @@ func (g *guest) lose(why error) {
 	close(r.ended)
 }
 
-// Ended is closed when the agent has ended, or its node is gone.
+// Ended returns a channel that is closed when the agent has exited or its node has disconnected.
 func (r *Remote) Ended() <-chan struct{} { return r.ended }
 
-// Err says why it has ended: nil where Close ended it, or it hasn't.
+// Err returns why the agent exited. It returns nil if Close stopped the agent or if the agent is still running.
 func (r *Remote) Err() error {
 	select {
 	case <-r.ended:
@@ -80,15 +81,15 @@ func (r *Remote) Err() error {
 	}
 }
 
-// Close ends the agent, and waits for that. It hangs up on a node that doesn't obey.
+// Close stops the agent and waits for it to exit. If the node doesn't respond in time, Close disconnects it.
 func (r *Remote) Close() error {
 	select {
 	case <-r.ended:
-		return nil // the node may run another by now
+		return nil // the node may be running another agent by now
 	default:
 	}
 	r.closing.Store(true)
-	late := time.AfterFunc(stopWithin, func() { _ = r.link.Close() }) // which ends it here
+	late := time.AfterFunc(stopWithin, func() { _ = r.link.Close() }) // closing the link also closes r.ended
 	defer late.Stop()
 	r.link.send(message{Kind: kindStop})
 	<-r.ended

@@ -1,4 +1,4 @@
-# Runs on the other host: DIGEST and SIZE are those of the gorun that is wanted there.
+# Runs on the remote host. DIGEST and SIZE are the SHA-256 and size of the gorun binary to run.
 say() { echo "gorun: $*"; }
 umask 077
 say platform "$(uname -sm)"

@@ -78,9 +78,9 @@ func TestLoginShellThatDoesNotBegin(t *testing.T) {
 	}
 	t.Setenv("LOGIN_SHELL", silent)
 	ssh := s.ssh("near", "serves")
-	ssh.Connect, ssh.bounds = time.Millisecond, bounds{send: time.Millisecond, ready: 100 * time.Millisecond}
+	ssh.Connect, ssh.bounds = time.Millisecond, timeouts{send: time.Millisecond, ready: 100 * time.Millisecond}
 	_, err = ssh.Start(t.Context(), "h1", config)
-	if want := "does a start file there wait for input"; err == nil || !strings.Contains(err.Error(), want) {
+	if want := "a startup file on that host waits for input"; err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("error is %v, want %s", err, want)
 	}
 }

@@ -11,27 +11,27 @@ import (
 	"time"
 )
 
-// Srun starts gorun on nodes of the Slurm allocation that this process is in: one step, with
-// one task a node, beside whatever else runs there. Slurm hands its standard input to all.
+// Srun starts gorun on nodes of this process's Slurm allocation. It runs one job step with one task per node,
+// alongside any other steps. Slurm broadcasts standard input to all tasks.
 type Srun struct {
-	Command []string // srun where empty
-	Program string   // this gorun, which the nodes see under the same path
+	Command []string // defaults to srun
+	Program string   // path of this gorun binary, which must be the same on all nodes
 	Args    []string
-	Environ []string // of srun and the tasks; nil for this process's
+	Environ []string // environment of srun and its tasks; nil inherits this process's
 	// Component is the component of a heterogeneous job that the nodes belong to; 0 in any other job.
 	Component int
 
-	bounds bounds
+	bounds timeouts
 }
 
-// Start returns when gorun runs on all nodes and has its configuration, or says why it doesn't.
+// Start starts gorun on all nodes, and returns once every node has received config and is ready.
 func (s Srun) Start(ctx context.Context, nodes []string, config []byte) (*Agent, error) {
 	words := append([]string{}, s.Command...)
 	if len(words) == 0 {
 		words = []string{"srun"}
 	}
 	bounds := s.bounds.orDefault()
-	within, cancel := context.WithTimeoutCause(ctx, bounds.ready, errors.New("srun takes too long"))
+	within, cancel := context.WithTimeoutCause(ctx, bounds.ready, errors.New("srun timed out"))
 	defer cancel()
 	version := slurmOf(within, words)
 	words = slices.Concat(words, version.options(nodes), version.component(s.Component), []string{"--"})
@@ -50,7 +50,7 @@ func (s Srun) Start(ctx context.Context, nodes []string, config []byte) (*Agent,
 	return a, nil
 }
 
-// slurm is a version of Slurm: 20.11 as 2011. The zero value is one that is not known.
+// slurm is a Slurm version, such as 2011 for 20.11. Zero means unknown.
 type slurm int
 
 // slurmOf asks srun for its version.
@@ -58,7 +58,7 @@ func slurmOf(ctx context.Context, srun []string) slurm {
 	c := exec.CommandContext(ctx, srun[0], append(srun[1:len(srun):len(srun)], "--version")...)
 	c.WaitDelay = time.Second
 	said, err := c.Output()
-	if err != nil { // what is wrong with it is said when it starts the agents
+	if err != nil { // starting the agents will report the problem
 		return 0
 	}
 	return parseSlurm(string(said))
@@ -74,18 +74,19 @@ func parseSlurm(said string) slurm {
 	return slurm(100*year + month)
 }
 
-// options are for a step of one task a node. Whatever is not in a version's manual ends srun.
+// options returns the srun options for a step with one task per node. They depend on the version, because srun
+// fails on unknown options.
 func (v slurm) options(nodes []string) []string {
 	if v == 0 {
-		v = 9999 // most likely newer than those that said it otherwise
+		v = 9999 // an unrecognized version is most likely a newer one
 	}
 	options := []string{
 		"--nodelist=" + strings.Join(nodes, ","), fmt.Sprintf("--nodes=%d", len(nodes)), fmt.Sprintf("--ntasks=%d", len(nodes)), "--ntasks-per-node=1",
 		"--mpi=none", "--export=ALL",
-		"--no-kill", "--kill-on-bad-exit=0", // the others go on without a node that is lost
+		"--no-kill", "--kill-on-bad-exit=0", // keep the other tasks running if a node is lost
 		"--input=all", "--quiet",
 	}
-	if v >= 2011 { // before that steps share a node's resources anyway
+	if v >= 2011 { // in older versions, steps always share a node's resources
 		options = append(options, "--overlap")
 	}
 	if v < 1711 {
@@ -105,7 +106,7 @@ func (v slurm) component(n int) []string {
 	return []string{fmt.Sprintf("--het-group=%d", n)}
 }
 
-// perNode are the variables by which srun learns what a job has asked for on each of its nodes.
+// perNode lists the variables from which srun reads a job's per-node resource requests.
 var perNode = []string{"SLURM_MEM_PER_NODE", "SLURM_MEM_PER_CPU", "SLURM_MEM_PER_GPU", "SLURM_GPUS", "SLURM_GPUS_PER_NODE"}
 
 // ofComponent returns the environment for a step on component n of a heterogeneous job. Variables
@@ -122,14 +123,15 @@ func ofComponent(environ []string, n int) []string {
 			own = append(own, base+"="+value)
 		}
 	}
-	return append(kept, own...) // the last value of a name counts
+	return append(kept, own...) // the last value of a variable wins
 }
 
-// perTask are the variables by which srun learns what a job has asked for each of its tasks.
+// perTask lists the variables from which srun reads a job's per-task resource requests.
 var perTask = []string{"SLURM_CPUS_PER_TASK", "SRUN_CPUS_PER_TASK", "SLURM_TRES_PER_TASK", "SLURM_GPUS_PER_TASK", "SLURM_CPUS_PER_GPU"}
 
-// split takes them out of srun's environment: the one task of a node starts all of its ranks, and
-// needs all that the job has there. The ranks get them as ever.
+// split removes the perTask variables from srun's environment, because a node's single task starts all of that
+// node's ranks and needs all of the job's resources there. It returns them as tasks, so that the ranks still
+// receive them.
 func split(environ []string) (srun, tasks []string) {
 	for _, kv := range environ {
 		if name, _, _ := strings.Cut(kv, "="); slices.Contains(perTask, name) {

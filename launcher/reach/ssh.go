@@ -19,21 +19,21 @@ import (
 //go:embed remote.sh
 var remote string
 
-// bootstrap is all that the account's login shell has to understand: bash, dash, zsh, fish, csh and
-// tcsh read it alike, because between its quotes is no newline, quote, backslash or exclamation mark.
-// The script follows on standard input once the shell has said that it reads there. The empty line
-// ends what a start file may have printed without one.
+// bootstrap is the only command that the account's login shell has to parse. bash, dash, zsh, fish, csh and tcsh
+// all parse it the same way, because the quoted part contains no newline, single quote, backslash or exclamation
+// mark. The script is sent on standard input after the shell prints "gorun: shell". The first echo terminates any
+// partial line that a startup file has printed.
 const bootstrap = `exec /bin/sh -c 'echo; echo "gorun: shell"; read -r size && eval "$(head -c "$size")"'`
 
-// SSH starts gorun on a host in one login. The host needs no more than a shell: gorun is
-// sent there unless it is there already, under its digest.
+// SSH starts gorun on a host with a single login. The host needs only a shell. The gorun binary is uploaded unless
+// the host already has a copy with the same digest.
 type SSH struct {
-	Command []string // with its options; ssh where empty
-	Program string   // this gorun
+	Command []string // command and options; defaults to ssh
+	Program string   // path of this gorun binary
 	Args    []string
-	Connect time.Duration // for the login; 5 s where zero
+	Connect time.Duration // login timeout; 0 for 5 s
 
-	bounds bounds
+	bounds timeouts
 }
 
 const (
@@ -41,14 +41,15 @@ const (
 	outputBytes = 1 << 20
 )
 
-// How many of ssh's probes, two seconds apart, may go unanswered. A paused host's sshd answers none, and
-// ending the connection would end its ranks. So the job decides when an agent's host is lost.
+// Number of ssh keepalive probes, two seconds apart, that may go unanswered. The limit for agents is very high,
+// because a paused host's sshd doesn't respond and closing the connection would kill its ranks. The job itself
+// decides when an agent's host is lost.
 const (
 	commandProbes = 2
 	agentProbes   = 24 * 60 * 60 / 2
 )
 
-// Start returns when gorun runs on the host and has its configuration, or says why it doesn't.
+// Start starts gorun on host, and returns once it has received config and is ready.
 func (s SSH) Start(ctx context.Context, host string, config []byte) (*Agent, error) {
 	a, err := s.login(ctx, host, agentProbes, func(a *Agent) error { return a.serve(config, 1) })
 	if err != nil {
@@ -58,12 +59,12 @@ func (s SSH) Start(ctx context.Context, host string, config []byte) (*Agent, err
 	return a, nil
 }
 
-// Output is what gorun, run on the host, writes to standard output.
+// Output runs gorun on host and returns its standard output.
 func (s SSH) Output(ctx context.Context, host string) (out []byte, err error) {
 	a, err := s.login(ctx, host, commandProbes, func(a *Agent) (err error) {
-		_ = a.in.Close() // there is nothing for it to read
+		_ = a.in.Close() // the command takes no input
 		if out, err = io.ReadAll(io.LimitReader(a.out, outputBytes)); err == nil && len(out) == 0 {
-			err = errors.New("ended without a word")
+			err = errors.New("exited without output")
 		}
 		return err
 	})
@@ -74,13 +75,13 @@ func (s SSH) Output(ctx context.Context, host string) (out []byte, err error) {
 	return out, a.Close()
 }
 
-// login has the host run gorun, and talk do what there is to do with it.
+// login starts gorun on host and calls talk to communicate with it.
 func (s SSH) login(ctx context.Context, host string, probes int, talk func(*Agent) error) (*Agent, error) {
 	program, err := s.program()
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = program.Close() }() // only read from
+	defer func() { _ = program.Close() }() // read-only
 	connect := s.Connect
 	if connect <= 0 {
 		connect = loginWithin
@@ -94,20 +95,21 @@ func (s SSH) login(ctx context.Context, host string, probes int, talk func(*Agen
 	if err != nil {
 		return nil, err
 	}
-	within, cancel := context.WithTimeoutCause(ctx, connect+bounds.send+bounds.ready, errors.New("ssh takes too long"))
+	within, cancel := context.WithTimeoutCause(ctx, connect+bounds.send+bounds.ready, errors.New("ssh timed out"))
 	defer cancel()
 	began := false
 	err = a.within(within, func() error { return s.converse(a, program, &began, talk) })
 	if err != nil && !began && errors.Is(within.Err(), context.DeadlineExceeded) {
-		err = fmt.Errorf("%w: its login shell has not run gorun's command: does a start file there wait for input, or start another shell?", err)
+		err = fmt.Errorf("%w: the login shell did not run gorun's command: "+
+			"check whether a startup file on that host waits for input or starts another shell", err)
 	}
 	if err != nil {
-		return nil, plain(host, err)
+		return nil, explainSSHError(host, err)
 	}
 	return a, nil
 }
 
-// script is what the host's /bin/sh runs.
+// script returns the script that the host's /bin/sh runs.
 func (s SSH) script(p *program) string {
 	return fmt.Sprintf("DIGEST=%s SIZE=%d\n%s\nexec \"$self\" %s", p.digest, p.size, remote, quoted(s.Args))
 }
@@ -119,15 +121,15 @@ func (s SSH) command() []string {
 	return append([]string{}, s.Command...)
 }
 
-// converse answers the shell until gorun runs, and then talks to that. It sets began when the shell
-// has run the first command.
+// converse responds to the remote script until gorun is running, and then calls talk. It sets *began once the shell
+// has run the bootstrap command.
 func (s SSH) converse(a *Agent, p *program, began *bool, talk func(*Agent) error) error {
 	for {
 		line, err := a.line()
 		if err != nil {
 			return err
 		}
-		said, ours := strings.CutPrefix(line, "gorun: ") // a login may greet
+		said, ours := strings.CutPrefix(line, "gorun: ") // other lines may be a login banner
 		switch {
 		case !ours:
 		case said == "shell":
@@ -138,7 +140,7 @@ func (s SSH) converse(a *Agent, p *program, began *bool, talk func(*Agent) error
 			}
 		case strings.HasPrefix(said, "platform "):
 			if theirs := strings.TrimPrefix(said, "platform "); !runsHere(theirs) {
-				return fmt.Errorf("is %s, this gorun is for %s/%s", theirs, runtime.GOOS, runtime.GOARCH)
+				return fmt.Errorf("runs %s, but this gorun is built for %s/%s", theirs, runtime.GOOS, runtime.GOARCH)
 			}
 		case said == "need":
 			if _, err := io.Copy(a.in, io.NewSectionReader(p, 0, p.size)); err != nil {
@@ -150,7 +152,7 @@ func (s SSH) converse(a *Agent, p *program, began *bool, talk func(*Agent) error
 	}
 }
 
-// program is the gorun to be sent.
+// program is the gorun binary to upload.
 type program struct {
 	*os.File
 	size   int64
@@ -169,11 +171,11 @@ func (s SSH) program() (*program, error) {
 			return &program{f, info.Size(), sum}, nil
 		}
 	}
-	_ = f.Close() // only read from
+	_ = f.Close() // read-only
 	return nil, err
 }
 
-// runsHere compares what uname -sm says with what this program was built for.
+// runsHere reports whether the output of uname -sm matches the platform that this binary was built for.
 func runsHere(platform string) bool {
 	machine, ok := map[string]string{
 		"x86_64": "amd64", "amd64": "amd64", "aarch64": "arm64", "arm64": "arm64",
@@ -182,17 +184,17 @@ func runsHere(platform string) bool {
 	return ok && machine == runtime.GOARCH && system == runtime.GOOS
 }
 
-// plain turns what ssh says into what to do about it.
-func plain(host string, err error) error {
+// explainSSHError rewrites common ssh errors to include a remedy.
+func explainSSHError(host string, err error) error {
 	var f *Failure
-	if !errors.As(err, &f) || f.Status != 255 { // ssh's own
+	if !errors.As(err, &f) || f.Status != 255 { // ssh itself fails with status 255
 		return err
 	}
 	switch said := f.Text; {
 	case strings.Contains(said, "Permission denied"):
-		f.Text = fmt.Sprintf("ssh may not log in without a password (%s): set up a key, for example with ssh-copy-id %s", strings.TrimRight(said, "."), host)
+		f.Text = fmt.Sprintf("ssh cannot log in without a password (%s): set up a key, for example with ssh-copy-id %s", strings.TrimRight(said, "."), host)
 	case strings.Contains(said, "Host key verification failed"):
-		f.Text = fmt.Sprintf("its host key is not the one that is known, or none is: log in once with ssh %s and look at it", host)
+		f.Text = fmt.Sprintf("its host key is unknown or has changed: log in once with ssh %s and verify it", host)
 	case strings.Contains(said, "Could not resolve hostname"):
 		f.Text = "its name does not resolve: " + strings.TrimPrefix(said, "ssh: Could not resolve hostname ")
 	default:
@@ -201,8 +203,8 @@ func plain(host string, err error) error {
 	return f
 }
 
-// Way is where ssh connects to for a name, which may be an alias: a host and a port, and via
-// what, if that is not this host itself. What ssh doesn't say is "".
+// Way resolves host, which may be an alias, through the ssh configuration. It returns the real host name, the port,
+// and the proxy (ProxyJump or ProxyCommand). port and via are "" if ssh doesn't report them.
 func (s SSH) Way(host string) (name, port, via string) {
 	name = host[strings.LastIndexByte(host, '@')+1:]
 	ctx, cancel := context.WithTimeout(context.Background(), loginWithin)
@@ -227,7 +229,7 @@ func (s SSH) Way(host string) (name, port, via string) {
 	return name, port, via
 }
 
-// Addr is the address behind a name that ssh may know as an alias.
+// Addr returns the IP address of host, which may be an ssh alias.
 func (s SSH) Addr(host string) (string, error) {
 	name, _, _ := s.Way(host)
 	ctx, cancel := context.WithTimeout(context.Background(), loginWithin)
@@ -239,7 +241,7 @@ func (s SSH) Addr(host string) (string, error) {
 	return addrs[0], nil
 }
 
-// quoted writes words so that a shell reads the same.
+// quoted quotes words for a POSIX shell.
 func quoted(words []string) string {
 	all := make([]string, len(words))
 	for i, w := range words {

@@ -2,33 +2,33 @@ package nn
 
 import "github.com/gorun-ml/gorun/worker/op"
 
-// ReLU is the larger of x and 0.
+// ReLU is the rectified linear unit, max(x, 0).
 type ReLU struct{}
 
-// Apply applies it to each number.
+// Apply applies ReLU element-wise.
 func (ReLU) Apply(b *Builder, x Value) Value { return b.Op(op.ReLU{}, x) }
 
-// GELU is x times the probability that a normal variable is below it, or with Tanh an
-// approximation of it (Hendrycks and Gimpel 2016).
+// GELU is the Gaussian error linear unit, x·Φ(x), where Φ is the standard normal CDF (Hendrycks and Gimpel 2016).
+// If Tanh is set, it uses the tanh approximation.
 type GELU struct{ Tanh bool }
 
-// Apply applies it to each number.
+// Apply applies GELU element-wise.
 func (l GELU) Apply(b *Builder, x Value) Value { return b.Op(op.GELU{Tanh: l.Tanh}, x) }
 
-// SiLU is x times its sigmoid.
+// SiLU is the sigmoid linear unit, x·sigmoid(x).
 type SiLU struct{}
 
-// Apply applies it to each number.
+// Apply applies SiLU element-wise.
 func (SiLU) Apply(b *Builder, x Value) Value { return b.Op(op.SiLU{}, x) }
 
 // Tanh is the hyperbolic tangent.
 type Tanh struct{}
 
-// Apply applies it to each number.
+// Apply applies tanh element-wise.
 func (Tanh) Apply(b *Builder, x Value) Value { return b.Op(op.Tanh{}, x) }
 
-// Sigmoid is 1 / (1 + e⁻ˣ).
+// Sigmoid is the logistic function, 1 / (1 + e⁻ˣ).
 type Sigmoid struct{}
 
-// Apply applies it to each number.
+// Apply applies the sigmoid element-wise.
 func (Sigmoid) Apply(b *Builder, x Value) Value { return b.Op(op.Sigmoid{}, x) }

@@ -6,20 +6,21 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// MultiHeadAttention lets each place of a sequence, rows × places × width, look at the
-// others. Its parameters are qkv, which makes queries, keys and values in one product, and
-// out.
+// MultiHeadAttention is multi-head self-attention over an input of shape batch × sequence × width. It has two
+// Linear layers: qkv computes the queries, keys and values in one matrix multiplication, and out is the output
+// projection.
 type MultiHeadAttention struct {
 	Heads  int
-	Causal bool // places look at themselves and those before only
-	Init   Init // of qkv's weight; Normal(0.02) if nil
-	Out    Init // of out's weight; Init if nil
+	Causal bool // each position attends only to itself and to earlier positions
+	Init   Init // initializer of qkv's weight; Normal(0.02) if nil
+	Out    Init // initializer of out's weight; Init if nil
 }
 
-// Apply attends.
+// Apply applies self-attention to x.
 func (l MultiHeadAttention) Apply(b *Builder, x Value) Value {
 	if len(x.Shape) != 3 || l.Heads < 1 || x.Shape[2]%l.Heads != 0 {
-		return b.Fail("MultiHeadAttention wants rows × places × width, the width a multiple of its %d heads, and gets %v", l.Heads, x.Shape)
+		return b.Fail("MultiHeadAttention expects batch × sequence × width with a width divisible by its %d heads, got %v",
+			l.Heads, x.Shape)
 	}
 	width, initial := x.Shape[2], l.Init.or(Normal(0.02))
 	qkv := b.Apply("qkv", Linear{Out: 3 * width, Heads: l.Heads, Blocks: 3, Init: initial}, x)
@@ -27,20 +28,22 @@ func (l MultiHeadAttention) Apply(b *Builder, x Value) Value {
 	return b.Apply("out", Linear{Out: width, Init: l.Out.or(initial)}, y)
 }
 
-// TransformerBlock is attention and two Linear layers, each after a LayerNorm and inside a
-// Residual, as in GPT-2 (Radford et al. 2019).
+// TransformerBlock is a pre-norm transformer block, as in GPT-2 (Radford et al. 2019). It applies self-attention
+// and then a two-layer MLP. Each of the two has a LayerNorm in front of it and a residual connection around it.
 type TransformerBlock struct {
 	Heads   int
-	Hidden  int     // units between the Linear layers; 0 means 4 × width
-	Causal  bool    // places look at themselves and those before only
-	Dropout float32 // of what is added
-	Depth   int     // blocks in the network: initial weights of what is added are divided by √(2·Depth); 0 means 1
+	Hidden  int     // hidden size of the MLP; 0 means 4 × width
+	Causal  bool    // each position attends only to itself and to earlier positions
+	Dropout float32 // dropout probability at the end of each residual branch
+	// Depth is the number of blocks in the network; 0 means 1. The initial weights of the last layer of each
+	// residual branch are divided by √(2·Depth).
+	Depth int
 }
 
-// Apply applies both parts.
+// Apply applies the attention and the MLP to x.
 func (l TransformerBlock) Apply(b *Builder, x Value) Value {
 	if len(x.Shape) != 3 {
-		return b.Fail("TransformerBlock wants rows × places × width, and gets %v", x.Shape)
+		return b.Fail("TransformerBlock expects batch × sequence × width, got %v", x.Shape)
 	}
 	width, hidden := x.Shape[2], l.Hidden
 	if hidden == 0 {

@@ -7,33 +7,34 @@ import (
 	"strings"
 )
 
-// Base is a model that exists. A tensor's name finds its initial value there, and both must have the
-// same tensors: Build lists all that are missing, left over or of another shape.
+// A Base is a pretrained model from which a network takes its initial weights. Tensors are matched by name, and the
+// network and the Base must have the same tensors. Otherwise Build returns an error that lists the missing,
+// unexpected and misshapen ones.
 //
-// What is frozen stays in the memory of Weights. It is not sent to other ranks, and not in checkpoints.
+// Frozen tensors stay in the memory of Weights. They are neither sent to other ranks nor saved in checkpoints.
 type Base struct {
 	Weights Weights
-	Head    []string // layers that are trained beside adapters
-	New     []string // layers that start from their Init where Weights lack them, or have another shape
-	Frozen  bool     // nothing is trained, not even adapters
-	Notice  string   // what the user should know about these weights, if anything; a job logs it once
+	Head    []string // layers that are fully trained in addition to the adapters
+	New     []string // layers that use their Init if Weights lacks them or has a different shape
+	Frozen  bool     // freezes all tensors, including adapters
+	Notice  string   // optional message about these weights, which a job logs once
 }
 
-// Weights are named tensors that never change.
+// Weights is a read-only set of named tensors, like a PyTorch state dict.
 type Weights interface {
-	// Shapes has all tensors. Callers don't change it.
+	// Shapes returns the shape of every tensor, by name. Callers must not modify the map.
 	Shapes() map[string]Shape
-	// Read copies the numbers of one of them.
+	// Read copies the values of the named tensor into to.
 	Read(name string, to []float32)
-	// Share gives them without a copy, in memory that must not be written. If half is set they
-	// are bfloat16, two in each float32.
+	// Share returns the values of the named tensor without copying them. The memory must not be written. If half is
+	// true, the values are bfloat16, packed two per float32.
 	Share(name string) (x []float32, half bool, err error)
-	// Digest tells these weights from all others.
+	// Digest returns a checksum that identifies these weights.
 	Digest() (string, error)
 }
 
-// start is how a description goes along with its Base, which may be nil.
-type start struct {
+// baseMatcher matches a network's tensors with those of its Base while the network is built. The Base may be nil.
+type baseMatcher struct {
 	*Base
 	adapted            bool
 	shapes             map[string]Shape
@@ -41,16 +42,17 @@ type start struct {
 	missing, misshapen []string
 }
 
-func startOf(n Net) start {
+func newBaseMatcher(n Net) baseMatcher {
 	if n.Base == nil {
-		return start{}
+		return baseMatcher{}
 	}
 	shapes := n.Base.Weights.Shapes()
-	return start{Base: n.Base, adapted: len(n.Adapters) > 0, shapes: shapes, unused: maps.Clone(shapes)}
+	return baseMatcher{Base: n.Base, adapted: len(n.Adapters) > 0, shapes: shapes, unused: maps.Clone(shapes)}
 }
 
-// has reports whether the base has a tensor, and notes where it should and doesn't.
-func (s *start) has(name string, want Shape) bool {
+// has reports whether the Base has a tensor with this name and shape. If not, and the tensor is required, has
+// records the mismatch.
+func (s *baseMatcher) has(name string, want Shape) bool {
 	if s.Base == nil {
 		return false
 	}
@@ -61,57 +63,58 @@ func (s *start) has(name string, want Shape) bool {
 		return true
 	case !s.Frozen && (within(s.New, name) || !ok && isAdapter(name)):
 	case ok:
-		s.misshapen = append(s.misshapen, fmt.Sprintf("%s is %s and not %s", name, got.By(), want.By()))
+		s.misshapen = append(s.misshapen, fmt.Sprintf("%s has shape %s, want %s", name, got.By(), want.By()))
 	default:
 		s.missing = append(s.missing, name)
 	}
 	return false
 }
 
-// keeps reports whether a tensor is frozen.
-func (s *start) keeps(name string) bool {
+// freezes reports whether the named tensor is frozen.
+func (s *baseMatcher) freezes(name string) bool {
 	return s.Base != nil && (s.Frozen || s.adapted && !within(s.Head, name) && !isAdapter(name))
 }
 
-func (s *start) differences() error {
+func (s *baseMatcher) differences() error {
 	var found []string
 	if len(s.missing) > 0 {
-		found = append(found, "they lack "+some(s.missing))
+		found = append(found, "missing tensors: "+abbreviate(s.missing))
 	}
 	if len(s.unused) > 0 {
-		found = append(found, "the network has no place for "+some(slices.Sorted(maps.Keys(s.unused))))
+		found = append(found, "unexpected tensors: "+abbreviate(slices.Sorted(maps.Keys(s.unused))))
 	}
 	if len(s.misshapen) > 0 {
-		found = append(found, some(s.misshapen))
+		found = append(found, abbreviate(s.misshapen))
 	}
 	if found == nil {
 		return nil
 	}
-	return fmt.Errorf("the weights are another network's: %s", strings.Join(found, "; "))
+	return fmt.Errorf("the pretrained weights do not match the network: %s", strings.Join(found, "; "))
 }
 
-// stored is a frozen tensor of the base. A Backend with a method Stored is told how to get its values: the
-// base's own memory, or a copy of this part where that is not one run of it.
+// stored declares a frozen tensor of the Base. A Backend with a Stored method receives a function that loads the
+// values. That function returns the Base's own memory where possible, and a copy if the values need conversion or
+// the local shard is not contiguous.
 func (b *Builder) stored(name string, s Shape, takesHalf bool, l layout) matrix {
 	to, ok := b.to.(interface {
 		Stored(name string, s Shape, values func() []float32) (any, error)
 	})
 	if !ok {
-		return matrix{Value: b.piece(Constant, name, s, l, func(to []float32) { b.start.Weights.Read(name, to) }), whole: s}
+		return matrix{Value: b.declareShard(Constant, name, s, l, func(to []float32) { b.base.Weights.Read(name, to) }), whole: s}
 	}
-	x, half, err := b.start.Weights.Share(name)
+	x, half, err := b.base.Weights.Share(name)
 	if err != nil {
 		b.Fail("%w", err)
 	}
 	whole, c := s, b.cut(l, s)
-	pairs := half && takesHalf && (l.axis == 0 || c.Length()%2+c.From%2+c.To%2 == 0) // no part begins or ends within one
+	pairs := half && takesHalf && (l.axis == 0 || c.Length()%2+c.From%2+c.To%2 == 0) // no shard boundary may split a bfloat16 pair
 	if pairs {
 		whole = Shape{s[0], s[1] / 2}
 		if c.Axis == 1 {
 			c.From, c.To = c.From/2, c.To/2
 		}
 	}
-	own, weights := whole, b.start.Weights
+	own, weights := whole, b.base.Weights
 	if l.divided() {
 		c.Whole = whole
 		own = c.Shape()
@@ -130,16 +133,16 @@ func (b *Builder) stored(name string, s Shape, takesHalf bool, l layout) matrix 
 		}
 		return c.Take(all)
 	})
-	return matrix{b.value(own, of, err).partOf(whole, l), s, pairs}
+	return matrix{b.value(own, of, err).shardOf(whole, l), s, pairs}
 }
 
-// within reports whether name is one of layers, or in one.
+// within reports whether name is one of layers or is nested in one of them.
 func within(layers []string, name string) bool {
 	return slices.ContainsFunc(layers, func(layer string) bool { return name == layer || strings.HasPrefix(name, layer+".") })
 }
 
-// some lists the first few of many, so that an error stays a line.
-func some(all []string) string {
+// abbreviate joins the first few items of all, so that an error message fits on one line.
+func abbreviate(all []string) string {
 	const few = 6
 	if len(all) <= few {
 		return strings.Join(all, ", ")

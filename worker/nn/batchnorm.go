@@ -6,22 +6,23 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// BatchNorm2D normalises each channel of rows × channels × height × width over the batch,
-// then multiplies it by a weight and adds a bias (Ioffe and Szegedy 2015). In evaluation it
-// uses running statistics, which follow those of the whole batch: each rank normalises its
-// own share, and the statistics are summed over the ranks beside the gradients. With
-// Net.SyncBatchNorm each rank's share is normalised by the whole batch's mean and variance.
+// BatchNorm2D applies batch normalization to each channel of a batch × channels × height × width input, followed by
+// a learned weight and bias (Ioffe and Szegedy 2015).
+//
+// In training, each rank normalizes with the statistics of its local batch, or with those of the global batch if
+// Net.SyncBatchNorm is set. Evaluation uses the running statistics. These always track the global batch, because
+// the batch statistics are all-reduced along with the gradients.
 type BatchNorm2D struct {
 	Eps      float32 // added to the variance; 0 means 1e-5
-	Momentum float64 // how much of a step's statistics goes into the running ones; 0 means 0.1
+	Momentum float64 // weight of each step's statistics in the running statistics; 0 means 0.1
 
 	relu bool
 }
 
-// Apply normalises.
+// Apply normalizes x.
 func (l BatchNorm2D) Apply(b *Builder, x Value) Value {
 	if len(x.Shape) != 4 {
-		return b.Fail("BatchNorm2D wants rows × channels × height × width, and gets %v", x.Shape)
+		return b.Fail("BatchNorm2D expects batch × channels × height × width, got %v", x.Shape)
 	}
 	channels, pixels, momentum := x.Shape[1], x.Shape[2:].Size(), l.Momentum
 	if momentum == 0 {
@@ -43,7 +44,7 @@ func (l BatchNorm2D) Apply(b *Builder, x Value) Value {
 	return b.Op(op.BatchNorm{Eps: l.Eps, ReLU: l.relu, Sync: b.sync}, x, mask, moments, weight, bias, mean, variance)
 }
 
-// frozen normalises by the running statistics, in training too.
+// frozen normalizes x with the running statistics, even in training.
 func (l BatchNorm2D) frozen(b *Builder, x, weight, bias, mean, variance Value) Value {
 	eps := b.Constant("eps", func(to []float32) { to[0] = cmp.Or(l.Eps, 1e-5) }, 1)
 	deviation := b.Op(op.Pointwise{F: "sqrt"}, b.Op(op.Pairwise{F: "+"}, variance, eps))

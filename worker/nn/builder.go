@@ -8,71 +8,75 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// Value is a tensor of the network that is being described.
+// A Value is a symbolic tensor in the network that is being built.
 type Value struct {
-	Shape Shape // with the rows of a batch in front, unless it is a parameter
-	Of    any   // the backend's own
+	Shape Shape // the first dimension is the batch, except for parameters
+	Of    any   // the backend's handle for the tensor
 
-	layout layout // across the parts of a divided model
-	has    Shape  // of this part, if it is divided
+	layout     layout // how the value is sharded under tensor parallelism
+	localShape Shape  // shape of the local shard, if the value is sharded
 }
 
-// Backend is what a network is described to: a gorgonia graph, a table of shapes, a file. It
-// gets a tensor or an operator at a time, operands before what uses them. One with a method
-// Part() (part, parts int) gets that part of a divided network, in the shapes that the part has.
+// A Backend receives the description of a network and turns it into something else, such as a gorgonia graph, a
+// table of shapes or a file. It receives one tensor or operator at a time, in topological order.
+//
+// A Backend with the method Part() (part, parts int) receives only that tensor-parallel shard of the network, with
+// the shard's local shapes.
 type Backend interface {
-	// Tensor is one that no operator makes. The initial values of a Param or State depend on
-	// the network's seed and the name only.
+	// Tensor declares a leaf tensor, which no operator computes, and returns its handle. The initial values of a
+	// Param or State depend only on the network's seed and the tensor's name.
 	Tensor(k Kind, name string, shape Shape, initial func(to []float32)) (any, error)
-	// Op is an operator's result, which has the given shape.
+	// Op declares an operator whose result has the given shape, and returns the result's handle.
 	Op(o op.Op, shape Shape, operands []Value) (any, error)
-	// Learn has states follow what is seen of the batches that are trained with: seen is a sum
-	// over the rows.
+	// Learn declares that u updates states from the batch statistics in seen during training. The value seen is a
+	// sum over the rows of the batch.
 	Learn(seen Value, states []Value, u Update) error
 }
 
-// Kind says what a tensor is for.
+// Kind is the role of a leaf tensor.
 type Kind uint8
 
 // The kinds of tensors.
 const (
-	Input    Kind = iota // where a batch goes
-	Mask                 // one weight a row: 1 for a sample, 0 for padding
-	Param                // trained
-	State                // learnt from what is seen, without gradients
+	Input    Kind = iota // receives the data of a batch
+	Mask                 // one weight per row: 1 for a sample, 0 for padding
+	Param                // trainable parameter
+	State                // buffer that is updated from batch statistics, without gradients
 	Constant             // never changes
 )
 
-// Update changes states by what all ranks have seen in a step, summed over so many samples.
+// An Update updates states after a training step. The argument sum holds the batch statistics summed over all
+// ranks, and samples is the number of samples that they cover.
 type Update func(states [][]float32, sum []float32, samples int)
 
-// Builder is what a layer describes itself to.
+// A Builder is passed to Layer.Apply. The layer uses it to declare its parameters and operators.
 type Builder struct {
 	*description
 	path string
 }
 
-// description is what the builders of a network's layers share.
+// description is the state shared by the builders of all layers of a network.
 type description struct {
 	to       Backend
 	seed     uint64
 	rows     int
-	sample   Value             // the network's input, in which layers find padding
-	sync     bool              // batch norms are those of all ranks' rows
-	names    map[string]bool   // of the parameters, states and dropouts so far
-	tables   map[string]matrix // of embeddings, for the heads that are tied to them
-	start    start
+	sample   Value             // the network's input, which layers inspect to detect padding
+	sync     bool              // batch norms use the statistics of the global batch
+	names    map[string]bool   // names already taken by parameters, states and dropouts
+	tables   map[string]matrix // embedding tables by name, for tied output layers
+	base     baseMatcher
 	adapters adapters
 
-	part, parts int                // of a divided model
-	cuts        map[string]cut.Cut // of its divided tensors
-	uncut       []string           // layers that stay whole
+	part, parts int                // tensor-parallel shard index and degree
+	cuts        map[string]cut.Cut // local shard of each sharded tensor
+	uncut       []string           // layers that are replicated on all shards
 }
 
-// failure is how the first error ends a description. Only Build sees it.
+// failure is the panic value with which Fail aborts a build. Build recovers it.
 type failure struct{ error }
 
-// Fail ends the description with an error that names the layer.
+// Fail aborts the build with an error that names the current layer. It does not return: Net.Build returns the
+// error.
 func (b *Builder) Fail(format string, args ...any) Value {
 	err := fmt.Errorf(format, args...)
 	if b.path != "" {
@@ -81,7 +85,7 @@ func (b *Builder) Fail(format string, args ...any) Value {
 	panic(failure{err})
 }
 
-// Apply applies l, whose parameters' names begin with name.
+// Apply applies the sublayer l to x. The names of l's parameters are prefixed with name.
 func (b *Builder) Apply(name string, l Layer, x Value) Value {
 	inner := *b
 	inner.path = b.name(name)
@@ -95,42 +99,41 @@ func (b *Builder) Apply(name string, l Layer, x Value) Value {
 	return y
 }
 
-// watcher is a Backend that wants to know which layers there are, inner ones before those
-// that consist of them.
+// A watcher is a Backend that is notified of each layer. A layer is reported after its sublayers.
 type watcher interface {
 	applied(path string, l Layer, out Shape)
 }
 
-// Path is the layer's name, with those of the layers that it is in.
+// Path returns the dotted name of the current layer, including the names of the enclosing layers.
 func (b *Builder) Path() string { return b.path }
 
-// Rows is how many rows a batch has.
+// Rows returns the batch size.
 func (b *Builder) Rows() int { return b.rows }
 
-// Param is a trained tensor of the layer.
+// Param declares a trainable parameter of the layer.
 func (b *Builder) Param(name string, initial Init, shape ...int) Value {
 	return b.own(Param, name, initial, shape)
 }
 
-// State is a tensor of the layer that is not trained. Learn says what changes it.
+// State declares a tensor of the layer that gets no gradient, like a PyTorch buffer. Use Learn to update it.
 func (b *Builder) State(name string, initial Init, shape ...int) Value {
 	return b.own(State, name, initial, shape)
 }
 
-// Frozen says whether a tensor of the layer stays as it is while the network is trained.
+// Frozen reports whether the layer's named tensor stays unchanged during training.
 func (b *Builder) Frozen(name string) bool {
 	f, ok := b.to.(interface{ Frozen(name string) bool })
-	return ok && f.Frozen(b.name(name)) || b.start.keeps(b.name(name))
+	return ok && f.Frozen(b.name(name)) || b.base.freezes(b.name(name))
 }
 
 func (b *Builder) own(k Kind, name string, initial Init, s Shape) Value {
 	return b.tensor(k, name, initial, s, false, layout{}).Value
 }
 
-// matrix is the weight of a Linear or an Embedding, which may be bfloat16 where it is frozen.
+// matrix is the weight of a Linear or an Embedding. A frozen one may be stored as bfloat16.
 type matrix struct {
 	Value
-	whole Shape // where half is set, Value.Shape counts pairs
+	whole Shape // the logical shape; if half is set, Value.Shape counts bfloat16 pairs
 	half  bool
 }
 
@@ -145,26 +148,26 @@ func (b *Builder) tensor(k Kind, name string, initial Init, s Shape, takesHalf b
 		b.Fail("parameter %s would have shape %v: every dimension must be at least 1", name, s)
 	}
 	if !l.divided() {
-		b.noteWhole(name, s)
+		b.noteReplicated(name, s)
 	}
 	fill := func(to []float32) { initial(Random(b.seed, full), s, to) }
-	if b.start.has(full, s) {
+	if b.base.has(full, s) {
 		if b.Frozen(name) {
 			return b.stored(full, s, takesHalf, l)
 		}
-		fill = func(to []float32) { b.start.Weights.Read(full, to) }
+		fill = func(to []float32) { b.base.Weights.Read(full, to) }
 	}
-	return matrix{Value: b.piece(k, full, s, l, fill), whole: s}
+	return matrix{Value: b.declareShard(k, full, s, l, fill), whole: s}
 }
 
-// Constant is a tensor of the layer that never changes, and is not saved.
+// Constant declares a tensor of the layer that never changes and is not saved.
 func (b *Builder) Constant(name string, fill func(to []float32), shape ...int) Value {
 	of, err := b.to.Tensor(Constant, b.name(name), shape, fill)
 	return b.value(shape, of, err)
 }
 
-// Places is rows × length: each token's place in its sequence, 0, 1, 2 and so on. A Backend that
-// continues sequences gives its own, by a method Places(Shape) (any, error).
+// Places returns the position IDs 0, 1, 2, … of the tokens, with shape batch × length. A Backend that decodes
+// incrementally can supply its own positions with the method Places(Shape) (any, error).
 func (b *Builder) Places(length int) Value {
 	s := Shape{b.rows, length}
 	if own, ok := b.to.(interface{ Places(Shape) (any, error) }); ok {
@@ -178,36 +181,37 @@ func (b *Builder) Places(length int) Value {
 	}, s...)
 }
 
-// claim takes a name, from which initial values or random bits follow, for one layer.
+// claim reserves a name for one layer. Names must be unique because they seed initial values and dropout masks.
 func (b *Builder) claim(full string) {
 	if b.names[full] {
-		b.Fail("%s exists twice: give one of the layers another Name", full)
+		b.Fail("duplicate name %s: give one of the layers a different Name", full)
 	}
 	b.names[full] = true
 }
 
-// Learn has states follow seen, a sum over the rows of the batches that are trained with. No
-// gradient flows there.
+// Learn declares that u updates states from seen after each training step. The value seen must be a sum over the
+// rows of the batch. No gradient flows through it.
 func (b *Builder) Learn(seen Value, u Update, states ...Value) {
 	if err := b.to.Learn(b.Gather(seen), states, u); err != nil {
 		b.Fail("%w", err)
 	}
 }
 
-// Mask is one weight a row: 1 for a sample, 0 for padding. What looks at other rows needs it.
+// Mask returns one weight per row of the batch: 1 for a sample, 0 for padding. Layers that combine rows, such as
+// batch norms, need it to ignore padding.
 func (b *Builder) Mask() Value {
 	s := Shape{b.rows}
 	of, err := b.to.Tensor(Mask, "mask", s, nil)
 	return b.value(s, of, err)
 }
 
-// Op is the result of an operator. In a divided model it stays in parts where there is a rule for the
-// operator. Else its operands are gathered, which is slower and computes the same.
+// Op applies an operator and returns its result. Under tensor parallelism the result stays sharded if the operator
+// has a sharding rule. Otherwise Op gathers the operands first, which is slower but gives the same result.
 func (b *Builder) Op(o op.Op, operands ...Value) Value {
 	if !layoutOf(operands).divided() {
 		return b.emit(o, operands...)
 	}
-	if y, ok := b.inParts(o, b.shape(o, operands), operands); ok {
+	if y, ok := b.applySharded(o, b.shape(o, operands), operands); ok {
 		return y
 	}
 	operands = slices.Clone(operands)
@@ -217,14 +221,14 @@ func (b *Builder) Op(o op.Op, operands ...Value) Value {
 	return b.emit(o, operands...)
 }
 
-// emit hands the backend an operator, none of whose operands is divided.
+// emit passes an operator to the backend. None of the operands may be sharded.
 func (b *Builder) emit(o op.Op, operands ...Value) Value {
 	s := b.shape(o, operands)
 	of, err := b.to.Op(o, s, operands)
 	return b.value(s, of, err)
 }
 
-// shape is that of an operator's result.
+// shape returns the shape of an operator's result.
 func (b *Builder) shape(o op.Op, operands []Value) Shape {
 	shapes := make([]Shape, len(operands))
 	for i, v := range operands {

@@ -2,25 +2,25 @@ package nn
 
 import "github.com/gorun-ml/gorun/worker/op"
 
-// Conv2D slides filters over images, rows × channels × height × width. The weight is out ×
-// in/groups × height × width, as torch's.
+// Conv2D is a 2D convolution over an input of shape batch × channels × height × width. The weight has shape out ×
+// in/groups × height × width, as in PyTorch.
 type Conv2D struct {
-	Out      int  // channels
-	Kernel   int  // height and width of a filter
+	Out      int  // number of output channels
+	Kernel   int  // kernel height and width
 	Stride   int  // 0 means 1
-	Padding  int  // zeros at each edge
+	Padding  int  // zero padding on each side
 	Dilation int  // 0 means 1
 	Groups   int  // 0 means 1
-	NoBias   bool // leaves the bias out, as before a batch norm
-	Init     Init // of the weight; HeNormal if nil
+	NoBias   bool // omits the bias, as is usual before a batch norm
+	Init     Init // weight initializer; HeNormal if nil
 
 	relu bool
 }
 
-// Apply convolves.
+// Apply applies the convolution to x.
 func (l Conv2D) Apply(b *Builder, x Value) Value {
 	if len(x.Shape) != 4 {
-		return b.Fail("Conv2D wants rows × channels × height × width, and gets %v", x.Shape)
+		return b.Fail("Conv2D expects batch × channels × height × width, got %v", x.Shape)
 	}
 	groups := max(l.Groups, 1)
 	if x.Shape[1]%groups != 0 {
@@ -43,5 +43,5 @@ func (l Conv2D) withReLU() Layer {
 
 func (l Conv2D) endsInReLU() bool { return l.relu }
 
-// both is n for height and width.
+// both returns n for both height and width.
 func both(n int) [2]int { return [2]int{n, n} }

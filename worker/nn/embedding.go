@@ -2,22 +2,23 @@ package nn
 
 import "github.com/gorun-ml/gorun/worker/op"
 
-// Embedding looks up a row of a table for each number: rows × … becomes rows × … × Width. In a
-// divided model each part has some of the rows, unless the table is Sparse.
+// Embedding looks up a row of an embedding table for each ID. An input of shape batch × … gives an output of shape
+// batch × … × Width. Under tensor parallelism the table is sharded by rows, unless it is Sparse.
 type Embedding struct {
-	Vocabulary int  // numbers go from 0 to Vocabulary-1
-	Width      int  // of a row of the table
-	Init       Init // of the table; Normal(1) if nil, as torch's
+	Vocabulary int  // number of rows; IDs range from 0 to Vocabulary-1
+	Width      int  // embedding dimension
+	Init       Init // table initializer; Normal(1) if nil, as in PyTorch
 
-	// Sparse has a step send, clip and optimise only the rows that it has looked up. It is for
-	// large tables, which nothing else may use.
+	// Sparse enables sparse gradients: a step communicates, clips and updates only the rows that it looked up. It
+	// is meant for large tables. No other layer may use a sparse table.
 	Sparse bool
-	// Divided is Sparse for a table that is too large for one rank: the ranks divide its rows and their
-	// moments among them. It has at most 2²⁴ rows, and the numbers must follow from the input alone.
+	// Divided is like Sparse, but also shards the table's rows and their optimizer state across the ranks. It is
+	// meant for tables that are too large for one rank. The table can have at most 2²⁴ rows, and the IDs must be
+	// computed from the network's input alone.
 	Divided bool
 }
 
-// Apply looks up.
+// Apply looks up the IDs in x.
 func (l Embedding) Apply(b *Builder, x Value) Value {
 	if rows, ok := l.divide(b, x); ok {
 		return rows
@@ -34,15 +35,15 @@ func (l Embedding) Apply(b *Builder, x Value) Value {
 	return b.Op(op.Embedding{Sparse: l.Sparse, Half: table.half}, table.Value, x)
 }
 
-// Position adds to each place of a sequence, rows × places × width, numbers of its own.
+// Position adds a learned position embedding to an input of shape batch × sequence × width.
 type Position struct {
 	Init Init // Normal(0.02) if nil
 }
 
-// Apply adds.
+// Apply adds the position embedding to x.
 func (l Position) Apply(b *Builder, x Value) Value {
 	if len(x.Shape) != 3 {
-		return b.Fail("Position wants rows × places × width, and gets %v", x.Shape)
+		return b.Fail("Position expects batch × sequence × width, got %v", x.Shape)
 	}
 	return b.Op(op.Add{}, x, b.Part("weight", l.Init.or(Normal(0.02)), Division{Axis: 1}, x.Shape[1:]...))
 }

@@ -5,21 +5,23 @@ import (
 	"slices"
 )
 
-// mostTableRows is as far as float32, the type of inputs, counts by ones.
-const mostTableRows = 1 << 24
+// maxTableRows limits the size of a row-sharded table. IDs are float32, which represents integers exactly up to
+// 2²⁴.
+const maxTableRows = 1 << 24
 
-// runNumbers is about how many initial values of a divided table are in memory at once.
-const runNumbers = 1 << 16
+// initBlockSize is the approximate number of initial values of a row-sharded table that are in memory at one time.
+const initBlockSize = 1 << 16
 
-// divider is a Backend that leaves a table to the ranks. Divided returns the rows that ids look up.
-// Initial yields the table's values in order, in memory that it uses again.
-type divider interface {
+// A tableSharder is a Backend that supports row-sharded embedding tables. Divided returns the rows that ids select.
+// Its argument initial yields the table's initial values in order, and reuses its buffer.
+type tableSharder interface {
 	Divided(name string, table Shape, initial iter.Seq[[]float32], ids Value) (any, error)
 }
 
-// divide describes a Divided table. To other backends, such as an export, it is a whole one: ok is false.
+// divide declares a row-sharded table. It returns ok = false if the table is not Divided, or if the backend (an
+// exporter, for example) needs an ordinary table.
 func (l Embedding) divide(b *Builder, ids Value) (rows Value, ok bool) {
-	to, ok := b.to.(divider)
+	to, ok := b.to.(tableSharder)
 	if !l.Divided || !ok {
 		return Value{}, false
 	}
@@ -28,14 +30,15 @@ func (l Embedding) divide(b *Builder, ids Value) (rows Value, ok bool) {
 	switch {
 	case l.Vocabulary < 1 || l.Width < 1:
 		b.Fail("parameter weight would have shape %v: every dimension must be at least 1", table)
-	case l.Vocabulary > mostTableRows:
-		b.Fail("a Divided table has at most %d rows, as far as float32 inputs count, and this one has %d: make several tables of it", mostTableRows, l.Vocabulary)
+	case l.Vocabulary > maxTableRows:
+		b.Fail("a Divided table can have at most %d rows because IDs are float32, and this one has %d: "+
+			"split it into several tables", maxTableRows, l.Vocabulary)
 	case b.Frozen("weight"):
-		b.Fail("a Divided table can't be frozen: leave Divided out, or train the table")
+		b.Fail("a Divided table can't be frozen: unset Divided, or train the table")
 	}
 	initial := l.Init.or(Normal(1)).runs(b.seed, name, table)
-	if b.start.has(name, table) {
-		weights := b.start.Weights
+	if b.base.has(name, table) {
+		weights := b.base.Weights
 		initial = func(yield func([]float32) bool) {
 			whole := make([]float32, table.Size())
 			weights.Read(name, whole)
@@ -46,11 +49,12 @@ func (l Embedding) divide(b *Builder, ids Value) (rows Value, ok bool) {
 	return b.value(append(slices.Clone(ids.Shape), l.Width), of, err), true
 }
 
-// runs yields the values that initial gives a whole table, a run of rows at a time where it allows that.
+// runs yields the initial values of a whole table. If the initializer allows it, runs yields a block of rows at a
+// time.
 func (initial Init) runs(seed uint64, name string, table Shape) iter.Seq[[]float32] {
 	return func(yield func([]float32) bool) {
-		run := make([]float32, max(runNumbers/table[1], 1)*table[1])
-		if table.Size() <= 2*len(run) || !initial.continues(table, len(run)) {
+		run := make([]float32, max(initBlockSize/table[1], 1)*table[1])
+		if table.Size() <= 2*len(run) || !initial.streamable(table, len(run)) {
 			run = make([]float32, table.Size())
 		}
 		random := Random(seed, name)
@@ -65,10 +69,10 @@ func (initial Init) runs(seed uint64, name string, table Shape) iter.Seq[[]float
 	}
 }
 
-// continues reports whether two calls for n numbers each give what one call gives for both. An Init that
-// goes by the numbers' places fails that, or panics.
-func (initial Init) continues(table Shape, n int) (ok bool) {
-	defer func() { _ = recover() }() // it gets the whole table then, and may panic again
+// streamable reports whether two calls for n values each give the same result as one call for 2n values. An Init
+// whose values depend on their indices fails this test or panics.
+func (initial Init) streamable(table Shape, n int) (ok bool) {
+	defer func() { _ = recover() }() // the Init is then called with the whole table, and may panic again
 	once, twice := make([]float32, 2*n), make([]float32, 2*n)
 	initial(Random(0, ""), table, once)
 	random := Random(0, "")

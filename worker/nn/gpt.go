@@ -1,7 +1,7 @@
 package nn
 
-// GPT is a transformer that tells for each place of a sequence what comes next, as GPT-2
-// (Radford et al. 2019): tokens in, one number for each word of the vocabulary out.
+// GPT is a decoder-only transformer language model like GPT-2 (Radford et al. 2019). It takes token IDs and returns
+// the next-token logits for every position.
 type GPT struct {
 	Vocabulary int
 	Width      int
@@ -10,7 +10,7 @@ type GPT struct {
 	Dropout    float32
 }
 
-// Apply applies it to rows × places of tokens.
+// Apply applies the model to token IDs of shape batch × sequence.
 func (l GPT) Apply(b *Builder, x Value) Value {
 	blocks := make(Sequential, l.Blocks)
 	for i := range blocks {

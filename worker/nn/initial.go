@@ -6,18 +6,17 @@ import (
 	"math/rand/v2"
 )
 
-// Init fills in a parameter's initial values. The numbers that it draws depend on the
-// network's seed and the parameter's name only: they are the same on every rank and in every
-// run.
+// An Init is an initializer: it fills to with the initial values of a parameter. The random generator depends only
+// on the network's seed and the parameter's name, so the values are the same on every rank and in every run.
 type Init func(random *rand.Rand, shape Shape, to []float32)
 
-// Zeros starts with zeros, as biases do.
+// Zeros initializes a tensor with zeros. It is the initializer of biases.
 func Zeros(_ *rand.Rand, _ Shape, to []float32) { clear(to) }
 
-// Ones starts with ones, as gains do.
+// Ones initializes a tensor with ones. It is the initializer of normalization weights.
 func Ones(_ *rand.Rand, _ Shape, to []float32) { Fill(1)(nil, nil, to) }
 
-// Fill starts with one value everywhere.
+// Fill returns an Init that sets every element to x.
 func Fill(x float64) Init {
 	return func(_ *rand.Rand, _ Shape, to []float32) {
 		for i := range to {
@@ -26,21 +25,21 @@ func Fill(x float64) Init {
 	}
 }
 
-// HeNormal draws from a normal distribution of deviation √(2/in), for layers that end in a
-// ReLU (He et al. 2015).
+// HeNormal draws from a normal distribution with standard deviation √(2/fan-in). It suits layers that are followed
+// by a ReLU (He et al. 2015). PyTorch calls it kaiming_normal_.
 func HeNormal(random *rand.Rand, shape Shape, to []float32) {
 	in, _ := Fans(shape)
 	Normal(math.Sqrt(2/float64(in)))(random, shape, to)
 }
 
-// GlorotUniform draws from ±√(6/(in+out)), for layers without or with a symmetric activation
-// (Glorot and Bengio 2010).
+// GlorotUniform draws uniformly from ±√(6/(fan-in + fan-out)). It suits layers with a symmetric activation or none
+// (Glorot and Bengio 2010). PyTorch calls it xavier_uniform_.
 func GlorotUniform(random *rand.Rand, shape Shape, to []float32) {
 	in, out := Fans(shape)
 	uniform(math.Sqrt(6/float64(in+out)))(random, shape, to)
 }
 
-// uniform draws from ±limit.
+// uniform returns an Init that draws uniformly from ±limit.
 func uniform(limit float64) Init {
 	return func(random *rand.Rand, _ Shape, to []float32) {
 		for i := range to {
@@ -49,7 +48,7 @@ func uniform(limit float64) Init {
 	}
 }
 
-// Normal draws from a normal distribution of the given deviation.
+// Normal returns an Init that draws from a normal distribution with mean 0 and the given standard deviation.
 func Normal(deviation float64) Init {
 	return func(random *rand.Rand, _ Shape, to []float32) {
 		for i := range to {
@@ -58,8 +57,8 @@ func Normal(deviation float64) Init {
 	}
 }
 
-// Fans counts the connections of one unit. Matrices are in × out, filters are out × in ×
-// height × width.
+// Fans returns the fan-in and fan-out of a weight. Matrices have shape in × out, and convolution filters have shape
+// out × in × height × width.
 func Fans(shape Shape) (in, out int) {
 	switch len(shape) {
 	case 0:
@@ -73,14 +72,14 @@ func Fans(shape Shape) (in, out int) {
 	return shape[1] * field, shape[0] * field
 }
 
-// Random is what the initial values of a parameter are drawn from.
+// Random returns the generator for the initial values of the named parameter.
 func Random(seed uint64, name string) *rand.Rand {
 	h := fnv.New64a()
 	h.Write([]byte(name))
 	return rand.New(rand.NewPCG(seed, h.Sum64()))
 }
 
-// transposed is initial for a matrix that is out × in.
+// transposed adapts the initializer to a matrix that is stored as out × in.
 func (initial Init) transposed() Init {
 	return func(random *rand.Rand, shape Shape, to []float32) {
 		out, in := shape[0], shape[1]
@@ -92,7 +91,7 @@ func (initial Init) transposed() Init {
 	}
 }
 
-// or is initial, or what stands in for one that was not given.
+// or returns initial, or otherwise if initial is nil.
 func (initial Init) or(otherwise Init) Init {
 	if initial == nil {
 		return otherwise

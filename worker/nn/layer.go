@@ -2,28 +2,28 @@ package nn
 
 import "strconv"
 
-// Layer is a part of a network.
+// A Layer is a building block of a network, like a torch.nn.Module.
 type Layer interface {
-	// Apply says what the layer makes of x, whose first dimension is the rows of a batch. It
-	// handles no errors: the first ends the description.
+	// Apply declares the layer's computation on x and returns the result. The first dimension of x is the batch.
+	// Apply needs no error handling, because the first error aborts the build.
 	Apply(b *Builder, x Value) Value
 }
 
-// Func makes a layer of a function, for what is used in one place.
+// Func adapts an ordinary function to the Layer interface, which is convenient for one-off layers.
 type Func func(b *Builder, x Value) Value
 
 // Apply calls f.
 func (f Func) Apply(b *Builder, x Value) Value { return f(b, x) }
 
-// Sequential is layers one after the other. Each is named by its place, unless it has a Name.
-// An activation that the layer before it can do in the same pass is left to that.
+// Sequential applies layers in order. Each layer is named by its index, unless it is wrapped in Name. A ReLU is
+// fused into the preceding layer if that layer supports it.
 type Sequential []Layer
 
 // Apply applies the layers in order.
 func (s Sequential) Apply(b *Builder, x Value) Value {
 	for i := 0; i < len(s); i++ {
 		name, layer := unwrap(s[i], strconv.Itoa(i))
-		if f, ok := layer.(fusing); ok && i+1 < len(s) {
+		if f, ok := layer.(reluFuser); ok && i+1 < len(s) {
 			if _, next := unwrap(s[i+1], ""); next == Layer(ReLU{}) {
 				layer = f.withReLU()
 				i++
@@ -34,14 +34,14 @@ func (s Sequential) Apply(b *Builder, x Value) Value {
 	return x
 }
 
-// fusing is a layer that can end in a ReLU without another pass over its result.
-type fusing interface {
+// A reluFuser is a layer that can apply a ReLU without a second pass over its output.
+type reluFuser interface {
 	withReLU() Layer
 	endsInReLU() bool
 }
 
-// Name gives a layer a name of its own, from which those of its parameters follow:
-// Name("conv1", Conv2D{…}) has conv1.weight and conv1.bias.
+// Name gives a layer a name, which becomes the prefix of its parameters' names. For example, Name("conv1",
+// Conv2D{…}) has the parameters conv1.weight and conv1.bias.
 func Name(name string, l Layer) Layer { return named{name, l} }
 
 type named struct {

@@ -6,29 +6,30 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// Linear is x·weight + bias along the last dimension. The weight is in × out: torch's,
-// transposed.
+// Linear computes x·weight + bias over the last dimension. By default the weight has shape in × out, which is the
+// transpose of PyTorch's.
 //
-// In a divided model each part has some of the outputs. If x is divided already, each has the weights of
-// its own inputs instead, and the result is whole: two Linear layers in a row cost one sum.
+// Under tensor parallelism the layer is column-parallel: each shard computes some of the outputs. If x is already
+// sharded, the layer is row-parallel instead: each shard holds the weights for its own inputs, and the result is
+// replicated. Two consecutive Linear layers therefore cost one all-reduce.
 type Linear struct {
-	Out        int    // units
-	NoBias     bool   // leaves the bias out
-	Init       Init   // of the weight; HeNormal if nil
-	Transposed bool   // the weight is out × in, as torch's
-	Tied       string // the full name of an earlier Embedding's weight, which is this layer's too
+	Out        int    // number of output features
+	NoBias     bool   // omits the bias
+	Init       Init   // weight initializer; HeNormal if nil
+	Transposed bool   // stores the weight as out × in, as PyTorch does
+	Tied       string // full name of an earlier Embedding's weight to share (weight tying)
 
-	// Where the outputs go into an op.Attention, these keep its heads together in a divided model.
-	Heads  int // each block of the outputs has so many, or so many groups that share their keys
-	Blocks int // of the outputs: 3 for queries, keys and values in one product; 0 means 1
+	// If the output feeds an op.Attention, Heads and Blocks keep tensor parallelism from splitting a head.
+	Heads  int // heads per block of the output, or key-value groups in grouped-query attention
+	Blocks int // blocks in the output: 3 for a fused query, key and value projection; 0 means 1
 
 	relu bool
 }
 
-// Apply multiplies.
+// Apply applies the linear transformation to x.
 func (l Linear) Apply(b *Builder, x Value) Value {
 	if len(x.Shape) < 2 {
-		return b.Fail("Linear wants rows × … × in, and gets %v: use Flatten or an Embedding before it", x.Shape)
+		return b.Fail("Linear expects batch × … × in, got %v: use Flatten or an Embedding before it", x.Shape)
 	}
 	inputs, outputs := l.layouts(b, x)
 	w := l.weight(b, x.Shape[len(x.Shape)-1], inputs, outputs)
@@ -49,7 +50,7 @@ func (l Linear) Apply(b *Builder, x Value) Value {
 	return y
 }
 
-// layouts say how the layer's inputs or its outputs are divided, each as if it were axis 0.
+// layouts returns how the layer's input features and output features are sharded. Both layouts use axis 0.
 func (l Linear) layouts(b *Builder, x Value) (inputs, outputs layout) {
 	switch {
 	case l.Tied != "":
@@ -66,7 +67,8 @@ func (l Linear) weight(b *Builder, in int, inputs, outputs layout) matrix {
 	case l.Tied != "":
 		table, ok := b.tables[l.Tied]
 		if !ok || !table.whole.Equal(Shape{l.Out, in}) {
-			b.Fail("Linear is tied to %s, which is not the %d × %d weight of an earlier Embedding that is not Sparse", l.Tied, l.Out, in)
+			b.Fail("Linear is tied to %s, which is not the %d × %d weight of an earlier Embedding that is not Sparse",
+				l.Tied, l.Out, in)
 		}
 		return table
 	case l.Transposed:

@@ -12,45 +12,47 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// LoRA puts an adapter of low rank beside Linear layers (Hu et al. 2021):
+// LoRA adds low-rank adapters to Linear layers (Hu et al. 2021):
 //
 //	y = x·W + b + Alpha/Rank · (x·Aᵀ)·Bᵀ
 //
-// A is the layer's lora_A.weight, Rank × in. B is its lora_B.weight, out × Rank, and starts as zeros,
-// so that training starts from what the layer computes without. Names and shapes are PEFT's.
+// A is the layer's lora_A.weight, with shape Rank × in. B is its lora_B.weight, with shape out × Rank. B is
+// initialized with zeros, so the adapter has no effect at the start of training. The names and shapes match those
+// of Hugging Face PEFT.
 type LoRA struct {
 	Rank int
-	// Of is a regular expression for the ends of layers' names: "c_attn", "q_proj|v_proj". Empty means
-	// all Linear layers. Where several LoRAs fit a layer, the first counts.
+	// Of selects the target layers. It is a regular expression that must match the last components of a layer's
+	// name, such as "c_attn" or "q_proj|v_proj". If it is empty, all Linear layers are selected. If several LoRAs
+	// match a layer, the first one applies.
 	Of      string
 	Alpha   float64 // 0 means Rank
-	Dropout float32 // of what the adapter sees
+	Dropout float32 // dropout probability for the adapter's input
 }
 
-// The tensors of an adapter are named by its layer and these.
+// These suffixes are appended to a layer's name to form the names of its adapter's tensors.
 const (
 	AdapterA = ".lora_A.weight"
 	AdapterB = ".lora_B.weight"
 )
 
-// Adapted is a Linear layer with an adapter.
+// Adapted describes a Linear layer that has a LoRA adapter.
 type Adapted struct {
-	LoRA              // whose Alpha is not 0
-	Layer      string // the full name
-	Transposed bool   // its weight is out × in
+	LoRA              // the adapter's settings, with the default for Alpha filled in
+	Layer      string // the layer's full name
+	Transposed bool   // the layer's weight has shape out × in
 }
 
 func isAdapter(name string) bool {
 	return strings.HasSuffix(name, AdapterA) || strings.HasSuffix(name, AdapterB)
 }
 
-// adapters finds the layers that LoRAs are of.
+// adapters matches LoRA configurations with layers.
 type adapters struct {
 	all     []LoRA
 	of      []*regexp.Regexp
 	used    []bool
 	applied []Adapted
-	linear  []string // the last names of the layers that could have one
+	linear  []string // last name components of the eligible layers, for error messages
 }
 
 func adaptersOf(all []LoRA) (adapters, error) {
@@ -59,22 +61,23 @@ func adaptersOf(all []LoRA) (adapters, error) {
 		of, err := regexp.Compile(`(?:^|\.)(?:` + cmp.Or(l.Of, ".*") + `)$`)
 		switch {
 		case err != nil:
-			return a, fmt.Errorf("LoRA of %q: that is no regular expression: write names as in \"q_proj|v_proj\"", l.Of)
+			return a, fmt.Errorf("LoRA of %q: invalid regular expression: list layer names as in \"q_proj|v_proj\"", l.Of)
 		case l.Rank < 1:
 			return a, fmt.Errorf("LoRA of rank %d: want at least 1, such as 8", l.Rank)
 		case !(l.Alpha >= 0) || math.IsInf(l.Alpha, 0) || !(l.Dropout >= 0 && l.Dropout < 1):
-			return a, fmt.Errorf("LoRA with Alpha %v and Dropout %v: want an Alpha from 0, and a Dropout from 0 to below 1", l.Alpha, l.Dropout)
+			return a, fmt.Errorf("LoRA with Alpha %v and Dropout %v: want a finite Alpha >= 0 and a Dropout in [0, 1)", l.Alpha, l.Dropout)
 		}
 		a.of = append(a.of, of)
 	}
 	return a, nil
 }
 
-// adapter is the one of the layer that b describes. A tied head has none, because it could not be
-// merged without changing the embedding too. Nor has the Base's Head, which is trained whole.
+// adapter returns the adapter of the current layer, if it has one. A tied output layer has none, because merging
+// the adapter would also change the embedding. The layers in Base.Head have none either, because they are fully
+// trained.
 func (b *Builder) adapter(l Linear) (Adapted, bool) {
 	a := &b.adapters
-	if len(a.all) == 0 || l.Tied != "" || b.start.Base != nil && within(b.start.Head, b.path) {
+	if len(a.all) == 0 || l.Tied != "" || b.base.Base != nil && within(b.base.Head, b.path) {
 		return Adapted{}, false
 	}
 	if last := b.path[strings.LastIndex(b.path, ".")+1:]; !slices.Contains(a.linear, last) {
@@ -92,15 +95,16 @@ func (b *Builder) adapter(l Linear) (Adapted, bool) {
 	return Adapted{}, false
 }
 
-// unused refuses a LoRA that is of no layer, which is most likely mistyped.
+// unused returns an error if a LoRA matches no layer, which is most likely a typo.
 func (a *adapters) unused() error {
 	if i := slices.Index(a.used, false); i >= 0 {
-		return fmt.Errorf("LoRA of %q finds no layer: the Linear layers are called %s", a.all[i].Of, strings.Join(a.linear, ", "))
+		return fmt.Errorf("LoRA of %q matches no layer: the Linear layers are named %s", a.all[i].Of, strings.Join(a.linear, ", "))
 	}
 	return nil
 }
 
-// apply is what the adapter adds. A is divided as its layer's inputs are, and B as its outputs.
+// apply returns the term that the adapter adds to the layer's output. A is sharded like the layer's inputs, and B
+// like its outputs.
 func (a Adapted) apply(b *Builder, x Value, out int, inputs, outputs layout) Value {
 	in := x.Shape[len(x.Shape)-1]
 	if a.Rank > min(in, out) {
@@ -109,7 +113,7 @@ func (a Adapted) apply(b *Builder, x Value, out int, inputs, outputs layout) Val
 	if a.Dropout > 0 {
 		x = b.Apply("lora_dropout", Dropout{a.Dropout}, x)
 	}
-	uniform := func(random *rand.Rand, _ Shape, to []float32) { // as torch's Linear, and so PEFT
+	uniform := func(random *rand.Rand, _ Shape, to []float32) { // the initializer of PyTorch's Linear, which PEFT uses
 		for i := range to {
 			to[i] = float32((2*random.Float64() - 1) / math.Sqrt(float64(in)))
 		}
@@ -124,7 +128,7 @@ func (a Adapted) apply(b *Builder, x Value, out int, inputs, outputs layout) Val
 
 func (a Adapted) scale() float32 { return float32(a.Alpha / float64(a.Rank)) }
 
-// Merge adds to the layer's weight what the adapter's tensors add to its product.
+// Merge folds the adapter's tensors loraA and loraB into the layer's weight, in place.
 func (a Adapted) Merge(weight, loraA, loraB []float32) {
 	in, out := len(loraA)/a.Rank, len(loraB)/a.Rank
 	first, second := op.View{Shape: Shape{out, a.Rank}, Data: loraB}, op.View{Shape: Shape{a.Rank, in}, Data: loraA}
@@ -134,7 +138,7 @@ func (a Adapted) Merge(weight, loraA, loraB []float32) {
 	}
 	added, err := op.Run(product, first, second)
 	if err != nil {
-		panic(err) // both have Rank in common
+		panic(err) // cannot happen: the inner dimension of both is Rank
 	}
 	for i, x := range added.Data {
 		weight[i] += a.scale() * x

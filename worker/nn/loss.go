@@ -2,22 +2,21 @@ package nn
 
 import "github.com/gorun-ml/gorun/worker/op"
 
-// Loss is what training makes small.
+// A Loss is the objective that training minimizes.
 type Loss interface {
-	// Target is the shape of one sample's target, for a network whose output for one sample
-	// has the given shape.
+	// Target returns the shape of one sample's target, given the shape of the network's output for one sample.
 	Target(output Shape) Shape
-	// Apply is one number a row.
+	// Apply returns one loss value per row of the batch.
 	Apply(b *Builder, output, target Value) Value
 }
 
-// CrossEntropy is -log of the probability that softmax gives to the right class. Outputs are
-// … × classes; targets are class numbers, of which those below 0 don't count.
+// CrossEntropy is the softmax cross-entropy loss. The outputs are logits of shape … × classes. The targets are
+// class indices, and negative targets are ignored.
 type CrossEntropy struct {
-	OneHot bool // targets are … × classes instead, and sum to 1
+	OneHot bool // the targets are probabilities of shape … × classes, which sum to 1
 }
 
-// Target is a number for each row of outputs, or as many as there are outputs.
+// Target returns the output shape without its class dimension, or the full output shape if OneHot is set.
 func (l CrossEntropy) Target(output Shape) Shape {
 	if l.OneHot || len(output) == 0 {
 		return output
@@ -25,7 +24,7 @@ func (l CrossEntropy) Target(output Shape) Shape {
 	return output[:len(output)-1]
 }
 
-// Apply compares output with target.
+// Apply returns the loss of each row.
 func (l CrossEntropy) Apply(b *Builder, output, target Value) Value {
 	if l.OneHot {
 		return b.Op(op.CrossEntropy{}, output, target)
@@ -33,13 +32,13 @@ func (l CrossEntropy) Apply(b *Builder, output, target Value) Value {
 	return b.Op(op.CrossEntropyIndex{}, output, target)
 }
 
-// SquaredError is half the sum of the squares by which a row's outputs miss its targets.
+// SquaredError is half the sum of the squared differences between a row's outputs and its targets.
 type SquaredError struct{}
 
-// Target is the output's shape.
+// Target returns the output shape.
 func (SquaredError) Target(output Shape) Shape { return output }
 
-// Apply compares output with target.
+// Apply returns the loss of each row.
 func (SquaredError) Apply(b *Builder, output, target Value) Value {
 	return b.Op(op.SquaredError{}, output, target)
 }

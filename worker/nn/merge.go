@@ -6,19 +6,19 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// Weight is a parameter or a state of a network.
+// A Weight is a parameter or a state (buffer) of a network.
 type Weight struct {
 	Name  string
 	Shape Shape
-	Kind  Kind // Constant where it is frozen
-	// Read copies its numbers.
+	Kind  Kind // Constant for a frozen tensor of the Base
+	// Read copies the values into to.
 	Read func(to []float32)
 }
 
-// Weights lists the network's parameters and states with their initial values, and its adapters. It
-// takes no memory for their numbers.
+// Weights returns the network's parameters and states, and the layers that have adapters. It allocates no memory
+// for the values: Weight.Read produces the initial values on demand.
 func (n Net) Weights() ([]Weight, []Adapted, error) {
-	l := new(listing)
+	l := new(weightLister)
 	if n.Base != nil {
 		l.based = n.Base.Weights.Shapes()
 	}
@@ -26,8 +26,9 @@ func (n Net) Weights() ([]Weight, []Adapted, error) {
 	return l.weights, built.Adapted, err
 }
 
-// Merged is the network without its Base and Adapters, and the weights with which that computes what n
-// does after training: the frozen ones, the trained ones, and the adapters added to their layers'.
+// Merged returns the network without its Base and Adapters, together with the weights that make it equivalent to n
+// after training. These are the frozen weights and the trained weights, with each LoRA adapter merged into the
+// weight of its layer.
 func (n Net) Merged(trained map[string][]float32) (Net, []Weight, error) {
 	all, adapted, err := n.Weights()
 	if err != nil {
@@ -43,7 +44,8 @@ func (n Net) Merged(trained map[string][]float32) (Net, []Weight, error) {
 		case len(x) == w.Shape.Size():
 			all[i].Read = func(to []float32) { copy(to, x) }
 		case x != nil || n.Base == nil || !w.Shape.Equal(n.Base.Weights.Shapes()[w.Name]):
-			return Net{}, nil, fmt.Errorf("the network has %s of %s, and no such tensor was trained: is it another model's?", w.Name, w.Shape.By())
+			return Net{}, nil, fmt.Errorf("the trained weights have no tensor %s of shape %s: are they from a different model?",
+				w.Name, w.Shape.By())
 		}
 		byName[w.Name] = all[i]
 	}
@@ -64,26 +66,26 @@ func (n Net) Merged(trained map[string][]float32) (Net, []Weight, error) {
 	return n, merged, nil
 }
 
-// Numbers are a copy of the weight's.
+// Numbers returns a copy of the weight's values.
 func (w Weight) Numbers() []float32 {
 	x := make([]float32, w.Shape.Size())
 	w.Read(x)
 	return x
 }
 
-// listing is a Backend that only notes the weights.
-type listing struct {
+// weightLister is a Backend that records only the weights.
+type weightLister struct {
 	based   map[string]Shape
 	weights []Weight
 }
 
-func (l *listing) Tensor(k Kind, name string, s Shape, initial func([]float32)) (any, error) {
+func (l *weightLister) Tensor(k Kind, name string, s Shape, initial func([]float32)) (any, error) {
 	if _, based := l.based[name]; k == Param || k == State || k == Constant && based {
 		l.weights = append(l.weights, Weight{name, s, k, initial})
 	}
 	return nil, nil
 }
 
-func (l *listing) Op(op.Op, Shape, []Value) (any, error) { return nil, nil }
+func (l *weightLister) Op(op.Op, Shape, []Value) (any, error) { return nil, nil }
 
-func (l *listing) Learn(Value, []Value, Update) error { return nil }
+func (l *weightLister) Learn(Value, []Value, Update) error { return nil }

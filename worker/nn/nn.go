@@ -1,10 +1,26 @@
-// Package nn describes networks as layers, once: what trains them, writes them down or runs
-// them elsewhere is a Backend.
+// Package nn defines neural networks as compositions of layers, like PyTorch's torch.nn. It provides linear,
+// convolutional, recurrent, attention, normalization and embedding layers, loss functions, initializers, LoRA
+// adapters, and complete ResNet and GPT models.
 //
-// A layer says what it does to its input in terms of operators (package op), and which
-// parameters it has, by names and shapes like torch's where the operators allow. It knows
-// nothing of graphs: model.Of makes a model of a Net that gorun trains, Summary only follows
-// the shapes.
+// Start with a [Net], which combines an input shape, a [Layer] (usually a [Sequential]) and a [Loss]. Pass it to
+// model.Of to get a model that gorun can train, or to [Summary] to print its layers:
+//
+//	net := nn.Net{
+//		Input: nn.Shape{784},
+//		Layer: nn.Sequential{nn.Linear{Out: 128}, nn.ReLU{}, nn.Linear{Out: 10}},
+//		Loss:  nn.CrossEntropy{},
+//	}
+//	m, err := model.Of(net)
+//
+// Layers infer their input sizes. The first dimension of every activation is the batch, and a "row" is one sample
+// of a batch. Parameter names and shapes follow PyTorch's where the operators allow it.
+//
+// A layer holds no tensors and computes nothing. Its Apply method declares parameters and operators (see package
+// op) to a [Builder], which passes them to a [Backend]. The same definition can therefore be trained, exported or
+// summarized. To write your own layer, implement [Layer] or use [Func].
+//
+// Layers support tensor parallelism (worker.State.Split) without changes. In identifiers, a "part" is a
+// tensor-parallel shard and "divided" means sharded. [Recompute] enables activation checkpointing.
 package nn
 
 import (
@@ -15,52 +31,53 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// Shape is the sizes of a tensor's dimensions.
+// Shape lists the sizes of a tensor's dimensions.
 type Shape = op.Shape
 
-// Net is a network and what it is trained for.
+// A Net is a neural network together with its loss function.
 type Net struct {
-	Input Shape  // of one sample, without the rows of a batch
+	Input Shape  // shape of one sample, without the batch dimension
 	Layer Layer  // usually a Sequential
-	Loss  Loss   // what is made small
-	Seed  uint64 // of the initial values
+	Loss  Loss   // the objective to minimize
+	Seed  uint64 // seed for the initial weights
 
-	// SyncBatchNorm has batch norms take mean and variance of all ranks' rows: two small
-	// all-reduces for each, one forward and one backward, for which all ranks wait.
+	// SyncBatchNorm makes batch norms use the mean and variance of the global batch, like torch.nn.SyncBatchNorm.
+	// Each batch norm then costs two small blocking all-reduces, one in the forward pass and one in the backward
+	// pass.
 	SyncBatchNorm bool
 
-	// Base is a model that exists, from whose weights the network starts; nil for none.
+	// Base is the pretrained model that provides the initial weights, or nil to train from scratch.
 	Base *Base
-	// Adapters are trained in the place of the Base's weights, which are frozen then.
+	// Adapters are the LoRA adapters to train. If there are any, the weights of the Base are frozen.
 	Adapters []LoRA
 }
 
-// Built is what Build hands to who asked for it, as the backend's own values.
+// Built is the result of Net.Build. Its values hold the backend's handles.
 type Built struct {
 	Input, Target Value
 	Output        Value
-	Loss          Value // one number a row
+	Loss          Value // one value per row of the batch
 
-	// Inputs and Outputs are set by a source that can have several, such as a gorgonia graph. Inputs has
-	// only those that the outputs depend on. Input and Output are then the first of each.
+	// Inputs and Outputs are set by sources that can have several of each, such as a gorgonia graph. Inputs lists
+	// only the inputs that the outputs depend on. Input and Output are then the first of each.
 	Inputs, Outputs []Port
 
 	Adapted []Adapted // the layers that have an adapter
 
-	// Of one part of a divided network, whose Output and Loss are whole:
-	Cuts  map[string]cut.Cut // what it has of each divided tensor, as a worker.Cut
-	Uncut []string           // the layers that each part has all of
+	// Cuts and Uncut are set only for a tensor-parallel shard. Output and Loss are never sharded.
+	Cuts  map[string]cut.Cut // the local shard of each sharded tensor, as a worker.Cut
+	Uncut []string           // the layers that are replicated on all shards
 }
 
-// Port is an input or output of a network.
+// A Port is an input or output of a network.
 type Port struct {
 	Value
-	Name    string // empty if the program has not named it
-	Column  int    // of an input: the column of the samples that fills it
-	Integer bool   // of an input: the program declared it with an integer type
+	Name    string // empty if the program did not name it
+	Column  int    // for an input: the dataset column that fills it
+	Integer bool   // for an input: whether the program declared it with an integer type
 }
 
-// Build describes n to to, for batches of rows rows.
+// Build describes the network to the backend to, for a batch size of rows.
 func (n Net) Build(to Backend, rows int) (built Built, err error) {
 	switch {
 	case n.Layer == nil:
@@ -72,7 +89,7 @@ func (n Net) Build(to Backend, rows int) (built Built, err error) {
 	}
 	b := &Builder{description: &description{
 		to: to, seed: n.Seed, rows: rows, sync: n.SyncBatchNorm,
-		names: make(map[string]bool), tables: make(map[string]matrix), start: startOf(n),
+		names: make(map[string]bool), tables: make(map[string]matrix), base: newBaseMatcher(n),
 	}}
 	if divided, ok := to.(interface{ Part() (part, parts int) }); ok {
 		b.part, b.parts = divided.Part()
@@ -100,5 +117,5 @@ func (n Net) Build(to Backend, rows int) (built Built, err error) {
 	if err := b.adapters.unused(); err != nil {
 		return Built{}, err
 	}
-	return built, b.start.differences()
+	return built, b.base.differences()
 }

@@ -78,11 +78,11 @@ func TestMistakesAreNamed(t *testing.T) {
 		"nil layer": {nn.Net{Input: nn.Shape{1}, Layer: nn.Sequential{nn.ReLU{}, nil}, Loss: nn.SquaredError{}}, "layer 1: is nil"},
 		"twice": {
 			nn.Net{Input: nn.Shape{2}, Loss: nn.SquaredError{}, Layer: nn.Sequential{nn.Name("a", nn.Linear{Out: 2}), nn.Name("a", nn.Linear{Out: 2})}},
-			"layer a: a.weight exists twice: give one of the layers another Name",
+			"layer a: duplicate name a.weight: give one of the layers a different Name",
 		},
 		"dropouts in both branches": {
 			nn.Net{Input: nn.Shape{2}, Loss: nn.SquaredError{}, Layer: nn.Sequential{nn.Residual{Body: nn.Dropout{P: 0.1}, Shortcut: nn.Dropout{P: 0.1}}}},
-			"layer 0: 0.dropout exists twice",
+			"layer 0: duplicate name 0.dropout",
 		},
 		"no units": {
 			nn.Net{Input: nn.Shape{2}, Loss: nn.SquaredError{}, Layer: nn.Sequential{nn.Linear{}}},
@@ -90,7 +90,7 @@ func TestMistakesAreNamed(t *testing.T) {
 		},
 		"no rows": {
 			nn.Net{Input: nn.Shape{}, Loss: nn.SquaredError{}, Layer: nn.Sequential{nn.Name("first", nn.Linear{Out: 1})}},
-			"layer first: Linear wants rows × … × in, and gets [1]",
+			"layer first: Linear expects batch × … × in, got [1]",
 		},
 	} {
 		var said strings.Builder

@@ -8,22 +8,27 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// Division says how a parameter is divided among the parts of a model (worker.State.Split).
+// A Division describes how a parameter is sharded under tensor parallelism (worker.State.Split).
 type Division struct {
-	Axis   int // along which it is cut
-	Blocks int // matrices that lie side by side along Axis, such as q, k and v, and are each cut; 0 means 1
-	Heads  int // of a block: a part gets whole ones, and more parts are refused; 0 lets it be cut anywhere
+	// Axis is the dimension to shard.
+	Axis int
+	// Blocks is the number of matrices that are concatenated along Axis, such as q, k and v. Each is sharded
+	// separately. 0 means 1.
+	Blocks int
+	// Heads is the number of attention heads per block. Shards get whole heads, and it is an error to have more
+	// shards than heads. 0 allows a split at any index.
+	Heads int
 }
 
-// Part is a Param of which each part of a divided model has a piece. The initial values are those of
-// the whole parameter, cut, and so is the Value's Shape the whole's. In a model that is not divided it is
-// Param, and also where Axis is too short for all parts.
+// Part declares a parameter that is sharded under tensor parallelism. Each shard is initialized with its slice of
+// the full parameter's initial values, and the returned Value has the full shape. Part is equivalent to Param
+// without tensor parallelism, or if d.Axis is shorter than the number of shards.
 func (b *Builder) Part(name string, initial Init, d Division, shape ...int) Value {
 	return b.tensor(Param, name, initial, shape, false, b.layout(name, d, shape)).Value
 }
 
-// layout is how a value lies across the parts. Along its axis it is blocks, each of so many units, and
-// the parts share the units out. The zero layout is that of a value that all parts have whole.
+// layout describes how a value is sharded. The sharded axis consists of blocks. Each block has the same number of
+// indivisible units, which are distributed over the shards. The zero layout means that the value is replicated.
 type layout struct {
 	axis   int
 	blocks op.Dims
@@ -32,7 +37,7 @@ type layout struct {
 
 func (l layout) divided() bool { return l.units > 0 }
 
-// along is the same division of another axis.
+// along returns the same sharding applied to another axis.
 func (l layout) along(axis int) layout {
 	if l.divided() {
 		l.axis = axis
@@ -40,25 +45,28 @@ func (l layout) along(axis int) layout {
 	return l
 }
 
-// even reports whether a parameter can be cut like this: all blocks have one size.
+// even reports whether all blocks have the same size, which the layout of a parameter requires.
 func (l layout) even() bool { return len(slices.Compact(l.blocks.List())) == 1 }
 
-// plain reports whether a part is one run of the axis.
+// plain reports whether each shard is one contiguous range of the given axis.
 func (l layout) plain(axis int) bool { return l.axis == axis && len(l.blocks.List()) == 1 }
 
-// mostBlocks is how many op.Dims holds.
-const mostBlocks = 8
+// maxBlocks is the capacity of op.Dims.
+const maxBlocks = 8
 
-// layout is what d makes of a tensor. It checks d in a whole model too, so that Split finds no new fault.
+// layout returns the layout that d gives a tensor of shape s. It validates d even without tensor parallelism, so
+// that setting Split does not uncover new errors.
 func (b *Builder) layout(name string, d Division, s Shape) layout {
 	blocks := max(d.Blocks, 1)
-	if d.Axis < 0 || d.Axis >= len(s) || d.Heads < 0 || blocks > mostBlocks || s[d.Axis]%(blocks*max(d.Heads, 1)) != 0 {
-		b.Fail("%s of %s can't be divided as %+v: want one of its axes, whose size is a multiple of Blocks × Heads, and at most %d Blocks", name, s.By(), d, mostBlocks)
+	if d.Axis < 0 || d.Axis >= len(s) || d.Heads < 0 || blocks > maxBlocks || s[d.Axis]%(blocks*max(d.Heads, 1)) != 0 {
+		b.Fail("cannot shard %s of shape %s as %+v: Axis must be a dimension whose size is a multiple of "+
+			"Blocks × Heads, and Blocks must be at most %d", name, s.By(), d, maxBlocks)
 	}
 	length := s[d.Axis] / blocks
 	units := cmp.Or(d.Heads, length)
 	if d.Heads > 0 && d.Heads < b.parts {
-		b.Fail("%d parts are more than its %d heads, counting those that share their keys as one: set Split to %[2]d or less", b.parts, d.Heads)
+		b.Fail("%d tensor-parallel shards exceed the layer's %d heads (heads that share keys count as one): "+
+			"set Split to %[2]d or less", b.parts, d.Heads)
 	}
 	if b.parts < 2 || units < b.parts {
 		return layout{}
@@ -66,13 +74,13 @@ func (b *Builder) layout(name string, d Division, s Shape) layout {
 	return layout{d.Axis, op.DimsOf(slices.Repeat([]int{length}, blocks)...), units}
 }
 
-// keep is the operator that takes this part of a whole value.
+// keep returns the operator that extracts the local shard from a replicated value.
 func (d *description) keep(l layout) op.Keep {
 	from, to := cut.Share(l.units, d.part, d.parts)
 	return op.Keep{Axis: l.axis, Blocks: l.blocks, Units: l.units, From: from, To: to}
 }
 
-// cut is this part of a tensor whose layout is even.
+// cut returns the local shard of a tensor. The layout must be even.
 func (d *description) cut(l layout, whole Shape) cut.Cut {
 	if !l.divided() {
 		return cut.Cut{}
@@ -81,8 +89,9 @@ func (d *description) cut(l layout, whole Shape) cut.Cut {
 	return cut.Even(whole, l.axis, len(blocks), blocks[0]/l.units, d.part, d.parts)
 }
 
-// piece asks the backend for this part of a tensor. Only while it is filled does the whole exist.
-func (b *Builder) piece(k Kind, name string, s Shape, l layout, fill func(to []float32)) Value {
+// declareShard declares the local shard of a tensor to the backend. The full tensor exists in memory only while the
+// shard is initialized.
+func (b *Builder) declareShard(k Kind, name string, s Shape, l layout, fill func(to []float32)) Value {
 	if !l.divided() {
 		of, err := b.to.Tensor(k, name, s, fill)
 		return b.value(s, of, err)
@@ -96,95 +105,97 @@ func (b *Builder) piece(k Kind, name string, s Shape, l layout, fill func(to []f
 			copy(to[r.Part:][:r.Len], whole[r.Whole:])
 		}
 	})
-	return b.value(c.Shape(), of, err).partOf(s, l)
+	return b.value(c.Shape(), of, err).shardOf(s, l)
 }
 
-// noteWhole remembers a layer with a matrix or filters that each part has all of.
-func (b *Builder) noteWhole(name string, s Shape) {
+// noteReplicated records a layer whose matrix or convolution filters are replicated on all shards.
+func (b *Builder) noteReplicated(name string, s Shape) {
 	if layer := cmp.Or(b.path, name); b.parts > 1 && len(s) > 1 && !isAdapter(b.name(name)) && !slices.Contains(b.uncut, layer) {
 		b.uncut = append(b.uncut, layer)
 	}
 }
 
-// Divided reports whether each part of the model has only a piece of v. Its Shape is the whole's.
+// Divided reports whether v is sharded under tensor parallelism. Even if it is, v.Shape is the full shape.
 func (v Value) Divided() bool { return v.layout.divided() }
 
-// own is what this part has of v, as a value of its own.
-func (v Value) own() Value {
+// local returns the local shard of v as an ordinary, unsharded value.
+func (v Value) local() Value {
 	if !v.Divided() {
 		return v
 	}
-	return Value{Shape: v.has, Of: v.Of}
+	return Value{Shape: v.localShape, Of: v.Of}
 }
 
-// partOf is the value of which v is this part.
-func (v Value) partOf(whole Shape, l layout) Value {
+// shardOf returns the sharded value whose local shard is v.
+func (v Value) shardOf(whole Shape, l layout) Value {
 	if !l.divided() {
 		return v
 	}
-	return Value{Shape: whole, Of: v.Of, layout: l, has: v.Shape}
+	return Value{Shape: whole, Of: v.Of, layout: l, localShape: v.Shape}
 }
 
-// Gather is v whole on all parts, which wait for each other if it is divided. Op gathers by itself what
-// an operator can't take in parts.
+// Gather returns v replicated on all tensor-parallel shards. If v is sharded, this is a blocking collective. Op
+// calls Gather automatically for operators that cannot take sharded operands.
 func (b *Builder) Gather(v Value) Value {
 	if !v.Divided() {
 		return v
 	}
-	return b.emit(op.Leave{}, b.emit(op.Spread(b.keep(v.layout)), v.own()))
+	return b.emit(op.Leave{}, b.emit(op.Spread(b.keep(v.layout)), v.local()))
 }
 
-// as is what this part has of v in a layout, whichever v has now.
-func (b *Builder) as(l layout, v Value) Value {
+// reshard returns the local shard of v in layout l, whatever the current layout of v.
+func (b *Builder) reshard(l layout, v Value) Value {
 	if v.layout == l {
-		return v.own()
+		return v.local()
 	}
-	return b.emit(b.keep(l), b.entered(v))
+	return b.emit(b.keep(l), b.enterSharded(v))
 }
 
-// entered is v whole, for an operator of whose result each part computes a piece.
-func (b *Builder) entered(v Value) Value { return b.emit(op.Enter{}, b.Gather(v)) }
+// enterSharded gathers v and marks it as the replicated operand of a sharded computation.
+func (b *Builder) enterSharded(v Value) Value { return b.emit(op.Enter{}, b.Gather(v)) }
 
-// OpInParts is Op where each part of a model computes a piece of the result from its own pieces of the
-// divided operands, and all of the others. The result is divided along axis as the first divided operand
-// is. It is for operators that Op would gather for.
+// OpInParts is like Op, but each tensor-parallel shard computes its own slice of the result. It uses the local
+// shards of the sharded operands and the full values of the other operands. The result is sharded along axis in the
+// same way as the first sharded operand. Use it for operators whose operands Op would gather.
 func (b *Builder) OpInParts(axis int, o op.Op, operands ...Value) Value {
 	l, whole := layoutOf(operands), b.shape(o, operands)
 	if !l.divided() {
 		return b.emit(o, operands...)
 	}
-	y := b.onParts(o, operands)
+	y := b.onShards(o, operands)
 	if s, err := b.keep(l.along(axis)).Shape([]Shape{whole}); err != nil || !s.Equal(y.Shape) {
-		return b.Fail("%s makes %s of this part, which is not its share of %s along axis %d", op.Name(o), y.Shape.By(), whole.By(), axis)
+		return b.Fail("%s returns shape %s on this shard, which is not its slice of %s along axis %d",
+			op.Name(o), y.Shape.By(), whole.By(), axis)
 	}
-	return y.partOf(whole, l.along(axis))
+	return y.shardOf(whole, l.along(axis))
 }
 
-// OpSummed is OpInParts for an operator whose result is the sum of what the parts compute. It is whole.
+// OpSummed is like OpInParts, for an operator whose result is the sum of the shards' partial results. The result is
+// replicated.
 func (b *Builder) OpSummed(o op.Op, operands ...Value) Value {
 	if !layoutOf(operands).divided() {
 		return b.emit(o, operands...)
 	}
-	whole, y := b.shape(o, operands), b.onParts(o, operands)
+	whole, y := b.shape(o, operands), b.onShards(o, operands)
 	if !y.Shape.Equal(whole) {
-		return b.Fail("%s makes %s of this part, and such results don't add up to %s", op.Name(o), y.Shape.By(), whole.By())
+		return b.Fail("%s returns shape %s on this shard, but partial sums must have the full shape %s", op.Name(o), y.Shape.By(), whole.By())
 	}
 	return b.emit(op.Leave{}, y)
 }
 
-// onParts applies an operator to what this part has of its operands.
-func (b *Builder) onParts(o op.Op, operands []Value) Value {
+// onShards applies an operator to the local shards of its operands.
+func (b *Builder) onShards(o op.Op, operands []Value) Value {
 	own := make([]Value, len(operands))
 	for i, v := range operands {
-		own[i] = v.own()
+		own[i] = v.local()
 		if !v.Divided() {
-			own[i] = b.entered(v)
+			own[i] = b.enterSharded(v)
 		}
 	}
 	return b.emit(o, own...)
 }
 
-// layoutOf is that of the first divided value.
+// layoutOf returns the layout of the first sharded value, or the zero layout if there is none.
 func layoutOf(values []Value) layout {
 	if i := slices.IndexFunc(values, Value.Divided); i >= 0 {
 		return values[i].layout

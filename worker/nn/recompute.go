@@ -1,10 +1,11 @@
 package nn
 
-// Recompute trades time for memory. Training keeps only what goes into Layer and what comes out, and the
-// backward pass computes the rest again. No name of a parameter and no bit of a result changes.
+// Recompute applies activation checkpointing to Layer, which trades compute for memory. Training keeps only the
+// layer's input and output, and the backward pass recomputes the activations in between. Parameter names do not
+// change, and results are bitwise identical.
 type Recompute struct{ Layer Layer }
 
-// Apply applies the layer. A Backend that trains learns of it by a method Recomputed(describe func()).
+// Apply applies the layer. A Backend supports checkpointing by implementing Recomputed(describe func()).
 func (l Recompute) Apply(b *Builder, x Value) (y Value) {
 	if l.Layer == nil {
 		return b.Fail("Recompute has no Layer")
@@ -17,10 +18,11 @@ func (l Recompute) Apply(b *Builder, x Value) (y Value) {
 	return y
 }
 
-// unwrap shows a Sequential the layer's name, and a single operator that it may fuse with a neighbour.
+// unwrap returns the name of the wrapped layer, for Sequential. If the layer is a single operator that Sequential
+// may fuse with a neighbor, unwrap also removes the Recompute wrapper.
 func (l Recompute) unwrap(name string) (string, Layer) {
 	name, inner := unwrap(l.Layer, name)
-	if _, fuses := inner.(fusing); fuses || inner == Layer(ReLU{}) {
+	if _, fuses := inner.(reluFuser); fuses || inner == Layer(ReLU{}) {
 		return name, inner
 	}
 	return name, Recompute{inner}

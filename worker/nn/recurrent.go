@@ -8,23 +8,24 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// LSTM is a long short-term memory (Hochreiter and Schmidhuber 1997) over rows × places × width. Its result is
-// rows × places × Hidden, and twice as wide if it is Bidirectional. Its state starts at zero in each row.
+// LSTM is a long short-term memory network (Hochreiter and Schmidhuber 1997). Its input has shape batch × sequence
+// × width. Its output has shape batch × sequence × Hidden, or twice that width if it is Bidirectional. The initial
+// state of each sequence is zero.
 //
 // The parameters are those of torch.nn.LSTM with batch_first: weight_ih_l0, weight_hh_l0, bias_ih_l0 and bias_hh_l0
 // for the first layer, with the suffix _reverse for the second direction. Weights are out × in, and the gates are
 // in the order input, forget, cell, output.
 type LSTM struct {
-	Hidden        int     // units of the state
-	Layers        int     // stacked layers; 0 means 1
-	Bidirectional bool    // each layer also reads from the end, and concatenates both results
-	Last          bool    // the result is only the last layer's final state in each direction: rows × Hidden
-	NoBias        bool    // leaves the biases out
-	Dropout       float32 // between stacked layers
-	Init          Init    // of all parameters; uniform in ±1/√Hidden if nil, as in torch
+	Hidden        int     // size of the hidden state
+	Layers        int     // number of stacked layers; 0 means 1
+	Bidirectional bool    // each layer also runs in reverse, and concatenates both outputs
+	Last          bool    // returns only the last layer's final state: batch × Hidden per direction
+	NoBias        bool    // omits the biases
+	Dropout       float32 // dropout probability between stacked layers
+	Init          Init    // initializer of all parameters; uniform in ±1/√Hidden if nil, as in PyTorch
 
-	// Masked skips padding: the places at which the network's input is Pad, in all of its features if it has
-	// several. The state passes them unchanged, and the result is 0 there.
+	// Masked skips padding. A position is padding if all features of the network's input equal Pad there. At such a
+	// position the state is carried over unchanged and the output is 0.
 	Masked bool
 	Pad    float32
 }
@@ -32,7 +33,7 @@ type LSTM struct {
 // Apply runs the layers over x.
 func (l LSTM) Apply(b *Builder, x Value) Value { return recurrent{l, lstmCell}.apply(b, x, nil) }
 
-// ApplyMasked is Apply with a mask of the caller's: rows × places, and 0 at padding.
+// ApplyMasked is like Apply with an explicit mask. The mask has shape batch × sequence and is 0 at padding.
 func (l LSTM) ApplyMasked(b *Builder, x, mask Value) Value {
 	return recurrent{l, lstmCell}.apply(b, x, &mask)
 }
@@ -44,7 +45,7 @@ type GRU LSTM
 // Apply runs the layers over x.
 func (l GRU) Apply(b *Builder, x Value) Value { return recurrent{LSTM(l), gruCell}.apply(b, x, nil) }
 
-// ApplyMasked is Apply with a mask of the caller's: rows × places, and 0 at padding.
+// ApplyMasked is like Apply with an explicit mask. The mask has shape batch × sequence and is 0 at padding.
 func (l GRU) ApplyMasked(b *Builder, x, mask Value) Value {
 	return recurrent{LSTM(l), gruCell}.apply(b, x, &mask)
 }
@@ -53,7 +54,8 @@ func (l GRU) ApplyMasked(b *Builder, x, mask Value) Value {
 type cell struct {
 	name          string
 	gates, states int
-	// next returns the new states, the output first. It gets the gates' products with the input and with state[0].
+	// next returns the new states, of which the first is the output. Its arguments input and hidden are the gate
+	// projections of the input and of state[0].
 	next func(b *Builder, input, hidden Value, state []Value) []Value
 }
 
@@ -72,20 +74,21 @@ var gruCell = cell{name: "GRU", gates: 3, states: 1, next: func(b *Builder, inpu
 	return []Value{b.Op(op.Add{}, b.Op(op.Mul{}, update, change), n)}
 }}
 
-// recurrent unrolls a cell over the places. It uses only operators that have GPU kernels and an ONNX form, and no
-// attribute depends on the number of rows.
+// recurrent unrolls a cell over the sequence. It uses only operators that have GPU kernels and can be exported to
+// ONNX. No operator attribute depends on the batch size.
 type recurrent struct {
 	LSTM
 	cell cell
 }
 
-// blend has, for one place, 1 in the rows that take the new state and 1 in those that keep the old one: rows × Hidden.
-type blend struct{ take, keep Value }
+// stepMask holds two batch × Hidden masks for one time step. The mask take is 1 in the rows that get the new state,
+// and keep is 1 in the rows that keep the old state.
+type stepMask struct{ take, keep Value }
 
 func (l recurrent) apply(b *Builder, x Value, mask *Value) Value {
 	switch {
 	case len(x.Shape) != 3:
-		return b.Fail("%s wants rows × places × width, and gets %v: put an Embedding before it, or reshape", l.cell.name, x.Shape)
+		return b.Fail("%s expects batch × sequence × width, got %v: put an Embedding before it, or reshape", l.cell.name, x.Shape)
 	case l.Hidden < 1 || l.Layers < 0:
 		return b.Fail("%s has Hidden %d and Layers %d: want at least 1 unit, and 0 or more layers", l.cell.name, l.Hidden, l.Layers)
 	case l.Dropout != 0 && l.Layers < 2:
@@ -114,8 +117,8 @@ func (l recurrent) apply(b *Builder, x Value, mask *Value) Value {
 	return x
 }
 
-// scan runs one layer in one direction. It appends each place's output to outputs, and returns the final state.
-func (l recurrent) scan(b *Builder, x Value, suffix string, reverse bool, blends []blend, outputs [][]Value) Value {
+// scan runs one layer in one direction. It appends each time step's output to outputs, and returns the final state.
+func (l recurrent) scan(b *Builder, x Value, suffix string, reverse bool, blends []stepMask, outputs [][]Value) Value {
 	initial, gates := l.Init.or(uniform(1/math.Sqrt(float64(l.Hidden)))), l.cell.gates*l.Hidden
 	ofInput := []Value{x, b.Param("weight_ih"+suffix, initial, gates, x.Shape[2])}
 	ofHidden := []Value{{}, b.Param("weight_hh"+suffix, initial, gates, l.Hidden)}
@@ -146,8 +149,8 @@ func (l recurrent) scan(b *Builder, x Value, suffix string, reverse bool, blends
 	return state[0]
 }
 
-// blends returns a blend for each place of x, or nil if nothing is masked.
-func (l recurrent) blends(b *Builder, x Value, mask *Value) (blends []blend) {
+// stepMasks returns a mask for each time step of x, or nil if nothing is masked.
+func (l recurrent) blends(b *Builder, x Value, mask *Value) (stepMasks []stepMask) {
 	if mask == nil && !l.Masked {
 		return nil
 	}
@@ -156,25 +159,25 @@ func (l recurrent) blends(b *Builder, x Value, mask *Value) (blends []blend) {
 	}
 	if mask == nil {
 		if s := b.sample.Shape; len(s) < 2 || s[1] != x.Shape[1] {
-			b.Fail("%s is Masked and gets %d places, but the network's input is %v: pass a mask to ApplyMasked",
+			b.Fail("%s is Masked and gets a sequence of length %d, but the network's input is %v: pass a mask to ApplyMasked",
 				l.cell.name, x.Shape[1], s)
 		}
 		differs := b.Op(op.Pairwise{F: "!="}, b.sample, number("pad", l.Pad))
 		mask = new(b.Op(op.Sum{Axes: op.DimsOf(2)}, b.Op(op.Reshape{To: op.DimsOf(0, x.Shape[1], -1)}, differs)))
 	}
 	if !mask.Shape.Equal(x.Shape[:2]) {
-		b.Fail("%s has a mask of shape %v: want rows × places, which is %v", l.cell.name, mask.Shape, x.Shape[:2])
+		b.Fail("%s has a mask of shape %v: want batch × sequence, which is %v", l.cell.name, mask.Shape, x.Shape[:2])
 	}
 	zero, ones := number("zero", 0), b.Constant("ones", func(to []float32) { Ones(nil, nil, to) }, 1, l.Hidden)
 	for _, column := range columns(b, *mask, x.Shape[1]) {
 		wide := b.Op(op.Linear{}, column, ones)
-		blends = append(blends, blend{b.Op(op.Pairwise{F: "!="}, wide, zero), b.Op(op.Pairwise{F: "=="}, wide, zero)})
+		stepMasks = append(stepMasks, stepMask{b.Op(op.Pairwise{F: "!="}, wide, zero), b.Op(op.Pairwise{F: "=="}, wide, zero)})
 	}
-	return blends
+	return stepMasks
 }
 
-// columns cuts a matrix into n equal blocks of columns. The gradient of a slice is as large as the whole, so it
-// halves recursively: the backward pass then costs n·log n, not n².
+// columns splits a matrix into n equal blocks of columns. The gradient of a slice is as large as the sliced matrix,
+// so columns splits in halves recursively. The backward pass then costs n·log n instead of n².
 func columns(b *Builder, x Value, n int) []Value {
 	if n == 1 {
 		return []Value{x}

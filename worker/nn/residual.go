@@ -2,10 +2,10 @@ package nn
 
 import "github.com/gorun-ml/gorun/worker/op"
 
-// Residual adds to what Body makes of x what Shortcut makes of it, or x itself.
+// Residual is a skip connection. It computes Body(x) + Shortcut(x), or Body(x) + x if Shortcut is nil.
 type Residual struct{ Body, Shortcut Layer }
 
-// Apply applies both to x. It adds nothing to the parameters' names.
+// Apply adds the outputs of both branches. It adds no prefix to the names of their parameters.
 func (r Residual) Apply(b *Builder, x Value) Value {
 	if r.Body == nil {
 		return b.Fail("Residual has no Body")

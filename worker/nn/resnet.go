@@ -2,36 +2,36 @@ package nn
 
 import "fmt"
 
-// ResNet18 is the network of He et al. 2015 with 18 layers, in the form for images of 32 × 32
-// pixels: the first convolution is 3 × 3 and no pooling follows it. Names are torchvision's.
+// ResNet18 returns the 18-layer ResNet (He et al. 2015) in its variant for 32 × 32 images: the first convolution is
+// 3 × 3 and is not followed by pooling. Parameter names match torchvision's.
 func ResNet18(classes int) Layer {
 	return ResNet{Blocks: []int{2, 2, 2, 2}, Small: true, Classes: classes}.layers()
 }
 
-// ResNet34 is ResNet18 with 34 layers.
+// ResNet34 is like ResNet18, with 34 layers.
 func ResNet34(classes int) Layer {
 	return ResNet{Blocks: []int{3, 4, 6, 3}, Small: true, Classes: classes}.layers()
 }
 
-// ResNet50 is ResNet34 with Bottleneck blocks, which makes 50 layers.
+// ResNet50 is like ResNet34 with Bottleneck blocks, which gives 50 layers.
 func ResNet50(classes int) Layer {
 	return ResNet{Blocks: []int{3, 4, 6, 3}, Bottleneck: true, Small: true, Classes: classes}.layers()
 }
 
-// ResNet is a network of He et al. 2015 of any size, under torchvision's names. Each stage but
-// the first halves height and width.
+// ResNet is a residual network of configurable size (He et al. 2015). Parameter names match torchvision's. Every
+// stage except the first halves the height and width.
 type ResNet struct {
-	Blocks     []int // of each stage
+	Blocks     []int // number of blocks in each stage
 	Widths     []int // channels inside each stage's blocks; nil means 64, 128 and so on
-	Bottleneck bool  // the blocks are that, and not BasicBlock
-	Small      bool  // begins as ResNet18 does; else with a convolution of 7 × 7 and a pool, for images of about 224 × 224
-	Classes    int   // units of the last layer; 0 leaves it out, and the result is the mean of each channel
+	Bottleneck bool  // uses Bottleneck blocks instead of BasicBlock
+	Small      bool  // uses the stem of ResNet18, not the 7 × 7 convolution and pooling for 224 × 224 images
+	Classes    int   // outputs of the final Linear; 0 omits it and returns the mean of each channel
 }
 
 // Apply applies the network.
 func (l ResNet) Apply(b *Builder, x Value) Value {
 	if l.Widths != nil && len(l.Widths) != len(l.Blocks) {
-		return b.Fail("ResNet has Blocks for %d stages and Widths for %d: give as many, or no Widths", len(l.Blocks), len(l.Widths))
+		return b.Fail("ResNet has Blocks for %d stages and Widths for %d: give one width per stage, or no Widths", len(l.Blocks), len(l.Widths))
 	}
 	return l.layers().Apply(b, x)
 }
@@ -68,11 +68,10 @@ func (l ResNet) layers() Sequential {
 	return append(net, Name("fc", Linear{Out: l.Classes}))
 }
 
-// BasicBlock is two convolutions of 3 × 3, around which the input takes a short cut, and a
-// ReLU.
+// BasicBlock is the basic ResNet block: two 3 × 3 convolutions with a skip connection around them, then a ReLU.
 type BasicBlock struct {
-	Out    int // channels
-	Stride int // of the first convolution; 0 means 1
+	Out    int // number of output channels
+	Stride int // stride of the first convolution; 0 means 1
 }
 
 // Apply applies the block.
@@ -86,11 +85,11 @@ func (l BasicBlock) Apply(b *Builder, x Value) Value {
 	})
 }
 
-// Bottleneck is a convolution of 3 × 3 between two of 1 × 1, around which the input takes a short
-// cut, and a ReLU.
+// Bottleneck is the ResNet bottleneck block: 1 × 1, 3 × 3 and 1 × 1 convolutions with a skip connection around
+// them, then a ReLU.
 type Bottleneck struct {
-	Width  int // channels inside; the result has four times as many
-	Stride int // of the second convolution; 0 means 1
+	Width  int // number of inner channels; the output has four times as many
+	Stride int // stride of the second convolution; 0 means 1
 }
 
 // Apply applies the block.
@@ -107,7 +106,7 @@ func (l Bottleneck) Apply(b *Builder, x Value) Value {
 	})
 }
 
-// block adds x to what body makes of it, through a convolution where their shapes differ.
+// block returns ReLU(body(x) + x). If the shapes differ, the skip connection downsamples x with a convolution.
 func block(b *Builder, x Value, out, stride int, body Layer) Value {
 	r := Residual{Body: body}
 	if stride > 1 || len(x.Shape) == 4 && x.Shape[1] != out {

@@ -10,8 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// Summary writes a table of the network's layers: what each makes of one sample, and how
-// many numbers it trains.
+// Summary writes a table of the network's layers to w. It shows each layer's number of trainable parameters and its
+// output shape for one sample.
 func Summary(w io.Writer, n Net) error {
 	t := new(table)
 	if _, err := n.Build(t, 1); err != nil {
@@ -30,12 +30,11 @@ func Summary(w io.Writer, n Net) error {
 	return out.Flush()
 }
 
-// table is a Backend that only follows the shapes. It has a row for each layer that consists
-// of no other.
+// table is a Backend that tracks only shapes. It has one row per leaf layer.
 type table struct {
 	rows     []row
-	params   int // in all layers
-	reported int // of them, in rows
+	params   int // total number of parameters
+	reported int // number of parameters already attributed to rows
 }
 
 type row struct {
@@ -63,13 +62,13 @@ func (t *table) applied(path string, l Layer, out Shape) {
 	t.reported = t.params
 }
 
-// title is a layer's type, and the activation that it ends in.
+// title returns a layer's type name, followed by its fused activation, if any.
 func title(l Layer) string {
 	if r, ok := l.(Recompute); ok {
 		return title(r.Layer)
 	}
 	name := strings.TrimPrefix(fmt.Sprintf("%T", l), "nn.")
-	if f, ok := l.(fusing); ok && f.endsInReLU() {
+	if f, ok := l.(reluFuser); ok && f.endsInReLU() {
 		name += " + ReLU"
 	}
 	return name

@@ -2,13 +2,13 @@ package nn
 
 import "github.com/gorun-ml/gorun/worker/op"
 
-// SwiGLU is the gated layer of Llama: down_proj(SiLU(gate_proj(x))·up_proj(x)), as wide as x
-// (Shazeer 2020). The weights are out × in, as torch's.
+// SwiGLU is the gated MLP of Llama, down_proj(SiLU(gate_proj(x))·up_proj(x)) (Shazeer 2020). Its output has the
+// same width as x. The weights have shape out × in, as in PyTorch.
 type SwiGLU struct {
-	Hidden int   // units of gate_proj and of up_proj
-	Bias   bool  // the three Linear layers have one
-	Gate   Layer // in the place of SiLU, if not nil: GELU makes it a GEGLU
-	Init   Init  // of the weights; Normal(0.02) if nil
+	Hidden int   // output features of gate_proj and up_proj
+	Bias   bool  // gives the three Linear layers a bias
+	Gate   Layer // replaces SiLU if not nil; GELU gives a GEGLU
+	Init   Init  // weight initializer; Normal(0.02) if nil
 }
 
 // Apply applies the three Linear layers.
@@ -19,7 +19,7 @@ func (l SwiGLU) Apply(b *Builder, x Value) Value {
 	if l.Gate == nil {
 		l.Gate = SiLU{}
 	}
-	x = b.Gather(x) // so that a divided model cuts the hidden units
+	x = b.Gather(x) // so that tensor parallelism shards the hidden dimension
 	gate := b.Apply("act_fn", l.Gate, linear("gate_proj", l.Hidden, x))
 	return linear("down_proj", x.Shape[len(x.Shape)-1], b.Op(op.Mul{}, gate, linear("up_proj", l.Hidden, x)))
 }

@@ -2,9 +2,9 @@ package nn
 
 import "strings"
 
-// Whole offers a layer to the Backend in one piece, in a form of its own, such as a graph of ONNX. A
-// Backend takes it by a method Whole(piece any, operands []Value) (any, error). Where it has none, ok is
-// false, and the layer describes its operators.
+// Whole offers an entire layer to the Backend in a native form, such as an ONNX graph. A Backend accepts it by
+// implementing Whole(piece any, operands []Value) (any, error). If the Backend has no such method, ok is false, and
+// the layer must declare its operators one by one.
 func (b *Builder) Whole(piece any, result Shape, operands ...Value) (y Value, ok bool) {
 	to, ok := b.to.(interface {
 		Whole(piece any, operands []Value) (any, error)
@@ -16,8 +16,8 @@ func (b *Builder) Whole(piece any, result Shape, operands ...Value) (y Value, ok
 	return b.value(result, of, err), true
 }
 
-// Unnumbered is b for a layer whose parameters bring their own names. Its place in a Sequential is left
-// out of them, and a Name is not.
+// Unnumbered returns a Builder for a layer whose parameters already have names of their own. It drops trailing
+// Sequential indices from the name prefix, but keeps a prefix that was set with Name.
 func (b *Builder) Unnumbered() *Builder {
 	inner := *b
 	for inner.path != "" {

@@ -5,56 +5,55 @@ import "github.com/gorun-ml/gorun/kernels/vec"
 // Tanh is the hyperbolic tangent.
 type Tanh struct{}
 
-// Shape is x's.
+// Shape returns the shape of x.
 func (Tanh) Shape(in []Shape) (Shape, error) { return alike("tanh", 1, in) }
 
-// Backward needs the result only.
+// Backward uses only the result.
 func (Tanh) Backward([]Shape) Backward { return slopeOf(ofTanh, Result) }
 
-// InPlace says that the result may take x's memory.
+// InPlace marks that the result may overwrite x.
 func (Tanh) InPlace() {}
 
-// Run goes over x once.
+// Run computes the result in one pass.
 func (Tanh) Run(c *Call) { vec.Tanh(c.Out.Data, c.In[0].Data) }
 
 // Sigmoid is 1/(1 + e⁻ˣ).
 type Sigmoid struct{}
 
-// Shape is x's.
+// Shape returns the shape of x.
 func (Sigmoid) Shape(in []Shape) (Shape, error) { return alike("sigmoid", 1, in) }
 
-// Backward needs the result only.
+// Backward uses only the result.
 func (Sigmoid) Backward([]Shape) Backward { return slopeOf(ofSigmoid, Result) }
 
-// InPlace says that the result may take x's memory.
+// InPlace marks that the result may overwrite x.
 func (Sigmoid) InPlace() {}
 
-// Run goes over x once.
+// Run computes the result in one pass.
 func (Sigmoid) Run(c *Call) { vec.Sigmoid(c.Out.Data, c.In[0].Data) }
 
 // SiLU is x/(1 + e⁻ˣ).
 type SiLU struct{}
 
-// Shape is x's.
+// Shape returns the shape of x.
 func (SiLU) Shape(in []Shape) (Shape, error) { return alike("silu", 1, in) }
 
-// Backward needs x.
+// Backward uses x.
 func (SiLU) Backward([]Shape) Backward { return slopeOf(ofSiLU, 0) }
 
-// InPlace says that the result may take x's memory.
+// InPlace marks that the result may overwrite x.
 func (SiLU) InPlace() {}
 
-// Run goes over x once.
+// Run computes the result in one pass.
 func (SiLU) Run(c *Call) { vec.SiLU(c.Out.Data, c.In[0].Data) }
 
-// GELU is x·Φ(x) where Φ is the normal distribution, or with Tanh its approximation by a
-// hyperbolic tangent.
+// GELU is x·Φ(x), where Φ is the standard normal CDF. If Tanh is set, it uses the tanh approximation.
 type GELU struct{ Tanh bool }
 
-// Shape is x's.
+// Shape returns the shape of x.
 func (GELU) Shape(in []Shape) (Shape, error) { return alike("gelu", 1, in) }
 
-// Backward needs x.
+// Backward uses x.
 func (g GELU) Backward([]Shape) Backward {
 	if g.Tanh {
 		return slopeOf(ofGELUTanh, 0)
@@ -62,10 +61,10 @@ func (g GELU) Backward([]Shape) Backward {
 	return slopeOf(ofGELU, 0)
 }
 
-// InPlace says that the result may take x's memory.
+// InPlace marks that the result may overwrite x.
 func (GELU) InPlace() {}
 
-// Run goes over x once.
+// Run computes the result in one pass.
 func (g GELU) Run(c *Call) {
 	if g.Tanh {
 		vec.GELUTanh(c.Out.Data, c.In[0].Data)
@@ -74,7 +73,7 @@ func (g GELU) Run(c *Call) {
 	vec.GELU(c.Out.Data, c.In[0].Data)
 }
 
-// activation names a function whose gradient is a function of one tensor.
+// activation names an activation function whose derivative can be computed from a single tensor.
 type activation string
 
 const (
@@ -89,8 +88,8 @@ func slopeOf(f activation, of Ref) Backward {
 	return Backward{[]Step{{activationGradient{f}, []Ref{Given, of}}}, []int{0}}
 }
 
-// activationGradient is the first operand times the slope at the second, which is the
-// function's result or its argument.
+// activationGradient multiplies its first operand by the activation's derivative. The derivative is computed from
+// the second operand, which is either the activation's output or its input.
 type activationGradient struct{ Of activation }
 
 func (activationGradient) Shape(in []Shape) (Shape, error) {

@@ -6,23 +6,23 @@ import (
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
-// Add is a + b. b has a's shape or its last dimensions, and is then added to every row: a
-// bias, or what tells places apart.
+// Add computes a + b. The shape of b is either that of a or its trailing dimensions. In the latter case b is
+// broadcast, as for a bias or a position embedding.
 type Add struct{}
 
-// Shape is a's.
+// Shape returns the shape of a.
 func (Add) Shape(in []Shape) (Shape, error) {
 	if len(in) != 2 {
 		return nil, fmt.Errorf("add: %d operands, want 2", len(in))
 	}
 	a, b := in[0], in[1]
 	if over := len(a) - len(b); over < 0 || len(b) == 0 || !a[over:].Equal(b) {
-		return nil, fmt.Errorf("add of %v: want two of one shape, or one and its last dimensions", in)
+		return nil, fmt.Errorf("add of %v: the second shape must equal the first or its trailing dimensions", in)
 	}
 	return a, nil
 }
 
-// Backward gives the gradient on, summed over the rows that shared b.
+// Backward passes the gradient through. The gradient of b is summed over the dimensions that b was broadcast along.
 func (Add) Backward(in []Shape) Backward {
 	if len(in[0]) == len(in[1]) {
 		return Backward{Of: []int{Same, Same}}
@@ -30,28 +30,28 @@ func (Add) Backward(in []Shape) Backward {
 	return Backward{[]Step{{SumRows{Dims: len(in[1])}, []Ref{Given}}}, []int{Same, 0}}
 }
 
-// InPlace says that the result may take a's memory.
+// InPlace marks that the result may overwrite a.
 func (Add) InPlace() {}
 
-// Run goes over both once.
+// Run computes the sum in one pass.
 func (Add) Run(c *Call) { vec.AddRow(c.Out.Data, c.In[0].Data, c.In[1].Data) }
 
-// SumRows adds up all rows: of … × n it makes n. With Dims it leaves so many of the last
-// dimensions instead of one.
+// SumRows sums over all leading dimensions, so that shape … × n becomes n. Dims is the number of trailing
+// dimensions to keep; 0 means 1.
 type SumRows struct{ Dims int }
 
-// Shape is the last dimensions.
+// Shape returns the trailing dimensions that are kept.
 func (s SumRows) Shape(in []Shape) (Shape, error) {
 	if len(in) != 1 || len(in[0]) <= max(s.Dims, 1) {
-		return nil, fmt.Errorf("sum of the rows of %v to %d dimensions: want one operand with more", in, max(s.Dims, 1))
+		return nil, fmt.Errorf("sum of the rows of %v to %d dimensions: want one operand with more dimensions", in, max(s.Dims, 1))
 	}
 	return in[0][len(in[0])-max(s.Dims, 1):], nil
 }
 
-// Backward is nothing: SumRows is a gradient itself.
+// Backward returns no gradient, because SumRows is used only in backward passes.
 func (SumRows) Backward(in []Shape) Backward { return constant(in) }
 
-// Run goes over the rows once.
+// Run sums the rows in one pass.
 func (SumRows) Run(c *Call) {
 	clear(c.Out.Data)
 	vec.SumRows(c.Out.Data, c.In[0].Data)

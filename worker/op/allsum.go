@@ -2,11 +2,11 @@ package op
 
 import "fmt"
 
-// AllSum is its operand summed over all ranks, in training, by Draw.Sum. All ranks run their
-// programs' AllSums in the same order.
+// AllSum all-reduces its operand over all ranks with Draw.Sum. Outside training it is the identity. All ranks must
+// run their AllSum operators in the same order.
 type AllSum struct{}
 
-// Shape is that of the operand.
+// Shape returns the shape of the operand.
 func (AllSum) Shape(in []Shape) (Shape, error) {
 	if len(in) != 1 {
 		return nil, fmt.Errorf("sum over ranks of %v: want one operand", in)
@@ -14,19 +14,19 @@ func (AllSum) Shape(in []Shape) (Shape, error) {
 	return in[0], nil
 }
 
-// Backward sums the gradients: each rank's operand is in the results of all.
+// Backward all-reduces the gradient, because each rank's operand contributes to every rank's result.
 func (AllSum) Backward([]Shape) Backward {
 	return Backward{[]Step{{AllSum{}, []Ref{Given}}}, []int{0}}
 }
 
-// Random says that it hangs from the step: the ranks are one's own, also where they all sum a
-// constant.
+// Random marks the result as dependent on the step, so that it is never folded into a constant. Even the sum of a
+// constant depends on the number of ranks.
 func (AllSum) Random() {}
 
-// InPlace is so where the rank's own part isn't needed any more.
+// InPlace marks that the result may overwrite the operand.
 func (AllSum) InPlace() {}
 
-// Run waits for all ranks. It panics with the error of Draw.Sum.
+// Run blocks until all ranks have contributed. If Draw.Sum fails, Run panics with its error.
 func (AllSum) Run(c *Call) {
 	copy(c.Out.Data, c.In[0].Data)
 	if !c.Draw.Train || c.Draw.Sum == nil {

@@ -1,4 +1,4 @@
 package op
 
-// Launch is a rank's own part: who runs the program has all ranks add up after it.
+// Launch only copies this rank's contribution. The device that runs the program performs the all-reduce afterwards.
 func (AllSum) Launch(c *Launch) error { return c.copy(c.In[0].At) }

@@ -8,26 +8,26 @@ import (
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
-// Attention is softmax(q·kᵀ/√d)·v for each row and each of so many heads of d numbers
-// (Vaswani et al. 2017). Its operand, rows × T × (Heads + 2·Groups)·d, holds at each of T places
-// the queries of all heads, then the keys, then the values. Its result is rows × T × Heads·d.
-// A place that sees none gets zeros.
+// Attention is multi-head scaled dot-product attention, softmax(q·kᵀ/√d)·v, with heads of size d (Vaswani et al.
+// 2017). Its operand has shape batch × T × (Heads + 2·Groups)·d. At each of the T positions it holds the queries of
+// all heads, then the keys, then the values. The result has shape batch × T × Heads·d. A position whose keys are
+// all masked gets zeros.
 //
-// Neither pass holds more of the T × T scores than those of a block of queries: what is saved
-// is the logarithm of each one's sum, by which the other pass has them back (Dao et al. 2022,
+// Neither pass materializes the T × T score matrix. Both process one block of queries at a time. The forward pass
+// saves each query's log-sum-exp, from which the backward pass recomputes the probabilities (Dao et al. 2022,
 // FlashAttention).
 type Attention struct {
 	Heads  int
-	Causal bool // a place sees none that come after it
-	Groups int  // heads of keys and values, each shared by neighbouring heads (Ainslie et al. 2023); 0 means Heads
-	Window int  // a Causal place sees so many, itself among them; 0 means all
-	Masked bool // a second operand, rows × T, is 0 at the places that none sees: padding
+	Causal bool // a position does not attend to later positions
+	Groups int  // key-value heads for grouped-query attention (Ainslie et al. 2023); 0 means Heads
+	Window int  // sliding window size, including the position itself; requires Causal; 0 means no limit
+	Masked bool // there is a second operand, a batch × T key mask that is 0 at padding
 
-	Dropout Dropout // of the probabilities, if its P is above 0
-	First   int     // heads of the same layer before these, which other parts have: Dropout draws by a head's number
+	Dropout Dropout // applied to the attention probabilities if its P is above 0
+	First   int     // index of this tensor-parallel shard's first head, on which the dropout masks depend
 }
 
-// Shape is rows × T × Heads·d.
+// Shape returns batch × T × Heads·d.
 func (a Attention) Shape(in []Shape) (Shape, error) {
 	operands := 1
 	if a.Masked {
@@ -35,13 +35,14 @@ func (a Attention) Shape(in []Shape) (Shape, error) {
 	}
 	switch {
 	case a.Heads < 1 || a.Groups < 0 || a.Heads%a.groups() != 0:
-		return nil, fmt.Errorf("attention with %d heads in %d groups: want 1 or more heads, as many in each group", a.Heads, a.Groups)
+		return nil, fmt.Errorf("attention with %d heads in %d groups: want at least 1 head, and equal groups", a.Heads, a.Groups)
 	case a.Window < 0 || a.Window > 0 && !a.Causal:
-		return nil, fmt.Errorf("attention with a window of %d: want 0, or more where it is causal", a.Window)
+		return nil, fmt.Errorf("attention with a window of %d: want 0, or a positive window with Causal", a.Window)
 	case len(in) != operands || len(in[0]) != 3 || in[0][2]%(a.Heads+2*a.groups()) != 0:
-		return nil, fmt.Errorf("attention of %v with %d heads: want rows × places × (%d · size), and a mask only if it is masked", in, a.Heads, a.Heads+2*a.groups())
+		return nil, fmt.Errorf("attention of %v with %d heads: want batch × sequence × (%d · head size), "+
+			"and a mask only if Masked is set", in, a.Heads, a.Heads+2*a.groups())
 	case a.Masked && !in[1].Equal(in[0][:2]):
-		return nil, fmt.Errorf("attention of %v: want a mask of rows × places", in)
+		return nil, fmt.Errorf("attention of %v: want a mask of batch × sequence", in)
 	}
 	if a.Dropout.P != 0 {
 		if _, err := a.Dropout.Shape(in[:1]); err != nil {
@@ -58,10 +59,10 @@ func (a Attention) groups() int {
 	return a.Groups
 }
 
-// Saved is a logarithm for each row, head and place.
+// Saved returns the number of saved values: one log-sum-exp per row, head and position.
 func (a Attention) Saved(in []Shape) int { return in[0][0] * a.Heads * in[0][1] }
 
-// Backward needs the operands and what was saved.
+// Backward uses the operands and the saved log-sum-exp values.
 func (a Attention) Backward([]Shape) Backward {
 	if a.Masked {
 		return Backward{[]Step{{attentionGradient(a), []Ref{0, Result, Given, 1}}}, []int{0, None}}
@@ -69,12 +70,12 @@ func (a Attention) Backward([]Shape) Backward {
 	return Backward{[]Step{{attentionGradient(a), []Ref{0, Result, Given}}}, []int{0}}
 }
 
-// Run is two products for each block.
+// Run computes two matrix multiplications per block of queries.
 func (a Attention) Run(c *Call) {
 	h := a.heads(c.In[0].Shape)
-	floats := c.Work.Floats(h.room() + h.places)
-	qkv, p := c.In[0].Data, floats[:h.room()]
-	h.each(c, floats[h.room():], func(b block) {
+	floats := c.Work.Floats(h.maxScores() + h.places)
+	qkv, p := c.In[0].Data, floats[:h.maxScores()]
+	h.each(c, floats[h.maxScores():], func(b block) {
 		out := c.Out.Data[b.out:]
 		if b.seen == 0 {
 			for i := range b.n {
@@ -98,8 +99,8 @@ func (a Attention) Run(c *Call) {
 	})
 }
 
-// attentionGradient makes the gradient of packed queries, keys and values in one pass. Of the
-// result, its second operand, only what was saved is read.
+// attentionGradient computes the gradient of the packed queries, keys and values in one pass. Its second operand is
+// the forward result, of which it reads only the saved data.
 type attentionGradient Attention
 
 func (attentionGradient) Shape(in []Shape) (Shape, error) { return in[0], nil }
@@ -108,7 +109,7 @@ func (attentionGradient) Backward(in []Shape) Backward { return constant(in) }
 
 func (a attentionGradient) Run(c *Call) {
 	h := Attention(a).heads(c.In[0].Shape)
-	room := h.room()
+	room := h.maxScores()
 	floats := c.Work.Floats(2*room + h.places)
 	p, s := floats[:room], floats[room:2*room]
 	qkv, to := c.In[0].Data, c.Out.Data

@@ -6,25 +6,25 @@ import (
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
-// AvgPool2D is the mean under each place of a window on rows × channels × height × width.
-// Padding counts as zeros.
+// AvgPool2D applies 2D average pooling to an operand of shape batch × channels × height × width. Padding counts as
+// zeros in the average.
 type AvgPool2D struct {
 	Kernel  [2]int // height, width
-	Stride  [2]int // 0 is the kernel's
+	Stride  [2]int // 0 means the kernel size
 	Padding [2]int
 }
 
 func (p AvgPool2D) window() window { return newWindow(p.Kernel, p.Stride, p.Padding) }
 
-// Shape is rows × channels × the places.
+// Shape returns batch × channels × output height × output width.
 func (p AvgPool2D) Shape(in []Shape) (Shape, error) { return p.window().shape("average pool", in) }
 
-// Backward spreads each gradient over what it is the mean of.
+// Backward distributes each gradient evenly over its window.
 func (p AvgPool2D) Backward(in []Shape) Backward {
 	return Backward{[]Step{{avgPoolGradient{p, in[0][2], in[0][3]}, []Ref{Given}}}, []int{0}}
 }
 
-// Run adds up place after place.
+// Run averages one window at a time.
 func (p AvgPool2D) Run(c *Call) {
 	w := p.window()
 	height, width := c.In[0].Shape[2], c.In[0].Shape[3]
@@ -47,7 +47,7 @@ func (p AvgPool2D) Run(c *Call) {
 	}
 }
 
-// avgPoolGradient has x's height and width.
+// avgPoolGradient is the gradient of AvgPool2D for an input of height h and width w.
 type avgPoolGradient struct {
 	AvgPool2D
 	h, w int
@@ -81,11 +81,10 @@ func (o avgPoolGradient) Run(c *Call) {
 	}
 }
 
-// GlobalAvgPool2D is the mean of each channel: of rows × channels × height × width it makes
-// rows × channels.
+// GlobalAvgPool2D averages each channel, so that batch × channels × height × width becomes batch × channels.
 type GlobalAvgPool2D struct{}
 
-// Shape is rows × channels.
+// Shape returns batch × channels.
 func (GlobalAvgPool2D) Shape(in []Shape) (Shape, error) {
 	if len(in) != 1 || len(in[0]) != 4 {
 		return nil, fmt.Errorf("global average pool of %v: want one operand, rows × channels × height × width", in)
@@ -93,12 +92,12 @@ func (GlobalAvgPool2D) Shape(in []Shape) (Shape, error) {
 	return Shape{in[0][0], in[0][1]}, nil
 }
 
-// Backward spreads each gradient over its channel.
+// Backward distributes each gradient evenly over its channel.
 func (GlobalAvgPool2D) Backward(in []Shape) Backward {
 	return Backward{[]Step{{globalAvgGradient{in[0][2], in[0][3]}, []Ref{Given}}}, []int{0}}
 }
 
-// Run goes over x once.
+// Run computes the result in one pass.
 func (GlobalAvgPool2D) Run(c *Call) {
 	_, _, pixels := planes(c.In[0].Shape)
 	x := c.In[0].Data
@@ -108,7 +107,7 @@ func (GlobalAvgPool2D) Run(c *Call) {
 	}
 }
 
-// globalAvgGradient has x's height and width.
+// globalAvgGradient is the gradient of GlobalAvgPool2D for an input of height h and width w.
 type globalAvgGradient struct{ h, w int }
 
 func (o globalAvgGradient) Shape(in []Shape) (Shape, error) {

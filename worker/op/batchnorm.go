@@ -7,22 +7,22 @@ import (
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
-// BatchNorm normalises each channel, then multiplies it by its gain and adds its offset. Its
-// operands are, for a batch of rows × channels or rows × channels × height × width:
+// BatchNorm normalizes each channel, then multiplies it by a gain and adds an offset. The input x has shape batch ×
+// channels or batch × channels × height × width. The operands are:
 //
 //	x, mask, moments, gain, offset, mean, variance
 //
-// In training a channel's mean and variance are those of the rows of weight in the mask, by
-// the moments that BatchMoments has made of x, mask and mean. The gradient of x counts what
-// flows through them, and that of the moments is nothing. In evaluation they are the running
-// mean and variance; what moves those is Track, when a step is applied.
+// In training, BatchNorm uses the batch statistics in moments, which BatchMoments computes from x, mask and mean.
+// Rows are weighted by the mask. The gradient of x includes the terms that flow through the statistics, so moments
+// gets no gradient of its own. In evaluation, BatchNorm uses the running mean and variance. Track updates those
+// when a step is applied.
 type BatchNorm struct {
-	Eps  float32 // added to the variance; 0 is 1e-5
+	Eps  float32 // added to the variance; 0 means 1e-5
 	ReLU bool
-	Sync bool // the moments are those of all ranks' rows, made by AllSum: so are the sums of the gradient
+	Sync bool // moments is all-reduced with AllSum, so Backward all-reduces its sums too
 }
 
-// operands of BatchNorm and of its gradient's steps.
+// Operand indices of BatchNorm and of the steps of its gradient.
 const (
 	bnX = iota
 	bnMask
@@ -34,7 +34,7 @@ const (
 	bnOperands
 )
 
-// Shape is x's.
+// Shape returns the shape of x.
 func (BatchNorm) Shape(in []Shape) (Shape, error) {
 	if len(in) != bnOperands || len(in[bnX]) < 2 {
 		return nil, fmt.Errorf("batch norm of %v: want x, mask, moments, gain, offset, mean and variance", in)
@@ -45,14 +45,14 @@ func (BatchNorm) Shape(in []Shape) (Shape, error) {
 	}
 	for _, s := range in[bnGain:] {
 		if !s.Equal(channels) {
-			return nil, fmt.Errorf("batch norm of %v: want %d channels of all from the gain on", in, channels[0])
+			return nil, fmt.Errorf("batch norm of %v: gain, offset, mean and variance must each have %d channels", in, channels[0])
 		}
 	}
 	return in[bnX], nil
 }
 
-// Backward sums up over each channel, which is the gradient of gain and offset, then goes
-// over x again.
+// Backward first computes per-channel sums, which are the gradients of gain and offset. A second pass over x
+// computes the gradient of x.
 func (b BatchNorm) Backward([]Shape) Backward {
 	var to Backward
 	grad := Given
@@ -61,7 +61,7 @@ func (b BatchNorm) Backward([]Shape) Backward {
 		grad = Earlier(0)
 	}
 	sums, eps := len(to.Steps), b.eps()
-	all := sums // of the rows that the moments are of
+	all := sums // the step whose sums cover the same rows as the moments
 	to.Steps = append(to.Steps, Step{batchNormSums{eps}, []Ref{bnX, bnMask, bnMoments, bnMean, grad}})
 	if b.Sync {
 		to.Steps = append(to.Steps, Step{AllSum{}, []Ref{Earlier(sums)}})
@@ -69,8 +69,8 @@ func (b BatchNorm) Backward([]Shape) Backward {
 	}
 	to.Steps = append(to.Steps,
 		Step{batchNormGradX{eps}, []Ref{bnX, bnMask, bnMoments, bnMean, grad, bnGain, Earlier(all)}},
-		Step{part{0}, []Ref{Earlier(sums)}},
-		Step{part{1}, []Ref{Earlier(sums)}},
+		Step{matrixRow{0}, []Ref{Earlier(sums)}},
+		Step{matrixRow{1}, []Ref{Earlier(sums)}},
 	)
 	to.Of = []int{all + 1, None, None, all + 3, all + 2, None, None}
 	return to
@@ -83,7 +83,7 @@ func (b BatchNorm) eps() float32 {
 	return b.Eps
 }
 
-// Run goes over x once.
+// Run computes the result in one pass.
 func (b BatchNorm) Run(c *Call) {
 	rows, channels, pixels := planes(c.In[bnX].Shape)
 	gain, offset := c.In[bnGain].Data, c.In[bnOffset].Data
@@ -111,11 +111,11 @@ func (b BatchNorm) Run(c *Call) {
 	}
 }
 
-// deviation is a channel's mean and the inverse of its deviation in a batch.
+// deviation returns the batch mean of channel k and the reciprocal of its standard deviation.
 func deviation(moments, shift []float32, k int, eps float32) (mean, inverse float64) {
 	channels := len(shift)
 	weight := float64(moments[k])
-	if weight == 0 { // there are no rows but padding
+	if weight == 0 { // all rows are padding
 		return float64(shift[k]), 0
 	}
 	m := float64(moments[channels+k]) / weight
@@ -123,8 +123,8 @@ func deviation(moments, shift []float32, k int, eps float32) (mean, inverse floa
 	return float64(shift[k]) + m, 1 / math.Sqrt(v+float64(eps))
 }
 
-// batchNormSums is, for each channel, the sum of the gradients g of the result, and the sum of
-// g times the normalised x: 2 × channels.
+// batchNormSums computes two sums per channel: that of the output gradient g, and that of g times the normalized x.
+// The result has shape 2 × channels.
 type batchNormSums struct{ eps float32 }
 
 func (batchNormSums) Shape(in []Shape) (Shape, error) { return Shape{2, in[0][1]}, nil }
@@ -159,7 +159,7 @@ func (o batchNormSums) Run(c *Call) {
 	}
 }
 
-// sumsAboutPadding is vec.SumsAbout of a row that may hold anything where g is 0.
+// sumsAboutPadding is like vec.SumsAbout for a padding row, in which x may hold any value where g is 0.
 func sumsAboutPadding(x, g []float32, mean float32) (plain, along float32) {
 	for i, v := range g[:len(x)] {
 		if v != 0 {
@@ -170,7 +170,8 @@ func sumsAboutPadding(x, g []float32, mean float32) (plain, along float32) {
 	return plain, along
 }
 
-// batchNormGradX is, with x̂ the normalised x and n the pixels of all rows by weight,
+// batchNormGradX computes the gradient of x. With x̂ the normalized x and n the mask-weighted number of pixels in
+// all rows, it is
 //
 //	gain/deviation · (g - weight/n · (Σ g + x̂ · Σ g·x̂))
 type batchNormGradX struct{ eps float32 }
@@ -208,11 +209,11 @@ func (o batchNormGradX) Run(c *Call) {
 	}
 }
 
-// part is one row of a matrix.
-type part struct{ row int }
+// matrixRow extracts one row of a matrix.
+type matrixRow struct{ row int }
 
-func (part) Shape(in []Shape) (Shape, error) { return in[0][1:], nil }
+func (matrixRow) Shape(in []Shape) (Shape, error) { return in[0][1:], nil }
 
-func (part) Backward(in []Shape) Backward { return constant(in) }
+func (matrixRow) Backward(in []Shape) Backward { return constant(in) }
 
-func (o part) Run(c *Call) { copy(c.Out.Data, c.In[0].Data[o.row*len(c.Out.Data):]) }
+func (o matrixRow) Run(c *Call) { copy(c.Out.Data, c.In[0].Data[o.row*len(c.Out.Data):]) }

@@ -2,7 +2,7 @@ package op
 
 import "github.com/gorun-ml/gorun/kernels/cuda"
 
-// Launch is Run.
+// Launch runs the operator on a GPU.
 func (BatchMoments) Launch(c *Launch) error {
 	if !c.Train {
 		return c.On.Fill(c.Out.At, 0, c.Out.Shape.Size())
@@ -10,7 +10,7 @@ func (BatchMoments) Launch(c *Launch) error {
 	return cuda.BatchMoments(c.On, c.Out.At, c.In[0].At, c.In[1].At, c.In[2].At, channelsOf(c.In[0].Shape, 0))
 }
 
-// Launch is Run.
+// Launch runs the operator on a GPU.
 func (b BatchNorm) Launch(c *Launch) error {
 	by := cuda.Statistics{Mean: c.In[bnMean].At, Variance: c.In[bnVariance].At}
 	if c.Train {

@@ -6,15 +6,15 @@ import (
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
-// planes sees s as rows × channels × pixels, whatever dimensions the pixels have.
+// planes interprets s as rows × channels × pixels, where the pixels may span any number of dimensions.
 func planes(s Shape) (rows, channels, pixels int) {
 	return s[0], s[1], Shape(s[2:]).Size()
 }
 
-// SumChannels adds up rows and pixels: of rows × channels × ... it makes channels.
+// SumChannels sums over all dimensions except the channels, so that batch × channels × … becomes channels.
 type SumChannels struct{}
 
-// Shape is the channels.
+// Shape returns the channel dimension.
 func (SumChannels) Shape(in []Shape) (Shape, error) {
 	if len(in) != 1 || len(in[0]) < 2 {
 		return nil, fmt.Errorf("sum of the channels of %v: want one operand of rows × channels and pixels", in)
@@ -22,10 +22,10 @@ func (SumChannels) Shape(in []Shape) (Shape, error) {
 	return Shape{in[0][1]}, nil
 }
 
-// Backward is nothing: SumChannels is a gradient itself.
+// Backward returns no gradient, because SumChannels is used only in backward passes.
 func (SumChannels) Backward(in []Shape) Backward { return constant(in) }
 
-// Run goes over the operand once.
+// Run computes the sums in one pass.
 func (SumChannels) Run(c *Call) {
 	rows, channels, pixels := planes(c.In[0].Shape)
 	sums := c.Work.Doubles(channels)

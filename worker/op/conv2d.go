@@ -6,19 +6,19 @@ import (
 	"github.com/gorun-ml/gorun/kernels/conv"
 )
 
-// Conv2D is the convolution, in the sense of neural networks, of x, rows × channels × height ×
-// width, with w, out × channels/groups × height × width of the filter, and b of out numbers.
-// Bias and activation are applied while the sums are in registers.
+// Conv2D is a 2D convolution as in PyTorch (strictly, a cross-correlation). Its operands are the input x of shape
+// batch × channels × height × width, the filters w of shape out × channels/groups × height × width, and optionally
+// a bias b of length out. The bias and the ReLU are fused into the kernel.
 type Conv2D struct {
-	Stride   [2]int // down, across; 0 is 1
-	Padding  [2]int // zeros on both sides
-	Dilation [2]int // 0 is 1
-	Groups   int    // 0 is 1
+	Stride   [2]int // vertical, horizontal; 0 means 1
+	Padding  [2]int // zero padding on both sides
+	Dilation [2]int // 0 means 1
+	Groups   int    // 0 means 1
 	Bias     bool   // there is a third operand
 	ReLU     bool
 }
 
-// Shape is rows × out × height × width.
+// Shape returns batch × out × output height × output width.
 func (c Conv2D) Shape(in []Shape) (Shape, error) {
 	operands := 2
 	if c.Bias {
@@ -40,7 +40,7 @@ func (c Conv2D) Shape(in []Shape) (Shape, error) {
 	return Shape{s.Batch, s.Out, s.OutH(), s.OutW()}, nil
 }
 
-// Backward is a convolution for each of x and w, and a sum for b.
+// Backward uses one convolution each for the gradients of x and w, and a sum for that of b.
 func (c Conv2D) Backward(in []Shape) Backward {
 	var b Backward
 	grad := Given
@@ -61,7 +61,7 @@ func (c Conv2D) Backward(in []Shape) Backward {
 	return b
 }
 
-// Run is one convolution.
+// Run computes the convolution.
 func (c Conv2D) Run(call *Call) {
 	x, w := call.In[0], call.In[1]
 	var bias []float32
@@ -71,7 +71,7 @@ func (c Conv2D) Run(call *Call) {
 	conv.Forward(&call.Work.Convolution, c.of(x.Shape, w.Shape), x.Data, w.Data, bias, c.ReLU, call.Out.Data)
 }
 
-// of is what is convolved.
+// of returns the kernel's description of a convolution of x with w.
 func (c Conv2D) of(x, w Shape) conv.Shape {
 	s := conv.Shape{
 		Batch: x[0], In: x[1], Out: w[0], H: x[2], W: x[3], KH: w[2], KW: w[3],
@@ -85,7 +85,7 @@ func (c Conv2D) of(x, w Shape) conv.Shape {
 	return s
 }
 
-// convGradX is the gradient of x, which was h × w, from that of the result and the filter.
+// convGradX computes the gradient of an h × w input from the output gradient and the filters.
 type convGradX struct {
 	Conv2D
 	h, w int
@@ -102,7 +102,7 @@ func (o convGradX) Run(c *Call) {
 	conv.GradientX(&c.Work.Convolution, o.of(c.Out.Shape, c.In[1].Shape), c.In[0].Data, c.In[1].Data, c.Out.Data)
 }
 
-// convGradW is the gradient of the filter, which was h × w, from x and that of the result.
+// convGradW computes the gradient of h × w filters from the input and the output gradient.
 type convGradW struct {
 	Conv2D
 	h, w int

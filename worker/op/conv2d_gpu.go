@@ -2,7 +2,7 @@ package op
 
 import "github.com/gorun-ml/gorun/kernels/cuda"
 
-// Launch is one convolution.
+// Launch runs the operator on a GPU.
 func (o Conv2D) Launch(c *Launch) error {
 	var bias cuda.Pointer
 	if o.Bias {

@@ -6,9 +6,9 @@ import (
 	"github.com/gorun-ml/gorun/kernels/conv"
 )
 
-// ConvTranspose2D is the gradient of a convolution as a layer of its own: x, rows × in × height ×
-// width, becomes an image of Height × Width, of which a convolution with the same filters has x's
-// size. Filters are in × out/groups × height × width.
+// ConvTranspose2D is a transposed 2D convolution, the gradient of Conv2D with respect to its input. It maps x, of
+// shape batch × in × height × width, to an image of size Height × Width. Convolving that image with the same
+// filters must give the size of x. The filters have shape in × out/groups × height × width.
 type ConvTranspose2D struct {
 	Stride, Padding, Dilation [2]int
 	Groups                    int
@@ -19,7 +19,7 @@ func (o ConvTranspose2D) conv() Conv2D {
 	return Conv2D{Stride: o.Stride, Padding: o.Padding, Dilation: o.Dilation, Groups: o.Groups}
 }
 
-// Shape is rows × out × Height × Width.
+// Shape returns batch × out × Height × Width.
 func (o ConvTranspose2D) Shape(in []Shape) (Shape, error) {
 	if len(in) != 2 || len(in[0]) != 4 || len(in[1]) != 4 {
 		return nil, fmt.Errorf("transposed convolution of %v: want rows × channels × height × width and in × out × height × width", in)
@@ -30,12 +30,12 @@ func (o ConvTranspose2D) Shape(in []Shape) (Shape, error) {
 		return nil, fmt.Errorf("transposed %w", err)
 	}
 	if !back.Equal(in[0]) {
-		return nil, fmt.Errorf("transposed convolution of %v to %d × %d: the way back leads to %v", in, o.Height, o.Width, back)
+		return nil, fmt.Errorf("transposed convolution of %v to %d × %d: the corresponding convolution would have shape %v", in, o.Height, o.Width, back)
 	}
 	return out, nil
 }
 
-// Backward is a convolution, and the gradient of its filters.
+// Backward uses a convolution for the gradient of x, and that convolution's filter gradient for the filters.
 func (o ConvTranspose2D) Backward(in []Shape) Backward {
 	return Backward{[]Step{
 		{o.conv(), []Ref{Given, 1}},
@@ -43,7 +43,7 @@ func (o ConvTranspose2D) Backward(in []Shape) Backward {
 	}, []int{0, 1}}
 }
 
-// Run is one pass.
+// Run computes the transposed convolution.
 func (o ConvTranspose2D) Run(c *Call) {
 	s := o.conv().of(c.Out.Shape, c.In[1].Shape)
 	conv.GradientX(&c.Work.Convolution, s, c.In[0].Data, c.In[1].Data, c.Out.Data)

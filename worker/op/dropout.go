@@ -7,40 +7,39 @@ import (
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
-// Dropout sets numbers to 0 with probability P while training and divides the others by
-// 1 − P (Srivastava et al. 2014). Which ones hangs from the seed, the epoch, the sample, the
-// layer's name and the place alone: a sample loses the same wherever it is computed, and no
-// two layers the same.
+// Dropout zeroes each element with probability P during training, and divides the remaining elements by 1 − P
+// (Srivastava et al. 2014). The mask depends only on the seed, the epoch, the sample ID, the layer's name and the
+// element's index. A sample therefore gets the same mask on any rank, and each layer gets a different mask.
 type Dropout struct {
 	P     float32
 	Layer string
 }
 
-// Shape is x's.
+// Shape returns the shape of x.
 func (d Dropout) Shape(in []Shape) (Shape, error) {
 	if !(d.P >= 0 && d.P < 1) {
 		return nil, fmt.Errorf("dropout of %s with probability %g: want 0 or more, and less than 1", d.Layer, d.P)
 	}
 	if d.Layer == "" {
-		return nil, errors.New("dropout without the name of its layer, by which it differs from others: give it one")
+		return nil, errors.New("dropout has no layer name: set Layer to a unique name, which seeds its mask")
 	}
 	s, err := alike("dropout", 1, in)
 	if err == nil && len(s) == 0 {
-		return nil, fmt.Errorf("dropout of %s: want an operand with rows", d.Layer)
+		return nil, fmt.Errorf("dropout of %s: want an operand with a batch dimension", d.Layer)
 	}
 	return s, err
 }
 
-// Backward drops the same of the gradient.
+// Backward applies the same mask to the gradient.
 func (d Dropout) Backward([]Shape) Backward { return Backward{[]Step{{d, []Ref{Given}}}, []int{0}} }
 
-// InPlace says that the result may take x's memory.
+// InPlace marks that the result may overwrite x.
 func (Dropout) InPlace() {}
 
-// Random says that it hangs from the step.
+// Random marks the result as dependent on the step's Draw.
 func (Dropout) Random() {}
 
-// Run goes over x once. Rows that are padding become 0.
+// Run applies the mask in one pass. Padding rows become 0.
 func (d Dropout) Run(c *Call) {
 	out, x := c.Out.Data, c.In[0].Data
 	if !c.Draw.Train || d.P == 0 {
@@ -59,15 +58,15 @@ func (d Dropout) Run(c *Call) {
 	clear(out)
 }
 
-// samples are those of a step's rows.
+// samples returns the sample IDs of the step's rows.
 func (d Dropout) samples(of Draw) []int {
 	if of.Samples == nil {
-		panic(fmt.Sprintf("dropout of %s: the step has not said which samples its rows are", d.Layer))
+		panic(fmt.Sprintf("dropout of %s: the step has no sample IDs (Draw.Samples is nil)", d.Layer))
 	}
 	return of.Samples
 }
 
-// key is what a step's bits in this layer hang from.
+// key returns the random key of this layer for a step.
 func (d Dropout) key(of Draw) uint64 {
 	key := mix(of.Seed, uint64(of.Epoch))
 	for _, b := range []byte(d.Layer) {
@@ -76,7 +75,7 @@ func (d Dropout) key(of Draw) uint64 {
 	return key
 }
 
-// mix makes one key of two, by the finaliser of SplitMix64 (Steele et al. 2014).
+// mix combines two keys with the SplitMix64 finalizer (Steele et al. 2014).
 func mix(a, b uint64) uint64 {
 	z := (a ^ 0x9E3779B97F4A7C15) + b*0xD1342543DE82EF95
 	z = (z ^ z>>30) * 0xBF58476D1CE4E5B9

@@ -2,7 +2,7 @@ package op
 
 import "github.com/gorun-ml/gorun/kernels/cuda"
 
-// Launch is Run.
+// Launch runs the operator on a GPU.
 func (d Dropout) Launch(c *Launch) error {
 	if !c.Train || d.P == 0 {
 		return c.copy(c.In[0].At)
@@ -11,7 +11,7 @@ func (d Dropout) Launch(c *Launch) error {
 	return cuda.Dropout(c.On, c.Out.At, c.In[0].At, c.Keys, d.P, rows, c.Out.Shape.Size()/rows)
 }
 
-// Keys are one a sample.
+// Keys fills rows with one random key per sample.
 func (d Dropout) Keys(draw Draw, rows []uint64) {
 	clear(rows)
 	key := d.key(draw)

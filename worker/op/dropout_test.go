@@ -68,7 +68,7 @@ func TestDropoutRefuses(t *testing.T) {
 			t.Errorf("p = %g: %v", p, err)
 		}
 	}
-	if _, err := (op.Dropout{P: 0.5}).Shape([]op.Shape{{2, 3}}); err == nil || !strings.Contains(err.Error(), "without the name of its layer") {
+	if _, err := (op.Dropout{P: 0.5}).Shape([]op.Shape{{2, 3}}); err == nil || !strings.Contains(err.Error(), "has no layer name") {
 		t.Errorf("without a name: %v", err)
 	}
 	defer func() {

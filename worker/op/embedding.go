@@ -7,13 +7,14 @@ import (
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
-// Embedding takes a row of a table, rows × n, for each of the ids: whole numbers from 0.
+// Embedding looks up one row of a table of shape rows × n for each ID. Its operands are the table and the IDs,
+// which are non-negative integers.
 type Embedding struct {
-	Sparse bool // the table's gradient is the rows that were taken, not the whole of it
-	Half   bool // the table is bfloat16, as the weight of a Linear may be, and has no gradient
+	Sparse bool // the table's gradient holds only the rows that were looked up
+	Half   bool // the table is packed bfloat16, as with Linear.Half, and has no gradient
 }
 
-// Shape is the ids' and n.
+// Shape returns the shape of the IDs with n appended.
 func (e Embedding) Shape(in []Shape) (Shape, error) {
 	if len(in) != 2 || len(in[0]) != 2 || len(in[1]) == 0 {
 		return nil, fmt.Errorf("embedding of %v: want a table, rows × n, and ids", in)
@@ -22,7 +23,7 @@ func (e Embedding) Shape(in []Shape) (Shape, error) {
 	return append(append(Shape{}, in[1]...), n), nil
 }
 
-// Backward is for the table only.
+// Backward returns a gradient for the table only.
 func (e Embedding) Backward(in []Shape) Backward {
 	if e.Half {
 		return constant(in)
@@ -34,7 +35,7 @@ func (e Embedding) Backward(in []Shape) Backward {
 	return Backward{[]Step{{gradient, []Ref{1, Given}}}, []int{0, None}}
 }
 
-// Run copies rows. It panics at an id that the table hasn't.
+// Run copies the selected rows. It panics if an ID is out of range.
 func (e Embedding) Run(c *Call) {
 	rows, stride, n := c.In[0].Shape[0], c.In[0].Shape[1], last(c.Out.Shape)
 	for i, id := range c.In[1].Data {
@@ -51,7 +52,7 @@ func copyRow(to, from []float32, half bool) {
 	}
 }
 
-// embeddingGradient adds up the gradients of each row of the table.
+// embeddingGradient accumulates the dense gradient of the table.
 type embeddingGradient struct{ Rows int }
 
 func (e embeddingGradient) Shape(in []Shape) (Shape, error) { return Shape{e.Rows, last(in[1])}, nil }
@@ -67,8 +68,9 @@ func (e embeddingGradient) Run(c *Call) {
 	}
 }
 
-// embeddingRows leaves each gradient beside the number of its row: ids × 1 + n. What is to be
-// done with them costs by what was taken then, whatever the table's size.
+// embeddingRows computes the sparse gradient of the table, with shape ids × (1 + n). Each entry is a row index
+// followed by that row's gradient. Later processing then costs time proportional to the number of lookups, not to
+// the size of the table.
 type embeddingRows struct{ Rows int }
 
 func (embeddingRows) Shape(in []Shape) (Shape, error) {
@@ -88,7 +90,7 @@ func (e embeddingRows) Run(c *Call) {
 	}
 }
 
-// row is the row of a table that the i-th id names.
+// row converts the i-th ID to a row index. It panics with an IndexError if the ID is invalid.
 func row(id float32, i, rows int) int {
 	if !(id >= 0 && id < float32(rows)) || id != float32(int(id)) {
 		panic(&IndexError{fmt.Sprintf("embedding: id %d is %g", i, id), rows})

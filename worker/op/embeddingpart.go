@@ -6,24 +6,24 @@ import (
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
-// EmbeddingPart is an Embedding whose operand is some rows of a table. An id of another row gets zeros,
-// so that Leave makes the whole table's result of those of its parts.
+// EmbeddingPart is an Embedding on one tensor-parallel shard, which holds a range of the table's rows. IDs outside
+// that range give zeros, so that summing the shards' results with Leave gives the full result.
 type EmbeddingPart struct {
-	Rows int  // of the whole table
-	From int  // the number of the operand's first row
-	Half bool // as an Embedding's
+	Rows int  // number of rows in the full table
+	From int  // index of the shard's first row
+	Half bool // as in Embedding
 }
 
-// Shape is an Embedding's.
+// Shape returns the same shape as Embedding.Shape.
 func (e EmbeddingPart) Shape(in []Shape) (Shape, error) {
 	s, err := Embedding{Half: e.Half}.Shape(in)
 	if err == nil && (e.From < 0 || e.From+in[0][0] > e.Rows) {
-		return nil, fmt.Errorf("embedding of %d rows from row %d on: the table has %d", in[0][0], e.From, e.Rows)
+		return nil, fmt.Errorf("embedding of %d rows starting at row %d: the table has %d", in[0][0], e.From, e.Rows)
 	}
 	return s, err
 }
 
-// Backward is for the rows only.
+// Backward returns a gradient for the shard's rows only.
 func (e EmbeddingPart) Backward(in []Shape) Backward {
 	if e.Half {
 		return constant(in)
@@ -31,7 +31,7 @@ func (e EmbeddingPart) Backward(in []Shape) Backward {
 	return Backward{[]Step{{embeddingPartGradient{e.Rows, e.From, in[0][0]}, []Ref{1, Given}}}, []int{0, None}}
 }
 
-// Run copies rows. It panics at an id that the whole table hasn't.
+// Run copies the selected rows. It panics if an ID is out of range for the full table.
 func (e EmbeddingPart) Run(c *Call) {
 	rows, stride, n := c.In[0].Shape[0], c.In[0].Shape[1], last(c.Out.Shape)
 	for i, id := range c.In[1].Data {
@@ -44,10 +44,10 @@ func (e EmbeddingPart) Run(c *Call) {
 	}
 }
 
-// embeddingPartGradient adds up the gradients of each of the part's rows.
+// embeddingPartGradient accumulates the gradient of the shard's rows.
 type embeddingPartGradient struct {
-	Rows, From int // as the EmbeddingPart's
-	Has        int // rows
+	Rows, From int // as in EmbeddingPart
+	Has        int // number of rows in the shard
 }
 
 func (e embeddingPartGradient) Shape(in []Shape) (Shape, error) {

@@ -2,23 +2,23 @@ package op
 
 import "fmt"
 
-// Gather is the parts of x along an axis whose numbers the second operand lists.
+// Gather selects slices of x along Axis, like torch.index_select. The second operand lists their indices.
 type Gather struct{ Axis int }
 
-// Shape is as long along the axis as the list.
+// Shape returns the shape of x, with the number of indices as the size of Axis.
 func (g Gather) Shape(in []Shape) (Shape, error) {
 	if len(in) != 2 || g.Axis < 0 || g.Axis >= len(in[0]) {
-		return nil, fmt.Errorf("gather of %v along axis %d: want a tensor with it and a list", in, g.Axis)
+		return nil, fmt.Errorf("gather of %v along axis %d: want a tensor that has this axis, and a list of indices", in, g.Axis)
 	}
 	return resized(in[0], g.Axis, in[1].Size()), nil
 }
 
-// Backward adds each part of the gradient to where it came from.
+// Backward adds each slice of the gradient at the index that it was gathered from.
 func (g Gather) Backward(in []Shape) Backward {
 	return Backward{[]Step{{Scatter{g.Axis, in[0][g.Axis]}, []Ref{Given, 1}}}, []int{0, None}}
 }
 
-// Run copies part after part.
+// Run copies the selected slices.
 func (g Gather) Run(c *Call) {
 	x, size := c.In[0].Data, c.In[0].Shape[g.Axis]
 	inner := c.In[0].Shape[g.Axis+1:].Size()
@@ -31,24 +31,24 @@ func (g Gather) Run(c *Call) {
 	}
 }
 
-// Scatter adds parts to zeros, at the numbers that the second operand lists: Gather
-// backwards, where the axis has Size.
+// Scatter is the adjoint of Gather. It adds the slices of x into a zero tensor whose Axis has length Size, at the
+// indices that the second operand lists.
 type Scatter struct{ Axis, Size int }
 
-// Shape has Size along the axis.
+// Shape returns the shape of x, with Size as the size of Axis.
 func (s Scatter) Shape(in []Shape) (Shape, error) {
 	if len(in) != 2 || s.Axis < 0 || s.Axis >= len(in[0]) || in[0][s.Axis] != in[1].Size() {
-		return nil, fmt.Errorf("scatter of %v along axis %d: want a tensor and a number for each of its parts", in, s.Axis)
+		return nil, fmt.Errorf("scatter of %v along axis %d: want a tensor and one index per slice", in, s.Axis)
 	}
 	return resized(in[0], s.Axis, s.Size), nil
 }
 
-// Backward gathers.
+// Backward gathers the gradient at the same indices.
 func (s Scatter) Backward([]Shape) Backward {
 	return Backward{[]Step{{Gather{s.Axis}, []Ref{Given, 1}}}, []int{0, None}}
 }
 
-// Run clears and adds.
+// Run zeroes the result and adds the slices.
 func (s Scatter) Run(c *Call) {
 	inner := c.In[0].Shape[s.Axis+1:].Size()
 	out := c.Out.Data
@@ -65,24 +65,24 @@ func (s Scatter) Run(c *Call) {
 	}
 }
 
-// IndexError is what operators panic with where an operand names a place that another one hasn't.
+// IndexError is the value with which operators panic when an operand holds an invalid index.
 type IndexError struct {
 	what string
 	size int
 }
 
-// Unknown is an IndexError for what a list hasn't at any place.
+// Unknown returns an IndexError with the message what, for a value that a lookup table does not contain.
 func Unknown(what string) *IndexError { return &IndexError{what: what} }
 
 func (e *IndexError) Error() string {
 	if e.size == 0 {
 		return e.what
 	}
-	return fmt.Sprintf("%s: want a whole number from 0 to %d", e.what, e.size-1)
+	return fmt.Sprintf("%s: want an integer from 0 to %d", e.what, e.size-1)
 }
 
-// Position is k as a place of n, where a negative one counts from the end. It panics with an
-// IndexError where there is none.
+// Position converts k to an index into n elements. A negative k counts from the end. Position panics with an
+// IndexError if k is out of range.
 func Position(k int64, n int) int {
 	at := k
 	if k < 0 {
@@ -94,7 +94,8 @@ func Position(k int64, n int) int {
 	return int(at)
 }
 
-// position is a number of a list of n, as a tensor holds it.
+// position converts a float32 tensor element to an index into n elements. It panics with an IndexError if k is
+// invalid.
 func position(k float32, n int) int {
 	i := int(k)
 	if float32(i) != k || i < 0 || i >= n {

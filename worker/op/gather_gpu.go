@@ -6,20 +6,20 @@ import (
 	"github.com/gorun-ml/gorun/kernels/cuda"
 )
 
-// Launch is Run.
+// Launch runs the operator on a GPU.
 func (g Gather) Launch(c *Launch) error {
 	return cuda.Gather(c.On, c.Out.At, c.In[0].At, c.In[1].At, c.In[1].Shape.Size(), tableOf(c.In[0].Shape, g.Axis))
 }
 
-// Launch is Run.
+// Launch runs the operator on a GPU.
 func (s Scatter) Launch(c *Launch) error {
 	return cuda.Scatter(c.On, c.Out.At, c.In[0].At, c.In[1].At, c.In[1].Shape.Size(), tableOf(c.Out.Shape, s.Axis))
 }
 
-// Launches is false for a table in bfloat16.
+// Launches reports whether a GPU can run the operator. There is no kernel for bfloat16 tables.
 func (e Embedding) Launches() bool { return !e.Half }
 
-// Launch is Run.
+// Launch runs the operator on a GPU.
 func (Embedding) Launch(c *Launch) error {
 	return cuda.Gather(c.On, c.Out.At, c.In[0].At, c.In[1].At, c.In[1].Shape.Size(), tableOf(c.In[0].Shape, 0))
 }
@@ -28,7 +28,7 @@ func (embeddingGradient) Launch(c *Launch) error {
 	return cuda.Scatter(c.On, c.Out.At, c.In[1].At, c.In[0].At, c.In[0].Shape.Size(), tableOf(c.Out.Shape, 0))
 }
 
-// Launch is Run. What the ids are was looked at when the rows were taken.
+// Launch runs the operator on a GPU. The forward lookup has already validated the IDs.
 func (embeddingRows) Launch(c *Launch) error {
 	ids, n := c.Out.Shape[0], c.Out.Shape[1]-1
 	return errors.Join(

@@ -2,48 +2,47 @@ package op
 
 import "github.com/gorun-ml/gorun/kernels/cuda"
 
-// Launcher is an Op that a GPU runs too. The files whose names end in _gpu have these methods
-// of the operators in the files beside them.
+// A Launcher is an Op that can also run on a GPU. The Launch methods of the built-in operators are in the files
+// whose names end in _gpu.
 type Launcher interface {
 	Op
-	// Launch queues what Run does, on memory of the device. It is called once for many runs,
-	// which differ in what lies there.
+	// Launch enqueues the equivalent of Run on device memory. The enqueued work is captured once and replayed for
+	// many runs, with different data in the same memory.
 	Launch(c *Launch) error
 }
 
-// Launches reports whether a GPU runs o. A Launcher that has a kernel for some of its attributes only
-// says for which by a method of this name.
+// Launches reports whether a GPU can run o. A Launcher whose kernels support only some attribute values reports
+// that with a method Launches() bool.
 func Launches(o Op) bool {
 	_, launcher := o.(Launcher)
 	some, partly := o.(interface{ Launches() bool })
 	return launcher && (!partly || some.Launches())
 }
 
-// Keyed is a Launcher that is Random.
+// Keyed is a Launcher that uses random numbers (see Random).
 type Keyed interface {
 	Launcher
-	// Keys are what the random bits of each row of the result hang from in a step, and 0 for
-	// padding.
+	// Keys fills rows with the random key of each row of the result for a step. The key of a padding row is 0.
 	Keys(d Draw, rows []uint64)
 }
 
-// Launch is what a Launcher works on: a Call, elsewhere.
+// Launch holds the arguments of Launcher.Launch. It is the GPU counterpart of Call.
 type Launch struct {
 	On    *cuda.Stream
 	In    []Place
 	Out   Place
 	Saved cuda.Pointer
 	Train bool
-	Keys  cuda.Pointer // of a Keyed, one uint64 a row
+	Keys  cuda.Pointer // for a Keyed operator, one uint64 per row
 }
 
-// Place is a tensor in a device's memory.
+// A Place is a tensor in device memory.
 type Place struct {
 	Shape Shape
 	At    cuda.Pointer
 }
 
-// copy has all of the result be what lies at x, unless it lies there.
+// copy copies the data at x to the result, unless the result is already at x.
 func (c *Launch) copy(x cuda.Pointer) error {
 	if x == c.Out.At {
 		return nil
@@ -51,24 +50,24 @@ func (c *Launch) copy(x cuda.Pointer) error {
 	return c.On.Copy(c.Out.At, x, c.Out.Shape.Size())
 }
 
-// each applies f to every number of the first operand.
+// each applies f to every element of the first operand.
 func (c *Launch) each(f cuda.Function) error {
 	return cuda.Map(c.On, f, c.Out.At, c.In[0].At, c.Out.Shape.Size())
 }
 
-// combine applies f to pairs of numbers. What is shorter than the result is repeated.
+// combine applies f element-wise to a and b. An operand that is shorter than the result is repeated.
 func (c *Launch) combine(f cuda.Combination, a, b Place) error {
 	return cuda.Combine(c.On, f, c.Out.At, c.Out.Shape.Size(), a.operand(), b.operand())
 }
 
 func (p Place) operand() cuda.Operand { return cuda.Operand{At: p.At, N: p.Shape.Size()} }
 
-// rows are those of the last dimension.
+// rows describes the vectors along the last dimension of p.
 func (p Place) rows() cuda.Lines {
 	return cuda.Lines{Outer: matrix(p.Shape), N: last(p.Shape), Inner: 1}
 }
 
-// lines are those along an axis.
+// lines describes the vectors along an axis of p.
 func (p Place) lines(axis int) cuda.Lines {
 	return cuda.Lines{Outer: p.Shape[:axis].Size(), N: p.Shape[axis], Inner: p.Shape[axis+1:].Size()}
 }

@@ -7,15 +7,15 @@ import (
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
-// queries is how many of them make a block.
+// queries is the number of queries per block.
 const queries = 64
 
-// heads are an attention and its sizes.
+// heads is an Attention together with the sizes of its operand.
 type heads struct {
 	Attention
 	rows, places int
-	size         int // of a head
-	width, step  int // of all heads' queries; from one place of the operand to the next
+	size         int // head size
+	width, step  int // total size of all heads' queries; operand stride between positions
 	scale        float32
 }
 
@@ -27,22 +27,22 @@ func (a Attention) heads(qkv Shape) heads {
 	}
 }
 
-// room is how many scores a block has at most.
-func (h heads) room() int { return min(queries, h.places) * h.places }
+// maxScores returns the maximum number of scores in a block.
+func (h heads) maxScores() int { return min(queries, h.places) * h.places }
 
-// block is some queries of one row and head, and the keys that any of them sees.
+// A block is a range of queries of one row and head, together with the keys that any of them attends to.
 type block struct {
-	first, n     int       // the place of the first query, and how many there are
-	from, seen   int       // the same of the keys
-	q, k, v, out int       // where the first of each lies in the operand, or in the result
-	saved        []float32 // of the queries
-	bias         []float32 // -∞ for the places that are padding, else 0; nil if none of the keys is
+	first, n     int       // position of the first query, and number of queries
+	from, seen   int       // position of the first key, and number of keys
+	q, k, v, out int       // offsets of the first query, key and value in the operand, and of the first output
+	saved        []float32 // log-sum-exp of each query
+	bias         []float32 // -∞ at padding positions and 0 elsewhere; nil if no key is padding
 
-	p   float32 // of dropout; 0 in evaluation
+	p   float32 // dropout probability; 0 in evaluation
 	key uint64
 }
 
-// each calls f for all blocks. bias is room for a number a place.
+// each calls f for every block. The slice bias is scratch space with one element per position.
 func (h heads) each(c *Call, bias []float32, f func(block)) {
 	groups := h.groups()
 	for r := range h.rows {
@@ -75,8 +75,8 @@ func (h heads) each(c *Call, bias []float32, f func(block)) {
 	}
 }
 
-// padding is where the padding at the end of a row begins, which costs nothing then. If there is
-// some before that, bias is what hides it, in room.
+// padding returns the position at which a row's trailing padding starts, so that the caller can skip it. If there
+// is also padding before that position, it returns an additive mask for it, stored in room.
 func padding(room, mask []float32) (end int, bias []float32) {
 	end = len(mask)
 	for end > 0 && mask[end-1] == 0 {
@@ -91,7 +91,7 @@ func padding(room, mask []float32) (end int, bias []float32) {
 	return end, bias
 }
 
-// span is the places that a query sees, padding aside.
+// span returns the range of positions that a query attends to, ignoring padding.
 func (h heads) span(query int) (from, to int) {
 	switch {
 	case h.Window > 0:
@@ -102,8 +102,8 @@ func (h heads) span(query int) (from, to int) {
 	return 0, h.places
 }
 
-// visible is the part of row i of a block's scores that its query sees, and where in the row it
-// begins. It clears the rest.
+// visible returns the part of row i of a block's scores that its query attends to, and the offset of that part. It
+// zeroes the rest of the row.
 func (h heads) visible(scores []float32, b block, i int) (part []float32, from int) {
 	row := scores[i*b.seen:][:b.seen]
 	from, to := h.span(b.first + i)
@@ -113,8 +113,7 @@ func (h heads) visible(scores []float32, b block, i int) (part []float32, from i
 	return row[from:to], from
 }
 
-// probabilities fills p with a block's scores, of which normalise makes probabilities, row by
-// row.
+// probabilities fills p with a block's scores, and calls normalise on each row to turn it into probabilities.
 func (h heads) probabilities(c *Call, p []float32, b block, normalise func(i int, row []float32)) {
 	qkv := c.In[0].Data
 	gemm.Multiply(&c.Work.Product, gemm.Product{
@@ -133,7 +132,7 @@ func (h heads) probabilities(c *Call, p []float32, b block, normalise func(i int
 	}
 }
 
-// drop is a block's scores after dropout: in dst, or x itself where nothing is dropped.
+// drop applies dropout to a block's scores x and returns the result in dst. It returns x itself if dropout is off.
 func (b block) drop(dst, x []float32) []float32 {
 	if b.p == 0 {
 		return x

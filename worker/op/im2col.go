@@ -2,11 +2,11 @@ package op
 
 import "fmt"
 
-// Im2Col lists the patches that a filter sees: of rows × channels × height × width it makes
-// rows × height × width × (channels·kernel height·kernel width), of what the filter leaves.
+// Im2Col extracts the image patches that a convolution filter covers, like torch.nn.Unfold. It maps batch ×
+// channels × height × width to batch × output height × output width × (channels·kernel height·kernel width).
 type Im2Col struct{ Kernel, Pad, Stride, Dilation [2]int }
 
-// Shape is a patch for each place of the filter.
+// Shape returns a shape with one patch per filter position.
 func (m Im2Col) Shape(in []Shape) (Shape, error) {
 	if len(in) != 1 || len(in[0]) != 4 {
 		return nil, fmt.Errorf("patches of %v: want rows × channels × height × width", in)
@@ -15,19 +15,20 @@ func (m Im2Col) Shape(in []Shape) (Shape, error) {
 	for i := range 2 {
 		room := in[0][2+i] + 2*m.Pad[i] - m.Dilation[i]*(m.Kernel[i]-1) - 1
 		if m.Kernel[i] < 1 || m.Stride[i] < 1 || m.Dilation[i] < 1 || m.Pad[i] < 0 || room < 0 {
-			return nil, fmt.Errorf("patches of %v: no room for a filter of %v (padding %v, stride %v, dilation %v)", in[0], m.Kernel, m.Pad, m.Stride, m.Dilation)
+			return nil, fmt.Errorf("patches of %v: a filter of %v does not fit (padding %v, stride %v, dilation %v)",
+				in[0], m.Kernel, m.Pad, m.Stride, m.Dilation)
 		}
 		out[1+i] = room/m.Stride[i] + 1
 	}
 	return out, nil
 }
 
-// Backward adds up what the patches have in common.
+// Backward sums the gradients of overlapping patches.
 func (m Im2Col) Backward(in []Shape) Backward {
 	return Backward{[]Step{{Col2Im{m, in[0][1], [2]int{in[0][2], in[0][3]}}, []Ref{Given}}}, []int{0}}
 }
 
-// Run goes over the patches once.
+// Run copies the patches in one pass.
 func (m Im2Col) Run(c *Call) {
 	s := c.In[0].Shape
 	plane := s[1] * s[2] * s[3]
@@ -43,29 +44,29 @@ func (m Im2Col) Run(c *Call) {
 	}
 }
 
-// Col2Im adds up patches: Im2Col backwards.
+// Col2Im is the adjoint of Im2Col: it sums patches back into an image.
 type Col2Im struct {
 	Of       Im2Col
 	Channels int
 	Size     [2]int
 }
 
-// Shape is that of the image.
+// Shape returns the shape of the image.
 func (m Col2Im) Shape(in []Shape) (Shape, error) {
 	if len(in) != 1 || len(in[0]) != 4 {
 		return nil, fmt.Errorf("images of %v: want patches", in)
 	}
 	out := Shape{in[0][0], m.Channels, m.Size[0], m.Size[1]}
 	if s, err := m.Of.Shape([]Shape{out}); err != nil || !s.Equal(in[0]) {
-		return nil, fmt.Errorf("images of patches %v: those of %v are %v", in[0], out, s)
+		return nil, fmt.Errorf("images of patches %v: an image of %v has patches %v", in[0], out, s)
 	}
 	return out, nil
 }
 
-// Backward lists the patches.
+// Backward extracts the patches of the gradient.
 func (m Col2Im) Backward([]Shape) Backward { return Backward{[]Step{{m.Of, []Ref{Given}}}, []int{0}} }
 
-// Run goes over the patches once.
+// Run sums the patches in one pass.
 func (m Col2Im) Run(c *Call) {
 	s := c.Out.Shape
 	plane := s[1] * s[2] * s[3]
@@ -81,8 +82,7 @@ func (m Col2Im) Run(c *Call) {
 	}
 }
 
-// each goes over the numbers of one row's patches, and where in the image they are: -1 in
-// the padding.
+// each calls f for every element of one row's patches, with the element's offset in the image, or -1 for padding.
 func (m Im2Col) each(image, patches Shape, f func(col, at int)) {
 	height, width := image[2], image[3]
 	var col int

@@ -9,23 +9,23 @@ import (
 	"github.com/gorun-ml/gorun/kernels/gemm"
 )
 
-// Linear is x·w + b: x is rows × in (the rows may have several dimensions), w is in × out, b
-// has out elements. Bias and activation are applied while the product is in registers.
+// Linear computes x·w + b, where x has shape … × in, w has shape in × out, and b has length out. The bias and the
+// ReLU are fused into the matrix multiplication.
 type Linear struct {
 	Bias   bool // there is a third operand
 	ReLU   bool
-	TransB bool // w is out × in, as torch keeps it
-	// Half says that w is bfloat16: two numbers in each float32 of its View, whose last dimension
-	// is half of w's. Such a w has no gradient.
+	TransB bool // w has shape out × in, as in PyTorch
+	// Half indicates that w is bfloat16, packed two per float32. The last dimension of its View is then half that
+	// of w. Such a w has no gradient.
 	Half bool
 }
 
-// layout is how the weight of a Linear lies.
+// layout is the storage format of a Linear's weight.
 type layout struct{ TransB, Half bool }
 
 func (l Linear) layout() layout { return layout{l.TransB, l.Half} }
 
-// sizes are those of a weight whose View has the shape w, and how far its rows are apart.
+// sizes returns the dimensions and the row stride of a weight whose View has shape w.
 func (l layout) sizes(w Shape) (in, out, stride int) {
 	stride = w[1]
 	if l.Half {
@@ -35,7 +35,7 @@ func (l layout) sizes(w Shape) (in, out, stride int) {
 	return in, out, stride
 }
 
-// times makes the weight p's second factor.
+// times sets the weight w as the second factor of p.
 func (l layout) times(p *gemm.Product, w []float32) {
 	if l.Half {
 		p.B16 = unsafe.Slice((*uint16)(unsafe.Pointer(unsafe.SliceData(w))), 2*len(w))
@@ -44,7 +44,7 @@ func (l layout) times(p *gemm.Product, w []float32) {
 	}
 }
 
-// Shape is rows × out.
+// Shape returns … × out.
 func (l Linear) Shape(in []Shape) (Shape, error) {
 	operands := 2
 	if l.Bias {
@@ -65,7 +65,7 @@ func (l Linear) Shape(in []Shape) (Shape, error) {
 	return nil, fmt.Errorf("linear of %v: want rows × in, in × out and out", in)
 }
 
-// Backward is a product for each of x and w, and a sum for b.
+// Backward uses one matrix multiplication each for the gradients of x and w, and a sum for that of b.
 func (l Linear) Backward([]Shape) Backward {
 	var b Backward
 	grad := Given
@@ -91,10 +91,10 @@ func (l Linear) Backward([]Shape) Backward {
 	return b
 }
 
-// Run is one product.
+// Run computes the result with one matrix multiplication.
 func (l Linear) Run(c *Call) { gemm.Multiply(&c.Work.Product, l.Product(c)) }
 
-// Product is what Run computes, for a caller that shares it among threads.
+// Product returns the matrix multiplication that Run performs, so that a caller can parallelize it.
 func (l Linear) Product(c *Call) gemm.Product {
 	inner, cols, stride := l.layout().sizes(c.In[1].Shape)
 	p := gemm.Product{
@@ -108,7 +108,7 @@ func (l Linear) Product(c *Call) gemm.Product {
 	return p
 }
 
-// linearGradX is g·wᵀ.
+// linearGradX computes the input gradient g·wᵀ.
 type linearGradX layout
 
 func (l linearGradX) Shape(in []Shape) (Shape, error) {
@@ -128,7 +128,7 @@ func (l linearGradX) Run(c *Call) {
 	gemm.Multiply(&c.Work.Product, p)
 }
 
-// linearGradW is xᵀ·g.
+// linearGradW computes the weight gradient xᵀ·g.
 type linearGradW struct{}
 
 func (linearGradW) Shape(in []Shape) (Shape, error) {
@@ -146,8 +146,8 @@ func (linearGradW) Run(c *Call) {
 	})
 }
 
-// Finite knows that no number of the result exceeds the product of the operands' largest, once
-// for each row. The result is larger than both where a layer is wide and a batch is not.
+// Finite uses the bound max|x| · max|g| · rows on every element of the result. It checks the bound only if the
+// operands are much smaller than the result, as with a wide layer and a small batch.
 func (linearGradW) Finite(c *Call) bool {
 	x, g := c.In[0].Data, c.In[1].Data
 	if len(x)+len(g) > len(c.Out.Data)/2 {
@@ -155,14 +155,13 @@ func (linearGradW) Finite(c *Call) bool {
 	}
 	rows := matrix(c.In[0].Shape)
 	most := float64(kernels.Largest(x)) * float64(kernels.Largest(g)) * float64(rows)
-	return most < math.MaxFloat32/2 // which leaves room for what is rounded on the way
+	return most < math.MaxFloat32/2 // with a margin for rounding errors
 }
 
-// matrix is the number of rows of s seen as a matrix with rows as long as its last dimension.
+// matrix returns the number of rows of s when all dimensions except the last are flattened.
 func matrix(s Shape) (rows int) { return Shape(s[:len(s)-1]).Size() }
 
-// constant is the Backward of operators that nothing flows back through: those of the
-// backward pass.
+// constant returns a Backward with no gradients. Operators that are used only in backward passes return it.
 func constant(in []Shape) Backward {
 	b := Backward{Of: make([]int, len(in))}
 	for i := range b.Of {

@@ -7,23 +7,23 @@ import (
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
-// CrossEntropy is, for each row, -Σ labels·log(softmax(logits)): both have the shape rows ×
-// classes, and the labels of a row sum to 1, one-hot for instance. Between the two there
-// may be more dimensions, over which a row's loss is the mean. Softmax and logarithm are
-// one operator, so that nothing overflows: log softmax(z)ᵢ = zᵢ - max z - log Σ exp(z - max z).
+// CrossEntropy computes -Σ labels·log(softmax(logits)) for each row. Both operands have shape batch × classes, and
+// the labels of a row sum to 1 (one-hot labels, for example). If there are more dimensions between batch and
+// classes, a row's loss is the mean over them. The softmax and the logarithm are fused to avoid overflow: log
+// softmax(z)ᵢ = zᵢ - max z - log Σ exp(z - max z).
 type CrossEntropy struct{}
 
-// Shape is the rows.
+// Shape returns a shape with one loss per row.
 func (CrossEntropy) Shape(in []Shape) (Shape, error) { return onePerRow("cross-entropy", in) }
 
-// Backward is for the logits only.
+// Backward returns a gradient for the logits only.
 func (CrossEntropy) Backward([]Shape) Backward {
 	return Backward{[]Step{{crossEntropyGradient{}, []Ref{0, 1, Given}}}, []int{0, None}}
 }
 
-// Run goes over the logits twice.
+// Run makes two passes over the logits.
 func (CrossEntropy) Run(c *Call) {
-	classes, positions := layers(c.In[0].Shape)
+	classes, positions := classesAndPositions(c.In[0].Shape)
 	logits, labels := c.In[0].Data, c.In[1].Data
 	for i := range c.Out.Data {
 		var loss float64
@@ -41,7 +41,7 @@ func (CrossEntropy) Run(c *Call) {
 	}
 }
 
-// crossEntropyGradient is (softmax(logits)·Σ labels - labels), each row times its gradient.
+// crossEntropyGradient computes softmax(logits)·Σ labels - labels, and scales each row by the gradient of its loss.
 type crossEntropyGradient struct{}
 
 func (crossEntropyGradient) Shape(in []Shape) (Shape, error) { return in[0], nil }
@@ -49,7 +49,7 @@ func (crossEntropyGradient) Shape(in []Shape) (Shape, error) { return in[0], nil
 func (crossEntropyGradient) Backward(in []Shape) Backward { return constant(in) }
 
 func (crossEntropyGradient) Run(c *Call) {
-	classes, positions := layers(c.In[0].Shape)
+	classes, positions := classesAndPositions(c.In[0].Shape)
 	logits, labels, out := c.In[0].Data, c.In[1].Data, c.Out.Data
 	for _, g := range c.In[2].Data {
 		if g == 0 { // padding: its logits may be anything
@@ -68,18 +68,18 @@ func (crossEntropyGradient) Run(c *Call) {
 	}
 }
 
-// SquaredError is, for each row, ½ Σ (y - target)²: both have one shape.
+// SquaredError computes ½ Σ (y - target)² for each row. Both operands have the same shape.
 type SquaredError struct{}
 
-// Shape is the rows.
+// Shape returns a shape with one loss per row.
 func (SquaredError) Shape(in []Shape) (Shape, error) { return onePerRow("squared error", in) }
 
-// Backward is for y only.
+// Backward returns a gradient for y only.
 func (SquaredError) Backward([]Shape) Backward {
 	return Backward{[]Step{{squaredErrorGradient{}, []Ref{0, 1, Given}}}, []int{0, None}}
 }
 
-// Run goes over both once.
+// Run computes the result in one pass.
 func (SquaredError) Run(c *Call) {
 	y, target, rows := c.In[0].Data, c.In[1].Data, len(c.Out.Data)
 	width := len(y) / rows
@@ -93,7 +93,7 @@ func (SquaredError) Run(c *Call) {
 	}
 }
 
-// squaredErrorGradient is (y - target), each row times its gradient.
+// squaredErrorGradient computes y - target, and scales each row by the gradient of its loss.
 type squaredErrorGradient struct{}
 
 func (squaredErrorGradient) Shape(in []Shape) (Shape, error) { return in[0], nil }
@@ -113,7 +113,7 @@ func (squaredErrorGradient) Run(c *Call) {
 	}
 }
 
-// onePerRow is the rows of two operands of one shape.
+// onePerRow checks that there are two operands of the same shape, and returns a shape with one element per row.
 func onePerRow(name string, in []Shape) (Shape, error) {
 	s, err := alike(name, 2, in)
 	if err != nil {
@@ -125,14 +125,13 @@ func onePerRow(name string, in []Shape) (Shape, error) {
 	return Shape{s[0]}, nil
 }
 
-// layers is how many classes the last dimension of logits has, and how many times each row
-// has them.
-func layers(logits Shape) (classes, positions int) {
+// classesAndPositions returns the size of the last dimension of logits, and the number of positions per row.
+func classesAndPositions(logits Shape) (classes, positions int) {
 	classes = logits[len(logits)-1]
 	return classes, logits[1 : len(logits)-1].Size()
 }
 
-// logSumExp is the largest of z and log Σ exp(z - largest).
+// logSumExp returns max z and log Σ exp(z - max z).
 func logSumExp(z []float32) (top, log float64) {
 	most := vec.Max(z)
 	return float64(most), math.Log(float64(vec.SumExp(z, most)))

@@ -2,7 +2,7 @@ package op
 
 import "github.com/gorun-ml/gorun/kernels/cuda"
 
-// Launch is Run.
+// Launch runs the operator on a GPU.
 func (CrossEntropy) Launch(c *Launch) error {
 	return cuda.CrossEntropy(c.On, c.Out.At, c.In[0].At, c.In[1].At, logitsOf(c.In[0].Shape))
 }
@@ -11,7 +11,7 @@ func (crossEntropyGradient) Launch(c *Launch) error {
 	return cuda.CrossEntropyGradient(c.On, c.Out.At, c.In[0].At, c.In[1].At, c.In[2].At, logitsOf(c.In[0].Shape))
 }
 
-// Launch is Run.
+// Launch runs the operator on a GPU.
 func (CrossEntropyIndex) Launch(c *Launch) error {
 	return cuda.CrossEntropyIndex(c.On, c.Out.At, c.In[0].At, c.In[1].At, logitsOf(c.In[0].Shape))
 }
@@ -20,7 +20,7 @@ func (crossEntropyIndexGradient) Launch(c *Launch) error {
 	return cuda.CrossEntropyIndexGradient(c.On, c.Out.At, c.In[0].At, c.In[1].At, c.In[2].At, logitsOf(c.In[0].Shape))
 }
 
-// Launch is Run.
+// Launch runs the operator on a GPU.
 func (SquaredError) Launch(c *Launch) error {
 	rows := c.Out.Shape.Size()
 	return cuda.SquaredError(c.On, c.Out.At, c.In[0].At, c.In[1].At, rows, c.In[0].Shape.Size()/rows)
@@ -32,6 +32,6 @@ func (squaredErrorGradient) Launch(c *Launch) error {
 }
 
 func logitsOf(s Shape) cuda.Logits {
-	classes, positions := layers(s)
+	classes, positions := classesAndPositions(s)
 	return cuda.Logits{Rows: s[0], Positions: positions, Classes: classes}
 }

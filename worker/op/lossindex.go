@@ -6,31 +6,31 @@ import (
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
-// CrossEntropyIndex is CrossEntropy for labels that are the numbers of classes: logits are
-// rows × classes and labels rows, or rows × T × classes and rows × T. A row's loss is the
-// mean over its positions; those whose label is negative don't count.
+// CrossEntropyIndex is like CrossEntropy, with class indices as labels. The shapes of logits and labels are batch ×
+// classes and batch, or batch × T × classes and batch × T. A row's loss is the mean over its positions. Positions
+// with a negative label are ignored.
 type CrossEntropyIndex struct{}
 
-// Shape is the rows.
+// Shape returns a shape with one loss per row.
 func (CrossEntropyIndex) Shape(in []Shape) (Shape, error) {
 	if len(in) != 2 {
-		return nil, fmt.Errorf("cross-entropy with class numbers: %d operands, want 2", len(in))
+		return nil, fmt.Errorf("cross-entropy with class indices: %d operands, want 2", len(in))
 	}
 	logits, labels := in[0], in[1]
 	if len(logits) < 2 || !logits[:len(logits)-1].Equal(labels) {
-		return nil, fmt.Errorf("cross-entropy with class numbers of %v: want rows × … × classes and rows × …", in)
+		return nil, fmt.Errorf("cross-entropy with class indices of %v: want rows × … × classes and rows × …", in)
 	}
 	return Shape{logits[0]}, nil
 }
 
-// Backward is for the logits only.
+// Backward returns a gradient for the logits only.
 func (CrossEntropyIndex) Backward([]Shape) Backward {
 	return Backward{[]Step{{crossEntropyIndexGradient{}, []Ref{0, 1, Given}}}, []int{0, None}}
 }
 
-// Run goes over the logits twice.
+// Run makes two passes over the logits.
 func (CrossEntropyIndex) Run(c *Call) {
-	classes, positions := layers(c.In[0].Shape)
+	classes, positions := classesAndPositions(c.In[0].Shape)
 	logits, labels := c.In[0].Data, c.In[1].Data
 	for i := range c.Out.Data {
 		var loss float64
@@ -49,8 +49,8 @@ func (CrossEntropyIndex) Run(c *Call) {
 	}
 }
 
-// crossEntropyIndexGradient is softmax(logits), less 1 at the label, each row times its
-// gradient.
+// crossEntropyIndexGradient computes softmax(logits) minus 1 at the label, and scales each row by the gradient of
+// its loss.
 type crossEntropyIndexGradient struct{}
 
 func (crossEntropyIndexGradient) Shape(in []Shape) (Shape, error) { return in[0], nil }
@@ -58,7 +58,7 @@ func (crossEntropyIndexGradient) Shape(in []Shape) (Shape, error) { return in[0]
 func (crossEntropyIndexGradient) Backward(in []Shape) Backward { return constant(in) }
 
 func (crossEntropyIndexGradient) Run(c *Call) {
-	classes, positions := layers(c.In[0].Shape)
+	classes, positions := classesAndPositions(c.In[0].Shape)
 	for i, g := range c.In[2].Data {
 		logits := c.In[0].Data[i*positions*classes : (i+1)*positions*classes]
 		out := c.Out.Data[i*positions*classes : (i+1)*positions*classes]
@@ -67,7 +67,7 @@ func (crossEntropyIndexGradient) Run(c *Call) {
 			clear(out)
 			continue
 		}
-		g /= float32(max(counting(labels), 1))
+		g /= float32(max(countLabels(labels), 1))
 		for j, y := range labels {
 			z, d := logits[j*classes:(j+1)*classes], out[j*classes:(j+1)*classes]
 			if y < 0 {
@@ -81,8 +81,8 @@ func (crossEntropyIndexGradient) Run(c *Call) {
 	}
 }
 
-// counting is how many labels are not left out.
-func counting(labels []float32) (n int) {
+// countLabels returns the number of labels that are not ignored.
+func countLabels(labels []float32) (n int) {
 	for _, y := range labels {
 		if y >= 0 {
 			n++
@@ -91,11 +91,12 @@ func counting(labels []float32) (n int) {
 	return n
 }
 
-// class is the class that a label names.
+// class converts a label to a class index. It panics if the label is invalid.
 func class(label float32, classes int) int {
 	k := int(label)
 	if float32(k) != label || k >= classes {
-		panic(fmt.Sprintf("label %v of %d classes: want a whole number from 0 to %d, or a negative one to leave the position out", label, classes, classes-1))
+		panic(fmt.Sprintf("label %v of %d classes: want an integer from 0 to %d, or a negative one to ignore the position",
+			label, classes, classes-1))
 	}
 	return k
 }

@@ -7,41 +7,45 @@ import (
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
-// CrossEntropyPart is CrossEntropyIndex where each part of a model has the logits of some classes. All
-// parts get the same losses, by one Draw.SumParts of 2·Parts + 1 numbers a position:
+// CrossEntropyPart is the vocabulary-parallel form of CrossEntropyIndex: each tensor-parallel shard holds the
+// logits of a range of classes. All shards get the same losses, using one Draw.SumParts all-reduce of 2·Parts + 1
+// values per position:
 //
-//	[ largest logit, Σ exp(logit − largest) | the same of the next part | … | the label's logit ]
+//	[ max logit, Σ exp(logit − max) of shard 0 | the same for shard 1 | … | the label's logit ]
 //
-// A part fills in its own two, and the last if the label is one of its classes. The gradient needs no sum.
+// Each shard fills in its own pair of values, and the last value if the label is one of its classes. The gradient
+// needs no communication.
 type CrossEntropyPart struct {
 	Part, Parts int
-	Classes     int // of all parts
-	From        int // the class of the operand's first logit
+	Classes     int // total number of classes
+	From        int // class index of this shard's first logit
 }
 
-// Shape is the rows.
+// Shape returns a shape with one loss per row.
 func (e CrossEntropyPart) Shape(in []Shape) (Shape, error) {
 	s, err := CrossEntropyIndex{}.Shape(in)
 	if err == nil && (e.Part < 0 || e.Part >= e.Parts || e.From < 0 || e.From+last(in[0]) > e.Classes) {
-		return nil, fmt.Errorf("cross-entropy of %d classes from class %d on, as part %d of %d: there are %d classes", last(in[0]), e.From, e.Part, e.Parts, e.Classes)
+		return nil, fmt.Errorf("cross-entropy of %d classes starting at class %d, as shard %d of %d: there are %d classes",
+			last(in[0]), e.From, e.Part, e.Parts, e.Classes)
 	}
 	return s, err
 }
 
-// Saved is the largest logit and the sum of each position, over all classes.
+// Saved returns the number of saved values: the max logit and the sum over all classes, for each position.
 func (CrossEntropyPart) Saved(in []Shape) int { return 2 * in[1].Size() }
 
-// Backward is for the logits only.
+// Backward returns a gradient for the logits only.
 func (e CrossEntropyPart) Backward([]Shape) Backward {
 	return Backward{[]Step{{crossEntropyPartGradient(e), []Ref{0, 1, Given, Result}}}, []int{0, None}}
 }
 
-// Random says that it hangs from the step.
+// Random marks the result as dependent on the step, so that it is never folded into a constant.
 func (CrossEntropyPart) Random() {}
 
-// Run goes over the logits twice, and waits for all parts. It panics with the error of Draw.SumParts.
+// Run makes two passes over the logits and blocks until all shards have contributed. If Draw.SumParts fails, Run
+// panics with its error.
 func (e CrossEntropyPart) Run(c *Call) {
-	classes, positions := layers(c.In[0].Shape)
+	classes, positions := classesAndPositions(c.In[0].Shape)
 	labels, width := c.In[1].Data, 2*e.Parts+1
 	slots := c.Work.Floats(len(labels) * width)
 	clear(slots)
@@ -52,7 +56,7 @@ func (e CrossEntropyPart) Run(c *Call) {
 		z, slot := c.In[0].Data[j*classes:][:classes], slots[j*width:][:width]
 		top := vec.Max(z)
 		slot[2*e.Part] = top
-		if !math.IsInf(float64(top), -1) { // a part's classes may all be ruled out
+		if !math.IsInf(float64(top), -1) { // all of a shard's classes may be masked out
 			slot[2*e.Part+1] = vec.SumExp(z, top)
 		}
 		if k := class(y, e.Classes) - e.From; k >= 0 && k < classes {
@@ -77,7 +81,7 @@ func (e CrossEntropyPart) Run(c *Call) {
 	}
 }
 
-// joined is the largest logit and Σ exp(logit − largest) of all parts, given those of each.
+// joined combines the shards' (max logit, Σ exp(logit − max)) pairs into one.
 func joined(pairs []float32) (top, sum float64) {
 	top = math.Inf(-1)
 	for p := 0; p < len(pairs); p += 2 {
@@ -89,8 +93,8 @@ func joined(pairs []float32) (top, sum float64) {
 	return top, sum
 }
 
-// crossEntropyPartGradient is the part's columns of crossEntropyIndexGradient. Of the result, its last
-// operand, only what was saved is read.
+// crossEntropyPartGradient computes this shard's columns of crossEntropyIndexGradient. Its last operand is the
+// forward result, of which it reads only the saved data.
 type crossEntropyPartGradient CrossEntropyPart
 
 func (crossEntropyPartGradient) Shape(in []Shape) (Shape, error) { return in[0], nil }
@@ -98,10 +102,10 @@ func (crossEntropyPartGradient) Shape(in []Shape) (Shape, error) { return in[0],
 func (crossEntropyPartGradient) Backward(in []Shape) Backward { return constant(in) }
 
 func (e crossEntropyPartGradient) Run(c *Call) {
-	classes, positions := layers(c.In[0].Shape)
+	classes, positions := classesAndPositions(c.In[0].Shape)
 	labels := c.In[1].Data
 	for i, g := range c.In[2].Data {
-		g /= float32(max(counting(labels[i*positions:][:positions]), 1))
+		g /= float32(max(countLabels(labels[i*positions:][:positions]), 1))
 		for j := i * positions; j < (i+1)*positions; j++ {
 			d := c.Out.Data[j*classes:][:classes]
 			if g == 0 || labels[j] < 0 { // the logits of padding may be anything

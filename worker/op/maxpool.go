@@ -2,20 +2,20 @@ package op
 
 import "fmt"
 
-// MaxPool2D is the largest number under each place of a window on rows × channels × height ×
-// width. Of equal ones it is the first; a NaN is the largest.
+// MaxPool2D applies 2D max pooling to an operand of shape batch × channels × height × width. Ties go to the first
+// element, and NaN counts as the maximum.
 type MaxPool2D struct {
 	Kernel  [2]int // height, width
-	Stride  [2]int // 0 is the kernel's
-	Padding [2]int // nothing lies there
+	Stride  [2]int // 0 means the kernel size
+	Padding [2]int // padding is never selected
 }
 
 func (p MaxPool2D) window() window { return newWindow(p.Kernel, p.Stride, p.Padding) }
 
-// maxPixels is up to where every whole number is one of single precision.
+// maxPixels limits the image size, because indices are saved as float32, which is exact up to 2²⁴.
 const maxPixels = 1 << 24
 
-// Shape is rows × channels × the places.
+// Shape returns batch × channels × output height × output width.
 func (p MaxPool2D) Shape(in []Shape) (Shape, error) {
 	s, err := p.window().shape("max pool", in)
 	if err == nil && in[0][2]*in[0][3] > maxPixels {
@@ -24,7 +24,7 @@ func (p MaxPool2D) Shape(in []Shape) (Shape, error) {
 	return s, err
 }
 
-// Saved is where each maximum was found.
+// Saved returns the number of saved values: the index of each maximum.
 func (p MaxPool2D) Saved(in []Shape) int {
 	s, err := p.Shape(in)
 	if err != nil {
@@ -33,12 +33,12 @@ func (p MaxPool2D) Saved(in []Shape) int {
 	return s.Size()
 }
 
-// Backward sends each gradient to where its maximum was found.
+// Backward routes each gradient to the index of its maximum.
 func (p MaxPool2D) Backward(in []Shape) Backward {
 	return Backward{[]Step{{maxPoolGradient{p, in[0][2], in[0][3]}, []Ref{Result, Given}}}, []int{0}}
 }
 
-// Run goes over x once, if places don't overlap.
+// Run computes the maxima. It reads x once if the windows don't overlap.
 func (p MaxPool2D) Run(c *Call) {
 	w := p.window()
 	rows, channels, _ := planes(c.In[0].Shape)
@@ -46,8 +46,8 @@ func (p MaxPool2D) Run(c *Call) {
 	h, across := c.Out.Shape[2], c.Out.Shape[3]
 	x, out, saved := c.In[0].Data, c.Out.Data, c.Saved
 	for range rows * channels {
-		if w.halves() {
-			maxOfHalves(x, out, saved, width, h, across)
+		if w.is2x2() {
+			maxOf2x2(x, out, saved, width, h, across)
 		} else {
 			w.max(x[:height*width], out, saved, height, width, h, across)
 		}
@@ -75,14 +75,14 @@ func (w window) max(x, out, saved []float32, height, width, h, across int) {
 	}
 }
 
-// maxOfHalves is max for places of two by two.
-func maxOfHalves(x, out, saved []float32, width, h, across int) {
+// maxOf2x2 is the fast path of window.max for 2 × 2 windows.
+func maxOf2x2(x, out, saved []float32, width, h, across int) {
 	for i := range h {
 		upper, lower := x[2*i*width:][:2*across], x[(2*i+1)*width:][:2*across]
 		tops, places := out[i*across:][:across], saved[i*across:][:across]
 		for j := range tops {
 			a, b, c, d := upper[2*j], upper[2*j+1], lower[2*j], lower[2*j+1]
-			// Comparisons that a NaN fails choose it, and a maximum of a NaN is one.
+			// The comparisons are negated so that a NaN is selected, and a NaN that was selected stays.
 			first, second := 0, width
 			if !(b <= a) && a == a {
 				a, first = b, 1
@@ -98,7 +98,7 @@ func maxOfHalves(x, out, saved []float32, width, h, across int) {
 	}
 }
 
-// maxPoolGradient has x's height and width.
+// maxPoolGradient is the gradient of MaxPool2D for an input of height h and width w.
 type maxPoolGradient struct {
 	of   MaxPool2D
 	h, w int

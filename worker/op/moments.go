@@ -6,19 +6,18 @@ import (
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
-// BatchMoments is what batch normalisation has to know of a batch, as sums over rows: they
-// add up over ranks as gradients do. The operands are x, rows × channels × ..., a mask of one
-// weight a row, and for each channel a shift, near the mean: the running mean. The result is
-// 3 × channels:
+// BatchMoments computes the batch statistics for BatchNorm. They are sums over rows, so they can be all-reduced
+// like gradients. The operands are x of shape batch × channels × …, a mask with one weight per row, and a
+// per-channel shift close to the mean (the running mean). The result has shape 3 × channels:
 //
 //	Σ weight    Σ weight · mean of (x - shift)    Σ weight · mean of (x - shift)²
 //
-// where the means are over a row's pixels. Without a shift the squares of a mean that is
-// large beside the deviation would leave nothing of it in single precision. In evaluation,
-// where nobody asks, it is 0. Nothing flows back: BatchNorm's gradient has the moments' share.
+// The means are over a row's pixels. The shift prevents catastrophic cancellation in float32 when the mean is large
+// compared with the standard deviation. In evaluation the result is unused, and is 0. BatchMoments has no gradient,
+// because the gradient of BatchNorm already includes its contribution.
 type BatchMoments struct{}
 
-// Shape is 3 × channels.
+// Shape returns 3 × channels.
 func (BatchMoments) Shape(in []Shape) (Shape, error) {
 	if len(in) != 3 || len(in[0]) < 2 || !in[1].Equal(in[0][:1]) || !in[2].Equal(in[0][1:2]) {
 		return nil, fmt.Errorf("moments of %v: want rows × channels × ..., rows and channels", in)
@@ -26,10 +25,10 @@ func (BatchMoments) Shape(in []Shape) (Shape, error) {
 	return Shape{3, in[0][1]}, nil
 }
 
-// Backward is nothing.
+// Backward returns no gradient.
 func (BatchMoments) Backward(in []Shape) Backward { return constant(in) }
 
-// Run goes over x once.
+// Run computes the result in one pass.
 func (BatchMoments) Run(c *Call) {
 	clear(c.Out.Data)
 	if !c.Draw.Train {
@@ -43,7 +42,7 @@ func (BatchMoments) Run(c *Call) {
 	for r := range rows {
 		m := float64(mask[r])
 		weight += m
-		if m == 0 { // padding: it may hold anything
+		if m == 0 { // a padding row may hold any values
 			x = x[channels*pixels:]
 			continue
 		}
@@ -61,10 +60,10 @@ func (BatchMoments) Run(c *Call) {
 	}
 }
 
-// Track moves running statistics towards those of a batch, as torch does: by the part
-// momentum, the variance as that of the population that the batch is a sample of. Moments
-// are what BatchMoments has made with mean as the shift, or a multiple of that: their sum or
-// average over ranks. Count is how many numbers of a channel they are of: pixels of all rows.
+// Track updates the running mean and variance as PyTorch does. It moves them toward the batch statistics by the
+// fraction momentum, and uses the unbiased variance. The argument moments is the result of BatchMoments with mean
+// as the shift, either summed or averaged over ranks. The argument count is the number of elements per channel,
+// over all rows.
 func Track(moments []float32, count, momentum float64, mean, variance []float32) {
 	channels := len(mean)
 	for k := range mean {

@@ -2,34 +2,34 @@ package op
 
 import "github.com/gorun-ml/gorun/kernels/vec"
 
-// Mul is a·b, number by number.
+// Mul computes a·b element-wise.
 type Mul struct{}
 
-// Shape is the operands'.
+// Shape returns the operands' common shape.
 func (Mul) Shape(in []Shape) (Shape, error) { return alike("product", 2, in) }
 
-// Backward is a product for each.
+// Backward multiplies the gradient by the other operand.
 func (Mul) Backward([]Shape) Backward {
 	return Backward{[]Step{{Mul{}, []Ref{Given, 1}}, {Mul{}, []Ref{Given, 0}}}, []int{0, 1}}
 }
 
-// InPlace says that the result may take a's memory.
+// InPlace marks that the result may overwrite a.
 func (Mul) InPlace() {}
 
-// Run goes over both once.
+// Run computes the result in one pass.
 func (Mul) Run(c *Call) { vec.Mul(c.Out.Data, c.In[0].Data, c.In[1].Data) }
 
-// Scale is By·x.
+// Scale computes By·x.
 type Scale struct{ By float32 }
 
-// Shape is x's.
+// Shape returns the shape of x.
 func (Scale) Shape(in []Shape) (Shape, error) { return alike("scale", 1, in) }
 
-// Backward scales the gradient alike.
+// Backward scales the gradient by the same factor.
 func (s Scale) Backward([]Shape) Backward { return Backward{[]Step{{s, []Ref{Given}}}, []int{0}} }
 
-// InPlace says that the result may take x's memory.
+// InPlace marks that the result may overwrite x.
 func (Scale) InPlace() {}
 
-// Run goes over x once.
+// Run computes the result in one pass.
 func (s Scale) Run(c *Call) { vec.Scale(c.Out.Data, c.In[0].Data, s.By) }

@@ -7,18 +7,17 @@ import (
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
-// LayerNorm brings each row of the last dimension to mean 0 and variance 1, and then scales
-// and moves each number: (x − mean)/√(variance + Eps)·gain + offset (Ba et al. 2016). An Eps
-// of 0 is torch's, 1e-5.
+// LayerNorm normalizes over the last dimension: (x − mean)/√(variance + Eps)·gain + offset (Ba et al. 2016). Its
+// operands are x, gain and offset. An Eps of 0 means 1e-5, as in PyTorch.
 type LayerNorm struct{ Eps float32 }
 
-// Shape is x's.
+// Shape returns the shape of x.
 func (LayerNorm) Shape(in []Shape) (Shape, error) { return normed("layer norm", 3, in) }
 
-// Saved is 1/√(variance + Eps) of each row, and then the means.
+// Saved returns the number of saved values: 1/√(variance + Eps) for each row, followed by the means.
 func (LayerNorm) Saved(in []Shape) int { return 2 * matrix(in[0]) }
 
-// Backward needs x and what was saved.
+// Backward uses x and the saved statistics.
 func (LayerNorm) Backward([]Shape) Backward {
 	return Backward{[]Step{
 		{normGradX{Mean: true}, []Ref{Given, 0, 1, Result}},
@@ -27,7 +26,7 @@ func (LayerNorm) Backward([]Shape) Backward {
 	}, []int{0, 1, 2}}
 }
 
-// Run goes over each row three times.
+// Run makes three passes over each row.
 func (l LayerNorm) Run(c *Call) {
 	rates, means := statistics(c, true)
 	gain, offset, n := c.In[1].Data, c.In[2].Data, last(c.Out.Shape)
@@ -39,17 +38,17 @@ func (l LayerNorm) Run(c *Call) {
 	}
 }
 
-// RMSNorm brings each row of the last dimension to a mean square of 1, and then scales each
-// number: x/√(mean of x² + Eps)·gain (Zhang and Sennrich 2019). An Eps of 0 is 1e-5.
+// RMSNorm normalizes over the last dimension: x/√(mean of x² + Eps)·gain (Zhang and Sennrich 2019). Its operands
+// are x and gain. An Eps of 0 means 1e-5.
 type RMSNorm struct{ Eps float32 }
 
-// Shape is x's.
+// Shape returns the shape of x.
 func (RMSNorm) Shape(in []Shape) (Shape, error) { return normed("RMS norm", 2, in) }
 
-// Saved is 1/√(mean of x² + Eps) of each row.
+// Saved returns the number of saved values: 1/√(mean of x² + Eps) for each row.
 func (RMSNorm) Saved(in []Shape) int { return matrix(in[0]) }
 
-// Backward needs x and what was saved.
+// Backward uses x and the saved statistics.
 func (RMSNorm) Backward([]Shape) Backward {
 	return Backward{[]Step{
 		{normGradX{}, []Ref{Given, 0, 1, Result}},
@@ -57,7 +56,7 @@ func (RMSNorm) Backward([]Shape) Backward {
 	}, []int{0, 1}}
 }
 
-// Run goes over each row twice.
+// Run makes two passes over each row.
 func (r RMSNorm) Run(c *Call) {
 	rates, _ := statistics(c, false)
 	gain, n := c.In[1].Data, last(c.Out.Shape)
@@ -68,8 +67,8 @@ func (r RMSNorm) Run(c *Call) {
 	}
 }
 
-// normGradX is the gradient of a norm's x: the operands are the gradient given, x, the gain
-// and the result, of which only what was saved is read.
+// normGradX computes the gradient of a normalization's input. Its operands are the output gradient, x, the gain and
+// the forward result, of which it reads only the saved data.
 type normGradX struct{ Mean bool }
 
 func (normGradX) Shape(in []Shape) (Shape, error) { return in[1], nil }
@@ -95,8 +94,8 @@ func (o normGradX) Run(c *Call) {
 	}
 }
 
-// normGradGain is the gradient of the gain: the operands are the gradient given, x and the
-// result, of which only what was saved is read.
+// normGradGain computes the gradient of the gain. Its operands are the output gradient, x and the forward result,
+// of which it reads only the saved data.
 type normGradGain struct{ Mean bool }
 
 func (normGradGain) Shape(in []Shape) (Shape, error) { return Shape{last(in[1])}, nil }
@@ -117,7 +116,7 @@ func (o normGradGain) Run(c *Call) {
 	}
 }
 
-// statistics are what is saved of the rows.
+// statistics returns the saved reciprocal standard deviations and means of the rows.
 func statistics(c *Call, withMeans bool) (rates, means []float32) {
 	if !withMeans {
 		return c.Saved, nil
@@ -133,14 +132,14 @@ func rate(variance, eps float32) float32 {
 	return float32(1 / math.Sqrt(float64(variance)+float64(eps)))
 }
 
-// normed is the shape of x, which the other operands have to fit.
+// normed returns the shape of x, after checking that the other operands match its last dimension.
 func normed(name string, operands int, in []Shape) (Shape, error) {
 	if len(in) != operands || len(in[0]) < 2 {
-		return nil, fmt.Errorf("%s of %v: want %d operands, the first with rows", name, in, operands)
+		return nil, fmt.Errorf("%s of %v: want %d operands, the first with at least 2 dimensions", name, in, operands)
 	}
 	for _, s := range in[1:] {
 		if len(s) != 1 || s[0] != last(in[0]) {
-			return nil, fmt.Errorf("%s of %v: want %d numbers for each row of the first", name, in, last(in[0]))
+			return nil, fmt.Errorf("%s of %v: want parameters of length %d, the last dimension of the input", name, in, last(in[0]))
 		}
 	}
 	return in[0], nil

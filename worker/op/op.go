@@ -1,10 +1,13 @@
-// Package op defines the operators that a training step is made of: their shapes, their
-// gradients as other operators, and what they compute on a CPU.
+// Package op defines the tensor operators that a training step consists of. Each operator provides shape inference,
+// its gradient in terms of other operators, and a CPU implementation. Many also have GPU kernels (see [Launcher]).
+// To write a custom operator, implement [Op] and test it with package optest.
 //
-// It knows nothing of graphs. Package graph turns an operator into one of gorgonia's,
-// package program strings operators into a step over planned memory, a device may have its
-// own way to run them, and an exporter its own way to write them down. Numbers are float32,
-// row after row; the first dimension of whatever depends on a batch is the rows.
+// Operators are independent of any graph representation. Package graph wraps them for gorgonia, package program
+// compiles them into a step with planned memory, and devices and exporters may map them to their own
+// implementations.
+//
+// Tensors are float32 in row-major order. The first dimension of any tensor that depends on the batch is the batch
+// dimension, and a "row" is one sample. In the documentation of an operator, x is its first operand.
 package op
 
 import (
@@ -14,81 +17,80 @@ import (
 	"strings"
 )
 
-// Op is one operator with its attributes. It is a comparable value: two that are equal
-// compute the same of the same operands.
+// An Op is an operator together with its attributes. It must be comparable, and equal values must compute the same
+// result from the same operands.
 type Op interface {
-	// Shape is the shape of the result, or what is wrong with the operands.
+	// Shape returns the shape of the result, or an error if the operands' shapes are invalid.
 	Shape(in []Shape) (Shape, error)
-	// Backward says how the gradients of the operands are computed.
+	// Backward returns the steps that compute the gradients of the operands.
 	Backward(in []Shape) Backward
-	// Run computes the result: all of c.Out, whatever it held before. It keeps nothing of c.
+	// Run computes the result. It must overwrite all of c.Out, which is uninitialized, and must not retain c.
 	Run(c *Call)
 }
 
-// Saver is an Op that leaves more than its result to its gradient: the places of maxima,
-// a row's statistics.
+// A Saver is an Op that saves extra data for its backward pass, such as the indices of maxima or the statistics of
+// each row.
 type Saver interface {
 	Op
-	// Saved is how many numbers that takes.
+	// Saved returns the number of float32 values that the operator saves.
 	Saved(in []Shape) int
 }
 
-// InPlace is an Op whose result may lie in the memory of its first operand, where nobody
-// else needs that.
+// An InPlace is an Op whose result may overwrite its first operand, if nothing else needs that operand.
 type InPlace interface {
 	Op
 	InPlace()
 }
 
-// Alias is an Op whose result is its first operand in another shape. A program gives both
-// one memory and runs nothing.
+// An Alias is an Op whose result is its first operand with a different shape. A program lets the two share memory
+// and does not run the operator.
 type Alias interface {
 	Op
 	Alias()
 }
 
-// Random is an Op whose result hangs from Call.Draw, so that it is not always the same.
+// A Random is an Op whose result depends on Call.Draw, so the same operands can give different results.
 type Random interface {
 	Op
 	Random()
 }
 
-// Sparse is an Op whose result stands for a table's gradient, which is zero but for a few rows:
-// rows × 1 + n, each of them the number of a row of the table, then what is to be added there.
-// A number may come more than once.
+// A Sparse is an Op whose result is the sparse gradient of an embedding table with n columns. The result has shape
+// entries × (1 + n). Each entry is a row index followed by the values to add to that row. An index may occur more
+// than once.
 type Sparse interface {
 	Op
 	Sparse()
 }
 
-// Bounded is an Op that can tell by its operands that its result is finite, which is sooner done
-// than to read a larger result.
+// A Bounded is an Op that can prove from its operands that its result is finite. That is faster than scanning a
+// large result.
 type Bounded interface {
 	Op
-	// Finite reports after Run whether c.Out is sure to hold neither a NaN nor an infinity. False
-	// says nothing.
+	// Finite, called after Run, reports whether c.Out is guaranteed to contain no NaN or infinity. False means
+	// unknown.
 	Finite(c *Call) bool
 }
 
-// Call is what a Run works on.
+// A Call holds the arguments of Op.Run.
 type Call struct {
 	In    []View
 	Out   View
-	Saved []float32  // for the gradient; where an operand is the result of a Saver, what that has left
-	Work  *Workspace // for what is needed only while Run runs
+	Saved []float32  // a Saver writes here, and the steps of its Backward that take its result read from here
+	Work  *Workspace // scratch memory, valid only during Run
 	Draw  Draw
 }
 
-// View is a tensor in somebody else's memory.
+// A View is a tensor that does not own its memory.
 type View struct {
 	Shape Shape
 	Data  []float32
 }
 
-// Shape is the sizes of a tensor's dimensions.
+// Shape lists the sizes of a tensor's dimensions.
 type Shape []int
 
-// Size is the number of elements.
+// Size returns the number of elements.
 func (s Shape) Size() int {
 	n := 1
 	for _, d := range s {
@@ -97,7 +99,7 @@ func (s Shape) Size() int {
 	return n
 }
 
-// By is s as people write it: 1×28×28.
+// By formats s for messages, as in 1×28×28.
 func (s Shape) By() string {
 	sizes := make([]string, len(s))
 	for i, d := range s {
@@ -109,61 +111,65 @@ func (s Shape) By() string {
 // Equal reports whether s and t are the same.
 func (s Shape) Equal(t Shape) bool { return slices.Equal(s, t) }
 
-// Backward is how the gradients of an operator's operands are computed: other operators,
-// one after the other. What no gradient in use needs is not run.
+// Backward describes how to compute the gradients of an operator's operands, as a sequence of other operators. A
+// step is skipped if no required gradient depends on it.
 type Backward struct {
 	Steps []Step
-	Of    []int // for each operand, which of Steps makes its gradient, or None or Same
+	Of    []int // for each operand, the index of the step that computes its gradient, or None or Same
 }
 
 const (
 	// None marks an operand that has no gradient.
 	None = -1
-	// Same marks an operand whose gradient is the result's own.
+	// Same marks an operand whose gradient equals the gradient of the result.
 	Same = -2
 )
 
-// Step is an operator of the backward pass and what it is applied to.
+// A Step is an operator of the backward pass together with its operands.
 type Step struct {
 	Op Op
 	To []Ref
 }
 
-// Ref names what a step is applied to: operand i of the forward operator is Ref(i).
+// A Ref identifies an operand of a Step. Ref(i), for i >= 0, is operand i of the forward operator.
 type Ref int
 
 const (
-	// Result is what the forward operator has computed.
+	// Result refers to the result of the forward operator.
 	Result Ref = -1
-	// Given is the gradient of the result.
+	// Given refers to the gradient of that result (grad_output in PyTorch).
 	Given Ref = -2
 )
 
-// Earlier is what step i of the same Backward has computed.
+// Earlier returns a Ref to the result of step i of the same Backward.
 func Earlier(i int) Ref { return Ref(-3 - i) }
 
-// Step is the i of Earlier(i).
+// Step returns i and true if r is Earlier(i).
 func (r Ref) Step() (i int, ok bool) { return int(-3 - r), r <= -3 }
 
-// Draw is what a step hangs from beside its operands. Random bits belong to a sample, wherever
-// it is computed: they are keyed by seed, epoch, sample and the layer's own name.
+// Draw is the context of a training or evaluation step: its mode, its random seed and its collectives. Random
+// numbers are keyed by seed, epoch, sample ID and layer name, so a sample gets the same ones on any rank.
 type Draw struct {
-	Train   bool // not in evaluation, where nothing is random
-	Seed    uint64
-	Epoch   int
-	Samples []int // of the rows; rows beyond are padding, all where a rank has none; nil means nobody has said
-	// Sum adds up numbers over all ranks, in place; nil where there is one.
+	Train bool // false in evaluation, where nothing is random
+	Seed  uint64
+	Epoch int
+	// Samples holds the sample ID of each row. Rows beyond its length are padding, so it is empty on a rank that
+	// has no samples. Nil means that the IDs were not set.
+	Samples []int
+	// Sum all-reduces x in place over all ranks. It is nil if there is only one rank.
 	Sum func(x []float32) error
-	// SumParts adds up numbers over the parts of a divided model, in place, in evaluation too.
+	// SumParts all-reduces x in place over the tensor-parallel shards. It is also used in evaluation.
 	SumParts func(x []float32) error
-	// Ended says why the step is of no use any more, if so. The processor asks between operators. It may be nil.
+	// Ended returns an error if the step should be abandoned. The CPU device calls it between operators. It may be
+	// nil.
 	Ended func() error
 }
 
-// Name tells operators apart, attributes included.
+// Name returns a string that identifies an operator by its type and attributes.
 func Name(o Op) string { return fmt.Sprintf("%T%+v", o, o) }
 
-// Run applies o to in, in fresh memory: for tests and for what runs once.
+// Run applies o to in and returns the result in newly allocated memory. It is meant for tests and one-off
+// computations.
 func Run(o Op, in ...View) (View, error) {
 	shapes := make([]Shape, len(in))
 	for i, v := range in {

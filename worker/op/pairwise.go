@@ -7,11 +7,11 @@ import (
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
-// Pairwise combines two tensors of one shape number by number, or one of them with a single
-// number: F is + - * / ^, or a comparison, whose result is 1 where it holds and 0 elsewhere.
+// Pairwise is an element-wise binary operator. The operands have the same shape, or one of them is a scalar. F is
+// one of + - * / ^, or a comparison (< > <= >= == !=), whose result is 1 for true and 0 for false.
 type Pairwise struct{ F string }
 
-// combination is one in float64, and its derivatives.
+// combination is a binary function in float64, with its two partial derivatives.
 type combination struct {
 	of     func(a, b float64) float64
 	slopes [2]func(a, b float64) float64
@@ -44,10 +44,10 @@ func truth(holds bool) float64 {
 	return 0
 }
 
-// Shape is that of the operand that is no single number.
+// Shape returns the shape of the operand that is not a scalar.
 func (p Pairwise) Shape(in []Shape) (Shape, error) {
 	if _, ok := combinations[p.F]; !ok {
-		return nil, fmt.Errorf("there is no %q of two tensors", p.F)
+		return nil, fmt.Errorf("unknown binary operator %q", p.F)
 	}
 	if len(in) != 2 {
 		return nil, fmt.Errorf("%q: %d operands, want 2", p.F, len(in))
@@ -64,8 +64,7 @@ func (p Pairwise) Shape(in []Shape) (Shape, error) {
 	return nil, fmt.Errorf("%q of %v: shapes differ", p.F, in)
 }
 
-// Backward is, for each operand, a tensor like the result, which is summed for a single
-// number.
+// Backward computes each operand's gradient element-wise. The gradient of a scalar operand is then summed.
 func (p Pairwise) Backward(in []Shape) Backward {
 	b := Backward{Of: []int{None, None}}
 	if combinations[p.F].slopes[0] == nil {
@@ -82,7 +81,7 @@ func (p Pairwise) Backward(in []Shape) Backward {
 	return b
 }
 
-// Run goes over both once.
+// Run computes the result in one pass.
 func (p Pairwise) Run(c *Call) {
 	out, a, b := c.Out.Data, c.In[0].Data, c.In[1].Data
 	stepA, stepB := step(a, out), step(b, out)
@@ -123,7 +122,7 @@ func (p Pairwise) Run(c *Call) {
 	}
 }
 
-// step is 0 for a single number, which is used for all of out.
+// step returns the stride for reading x: 0 if x is a scalar that is broadcast over out, and 1 otherwise.
 func step(x, out []float32) int {
 	if len(x) < len(out) {
 		return 0
@@ -131,7 +130,7 @@ func step(x, out []float32) int {
 	return 1
 }
 
-// pairwiseGradient is the first operand times the slope with respect to operand Of.
+// pairwiseGradient multiplies its first operand by the partial derivative with respect to operand Of.
 type pairwiseGradient struct {
 	F  string
 	Of int

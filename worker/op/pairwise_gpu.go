@@ -2,13 +2,13 @@ package op
 
 import "github.com/gorun-ml/gorun/kernels/cuda"
 
-// Launch is Run.
+// Launch runs the operator on a GPU.
 func (Add) Launch(c *Launch) error { return c.combine(cuda.Add, c.In[0], c.In[1]) }
 
-// Launch is Run.
+// Launch runs the operator on a GPU.
 func (Mul) Launch(c *Launch) error { return c.combine(cuda.Multiplied, c.In[0], c.In[1]) }
 
-// Launch is Run.
+// Launch runs the operator on a GPU.
 func (s Scale) Launch(c *Launch) error {
 	return cuda.Scale(c.On, c.Out.At, c.In[0].At, s.By, c.Out.Shape.Size())
 }
@@ -18,7 +18,7 @@ var combinationsOnGPU = map[string]cuda.Combination{
 	"<": cuda.Less, ">": cuda.Greater, "<=": cuda.LessOrEqual, ">=": cuda.GreaterOrEqual, "==": cuda.Equal, "!=": cuda.Unequal,
 }
 
-// Launch is Run.
+// Launch runs the operator on a GPU.
 func (p Pairwise) Launch(c *Launch) error {
 	return c.combine(combinationsOnGPU[p.F], c.In[0], c.In[1])
 }

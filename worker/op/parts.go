@@ -5,45 +5,48 @@ import (
 	"fmt"
 )
 
-// Enter and Leave are where a value passes between what all parts of a model compute alike and what
-// each computes a part of (Shoeybi et al. 2019, Megatron-LM, where they are f and g):
+// Enter marks the start of a tensor-parallel region, where a replicated value feeds a sharded computation. Leave
+// marks its end. They are the operators f and g of Megatron-LM (Shoeybi et al. 2019):
 //
 //	            ┌─ x·A₀ ─ GELU ─ ·B₀ ─┐
 //	x ─ Enter ──┤                     ├─ Leave ─ y
 //	            └─ x·A₁ ─ GELU ─ ·B₁ ─┘
 //
-// Enter is its operand, and its gradient is summed over the parts.
+// Enter is the identity in the forward pass, and all-reduces the gradient over the shards in the backward pass.
 type Enter struct{}
 
-// Shape is that of the operand.
-func (Enter) Shape(in []Shape) (Shape, error) { return alike("entering the parts", 1, in) }
+// Shape returns the shape of the operand.
+func (Enter) Shape(in []Shape) (Shape, error) {
+	return alike("entering a tensor-parallel region", 1, in)
+}
 
-// Backward sums the gradients, because each part has used the operand.
+// Backward all-reduces the gradient, because every shard used the operand.
 func (Enter) Backward([]Shape) Backward { return Backward{[]Step{{Leave{}, []Ref{Given}}}, []int{0}} }
 
-// Alias says that the result is the operand's memory.
+// Alias marks that the result shares the operand's memory.
 func (Enter) Alias() {}
 
-// Run copies, where there is no way around it.
+// Run copies the operand, for callers that cannot alias it.
 func (Enter) Run(c *Call) { copy(c.Out.Data, c.In[0].Data) }
 
-// Leave is its operand summed over the parts, by Draw.SumParts. All parts run their programs' sums in
-// the same order.
+// Leave ends a tensor-parallel region (see Enter). It all-reduces its operand over the shards with Draw.SumParts.
+// All shards must run their all-reduces in the same order.
 type Leave struct{}
 
-// Shape is that of the operand.
-func (Leave) Shape(in []Shape) (Shape, error) { return alike("sum over parts", 1, in) }
+// Shape returns the shape of the operand.
+func (Leave) Shape(in []Shape) (Shape, error) { return alike("sum over tensor-parallel shards", 1, in) }
 
-// Backward sums nothing, unlike AllSum's: the parts have one loss together, so each has the whole gradient.
+// Backward passes the gradient through, unlike that of AllSum. The shards share one loss, so each already has the
+// full gradient.
 func (Leave) Backward([]Shape) Backward { return Backward{Of: []int{Same}} }
 
-// Random says that it hangs from the step, also where all parts sum a constant.
+// Random marks the result as dependent on the step, so that even the sum of a constant is not folded.
 func (Leave) Random() {}
 
-// InPlace says that the result may take the operand's memory.
+// InPlace marks that the result may overwrite the operand.
 func (Leave) InPlace() {}
 
-// Run waits for all parts. It panics with the error of Draw.SumParts.
+// Run blocks until all shards have contributed. If Draw.SumParts fails, Run panics with its error.
 func (Leave) Run(c *Call) {
 	copy(c.Out.Data, c.In[0].Data)
 	c.Draw.sumParts(c.Out.Data)
@@ -51,15 +54,17 @@ func (Leave) Run(c *Call) {
 
 func (d Draw) sumParts(x []float32) {
 	if d.SumParts == nil {
-		panic(errors.New("the model is a part of one, and has no way to the other parts: compute with it inside worker.Run, on all ranks"))
+		panic(errors.New("the model is a tensor-parallel shard that is not connected to the other shards: " +
+			"use it inside worker.Run, on all ranks"))
 	}
 	if err := d.SumParts(x); err != nil {
 		panic(err)
 	}
 }
 
-// Keep is one part of a whole tensor. Along Axis that is Blocks, one after the other. Each block is Units
-// equal units, of which the part has those From to before To:
+// Keep extracts one tensor-parallel shard from a full tensor. Along Axis the tensor consists of consecutive blocks,
+// whose sizes are Blocks. Each block is split into Units equal units, and the shard takes the units in [From, To)
+// of every block:
 //
 //	[ q q q q q q | k k k | v v v ]   Blocks 6, 3, 3 and Units 3
 //	    [ q q ]     [ k ]   [ v ]     From 1, To 2
@@ -69,18 +74,18 @@ type Keep struct {
 	Units, From, To int
 }
 
-// sizes are those along the axis.
+// sizes returns the lengths of the full tensor and of the shard along the axis.
 func (k Keep) sizes() (whole, part int, err error) {
 	for _, n := range k.Blocks.at[:k.Blocks.n] {
 		if k.From < 0 || k.From >= k.To || k.To > k.Units || n%k.Units != 0 {
-			return 0, 0, fmt.Errorf("units %d to %d of %d are no part of blocks of %v", k.From, k.To, k.Units, k.Blocks)
+			return 0, 0, fmt.Errorf("units %d to %d of %d are not a valid shard of blocks of %v", k.From, k.To, k.Units, k.Blocks)
 		}
 		whole, part = whole+n, part+n/k.Units*(k.To-k.From)
 	}
 	return whole, part, nil
 }
 
-// Shape is shorter along the axis.
+// Shape returns the shape of the shard.
 func (k Keep) Shape(in []Shape) (Shape, error) {
 	whole, part, err := k.sizes()
 	if err != nil {
@@ -89,17 +94,17 @@ func (k Keep) Shape(in []Shape) (Shape, error) {
 	return exchangedAxis(in, k.Axis, whole, part)
 }
 
-// Backward puts the gradient where the part was.
+// Backward pads the gradient with zeros to the full shape.
 func (k Keep) Backward([]Shape) Backward {
 	return Backward{[]Step{{Spread(k), []Ref{Given}}}, []int{0}}
 }
 
-// Run copies the part.
+// Run copies the shard.
 func (k Keep) Run(c *Call) {
 	k.each(c.In[0], c.Out.Data, func(inWhole, inPart []float32) { copy(inPart, inWhole) })
 }
 
-// each visits the runs of numbers that a whole tensor and its part have in common.
+// each calls visit for each contiguous range that the full tensor and the shard have in common.
 func (k Keep) each(whole View, part []float32, visit func(inWhole, inPart []float32)) {
 	inner := whole.Shape[k.Axis+1:].Size()
 	for x := whole.Data; len(x) > 0; {
@@ -112,11 +117,11 @@ func (k Keep) each(whole View, part []float32, visit func(inWhole, inPart []floa
 	}
 }
 
-// Spread is a part in its places of the whole tensor, among zeros: Keep backwards. Leave makes a gather
-// of it.
+// Spread is the adjoint of Keep: it pads a shard with zeros to the full shape. Spread followed by Leave is an
+// all-gather.
 type Spread Keep
 
-// Shape is longer along the axis.
+// Shape returns the shape of the full tensor.
 func (s Spread) Shape(in []Shape) (Shape, error) {
 	whole, part, err := Keep(s).sizes()
 	if err != nil {
@@ -125,21 +130,21 @@ func (s Spread) Shape(in []Shape) (Shape, error) {
 	return exchangedAxis(in, s.Axis, part, whole)
 }
 
-// Backward takes the part out again.
+// Backward extracts the shard from the gradient.
 func (s Spread) Backward([]Shape) Backward {
 	return Backward{[]Step{{Keep(s), []Ref{Given}}}, []int{0}}
 }
 
-// Run clears and copies.
+// Run zeroes the result and copies the shard into it.
 func (s Spread) Run(c *Call) {
 	clear(c.Out.Data)
 	Keep(s).each(c.Out, c.In[0].Data, func(inWhole, inPart []float32) { copy(inWhole, inPart) })
 }
 
-// exchangedAxis is the shape of the one operand, with another size in the place of the one that it must have.
+// exchangedAxis checks that the only operand has size has along axis, and returns its shape with size gets instead.
 func exchangedAxis(in []Shape, axis, has, gets int) (Shape, error) {
 	if len(in) != 1 || axis < 0 || axis >= len(in[0]) || in[0][axis] != has {
-		return nil, fmt.Errorf("part of %v: want one operand with %d along axis %d", in, has, axis)
+		return nil, fmt.Errorf("shard of %v: want one operand with size %d along axis %d", in, has, axis)
 	}
 	return resized(in[0], axis, gets), nil
 }

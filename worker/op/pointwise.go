@@ -7,11 +7,11 @@ import (
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
-// Pointwise is a function of each number: F is one of the names below. They are what
-// gorgonia calls them.
+// Pointwise is an element-wise unary function. F is the function's name in gorgonia: abs, sign, ceil, floor, sin,
+// cos, exp, ln, log2, neg, square, sqrt, inv, cube, tanh, sigmoid, log1p, expm1, erf or softplus.
 type Pointwise struct{ F string }
 
-// function is one and its derivative, in terms of x and the result y.
+// function is a unary function and its derivative, which may use both the input x and the result y.
 type function struct {
 	of    func(x float64) float64
 	slope func(x, y float64) float64
@@ -40,15 +40,15 @@ var functions = map[string]function{
 	"softplus": {softplus, func(x, _ float64) float64 { return sigmoid(x) }},
 }
 
-// Shape is x's.
+// Shape returns the shape of x.
 func (p Pointwise) Shape(in []Shape) (Shape, error) {
 	if _, ok := functions[p.F]; !ok {
-		return nil, fmt.Errorf("there is no function %q", p.F)
+		return nil, fmt.Errorf("unknown function %q", p.F)
 	}
 	return alike(p.F, 1, in)
 }
 
-// Backward needs both x and the result.
+// Backward uses both x and the result.
 func (p Pointwise) Backward([]Shape) Backward {
 	if functions[p.F].slope == nil {
 		return Backward{Of: []int{None}}
@@ -56,10 +56,10 @@ func (p Pointwise) Backward([]Shape) Backward {
 	return Backward{[]Step{{pointwiseGradient(p), []Ref{Given, 0, Result}}}, []int{0}}
 }
 
-// InPlace says that the result may take x's memory.
+// InPlace marks that the result may overwrite x.
 func (Pointwise) InPlace() {}
 
-// Run goes over x once.
+// Run computes the result in one pass.
 func (p Pointwise) Run(c *Call) {
 	out := c.Out.Data
 	in := c.In[0].Data[:len(out)]
@@ -88,8 +88,8 @@ func (p Pointwise) Run(c *Call) {
 	}
 }
 
-// pointwiseGradient is the first operand times the slope at the second, x, where the result
-// is the third.
+// pointwiseGradient multiplies its first operand by the derivative. Its other operands are the forward input x and
+// the forward result.
 type pointwiseGradient struct{ F string }
 
 func (pointwiseGradient) Shape(in []Shape) (Shape, error) { return in[0], nil }

@@ -9,7 +9,7 @@ var functionsOnGPU = map[string]cuda.Function{
 	"erf": cuda.Erf, "softplus": cuda.Softplus,
 }
 
-// Launch is Run.
+// Launch runs the operator on a GPU.
 func (p Pointwise) Launch(c *Launch) error { return c.each(functionsOnGPU[p.F]) }
 
 func (p pointwiseGradient) Launch(c *Launch) error {

@@ -2,7 +2,7 @@ package op
 
 import "github.com/gorun-ml/gorun/kernels/cuda"
 
-// Launch is Run.
+// Launch runs the operator on a GPU.
 func (p MaxPool2D) Launch(c *Launch) error {
 	return cuda.MaxPool(c.On, c.Out.At, c.Saved, c.In[0].At, p.window().over(c.In[0].Shape, c.Out.Shape))
 }
@@ -11,7 +11,7 @@ func (o maxPoolGradient) Launch(c *Launch) error {
 	return cuda.MaxPoolGradient(c.On, c.Out.At, c.Saved, c.In[1].At, o.of.window().over(c.Out.Shape, c.In[1].Shape))
 }
 
-// Launch is Run.
+// Launch runs the operator on a GPU.
 func (p AvgPool2D) Launch(c *Launch) error {
 	return cuda.AvgPool(c.On, c.Out.At, c.In[0].At, p.window().over(c.In[0].Shape, c.Out.Shape))
 }
@@ -20,7 +20,7 @@ func (o avgPoolGradient) Launch(c *Launch) error {
 	return cuda.AvgPoolGradient(c.On, c.Out.At, c.In[0].At, o.window().over(c.Out.Shape, c.In[0].Shape))
 }
 
-// over is w on images, which it makes smaller.
+// over returns the kernel's description of w, for the given input and output shapes.
 func (w window) over(images, places Shape) cuda.Window {
 	return cuda.Window{
 		Planes: images[0] * images[1], H: images[2], W: images[3], OutH: places[2], OutW: places[3],
@@ -28,7 +28,7 @@ func (w window) over(images, places Shape) cuda.Window {
 	}
 }
 
-// Launch is Run.
+// Launch runs the operator on a GPU.
 func (GlobalAvgPool2D) Launch(c *Launch) error {
 	rows, channels, pixels := planes(c.In[0].Shape)
 	return cuda.Reduce(c.On, cuda.Mean, c.Out.At, c.In[0].At, []int{rows * channels, pixels}, 0b10)

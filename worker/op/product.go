@@ -6,26 +6,26 @@ import (
 	"github.com/gorun-ml/gorun/kernels/gemm"
 )
 
-// Product is a·b, of matrices or of as many pairs of them as the dimensions before the last
-// two say. Each may be used transposed.
+// Product is the matrix multiplication a·b. Dimensions before the last two are batch dimensions. TransA and TransB
+// transpose the respective operand.
 type Product struct{ TransA, TransB bool }
 
-// Shape is rows × columns.
+// Shape returns the batch dimensions followed by rows × columns.
 func (p Product) Shape(in []Shape) (Shape, error) {
 	if len(in) != 2 || len(in[0]) < 2 || len(in[0]) != len(in[1]) {
-		return nil, fmt.Errorf("product of %v: want two matrices, or two lists of them", in)
+		return nil, fmt.Errorf("product of %v: want two matrices, or two batches of matrices", in)
 	}
 	a, b := in[0], in[1]
 	outer := len(a) - 2
 	rows, inner := exchanged(a[outer], a[outer+1], p.TransA)
 	innerB, cols := exchanged(b[outer], b[outer+1], p.TransB)
 	if inner != innerB || !a[:outer].Equal(b[:outer]) {
-		return nil, fmt.Errorf("product of %v (transposed %v, %v): sizes don't fit", in, p.TransA, p.TransB)
+		return nil, fmt.Errorf("product of %v (transposed %v, %v): sizes don't match", in, p.TransA, p.TransB)
 	}
 	return append(append(Shape{}, a[:outer]...), rows, cols), nil
 }
 
-// Backward is two products.
+// Backward uses one matrix multiplication for each operand.
 func (p Product) Backward([]Shape) Backward {
 	var a, b Step
 	a = (Step{Product{false, !p.TransB}, []Ref{Given, 1}})
@@ -39,7 +39,7 @@ func (p Product) Backward([]Shape) Backward {
 	return Backward{[]Step{a, b}, []int{0, 1}}
 }
 
-// Run multiplies.
+// Run multiplies the matrices.
 func (p Product) Run(c *Call) {
 	a, b, out := c.In[0].Shape, c.In[1].Shape, c.Out.Shape
 	outer := len(out) - 2
@@ -57,10 +57,10 @@ func exchanged(a, b int, do bool) (int, int) {
 	return a, b
 }
 
-// Transpose exchanges axes: dimension i of the result is dimension Axes[i] of x.
+// Transpose permutes dimensions: dimension i of the result is dimension Axes[i] of x.
 type Transpose struct{ Axes Dims }
 
-// Shape is x's, exchanged.
+// Shape returns the permuted shape of x.
 func (t Transpose) Shape(in []Shape) (Shape, error) {
 	axes := t.Axes.List()
 	if len(in) != 1 || len(in[0]) != len(axes) {
@@ -76,7 +76,7 @@ func (t Transpose) Shape(in []Shape) (Shape, error) {
 	return out, nil
 }
 
-// Backward exchanges them back.
+// Backward applies the inverse permutation to the gradient.
 func (t Transpose) Backward([]Shape) Backward {
 	back := make([]int, t.Axes.n)
 	for i, axis := range t.Axes.List() {
@@ -85,7 +85,7 @@ func (t Transpose) Backward([]Shape) Backward {
 	return Backward{[]Step{{Transpose{DimsOf(back...)}, []Ref{Given}}}, []int{0}}
 }
 
-// Run goes over the result once.
+// Run computes the result in one pass.
 func (t Transpose) Run(c *Call) {
 	out, x := c.Out.Data, c.In[0].Data
 	var w walk

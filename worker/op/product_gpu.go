@@ -2,10 +2,10 @@ package op
 
 import "github.com/gorun-ml/gorun/kernels/cuda"
 
-// Launches is false for weights in bfloat16.
+// Launches reports whether a GPU can run the operator. There is no kernel for bfloat16 weights.
 func (l Linear) Launches() bool { return !l.Half }
 
-// Launch is one product.
+// Launch runs the operator on a GPU.
 func (l Linear) Launch(c *Launch) error {
 	inner, cols, stride := l.layout().sizes(c.In[1].Shape)
 	p := cuda.Product{
@@ -36,7 +36,7 @@ func (linearGradW) Launch(c *Launch) error {
 	})
 }
 
-// Launch is one product, or as many as there are pairs.
+// Launch runs the operator on a GPU, as a batched matrix multiplication.
 func (p Product) Launch(c *Launch) error {
 	a, b, out := c.In[0].Shape, c.In[1].Shape, c.Out.Shape
 	outer := len(out) - 2

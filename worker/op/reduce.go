@@ -7,17 +7,17 @@ import (
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
-// Sum adds up the numbers along some axes, or all where none is listed. The axes go, unless
-// Keep leaves them with a size of 1.
+// Sum sums over the given axes, or over all axes if Axes is empty. The reduced axes are removed, or kept with size
+// 1 if Keep is set.
 type Sum struct {
 	Axes Dims
 	Keep bool
 }
 
-// Shape leaves the axes out.
+// Shape returns the reduced shape.
 func (s Sum) Shape(in []Shape) (Shape, error) { return reduced("sum", s.Axes, s.Keep, in) }
 
-// Backward repeats the gradient along the axes.
+// Backward broadcasts the gradient along the reduced axes.
 func (s Sum) Backward(in []Shape) Backward {
 	kept, _ := reduced("sum", s.Axes, true, in)
 	return Backward{[]Step{
@@ -26,7 +26,7 @@ func (s Sum) Backward(in []Shape) Backward {
 	}, []int{1}}
 }
 
-// Run goes over x once.
+// Run computes the result in one pass.
 func (s Sum) Run(c *Call) {
 	out, x := c.Out.Data, c.In[0].Data
 	clear(out)
@@ -56,13 +56,13 @@ func (s Sum) Run(c *Call) {
 	})
 }
 
-// Max is the largest number along some axes, or of all where none is listed.
+// Max takes the maximum over the given axes, or over all axes if Axes is empty. Keep is as in Sum.
 type Max struct {
 	Axes Dims
 	Keep bool
 }
 
-// Shape leaves the axes out.
+// Shape returns the reduced shape.
 func (m Max) Shape(in []Shape) (Shape, error) { return reduced("max", m.Axes, m.Keep, in) }
 
 // Backward divides the gradient equally among the elements that equal the maximum.
@@ -76,7 +76,7 @@ func (m Max) Backward([]Shape) Backward {
 	}, []int{4}}
 }
 
-// Run goes over x once.
+// Run computes the result in one pass.
 func (m Max) Run(c *Call) {
 	out, x := c.Out.Data, c.In[0].Data
 	for i := range out {
@@ -92,7 +92,8 @@ func (m Max) Run(c *Call) {
 	})
 }
 
-// maxGradient is the third operand where the first is equal to the second, its maxima.
+// maxGradient takes the operands x, the maxima of x and a gradient. Its result is the gradient where x equals its
+// maximum, and 0 elsewhere.
 type maxGradient struct{ Axes Dims }
 
 func (maxGradient) Shape(in []Shape) (Shape, error) { return in[0], nil }
@@ -114,10 +115,10 @@ func (m maxGradient) Run(c *Call) {
 	})
 }
 
-// Broadcast repeats x along the axes where its size is 1 and To's isn't.
+// Broadcast expands x to the shape To, by repeating it along its axes of size 1.
 type Broadcast struct{ To Dims }
 
-// Shape is To.
+// Shape returns To.
 func (b Broadcast) Shape(in []Shape) (Shape, error) {
 	to := Shape(b.To.List())
 	if len(in) != 1 || len(in[0]) != len(to) {
@@ -131,7 +132,7 @@ func (b Broadcast) Shape(in []Shape) (Shape, error) {
 	return to, nil
 }
 
-// Backward sums along those axes.
+// Backward sums the gradient over the expanded axes.
 func (b Broadcast) Backward(in []Shape) Backward {
 	var axes []int
 	for i, d := range in[0] {
@@ -145,7 +146,7 @@ func (b Broadcast) Backward(in []Shape) Backward {
 	return Backward{[]Step{{Sum{Axes: DimsOf(axes...), Keep: true}, []Ref{Given}}}, []int{0}}
 }
 
-// Run goes over the result once.
+// Run computes the result in one pass.
 func (b Broadcast) Run(c *Call) {
 	out, x := c.Out.Data, c.In[0].Data
 	var w walk
@@ -174,14 +175,14 @@ func (b Broadcast) Run(c *Call) {
 	})
 }
 
-// reduced is the shape without the axes.
+// reduced returns the shape of a reduction over the given axes.
 func reduced(name string, axes Dims, keep bool, in []Shape) (Shape, error) {
-	if len(in) != 1 || len(in[0]) > most {
-		return nil, fmt.Errorf("%s of %v: want one operand of at most %d dimensions", name, in, most)
+	if len(in) != 1 || len(in[0]) > maxDims {
+		return nil, fmt.Errorf("%s of %v: want one operand of at most %d dimensions", name, in, maxDims)
 	}
 	for _, axis := range axes.List() {
 		if axis < 0 || axis >= len(in[0]) {
-			return nil, fmt.Errorf("%s of %v along axis %d: it has %d", name, in[0], axis, len(in[0]))
+			return nil, fmt.Errorf("%s of %v along axis %d: the operand has %d dimensions", name, in[0], axis, len(in[0]))
 		}
 	}
 	out := Shape{}
@@ -196,11 +197,11 @@ func reduced(name string, axes Dims, keep bool, in []Shape) (Shape, error) {
 	return out, nil
 }
 
-// reduction goes over a tensor of shape s, and over its reduction.
+// reduction returns a walk over a tensor of shape s and the result of reducing it.
 func reduction(s Shape, axes Dims) walk {
 	var w walk
 	strides := stridesOf(s)
-	var kept [most]int
+	var kept [maxDims]int
 	step := 1
 	for i := len(s) - 1; i >= 0; i-- {
 		if axes.n > 0 && !axes.Has(i) {

@@ -6,36 +6,37 @@ import (
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
-// ReLU is the larger of x and 0.
+// ReLU computes max(x, 0).
 type ReLU struct{}
 
-// Shape is x's.
+// Shape returns the shape of x.
 func (ReLU) Shape(in []Shape) (Shape, error) { return alike("relu", 1, in) }
 
-// Backward needs the result only.
+// Backward uses only the result.
 func (ReLU) Backward([]Shape) Backward {
 	return Backward{[]Step{{ReLUGradient{}, []Ref{Result, Given}}}, []int{0}}
 }
 
-// InPlace says that the result may take x's memory.
+// InPlace marks that the result may overwrite x.
 func (ReLU) InPlace() {}
 
-// Run goes over x once.
+// Run computes the result in one pass.
 func (ReLU) Run(c *Call) { vec.ReLU(c.Out.Data, c.In[0].Data) }
 
-// ReLUGradient is the second operand where the first, a result of ReLU, is above 0.
+// ReLUGradient is the gradient of ReLU. Its operands are the result of a ReLU and the output gradient. It passes
+// the gradient through where that result is positive, and is 0 elsewhere.
 type ReLUGradient struct{}
 
-// Shape is the operands'.
+// Shape returns the operands' common shape.
 func (ReLUGradient) Shape(in []Shape) (Shape, error) { return alike("relu's gradient", 2, in) }
 
-// Backward is nothing.
+// Backward returns no gradient.
 func (ReLUGradient) Backward(in []Shape) Backward { return constant(in) }
 
-// Run goes over both once.
+// Run computes the result in one pass.
 func (ReLUGradient) Run(c *Call) { vec.ReLUGradient(c.Out.Data, c.In[0].Data, c.In[1].Data) }
 
-// alike is the shape of so many operands, which must all have it.
+// alike checks that there is the given number of operands, all of the same shape, and returns that shape.
 func alike(name string, operands int, in []Shape) (Shape, error) {
 	if len(in) != operands {
 		return nil, fmt.Errorf("%s: %d operands, want %d", name, len(in), operands)

@@ -5,45 +5,46 @@ import (
 	"math"
 )
 
-// Rotary tells queries and keys their places: it turns pairs of a head's numbers, each pair by
-// the place times a frequency of its own (Su et al. 2021). Its operands are x, rows × T × n, and
-// the places, rows × T.
+// Rotary applies rotary position embeddings (RoPE; Su et al. 2021) to queries and keys. It rotates each pair of
+// elements of a head by the position times the pair's frequency. Its operands are x, of shape batch × T × n, and
+// the positions, of shape batch × T.
 type Rotary struct {
-	Heads int     // so many at the start of the n numbers are turned; the rest, the values, stay
-	Size  int     // of a head
+	Heads int     // number of leading heads to rotate; the remaining elements (the values) are unchanged
+	Size  int     // head size
 	Base  float32 // pair i has the frequency Base^(-2i/Size); 0 means 10,000
-	Pairs bool    // pairs are neighbours, as in Meta's files; else one number is from each half, as in Hugging Face's
+	Pairs bool    // pairs adjacent elements, as Meta does; otherwise i and i + Size/2, as Hugging Face does
 
 	Stretch Stretch
 }
 
-// Stretch lowers a Rotary's frequencies, for more places than a model first had. The zero value
-// lowers none.
+// Stretch configures RoPE scaling, which lowers the frequencies to extend a model's context length. The zero value
+// means no scaling.
 type Stretch struct {
-	Factor float32 // frequencies are divided by it (Chen et al. 2023)
+	Factor float32 // divisor of the frequencies (Chen et al. 2023)
 
-	// With Places, as in Llama 3, that holds for pairs that turn less than Low times in so many
-	// places. Those that turn more than High times stay, and those between go from one to the other.
+	// Places, if not 0, is the original context length, and selects the scaling of Llama 3. Pairs that make fewer
+	// than Low rotations within that length are scaled by Factor. Pairs that make more than High rotations are
+	// unchanged, and the pairs in between are interpolated.
 	Places    int
 	Low, High float32
 }
 
-// Shape is x's.
+// Shape returns the shape of x.
 func (r Rotary) Shape(in []Shape) (Shape, error) {
 	s := r.Stretch
 	switch {
 	case r.Heads < 1 || r.Size < 2 || r.Size%2 != 0:
-		return nil, fmt.Errorf("rotary places for %d heads of %d: want 1 or more, of an even size", r.Heads, r.Size)
+		return nil, fmt.Errorf("rotary embedding for %d heads of size %d: want at least 1 head, and an even size", r.Heads, r.Size)
 	case !(r.Base >= 0) || s != Stretch{} && !(s.Factor > 0 && (s.Places == 0 || s.Places > 0 && s.Low < s.High)):
-		return nil, fmt.Errorf("rotary places with base %g and stretch %+v: want a base and a factor above 0, and Low below High", r.Base, s)
+		return nil, fmt.Errorf("rotary embedding with base %g and stretch %+v: want a base and a factor above 0, and Low below High", r.Base, s)
 	case len(in) != 2 || len(in[0]) != 3 || in[0][2] < r.Heads*r.Size || !in[1].Equal(in[0][:2]):
-		return nil, fmt.Errorf("rotary places of %v: want rows × places × (%d or more), and rows × places", in, r.Heads*r.Size)
+		return nil, fmt.Errorf("rotary embedding of %v: want batch × sequence × (%d or more), and batch × sequence", in, r.Heads*r.Size)
 	}
 	return in[0], nil
 }
 
-// Frequency is the angle by which a pair turns from one place to the next. It is rounded where
-// torch rounds, because late places multiply the difference.
+// Frequency returns the angle by which a pair rotates per position. It rounds at the same points as PyTorch,
+// because large positions amplify any difference.
 func (r Rotary) Frequency(pair int) float32 {
 	base, s := float64(r.Base), r.Stretch
 	if base == 0 {
@@ -61,15 +62,15 @@ func (r Rotary) Frequency(pair int) float32 {
 	return (1-kept)*f/s.Factor + kept*f
 }
 
-// Backward turns the gradient back.
+// Backward applies the inverse rotation to the gradient.
 func (r Rotary) Backward([]Shape) Backward {
 	return Backward{[]Step{{rotaryGradient(r), []Ref{Given, 1}}}, []int{0, None}}
 }
 
-// InPlace says that the result may take x's memory.
+// InPlace marks that the result may overwrite x.
 func (Rotary) InPlace() {}
 
-// Run goes over x once.
+// Run computes the result in one pass.
 func (r Rotary) Run(c *Call) { r.turn(c, 1) }
 
 func (r Rotary) turn(c *Call, direction float32) {
@@ -100,7 +101,7 @@ func (r Rotary) turn(c *Call, direction float32) {
 	}
 }
 
-// rotaryGradient turns the other way.
+// rotaryGradient applies the inverse rotation.
 type rotaryGradient Rotary
 
 func (rotaryGradient) Shape(in []Shape) (Shape, error) { return in[0], nil }

@@ -5,29 +5,29 @@ import (
 	"strings"
 )
 
-// most is how many dimensions a tensor may have where an operator lists them.
-const most = 8
+// maxDims is the maximum length of a Dims.
+const maxDims = 8
 
-// Dims is a list of sizes or axes that can be compared, so that it can be an attribute.
+// Dims is a list of up to 8 sizes or axes. Unlike a slice it is comparable, so it can be an attribute of an Op.
 type Dims struct {
 	n  int
-	at [most]int
+	at [maxDims]int
 }
 
-// DimsOf makes a list.
+// DimsOf returns a Dims with the given elements. It panics if there are more than 8.
 func DimsOf(list ...int) Dims {
-	if len(list) > most {
-		panic(fmt.Sprintf("%d dimensions: at most %d are supported", len(list), most))
+	if len(list) > maxDims {
+		panic(fmt.Sprintf("%d dimensions: at most %d are supported", len(list), maxDims))
 	}
 	d := Dims{n: len(list)}
 	copy(d.at[:], list)
 	return d
 }
 
-// List is the list.
+// List returns the elements as a new slice.
 func (d Dims) List() []int { return append([]int{}, d.at[:d.n]...) }
 
-// String is the list in brackets.
+// String formats the list as in [2,3].
 func (d Dims) String() string { return strings.ReplaceAll(fmt.Sprint(d.List()), " ", ",") }
 
 // Has reports whether k is in the list.
@@ -40,11 +40,11 @@ func (d Dims) Has(k int) bool {
 	return false
 }
 
-// Reshape is x in another shape: To is the new sizes, where 0 is the size that x has there
-// and one -1 is what is left. DimsOf(0, -1) makes one row of each of x's.
+// Reshape changes the shape of x to To. A 0 in To keeps the size of that dimension, and a single -1 is inferred
+// from the number of elements. For example, DimsOf(0, -1) flattens each row.
 type Reshape struct{ To Dims }
 
-// Shape is To's.
+// Shape returns To, with its 0 and -1 entries resolved.
 func (r Reshape) Shape(in []Shape) (Shape, error) {
 	if len(in) != 1 {
 		return nil, fmt.Errorf("reshape: %d operands, want 1", len(in))
@@ -66,33 +66,33 @@ func (r Reshape) Shape(in []Shape) (Shape, error) {
 		to[open] = in[0].Size() / known
 	}
 	if to.Size() != in[0].Size() {
-		return nil, fmt.Errorf("reshape of %v to %v: %d numbers, not %d", in[0], r.To, in[0].Size(), to.Size())
+		return nil, fmt.Errorf("reshape of %v to %v: %d elements, not %d", in[0], r.To, in[0].Size(), to.Size())
 	}
 	return to, nil
 }
 
-// Backward is the way back.
+// Backward reshapes the gradient to the shape of x.
 func (Reshape) Backward(in []Shape) Backward {
 	return Backward{[]Step{{Reshape{DimsOf(in[0]...)}, []Ref{Given}}}, []int{0}}
 }
 
-// Alias says that the result is x's memory.
+// Alias marks that the result shares the memory of x.
 func (Reshape) Alias() {}
 
-// InPlace says the same to who doesn't know Alias.
+// InPlace allows the same sharing for callers that do not support Alias.
 func (Reshape) InPlace() {}
 
-// Run copies, where there is no way around it.
+// Run copies x, for callers that cannot alias it.
 func (Reshape) Run(c *Call) { copy(c.Out.Data, c.In[0].Data) }
 
-// Copy is x in memory of its own.
+// Copy copies x to separate memory.
 type Copy struct{}
 
-// Shape is x's.
+// Shape returns the shape of x.
 func (Copy) Shape(in []Shape) (Shape, error) { return alike("copy", 1, in) }
 
-// Backward is the gradient itself.
+// Backward copies the gradient.
 func (Copy) Backward([]Shape) Backward { return Backward{[]Step{{Copy{}, []Ref{Given}}}, []int{0}} }
 
-// Run copies.
+// Run copies x.
 func (Copy) Run(c *Call) { copy(c.Out.Data, c.In[0].Data) }

@@ -2,15 +2,15 @@ package op
 
 import "github.com/gorun-ml/gorun/kernels/cuda"
 
-// Launch copies, where there is no way around it.
+// Launch copies x on a GPU, unless the result already shares its memory.
 func (Reshape) Launch(c *Launch) error { return c.copy(c.In[0].At) }
 
-// Launch copies.
+// Launch runs the operator on a GPU.
 func (Copy) Launch(c *Launch) error { return c.copy(c.In[0].At) }
 
-func (o part) Launch(c *Launch) error { return c.copy(c.In[0].At.At(o.row * c.Out.Shape.Size())) }
+func (o matrixRow) Launch(c *Launch) error { return c.copy(c.In[0].At.At(o.row * c.Out.Shape.Size())) }
 
-// Launch is Run.
+// Launch runs the operator on a GPU.
 func (b Broadcast) Launch(c *Launch) error {
 	to, from := stridesOf(c.Out.Shape), stridesOf(c.In[0].Shape)
 	axes := make([]cuda.Axis, len(c.Out.Shape))
@@ -23,7 +23,7 @@ func (b Broadcast) Launch(c *Launch) error {
 	return cuda.Arrange(c.On, c.Out.At, c.In[0].At, axes...)
 }
 
-// Launch is Run.
+// Launch runs the operator on a GPU.
 func (t Transpose) Launch(c *Launch) error {
 	to, from := stridesOf(c.Out.Shape), stridesOf(c.In[0].Shape)
 	axes := make([]cuda.Axis, len(c.Out.Shape))
@@ -33,13 +33,13 @@ func (t Transpose) Launch(c *Launch) error {
 	return cuda.Arrange(c.On, c.Out.At, c.In[0].At, axes...)
 }
 
-// Launch is Run.
+// Launch runs the operator on a GPU.
 func (s Slice) Launch(c *Launch) error {
 	return s.between(c.On, c.In[0].Shape, c.Out.Shape[s.Axis], func(whole, part int) cuda.Axis { return cuda.Axis{To: part, From: whole} },
 		c.Out.At, c.In[0].At.At(s.Start*c.In[0].Shape[s.Axis+1:].Size()))
 }
 
-// Launch is Run.
+// Launch runs the operator on a GPU.
 func (i Insert) Launch(c *Launch) error {
 	if err := c.On.Fill(c.Out.At, 0, c.Out.Shape.Size()); err != nil {
 		return err
@@ -49,7 +49,7 @@ func (i Insert) Launch(c *Launch) error {
 		c.Out.At.At(s.Start*c.Out.Shape[s.Axis+1:].Size()), c.In[0].At)
 }
 
-// between copies between a whole tensor and the part of count steps along the axis.
+// between copies between a full tensor and a slice of it that has count elements along the axis.
 func (s Slice) between(on *cuda.Stream, whole Shape, count int, axis func(whole, part int) cuda.Axis, dst, src cuda.Pointer) error {
 	inner, outer := whole[s.Axis+1:].Size(), whole[:s.Axis].Size()
 	axes := [3]cuda.Axis{axis(alongAxis(whole, s.Axis), count*inner), axis(s.Step*inner, inner), axis(1, 1)}
@@ -57,7 +57,7 @@ func (s Slice) between(on *cuda.Stream, whole Shape, count int, axis func(whole,
 	return cuda.Arrange(on, dst, src, axes[:]...)
 }
 
-// Launch copies one operand after the other.
+// Launch runs the operator on a GPU, with one copy per operand.
 func (k Concat) Launch(c *Launch) error {
 	size, at := alongAxis(c.Out.Shape, k.Axis), 0
 	for _, v := range c.In {

@@ -2,26 +2,26 @@ package op
 
 import "fmt"
 
-// Slice is the part of x from Start to before End along an axis, every Step-th of it.
+// Slice selects x[Start:End:Step] along Axis.
 type Slice struct{ Axis, Start, End, Step int }
 
-// Shape is shorter along the axis.
+// Shape returns the shape of the slice.
 func (s Slice) Shape(in []Shape) (Shape, error) {
 	if len(in) != 1 || s.Axis < 0 || s.Axis >= len(in[0]) {
-		return nil, fmt.Errorf("slice of %v along axis %d: there is none", in, s.Axis)
+		return nil, fmt.Errorf("slice of %v along axis %d: no such axis", in, s.Axis)
 	}
 	if s.Step < 1 || s.Start < 0 || s.Start >= s.End || s.End > in[0][s.Axis] {
-		return nil, fmt.Errorf("slice of %v along axis %d: %d to %d by %d is no part of it", in[0], s.Axis, s.Start, s.End, s.Step)
+		return nil, fmt.Errorf("slice of %v along axis %d: %d to %d by %d is not a valid range", in[0], s.Axis, s.Start, s.End, s.Step)
 	}
 	return resized(in[0], s.Axis, (s.End-s.Start+s.Step-1)/s.Step), nil
 }
 
-// Backward puts the gradient where the part was.
+// Backward inserts the gradient into a zero tensor with the shape of x.
 func (s Slice) Backward(in []Shape) Backward {
 	return Backward{[]Step{{Insert{s, in[0][s.Axis]}, []Ref{Given}}}, []int{0}}
 }
 
-// Run copies the part.
+// Run copies the slice.
 func (s Slice) Run(c *Call) {
 	size := alongAxis(c.In[0].Shape, s.Axis)
 	first, count, run, stride := s.runs(c.Out.Shape)
@@ -34,7 +34,8 @@ func (s Slice) Run(c *Call) {
 	}
 }
 
-// runs describes a part of the given shape as contiguous runs of the whole, for one index in front of the axis.
+// runs describes a slice of the given shape as contiguous ranges of the full tensor, for one index of the
+// dimensions before the axis.
 func (s Slice) runs(part Shape) (first, count, run, stride int) {
 	count, inner := part[s.Axis], part[s.Axis+1:].Size()
 	if s.Step == 1 {
@@ -43,16 +44,16 @@ func (s Slice) runs(part Shape) (first, count, run, stride int) {
 	return s.Start * inner, count, inner, s.Step * inner
 }
 
-// Insert is x as a part of zeros: Slice backwards, where the axis has Size.
+// Insert is the adjoint of Slice. It places x at the slice At of a zero tensor whose axis has length Size.
 type Insert struct {
 	At   Slice
 	Size int
 }
 
-// Shape is longer along the axis.
+// Shape returns the shape of the full tensor.
 func (i Insert) Shape(in []Shape) (Shape, error) {
 	if len(in) != 1 || i.At.Axis < 0 || i.At.Axis >= len(in[0]) {
-		return nil, fmt.Errorf("insert %v along axis %d: there is none", in, i.At.Axis)
+		return nil, fmt.Errorf("insert %v along axis %d: no such axis", in, i.At.Axis)
 	}
 	out := resized(in[0], i.At.Axis, i.Size)
 	if s, err := i.At.Shape([]Shape{out}); err != nil || !s.Equal(in[0]) {
@@ -61,10 +62,10 @@ func (i Insert) Shape(in []Shape) (Shape, error) {
 	return out, nil
 }
 
-// Backward takes the part out again.
+// Backward slices the gradient.
 func (i Insert) Backward([]Shape) Backward { return Backward{[]Step{{i.At, []Ref{Given}}}, []int{0}} }
 
-// Run clears and copies.
+// Run zeroes the result and copies x into it.
 func (i Insert) Run(c *Call) {
 	size := alongAxis(c.Out.Shape, i.At.Axis)
 	first, count, run, stride := i.At.runs(c.In[0].Shape)
@@ -78,13 +79,13 @@ func (i Insert) Run(c *Call) {
 	}
 }
 
-// Concat is its operands one after the other along an axis.
+// Concat concatenates its operands along Axis.
 type Concat struct{ Axis int }
 
-// Shape is as long as all of them.
+// Shape returns the operands' common shape, with their sizes along Axis added up.
 func (k Concat) Shape(in []Shape) (Shape, error) {
 	if len(in) == 0 || k.Axis < 0 || k.Axis >= len(in[0]) {
-		return nil, fmt.Errorf("concatenation of %v along axis %d: there is none", in, k.Axis)
+		return nil, fmt.Errorf("concatenation of %v along axis %d: no such axis", in, k.Axis)
 	}
 	var size int
 	for _, s := range in {
@@ -96,7 +97,7 @@ func (k Concat) Shape(in []Shape) (Shape, error) {
 	return resized(in[0], k.Axis, size), nil
 }
 
-// Backward takes the gradient apart.
+// Backward splits the gradient into one slice per operand.
 func (k Concat) Backward(in []Shape) Backward {
 	var b Backward
 	var at int
@@ -108,7 +109,7 @@ func (k Concat) Backward(in []Shape) Backward {
 	return b
 }
 
-// Run copies all.
+// Run copies the operands.
 func (k Concat) Run(c *Call) {
 	size := alongAxis(c.Out.Shape, k.Axis)
 	var at int
@@ -124,12 +125,12 @@ func (k Concat) Run(c *Call) {
 	}
 }
 
-// resized is s with another size along the axis.
+// resized returns a copy of s with the given size along axis.
 func resized(s Shape, axis, size int) Shape {
 	out := append(Shape{}, s...)
 	out[axis] = size
 	return out
 }
 
-// alongAxis is how many numbers lie between two steps before the axis.
+// alongAxis returns the number of elements in the dimensions from axis on.
 func alongAxis(s Shape, axis int) int { return s[axis:].Size() }

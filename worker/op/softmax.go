@@ -6,10 +6,10 @@ import (
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
-// Softmax is eˣ / Σ eˣ along the last dimension.
+// Softmax computes eˣ / Σ eˣ along the last dimension.
 type Softmax struct{}
 
-// Shape is x's.
+// Shape returns the shape of x.
 func (Softmax) Shape(in []Shape) (Shape, error) {
 	if len(in) != 1 || len(in[0]) == 0 {
 		return nil, fmt.Errorf("softmax of %v: want one operand that has a dimension", in)
@@ -17,15 +17,15 @@ func (Softmax) Shape(in []Shape) (Shape, error) {
 	return in[0], nil
 }
 
-// Backward needs the result only.
+// Backward uses only the result.
 func (Softmax) Backward([]Shape) Backward {
 	return Backward{[]Step{{softmaxGradient{}, []Ref{Given, Result}}}, []int{0}}
 }
 
-// InPlace says that the result may take x's memory.
+// InPlace marks that the result may overwrite x.
 func (Softmax) InPlace() {}
 
-// Run goes over each row three times.
+// Run makes three passes over each row.
 func (Softmax) Run(c *Call) {
 	out, x := c.Out.Data, c.In[0].Data
 	for n := last(c.Out.Shape); len(out) > 0; out, x = out[n:], x[n:] {
@@ -33,7 +33,7 @@ func (Softmax) Run(c *Call) {
 	}
 }
 
-// softmaxGradient is y·(g − Σ y·g) where g is the first operand and y, the result, the second.
+// softmaxGradient computes y·(g − Σ y·g). Its operands are the output gradient g and the forward result y.
 type softmaxGradient struct{}
 
 func (softmaxGradient) Shape(in []Shape) (Shape, error) {
@@ -51,5 +51,5 @@ func (softmaxGradient) Run(c *Call) {
 	}
 }
 
-// last is the size of the last dimension.
+// last returns the size of the last dimension.
 func last(s Shape) int { return s[len(s)-1] }

@@ -2,7 +2,7 @@ package op
 
 import "github.com/gorun-ml/gorun/kernels/cuda"
 
-// Launch is Run.
+// Launch runs the operator on a GPU.
 func (Softmax) Launch(c *Launch) error {
 	return cuda.Softmax(c.On, c.Out.At, c.In[0].At, c.Out.rows(), false)
 }
@@ -11,7 +11,7 @@ func (softmaxGradient) Launch(c *Launch) error {
 	return cuda.SoftmaxGradient(c.On, c.Out.At, c.In[1].At, c.In[0].At, c.Out.rows(), false)
 }
 
-// Launch is Run.
+// Launch runs the operator on a GPU.
 func (s SoftmaxAlong) Launch(c *Launch) error {
 	return cuda.Softmax(c.On, c.Out.At, c.In[0].At, c.Out.lines(s.Axis), s.Log)
 }

@@ -5,26 +5,26 @@ import (
 	"math"
 )
 
-// SoftmaxAlong is exp(x) / Σ exp(x) along any axis, or its logarithm.
+// SoftmaxAlong computes the softmax along any axis, or the log-softmax if Log is set.
 type SoftmaxAlong struct {
 	Axis int
 	Log  bool
 }
 
-// Shape is x's.
+// Shape returns the shape of x.
 func (s SoftmaxAlong) Shape(in []Shape) (Shape, error) {
 	if len(in) != 1 || s.Axis < 0 || s.Axis >= len(in[0]) {
-		return nil, fmt.Errorf("softmax of %v along axis %d: want one operand that has it", in, s.Axis)
+		return nil, fmt.Errorf("softmax of %v along axis %d: want one operand that has this axis", in, s.Axis)
 	}
 	return in[0], nil
 }
 
-// Backward needs the result only.
+// Backward uses only the result.
 func (s SoftmaxAlong) Backward([]Shape) Backward {
 	return Backward{[]Step{{softmaxAlongGradient(s), []Ref{Result, Given}}}, []int{0}}
 }
 
-// Run goes over x three times.
+// Run makes three passes over x.
 func (s SoftmaxAlong) Run(c *Call) {
 	n, inner := c.In[0].Shape[s.Axis], c.In[0].Shape[s.Axis+1:].Size()
 	lines(len(c.Out.Data), n, inner, func(at int) {
@@ -53,8 +53,8 @@ func (s SoftmaxAlong) Run(c *Call) {
 	})
 }
 
-// softmaxAlongGradient is y·(g - Σ g·y), or g - exp(y)·Σ g of the logarithm, where y is the
-// result and g its gradient.
+// softmaxAlongGradient computes y·(g - Σ g·y), or g - exp(y)·Σ g for the log-softmax. Its operands are the forward
+// result y and its gradient g.
 type softmaxAlongGradient struct {
 	Axis int
 	Log  bool
@@ -86,7 +86,7 @@ func (s softmaxAlongGradient) Run(c *Call) {
 	})
 }
 
-// lines calls f with the beginning of each line of n numbers, which lie inner apart.
+// lines calls f with the offset of each vector of n elements with stride inner.
 func lines(total, n, inner int, f func(at int)) {
 	for outer := 0; outer < total; outer += n * inner {
 		for i := range inner {

@@ -2,12 +2,12 @@ package op
 
 import "fmt"
 
-// SumBefore is, at each place of the last dimension, the sum of the numbers before it.
+// SumBefore is the exclusive cumulative sum along the last dimension.
 type SumBefore struct {
-	Reverse bool // of those after it instead
+	Reverse bool // sums the elements after each index instead
 }
 
-// Shape is x's.
+// Shape returns the shape of x.
 func (SumBefore) Shape(in []Shape) (Shape, error) {
 	if len(in) != 1 || len(in[0]) == 0 {
 		return nil, fmt.Errorf("running sum of %v: want one operand with a dimension", in)
@@ -15,15 +15,15 @@ func (SumBefore) Shape(in []Shape) (Shape, error) {
 	return in[0], nil
 }
 
-// Backward sums from the other end.
+// Backward computes the cumulative sum of the gradient in the opposite direction.
 func (s SumBefore) Backward([]Shape) Backward {
 	return Backward{[]Step{{SumBefore{!s.Reverse}, []Ref{Given}}}, []int{0}}
 }
 
-// InPlace says that the result may take x's memory.
+// InPlace marks that the result may overwrite x.
 func (SumBefore) InPlace() {}
 
-// Run goes over x once.
+// Run computes the result in one pass.
 func (s SumBefore) Run(c *Call) {
 	n := last(c.Out.Shape)
 	for row := 0; row < len(c.Out.Data); row += n {

@@ -1,14 +1,14 @@
 package op
 
-// walk goes over a tensor row after row and keeps two positions, whose strides may differ:
-// of the tensor itself and of one with other dimensions left out, repeated or exchanged.
+// walk iterates over two tensors in lockstep, one innermost row at a time. Their strides a and b may differ, so the
+// second tensor can be a reduction, broadcast or transpose of the first.
 type walk struct {
 	n          int
-	size, a, b [most]int
-	at         [most]int
+	size, a, b [maxDims]int
+	at         [maxDims]int
 }
 
-// add appends a dimension, which is merged with the one before where both positions allow.
+// add appends a dimension. It merges the dimension with the previous one if both strides allow that.
 func (w *walk) add(size, a, b int) {
 	if size == 1 {
 		return
@@ -21,7 +21,7 @@ func (w *walk) add(size, a, b int) {
 	w.n++
 }
 
-// inner is the last dimension: how many numbers a row has, and the strides in it.
+// inner returns the size of the innermost dimension and its two strides.
 func (w *walk) inner() (size, a, b int) {
 	if w.n == 0 {
 		return 1, 1, 1
@@ -29,7 +29,7 @@ func (w *walk) inner() (size, a, b int) {
 	return w.size[w.n-1], w.a[w.n-1], w.b[w.n-1]
 }
 
-// rows calls f with both positions of each row's beginning.
+// rows calls f with the two offsets at which each row starts.
 func (w *walk) rows(f func(a, b int)) {
 	outer := max(w.n-1, 0)
 	clear(w.at[:])
@@ -52,8 +52,8 @@ func (w *walk) rows(f func(a, b int)) {
 	}
 }
 
-// stridesOf are those of a dense tensor.
-func stridesOf(s Shape) (strides [most]int) {
+// stridesOf returns the strides of a contiguous tensor.
+func stridesOf(s Shape) (strides [maxDims]int) {
 	step := 1
 	for i := len(s) - 1; i >= 0; i-- {
 		strides[i] = step

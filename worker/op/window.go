@@ -6,8 +6,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels/conv"
 )
 
-// window is what a pool looks at, place after place: its height and width, how far apart
-// places are, and how far they reach over the edge.
+// window is the size, stride and padding of a pooling window, each for height and width.
 type window struct{ kernel, stride, padding [2]int }
 
 func newWindow(kernel, stride, padding [2]int) window {
@@ -19,7 +18,7 @@ func newWindow(kernel, stride, padding [2]int) window {
 	return window{kernel, stride, padding}
 }
 
-// shape is that of the places on x.
+// shape returns the output shape of pooling with w.
 func (w window) shape(name string, in []Shape) (Shape, error) {
 	if len(in) != 1 || len(in[0]) != 4 {
 		return nil, fmt.Errorf("%s of %v: want one operand, rows × channels × height × width", name, in)
@@ -27,7 +26,8 @@ func (w window) shape(name string, in []Shape) (Shape, error) {
 	s := append(Shape{}, in[0]...)
 	for i := range 2 {
 		if w.kernel[i] < 1 || w.stride[i] < 1 || w.padding[i] < 0 || 2*w.padding[i] > w.kernel[i] {
-			return nil, fmt.Errorf("%s: window %v, stride %v, padding %v: sizes must be 1 or more, padding at most half of the window", name, w.kernel, w.stride, w.padding)
+			return nil, fmt.Errorf("%s: window %v, stride %v, padding %v: sizes must be 1 or more, padding at most half of the window",
+				name, w.kernel, w.stride, w.padding)
 		}
 		s[2+i] = conv.Size(s[2+i], w.kernel[i], w.stride[i], w.padding[i], 1)
 		if s[2+i] < 1 {
@@ -37,14 +37,13 @@ func (w window) shape(name string, in []Shape) (Shape, error) {
 	return s, nil
 }
 
-// span is what place at covers of size pixels, in dimension i.
+// span returns the range of pixels that output index at covers in dimension i, which has the given size.
 func (w window) span(i, at, size int) (from, to int) {
 	from = at*w.stride[i] - w.padding[i]
 	return max(0, from), min(size, from+w.kernel[i])
 }
 
-// halves says whether places are squares of two by two without padding: the common case,
-// which has loops of its own.
-func (w window) halves() bool {
+// is2x2 reports whether w is 2 × 2 with stride 2 and no padding. This common case has a fast path.
+func (w window) is2x2() bool {
 	return w == window{kernel: [2]int{2, 2}, stride: [2]int{2, 2}}
 }

@@ -5,9 +5,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels/gemm"
 )
 
-// Workspace is memory for what an operator needs only while it runs. One serves all
-// operators of a program, one after the other; it grows to what the largest needs and then
-// stays.
+// A Workspace is scratch memory that an operator may use while it runs. All operators of a program share one. It
+// grows to the largest size requested and never shrinks.
 type Workspace struct {
 	Product     gemm.Workspace
 	Convolution conv.Workspace
@@ -15,7 +14,7 @@ type Workspace struct {
 	doubles     []float64
 }
 
-// Floats is n numbers, which hold anything. The next call takes the same memory.
+// Floats returns n uninitialized floats. The next call to Floats reuses the same memory.
 func (w *Workspace) Floats(n int) []float32 {
 	if len(w.floats) < n {
 		w.floats = make([]float32, n)
@@ -23,8 +22,8 @@ func (w *Workspace) Floats(n int) []float32 {
 	return w.floats[:n]
 }
 
-// Doubles is n numbers of double precision, which hold anything, for sums of many. The next
-// call takes the same memory.
+// Doubles returns n uninitialized float64 values, for accumulating long sums. The next call to Doubles reuses the
+// same memory.
 func (w *Workspace) Doubles(n int) []float64 {
 	if len(w.doubles) < n {
 		w.doubles = make([]float64, n)

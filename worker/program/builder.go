@@ -6,7 +6,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// Builder collects the operators of a program, in the order in which they will run.
+// A Builder collects the operators of a program in execution order.
 type Builder struct {
 	tensors []Tensor
 	code    []instruction
@@ -19,27 +19,26 @@ type instruction struct {
 	op    op.Op
 	in    []Value
 	out   Value
-	saver Value // the value whose operator has saved what this one reads, or none
-	hook  int   // with a nil op: the ID that is announced
-	lent  bool  // what is announced stays in the arena
-	pause bool  // with a nil op: a phase ends, and nothing is announced
+	saver Value // the value whose operator saved the data that this instruction reads, or none
+	hook  int   // if op is nil: the ID to announce
+	lent  bool  // the announced value stays in the arena
+	pause bool  // if op is nil: this ends a phase instead of announcing a value
 }
 
-// External adds a tensor in the caller's memory, which may hold something else at each run.
+// External adds a tensor in the caller's memory. Its contents may change between runs.
 func (b *Builder) External(name string, s op.Shape) Value {
 	return b.add(Tensor{Name: name, Shape: s, Place: External}, -1)
 }
 
-// Constant adds a tensor that never changes. The program keeps v's memory.
+// Constant adds a tensor that never changes. The program retains v's memory.
 func (b *Builder) Constant(v op.View) Value {
 	return b.add(Tensor{Name: "constant", Shape: v.Shape, Place: Constant, Data: v.Data}, -1)
 }
 
-// Apply adds an operator.
+// Apply adds an operator and returns its result.
 func (b *Builder) Apply(o op.Op, in ...Value) (Value, error) { return b.ApplyTo(o, none, in...) }
 
-// ApplyTo adds an operator that reads what the one that makes saver has saved: a step of its
-// Backward.
+// ApplyTo is like Apply, for a backward step that reads the data saved by the operator that computed saver.
 func (b *Builder) ApplyTo(o op.Op, saver Value, in ...Value) (Value, error) {
 	s, err := o.Shape(b.Shapes(in))
 	if err != nil {
@@ -47,7 +46,7 @@ func (b *Builder) ApplyTo(o op.Op, saver Value, in ...Value) (Value, error) {
 	}
 	if saver != none {
 		if _, ok := b.operator(saver).(op.Saver); !ok {
-			return none, fmt.Errorf("%s reads what value %d has saved, which saves nothing", op.Name(o), saver)
+			return none, fmt.Errorf("%s reads the saved data of value %d, whose operator saves none", op.Name(o), saver)
 		}
 	}
 	v := b.add(Tensor{Name: op.Name(o), Shape: s, Place: Arena}, len(b.code))
@@ -55,8 +54,8 @@ func (b *Builder) ApplyTo(o op.Op, saver Value, in ...Value) (Value, error) {
 	return v, nil
 }
 
-// Gradients adds the steps of o's Backward, where result is o of in and given its gradient.
-// An operand without a gradient gets None.
+// Gradients adds the steps of o's Backward and returns the gradient of each operand. The value result is o applied
+// to in, and given is its gradient. An operand without a gradient gets the Value -1.
 func (b *Builder) Gradients(o op.Op, result, given Value, in ...Value) ([]Value, error) {
 	backward := o.Backward(b.Shapes(in))
 	steps := make([]Value, len(backward.Steps))
@@ -97,18 +96,18 @@ func (b *Builder) Gradients(o op.Op, result, given Value, in ...Value) ([]Value,
 	return grads, nil
 }
 
-// Announce has a run call ready at this point of the code, where v is final.
+// Announce adds a hook: at this point of the program, where v is complete, a run calls its ready callback.
 func (b *Builder) Announce(v Value, id int) {
 	b.code = append(b.code, instruction{in: []Value{v}, out: none, saver: none, hook: id})
 }
 
-// Want keeps what v holds until the next run.
+// Want marks v as an output. Its value stays readable until the next run.
 func (b *Builder) Want(v Value) { b.wanted = append(b.wanted, v) }
 
-// Shape is v's.
+// Shape returns the shape of v.
 func (b *Builder) Shape(v Value) op.Shape { return b.tensors[v].Shape }
 
-// Shapes are those of values.
+// Shapes returns the shapes of values.
 func (b *Builder) Shapes(values []Value) []op.Shape {
 	shapes := make([]op.Shape, len(values))
 	for i, v := range values {
@@ -117,10 +116,10 @@ func (b *Builder) Shapes(values []Value) []op.Shape {
 	return shapes
 }
 
-// Data is the numbers of a constant, nil for what is computed or external.
+// Data returns the elements of a constant, or nil for a computed or external tensor.
 func (b *Builder) Data(v Value) []float32 { return b.tensors[v].Data }
 
-// Steps visits the operators so far, in the order in which they were added.
+// Steps calls visit for each operator added so far, in order. It stops at the first error.
 func (b *Builder) Steps(visit func(o op.Op, in []Value, out Value) error) error {
 	for _, i := range b.code {
 		if i.op == nil {
@@ -140,7 +139,7 @@ func (b *Builder) add(t Tensor, maker int) Value {
 	return t.Root
 }
 
-// operator makes v, or is nil where nothing does.
+// operator returns the operator that computes v, or nil if v is a leaf.
 func (b *Builder) operator(v Value) op.Op {
 	if b.maker[v] < 0 {
 		return nil

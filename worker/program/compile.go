@@ -6,7 +6,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// Compile makes the program. The builder is used up.
+// Compile optimizes the program and plans its memory. The Builder must not be used afterwards.
 func (b *Builder) Compile() (*Program, error) {
 	if err := b.fold(); err != nil {
 		return nil, err
@@ -22,7 +22,7 @@ func (b *Builder) Compile() (*Program, error) {
 	return p, nil
 }
 
-// fold computes now what depends on constants only.
+// fold evaluates the operators whose operands are all constant.
 func (b *Builder) fold() error {
 	var rest []instruction
 	for _, c := range b.code {
@@ -62,17 +62,17 @@ func (b *Builder) foldable(c instruction) bool {
 	return true
 }
 
-// run is op.Run with panics as errors.
+// run is like op.Run, but converts panics to errors.
 func run(o op.Op, in []op.View) (out op.View, err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			err = fmt.Errorf("operator %s of constants: %v", op.Name(o), p)
+			err = fmt.Errorf("operator %s on constants: %v", op.Name(o), p)
 		}
 	}()
 	return op.Run(o, in...)
 }
 
-// prune drops what no hook and no wanted value needs.
+// prune removes the operators that no hook or wanted value depends on.
 func (b *Builder) prune() {
 	needed := make([]bool, len(b.tensors))
 	for _, v := range b.wanted {
@@ -102,8 +102,7 @@ func (b *Builder) prune() {
 	b.code = rest
 }
 
-// alias drops operators that change the shape only: their results are their operands'
-// memory.
+// alias removes the operators that only change the shape. Their results share their operands' memory.
 func (b *Builder) alias() {
 	var rest []instruction
 	for _, c := range b.code {
@@ -118,11 +117,11 @@ func (b *Builder) alias() {
 	b.code = rest
 }
 
-// detach gives each hook a tensor of its own, in the caller's memory: what is announced is
-// in other hands from then on. It is the value itself where nobody else has to do with its
-// memory after the announcement, else a copy.
+// detach gives each hook its own tensor in the caller's memory, because the caller owns a value once it is
+// announced. The hook uses the value itself if nothing reads its memory after the announcement, and a copy
+// otherwise.
 func (b *Builder) detach() ([]Hook, error) {
-	last := make([]int, len(b.tensors)) // reads of each root
+	last := make([]int, len(b.tensors)) // last instruction that reads each root
 	for i, c := range b.code {
 		for _, v := range c.in {
 			last[b.tensors[v].Root] = i

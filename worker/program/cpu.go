@@ -8,14 +8,14 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// CPU is the device that is always there: operators run by their Run, one after the other.
+// CPU is the Device that is always available. It calls each operator's Run method in turn.
 type CPU struct {
-	// BFloat16 lets products of matrices round what they multiply: see gemm.Workspace.
+	// BFloat16 allows matrix multiplications to round their inputs to bfloat16. See gemm.Workspace.
 	BFloat16 bool
 }
 
-// Load allocates all that a run needs: runs themselves allocate nothing, but for the
-// workspace at the first.
+// Load allocates all the memory that the program needs. Runs do not allocate, except that the first one grows the
+// workspace.
 func (c CPU) Load(p *Program) (Step, error) {
 	arena := aligned(p.Arena)
 	return load(p, arena[:p.Kept], arena[p.Kept:], c.workspace()), nil
@@ -48,18 +48,18 @@ func load(p *Program, kept, scratch []float32, work *op.Workspace) *step {
 type step struct {
 	program  *Program
 	kept     []float32   // the arena up to Program.Kept
-	scratch  []float32   // and the rest of it
-	external [][]float32 // by root
+	scratch  []float32   // the rest of the arena
+	external [][]float32 // indexed by root
 	calls    []op.Call
-	spent    []time.Duration             // by instruction, or nil
-	before   func(instruction int) error // or nil
-	last     int                         // instruction that was run
+	spent    []time.Duration             // indexed by instruction; nil unless timing is on
+	before   func(instruction int) error // set by Watch, or nil
+	last     int                         // the instruction that ran last
 }
 
-// Time has Run add to spent.
+// Time implements Timed.
 func (s *step) Time(spent []time.Duration) { s.spent = spent }
 
-// arena is n numbers of the planned memory.
+// arena returns n elements of the arena, starting at offset.
 func (s *step) arena(offset, n int) []float32 {
 	if offset < s.program.Kept {
 		return s.kept[offset:][:n:n]
@@ -67,7 +67,7 @@ func (s *step) arena(offset, n int) []float32 {
 	return s.scratch[offset-s.program.Kept:][:n:n]
 }
 
-// view is where v lies; nowhere where it is not bound yet.
+// view returns the memory of v. Its Data is nil if v is external and not yet bound.
 func (s *step) view(v Value) op.View {
 	t := &s.program.Tensors[v]
 	n := t.Shape.Size()
@@ -80,11 +80,11 @@ func (s *step) view(v Value) op.View {
 	return op.View{Shape: t.Shape, Data: s.external[t.Root]}
 }
 
-// Bind changes all calls that work on v's memory.
+// Bind updates all calls that use v's memory.
 func (s *step) Bind(v Value, data []float32) {
 	root := s.program.Tensors[v].Root
 	if n := s.program.Tensors[v].Shape.Size(); data != nil && len(data) != n {
-		panic(fmt.Sprintf("bind %d numbers to %s of shape %v, which has %d", len(data), s.program.Tensors[v].Name, s.program.Tensors[v].Shape, n))
+		panic(fmt.Sprintf("bind %d elements to %s of shape %v, which has %d", len(data), s.program.Tensors[v].Name, s.program.Tensors[v].Shape, n))
 	}
 	s.external[root] = data
 	for i := range s.program.Code {
@@ -103,12 +103,12 @@ func (s *step) Bind(v Value, data []float32) {
 	}
 }
 
-// Run runs the operators. Their panics become errors; those of ready are the caller's.
+// Run runs the program. A panic in an operator becomes an error, and a panic in ready propagates to the caller.
 func (s *step) Run(d op.Draw, ready func(hook int)) error {
 	return s.run(0, len(s.program.Code), d, ready)
 }
 
-// run runs the instructions from one up to another.
+// run runs the instructions in [from, to).
 func (s *step) run(from, to int, d op.Draw, ready func(hook int)) (err error) {
 	for _, h := range s.program.Hooks {
 		if t := &s.program.Tensors[h.Value]; t.Place == External && s.external[t.Root] == nil {
@@ -155,15 +155,15 @@ func (s *step) run(from, to int, d op.Draw, ready func(hook int)) (err error) {
 	return nil
 }
 
-// Finite reports whether v, which is announced now, is sure to hold neither a NaN nor an infinity,
-// if that can be told without reading it.
+// Finite reports whether v, the value that is being announced, is known to contain no NaN or infinity. It does not
+// read v.
 func (s *step) Finite(v Value) bool {
 	c := &s.program.Code[s.last]
 	o, ok := c.Op.(op.Bounded)
 	return ok && c.Out == v && o.Finite(&s.calls[s.last])
 }
 
-// failed is the error of what has panicked, of which it may be told what it was.
+// failed converts a recovered panic into an error. If the panic value is an error, it is wrapped.
 func failed(what string, cause any) error {
 	if err, ok := cause.(error); ok {
 		return fmt.Errorf("%s: %w", what, err)
@@ -171,13 +171,13 @@ func failed(what string, cause any) error {
 	return fmt.Errorf("%s: %v", what, cause)
 }
 
-// Read is v's memory.
+// Read returns v's memory.
 func (s *step) Read(v Value) []float32 { return s.view(v).Data }
 
-// Close leaves the memory to the collector.
+// Close does nothing, because the memory is garbage collected.
 func (s *step) Close() error { return nil }
 
-// aligned is n numbers that begin at a multiple of 64 bytes.
+// aligned allocates n floats, aligned to 64 bytes.
 func aligned(n int) []float32 {
 	p := make([]float32, n+align)
 	largePages(p)

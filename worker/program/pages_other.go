@@ -2,5 +2,5 @@
 
 package program
 
-// largePages leaves it to the system how large pages are.
+// largePages does nothing on this system.
 func largePages([]float32) {}

@@ -2,21 +2,23 @@ package program
 
 import "github.com/gorun-ml/gorun/worker/op"
 
-// Pause ends a phase of the program. The caller may read some values then, until any phase runs that
-// shares memory with this one.
+// Pause ends a phase of the program. The given values are readable after the phase, until the next run of any phase
+// that shares memory with it.
 func (b *Builder) Pause(read ...Value) {
 	b.code = append(b.code, instruction{in: read, out: none, saver: none, pause: true})
 }
 
-// Lend is Announce for a value that is only read while ready runs: it needs no memory of its own.
+// Lend is like Announce, for a value that is read only during the ready callback. Such a value needs no memory of
+// its own.
 func (b *Builder) Lend(v Value, id int) {
 	b.code = append(b.code, instruction{in: []Value{v}, out: none, saver: none, hook: id, lent: true})
 }
 
-// arrangePhases places what outlives a pause at the arena's start, and all else behind it.
+// arrangePhases places the tensors that live across a pause at the start of the arena, and all other tensors after
+// them.
 func (b *Builder) arrangePhases(lives []*lifetime) (kept, size int) {
 	var long, short []*lifetime
-	before := make([]int, len(b.code)+1) // pauses in front of each instruction
+	before := make([]int, len(b.code)+1) // number of pauses before each instruction
 	for i, c := range b.code {
 		before[i+1] = before[i]
 		if c.pause {
@@ -38,10 +40,11 @@ func (b *Builder) arrangePhases(lives []*lifetime) (kept, size int) {
 	return kept, size
 }
 
-// Phased is a Step that runs from one Pause to the next. Others may run in between.
+// Phased is a Step that runs one phase at a time, from one Pause to the next. Other steps may run between its
+// phases.
 type Phased interface {
-	Sure
-	// RunPhase is Run for the code in front of a pause, after the phases before it.
+	FiniteChecker
+	// RunPhase is like Run for a single phase. The earlier phases must have run already.
 	RunPhase(phase int, d op.Draw, ready func(hook int)) error
 }
 
@@ -54,16 +57,17 @@ func (s *step) RunPhase(phase int, d op.Draw, ready func(hook int)) error {
 	return s.run(from, s.program.Pauses[phase], d, ready)
 }
 
-// Slots is programs of which several runs are under way at once, each in a slot, one phase at a time.
-// What lives within a phase lies in memory that all share:
+// Slots describes a set of programs that each have several runs in flight, such as the micro-batches of a pipeline.
+// Each run occupies a slot, and only one phase runs at a time. Tensors that live within a single phase use scratch
+// memory that all slots share:
 //
 //	| scratch | program 0: slot 0, slot 1 | program 1: slot 0 |
 type Slots struct {
 	Programs []*Program
-	Counts   []int // of each one's slots
+	Counts   []int // number of slots of each program
 }
 
-// scratch is how many numbers all share.
+// scratch returns the number of elements in the shared scratch memory.
 func (s Slots) scratch() (n int) {
 	for _, p := range s.Programs {
 		n = max(n, p.Arena-p.Kept)
@@ -71,7 +75,7 @@ func (s Slots) scratch() (n int) {
 	return roundUp(n)
 }
 
-// Bytes is the planned memory.
+// Bytes returns the total size of the planned memory.
 func (s Slots) Bytes() int {
 	n := s.scratch()
 	for i, p := range s.Programs {
@@ -80,7 +84,7 @@ func (s Slots) Bytes() int {
 	return 4 * n
 }
 
-// LoadSlots is Load for each program in each of its slots: steps[program][slot].
+// LoadSlots loads each program once per slot. The result is indexed as steps[program][slot].
 func (c CPU) LoadSlots(s Slots) (steps [][]Phased) {
 	memory, work := aligned(s.Bytes()/4), c.workspace()
 	scratch, rest := memory[:s.scratch()], memory[s.scratch():]

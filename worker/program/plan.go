@@ -7,26 +7,25 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// align is what a tensor's offset is a multiple of, in numbers: 64 bytes.
+// align is the alignment of tensor offsets, in elements (64 bytes).
 const align = 16
 
-// lifetime is a part of the arena that holds something from one instruction to another,
-// both included.
+// A lifetime is a region of the arena that is in use from instruction from through instruction to.
 type lifetime struct {
 	from, to int
 	size     int
 	offset   int
 }
 
-// plan gives everything in the arena its offset.
+// plan assigns an offset to every tensor in the arena.
 //
-// Tensors of one root are one lifetime, from the instruction that computes the first to the
-// last that reads one. So is the result of an InPlace operator and its first operand, where
-// that dies with it.
+// Tensors with the same root share one lifetime, from the instruction that computes the root to the last one that
+// reads any of them. The result of an InPlace operator also shares the lifetime of its first operand, if the
+// operator is that operand's last reader.
 func (b *Builder) plan(p *Program) {
 	var lives []*lifetime
-	of := make([]*lifetime, len(b.tensors)) // by root
-	saved := make(map[Value]*lifetime)      // by the result of who saves
+	of := make([]*lifetime, len(b.tensors)) // indexed by root
+	saved := make(map[Value]*lifetime)      // keyed by the result of the saving operator
 	born := func(size, at int) *lifetime {
 		l := &lifetime{from: at, to: at, size: size}
 		lives = append(lives, l)
@@ -78,8 +77,8 @@ func (b *Builder) plan(p *Program) {
 	}
 }
 
-// lastReads is the last instruction that reads each root; those that are wanted are read
-// after the run.
+// lastReads returns the index of the last instruction that reads each root. Wanted values count as read after the
+// last instruction.
 func (b *Builder) lastReads() []int {
 	last := make([]int, len(b.tensors))
 	for i, c := range b.code {
@@ -93,7 +92,7 @@ func (b *Builder) lastReads() []int {
 	return last
 }
 
-// inPlace is the root of the operand whose memory the result of c can take, or none.
+// inPlace returns the root of the operand whose memory the result of c can reuse, or none.
 func (b *Builder) inPlace(c instruction, at int, last []int) Value {
 	if _, ok := c.op.(op.InPlace); !ok {
 		return none
@@ -110,13 +109,13 @@ func (b *Builder) inPlace(c instruction, at int, last []int) Value {
 	return first.Root
 }
 
-// arrange places the lifetimes, the largest first, each at the lowest offset where nothing
-// lives at the same time, and returns how much memory that takes. It is what TensorFlow Lite
-// calls greedy by size (Pisarchyk and Lee 2020, section 5.1).
+// arrange assigns offsets to the lifetimes and returns the total size. It places the largest first, each at the
+// lowest offset that is free for its whole duration. TensorFlow Lite calls this "greedy by size" (Pisarchyk and Lee
+// 2020, section 5.1).
 func arrange(lives []*lifetime) (size int) {
 	order := slices.Clone(lives)
 	slices.SortStableFunc(order, func(a, b *lifetime) int { return cmp.Compare(b.size, a.size) })
-	var placed []*lifetime // by offset
+	var placed []*lifetime // sorted by offset
 	for _, l := range order {
 		for _, other := range placed {
 			if other.from > l.to || other.to < l.from {

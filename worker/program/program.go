@@ -1,9 +1,12 @@
-// Package program holds a training step as data: tensors, the operators that compute one
-// from others, and where in memory each lies.
+// Package program compiles a sequence of tensor operators into a training or inference step with statically planned
+// memory.
 //
-// A Builder collects operators, Compile drops those that nobody wants, computes what depends
-// on constants only, and plans the memory: one arena, in which tensors that are not needed
-// at the same time share their place. A Device runs the result. It knows nothing of graphs,
+// A [Builder] collects the operators. [Builder.Compile] folds constants, removes dead code and plans the memory:
+// all intermediate tensors live in one arena, where tensors with disjoint lifetimes share space. A [Device], such
+// as [CPU], runs the resulting [Program].
+//
+// A program can "announce" a value, typically a gradient, as soon as it is complete. The run then calls a callback,
+// so that communication can overlap with the rest of the backward pass. The package does not depend on graphs,
 // ranks or losses.
 package program
 
@@ -16,113 +19,115 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// Value names a tensor of a program.
+// A Value identifies a tensor of a program.
 type Value int
 
-// none is no value.
+// none is the invalid Value.
 const none Value = -1
 
-// Place says whose memory a tensor is in.
+// Place is the kind of memory that a tensor is stored in.
 type Place uint8
 
-// Tensors lie in one of these.
+// The possible places of a tensor.
 const (
-	Unused   Place = iota // pruned: nowhere
-	External              // memory of the caller, bound before a run: inputs, parameters, gradients
-	Constant              // memory of the program
+	Unused   Place = iota // pruned; has no memory
+	External              // the caller's memory, bound before a run: inputs, parameters, gradients
+	Constant              // memory owned by the program
 	Arena                 // the planned memory of a step
 )
 
-// Program is a step that a device can run. It is not changed any more.
+// A Program is a compiled step that a Device can run. It is immutable.
 type Program struct {
-	Tensors []Tensor // by Value
+	Tensors []Tensor // indexed by Value
 	Code    []Instruction
-	// Arena is how many numbers the planned memory has.
+	// Arena is the size of the planned memory, in elements.
 	Arena int
-	// Pauses are the places in Code at which phases end, if there are any.
+	// Pauses are the indices in Code at which phases end, if the program has phases.
 	Pauses []int
-	// Kept is how many numbers at the arena's start hold what one phase leaves to a later one.
+	// Kept is the number of elements at the start of the arena that carry data from one phase to a later one.
 	Kept int
-	// Hooks are the tensors that a run announces, in this order. Unless it is lent, each has memory
-	// of its own, which is External, and which nobody reads after the announcement.
+	// Hooks are the tensors that a run announces, in order. Unless it was added with Lend, each has its own
+	// External memory, which the program does not read after the announcement.
 	Hooks []Hook
-	// Wanted are the values that are read after a run.
+	// Wanted are the outputs, which can be read after a run.
 	Wanted []Value
 }
 
-// Tensor is where a value lies.
+// A Tensor describes the shape and location of a value.
 type Tensor struct {
 	Name   string
 	Shape  op.Shape
 	Place  Place
-	Root   Value     // whose memory it shares: its own, unless it is another's numbers in another shape
-	Offset int       // in the arena
-	Data   []float32 // of a constant
+	Root   Value     // the value that owns the memory: the tensor itself, unless it is an alias
+	Offset int       // offset in the arena
+	Data   []float32 // the elements of a constant
 }
 
-// Instruction applies an operator, or, where that is nil, announces hook Hook.
+// An Instruction applies an operator. If Op is nil, it announces Program.Hooks[Hook] instead.
 type Instruction struct {
 	Op    op.Op
 	In    []Value
 	Out   Value
-	Saved Span // what the operator leaves for its gradient, or what it reads of it
+	Saved Span // data that the operator saves for its backward pass, or reads from its forward pass
 	Hook  int
 }
 
-// Span is a part of the arena.
+// A Span is a region of the arena.
 type Span struct{ Offset, Len int }
 
-// Hook is a tensor that is final at some point of the code.
+// A Hook is a tensor that a run announces as soon as it is complete.
 type Hook struct {
 	Value Value
-	ID    int // as it was given to Announce
+	ID    int // the ID that was passed to Announce
 }
 
-// UnsupportedError is where a device lacks an operator.
+// An UnsupportedError reports that a device has no implementation of an operator.
 type UnsupportedError struct{ Op op.Op }
 
 func (e *UnsupportedError) Error() string {
 	return fmt.Sprintf("there is no kernel for %s", op.Name(e.Op))
 }
 
-// Device runs programs.
+// A Device runs programs.
 type Device interface {
-	// Load prepares a program. An operator that the device lacks is an UnsupportedError.
+	// Load prepares a program to run. It returns an UnsupportedError if the device lacks an operator.
 	Load(p *Program) (Step, error)
 }
 
-// Step is a program on a device. One goroutine uses it.
+// A Step is a program that is loaded on a device. It is not safe for concurrent use.
 type Step interface {
-	// Bind says where an External tensor lies from now on. The memory of a hook may be nil:
-	// then the step uses its own.
+	// Bind sets the memory of an External tensor for later runs. For a hook, data may be nil, in which case the
+	// step uses its own memory.
 	Bind(v Value, data []float32)
-	// Run runs the program. It calls ready with the hooks' positions in Program.Hooks as soon
-	// as their numbers are final.
+	// Run runs the program. As soon as a hook's value is complete, it calls ready with the hook's index in
+	// Program.Hooks.
 	Run(d op.Draw, ready func(hook int)) error
-	// Read is what a wanted or an announced value holds, until the next run.
+	// Read returns the data of a wanted or announced value. It is valid until the next run.
 	Read(v Value) []float32
-	// Close gives the device's memory back.
+	// Close frees the device memory.
 	Close() error
 }
 
-// Sure is a Step that may know that a value is finite without reading it.
+// A FiniteChecker is a Step that can sometimes prove that a value is finite without reading it.
+type FiniteChecker = Sure
+
+// Sure is another name for [FiniteChecker].
 type Sure interface {
 	Step
-	// Finite reports, while v is announced, whether it is sure to hold neither a NaN nor an
-	// infinity. False says nothing.
+	// Finite reports whether v, the value that is being announced, is guaranteed to contain no NaN or infinity.
+	// False means unknown.
 	Finite(v Value) bool
 }
 
-// Timed is a Step that can take the time.
+// Timed is a Step that can measure the time of each instruction.
 type Timed interface {
 	Step
-	// Time has every Run add to spent[i] how long instruction i took, until it is called
-	// with nil.
+	// Time makes every Run add the duration of instruction i to spent[i]. Calling it with nil stops the timing.
 	Time(spent []time.Duration)
 }
 
-// Describe is an instruction's operator, with those of its attributes that say something, and
-// the shapes that it works on.
+// Describe returns a description of instruction i: its operator, the attributes that are not zero, and the shapes
+// of its operands.
 func (p *Program) Describe(i int) string {
 	c := &p.Code[i]
 	o := reflect.ValueOf(c.Op)
@@ -136,7 +141,7 @@ func (p *Program) Describe(i int) string {
 	return s
 }
 
-// attributes are the fields of an operator, and of those within, that are not zero.
+// attributes returns the non-zero fields of an operator, including those of nested structs.
 func attributes(o reflect.Value) (set []string) {
 	if o.Kind() != reflect.Struct {
 		return nil
@@ -155,7 +160,7 @@ func attributes(o reflect.Value) (set []string) {
 	return set
 }
 
-// describe names an instruction for an error: the operator, and the shapes it works on.
+// describe formats an instruction's operator and operand shapes for an error message.
 func (p *Program) describe(c *Instruction) string {
 	s := fmt.Sprintf("operator %s on", op.Name(c.Op))
 	for _, v := range c.In {
@@ -164,5 +169,5 @@ func (p *Program) describe(c *Instruction) string {
 	return s
 }
 
-// Bytes is the planned memory.
+// Bytes returns the size of the arena in bytes.
 func (p *Program) Bytes() int { return 4 * p.Arena }

@@ -1,12 +1,12 @@
 package program
 
-// Watched is a Step that tells how far a run has come.
+// Watched is a Step that can report the progress of a run.
 type Watched interface {
 	Step
-	// Watch has every Run call before ahead of each instruction from now on, and end with its error.
-	// It may call Bind.
+	// Watch makes every later Run call before ahead of each instruction. If before returns an error, Run stops and
+	// returns it. The callback may call Bind.
 	Watch(before func(instruction int) error)
 }
 
-// Watch has Run call before.
+// Watch implements Watched.
 func (s *step) Watch(before func(instruction int) error) { s.before = before }

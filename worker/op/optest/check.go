@@ -1,5 +1,5 @@
-// Package optest checks operators: that their gradients are those of what they compute, and
-// that they keep the promises of package op. Tests of every operator call Check.
+// Package optest tests implementations of op.Op. It checks gradients numerically, like torch.autograd.gradcheck,
+// and verifies the contracts of package op. The tests of every operator should call [Check].
 package optest
 
 import (
@@ -12,18 +12,19 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// tolerance is how far a gradient may be from the differences, as a part of the largest of
-// its operand: they are taken of results in single precision.
+// tolerance is the allowed error of a gradient, relative to the largest element of that operand's gradient. It is
+// loose because the finite differences are taken of float32 results.
 const tolerance = 2e-3
 
-// Check compares o's Backward with central differences of a weighted sum of the result, at
-// operands that must not lie near a kink. It also runs o on memory full of rubbish, with its
-// result in place where o allows that, and sees that a second run gives the same, leaves the
-// operands alone and allocates nothing.
+// Check compares o's Backward with central differences of a weighted sum of the result. The operands must not be
+// close to a point where o is not differentiable.
+//
+// Check also runs o with garbage in the output memory, and in place if o allows that. It verifies that a second run
+// gives the same result, leaves the operands unchanged and does not allocate.
 func Check(t testing.TB, o op.Op, operands ...op.View) {
 	t.Helper()
 	r := rand.New(rand.NewPCG(1, 2))
-	shape := keeps(t, o, operands, nil)
+	shape := checkContract(t, o, operands, nil)
 	weights := op.View{Shape: shape, Data: make([]float32, shape.Size())}
 	for i := range weights.Data {
 		weights.Data[i] = float32(r.IntN(64)-32)/32 + 1.0/64
@@ -43,22 +44,23 @@ func Check(t testing.TB, o op.Op, operands ...op.View) {
 		}
 		for j, w := range want {
 			if got := float64(g.Data[j]); !approx.Equal(got, w, tolerance*max(largest, 0.1)) {
-				t.Fatalf("%s: d sum / d operand %d[%d] = %v, differences say %v (operands %v)", op.Name(o), i, j, got, w, shapesOf(operands))
+				t.Fatalf("%s: d sum / d operand %d[%d] = %v, finite differences give %v (operands %v)",
+					op.Name(o), i, j, got, w, shapesOf(operands))
 			}
 		}
 	}
 }
 
-// Gradients runs o and then its Backward with given as the gradient of the result. Operands
-// without a gradient get an empty View.
+// Gradients runs o and then its Backward, with given as the gradient of the result. Operands without a gradient get
+// an empty View.
 func Gradients(t testing.TB, o op.Op, given op.View, operands ...op.View) (result op.View, grads []op.View) {
 	t.Helper()
 	result, _ = run(t, o, nil, operands)
 	return result, gradients(t, o, given, operands)
 }
 
-// differences is the derivative of the weighted sum with respect to operand i, by four
-// points, whose error is of the fourth order.
+// differences returns the derivative of the weighted sum with respect to operand i, using fourth-order central
+// differences.
 func differences(o op.Op, weights op.View, operands []op.View, i int) []float64 {
 	x := op.View{Shape: operands[i].Shape, Data: slices.Clone(operands[i].Data)}
 	operands = slices.Clone(operands)
@@ -87,13 +89,13 @@ func differences(o op.Op, weights op.View, operands []op.View, i int) []float64 
 	return slopes
 }
 
-// gradients runs o's Backward, each step of which must keep the promises too.
+// gradients runs o's Backward, and checks the operator contracts for each of its steps.
 func gradients(t testing.TB, o op.Op, given op.View, operands []op.View) []op.View {
 	t.Helper()
 	result, saved := run(t, o, nil, operands)
 	backward := o.Backward(shapesOf(operands))
 	if len(backward.Of) != len(operands) {
-		t.Fatalf("%s: Backward speaks of %d operands, there are %d", op.Name(o), len(backward.Of), len(operands))
+		t.Fatalf("%s: Backward describes %d operands, want %d", op.Name(o), len(backward.Of), len(operands))
 	}
 	steps := make([]op.View, len(backward.Steps))
 	for i, s := range backward.Steps {
@@ -112,7 +114,7 @@ func gradients(t testing.TB, o op.Op, given op.View, operands []op.View) []op.Vi
 				in = append(in, operands[r])
 			}
 		}
-		keeps(t, s.Op, in, reads)
+		checkContract(t, s.Op, in, reads)
 		steps[i], _ = run(t, s.Op, reads, in)
 	}
 	grads := make([]op.View, len(operands))
@@ -128,7 +130,7 @@ func gradients(t testing.TB, o op.Op, given op.View, operands []op.View) []op.Vi
 	return grads
 }
 
-// run runs o once, on memory full of rubbish.
+// run runs o once, with garbage in the output memory.
 func run(t testing.TB, o op.Op, reads []float32, operands []op.View) (result op.View, saved []float32) {
 	t.Helper()
 	if _, err := o.Shape(shapesOf(operands)); err != nil {
@@ -139,16 +141,16 @@ func run(t testing.TB, o op.Op, reads []float32, operands []op.View) (result op.
 	return c.Out, c.Saved
 }
 
-// call is everything that o needs to run.
+// call returns the arguments for running o.
 func call(o op.Op, operands []op.View, reads []float32) *op.Call {
 	shapes := shapesOf(operands)
 	shape, _ := o.Shape(shapes)
 	c := &op.Call{
-		In: operands, Out: op.View{Shape: shape, Data: rubbish(shape.Size())}, Saved: reads, Work: new(op.Workspace),
+		In: operands, Out: op.View{Shape: shape, Data: garbage(shape.Size())}, Saved: reads, Work: new(op.Workspace),
 		Draw: op.Draw{Train: true, Seed: 7, Epoch: 1},
 	}
 	if s, ok := o.(op.Saver); ok {
-		c.Saved = rubbish(s.Saved(shapes))
+		c.Saved = garbage(s.Saved(shapes))
 	}
 	if len(operands) > 0 && len(operands[0].Shape) > 0 {
 		for i := range operands[0].Shape[0] {
@@ -158,7 +160,7 @@ func call(o op.Op, operands []op.View, reads []float32) *op.Call {
 	return c
 }
 
-func rubbish(n int) []float32 {
+func garbage(n int) []float32 {
 	x := make([]float32, n)
 	for i := range x {
 		x[i] = float32(math.NaN())

@@ -71,7 +71,7 @@ func (l *listener) Fatalf(format string, a ...any) {
 
 func TestCheckFindsFaults(t *testing.T) {
 	for fault, want := range map[string]string{
-		"": "", "slope": "differences say", "adds": "a second run", "overwrites": "a second run", "allocates": "allocates",
+		"": "", "slope": "differences give", "adds": "a second run", "overwrites": "a second run", "allocates": "allocates",
 	} {
 		l := &listener{TB: t}
 		func() {

@@ -6,20 +6,20 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// Normal is a tensor of normally distributed numbers, the same ones for one seed.
+// Normal returns a tensor of standard normal values, determined by seed.
 func Normal(seed uint64, shape ...int) op.View {
 	r := rand.New(rand.NewPCG(seed, 0))
 	return fill(shape, func() float32 { return float32(r.NormFloat64()) })
 }
 
-// Uniform is a tensor of numbers between lo and hi.
+// Uniform returns a tensor of values that are uniformly distributed between lo and hi.
 func Uniform(seed uint64, lo, hi float32, shape ...int) op.View {
 	r := rand.New(rand.NewPCG(seed, 1))
 	return fill(shape, func() float32 { return lo + (hi-lo)*r.Float32() })
 }
 
-// Spread is a tensor of numbers that lie 1/4 apart, and 1/8 or more from 0, in random
-// order: for operators with a kink, or with a maximum.
+// Spread returns a tensor of shuffled values that are 1/4 apart and at least 1/8 from 0. Use it for operators that
+// take a maximum or are not differentiable at 0.
 func Spread(seed uint64, shape ...int) op.View {
 	r := rand.New(rand.NewPCG(seed, 2))
 	n := op.Shape(shape).Size()
@@ -31,7 +31,7 @@ func Spread(seed uint64, shape ...int) op.View {
 	})
 }
 
-// Classes is a tensor of whole numbers from 0 to n - 1.
+// Classes returns a tensor of random integers from 0 to n - 1.
 func Classes(seed uint64, n int, shape ...int) op.View {
 	r := rand.New(rand.NewPCG(seed, 3))
 	return fill(shape, func() float32 { return float32(r.IntN(n)) })

@@ -8,11 +8,10 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// keeps checks what every operator promises, whatever it computes, and returns the shape of
-// its result.
-func keeps(t testing.TB, o op.Op, operands []op.View, reads []float32) op.Shape {
+// checkContract checks the guarantees that every operator must give, and returns the shape of the result.
+func checkContract(t testing.TB, o op.Op, operands []op.View, reads []float32) op.Shape {
 	t.Helper()
-	if o != o { // panics where o can't be compared
+	if o != o { // panics if o is not comparable
 		t.Fatalf("%s is not equal to itself", op.Name(o))
 	}
 	shape, err := o.Shape(shapesOf(operands))
@@ -22,7 +21,7 @@ func keeps(t testing.TB, o op.Op, operands []op.View, reads []float32) op.Shape 
 	before := make([][]float32, len(operands))
 	for i, v := range operands {
 		if len(v.Data) != v.Shape.Size() {
-			t.Fatalf("operand %d has %d numbers for shape %v", i, len(v.Data), v.Shape)
+			t.Fatalf("operand %d has %d elements for shape %v", i, len(v.Data), v.Shape)
 		}
 		before[i] = slices.Clone(v.Data)
 	}
@@ -30,7 +29,7 @@ func keeps(t testing.TB, o op.Op, operands []op.View, reads []float32) op.Shape 
 	o.Run(c)
 	first := slices.Clone(c.Out.Data)
 	if n := testing.AllocsPerRun(3, func() { o.Run(c) }); n > 0 {
-		t.Errorf("%s of %v allocates %v times a run", op.Name(o), shapesOf(operands), n)
+		t.Errorf("%s of %v allocates %v times per run", op.Name(o), shapesOf(operands), n)
 	}
 	for i := range c.Out.Data {
 		c.Out.Data[i] = 7

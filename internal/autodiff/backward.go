@@ -6,10 +6,10 @@ import (
 	"slices"
 )
 
-// Backward appends the backward pass to the schedule: reverse-mode differentiation of losses,
-// starting with seed as their gradient. Gradients are announced, and so computed, at the
-// first moment at which they are final; whatever no gradient needs is never listed (the
-// gradient of the input, for one). It returns the order of the announcements.
+// Backward appends the backward pass to the schedule. It differentiates losses in reverse mode, starting with seed
+// as their gradient. Each parameter's gradient is computed and announced as early as possible. Nodes that no
+// parameter's gradient needs, such as the gradient of the input, are not scheduled. Backward returns the parameter
+// indices in the order of their announcements.
 //
 //	forward:   x ── linear w1 ── relu ── linear w2 ── losses
 //	backward:  dw1 ◄────── drelu ◄─── dw2 ◄────────── seed
@@ -26,7 +26,7 @@ func (s *Schedule[N]) Backward(losses, seed N, params []N) (order []int, err err
 	reached := map[N]bool{losses: true}
 	var none N
 	for _, n := range slices.Backward(sorted) {
-		if !reached[n] { // as where the losses use a target that is computed
+		if !reached[n] { // for example, a target that is computed but not differentiable
 			continue
 		}
 		for _, o := range s.differentiable(n, active) {
@@ -48,7 +48,7 @@ func (s *Schedule[N]) Backward(losses, seed N, params []N) (order []int, err err
 		}
 		grad, err := s.sum(terms[n])
 		if err == nil && g.Sparse(grad) {
-			err = errors.New("it is sparse, which only a parameter's own may be")
+			err = errors.New("it is sparse, and only the gradient of a parameter can be sparse")
 		}
 		if err != nil {
 			return nil, fmt.Errorf("gradient of %s: %w", g.Place(n), err)
@@ -87,7 +87,7 @@ func (s *Schedule[N]) Backward(losses, seed N, params []N) (order []int, err err
 	return order, nil
 }
 
-// influenced marks the nodes through which a wanted node's derivative flows.
+// influenced returns the nodes that depend differentiably on a wanted node.
 func (s *Schedule[N]) influenced(sorted []N, wanted map[N]int) map[N]bool {
 	var none N
 	active := make(map[N]bool)
@@ -105,7 +105,7 @@ func (s *Schedule[N]) influenced(sorted []N, wanted map[N]int) map[N]bool {
 	return active
 }
 
-// differentiable is n's operands with none for those that get no gradient.
+// differentiable returns n's operands, with the zero node in place of each operand that gets no gradient.
 func (s *Schedule[N]) differentiable(n N, active map[N]bool) []N {
 	var none N
 	operands := slices.Clone(s.graph.Operands(n))

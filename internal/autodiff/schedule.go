@@ -1,58 +1,58 @@
-// Package autodiff orders a training step: operands before what uses them, and the gradient of
-// each parameter as early as it can be final.
+// Package autodiff implements reverse-mode automatic differentiation and schedules a training step. Nodes are
+// ordered topologically, and each parameter's gradient is completed as early as possible.
 //
-// It differentiates whatever can say how its operators are differentiated: networks of layers,
-// gorgonia's graphs. What it makes is a list of nodes, which somebody else computes.
+// It works on any [Graph] that can differentiate its own operators, such as a network of nn layers or a gorgonia
+// graph. The result is a list of nodes, which the caller compiles and runs.
 package autodiff
 
 import "slices"
 
-// Graph is a network whose operators are nodes of type N. The zero N is no node.
+// A Graph is a computation graph with nodes of type N. The zero N means no node.
 type Graph[N comparable] interface {
-	// Operands are what a node is computed from; a leaf has none.
+	// Operands returns the inputs of n. A leaf has none.
 	Operands(n N) []N
-	// Differentiable says which of n's operands may have a gradient.
+	// Differentiable reports which of n's operands can have a gradient.
 	Differentiable(n N) []bool
-	// Differentiate describes the gradients of n's operands, where grad is that of n.
+	// Differentiate returns nodes for the gradients of n's operands, given the gradient of n.
 	Differentiate(n, grad N) ([]N, error)
-	// Add is the sum of nodes of one shape.
+	// Add returns the sum of nodes that have the same shape.
 	Add(terms []N) (N, error)
-	// Sparse reports whether a gradient is rows of what op.Sparse says.
+	// Sparse reports whether a gradient is in the sparse format of op.Sparse.
 	Sparse(grad N) bool
-	// Check says what keeps a leaf from having a value.
+	// Check returns an error if a leaf has no value.
 	Check(leaf N) error
-	// Place names a node for an error.
+	// Place describes a node for an error message.
 	Place(n N) string
 }
 
-// Schedule is the order in which a graph is computed: nodes, operands first, and between them
-// the moments at which gradients are final.
+// A Schedule is an execution order for a graph. It lists nodes in topological order, interleaved with announcements
+// that a gradient is complete.
 type Schedule[N comparable] struct {
 	Entries []Entry[N]
-	Wanted  []N // whose values are read after a run
+	Wanted  []N // the nodes whose values are read after a run
 	graph   Graph[N]
 	listed  map[N]bool
 }
 
-// Entry computes a node, or announces that it is the gradient of a parameter.
+// An Entry computes Node or, if Announce is set, announces that Node is the complete gradient of parameter Param.
 type Entry[N comparable] struct {
 	Node     N
 	Param    int
 	Announce bool
 }
 
-// New is an empty schedule for nodes of g.
+// New returns an empty schedule for the nodes of g.
 func New[N comparable](g Graph[N]) *Schedule[N] {
 	return &Schedule[N]{graph: g, listed: make(map[N]bool)}
 }
 
-// Want lists what n needs and is not listed yet. It returns n's place in Wanted.
+// Want schedules n and any of its dependencies that are not scheduled yet. It returns the index of n in Wanted.
 func (s *Schedule[N]) Want(n N) (int, error) {
 	s.Wanted = append(s.Wanted, n)
 	return len(s.Wanted) - 1, s.list(n)
 }
 
-// WantAll is Want of each node, in order.
+// WantAll calls Want for each node, in order.
 func (s *Schedule[N]) WantAll(nodes ...N) error {
 	for _, n := range nodes {
 		if _, err := s.Want(n); err != nil {
@@ -62,14 +62,14 @@ func (s *Schedule[N]) WantAll(nodes ...N) error {
 	return nil
 }
 
-// announce lists what n needs, and that n is final then.
+// announce schedules n, followed by its announcement as the gradient of param.
 func (s *Schedule[N]) announce(n N, param int) error {
 	err := s.list(n)
 	s.Entries = append(s.Entries, Entry[N]{n, param, true})
 	return err
 }
 
-// Sparse are the parameters whose gradients are.
+// Sparse returns the indices of the parameters with sparse gradients.
 func (s *Schedule[N]) Sparse() (params []int) {
 	for _, e := range s.Entries {
 		if e.Announce && s.graph.Sparse(e.Node) {
@@ -99,7 +99,7 @@ func (s *Schedule[N]) list(n N) error {
 	return nil
 }
 
-// Postorder lists what root depends on, operands first, root last.
+// Postorder returns root and its dependencies in topological order, with root last.
 func Postorder[N comparable](g Graph[N], root N) []N {
 	var sorted []N
 	seen := make(map[N]bool)

@@ -8,28 +8,28 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// load is what a segment costs. All is whole numbers, so that any processor makes the same choice.
+// load is the cost of a segment. It uses only integers, so that every CPU computes the same partition.
 type load struct {
-	work   int64 // operations of the forward and the backward pass
-	memory int64 // numbers of its weights, with their gradients and two moments
-	border int64 // operations in whose time its input could be sent
+	work   int64 // operations in the forward and backward passes
+	memory int64 // elements in its weights, their gradients and two optimizer moments
+	border int64 // cost of sending its input, in equivalent operations
 }
 
 const (
-	// perNumber is how many operations of a product take as long as a number's way through memory.
-	perNumber = 40
-	// perSent is the same for a number's way to another rank, and its gradient's way back.
+	// perElement is the cost of moving one element through memory, in matrix multiplication operations.
+	perElement = 40
+	// perSent is the cost, in the same unit, of sending one element to another rank and receiving its gradient.
 	perSent = 200
 )
 
-// loads prices the segments.
+// loads estimates the cost of each segment.
 func (o outline) loads() []load {
 	loads := make([]load, len(o.segments))
 	for i, s := range o.segments {
 		l := &loads[i]
 		l.border = perSent * int64(s.crossing())
 		for _, n := range s.ops {
-			passes := int64(1) // and one for the gradient of each large operand
+			passes := int64(1) // the forward pass, plus one pass for the gradient of each large operand
 			for _, x := range n.in[:min(len(n.in), 2)] {
 				if o.trained[x] {
 					passes++
@@ -48,7 +48,7 @@ func (o outline) loads() []load {
 	return loads
 }
 
-// work estimates the operations of an operator's forward pass.
+// work estimates the number of operations in an operator's forward pass.
 func (o outline) work(n *node) int64 {
 	size := func(n *node) int64 { return int64(n.shape.Size()) }
 	inner := func(x *node, fromEnd int) int64 { return int64(x.shape[len(x.shape)-fromEnd]) }
@@ -67,7 +67,7 @@ func (o outline) work(n *node) int64 {
 	case op.ConvTranspose2D:
 		return 2 * size(n.in[0]) * int64(n.in[1].shape[1:].Size())
 	case op.Attention:
-		return size(n) * (6*inner(n, 2) + perNumber)
+		return size(n) * (6*inner(n, 2) + perElement)
 	}
 	largest := size(n)
 	for _, x := range n.in {
@@ -75,12 +75,15 @@ func (o outline) work(n *node) int64 {
 			largest = max(largest, size(x))
 		}
 	}
-	return perNumber * largest
+	return perElement * largest
 }
 
-// balance divides segments into so many runs, at most as many as there are, and returns where each begins.
-// It minimises the sum of the squares of each run's share of the work and of half its share of the memory.
-// So the work is even, unless a little more evenness costs much memory. What a run sends counts as work.
+// balance partitions the segments into the given number of contiguous runs, and returns the index at which each run
+// starts. It requires runs <= len(loads).
+//
+// It minimizes the sum over all runs of w² + (m/2)², where w and m are the run's fractions of the total work and
+// memory. Work is therefore balanced, unless a small improvement would cost a lot of memory. Communication counts
+// as work.
 func balance(loads []load, runs int) (starts []int) {
 	n := len(loads)
 	before := make([]load, n+1)
@@ -95,7 +98,8 @@ func balance(loads []load, runs int) (starts []int) {
 		w, m := share(work, before[n].work), share(before[to].memory-before[from].memory, before[n].memory)/2
 		return w*w + m*m
 	}
-	// least[to] is the cost of the first segments in the runs so far; begins[run][to] is where the last begins.
+	// least[to] is the lowest cost of covering the segments before index to with the runs so far. begins[run][to]
+	// is the start of the last of those runs.
 	least, begins := slices.Repeat([]int64{math.MaxInt64}, n+1), make([][]int, runs)
 	least[0] = 0
 	for run := range runs {
@@ -121,7 +125,7 @@ func balance(loads []load, runs int) (starts []int) {
 	return starts
 }
 
-// share is part / whole in units of 2⁻²⁰, and at most 16.
+// share returns part / whole in units of 2⁻²⁰. The ratio is capped at 16.
 func share(part, whole int64) int64 {
 	whole = max(whole, 1)
 	hi, lo := bits.Mul64(uint64(min(part, 16*whole)), 1<<20)

@@ -8,13 +8,13 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// Base is what a batch has of a model that exists.
+// Base holds the frozen pretrained weights of a Batch.
 type Base struct {
-	Frozen []worker.Tensor // in memory that must not be written; bfloat16 counts in pairs
-	Digest string          // of all its weights; empty where nothing is frozen
+	Frozen []worker.Tensor // read-only; the shape of a bfloat16 tensor counts pairs of elements
+	Digest string          // checksum of all pretrained weights; empty if nothing is frozen
 }
 
-// Base is the frozen weights of the network's nn.Base, and their digest.
+// Base returns the frozen weights of the network's nn.Base, and their digest. It implements worker.HasFrozenBase.
 func (m *Model) Base() (frozen []worker.Tensor, digest string) {
 	if m.base == nil {
 		return nil, ""
@@ -22,16 +22,16 @@ func (m *Model) Base() (frozen []worker.Tensor, digest string) {
 	return copied(m.base.Frozen), m.base.Digest
 }
 
-// Within has Compile refuse a step of a network with an nn.Base that needs more than so many bytes.
-// It reports whether the network has one.
+// Within sets a memory limit for a network that has an nn.Base: Compile fails if a step needs more than the given
+// number of bytes. Within reports whether the network has an nn.Base. If not, it has no effect.
 func (m *Model) Within(bytes int64) bool {
 	if m.base != nil {
-		m.room = bytes
+		m.memoryLimit = bytes
 	}
 	return m.base != nil
 }
 
-// base loads the frozen weights that this rank holds, and returns them with the digest of all.
+// base loads the frozen weights that this rank holds, and returns them with the digest of all pretrained weights.
 func (t *tape) base(of *nn.Base, held func(*node) bool) (b *Base, err error) {
 	if of == nil {
 		return nil, nil
@@ -43,29 +43,29 @@ func (t *tape) base(of *nn.Base, held func(*node) bool) (b *Base, err error) {
 		}
 	}
 	b = &Base{Frozen: own.tensors()}
-	if len(t.stored.nodes) > 0 { // also in a stage that has none of them
+	if len(t.stored.nodes) > 0 { // even if this pipeline stage holds no frozen weights
 		if b.Digest, err = of.Weights.Digest(); err != nil {
-			return nil, fmt.Errorf("the digest of the frozen weights: %w", err)
+			return nil, fmt.Errorf("computing the digest of the frozen weights: %w", err)
 		}
 	}
 	return b, nil
 }
 
-// bounded is a processor that takes no more than so many bytes for a program.
-type bounded struct {
+// limitedCPU is a CPU device that rejects programs that need more than the given number of bytes.
+type limitedCPU struct {
 	program.CPU
 	bytes int64
 }
 
-// within bounds a device that is the processor. 0 bytes means any.
-func within(d program.Device, bytes int64) program.Device {
+// withMemoryLimit applies a memory limit to d if d is the CPU. A limit of 0 means no limit.
+func withMemoryLimit(d program.Device, bytes int64) program.Device {
 	if cpu, ok := d.(program.CPU); ok && bytes > 0 {
-		return bounded{cpu, bytes}
+		return limitedCPU{cpu, bytes}
 	}
 	return d
 }
 
-func (b bounded) Load(p *program.Program) (program.Step, error) {
+func (b limitedCPU) Load(p *program.Program) (program.Step, error) {
 	if needs := int64(p.Bytes()); needs > b.bytes {
 		return nil, &worker.RoomError{Needs: needs}
 	}

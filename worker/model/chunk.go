@@ -17,37 +17,38 @@ const (
 	weightsPhase
 )
 
-// chunk is a run of layers in a stage. Its operators and their order are those of the whole network's step,
-// so that it computes the same bits.
+// A chunk is a contiguous sequence of layers in a pipeline stage. It runs the same operators in the same order as
+// the unpartitioned network, so its results are bitwise identical.
 type chunk struct {
 	worker.Chunk
 	tape            *tape
-	in, out         *node   // nil at the network's ends
-	outputs, losses *node   // of the network
-	gradOut, gradIn *node   // nil where none crosses
-	batch           []*node // the leaves that hold something else for each micro-batch
-	seen            []*node // what states are learnt from
-	seenAt          int     // where that begins in Observed
+	in, out         *node   // in is nil in the network's first chunk, and out in its last
+	outputs, losses *node   // of the whole network
+	gradOut, gradIn *node   // nil if no gradient crosses that boundary
+	batch           []*node // leaves whose contents differ for each micro-batch
+	seen            []*node // batch statistics from which states are updated
+	seenAt          int     // offset of those statistics in Observed
 
 	forward, backward []entry
 
-	values  map[*node]program.Value // in the program that is reserved
+	values  map[*node]program.Value // node values in the program that Reserve compiled
 	slots   []slot
-	predict [2]*Planned // without and with losses; nil until they are needed
+	predict [2]*Planned // without and with losses; compiled on first use
 }
 
-// schedule orders the passes of a chunk that consists of ops, and adds to b what it learns.
+// schedule orders the forward and backward passes of the chunk that consists of ops. It adds the chunk's state
+// updates to b.
 func (t *tape) schedule(c *chunk, b *Batch, built nn.Built, o outline, ops []*node) error {
 	c.tape, c.outputs, c.losses = t, built.Output.Of.(*node), built.Loss.Of.(*node)
 	c.batch = append(slices.Clone(t.inputs), t.mask)
-	var wanted []*node // whose gradients are
-	var numbers []int  // of the parameters among them
+	var wanted []*node // the leaves that need gradients
+	var numbers []int  // parameter indices of the parameters in wanted
 	for i, p := range t.params.nodes {
 		if slices.ContainsFunc(ops, func(n *node) bool { return slices.Contains(n.in, p) }) {
 			wanted, numbers = append(wanted, p), append(numbers, i)
 		}
 	}
-	if x := c.in; x != nil { // another stage computes it
+	if x := c.in; x != nil { // computed by another stage
 		*x = node{id: x.id, name: "input of the stage", shape: x.shape, data: make([]float32, x.shape.Size())}
 		c.In, c.batch = len(x.data), append(c.batch, x)
 		if o.trained[x] {
@@ -94,8 +95,8 @@ func (t *tape) schedule(c *chunk, b *Batch, built nn.Built, o outline, ops []*no
 	return nil
 }
 
-// backward appends a chunk's backward pass to s. A leaf that the chunk reads without a gradient, as a comparison
-// does, gets zeros: its gradient comes from another stage.
+// backward appends a chunk's backward pass to s. If the chunk reads a leaf only through non-differentiable
+// operators, such as comparisons, the leaf gets a zero gradient here. Its real gradient comes from another stage.
 func (t *tape) backward(s *autodiff.Schedule[*node], end, seed *node, wanted []*node) error {
 	reached := map[*node]bool{end: true}
 	for _, n := range slices.Backward(autodiff.Postorder(t, end)) {
@@ -106,7 +107,7 @@ func (t *tape) backward(s *autodiff.Schedule[*node], end, seed *node, wanted []*
 		}
 	}
 	var leaves []*node
-	var places []int // of leaves in wanted
+	var places []int // index in wanted of each element of leaves
 	var zeros []entry
 	for i, n := range wanted {
 		if reached[n] || t.traced == nil {
@@ -128,7 +129,7 @@ func (t *tape) backward(s *autodiff.Schedule[*node], end, seed *node, wanted []*
 	return nil
 }
 
-// learnIn adds to a chunk and its Batch what is learnt from some operators.
+// learnIn adds the state updates that depend on ops to the chunk and its Batch.
 func (t *tape) learnIn(c *chunk, b *Batch, ops []*node) {
 	for _, l := range b.Learn {
 		c.seenAt += l.Size
@@ -145,7 +146,7 @@ func (t *tape) learnIn(c *chunk, b *Batch, ops []*node) {
 	}
 }
 
-// write makes the chunk's program of three phases. Only if apart is set has the last any work.
+// write builds the chunk's three-phase program. The last phase (weight gradients) is empty unless apart is set.
 func (c *chunk) write(apart bool) (*writer, error) {
 	w := newWriter()
 	w.lend = true
@@ -161,7 +162,7 @@ func (c *chunk) write(apart bool) (*writer, error) {
 	w.keep(c.gradOut)
 	now, later := c.backward, []entry(nil)
 	if apart {
-		now, later = c.parted()
+		now, later = c.splitBackward()
 	}
 	w.write(now)
 	w.pause(c.gradIn)
@@ -170,8 +171,8 @@ func (c *chunk) write(apart bool) (*writer, error) {
 	return w, w.err
 }
 
-// parted is the backward pass as what the input's gradient needs, and the rest.
-func (c *chunk) parted() (input, weights []entry) {
+// splitBackward splits the backward pass into the entries that the input gradient needs and the remaining entries.
+func (c *chunk) splitBackward() (input, weights []entry) {
 	needed := map[*node]bool{}
 	if c.gradIn != nil {
 		for _, n := range autodiff.Postorder(c.tape, c.gradIn) {
@@ -188,7 +189,7 @@ func (c *chunk) parted() (input, weights []entry) {
 	return input, weights
 }
 
-// keep copies a leaf, whose memory the next micro-batch takes. Nil is none.
+// keep copies a leaf, because the next micro-batch overwrites its memory. It ignores a nil node.
 func (w *writer) keep(n *node) {
 	if _, kept := w.values[n]; n == nil || kept || w.err != nil {
 		return
@@ -197,7 +198,7 @@ func (w *writer) keep(n *node) {
 	w.values[n], w.err = w.Apply(op.Copy{}, w.values[n])
 }
 
-// pause ends a phase, after which some values are read. Nil ones are none.
+// pause ends a phase and keeps the given values readable after it. It ignores nil nodes.
 func (w *writer) pause(read ...*node) {
 	var values []program.Value
 	for _, n := range read {

@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// Layers returns the network that Of was given. It reports false for any other model.
+// Layers returns the network that was passed to Of. It reports false if the model was created in another way.
 func (m *Model) Layers() (nn.Net, bool) {
 	if m.network == nil {
 		return nn.Net{}, false
@@ -17,11 +17,11 @@ func (m *Model) Layers() (nn.Net, bool) {
 	return m.network.Net, true
 }
 
-// CustomOperators returns the types of the program's own operators that the outputs depend on. A model
-// that has one can't be exported.
+// CustomOperators returns the type names of the user-defined operators that the outputs depend on. A model with
+// such an operator cannot be exported.
 func (m *Model) CustomOperators() (names []string) {
 	builtIn := reflect.TypeFor[op.Op]().PkgPath()
-	fromONNX := strings.TrimSuffix(builtIn, "op") + "translate" // exported as the nodes of their file
+	fromONNX := strings.TrimSuffix(builtIn, "op") + "translate" // these operators are exported as their original ONNX nodes
 	for _, o := range m.applied {
 		t := reflect.TypeOf(o)
 		if t.Kind() == reflect.Pointer {
@@ -34,7 +34,7 @@ func (m *Model) CustomOperators() (names []string) {
 	return names
 }
 
-// operators returns the operators that n is computed by.
+// operators returns the operators that n depends on, including its own.
 func (n *node) operators() (list []op.Op) {
 	seen := map[*node]bool{n: true}
 	for queue := []*node{n}; len(queue) > 0; queue = queue[1:] {

@@ -10,22 +10,23 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// Bounds on the micro-batches that are described. Larger ones cost as much for a row.
+// Limits on the micro-batch sizes that Describe samples. Larger micro-batches have the same cost per row.
 const (
-	mostRows = 1024
-	mostKept = 64 << 20 // numbers of activations
+	maxRows = 1024
+	maxKept = 64 << 20 // activation elements
 )
 
-// Describe adds the sizes and times of the network's layers to d, for gorun plan and for the check of a
-// host's memory. It runs only single operators, and takes no memory for the parameters of a network of layers.
+// Describe adds the memory sizes and run times of the network's layers to d, for gorun plan and the host memory
+// check. It times individual operators and never runs a whole step. For a model created by Of, it allocates no
+// memory for the parameters.
 func (m *Model) Describe(r sizing.Request, d *sizing.Description) error {
 	n := m.described()
 	if n.source != nil && m.unfilled == nil {
 		n.held = m.params
 	}
 	if n.source != nil && m.sketched == nil {
-		if m.batch.rows > 0 && r.Busy == 0 { // the program holds the nodes of the last description
-			return errors.New("a graph that is compiled already is not described again for a check of memory")
+		if m.batch.rows > 0 && r.Busy == 0 { // the user's program still references the nodes of the last build
+			return errors.New("cannot rebuild an already compiled graph for the memory check")
 		}
 		var err error
 		if m.sketched, err = n.sketch(1, 2); err != nil {
@@ -47,7 +48,7 @@ func (m *Model) Describe(r sizing.Request, d *sizing.Description) error {
 	}
 	w := newStopwatch(r.Busy, m.host)
 	d.Variants = make([]sizing.Variant, len(splits))
-	for i, parts := range slices.Backward(splits) { // small operators first, whose pace then stands for large ones
+	for i, parts := range slices.Backward(splits) { // time small operators first, to extrapolate to large ones
 		w.allow(len(splits))
 		var err error
 		if d.Variants[i], err = n.variant(parts, r, d, w); err != nil {
@@ -57,19 +58,19 @@ func (m *Model) Describe(r sizing.Request, d *sizing.Description) error {
 	return nil
 }
 
-// variant describes the first of so many parts, for micro-batches of some sizes.
+// variant describes shard 0 at the tensor-parallel degree parts, for several micro-batch sizes.
 func (n network) variant(parts int, r sizing.Request, d *sizing.Description, w *stopwatch) (sizing.Variant, error) {
 	v := sizing.Variant{Parts: parts, Starts: map[int][]int{}}
 	sizes := []int{2}
 	if r.Busy > 0 {
 		sizes = []int{1, 2}
-		for rows := 8; rows < 4*d.Batch && rows <= mostRows; rows *= 4 {
+		for rows := 8; rows < 4*d.Batch && rows <= maxRows; rows *= 4 {
 			sizes = append(sizes, max(min(rows, d.Batch), 3))
 		}
 	}
 	for _, rows := range sizes {
 		s, err := n.sketch(parts, rows)
-		if err != nil && rows == 1 { // a batch norm may want two
+		if err != nil && rows == 1 { // a batch norm may need at least two rows
 			continue
 		} else if err != nil {
 			return v, err
@@ -82,23 +83,23 @@ func (n network) variant(parts int, r sizing.Request, d *sizing.Description, w *
 		for _, l := range layers {
 			kept += l.Kept
 		}
-		if rows > 1 && kept > mostKept {
+		if rows > 1 && kept > maxKept {
 			break
 		}
 	}
 	return v, nil
 }
 
-// sketch is a training step whose tensors have no memory. It is the graph that is differentiated, so that it
-// knows which operator each one of the backward pass comes from.
+// A sketch is a training step that has shapes but no memory for its tensors. It wraps the tape during
+// differentiation to record which forward operator each backward node comes from.
 type sketch struct {
 	*tape
 	network outline
-	forward int            // id of the last node before the backward pass
-	origins []*node        // by a later id less that
-	heavy   map[*node]bool // gradients that cost as much as their origins
+	forward int            // ID of the last node before the backward pass
+	origins []*node        // forward operator of each backward node, indexed by id - forward - 1
+	heavy   map[*node]bool // gradients that cost as much as their forward operators
 	entries []autodiff.Entry[*node]
-	sparse  map[*node]bool // parameters whose gradients are
+	sparse  map[*node]bool // parameters with sparse gradients
 }
 
 func (n network) sketch(parts, rows int) (*sketch, error) {
@@ -127,7 +128,7 @@ func (n network) sketch(parts, rows int) (*sketch, error) {
 	return s, nil
 }
 
-// Differentiate notes that the nodes which it makes come from n.
+// Differentiate differentiates n and records n as the origin of the new nodes.
 func (s *sketch) Differentiate(n, grad *node) ([]*node, error) {
 	grads, err := s.tape.Differentiate(n, grad)
 	for s.forward+len(s.origins) < s.nodes {
@@ -139,10 +140,10 @@ func (s *sketch) Differentiate(n, grad *node) ([]*node, error) {
 	return grads, err
 }
 
-// origin is the forward operator that a node of the backward pass belongs to.
+// origin returns the forward operator that a node of the backward pass belongs to.
 func (s *sketch) origin(n *node) *node { return s.origins[min(n.id-s.forward, len(s.origins))-1] }
 
-// cut notes where the runs of each number of stages begin.
+// cut records, for each number of pipeline stages, the segments at which the chunks start.
 func (s *sketch) cut(starts map[int][]int, stages []int, chunks int) {
 	loads := s.network.loads()
 	for _, runs := range stages {
@@ -155,7 +156,7 @@ func (s *sketch) cut(starts map[int][]int, stages []int, chunks int) {
 	}
 }
 
-// layers prices the segments.
+// layers estimates the time and memory of each segment.
 func (s *sketch) layers(w *stopwatch) []sizing.Layer {
 	layers := make([]sizing.Layer, len(s.network.segments))
 	of, took, counted := map[*node]*sizing.Layer{}, map[*node]float64{}, map[*node]bool{}
@@ -167,7 +168,7 @@ func (s *sketch) layers(w *stopwatch) []sizing.Layer {
 		l := &layers[i]
 		l.In = float64(segment.crossing())
 		for _, n := range segment.ops {
-			if !trains[n] { // such as what gathers the outputs
+			if !trains[n] { // not part of training, like the gather of the outputs
 				of[n] = l
 				continue
 			}
@@ -216,7 +217,10 @@ func (s *sketch) layers(w *stopwatch) []sizing.Layer {
 		for _, x := range n.in {
 			if x = root(x); x.id > s.forward {
 				touched += numbers(x)
-			} else if again(x, l); x.op != nil && !counted[x] {
+				continue
+			}
+			again(x, l)
+			if x.op != nil && !counted[x] {
 				l.Kept, counted[x] = l.Kept+numbers(x), true
 			}
 		}
@@ -225,7 +229,7 @@ func (s *sketch) layers(w *stopwatch) []sizing.Layer {
 	return layers
 }
 
-// work estimates the operations of a node of the backward pass.
+// work estimates the number of operations in a node of the backward pass.
 func (s *sketch) work(n *node) int64 {
 	from := s.origin(n)
 	if _, attends := from.op.(op.Attention); attends && s.heavy[n] {
@@ -236,13 +240,13 @@ func (s *sketch) work(n *node) int64 {
 	return s.network.work(n)
 }
 
-// given reports whether a value follows from the inputs alone, and so may be indices.
+// given reports whether a value depends only on the inputs, in which case it may hold indices.
 func (s *sketch) given(n *node) bool {
 	_, learnt := s.network.trained[n]
 	return n.id <= s.forward && !learnt && n.name != "mask"
 }
 
-// summed adds a node's size to a list if it is a sum among parts.
+// summed appends the size of n to sums if n is a tensor-parallel all-reduce.
 func summed(sums []float64, n *node) []float64 {
 	if _, is := n.op.(op.Leave); is {
 		return append(sums, numbers(n))
@@ -250,7 +254,7 @@ func summed(sums []float64, n *node) []float64 {
 	return sums
 }
 
-// root is the node whose memory n has.
+// root returns the node that owns the memory of n, following aliases.
 func root(n *node) *node {
 	if _, alias := n.op.(op.Alias); alias {
 		return root(n.in[0])

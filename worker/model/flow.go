@@ -8,27 +8,28 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// flow is the forward pass of a traced program, prepared for cutting. A program has no layers, so it may be cut
-// between any two uses of weights, and several values may cross a cut, as a long skip connection does:
+// flow is the forward pass of a traced program, prepared for partitioning into segments. A traced program has no
+// layers, so it may be cut between any two uses of weights. Several values may cross a cut, as with a long skip
+// connection:
 //
 //	input ─[ w1 ]─x─[ w2 ]─x─[ w3 ]─+─[ loss ]
 //	        └─────x────────x────────┘
 //
-// Only pinned operators have a place in the sequence. The others follow from inputs alone (a padding mask) or from
-// weights alone (a transposed matrix), and each segment that needs one computes it.
+// Only pinned operators have a fixed position in the sequence. The other operators depend only on inputs (a padding
+// mask) or only on weights (a transposed matrix), and every segment that needs one computes it again.
 type flow struct {
-	ops     []*node // the pinned operators, operands first
+	ops     []*node // the pinned operators, in topological order
 	results []*node // losses and outputs, which must reach the last segment
 	seen    []*node
 	reads   map[*node][]*node
 	pinned  map[*node]bool
-	uses    map[*node][]*node // the weights that an operator reads, directly or through operators that are not pinned
-	learnt  map[*node]bool    // states whose readers must be in one segment
+	uses    map[*node][]*node // the weights that each operator reads, directly or through unpinned operators
+	learnt  map[*node]bool    // updated states; all readers of one must be in the same segment
 	weights map[*node]bool    // as in outline
 	trained map[*node]bool    // as in outline
 }
 
-// flow returns the operators in the order of the program.
+// flow returns the tape's forward pass, with the operators in program order.
 func (t *tape) flow(losses, outputs *node) *flow {
 	o := t.emptyOutline()
 	f := &flow{
@@ -41,7 +42,7 @@ func (t *tape) flow(losses, outputs *node) *flow {
 	for _, n := range slices.Concat(t.learnt...) {
 		f.learnt[n] = true
 	}
-	varies := map[*node]bool{t.mask: true} // from one batch to the next
+	varies := map[*node]bool{t.mask: true} // values that change from batch to batch
 	for _, n := range t.inputs {
 		varies[n] = true
 	}
@@ -62,7 +63,7 @@ func (t *tape) flow(losses, outputs *node) *flow {
 				}
 			}
 		}
-		// A penalty such as the sum of a matrix's squares stays with the matrix: one number is cheap to send.
+		// Pin a reduction such as an L2 penalty next to its matrix, because a scalar is cheap to send.
 		reduces := n.shape.Size() == 1 && len(n.in) > 0 && n.in[0].shape.Size() > 1
 		if pinned || len(f.uses[n]) > 0 && (varies[n] || reduces) {
 			f.pinned[n], f.ops = true, append(f.ops, n)
@@ -71,10 +72,10 @@ func (t *tape) flow(losses, outputs *node) *flow {
 	return f
 }
 
-// deepestFirst reorders the operators so that the operand with the most weights behind it is computed first.
-// A short branch then runs just before its reader, and its result crosses no cut.
+// deepestFirst reorders the operators so that the operand that depends on the longest chain of weights is computed
+// first. A short branch then runs just before its consumer, and its result crosses no cut.
 func (f *flow) deepestFirst() *flow {
-	depth := map[*node]int{} // uses of weights on the longest path to an operator
+	depth := map[*node]int{} // number of weight uses on the longest path to each operator
 	for _, n := range f.ops {
 		for _, x := range n.in {
 			depth[n] = max(depth[n], depth[x])
@@ -104,8 +105,8 @@ func (f *flow) deepestFirst() *flow {
 // byWeight reorders the operators so that each new weight is needed as late as possible. All time steps of a
 // recurrent layer then come before the next layer, and few weights are tied across stages.
 func (f *flow) byWeight() *flow {
-	number := map[*node]int{} // of each weight, by its first use, from 1
-	level := map[*node]int{}  // the highest number that an operator depends on
+	number := map[*node]int{} // 1-based index of each weight, in order of first use
+	level := map[*node]int{}  // the highest such index that each operator depends on
 	for _, n := range f.ops {
 		for _, x := range n.in {
 			level[n] = max(level[n], level[x])
@@ -122,7 +123,7 @@ func (f *flow) byWeight() *flow {
 	return f
 }
 
-// outline cuts the sequence between each two uses of weights, where the fewest elements cross.
+// outline cuts the sequence between consecutive uses of weights, at the point that the fewest elements cross.
 func (f *flow) outline() outline {
 	last := map[*node]int{} // the index of each value's last reader
 	for i, n := range f.ops {
@@ -136,12 +137,12 @@ func (f *flow) outline() outline {
 	o := outline{weights: f.weights, trained: f.trained}
 	var (
 		now       segment
-		from      int               // the index at which now begins
-		at, least int               // the best cut since the last weight, or 0, and the elements that cross it
-		crossing  int               // elements that cross in front of operator i
-		until     int               // the last reader of the learnt states that have been read so far
-		ending    = map[int]int{}   // elements by their last reader
-		uses      = map[*node]int{} // of each weight so far
+		from      int               // index at which the current segment starts
+		at, least int               // best cut since the last weight (0 if none), and its size in elements
+		crossing  int               // elements that would cross a cut before operator i
+		until     int               // last reader of any updated state that has been read so far
+		ending    = map[int]int{}   // number of elements by the index of their last reader
+		uses      = map[*node]int{} // uses of each weight so far
 	)
 	for i, n := range f.ops {
 		if now.first != "" && i > until && crossing > 0 && (at == 0 || crossing <= least) {
@@ -192,8 +193,9 @@ func (f *flow) withOperands(pinned []*node) (ops []*node) {
 	return ops
 }
 
-// pack makes one value pass into each run but the first. The run before it concatenates the values that cross,
-// and the run reads slices of that. Gradients then cross in one message too.
+// pack rewrites the graph so that exactly one value crosses each boundary between runs. The earlier run
+// concatenates the crossing values, and the later run slices them apart. The gradients then also cross in one
+// message.
 func (t *tape) pack(runs []segment, o outline, built nn.Built) (nn.Built, error) {
 	var err error
 	apply := func(with op.Op, in ...*node) *node {
@@ -203,7 +205,7 @@ func (t *tape) pack(runs []segment, o outline, built nn.Built) (nn.Built, error)
 		}
 		return n
 	}
-	arrived := map[*node]*node{} // what stands for a value in the run at hand
+	arrived := map[*node]*node{} // the replacement of each value in the current run
 	current := func(n *node) *node { return cmp.Or(arrived[n], n) }
 	for i := 1; i < len(runs) && err == nil; i++ {
 		var flat []*node

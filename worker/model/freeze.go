@@ -10,11 +10,11 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Freezer makes the Source of a network in which some tensors are frozen: such parameters are among its
-// States, and such states are not learnt.
+// A Freezer returns the Source of a network in which the tensors selected by frozen are frozen. The Source must
+// list frozen parameters among its States, and must not update frozen states.
 type Freezer func(frozen func(name string) bool) Source
 
-// Freezable is New for a network that Freeze can be called on.
+// Freezable is like New, but the returned model supports Freeze.
 func Freezable(f Freezer) (*Model, error) {
 	m, err := New(f(func(string) bool { return false }))
 	if err == nil {
@@ -23,18 +23,22 @@ func Freezable(f Freezer) (*Model, error) {
 	return m, err
 }
 
-// Freeze keeps layers or single tensors as they are: "conv1", "blocks.*.norm", "*.running_*". They get no
-// gradients, and become Buffers. A batch norm with frozen statistics normalises by them, as in evaluation.
-// Those of an nn.Base stay in its file instead.
-// Call it before worker.Run: tensors keep their values, and get new memory.
+// Freeze excludes layers or individual tensors from training, like requires_grad=False in PyTorch. The patterns are
+// globs such as "conv1", "blocks.*.norm" or "*.running_*".
+//
+// Frozen parameters get no gradients and move from Params to Buffers, except that those of an nn.Base stay in its
+// file. A batch norm with frozen running statistics always uses them, as in evaluation.
+//
+// Call Freeze before worker.Run. Tensors keep their values but are reallocated.
 func (m *Model) Freeze(patterns ...string) error {
 	switch {
 	case m.freezer == nil && m.described().source != nil:
 		return errors.New("freezing: this model was made by model.New: use model.Freezable")
 	case m.Rows() > 0:
-		return worker.BadInput(errors.New("freezing: the model is compiled already: call Freeze before worker.Run"))
+		return worker.BadInput(errors.New("freezing: the model is already compiled: call Freeze before worker.Run"))
 	case m.base != nil && m.changed:
-		return worker.BadInput(errors.New("freezing: what is frozen is read from the network's Base, and not from what Load has read: call Freeze before Load"))
+		return worker.BadInput(errors.New("freezing: frozen weights come from the network's Base, " +
+			"so the values from Load would be lost: call Freeze before Load"))
 	}
 	all, err := m.outlines()
 	if err != nil {
@@ -47,7 +51,7 @@ func (m *Model) Freeze(patterns ...string) error {
 	if !slices.ContainsFunc(m.params, func(t worker.Tensor) bool { return !matches(frozen, t.Name) }) {
 		return worker.BadInput(fmt.Errorf("freezing %s leaves nothing to train", strings.Join(frozen, ", ")))
 	}
-	next, err := m.freezing(frozen)
+	next, err := m.withFrozen(frozen)
 	if err != nil {
 		return err
 	}
@@ -66,16 +70,17 @@ func (m *Model) Freeze(patterns ...string) error {
 	return nil
 }
 
-// freezing is a new model of the same network and role, in which what the patterns name is frozen.
-func (m *Model) freezing(patterns []string) (*Model, error) {
+// withFrozen returns a new model with the same network and mesh coordinate, in which the tensors that match
+// patterns are frozen.
+func (m *Model) withFrozen(patterns []string) (*Model, error) {
 	n := m.described()
 	n.frozen = patterns
 	if n.source == nil {
 		next := new(Model)
-		return next, next.become(n)
+		return next, next.setNetwork(n)
 	}
 	if divided(n.role) {
-		return nil, worker.BadInput(errors.New("freezing: the graph is divided into stages already: call Freeze before worker.Run"))
+		return nil, worker.BadInput(errors.New("freezing: the graph is already split into pipeline stages: call Freeze before worker.Run"))
 	}
 	next, err := New(m.freezer(func(name string) bool { return matches(patterns, name) }))
 	if err == nil && n.recompute {
@@ -89,7 +94,7 @@ func (m *Model) tensors() []worker.Tensor {
 	return slices.Concat(m.params, m.states)
 }
 
-// matches says whether a pattern names a tensor, or a layer that it is in.
+// matches reports whether a pattern matches the named tensor or a layer that contains it.
 func matches(patterns []string, name string) bool {
 	return slices.ContainsFunc(patterns, func(pattern string) bool {
 		whole, _ := path.Match(pattern, name) // a bad pattern matches nothing
@@ -98,7 +103,7 @@ func matches(patterns []string, name string) bool {
 	})
 }
 
-// checkPatterns refuses a pattern that names nothing, which is most likely mistyped.
+// checkPatterns returns an error if a pattern matches nothing, which is most likely a typo.
 func checkPatterns(all []worker.Tensor, patterns []string) error {
 	var layers []string
 	for _, t := range all {
@@ -108,7 +113,7 @@ func checkPatterns(all []worker.Tensor, patterns []string) error {
 	}
 	for _, pattern := range patterns {
 		if !slices.ContainsFunc(all, func(t worker.Tensor) bool { return matches([]string{pattern}, t.Name) }) {
-			return fmt.Errorf("%q names nothing in the model, whose layers are %s", pattern, strings.Join(layers, ", "))
+			return fmt.Errorf("%q matches nothing in the model, whose layers are %s", pattern, strings.Join(layers, ", "))
 		}
 	}
 	return nil

@@ -67,7 +67,7 @@ func TestFrozenStatistics(t *testing.T) {
 }
 
 func TestWhatCantBeFrozen(t *testing.T) {
-	for pattern, want := range map[string]string{"con": "layers are conv, norm, head", "[": "names nothing", "*": "nothing to train"} {
+	for pattern, want := range map[string]string{"con": "layers are conv, norm, head", "[": "matches nothing", "*": "nothing to train"} {
 		if err := normed(t).Freeze(pattern); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", pattern, err, want)
 		}

@@ -5,11 +5,11 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// Indices says which inputs are class numbers, or rows of an embedding's table.
+// Indices reports, for each input, whether it holds class indices or embedding IDs, and their valid range.
 func (m *Model) Indices() []worker.Index { return m.batch.Indices }
 
-// Index is what an operator takes its second operand for, given the shape of the first: numbers of
-// something, or any numbers.
+// Index returns the range of indices that an operator accepts as its second operand, given the shape of its first
+// operand. It returns the zero Index if the second operand is not an index.
 func Index(o op.Op, first op.Shape) worker.Index {
 	switch o := o.(type) {
 	case op.CrossEntropyPart:
@@ -24,7 +24,7 @@ func Index(o op.Op, first op.Shape) worker.Index {
 	return worker.Index{}
 }
 
-// indices finds the operators that take an input for numbers of something.
+// indices returns, for each input, the tightest index range that any operator requires of it.
 func (t *tape) indices(inputs ...*node) []worker.Index {
 	all := make([]worker.Index, len(inputs))
 	for _, n := range t.applied {

@@ -14,30 +14,30 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// Of is a model of a network that is described by layers. Its inputs are one of the
-// network's Input and one of its Loss's targets. Parameters get their memory and their initial values
-// when they are first asked for, so that a rank that takes a part never holds the whole.
+// Of returns a trainable model for a network of nn layers. The model has two inputs: the network's Input and the
+// targets of its Loss. Parameters are allocated and initialized on first use, so a rank that trains one shard or
+// pipeline stage never holds the whole model.
 func Of(net nn.Net) (*Model, error) {
 	m := &Model{device: program.CPU{}}
-	err := m.become(network{Net: net, given: map[string][]float32{}})
+	err := m.setNetwork(network{Net: net, given: map[string][]float32{}})
 	switch {
 	case err == nil:
 		return m, nil
-	case net.Base != nil: // which comes from files that the user has named
+	case net.Base != nil: // the Base comes from user-supplied files, so this is an input error
 		return nil, worker.BadInput(cause(err))
 	}
 	return nil, err
 }
 
-// cause is an error of outline without its number of rows, which nobody has asked for.
+// cause unwraps an error from outline, to drop the prefix with the batch size, which the user did not choose.
 func cause(err error) error { return cmp.Or(errors.Unwrap(err), err) }
 
-// describe is a Source whose tensors have no memory at first.
+// describe is the Source of the network. If params is nil, the tensors are not allocated.
 func (n network) describe(rows int, params, states []worker.Tensor) (*Batch, error) {
 	if n.source != nil && !divided(n.role) {
 		return n.describeSource(rows, params, states)
 	}
-	first, err := n.beginnings()
+	first, err := n.chunkStarts()
 	if err != nil {
 		return nil, err
 	}
@@ -65,10 +65,11 @@ func (n network) describe(rows int, params, states []worker.Tensor) (*Batch, err
 	return b, err
 }
 
-// targetInput is the position of the targets among the inputs of a network of layers.
+// targetInput is the index of the targets among the inputs of a network of nn layers.
 const targetInput = 1
 
-// record writes the network on a tape. A stage's tensors get their memory later, once it is known which they are.
+// record records the network on a tape. The tensors of a pipeline stage are allocated later, when it is known which
+// ones the stage holds.
 func (n network) record(rows int, params, states []worker.Tensor) (*tape, nn.Built, error) {
 	if n.source != nil {
 		if n.role.Parts > 1 {
@@ -95,14 +96,14 @@ func (n network) record(rows int, params, states []worker.Tensor) (*tape, nn.Bui
 	return t, built, nil
 }
 
-// fill is the parameters and states of an outline with memory, and with their initial values unless others
-// are given.
+// fill allocates the parameters and states of an unallocated Batch. Each gets its values from given, or else from
+// its initializer.
 func (b *Batch) fill(given map[string][]float32) (params, states []worker.Tensor) {
 	all := slices.Concat(b.Params, b.States)
 	for i, n := range b.leaves {
 		if n.bound {
 			copy(n.data, given[n.name])
-			delete(given, n.name) // the program may set it again
+			delete(given, n.name) // the user's program may set it again
 			continue
 		}
 		if whole, ok := given[n.name]; ok {
@@ -116,8 +117,8 @@ func (b *Batch) fill(given map[string][]float32) (params, states []worker.Tensor
 	return slices.Clip(all[:len(b.Params)]), all[len(b.Params):]
 }
 
-// batch schedules the passes of what the tape holds. Only a network that is frozen on purpose may have no
-// parameters. Its training pass computes the losses and no gradients.
+// batch schedules the passes of the network on the tape. A network without parameters is an error unless frozen is
+// set. In that case the training pass computes losses but no gradients.
 func (t *tape) batch(built nn.Built, frozen bool) (*Batch, error) {
 	if len(t.trained()) == 0 && !frozen {
 		return nil, errors.New("the network has no parameters: there is nothing to train")
@@ -169,7 +170,7 @@ func (t *tape) batch(built nn.Built, frozen bool) (*Batch, error) {
 	return b, nil
 }
 
-// seed is the gradient of the losses: the rows' weights, in their shape.
+// seed returns the gradient of the losses, which is the row weights in the shape of the losses.
 func (t *tape) seed(losses *node) *node {
 	if losses.shape.Equal(t.weights.shape) {
 		return t.weights
@@ -177,9 +178,9 @@ func (t *tape) seed(losses *node) *node {
 	return t.node(node{name: "mask", shape: losses.shape, data: t.weights.data})
 }
 
-// leaves are the parameters, or the states, of a network.
+// leaves holds either the parameters or the states of a network.
 type leaves struct {
-	given []worker.Tensor // whose memory is used
+	given []worker.Tensor // existing tensors whose memory the nodes reuse
 	nodes []*node
 }
 
@@ -191,7 +192,8 @@ func (l *leaves) tensors() []worker.Tensor {
 	return tensors
 }
 
-// add gives the next leaf its memory. That is what an earlier description had there; the first has none.
+// add appends a leaf. If known is set, the leaf reuses the memory of the corresponding tensor from an earlier
+// build. Otherwise it stays unallocated.
 func (l *leaves) add(n *node, known bool, initial func([]float32)) error {
 	i := len(l.nodes)
 	l.nodes = append(l.nodes, n)
@@ -200,7 +202,7 @@ func (l *leaves) add(n *node, known bool, initial func([]float32)) error {
 		return nil
 	}
 	if i >= len(l.given) || l.given[i].Name != n.name || !slices.Equal(l.given[i].Shape, n.shape) {
-		return fmt.Errorf("parameter %s %v was not there before: names and shapes must not depend on the rows", n.name, n.shape)
+		return fmt.Errorf("parameter %s %v was not in the previous build: names and shapes must not depend on the batch size", n.name, n.shape)
 	}
 	n.data = kernels.As[float32](l.given[i].Data)
 	return nil

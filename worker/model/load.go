@@ -12,17 +12,19 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// Part says which weights of a file go where in a model. The zero value is all of both.
+// A Part selects the weights that Load reads from a file, and the layer that receives them. The zero value loads
+// the whole file into the whole model.
 type Part struct {
-	From   string   // the layer of the file that is read; "" for the whole file
-	Into   string   // the layer of the model that takes it; "" for the whole model
-	Except []string // layers or tensors of the model that keep their values, named as for Freeze
-	// Transposed names layers of the model whose matrices the file has as out × in, like torch's Linear.
+	From   string   // the layer to read from the file; "" for the whole file
+	Into   string   // the layer of the model to load into; "" for the whole model
+	Except []string // layers or tensors of the model to skip, as patterns like those of Freeze
+	// Transposed lists the model's layers whose matrices the file stores as out × in, like PyTorch's Linear.
 	Transposed []string
 }
 
-// Load sets weights and running statistics to those of a safetensors file, by their names. Within the part,
-// file and model must have the same names and shapes. Else nothing changes, and the error lists all differences.
+// Load reads weights and running statistics from a safetensors file, matching tensors by name. Within the selected
+// part, the file and the model must have the same names and shapes. Otherwise Load changes nothing and returns an
+// error that lists all differences.
 func (m *Model) Load(path string, part Part) error {
 	if err := m.load(path, part); err != nil {
 		return worker.BadInput(fmt.Errorf("loading %s: %w", path, err))
@@ -32,7 +34,7 @@ func (m *Model) Load(path string, part Part) error {
 
 func (m *Model) load(path string, part Part) error {
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
-		return fmt.Errorf("it is a folder: name a file, such as %s/1/model.safetensors of a bundle", strings.TrimSuffix(path, "/"))
+		return fmt.Errorf("is a directory: specify a file, such as %s/1/model.safetensors in a bundle", strings.TrimSuffix(path, "/"))
 	}
 	all, err := m.outlines()
 	if err != nil {
@@ -50,7 +52,7 @@ func (m *Model) load(path string, part Part) error {
 	given := map[string]checkpoint.Tensor{}
 	for _, t := range stored {
 		rest, within := strings.CutPrefix(t.Name, prefix(part.From))
-		// torch's batch norms count their batches, and gorun's don't.
+		// PyTorch's batch norms have a num_batches_tracked buffer, and gorun's don't.
 		if name := prefix(part.Into) + rest; within && !matches(part.Except, name) && !strings.HasSuffix(name, ".num_batches_tracked") {
 			if len(t.Shape) == 2 && matches(part.Transposed, name) {
 				t = transposed(t)
@@ -65,7 +67,7 @@ func (m *Model) load(path string, part Part) error {
 		return !strings.HasPrefix(t.Name, prefix(part.Into)) || matches(part.Except, t.Name)
 	})
 	if found := differences(wanted, maps.Clone(given)); len(found) > 0 {
-		return fmt.Errorf("%s; model.Part renames, transposes and leaves out layers", strings.Join(found, "; "))
+		return fmt.Errorf("%s; use model.Part to rename, transpose or skip layers", strings.Join(found, "; "))
 	}
 	m.changed = true
 	for _, t := range wanted {
@@ -91,7 +93,7 @@ func prefix(layer string) string {
 	return layer + "."
 }
 
-// differences lists why a file's tensors don't fit. It uses up given.
+// differences lists the mismatches between the model's tensors and the file's. It deletes entries from given.
 func differences(wanted []worker.Tensor, given map[string]checkpoint.Tensor) (found []string) {
 	var missing []string
 	for _, t := range wanted {

@@ -1,9 +1,19 @@
-// Package model makes models that gorun trains of networks that are described by layers.
+// Package model turns a neural network into a model that gorun can train. Start with [Of], which takes a network
+// defined with package nn:
 //
 //	m, err := model.Of(nn.Net{…})
 //
-// It also has what any model needs whose steps are programs (package program), whoever has
-// described them: package graph brings gorgonia's graphs to it.
+// The resulting [Model] implements worker.Model. It differentiates the network automatically and compiles its
+// forward and backward passes for the CPU or a GPU. It supports tensor parallelism, pipeline parallelism, parameter
+// sharding (FSDP) and activation checkpointing.
+//
+// Most programs pass the model to package worker, and call few of its methods themselves: [Model.Load] reads
+// pretrained weights, [Model.Freeze] excludes layers from training, and [Model.Compile], [Model.Inputs] and
+// [Model.Forward] run inference. Throughout the package, "rows" is the batch size and a "state" is what PyTorch
+// calls a buffer.
+//
+// [New], [Source], [Batch] and [Pass] are for other front ends that compile networks to programs (see package
+// program). Package graph uses them for gorgonia graphs.
 package model
 
 import (
@@ -20,93 +30,95 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// Model is a network that can be trained. It implements worker.Model.
+// A Model is a trainable network. It implements worker.Model.
 type Model struct {
 	source  Source
 	params  []worker.Tensor
 	states  []worker.Tensor
 	order   []int
-	sparse  []int       // parameters whose gradients are
-	grads   [][]float32 // where Backward writes them, if not in the model's memory
-	seen    []float32   // by all of Batch.Learn, one after the other
+	sparse  []int       // indices of the parameters with sparse gradients
+	grads   [][]float32 // gradient buffers set by BindGradients, or nil
+	seen    []float32   // the batch statistics of all Batch.Learn entries, concatenated
 	applied []op.Op     // Batch.Operators
 	batch   *batch
-	lookUps *lookUps       // nil without divided tables
-	device  program.Device // that Compile prepares for
-	host    program.CPU    // where that can't do it
+	lookUps *lookUps       // nil without row-sharded embedding tables
+	device  program.Device // the device that Compile targets
+	host    program.CPU    // the fallback if device cannot run the program
 
-	freezer   Freezer  // nil where nothing can be frozen
-	frozen    []string // patterns
-	optional  []string // states that Load does without
-	changed   bool     // by Load
-	base      *Base
-	room      int64 // bytes that a step may take; 0 for any
-	profiling bool
-	sum       func(x []float32) error
-	ended     func() error
-	lender    func(pass worker.Loan) error
+	freezer     Freezer  // set by Freezable
+	frozen      []string // patterns passed to Freeze
+	optional    []string // states that may be missing from a file passed to Load
+	changed     bool     // Load has changed the weights
+	base        *Base
+	memoryLimit int64 // memory limit of a step in bytes; 0 for no limit
+	profiling   bool
+	sum         func(x []float32) error
+	ended       func() error
+	runSharded  func(pass worker.Loan) error
 
-	network  *network                                                          // nil for a Source, until Take or Recompute
-	unfilled func(given map[string][]float32) (params, states []worker.Tensor) // nil once they have memory
+	network *network // nil for a Source, until Take or Recompute is called
+	// unfilled allocates and initializes the tensors. It is nil once they are allocated.
+	unfilled func(given map[string][]float32) (params, states []worker.Tensor)
 	cuts     map[string]worker.Cut
 	sumParts func(x []float32) error
 	wholeBy  func() ([]worker.Tensor, error)
-	sketched *sketch // of a Source for two rows, so that each check of memory does not describe it again
-	gathered *Model  // the whole of a divided model, once the program has used it
+	sketched *sketch // cached two-row sketch of a Source, so that memory checks don't rebuild it
+	gathered *Model  // the full model, gathered when the user's program first calls a sharded model
 }
 
-// Source describes one network for batches of any size. Params and states are nil at first,
-// then what the first description had: it uses their memory. For a pipeline it is called again with nil
-// params, to get their initial values, and with the states.
+// A Source builds a network for a batch size of rows. In the first call, params and states are nil. In later calls
+// they are the tensors that the first call returned, and the Source must reuse their memory. With pipeline
+// parallelism, the Source is also called with nil params and the existing states, to get the parameters' initial
+// values.
 type Source func(rows int, params, states []worker.Tensor) (*Batch, error)
 
-// Batch is a network for batches of one size.
+// A Batch is a network built for one batch size.
 type Batch struct {
-	Params, States []worker.Tensor // trained, and learnt from what is seen
-	Inputs         []worker.Tensor // where a batch goes
-	Indices        []worker.Index  // of each of them
-	Features       []int           // the inputs that the outputs are computed from; nil for the first
-	Mask           []float32       // one weight a row
+	Params, States []worker.Tensor // trainable parameters, and buffers that get no gradients
+	Inputs         []worker.Tensor // tensors that receive the data of a batch
+	Indices        []worker.Index  // valid index range of each input
+	Features       []int           // the inputs that the outputs depend on; nil means the first input
+	Mask           []float32       // one weight per row
 	Targets        *Targets        // nil unless the loss is a mean over targets that can be ignored
 	Learn          []Learning
-	Losses         int    // of what the training pass reads: one number a row
-	Outputs        int    // of what the predicting pass reads
-	Shape          []int  // of the outputs
-	Order          []int  // in which gradients become final
-	Sparse         []int  // parameters whose gradients are
-	Base           *Base  // nil where the network starts from none
-	Notice         string // what the user should know about how the network runs, if anything
+	Losses         int    // Pass.Read index of the per-row losses in the training pass
+	Outputs        int    // Pass.Read index of the outputs in the inference pass
+	Shape          []int  // shape of the outputs
+	Order          []int  // parameter indices, in the order in which their gradients become ready
+	Sparse         []int  // indices of the parameters with sparse gradients
+	Base           *Base  // nil without pretrained weights
+	Notice         string // optional message for the user about how the network runs
 
-	// Optional names the States that a file of weights may lack.
+	// Optional names the States that may be missing from a weights file.
 	Optional []string
-	// Operators are those that the network applies to compute its outputs.
+	// Operators lists the operators that compute the network's outputs.
 	Operators []op.Op
 
-	lookUps *lookUps // nil without divided tables
+	lookUps *lookUps // nil without row-sharded embedding tables
 
-	// Before is called before each pass, and After with each pass that has run. Either may be nil.
+	// Before is called before each pass, and After is called after each successful pass. Either may be nil.
 	Before func(training bool) error
 	After  func(p Pass) error
-	// Load prepares both passes to run on a device.
+	// Load prepares the training and inference passes to run on a device.
 	Load func(on program.Device) (train, predict Pass, err error)
-	// Scoring prepares a third pass, which reads the outputs as 0 and the losses as 1. The device is nil
-	// where Otherwise stands in.
+	// Scoring prepares a third pass, in which Read(0) returns the outputs and Read(1) the losses. The device is nil
+	// if the other passes came from Otherwise.
 	Scoring func(on program.Device) (Pass, error)
-	// Otherwise stands in where no program can be made, for the reason that it is given; nil
-	// for nothing.
+	// Otherwise, if not nil, provides fallback passes when the network cannot be compiled to a program. Its
+	// argument is the compilation error.
 	Otherwise func(cause error) (train, predict Pass, notice string, err error)
 
-	// Of a network that is on a tape:
-	leaves []*node // of Params, then States
+	// The remaining fields are set only for a network that was recorded on a tape.
+	leaves []*node // the nodes of Params, followed by those of States
 	cuts   map[string]worker.Cut
 	uncut  []string
-	chunks []*chunk // where it is a stage
+	chunks []*chunk // set for a pipeline stage
 }
 
-// Learning is how states follow what a step has seen: a batch's mean and variance, for a batch
-// norm.
+// Learning describes how states are updated from batch statistics. For example, a batch norm updates its running
+// statistics from the mean and variance of each batch.
 type Learning struct {
-	Wanted int // of what the training pass reads: a sum over the rows
+	Wanted int // Pass.Read index of the statistics in the training pass; they are a sum over rows
 	Size   int
 	States [][]float32
 	Update nn.Update
@@ -118,27 +130,27 @@ type batch struct {
 	rows    int
 	train   Pass
 	predict Pass
-	score   Pass // nil until it is needed
+	score   Pass // compiled on first use
 	notice  string
-	draw    op.Draw  // of the next Backward
-	times   *profile // nil where nobody asked for it
+	draw    op.Draw  // for the next Backward call
+	times   *profile // nil unless profiling is enabled
 	device  program.Device
 }
 
 var errNotCompiled = errors.New("the model was not compiled: call Compile with the number of rows first")
 
-// New describes the network once, for two rows, to learn its parameters and their initial
-// values.
+// New returns a model for the network that s builds. It builds the network once, with a batch size of 2, to find
+// the parameters and their initial values.
 func New(s Source) (*Model, error) {
 	m := &Model{source: s, device: program.CPU{}}
 	if err := m.compile(2); err != nil {
 		return nil, err
 	}
-	m.batch = &batch{} // which nobody asked for
+	m.batch = &batch{} // discard the two-row batch; the caller must call Compile
 	return m, nil
 }
 
-// Params are the trainable tensors, in the order in which they were described.
+// Params returns the trainable parameters, in the order in which they were declared.
 func (m *Model) Params() []worker.Tensor {
 	m.fill()
 	return copied(m.params)
@@ -152,29 +164,29 @@ func copied(tensors []worker.Tensor) []worker.Tensor {
 	return tensors
 }
 
-// BackwardOrder lists the parameters in the order in which Backward finishes their
-// gradients: the last layer's first.
+// BackwardOrder returns the parameter indices in the order in which Backward completes their gradients, starting
+// with the last layer.
 func (m *Model) BackwardOrder() []int { return slices.Clone(m.order) }
 
-// SparseParams are the parameters of which Backward makes rows of a gradient.
+// SparseParams returns the indices of the parameters for which Backward produces sparse (row-wise) gradients.
 func (m *Model) SparseParams() []int { return slices.Clone(m.sparse) }
 
-// Rows is the number of rows a batch has now; 0 before Compile.
+// Rows returns the current batch size, or 0 before Compile.
 func (m *Model) Rows() int {
 	if m.gathered != nil {
-		return m.shown().batch.rows
+		return m.activeOrSelf().batch.rows
 	}
 	return m.batch.rows
 }
 
-// Inputs are the tensors to fill before Backward or Forward; Compile replaces them.
-func (m *Model) Inputs() []worker.Tensor { return m.shown().batch.Inputs }
+// Inputs returns the tensors to fill before calling Backward or Forward. Compile replaces them.
+func (m *Model) Inputs() []worker.Tensor { return m.activeOrSelf().batch.Inputs }
 
-// Mask weighs the rows' losses; Compile sets it to ones.
-func (m *Model) Mask() []float32 { return m.shown().batch.Mask }
+// Mask returns the weight of each row's loss. The caller may modify it. Compile initializes it with ones.
+func (m *Model) Mask() []float32 { return m.activeOrSelf().batch.Mask }
 
-// Compile describes the network for batches of rows rows. Parameters keep their values and
-// their memory. If it fails, the model stays as it was.
+// Compile builds the network for a batch size of rows. Parameters keep their values and their memory. If Compile
+// fails, the model is unchanged.
 func (m *Model) Compile(rows int) error {
 	if rows < 1 {
 		return fmt.Errorf("compile graph for %d rows: need at least 1", rows)
@@ -198,13 +210,14 @@ func (m *Model) compile(rows int) error {
 		return err
 	}
 	if m.order != nil && !slices.Equal(described.Order, m.order) {
-		return errors.New("the order of the gradients depends on the number of rows: build must describe the same network for any batch")
+		return errors.New("the order of the gradients depends on the batch size: " +
+			"build must describe the same network for every batch size")
 	}
 	b := &batch{Batch: *described, rows: rows, draw: op.Draw{Train: true, Samples: make([]int, rows)}}
 	for i := range rows {
 		b.Mask[i], b.draw.Samples[i] = 1, i
 	}
-	if err := b.prepare(m.device, m.host, m.room); err != nil {
+	if err := b.prepare(m.device, m.host, m.memoryLimit); err != nil {
 		return err
 	}
 	if err := m.batch.close(); err != nil {
@@ -219,7 +232,7 @@ func (m *Model) compile(rows int) error {
 	return nil
 }
 
-// adopt takes over what a description says for any number of rows.
+// adopt copies the properties of b that do not depend on the batch size into m.
 func (m *Model) adopt(b *Batch) {
 	m.applied = b.Operators
 	m.params, m.states, m.order, m.sparse = b.Params, b.States, b.Order, b.Sparse
@@ -232,20 +245,19 @@ func (m *Model) adopt(b *Batch) {
 	m.seen = make([]float32, seen)
 }
 
-// prepare makes programs of the passes. Where the device lacks an operator, all runs on the
-// processor.
+// prepare compiles the passes for a device. If the device lacks an operator, the whole step runs on the CPU.
 func (b *batch) prepare(on program.Device, host program.CPU, room int64) (err error) {
 	b.device, b.notice = on, b.Notice
-	b.train, b.predict, err = b.Load(within(on, room))
+	b.train, b.predict, err = b.Load(withMemoryLimit(on, room))
 	if lacks := (*program.UnsupportedError)(nil); errors.As(err, &lacks) {
-		b.notice = fmt.Sprintf("the whole step runs on the processor and none of it on the GPU: %v", lacks)
+		b.notice = fmt.Sprintf("the whole step runs on the CPU instead of the GPU: %v", lacks)
 		b.device = host
-		b.train, b.predict, err = b.Load(within(host, room))
+		b.train, b.predict, err = b.Load(withMemoryLimit(host, room))
 	}
 	if b.device == program.Device(program.CPU{BFloat16: true}) && !gemm.Rounds() {
-		b.notice = "this processor has no instructions for bfloat16 (AVX512-BF16): products are those of float32"
+		b.notice = "this CPU has no bfloat16 instructions (AVX512-BF16): matrix multiplications use float32"
 	}
-	if err == nil || errors.As(err, new(refused)) || b.Otherwise == nil {
+	if err == nil || errors.As(err, new(loadError)) || b.Otherwise == nil {
 		return err
 	}
 	b.device = nil
@@ -253,7 +265,7 @@ func (b *batch) prepare(on program.Device, host program.CPU, room int64) (err er
 	return err
 }
 
-// close gives back what memory is not the collector's. A nil batch has none.
+// close frees the memory that is not garbage collected. The batch may be nil.
 func (b *batch) close() error {
 	if b == nil || b.train == nil {
 		return nil
@@ -265,11 +277,14 @@ func (b *batch) close() error {
 	return err
 }
 
-// Backward runs the network forwards and backwards. The gradient that ready gets is for
-// reading, and gone when ready returns, unless BindGradients says where it lies. The loss is the sum of
-// the rows' losses, each times its mask and, for a cross-entropy, times the fraction of its targets that count.
+// Backward runs the forward and backward passes, and calls ready with each parameter's gradient as soon as it is
+// complete. The gradient is read-only. It is valid only until ready returns, unless BindGradients has provided its
+// memory.
+//
+// The returned loss is the weighted sum of the rows' losses. A row's weight is its Mask value. For a cross-entropy
+// loss, the weight is also multiplied by the fraction of the row's targets that are not ignored.
 func (m *Model) Backward(ready func(param int, grad []float32)) (loss float64, err error) {
-	if m, err = m.meant(); err != nil {
+	if m, err = m.active(); err != nil {
 		return 0, err
 	}
 	b := m.batch
@@ -288,26 +303,26 @@ func (m *Model) Backward(ready func(param int, grad []float32)) (loss float64, e
 	if err != nil {
 		return 0, fmt.Errorf("losses: %w", err)
 	}
-	return b.weighed(losses), b.look(m.seen)
+	return b.weightedLoss(losses), b.readStatistics(m.seen)
 }
 
-// weighed is the sum of the rows' losses, each times its weight.
-func (b *batch) weighed(losses []float32) (loss float64) {
+// weightedLoss returns the weighted sum of the rows' losses.
+func (b *batch) weightedLoss(losses []float32) (loss float64) {
 	for i, w := range b.weights() {
-		if w != 0 { // the loss of padding may be anything, NaN too
+		if w != 0 { // the loss of a padding row may be anything, including NaN
 			loss += float64(w) * float64(losses[i])
 		}
 	}
 	return loss
 }
 
-// FiniteGradient reports whether the gradient that ready is being called with is known to be
-// finite, without reading it.
+// FiniteGradient reports whether the gradient in the current call to ready is known to be finite. It does not read
+// the gradient. It implements worker.FiniteChecker.
 func (m *Model) FiniteGradient() bool { return m.batch.train.Finite() }
 
-// Forward computes the outputs only. They are valid until the next call of the model.
+// Forward runs inference and returns the outputs. They are valid until the next call on the model.
 func (m *Model) Forward() (outputs worker.Tensor, err error) {
-	if m, err = m.meant(); err != nil {
+	if m, err = m.active(); err != nil {
 		return outputs, err
 	}
 	b := m.batch
@@ -324,8 +339,8 @@ func (m *Model) Forward() (outputs worker.Tensor, err error) {
 	return worker.Tensor{Name: "outputs", Shape: slices.Clone(b.Shape), Data: kernels.Of(data)}, nil
 }
 
-// BindGradients has Backward write the gradient of parameter i to grads[i] from now on, over
-// Compile too; nil gives it memory of the model's again.
+// BindGradients makes Backward write the gradient of parameter i to grads[i]. The binding persists across calls to
+// Compile. If grads is nil, the model uses its own memory again.
 func (m *Model) BindGradients(grads [][]float32) {
 	m.grads = grads
 	if m.batch.train != nil {
@@ -333,22 +348,24 @@ func (m *Model) BindGradients(grads [][]float32) {
 	}
 }
 
-// Draw says what the random bits of the next Backward hang from.
+// Draw sets the seed, epoch and sample IDs that determine the randomness, such as dropout masks, of the next
+// Backward call. It implements worker.Seeder.
 func (m *Model) Draw(seed uint64, epoch int, samples []int) {
 	if samples == nil {
-		samples = []int{} // a rank may have none
+		samples = []int{} // a rank may have no samples
 	}
 	m.batch.draw = op.Draw{Train: true, Seed: seed, Epoch: epoch, Samples: samples}
 }
 
-// SumBy says how Backward adds up numbers over all ranks.
+// SumBy sets the all-reduce that Backward uses to sum values over all ranks, as synchronized batch norms do. It
+// implements worker.AllReduceUser.
 func (m *Model) SumBy(sum func(x []float32) error) { m.sum = sum }
 
-// EndBy has Backward ask between its operators whether to go on.
+// EndBy sets a cancellation check. Backward calls ended between operators, and stops if it returns an error.
 func (m *Model) EndBy(ended func() error) { m.ended = ended }
 
-// Notice is what whoever runs the model should know: why it is slower than it could be, what
-// its nn.Base says, or nothing.
+// Notice returns a message for the user, or "" if there is none. It explains why the model runs more slowly than it
+// could, and includes the Notice of the network's nn.Base.
 func (m *Model) Notice() string {
 	notices := []string{m.batch.notice, uncutNotice(m.batch.uncut)}
 	if m.network != nil && m.network.Base != nil {
@@ -357,8 +374,8 @@ func (m *Model) Notice() string {
 	return strings.Join(slices.DeleteFunc(notices, func(s string) bool { return s == "" }), "; ")
 }
 
-// ComputeOn has Compile prepare for a device from now on. What was compiled before is gone:
-// call Compile.
+// ComputeOn sets the device for later calls to Compile. It discards the compiled passes, so Compile must be called
+// again.
 func (m *Model) ComputeOn(d program.Device) error {
 	if host, ok := d.(program.CPU); ok {
 		m.host = host
@@ -368,6 +385,6 @@ func (m *Model) ComputeOn(d program.Device) error {
 	return err
 }
 
-// Device is what the model runs on since the last Compile. It is not what ComputeOn was given
-// where that lacks an operator, as Notice says.
+// Device returns the device that the last Compile call used. If the device passed to ComputeOn lacks an operator,
+// Device returns the CPU instead, and Notice gives the reason.
 func (m *Model) Device() program.Device { return m.batch.device }

@@ -1,9 +1,9 @@
 package model
 
-// DescribeOutput returns the number of output values per row, and the positions of the inputs that they
-// are computed from. A validation uses it to tell targets from features.
+// DescribeOutput returns the number of output values per row, and the indices of the inputs that the outputs depend
+// on. Validation uses it to distinguish targets from features.
 func (m *Model) DescribeOutput() (width int, inputs []int) {
-	b := m.shown().batch
+	b := m.activeOrSelf().batch
 	width = 1
 	for _, n := range b.Shape[min(1, len(b.Shape)):] {
 		width *= n

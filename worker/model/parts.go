@@ -13,18 +13,19 @@ import (
 
 var _ worker.Splittable = (*Model)(nil)
 
-// network holds the description of a model in one role: layers, or else a Source whose programs are traced.
+// network is the definition of a model at one mesh coordinate. It holds either nn layers or a Source whose programs
+// are traced.
 type network struct {
 	nn.Net
-	source   *origin         // of the whole model; nil for layers
-	sketched *sketch         // of the source for two rows, if that is known
-	held     []worker.Tensor // parameters that a sketch of the source is bound to, since the program may read its nodes
-	frozen   []string        // patterns
+	source   *origin         // builds the full model; nil for nn layers
+	sketched *sketch         // cached two-row sketch of the source, or nil
+	held     []worker.Tensor // parameters to bind a sketch of the source to, since the user's program may read its nodes
+	frozen   []string        // patterns passed to Freeze
 	role     worker.Role
-	// recompute has all blocks computed again in the backward pass.
+	// recompute enables activation checkpointing for the whole network.
 	recompute bool
-	// given are the whole tensors that the program has set, by Load or through Params. They take the
-	// place of initial values in every role.
+	// given holds the full tensors that the user's program has set with Load or through Params. They replace the
+	// initial values at every mesh coordinate.
 	given map[string][]float32
 }
 
@@ -36,13 +37,13 @@ func (m *Model) described() network {
 	return *m.network
 }
 
-// divided reports whether a role has less than the whole model.
+// divided reports whether a rank at mesh coordinate r holds only a part of the model.
 func divided(r worker.Role) bool { return r.Parts > 1 || r.Stages > 1 }
 
-// whole is the same network in no role, with its own initial values.
+// whole returns the unpartitioned network, without the values in given.
 func (n network) whole() network { return network{Net: n.Net, source: n.source, frozen: n.frozen} }
 
-// outline describes the network's tensors and takes no memory for their numbers: Batch.fill does.
+// outline builds the network without allocating its tensors. Batch.fill allocates them.
 func (n network) outline() (*Batch, error) {
 	b, err := n.describe(2, nil, nil)
 	if err != nil {
@@ -51,8 +52,8 @@ func (n network) outline() (*Batch, error) {
 	return b, nil
 }
 
-// become has the model be a network, whose tensors get memory and values when they are first needed.
-func (m *Model) become(n network) error {
+// setNetwork replaces the model's network with n. The tensors are allocated and initialized on first use.
+func (m *Model) setNetwork(n network) error {
 	b, err := n.outline()
 	if err != nil {
 		return err
@@ -66,7 +67,7 @@ func (m *Model) become(n network) error {
 	return nil
 }
 
-// fill gives parameters and states their memory and their initial values, unless they have them.
+// fill allocates and initializes the parameters and states, unless that has been done.
 func (m *Model) fill() {
 	if m.unfilled == nil {
 		return
@@ -74,21 +75,21 @@ func (m *Model) fill() {
 	m.params, m.states = m.unfilled(m.network.given)
 	m.unfilled = nil
 	if !divided(m.network.role) {
-		clear(m.network.given) // the tensors have them now
+		clear(m.network.given) // the values have been copied into the tensors
 	}
 }
 
-// Take has the model be one rank's share of the whole from now on, or the whole again for the zero Role.
-// Its tensors are new, and start from the whole model's values before training, cut. Call Compile then.
-// If it fails, the model stays as it was.
+// Take restricts the model to the tensor-parallel shard and pipeline stage that r selects. The zero Role restores
+// the full model. The tensors are reallocated and start from their slices of the full model's values before
+// training. Call Compile afterwards. If Take fails, the model is unchanged.
 //
-// The whole is never in memory, but for the tensors that the program has set by Load or through Params.
+// The full model is never in memory, except for the tensors that the program has set with Load or through Params.
 func (m *Model) Take(r worker.Role) error {
 	switch {
 	case !divided(r) && (m.network == nil || !divided(m.network.role)):
 		return nil
 	case r.Part < 0 || r.Part >= max(r.Parts, 1):
-		return fmt.Errorf("there is no part %d of %d", r.Part, r.Parts)
+		return fmt.Errorf("tensor-parallel shard %d of %d is out of range", r.Part, r.Parts)
 	}
 	next := m.described()
 	wasWhole := !divided(next.role)
@@ -99,13 +100,13 @@ func (m *Model) Take(r worker.Role) error {
 			return err
 		}
 	}
-	if err = m.become(next); err != nil {
-		return worker.BadInput(fmt.Errorf("dividing the model: %w", cause(err)))
+	if err = m.setNetwork(next); err != nil {
+		return worker.BadInput(fmt.Errorf("partitioning the model: %w", cause(err)))
 	}
 	return nil
 }
 
-// changes are the tensors of a whole model that are not at their initial values.
+// changes returns the tensors of an unpartitioned model that differ from their initial values.
 func (m *Model) changes() (map[string][]float32, error) {
 	b, err := m.described().whole().outline()
 	if err != nil {
@@ -122,7 +123,7 @@ func (m *Model) changes() (map[string][]float32, error) {
 	return changed, nil
 }
 
-// outlines are the names and shapes of the whole model's tensors. They may have no memory.
+// outlines returns the names and shapes of the full model's tensors. The tensors may be unallocated.
 func (m *Model) outlines() ([]worker.Tensor, error) {
 	if m.network == nil || !divided(m.network.role) {
 		return slices.Concat(m.params, m.states), nil
@@ -137,7 +138,7 @@ func (m *Model) outlines() ([]worker.Tensor, error) {
 	return slices.Concat(b.Params, b.States), nil
 }
 
-// set gives a tensor of the whole model its values, as far as this role has it.
+// set sets a tensor from its full values. A partitioned model copies only the shard that it holds, if any.
 func (m *Model) set(name string, values kernels.Vector) {
 	own := slices.Concat(m.params, m.states)
 	i := slices.IndexFunc(own, func(t worker.Tensor) bool { return t.Name == name })
@@ -153,7 +154,8 @@ func (m *Model) set(name string, values kernels.Vector) {
 	}
 }
 
-// Cuts say what this rank has of each of Params, and then of Buffers, among which frozen parameters are.
+// Cuts returns this rank's shard of each tensor in Params, followed by each tensor in Buffers (which includes
+// frozen parameters).
 func (m *Model) Cuts() []worker.Cut {
 	var cuts []worker.Cut
 	for _, t := range slices.Concat(m.params, m.states) {
@@ -162,14 +164,14 @@ func (m *Model) Cuts() []worker.Cut {
 	return cuts
 }
 
-// SumParts says how Backward, Forward and Score add up numbers over the parts of this stage, in place.
-// All parts must get the same bits.
+// SumParts sets the in-place all-reduce over the tensor-parallel shards of this pipeline stage. Backward, Forward
+// and Score use it. It must give bitwise identical results on all shards.
 func (m *Model) SumParts(sum func(x []float32) error) { m.sumParts = sum }
 
-// Part is which of how many parts the tape holds.
+// Part returns the tape's tensor-parallel shard index and degree.
 func (t *tape) Part() (part, parts int) { return t.role.Part, t.role.Parts }
 
-// uncutNotice names the layers that gain nothing from a division.
+// uncutNotice returns a message that lists the layers that tensor parallelism cannot shard.
 func uncutNotice(layers []string) string {
 	const few = 5
 	if len(layers) == 0 {
@@ -179,5 +181,5 @@ func uncutNotice(layers []string) string {
 	if len(layers) > few {
 		named += fmt.Sprintf(" and %d more", len(layers)-few)
 	}
-	return "Split can't cut these layers, so each part holds and computes them whole: " + named
+	return "Split cannot shard these layers, so they are replicated on every tensor-parallel rank: " + named
 }

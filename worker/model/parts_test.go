@@ -157,16 +157,16 @@ func TestPartsComputeAsTheWhole(t *testing.T) {
 func TestWhatCannotBeCut(t *testing.T) {
 	m, err := Of(nn.Net{Input: nn.Shape{4, 6}, Layer: nn.Name("look", nn.MultiHeadAttention{Heads: 2}), Loss: nn.SquaredError{}})
 	must(t, err)
-	if err := m.Take(worker.Role{Parts: 3}); err == nil || !strings.Contains(err.Error(), "look.qkv: 3 parts are more than its 2 heads") {
+	if err := m.Take(worker.Role{Parts: 3}); err == nil || !strings.Contains(err.Error(), "look.qkv: 3 tensor-parallel shards exceed the layer's 2 heads") {
 		t.Errorf("3 parts of 2 heads: %v", err)
 	}
 	m = normed(t)
 	must(t, m.Take(worker.Role{Parts: 2}))
 	must(t, m.Compile(1))
-	if !strings.HasSuffix(m.Notice(), "whole: conv") {
+	if !strings.HasSuffix(m.Notice(), "replicated on every tensor-parallel rank: conv") {
 		t.Errorf("the notice is %q, want it to name conv", m.Notice())
 	}
-	if _, err := m.Forward(); err == nil || !strings.Contains(err.Error(), "no way to the other parts") {
+	if _, err := m.Forward(); err == nil || !strings.Contains(err.Error(), "not connected to the other shards") {
 		t.Errorf("a part alone: %v", err)
 	}
 }

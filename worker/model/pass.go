@@ -5,35 +5,35 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// Pass is a way through a network: forward, or forward and backward.
+// A Pass is an executable forward pass of a network, optionally followed by a backward pass.
 type Pass interface {
-	// Run calls ready as soon as a parameter's gradient is final.
+	// Run runs the pass, and calls ready as soon as each parameter's gradient is complete.
 	Run(d op.Draw, ready func(param int, grad []float32)) error
-	// Read is what the pass has computed as the i-th of what is wanted, until the next run.
+	// Read returns the i-th result of the pass. It is valid until the next run.
 	Read(i int) ([]float32, error)
-	// Finite reports whether the gradient that ready is being called with is known to be finite.
+	// Finite reports whether the gradient in the current call to ready is known to be finite.
 	Finite() bool
-	// Bind has gradients written to grads from now on, or, if nil, to memory of the pass.
+	// Bind makes later runs write gradients to grads, or to the pass's own memory if grads is nil.
 	Bind(grads [][]float32)
-	// Close gives back what memory is not the collector's.
+	// Close frees the memory that is not garbage collected.
 	Close() error
 }
 
-// Planned is a pass that runs as a program. Its hooks are the parameters' gradients.
+// Planned is a Pass that runs a compiled program. The program's hooks signal the parameters' gradients.
 type Planned struct {
 	Program *program.Program
 
-	step   program.Step
-	wanted []program.Value
-	memory map[program.Value][]float32
-	loan   *loan                           // nil until parameters are borrowed
-	ready  func(param int, grad []float32) // of the run under way
-	heard  func(hook int)
-	now    program.Value // what is announced
+	step    program.Step
+	wanted  []program.Value
+	memory  map[program.Value][]float32
+	sharded *shardedPass                    // nil unless parameters are sharded (FSDP)
+	ready   func(param int, grad []float32) // callback of the current run
+	onHook  func(hook int)
+	current program.Value // the gradient that is being passed to ready
 }
 
-// Plan compiles a program and prepares it to run on a device. Memory is where its inputs,
-// parameters and states lie; wanted is what is read.
+// Plan compiles a program and loads it on a device. The map memory binds the program's inputs, parameters and
+// states to their buffers. The slice wanted lists the values that Read returns.
 func Plan(b *program.Builder, memory map[program.Value][]float32, wanted []program.Value, on program.Device) (*Planned, error) {
 	p, err := b.Compile()
 	if err != nil {
@@ -51,41 +51,41 @@ func (x *Planned) load(on program.Device) error {
 	p := x.Program
 	step, err := on.Load(p)
 	if err != nil {
-		return refused{err}
+		return loadError{err}
 	}
 	for v, data := range x.memory {
 		step.Bind(v, data)
 	}
 	x.step = step
-	x.heard = func(hook int) {
+	x.onHook = func(hook int) {
 		h := p.Hooks[hook]
-		x.now = h.Value
+		x.current = h.Value
 		x.ready(h.ID, step.Read(h.Value))
 	}
 	return nil
 }
 
-// refused is a device's error about a program.
-type refused struct{ error }
+// loadError wraps the error with which a device rejected a program.
+type loadError struct{ error }
 
-func (e refused) Unwrap() error { return e.error }
+func (e loadError) Unwrap() error { return e.error }
 
 // Run runs the program.
 func (x *Planned) Run(d op.Draw, ready func(param int, grad []float32)) error {
 	x.ready = ready
-	return x.step.Run(d, x.heard)
+	return x.step.Run(d, x.onHook)
 }
 
-// Finite asks the device, if that can tell.
+// Finite reports whether the device knows that the current gradient is finite.
 func (x *Planned) Finite() bool {
-	s, ok := x.step.(program.Sure)
-	return ok && s.Finite(x.now)
+	s, ok := x.step.(program.FiniteChecker)
+	return ok && s.Finite(x.current)
 }
 
-// Read is a value that is wanted.
+// Read returns the i-th wanted value.
 func (x *Planned) Read(i int) ([]float32, error) { return x.step.Read(x.wanted[i]), nil }
 
-// Bind says where gradients go.
+// Bind sets the buffers to which gradients are written.
 func (x *Planned) Bind(grads [][]float32) {
 	for _, h := range x.Program.Hooks {
 		var to []float32
@@ -96,5 +96,5 @@ func (x *Planned) Bind(grads [][]float32) {
 	}
 }
 
-// Close gives the device's memory back.
+// Close frees the device memory.
 func (x *Planned) Close() error { return x.step.Close() }

@@ -9,22 +9,20 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// profile is how long the operators of a planned pass took.
+// profile holds the run times of the operators of a compiled pass.
 type profile struct {
 	program *program.Program
 	spent   []time.Duration // by instruction
 	runs    int
 }
 
-// Profile has every Backward take the time of each operator from now on. It costs some 50 ns
-// an operator.
+// Profile makes all later Backward calls time each operator. The overhead is about 50 ns per operator.
 func (m *Model) Profile() {
 	m.profiling = true
 	m.batch.profile()
 }
 
-// profile takes the time from here on, where there is a program whose operators can be told
-// apart.
+// profile starts timing the training pass, if it is a compiled program on a device that can time single operators.
 func (b *batch) profile() {
 	x, ok := b.train.(*Planned)
 	if !ok {
@@ -38,7 +36,8 @@ func (b *batch) profile() {
 	timed.Time(b.times.spent)
 }
 
-// Profiled is what came together since Compile, what took longest first.
+// Profiled returns the time spent in each operator since Compile, in descending order, and the number of Backward
+// calls that were timed.
 func (m *Model) Profiled() (spent []worker.Spent, runs int) {
 	p := m.batch.times
 	if p == nil {

@@ -8,8 +8,9 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// Recompute has Backward keep only what passes between the network's blocks, and compute the rest again.
-// The blocks are chosen for the least memory. What was compiled before is gone: call Compile.
+// Recompute enables activation checkpointing for the whole network. Backward then keeps only the activations
+// between blocks of layers, and recomputes the rest. The blocks are chosen to minimize memory. Recompute discards
+// the compiled passes, so Compile must be called again.
 func (m *Model) Recompute() error {
 	n := m.described()
 	if n.recompute {
@@ -26,7 +27,8 @@ func (m *Model) Recompute() error {
 	return err
 }
 
-// Recomputed has all that describe applies be one block, unless it is within one.
+// Recomputed puts all operators that describe applies into one checkpointed block. Nested calls join the outer
+// block.
 func (t *tape) Recomputed(describe func()) {
 	if t.block == 0 {
 		t.block = t.nodes + 1
@@ -35,8 +37,8 @@ func (t *tape) Recomputed(describe func()) {
 	describe()
 }
 
-// markBlocks makes blocks of the operators that are in none. The last block stays as it is, because its
-// backward pass follows at once.
+// markBlocks assigns the operators that are not yet in a checkpointed block to one. The last block is not
+// checkpointed, because its backward pass follows immediately.
 func (o outline) markBlocks() {
 	inner, borders := make([]int, len(o.segments)), make([]int, len(o.segments))
 	for i, s := range o.segments {
@@ -59,9 +61,9 @@ func (o outline) markBlocks() {
 	}
 }
 
-// blocks joins segments, and returns where each block begins. What counts is the numbers that pass into all
-// blocks, and those within the largest. It tries limits for a block, as Chen et al. 2016 do (Training Deep
-// Nets with Sublinear Memory Cost, appendix A).
+// blocks groups segments into blocks and returns the index at which each block starts. It minimizes the total size
+// of all blocks' inputs plus the size of the activations in the largest block. It searches over limits for the
+// block size, as in Chen et al. 2016 (Training Deep Nets with Sublinear Memory Cost, appendix A).
 func blocks(inner, borders []int) (best []int) {
 	least := math.MaxInt
 	for limit := max(slices.Max(inner), 1); ; limit += limit/8 + 1 {
@@ -82,9 +84,10 @@ func blocks(inner, borders []int) (best []int) {
 	}
 }
 
-// recomputed is a schedule's entries after the first ones, the forward pass. Before one of them reads a value
-// from within a block, a copy of its operator computes that again. Copies are not on the tape, which would merge
-// them with their originals. Random bits follow from sample and layer, and so are the same.
+// recomputed returns the backward pass, s.Entries[forward:], with recomputation inserted. Before an entry reads a
+// value from inside a checkpointed block, a copy of the value's operator recomputes it. The copies are not added to
+// the tape, which would merge them with their originals. Dropout masks depend only on the sample and layer, so the
+// copies reproduce them.
 func recomputed(s *autodiff.Schedule[*node], forward int) []entry {
 	dropped := dropped(s.Entries[:forward], s.Wanted)
 	if len(dropped) == 0 {
@@ -118,7 +121,8 @@ func recomputed(s *autodiff.Schedule[*node], forward int) []entry {
 	return entries
 }
 
-// dropped are the values that only their own block reads in a forward pass. What took other ranks stays.
+// dropped returns the activations that checkpointing discards: those that the forward pass reads only within their
+// own block. Results of collectives are kept.
 func dropped(forward []entry, wanted []*node) map[*node]bool {
 	dropped := map[*node]bool{}
 	for _, e := range forward {

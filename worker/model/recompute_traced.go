@@ -10,9 +10,9 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// recomputing replaces a batch's training pass with one that recomputes activations, if that takes less memory.
-// The backward pass keeps its own operators, so that no bit of a gradient changes.
-func recomputing(b *Batch) error {
+// addRecomputation replaces a batch's training pass with one that recomputes activations, if that takes less
+// memory. The backward pass keeps its original operators, so the gradients are bitwise identical.
+func addRecomputation(b *Batch) error {
 	r, err := newTrace(b)
 	if err != nil {
 		return err
@@ -39,7 +39,7 @@ func recomputing(b *Batch) error {
 	if err != nil || smaller.Program.Bytes() >= r.train.Program.Bytes() {
 		return err
 	}
-	train, predict := r.train, r.predict // the batch's After knows these
+	train, predict := r.train, r.predict // modify these in place, because the batch's After hook references them
 	*train = *smaller
 	b.Otherwise = nil
 	b.Load = func(on program.Device) (Pass, Pass, error) {
@@ -54,11 +54,11 @@ func recomputing(b *Batch) error {
 	return nil
 }
 
-// byBlock reorders a backward pass so that it finishes with one block before it needs the block in front of that.
-// In its own order, the gradient of each shared weight walks through all blocks, and keeps all of them recomputed.
-// Announcements and sums over ranks keep their order.
+// byBlock reorders a backward pass so that it finishes with one block before it needs the preceding block. In the
+// original order, the gradient of each shared weight visits all blocks, which keeps all their recomputed
+// activations alive. Gradient announcements and all-reduces keep their relative order.
 func (t *tape) byBlock(backward []entry, dropped map[*node]bool, wanted []*node) (ordered []entry) {
-	needs := map[*node]int{} // the frontmost block that a value needs; blocks are numbered -1, -2 and so on
+	needs := map[*node]int{} // the earliest block that each value needs; blocks are numbered -1, -2 and so on
 	for n := range dropped {
 		needs[n] = n.block
 	}
@@ -66,7 +66,7 @@ func (t *tape) byBlock(backward []entry, dropped map[*node]bool, wanted []*node)
 		entry
 		block int
 	}
-	var tasks []task // gradients; the rest is computed when one of them needs it
+	var tasks []task // gradients; other values are computed when a gradient needs them
 	gradient, pending := map[*node]bool{t.mask: true, t.weights: true}, map[*node]bool{}
 	fixed := math.MinInt // the block of the last entry that must keep its order
 	for _, e := range backward {

@@ -143,12 +143,12 @@ func TestRecurrentLayersRefuse(t *testing.T) {
 	halve := nn.Func(func(b *nn.Builder, x nn.Value) nn.Value { return b.Op(op.Slice{Axis: 1, End: 2, Step: 1}, x) })
 	selfMasked := nn.Func(func(b *nn.Builder, x nn.Value) nn.Value { return nn.GRU{Hidden: 2}.ApplyMasked(b, x, x) })
 	for want, layer := range map[string]nn.Layer{
-		"LSTM wants rows × places × width": nn.Sequential{nn.Flatten{}, nn.LSTM{Hidden: 2}},
-		"GRU has Hidden 0":                 nn.GRU{},
-		"put a Dropout layer after it":     nn.GRU{Hidden: 2, Dropout: 0.5},
-		"set Masked":                       nn.LSTM{Hidden: 2, Pad: 1},
-		"pass a mask to ApplyMasked":       nn.Sequential{halve, nn.LSTM{Hidden: 2, Masked: true}},
-		"GRU has a mask of shape":          selfMasked,
+		"LSTM expects batch × sequence × width": nn.Sequential{nn.Flatten{}, nn.LSTM{Hidden: 2}},
+		"GRU has Hidden 0":                      nn.GRU{},
+		"put a Dropout layer after it":          nn.GRU{Hidden: 2, Dropout: 0.5},
+		"set Masked":                            nn.LSTM{Hidden: 2, Pad: 1},
+		"pass a mask to ApplyMasked":            nn.Sequential{halve, nn.LSTM{Hidden: 2, Masked: true}},
+		"GRU has a mask of shape":               selfMasked,
 	} {
 		_, err := Of(nn.Net{Input: nn.Shape{4, 3}, Loss: nn.SquaredError{}, Layer: layer})
 		if err == nil || !strings.Contains(err.Error(), want) {

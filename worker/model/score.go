@@ -10,10 +10,10 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// Score is Forward with the loss of each row. Its pass is made at the first call, because most programs
-// need none.
+// Score is like Forward, but also returns the loss of each row. Its pass is compiled on the first call, because
+// most programs never need it.
 func (m *Model) Score() (outputs worker.Tensor, losses []float32, err error) {
-	if m, err = m.meant(); err != nil {
+	if m, err = m.active(); err != nil {
 		return outputs, nil, err
 	}
 	b := m.batch

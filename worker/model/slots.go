@@ -13,21 +13,21 @@ var _ worker.Staged = (*Model)(nil)
 
 // slot holds one micro-batch of a chunk, from its forward pass to its last gradient.
 type slot struct {
-	step  program.Phased
-	draw  op.Draw
-	ready func(param int, grad []float32) // of the phase under way
-	heard func(hook int)
+	step   program.Phased
+	draw   op.Draw
+	ready  func(param int, grad []float32) // callback of the current phase
+	onHook func(hook int)
 }
 
-// Chunk describes one of this stage's runs of layers.
+// Chunk describes one of this pipeline stage's chunks. A chunk is a contiguous sequence of layers.
 func (m *Model) Chunk(chunk int) worker.Chunk { return m.batch.chunks[chunk].Chunk }
 
-// Reserve plans the memory of a stage for so many micro-batches in flight in each chunk, until the next Compile.
-// Apart leaves the gradients of the weights to BackwardWeights.
+// Reserve allocates the stage's memory for slots[i] in-flight micro-batches in chunk i. The reservation lasts until
+// the next Compile. If apart is set, weight gradients are computed by BackwardWeights instead of BackwardChunk.
 func (m *Model) Reserve(slots []int, apart bool) error {
 	chunks := m.batch.chunks
 	if len(slots) != len(chunks) {
-		return fmt.Errorf("slots for %d chunks, and the model is compiled with %d", len(slots), len(chunks))
+		return fmt.Errorf("got slots for %d chunks, but the model was compiled with %d", len(slots), len(chunks))
 	}
 	all, writers := program.Slots{Counts: slots}, []*writer{}
 	for _, c := range chunks {
@@ -41,7 +41,7 @@ func (m *Model) Reserve(slots []int, apart bool) error {
 		}
 		all.Programs, writers, c.slots = append(all.Programs, p), append(writers, w), nil
 	}
-	if needs := int64(all.Bytes()); m.room > 0 && needs > m.room {
+	if needs := int64(all.Bytes()); m.memoryLimit > 0 && needs > m.memoryLimit {
 		return worker.BadInput(fmt.Errorf("%w: raise Accumulate, or set Recompute", &worker.RoomError{Needs: needs}))
 	}
 	for i, steps := range m.host.LoadSlots(all) {
@@ -52,14 +52,15 @@ func (m *Model) Reserve(slots []int, apart bool) error {
 				step.Bind(v, data)
 			}
 			s := &c.slots[j]
-			s.step, s.heard = step, func(hook int) { s.ready(hooks[hook].ID, step.Read(hooks[hook].Value)) }
+			s.step, s.onHook = step, func(hook int) { s.ready(hooks[hook].ID, step.Read(hooks[hook].Value)) }
 		}
 	}
 	return nil
 }
 
-// ForwardChunk begins the micro-batch of Inputs, Mask and Draw, of which the chunk before has made in.
-// The network's last chunk returns its loss, and any other its output.
+// ForwardChunk runs a chunk's forward pass on the micro-batch that was set with Inputs, Mask and Draw. The argument
+// in is the output of the previous chunk. The network's last chunk returns the loss, and the other chunks return
+// their output.
 func (m *Model) ForwardChunk(chunk, slot int, in []float32) (out []float32, loss float64, err error) {
 	c := m.batch.chunks[chunk]
 	s := &c.slots[slot]
@@ -82,10 +83,11 @@ func (m *Model) ForwardChunk(chunk, slot int, in []float32) (out []float32, loss
 	if c.out != nil {
 		return s.step.Read(c.values[c.out]), 0, nil
 	}
-	return nil, m.batch.weighed(s.step.Read(c.values[c.losses])), nil
+	return nil, m.batch.weightedLoss(s.step.Read(c.values[c.losses])), nil
 }
 
-// BackwardChunk computes the gradient of a chunk's input, and those of its weights unless they are apart.
+// BackwardChunk runs a chunk's backward pass and returns the gradient of its input. It also computes the weight
+// gradients, unless Reserve was called with apart set.
 func (m *Model) BackwardChunk(chunk, slot int, gradOut []float32, ready func(param int, grad []float32)) (gradIn []float32, err error) {
 	c := m.batch.chunks[chunk]
 	s := &c.slots[slot]
@@ -93,21 +95,21 @@ func (m *Model) BackwardChunk(chunk, slot int, gradOut []float32, ready func(par
 		copy(c.gradOut.data, gradOut)
 	}
 	s.ready = ready
-	if err := s.step.RunPhase(backwardPhase, s.draw, s.heard); err != nil || c.gradIn == nil {
+	if err := s.step.RunPhase(backwardPhase, s.draw, s.onHook); err != nil || c.gradIn == nil {
 		return nil, err
 	}
 	return s.step.Read(c.values[c.gradIn]), nil
 }
 
-// BackwardWeights computes the gradients that BackwardChunk has left.
+// BackwardWeights computes the weight gradients that BackwardChunk deferred.
 func (m *Model) BackwardWeights(chunk, slot int, ready func(param int, grad []float32)) error {
 	s := &m.batch.chunks[chunk].slots[slot]
 	s.ready = ready
-	return s.step.RunPhase(weightsPhase, s.draw, s.heard)
+	return s.step.RunPhase(weightsPhase, s.draw, s.onHook)
 }
 
-// PredictChunk is ForwardChunk without training. The network's last chunk returns the outputs, and each row's
-// loss if scored is set.
+// PredictChunk is like ForwardChunk, for inference. The network's last chunk returns the outputs and, if scored is
+// set, the loss of each row.
 func (m *Model) PredictChunk(chunk int, in []float32, scored bool) (out, losses []float32, err error) {
 	c := m.batch.chunks[chunk]
 	pass, wanted := &c.predict[0], []*node{c.out}

@@ -10,22 +10,24 @@ import (
 )
 
 var (
-	errSplit = errors.New("only the layers of package nn can be split, and no gorgonia graph: use Stages or ShardParameters")
-	errRead  = errors.New("G.Read (or a Batch's After) can't be combined with Stages, because no rank computes all values: " +
+	errSplit = errors.New("tensor parallelism (Split) supports only the layers of package nn, not gorgonia graphs: " +
+		"use Stages or ShardParameters")
+	errRead = errors.New("G.Read (or a Batch's After) can't be combined with Stages, because no rank computes all values: " +
 		"remove it, and use the loss that Session.Train returns, or Session.Evaluate")
 )
 
-// origin is a Source with what all of its descriptions share, in any role.
+// origin is a Source together with the tensors that all of its builds share, at any mesh coordinate.
 type origin struct {
 	describe Source
-	params   []worker.Tensor // of the whole model, without memory
-	// states are those of the whole model. The ones that bound names are set by the program, as by gorgonia's Let:
-	// every stage holds them, and always in this memory. The others provide initial values.
+	params   []worker.Tensor // the full model's parameters, unallocated
+	// states are the full model's states. Those named in bound are set by the user's program, for example with
+	// gorgonia's Let. Every stage holds the bound states, always in this memory. The other states only provide
+	// initial values.
 	states []worker.Tensor
 	bound  []string
 }
 
-// origin returns the origin of a whole model that was made from a Source.
+// origin returns the origin of an unpartitioned model that was created from a Source.
 func (m *Model) origin() *origin {
 	o := &origin{describe: m.source, params: copied(m.params), states: m.states, bound: m.optional}
 	for i := range o.params {
@@ -34,8 +36,8 @@ func (m *Model) origin() *origin {
 	return o
 }
 
-// whole describes the whole network for a trace. If params is nil, the parameters get their initial values.
-// Otherwise the given tensors are a stage's, and the parameters of other stages share one block of memory.
+// whole builds the full network for tracing. If params is nil, the parameters get their initial values. Otherwise
+// params and states belong to one pipeline stage, and the other stages' parameters share one scratch buffer.
 func (o *origin) whole(rows int, params, states []worker.Tensor) (*Batch, error) {
 	if params == nil {
 		return o.describe(rows, nil, o.states)
@@ -46,12 +48,12 @@ func (o *origin) whole(rows int, params, states []worker.Tensor) (*Batch, error)
 	}
 	block := make([]float32, largest+len(all))
 	for i, t := range all {
-		all[i].Data = kernels.Of(block[i:][:op.Shape(t.Shape).Size()]) // a trace tells them apart by their addresses
+		all[i].Data = kernels.Of(block[i:][:op.Shape(t.Shape).Size()]) // a trace identifies tensors by their addresses
 	}
 	return o.describe(rows, replaced(all, params), replaced(o.states, states))
 }
 
-// replaced returns a copy of all in which some tensors take the places of those with the same names.
+// replaced returns a copy of all in which each tensor is replaced by the tensor of the same name in some, if any.
 func replaced(all, some []worker.Tensor) []worker.Tensor {
 	named := make(map[string]worker.Tensor, len(some))
 	for _, t := range some {
@@ -66,12 +68,12 @@ func replaced(all, some []worker.Tensor) []worker.Tensor {
 	return all
 }
 
-// boundStates returns the states that the program sets.
+// boundStates returns the states that the user's program sets.
 func (o *origin) boundStates() []worker.Tensor {
 	return slices.DeleteFunc(slices.Clone(o.states), func(t worker.Tensor) bool { return !slices.Contains(o.bound, t.Name) })
 }
 
-// describeSource is describe for the whole model of a Source, which keeps its own backward pass.
+// describeSource implements describe for an unpartitioned Source, which keeps its own backward pass.
 func (n network) describeSource(rows int, params, states []worker.Tensor) (*Batch, error) {
 	if params == nil {
 		states = n.source.states
@@ -87,7 +89,7 @@ func (n network) describeSource(rows int, params, states []worker.Tensor) (*Batc
 		})
 	}
 	if n.recompute {
-		err = recomputing(b)
+		err = addRecomputation(b)
 	}
 	return b, err
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// beginnings are the first segments of all runs of layers. They are chosen in the whole network, for two rows,
-// so that all ranks choose alike. There are none without stages.
-func (n network) beginnings() ([]segment, error) {
+// chunkStarts returns the first segment of every pipeline chunk, or nil without pipeline parallelism. It partitions
+// the full network at a batch size of 2, so that all ranks get the same result.
+func (n network) chunkStarts() ([]segment, error) {
 	if n.role.Stages < 2 {
 		return nil, nil
 	}
@@ -28,7 +28,7 @@ func (n network) beginnings() ([]segment, error) {
 		if chunks > 1 {
 			asked += fmt.Sprintf(" of %d chunks each", chunks)
 		}
-		limit := fmt.Sprintf("a network that falls into %d runs of layers with one value between them", most)
+		limit := fmt.Sprintf("a network that has only %d groups of layers connected by a single value", most)
 		if t.traced != nil {
 			limit = fmt.Sprintf("this graph: each needs an operator that reads weights, and the graph has %d", most)
 		}
@@ -41,14 +41,15 @@ func (n network) beginnings() ([]segment, error) {
 	return first, nil
 }
 
-// runs joins the segments of a description to runs that begin as the given ones do.
+// runs merges the outline's segments into contiguous runs that start at the segments in first.
 func (o outline) runs(first []segment) ([]segment, error) {
 	runs, to := make([]segment, len(first)), len(o.segments)
 	for i, like := range slices.Backward(first) {
 		from := 0
 		if i > 0 {
 			if from = o.find(like); from < 1 || from >= to {
-				return nil, fmt.Errorf("no stage can begin at %s with this Split and these rows: choose another number of Stages", like.first)
+				return nil, fmt.Errorf("no stage can begin at %s with this Split and batch size: choose another number of Stages",
+					like.first)
 			}
 		}
 		runs[i].in = o.segments[from].in
@@ -60,8 +61,9 @@ func (o outline) runs(first []segment) ([]segment, error) {
 	return runs, nil
 }
 
-// stage is the Batch of the tape's role, of which the tape has the whole description. Only this stage's
-// tensors get memory, which is that of params and states. Held says which they are.
+// stage returns the Batch of this rank's pipeline stage, given a tape with the whole network. Only this stage's
+// tensors get memory, which they take from params and states. The function held reports whether a tensor belongs to
+// the stage.
 func (t *tape) stage(built nn.Built, first []segment, params, states []worker.Tensor) (b *Batch, held func(*node) bool, err error) {
 	o := t.outline(built)
 	runs, err := o.runs(first)
@@ -99,32 +101,33 @@ func (t *tape) stage(built nn.Built, first []segment, params, states []worker.Te
 		}
 		b.chunks = append(b.chunks, c)
 	}
-	for _, c := range slices.Backward(b.chunks) { // a gradient is final in the first chunk that has it
+	for _, c := range slices.Backward(b.chunks) { // a shared parameter's gradient is complete only in the first chunk that uses it
 		b.Order = slices.DeleteFunc(b.Order, func(p int) bool { return slices.Contains(c.Params, p) })
 		b.Order = append(b.Order, c.Params...)
 	}
 	return b, held, nil
 }
 
-// held says which weights this stage has: those that its runs read. The first stage has what nobody reads, and
-// all stages have the states that the program sets.
+// held returns a function that reports whether this stage holds a weight. A stage holds the weights that its runs
+// read. The first stage also holds unused weights, and all stages hold the states that the user's program sets.
 func (t *tape) held(runs []segment) func(*node) bool {
-	mine := map[*node]bool{}
+	readHere := map[*node]bool{}
 	for i, run := range runs {
 		reads, _ := t.readers(run.ops)
 		for _, operands := range reads {
 			for _, x := range operands {
-				mine[x] = mine[x] || i%t.role.Stages == t.role.Stage
+				readHere[x] = readHere[x] || i%t.role.Stages == t.role.Stage
 			}
 		}
 	}
 	return func(n *node) bool {
-		own, read := mine[n]
+		own, read := readHere[n]
 		return own || n.bound || !read && t.role.Stage == 0
 	}
 }
 
-// narrow forgets the leaves that are not held, and gives the others their memory if that is known.
+// narrow removes the leaves that this stage does not hold. If known is set, the remaining leaves reuse the memory
+// of given.
 func (l *leaves) narrow(held func(*node) bool, given []worker.Tensor, known bool) error {
 	all := l.nodes
 	l.given, l.nodes = given, nil
@@ -139,10 +142,11 @@ func (l *leaves) narrow(held func(*node) bool, given []worker.Tensor, known bool
 	return nil
 }
 
-// partial is a pass through the whole network, where the model is a stage of it.
+// partial is the Pass of a model that is only one pipeline stage. It cannot run on its own, so it returns errors.
 type partial struct{}
 
-var errPartial = errors.New("the model is one stage of a network, and computes nothing alone: use Session.Train and Session.Evaluate on all ranks")
+var errPartial = errors.New("the model is one pipeline stage and cannot run on its own: " +
+	"use Session.Train and Session.Evaluate on all ranks")
 
 func (partial) Run(op.Draw, func(int, []float32)) error { return errPartial }
 func (partial) Read(int) ([]float32, error)             { return nil, errPartial }
@@ -150,7 +154,7 @@ func (partial) Finite() bool                            { return false }
 func (partial) Bind([][]float32)                        {}
 func (partial) Close() error                            { return nil }
 
-// bare is a Batch of the tape's tensors, without passes.
+// bare returns a Batch with the tape's tensors and no passes.
 func (t *tape) bare() *Batch {
 	if t.traced != nil {
 		b := *t.traced

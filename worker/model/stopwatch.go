@@ -11,36 +11,38 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// Bounds on what is timed.
+// Limits on operator timing.
 const (
-	timingBudget = 4 * time.Second
-	longestTimed = 40 * time.Millisecond // one run of an operator
-	mostTimed    = 8 << 20               // numbers of an operand or a result
-	mostStretch  = 32                    // times the operations that were timed, for which their pace stands
-	mostBusy     = 8                     // cores
+	timingBudget     = 4 * time.Second
+	longestTimed     = 40 * time.Millisecond // for one run of an operator
+	maxTimedSize     = 8 << 20               // elements in an operand or a result
+	maxExtrapolation = 32                    // largest factor in operation count to which a timing is extrapolated
+	maxBusyCores     = 8                     // cores
 )
 
-// usualPace is the nanoseconds of an operation where nothing is timed.
-const usualPace = 1.0 / 50
+// defaultNsPerOp is the assumed time per operation, in nanoseconds, when nothing is measured.
+const defaultNsPerOp = 1.0 / 50
 
-// stopwatch times operators on noise, on several cores at once, as ranks would run them. One that is too
-// large is taken to be as fast for an operation as the largest of its kind, or else as a product.
+// A stopwatch times operators on random data, on several cores concurrently, as ranks would run them. If an
+// operator is too large to time, its time per operation is taken from the largest timed operator of the same type,
+// or else from a matrix multiplication.
 type stopwatch struct {
-	benches      []*bench // one a core; none where all is estimated
+	benches      []*bench // one per core; nil if all times are estimated
 	noise, zeros []float32
 	until        time.Time
 	known        map[string]float64 // nanoseconds, by operator and shapes
-	largest      map[string]timing  // by the operator's type
-	product      float64            // pace
+	largest      map[string]timing  // the largest timed operator of each type
+	product      float64            // nanoseconds per operation of a matrix multiplication
 }
 
-// timing is how long an operator of so many operations took.
+// timing is the operation count and measured time of an operator.
 type timing struct {
 	operations int64
 	ns         float64
 }
 
-// bench is the memory of one core. Each run takes the next stretch of it, because a step finds little in the cache.
+// bench is the memory that one core uses for timing. Each run uses the next region of it, because a real step finds
+// little of its data in the cache.
 type bench struct {
 	results       []float32
 	read, written int
@@ -48,16 +50,16 @@ type bench struct {
 }
 
 func newStopwatch(busy int, on program.CPU) *stopwatch {
-	w := &stopwatch{known: map[string]float64{}, largest: map[string]timing{}, product: usualPace}
+	w := &stopwatch{known: map[string]float64{}, largest: map[string]timing{}, product: defaultNsPerOp}
 	if busy == 0 {
 		return w
 	}
-	w.noise, w.zeros = make([]float32, mostTimed), make([]float32, mostTimed)
+	w.noise, w.zeros = make([]float32, maxTimedSize), make([]float32, maxTimedSize)
 	random := rand.New(rand.NewPCG(1, 1))
 	for i := range w.noise {
 		w.noise[i] = random.Float32() - 0.5
 	}
-	for range min(busy, mostBusy) {
+	for range min(busy, maxBusyCores) {
 		b := &bench{results: slices.Clone(w.noise)}
 		b.work.Product.BFloat16 = on.BFloat16
 		w.benches = append(w.benches, b)
@@ -70,10 +72,11 @@ func newStopwatch(busy int, on program.CPU) *stopwatch {
 	return w
 }
 
-// allow begins one of so many equal shares of the budget.
+// allow sets the timing deadline to 1/shares of the budget from now.
 func (w *stopwatch) allow(shares int) { w.until = time.Now().Add(timingBudget / time.Duration(shares)) }
 
-// time is the nanoseconds of a node of so many operations. given says which operands may be indices.
+// time returns the run time in nanoseconds of a node with the given operation count. The function given reports
+// whether an operand may hold indices.
 func (w *stopwatch) time(n *node, operations int64, given func(*node) bool) float64 {
 	switch n.op.(type) {
 	case op.Alias, op.Leave:
@@ -87,7 +90,7 @@ func (w *stopwatch) time(n *node, operations int64, given func(*node) bool) floa
 		return ns
 	}
 	ns, largest := float64(operations)*w.product, w.largest[kind]
-	if largest.operations > operations/mostStretch {
+	if largest.operations > operations/maxExtrapolation {
 		ns = float64(operations) * largest.ns / float64(largest.operations)
 	}
 	if time.Duration(min(ns, float64(operations)*w.product)) <= longestTimed && time.Now().Before(w.until) {
@@ -102,7 +105,8 @@ func (w *stopwatch) time(n *node, operations int64, given func(*node) bool) floa
 	return ns
 }
 
-// measure is the median of some runs on all benches. It reports false where an operator can't be run here.
+// measure returns the median time of several runs on all benches. It reports false if the operator cannot be run
+// here.
 func (w *stopwatch) measure(n *node, given func(*node) bool) (ns float64, ok bool) {
 	saved := 0
 	if saver, is := n.op.(op.Saver); is {
@@ -110,7 +114,7 @@ func (w *stopwatch) measure(n *node, given func(*node) bool) (ns float64, ok boo
 	} else if n.saver != none {
 		saved = n.in[n.saver].op.(op.Saver).Saved(shapesOf(n.in[n.saver].in))
 	}
-	if saved > mostTimed || slices.ContainsFunc(append(slices.Clip(n.in), n), func(x *node) bool { return x.shape.Size() > mostTimed }) {
+	if saved > maxTimedSize || slices.ContainsFunc(append(slices.Clip(n.in), n), func(x *node) bool { return x.shape.Size() > maxTimedSize }) {
 		return 0, false
 	}
 	times := make([][]time.Duration, len(w.benches))
@@ -126,8 +130,8 @@ func (w *stopwatch) measure(n *node, given func(*node) bool) (ns float64, ok boo
 	return float64(sorted[(len(sorted)-1)/2]), true
 }
 
-// runs times an operator three times, and a short one more often. It returns nothing where the operator
-// panics, as one may that can't take noise.
+// runs times an operator three times, or more often if it is fast. It returns nil if the operator panics, which can
+// happen with random input.
 func (w *stopwatch) runs(b *bench, n *node, saved int, given func(*node) bool) (times []time.Duration) {
 	defer func() {
 		if recover() != nil {
@@ -154,7 +158,7 @@ func (w *stopwatch) runs(b *bench, n *node, saved int, given func(*node) bool) (
 	return times
 }
 
-// next is the stretch of memory after at, or its beginning where too little is left.
+// next returns the region of memory at offset *at, and advances *at. It wraps around if too little memory is left.
 func next(memory []float32, at *int, s op.Shape) op.View {
 	if *at+s.Size() > len(memory) {
 		*at = 0

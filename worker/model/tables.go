@@ -15,27 +15,29 @@ import (
 
 var _ worker.Tabled = (*Model)(nil)
 
-// lookUps are the divided tables of a network. The passes never see a table: the rows that a batch looks up
-// are a leaf that the session fills, and that is differentiated like a parameter behind the last.
+// lookUps holds the row-sharded embedding tables of a network. The passes never access a table. Instead, the rows
+// that a batch looks up form a leaf that the session fills. These leaves are differentiated like parameters, with
+// indices after the last real parameter.
 type lookUps struct {
 	tables    []worker.Table
-	ids, rows []*node // of each table
-	params    int     // that come before the leaves
+	ids, rows []*node // indexed by table
+	params    int     // number of real parameters
 
-	numbering *autodiff.Schedule[*node] // computes the ids
-	pass      Pass                      // its program, from the first use
+	numbering *autodiff.Schedule[*node] // computes the IDs
+	pass      Pass                      // the compiled schedule; nil until first use
 	numbers   [][]float32
-	memory    [][]float32 // of rows
-	supplied  bool        // for the next pass
+	memory    [][]float32 // the buffers of the rows leaves
+	supplied  bool        // Supply was called for the next pass
 
 	ofTable, ofParam, route func(i int, grad []float32)
 }
 
-// Divided is the rows that ids look up in a table that the ranks divide.
+// Divided declares a row-sharded table and returns the leaf that holds the rows selected by ids.
 func (t *tape) Divided(name string, table nn.Shape, initial iter.Seq[[]float32], ids nn.Value) (any, error) {
 	for _, n := range autodiff.Postorder(t, ids.Of.(*node)) {
 		if _, random := n.op.(op.Random); random || slices.Contains(t.trained(), n) || slices.Contains(t.states.nodes, n) {
-			return nil, fmt.Errorf("a Divided table is looked up before the step, so its numbers must follow from the input alone, and these depend on %s: take a Sparse one", n.place())
+			return nil, fmt.Errorf("a Divided table is looked up before the step, so its IDs must depend only on "+
+				"the input, but they depend on %s: use a Sparse table", n.place())
 		}
 	}
 	shape := append(slices.Clone(ids.Shape), table[1])
@@ -45,10 +47,10 @@ func (t *tape) Divided(name string, table nn.Shape, initial iter.Seq[[]float32],
 	return rows, nil
 }
 
-// trained are the leaves that get gradients.
+// trained returns the leaves that get gradients.
 func (t *tape) trained() []*node { return slices.Concat(t.params.nodes, t.lookUps.rows) }
 
-// lookUp gives a batch the divided tables, if there are any.
+// lookUp attaches the row-sharded tables, if any, to a batch.
 func (t *tape) lookUp(b *Batch, inputs ...nn.Value) error {
 	l := &t.lookUps
 	if len(l.tables) == 0 {
@@ -74,20 +76,22 @@ func (t *tape) lookUp(b *Batch, inputs ...nn.Value) error {
 	return l.numbering.WantAll(l.ids...)
 }
 
-// use takes the rows that were supplied for a pass, and returns what hears of that pass's gradients.
-// Nil lookUps have no tables.
+// use consumes the rows that were supplied for a pass. It returns a callback that routes each gradient to ready or
+// to its table. If l is nil, use returns ready unchanged.
 func (l *lookUps) use(ready func(param int, grad []float32)) (func(int, []float32), error) {
 	if l == nil {
 		return ready, nil
 	}
 	if !l.supplied {
-		return nil, worker.BadInput(fmt.Errorf("the rows of %s are divided among the ranks, so the model can't run alone: call Session.Evaluate, or export it", l.tables[0].Name))
+		return nil, worker.BadInput(fmt.Errorf("the rows of %s are sharded across the ranks, so the model "+
+			"cannot run on its own: call Session.Evaluate, or export it", l.tables[0].Name))
 	}
 	l.supplied, l.ofParam = false, ready
 	return l.route, nil
 }
 
-// DividedTables are the tables of the network's embeddings that are Divided. They are not among Params.
+// DividedTables returns the network's row-sharded embedding tables (nn.Embedding.Divided). They are not included in
+// Params. It implements worker.HasEmbeddingTables.
 func (m *Model) DividedTables() []worker.Table {
 	if m.lookUps == nil {
 		return nil
@@ -95,16 +99,17 @@ func (m *Model) DividedTables() []worker.Table {
 	return slices.Clone(m.lookUps.tables)
 }
 
-// Numbers are the rows of each divided table that the inputs look up, until the next call of the model.
+// Numbers returns, for each row-sharded table, the IDs that the current inputs look up. They are valid until the
+// next call on the model.
 func (m *Model) Numbers() ([][]float32, error) {
 	l := m.batch.lookUps
 	if l == nil {
-		return nil, errors.New("the model has no divided table, or was not compiled")
+		return nil, errors.New("the model has no row-sharded embedding table, or was not compiled")
 	}
 	if l.pass == nil {
 		pass, err := plan(l.numbering, program.CPU{})
 		if err != nil {
-			return nil, fmt.Errorf("compiling the numbers of rows: %w", err)
+			return nil, fmt.Errorf("compiling the embedding IDs: %w", err)
 		}
 		l.pass = pass
 	}
@@ -115,7 +120,8 @@ func (m *Model) Numbers() ([][]float32, error) {
 	return l.numbers, err
 }
 
-// Supply is where the next pass takes those rows from. If that is Backward, it calls ready with their gradients.
+// Supply returns, for each row-sharded table, the buffer from which the next pass reads the looked-up rows. The
+// caller must fill it. If the next pass is Backward, it calls ready with the gradients of those rows.
 func (m *Model) Supply(ready func(table int, grad []float32)) [][]float32 {
 	l := m.batch.lookUps
 	l.supplied, l.ofTable = true, ready

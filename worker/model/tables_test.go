@@ -245,8 +245,8 @@ func TestDividedTablesRefuse(t *testing.T) {
 		}
 	}
 	for want, layer := range map[string]nn.Layer{
-		"at most 16777216 rows": nn.Embedding{Vocabulary: 1<<24 + 1, Width: 1, Divided: true},
-		"from the input alone":  nn.Sequential{nn.Linear{Out: 1}, nn.Embedding{Vocabulary: 2, Width: 1, Divided: true}},
+		"at most 16777216 rows":    nn.Embedding{Vocabulary: 1<<24 + 1, Width: 1, Divided: true},
+		"depend only on the input": nn.Sequential{nn.Linear{Out: 1}, nn.Embedding{Vocabulary: 2, Width: 1, Divided: true}},
 	} {
 		if _, err := model.Of(nn.Net{Input: nn.Shape{1}, Layer: layer, Loss: nn.CrossEntropy{}}); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("got %v, want %q", err, want)

@@ -8,50 +8,50 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// none says that an operator needs nothing that another has saved.
+// none is the value of node.saver for an operator that reads no other operator's saved data.
 const none = -1
 
-// node is a tensor of a network: in memory from the beginning, or an operator's result.
+// A node is a tensor of a network: either a leaf or the result of an operator.
 type node struct {
 	id    int
 	name  string
 	shape op.Shape
 	data  []float32
 
-	initial func(to []float32) // of a parameter or a state that has no memory yet
-	bound   bool               // a state that the program sets, and whose memory therefore never moves
-	values  func() []float32   // of a stored tensor
+	initial func(to []float32) // initializer of a parameter or state that is not yet allocated
+	bound   bool               // a state that the user's program sets, so its memory never moves
+	values  func() []float32   // loads a stored (frozen pretrained) tensor
 
 	op    op.Op
 	in    []*node
-	saver int // the operand that is the result of the operator whose Saved this one reads, or none
-	block int // that the backward pass computes again, or 0
+	saver int // index of the operand whose operator's Saved data this node reads, or none
+	block int // the checkpointed block that contains the node, or 0
 }
 
-// call is an operator and its operands. What is applied twice is computed once.
+// call identifies an operator and its operands. It is the key for common subexpression elimination.
 type call struct {
 	op    op.Op
 	in    string
 	saver int
 }
 
-// tape is the nn.Backend that writes a network down, and the graph that is differentiated.
+// tape is the nn.Backend that records a network. It is also the graph that autodiff differentiates.
 type tape struct {
 	params, states leaves
 	stored         leaves
 	lookUps        lookUps
-	known          bool // parameters have values
+	known          bool // the parameters are already allocated
 	frozen         func(name string) bool
 	role           worker.Role
 	mask           *node
-	weights        *node // of the rows' losses: the mask, or Targets.Weights
+	weights        *node // weights of the rows' losses: the mask, or Targets.Weights
 	inputs         []*node
-	traced         *Batch // without passes, if the tape was read from that batch's programs
+	traced         *Batch // the Batch that the tape was traced from, without its passes; or nil
 	nodes          int
 	learn          []Learning
-	seen           []*node   // what each of learn sees
-	learnt         [][]*node // and its states
-	block          int       // that is being described, or 0
+	seen           []*node   // the batch statistics of each entry of learn
+	learnt         [][]*node // the states of each entry of learn
+	block          int       // the checkpointed block that is being recorded, or 0
 	applied        map[call]*node
 }
 
@@ -61,7 +61,7 @@ func (t *tape) node(n node) *node {
 	return &n
 }
 
-// Tensor is memory of the network.
+// Tensor records a leaf tensor.
 func (t *tape) Tensor(k nn.Kind, name string, s nn.Shape, initial func(to []float32)) (any, error) {
 	n := t.node(node{name: name, shape: s})
 	if k == nn.Param && t.frozen(name) {
@@ -82,23 +82,24 @@ func (t *tape) Tensor(k nn.Kind, name string, s nn.Shape, initial func(to []floa
 	return n, nil
 }
 
-// Stored is a frozen tensor of the network's Base. It is neither parameter nor state: every rank has
-// it from the same file. Its values are loaded later, because a sketch needs none and a stage only its own.
+// Stored records a frozen tensor of the network's Base. It is neither a parameter nor a state, because every rank
+// reads it from the same file. Its values are loaded later, because a sketch needs none and a pipeline stage needs
+// only its own.
 func (t *tape) Stored(name string, s nn.Shape, values func() []float32) (any, error) {
 	n := t.node(node{name: name, shape: s, values: values})
 	t.stored.nodes = append(t.stored.nodes, n)
 	return n, nil
 }
 
-// Frozen says whether a tensor stays as it is.
+// Frozen reports whether the named tensor is frozen.
 func (t *tape) Frozen(name string) bool { return t.frozen(name) }
 
-// Op is an operator's result.
+// Op records an operator and returns its result.
 func (t *tape) Op(o op.Op, _ nn.Shape, operands []nn.Value) (any, error) {
 	return t.apply(o, none, nodesOf(operands))
 }
 
-// Learn notes what states follow.
+// Learn records a state update, unless one of the states is frozen.
 func (t *tape) Learn(seen nn.Value, states []nn.Value, u nn.Update) error {
 	l := Learning{Size: seen.Shape.Size(), Update: u}
 	for _, n := range nodesOf(states) {
@@ -146,10 +147,10 @@ func shapesOf(nodes []*node) []op.Shape {
 	return shapes
 }
 
-// Operands are what n is computed from.
+// Operands returns the inputs of n.
 func (t *tape) Operands(n *node) []*node { return n.in }
 
-// Differentiable says which operands have a gradient.
+// Differentiable reports which operands of n have a gradient.
 func (t *tape) Differentiable(n *node) []bool {
 	of := n.op.Backward(shapesOf(n.in)).Of
 	has := make([]bool, len(of))
@@ -159,8 +160,8 @@ func (t *tape) Differentiable(n *node) []bool {
 	return has
 }
 
-// Differentiate applies the steps of an operator's Backward, of which a program runs those that
-// it needs.
+// Differentiate records all steps of the operator's Backward and returns the operands' gradients. A program runs
+// only the steps that it needs.
 func (t *tape) Differentiate(n, grad *node) ([]*node, error) {
 	backward := n.op.Backward(shapesOf(n.in))
 	steps := make([]*node, len(backward.Steps))
@@ -200,7 +201,7 @@ func (t *tape) Differentiate(n, grad *node) ([]*node, error) {
 	return grads, nil
 }
 
-// Add adds up gradients.
+// Add returns the sum of gradient terms.
 func (t *tape) Add(terms []*node) (sum *node, err error) {
 	sum = terms[0]
 	for _, n := range terms[1:] {
@@ -211,16 +212,16 @@ func (t *tape) Add(terms []*node) (sum *node, err error) {
 	return sum, nil
 }
 
-// Sparse reports whether a gradient stands for a table's.
+// Sparse reports whether grad is the sparse gradient of an embedding table.
 func (t *tape) Sparse(grad *node) bool {
 	_, ok := grad.op.(op.Sparse)
 	return ok
 }
 
-// Check finds nothing: all leaves have memory.
+// Check always returns nil, because all leaves have memory.
 func (t *tape) Check(*node) error { return nil }
 
-// Place names a node for an error.
+// Place describes a node for an error message.
 func (t *tape) Place(n *node) string { return n.place() }
 
 func (n *node) place() string {

@@ -5,21 +5,21 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// Targets describes a loss that is the mean over a row's class numbers, of which negative ones are ignored.
-// Such a row is weighted by the fraction of its targets that count. The weighted sum of the rows' losses,
-// divided by the sum of the weights, is then the mean over all targets that count. If all do, each weight is
-// exactly 1.
+// Targets describes a loss that is a mean over the class labels of a row, and that ignores negative labels, like
+// ignore_index in PyTorch. Each row is weighted by the fraction of its labels that are not ignored. The weighted
+// sum of the rows' losses, divided by the sum of the weights, is then the mean over all such labels. If no label is
+// ignored, each weight is exactly 1.
 type Targets struct {
-	Input int // the position of the class numbers in Batch.Inputs
-	// Weights takes the place of Batch.Mask as the gradient of the rows' losses. The model fills it before each
-	// training pass. The mask stays as it is, because a batch norm also sees the rows that have no target.
+	Input int // index of the class labels in Batch.Inputs
+	// Weights replaces Batch.Mask as the gradient of the rows' losses. The model fills it before each training
+	// pass. The mask is left unchanged, because batch norms must still include rows whose labels are all ignored.
 	Weights []float32
 }
 
-// IgnorableTargets returns the position of the input whose negative values the loss ignores, if the loss is
-// a mean over the others. Sessions use it to count the targets of the global batch.
+// IgnorableTargets returns the index of the input that holds the labels, if the loss ignores negative labels and
+// averages over the rest. Sessions use it to count the labels in the global batch.
 func (m *Model) IgnorableTargets() (input int, ok bool) {
-	if t := m.shown().batch.Targets; t != nil {
+	if t := m.activeOrSelf().batch.Targets; t != nil {
 		return t.Input, true
 	}
 	return 0, false
@@ -48,8 +48,8 @@ func (b *batch) weights() []float32 {
 	return b.Mask
 }
 
-// meanOver reports whether n is a cross-entropy with the class numbers in target, or a weighted sum of several,
-// as with an auxiliary head. Any other loss may have terms that count for a row without targets too.
+// meanOver reports whether n is a cross-entropy over the class labels in target, or a weighted sum of such losses,
+// as with an auxiliary head. Any other loss may have terms that also apply to rows without labels.
 func (n *node) meanOver(target *node) bool {
 	switch n.op.(type) {
 	case op.CrossEntropyIndex, op.CrossEntropyPart:

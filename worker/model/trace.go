@@ -12,15 +12,15 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// trace reads the compiled programs of a Batch back onto a tape. Stages, Recompute and gorun plan work on a tape,
-// so they need not know what described the network.
+// A trace converts the compiled programs of a Batch back into a tape. Pipeline stages, Recompute and gorun plan
+// operate on a tape, so they work with any front end.
 type trace struct {
 	*tape
 	train, predict *Planned           // compiled, without memory for activations
-	leaves         map[*float32]*node // by their memory
-	constants      map[string]*node   // by shape and contents
-	entries        []entry            // in the order of the programs
-	listed         map[*node]bool     // in entries
+	leaves         map[*float32]*node // keyed by memory address
+	constants      map[string]*node   // keyed by shape and contents
+	entries        []entry            // in program order
+	listed         map[*node]bool     // the nodes that are in entries
 }
 
 // newTrace compiles a batch's passes, and puts its inputs, parameters and states on a tape.
@@ -51,7 +51,8 @@ func newTrace(b *Batch) (*trace, error) {
 	return r, nil
 }
 
-// leaf returns the node of some memory, named by the first call. A program may have more rows than its Batch shows.
+// leaf returns the node for a buffer, and creates it with the given name on the first call. The node takes the
+// largest shape seen, because a program may have more rows than its Batch exposes.
 func (r *trace) leaf(name string, s op.Shape, data []float32) *node {
 	n := r.leaves[&data[0]]
 	if n == nil {
@@ -72,8 +73,8 @@ func (r *trace) leavesOf(tensors []worker.Tensor) []*node {
 	return nodes
 }
 
-// read adds a program's instructions to the tape, and returns the nodes of its wanted values.
-// What an earlier program has computed already is not added again.
+// read adds a program's instructions to the tape, and returns the nodes of its wanted values. Values that an
+// earlier program already computed are reused.
 func (r *trace) read(x *Planned) (wanted []*node, err error) {
 	p := x.Program
 	results := map[program.Value]*node{}
@@ -90,7 +91,7 @@ func (r *trace) read(x *Planned) (wanted []*node, err error) {
 		}
 		return r.add(op.Reshape{To: op.DimsOf(p.Tensors[v].Shape...)}, none, n)
 	}
-	savers := map[program.Span]program.Value{} // the latest result that has saved something there
+	savers := map[program.Span]program.Value{} // the latest result whose operator saved data in each span
 	for _, c := range p.Code {
 		in, saver := make([]*node, len(c.In)), none
 		for i, v := range c.In {
@@ -147,8 +148,9 @@ func (r *trace) list(n *node) {
 	}
 }
 
-// retrace is network.record for a Source. The tape has the forward pass, to be differentiated operator by operator.
-// Its parameters and states get their memory later, and know their initial values only if params is nil.
+// retrace implements network.record for a Source. The returned tape holds only the forward pass, which is later
+// differentiated operator by operator. Its parameters and states are unallocated, and have initializers only if
+// params is nil.
 func retrace(source *origin, rows int, params, states []worker.Tensor) (*tape, nn.Built, error) {
 	b, err := source.whole(rows, params, states)
 	if err != nil {
@@ -180,7 +182,7 @@ func retrace(source *origin, rows int, params, states []worker.Tensor) (*tape, n
 	losses, outputs := r.computed(trained[b.Losses]), r.computed(predicted[b.Outputs])
 	for _, n := range r.live([]*node{losses}) {
 		if n.op == (op.Pairwise{F: "+"}) && n.in[0].shape.Equal(n.in[1].shape) {
-			n.op = op.Add{} // its gradient does not keep the operands alive
+			n.op = op.Add{} // the gradient of Add does not keep the operands alive
 		}
 	}
 	for _, n := range slices.Concat(r.params.nodes, r.states.nodes) {
@@ -191,7 +193,7 @@ func retrace(source *origin, rows int, params, states []worker.Tensor) (*tape, n
 			n.data = nil
 		}
 	}
-	clear(r.applied) // forgets the source's own backward pass
+	clear(r.applied) // discard the source's own backward pass
 	built := nn.Built{Output: nn.Value{Shape: outputs.shape, Of: outputs}, Loss: nn.Value{Shape: losses.shape, Of: losses}}
 	return r.tape, built, nil
 }
@@ -207,11 +209,11 @@ func (t *tape) computed(n *node) *node {
 // copying returns a function that fills a tensor with data.
 func copying(data []float32) func(to []float32) { return func(to []float32) { copy(to, data) } }
 
-// opaque is an operator that runs foreign code. It may have state, and its Backward does not give its gradient.
+// opaque is an operator that runs external code. It may have state, and its Backward does not return its gradient.
 type opaque interface{ Opaque() }
 
-// checkGradients refuses a program whose forward pass does not tell its gradients: one with an opaque operator,
-// or with an op.Alias other than Reshape, which has no instruction.
+// checkGradients returns an error if the gradients cannot be derived from a program's forward pass. That is the
+// case with an opaque operator, or with an op.Alias other than Reshape, because an alias has no instruction.
 func checkGradients(p *program.Program) error {
 	for _, c := range p.Code {
 		if _, is := c.Op.(opaque); is {
@@ -227,7 +229,7 @@ func checkGradients(p *program.Program) error {
 	return nil
 }
 
-// dryRun is a device that takes no memory for a program, and cannot run it.
+// dryRun is a device that loads a program without allocating memory, and cannot run it.
 type dryRun struct{}
 
 func (dryRun) Load(*program.Program) (program.Step, error) { return dryRun{}, nil }

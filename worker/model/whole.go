@@ -7,20 +7,22 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Outline is the names and shapes of Params and then Buffers in the whole model. They may have no memory.
+// Outline returns the names and shapes of the full model's Params, followed by its Buffers. The tensors may be
+// unallocated.
 func (m *Model) Outline() ([]worker.Tensor, error) { return m.outlines() }
 
-// WholeBy says where the whole weights of a divided model come from. While it has them, Compile, Rows, Inputs,
-// Mask, Forward, Score and Backward are those of the whole model. Params and Buffers stay this rank's.
+// WholeBy sets the function that provides the full weights of a partitioned model. While that function returns
+// weights, Compile, Rows, Inputs, Mask, Forward, Score and Backward operate on the full model. Params and Buffers
+// still return this rank's tensors.
 func (m *Model) WholeBy(whole func() ([]worker.Tensor, error)) {
 	if m.gathered != nil {
-		_ = m.gathered.batch.close() // on the processor, where that only frees memory
+		_ = m.gathered.batch.close() // on the CPU, close only frees memory
 	}
 	m.wholeBy, m.gathered = whole, nil
 }
 
-// whole is the model that the program's calls are for, compiled for so many rows or, with 0, as it was
-// or as this part is. It is nil where they are for m itself.
+// whole returns the gathered full model, or nil if the user's calls should go to m itself. The full model is
+// compiled for the given batch size. If rows is 0, it keeps its batch size, or initially takes that of m.
 func (m *Model) whole(rows int) (*Model, error) {
 	if m.wholeBy == nil {
 		return nil, nil
@@ -45,25 +47,26 @@ func (m *Model) whole(rows int) (*Model, error) {
 	return m.gathered, nil
 }
 
-// meant is the model that a pass is of: the whole, or m.
-func (m *Model) meant() (*Model, error) {
+// active returns the model that runs a pass: the gathered full model if there is one, or else m.
+func (m *Model) active() (*Model, error) {
 	w, err := m.whole(0)
 	return cmp.Or(w, m), err
 }
 
-// shown is meant for methods that can't fail. Where the whole is refused it is m, and Forward says why.
-func (m *Model) shown() *Model {
+// activeOrSelf is like active, for methods that cannot return an error. If the full model is unavailable, it
+// returns m, and Forward reports the error.
+func (m *Model) activeOrSelf() *Model {
 	if m.batch.rows == 0 && m.gathered == nil {
 		return m
 	}
-	w, _ := m.meant()
+	w, _ := m.active()
 	return w
 }
 
-// assemble makes the whole model, in the memory of its tensors.
+// assemble builds the full model on the memory of the given tensors.
 func (m *Model) assemble(tensors []worker.Tensor) (*Model, error) {
 	w := &Model{device: m.host, host: m.host}
-	if err := w.become(m.described().whole()); err != nil {
+	if err := w.setNetwork(m.described().whole()); err != nil {
 		return nil, err
 	}
 	params := len(w.params)

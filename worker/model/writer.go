@@ -10,12 +10,12 @@ import (
 // entry is a step of a schedule.
 type entry = autodiff.Entry[*node]
 
-// writer makes a program of entries. After its first error it writes nothing.
+// A writer builds a program from schedule entries. After the first error it ignores further entries.
 type writer struct {
 	program.Builder
 	values map[*node]program.Value
-	memory map[program.Value][]float32 // of the leaves
-	lend   bool                        // gradients are only read while they are announced
+	memory map[program.Value][]float32 // the buffers of the leaves
+	lend   bool                        // gradients need to be valid only during their hooks
 	err    error
 }
 
@@ -58,7 +58,7 @@ func (w *writer) apply(n *node) {
 	}
 }
 
-// plan makes a program of a schedule.
+// plan compiles a schedule and loads it on a device.
 func plan(s *autodiff.Schedule[*node], on program.Device) (*Planned, error) {
 	w := newWriter()
 	w.write(s.Entries)

@@ -9,16 +9,17 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// Borrow has Backward, Forward and Score hand their pass to run from now on, which brings the parameters.
-func (m *Model) Borrow(run func(pass worker.Loan) error) { m.lender = run }
+// Borrow enables parameter sharding (FSDP). After the call, Backward, Forward and Score delegate their pass to run,
+// which gathers the parameters as the pass needs them.
+func (m *Model) Borrow(run func(pass worker.Loan) error) { m.runSharded = run }
 
-// run runs a pass between the batch's Before and After.
+// run runs a pass, and calls the batch's Before and After hooks around it.
 func (m *Model) run(p Pass, d op.Draw, ready func(param int, grad []float32)) error {
 	b := m.batch
 	if err := b.before(d.Train); err != nil {
 		return err
 	}
-	err := m.lend(p, d, ready)
+	err := m.execute(p, d, ready)
 	if err == nil && b.After != nil {
 		err = b.After(p)
 	}
@@ -36,13 +37,13 @@ func (b *batch) before(training bool) error {
 	return b.Before(training)
 }
 
-// lend runs a pass, or has the lender do so.
-func (m *Model) lend(p Pass, d op.Draw, ready func(param int, grad []float32)) error {
+// execute runs a pass, through the FSDP runner if Borrow has set one.
+func (m *Model) execute(p Pass, d op.Draw, ready func(param int, grad []float32)) error {
 	ready, err := m.batch.lookUps.use(ready)
 	if err != nil {
 		return err
 	}
-	if m.lender == nil {
+	if m.runSharded == nil {
 		return p.Run(d, ready)
 	}
 	x, ok := p.(*Planned)
@@ -50,34 +51,36 @@ func (m *Model) lend(p Pass, d op.Draw, ready func(param int, grad []float32)) e
 		_, ok = x.step.(program.Watched)
 	}
 	if !ok {
-		return worker.BadInput(errors.New("worker.State: ShardParameters can't be combined with a network that does not run as a program on the processor: leave it out"))
+		return worker.BadInput(errors.New("worker.State: ShardParameters requires a network that runs as a " +
+			"compiled program on the CPU: unset ShardParameters"))
 	}
-	if x.loan == nil {
-		x.loan = newLoan(x, m.params)
+	if x.sharded == nil {
+		x.sharded = newShardedPass(x, m.params)
 	}
-	x.loan.draw, x.loan.ready = d, ready
-	return m.lender(x.loan)
+	x.sharded.draw, x.sharded.ready = d, ready
+	return m.runSharded(x.sharded)
 }
 
-// loan is a program as a worker.Loan. After its last instruction comes one that reads what is wanted.
-type loan struct {
+// shardedPass adapts a program to worker.Loan, for parameter sharding (FSDP). It appends one virtual instruction
+// that reads the program's outputs.
+type shardedPass struct {
 	pass              *Planned
-	params, gradients [][]program.Value // by parameter
+	params, gradients [][]program.Value // indexed by parameter
 	uses              []worker.Use
-	draw              op.Draw // of the run at hand
+	draw              op.Draw // for the current run
 	ready             func(param int, grad []float32)
 }
 
-func newLoan(x *Planned, params []worker.Tensor) *loan {
+func newShardedPass(x *Planned, params []worker.Tensor) *shardedPass {
 	p := x.Program
-	l := &loan{pass: x, params: make([][]program.Value, len(params)), gradients: make([][]program.Value, len(params))}
+	l := &shardedPass{pass: x, params: make([][]program.Value, len(params)), gradients: make([][]program.Value, len(params))}
 	at := map[unsafe.Pointer]int{}
 	for i, t := range params {
 		if len(t.Data.Bytes) > 0 {
 			at[unsafe.Pointer(&t.Data.Bytes[0])] = i
 		}
 	}
-	param, gradient := map[program.Value]int{}, map[program.Value]int{} // by root
+	param, gradient := map[program.Value]int{}, map[program.Value]int{} // parameter indices by root value
 	for v, data := range x.memory {
 		if i, ok := at[unsafe.Pointer(unsafe.SliceData(data))]; ok {
 			param[p.Tensors[v].Root], l.params[i] = i, append(l.params[i], v)
@@ -108,23 +111,23 @@ func newLoan(x *Planned, params []worker.Tensor) *loan {
 	return l
 }
 
-// Uses says what each instruction touches.
-func (l *loan) Uses() []worker.Use { return l.uses }
+// Uses returns the parameters and gradients that each instruction accesses.
+func (l *shardedPass) Uses() []worker.Use { return l.uses }
 
-// PlaceParam says where a parameter lies.
-func (l *loan) PlaceParam(param int, data []float32) { l.bind(l.params[param], data) }
+// PlaceParam binds a parameter to data.
+func (l *shardedPass) PlaceParam(param int, data []float32) { l.bind(l.params[param], data) }
 
-// PlaceGradient says where a gradient goes.
-func (l *loan) PlaceGradient(param int, data []float32) { l.bind(l.gradients[param], data) }
+// PlaceGradient binds a parameter's gradient to data.
+func (l *shardedPass) PlaceGradient(param int, data []float32) { l.bind(l.gradients[param], data) }
 
-func (l *loan) bind(values []program.Value, data []float32) {
+func (l *shardedPass) bind(values []program.Value, data []float32) {
 	for _, v := range values {
 		l.pass.step.Bind(v, data)
 	}
 }
 
-// Run runs the program.
-func (l *loan) Run(before func(instruction int) error) error {
+// Run runs the program, and calls before ahead of each instruction.
+func (l *shardedPass) Run(before func(instruction int) error) error {
 	l.pass.step.(program.Watched).Watch(before)
 	if err := l.pass.Run(l.draw, l.ready); err != nil {
 		return err

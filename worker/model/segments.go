@@ -8,28 +8,31 @@ import (
 	"github.com/gorun-ml/gorun/worker/nn"
 )
 
-// outline is a network as a row of segments. One value alone passes from each to the next, and each has weights:
+// An outline is a network viewed as a sequence of segments. Each segment has weights and passes a single value to
+// the next:
 //
 //	input ─[ embedding ]─x─[ attention ]─x─[ feed-forward ]─x─[ head, loss ]
 //	                       └─────+─────┘   └──────+───────┘
 //
-// What follows from the inputs alone, such as a mask of padding, doesn't count: whoever needs it computes it.
+// Values that depend only on the inputs, such as a padding mask, do not count. Each segment that needs one computes
+// it.
 type outline struct {
 	segments []segment
-	weights  map[*node]bool // parameters, states and stored tensors; true if it is trained
-	trained  map[*node]bool // values that depend on weights; true if a gradient flows there
+	weights  map[*node]bool // parameters, states and stored tensors; true for the trainable ones
+	trained  map[*node]bool // values that depend on weights; true if they need a gradient
 }
 
-// segment is the operators between two places where a network can be cut.
+// A segment holds the operators between two adjacent points at which the network can be cut.
 type segment struct {
-	in  []*node // what passes into it: nothing for the first, and several values only in a traced program
+	in  []*node // its inputs: none for the first segment, and several only in a traced program
 	ops []*node
-	// Its first weight, and how many operators have read that before. Neither depends on rows or parts.
+	// first is the name of the segment's first weight, and again is the number of earlier reads of that weight.
+	// Together they identify the segment independently of the batch size and the tensor-parallel degree.
 	first string
 	again int
 }
 
-// crossing is the number of elements that pass into the segment.
+// crossing returns the number of elements in the segment's inputs.
 func (s segment) crossing() (elements int) {
 	for _, n := range s.in {
 		elements += n.shape.Size()
@@ -37,7 +40,7 @@ func (s segment) crossing() (elements int) {
 	return elements
 }
 
-// emptyOutline knows the tape's weights, and has no segments yet.
+// emptyOutline returns an outline with the tape's weights and no segments.
 func (t *tape) emptyOutline() outline {
 	o := outline{weights: map[*node]bool{}, trained: map[*node]bool{}}
 	for _, n := range slices.Concat(t.states.nodes, t.stored.nodes) {
@@ -49,7 +52,8 @@ func (t *tape) emptyOutline() outline {
 	return o
 }
 
-// outline finds the segments. Of several places between two weights it takes the last, which is after any pooling.
+// outline splits the network into segments. If there are several possible cuts between two weights, it picks the
+// last, which comes after any pooling.
 func (t *tape) outline(built nn.Built) outline {
 	outputs := built.Output.Of.(*node)
 	if t.traced != nil {
@@ -60,11 +64,11 @@ func (t *tape) outline(built nn.Built) outline {
 	reads, last := t.readers(ops)
 	var (
 		open  = map[*node]bool{} // values that later operators read
-		uses  = map[*node]int{}  // of each weight so far
+		uses  = map[*node]int{}  // uses of each weight so far
 		now   segment
-		from  int   // of ops, where now begins
-		at    int   // the last place since the last weight
-		value *node // that passes there; nil where there is none
+		from  int   // index in ops at which the current segment starts
+		at    int   // the latest possible cut since the last weight
+		value *node // the value that crosses that cut; nil if there is no cut
 	)
 	for i, n := range ops {
 		if len(open) == 1 && n.id <= outputs.id {
@@ -104,7 +108,7 @@ func (t *tape) outline(built nn.Built) outline {
 	return o
 }
 
-// live lists the operators that some values need, in the order in which they were described.
+// live returns the operators that values depend on, in the order in which they were declared.
 func (t *tape) live(values []*node) []*node {
 	ops := autodiff.Postorder(t, &node{in: values})
 	ops = slices.DeleteFunc(ops, func(n *node) bool { return n.op == nil })
@@ -112,8 +116,9 @@ func (t *tape) live(values []*node) []*node {
 	return ops
 }
 
-// readers is what each operator reads, and the last reader of all that can't be in two stages. That is any
-// computed value, and a state that is learnt, which counts as read by what it is learnt from.
+// readers returns the values that each operator reads. It also returns the ID of the last reader of each value that
+// cannot be duplicated across pipeline stages: computed values and updated states. A state counts as read by the
+// operator that computes its batch statistics.
 func (t *tape) readers(ops []*node) (reads map[*node][]*node, last map[*node]int) {
 	reads, last = map[*node][]*node{}, map[*node]int{}
 	learnt := slices.Concat(t.learnt...)
@@ -133,7 +138,7 @@ func (t *tape) readers(ops []*node) (reads map[*node][]*node, last map[*node]int
 	return reads, last
 }
 
-// find is the segment that begins as one of another description does, or -1.
+// find returns the index of the segment that corresponds to like, a segment from another build, or -1.
 func (o outline) find(like segment) int {
 	return slices.IndexFunc(o.segments, func(s segment) bool { return s.first == like.first && s.again == like.again })
 }

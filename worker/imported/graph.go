@@ -12,21 +12,21 @@ import (
 	"github.com/gorun-ml/gorun/worker/translate"
 )
 
-// graph is the layer of a file's nodes up to a value.
+// graph is the nn.Layer that computes one value of an ONNX file.
 type graph struct {
 	file     *File
 	prepared func() (*plan, error)
 }
 
-// plan is how a graph is translated for any number of rows.
+// A plan holds the batch-size-independent decisions for translating a graph.
 type plan struct {
 	file      *File
-	written   *onnx.Model // the nodes as the file has them
-	joined    *onnx.Model // as they are translated
+	written   *onnx.Model // the nodes as they are in the file
+	joined    *onnx.Model // the nodes after fusion, as they are translated
 	constants *translate.Constants
 	training  translate.Training
-	single    bool     // the graph takes one row at a time
-	result    nn.Shape // of one row
+	single    bool     // the graph supports only a batch size of 1
+	result    nn.Shape // output shape of one row
 }
 
 func newGraph(f *File, value string) graph {
@@ -36,7 +36,7 @@ func newGraph(f *File, value string) graph {
 func (f *File) plan(value string) (*plan, error) {
 	p := &plan{file: f, written: f.model.Until(onnx.Value{Name: value})}
 	if len(p.written.Nodes) == 0 {
-		return nil, fmt.Errorf("no node of the file makes %q: its last values are %s", value, strings.Join(f.lastValues(), ", "))
+		return nil, fmt.Errorf("no node of the file produces %q: its last values are %s", value, strings.Join(f.lastValues(), ", "))
 	}
 	p.joined = translate.Join(p.written)
 	if err := p.arrange(); err != nil {
@@ -55,7 +55,7 @@ func (f *File) plan(value string) (*plan, error) {
 	if p.constants, err = translate.NewConstants(&fixed); err != nil {
 		return nil, err
 	}
-	// What the result doesn't change with is a constant: no gradient would come for it.
+	// Parameters that the result does not depend on would get no gradient, so treat them as constants.
 	t, err := p.trace(2)
 	if err != nil {
 		return nil, err
@@ -75,7 +75,7 @@ func (f *File) plan(value string) (*plan, error) {
 	return p, err
 }
 
-// lastValues are those that a new head most likely follows.
+// lastValues returns the outputs of the last nodes, which are the most likely places to attach a new head.
 func (f *File) lastValues() (names []string) {
 	for _, n := range slices.Backward(f.model.Nodes) {
 		if n.Op != "Constant" && len(names) < 8 {
@@ -86,8 +86,8 @@ func (f *File) lastValues() (names []string) {
 	return names
 }
 
-// arrange finds out how the graph takes rows. They have to stay apart, because ranks share a batch in
-// any way, and pad it. The proof is that of serving, with the weights as constants.
+// arrange determines how the graph handles batches. The rows must be independent, because ranks split and pad a
+// batch arbitrarily. The analysis is the one that serving uses, with the weights as constants.
 func (p *plan) arrange() error {
 	constants, err := translate.NewConstants(p.joined)
 	if err != nil {
@@ -115,19 +115,19 @@ func (p *plan) arrange() error {
 	switch {
 	case batched && traces[1].SameRows(traces[2]):
 	case errs[0] != nil && p.file.rows > 1:
-		return fmt.Errorf("the file is for batches of %d rows: export it with an open first dimension: %w", p.file.rows, errs[0])
+		return fmt.Errorf("the file has a fixed batch size of %d: export it with a dynamic first dimension: %w", p.file.rows, errs[0])
 	case errs[0] != nil:
 		return errs[0]
 	case p.result != nil && (p.file.rows == 1 || errs[1] != nil):
 		p.single = true
 	default:
-		return errors.New("the rows of a batch don't stay apart up to " + p.joined.Outputs[0].Name +
-			", so ranks can't share them: each row of it must hang from that row of the inputs alone")
+		return errors.New("the rows of a batch are not independent in the computation of " + p.joined.Outputs[0].Name +
+			", so ranks cannot split the batch: each output row must depend only on the same input row")
 	}
 	return nil
 }
 
-// sized are the inputs for so many rows.
+// sized returns the inputs for a batch size of rows.
 func (f *File) sized(rows int) []translate.Input {
 	inputs := slices.Clone(f.inputs)
 	for i, in := range inputs {
@@ -136,7 +136,7 @@ func (f *File) sized(rows int) []translate.Input {
 	return inputs
 }
 
-// trace is the operators for a batch, or for one row of it.
+// trace translates the graph for a batch size of rows, or for one row if the graph supports no more.
 func (p *plan) trace(rows int) (*translate.Trace, error) {
 	if p.single {
 		rows = 1
@@ -144,7 +144,7 @@ func (p *plan) trace(rows int) (*translate.Trace, error) {
 	return p.training.Trace(p.joined, p.constants, p.file.sized(rows), rows)
 }
 
-// piece is the graph as it is exported: it takes the file's inputs, and then the parameters.
+// piece returns the graph for export. Its inputs are the file's inputs, followed by the parameters.
 func (p *plan) piece() *onnx.Model {
 	m := *p.written
 	m.Inputs = nil

@@ -1,4 +1,5 @@
-// Package imported makes layers of ONNX files, so that models from elsewhere are trained like any other.
+// Package imported loads an ONNX model as an nn.Layer, so that a model from another framework can be trained or
+// fine-tuned like any other:
 //
 //	file, err := imported.Open("model.onnx")
 //	m, err := model.Of(nn.Net{
@@ -7,8 +8,8 @@
 //		Loss:  nn.CrossEntropy{},
 //	})
 //
-// The nodes are translated as they are for serving. The file's weights become parameters, its batch
-// norms keep their running statistics, and nothing is dropped out.
+// The nodes are translated in the same way as for serving. The file's weights become trainable parameters. Batch
+// norms keep their running statistics, and dropout is disabled.
 package imported
 
 import (
@@ -22,34 +23,34 @@ import (
 	"github.com/gorun-ml/gorun/worker/translate"
 )
 
-// Options say what a file leaves open.
+// Options supplies information that an ONNX file does not contain.
 type Options struct {
-	// Sizes are those of the open dimensions beyond the rows, by their names in the file:
-	// {"sequence_length": 64}. One without a name is called by its input and its axis: "image.2".
+	// Sizes sets the dynamic dimensions other than the batch dimension, by their names in the file, as in
+	// {"sequence_length": 64}. An unnamed dimension is identified by its input and axis, as in "image.2".
 	Sizes map[string]int
-	// Keep names weights that are constants, by patterns as Freeze takes them. They are in no checkpoint,
-	// and nodes without a gradient may follow them.
+	// Keep lists weights to treat as constants, as patterns like those of model.Model.Freeze. They are not saved in
+	// checkpoints, and may feed nodes that have no gradient.
 	Keep []string
-	// Train names tensors that are trained though they look like constants, such as a single number.
+	// Train lists tensors to train even though they look like constants, such as scalars.
 	Train []string
 }
 
-// File is an ONNX model. Several networks may use it at once.
+// A File is an ONNX model. Several networks may use it concurrently.
 type File struct {
 	model   *onnx.Model
-	inputs  []translate.Input // of one row
-	rows    int               // that the file is written for; 0 where they are open
+	inputs  []translate.Input // shapes without the batch dimension
+	rows    int               // the file's fixed batch size; 0 if it is dynamic
 	trained map[string]bool
-	renamed map[string]string // the file's name of a weight that has another here
+	renamed map[string]string // maps the new name of each renamed weight to its name in the file
 }
 
-// Input is one that the file takes.
+// An Input describes an input of the ONNX model.
 type Input struct {
 	Name  string
-	Shape nn.Shape // of one row
+	Shape nn.Shape // without the batch dimension
 }
 
-// Open reads an ONNX file, and the files of weights beside it that it names.
+// Open reads an ONNX file and any external data files that it references.
 func Open(path string) (*File, error) { return Options{}.Open(path) }
 
 // Open reads an ONNX file with these options.
@@ -81,7 +82,7 @@ func (o Options) of(m *onnx.Model) (f *File, err error) {
 	return f, err
 }
 
-// size finds the shapes of the inputs.
+// size determines the shapes of the inputs.
 func (f *File) size(sizes map[string]int) error {
 	if len(f.model.Inputs) == 0 {
 		return errors.New("the model takes no input")
@@ -89,11 +90,11 @@ func (f *File) size(sizes map[string]int) error {
 	var open []string
 	for k, v := range f.model.Inputs {
 		if len(v.Shape) == 0 || v.Type.Bytes() == 0 {
-			return fmt.Errorf("input %s is %v with %d dimensions: want numbers, with the rows of a batch first", v.Name, v.Type, len(v.Shape))
+			return fmt.Errorf("input %s is %v with %d dimensions: want a numeric tensor whose first dimension is the batch", v.Name, v.Type, len(v.Shape))
 		}
 		rows := max(v.Shape[0].Size, 0)
 		if k > 0 && rows != f.rows {
-			return fmt.Errorf("inputs %s and %s differ in their first dimension, which must be the rows of a batch", f.inputs[0].Name, v.Name)
+			return fmt.Errorf("inputs %s and %s differ in their first dimension, which must be the batch size", f.inputs[0].Name, v.Name)
 		}
 		in := translate.Input{Name: v.Name, Type: v.Type, Shape: nn.Shape{}}
 		for i, d := range v.Shape[1:] {
@@ -102,26 +103,26 @@ func (f *File) size(sizes map[string]int) error {
 			}
 			if d.Name != "" {
 				if d.Size, open = sizes[d.Name], append(open, d.Name); d.Size < 1 {
-					return fmt.Errorf("input %s has the open dimension %q: give it a size of 1 or more in Options.Sizes", v.Name, d.Name)
+					return fmt.Errorf("input %s has the dynamic dimension %q: give it a size of 1 or more in Options.Sizes", v.Name, d.Name)
 				}
 			}
 			in.Shape = append(in.Shape, d.Size)
 		}
 		if n, err := onnx.Elements(in.Shape); err != nil || n > translate.Numbers {
-			return fmt.Errorf("input %s has the shape %v: a row may have %d numbers", v.Name, in.Shape, translate.Numbers)
+			return fmt.Errorf("input %s has the shape %v: a row is limited to %d elements", v.Name, in.Shape, translate.Numbers)
 		}
 		f.inputs, f.rows = append(f.inputs, in), rows
 	}
 	for _, name := range slices.Sorted(maps.Keys(sizes)) {
 		if !slices.Contains(open, name) {
 			slices.Sort(open)
-			return fmt.Errorf("no input has the open dimension %q: those beyond the rows are %q", name, slices.Compact(open))
+			return fmt.Errorf("no input has the dynamic dimension %q: apart from the batch, the dynamic dimensions are %q", name, slices.Compact(open))
 		}
 	}
 	return nil
 }
 
-// Inputs are those that the file takes, in its order.
+// Inputs returns the model's inputs, in the file's order.
 func (f *File) Inputs() []Input {
 	list := make([]Input, len(f.inputs))
 	for i, in := range f.inputs {
@@ -130,8 +131,8 @@ func (f *File) Inputs() []Input {
 	return list
 }
 
-// Input is the shape of one sample. Where the file takes several inputs, a sample has their numbers one
-// after the other, in the order of Inputs. Whole numbers and truth values are given as float32.
+// Input returns the shape of one sample. If the model has several inputs, a sample is their flattened
+// concatenation, in the order of Inputs. Integers and booleans are passed as float32.
 func (f *File) Input() nn.Shape {
 	if len(f.inputs) == 1 {
 		return slices.Clone(f.inputs[0].Shape)
@@ -143,14 +144,14 @@ func (f *File) Input() nn.Shape {
 	return nn.Shape{size}
 }
 
-// Layer is the whole model, up to its first output that has fractions.
+// Layer returns the whole model, up to its first floating-point output.
 func (f *File) Layer() nn.Layer {
-	// A table of probabilities by class, as scikit-learn's have, is declared without a type.
+	// A map from classes to probabilities, as scikit-learn exports it, is declared without a type.
 	fractions := []onnx.Type{onnx.Float32, onnx.Float64, onnx.Float16, onnx.BFloat16, 0}
 	first := slices.IndexFunc(f.model.Outputs, func(v onnx.Value) bool { return slices.Contains(fractions, v.Type) })
 	return f.Until(f.model.Outputs[max(first, 0)].Name)
 }
 
-// Until is the model up to one of its values: an output, or the result of any node. What only comes
-// after it is left out, with its weights.
+// Until returns the model truncated at the named value, which may be an output or the result of any node. Nodes and
+// weights that the value does not depend on are omitted.
 func (f *File) Until(value string) nn.Layer { return newGraph(f, value) }

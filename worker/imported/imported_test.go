@@ -45,8 +45,8 @@ func TestNodesWithoutAGradientAreRefusedByName(t *testing.T) {
 	mod := node("Mod", "odd", "h", "scale")
 	mod.Attributes = []onnx.Attribute{{Name: "fmod", Value: int64(1)}}
 	for want, between := range map[string][]onnx.Node{
-		"node odd (Mod) has no gradient":           {mod},
-		"node q (QuantizeLinear): it is quantised": {node("QuantizeLinear", "q", "h", "scale"), node("DequantizeLinear", "odd", "q", "scale")},
+		"node odd (Mod) has no gradient":                            {mod},
+		"node q (QuantizeLinear): a quantized node has no gradient": {node("QuantizeLinear", "q", "h", "scale"), node("DequantizeLinear", "odd", "q", "scale")},
 	} {
 		nodes := slices.Concat([]onnx.Node{node("MatMul", "h", "x", "v")}, between, []onnx.Node{node("Add", "sum", "odd", "h"), node("MatMul", "y", "sum", "w")})
 		_, err := model.Of(whole(must(Options{}.of(written(nodes...)))))
@@ -81,15 +81,15 @@ func TestBadFilesAndOptionsGetOneLine(t *testing.T) {
 		o     Options
 		until string
 	}{
-		"the rows of a batch don't stay apart":                  {written(product, over), Options{}, "y"},
-		"don't stay apart up to y":                              {reversed, Options{}, "y"},
-		"node y (Unheard): the operator Unheard":                {written(product, node("Unheard", "y", "h")), Options{}, "y"},
-		`makes "pooled": its last values are "h" (MatMul), "y"`: {written(product, over), Options{}, "pooled"},
-		`"u" names no tensor`:                                   {written(product, over), Options{Keep: []string{"u"}}, "h"},
-		`the open dimension "length": give it a size`:           {open, Options{}, "y"},
-		`the open dimension "x.2"`:                              {open, Options{Sizes: map[string]int{"length": 3}}, "y"},
-		`no input has the open dimension "width"`:               {open, Options{Sizes: map[string]int{"length": 3, "x.2": 2, "width": 1}}, "y"},
-		"a row may have":                                        {open, Options{Sizes: map[string]int{"length": 1 << 30, "x.2": 2}}, "y"},
+		"the rows of a batch are not independent":                  {written(product, over), Options{}, "y"},
+		"not independent in the computation of y":                  {reversed, Options{}, "y"},
+		"node y (Unheard): the operator Unheard":                   {written(product, node("Unheard", "y", "h")), Options{}, "y"},
+		`produces "pooled": its last values are "h" (MatMul), "y"`: {written(product, over), Options{}, "pooled"},
+		`"u" matches no float32 tensor`:                            {written(product, over), Options{Keep: []string{"u"}}, "h"},
+		`the dynamic dimension "length": give it a size`:           {open, Options{}, "y"},
+		`the dynamic dimension "x.2"`:                              {open, Options{Sizes: map[string]int{"length": 3}}, "y"},
+		`no input has the dynamic dimension "width"`:               {open, Options{Sizes: map[string]int{"length": 3, "x.2": 2, "width": 1}}, "y"},
+		"a row is limited to":                                      {open, Options{Sizes: map[string]int{"length": 1 << 30, "x.2": 2}}, "y"},
 	} {
 		f, err := c.o.of(c.m)
 		if err == nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/translate"
 )
 
-// Apply describes the file's parameters and operators.
+// Apply declares the file's parameters and operators.
 func (g graph) Apply(b *nn.Builder, x nn.Value) nn.Value {
 	b = b.Unnumbered()
 	p, err := g.prepared()
@@ -19,7 +19,7 @@ func (g graph) Apply(b *nn.Builder, x nn.Value) nn.Value {
 	}
 	rows, want := x.Shape[0], g.file.Input()
 	if !x.Shape[1:].Equal(want) {
-		return b.Fail("the file takes rows of %v, and gets %v: use its Input", want, x.Shape[1:])
+		return b.Fail("the file expects samples of shape %v, got %v: use File.Input", want, x.Shape[1:])
 	}
 	var params []nn.Value
 	for _, t := range p.training.Parameters {
@@ -35,7 +35,8 @@ func (g graph) Apply(b *nn.Builder, x nn.Value) nn.Value {
 	}
 	r := replay{b: b, trace: t, steps: needed(t), values: make(map[program.Value]nn.Value)}
 	for i, v := range t.Parameters {
-		// Gradients are final in the order of these aliases, whatever a single row makes needless.
+		// These aliases fix the order in which gradients complete, even if a batch size of 1 eliminates some
+		// operators.
 		r.values[v] = b.Op(op.Reshape{To: op.DimsOf(params[i].Shape...)}, params[i])
 	}
 	if !p.single || rows == 1 {
@@ -55,10 +56,10 @@ type step struct {
 	out program.Value
 }
 
-// needed are the steps that a trace's result is computed by.
+// needed returns the steps that a trace's result depends on.
 func needed(t *translate.Trace) (steps []step) {
 	var all []step
-	_ = t.Steps(func(o op.Op, in []program.Value, out program.Value) error { // fails only where this does
+	_ = t.Steps(func(o op.Op, in []program.Value, out program.Value) error { // fails only if the callback does
 		all = append(all, step{o, in, out})
 		return nil
 	})
@@ -75,7 +76,8 @@ func needed(t *translate.Trace) (steps []step) {
 	return steps
 }
 
-// influences are the values that the gradient of a trace's result reaches, or would if no node lacked one.
+// influences returns the values that the gradient of a trace's result reaches, or would reach if every node were
+// differentiable.
 func influences(t *translate.Trace) map[program.Value]bool {
 	reached := map[program.Value]bool{t.Out: true}
 	for _, s := range slices.Backward(needed(t)) {
@@ -86,7 +88,7 @@ func influences(t *translate.Trace) map[program.Value]bool {
 	return reached
 }
 
-// replay describes the steps of a trace to a builder.
+// replay declares the steps of a trace to an nn.Builder.
 type replay struct {
 	b      *nn.Builder
 	trace  *translate.Trace
@@ -94,12 +96,13 @@ type replay struct {
 	values map[program.Value]nn.Value
 }
 
-// of is the result for x, which has all inputs side by side.
+// of replays the trace on x, which holds all inputs concatenated, and returns the result.
 func (r replay) of(x nn.Value) nn.Value {
 	at := 0
 	for _, in := range r.trace.In {
 		v, s := x, r.trace.Shape(in)
-		if size := s[1:].Size(); len(r.trace.In) > 1 {
+		if len(r.trace.In) > 1 {
+			size := s[1:].Size()
 			v = r.b.Op(op.Reshape{To: op.DimsOf(s...)}, r.b.Op(op.Slice{Axis: 1, Start: at, End: at + size, Step: 1}, x))
 			at += size
 		}
@@ -115,7 +118,7 @@ func (r replay) of(x nn.Value) nn.Value {
 	return r.value(r.trace.Out)
 }
 
-// value is what has been described, or else a constant.
+// value returns the nn.Value for v. A value that has not been declared yet is a constant.
 func (r replay) value(v program.Value) nn.Value {
 	if _, ok := r.values[v]; !ok {
 		r.values[v] = r.b.Constant("constant", func(to []float32) { copy(to, r.trace.Data(v)) }, r.trace.Shape(v)...)

@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// lift makes tensors of the Constant nodes of a file that keeps all its weights there.
+// lift converts Constant nodes to initializers, if the file stores all its weights in such nodes.
 func lift(m *onnx.Model) {
 	if slices.ContainsFunc(m.Tensors, func(t onnx.Tensor) bool { return t.Type == onnx.Float32 }) {
 		return
@@ -23,8 +23,8 @@ func lift(m *onnx.Model) {
 	})
 }
 
-// untie gives weights their own tensors again. Of those that happen to be equal, such as biases of
-// zeros, torch writes one, and an Identity for each of the others.
+// untie gives each weight its own tensor. When weights happen to be equal, such as zero biases, PyTorch exports one
+// tensor and an Identity node for each duplicate.
 func untie(m *onnx.Model) {
 	m.Nodes = slices.DeleteFunc(m.Nodes, func(n onnx.Node) bool {
 		if n.Op != "Identity" || len(n.In) != 1 || n.Out[0] == "" || strings.HasPrefix(n.Out[0], "/") || m.Producer != "pytorch" {
@@ -39,11 +39,11 @@ func untie(m *onnx.Model) {
 	})
 }
 
-// numbered are the names that exporters give to weights that they have transposed or folded.
+// numbered matches the names that exporters generate for weights that they have transposed or folded.
 var numbered = regexp.MustCompile(`^(onnx::\w+_|val_|_v_)?\d+$`)
 
-// nameWeights calls numbered weights after their layers, so that a layer's name stands for all of its
-// weights. It returns the file's names by the new ones.
+// nameWeights renames numbered weights after their layers, so that a layer's name matches all of its weights. It
+// returns a map from the new names to the original ones.
 func nameWeights(m *onnx.Model) map[string]string {
 	tensor, taken := make(map[string]bool), make(map[string]bool)
 	for _, t := range m.Tensors {
@@ -89,7 +89,7 @@ func nameWeights(m *onnx.Model) map[string]string {
 	return was
 }
 
-// or is what names has for name, or that itself.
+// or returns names[name], or name if there is no such entry.
 func or(names map[string]string, name string) string {
 	if other, ok := names[name]; ok {
 		return other
@@ -97,7 +97,7 @@ func or(names map[string]string, name string) string {
 	return name
 }
 
-// layerOf is the module that torch has named a node after: layer1.0.conv1 for /layer1/layer1.0/conv1/Conv.
+// layerOf returns the PyTorch module path in a node's name, such as layer1.0.conv1 for /layer1/layer1.0/conv1/Conv.
 func layerOf(node string) string {
 	parts := strings.Split(node, "/")
 	if parts[0] != "" || len(parts) < 3 {

@@ -156,7 +156,7 @@ func trainNodes(t *testing.T, all map[string]folder, golden string) {
 		verdict := "trains"
 		m, err := fed(whole(f), 1)
 		switch {
-		case errors.As(err, new(*translate.GradientError)), err != nil && strings.Contains(err.Error(), "has to be known in advance"),
+		case errors.As(err, new(*translate.GradientError)), err != nil && strings.Contains(err.Error(), "must be a constant, but depends on a trainable weight"),
 			errors.As(err, new(*translate.UnknownError)):
 			verdict = "refused"
 		case err != nil && strings.Contains(err.Error(), "nothing to train"):

@@ -11,7 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/translate"
 )
 
-// settings are operands that say how an operator works, or what it has measured. Nobody learns them.
+// settings lists, by operator, the operands that are configuration or measured statistics. They are not trained.
 var settings = map[string][]int{
 	"BatchNormalization": {3, 4}, "Resize": {1, 2}, "Upsample": {1}, "Clip": {1, 2}, "Pad": {2}, "Pow": {1}, "Dropout": {1},
 	"Range": {0, 1, 2}, "OneHot": {1, 2}, "Sub": {1}, "Div": {1}, "Sin": {0}, "Cos": {0}, "Attention": {3}, "RotaryEmbedding": {1, 2},
@@ -19,19 +19,19 @@ var settings = map[string][]int{
 	"QLinearConv": {1, 4, 6}, "QLinearMatMul": {1, 4, 6},
 }
 
-// layers are operators whose operands after the first are weights, however small they are.
+// layers lists the operators whose operands after the first are weights, however small they are.
 var layers = []string{
 	"Gemm", "MatMul", "Conv", "ConvTranspose", "PRelu", "BatchNormalization", "InstanceNormalization", "GroupNormalization",
 	"LayerNormalization", "RMSNormalization",
 }
 
-// moves are operators whose result has the numbers of their first operand.
+// moves lists the operators that only copy or rearrange the elements of their first operand.
 var moves = []string{"Identity", "Cast", "Reshape", "Flatten", "Squeeze", "Unsqueeze", "Transpose", "Expand", "Tile", "Slice"}
 
-// buffers end the names of tensors that libraries compute once and never train.
+// buffers lists the name suffixes of tensors that frameworks never train.
 var buffers = []string{"inv_freq", "cos_cached", "sin_cached", "running_mean", "running_var", "masked_bias"}
 
-// choose finds the tensors that are trained.
+// choose returns the set of tensors to train.
 func (o Options) choose(m *onnx.Model) (map[string]bool, error) {
 	var names []string
 	for _, t := range m.Tensors {
@@ -41,7 +41,7 @@ func (o Options) choose(m *onnx.Model) (map[string]bool, error) {
 	}
 	for _, pattern := range slices.Concat(o.Keep, o.Train) {
 		if !slices.ContainsFunc(names, func(name string) bool { return matches([]string{pattern}, name) }) {
-			return nil, fmt.Errorf("%q names no tensor of float32: the first ones are %q", pattern, names[:min(len(names), 5)])
+			return nil, fmt.Errorf("%q matches no float32 tensor: the first ones are %q", pattern, names[:min(len(names), 5)])
 		}
 	}
 	setting, weight := roles(m)
@@ -59,7 +59,7 @@ func (o Options) choose(m *onnx.Model) (map[string]bool, error) {
 	return trained, nil
 }
 
-// roles are the values that nodes take as settings, and as the weights of layers.
+// roles returns the sets of values that nodes use as settings and as layer weights.
 func roles(m *onnx.Model) (setting, weight map[string]bool) {
 	setting, weight = make(map[string]bool), make(map[string]bool)
 	product := make(map[string]bool)
@@ -77,7 +77,8 @@ func roles(m *onnx.Model) (setting, weight map[string]bool) {
 	return setting, weight
 }
 
-// mask reports whether a tensor has zeros and ones in a pattern, or numbers that take scores out.
+// mask reports whether a tensor looks like a mask: it is a mix of zeros and ones, or has infinite or very negative
+// values.
 func mask(t onnx.Tensor) bool {
 	var zeros, ones int
 	x := numbers(t)
@@ -94,14 +95,14 @@ func mask(t onnx.Tensor) bool {
 	return zeros > 0 && ones > 0 && zeros+ones == len(x)
 }
 
-// numbers are those of a tensor of float32.
+// numbers decodes a float32 tensor.
 func numbers(t onnx.Tensor) []float32 {
 	x := make([]float32, len(t.Data)/4)
-	_ = translate.Read(x, onnx.Float32, t.Data) // fails for other types only
+	_ = translate.Read(x, onnx.Float32, t.Data) // fails only for other types
 	return x
 }
 
-// matches says whether a pattern names a tensor, or a layer that it is in.
+// matches reports whether a pattern matches the named tensor or a layer that contains it.
 func matches(patterns []string, name string) bool {
 	return slices.ContainsFunc(patterns, func(pattern string) bool {
 		whole, _ := path.Match(pattern, name) // a bad pattern matches nothing

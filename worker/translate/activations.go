@@ -7,7 +7,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// activations are functions of one number with parameters.
+// activations returns the parameterized element-wise activation functions.
 func activations() family {
 	f := family{
 		"Clip": clip, "PRelu": prelu,
@@ -74,7 +74,7 @@ func activations() family {
 	return f
 }
 
-// clip has its bounds as attributes before operator set 11.
+// clip translates Clip. Before opset 11, its bounds are attributes instead of inputs.
 func clip(g *graph, n *onnx.Node) error {
 	v, err := g.in(n, 0)
 	if err != nil {
@@ -102,7 +102,7 @@ func clip(g *graph, n *onnx.Node) error {
 	return g.result(n, v, nil)
 }
 
-// prelu has a slope for each number below 0.
+// prelu translates PRelu, which multiplies each negative element by its own slope.
 func prelu(g *graph, n *onnx.Node) error {
 	in, err := g.operands(n, 2)
 	if err != nil {
@@ -148,7 +148,7 @@ func swish(n *onnx.Node) curve {
 	}
 }
 
-// gated is f of the first operand times the second.
+// gated computes f(first operand) · second operand.
 func (g *graph) gated(n *onnx.Node, f curve) error {
 	in, err := g.operands(n, 2)
 	if err != nil {

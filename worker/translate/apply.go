@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// enter puts v into the program if it is a constant that isn't there yet.
+// enter adds v to the program, if v is a constant that has not been added yet.
 func (g *graph) enter(v Value) Value {
 	if !v.isConstant() {
 		return v
@@ -23,7 +23,8 @@ func (g *graph) enter(v Value) Value {
 	return v
 }
 
-// apply applies one of gorun's operators to float32. The result has the type of the first operand.
+// apply applies one of gorun's operators, after converting the operands to float32. The result has the type of the
+// first operand.
 func (g *graph) apply(o op.Op, in ...Value) (Value, error) {
 	for i, v := range in {
 		if v.Held != Float {
@@ -36,8 +37,8 @@ func (g *graph) apply(o op.Op, in ...Value) (Value, error) {
 	return g.move(o, in...)
 }
 
-// move applies an operator that takes numbers as they are: what it is told of axes fits the shape
-// in memory, where the halves of wide numbers are a last axis.
+// move applies an operator that only moves data, without converting the operands. The operator's axes refer to the
+// stored shape, in which a 64-bit type has an extra last axis of size 2.
 func (g *graph) move(o op.Op, in ...Value) (Value, error) {
 	shapes := make([]op.Shape, len(in))
 	for i, v := range in {
@@ -54,8 +55,8 @@ func (g *graph) move(o op.Op, in ...Value) (Value, error) {
 	return g.run(o, out, tiesOf(o, shapes), in...)
 }
 
-// run computes out, whose shape and type are set, by o: now where all operands are constant, else
-// in the program. Ties are those of the operands' axes.
+// run computes out with o. The shape and type of out must be set. If all operands are constant, run evaluates o
+// immediately, and otherwise it adds o to the program. The argument ties maps the operands' axes to the result's.
 func (g *graph) run(o op.Op, out Value, ties [][]int, in ...Value) (Value, error) {
 	if err := g.fits(out); err != nil {
 		return out, fmt.Errorf("the result has %w", err)
@@ -70,18 +71,18 @@ func (g *graph) run(o op.Op, out Value, ties [][]int, in ...Value) (Value, error
 	operands := make([]program.Value, len(in))
 	for i, v := range in {
 		operands[i] = g.enter(v).of
-		out.learns = out.learns || v.learns && out.fraction()
+		out.learns = out.learns || v.learns && out.isFloat()
 	}
 	if g.rows > 1 {
-		out.rows = g.meet(o, out.Shape, ties, in)
+		out.rows = g.resultRows(o, out.Shape, ties, in)
 	}
 	var err error
 	out.of, err = g.to.Apply(o, operands...)
 	return out, err
 }
 
-// fold computes out now. What gorun's own operators make of a model's constants is kept for its
-// other programs: weights are transposed once.
+// fold evaluates o on constants. If a gorun operator is applied to the model's own constants, the result is cached
+// for the model's other programs, so that a weight is transposed only once.
 func (g *graph) fold(o op.Op, out Value, in []Value) (Value, error) {
 	if _, ok := o.(op.Alias); ok {
 		out.data, out.kept = in[0].data, in[0].kept

@@ -7,7 +7,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// combinations are what two numbers can be joined to, in any type.
+// combinations holds the element-wise binary operations, for all element types.
 var combinations = map[string]combination{
 	"+":   combine("+", pairs{with(add[float32]), with(add[float64]), with(add[int64]), with(add[uint64])}),
 	"-":   combine("-", pairs{with(sub[float32]), with(sub[float64]), with(sub[int64]), with(sub[uint64])}),
@@ -17,7 +17,7 @@ var combinations = map[string]combination{
 	"min": combine("min", pairs{with(smaller[float32]), with(smaller[float64]), with(smaller[int64]), with(smaller[uint64])}),
 }
 
-// arithmetic are operators of two numbers or more, of which each type is computed as itself.
+// arithmetic returns the arithmetic operators with two or more operands. Each computes in its operands' type.
 func arithmetic() family {
 	return family{
 		"Add": two(combinations["+"]),
@@ -51,8 +51,8 @@ func div[T number](a, b T) T     { return a / b }
 func larger[T number](a, b T) T  { return max(a, b) }
 func smaller[T number](a, b T) T { return min(a, b) }
 
-// quotient is cut off, as ONNX has it. Of a division by 0 nothing is said: rows that only fill up a
-// batch have one.
+// quotient is integer division, which truncates in ONNX. Division by 0 gives 0 instead of an error, because it
+// occurs in padding rows.
 func quotient[T int64 | uint64](a, b T) T {
 	if b == 0 {
 		return 0
@@ -60,10 +60,10 @@ func quotient[T int64 | uint64](a, b T) T {
 	return a / b
 }
 
-// combination combines two operands.
+// A combination is an element-wise binary operation.
 type combination func(g *graph, a, b Value) (Value, error)
 
-// combine is the combination that f does.
+// combine returns the combination that f implements.
 func combine(name string, f pairs) combination {
 	return func(g *graph, a, b Value) (Value, error) { return g.arithmetic(name, a, b, f) }
 }
@@ -79,7 +79,7 @@ func two(f combination) func(g *graph, n *onnx.Node) error {
 	}
 }
 
-// several joins any number of operands, one after the other.
+// several folds f over any number of operands, from left to right.
 func several(f combination) func(g *graph, n *onnx.Node) error {
 	return func(g *graph, n *onnx.Node) error {
 		v, err := g.several(n, f)
@@ -101,13 +101,13 @@ func (g *graph) several(n *onnx.Node, f combination) (Value, error) {
 	return v, nil
 }
 
-// arithmetic computes in the operands' type. What gorun trains with is used for float32.
+// arithmetic computes a binary operation in the operands' type. For float32 it prefers gorun's training operators.
 func (g *graph) arithmetic(name string, a, b Value, f pairs) (Value, error) {
 	var err error
-	switch { // ONNX wants one type, which not all that write it know
-	case floating(a.Type) && whole(b.Type):
+	switch { // ONNX requires equal types, but some exporters mix them
+	case floating(a.Type) && isInteger(b.Type):
 		b, err = g.cast(b, a.Type)
-	case whole(a.Type) && floating(b.Type):
+	case isInteger(a.Type) && floating(b.Type):
 		a, err = g.cast(a, b.Type)
 	}
 	if err != nil {
@@ -125,7 +125,7 @@ func (g *graph) arithmetic(name string, a, b Value, f pairs) (Value, error) {
 	return g.narrow(v)
 }
 
-// fast applies gorun's own operator where it takes the operands' shapes.
+// fast applies gorun's own operator if that supports the operands' shapes.
 func (g *graph) fast(name string, a, b Value) (v Value, ok bool, err error) {
 	switch {
 	case name == "max" || name == "min":
@@ -144,12 +144,12 @@ func (g *graph) fast(name string, a, b Value) (v Value, ok bool, err error) {
 	return v, true, err
 }
 
-// suffix reports whether short is the last dimensions of s.
+// suffix reports whether short equals the trailing dimensions of s.
 func suffix(short, s op.Shape) bool {
 	return len(short) > 0 && len(short) <= len(s) && s[len(s)-len(short):].Equal(short)
 }
 
-// power has an exponent of any type.
+// power translates Pow, whose exponent may have any type.
 func power(g *graph, n *onnx.Node) error {
 	in, err := g.operands(n, 2)
 	if err != nil {
@@ -161,13 +161,13 @@ func power(g *graph, n *onnx.Node) error {
 		if err != nil {
 			return err
 		}
-		if numbers[float64](by.data)[0] == 2 { // the variance of a normalisation
+		if numbers[float64](by.data)[0] == 2 { // as in the variance of a normalization layer
 			v, err := g.apply(op.Pointwise{F: "square"}, a)
 			return g.result(n, v, err)
 		}
 	}
 	t := a.Type
-	if whole(t) && whole(b.Type) {
+	if isInteger(t) && isInteger(b.Type) {
 		b.Type = t
 		v, err := g.pair("^", a, b, pairs{Whole: with(wholePower[int64]), Natural: with(wholePower[uint64])}, t)
 		if err == nil {
@@ -189,7 +189,8 @@ func power(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// wholePower multiplies by squares; of a negative exponent only 1 and -1 leave something.
+// wholePower computes an integer power by repeated squaring. With a negative exponent the result is 0, unless the
+// base is 1 or -1.
 func wholePower[T int64 | uint64](a, b T) T {
 	if b < 0 {
 		switch {
@@ -210,7 +211,7 @@ func wholePower[T int64 | uint64](a, b T) T {
 	return power
 }
 
-// modulo has the sign of the divisor, or with fmod that of the dividend.
+// modulo translates Mod. The result has the sign of the divisor, or that of the dividend if fmod is set.
 func modulo(g *graph, n *onnx.Node) error {
 	in, err := g.operands(n, 2)
 	if err != nil {

@@ -10,18 +10,18 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// attentions are what transformers are made of.
+// attentions returns the transformer operators.
 func attentions() family {
 	return family{"Attention": attention, "RotaryEmbedding": rotary}
 }
 
-// heads is v as rows × heads × places × numbers, also where the heads lie side by side.
-func (g *graph) heads(v Value, count int) (Value, error) {
+// splitHeads returns v with shape batch × heads × sequence × head size. A 3D v is split into count heads.
+func (g *graph) splitHeads(v Value, count int) (Value, error) {
 	switch {
 	case len(v.Shape) == 4:
 		return v, nil
 	case len(v.Shape) != 3 || count < 1 || v.Shape[2]%count != 0:
-		return v, fmt.Errorf("%d heads of %v", count, v.Shape)
+		return v, fmt.Errorf("cannot split into %d heads: the shape is %v", count, v.Shape)
 	}
 	v, err := g.reshape(v, op.Shape{v.Shape[0], v.Shape[1], count, v.Shape[2] / count})
 	if err != nil {
@@ -30,8 +30,8 @@ func (g *graph) heads(v Value, count int) (Value, error) {
 	return g.transpose(v, 0, 2, 1, 3)
 }
 
-// beside is heads undone.
-func (g *graph) beside(v Value) (Value, error) {
+// mergeHeads is the inverse of splitHeads.
+func (g *graph) mergeHeads(v Value) (Value, error) {
 	v, err := g.transpose(v, 0, 2, 1, 3)
 	if err != nil {
 		return v, err
@@ -39,7 +39,7 @@ func (g *graph) beside(v Value) (Value, error) {
 	return g.reshape(v, op.Shape{v.Shape[0], v.Shape[1], v.Shape[2] * v.Shape[3]})
 }
 
-// attention computes in float32, and in float64 for that.
+// attention translates Attention. It computes in float64 for float64 inputs, and in float32 otherwise.
 func attention(g *graph, n *onnx.Node) error {
 	in, err := g.operands(n, 3)
 	if err != nil {
@@ -50,7 +50,7 @@ func attention(g *graph, n *onnx.Node) error {
 	if t == onnx.Float64 {
 		as = t
 	}
-	q, err := g.heads(in[0], integer(n, "q_num_heads", 0))
+	q, err := g.splitHeads(in[0], integer(n, "q_num_heads", 0))
 	if err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func attention(g *graph, n *onnx.Node) error {
 	var kv [2]Value
 	past := 0
 	for i := range kv {
-		if kv[i], err = g.heads(in[1+i], integer(n, "kv_num_heads", 0)); err != nil {
+		if kv[i], err = g.splitHeads(in[1+i], integer(n, "kv_num_heads", 0)); err != nil {
 			return err
 		}
 		if has(n, 4+i) {
@@ -76,7 +76,7 @@ func attention(g *graph, n *onnx.Node) error {
 		if err := g.name(n, 1+i, kv[i]); err != nil {
 			return err
 		}
-		if kv[i], err = g.shared(kv[i], q.Shape[1]); err != nil {
+		if kv[i], err = g.repeatHeads(kv[i], q.Shape[1]); err != nil {
 			return err
 		}
 		if kv[i], err = g.cast(kv[i], as); err != nil {
@@ -105,7 +105,7 @@ func attention(g *graph, n *onnx.Node) error {
 		return err
 	}
 	shown = append(shown, scores)
-	weights, err := g.softmaxOrNothing(scores)
+	weights, err := g.softmaxOrZero(scores)
 	if err != nil {
 		return err
 	}
@@ -120,7 +120,7 @@ func attention(g *graph, n *onnx.Node) error {
 	}
 	v, err := g.matmul(weights, kv[1])
 	if err == nil && flat {
-		v, err = g.beside(v)
+		v, err = g.mergeHeads(v)
 	}
 	if err == nil {
 		v, err = g.cast(v, t)
@@ -128,14 +128,14 @@ func attention(g *graph, n *onnx.Node) error {
 	return errors.Join(err, g.name(n, 0, v))
 }
 
-// shared repeats heads of keys or values that several heads of queries have together.
-func (g *graph) shared(v Value, heads int) (Value, error) {
+// repeatHeads repeats the key or value heads to match the number of query heads (grouped-query attention).
+func (g *graph) repeatHeads(v Value, heads int) (Value, error) {
 	s := v.Shape
 	if s[1] == heads {
 		return v, nil
 	}
 	if s[1] < 1 || heads%s[1] != 0 {
-		return v, fmt.Errorf("%d heads of queries for %d of keys", heads, s[1])
+		return v, fmt.Errorf("%d query heads are not a multiple of %d key heads", heads, s[1])
 	}
 	v, err := g.reshape(v, op.Shape{s[0], s[1], 1, s[2], s[3]})
 	if err == nil {
@@ -147,14 +147,14 @@ func (g *graph) shared(v Value, heads int) (Value, error) {
 	return g.reshape(v, op.Shape{s[0], heads, s[2], s[3]})
 }
 
-// masked takes scores out of which queries may not see.
+// masked sets the scores of the keys that a query may not attend to to -∞.
 func (g *graph) masked(n *onnx.Node, scores Value, past int) (Value, error) {
 	nothing, err := g.cast(constantOf(onnx.Float32, nil, float32(math.Inf(-1))), scores.Type)
 	if err != nil {
 		return scores, err
 	}
 	queries, keys := scores.Shape[2], scores.Shape[3]
-	var lengths *Value // how many keys of each row count
+	var lengths *Value // number of valid keys in each row
 	if has(n, 6) {
 		v, err := g.in(n, 6)
 		if err == nil {
@@ -202,7 +202,7 @@ func (g *graph) masked(n *onnx.Node, scores Value, past int) (Value, error) {
 	if left < 0 && right < 0 && lengths == nil {
 		return scores, nil
 	}
-	list := make([]int64, queries*keys) // how far a key is after its query
+	list := make([]int64, queries*keys) // position of each key relative to its query
 	for i := range list {
 		list[i] = int64(i%keys - i/keys - past)
 	}
@@ -237,8 +237,8 @@ func (g *graph) masked(n *onnx.Node, scores Value, past int) (Value, error) {
 	return g.choose(there, scores, nothing)
 }
 
-// softmaxOrNothing is 0 where nothing may be seen.
-func (g *graph) softmaxOrNothing(scores Value) (Value, error) {
+// softmaxOrZero is a softmax that returns 0 for rows in which every score is masked.
+func (g *graph) softmaxOrZero(scores Value) (Value, error) {
 	last := len(scores.Shape) - 1
 	top, err := g.reduce(scores, []int{last}, true, greatest)
 	if err != nil {
@@ -262,14 +262,14 @@ func (g *graph) softmaxOrNothing(scores Value) (Value, error) {
 	return g.choose(blind, zero, v)
 }
 
-// rotary turns pairs of numbers by an angle that their place says.
+// rotary translates RotaryEmbedding (RoPE), which rotates pairs of elements by a position-dependent angle.
 func rotary(g *graph, n *onnx.Node) error {
 	in, err := g.operands(n, 3)
 	if err != nil {
 		return err
 	}
 	flat := len(in[0].Shape) == 3
-	x, err := g.heads(in[0], integer(n, "num_heads", 0))
+	x, err := g.splitHeads(in[0], integer(n, "num_heads", 0))
 	if err != nil {
 		return err
 	}
@@ -279,7 +279,7 @@ func rotary(g *graph, n *onnx.Node) error {
 		turned = size
 	}
 	if turned < 2 || turned > size || turned%2 != 0 {
-		return fmt.Errorf("%d of %d numbers", turned, size)
+		return fmt.Errorf("rotary_embedding_dim %d is invalid for a head size of %d", turned, size)
 	}
 	angles := in[1:3]
 	for i, v := range angles {
@@ -293,7 +293,7 @@ func rotary(g *graph, n *onnx.Node) error {
 			}
 		}
 		if len(v.Shape) != 3 || v.Shape[2] != turned/2 {
-			return fmt.Errorf("angles of %v for %d numbers", v.Shape, turned)
+			return fmt.Errorf("angles of shape %v do not match %d rotated elements", v.Shape, turned)
 		}
 		if angles[i], err = g.reshape(v, op.Shape{v.Shape[0], 1, v.Shape[1], v.Shape[2]}); err != nil {
 			return err
@@ -310,7 +310,7 @@ func rotary(g *graph, n *onnx.Node) error {
 			return err
 		}
 	}
-	var products [4]Value // of each half with cosine and sine
+	var products [4]Value // each half times the cosine and the sine
 	for i := range products {
 		if products[i], err = combinations["*"](g, halves[i/2], angles[i%2]); err != nil {
 			return err
@@ -349,7 +349,7 @@ func rotary(g *graph, n *onnx.Node) error {
 	}
 	v, err := g.concat(3, parts...)
 	if err == nil && flat {
-		v, err = g.beside(v)
+		v, err = g.mergeHeads(v)
 	}
 	return g.result(n, v, err)
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// integer is an attribute, or what it is where it is left out.
+// integer returns an integer attribute, or otherwise if it is absent.
 func integer(n *onnx.Node, name string, otherwise int) int {
 	if v, ok := n.Attribute(name).(int64); ok {
 		return int(v)
@@ -40,8 +40,8 @@ func integers(n *onnx.Node, name string) []int {
 	return out
 }
 
-// listOr is the list of attribute name, as earlier operator sets have it, or else operand i. It is
-// nil where neither is there.
+// listOr returns the list attribute name, which older opsets use, or else operand i. It returns nil if both are
+// absent.
 func (g *graph) listOr(n *onnx.Node, name string, i int) ([]int, error) {
 	if list := integers(n, name); list != nil || !has(n, i) {
 		return list, nil
@@ -49,15 +49,15 @@ func (g *graph) listOr(n *onnx.Node, name string, i int) ([]int, error) {
 	return g.list(n, i)
 }
 
-// axis is an axis of a tensor with so many dimensions; negative ones count from the end.
+// axis validates and normalizes an axis of a tensor with dims dimensions. A negative axis counts from the end.
 func axis(a, dims int) (int, error) {
 	if a < -dims || a >= dims {
-		return 0, fmt.Errorf("axis %d of a tensor with %d dimensions", a, dims)
+		return 0, fmt.Errorf("axis %d is out of range for a tensor with %d dimensions", a, dims)
 	}
 	return (a + dims) % dims, nil
 }
 
-// axesOf are axes of a tensor with so many dimensions, each once.
+// axesOf validates and normalizes a list of distinct axes of a tensor with dims dimensions.
 func axesOf(list []int, dims int) ([]int, error) {
 	out, seen := make([]int, len(list)), make(map[int]bool)
 	for i, a := range list {
@@ -66,7 +66,7 @@ func axesOf(list []int, dims int) ([]int, error) {
 			return nil, err
 		}
 		if seen[out[i]] {
-			return nil, fmt.Errorf("axes %v name one twice", list)
+			return nil, fmt.Errorf("axes %v contain a duplicate", list)
 		}
 		seen[out[i]] = true
 	}

@@ -4,7 +4,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// bitwise are operators of the bits of whole numbers.
+// bitwise returns the bitwise integer operators.
 func bitwise() family {
 	return family{
 		"BitShift": func(g *graph, n *onnx.Node) error {

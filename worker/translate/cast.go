@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// as keeps v's numbers in another way.
+// as converts v to the storage type h. Its ONNX type is unchanged.
 func (g *graph) as(v Value, h Held) (Value, error) {
 	if v.Held == h {
 		return v, nil
@@ -48,15 +48,16 @@ func convert[To, From number](c *op.Call) {
 	}
 }
 
-// cast converts v: fractions are cut off, not rounded, and what is too large for a narrow type of whole
-// numbers loses its upper bits. Fractions keep the bits that they have.
+// cast converts v to another type. Conversion to an integer truncates, and a value that is too large for a narrow
+// integer type loses its upper bits. Floating-point values are not rounded to the precision of a narrow type; see
+// rounded.
 func (g *graph) cast(v Value, to onnx.Type) (Value, error) {
 	switch {
 	case v.Type == to:
 		return v, nil
 	case v.Type == onnx.String || to == onnx.String:
 		return g.castText(v, to)
-	case !floating(to) && !whole(to) && to != onnx.Bool:
+	case !floating(to) && !isInteger(to) && to != onnx.Bool:
 		return Value{}, fmt.Errorf("a cast to %v is not supported", to)
 	}
 	var err error
@@ -77,7 +78,7 @@ func (g *graph) cast(v Value, to onnx.Type) (Value, error) {
 	return g.narrow(v)
 }
 
-// rounded is v as few bits as its type has: what a Cast asks for.
+// rounded rounds v to the precision of its type, as an explicit Cast requires.
 func (g *graph) rounded(v Value) (Value, error) {
 	to := v.Type
 	switch {
@@ -85,7 +86,7 @@ func (g *graph) rounded(v Value) (Value, error) {
 		return g.mapped(v, "float16", to, func(c *op.Call) {
 			kernels.Convert(kernels.Of(c.Out.Data), kernels.Vector{Type: kernels.Float16, Bytes: halves(c.In[0].Data)})
 		}, Float)
-	case to == onnx.BFloat16 && g.model.Set("") < 19: // whose reference cuts the other bits off
+	case to == onnx.BFloat16 && g.model.Set("") < 19: // the reference implementation of these opsets truncates
 		return g.mapped(v, "cut", to, unary[float32, float32](func(x float32) float32 {
 			return math.Float32frombits(math.Float32bits(x) &^ 0xffff)
 		}), Float)
@@ -95,23 +96,23 @@ func (g *graph) rounded(v Value) (Value, error) {
 	return v, nil
 }
 
-// castHolds is how a cast keeps its result. Whole numbers that are float32 already stay so where a
-// float32 is wanted of them.
+// castHolds returns the storage type of a cast's result. Integers that are stored as float32 stay that way when
+// they are cast to int32 or int64.
 func castHolds(v Value, to onnx.Type) Held {
-	if v.Held == Float && whole(v.Type) && (to == onnx.Int32 || to == onnx.Int64) {
+	if v.Held == Float && isInteger(v.Type) && (to == onnx.Int32 || to == onnx.Int64) {
 		return Float
 	}
 	return holds(to)
 }
 
-// includes reports whether each number of type b is one of type a.
+// includes reports whether a cast from type b to type a needs no range reduction.
 func includes(a, b onnx.Type) bool {
 	if b == onnx.Bool {
 		return true
 	}
 	switch a {
 	case onnx.Float32, onnx.Float64, onnx.Int64:
-		return a != onnx.Int64 || whole(b)
+		return a != onnx.Int64 || isInteger(b)
 	case onnx.Int32:
 		return b == onnx.Int8 || b == onnx.Uint8 || b == onnx.Int16 || b == onnx.Uint16
 	case onnx.Int16:
@@ -120,8 +121,8 @@ func includes(a, b onnx.Type) bool {
 	return false
 }
 
-// narrow brings whole numbers that were computed with more bits into the range of v's type. Fractions
-// keep theirs until a Cast or the end.
+// narrow wraps integers that were computed with more bits into the range of v's type. Floating-point values keep
+// their extra precision until a Cast or the output.
 func (g *graph) narrow(v Value) (Value, error) {
 	switch v.Type {
 	case onnx.Int8:
@@ -147,10 +148,10 @@ func (g *graph) wrap(v Value, f func(x int64) int64) (Value, error) {
 	case Whole:
 		return g.mapped(v, "wrap", v.Type, unary[int64, int64](f), Whole)
 	}
-	return v, fmt.Errorf("%v is not kept as whole numbers", v.Type)
+	return v, fmt.Errorf("%v is not stored as integers", v.Type)
 }
 
-// bfloat16 rounds to the 8 bits of its fraction, halves to even.
+// bfloat16 rounds x to 8 significant bits, with ties to even.
 func bfloat16(x float32) float32 {
 	b := math.Float32bits(x)
 	if x != x {
@@ -159,12 +160,12 @@ func bfloat16(x float32) float32 {
 	return math.Float32frombits((b + 0x7fff + b>>16&1) &^ 0xffff)
 }
 
-// castText reads numbers from strings, and writes whole numbers as strings, where they are known.
+// castText handles casts from or to strings, which are not supported.
 func (g *graph) castText(v Value, to onnx.Type) (Value, error) {
 	return Value{}, fmt.Errorf("a cast from %v to %v is not supported", v.Type, to)
 }
 
-// casts are operators that change the type.
+// casts returns the type conversion operators.
 func casts() family { return family{"Cast": castNode, "CastLike": castLike} }
 
 func castNode(g *graph, n *onnx.Node) error {

@@ -7,14 +7,14 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// categories are operators that look up what a value stands for.
+// categories returns the operators that look up categorical values.
 func categories() family {
 	return family{
 		"ai.onnx.ml.LabelEncoder":   labelEncoder,
 		"ai.onnx.ml.CategoryMapper": categoryMapper,
 		"ai.onnx.ml.OneHotEncoder":  oneHotEncoder,
-		// Of a row's scores it makes a map by the names of the classes. Here it stays a row, in the order
-		// in which the node names them.
+		// ZipMap converts a row of scores to a map keyed by class name. Here the result stays a row, in the order
+		// of the node's class labels.
 		"ai.onnx.ml.ZipMap": func(g *graph, n *onnx.Node) error {
 			v, err := g.in(n, 0)
 			return g.result(n, v, err)
@@ -22,23 +22,23 @@ func categories() family {
 	}
 }
 
-// dictionary has a value for each key.
+// A dictionary maps keys to values.
 type dictionary struct {
 	index  index
 	keys   onnx.Type
-	values Value // one for each key, and one for all that is no key
+	values Value // one per key, followed by the default value
 }
 
-// index has the places of keys in a list, the last one where a key comes several times.
+// An index maps keys to their positions in a list. If a key is repeated, the last position wins.
 type index struct {
-	whole map[int64]int // of strings too
+	whole map[int64]int // integers and string IDs
 	real  map[float64]int
-	nan   int // which equals no other one
+	nan   int // position of the NaN key, which a map cannot hold, or -1
 	held  Held
-	size  int // of the list
+	size  int // length of the list
 }
 
-// indexOf takes a constant.
+// indexOf builds the index of a constant list of keys.
 func (g *graph) indexOf(keys Value) (p index, err error) {
 	p = index{held: Whole, nan: -1, size: keys.Shape.Size()}
 	if floating(keys.Type) {
@@ -59,14 +59,15 @@ func (g *graph) indexOf(keys Value) (p index, err error) {
 		switch {
 		case k == k:
 			p.real[k] = i
-		case g.model.Set("ai.onnx.ml") >= 4: // before, a NaN was no key
+		case g.model.Set("ai.onnx.ml") >= 4: // earlier opsets do not match NaN keys
 			p.nan = i
 		}
 	}
 	return p, nil
 }
 
-// each calls f with the place of each number of a tensor that is held as p says, or with −1.
+// each calls f with the position of each element of data in the key list, or -1. The storage type of data must be
+// p.held.
 func (p *index) each(data []float32, f func(i, place int)) {
 	if p.held == Whole {
 		for i, k := range numbers[int64](data) {
@@ -90,8 +91,8 @@ func (p *index) each(data []float32, f func(i, place int)) {
 	}
 }
 
-// labelEncoder has two lists of any types. Its first version has one, of strings whose places are the
-// numbers.
+// labelEncoder translates LabelEncoder, which has lists of keys and values of any type. Its first version has only
+// a list of strings, whose indices are the integer values.
 func labelEncoder(g *graph, n *onnx.Node) error {
 	return g.translated(n, func() (*dictionary, error) {
 		if classes, ok := n.Attribute("classes_strings").([]string); ok {
@@ -119,7 +120,8 @@ func labelEncoder(g *graph, n *onnx.Node) error {
 	})
 }
 
-// categoryMapper goes from strings to numbers or back, as its input is.
+// categoryMapper translates CategoryMapper. It maps strings to integers or the reverse, depending on the input
+// type.
 func categoryMapper(g *graph, n *onnx.Node) error {
 	return g.translated(n, func() (*dictionary, error) {
 		numbers, _ := n.Attribute("cats_int64s").([]int64)
@@ -128,7 +130,7 @@ func categoryMapper(g *graph, n *onnx.Node) error {
 	})
 }
 
-// either is a dictionary from n's strings to numbers, or from numbers to strings.
+// either returns a dictionary from texts to numbers if n's input is a string, and the reverse otherwise.
 func (g *graph) either(n *onnx.Node, numbers []int64, texts []string) (*dictionary, error) {
 	x, err := g.in(n, 0)
 	if err != nil {
@@ -145,25 +147,25 @@ func (g *graph) either(n *onnx.Node, numbers []int64, texts []string) (*dictiona
 	return g.dictionary(from, to, g.otherwise(n, to.Type))
 }
 
-// otherwise is n's value for what is no key.
+// otherwise returns n's default value for unknown keys.
 func (g *graph) otherwise(n *onnx.Node, t onnx.Type) Value {
 	switch {
 	case t == onnx.String:
 		return constantOf(t, nil, g.constants.Text(text(n, "default_string", "_Unused")))
-	case whole(t):
+	case isInteger(t):
 		return constantOf(onnx.Int64, nil, int64(integer(n, "default_int64", -1)))
 	}
 	return constantOf(onnx.Float32, nil, float(n, "default_float", 0))
 }
 
-// listed is the constant that one of a node's attributes has. Its type says which.
+// listed returns the first of the named attributes that n has, as a constant.
 func (g *graph) listed(n *onnx.Node, names ...string) (Value, error) {
 	for _, name := range names {
 		if x := n.Attribute(name); x != nil {
 			return g.constants.of(&onnx.Node{Attributes: []onnx.Attribute{{Name: name, Value: x}}})
 		}
 	}
-	return Value{}, fmt.Errorf("it has none of the attributes %v", names)
+	return Value{}, fmt.Errorf("the node has none of the attributes %v", names)
 }
 
 func (g *graph) dictionary(keys, values, otherwise Value) (d *dictionary, err error) {
@@ -184,7 +186,7 @@ func (g *graph) dictionary(keys, values, otherwise Value) (d *dictionary, err er
 	return d, err
 }
 
-// translated is the value of each of n's inputs in a dictionary, which is made once.
+// translated looks up each element of n's input in a dictionary. The function of builds the dictionary once.
 func (g *graph) translated(n *onnx.Node, of func() (*dictionary, error)) error {
 	x, err := g.in(n, 0)
 	if err != nil {
@@ -213,7 +215,7 @@ func (g *graph) translated(n *onnx.Node, of func() (*dictionary, error)) error {
 	return g.result(n, v, err)
 }
 
-// oneHotEncoder has a column for each category, with a 1 for that of the value.
+// oneHotEncoder translates OneHotEncoder, which has one output column per category.
 func oneHotEncoder(g *graph, n *onnx.Node) error {
 	x, err := g.in(n, 0)
 	if err != nil {
@@ -233,7 +235,7 @@ func oneHotEncoder(g *graph, n *onnx.Node) error {
 	if err != nil {
 		return err
 	}
-	if x.Type != onnx.String { // fractions are cut off
+	if x.Type != onnx.String { // truncate floating-point inputs
 		if x, err = g.cast(x, onnx.Int64); err != nil {
 			return err
 		}

@@ -7,7 +7,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// comparisons are operators that make truth values, or choose by them.
+// comparisons returns the comparison, logical and selection operators.
 func comparisons() family {
 	return family{
 		"Equal":          compared("==", pairs{with(equal[float32]), with(equal[float64]), with(equal[int64]), with(equal[uint64])}),
@@ -40,7 +40,7 @@ func compared(name string, f pairs) func(g *graph, n *onnx.Node) error {
 	return two(func(g *graph, a, b Value) (Value, error) { return g.pair(name, a, b, f, onnx.Bool) })
 }
 
-// where takes numbers of two tensors of any type, by the truth values of a third.
+// where translates Where, which selects elements from two tensors of any type by a boolean condition.
 func where(g *graph, n *onnx.Node) error {
 	in, err := g.operands(n, 3)
 	if err != nil {
@@ -52,7 +52,7 @@ func where(g *graph, n *onnx.Node) error {
 
 func (g *graph) choose(by, a, b Value) (Value, error) {
 	if a.Type != b.Type || by.Type != onnx.Bool {
-		return Value{}, fmt.Errorf("operands of %v, %v and %v: want truth values and two of one type", by.Type, a.Type, b.Type)
+		return Value{}, fmt.Errorf("operands of %v, %v and %v: want a boolean condition and two operands of the same type", by.Type, a.Type, b.Type)
 	}
 	to, err := common(by.Shape, a.Shape, b.Shape)
 	if err != nil {

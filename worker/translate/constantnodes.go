@@ -8,10 +8,10 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// constants are operators whose result is known before any run.
+// constants returns the operators whose results are known at translation time.
 func constants() family {
 	return family{
-		"Constant": func(*graph, *onnx.Node) error { return nil }, // NewConstants has read it
+		"Constant": func(*graph, *onnx.Node) error { return nil }, // NewConstants has already read it
 		"ConstantOfShape": func(g *graph, n *onnx.Node) error {
 			to, err := g.list(n, 0)
 			if err != nil {
@@ -54,7 +54,7 @@ func constants() family {
 	}
 }
 
-// sequence counts from a start to before a limit.
+// sequence translates Range.
 func sequence(g *graph, n *onnx.Node) error {
 	in, err := g.operands(n, 3)
 	if err != nil {
@@ -67,8 +67,8 @@ func sequence(g *graph, n *onnx.Node) error {
 		}
 	}
 	count := max(math.Ceil((bounds[1]-bounds[0])/bounds[2]), 0)
-	if !(count <= longest) {
-		return fmt.Errorf("a range from %v to %v by %v", bounds[0], bounds[1], bounds[2])
+	if !(count <= maxIndexList) {
+		return fmt.Errorf("the range from %v to %v by %v is too long", bounds[0], bounds[1], bounds[2])
 	}
 	list := make([]float64, int(count))
 	for i := range list {

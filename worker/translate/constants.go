@@ -15,8 +15,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// Constants are a model's, as programs take them. All programs of a model share them, and what is
-// computed of them alone. Any number of goroutines may use them.
+// Constants holds a model's constants in the format that programs use, and caches values that are computed from
+// constants alone. All programs of a model share it. It is safe for concurrent use.
 type Constants struct {
 	byName map[string]Value
 
@@ -26,23 +26,23 @@ type Constants struct {
 	results map[folded][]float32
 	texts   []string
 	number  map[string]int64
-	made    sync.Map // by node: what once has made
+	made    sync.Map // results of once, by node
 }
 
-// folded is an operator and the constants that it was applied to.
+// folded is the cache key of an operator applied to constants.
 type folded struct {
 	op    op.Op
 	a, b  *float32
 	shape string
 }
 
-// NewConstants reads a model's.
+// NewConstants reads the constants of m.
 func NewConstants(m *onnx.Model) (*Constants, error) {
 	c := &Constants{byName: make(map[string]Value), results: make(map[folded][]float32), number: make(map[string]int64)}
 	return c, c.add(m)
 }
 
-// add reads a graph's constants, and those of graphs within it.
+// add reads the constants of a graph and its subgraphs.
 func (c *Constants) add(m *onnx.Model) error {
 	for _, t := range m.Tensors {
 		v, err := c.read(t)
@@ -70,7 +70,7 @@ func (c *Constants) add(m *onnx.Model) error {
 	return nil
 }
 
-// of is what a Constant stands for.
+// of returns the value of a Constant node.
 func (c *Constants) of(n *onnx.Node) (Value, error) {
 	for _, a := range n.Attributes {
 		switch x := a.Value.(type) {
@@ -94,7 +94,7 @@ func (c *Constants) of(n *onnx.Node) (Value, error) {
 			return constantOf(onnx.String, op.Shape{len(x)}, list...), nil
 		}
 	}
-	return Value{}, errors.New("it has no value")
+	return Value{}, errors.New("the node has no value")
 }
 
 func (c *Constants) named(name string) (Value, error) {
@@ -106,7 +106,7 @@ func (c *Constants) named(name string) (Value, error) {
 	return v, nil
 }
 
-// read is t as a constant.
+// read decodes t as a constant.
 func (c *Constants) read(t onnx.Tensor) (Value, error) {
 	n, err := onnx.Elements(t.Shape)
 	if err != nil {
@@ -124,7 +124,7 @@ func (c *Constants) read(t onnx.Tensor) (Value, error) {
 	return v, Read(v.data, t.Type, t.Data)
 }
 
-// Text is the number that stands for s among those that the programs compute with.
+// Text interns s and returns its ID. Programs compute with these IDs instead of strings.
 func (c *Constants) Text(s string) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -137,8 +137,8 @@ func (c *Constants) Text(s string) int64 {
 	return k
 }
 
-// Known is Text for strings of requests, which leave nothing behind: ok is false for those that the
-// model hasn't.
+// Known returns the ID of s without interning it, so that strings from requests use no memory. It reports false if
+// the model does not contain s.
 func (c *Constants) Known(s string) (k int64, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -146,7 +146,7 @@ func (c *Constants) Known(s string) (k int64, ok bool) {
 	return k, ok
 }
 
-// String is what Text has numbered.
+// String returns the string that has the ID k.
 func (c *Constants) String(k int64) (s string, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -156,11 +156,11 @@ func (c *Constants) String(k int64) (s string, ok bool) {
 	return c.texts[k], true
 }
 
-// Read puts little-endian numbers of a type into memory of a program.
+// Read decodes little-endian elements of type t from data into the program buffer to.
 func Read(to []float32, t onnx.Type, data []byte) error {
 	little := binary.LittleEndian
 	switch t {
-	case onnx.Float32, onnx.Float64, onnx.Int64, onnx.Uint64: // lie there as they are
+	case onnx.Float32, onnx.Float64, onnx.Int64, onnx.Uint64: // these need no conversion
 		copy(bytesOf(to), data)
 	case onnx.Float16:
 		kernels.Convert(kernels.Of(to), kernels.Vector{Type: kernels.Float16, Bytes: data})
@@ -181,17 +181,17 @@ func Read(to []float32, t onnx.Type, data []byte) error {
 	case onnx.Uint16:
 		each(to, func(i int) int64 { return int64(little.Uint16(data[2*i:])) })
 	default:
-		return fmt.Errorf("numbers of %v are not supported", t)
+		return fmt.Errorf("elements of type %v are not supported", t)
 	}
 	return nil
 }
 
-// bytesOf is the memory of numbers, which lie little-endian on every processor that gorun runs on.
+// bytesOf reinterprets x as bytes. All CPUs that gorun supports are little-endian.
 func bytesOf(x []float32) []byte {
 	return unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(x))), 4*len(x))
 }
 
-// each sets the numbers of a memory.
+// each sets element i of the buffer to f(i).
 func each[T number](to []float32, f func(i int) T) {
 	x := numbers[T](to)
 	for i := range x {
@@ -199,7 +199,7 @@ func each[T number](to []float32, f func(i int) T) {
 	}
 }
 
-// Append writes numbers of v's type, little-endian, from v's memory in a program.
+// Append encodes memory, v's buffer in a program, as little-endian elements of v's type, and appends them to to.
 func (v Value) Append(to []byte, memory []float32) []byte {
 	little := binary.LittleEndian
 	switch v.Held {
@@ -214,7 +214,7 @@ func (v Value) Append(to []byte, memory []float32) []byte {
 			switch v.Type {
 			case onnx.BFloat16:
 				to = little.AppendUint16(to, uint16(math.Float32bits(bfloat16(x))>>16))
-			default: // whole numbers that were kept as float32
+			default: // integers that are stored as float32
 				to = appendWhole(to, v.Type, uint64(int64(x)))
 			}
 		}
@@ -229,7 +229,7 @@ func (v Value) Append(to []byte, memory []float32) []byte {
 	return to
 }
 
-// halves are numbers as float16, rounded.
+// halves rounds x to float16.
 func halves(x []float32) []byte {
 	out := make([]byte, 2*len(x))
 	kernels.Convert(kernels.Vector{Type: kernels.Float16, Bytes: out}, kernels.Of(x))

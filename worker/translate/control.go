@@ -9,11 +9,11 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// control are operators with graphs of their own. What they depend on has to be known, so that the
-// program is the branch that is taken, and each turn of a loop.
+// control returns the control flow operators. Their conditions must be known at translation time, because the
+// program contains only the branch that is taken, and loops are unrolled.
 func control() family { return family{"If": branch, "Loop": loop, "Scan": scan} }
 
-// inner enters a graph within this one, whose values it sees, and returns its outputs.
+// inner translates a subgraph and returns its outputs. The subgraph can read the values of the enclosing graph.
 func (g *graph) inner(m *onnx.Model, inputs []Value) (out []Value, err error) {
 	if len(inputs) != len(m.Inputs) {
 		return nil, fmt.Errorf("%d inputs for a graph that takes %d", len(inputs), len(m.Inputs))
@@ -21,7 +21,7 @@ func (g *graph) inner(m *onnx.Model, inputs []Value) (out []Value, err error) {
 	within := *g
 	within.model, within.values, within.uses = m, maps.Clone(g.values), uses(m)
 	within.readers, within.done = make(map[string]*onnx.Node), make(map[*onnx.Node]bool)
-	for _, n := range m.Nodes { // of an earlier turn
+	for _, n := range m.Nodes { // forget the values of the previous iteration
 		for _, name := range n.Out {
 			delete(within.values, name)
 		}
@@ -52,7 +52,7 @@ func branch(g *graph, n *onnx.Node) error {
 	}
 	m, ok := n.Attribute(name).(*onnx.Model)
 	if !ok {
-		return fmt.Errorf("it has no %s", name)
+		return fmt.Errorf("the node has no %s", name)
 	}
 	out, err := g.inner(m, nil)
 	return errors.Join(err, g.nameAll(n, out))
@@ -70,15 +70,15 @@ func (g *graph) nameAll(n *onnx.Node, out []Value) error {
 	return nil
 }
 
-// mostTurns bounds how long a program gets by its loops.
-const mostTurns = 1 << 14
+// maxIterations limits loop unrolling, and with it the length of a program.
+const maxIterations = 1 << 14
 
 func loop(g *graph, n *onnx.Node) error {
 	body, ok := n.Attribute("body").(*onnx.Model)
 	if !ok || len(body.Inputs) < 2 {
-		return errors.New("it has no body")
+		return errors.New("the node has no body")
 	}
-	turns, goes := float64(mostTurns+1), 1.
+	turns, goes := float64(maxIterations+1), 1.
 	var err error
 	if has(n, 0) {
 		if turns, err = g.scalar(n, 0); err != nil {
@@ -100,8 +100,8 @@ func loop(g *graph, n *onnx.Node) error {
 	}
 	seen := make([][]Value, max(len(body.Outputs)-1-len(carried), 0))
 	for turn := 0; float64(turn) < turns && goes != 0; turn++ {
-		if turn >= mostTurns {
-			return fmt.Errorf("it turns more than %d times", mostTurns)
+		if turn >= maxIterations {
+			return fmt.Errorf("the loop has more than %d iterations", maxIterations)
 		}
 		in := append([]Value{constantOf(onnx.Int64, nil, int64(turn)), constantOf(onnx.Bool, nil, float32(goes))}, carried...)
 		out, err := g.inner(body, in)
@@ -127,15 +127,15 @@ func loop(g *graph, n *onnx.Node) error {
 	return g.nameAll(n, carried)
 }
 
-// stack puts tensors of one shape side by side, along a new axis.
+// stack joins tensors of the same shape along a new axis.
 func (g *graph) stack(list []Value, a int) (Value, error) {
 	if len(list) == 0 {
-		return Value{}, errors.New("a loop without a turn, whose results are read, is not supported")
+		return Value{}, errors.New("reading the scan outputs of a loop with no iterations is not supported")
 	}
 	list = slices.Clone(list)
 	for i, v := range list {
 		if a > len(v.Shape) {
-			return v, fmt.Errorf("axis %d of results of shape %v", a, v.Shape)
+			return v, fmt.Errorf("axis %d is out of range for results of shape %v", a, v.Shape)
 		}
 		var err error
 		if list[i], err = g.reshape(v, slices.Insert(slices.Clone(v.Shape), a, 1)); err != nil {
@@ -145,12 +145,12 @@ func (g *graph) stack(list []Value, a int) (Value, error) {
 	return g.concat(a, list...)
 }
 
-// scan goes through some of its operands part by part.
+// scan translates Scan, which iterates over slices of some of its operands.
 func scan(g *graph, n *onnx.Node) error {
 	body, ok := n.Attribute("body").(*onnx.Model)
 	count := integer(n, "num_scan_inputs", 0)
 	if !ok || count < 1 || count > len(n.In) || g.model.Set("") < 9 {
-		return errors.New("it has no body or scans nothing, or is of operator set 8, which is not supported")
+		return errors.New("the node has no body or no scan inputs, or uses opset 8, which is not supported")
 	}
 	in, err := g.operands(n, len(n.In))
 	if err != nil {
@@ -171,8 +171,8 @@ func scan(g *graph, n *onnx.Node) error {
 		if axes[i], err = axis(at("scan_input_axes", i), len(v.Shape)); err != nil {
 			return err
 		}
-		if turns = v.Shape[axes[i]]; turns != scanned[0].Shape[axes[0]] || turns > mostTurns {
-			return fmt.Errorf("%d and %d parts to go through: want as many of each, at most %d", scanned[0].Shape[axes[0]], turns, mostTurns)
+		if turns = v.Shape[axes[i]]; turns != scanned[0].Shape[axes[0]] || turns > maxIterations {
+			return fmt.Errorf("scan inputs have lengths %d and %d: want equal lengths of at most %d", scanned[0].Shape[axes[0]], turns, maxIterations)
 		}
 	}
 	seen := make([][]Value, max(len(body.Outputs)-len(states), 0))

@@ -2,10 +2,10 @@ package translate
 
 import "math"
 
-// curve is a function of one number, and its derivative if that is known.
+// A curve is a scalar function and its derivative, which is nil if it is unknown.
 type curve struct{ of, slope func(x float64) float64 }
 
-// level is the slope of a function that is constant between its steps.
+// level is the derivative of a step function.
 func level(float64) float64 { return 0 }
 
 // Curves that several operators use.
@@ -23,12 +23,12 @@ var (
 
 func sigmoid(x float64) float64 { return 1 / (1 + math.Exp(-x)) }
 
-// times is by·x.
+// times returns the function by·x.
 func times(by float64) curve {
 	return curve{func(x float64) float64 { return x * by }, func(float64) float64 { return by }}
 }
 
-// below0 is x above 0, and alpha times f of it below.
+// below0 returns the function that is x for x >= 0, and alpha·f(x) otherwise.
 func below0(alpha float64, f curve) curve {
 	of, slope := f.of, f.slope
 	return curve{

@@ -7,9 +7,9 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// distances are those of each row of a table to each of another one, squared. Exports of nearest neighbours
-// and Gaussian processes have a Scan for them, which goes through all that the model was trained on. ok is
-// false where the Scan does anything else.
+// distances replaces a Scan that computes the pairwise squared distances between the rows of two matrices. Exported
+// nearest-neighbor and Gaussian process models use such a Scan over their whole training set. It returns ok = false
+// for any other Scan.
 func (g *graph) distances(n *onnx.Node, body *onnx.Model, in []Value) (v Value, ok bool, err error) {
 	var operators []string
 	for _, n := range body.Nodes {
@@ -21,7 +21,7 @@ func (g *graph) distances(n *onnx.Node, body *onnx.Model, in []Value) (v Value, 
 	row, part, less, sum := body.Inputs[0].Name, body.Inputs[1].Name, &body.Nodes[1], &body.Nodes[2]
 	x, to := in[0], in[1]
 	axes := integers(sum, "axes")
-	if has(sum, 1) { // since operator set 18
+	if has(sum, 1) { // since opset 18
 		if list, err := g.constants.named(sum.In[1]); err == nil && list.Held == Whole && list.Shape.Size() == 1 {
 			axes = []int{int(numbers[int64](list.data)[0])}
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// elements are operators that read or write at places that another tensor lists.
+// elements returns the operators that gather or scatter at the indices in another tensor.
 func elements() family {
 	return family{
 		"GatherElements": func(g *graph, n *onnx.Node) error {
@@ -30,15 +30,15 @@ func elements() family {
 	}
 }
 
-// elements takes for each place of ids the number of x at the same place, but along axis a at what
-// ids says there.
+// elements implements GatherElements. Each result element is the element of x at the same index, except that the
+// index along axis a comes from ids.
 func (g *graph) elements(x, ids Value, a int) (Value, error) {
-	if len(ids.Shape) != len(x.Shape) || !whole(ids.Type) {
-		return x, fmt.Errorf("places of shape %v and type %v in %v", ids.Shape, ids.Type, x.Shape)
+	if len(ids.Shape) != len(x.Shape) || !isInteger(ids.Type) {
+		return x, fmt.Errorf("indices of shape %v and type %v are invalid for %v", ids.Shape, ids.Type, x.Shape)
 	}
 	for i, d := range ids.Shape {
 		if i != a && d > x.Shape[i] {
-			return x, fmt.Errorf("places of shape %v in %v", ids.Shape, x.Shape)
+			return x, fmt.Errorf("indices of shape %v are invalid for %v", ids.Shape, x.Shape)
 		}
 	}
 	ids, err := g.as(ids, Whole)
@@ -63,8 +63,8 @@ func (g *graph) elements(x, ids Value, a int) (Value, error) {
 	return g.copy("elements", Value{Type: x.Type, Held: x.Held, Shape: ids.Shape}, [][]int{ties, identity(len(ids.Shape))}, run, []int{0}, x, ids)
 }
 
-// positions calls f for each number of a tensor of shape s with where that is in another one, whose
-// strides are given, if it were at 0 along axis a.
+// positions calls f for each element of a tensor of shape s. It passes the offset of the same index in a tensor
+// with the strides steps, with the index along axis a set to 0.
 func positions(list []int64, s op.Shape, steps []int, a int, f func(i, rest int)) {
 	for i := range list {
 		rest, at := i, 0
@@ -78,7 +78,7 @@ func positions(list []int64, s op.Shape, steps []int, a int, f func(i, rest int)
 	}
 }
 
-// gatherND takes the parts of x that lists of places name.
+// gatherND translates GatherND, which selects slices of x by index tuples.
 func gatherND(g *graph, n *onnx.Node) error {
 	in, err := g.operands(n, 2)
 	if err != nil {
@@ -89,8 +89,9 @@ func gatherND(g *graph, n *onnx.Node) error {
 	if err != nil {
 		return err
 	}
-	if len(ids.Shape) < 1 || batch < 0 || batch >= len(ids.Shape) || batch+ids.Shape[len(ids.Shape)-1] > len(x.Shape) || !x.Shape[:batch].Equal(ids.Shape[:batch]) {
-		return fmt.Errorf("places of shape %v in %v, with %d dimensions of batches", ids.Shape, x.Shape, batch)
+	if len(ids.Shape) < 1 || batch < 0 || batch >= len(ids.Shape) ||
+		batch+ids.Shape[len(ids.Shape)-1] > len(x.Shape) || !x.Shape[:batch].Equal(ids.Shape[:batch]) {
+		return fmt.Errorf("indices of shape %v are invalid for %v with %d batch dimensions", ids.Shape, x.Shape, batch)
 	}
 	depth := ids.Shape[len(ids.Shape)-1]
 	to := slices.Concat(ids.Shape[:len(ids.Shape)-1], x.Shape[batch+depth:])
@@ -114,7 +115,7 @@ func gatherND(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// placeIn is that of a list of places along axes of some sizes.
+// placeIn returns the flat offset of an index tuple in a tensor with the given sizes.
 func placeIn(list []int64, sizes op.Shape) int {
 	at := 0
 	for k, id := range list {
@@ -123,8 +124,8 @@ func placeIn(list []int64, sizes op.Shape) int {
 	return at
 }
 
-// written is how what is scattered joins what is there.
-func written(n *onnx.Node) (func(was, x float64) float64, error) {
+// scatterReduction returns the function that combines a scattered value with the existing one, or nil to overwrite.
+func scatterReduction(n *onnx.Node) (func(was, x float64) float64, error) {
 	switch mode := text(n, "reduction", "none"); mode {
 	case "none":
 		return nil, nil
@@ -137,19 +138,18 @@ func written(n *onnx.Node) (func(was, x float64) float64, error) {
 	case "min":
 		return func(was, x float64) float64 { return min(was, x) }, nil
 	default:
-		return nil, fmt.Errorf("the reduction %s is not known", mode)
+		return nil, fmt.Errorf("unknown reduction %s", mode)
 	}
 }
 
-// scatter writes updates to a copy of x, at the numbers that at gives them. Joined, numbers are
-// float64.
+// scatter writes updates into a copy of x, at the offsets that at produces. Reductions are computed in float64.
 func (g *graph) scatter(n *onnx.Node, x, ids, updates Value, ties [][]int, at func(ids []int64, write func(to, from int))) error {
-	join, err := written(n)
+	join, err := scatterReduction(n)
 	if err != nil {
 		return err
 	}
 	if x.Type != updates.Type {
-		return fmt.Errorf("updates of %v for %v", updates.Type, x.Type)
+		return fmt.Errorf("updates of type %v do not match data of type %v", updates.Type, x.Type)
 	}
 	h, t := max(x.Held, updates.Held), x.Type
 	if join != nil {
@@ -203,11 +203,11 @@ func scatterElements(g *graph, n *onnx.Node) error {
 		return err
 	}
 	if len(ids.Shape) != len(x.Shape) || !ids.Shape.Equal(updates.Shape) {
-		return fmt.Errorf("updates of shape %v at %v in %v", updates.Shape, ids.Shape, x.Shape)
+		return fmt.Errorf("updates of shape %v do not match indices of shape %v and data of shape %v", updates.Shape, ids.Shape, x.Shape)
 	}
 	for i, d := range ids.Shape {
 		if i != a && d > x.Shape[i] {
-			return fmt.Errorf("places of shape %v in %v", ids.Shape, x.Shape)
+			return fmt.Errorf("indices of shape %v are invalid for %v", ids.Shape, x.Shape)
 		}
 	}
 	steps, size, along, s := strides(x.Shape, x.Shape), x.Shape[a], x.Shape[a+1:].Size(), ids.Shape
@@ -224,7 +224,7 @@ func scatterND(g *graph, n *onnx.Node) error {
 	}
 	x, ids, updates := in[0], in[1], in[2]
 	if len(ids.Shape) < 1 || ids.Shape[len(ids.Shape)-1] > len(x.Shape) {
-		return fmt.Errorf("places of shape %v in %v", ids.Shape, x.Shape)
+		return fmt.Errorf("indices of shape %v are invalid for %v", ids.Shape, x.Shape)
 	}
 	depth := ids.Shape[len(ids.Shape)-1]
 	if want := slices.Concat(ids.Shape[:len(ids.Shape)-1], x.Shape[depth:]); !updates.Shape.Equal(want) {

@@ -8,18 +8,18 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// mapped has run compute a number of each of v's. The result is of type t and held as h.
+// mapped applies the element-wise kernel run to v. The result has type t and storage type h.
 func (g *graph) mapped(v Value, name string, t onnx.Type, run func(c *op.Call), h Held) (Value, error) {
 	return g.compute(name, Value{Type: t, Held: h, Shape: v.Shape}, fromTheEnd([]op.Shape{v.Shape}), run, v)
 }
 
-// bent has run compute f of each of v's fractions, which are held as h.
-func (g *graph) bent(v Value, f curve, run func(c *op.Call), h Held) (Value, error) {
+// mapCurve applies the kernel run, which computes f, to v, and attaches f's gradient. The storage type is h.
+func (g *graph) mapCurve(v Value, f curve, run func(c *op.Call), h Held) (Value, error) {
 	out := Value{Type: v.Type, Held: h, Shape: v.Shape}
 	return g.derive("function", out, fromTheEnd([]op.Shape{v.Shape}), run, f.gradient(h), v)
 }
 
-// unary computes f of each number.
+// unary returns a kernel that applies f to each element.
 func unary[From, To number](f func(x From) To) func(c *op.Call) {
 	return func(c *op.Call) {
 		x, out := numbers[From](c.In[0].Data), numbers[To](c.Out.Data)
@@ -29,7 +29,7 @@ func unary[From, To number](f func(x From) To) func(c *op.Call) {
 	}
 }
 
-// common is the shape that shapes are repeated to, as numpy does.
+// common returns the shape that shapes broadcast to, by NumPy's rules.
 func common(shapes ...op.Shape) (op.Shape, error) {
 	most := 0
 	for _, s := range shapes {
@@ -46,14 +46,15 @@ func common(shapes ...op.Shape) (op.Shape, error) {
 			case to[at] == 1:
 				to[at] = d
 			case d != 1 && d != to[at]:
-				return nil, fmt.Errorf("shapes %v don't fit", shapes)
+				return nil, fmt.Errorf("shapes %v cannot be broadcast together", shapes)
 			}
 		}
 	}
 	return to, nil
 }
 
-// strides are those of a tensor of shape s that is repeated to the shape to: 0 where it is.
+// strides returns the strides of a tensor of shape s that is broadcast to the shape to. Broadcast axes have stride
+// 0.
 func strides(s, to op.Shape) []int {
 	out := make([]int, len(to))
 	step := 1
@@ -66,8 +67,8 @@ func strides(s, to op.Shape) []int {
 	return out
 }
 
-// rows goes over a tensor of shape s and calls f for each run of its last axis with where several
-// operands, each with its own strides, are then.
+// rows calls f for each vector along the last axis of shape s. It passes the vector's offset in each operand,
+// according to that operand's strides.
 func rows(s op.Shape, strides [][]int, f func(at []int)) {
 	if s.Size() == 0 {
 		return
@@ -95,7 +96,7 @@ func rows(s op.Shape, strides [][]int, f func(at []int)) {
 	}
 }
 
-// joined computes f of each pair of numbers of two operands that are repeated to the shape to.
+// joined returns a kernel that applies f element-wise to two operands that are broadcast to the shape to.
 func joined[From, To number](a, b, to op.Shape, f func(x, y From) To) func(c *op.Call) {
 	to, steps := flattened(to, strides(a, to), strides(b, to))
 	n := to[len(to)-1]
@@ -113,7 +114,7 @@ func joined[From, To number](a, b, to op.Shape, f func(x, y From) To) func(c *op
 	}
 }
 
-// vectors are combinations of float32 that go over a row at a time: with a row, or with one number.
+// vectors holds SIMD float32 binary operations that combine a row with another row or with a scalar.
 var vectors = map[string]struct {
 	row func(dst, x, y []float32)
 	one func(dst, x []float32, y float32)
@@ -123,9 +124,9 @@ var vectors = map[string]struct {
 	"*": {vec.Mul, vec.Scale},
 }
 
-// swift is joined for two float32 whose first goes through each row, and whose second does or is one
-// number there; nil for others.
-func swift(name string, a, b, to op.Shape) func(c *op.Call) {
+// vectorized is a fast path of joined for float32. The first operand must be contiguous along the last axis, and
+// the second must be contiguous or broadcast. It returns nil if the fast path does not apply.
+func vectorized(name string, a, b, to op.Shape) func(c *op.Call) {
 	f, ok := vectors[name]
 	to, steps := flattened(to, strides(a, to), strides(b, to))
 	last := len(to) - 1
@@ -146,7 +147,8 @@ func swift(name string, a, b, to op.Shape) func(c *op.Call) {
 	}
 }
 
-// flattened merges axes that all operands go through in one stride. There is always one.
+// flattened merges adjacent axes that every operand traverses with a single stride. The result has at least one
+// axis.
 func flattened(s op.Shape, strides ...[]int) (op.Shape, [][]int) {
 	out, merged := op.Shape{}, make([][]int, len(strides))
 	for i, d := range s {
@@ -177,16 +179,16 @@ func flattened(s op.Shape, strides ...[]int) (op.Shape, [][]int) {
 	return out, merged
 }
 
-// pairs computes a number of each pair, for each way to hold them. A nil one is not defined.
+// pairs holds a binary operation's kernel constructor for each storage type. It is nil for unsupported types.
 type pairs [4]func(a, b, to op.Shape) func(c *op.Call)
 
-// with is one of pairs.
+// with returns the entry of pairs that applies f.
 func with[From, To number](f func(x, y From) To) func(a, b, to op.Shape) func(c *op.Call) {
 	return func(a, b, to op.Shape) func(c *op.Call) { return joined(a, b, to, f) }
 }
 
-// pair applies f to a and b, which have one type. The result is of type t: truth values are Float,
-// all others are held as the operands are.
+// pair applies f element-wise to a and b, which must have the same type. The result has type t. A boolean result is
+// stored as Float, and any other result like the operands.
 func (g *graph) pair(name string, a, b Value, f pairs, t onnx.Type) (Value, error) {
 	if a.Type != b.Type {
 		return Value{}, fmt.Errorf("operands of %v and %v: want one type", a.Type, b.Type)
@@ -196,8 +198,8 @@ func (g *graph) pair(name string, a, b Value, f pairs, t onnx.Type) (Value, erro
 		return Value{}, err
 	}
 	h := max(a.Held, b.Held)
-	if h == Float && whole(a.Type) {
-		h = Whole // numbers of 8 bits have products of 16
+	if h == Float && isInteger(a.Type) {
+		h = Whole // products of 8-bit integers need 16 bits
 	}
 	if f[h] == nil {
 		return Value{}, fmt.Errorf("operands of %v are not supported", a.Type)
@@ -214,7 +216,7 @@ func (g *graph) pair(name string, a, b Value, f pairs, t onnx.Type) (Value, erro
 	}
 	run := f[h](a.Shape, b.Shape, to)
 	if h == Float {
-		if fast := swift(name, a.Shape, b.Shape, to); fast != nil {
+		if fast := vectorized(name, a.Shape, b.Shape, to); fast != nil {
 			run = fast
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// features are operators that prepare the columns of a table.
+// features returns the preprocessing operators for tabular data.
 func features() family {
 	return family{
 		"ai.onnx.ml.Scaler":                scaler,
@@ -21,10 +21,10 @@ func features() family {
 	}
 }
 
-// column is a number of a table, the place of whose column is known.
+// column is a function of an element of a table and its column index.
 type column[From, To number] func(x From, column int) To
 
-// columns has f compute each number of a table with so many columns.
+// columns returns a kernel that applies f to each element of a table with width columns.
 func columns[From, To number](width int, f column[From, To]) func(c *op.Call) {
 	return func(c *op.Call) {
 		x, out := numbers[From](c.In[0].Data), numbers[To](c.Out.Data)
@@ -36,15 +36,15 @@ func columns[From, To number](width int, f column[From, To]) func(c *op.Call) {
 	}
 }
 
-// widthOf is how many columns a table has: its last dimension.
+// widthOf returns the number of columns of a table, which is its last dimension.
 func widthOf(v Value) (int, error) {
-	if len(v.Shape) == 0 || !floating(v.Type) && !whole(v.Type) {
+	if len(v.Shape) == 0 || !floating(v.Type) && !isInteger(v.Type) {
 		return 0, fmt.Errorf("an operand of %v of shape %v: want a table of numbers", v.Type, v.Shape)
 	}
 	return v.Shape[len(v.Shape)-1], nil
 }
 
-// spread is a value for each column, of a list that has as many or one for all.
+// spread returns one value per column. The list must have either width entries, or a single entry for all columns.
 func spread[T number](name string, list []T, width int) ([]T, error) {
 	switch len(list) {
 	case width:
@@ -56,10 +56,10 @@ func spread[T number](name string, list []T, width int) ([]T, error) {
 		}
 		return out, nil
 	}
-	return nil, fmt.Errorf("%s has %d numbers for %d columns", name, len(list), width)
+	return nil, fmt.Errorf("%s has %d values for %d columns", name, len(list), width)
 }
 
-// scaler subtracts a number from each column and multiplies it with another one.
+// scaler translates Scaler, which computes (x - offset) · scale for each column.
 func scaler(g *graph, n *onnx.Node) error {
 	x, err := g.in(n, 0)
 	if err != nil {
@@ -102,7 +102,7 @@ func normalizer(g *graph, n *onnx.Node) error {
 		"MAX": func(row []float64) float64 {
 			most := math.Inf(-1)
 			for _, v := range row {
-				if v > most { // a NaN is not
+				if v > most { // false for NaN
 					most = v
 				}
 			}
@@ -145,7 +145,7 @@ func normalizer(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// imputer puts a column's value where one is missing.
+// imputer translates Imputer, which replaces missing values with a per-column value.
 func imputer(g *graph, n *onnx.Node) error {
 	x, err := g.in(n, 0)
 	if err != nil {
@@ -156,7 +156,7 @@ func imputer(g *graph, n *onnx.Node) error {
 		return err
 	}
 	var run func(c *op.Call)
-	if whole(x.Type) {
+	if isInteger(x.Type) {
 		if x, err = g.as(x, Whole); err != nil {
 			return err
 		}
@@ -188,7 +188,7 @@ func imputed[T number](name string, values []T, missing T, width int) (func(c *o
 	}), err
 }
 
-// binarizer is 1 for what is above a threshold.
+// binarizer translates Binarizer, which returns 1 for values above a threshold and 0 otherwise.
 func binarizer(g *graph, n *onnx.Node) error {
 	x, err := g.in(n, 0)
 	if err != nil {
@@ -208,15 +208,15 @@ func binarizer(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// extractor takes columns, which may follow from the numbers of a request.
+// extractor translates ArrayFeatureExtractor, which selects columns. The column indices may depend on the request.
 func extractor(g *graph, n *onnx.Node) error {
 	in, err := g.operands(n, 2)
 	if err != nil {
 		return err
 	}
 	x, places := in[0], in[1]
-	if len(x.Shape) == 0 || !whole(places.Type) {
-		return fmt.Errorf("columns %v of a tensor of shape %v: want whole numbers and a table", places.Type, x.Shape)
+	if len(x.Shape) == 0 || !isInteger(places.Type) {
+		return fmt.Errorf("columns %v of a tensor of shape %v: want integers and a table", places.Type, x.Shape)
 	}
 	if len(x.Shape) == 1 {
 		if x, err = g.reshape(x, op.Shape{1, x.Shape[0]}); err != nil {
@@ -237,7 +237,7 @@ func extractor(g *graph, n *onnx.Node) error {
 	list := make([]int, len(numbers[int64](places.data)))
 	for i, k := range numbers[int64](places.data) {
 		if k < 0 || k >= int64(x.Shape[last]) {
-			return fmt.Errorf("column %d of %d", k, x.Shape[last])
+			return fmt.Errorf("column %d is out of range for %d columns", k, x.Shape[last])
 		}
 		list[i] = int(k)
 	}
@@ -245,7 +245,7 @@ func extractor(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// vectorizer puts tables side by side.
+// vectorizer translates FeatureVectorizer, which concatenates the columns of tables.
 func vectorizer(g *graph, n *onnx.Node) error {
 	sizes := integers(n, "inputdimensions")
 	var in []Value
@@ -255,7 +255,7 @@ func vectorizer(g *graph, n *onnx.Node) error {
 			return err
 		}
 		if sizes != nil && (i >= len(sizes) || sizes[i] != x.Shape[1]) {
-			return fmt.Errorf("input %d has %d columns, which inputdimensions %v don't say", i, x.Shape[1], sizes)
+			return fmt.Errorf("input %d has %d columns, which does not match inputdimensions %v", i, x.Shape[1], sizes)
 		}
 		if x, err = g.cast(x, onnx.Float32); err != nil {
 			return err
@@ -263,7 +263,7 @@ func vectorizer(g *graph, n *onnx.Node) error {
 		in = append(in, x)
 	}
 	if len(in) == 0 {
-		return errors.New("it has no input")
+		return errors.New("the node has no input")
 	}
 	v, err := g.concat(1, in...)
 	return g.result(n, v, err)

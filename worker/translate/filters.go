@@ -7,8 +7,9 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// filter is a convolution whose filters and bias do what the normalisation after it did.
-func (s *simplification) filter(n *onnx.Node) *onnx.Node {
+// filter folds a BatchNormalization into the filters and bias of the preceding Conv. It returns the new Conv node,
+// or nil.
+func (s *simplifier) filter(n *onnx.Node) *onnx.Node {
 	if n.Op != "BatchNormalization" || len(n.In) != 5 || integer(n, "training_mode", 0) != 0 {
 		return nil
 	}
@@ -55,8 +56,8 @@ func (s *simplification) filter(n *onnx.Node) *onnx.Node {
 	return &onnx.Node{Op: "Conv", In: in, Attributes: c.Attributes}
 }
 
-// constant adds one to the model, of a name that no value has yet.
-func (s *simplification) constant(name string, shape []int, numbers []float64) string {
+// constant adds a constant to the model under an unused name, and returns that name.
+func (s *simplifier) constant(name string, shape []int, numbers []float64) string {
 	for s.uses[name] > 0 || s.constants[name].Type != 0 {
 		name += "'"
 	}

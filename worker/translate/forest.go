@@ -8,26 +8,26 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// forest is an ensemble of decision trees in flat arrays. Its only question is whether a feature is at
-// most a threshold, of which the other comparisons are made. A missing value, a NaN, answers no.
+// forest is an ensemble of decision trees, stored in flat arrays. Every split tests feature <= threshold, and other
+// comparisons are rewritten in terms of that test. A missing value (NaN) fails the test.
 //
-// Where that has to be yes, the question is turned: x is less than 3 or missing unless −x is at most −3.
-// For this each feature is followed by its negative.
+// If a missing value must take the true branch, the test is negated: "x < 3 or missing" is "not (−x <= −3)". For
+// this purpose, each feature in a row is followed by its negation.
 type forest[T real] struct {
-	questions []question[T]
-	roots     []int32 // questions, or ^leaf
-	begin     []int32 // where the votes of a leaf begin; one more than there are leaves
-	votes     []vote[T]
-	features  int  // so many a row has to have
-	turned    bool // there is a turned question, so that feature i is at 2·i and its negative behind it
-	join      joining
+	tests    []thresholdTest[T]
+	roots    []int32 // indices into tests, or ^leaf
+	begin    []int32 // index of each leaf's first vote, followed by the total count
+	votes    []vote[T]
+	features int  // minimum number of features in a row
+	negated  bool // some test is negated, so feature i is at index 2·i and its negation at 2·i + 1
+	join     aggregation
 }
 
-// joining says what becomes of the votes of several trees.
-type joining uint8
+// aggregation is the function that combines the votes of the trees.
+type aggregation uint8
 
 const (
-	averaged joining = iota
+	averaged aggregation = iota
 	summed
 	smallest
 	largest
@@ -35,50 +35,50 @@ const (
 
 type real interface{ float32 | float64 }
 
-type question[T real] struct {
+type thresholdTest[T real] struct {
 	most    T
 	feature int32
-	yes, no int32 // further questions, or ^leaf
+	yes, no int32 // indices into tests, or ^leaf
 }
 
-// vote is what a leaf adds to a target or class.
+// A vote is the weight that a leaf adds to a target or class.
 type vote[T real] struct {
 	to     int32
 	weight T
 }
 
-// comparison is the question of a node, as ONNX numbers them.
+// comparison is the mode of a tree node, numbered as in ONNX.
 type comparison uint8
 
 const (
-	atMostIt comparison = iota
-	lessThanIt
-	atLeastIt
-	moreThanIt
-	equalToIt
-	differentFromIt
-	memberOfIt
+	branchLEQ comparison = iota
+	branchLT
+	branchGTE
+	branchGT
+	branchEQ
+	branchNEQ
+	branchMember
 	isLeaf
 )
 
-// treeNode is a node as a model describes it.
+// treeNode is a tree node as the ONNX model describes it.
 type treeNode struct {
 	compare comparison
 	feature int
 	value   float64
-	members []float64 // for memberOfIt
-	missing bool      // a missing value answers yes
-	yes, no int       // places of further nodes
+	members []float64 // for branchMember
+	missing bool      // a missing value takes the true branch
+	yes, no int       // indices of the child nodes
 	votes   []vote[float64]
 }
 
-// grow makes a forest of nodes, of which some are the roots.
-func grow[T real](nodes []treeNode, roots []int, targets int, join joining) (*forest[T], error) {
-	if err := end(nodes); err != nil {
+// newForest builds a forest from nodes and the indices of the roots.
+func newForest[T real](nodes []treeNode, roots []int, targets int, join aggregation) (*forest[T], error) {
+	if err := checkAcyclic(nodes); err != nil {
 		return nil, err
 	}
 	f := &forest[T]{join: join}
-	at := make([]int32, len(nodes)) // where each begins
+	at := make([]int32, len(nodes)) // index of each node's first test, or ^leaf
 	questions := 0
 	for i, b := range nodes {
 		if b.compare == isLeaf {
@@ -86,7 +86,7 @@ func grow[T real](nodes []treeNode, roots []int, targets int, join joining) (*fo
 			f.begin = append(f.begin, int32(len(f.votes)))
 			for _, v := range b.votes {
 				if v.to < 0 || int(v.to) >= targets {
-					return nil, fmt.Errorf("a leaf votes for number %d of %d", v.to, targets)
+					return nil, fmt.Errorf("a leaf has a weight for target %d, but there are %d targets", v.to, targets)
 				}
 				f.votes = append(f.votes, vote[T]{to: v.to, weight: T(v.weight) + 0})
 			}
@@ -94,47 +94,47 @@ func grow[T real](nodes []treeNode, roots []int, targets int, join joining) (*fo
 		}
 		at[i] = int32(questions)
 		switch b.compare {
-		case equalToIt, differentFromIt:
+		case branchEQ, branchNEQ:
 			questions += 2
-		case memberOfIt:
+		case branchMember:
 			questions += 2 * len(b.members)
 		default:
 			questions++
 		}
 		if b.feature < 0 || b.feature > math.MaxInt32/4 {
-			return nil, fmt.Errorf("a split by feature %d", b.feature)
+			return nil, fmt.Errorf("a split uses the invalid feature %d", b.feature)
 		}
 		f.features = max(f.features, b.feature+1)
 	}
 	if questions+len(f.votes) > math.MaxInt32/2 {
-		return nil, errors.New("more nodes than 2³⁰ are not supported")
+		return nil, errors.New("more than 2³⁰ nodes are not supported")
 	}
 	f.begin = append(f.begin, int32(len(f.votes)))
 	for _, r := range roots {
 		if r < 0 || r >= len(nodes) {
-			return nil, fmt.Errorf("a tree begins at node %d, which is not there", r)
+			return nil, fmt.Errorf("a tree begins at node %d, which does not exist", r)
 		}
 		f.roots = append(f.roots, at[r])
 	}
-	f.questions = make([]question[T], 0, questions)
+	f.tests = make([]thresholdTest[T], 0, questions)
 	for _, b := range nodes {
 		if b.compare != isLeaf {
-			f.ask(b, at[b.yes], at[b.no])
+			f.addTests(b, at[b.yes], at[b.no])
 		}
 	}
-	for i := range f.questions {
-		switch s := &f.questions[i]; {
+	for i := range f.tests {
+		switch s := &f.tests[i]; {
 		case s.feature < 0:
 			s.feature = 2*^s.feature + 1
-		case f.turned:
+		case f.negated:
 			s.feature *= 2
 		}
 	}
 	return f, nil
 }
 
-// end reports whether every way through the nodes ends at a leaf.
-func end(nodes []treeNode) error {
+// checkAcyclic returns an error unless every path through the nodes ends at a leaf.
+func checkAcyclic(nodes []treeNode) error {
 	parents := make([]int32, len(nodes))
 	for i, b := range nodes {
 		if b.compare == isLeaf {
@@ -142,12 +142,12 @@ func end(nodes []treeNode) error {
 		}
 		for _, next := range []int{b.yes, b.no} {
 			if next < 0 || next >= len(nodes) {
-				return fmt.Errorf("node %d leads to node %d, which is not there", i, next)
+				return fmt.Errorf("node %d refers to node %d, which does not exist", i, next)
 			}
 			parents[next]++
 		}
 	}
-	var open []int // all that lead there are seen
+	var open []int // nodes whose parents have all been visited
 	for i, n := range parents {
 		if n == 0 {
 			open = append(open, i)
@@ -168,77 +168,77 @@ func end(nodes []treeNode) error {
 		}
 	}
 	if seen < len(nodes) {
-		return errors.New("the nodes of a tree lead back to each other")
+		return errors.New("the nodes of a tree form a cycle")
 	}
 	return nil
 }
 
-// ask adds the questions that b is made of.
-func (f *forest[T]) ask(b treeNode, yes, no int32) {
+// addTests appends the threshold tests that implement b.
+func (f *forest[T]) addTests(b treeNode, yes, no int32) {
 	v := T(b.value)
 	switch b.compare {
-	case atMostIt:
+	case branchLEQ:
 		f.atMost(b, v, yes, no)
-	case lessThanIt:
+	case branchLT:
 		if b.missing {
-			f.turn(b, -v, no, yes)
+			f.addNegated(b, -v, no, yes)
 		} else {
 			f.plain(b, below(v), yes, no)
 		}
-	case atLeastIt:
+	case branchGTE:
 		if b.missing {
 			f.plain(b, below(v), no, yes)
 		} else {
-			f.turn(b, -v, yes, no)
+			f.addNegated(b, -v, yes, no)
 		}
-	case moreThanIt:
+	case branchGT:
 		if b.missing {
 			f.plain(b, v, no, yes)
 		} else {
-			f.turn(b, below(-v), yes, no)
+			f.addNegated(b, below(-v), yes, no)
 		}
-	case equalToIt:
+	case branchEQ:
 		f.equal(b, v, yes, no)
-	case differentFromIt: // which a missing value always is
+	case branchNEQ: // true for a missing value
 		b.missing = false
 		f.equal(b, v, no, yes)
-	case memberOfIt:
+	case branchMember:
 		for i, v := range b.members {
-			next := int32(len(f.questions) + 2)
+			next := int32(len(f.tests) + 2)
 			if i == len(b.members)-1 {
 				next = no
 			}
 			f.equal(b, T(v), yes, next)
-			b.missing = false // it has gone
+			b.missing = false // the first test has handled missing values
 		}
 	}
 }
 
 func (f *forest[T]) atMost(b treeNode, v T, yes, no int32) {
 	if b.missing {
-		f.turn(b, below(-v), no, yes)
+		f.addNegated(b, below(-v), no, yes)
 	} else {
 		f.plain(b, v, yes, no)
 	}
 }
 
-// equal is at most v and not less.
+// equal appends two tests, for x <= v and not x < v.
 func (f *forest[T]) equal(b treeNode, v T, yes, no int32) {
-	f.atMost(b, v, int32(len(f.questions)+1), no)
+	f.atMost(b, v, int32(len(f.tests)+1), no)
 	f.plain(b, below(v), no, yes)
 }
 
 func (f *forest[T]) plain(b treeNode, most T, yes, no int32) {
-	f.questions = append(f.questions, question[T]{most: most, feature: int32(b.feature), yes: yes, no: no})
+	f.tests = append(f.tests, thresholdTest[T]{most: most, feature: int32(b.feature), yes: yes, no: no})
 }
 
-// turn asks about the negative of a feature.
-func (f *forest[T]) turn(b treeNode, most T, yes, no int32) {
-	f.questions = append(f.questions, question[T]{most: most, feature: ^int32(b.feature), yes: yes, no: no})
-	f.turned = true
+// addNegated appends a test on the negation of a feature.
+func (f *forest[T]) addNegated(b treeNode, most T, yes, no int32) {
+	f.tests = append(f.tests, thresholdTest[T]{most: most, feature: ^int32(b.feature), yes: yes, no: no})
+	f.negated = true
 }
 
-// below is the next smaller number. Nothing is at most what is below all, a NaN.
+// below returns the next smaller floating-point number. For -∞ it returns NaN, which fails every test.
 func below[T real](v T) T {
 	if math.IsInf(float64(v), -1) {
 		return T(math.NaN())
@@ -249,10 +249,10 @@ func below[T real](v T) T {
 	return T(math.Nextafter(float64(v), math.Inf(-1)))
 }
 
-// leaf is where a row ends.
+// leaf returns the leaf that row reaches from test i.
 func (f *forest[T]) leaf(i int32, row []T) int32 {
 	for i >= 0 {
-		s := &f.questions[i]
+		s := &f.tests[i]
 		i = s.no
 		if row[s.feature] <= s.most {
 			i = s.yes
@@ -261,21 +261,21 @@ func (f *forest[T]) leaf(i int32, row []T) int32 {
 	return ^i
 }
 
-// together is how many rows go through a tree before the next one takes its place in the cache.
-const together = 64
+// rowBlock is the number of rows that are run through one tree while that tree is in the cache.
+const rowBlock = 64
 
-// run joins the votes for each row. What nobody has voted for is −0.
+// run aggregates the votes for each row. A target without votes gets −0.
 func (f *forest[T]) run(c *op.Call, features, targets int) {
 	x, sums := numbers[T](c.In[0].Data), numbers[T](c.Out.Data)
 	for i := range sums {
 		sums[i] = T(math.Copysign(0, -1))
 	}
 	for len(sums) > 0 {
-		rows, width := min(together, len(sums)/targets), features
+		rows, width := min(rowBlock, len(sums)/targets), features
 		block := x[:rows*features]
-		if f.turned {
+		if f.negated {
 			width = 2 * features
-			block = both(room[T](c.Work, rows*width), block)
+			block = both(scratch[T](c.Work, rows*width), block)
 		}
 		for _, root := range f.roots {
 			for r := range rows {
@@ -307,10 +307,10 @@ func (f *forest[T]) choose(to []T, votes []vote[T]) {
 	}
 }
 
-// unvoted reports whether x is −0, which no sum with a vote is.
+// unvoted reports whether x is −0, which marks a target without votes. A sum of votes is never −0.
 func unvoted[T real](x T) bool { return x == 0 && math.Signbit(float64(x)) }
 
-// both has each number followed by its negative.
+// both writes each element of x to to, followed by its negation.
 func both[T real](to, x []T) []T {
 	for i, v := range x {
 		to[2*i], to[2*i+1] = v, -v
@@ -318,8 +318,8 @@ func both[T real](to, x []T) []T {
 	return to
 }
 
-// room is n numbers that hold anything.
-func room[T real](w *op.Workspace, n int) []T {
+// scratch returns n uninitialized elements from the workspace.
+func scratch[T real](w *op.Workspace, n int) []T {
 	if _, double := any(T(0)).(float64); double {
 		return any(w.Doubles(n)).([]T)
 	}

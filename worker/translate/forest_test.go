@@ -16,17 +16,17 @@ func (b treeNode) answer(x, value float64) bool {
 		return true
 	}
 	switch b.compare {
-	case atMostIt:
+	case branchLEQ:
 		return x <= value
-	case lessThanIt:
+	case branchLT:
 		return x < value
-	case atLeastIt:
+	case branchGTE:
 		return x >= value
-	case moreThanIt:
+	case branchGT:
 		return x > value
-	case equalToIt:
+	case branchEQ:
 		return x == value
-	case differentFromIt:
+	case branchNEQ:
 		return x != value
 	}
 	return slices.Contains(b.members, x)
@@ -49,11 +49,11 @@ func TestForestsAnswerAsTheirNodesDo(t *testing.T) {
 				compare: comparison(r.IntN(int(isLeaf))), feature: r.IntN(3), value: edges[1+r.IntN(len(edges)-1)],
 				missing: r.IntN(2) == 0, yes: 2*i + 1, no: 2*i + 2,
 			}
-			if b.compare == memberOfIt {
+			if b.compare == branchMember {
 				b.members = []float64{edges[1+r.IntN(11)], edges[1+r.IntN(11)], 5}
 			}
 		}
-		double, err := grow[float64](nodes, []int{0}, 2, summed)
+		double, err := newForest[float64](nodes, []int{0}, 2, summed)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -90,11 +90,11 @@ func floats(x []float64) []float32 {
 
 func TestForestsThatNeverEndAreRefused(t *testing.T) {
 	for want, nodes := range map[string][]treeNode{
-		"lead back to each other":             {{yes: 1, no: 1}, {yes: 0, no: 2}, {compare: isLeaf}},
-		"leads to node 7, which is not there": {{yes: 7, no: 1}, {compare: isLeaf}},
-		"votes for number 2 of 2":             {{compare: isLeaf, votes: []vote[float64]{{to: 2}}}},
+		"form a cycle":                                 {{yes: 1, no: 1}, {yes: 0, no: 2}, {compare: isLeaf}},
+		"refers to node 7, which does not exist":       {{yes: 7, no: 1}, {compare: isLeaf}},
+		"weight for target 2, but there are 2 targets": {{compare: isLeaf, votes: []vote[float64]{{to: 2}}}},
 	} {
-		if _, err := grow[float32](nodes, []int{0}, 2, summed); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := newForest[float32](nodes, []int{0}, 2, summed); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %s", err, want)
 		}
 	}

@@ -8,13 +8,13 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// functions are operators of one number.
+// functions returns the element-wise unary operators.
 func functions() family {
 	f := family{
-		"Relu":       sameOfWhole(op.ReLU{}, rectified, func(x int64) int64 { return max(x, 0) }),
-		"Neg":        sameOfWhole(op.Pointwise{F: "neg"}, curve{of: func(x float64) float64 { return -x }}, func(x int64) int64 { return -x }),
-		"Abs":        sameOfWhole(op.Pointwise{F: "abs"}, curve{math.Abs, sign}, func(x int64) int64 { return max(x, -x) }),
-		"Sign":       sameOfWhole(op.Pointwise{F: "sign"}, curve{sign, level}, func(x int64) int64 { return int64(sign(float64(x))) }),
+		"Relu":       withIntegers(op.ReLU{}, rectified, func(x int64) int64 { return max(x, 0) }),
+		"Neg":        withIntegers(op.Pointwise{F: "neg"}, curve{of: func(x float64) float64 { return -x }}, func(x int64) int64 { return -x }),
+		"Abs":        withIntegers(op.Pointwise{F: "abs"}, curve{math.Abs, sign}, func(x int64) int64 { return max(x, -x) }),
+		"Sign":       withIntegers(op.Pointwise{F: "sign"}, curve{sign, level}, func(x int64) int64 { return int64(sign(float64(x))) }),
 		"Tanh":       fractional(op.Tanh{}, tanh),
 		"Sigmoid":    fractional(op.Sigmoid{}, logistic),
 		"Exp":        fractional(op.Pointwise{F: "exp"}, curve{math.Exp, math.Exp}),
@@ -63,14 +63,14 @@ func sign(x float64) float64 {
 	return x // 0 and NaN
 }
 
-// fractional is a function that whole numbers don't have. Fast, if not nil, is gorun's own operator
-// for float32.
+// fractional returns the translator of a function that is defined only for floating-point types. If fast is not
+// nil, it is gorun's own operator for float32.
 func fractional(fast op.Op, f curve) func(g *graph, n *onnx.Node) error {
 	return func(g *graph, n *onnx.Node) error { return g.function(n, fast, f, nil) }
 }
 
-// sameOfWhole is a function that whole numbers have too.
-func sameOfWhole(fast op.Op, f curve, ofWhole func(x int64) int64) func(g *graph, n *onnx.Node) error {
+// withIntegers returns the translator of a function that is also defined for integers.
+func withIntegers(fast op.Op, f curve, ofWhole func(x int64) int64) func(g *graph, n *onnx.Node) error {
 	return func(g *graph, n *onnx.Node) error { return g.function(n, fast, f, ofWhole) }
 }
 
@@ -83,21 +83,21 @@ func (g *graph) function(n *onnx.Node, fast op.Op, f curve, ofWhole func(x int64
 	return g.result(n, v, err)
 }
 
-// each computes a function of each number, in the type that they have.
+// each applies a function element-wise, in the type of v.
 func (g *graph) each(v Value, fast op.Op, f curve, ofWhole func(x int64) int64) (Value, error) {
 	switch {
 	case v.Type == onnx.Float32 && fast != nil:
 		return g.apply(fast, v)
 	case v.Type == onnx.Float64:
-		return g.bent(v, f, unary[float64, float64](f.of), Double)
+		return g.mapCurve(v, f, unary[float64, float64](f.of), Double)
 	case floating(v.Type):
 		of := f.of
-		out, err := g.bent(v, f, unary[float32, float32](func(x float32) float32 { return float32(of(float64(x))) }), Float)
+		out, err := g.mapCurve(v, f, unary[float32, float32](func(x float32) float32 { return float32(of(float64(x))) }), Float)
 		if err != nil {
 			return out, err
 		}
 		return g.narrow(out)
-	case whole(v.Type) && ofWhole != nil:
+	case isInteger(v.Type) && ofWhole != nil:
 		out, err := g.as(v, Whole)
 		if err == nil {
 			out, err = g.mapped(out, "function", v.Type, unary[int64, int64](ofWhole), Whole)
@@ -110,7 +110,7 @@ func (g *graph) each(v Value, fast op.Op, f curve, ofWhole func(x int64) int64) 
 	return v, fmt.Errorf("an operand of %v is not supported", v.Type)
 }
 
-// test is a truth value for each number.
+// test applies the predicate f element-wise.
 func (g *graph) test(n *onnx.Node, f func(x float64) bool) error {
 	v, err := g.in(n, 0)
 	if err != nil {

@@ -7,21 +7,22 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// The gradient of a tensor is stored in that tensor's shape. Where a number is a float64 and takes two
-// float32, its gradient is the first of them and the second is 0. So gorun's operators add up, cut and
-// move such gradients as they do all others.
+// A gradient has the same stored shape as its tensor. A float64 element occupies two float32 slots, so its gradient
+// is a float32 in the first slot and 0 in the second. gorun's float32 operators can therefore add, slice and move
+// such gradients like any others.
 
-// derivative computes the gradient of one operand of a kernel. Its first operand is the gradient of the
-// result, then come those that it reads. Add finds c.Out cleared.
+// A derivative computes the gradient of one operand of a kernel. The operands of add are the output gradient,
+// followed by the values listed in reads. The buffer c.Out is zeroed before add is called.
 type derivative struct {
 	reads []op.Ref
 	add   func(c *op.Call)
 }
 
-// gradient is the derivative for operand i of a kernel, or nil where the result doesn't change with it.
+// A gradient returns the derivative for operand i of a kernel, or nil if the result does not depend on that
+// operand.
 type gradient func(i int) *derivative
 
-// only is the gradient of a kernel with one operand that has one, the first.
+// only returns the gradient of a kernel that is differentiable only in its first operand.
 func only(add func(c *op.Call), reads ...op.Ref) gradient {
 	return func(i int) *derivative {
 		if i > 0 {
@@ -31,15 +32,15 @@ func only(add func(c *op.Call), reads ...op.Ref) gradient {
 	}
 }
 
-// kernel is an operator that the translation makes for one place of a graph.
+// A kernel is an op.Op that the translator creates for one particular node of a graph.
 type kernel struct {
 	name string
-	out  op.Shape // as it is stored
+	out  op.Shape // the stored shape of the result
 	run  func(c *op.Call)
 
-	node     string   // that it is made for, in training
-	varies   []bool   // for each operand, whether it and the result are fractions; nil in serving
-	gradient gradient // nil where none is known
+	node     string   // the node's description; set only in training
+	varies   []bool   // for each operand, whether both it and the result are floating-point; nil in serving
+	gradient gradient // nil if the gradient is not implemented
 }
 
 func (k *kernel) String() string { return " " + k.name }
@@ -48,7 +49,8 @@ func (k *kernel) Shape([]op.Shape) (op.Shape, error) { return k.out, nil }
 
 func (k *kernel) Run(c *op.Call) { k.run(c) }
 
-// Backward has a step that fails where no gradient is known, so that it is never taken for 0.
+// Backward returns a failing step for a gradient that is not implemented, so that it is never silently treated as
+// 0.
 func (k *kernel) Backward(in []op.Shape) op.Backward {
 	b := op.Backward{Of: make([]int, len(in))}
 	for i := range in {
@@ -73,40 +75,42 @@ func (k *kernel) Backward(in []op.Shape) op.Backward {
 	return b
 }
 
-// missing stands for the gradient of a kernel that has none. It has no shape, so that no program has it.
+// missing is the placeholder for a gradient that is not implemented. Its Shape method fails, so no program can
+// contain it.
 type missing struct{ *kernel }
 
 func (m missing) Shape([]op.Shape) (op.Shape, error) { return nil, &GradientError{m.node} }
 
-// GradientError is where a gradient would have to flow through a node that has none.
+// A GradientError reports that a gradient would have to flow through a node that has no gradient.
 type GradientError struct{ node string }
 
 func (e *GradientError) Error() string {
-	return fmt.Sprintf("%s has no gradient: keep the weights before it as they are, or end the network before it", e.node)
+	return fmt.Sprintf("%s has no gradient: exclude the weights before it from training, or end the network before it", e.node)
 }
 
-// compute has run make out, whose type, kind and shape are set, of operands as they are held. Nothing
-// before it can be trained, unless it has whole numbers on one side.
+// compute adds a kernel that calls run on the operands in their storage types. The type, storage type and shape of
+// out must be set. The kernel has no gradient, so weights before it cannot be trained, unless its operand or result
+// is an integer.
 func (g *graph) compute(name string, out Value, ties [][]int, run func(c *op.Call), in ...Value) (Value, error) {
 	return g.derive(name, out, ties, run, nil, in...)
 }
 
-// derive is compute with a gradient.
+// derive is like compute, for a kernel with a gradient.
 func (g *graph) derive(name string, out Value, ties [][]int, run func(c *op.Call), by gradient, in ...Value) (Value, error) {
 	k := &kernel{name: name, out: out.stored(), run: run}
 	if g.training {
 		k.node, k.gradient, k.varies = fmt.Sprintf("node %s (%s)", g.at.Name, g.at.Op), by, make([]bool, len(in))
 		for i, v := range in {
-			k.varies[i] = v.fraction() && out.fraction()
+			k.varies[i] = v.isFloat() && out.isFloat()
 		}
 	}
 	return g.run(k, out, ties, in...)
 }
 
-// fraction reports whether v's numbers are such that they can have a gradient.
-func (v Value) fraction() bool { return floating(v.Type) && v.Held <= Double }
+// isFloat reports whether v is floating-point, and so can have a gradient.
+func (v Value) isFloat() bool { return floating(v.Type) && v.Held <= Double }
 
-// width is how many float32 a number takes, and its gradient.
+// width returns the number of float32 slots per element, for values and gradients alike.
 func (h Held) width() int {
 	if h.Wide() {
 		return 2
@@ -114,7 +118,7 @@ func (h Held) width() int {
 	return 1
 }
 
-// at is number i of fractions that are held so.
+// at returns element i of floating-point data that has storage type h.
 func (h Held) at(data []float32, i int) float64 {
 	if h == Double {
 		return numbers[float64](data)[i]
@@ -122,8 +126,8 @@ func (h Held) at(data []float32, i int) float64 {
 	return float64(data[i])
 }
 
-// copied is the gradient of a kernel that only copies numbers of some operands to its result. The kernel
-// runs on their places instead of the numbers, and so says itself where each came from.
+// copied returns the gradient of a kernel that only copies elements from some operands to its result. It reruns the
+// kernel on element indices instead of values, to find out where each result element came from.
 func copied(run func(c *op.Call), out Value, in []Value, sources ...int) gradient {
 	source := make([]bool, len(in))
 	for _, i := range sources {
@@ -134,7 +138,7 @@ func copied(run func(c *op.Call), out Value, in []Value, sources ...int) gradien
 			return nil
 		}
 		var reads []op.Ref
-		size := 0 // of the largest source
+		size := 0 // size of the largest source
 		for k, v := range in {
 			if source[k] {
 				size = max(size, v.stored().Size())
@@ -172,14 +176,15 @@ func copied(run func(c *op.Call), out Value, in []Value, sources ...int) gradien
 	}
 }
 
-// enumerate gives each number its place, from 1, as its bits.
+// enumerate sets the bits of each element to its 1-based index.
 func enumerate(x []float32) {
 	for k := range x {
 		x[k] = math.Float32frombits(uint32(k + 1))
 	}
 }
 
-// copy has run make out of numbers of some operands, the sources, which are held as out is.
+// copy adds a kernel that only copies elements from the operands listed in sources. They must have the same storage
+// type as out.
 func (g *graph) copy(name string, out Value, ties [][]int, run func(c *op.Call), sources []int, in ...Value) (Value, error) {
 	counted := len(g.counted)
 	v, err := g.derive(name, out, ties, run, copied(run, out, in, sources...), in...)

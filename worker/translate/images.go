@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// images are operators with a window that slides over height and width.
+// images returns the convolution and pooling operators.
 func images() family {
 	return family{
 		"Conv":              convNode,
@@ -51,7 +51,8 @@ func convNode(g *graph, n *onnx.Node) error {
 func (g *graph) convolve(n *onnx.Node, x, filter Value, bias []Value, relu bool) (Value, error) {
 	t, axes := x.Type, len(x.Shape)
 	if len(filter.Shape) != axes || axes < 3 || axes > 4 {
-		return x, fmt.Errorf("filters of %v for %v: want as many axes, of which one or two are beyond the channels", filter.Shape, x.Shape)
+		return x, fmt.Errorf("filters of %v for %v: want the same number of axes, with one or two spatial axes",
+			filter.Shape, x.Shape)
 	}
 	w, err := windowOf(n, x.Shape, filter.Shape[2:])
 	if err != nil {
@@ -84,8 +85,8 @@ func (g *graph) convolve(n *onnx.Node, x, filter Value, bias []Value, relu bool)
 	return g.cast(v, t)
 }
 
-// fixed is a convolution whose filter is a weight of the model: it is prepared once.
-type fixed struct {
+// fixedConv is a convolution with constant filters, which are packed only once.
+type fixedConv struct {
 	op.Conv2D
 	filters *conv.Filters
 }
@@ -94,17 +95,17 @@ func (g *graph) kept(o op.Conv2D, filter Value) op.Op {
 	if !filter.kept {
 		return o
 	}
-	return fixed{o, &g.constants.filters}
+	return fixedConv{o, &g.constants.filters}
 }
 
-// Run is one convolution.
-func (o fixed) Run(c *op.Call) {
+// Run computes the convolution with the cached filters.
+func (o fixedConv) Run(c *op.Call) {
 	c.Work.Convolution.Filters = o.filters
 	defer func() { c.Work.Convolution.Filters = nil }()
 	o.Conv2D.Run(c)
 }
 
-// convTranspose makes the whole image that the filters reach, and cuts the padding off.
+// convTranspose translates ConvTranspose. It computes the full output and then crops the padding.
 func convTranspose(g *graph, n *onnx.Node) error {
 	in, err := g.operands(n, 2)
 	if err != nil {
@@ -113,7 +114,7 @@ func convTranspose(g *graph, n *onnx.Node) error {
 	x, filter := in[0], in[1]
 	axes := len(x.Shape)
 	if len(filter.Shape) != axes || axes < 3 || axes > 4 || x.Type != onnx.Float32 {
-		return fmt.Errorf("filters of %v for %v of %v: want float32, and one or two axes beyond the channels", filter.Shape, x.Shape, x.Type)
+		return fmt.Errorf("filters of %v for %v of %v: want float32, and one or two spatial axes", filter.Shape, x.Shape, x.Type)
 	}
 	groups := integer(n, "group", 1)
 	whole, cut, err := transposed(n, x.Shape, filter.Shape)
@@ -152,7 +153,7 @@ func convTranspose(g *graph, n *onnx.Node) error {
 	return g.result(n, v, nil)
 }
 
-// perChannel combines v with a number for each channel.
+// perChannel combines v with one value per channel, using the binary operation f.
 func (g *graph) perChannel(f string, v, by Value) (Value, error) {
 	to := make(op.Shape, len(v.Shape)-1)
 	for i := range to {
@@ -166,11 +167,11 @@ func (g *graph) perChannel(f string, v, by Value) (Value, error) {
 	return combinations[f](g, v, by)
 }
 
-// cutOut is what a transposed convolution leaves of an axis.
-type cutOut struct{ stride, dilation, from, count int }
+// crop describes one output axis of a transposed convolution, and the range of it that is kept.
+type crop struct{ stride, dilation, from, count int }
 
-// transposed is the size of each axis with all that the filters reach, and what is left of it.
-func transposed(n *onnx.Node, x, filter op.Shape) (whole []int, cut []cutOut, err error) {
+// transposed returns the uncropped size of each output axis, and how to crop it.
+func transposed(n *onnx.Node, x, filter op.Shape) (whole []int, cut []crop, err error) {
 	axes := len(x) - 2
 	at := func(name string, i, otherwise int) int {
 		if list := integers(n, name); i < len(list) {
@@ -180,7 +181,7 @@ func transposed(n *onnx.Node, x, filter op.Shape) (whole []int, cut []cutOut, er
 	}
 	auto := text(n, "auto_pad", "NOTSET")
 	for i, size := range x[2:] {
-		c := cutOut{stride: at("strides", i, 1), dilation: at("dilations", i, 1), from: at("pads", i, 0)}
+		c := crop{stride: at("strides", i, 1), dilation: at("dilations", i, 1), from: at("pads", i, 0)}
 		reach, extra := (filter[2+i]-1)*c.dilation+1, at("output_padding", i, 0)
 		if c.stride < 1 || c.dilation < 1 || extra < 0 || extra >= max(c.stride, c.dilation) {
 			return nil, nil, fmt.Errorf("strides, dilations or output_padding of axis %d are out of range", i)
@@ -199,24 +200,24 @@ func transposed(n *onnx.Node, x, filter op.Shape) (whole []int, cut []cutOut, er
 				c.from = pads - pads/2
 			}
 		}
-		// What is missing at the end is beyond the filters' reach: 0.
+		// Pad the end with zeros if the requested size is beyond the filters' reach.
 		all = max(all, c.from+c.count)
 		if c.from < 0 || c.count < 1 || all >= (size-1)*c.stride+reach+c.stride {
-			return nil, nil, fmt.Errorf("axis %d of %v gets the size %d, which its strides and pads don't make", i, x, c.count)
+			return nil, nil, fmt.Errorf("axis %d of %v has output size %d, which is inconsistent with its strides and pads", i, x, c.count)
 		}
 		whole, cut = append(whole, all), append(cut, c)
 	}
 	return whole, cut, nil
 }
 
-// global makes one number of each channel, its mean or its largest, in axes that stay.
+// global translates global pooling. It reduces each channel to its mean or maximum, and keeps the reduced axes.
 func (g *graph) global(n *onnx.Node, mean bool) error {
 	x, err := g.in(n, 0)
 	if err != nil {
 		return err
 	}
 	if len(x.Shape) < 3 {
-		return fmt.Errorf("an operand of shape %v: want rows × channels × sizes", x.Shape)
+		return fmt.Errorf("an operand of shape %v: want batch × channels × spatial dimensions", x.Shape)
 	}
 	if mean && x.Type == onnx.Float32 && len(x.Shape) == 4 {
 		v, err := g.apply(op.GlobalAvgPool2D{}, x)

@@ -7,7 +7,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// linearModels are products with weights that the node itself has.
+// linearModels returns the linear classifier and regressor, whose weights are attributes of the node.
 func linearModels() family {
 	return family{
 		"ai.onnx.ml.LinearClassifier": func(g *graph, n *onnx.Node) error {
@@ -51,7 +51,7 @@ func linearModels() family {
 	}
 }
 
-// classifyTwo tells two classes apart by one sum.
+// classifyTwo translates a binary classifier that has a single decision value.
 func (g *graph) classifyTwo(n *onnx.Node, sums Value, l labels, transform transform) error {
 	if len(l.names) != 2 {
 		return fmt.Errorf("one set of coefficients for %d classes", len(l.names))
@@ -62,10 +62,10 @@ func (g *graph) classifyTwo(n *onnx.Node, sums Value, l labels, transform transf
 	})
 }
 
-// weights are a node's coefficients, as features × targets, and its intercepts.
+// weights holds a node's coefficients, with shape features × targets, and its intercepts.
 type weights struct{ w, b Value }
 
-// weighted is the product of a node's rows and its coefficients for so many targets, and its intercepts.
+// weighted returns x·coefficients + intercepts for the given number of targets.
 func (g *graph) weighted(n *onnx.Node, targets int) (Value, error) {
 	x, err := g.table(n, 0)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// losses compare distributions with the numbers of classes.
+// losses returns the loss operators, which take class indices as targets.
 func losses() family {
 	return family{
 		"NegativeLogLikelihoodLoss": func(g *graph, n *onnx.Node) error {
@@ -28,7 +28,7 @@ func losses() family {
 			if len(x.Shape) < 2 {
 				return fmt.Errorf("an operand of shape %v: want rows × classes", x.Shape)
 			}
-			t := x.Type // of a small loss float32 leaves nothing
+			t := x.Type // compute in float64, because float32 would round a small loss to 0
 			if x, err = g.cast(x, onnx.Float64); err != nil {
 				return err
 			}
@@ -47,8 +47,8 @@ func losses() family {
 	}
 }
 
-// likelihood is, for each target, the logarithm of what its class was given, less than 0, times the
-// class's weight. x is rows × classes × more.
+// likelihood returns the negative log-likelihood of each target's class, times the class weight, reduced as n
+// specifies. The log-probabilities x have shape batch × classes × ….
 func (g *graph) likelihood(n *onnx.Node, x Value) (Value, error) {
 	target, err := g.in(n, 1)
 	if err != nil {
@@ -58,8 +58,8 @@ func (g *graph) likelihood(n *onnx.Node, x Value) (Value, error) {
 	if len(x.Shape) >= 2 {
 		classes = x.Shape[1]
 	}
-	if classes == 0 || !whole(target.Type) || !target.Shape.Equal(slices.Delete(slices.Clone(x.Shape), 1, 2)) {
-		return x, fmt.Errorf("targets of %v and shape %v for %v: want whole numbers, one for each row and place", target.Type, target.Shape, x.Shape)
+	if classes == 0 || !isInteger(target.Type) || !target.Shape.Equal(slices.Delete(slices.Clone(x.Shape), 1, 2)) {
+		return x, fmt.Errorf("targets of %v and shape %v for %v: want integers, one per row and position", target.Type, target.Shape, x.Shape)
 	}
 	if target, err = g.as(target, Whole); err != nil {
 		return x, err
@@ -77,7 +77,8 @@ func (g *graph) likelihood(n *onnx.Node, x Value) (Value, error) {
 		}
 	}
 	ignored, ignores := n.Attribute("ignore_index").(int64)
-	weight, err := g.compute("class weights", Value{Type: onnx.Float64, Held: Double, Shape: target.Shape}, [][]int{identity(len(target.Shape)), {free}}, func(c *op.Call) {
+	lossWeights := Value{Type: onnx.Float64, Held: Double, Shape: target.Shape}
+	weight, err := g.compute("class weights", lossWeights, [][]int{identity(len(target.Shape)), {free}}, func(c *op.Call) {
 		out, weights := numbers[float64](c.Out.Data), numbers[float64](c.In[1].Data)
 		for i, k := range numbers[int64](c.In[0].Data) {
 			out[i] = 0
@@ -124,7 +125,7 @@ func (g *graph) likelihood(n *onnx.Node, x Value) (Value, error) {
 		}
 		v, err = combinations["/"](g, v, weight)
 	default:
-		err = fmt.Errorf("the reduction %s is not known", how)
+		err = fmt.Errorf("unknown reduction %s", how)
 	}
 	if err != nil {
 		return v, err

@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// norms are normalisations.
+// norms returns the normalization operators.
 func norms() family {
 	return family{
 		"LayerNormalization":        layerNorm,
@@ -24,7 +24,7 @@ func norms() family {
 	}
 }
 
-// moments are the mean of x along axes, which stay, and x less it, and the mean of that squared.
+// moments returns the mean of x over axes, x minus that mean, and the variance. The reduced axes are kept.
 func (g *graph) moments(x Value, axes []int) (mean, centred, variance Value, err error) {
 	if mean, err = g.mean(x, axes, true); err != nil {
 		return
@@ -39,7 +39,7 @@ func (g *graph) moments(x Value, axes []int) (mean, centred, variance Value, err
 	return mean, centred, variance, err
 }
 
-// rate is 1/√(variance + eps).
+// rate returns 1/√(variance + eps).
 func (g *graph) rate(variance Value, eps float32) (Value, error) {
 	of := func(v float64) float64 { return 1 / math.Sqrt(v+float64(eps)) }
 	return g.each(variance, nil, curve{of, func(v float64) float64 { return -of(v) / (2 * (v + float64(eps))) }}, nil)
@@ -141,7 +141,8 @@ func rmsNorm(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// batchNorm has only what evaluation needs: mask and moments are never looked at.
+// batchNorm translates BatchNormalization in evaluation mode. The mask and moments operands are unused
+// placeholders.
 func batchNorm(g *graph, n *onnx.Node) error {
 	if integer(n, "training_mode", 0) != 0 {
 		return errors.New("training_mode is not supported")
@@ -175,8 +176,8 @@ func batchNorm(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// frozenNorm is a batchNorm that goes by its running statistics in training too: a factor and a term
-// for each channel.
+// frozenNorm is the differentiable form of batchNorm. It applies the running statistics as a per-channel scale and
+// shift.
 func (g *graph) frozenNorm(n *onnx.Node, in []Value) error {
 	var shift Value
 	v := in[0]
@@ -199,7 +200,7 @@ func (g *graph) frozenNorm(n *onnx.Node, in []Value) error {
 	return g.result(n, v, err)
 }
 
-// normalized is a batchNorm of any type.
+// normalized implements batchNorm for any type.
 func (g *graph) normalized(n *onnx.Node, in []Value) error {
 	v, err := g.perChannel("-", in[0], in[3])
 	if err != nil {
@@ -233,7 +234,8 @@ func groupNorm(g *graph, n *onnx.Node) error {
 	}
 	groups := integer(n, "num_groups", 1)
 	gain, offset := in[1], in[2]
-	if len(in[0].Shape) >= 2 && groups > 0 && gain.Shape.Size() == groups && groups < in[0].Shape[1] { // one a group, before set 21
+	// Before opset 21, there is one gain per group.
+	if len(in[0].Shape) >= 2 && groups > 0 && gain.Shape.Size() == groups && groups < in[0].Shape[1] {
 		each := in[0].Shape[1] / groups
 		for _, v := range []*Value{&gain, &offset} {
 			if *v, err = g.reshape(*v, op.Shape{groups, 1}); err != nil {
@@ -251,11 +253,11 @@ func groupNorm(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// grouped normalises groups of channels of each row.
+// grouped normalizes each group of channels in each row.
 func (g *graph) grouped(x, gain, offset Value, groups int, eps float32) (Value, error) {
 	s := x.Shape
 	if len(s) < 3 || groups < 1 || s[1]%groups != 0 {
-		return x, fmt.Errorf("%d groups of %v: want rows × channels × sizes", groups, s)
+		return x, fmt.Errorf("%d groups of %v: want batch × channels × spatial dimensions", groups, s)
 	}
 	v, err := g.reshape(x, op.Shape{s[0], groups, s[1:].Size() / groups})
 	if err != nil {
@@ -321,7 +323,7 @@ func lpNorm(g *graph, n *onnx.Node) error {
 	}
 	norm, err := g.reduce(x, []int{a}, true, r)
 	if err == nil {
-		norm, err = g.each(norm, nil, curve{ // of nothing, nothing is left
+		norm, err = g.each(norm, nil, curve{ // replace a norm of 0 with 1, so that zeros stay zeros
 			func(v float64) float64 { return either(v == 0, 1, v) }, func(v float64) float64 { return either(v == 0, 0, 1) },
 		}, nil)
 	}
@@ -332,7 +334,7 @@ func lpNorm(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// localResponse divides by the squares of the channels around.
+// localResponse translates LRN, which normalizes by the sum of squares of the neighboring channels.
 func localResponse(g *graph, n *onnx.Node) error {
 	x, err := g.in(n, 0)
 	if err != nil {
@@ -340,7 +342,7 @@ func localResponse(g *graph, n *onnx.Node) error {
 	}
 	size := integer(n, "size", 1)
 	if len(x.Shape) < 2 || size < 1 || x.Type != onnx.Float32 {
-		return fmt.Errorf("%d channels of %v and %v", size, x.Shape, x.Type)
+		return fmt.Errorf("size %d is not supported for an operand of shape %v and type %v", size, x.Shape, x.Type)
 	}
 	alpha, beta, bias := float64(float(n, "alpha", 1e-4)), float64(float(n, "beta", 0.75)), float64(float(n, "bias", 1))
 	channels, inner := x.Shape[1], x.Shape[2:].Size()

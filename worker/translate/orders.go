@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// orders are operators that compare numbers with each other.
+// orders returns the operators that rank elements.
 func orders() family {
 	return family{
 		"ArgMax":  func(g *graph, n *onnx.Node) error { return g.best(n, 1) },
@@ -20,8 +20,7 @@ func orders() family {
 	}
 }
 
-// lines calls f for each line of a tensor along an axis: where it begins, and how far its numbers
-// are apart.
+// lines calls f for each vector along axis a of a tensor, with the vector's index, offset and stride.
 func lines(s op.Shape, a int, f func(line, begin, step int)) {
 	inner := s[a+1:].Size()
 	for i := range s[:a].Size() * inner {
@@ -29,7 +28,7 @@ func lines(s op.Shape, a int, f func(line, begin, step int)) {
 	}
 }
 
-// best is where the largest number along an axis is, or with a sign of -1 the smallest.
+// best translates ArgMax if sign is 1, and ArgMin if sign is -1.
 func (g *graph) best(n *onnx.Node, sign int) error {
 	x, err := g.in(n, 0)
 	if err != nil {
@@ -46,9 +45,9 @@ func (g *graph) best(n *onnx.Node, sign int) error {
 	return g.result(n, v, err)
 }
 
-// arg keeps the axis, with a size of 1. Whole numbers are compared as float64.
+// arg computes an argmax or argmin, and keeps the axis with size 1. Integers are compared as float64.
 func (g *graph) arg(x Value, a, sign int, last bool) (Value, error) {
-	if !floating(x.Type) && !whole(x.Type) {
+	if !floating(x.Type) && !isInteger(x.Type) {
 		return x, fmt.Errorf("an operand of %v is not supported", x.Type)
 	}
 	x, err := g.as(x, Double)
@@ -73,7 +72,7 @@ func (g *graph) arg(x Value, a, sign int, last bool) (Value, error) {
 	return g.compute("arg", out, [][]int{identity(len(x.Shape), a)}, run, x)
 }
 
-// topK has the numbers in order, and where they are.
+// topK translates TopK, which returns the sorted values and their indices.
 func topK(g *graph, n *onnx.Node) error {
 	x, err := g.in(n, 0)
 	if err != nil {
@@ -91,8 +90,8 @@ func topK(g *graph, n *onnx.Node) error {
 	if err != nil {
 		return err
 	}
-	if k < 0 || k > x.Shape[a] || !floating(x.Type) && !whole(x.Type) {
-		return fmt.Errorf("the first %d of axis %d of %v", k, a, x.Shape)
+	if k < 0 || k > x.Shape[a] || !floating(x.Type) && !isInteger(x.Type) {
+		return fmt.Errorf("cannot take the top %d along axis %d of %v", k, a, x.Shape)
 	}
 	sign := 1
 	if integer(n, "largest", 1) != 0 {
@@ -123,7 +122,7 @@ func topK(g *graph, n *onnx.Node) error {
 	return errors.Join(err, g.name(n, 0, v), g.name(n, 1, places))
 }
 
-// hardmax is 1 at the first of the largest numbers along an axis, and 0 elsewhere.
+// hardmax translates Hardmax, which is 1 at the first maximum along an axis and 0 elsewhere.
 func hardmax(g *graph, n *onnx.Node) error {
 	return g.distribution(n, func(v Value, a int) (Value, error) {
 		top, err := g.arg(v, a, 1, false)
@@ -147,12 +146,12 @@ func hardmax(g *graph, n *onnx.Node) error {
 	})
 }
 
-// few is how many places are kept in order while all others pass by. More are sorted with them.
-const few = 64
+// maxInsertionK is the largest k for which sortFirst uses insertion instead of a full sort.
+const maxInsertionK = 64
 
-// sortFirst puts the first k of all places in order, of equal ones the first.
+// sortFirst fills order[:k] with the first k indices in stable sorted order.
 func sortFirst(order []int, k int, compare func(i, j int) int) {
-	if k > few {
+	if k > maxInsertionK {
 		for i := range order {
 			order[i] = i
 		}

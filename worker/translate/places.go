@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// places are operators that move numbers to other places of a tensor.
+// places returns the operators that rearrange the elements of a tensor.
 func places() family {
 	return family{
 		"Tile": tile, "Pad": padNode, "DepthToSpace": depthToSpace, "SpaceToDepth": spaceToDepth,
@@ -31,8 +31,8 @@ func tile(g *graph, n *onnx.Node) error {
 		return fmt.Errorf("%d repeats for %v", len(repeats), x.Shape)
 	}
 	for a, count := range repeats {
-		if count < 0 || count > longest/max(x.Shape[a], 1) {
-			return fmt.Errorf("%d repeats of axis %d of %v", count, a, x.Shape)
+		if count < 0 || count > maxIndexList/max(x.Shape[a], 1) {
+			return fmt.Errorf("invalid repeat count %d for axis %d of %v", count, a, x.Shape)
 		}
 		if count == 1 {
 			continue
@@ -88,7 +88,7 @@ func padNode(g *graph, n *onnx.Node) error {
 		v, err := g.pad(x, before, after, value)
 		return g.result(n, v, err)
 	}
-	for a, size := range x.Shape { // first what is cut off, then what is repeated
+	for a, size := range x.Shape { // crop first, then pad
 		cut := span{axis: a, start: max(-before[a], 0), step: 1, count: size + min(before[a], 0) + min(after[a], 0)}
 		if cut.count < size {
 			if cut.count < 1 {
@@ -99,8 +99,8 @@ func padNode(g *graph, n *onnx.Node) error {
 			}
 			size, before[a], after[a] = cut.count, max(before[a], 0), max(after[a], 0)
 		}
-		if size+before[a]+after[a] > longest {
-			return fmt.Errorf("pads of %d and %d for axis %d of %v", before[a], after[a], a, x.Shape)
+		if size+before[a]+after[a] > maxIndexList {
+			return fmt.Errorf("pads of %d and %d are too large for axis %d of %v", before[a], after[a], a, x.Shape)
 		}
 		list := make([]int, 0, size)
 		for k := -before[a]; k < size+after[a]; k++ {
@@ -119,7 +119,7 @@ func padNode(g *graph, n *onnx.Node) error {
 	return g.result(n, x, nil)
 }
 
-// mirrored is the place that is repeated at k, which may be beyond an axis of a size.
+// mirrored maps index k, which may be outside an axis of the given size, to the index that the padding mode reads.
 func mirrored(mode string, k, size int) (int, error) {
 	switch mode {
 	case "edge":
@@ -136,10 +136,10 @@ func mirrored(mode string, k, size int) (int, error) {
 		}
 		return k, nil
 	}
-	return 0, fmt.Errorf("the mode %s is not known", mode)
+	return 0, fmt.Errorf("unknown mode %s", mode)
 }
 
-// pad puts a value before and after x. Negative pads cut off.
+// pad pads x with a constant value. Negative pads crop.
 func (g *graph) pad(x Value, before, after []int, value Value) (Value, error) {
 	value, err := g.cast(value, x.Type)
 	if err != nil {
@@ -149,10 +149,10 @@ func (g *graph) pad(x Value, before, after []int, value Value) (Value, error) {
 		return x, err
 	}
 	if value.Shape.Size() != 1 {
-		return x, fmt.Errorf("a value of shape %v", value.Shape)
+		return x, fmt.Errorf("the padding value has shape %v, want a scalar", value.Shape)
 	}
 	for a, size := range x.Shape {
-		from, to := -before[a], size+after[a] // of what is left and added, as places of x
+		from, to := -before[a], size+after[a] // the result's range, in the indices of x
 		borders := [2]int{max(min(to, 0)-from, 0), max(to-max(from, size), 0)}
 		inner := span{axis: a, start: max(from, 0), step: 1, count: max(min(to, size)-max(from, 0), 0)}
 		if inner.count < size {
@@ -186,7 +186,7 @@ func (g *graph) pad(x Value, before, after []int, value Value) (Value, error) {
 	return x, nil
 }
 
-// depthToSpace makes squares of channels.
+// depthToSpace translates DepthToSpace, which rearranges channels into square spatial blocks.
 func depthToSpace(g *graph, n *onnx.Node) error {
 	x, err := g.in(n, 0)
 	if err != nil {
@@ -194,7 +194,7 @@ func depthToSpace(g *graph, n *onnx.Node) error {
 	}
 	b := integer(n, "blocksize", 0)
 	if len(x.Shape) != 4 || b < 1 || x.Shape[1]%(b*b) != 0 {
-		return fmt.Errorf("blocks of %d from %v", b, x.Shape)
+		return fmt.Errorf("blocksize %d is invalid for shape %v", b, x.Shape)
 	}
 	rows, c, h, w := x.Shape[0], x.Shape[1]/(b*b), x.Shape[2], x.Shape[3]
 	split, order := op.Shape{rows, b, b, c, h, w}, []int{0, 3, 4, 1, 5, 2}
@@ -212,7 +212,7 @@ func spaceToDepth(g *graph, n *onnx.Node) error {
 	}
 	b := integer(n, "blocksize", 0)
 	if len(x.Shape) != 4 || b < 1 || x.Shape[2]%b != 0 || x.Shape[3]%b != 0 {
-		return fmt.Errorf("blocks of %d of %v", b, x.Shape)
+		return fmt.Errorf("blocksize %d is invalid for shape %v", b, x.Shape)
 	}
 	rows, c, h, w := x.Shape[0], x.Shape[1], x.Shape[2]/b, x.Shape[3]/b
 	order := []int{0, 3, 5, 1, 2, 4}
@@ -223,7 +223,7 @@ func spaceToDepth(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// reorder splits axes, changes their order, and joins them.
+// reorder reshapes x to split, permutes its axes by order, and reshapes the result to to.
 func (g *graph) reorder(x Value, split op.Shape, order []int, to op.Shape) (Value, error) {
 	x, err := g.reshape(x, split)
 	if err == nil {
@@ -235,7 +235,7 @@ func (g *graph) reorder(x Value, split op.Shape, order []int, to op.Shape) (Valu
 	return x, err
 }
 
-// trilu keeps what is on one side of a diagonal.
+// trilu translates Trilu, which keeps the upper or lower triangle of each matrix.
 func trilu(g *graph, n *onnx.Node) error {
 	x, err := g.in(n, 0)
 	if err != nil {
@@ -263,7 +263,7 @@ func trilu(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// diagonal is where f holds of the places of a matrix.
+// diagonal returns a boolean matrix that is true where f(i, j) is.
 func diagonal(s op.Shape, f func(i, j int) bool) Value {
 	list := make([]float32, s.Size())
 	for at := range list {
@@ -285,7 +285,7 @@ func eyeLike(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// reverseSequence turns the beginning of each sequence round.
+// reverseSequence translates ReverseSequence, which reverses a prefix of each sequence.
 func reverseSequence(g *graph, n *onnx.Node) error {
 	in, err := g.operands(n, 2)
 	if err != nil {
@@ -294,7 +294,7 @@ func reverseSequence(g *graph, n *onnx.Node) error {
 	x := in[0]
 	times, batch := integer(n, "time_axis", 0), integer(n, "batch_axis", 1)
 	if len(x.Shape) < 2 || times+batch != 1 || times < 0 || batch < 0 || len(in[1].Shape) != 1 || in[1].Shape[0] != x.Shape[batch] {
-		return fmt.Errorf("sequences of %v with the lengths %v along axis %d", x.Shape, in[1].Shape, times)
+		return fmt.Errorf("sequences of shape %v do not match lengths of shape %v and time axis %d", x.Shape, in[1].Shape, times)
 	}
 	lengths, err := g.as(in[1], Whole)
 	if err != nil {
@@ -323,7 +323,8 @@ func reverseSequence(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// oneHot has one value at the place that a number names along a new axis, and another elsewhere.
+// oneHot translates OneHot. Along a new axis, the result has the "on" value at each index and the "off" value
+// elsewhere.
 func oneHot(g *graph, n *onnx.Node) error {
 	in, err := g.operands(n, 3)
 	if err != nil {
@@ -333,7 +334,7 @@ func oneHot(g *graph, n *onnx.Node) error {
 	if err != nil {
 		return err
 	}
-	if !(depth >= 1 && depth <= longest) || in[2].Shape.Size() != 2 {
+	if !(depth >= 1 && depth <= maxIndexList) || in[2].Shape.Size() != 2 {
 		return errors.New("want a depth of 1 or more, and two values")
 	}
 	ids, err := g.cast(in[0], onnx.Int64)
@@ -367,7 +368,7 @@ func oneHot(g *graph, n *onnx.Node) error {
 	if err != nil {
 		return err
 	}
-	var values [2]Value // elsewhere, there
+	var values [2]Value // off, on
 	for i := range values {
 		part, err := g.slice(in[2], span{axis: 0, start: i, step: 1, count: 1})
 		if err == nil {

@@ -26,10 +26,10 @@ func maxPool(g *graph, n *onnx.Node) error {
 			v, err := g.pool(x, o)
 			return g.result(n, v, err)
 		}
-		v, err := g.highest(x, o)
+		v, err := g.maxPoolValues(x, o)
 		return g.result(n, v, err)
 	}
-	// What comes out is where the largest number of each place is, and then that number.
+	// Find the index of each window's maximum, and then gather the values.
 	places, err := g.slide(x, w, Whole, func(plane []float64, covered []int, _ int) float64 {
 		top := -1
 		for _, c := range covered {
@@ -66,9 +66,9 @@ func maxPool(g *graph, n *onnx.Node) error {
 	return errors.Join(g.name(n, 0, v), g.name(n, 1, places))
 }
 
-// highest is a max pool that doesn't note where its numbers were: the rows under a place are joined
-// whole, then the columns.
-func (g *graph) highest(x Value, o op.MaxPool2D) (Value, error) {
+// maxPoolValues is a max pool for inference, which does not record the indices of the maxima. It first reduces the
+// rows under a window, and then the columns.
+func (g *graph) maxPoolValues(x Value, o op.MaxPool2D) (Value, error) {
 	axes := len(x.Shape)
 	x, err := g.image(x)
 	if err != nil {
@@ -107,7 +107,8 @@ func (g *graph) highest(x Value, o op.MaxPool2D) (Value, error) {
 	return g.line(v, err, axes)
 }
 
-// numbered counts places in planes from the beginning of the tensor: column after column, if so asked.
+// numbered converts indices within each plane to flat indices into the tensor. If columns is set, it uses
+// column-major order within a plane.
 func (g *graph) numbered(places Value, x op.Shape, columns bool) (Value, error) {
 	planes, size := x[0]*x[1], x[2:].Size()
 	height, width := 1, size
@@ -138,7 +139,8 @@ func averagePool(g *graph, n *onnx.Node) error {
 	}
 	all := integer(n, "count_include_pad", 0) != 0
 	size, stride, padding, dilation, ok := w.plain()
-	if ok && x.Type == onnx.Float32 && !w.partial && dilation == [2]int{1, 1} && (all || padding == [2]int{}) && 2*padding[0] <= size[0] && 2*padding[1] <= size[1] {
+	if ok && x.Type == onnx.Float32 && !w.partial && dilation == [2]int{1, 1} &&
+		(all || padding == [2]int{}) && 2*padding[0] <= size[0] && 2*padding[1] <= size[1] {
 		v, err := g.pool(x, op.AvgPool2D{Kernel: size, Stride: stride, Padding: padding})
 		return g.result(n, v, err)
 	}
@@ -146,7 +148,7 @@ func averagePool(g *graph, n *onnx.Node) error {
 		switch {
 		case !all:
 			size = len(covered)
-		case g.model.Set("") >= 22: // which counts what is beyond the padding too
+		case g.model.Set("") >= 22: // these opsets also count positions beyond the padding
 			size = op.Shape(w.size).Size()
 		}
 		return float64(size)
@@ -187,7 +189,7 @@ func lpPool(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// pool applies one of gorun's own pools, which are for images.
+// pool applies one of gorun's 2D pooling operators.
 func (g *graph) pool(x Value, o op.Op) (Value, error) {
 	axes := len(x.Shape)
 	x, err := g.image(x)
@@ -198,9 +200,9 @@ func (g *graph) pool(x Value, o op.Op) (Value, error) {
 	return g.line(v, err, axes)
 }
 
-// slide makes a number of all that each place of a window covers, in float64 or as a whole number.
+// slide reduces each window of x with f. The result is stored as float64 or, if h is Whole, as integers.
 func (g *graph) slide(x Value, w *window, h Held, f func(plane []float64, covered []int, size int) float64, back gradient) (Value, error) {
-	if !floating(x.Type) && !whole(x.Type) {
+	if !floating(x.Type) && !isInteger(x.Type) {
 		return x, fmt.Errorf("an operand of %v is not supported", x.Type)
 	}
 	x, err := g.as(x, Double)
@@ -228,7 +230,7 @@ func (g *graph) slide(x Value, w *window, h Held, f func(plane []float64, covere
 	return g.derive("slide", out, [][]int{ties}, run, back, x)
 }
 
-// spread is the gradient of means in float64, each of so many numbers of a plane as count says.
+// spread returns the gradient of a float64 average pool. The function count gives each window's divisor.
 func (w *window) spread(plane op.Shape, count func(covered []int, size int) float64) gradient {
 	size, places := plane.Size(), op.Shape(w.out).Size()
 	return only(func(c *op.Call) {

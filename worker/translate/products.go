@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// products are those of matrices.
+// products returns the matrix multiplication operators.
 func products() family {
 	return family{
 		"Gemm": gemmNode,
@@ -27,7 +27,7 @@ func products() family {
 	}
 }
 
-// gemmNode is a Linear where it multiplies with a weight, as layers do.
+// gemmNode translates Gemm. It uses op.Linear if the node has the form of a linear layer.
 func gemmNode(g *graph, n *onnx.Node) error {
 	in, err := g.operands(n, 2)
 	if err != nil {
@@ -45,11 +45,11 @@ func gemmNode(g *graph, n *onnx.Node) error {
 	alpha, beta := float(n, "alpha", 1), float(n, "beta", 1)
 	if integer(n, "transB", 0) != 0 {
 		if w.parameter && alpha == 1 && beta == 1 {
-			if done, err := g.turned(n, x, w); done || err != nil {
+			if done, err := g.linearTransposed(n, x, w); done || err != nil {
 				return err
 			}
 		}
-		if w, err = g.transpose(w, 1, 0); err != nil { // of a constant that is done once
+		if w, err = g.transpose(w, 1, 0); err != nil { // a constant is transposed only once
 			return err
 		}
 	}
@@ -83,8 +83,8 @@ func gemmNode(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// turned multiplies by a parameter as it lies, out × in: it would be transposed in each step.
-func (g *graph) turned(n *onnx.Node, x, w Value) (done bool, err error) {
+// linearTransposed multiplies by a parameter in its stored out × in layout, to avoid a transpose in every step.
+func (g *graph) linearTransposed(n *onnx.Node, x, w Value) (done bool, err error) {
 	if !has(n, 2) {
 		return true, g.linear(n, op.Linear{TransB: true}, x, w)
 	}
@@ -95,7 +95,7 @@ func (g *graph) turned(n *onnx.Node, x, w Value) (done bool, err error) {
 	return true, g.linear(n, op.Linear{TransB: true}, x, w, bias)
 }
 
-// linear takes in the activation that follows.
+// linear applies o, and fuses a following ReLU into it.
 func (g *graph) linear(n *onnx.Node, o op.Linear, x, w Value, bias ...Value) error {
 	in := []Value{x, w}
 	for _, b := range bias {
@@ -121,8 +121,8 @@ func (g *graph) scale(v Value, by float32) (Value, error) {
 	return g.each(v, op.Scale{By: by}, times(float64(by)), nil)
 }
 
-// matmul is a Linear where the right side is one matrix, else as many products as there are pairs.
-// Vectors are matrices with one row or column, which goes afterwards.
+// matmul implements MatMul. It uses op.Linear if b is a single matrix, and a batched product otherwise. A vector is
+// treated as a matrix with one row or column, and that dimension is removed from the result.
 func (g *graph) matmul(a, b Value) (Value, error) {
 	if len(a.Shape) == 0 || len(b.Shape) == 0 {
 		return a, fmt.Errorf("a product of %v and %v: want matrices", a.Shape, b.Shape)
@@ -160,7 +160,7 @@ func (g *graph) matrices(a, b Value) (Value, error) {
 		return a, fmt.Errorf("operands of %v and %v: want one type", a.Type, b.Type)
 	}
 	if a.Shape[len(a.Shape)-1] != b.Shape[len(b.Shape)-2] {
-		return a, fmt.Errorf("a product of %v and %v: sizes don't fit", a.Shape, b.Shape)
+		return a, fmt.Errorf("a product of %v and %v: sizes don't match", a.Shape, b.Shape)
 	}
 	if t == onnx.Float32 && len(b.Shape) == 2 {
 		return g.apply(op.Linear{}, a, b)
@@ -181,10 +181,10 @@ func (g *graph) matrices(a, b Value) (Value, error) {
 	return g.product(a, b)
 }
 
-// product multiplies matrices of other types than float32.
+// product multiplies matrices of types other than float32.
 func (g *graph) product(a, b Value) (Value, error) {
 	h := max(a.Held, b.Held)
-	if whole(a.Type) {
+	if isInteger(a.Type) {
 		h = max(h, Whole)
 	}
 	t := a.Type
@@ -236,7 +236,7 @@ func multiply[T number](m, k, n int) func(c *op.Call) {
 	}
 }
 
-// biased is a product with one matrix and the vector that is added to it.
+// biased fuses a MatMul by a single matrix with the Add of a bias that follows it, if there is one.
 func (g *graph) biased(n *onnx.Node, x, w Value) (done bool, err error) {
 	if x.Type != onnx.Float32 || w.Type != onnx.Float32 || len(x.Shape) < 2 || len(w.Shape) != 2 {
 		return false, nil

@@ -9,8 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// quantized are operators of whole numbers of 8 bits that stand for others. They are computed with
-// as float32, which holds them and their products: a sum of them is rounded only beyond 2²⁴.
+// quantized returns the 8-bit quantization operators. They compute in float32, which represents 8-bit integers and
+// their products exactly. Sums are exact up to 2²⁴.
 func quantized() family {
 	all := family{
 		"QuantizeLinear":        quantizeLinear,
@@ -27,10 +27,10 @@ func quantized() family {
 	}
 	for name, translate := range all {
 		all[name] = func(g *graph, n *onnx.Node) error {
-			// Whole numbers would end the gradient without a word, though they stand for fractions.
+			// Reject trainable inputs, because the integer values would silently block the gradient.
 			for i := range n.In {
 				if v, err := g.in(n, i); err == nil && v.learns {
-					return errors.New("it is quantised and has no gradient: train the file of float32, or keep the weights before it as they are")
+					return errors.New("a quantized node has no gradient: train the float32 model, or exclude the weights before it from training")
 				}
 			}
 			return translate(g, n)
@@ -39,10 +39,10 @@ func quantized() family {
 	return all
 }
 
-// even rounds, and halves to even numbers.
+// even rounds x to an integer, with ties to even.
 func even(x float32) float32 { return float32(math.RoundToEven(float64(x))) }
 
-// ends are the least and the largest whole number of a type of 8 bits.
+// ends returns the minimum and maximum of an 8-bit integer type.
 func ends(t onnx.Type) (least, most float32, err error) {
 	switch t {
 	case onnx.Int8:
@@ -50,10 +50,10 @@ func ends(t onnx.Type) (least, most float32, err error) {
 	case onnx.Uint8:
 		return 0, 255, nil
 	}
-	return 0, 0, fmt.Errorf("whole numbers of %v are not supported: only those of 8 bits", t)
+	return 0, 0, fmt.Errorf("quantization to %v is not supported: want an 8-bit integer type", t)
 }
 
-// zeroPoint is operand i of n, or 0.
+// zeroPoint returns operand i of n, or 0 if it is absent.
 func (g *graph) zeroPoint(n *onnx.Node, i int, t onnx.Type) (Value, error) {
 	if !has(n, i) {
 		return constantOf(t, nil, float32(0)), nil
@@ -61,12 +61,12 @@ func (g *graph) zeroPoint(n *onnx.Node, i int, t onnx.Type) (Value, error) {
 	return g.in(n, i)
 }
 
-// along is a number for each place of an axis, in a shape that goes with all of x.
+// along reshapes a per-tensor or per-axis quantization parameter so that it broadcasts against the shape x.
 func (g *graph) along(v Value, x op.Shape, a int) (Value, error) {
 	if v.Shape.Size() == 1 {
 		return g.reshape(v, op.Shape{})
 	}
-	if a < 0 { // beyond the last it means nothing where there is one scale
+	if a < 0 { // checked only here, because the axis is ignored for a single scale
 		a += len(x)
 	}
 	if a < 0 || a >= len(x) || len(v.Shape) != 1 || v.Shape[0] != x[a] {
@@ -105,7 +105,7 @@ func quantizeLinear(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// quantize is x, divided by a scale and moved by a zero point, in whole numbers.
+// quantize returns round(x / scale) + zero, clamped to [least, most].
 func (g *graph) quantize(x, scale, zero Value, least, most float32) (Value, error) {
 	t := zero.Type
 	v, err := g.pair("quantize", x, scale, pairs{with(func(x, scale float32) float32 { return even(x / scale) })}, x.Type)
@@ -146,7 +146,7 @@ func dequantizeLinear(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// less is whole numbers less a zero point, as int32.
+// less subtracts a zero point from the integers x. The result has type int32.
 func (g *graph) less(x, zero Value) (Value, error) {
 	x.Type, zero.Type = onnx.Int64, onnx.Int64
 	if x.Held == Float {
@@ -157,7 +157,8 @@ func (g *graph) less(x, zero Value) (Value, error) {
 	return v, err
 }
 
-// dynamicQuantizeLinear has three results: the whole numbers, their scale and zero point.
+// dynamicQuantizeLinear translates DynamicQuantizeLinear, which returns the quantized values, the scale and the
+// zero point.
 func dynamicQuantizeLinear(g *graph, n *onnx.Node) error {
 	if len(n.Out) != 3 {
 		return errors.New("want three outputs")
@@ -188,7 +189,7 @@ func dynamicQuantizeLinear(g *graph, n *onnx.Node) error {
 	return errors.Join(g.name(n, 0, v), g.name(n, 1, parts[0]), g.name(n, 2, parts[1]))
 }
 
-// byteRange is the scale and the zero point that bring x, and 0, to the numbers from 0 to 255.
+// byteRange computes the scale and zero point that map the range of x, extended to include 0, to [0, 255].
 func byteRange(c *op.Call) {
 	var least, most float32
 	for _, v := range c.In[0].Data {
@@ -201,8 +202,8 @@ func byteRange(c *op.Call) {
 	c.Out.Data[0], c.Out.Data[1] = scale, max(0, min(255, even(-least/scale)))
 }
 
-// centred is operand i of n less its zero point, operand zero.
-func (g *graph) centred(n *onnx.Node, i, zero, axis int) (Value, error) {
+// centered returns operand i of n minus its zero point, which is operand zero.
+func (g *graph) centered(n *onnx.Node, i, zero, axis int) (Value, error) {
 	x, err := g.in(n, i)
 	if err != nil {
 		return x, err
@@ -223,11 +224,11 @@ func (g *graph) centred(n *onnx.Node, i, zero, axis int) (Value, error) {
 }
 
 func matmulInteger(g *graph, n *onnx.Node) error {
-	x, err := g.centred(n, 0, 2, -2)
+	x, err := g.centered(n, 0, 2, -2)
 	if err != nil {
 		return err
 	}
-	w, err := g.centred(n, 1, 3, -1)
+	w, err := g.centered(n, 1, 3, -1)
 	if err != nil {
 		return err
 	}
@@ -237,11 +238,11 @@ func matmulInteger(g *graph, n *onnx.Node) error {
 }
 
 func convInteger(g *graph, n *onnx.Node) error {
-	x, err := g.centred(n, 0, 2, 1)
+	x, err := g.centered(n, 0, 2, 1)
 	if err != nil {
 		return err
 	}
-	filter, err := g.centred(n, 1, 3, 0)
+	filter, err := g.centered(n, 1, 3, 0)
 	if err != nil {
 		return err
 	}
@@ -250,10 +251,10 @@ func convInteger(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// requantized multiplies whole numbers less their zero points, and brings the result to the scale and
-// zero point of the output. A bias counts in the products of both scales.
+// requantized multiplies two quantized operands after subtracting their zero points, and quantizes the result with
+// the output's scale and zero point. The scale of a bias is the product of the operands' scales.
 func (g *graph) requantized(n *onnx.Node, axisX, axisW int, multiply func(x, w Value) (Value, error)) error {
-	in, err := g.operands(n, 8) // x, its scale, its zero point, the same of w, scale and zero point of the result
+	in, err := g.operands(n, 8) // x, w and the scale and zero point of each, then the output's scale and zero point
 	if err != nil {
 		return err
 	}
@@ -261,11 +262,11 @@ func (g *graph) requantized(n *onnx.Node, axisX, axisW int, multiply func(x, w V
 	if err != nil {
 		return err
 	}
-	x, err := g.centred(n, 0, 2, axisX)
+	x, err := g.centered(n, 0, 2, axisX)
 	if err != nil {
 		return err
 	}
-	w, err := g.centred(n, 3, 5, axisW)
+	w, err := g.centered(n, 3, 5, axisW)
 	if err != nil {
 		return err
 	}
@@ -288,7 +289,7 @@ func (g *graph) requantized(n *onnx.Node, axisX, axisW int, multiply func(x, w V
 	for i, a := range []int{axisX, axisW} {
 		to := a
 		if i == 1 && a == 0 {
-			to = 1 // a filter makes a channel
+			to = 1 // each filter produces one output channel
 		}
 		scale, err := g.cast(in[1+3*i], onnx.Float32)
 		if err == nil {

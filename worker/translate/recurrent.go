@@ -11,7 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// recurrent are layers that go through sequences step by step.
+// recurrent returns the recurrent layer operators.
 func recurrent() family {
 	return family{
 		"RNN":  func(g *graph, n *onnx.Node) error { return g.recur(n, 1, newPlain) },
@@ -20,31 +20,32 @@ func recurrent() family {
 	}
 }
 
-// cell computes a step of one direction. Gates has what the input contributes, gates × hidden numbers
-// for each row; state and memory are changed.
+// A cell computes one time step in one direction. The slice gates holds the input's contribution, gates × hidden
+// values per row. The cell updates state (the hidden state) and memory (the cell state) in place.
 type cell func(w *gemm.Workspace, gates, state, memory []float32)
 
-// direction is the weights of one direction: of the state, hidden × gates·hidden, and biases.
+// direction holds the attributes and weights of one direction of a layer. The recurrent weights have shape hidden ×
+// gates·hidden.
 type direction struct {
 	hidden, gates int
 	recurrent     []float32 // transposed
-	bias          []float32 // of the state
+	bias          []float32 // the recurrent bias
 	peepholes     []float32
 	activations   []func(x float32) float32
-	curves        []curve // the activations with their slopes
+	curves        []curve // the activations with their derivatives
 	linearBefore  bool
 	clip          float32
 	coupled       bool
 }
 
-// sequences is what all three layers are told.
+// sequences holds the dimensions and directions of an RNN, GRU or LSTM node.
 type sequences struct {
 	steps, rows, in, hidden, gates, directions int
 	backward                                   []bool
 }
 
 func (g *graph) recur(n *onnx.Node, gates int, newCell func(d *direction) cell) error {
-	in, err := g.operands(n, 3) // x, weights of the input, weights of the state
+	in, err := g.operands(n, 3) // x, input weights, recurrent weights
 	if err != nil {
 		return err
 	}
@@ -65,10 +66,11 @@ func (g *graph) recur(n *onnx.Node, gates int, newCell func(d *direction) cell) 
 	case "bidirectional":
 		s.backward = []bool{false, true}
 	default:
-		return fmt.Errorf("the direction %s is not known", way)
+		return fmt.Errorf("unknown direction %s", way)
 	}
-	if len(s.backward) != s.directions || !w.Shape.Equal(op.Shape{s.directions, gates * s.hidden, s.in}) || !r.Shape.Equal(op.Shape{s.directions, gates * s.hidden, s.hidden}) {
-		return fmt.Errorf("weights of %v and %v for %v", w.Shape, r.Shape, x.Shape)
+	if len(s.backward) != s.directions || !w.Shape.Equal(op.Shape{s.directions, gates * s.hidden, s.in}) ||
+		!r.Shape.Equal(op.Shape{s.directions, gates * s.hidden, s.hidden}) {
+		return fmt.Errorf("weights of shapes %v and %v do not match an input of shape %v", w.Shape, r.Shape, x.Shape)
 	}
 	optional, err := g.states(n, s, rowsFirst)
 	if err != nil {
@@ -84,7 +86,7 @@ func (g *graph) recur(n *onnx.Node, gates int, newCell func(d *direction) cell) 
 	if r, err = g.transpose(r, 0, 2, 1); err != nil {
 		return err
 	}
-	// The states after the last step, and the memories, follow the steps in one result.
+	// A single result holds the outputs of all steps, followed by the final hidden state and the final cell state.
 	out := Value{Type: onnx.Float32, Shape: op.Shape{s.steps + 2, s.directions, s.rows, s.hidden}}
 	ties := [][]int{{free, 2, free}, none(3), none(3), none(2), {2}, {free, 2, free}, {free, 2, free}, none(2)}
 	run := func(c *op.Call) { s.run(c, cells, newCell) }
@@ -127,7 +129,8 @@ func (g *graph) recur(n *onnx.Node, gates int, newCell func(d *direction) cell) 
 	return err
 }
 
-// states are the operands that may be left out: biases, lengths, states, memories and peepholes.
+// states returns the optional operands or their defaults: biases, sequence lengths, initial hidden and cell states,
+// and peepholes.
 func (g *graph) states(n *onnx.Node, s sequences, rowsFirst bool) ([]Value, error) {
 	zeros := func(shape ...int) Value {
 		return constantOf(onnx.Float32, shape, make([]float32, op.Shape(shape).Size())...)
@@ -161,7 +164,7 @@ func (g *graph) states(n *onnx.Node, s sequences, rowsFirst bool) ([]Value, erro
 	return list, nil
 }
 
-// settings are the attributes, for each direction.
+// settings returns the attributes of each direction.
 func (s sequences) settings(n *onnx.Node) ([]direction, error) {
 	defaults := map[string][]string{"RNN": {"Tanh"}, "GRU": {"Sigmoid", "Tanh"}, "LSTM": {"Sigmoid", "Tanh", "Tanh"}}[n.Op]
 	names, ok := n.Attribute("activations").([]string)
@@ -228,7 +231,8 @@ func activation(name string, at int, alphas, betas []float32) (curve, error) {
 	return curve{}, fmt.Errorf("the activation %s is not supported", name)
 }
 
-// run goes through all sequences. What the input contributes to a direction is one product.
+// run processes all sequences. For each direction, one matrix multiplication computes the input's contribution to
+// all steps.
 func (s sequences) run(c *op.Call, cells []direction, newCell func(d *direction) cell) {
 	x, w, r, bias := c.In[0].Data, c.In[1].Data, c.In[2].Data, c.In[3].Data
 	lengths, states, memories, peepholes := numbers[int64](c.In[4].Data), c.In[5].Data, c.In[6].Data, c.In[7].Data
@@ -259,7 +263,7 @@ func (s sequences) run(c *op.Call, cells []direction, newCell func(d *direction)
 			out := c.Out.Data[(t*s.directions+k)*size:][:size]
 			for row, length := range lengths {
 				from, to := row*s.hidden, (row+1)*s.hidden
-				if int64(t) >= length { // the sequence is over, or hasn't begun
+				if int64(t) >= length { // padding: keep the previous state
 					copy(state[from:to], was[from:to])
 					copy(memory[from:to], kept[from:to])
 					continue
@@ -272,7 +276,7 @@ func (s sequences) run(c *op.Call, cells []direction, newCell func(d *direction)
 	}
 }
 
-// add adds what the state contributes to some gates of each row, from the one to before the other.
+// add adds the hidden state's contribution to the gates in [from, to) of each row.
 func (d *direction) add(w *gemm.Workspace, gates, state []float32, from, to int) {
 	rows, wide := len(state)/d.hidden, d.gates*d.hidden
 	n := (to - from) * d.hidden
@@ -303,7 +307,7 @@ func newPlain(d *direction) cell {
 	}
 }
 
-// newGRU has the gates update, reset and hidden.
+// newGRU returns a GRU cell. Its gates are in the order update, reset, hidden.
 func newGRU(d *direction) cell {
 	var reset, alone []float32
 	return func(w *gemm.Workspace, gates, state, _ []float32) {
@@ -316,14 +320,14 @@ func newGRU(d *direction) cell {
 			at := i/h*3*h + i%h
 			reset[i] = f[0](d.clipped(gates[at+h]))
 		}
-		if d.linearBefore { // the reset gate is for the product
+		if d.linearBefore { // the reset gate applies after the matrix multiplication
 			clear(alone)
 			d.add(w, alone, state, 2, 3)
 			for i, r := range reset {
 				at := i/h*3*h + i%h + 2*h
 				gates[at] += r * alone[at]
 			}
-		} else { // for the state
+		} else { // the reset gate applies to the state
 			for i := range reset {
 				reset[i] *= state[i]
 			}
@@ -337,7 +341,7 @@ func newGRU(d *direction) cell {
 	}
 }
 
-// newLSTM has the gates input, output, forget and cell.
+// newLSTM returns an LSTM cell. Its gates are in the order input, output, forget, cell.
 func newLSTM(d *direction) cell {
 	return func(w *gemm.Workspace, gates, state, memory []float32) {
 		h, f, p := d.hidden, d.activations, d.peepholes

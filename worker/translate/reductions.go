@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// reductions are operators that make one number of all along some axes.
+// reductions returns the operators that reduce over axes.
 func reductions() family {
 	f := family{"ReduceMean": reduceMean, "ReduceSum": reduceSum}
 	for name, r := range map[string]reduction{
@@ -32,13 +32,13 @@ func reductions() family {
 	return f
 }
 
-// reduction joins numbers to what there is so far.
+// A reduction folds elements with join, starting at from, and then applies after if that is set.
 type reduction struct {
 	join  func(sum, x float64) float64
 	from  float64
 	after func(sum float64) float64
-	slope func(x, result float64) float64 // nil where it isn't known
-	picks bool                            // the result is one of the numbers, and equal ones share its gradient
+	slope func(x, result float64) float64 // nil if the gradient is not implemented
+	picks bool                            // the result is one of the elements, and ties share its gradient
 }
 
 // Reductions that several operators use.
@@ -58,7 +58,7 @@ var (
 	logSum = reduction{join: add[float64], after: math.Log, slope: func(_, log float64) float64 { return math.Exp(-log) }}
 )
 
-// sumBy is the sum, divided by a count.
+// sumBy returns the reduction that sums and then divides by count.
 func sumBy(count int) reduction {
 	return reduction{
 		join: add[float64], after: func(sum float64) float64 { return sum / float64(count) },
@@ -66,7 +66,7 @@ func sumBy(count int) reduction {
 	}
 }
 
-// reduced is what a reduction is asked for: no axes are all.
+// reduced returns the operand, axes and keepdims setting of a reduction node. By default, no axes means all axes.
 func (g *graph) reduced(n *onnx.Node) (x Value, axes []int, keep bool, err error) {
 	if x, err = g.in(n, 0); err != nil {
 		return x, nil, false, err
@@ -124,10 +124,10 @@ func (g *graph) mean(x Value, axes []int, keep bool) (Value, error) {
 	return g.reduce(x, axes, keep, sumBy(count))
 }
 
-// reduce joins x along axes in float64. Whole numbers have to stay below 2⁵³ there.
+// reduce reduces x over axes in float64. Integers are exact only below 2⁵³.
 func (g *graph) reduce(x Value, axes []int, keep bool, r reduction) (Value, error) {
 	t := x.Type
-	if !floating(t) && !whole(t) {
+	if !floating(t) && !isInteger(t) {
 		return x, fmt.Errorf("an operand of %v is not supported", t)
 	}
 	x, err := g.as(x, Double)

@@ -10,11 +10,11 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// resizes make tensors larger or smaller, axis after axis.
+// resizes returns the resizing operators. They resample one axis at a time.
 func resizes() family {
 	return family{
 		"Resize": func(g *graph, n *onnx.Node) error {
-			first := 2 // operand with the scales
+			first := 2 // index of the scales operand
 			if g.model.Set("") < 11 {
 				first = 1
 			}
@@ -24,21 +24,21 @@ func resizes() family {
 	}
 }
 
-// tap is how much a place of the result has of a place of x.
+// A tap is an input index and its interpolation weight.
 type tap struct {
 	from int
 	part float64
 }
 
-// resampling is how one axis is resized.
+// resampling describes how one axis is resized.
 type resampling struct {
 	mode, coordinates, nearest string
 	cubic                      float64
-	fraction                   bool // the corners are those of a size that isn't whole, as before operator set 19
-	inside, antialias          bool // weights of places outside go; a smaller result has the mean of more places
+	fraction                   bool // use the unrounded output size for the corners, as before opset 19
+	inside, antialias          bool // inside drops the taps outside the input; antialias widens the filter when downsampling
 	size, count                int
 	scale                      float64
-	start, end                 float64 // of what is cut out
+	start, end                 float64 // the region of interest
 }
 
 func (g *graph) resize(n *onnx.Node, first int) error {
@@ -47,8 +47,9 @@ func (g *graph) resize(n *onnx.Node, first int) error {
 		return err
 	}
 	r := resampling{
-		mode: text(n, "mode", "nearest"), coordinates: text(n, "coordinate_transformation_mode", "half_pixel"), nearest: text(n, "nearest_mode", "round_prefer_floor"),
-		cubic: float64(float(n, "cubic_coeff_a", -0.75)), inside: integer(n, "exclude_outside", 0) != 0, antialias: integer(n, "antialias", 0) != 0,
+		mode: text(n, "mode", "nearest"), coordinates: text(n, "coordinate_transformation_mode", "half_pixel"),
+		nearest: text(n, "nearest_mode", "round_prefer_floor"),
+		cubic:   float64(float(n, "cubic_coeff_a", -0.75)), inside: integer(n, "exclude_outside", 0) != 0, antialias: integer(n, "antialias", 0) != 0,
 	}
 	r.fraction = g.model.Set("") < 19
 	if n.Op == "Upsample" || g.model.Set("") < 11 {
@@ -71,7 +72,7 @@ func (g *graph) resize(n *onnx.Node, first int) error {
 			return err
 		}
 		if len(region) != 2*len(axes) {
-			return fmt.Errorf("a region of %d numbers for %d axes", len(region), len(axes))
+			return fmt.Errorf("a region of interest with %d values for %d axes", len(region), len(axes))
 		}
 	}
 	t := x.Type
@@ -81,8 +82,8 @@ func (g *graph) resize(n *onnx.Node, first int) error {
 	for i, a := range axes {
 		r := r
 		r.size, r.count, r.scale, r.start, r.end = x.Shape[a], sizes[i], scales[i], region[i], region[len(axes)+i]
-		if r.count > longest || r.antialias && r.scale*longest < 1 {
-			return fmt.Errorf("axis %d of %v resized to %d", a, x.Shape, r.count)
+		if r.count > maxIndexList || r.antialias && r.scale*maxIndexList < 1 {
+			return fmt.Errorf("cannot resize axis %d of %v to %d", a, x.Shape, r.count)
 		}
 		if r.count == r.size && r.scale == 1 && r.coordinates != "tf_crop_and_resize" {
 			continue
@@ -95,7 +96,7 @@ func (g *graph) resize(n *onnx.Node, first int) error {
 			return err
 		}
 	}
-	if whole(t) && r.mode != "nearest" {
+	if isInteger(t) && r.mode != "nearest" {
 		if x, err = g.each(x, nil, curve{math.RoundToEven, level}, nil); err != nil {
 			return err
 		}
@@ -104,7 +105,7 @@ func (g *graph) resize(n *onnx.Node, first int) error {
 	return g.result(n, v, err)
 }
 
-// scales are the factors and the sizes of the result along axes, of which the node gives one.
+// scales returns the scale factor and the output size for each of axes. The node specifies one of the two.
 func (g *graph) scales(n *onnx.Node, first int, x op.Shape, axes []int) (scales []float64, sizes []int, err error) {
 	if has(n, first+1) {
 		if sizes, err = g.list(n, first+1); err != nil {
@@ -125,7 +126,7 @@ func (g *graph) scales(n *onnx.Node, first int, x op.Shape, axes []int) (scales 
 		}
 		for i, a := range axes {
 			if !(scales[i] > 0 && scales[i]*float64(x[a]) < Numbers) {
-				return nil, nil, fmt.Errorf("a scale of %v", scales[i])
+				return nil, nil, fmt.Errorf("invalid scale %v", scales[i])
 			}
 			sizes = append(sizes, max(int(math.Floor(scales[i]*float64(x[a]))), 1))
 		}
@@ -136,15 +137,18 @@ func (g *graph) scales(n *onnx.Node, first int, x op.Shape, axes []int) (scales 
 	}
 	for i, a := range axes {
 		if sizes[i] < 1 {
-			return nil, nil, fmt.Errorf("a size of %d", sizes[i])
+			return nil, nil, fmt.Errorf("invalid size %d", sizes[i])
 		}
 		scales = append(scales, float64(sizes[i])/float64(x[a]))
 	}
 	if policy := text(n, "keep_aspect_ratio_policy", "stretch"); policy != "stretch" {
 		scale := slices.Min(scales)
-		if policy == "not_larger" {
-		} else if scale = slices.Max(scales); policy != "not_smaller" {
-			return nil, nil, fmt.Errorf("keep_aspect_ratio_policy %s is not known", policy)
+		switch policy {
+		case "not_larger":
+		case "not_smaller":
+			scale = slices.Max(scales)
+		default:
+			return nil, nil, fmt.Errorf("unknown keep_aspect_ratio_policy %s", policy)
 		}
 		for i, a := range axes {
 			scales[i], sizes[i] = scale, int(math.RoundToEven(scale*float64(x[a])))
@@ -153,7 +157,7 @@ func (g *graph) scales(n *onnx.Node, first int, x op.Shape, axes []int) (scales 
 	return scales, sizes, nil
 }
 
-// at is where place i of the result is on x.
+// at maps the output index i to an input coordinate.
 func (r resampling) at(i float64) (float64, error) {
 	size, count := float64(r.size), float64(r.count)
 	if r.fraction {
@@ -185,10 +189,10 @@ func (r resampling) at(i float64) (float64, error) {
 		}
 		return r.start*(size-1) + i*(r.end-r.start)*(size-1)/(count-1), nil
 	}
-	return 0, fmt.Errorf("coordinate_transformation_mode %s is not known", r.coordinates)
+	return 0, fmt.Errorf("unknown coordinate_transformation_mode %s", r.coordinates)
 }
 
-// taps are those of each place of the result: none where it is outside of x and is to be told so.
+// taps returns the taps of each output index. An index that gets the extrapolation value has none.
 func (r resampling) taps() ([][]tap, error) {
 	all := make([][]tap, r.count)
 	for i := range all {
@@ -225,10 +229,10 @@ func (r resampling) round(at float64) (int, error) {
 	case "ceil":
 		return int(math.Ceil(at)), nil
 	}
-	return 0, fmt.Errorf("nearest_mode %s is not known", r.nearest)
+	return 0, fmt.Errorf("unknown nearest_mode %s", r.nearest)
 }
 
-// weighted are the places around at with the weights of a filter, which add up to 1.
+// weighted returns the filter's taps around the coordinate at. Their weights sum to 1.
 func (r resampling) weighted(at float64) ([]tap, error) {
 	var reach float64
 	var of func(x float64) float64
@@ -238,7 +242,7 @@ func (r resampling) weighted(at float64) ([]tap, error) {
 	case "cubic":
 		reach, of = 2, func(x float64) float64 { return keys(math.Abs(x), r.cubic) }
 	default:
-		return nil, fmt.Errorf("mode %s is not known", r.mode)
+		return nil, fmt.Errorf("unknown mode %s", r.mode)
 	}
 	wide := 1.
 	if r.antialias && r.scale < 1 {
@@ -255,7 +259,7 @@ func (r resampling) weighted(at float64) ([]tap, error) {
 		sum += part
 	}
 	if sum == 0 {
-		return nil, errors.New("a place of the result has nothing of the operand")
+		return nil, errors.New("an output position has no input to interpolate from")
 	}
 	for i := range taps {
 		taps[i].part /= sum
@@ -263,7 +267,7 @@ func (r resampling) weighted(at float64) ([]tap, error) {
 	return taps, nil
 }
 
-// keys is the cubic convolution of Keys (1981), with its parameter a.
+// keys is the cubic convolution kernel of Keys (1981), with the parameter a.
 func keys(x, a float64) float64 {
 	switch {
 	case x <= 1:
@@ -274,7 +278,7 @@ func keys(x, a float64) float64 {
 	return 0
 }
 
-// resample computes each place along an axis from its taps, or gives it a value where it has none.
+// resample computes each index along axis a from its taps. An index without taps gets the value outside.
 func (g *graph) resample(x Value, a int, taps [][]tap, outside float32) (Value, error) {
 	out := Value{Type: x.Type, Held: Float, Shape: slices.Clone(x.Shape)}
 	out.Shape[a] = len(taps)
@@ -320,7 +324,7 @@ func (g *graph) resample(x Value, a int, taps [][]tap, outside float32) (Value, 
 	return g.derive("resample", out, [][]int{identity(len(x.Shape), a)}, run, back, x)
 }
 
-// reals are operand i of n, numbers that have to be known before a run.
+// reals returns operand i of n as float64 values. It must be known at translation time.
 func (g *graph) reals(n *onnx.Node, i int) ([]float64, error) {
 	v, err := g.known(n, i)
 	if err != nil {

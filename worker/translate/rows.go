@@ -7,41 +7,41 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// Rows of a batch come from different clients, so that a program has to keep them apart, or it must
-// not be given more than one client's. What follows proves it from the graph.
+// The rows of a serving batch come from different clients. A program may only be given several clients' rows if
+// it keeps them independent. This file proves that independence from the graph.
 //
-// Row r of a value has the numbers whose position, divided by all that lies within a row and by
-// nothing else, leaves r. A place says how many times all rows come one after the other:
+// A rowLayout describes where the batch dimension is in a value's memory. The layout n means that the value can be
+// viewed as n × rows × …, with row r at index r of the second dimension:
 //
 //	first      rows × …          as in the inputs
 //	n          n × rows × …      as after a transposition
 //
-// It stays the same when a shape changes. Operators tie axes of their operands to axes of the
-// result: place i of the one hangs from place i of the other alone. Rows that lie along a tied
-// axis stay apart; along any other one they meet.
-type place int
+// A reshape does not change the layout. An operator "ties" an axis of an operand to an axis of its result if index
+// i of the result depends only on index i of the operand. Rows stay independent along a tied axis, and are mixed
+// along any other axis.
+type rowLayout int
 
 const (
-	nowhere place = 0  // the same for all rows
-	first   place = 1  // the first axis
-	mixed   place = -1 // rows have met
+	nowhere rowLayout = 0  // the value is the same for all rows
+	first   rowLayout = 1  // the batch is the first axis
+	mixed   rowLayout = -1 // the value mixes several rows
 )
 
-// free marks an axis that is tied to none.
+// free marks an axis that is not tied to any axis of the result.
 const free = -1
 
-// constant is a constant that rows meet. It has to be the same for each row, and for any number of
-// rows.
+// constant records a constant that is combined with the rows. It must be the same for every row and every batch
+// size.
 type constant struct {
 	data  []float32
-	apart int // so many numbers of one row lie side by side, before those of the next
+	apart int // number of contiguous elements that belong to one row
 	count int
 }
 
-// meet is where the rows of the result are.
-func (g *graph) meet(o op.Op, out op.Shape, ties [][]int, in []Value) place {
+// resultRows returns the row layout of an operator's result.
+func (g *graph) resultRows(o op.Op, out op.Shape, ties [][]int, in []Value) rowLayout {
 	at := nowhere
-	join := func(p place) {
+	join := func(p rowLayout) {
 		switch {
 		case at == nowhere:
 			at = p
@@ -72,22 +72,24 @@ func (g *graph) meet(o op.Op, out op.Shape, ties [][]int, in []Value) place {
 	return at
 }
 
-// apart reports whether each row of v, its first dimension, hangs from that row of the inputs alone.
+// apart reports whether the first dimension of v is the batch, and each row depends only on the same row of the
+// inputs.
 func (g *graph) apart(v Value) bool {
 	return v.rows == first && len(v.Shape) > 0 && v.Shape[0] == g.rows
 }
 
-// follow is where the rows of v are in a result of shape out.
-func (g *graph) follow(v Value, out op.Shape, ties []int) place {
+// follow returns the row layout that the operand v gives a result of shape out.
+func (g *graph) follow(v Value, out op.Shape, ties []int) rowLayout {
 	a, within := g.axis(v.Shape, v.rows)
 	if a < 0 || a >= len(ties) || ties[a] == free || out[ties[a]] != v.Shape[a] {
 		return mixed
 	}
-	return place(out[:ties[a]].Size() * within)
+	return rowLayout(out[:ties[a]].Size() * within)
 }
 
-// axis is the axis of s that has all rows, and how often they come in it.
-func (g *graph) axis(s op.Shape, p place) (axis, within int) {
+// axis returns the axis of s that contains the batch dimension, and how many times the batch repeats within that
+// axis.
+func (g *graph) axis(s op.Shape, p rowLayout) (axis, within int) {
 	before := 1
 	for a, d := range s {
 		if int(p)*g.rows <= before*d {
@@ -101,9 +103,9 @@ func (g *graph) axis(s op.Shape, p place) (axis, within int) {
 	return -1, 0
 }
 
-// alike reports whether constant v is the same for all rows, which are at p in a result of shape
-// out, and notes what it is.
-func (g *graph) alike(v Value, out op.Shape, p place, ties []int) bool {
+// alike reports whether the constant v is the same for all rows of a result with shape out and row layout p. It
+// also records v for SameRows.
+func (g *graph) alike(v Value, out op.Shape, p rowLayout, ties []int) bool {
 	axis, within := g.axis(out, p)
 	a := slices.Index(ties, axis)
 	width := len(v.data) / max(v.Shape.Size(), 1)
@@ -121,8 +123,9 @@ func (g *graph) alike(v Value, out op.Shape, p place, ties []int) bool {
 	return true
 }
 
-// withinRows reports whether a kernel that copies from its first operand, at constant places, takes the
-// same places of each row for that row. So masks are indexed by row and position. They are returned.
+// withinRows reports whether a kernel that copies from its first operand at constant indices reads each row from
+// the same row, at the same offsets. Masks that are indexed by row and position are such a case. It returns the
+// offsets.
 func (g *graph) withinRows(run func(c *op.Call), out Value, in []Value) (places []float32, ok bool) {
 	x, size := in[0].stored(), out.stored().Size()
 	if in[0].rows != first || size%g.rows != 0 || slices.ContainsFunc(in[1:], func(v Value) bool { return !v.isConstant() }) {
@@ -141,7 +144,7 @@ func (g *graph) withinRows(run func(c *op.Call), out Value, in []Value) (places 
 	return places[:each], true
 }
 
-// same compares bits: constants may have a NaN.
+// same compares a and b bitwise, because constants may contain NaN.
 func same(a, b []float32) bool {
 	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0] || slices.Equal(bits(a), bits(b)))
 }
@@ -150,8 +153,8 @@ func bits(x []float32) []uint32 {
 	return unsafe.Slice((*uint32)(unsafe.Pointer(unsafe.SliceData(x))), len(x))
 }
 
-// SameRows reports whether p and q, for other numbers of rows, compute the same of each row: whether
-// no constant hangs from how many there are.
+// SameRows reports whether p and q, which were translated for different batch sizes, compute the same function of
+// each row. That is the case if no constant depends on the batch size.
 func (p *Program) SameRows(q *Program) bool { return sameRows(p.counted, q.counted) }
 
 func sameRows(p, q []constant) bool {

@@ -9,10 +9,10 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// samples are operators that read images between their pixels.
+// samples returns the operators that interpolate images at arbitrary coordinates.
 func samples() family { return family{"GridSample": gridSample} }
 
-// sampling is how a GridSample reads.
+// sampling holds the attributes of a GridSample.
 type sampling struct {
 	corners bool
 	padding string
@@ -27,7 +27,7 @@ func gridSample(g *graph, n *onnx.Node) error {
 	x, grid := in[0], in[1]
 	axes := len(x.Shape) - 2
 	if axes < 1 || len(grid.Shape) != len(x.Shape) || grid.Shape[axes+1] != axes || grid.Shape[0] != x.Shape[0] {
-		return fmt.Errorf("a grid of %v for %v", grid.Shape, x.Shape)
+		return fmt.Errorf("a grid of shape %v does not match an input of shape %v", grid.Shape, x.Shape)
 	}
 	s := sampling{corners: integer(n, "align_corners", 0) != 0, padding: text(n, "padding_mode", "zeros"), filter: resampling{cubic: -0.75}}
 	switch mode := text(n, "mode", "linear"); mode {
@@ -38,10 +38,10 @@ func gridSample(g *graph, n *onnx.Node) error {
 	case "nearest":
 		s.filter.mode = "nearest"
 	default:
-		return fmt.Errorf("the mode %s is not known", mode)
+		return fmt.Errorf("unknown mode %s", mode)
 	}
 	if !slices.Contains([]string{"zeros", "border", "reflection"}, s.padding) {
-		return fmt.Errorf("the padding %s is not known", s.padding)
+		return fmt.Errorf("unknown padding_mode %s", s.padding)
 	}
 	t := x.Type
 	if x, err = g.cast(x, onnx.Float64); err != nil {
@@ -87,7 +87,7 @@ func (s sampling) read(shape op.Shape, x, grid, out []float64) {
 	}
 }
 
-// taps are the pixels that a place between -1 and 1 has something of.
+// taps returns the pixels and weights for a normalized coordinate between -1 and 1.
 func (s sampling) taps(at float64, size int) (taps []tap) {
 	if s.corners {
 		at = (at + 1) / 2 * float64(size-1)
@@ -132,7 +132,7 @@ func (s sampling) taps(at float64, size int) (taps []tap) {
 	return taps
 }
 
-// reflected is at turned back at both ends.
+// reflected reflects the coordinate at into [low, high].
 func reflected(at, low, high float64) float64 {
 	size := high - low
 	if size <= 0 {

@@ -10,13 +10,13 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// labels are the classes that a model tells apart: whole numbers, or those that stand for strings.
+// labels holds the class labels of a model, as integers or string IDs.
 type labels struct {
 	names []int64
 	of    onnx.Type
 }
 
-// labels are n's, whose attributes have several names for them.
+// labels returns n's class labels. The attribute's name varies by operator.
 func (g *graph) labels(n *onnx.Node) (labels, error) {
 	if list, _ := n.Attribute("classlabels_strings").([]string); len(list) > 0 {
 		l := labels{of: onnx.String}
@@ -30,15 +30,14 @@ func (g *graph) labels(n *onnx.Node) (labels, error) {
 			return labels{names: list, of: onnx.Int64}, nil
 		}
 	}
-	return labels{}, errors.New("it has no classlabels")
+	return labels{}, errors.New("the node has no classlabels")
 }
 
-// verdict writes the scores of a row's classes, given what a model has summed up for them, and tells
-// the place of the best among the labels.
-type verdict func(sums []float64, scores []float32) (class int)
+// A decider converts a row's raw per-class sums to scores, and returns the index of the predicted class.
+type decider func(sums []float64, scores []float32) (class int)
 
-// classify names both results of a classifier: each row's class, and so many scores.
-func (g *graph) classify(n *onnx.Node, sums Value, l labels, scores int, of verdict) error {
+// classify sets both outputs of a classifier: each row's label, and the given number of scores per row.
+func (g *graph) classify(n *onnx.Node, sums Value, l labels, scores int, of decider) error {
 	rows, width := sums.Shape[0], sums.Shape[1]
 	run := func(c *op.Call) {
 		read, row := rowReader(c.In[0].Data, sums.Held, width), c.Work.Doubles(width)
@@ -68,7 +67,7 @@ func (g *graph) classify(n *onnx.Node, sums Value, l labels, scores int, of verd
 	return errors.Join(g.name(n, 0, label), g.name(n, 1, score))
 }
 
-// finish adds a constant to each column of what a regressor has summed up, and transforms each row.
+// finish adds a base value to each column of a regressor's sums, and applies the transform to each row.
 func (g *graph) finish(sums Value, base []float64, transform transform) (Value, error) {
 	rows, width := sums.Shape[0], sums.Shape[1]
 	if len(base) > 0 && len(base) != width {
@@ -81,7 +80,7 @@ func (g *graph) finish(sums Value, base []float64, transform transform) (Value, 
 			for i, b := range base {
 				row[i] += b
 			}
-			if width > 1 || transform.name == "PROBIT" { // one sum is left as it is, as ONNX Runtime does
+			if width > 1 || transform.name == "PROBIT" { // a single sum is not transformed, as in ONNX Runtime
 				transform.of(row)
 			}
 			if sums.Held == Double {
@@ -94,7 +93,7 @@ func (g *graph) finish(sums Value, base []float64, transform transform) (Value, 
 	return g.compute("finish", Value{Type: sums.Type, Held: sums.Held, Shape: sums.Shape}, [][]int{{0, free}}, run, sums)
 }
 
-// rowReader reads rows of so many numbers.
+// rowReader returns a function that reads row r, of width elements, as float64.
 func rowReader(data []float32, h Held, width int) func(r int, to []float64) {
 	if h == Double {
 		return func(r int, to []float64) { copy(to, numbers[float64](data)[r*width:][:width]) }
@@ -106,22 +105,22 @@ func rowReader(data []float32, h Held, width int) func(r int, to []float64) {
 	}
 }
 
-// transform is what becomes of a row's scores in the end.
+// A transform is a post_transform, which is applied to each row's scores.
 type transform struct {
 	name string
 	of   func(scores []float64)
 }
 
-var transforms = []transform{ // as a TreeEnsemble numbers them
+var transforms = []transform{ // in the order in which TreeEnsemble numbers them
 	{"NONE", func([]float64) {}},
-	{"SOFTMAX", func(scores []float64) { shares(scores, func(float64) bool { return false }) }},
+	{"SOFTMAX", func(scores []float64) { normalizeScores(scores, func(float64) bool { return false }) }},
 	{"LOGISTIC", func(scores []float64) {
 		for i, x := range scores {
 			scores[i] = sigmoid(x)
 		}
 	}},
-	// A score of 0 stays one.
-	{"SOFTMAX_ZERO", func(scores []float64) { shares(scores, func(x float64) bool { return math.Abs(x) <= 1e-7 }) }},
+	// A score of 0 stays 0.
+	{"SOFTMAX_ZERO", func(scores []float64) { normalizeScores(scores, func(x float64) bool { return math.Abs(x) <= 1e-7 }) }},
 	{"PROBIT", func(scores []float64) {
 		for i, x := range scores {
 			scores[i] = probit(x)
@@ -129,7 +128,7 @@ var transforms = []transform{ // as a TreeEnsemble numbers them
 	}},
 }
 
-// transformOf is n's post_transform.
+// transformOf returns n's post_transform.
 func transformOf(n *onnx.Node) (transform, error) {
 	name := text(n, "post_transform", "NONE")
 	k := integer(n, "post_transform", slices.IndexFunc(transforms, func(t transform) bool { return t.name == name }))
@@ -139,8 +138,8 @@ func transformOf(n *onnx.Node) (transform, error) {
 	return transforms[k], nil
 }
 
-// second are the scores of two classes that one sum tells apart, which may be a probability. Of the
-// transforms only that which makes one is for a single sum, as ONNX Runtime has it.
+// second returns the scores of both classes of a binary classifier from its single sum. The flag probable means
+// that the sum is a probability. As in ONNX Runtime, LOGISTIC is the only transform that applies to a single sum.
 func (t transform) second(sum float64, probable bool) []float64 {
 	switch {
 	case t.name == "LOGISTIC":
@@ -151,8 +150,8 @@ func (t transform) second(sum float64, probable bool) []float64 {
 	return []float64{-sum, sum}
 }
 
-// probit is the inverse of the normal distribution as ONNX has it, after S. Winitzki, "A handy
-// approximation for the error function and its inverse".
+// probit is the inverse normal CDF as ONNX approximates it, following S. Winitzki, "A handy approximation for the
+// error function and its inverse".
 func probit(p float64) float64 {
 	const a = 0.147
 	x := 2*p - 1
@@ -161,8 +160,8 @@ func probit(p float64) float64 {
 	return math.Copysign(math.Sqrt2*math.Sqrt(-v+math.Sqrt(v*v-l/a)), x)
 }
 
-// shares makes a distribution of scores, but of those that are out.
-func shares(scores []float64, out func(x float64) bool) {
+// normalizeScores applies a softmax to scores in place. Scores for which out is true are not exponentiated.
+func normalizeScores(scores []float64, out func(x float64) bool) {
 	most := math.Inf(-1)
 	for _, x := range scores {
 		most = max(most, x)
@@ -181,7 +180,7 @@ func shares(scores []float64, out func(x float64) bool) {
 	}
 }
 
-// best is the place of the largest score, the first one of several.
+// best returns the index of the first maximum of scores.
 func best(scores []float64) int {
 	at := 0
 	for i, x := range scores {

@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// selections are operators that take parts of tensors, or join them.
+// selections returns the operators that slice, gather and concatenate tensors.
 func selections() family {
 	return family{
 		"Slice":  slice,
@@ -18,7 +18,7 @@ func selections() family {
 	}
 }
 
-// span is the part of an axis that a Slice takes.
+// A span is a strided range of one axis.
 type span struct{ axis, start, step, count int }
 
 func slice(g *graph, n *onnx.Node) error {
@@ -46,7 +46,7 @@ func slice(g *graph, n *onnx.Node) error {
 
 func spansOf(shape op.Shape, starts, ends, axes, steps []int) (spans []span, err error) {
 	if len(starts) != len(ends) || axes != nil && len(axes) != len(starts) || steps != nil && len(steps) != len(starts) {
-		return nil, fmt.Errorf("starts %v, ends %v, axes %v and steps %v are not of one length", starts, ends, axes, steps)
+		return nil, fmt.Errorf("starts %v, ends %v, axes %v and steps %v differ in length", starts, ends, axes, steps)
 	}
 	for i := range starts {
 		s := span{axis: i, step: 1}
@@ -60,7 +60,7 @@ func spansOf(shape op.Shape, starts, ends, axes, steps []int) (spans []span, err
 			return nil, err
 		}
 		if s.step == 0 {
-			return nil, errors.New("a step of 0")
+			return nil, errors.New("a step must not be 0")
 		}
 		size := shape[s.axis]
 		within := func(v, least, most int) int {
@@ -97,7 +97,7 @@ func (g *graph) slice(x Value, s span) (Value, error) {
 	return g.take(x, s.axis, places)
 }
 
-// take is the parts of x at places along an axis; nothing where a place is negative.
+// take selects the slices of x at the given indices along axis a. A negative index gives zeros.
 func (g *graph) take(x Value, a int, places []int) (Value, error) {
 	out := Value{Type: x.Type, Held: x.Held, Shape: append(op.Shape{}, x.Shape...)}
 	out.Shape[a] = len(places)
@@ -138,7 +138,7 @@ func split(g *graph, n *onnx.Node) error {
 		}
 	}
 	if len(sizes) != len(n.Out) || total(sizes) != x.Shape[a] {
-		return fmt.Errorf("%d outputs of the sizes %v of axis %d of %v", len(n.Out), sizes, a, x.Shape)
+		return fmt.Errorf("cannot split into %d outputs of sizes %v along axis %d of %v", len(n.Out), sizes, a, x.Shape)
 	}
 	at := 0
 	for i, size := range sizes {
@@ -169,7 +169,7 @@ func concat(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// concat joins tensors of one type along an axis.
+// concat concatenates tensors of the same type along an axis.
 func (g *graph) concat(a int, in ...Value) (Value, error) {
 	h := Float
 	for _, v := range in {
@@ -198,7 +198,7 @@ func (g *graph) concat(a int, in ...Value) (Value, error) {
 	return g.move(op.Concat{Axis: a}, full...)
 }
 
-// gather takes the parts of x that a tensor of whole numbers lists.
+// gather translates Gather, which selects slices of x by integer indices.
 func gather(g *graph, n *onnx.Node) error {
 	in, err := g.operands(n, 2)
 	if err != nil {
@@ -209,8 +209,8 @@ func gather(g *graph, n *onnx.Node) error {
 	if err != nil {
 		return err
 	}
-	if !whole(ids.Type) {
-		return fmt.Errorf("input 1 is %v, want whole numbers", ids.Type)
+	if !isInteger(ids.Type) {
+		return fmt.Errorf("input 1 is %v, want integers", ids.Type)
 	}
 	to := append(append(append(op.Shape{}, x.Shape[:a]...), ids.Shape...), x.Shape[a+1:]...)
 	if ids.isConstant() {
@@ -220,7 +220,7 @@ func gather(g *graph, n *onnx.Node) error {
 		places := make([]int, ids.Shape.Size())
 		for i, k := range numbers[int64](ids.data) {
 			if places[i], err = axis(int(k), x.Shape[a]); err != nil {
-				return fmt.Errorf("index %d of axis %d of %v", k, a, x.Shape)
+				return fmt.Errorf("index %d is out of range for axis %d of %v", k, a, x.Shape)
 			}
 		}
 		v, err := g.take(x, a, places)
@@ -233,7 +233,7 @@ func gather(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// lookUp is gather of places that a request names: those that x hasn't are its mistake.
+// lookUp gathers with indices that come from the request. An index that is out of range is the request's error.
 func (g *graph) lookUp(x, ids Value, a int, to op.Shape) (Value, error) {
 	ids, err := g.as(ids, Whole)
 	if err != nil {
@@ -262,7 +262,7 @@ func (g *graph) lookUp(x, ids Value, a int, to op.Shape) (Value, error) {
 	for i := range ids.Shape {
 		ties[1][i] = a + i
 	}
-	back := only(func(c *op.Call) { // tables are large: only the parts that were taken are touched
+	back := only(func(c *op.Call) { // tables are large, so touch only the rows that were looked up
 		given := c.In[0].Data
 		for to := c.Out.Data; len(given) > 0; to = to[size*inner:] {
 			for _, k := range numbers[int64](c.In[1].Data) {

@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// shapes are operators that leave the numbers as they are.
+// shapes returns the operators that change a tensor's shape or layout, but not its values.
 func shapes() family {
 	return family{
 		"Identity": func(g *graph, n *onnx.Node) error {
@@ -33,7 +33,7 @@ func shapes() family {
 					a += len(s)
 				}
 				if a < 0 || a > len(s) {
-					return nil, fmt.Errorf("axis %d of a tensor with %d dimensions", integer(n, "axis", 1), len(s))
+					return nil, fmt.Errorf("axis %d is out of range for a tensor with %d dimensions", integer(n, "axis", 1), len(s))
 				}
 				return op.Shape{s[:a].Size(), s[a:].Size()}, nil
 			})
@@ -72,7 +72,7 @@ func shapes() family {
 	}
 }
 
-// dropout does nothing in inference, and its mask says so.
+// dropout translates Dropout in inference mode: it returns its input and an all-true mask.
 func dropout(g *graph, n *onnx.Node) error {
 	x, err := g.in(n, 0)
 	if err != nil {
@@ -96,7 +96,7 @@ func dropout(g *graph, n *onnx.Node) error {
 	return g.name(n, 0, x)
 }
 
-// shaped gives operand 0 of n another shape.
+// shaped reshapes operand 0 of n to the shape that to returns.
 func (g *graph) shaped(n *onnx.Node, to func(s op.Shape) (op.Shape, error)) error {
 	v, err := g.in(n, 0)
 	if err != nil {
@@ -110,13 +110,13 @@ func (g *graph) shaped(n *onnx.Node, to func(s op.Shape) (op.Shape, error)) erro
 	return g.result(n, v, err)
 }
 
-// reshape is v in another shape of as many numbers.
+// reshape returns v with another shape of the same size.
 func (g *graph) reshape(v Value, to op.Shape) (Value, error) {
 	if v.Shape.Equal(to) {
 		return v, nil
 	}
 	if v.Shape.Size() != to.Size() {
-		return v, fmt.Errorf("%v has %d numbers, %v has %d", v.Shape, v.Shape.Size(), to, to.Size())
+		return v, fmt.Errorf("%v has %d elements, %v has %d", v.Shape, v.Shape.Size(), to, to.Size())
 	}
 	out := Value{Type: v.Type, Held: v.Held, Shape: to}
 	if v.isConstant() {
@@ -124,7 +124,7 @@ func (g *graph) reshape(v Value, to op.Shape) (Value, error) {
 		return out, nil
 	}
 	if to.Size() == 0 {
-		return out, fmt.Errorf("tensors without a number are not supported: %v", to)
+		return out, fmt.Errorf("empty tensors are not supported: %v", to)
 	}
 	return g.run(op.Reshape{To: op.DimsOf(out.stored()...)}, out, nil, v)
 }
@@ -136,20 +136,20 @@ func reshaped(s op.Shape, to []int, allowZero bool) (op.Shape, error) {
 		switch {
 		case d == 0 && !allowZero:
 			if i >= len(s) {
-				return nil, fmt.Errorf("the shape %v keeps dimension %d of %v, which it hasn't", to, i, s)
+				return nil, fmt.Errorf("the shape %v copies dimension %d of %v, which does not exist", to, i, s)
 			}
 			out[i] = s[i]
 		case d == -1 && open < 0:
 			open = i
 			continue
 		case d < 0:
-			return nil, fmt.Errorf("the shape %v is none", to)
+			return nil, fmt.Errorf("invalid shape %v", to)
 		}
 		known *= out[i]
 	}
 	if open >= 0 {
 		if known == 0 || s.Size()%known != 0 {
-			return nil, fmt.Errorf("%v has %d numbers, which don't fit into %v", s, s.Size(), to)
+			return nil, fmt.Errorf("%v has %d elements, which don't fit into %v", s, s.Size(), to)
 		}
 		out[open] = s.Size() / known
 	}
@@ -194,7 +194,7 @@ func transpose(g *graph, n *onnx.Node) error {
 		return err
 	}
 	axes := integers(n, "perm")
-	if axes == nil { // the other way round
+	if axes == nil { // the default reverses the axes
 		for i := len(v.Shape) - 1; i >= 0; i-- {
 			axes = append(axes, i)
 		}
@@ -205,7 +205,7 @@ func transpose(g *graph, n *onnx.Node) error {
 
 func (g *graph) transpose(v Value, axes ...int) (Value, error) {
 	if _, err := axesOf(axes, len(v.Shape)); err != nil || len(axes) != len(v.Shape) {
-		return v, fmt.Errorf("the order %v of the axes of %v", axes, v.Shape)
+		return v, fmt.Errorf("%v is not a permutation of the axes of %v", axes, v.Shape)
 	}
 	if len(axes) < 2 {
 		return v, nil
@@ -216,7 +216,7 @@ func (g *graph) transpose(v Value, axes ...int) (Value, error) {
 	return g.move(op.Transpose{Axes: op.DimsOf(axes...)}, v)
 }
 
-// stretch repeats v to a shape.
+// stretch broadcasts v to a shape.
 func (g *graph) stretch(v Value, to op.Shape) (Value, error) {
 	if v.Shape.Equal(to) {
 		return v, nil

@@ -8,24 +8,25 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// simplification looks for nodes that one operator can replace. Each is at the end of its pattern,
-// which is followed back from there. What nobody reads afterwards goes, and what somebody does stays.
-type simplification struct {
+// A simplifier fuses patterns of nodes into single operators. It matches each pattern backward from its last node.
+// Nodes that are left without readers are then removed.
+type simplifier struct {
 	made      map[string]*onnx.Node
 	constants map[string]onnx.Tensor
 	uses      map[string]int
-	more      []onnx.Tensor // constants that the new nodes have
+	more      []onnx.Tensor // constants that the fused nodes introduce
 }
 
-// Simplify is m with fewer nodes that compute the same. Exporters take apart what an operator set has
-// no operator for, such as a normalisation, and leave to a node what the filters before it could do.
+// Simplify returns an equivalent of m with fewer nodes. It fuses the GELU and layer norm patterns that exporters
+// emit for older opsets, and folds batch norms into the preceding convolutions.
 func Simplify(m *onnx.Model) *onnx.Model { return simplify(m, true) }
 
-// Join is Simplify for a model that is to be trained: each weight stays what it is, under its name.
+// Join is like Simplify, for a model that will be trained. It does not fold weights, so each keeps its name and
+// values.
 func Join(m *onnx.Model) *onnx.Model { return simplify(m, false) }
 
 func simplify(m *onnx.Model, fold bool) *onnx.Model {
-	s := &simplification{made: make(map[string]*onnx.Node), constants: make(map[string]onnx.Tensor), uses: uses(m)}
+	s := &simplifier{made: make(map[string]*onnx.Node), constants: make(map[string]onnx.Tensor), uses: uses(m)}
 	for _, t := range m.Tensors {
 		s.constants[t.Name] = t
 	}
@@ -51,17 +52,17 @@ func simplify(m *onnx.Model, fold bool) *onnx.Model {
 			s.made[out] = n
 		}
 	}
-	small.Nodes = read(&small)
+	small.Nodes = liveNodes(&small)
 	left := uses(&small)
-	for _, v := range m.Inputs { // may have a constant, which is no weight then
+	for _, v := range m.Inputs { // keep the initializers that are defaults for inputs
 		left[v.Name]++
 	}
 	small.Tensors = slices.DeleteFunc(slices.Concat(m.Tensors, s.more), func(t onnx.Tensor) bool { return left[t.Name] == 0 })
 	return &small
 }
 
-// read are m's nodes without those whose results nobody reads.
-func read(m *onnx.Model) []onnx.Node {
+// liveNodes returns the nodes of m without those whose results are unused.
+func liveNodes(m *onnx.Model) []onnx.Node {
 	count := uses(m)
 	kept := make([]onnx.Node, 0, len(m.Nodes))
 	for _, n := range slices.Backward(m.Nodes) {
@@ -77,31 +78,31 @@ func read(m *onnx.Model) []onnx.Node {
 	return kept
 }
 
-// by is the node that makes name, if it has the operator and so many operands at least.
-func (s *simplification) by(name, operator string, operands int) *onnx.Node {
+// by returns the node that produces name, if it has the given operator and at least that many operands.
+func (s *simplifier) by(name, operator string, operands int) *onnx.Node {
 	if n := s.made[name]; n != nil && n.Op == operator && len(n.In) >= operands {
 		return n
 	}
 	return nil
 }
 
-// number is the one that name stands for.
-func (s *simplification) number(name string) (float64, bool) {
+// number returns the value of name, if it is a float32 scalar constant.
+func (s *simplifier) number(name string) (float64, bool) {
 	if t := s.constants[name]; t.Type == onnx.Float32 && len(t.Data) == 4 {
 		return singles(t)[0], true
 	}
 	return 0, false
 }
 
-// is reports whether name is a number, but for the rounding of exporters.
-func (s *simplification) is(name string, want float64) bool {
+// is reports whether name is a constant equal to want, allowing for the rounding of exporters.
+func (s *simplifier) is(name string, want float64) bool {
 	x, ok := s.number(name)
 	return ok && near(x, want)
 }
 
 func near(x, y float64) bool { return math.Abs(x-y) <= 1e-5*math.Abs(y) }
 
-// singles are a constant's numbers, nil if they are no float32.
+// singles returns the elements of a float32 constant, or nil for any other type.
 func singles(t onnx.Tensor) []float64 {
 	if t.Type != onnx.Float32 {
 		return nil
@@ -113,9 +114,9 @@ func singles(t onnx.Tensor) []float64 {
 	return list
 }
 
-// factors are what name is the product of: a number, and the names of others. It goes back so many
-// nodes, and not beyond x.
-func (s *simplification) factors(name, x string, depth int) (by float64, list []string) {
+// factors decomposes name into the product of a scalar and a list of other values. It goes back at most depth
+// nodes, and stops at x.
+func (s *simplifier) factors(name, x string, depth int) (by float64, list []string) {
 	if v, ok := s.number(name); ok {
 		return v, nil
 	}
@@ -126,7 +127,7 @@ func (s *simplification) factors(name, x string, depth int) (by float64, list []
 	return s.factorsOf(n, x, depth)
 }
 
-func (s *simplification) factorsOf(n *onnx.Node, x string, depth int) (by float64, list []string) {
+func (s *simplifier) factorsOf(n *onnx.Node, x string, depth int) (by float64, list []string) {
 	switch exponent, known := s.number(n.In[1]); {
 	case n.Op == "Mul":
 		a, left := s.factors(n.In[0], x, depth-1)
@@ -141,16 +142,16 @@ func (s *simplification) factorsOf(n *onnx.Node, x string, depth int) (by float6
 	return 1, n.Out[:1]
 }
 
-// deep is how many products a pattern has one after the other.
-const deep = 4
+// maxFactorDepth is the maximum number of nested multiplications in a pattern.
+const maxFactorDepth = 4
 
-// gelu is x/2 · (1 + erf(x/√2)) or x/2 · (1 + tanh(√(2/π) · (x + 0.044715·x³))), with the factors in
-// any order.
-func (s *simplification) gelu(n *onnx.Node) *onnx.Node {
+// gelu matches x/2 · (1 + erf(x/√2)) or x/2 · (1 + tanh(√(2/π) · (x + 0.044715·x³))), with the factors in any
+// order.
+func (s *simplifier) gelu(n *onnx.Node) *onnx.Node {
 	if n.Op != "Mul" || len(n.In) != 2 {
 		return nil
 	}
-	_, list := s.factorsOf(n, "", deep)
+	_, list := s.factorsOf(n, "", maxFactorDepth)
 	for _, gate := range list {
 		sum := s.by(gate, "Add", 2)
 		if sum == nil {
@@ -161,7 +162,7 @@ func (s *simplification) gelu(n *onnx.Node) *onnx.Node {
 			if x == "" || !s.is(sum.In[1-i], 1) {
 				continue
 			}
-			if by, of := s.factorsOf(n, x, deep); near(by, 0.5) && len(of) == 2 && slices.Contains(of, x) && slices.Contains(of, gate) {
+			if by, of := s.factorsOf(n, x, maxFactorDepth); near(by, 0.5) && len(of) == 2 && slices.Contains(of, x) && slices.Contains(of, gate) {
 				return &onnx.Node{Op: "Gelu", In: []string{x}, Attributes: []onnx.Attribute{{Name: "approximate", Value: approximate}}}
 			}
 		}
@@ -169,8 +170,8 @@ func (s *simplification) gelu(n *onnx.Node) *onnx.Node {
 	return nil
 }
 
-// gated is what the gate of a GELU is a function of, and how that is approximated.
-func (s *simplification) gated(name string) (x, approximate string) {
+// gated matches the erf or tanh term of a GELU, and returns its input and the value of the approximate attribute.
+func (s *simplifier) gated(name string) (x, approximate string) {
 	if n := s.by(name, "Erf", 1); n != nil {
 		if by, of := s.factors(n.In[0], "", 1); len(of) == 1 && near(by, math.Sqrt2/2) {
 			return of[0], "none"
@@ -187,7 +188,7 @@ func (s *simplification) gated(name string) (x, approximate string) {
 	}
 	if sum := s.by(of[0], "Add", 2); sum != nil {
 		for i, x := range sum.In[:2] {
-			if by, of := s.factors(sum.In[1-i], x, deep); near(by, 0.044715) && slices.Equal(of, []string{x, x, x}) {
+			if by, of := s.factors(sum.In[1-i], x, maxFactorDepth); near(by, 0.044715) && slices.Equal(of, []string{x, x, x}) {
 				return x, "tanh"
 			}
 		}
@@ -195,8 +196,8 @@ func (s *simplification) gated(name string) (x, approximate string) {
 	return "", ""
 }
 
-// layerNorm is (x − mean) / √(variance + ε) · gain + offset over the last axis.
-func (s *simplification) layerNorm(n *onnx.Node) *onnx.Node {
+// layerNorm matches (x − mean) / √(variance + ε) · gain + offset over the last axis.
+func (s *simplifier) layerNorm(n *onnx.Node) *onnx.Node {
 	if n.Op != "Add" || len(n.In) != 2 {
 		return nil
 	}
@@ -216,13 +217,13 @@ func (s *simplification) layerNorm(n *onnx.Node) *onnx.Node {
 	return nil
 }
 
-// vector reports whether name is a constant for each number of the last axis.
-func (s *simplification) vector(name string) bool {
+// vector reports whether name is a one-dimensional float32 constant.
+func (s *simplifier) vector(name string) bool {
 	t, ok := s.constants[name]
 	return ok && t.Type == onnx.Float32 && len(t.Shape) == 1
 }
 
-func (s *simplification) normalised(name string) (x string, eps float64) {
+func (s *simplifier) normalised(name string) (x string, eps float64) {
 	n := s.by(name, "Div", 2)
 	if n == nil {
 		return "", 0
@@ -250,8 +251,8 @@ func (s *simplification) normalised(name string) (x string, eps float64) {
 	return "", 0
 }
 
-// mean reports whether name is the mean of x over the last axis, which stays.
-func (s *simplification) mean(name, x string) bool {
+// mean reports whether name is the mean of x over the last axis, with keepdims set.
+func (s *simplifier) mean(name, x string) bool {
 	n := s.by(name, "ReduceMean", 1)
 	if n == nil || n.In[0] != x || integer(n, "keepdims", 1) == 0 {
 		return false

@@ -7,7 +7,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// gradient is that of the function of each number, where they are held as h.
+// gradient returns the gradient of applying f element-wise to values of storage type h.
 func (f curve) gradient(h Held) gradient {
 	if f.slope == nil {
 		return nil
@@ -21,7 +21,7 @@ func (f curve) gradient(h Held) gradient {
 	}, 0)
 }
 
-// rewidened is the gradient of numbers that were held as from, and are as to.
+// rewidened returns the gradient of a conversion between two storage types.
 func rewidened(from, to Held) gradient {
 	return only(func(c *op.Call) {
 		for i := range len(c.Out.Data) / from.width() {
@@ -30,8 +30,8 @@ func rewidened(from, to Held) gradient {
 	})
 }
 
-// partials are the derivatives of combinations of two numbers, for each of the two. Of equal numbers
-// the second is the larger and the smaller one: nothing flows through a Clip at its bounds.
+// partials holds the two partial derivatives of each binary operation. For max and min, ties go to the second
+// operand, so no gradient flows through a Clip at its bounds.
 var partials = map[string][2]func(a, b float64) float64{
 	"+":   {func(_, _ float64) float64 { return 1 }, func(_, _ float64) float64 { return 1 }},
 	"-":   {func(_, _ float64) float64 { return 1 }, func(_, _ float64) float64 { return -1 }},
@@ -53,8 +53,8 @@ func either(first bool, a, b float64) float64 {
 	return b
 }
 
-// paired is the gradient of a combination of two operands, which are held as h and repeated to the
-// shape to. What was repeated gets the sum.
+// paired returns the gradient of a binary operation whose operands have storage type h and are broadcast to the
+// shape to. The gradient of a broadcast operand is summed.
 func paired(name string, h Held, a, b, to op.Shape) gradient {
 	slopes, known := partials[name]
 	if !known {
@@ -102,7 +102,7 @@ func paired(name string, h Held, a, b, to op.Shape) gradient {
 	}
 }
 
-// addScaled adds by·x to as many numbers, or with a step of 0 its sum to one.
+// addScaled adds by·x to to. If step is 0, it adds the sum of by·x to to[0] instead.
 func addScaled(to []float32, step int, x []float32, by float32) {
 	if step == 0 {
 		to[0] += by * vec.Sum(x)
@@ -111,8 +111,8 @@ func addScaled(to []float32, step int, x []float32, by float32) {
 	vec.AddScaled(to[:len(x)], x, by)
 }
 
-// gradient is that of a reduction of float64 that goes over a shape, where the operand and the result
-// have such strides.
+// gradient returns the gradient of a float64 reduction over the shape over. The argument steps holds the strides of
+// the operand and of the result.
 func (r reduction) gradient(over op.Shape, steps [][]int) gradient {
 	if r.slope == nil {
 		return nil

@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// softmaxes are distributions along an axis.
+// softmaxes returns Softmax and LogSoftmax.
 func softmaxes() family {
 	return family{
 		"Softmax":    func(g *graph, n *onnx.Node) error { return g.distribution(n, g.softmax) },
@@ -16,8 +16,8 @@ func softmaxes() family {
 	}
 }
 
-// distribution applies f along the node's axis. Before operator set 13 it is along all from there
-// to the last.
+// distribution applies f along the node's axis. Before opset 13, the axes from that one to the last are flattened
+// and treated as one.
 func (g *graph) distribution(n *onnx.Node, f func(v Value, a int) (Value, error)) error {
 	v, err := g.in(n, 0)
 	if err != nil {
@@ -46,7 +46,7 @@ func (g *graph) distribution(n *onnx.Node, f func(v Value, a int) (Value, error)
 	return g.result(n, v, err)
 }
 
-// softmax computes in float32 also for other types.
+// softmax computes in float32 for all types.
 func (g *graph) softmax(v Value, a int) (Value, error) {
 	t := v.Type
 	v, err := g.cast(v, onnx.Float32)
@@ -64,8 +64,7 @@ func (g *graph) softmax(v Value, a int) (Value, error) {
 	return g.cast(v, t)
 }
 
-// logSoftmax takes the logarithm of the sum off, so that what is far below the largest number isn't
-// lost.
+// logSoftmax subtracts the log-sum-exp, so that elements far below the maximum do not underflow.
 func (g *graph) logSoftmax(v Value, a int) (Value, error) {
 	t := v.Type
 	h := Float
@@ -114,7 +113,7 @@ func logDistribution[T float32 | float64](out, x []T, begin, step, size int) {
 			top = begin + k*step
 		}
 	}
-	sum := 0. // of all but the largest
+	sum := 0. // excludes the maximum
 	for k := range size {
 		if at := begin + k*step; at != top {
 			sum += math.Exp(float64(x[at]) - float64(x[top]))

@@ -11,12 +11,12 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// sums are other operators that add up.
+// sums returns the remaining operators that accumulate sums.
 func sums() family {
 	return family{"CumSum": cumSum, "ReduceLogSumExp": logSumExp, "Einsum": einsum, "Det": determinant}
 }
 
-// cumSum adds to each number all before it.
+// cumSum translates CumSum.
 func cumSum(g *graph, n *onnx.Node) error {
 	x, err := g.in(n, 0)
 	if err != nil {
@@ -30,12 +30,12 @@ func cumSum(g *graph, n *onnx.Node) error {
 	if err != nil {
 		return err
 	}
-	if !floating(x.Type) && !whole(x.Type) {
+	if !floating(x.Type) && !isInteger(x.Type) {
 		return fmt.Errorf("an operand of %v is not supported", x.Type)
 	}
 	t := x.Type
 	run, h := cumulated[float64], Double
-	if whole(t) {
+	if isInteger(t) {
 		run, h = cumulated[int64], Whole
 	}
 	if x, err = g.as(x, h); err != nil {
@@ -73,7 +73,7 @@ func cumulated[T number](s op.Shape, a int, reverse, exclusive bool) func(c *op.
 	}
 }
 
-// logSumExp takes the largest number out first, so that nothing overflows.
+// logSumExp translates ReduceLogSumExp. It subtracts the maximum first, to avoid overflow.
 func logSumExp(g *graph, n *onnx.Node) error {
 	x, axes, keep, err := g.reduced(n)
 	if err != nil {
@@ -87,7 +87,7 @@ func logSumExp(g *graph, n *onnx.Node) error {
 	if err != nil {
 		return err
 	}
-	if top, err = g.each(top, nil, curve{finite, level}, nil); err != nil { // the result doesn't change with it
+	if top, err = g.each(top, nil, curve{finite, level}, nil); err != nil { // the result does not depend on the shift
 		return err
 	}
 	v, err := combinations["-"](g, x, top)
@@ -122,7 +122,7 @@ func finite(x float64) float64 {
 	return x
 }
 
-// einsum is the sum over all letters that the result hasn't of the products of its operands.
+// einsum translates Einsum. It multiplies the operands and sums over all labels that are not in the output.
 func einsum(g *graph, n *onnx.Node) error {
 	in, err := g.operands(n, max(len(n.In), 1))
 	if err != nil {
@@ -164,11 +164,11 @@ func einsum(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// mostProducts bounds the time of an einsum to a minute or so.
-const mostProducts = 1 << 35
+// maxProducts limits the run time of an einsum to about a minute.
+const maxProducts = 1 << 35
 
-// summation is an equation: the size of each letter, the strides with which each operand and the
-// result go through it.
+// summation is a parsed einsum equation. It holds the size of each label, and the strides per label of each operand
+// and of the result.
 type summation struct {
 	sizes op.Shape
 	steps [][]int
@@ -176,7 +176,7 @@ type summation struct {
 	ties  [][]int
 }
 
-// gradient is the same sum, where the result and operand i have changed places.
+// gradient returns the derivative for operand i, which is the same einsum with the result and that operand swapped.
 func (e *summation) gradient(i int) *derivative {
 	result, last := len(e.steps)-1, len(e.sizes)-1
 	var others []op.Ref
@@ -202,16 +202,16 @@ func parseEinsum(equation string, shapes []op.Shape) (*summation, error) {
 	left, right, explicit := strings.Cut(strings.ReplaceAll(equation, " ", ""), "->")
 	terms := strings.Split(left, ",")
 	if len(terms) != len(shapes) {
-		return nil, fmt.Errorf("the equation %q for %d operands", equation, len(shapes))
+		return nil, fmt.Errorf("the equation %q does not match %d operands", equation, len(shapes))
 	}
-	most := 0 // dimensions that dots stand for
+	most := 0 // number of dimensions that an ellipsis stands for
 	for i, term := range terms {
 		if named := strings.Replace(term, "...", "", 1); named != term {
 			most = max(most, len(shapes[i])-len(named))
 		}
 	}
 	dots := strings.Repeat(".", most)
-	letters := dots // numbered by their place here; dots by theirs
+	letters := dots // a label's index is its position here; the ellipsis dimensions come first
 	sizes := make(op.Shape, most, most+26)
 	for i := range sizes {
 		sizes[i] = 1
@@ -236,13 +236,13 @@ func parseEinsum(equation string, shapes []op.Shape) (*summation, error) {
 			list, term = append(list, most+k), term[1:]
 		}
 		if len(list) != len(shapes[i]) {
-			return nil, fmt.Errorf("the equation %q for an operand of %v", equation, shapes[i])
+			return nil, fmt.Errorf("the equation %q does not match an operand of shape %v", equation, shapes[i])
 		}
 		for d, k := range list {
 			if size := shapes[i][d]; sizes[k] == 1 {
 				sizes[k] = size
 			} else if size != 1 && size != sizes[k] {
-				return nil, fmt.Errorf("the equation %q for %v: sizes don't fit", equation, shapes)
+				return nil, fmt.Errorf("the equation %q for %v: sizes don't match", equation, shapes)
 			}
 		}
 		axes[i] = list
@@ -265,12 +265,12 @@ func parseEinsum(equation string, shapes []op.Shape) (*summation, error) {
 		}
 		k := strings.IndexByte(letters[most:], rest[0])
 		if k < 0 {
-			return nil, fmt.Errorf("the equation %q has a result of letters that no operand has", equation)
+			return nil, fmt.Errorf("the equation %q has an output label that no operand has", equation)
 		}
 		axes[len(terms)], rest = append(axes[len(terms)], most+k), rest[1:]
 	}
-	if n, err := onnx.Elements(sizes); err != nil || n > mostProducts {
-		return nil, fmt.Errorf("the equation %q for %v: it has too many products", equation, shapes)
+	if n, err := onnx.Elements(sizes); err != nil || n > maxProducts {
+		return nil, fmt.Errorf("the equation %q for %v needs too many multiplications", equation, shapes)
 	}
 	e := &summation{sizes: sizes, out: op.Shape{}}
 	for _, k := range axes[len(terms)] {
@@ -296,7 +296,7 @@ func parseEinsum(equation string, shapes []op.Shape) (*summation, error) {
 	return e, nil
 }
 
-// determinant is by elimination, where the largest number of a column comes first.
+// determinant translates Det, using Gaussian elimination with partial pivoting.
 func determinant(g *graph, n *onnx.Node) error {
 	x, err := g.in(n, 0)
 	if err != nil {

@@ -7,16 +7,16 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// family translates nodes that are much alike: a file each.
+// A family maps the names of related ONNX operators to their translators. Each family has its own file.
 type family map[string]func(g *graph, n *onnx.Node) error
 
-// operators are all that are known.
+// operators is the table of all supported operators.
 var operators = table(
 	features(), categories(), linearModels(), vectorMachines(), trees(),
 	arithmetic(), functions(), comparisons(), casts(), shapes(), selections(), constants(),
 	reductions(), products(), softmaxes(), norms(), images(), quantized(),
 	activations(), resizes(), places(), elements(), orders(), losses(), recurrent(), bitwise(), sums(),
-	attentions(), samples(), found(), control(),
+	attentions(), samples(), dataDependent(), control(),
 )
 
 func table(families ...family) family {
@@ -29,5 +29,5 @@ func table(families ...family) family {
 	return all
 }
 
-// Known are the operators that can be translated, in order.
+// Known returns the sorted names of the supported ONNX operators.
 func Known() []string { return slices.Sorted(maps.Keys(operators)) }

@@ -7,8 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// once is what make makes of n's attributes. It does so once: all programs of a model share it, as they
-// do constants.
+// once returns the value that make derives from n's attributes. It caches the value, so that all programs of a
+// model share it, like constants.
 func once[T any](g *graph, n *onnx.Node, make func() (T, error)) (T, error) {
 	if v, ok := g.constants.made.Load(n); ok {
 		return v.(T), nil
@@ -20,8 +20,7 @@ func once[T any](g *graph, n *onnx.Node, make func() (T, error)) (T, error) {
 	return v, err
 }
 
-// attribute is the list of numbers that an attribute has, or for double precision the tensor of a similar
-// name.
+// attribute returns a list attribute as float64 values. It also accepts the double-precision form, name_as_tensor.
 func (g *graph) attribute(n *onnx.Node, name string) ([]float64, error) {
 	for _, name := range []string{name, name + "_as_tensor"} {
 		switch list := n.Attribute(name).(type) {
@@ -43,14 +42,14 @@ func (g *graph) attribute(n *onnx.Node, name string) ([]float64, error) {
 	return nil, nil
 }
 
-// table is operand i of n as rows of features. A single list is one row.
+// table returns operand i of n as a matrix of rows × features. A vector is treated as one row.
 func (g *graph) table(n *onnx.Node, i int) (Value, error) {
 	v, err := g.in(n, i)
 	if err != nil {
 		return v, err
 	}
 	switch {
-	case !floating(v.Type) && !whole(v.Type):
+	case !floating(v.Type) && !isInteger(v.Type):
 		return v, fmt.Errorf("input %d is %v, want numbers", i, v.Type)
 	case len(v.Shape) == 1:
 		return g.reshape(v, op.Shape{1, v.Shape[0]})

@@ -4,8 +4,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// tiesOf says for each operand of one of gorun's operators which axis of the result each of its axes
-// is tied to. It is nil for operators that it doesn't know: all may hang from all.
+// tiesOf returns, for each operand of a gorun operator, the result axis that each of its axes is tied to (see
+// rowLayout). It returns nil for an unknown operator, which means that any output may depend on any input.
 func tiesOf(o op.Op, in []op.Shape) [][]int {
 	switch o := o.(type) {
 	case op.Pointwise, op.ReLU, op.Tanh, op.Sigmoid, op.SiLU, op.GELU, op.Scale, op.Copy,
@@ -19,11 +19,11 @@ func tiesOf(o op.Op, in []op.Shape) [][]int {
 		return aligned(in, len(in[0])-1)
 	case op.Product:
 		return productTies(in)
-	case fixed, op.Conv2D, op.ConvTranspose2D, op.MaxPool2D, op.AvgPool2D, op.GlobalAvgPool2D, op.Attention:
+	case fixedConv, op.Conv2D, op.ConvTranspose2D, op.MaxPool2D, op.AvgPool2D, op.GlobalAvgPool2D, op.Attention:
 		return firstOnly(in)
 	case op.BatchNorm:
 		ties := firstOnly(in)
-		ties[1][0] = 0 // the mask of rows
+		ties[1][0] = 0 // the row mask
 		return ties
 	case op.Slice:
 		return aligned(in, o.Axis)
@@ -52,7 +52,7 @@ func tiesOf(o op.Op, in []op.Shape) [][]int {
 	return nil
 }
 
-// identity ties each of n axes to the same one, but those that are left free.
+// identity ties each of n axes to the same axis of the result, except for the axes in but.
 func identity(n int, but ...int) []int {
 	ties := make([]int, n)
 	for i := range ties {
@@ -64,7 +64,7 @@ func identity(n int, but ...int) []int {
 	return ties
 }
 
-// none ties no axis.
+// none returns n untied axes.
 func none(n int) []int {
 	ties := make([]int, n)
 	for i := range ties {
@@ -73,7 +73,8 @@ func none(n int) []int {
 	return ties
 }
 
-// aligned ties the first operand's axes but some to those of the result. The others are for all.
+// aligned ties the axes of the first operand, except those in but, to the same axes of the result. The other
+// operands are untied.
 func aligned(in []op.Shape, but ...int) [][]int {
 	ties := [][]int{identity(len(in[0]), but...)}
 	for _, s := range in[1:] {
@@ -82,7 +83,7 @@ func aligned(in []op.Shape, but ...int) [][]int {
 	return ties
 }
 
-// firstOnly ties the first axis of the first operand.
+// firstOnly ties only the first axis of the first operand.
 func firstOnly(in []op.Shape) [][]int {
 	ties := make([][]int, len(in))
 	for i, s := range in {
@@ -92,7 +93,7 @@ func firstOnly(in []op.Shape) [][]int {
 	return ties
 }
 
-// fromTheEnd ties the axes of operands that are repeated to one shape, as numpy does.
+// fromTheEnd returns the ties of operands that are broadcast by NumPy's rules.
 func fromTheEnd(in []op.Shape) [][]int {
 	most := 0
 	for _, s := range in {
@@ -108,7 +109,7 @@ func fromTheEnd(in []op.Shape) [][]int {
 	return ties
 }
 
-// reducedTies are those of an operator that takes axes together.
+// reducedTies returns the ties of a reduction over axes.
 func reducedTies(n int, axes []int, keep bool) [][]int {
 	ties, to := none(n), 0
 	gone := make([]bool, n)
@@ -129,7 +130,7 @@ func reducedTies(n int, axes []int, keep bool) [][]int {
 	return [][]int{ties}
 }
 
-// productTies are those of matrices that are multiplied pair by pair.
+// productTies returns the ties of a batched matrix multiplication.
 func productTies(in []op.Shape) [][]int {
 	ties := fromTheEnd(in)
 	a, b := ties[0], ties[1]

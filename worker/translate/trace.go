@@ -7,34 +7,36 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// Training says how a graph is translated that is to be trained.
+// Training holds the options for translating a graph for training.
 type Training struct {
-	// Parameters are tensors of float32 whose numbers change, so that nothing is computed of them in
-	// advance. Only their names and shapes are read.
+	// Parameters are the float32 tensors to train. They are excluded from constant folding. Only their names and
+	// shapes are used.
 	Parameters []onnx.Tensor
-	// Widen takes a graph that is written for one row for all: a Reshape to 1 × … keeps the rows.
+	// Widen adapts a graph that was exported for a batch size of 1 to any batch size. A Reshape to 1 × … then keeps
+	// the batch dimension.
 	Widen bool
 }
 
-// Trace is the operators of a graph that is to be trained. Each has its gradients, or its Backward has a
-// step whose shape is a GradientError.
+// A Trace holds the operators of a graph that was translated for training. If an operator has no gradient, its
+// Backward contains a step whose Shape method returns a GradientError.
 type Trace struct {
 	*program.Builder
-	In         []program.Value // float32, whatever the graph takes
+	In         []program.Value // always float32, whatever types the graph declares
 	Parameters []program.Value
 	Out        program.Value // the first output, as float32
-	Apart      bool          // as a Program's
+	Apart      bool          // as in Program
 	counted    []constant
 }
 
-// roomier is how many times Numbers the results of a row may have in training: the file is the user's own.
-const roomier = 16
+// trainingLimitFactor multiplies the limit Numbers in training, where the file is the user's own and therefore
+// trusted.
+const trainingLimitFactor = 16
 
-// Trace translates m as Translate does, by the same table.
+// Trace translates m for training, with the same operator table as Translate.
 func (t Training) Trace(m *onnx.Model, constants *Constants, inputs []Input, rows int) (*Trace, error) {
 	g := newGraph(m, constants, rows)
 	g.training, g.widen, g.at = true, t.Widen, &onnx.Node{}
-	g.most *= roomier
+	g.most *= trainingLimitFactor
 	trace := &Trace{Builder: g.to}
 	for _, p := range t.Parameters {
 		v := Value{Type: onnx.Float32, Shape: p.Shape, learns: true, parameter: true, of: g.to.External(p.Name, p.Shape)}
@@ -56,7 +58,7 @@ func (t Training) Trace(m *onnx.Model, constants *Constants, inputs []Input, row
 	name := m.Outputs[0].Name
 	v, err := g.value(name)
 	if err == nil && !floating(v.Type) {
-		err = fmt.Errorf("%s is %v, which has no gradient: end the network at a value with fractions", name, v.Type)
+		err = fmt.Errorf("%s is %v, which has no gradient: end the network at a floating-point value", name, v.Type)
 	}
 	if err == nil {
 		v, err = g.cast(v, onnx.Float32)
@@ -68,8 +70,8 @@ func (t Training) Trace(m *onnx.Model, constants *Constants, inputs []Input, row
 	return trace, nil
 }
 
-// SameRows is a Program's.
+// SameRows is like Program.SameRows.
 func (t *Trace) SameRows(u *Trace) bool { return sameRows(t.counted, u.counted) }
 
-// weight reports whether v is the same in all runs of a step: a constant or a parameter.
+// weight reports whether v is independent of the batch: a constant or a parameter.
 func (v Value) weight() bool { return v.isConstant() || v.parameter }

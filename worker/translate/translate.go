@@ -1,12 +1,13 @@
-// Package translate makes operators of the nodes of ONNX graphs: a file for each family of nodes,
-// and one table that names them all.
+// Package translate compiles ONNX graphs to gorun's operators. Use [Translate] for inference and [Training] for
+// training. Each family of ONNX operators has its own file, and one table lists them all.
 //
-// Shapes are known while a graph is translated, so that whatever hangs from them and from constants
-// only is computed here. The rest becomes a program. Each number is computed in the type that the
-// graph gives it, and the program knows whether the rows of a batch stay apart.
+// Translation is specialized to fixed input shapes, so everything that depends only on shapes and constants is
+// evaluated at translation time. The rest becomes a program (see package program). Each value is computed in the
+// type that the graph declares. The translation also determines whether the rows (samples) of a batch are computed
+// independently of each other.
 //
-// Serving and training share the table. For training, some tensors are parameters instead of
-// constants, and the operators have gradients.
+// Serving and training share the operator table. For training, some tensors are parameters instead of constants,
+// and the operators have gradients.
 package translate
 
 import (
@@ -18,8 +19,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// Input is what the program is told of an input: its shape has no open dimension any more. With
-// numbers, as Read puts them into memory, the program is for these alone.
+// An Input describes a graph input with a fully known shape. If Numbers is set, in the format that Read produces,
+// the input is treated as a constant, and the program is valid only for these values.
 type Input struct {
 	Name    string
 	Type    onnx.Type
@@ -27,29 +28,29 @@ type Input struct {
 	Numbers []float32
 }
 
-// Memory is room for the numbers of an input, all 0.
+// Memory returns a zeroed buffer for the input's elements.
 func (in Input) Memory() []float32 { return memory(in.Shape.Size(), holds(in.Type)) }
 
-// Program is a graph that was translated for inputs of some shapes.
+// A Program is a graph that was translated for specific input shapes.
 type Program struct {
 	*program.Program
 	In, Out []Value
-	// Apart reports whether each row of the outputs, their first dimension, hangs from the same
-	// row of the inputs alone. It says so only where the graph was translated for several rows.
+	// Apart reports whether each row (index of the first dimension) of the outputs depends only on the same row of
+	// the inputs. It can be true only if the graph was translated for more than one row.
 	Apart bool
-	// counted are the constants that rows meet, as they are for one row.
+	// counted holds the constants that are combined with batch rows, reduced to their form for one row.
 	counted []constant
 }
 
-// Numbers is what all results of a model may have together, for each row: half a GiB. A model that
-// needs more was made to end the program.
+// Numbers limits the total number of elements per row in all results of a model (half a GiB). A model that needs
+// more is assumed to be crafted to exhaust memory.
 const Numbers = 1 << 27
 
-// longest is how many places a list has at most that says where numbers go.
-const longest = 1 << 24
+// maxIndexList is the maximum length of a precomputed list of indices.
+const maxIndexList = 1 << 24
 
-// Translate makes a program of a model. Constants are the model's, and may serve several programs.
-// With rows over 1, the first dimension of every input is that many rows of a batch.
+// Translate compiles a model for the given inputs. The constants must belong to m, and may be shared by several
+// programs. If rows is greater than 1, the first dimension of every input is a batch dimension of that size.
 func Translate(m *onnx.Model, constants *Constants, inputs []Input, rows int) (*Program, error) {
 	g := newGraph(m, constants, rows)
 	p := &Program{}
@@ -88,7 +89,7 @@ func newGraph(m *onnx.Model, constants *Constants, rows int) *graph {
 	}
 }
 
-// nodes enters all of the model's.
+// nodes translates all nodes of the model.
 func (g *graph) nodes() error {
 	for i := range g.model.Nodes {
 		n := &g.model.Nodes[i]
@@ -106,25 +107,25 @@ func (g *graph) nodes() error {
 	return nil
 }
 
-// graph is a model while it is translated.
+// graph holds the state of a translation in progress.
 type graph struct {
-	operators family // all that are known, which graphs within nodes need
+	operators family // the full operator table, for translating subgraphs
 	model     *onnx.Model
 	constants *Constants
 	to        *program.Builder
 	values    map[string]Value
 	uses      map[string]int
-	readers   map[string]*onnx.Node // the last of each value
-	done      map[*onnx.Node]bool   // nodes that an earlier one has taken in
+	readers   map[string]*onnx.Node // the last reader of each value
+	done      map[*onnx.Node]bool   // nodes that were fused into an earlier node
 	rows      int
-	size      int // numbers of all results so far
+	size      int // total elements of all results so far
 	most      int
-	entered   map[*float32]program.Value // constants that are in the program
+	entered   map[*float32]program.Value // constants that were added to the program
 	counted   []constant
 
-	training bool       // operators need their gradients
-	widen    bool       // as Training says
-	at       *onnx.Node // the one that is being entered
+	training bool       // operators must be differentiable
+	widen    bool       // see Training.Widen
+	at       *onnx.Node // the node that is being translated
 }
 
 func (g *graph) input(in Input) (Value, error) {
@@ -142,17 +143,17 @@ func (g *graph) input(in Input) (Value, error) {
 	return v, nil
 }
 
-// fits counts the numbers of v.
+// fits adds the size of v to the total, and returns an error if that exceeds the limit.
 func (g *graph) fits(v Value) error {
 	n, err := onnx.Elements(v.stored())
 	if err != nil || g.size+n > g.most {
-		return fmt.Errorf("the shape %v: all results may have %d numbers a row", v.Shape, g.most/max(g.rows, 1))
+		return fmt.Errorf("shape %v: all results together are limited to %d elements per row", v.Shape, g.most/max(g.rows, 1))
 	}
 	g.size += n
 	return nil
 }
 
-// node enters n into the program. Operators panic where they are asked for what they never have.
+// node translates n. It converts panics to errors, because translators panic on malformed nodes.
 func (g *graph) node(n *onnx.Node) (err error) {
 	translate, ok := g.operators[n.Op]
 	if !ok {
@@ -188,7 +189,7 @@ func uses(m *onnx.Model) map[string]int {
 	return count
 }
 
-// value is what name stands for.
+// value returns the value with the given name.
 func (g *graph) value(name string) (Value, error) {
 	if v, ok := g.values[name]; ok {
 		return v, nil
@@ -200,7 +201,7 @@ func (g *graph) value(name string) (Value, error) {
 	return v, err
 }
 
-// in is operand i of n.
+// in returns operand i of n.
 func (g *graph) in(n *onnx.Node, i int) (Value, error) {
 	if !has(n, i) {
 		return Value{}, fmt.Errorf("input %d is missing", i)
@@ -208,7 +209,7 @@ func (g *graph) in(n *onnx.Node, i int) (Value, error) {
 	return g.value(n.In[i])
 }
 
-// operands are all of n's, where each has to be there.
+// operands returns the first count operands of n, all of which are required.
 func (g *graph) operands(n *onnx.Node, count int) ([]Value, error) {
 	if len(n.In) < count {
 		return nil, fmt.Errorf("%d inputs, want %d", len(n.In), count)
@@ -223,10 +224,10 @@ func (g *graph) operands(n *onnx.Node, count int) ([]Value, error) {
 	return in, nil
 }
 
-// has reports whether optional operand i is there.
+// has reports whether n has the optional operand i.
 func has(n *onnx.Node, i int) bool { return i < len(n.In) && n.In[i] != "" }
 
-// name says that v is output i of n.
+// name records v as output i of n.
 func (g *graph) name(n *onnx.Node, i int, v Value) error {
 	if i < len(n.Out) && n.Out[i] != "" {
 		g.values[n.Out[i]] = v
@@ -234,25 +235,27 @@ func (g *graph) name(n *onnx.Node, i int, v Value) error {
 	return nil
 }
 
-// wants reports whether anybody reads output i of n.
+// wants reports whether output i of n is used.
 func (g *graph) wants(n *onnx.Node, i int) bool {
 	return i < len(n.Out) && n.Out[i] != "" && g.uses[n.Out[i]] > 0
 }
 
-// result names v, or returns err, as n's only output in use.
+// result returns err if it is not nil, and otherwise records v as the first output of n. It is an error if another
+// output of n is used.
 func (g *graph) result(n *onnx.Node, v Value, err error) error {
 	if err != nil {
 		return err
 	}
 	for i := 1; i < len(n.Out); i++ {
 		if g.wants(n, i) {
-			return fmt.Errorf("its further output %s is used, which is not supported", n.Out[i])
+			return fmt.Errorf("the optional output %s is used, which is not supported", n.Out[i])
 		}
 	}
 	return g.name(n, 0, v)
 }
 
-// reader is the only node that reads a value, if it has the operator.
+// reader returns the node that reads a value, if it is the only reader and has the given operator. Otherwise it
+// returns nil.
 func (g *graph) reader(value, operator string) *onnx.Node {
 	if g.uses[value] != 1 {
 		return nil
@@ -263,7 +266,8 @@ func (g *graph) reader(value, operator string) *onnx.Node {
 	return nil
 }
 
-// follower is the only reader of n's result, if that is a node with the operator and no other operand.
+// follower returns the only reader of n's result, if it has the given operator and no other operand. Otherwise it
+// returns nil.
 func (g *graph) follower(n *onnx.Node, operator string) *onnx.Node {
 	if next := g.reader(n.Out[0], operator); next != nil && len(next.In) == 1 {
 		return next
@@ -271,7 +275,7 @@ func (g *graph) follower(n *onnx.Node, operator string) *onnx.Node {
 	return nil
 }
 
-// absorb names v, which does what next does too, after both.
+// absorb records v, the result of fusing n with next, as the output of both nodes.
 func (g *graph) absorb(n, next *onnx.Node, v Value, err error) error {
 	if err != nil {
 		return err

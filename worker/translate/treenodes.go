@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// treeNodes are those of a TreeEnsembleClassifier or TreeEnsembleRegressor.
+// treeNodes reads the nodes of a TreeEnsembleClassifier or TreeEnsembleRegressor.
 func (g *graph) treeNodes(n *onnx.Node) (nodes []treeNode, roots []int, err error) {
 	ids, trees, features := integers(n, "nodes_nodeids"), integers(n, "nodes_treeids"), integers(n, "nodes_featureids")
 	yes, no, missing := integers(n, "nodes_truenodeids"), integers(n, "nodes_falsenodeids"), integers(n, "nodes_missing_value_tracks_true")
@@ -20,7 +20,7 @@ func (g *graph) treeNodes(n *onnx.Node) (nodes []treeNode, roots []int, err erro
 	count := len(ids)
 	for _, other := range []int{len(trees), len(features), len(yes), len(no), len(modes), len(values)} {
 		if other != count || count == 0 {
-			return nil, nil, fmt.Errorf("%d nodes, of which %d are described: the attributes nodes_… have to be of one length", count, other)
+			return nil, nil, fmt.Errorf("%d nodes, but an attribute has %d entries: all nodes_… attributes must have the same length", count, other)
 		}
 	}
 	type place struct{ tree, node int }
@@ -33,12 +33,12 @@ func (g *graph) treeNodes(n *onnx.Node) (nodes []treeNode, roots []int, err erro
 		at[p] = i
 	}
 	nodes = make([]treeNode, count)
-	led := make([]bool, count) // to, by another node
+	led := make([]bool, count) // the node is a child of another node
 	for i := range nodes {
 		b := &nodes[i]
 		k := slices.Index(comparisonNames, modes[i])
 		if k < 0 {
-			return nil, nil, fmt.Errorf("a node of the mode %s: want one of %v", modes[i], comparisonNames)
+			return nil, nil, fmt.Errorf("unknown node mode %s: want one of %v", modes[i], comparisonNames)
 		}
 		*b = treeNode{compare: comparison(k), feature: features[i], value: values[i], missing: i < len(missing) && missing[i] != 0}
 		if b.compare == isLeaf {
@@ -50,7 +50,7 @@ func (g *graph) treeNodes(n *onnx.Node) (nodes []treeNode, roots []int, err erro
 		}{{yes[i], &b.yes}, {no[i], &b.no}} {
 			k, ok := at[place{trees[i], next.id}]
 			if !ok {
-				return nil, nil, fmt.Errorf("node %d of tree %d leads to node %d, which is not there", ids[i], trees[i], next.id)
+				return nil, nil, fmt.Errorf("node %d of tree %d refers to node %d, which does not exist", ids[i], trees[i], next.id)
 			}
 			*next.to, led[k] = k, true
 		}
@@ -71,27 +71,28 @@ func (g *graph) treeNodes(n *onnx.Node) (nodes []treeNode, roots []int, err erro
 		return nil, nil, err
 	}
 	if len(to) != len(voters) || len(to) != len(of) || len(to) != len(weights) {
-		return nil, nil, fmt.Errorf("the attributes %s_… are not of one length", kind)
+		return nil, nil, fmt.Errorf("the %s_… attributes differ in length", kind)
 	}
 	for i := range to {
 		k, ok := at[place{of[i], voters[i]}]
 		if !ok {
-			return nil, nil, fmt.Errorf("node %d of tree %d votes and is not there", voters[i], of[i])
+			return nil, nil, fmt.Errorf("node %d of tree %d has a weight but does not exist", voters[i], of[i])
 		}
-		if b := &nodes[k]; b.compare == isLeaf { // some converters write weights of other nodes too
+		if b := &nodes[k]; b.compare == isLeaf { // some converters also write weights for inner nodes
 			b.votes = append(b.votes, vote[float64]{to: target(to[i]), weight: weights[i]})
 		}
 	}
 	return nodes, roots, nil
 }
 
-// comparisonNames are the modes of nodes by their numbers.
+// comparisonNames maps node modes to their ONNX names.
 var comparisonNames = []string{"BRANCH_LEQ", "BRANCH_LT", "BRANCH_GTE", "BRANCH_GT", "BRANCH_EQ", "BRANCH_NEQ", "BRANCH_MEMBER", "LEAF"}
 
-// ensembleNodes are the nodes of a TreeEnsemble, which numbers leaves for themselves.
+// ensembleNodes reads the nodes of a TreeEnsemble, which numbers its leaves separately from its inner nodes.
 func (g *graph) ensembleNodes(n *onnx.Node) (nodes []treeNode, roots []int, err error) {
 	features, missing := integers(n, "nodes_featureids"), integers(n, "nodes_missing_value_tracks_true")
-	yes, no, yesLeaf, noLeaf := integers(n, "nodes_truenodeids"), integers(n, "nodes_falsenodeids"), integers(n, "nodes_trueleafs"), integers(n, "nodes_falseleafs")
+	yes, no := integers(n, "nodes_truenodeids"), integers(n, "nodes_falsenodeids")
+	yesLeaf, noLeaf := integers(n, "nodes_trueleafs"), integers(n, "nodes_falseleafs")
 	targets := integers(n, "leaf_targetids")
 	var lists [4][]float64
 	for i, name := range []string{"nodes_splits", "nodes_modes", "leaf_weights", "membership_values"} {
@@ -103,7 +104,7 @@ func (g *graph) ensembleNodes(n *onnx.Node) (nodes []treeNode, roots []int, err 
 	count := len(features)
 	for _, other := range []int{len(yes), len(no), len(yesLeaf), len(noLeaf), len(modes), len(values)} {
 		if other != count || count == 0 {
-			return nil, nil, fmt.Errorf("%d nodes, of which %d are described: the attributes nodes_… have to be of one length", count, other)
+			return nil, nil, fmt.Errorf("%d nodes, but an attribute has %d entries: all nodes_… attributes must have the same length", count, other)
 		}
 	}
 	if len(targets) != len(weights) {
@@ -113,7 +114,7 @@ func (g *graph) ensembleNodes(n *onnx.Node) (nodes []treeNode, roots []int, err 
 	for i := range count {
 		b := &nodes[i]
 		if !(modes[i] >= 0 && modes[i] < float64(isLeaf)) {
-			return nil, nil, fmt.Errorf("a node of the mode %v: want 0 to %d", modes[i], isLeaf-1)
+			return nil, nil, fmt.Errorf("unknown node mode %v: want 0 to %d", modes[i], isLeaf-1)
 		}
 		*b = treeNode{compare: comparison(modes[i]), feature: features[i], value: values[i], missing: i < len(missing) && missing[i] != 0, yes: yes[i], no: no[i]}
 		if yesLeaf[i] != 0 {
@@ -122,7 +123,7 @@ func (g *graph) ensembleNodes(n *onnx.Node) (nodes []treeNode, roots []int, err 
 		if noLeaf[i] != 0 {
 			b.no += count
 		}
-		if b.compare == memberOfIt { // a NaN ends each list
+		if b.compare == branchMember { // a NaN ends each list
 			end := slices.IndexFunc(members, func(v float64) bool { return v != v })
 			if end < 0 {
 				end = len(members)
@@ -130,7 +131,7 @@ func (g *graph) ensembleNodes(n *onnx.Node) (nodes []treeNode, roots []int, err 
 			b.members = members[:end]
 			members = members[min(end+1, len(members)):]
 			if len(b.members) == 0 {
-				return nil, nil, fmt.Errorf("node %d compares with no member", i)
+				return nil, nil, fmt.Errorf("node %d has an empty membership set", i)
 			}
 		}
 	}
@@ -140,5 +141,5 @@ func (g *graph) ensembleNodes(n *onnx.Node) (nodes []treeNode, roots []int, err 
 	return nodes, integers(n, "tree_roots"), nil
 }
 
-// target keeps those that are out of range so.
+// target converts k to int32, clamping it so that an out-of-range target stays out of range.
 func target(k int) int32 { return int32(min(max(k, -1), math.MaxInt32)) }

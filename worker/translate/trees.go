@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// trees are ensembles of decision trees.
+// trees returns the decision tree ensemble operators.
 func trees() family {
 	return family{
 		"ai.onnx.ml.TreeEnsembleClassifier": func(g *graph, n *onnx.Node) error {
@@ -24,7 +24,7 @@ func trees() family {
 			if err != nil {
 				return err
 			}
-			return g.classify(n, sums, l, len(l.names), e.verdict(len(l.names), transform))
+			return g.classify(n, sums, l, len(l.names), e.decider(len(l.names), transform))
 		},
 		"ai.onnx.ml.TreeEnsembleRegressor": func(g *graph, n *onnx.Node) error { return g.regress(n, onnx.Float32) },
 		"ai.onnx.ml.TreeEnsemble": func(g *graph, n *onnx.Node) error {
@@ -37,7 +37,7 @@ func trees() family {
 	}
 }
 
-// regress answers with the joined votes themselves.
+// regress translates a tree regressor, whose result is the aggregated leaf weights.
 func (g *graph) regress(n *onnx.Node, t onnx.Type) error {
 	transform, err := transformOf(n)
 	if err != nil {
@@ -54,20 +54,20 @@ func (g *graph) regress(n *onnx.Node, t onnx.Type) error {
 	return g.result(n, v, err)
 }
 
-// ensemble is what a node says of its trees, for one type of numbers.
+// ensemble holds the trees of a node, in either single or double precision.
 type ensemble struct {
 	single   *forest[float32]
 	double   *forest[float64]
 	base     []float64
-	oneClass bool // all votes are for one class
-	positive bool // no vote is negative
+	oneClass bool // all leaf weights are for the same class
+	positive bool // no leaf weight is negative
 	trees    int
 }
 
-// forest is the joined votes of n's trees for each row.
+// forest returns the aggregated leaf weights of n's trees for each row.
 func (g *graph) forest(n *onnx.Node, targets int) (sums Value, e *ensemble, err error) {
 	if targets < 1 {
-		return sums, nil, fmt.Errorf("%d targets", targets)
+		return sums, nil, fmt.Errorf("%d targets: want at least 1", targets)
 	}
 	x, err := g.table(n, 0)
 	if err != nil {
@@ -88,7 +88,7 @@ func (g *graph) forest(n *onnx.Node, targets int) (sums Value, e *ensemble, err 
 		features = e.single.features
 	}
 	if features > width {
-		return sums, nil, fmt.Errorf("the trees ask for feature %d of rows that have %d", features-1, width)
+		return sums, nil, fmt.Errorf("the trees use feature %d, but the input has %d features", features-1, width)
 	}
 	if x, err = g.as(x, sums.Held); err != nil {
 		return sums, nil, err
@@ -97,7 +97,7 @@ func (g *graph) forest(n *onnx.Node, targets int) (sums Value, e *ensemble, err 
 	return sums, e, err
 }
 
-// ensemble reads n's attributes. Double precision is that of the rows, or of the model's thresholds.
+// ensemble reads n's attributes. It uses double precision if double is set or if the model stores float64 tensors.
 func (g *graph) ensemble(n *onnx.Node, double bool, targets int) (*ensemble, error) {
 	read := g.treeNodes
 	if n.Op == "ai.onnx.ml.TreeEnsemble" {
@@ -107,7 +107,7 @@ func (g *graph) ensemble(n *onnx.Node, double bool, targets int) (*ensemble, err
 	if err != nil {
 		return nil, err
 	}
-	join, err := joiningOf(n)
+	join, err := aggregationOf(n)
 	if err != nil {
 		return nil, err
 	}
@@ -128,27 +128,28 @@ func (g *graph) ensemble(n *onnx.Node, double bool, targets int) (*ensemble, err
 		}
 	}
 	if double || precise {
-		e.double, err = grow[float64](nodes, roots, targets, join)
+		e.double, err = newForest[float64](nodes, roots, targets, join)
 	} else {
-		e.single, err = grow[float32](nodes, roots, targets, join)
+		e.single, err = newForest[float32](nodes, roots, targets, join)
 	}
 	return e, err
 }
 
-// joiningOf is n's aggregate_function: a name, or in a TreeEnsemble a number.
-func joiningOf(n *onnx.Node) (joining, error) {
+// aggregationOf returns n's aggregate_function, which is a name or, in a TreeEnsemble, a number.
+func aggregationOf(n *onnx.Node) (aggregation, error) {
 	names := []string{"AVERAGE", "SUM", "MIN", "MAX"}
 	k := integer(n, "aggregate_function", slices.Index(names, text(n, "aggregate_function", "SUM")))
 	if k < 0 || k >= len(names) {
 		return 0, fmt.Errorf("aggregate_function %v: want one of %v", n.Attribute("aggregate_function"), names)
 	}
-	return joining(k), nil
+	return aggregation(k), nil
 }
 
-// verdict is that of the votes for each class. Classes that no tree has voted for can't win.
-func (e *ensemble) verdict(classes int, transform transform) verdict {
+// decider returns the function that picks a class from the per-class sums. A class that no tree voted for cannot
+// win.
+func (e *ensemble) decider(classes int, transform transform) decider {
 	if classes == 2 {
-		return e.ofTwo(transform)
+		return e.binaryDecider(transform)
 	}
 	return func(sums []float64, scores []float32) int {
 		class := -1
@@ -167,9 +168,9 @@ func (e *ensemble) verdict(classes int, transform transform) verdict {
 	}
 }
 
-// ofTwo is the verdict between two classes. Models that vote for one of them only mean its sum to decide:
-// above a half where no vote is negative, else above 0.
-func (e *ensemble) ofTwo(transform transform) verdict {
+// binaryDecider is decider for two classes. If the model has weights for only one class, that class's sum decides.
+// The threshold is 0.5 if no weight is negative, and 0 otherwise.
+func (e *ensemble) binaryDecider(transform transform) decider {
 	least := 0.
 	if e.positive {
 		least = 0.5

@@ -5,57 +5,57 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// unrolling writes a recurrent layer out step by step, in operators that have gradients. After the first
-// error its methods do nothing.
-type unrolling struct {
+// An unroller unrolls a recurrent layer over time, using only differentiable operators. After the first error its
+// methods do nothing.
+type unroller struct {
 	g *graph
 	sequences
 	err error
 }
 
-func (u *unrolling) do(f func() (Value, error)) (v Value) {
+func (u *unroller) do(f func() (Value, error)) (v Value) {
 	if u.err == nil {
 		v, u.err = f()
 	}
 	return v
 }
 
-func (u *unrolling) join(f string, a, b Value) Value {
+func (u *unroller) join(f string, a, b Value) Value {
 	return u.do(func() (Value, error) { return combinations[f](u.g, a, b) })
 }
 
-// part is count places of an axis, in a shape.
-func (u *unrolling) part(v Value, axis, start, count int, shape ...int) Value {
+// part slices count elements of v along axis, from start, and reshapes the result.
+func (u *unroller) part(v Value, axis, start, count int, shape ...int) Value {
 	v = u.do(func() (Value, error) { return u.g.slice(v, span{axis: axis, start: start, step: 1, count: count}) })
 	return u.do(func() (Value, error) { return u.g.reshape(v, shape) })
 }
 
-// gate is one of those that lie side by side in each row.
-func (u *unrolling) gate(v Value, k int) Value {
+// gate returns gate k of the gates that are concatenated in each row of v.
+func (u *unroller) gate(v Value, k int) Value {
 	return u.part(v, 1, k*u.hidden, u.hidden, u.rows, u.hidden)
 }
 
-func (u *unrolling) linear(x, w, bias Value) Value {
+func (u *unroller) linear(x, w, bias Value) Value {
 	return u.do(func() (Value, error) { return u.g.apply(op.Linear{Bias: true}, x, w, bias) })
 }
 
-func (u *unrolling) choose(by, a, b Value) Value {
+func (u *unroller) choose(by, a, b Value) Value {
 	return u.do(func() (Value, error) { return u.g.choose(by, a, b) })
 }
 
 func single(x float32) Value { return constantOf(onnx.Float32, nil, x) }
 
 // activate applies activation k of a direction to a gate.
-func (u *unrolling) activate(d direction, k int, v Value) Value {
+func (u *unroller) activate(d direction, k int, v Value) Value {
 	if d.clip > 0 {
 		v = u.join("min", u.join("max", v, single(-d.clip)), single(d.clip))
 	}
 	return u.do(func() (Value, error) { return u.g.each(v, nil, d.curves[k], nil) })
 }
 
-// unroll computes what sequences.run does, of the same operands.
+// unroll is the differentiable equivalent of sequences.run, and takes the same operands.
 func (g *graph) unroll(n *onnx.Node, s sequences, cells []direction, in []Value) (Value, error) {
-	u := &unrolling{g: g, sequences: s}
+	u := &unroller{g: g, sequences: s}
 	x, lengths, wide := in[0], in[4], s.gates*s.hidden
 	lengths = u.do(func() (Value, error) { return g.reshape(lengths, op.Shape{s.rows, 1}) })
 	lengths.Type = onnx.Int64
@@ -64,7 +64,7 @@ func (g *graph) unroll(n *onnx.Node, s sequences, cells []direction, in []Value)
 		of := func(v Value, shape ...int) Value { return u.part(v, 0, k, 1, shape...) }
 		bias, peepholes := of(in[3], 2, wide), of(in[7], 3, s.hidden)
 		given := u.linear(x, of(in[1], s.in, wide), u.part(bias, 0, 0, 1, wide))
-		c := unrolledCell{unrolling: u, d: d, weights: of(in[2], s.hidden, wide), bias: u.part(bias, 0, 1, 1, wide)}
+		c := unrolledCell{unroller: u, d: d, weights: of(in[2], s.hidden, wide), bias: u.part(bias, 0, 1, 1, wide)}
 		if has(n, 7) {
 			c.peepholes = &peepholes
 		}
@@ -90,15 +90,16 @@ func (g *graph) unroll(n *onnx.Node, s sequences, cells []direction, in []Value)
 	return v, u.err
 }
 
-// unrolledCell is one direction with the weights of its state.
+// unrolledCell is one direction of a layer, with its recurrent weights.
 type unrolledCell struct {
-	*unrolling
+	*unroller
 	d             direction
 	weights, bias Value
 	peepholes     *Value
 }
 
-// step is the state and the memory after one step, to whose gates the input contributes given.
+// step returns the hidden state and the cell state after one time step. The argument given is the input's
+// contribution to the gates.
 func (c unrolledCell) step(given, state, memory Value) (Value, Value) {
 	own := c.linear(state, c.weights, c.bias)
 	gates, h := c.join("+", given, own), c.hidden

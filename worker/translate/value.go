@@ -9,37 +9,38 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// Value is a tensor of the graph. Programs know float32 only: numbers of 64 bits take two of them.
+// A Value is a tensor of the graph. Programs support only float32 memory, so each 64-bit element occupies two
+// float32 slots.
 type Value struct {
 	Type  onnx.Type
 	Held  Held
 	Shape op.Shape
 
 	of   program.Value
-	rows place
-	data []float32 // of a constant, nil for what is computed in a run
-	kept bool      // a constant of the model, which other programs have too
+	rows rowLayout
+	data []float32 // the elements of a constant; nil for a value that is computed at run time
+	kept bool      // a constant of the model, which its other programs share
 
-	parameter bool // it is trained
-	learns    bool // it changes with a parameter
+	parameter bool // the value is a trainable parameter
+	learns    bool // the value depends on a parameter
 }
 
-// Program is where the tensor is in the program that it belongs to.
+// Program returns the tensor's handle in its program.
 func (v Value) Program() program.Value { return v.of }
 
-// Held says as what numbers are kept in memory, which may be wider than their type. Each operation
-// on a narrow type is followed by one that brings the result back into its range.
+// Held is the storage type of a tensor's elements, which may be wider than their ONNX type. Every operation on a
+// narrower type is followed by one that brings the result back into that type's range.
 type Held uint8
 
-// Numbers are kept as one of these.
+// The storage types.
 const (
-	Float   Held = iota // float32: also float16, bfloat16, truth values and whole numbers of 8 bits
+	Float   Held = iota // float32; also stores float16, bfloat16, booleans and 8-bit integers
 	Double              // float64
-	Whole               // int64: all other whole numbers but uint64, and the numbers of strings
+	Whole               // int64; also stores the other integer types except uint64, and string IDs
 	Natural             // uint64
 )
 
-// holds is how numbers of a type arrive and are constant.
+// holds returns the storage type of inputs and constants of type t.
 func holds(t onnx.Type) Held {
 	switch t {
 	case onnx.Float64:
@@ -52,7 +53,7 @@ func holds(t onnx.Type) Held {
 	return Float
 }
 
-// Width is how many float32 a number of a type takes in the memory of an input.
+// Width returns the number of float32 slots that an element of type t occupies in an input buffer.
 func Width(t onnx.Type) int {
 	if holds(t).Wide() {
 		return 2
@@ -60,10 +61,10 @@ func Width(t onnx.Type) int {
 	return 1
 }
 
-// Wide reports whether a number takes two float32.
+// Wide reports whether an element occupies two float32 slots.
 func (h Held) Wide() bool { return h != Float }
 
-// stored is v's shape in the program.
+// stored returns v's shape in the program, which has an extra last axis of size 2 for 64-bit elements.
 func (v Value) stored() op.Shape { return stored(v.Shape, v.Held) }
 
 func stored(s op.Shape, h Held) op.Shape {
@@ -73,10 +74,10 @@ func stored(s op.Shape, h Held) op.Shape {
 	return s
 }
 
-// isConstant reports whether v is known before any run.
+// isConstant reports whether v is known at translation time.
 func (v Value) isConstant() bool { return v.data != nil }
 
-func whole(t onnx.Type) bool {
+func isInteger(t onnx.Type) bool {
 	switch t {
 	case onnx.Int8, onnx.Int16, onnx.Int32, onnx.Int64, onnx.Uint8, onnx.Uint16, onnx.Uint32, onnx.Uint64:
 		return true
@@ -92,12 +93,12 @@ func floating(t onnx.Type) bool {
 	return false
 }
 
-// number is the Go type of what is Held.
+// number is the set of Go types that correspond to the values of Held.
 type number interface {
 	float32 | float64 | int64 | uint64
 }
 
-// numbers is the memory of a tensor as what it holds.
+// numbers reinterprets a tensor's memory as elements of type T.
 func numbers[T number](data []float32) []T {
 	if len(data) == 0 {
 		return nil
@@ -105,7 +106,7 @@ func numbers[T number](data []float32) []T {
 	return unsafe.Slice((*T)(unsafe.Pointer(unsafe.SliceData(data))), len(data)*4/int(unsafe.Sizeof(T(0))))
 }
 
-// memory is that of n numbers, aligned for all that is Held. It is never nil.
+// memory allocates n properly aligned elements of storage type h. It never returns nil.
 func memory(n int, h Held) []float32 {
 	if !h.Wide() {
 		return make([]float32, n)
@@ -116,7 +117,7 @@ func memory(n int, h Held) []float32 {
 	return unsafe.Slice((*float32)(unsafe.Pointer(unsafe.SliceData(make([]uint64, n)))), 2*n)
 }
 
-// constantOf is a constant that the translation makes.
+// constantOf returns a constant with the elements x.
 func constantOf[T number](t onnx.Type, s op.Shape, x ...T) Value {
 	var h Held
 	switch any(x).(type) {
@@ -132,36 +133,37 @@ func constantOf[T number](t onnx.Type, s op.Shape, x ...T) Value {
 	return v
 }
 
-// UnknownError is where a node has to know numbers before a run that only a request brings.
+// An UnknownError reports that a node needs an input's values at translation time, but they depend on the request.
 type UnknownError struct {
 	input int
 	name  string
 }
 
 func (e *UnknownError) Error() string {
-	return fmt.Sprintf("input %d (%s) hangs from the numbers of a request, which is not supported: it has to follow from shapes and constants", e.input, e.name)
+	return fmt.Sprintf("input %d (%s) depends on the values of a request, which is not supported: "+
+		"it must be computable from shapes and constants", e.input, e.name)
 }
 
-// known is operand i of n, whose numbers are needed now.
+// known returns operand i of n, which must be known at translation time.
 func (g *graph) known(n *onnx.Node, i int) (Value, error) {
 	v, err := g.in(n, i)
 	switch {
 	case err == nil && v.learns:
-		err = fmt.Errorf("input %d (%s) has to be known in advance, and hangs from a weight that is trained: keep that as it is", i, n.In[i])
+		err = fmt.Errorf("input %d (%s) must be a constant, but depends on a trainable weight: exclude that weight from training", i, n.In[i])
 	case err == nil && !v.isConstant():
 		err = &UnknownError{i, n.In[i]}
 	}
 	return v, err
 }
 
-// list is operand i of n, whole numbers that have to be known before a run: axes, sizes or a shape.
+// list returns operand i of n as integers, such as axes, sizes or a shape. It must be known at translation time.
 func (g *graph) list(n *onnx.Node, i int) ([]int, error) {
 	v, err := g.known(n, i)
 	if err != nil {
 		return nil, err
 	}
-	if !whole(v.Type) {
-		return nil, fmt.Errorf("input %d (%s) is %v, want whole numbers", i, n.In[i], v.Type)
+	if !isInteger(v.Type) {
+		return nil, fmt.Errorf("input %d (%s) is %v, want integers", i, n.In[i], v.Type)
 	}
 	if v, err = g.as(v, Whole); err != nil {
 		return nil, err
@@ -173,17 +175,17 @@ func (g *graph) list(n *onnx.Node, i int) ([]int, error) {
 	return list, nil
 }
 
-// scalar is operand i of n, one number that has to be known before a run.
+// scalar returns operand i of n as a single number. It must be known at translation time.
 func (g *graph) scalar(n *onnx.Node, i int) (float64, error) {
 	list, err := g.reals(n, i)
 	if err != nil {
 		return 0, err
 	}
 	if len(list) != 1 {
-		return 0, fmt.Errorf("input %d (%s) has %d numbers, want one", i, n.In[i], len(list))
+		return 0, fmt.Errorf("input %d (%s) has %d elements, want one", i, n.In[i], len(list))
 	}
 	return list[0], nil
 }
 
-// Numbers64 is the memory of a tensor that is held as Whole.
+// Numbers64 reinterprets the memory of a tensor whose storage type is Whole as int64 values.
 func Numbers64(data []float32) []int64 { return numbers[int64](data) }

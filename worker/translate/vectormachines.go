@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// vectorMachines compare rows with some of those that they were trained on.
+// vectorMachines returns the support vector machine (SVM) operators.
 func vectorMachines() family {
 	return family{
 		"ai.onnx.ml.SVMClassifier": svmClassifier,
@@ -17,7 +17,7 @@ func vectorMachines() family {
 	}
 }
 
-// similarity is the kernel of a vector machine: how much a row is like a support vector.
+// A similarity is an SVM kernel function of an input row and a support vector.
 type similarity func(row []float64, vector []float32) float64
 
 func similarityOf(n *onnx.Node) (similarity, error) {
@@ -53,15 +53,16 @@ func dot(row []float64, vector []float32) (sum float64) {
 	return sum
 }
 
-// compared has f make so many sums of how much each row of x is like each support vector.
-func (g *graph) compared(n *onnx.Node, vectors []float32, like similarity, count, sums int, f func(like, sums []float64)) (Value, error) {
+// kernelSums evaluates the SVM kernel for each input row and each of the count support vectors. It calls f to
+// reduce a row's kernel values to sums outputs.
+func (g *graph) kernelSums(n *onnx.Node, vectors []float32, like similarity, count, sums int, f func(like, sums []float64)) (Value, error) {
 	x, err := g.table(n, 0)
 	if err != nil {
 		return x, err
 	}
 	width := x.Shape[1]
 	if len(vectors) != count*width {
-		return x, fmt.Errorf("%d numbers for %d support vectors and rows of %d features", len(vectors), count, width)
+		return x, fmt.Errorf("%d elements for %d support vectors and rows of %d features", len(vectors), count, width)
 	}
 	if x, err = g.as(x, Double); err != nil {
 		return x, err
@@ -84,7 +85,7 @@ func svmRegressor(g *graph, n *onnx.Node) error {
 	coefficients, _ := n.Attribute("coefficients").([]float32)
 	rho, _ := n.Attribute("rho").([]float32)
 	if len(rho) == 0 || len(coefficients) == 0 {
-		return errors.New("it has no coefficients or no rho")
+		return errors.New("the attribute coefficients or rho is missing")
 	}
 	like, err := similarityOf(n)
 	if err != nil {
@@ -92,14 +93,14 @@ func svmRegressor(g *graph, n *onnx.Node) error {
 	}
 	vectors, _ := n.Attribute("support_vectors").([]float32)
 	count := integer(n, "n_supports", 0)
-	if count == 0 { // a linear model is like one vector
+	if count == 0 { // treat a linear model as a single support vector
 		vectors, like, count, coefficients = coefficients, dot, 1, []float32{1}
 	}
 	if len(coefficients) != count {
 		return fmt.Errorf("%d coefficients for %d support vectors", len(coefficients), count)
 	}
 	outlier := integer(n, "one_class", 0) != 0
-	v, err := g.compared(n, vectors, like, count, 1, func(like, sums []float64) {
+	v, err := g.kernelSums(n, vectors, like, count, 1, func(like, sums []float64) {
 		sums[0] = dot(like, coefficients) + float64(rho[0])
 		if outlier {
 			sums[0] = 2*float64(truth(sums[0] > 0)) - 1
@@ -108,7 +109,8 @@ func svmRegressor(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// svmClassifier compares each two classes. The class that wins most often is the answer.
+// svmClassifier translates SVMClassifier. It compares every pair of classes (one-vs-one), and picks the class with
+// the most wins.
 func svmClassifier(g *graph, n *onnx.Node) error {
 	l, err := g.labels(n)
 	if err != nil {
@@ -118,7 +120,7 @@ func svmClassifier(g *graph, n *onnx.Node) error {
 	if err != nil {
 		return err
 	}
-	d, err := duelsOf(n, len(l.names))
+	d, err := oneVsOneOf(n, len(l.names))
 	if err != nil {
 		return err
 	}
@@ -127,7 +129,7 @@ func svmClassifier(g *graph, n *onnx.Node) error {
 		return err
 	}
 	vectors, _ := n.Attribute("support_vectors").([]float32)
-	sums, err := g.compared(n, vectors, like, d.count, d.pairs, d.sums)
+	sums, err := g.kernelSums(n, vectors, like, d.count, d.pairs, d.sums)
 	if err != nil {
 		return err
 	}
@@ -151,23 +153,23 @@ func svmClassifier(g *graph, n *onnx.Node) error {
 	})
 }
 
-// duels are the comparisons of a classifier, a sum for each two classes.
-type duels struct {
+// oneVsOne holds the pairwise decision functions of an SVM classifier.
+type oneVsOne struct {
 	classes, pairs, count int
-	begin                 []int // where the support vectors of a class begin; one more than there are classes
+	begin                 []int // index of each class's first support vector, followed by the total count
 	coefficients          []float32
-	rho, a, b             []float32 // by pairs
+	rho, a, b             []float32 // indexed by pair of classes
 }
 
-func duelsOf(n *onnx.Node, classes int) (*duels, error) {
-	d := &duels{classes: classes, pairs: classes * (classes - 1) / 2, begin: make([]int, 1, classes+1)}
+func oneVsOneOf(n *onnx.Node, classes int) (*oneVsOne, error) {
+	d := &oneVsOne{classes: classes, pairs: classes * (classes - 1) / 2, begin: make([]int, 1, classes+1)}
 	d.coefficients, _ = n.Attribute("coefficients").([]float32)
 	d.rho, _ = n.Attribute("rho").([]float32)
 	d.a, _ = n.Attribute("prob_a").([]float32)
 	d.b, _ = n.Attribute("prob_b").([]float32)
 	for _, k := range integers(n, "vectors_per_class") {
 		if k < 0 || k > len(d.coefficients) {
-			return nil, fmt.Errorf("%d support vectors of a class", k)
+			return nil, fmt.Errorf("invalid vectors_per_class entry %d", k)
 		}
 		d.count += k
 		d.begin = append(d.begin, d.count)
@@ -176,18 +178,18 @@ func duelsOf(n *onnx.Node, classes int) (*duels, error) {
 	case d.count == 0:
 		return nil, errors.New("a classifier without support vectors is not supported: export it as a linear one")
 	case classes < 2 || len(d.begin) != classes+1:
-		return nil, fmt.Errorf("the support vectors are of %d classes, want %d", len(d.begin)-1, classes)
+		return nil, fmt.Errorf("there are support vectors for %d classes, want %d", len(d.begin)-1, classes)
 	case len(d.coefficients) != (classes-1)*d.count || len(d.rho) != d.pairs:
 		return nil, fmt.Errorf("%d coefficients and %d constants for %d support vectors of %d classes", len(d.coefficients), len(d.rho), d.count, classes)
 	case len(d.a) != len(d.b) || d.a != nil && len(d.a) != d.pairs:
-		return nil, fmt.Errorf("%d and %d coefficients of probabilities for %d pairs of classes", len(d.a), len(d.b), d.pairs)
+		return nil, fmt.Errorf("%d and %d probability coefficients for %d pairs of classes", len(d.a), len(d.b), d.pairs)
 	}
 	return d, nil
 }
 
-// sums are above 0 where the first of two classes wins. Row k of the coefficients compares a class with
-// the one that is number k among the others.
-func (d *duels) sums(like, sums []float64) {
+// sums computes the decision value of each pair of classes, which is positive if the first class wins. Row k of the
+// coefficients compares a class with the k-th of the other classes.
+func (d *oneVsOne) sums(like, sums []float64) {
 	at := 0
 	for i := range d.classes {
 		for j := i + 1; j < d.classes; j++ {
@@ -199,7 +201,7 @@ func (d *duels) sums(like, sums []float64) {
 	}
 }
 
-func (d *duels) winner(sums []float64) int {
+func (d *oneVsOne) winner(sums []float64) int {
 	wins, at := make([]float64, d.classes), 0
 	for i := range d.classes {
 		for j := i + 1; j < d.classes; j++ {
@@ -214,11 +216,11 @@ func (d *duels) winner(sums []float64) int {
 	return best(wins)
 }
 
-// probabilities are those that fit best to what each two classes say of each other: the second method
-// of Wu, Lin and Weng, "Probability estimates for multi-class classification by pairwise coupling".
-func (d *duels) probabilities(sums []float64) []float64 {
+// probabilities estimates class probabilities from the pairwise decision values. It uses the second method of Wu,
+// Lin and Weng, "Probability estimates for multi-class classification by pairwise coupling".
+func (d *oneVsOne) probabilities(sums []float64) []float64 {
 	k := d.classes
-	r := make([][]float64, k) // r[i][j] is how sure i is against j
+	r := make([][]float64, k) // r[i][j] is the probability that class i beats class j
 	for i := range r {
 		r[i] = make([]float64, k)
 	}

@@ -7,20 +7,20 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// window is what slides over the axes beyond the channels: an image has two of them. Each list has a
-// number for each axis.
+// window is the sliding window of a convolution or pooling node. Each slice has one entry per spatial axis; an
+// image has two.
 type window struct {
 	size, stride, dilation []int
 	before, after          []int // padding
-	out                    []int // places
-	partial                bool  // the last place may reach beyond the padding: ceil_mode
+	out                    []int // output size
+	partial                bool  // ceil_mode: the last window may extend beyond the padding
 }
 
-// windowOf is the window of a node over tensors of shape x. Without the attribute kernel_shape it has
-// that of the filters.
+// windowOf returns a node's window for an input of shape x. If the node has no kernel_shape attribute, the window
+// has the size kernel.
 func windowOf(n *onnx.Node, x op.Shape, kernel []int) (*window, error) {
 	if len(x) < 3 {
-		return nil, fmt.Errorf("an operand of shape %v: want rows × channels × sizes", x)
+		return nil, fmt.Errorf("an operand of shape %v: want batch × channels × spatial dimensions", x)
 	}
 	axes := len(x) - 2
 	w := &window{partial: integer(n, "ceil_mode", 0) != 0, before: make([]int, axes), after: make([]int, axes), out: make([]int, axes)}
@@ -41,15 +41,18 @@ func windowOf(n *onnx.Node, x op.Shape, kernel []int) (*window, error) {
 		w.before, w.after = pads[:axes], pads[axes:]
 	}
 	if len(w.size) != axes || len(w.stride) != axes || len(w.dilation) != axes {
-		return nil, fmt.Errorf("a window of %v, strides %v and dilations %v over %v: want a number for each of %d axes", w.size, w.stride, w.dilation, x, axes)
+		return nil, fmt.Errorf("a window of %v, strides %v and dilations %v over %v: want one entry for each of %d axes",
+			w.size, w.stride, w.dilation, x, axes)
 	}
 	auto := text(n, "auto_pad", "NOTSET")
 	for i, size := range x[2:] {
 		if w.size[i] < 1 || w.stride[i] < 1 || w.dilation[i] < 1 || w.before[i] < 0 || w.after[i] < 0 {
-			return nil, fmt.Errorf("a window of %v, strides %v, dilations %v and pads %v, %v: want 1 or more, and no negative padding", w.size, w.stride, w.dilation, w.before, w.after)
+			return nil, fmt.Errorf("a window of %v, strides %v, dilations %v and pads %v, %v: want 1 or more, and no negative padding",
+				w.size, w.stride, w.dilation, w.before, w.after)
 		}
-		if most := max(w.size[i], w.stride[i], w.dilation[i], w.before[i], w.after[i]); most > longest {
-			return nil, fmt.Errorf("a window of %v, strides %v, dilations %v and pads %v, %v: they are too large", w.size, w.stride, w.dilation, w.before, w.after)
+		if most := max(w.size[i], w.stride[i], w.dilation[i], w.before[i], w.after[i]); most > maxIndexList {
+			return nil, fmt.Errorf("a window of %v, strides %v, dilations %v and pads %v, %v: too large",
+				w.size, w.stride, w.dilation, w.before, w.after)
 		}
 		reach := (w.size[i]-1)*w.dilation[i] + 1
 		switch auto {
@@ -64,22 +67,23 @@ func windowOf(n *onnx.Node, x op.Shape, kernel []int) (*window, error) {
 				w.before[i], w.after[i] = w.after[i], w.before[i]
 			}
 		default:
-			return nil, fmt.Errorf("auto_pad %s is not known", auto)
+			return nil, fmt.Errorf("unknown auto_pad %s", auto)
 		}
 		room := size + w.before[i] + w.after[i] - reach
 		if room < 0 {
 			return nil, fmt.Errorf("a window of %v doesn't fit %v with the pads %v and %v", w.size, x, w.before, w.after)
 		}
 		w.out[i] = room/w.stride[i] + 1
-		if w.partial && room%w.stride[i] != 0 && w.out[i]*w.stride[i] < size+w.before[i] { // it has to begin before the padding
+		// The last window must start before the trailing padding.
+		if w.partial && room%w.stride[i] != 0 && w.out[i]*w.stride[i] < size+w.before[i] {
 			w.out[i]++
 		}
 	}
 	return w, nil
 }
 
-// plain reports whether gorun's own operators for images have such a window, and gives its sizes as
-// they take them: a single axis is an image of one line.
+// plain returns the window in the form that gorun's 2D operators take, and reports whether they support it. A 1D
+// window is treated as a 2D window of height 1.
 func (w *window) plain() (size, stride, padding, dilation [2]int, ok bool) {
 	axes := len(w.size)
 	if axes > 2 {
@@ -96,7 +100,7 @@ func (w *window) plain() (size, stride, padding, dilation [2]int, ok bool) {
 	return size, stride, padding, dilation, true
 }
 
-// image is v with two axes beyond the channels: one line, where there is a single one.
+// image returns v with two spatial axes. A 1D input becomes an image of height 1.
 func (g *graph) image(v Value) (Value, error) {
 	if len(v.Shape) != 3 {
 		return v, nil
@@ -104,7 +108,7 @@ func (g *graph) image(v Value) (Value, error) {
 	return g.reshape(v, op.Shape{v.Shape[0], v.Shape[1], 1, v.Shape[2]})
 }
 
-// line undoes image where the result is to have so many axes.
+// line undoes image, if that is needed to give the result the given number of axes.
 func (g *graph) line(v Value, err error, axes int) (Value, error) {
 	if err != nil || axes == len(v.Shape) {
 		return v, err
@@ -112,8 +116,8 @@ func (g *graph) line(v Value, err error, axes int) (Value, error) {
 	return g.reshape(v, op.Shape{v.Shape[0], v.Shape[1], v.Shape[3]})
 }
 
-// places calls f for each place of the window over a plane of a shape: with each number that it covers
-// there, and with how many it would cover with the padding.
+// places calls f for each position of the window over a plane of the given shape. It passes the offsets of the
+// covered elements, and the window's size including padding.
 func (w *window) places(plane op.Shape, f func(place int, covered []int, size int)) {
 	axes := len(plane)
 	at, covered := make([]int, axes), []int{}

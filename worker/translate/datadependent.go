@@ -10,16 +10,16 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// found are operators whose result is as long as numbers say. They are computed while the graph is
-// translated, for one request where it brings the numbers.
-func found() family {
+// dataDependent returns the operators whose output shape depends on the input values. They are evaluated at
+// translation time. If the values come from a request, the graph is translated for that request.
+func dataDependent() family {
 	return family{"NonZero": nonZero, "Compress": compress, "Unique": unique, "NonMaxSuppression": suppress}
 }
 
-// whole64 is a constant of whole numbers.
+// whole64 returns an int64 constant.
 func whole64(s op.Shape, list []int64) Value { return constantOf(onnx.Int64, s, list...) }
 
-// nonZero is where numbers are that aren't 0: a line for each axis.
+// nonZero translates NonZero, which returns the indices of the non-zero elements, with one row per axis.
 func nonZero(g *graph, n *onnx.Node) error {
 	list, err := g.reals(n, 0)
 	if err != nil {
@@ -45,7 +45,8 @@ func nonZero(g *graph, n *onnx.Node) error {
 	return g.result(n, whole64(op.Shape{len(x.Shape), len(places)}, out), nil)
 }
 
-// compress keeps the parts along an axis, or the numbers, for which a condition holds.
+// compress translates Compress, which selects the slices along an axis, or the elements, for which a condition is
+// true.
 func compress(g *graph, n *onnx.Node) error {
 	x, err := g.in(n, 0)
 	if err != nil {
@@ -74,8 +75,8 @@ func compress(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// unique is each different part once, with where it is first, which of them each part is, and how
-// often it comes.
+// unique translates Unique. It returns the distinct slices, the index of each one's first occurrence, the inverse
+// indices, and the counts.
 func unique(g *graph, n *onnx.Node) error {
 	x, err := g.known(n, 0)
 	if err != nil {
@@ -106,7 +107,7 @@ func unique(g *graph, n *onnx.Node) error {
 	order := identity(size)
 	slices.SortStableFunc(order, compare)
 	var firsts []int
-	which := make([]int, size) // of firsts, for each part
+	which := make([]int, size) // index in firsts of each slice
 	for i, at := range order {
 		if i == 0 || compare(order[i-1], at) != 0 {
 			firsts = append(firsts, at)
@@ -131,7 +132,8 @@ func unique(g *graph, n *onnx.Node) error {
 		g.name(n, 2, whole64(op.Shape{size}, back)), g.name(n, 3, whole64(op.Shape{len(count)}, count)))
 }
 
-// suppress chooses boxes by their scores, of those that overlap too much the best.
+// suppress translates NonMaxSuppression. Among boxes that overlap too much, it keeps the one with the highest
+// score.
 func suppress(g *graph, n *onnx.Node) error {
 	boxes, err := g.reals(n, 0)
 	if err != nil {
@@ -141,7 +143,7 @@ func suppress(g *graph, n *onnx.Node) error {
 	if err != nil {
 		return err
 	}
-	limits := [3]float64{} // boxes a class, overlap, score
+	limits := [3]float64{} // max boxes per class, IoU threshold, score threshold
 	for i := range limits {
 		if has(n, 2+i) {
 			if limits[i], err = g.scalar(n, 2+i); err != nil {
@@ -154,7 +156,7 @@ func suppress(g *graph, n *onnx.Node) error {
 		return err
 	}
 	if len(s.Shape) != 3 || len(boxes) != s.Shape[0]*s.Shape[2]*4 {
-		return fmt.Errorf("%d numbers of boxes for scores of %v", len(boxes), s.Shape)
+		return fmt.Errorf("%d box coordinates do not match scores of shape %v", len(boxes), s.Shape)
 	}
 	var chosen []int64
 	for b := range s.Shape[0] {
@@ -181,7 +183,7 @@ func suppress(g *graph, n *onnx.Node) error {
 	return g.result(n, whole64(op.Shape{len(chosen) / 3, 3}, chosen), nil)
 }
 
-// cornersOf are the least and the largest coordinates of a box.
+// cornersOf returns the minimum and maximum coordinates of a box.
 func cornersOf(box []float64, centre bool) [4]float64 {
 	if centre {
 		return [4]float64{box[0] - box[2]/2, box[1] - box[3]/2, box[0] + box[2]/2, box[1] + box[3]/2}
@@ -189,7 +191,7 @@ func cornersOf(box []float64, centre bool) [4]float64 {
 	return [4]float64{min(box[0], box[2]), min(box[1], box[3]), max(box[0], box[2]), max(box[1], box[3])}
 }
 
-// overlap is the part that two boxes have in common of what they cover together.
+// overlap returns the intersection over union (IoU) of two boxes.
 func overlap(a, b [4]float64) float64 {
 	both := max(min(a[2], b[2])-max(a[0], b[0]), 0) * max(min(a[3], b[3])-max(a[1], b[1]), 0)
 	all := (a[2]-a[0])*(a[3]-a[1]) + (b[2]-b[0])*(b[3]-b[1]) - both

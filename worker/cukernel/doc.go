@@ -1,4 +1,4 @@
-// Package cukernel lets an operator launch CUDA kernels of the program's own, through gorgonia.org/cu.
+// Package cukernel lets a custom operator launch its own CUDA kernels through gorgonia.org/cu.
 //
-// It needs the build tag gpu, cgo, and CUDA's header, which scripts/cu provides. See examples/cuda-kernel.
+// It requires the gpu build tag, cgo, and the CUDA header, which scripts/cu provides. See examples/cuda-kernel.
 package cukernel

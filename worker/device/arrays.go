@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// fill puts into the block of inputs what a run needs.
+// fill writes a run's inputs and random keys to the host side of the input block.
 func (l *layout) fill(s *step, d op.Draw) {
 	for _, c := range l.copied {
 		x := s.bound[c.root]
@@ -25,7 +25,7 @@ func (l *layout) fill(s *step, d op.Draw) {
 	}
 }
 
-// keysOf is where an instruction's keys lie on the device.
+// keysOf returns the device address of an instruction's random keys.
 func (l *layout) keysOf(instruction int) cuda.Pointer {
 	for _, k := range l.keys {
 		if k.instruction == instruction {
@@ -35,8 +35,8 @@ func (l *layout) keysOf(instruction int) cuda.Pointer {
 	return 0
 }
 
-// gradient is where the host finds a hook's numbers once they have arrived: in its own array,
-// if that is held.
+// gradient returns the host memory that a hook's value is downloaded to. That is the bound array if it has a
+// mirror, and a staging buffer otherwise.
 func (l *layout) gradient(s *step, hook int) []float32 {
 	t := &s.program.Tensors[s.program.Hooks[hook].Value]
 	if offset := l.home[t.Root]; offset >= 0 {
@@ -45,7 +45,7 @@ func (l *layout) gradient(s *step, hook int) []float32 {
 	return s.bound[t.Root]
 }
 
-// deliver copies a gradient that has arrived to the array that was bound for it.
+// deliver copies a downloaded gradient from the staging buffer to its bound array.
 func (l *layout) deliver(s *step, hook int) {
 	t := &s.program.Tensors[s.program.Hooks[hook].Value]
 	if l.home[t.Root] >= 0 {
@@ -53,7 +53,7 @@ func (l *layout) deliver(s *step, hook int) {
 	}
 }
 
-// read is where the host finds what v holds, if v is wanted or was announced.
+// read returns the host copy of v, which must be a wanted or announced value.
 func (l *layout) read(s *step, v program.Value) []float32 {
 	t := &s.program.Tensors[v]
 	if t.Place == program.External && s.hook[t.Root] {
@@ -65,18 +65,18 @@ func (l *layout) read(s *step, v program.Value) []float32 {
 	return l.result(s, slices.Index(s.program.Wanted, v))
 }
 
-// result is where the host finds a wanted value.
+// result returns the host copy of the i-th wanted value.
 func (l *layout) result(s *step, i int) []float32 {
 	return l.results.host(l.wanted[i], s.program.Tensors[s.program.Wanted[i]].Shape.Size())
 }
 
-// forget drops what was captured.
+// forget discards the captured CUDA graphs.
 func (l *layout) forget() error {
 	var errs []error
-	for i := range l.parts {
-		if g := l.parts[i].graph; g != nil {
+	for i := range l.segments {
+		if g := l.segments[i].graph; g != nil {
 			errs = append(errs, g.Close())
-			l.parts[i].graph = nil
+			l.segments[i].graph = nil
 		}
 	}
 	return errors.Join(errs...)

@@ -7,18 +7,18 @@ import (
 	"github.com/gorun-ml/gorun/kernels/cuda"
 )
 
-// align is what a tensor's place in a block is a multiple of, in numbers: 256 bytes.
+// align is the alignment of tensors in a block, in elements (256 bytes).
 const align = 64
 
-// block is memory of the device's and as much of the host's, pinned, so that what lies in it
-// travels in one copy.
+// A block is a device buffer paired with a pinned host buffer of the same size, so that all tensors in it can be
+// transferred in one copy.
 type block struct {
-	size   int // in numbers
+	size   int // in elements
 	at     cuda.Pointer
 	pinned []byte
 }
 
-// add makes room for n numbers, before alloc, and returns their place.
+// add reserves n elements and returns their offset. It must be called before alloc.
 func (b *block) add(n int) (offset int) {
 	offset = b.size
 	b.size += (n + align - 1) / align * align
@@ -35,7 +35,7 @@ func (b *block) alloc(d *cuda.Device) (err error) {
 	return err
 }
 
-// host is the host's n numbers at offset.
+// host returns n elements of the host buffer, starting at offset.
 func (b *block) host(offset, n int) []float32 {
 	return unsafe.Slice((*float32)(unsafe.Pointer(&b.pinned[4*offset])), n)
 }

@@ -1,9 +1,9 @@
-// Package device trains on GPUs: it runs programs there, and the updates of an optimizer, on
-// memory that stays there from step to step.
+// Package device trains on CUDA GPUs. It runs compiled programs and optimizer updates on memory that stays resident
+// on the GPU between steps. Start with [Open].
 //
-// The host's arrays are names for what lies on the device. One that is held has a mirror there,
-// which programs and updates use in its place; numbers go from one to the other only when they
-// are told to. Any other array is copied for each run.
+// Callers identify device memory by host arrays. [GPU.Hold] gives an array a mirror, a resident device buffer that
+// programs and optimizer updates use instead of the array. Data moves between an array and its mirror only on
+// request. Arrays without a mirror are copied for each run.
 package device
 
 import (
@@ -14,27 +14,27 @@ import (
 	"github.com/gorun-ml/gorun/kernels/cuda"
 )
 
-// GPU is a program.Device and an optim.Unit. One goroutine uses it.
+// A GPU is an open CUDA device. It implements program.Device and optim.Unit. It is not safe for concurrent use.
 type GPU struct {
 	device  *cuda.Device
-	compute *cuda.Stream // all kernels
-	down    *cuda.Stream // gradients on their way to the host, while compute goes on
-	up      *cuda.Stream // sums of them on their way back
-	arrived *cuda.Event  // what up has brought last
-	sum     block        // a float64
+	compute *cuda.Stream // runs all kernels
+	down    *cuda.Stream // downloads gradients, overlapping with compute
+	up      *cuda.Stream // uploads reduced gradients
+	arrived *cuda.Event  // marks the latest upload on the up stream
+	sum     block        // holds one float64
 	rows    rows
 	mirrors mirrors
 	peers   peers
-	factor  float32 // of gradients that are rounded
-	version int     // counts changes of mirrors
-	failed  error   // the first, which no caller has been told of yet
+	factor  float32 // scale applied to gradients before they are compressed
+	version int     // incremented whenever the set of mirrors changes
+	failed  error   // the first error that has not been returned to a caller yet
 }
 
-// ErrNone is where this build or this machine has no GPU that can be used.
+// ErrNone reports that this build or this machine has no usable GPU.
 var ErrNone = cuda.ErrUnavailable
 
-// Open opens the device that choose names, of as many as there are. Library is the driver's,
-// or empty for the system's.
+// Open opens a GPU. It calls choose with the number of GPUs, and opens the one whose index choose returns. The
+// argument library is the path of the CUDA driver library, or "" for the system's.
 func Open(library string, choose func(gpus int) (int, error)) (*GPU, error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -50,7 +50,7 @@ func Open(library string, choose func(gpus int) (int, error)) (*GPU, error) {
 	if err != nil {
 		return nil, err
 	}
-	_ = d.UseBLAS("") // faster where it is; where not, there are our own kernels
+	_ = d.UseBLAS("") // cuBLAS is faster; without it, gorun's own kernels are used
 	g := &GPU{device: d, factor: 1}
 	g.compute, err = d.NewStream()
 	for _, s := range []**cuda.Stream{&g.down, &g.up} {
@@ -73,15 +73,15 @@ func Open(library string, choose func(gpus int) (int, error)) (*GPU, error) {
 	return g, nil
 }
 
-// Round lets the device round the numbers that products, convolutions and attention multiply, in
-// programs that are loaded from now on.
+// Round sets the reduced precision that matrix multiplications, convolutions and attention may use for their
+// inputs. It affects programs that are loaded later.
 func (g *GPU) Round(to cuda.Rounding) { g.device.Rounding = to }
 
-// String names the device for people.
+// String returns the device's index and name.
 func (g *GPU) String() string { return fmt.Sprintf("GPU %d, %s", g.device.Ordinal, g.device.Name) }
 
-// enter lets the calling goroutine use the device until it calls leave: contexts belong to
-// threads.
+// enter locks the calling goroutine to its thread and makes the CUDA context current, because contexts are per
+// thread. The caller must call leave when done.
 func (g *GPU) enter() (leave func(), err error) {
 	runtime.LockOSThread()
 	if err := g.device.Attach(); err != nil {
@@ -91,7 +91,7 @@ func (g *GPU) enter() (leave func(), err error) {
 	return runtime.UnlockOSThread, nil
 }
 
-// wrap says which device an error is of.
+// wrap adds the device's name to an error.
 func (g *GPU) wrap(err error) error {
 	switch {
 	case err == nil:
@@ -102,10 +102,10 @@ func (g *GPU) wrap(err error) error {
 	return fmt.Errorf("%v: %w", g, err)
 }
 
-// Gone reports whether err means that a device can't be used by this process any more.
+// Gone reports whether err means that this process can no longer use the device.
 func Gone(err error) bool { return errors.Is(err, cuda.ErrLost) || errors.Is(err, cuda.ErrLaunch) }
 
-// Close gives the device back, after the steps that were loaded and the arrays that are held.
+// Close releases the device. The caller must first close the loaded steps and release the held arrays.
 func (g *GPU) Close() error {
 	leave, err := g.enter()
 	if err != nil {

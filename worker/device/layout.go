@@ -8,24 +8,24 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// layout is where a step finds what is bound to it, and how it is cut into parts. It holds as
-// long as the same arrays are bound and held.
+// A layout holds the device addresses of a step's bound arrays, and the division of its code into segments. It
+// stays valid as long as the same arrays are bound and held.
 type layout struct {
-	external []cuda.Pointer // by root
+	external []cuda.Pointer // indexed by root
 
-	inputs block // arrays that aren't held, and keys
+	inputs block // arrays without a mirror, and random keys
 	copied []copied
 	keys   []keys
 
-	gradients block // hooks whose arrays aren't held
-	home      []int // by root, where in gradients, or -1
-	results   block // what is wanted; only the host's part is used
-	wanted    []int // where
+	gradients block // staging for hooks whose arrays have no mirror
+	home      []int // offset in gradients for each root, or -1
+	results   block // wanted values; only the host side is used
+	wanted    []int // offset in results of each wanted value
 
-	sums      block // what ranks add up; only the host's part is used
-	parts     []part
+	sums      block // values to all-reduce; only the host side is used
+	segments  []segment
 	transfers []*transfer
-	staying   []int // hooks whose numbers the host doesn't get
+	onDevice  []int // hooks whose values stay on the device
 }
 
 // copied is an array that is copied to the device for each run.
@@ -34,46 +34,46 @@ type copied struct {
 	offset int
 }
 
-// keys are those of a Keyed operator.
+// keys locates the random keys of an op.Keyed operator.
 type keys struct {
 	instruction int
 	offset      int
 	rows        int
 }
 
-// part is code that the device runs without the host.
-type part struct {
+// A segment is a range of instructions that the device runs without involving the host.
+type segment struct {
 	from, to  int
-	graph     *cuda.Graph // nil until it was captured
-	transfer  *transfer   // of gradients that are final after it, or nil
-	transfers int         // so far
-	sum       *exchanged  // what ranks add up after it, or nil
+	graph     *cuda.Graph // nil until it is captured
+	transfer  *transfer   // the gradients that are complete after the segment, or nil
+	transfers int         // number of transfers up to and including this segment
+	sum       *allReduced // the value to all-reduce after the segment, or nil
 }
 
-// exchanged is the result of an AllSum.
-type exchanged struct {
+// allReduced locates the result of an op.AllSum.
+type allReduced struct {
 	at        cuda.Pointer
-	offset, n int // in the block of sums
+	offset, n int // in layout.sums
 }
 
-// mostTransfer is how many bytes of gradients travel in one copy, unless one has more: the
-// host can look at the first while the next are on their way.
-const mostTransfer = 4 << 20
+// maxTransfer is the maximum number of bytes of gradients per copy, unless a single gradient is larger. The limit
+// lets the host process the first gradients while later ones are in flight.
+const maxTransfer = 4 << 20
 
-// transfer is a run of hooks that lie back to back, on the device and on the host: those of a
-// bucket, or of a part of one. One that is packed travels as a whole. Of one that is exposed nothing
-// travels: the host is told that all of it is there.
+// A transfer is one download of gradients that are contiguous on both the device and the host: a bucket, or part of
+// one. A compressed bucket is always transferred whole. For a bucket that is exposed to peer GPUs nothing is
+// copied, and the host is only notified when the bucket is complete.
 type transfer struct {
 	hooks   []int
 	from    cuda.Pointer
 	to      []byte
-	mirror  cuda.Pointer // that it lies in, or 0: a copy can't go beyond
-	packed  mirror       // of which from is made, if it has a wire
-	final   *cuda.Event  // on the device
+	mirror  cuda.Pointer // the mirror that contains the data, or 0; a copy cannot span mirrors
+	packed  mirror       // the mirror that is compressed into from, if it has a wire buffer
+	final   *cuda.Event  // signals that the gradients are complete on the device
 	arrived *cuda.Event
 }
 
-// arrange makes the layout for what is bound and held now.
+// arrange builds the layout for the arrays that are currently bound and held.
 func (s *step) arrange() error {
 	if s.layout != nil {
 		if err := s.layout.close(s.gpu.device); err != nil {
@@ -125,18 +125,18 @@ func (s *step) arrange() error {
 	return err
 }
 
-// cut finds where the host has something to do, and the parts between.
+// cut splits the code into segments at the points where the host has work to do.
 func (l *layout) cut(s *step) error {
 	from := 0
-	end := func(at int, t *transfer, x *exchanged) {
-		l.parts = append(l.parts, part{from: from, to: at, transfer: t, transfers: len(l.transfers), sum: x})
+	end := func(at int, t *transfer, x *allReduced) {
+		l.segments = append(l.segments, segment{from: from, to: at, transfer: t, transfers: len(l.transfers), sum: x})
 		from = at
 	}
-	whole := make(map[cuda.Pointer]*transfer) // by mirror
+	whole := make(map[cuda.Pointer]*transfer) // keyed by mirror
 	for i, c := range s.program.Code {
 		if _, ok := c.Op.(op.AllSum); ok {
 			n := s.program.Tensors[c.Out].Shape.Size()
-			end(i+1, nil, &exchanged{s.at(c.Out), l.sums.add(n), n})
+			end(i+1, nil, &allReduced{s.at(c.Out), l.sums.add(n), n})
 		}
 		if c.Op != nil {
 			continue
@@ -144,7 +144,7 @@ func (l *layout) cut(s *step) error {
 		gradient := l.gradient(s, c.Hook)
 		w := s.gpu.mirrors.find(gradient)
 		if w != nil && !w.shared {
-			l.staying = append(l.staying, c.Hook)
+			l.onDevice = append(l.onDevice, c.Hook)
 			continue
 		}
 		t := &transfer{hooks: []int{c.Hook}, from: s.at(s.program.Hooks[c.Hook].Value), to: bytesOf(gradient)}
@@ -159,8 +159,8 @@ func (l *layout) cut(s *step) error {
 			if t.hooks = append(t.hooks, c.Hook); s.sizeOf(t.hooks) < w.bytes/4 {
 				continue
 			}
-		} else if n := len(l.parts); n > 0 && l.parts[n-1].transfer.precedes(t) {
-			p := &l.parts[n-1]
+		} else if n := len(l.segments); n > 0 && l.segments[n-1].transfer.precedes(t) {
+			p := &l.segments[n-1]
 			p.transfer.hooks, p.transfer.to = append(p.transfer.hooks, c.Hook), unsafe.Slice(&p.transfer.to[0], len(p.transfer.to)+len(t.to))
 			p.to, from = i+1, i+1
 			continue
@@ -178,13 +178,14 @@ func (l *layout) cut(s *step) error {
 	return l.sums.alloc(s.gpu.device)
 }
 
-// precedes reports whether next can travel with t, which may be nil.
+// precedes reports whether next can be appended to t in a single copy. The receiver may be nil.
 func (t *transfer) precedes(next *transfer) bool {
-	return t != nil && t.packed.wire.host.Type == 0 && t.mirror == next.mirror && len(t.to)+len(next.to) <= mostTransfer && t.from+cuda.Pointer(len(t.to)) == next.from &&
+	return t != nil && t.packed.wire.host.Type == 0 && t.mirror == next.mirror &&
+		len(t.to)+len(next.to) <= maxTransfer && t.from+cuda.Pointer(len(t.to)) == next.from &&
 		uintptr(unsafe.Pointer(&t.to[0]))+uintptr(len(t.to)) == uintptr(unsafe.Pointer(&next.to[0]))
 }
 
-// sizeOf is how many numbers some hooks have.
+// sizeOf returns the total number of elements in the given hooks.
 func (s *step) sizeOf(hooks []int) (n int) {
 	for _, hook := range hooks {
 		n += s.program.Tensors[s.program.Hooks[hook].Value].Shape.Size()

@@ -11,21 +11,21 @@ import (
 	"github.com/gorun-ml/gorun/kernels/cuda"
 )
 
-// mirror is the device's memory for an array of the host's.
+// A mirror is the device buffer that corresponds to a host array.
 type mirror struct {
 	host    uintptr
 	bytes   int
 	at      cuda.Pointer
-	shared  bool // the host is told when its numbers are final
+	shared  bool // the host is notified when the gradients in it are complete
 	pinned  bool
-	exposed bool // to other ranks: their GPUs add up what is there
-	wire    wire // what travels in the place of a shared one
+	exposed bool // other ranks' GPUs can access it for a peer-to-peer all-reduce
+	wire    wire // compressed form that is transferred instead, for a shared mirror
 }
 
-// mirrors are sorted by where the host's arrays begin. They don't overlap.
+// mirrors is a list of non-overlapping mirrors, sorted by host address.
 type mirrors []mirror
 
-// of is where x lies on the device, as a part of what is held.
+// of returns the device address of x, and reports whether x is within a held array.
 func (t mirrors) of(x []float32) (at cuda.Pointer, held bool) {
 	if w := t.find(x); w != nil {
 		return w.at + cuda.Pointer(uintptr(unsafe.Pointer(&x[0]))-w.host), true
@@ -33,7 +33,7 @@ func (t mirrors) of(x []float32) (at cuda.Pointer, held bool) {
 	return 0, false
 }
 
-// find is the mirror that x is a part of, or nil.
+// find returns the mirror that contains x, or nil.
 func (t mirrors) find(x []float32) *mirror {
 	if len(x) == 0 {
 		return nil
@@ -49,9 +49,9 @@ func (t mirrors) find(x []float32) *mirror {
 	return &t[i]
 }
 
-// mostInPages is up to which size Go's arrays may have a page in common. One that is pinned in part,
-// as its neighbour was, can't be copied at all.
-const mostInPages = 32 << 10
+// maxSmallObject is the size up to which Go allocations may share a page. Such arrays are not pinned, because that
+// would partly pin their neighbors, and CUDA cannot copy a partly pinned array.
+const maxSmallObject = 32 << 10
 
 // insert adds a mirror.
 func (t *mirrors) insert(w mirror) {
@@ -59,17 +59,19 @@ func (t *mirrors) insert(w mirror) {
 	*t = slices.Insert(*t, i, w)
 }
 
-// hidden are the mirrors that aren't exposed.
+// hidden removes the exposed mirrors and returns the rest.
 func (t mirrors) hidden() mirrors {
 	return slices.DeleteFunc(t, func(w mirror) bool { return w.exposed })
 }
 
-// Hold gives x a mirror, which holds anything.
+// Hold allocates an uninitialized mirror for x.
 func (g *GPU) Hold(x []byte) error { return g.hold(x, false, kernels.Vector{}) }
 
-// Share is Hold for gradients on their way to other ranks: what a program announces there is
-// copied to x while it runs on. With a wire that has a type they travel as that instead: once all of
-// x was announced they are there, and x stays as it is. What travels begins at a page.
+// Share is like Hold, for gradients that are sent to other ranks. When a program announces a gradient in x, it is
+// copied to x while the program continues.
+//
+// If wire has a type, the gradients are compressed to that type instead. They are copied to wire once all of x has
+// been announced, and x is not modified. The destination, x or wire, must be page-aligned.
 func (g *GPU) Share(x []byte, wire kernels.Vector) error { return g.hold(x, true, wire) }
 
 func (g *GPU) hold(x []byte, share bool, packed kernels.Vector) error {
@@ -88,29 +90,29 @@ func (g *GPU) hold(x []byte, share bool, packed kernels.Vector) error {
 	if err != nil {
 		return g.wrap(errors.Join(err, g.device.Free(w.at)))
 	}
-	// Where that fails, as in some containers, copies still work: the host waits for them.
-	travels := w.travels(x)
-	w.pinned = share && len(travels) > mostInPages && g.device.Pin(travels) == nil
+	// If pinning fails, as it does in some containers, copies still work but are synchronous.
+	travels := w.hostBuffer(x)
+	w.pinned = share && len(travels) > maxSmallObject && g.device.Pin(travels) == nil
 	g.mirrors.insert(w)
 	g.version++
 	return nil
 }
 
-// travels is the host's memory that is copied to and from w, the mirror of x.
-func (w *mirror) travels(x []byte) []byte {
+// hostBuffer returns the host memory that is copied to and from w, the mirror of x.
+func (w *mirror) hostBuffer(x []byte) []byte {
 	if w.wire.host.Type != 0 {
 		return w.wire.host.Bytes
 	}
 	return x
 }
 
-// Holds reports whether x has a mirror, or is a part of what has one.
+// Holds reports whether x is within an array that has a mirror.
 func (g *GPU) Holds(x []float32) bool {
 	_, held := g.mirrors.of(x)
 	return held
 }
 
-// Release gives x's mirror back.
+// Release frees the mirror of x.
 func (g *GPU) Release(x []byte) error {
 	if len(x) == 0 {
 		return nil
@@ -127,15 +129,15 @@ func (g *GPU) Release(x []byte) error {
 	w := g.mirrors[i]
 	g.mirrors = slices.Delete(g.mirrors, i, i+1)
 	g.version++
-	err = errors.Join(g.device.Free(w.at), g.device.Free(w.wire.at)) // which waits for who uses it
+	err = errors.Join(g.device.Free(w.at), g.device.Free(w.wire.at)) // Free waits for pending uses
 	if w.pinned {
-		err = errors.Join(err, g.device.Unpin(w.travels(x)))
+		err = errors.Join(err, g.device.Unpin(w.hostBuffer(x)))
 	}
 	return g.wrap(err)
 }
 
-// Upload copies x to its mirror, for what is queued from now on. X must stay as it is until the
-// device has done that.
+// Upload copies x to its mirror asynchronously. Work that is enqueued later sees the new values. The caller must
+// not modify x until the copy has finished.
 func (g *GPU) Upload(x []float32) error {
 	leave, err := g.enter()
 	if err != nil {
@@ -144,13 +146,13 @@ func (g *GPU) Upload(x []float32) error {
 	defer leave()
 	to, ok := g.mirrors.of(x)
 	if !ok {
-		return fmt.Errorf("upload of %d numbers that are not held", len(x))
+		return fmt.Errorf("upload of %d elements that are not held", len(x))
 	}
-	return g.wrap(g.lift(to, bytesOf(x)))
+	return g.wrap(g.upload(to, bytesOf(x)))
 }
 
-// lift copies x to the device, beside what that computes, and has what is queued next wait for it.
-func (g *GPU) lift(to cuda.Pointer, x []byte) error {
+// upload copies x to the device, overlapping with compute. Work that is enqueued later waits for the copy.
+func (g *GPU) upload(to cuda.Pointer, x []byte) error {
 	if err := g.up.Upload(to, x); err != nil {
 		return err
 	}
@@ -160,7 +162,7 @@ func (g *GPU) lift(to cuda.Pointer, x []byte) error {
 	return g.compute.Wait(g.arrived)
 }
 
-// Download copies from x's mirror to x, after all that was queued.
+// Download waits for all enqueued work and copies the mirror of x to x.
 func (g *GPU) Download(x []float32) error {
 	leave, err := g.enter()
 	if err != nil {
@@ -169,16 +171,16 @@ func (g *GPU) Download(x []float32) error {
 	defer leave()
 	from, ok := g.mirrors.of(x)
 	if !ok {
-		return fmt.Errorf("download of %d numbers that are not held", len(x))
+		return fmt.Errorf("download of %d elements that are not held", len(x))
 	}
 	if err := g.compute.Download(bytesOf(x), from); err != nil {
 		return g.wrap(err)
 	}
-	return g.settle()
+	return g.synchronize()
 }
 
-// settle waits for what is queued, and tells of what went wrong.
-func (g *GPU) settle() error {
+// synchronize waits for the compute stream and returns the first pending error.
+func (g *GPU) synchronize() error {
 	err := g.compute.Synchronize()
 	if g.failed != nil {
 		err, g.failed = g.failed, nil
@@ -186,7 +188,7 @@ func (g *GPU) settle() error {
 	return g.wrap(err)
 }
 
-// bytesOf is x as memory.
+// bytesOf reinterprets x as bytes.
 func bytesOf(x []float32) []byte {
 	return unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(x))), 4*len(x))
 }

@@ -7,13 +7,14 @@ import (
 	"github.com/gorun-ml/gorun/kernels/cuda"
 )
 
-// Key is by which other ranks of a host open what a GPU has exposed to them.
+// A Key is the CUDA IPC handle with which other ranks on the same host open a GPU's exposed memory.
 type Key = cuda.Key
 
-// MostPeers is how many ranks of a host can add up on their GPUs.
+// MostPeers is the maximum number of ranks on a host that can all-reduce directly between their GPUs.
 const MostPeers = cuda.MostPeers
 
-// peers are the ranks of a host that add up what they have exposed, without the host:
+// peers is the state of the peer-to-peer all-reduce, in which the GPUs of one host sum their exposed memory without
+// going through host memory:
 //
 //	rank 0   a0 b0 ──► a0+a1 ─────────► a b
 //	                        ╲  ╱
@@ -22,21 +23,21 @@ type peers struct {
 	own    cuda.Pointer
 	bytes  int
 	rank   int
-	places []cuda.Pointer // by rank
-	former []cuda.Pointer // own before, which others may have open until all meet again
+	places []cuda.Pointer // each rank's exposed memory
+	former []cuda.Pointer // earlier values of own, which peers may keep open until the next Meet
 	shares []share
-	sums   block // of the shares, on their way to the host and back
+	sums   block // staging for this rank's reduced shares, to and from the host
 }
 
-// Expose is Hold for arrays that GPUs of other ranks on this host are to reach. They have a length
-// and a place each, the same on all ranks.
+// Expose is like Hold, for arrays that the GPUs of other ranks on this host will access. It returns the key for
+// Meet. All ranks must pass arrays of the same lengths in the same order.
 func (g *GPU) Expose(arrays [][]byte) (key Key, err error) {
 	leave, err := g.enter()
 	if err != nil {
 		return key, err
 	}
 	defer leave()
-	const piece = 2 << 20 // a smaller one would have memory of others in it
+	const piece = 2 << 20 // a smaller allocation would share its IPC mapping with unrelated memory
 	var b block
 	for _, x := range arrays {
 		b.add(len(x) / 4)
@@ -55,8 +56,8 @@ func (g *GPU) Expose(arrays [][]byte) (key Key, err error) {
 	return key, g.wrap(err)
 }
 
-// Meet opens what all ranks have exposed, this one as number rank of them. All are there: whoever
-// had this rank's earlier memory open has closed it, or is no part of the job any more.
+// Meet opens the exposed memory of all ranks, given their keys and this rank's index among them. It also frees this
+// rank's previously exposed memory. Every peer must therefore have closed that memory or left the job.
 func (g *GPU) Meet(rank int, keys []Key) error {
 	leave, err := g.enter()
 	if err != nil {
@@ -77,8 +78,8 @@ func (g *GPU) Meet(rank int, keys []Key) error {
 	return g.wrap(err)
 }
 
-// Sum adds up what all ranks have exposed, and waits for this rank's part of that. The sums are
-// complete when all ranks are back, and all have the same bits.
+// Sum all-reduces the exposed memory, and waits for this rank's part of the work. The result is complete once Sum
+// has returned on all ranks, and is bitwise identical on all of them.
 func (g *GPU) Sum() error {
 	leave, err := g.enter()
 	if err != nil {
@@ -88,10 +89,10 @@ func (g *GPU) Sum() error {
 	if err := cuda.SumPeers(g.compute, g.peers.places, g.peers.rank, g.peers.bytes/4); err != nil {
 		return g.wrap(err)
 	}
-	return g.settle()
+	return g.synchronize()
 }
 
-// Part undoes Divide, Meet and Expose.
+// Part leaves the peer-to-peer group. It undoes Divide, Meet and Expose.
 func (g *GPU) Part() error {
 	leave, err := g.enter()
 	if err != nil {

@@ -7,15 +7,14 @@ import (
 	"github.com/gorun-ml/gorun/kernels/optim"
 )
 
-// rows is where gradients of tables' rows pass on their way to the device, one after the other.
-// It grows to what the largest needs, and stays.
+// rows is the staging buffer for uploading sparse gradients, one at a time. It grows as needed and never shrinks.
 type rows struct {
 	block
-	taken *cuda.Event // reached once the device has what the host has put there
+	taken *cuda.Event // signals that the last upload has finished
 }
 
-// bring copies d to the device, for what is queued next.
-func (g *GPU) bring(d optim.Gradient) (cuda.Gradient, error) {
+// uploadSparse copies the sparse gradient d to the device, for the work that is enqueued next.
+func (g *GPU) uploadSparse(d optim.Gradient) (cuda.Gradient, error) {
 	r, n := &g.rows, len(d.Data)
 	if n == 0 {
 		return cuda.Gradient{}, nil
@@ -24,7 +23,7 @@ func (g *GPU) bring(d optim.Gradient) (cuda.Gradient, error) {
 		if err := errors.Join(g.compute.Synchronize(), r.free(g.device)); err != nil {
 			return cuda.Gradient{}, err
 		}
-		r.add(n + n/2) // few steps have more than those before
+		r.add(n + n/2) // leave headroom, so that few later steps have to grow it
 		if err := r.alloc(g.device); err != nil {
 			return cuda.Gradient{}, err
 		}

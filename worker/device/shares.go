@@ -2,21 +2,21 @@ package device
 
 import "github.com/gorun-ml/gorun/kernels/cuda"
 
-// share is what this rank adds up of an array, for all ranks of its host. Where there are more hosts,
-// it goes on by way of them:
+// A share is the part of an array that this rank reduces for all ranks of its host. In a multi-host job, it is then
+// all-reduced across the hosts:
 //
 //	devices   a0 b0, a1 b1 ──► a0+a1 ─┐                           ┌─► a, to all ranks
 //	host                              └─ all-reduce with others ──┘
 type share struct {
-	of         []cuda.Pointer // the array, by rank
-	n          int            // its numbers, a multiple of 4
+	of         []cuda.Pointer // the array's address on each rank
+	n          int            // the array's length, rounded up to a multiple of 4
 	first, end int
 	host       []float32
-	sums       int // where in peers.sums
+	sums       int // offset in peers.sums
 }
 
-// Divide readies the arrays that are exposed for ReduceScatter and AllGather, which take the place of
-// Sum. Programs announce each once all of it is there.
+// Divide prepares exposed arrays for ReduceScatter and AllGather, which replace Sum. Programs then announce an
+// array's gradients once the whole array is complete.
 func (g *GPU) Divide(arrays [][]float32) error {
 	leave, err := g.enter()
 	if err != nil {
@@ -47,9 +47,9 @@ func (g *GPU) Divide(arrays [][]float32) error {
 	return nil
 }
 
-// ReduceScatter adds up this rank's share of an array, of which all ranks have all, beside what the
-// device computes. The sums are the caller's, until AllGather. They don't go the way of the gradients
-// that come down: that stream waits for all of them in turn.
+// ReduceScatter sums this rank's share of an array over the ranks of the host, overlapping with compute, and
+// returns it in host memory. The array must be complete on all ranks. The caller owns the sums until AllGather.
+// ReduceScatter avoids the gradient download stream, which waits for every gradient in turn.
 func (g *GPU) ReduceScatter(array int) (sums []float32, err error) {
 	leave, err := g.enter()
 	if err != nil {
@@ -68,8 +68,9 @@ func (g *GPU) ReduceScatter(array int) (sums []float32, err error) {
 	return s.host, g.wrap(g.up.Synchronize())
 }
 
-// AllGather gives what has become of this rank's shares to all ranks, and waits for that. All shares
-// are there once all ranks are back. None may begin before all ranks have done with their own numbers.
+// AllGather copies this rank's shares from host memory to all ranks' GPUs, and waits for the copies. The arrays are
+// complete once AllGather has returned on all ranks. No rank may call it until all ranks have finished with their
+// local values.
 func (g *GPU) AllGather() error {
 	leave, err := g.enter()
 	if err != nil {
@@ -79,15 +80,15 @@ func (g *GPU) AllGather() error {
 	rank := g.peers.rank
 	for _, s := range g.peers.shares {
 		own := s.of[rank].At(s.first)
-		if err := g.lift(own, bytesOf(s.host)); err != nil {
+		if err := g.upload(own, bytesOf(s.host)); err != nil {
 			return g.wrap(err)
 		}
-		for i := 1; i < len(s.of); i++ { // each begins with another one
+		for i := 1; i < len(s.of); i++ { // each rank starts with a different peer
 			to := s.of[(rank+i)%len(s.of)].At(s.first)
 			if err := g.compute.Copy(to, own, len(s.host)); err != nil {
 				return g.wrap(err)
 			}
 		}
 	}
-	return g.settle()
+	return g.synchronize()
 }

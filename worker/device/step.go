@@ -11,10 +11,10 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// step is a program on a GPU. Its code is cut where gradients leave for the host, and each
-// part is captured once and replayed then:
+// step is a program loaded on a GPU. Its code is split into segments at the points where gradients are downloaded.
+// Each segment is captured once as a CUDA graph, and then replayed:
 //
-//	compute   inputs ─ part 0 ─────── part 1 ─────── part 2 ─ results
+//	compute   inputs ─ seg. 0 ─────── seg. 1 ─────── seg. 2 ─ results
 //	down                    └─ w2, b2 ─┐   └─ w1, b1 ─┐
 //	host                               ready          ready
 type step struct {
@@ -22,19 +22,18 @@ type step struct {
 	program   *program.Program
 	arena     cuda.Pointer
 	constants block
-	constant  []int       // by root, where in constants
-	bound     [][]float32 // by root, of what is External
-	hook      []bool      // by root
+	constant  []int       // offset in constants, indexed by root
+	bound     [][]float32 // arrays bound to External tensors, indexed by root
+	hook      []bool      // whether each root is a hook
 	layout    *layout     // nil before the first run
-	stale     bool        // something was bound since it was made
-	version   int         // of what was held then
-	train     bool        // what the parts were captured for
-	runs      int         // with that
+	stale     bool        // Bind was called since the layout was built
+	version   int         // GPU.version when the layout was built
+	train     bool        // the mode that the segments were captured in
+	runs      int         // number of runs with this layout and mode
 	spent     []time.Duration
 }
 
-// Load copies constants to the device and takes the memory that all runs need, but for what
-// hangs from Bind.
+// Load uploads the program's constants and allocates its device memory, except for the buffers that depend on Bind.
 func (g *GPU) Load(p *program.Program) (_ program.Step, err error) {
 	for _, c := range p.Code {
 		if c.Op != nil && !op.Launches(c.Op) {
@@ -43,7 +42,8 @@ func (g *GPU) Load(p *program.Program) (_ program.Step, err error) {
 	}
 	for _, t := range p.Tensors {
 		if n := t.Shape.Size(); n > math.MaxInt32 {
-			return nil, fmt.Errorf("a tensor of %s is %d numbers, and kernels on a GPU count to 2³¹: take a smaller batch, or more ranks, or State.Accumulate", t.Shape.By(), n)
+			return nil, fmt.Errorf("a tensor of shape %s has %d elements, but GPU kernels are limited to 2³¹: "+
+				"use a smaller batch, more ranks, or State.Accumulate", t.Shape.By(), n)
 		}
 	}
 	leave, err := g.enter()
@@ -82,20 +82,20 @@ func (g *GPU) Load(p *program.Program) (_ program.Step, err error) {
 	return s, g.compute.Synchronize()
 }
 
-// Bind has the next run look at where everything lies.
+// Bind records the binding. The next run rebuilds the layout.
 func (s *step) Bind(v program.Value, data []float32) {
 	t := &s.program.Tensors[v]
 	if n := t.Shape.Size(); data != nil && len(data) != n {
-		panic(fmt.Sprintf("bind %d numbers to %s of shape %v, which has %d", len(data), t.Name, t.Shape, n))
+		panic(fmt.Sprintf("bind %d elements to %s of shape %v, which has %d", len(data), t.Name, t.Shape, n))
 	}
 	s.bound[t.Root], s.stale = data, true
 }
 
-// Time has operators run one by one, and the host wait for each.
+// Time makes Run launch the operators one by one and wait for each, to measure its time.
 func (s *step) Time(spent []time.Duration) { s.spent = spent }
 
-// Run queues the whole step, then hands out gradients as they arrive. Only where ranks sum up
-// in the midst of it does the host wait before.
+// Run enqueues the whole step, and then passes gradients to ready as they arrive. The host waits earlier only at an
+// all-reduce in the middle of the step.
 func (s *step) Run(d op.Draw, ready func(hook int)) error {
 	leave, err := s.gpu.enter()
 	if err != nil {
@@ -106,8 +106,8 @@ func (s *step) Run(d op.Draw, ready func(hook int)) error {
 		return s.gpu.wrap(err)
 	}
 	l, delivered := s.layout, 0
-	for i := range l.parts {
-		p := &l.parts[i]
+	for i := range l.segments {
+		p := &l.segments[i]
 		if err := s.queue(p); err != nil {
 			return s.gpu.wrap(err)
 		}
@@ -130,13 +130,13 @@ func (s *step) Run(d op.Draw, ready func(hook int)) error {
 	if err := s.deliver(l.transfers[delivered:], ready); err != nil {
 		return err
 	}
-	for _, hook := range l.staying {
+	for _, hook := range l.onDevice {
 		ready(hook)
 	}
-	return s.gpu.settle()
+	return s.gpu.synchronize()
 }
 
-// prepare finds out where everything lies and begins to bring up what the run needs.
+// prepare rebuilds the layout if necessary and starts uploading the run's inputs.
 func (s *step) prepare(d op.Draw) error {
 	if s.layout == nil || s.stale || s.version != s.gpu.version {
 		if err := s.arrange(); err != nil {
@@ -153,11 +153,11 @@ func (s *step) prepare(d op.Draw) error {
 	return s.gpu.compute.Upload(s.layout.inputs.at, s.layout.inputs.pinned)
 }
 
-// queue has the device run a part of the code, and send the gradients that are final after it.
-func (s *step) queue(p *part) (err error) {
+// queue enqueues a segment, followed by the download of the gradients that it completes.
+func (s *step) queue(p *segment) (err error) {
 	g := s.gpu
 	switch {
-	case s.spent != nil || s.runs == 0: // the driver loads what it needs at the first run
+	case s.spent != nil || s.runs == 0: // don't capture the first run, in which the driver loads modules lazily
 		err = s.launch(p)
 	case p.graph == nil:
 		if p.graph, err = g.compute.Capture(func() error { return s.launch(p) }); err != nil {
@@ -173,7 +173,7 @@ func (s *step) queue(p *part) (err error) {
 	return g.send(p.transfer)
 }
 
-// send has gradients leave as soon as compute is done with them.
+// send enqueues the download of a transfer, which starts as soon as its gradients are computed.
 func (g *GPU) send(t *transfer) error {
 	if w := &t.packed; w.wire.host.Type != 0 {
 		if err := g.pack(w, g.factor); err != nil {
@@ -192,7 +192,7 @@ func (g *GPU) send(t *transfer) error {
 	return g.down.Record(t.arrived)
 }
 
-// deliver waits for gradients, one transfer after the other.
+// deliver waits for each transfer in turn and announces its gradients.
 func (s *step) deliver(transfers []*transfer, ready func(hook int)) error {
 	for _, t := range transfers {
 		if err := t.arrived.Synchronize(); err != nil {
@@ -206,13 +206,13 @@ func (s *step) deliver(transfers []*transfer, ready func(hook int)) error {
 	return nil
 }
 
-// exchange has all ranks add up what lies at x.
-func (s *step) exchange(x *exchanged, sum func(x []float32) error) error {
+// exchange all-reduces x over all ranks, by way of host memory.
+func (s *step) exchange(x *allReduced, sum func(x []float32) error) error {
 	host := s.layout.sums.host(x.offset, x.n)
 	if err := s.gpu.compute.Download(bytesOf(host), x.at); err != nil {
 		return s.gpu.wrap(err)
 	}
-	if err := s.gpu.settle(); err != nil {
+	if err := s.gpu.synchronize(); err != nil {
 		return err
 	}
 	if err := sum(host); err != nil {
@@ -221,8 +221,8 @@ func (s *step) exchange(x *exchanged, sum func(x []float32) error) error {
 	return s.gpu.wrap(s.gpu.compute.Upload(x.at, bytesOf(host)))
 }
 
-// launch queues the operators of a part.
-func (s *step) launch(p *part) error {
+// launch enqueues the operators of a segment.
+func (s *step) launch(p *segment) error {
 	for i := p.from; i < p.to; i++ {
 		c := &s.program.Code[i]
 		if c.Op == nil {
@@ -249,7 +249,7 @@ func (s *step) place(v program.Value) op.Place {
 	return op.Place{Shape: s.program.Tensors[v].Shape, At: s.at(v)}
 }
 
-// at is where v lies on the device.
+// at returns the device address of v.
 func (s *step) at(v program.Value) cuda.Pointer {
 	switch t := &s.program.Tensors[v]; t.Place {
 	case program.Constant:
@@ -261,10 +261,10 @@ func (s *step) at(v program.Value) cuda.Pointer {
 	}
 }
 
-// Read is the host's copy of what v holds.
+// Read returns the host copy of v.
 func (s *step) Read(v program.Value) []float32 { return s.layout.read(s, v) }
 
-// Close waits for the device.
+// Close waits for the device and frees the step's memory.
 func (s *step) Close() error {
 	leave, err := s.gpu.enter()
 	if err != nil {

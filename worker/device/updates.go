@@ -9,8 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels/optim"
 )
 
-// update queues one of an optimizer's updates, on the mirrors of what it is given. What goes
-// wrong is the error of whoever waits for the device next.
+// update enqueues an optimizer update on the mirrors of the given arrays. An error is returned by the next call
+// that waits for the device.
 func (g *GPU) update(queue func(d cuda.Gradient, at []cuda.Pointer) error, d optim.Gradient, arrays ...[]float32) {
 	if g.failed != nil {
 		return
@@ -34,10 +34,10 @@ func (g *GPU) update(queue func(d cuda.Gradient, at []cuda.Pointer) error, d opt
 	g.failed = err
 }
 
-// gradient is where d lies on the device: in its mirror, or, if it is rows, where they are brought.
+// gradient returns the device location of d. A dense gradient is in its mirror, and a sparse one is uploaded first.
 func (g *GPU) gradient(d optim.Gradient) (cuda.Gradient, error) {
 	if d.Width > 0 {
-		return g.bring(d)
+		return g.uploadSparse(d)
 	}
 	at, err := g.held(d.Data)
 	return cuda.Gradient{At: at, N: len(d.Data)}, err
@@ -46,13 +46,12 @@ func (g *GPU) gradient(d optim.Gradient) (cuda.Gradient, error) {
 func (g *GPU) held(x []float32) (cuda.Pointer, error) {
 	at, held := g.mirrors.of(x)
 	if !held {
-		return 0, fmt.Errorf("update of %d numbers that are not held", len(x))
+		return 0, fmt.Errorf("update of %d elements that are not held", len(x))
 	}
 	return at, nil
 }
 
-// Norm is the root of the sum of squares of what the mirrors of some arrays hold: finite where
-// all of it is.
+// Norm returns the L2 norm of the mirrors of the given arrays, taken together. It is finite if all elements are.
 func (g *GPU) Norm(arrays ...[]float32) (float64, error) {
 	leave, err := g.enter()
 	if err != nil {
@@ -65,7 +64,7 @@ func (g *GPU) Norm(arrays ...[]float32) (float64, error) {
 	for _, x := range arrays {
 		at, held := g.mirrors.of(x)
 		if !held {
-			return 0, fmt.Errorf("norm of %d numbers that are not held", len(x))
+			return 0, fmt.Errorf("norm of %d elements that are not held", len(x))
 		}
 		if err := cuda.AddSquares(g.compute, g.sum.at, at, len(x)); err != nil {
 			return 0, g.wrap(err)
@@ -75,40 +74,40 @@ func (g *GPU) Norm(arrays ...[]float32) (float64, error) {
 	if err := g.compute.Download(sum, g.sum.at); err != nil {
 		return 0, g.wrap(err)
 	}
-	if err := g.settle(); err != nil {
+	if err := g.synchronize(); err != nil {
 		return 0, err
 	}
 	return math.Sqrt(math.Float64frombits(binary.NativeEndian.Uint64(sum))), nil
 }
 
-// SGD is u.Update.
+// SGD enqueues the equivalent of u.Update on the mirrors of its arguments.
 func (g *GPU) SGD(u optim.SGD, p []float32, d optim.Gradient) {
 	g.update(func(d cuda.Gradient, at []cuda.Pointer) error { return cuda.SGD(g.compute, u, at[0], d) }, d, p)
 }
 
-// Momentum is u.Update.
+// Momentum enqueues the equivalent of u.Update on the mirrors of its arguments.
 func (g *GPU) Momentum(u optim.Momentum, p []float32, d optim.Gradient, m []float32) {
 	g.update(func(d cuda.Gradient, at []cuda.Pointer) error { return cuda.Momentum(g.compute, u, at[0], d, at[1]) }, d, p, m)
 }
 
-// Adam is u.Update.
+// Adam enqueues the equivalent of u.Update on the mirrors of its arguments.
 func (g *GPU) Adam(u optim.Adam, p []float32, d optim.Gradient, m, v []float32) {
 	g.update(func(d cuda.Gradient, at []cuda.Pointer) error { return cuda.Adam(g.compute, u, at[0], d, at[1], at[2]) }, d, p, m, v)
 }
 
-// Adaptive is u.Update.
+// Adaptive enqueues the equivalent of u.Update on the mirrors of its arguments.
 func (g *GPU) Adaptive(u optim.Adaptive, p []float32, d optim.Gradient, v []float32) {
 	g.update(func(d cuda.Gradient, at []cuda.Pointer) error { return cuda.Adaptive(g.compute, u, at[0], d, at[1]) }, d, p, v)
 }
 
-// LAMB is optim.Processor's.
+// LAMB enqueues the equivalent of optim.Processor.LAMB on the mirrors of its arguments.
 func (g *GPU) LAMB(u optim.Direction, rate float32, p, d, m, v []float32) {
 	g.update(func(d cuda.Gradient, at []cuda.Pointer) error {
 		return cuda.LAMB(g.compute, u, rate, at[0], d.At, at[1], at[2], d.N)
 	}, optim.Gradient{Data: d}, p, m, v)
 }
 
-// LARS is optim.Processor's.
+// LARS enqueues the equivalent of optim.Processor.LARS on the mirrors of its arguments.
 func (g *GPU) LARS(u optim.Momentum, trust float32, p, d, m []float32) {
 	g.update(func(d cuda.Gradient, at []cuda.Pointer) error {
 		return cuda.LARS(g.compute, u, trust, at[0], d.At, at[1], d.N)

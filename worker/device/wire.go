@@ -7,23 +7,23 @@ import (
 	"github.com/gorun-ml/gorun/kernels/cuda"
 )
 
-// wire is what gradients are rounded to on their way to other ranks. The device does that, and makes
-// float32 of the sums, so that no more bytes pass between it and the host than between ranks:
+// wire holds gradients in the compressed type in which they are sent to other ranks. The device compresses the
+// gradients and converts the sums back to float32, so that host-device transfers are no larger than the network's:
 //
 //	host               wire ─ all-reduce ─ wire
 //	                    ▲                   │
 //	device   mirror ─ wire                 wire ─ mirror
 type wire struct {
-	host kernels.Vector // its Type is 0 where there is none
+	host kernels.Vector // its Type is 0 without compression
 	at   cuda.Pointer
 }
 
-// Scale has gradients multiplied before they are packed, from the next run on.
+// Scale sets the factor by which later runs multiply gradients before compressing them.
 func (g *GPU) Scale(by float32) { g.factor = by }
 
-// Pack sends the gradients in x's mirror anew, times by, and waits for them.
+// Pack compresses the gradients in the mirror of x again, scaled by the factor by, and waits for their download.
 func (g *GPU) Pack(x []float32, by float32) error {
-	return g.wired(x, func(w *mirror) error {
+	return g.withWire(x, func(w *mirror) error {
 		if err := g.pack(w, by); err != nil {
 			return err
 		}
@@ -34,19 +34,19 @@ func (g *GPU) Pack(x []float32, by float32) error {
 	})
 }
 
-// Unpack puts what has come in the place of x, times by, into x's mirror, for what is queued from
-// now on. It must stay as it is until the device has it.
+// Unpack uploads the wire buffer of x and decompresses it into the mirror of x, scaled by the factor by. Work that
+// is enqueued later sees the result. The caller must not modify the wire buffer until the upload has finished.
 func (g *GPU) Unpack(x []float32, by float32) error {
-	return g.wired(x, func(w *mirror) error {
-		if err := g.lift(w.wire.at, w.wire.host.Bytes); err != nil {
+	return g.withWire(x, func(w *mirror) error {
+		if err := g.upload(w.wire.at, w.wire.host.Bytes); err != nil {
 			return err
 		}
 		return cuda.Convert(g.compute, w.at, kernels.Float32, w.wire.at, w.wire.host.Type, by, len(x))
 	})
 }
 
-// wired lets do use the device with the mirror of x.
-func (g *GPU) wired(x []float32, do func(w *mirror) error) error {
+// withWire enters the device and calls do with the mirror of x, which must have a wire buffer.
+func (g *GPU) withWire(x []float32, do func(w *mirror) error) error {
 	leave, err := g.enter()
 	if err != nil {
 		return err
@@ -54,12 +54,13 @@ func (g *GPU) wired(x []float32, do func(w *mirror) error) error {
 	defer leave()
 	w := g.mirrors.find(x)
 	if w == nil || w.wire.host.Type == 0 || w.bytes != 4*len(x) {
-		return fmt.Errorf("%d numbers that don't travel as something else", len(x))
+		return fmt.Errorf("an array of %d elements has no compression buffer", len(x))
 	}
 	return g.wrap(do(w))
 }
 
-// pack queues the rounding of a mirror. No graph may hold that: by would always be the same there.
+// pack enqueues the compression of a mirror. It must not be captured in a CUDA graph, which would fix the value of
+// by.
 func (g *GPU) pack(w *mirror, by float32) error {
 	return cuda.Convert(g.compute, w.wire.at, w.wire.host.Type, w.at, kernels.Float32, by, w.bytes/4)
 }

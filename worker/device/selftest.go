@@ -7,20 +7,23 @@ import (
 	"github.com/gorun-ml/gorun/kernels/cuda"
 )
 
-// A driver may open another GPU's memory and then lose what is copied, as over PCIe with an IOMMU that
-// translates addresses. All ranks would have the same wrong sums, so no hash would show it.
+// A driver may open another GPU's memory successfully and then silently drop copies, for example over PCIe with
+// IOMMU address translation. All ranks would get the same wrong sums, so comparing hashes would not detect it.
 
-// proofNumbers is how many numbers prove that the GPUs reach each other.
-const proofNumbers = 1 << 16
+// selfTestSize is the number of elements in the peer-to-peer self-test.
+const selfTestSize = 1 << 16
 
-// mark is number i of a rank's pattern. The sums of any set of ranks are exact, and differ.
+// mark returns element i of a rank's test pattern. Each subset of ranks has a different sum, which is exact in
+// float32.
 func mark(rank, i int) float32 { return float32((1 + i%251) << rank) }
 
-// Prove has the GPUs that have met add up a known pattern, before any gradients lie there. All ranks call
-// it. Together waits for them, and reports whether none has failed so far; so does ok in the end.
+// Prove tests the peer-to-peer path by all-reducing a known pattern. All ranks must call it after Meet, before the
+// exposed memory holds gradients. The function together is a barrier that reports whether all ranks have succeeded
+// so far. The result ok reports whether the test passed on all ranks, why is this rank's test failure, and err is
+// the error from together.
 func (g *GPU) Prove(together func(ok bool) (bool, error)) (ok bool, why, err error) {
 	p := &g.peers
-	x := make([]float32, min(proofNumbers, p.bytes/4))
+	x := make([]float32, min(selfTestSize, p.bytes/4))
 	for i := range x {
 		x[i] = mark(p.rank, i)
 	}
@@ -39,7 +42,7 @@ func (g *GPU) Prove(together func(ok bool) (bool, error)) (ok bool, why, err err
 	return ok, why, err
 }
 
-// await queues work, and waits for it.
+// await enqueues work and waits for it to finish.
 func (g *GPU) await(queue func() error) error {
 	leave, err := g.enter()
 	if err != nil {
@@ -49,13 +52,13 @@ func (g *GPU) await(queue func() error) error {
 	if err := queue(); err != nil {
 		return g.wrap(err)
 	}
-	return g.settle()
+	return g.synchronize()
 }
 
 func checkMarks(sums []float32, ranks int) error {
 	for i, got := range sums {
 		if want := mark(ranks, i) - mark(0, i); got != want {
-			return fmt.Errorf("a known sum came out as %g, not %g, as it does over PCIe with the IOMMU on: see gorun doctor", got, want)
+			return fmt.Errorf("a test all-reduce returned %g instead of %g, which happens over PCIe with the IOMMU on: run gorun doctor", got, want)
 		}
 	}
 	return nil

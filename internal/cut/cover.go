@@ -7,11 +7,11 @@ import (
 	"slices"
 )
 
-// Full says whether the part is all of the tensor.
+// Full reports whether the shard is the whole tensor.
 func (c Cut) Full() bool { return c.IsZero() || c.To-c.From == c.Length() }
 
-// Before is how many of the part's elements come before an element of the whole tensor. So a range of
-// the whole tensor holds one range of the part.
+// Before returns the number of the shard's elements that precede the given element of the full tensor. A range of
+// the full tensor therefore maps to one range of the shard.
 func (c Cut) Before(element int) int {
 	if c.Full() || element == 0 {
 		return element
@@ -21,7 +21,7 @@ func (c Cut) Before(element int) int {
 	return element/stride*have + min(max(element%stride-c.From*inner, 0), have)
 }
 
-// Cover says why cuts of one tensor don't have each of its elements exactly once.
+// Cover returns an error unless the cuts contain each element of the tensor exactly once.
 func Cover(cuts []Cut) error {
 	if len(cuts) == 0 {
 		return errors.New("no part has any of it")

@@ -1,4 +1,4 @@
-// Package cut says which elements of a whole tensor a rank has.
+// Package cut describes which elements of a sharded tensor a rank holds.
 package cut
 
 import (
@@ -8,22 +8,22 @@ import (
 	"slices"
 )
 
-// Cut says which of a whole tensor a rank has. One axis is seen as Blocks × Length, so the tensor is
-// Outer × Blocks × Length × Inner. The rank has the rows From to To of Length, in each block:
+// A Cut describes a shard (part) of a tensor. One axis is viewed as Blocks × Length, so the tensor is Outer ×
+// Blocks × Length × Inner. The shard has rows [From, To) of each block:
 //
 //	whole   [ q q q q q q | k k k k k k | v v v v v v ]   Blocks 3, Length 6
 //	part        [ q q ]       [ k k ]       [ v v ]       From 1, To 3
 //
-// The zero Cut is a tensor that all parts have alike. A part may be empty.
+// The zero Cut means that the tensor is replicated. A shard may be empty.
 type Cut struct {
-	Whole    []int // the shape of the whole tensor; nobody changes it
+	Whole    []int // shape of the full tensor; must not be modified
 	Axis     int
 	Blocks   int // matrices that are packed along Axis, such as q, k and v; 0 means 1
 	From, To int
 }
 
-// Even is the Cut of one of so many parts, whose sizes differ by one unit at most. A unit is the rows
-// that stay together, such as those of a head; it divides Length.
+// Even returns the Cut for shard part of parts, whose sizes differ by at most one unit. A unit is a number of rows
+// that stay together, such as an attention head. It must divide Length.
 func Even(whole []int, axis, blocks, unit, part, parts int) Cut {
 	c := Cut{Whole: slices.Clone(whole), Axis: axis, Blocks: blocks}
 	from, to := Share(c.Length()/unit, part, parts)
@@ -31,32 +31,32 @@ func Even(whole []int, axis, blocks, unit, part, parts int) Cut {
 	return c
 }
 
-// Share is which of n things one of so many parts has. The first parts have one more than the last.
+// Share returns the range of n items that shard part of parts gets. The first shards get any extra items.
 func Share(n, part, parts int) (from, to int) {
 	each, rest := n/parts, n%parts
 	return part*each + min(part, rest), (part+1)*each + min(part+1, rest)
 }
 
-// IsZero says whether all parts have the tensor alike.
+// IsZero reports whether c is the zero Cut, which means replicated.
 func (c Cut) IsZero() bool { return len(c.Whole) == 0 }
 
-// Equal says whether two cuts are the same.
+// Equal reports whether two cuts are the same.
 func (c Cut) Equal(o Cut) bool {
 	return slices.Equal(c.Whole, o.Whole) && c.Axis == o.Axis && c.blocks() == o.blocks() && c.From == o.From && c.To == o.To
 }
 
 func (c Cut) blocks() int { return max(c.Blocks, 1) }
 
-// Outer is the product of the dimensions in front of Axis. Like Length and Inner it is not for the zero Cut.
+// Outer returns the product of the dimensions before Axis. Like Length and Inner, it is invalid for the zero Cut.
 func (c Cut) Outer() int { return product(c.Whole[:c.Axis]) }
 
-// Length is the rows of a block of the whole tensor.
+// Length returns the number of rows per block of the full tensor.
 func (c Cut) Length() int { return c.Whole[c.Axis] / c.blocks() }
 
-// Inner is the elements of a row: the product of the dimensions behind Axis.
+// Inner returns the number of elements per row, which is the product of the dimensions after Axis.
 func (c Cut) Inner() int { return product(c.Whole[c.Axis+1:]) }
 
-// Shape is that of the part; nil for the zero Cut.
+// Shape returns the shape of the shard, or nil for the zero Cut.
 func (c Cut) Shape() []int {
 	if c.IsZero() {
 		return nil
@@ -66,8 +66,7 @@ func (c Cut) Shape() []int {
 	return shape
 }
 
-// Check says what is wrong with a Cut that was read, or that a program has made. The other methods
-// rely on one that passes.
+// Check validates a Cut from a file or a program. The other methods assume a valid Cut.
 func (c Cut) Check() error {
 	if c.IsZero() {
 		if c.Axis != 0 || c.Blocks != 0 || c.From != 0 || c.To != 0 {
@@ -93,10 +92,10 @@ func (c Cut) Check() error {
 	return nil
 }
 
-// Run is elements that follow each other both in a part and in the whole tensor.
+// A Run is a range of elements that is contiguous in both the shard and the full tensor.
 type Run struct{ Part, Whole, Len int }
 
-// Runs says where the elements from to to of the part are in the whole tensor, in their order.
+// Runs yields the positions in the full tensor of the shard's elements [from, to), in order.
 func (c Cut) Runs(from, to int) iter.Seq[Run] {
 	return func(yield func(Run) bool) {
 		if from >= to {
@@ -119,7 +118,7 @@ func (c Cut) Runs(from, to int) iter.Seq[Run] {
 	}
 }
 
-// Take returns a copy of the part's elements of a whole tensor.
+// Take returns a copy of the shard's elements of a full tensor.
 func (c Cut) Take(whole []float32) []float32 {
 	n := len(whole)
 	if !c.IsZero() {
@@ -132,7 +131,7 @@ func (c Cut) Take(whole []float32) []float32 {
 	return part
 }
 
-// Put copies a part's elements to their places in the whole tensor.
+// Put copies a shard's elements to their positions in the full tensor.
 func (c Cut) Put(part, whole []float32) {
 	for r := range c.Runs(0, len(part)) {
 		copy(whole[r.Whole:][:r.Len], part[r.Part:])

@@ -20,7 +20,7 @@ type Cluster struct {
 	Links topology.Links
 }
 
-// Request is what a program has to describe for these hosts.
+// Request returns the request that a program must answer for these hosts.
 func (c Cluster) Request() (r Request) {
 	for _, h := range c.Hosts {
 		r.Ranks, r.OnHost = r.Ranks+h.Ranks, max(r.OnHost, h.Ranks)
@@ -28,15 +28,15 @@ func (c Cluster) Request() (r Request) {
 	return r
 }
 
-// site is a cluster as calculations need it. Any rank may get any role, so the worst host counts.
+// A site summarizes a cluster for the calculations. Any rank may get any role, so it uses the worst host.
 type site struct {
 	Request
 	links   topology.Links
 	hosts   int
-	room    int64   // bytes that a rank has
-	crowd   float64 // ranks a core
+	room    int64   // bytes per rank
+	crowd   float64 // ranks per core
 	addNS   float64
-	between map[[4]int64]time.Duration // all-reduces over the network, which take long to predict
+	between map[[4]int64]time.Duration // cached all-reduce predictions, which are slow to compute
 }
 
 func newSite(c Cluster, d *Description) *site {
@@ -48,18 +48,18 @@ func newSite(c Cluster, d *Description) *site {
 	return s
 }
 
-// shared is the nanoseconds of a core for an all-reduce of so many numbers through a host's memory.
+// shared returns the CPU nanoseconds for a shared-memory all-reduce of the given number of elements.
 func (s *site) shared(ranks int, numbers float64, copies bool) float64 {
 	// Adding a number reads eight bytes and writes four.
 	l := topology.Links{Memory: topology.Memory{Tick: s.links.Memory.Tick, CoreGBps: 12 / s.addNS}}
 	return float64(topology.SharedTime(ranks, int64(4*numbers), l, copies))
 }
 
-// bucket is the bytes at which an all-reduce over the network is predicted. Longer ones take as long for a byte.
+// bucket is the largest all-reduce, in bytes, that is predicted directly. Larger ones are extrapolated linearly.
 const bucket = 16 << 20
 
-// allReduce is the nanoseconds in which every group of so many ranks sums so many numbers, all at once.
-// The ranks of a group are stride apart. local says that they are on one host, whose cores do the work.
+// allReduce returns the nanoseconds for concurrent all-reduces in all groups of ranks ranks, whose members are
+// stride apart. local reports whether each group is on one host, where the CPUs do the work.
 func (s *site) allReduce(ranks, stride int, numbers float64, copies bool) (ns float64, local bool) {
 	together := max(1, s.OnHost/stride)
 	if s.hosts == 1 || ranks <= together {
@@ -77,10 +77,10 @@ func (s *site) allReduce(ranks, stride int, numbers float64, copies bool) (ns fl
 	return float64(s.between[key]) * 4 * numbers / float64(bytes), false
 }
 
-// message is how long so many numbers take to the next stage, where a replica has so many ranks.
+// message returns the time to send the given number of elements to the next pipeline stage.
 func (s *site) message(d Division, numbers float64) time.Duration {
 	if d.ranks() <= s.OnHost {
 		return s.links.Memory.Tick // the cores of both ends copy it, which counts as their work
 	}
-	return s.links.Message(0, 1, int64(4*numbers)*int64(min(d.Split, s.OnHost))) // all parts send at once
+	return s.links.Message(0, 1, int64(4*numbers)*int64(min(d.Split, s.OnHost))) // all tensor-parallel ranks send concurrently
 }

@@ -1,6 +1,6 @@
-// Package sizing says how a model can be divided among ranks, in how much memory, and how long a step takes.
+// Package sizing estimates the memory and step time of the ways to parallelize a model, for gorun plan.
 //
-// It only calculates. A training program describes its model, and the launcher knows the hosts.
+// It only calculates. A training program supplies the model description, and the launcher supplies the hosts.
 package sizing
 
 import (
@@ -11,70 +11,70 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// Variable names a folder. A program that finds it in its environment trains nothing: it reads a
-// Request from RequestFile there, and writes its Description to DescriptionFile, both as JSON.
+// Variable is an environment variable that names a directory. If it is set, a program does not train. It reads a
+// Request from RequestFile in that directory and writes its Description to DescriptionFile, both as JSON.
 const (
 	Variable        = "GORUN_PLAN"
 	RequestFile     = "request.json"
 	DescriptionFile = "description.json"
 )
 
-// Request says what a program is to describe.
+// A Request tells a program what to describe.
 type Request struct {
 	Ranks  int // of the job
-	OnHost int // the most ranks of a host, and so the most parts
+	OnHost int // maximum ranks per host, which limits the tensor-parallel degree
 	Batch  int // 0 for the Sampler's
-	Busy   int // cores that compute at once while times are taken; 0 has them estimated
+	Busy   int // cores to keep busy while timing; 0 to estimate times instead
 }
 
-// Description is what a program trains.
+// A Description describes a program's model, optimizer and batch.
 type Description struct {
 	Batch      int
 	ScaleBatch bool     // Batch is for each replica
-	Own        Division // as the program's State has it
+	Own        Division // as set in the program's State
 	Schedule   topology.PipelineKind
 	SecondCopy bool
-	Divisible  bool    // the optimizer can be divided
-	Moments    float64 // numbers that it keeps for each parameter
-	Copies     int     // of the parameters beside them: their average, and the best so far
+	Divisible  bool    // the optimizer can be sharded
+	Moments    float64 // optimizer state elements per parameter
+	Copies     int     // extra copies of the parameters: the average and the best
 	UpdateNS   float64 // for each parameter
-	AddNS      float64 // to add one number in memory to another
+	AddNS      float64 // per in-memory addition
 	Variants   []Variant
-	Unpriced   string // what the program uses that divisions are priced without
-	Limit      string // why there are no more parts, where the model refuses them
+	Unpriced   string // a feature in use that the estimates do not model
+	Limit      string // why the model rejects a larger Split, if it does
 }
 
-// Variant is the model as its first part has it, at one Split.
+// A Variant describes the first tensor-parallel shard of the model at one Split.
 type Variant struct {
 	Parts   int
-	Starts  map[int][]int // by the number of runs: the layer at which each begins
-	Samples []Sample      // by rising rows
+	Starts  map[int][]int // by number of chunks: the first layer of each
+	Samples []Sample      // in order of increasing Rows
 }
 
-// Sample is the layers for micro-batches of one size.
+// A Sample describes the layers at one micro-batch size.
 type Sample struct {
 	Rows   int
 	Layers []Layer
 }
 
-// Layer is what lies between two places where a model can be cut. Sizes count numbers of four bytes.
+// A Layer is the part of a model between two possible stage boundaries. Sizes are in 4-byte elements.
 type Layer struct {
 	Params, Frozen float64
-	Sparse         float64 // as many of Params as have only some rows of a gradient
-	In             float64 // passes into it
-	Kept           float64 // for its backward pass
-	Scratch        float64 // needed beside that while it computes
-	Recomputes     bool    // whatever the State says
+	Sparse         float64 // the part of Params with sparse gradients
+	In             float64 // input activations
+	Kept           float64 // activations kept for the backward pass
+	Scratch        float64 // temporary memory
+	Recomputes     bool    // always recomputed, regardless of State.Recompute
 
 	Forward, Input, Weights   float64 // nanoseconds of its passes
-	Again                     float64 // as much of Forward as recomputation repeats
+	Again                     float64 // the part of Forward that recomputation repeats
 	SumsForward, SumsBackward []float64
 }
 
-// dense is how many parameters have a whole gradient, which is summed and applied in each step.
+// dense returns the number of parameters with dense gradients.
 func (l Layer) dense() float64 { return l.Params - l.Sparse }
 
-// check refuses a description that calculations can't rely on.
+// check validates the description.
 func (d *Description) check() error {
 	const most = 1 << 15
 	switch own := d.Own; {
@@ -96,15 +96,15 @@ func (d *Description) check() error {
 		}
 		for runs, starts := range v.Starts {
 			if runs < 1 || len(starts) != runs || starts[0] != 0 || !slices.IsSorted(starts) || starts[runs-1] >= layers {
-				return fmt.Errorf("%v are no beginnings of %d runs of %d layers", starts, runs, layers)
+				return fmt.Errorf("%v are not valid starts for %d chunks of %d layers", starts, runs, layers)
 			}
 		}
 	}
 	return nil
 }
 
-// at is the layers for so many rows. Straight lines lead from one sample to the next, and beyond the last
-// all grows with the rows.
+// at returns the layers for the given number of rows. It interpolates linearly between samples, and scales
+// proportionally beyond the last.
 func (v Variant) at(rows int) []Layer {
 	i := slices.IndexFunc(v.Samples, func(s Sample) bool { return s.Rows >= rows })
 	high, low := v.Samples[len(v.Samples)-1], Sample{Layers: make([]Layer, len(v.Samples[0].Layers))}
@@ -132,13 +132,13 @@ func (v Variant) at(rows int) []Layer {
 	return layers
 }
 
-// Chunks is how many runs of layers a stage has, where there are several stages.
+// Chunks returns the number of chunks per pipeline stage.
 func (d *Description) Chunks() int {
-	s, _ := topology.Pipeline(d.Schedule, 2, 0, 1) // which has none where the kind is unknown
+	s, _ := topology.Pipeline(d.Schedule, 2, 0, 1) // an unknown kind gives 0 chunks
 	return max(s.Chunks, 1)
 }
 
-// parameters is how many numbers the model trains.
+// parameters returns the number of trainable parameters.
 func (d *Description) parameters() (n int64) {
 	for _, l := range d.Variants[0].Samples[0].Layers {
 		n += int64(l.Params)

@@ -5,14 +5,14 @@ import (
 	"strings"
 )
 
-// Bounds on what is tried.
+// Limits of the search.
 const (
 	MostRanks  = 1024
 	mostStages = 64
 	mostParts  = 16
 )
 
-// Division is the fields of a worker.State that say how ranks share a model.
+// A Division holds the worker.State fields that determine how a model is parallelized.
 type Division struct {
 	Split          int  `json:"split"`
 	Stages         int  `json:"stages"`
@@ -21,7 +21,7 @@ type Division struct {
 	ShardOptimizer bool `json:"shard_optimizer"`
 }
 
-// Fields is the division as a program writes it. It is empty for plain replicas.
+// Fields formats the division as worker.State fields. It is empty for plain data parallelism.
 func (d Division) Fields() string {
 	var fields []string
 	add := func(set bool, name string, value any) {
@@ -37,8 +37,9 @@ func (d Division) Fields() string {
 	return strings.Join(fields, ", ")
 }
 
-// MicroBatches is State.Accumulate for a replica's share of so many rows, where a program has asked for so
-// many, or for 0. A pipeline of p stages idles (p−1)/(m+p−1) of the time, which is below a fifth with 4p.
+// MicroBatches returns the effective State.Accumulate for a per-replica batch of rows rows. asked is the program's
+// value, or 0. With m micro-batches, a pipeline of p stages idles (p−1)/(m+p−1) of the time, which is below a fifth
+// for m = 4p.
 func MicroBatches(asked, stages, rows int) int {
 	if asked > 0 || stages <= 1 {
 		return max(asked, 1)
@@ -46,14 +47,14 @@ func MicroBatches(asked, stages, rows int) int {
 	return stages * min(max(rows/stages, 1), 4)
 }
 
-// ranks is how many hold one replica.
+// ranks returns the number of ranks per replica.
 func (d Division) ranks() int { return d.Split * d.Stages }
 
-// uses reports whether replicas of so many ranks leave at most an eighth of a job's as spares.
+// uses reports whether replicas of the given size leave at most an eighth of the ranks as spares.
 func uses(replica, ranks int) bool { return replica <= ranks && ranks%replica <= ranks/8 }
 
-// Splits are the numbers of parts that are worth describing, in rising order: 1, the program's own, and
-// those that share out a host's ranks.
+// Splits returns the tensor-parallel degrees to consider, in increasing order: 1, the program's own, and divisors
+// of the ranks per host.
 func (r Request) Splits(own int) (all []int) {
 	for parts := 1; parts <= max(own, min(r.OnHost, mostParts)); parts++ {
 		if parts == 1 || parts == own || parts <= mostParts && r.OnHost%parts == 0 && uses(parts, r.Ranks) {
@@ -63,7 +64,7 @@ func (r Request) Splits(own int) (all []int) {
 	return all
 }
 
-// Stages are the numbers of stages that are worth trying with so many parts, in rising order.
+// Stages returns the stage counts to consider for a tensor-parallel degree, in increasing order.
 func (r Request) Stages(parts, own int) (all []int) {
 	for stages := 1; stages <= max(own, mostStages); stages++ {
 		even := r.Ranks%(parts*stages) == 0 || stages <= 8 && uses(parts*stages, r.Ranks)

@@ -6,16 +6,16 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// runtimeBytes is what a rank needs before it has a model: code, stacks, connections and packed operands.
+// runtimeBytes is a rank's memory without a model: code, stacks, connections and packed operands.
 const runtimeBytes = 24 << 20
 
-// LeastSharded is the number of ranks from which ShardOptimizer divides anything. Two copies of the state in
-// two versions would take fewer ranks as much memory as if each had everything.
+// LeastSharded is the minimum number of ranks for which ShardOptimizer takes effect. With fewer, two copies in two
+// versions would save no memory.
 const LeastSharded = 5
 
-// Memory is what one rank needs, in bytes.
+// Memory is the memory that one rank needs, in bytes.
 type Memory struct {
-	Total       int64 `json:"total"` // with what any rank needs for itself
+	Total       int64 `json:"total"` // includes runtime overhead
 	Parameters  int64 `json:"parameters"`
 	Gradients   int64 `json:"gradients"`
 	Optimizer   int64 `json:"optimizer"`
@@ -29,11 +29,11 @@ type job struct {
 	model    *Description
 	replicas int
 	rows     int       // of a micro-batch
-	runs     [][]Layer // as the schedule numbers them
+	runs     [][]Layer // the chunks, in schedule order
 	schedule topology.Schedule
 }
 
-// chunks are the runs of layers that a stage has.
+// chunks returns the layers of each of a stage's chunks.
 func (j *job) chunks(stage int) (runs [][]Layer) {
 	for chunk := range j.schedule.Chunks {
 		runs = append(runs, j.runs[j.schedule.Run(stage, chunk)])
@@ -41,16 +41,17 @@ func (j *job) chunks(stage int) (runs [][]Layer) {
 	return runs
 }
 
-// recomputes reports whether layer i of a run is computed twice. The last is not, because its backward pass comes first.
+// recomputes reports whether layer i of a chunk is recomputed. Recompute skips the last layer, because its backward
+// pass comes first.
 func (j *job) recomputes(run []Layer, i int) bool {
 	return run[i].Recomputes || j.Recompute && i < len(run)-1
 }
 
-// weights are the numbers of a stage.
+// weights holds a stage's parameter counts.
 type weights struct {
 	params, frozen float64
-	dense          float64 // of params, those with a whole gradient
-	largest        float64 // of one layer's dense
+	dense          float64 // the part of params with dense gradients
+	largest        float64 // the largest dense count of one layer
 }
 
 func (j *job) weights(stage int) (w weights) {
@@ -60,13 +61,13 @@ func (j *job) weights(stage int) (w weights) {
 	return w
 }
 
-// memory is that of the rank which needs most.
+// memory returns the memory of the rank that needs the most.
 func (j *job) memory() (most Memory) {
 	for stage := range j.Stages {
 		w := j.weights(stage)
 		gradients, moments := w.dense, w.params*j.model.Moments
 		if j.Stages > 1 {
-			gradients += w.largest // a micro-batch's are added to the sum one by one
+			gradients += w.largest // a micro-batch's gradients are accumulated one layer at a time
 		} else if j.Accumulate > 1 {
 			gradients *= 2 // those of a micro-batch, and their sum
 		}
@@ -88,7 +89,7 @@ func (j *job) memory() (most Memory) {
 	return most
 }
 
-// activations are the numbers that a stage keeps for all its micro-batches in flight, and needs while it computes.
+// activations returns the elements that a stage needs for its micro-batches in flight, including temporary memory.
 func (j *job) activations(stage int) (numbers float64) {
 	for chunk, run := range j.chunks(stage) {
 		kept, scratch := 0.0, 0.0
@@ -100,7 +101,7 @@ func (j *job) activations(stage int) (numbers float64) {
 			}
 		}
 		if j.schedule.Kind == topology.ZeroBubble && j.Stages > 1 {
-			kept *= 2 // the gradients of the outputs wait for the weights' pass too
+			kept *= 2 // output gradients are also kept until the weight pass
 		}
 		slots := j.schedule.SlotsOf(stage, chunk)
 		if j.schedule.Kind == topology.GPipe && j.Stages > 1 {

@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// Option is a division and what it costs.
+// An Option is a division with its estimated costs.
 type Option struct {
 	Replicas int `json:"replicas"`
 	Division
@@ -19,29 +19,29 @@ type Option struct {
 	Step   Step   `json:"step_ms"`
 }
 
-// Plan is the divisions of a model on a cluster.
+// A Plan compares the divisions of a model on a cluster.
 type Plan struct {
 	Ranks      int                   `json:"ranks"`
 	Hosts      int                   `json:"hosts"`
 	Crowd      float64               `json:"ranks_per_core"`
-	Room       int64                 `json:"room_bytes"` // that a rank has
+	Room       int64                 `json:"room_bytes"` // per rank
 	Parameters int64                 `json:"parameters"`
 	Layers     int                   `json:"layers"`
 	Batch      int                   `json:"batch"`
 	Schedule   topology.PipelineKind `json:"schedule"`
-	Limit      string                `json:"limit,omitempty"`    // why there are no more parts
-	Unpriced   string                `json:"unpriced,omitempty"` // what the program uses, and options don't
+	Limit      string                `json:"limit,omitempty"`    // why a larger Split is not possible
+	Unpriced   string                `json:"unpriced,omitempty"` // a feature in use that the options do not model
 
 	Recommended *Option  `json:"recommended"` // nil where nothing fits
-	Program     *Option  `json:"program"`     // as it is written; nil where these ranks can't be divided so
-	Options     []Option `json:"options"`     // those that fit by their time, then the others by their memory
+	Program     *Option  `json:"program"`     // the program's own settings; nil if impossible on these ranks
+	Options     []Option `json:"options"`     // options that fit, by time, then the others, by memory
 }
 
-// margin is how much faster a division must be to be preferred to a plainer one, so that what the
-// prediction leaves out does not decide.
+// margin is the speedup that a division needs to be preferred to a simpler one, so that prediction error does not
+// decide.
 const margin = 1.1
 
-// Decide prices the divisions of a model, each with its best number of micro-batches, and recommends one.
+// Decide estimates each division of a model with its best number of micro-batches, and recommends one.
 func Decide(d *Description, c Cluster) (Plan, error) {
 	s, err := settle(d, c)
 	if err != nil {
@@ -74,7 +74,7 @@ func Decide(d *Description, c Cluster) (Plan, error) {
 	return p, nil
 }
 
-// settle checks what calculations are given.
+// settle validates the inputs and returns the site.
 func settle(d *Description, c Cluster) (*site, error) {
 	if len(c.Hosts) == 0 || slices.ContainsFunc(c.Hosts, func(h Host) bool { return h.Ranks < 1 || h.Cores < 1 || h.Memory < 1 }) {
 		return nil, fmt.Errorf("hosts %+v: want ranks, cores and memory on each", c.Hosts)
@@ -82,14 +82,14 @@ func settle(d *Description, c Cluster) (*site, error) {
 	return newSite(c, d), d.check()
 }
 
-// own is the program's division, with the micro-batches that it gets on these ranks.
+// own returns the program's division with its effective number of micro-batches.
 func (s *site) own(d *Description) Division {
 	own := d.Own
 	own.Accumulate = MicroBatches(own.Accumulate, own.Stages, d.share(s.Ranks/own.ranks()))
 	return own
 }
 
-// better puts options that fit first, the fastest in front, and of the others the smallest.
+// better orders options that fit first, by time, and then the others by memory.
 func better(a, b Option) int {
 	switch {
 	case a.Fits && b.Fits:
@@ -102,7 +102,7 @@ func better(a, b Option) int {
 	return cmp.Compare(a.Memory.Total, b.Memory.Total)
 }
 
-// intricacy grows with the ranks that depend on each other, and with the fields that are set.
+// intricacy measures complexity, from the ranks per replica and the number of fields set.
 func (o Option) intricacy() int {
 	n := 4 * o.ranks()
 	for _, set := range []bool{o.Recompute, o.ShardOptimizer} {
@@ -113,7 +113,7 @@ func (o Option) intricacy() int {
 	return n
 }
 
-// best is a division with the number of micro-batches that suits it; nil where it makes no sense.
+// best returns the division with its best number of micro-batches, or nil if it is not applicable.
 func (s *site) best(d *Description, division Division) (best *Option) {
 	if division.ShardOptimizer && (!d.Divisible || division.ranks() > 1 || s.Ranks < LeastSharded) {
 		return nil
@@ -132,7 +132,7 @@ func (s *site) best(d *Description, division Division) (best *Option) {
 	return best
 }
 
-// share is the rows that each of so many replicas has in a step.
+// share returns the batch size per replica.
 func (d *Description) share(replicas int) int {
 	if d.ScaleBatch || replicas < 1 {
 		return d.Batch
@@ -140,7 +140,7 @@ func (d *Description) share(replicas int) int {
 	return (d.Batch + replicas - 1) / replicas
 }
 
-// price is the option of a division; nil where the model or the ranks can't be divided so.
+// price estimates a division. It returns nil if the division is impossible for the model or the ranks.
 func (s *site) price(d *Description, division Division) *Option {
 	j := s.job(d, division)
 	if j == nil {
@@ -155,13 +155,13 @@ func (s *site) price(d *Description, division Division) *Option {
 	return o
 }
 
-// job lays a division out; nil where the model or the ranks can't be divided so.
+// job lays out a division. It returns nil if the division is impossible for the model or the ranks.
 func (s *site) job(d *Description, division Division) *job {
 	i := slices.IndexFunc(d.Variants, func(v Variant) bool { return v.Parts == division.Split })
 	if i < 0 || division.Stages < 1 || division.Accumulate < 1 || division.Stages > s.Ranks/division.Split {
 		return nil
 	}
-	// With three micro-batches a stage every pipeline has been full. More would only repeat that.
+	// Three micro-batches per stage fill any pipeline. More would only repeat the steady state.
 	schedule, err := topology.Pipeline(d.Schedule, division.Stages, 0, min(division.Accumulate, 3*division.Stages))
 	if division.Stages == 1 {
 		schedule, err = topology.Pipeline(topology.OneForwardOneBackward, 1, 1, 1)
@@ -186,8 +186,8 @@ func (s *site) job(d *Description, division Division) *job {
 	return j
 }
 
-// Needs is the memory of a rank of the program as it is written, and the room that a rank has. It reports
-// false where that can't be told.
+// Needs returns the per-rank memory that the program needs with its own settings, and the memory available per
+// rank. known is false if that cannot be determined.
 func Needs(d *Description, c Cluster) (m Memory, room int64, known bool) {
 	s, err := settle(d, c)
 	if err != nil {

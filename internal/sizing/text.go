@@ -12,16 +12,16 @@ import (
 	"github.com/gorun-ml/gorun/internal/ram"
 )
 
-// shapesShown is how many shapes of replicas the table has beside the plain one.
+// shapesShown is the number of replica shapes in the table, in addition to plain data parallelism.
 const shapesShown = 4
 
-// Write writes the plan for people: a short table, what to set, and why.
+// Write prints the plan as a short table, followed by the recommendation and its reasons.
 func (p Plan) Write(out io.Writer) error {
 	b := bufio.NewWriter(out)
 	fmt.Fprintf(b, "%s parameters in %s, batch %d\n", millions(p.Parameters), count(p.Layers, "layer"), p.Batch)
-	fmt.Fprintf(b, "%s on %s, %v a rank", count(p.Ranks, "rank"), count(p.Hosts, "host"), ram.Bytes(p.Room))
+	fmt.Fprintf(b, "%s on %s, %v per rank", count(p.Ranks, "rank"), count(p.Hosts, "host"), ram.Bytes(p.Room))
 	if p.Crowd > 1 {
-		fmt.Fprintf(b, ", %.3g ranks a core", p.Crowd)
+		fmt.Fprintf(b, ", %.3g ranks per core", p.Crowd)
 	}
 	fmt.Fprint(b, "\n\n")
 	table := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
@@ -39,7 +39,8 @@ func (p Plan) Write(out io.Writer) error {
 	return b.Flush()
 }
 
-// shown is the best option of the best few shapes, all of the recommended shape and of plain replicas, and the program's.
+// shown returns the table's rows: the best option of each top shape, all options of the recommended shape and of
+// plain data parallelism, and the program's own.
 func (p Plan) shown() (rows []Option) {
 	var shapes []string
 	for _, o := range p.Options {
@@ -60,7 +61,7 @@ func (p Plan) shown() (rows []Option) {
 
 func (o Option) shape() string { return fmt.Sprintf("%d × %d × %d", o.Replicas, o.Split, o.Stages) }
 
-// with is what an option sets beside its shape.
+// with formats an option's settings other than its shape.
 func (o Option) with() string {
 	var all []string
 	if o.Accumulate > 1 {
@@ -75,7 +76,7 @@ func (o Option) with() string {
 	return cmp.Or(strings.Join(all, ", "), "-")
 }
 
-// remark is what stands after a row.
+// remark returns the annotation for a table row.
 func (p Plan) remark(o Option) string {
 	var all []string
 	if p.Recommended != nil && o == *p.Recommended {
@@ -96,7 +97,7 @@ func (p Plan) remark(o Option) string {
 	return "\t" + strings.Join(all, ", ")
 }
 
-// why is the advice and its reasons, a sentence a line.
+// why returns the recommendation and its reasons, one sentence per line.
 func (p Plan) why() (lines []string) {
 	say := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	if r := p.Recommended; r != nil {
@@ -107,25 +108,25 @@ func (p Plan) why() (lines []string) {
 		}
 		if plain := slices.IndexFunc(p.Options, func(o Option) bool { return o.ranks() == 1 }); plain >= 0 && r.ranks() > 1 {
 			if o := p.Options[plain]; o.Fits {
-				say("The whole model fits into a rank too, and a step then takes %s.", lasting(o.Step.Total))
+				say("The whole model also fits on one rank, and a step then takes %s.", lasting(o.Step.Total))
 			} else {
 				say("The whole model doesn't fit: a rank would need at least %v.", ram.Bytes(o.Memory.Total))
 			}
 		}
-		say("Of all that fits it is the plainest within %.0f %% of the fastest: %s a step, of which %.0f %% is computing.",
+		say("It is the simplest layout that fits and is within %.0f %% of the fastest: %s per step, of which %.0f %% is compute.",
 			100*(margin-1), lasting(r.Step.Total), 100*r.Step.Compute/r.Step.Total)
 		say("A rank needs %v.", r.Memory)
 	}
 	if p.Unpriced != "" {
-		say("The program uses %s, which is not priced: all divisions are without it.", p.Unpriced)
+		say("The program uses %s, which is not modeled: all estimates are without it.", p.Unpriced)
 	}
 	if p.Limit != "" {
-		say("More parts are refused: %s.", p.Limit)
+		say("A larger Split is not possible: %s.", p.Limit)
 	}
 	return lines
 }
 
-// Advice says in half a line what would fit.
+// Advice returns a short phrase that says which settings would fit.
 func (p Plan) Advice() string {
 	switch r := p.Recommended; {
 	case r != nil:
@@ -134,17 +135,17 @@ func (p Plan) Advice() string {
 		return "the model can't be divided"
 	}
 	o := p.Options[0]
-	return fmt.Sprintf("no division of %s fits, and the smallest (%s) needs %v a rank: take more hosts, and fewer ranks on each",
+	return fmt.Sprintf("no division of %s fits, and the smallest (%s) needs %v per rank: use more hosts with fewer ranks on each",
 		count(p.Ranks, "rank"), cmp.Or(o.Fields(), "plain replicas"), ram.Bytes(o.Memory.Total))
 }
 
-// String says what the memory is for.
+// String formats the total and its breakdown.
 func (m Memory) String() string {
 	return fmt.Sprintf("%v (parameters %v, gradients %v, optimizer %v, activations %v)",
 		ram.Bytes(m.Total), ram.Bytes(m.Parameters), ram.Bytes(m.Gradients), ram.Bytes(m.Optimizer), ram.Bytes(m.Activations))
 }
 
-// lasting is milliseconds in three digits.
+// lasting formats a duration in milliseconds with about three digits.
 func lasting(ms float64) string {
 	switch {
 	case ms < 0.005:

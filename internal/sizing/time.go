@@ -8,20 +8,21 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// Step is how long a step takes, in milliseconds. Total is the sum of the others.
+// Step breaks down the time of a step, in milliseconds. Total is the sum of the other fields.
 type Step struct {
 	Total     float64 `json:"total"`
-	Compute   float64 `json:"compute"`   // forward and backward, of the stage that has most
-	Sums      float64 `json:"sums"`      // among the parts of a stage
-	Bubble    float64 `json:"bubble"`    // in which that stage waits for others
-	Gradients float64 `json:"gradients"` // their sum over twins, as far as the backward pass doesn't hide it
+	Compute   float64 `json:"compute"`   // forward and backward passes of the busiest stage
+	Sums      float64 `json:"sums"`      // tensor-parallel all-reduces
+	Bubble    float64 `json:"bubble"`    // time that the busiest stage waits for others
+	Gradients float64 `json:"gradients"` // data-parallel all-reduce not hidden by the backward pass
 	Update    float64 `json:"update"`    // the optimizer
 }
 
-// unhidden is the share of the gradients' sum that no backward pass can hide: the last bucket's.
+// unhidden is the fraction of the gradient all-reduce that can never overlap with the backward pass: the last
+// bucket.
 const unhidden = 0.1
 
-// work is what a run of layers costs a core for one micro-batch, and how much of that is sums among parts.
+// work returns the CPU time of a chunk for one micro-batch, and how much of it is tensor-parallel all-reduces.
 func (j *job) work(index int) (w topology.Work, sums float64) {
 	run := j.runs[index]
 	sum := func(all []float64) (ns float64) {
@@ -52,7 +53,7 @@ func (j *job) work(index int) (w topology.Work, sums float64) {
 	return w, sums
 }
 
-// step predicts a step: the passes as the schedule has them, then the sum of gradients, then the update.
+// step predicts a step: the scheduled passes, then the gradient all-reduce, then the update.
 func (j *job) step() (Step, error) {
 	works, sums := make([]topology.Work, len(j.runs)), make([]float64, j.Stages)
 	for i := range works {
@@ -64,7 +65,7 @@ func (j *job) step() (Step, error) {
 	if err != nil {
 		return Step{}, err
 	}
-	crowd := j.crowd * float64(j.replicas*j.ranks()) / float64(j.Ranks) // spares rest
+	crowd := j.crowd * float64(j.replicas*j.ranks()) / float64(j.Ranks) // spares are idle
 	times := float64(j.Accumulate) / float64(j.schedule.MicroBatches)
 	busy, params := make([]float64, j.Stages), make([]float64, j.Stages)
 	for stage := range busy {
@@ -78,7 +79,7 @@ func (j *job) step() (Step, error) {
 	s.Compute = working - s.Sums
 
 	most := slices.Max(params)
-	onCores := j.together(params, crowd) / max(most, 1) // how many times longer the largest stage's work takes
+	onCores := j.together(params, crowd) / max(most, 1) // slowdown of the largest stage from sharing cores
 	s.Update = most * j.model.UpdateNS * onCores
 	if j.replicas > 1 {
 		took, local := j.allReduce(j.replicas, j.ranks(), most, false)
@@ -98,10 +99,10 @@ func (j *job) step() (Step, error) {
 	return s, nil
 }
 
-// mixed reports whether a host has all stages, so that one which is idle leaves its core to the others.
+// mixed reports whether all stages are on one host, so that an idle stage frees its core for the others.
 func (j *job) mixed() bool { return j.ranks() <= j.OnHost }
 
-// together is how long the stages take for so much work each, all at once, with crowd ranks a core.
+// together returns the time for all stages to do their work concurrently, with crowd ranks per core.
 func (j *job) together(work []float64, crowd float64) float64 {
 	most, all := slices.Max(work), 0.0
 	if !j.mixed() {
@@ -113,8 +114,8 @@ func (j *job) together(work []float64, crowd float64) float64 {
 	return max(most, crowd*all/float64(len(work)))
 }
 
-// stretched is the nanoseconds of a schedule whose ranks take turns on cores. Each moment of it lasts as
-// many times longer as more ranks compute than there are cores.
+// stretched returns the nanoseconds of a schedule whose ranks share cores. Each interval is stretched by the ratio
+// of busy ranks to cores.
 func (j *job) stretched(p topology.Priced, crowd float64) (ns float64) {
 	if crowd <= 1 || !j.mixed() {
 		return float64(p.Time) * max(1, crowd)

@@ -12,10 +12,10 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// argumentsNote is where a checkpoint's Extra has control.Checkpointing.Arguments.
+// argumentsNote is the key of control.Checkpointing.Arguments in a checkpoint's Extra.
 const argumentsNote = "arguments"
 
-// reportRun says which run a resumed job continues, and whether that run's program arguments differed.
+// reportRun logs which run a resumed job continues, and whether that run's program arguments differed.
 func (s *Session) reportRun(meta checkpoint.Meta) {
 	run := fmt.Sprintf("run %s, last saved by job %s", cmp.Or(meta.Lineage, meta.Run, meta.Job), meta.Job)
 	switch changes, known := changedArguments(meta.Extra[argumentsNote], s.p.saves.Arguments); {

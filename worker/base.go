@@ -9,55 +9,62 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// Based is a Model that starts from one that exists. Its frozen weights are no part of the State: each
-// rank has them from a file, so that a newcomer gets only what is trained, and a checkpoint holds no more.
+// HasFrozenBase is a Model that builds on a pretrained model with frozen weights. The frozen weights are not part
+// of the State. Each rank loads them from a file, so only the trainable weights are sent to new ranks and saved in
+// checkpoints.
+type HasFrozenBase = Based
+
+// Based is the original name of [HasFrozenBase], which documents it.
 type Based interface {
 	Model
-	// Base is the frozen weights, which are never written, and what tells their file from all others. The
-	// digest is empty where there are none.
+	// Base returns the frozen weights, which are never modified, and a digest that identifies their file. The
+	// digest is empty if there are no frozen weights.
 	Base() (frozen []Tensor, digest string)
-	// Within has Compile return a *RoomError where a step would need more memory than so many bytes.
-	// 0 means any. It reports whether the model has a base at all: one without takes no bound.
+	// Within sets a memory limit: Compile returns a *RoomError if a step would need more than bytes. 0 means no
+	// limit. Within reports whether the model has a frozen base. A model without one ignores the limit.
 	Within(bytes int64) bool
 }
 
-// RoomError is where a step needs more memory than it may have.
+// A RoomError reports that a step needs more memory than is available. Needs is in bytes.
 type RoomError struct{ Needs int64 }
 
 func (e *RoomError) Error() string {
-	return fmt.Sprintf("a step needs %v, which is more memory than there is", ram.Bytes(e.Needs))
+	return fmt.Sprintf("a step needs %v, which exceeds the available memory", ram.Bytes(e.Needs))
 }
 
-// baseNote is where a checkpoint keeps the digest of frozen weights.
+// baseNote is the checkpoint key for the digest of the frozen weights.
 const baseNote = "base"
 
 func (st *State) base() (frozen []Tensor, digest string) {
-	if m, ok := st.Model.(Based); ok {
+	if m, ok := st.Model.(HasFrozenBase); ok {
 		return m.Base()
 	}
 	return nil, ""
 }
 
-// checkBase refuses a checkpoint that was trained beside other frozen weights: its tensors would fit.
+// checkBase rejects a checkpoint that was trained with different frozen weights. Its tensors would load without
+// error.
 func (st *State) checkBase(m checkpoint.Meta) error {
 	_, own := st.base()
 	if saved := m.Extra[baseNote]; saved != own && own != "" {
-		return BadInput(fmt.Errorf("it was trained with the frozen weights %.19s, and the model has %.19s: start from the same model and revision, in the same type, or without --resume",
+		return BadInput(fmt.Errorf("the checkpoint was trained with frozen weights %.19s, but the model has %.19s: "+
+			"use the same model, revision and data type, or start without --resume",
 			cmp.Or(saved, "(none)"), own))
 	}
 	return nil
 }
 
-// fit refuses a state that the host can't hold for all its ranks, before they fill it. It tells the model
-// what is left for a step. It skips a divided model, which is still whole here: checkState and checkSteps price its role.
-func (s *Session) fit() error {
-	m, ok := s.st.Model.(Based)
+// checkMemoryBudget rejects a state that does not fit in host memory for all local ranks, before the ranks allocate
+// it. It passes the memory that remains for a step to the model. It skips a model-parallel model, which is not
+// partitioned yet at this point; checkState and checkSteps cover that case.
+func (s *Session) checkMemoryBudget() error {
+	m, ok := s.st.Model.(HasFrozenBase)
 	if !ok || s.st.roles != nil || !m.Within(0) {
 		return nil
 	}
 	frozen, _ := m.Base()
-	own := bytesIn(s.st.all) + bytesIn(m.Params()) // and their gradients
-	b := budget{host: int64(ram.Total()), ranks: s.neighbours(), shared: bytesIn(frozen), own: own}
+	own := bytesIn(s.st.all) + bytesIn(m.Params()) // parameters count twice, for their gradients
+	b := budget{host: int64(ram.Total()), ranks: s.localRanks(), shared: bytesIn(frozen), own: own}
 	if h := s.st.host; h != nil {
 		once := bytesIn(s.st.all) - bytesIn(h.own)
 		b.shared, b.own = b.shared+once, b.own-once
@@ -70,7 +77,7 @@ func (s *Session) fit() error {
 	return BadInput(b.check())
 }
 
-// compile prepares the model for so many rows.
+// compile compiles the model for the given number of rows.
 func (s *Session) compile(rows int) error {
 	err := s.st.Model.Compile(rows)
 	if short := (*RoomError)(nil); errors.As(err, &short) {
@@ -82,8 +89,8 @@ func (s *Session) compile(rows int) error {
 	return nil
 }
 
-// neighbours is how many ranks this host has.
-func (s *Session) neighbours() (n int) {
+// localRanks returns the number of ranks on this host.
+func (s *Session) localRanks() (n int) {
 	for _, m := range s.gen.Members {
 		if m.Host == s.gen.Members[s.rank].Host {
 			n++
@@ -92,17 +99,17 @@ func (s *Session) neighbours() (n int) {
 	return n
 }
 
-// budget is a host's memory, in bytes, and what its ranks need of it beside their steps.
+// A budget holds a host's memory and what its ranks need apart from their steps, in bytes.
 type budget struct {
 	host        int64
 	ranks       int
-	shared, own int64 // once for the host, and for each rank
+	shared, own int64 // per host and per rank
 }
 
-// room is what a rank has for its step.
+// room returns the memory available to one rank for a step.
 func (b budget) room() int64 { return max((b.host-b.shared)/int64(b.ranks)-b.own, 1) }
 
-// check refuses states that leave no room.
+// check returns an error if the state alone exceeds the host's memory.
 func (b budget) check() error {
 	needs := b.shared + int64(b.ranks)*b.own
 	if needs <= b.host {
@@ -110,19 +117,19 @@ func (b budget) check() error {
 	}
 	remedy := "train adapters (nn.LoRA), or freeze layers"
 	if fit := (b.host - b.shared) / b.own; fit > 0 {
-		remedy = fmt.Sprintf("start at most %d on a host, or %s", fit, remedy)
+		remedy = fmt.Sprintf("run at most %d per host, or %s", fit, remedy)
 	}
-	return fmt.Errorf("weights, gradients and the optimizer's state need %v for each of %d ranks on this host, which has %v: %s",
+	return fmt.Errorf("weights, gradients and optimizer state need %v for each of %d ranks on this host, which has %v: %s",
 		ram.Bytes(b.own), b.ranks, ram.Bytes(b.host-b.shared), remedy)
 }
 
-// refuse says what would fit in the place of a step of so many bytes and rows.
+// refuse returns the error for a step that needs too much memory, with a suggestion that would fit.
 func (b budget) refuse(step int64, rows, accumulate int) error {
-	remedy := "take shorter samples, fewer ranks on a host, or train fewer weights"
+	remedy := "use shorter samples or fewer ranks per host, or train fewer weights"
 	if fit := int(b.room() / (step/int64(rows) + 1)); fit > 0 {
-		remedy = fmt.Sprintf("%d rows would fit: take a smaller batch, or State.Accumulate = %d", fit, (rows*accumulate+fit-1)/fit)
+		remedy = fmt.Sprintf("%d rows would fit: use a smaller batch, or set State.Accumulate = %d", fit, (rows*accumulate+fit-1)/fit)
 	}
-	return fmt.Errorf("steps of %d rows a rank need %v on this host, which has %v: %s",
+	return fmt.Errorf("steps of %d rows per rank need %v on this host, which has %v: %s",
 		rows, ram.Bytes(b.shared+int64(b.ranks)*(b.own+step)), ram.Bytes(b.host), remedy)
 }
 

@@ -48,7 +48,7 @@ func TestACheckpointKnowsItsBase(t *testing.T) {
 		}
 	}
 	err := beside(t, saves, "bbbb")
-	if want := "trained with the frozen weights aaaa, and the model has bbbb"; !errors.As(err, new(inputError)) || !strings.Contains(err.Error(), want) {
+	if want := "trained with frozen weights aaaa, but the model has bbbb"; !errors.As(err, new(inputError)) || !strings.Contains(err.Error(), want) {
 		t.Errorf("%v, want bad input that says %q", err, want)
 	}
 }
@@ -62,9 +62,9 @@ func TestWhatWouldFit(t *testing.T) {
 	many := b
 	many.ranks = 11
 	for want, err := range map[string]error{
-		"need 2.0 GiB for each of 11 ranks on this host, which has 20.0 GiB: start at most 10 on a host":                  many.check(),
-		"need 52.0 GiB on this host, which has 24.0 GiB: 4 rows would fit: take a smaller batch, or State.Accumulate = 8": b.refuse(10*GiB, 16, 2),
-		"take shorter samples": b.refuse(10*GiB, 2, 1),
+		"need 2.0 GiB for each of 11 ranks on this host, which has 20.0 GiB: run at most 10 per host":                        many.check(),
+		"need 52.0 GiB on this host, which has 24.0 GiB: 4 rows would fit: use a smaller batch, or set State.Accumulate = 8": b.refuse(10*GiB, 16, 2),
+		"use shorter samples": b.refuse(10*GiB, 2, 1),
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)

@@ -12,8 +12,8 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// Benchmark reports whether gorun bench scaling has started the job. In such a job, Save and the packages
-// export and pretrained write nothing. A program that writes results by other means should skip that too.
+// Benchmark reports whether the job was started by gorun bench scaling. In such a job, Save and the packages export
+// and pretrained write nothing. A program that writes results in another way should skip that too.
 func (s *Session) Benchmark() bool { return s.p.guards.Benchmark }
 
 // setup describes this rank to a benchmark, after its last step.
@@ -28,8 +28,8 @@ func (s *Session) setup() *control.Setup {
 	return setup
 }
 
-// reducedBytes returns how many bytes a step all-reduces: a model's gradients, or else the
-// all-reduces of the last step, as far as the flight recorder has them.
+// reducedBytes returns the number of bytes that a step all-reduces. This is the size of the model's gradients or,
+// without a model, the size of the last step's all-reduces that are still in the flight recorder.
 func (s *Session) reducedBytes() (bytes int64) {
 	if s.st.Model != nil {
 		return int64(bucketBytes(s.st))
@@ -42,14 +42,14 @@ func (s *Session) reducedBytes() (bytes int64) {
 	return bytes + s.reducedElsewhere
 }
 
-// machineID returns a digest of the kernel's boot ID and this process's CPU affinity, or "" where
-// the system does not tell them.
+// machineID returns a digest of the kernel's boot ID and this process's CPU affinity, or "" if the system does not
+// provide them.
 func machineID() string {
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
 		return ""
 	}
-	status, _ := os.ReadFile("/proc/self/status") // without it, the boot ID must do
+	status, _ := os.ReadFile("/proc/self/status") // on error, use the boot ID alone
 	_, cpus, _ := strings.Cut(string(status), "Cpus_allowed_list:")
 	cpus, _, _ = strings.Cut(cpus, "\n")
 	sum := sha256.Sum256(append(boot, cpus...))

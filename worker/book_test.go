@@ -27,8 +27,8 @@ func (d *simulatedLauncher) whole(s *simulatedRank, steps int) {
 	if !d.plan.sampler.ScaleBatch {
 		want = d.want[steps]
 	}
-	if s.state.scattered != nil {
-		got = s.state.scattered.account(want)
+	if s.state.fsdp != nil {
+		got = s.state.fsdp.account(want)
 	}
 	want.origin = got.origin
 	if h := s.state.sharded; h != nil {
@@ -183,8 +183,8 @@ func (d *simulatedLauncher) finishes(s *simulatedRank) {
 		d.broken("rank %s has finished after %d steps", s.id, s.applied)
 	}
 	origin := s.model.account(s.state).origin
-	if s.state.scattered != nil {
-		origin = s.state.scattered.account(account{}).origin
+	if s.state.fsdp != nil {
+		origin = s.state.fsdp.account(account{}).origin
 		if !s.updates() {
 			return
 		}

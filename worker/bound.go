@@ -15,7 +15,7 @@ type batchSized interface {
 // nodeBinder is an Observer with Buffers that the program sets, such as the frozen nodes of a gorgonia graph.
 // They are sent, compared and saved like other buffers, but have no averaged or best version.
 type nodeBinder interface {
-	// BoundNodes brings those buffers up to date and returns their names.
+	// BoundNodes updates those buffers and returns their names.
 	BoundNodes() []string
 }
 

@@ -8,19 +8,19 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// bucket is a run of gradients that are reduced together, back to back in one buffer in the
-// order in which the backward pass finishes them.
+// A bucket is a group of gradients that are all-reduced together. They are contiguous in one buffer, in the order
+// in which the backward pass completes them.
 type bucket struct {
 	name    string
-	memory  []byte // as it was allocated
+	memory  []byte // the original allocation
 	data    []float32
-	wire    kernels.Vector // what is sent, where that isn't data
+	wire    kernels.Vector // the low-precision copy that is sent, if any
 	pending int            // gradients still missing in this step
-	left    int            // what pending starts from
-	due     bool           // to be added up when the pass is over
+	left    int            // initial value of pending
+	due     bool           // to be all-reduced after the backward pass
 }
 
-// sent is what other ranks get of it.
+// sent returns the buffer that is all-reduced.
 func (b *bucket) sent() kernels.Vector {
 	if b.wire.Type != 0 {
 		return b.wire
@@ -28,60 +28,60 @@ func (b *bucket) sent() kernels.Vector {
 	return kernels.Of(b.data)
 }
 
-// buckets is the fixed layout of a session: which bucket and where each gradient goes.
+// buckets maps each gradient to a bucket and an offset. The layout is fixed for a session.
 //
 //	backward order   b3  w3 | b2   w2 | b1   w1  loss
 //	                 bucket0  bucket1   bucket2
 //
-// The last bucket also has the sum of the losses, and what an Observer has seen. Where
-// gradients are sent in fewer bits, or don't pass through the host, it has nothing else.
+// The last bucket also holds the summed loss and an Observer's statistics. It holds nothing else if gradients are
+// sent in lower precision or bypass the host.
 type buckets struct {
 	list   []bucket
-	of     []int // parameter -> bucket, or -1 where its gradient is sparse
+	of     []int // parameter -> bucket, or -1 for a sparse gradient
 	grads  []Tensor
 	loss   *float32
 	seen   []float32
-	wire   kernels.Type // 0 for that of data
-	memory memory
+	wire   kernels.Type // 0 for float32
+	memory allocator
 }
 
-// memory is where buckets lie: a transport may reach it directly.
-type memory interface {
+// An allocator provides bucket memory that a transport may access directly.
+type allocator interface {
 	Alloc(bytes int) ([]byte, error)
 	Free(p []byte) error
 }
 
-// limits is how large buckets become, where a gradient alone isn't larger.
-type limits struct {
-	first int // bytes: small, so that communication begins early
+// bucketLimits holds the maximum bucket sizes. A single gradient may exceed them.
+type bucketLimits struct {
+	first int // in bytes; small, so that communication starts early
 	rest  int
 }
 
-// of is the limit of bucket i.
-func (l limits) of(i int) int {
+// of returns the size limit of bucket i.
+func (l bucketLimits) of(i int) int {
 	if i == 0 {
 		return l.first
 	}
 	return l.rest
 }
 
-// contents is what goes into buckets.
-type contents struct {
+// bucketContents describes the data to be laid out in buckets.
+type bucketContents struct {
 	params []Tensor
-	order  []int        // in which their gradients come
-	sparse []int        // those whose gradients go elsewhere
-	seen   int          // numbers of an Observer
-	wire   kernels.Type // of gradients on their way, or 0 for float32
-	apart  bool         // the gradients are added up elsewhere than the loss
+	order  []int        // order in which gradients become ready
+	sparse []int        // parameters whose gradients are not bucketed
+	seen   int          // number of Observer statistics
+	wire   kernels.Type // type in which gradients are sent, or 0 for float32
+	apart  bool         // gradients are reduced separately from the loss
 }
 
-func newBuckets(c contents, l limits, m memory) (*buckets, error) {
+func newBuckets(c bucketContents, l bucketLimits, m allocator) (*buckets, error) {
 	params, order, typ := c.params, c.order, kernels.Float32
 	if c.wire != 0 {
 		typ = c.wire
 	}
 	if len(order) != len(params) {
-		return nil, fmt.Errorf("the backward pass makes %d gradients for %d parameters", len(order), len(params))
+		return nil, fmt.Errorf("the backward pass produces %d gradients for %d parameters", len(order), len(params))
 	}
 	b := &buckets{of: make([]int, len(params)), grads: make([]Tensor, len(params)), wire: c.wire, memory: m}
 	var sizes []int // in elements
@@ -106,7 +106,7 @@ func newBuckets(c contents, l limits, m memory) (*buckets, error) {
 		sizes[last] += n
 		b.list[last].left++
 	}
-	if len(dense) == 0 || c.wire != 0 || c.apart { // one for the loss
+	if len(dense) == 0 || c.wire != 0 || c.apart { // the loss gets its own bucket
 		sizes, b.list = append(sizes, 0), append(b.list, bucket{name: "loss"})
 	}
 	sizes[len(sizes)-1] += 1 + c.seen
@@ -139,7 +139,7 @@ func newBuckets(c contents, l limits, m memory) (*buckets, error) {
 	return b, nil
 }
 
-// gradients is what bucket i has of them.
+// gradients returns the part of bucket i that holds gradients.
 func (b *buckets) gradients(i int) []float32 {
 	data := b.list[i].data
 	if i == len(b.list)-1 {
@@ -148,7 +148,7 @@ func (b *buckets) gradients(i int) []float32 {
 	return data
 }
 
-// free gives the memory back, once.
+// free releases the buckets' memory. Later calls do nothing.
 func (b *buckets) free() error {
 	var errs []error
 	for i := range b.list {
@@ -161,7 +161,7 @@ func (b *buckets) free() error {
 	return errors.Join(errs...)
 }
 
-// begin readies the buckets for a step.
+// begin resets the buckets for a new step.
 func (b *buckets) begin() {
 	for i := range b.list {
 		b.list[i].pending, b.list[i].due = b.list[i].left, false
@@ -170,7 +170,7 @@ func (b *buckets) begin() {
 	clear(b.seen)
 }
 
-// bind has m leave its gradients in the buckets, and returns the way back.
+// bind makes m write its gradients directly into the buckets. The returned function undoes that.
 func (b *buckets) bind(m GradientBinder) (release func()) {
 	grads := make([][]float32, len(b.grads))
 	for i, g := range b.grads {
@@ -182,8 +182,8 @@ func (b *buckets) bind(m GradientBinder) (release func()) {
 	return func() { m.BindGradients(nil) }
 }
 
-// add takes over a gradient: the first of a step replaces, later ones accumulate. One that
-// lies where it belongs stays there.
+// add stores the first gradient of a step and accumulates later ones. It skips the copy if grad is already in the
+// bucket.
 func (b *buckets) add(param int, grad []float32, first bool) {
 	dst := kernels.As[float32](b.grads[param].Data)
 	if first {
@@ -196,8 +196,8 @@ func (b *buckets) add(param int, grad []float32, first bool) {
 	kernels.Fold(kernels.Sum, kernels.Float32, b.grads[param].Data.Bytes, kernels.Of(grad).Bytes)
 }
 
-// full notes that a parameter's gradient is final and returns its bucket once that is
-// complete, else -1.
+// full marks a parameter's gradient as final. It returns the bucket's index if the bucket is complete, and -1
+// otherwise.
 func (b *buckets) full(param int) int {
 	k := b.of[param]
 	b.list[k].pending--

@@ -9,36 +9,35 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// bucketPool keeps the buckets of a session that has ended for the next one, which mostly wants
-// the same. New memory costs a page fault for each of its pages, and where ranks share it, in
-// each of them: a large part of a recovery. What a session finds in it is not zero.
+// A bucketPool keeps the buckets of a finished session for the next session, which usually needs the same sizes.
+// New memory costs one page fault per page, in every rank that shares it, and that is a large part of recovery
+// time. Reused memory is not zeroed.
 //
-// It belongs to the goroutine that trains.
+// Only the training goroutine may use the pool.
 type bucketPool struct {
-	memory
-	kept      [][]byte       // given back
-	reserving sync.WaitGroup // for the next two
-	reserved  []byte         // new buckets are cut from it, while it lasts
-	left      []byte         // of it
+	allocator
+	kept      [][]byte       // freed buffers
+	reserving sync.WaitGroup // guards the next two fields
+	reserved  []byte         // preallocated block from which buckets are taken
+	left      []byte         // unused tail of reserved
 	lent      [][]byte
 }
 
-// bucketStride is what buckets that are cut from one piece of memory begin at multiples of, so
-// that each has its own pages.
+// bucketStride is the alignment of buckets within the reserved block, so that no two share a page.
 const bucketStride = 4096
 
-// reserve begins to get memory, and its pages, for the gradients of a process that joins a job. It
-// is not known yet how they are cut into buckets, but there is time for it until over is closed.
+// reserve allocates and prefaults gradient memory in the background while a process joins a job, before the bucket
+// layout is known. Prefaulting stops when over is closed.
 func (s *bucketPool) reserve(bytes int, over <-chan struct{}) {
 	s.reserving.Go(func() {
-		// Where there is too little memory, the bucket that misses it says so.
-		s.reserved, _ = s.memory.Alloc(bytes)
+		// If memory is short, the error is reported when a bucket is allocated.
+		s.reserved, _ = s.allocator.Alloc(bytes)
 		s.left = s.reserved
 		prefault([][]byte{s.reserved}, over)
 	})
 }
 
-// bucketBytes is what all buckets of a state take at most, however they are cut.
+// bucketBytes returns an upper bound on the size of a state's buckets, for any layout.
 func bucketBytes(st *State) int {
 	bytes, typ := bucketStride, kernels.Float32
 	if st.Wire != 0 {
@@ -53,41 +52,41 @@ func bucketBytes(st *State) int {
 	return bytes
 }
 
-// Alloc returns memory that was kept, or new memory.
+// Alloc returns a pooled buffer of the given size, or new memory.
 func (s *bucketPool) Alloc(bytes int) (p []byte, err error) {
 	s.reserving.Wait()
 	if at := slices.IndexFunc(s.kept, func(p []byte) bool { return len(p) == bytes }); at >= 0 {
 		p = s.kept[at]
 		s.kept = slices.Delete(s.kept, at, at+1)
-	} else if err := s.clear(); err != nil { // the layout is another one: the rest won't fit either
+	} else if err := s.clear(); err != nil { // the layout changed, so no pooled buffer will fit
 		return nil, err
 	} else if stride := (bytes + bucketStride - 1) &^ (bucketStride - 1); stride <= len(s.left) {
 		p, s.left = s.left[:bytes:bytes], s.left[stride:]
-	} else if p, err = s.memory.Alloc(bytes); err != nil {
+	} else if p, err = s.allocator.Alloc(bytes); err != nil {
 		return nil, err
 	}
 	s.lent = append(s.lent, p)
 	return p, nil
 }
 
-// Free keeps p.
+// Free returns p to the pool.
 func (s *bucketPool) Free(p []byte) error {
 	s.lent = slices.DeleteFunc(s.lent, func(q []byte) bool { return unsafe.SliceData(q) == unsafe.SliceData(p) })
 	s.kept = append(s.kept, p)
 	return nil
 }
 
-// clear gives back what is kept.
+// clear releases the pooled buffers.
 func (s *bucketPool) clear() error {
 	var errs []error
 	for _, p := range s.kept {
 		if s.within(p) < 0 {
-			errs = append(errs, s.memory.Free(p))
+			errs = append(errs, s.allocator.Free(p))
 		}
 	}
 	s.kept, s.left = nil, s.reserved
 	for _, p := range s.lent {
-		if at := s.within(p); at >= 0 { // what is left begins after the last one
+		if at := s.within(p); at >= 0 { // free space starts after the last buffer in use
 			end := min((at+len(p)+bucketStride-1)&^(bucketStride-1), len(s.reserved))
 			s.left = s.reserved[max(end, len(s.reserved)-len(s.left)):]
 		}
@@ -95,7 +94,7 @@ func (s *bucketPool) clear() error {
 	return errors.Join(errs...)
 }
 
-// within is where p begins in what is reserved, -1 if it lies elsewhere.
+// within returns the offset of p in the reserved block, or -1 if p is outside it.
 func (s *bucketPool) within(p []byte) int {
 	at := uintptr(unsafe.Pointer(unsafe.SliceData(p))) - uintptr(unsafe.Pointer(unsafe.SliceData(s.reserved)))
 	if at >= uintptr(len(s.reserved)) {
@@ -104,12 +103,12 @@ func (s *bucketPool) within(p []byte) int {
 	return int(at)
 }
 
-// close gives everything back.
+// close releases all memory.
 func (s *bucketPool) close() error {
 	s.reserving.Wait()
 	err := s.clear()
 	if s.reserved != nil {
-		err = errors.Join(err, s.memory.Free(s.reserved))
+		err = errors.Join(err, s.allocator.Free(s.reserved))
 	}
 	return err
 }

@@ -30,7 +30,7 @@ func (l ledgered) Free(p []byte) error {
 // do, at times into others than before.
 func TestBucketsAreOfReservedMemory(t *testing.T) {
 	given := ledgered{}
-	s := &bucketPool{memory: given}
+	s := &bucketPool{allocator: given}
 	sizes := []int{1000, 5000, 70_000, 4096}
 	s.reserve(4*(1000+5000+70_000+4096)+len(sizes)*bucketStride, nil)
 	s.reserving.Wait()

@@ -12,33 +12,33 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// catalog says which ranks hold which cuts of a divided state. All ranks have the same. It comes from
-// what they tell each other, so it needs no knowledge of roles.
+// A catalog records which ranks hold which shards of a partitioned state. It is identical on all ranks. It is built
+// from the ranks' own reports, so it does not depend on roles.
 type catalog struct {
-	tensors []listed
-	index   map[string]int // of tensors, by name
-	groups  [][]int        // sets of ranks that hold some cut alike, each in rising order
+	tensors []catalogEntry
+	index   map[string]int // tensor name -> index in tensors
+	groups  [][]int        // sorted sets of ranks that hold the same shard
 }
 
-// listed is a whole tensor without bytes, and its cuts.
-type listed struct {
+// A catalogEntry describes a full tensor, without its data, and its shards.
+type catalogEntry struct {
 	checkpoint.Tensor
-	weight bool // one of the model's own
+	weight bool // the tensor belongs to the model
 	cuts   []Cut
-	groups []int // that hold each of them
-	odd    bool  // ranks differ in its type or shape
+	groups []int // the group that holds each shard
+	odd    bool  // ranks disagree on the type or shape
 }
 
-// claim is what a rank says of one of its tensors.
+// A claim is a rank's description of one of its tensors.
 type claim struct {
 	Name   string
 	Type   int
-	Shape  []int // of the whole
+	Shape  []int // of the full tensor
 	Cut    Cut   `json:",omitzero"`
 	Weight bool  `json:",omitzero"`
 }
 
-// claims is a state's parts as a rank tells them.
+// claims encodes descriptions of the given shards.
 func (st *State) claims(parts []checkpoint.Part) ([]byte, error) {
 	weights := map[string]bool{}
 	for _, t := range st.model {
@@ -54,8 +54,8 @@ func (st *State) claims(parts []checkpoint.Part) ([]byte, error) {
 	return json.Marshal(all)
 }
 
-// exchangeClaims tells all ranks what each holds: ranks of one kind hold the same, and only the first
-// of them speaks. It is collective.
+// exchangeClaims all-gathers the ranks' claims. Ranks with identical claims form a kind, and only the first rank of
+// each kind sends its claims. It is collective.
 func exchangeClaims(c *collective.Comm, own []byte) (kinds [][]claim, kindOf []int, err error) {
 	said := make([]int64, 2*c.Size())
 	if err := c.AllGather(kernels.Of(said), kernels.Of([]int64{int64(digest(string(own))), int64(len(own))})); err != nil {
@@ -87,17 +87,17 @@ func exchangeClaims(c *collective.Comm, own []byte) (kinds [][]claim, kindOf []i
 	return kinds, kindOf, nil
 }
 
-// newCatalog lists tensors in the order in which ranks name them.
+// newCatalog lists tensors in the order in which the ranks report them.
 func newCatalog(kinds [][]claim, kindOf []int) *catalog {
 	c := &catalog{index: map[string]int{}}
-	var holders [][][]int // the kinds that have each cut of each tensor
+	var holders [][][]int // by tensor and shard: the kinds that hold it
 	for kind, claims := range kinds {
 		for _, h := range claims {
 			i, known := c.index[h.Name]
 			if !known {
 				i, c.index[h.Name] = len(c.tensors), len(c.tensors)
 				whole := checkpoint.Tensor{Name: h.Name, Shape: h.Shape, Data: kernels.Vector{Type: kernels.Type(h.Type)}}
-				c.tensors, holders = append(c.tensors, listed{Tensor: whole, weight: h.Weight}), append(holders, nil)
+				c.tensors, holders = append(c.tensors, catalogEntry{Tensor: whole, weight: h.Weight}), append(holders, nil)
 			}
 			t := &c.tensors[i]
 			t.odd = t.odd || int(t.Data.Type) != h.Type || !slices.Equal(t.Shape, h.Shape)
@@ -131,24 +131,24 @@ func ranksOfKinds(kinds, kindOf []int) (ranks []int) {
 	return ranks
 }
 
-// find is the number of a cut, or -1. All ways to say the whole are the same.
-func (t *listed) find(c Cut) int {
+// find returns the index of a shard, or -1. All Cuts that cover the full tensor are treated as equal.
+func (t *catalogEntry) find(c Cut) int {
 	return slices.IndexFunc(t.cuts, func(o Cut) bool { return o.Equal(c) || o.Full() && c.Full() })
 }
 
-// check says why the ranks' cuts don't make the tensor.
-func (t *listed) check() error {
+// check returns an error if the ranks' shards do not add up to the full tensor.
+func (t *catalogEntry) check() error {
 	if t.odd {
-		return fmt.Errorf("ranks have tensors called %s of different shapes or types: give each a name of its own, or a Cut", t.Name)
+		return fmt.Errorf("ranks have tensors named %s with different shapes or types: give each a unique name, or a Cut", t.Name)
 	}
 	cuts := slices.DeleteFunc(slices.Clone(t.cuts), func(c Cut) bool { return !c.Full() && c.From == c.To })
 	if err := cut.Cover(cuts); err != nil {
-		return fmt.Errorf("the ranks' cuts of %s make no whole: %w", t.Name, err)
+		return fmt.Errorf("the ranks' shards of %s do not form a full tensor: %w", t.Name, err)
 	}
 	return nil
 }
 
-// whole is all tensors, without bytes.
+// whole returns descriptions of all full tensors, without data.
 func (c *catalog) whole() ([]checkpoint.Tensor, error) {
 	all := make([]checkpoint.Tensor, len(c.tensors))
 	for i, t := range c.tensors {
@@ -160,7 +160,8 @@ func (c *catalog) whole() ([]checkpoint.Tensor, error) {
 	return all, nil
 }
 
-// shard is what a rank writes: of each of its parts a share, and the other holders the rest.
+// shard returns the data that a rank writes to a checkpoint. Ranks that hold the same shard divide the writing
+// among them.
 func (c *catalog) shard(parts []checkpoint.Part, rank, ranks int) (*checkpoint.Shard, error) {
 	if _, err := c.whole(); err != nil {
 		return nil, err
@@ -185,7 +186,7 @@ func (c *catalog) shard(parts []checkpoint.Part, rank, ranks int) (*checkpoint.S
 	for _, p := range parts {
 		t := &c.tensors[c.index[p.Name]]
 		k := t.find(p.Cut)
-		if p.Cut.Full() { // its holders must say so in one way
+		if p.Cut.Full() { // all holders must use the same representation
 			p.Cut = Cut{}
 		}
 		groups[t.groups[k]].Parts = append(groups[t.groups[k]].Parts, p)
@@ -194,8 +195,8 @@ func (c *catalog) shard(parts []checkpoint.Part, rank, ranks int) (*checkpoint.S
 	return checkpoint.CutGroups(groups, slices.Max(shares), rank, ranks)
 }
 
-// catalogued is this rank's parts, and what all ranks hold. It is collective when it is first called.
-func (s *Session) catalogued() ([]checkpoint.Part, *catalog, error) {
+// shardCatalog returns this rank's shards and the catalog of all ranks. The first call is collective.
+func (s *Session) shardCatalog() ([]checkpoint.Part, *catalog, error) {
 	parts, err := s.st.parts()
 	if err != nil || s.catalog != nil {
 		return parts, s.catalog, err
@@ -208,22 +209,24 @@ func (s *Session) catalogued() ([]checkpoint.Part, *catalog, error) {
 	defer s.p.doing.set(works)
 	kinds, kindOf, err := exchangeClaims(s.comm, own)
 	if err != nil {
-		return nil, nil, fmt.Errorf("telling which cuts ranks hold: %w", err)
+		return nil, nil, fmt.Errorf("exchanging the ranks' shard lists: %w", err)
 	}
 	s.catalog = newCatalog(kinds, kindOf)
 	return parts, s.catalog, nil
 }
 
-// shardOfParts is what this rank writes of a divided state. It is collective.
+// shardOfParts returns the data that this rank writes for a partitioned state. It is collective.
 func (s *Session) shardOfParts() (*checkpoint.Shard, error) {
-	parts, c, err := s.catalogued()
+	parts, c, err := s.shardCatalog()
 	if err != nil {
 		return nil, err
 	}
 	owners := ownersOf(s.st.model)
 	for _, p := range parts {
-		if name, ok := strings.CutPrefix(p.Name, optimizerPrefix); ok && s.st.scattered == nil && p.Cut.IsZero() && p.Data.Len() > 1 && owners.of(Tensor(p.Tensor)) < 0 {
-			return nil, BadInput(fmt.Errorf("a checkpoint can't tell whose the optimizer's %s is in a divided model: give it the shape of its parameter, and a name that ends in that one's", name))
+		if name, ok := strings.CutPrefix(p.Name, optimizerPrefix); ok && s.st.fsdp == nil &&
+			p.Cut.IsZero() && p.Data.Len() > 1 && owners.of(Tensor(p.Tensor)) < 0 {
+			return nil, BadInput(fmt.Errorf("cannot checkpoint a partitioned model: optimizer tensor %s matches no parameter: "+
+				"give it the shape of its parameter, and a name that ends with the parameter's name", name))
 		}
 	}
 	return c.shard(parts, s.rank, s.size)

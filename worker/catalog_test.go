@@ -104,13 +104,13 @@ func TestHoldersShareTheWriting(t *testing.T) {
 
 func TestStatesThatMakeNoCheckpoint(t *testing.T) {
 	for want, spoil := range map[string]func(st *State, rank int){
-		"can't tell whose the optimizer's flat is": func(st *State, _ int) {
+		"optimizer tensor flat matches no parameter": func(st *State, _ int) {
 			st.all = append(st.all, countingUp("optimizer.flat", []int{9}, Cut{}))
 		},
-		"called extra.x of different shapes": func(st *State, rank int) {
+		"named extra.x with different shapes": func(st *State, rank int) {
 			st.all = append(st.all, countingUp("extra.x", []int{1 + rank}, Cut{}))
 		},
-		"cuts of table make no whole: no part has its rows 2 to 3": func(st *State, rank int) {
+		"shards of table do not form a full tensor: no part has its rows 2 to 3": func(st *State, rank int) {
 			if rank == 1 {
 				st.all = slices.Delete(st.all, 1, 2)
 			}

@@ -12,17 +12,17 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// collectWindow is how many bytes of a whole tensor rank 0 puts together at once.
+// collectWindow is the number of bytes of a full tensor that rank 0 assembles at a time.
 const collectWindow = 1 << 20
 
-// collect copies the model's tensors, or those that have a prefix before their names, from the ranks' cuts
-// to rank 0. There it returns them whole, unless the copy has failed. It is collective.
+// collect gathers the shards of the model's tensors on rank 0. With a prefix, it gathers the tensors named
+// prefix+name instead. On rank 0 it returns the full tensors, or nil if they could not be stored. It is collective.
 func (s *Session) collect(prefix string, into *wholeCopy) (whole []checkpoint.Tensor, err error) {
-	parts, c, err := s.catalogued()
+	parts, c, err := s.shardCatalog()
 	if err != nil {
 		return nil, err
 	}
-	var from []listed
+	var from []catalogEntry
 	senders := []int{0}
 	for _, t := range c.tensors {
 		if !t.weight {
@@ -55,7 +55,7 @@ func (s *Session) collect(prefix string, into *wholeCopy) (whole []checkpoint.Te
 		x.own[p.Name] = p
 	}
 	if s.rank == 0 {
-		into.begin(whole, s.p.scratchFolders())
+		into.begin(whole, s.p.scratchDirs())
 	}
 	for i, t := range from {
 		cuts := make([]*Cut, len(senders))
@@ -73,7 +73,7 @@ func (s *Session) collect(prefix string, into *wholeCopy) (whole []checkpoint.Te
 	return into.end(whole), nil
 }
 
-// collector moves cuts to the first rank of its group.
+// A collector gathers shards on the first rank of its group.
 type collector struct {
 	comm             *collective.Comm
 	doing            *activity
@@ -82,7 +82,7 @@ type collector struct {
 	received, window []byte
 }
 
-// tensor collects the i-th tensor, of which each rank sends one of cuts, or nothing for nil.
+// tensor gathers the i-th tensor. Rank r sends the shard cuts[r], or nothing if that is nil.
 func (x *collector) tensor(i int, t checkpoint.Tensor, cuts []*Cut) error {
 	rank, width := x.comm.Rank(), t.Data.Type.Size()
 	if rank == 0 && x.window == nil {
@@ -125,19 +125,19 @@ func (x *collector) tensor(i int, t checkpoint.Tensor, cuts []*Cut) error {
 	return nil
 }
 
-// wholeCopy holds whole tensors in a mapped file without a name. They take memory only while they are read,
-// and the system can take that back. Each gathering uses the same memory, which the program may keep: so
-// it lives as long as the process.
+// A wholeCopy stores full tensors in an unlinked memory-mapped file. They use memory only while they are read, and
+// the OS can reclaim it. Every gather reuses the same mapping. The program may keep references to it, so it is
+// never unmapped.
 type wholeCopy struct {
-	file    *os.File // nil where none can be made or mapped: memory is the heap's then
+	file    *os.File // nil if no file could be mapped; memory is then on the heap
 	memory  []byte
-	offsets map[string]int // by name, because each generation lists tensors in another order
-	places  []int          // of the tensors that are being written
-	err     error          // of this gathering; it goes on, because the program may not need it
+	offsets map[string]int // by name, because the tensor order varies between generations
+	places  []int          // offsets of the tensors being written
+	err     error          // write error; gathering continues, since the program may not need the result
 }
 
-// scratchFolders are where a large temporary file may go, the best first. /tmp often is memory.
-func (p *process) scratchFolders() []string {
+// scratchDirs returns directories for a large temporary file, in order of preference. /tmp is often backed by RAM.
+func (p *process) scratchDirs() []string {
 	if p.lookup != nil {
 		if dir, _ := p.lookup("TMPDIR"); dir != "" {
 			return []string{dir}
@@ -146,7 +146,7 @@ func (p *process) scratchFolders() []string {
 	return []string{"/var/tmp", os.TempDir()}
 }
 
-// begin makes room for tensors, which are the same each time.
+// begin allocates space for tensors, which must be the same set in every call.
 func (w *wholeCopy) begin(tensors []checkpoint.Tensor, folders []string) {
 	if w.offsets == nil {
 		const line = 64
@@ -171,20 +171,23 @@ func (w *wholeCopy) begin(tensors []checkpoint.Tensor, folders []string) {
 	}
 }
 
-// write sets bytes of the i-th tensor. It writes to the file and not to its mapping: so a full disk is
-// an error and no signal, and the pages don't count as the process's.
+// write stores data at an offset in the i-th tensor. It writes to the file rather than the mapping, so that a full
+// disk causes an error instead of a signal, and the pages are not charged to the process.
 func (w *wholeCopy) write(i, at int, data []byte) {
 	switch {
 	case w.file == nil:
 		copy(w.memory[w.places[i]+at:], data)
 	case w.err == nil:
 		if _, err := w.file.WriteAt(data, int64(w.places[i]+at)); err != nil {
-			w.err = &checkpoint.IOError{What: "the whole model in the folder for temporary files (TMPDIR)", Bytes: int64(len(w.memory)), Err: cmp.Or(errors.Unwrap(err), err)}
+			w.err = &checkpoint.IOError{
+				What:  "the full model in the temporary directory (TMPDIR)",
+				Bytes: int64(len(w.memory)), Err: cmp.Or(errors.Unwrap(err), err),
+			}
 		}
 	}
 }
 
-// end gives the tensors their memory; nil where they were not written.
+// end points the tensors at their data and returns them. It returns nil if a write failed.
 func (w *wholeCopy) end(tensors []checkpoint.Tensor) []checkpoint.Tensor {
 	if w.err != nil {
 		return nil

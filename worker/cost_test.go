@@ -23,7 +23,7 @@ func TestLimitsFollowFromCost(t *testing.T) {
 	} {
 		got := limitsFor(c.w, c.l, false)
 		t.Logf("%s: first %d KiB, then %d KiB", c.name, got.first>>10, got.rest>>10)
-		if got.rest < last || got.rest < leastBucket || got.rest > mostBucket || got.first*opening != got.rest {
+		if got.rest < last || got.rest < minBucket || got.rest > maxBucket || got.first*firstBucketDivisor != got.rest {
 			t.Errorf("%s: %+v after %d", c.name, got, last)
 		}
 		if again := limitsFor(c.w, c.l, false); again != got {
@@ -31,7 +31,7 @@ func TestLimitsFollowFromCost(t *testing.T) {
 		}
 		last = got.rest
 	}
-	if last != mostBucket {
-		t.Errorf("far away: %d, want the most, %d", last, mostBucket)
+	if last != maxBucket {
+		t.Errorf("far away: %d, want the most, %d", last, maxBucket)
 	}
 }

@@ -15,63 +15,63 @@ import (
 	"github.com/gorun-ml/gorun/worker/probe"
 )
 
-// fresh is how long costs that were measured are believed. Networks are rebuilt.
-const fresh = 7 * 24 * time.Hour
+// costsMaxAge is how long cached measurements stay valid. Networks change over time.
+const costsMaxAge = 7 * 24 * time.Hour
 
-// mostKept bounds a file of costs.
-const mostKept = 16 << 20
+// maxCostsFileBytes limits the size of a costs file.
+const maxCostsFileBytes = 16 << 20
 
-// fitting is a file with costs, as another job with the same hosts reads it.
-type fitting struct {
+// cachedCosts is the file format for link costs, which later jobs on the same hosts reuse.
+type cachedCosts struct {
 	Format   int             `json:"format"`
-	Hosts    string          `json:"hosts"` // and transport
+	Hosts    string          `json:"hosts"` // includes the transport
 	Measured time.Time       `json:"measured"`
 	Links    json.RawMessage `json:"links"`
 }
 
-const fittingFormat = 3
+const costsFormat = 3
 
-// fittingPath is where costs of a key are kept.
-func fittingPath(dir, key string) string {
+// costsPath returns the cache file for a key.
+func costsPath(dir, key string) string {
 	sum := sha256.Sum256([]byte(key))
 	return filepath.Join(dir, "links-"+hex.EncodeToString(sum[:8])+".json")
 }
 
-// recall reads costs that were kept. What is old, damaged or another's is as good as nothing.
-func recall(dir, key string, now time.Time) (topology.Links, bool) {
-	file, err := os.Open(fittingPath(dir, key))
+// loadCosts reads cached costs. It ignores a file that is expired, corrupt or for a different key.
+func loadCosts(dir, key string, now time.Time) (topology.Links, bool) {
+	file, err := os.Open(costsPath(dir, key))
 	if err != nil {
 		return topology.Links{}, false
 	}
-	defer file.Close() // only read from
-	text, err := io.ReadAll(io.LimitReader(file, mostKept))
+	defer file.Close() // read-only
+	text, err := io.ReadAll(io.LimitReader(file, maxCostsFileBytes))
 	if err != nil {
 		return topology.Links{}, false
 	}
-	var f fitting
-	if json.Unmarshal(text, &f) != nil || f.Format != fittingFormat || f.Hosts != key {
+	var f cachedCosts
+	if json.Unmarshal(text, &f) != nil || f.Format != costsFormat || f.Hosts != key {
 		return topology.Links{}, false
 	}
-	if age := now.Sub(f.Measured); age > fresh || age < -time.Hour {
+	if age := now.Sub(f.Measured); age > costsMaxAge || age < -time.Hour {
 		return topology.Links{}, false
 	}
 	links, err := probe.Decode(f.Links)
 	return links, err == nil
 }
 
-// costsFile is a place for costs that are about to be measured: no use measuring what can't be
-// kept, unless it was asked for by name.
+// A costsFile is the destination for costs that are about to be measured. Costs that cannot be cached are measured
+// only on explicit request.
 type costsFile struct {
 	dir   string
-	file  *os.File // temporary; nil where costs are only for this job
-	force bool     // in the place of what others have kept
+	file  *os.File // temporary; nil if the costs are for this job only
+	force bool     // overwrite costs cached by other jobs
 
-	// earlier is what was kept before, and goes on to count unless a link has changed: so two runs with
-	// one seed sum in the same order.
+	// earlier holds the previously cached costs. They stay in effect unless a link has changed, so that two runs
+	// with the same seed sum in the same order.
 	earlier *topology.Links
 }
 
-// newCostsFile is nil where costs can't be kept and needn't be measured.
+// newCostsFile returns nil if the costs cannot be cached and force is false.
 func newCostsFile(dir, key string, force bool) *costsFile {
 	k := &costsFile{dir: dir, force: force}
 	err := os.MkdirAll(dir, 0o700)
@@ -84,8 +84,8 @@ func newCostsFile(dir, key string, force bool) *costsFile {
 	return k
 }
 
-// changed says whether a link between two hosts has become slow, or was mended.
-func changed(before, now topology.Links) bool {
+// linksChanged reports whether a link between two hosts has slowed down or recovered.
+func linksChanged(before, now topology.Links) bool {
 	for pair, link := range now.Pairs {
 		if old := before.Pairs[pair]; old.GBps > slowTimes*link.GBps || link.GBps > slowTimes*old.GBps {
 			return true
@@ -94,7 +94,7 @@ func changed(before, now topology.Links) bool {
 	return false
 }
 
-// drop gives the place up.
+// drop removes the temporary file.
 func (k *costsFile) drop() {
 	if k != nil && k.file != nil {
 		_ = os.Remove(k.file.Name()) // it is empty
@@ -102,10 +102,10 @@ func (k *costsFile) drop() {
 	}
 }
 
-// keep keeps links and returns those to be used: what another job of the same hosts has kept
-// in the meantime wins.
+// keep caches links and returns the costs to use. If another job on the same hosts has cached costs in the
+// meantime, those take precedence.
 func (k *costsFile) keep(key string, links topology.Links, now time.Time) topology.Links {
-	if k.earlier != nil && !changed(*k.earlier, links) {
+	if k.earlier != nil && !linksChanged(*k.earlier, links) {
 		k.drop()
 		return *k.earlier
 	}
@@ -113,23 +113,23 @@ func (k *costsFile) keep(key string, links topology.Links, now time.Time) topolo
 		return links
 	}
 	defer k.drop()
-	text, err := json.MarshalIndent(fitting{fittingFormat, key, now, probe.Encode(links)}, "", "  ")
+	text, err := json.MarshalIndent(cachedCosts{costsFormat, key, now, probe.Encode(links)}, "", "  ")
 	if err != nil {
-		panic("worker: " + err.Error()) // words and numbers
+		panic("worker: " + err.Error()) // strings and numbers cannot fail
 	}
 	if _, err = k.file.Write(append(text, '\n')); err != nil {
 		return links
 	}
-	path := fittingPath(k.dir, key)
+	path := costsPath(k.dir, key)
 	if !k.force {
 		err := os.Link(k.file.Name(), path)
 		if err == nil {
 			return links
 		}
-		if earlier, ok := recall(k.dir, key, now); ok && errors.Is(err, fs.ErrExist) {
+		if earlier, ok := loadCosts(k.dir, key, now); ok && errors.Is(err, fs.ErrExist) {
 			return earlier
 		}
 	}
-	_ = os.Rename(k.file.Name(), path) // else the next job measures anew
+	_ = os.Rename(k.file.Name(), path) // on failure, the next job measures again
 	return links
 }

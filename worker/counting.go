@@ -10,27 +10,29 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// Progress is what a step without gradients shows of itself.
+// Progress describes a step of Session.Sum for progress reports.
 type Progress struct {
-	What     string // is counted: "trees"
-	Done, Of int    // Of is 0 where it isn't known
+	What     string // the unit of work, such as "trees"
+	Done, Of int    // units done and in total; Of is 0 if unknown
 	Loss     float64
 	NoLoss   bool
-	Samples  int // of all ranks
+	Samples  int // over all ranks
 }
 
-// Sum is a step without gradients, for learners that count: it adds up vectors over all ranks, in place,
-// and calls apply, which changes State.Extra or calls Keep. Apply must do the same on every rank, and
-// must not communicate. Ranks compare what it has changed, and the job ends if they diverge. Sum is collective.
+// Sum runs one step of an algorithm without gradients, such as k-means or boosted trees. It sums vectors over all
+// ranks in place, and then calls apply, which updates State.Extra or calls Keep. apply must do the same on every
+// rank and must not communicate. The ranks compare what it changed, and the job fails if they diverge. Sum is
+// collective.
 //
-// The step is one like Train's: applied on all ranks or done again in the next generation, reported, and
-// followed by a checkpoint, a stop or a resize where one is due. Those two end the session with an error.
+// As with Train, the step is either applied on all ranks or repeated in the next generation. It is reported to the
+// launcher, and any pending checkpoint, stop or resize follows it. A stop or a resize ends the session with an
+// error.
 func (s *Session) Sum(vectors []kernels.Vector, apply func() Progress) error {
 	if s.err != nil {
 		return s.err
 	}
 	if s.replay != nil {
-		return s.fail(BadInput(errors.New("Sum was called after the last step of its phase: have the program continue from StepsDone")))
+		return s.fail(BadInput(errors.New("Sum was called after the last step of its phase: make the program continue from StepsDone")))
 	}
 	if s.st.Model != nil || s.st.Foreign != nil {
 		return s.fail(errors.New("Sum needs a State without a Model: Train and Sum count the same steps"))
@@ -43,19 +45,19 @@ func (s *Session) Sum(vectors []kernels.Vector, apply func() Progress) error {
 	if err := s.AllSum(vectors...); err != nil {
 		return err
 	}
-	all := s.word()
+	all := s.controlVector()
 	s.sumVerifier.mark(&all)
-	if err := s.meet(func() error { return s.comm.AllReduce(kernels.Of(all[:]), kernels.Max) }); err != nil {
+	if err := s.runCollectives(func() error { return s.comm.AllReduce(kernels.Of(all[:]), kernels.Max) }); err != nil {
 		return err
 	}
-	b := &s.ownBill
+	b := &s.ownTimings
 	s.st.kept = s.st.kept.including(s.asked)
 	s.applying = true
 	progress := s.sumVerifier.watch(s.st, all, apply)
 	s.applying = false
 	s.st.step++
 	s.p.at.Store(int64(s.jobStep()))
-	b.charge(&b.optimizer)
+	b.record(&b.optimizer)
 
 	err := s.verifySum()
 	if err == nil && !s.counts {
@@ -64,7 +66,7 @@ func (s *Session) Sum(vectors []kernels.Vector, apply func() Progress) error {
 	if err == nil {
 		err = s.checkpoint(Step{}, all)
 	}
-	b.charge(&b.save)
+	b.record(&b.save)
 	s.reportProgress(progress)
 	switch {
 	case err != nil:
@@ -78,11 +80,11 @@ func (s *Session) Sum(vectors []kernels.Vector, apply func() Progress) error {
 	return s.err
 }
 
-// AllSum adds up vectors over all ranks, in place, in the midst of a step of Sum. It is collective.
+// AllSum sums vectors over all ranks in place, as part of a step that ends with Sum. It is collective.
 func (s *Session) AllSum(vectors ...kernels.Vector) error {
 	s.p.phases.collective.Store(true)
 	s.offerWhole(false)
-	return s.meet(func() error {
+	return s.runCollectives(func() error {
 		for _, v := range vectors {
 			if len(v.Bytes) == 0 {
 				continue
@@ -95,20 +97,20 @@ func (s *Session) AllSum(vectors ...kernels.Vector) error {
 	})
 }
 
-// meet runs collectives between two stretches of the program's own work.
-func (s *Session) meet(collectives func() error) error {
+// runCollectives runs collectives between two periods of the program's own work, and records the timings.
+func (s *Session) runCollectives(collectives func() error) error {
 	if s.err != nil {
 		return s.err
 	}
-	if s.ctx.Err() != nil { // a rank alone has no peers to hear it from
+	if s.ctx.Err() != nil { // a single rank has no collective that would fail
 		return s.fail(context.Cause(s.ctx))
 	}
-	b := &s.ownBill
-	b.charge(&b.compute)
+	b := &s.ownTimings
+	b.record(&b.compute)
 	s.p.doing.set(waits)
 	err := collectives()
 	s.p.doing.set(works)
-	b.charge(&b.comm)
+	b.record(&b.comm)
 	if err != nil {
 		return s.fail(err)
 	}
@@ -120,12 +122,12 @@ func (s *Session) reportProgress(p Progress) {
 		Member: s.p.self.ID, Rank: s.rank, Generation: s.gen.ID, Size: s.size, T: float64(time.Now().UnixMicro()) / 1e6,
 		Step: s.st.step, What: p.What, StepOfEpoch: p.Done, StepsPerEpoch: p.Of, Samples: p.Samples, NoLoss: p.NoLoss,
 	}
-	if p.Of > 0 && !p.NoLoss { // what has no loss prepares for more
+	if p.Of > 0 && !p.NoLoss { // steps without a loss are preparation, so the total is unknown
 		r.Steps = r.Step + max(p.Of-p.Done, 0)
 	}
 	if r.NotFinite = p.NoLoss || math.IsNaN(p.Loss) || math.IsInf(p.Loss, 0); !r.NotFinite {
 		r.Loss = p.Loss
 	}
-	s.ownBill.close(&r)
+	s.ownTimings.close(&r)
 	s.hold(r)
 }

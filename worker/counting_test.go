@@ -86,7 +86,7 @@ func TestWhatIsKeptResumes(t *testing.T) {
 	if resumed := slices.ContainsFunc(j.Said(), func(l string) bool { return strings.Contains(l, "7 steps done") }); err != nil || !resumed {
 		t.Fatalf("said %q: %v", j.Said(), err)
 	}
-	if _, err := run(2, "b", 40); err == nil || !strings.Contains(err.Error(), "other data or settings (a, and this run has b)") {
+	if _, err := run(2, "b", 40); err == nil || !strings.Contains(err.Error(), "different data or settings (a, but this run has b)") {
 		t.Errorf("with other settings: %v", err)
 	}
 }

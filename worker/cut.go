@@ -8,34 +8,35 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// Cut says which of a whole tensor a rank has. The axis Axis of the shape Whole is Blocks equal blocks,
-// and the rank has the rows From to To of each. The zero Cut is a tensor that all parts have alike.
-// Take copies a part out of a whole tensor, and Put copies it back.
+// A Cut describes the shard of a tensor that a rank holds. Whole is the shape of the full tensor. Its dimension
+// Axis consists of Blocks equal blocks, and the rank holds rows [From, To) of each block. The zero Cut means that
+// the tensor is replicated. Take copies a shard out of a full tensor, and Put copies it back.
 type Cut = cut.Cut
 
-// What the names of a state's tensors begin with, unless they are the model's own.
+// Name prefixes of the state's tensors. The model's own tensors have none.
 const (
 	optimizerPrefix = "optimizer."
 	averagePrefix   = "extra.average."
 	bestPrefix      = "extra.best."
 )
 
-// cutHolding is a holding whose ranks have cuts of tensors, which checkpoints and Trained put together.
-type cutHolding interface {
-	holding
-	// parts is all that this rank holds, one cut of a tensor at most. It does not change in a generation.
+// A shardHolder is a partitioning in which ranks hold shards of tensors. Checkpoints and Trained reassemble them.
+type shardHolder interface {
+	partitioning
+	// parts returns everything that this rank holds, at most one shard per tensor. The result is fixed for a
+	// generation.
 	parts(st *State) ([]checkpoint.Part, error)
 }
 
-// inParts reports whether ranks hold different cuts of the state.
+// inParts reports whether ranks hold different shards of the state.
 func (st *State) inParts() bool {
-	_, cuts := st.held.(cutHolding)
+	_, cuts := st.held.(shardHolder)
 	return cuts || st.Split > 1 || st.Stages > 1
 }
 
-// parts is what this rank holds of such a state, aliasing the live memory.
+// parts returns this rank's shards of a partitioned state. They alias the live memory.
 func (st *State) parts() ([]checkpoint.Part, error) {
-	if h, ok := st.held.(cutHolding); ok {
+	if h, ok := st.held.(shardHolder); ok {
 		return h.parts(st)
 	}
 	var cuts []Cut
@@ -45,8 +46,8 @@ func (st *State) parts() ([]checkpoint.Part, error) {
 	return withCuts(st.all, st.model, cuts), nil
 }
 
-// withCuts gives the model's tensors their cuts, and moments, averages and best weights those of their
-// parameters. Cuts that are left out at the end are zero.
+// withCuts pairs the model's tensors with their cuts. Moments, averaged weights and best weights get the cut of
+// their parameter. Missing trailing cuts are zero.
 func withCuts(all, model []Tensor, cuts []Cut) []checkpoint.Part {
 	owners, parts := ownersOf(model), make([]checkpoint.Part, len(all))
 	for i, t := range all {
@@ -58,7 +59,7 @@ func withCuts(all, model []Tensor, cuts []Cut) []checkpoint.Part {
 	return parts
 }
 
-// owners finds the model's tensor that another one goes with.
+// owners maps a tensor to the model tensor that it belongs to.
 type owners struct {
 	model []Tensor
 	index map[string]int
@@ -72,7 +73,8 @@ func ownersOf(model []Tensor) owners {
 	return o
 }
 
-// of is the tensor of t's shape with the longest name that t's ends in; -1 for none, and for the program's Extra.
+// of returns the index of the model tensor that has t's shape and the longest name that is a suffix of t's name. It
+// returns -1 if there is none, and for the program's Extra tensors.
 func (o owners) of(t Tensor) int {
 	follows := slices.ContainsFunc([]string{optimizerPrefix, averagePrefix, bestPrefix}, func(p string) bool { return strings.HasPrefix(t.Name, p) })
 	for name, more := t.Name, true; more; more = more && follows {

@@ -5,20 +5,19 @@ import (
 	"fmt"
 )
 
-// Data is a data set that a Sampler draws from. Its rows are read in the background, before
-// the step that needs them: its methods must be safe for concurrent use, and what Row fills
-// in must follow from the sample's number alone.
+// Data is a data set that a Sampler draws from. Samples are prefetched in the background, so its methods must be
+// safe for concurrent use, and the result of Row must depend only on the sample index.
 //
-// Where samples look different in each epoch (augmentation), there is a method
-// RowIn(epoch, sample int, inputs ...[]float32) error too, which is called in place of Row.
+// If samples vary by epoch, as with data augmentation, also implement RowIn(epoch, sample int, inputs ...[]float32)
+// error. It is then called instead of Row.
 type Data interface {
-	// Len is the number of samples.
+	// Len returns the number of samples.
 	Len() int
-	// Row fills one row of each of the model's inputs with a sample.
+	// Row writes a sample into one row of each of the model's inputs.
 	Row(sample int, inputs ...[]float32) error
 }
 
-// sampleReader reads a sample as an epoch shows it.
+// A sampleReader reads a sample for a given epoch.
 type sampleReader func(epoch, sample int, inputs ...[]float32) error
 
 func drawingFrom(d Data) sampleReader {
@@ -30,14 +29,14 @@ func drawingFrom(d Data) sampleReader {
 	return func(_, sample int, inputs ...[]float32) error { return d.Row(sample, inputs...) }
 }
 
-// sized is p with the number of samples that it draws from.
+// sized returns p with Samples filled in from Data.
 func (p Sampler) sized() (Sampler, error) {
 	if p.Data == nil {
 		return p, nil
 	}
 	n := p.Data.Len()
 	if p.Samples > n {
-		return p, BadInput(fmt.Errorf("sampler: Samples is %d, and Data has %d: leave Samples out to use all", p.Samples, n))
+		return p, BadInput(fmt.Errorf("sampler: Samples is %d, but Data has %d: omit Samples to use all", p.Samples, n))
 	}
 	if p.Samples == 0 {
 		p.Samples = n
@@ -45,7 +44,7 @@ func (p Sampler) sized() (Sampler, error) {
 	return p, nil
 }
 
-// share is this rank's part of step number t.
+// share returns this rank's part of step t.
 func (s *Session) share(t int) (Step, error) {
 	if a := s.stepper.ahead; a != nil {
 		return a.step(t)
@@ -54,13 +53,13 @@ func (s *Session) share(t int) (Step, error) {
 	return s.shares.step(t, replica, replicas), nil
 }
 
-// row is how Train is to read: nil for ahead.
+// row returns the function that Train reads samples with, or nil if they are prefetched.
 func (s *Session) row(read []Row) (Row, error) {
 	switch fed := s.stepper.ahead != nil; {
 	case fed && len(read) > 0:
-		return nil, errors.New("Train was told how to read a row, and the sampler has Data: leave one of the two out")
+		return nil, errors.New("Train was given a Row function, but the sampler has Data: use only one of them")
 	case !fed && (len(read) != 1 || read[0] == nil):
-		return nil, fmt.Errorf("Train was given %d ways to read a row: give it one Row, or the sampler its Data", len(read))
+		return nil, fmt.Errorf("Train was given %d Row functions: pass exactly one, or set the sampler's Data", len(read))
 	case fed:
 		return nil, nil
 	}

@@ -12,35 +12,35 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// equip opens the GPU that this rank was asked to compute on, and has the model compile for it.
-func (p *process) equip(st *State) error {
-	m, portable := st.Model.(Portable)
+// openDevice opens this rank's GPU, if one was requested, and makes the model compile for it.
+func (p *process) openDevice(st *State) error {
+	m, portable := st.Model.(DeviceModel)
 	if st.BFloat16 {
 		if !portable {
-			return BadInput(fmt.Errorf("worker.State: BFloat16: a %T can't round what it multiplies", st.Model))
+			return BadInput(fmt.Errorf("worker.State: BFloat16: %T does not support reduced precision", st.Model))
 		}
-		if err := m.ComputeOn(st.processor()); err != nil {
+		if err := m.ComputeOn(st.cpuDevice()); err != nil {
 			return err
 		}
 	}
 	required := p.device.Kind == control.DeviceCUDA
 	switch {
 	case st.ShareState && required:
-		return clash("ShareState", "--device cuda")
+		return incompatible("ShareState", "--device cuda")
 	case st.ShareState:
 		return nil
 	case st.Model == nil || p.device.Kind == control.DeviceCPU || p.device.Kind == "":
 		return nil
 	case st.roles != nil && required:
-		return clash(st.roles.String(), "--device cuda")
+		return incompatible(st.roles.String(), "--device cuda")
 	case st.tables != nil && required:
-		return clash(dividedTables, "--device cuda")
+		return incompatible(dividedTables, "--device cuda")
 	case st.ShardParameters && required:
-		return clash("ShardParameters", "--device cuda")
+		return incompatible("ShardParameters", "--device cuda")
 	case st.roles != nil || st.tables != nil || st.ShardParameters:
 		return nil
 	case !portable && required:
-		return BadInput(fmt.Errorf("--device cuda: a %T can't compute on a GPU: leave out --device (or GORUN_DEVICE)", st.Model))
+		return BadInput(fmt.Errorf("--device cuda: %T cannot run on a GPU: remove --device (or GORUN_DEVICE)", st.Model))
 	case !portable:
 		return nil
 	}
@@ -54,8 +54,8 @@ func (p *process) equip(st *State) error {
 	case err != nil && required && !device.Gone(err):
 		return BadInput(fmt.Errorf("--device cuda: %w", err))
 	case errors.Is(err, device.ErrNone) && !required:
-		if found { // the driver shows a GPU, which this rank can't have
-			p.job.Say(context.Background(), fmt.Sprintf("note: a rank on %s trains on the processor: %v", p.self.Host, err)) // a lost line costs nothing
+		if found { // the driver lists a GPU, but this rank cannot use it
+			p.job.Say(context.Background(), fmt.Sprintf("note: a rank on %s trains on the CPU: %v", p.self.Host, err)) // best effort
 		}
 		return nil
 	case err != nil:
@@ -63,20 +63,20 @@ func (p *process) equip(st *State) error {
 	}
 	gpu.Round(st.rounding())
 	p.gpu = gpu
-	if st.bound() {
+	if st.needsCPU() {
 		return nil
 	}
 	return m.ComputeOn(gpu)
 }
 
-// bound reports whether the model has to stay on the processor: it has large tables, which can't
-// be copied for each step, and an optimizer that updates them there only.
-func (st *State) bound() bool {
-	_, moves := st.Optimizer.(Movable)
+// needsCPU reports whether the model must stay on the CPU. That is so if it has sparse embedding tables, which are
+// too large to copy in each step, and the optimizer can update them only on the CPU.
+func (st *State) needsCPU() bool {
+	_, moves := st.Optimizer.(DeviceOptimizer)
 	return !moves && len(sparseParams(st.Model)) > 0
 }
 
-// rounding is what a GPU does to the numbers that it multiplies.
+// rounding returns the precision of matrix multiplication inputs on a GPU.
 func (st *State) rounding() cuda.Rounding {
 	switch {
 	case st.TF32:
@@ -87,42 +87,42 @@ func (st *State) rounding() cuda.Rounding {
 	return cuda.Exact
 }
 
-// processor is the host's.
-func (st *State) processor() program.Device { return program.CPU{BFloat16: st.BFloat16} }
+// cpuDevice returns the host's CPU device.
+func (st *State) cpuDevice() program.Device { return program.CPU{BFloat16: st.BFloat16} }
 
-// unequip has the model compute on the host's processor again, and gives the GPU back.
-func (p *process) unequip(st *State) error {
+// closeDevice moves the model back to the CPU and releases the GPU.
+func (p *process) closeDevice(st *State) error {
 	if p.gpu == nil {
 		return nil
 	}
-	err := errors.Join(p.lodge(st, false), st.Model.(Portable).ComputeOn(st.processor()), p.gpu.Close())
+	err := errors.Join(p.placeState(st, false), st.Model.(DeviceModel).ComputeOn(st.cpuDevice()), p.gpu.Close())
 	p.gpu = nil
 	return err
 }
 
-// lodge brings parameters to where the model computes, for good, or back to the host.
-func (p *process) lodge(st *State, onGPU bool) (err error) {
+// placeState moves the parameters to the GPU, where they stay, or back to the host.
+func (p *process) placeState(st *State, onGPU bool) (err error) {
 	switch {
 	case onGPU && st.placement == nil:
 		st.placement, err = reside(p.gpu, st)
 	case !onGPU && st.placement != nil:
-		st.Optimizer.(Movable).RunOn(new(optim.Processor))
+		st.Optimizer.(DeviceOptimizer).RunOn(new(optim.Processor))
 		err = st.placement.close()
 		st.placement = nil
 	}
 	return err
 }
 
-// Device is what the model computes on: cpu, or the GPU's number and name.
+// Device returns the device that the model runs on: "cpu", or the GPU's index and name.
 func (s *Session) Device() string {
-	if s.p.gpu == nil || s.st.Model.(Portable).Device() != program.Device(s.p.gpu) {
+	if s.p.gpu == nil || s.st.Model.(DeviceModel).Device() != program.Device(s.p.gpu) {
 		return control.DeviceCPU
 	}
 	return s.p.gpu.String()
 }
 
-// lodge has the state live where the model was compiled for.
-func (s *Session) lodge() error {
+// placeState moves the state to the device that the model was compiled for.
+func (s *Session) placeState() error {
 	p := s.p
 	if p.gpu == nil {
 		return nil
@@ -130,13 +130,13 @@ func (s *Session) lodge() error {
 	onGPU := s.Device() != control.DeviceCPU
 	switch {
 	case s.gen.ID > 1:
-	case s.st.bound():
-		s.Log("note: the whole step runs on the processor and none of it on the GPU: %T can't update rows of a table there", s.st.Optimizer)
+	case s.st.needsCPU():
+		s.Log("note: the whole step runs on the CPU, because %T cannot update embedding rows on the GPU", s.st.Optimizer)
 	case !onGPU:
 	case p.sharing > 1:
-		s.Log("note: %d ranks of this host share %v: each waits while the others compute, and has a copy of its own of the model there", p.sharing, p.gpu)
+		s.Log("note: %d ranks on this host share %v: they take turns computing, and each keeps its own copy of the model on it", p.sharing, p.gpu)
 	default:
 		s.Log("note: training on %v", p.gpu)
 	}
-	return p.lodge(s.st, onGPU)
+	return p.placeState(s.st, onGPU)
 }

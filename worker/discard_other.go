@@ -2,5 +2,5 @@
 
 package worker
 
-// discard leaves zeros, which a system that compresses memory needs no pages for.
+// discard zeroes p. An OS that compresses memory needs no pages for zeros.
 func discard(p []byte) { clear(p) }

@@ -5,15 +5,15 @@ import (
 	"slices"
 )
 
-// divide gives each of some parts to two ranks. Owners have about as much each and follow each
-// other in the parts' order; hosts has the host of each rank, and the second rank of a part is on
-// another one where no host has more than half of the ranks.
+// divide assigns each shard to an owner and a backup rank. Owners get contiguous runs of shards, in the given order
+// and of about equal size. hosts maps ranks to hosts. The backup is on a different host unless one host has more
+// than half of the ranks.
 func divide(sizes, order, hosts []int) (owner, second []int) {
 	total, at := 0, 0
 	for _, n := range sizes {
 		total += n
 	}
-	beside := counterparts(hosts)
+	beside := backupRanks(hosts)
 	owner, second = make([]int, len(sizes)), make([]int, len(sizes))
 	for _, i := range order {
 		middle := at + sizes[i]/2
@@ -24,13 +24,13 @@ func divide(sizes, order, hosts []int) (owner, second []int) {
 	return owner, second
 }
 
-// counterparts pairs each rank with another: with the ranks sorted by host, it is as far on as the
-// largest host has ranks.
+// backupRanks pairs each rank with another rank. With the ranks sorted by host, the partner is k positions later,
+// where k is the number of ranks on the largest host.
 //
 //	hosts  a a b b c
 //	rank   0 1 2 3 4
 //	with   2 3 4 0 1
-func counterparts(hosts []int) []int {
+func backupRanks(hosts []int) []int {
 	ranks, most := make([]int, len(hosts)), map[int]int{}
 	on := 0
 	for r, h := range hosts {

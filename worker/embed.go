@@ -7,13 +7,13 @@ import (
 	"github.com/gorun-ml/gorun/internal/awake"
 )
 
-// Embed is Main for a library inside a program of another language, which keeps its flags and signals.
-// Closing stop has training end after the step under way, on all ranks.
+// Embed is like Main, for a library embedded in a program in another language. It leaves flags and signals to that
+// program. Closing stop ends training on all ranks after the current step.
 //
-// Embed returns the status that the process should end with, and the error unless the launcher shows it.
-// Memory from Comm.Alloc stays until the process ends, because other threads may still use it.
+// Embed returns the exit status for the process. It also returns the error, unless the launcher prints it. Memory
+// from Comm.Alloc stays allocated until the process exits, because other threads may still use it.
 func Embed(stop <-chan struct{}, f func(ctx context.Context) error) (status int, err error) {
-	// Such a program takes its rank from RANK before it joins, so it can't be given one by Slurm's tasks.
+	// Such a program reads RANK before it joins, so it cannot get its rank from a Slurm step.
 	p, err := fromEnvironment(context.Background(), func(context.Context) (*process, error) { return alone() })
 	if err != nil {
 		_, status = classify(err)

@@ -17,27 +17,27 @@ import (
 	"github.com/gorun-ml/gorun/worker/device"
 )
 
-// A rank never exits with steps that no checkpoint has. Whatever is about to end it, such as its
-// program's error or a stop while a peer is gone, it first asks the launcher for an emergency
-// generation. There the live ranks synchronise as after any loss, save, and do not train.
+// A rank never exits with steps that are in no checkpoint. Before it exits for any reason, such as a program error
+// or a stop while a peer is missing, it requests an emergency generation from the launcher. In that generation the
+// surviving ranks synchronize as after any failure, save a checkpoint, and do not train.
 
 var (
-	// errInterrupted ends a session that was asked to stop and is not about to complete a step.
+	// errInterrupted ends a session that was asked to stop and will not complete a step soon.
 	errInterrupted = errors.New("was interrupted for a checkpoint")
-	// errEmergencyOver ends an emergency generation that has saved what could be saved.
+	// errEmergencyOver ends an emergency generation after it has saved what it could.
 	errEmergencyOver = fmt.Errorf("the emergency checkpoint is over: %w", errSuperseded)
 )
 
-// emergency is a process's part in emergency checkpoints.
+// emergency holds a process's state for emergency checkpoints.
 type emergency struct {
-	possible bool         // the job keeps checkpoints, and its launcher forms emergency generations
-	fallback string       // the folder for a checkpoint that its own does not take; "" for none
-	fellBack bool         // this rank has published a checkpoint there
-	failure  error        // what the rank exits with after the checkpoint; nil while it trains
+	possible bool         // checkpoints are enabled and the launcher supports emergency generations
+	fallback string       // directory to use if the checkpoint directory fails; "" for none
+	fellBack bool         // this rank has published a checkpoint in fallback
+	failure  error        // the error to exit with after the checkpoint; nil while training
 	since    time.Time    // when that failure occurred
-	covered  atomic.Int64 // the step that needs no further attempt to save it
-	writing  atomic.Bool  // the ranks are writing a checkpoint that they wait for
-	running  sync.Mutex   // held while Run lasts
+	covered  atomic.Int64 // the step that needs no further save attempt
+	writing  atomic.Bool  // the ranks are writing a blocking checkpoint
+	running  sync.Mutex   // held during Run
 }
 
 // enter marks the start of Run, and returns a function that marks its end.
@@ -49,7 +49,7 @@ func (e *emergency) enter() (leave func()) {
 	return e.running.Unlock
 }
 
-// wait returns once cancelling the program's context can no longer cost a checkpoint.
+// wait blocks until canceling the program's context cannot lose a checkpoint.
 func (e *emergency) wait() { e.enter()() }
 
 // survives reports whether the process takes part in the next generation after its session has
@@ -65,8 +65,8 @@ func (p *process) survives(st *State, err error) bool {
 	return p.postpone(st, err)
 }
 
-// postpone puts off the failure err until after an emergency checkpoint, and reports whether it
-// did. It does not if the state is saved already, or cannot be trusted.
+// postpone defers the failure err until after an emergency checkpoint, and reports whether it did. It does not if
+// the state is already saved or may be corrupt.
 func (p *process) postpone(st *State, err error) bool {
 	e := &p.emergency
 	st.rollBack()
@@ -82,7 +82,7 @@ func (p *process) postpone(st *State, err error) bool {
 	return true
 }
 
-// panicked is a panic of the program's that waits for an emergency checkpoint.
+// panicked is a program panic that was deferred until after an emergency checkpoint.
 type panicked struct {
 	value any
 	stack []byte
@@ -91,8 +91,8 @@ type panicked struct {
 func (panicked) Error() string { return errPanicked.Error() }
 func (panicked) Unwrap() error { return errPanicked }
 
-// call calls the training function. If that panics between steps, where the state is whole, call returns
-// a *panicked, so that the state can be saved first.
+// call calls the training function. If it panics between steps, when the state is consistent, call returns a
+// *panicked so that the state can be saved first.
 func (s *Session) call(train func(context.Context, *Session) error) (err error) {
 	defer func() {
 		if !s.p.emergency.possible || s.inTrain || s.applying || s.err != nil {
@@ -105,10 +105,10 @@ func (s *Session) call(train func(context.Context, *Session) error) (err error) 
 	return train(s.ctx, s)
 }
 
-// repanic continues the panic that err stands for, if any.
+// repanic resumes the panic that err wraps, if any.
 func repanic(err error) {
 	if p, ok := errors.AsType[*panicked](err); ok {
-		fmt.Fprintf(os.Stderr, "the panic below was put off to save a checkpoint; it began here:\n%s\n", p.stack)
+		fmt.Fprintf(os.Stderr, "the panic below was deferred to save a checkpoint; it occurred here:\n%s\n", p.stack)
 		panic(p.value)
 	}
 }
@@ -122,9 +122,8 @@ func (st *State) finite() bool {
 	})
 }
 
-// interruptForStop calls interrupt if the job was asked to stop and the ranks have not begun to save
-// within half the grace period: a step may take long, or a peer may never come. It returns when
-// over is closed.
+// interruptForStop calls interrupt if the job was asked to stop and the ranks have not started saving within half
+// the grace period. That happens if a step is long or a peer never arrives. It returns when over is closed.
 func (p *process) interruptForStop(ctx context.Context, over <-chan struct{}, interrupt func()) {
 	if !p.emergency.possible {
 		return
@@ -152,27 +151,27 @@ func (p *process) interruptForStop(ctx context.Context, over <-chan struct{}, in
 	}
 }
 
-// announceSave tells the launcher that this rank is working toward a checkpoint of step, so that
-// it is not killed meanwhile.
+// announceSave notifies the launcher that this rank is working on a checkpoint of step, so that the rank is not
+// killed meanwhile.
 func (p *process) announceSave(ctx context.Context, step int) {
 	if p.emergency.possible {
 		p.job.Saved(ctx, control.Saved{Generation: p.gen.Load(), Step: step, Pending: p.self.ID}) // the launcher also knows the steps from reports
 	}
 }
 
-// saveEmergency is all that a session of an emergency generation does. It is collective.
+// saveEmergency runs the session of an emergency generation. It is collective.
 func (s *Session) saveEmergency() error {
 	if r := s.st.roles; r != nil && s.size < r.count() {
-		return errEmergencyOver // a part of the model is gone
+		return errEmergencyOver // part of the model is lost
 	}
-	s.beginLending()
+	s.beginFSDP()
 	if err := s.synchronise(); err != nil {
 		return s.fail(err)
 	}
 	if !s.st.inherited || s.st.gone() || s.st.step == 0 {
 		return errEmergencyOver
 	}
-	err := s.lend()
+	err := s.activateFSDP()
 	if err == nil {
 		err = s.beginSaving()
 	}
@@ -183,7 +182,7 @@ func (s *Session) saveEmergency() error {
 	default:
 		err = s.saveLast(s.st.after.epoch)
 	}
-	if err != nil && !errors.As(err, new(unsaved)) { // which the launcher has heard of
+	if err != nil && !errors.As(err, new(unsaved)) { // an unsaved error was already reported to the launcher
 		return s.fail(err)
 	}
 	return errEmergencyOver

@@ -6,9 +6,9 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// Evaluate runs the model over samples 0 … samples-1, split over the ranks, and returns the
-// mean of score over them. It is collective. Where a new generation repeats what followed an
-// earlier epoch, it returns what it returned then: the model has changed since.
+// Evaluate runs the model on samples 0 to samples-1, divided among the ranks, and returns the mean of score over
+// them. It is collective. If a new generation repeats a call that followed an earlier epoch, Evaluate returns the
+// earlier result, because the model has changed since.
 func (s *Session) Evaluate(samples int, read Row, score func(sample int, output []float32) float64) (float64, error) {
 	return s.recorded(func() (float64, error) { return s.evaluate(samples, read, score) })
 }
@@ -32,7 +32,7 @@ func (s *Session) evaluate(samples int, read Row, score func(sample int, output 
 			return value, err
 		}
 	}
-	means, err := s.means(sweep{samples: samples, read: read, weights: s.chosen(), values: 1, add: func(sums weightedSums, of scored) {
+	means, err := s.means(evalPass{samples: samples, read: read, weights: s.chosen(), values: 1, add: func(sums weightedSums, of scored) {
 		sums.add(0, score(of.sample, of.output), 1)
 	}})
 	if err != nil {
@@ -44,19 +44,19 @@ func (s *Session) evaluate(samples int, read Row, score func(sample int, output 
 	return means[0], nil
 }
 
-// sweep is a forward pass over a data set.
-type sweep struct {
+// An evalPass is a forward pass over a data set.
+type evalPass struct {
 	samples int
 	read    Row
-	weights weights      // in place of the model's; may be nil
-	losses  bool         // are wanted, of a Scorer
-	values  int          // that add sums up
-	target  *int         // the input that add gets as the target; may be nil
-	filled  func() error // is called before each pass; may be nil
+	weights weights      // used instead of the model's weights; may be nil
+	losses  bool         // compute losses; requires a Scorer
+	values  int          // number of values that add accumulates
+	target  *int         // index of the input that add gets as the target; may be nil
+	filled  func() error // called before each batch; may be nil
 	add     func(sums weightedSums, of scored)
 }
 
-// weightedSums holds two elements for each value of a sweep: its weighted sum, and the sum of its weights.
+// weightedSums holds two elements for each value of an evalPass: its weighted sum, and the sum of its weights.
 type weightedSums []float64
 
 func (s weightedSums) add(i int, value, weight float64) {
@@ -66,16 +66,16 @@ func (s weightedSums) add(i int, value, weight float64) {
 	}
 }
 
-// scored is what the model has made of a sample.
+// scored is the model's result for one sample.
 type scored struct {
 	sample         int
 	output, target []float32
-	loss, weight   float64 // the weight is the fraction of the sample's targets that count
+	loss, weight   float64 // weight is the fraction of the sample's targets that are not ignored
 }
 
-// means is the values of a sweep, averaged over the samples of all ranks. If there are samples and none has
-// any weight for a value, its mean is NaN. It is collective.
-func (s *Session) means(w sweep) (_ []float64, err error) {
+// means runs an evalPass and returns its values averaged over the samples of all ranks. A mean is NaN if there are
+// samples but their total weight is 0. It is collective.
+func (s *Session) means(w evalPass) (_ []float64, err error) {
 	if err := s.settleSoon(); err != nil {
 		return nil, err
 	}
@@ -116,8 +116,8 @@ func (s *Session) means(w sweep) (_ []float64, err error) {
 	return means, nil
 }
 
-// interrupted returns an error if a sweep should be given up: its generation is over, or the job
-// was asked to stop and has steps to save.
+// interrupted returns an error if an evaluation should be abandoned, because its generation has ended or because
+// the job was asked to stop and has unsaved steps.
 func (s *Session) interrupted() error {
 	if e := &s.p.emergency; e.possible && s.p.stopping() && e.covered.Load() != int64(s.jobStep()) {
 		return errInterrupted
@@ -125,8 +125,8 @@ func (s *Session) interrupted() error {
 	return s.superseded()
 }
 
-// batches is how many this rank has of a sweep, and the most that any rank has: a newcomer may be compiled
-// for other rows. It is collective.
+// batches returns the number of evaluation batches on this rank and the maximum over all ranks. A new rank may be
+// compiled for a different batch size. It is collective.
 func (s *Session) batches(samples, rows int) (own, most int, err error) {
 	own = (samples*(s.rank+1)/s.size - samples*s.rank/s.size + rows - 1) / rows
 	all := []int64{int64(own)}
@@ -137,7 +137,7 @@ func (s *Session) batches(samples, rows int) (own, most int, err error) {
 }
 
 // sums returns the weightedSums of this rank's samples.
-func (s *Session) sums(w sweep) ([]float64, error) {
+func (s *Session) sums(w evalPass) ([]float64, error) {
 	m := s.st.Model
 	f, err := newFeed(m)
 	if err == nil {
@@ -169,8 +169,8 @@ func (s *Session) sums(w sweep) ([]float64, error) {
 		var out Tensor
 		var losses []float32
 		switch {
-		case s.team != nil && s.team.pipeline != nil:
-			out, losses, err = s.team.pipeline.predict(w.losses)
+		case s.groups != nil && s.groups.pipeline != nil:
+			out, losses, err = s.groups.pipeline.predict(w.losses)
 		case w.losses:
 			out, losses, err = m.(Scorer).Score()
 		default:
@@ -179,7 +179,7 @@ func (s *Session) sums(w sweep) ([]float64, error) {
 		if err != nil {
 			return nil, err
 		}
-		if !s.team.scores() {
+		if !s.groups.scores() {
 			continue
 		}
 		values, width := kernels.As[float32](out.Data), out.Data.Len()/m.Rows()

@@ -11,17 +11,17 @@ import (
 	"github.com/gorun-ml/gorun/worker/device"
 )
 
-// ErrStopped is what a session's calls return once the job was asked to stop: the training
-// function should return it.
+// ErrStopped is returned by a Session's methods after the job was asked to stop. The training function should
+// return it.
 var ErrStopped = errors.New("was asked to stop")
 
-// NonFiniteError is a NaN or an infinity in a loss or a gradient, found before it was
-// applied: every rank still holds the state of the step before.
+// A NonFiniteError reports a NaN or infinity in a loss or a gradient. It is detected before the update, so every
+// rank still holds the state of the previous step.
 type NonFiniteError struct {
 	Step int
-	Rank int    // whose it is
-	What string // the loss, or the gradient's name
-	// Tried is what was done about the like before, and no help; "" for nothing.
+	Rank int    // the rank on which it occurred
+	What string // the loss, or the name of the gradient
+	// Tried describes earlier recovery attempts that did not help. It is empty if there were none.
 	Tried string
 }
 
@@ -29,26 +29,26 @@ func (e *NonFiniteError) Error() string {
 	return fmt.Sprintf("step %d: %s on rank %d is not finite; %s", e.Step, e.What, e.Rank, e.rest())
 }
 
-// clause is the error for who knows the rank, and that it met a value that is not finite.
+// clause returns the message without the rank and the words "not finite", for a caller that prints those itself.
 func (e *NonFiniteError) clause() string {
 	return fmt.Sprintf("%s at step %d; %s", e.What, e.Step, e.rest())
 }
 
 func (e *NonFiniteError) rest() string {
-	const rest = "nothing of it was applied: lower the rate, or look at the data of this step"
+	const rest = "the step was not applied: lower the learning rate, or check the data of this step"
 	if e.Tried != "" {
 		return e.Tried + "; " + rest
 	}
 	return rest
 }
 
-// inputError marks what the user can mend.
+// inputError marks an error that the user can fix.
 type inputError struct{ error }
 
 func (e inputError) Unwrap() error { return e.error }
 
-// BadInput marks err as a fault of the input (a flag, a file): the job ends with status 64
-// and err as its one line.
+// BadInput marks err as caused by the user's input, such as a flag or a file. The job then exits with status 64 and
+// prints err as a single line. BadInput returns nil if err is nil.
 func BadInput(err error) error {
 	if err == nil {
 		return nil
@@ -56,9 +56,9 @@ func BadInput(err error) error {
 	return inputError{err}
 }
 
-// disagreement is a difference between ranks that can't be mended.
+// A disagreement is a difference between ranks that cannot be repaired.
 type disagreement struct {
-	rank int // the odd one
+	rank int // the rank that differs
 	error
 }
 
@@ -69,17 +69,16 @@ type diverged struct{ error }
 
 func (e diverged) Unwrap() error { return e.error }
 
-// unsaved is a checkpoint that could not be written, and must not be missed: all ranks end
-// with it.
+// unsaved reports that a required checkpoint could not be written. All ranks fail with it.
 type unsaved struct {
-	rank int // whose part it is
+	rank int // the rank whose write failed
 	error
 }
 
 func (e unsaved) Unwrap() error { return e.error }
 
-// lost reports whether err ends a generation rather than this rank. One whose device is gone
-// has lost its state.
+// lost reports whether err ends only the generation, so that this rank can continue. A rank whose device has failed
+// cannot, because its state is gone.
 func lost(err error) bool {
 	if device.Gone(err) {
 		return false
@@ -92,9 +91,9 @@ func lost(err error) bool {
 	return false
 }
 
-// broken is the member to whom this rank has lost its connection, or could make none; "" where
-// others have told of it, or it is only late.
-func broken(err error, members []rendezvous.Member) string {
+// brokenPeer returns the member to which this rank's connection broke or could not be made. It returns "" if the
+// failure was reported by another rank, or if the peer is only late.
+func brokenPeer(err error, members []rendezvous.Member) string {
 	peer, ok := errors.AsType[*transport.PeerError](err)
 	if !ok || !errors.Is(err, transport.ErrLost) || errors.Is(err, transport.ErrAborted) || peer.Rank < 0 || peer.Rank >= len(members) {
 		return ""
@@ -102,8 +101,8 @@ func broken(err error, members []rendezvous.Member) string {
 	return members[peer.Rank].ID
 }
 
-// damaged is two members between whom bytes have changed; none where that isn't what has happened.
-func damaged(err error, self string, members []rendezvous.Member) []string {
+// corruptLink returns the two members between which data was corrupted, or nil for any other error.
+func corruptLink(err error, self string, members []rendezvous.Member) []string {
 	if !errors.Is(err, transport.ErrCorrupt) {
 		return nil
 	}
@@ -120,7 +119,7 @@ func damaged(err error, self string, members []rendezvous.Member) []string {
 	return nil
 }
 
-// culprit is the rank at fault, where err is one that all ranks end with.
+// culprit returns the rank at fault for an error that all ranks fail with, or nil.
 func culprit(err error) *int {
 	var nonFinite *NonFiniteError
 	var odd disagreement
@@ -136,21 +135,21 @@ func culprit(err error) *int {
 	return nil
 }
 
-// agreed reports whether every rank ends with err after the same operation. Then a rank
-// that is done leaves quietly: word that it gave up would overtake what slower ranks have
-// yet to read.
+// agreed reports whether every rank fails with err after the same operation. In that case a rank closes its
+// connections without an abort message, which could overtake data that slower ranks have yet to read.
 func agreed(err error) bool {
-	return errors.Is(err, ErrStopped) || errors.Is(err, errPlanned) || errors.Is(err, errEmergencyOver) || errors.As(err, new(restartError)) || errors.As(err, new(*NonFiniteError)) || errors.As(err, new(disagreement)) || errors.As(err, new(unsaved)) ||
+	return errors.Is(err, ErrStopped) || errors.Is(err, errPlanned) || errors.Is(err, errEmergencyOver) || errors.As(err, new(restartError)) ||
+		errors.As(err, new(*NonFiniteError)) || errors.As(err, new(disagreement)) || errors.As(err, new(unsaved)) ||
 		errors.As(err, new(lostRole)) || errors.As(err, new(tooFew))
 }
 
-// mended reports whether a data set says of its error that the user can mend it.
-func mended(err error) bool {
+// isBadInput reports whether a data set has marked err as fixable by the user.
+func isBadInput(err error) bool {
 	var e interface{ BadInput() bool }
 	return errors.As(err, &e) && e.BadInput()
 }
 
-// classify gives an error its kind and the exit status that goes with it.
+// classify returns the kind of an error and its exit status.
 func classify(err error) (control.Kind, int) {
 	var nonFinite *NonFiniteError
 	var pause paused
@@ -159,7 +158,7 @@ func classify(err error) (control.Kind, int) {
 		return pause.kind(), control.StatusTemporary
 	case errors.Is(err, ErrStopped), errors.Is(err, errInterrupted):
 		return control.KindStopped, control.StatusTemporary
-	case errors.As(err, new(inputError)), mended(err):
+	case errors.As(err, new(inputError)), isBadInput(err):
 		return control.KindData, control.StatusUsage
 	case errors.As(err, new(disagreement)), errors.Is(err, transport.ErrMismatch), errors.Is(err, transport.ErrVersion), errors.Is(err, control.ErrDisagree):
 		return control.KindMismatch, control.StatusDisagree
@@ -167,7 +166,8 @@ func classify(err error) (control.Kind, int) {
 		return control.KindNonFinite, 1
 	case errors.Is(err, checkpoint.ErrMismatch):
 		return control.KindCheckpoint, control.StatusDisagree
-	case errors.As(err, new(unsaved)), errors.As(err, new(*checkpoint.IOError)), errors.Is(err, checkpoint.ErrDamaged), errors.Is(err, checkpoint.ErrNewer), errors.Is(err, checkpoint.ErrNone):
+	case errors.As(err, new(unsaved)), errors.As(err, new(*checkpoint.IOError)),
+		errors.Is(err, checkpoint.ErrDamaged), errors.Is(err, checkpoint.ErrNewer), errors.Is(err, checkpoint.ErrNone):
 		return control.KindCheckpoint, control.StatusCheckpoint
 	case errors.Is(err, transport.ErrAuth), errors.Is(err, control.ErrAuth):
 		return control.KindError, control.StatusAuth

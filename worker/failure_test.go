@@ -27,7 +27,7 @@ func TestWhoseConnectionIsBroken(t *testing.T) {
 		{&transport.JoinError{Generation: 2, Missing: []transport.Peer{{Rank: 1}}, Err: transport.ErrLost}, ""},
 		{errors.New("no such file"), ""},
 	} {
-		if got := broken(c.err, members); got != c.want {
+		if got := brokenPeer(c.err, members); got != c.want {
 			t.Errorf("%v: %q, want %q", c.err, got, c.want)
 		}
 	}

@@ -6,16 +6,16 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// Row fills one row of each of the model's inputs from a sample of the data set.
+// A Row reads a sample of the data set into one row of each of the model's inputs.
 type Row func(sample int, inputs ...[]float32) error
 
-// feed puts samples into a model's inputs.
+// A feed writes samples into a model's inputs.
 type feed struct {
 	mask     []float32
 	inputs   []matrix
 	targets  matrix      // the input whose negative values the loss ignores, if any
-	numbered []numbering // inputs that take some numbers only
-	cells    [][]float32 // one row of each input, handed to a Row
+	numbered []numbering // inputs that accept only a range of indices
+	cells    [][]float32 // one row of each input, passed to a Row
 }
 
 type matrix struct {
@@ -24,8 +24,8 @@ type matrix struct {
 	width int
 }
 
-// pad has the rows after the first n be like the first one: what a model computes of them counts for
-// nothing, and must be finite for that. Without any, those of a step before stay.
+// pad fills the rows after the first n with copies of the first row. Padding rows are masked out, which works only
+// if the model's results for them are finite. If n is 0, the rows of an earlier step remain.
 func (m matrix) pad(n int) {
 	if n == 0 {
 		return
@@ -35,7 +35,7 @@ func (m matrix) pad(n int) {
 	}
 }
 
-// newFeed takes the inputs as they are compiled now.
+// newFeed returns a feed for the model's inputs as currently compiled.
 func newFeed(m Model) (*feed, error) {
 	f := &feed{mask: m.Mask(), numbered: numberings(m)}
 	for _, in := range m.Inputs() {
@@ -58,7 +58,7 @@ func (f *feed) row(input, row int) []float32 {
 	return in.data[row*in.width:][:in.width]
 }
 
-// widths are those of the inputs.
+// widths returns the width of each input.
 func (f *feed) widths() (w []int) {
 	for _, in := range f.inputs {
 		w = append(w, in.width)
@@ -66,7 +66,7 @@ func (f *feed) widths() (w []int) {
 	return w
 }
 
-// take copies the rows from lo to hi that were read ahead, and masks the rows that are left.
+// take copies the prefetched rows [lo, hi) into the inputs and masks the remaining rows.
 func (f *feed) take(p *rowBuffers, lo, hi int) {
 	for k, in := range f.inputs {
 		copy(in.data, p.inputs[k][lo*in.width:hi*in.width])
@@ -85,7 +85,7 @@ func (f *feed) count(n int) {
 	}
 }
 
-// fill reads samples, at most one a row, and masks the rows that are left.
+// fill reads one sample per row and masks the remaining rows.
 func (f *feed) fill(samples []int, read Row) error {
 	clear(f.mask)
 	for i, sample := range samples {

@@ -9,7 +9,7 @@ import (
 
 const (
 	probeCount  = 32                     // samples in a fingerprint
-	leastProbes = 4                      // samples that are read however long it takes
+	leastProbes = 4                      // samples that are read regardless of probeBudget
 	probeBudget = 500 * time.Millisecond // after which no further samples are read
 	// digestTolerance is how far two digests of the same row may be apart. It is well above the
 	// rounding differences between CPUs, and well below the effect of another class or token.
@@ -28,8 +28,8 @@ var (
 
 func isUnread(digest float32) bool { return math.IsNaN(float64(digest)) }
 
-// probeSamples returns the samples that stand for a data set of n. Each prefix of them is spread over
-// the whole set, and no period of the data, such as alternating classes, lines up with them.
+// probeSamples returns the samples that represent a data set of size n. Every prefix of the result is spread over
+// the whole set, and does not line up with any period in the data, such as alternating classes.
 func probeSamples(n int) []int {
 	var samples []int
 	for i := 0; len(samples) < min(n, probeCount); i++ {
@@ -143,8 +143,8 @@ func (p *prober) forget(probe int) {
 	}
 }
 
-// forgetDefaults forgets the samples outside of share if they are all the same. Such a reader has only
-// loaded its share, and answers with zeros or another default for the rest.
+// forgetDefaults discards the samples outside of share if they are all identical. Such a reader has loaded only its
+// own share, and returns zeros or another default for the rest.
 func (p *prober) forgetDefaults(share []int) {
 	var outside []int
 	for probe, sample := range p.samples {

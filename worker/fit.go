@@ -12,20 +12,20 @@ import (
 	"github.com/gorun-ml/gorun/worker/probe"
 )
 
-// measure is what rank 0 tells in the place of costs where all ranks are to find them.
+// measure is the message that rank 0 sends instead of costs to make all ranks measure them.
 const measure = "measure"
 
-// costs is what communication between the ranks of a generation is taken to cost. Rank 0
-// decides, so that all choose algorithms alike:
+// costs returns the communication cost model for a generation. Rank 0 decides, so that all ranks choose the same
+// algorithms:
 //
-//	--deterministic          what is usual
-//	a link has changed       it is measured, and kept
-//	known in this process    that: generations with the same hosts choose alike
-//	known from another job   that: so do jobs with the same hosts, for a week
-//	first generation         it is measured, and kept; if it can't be kept, what is usual:
-//	                         the next job would not sum in the same order
-//	later, fewer hosts       what was taken before, without the hosts that have left
-//	later                    what is usual: a recovery has no time to measure
+//	--deterministic          use the defaults
+//	a link has changed       measure and cache
+//	known in this process    reuse, so generations on the same hosts choose alike
+//	cached by another job    reuse for a week, so jobs on the same hosts choose alike
+//	first generation         measure and cache; use the defaults if caching is impossible,
+//	                         because the next job would sum in a different order
+//	later, fewer hosts       reuse the previous costs for the remaining hosts
+//	later                    use the defaults, because measuring would delay recovery
 func (p *process) costs(mesh transport.Mesh, w topology.World, gen rendezvous.Generation, rank int) (topology.Links, error) {
 	outdated := p.outdated
 	p.outdated = false
@@ -45,7 +45,7 @@ func (p *process) costs(mesh transport.Mesh, w topology.World, gen rendezvous.Ge
 		if outdated {
 			kept = newCostsFile(p.cache, key, true)
 		} else {
-			links, found, kept = p.known(key, gen.ID == 1, order)
+			links, found, kept = p.knownCosts(key, gen.ID == 1, order)
 		}
 		if !found && kept == nil {
 			links, found = p.before.among(hostNames(w, gen.Members))
@@ -72,7 +72,7 @@ func (p *process) costs(mesh transport.Mesh, w topology.World, gen rendezvous.Ge
 	}
 	if err != nil {
 		kept.drop()
-		return links, fmt.Errorf("agreeing on what communication costs: %w", err)
+		return links, fmt.Errorf("agreeing on communication costs: %w", err)
 	}
 	if links, err = probe.Decode(said); err != nil {
 		return links, err
@@ -82,19 +82,19 @@ func (p *process) costs(mesh transport.Mesh, w topology.World, gen rendezvous.Ge
 			p.fits = map[string]topology.Links{}
 		}
 		p.fits[key] = links.Renumbered(order)
-		p.before = &fitted{hosts: hostNames(w, gen.Members), links: links}
+		p.before = &generationCosts{hosts: hostNames(w, gen.Members), links: links}
 	}
 	return links, nil
 }
 
-// fitted is what communication was taken to cost in a generation.
-type fitted struct {
-	hosts []string // by their numbers in links
+// generationCosts is the cost model that a generation used.
+type generationCosts struct {
+	hosts []string // indexed by host number in links
 	links topology.Links
 }
 
-// among is the costs between some of f's hosts, if they are all f's.
-func (f *fitted) among(hosts []string) (topology.Links, bool) {
+// among returns the costs between the given hosts. It reports false unless f covers all of them.
+func (f *generationCosts) among(hosts []string) (topology.Links, bool) {
 	if f == nil {
 		return topology.Links{}, false
 	}
@@ -110,7 +110,7 @@ func (f *fitted) among(hosts []string) (topology.Links, bool) {
 	return f.links.Renumbered(to), true
 }
 
-// hostNames are the names of a world's hosts, by their numbers.
+// hostNames returns the names of a world's hosts, indexed by host number.
 func hostNames(w topology.World, members []rendezvous.Member) (names []string) {
 	for _, ranks := range w.ByHost() {
 		names = append(names, members[ranks[0]].Host)
@@ -118,9 +118,9 @@ func hostNames(w topology.World, members []rendezvous.Member) (names []string) {
 	return names
 }
 
-// known looks for costs that need no measuring. Where it returns a costsFile, they are to be
-// measured and given to it.
-func (p *process) known(key string, first bool, order []int) (links topology.Links, found bool, kept *costsFile) {
+// knownCosts looks for costs that need not be measured. If it returns a costsFile, the caller must measure the
+// costs and store them there.
+func (p *process) knownCosts(key string, first bool, order []int) (links topology.Links, found bool, kept *costsFile) {
 	if p.network.Deterministic {
 		return links, false, nil
 	}
@@ -130,7 +130,7 @@ func (p *process) known(key string, first bool, order []int) (links topology.Lin
 	if p.cache == "" {
 		return links, false, nil
 	}
-	links, found = recall(p.cache, key, time.Now())
+	links, found = loadCosts(p.cache, key, time.Now())
 	if found && (!first || len(order) == 1 && !p.network.Measure) {
 		return links.Renumbered(inverse(order)), true, nil
 	}
@@ -138,14 +138,14 @@ func (p *process) known(key string, first bool, order []int) (links topology.Lin
 		return links, false, nil
 	}
 	kept = newCostsFile(p.cache, key, p.network.Measure || found)
-	if found && !p.network.Measure { // links between hosts get slow, and are mended
+	if found && !p.network.Measure { // links between hosts can slow down and recover
 		kept.earlier = &links
 	}
 	return links, false, kept
 }
 
-// hostsOf writes down the hosts of a world by name, with their ranks. Which number a host
-// has depends on who survives: order is the place in that list by number.
+// hostsOf returns a sorted list of a world's hosts with their rank counts. Host numbers depend on which ranks
+// survive, so order maps each host number to its position in that list.
 func hostsOf(w topology.World, members []rendezvous.Member) (names string, order []int) {
 	byHost := w.ByHost()
 	list := make([]string, len(byHost))

@@ -125,8 +125,8 @@ func TestCostsThatCannotBeKept(t *testing.T) {
 // Old and damaged files are as good as none; the earlier of two jobs at once wins.
 func TestRecall(t *testing.T) {
 	dir, now := t.TempDir(), time.Now()
-	path := fittingPath(dir, "here")
-	if _, ok := recall(dir, "here", now); ok {
+	path := costsPath(dir, "here")
+	if _, ok := loadCosts(dir, "here", now); ok {
 		t.Error("found what is not there")
 	}
 	a, b := newCostsFile(dir, "here", false), newCostsFile(dir, "here", false)
@@ -137,7 +137,7 @@ func TestRecall(t *testing.T) {
 		t.Errorf("the later job has %+v, want what the earlier kept", got)
 	}
 	for when, want := range map[time.Duration]bool{0: true, 6 * 24 * time.Hour: true, 8 * 24 * time.Hour: false, -2 * time.Hour: false} {
-		if _, ok := recall(dir, "here", now.Add(when)); ok != want {
+		if _, ok := loadCosts(dir, "here", now.Add(when)); ok != want {
 			t.Errorf("after %v: %v, want %v", when, ok, want)
 		}
 	}
@@ -149,14 +149,14 @@ func TestRecall(t *testing.T) {
 		if err := os.WriteFile(path, []byte(bad), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, ok := recall(dir, "here", now); ok {
+		if _, ok := loadCosts(dir, "here", now); ok {
 			t.Errorf("%q was believed", bad)
 		}
 		k := newCostsFile(dir, "here", false)
 		if got := k.keep("here", topology.Loopback(), now); !reflect.DeepEqual(got, topology.Loopback()) {
 			t.Errorf("kept %+v", got)
 		}
-		if got, ok := recall(dir, "here", now); !ok || !reflect.DeepEqual(got, topology.Loopback()) {
+		if got, ok := loadCosts(dir, "here", now); !ok || !reflect.DeepEqual(got, topology.Loopback()) {
 			t.Errorf("%q was not replaced", bad)
 		}
 	}
@@ -185,7 +185,7 @@ func TestLinksFollowHosts(t *testing.T) {
 
 // Those who are left when a host is lost know what their links cost.
 func TestLinksOfSurvivors(t *testing.T) {
-	four := &fitted{hosts: []string{"a", "b", "c", "d"}, links: topology.Links{FoldGBps: 7, Pairs: map[[2]int]topology.Link{
+	four := &generationCosts{hosts: []string{"a", "b", "c", "d"}, links: topology.Links{FoldGBps: 7, Pairs: map[[2]int]topology.Link{
 		{0, 1}: {GBps: 1}, {0, 2}: {GBps: 2}, {1, 2}: {GBps: 3}, {2, 3}: {GBps: 4}, {3, 1}: {GBps: 5},
 	}}}
 	l, ok := four.among([]string{"d", "c", "b"})
@@ -196,7 +196,7 @@ func TestLinksOfSurvivors(t *testing.T) {
 	if _, ok := four.among([]string{"a", "e"}); ok {
 		t.Error("knows what it costs to reach a host that wasn't there")
 	}
-	if _, ok := (*fitted)(nil).among([]string{"a"}); ok {
+	if _, ok := (*generationCosts)(nil).among([]string{"a"}); ok {
 		t.Error("knows costs before there were any")
 	}
 }

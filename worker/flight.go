@@ -15,40 +15,41 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// mostFlights is how many records of one job are kept on a host: the newest.
-const mostFlights = 128
+// maxFlights is the number of flight records kept per job and host. Older ones are removed.
+const maxFlights = 128
 
-// errPanicked is how a function ends that has not returned.
+// errPanicked is the result of a function that did not return.
 var errPanicked = errors.New("panicked")
 
-// recordFailure leaves a record of the last operations of a session that has failed with err.
+// recordFailure writes a flight record with the last operations of a session that failed with err.
 func (s *Session) recordFailure(err error) {
 	if errors.Is(err, errPanicked) {
-		s.leaveFlight(err.Error()) // nothing else is left of this rank
+		s.writeFlightNow(err.Error()) // synchronously, because the process is about to exit
 		return
 	}
-	if err == nil || s.p.flight == "" || errors.Is(err, ErrStopped) || errors.Is(err, errInterrupted) || errors.Is(err, errPlanned) || errors.As(err, new(preflightError)) || s.gen.Emergency {
+	if err == nil || s.p.flight == "" || errors.Is(err, ErrStopped) || errors.Is(err, errInterrupted) ||
+		errors.Is(err, errPlanned) || errors.As(err, new(preflightError)) || s.gen.Emergency {
 		return
 	}
-	// The next generation does not wait for a disk.
+	// Write in the background, so that the next generation does not wait for the disk.
 	if s.p.flying.CompareAndSwap(false, true) {
 		f := s.flight(err.Error())
 		s.p.joined.Go(func() {
 			defer s.p.flying.Store(false)
-			s.p.say(writeFlight(s.p.flight, f))
+			s.p.warnFlight(writeFlight(s.p.flight, f))
 		})
 	}
 }
 
-// leaveFlight writes the record at once.
-func (s *Session) leaveFlight(why string) {
+// writeFlightNow writes the flight record synchronously.
+func (s *Session) writeFlightNow(why string) {
 	if s.p.flight == "" {
 		return
 	}
-	s.p.say(writeFlight(s.p.flight, s.flight(why)))
+	s.p.warnFlight(writeFlight(s.p.flight, s.flight(why)))
 }
 
-// flight is what is recorded.
+// flight returns the session's flight record.
 func (s *Session) flight(why string) control.Flight {
 	f := control.Flight{Head: s.p.flightHead(s.gen.ID, s.rank, s.size), Operations: operations(s.comm, s.gen.ID, s.p.doing.began)}
 	f.Head.Steps, f.Head.Why = s.st.step, why
@@ -56,21 +57,21 @@ func (s *Session) flight(why string) control.Flight {
 	return f
 }
 
-// flightHead says who this rank is.
+// flightHead returns the header that identifies this rank.
 func (p *process) flightHead(generation uint64, rank, size int) control.FlightHead {
 	return control.FlightHead{
 		Job: p.name, Rank: rank, Size: size, Generation: generation, Member: p.self.ID, Host: p.self.Host, PID: p.self.PID,
 	}
 }
 
-// say tells people of a record that could not be written: training doesn't depend on it.
-func (p *process) say(err error) {
+// warnFlight prints a warning if a flight record could not be written. Training does not depend on it.
+func (p *process) warnFlight(err error) {
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "warning: flight record: %v\n", err)
 	}
 }
 
-// writeFlight writes a record, whole or not at all, and removes the oldest of too many.
+// writeFlight writes a record atomically, and removes the oldest records if there are too many.
 func writeFlight(dir string, f control.Flight) error {
 	if len(f.Operations) == 0 {
 		return nil
@@ -89,7 +90,7 @@ func writeFlight(dir string, f control.Flight) error {
 	return writeLines(name+control.SpansFile, nil, f.Spans)
 }
 
-// writeLines writes a file of an object a line, whole or not at all. The head may be nil.
+// writeLines atomically writes a JSON Lines file. head may be nil.
 func writeLines[T any](path string, head *control.FlightHead, all []T) error {
 	var text bytes.Buffer
 	lines := json.NewEncoder(&text)
@@ -118,18 +119,17 @@ func writeLines[T any](path string, head *control.FlightHead, all []T) error {
 	return nil
 }
 
-// mostStacks bounds what is written of where a rank is, in bytes.
-const mostStacks = 8 << 20
+// maxStackBytes limits the size of a stack dump.
+const maxStackBytes = 8 << 20
 
-// writeStacks leaves a text of where all goroutines are, beside the records. It may be called at
-// any time.
+// writeStacks writes the stacks of all goroutines to the flight record directory. It may be called at any time.
 func (p *process) writeStacks() error {
 	if p.flight == "" {
 		return nil
 	}
 	text := make([]byte, 64<<10)
 	n := runtime.Stack(text, true)
-	for n == len(text) && n < mostStacks {
+	for n == len(text) && n < maxStackBytes {
 		text = make([]byte, 2*n)
 		n = runtime.Stack(text, true)
 	}
@@ -139,11 +139,11 @@ func (p *process) writeStacks() error {
 	return os.WriteFile(filepath.Join(p.flight, fmt.Sprintf("rank-%d-stacks.txt", p.rank.Load())), text[:n], 0o600)
 }
 
-// trimFlights removes the oldest records beyond the number that is kept. What can't be removed,
-// the next rank removes, which may be at it already.
+// trimFlights removes the oldest records beyond maxFlights. It ignores errors, because other ranks trim the same
+// directory, possibly concurrently.
 func trimFlights(dir string) {
 	entries, err := os.ReadDir(dir)
-	if err != nil || len(entries) <= mostFlights {
+	if err != nil || len(entries) <= maxFlights {
 		return
 	}
 	type file struct {
@@ -157,7 +157,7 @@ func trimFlights(dir string) {
 		}
 	}
 	slices.SortFunc(files, func(a, b file) int { return a.at.Compare(b.at) })
-	for _, old := range files[:max(0, len(files)-mostFlights)] {
+	for _, old := range files[:max(0, len(files)-maxFlights)] {
 		_ = os.Remove(filepath.Join(dir, strings.TrimSuffix(old.name, control.FlightFile)+control.SpansFile))
 		_ = os.Remove(filepath.Join(dir, old.name))
 	}

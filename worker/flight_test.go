@@ -31,7 +31,7 @@ func TestFlightRecords(t *testing.T) {
 	if _, err := os.Stat(dir); err == nil {
 		t.Error("a rank that has done nothing leaves a record")
 	}
-	for g := range mostFlights + 10 {
+	for g := range maxFlights + 10 {
 		record.Head.Generation = uint64(g)
 		if err := writeFlight(dir, record); err != nil {
 			t.Fatal(err)
@@ -42,10 +42,10 @@ func TestFlightRecords(t *testing.T) {
 		}
 	}
 	entries, err := os.ReadDir(dir)
-	if err != nil || len(entries) != 2*mostFlights {
-		t.Errorf("%d files are kept, %v: want two for each of %d records", len(entries), err, mostFlights)
+	if err != nil || len(entries) != 2*maxFlights {
+		t.Errorf("%d files are kept, %v: want two for each of %d records", len(entries), err, maxFlights)
 	}
-	newest := filepath.Join(dir, fmt.Sprintf("rank-2-generation-%d.jsonl", mostFlights+9))
+	newest := filepath.Join(dir, fmt.Sprintf("rank-2-generation-%d.jsonl", maxFlights+9))
 	info, err := os.Stat(newest)
 	if err != nil {
 		t.Fatal(err)
@@ -86,16 +86,16 @@ func TestFlightRecordThatCantBeWritten(t *testing.T) {
 func TestTimelineIsTheBill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var line timeline
-		var b bill
+		var b stepTimings
 		began := time.Now()
 		b.open(&line)
 		for step := 1; step <= timelineSpans; step++ {
 			for _, entry := range []*time.Duration{&b.input, &b.compute, &b.compute} {
 				<-time.After(time.Second)
-				b.charge(entry)
+				b.record(entry)
 			}
 			<-time.After(4 * time.Second)
-			b.settle(int64(5*time.Second), int64(2*time.Second))
+			b.splitWait(int64(5*time.Second), int64(2*time.Second))
 			b.close(&control.Report{Step: step})
 		}
 		spans, forgot := line.since(began)

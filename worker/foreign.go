@@ -10,24 +10,25 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// Foreign is the state of a program that another framework trains, such as PyTorch. The program takes
-// snapshots of it between steps, and ends each step with Session.EndStep. When a generation begins, it
-// sends the snapshot of rank Session.Source to all.
+// Foreign is the state of a program that trains with another framework, such as PyTorch. The program takes
+// snapshots of its state between steps, and ends each step with Session.EndStep. At the start of a generation, the
+// program broadcasts the snapshot of the rank that Session.Source returns.
 type Foreign interface {
-	// Held returns how many steps were done at the newest snapshot; false if there is none.
+	// Held returns the number of steps completed at the latest snapshot. ok is false if there is no snapshot.
 	Held() (steps int, ok bool)
-	// Tensors returns that snapshot for a checkpoint. Their memory is read until the session's call returns.
+	// Tensors returns the latest snapshot, for a checkpoint. The memory must stay valid until the Session method
+	// that called Tensors returns.
 	Tensors() ([]Tensor, error)
-	// Restore takes the tensors of the checkpoint that the job resumes from, on the source rank.
+	// Restore loads the tensors of the checkpoint that the job resumes from. It is called on the source rank.
 	Restore([]Tensor) error
 }
 
-// Source is the rank that had the newest state when the generation began. held is false where no rank
-// had one, so that the source has begun anew or from a checkpoint.
+// Source returns the rank that had the latest state when the generation began. held is false if no rank had any
+// state, in which case the source started from scratch or from a checkpoint.
 func (s *Session) Source() (rank int, held bool) { return s.st.source, s.st.inherited }
 
-// Waiting tells the job whether this rank waits for others in a collective of the program's own, so that
-// it isn't taken for the rank that hangs. Any goroutine may call it.
+// Waiting sets whether this rank is blocked on other ranks in one of the program's own collectives, so that it is
+// not mistaken for a stalled rank. It may be called from any goroutine.
 func (s *Session) Waiting(on bool) {
 	if on {
 		s.p.doing.set(waits)
@@ -36,8 +37,8 @@ func (s *Session) Waiting(on bool) {
 	}
 }
 
-// FixRanks tells the job whether the program needs the ranks that it has. While it does, the job is not
-// resized, and a lost rank ends it.
+// FixRanks sets whether the program depends on the current set of ranks. While it does, the job is not resized, and
+// the loss of a rank makes the job fail.
 func (s *Session) FixRanks(fixed bool) error {
 	if s.p.fixed == fixed || !s.p.elastic {
 		return nil
@@ -46,12 +47,12 @@ func (s *Session) FixRanks(fixed bool) error {
 	self := s.p.self
 	self.Fixed = fixed
 	if err := s.p.job.Register(s.ctx, self); err != nil {
-		return s.fail(fmt.Errorf("telling the job whether its ranks may change: %w", err))
+		return s.fail(fmt.Errorf("registering whether the job's ranks may change: %w", err))
 	}
 	return nil
 }
 
-// SaveHeld writes rank 0's newest snapshot as a checkpoint, where the job keeps any. It is collective, and
+// SaveHeld writes rank 0's latest snapshot as a checkpoint, if checkpoints are enabled. It is collective, and
 // returns when the checkpoint is durable.
 func (s *Session) SaveHeld() error {
 	if s.err != nil || s.p.saves.Dir == "" {
@@ -74,29 +75,29 @@ func (s *Session) SaveHeld() error {
 	return nil
 }
 
-// rollBack sets a foreign state's count of steps to that of its newest snapshot.
+// rollBack resets a foreign state's step count to that of its latest snapshot.
 func (st *State) rollBack() {
 	if st.Foreign != nil {
 		st.step, st.ready = st.Foreign.Held()
 	}
 }
 
-// checkForeign refuses flags that need a model which gorun computes itself.
+// checkForeign rejects flags that work only with a model that gorun runs itself.
 func (p *process) checkForeign(st *State) error {
 	_, replicated := st.Foreign.(Replicated)
 	switch {
 	case st.Foreign == nil:
 	case st.Model != nil || len(st.Extra) > 0:
-		return errors.New("a worker.State that is Foreign has no Model and no Extra")
+		return errors.New("a worker.State with Foreign set must not have a Model or Extra")
 	case !replicated && cmp.Or(p.guards.OnNaN, control.OnNaNStop) != control.OnNaNStop:
-		return BadInput(errors.New("--on-nan: this program applies its gradients itself: leave the flag out"))
-	case p.scale && !p.guards.Benchmark: // a benchmark finds out how the batch scales
-		return BadInput(errors.New("--scale-batch: this program chooses its batch itself: leave the flag out"))
+		return BadInput(errors.New("--on-nan: this program applies its gradients itself: remove the flag"))
+	case p.scale && !p.guards.Benchmark: // a benchmark detects how the batch scales
+		return BadInput(errors.New("--scale-batch: this program chooses its batch itself: remove the flag"))
 	}
 	return nil
 }
 
-// checkHeld refuses checkpoints of a program that takes no snapshots: it would neither save nor resume.
+// checkHeld rejects --checkpoint for a program that takes no snapshots, which could neither save nor resume.
 func (s *Session) checkHeld() error {
 	if s.st.Foreign == nil || s.p.saves.Dir == "" {
 		return nil
@@ -110,10 +111,10 @@ func (s *Session) checkHeld() error {
 	return BadInput(errors.New("--checkpoint: this program neither saves nor resumes, because it trains outside hvd.elastic.run"))
 }
 
-// expose makes the state ready to be saved. It is collective. Rank 0 writes all of a foreign state,
-// because ranks may differ in it, as in the running statistics of batch normalisation.
-func (s *Session) expose() (err error) {
-	if len(s.st.kept) > 0 { // its sizes have changed
+// prepareSave makes the state ready to be saved. It is collective. Rank 0 writes all of a foreign state, because it
+// may differ between ranks, for example in batch normalization statistics.
+func (s *Session) prepareSave() (err error) {
+	if len(s.st.kept) > 0 { // the sizes may have changed
 		return s.beginSaving()
 	}
 	if s.st.Foreign == nil {

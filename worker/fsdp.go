@@ -11,47 +11,47 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// The versions of a parameter, which are the first tensors of its part.
+// The versions of a parameter, which are the first tensors of its shard.
 const (
 	trainedVersion = iota
-	bestVersion    // where the Validation keeps that
+	bestVersion    // only with Validation.KeepBest
 )
 
-// scattered is a sharded state whose parts have the parameters and their gradients too (ZeRO, stage 3:
-// Rajbhandari et al. 2020, section 5.3). The model's own memory for them is given back. A step is:
+// fsdpState shards parameters and gradients as well as optimizer state (ZeRO stage 3: Rajbhandari et al. 2020,
+// section 5.3). The model's own memory for them is released. A step consists of:
 //
-//	passes    the lender gathers parameters, and leaves the sums of gradients with each part's two homes
-//	barrier   all homes have their sums, and know the rate
-//	update    each home, alone
+//	passes    fsdpRunner gathers parameters, and leaves summed gradients with each shard's two holders
+//	barrier   all holders have their sums and know the learning rate
+//	update    local on each holder
 //
-// No rank applies a step before all can. One that was cut off in the barrier applies it in the next
-// generation, if another rank has. So a part needs no second version to go back to.
-type scattered struct {
+// No rank applies a step before all ranks can. A rank that was interrupted in the barrier applies the step in the
+// next generation, if another rank did. So shards need no second version for rollback.
+type fsdpState struct {
 	*sharded
-	sums     []Tensor      // of each parameter's gradients, where its part is
-	due      pendingUpdate // that the sums are for
+	sums     []Tensor      // summed gradients of the local shards
+	due      pendingUpdate // the update that sums belong to
 	resident bool          // the model's own memory still has the initial values
-	lender   *lender       // nil between sessions
+	runner   *fsdpRunner   // nil between sessions
 }
 
 // pendingUpdate is an update that only waits for the barrier.
 type pendingUpdate struct {
-	steps        int // applied after it; 0 for none
+	steps        int // step count after the update; 0 for none
 	rate, factor float64
 }
 
-// checkScattered refuses what ShardParameters can't go with.
-func (st *State) checkScattered() error {
-	_, borrows := st.Model.(Borrower)
-	_, divisible := st.Optimizer.(Divisible)
+// checkFSDP rejects features that cannot be combined with ShardParameters.
+func (st *State) checkFSDP() error {
+	_, borrows := st.Model.(ShardableModel)
+	_, divisible := st.Optimizer.(ShardableOptimizer)
 	var other string
 	switch {
 	case !st.ShardParameters:
 		return nil
 	case !borrows:
-		other = fmt.Sprintf("a %T, which is no Borrower", st.Model)
+		other = fmt.Sprintf("a %T, which is not a ShardableModel", st.Model)
 	case !divisible:
-		other = fmt.Sprintf("a %T, which is not Divisible", st.Optimizer)
+		other = fmt.Sprintf("a %T, which is not a ShardableOptimizer", st.Optimizer)
 	case st.Split > 1:
 		other = "Split"
 	case st.Stages > 1:
@@ -65,12 +65,15 @@ func (st *State) checkScattered() error {
 	default:
 		return nil
 	}
-	return clash("ShardParameters", other)
+	return incompatible("ShardParameters", other)
 }
 
-// scatter holds the parameters of a state in parts, of which this rank has none yet.
-func (st *State) scatter(params []Tensor) error {
-	d := &sharded{settings: st.Optimizer.(Divisible), params: params, parts: make([]part, len(params)), order: st.Model.BackwardOrder(), least: 1, lost: -1, versions: []string{""}}
+// shardParams sets up FSDP for the state. This rank holds no shards yet.
+func (st *State) shardParams(params []Tensor) error {
+	d := &sharded{
+		settings: st.Optimizer.(ShardableOptimizer), params: params, parts: make([]part, len(params)),
+		order: st.Model.BackwardOrder(), least: 1, lost: -1, versions: []string{""},
+	}
 	if st.Validation.KeepBest {
 		d.versions = append(d.versions, bestPrefix)
 	}
@@ -78,13 +81,13 @@ func (st *State) scatter(params []Tensor) error {
 		return err
 	}
 	d.clear()
-	st.scattered = &scattered{sharded: d, sums: make([]Tensor, len(params)), resident: true}
-	st.Model.(Borrower).Borrow(st.scattered.borrow)
-	return st.hold(st.scattered, "ShardParameters")
+	st.fsdp = &fsdpState{sharded: d, sums: make([]Tensor, len(params)), resident: true}
+	st.Model.(ShardableModel).Borrow(st.fsdp.borrow)
+	return st.setPartitioning(st.fsdp, "ShardParameters")
 }
 
-// exclude takes what is in parts out of the tensors that all ranks hold alike.
-func (o *scattered) exclude(st *State) {
+// exclude removes the sharded tensors from the replicated ones.
+func (o *fsdpState) exclude(st *State) {
 	if o == nil {
 		return
 	}
@@ -103,8 +106,8 @@ func (o *scattered) exclude(st *State) {
 	}
 }
 
-// parts is what all ranks hold alike, and the tensors of the parts that are here.
-func (o *scattered) parts(st *State) ([]checkpoint.Part, error) {
+// parts returns the replicated tensors and those of the local shards.
+func (o *fsdpState) parts(st *State) ([]checkpoint.Part, error) {
 	all, seen := slices.Clone(st.all), map[string]bool{}
 	for _, p := range o.sharded.parts {
 		for _, t := range p.tensors {
@@ -116,8 +119,8 @@ func (o *scattered) parts(st *State) ([]checkpoint.Part, error) {
 	return withCuts(all, nil, nil), nil
 }
 
-// join gives each rank its parts of the newest step.
-func (o *scattered) join(c *collective.Comm, st *State, all []syncStatus, from int, first func() error) error {
+// join gives each rank its shards as of the latest step.
+func (o *fsdpState) join(c *collective.Comm, st *State, all []syncStatus, from int, first func() error) error {
 	if !st.ready {
 		o.clear()
 		o.due = pendingUpdate{}
@@ -129,18 +132,18 @@ func (o *scattered) join(c *collective.Comm, st *State, all []syncStatus, from i
 	if err != nil {
 		return err
 	}
-	err = st.joinAlike(c, all, from, first)
-	// The step may have come though a rank was lost then.
+	err = st.joinReplicated(c, all, from, first)
+	// The new step count may have arrived even if a rank was lost afterwards.
 	if err = cmp.Or(o.complete(st.step), err); err != nil {
 		return err
 	}
 	o.due = pendingUpdate{}
-	// Even before the first step parts can't be begun anew, because they have the initial values.
+	// Shards hold the initial values, so they must be transferred even before the first step.
 	return o.spread(c, has, max(st.step, 1))
 }
 
 // start fills each rank's parts from a checkpoint, or else with the initial values of rank from. It is collective.
-func (o *scattered) start(c *collective.Comm, st *State, all []syncStatus, from int) (err error) {
+func (o *fsdpState) start(c *collective.Comm, st *State, all []syncStatus, from int) (err error) {
 	ranks := make([]int, c.Size())
 	for r := range ranks {
 		ranks[r] = r
@@ -155,19 +158,19 @@ func (o *scattered) start(c *collective.Comm, st *State, all []syncStatus, from 
 			return err
 		}
 	}
-	resumed, err := o.lender.s.resumeParts()
+	resumed, err := o.runner.s.resumeParts()
 	if err != nil || resumed {
 		o.unify()
 		return err
 	}
-	if err := o.lender.deal(from); err != nil {
+	if err := o.runner.deal(from); err != nil {
 		return err
 	}
-	return st.joinAlike(c, all, from, func() error { return nil })
+	return st.joinReplicated(c, all, from, func() error { return nil })
 }
 
-// moveIn leaves memory to the parts that are here, with room for their gradients, and to nothing else.
-func (o *scattered) moveIn() {
+// moveIn allocates gradients for the local shards, and releases all other parameter memory.
+func (o *fsdpState) moveIn() {
 	for i, p := range o.params {
 		switch {
 		case o.sharded.parts[i].optimizer == nil:
@@ -181,39 +184,39 @@ func (o *scattered) moveIn() {
 	}
 	o.resident = false
 	if bytesIn(o.params) >= leastFreed {
-		debug.FreeOSMemory() // steps allocate too little for a collection to come
+		debug.FreeOSMemory() // steps allocate too little to trigger a garbage collection
 	}
 }
 
-// leastFreed is the bytes of parameters from which parts that have left are worth a collection.
+// leastFreed is the parameter size in bytes above which a garbage collection is worthwhile.
 const leastFreed = 4 << 20
 
-// zerosLike is zeros in the shape of a parameter, with a prefix to its name.
+// zerosLike returns a zero tensor with p's shape and a prefixed name.
 func zerosLike(p Tensor, prefix string) Tensor {
 	return Tensor{prefix + p.Name, p.Shape, kernels.Of(make([]float32, p.Data.Len()))}
 }
 
-func (o *scattered) equip(x *stepper) error {
-	x.route = &lentRoute{route: x.route, scattered: o, x: x}
+func (o *fsdpState) initStepper(x *stepper) error {
+	x.route = &fsdpRoute{route: x.route, fsdpState: o, x: x}
 	return nil
 }
 
-// apply updates the parts that are here, once all ranks can update theirs.
-func (o *scattered) apply(x *stepper, rate, factor float64) error {
+// apply updates the local shards once all ranks can update theirs.
+func (o *fsdpState) apply(x *stepper, rate, factor float64) error {
 	o.due = pendingUpdate{x.st.step + 1, rate, factor}
-	x.bill.charge(&x.bill.optimizer)
+	x.timings.record(&x.timings.optimizer)
 	x.doing.set(waits)
 	err := x.comm.Barrier()
 	x.doing.set(works)
-	x.bill.charge(&x.bill.comm)
+	x.timings.record(&x.timings.comm)
 	if err != nil {
 		return err
 	}
 	return o.complete(x.st.step + 1)
 }
 
-// complete does the update that is due, if it leads to a state of so many steps.
-func (o *scattered) complete(steps int) error {
+// complete applies the pending update if it results in the given step count.
+func (o *fsdpState) complete(steps int) error {
 	due := o.due
 	if due.steps == 0 || due.steps != steps {
 		return nil
@@ -230,9 +233,9 @@ func (o *scattered) complete(steps int) error {
 	return nil
 }
 
-// keepBest copies the parameters that are here, if the best validation was after this step. Each
-// generation repeats it, because a part may come from a rank that had not got so far.
-func (o *scattered) keepBest(st *State) {
+// keepBest copies the local parameters if the best validation followed this step. Every generation repeats it,
+// because a shard may come from a rank that had not made the copy yet.
+func (o *fsdpState) keepBest(st *State) {
 	if o == nil || st.best == nil || st.record.counts[bestStep] != int64(st.step) {
 		return
 	}
@@ -241,7 +244,7 @@ func (o *scattered) keepBest(st *State) {
 	}
 }
 
-func (o *scattered) missing() string {
+func (o *fsdpState) missing() string {
 	if o.lost < 0 {
 		return ""
 	}

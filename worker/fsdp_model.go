@@ -1,26 +1,31 @@
 package worker
 
-// Borrower is a Model that can compute with parameters that are elsewhere between their uses, as
-// State.ShardParameters has them.
+// ShardableModel is a Model that supports State.ShardParameters (FSDP). Its parameters are in local memory only
+// while they are in use.
+type ShardableModel = Borrower
+
+// Borrower is the original name of [ShardableModel], which documents it.
 type Borrower interface {
 	Model
-	// Borrow has Backward, Forward and Score hand their pass to run from now on, and not run it themselves.
+	// Borrow makes later calls of Backward, Forward and Score pass their work to run instead of executing it.
 	Borrow(run func(pass Loan) error)
 }
 
-// Loan is a pass of a Borrower: a row of instructions, the same on all ranks. It is a pointer, the same
-// one as long as the pass stays the same.
+// A Loan is a forward or backward pass of a ShardableModel: a sequence of instructions that is identical on all
+// ranks. It must be a pointer, and the same pointer for as long as the pass is unchanged.
 type Loan interface {
-	// Uses says what each instruction touches.
+	// Uses returns the parameters and gradients that each instruction accesses.
 	Uses() []Use
-	// PlaceParam says where a parameter lies from now on.
+	// PlaceParam sets the memory from which a parameter is read.
 	PlaceParam(param int, data []float32)
-	// PlaceGradient says where its gradient goes.
+	// PlaceGradient sets the memory to which a parameter's gradient is written.
 	PlaceGradient(param int, data []float32)
-	// Run runs the instructions. It calls before ahead of each one, and ends with its error.
+	// Run executes the instructions. It calls before ahead of each instruction, and stops if before returns an
+	// error.
 	Run(before func(instruction int) error) error
 }
 
-// Use is the parameters that an instruction reads, and those whose gradients it writes, reads or hands to
-// ready. An instruction hands over one gradient at most, which none touches afterwards.
+// A Use lists the parameters that an instruction reads, and the parameters whose gradients it writes, reads or
+// passes to the ready callback. An instruction passes at most one gradient to ready, and no later instruction
+// accesses that gradient.
 type Use struct{ Params, Gradients []int }

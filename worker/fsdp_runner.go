@@ -7,44 +7,45 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// lenderLane carries the parcels. Lane 0 stays free for sums in the midst of a pass.
-const lenderLane = 2
+// fsdpLane carries the FSDP collectives. Lane 0 stays free for all-reduces inside a pass.
+const fsdpLane = 2
 
-// lender runs the passes of one session whose parameters are sharded. Owners broadcast each parcel ahead of
-// its use. Its gradients are summed over all ranks, and only its two homes keep the sum.
-type lender struct {
-	*scattered
-	s           *Session
-	parcels     []parcel
-	itineraries map[Loan]*itinerary
-	lodging     []byte // of the window, as it was allocated
-	version     int    // of the parameters, that an evaluation uses
+// An fsdpRunner runs the passes of a session with sharded parameters. The owner of each parameter group broadcasts
+// it ahead of its use. The group's gradients are all-reduced, and only the two ranks that hold the group keep the
+// sum.
+type fsdpRunner struct {
+	*fsdpState
+	s         *Session
+	groups    []paramGroup
+	schedules map[Loan]*passSchedule
+	buffer    []byte // memory of the window
+	version   int    // version of the parameters that an evaluation uses
 
-	// The pass under way.
+	// The current pass.
 	pass         Loan
-	way          *itinerary
-	adds         bool // its gradients to those of the passes before
+	plan         *passSchedule
+	adds         bool // accumulate gradients onto those of earlier passes
 	begun, ended int
 	before       func(instruction int) error
-	orders       chan int // leases for the courier; nil where no core is free for one
+	orders       chan int // leases for the background goroutine; nil if no core is free for it
 	done         chan error
 }
 
-func (l *lender) vacate() (err error) {
-	if l.lodging != nil {
-		err = l.s.p.buckets.Free(l.lodging)
+func (l *fsdpRunner) freeWindow() (err error) {
+	if l.buffer != nil {
+		err = l.s.p.buckets.Free(l.buffer)
 	}
-	l.lodging = nil
+	l.buffer = nil
 	return err
 }
 
-// widen has the window hold so many numbers.
-func (l *lender) widen(size int) (err error) {
-	if 4*size <= len(l.lodging) {
+// growWindow makes the window hold at least size elements.
+func (l *fsdpRunner) growWindow(size int) (err error) {
+	if 4*size <= len(l.buffer) {
 		return nil
 	}
-	if err = l.vacate(); err == nil {
-		l.lodging, err = l.s.p.buckets.Alloc(4 * size)
+	if err = l.freeWindow(); err == nil {
+		l.buffer, err = l.s.p.buckets.Alloc(4 * size)
 	}
 	if err != nil {
 		return fmt.Errorf("%d bytes for the parameters that are in use: %w", 4*size, err)
@@ -52,13 +53,13 @@ func (l *lender) widen(size int) (err error) {
 	return nil
 }
 
-// window is the memory of a lease.
-func (l *lender) window(of *lease) []float32 {
-	return kernels.As[float32](kernels.Vector{Type: kernels.Float32, Bytes: l.lodging[4*of.at:][:4*of.size]})
+// window returns the memory of a lease.
+func (l *fsdpRunner) window(of *lease) []float32 {
+	return kernels.As[float32](kernels.Vector{Type: kernels.Float32, Bytes: l.buffer[4*of.at:][:4*of.size]})
 }
 
-// place tells who wants to know where each parameter of a lease lies.
-func (l *lender) place(of *lease, tell func(param int, data []float32)) {
+// place calls tell with the memory of each parameter of a lease.
+func (l *fsdpRunner) place(of *lease, tell func(param int, data []float32)) {
 	window := l.window(of)
 	for _, i := range of.params {
 		n := l.params[i].Data.Len()
@@ -67,46 +68,47 @@ func (l *lender) place(of *lease, tell func(param int, data []float32)) {
 	}
 }
 
-// itinerary is that of a pass, planned once.
-func (l *lender) itinerary(pass Loan) *itinerary {
-	if l.itineraries[pass] == nil {
-		l.itineraries[pass] = newItinerary(pass.Uses(), l.parcels)
+// schedule returns the cached schedule of a pass.
+func (l *fsdpRunner) schedule(pass Loan) *passSchedule {
+	if l.schedules[pass] == nil {
+		l.schedules[pass] = newPassSchedule(pass.Uses(), l.groups)
 	}
-	return l.itineraries[pass]
+	return l.schedules[pass]
 }
 
 // run runs a pass. It is collective.
-func (l *lender) run(pass Loan) error {
-	l.pass, l.way, l.begun, l.ended, l.orders = pass, l.itinerary(pass), 0, 0, nil
-	if err := l.widen(l.way.window); err != nil {
+func (l *fsdpRunner) run(pass Loan) error {
+	l.pass, l.plan, l.begun, l.ended, l.orders = pass, l.schedule(pass), 0, 0, nil
+	if err := l.growWindow(l.plan.window); err != nil {
 		return err
 	}
 	x := l.s.stepper
-	if l.way.trains {
+	if l.plan.trains {
 		l.adds = !x.first
 	}
-	for k := range l.way.leases {
-		if of := &l.way.leases[k]; of.gradients {
+	for k := range l.plan.leases {
+		if of := &l.plan.leases[k]; of.gradients {
 			l.place(of, pass.PlaceGradient)
 		}
 	}
 	if l.s.size > 1 && (x == nil || !x.late) {
-		defer l.employ()()
+		defer l.startBackground()()
 	}
 	if err := pass.Run(l.before); err != nil {
 		return err
 	}
-	return l.halt(len(l.way.halts) - 1)
+	return l.syncBefore(len(l.plan.syncPoints) - 1)
 }
 
-// employ starts the courier, which runs the collectives beside the pass. What it returns waits for its end.
-// That comes even after an error: other ranks begin the same collectives, or end the mesh.
-func (l *lender) employ() (join func()) {
-	l.orders, l.done = make(chan int, len(l.way.leases)), make(chan error, len(l.way.leases))
+// startBackground starts a goroutine that runs the collectives concurrently with the pass. The returned function
+// waits for it. It exits even after an error, because the other ranks either start the same collectives or close
+// the mesh.
+func (l *fsdpRunner) startBackground() (join func()) {
+	l.orders, l.done = make(chan int, len(l.plan.leases)), make(chan error, len(l.plan.leases))
 	var courier sync.WaitGroup
 	courier.Go(func() {
 		for k := range l.orders {
-			l.done <- l.carry(&l.way.leases[k])
+			l.done <- l.communicate(&l.plan.leases[k])
 		}
 	})
 	return func() {
@@ -115,9 +117,10 @@ func (l *lender) employ() (join func()) {
 	}
 }
 
-// halt begins the collectives that are due before an instruction, and waits for those that it needs.
-func (l *lender) halt(instruction int) (err error) {
-	h := &l.way.halts[instruction]
+// syncBefore starts the collectives that are due before an instruction, and waits for those that the instruction
+// needs.
+func (l *fsdpRunner) syncBefore(instruction int) (err error) {
+	h := &l.plan.syncPoints[instruction]
 	if l.begun < h.begun || l.ended < h.ended {
 		l.waiting(true)
 		defer l.waiting(false)
@@ -127,36 +130,36 @@ func (l *lender) halt(instruction int) (err error) {
 			l.orders <- l.begun
 			continue
 		}
-		err = l.carry(&l.way.leases[l.begun])
+		err = l.communicate(&l.plan.leases[l.begun])
 		l.ended++
 	}
 	for ; l.ended < h.ended && err == nil; l.ended++ {
 		err = <-l.done
 	}
 	for _, k := range h.arrive {
-		l.place(&l.way.leases[k], l.pass.PlaceParam)
+		l.place(&l.plan.leases[k], l.pass.PlaceParam)
 	}
 	return err
 }
 
-// waiting bills the time in which a step waits for parcels as communication.
-func (l *lender) waiting(begins bool) {
+// waiting records the time that a step waits for parameter groups as communication.
+func (l *fsdpRunner) waiting(begins bool) {
 	l.s.Waiting(begins)
 	switch x := l.s.stepper; {
-	case !l.way.trains:
+	case !l.plan.trains:
 	case begins:
-		x.bill.charge(&x.bill.compute)
+		x.timings.record(&x.timings.compute)
 	default:
-		x.bill.charge(&x.bill.comm)
+		x.timings.record(&x.timings.comm)
 	}
 }
 
-// carry runs the collective of a lease.
-func (l *lender) carry(of *lease) error {
+// communicate runs the collective of a lease.
+func (l *fsdpRunner) communicate(of *lease) error {
 	if !of.gradients {
 		return l.fetch(of)
 	}
-	if err := l.s.comm.Lane(lenderLane).AllReduceNamed(l.params[of.params[0]].Name, kernels.Of(l.window(of)), kernels.Sum); err != nil {
+	if err := l.s.comm.Lane(fsdpLane).AllReduceNamed(l.params[of.params[0]].Name, kernels.Of(l.window(of)), kernels.Sum); err != nil {
 		return err
 	}
 	l.place(of, func(i int, sum []float32) {
@@ -171,15 +174,15 @@ func (l *lender) carry(of *lease) error {
 	return nil
 }
 
-// fetch brings a parcel from its owner into the windows of all ranks.
-func (l *lender) fetch(of *lease) error {
+// fetch broadcasts a parameter group from its owner into the windows of all ranks.
+func (l *fsdpRunner) fetch(of *lease) error {
 	owner := l.owner[of.params[0]]
 	if owner == l.s.rank {
 		l.place(of, func(i int, to []float32) {
 			copy(kernels.Of(to).Bytes, l.sharded.parts[i].tensors[l.version].Data.Bytes)
 		})
 	}
-	if err := l.s.comm.Lane(lenderLane).Broadcast(kernels.Of(l.window(of)), owner); err != nil {
+	if err := l.s.comm.Lane(fsdpLane).Broadcast(kernels.Of(l.window(of)), owner); err != nil {
 		return fmt.Errorf("gathering %s: %w", l.params[of.params[0]].Name, err)
 	}
 	return nil

@@ -5,17 +5,17 @@ import (
 	"slices"
 )
 
-// parcel is a bucket of parameters that have one owner and follow each other in the backward pass.
-type parcel struct {
+// A paramGroup is a set of parameters that have the same owner and are consecutive in the backward pass.
+type paramGroup struct {
 	params []int
-	size   int // in numbers
+	size   int // in elements
 }
 
-// parcelsOf cuts parameters into parcels of at most so many numbers, where one alone isn't larger.
-func parcelsOf(sizes, order, owner []int, most int) (all []parcel) {
+// groupParams divides the parameters into groups of at most most elements. A single parameter may be larger.
+func groupParams(sizes, order, owner []int, most int) (all []paramGroup) {
 	for _, i := range order {
 		if n := len(all); n == 0 || owner[all[n-1].params[0]] != owner[i] || all[n-1].size+sizes[i] > most {
-			all = append(all, parcel{})
+			all = append(all, paramGroup{})
 		}
 		p := &all[len(all)-1]
 		p.params, p.size = append(p.params, i), p.size+sizes[i]
@@ -23,46 +23,46 @@ func parcelsOf(sizes, order, owner []int, most int) (all []parcel) {
 	return all
 }
 
-// lease is a parcel's stay in the window, the memory in which parcels take turns. Parameters come while
-// the lease before theirs is in use. Gradients leave while the next ones are computed:
+// A lease is a period during which a paramGroup occupies the window, a buffer that all groups share. Parameters are
+// fetched while the previous lease is in use. Gradients are reduced while the next ones are computed:
 //
 //	               forward     backward
 //	parameters a   aaaa    ············aaaa     letters: in use
-//	           b   ····bbbb········bbbb         dots: under way, or kept
+//	           b   ····bbbb········bbbb         dots: in transit, or retained
 //	           c       ····cccccccc
 //	gradients  c               cccc····
 //	           b                   bbbb····
 type lease struct {
-	parcel
+	paramGroup
 	gradients   bool
-	first, last int // instructions that use it
-	from, until int // and during which it has its memory
-	at          int // in the window
+	first, last int // first and last instruction that use it
+	from, until int // instructions during which it occupies memory
+	at          int // offset in the window
 }
 
-// travels is the instruction before which the lease's collective begins.
-func (l *lease) travels() int {
+// startsAt returns the instruction before which the lease's collective starts.
+func (l *lease) startsAt() int {
 	if l.gradients {
 		return l.last + 1
 	}
 	return l.from
 }
 
-// itinerary is how the parcels of one pass travel. All ranks make the same one.
-type itinerary struct {
-	leases []lease // in the order of their collectives, which run one after the other
-	halts  []halt  // before each instruction, and after the last
-	window int     // numbers that it needs
-	trains bool    // it has gradients
+// A passSchedule plans the FSDP communication of one pass. All ranks compute the same schedule.
+type passSchedule struct {
+	leases     []lease     // in the order of their collectives, which run sequentially
+	syncPoints []syncPoint // one before each instruction, and one after the last
+	window     int         // required window size, in elements
+	trains     bool        // the pass computes gradients
 }
 
-// halt is what happens between two instructions.
-type halt struct {
-	begun, ended int   // how many of the collectives are so
+// A syncPoint describes what happens between two instructions.
+type syncPoint struct {
+	begun, ended int   // number of collectives that must have started, and finished
 	arrive       []int // leases whose parameters are used from here on
 }
 
-func newItinerary(uses []Use, parcels []parcel) *itinerary {
+func newPassSchedule(uses []Use, parcels []paramGroup) *passSchedule {
 	of := map[int]int{}
 	for k, p := range parcels {
 		for _, i := range p.params {
@@ -70,30 +70,31 @@ func newItinerary(uses []Use, parcels []parcel) *itinerary {
 		}
 	}
 	gradients := gradientLeases(uses, parcels, of)
-	t := &itinerary{leases: slices.Concat(parameterLeases(uses, parcels, of), gradients), halts: make([]halt, len(uses)+1), trains: len(gradients) > 0}
-	t.window = lodgeLeases(t.leases)
-	slices.SortStableFunc(t.leases, func(a, b lease) int { return cmp.Compare(a.travels(), b.travels()) })
+	t := &passSchedule{leases: slices.Concat(parameterLeases(uses, parcels, of), gradients),
+		syncPoints: make([]syncPoint, len(uses)+1), trains: len(gradients) > 0}
+	t.window = placeLeases(t.leases)
+	slices.SortStableFunc(t.leases, func(a, b lease) int { return cmp.Compare(a.startsAt(), b.startsAt()) })
 	for k, l := range t.leases {
-		t.halts[l.travels()].begun = k + 1
+		t.syncPoints[l.startsAt()].begun = k + 1
 		if l.gradients {
-			t.halts[l.until+1].ended = k + 1
+			t.syncPoints[l.until+1].ended = k + 1
 			continue
 		}
-		h := &t.halts[l.first]
+		h := &t.syncPoints[l.first]
 		h.ended, h.arrive = k+1, append(h.arrive, k)
 	}
 	return t
 }
 
-// parameterLeases keeps a parcel between two uses where at most one other comes meanwhile.
-func parameterLeases(uses []Use, parcels []parcel, of map[int]int) (all []lease) {
-	type recent struct{ lease, leases int } // a parcel's newest, and how many there were at its last use
+// parameterLeases keeps a group resident between two uses if at most one other group is fetched in between.
+func parameterLeases(uses []Use, parcels []paramGroup, of map[int]int) (all []lease) {
+	type recent struct{ lease, leases int } // a group's latest lease, and the lease count at its last use
 	seen := map[int]recent{}
 	for at, u := range uses {
 		for _, i := range u.Params {
 			r, ok := seen[of[i]]
 			if !ok || len(all) > r.leases+1 && all[r.lease].last < at {
-				l := lease{parcel: parcels[of[i]], first: at}
+				l := lease{paramGroup: parcels[of[i]], first: at}
 				if r.lease = len(all); r.lease > 0 {
 					l.from = all[r.lease-1].first
 				}
@@ -106,14 +107,14 @@ func parameterLeases(uses []Use, parcels []parcel, of map[int]int) (all []lease)
 	return all
 }
 
-// gradientLeases has one for each parcel, which lasts until the next one is complete.
-func gradientLeases(uses []Use, parcels []parcel, of map[int]int) (all []lease) {
+// gradientLeases returns one lease per group. Each lasts until the next group's gradients are complete.
+func gradientLeases(uses []Use, parcels []paramGroup, of map[int]int) (all []lease) {
 	seen := map[int]int{}
 	for at, u := range uses {
 		for _, i := range u.Gradients {
 			if _, ok := seen[of[i]]; !ok {
 				seen[of[i]] = len(all)
-				all = append(all, lease{parcel: parcels[of[i]], gradients: true, first: at, from: at})
+				all = append(all, lease{paramGroup: parcels[of[i]], gradients: true, first: at, from: at})
 			}
 			all[seen[of[i]]].last = at
 		}
@@ -128,10 +129,10 @@ func gradientLeases(uses []Use, parcels []parcel, of map[int]int) (all []lease) 
 	return all
 }
 
-// lodgeLeases gives each lease, the largest first, the lowest place that is free while it lasts. It returns
-// how many numbers that takes.
-func lodgeLeases(leases []lease) (size int) {
-	const line = 16 // numbers of a cache line
+// placeLeases assigns each lease, largest first, the lowest offset that is free for its duration. It returns the
+// window size in elements.
+func placeLeases(leases []lease) (size int) {
+	const line = 16 // elements per cache line
 	slices.SortStableFunc(leases, func(a, b lease) int { return cmp.Compare(b.size, a.size) })
 	var beside []lease
 	for k := range leases {

@@ -9,62 +9,62 @@ import (
 	"github.com/gorun-ml/gorun/kernels/optim"
 )
 
-// beginLending comes before the ranks of a session synchronise.
-func (s *Session) beginLending() {
-	o := s.st.scattered
+// beginFSDP is called before the ranks of a session synchronize.
+func (s *Session) beginFSDP() {
+	o := s.st.fsdp
 	if o == nil {
 		return
 	}
 	s.st.torn = s.st.torn || !s.st.ready && !o.resident
-	o.lender = &lender{scattered: o, s: s, itineraries: map[Loan]*itinerary{}}
-	o.lender.before = o.lender.halt
+	o.runner = &fsdpRunner{fsdpState: o, s: s, schedules: map[Loan]*passSchedule{}}
+	o.runner.before = o.runner.syncBefore
 }
 
-// lend follows when each rank has its parts. It is collective.
-func (s *Session) lend() error {
-	o := s.st.scattered
+// activateFSDP is called once each rank has its shards. It is collective.
+func (s *Session) activateFSDP() error {
+	o := s.st.fsdp
 	if o == nil {
 		return nil
 	}
-	if s.st.gone() { // also where no steps are left, because there is no model
-		err := s.incomplete(math.MaxInt)
+	if s.st.gone() { // even if no steps remain, because the model itself is lost
+		err := s.restartIncomplete(math.MaxInt)
 		s.st.torn = s.st.step > 0 || !o.resident
 		return err
 	}
 	o.moveIn()
 	o.keepBest(s.st)
-	o.lender.parcels = parcelsOf(o.sizes(), o.order, o.owner, s.limits().rest/4)
+	o.runner.groups = groupParams(o.sizes(), o.order, o.owner, s.limits().rest/4)
 	return nil
 }
 
 // borrow runs a pass of the model.
-func (o *scattered) borrow(pass Loan) error {
-	if l := o.lender; l != nil && l.s.whole.working {
+func (o *fsdpState) borrow(pass Loan) error {
+	if l := o.runner; l != nil && l.s.whole.working {
 		return l.run(pass)
 	}
 	return BadInput(errors.New("with ShardParameters no rank has all parameters: use Session.Evaluate, or call the model on rank 0 after the loop over Steps"))
 }
 
-// endLending gives back the window when a session ends.
-func (s *Session) endLending() error {
-	o := s.st.scattered
-	if o == nil || o.lender == nil {
+// endFSDP releases the window when a session ends.
+func (s *Session) endFSDP() error {
+	o := s.st.fsdp
+	if o == nil || o.runner == nil {
 		return nil
 	}
-	l := o.lender
-	o.lender = nil
-	return l.vacate()
+	l := o.runner
+	o.runner = nil
+	return l.freeWindow()
 }
 
-// deal gives all parts the initial values that a rank's model has. It is collective.
-func (l *lender) deal(from int) error {
+// deal initializes all shards from the model of rank from. It is collective.
+func (l *fsdpRunner) deal(from int) error {
 	for i, p := range l.params {
-		if err := l.widen(p.Data.Len()); err != nil {
+		if err := l.growWindow(p.Data.Len()); err != nil {
 			return err
 		}
 		values := p.Data
 		if l.s.rank != from {
-			values.Bytes = l.lodging[:len(values.Bytes)]
+			values.Bytes = l.buffer[:len(values.Bytes)]
 		}
 		if err := l.s.comm.Broadcast(values, from); err != nil {
 			return fmt.Errorf("state %s: %w", p.Name, err)
@@ -74,16 +74,15 @@ func (l *lender) deal(from int) error {
 	return nil
 }
 
-// sweep is Session.sums. Where parameters are sharded, a rank with fewer samples adds passes until it has
-// as many as the others, because each pass is collective.
-func (s *Session) sweep(w sweep) ([]float64, error) {
+// sweep wraps Session.sums. With FSDP every pass is collective, so a rank with fewer samples runs extra passes.
+func (s *Session) sweep(w evalPass) ([]float64, error) {
 	if t := s.st.tables; t != nil {
 		return t.sweep(w)
 	}
-	if s.st.scattered == nil {
+	if s.st.fsdp == nil {
 		return s.sums(w)
 	}
-	l, m := s.st.scattered.lender, s.st.Model
+	l, m := s.st.fsdp.runner, s.st.Model
 	if w.weights != nil {
 		l.version = bestVersion
 	}
@@ -103,15 +102,16 @@ func (s *Session) sweep(w sweep) ([]float64, error) {
 	return sums, err
 }
 
-// lentRoute is what is left to a route where the lender has summed the gradients: the loss, and the norm.
-type lentRoute struct {
+// An fsdpRoute handles only the loss and the gradient norm, because the fsdpRunner has already summed the
+// gradients.
+type fsdpRoute struct {
 	route
-	*scattered
+	*fsdpState
 	x       *stepper
 	squares [1]float64
 }
 
-func (r *lentRoute) finish(finite bool) error {
+func (r *fsdpRoute) finish(finite bool) error {
 	if err := r.route.finish(finite); err != nil || !finite || r.x.st.ClipNorm == 0 {
 		return err
 	}
@@ -125,4 +125,4 @@ func (r *lentRoute) finish(finite bool) error {
 	return r.x.comm.AllReduce(kernels.Of(r.squares[:]), kernels.Sum)
 }
 
-func (r *lentRoute) measure(*optim.Squares) (norm float64) { return math.Sqrt(r.squares[0]) }
+func (r *fsdpRoute) measure(*optim.Squares) (norm float64) { return math.Sqrt(r.squares[0]) }

@@ -47,7 +47,7 @@ func (l *tallyLoan) Run(before func(int) error) error {
 }
 
 // account is a, but for the parts that are here.
-func (o *scattered) account(a account) account {
+func (o *fsdpState) account(a account) account {
 	at, known := 0, false
 	for i, p := range o.sharded.parts {
 		if p.optimizer != nil {
@@ -104,9 +104,9 @@ func TestShardedParametersAreWholeOrLost(t *testing.T) {
 func TestItinerariesOverwriteNothingInUse(t *testing.T) {
 	for seed := range uint64(500) {
 		r := rand.New(rand.NewPCG(seed, 1))
-		parcels, uses := make([]parcel, 1+r.IntN(8)), make([]Use, 1+r.IntN(30))
+		parcels, uses := make([]paramGroup, 1+r.IntN(8)), make([]Use, 1+r.IntN(30))
 		for i := range parcels {
-			parcels[i] = parcel{[]int{i}, 1 + r.IntN(50)}
+			parcels[i] = paramGroup{[]int{i}, 1 + r.IntN(50)}
 		}
 		for at := range uses {
 			for range r.IntN(5) {
@@ -118,7 +118,7 @@ func TestItinerariesOverwriteNothingInUse(t *testing.T) {
 			uses[at].Gradients = append(uses[at].Gradients, i)
 			uses = append(uses, Use{[]int{r.IntN(len(parcels))}, []int{i}})
 		}
-		way, early := newItinerary(uses, parcels), seed%2 == 0
+		way, early := newPassSchedule(uses, parcels), seed%2 == 0
 		window, placed, written := make([]*lease, way.window), map[[2]int]*lease{}, map[*lease]bool{}
 		fill := func(l *lease) {
 			for k := range l.size {
@@ -138,7 +138,7 @@ func TestItinerariesOverwriteNothingInUse(t *testing.T) {
 			}
 		}
 		begun, ended := 0, 0
-		for at, h := range way.halts {
+		for at, h := range way.syncPoints {
 			if begun = max(begun, h.begun); h.ended > begun {
 				t.Fatalf("seed %d, instruction %d waits for %d collectives, of %d that were begun", seed, at, h.ended, begun)
 			}
@@ -174,11 +174,11 @@ func TestItinerariesOverwriteNothingInUse(t *testing.T) {
 // TestTheWindowHoldsAFewParcels has 40 layers use a parcel each, forwards and backwards.
 func TestTheWindowHoldsAFewParcels(t *testing.T) {
 	const layers, size = 40, 160
-	parcels, uses := make([]parcel, layers), make([]Use, 2*layers)
+	parcels, uses := make([]paramGroup, layers), make([]Use, 2*layers)
 	for i := range layers {
-		parcels[i], uses[i], uses[2*layers-1-i] = parcel{[]int{i}, size}, Use{Params: []int{i}}, Use{[]int{i}, []int{i}}
+		parcels[i], uses[i], uses[2*layers-1-i] = paramGroup{[]int{i}, size}, Use{Params: []int{i}}, Use{[]int{i}, []int{i}}
 	}
-	way := newItinerary(uses, parcels)
+	way := newPassSchedule(uses, parcels)
 	if way.window > 5*size || len(way.leases) != 3*layers-2 { // the last two stay for the backward pass
 		t.Errorf("a window of %d parcels and %d collectives, want at most 5 and %d", way.window/size, len(way.leases), 3*layers-2)
 	}

@@ -10,38 +10,38 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// Gatherable is a Model that a program can use whole between loops over Steps, though ranks hold parts of it.
+// Gatherable is a partitioned Model that the program can use as a full model between loops over Steps.
 type Gatherable interface {
 	Model
-	// Outline is the names and shapes of Params and then Buffers as they are without a division.
+	// Outline returns the names and shapes of the unpartitioned model's Params, followed by its Buffers.
 	Outline() ([]Tensor, error)
-	// WholeBy has Compile, Forward and what goes with them ask whole first, from now on; nil for never.
-	// Where it returns tensors, in the order of Outline, they work on a whole model with that memory.
-	// Where it returns an error they fail, and where it returns neither they work on this rank's part.
+	// WholeBy sets a callback that Compile, Forward and related methods call first. nil removes it. If whole
+	// returns tensors, in the order of Outline, the methods operate on a full model backed by that memory. If it
+	// returns an error, they fail. If it returns neither, they operate on this rank's shard.
 	WholeBy(whole func() ([]Tensor, error))
 }
 
-// Only rank 0 saves and exports, and the others don't know when. So all ranks give it their weights
-// when a loop over Steps ends. They can't do so before the first loop, where it would slow each recovery,
-// nor after a loop that the program has left, because one rank may have left it with an error. There
-// rank 0 says before each collective call of the session whether it has asked for the weights:
+// Only rank 0 saves and exports, and the other ranks do not know when it will. So all ranks send it their weights
+// when a loop over Steps ends. They cannot do that before the first loop, where it would slow every recovery, or
+// after the program breaks out of a loop, because one rank may have left with an error. In those cases rank 0
+// broadcasts, before each collective Session call, whether it needs the weights:
 //
 //	rank 0    break   Save: "yes", gathers   Mean
 //	others    break   Mean: "yes", send      Mean
 //
-// wholeWeights is where a session stands in that.
+// wholeWeights is a session's state in that protocol.
 type wholeWeights struct {
-	owed    bool // the ranks have weights that rank 0 has not gathered; alike on all
+	owed    bool // rank 0 has not gathered the current weights; same on all ranks
 	looping bool // within a loop over Steps
-	working bool // the session uses the model, and not the program
-	after   int  // 1 more than the step at which the last loop has ended, if nothing was gathered since
+	working bool // the session, not the program, is using the model
+	after   int  // 1 + the step at which the last loop ended, if nothing was gathered since
 	trained []checkpoint.Tensor
-	chosen  []checkpoint.Tensor // by Session.chosen
-	err     error               // why rank 0 could not keep them
+	chosen  []checkpoint.Tensor // the weights that Session.chosen selects
+	err     error               // why rank 0 could not store them
 }
 
-// lendWhole has a divided model ask this session for the whole weights, or stop that.
-func (s *Session) lendWhole(on bool) {
+// setWholeHook installs or removes the callback through which a partitioned model requests the full weights.
+func (s *Session) setWholeHook(on bool) {
 	m, ok := s.st.Model.(Gatherable)
 	if !ok || !s.st.inParts() || s.st.tables != nil {
 		return
@@ -61,35 +61,35 @@ func (s *Session) lendWhole(on bool) {
 	})
 }
 
-// beginWhole comes before the program's function.
+// beginWhole is called before the training function.
 func (s *Session) beginWhole() {
 	s.whole.owed = s.st.inParts()
-	s.lendWhole(true)
+	s.setWholeHook(true)
 }
 
-// working notes whether the session has the model or the program, and returns what it was.
+// working sets whether the session, rather than the program, is using the model. It returns the previous value.
 func (s *Session) working(now bool) (was bool) {
 	was, s.whole.working = s.whole.working, now
 	return was
 }
 
-// enterLoop comes before a loop over Steps. It returns yield, within which the program has the model.
-// It is collective.
+// enterLoop is called before a loop over Steps. It wraps yield so that the program owns the model during the loop
+// body. It is collective.
 func (s *Session) enterLoop(yield func(Step) bool) func(Step) bool {
 	if !s.st.inParts() {
 		return yield
 	}
 	s.offerWhole(false)
 	s.whole.owed, s.whole.looping, s.whole.working = false, true, true
-	s.lendWhole(true) // which frees what was compiled of the whole
+	s.setWholeHook(true) // also frees the compiled full model
 	return func(step Step) bool {
 		defer s.working(s.working(false))
 		return yield(step)
 	}
 }
 
-// endLoop follows a loop over Steps that has run to its end. Of the loops that a new generation passes
-// through without a step, only the first gathers. It is collective.
+// endLoop is called after a loop over Steps has run to completion. If a new generation passes through several loops
+// without a step, only the first gathers the weights. It is collective.
 func (s *Session) endLoop() {
 	w := &s.whole
 	if w.looping && w.after == s.st.step+1 {
@@ -101,21 +101,21 @@ func (s *Session) endLoop() {
 	w.after = s.st.step + 1
 }
 
-// exitLoop follows a loop over Steps, however that has ended.
+// exitLoop is called after every loop over Steps, however it ended.
 func (s *Session) exitLoop() {
 	if s.whole.looping {
 		s.whole = wholeWeights{owed: true}
 	}
 }
 
-// offerWhole gathers weights that are owed, if rank 0 wants them. An error ends the session. It is collective.
+// offerWhole gathers outdated weights if rank 0 wants them. An error ends the session. It is collective.
 func (s *Session) offerWhole(wanted bool) {
 	if !s.whole.owed || s.err != nil {
 		return
 	}
 	defer s.working(s.working(true))
 	defer s.p.doing.set(works)
-	said := []int64{-1} // or one of choices
+	said := []int64{-1} // or an index into choices
 	if wanted {
 		said[0] = s.choice()
 	}
@@ -129,7 +129,7 @@ func (s *Session) offerWhole(wanted bool) {
 	}
 }
 
-// choices are the prefixes of the weights that Session.chosen may be.
+// choices are the name prefixes of the weights that Session.chosen can select.
 var choices = [...]string{"", averagePrefix, bestPrefix}
 
 func (s *Session) choice() int64 {
@@ -142,7 +142,7 @@ func (s *Session) choice() int64 {
 	return 0
 }
 
-// gatherWhole gives rank 0 the weights that are trained, and those of a prefix. It is collective.
+// gatherWhole gathers the trained weights, and the weights with the given prefix, on rank 0. It is collective.
 func (s *Session) gatherWhole(prefix string) (err error) {
 	if err := s.st.placement.look(); err != nil {
 		return err
@@ -173,13 +173,14 @@ func (s *Session) gatherWhole(prefix string) (err error) {
 	return nil
 }
 
-// askWhole has the whole weights be there for calls of the program's, or says why they can't.
+// askWhole makes the full weights available for the named calls, or returns an error that explains why it cannot.
 func (s *Session) askWhole(calls string) error {
 	switch {
 	case s.whole.looping:
-		return BadInput(fmt.Errorf("%s need the whole model, which no rank has within a loop over Steps: call them after it; a loop for each epoch will do", calls))
+		return BadInput(fmt.Errorf("%s need the whole model, which no rank has inside a loop over Steps: "+
+			"call them after the loop, for example with one loop per epoch", calls))
 	case s.rank != 0:
-		return BadInput(fmt.Errorf("%s need the whole model, which only rank 0 has where it is divided: call them where Session.Rank is 0", calls))
+		return BadInput(fmt.Errorf("%s need the whole model, which only rank 0 has when the model is partitioned: call them on rank 0 only", calls))
 	}
 	s.offerWhole(true)
 	if s.whole.trained == nil && s.whole.err == nil {
@@ -188,7 +189,7 @@ func (s *Session) askWhole(calls string) error {
 	return s.whole.err
 }
 
-// trainedWhole is Trained for a divided model. Where it has to return nil, it ends the session.
+// trainedWhole implements Trained for a partitioned model. If it returns nil, it also ends the session.
 func (s *Session) trainedWhole() []checkpoint.Tensor {
 	err := s.askWhole("Save, Trained and exports")
 	if err == nil && s.whole.chosen == nil {

@@ -13,19 +13,20 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// watchResult is what a watch for the next generation came back with.
+// watchResult is the result of watching for the next generation.
 type watchResult struct {
 	gen rendezvous.Generation
 	err error
 }
 
-// generation lives through one generation and returns the one that follows it. An error
-// ends this rank.
-func (p *process) generation(ctx context.Context, gen rendezvous.Generation, rank int, st *State, train func(context.Context, *Session) error) (rendezvous.Generation, error) {
+// generation runs one generation and returns the next. An error makes this rank exit.
+func (p *process) generation(ctx context.Context, gen rendezvous.Generation, rank int, st *State,
+	train func(context.Context, *Session) error,
+) (rendezvous.Generation, error) {
 	p.rank.Store(int64(rank))
 	p.gen.Store(gen.ID)
 	p.recorder.enter(p, gen, rank)
-	// An emergency checkpoint outlives the program's context, which may be what has ended the training.
+	// An emergency checkpoint must outlive the program's context, whose cancellation may have ended training.
 	lasting := ctx
 	if p.emergency.possible {
 		lasting = context.WithoutCancel(ctx)
@@ -41,13 +42,13 @@ func (p *process) generation(ctx context.Context, gen rendezvous.Generation, ran
 	}
 	next := make(chan watchResult, 1)
 	planned, over := make(chan struct{}), make(chan struct{})
-	var following rendezvous.Generation // once planned is closed
+	var following rendezvous.Generation // valid once planned is closed
 	go func() {
 		g, err := p.job.Watch(watch, gen.ID)
 		if err == nil && g.Planned && g.ID == gen.ID+1 {
 			following = g
 			close(planned)
-			p.unlessHeldUp(watch, over)
+			p.awaitStep(watch, over)
 		}
 		next <- watchResult{g, err}
 		if err == nil {
@@ -59,7 +60,7 @@ func (p *process) generation(ctx context.Context, gen rendezvous.Generation, ran
 	if !gen.Emergency {
 		watching.Go(func() { p.interruptForStop(watch, over, func() { interrupt(errInterrupted) }) })
 	}
-	err := p.emergency.failure // a rank that has failed trains no more
+	err := p.emergency.failure // a failed rank does not train again
 	joins := err == nil || gen.Emergency
 	if joins {
 		err = p.session(work, gen, rank, st, train, planned, &following)
@@ -67,9 +68,9 @@ func (p *process) generation(ctx context.Context, gen rendezvous.Generation, ran
 	close(over)
 	watching.Wait()
 	switch {
-	case err == nil: // what comes next is not this rank's to decide
+	case err == nil: // the launcher decides what comes next
 		w := <-next
-		if following.Done { // the generation between never began
+		if following.Done { // the planned generation never started
 			w.gen = following
 		}
 		return w.gen, w.err
@@ -81,23 +82,25 @@ func (p *process) generation(ctx context.Context, gen rendezvous.Generation, ran
 	return gen, cmp.Or(p.emergency.failure, err)
 }
 
-// rejoin waits for the generation after gen, whose session has ended with err. The watch for that
-// generation runs under watch, is cancelled by end, and sends its result to next.
-func (p *process) rejoin(ctx, watch context.Context, end context.CancelCauseFunc, gen rendezvous.Generation, st *State, err error, next <-chan watchResult) (rendezvous.Generation, error) {
-	p.doing.stay(waits) // whoever is late for the next generation is waited for since now
-	// Who has seen it speaks before who was told, and says more.
-	peer, explained := broken(err, gen.Members), deathNews
+// rejoin waits for the generation after gen, whose session ended with err. The watch for that generation runs under
+// watch, is canceled by end, and sends its result to next.
+func (p *process) rejoin(ctx, watch context.Context, end context.CancelCauseFunc, gen rendezvous.Generation,
+	st *State, err error, next <-chan watchResult,
+) (rendezvous.Generation, error) {
+	p.doing.stay(waits) // from here on, this rank is waiting for late ranks
+	// A rank that saw the failure directly reports it first, because it has more detail.
+	peer, explained := brokenPeer(err, gen.Members), deathNews
 	if peer == "" {
 		explained += hearsayNews
 	}
 	var again restartError
 	if errors.As(err, &again) || p.emergency.failure != nil && !gen.Emergency {
-		explained = 0 // it takes no death to explain this
+		explained = 0 // no rank has died, so do not wait for such a notice
 	}
 	unexplained := time.NewTimer(explained)
 	defer unexplained.Stop()
 	if errors.Is(err, errEmergencyOver) {
-		unexplained.Stop() // the rank that asked for it exits, and that explains it
+		unexplained.Stop() // the rank that requested it exits, which starts the next generation
 	}
 	within := rejoinTimeout + p.patience
 	tooLate := make(chan struct{})
@@ -105,10 +108,10 @@ func (p *process) rejoin(ctx, watch context.Context, end context.CancelCauseFunc
 	defer late.Stop()
 	stopped, cancelled := p.stopped, ctx.Done()
 	if errors.Is(err, errPlanned) || p.emergency.failure != nil {
-		stopped = nil // the next generation saves
+		stopped = nil // the next generation saves a checkpoint
 	}
 	if p.emergency.failure != nil || !p.emergency.possible {
-		cancelled = nil // the watch outlives ctx in the one case, and ends with it in the other
+		cancelled = nil // the watch either outlives ctx on purpose or ends with it
 	}
 	giveUp := func(err error) (rendezvous.Generation, error) {
 		end(err)
@@ -136,8 +139,9 @@ func (p *process) rejoin(ctx, watch context.Context, end context.CancelCauseFunc
 			stopped, cancelled = nil, nil
 			unexplained.Reset(0)
 		case <-unexplained.C:
-			// Nobody has died: it takes this rank's word to connect anew.
-			s := control.Stranded{Member: p.self.ID, Generation: gen.ID, Detail: err.Error(), Why: again.why, Peer: peer, Damaged: damaged(err, p.self.ID, gen.Members)}
+			// No rank has died, so this rank has to request a new generation.
+			s := control.Stranded{Member: p.self.ID, Generation: gen.ID, Detail: err.Error(), Why: again.why,
+				Peer: peer, Damaged: corruptLink(err, p.self.ID, gen.Members)}
 			if p.emergency.failure != nil {
 				s.Unsaved = p.phases.steps() + st.step
 			}
@@ -148,14 +152,14 @@ func (p *process) rejoin(ctx, watch context.Context, end context.CancelCauseFunc
 	}
 }
 
-// unlessHeldUp returns when the step under way is over, after which a planned generation begins:
-// it may take as long as it takes. A rank that it waits for may hang, and not be part of that
-// generation, so that nobody else looks after it.
-func (p *process) unlessHeldUp(ctx context.Context, over <-chan struct{}) {
+// awaitStep returns when the current step ends, after which a planned generation begins. The step may take any
+// amount of time. But this rank may be waiting for a hung rank that is not in the next generation and that nothing
+// else monitors, so awaitStep also returns after a long wait for peers.
+func (p *process) awaitStep(ctx context.Context, over <-chan struct{}) {
 	look := time.NewTicker(plannedLook)
 	defer look.Stop()
 	bound := control.StallWorks * p.stall
-	if p.heldShards() != nil { // that rank may have the only copy of a shard to hand over
+	if p.heldShards() != nil { // the hung rank may hold the only copy of a shard
 		bound += control.StallOnlyCopy * p.stall
 	}
 	for {

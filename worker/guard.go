@@ -11,76 +11,75 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// Bounds on what is tried about values that are not finite.
+// Limits on attempts to recover from non-finite values.
 const (
-	mostSkips   = 10 // steps in a row that are left out
-	mostReturns = 3  // to a checkpoint
+	maxSkips     = 10 // consecutive skipped steps
+	maxRollbacks = 3  // rollbacks to a checkpoint
 )
 
-// badSteps is what became of steps that were not finite. It travels with the state, so that
-// ranks that have just begun count like the others.
+// badSteps counts how non-finite steps were handled. It is sent with the state, so that new ranks have the same
+// counts.
 type badSteps struct {
-	row     int // of steps left out, up to the last one
-	skipped int // steps left out
-	returns int // to a checkpoint
-	bad     int // the step that the last return was for
+	row     int // consecutive skipped steps, up to the latest
+	skipped int // total skipped steps
+	returns int // rollbacks to a checkpoint
+	bad     int // the step that caused the last rollback
 }
 
-// restartError ends a session that all ranks leave after the same operation, for the generation in
-// which they start over.
+// A restartError ends a session on all ranks after the same operation, so that they restart in a new generation.
 type restartError struct{ why string }
 
 func (e restartError) Error() string { return e.why }
 func (e restartError) Unwrap() error { return errSuperseded }
 
-// checkGuards refuses what this process can't do.
+// checkGuards rejects guard settings that this process cannot honor.
 func (p *process) checkGuards() error {
 	if p.guards.OnNaN == control.OnNaNRestore && p.saves.Dir == "" {
-		return BadInput(errors.New("GORUN_ON_NAN=restore: there are no checkpoints to go back to: start the program with gorun --checkpoint DIR --on-nan restore"))
+		return BadInput(errors.New("GORUN_ON_NAN=restore: there are no checkpoints to restore: start the program with gorun --checkpoint DIR --on-nan restore"))
 	}
 	return nil
 }
 
-// common is what guards ranks must have in common, as a line of a layout.
-func (p *process) common() string {
+// guardLayout returns the guard settings that all ranks must share, as a line of the layout.
+func (p *process) guardLayout() string {
 	return fmt.Sprintf("on NaN %s, state verified every %d steps\n", p.guards.OnNaN, p.guards.VerifyEvery)
 }
 
-// endure does about a step that is not finite what was asked for. Without an error, the step
-// is to be left out. All ranks decide alike.
-func (s *Session) endure(e *NonFiniteError) error {
+// handleNonFinite applies the --on-nan policy to a non-finite step. A nil result means that the step is skipped.
+// All ranks make the same decision.
+func (s *Session) handleNonFinite(e *NonFiniteError) error {
 	switch k := &s.st.bad; s.p.guards.OnNaN {
 	case control.OnNaNSkip:
-		if k.row == mostSkips {
-			e.Tried = fmt.Sprintf("the %d steps before it were skipped for the like", mostSkips)
+		if k.row == maxSkips {
+			e.Tried = fmt.Sprintf("the previous %d steps were skipped for the same reason", maxSkips)
 			return e
 		}
 		k.row++
 		k.skipped++
-		if k.skipped <= mostSkips || k.skipped%100 == 0 { // a line each, but not for ever
+		if k.skipped <= maxSkips || k.skipped%100 == 0 { // limit the log volume
 			s.Log("step %d is skipped on all ranks: %s on rank %d is not finite (%d skipped so far)", e.Step, e.What, e.Rank, k.skipped)
 		}
 		return nil
 	case control.OnNaNRestore:
-		return s.goBack(e)
+		return s.restoreCheckpoint(e)
 	}
 	return e
 }
 
-// goBack has all ranks leave the session, to begin the next one from the newest checkpoint.
-func (s *Session) goBack(e *NonFiniteError) error {
+// restoreCheckpoint ends the session on all ranks, so that the next one starts from the latest checkpoint.
+func (s *Session) restoreCheckpoint(e *NonFiniteError) error {
 	k := &s.st.bad
 	switch {
 	case k.bad == e.Step:
-		e.Tried = "it is so again after going back to a checkpoint"
+		e.Tried = "it happened again after restoring a checkpoint"
 		return e
-	case k.returns == mostReturns:
-		e.Tried = fmt.Sprintf("it is the first since going back to a checkpoint for the %d. time, which is the last", mostReturns)
+	case k.returns == maxRollbacks:
+		e.Tried = fmt.Sprintf("a checkpoint was already restored %d times, which is the limit", maxRollbacks)
 		return e
 	}
 	k.returns++
 	k.bad = e.Step
-	// What all ranks have written may be published yet.
+	// A checkpoint that all ranks have written can still be published.
 	if err := s.settleNow(); err != nil {
 		return err
 	}
@@ -98,8 +97,8 @@ func (s *Session) goBack(e *NonFiniteError) error {
 			s.Log("warning: %v", err)
 		}
 	}
-	// Whatever becomes of the others: this rank's state is not to be gone on from. None of
-	// them leaves before all have come as far.
+	// This rank's state must not be used again, even if other ranks fail. No rank leaves the all-reduce before all
+	// ranks have reached this point.
 	s.st.ready = false
 	s.p.doing.set(waits)
 	err := s.comm.AllReduce(kernels.Of(to), kernels.Max)
@@ -108,24 +107,24 @@ func (s *Session) goBack(e *NonFiniteError) error {
 	case err != nil:
 		return err
 	case to[0] == none:
-		e.Tried = "there is no checkpoint to go back to (--checkpoint-every makes them)"
+		e.Tried = "there is no checkpoint to restore (use --checkpoint-every)"
 		return e
 	case to[0] < none:
-		e.Tried = "no checkpoint can be gone back to (a warning says why)"
+		e.Tried = "no checkpoint can be restored (see the warning)"
 		return e
 	}
-	return restartError{fmt.Sprintf("%s on rank %d is not finite at step %d: all ranks go back to the checkpoint of step %d (%d of %d times)", e.What, e.Rank, e.Step, to[0], k.returns, mostReturns)}
+	return restartError{fmt.Sprintf("%s on rank %d is not finite at step %d: all ranks roll back to the checkpoint of step %d (%d of %d times)",
+		e.What, e.Rank, e.Step, to[0], k.returns, maxRollbacks)}
 }
 
-// newestSaved is the step of the newest checkpoint that verifies, among them what is still
-// being published.
+// newestSaved returns the step of the latest valid checkpoint, including one that is still being published.
 func (s *Session) newestSaved() (step int, err error) {
 	if err := s.p.saver.Wait(s.ctx); err != nil {
 		return 0, err
 	}
 	found, err := s.p.archive.Stream(s.ctx, cmp.Or(s.p.archive.Lineage(), s.st.lineage), func(checkpoint.Piece) error { return nil })
 	if err == nil && found.Meta.Step > s.jobStep() {
-		err = fmt.Errorf("%s is newer than what this run has come to, %d steps: give each run a folder of its own", found.Path, s.jobStep())
+		err = fmt.Errorf("%s is ahead of this run, which is at step %d: use a separate directory for each run", found.Path, s.jobStep())
 	}
 	return found.Meta.Step, err
 }

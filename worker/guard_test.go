@@ -104,7 +104,7 @@ func TestSkipsInARowEnd(t *testing.T) {
 	}
 	for _, err := range errs {
 		var e *NonFiniteError
-		if !errors.As(err, &e) || e.Step != 24 || e.Rank != 1 || !strings.Contains(err.Error(), "the 10 steps before it were skipped") {
+		if !errors.As(err, &e) || e.Step != 24 || e.Rank != 1 || !strings.Contains(err.Error(), "the previous 10 steps were skipped") {
 			t.Errorf("%v, want step 24 to end it", err)
 		}
 	}
@@ -155,8 +155,8 @@ func TestGoBackInVain(t *testing.T) {
 	}{
 		{"none", 0, func(*Session, int) bool { return true }, 1, "there is no checkpoint"},
 		{"another run's", 0, func(_ *Session, step int) bool { return step == 9 }, 10, "there is no checkpoint"},
-		{"the same step", 7, func(_ *Session, step int) bool { return step == 20 }, 21, "it is so again"},
-		{"too often", 7, func(s *Session, step int) bool { return step == 20+int(s.Generation()) }, 25, "for the 3. time"},
+		{"the same step", 7, func(_ *Session, step int) bool { return step == 20 }, 21, "it happened again"},
+		{"too often", 7, func(s *Session, step int) bool { return step == 20+int(s.Generation()) }, 25, "already restored 3 times"},
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			saves := control.Checkpointing{Dir: t.TempDir(), Every: x.every, Keep: 2}

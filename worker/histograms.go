@@ -10,14 +10,14 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// Bounds on histograms. Those of one step read a million values at most, whatever the model.
+// Limits on histograms. One step reads at most a million values, for any model.
 const (
-	mostHistograms = 256  // parameters of a step
-	mostSampled    = 4096 // values of a parameter
-	freeHistograms = 100  // steps that have them before they are limited to one a second
+	maxHistograms  = 256  // parameters per step
+	maxSampled     = 4096 // values per parameter
+	freeHistograms = 100  // steps with histograms before the limit of one per second applies
 )
 
-// histogramPace says which steps have histograms.
+// histogramPace decides which steps record histograms.
 type histogramPace struct {
 	every  int // steps; 0 for never
 	taken  int
@@ -25,7 +25,7 @@ type histogramPace struct {
 	warned bool
 }
 
-// due says whether a step has histograms. warn is true the first time that one goes without for the limit.
+// due reports whether a step records histograms. warn is true the first time that the rate limit skips a step.
 func (p *histogramPace) due(step int, now time.Time) (due, warn bool) {
 	if p.every == 0 || step != 1 && step%p.every != 0 {
 		return false, false
@@ -38,7 +38,7 @@ func (p *histogramPace) due(step int, now time.Time) (due, warn bool) {
 	return true, false
 }
 
-// histograms describes the parameters on rank 0, where that is due after the step that was just applied.
+// histograms returns histograms of the parameters on rank 0, if they are due after the step just applied.
 func (s *Session) histograms() *control.Histograms {
 	pace := &s.p.histograms
 	if s.rank != 0 || pace.every == 0 {
@@ -47,17 +47,17 @@ func (s *Session) histograms() *control.Histograms {
 	replicated, ok := s.st.Foreign.(Replicated)
 	if s.st.Foreign != nil && !ok {
 		pace.every = 0
-		s.Log("warning: --histograms: there are none, because this program keeps its parameters in another framework")
+		s.Log("warning: --histograms has no effect, because this program keeps its parameters in another framework")
 		return nil
 	}
-	if s.st.scattered != nil {
+	if s.st.fsdp != nil {
 		pace.every = 0
-		s.Log("warning: --histograms: there are none, because with ShardParameters no rank has all parameters")
+		s.Log("warning: --histograms has no effect, because with ShardParameters no rank has all parameters")
 		return nil
 	}
 	due, warn := pace.due(s.st.step, time.Now())
 	if warn {
-		s.Log("warning: --histograms %d: from step %d on they are taken once a second at most: give more steps", pace.every, s.st.step)
+		s.Log("warning: --histograms %d: from step %d on histograms are limited to one per second: use a larger interval", pace.every, s.st.step)
 	}
 	if !due {
 		return nil
@@ -68,7 +68,7 @@ func (s *Session) histograms() *control.Histograms {
 	} else {
 		params = s.st.Model.Params()
 	}
-	n := min(len(params), mostHistograms)
+	n := min(len(params), maxHistograms)
 	all := make(control.Histograms, 0, n)
 	for i := range n {
 		t := params[i*len(params)/n]
@@ -81,7 +81,7 @@ func (s *Session) histograms() *control.Histograms {
 	return &all
 }
 
-// histogramName is a parameter's name as valid text of bounded length.
+// histogramName returns a parameter's name as valid UTF-8 of limited length.
 func histogramName(name string) string {
 	const most = 128
 	letters := []rune(name)
@@ -91,16 +91,16 @@ func histogramName(name string) string {
 	return fmt.Sprintf("%s…%s", string(letters[:most/2]), string(letters[len(letters)-most/2:]))
 }
 
-// histogramOf counts the finite values of x, if it has any. Of a long x it takes one value from each of
-// mostSampled stretches. The places are random, because a fixed stride could stay in one column of a matrix.
-// They are the same each time, so that histograms change only where values do.
+// histogramOf returns a histogram of the finite values in x, if there are any. If x is long, it samples one value
+// from each of maxSampled ranges. The positions are random, because a fixed stride could stay in one column of a
+// matrix. They are the same in every call, so that a histogram changes only if the values do.
 func histogramOf(x []float32) (h control.Histogram, ok bool) {
 	var (
-		room   [mostSampled]float32
+		room   [maxSampled]float32
 		sample = room[:0]
 		places rand.PCG
 	)
-	n := min(len(x), mostSampled)
+	n := min(len(x), maxSampled)
 	low, high := float32(math.MaxFloat32), float32(-math.MaxFloat32)
 	for i := range n {
 		from, to := i*len(x)/n, (i+1)*len(x)/n

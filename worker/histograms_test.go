@@ -32,13 +32,13 @@ func TestHistogramCountsFiniteValues(t *testing.T) {
 }
 
 func TestHistogramOfALargeMatrixSeesAllColumns(t *testing.T) {
-	x := make([]float32, mostSampled*control.Bins)
+	x := make([]float32, maxSampled*control.Bins)
 	for i := range x {
 		x[i] = float32(i % control.Bins)
 	}
 	h, _ := histogramOf(x)
 	if least, most := slices.Min(h.Counts[:]), slices.Max(h.Counts[:]); least < 100 || most > 175 {
-		t.Errorf("counts %v, want about %d each", h.Counts, mostSampled/control.Bins)
+		t.Errorf("counts %v, want about %d each", h.Counts, maxSampled/control.Bins)
 	}
 }
 

@@ -5,8 +5,8 @@ import (
 	"io"
 )
 
-// Hold returns what this process holds under a name, such as a cache of files, and opens it at the first
-// call. It outlasts generations, and is closed when Run returns. It is no part of the state.
+// Hold returns a named per-process resource, such as a file cache. The first call with a name creates it by calling
+// open. The resource persists across generations and is closed when Run returns. It is not part of the State.
 func (s *Session) Hold(name string, open func() (io.Closer, error)) (io.Closer, error) {
 	if c, ok := s.p.holds[name]; ok {
 		return c, nil
@@ -22,7 +22,7 @@ func (s *Session) Hold(name string, open func() (io.Closer, error)) (io.Closer, 
 	return c, nil
 }
 
-// releaseHolds closes all that Hold has opened.
+// releaseHolds closes all resources that Hold opened.
 func (p *process) releaseHolds() (err error) {
 	for _, c := range p.holds {
 		err = errors.Join(err, c.Close())

@@ -12,66 +12,66 @@ import (
 	"github.com/gorun-ml/gorun/kernels/optim"
 )
 
-// Relocatable is a Model or an Optimizer whose numbers can lie in other memory, as State.ShareState needs.
+// Relocatable is a Model or an Optimizer whose tensors can be moved to other memory. State.ShareState requires it.
 type Relocatable interface {
-	// Relocate calls move with each parameter, or each float32 tensor that Init has returned, and uses what
-	// move returns from now on. That has the values already. A Model's Rows is 0 afterwards.
+	// Relocate calls move for each parameter, or for each float32 tensor that Init returned, and from then on uses
+	// the slice that move returns. That slice already contains the values. Afterwards a Model's Rows returns 0.
 	Relocate(move func([]float32) []float32) error
 }
 
-// hostState is the one copy of the state that the ranks of a host share. Each sees it through a window:
+// hostState is the single copy of the state that the ranks of a host share. Each rank maps it through a window:
 //
 //	[ parameters | their average | the best ones | moments ]
 //
-// The first three are laid out alike. All else is each rank's own: counters, buffers, Extra.
+// The first three sections have the same layout. Counters, buffers and Extra are private to each rank.
 type hostState struct {
-	params        int   // how many the model has
-	block         int   // bytes of them
-	average, best int   // where those begin; 0 for none
-	bytes         int   // of the window
-	at            []int // where each of State.all begins; -1 for a rank's own
+	params        int   // number of model parameters
+	block         int   // their size in bytes
+	average, best int   // section offsets; 0 if absent
+	bytes         int   // size of the window
+	at            []int // offset of each tensor of State.all; -1 if private
 	own           []Tensor
 	counters      []Tensor // of the optimizer
 
 	window  segment.Window
-	segment *segment.Segment // that the window shows; nil before a rank has its state, and after Run
+	segment *segment.Segment // mapped by the window; nil before the rank has its state, and after Run
 
 	session *Session
 	local   *collective.Comm // the ranks of this host
 
 	log         updateLog
 	follows     blending
-	change      segment.Change // the last one
-	unfinished  bool           // it is committed, and not known to be complete
-	interrupted error          // why
-	before      []byte         // the counters
+	change      segment.Change // the latest change
+	unfinished  bool           // change is committed but may be incomplete
+	interrupted error          // why change was interrupted
+	before      []byte         // the counters before the step
 }
 
-// checkShared refuses what ShareState can't do.
+// checkShared rejects configurations that ShareState does not support.
 func (st *State) checkShared() error {
 	_, model := st.Model.(Relocatable)
 	_, optimizer := st.Optimizer.(Relocatable)
-	_, moves := st.Optimizer.(Movable)
+	_, moves := st.Optimizer.(DeviceOptimizer)
 	switch {
 	case !st.ShareState:
 		return nil
 	case !segment.Supported:
-		return BadInput(errors.New("worker.State: ShareState needs Linux: leave it out"))
+		return BadInput(errors.New("worker.State: ShareState needs Linux: remove it"))
 	case st.divided():
-		return clash("ShareState", "Split or Stages")
+		return incompatible("ShareState", "Split or Stages")
 	case st.ShardOptimizer:
-		return clash("ShareState", "ShardOptimizer")
+		return incompatible("ShareState", "ShardOptimizer")
 	case st.ShardParameters:
-		return clash("ShareState", "ShardParameters")
+		return incompatible("ShareState", "ShardParameters")
 	case !model:
-		return clash("ShareState", fmt.Sprintf("a model of type %T, which is not Relocatable", st.Model))
+		return incompatible("ShareState", fmt.Sprintf("a model of type %T, which is not Relocatable", st.Model))
 	case !optimizer || !moves:
-		return clash("ShareState", fmt.Sprintf("an optimizer of type %T, which is not Movable and Relocatable", st.Optimizer))
+		return incompatible("ShareState", fmt.Sprintf("an optimizer of type %T, which is not a DeviceOptimizer and Relocatable", st.Optimizer))
 	}
 	return nil
 }
 
-// shareAmongHost lays out the window of a state that has its tensors, if ShareState asks for one.
+// shareAmongHost lays out the shared window if ShareState is set. The state's tensors must exist.
 func (st *State) shareAmongHost() error {
 	if !st.ShareState {
 		return nil
@@ -111,10 +111,10 @@ func (st *State) shareAmongHost() error {
 	}
 	h.counters = slices.DeleteFunc(slices.Clone(st.optimizer), func(t Tensor) bool { return t.Data.Type == kernels.Float32 })
 	st.host = h
-	return st.hold(h, "ShareState")
+	return st.setPartitioning(h, "ShareState")
 }
 
-// shared is how many of the model's tensors a host has once: they come first. A nil hostState has none.
+// shared returns the number of leading model tensors that are shared per host. It is 0 for a nil hostState.
 func (h *hostState) shared() int {
 	if h == nil {
 		return 0
@@ -122,8 +122,8 @@ func (h *hostState) shared() int {
 	return h.params
 }
 
-// found puts this rank's values into a new segment, which only it knows yet.
-func (h *hostState) found(st *State) error {
+// createSegment copies this rank's values into a new segment that no other rank has opened yet.
+func (h *hostState) createSegment(st *State) error {
 	fresh, err := segment.Create(h.bytes, func(data []byte) error {
 		for i, t := range st.all {
 			if h.at[i] >= 0 {
@@ -138,7 +138,7 @@ func (h *hostState) found(st *State) error {
 	return h.adopt(st, fresh)
 }
 
-// adopt has the window show another segment, which it takes over.
+// adopt maps next into the window and takes ownership of it.
 func (h *hostState) adopt(st *State, next *segment.Segment) (err error) {
 	old, first := h.segment, h.window.Bytes == nil
 	if first {
@@ -151,18 +151,18 @@ func (h *hostState) adopt(st *State, next *segment.Segment) (err error) {
 		return errors.Join(err, next.Close())
 	}
 	h.segment, h.unfinished = next, false
-	st.Optimizer.(Movable).RunOn(h.log)
+	st.Optimizer.(DeviceOptimizer).RunOn(h.log)
 	if first {
 		const worthACollection = 1 << 20
 		err = h.relocate(st)
 		if h.block >= worthACollection {
-			debug.FreeOSMemory() // the initial values
+			debug.FreeOSMemory() // release the initial values
 		}
 	}
 	return errors.Join(err, old.Close(), h.fence())
 }
 
-// relocate has model, optimizer and state use the window in place of their own memory.
+// relocate switches the model, the optimizer and the state from their own memory to the window.
 func (h *hostState) relocate(st *State) error {
 	places := map[*float32]int{}
 	for i, t := range st.all {
@@ -193,7 +193,7 @@ func (h *hostState) numbers(at, bytes int) []float32 {
 	return kernels.As[float32](kernels.Vector{Type: kernels.Float32, Bytes: h.window.Bytes[at:][:bytes:bytes]})
 }
 
-// close ends the sharing when Run returns: what the program writes to its model from now on is its own.
+// close stops sharing when Run returns. Later writes to the model are private to this process.
 func (h *hostState) close(st *State) error {
 	if h == nil || h.segment == nil {
 		return nil
@@ -201,14 +201,14 @@ func (h *hostState) close(st *State) error {
 	if h.unfinished {
 		st.ready, st.torn = false, true
 	}
-	st.Optimizer.(Movable).RunOn(new(optim.Processor))
+	st.Optimizer.(DeviceOptimizer).RunOn(new(optim.Processor))
 	err := errors.Join(h.window.Keep(h.segment), h.segment.Close())
 	h.segment, h.unfinished, h.change = nil, false, segment.Change{}
 	return err
 }
 
-// substitute has the model use the averaged or the best weights, until it is called again with undo. Other ranks
-// go on reading theirs, so parameters are not exchanged: the window shows the others in their place.
+// substitute switches the model to the averaged or the best weights, until it is called again with undo. Other
+// ranks may still be reading the shared parameters, so it remaps the window instead of swapping values.
 func (st *State) substitute(w weights, undo bool) error {
 	h := st.host
 	w[h.shared():].swap(st.model[h.shared():])
@@ -223,9 +223,9 @@ func (st *State) substitute(w weights, undo bool) error {
 	return h.window.Show(h.segment, h.average, h.block)
 }
 
-// Every rank sees the whole state, so most moments of a holding need nothing.
+// Every rank sees the full state, so most partitioning hooks do nothing.
 
 func (h *hostState) layout() string                         { return "one copy of the state a host\n" }
-func (h *hostState) equip(*stepper) error                   { return nil }
+func (h *hostState) initStepper(*stepper) error             { return nil }
 func (h *hostState) handOver(*collective.Comm, []int) error { return nil }
 func (h *hostState) missing() string                        { return "" }

@@ -11,24 +11,24 @@ import (
 	"github.com/gorun-ml/gorun/kernels/optim"
 )
 
-// updateLog takes down an optimizer's step, to be done in pieces.
+// An updateLog records an optimizer step so that it can be executed in pieces.
 type updateLog interface {
 	optim.Unit
 	segment.Work
 	Reset()
 }
 
-var errGivenUp = fmt.Errorf("another rank of this host has given up the step: %w", transport.ErrAborted)
+var errGivenUp = fmt.Errorf("another rank on this host abandoned the step: %w", transport.ErrAborted)
 
-// commit changes the shared state. It is collective on the host:
+// commit applies a change to the shared state. It is collective on the host:
 //
-//	barrier   all ranks know the whole change, and read the state no more
-//	decide    the first rank to say so commits it, or aborts it where its barrier has failed
-//	write     each rank its share, with a barrier after each phase
+//	barrier   all ranks know the full change and have stopped reading the state
+//	decide    the first rank commits the change, or aborts it if its barrier failed
+//	write     each rank writes its share, with a barrier after each phase
 //
-// An error means that nothing has changed, for any rank. Once it is committed the change counts, also where a
-// rank is lost. Then interrupted says so, and a survivor completes it when the next generation begins. Until then
-// gradients stay where they are, because the pool keeps its buckets.
+// An error means that nothing changed on any rank. A committed change takes effect even if a rank is lost. In that
+// case interrupted is set, and a survivor completes the change at the start of the next generation. The gradients
+// stay valid until then, because the pool keeps the buckets.
 func (h *hostState) commit(work [segment.Phases]segment.Work) error {
 	c := &h.change
 	if generation := h.session.gen.ID; c.Generation != generation {
@@ -52,7 +52,7 @@ func (h *hostState) commit(work [segment.Phases]segment.Work) error {
 	return nil
 }
 
-// fencedOut makes the refusal of a write the end of a generation.
+// fencedOut converts a fenced write into the end of the generation.
 func fencedOut(err error) error {
 	if errors.Is(err, segment.ErrFenced) {
 		return errSuperseded
@@ -71,7 +71,7 @@ func (h *hostState) barrier() error {
 	return h.local.Barrier()
 }
 
-// broken is why the last change is committed and not complete. Nothing may read the state then.
+// broken returns an error if the last change is committed but incomplete. The state must not be read in that case.
 func (h *hostState) broken() error {
 	if h == nil {
 		return nil
@@ -79,7 +79,8 @@ func (h *hostState) broken() error {
 	return h.interrupted
 }
 
-// apply has the optimizer log its whole step on every rank, and commits it with the average's.
+// apply records the full optimizer step on every rank, and commits it together with the update of the moving
+// average.
 func (h *hostState) apply(x *stepper, rate, factor float64) (err error) {
 	h.before = h.before[:0]
 	for _, t := range h.counters {
@@ -88,11 +89,11 @@ func (h *hostState) apply(x *stepper, rate, factor float64) (err error) {
 	h.log.Reset()
 	if rows := x.sparse.rows(); rows == nil {
 		err = update(x.st.Optimizer, rate, factor, x.params, x.buckets.grads)
-	} else if err = x.st.Optimizer.(Lazy).StepRows(rate, factor, x.params, x.buckets.grads, rows); err != nil {
+	} else if err = x.st.Optimizer.(SparseOptimizer).StepRows(rate, factor, x.params, x.buckets.grads, rows); err != nil {
 		err = fmt.Errorf("optimizer: %w", err)
 	}
 	if err == nil {
-		err = h.commit([...]segment.Work{h.log, h.following(x.st)})
+		err = h.commit([...]segment.Work{h.log, h.averageUpdate(x.st)})
 	}
 	if err != nil {
 		before := h.before
@@ -103,12 +104,12 @@ func (h *hostState) apply(x *stepper, rate, factor float64) (err error) {
 	return err
 }
 
-// skip moves the average for a step that is about to be left out, and was counted as such.
+// skip updates the moving average for a step that is about to be skipped and was already counted as skipped.
 func (h *hostState) skip(st *State) error {
 	if h == nil || st.average == nil {
 		return nil
 	}
-	err := h.commit([...]segment.Work{nil, h.following(st)})
+	err := h.commit([...]segment.Work{nil, h.averageUpdate(st)})
 	if err != nil {
 		st.bad.row--
 		st.bad.skipped--
@@ -116,8 +117,8 @@ func (h *hostState) skip(st *State) error {
 	return err
 }
 
-// following is what the step under way does to the average, if there is one.
-func (h *hostState) following(st *State) segment.Work {
+// averageUpdate returns the current step's update of the moving average, or nil.
+func (h *hostState) averageUpdate(st *State) segment.Work {
 	if st.average == nil {
 		return nil
 	}
@@ -125,14 +126,17 @@ func (h *hostState) following(st *State) segment.Work {
 	return &h.follows
 }
 
-// keepBest commits the copy of the best weights, if a validation's values are the best. It comes before the
-// record takes them in, which must not happen without the copy.
+// keepBest commits a copy of the weights if the validation values are the best so far. It runs before the values
+// are recorded, because they must not be recorded without the copy.
 func (h *hostState) keepBest(st *State, values []float64) error {
 	r := st.record
 	if h == nil || !r.KeepBest {
 		return nil
 	}
-	trial := record{Validation: r.Validation, names: r.names, counts: slices.Clone(r.counts), last: slices.Clone(r.last), best: slices.Clone(r.best), since: r.since}
+	trial := record{
+		Validation: r.Validation, names: r.names, counts: slices.Clone(r.counts),
+		last: slices.Clone(r.last), best: slices.Clone(r.best), since: r.since,
+	}
 	if !trial.absorb(values) {
 		return nil
 	}
@@ -143,7 +147,7 @@ func (h *hostState) keepBest(st *State, values []float64) error {
 	return h.commit([...]segment.Work{&blending{to: h.numbers(h.best, h.block), from: h.numbers(from, h.block), copies: true}, nil})
 }
 
-// blending moves numbers towards others by a share of the way, or copies those.
+// A blending moves values toward other values by a fraction of the difference, or copies them.
 type blending struct {
 	to, from []float32
 	share    float32

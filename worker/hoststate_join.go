@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	stragglerWithin = 30 * time.Second // for a killed process to be gone
-	segmentMessage  = 64 << 20         // bytes of a segment that are sent at once
+	stragglerWithin = 30 * time.Second // how long a killed process may take to exit
+	segmentMessage  = 64 << 20         // bytes of a segment per broadcast
 )
 
-// enter begins a session. A nil hostState has nothing to do here, nor in leave.
+// enter begins a session. Like leave, it does nothing on a nil hostState.
 func (h *hostState) enter(s *Session) {
 	if h != nil {
 		h.session, h.interrupted = s, nil
@@ -37,16 +37,16 @@ func (h *hostState) leave() error {
 	return local.Close()
 }
 
-// fence keeps the ranks of earlier generations from writing.
+// fence prevents ranks of earlier generations from writing.
 func (h *hostState) fence() error {
 	ctx, cancel := awake.WithTimeoutCause(h.session.ctx, stragglerWithin,
-		fmt.Errorf("a replaced rank that was writing the shared state has not ended within %v of being killed", stragglerWithin))
+		fmt.Errorf("a replaced rank that was writing the shared state did not exit within %v of being killed", stragglerWithin))
 	defer cancel()
 	return h.segment.Fence(ctx, h.session.gen.ID)
 }
 
-// join first makes the ranks of each host alike, and then the hosts. A rank changes to another segment only
-// once it has the rest of that state, so it holds a whole state whoever is lost meanwhile.
+// join synchronizes the ranks within each host first, and then the hosts. A rank switches to another segment only
+// after it has received the rest of that state, so its state stays consistent if any rank is lost meanwhile.
 func (h *hostState) join(c *collective.Comm, st *State, all []syncStatus, _ int, first func() error) (err error) {
 	mates := c.World().ByHost()[c.World().Hosts[c.Rank()]]
 	h.local = c
@@ -59,7 +59,7 @@ func (h *hostState) join(c *collective.Comm, st *State, all []syncStatus, _ int,
 	for i, r := range mates {
 		local[i] = all[r]
 	}
-	if err := h.joinMates(st, local); err != nil {
+	if err := h.joinLocal(st, local); err != nil {
 		return err
 	}
 	if all, err = gather(c, syncStatus{ready: st.ready, torn: st.torn, step: st.step, at: st.position, after: st.after}); err != nil {
@@ -68,7 +68,7 @@ func (h *hostState) join(c *collective.Comm, st *State, all []syncStatus, _ int,
 	from, _ := newest(all)
 	lacks := func(rank int) bool { return !all[rank].ready || all[rank].step != all[from].step }
 	if c.Rank() == from && !st.ready {
-		if err := h.found(st); err != nil {
+		if err := h.createSegment(st); err != nil {
 			return err
 		}
 		if err := first(); err != nil {
@@ -91,11 +91,12 @@ func (h *hostState) join(c *collective.Comm, st *State, all []syncStatus, _ int,
 	if err != nil {
 		return errors.Join(err, next.Close())
 	}
-	return h.complete(st, next, func() error { return st.joinAlike(c, all, from, func() error { return nil }) })
+	return h.complete(st, next, func() error { return st.joinReplicated(c, all, from, func() error { return nil }) })
 }
 
-// joinMates completes what a lost rank has left, and gives the host's state to those of its ranks that lack it.
-func (h *hostState) joinMates(st *State, mates []syncStatus) error {
+// joinLocal completes a change that a lost rank left unfinished, and sends the host's state to the local ranks that
+// lack it.
+func (h *hostState) joinLocal(st *State, mates []syncStatus) error {
 	keeper, behind := newest(mates)
 	if !mates[keeper].ready {
 		return nil
@@ -103,8 +104,8 @@ func (h *hostState) joinMates(st *State, mates []syncStatus) error {
 	if err := h.finish(); err != nil {
 		return err
 	}
-	if h.local.Rank() == keeper && h.segment == nil { // it has its state from an earlier Run
-		if err := h.found(st); err != nil {
+	if h.local.Rank() == keeper && h.segment == nil { // its state is from an earlier Run
+		if err := h.createSegment(st); err != nil {
 			return err
 		}
 	}
@@ -113,7 +114,7 @@ func (h *hostState) joinMates(st *State, mates []syncStatus) error {
 		return err
 	}
 	if st.ready && st.step == mates[keeper].step {
-		defer func(after aftermath) { st.after = after }(st.after) // for all hosts to agree on
+		defer func(after lastStepInfo) { st.after = after }(st.after) // restore it, so that all hosts can agree on it later
 		if next != nil {
 			if err, next = h.adopt(st, next), nil; err != nil {
 				return err
@@ -126,7 +127,7 @@ func (h *hostState) joinMates(st *State, mates []syncStatus) error {
 	return h.complete(st, next, func() error { return catchUp(h.local, st, mates, keeper, nil) })
 }
 
-// finish has one rank do what is left of a change that was interrupted. It is collective on the host.
+// finish makes one rank complete an interrupted change. It is collective on the host.
 func (h *hostState) finish() error {
 	if h.segment != nil {
 		if err := h.fence(); err != nil {
@@ -152,7 +153,8 @@ func (h *hostState) finish() error {
 	return nil
 }
 
-// send gives the segment of the first rank of a group to the others, one for each host, who return theirs.
+// send broadcasts the segment of the group's first rank to the others, one per host. They return their new
+// segments.
 func (h *hostState) send(c *collective.Comm, group []int) (next *segment.Segment, err error) {
 	if len(group) == 1 || !slices.Contains(group, c.Rank()) {
 		return nil, nil
@@ -175,8 +177,8 @@ func (h *hostState) send(c *collective.Comm, group []int) (next *segment.Segment
 	return segment.Create(h.bytes, broadcast)
 }
 
-// offer has the ranks of the host open the owner's segment: fresh, if it has one, else the one that it shows.
-// It returns that, or nil to those who show it already. It is collective on the host.
+// offer makes the host's ranks open the owner's segment: fresh if the owner passes one, otherwise its current
+// segment. It returns the segment, or nil on ranks that already map it. It is collective on the host.
 func (h *hostState) offer(owner int, fresh *segment.Segment) (next *segment.Segment, err error) {
 	var offer segment.Offer
 	next = fresh
@@ -189,13 +191,14 @@ func (h *hostState) offer(owner int, fresh *segment.Segment) (next *segment.Segm
 	if err = h.local.Broadcast(kernels.Of(offer[:]), owner); err == nil && next == nil && !h.segment.Is(offer) {
 		next, refused = segment.Open(offer)
 	}
-	for range 2 { // an owner that comes to the second has outlived all tries to open it
+	for range 2 { // if the owner reaches the second barrier, it was alive during all open attempts
 		if err == nil {
 			err = h.local.Barrier()
 		}
 	}
 	if err == nil && refused != nil {
-		err = BadInput(fmt.Errorf("worker.State: ShareState: the ranks of a host can't share memory (%w): run them as one user in one container, or leave it out", refused))
+		err = BadInput(fmt.Errorf("worker.State: ShareState: the ranks of a host cannot share memory (%w): "+
+			"run them as one user in one container, or remove ShareState", refused))
 	}
 	if err != nil {
 		return nil, errors.Join(err, next.Close())
@@ -203,7 +206,8 @@ func (h *hostState) offer(owner int, fresh *segment.Segment) (next *segment.Segm
 	return next, nil
 }
 
-// complete has receive move what is each rank's own of a state. A rank that has got it adopts next, if any.
+// complete calls receive to transfer the private part of the state. A rank that received it adopts next, if not
+// nil.
 func (h *hostState) complete(st *State, next *segment.Segment, receive func() error) error {
 	all, ready, step := st.all, st.ready, st.step
 	st.all = h.own
@@ -218,14 +222,15 @@ func (h *hostState) complete(st *State, next *segment.Segment, receive func() er
 	return err
 }
 
-// outvote judges the shared tensors among splits, with one vote a host, and returns the others. Hosts in the
-// minority give up their state, and receive it in the next generation: mending it in place could tear it.
-func (s *Session) outvote(splits []split) (others []split, err error) {
+// outvote resolves mismatches in shared tensors with one vote per host, and returns the other mismatches. Hosts in
+// the minority discard their state and receive it in the next generation, because an in-place repair could be left
+// half done.
+func (s *Session) outvote(splits []mismatch) (others []mismatch, err error) {
 	h, world := s.st.host, s.comm.World()
 	if h == nil {
 		return splits, nil
 	}
-	var lost []split
+	var lost []mismatch
 	hosts := world.ByHost()
 	for _, x := range splits {
 		name := s.verifier.tensors[x.tensor].Name
@@ -253,5 +258,6 @@ func (s *Session) outvote(splits []split) (others []split, err error) {
 			s.st.ready, s.st.torn = false, true
 		}
 	}
-	return nil, restartError{fmt.Sprintf("before step %d, %s: its host takes the state of the others; if it happens again, test the memory there", s.st.step+1, s.difference(lost))}
+	return nil, restartError{fmt.Sprintf("before step %d, %s: that host copies the state from the other hosts; if this recurs, test its memory",
+		s.st.step+1, s.difference(lost))}
 }

@@ -225,7 +225,7 @@ func TestHostsHaveOneVoteEach(t *testing.T) {
 			once.Do(func() { st.model[0].Data.Bytes[2] ^= 1 })
 		}
 	}}.run(t)
-	if !slices.Equal(got, want) || !strings.Contains(c.why, "(host a) held other bits in w1") {
+	if !slices.Equal(got, want) || !strings.Contains(c.why, "(host a) had different values in w1") {
 		t.Errorf("the same bits: %v; the generations say\n%s", slices.Equal(got, want), c.why)
 	}
 }

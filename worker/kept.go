@@ -12,8 +12,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// kept is the part of a state whose size isn't known beforehand, such as the trees grown so far.
-// The entry that was changed last comes last. One without data is a name that the program has asked for.
+// kept is the part of a state whose size is not known in advance, such as the trees grown so far. The most recently
+// changed entry is last. An entry without data is a name that the program has requested.
 type kept []keptEntry
 
 type keptEntry struct {
@@ -21,7 +21,7 @@ type keptEntry struct {
 	data []byte
 }
 
-// Where a checkpoint has what is kept: tensors under a prefix, and the order of all names in a note.
+// A checkpoint stores kept data as tensors with keptPrefix, and the order of the names under keptNote.
 const (
 	keptPrefix = "kept."
 	keptNote   = "kept"
@@ -31,11 +31,11 @@ func (k kept) find(name string) int {
 	return slices.IndexFunc(k, func(e keptEntry) bool { return e.name == name })
 }
 
-// Kept returns what steps have kept under a name, in this generation or an earlier one; nil at first.
-// All ranks must ask for the same names in the same order.
+// Kept returns the data that Keep stored under name, in this or an earlier generation, or nil if there is none. All
+// ranks must request the same names in the same order.
 //
-// A name should tell the settings of the work apart. A job that resumes with others then asks for a new
-// name before it has asked for the checkpoint's newest, which ends the session.
+// The name should encode the settings of the computation. A job that resumes with different settings then requests
+// a new name before it has requested the checkpoint's latest one, and Kept fails instead of mixing the results.
 func (s *Session) Kept(name string) ([]byte, error) {
 	if s.err != nil {
 		return nil, s.err
@@ -43,7 +43,8 @@ func (s *Session) Kept(name string) ([]byte, error) {
 	k := s.st.kept
 	at := k.find(name)
 	if last := len(k) - 1; at < 0 && last >= 0 && k[last].data != nil && !slices.Contains(s.asked, k[last].name) {
-		return nil, s.fail(BadInput(fmt.Errorf("step %d was reached with other data or settings (%s, and this run has %s): resume with the same, or start without --resume", s.st.step, k[last].name, name)))
+		return nil, s.fail(BadInput(fmt.Errorf("step %d was reached with different data or settings (%s, but this run has %s): "+
+			"resume with the same ones, or start without --resume", s.st.step, k[last].name, name)))
 	}
 	if !slices.Contains(s.asked, name) {
 		s.asked = append(s.asked, name)
@@ -54,8 +55,9 @@ func (s *Session) Kept(name string) ([]byte, error) {
 	return k[at].data, nil
 }
 
-// Keep makes data a part of the state: it travels to newcomers, and is in checkpoints. Only the apply of
-// Sum may call it, with the same bytes on all ranks. Only a later apply may change data.
+// Keep adds data to the state under name, so that it is sent to new ranks and saved in checkpoints. It may be
+// called only from the apply function of Sum, with the same bytes on all ranks. Only a later apply function may
+// modify data.
 func (s *Session) Keep(name string, data []byte) {
 	if !s.applying {
 		s.fail(errors.New("Keep was called between steps: call it in the function that Sum applies"))
@@ -74,7 +76,7 @@ func (s *Session) Keep(name string, data []byte) {
 	}
 }
 
-// including is k with all of these names.
+// including returns k with an entry for each of the names.
 func (k kept) including(names []string) kept {
 	for _, name := range names {
 		if k.find(name) < 0 {
@@ -84,7 +86,7 @@ func (k kept) including(names []string) kept {
 	return k
 }
 
-// tensors is k as checkpoints have it, aliasing the live memory.
+// tensors returns k as checkpoint tensors that alias the live memory.
 func (k kept) tensors() (ts []checkpoint.Tensor) {
 	for _, e := range k {
 		if e.data != nil {
@@ -113,14 +115,14 @@ func keptNamed(text []byte) (kept, error) {
 	return k, err
 }
 
-// keptIn takes what was kept out of a checkpoint's tensors.
+// keptIn separates the kept data from a checkpoint's other tensors.
 func keptIn(m checkpoint.Meta, all []checkpoint.Tensor) (k kept, rest []checkpoint.Tensor, err error) {
 	text, ok := m.Extra[keptNote]
 	if !ok {
 		return nil, all, nil
 	}
 	if k, err = keptNamed([]byte(text)); err != nil {
-		return nil, nil, fmt.Errorf("the names of what its steps have kept: %w", err)
+		return nil, nil, fmt.Errorf("reading the names of the Session.Keep data: %w", err)
 	}
 	for _, t := range all {
 		name, prefixed := strings.CutPrefix(t.Name, keptPrefix)
@@ -133,7 +135,7 @@ func keptIn(m checkpoint.Meta, all []checkpoint.Tensor) (k kept, rest []checkpoi
 	return k, rest, nil
 }
 
-// broadcast returns root's k on all ranks, and leaves theirs as it is. Root's has so many entries.
+// broadcast returns root's k on all ranks, without modifying their own. entries is the length of root's k.
 func (k kept) broadcast(c *collective.Comm, root, entries int) (kept, error) {
 	if entries == 0 {
 		return nil, nil

@@ -9,27 +9,28 @@ import (
 	"github.com/gorun-ml/gorun/worker/probe"
 )
 
-// Links get slow and are mended while a job runs:
+// Links can slow down and recover while a job runs:
 //
-//	steps wait far longer, or no more ──► control word ──► all ranks measure ──► a line names the link
-//	                                                        └─► the next generation measures all costs anew
+//	step wait time changes a lot ──► control vector ──► all ranks measure ──► a log line names the link
+//	                                                    └─► the next generation measures all costs again
 
-// efforts are a glance at the links, a look that outlasts what else a host does, and a second opinion before
-// a link is called slow: on an overloaded host a look has few round trips, and all of them may be late.
+// efforts are three levels of measurement: a quick check, one that outlasts other activity on a host, and a
+// confirmation before a link is reported as slow. On an overloaded host the second level has few round trips, and
+// all may be late.
 var efforts = []probe.Effort{
 	{Least: 1, Most: 3, For: 5 * time.Millisecond},
 	{Least: 2, Most: 64, For: 250 * time.Millisecond},
 	{Least: 2, Most: 256, For: time.Second},
 }
 
-// linkFinding is what rank 0 makes of a measurement, for all ranks.
+// A linkFinding is rank 0's conclusion from a measurement, which it sends to all ranks.
 type linkFinding struct {
-	Doubts  bool // it takes more effort
+	Doubts  bool // a longer measurement is needed
 	Changed bool
 	Known   linkRecords
 }
 
-// watchLinks begins to watch the links between hosts, and names a slow one in a job that begins. It is collective.
+// watchLinks starts monitoring the links between hosts, and reports slow links at job start. It is collective.
 func (s *Session) watchLinks() error {
 	hosts := hostNames(s.comm.World(), s.gen.Members)
 	if len(hosts) == 1 {
@@ -40,31 +41,31 @@ func (s *Session) watchLinks() error {
 	if s.gen.ID > 1 || len(s.links.Pairs) == 0 {
 		return nil
 	}
-	_, err := s.measureLinks() // the costs are as new
+	_, err := s.measureLinks() // the costs were just measured, so ignore changes
 	return err
 }
 
-// predictSums is how long it should take to sum all gradients.
+// predictSums returns the expected time to all-reduce all gradients.
 func (s *Session) predictSums() time.Duration {
 	return topology.Select(s.comm.World(), topology.Collective{Kind: topology.AllReduce}, int64(bucketBytes(s.st)), s.links).Time
 }
 
-// markLinks asks all ranks to measure after the step to come, if that is due.
-func (s *Session) markLinks(w *word) {
+// markLinks requests a measurement after the next step, if one is due.
+func (s *Session) markLinks(w *controlVector) {
 	if s.watch != nil && s.watch.due {
 		w[wordLinks] = 1
 	}
 }
 
-// timeLinks tells the watch how long the step at hand has waited.
-func (s *Session) timeLinks(b *bill) {
+// timeLinks passes the current step's wait time to the link monitor.
+func (s *Session) timeLinks(b *stepTimings) {
 	if s.watch != nil && s.rank == 0 {
 		s.watch.step(b.wait+b.comm, b.at)
 	}
 }
 
-// checkLinks measures the links between two steps. Where one has changed, and plans follow from
-// measured costs, the session ends with the loop's body. It is collective.
+// checkLinks measures the links between two steps. If a link has changed and plans depend on measured costs, the
+// session ends after the loop body. It is collective.
 func (s *Session) checkLinks() {
 	s.p.doing.set(waits)
 	defer s.p.doing.set(works)
@@ -85,12 +86,12 @@ func (s *Session) replan() {
 	s.p.doing.set(waits)
 	err := s.comm.Barrier() // the next generation would interrupt a rank that is still in the loop's body
 	if err == nil {
-		err = restartError{"a link has changed: the ranks choose their algorithms anew"}
+		err = restartError{"a link has changed: the ranks select their algorithms again"}
 	}
 	s.fail(err)
 }
 
-// measureLinks has all ranks measure, and says whether they are to plan anew.
+// measureLinks measures the links on all ranks, and reports whether they should replan.
 func (s *Session) measureLinks() (changed bool, err error) {
 	began, hosts := time.Now(), hostNames(s.comm.World(), s.gen.Members)
 	found := linkFinding{Doubts: true}
@@ -104,7 +105,7 @@ func (s *Session) measureLinks() (changed bool, err error) {
 			if found.Doubts = i == 0 && s.p.rates.doubts(rates, hosts) || i == 1 && s.p.rates.accuses(rates, hosts); !found.Doubts {
 				found = s.judgeLinks(rates, hosts)
 			}
-			said, _ = json.Marshal(found) // the rates that are kept are finite
+			said, _ = json.Marshal(found) // stored rates are finite
 		}
 		if said, err = probe.Tell(s.mesh, s.rank, s.size, said); err == nil {
 			err = json.Unmarshal(said, &found)
@@ -119,7 +120,7 @@ func (s *Session) measureLinks() (changed bool, err error) {
 	return found.Changed, nil
 }
 
-// judgeLinks tells people which links have changed.
+// judgeLinks logs the links that have changed.
 func (s *Session) judgeLinks(rates []probe.Rate, hosts []string) linkFinding {
 	known := s.p.rates.clone()
 	slowed, mended := known.judge(rates, hosts)

@@ -3,34 +3,34 @@ package worker
 import "time"
 
 const (
-	watchFor   = time.Second // and watchSteps at least, all of which must be slow
+	watchFor   = time.Second // minimum observation: this long and watchSteps steps, all slow
 	watchSteps = 3
-	farTimes   = 3                // as long as expected, and farBy more, is far longer
-	farBy      = time.Millisecond // less is no trouble
-	calmTimes  = 20               // as long as a measurement took in vain passes before the next
-	againTimes = 200              // the same where steps stay as slow as they were
+	farTimes   = 3                // "far longer" is this factor, plus farBy
+	farBy      = time.Millisecond // smaller delays are ignored
+	calmTimes  = 20               // pause after a measurement, in multiples of its duration
+	againTimes = 200              // the same, if steps stay equally slow
 	againLeast = 10 * time.Second
 )
 
-// linkWatch decides on rank 0 when links are measured again, by how long steps wait for their sums.
+// A linkWatch decides on rank 0 when to measure the links again, from how long steps wait for their all-reduces.
 type linkWatch struct {
-	predict   func() time.Duration // the time of a step's sums; it is called late, because a recovery has no time
+	predict   func() time.Duration // expected all-reduce time; called lazily to keep recovery fast
 	predicted time.Duration
-	level     time.Duration // what steps are known to wait
+	level     time.Duration // the established wait time per step
 	unknown   bool          // a host's links were never measured
-	slow      bool          // a link is
+	slow      bool          // some link is slow
 	due       bool
 
-	calm, again time.Time // before which a change, and no change, is no reason to measure
+	calm, again time.Time // earliest next measurement, with and without a change
 
-	since time.Time // of the steps at hand
+	since time.Time // start of the current observation
 	steps int
-	least time.Duration // that one of them has waited
+	least time.Duration // shortest wait in the observation
 }
 
 func farLonger(a, b time.Duration) bool { return a > farTimes*b+farBy }
 
-// step takes in how long a step has waited.
+// step records how long a step waited.
 func (w *linkWatch) step(waited time.Duration, now time.Time) {
 	if w.steps == 0 {
 		w.since, w.least = now, waited
@@ -46,7 +46,7 @@ func (w *linkWatch) step(waited time.Duration, now time.Time) {
 	}
 	late := farLonger(w.least, w.predicted)
 	slower, faster := late && farLonger(w.least, w.level), w.slow && farLonger(w.level, w.least)
-	// A plan may avoid a slow link, so that steps don't show when it is mended.
+	// A plan may avoid a slow link, so step times may not show that it has recovered.
 	w.due = w.unknown || faster || slower && !now.Before(w.calm) || (late || w.slow) && !now.Before(w.again)
 	if w.due || !w.slow && w.least < w.level {
 		w.level = w.least

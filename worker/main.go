@@ -33,28 +33,28 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// protocol is the version that ranks must have in common.
+// protocol is the wire version, which must match on all ranks.
 const protocol = "gorun/1"
 
-// Bounds on the ends of a process's life.
+// Timeouts for process startup and shutdown.
 const (
 	joinTimeout = 2 * time.Minute // for the control plane, or rank 0 of a bare job, to answer
-	stopGrace   = 5 * time.Second // after a signal, where no launcher says how long
-	leaveGrace  = 5 * time.Second // for the last words
+	stopGrace   = 5 * time.Second // after a signal, if no launcher sets a grace period
+	leaveGrace  = 5 * time.Second // for the final messages to the launcher
 )
 
 type processKey struct{}
 
-// Main is the main function of a training program. It parses the flags, runs f, reports an
-// error in one line, and exits. The first SIGINT or SIGTERM stops training after the step
-// under way, on all ranks. Without gorun, a second one ends the process at once; a scheduler
-// may signal all processes of a job as often as it likes.
+// Main is the main function of a training program. It parses the flags, runs f, prints any error as one line, and
+// exits. The first SIGINT or SIGTERM stops training on all ranks after the current step. Without the gorun
+// launcher, a second signal ends the process immediately. Under the launcher, repeated signals are ignored, so a
+// scheduler may signal all processes of a job any number of times.
 func Main(f func(ctx context.Context) error) {
 	os.Exit(run(f, parseFlags))
 }
 
-// Background is Main for a program that keeps its own main function and runs f on another goroutine, as
-// package dist does. It leaves the flags alone, and returns the status that the process should exit with.
+// Background is like Main, for a program that has its own main function and runs f on another goroutine, as package
+// dist does. It does not parse flags, and returns the exit status for the process.
 func Background(f func(ctx context.Context) error) (status int) {
 	return run(f, func(string) (bool, error) { return false, nil })
 }
@@ -85,11 +85,11 @@ func run(f func(ctx context.Context) error, parseFlags func(program string) (hel
 		if p.rank.Load() >= 0 {
 			again := signals
 			if p.grace > 0 {
-				again = nil // who wants ranks to end at once asks gorun
+				again = nil // only the launcher ends its ranks immediately
 			}
 			select {
 			case <-again:
-			case <-awake.After(cmp.Or(p.grace, stopGrace) * 4 / 5): // the rest is for its last words
+			case <-awake.After(cmp.Or(p.grace, stopGrace) * 4 / 5): // leave time for the final messages
 			}
 		}
 		p.emergency.wait()
@@ -103,7 +103,8 @@ func run(f func(ctx context.Context) error, parseFlags func(program string) (hel
 		err = f(context.WithValue(ctx, processKey{}, p))
 	}
 	if err == nil && p.phases.failure == nil && p.phases.replayed && p.phases.last == nil {
-		err = BadInput(fmt.Errorf("the job is in phase %d, and the program calls worker.Run only %d times: resume with the same program and flags, or start without --resume", len(p.phases.Finished)+1, p.phases.at))
+		err = BadInput(fmt.Errorf("the job is in phase %d, but the program calls worker.Run only %d times: "+
+			"resume with the same program and flags, or start without --resume", len(p.phases.Finished)+1, p.phases.at))
 	}
 	switch {
 	case errors.Is(err, ErrReleased):
@@ -129,7 +130,7 @@ func run(f func(ctx context.Context) error, parseFlags func(program string) (hel
 	return status
 }
 
-// help tells how the program is used, once a job.
+// help prints the program's usage, once per job.
 func (p *process) help(ctx context.Context) (status int) {
 	if p.self.Slot == 0 {
 		os.Args[0] = filepath.Base(os.Args[0]) // what package flag shows
@@ -159,13 +160,13 @@ func parseFlags(program string) (help bool, err error) {
 	return false, nil
 }
 
-// nothing swallows what package flag would say once a rank.
+// nothing discards package flag's output, which every rank would otherwise print.
 type nothing struct{}
 
 func (nothing) Write(p []byte) (int, error) { return len(p), nil }
 
-// fromEnvironment opens the way to the job that this process was started for. If no launcher
-// or platform names one, the job is the one that otherwise returns.
+// fromEnvironment connects to the job that this process was started for. If no launcher or platform names a job, it
+// calls otherwise.
 func fromEnvironment(ctx context.Context, otherwise func(context.Context) (*process, error)) (*process, error) {
 	outer := ctx
 	ctx, cancel := awake.WithTimeoutCause(ctx, joinTimeout, fmt.Errorf("no answer within %v", joinTimeout))
@@ -205,7 +206,7 @@ func fromEnvironment(ctx context.Context, otherwise func(context.Context) (*proc
 	if err := p.checkGuards(); err != nil {
 		return nil, errors.Join(err, p.fabric.Close(), p.job.Close())
 	}
-	if dir, err := os.UserCacheDir(); err == nil { // without one, nothing is kept
+	if dir, err := os.UserCacheDir(); err == nil { // without one, nothing is cached
 		p.cache = filepath.Join(dir, "gorun")
 	}
 	return p.start(), nil
@@ -220,7 +221,7 @@ func exitPlanning(err error) {
 	os.Exit(0)
 }
 
-// switched is whether a variable of the environment is on.
+// switched parses a boolean environment variable.
 func switched(lookup func(string) (string, bool), name string) (bool, error) {
 	text, _ := lookup(name)
 	if text == "" {
@@ -233,16 +234,16 @@ func switched(lookup func(string) (string, bool), name string) (bool, error) {
 	return on, nil
 }
 
-// fromLauncher joins a job that gorun started. Ranks of one host share its processors.
+// fromLauncher joins a job that gorun started. The ranks on a host share its CPUs.
 func fromLauncher(ctx context.Context, env control.Env) (*process, error) {
 	secret, err := control.InheritedSecret(env.SecretFD, env.SecretPipe)
 	if err != nil {
 		return nil, err
 	}
-	cores := usable()
+	cores := usableCPUs()
 	_, set := os.LookupEnv("GOMAXPROCS")
 	if !set {
-		runtime.GOMAXPROCS(processors(cores, env.LocalWorldSize))
+		runtime.GOMAXPROCS(procsPerRank(cores, env.LocalWorldSize))
 	}
 	client, err := control.Dial(ctx, env, secret)
 	if err != nil {
@@ -253,15 +254,17 @@ func fromLauncher(ctx context.Context, env control.Env) (*process, error) {
 		return nil, errors.Join(err, client.Close())
 	}
 	return &process{
-		name: env.Job, mark: markOf(secret), job: client, fabric: fabric, saves: env.Checkpoint, emergency: emergency{possible: env.Emergency, fallback: env.Fallback}, stall: env.Stall, patience: env.Patience, grace: env.Grace, flight: env.Flight, elastic: true, quiet: true, cores: cores, share: !set,
-		seating:    seating{env.WorldSize, env.LocalWorldSize},
+		name: env.Job, mark: markOf(secret), job: client, fabric: fabric, saves: env.Checkpoint,
+		emergency: emergency{possible: env.Emergency, fallback: env.Fallback},
+		stall:     env.Stall, patience: env.Patience, grace: env.Grace, flight: env.Flight,
+		elastic: true, quiet: true, cores: cores, share: !set,
+		counts:     rankCounts{env.WorldSize, env.LocalWorldSize},
 		histograms: histogramPace{every: env.Histograms},
 		self:       rendezvous.Member{ID: env.Member, Host: env.Host, Addr: fabric.Addr(), Slot: env.Slot, PID: os.Getpid()},
 	}, nil
 }
 
-// fromBare joins ranks that were started by something else, by RANK, WORLD_SIZE,
-// MASTER_ADDR and MASTER_PORT alone.
+// fromBare joins ranks that another tool started, using only RANK, WORLD_SIZE, MASTER_ADDR and MASTER_PORT.
 func fromBare(ctx context.Context) (*process, error) {
 	number := func(name string) (int, error) {
 		n, err := strconv.Atoi(os.Getenv(name))
@@ -283,10 +286,10 @@ func fromBare(ctx context.Context) (*process, error) {
 	return bareRank(bare, rank)
 }
 
-// fromPlatform joins the other nodes that a platform has started, as a rank each. Without any it
-// calls otherwise.
+// fromPlatform joins the other nodes that a platform started, with one rank per node. If there are none, it calls
+// otherwise.
 func fromPlatform(ctx context.Context, otherwise func(context.Context) (*process, error)) (*process, error) {
-	host, _ := os.Hostname() // few platforms need it, and they say so
+	host, _ := os.Hostname() // platforms that need it report the error
 	nodes, err := platform.Find(platform.Here{Environ: os.Environ(), Read: os.ReadFile, Names: address.Names(host)})
 	switch {
 	case err != nil:
@@ -303,7 +306,8 @@ func fromPlatform(ctx context.Context, otherwise func(context.Context) (*process
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", control.ErrAuth, err)
 	}
-	if program := filepath.Base(os.Args[0]); nodes.Index == 0 && nodes.KeyFile == "" {
+	program := filepath.Base(os.Args[0])
+	if nodes.Index == 0 && nodes.KeyFile == "" {
 		fmt.Fprintf(os.Stderr, "%s: %s\n", program, nodes.Trusted())
 	}
 	ctx, cancel := awake.WithTimeoutCause(ctx, platform.ArriveWithin, fmt.Errorf("no answer within %v", platform.ArriveWithin))
@@ -327,14 +331,14 @@ func fromStep(ctx context.Context) (*process, error) {
 	return joinStep(ctx, step, os.Args, os.Stdout, os.Stderr)
 }
 
-// bareRank is a process that has joined others without a launcher.
+// bareRank returns a process that has joined other ranks without a launcher.
 func bareRank(bare *control.Bare, rank int) (*process, error) {
-	cores := usable()
+	cores := usableCPUs()
 	fabric, err := listen(bare.Bind(), bare.Job(), bare.Secret(), cores)
 	if err != nil {
 		return nil, errors.Join(err, bare.Close())
 	}
-	machine, _ := os.Hostname() // without a name, its address must do
+	machine, _ := os.Hostname() // on error, the address is used
 	_, set := os.LookupEnv("GOMAXPROCS")
 	return &process{
 		name: bare.Job(), mark: markOf(bare.Secret()), job: bare, fabric: fabric, cores: cores, share: !set,
@@ -342,7 +346,7 @@ func bareRank(bare *control.Bare, rank int) (*process, error) {
 	}, nil
 }
 
-// markOf names a job so that no other has the same, and the secret can't be found from it.
+// markOf derives a unique job ID from the secret, without revealing the secret.
 func markOf(secret [control.SecretBytes]byte) string {
 	sum := sha256.Sum256(append([]byte("gorun run "), secret[:]...))
 	return hex.EncodeToString(sum[:])[:12]
@@ -352,7 +356,7 @@ func listen(bind, job string, secret [control.SecretBytes]byte, cores int) (*tcp
 	return tcp.Listen(tcp.Config{Listen: net.JoinHostPort(bind, "0"), Job: job, Secret: secret, Version: protocol, CRC32C: kernels.CRC32C, Cores: cores})
 }
 
-// alone is a job of this process only.
+// alone returns a job that consists of this process only.
 func alone() (*process, error) {
 	name := rand.Text()[:8]
 	return &process{

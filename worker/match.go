@@ -9,18 +9,18 @@ import (
 	"strings"
 )
 
-// A model and its data are described apart. Where they don't match, the job ends before its first
-// step with a word on both: to start ranks again would help nobody.
+// A model and its data are defined separately. If they do not match, the job fails before the first step with a
+// message that describes both, because restarting ranks would not help.
 
-// numbering is an Index of the input at a place.
+// A numbering is the Index of one input.
 type numbering struct {
 	input int
 	Index
 }
 
-// numberings are those of a model that knows of some.
+// numberings returns the index constraints of m's inputs, if it has any.
 func numberings(m Model) (all []numbering) {
-	if m, ok := m.(Indexed); ok {
+	if m, ok := m.(HasIndexInputs); ok {
 		for i, x := range m.Indices() {
 			if x.Below > 0 {
 				all = append(all, numbering{i, x})
@@ -30,16 +30,17 @@ func numberings(m Model) (all []numbering) {
 	return all
 }
 
-// takes says whether a value is a number of something.
+// takes reports whether v is a valid index.
 func (n numbering) takes(v float32) bool {
 	return v == float32(int(v)) && v < float32(n.Below) && (v >= 0 || n.Negative)
 }
 
 func (n numbering) refuse(sample int, v float32, name string) error {
-	return BadInput(fmt.Errorf("sample %d has the number %v for the model's input %s, and there are %d %s, from 0 to %d: mend the data, or give the model more", sample, v, name, n.Below, n.What, n.Below-1))
+	return BadInput(fmt.Errorf("sample %d has the value %v for model input %s, but there are %d %s, from 0 to %d: "+
+		"fix the data, or enlarge the model", sample, v, name, n.Below, n.What, n.Below-1))
 }
 
-// check looks at a sample that was read.
+// check validates the indices in a sample.
 func (f *feed) check(sample int, cells [][]float32) error {
 	for _, n := range f.numbered {
 		for _, v := range cells[n.input] {
@@ -51,16 +52,16 @@ func (f *feed) check(sample int, cells [][]float32) error {
 	return nil
 }
 
-// takes describes the model's side.
+// takes describes the model's inputs for error messages.
 func (f *feed) takes() string {
 	var each []string
 	for _, in := range f.inputs {
 		each = append(each, fmt.Sprintf("%s of %d", in.name, in.width))
 	}
-	return fmt.Sprintf("the model takes %d inputs (numbers a sample: %s)", len(f.inputs), strings.Join(each, ", "))
+	return fmt.Sprintf("the model takes %d inputs (values per sample: %s)", len(f.inputs), strings.Join(each, ", "))
 }
 
-// match refuses a data set that the model can't be trained with, as far as it tells of itself.
+// match rejects a data set that does not fit the model, as far as its optional methods reveal.
 func (f *feed) match(d Data) error {
 	w, ok := d.(interface{ Widths() []int })
 	if !ok {
@@ -71,11 +72,12 @@ func (f *feed) match(d Data) error {
 		if done, err := f.try(0, d.Row, cells); done && errors.As(err, new(inputError)) {
 			return err
 		}
-		return nil // any other error is told when a step needs the sample
+		return nil // other errors are reported when a step needs the sample
 	}
 	widths := w.Widths()
 	if len(widths) != len(f.inputs) {
-		return BadInput(fmt.Errorf("the data set has %d columns (numbers a sample: %s), and %s: give it a column for each input, in that order", len(widths), strings.Trim(fmt.Sprint(widths), "[]"), f.takes()))
+		return BadInput(fmt.Errorf("the data set has %d columns (values per sample: %s), but %s: provide one column per input, in that order",
+			len(widths), strings.Trim(fmt.Sprint(widths), "[]"), f.takes()))
 	}
 	for i, in := range f.inputs {
 		if widths[i] == in.width {
@@ -85,7 +87,8 @@ func (f *feed) match(d Data) error {
 		if i == len(f.inputs)-1 && i > 0 {
 			remedy = "make the network's output, or its loss, fit the labels"
 		}
-		return BadInput(fmt.Errorf("column %d of the data set has %d numbers a sample, and the model's input %s takes %d: %s", i, widths[i], in.name, in.width, remedy))
+		return BadInput(fmt.Errorf("column %d of the data set has %d values per sample, but model input %s takes %d: %s",
+			i, widths[i], in.name, in.width, remedy))
 	}
 	if c, ok := d.(interface{ Classes() error }); ok {
 		if err := c.Classes(); err != nil {
@@ -106,8 +109,8 @@ func (f *feed) match(d Data) error {
 	return nil
 }
 
-// guarded is read for a step that is the first. A Row which asks for inputs, or for numbers of them,
-// that the model doesn't have is told so; any other panic is the program's own, and comes again.
+// guarded wraps read for the first step. If read indexes past the model's inputs or past the end of one, the panic
+// becomes a descriptive error. For any other panic, read is called again so that the panic propagates.
 func (f *feed) guarded(read Row) Row {
 	tried := false
 	return func(sample int, inputs ...[]float32) error {
@@ -134,7 +137,7 @@ func (f *feed) try(sample int, read Row, inputs [][]float32) (done bool, err err
 	return true, err
 }
 
-// exceeded says whether a bound that was passed is that of the inputs, or of one of them.
+// exceeded reports whether p is an out-of-range panic on the list of inputs or on one input.
 func (f *feed) exceeded(p runtime.Error) bool {
 	text := p.Error()
 	bound, err := strconv.Atoi(text[strings.LastIndex(text, " ")+1:])

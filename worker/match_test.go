@@ -40,7 +40,7 @@ func TestDataThatTheModelCantTake(t *testing.T) {
 	wide := func(_ int, in ...[]float32) error { in[0][5] = 1; return nil }
 	slice := func(_ int, in ...[]float32) error { clear(in[0][:7]); return nil }
 	label := func(v float32) Row { return func(_ int, in ...[]float32) error { in[1][0] = v; return nil } }
-	const model = "the model takes 2 inputs (numbers a sample: x of 5, y of 1)"
+	const model = "the model takes 2 inputs (values per sample: x of 5, y of 1)"
 	for name, c := range map[string]struct {
 		data Data
 		row  Row
@@ -48,16 +48,16 @@ func TestDataThatTheModelCantTake(t *testing.T) {
 	}{
 		"it matches":                   {data: columns{[]int{5, 1}, 2}},
 		"a label that doesn't count":   {data: columns{[]int{5, 1}, -1}},
-		"a column too few":             {data: columns{[]int{6}, 0}, want: []string{"the data set has 1 columns (numbers a sample: 6)", model}},
+		"a column too few":             {data: columns{[]int{6}, 0}, want: []string{"the data set has 1 columns (values per sample: 6)", model}},
 		"a column too many":            {data: columns{[]int{5, 1, 1}, 0}, want: []string{"has 3 columns", model}},
-		"a width":                      {data: columns{[]int{4, 1}, 0}, want: []string{"column 0 of the data set has 4 numbers a sample, and the model's input x takes 5", "network's input"}},
-		"labels of another width":      {data: columns{[]int{5, 10}, 0}, want: []string{"column 1 of the data set has 10 numbers", "input y takes 1", "network's output"}},
-		"a label too high":             {data: columns{[]int{5, 1}, 3}, want: []string{"has the number 3 for the model's input y", "there are 3 classes, from 0 to 2"}},
-		"a label between two":          {data: columns{[]int{5, 1}, 0.5}, want: []string{"has the number 0.5"}},
+		"a width":                      {data: columns{[]int{4, 1}, 0}, want: []string{"column 0 of the data set has 4 values per sample, but model input x takes 5", "network's input"}},
+		"labels of another width":      {data: columns{[]int{5, 10}, 0}, want: []string{"column 1 of the data set has 10 values", "input y takes 1", "network's output"}},
+		"a label too high":             {data: columns{[]int{5, 1}, 3}, want: []string{"has the value 3 for model input y", "there are 3 classes, from 0 to 2"}},
+		"a label between two":          {data: columns{[]int{5, 1}, 0.5}, want: []string{"has the value 0.5"}},
 		"a Row with an input too many": {row: third, want: []string{"index out of range [2] with length 2", model}},
 		"a Row that is too wide":       {row: wide, want: []string{"index out of range [5] with length 5", model}},
 		"a Row that slices too much":   {row: slice, want: []string{"out of range [:7]", model}},
-		"a Row with a label too high":  {row: label(7), want: []string{"has the number 7 for the model's input y"}},
+		"a Row with a label too high":  {row: label(7), want: []string{"has the value 7 for model input y"}},
 		"data that is too wide":        {data: silent{wide}, want: []string{"index out of range [5] with length 5", model}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -10,28 +10,29 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// seating is the ranks of a job, and how many of them this host has.
-type seating struct{ ranks, here int }
+// rankCounts holds the number of ranks in the job and on this host.
+type rankCounts struct{ ranks, here int }
 
-// checkState refuses a state that this host can't hold for all its ranks, before any of it takes memory.
+// checkState rejects a state that does not fit in host memory for all local ranks, before it is allocated.
 func (p *process) checkState(st *State) error {
 	if st.all != nil || p.device.Kind != control.DeviceCPU && p.device.Kind != "" {
 		return nil
 	}
-	return p.seating.check(st, nil, int64(ram.Total()))
+	return p.counts.check(st, nil, int64(ram.Total()))
 }
 
-// checkSteps refuses batches whose activations don't fit beside the state. A GPU and a budget check for themselves.
+// checkSteps rejects batches whose activations do not fit next to the state. GPUs and budgets have their own
+// checks.
 func (s *Session) checkSteps(p Sampler) error {
 	if s.p.gpu != nil || s.budget.host > 0 {
 		return nil
 	}
-	return seating{s.size, s.neighbours()}.check(s.st, &p, int64(ram.Total()))
+	return rankCounts{s.size, s.localRanks()}.check(s.st, &p, int64(ram.Total()))
 }
 
-// check says what would fit where ranks need more than a host's bytes. It takes all hosts for like this one.
-// Without a sampler a micro-batch has one row. What can't be described passes.
-func (at seating) check(st *State, p *Sampler, host int64) error {
+// check returns an error with advice if the ranks need more than host bytes. It assumes that all hosts are like
+// this one. Without a sampler, a micro-batch has one row. A model that cannot be described passes.
+func (at rankCounts) check(st *State, p *Sampler, host int64) error {
 	if _, describes := st.Model.(describer); !describes || st.Optimizer == nil || host == 0 {
 		return nil
 	}
@@ -45,10 +46,11 @@ func (at seating) check(st *State, p *Sampler, host int64) error {
 	}
 	d, err := st.description(sizing.Request{Ranks: 1, OnHost: 1}, batches)
 	if err != nil || at.ranks > sizing.MostRanks {
-		return nil // training says what is wrong with the model
+		return nil // training reports what is wrong with the model
 	}
 	if least := at.least(st, d); least > float64(host) {
-		return BadInput(fmt.Errorf("with %s the ranks of this host need at least %v, and it has %v: take more hosts with fewer ranks on each, or see what gorun plan says of Split and Stages", st.unpriced(), ram.Bytes(least), ram.Bytes(host)))
+		return BadInput(fmt.Errorf("with %s the ranks of this host need at least %v, and it has %v: "+
+			"use more hosts with fewer ranks on each, or see what gorun plan says of Split and Stages", st.unpriced(), ram.Bytes(least), ram.Bytes(host)))
 	}
 	needs, room, known := sizing.Needs(d, c)
 	if !known || needs.Total <= room || st.ShardParameters || st.ShareState {
@@ -70,9 +72,9 @@ func (at seating) check(st *State, p *Sampler, host int64) error {
 	return BadInput(fmt.Errorf("a rank needs %v, and this host has %v for each: %s; gorun plan compares divisions", needs, ram.Bytes(room), plan.Advice()))
 }
 
-// least is bytes that this host's ranks need for state which sizing doesn't price, without activations and
-// buffers; 0 where there is none.
-func (at seating) least(st *State, d *sizing.Description) float64 {
+// least returns a lower bound in bytes for this host's ranks under features that sizing does not model, or 0 if
+// none is used. It excludes activations and buffers.
+func (at rankCounts) least(st *State, d *sizing.Description) float64 {
 	var params, tables float64
 	for _, v := range d.Variants {
 		if v.Parts == 1 && len(v.Samples) > 0 {
@@ -97,15 +99,15 @@ func (at seating) least(st *State, d *sizing.Description) float64 {
 	return 0
 }
 
-// dividedTables are those of the model.
+// dividedTables returns the model's row-sharded tables.
 func (st *State) dividedTables() []Table {
-	if m, ok := st.Model.(Tabled); ok {
+	if m, ok := st.Model.(HasEmbeddingTables); ok {
 		return m.DividedTables()
 	}
 	return nil
 }
 
-// unpriced is what saves memory in a way that sizing doesn't know, if the state has any.
+// unpriced names the memory-saving feature in use that sizing does not model, if any.
 func (st *State) unpriced() string {
 	switch {
 	case st.ShardParameters:

@@ -33,7 +33,7 @@ func TestShortMemoryIsSaidWithWhatWouldFit(t *testing.T) {
 		{1, nil, 1, "no division of 4 ranks fits, and the smallest (Split: 4) needs"},
 	} {
 		st := &State{Model: sketched{}, Optimizer: struct{ Optimizer }{}, Split: c.split}
-		err := seating{4, 4}.check(st, c.sampler, c.gib<<30)
+		err := rankCounts{4, 4}.check(st, c.sampler, c.gib<<30)
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("Split %d in %d GiB: got %v, want %q", c.split, c.gib, err, c.want)
 		}
@@ -41,7 +41,7 @@ func TestShortMemoryIsSaidWithWhatWouldFit(t *testing.T) {
 }
 
 // tabled is sketched with a divided table of 8 GiB.
-type tabled struct{ Tabled }
+type tabled struct{ HasEmbeddingTables }
 
 func (tabled) Describe(r sizing.Request, d *sizing.Description) error {
 	return sketched{}.Describe(r, d)
@@ -58,10 +58,10 @@ func TestShortMemoryIsSaidOfWhatPlansLeaveOut(t *testing.T) {
 		dividedTables:     {State{Model: tabled{}}, 12},
 	} {
 		c.st.Optimizer = struct{ Optimizer }{}
-		if err := (seating{16, 4}).check(&c.st, nil, c.gib<<30); err != nil {
+		if err := (rankCounts{16, 4}).check(&c.st, nil, c.gib<<30); err != nil {
 			t.Errorf("%s in %d GiB: %v", want, c.gib, err)
 		}
-		if err := (seating{16, 4}).check(&c.st, nil, c.gib<<30-1); err == nil || !strings.Contains(err.Error(), "with "+want+" the ranks of this host need at least") {
+		if err := (rankCounts{16, 4}).check(&c.st, nil, c.gib<<30-1); err == nil || !strings.Contains(err.Error(), "with "+want+" the ranks of this host need at least") {
 			t.Errorf("%s in less than %d GiB: %v", want, c.gib, err)
 		}
 	}

@@ -103,13 +103,13 @@ func (n *noMemory) Free([]byte) error { n.left++; return nil }
 func TestBucketsWithoutMemory(t *testing.T) {
 	params := []Tensor{{Name: "a", Data: kernels.Of(make([]float32, 4))}, {Name: "b", Data: kernels.Of(make([]float32, 4))}}
 	n := &noMemory{left: 1}
-	if _, err := newBuckets(contents{params: params, order: []int{0, 1}}, limits{16, 16}, n); !errors.Is(err, errNoMemory) {
+	if _, err := newBuckets(bucketContents{params: params, order: []int{0, 1}}, bucketLimits{16, 16}, n); !errors.Is(err, errNoMemory) {
 		t.Fatal(err)
 	}
 	if n.left != 0 { // -1 was refused, 1 came back
 		t.Errorf("%d allocations are left, want all but the refused", n.left)
 	}
-	b, err := newBuckets(contents{params: params, order: []int{0, 1}}, limits{16, 16}, &noMemory{left: 2})
+	b, err := newBuckets(bucketContents{params: params, order: []int{0, 1}}, bucketLimits{16, 16}, &noMemory{left: 2})
 	if err != nil || len(b.list) != 2 {
 		t.Fatal(b, err)
 	}
@@ -123,7 +123,7 @@ func TestBucketLimits(t *testing.T) {
 	for range 6 {
 		params = append(params, Tensor{Name: "p", Data: kernels.Of(make([]float32, 4))})
 	}
-	b, err := newBuckets(contents{params: params, order: []int{5, 4, 3, 2, 1, 0}}, limits{first: 16, rest: 48}, &noMemory{left: 9})
+	b, err := newBuckets(bucketContents{params: params, order: []int{5, 4, 3, 2, 1, 0}}, bucketLimits{first: 16, rest: 48}, &noMemory{left: 9})
 	if err != nil {
 		t.Fatal(err)
 	}

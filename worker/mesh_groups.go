@@ -10,51 +10,51 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// team is the ranks that one rank works with in a generation, where the model is divided:
+// meshGroups holds a rank's process groups in one generation of a model-parallel job:
 //
 //	            replica 0        replica 1
-//	stage 0     0 ─parts─ 1      4 ─────── 5      twins: 0 and 4, 1 and 5, …
+//	stage 0     0 ─parts─ 1      4 ─────── 5      data-parallel peers: 0 and 4, 1 and 5, …
 //	            │ stages  │      │         │
 //	stage 1     2 ─────── 3      6 ─────── 7      8, a spare: rank 0 sends it its sums
-type team struct {
+type meshGroups struct {
 	*roles
 	role              Role
 	replica, replicas int
 	world             *collective.Comm
-	twins             *collective.Comm // the active ones; a spare is alone in it
-	parts, stages     *collective.Comm // nil where there is one only, and on a spare
+	dataParallel      *collective.Comm // active data-parallel peers; a spare is alone in it
+	parts, stages     *collective.Comm // tensor-parallel and pipeline groups; nil if of size 1, and on a spare
 	tied              *collective.Comm // the stages that have tied tensors; nil on others
-	pipeline          *pipeline        // nil where stages is
+	pipeline          *pipeline        // nil if stages is nil
 	ties              []tie
-	alike             []int // the model's tensors that all parts have whole
+	alike             []int // model tensors that are replicated in the tensor-parallel group
 	counted           []int // the parameters that this role adds to the norm
 
-	pipe  *collective.Pipe // from active to passive twins; nil where there are none
+	pipe  *collective.Pipe // from active to passive peers; nil if there are none
 	feeds bool             // this rank sends its sums into it
 	feed  int              // the role whose sums it receives, or nobody
 
-	doing *activity
-	bill  *bill // during a pass, else nil
-	teamStep
+	doing   *activity
+	timings *stepTimings // during a pass, else nil
+	meshStep
 }
 
-// tie is a tensor of the model that several stages have.
+// A tie is a model tensor that several stages share.
 type tie struct {
-	index   int   // among this role's, or -1
-	stages  []int // ranks of team.tied
+	index   int   // among this role's tensors, or -1
+	stages  []int // ranks in the tied group
 	tensor  described
 	trained bool
 }
 
-// newTeam makes a rank's communicators. It is collective.
-func newTeam(c *collective.Comm, r *roles) (t *team, err error) {
-	d := r.roster
-	p := d.posts[c.Rank()]
-	t = &team{roles: r, role: r.numbered(p.role), replica: p.replica, replicas: len(d.ranks), world: c}
+// newMeshGroups creates a rank's communicators. It is collective.
+func newMeshGroups(c *collective.Comm, r *roles) (t *meshGroups, err error) {
+	d := r.assignment
+	p := d.byRank[c.Rank()]
+	t = &meshGroups{roles: r, role: r.numbered(p.role), replica: p.replica, replicas: len(d.ranks), world: c}
 	twins := []int{c.Rank()}
 	var parts, stages, tied []int
 	if !t.spare() {
-		twins, parts = d.twins(p.role)[:t.replicas], d.ranks[p.replica][t.role.Stage*r.parts:][:r.parts]
+		twins, parts = d.peers(p.role)[:t.replicas], d.ranks[p.replica][t.role.Stage*r.parts:][:r.parts]
 		for stage := range r.stages {
 			stages = append(stages, d.ranks[p.replica][stage*r.parts+t.role.Part])
 		}
@@ -62,7 +62,7 @@ func newTeam(c *collective.Comm, r *roles) (t *team, err error) {
 			tied = append(tied, stages[stage])
 		}
 	}
-	if t.twins, err = c.Sub(twins); err != nil {
+	if t.dataParallel, err = c.Sub(twins); err != nil {
 		return t, err
 	}
 	for _, g := range []struct {
@@ -96,15 +96,17 @@ func newTeam(c *collective.Comm, r *roles) (t *team, err error) {
 }
 
 // spare reports whether this rank is in no replica.
-func (t *team) spare() bool { return t.replica == t.replicas }
+func (t *meshGroups) spare() bool { return t.replica == t.replicas }
 
-// scores reports whether this rank stands for its replica's outputs. Without a team each rank does.
-func (t *team) scores() bool {
+// scores reports whether this rank computes the metrics for its replica. Without model parallelism, every rank
+// does.
+func (t *meshGroups) scores() bool {
 	return t == nil || t.role.Part == 0 && t.role.Stage == t.role.Stages-1
 }
 
-// findTies sorts out which tensors other roles have too. It returns the stages with tied ones, if this is among them.
-func (t *team) findTies(own roleTensors) (among []int) {
+// findTies finds the tensors that are shared with other roles. It returns the stages with tied tensors, if this
+// stage is one of them.
+func (t *meshGroups) findTies(own roleTensors) (among []int) {
 	stages := t.roles.ties(t.role.Part)
 	for i, x := range own.Tensors[:own.Model] {
 		if !x.IsCut {
@@ -131,8 +133,8 @@ func (t *team) findTies(own roleTensors) (among []int) {
 	return among
 }
 
-// align gives a replica the same initial values in the tensors that several of its ranks have.
-func (t *team) align(model []Tensor) error {
+// align synchronizes the initial values of tensors that several ranks of a replica share.
+func (t *meshGroups) align(model []Tensor) error {
 	if err := t.fromFirstPart(model); err != nil {
 		return err
 	}
@@ -150,8 +152,8 @@ func (t *team) align(model []Tensor) error {
 	return nil
 }
 
-// fromFirstPart gives all parts the first one's values of those tensors that each has whole.
-func (t *team) fromFirstPart(tensors []Tensor) error {
+// fromFirstPart broadcasts the replicated tensors from the first rank of the tensor-parallel group.
+func (t *meshGroups) fromFirstPart(tensors []Tensor) error {
 	for _, i := range t.alike {
 		if t.parts != nil && i < len(tensors) {
 			if err := t.parts.Broadcast(tensors[i].Data, 0); err != nil {
@@ -162,30 +164,30 @@ func (t *team) fromFirstPart(tensors []Tensor) error {
 	return nil
 }
 
-// sumParts adds up numbers over the parts of this stage.
-func (t *team) sumParts(numbers []float32) error {
-	if b := t.bill; b != nil {
-		b.charge(&b.compute)
-		defer b.charge(&b.comm)
+// sumParts all-reduces values over the tensor-parallel group.
+func (t *meshGroups) sumParts(numbers []float32) error {
+	if b := t.timings; b != nil {
+		b.record(&b.compute)
+		defer b.record(&b.comm)
 	}
 	t.doing.set(waits)
 	defer t.doing.set(works)
 	return t.parts.AllReduce(kernels.Of(numbers), kernels.Sum)
 }
 
-// disband closes the team's communicators, once the mesh is closed. Nil roles have none.
-func (r *roles) disband() (err error) {
-	if r == nil || r.team == nil {
+// closeGroups closes the communicators after the mesh has closed. It does nothing on nil roles.
+func (r *roles) closeGroups() (err error) {
+	if r == nil || r.groups == nil {
 		return nil
 	}
-	t := r.team
-	r.team = nil
+	t := r.groups
+	r.groups = nil
 	r.model.SumParts(nil)
 	if t.pipe != nil {
 		err = t.pipe.Close()
 	}
 	err = errors.Join(err, t.pipeline.close())
-	for _, c := range []*collective.Comm{t.twins, t.parts, t.stages, t.tied} {
+	for _, c := range []*collective.Comm{t.dataParallel, t.parts, t.stages, t.tied} {
 		if c != nil {
 			err = errors.Join(err, c.Close())
 		}

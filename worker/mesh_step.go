@@ -7,19 +7,20 @@ import (
 	"github.com/gorun-ml/gorun/kernels/optim"
 )
 
-// teamStep is the memory that a team needs for a step.
-type teamStep struct {
-	words    []int64 // the control word, then roleWords for each role
-	length   float64 // of all roles' gradients
+// meshStep holds the per-step buffers of a model-parallel rank.
+type meshStep struct {
+	words    []int64 // the control vector, then roleWords per role
+	length   float64 // gradient norm over all roles
 	squares  optim.Squares
 	gathered []float32 // a tied gradient of each stage
 	own      pendingSums
-	passive  pendingSums // of the role that is fed to this rank
-	fed      *buckets    // where those arrive
-	ahead    []byte      // the buffers that the passive twin is sent
+	passive  pendingSums // for the role that this rank backs up
+	fed      *buckets    // receives those sums
+	ahead    []byte      // updated buffers to send to the passive peer
 }
 
-// What the control word has for each role. Other roles send the least number there, so the maximum is the role's own.
+// Per-role fields of the control vector. Other roles send the minimum value, so the max-reduction yields the role's
+// own.
 const (
 	roleLoss = iota
 	roleSquares
@@ -28,16 +29,16 @@ const (
 	roleWords
 )
 
-// pendingSums is all that a role's state needs for a step, but the lastUpdate. Its gradients lie in buckets, which
-// the pool keeps until the next generation has made its own.
+// pendingSums holds everything but the lastUpdate that is needed to apply a step to a role. The gradients are in
+// buckets, which the pool keeps until the next generation has allocated its own.
 type pendingSums struct {
 	st      *State
 	grads   []Tensor
-	seen    []float32 // by an Observer, on an active rank
-	buffers []byte    // its buffers after the step, on a passive one
+	seen    []float32 // Observer statistics, on an active rank
+	buffers []byte    // Observer buffers after the step, on a passive rank
 }
 
-// lastUpdate is what the optimizers were given in the last step.
+// lastUpdate holds the optimizer arguments of the last step.
 type lastUpdate [3]float64
 
 const (
@@ -46,15 +47,15 @@ const (
 	lastApplied // 1, or 0 where the step was skipped
 )
 
-func (r *roles) equip(x *stepper) (err error) {
-	t, st := r.team, x.st
+func (r *roles) initStepper(x *stepper) (err error) {
+	t, st := r.groups, x.st
 	if err := t.freeCopy(); err != nil {
 		return err
 	}
-	x.team = t
-	t.teamStep = teamStep{words: make([]int64, words+roleWords*r.count()), own: pendingSums{st: st, grads: x.buckets.grads, seen: x.buckets.seen}}
+	x.groups = t
+	t.meshStep = meshStep{words: make([]int64, words+roleWords*r.count()), own: pendingSums{st: st, grads: x.buckets.grads, seen: x.buckets.seen}}
 	if t.feeds {
-		if x.sees != nil { // else its buffers never change
+		if x.observer != nil { // else its buffers never change
 			t.ahead = make([]byte, bytesIn(st.model[len(x.params):]))
 		}
 		if err := t.pipe.Send(kernels.Of([]int64{int64(len(t.ahead))})); err != nil {
@@ -69,10 +70,10 @@ func (r *roles) equip(x *stepper) (err error) {
 		return err
 	}
 	if t.spare() {
-		t.fed, x.sees = x.buckets, nil
+		t.fed, x.observer = x.buckets, nil
 	} else {
 		st = r.copies[t.feed]
-		if t.fed, err = newBuckets(contents{params: st.model[:d.Params], order: d.Order}, x.limits, x.buckets.memory); err != nil {
+		if t.fed, err = newBuckets(bucketContents{params: st.model[:d.Params], order: d.Order}, x.limits, x.buckets.memory); err != nil {
 			return err
 		}
 	}
@@ -80,8 +81,8 @@ func (r *roles) equip(x *stepper) (err error) {
 	return nil
 }
 
-// freeCopy gives back the buckets of a second copy.
-func (t *team) freeCopy() error {
+// freeCopy releases the buckets of a backup role.
+func (t *meshGroups) freeCopy() error {
 	if t.fed == nil || t.spare() {
 		return nil
 	}
@@ -89,17 +90,17 @@ func (t *team) freeCopy() error {
 }
 
 // reduce is stepper.reduce for a divided model.
-func (t *team) reduce(x *stepper, step Step, read Row, w word) (word, error) {
+func (t *meshGroups) reduce(x *stepper, step Step, read Row, w controlVector) (controlVector, error) {
 	t.pending = t.pending[:0]
 	if !t.spare() {
-		t.bill = &x.bill
+		t.timings = &x.timings
 		loss, err := x.pass(step, read)
-		t.bill = nil
+		t.timings = nil
 		if err == nil {
 			err = x.judge(loss)
 		}
 		if err != nil {
-			return word{}, err
+			return controlVector{}, err
 		}
 	}
 	if x.odd != 0 {
@@ -107,29 +108,30 @@ func (t *team) reduce(x *stepper, step Step, read Row, w word) (word, error) {
 	}
 	x.doing.set(waits)
 	defer x.doing.set(works)
-	x.bill.charge(&x.bill.compute)
-	w[wordWork] = x.bill.work()
+	x.timings.record(&x.timings.compute)
+	w[wordWork] = x.timings.work()
 	if err := t.complete(x, step.Weight); err != nil {
-		return word{}, err
+		return controlVector{}, err
 	}
 	x.markIgnored(&w)
 	all, err := t.agree(x, w)
 	if err == nil {
 		err = x.ignored.sum(t.world, &all)
 	}
-	x.bill.settle(all[wordWork], w[wordWork])
-	x.bill.charge(&x.bill.comm)
+	x.timings.splitWait(all[wordWork], w[wordWork])
+	x.timings.record(&x.timings.comm)
 	return all, err
 }
 
 // complete returns when this rank has the sums for all states that it holds.
-func (t *team) complete(x *stepper, weight int) error {
+func (t *meshGroups) complete(x *stepper, weight int) error {
 	if !t.spare() {
 		x.start(len(x.buckets.list) - 1)
 		if err := x.route.finish(true); err != nil {
 			return err
 		}
-		// From three twins on, the order of a sum depends on its place in the bucket. Parts would drift apart.
+		// With three or more replicas, the summation order depends on the offset in the bucket. Replicated tensors
+		// would drift apart within a tensor-parallel group.
 		if t.replicas > 2 {
 			if err := t.fromFirstPart(x.buckets.grads); err != nil {
 				return err
@@ -151,9 +153,9 @@ func (t *team) complete(x *stepper, weight int) error {
 	return nil
 }
 
-// sumTies adds up the gradients of tied parameters. More than two are added in the order of their stages, so
-// that all replicas get the same bits, whatever their hosts.
-func (t *team) sumTies(grads []Tensor) error {
+// sumTies sums the gradients of tied parameters. More than two are added in stage order, so that all replicas get
+// bit-identical results on any hosts.
+func (t *meshGroups) sumTies(grads []Tensor) error {
 	for _, x := range t.ties {
 		if !x.trained {
 			continue
@@ -184,9 +186,9 @@ func (t *team) sumTies(grads []Tensor) error {
 	return nil
 }
 
-// relay sends a passive twin the sums, and receives those that this rank is passive for. Buckets go in turn,
-// because ranks with second copies form a ring.
-func (t *team) relay(x *stepper, weight int) (err error) {
+// relay sends the sums to a passive peer, and receives those of the role that this rank backs up. Sends and
+// receives alternate by bucket, because backup ranks form a ring.
+func (t *meshGroups) relay(x *stepper, weight int) (err error) {
 	var out, in int
 	if t.feeds {
 		out = len(x.buckets.list)
@@ -212,14 +214,14 @@ func (t *team) relay(x *stepper, weight int) (err error) {
 	return err
 }
 
-// foresee puts into ahead what an Observer's buffers will be after this step, and leaves them as they are.
-// A passive twin has no model that could compute that.
-func (t *team) foresee(x *stepper, weight int) {
+// foresee computes an Observer's buffers after this step into ahead, without changing them. A passive peer has no
+// model to compute them with.
+func (t *meshGroups) foresee(x *stepper, weight int) {
 	buffers, at := x.st.model[len(x.params):], 0
 	for _, b := range buffers {
 		at += copy(t.ahead[at:], b.Data.Bytes)
 	}
-	x.sees.Absorb(x.buckets.seen, weight)
+	x.observer.Absorb(x.buckets.seen, weight)
 	at = 0
 	for _, b := range buffers {
 		exchangeBytes(b.Data.Bytes, t.ahead[at:])
@@ -227,8 +229,9 @@ func (t *team) foresee(x *stepper, weight int) {
 	}
 }
 
-// agree exchanges the control words of all ranks. With them come the whole model's loss and norm, and whether twins differ.
-func (t *team) agree(x *stepper, w word) (all word, err error) {
+// agree reduces the control vector over all ranks, together with the whole model's loss and gradient norm, and
+// whether data-parallel peers differ.
+func (t *meshGroups) agree(x *stepper, w controlVector) (all controlVector, err error) {
 	for i := range t.words {
 		t.words[i] = math.MinInt64
 	}
@@ -279,7 +282,8 @@ func (r *roles) apply(_ *stepper, rate, factor float64) error {
 	return nil
 }
 
-// rollForward does to this rank's tensors what others have done in the last step. The counts are theirs already.
+// rollForward applies the last step, which other ranks have applied, to this rank's tensors. The counters are
+// already up to date.
 func (r *roles) rollForward(st *State) error {
 	if r.last[lastApplied] != 0 {
 		if err := r.apply(nil, r.last[lastRate], r.last[lastFactor]); err != nil {

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// Metric scores one sample by the model's output and its target, the input that Validation.Target names.
-// A validation reports the mean over the samples, except for Accuracy.
+// A Metric scores one sample from the model's output and the target, which is the input named by Validation.Target.
+// Validation reports the mean over all samples, except for Accuracy.
 type Metric func(output, target []float32) float64
 
 // weight returns how much a sample counts in the mean of m: the fraction of its targets that count for Accuracy,
@@ -19,13 +19,13 @@ func (m Metric) weight(output, target []float32) float64 {
 	return countedFraction(target)
 }
 
-// Metrics are metrics by the names that they are reported under.
+// Metrics maps the names under which metrics are reported to their functions.
 type Metrics map[string]Metric
 
-// Accuracy is 1 where the largest output is that of the target's class, which is a number or one-hot.
-// With several numbers, as for each token of a text, it is the share that is right; negative ones don't count.
-// A single output is right if it rounds to the target. A validation reports the share of all targets that
-// count in its data, not the mean of the samples' shares.
+// Accuracy returns 1 if the largest output is that of the target class, and 0 otherwise. The target is a class
+// index or a one-hot vector. With several class indices, such as one per token, it returns the fraction that are
+// correct and ignores negative indices. A single output is correct if it rounds to the target. Validation reports
+// the fraction over all non-ignored targets, not the mean of the per-sample fractions.
 func Accuracy(output, target []float32) float64 {
 	score := func(right bool) float64 {
 		if right {
@@ -51,7 +51,7 @@ func Accuracy(output, target []float32) float64 {
 
 func largest(x []float32) int { return slices.Index(x, slices.Max(x)) }
 
-// AbsoluteError is the mean distance between outputs and targets.
+// AbsoluteError returns the mean absolute difference between outputs and targets.
 func AbsoluteError(output, target []float32) float64 {
 	sum := 0.0
 	for i, y := range target {

@@ -8,211 +8,236 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// Tensor is named memory that all ranks must hold alike. Data aliases the owner's memory.
+// A Tensor is a named array that is kept in sync across ranks. Data aliases the owner's memory.
 type Tensor struct {
 	Name  string
 	Shape []int
 	Data  kernels.Vector
 }
 
-// Model is a network that can be trained: gorgonia graphs become one through package
-// graph, anything else by implementing these methods. A Model is used by one goroutine.
+// A Model is a trainable network. Package graph turns a gorgonia graph into a Model, and any other network can
+// implement these methods directly. A Model is used by one goroutine at a time.
 type Model interface {
-	// Params are the trainable tensors, in an order that is the same on every rank. Their
-	// memory stays where it is over Compile.
+	// Params returns the trainable tensors, in the same order on every rank. Compile must not move their memory.
 	Params() []Tensor
-	// BackwardOrder lists the parameters' indices in the order in which Backward makes
-	// their gradients final.
+	// BackwardOrder returns the parameter indices in the order in which Backward completes their gradients.
 	BackwardOrder() []int
-	// Compile prepares for batches of rows rows, keeping the parameters' values.
+	// Compile prepares the model for batches of the given number of rows. It preserves the parameter values.
 	Compile(rows int) error
-	// Rows is what Compile was last called with.
+	// Rows returns the argument of the last call to Compile.
 	Rows() int
-	// Inputs are where a batch goes: one matrix an input, of Rows rows.
+	// Inputs returns the buffers that a batch is written to: one matrix with Rows rows per input.
 	Inputs() []Tensor
-	// Mask has one weight a row: 1 for a sample, 0 for padding.
+	// Mask returns one weight per row: 1 for a sample, 0 for padding.
 	Mask() []float32
-	// Backward computes the sum of the rows' losses, each times its mask, and its
-	// gradients. It calls ready as soon as a gradient is final, once for each parameter;
-	// grad is valid until ready returns.
+	// Backward runs the forward and backward passes and returns the sum of the per-row losses, each multiplied by
+	// its mask. It calls ready once per parameter, as soon as that gradient is final. grad is valid until ready
+	// returns.
 	Backward(ready func(param int, grad []float32)) (loss float64, err error)
-	// Forward computes the outputs for the inputs: Rows rows.
+	// Forward computes the outputs for the current inputs. The result has Rows rows.
 	Forward() (outputs Tensor, err error)
 }
 
-// Observer is a Model with state that is learnt from what it sees, not from gradients: the
-// running statistics of a batch norm. That state travels and is saved with the parameters,
-// and changes where a step is applied, on all ranks alike.
+// An Observer is a Model with buffers that are updated from the data rather than from gradients, such as the
+// running statistics of batch normalization. The buffers are synchronized and saved with the parameters. They
+// change only when a step is applied, identically on all ranks.
 type Observer interface {
 	Model
-	// Buffers are that state. Their memory stays where it is over Compile.
+	// Buffers returns the buffers. Compile must not move their memory.
 	Buffers() []Tensor
-	// Observed is what the last Backward has seen, summed over its rows, each times its mask:
-	// as many numbers whatever the rows.
+	// Observed returns the statistics of the last Backward call, summed over the rows and weighted by the mask. Its
+	// length must not depend on the number of rows.
 	Observed() []float32
-	// Absorb updates the buffers by what all ranks have seen in a step, summed over so many
-	// samples.
+	// Absorb updates the buffers from a step's statistics, summed over all ranks. samples is the number of samples
+	// in the sum.
 	Absorb(sum []float32, samples int)
 }
 
-// Scorer is a Model that computes its loss without training, for a Validation.
+// A Scorer is a Model that can compute its loss without training. Validation uses it to report the loss.
 type Scorer interface {
 	Model
-	// Score is Forward with the loss of each row.
+	// Score is like Forward, but also returns the loss of each row.
 	Score() (outputs Tensor, losses []float32, err error)
 }
 
-// GradientBinder is a Model that can leave its gradients where they are sent from. Gradients
-// of any other model are copied there.
+// A GradientBinder is a Model that can write its gradients directly into the communication buffers. The gradients
+// of other models are copied there.
 type GradientBinder interface {
 	Model
-	// BindGradients has Backward write the gradient of parameter i to grads[i] from now on,
-	// over Compile too; ready is called with that memory, which is in other hands from then
-	// on. With nil the model goes back to memory of its own; so it does for a parameter for
-	// which grads has nil, as those of Sparse.
+	// BindGradients makes Backward write the gradient of parameter i to grads[i], also after later calls to
+	// Compile. Backward passes that memory to ready and must not access it afterwards. If grads is nil, the model
+	// uses its own memory again. It also does so for each nil entry, as for Sparse parameters.
 	BindGradients(grads [][]float32)
 }
 
-// Sure is a Model that may know that a gradient is finite. All others are read to find out.
+// FiniteChecker is a Model that can vouch for a gradient being finite, which saves a scan for NaN and infinity.
+type FiniteChecker = Sure
+
+// Sure is the original name of [FiniteChecker], which documents it.
 type Sure interface {
 	Model
-	// FiniteGradient reports, while ready is called with a gradient, whether that is sure to hold
-	// neither a NaN nor an infinity. False says nothing.
+	// FiniteGradient reports whether the gradient currently being passed to ready is known to contain no NaN or
+	// infinity. False means unknown.
 	FiniteGradient() bool
 }
 
-// Sparse is a Model with large tables of which a step uses a few rows. The gradient of such a
-// parameter, which has two dimensions, is not in its shape: ready is called with what
-// Rows.Packed has, where numbers may come more than once. Only those rows are sent, clipped
-// and optimised, by an Optimizer that is Lazy.
+// Sparse is a Model with large embedding tables of which each step uses only a few rows. Such a parameter has two
+// dimensions, and ready receives its gradient in the format of Rows.Packed, in which a row index may repeat. Only
+// those rows are sent, clipped and updated. The optimizer must be a SparseOptimizer.
 type Sparse interface {
 	Model
-	// SparseParams are the indices of such parameters, whatever the rows.
+	// SparseParams returns the indices of those parameters. The result must not depend on the batch size.
 	SparseParams() []int
 }
 
-// Indexed is a Model with inputs whose numbers stand for something: classes, or rows of a table.
+// HasIndexInputs is a Model with inputs that hold indices, such as class labels or embedding rows. Their values are
+// range-checked as samples are read.
+type HasIndexInputs = Indexed
+
+// Indexed is the original name of [HasIndexInputs], which documents it.
 type Indexed interface {
 	Model
-	// Indices has an entry for each input, as it is since the last Compile.
+	// Indices returns one entry per input, as of the last Compile.
 	Indices() []Index
 }
 
-// Index says which numbers an input takes: whole ones from 0.
+// An Index describes the valid values of an input: the integers in [0, Below).
 type Index struct {
-	Below    int    // that are less than this; 0 for any numbers at all
-	Negative bool   // and negative ones, which stand for nothing
-	What     string // they number: "classes"
+	Below    int    // exclusive upper bound; 0 allows any value
+	Negative bool   // negative values are also allowed, and mean "ignore"
+	What     string // what is indexed, for messages, such as "classes"
 }
 
-// Drawer is a Model with random parts, such as a dropout.
+// Seeder is a Model with random operations, such as dropout, that receives its seed from the session.
+type Seeder = Drawer
+
+// Drawer is the original name of [Seeder], which documents it.
 type Drawer interface {
 	Model
-	// Draw says what the random bits of the next Backward hang from: nothing else, so that a
-	// sample meets the same ones wherever it is computed. Samples are those of the rows; rows
-	// beyond are padding. They are valid until Backward returns.
+	// Draw sets the inputs from which the next Backward derives its random numbers. They must depend on nothing
+	// else, so that a sample gets the same random numbers on any rank. samples holds the sample index of each row,
+	// and any further rows are padding. It is valid until Backward returns.
 	Draw(seed uint64, epoch int, samples []int)
 }
 
-// Summer is a Model whose Backward needs sums over all ranks in its midst, such as a batch
-// norm's over the whole batch.
+// AllReduceUser is a Model that sums values over all ranks during Backward, as synchronized batch normalization
+// does.
+type AllReduceUser = Summer
+
+// Summer is the original name of [AllReduceUser], which documents it.
 type Summer interface {
 	Model
-	// SumBy says how Backward adds up numbers over all ranks, in place, from now on; nil where
-	// a rank is alone. An error ends Backward, which returns it.
+	// SumBy sets the function that Backward calls to sum x over all ranks in place. nil means that there are no
+	// other ranks. If sum fails, Backward must return its error.
 	SumBy(sum func(x []float32) error)
 }
 
-// Interruptible is a Model whose Backward can be given up. Where a rank dies, the others need not
-// compute a step to its end that can't be applied any more.
+// Interruptible is a Model whose Backward can be canceled. When a rank fails, the other ranks then need not finish
+// a step that cannot be applied.
 type Interruptible interface {
 	Model
-	// EndBy has Backward call ended now and then from now on, and return its error; nil for never.
+	// EndBy sets a function that Backward polls. If it returns an error, Backward returns that error. nil removes
+	// it.
 	EndBy(ended func() error)
 }
 
-// Portable is a Model that can compute on a GPU.
+// DeviceModel is a Model that can run on a GPU.
+type DeviceModel = Portable
+
+// Portable is the original name of [DeviceModel], which documents it.
 type Portable interface {
 	Model
-	// ComputeOn has Compile prepare for d from now on. Params, Inputs and gradients stay in the
-	// host's memory, as names for what d has; what was compiled before is gone.
+	// ComputeOn makes later calls to Compile target d, and discards what was compiled before. Params, Inputs and
+	// gradients stay in host memory, where they identify their copies on d.
 	ComputeOn(d program.Device) error
-	// Device is what the model computes on since the last Compile: another than ComputeOn was
-	// given where that lacks an operator.
+	// Device returns the device chosen by the last Compile. It differs from the argument of ComputeOn if that
+	// device lacks an operator.
 	Device() program.Device
 }
 
-// Profiler is a Model that can tell where the time of Backward goes.
+// A Profiler is a Model that can time the operators of Backward.
 type Profiler interface {
 	Model
-	// Profile has every Backward take the time of each operator from now on.
+	// Profile enables per-operator timing for all later calls to Backward.
 	Profile()
-	// Profiled is what came together since the last Compile, and in how many runs; nothing
-	// where the model's operators can't be told apart.
+	// Profiled returns the timings since the last Compile and the number of passes that they cover. It returns
+	// nothing if the model cannot time its operators separately.
 	Profiled() (spent []Spent, runs int)
 }
 
-// Spent is how long all operators of a kind took that work on the same shapes.
+// Spent is the total time of all operators with the same kind and shapes.
 type Spent struct {
 	Operator string
-	Calls    int // in each run
+	Calls    int // per pass
 	Time     time.Duration
 }
 
-// Noticer is a Model that may have something to say after Compile, in a line.
+// A Noticer is a Model that may have a one-line note for the user after Compile.
 type Noticer interface {
 	Model
-	// Notice is empty where all is as it should be.
+	// Notice returns the note, or "" if there is none.
 	Notice() string
 }
 
-// Optimizer turns averaged gradients into new parameters. It must be deterministic: every
-// rank applies it to the same bits.
+// An Optimizer updates parameters from averaged gradients. It must be deterministic, because every rank applies it
+// to the same inputs and must get bit-identical results.
 type Optimizer interface {
-	// Init is called once, before the first Step, and returns the memory that has to
-	// travel with the parameters (moments, counters).
+	// Init is called once, before the first Step. It returns the optimizer's state, such as moments and counters,
+	// which is synchronized and saved with the parameters.
 	Init(params []Tensor) (state []Tensor, err error)
 	// Step updates params in place. It may overwrite grads.
 	Step(rate float64, params, grads []Tensor) error
 }
 
-// Fused is an Optimizer that multiplies gradients by a factor itself, in its own pass over
-// them: then what averages and clips them needs no pass before.
+// Fused is an Optimizer that scales the gradients during its own update, so averaging and clipping need no separate
+// pass over them.
 type Fused interface {
 	Optimizer
-	// StepScaled is Step for gradients that are still to be multiplied by factor.
+	// StepScaled is like Step, but first multiplies the gradients by factor.
 	StepScaled(rate, factor float64, params, grads []Tensor) error
 }
 
-// Divisible is an Optimizer that treats each parameter alone, so that each can have one of its own,
-// on another rank than the rest.
+// ShardableOptimizer is an Optimizer that updates each parameter independently, so that each parameter can have its
+// own instance on any rank. Sharding and model parallelism require it.
+type ShardableOptimizer = Divisible
+
+// Divisible is the original name of [ShardableOptimizer], which documents it.
 type Divisible interface {
 	Optimizer
-	// Another has the same settings, and is before its Init.
+	// Another returns a new, uninitialized optimizer with the same settings.
 	Another() Optimizer
 }
 
-// Normed is an Optimizer that moves a tensor by its norm. A part of the tensor has another, so
-// State.Split refuses it.
+// NormBasedOptimizer is an Optimizer whose update depends on the norm of each full tensor, such as LARS or LAMB. It
+// cannot be used with State.Split, because a shard has a different norm.
+type NormBasedOptimizer = Normed
+
+// Normed is the original name of [NormBasedOptimizer], which documents it.
 type Normed interface {
 	Optimizer
-	// NeedsWholeTensors only marks such an Optimizer.
+	// NeedsWholeTensors is a marker method. It does nothing.
 	NeedsWholeTensors()
 }
 
-// Movable is an Optimizer whose updates can run elsewhere than on the host's processor, on
-// other memory in the place of parameters, gradients and what Init has returned.
+// DeviceOptimizer is an Optimizer whose updates can run on a device other than the CPU, using that device's copies
+// of the parameters, gradients and optimizer state.
+type DeviceOptimizer = Movable
+
+// Movable is the original name of [DeviceOptimizer], which documents it.
 type Movable interface {
 	Fused
-	// RunOn has the next Step run on u.
+	// RunOn makes later steps run on u.
 	RunOn(u optim.Unit)
 }
 
-// Lazy is an Optimizer that leaves rows of a table alone that a step has not touched, as if
-// the step had not been for them: their moments don't fade, and their weights don't decay.
+// SparseOptimizer is an Optimizer that supports sparse gradients. It leaves the rows that a step did not use
+// unchanged: neither their moments nor their weights decay.
+type SparseOptimizer = Lazy
+
+// Lazy is the original name of [SparseOptimizer], which documents it.
 type Lazy interface {
 	Fused
-	// StepRows is StepScaled where the gradient of parameter i is rows[i] in the place of
-	// grads[i], unless that is nil.
+	// StepRows is like StepScaled, but if rows[i] is not nil it is the gradient of parameter i, instead of
+	// grads[i].
 	StepRows(rate, factor float64, params, grads []Tensor, rows []*Rows) error
 }

@@ -15,40 +15,40 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// Network is how the ranks of a job communicate, the same on all ranks. The zero value
-// leaves it to gorun's flags, and is right for training programs.
+// Network configures how ranks communicate. It must be the same on all ranks. The zero value follows gorun's flags
+// and suits most training programs.
 type Network struct {
-	// Transport is one of Transports. Empty stands for gorun --transport or, without gorun,
+	// Transport is one of Transports. If empty, the value of gorun --transport is used or, without the launcher,
 	// $GORUN_TRANSPORT.
 	Transport string
-	// Algorithm is the all-reduce for all sizes, by its name in gorun topology. It is also used between
-	// ranks that share memory and between GPUs. Empty stands for $GORUN_ALGORITHM; without that, the
-	// algorithm is chosen by size and by what communication costs.
+	// Algorithm forces one all-reduce algorithm for all sizes, by the name that gorun topology shows. It also
+	// applies between ranks that share memory and between GPUs. If empty, $GORUN_ALGORITHM is used. If that is
+	// unset, the algorithm is chosen from the message size and the communication costs.
 	Algorithm string
-	// Deterministic has algorithms and buckets follow from the world alone, not from what
-	// communication was measured to cost.
+	// Deterministic chooses algorithms and bucket sizes from the layout of the ranks alone, ignoring measured
+	// costs.
 	Deterministic bool
-	// Encrypt has what leaves a host encrypted, as gorun --encrypt has.
+	// Encrypt encrypts traffic between hosts, like gorun --encrypt.
 	Encrypt bool
-	// Measure has that measured anew, where an earlier job's result would be taken.
+	// Measure measures communication costs again instead of using the cached results of an earlier job.
 	Measure bool
 }
 
 // The values of Network.Transport.
 const (
-	TransportAuto = "auto" // shared memory between the ranks of a host where it works
-	TransportShm  = "shm"  // the same, and an error where it doesn't work
+	TransportAuto = "auto" // shared memory within a host, if available
+	TransportShm  = "shm"  // shared memory within a host, or fail
 	TransportTCP  = "tcp"  // never shared memory
 )
 
-// sharedMemory is the algorithm of ranks that all reach each other's memory. It is no plan
-// of messages, so topology's list lacks it.
+// sharedMemory names the algorithm for ranks that all share memory. It sends no messages, so package topology does
+// not list it.
 const sharedMemory = "shared"
 
 // Transports lists the values of Network.Transport.
 func Transports() []string { return []string{TransportAuto, TransportShm, TransportTCP} }
 
-// over is n with what it leaves open taken from the environment's settings.
+// over fills the unset fields of n from env.
 func (n Network) over(env Network) Network {
 	if n.Transport == "" {
 		n.Transport = env.Transport
@@ -61,7 +61,7 @@ func (n Network) over(env Network) Network {
 	return n
 }
 
-// Check refuses what does not exist.
+// Check returns an error if the transport or the algorithm is unknown.
 func (n Network) Check() error {
 	if n.Transport != "" && !slices.Contains(Transports(), n.Transport) {
 		return fmt.Errorf("transport %q: want one of %s", n.Transport, strings.Join(Transports(), ", "))
@@ -74,7 +74,7 @@ func (n Network) Check() error {
 	return nil
 }
 
-// networkFromEnvironment is what gorun, or the user, says beside the job itself.
+// networkFromEnvironment reads the network settings from environment variables.
 func networkFromEnvironment(lookup func(string) (string, bool)) (Network, error) {
 	var n Network
 	n.Transport, _ = lookup("GORUN_TRANSPORT")
@@ -96,8 +96,8 @@ func networkFromEnvironment(lookup func(string) (string, bool)) (Network, error)
 	return n, nil
 }
 
-// connect settles how this process communicates, before it says where it can be reached.
-// All ranks get the fabric that could share memory, so that those which must not can say so.
+// connect configures communication before this process publishes its address. Every rank gets the shared-memory
+// fabric, so that a rank that must not use it can tell its peers.
 func (p *process) connect(n Network) error {
 	if err := n.Check(); err != nil {
 		return BadInput(err)
@@ -122,13 +122,13 @@ func (p *process) connect(n Network) error {
 		Require: p.network.Transport == TransportShm, Forbid: p.network.Transport == TransportTCP,
 	})
 	if err != nil {
-		return BadInput(fmt.Errorf("transport %s: %w: auto goes without", p.network.Transport, err))
+		return BadInput(fmt.Errorf("transport %s: %w: transport auto works without shared memory", p.network.Transport, err))
 	}
 	p.fabric = fabric
 	return nil
 }
 
-// sharing is the ranks that this rank reaches by shared memory, itself among them.
+// sharing returns the ranks that share memory with this rank, including itself.
 func sharing(mesh transport.Mesh, rank int) []int {
 	if w, ok := mesh.(transport.Window); ok {
 		return w.Sharing()
@@ -136,7 +136,7 @@ func sharing(mesh transport.Mesh, rank int) []int {
 	return []int{rank}
 }
 
-// apart is a rank of this rank's host that doesn't share memory with it, -1 if there is none.
+// apart returns a rank on this host that does not share memory with this rank, or -1.
 func apart(mesh transport.Mesh, members []rendezvous.Member, rank int) int {
 	shared := sharing(mesh, rank)
 	return slices.IndexFunc(members, func(m rendezvous.Member) bool {
@@ -144,7 +144,7 @@ func apart(mesh transport.Mesh, members []rendezvous.Member, rank int) int {
 	})
 }
 
-// whyApart says why a mesh shares no memory.
+// whyApart returns the reason that a mesh shares no memory.
 func whyApart(mesh transport.Mesh) string {
 	if m, ok := mesh.(interface {
 		Shared() (ok bool, why string)
@@ -155,11 +155,11 @@ func whyApart(mesh transport.Mesh) string {
 	return "not on this system"
 }
 
-// satisfied is an error where the mesh cannot do what was asked for by name.
+// satisfied returns an error if the mesh cannot provide an explicitly requested transport or algorithm.
 func (n Network) satisfied(mesh transport.Mesh, members []rendezvous.Member, rank int) error {
 	if n.Transport == TransportShm {
 		if r := apart(mesh, members, rank); r >= 0 {
-			return BadInput(fmt.Errorf("ranks %d and %d can't share memory on %s: --transport auto goes without", rank, r, members[rank].Host))
+			return BadInput(fmt.Errorf("ranks %d and %d can't share memory on %s: use --transport auto to fall back to TCP", rank, r, members[rank].Host))
 		}
 	}
 	if n.Algorithm == sharedMemory && len(sharing(mesh, rank)) < len(members) {
@@ -168,7 +168,7 @@ func (n Network) satisfied(mesh transport.Mesh, members []rendezvous.Member, ran
 	return nil
 }
 
-// reportAlgorithm says, once per phase, where gradients are not summed by the algorithm that was named.
+// reportAlgorithm logs, once per phase, if gradients are not summed by the requested algorithm.
 func (s *Session) reportAlgorithm() {
 	used, asked := s.p.network.Algorithm, s.p.algorithm
 	if used == "" || s.size == 1 || s.st.inherited {
@@ -182,8 +182,8 @@ func (s *Session) reportAlgorithm() {
 	}
 }
 
-// Transport is what messages and sums of this session travel by, from this rank: shm, tcp,
-// or shm+tcp where other hosts have ranks too. A rank alone needs none.
+// Transport returns the transport that this rank uses: "shm", "tcp", "shm+tcp" if it uses both, or "none" for a
+// single rank.
 func (s *Session) Transport() string { return means(s.mesh, s.rank, s.size) }
 
 func means(mesh transport.Mesh, rank, size int) string {

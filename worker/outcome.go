@@ -10,20 +10,20 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// ErrResized is what EndStep returns on all ranks when the job changes its size: the training function
-// should return it.
+// ErrResized is returned by EndStep on all ranks when the job is resized. The training function should return it.
 var ErrResized = errPlanned
 
-// Outcome is what a rank with a Foreign state knows of the step that it has applied.
+// An Outcome describes a step that a program with a Foreign state has applied on this rank.
 type Outcome struct {
-	// Snapshot says that the newest snapshot is of this step. Only after such a step is a checkpoint
-	// taken, or the job resized.
+	// Snapshot reports that the latest snapshot was taken after this step. Checkpoints and resizes happen only
+	// after such steps.
 	Snapshot bool
-	// Loss is the mean over this rank's samples. It counts by Weight, which is 0 where no loss is known.
+	// Loss is the mean over this rank's samples, and Weight is its weight in the mean over all ranks. Weight is 0
+	// if the loss is unknown.
 	Loss, Weight float64
-	Samples      int // of this rank
+	Samples      int // on this rank
 	Epoch        int // from 1; 0 if unknown
-	Steps        int // of the whole run; 0 if unknown
+	Steps        int // total for the run; 0 if unknown
 	// Comm, Optimizer and Wait (for slower ranks) are parts of the step's time. The rest counts as computing.
 	Comm, Optimizer, Wait time.Duration
 	// Epochs, StepOfEpoch (from 1) and StepsPerEpoch are for the progress line; 0 if unknown.
@@ -34,7 +34,7 @@ type Outcome struct {
 	ReducedBytes int64
 }
 
-// totals are what the ranks add up after a step.
+// totals holds the values that the ranks sum after a step.
 type totals [5]float64
 
 const (
@@ -42,7 +42,7 @@ const (
 	totalWeight
 	totalSamples
 	totalSnapshots
-	totalBeyond // ranks whose step was of an epoch beyond --stop-after, or the last of a benchmark
+	totalBeyond // ranks that are past --stop-after, or at the last step of a benchmark
 )
 
 func (s *Session) totals(o Outcome) totals {
@@ -56,11 +56,12 @@ func (s *Session) totals(o Outcome) totals {
 	return t
 }
 
-// EndStep counts and reports a step of a Foreign state, and does what is due after it: a checkpoint, a
-// resize (ErrResized) or a stop (ErrStopped). It is collective.
+// EndStep counts and reports a step of a Foreign state, and then performs any pending checkpoint, resize
+// (ErrResized) or stop (ErrStopped). It is collective.
 //
-// meet runs first, and is the program's way to find out whether all ranks are at the end of a step. A step
-// with a snapshot is reported also where a rank is lost now, with this rank's loss, because it isn't repeated.
+// meet is called first. The program uses it to check that all ranks have reached the end of a step. If a rank is
+// lost during EndStep, a step with a snapshot is still reported, with this rank's loss, because it will not be
+// repeated.
 func (s *Session) EndStep(o Outcome, meet func() error) error {
 	if s.err != nil {
 		return s.err
@@ -76,13 +77,13 @@ func (s *Session) EndStep(o Outcome, meet func() error) error {
 	s.st.after.epoch = max(o.Epoch-1, 0)
 	s.p.at.Store(int64(s.jobStep()))
 	s.comm.At(s.st.step + 1)
-	b := &s.ownBill
-	b.charge(&b.compute)
+	b := &s.ownTimings
+	b.record(&b.compute)
 	b.comm, b.optimizer, b.wait, b.compute = o.Comm, o.Optimizer, o.Wait, max(b.compute-o.Comm-o.Optimizer-o.Wait, 0)
 	s.prepareReplicated(o)
 
 	all, sums, err := s.exchangeOutcome(o, meet)
-	b.charge(&b.wait)
+	b.record(&b.wait)
 	if err != nil {
 		if o.Snapshot {
 			o.Samples *= s.size
@@ -102,7 +103,7 @@ func (s *Session) EndStep(o Outcome, meet func() error) error {
 	case !pauses:
 		err = s.checkpoint(Step{Epoch: s.st.after.epoch}, all)
 	}
-	b.charge(&b.save)
+	b.record(&b.save)
 	s.reportOutcome(o, sums)
 	switch {
 	case err != nil:
@@ -118,8 +119,8 @@ func (s *Session) EndStep(o Outcome, meet func() error) error {
 	return nil
 }
 
-// BeginEpoch tells the job the epoch, from 1, of a Foreign state's next step. If --stop-after ends the job
-// before that epoch, BeginEpoch saves the newest snapshot and returns an ErrStopped. It is collective.
+// BeginEpoch sets the epoch, counted from 1, of a Foreign state's next step. If that epoch is beyond --stop-after,
+// BeginEpoch saves the latest snapshot and returns an error that wraps ErrStopped. It is collective.
 func (s *Session) BeginEpoch(epoch int) error {
 	if s.err == nil && s.beyond(epoch) {
 		return s.fail(s.pause())
@@ -127,12 +128,12 @@ func (s *Session) BeginEpoch(epoch int) error {
 	return s.err
 }
 
-// exchangeOutcome returns the world's control word and totals.
-func (s *Session) exchangeOutcome(o Outcome, meet func() error) (all word, sums totals, err error) {
-	if s.ctx.Err() != nil { // a rank alone has no peers to hear it from
+// exchangeOutcome returns the control vector and the totals over all ranks.
+func (s *Session) exchangeOutcome(o Outcome, meet func() error) (all controlVector, sums totals, err error) {
+	if s.ctx.Err() != nil { // a single rank has no collective that would fail
 		return all, sums, context.Cause(s.ctx)
 	}
-	all, sums = s.word(), s.totals(o)
+	all, sums = s.controlVector(), s.totals(o)
 	s.Waiting(true)
 	defer s.Waiting(false)
 	if err = meet(); err == nil {
@@ -155,7 +156,7 @@ func (s *Session) reportOutcome(o Outcome, sums totals) {
 		r.Loss = loss
 	}
 	r.Histograms = s.histograms()
-	s.ownBill.close(&r)
+	s.ownTimings.close(&r)
 	s.hold(r)
 	s.release()
 }

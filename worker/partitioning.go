@@ -8,60 +8,60 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// holding is state that the ranks don't hold alike. A State has one at most. Its methods are the
-// moments of a job at which such state needs more than a broadcast and the optimizer's step.
-type holding interface {
-	// layout is lines that all ranks must have in common.
+// A partitioning manages state that is not replicated on all ranks. A State has at most one. Its methods are hooks
+// for the points at which such state needs more than a broadcast and an optimizer step.
+type partitioning interface {
+	// layout returns lines of text that must be identical on all ranks.
 	layout() string
-	// join brings all ranks to the newest state when a generation begins, that of rank from. It is
-	// collective. State.joinAlike does it for what all ranks hold alike.
+	// join brings all ranks to the latest state, which rank from has, at the start of a generation. It is
+	// collective. State.joinReplicated does the same for replicated state.
 	join(c *collective.Comm, st *State, all []syncStatus, from int, first func() error) error
-	// equip completes a stepper that has its buckets.
-	equip(x *stepper) error
-	// apply takes the place of the optimizer's step.
+	// initStepper finishes setting up a stepper whose buckets are allocated.
+	initStepper(x *stepper) error
+	// apply replaces the optimizer step.
 	apply(x *stepper, rate, factor float64) error
-	// handOver lets departing ranks send what only they hold to those that stay. It is collective.
+	// handOver sends state that only departing ranks hold to the remaining ranks. It is collective.
 	handOver(c *collective.Comm, staying []int) error
-	// missing names what no rank has any more, the same on all; "" for nothing.
+	// missing names state that no rank holds any more, or returns "". The result is the same on all ranks.
 	missing() string
 }
 
-// savedApart is a holding that adds whole tensors of its own to checkpoints. Cuts of tensors need none.
-type savedApart interface {
-	// shard is what a rank writes of a checkpoint.
+// A customSaver is a partitioning that adds its own full tensors to checkpoints. A shardHolder does not need it.
+type customSaver interface {
+	// shard returns the data that a rank writes to a checkpoint.
 	shard(st *State, rank, ranks int) (*checkpoint.Shard, error)
-	// restore takes over the tensors of a checkpoint.
+	// restore loads the tensors of a checkpoint.
 	restore(st *State, got []checkpoint.Tensor) error
 }
 
-// hold gives the state its holding, which a field of State asks for.
-func (st *State) hold(h holding, field string) error {
+// setPartitioning sets the state's partitioning. field names the State field that requested it.
+func (st *State) setPartitioning(h partitioning, field string) error {
 	if st.held != nil {
-		return clash(st.heldBy, field)
+		return incompatible(st.heldBy, field)
 	}
 	st.held, st.heldBy = h, field
 	return nil
 }
 
-// clash refuses two things that can't be combined.
-func clash(a, b string) error {
-	return BadInput(fmt.Errorf("worker.State: %s can't be combined with %s: leave one of the two out", a, b))
+// incompatible returns the error for two features that cannot be combined.
+func incompatible(a, b string) error {
+	return BadInput(fmt.Errorf("worker.State: %s cannot be combined with %s: remove one of them", a, b))
 }
 
 // gone reports whether a part of the state is lost.
 func (st *State) gone() bool { return st.held != nil && st.held.missing() != "" }
 
-// shard is what a rank writes of a checkpoint.
+// shard returns the data that a rank writes to a checkpoint.
 func (st *State) shard(rank, ranks int) (*checkpoint.Shard, error) {
-	if h, ok := st.held.(savedApart); ok {
+	if h, ok := st.held.(customSaver); ok {
 		return h.shard(st, rank, ranks)
 	}
 	return checkpoint.Cut(st.tensors(), checkpoint.Own{}, rank, ranks)
 }
 
-// successors tells all ranks which of them are in the planned generation, and its size. It is collective.
+// successors returns, on all ranks, the ranks that stay in the planned generation and its size. It is collective.
 func (s *Session) successors() (staying []int, size int, err error) {
-	knows := []int64{-1} // a rank that has heard of that generation
+	knows := []int64{-1} // a rank that knows the planned generation
 	select {
 	case <-s.planned:
 		knows[0] = int64(s.rank)
@@ -70,7 +70,7 @@ func (s *Session) successors() (staying []int, size int, err error) {
 	if err := s.comm.AllReduce(kernels.Of(knows), kernels.Max); err != nil {
 		return nil, 0, err
 	}
-	stays := make([]int32, s.size+1) // and the size
+	stays := make([]int32, s.size+1) // the last element is the size
 	if int(knows[0]) == s.rank {
 		for r, m := range s.gen.Members {
 			if _, ok := s.next.Rank(m.ID); ok {
@@ -90,7 +90,7 @@ func (s *Session) successors() (staying []int, size int, err error) {
 	return staying, int(stays[s.size]), nil
 }
 
-// handOver lets departing ranks send the state that only they hold. It is collective.
+// handOver sends state that only departing ranks hold to the remaining ranks. It is collective.
 func (s *Session) handOver() error {
 	if s.st.held == nil || s.st.gone() {
 		return nil
@@ -102,15 +102,15 @@ func (s *Session) handOver() error {
 	return s.st.held.handOver(s.comm, staying)
 }
 
-// incomplete has all ranks go back to a checkpoint where a part of the state is lost, if there are
-// steps to do. It is collective.
-func (s *Session) incomplete(steps int) error {
+// restartIncomplete rolls all ranks back to a checkpoint after part of the state was lost, unless no steps remain.
+// It is collective.
+func (s *Session) restartIncomplete(steps int) error {
 	if s.st.step >= steps {
 		return nil
 	}
-	s.st.ready, s.st.torn = false, true // whatever becomes of the others, none of which leaves before
+	s.st.ready, s.st.torn = false, true // set before the barrier, so that it holds even if another rank fails
 	if err := s.comm.Barrier(); err != nil {
 		return err
 	}
-	return restartError{s.st.held.missing() + " was lost with the ranks that had it: all ranks go back to the newest checkpoint"}
+	return restartError{s.st.held.missing() + " was lost with the ranks that held it: all ranks roll back to the latest checkpoint"}
 }

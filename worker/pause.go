@@ -10,7 +10,7 @@ import (
 // session's later calls fail, and a model that is not fully trained is neither saved nor exported.
 type paused struct {
 	epochs int             // the limit of --stop-after; 0 if the job has reached that of --max-steps
-	values *control.Values // the program's own numbers then, on rank 0
+	values *control.Values // the program's custom metrics, on rank 0
 	setup  *control.Setup  // in a benchmark
 }
 
@@ -30,7 +30,7 @@ func (e paused) kind() control.Kind {
 	return control.KindPaused
 }
 
-// beyond reports whether an epoch, from 1, is one that this job leaves to a resumed one.
+// beyond reports whether an epoch, counted from 1, is past --stop-after.
 func (s *Session) beyond(epoch int) bool {
 	last := s.p.guards.StopAfter
 	return last > 0 && s.p.phases.epochs()+epoch > last

@@ -5,24 +5,23 @@ import (
 	"math/rand/v2"
 )
 
-// permutation is the order in which an epoch uses the samples: every rank draws it anew for itself,
-// in each epoch and where it has just been started. It is the one that rand.Perm draws, but
-// that waits for the memory at each number where there are many: the places that are to be
-// swapped next are touched together, and samples are numbers of 4 bytes where that suffices.
+// A permutation is the sample order of an epoch. Every rank computes it independently. It equals the result of
+// rand.Perm, but is faster for large data sets, where rand.Perm has a cache miss per element: it prefetches the
+// next positions to swap, and uses 4-byte indices if possible.
 type permutation struct {
 	epoch int
 	few   []uint32
-	many  []int // where there are more samples than few can tell apart
+	many  []int // used if indices do not fit in 32 bits
 
 	source  rand.PCG
 	random  *rand.Rand
-	touched uint32 // means nothing: it has the compiler read the places
+	touched uint32 // keeps the compiler from removing the prefetch reads
 }
 
-// ahead is how many places are touched at once.
+// ahead is the number of positions prefetched at a time.
 const ahead = 64
 
-// shuffle draws the order of an epoch, in the memory of that of an epoch before, if any.
+// shuffle computes the order of an epoch, reusing o if it is not nil.
 func shuffle(o *permutation, samples int, seed uint64, epoch int) *permutation {
 	if o == nil {
 		o = &permutation{}
@@ -58,7 +57,7 @@ func shuffle(o *permutation, samples int, seed uint64, epoch int) *permutation {
 	return o
 }
 
-// deal appends what is from lo to hi.
+// deal appends positions [lo, hi) of the permutation to to.
 func (o *permutation) deal(to []int, lo, hi int) []int {
 	if o.many != nil {
 		return append(to, o.many[lo:hi]...)

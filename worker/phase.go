@@ -18,11 +18,11 @@ import (
 // Run like any other. It learns from its peers or from a checkpoint which phases have finished and
 // what they left behind, and replays those by itself (phase_replay.go) until it has caught up.
 
-// phases is where a process stands among the phases of its job.
+// phases tracks a process's progress through the phases of its job.
 type phases struct {
 	history
 	at         int         // calls of Run that have returned
-	last       *phase      // the outcome of the last call, until the next one makes it history
+	last       *phase      // result of the last call; the next call moves it to history
 	state      *State      // of that call
 	failure    error       // of that call
 	replayed   bool        // this process has not trained the last finished phase itself
@@ -49,7 +49,7 @@ type phase struct {
 	stored  bool                // this process knows that they are in Folder
 }
 
-// Prefixes of the tensors of a finished phase. What steps have kept has keptPrefix.
+// Name prefixes of a finished phase's tensors. Session.Keep data uses keptPrefix.
 const (
 	trainedPrefix = "trained."
 	chosenPrefix  = "chosen." // the averaged or the best weights
@@ -123,7 +123,7 @@ func prefixed(prefix string, ts []Tensor) []checkpoint.Tensor {
 	return out
 }
 
-// leave notes that Run returns err.
+// leave records that Run returns err.
 func (h *phases) leave(st *State, err error) {
 	h.at++
 	h.state, h.failure = st, err
@@ -139,7 +139,8 @@ func (p *process) enterPhase(st *State) error {
 		return h.failure
 	}
 	if was := h.state; was.held != nil && (was == st || was.Model != nil && was.inParts() && was.Model == st.Model) {
-		return BadInput(fmt.Errorf("worker.Run: a model that was trained with %s can't be trained by another Run: add a loop over Steps to the first, or build a new model", was.heldBy))
+		return BadInput(fmt.Errorf("worker.Run: a model that was trained with %s cannot be trained by another Run: "+
+			"add a loop over Steps to the first, or build a new model", was.heldBy))
 	}
 	if f := h.last; f != nil {
 		for i := range f.tensors {
@@ -157,9 +158,9 @@ func (p *process) enterPhase(st *State) error {
 	return p.releaseHolds()
 }
 
-// rewind has a State that an earlier phase has trained count from 0 again. Its tensors stay.
+// rewind resets the counters of a State that an earlier phase trained. It keeps the tensors.
 func (st *State) rewind() {
-	st.step, st.ready, st.torn, st.position, st.after = 0, false, false, position{}, aftermath{}
+	st.step, st.ready, st.torn, st.position, st.after = 0, false, false, position{}, lastStepInfo{}
 	st.batches, st.shares, st.scores, st.worlds, st.kept, st.bad = nil, nil, nil, nil, nil, badSteps{}
 	for _, t := range st.validated {
 		clear(t.Data.Bytes)

@@ -21,9 +21,9 @@ import (
 // mostResults bounds how many results of Evaluate and Mean a phase keeps for a replay.
 const mostResults = 10_000
 
-// Replaying reports whether the program is repeating work that the job has finished, to catch up: an
-// earlier call of Run, or what follows a loop over earlier data. Evaluate then returns what it returned
-// before, and Save, Log and exports do nothing. The program should skip its other side effects too.
+// Replaying reports whether the program is catching up by repeating work that the job has already finished: an
+// earlier call to Run, or the code after a loop over earlier data. Evaluate then returns its earlier results, and
+// Save, Log and exports do nothing. The program should skip its other side effects too.
 func (s *Session) Replaying() bool {
 	return s.replay != nil || s.sampler != nil && s.series < s.st.position.Series.Number
 }
@@ -39,7 +39,8 @@ func (s *Session) recorded(call func() (float64, error)) (float64, error) {
 		return x, err
 	}
 	if s.calls == len(s.replay.Results) {
-		return 0, s.fail(BadInput(fmt.Errorf("phase %d has finished with %d results of Evaluate and Mean, and the program asks for more: resume with the same program and flags", s.p.phases.at+1, s.calls)))
+		return 0, s.fail(BadInput(fmt.Errorf("phase %d has finished with %d results of Evaluate and Mean, and the program asks for more: "+
+			"resume with the same program and flags", s.p.phases.at+1, s.calls)))
 	}
 	s.calls++
 	return math.Float64frombits(s.replay.Results[s.calls-1]), nil
@@ -153,8 +154,8 @@ func (p *process) replay(ctx context.Context, st *State, train func(context.Cont
 	return errors.Join(cmp.Or(s.err, err), comm.Close(), fabric.Close())
 }
 
-// restore gives the program's model and Extra the values that the phase ended with. It returns a State
-// that only shows them.
+// restore sets the program's model and Extra to the values that the phase ended with. It returns a read-only view
+// of them as a State.
 func (f *phase) restore(st *State) (*State, error) {
 	with := func(prefix string) (ts []checkpoint.Tensor) {
 		for _, t := range f.tensors {

@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// phasesNote is where a checkpoint of a later phase has the history.
+// phasesNote is the checkpoint key for the history of earlier phases.
 const phasesNote = "phases"
 
 // note adds the history to a checkpoint.
@@ -22,8 +22,8 @@ func (h *phases) note(m checkpoint.Meta) {
 	m.Extra[phasesNote] = string(text)
 }
 
-// findPhase checks that a checkpoint is of the program's current phase. If it is of a later one, the
-// process takes over its history and findPhase returns errBehind.
+// findPhase checks that a checkpoint belongs to the program's current phase. If it belongs to a later one,
+// findPhase adopts its history and returns errBehind.
 func (s *Session) findPhase(m checkpoint.Meta) error {
 	var found history
 	if text, ok := m.Extra[phasesNote]; ok {
@@ -46,7 +46,7 @@ func (s *Session) findPhase(m checkpoint.Meta) error {
 	return errBehind
 }
 
-// storePhases writes the tensors of finished phases to folders beside the checkpoints, once each.
+// storePhases writes the tensors of each finished phase once, to a directory next to the checkpoints.
 func (p *process) storePhases(ctx context.Context) error {
 	for _, f := range p.phases.Finished {
 		if f.stored || len(f.tensors) == 0 {

@@ -10,33 +10,33 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// pipeline executes one stage's actions of a schedule, in the place of stepper.pass:
+// A pipeline executes one stage's actions of a pipeline schedule. It replaces stepper.pass:
 //
 //	               activations ──►
 //	stage 0 ═══════ stage 1 ═══════ stage 2     the last has the loss
 //	               ◄── gradients
 type pipeline struct {
-	model                  Staged
-	schedule               topology.Schedule // for which the model has its slots, if any
+	model                  PipelineModel
+	schedule               topology.Schedule // the schedule that the model has reserved slots for
 	stage                  int
 	activations, gradients *collective.Pipe
-	team                   *team
+	groups                 *meshGroups
 
-	chunks  []Chunk   // of the model, as it is compiled for rows
+	chunks  []Chunk   // as compiled for rows
 	rows    int       // 0 before the first pass
-	inbox   []float32 // takes a message
-	message []float32 // what the last action has left to the next
+	inbox   []float32 // receive buffer
+	message []float32 // output of the last action, input to the next
 
-	x       *stepper // of the pass under way
-	terms   []int    // of each parameter's gradient in a step: one for each micro-batch and chunk that has it
-	arrived []int    // of them, so far
+	x       *stepper // of the current pass
+	terms   []int    // gradient terms per parameter and step: one per micro-batch and chunk
+	arrived []int    // terms received so far
 	ready   func(param int, grad []float32)
 }
 
-// newPipeline connects a rank with its neighbours among the team's stages. It is collective.
-func newPipeline(t *team) (*pipeline, error) {
+// newPipeline connects a rank to the neighboring stages. It is collective.
+func newPipeline(t *meshGroups) (*pipeline, error) {
 	r := t.role
-	p := &pipeline{model: t.model.(Staged), stage: r.Stage, team: t}
+	p := &pipeline{model: t.model.(PipelineModel), stage: r.Stage, groups: t}
 	p.ready = p.gradient
 	next, before := (r.Stage+1)%r.Stages, (r.Stage+r.Stages-1)%r.Stages
 	if r.Chunks == 1 && r.Stage == r.Stages-1 {
@@ -45,7 +45,7 @@ func newPipeline(t *team) (*pipeline, error) {
 	if r.Chunks == 1 && r.Stage == 0 {
 		before = topology.None
 	}
-	// No schedule has more messages on their way. A pipe takes memory only for those that are.
+	// No schedule has more messages in flight. A pipe allocates buffers only as needed.
 	buffers := r.Chunks * t.microBatches(math.MaxInt)
 	var err error
 	if p.activations, err = t.stages.Pipe("activations", next, before, buffers); err != nil {
@@ -57,7 +57,7 @@ func newPipeline(t *team) (*pipeline, error) {
 	return p, nil
 }
 
-// close comes after the mesh has ended, or all messages have arrived. A nil pipeline has nothing to close.
+// close must be called after the mesh has closed or all messages have arrived. It does nothing on a nil pipeline.
 func (p *pipeline) close() error {
 	if p == nil {
 		return nil
@@ -65,27 +65,27 @@ func (p *pipeline) close() error {
 	return errors.Join(p.activations.Close(), p.gradients.Close())
 }
 
-// follow takes the chunks as the model is compiled now.
+// follow refreshes the chunks after the model was recompiled.
 func (p *pipeline) follow() {
 	if p.rows == p.model.Rows() {
 		return
 	}
 	p.rows, p.schedule, p.chunks = p.model.Rows(), topology.Schedule{}, nil
 	largest := 0
-	for i := range p.team.role.Chunks {
+	for i := range p.groups.role.Chunks {
 		c := p.model.Chunk(i)
 		p.chunks, largest = append(p.chunks, c), max(largest, c.In, c.Out)
 	}
 	p.inbox = make([]float32, largest)
 }
 
-// reserve makes the schedule of a stepper's steps, and has the model plan its memory for it, unless it has.
+// reserve builds the schedule and makes the model plan its memory for it, unless that is already done.
 func (p *pipeline) reserve(x *stepper) error {
 	p.follow()
 	if p.schedule.MicroBatches == x.st.Accumulate {
 		return nil
 	}
-	s, err := topology.Pipeline(x.st.Pipeline, p.team.role.Stages, len(p.chunks), x.st.Accumulate)
+	s, err := topology.Pipeline(x.st.Pipeline, p.groups.role.Stages, len(p.chunks), x.st.Accumulate)
 	if err != nil {
 		return BadInput(fmt.Errorf("worker.State: %w", err))
 	}
@@ -98,7 +98,7 @@ func (p *pipeline) reserve(x *stepper) error {
 		}
 	}
 	if err := p.model.Reserve(slots, s.Kind == topology.ZeroBubble); err != nil {
-		return fmt.Errorf("planning the memory of %v: %w", p.team.role, err)
+		return fmt.Errorf("planning the memory of %v: %w", p.groups.role, err)
 	}
 	p.schedule = s
 	return nil
@@ -124,11 +124,11 @@ func (p *pipeline) pass(x *stepper, step Step, read Row) (loss float64, err erro
 	return loss, nil
 }
 
-// act does one action, and bills its time. Waiting for a neighbour is the pipeline's idle time.
+// act executes one action and records its time. Waiting for a neighbor counts as the pipeline bubble.
 func (p *pipeline) act(a topology.Action, step Step, read Row) (loss float64, err error) {
-	bill, c := &p.x.bill, p.chunks[a.Chunk]
+	bill, c := &p.x.timings, p.chunks[a.Chunk]
 	entry := &bill.compute
-	p.team.doing.set(works)
+	p.groups.doing.set(works)
 	switch a.Verb {
 	case topology.ReceiveActivation:
 		entry, err = &bill.wait, p.receive(p.activations, c.In)
@@ -145,11 +145,11 @@ func (p *pipeline) act(a topology.Action, step Step, read Row) (loss float64, er
 	case topology.BackwardWeights:
 		err = p.model.BackwardWeights(a.Chunk, a.Slot, p.ready)
 	}
-	bill.charge(entry)
+	bill.record(entry)
 	return loss, err
 }
 
-// forward gives the model a micro-batch: the same samples as that part of a step without stages.
+// forward runs a micro-batch, with the same samples as it would have without pipeline parallelism.
 func (p *pipeline) forward(a topology.Action, step Step, read Row) (loss float64, err error) {
 	x := p.x
 	lo := min(a.Micro*p.rows, len(step.Samples))
@@ -159,49 +159,49 @@ func (p *pipeline) forward(a topology.Action, step Step, read Row) (loss float64
 	} else if err := x.fill(step, lo, hi, read); err != nil {
 		return 0, err
 	}
-	x.bill.charge(&x.bill.input)
-	if x.draws != nil {
-		x.draws.Draw(x.st.batches.Seed, step.Epoch, step.Samples[lo:hi])
+	x.timings.record(&x.timings.input)
+	if x.seeder != nil {
+		x.seeder.Draw(x.st.batches.Seed, step.Epoch, step.Samples[lo:hi])
 	}
 	if p.message, loss, err = p.model.ForwardChunk(a.Chunk, a.Slot, p.message); err == nil {
 		x.observe()
 	}
-	if p.chunks[a.Chunk].Out == 0 { // it has the loss
+	if p.chunks[a.Chunk].Out == 0 { // the last chunk computes the loss
 		x.countIgnored(hi - lo)
 	}
 	return loss, err
 }
 
-// gradient hands a term to the stepper. With a parameter's last one, its bucket may begin to travel.
+// gradient passes a gradient term to the stepper. A parameter's last term may start its bucket's all-reduce.
 func (p *pipeline) gradient(param int, grad []float32) {
 	p.arrived[param]++
 	p.x.first, p.x.last = p.arrived[param] == 1, p.arrived[param] == p.terms[param]
 	p.x.gradient(param, grad)
 }
 
-// receive waits for a message of n numbers. One of none is not sent: frozen layers want no gradient.
+// receive waits for a message of n elements. Empty messages, such as gradients for frozen layers, are not sent.
 func (p *pipeline) receive(from *collective.Pipe, n int) error {
 	p.message = p.inbox[:n]
 	if n == 0 {
 		return nil
 	}
-	p.team.doing.set(waits)
-	defer p.team.doing.set(works)
+	p.groups.doing.set(waits)
+	defer p.groups.doing.set(works)
 	return from.Receive(kernels.Of(p.message))
 }
 
-// send passes on what the last pass has made.
+// send forwards the output of the last pass.
 func (p *pipeline) send(to *collective.Pipe) error {
 	if len(p.message) == 0 {
 		return nil
 	}
-	p.team.doing.set(waits)
-	defer p.team.doing.set(works)
+	p.groups.doing.set(waits)
+	defer p.groups.doing.set(works)
 	return to.Send(kernels.Of(p.message))
 }
 
-// predict takes the batch that the model has through this stage. Only the last stage gets outputs, and losses if
-// scored is set. The others go on to their next batch meanwhile.
+// predict runs the current batch through this stage. Only the last stage gets outputs, and losses if scored is set.
+// The other stages proceed to their next batch meanwhile.
 func (p *pipeline) predict(scored bool) (outputs Tensor, losses []float32, err error) {
 	p.follow()
 	for i, c := range p.chunks {

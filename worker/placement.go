@@ -8,33 +8,33 @@ import (
 	"github.com/gorun-ml/gorun/worker/device"
 )
 
-// placement is where the parameters are, and what the optimizer keeps of each. While a GPU
-// trains them they live in its memory, and what the host has in their place is old:
+// placement tracks whether the parameters and optimizer state are on the host or on a GPU. During GPU training the
+// host's copy is stale:
 //
 //	host    ──leave──►  device   steps are computed there
-//	        ◄──back───           the host reads and writes: between loops over Steps, and to mend
+//	        ◄──back───           the host reads and writes: between loops over Steps, and to repair
 //	        ◄──look───           the host only reads: to save
 //
-// A nil placement is the host's memory, always.
+// A nil placement means that they are always in host memory.
 type placement struct {
 	gpu     *device.GPU
-	tensors []Tensor // which have mirrors there
-	frozen  []Tensor // which have mirrors too, and go there once
+	tensors []Tensor // mirrored on the GPU
+	frozen  []Tensor // also mirrored, but uploaded only once
 	away    bool
-	barred  error // why not all GPUs reach each other's memory, or nil
+	barred  error // why peer access between the GPUs is unavailable, or nil
 }
 
-// reside makes the device home to what it trains. Where the optimizer can't follow, the
-// parameters stay with the host, and the model fetches them for each step.
+// reside allocates the trained state on the GPU. If the optimizer cannot run there, the parameters stay on the host
+// and the model uploads them in each step.
 func reside(gpu *device.GPU, st *State) (*placement, error) {
-	o, ok := st.Optimizer.(Movable)
+	o, ok := st.Optimizer.(DeviceOptimizer)
 	if !ok || st.held != nil {
 		return nil, nil
 	}
 	r := &placement{gpu: gpu}
 	for _, t := range slices.Concat(st.Model.Params(), st.optimizer) {
 		if t.Data.Type != kernels.Float32 {
-			continue // a counter, which the optimizer itself looks at
+			continue // a counter, which the optimizer reads on the host
 		}
 		if err := gpu.Hold(t.Data.Bytes); err != nil {
 			return nil, errors.Join(err, r.close())
@@ -55,7 +55,7 @@ func reside(gpu *device.GPU, st *State) (*placement, error) {
 	return r, nil
 }
 
-// leave has the device's numbers count from now on.
+// leave makes the device's copy authoritative.
 func (r *placement) leave() error {
 	err := r.lend()
 	if r != nil && err == nil {
@@ -64,7 +64,7 @@ func (r *placement) leave() error {
 	return err
 }
 
-// lend gives the device what the host has, to look at.
+// lend uploads the host's copy for read-only use.
 func (r *placement) lend() error {
 	if r == nil || r.away {
 		return nil
@@ -77,7 +77,7 @@ func (r *placement) lend() error {
 	return nil
 }
 
-// look lets the host read all that lives on the device.
+// look downloads the device's copy for read-only use.
 func (r *placement) look() error {
 	if r == nil || !r.away {
 		return nil
@@ -90,8 +90,7 @@ func (r *placement) look() error {
 	return nil
 }
 
-// glance lets the host read bytes from lo to hi of t. A device that can't say them fails the
-// step too.
+// glance downloads bytes [lo, hi) of t. It ignores errors, because a failing device also fails the step.
 func (r *placement) glance(t Tensor, lo, hi int) {
 	if r == nil || !r.away || t.Data.Type != kernels.Float32 {
 		return
@@ -101,7 +100,7 @@ func (r *placement) glance(t Tensor, lo, hi int) {
 	}
 }
 
-// back has the host's numbers count from now on.
+// back makes the host's copy authoritative.
 func (r *placement) back() error {
 	err := r.look()
 	if r != nil && err == nil {
@@ -110,7 +109,7 @@ func (r *placement) back() error {
 	return err
 }
 
-// scale has the device multiply the gradients that it packs.
+// scale sets the factor by which the device multiplies gradients when it packs them.
 func (r *placement) scale(s scaling) {
 	if r != nil {
 		r.gpu.Scale(s.factor())

@@ -15,21 +15,21 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// describer is a Model that tells its sizes and times without taking memory for its parameters.
+// A describer is a Model that reports its sizes and timings without allocating its parameters.
 type describer interface {
 	Describe(r sizing.Request, d *sizing.Description) error
 }
 
 // planning is a process that gorun plan has started. It describes its State instead of training it.
 type planning struct {
-	dir     string      // with the request, and for the description
+	dir     string      // holds the request and the description
 	exit    func(error) // ends the process, because what follows training would save an untrained model
 	request sizing.Request
 	of      *State // nil until Run is called
 }
 
-// plan takes the place of training. The batch is known only once the training function asks for its steps, so
-// that is called, with a session that has no model.
+// plan replaces training. The batch size is known only once the training function calls Steps, so plan calls that
+// function with a session that has no model.
 func (p *process) plan(ctx context.Context, st *State, train func(context.Context, *Session) error) error {
 	m := p.planning
 	m.of = st
@@ -45,7 +45,7 @@ func (p *process) plan(ctx context.Context, st *State, train func(context.Contex
 	case m.request.Batch > 0:
 		err = m.write(Sampler{Batch: m.request.Batch})
 	default:
-		err = errors.New("the batch is not known, because the program did not get to Session.Steps without its model: say it with --batch")
+		err = errors.New("the batch is not known, because the program did not get to Session.Steps without its model: set it with --batch")
 		if cause := p.run(ctx, &State{}, train); cause != nil {
 			err = fmt.Errorf("%w (it failed with: %w)", err, cause)
 		}
@@ -70,7 +70,7 @@ func (m *planning) write(p Sampler) error {
 	return os.WriteFile(filepath.Join(m.dir, sizing.DescriptionFile), text, 0o600)
 }
 
-// description is what sizing needs to know of a state whose model is a describer.
+// description returns the input for package sizing. The model must be a describer.
 func (st *State) description(r sizing.Request, p Sampler) (*sizing.Description, error) {
 	d := &sizing.Description{Batch: p.Batch, ScaleBatch: p.ScaleBatch, Schedule: st.Pipeline, SecondCopy: st.SecondCopy, Unpriced: st.unpriced()}
 	d.Own = sizing.Division{
@@ -91,18 +91,18 @@ func (st *State) description(r sizing.Request, p Sampler) (*sizing.Description, 
 	return d, st.Model.(describer).Describe(r, d)
 }
 
-// Nanoseconds for a number where nothing is timed.
+// Default nanoseconds per element, if nothing is timed.
 const (
 	usualUpdate = 1.5
 	usualAdd    = 0.5
 )
 
-// describeOptimizer tries the optimizer on one matrix. Only where it is timed may that be the state's own,
-// because nothing is trained then.
+// describeOptimizer runs the optimizer on one matrix. It may use the state's own optimizer only if timed is set,
+// because then no training follows.
 func (st *State) describeOptimizer(d *sizing.Description, timed bool) error {
 	d.UpdateNS, d.AddNS = usualUpdate, usualAdd
 	o, side := st.Optimizer, 32
-	settings, divisible := o.(Divisible)
+	settings, divisible := o.(ShardableOptimizer)
 	d.Divisible = divisible
 	if divisible {
 		o = settings.Another()

@@ -7,23 +7,21 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// position is where a trajectory was when its world last changed. Where the global batch
-// grows with the world, what a step consumes follows from it and the world since then; so it
-// is part of the state, and travels with it.
+// A position records the progress of training when the number of ranks last changed. If the global batch grows with
+// the job, a step's samples depend on the position and the current size, so the position is part of the state.
 type position struct {
 	Step  int     `json:"step"`  // steps applied
-	Epoch int     `json:"epoch"` // the epoch that the next one is of
-	Used  int     `json:"used"`  // samples of it that had been used
-	Done  int     `json:"done"`  // steps of it
-	World int     `json:"world"` // ranks since then; 0 where their number doesn't matter
-	Ranks float64 `json:"ranks"` // that the learning rate was meant for; fewer than World where it grew
+	Epoch int     `json:"epoch"` // epoch of the next step
+	Used  int     `json:"used"`  // samples used in that epoch
+	Done  int     `json:"done"`  // steps done in that epoch
+	World int     `json:"world"` // number of ranks since then; 0 if it does not matter
+	Ranks float64 `json:"ranks"` // ranks that the learning rate was scaled for; less than World after growth
 
 	Series series `json:"series,omitzero"`
 }
 
-// scaleBatch makes p's batch one for each rank, and the rate that of a rank, where the program
-// knows nothing of it. A new trajectory begins with the rate of one rank, and has Ramp steps to
-// come to that of all.
+// scaleBatch applies --scale-batch: the program's batch size and learning rate become per-rank values. A new run
+// starts with the rate of one rank and reaches that of all ranks after Ramp steps.
 func (st *State) scaleBatch(p Sampler, size int) Sampler {
 	p.ScaleBatch, st.scales = true, true
 	if st.step == 0 && st.position.World == 0 {
@@ -32,8 +30,8 @@ func (st *State) scaleBatch(p Sampler, size int) Sampler {
 	return p
 }
 
-// find is where step number t begins, in a world of size ranks since from: after how many
-// samples, and steps, of which epoch.
+// find returns the epoch of step t, and the samples and steps of that epoch that precede it. The job has had size
+// ranks since from.
 func (p Sampler) find(from position, t, size int) (epoch, used, done int) {
 	t -= from.Step
 	if t < p.steps(p.Samples-from.Used, size) {
@@ -44,7 +42,7 @@ func (p Sampler) find(from position, t, size int) (epoch, used, done int) {
 	return from.Epoch + 1 + t/per, t % per * p.global(size), t % per
 }
 
-// ofEpoch is how many steps an epoch has.
+// ofEpoch returns the number of steps in an epoch.
 func (p Sampler) ofEpoch(from position, epoch, size int) int {
 	if epoch == from.Epoch {
 		return from.Done + p.steps(p.Samples-from.Used, size)
@@ -52,12 +50,12 @@ func (p Sampler) ofEpoch(from position, epoch, size int) int {
 	return p.steps(p.Samples, size)
 }
 
-// total is how many steps all epochs have.
+// total returns the number of steps in all epochs.
 func (p Sampler) total(from position, size int) int {
 	return from.Step + p.steps(p.Samples-from.Used, size) + (p.Epochs-1-from.Epoch)*p.steps(p.Samples, size)
 }
 
-// moved is from where a world of size ranks goes on, once so many steps were applied.
+// moved returns the position from which size ranks continue after step steps.
 func (p Sampler) moved(from position, step, size, ramp int) position {
 	switch {
 	case !p.ScaleBatch:
@@ -73,10 +71,9 @@ func (p Sampler) moved(from position, step, size, ramp int) position {
 	return to
 }
 
-// ranks is the number of ranks that step number t's learning rate is meant for: that of the
-// world or, in the first ramp steps of one that has grown, something on the way to it. The
-// larger batch would be left behind by a rate that follows at once (Goyal et al. 2017,
-// section 2.2; Lin et al. 2019, section 3).
+// ranks returns the number of ranks that step t's learning rate is scaled for. It is the job's size, or an
+// interpolated value during the first ramp steps after the job has grown. Raising the rate abruptly can destabilize
+// training (Goyal et al. 2017, section 2.2; Lin et al. 2019, section 3).
 func (from position) ranks(t, ramp int) float64 {
 	world := float64(from.World)
 	if n := t - from.Step; n < ramp && from.Ranks < world {
@@ -85,7 +82,7 @@ func (from position) ranks(t, ramp int) float64 {
 	return world
 }
 
-// at is a schedule's rate for a number of ranks that need not be whole.
+// at interpolates a schedule for a fractional number of ranks.
 func (s Schedule) at(step int, ranks float64) float64 {
 	lower := int(ranks)
 	rate := s(step, lower)
@@ -98,7 +95,7 @@ func (s Schedule) at(step int, ranks float64) float64 {
 // positionWords is the length of position.words.
 const positionWords = 9
 
-// words is a position as ranks send it to each other.
+// words encodes a position for sending to other ranks.
 func (from position) words() []int64 {
 	return []int64{
 		int64(from.Step), int64(from.Epoch), int64(from.Used), int64(from.Done), int64(from.World), int64(math.Float64bits(from.Ranks)),
@@ -110,7 +107,7 @@ func positionFrom(w []int64) position {
 	return position{int(w[0]), int(w[1]), int(w[2]), int(w[3]), int(w[4]), math.Float64frombits(uint64(w[5])), series{int(w[6]), int(w[7]), int(w[8])}}
 }
 
-// positionKey is where a checkpoint has it.
+// positionKey is the checkpoint key for the position.
 const positionKey = "position"
 
 func (from position) store(m checkpoint.Meta) {
@@ -118,7 +115,7 @@ func (from position) store(m checkpoint.Meta) {
 	m.Extra[positionKey] = string(text)
 }
 
-// positionOf is a checkpoint's. One that has none is of a job whose world never changed.
+// positionOf returns a checkpoint's position. A checkpoint without one is from a job that was never resized.
 func positionOf(m checkpoint.Meta, world int) (position, error) {
 	from := position{World: world, Ranks: float64(world)}
 	if text, ok := m.Extra[positionKey]; ok {

@@ -8,13 +8,13 @@ import (
 )
 
 const (
-	leastPrefault = 4 << 20 // less is there at once
-	mostPrefault  = 8 << 20 // at a time: new mappings wait meanwhile
+	leastPrefault = 4 << 20 // smaller buffers are not worth prefaulting
+	mostPrefault  = 8 << 20 // per call, because new mappings block meanwhile
 )
 
-// prefault gives memory its pages, which it otherwise gets one by one when it is first written
-// to. For a process that takes another's place that is a large part of a recovery, and while it
-// joins it has time for it. What the memory holds stays, and may change meanwhile.
+// prefault faults in the pages of the given buffers, which would otherwise happen one by one on first write. For a
+// replacement rank that is a large part of recovery time, and it can overlap with joining. The contents are
+// preserved, and may be modified concurrently.
 func prefault(pieces [][]byte, over <-chan struct{}) {
 	for _, p := range pieces {
 		if len(p) < leastPrefault {
@@ -23,7 +23,7 @@ func prefault(pieces [][]byte, over <-chan struct{}) {
 		page := uintptr(os.Getpagesize())
 		p = p[-uintptr(unsafe.Pointer(&p[0]))&(page-1):]
 		p = p[:uintptr(len(p))&^(page-1)]
-		_ = unix.Madvise(p, unix.MADV_HUGEPAGE) // or it has small ones
+		_ = unix.Madvise(p, unix.MADV_HUGEPAGE) // on failure, small pages are used
 		for len(p) > 0 {
 			select {
 			case <-over:
@@ -32,7 +32,7 @@ func prefault(pieces [][]byte, over <-chan struct{}) {
 			}
 			n := min(len(p), mostPrefault)
 			if unix.Madvise(p[:n], unix.MADV_POPULATE_WRITE) != nil {
-				return // Linux has it since 5.14
+				return // requires Linux 5.14
 			}
 			touch(p[:n], int(page))
 			p = p[n:]
@@ -40,12 +40,11 @@ func prefault(pieces [][]byte, over <-chan struct{}) {
 	}
 }
 
-// touch reads from each page: a hypervisor may have to look for it when it is used first, long
-// after the system has it.
+// touch reads from each page, because a hypervisor may take its own fault on first use.
 //
 //go:norace
 //go:noinline
-func touch(p []byte, page int) (sum byte) { // unless it is inlined, reading is for something
+func touch(p []byte, page int) (sum byte) { // returning the sum without inlining keeps the reads
 	for i := 0; i < len(p); i += page {
 		sum += p[i]
 	}

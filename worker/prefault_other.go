@@ -2,5 +2,5 @@
 
 package worker
 
-// prefault leaves memory to be given its pages as it is written to.
+// prefault does nothing on this platform.
 func prefault([][]byte, <-chan struct{}) {}

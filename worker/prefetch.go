@@ -9,55 +9,55 @@ import (
 )
 
 const (
-	usualReaders = 2 // where the sampler doesn't say how many
-	stepsAhead   = 2 // that are read while one is computed
+	usualReaders = 2 // default for Sampler.Readers
+	stepsAhead   = 2 // steps read ahead of the current one
 )
 
 var errReadEnough = errors.New("the loop over Steps has ended")
 
-// prefetch reads the rows of the steps to come while one is computed.
+// A prefetch reads the samples of upcoming steps while the current step is computed.
 //
-//	a reader:  rows of the oldest step that has some left to read; else deals the next step
-//	           into a place that is free; else waits
-//	a step:    takes its share; waits until that is read; is done, and its place is free
+//	a reader:  reads rows of the oldest incomplete step; otherwise assigns the next step
+//	           to a free buffer; otherwise waits
+//	a step:    takes its samples, waits until they are read, and then frees the buffer
 //
-// Which samples those are follows from the sampler, the rank and the world's size alone. So
-// nothing of it has to survive: the next generation begins anew with the step it is at.
+// The samples depend only on the sampler, the rank and the job's size. So nothing has to survive a generation: the
+// next one starts prefetching at its current step.
 type prefetch struct {
 	read   sampleReader
-	shares *shares // used by who deals
+	shares *shares // used only by the reader that is dealing
 	rank   int
 	size   int
-	end    int   // number of the step after the last
-	widths []int // of a row of each input
+	end    int   // one past the last step
+	widths []int // row width of each input
 	check  func(sample int, inputs [][]float32) error
-	grain  int // rows that a reader takes at once
+	grain  int // rows that a reader claims at a time
 
 	mu      sync.Mutex
 	work    sync.Cond // for readers
 	ready   sync.Cond // for the step
 	places  [stepsAhead + 1]rowBuffers
-	at      int // the step that is computed
-	dealt   int // the step that is dealt next
+	at      int // the step being computed
+	dealt   int // the next step to get its samples
 	dealing bool
 	ended   error
 	readers sync.WaitGroup
-	reading pace        // of all readers
-	release func() bool // of the context's end
+	reading busyMeter   // time spent by all readers
+	release func() bool // unregisters the context callback
 }
 
-// rowBuffers is where the rows of a step are read into.
+// rowBuffers holds the samples of one step.
 type rowBuffers struct {
 	step   Step
 	mine   []int
-	inputs [][]float32 // one matrix an input
-	taken  int         // rows that a reader has taken
+	inputs [][]float32 // one matrix per input
+	taken  int         // rows claimed by readers
 	read   int         // rows that are read, or failed
-	failed int         // the first row that did
+	failed int         // the first row that failed
 	err    error
 }
 
-// newPrefetch starts to read from step number at on, rows such as f takes.
+// newPrefetch starts reading at step at, with the row widths of f.
 func newPrefetch(ctx context.Context, s *shares, rank, size, at int, f *feed) *prefetch {
 	readers := s.Readers
 	if readers == 0 {
@@ -67,7 +67,7 @@ func newPrefetch(ctx context.Context, s *shares, rank, size, at int, f *feed) *p
 	a := &prefetch{
 		check: f.check,
 		read:  drawingFrom(s.Data), shares: s, rank: rank, size: size, end: s.total(s.from, size), widths: widths,
-		grain: max(1, rows/(4*readers)), at: at, dealt: at, reading: pace{since: time.Now()},
+		grain: max(1, rows/(4*readers)), at: at, dealt: at, reading: busyMeter{since: time.Now()},
 	}
 	a.work.L, a.ready.L = &a.mu, &a.mu
 	for i := range a.places {
@@ -84,10 +84,10 @@ func newPrefetch(ctx context.Context, s *shares, rank, size, at int, f *feed) *p
 	return a
 }
 
-// place is where step number t belongs.
+// place returns the buffers of step t.
 func (a *prefetch) place(t int) *rowBuffers { return &a.places[t%len(a.places)] }
 
-// reader reads until there is an end.
+// reader reads rows until the prefetch is closed.
 func (a *prefetch) reader() {
 	cells := make([][]float32, len(a.widths))
 	a.mu.Lock()
@@ -120,7 +120,7 @@ func (a *prefetch) reader() {
 	}
 }
 
-// unread is the oldest place with rows that nobody has taken yet.
+// unread returns the oldest buffers with unclaimed rows.
 func (a *prefetch) unread() *rowBuffers {
 	for t := a.at; t < a.dealt; t++ {
 		if p := a.place(t); p.taken < len(p.mine) {
@@ -130,8 +130,7 @@ func (a *prefetch) unread() *rowBuffers {
 	return nil
 }
 
-// deal gives the next step its samples, which at the beginning of an epoch takes a while: the
-// lock is not held meanwhile.
+// deal assigns samples to the next step. That is slow at the start of an epoch, so it releases the lock meanwhile.
 func (a *prefetch) deal() {
 	t := a.dealt
 	p := a.place(t)
@@ -146,7 +145,7 @@ func (a *prefetch) deal() {
 	a.ready.Signal()
 }
 
-// fill reads the rows from lo to hi of a place.
+// fill reads rows [lo, hi) of p.
 func (a *prefetch) fill(p *rowBuffers, lo, hi int, cells [][]float32) (failed int, err error) {
 	for i := lo; i < hi; i++ {
 		for k, w := range a.widths {
@@ -162,7 +161,7 @@ func (a *prefetch) fill(p *rowBuffers, lo, hi int, cells [][]float32) (failed in
 	return 0, nil
 }
 
-// step is this rank's share of step number t. Those before are done.
+// step returns this rank's part of step t, and frees the buffers of earlier steps.
 func (a *prefetch) step(t int) (Step, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -176,8 +175,7 @@ func (a *prefetch) step(t int) (Step, error) {
 	return a.place(t).step, a.ended
 }
 
-// rows waits until the rows of step number t are there: they are for reading, until the next
-// step is asked for.
+// rows waits for the rows of step t. They are read-only, and valid until the next call to step.
 func (a *prefetch) rows(t int) (*rowBuffers, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -191,7 +189,7 @@ func (a *prefetch) rows(t int) (*rowBuffers, error) {
 	return p, p.err
 }
 
-// busy is the share of its time that reading takes.
+// busy returns the fraction of time spent reading.
 func (a *prefetch) busy() float64 {
 	if a == nil {
 		return 0
@@ -201,7 +199,7 @@ func (a *prefetch) busy() float64 {
 	return a.reading.over(time.Now())
 }
 
-// close ends the reading; rows that are being read are finished by their readers.
+// close stops prefetching. Readers finish the rows that they have claimed.
 func (a *prefetch) close(why error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -212,7 +210,7 @@ func (a *prefetch) close(why error) {
 	a.ready.Signal()
 }
 
-// join ends the reading and waits for its end. A nil prefetch has none.
+// join stops prefetching and waits for the readers. It does nothing on a nil prefetch.
 func (a *prefetch) join() {
 	if a == nil {
 		return

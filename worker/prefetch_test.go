@@ -216,10 +216,10 @@ func TestTrainIsToldOnceHowToRead(t *testing.T) {
 		read []Row
 		want string
 	}{
-		{Sampler{Samples: 50}, nil, "give it one Row, or the sampler its Data"},
-		{Sampler{Samples: 50}, []Row{nil}, "give it one Row, or the sampler its Data"},
-		{Sampler{Data: read{50, data.row}}, []Row{data.row}, "leave one of the two out"},
-		{Sampler{Data: read{50, data.row}, Samples: 51}, nil, "Samples is 51, and Data has 50"},
+		{Sampler{Samples: 50}, nil, "pass exactly one, or set the sampler's Data"},
+		{Sampler{Samples: 50}, []Row{nil}, "pass exactly one, or set the sampler's Data"},
+		{Sampler{Data: read{50, data.row}}, []Row{data.row}, "use only one of them"},
+		{Sampler{Data: read{50, data.row}, Samples: 51}, nil, "Samples is 51, but Data has 50"},
 		{Sampler{Data: read{0, data.row}}, nil, "its Data has no samples"},
 		{Sampler{Data: read{50, data.row}, Readers: -1}, nil, "Readers is -1"},
 	} {

@@ -10,8 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// CheckSave returns a function for State.CheckOutput that refuses a path at which Session.Save would
-// fail. An empty path passes.
+// CheckSave returns a function for State.CheckOutput that fails if Session.Save could not write to path. An empty
+// path is accepted.
 func CheckSave(path string) func() error {
 	return func() error {
 		if path == "" {
@@ -21,8 +21,8 @@ func CheckSave(path string) func() error {
 	}
 }
 
-// What could otherwise fail only after the last step is tried before the first. A job whose ranks hold
-// trained steps is never refused, because that would lose more than it saves.
+// Preflight checks run before the first step, for things that would otherwise fail only after the last. They never
+// reject a job whose ranks already hold trained steps, because that would lose work.
 
 // preflightCheckpoints refuses a job whose checkpoints could not be written. It is collective.
 func (s *Session) preflightCheckpoints() error {
@@ -61,8 +61,8 @@ type preflightError struct{ error }
 
 func (e preflightError) Unwrap() error { return e.error }
 
-// probeCheckpoints has every rank write to the place for checkpoints, and rank 0 read what they wrote.
-// It is collective, and all ranks return the same verdict.
+// probeCheckpoints makes every rank write to the checkpoint location, and rank 0 read what they wrote. It is
+// collective, and all ranks return the same result.
 func (s *Session) probeCheckpoints() error {
 	if s.p.saves.Dir == "" {
 		return nil
@@ -93,9 +93,9 @@ func (s *Session) firstFailure(own error) error {
 	return s.unsaved(s.size-int(failed[0]), own)
 }
 
-// outputChecks returns the program's CheckOutput, or else the checks of an export.Flag that names a folder.
-// A failure of network only gets a warning, because the program may export another network than
-// State.Model. Either result may be nil.
+// outputChecks returns the program's CheckOutput, or else the checks of an export.Flag that names a directory. A
+// failure of network causes only a warning, because the program may export a network other than State.Model. Either
+// result may be nil.
 func (s *Session) outputChecks() (output, network func() error) {
 	output = s.st.CheckOutput
 	flag.VisitAll(func(f *flag.Flag) {
@@ -132,8 +132,8 @@ func (s *Session) checkOutput(check func() error) error {
 	return err
 }
 
-// warnOfExport warns if the program's notes or the check of its network say that it can't be exported. Without
-// either, nobody knows whether an export will follow, so a custom operator only gets a note.
+// warnOfExport warns if the program's notes or the network check show that the model cannot be exported. Without
+// either, an export may never be attempted, so a custom operator causes only a note.
 func (s *Session) warnOfExport(network func() error) {
 	const warning = "warning: this model can be trained, but exporting it may fail: %v"
 	if s.rank != 0 {

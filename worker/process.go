@@ -18,42 +18,42 @@ import (
 	"github.com/gorun-ml/gorun/worker/device"
 )
 
-// process is what outlives generations in one rank's process.
+// process holds the state of a rank's process that persists across generations.
 type process struct {
-	name     string // the job's
+	name     string // job name
 	job      seat.Job
 	fabric   transport.Fabric
 	self     rendezvous.Member
-	mark     string // what no other job is called
+	mark     string // unique job ID
 	saves    control.Checkpointing
-	lookup   func(name string) (string, bool) // variables of the environment, for object stores
+	lookup   func(name string) (string, bool) // reads environment variables, for object stores
 	guards   control.Guards
-	network  Network        // from the environment, then with what the program says
+	network  Network        // from the environment, overridden by the program
 	elastic  bool           // a lost rank may be replaced
-	fixed    bool           // but not now: the program needs the ranks that it has
-	stall    time.Duration  // without a sign of life, until this rank is taken for hung; 0: never
-	patience time.Duration  // for which the job may wait for others to start, or for hosts to come
-	grace    time.Duration  // in which the launcher wants this rank to end when it is asked to; 0 without one
-	quiet    bool           // the launcher speaks for this process
-	profile  bool           // the model takes the time of its operators
-	scale    bool           // the batch grows with the world, whatever the program says
-	flight   string         // folder for the last operations, "" for none
+	fixed    bool           // the program currently depends on its set of ranks
+	stall    time.Duration  // time without a heartbeat before this rank counts as stalled; 0 for never
+	patience time.Duration  // how long the job may wait for ranks or hosts
+	grace    time.Duration  // time to exit after a stop request; 0 without a launcher
+	quiet    bool           // the launcher prints this process's errors
+	profile  bool           // time the model's operators
+	scale    bool           // --scale-batch is set
+	flight   string         // directory for flight records; "" for none
 	buckets  *bucketPool    // where buckets come from
-	device   control.Device // that this rank was asked to compute on
-	driver   string         // the library of its driver, "" for the system's
-	gpu      *device.GPU    // nil where it computes on the host's processor
-	sharing  int            // ranks that have the same GPU
-	cache    string         // folder for what is worth to be kept for other jobs, "" for none
-	cores    int            // that the ranks of this host share
-	share    bool           // GOMAXPROCS is to follow from what ranks this host has
+	device   control.Device // the requested device
+	driver   string         // path of the driver library; "" for the default
+	gpu      *device.GPU    // nil on the CPU
+	sharing  int            // ranks on the same GPU
+	cache    string         // cache directory shared between jobs; "" for none
+	cores    int            // cores shared by this host's ranks
+	share    bool           // derive GOMAXPROCS from the number of local ranks
 
 	algorithm string // from the environment; Network.Algorithm overrides it for one phase
 
-	planning *planning // nil where this process trains
-	seating  seating   // as the launcher has begun the job
+	planning *planning  // nil unless started by gorun plan
+	counts   rankCounts // at job start
 
-	fits   map[string]topology.Links // what communication costs, by hosts and transport
-	before *fitted                   // what it was taken to cost in the last generation
+	fits   map[string]topology.Links // communication costs, by hosts and transport
+	before *generationCosts          // the costs of the last generation
 
 	histograms histogramPace
 	holds      map[string]io.Closer // for the program, by Session.Hold
@@ -63,7 +63,7 @@ type process struct {
 
 	stopOnce sync.Once
 	stopped  chan struct{} // closed once the job was asked to stop
-	save     atomic.Bool   // asked for, not yet done
+	save     atomic.Bool   // a checkpoint was requested and not yet taken
 	at       atomic.Int64
 	doing    activity
 	rank     atomic.Int64
@@ -81,16 +81,16 @@ type process struct {
 	archive  *checkpoint.Archive // nil before it was needed, as is saver
 	saver    *checkpoint.Saver
 	forked   string        // the run that the job has forked into; "" if it hasn't
-	told     bool          // that checkpoints were left out
+	told     bool          // skipped checkpoints were reported
 	took     time.Time     // when the last checkpoint was taken
 	ended    chan struct{} // closed by close
 	joined   sync.WaitGroup
 }
 
-// start begins to listen to commands.
+// start begins listening for commands from the launcher.
 func (p *process) start() *process {
 	p.rank.Store(-1)
-	p.cores = cmp.Or(p.cores, usable())
+	p.cores = cmp.Or(p.cores, usableCPUs())
 	p.doing.began = time.Now()
 	p.took = p.doing.began
 	p.stopped, p.ended = make(chan struct{}), make(chan struct{})
@@ -108,7 +108,7 @@ func (p *process) start() *process {
 					p.save.Store(true)
 				}
 				if c.Stacks {
-					p.say(p.writeStacks())
+					p.warnFlight(p.writeStacks())
 				}
 			case <-p.ended:
 				return
@@ -116,15 +116,15 @@ func (p *process) start() *process {
 		}
 	})
 	if j, ok := p.job.(interface{ Pulse(control.Pulse) error }); ok {
-		p.joined.Go(func() { p.pulse(control.PulseEvery(p.stall), j.Pulse) })
+		p.joined.Go(func() { p.heartbeat(control.PulseEvery(p.stall), j.Pulse) })
 	}
 	if c, ok := p.job.(*control.Client); ok {
-		p.say(c.ServeFlight(p.flightNow))
+		p.warnFlight(c.ServeFlight(p.flightNow))
 	}
 	return p
 }
 
-// stop has training end after the step under way, and ends what only waits.
+// stop ends training after the current step, and interrupts any waiting.
 func (p *process) stop() { p.stopOnce.Do(func() { close(p.stopped) }) }
 
 func (p *process) stopping() bool {
@@ -136,7 +136,7 @@ func (p *process) stopping() bool {
 	}
 }
 
-// fail tells the job why this rank gives up.
+// fail reports this rank's failure to the job.
 func (p *process) fail(ctx context.Context, err error) (status int) {
 	kind, status := classify(err)
 	detail := err.Error()
@@ -153,7 +153,7 @@ func (p *process) fail(ctx context.Context, err error) (status int) {
 	if s := p.saved.Load(); s != nil {
 		f.Saved, f.SavedRun = s.Path, s.Run
 	}
-	p.job.Fail(ctx, f) // the exit status says it too
+	p.job.Fail(ctx, f) // best effort; the exit status reports it too
 	return status
 }
 

@@ -5,34 +5,33 @@ import (
 	"time"
 )
 
-// confined is the share of its time that reading ahead may take where Go has one processor:
-// while a file is waited for, that one stands still.
-const confined = 0.1
+// maxReadFraction is the largest fraction of time that prefetching may take while GOMAXPROCS is 1, because waiting
+// for a file then stalls the whole process.
+const maxReadFraction = 0.1
 
-// confine has Go use one processor while a rank trains on a host whose cores all have a rank.
-// With a second one, whatever wakes up in this process, as readers do in each step, runs on
-// another rank's core, which all ranks then wait for. Who writes a checkpoint gets the second,
-// and so does a stage, whose messages leave while it computes.
-func (s *Session) confine(trains bool) {
+// limitProcs sets GOMAXPROCS to 1 during training if every core of the host runs a rank. Otherwise goroutines that
+// wake up in each step, such as data readers, would run on another rank's core and delay all ranks. A rank keeps
+// its second thread while it writes a checkpoint. So does a pipeline stage, which sends while it computes.
+func (s *Session) limitProcs(trains bool) {
 	if !s.p.share {
 		return
 	}
-	n := processors(s.p.cores, onHost(s.gen.Members, s.p.self.Host))
-	if trains && s.stepper.late && s.st.Stages < 2 && !s.saving.open && s.stepper.ahead.busy() < confined {
+	n := procsPerRank(s.p.cores, onHost(s.gen.Members, s.p.self.Host))
+	if trains && s.stepper.late && s.st.Stages < 2 && !s.saving.open && s.stepper.ahead.busy() < maxReadFraction {
 		n = 1
 	}
 	runtime.GOMAXPROCS(n)
 }
 
-// pace is how much time is spent on something.
-type pace struct {
+// A busyMeter measures the fraction of time spent on an activity.
+type busyMeter struct {
 	spent time.Duration
 	since time.Time
-	share float64 // of the time before
+	share float64 // result for the previous interval
 }
 
-// over is the share of the last second or so.
-func (p *pace) over(now time.Time) float64 {
+// over returns the busy fraction of roughly the last second.
+func (p *busyMeter) over(now time.Time) float64 {
 	if took := now.Sub(p.since); took >= time.Second {
 		p.share, p.spent, p.since = p.spent.Seconds()/took.Seconds(), 0, now
 	}

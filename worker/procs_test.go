@@ -24,28 +24,28 @@ func TestConfine(t *testing.T) {
 			t.Errorf("%s: %d processors, want %d", what, got, n)
 		}
 	}
-	s.confine(true)
+	s.limitProcs(true)
 	want(1, "training")
 	s.saving.open = true
-	s.confine(true)
+	s.limitProcs(true)
 	want(2, "writing a checkpoint")
 	s.saving.open = false
-	s.confine(false)
+	s.limitProcs(false)
 	want(2, "afterwards")
 
-	s.stepper.ahead = &prefetch{reading: pace{since: time.Now().Add(-time.Minute), spent: 20 * time.Second}}
-	s.confine(true)
+	s.stepper.ahead = &prefetch{reading: busyMeter{since: time.Now().Add(-time.Minute), spent: 20 * time.Second}}
+	s.limitProcs(true)
 	want(2, "waiting for files")
 	s.stepper.ahead.reading.since = time.Now().Add(-time.Minute)
-	s.confine(true)
+	s.limitProcs(true)
 	want(1, "files are there")
 
 	s.stepper.late, s.gen.Members = false, s.gen.Members[:1]
-	s.confine(true)
+	s.limitProcs(true)
 	want(4, "alone")
 	s.p.share = false
 	s.stepper.late = true
-	s.confine(true)
+	s.limitProcs(true)
 	want(4, "GOMAXPROCS is set")
 }
 

@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// profiled is how many kinds of operators are told of one by one.
+// profiled is the number of operator kinds that are listed individually.
 const profiled = 20
 
-// tellProfile says where the time of rank 0's passes went.
+// tellProfile logs the operator timings of rank 0.
 func (s *Session) tellProfile() {
 	m, ok := s.st.Model.(Profiler)
 	if !ok {
@@ -23,7 +23,7 @@ func (s *Session) tellProfile() {
 	}
 }
 
-// profileTable has a line for each kind of operators, the longest first.
+// profileTable formats one line per operator kind, slowest first.
 func profileTable(spent []Spent, runs int) string {
 	var all time.Duration
 	for _, x := range spent {
@@ -31,7 +31,7 @@ func profileTable(spent []Spent, runs int) string {
 	}
 	each := func(d time.Duration) float64 { return float64(d.Nanoseconds()) / 1e3 / float64(runs) }
 	var text strings.Builder
-	fmt.Fprintf(&text, "operators of a pass on rank 0: %.1f µs in the mean of %d\n", each(all), runs)
+	fmt.Fprintf(&text, "operator times on rank 0: %.1f µs per pass, mean of %d\n", each(all), runs)
 	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(table, "share\tµs\tcalls\toperator\n")
 	line := func(d time.Duration, calls int, what string) {
@@ -49,6 +49,6 @@ func profileTable(spent []Spent, runs int) string {
 	if rest.Calls > 0 {
 		line(rest.Time, rest.Calls, "all others")
 	}
-	table.Flush() // a Builder takes everything
+	table.Flush() // writing to a Builder cannot fail
 	return text.String()
 }

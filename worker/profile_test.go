@@ -12,7 +12,7 @@ func TestProfileTable(t *testing.T) {
 	}
 	spent = append(spent, Spent{"Mul", 3, 4 * time.Millisecond}, Spent{"Copy", 1, time.Millisecond})
 	got := profileTable(spent, 10)
-	want := `operators of a pass on rank 0: 4000.0 µs in the mean of 10
+	want := `operator times on rank 0: 4000.0 µs per pass, mean of 10
 share   µs      calls  operator
 75.0 %  3000.0  2      Linear 64×784
 12.5 %  500.0   1      ReLU

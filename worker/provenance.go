@@ -10,17 +10,17 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// stepRange is steps that were applied in one generation, from one on.
+// A stepRange describes the steps applied in one generation.
 type stepRange struct {
 	generation uint64
 	ranks      int
 	from       int // steps that were applied before
 }
 
-// mostStretches bounds what a job whose membership never rests remembers: the newest.
+// mostStretches limits the number of stepRanges kept. The oldest are dropped.
 const mostStretches = 64
 
-// passed is the stretches of a job that goes on with another. One without a step is forgotten.
+// passed appends next to was, dropping a preceding range that has no steps.
 func passed(was []stepRange, next stepRange) []stepRange {
 	if n := len(was); n > 0 && (was[n-1].from == next.from || was[n-1].generation == next.generation) {
 		if was[n-1].generation == next.generation {
@@ -32,11 +32,11 @@ func passed(was []stepRange, next stepRange) []stepRange {
 	return slices.Clone(was[max(0, len(was)-mostStretches):])
 }
 
-// Trained is the model's parameters and running statistics, in their own memory: they change
-// with the next step. They are the averaged or the best ones where the State keeps those.
+// Trained returns the model's parameters and buffers. They alias live memory and change with the next step. If the
+// State keeps averaged or best weights, Trained returns those.
 //
-// Of a divided model they are a whole copy, which rank 0 has outside of loops over Steps. Elsewhere
-// Trained ends the session, and returns nil.
+// For a partitioned model, Trained returns a full copy, which is available only on rank 0 and outside of loops over
+// Steps. Otherwise it ends the session and returns nil.
 func (s *Session) Trained() []checkpoint.Tensor {
 	if s.p.planning != nil { // nothing may be saved of a model that the session doesn't have
 		s.fail(errors.New("it saves the model before it trains"))
@@ -54,8 +54,8 @@ func (s *Session) Trained() []checkpoint.Tensor {
 	return stored(s.st.model)
 }
 
-// Provenance says what made the state, as far as this rank has seen it: the job, its
-// generations and their ranks, and what the steps consumed.
+// Provenance describes how the state was trained, as far as this rank has seen: the job, its generations and their
+// sizes, and the sampler settings.
 func (s *Session) Provenance() map[string]string {
 	p := map[string]string{"job": s.p.name, "run": s.p.mark, "steps": strconv.Itoa(s.jobStep())}
 	if s.usesBest() {

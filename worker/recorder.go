@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// recorder has the operations of a rank's newest two generations, for whoever asks from another goroutine.
+// A recorder gives other goroutines access to the operations of a rank's last two generations.
 type recorder struct {
 	mu     sync.Mutex
 	head   control.FlightHead
@@ -19,14 +19,14 @@ type recorder struct {
 	began  time.Time
 }
 
-// enter says who this rank is in a generation, before it has connected.
+// enter records this rank's identity in a generation, before it connects.
 func (r *recorder) enter(p *process, gen rendezvous.Generation, rank int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.head, r.began = p.flightHead(gen.ID, rank, len(gen.Members)), p.doing.began
 }
 
-// begin follows a session's operations.
+// begin starts tracking a session's operations.
 func (r *recorder) begin(c *collective.Comm) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -40,7 +40,7 @@ func (r *recorder) end() {
 	r.before, r.comm = operations(r.comm, r.head.Generation, r.began), nil
 }
 
-// flightNow is what this rank did lately; nil before its first generation. Any goroutine may call it.
+// flightNow returns this rank's recent operations, or nil before its first generation. Any goroutine may call it.
 func (p *process) flightNow() *control.Flight {
 	r := &p.recorder
 	r.mu.Lock()
@@ -61,7 +61,7 @@ func (p *process) flightNow() *control.Flight {
 	return f
 }
 
-// complete adds the spans and the time to a record, and says whether older spans were forgotten.
+// complete adds the spans and the time to a record, and reports whether older spans were dropped.
 func (p *process) complete(f *control.Flight) (forgot bool) {
 	f.Spans, forgot = p.doing.past.since(p.doing.began)
 	now := time.Now()
@@ -69,7 +69,7 @@ func (p *process) complete(f *control.Flight) (forgot bool) {
 	return forgot
 }
 
-// operations are the last of a communicator, in seconds after began.
+// operations returns a communicator's recent operations, with times in seconds since began.
 func operations(c *collective.Comm, generation uint64, began time.Time) (all []control.FlightOperation) {
 	for _, o := range c.Flight() {
 		op := control.FlightOperation{

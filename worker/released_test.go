@@ -23,11 +23,11 @@ func TestReleasedCosts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var kept fitting
+		var kept cachedCosts
 		if err := json.Unmarshal(text, &kept); err != nil {
 			t.Fatal(err)
 		}
-		links, ok := recall(filepath.Dir(file), kept.Hosts, kept.Measured.Add(time.Hour))
+		links, ok := loadCosts(filepath.Dir(file), kept.Hosts, kept.Measured.Add(time.Hour))
 		if !ok {
 			t.Errorf("%s is not used any more", file)
 			continue

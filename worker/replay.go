@@ -10,8 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// A training function starts from its first line in every generation, and what it does between
-// steps is done once all the same:
+// A training function restarts from its first line in every generation, but the code between steps still takes
+// effect only once:
 //
 //	for step := range s.Steps(sampler) {
 //		loss, err := s.Train(step)   // the step is applied, then a rank is lost:
@@ -20,34 +20,34 @@ import (
 //	s.Evaluate(…)                        // after a loop that an earlier generation has left behind,
 //	s.Log(…)                             // scores are remembered, and nothing is logged or saved again
 
-// stage is how far the program has come since the last step was applied.
+// stage is how far the program has progressed since the last step was applied.
 type stage int64
 
 const (
 	inBody    stage = iota // in the rest of the loop's body
-	afterBody              // behind it
+	afterBody              // after the loop body
 	nextStep               // the next step was begun
 )
 
-// aftermath is what the next generation has to know of the last step that was applied.
-type aftermath struct {
+// lastStepInfo is what the next generation needs to know about the last applied step.
+type lastStepInfo struct {
 	stage  stage
-	led    bool // this rank was rank 0 since: what is done once for the job, it does
+	led    bool // this rank has been rank 0 since, so it did the once-per-job work
 	epoch  int
 	weight int
 	loss   float64
 }
 
-func (a aftermath) words() []int64 {
+func (a lastStepInfo) words() []int64 {
 	return []int64{int64(a.stage), int64(a.epoch), int64(a.weight), int64(math.Float64bits(a.loss))}
 }
 
-func aftermathFrom(w []int64) aftermath {
-	return aftermath{stage: stage(w[0]), epoch: int(w[1]), weight: int(w[2]), loss: math.Float64frombits(uint64(w[3]))}
+func aftermathFrom(w []int64) lastStepInfo {
+	return lastStepInfo{stage: stage(w[0]), epoch: int(w[1]), weight: int(w[2]), loss: math.Float64frombits(uint64(w[3]))}
 }
 
-// agreedStage is the stage that all ranks resume from: that of the rank that was rank 0, which alone
-// logs and saves. Where it is lost nobody knows, and the body is done again.
+// agreedStage returns the stage that all ranks resume from. It is that of the former rank 0, which alone logs and
+// saves. If that rank is lost, the loop body runs again.
 func agreedStage(all []syncStatus, step int) stage {
 	for _, s := range all {
 		if s.ready && s.step == step && s.after.led {
@@ -57,29 +57,28 @@ func agreedStage(all []syncStatus, step int) stage {
 	return inBody
 }
 
-// applied notes a step whose loop body is still to be completed.
+// applied records a step whose loop body has not finished yet.
 func (s *Session) applied(step Step, loss float64) {
-	s.st.after = aftermath{led: s.rank == 0, epoch: step.Epoch, weight: step.Weight, loss: loss}
+	s.st.after = lastStepInfo{led: s.rank == 0, epoch: step.Epoch, weight: step.Weight, loss: loss}
 	s.resumes = nextStep + 1
 }
 
-// again is the last step once more, where an earlier generation has not completed its body. The
-// loop at hand must be the one that the step is of.
+// again returns the last step if an earlier generation did not finish its loop body and it belongs to the current
+// loop.
 func (s *Session) again(total int) (step Step, ok bool) {
 	ok = s.resumes == inBody && s.st.step > s.st.position.Series.Step && s.st.step <= total
 	return Step{Number: s.st.step - 1, Epoch: s.st.after.epoch, Weight: s.st.after.weight, Samples: s.repeated, Again: true}, ok
 }
 
-// moveOn notes that the program has completed what follows the last step, where the loop at hand has
-// further ones.
+// moveOn records that the program has finished the code after the last step, if the current loop has more steps.
 func (s *Session) moveOn(total int) {
 	if _, again := s.again(total); !again && s.st.step < total && !s.st.record.exhausted() {
 		s.st.after.stage = nextStep
 	}
 }
 
-// completed notes that the program has come to the end of a loop's body. A planned generation
-// begins there, so that no rank leaves in the midst of it.
+// completed records the end of a loop body. Planned generations start here, so that no rank leaves in the middle of
+// one.
 func (s *Session) completed() {
 	if s.err != nil {
 		return
@@ -96,25 +95,25 @@ func (s *Session) completed() {
 	s.replan()
 }
 
-// leftLoop notes that a loop over Steps has ended, which has so many steps in all. What follows it
-// is past if later steps are applied, or one was begun.
+// leftLoop records the end of a loop over Steps with total steps. The code after it is a repeat if a later step was
+// already applied or started.
 func (s *Session) leftLoop(epochs, total int) {
 	s.past = total < s.st.step || total == s.st.step && s.st.step > 0 && s.resumes == nextStep
 	s.loop, s.calls = epochs, 0
 }
 
-// score is what Evaluate has returned between two loops over Steps.
+// A score is a result of Evaluate between two loops over Steps.
 type score struct {
 	Series int    `json:"series,omitempty"` // of the loop before
 	Epochs int    `json:"epochs"`           // of that loop
-	Call   int    `json:"call"`             // since that
-	Value  string `json:"value"`            // which may be no number
+	Call   int    `json:"call"`             // index of the call since that loop
+	Value  string `json:"value"`            // a string, because it may be NaN
 }
 
-// mostScores bounds what is remembered: the newest.
+// mostScores limits the number of scores kept. The oldest are dropped.
 const mostScores = 1000
 
-// remember keeps a score for generations to come.
+// remember stores a score for later generations.
 func (s *Session) remember(call int, value float64) {
 	if s.loop == 0 {
 		return
@@ -125,10 +124,10 @@ func (s *Session) remember(call int, value float64) {
 	s.st.scores = s.st.scores[max(0, len(s.st.scores)-mostScores):]
 }
 
-// recall is the score of a past call, if any rank remembers it. It is collective.
+// recall returns the score of an earlier call, if any rank has it. It is collective.
 func (s *Session) recall(call int) (value float64, known bool, err error) {
 	at := slices.IndexFunc(s.st.scores, func(o score) bool { return o.Series == s.series && o.Epochs == s.loop && o.Call == call })
-	if at < 0 && s.Replaying() { // the job has resumed with other epochs for a loop that is over
+	if at < 0 && s.Replaying() { // the job resumed with different Epochs for a finished loop
 		for i, o := range s.st.scores {
 			if o.Series == s.series && o.Call == call {
 				at = i
@@ -153,13 +152,13 @@ func (s *Session) recall(call int) (value float64, known bool, err error) {
 	return value, true, nil
 }
 
-// Where a checkpoint has what a program did since its step, and scores before that.
+// Checkpoint keys for the lastStepInfo and the scores.
 const (
 	aftermathKey = "after_step"
 	scoresKey    = "scores"
 )
 
-// aftermathNote is an aftermath in a manifest.
+// aftermathNote is a lastStepInfo as stored in a manifest.
 type aftermathNote struct {
 	Completed bool   `json:"completed"` // the loop's body
 	Weight    int    `json:"weight"`
@@ -168,18 +167,18 @@ type aftermathNote struct {
 
 func (st *State) noteAftermath(m checkpoint.Meta) {
 	a := st.after
-	text, _ := json.Marshal(aftermathNote{a.stage != inBody, a.weight, strconv.FormatFloat(a.loss, 'g', -1, 64)}) // words and numbers
+	text, _ := json.Marshal(aftermathNote{a.stage != inBody, a.weight, strconv.FormatFloat(a.loss, 'g', -1, 64)}) // cannot fail
 	m.Extra[aftermathKey] = string(text)
 	if len(st.scores) > 0 {
-		text, _ = json.Marshal(st.scores) // the same
+		text, _ = json.Marshal(st.scores) // cannot fail
 		m.Extra[scoresKey] = string(text)
 	}
 }
 
-// restoreAftermath is for what noteAftermath has noted. Older checkpoints say nothing: their step's
-// body is taken for completed.
+// restoreAftermath reads what noteAftermath wrote. For checkpoints without that note, the loop body counts as
+// finished.
 func (st *State) restoreAftermath(m checkpoint.Meta) error {
-	st.after, st.scores = aftermath{stage: afterBody, epoch: m.Epoch}, nil
+	st.after, st.scores = lastStepInfo{stage: afterBody, epoch: m.Epoch}, nil
 	text, ok := m.Extra[aftermathKey]
 	if !ok {
 		return nil

@@ -5,9 +5,9 @@ import (
 	"fmt"
 )
 
-// Replicated is a Foreign state whose snapshots are the same on all ranks, as those of package dist are. It
-// is guarded like a Model: EndStep compares the snapshots between ranks, and --on-nan and --histograms work.
-// The Tensors of a snapshot must alias its memory, so that they can be repaired.
+// Replicated is a Foreign state whose snapshots are identical on all ranks, as in package dist. It gets the same
+// safeguards as a Model: EndStep compares the snapshots between ranks, and --on-nan and --histograms work. Tensors
+// must alias the snapshot's memory, so that it can be repaired.
 type Replicated interface {
 	Foreign
 	// Params returns the trained tensors of the newest snapshot, as float32.
@@ -26,7 +26,7 @@ func (s *Session) NotFinite(rank int, what string) error {
 	if !ok {
 		return s.fail(errors.New("NotFinite needs a State whose Foreign is Replicated"))
 	}
-	err := s.endure(&NonFiniteError{Step: s.st.step + 1, Rank: rank, What: what})
+	err := s.handleNonFinite(&NonFiniteError{Step: s.st.step + 1, Rank: rank, What: what})
 	if !s.st.ready {
 		r.Drop()
 	}
@@ -39,7 +39,7 @@ func (s *Session) NotFinite(rank int, what string) error {
 // Verifies reports whether ranks are to compare their state and their data. It is false with --verify-every 0.
 func (s *Session) Verifies() bool { return s.p.guards.VerifyEvery > 0 }
 
-// prepareReplicated makes the step's control word carry a hash of the newest snapshot.
+// prepareReplicated makes the step's control vector carry a hash of the latest snapshot.
 func (s *Session) prepareReplicated(o Outcome) {
 	r, ok := s.st.Foreign.(Replicated)
 	if !ok {
@@ -61,7 +61,7 @@ func (s *Session) prepareReplicated(o Outcome) {
 
 // repairReplicated gives ranks whose snapshot differs that of the majority. A difference that keeps coming
 // back, or that no majority decides, ends the job. It is collective.
-func (s *Session) repairReplicated(all word) error {
+func (s *Session) repairReplicated(all controlVector) error {
 	r, ok := s.st.Foreign.(Replicated)
 	if !ok || !s.verifier.differs(all) {
 		return nil
@@ -71,11 +71,11 @@ func (s *Session) repairReplicated(all word) error {
 		return err
 	}
 	s.repairs++
-	if _, majority := splits[0].from(); !majority || s.repairs > mostMends {
+	if _, majority := splits[0].from(); !majority || s.repairs > maxRepairs {
 		return diverged{disagreement{splits[0].odd()[0], fmt.Errorf("after step %d, %s is not the same on all ranks: "+
 			"change weights in the same way on every rank, and pass a custom solver's state to job.Keep", s.st.step, s.nameOf(splits[0]))}}
 	}
-	if _, err := s.mend(); err != nil {
+	if _, err := s.repair(); err != nil {
 		return err
 	}
 	return r.Reload()

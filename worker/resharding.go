@@ -10,11 +10,10 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// mostMoved is about how many bytes a rank sends at once while parts of a sharded state change
-// hands.
+// mostMoved is the approximate number of bytes transferred per round of resharding.
 const mostMoved = 64 << 20
 
-// holders says which rank has which part of a sharded state: rank after rank, a byte a part.
+// holders records which rank holds which shard, as one byte per rank and shard.
 type holders struct {
 	has   []byte
 	parts int
@@ -22,8 +21,7 @@ type holders struct {
 
 func (h holders) of(rank int) []byte { return h.has[rank*h.parts : (rank+1)*h.parts] }
 
-// source is one of the ranks that have a part, or -1. They take turns, so that all have something
-// to send.
+// source returns a rank that holds the shard, or -1. It varies with the shard, to spread the load.
 func (h holders) source(part int) int {
 	var ranks []int
 	for r := range len(h.has) / h.parts {
@@ -37,7 +35,7 @@ func (h holders) source(part int) int {
 	return ranks[part%len(ranks)]
 }
 
-// missing is a part that no rank has, or -1.
+// missing returns a shard that no rank holds, or -1.
 func (h holders) missing() int {
 	for i := range h.parts {
 		if h.source(i) < 0 {
@@ -47,14 +45,13 @@ func (h holders) missing() int {
 	return -1
 }
 
-// only has one rank have everything.
+// only marks rank as the sole holder of every shard.
 func (h holders) only(rank int) {
 	clear(h.has)
 	copy(h.of(rank), bytes.Repeat([]byte{1}, h.parts))
 }
 
-// survey tells all ranks which parts each has. Those of this one may be worth nothing. It is
-// collective.
+// survey all-gathers which shards each rank holds. If worth is false, this rank reports none. It is collective.
 func (d *sharded) survey(c *collective.Comm, worth bool) (holders, error) {
 	own := make([]byte, len(d.parts))
 	for i, p := range d.parts {
@@ -66,11 +63,11 @@ func (d *sharded) survey(c *collective.Comm, worth bool) (holders, error) {
 	return h, c.AllGather(kernels.Of(h.has), kernels.Of(own))
 }
 
-// join gives all ranks the newest parameters, and each its parts of that step.
+// join gives all ranks the latest parameters, and each rank its optimizer shards for that step.
 func (d *sharded) join(c *collective.Comm, st *State, all []syncStatus, from int, first func() error) (err error) {
 	behind := st.step < all[from].step
 	if !d.apart && st.ready && behind {
-		// It gets parameters first and what their optimizers keep then. Who sends them may be lost between.
+		// Parameters arrive before the optimizer state, and the sender may be lost in between.
 		restore := st.backup()
 		defer func() {
 			if err != nil {
@@ -82,7 +79,7 @@ func (d *sharded) join(c *collective.Comm, st *State, all []syncStatus, from int
 	if err != nil {
 		return err
 	}
-	err = st.joinAlike(c, all, from, func() error {
+	err = st.joinReplicated(c, all, from, func() error {
 		if err := d.renew(); err != nil {
 			return err
 		}
@@ -97,7 +94,7 @@ func (d *sharded) join(c *collective.Comm, st *State, all []syncStatus, from int
 	return d.spread(c, has, st.step)
 }
 
-// backup keeps a state whose optimizer is sharded, though each rank has all of it.
+// backup snapshots a state with ShardOptimizer in which each rank still holds all shards.
 func (st *State) backup() (restore func()) {
 	before, parts := *st, slices.Clone(st.sharded.parts)
 	for i := range parts {
@@ -116,9 +113,8 @@ func (st *State) backup() (restore func()) {
 	}
 }
 
-// settle has the parts that are here be of the step that all ranks go on from, and tells all which
-// those are. behind is whether another rank has applied a step that this one hasn't. It is
-// collective.
+// settle rolls the local optimizer shards back to the step that all ranks resume from, and all-gathers who holds
+// which. behind reports whether another rank has applied a step that this one has not. It is collective.
 func (d *sharded) settle(c *collective.Comm, ready, behind bool) (holders, error) {
 	if d.ahead && !behind {
 		for i := range d.parts {
@@ -131,18 +127,18 @@ func (d *sharded) settle(c *collective.Comm, ready, behind bool) (holders, error
 	if !ready {
 		d.clear()
 	}
-	// Where state is divided, all have done a step that one has applied, or it was skipped. Else who
-	// has applied it has everything, and this rank keeps what it has until it gets that.
+	// With real sharding, a step that one rank applied was done or skipped by all. Otherwise the rank that applied
+	// it has all shards, and this rank keeps its old ones until it receives them.
 	return d.survey(c, !behind || d.apart)
 }
 
-// spread gives each rank its parts, of a state of so many steps. It is collective.
+// spread sends each rank its shards of the state after step steps. It is collective.
 func (d *sharded) spread(c *collective.Comm, has holders, step int) (err error) {
-	d.ahead = false // who was behind has what the others have applied
+	d.ahead = false // ranks that were behind have caught up
 	d.lost = -1
-	if step > 0 { // before the first step each can begin them
+	if step > 0 { // before the first step, each rank can initialize its own
 		for i, worth := range has.of(c.Rank()) {
-			if worth == 0 { // it belongs to parameters that aren't here any more
+			if worth == 0 { // the shard is for outdated parameters
 				d.drop(i)
 			}
 		}
@@ -173,7 +169,7 @@ func (d *sharded) spread(c *collective.Comm, has holders, step int) (err error) 
 	return nil
 }
 
-// assign says which of some ranks each part belongs to.
+// assign distributes the shards among the given ranks.
 func (d *sharded) assign(ranks, hosts []int) {
 	sizes, theirs := d.sizes(), make([]int, len(ranks))
 	for k, r := range ranks {
@@ -189,7 +185,7 @@ func (d *sharded) assign(ranks, hosts []int) {
 	}
 }
 
-// sizes are those of the parameters, in numbers.
+// sizes returns the number of elements of each parameter.
 func (d *sharded) sizes() []int {
 	sizes := make([]int, len(d.params))
 	for i, p := range d.params {
@@ -201,7 +197,7 @@ func (d *sharded) sizes() []int {
 // wants reports whether part i belongs on a rank.
 func (d *sharded) wants(rank, i int) bool { return slices.Contains(d.homes[i], rank) }
 
-// move is a part that a rank lacks, and who sends it.
+// A move is a transfer of a shard to a rank that lacks it.
 type move struct{ part, from, to int }
 
 func (d *sharded) moves(has holders) (all []move) {
@@ -215,8 +211,8 @@ func (d *sharded) moves(has holders) (all []move) {
 	return all
 }
 
-// exchange makes moves, some at a time. What is received counts once all of it is there, and it
-// returns when that is so on all ranks: until then who has sent something has it too.
+// exchange performs the moves in rounds. Received shards take effect only once all have arrived. It returns when
+// that is so on all ranks, and senders keep their copies until then.
 func (d *sharded) exchange(c *collective.Comm, moves []move) (err error) {
 	fresh := map[int]part{}
 	for len(moves) > 0 {
@@ -236,7 +232,7 @@ func (d *sharded) exchange(c *collective.Comm, moves []move) (err error) {
 	return c.Barrier()
 }
 
-// round makes some moves at once: what this rank receives goes to fresh.
+// round performs some moves concurrently, and stores received shards in fresh.
 func (d *sharded) round(c *collective.Comm, moves []move, fresh map[int]part) error {
 	rank := c.Rank()
 	var out, in []byte
@@ -291,5 +287,5 @@ func (d *sharded) missing() string {
 	if d.lost < 0 {
 		return ""
 	}
-	return "what the optimizer had for " + d.params[d.lost].Name
+	return "the optimizer state of " + d.params[d.lost].Name
 }

@@ -12,14 +12,13 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// first begins the trajectory: from the newest good checkpoint where the job resumes, from the
-// newest of its own where all ranks were lost, else from the values that the model was built
-// with.
+// first initializes the state. A resumed job loads the latest valid checkpoint. A job that lost all ranks loads its
+// own latest checkpoint. Otherwise the model keeps its initial values.
 func (s *Session) first() error {
 	return s.firstBy(func(ctx context.Context, run string) (checkpoint.Found, error) { return s.p.archive.Latest(ctx, run) }, s.st.restore)
 }
 
-// firstBy is first with a way to read a checkpoint, and one to take over its tensors.
+// firstBy is like first, with custom functions to read a checkpoint and to load its tensors.
 func (s *Session) firstBy(read latest, restore func([]checkpoint.Tensor) error) error {
 	c := s.p.saves
 	if h := &s.p.phases; h.at > 0 && !h.Saved {
@@ -32,7 +31,7 @@ func (s *Session) firstBy(read latest, restore func([]checkpoint.Tensor) error) 
 		return err
 	}
 	s.st.lineage = s.p.mark
-	s.p.archive.Sweep(s.ctx) // nobody writes yet, unless others have begun before
+	s.p.archive.Sweep(s.ctx) // no rank writes yet, unless other jobs started earlier
 	if !c.Resume && s.gen.ID == 1 {
 		return nil
 	}
@@ -41,7 +40,7 @@ func (s *Session) firstBy(read latest, restore func([]checkpoint.Tensor) error) 
 		s.Log("warning: skipped a checkpoint: %v", why)
 	}
 	if errors.Is(err, checkpoint.ErrNone) && s.p.phases.at == 0 {
-		if s.gen.ID == 1 { // a mistyped folder must not pass for a resumed job
+		if s.gen.ID == 1 { // make a mistyped directory visible
 			s.Log("no checkpoint in %s yet: starting from the beginning", c.Dir)
 		}
 		return nil
@@ -65,7 +64,7 @@ func (s *Session) firstBy(read latest, restore func([]checkpoint.Tensor) error) 
 	}
 	s.st.step, s.st.torn = meta.Step-s.p.phases.steps(), false
 	if err := s.st.restoreAftermath(meta); err != nil {
-		return fmt.Errorf("%s: what followed its step: %w", path, err)
+		return fmt.Errorf("%s: reading the loop progress: %w", path, err)
 	}
 	if err := s.st.restoreData(meta.Extra); err != nil {
 		return fmt.Errorf("%s: the digests of its data: %w", path, err)
@@ -78,13 +77,13 @@ func (s *Session) firstBy(read latest, restore func([]checkpoint.Tensor) error) 
 		s.st.batches = &b
 		s.st.world, _ = strconv.Atoi(meta.Extra["world"])
 		if s.st.position, err = positionOf(meta, s.st.world); err != nil {
-			return fmt.Errorf("%s: where in its epoch it was saved: %w", path, err)
+			return fmt.Errorf("%s: reading the position in the epoch: %w", path, err)
 		}
 		s.st.batchesOf = s.st.position.Series.Number
 	}
 	if s.st.Wire == kernels.Float16 {
 		if s.st.scaling, err = scalingOf(meta); err != nil {
-			return fmt.Errorf("%s: what its gradients were multiplied by: %w", path, err)
+			return fmt.Errorf("%s: reading the gradient scale: %w", path, err)
 		}
 	}
 	s.st.lineage = cmp.Or(meta.Lineage, meta.Run)
@@ -103,7 +102,8 @@ func (s *Session) firstBy(read latest, restore func([]checkpoint.Tensor) error) 
 			s.Log("warning: another job is still running from this checkpoint: both continue, and each keeps its own checkpoints")
 		}
 	}
-	s.p.job.Saved(s.ctx, control.Saved{Generation: s.gen.ID, Step: meta.Step, Path: path, Resumed: true, Run: s.st.lineage}) // a lost word costs a hint in the verdict
+	// Best effort: a lost message only drops a hint from the verdict.
+	s.p.job.Saved(s.ctx, control.Saved{Generation: s.gen.ID, Step: meta.Step, Path: path, Resumed: true, Run: s.st.lineage})
 	return nil
 }
 

@@ -9,20 +9,20 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// resumeParts is first for a divided state. Rank 0 reads a checkpoint and broadcasts it piece by piece, and
-// each rank keeps what is in its cuts. So nobody holds more than a piece beside its own, and only rank 0
-// has to see the folder. Where there is nothing to resume, the tensors stay as they are. It is collective.
+// resumeParts is first for a partitioned state. Rank 0 reads a checkpoint and broadcasts it piece by piece, and
+// each rank keeps what falls in its shards. So a rank needs memory for only one extra piece, and only rank 0 needs
+// access to the directory. If there is no checkpoint, the tensors are unchanged. It is collective.
 func (s *Session) resumeParts() (resumed bool, err error) {
 	st := s.st
 	if s.p.saves.Dir == "" {
 		return false, nil
 	}
-	parts, c, err := s.catalogued()
+	parts, c, err := s.shardCatalog()
 	if err != nil {
 		return false, err
 	}
 	s.p.doing.stay(waits)
-	d := dealer{s: s, catalog: c, own: make([]*checkpoint.Part, len(c.tensors))}
+	d := checkpointStreamer{s: s, catalog: c, own: make([]*checkpoint.Part, len(c.tensors))}
 	for i, p := range parts {
 		d.own[c.index[p.Name]] = &parts[i]
 	}
@@ -46,16 +46,16 @@ func (s *Session) resumeParts() (resumed bool, err error) {
 	return true, nil
 }
 
-// dealer hands the pieces of a checkpoint to the ranks.
-type dealer struct {
+// A checkpointStreamer distributes the pieces of a checkpoint to the ranks.
+type checkpointStreamer struct {
 	s       *Session
 	catalog *catalog
-	own     []*checkpoint.Part // of each of its tensors; nil where this rank has nothing
-	dealt   bool               // some piece
+	own     []*checkpoint.Part // by catalog index; nil if this rank has no shard
+	dealt   bool               // at least one piece was sent
 	resumed bool
 }
 
-// A piece is announced by these words. The last announcement has no tensor.
+// Fields of the header that precedes each piece. The final header has no tensor.
 const (
 	pieceTensor = iota // its number in the catalog, noCheckpoint or checkpointDealt
 	pieceAxis
@@ -70,7 +70,7 @@ const (
 )
 
 // deal is rank 0's side.
-func (d *dealer) deal() error {
+func (d *checkpointStreamer) deal() error {
 	want, err := d.catalog.whole()
 	if err != nil {
 		return err
@@ -88,14 +88,14 @@ func (d *dealer) deal() error {
 		return err
 	case d.resumed:
 		last[pieceTensor], d.s.st.torn = checkpointDealt, true // until all ranks have all of it
-	case d.dealt: // of a checkpoint that was removed meanwhile
+	case d.dealt: // the checkpoint was removed while it was read
 		return errTorn
 	}
 	return d.s.comm.Broadcast(kernels.Of(last[:]), 0)
 }
 
-// send broadcasts a piece. One of another model is left out: once all is verified, that is said.
-func (d *dealer) send(p checkpoint.Piece) error {
+// send broadcasts a piece. It skips pieces of a different model, which are reported after verification.
+func (d *checkpointStreamer) send(p checkpoint.Piece) error {
 	i, ok := d.catalog.index[p.Name]
 	if !ok || d.catalog.tensors[i].Data.Type != p.Data.Type || !slices.Equal(d.catalog.tensors[i].Shape, p.Shape) {
 		return nil
@@ -111,7 +111,7 @@ func (d *dealer) send(p checkpoint.Piece) error {
 }
 
 // receive is the other ranks' side.
-func (d *dealer) receive() error {
+func (d *checkpointStreamer) receive() error {
 	var w [pieceWords]int64
 	var room []int64 // aligned for any type
 	for {
@@ -134,10 +134,10 @@ func (d *dealer) receive() error {
 	}
 }
 
-// share gives all ranks the bytes of a piece that was announced, and keeps this rank's.
-func (d *dealer) share(tensor int, p checkpoint.Piece) error {
+// share broadcasts the data of an announced piece, and keeps this rank's part.
+func (d *checkpointStreamer) share(tensor int, p checkpoint.Piece) error {
 	d.dealt, d.s.st.ready, d.s.st.torn = true, false, true
-	d.s.p.doing.set(waits) // anew, because the job has moved
+	d.s.p.doing.set(waits) // reset the stall timer, since there was progress
 	if err := d.s.comm.Broadcast(p.Data, 0); err != nil {
 		return fmt.Errorf("state %s: %w", d.catalog.tensors[tensor].Name, err)
 	}

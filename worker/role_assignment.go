@@ -8,29 +8,29 @@ import (
 // nobody stands for no rank, and for no role.
 const nobody = -1
 
-// roster says which rank has which role in a generation. Roles are numbered stage × parts + part.
-type roster struct {
-	ranks   [][]int // by replica and role
-	posts   []post  // by rank
-	passive []int   // by role: the rank that takes no samples for it and applies its steps, or nobody
+// A roleAssignment maps ranks to roles for a generation. Roles are numbered stage × parts + part.
+type roleAssignment struct {
+	ranks   [][]int    // by replica and role
+	byRank  []rankRole // by rank
+	passive []int      // by role: a rank that applies its updates without computing samples, or nobody
 }
 
-// post is a rank's place. A spare's replica is the number of replicas.
-type post struct{ role, replica int }
+// A rankRole is a rank's role and replica. A spare's replica equals the number of replicas.
+type rankRole struct{ role, replica int }
 
-// twins are the ranks whose model has a role, a spare last.
-func (d roster) twins(role int) (ranks []int) {
+// peers returns the ranks whose model has the role. A spare comes last.
+func (d roleAssignment) peers(role int) (ranks []int) {
 	for _, replica := range d.ranks {
 		ranks = append(ranks, replica[role])
 	}
-	if r := d.passive[role]; r != nobody && d.posts[r].role == role {
+	if r := d.passive[role]; r != nobody && d.byRank[r].role == role {
 		ranks = append(ranks, r)
 	}
 	return ranks
 }
 
-// casting is roles that are being dealt to ranks.
-type casting struct {
+// A roleAssigner holds an assignment in progress.
+type roleAssigner struct {
 	parts int
 	hosts []int   // by rank
 	role  []int   // by rank, so far
@@ -38,18 +38,19 @@ type casting struct {
 	on    [][]int // by host and role: ranks so far
 }
 
-// dealRoles gives each rank a role. Holds is the role whose state each has, or nobody; hosts is each rank's host.
+// assignRoles gives each rank a role. holds is the role whose state each rank has, or nobody. hosts is each rank's
+// host.
 //
-// Ranks keep what they hold where the replicas need it, so that the fewest bytes move. The others get what is
-// missing, with the parts of a stage on one host where that is possible. Ranks beyond whole replicas are spares.
-// With second, a role that would be on one rank only is on an active rank of another role too.
-func dealRoles(parts, stages int, holds, hosts []int, second bool) roster {
+// Ranks keep their roles if possible, to minimize transfers. Other ranks get the missing roles, with each
+// tensor-parallel group on one host if possible. Ranks beyond whole replicas are spares. If second is set, a role
+// with only one rank is also backed up on an active rank of another role.
+func assignRoles(parts, stages int, holds, hosts []int, second bool) roleAssignment {
 	roles := parts * stages
 	replicas, spares := len(holds)/roles, len(holds)%roles
-	d := casting{parts, hosts, slices.Repeat([]int{nobody}, len(holds)), slices.Repeat([]int{replicas}, roles), countByHost(nil, hosts, roles)}
-	out := roster{posts: make([]post, len(holds)), passive: slices.Repeat([]int{nobody}, roles)}
+	d := roleAssigner{parts, hosts, slices.Repeat([]int{nobody}, len(holds)), slices.Repeat([]int{replicas}, roles), countByHost(nil, hosts, roles)}
+	out := roleAssignment{byRank: make([]rankRole, len(holds)), passive: slices.Repeat([]int{nobody}, roles)}
 	retire := func(rank, role int) {
-		out.passive[role], out.posts[rank], spares = rank, post{role, replicas}, spares-1
+		out.passive[role], out.byRank[rank], spares = rank, rankRole{role, replicas}, spares-1
 	}
 	var free []int
 	for _, r := range d.bestPlaced(holds) {
@@ -69,7 +70,7 @@ func dealRoles(parts, stages int, holds, hosts []int, second bool) roster {
 	out.ranks = d.replicas(replicas)
 	for replica, ranks := range out.ranks {
 		for role, r := range ranks {
-			out.posts[r] = post{role, replica}
+			out.byRank[r] = rankRole{role, replica}
 		}
 	}
 	if second && replicas == 1 {
@@ -78,7 +79,7 @@ func dealRoles(parts, stages int, holds, hosts []int, second bool) roster {
 	return out
 }
 
-// countByHost is how many ranks of each host have each role.
+// countByHost counts the ranks per host and role.
 func countByHost(role, hosts []int, roles int) [][]int {
 	on := make([][]int, slices.Max(hosts)+1)
 	for h := range on {
@@ -92,17 +93,19 @@ func countByHost(role, hosts []int, roles int) [][]int {
 	return on
 }
 
-// stage is the numbers, one a role, of all parts of a role's stage.
-func (d *casting) stage(byRole []int, role int) []int { return byRole[role-role%d.parts:][:d.parts] }
+// stage returns the entries of byRole for all roles in the same stage as role.
+func (d *roleAssigner) stage(byRole []int, role int) []int {
+	return byRole[role-role%d.parts:][:d.parts]
+}
 
-func (d *casting) give(rank, role int) {
+func (d *roleAssigner) give(rank, role int) {
 	d.role[rank] = role
 	d.needs[role]--
 	d.on[d.hosts[rank]][role]++
 }
 
-// bestPlaced lists all ranks, those first whose host holds the most of their stage for them.
-func (d *casting) bestPlaced(holds []int) []int {
+// bestPlaced sorts the ranks by how much of their tensor-parallel group is on their host, most first.
+func (d *roleAssigner) bestPlaced(holds []int) []int {
 	all, before := countByHost(holds, d.hosts, len(d.needs)), countByHost(nil, d.hosts, len(d.needs))
 	ranks, beside := make([]int, len(holds)), make([]int, len(holds))
 	for r, role := range holds {
@@ -121,9 +124,9 @@ func (d *casting) bestPlaced(holds []int) []int {
 	return ranks
 }
 
-// fill gives the missing roles to free ranks, which are sorted by host, and returns those that are left.
-// Ranks first complete the stages on their host, then begin those that it has room for, then take any.
-func (d *casting) fill(free []int) []int {
+// fill gives the missing roles to the free ranks, which are sorted by host, and returns the ranks left over. Ranks
+// first complete the stages on their host, then start stages that fit on it, and then take any role.
+func (d *roleAssigner) fill(free []int) []int {
 	for pass := range 3 {
 		var left []int
 		for i, r := range free {
@@ -145,8 +148,8 @@ func (d *casting) fill(free []int) []int {
 	return free
 }
 
-// completing is a missing role whose stage a host has other parts of, or nobody.
-func (d *casting) completing(host int) int {
+// completing returns a missing role whose stage is partly on the host, or nobody.
+func (d *roleAssigner) completing(host int) int {
 	for role, n := range d.on[host] {
 		if d.needs[role] > 0 && n < slices.Max(d.stage(d.on[host], role)) {
 			return role
@@ -155,9 +158,9 @@ func (d *casting) completing(host int) int {
 	return nobody
 }
 
-// opening is the first part of a stage of which all parts are missing, or nobody. It prefers a stage that
-// the host lacks, so that twins are not lost together.
-func (d *casting) opening(host int) int {
+// opening returns the first role of a stage whose roles are all missing, or nobody. It prefers a stage that is not
+// on the host yet, so that data-parallel peers do not fail together.
+func (d *roleAssigner) opening(host int) int {
 	best, on := nobody, d.on[host]
 	for role := 0; role < len(d.needs); role += d.parts {
 		if slices.Min(d.stage(d.needs, role)) > 0 && (best == nobody || cmp.Or(on[role]-on[best], d.needs[best]-d.needs[role]) < 0) {
@@ -167,8 +170,9 @@ func (d *casting) opening(host int) int {
 	return best
 }
 
-// replicas groups the ranks. In each stage, those come first whose host has all parts for them.
-func (d *casting) replicas(n int) [][]int {
+// replicas groups the ranks into replicas. In each stage, ranks whose tensor-parallel group is on one host come
+// first.
+func (d *roleAssigner) replicas(n int) [][]int {
 	byRole, apart := make([][]int, len(d.needs)), make([]int, len(d.role))
 	before := countByHost(nil, d.hosts, len(d.needs))
 	for r, role := range d.role {
@@ -192,15 +196,15 @@ func (d *casting) replicas(n int) [][]int {
 	return ranks
 }
 
-// pair gives each role of a lone replica that has no spare to another rank too, on another host if it can.
-// Hosts are numbered by role, so that the pairs outlast a change of the ranks' numbers.
-func (d roster) pair(hosts []int) {
+// pair assigns a backup rank, on another host if possible, to each role of a single replica that has no spare.
+// Hosts are numbered by role, so that the pairs survive a renumbering of the ranks.
+func (d roleAssignment) pair(hosts []int) {
 	ranks := d.ranks[0]
 	numbers := make([]int, len(ranks))
 	for role, r := range ranks {
 		numbers[role] = slices.IndexFunc(ranks, func(o int) bool { return hosts[o] == hosts[r] })
 	}
-	for role, other := range counterparts(numbers) {
+	for role, other := range backupRanks(numbers) {
 		if d.passive[role] == nobody {
 			d.passive[role] = ranks[other]
 		}

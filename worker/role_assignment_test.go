@@ -25,7 +25,7 @@ func TestRosters(t *testing.T) {
 		{"second copies on other hosts", 2, 2, []int{0, 1, 2, 3}, []int{0, 0, 1, 1}, true, [][]int{{0, 1, 2, 3}}, []int{2, 3, 0, 1}},
 		{"a spare is a second copy", 1, 2, []int{0, 1, n}, []int{0, 0, 0}, true, [][]int{{0, 1}}, []int{2, 0}},
 	} {
-		d := dealRoles(x.parts, x.stages, x.holds, x.hosts, x.second)
+		d := assignRoles(x.parts, x.stages, x.holds, x.hosts, x.second)
 		if !reflect.DeepEqual(d.ranks, x.ranks) || !slices.Equal(d.passive, x.passive) {
 			t.Errorf("%s: replicas %v with the passive twins %v, want %v and %v", x.name, d.ranks, d.passive, x.ranks, x.passive)
 		}
@@ -45,15 +45,15 @@ func TestAnyRoster(t *testing.T) {
 				held[holds[i]]++
 			}
 		}
-		d := dealRoles(parts, stages, holds, hosts, true)
+		d := assignRoles(parts, stages, holds, hosts, true)
 		replicas, spares := len(holds)/roles, len(holds)%roles
 		var placed []int
 		kept, most, beyond := 0, 0, 0
 		for role := range roles {
-			twins := d.twins(role)
+			twins := d.peers(role)
 			for replica, rank := range twins {
-				if d.posts[rank] != (post{role, replica}) {
-					t.Fatalf("%v on %v: rank %d is twin %d of role %d, and has the post %v", holds, hosts, rank, replica, role, d.posts[rank])
+				if d.byRank[rank] != (rankRole{role, replica}) {
+					t.Fatalf("%v on %v: rank %d is twin %d of role %d, and has the post %v", holds, hosts, rank, replica, role, d.byRank[rank])
 				}
 				if holds[rank] == role {
 					kept++
@@ -81,7 +81,7 @@ func TestPartsShareAHost(t *testing.T) {
 			hosts = append(hosts, slices.Repeat([]int{r.IntN(4)}, parts)...)
 		}
 		r.Shuffle(len(hosts), reflect.Swapper(hosts))
-		d := dealRoles(parts, stages, slices.Repeat([]int{nobody}, len(hosts)), hosts, false)
+		d := assignRoles(parts, stages, slices.Repeat([]int{nobody}, len(hosts)), hosts, false)
 		for _, ranks := range d.ranks {
 			for role, rank := range ranks {
 				if hosts[rank] != hosts[ranks[role-role%parts]] {

@@ -11,39 +11,39 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// roles is the holding of a model that Split and Stages divide. The State has the tensors of one role.
+// roles is the partitioning for tensor and pipeline parallelism. The State holds the tensors of one role.
 //
-// Each role has only its own gradients, so no rank can give another a step that it has missed. Ranks
-// therefore keep their sums, and exchange the control word last:
+// Each role has only its own gradients, so no rank can supply a step that another role missed. Ranks therefore keep
+// their summed gradients, and exchange the control vector last:
 //
-//	sums of gradients   over twins and tied stages; passive twins are sent them
-//	control word        of all ranks: who receives it knows that all have their sums
-//	update              on each rank; one that missed the word does it in the next generation
+//	gradient sums    over data-parallel peers and tied stages; also sent to passive peers
+//	control vector   over all ranks; receiving it proves that all ranks have their sums
+//	update           local; a rank that missed the control vector does it in the next generation
 type roles struct {
 	state         *State
 	model         Splittable
-	settings      Divisible
+	settings      ShardableOptimizer
 	parts, stages int
 	chunks        int
-	accumulate    int      // as it was asked for
+	accumulate    int      // as set by the program
 	extra         [][]byte // State.Extra before the first step
 	second        bool
 	resumable     bool // the job keeps checkpoints
 
-	role      int      // that the model has taken, or nobody
-	copies    []*State // by role: those that this rank holds beside its model's, else nil
-	roster    roster
-	catalogue []roleTensors // by role
-	team      *team         // of this generation
-	pending   []pendingSums // of the step under way, once they are complete
-	last      lastUpdate
-	lost      string // the role that no rank had when the trajectory began anew
+	role       int      // the model's current role, or nobody
+	copies     []*State // by role: backups held by this rank, or nil
+	assignment roleAssignment
+	catalogue  []roleTensors // by role
+	groups     *meshGroups   // of this generation
+	pending    []pendingSums // of the current step, once complete
+	last       lastUpdate
+	lost       string // the role whose loss forced a restart
 }
 
-// divided reports whether the fields ask for roles.
+// divided reports whether Split or Stages is in use.
 func (st *State) divided() bool { return st.Split > 1 || st.Stages > 1 }
 
-// checkDivision refuses numbers that mean nothing.
+// checkDivision validates Split and Stages.
 func (st *State) checkDivision() error {
 	const most = 1 << 15
 	switch {
@@ -55,27 +55,27 @@ func (st *State) checkDivision() error {
 	return nil
 }
 
-// prepareRoles checks a divided state. Its tensors are made when the rank has a role.
+// prepareRoles validates a model-parallel state. Its tensors are created once the rank has a role.
 func (st *State) prepareRoles() error {
 	r := &roles{state: st, parts: max(st.Split, 1), stages: max(st.Stages, 1), chunks: 1, accumulate: st.Accumulate, second: st.SecondCopy, role: nobody}
 	var ok bool
 	if r.model, ok = st.Model.(Splittable); !ok {
-		return BadInput(fmt.Errorf("worker.State: %s: a %T is not Splittable: build the model of the layers of package nn, or leave that out", r, st.Model))
+		return BadInput(fmt.Errorf("worker.State: %s: a %T is not Splittable: build the model from package nn's layers, or remove the setting", r, st.Model))
 	}
-	if r.settings, ok = st.Optimizer.(Divisible); !ok {
-		return BadInput(fmt.Errorf("worker.State: %s: a %T is not Divisible: take another optimizer, such as optimizer.AdamW", r, st.Optimizer))
+	if r.settings, ok = st.Optimizer.(ShardableOptimizer); !ok {
+		return BadInput(fmt.Errorf("worker.State: %s: a %T is not a ShardableOptimizer: use another optimizer, such as optimizer.AdamW", r, st.Optimizer))
 	}
-	_, normed := st.Optimizer.(Normed)
-	_, staged := st.Model.(Staged)
+	_, normed := st.Optimizer.(NormBasedOptimizer)
+	_, staged := st.Model.(PipelineModel)
 	switch {
 	case r.stages > 1 && !staged:
-		return BadInput(fmt.Errorf("worker.State: %s: a %T is not Staged: build the model of the layers of package nn, or leave that out", r, st.Model))
+		return BadInput(fmt.Errorf("worker.State: %s: a %T is not a PipelineModel: build the model from package nn's layers, or remove the setting", r, st.Model))
 	case r.parts > 1 && normed:
-		return clash("Split", fmt.Sprintf("%T, which needs the norms of whole tensors", st.Optimizer))
+		return incompatible("Split", fmt.Sprintf("%T, which needs the norms of whole tensors", st.Optimizer))
 	case st.ShardOptimizer:
-		return clash(r.String(), "ShardOptimizer")
+		return incompatible(r.String(), "ShardOptimizer")
 	case st.Wire != 0 && st.Wire != kernels.Float32:
-		return clash(r.String(), "Wire")
+		return incompatible(r.String(), "Wire")
 	}
 	if r.stages > 1 && st.Pipeline == topology.Interleaved {
 		r.chunks = 2
@@ -85,10 +85,10 @@ func (st *State) prepareRoles() error {
 		r.extra = append(r.extra, slices.Clone(t.Data.Bytes))
 	}
 	st.roles, st.all, st.Accumulate = r, []Tensor{}, max(st.Accumulate, 1)
-	return st.hold(r, r.String())
+	return st.setPartitioning(r, r.String())
 }
 
-// String is the division as a program writes it.
+// String formats the configuration with the State's field names.
 func (r *roles) String() string {
 	switch {
 	case r.stages == 1:
@@ -99,15 +99,15 @@ func (r *roles) String() string {
 	return fmt.Sprintf("Split %d × Stages %d", r.parts, r.stages)
 }
 
-// count is how many roles there are, and so how many ranks a replica has.
+// count returns the number of roles, which is the number of ranks per replica.
 func (r *roles) count() int { return r.parts * r.stages }
 
-// numbered is the role with a number.
+// numbered returns the Role with the given number.
 func (r *roles) numbered(role int) Role {
 	return Role{Part: role % r.parts, Parts: r.parts, Stage: role / r.parts, Stages: r.stages, Chunks: r.chunks}
 }
 
-// take gives the model a role, with initial values and an optimizer before its first step.
+// take gives the model a role, with initial values and a fresh optimizer.
 func (r *roles) take(st *State, role int) error {
 	st.ready, r.role = false, nobody
 	st.all, st.model, st.optimizer, st.average, st.best, st.Optimizer = []Tensor{}, nil, nil, nil, nil, r.settings.Another()
@@ -115,16 +115,16 @@ func (r *roles) take(st *State, role int) error {
 		return BadInput(fmt.Errorf("worker.State: %s: %w", r, err))
 	}
 	if len(sparseParams(st.Model)) > 0 {
-		return clash(r.String(), "an Embedding that is Sparse")
+		return incompatible(r.String(), "an Embedding that is Sparse")
 	}
-	if err := st.furnish(); err != nil {
+	if err := st.initTensors(); err != nil {
 		return err
 	}
 	r.role = role
 	return nil
 }
 
-// microBatches is State.Accumulate for a replica's share of so many rows.
+// microBatches returns State.Accumulate for a per-replica batch of rows rows.
 func (r *roles) microBatches(rows int) int { return sizing.MicroBatches(r.accumulate, r.stages, rows) }
 
 func (r *roles) layout() string {
@@ -136,20 +136,20 @@ func (r *roles) layout() string {
 	return text
 }
 
-// missing is nothing, because join has gone back to a checkpoint already.
+// missing always returns "", because join has already rolled back to a checkpoint.
 func (r *roles) missing() string { return "" }
 
-// common is the tensors that all roles have alike.
+// common returns the tensors that are replicated across all roles.
 func (st *State) common() []Tensor { return extra(slices.Concat(st.Extra, st.validated)) }
 
-// without is the state's tensors but those.
+// without returns the state's tensors except the given ones.
 func (st *State) without(those []Tensor) []Tensor {
 	return slices.DeleteFunc(slices.Clone(st.all), func(t Tensor) bool {
 		return slices.ContainsFunc(those, func(o Tensor) bool { return o.Name == t.Name })
 	})
 }
 
-// seconds are the states of other roles that this rank holds; some are nil.
+// seconds returns this rank's backups of other roles. Entries may be nil.
 func (st *State) seconds() []*State {
 	if st.roles == nil {
 		return nil
@@ -157,33 +157,34 @@ func (st *State) seconds() []*State {
 	return st.roles.copies
 }
 
-// Role is what this rank holds of the model in this generation: the zero Role without Split and Stages.
+// Role returns the part of the model that this rank holds in this generation. Without Split and Stages it is the
+// zero Role.
 func (s *Session) Role() Role {
-	if s.team == nil {
+	if s.groups == nil {
 		return Role{}
 	}
-	return s.team.role
+	return s.groups.role
 }
 
-// Replica says which of how many shares of a batch this rank computes. Without Split and Stages these are
-// Rank and Size. A spare computes none: its number is that of the replicas.
+// Replica returns this rank's data-parallel index and the number of replicas. Without Split and Stages they equal
+// Rank and Size. A spare rank computes no samples, and its number equals replicas.
 func (s *Session) Replica() (number, replicas int) {
-	if s.team == nil {
+	if s.groups == nil {
 		return s.rank, s.size
 	}
-	return s.team.replica, s.team.replicas
+	return s.groups.replica, s.groups.replicas
 }
 
-// replicas is how many shares a batch has.
+// replicas returns the data-parallel degree.
 func (s *Session) replicas() int {
 	_, n := s.Replica()
 	return n
 }
 
-// twins are the ranks that add up their gradients with this one's.
-func (s *Session) twins() *collective.Comm {
-	if s.team == nil {
+// dataParallel returns the communicator over which this rank's gradients are summed.
+func (s *Session) dataParallel() *collective.Comm {
+	if s.groups == nil {
 		return s.comm
 	}
-	return s.team.twins
+	return s.groups.dataParallel
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// roleTensors describes a role to ranks that have another.
+// roleTensors describes a role's tensors to ranks with other roles.
 type roleTensors struct {
 	Tensors       []described // all but State.Extra: parameters first, then buffers
 	Params, Model int         // how many are parameters, and parameters or buffers
@@ -24,10 +24,10 @@ type described struct {
 	Shape []int
 	Type  int
 	Bytes int
-	IsCut bool // the parts of its stage hold different rows of it
+	IsCut bool // sharded across the tensor-parallel group
 }
 
-// describe is the role that the model has taken.
+// describe describes the model's current role.
 func (r *roles) describe(st *State) roleTensors {
 	d, cuts := roleTensors{Params: len(r.model.Params()), Model: len(st.model), Order: r.model.BackwardOrder()}, r.model.Cuts()
 	_, d.Base = st.base()
@@ -42,7 +42,7 @@ func (d roleTensors) find(name string) int {
 	return slices.IndexFunc(d.Tensors[:d.Model], func(t described) bool { return t.Name == name })
 }
 
-// list tells all ranks the tensors of all roles, and refuses twins that differ in them. It is collective.
+// list all-gathers the tensors of all roles, and fails if data-parallel peers disagree on them. It is collective.
 func (r *roles) list(c *collective.Comm, st *State) error {
 	own, err := json.Marshal(r.describe(st))
 	if err != nil {
@@ -53,10 +53,11 @@ func (r *roles) list(c *collective.Comm, st *State) error {
 		return err
 	}
 	counts, total := make([]int, c.Size()), 0
-	for rank, p := range r.roster.posts {
-		first := r.roster.ranks[0][p.role]
+	for rank, p := range r.assignment.byRank {
+		first := r.assignment.ranks[0][p.role]
 		if all[2*rank+1] != all[2*first+1] {
-			return disagreement{rank, fmt.Errorf("ranks %d and %d have other tensors for %v: start all ranks with the same program and flags", rank, first, r.numbered(p.role))}
+			return disagreement{rank, fmt.Errorf("ranks %d and %d have different tensors for %v: start all ranks with the same program and flags",
+				rank, first, r.numbered(p.role))}
 		}
 		if rank == first {
 			counts[rank] = int(all[2*rank])
@@ -69,7 +70,7 @@ func (r *roles) list(c *collective.Comm, st *State) error {
 	}
 	r.catalogue = make([]roleTensors, r.count())
 	texts := json.NewDecoder(bytes.NewReader(joined))
-	for _, p := range r.roster.posts {
+	for _, p := range r.assignment.byRank {
 		if p.replica == 0 {
 			if err := texts.Decode(&r.catalogue[p.role]); err != nil {
 				return fmt.Errorf("the tensors of %v: %w", r.numbered(p.role), err)
@@ -77,14 +78,16 @@ func (r *roles) list(c *collective.Comm, st *State) error {
 		}
 	}
 	for role, d := range r.catalogue {
-		if first := r.roster.ranks[0]; d.Base != r.catalogue[0].Base {
-			return disagreement{first[role], fmt.Errorf("ranks %d and %d have other frozen weights: start all ranks with the same model and revision", first[role], first[0])}
+		first := r.assignment.ranks[0]
+		if d.Base != r.catalogue[0].Base {
+			return disagreement{first[role], fmt.Errorf("ranks %d and %d have different frozen weights: start all ranks with the same model and revision",
+				first[role], first[0])}
 		}
 	}
 	return nil
 }
 
-// ties has, for each name of a model's tensor, the stages in which a part has it.
+// ties maps each model tensor's name to the stages in which the given tensor-parallel shard has it.
 func (r *roles) ties(part int) map[string][]int {
 	stages := map[string][]int{}
 	for stage := range r.stages {
@@ -96,25 +99,25 @@ func (r *roles) ties(part int) map[string][]int {
 	return stages
 }
 
-// shelved is the model of a role that a rank holds and doesn't compute. It has tensors and nothing else.
-type shelved struct {
+// A backupModel holds the tensors of a role that this rank stores but does not compute.
+type backupModel struct {
 	Observer        // nil
 	params, buffers []Tensor
 }
 
-func (m shelved) Params() []Tensor  { return m.params }
-func (m shelved) Buffers() []Tensor { return m.buffers }
+func (m backupModel) Params() []Tensor  { return m.params }
+func (m backupModel) Buffers() []Tensor { return m.buffers }
 
-// shelve makes room for a copy of a role's state.
-func (r *roles) shelve(st *State, role int) (*State, error) {
+// newBackup allocates a copy of a role's state.
+func (r *roles) newBackup(st *State, role int) (*State, error) {
 	d := r.catalogue[role]
 	var tensors []Tensor
 	for _, t := range d.Tensors[:d.Model] {
 		tensors = append(tensors, Tensor{t.Name, t.Shape, kernels.Vector{Type: kernels.Type(t.Type), Bytes: aligned(t.Bytes)}})
 	}
 	second := &State{
-		Model: shelved{params: tensors[:d.Params], buffers: tensors[d.Params:]}, Optimizer: r.settings.Another(),
+		Model: backupModel{params: tensors[:d.Params], buffers: tensors[d.Params:]}, Optimizer: r.settings.Another(),
 		Average: st.Average, Validation: Validation{KeepBest: st.Validation.KeepBest}, step: st.step,
 	}
-	return second, second.furnish()
+	return second, second.initTensors()
 }

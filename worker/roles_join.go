@@ -9,8 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// join deals the roles, and gives each rank the state of its own. Where a role is lost, or there is no
-// trajectory yet, all ranks begin one by first, which is collective here.
+// join assigns the roles and gives each rank the state of its role. If a role is lost or training has not started,
+// all ranks initialize the state with first, which is collective here.
 func (r *roles) join(c *collective.Comm, st *State, all []syncStatus, from int, first func() error) error {
 	step := 0
 	if all[from].ready {
@@ -40,7 +40,7 @@ func (r *roles) join(c *collective.Comm, st *State, all []syncStatus, from int, 
 	for rank := range holds {
 		holds[rank] = slices.Index(has.of(rank), heldInModel)
 	}
-	r.roster = dealRoles(r.parts, r.stages, holds, c.World().Hosts, r.second)
+	r.assignment = assignRoles(r.parts, r.stages, holds, c.World().Hosts, r.second)
 	anew := has.missing() >= 0
 	if anew {
 		st.ready = false
@@ -50,7 +50,7 @@ func (r *roles) join(c *collective.Comm, st *State, all []syncStatus, from int, 
 			return err
 		}
 	}
-	if role := r.roster.posts[c.Rank()].role; !st.ready || role != r.role {
+	if role := r.assignment.byRank[c.Rank()].role; !st.ready || role != r.role {
 		if err := r.take(st, role); err != nil {
 			return err
 		}
@@ -58,7 +58,7 @@ func (r *roles) join(c *collective.Comm, st *State, all []syncStatus, from int, 
 	if err := r.list(c, st); err != nil {
 		return err
 	}
-	if r.team, err = newTeam(c, r); err != nil {
+	if r.groups, err = newMeshGroups(c, r); err != nil {
 		return err
 	}
 	if anew {
@@ -69,8 +69,8 @@ func (r *roles) join(c *collective.Comm, st *State, all []syncStatus, from int, 
 	return r.spread(c, st)
 }
 
-// advance brings what all roles have alike to the newest step. A rank that has missed the control word of that
-// step applies it now. It is collective.
+// advance brings the state common to all roles to the latest step. A rank that missed that step's control vector
+// applies the step now. It is collective.
 func (r *roles) advance(c *collective.Comm, st *State, all []syncStatus, step int) error {
 	abreast := st.ready && st.step == step
 	lead := []int64{math.MinInt64} // the first rank that has concluded the newest validation
@@ -100,8 +100,8 @@ func (r *roles) advance(c *collective.Comm, st *State, all []syncStatus, step in
 	return nil
 }
 
-// adopt gives all ranks root's counts and common tensors: all of them or, where it fails, nothing. A rank
-// that is abreast keeps its State.Extra, as it does without roles. It is collective.
+// adopt broadcasts root's counters and common tensors, atomically. An up-to-date rank keeps its State.Extra, as it
+// does without roles. It is collective.
 func (r *roles) adopt(c *collective.Comm, st *State, root int, abreast bool) error {
 	counts, last, common := st.counts(), r.last, st.common()
 	var data []byte
@@ -115,7 +115,7 @@ func (r *roles) adopt(c *collective.Comm, st *State, root int, abreast bool) err
 	}
 	kept, err := st.kept.broadcast(c, root, int(counts[len(counts)-1]))
 	if err != nil {
-		return fmt.Errorf("what steps have kept: %w", err)
+		return fmt.Errorf("Session.Keep data: %w", err)
 	}
 	for i, t := range common {
 		if !abreast || i >= len(st.Extra) {
@@ -128,10 +128,9 @@ func (r *roles) adopt(c *collective.Comm, st *State, root int, abreast bool) err
 	return nil
 }
 
-// begin starts the trajectory: from a checkpoint, or else from the initial values of the first replica.
-// It is collective.
+// begin initializes the state from a checkpoint, or else from the first replica's initial values. It is collective.
 func (r *roles) begin(c *collective.Comm, st *State, first func() error) error {
-	st.step, st.position, st.after, st.scores, st.kept = 0, position{}, aftermath{}, nil, nil
+	st.step, st.position, st.after, st.scores, st.kept = 0, position{}, lastStepInfo{}, nil, nil
 	for _, t := range st.validated {
 		clear(t.Data.Bytes)
 	}
@@ -142,10 +141,10 @@ func (r *roles) begin(c *collective.Comm, st *State, first func() error) error {
 		return err
 	}
 	resumed := st.ready
-	if err := r.adopt(c, st, 0, resumed); err != nil || resumed || r.team.replica != 0 {
+	if err := r.adopt(c, st, 0, resumed); err != nil || resumed || r.groups.replica != 0 {
 		return err
 	}
-	if err := r.team.align(st.model); err != nil {
+	if err := r.groups.align(st.model); err != nil {
 		return err
 	}
 	st.ready = true

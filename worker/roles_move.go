@@ -15,7 +15,7 @@ const (
 	heldInModel = 2
 )
 
-// survey tells all ranks how each holds each role. It is collective.
+// survey all-gathers how each rank holds each role. It is collective.
 func (r *roles) survey(c *collective.Comm, st *State) (holders, error) {
 	own := make([]byte, r.count())
 	for role, second := range r.copies {
@@ -30,35 +30,35 @@ func (r *roles) survey(c *collective.Comm, st *State) (holders, error) {
 	return h, c.AllGather(kernels.Of(h.has), kernels.Of(own))
 }
 
-// spread sends each role to the ranks that the roster has for it and that lack it. It is collective.
+// spread sends each role's state to the assigned ranks that lack it. It is collective.
 func (r *roles) spread(c *collective.Comm, st *State) error {
 	has, err := r.survey(c, st)
 	if err != nil {
 		return err
 	}
-	for role, passive := range r.roster.passive {
-		takers := slices.DeleteFunc(r.roster.twins(role), func(rank int) bool { return has.of(rank)[role] == heldInModel })
-		if passive != nobody && r.roster.posts[passive].role != role && has.of(passive)[role] == 0 {
+	for role, passive := range r.assignment.passive {
+		takers := slices.DeleteFunc(r.assignment.peers(role), func(rank int) bool { return has.of(rank)[role] == heldInModel })
+		if passive != nobody && r.assignment.byRank[passive].role != role && has.of(passive)[role] == 0 {
 			takers = append(takers, passive)
 		}
 		if err := r.send(c, st, role, has.source(role), takers); err != nil {
 			return err
 		}
 	}
-	// A copy may be the only one until all ranks have come as far.
+	// A backup may be the only copy until all ranks reach this point.
 	if err := c.Barrier(); err != nil {
 		return err
 	}
 	for role := range r.copies {
-		if role == r.role || r.roster.passive[role] != c.Rank() {
+		if role == r.role || r.assignment.passive[role] != c.Rank() {
 			r.copies[role] = nil
 		}
 	}
 	return nil
 }
 
-// send gives a role's state to some ranks: to their model if that has taken the role, else to a copy.
-// Other ranks need not call it.
+// send transfers a role's state to takers. They store it in their model if it has that role, and otherwise in a
+// backup. Other ranks need not call it.
 func (r *roles) send(c *collective.Comm, st *State, role, source int, takers []int) (err error) {
 	takes := slices.Contains(takers, c.Rank())
 	if len(takers) == 0 || !takes && c.Rank() != source {
@@ -74,7 +74,7 @@ func (r *roles) send(c *collective.Comm, st *State, role, source int, takers []i
 		}
 		to = st
 	case takes:
-		if to, err = r.shelve(st, role); err != nil {
+		if to, err = r.newBackup(st, role); err != nil {
 			return err
 		}
 	}
@@ -89,7 +89,7 @@ func (r *roles) send(c *collective.Comm, st *State, role, source int, takers []i
 	return nil
 }
 
-// broadcastAmong gives the tensors of the first of some ranks to the others.
+// broadcastAmong broadcasts tensors from ranks[0] to the other ranks in the list.
 func broadcastAmong(c *collective.Comm, ranks []int, tensors []Tensor) (err error) {
 	group, err := c.Sub(ranks)
 	if err != nil {
@@ -104,8 +104,8 @@ func broadcastAmong(c *collective.Comm, ranks []int, tensors []Tensor) (err erro
 	return nil
 }
 
-// handOver lets departing ranks send the roles that only they hold. A rank that has a twin among those
-// that stay takes such a role in place of its own. Where none has, one of them keeps a copy for a newcomer.
+// handOver transfers the roles that only departing ranks hold. A remaining rank with a remaining data-parallel peer
+// switches to such a role. If there is none, a remaining rank keeps a backup for a future rank.
 func (r *roles) handOver(c *collective.Comm, staying []int) error {
 	st := r.state
 	has, err := r.survey(c, st)
@@ -114,16 +114,16 @@ func (r *roles) handOver(c *collective.Comm, staying []int) error {
 	}
 	twins, left := make([]int, r.count()), slices.Clone(staying)
 	for _, rank := range staying {
-		twins[r.roster.posts[rank].role]++
+		twins[r.assignment.byRank[rank].role]++
 	}
 	for role := range r.count() {
 		if slices.ContainsFunc(staying, func(rank int) bool { return has.of(rank)[role] != 0 }) {
 			continue
 		}
 		taker := staying[role%len(staying)]
-		if at := slices.IndexFunc(left, func(rank int) bool { return twins[r.roster.posts[rank].role] > 1 }); at >= 0 {
+		if at := slices.IndexFunc(left, func(rank int) bool { return twins[r.assignment.byRank[rank].role] > 1 }); at >= 0 {
 			taker, left = left[at], slices.Delete(slices.Clone(left), at, at+1)
-			twins[r.roster.posts[taker].role]--
+			twins[r.assignment.byRank[taker].role]--
 			if taker == c.Rank() {
 				if err := r.take(st, role); err != nil {
 					return err

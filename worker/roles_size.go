@@ -8,17 +8,18 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// replacedWithin is how long ranks that have become too few for a replica wait for others.
+// replacedWithin is how long the job waits for new ranks when too few remain for a replica.
 const replacedWithin = time.Minute
 
-// lostRole ends a job of which no rank holds a role any more, and which keeps no checkpoints.
+// lostRole is the error for a job without checkpoints that has lost every copy of a role.
 type lostRole struct {
 	role string
 	step int
 }
 
 func (e lostRole) Error() string {
-	return fmt.Sprintf("%s was lost after step %d with all ranks that held it, and there is no checkpoint: start with --checkpoint DIR, with ranks for a second replica, or with State.SecondCopy", e.role, e.step)
+	return fmt.Sprintf("%s was lost after step %d with all ranks that held it, and there is no checkpoint: "+
+		"start with --checkpoint DIR, with ranks for a second replica, or with State.SecondCopy", e.role, e.step)
 }
 
 func (e lostRole) Unwrap() error { return checkpoint.ErrNone }
@@ -28,15 +29,16 @@ type tooFew struct{ error }
 
 func (e tooFew) Unwrap() error { return e.error }
 
-// enough refuses a generation that can't hold the model. A later one waits first, because it may be
-// what is left until a lost rank is replaced.
+// enough rejects a generation with too few ranks for the model. After the first generation it waits first, because
+// a lost rank may be replaced.
 func (s *Session) enough() error {
 	r := s.st.roles
 	if r == nil || s.size >= r.count() {
 		return nil
 	}
 	if s.gen.ID == 1 {
-		return tooFew{BadInput(fmt.Errorf("worker.State: %s needs %d ranks, and the job has %d: start it with -np %[2]d or more, or divide the model less", r, r.count(), s.size))}
+		return tooFew{BadInput(fmt.Errorf("worker.State: %s needs %d ranks, and the job has %d: "+
+			"start it with -np %[2]d or more, or divide the model less", r, r.count(), s.size))}
 	}
 	s.Log("%d ranks are left, and %s needs %d: waiting %v for more", s.size, r, r.count(), replacedWithin)
 	select {
@@ -51,7 +53,8 @@ func (s *Session) enough() error {
 	return tooFew{BadInput(fmt.Errorf("%d ranks are left, and %s needs %d: resume with more, and a --min-np of %[3]d or more", s.size, r, r.count()))}
 }
 
-// shrinksTooFar ends the job, with a checkpoint, where the planned generation can't hold the model. It is collective.
+// shrinksTooFar saves a checkpoint and fails the job if the planned generation has too few ranks for the model. It
+// is collective.
 func (s *Session) shrinksTooFar() error {
 	r := s.st.roles
 	if r == nil {
@@ -72,12 +75,12 @@ func (s *Session) shrinksTooFar() error {
 	return tooFew{BadInput(fmt.Errorf("the job was resized to %d ranks, and %s needs %d: %s", size, r, r.count(), then))}
 }
 
-// synchronise brings this rank to the newest state and, where the model is divided, into its team.
+// synchronise brings this rank to the latest state and, with model parallelism, sets up its process groups.
 func (s *Session) synchronise() error {
 	if t := s.st.tables; t != nil {
 		t.s = s
 	}
-	layout, r := s.st.layout()+s.p.common(), s.st.roles
+	layout, r := s.st.layout()+s.p.guardLayout(), s.st.roles
 	if s.st.SkipDataCheck {
 		layout += "SkipDataCheck set\n"
 	}
@@ -88,10 +91,10 @@ func (s *Session) synchronise() error {
 	if err := synchronise(s.comm, s.st, layout, s.firstOfRoles); err != nil {
 		return err
 	}
-	s.team = r.team
-	s.team.doing = &s.p.doing
-	if s.team.parts != nil {
-		r.model.SumParts(s.team.sumParts)
+	s.groups = r.groups
+	s.groups.doing = &s.p.doing
+	if s.groups.parts != nil {
+		r.model.SumParts(s.groups.sumParts)
 	}
 	if spares := s.size % r.count(); spares > 0 {
 		s.Log("note: %s takes ranks in groups of %d, so %d of %d are spares: they take no samples, and keep a copy of a role", r, r.count(), spares, s.size)
@@ -99,7 +102,7 @@ func (s *Session) synchronise() error {
 	return nil
 }
 
-// firstOfRoles begins the trajectory from a checkpoint, if there is one. It is collective.
+// firstOfRoles initializes the state from a checkpoint, if there is one. It is collective.
 func (s *Session) firstOfRoles() error {
 	if lost := s.st.roles.lost; lost != "" {
 		s.Log("warning: %s was lost with all ranks that held it: all ranks go back to the newest checkpoint, or to the beginning if there is none yet", lost)

@@ -54,7 +54,7 @@ func TestTwinsMendAFlippedBit(t *testing.T) {
 			m.params[1][0]++
 		}
 	})
-	if !strings.Contains(said, "before step 3, rank ") || !strings.Contains(said, "held other bits in p1") {
+	if !strings.Contains(said, "before step 3, rank ") || !strings.Contains(said, "had different values in p1") {
 		t.Errorf("the job said:\n%s", said)
 	}
 }
@@ -91,7 +91,7 @@ func TestARoleIsKeptForANewcomer(t *testing.T) {
 		join()
 		st.step, m.params[rank][0] = 5, 42
 		must(st.roles.handOver(c, []int{0}))
-		must(st.roles.disband())
+		must(st.roles.closeGroups())
 		if rank == 1 {
 			start()
 		}
@@ -99,6 +99,6 @@ func TestARoleIsKeptForANewcomer(t *testing.T) {
 		if st.step != 5 || m.params[rank][0] != 42 || slices.ContainsFunc(st.seconds(), func(o *State) bool { return o != nil }) {
 			t.Errorf("rank %d has %v after %d steps, and the copies %v: want 42 after 5, and none", rank, m.params[rank], st.step, st.seconds())
 		}
-		must(st.roles.disband())
+		must(st.roles.closeGroups())
 	})
 }

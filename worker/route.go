@@ -2,35 +2,35 @@ package worker
 
 import "github.com/gorun-ml/gorun/kernels/optim"
 
-// route is the way that gradients take from the backward pass of a step to the optimizer:
+// A route is the path that gradients take from the backward pass to the optimizer:
 //
-//	hostRoute     by the hosts' all-reduce, in float32 or rounded
-//	packedRoute   the same, with GPUs that round, so that less passes between them and the hosts
-//	aloneRoute    a rank without others has all there is to add up
+//	hostRoute     all-reduce in host memory, in float32 or lower precision
+//	packedRoute   the same, but GPUs convert the precision, to reduce host transfers
+//	aloneRoute    a single rank, which has nothing to sum
 //	peerRoute     the GPUs of one host read each other's memory
-//	railRoute     the same on several hosts, which exchange a share for each GPU
+//	railRoute     the same on several hosts, which exchange one shard per GPU
 //
-// The last bucket always goes by the hosts, because the loss is in it.
+// The last bucket contains the loss, so it always goes through host memory.
 type route interface {
-	// ready has a bucket that is complete begin to travel, while the backward pass goes on.
+	// ready starts reducing a complete bucket while the backward pass continues.
 	ready(k int) error
-	// finish waits for all that travels. If the gradients of all ranks are finite, it puts their sums to
-	// where the optimizer takes them.
+	// finish waits for all reductions. If the gradients of all ranks are finite, it delivers the sums to the
+	// optimizer.
 	finish(finite bool) error
-	// measure adds the sums that the host has to squares, and returns the norm of others.
+	// measure adds the summed gradients in host memory to squares, and returns the norm of the rest.
 	measure(squares *optim.Squares) (norm float64)
-	// close gives back what it holds. Nothing is under way any more.
+	// close releases the route's resources. No reduction may be in flight.
 	close() error
 }
 
-// inspector is a route of gradients that the host doesn't see as they are computed.
+// An inspector is a route whose gradients do not pass through the host as they are computed.
 type inspector interface {
 	// inspect returns a parameter whose gradient is not finite, or -1.
 	inspect() (param int, err error)
 }
 
-// findRoute returns the shortest way for the gradients of this session. Bound says that the model leaves
-// them in the buckets, and apart that the GPUs of all ranks may add them up: then it is collective.
+// findRoute returns the fastest route for this session. bound means that the model writes its gradients into the
+// buckets. apart means that the GPUs may sum them directly, and makes the call collective.
 func (x *stepper) findRoute(bound, apart bool) (route, error) {
 	p := x.st.placement
 	if p == nil {
@@ -51,7 +51,7 @@ func (x *stepper) findRoute(bound, apart bool) (route, error) {
 	return &hostRoute{sums: &x.sums, scaling: &x.scaling, gpu: &m}, m.share(false)
 }
 
-// leave ends what the route has under way beside the session's own communicator. A nil stepper has nothing.
+// leave stops the route's communication outside the session's communicator. It does nothing on a nil stepper.
 func (x *stepper) leave() error {
 	if x == nil {
 		return nil

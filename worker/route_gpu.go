@@ -9,14 +9,14 @@ import (
 	"github.com/gorun-ml/gorun/worker/device"
 )
 
-// mirrored is buckets that a GPU holds too. Nil is none.
+// mirrored is a set of buckets with copies on a GPU. It may be nil.
 type mirrored struct {
 	gpu     *device.GPU
 	buckets *buckets
-	norm    float64 // of what the GPU held when it was last inspected
+	norm    float64 // gradient norm at the last inspect
 }
 
-// hold has the GPU hold all buckets, or none where that fails.
+// hold allocates all buckets on the GPU, or none on error.
 func (m *mirrored) hold(one func(x []byte) error) error {
 	for i := range m.buckets.list {
 		if err := one(kernels.Of(m.buckets.list[i].data).Bytes); err != nil {
@@ -26,7 +26,7 @@ func (m *mirrored) hold(one func(x []byte) error) error {
 	return nil
 }
 
-// share is hold for gradients that pass between the GPU and its host: rounded, where they are sent so.
+// share is hold for gradients that are copied between GPU and host, in lower precision if packed is set.
 func (m *mirrored) share(packed bool) error {
 	i := 0
 	return m.hold(func(x []byte) error {
@@ -54,7 +54,7 @@ func (m *mirrored) releaseFirst(n int) error {
 	return errors.Join(errs...)
 }
 
-// upload begins to bring the sums of a bucket to the GPU.
+// upload starts copying a bucket's sums to the GPU.
 func (m *mirrored) upload(b *bucket) error {
 	if m == nil {
 		return nil
@@ -62,7 +62,7 @@ func (m *mirrored) upload(b *bucket) error {
 	return m.gpu.Upload(b.data)
 }
 
-// inspect takes the norm of what the GPU holds and, where that is not finite, finds out why.
+// inspect computes the gradient norm on the GPU and, if it is not finite, finds the parameter at fault.
 func (m *mirrored) inspect() (param int, err error) {
 	gradients := make([][]float32, 0, len(m.buckets.list))
 	for i := range m.buckets.list {
@@ -88,8 +88,7 @@ func (m *mirrored) inspect() (param int, err error) {
 	return -1, nil
 }
 
-// packedRoute is hostRoute with a GPU that rounds gradients before the host gets them, and takes the sums
-// as they came:
+// packedRoute is like hostRoute, but the GPU converts gradients to and from the wire type:
 //
 //	gradients on the GPU ──round, download──► all-reduce ──upload, widen──► optimizer on the GPU
 type packedRoute struct {

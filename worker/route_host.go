@@ -1,12 +1,12 @@
 package worker
 
-// hostRoute has the hosts add up gradients, while the backward pass goes on:
+// hostRoute all-reduces gradients in host memory, concurrently with the backward pass:
 //
 //	gradients ──pack──► all-reduce ──unpack──► optimizer, on a GPU after an upload
 type hostRoute struct {
 	*sums
 	scaling *scaling  // of this step
-	gpu     *mirrored // that takes the sums; nil where the host has the parameters
+	gpu     *mirrored // receives the sums; nil if the parameters are on the host
 }
 
 func (r *hostRoute) ready(k int) error {
@@ -20,7 +20,7 @@ func (r *hostRoute) ready(k int) error {
 func (r *hostRoute) finish(finite bool) error {
 	err := r.wait(func(b *bucket) error {
 		if b.wire.Type != 0 {
-			return nil // it is to be unpacked first
+			return nil // must be unpacked first
 		}
 		return r.gpu.upload(b)
 	})
@@ -28,7 +28,7 @@ func (r *hostRoute) finish(finite bool) error {
 		return err
 	}
 	err = r.fit(r.scaling, func(b *bucket) error {
-		b.pack(0.5) // it is multiplied already
+		b.pack(0.5) // already scaled, so only halve it
 		return nil
 	})
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/device"
 )
 
-// peerRoute has the GPUs of a host's ranks add up gradients, each a part, by peer access to each other's
-// memory. They begin once the gradients of all ranks are known to be finite.
+// peerRoute sums gradients on the GPUs of one host by peer access, one shard per GPU. It starts once the gradients
+// of all ranks are known to be finite.
 type peerRoute struct {
 	mirrored
 	*sums // of the loss
@@ -42,15 +42,14 @@ func (r *peerRoute) measure(*optim.Squares) float64 { return r.norm }
 
 func (r *peerRoute) close() error { return r.gpu.Part() }
 
-// mayMeet says whether the GPUs of this session's ranks may add up gradients among themselves: each host
-// has as many ranks, no more than can, and nobody asked for gradients to take another way.
+// mayMeet reports whether the GPUs may sum gradients by peer access. The rank layout must allow it, and no setting
+// may require another route.
 func (s *Session) mayMeet() bool {
-	return s.team == nil && neighbours(world(s.gen)) && s.p.network.Transport != TransportTCP && s.p.network.Algorithm == "" &&
+	return s.groups == nil && neighbours(world(s.gen)) && s.p.network.Transport != TransportTCP && s.p.network.Algorithm == "" &&
 		s.p.device.Kind != "" && s.p.device.Kind != control.DeviceCPU && (s.st.Wire == 0 || s.st.Wire == kernels.Float32)
 }
 
-// neighbours reports whether each rank has others on its host, whose GPUs might add up gradients with
-// its own: as many on all hosts, and no more than can.
+// neighbours reports whether all hosts have the same number of ranks, from 2 to device.MostPeers.
 func neighbours(w topology.World) bool {
 	hosts := w.ByHost()
 	n := len(hosts[0])
@@ -59,8 +58,8 @@ func neighbours(w topology.World) bool {
 
 var errOthers = errors.New("those of other ranks")
 
-// meet has the GPUs of a host's ranks reach each other's gradients. If one of them can't, it returns no
-// route on any rank, and the reason stays with the placement. It is collective.
+// meet sets up peer access between the GPUs of each host. If that fails on any rank, it returns a nil route on all
+// ranks and stores the reason in the placement. It is collective.
 func (x *stepper) meet(m mirrored) (route, error) {
 	var arrays [][]byte
 	var gradients [][]float32
@@ -107,7 +106,7 @@ func (x *stepper) meet(m mirrored) (route, error) {
 	return nil, errors.Join(err, found.close())
 }
 
-// unanimous reports whether all ranks say yes. It is collective.
+// unanimous reports whether yes is true on all ranks. It is collective.
 func unanimous(c *collective.Comm, yes bool) (bool, error) {
 	no := []int64{0}
 	if !yes {
@@ -117,7 +116,7 @@ func unanimous(c *collective.Comm, yes bool) (bool, error) {
 	return no[0] == 0 && err == nil, err
 }
 
-// tellRoute says which way gradients take, where that is news.
+// tellRoute logs the gradient route in the first generation.
 func (s *Session) tellRoute() {
 	if s.gen.ID > 1 || s.st.placement == nil {
 		return

@@ -9,8 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// railRoute has the GPUs of each host add up a bucket, a share for each of its ranks. Each rank adds up its
-// share with those that have its place on the other hosts, its rail:
+// railRoute reduce-scatters a bucket over the GPUs of each host. Each rank then all-reduces its shard over its
+// rail, which is the ranks with the same local rank on all hosts:
 //
 //	host 0   rank 0   a0 b0 ──► a0+a1 ── rail 0 ──► a ──► a b
 //	                        ╲  ╱                      ╲  ╱
@@ -20,23 +20,21 @@ import (
 //	                        ╲  ╱                      ╲  ╱
 //	         rank 3   a3 b3 ──► b2+b3 ── rail 1 ──► b ──► a b
 //
-// So 1/k of the gradients passes between a device and its host, and over a rail, where a host has k
-// ranks. Each rank's own gradients stay as they are until all are known to be finite: finish does the last
-// column.
+// So with k ranks per host, only 1/k of the gradients crosses each GPU's host link and each rail. A rank's own
+// gradients stay unchanged until all are known to be finite. finish then performs the last column.
 type railRoute struct {
 	peerRoute
 	rail *collective.Comm
 	step *stepper
 }
 
-// ready does the first two columns. While it waits for other ranks, the device goes on with the backward
-// pass.
+// ready performs the first two columns. The device continues the backward pass while ready waits for other ranks.
 func (r *railRoute) ready(k int) error {
-	bill, doing := &r.step.bill, r.step.doing
-	bill.charge(&bill.compute)
-	defer bill.charge(&bill.comm)
+	bill, doing := &r.step.timings, r.step.doing
+	bill.record(&bill.compute)
+	defer bill.record(&bill.comm)
 	doing.set(waits)
-	err := r.comm.Barrier() // all have theirs
+	err := r.comm.Barrier() // all ranks have completed the bucket
 	doing.set(works)
 	if err != nil {
 		return err
@@ -52,7 +50,7 @@ func (r *railRoute) finish(finite bool) error { return r.sumUp(finite, r.gpu.All
 
 func (r *railRoute) close() error { return errors.Join(r.disband(), r.peerRoute.close()) }
 
-// disband gives up the rail, once.
+// disband closes the rail. Later calls do nothing.
 func (r *railRoute) disband() error {
 	if r.rail == nil {
 		return nil
@@ -62,7 +60,7 @@ func (r *railRoute) disband() error {
 	return rail.Close()
 }
 
-// around is the ranks of a rank's host, and its rail.
+// around returns the ranks on a rank's host, and those on its rail.
 func around(w topology.World, rank int) (host, rail []int) {
 	hosts := w.ByHost()
 	host = hosts[slices.IndexFunc(hosts, func(ranks []int) bool { return slices.Contains(ranks, rank) })]

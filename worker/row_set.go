@@ -2,22 +2,22 @@ package worker
 
 import "math/bits"
 
-// rowSet numbers distinct rows in the order in which they come. It is a hash table with linear probing,
-// whose memory goes by the rows of a step and not by those of the table.
+// A rowSet numbers distinct rows in order of first appearance. It is a hash table with linear probing, so its size
+// depends on the rows used in a step and not on the table.
 type rowSet struct {
 	list  []int32
-	cells []int32 // places in list, from 1; at most half are in use
+	cells []int32 // 1-based indices into list; at most half are in use
 	shift int
 }
 
-// reset empties the set, and makes room for so many rows.
+// reset empties the set and makes room for most rows.
 func (s *rowSet) reset(most int) {
 	size := bits.Len(uint(max(2*most-1, 1)))
 	s.list, s.cells, s.shift = s.list[:0], resized(s.cells, 1<<size), 32-size
 	clear(s.cells)
 }
 
-// cell is where a row is, or would be.
+// cell returns the cell that holds row, or the empty cell for it.
 func (s *rowSet) cell(row int32) *int32 {
 	const golden = 0x9E3779B9 // Knuth's multiplicative hashing
 	for i := int(uint32(row) * golden >> s.shift); ; i = (i + 1) & (len(s.cells) - 1) {

@@ -6,34 +6,34 @@ import (
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
-// Rows is a gradient of a table that is zero outside some of its rows.
+// Rows is the sparse gradient of an embedding table. It stores only the rows that may be nonzero.
 type Rows struct {
-	Width int // of a row
-	// Packed has one row after the other: its number in the table, then Width numbers.
+	Width int // elements per row
+	// Packed holds the rows back to back. Each is its index in the table, followed by Width values.
 	Packed []float32
 }
 
-// Len is how many rows there are.
+// Len returns the number of rows.
 func (r Rows) Len() int { return len(r.Packed) / (1 + r.Width) }
 
-// At is the number in the table of the i-th row, and its gradient.
+// At returns the table index and the gradient of the i-th row.
 func (r Rows) At(i int) (number int, grad []float32) {
 	row := r.Packed[i*(1+r.Width):][:1+r.Width]
 	return int(row[0]), row[1:]
 }
 
-// rowSum adds up rows that have the same number. Each is there once, in the order in which
-// numbers came first: that of the ranks, so that all have the same bits.
+// A rowSum sums rows with the same index. Rows are stored in order of first appearance, which is rank order, so all
+// ranks get bit-identical results.
 type rowSum struct {
 	Rows
-	places []int32 // by number: which of Rows it is, from 1; 0 for none
+	places []int32 // table index -> 1-based position in Rows; 0 if absent
 }
 
 func newRowSum(rows, width int) rowSum {
 	return rowSum{Rows{Width: width}, make([]int32, rows)}
 }
 
-// clear costs by the rows that are there.
+// clear takes time proportional to the number of stored rows.
 func (s *rowSum) clear() {
 	for i := range s.Len() {
 		number, _ := s.At(i)
@@ -42,7 +42,7 @@ func (s *rowSum) clear() {
 	s.Packed = s.Packed[:0]
 }
 
-// add leaves out rows of zeros: they are padding's, which other worlds have more or less of.
+// add skips all-zero rows. They come from padding, which varies with the number of ranks.
 func (s *rowSum) add(r Rows) {
 	for i := range r.Len() {
 		number, grad := r.At(i)

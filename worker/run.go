@@ -14,13 +14,13 @@ import (
 	"github.com/gorun-ml/gorun/internal/seat"
 )
 
-// Bounds on waiting for others.
+// Timeouts for waiting on other ranks.
 const (
 	meshTimeout   = 30 * time.Second // for the ranks of a committed generation to connect
 	rejoinTimeout = 2 * time.Minute  // for the next generation, after a loss
-	plannedLook   = time.Second      // between two looks at whether the step before a planned one can end
-	deathNews     = time.Second      // for a death to be known that explains a loss
-	hearsayNews   = deathNews / 2    // for who has seen the loss to speak first
+	plannedLook   = time.Second      // poll interval for the step before a planned generation
+	deathNews     = time.Second      // for a death notice that explains a lost connection
+	hearsayNews   = deathNews / 2    // extra delay, so that a direct witness reports first
 	endNews       = 10 * time.Second // for the other ranks to finish, before this one begins a planned generation
 )
 
@@ -28,26 +28,24 @@ const (
 var errSuperseded = errors.New("the next generation has begun")
 
 // errPlanned ends a session after a step that all of its ranks have completed.
-var errPlanned = fmt.Errorf("the job changes its size: %w", errSuperseded)
+var errPlanned = fmt.Errorf("the job is being resized: %w", errSuperseded)
 
-// ErrReleased means that the job has become smaller and goes on without this process: the
-// training function should return it, and the process ends well.
-var ErrReleased = errors.New("this rank is needed no more")
+// ErrReleased means that the job was scaled down and continues without this process. The training function should
+// return it. The process then exits successfully.
+var ErrReleased = errors.New("this rank is no longer needed")
 
-// ErrFenced means that the job went on without this process, which must not go on either.
-var ErrFenced = errors.New("this rank was replaced while it did not answer")
+// ErrFenced means that the job replaced this process and continued without it. The process must exit.
+var ErrFenced = errors.New("this rank was replaced while it was unresponsive")
 
-// Run joins the job and calls train once a generation until it returns without error on
-// every rank:
+// Run joins the job and calls train once per generation, until train returns nil on every rank:
 //
 //	register → generation → mesh → newest state to all → train → finish
 //	              ↑______________ a rank was lost ________|
 //
-// Where no launcher started this process, it is a job of one rank. A nil st is an empty
-// State.
+// If the process was not started by a launcher, it runs as a job with one rank. A nil st means an empty State.
 //
-// Under Main, Run may be called again: each call is a phase of the job, such as pretraining and
-// fine-tuning, or a fold of a cross-validation. All ranks must make the same calls.
+// Under Main, Run may be called several times. Each call is a phase of the job, such as pretraining, fine-tuning,
+// or one fold of a cross-validation. All ranks must make the same calls.
 func Run(ctx context.Context, st *State, train func(ctx context.Context, s *Session) error) error {
 	p, ok := ctx.Value(processKey{}).(*process)
 	if ok {
@@ -103,12 +101,13 @@ func (p *process) join(ctx context.Context, st *State, train func(context.Contex
 	if err := p.connect(st.Network); err != nil {
 		return err
 	}
-	if err := p.equip(st); err != nil {
+	if err := p.openDevice(st); err != nil {
 		return err
 	}
-	p.buckets = &bucketPool{memory: p.fabric}
+	p.buckets = &bucketPool{allocator: p.fabric}
 	defer func() {
-		if e := errors.Join(st.host.close(st), p.unequip(st), p.buckets.close()); err == nil {
+		e := errors.Join(st.host.close(st), p.closeDevice(st), p.buckets.close())
+		if err == nil {
 			err = e
 		}
 	}()
@@ -137,12 +136,13 @@ func (p *process) join(ctx context.Context, st *State, train func(context.Contex
 		switch member := p.member > 0; {
 		case (!ranked || gen.Done) && p.emergency.failure != nil:
 			return p.emergency.failure
-		case !ranked && member && (gen.Planned || gen.Done && gen.ID == p.member+1): // or all finished before its first step
+		// Or all ranks finished before the first step of that generation.
+		case !ranked && member && (gen.Planned || gen.Done && gen.ID == p.member+1):
 			return ErrReleased
 		case !ranked && member:
 			return ErrFenced
 		case !ranked && gen.Done:
-			return ErrReleased // a spare: what follows Run is not for it
+			return ErrReleased // a spare must not run the code after Run
 		case gen.Done && p.phases.last == nil:
 			return BadInput(errors.New("the job has finished its worker.Run already: for several phases, call Run with the context that worker.Main passes"))
 		case gen.Done, p.phases.behind():
@@ -152,7 +152,7 @@ func (p *process) join(ctx context.Context, st *State, train func(context.Contex
 			continue
 		}
 		if p.member == 0 && p.share {
-			runtime.GOMAXPROCS(processors(p.cores, onHost(gen.Members, p.self.Host)))
+			runtime.GOMAXPROCS(procsPerRank(p.cores, onHost(gen.Members, p.self.Host)))
 		}
 		p.member = gen.ID
 		if gen, err = p.generation(ctx, gen, rank, st, train); err != nil {
@@ -161,10 +161,10 @@ func (p *process) join(ctx context.Context, st *State, train func(context.Contex
 	}
 }
 
-// prefault gives a joining process the pages of its state and gradients while it waits for the
-// others. What it returns ends that.
+// prefault faults in the pages of the state and gradients while a joining process waits for other ranks. The
+// returned function stops it.
 func (p *process) prefault(st *State) (end func()) {
-	if st.Model == nil || st.placement != nil || st.roles != nil || st.scattered != nil {
+	if st.Model == nil || st.placement != nil || st.roles != nil || st.fsdp != nil {
 		return func() {}
 	}
 	var state [][]byte
@@ -183,7 +183,7 @@ func (p *process) prefault(st *State) (end func()) {
 	}
 }
 
-// await is Watch for a process that is in no generation: a stop ends it at once.
+// await is Watch for a process that is in no generation. A stop request ends it immediately.
 func (p *process) await(ctx context.Context, after uint64) (rendezvous.Generation, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

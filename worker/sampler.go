@@ -5,44 +5,45 @@ import (
 	"fmt"
 )
 
-// Sampler says which samples a step consumes. The global batch is constant: step t consumes
-// the same samples whatever the number of ranks, each sample exactly once an epoch, in an
-// order drawn anew for each epoch from Seed.
+// A Sampler defines which samples each step trains on. The global batch size is constant, so step t uses the same
+// samples for any number of ranks. Each sample is used exactly once per epoch, in an order that is shuffled for
+// each epoch from Seed.
 type Sampler struct {
 	Samples int // size of the data set; 0 means all of Data
-	Batch   int // samples a step, over all ranks
+	Batch   int // global batch size: samples per step over all ranks
 	Epochs  int
 	Seed    uint64
-	// ScaleBatch makes Batch a number a rank: the global batch grows with the world. Each
-	// sample is still used exactly once an epoch, also where the world changes in the middle
-	// of one. The trajectory depends on the world's size: scale the rate too (see Scaled).
+	// ScaleBatch makes Batch a per-rank size, so the global batch grows with the number of ranks. Each sample is
+	// still used exactly once per epoch, even if the job is resized mid-epoch. Results then depend on the number of
+	// ranks, and the learning rate should be scaled too (see Scaled).
 	ScaleBatch bool
-	// Data is where Train reads the samples from, unless it is told how to read a row. Two
-	// steps are read while one is computed.
+	// Data is the data set that Train reads from. If it is nil, pass a Row to Train instead. Two steps are
+	// prefetched while one is computed.
 	Data Data
 	// Readers is the number of goroutines that read Data; 0 means 2.
 	Readers int
 }
 
-// Step is one step's work for one rank.
+// A Step is one rank's work for one training step.
 type Step struct {
-	Number  int   // steps applied before this one
+	Number  int   // number of steps applied before this one
 	Epoch   int   // from 0
 	Samples []int // this rank's share of the global batch; valid until the next step
 	Weight  int   // samples in the global batch
-	Again   bool  // it was applied before, and comes for the rest of the loop's body
+	Again   bool  // the step is already applied, and is repeated only to finish the loop body
 }
 
-// Steps is how many steps all epochs have, for a Schedule. With ScaleBatch, that holds for one rank.
+// Steps returns the total number of steps over all epochs, for use in a Schedule. With ScaleBatch it assumes one
+// rank.
 func (p Sampler) Steps() int {
 	p, err := p.sized()
 	if err != nil || p.check() != nil {
-		return 0 // Session.Steps says what is wrong
+		return 0 // Session.Steps reports the error
 	}
 	return p.total(position{}, 1)
 }
 
-// check says what is wrong with p, if anything.
+// check validates p.
 func (p Sampler) check() error {
 	if p.Data != nil && p.Samples == 0 {
 		return BadInput(errors.New("sampler: its Data has no samples: check its file, and that a Split takes a share between 0 and 1"))
@@ -69,25 +70,24 @@ func (p Sampler) global(size int) int {
 	return p.Batch
 }
 
-// steps is how many it takes to use so many samples, with a last, shorter one.
+// steps returns the number of steps for the given samples, including a final partial batch.
 func (p Sampler) steps(samples, size int) int {
 	b := p.global(size)
 	return (samples + b - 1) / b
 }
 
-// rows is the largest share a rank can get.
+// rows returns the largest per-rank batch size.
 func (p Sampler) rows(size int) int { return (p.global(size) + size - 1) / size }
 
-// shares deals out samples, remembering the order of the epoch it is in.
+// shares assigns samples to ranks, and caches the order of the current epoch.
 type shares struct {
 	Sampler
 	from  position
 	order *permutation
-	mine  []int // of the step
+	mine  []int // this rank's samples in the current step
 }
 
-// newShares deals out p's samples. was is what a session before has dealt from, nil for
-// nothing: within an epoch the order is still the same.
+// newShares returns the shares for p. It reuses the epoch order of was, from an earlier session, which may be nil.
 func newShares(p Sampler, from position, was *shares) *shares {
 	s := &shares{Sampler: p, from: from}
 	if was != nil && was.Samples == p.Samples && was.Seed == p.Seed {
@@ -96,16 +96,15 @@ func newShares(p Sampler, from position, was *shares) *shares {
 	return s
 }
 
-// step is step number t's share of rank. Shares of one step differ by at most one sample.
-// A spare, whose rank is size, has none.
+// step returns a rank's part of step t. Parts differ in size by at most one sample. A spare, for which rank equals
+// size, gets no samples.
 func (s *shares) step(t, rank, size int) Step {
 	step := s.deal(s.mine[:0], t, rank, size)
 	s.mine = step.Samples
 	return step
 }
 
-// last is this rank's share of the samples before step t: those of the step that came before it, dealt
-// out anew where a rank was lost.
+// last returns this rank's part of the step before t, redistributed over the current ranks.
 func (s *shares) last(t, weight, rank, size int) []int {
 	epoch, end, _ := s.find(s.from, t, size)
 	if end == 0 {
@@ -120,7 +119,7 @@ func (s *shares) last(t, weight, rank, size int) []int {
 	return s.order.deal(nil, end-weight+weight*rank/size, end-weight+weight*min(rank+1, size)/size)
 }
 
-// deal is step with its samples appended to mine.
+// deal is like step, but appends the samples to mine.
 func (s *shares) deal(mine []int, t, rank, size int) Step {
 	epoch, lo, _ := s.find(s.from, t, size)
 	if s.order == nil || s.order.epoch != epoch {

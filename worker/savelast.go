@@ -42,8 +42,8 @@ func (s *Session) saveEnd() error {
 	return nil
 }
 
-// saveLast writes a checkpoint that must not be missed: training ends with it. Nothing changes
-// the state meanwhile, so it is written where it lies. It is collective.
+// saveLast writes a required checkpoint at the end of training. The state does not change meanwhile, so it is
+// written without a copy. It is collective.
 func (s *Session) saveLast(epoch int) error {
 	e := &s.p.emergency
 	e.writing.Store(true)
@@ -62,14 +62,14 @@ func (s *Session) saveLast(epoch int) error {
 	case err != nil:
 		return err
 	case s.rank == 0 && e.fellBack:
-		_ = os.RemoveAll(e.fallback) // a newer checkpoint is where it belongs; at worst the copy stays
+		_ = os.RemoveAll(e.fallback) // the checkpoint directory has a newer one; on error the copy stays
 	}
 	e.covered.Store(int64(s.jobStep()))
 	return err
 }
 
-// saveFallback writes the checkpoint that has just failed to the fallback folder. On rank 0 it returns
-// the checkpoint's path, or "" if that has failed too. It is collective.
+// saveFallback writes the checkpoint that has just failed to the fallback directory. On rank 0 it returns the
+// checkpoint's path, or "" if that failed too. It is collective.
 func (s *Session) saveFallback() (path string, lost error) {
 	e := &s.p.emergency
 	if e.fallback == "" {
@@ -80,7 +80,7 @@ func (s *Session) saveFallback() (path string, lost error) {
 		return "", err
 	}
 	saver := checkpoint.NewSaver(archive, checkpoint.Retention{Keep: 1, Run: s.st.lineage})
-	defer func() { _ = saver.Close(s.ctx) }() // it has nothing under way
+	defer func() { _ = saver.Close(s.ctx) }() // nothing is in progress
 	s.p.doing.set(saves)
 	all, failed, lost := s.exchange(saver.SaveNow(s.ctx, s.try(), s.saving.shard))
 	if lost != nil {
@@ -93,7 +93,7 @@ func (s *Session) saveFallback() (path string, lost error) {
 			_ = saver.Retain(s.ctx, s.try()) // at worst an older copy stays
 		}
 	}
-	_, lost = s.tell(0, true) // no rank exits before that
+	_, lost = s.tell(0, true) // no rank exits before it is published
 	return path, lost
 }
 
@@ -138,18 +138,18 @@ func (s *Session) writeLast(epoch int) error {
 	v, w := &s.saving, s.p.saver
 	s.p.doing.set(saves)
 	defer s.p.doing.set(works)
-	under := v.open && v.meta.Step == s.jobStep() // this very step is under way
+	under := v.open && v.meta.Step == s.jobStep() // a checkpoint of this step is already being written
 	began := time.Now()
 	if under {
 		began = s.p.took
 	}
 	if v.open && !under {
-		w.Drop() // it would only hold up the last one
+		w.Drop() // it would only delay the final checkpoint
 	}
 	if err := w.Wait(s.ctx); err != nil {
 		return err
 	}
-	if err := s.expose(); err != nil {
+	if err := s.prepareSave(); err != nil {
 		return err
 	}
 	v.meta = s.meta(epoch)
@@ -206,8 +206,8 @@ func (s *Session) writeLast(epoch int) error {
 	return nil
 }
 
-// amend has the manifest of a checkpoint that was taken in the last step say that the loop's body
-// was completed since. If that fails, a resumed job does the rest of that body again.
+// amend updates the manifest of a checkpoint of the last step to record that the loop body has finished. If that
+// fails, a resumed job repeats the rest of the body.
 func (s *Session) amend(err error) {
 	v := &s.saving
 	if err == nil && s.rank == 0 && v.sums != nil && s.st.after.stage != inBody {
@@ -215,7 +215,7 @@ func (s *Session) amend(err error) {
 	}
 }
 
-// tell gives a rank's answer to all. It is collective.
+// tell broadcasts a boolean from rank. It is collective.
 func (s *Session) tell(rank int, yes bool) (bool, error) {
 	said := []int64{0}
 	if yes {
@@ -226,8 +226,7 @@ func (s *Session) tell(rank int, yes bool) (bool, error) {
 	return said[0] != 0, err
 }
 
-// unsaved gives all ranks the words of the one that could not write its part. It is
-// collective.
+// unsaved broadcasts the error of the rank whose write failed. It is collective.
 func (s *Session) unsaved(rank int, own error) error {
 	var text []byte
 	if rank == s.rank {

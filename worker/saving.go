@@ -19,37 +19,36 @@ import (
 	"github.com/gorun-ml/gorun/worker/probe"
 )
 
-// fenceWithin bounds the wait for the job's word on its generation.
+// fenceWithin limits the wait for the job's current generation number.
 const fenceWithin = 10 * time.Second
 
 // settleWithin bounds how long an evaluation waits for a checkpoint that is being written.
 const settleWithin = 10 * time.Second
 
-// staleAfter is how old an answer may be: this process may have been stopped since it was
-// given, and the job have gone on without it.
+// staleAfter is the maximum age of that answer. This process may have been suspended since, and replaced.
 const staleAfter = time.Second
 
-// saving is where a session's checkpoints stand, alike on all ranks. One is under way at most:
+// saving is a session's checkpoint state, which is the same on all ranks. At most one checkpoint is in progress:
 //
 //	step     t           t+1 … t+k              t+k+1
-//	ranks    copy their  the word says: some    none is busy: ranks tell each other what
-//	         shards      are still writing      they have written, and rank 0 publishes
+//	ranks    copy their  control vector: some   all are done: ranks exchange checksums,
+//	         shards      are still writing      and rank 0 publishes
 //
-// What is due meanwhile is taken after the first step at which nobody is busy.
+// A checkpoint that becomes due meanwhile is taken after the first step at which no rank is busy.
 type saving struct {
 	shard *checkpoint.Shard
-	open  bool // all ranks have taken one that was not settled yet
+	open  bool // a checkpoint was taken and is not yet published
 	meta  checkpoint.Meta
-	sums  []checkpoint.Sum // on rank 0: of the newest that it has begun to publish
-	owed  bool             // one is due
-	stale bool             // a foreign state has no snapshot of this step, so what is due has to wait
-	early bool             // settleSoon has begun to publish since the step's control word, which says that nobody is busy
+	sums  []checkpoint.Sum // on rank 0: checksums of the latest checkpoint it began to publish
+	owed  bool             // a checkpoint is due
+	stale bool             // a foreign state has no snapshot of this step, so the checkpoint must wait
+	early bool             // settleSoon began publishing after the control vector reported no rank busy
 	tried int              // the step of the checkpoint that settleSoon has waited for; it does so only once
-	taken int              // checkpoints, behind the training
-	held  time.Duration    // steps, by all of them
+	taken int              // number of background checkpoints
+	held  time.Duration    // total time for which they delayed steps
 }
 
-// openArchive finds the place for checkpoints, once.
+// openArchive opens the checkpoint location, once.
 func (p *process) openArchive() (err error) {
 	if p.archive != nil {
 		return nil
@@ -58,7 +57,7 @@ func (p *process) openArchive() (err error) {
 	return err
 }
 
-// openBeside opens a folder within the place for checkpoints.
+// openBeside opens a subdirectory of the checkpoint location.
 func (p *process) openBeside(name string) (*checkpoint.Archive, error) {
 	return p.open(strings.TrimRight(p.saves.Dir, "/") + "/" + path.Base(name))
 }
@@ -72,9 +71,8 @@ func (p *process) open(address string) (*checkpoint.Archive, error) {
 	return archive, BadInput(err)
 }
 
-// newest reads the newest checkpoint that this job goes on from: one that it has written itself or,
-// where it was asked to resume, of the run that it continues. first says whether the job has only
-// begun.
+// newest reads the checkpoint to continue from: the latest that this job wrote or, with --resume, the latest of the
+// resumed run. first is true in the job's first generation.
 func (p *process) newest(ctx context.Context, first bool, read latest) (checkpoint.Found, error) {
 	if !p.saves.Resume || !first {
 		found, err := read(ctx, checkpoint.WrittenBy(p.mark))
@@ -97,7 +95,7 @@ func (p *process) newest(ctx context.Context, first bool, read latest) (checkpoi
 // latest reads the newest checkpoint of a run, as Archive.Latest does.
 type latest func(ctx context.Context, run string) (checkpoint.Found, error)
 
-// shared is a run where its place for checkpoints has others' too, else "".
+// shared returns run if the checkpoint location also holds other runs, and "" otherwise.
 func (p *process) shared(run string) string {
 	ctx, cancel := context.WithTimeout(context.Background(), fenceWithin)
 	defer cancel()
@@ -107,10 +105,10 @@ func (p *process) shared(run string) string {
 	return run
 }
 
-// current asks the job whether a generation still is the one that may publish.
+// current returns a function that checks whether generation gen may still publish.
 func (p *process) current(gen uint64) func(ctx context.Context) error {
 	return func(ctx context.Context) error {
-		ctx, cancel := awake.WithTimeoutCause(ctx, fenceWithin, fmt.Errorf("the job did not say within %v which generation it is in", fenceWithin))
+		ctx, cancel := awake.WithTimeoutCause(ctx, fenceWithin, fmt.Errorf("the job did not report its generation within %v", fenceWithin))
 		defer cancel()
 		var now rendezvous.Generation
 		var err error
@@ -135,7 +133,7 @@ func (p *process) current(gen uint64) func(ctx context.Context) error {
 	}
 }
 
-// beginSaving finds this rank's part of the state.
+// beginSaving determines the data that this rank writes to checkpoints.
 func (s *Session) beginSaving() (err error) {
 	c := s.p.saves
 	if c.Dir == "" {
@@ -155,8 +153,8 @@ func (s *Session) beginSaving() (err error) {
 	return err
 }
 
-// endSaving gives up what can't be completed any more. Another is taken in its place after the
-// first step of the next generation: a whole interval may be hours.
+// endSaving abandons a checkpoint that can no longer be completed. A replacement is taken after the first step of
+// the next generation, because the regular interval may be hours.
 func (s *Session) endSaving(err error) {
 	w, v := s.p.saver, &s.saving
 	if w == nil {
@@ -171,9 +169,8 @@ func (s *Session) endSaving(err error) {
 	}
 }
 
-// markSaving adds to the control word what this rank has to say of checkpoints. Rank 0's clock
-// counts.
-func (s *Session) markSaving(w *word) {
+// markSaving adds this rank's checkpoint status to the control vector. Time intervals use rank 0's clock.
+func (s *Session) markSaving(w *controlVector) {
 	s.saving.early = false
 	every := s.p.saves.Interval
 	if s.p.save.Load() || s.rank == 0 && every > 0 && !s.saving.owed && time.Since(s.p.took) >= every {
@@ -184,8 +181,8 @@ func (s *Session) markSaving(w *word) {
 	}
 }
 
-// checkpoint does after a step what is due of checkpoints. All ranks decide alike.
-func (s *Session) checkpoint(step Step, all word) error {
+// checkpoint starts or publishes a checkpoint after a step, as needed. All ranks make the same decision.
+func (s *Session) checkpoint(step Step, all controlVector) error {
 	if all[wordCheckpoint] != 0 {
 		s.p.save.Store(false)
 	}
@@ -200,7 +197,8 @@ func (s *Session) checkpoint(step Step, all word) error {
 	free := all[wordSaving] == 0
 	if !free && due && v.owed && !s.p.told {
 		s.p.told = true
-		s.Log("rank %d is still writing a checkpoint after %d steps: what is due meanwhile is left out, and the next is taken when it is done", all[wordSaving]-1, s.jobStep()-v.meta.Step)
+		s.Log("rank %d is still writing a checkpoint after %d steps: checkpoints are skipped until it finishes",
+			all[wordSaving]-1, s.jobStep()-v.meta.Step)
 	}
 	v.owed = v.owed || due
 	if !free || v.early || !v.open && !v.owed {
@@ -214,7 +212,7 @@ func (s *Session) checkpoint(step Step, all word) error {
 	if v.stale {
 		return nil
 	}
-	if err := s.expose(); err != nil {
+	if err := s.prepareSave(); err != nil {
 		return err
 	}
 	v.owed, v.open, v.meta = false, true, s.meta(step.Epoch)
@@ -227,8 +225,7 @@ func (s *Session) try() checkpoint.Try {
 	return checkpoint.Try{Run: s.p.mark, Generation: s.gen.ID, Step: s.saving.meta.Step}
 }
 
-// settle has rank 0 publish what all ranks have written. None of them is busy. It is
-// collective.
+// settle makes rank 0 publish the checkpoint that all ranks have finished writing. It is collective.
 func (s *Session) settle() error {
 	v := &s.saving
 	sums, err := s.p.saver.Taken()
@@ -249,7 +246,7 @@ func (s *Session) settle() error {
 	return s.p.saver.Publish(v.meta, all, s.p.current(s.gen.ID), s.p.published(v.meta))
 }
 
-// settleNow waits for what is being written, to settle it. It is collective.
+// settleNow waits for the checkpoint in progress and publishes it. It is collective.
 func (s *Session) settleNow() error {
 	if !s.saving.open {
 		return nil
@@ -288,8 +285,8 @@ func (s *Session) settleSoon() error {
 	return s.settle()
 }
 
-// exchange tells all ranks what each has written, or the first rank that has failed. It is
-// collective.
+// exchange all-gathers the checksums of the written files. failed is the first rank whose write failed, or -1. It
+// is collective.
 func (s *Session) exchange(sums []checkpoint.Sum, failure error) (all []checkpoint.Sum, failed int, err error) {
 	const words = 1 + 32/8
 	files := s.saving.shard.Files()
@@ -329,22 +326,22 @@ func (s *Session) exchange(sums []checkpoint.Sum, failure error) (all []checkpoi
 	return all, -1, nil
 }
 
-// notSaved reports a checkpoint that could not be written. copied is its path in the fallback folder, or "".
+// notSaved reports a checkpoint that could not be written. copied is its path in the fallback directory, or "".
 func (p *process) notSaved(m checkpoint.Meta, err error, background bool, copied string) {
 	then := ""
 	if background {
-		then = "training goes on, "
+		then = "training continues, "
 	}
 	p.job.Say(context.Background(), fmt.Sprintf("warning: step %d was not saved: %v; %solder checkpoints are intact", m.Step, err, then))
 	p.job.Saved(context.Background(), control.Saved{Generation: m.Generation, Step: m.Step, Error: err.Error(), Path: copied, Background: background})
 }
 
-// published tells what has become of a checkpoint behind the training.
+// published returns a callback that reports the result of a background checkpoint.
 func (p *process) published(m checkpoint.Meta) func(path string, err error) {
 	began := p.took
 	return func(path string, err error) {
 		switch {
-		case errors.Is(err, checkpoint.ErrFenced): // nobody waits for it
+		case errors.Is(err, checkpoint.ErrFenced): // the generation has ended
 		case err != nil && path == "" && p.isSaved(m):
 			p.job.Say(context.Background(), fmt.Sprintf("warning: %v", err))
 		case err != nil:
@@ -355,22 +352,28 @@ func (p *process) published(m checkpoint.Meta) func(path string, err error) {
 	}
 }
 
-// isSaved says whether rank 0 has published a checkpoint.
+// isSaved reports whether rank 0 has published the checkpoint.
 func (p *process) isSaved(m checkpoint.Meta) bool {
 	saved := p.saved.Load()
 	return saved != nil && saved.Step == m.Step && saved.Generation == m.Generation
 }
 
-// durable tells the job what it can be resumed from.
+// durable reports a published checkpoint to the job.
 func (p *process) durable(path string, m checkpoint.Meta, began time.Time, background bool) {
-	s := control.Saved{Generation: m.Generation, Step: m.Step, Path: path, Run: p.archive.Lineage(), Background: background, Seconds: time.Since(began).Round(time.Microsecond).Seconds()}
+	s := control.Saved{
+		Generation: m.Generation, Step: m.Step, Path: path, Run: p.archive.Lineage(),
+		Background: background, Seconds: time.Since(began).Round(time.Microsecond).Seconds(),
+	}
 	p.reportFork(m, s.Run)
 	p.saved.Store(&s)
-	p.job.Saved(context.Background(), s) // a lost word costs a hint in the verdict
+	p.job.Saved(context.Background(), s) // best effort; only a hint in the verdict depends on it
 }
 
 func (s *Session) meta(epoch int) checkpoint.Meta {
-	m := checkpoint.Meta{Job: s.p.name, Run: s.p.mark, Lineage: s.st.lineage, Generation: s.gen.ID, Ranks: s.size, Step: s.jobStep(), Epoch: s.p.phases.epochs() + epoch, Extra: map[string]string{}, Divided: s.st.inParts()}
+	m := checkpoint.Meta{
+		Job: s.p.name, Run: s.p.mark, Lineage: s.st.lineage, Generation: s.gen.ID, Ranks: s.size,
+		Step: s.jobStep(), Epoch: s.p.phases.epochs() + epoch, Extra: map[string]string{}, Divided: s.st.inParts(),
+	}
 	if s.st.Notes != nil {
 		maps.Copy(m.Extra, s.st.Notes())
 	}
@@ -384,7 +387,7 @@ func (s *Session) meta(epoch int) checkpoint.Meta {
 		m.Extra[keptNote] = string(s.st.kept.names())
 	}
 	m.Model = strconv.FormatUint(digest(s.st.layout()), 16)
-	m.Extra["links"] = string(probe.Encode(s.links)) // for who wants to know in which order was summed
+	m.Extra["links"] = string(probe.Encode(s.links)) // records the summation order
 	s.p.phases.note(m)
 	s.st.data.store(m.Extra)
 	if s.st.position != (position{}) {

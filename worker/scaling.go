@@ -8,15 +8,15 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// scaling is the power of two that gradients are multiplied by while they are float16, so that
-// small ones don't become zero (Micikevicius et al. 2018, section 3.2). It is part of the
-// state, and changes where a step is applied, so that all ranks have the same.
+// scaling is the power of two by which float16 gradients are multiplied to avoid underflow (Micikevicius et al.
+// 2018, section 3.2). It is part of the state and changes only when a step is applied, so it is the same on all
+// ranks.
 type scaling struct {
 	exponent int
-	held     int // steps in a row that it was small enough for
+	held     int // consecutive steps without overflow
 }
 
-// Bounds on the exponent, and in how many steps it grows by one, as torch's GradScaler.
+// Bounds on the exponent, and its growth interval in steps, as in PyTorch's GradScaler.
 const (
 	firstExponent = 16
 	mostExponent  = 24
@@ -24,10 +24,10 @@ const (
 	holdsFor      = 2000
 )
 
-// factor is what it multiplies by.
+// factor returns the scale factor.
 func (s scaling) factor() float32 { return float32(math.Ldexp(1, s.exponent)) }
 
-// lower is for a sum that was too large. It is false where there is nothing lower.
+// lower halves the factor after an overflow. It reports false if the factor is already at its minimum.
 func (s *scaling) lower() bool {
 	if s.exponent == leastExponent {
 		return false
@@ -36,7 +36,7 @@ func (s *scaling) lower() bool {
 	return true
 }
 
-// applied is the scaling after a step that it has done for.
+// applied returns the scaling after a step without overflow.
 func (s scaling) applied() scaling {
 	s.held++
 	if s.held == holdsFor {
@@ -45,26 +45,27 @@ func (s scaling) applied() scaling {
 	return s
 }
 
-// scalingKey is where a checkpoint has it.
+// scalingKey is the checkpoint key for the scaling.
 const scalingKey = "gradient_scaling"
 
 func (s scaling) store(m checkpoint.Meta) {
 	m.Extra[scalingKey] = fmt.Sprintf("%d %d", s.exponent, s.held)
 }
 
-// scalingOf is a checkpoint's, or the one to begin with where that was trained otherwise.
+// scalingOf returns a checkpoint's scaling, or the initial scaling if it has none.
 func scalingOf(m checkpoint.Meta) (s scaling, err error) {
 	text, ok := m.Extra[scalingKey]
 	if !ok {
 		return scaling{exponent: firstExponent}, nil
 	}
-	if _, err = fmt.Sscan(text, &s.exponent, &s.held); err == nil && (s.exponent < leastExponent || s.exponent > mostExponent || s.held < 0 || s.held >= holdsFor) {
+	if _, err = fmt.Sscan(text, &s.exponent, &s.held); err == nil &&
+		(s.exponent < leastExponent || s.exponent > mostExponent || s.held < 0 || s.held >= holdsFor) {
 		err = fmt.Errorf("%q is out of range", text)
 	}
 	return s, err
 }
 
-// checkWire refuses types that gradients are not sent in.
+// checkWire rejects unsupported wire types.
 func checkWire(t kernels.Type) error {
 	switch t {
 	case 0, kernels.Float32, kernels.Float16, kernels.BFloat16, kernels.Block8:

@@ -2,21 +2,21 @@ package worker
 
 import "math"
 
-// Schedule is the learning rate of a step in a world of size ranks.
+// A Schedule returns the learning rate for a step, counted from 0, in a job with size ranks.
 type Schedule func(step, size int) float64
 
-// Constant is the same rate throughout.
+// Constant returns a schedule with a fixed learning rate.
 func Constant(rate float64) Schedule {
 	return func(int, int) float64 { return rate }
 }
 
-// Scaled multiplies a schedule by the world's size, as a global batch that grows with the
-// world needs it (Goyal et al. 2017, section 2.1).
+// Scaled multiplies s by the number of ranks. This is the linear scaling rule for a global batch that grows with
+// the job (Goyal et al. 2017, section 2.1).
 func Scaled(s Schedule) Schedule {
 	return func(step, size int) float64 { return s(step, size) * float64(size) }
 }
 
-// WarmUp reaches next's rate linearly over the first steps (Goyal et al. 2017, section 2.2).
+// WarmUp increases the rate linearly to that of next over the first steps (Goyal et al. 2017, section 2.2).
 func WarmUp(steps int, next Schedule) Schedule {
 	return func(step, size int) float64 {
 		rate := next(step, size)
@@ -27,7 +27,7 @@ func WarmUp(steps int, next Schedule) Schedule {
 	}
 }
 
-// Decay multiplies next's rate by factor after every so many steps.
+// Decay multiplies the rate of next by factor once per every steps.
 func Decay(every int, factor float64, next Schedule) Schedule {
 	return func(step, size int) float64 {
 		rate := next(step, size)
@@ -38,20 +38,21 @@ func Decay(every int, factor float64, next Schedule) Schedule {
 	}
 }
 
-// Cosine lets next's rate fall to zero along half a cosine, over so many steps (Loshchilov and Hutter 2017).
+// Cosine decays the rate of next to zero over the given number of steps, by cosine annealing (Loshchilov and Hutter
+// 2017).
 func Cosine(steps int, next Schedule) Schedule {
 	return func(step, size int) float64 { return next(step, size) * anneal(1, 0, float64(step), float64(steps)) }
 }
 
-// Polynomial lets next's rate fall to zero over so many steps, as (1 − step/steps) to a power: 1 is a line.
+// Polynomial multiplies the rate of next by (1 − step/steps)^power, down to zero. A power of 1 gives linear decay.
 func Polynomial(steps int, power float64, next Schedule) Schedule {
 	return func(step, size int) float64 {
 		return next(step, size) * math.Pow(max(0, 1-float64(step)/float64(max(steps, 1))), power)
 	}
 }
 
-// OneCycle rises from a 25th of next's rate to all of it in the first 30 % of the steps, and then falls to
-// nearly zero (Smith and Topin 2019). The rates are those of torch's OneCycleLR; momentum stays as it is.
+// OneCycle rises from 1/25 of next's rate to the full rate over the first 30% of the steps, and then decays to
+// nearly zero (Smith and Topin 2019). The rates match PyTorch's OneCycleLR, but momentum is not cycled.
 func OneCycle(steps int, next Schedule) Schedule {
 	const first, last = 1.0 / 25, 1.0 / 25 / 1e4
 	peak := 0.3*float64(steps) - 1
@@ -63,7 +64,7 @@ func OneCycle(steps int, next Schedule) Schedule {
 	}
 }
 
-// anneal moves from one value to another along half a cosine, and stays there.
+// anneal interpolates from from to to along half a cosine. After steps steps it returns to.
 func anneal(from, to, step, steps float64) float64 {
 	if step >= steps {
 		return to

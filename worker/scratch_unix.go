@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// mapScratch maps a new file without a name, of so many bytes. It returns nil where that can't be done.
+// mapScratch creates and maps an unlinked file of the given size. It returns nil on failure.
 func mapScratch(dir string, bytes int) (*os.File, []byte) {
 	f, err := os.CreateTemp(dir, "gorun-model-")
 	if err != nil {

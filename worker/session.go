@@ -12,43 +12,43 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// lanes is how many operations a session has under way: lane 0 for the control word and
-// what the program calls, the others for buckets.
+// lanes is the number of concurrent operations in a session. Lane 0 carries the control vector and the program's
+// collectives, and the other lanes carry buckets.
 const lanes = 4
 
-// Session is one rank in one generation. Its methods are collective where they say so:
-// every rank calls them in the same order.
+// A Session is one rank's view of one generation. Methods documented as collective must be called by every rank in
+// the same order.
 //
-// The first error ends the session: every later call returns it. The training function
-// should pass it on; Run knows whether it means a new generation or the end.
+// The first error ends the session, and every later call returns it. The training function should return that
+// error. Run then decides whether to start a new generation or to fail.
 type Session struct {
 	p          *process
 	ctx        context.Context
-	planned    <-chan struct{}        // closed when the next generation is known, and planned
-	next       *rendezvous.Generation // which that is, then
+	planned    <-chan struct{}        // closed when a planned next generation is announced
+	next       *rendezvous.Generation // that generation; valid once planned is closed
 	gen        rendezvous.Generation
 	rank, size int
 	mesh       transport.Mesh
 	comm       *collective.Comm
-	team       *team // nil where each rank holds the whole model
+	groups     *meshGroups // nil where each rank holds the whole model
 	links      topology.Links
 	watch      *linkWatch // nil on one host
 	st         *State
-	budget     budget // of memory, for a model that is Based
+	budget     budget // memory budget for a model with a frozen base
 	shares     *shares
-	repeated   []int // samples of the step that comes again
+	repeated   []int // samples of the repeated step
 	stepper    *stepper
 	saving     saving
-	catalog    *catalog // of a divided state, once it was needed
+	catalog    *catalog // of a partitioned state; built on first use
 	whole      wholeWeights
 	verifier   *stateVerifier // nil where the state is not verified
 	repairs    int            // of a Replicated state
 	summary    []string
-	bundle     *control.Bundle // that was exported last
+	bundle     *control.Bundle // the last export
 	abreast    bool            // all ranks end after the same step
-	leaving    bool            // they do so once the loop's body is completed
-	resumes    stage           // where earlier generations have left off; beyond nextStep once this one has applied a step
-	repeats    bool            // the step at hand is one that comes again
+	leaving    bool            // they end once the loop body has finished
+	resumes    stage           // where earlier generations stopped; past nextStep once this one has applied a step
+	repeats    bool            // the current step is a repeat
 	past       bool            // the program repeats what an earlier generation has completed
 	loop       int             // Epochs of the last loop over Steps that has ended; 0 for none, or in a loop
 	sampler    *Sampler        // of the last loop over Steps that has begun; nil before the first
@@ -58,42 +58,42 @@ type Session struct {
 	inLoop     bool
 	skipped    []string // paths that Save has not written since the last loop began, because it was past
 	replay     *phase   // the finished phase that the program is repeating; nil in any other session
-	calls      int      // of Evaluate since
+	calls      int      // Evaluate calls since the last loop
 	err        error
 
 	loops       int          // loops over Steps that have begun
 	dataChecked int          // the last of them whose data was compared
 	sumVerifier *sumVerifier // nil unless the steps of Sum are verified
 
-	held     control.Report // of the last step, until it is sent
-	ownBill  bill           // of the step under way, where the state has no Model
-	asked    []string       // names that Kept was called with
-	applying bool           // within the apply of Sum
-	counts   bool           // Sum has applied a step
+	held       control.Report // of the last step, until it is sent
+	ownTimings stepTimings    // of the step under way, where the state has no Model
+	asked      []string       // names that Kept was called with
+	applying   bool           // within the apply of Sum
+	counts     bool           // Sum has applied a step
 
 	reducedElsewhere int64 // Outcome.ReducedBytes of the last step
 }
 
-// Rank is this rank, from 0.
+// Rank returns this process's rank, from 0.
 func (s *Session) Rank() int { return s.rank }
 
-// Size is the number of ranks.
+// Size returns the number of ranks.
 func (s *Session) Size() int { return s.size }
 
-// Generation numbers the session's membership, from 1.
+// Generation returns the number of the current generation, from 1.
 func (s *Session) Generation() uint64 { return s.gen.ID }
 
-// StepsDone is how many steps have been applied to the state.
+// StepsDone returns the number of steps applied to the state.
 func (s *Session) StepsDone() int { return s.st.step }
 
-// Comm is for collectives of the program's own; lane 0 is free between calls of Train.
+// Comm returns the communicator, for the program's own collectives. Lane 0 is free between calls to Train.
 func (s *Session) Comm() *collective.Comm {
 	s.p.phases.collective.Store(true)
 	return s.comm
 }
 
-// Err is the error that ended the session, if any. Long work between collectives may ask it, because
-// it also tells of a lost rank that no collective has met yet.
+// Err returns the error that ended the session, if any. It also reports a lost rank that no collective has noticed
+// yet, so long computations can poll it.
 func (s *Session) Err() error {
 	if s.err != nil {
 		return s.err
@@ -101,20 +101,21 @@ func (s *Session) Err() error {
 	return s.superseded()
 }
 
-// fail ends the session with its first error. Where the generation has ended, that is the
-// cause, whatever call noticed it.
+// fail ends the session and records its first error. If the generation has ended, that is recorded as the cause,
+// whichever call noticed it.
 func (s *Session) fail(err error) error {
 	if s.err != nil {
 		return s.err
 	}
-	if cause := context.Cause(s.ctx); cause != nil && !errors.Is(err, transport.ErrMismatch) && (lost(err) || errors.Is(err, context.Canceled) || errors.Is(err, transport.ErrClosed)) {
+	if cause := context.Cause(s.ctx); cause != nil && !errors.Is(err, transport.ErrMismatch) &&
+		(lost(err) || errors.Is(err, context.Canceled) || errors.Is(err, transport.ErrClosed)) {
 		err = cause
 	}
 	s.err = err
 	return err
 }
 
-// Mean averages a metric over all ranks, each with its weight. It is collective.
+// Mean returns the weighted mean of value over all ranks. It is collective.
 func (s *Session) Mean(value, weight float64) (float64, error) {
 	return s.recorded(func() (float64, error) { return s.mean(value, weight) })
 }

@@ -16,14 +16,15 @@ import (
 	"github.com/gorun-ml/gorun/worker/device"
 )
 
-// session is the straight walk through one generation. Its mesh stays up, serving peers
-// that are behind, until the generation ends.
-func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank int, st *State, train func(context.Context, *Session) error, planned <-chan struct{}, next *rendezvous.Generation) error {
+// session runs one generation from start to finish. Its mesh stays open for slower peers until the generation ends.
+func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank int, st *State,
+	train func(context.Context, *Session) error, planned <-chan struct{}, next *rendezvous.Generation,
+) error {
 	peers := make([]transport.Peer, len(gen.Members))
 	for r, m := range gen.Members {
 		peers[r] = transport.Peer{Rank: r, ID: m.ID, Host: m.Host, Addr: m.Addr}
 	}
-	// The mesh lives under its context; the bound is for connecting only.
+	// The mesh lives as long as its context. The timeout applies only to connecting.
 	connected, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
 	bound := awake.AfterFunc(meshTimeout, func() {
@@ -65,20 +66,20 @@ func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank i
 	if s.abreast {
 		p.doing.set(waits)
 		if s.handOver() == nil && comm.Barrier() == nil {
-			cause = err // which overtakes nothing now: ranks that give up keep their connections
+			cause = err // safe after the barrier: the abort cannot overtake any data
 		}
 	}
-	mesh.Close(cause) // a peer that waits for this rank learns why it gave up
-	// What lives on a device comes back, or this rank can't go on.
-	closed := errors.Join(s.stepper.leave(), st.roles.disband(), st.host.leave(), comm.Close(), s.stepper.free(), s.endLending(), st.placement.back())
+	mesh.Close(cause) // tells waiting peers why this rank gave up
+	// The state must be copied back from the device, or this rank cannot continue.
+	closed := errors.Join(s.stepper.leave(), st.roles.closeGroups(), st.host.leave(), comm.Close(), s.stepper.free(), s.endFSDP(), st.placement.back())
 	if device.Gone(err) {
-		return err // the rest is its echo
+		return err // the other errors are consequences
 	}
 	return errors.Join(err, closed)
 }
 
-// superseded returns an error once the session's steps can't be completed any more: another
-// generation has begun, or a stop has interrupted this one.
+// superseded returns an error once the session can no longer complete steps, because another generation has begun
+// or a stop has interrupted this one.
 func (s *Session) superseded() error {
 	if s.ctx.Err() == nil {
 		return nil
@@ -92,14 +93,14 @@ func (s *Session) superseded() error {
 	return nil
 }
 
-// live synchronises, trains and finishes.
+// live synchronizes the state, trains, and finishes.
 func (s *Session) live(train func(context.Context, *Session) error) (err error) {
-	err = errPanicked // until it returns
+	err = errPanicked // overwritten by a normal return
 	defer func() { s.recordFailure(err) }()
 	if err := s.agreeOnPhase(); err != nil {
 		return s.fail(err)
 	}
-	s.lendWhole(false)
+	s.setWholeHook(false)
 	s.st.rollBack()
 	s.st.host.enter(s)
 	if s.gen.Emergency {
@@ -108,7 +109,7 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 	if err := s.enough(); err != nil {
 		return s.fail(err)
 	}
-	if err := s.fit(); err != nil {
+	if err := s.checkMemoryBudget(); err != nil {
 		return s.fail(err)
 	}
 	if err := s.preflightCheckpoints(); err != nil {
@@ -117,12 +118,12 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 	if err := s.watchLinks(); err != nil {
 		return s.fail(err)
 	}
-	s.beginLending()
+	s.beginFSDP()
 	if err := s.synchronise(); err != nil {
 		return s.fail(err)
 	}
 	s.p.shards.Store(new(s.st.shards()))
-	if err := s.lend(); err != nil {
+	if err := s.activateFSDP(); err != nil {
 		return s.fail(err)
 	}
 	s.p.at.Store(int64(s.jobStep()))
@@ -135,7 +136,7 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 	s.reportAlgorithm()
 	s.beginVerifyingSums()
 	s.resumes, s.st.after.led = s.st.after.stage, s.rank == 0
-	s.ownBill.open(&s.p.doing.past)
+	s.ownTimings.open(&s.p.doing.past)
 	if s.st.Foreign != nil {
 		if err := s.beginSaving(); err != nil {
 			return s.fail(err)
@@ -150,7 +151,7 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 	err = s.call(train)
 	s.release()
 	if s.err != nil {
-		err = s.err // what train made of it may hide the cause
+		err = s.err // train's own error may hide the cause
 	}
 	if err = cmp.Or(err, s.checkHeld()); err != nil {
 		return s.fail(err)
@@ -158,8 +159,8 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 	return s.finish()
 }
 
-// finish makes the end durable, tells the job, and keeps serving until every rank's finish
-// is committed or a new generation needs this rank's state.
+// finish saves the final state and notifies the launcher. It then keeps serving peers until all ranks have finished
+// or a new generation needs this rank's state.
 func (s *Session) finish() error {
 	s.offerWhole(true)
 	if s.err != nil { // the program may use its model after Run
@@ -182,12 +183,12 @@ func (s *Session) finish() error {
 	if s.rank == 0 {
 		f.Summary, f.Values, f.Bundle = s.summary, s.finalValues(), s.bundle
 	}
-	// The end of the job may overtake the answer.
+	// The job may end before the reply arrives.
 	if err := s.p.job.Finish(s.ctx, f); err != nil && !errors.Is(context.Cause(s.ctx), errSuperseded) {
-		return s.fail(fmt.Errorf("saying that this rank has finished: %w", err))
+		return s.fail(fmt.Errorf("reporting that this rank has finished: %w", err))
 	}
 	select {
-	case <-s.ctx.Done(): // the watch of generation ends it; its own wait is bounded by the launcher's life
+	case <-s.ctx.Done(): // canceled by the generation watch, which ends if the launcher does
 	case <-odd:
 		return s.fail(s.comm.Err())
 	case <-s.planned:
@@ -204,12 +205,12 @@ func (s *Session) finish() error {
 	return nil
 }
 
-// over waits for the job's word on a planned generation that was to begin after a step that
-// never comes. Where all ranks finish, it says that the job is done.
+// over handles a planned generation that was to start after a step that will never run. It waits for the launcher's
+// decision, and reports whether the job is done because all ranks finished.
 func (s *Session) over() bool {
 	ctx, cancel := context.WithTimeout(s.ctx, endNews)
 	defer cancel()
-	if s.p.fixed { // it can't begin that generation, however long the others take
+	if s.p.fixed { // this rank cannot join that generation, so wait without a timeout
 		ctx = s.ctx
 	}
 	g, err := s.p.job.Watch(ctx, s.next.ID)

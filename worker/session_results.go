@@ -8,9 +8,9 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// Save writes the parameters as one safetensors file, on rank 0 only, by way of a temporary
-// file, so that path never holds half a model. It adds the path to the job's last line. What was
-// saved after an earlier epoch stays as it is when a new generation comes there again.
+// Save writes the model's weights to a safetensors file, atomically and on rank 0 only, and adds the path to the
+// job's summary line. If a new generation repeats a call that followed an earlier epoch, the existing file is left
+// unchanged.
 func (s *Session) Save(path string) error {
 	if s.err != nil {
 		return s.err
@@ -27,11 +27,12 @@ func (s *Session) Save(path string) error {
 	return nil
 }
 
-// saveSkipped writes what Save has skipped after the program's last loop. That loop was not an
-// earlier one after all: the job has resumed with fewer epochs than were done.
+// saveSkipped writes the files that Save skipped after the program's last loop. That happens if the job resumed
+// with fewer epochs than it had already trained.
 func (s *Session) saveSkipped() error {
 	if s.series < s.st.position.Series.Number {
-		return BadInput(fmt.Errorf("step %d was reached in a loop over Steps that this program does not have: resume with the same program and flags, or start without --resume", s.jobStep()))
+		return BadInput(fmt.Errorf("step %d was reached in a loop over Steps that this program does not have: "+
+			"resume with the same program and flags, or start without --resume", s.jobStep()))
 	}
 	for _, path := range s.skipped {
 		if err := s.write(path); err != nil {
@@ -55,21 +56,21 @@ func (s *Session) write(path string) error {
 	return nil
 }
 
-// Summary adds a phrase to the job's last line. Only rank 0's count.
+// Summary adds a phrase to the summary line that is printed when the job ends. Only rank 0's calls take effect.
 func (s *Session) Summary(format string, args ...any) {
 	s.summary = append(s.summary, fmt.Sprintf(format, args...))
 }
 
-// Exported tells the job where its model was exported to: the folder of a bundle's version, and the SHA-256
-// of the model's file in it. export.FromSession calls it. Only rank 0's last call counts.
+// Exported records where the job's model was exported: the directory of a bundle version, and the SHA-256 of the
+// model file in it. export.FromSession calls it. Only rank 0's last call takes effect.
 func (s *Session) Exported(folder, sha256 string) {
 	s.bundle = &control.Bundle{Host: s.p.self.Host, Path: folder, SHA256: sha256}
 }
 
-// Log says a line once for the whole job: rank 0's. Where a new generation repeats what followed an
-// earlier epoch, it says nothing.
+// Log prints a line once for the whole job. Only rank 0's calls take effect. It prints nothing while a new
+// generation repeats code that followed an earlier epoch.
 func (s *Session) Log(format string, args ...any) {
 	if s.rank == 0 && s.err == nil && !s.past {
-		s.p.job.Say(s.ctx, fmt.Sprintf(format, args...)) // a line that is lost costs nothing
+		s.p.job.Say(s.ctx, fmt.Sprintf(format, args...)) // best effort
 	}
 }

@@ -6,16 +6,15 @@ import (
 	"iter"
 )
 
-// Steps iterates over the steps that are left to do: all of them in a new job, those after
-// the last one applied in a later generation or a resumed job. It ends early when the
-// session does; the body must call Train once a step.
+// Steps iterates over the remaining training steps. In a later generation or a resumed job, it starts after the
+// last step that was applied. The loop ends early if the session does. The loop body must call Train once per step.
 //
-// Where a rank was lost, or the job stopped, after a step was applied and before the loop's body
-// was completed, that step comes first, with Again set: Train returns its loss and applies
-// nothing, and the rest of the body is done.
+// If a rank was lost or the job stopped after a step was applied but before the loop body finished, that step is
+// yielded first, with Again set. Train then returns its loss without applying anything, so that the rest of the
+// body can run.
 //
-// A later loop with the same Samples, Batch and Seed and more Epochs continues up to that epoch.
-// Any other later loop trains all of its Epochs. Step numbers and epochs count on from loop to loop.
+// A later loop with the same Samples, Batch and Seed and more Epochs continues up to that epoch. Any other later
+// loop trains all of its Epochs. Step and epoch numbers keep counting across loops.
 func (s *Session) Steps(p Sampler) iter.Seq[Step] {
 	return func(yield func(Step) bool) {
 		if s.replay != nil {
@@ -82,7 +81,7 @@ func (s *Session) Steps(p Sampler) iter.Seq[Step] {
 	}
 }
 
-// Fit trains all steps that are left, on the sampler's Data.
+// Fit trains all remaining steps on the sampler's Data.
 func (s *Session) Fit(p Sampler) error {
 	for step := range s.Steps(p) {
 		if _, err := s.Train(step); err != nil {
@@ -92,7 +91,7 @@ func (s *Session) Fit(p Sampler) error {
 	return s.err
 }
 
-// begin starts a loop over Steps. It reports false for one whose series the state has left behind.
+// begin starts a loop over Steps. It reports false if the state is already past the loop's series.
 func (s *Session) begin(p Sampler) (current bool, err error) {
 	if m := s.p.planning; m != nil {
 		m.exit(m.write(p))
@@ -121,9 +120,10 @@ func (s *Session) prepareLoop(p Sampler) (err error) {
 		p = s.st.scaleBatch(p, replicas)
 	}
 	if was := s.st.sampled(); was != nil && !sameTrajectory(*was, p) && !fresh {
-		return BadInput(fmt.Errorf("step %d was reached with %s, and this run has %s: resume with the same, or start without --resume", s.st.step, describe(*was), describe(p)))
+		return BadInput(fmt.Errorf("step %d was reached with %s, and this run has %s: "+
+			"resume with the same, or start without --resume", s.st.step, describe(*was), describe(p)))
 	}
-	earlier := s.stepper // of another loop over Steps
+	earlier := s.stepper // from an earlier loop over Steps
 	s.stepper = nil
 	if err := earlier.free(); err != nil {
 		return err
@@ -139,7 +139,7 @@ func (s *Session) prepareLoop(p Sampler) (err error) {
 		s.repeated = s.shares.last(s.st.step, s.st.after.weight, replica, replicas)
 	}
 	if s.st.gone() {
-		return s.incomplete(s.shares.total(s.st.position, replicas))
+		return s.restartIncomplete(s.shares.total(s.st.position, replicas))
 	}
 	if r := s.st.roles; r != nil {
 		s.st.Accumulate = r.microBatches(p.rows(replicas))
@@ -156,7 +156,7 @@ func (s *Session) prepareLoop(p Sampler) (err error) {
 	if m, ok := s.st.Model.(Profiler); ok && s.p.profile {
 		m.Profile()
 	}
-	if err := s.lodge(); err != nil {
+	if err := s.placeState(); err != nil {
 		return err
 	}
 	if err := s.beginSaving(); err != nil {
@@ -168,7 +168,7 @@ func (s *Session) prepareLoop(p Sampler) (err error) {
 	}
 	s.verifier = newStateVerifier(s.st, s.p.guards.VerifyEvery, s.size)
 	s.st.meets = s.mayMeet()
-	if s.stepper, err = newStepper(s.twins(), s.st, s.limits(), s.p.buckets, &s.p.doing); err != nil {
+	if s.stepper, err = newStepper(s.dataParallel(), s.st, s.limits(), s.p.buckets, &s.p.doing); err != nil {
 		return err
 	}
 	if fresh && p.Data != nil {
@@ -184,19 +184,19 @@ func (s *Session) prepareLoop(p Sampler) (err error) {
 	if err := s.chooseTarget(); err != nil {
 		return err
 	}
-	// Ranks that share memory send nothing: their cores add up, and are all busy with the model.
+	// With shared memory the cores do the all-reduce, and they are all busy during the backward pass.
 	s.stepper.late = s.st.placement == nil && s.size >= s.p.cores && len(sharing(s.mesh, s.rank)) == s.size
 	s.tellRoute()
 	if p.Data != nil {
 		s.stepper.ahead = newPrefetch(s.ctx, s.shares, replica, replicas, s.st.step, s.stepper.feed)
 	}
-	s.confine(true)
+	s.limitProcs(true)
 	return s.p.buckets.clear()
 }
 
-// home has the host's memory hold the state that was trained, between loops over Steps.
+// home copies the trained state back to host memory after a loop over Steps.
 func (s *Session) home() {
-	s.confine(false)
+	s.limitProcs(false)
 	if err := s.st.placement.back(); err != nil {
 		s.fail(err)
 	}
@@ -207,7 +207,7 @@ func sameTrajectory(a, b Sampler) bool {
 	return a.Samples == b.Samples && a.Batch == b.Batch && a.Seed == b.Seed && a.ScaleBatch == b.ScaleBatch
 }
 
-// describe names all that sameTrajectory compares.
+// describe formats the fields that sameTrajectory compares.
 func describe(p Sampler) string {
 	batch := fmt.Sprintf("batch %d", p.Batch)
 	if p.ScaleBatch {

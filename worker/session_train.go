@@ -6,14 +6,16 @@ import (
 	"fmt"
 )
 
-// Train does one step: it reads this rank's share, by read or, where that is left out, from
-// the sampler's Data, ahead of the step; it runs the model forward and backward,
-// averages the gradients over all ranks while the backward pass is still running, and
-// applies them. It returns the mean loss over the global batch: over the targets that count
-// if the loss ignores some, and 0 if it ignores all. Train is collective: a step
-// is applied on all ranks or, where a rank was lost, done again in the next generation. With
-// gorun's --on-nan skip, a step that is not finite counts and changes nothing; then the loss
-// may be NaN.
+// Train runs one training step. It reads this rank's samples with read or, if read is omitted, takes them from the
+// sampler's prefetched Data. It runs the forward and backward passes, averages the gradients over all ranks
+// concurrently with the backward pass, and applies them.
+//
+// Train returns the mean loss over the global batch. If the loss ignores some targets, it is the mean over the
+// other targets, or 0 if there are none.
+//
+// Train is collective. The step is either applied on all ranks or, if a rank was lost, repeated in the next
+// generation. With gorun's --on-nan skip, a non-finite step is counted but changes nothing, and the loss may be
+// NaN.
 func (s *Session) Train(step Step, read ...Row) (loss float64, err error) {
 	s.inTrain = true
 	loss, err = s.train(step, read)
@@ -37,7 +39,7 @@ func (s *Session) train(step Step, read []Row) (loss float64, err error) {
 	}
 	s.release()
 	s.st.after.stage = nextStep
-	if s.ctx.Err() != nil { // a rank alone has no peers to hear it from
+	if s.ctx.Err() != nil { // a single rank has no collective that would fail
 		return 0, s.fail(context.Cause(s.ctx))
 	}
 	row, err := s.row(read)
@@ -59,7 +61,7 @@ func (s *Session) train(step Step, read []Row) (loss float64, err error) {
 	}
 	skipped := all[wordNonFinite] != 0
 	if skipped {
-		if err := s.endure(s.stepper.nonFinite(all)); err != nil {
+		if err := s.handleNonFinite(s.stepper.nonFinite(all)); err != nil {
 			return 0, s.fail(err)
 		}
 		if err := s.st.host.skip(s.st); err != nil {
@@ -85,10 +87,10 @@ func (s *Session) train(step Step, read []Row) (loss float64, err error) {
 		}
 		return 0, s.fail(err) // the generation that completes the validation reports the step
 	}
-	s.stepper.bill.charge(&s.stepper.bill.other)
+	s.stepper.timings.record(&s.stepper.timings.other)
 	err = s.checkpoint(step, all)
-	s.confine(true)
-	s.stepper.bill.charge(&s.stepper.bill.save)
+	s.limitProcs(true)
+	s.stepper.timings.record(&s.stepper.timings.save)
 	s.report(step, loss, skipped)
 	if err != nil {
 		return 0, s.fail(err)
@@ -104,32 +106,33 @@ func (s *Session) train(step Step, read []Row) (loss float64, err error) {
 	return loss, nil
 }
 
-// step computes a step without applying it, anew where it turns out that the ranks did not
-// begin it with the same state. It returns the world's control word.
-func (s *Session) step(step Step, read Row) (word, error) {
-	for range mostMends {
+// step computes a step without applying it. If the ranks' states differed, it repairs them and computes the step
+// again. It returns the control vector of all ranks.
+func (s *Session) step(step Step, read Row) (controlVector, error) {
+	for range maxRepairs {
 		s.comm.At(step.Number + 1)
-		all, err := s.stepper.reduce(step, read, s.word())
+		all, err := s.stepper.reduce(step, read, s.controlVector())
 		if err != nil {
 			return all, err
 		}
 		differ := s.verifier.differs(all)
-		// A bit that has flipped can be why a value is not finite.
+		// A flipped bit may be the cause of a non-finite value.
 		if s.verifier == nil || !differ && all[wordNonFinite] == 0 {
 			return all, nil
 		}
-		mended, err := s.mend()
+		mended, err := s.repair()
 		if err != nil || !mended && !differ {
 			return all, err
 		}
 	}
-	return word{}, diverged{disagreement{0, fmt.Errorf("step %d was begun with other bits on some rank %d times in a row: test the memory of the hosts, and resume from a checkpoint", s.st.step+1, mostMends)}}
+	return controlVector{}, diverged{disagreement{0, fmt.Errorf("step %d started with diverged state on some rank %d times in a row: "+
+		"test the memory of the hosts, and resume from a checkpoint", s.st.step+1, maxRepairs)}}
 }
 
-// word is this rank's control word for the step to come.
-func (s *Session) word() word {
+// controlVector returns this rank's control vector for the next step.
+func (s *Session) controlVector() controlVector {
 	s.p.doing.set(works)
-	mine := word{wordGeneration: int64(s.gen.ID)}
+	mine := controlVector{wordGeneration: int64(s.gen.ID)}
 	select {
 	case <-s.planned:
 		mine[wordGeneration]++

@@ -11,55 +11,59 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// sharded is an optimizer's memory, divided among the ranks (ZeRO, stage 1: Rajbhandari et al.
-// 2020, section 5.1). Each parameter has an optimizer of its own, on its owner and on one rank
-// more, which both update it, alike. The others are sent the result:
+// sharded is optimizer state that is sharded across the ranks (ZeRO stage 1: Rajbhandari et al. 2020, section 5.1).
+// Each parameter has its own optimizer on its owner and on one backup rank. Both compute the same update, and the
+// other ranks receive the result:
 //
-//	sums of gradients   all ranks have all of them
-//	update              the new parameters take the gradients' place, on ranks with their optimizers,
-//	                    which keep what those had in memory before
-//	gather              so they do on all ranks
-//	barrier             all ranks have done their part: a copy of each is elsewhere too
-//	copy                the new parameters take the old ones' place, and the step is applied
+//	gradient sums   all ranks have all of them
+//	update          ranks with a parameter's optimizer save its old state, and write the
+//	                new parameter over the gradient
+//	gather          all ranks receive the new parameters in their gradient buffers
+//	barrier         every update is complete and has a copy on another rank
+//	copy            the new parameters replace the old ones, and the step is applied
 //
-// So whichever rank is lost, the others have all of the state: as it was after the step if any of
-// them has applied it, and before it if none has.
+// So if any one rank is lost, the others have the full state: after the step if any of them applied it, and
+// otherwise before it.
 type sharded struct {
-	settings Divisible
+	settings ShardableOptimizer
 	params   []Tensor
-	parts    []part   // one a parameter
+	parts    []part   // one per parameter
 	order    []int    // of the parameters, in the backward pass
 	least    int      // sizing.LeastSharded
-	apart    bool     // the ranks of this generation are as many
-	owner    []int    // the rank that each part is to be had from
-	homes    [][]int  // the ranks that have it
-	ahead    bool     // the optimizers that are here have done a step that wasn't applied
+	apart    bool     // this generation has enough ranks to shard
+	owner    []int    // by shard: the rank that supplies it
+	homes    [][]int  // by shard: the ranks that hold it
+	ahead    bool     // the local optimizers have done a step that was not applied
 	scratch  []Tensor // a parameter while it is updated
-	versions []string // prefixes of the copies of its parameter that each part has, before the optimizer's tensors
-	lost     int      // a part that no rank has any more, or -1: the same on all
+	versions []string // prefixes of the parameter copies that precede each shard's optimizer tensors
+	lost     int      // a shard that no rank holds, or -1; same on all ranks
 }
 
-// part is the optimizer of one parameter. Where other ranks have it, it has no memory.
+// A part is the optimizer shard for one parameter. It has no memory on ranks that do not hold it.
 type part struct {
 	optimizer Optimizer
 	tensors   []Tensor
 	bytes     int    // of the tensors
-	before    []byte // what was in them before the step
+	before    []byte // their contents before the step
 }
 
 func newSharded(st *State, params []Tensor) (*sharded, error) {
-	settings, ok := st.Optimizer.(Divisible)
+	settings, ok := st.Optimizer.(ShardableOptimizer)
 	if !ok {
-		return nil, BadInput(fmt.Errorf("worker.State: ShardOptimizer: a %T has no optimizer for each parameter", st.Optimizer))
+		return nil, BadInput(fmt.Errorf("worker.State: ShardOptimizer: a %T is not a ShardableOptimizer", st.Optimizer))
 	}
 	if sparse := sparseParams(st.Model); len(sparse) > 0 {
-		return nil, BadInput(fmt.Errorf("worker.State: ShardOptimizer: the gradient of %s is sparse, and what such a table needs can't be divided: leave it out, or take an Embedding that is not Sparse", params[sparse[0]].Name))
+		return nil, BadInput(fmt.Errorf("worker.State: ShardOptimizer: the gradient of %s is sparse, so its optimizer state cannot be sharded: "+
+			"remove ShardOptimizer, or use an Embedding that is not Sparse", params[sparse[0]].Name))
 	}
-	d := &sharded{settings: settings, params: params, parts: make([]part, len(params)), order: st.Model.BackwardOrder(), least: cmp.Or(st.least, sizing.LeastSharded), lost: -1}
+	d := &sharded{
+		settings: settings, params: params, parts: make([]part, len(params)), order: st.Model.BackwardOrder(),
+		least: cmp.Or(st.least, sizing.LeastSharded), lost: -1,
+	}
 	return d, d.renew()
 }
 
-// renew begins all parts anew.
+// renew reinitializes all shards.
 func (d *sharded) renew() (err error) {
 	d.ahead = false
 	for i := range d.parts {
@@ -70,7 +74,7 @@ func (d *sharded) renew() (err error) {
 	return nil
 }
 
-// begin is the optimizer of parameter i before its first step.
+// begin returns a freshly initialized shard for parameter i.
 func (d *sharded) begin(i int) (part, error) {
 	p := part{optimizer: d.settings.Another()}
 	tensors, err := p.optimizer.Init(d.params[i : i+1])
@@ -89,14 +93,14 @@ func (d *sharded) begin(i int) (part, error) {
 	return p, nil
 }
 
-// clear gives up all parts, where the parameters that they belong to are given up.
+// clear drops all shards.
 func (d *sharded) clear() {
 	for i := range d.parts {
 		d.drop(i)
 	}
 }
 
-// drop gives up the memory of part i.
+// drop releases the memory of shard i.
 func (d *sharded) drop(i int) {
 	p := &d.parts[i]
 	p.optimizer, p.before = nil, nil
@@ -105,7 +109,7 @@ func (d *sharded) drop(i int) {
 	}
 }
 
-// remember keeps what a step is about to change.
+// remember saves the shard's state before a step.
 func (p *part) remember() {
 	if p.before == nil {
 		p.before = make([]byte, p.bytes)
@@ -124,8 +128,7 @@ func (p *part) recall() {
 	}
 }
 
-// apply does a step: the optimizers that are here update their parameters, and then all ranks get
-// all of them.
+// apply updates the parameters whose optimizers are local, and then all-gathers all parameters.
 func (d *sharded) apply(x *stepper, rate, factor float64) error {
 	d.ahead = d.apart
 	for i := range d.parts {
@@ -147,11 +150,11 @@ func (d *sharded) apply(x *stepper, rate, factor float64) error {
 	if !d.apart {
 		return nil
 	}
-	x.bill.charge(&x.bill.optimizer)
+	x.timings.record(&x.timings.optimizer)
 	x.doing.set(waits)
 	err := d.gather(x)
 	x.doing.set(works)
-	x.bill.charge(&x.bill.comm)
+	x.timings.record(&x.timings.comm)
 	if err != nil {
 		return fmt.Errorf("the new parameters: %w", err)
 	}
@@ -162,7 +165,7 @@ func (d *sharded) apply(x *stepper, rate, factor float64) error {
 	return nil
 }
 
-// copied is parameter i in memory that others take turns in.
+// copied returns a copy of parameter i in a shared scratch buffer.
 func (d *sharded) copied(i int) []Tensor {
 	p := d.params[i]
 	if d.scratch == nil {
@@ -179,8 +182,8 @@ func (d *sharded) copied(i int) []Tensor {
 	return d.scratch
 }
 
-// gather gives all ranks what the owners of the parameters have in the gradients' place. It returns
-// when all have updated theirs.
+// gather all-gathers the new parameters from their owners' gradient buffers. It returns when all ranks have done
+// their updates.
 func (d *sharded) gather(x *stepper) error {
 	rank := x.comm.Rank()
 	for k, counts := range x.owned {
@@ -199,8 +202,7 @@ func (d *sharded) gather(x *stepper) error {
 	return x.comm.Barrier()
 }
 
-// owned is how many numbers of each bucket belong to each rank: those of one lie together, and the
-// ranks follow each other.
+// owned returns the number of elements of each bucket that each rank owns. They are contiguous and in rank order.
 func (d *sharded) owned(b *buckets, ranks int) [][]int {
 	counts := make([][]int, len(b.list))
 	for k := range counts {
@@ -212,8 +214,8 @@ func (d *sharded) owned(b *buckets, ranks int) [][]int {
 	return counts
 }
 
-// distinct lists what all parts have, and which has it. Where each has a tensor of the same name, as
-// a number of steps, they are alike, and the first stands for all.
+// distinct lists the tensors of all shards and the shard that has each. Tensors with the same name, such as the
+// step counter, are identical, so only the first is listed.
 func (d *sharded) distinct() (tensors []Tensor, of []int) {
 	seen := map[string]bool{}
 	for i, p := range d.parts {
@@ -227,7 +229,7 @@ func (d *sharded) distinct() (tensors []Tensor, of []int) {
 	return tensors, of
 }
 
-// size is how many bytes t takes where it has memory.
+// size returns the size of t in bytes, even if it has no memory.
 func size(t Tensor) int64 {
 	n := int64(t.Data.Type.Size())
 	for _, d := range t.Shape {
@@ -236,7 +238,7 @@ func size(t Tensor) int64 {
 	return n
 }
 
-// unify has all tensors of a name be as the first one.
+// unify copies the first tensor of each name to the others with that name.
 func (d *sharded) unify() {
 	first := map[string][]byte{}
 	for _, p := range d.parts {
@@ -259,7 +261,7 @@ func (d *sharded) layout() string {
 	return b.String()
 }
 
-func (d *sharded) equip(x *stepper) error {
+func (d *sharded) initStepper(x *stepper) error {
 	x.owned = d.owned(x.buckets, x.comm.Size())
 	return nil
 }
@@ -273,7 +275,7 @@ func (d *sharded) restore(st *State, got []checkpoint.Tensor) error {
 	return nil
 }
 
-// shard has the parts that a rank owns beside its share of what all ranks have.
+// shard returns a rank's checkpoint data: the shards that it owns, and its share of the replicated state.
 func (d *sharded) shard(st *State, rank, ranks int) (*checkpoint.Shard, error) {
 	var own checkpoint.Own
 	bytes := make([]int64, ranks)

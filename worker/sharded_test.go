@@ -96,7 +96,7 @@ func TestBothWithAPartAreLost(t *testing.T) {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			c.lose(0)
-			c.lose(counterparts(make([]int, 4))[0])
+			c.lose(backupRanks(make([]int, 4))[0])
 			c.decide()
 		})
 	})
@@ -105,7 +105,7 @@ func TestBothWithAPartAreLost(t *testing.T) {
 	if said := strings.Join(c.said, "\n"); !strings.Contains(said, "resumed from ") {
 		t.Errorf("nobody said that a checkpoint was read:\n%s", said)
 	}
-	if !strings.Contains(c.why, "lost with the ranks that had it: all ranks go back to the newest checkpoint") {
+	if !strings.Contains(c.why, "lost with the ranks that held it: all ranks roll back to the latest checkpoint") {
 		t.Errorf("the generations say\n%s", c.why)
 	}
 }
@@ -200,7 +200,7 @@ func TestDivision(t *testing.T) {
 		{[]int{0, 0, 1, 1, 2}, []int{2, 3, 4, 0, 1}},
 		{[]int{0, 1, 0, 1}, []int{1, 0, 3, 2}},
 	} {
-		if got := counterparts(x.hosts); !slices.Equal(got, x.beside) {
+		if got := backupRanks(x.hosts); !slices.Equal(got, x.beside) {
 			t.Errorf("ranks on hosts %v are paired with %v, want %v", x.hosts, got, x.beside)
 		}
 	}

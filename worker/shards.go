@@ -2,16 +2,16 @@ package worker
 
 import "github.com/gorun-ml/gorun/internal/control"
 
-// shards returns what this rank holds of a state that the ranks divide, so that the launcher knows
-// whose loss would lose state. It returns nil if the rank has all of it. That includes ShareState: the
-// host's copy lasts as long as any rank maps it.
+// shards returns the parts of a partitioned state that this rank holds, so that the launcher knows which ranks hold
+// the only copy. It returns nil if the rank has the full state. That includes ShareState, where the host's copy
+// lasts as long as any rank maps it.
 func (st *State) shards() []control.Shard {
 	switch h := st.held.(type) {
 	case *roles:
 		return shardsOf(h.count(), func(role int) bool { return role == h.role || h.copies[role] != nil })
 	case *sharded:
 		return h.shards()
-	case *scattered:
+	case *fsdpState:
 		return h.shards()
 	case *tables:
 		held := []control.Shard{{}}
@@ -23,7 +23,7 @@ func (st *State) shards() []control.Shard {
 	return nil
 }
 
-// shards numbers the parameters in the order in which they are dealt, so a rank has few ranges.
+// shards numbers the parameters in assignment order, so that each rank has few ranges.
 func (d *sharded) shards() []control.Shard {
 	return shardsOf(len(d.order), func(i int) bool { return d.parts[d.order[i]].optimizer != nil })
 }

@@ -67,10 +67,10 @@ func TestHeartbeatsNameEveryCopy(t *testing.T) {
 func TestShardsOfOtherHoldings(t *testing.T) {
 	parameters := &sharded{order: []int{3, 2, 1, 0}, parts: []part{{}, {optimizer: &chronicle{}}, {optimizer: &chronicle{}}, {}}}
 	for name, c := range map[string]struct {
-		held holding
+		held partitioning
 		want []control.Shard
 	}{
-		"sharded parameters": {&scattered{sharded: parameters}, []control.Shard{{}, {From: 0.25, To: 0.75}}},
+		"sharded parameters": {&fsdpState{sharded: parameters}, []control.Shard{{}, {From: 0.25, To: 0.75}}},
 		"a table":            {&tables{shares: []*tableShare{{portion: portion{3, 4}}}}, []control.Shard{{}, {From: 0.75, To: 1}}},
 		"a second copy":      {&roles{parts: 1, stages: 4, role: 0, copies: []*State{2: {}, 3: nil}}, []control.Shard{{To: 0.25}, {From: 0.5, To: 0.75}}},
 		"a host's state":     {&hostState{}, nil},

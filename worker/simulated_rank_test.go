@@ -116,8 +116,8 @@ func (s *simulatedRank) live() error {
 // updates reports whether this rank updates any parameter.
 func (s *simulatedRank) updates() bool {
 	d := s.state.sharded
-	if s.state.scattered != nil {
-		d = s.state.scattered.sharded
+	if s.state.fsdp != nil {
+		d = s.state.fsdp.sharded
 	}
 	return d == nil || slices.ContainsFunc(d.parts, func(p part) bool { return p.optimizer != nil })
 }

@@ -10,16 +10,16 @@ import (
 	"github.com/gorun-ml/gorun/worker/probe"
 )
 
-// slowTimes is how many times as fast as it another link is, or it was itself, for one to be called slow.
+// A link is slow if another link, or its own best measurement, is slowTimes times faster.
 const slowTimes = 5
 
-// linkRecord is what is known of a link between two hosts, in GB/s.
+// A linkRecord holds the measured bandwidth of a link between two hosts, in GB/s.
 type linkRecord struct {
-	Best float64 // that it has carried
-	Slow float64 // that it had when it was called slow; 0 if it isn't
+	Best float64 // highest measurement
+	Slow float64 // bandwidth when it was reported as slow; 0 if it is not slow
 }
 
-// linkRecords are those of a job, by linkName.
+// linkRecords holds a job's records, keyed by linkName.
 type linkRecords map[string]linkRecord
 
 func linkName(r probe.Rate, hosts []string) string {
@@ -29,28 +29,29 @@ func linkName(r probe.Rate, hosts []string) string {
 
 func byRate(a, b probe.Rate) int { return cmp.Compare(a.Least, b.Least) }
 
-// doubts says whether a link may be slow. One that a short measurement finds fast is fast.
+// doubts reports whether any link may be slow. A short measurement is enough to show that a link is fast.
 func (known linkRecords) doubts(rates []probe.Rate, hosts []string) bool {
 	return slices.ContainsFunc(rates, func(r probe.Rate) bool {
 		return slowTimes*r.Least <= max(known[linkName(r, hosts)].Best, slices.MaxFunc(rates, byRate).Least)
 	})
 }
 
-// accuses says whether judge would call a link slow.
+// accuses reports whether judge would find a slow link.
 func (known linkRecords) accuses(rates []probe.Rate, hosts []string) bool {
 	slowed, _ := known.clone().judge(rates, hosts)
 	return slowed != ""
 }
 
-// clone is a copy that is never nil.
+// clone returns a non-nil copy.
 func (known linkRecords) clone() linkRecords {
 	other := linkRecords{}
 	maps.Copy(other, known)
 	return other
 }
 
-// judge takes in rates. It names the slowest of the links that have become slow, and of those that were mended.
-// A link is slow only if its upper bound is far below another lower bound, which a busy host can't bring about.
+// judge records rates. It returns messages about the slowest link that has become slow and the slowest that has
+// recovered. A link counts as slow only if its upper bound is far below another lower bound, which a busy host
+// cannot cause.
 func (known linkRecords) judge(rates []probe.Rate, hosts []string) (slowed, mended string) {
 	rates = slices.SortedStableFunc(slices.Values(rates), byRate)
 	for _, r := range rates {
@@ -63,9 +64,9 @@ func (known linkRecords) judge(rates []probe.Rate, hosts []string) (slowed, mend
 		switch slow := slowTimes*r.Most <= usual; {
 		case slow && (link.Slow == 0 || slowTimes*r.Most <= link.Slow):
 			link.Slow = r.Most
-			slowed = cmp.Or(slowed, fmt.Sprintf("the link between %s is %.0f x slower than %s (%s instead of %s): it bounds how fast all ranks are",
+			slowed = cmp.Or(slowed, fmt.Sprintf("the link between %s is %.0f x slower than %s (%s instead of %s): it limits the speed of all ranks",
 				name, usual/r.Least, than, rateOf(r.Least), rateOf(usual)))
-		case !slow && link.Slow > 0 && r.Least > 2*link.Slow: // a link at the threshold doesn't go to and fro
+		case !slow && link.Slow > 0 && r.Least > 2*link.Slow: // hysteresis, so that a link at the threshold does not flap
 			link.Slow = 0
 			mended = cmp.Or(mended, fmt.Sprintf("the link between %s is fast again (%s)", name, rateOf(r.Least)))
 		}
@@ -75,7 +76,7 @@ func (known linkRecords) judge(rates []probe.Rate, hosts []string) (slowed, mend
 	return slowed, mended
 }
 
-// among says whether each of the hosts has a link to another that was measured, and whether such a link is slow.
+// among reports whether each host has a measured link to another of the hosts, and whether any such link is slow.
 func (known linkRecords) among(hosts []string) (measured, slow bool) {
 	met := map[string]bool{}
 	for name, link := range known {

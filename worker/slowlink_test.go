@@ -18,7 +18,7 @@ import (
 
 // One job measures again and again.
 func TestSlowLink(t *testing.T) {
-	const bounds = ": it bounds how fast all ranks are"
+	const bounds = ": it limits the speed of all ranks"
 	known := linkRecords{}
 	for i, x := range []struct {
 		gbps  [3]float64

@@ -29,12 +29,13 @@ func joinStep(ctx context.Context, step platform.Step, args []string, stdout, st
 		Host: step.Host, Ports: step.Ports, Listens: step.Listens, Key: key,
 	})
 	if err != nil {
-		return nil, fmt.Errorf("task %d of %d in Slurm step %s: %w: every task must start a training program: GORUN_START_TIMEOUT allows more time, and with GORUN_NODES=1 each trains alone",
+		return nil, fmt.Errorf("task %d of %d in Slurm step %s: %w: every task must start a training program: "+
+			"GORUN_START_TIMEOUT allows more time, and with GORUN_NODES=1 each trains alone",
 			step.Task, step.Tasks, step.Name, err)
 	}
 	if step.Task == 0 {
 		for _, line := range stepNotes(step, seat) {
-			_, _ = fmt.Fprintf(stderr, "%s: %s\n", filepath.Base(args[0]), line) // there is nowhere else to say it
+			_, _ = fmt.Fprintf(stderr, "%s: %s\n", filepath.Base(args[0]), line) // nowhere to report an error
 		}
 	}
 	if bare == nil {
@@ -50,21 +51,23 @@ func joinStep(ctx context.Context, step platform.Step, args []string, stdout, st
 	return p, nil
 }
 
-// commandDigest identifies this program and its arguments. The program's folder does not count, because
-// each node may have its own copy.
+// commandDigest identifies this program and its arguments. It ignores the program's directory, because each node
+// may have its own copy.
 func commandDigest(args []string) string {
 	path, _ := os.Executable()
-	content, _ := checksum.File(path) // if it can't be read, its name must do
+	content, _ := checksum.File(path) // on error, only the name is used
 	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q", filepath.Base(args[0]), content, args[1:])))
 }
 
-// stepNotes returns the lines that tell the user what has become of a step's tasks.
+// stepNotes returns notes for the user about how a Slurm step's tasks were grouped.
 func stepNotes(step platform.Step, seat control.Seat) (lines []string) {
 	if seat.Jobs > 1 {
-		lines = append(lines, fmt.Sprintf("the %d tasks of Slurm step %s differ in program or arguments, and form %d separate jobs", step.Tasks, step.Name, seat.Jobs))
+		lines = append(lines, fmt.Sprintf("the %d tasks of Slurm step %s differ in program or arguments, and form %d separate jobs",
+			step.Tasks, step.Name, seat.Jobs))
 	}
 	if step.Components > 0 {
-		lines = append(lines, fmt.Sprintf("Slurm step %s uses only part of a heterogeneous job: srun --het-group=0-%d uses all components", step.Name, step.Components-1))
+		lines = append(lines, fmt.Sprintf("Slurm step %s uses only part of a heterogeneous job: srun --het-group=0-%d uses all components",
+			step.Name, step.Components-1))
 	}
 	if step.KeyFile == "" && seat.Jobs < step.Tasks && !address.Stays(step.Host) {
 		lines = append(lines, step.Trusted())

@@ -9,8 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// solo is a job without a launcher: all its ranks are in this process, and there are no
-// newcomers. A program that is started by hand is a solo job of one.
+// solo is a job without a launcher. All its ranks are in this process, and none join later. A program that is run
+// directly is a solo job with one rank.
 type solo struct {
 	store *rendezvous.Memory
 	size  int
@@ -25,7 +25,7 @@ func newSolo(size int, print func(line string)) *solo {
 	return &solo{store: rendezvous.NewMemory(), size: size, print: print}
 }
 
-// Register commits a phase's generation when all ranks are there.
+// Register commits a phase's generation once all ranks have registered.
 func (j *solo) Register(ctx context.Context, m rendezvous.Member) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -55,7 +55,7 @@ func (j *solo) Say(_ context.Context, line string) error {
 	return nil
 }
 
-// Finish ends the job with its last rank.
+// Finish ends the job once all ranks have finished.
 func (j *solo) Finish(ctx context.Context, f control.Finish) error {
 	if len(f.Summary) > 0 {
 		j.print(strings.Join(f.Summary, " · "))

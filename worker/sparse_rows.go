@@ -8,23 +8,23 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// mostTableRows is as far as float32 counts by ones.
+// mostTableRows is the limit up to which float32 represents every integer.
 const mostTableRows = 1 << 24
 
-// sparseRows are the sparse gradients of a step, on their way from one rank to all:
+// sparseRows all-gathers the sparse gradients of a step:
 //
 //	rank 0   row 7, row 2          ─┐ counts, then     each rank adds them up
 //	rank 1   row 2, row 9, row 4   ─┘ rows, gathered   row 7, row 2, row 9, row 4
 //
-// Memory grows to what the largest step needs, and stays.
+// Its buffers grow to the size of the largest step and are reused.
 type sparseRows struct {
 	list []table
-	at   []int   // parameter -> its place in list, or -1 where its gradient is in a bucket
+	at   []int   // parameter -> index in list, or -1 for a dense gradient
 	of   []*Rows // parameter -> its gradient over all ranks, or nil
 
-	own    []int64 // how many numbers this rank sends, by table
-	counts []int64 // and every rank, one after the other
-	cut    []int   // of one table
+	own    []int64 // elements that this rank sends, by table
+	counts []int64 // the same for all ranks, concatenated
+	cut    []int   // elements per rank for one table
 	pool   []float32
 }
 
@@ -32,10 +32,10 @@ type sparseRows struct {
 type table struct {
 	name string
 	own  rowSum // of this rank
-	all  rowSum // of all; own where there is one
+	all  rowSum // summed over all ranks; unused with a single rank
 }
 
-// newSparseRows is nil where m has no sparse gradients.
+// newSparseRows returns nil if m has no sparse gradients.
 func newSparseRows(m Model, ranks int) (*sparseRows, error) {
 	of := sparseParams(m)
 	if len(of) == 0 {
@@ -63,7 +63,7 @@ func newSparseRows(m Model, ranks int) (*sparseRows, error) {
 	return x, nil
 }
 
-// sparseParams are the parameters whose gradients are rows.
+// sparseParams returns the indices of the parameters with sparse gradients.
 func sparseParams(m Model) []int {
 	if m, ok := m.(Sparse); ok {
 		return m.SparseParams()
@@ -71,7 +71,7 @@ func sparseParams(m Model) []int {
 	return nil
 }
 
-// begin readies them for a step.
+// begin resets the gradients for a new step.
 func (x *sparseRows) begin() {
 	if x == nil {
 		return
@@ -81,7 +81,7 @@ func (x *sparseRows) begin() {
 	}
 }
 
-// rows is the gradient of a parameter over all ranks, nil where it is in a bucket.
+// rows returns the summed sparse gradient of each parameter. Dense parameters have nil.
 func (x *sparseRows) rows() []*Rows {
 	if x == nil {
 		return nil
@@ -89,7 +89,7 @@ func (x *sparseRows) rows() []*Rows {
 	return x.of
 }
 
-// add takes a part's gradient over, unless it is one for a bucket.
+// add accumulates a micro-batch's gradient if it is sparse, and reports whether it was.
 func (x *sparseRows) add(param int, grad []float32) (mine bool) {
 	if x == nil || x.at[param] < 0 {
 		return false
@@ -99,7 +99,7 @@ func (x *sparseRows) add(param int, grad []float32) (mine bool) {
 	return true
 }
 
-// gather brings the rows of all ranks to all.
+// gather all-gathers and sums the rows of all tables.
 func (x *sparseRows) gather(c *collective.Comm) error {
 	if x == nil || c.Size() == 1 {
 		return nil

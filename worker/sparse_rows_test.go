@@ -238,10 +238,10 @@ func TestSparseGradientIsThatOfTheTable(t *testing.T) {
 	}
 }
 
-// Only a Lazy optimizer gets rows.
+// Only a SparseOptimizer optimizer gets rows.
 func TestSparseGradientsNeedALazyOptimizer(t *testing.T) {
 	st := &State{Model: newLookup(1, false), Optimizer: &heavyBall{}, Rate: Constant(1)}
-	if err := st.prepare(); err == nil || !strings.Contains(err.Error(), "the gradient of table is sparse, which *worker.heavyBall has no step for") {
+	if err := st.prepare(); err == nil || !strings.Contains(err.Error(), "the gradient of table is sparse, which *worker.heavyBall does not support") {
 		t.Errorf("got %v", err)
 	}
 	st = &State{Model: newLookup(1, true), Optimizer: &heavyBall{}, Rate: Constant(1)}

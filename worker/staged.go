@@ -2,45 +2,49 @@ package worker
 
 import "fmt"
 
-// Staged is a Model of which a rank can have one stage of a pipeline. The network is cut into runs of layers,
-// the chunks, which are dealt to the stages in turn: chunk c of stage s is run c × Stages + s.
+// PipelineModel is a Model that supports pipeline parallelism. The network is divided into chunks of consecutive
+// layers, which are assigned to the stages round-robin: chunk c of stage s is chunk c × Stages + s of the network.
 //
-// What a micro-batch leaves to its backward pass lies in a slot. What the methods return is valid until the
-// next call of one of them. What they are given may be reused when they return.
+// The activations that a micro-batch needs for its backward pass are stored in a slot. Results are valid until the
+// next call to any of these methods. The caller may reuse arguments after a method returns.
+type PipelineModel = Staged
+
+// Staged is the original name of [PipelineModel], which documents it.
 type Staged interface {
 	Splittable
-	// Reserve prepares for so many micro-batches in flight in each chunk, until the next Compile. Apart
-	// leaves the gradients of the weights to BackwardWeights.
+	// Reserve prepares for slots[c] micro-batches in flight in chunk c, until the next Compile. If apart is set,
+	// weight gradients are deferred to BackwardWeights.
 	Reserve(slots []int, apart bool) error
-	// Chunk describes one of this stage's chunks, as it is since the last Compile.
+	// Chunk describes one of this stage's chunks, as of the last Compile.
 	Chunk(chunk int) Chunk
-	// ForwardChunk begins a micro-batch: that of Inputs, Mask and Draw, of which the chunk before has made in.
-	// The network's last chunk returns its loss and no output. Observed is what this chunk has seen.
+	// ForwardChunk runs the forward pass for the micro-batch set by Inputs, Mask and Draw. in is the output of the
+	// previous chunk. The network's last chunk returns the loss and no output. Observed then covers only this
+	// chunk.
 	ForwardChunk(chunk, slot int, in []float32) (out []float32, loss float64, err error)
-	// BackwardChunk computes the gradient of the chunk's input from that of its output. Unless they are
-	// apart, it calls ready with those of the weights on its way.
+	// BackwardChunk computes the gradient of the chunk's input from the gradient of its output. It also calls ready
+	// with the weight gradients, unless they are deferred.
 	BackwardChunk(chunk, slot int, gradOut []float32, ready func(param int, grad []float32)) (gradIn []float32, err error)
-	// BackwardWeights calls ready with the gradients that BackwardChunk has left.
+	// BackwardWeights calls ready with the weight gradients that BackwardChunk deferred.
 	BackwardWeights(chunk, slot int, ready func(param int, grad []float32)) error
-	// PredictChunk is ForwardChunk without training. The network's last chunk returns the outputs, and
-	// each row's loss if scored is set.
+	// PredictChunk is like ForwardChunk, for inference. The network's last chunk returns the outputs, and the loss
+	// of each row if scored is set.
 	PredictChunk(chunk int, in []float32, scored bool) (out, losses []float32, err error)
 }
 
-// Chunk is a run of layers of a Staged model.
+// A Chunk describes consecutive layers of a PipelineModel.
 type Chunk struct {
-	In, Out int // numbers that cross its borders in a micro-batch; 0 at the network's ends
-	// GradIn and GradOut are the same for gradients; 0 also where all before that border is frozen.
+	In, Out int // activation elements per micro-batch; 0 at the ends of the network
+	// GradIn and GradOut are the corresponding gradient sizes. They are also 0 if all earlier layers are frozen.
 	GradIn, GradOut int
-	Params          []int // whose gradients it computes
-	Reads           bool  // it needs Inputs, and not only Mask
+	Params          []int // parameters whose gradients the chunk computes
+	Reads           bool  // the chunk needs Inputs, not just Mask
 }
 
-// Recomputer is a Model that can trade time for memory.
+// A Recomputer is a Model that supports activation checkpointing.
 type Recomputer interface {
 	Model
-	// Recompute has Backward keep only what passes between the network's blocks, and compute the rest
-	// again, from the next Compile on. No bit of the result changes.
+	// Recompute takes effect at the next Compile. Backward then keeps only the activations between the network's
+	// blocks and recomputes the rest. Results are bit-identical.
 	Recompute() error
 }
 
@@ -51,7 +55,7 @@ func (st *State) prepareRecompute() error {
 	}
 	m, ok := st.Model.(Recomputer)
 	if !ok {
-		return BadInput(fmt.Errorf("worker.State: Recompute: a %T is no Recomputer: build the model of the layers of package nn, or leave that out", st.Model))
+		return BadInput(fmt.Errorf("worker.State: Recompute: a %T is not a Recomputer: build the model from package nn's layers, or remove Recompute", st.Model))
 	}
 	if err := m.Recompute(); err != nil {
 		return BadInput(fmt.Errorf("worker.State: Recompute: %w", err))

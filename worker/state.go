@@ -10,130 +10,127 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// State is what every rank holds alike. It lives as long as the process and is carried from
-// generation to generation: survivors keep theirs, newcomers receive it. One without a Model
-// and an Optimizer is for programs that learn by Session.Sum, or use the collectives alone.
+// State is the training state and its configuration. It persists across generations: surviving ranks keep theirs,
+// and new ranks receive a copy. Model, Optimizer and Rate are required for training with gradients. Programs that
+// use only Session.Sum or collectives leave them nil.
 type State struct {
 	Model     Model
 	Optimizer Optimizer
 	Rate      Schedule
-	// Validation evaluates the model while it trains, keeps the best one, and stops early.
+	// Validation configures evaluation during training, keeping the best model, and early stopping.
 	Validation Validation
-	// Average is the decay of an exponential moving average of the weights, such as 0.999; 0 means none.
-	// Validations, Evaluate, Save and Trained use that average.
+	// Average is the decay of an exponential moving average of the weights, such as 0.999. 0 disables it.
+	// Validation, Evaluate, Save and Trained use the averaged weights.
 	Average float64
-	// Accumulate splits a rank's share of a batch into so many parts, one after the other,
-	// so that the model is compiled for fewer rows. 0 means 1, and with Stages up to 4 for each stage.
+	// Accumulate is the number of gradient accumulation steps. Each rank splits its batch into this many
+	// micro-batches. 0 means 1 or, with Stages, up to 4 per stage.
 	Accumulate int
-	// Ramp is over how many steps the rate follows a world that has grown, where the batch
-	// grows with it (Sampler.ScaleBatch). 0 means 100; less, that it follows at once.
+	// Ramp is the number of steps over which the learning rate adapts after the job grows, if Sampler.ScaleBatch is
+	// set. 0 means 100. A negative value changes the rate immediately.
 	Ramp int
-	// ClipNorm is the largest norm that the averaged gradients of a step may have, all
-	// parameters' together: larger ones are scaled down to it. 0 means any, and the norm is
-	// not computed; with math.Inf(1) it is, for the metrics.
+	// ClipNorm clips the averaged gradients to this global norm. 0 disables clipping, and the norm is not computed.
+	// Use math.Inf(1) to report the norm without clipping.
 	ClipNorm float64
-	// ShardOptimizer divides what the optimizer keeps among the ranks, where they are 5 or more. Each
-	// part is on two of them, of two hosts where there are more, in two versions: with 16 ranks each
-	// needs a quarter of the memory. It takes an Optimizer that is Divisible.
+	// ShardOptimizer shards the optimizer state (ZeRO-1) if there are at least 5 ranks. For fault tolerance, each
+	// shard is stored in two versions on two ranks, on different hosts if possible. So with 16 ranks, each needs a
+	// quarter of the memory. It requires a ShardableOptimizer.
 	ShardOptimizer bool
-	// ShardParameters divides parameters and gradients too (ZeRO-3). Each is on two ranks, and the others
-	// have it only while they use it: with Adam, n ranks each need 2/n of the memory. It takes a Model
-	// that is a Borrower and an Optimizer that is Divisible. Model.Params holds no values afterwards.
+	// ShardParameters also shards parameters and gradients (FSDP, ZeRO-3). Each shard is stored on two ranks, and
+	// other ranks hold it only while they use it. With Adam, each of n ranks needs 2/n of the memory. It requires a
+	// ShardableModel and a ShardableOptimizer. Afterwards Model.Params holds no values.
 	ShardParameters bool
-	// Split is how many ranks share the tensors of each layer (tensor parallelism), and Stages how many
-	// runs of layers are on ranks of their own (a pipeline). Split × Stages ranks hold one replica of the
-	// model, which must be Splittable; the Optimizer must be Divisible. 0 means 1.
+	// Split is the tensor-parallel degree, and Stages is the number of pipeline stages. 0 means 1. Each replica of
+	// the model takes Split × Stages ranks. They require a Splittable model and a ShardableOptimizer.
 	Split, Stages int
-	// Pipeline is the order in which Stages work on the micro-batches, of which there are Accumulate.
+	// Pipeline is the schedule in which the stages process the Accumulate micro-batches.
 	Pipeline topology.PipelineKind
-	// Recompute keeps only what passes between the network's blocks, and has the backward pass compute the
-	// rest again. It takes far less memory and more time, and changes no bit. See nn.Recompute for single layers.
+	// Recompute enables activation checkpointing: only activations between the network's blocks are kept, and the
+	// backward pass recomputes the rest. It saves memory, costs time, and gives bit-identical results. For
+	// individual layers, see nn.Recompute.
 	Recompute bool
-	// SecondCopy has ranks keep and update a copy of another rank's Role where that has no twin. A lost rank
-	// then costs no step, and each rank needs twice the memory for parameters, gradients and moments.
+	// SecondCopy keeps an up-to-date backup of each Role on another rank if there is only one replica. Losing a
+	// rank then loses no steps, but each rank needs twice the memory for parameters, gradients and moments.
 	SecondCopy bool
-	// ShareState keeps parameters and moments once a host, in shared memory, and each rank updates its share.
-	// Model and Optimizer must be Relocatable. While Run lasts, the program must not write to parameters.
+	// ShareState keeps one copy of the parameters and moments per host, in shared memory, and each rank updates a
+	// part of it. Model and Optimizer must be Relocatable. The program must not write to parameters during Run.
 	ShareState bool
-	// BucketBytes is the size at which gradients are sent; 0 has it follow from what
-	// communication costs.
+	// BucketBytes is the size of the gradient buckets. 0 chooses it from the communication costs.
 	BucketBytes int
-	// Wire is what gradients are rounded to while they are summed over ranks: kernels.Float16
-	// or BFloat16, half as many bytes, or Block8, about a quarter. 0 is kernels.Float32.
+	// Wire is the type in which gradients are all-reduced. kernels.Float16 and BFloat16 halve the traffic, and
+	// Block8 cuts it to about a quarter. 0 means kernels.Float32.
 	Wire kernels.Type
-	// TF32 lets GPUs round the numbers that products, convolutions and attention multiply to 11
-	// bits, as their tensor cores take them: several times as fast. Sums, parameters and all else
-	// are float32 as ever.
+	// TF32 lets GPUs use tensor cores for matrix multiplication, convolution and attention, by rounding the inputs
+	// to 11 significant bits. That is several times faster. Sums, parameters and everything else stay float32.
 	TF32 bool
-	// BFloat16 lets them round to 8 bits instead, if TF32 isn't set: tensor cores multiply twice as
-	// many of those at once. Processors that have instructions for it (AVX512-BF16) do the same in
-	// products of matrices, up to twice as fast, and others compute as they would without.
+	// BFloat16 rounds those inputs to 8 significant bits instead, unless TF32 is set. Tensor cores then have twice
+	// the throughput. CPUs with AVX512-BF16 also use it for matrix multiplication, which is up to twice as fast.
+	// Other CPUs ignore it.
 	BFloat16 bool
-	// Network is how the ranks communicate.
+	// Network configures how the ranks communicate.
 	Network Network
 	// SkipDataCheck turns off the check that all ranks read the same data, for which each rank reads a few
 	// extra samples in the first step of a loop. Set it if ranks have different data on purpose, or if
 	// reading a sample has side effects.
 	SkipDataCheck bool
-	// Extra is memory of the program's own that has to travel with the parameters. In a program that steps by
-	// Session.Sum, it is compared between ranks.
+	// Extra holds the program's own tensors, which are sent to new ranks and saved with the parameters. In a
+	// program that uses Session.Sum, they are also compared between ranks.
 	Extra []Tensor
-	// Notes are kept in every checkpoint, for whoever reads them. It is called for each, and once
-	// before the first step.
+	// Notes returns metadata to store in a checkpoint. It is called for every checkpoint, and once before the first
+	// step.
 	Notes func() map[string]string
-	// CheckOutput is called on rank 0 before the first step. If it returns an error, the job is refused with
-	// status 64 instead of failing when it saves its result. Set it on all ranks or on none. See CheckSave and
-	// export.Check. If it is nil and an export.Flag names a folder, that folder and Model are checked.
+	// CheckOutput is called on rank 0 before the first step. If it returns an error, the job exits with status 64
+	// right away, instead of failing when it saves its result. Set it on all ranks or on none. See CheckSave and
+	// export.Check. If it is nil and an export.Flag names a directory, that directory and Model are checked.
 	CheckOutput func() error
-	// Foreign takes the place of Model, Optimizer and Extra where another framework trains.
+	// Foreign replaces Model, Optimizer and Extra if another framework does the training.
 	Foreign Foreign
 
-	step      int        // steps applied
-	ready     bool       // holds a trajectory: from rank 0, a checkpoint, or its own steps
-	source    int        // the rank with the newest state when the generation began
-	inherited bool       // that rank held a trajectory
-	torn      bool       // holds a part of another rank's state: nothing that could be begun from
-	optimizer []Tensor   // what it keeps, but where that is sharded
-	held      holding    // nil where all ranks hold everything alike
-	heldBy    string     // the field that asks for it
-	sharded   *sharded   // held, where it is that
-	roles     *roles     // the same
-	least     int        // sizing.LeastSharded; tests have less
-	host      *hostState // held, where it is that
-	tables    *tables    // the same
+	step      int          // steps applied
+	ready     bool         // holds valid training state: from another rank, a checkpoint, or its own steps
+	source    int          // the rank with the newest state when the generation began
+	inherited bool         // that rank was ready
+	torn      bool         // partly overwritten, so unusable even as initial values
+	optimizer []Tensor     // optimizer state, unless it is sharded
+	held      partitioning // nil if all state is replicated
+	heldBy    string       // the State field that requested held
+	sharded   *sharded     // held, if it has this type
+	roles     *roles       // the same
+	least     int          // overrides sizing.LeastSharded in tests
+	host      *hostState   // held, if it has this type
+	tables    *tables      // the same
 	kept      kept
-	model     []Tensor    // parameters, then an Observer's buffers
-	all       []Tensor    // the model's, then the optimizer's, then Extra
-	batches   *Sampler    // that step counts in; nil before the first
-	batchesOf int         // the series that batches is of
-	world     int         // in which the last one was applied
-	worlds    []stepRange // it has been trained in
-	position  position    // where the batch grows with the world
-	scales    bool        // Rate is that of one rank
-	lineage   string      // the run that it belongs to, as checkpoints have it
-	after     aftermath   // of the last step
-	scores    []score     // of evaluations between loops over Steps
-	record    *record     // nil without a Validation
-	validated []Tensor    // its tensors
+	model     []Tensor     // parameters, then an Observer's buffers
+	all       []Tensor     // the model's, then the optimizer's, then Extra
+	batches   *Sampler     // the sampler that step refers to; nil before the first loop
+	batchesOf int          // the series that batches belongs to
+	world     int          // replicas in the last step
+	worlds    []stepRange  // the generations that trained this state
+	position  position     // used if the batch grows with the job
+	scales    bool         // Rate is that of one rank
+	lineage   string       // the run ID stored in checkpoints
+	after     lastStepInfo // of the last step
+	scores    []score      // of evaluations between loops over Steps
+	record    *record      // nil without a Validation
+	validated []Tensor     // the tensors of record
 	average   weights
 	best      weights
 	reported  values
 	bad       badSteps
 	scaling   scaling     // where Wire is float16
-	shares    *shares     // that the last session dealt from
-	noticed   bool        // the model's Notice was said
+	shares    *shares     // from the last session
+	noticed   bool        // the model's Notice was logged
 	data      *dataRecord // of the training data; nil if it was not checked
 	written   []bool      // of a sumVerifier, over all generations
 	placement *placement
-	scattered *scattered
-	copies    *[2]wholeCopy // on rank 0 of a divided model: of the weights that are trained, and of the chosen ones
-	meets     bool          // the ranks may add up gradients on their GPUs: the same on all
+	fsdp      *fsdpState
+	copies    *[2]wholeCopy // on rank 0 of a partitioned model: the trained and the chosen weights
+	meets     bool          // GPUs may sum gradients by peer access; same on all ranks
 }
 
-// defaultRamp is State.Ramp where that is 0.
+// defaultRamp is the default for State.Ramp.
 const defaultRamp = 100
 
-// prepare checks the state and asks the optimizer for its memory.
+// prepare validates the state and initializes the optimizer.
 func (st *State) prepare() error {
 	if st.all != nil {
 		return nil
@@ -157,7 +154,7 @@ func (st *State) prepare() error {
 	if err := checkWire(st.Wire); err != nil {
 		return err
 	}
-	if err := st.checkScattered(); err != nil {
+	if err := st.checkFSDP(); err != nil {
 		return err
 	}
 	if st.Wire == kernels.Float16 {
@@ -180,11 +177,11 @@ func (st *State) prepare() error {
 		return st.prepareRoles()
 	}
 	st.Accumulate = max(st.Accumulate, 1)
-	return st.furnish()
+	return st.initTensors()
 }
 
-// furnish lists the model's tensors, and makes those that go with them.
-func (st *State) furnish() error {
+// initTensors lists the model's tensors, and allocates the optimizer state and weight copies.
+func (st *State) initTensors() error {
 	params := st.Model.Params()
 	for _, p := range params {
 		if p.Data.Type != kernels.Float32 {
@@ -192,16 +189,17 @@ func (st *State) furnish() error {
 		}
 	}
 	if sparse := sparseParams(st.Model); len(sparse) > 0 {
-		if _, ok := st.Optimizer.(Lazy); !ok {
-			return BadInput(fmt.Errorf("the gradient of %s is sparse, which %T has no step for: take optimizer.SGD, Adam, AdamW, RMSProp or AdaGrad, or an Embedding that is not Sparse", params[sparse[0]].Name, st.Optimizer))
+		if _, ok := st.Optimizer.(SparseOptimizer); !ok {
+			return BadInput(fmt.Errorf("the gradient of %s is sparse, which %T does not support: "+
+				"use optimizer.SGD, Adam, AdamW, RMSProp or AdaGrad, or an Embedding that is not Sparse", params[sparse[0]].Name, st.Optimizer))
 		}
 	}
 	var err error
 	if st.ShardParameters {
-		err = st.scatter(params)
+		err = st.shardParams(params)
 	} else if st.ShardOptimizer {
 		if st.sharded, err = newSharded(st, params); err == nil {
-			err = st.hold(st.sharded, "ShardOptimizer")
+			err = st.setPartitioning(st.sharded, "ShardOptimizer")
 		}
 	} else if st.optimizer, err = st.Optimizer.Init(params); err != nil {
 		err = fmt.Errorf("optimizer: %w", err)
@@ -226,15 +224,15 @@ func (st *State) furnish() error {
 	seen := map[string]bool{}
 	for _, t := range st.all {
 		if seen[t.Name] {
-			return fmt.Errorf("two tensors are called %s: give each a name of its own", t.Name)
+			return fmt.Errorf("two tensors are named %s: give each a unique name", t.Name)
 		}
 		seen[t.Name] = true
 	}
-	st.scattered.exclude(st)
+	st.fsdp.exclude(st)
 	return st.shareAmongHost()
 }
 
-// extra gives the program's own tensors a name space of their own.
+// extra prefixes the names of the program's own tensors.
 func extra(ts []Tensor) []Tensor {
 	out := make([]Tensor, 0, len(ts))
 	for _, t := range ts {
@@ -244,15 +242,15 @@ func extra(ts []Tensor) []Tensor {
 	return out
 }
 
-// tensors is what all ranks hold alike, as checkpoints have it, aliasing the live memory.
+// tensors returns the replicated state as checkpoint tensors that alias the live memory.
 func (st *State) tensors() []checkpoint.Tensor { return append(stored(st.all), st.kept.tensors()...) }
 
-// restore takes over the tensors of a checkpoint.
+// restore loads the tensors of a checkpoint.
 func (st *State) restore(got []checkpoint.Tensor) error {
 	if st.Foreign != nil {
 		return st.Foreign.Restore(loaded(got))
 	}
-	if h, ok := st.held.(savedApart); ok {
+	if h, ok := st.held.(customSaver); ok {
 		return h.restore(st, got)
 	}
 	return checkpoint.Restore(stored(st.all), st.withBoundNodes(got))

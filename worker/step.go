@@ -12,17 +12,16 @@ import (
 	"github.com/gorun-ml/gorun/kernels/optim"
 )
 
-// word is the control word: what ranks must know of each other before a step is applied.
-// It is max-reduced over all ranks beside the last bucket, so that every rank acts alike
-// after the same step.
-type word [words]int64
+// A controlVector holds what ranks must know about each other before a step is applied. It is max-reduced over all
+// ranks alongside the last bucket, so that all ranks take the same action after the same step.
+type controlVector [words]int64
 
 const (
 	wordGeneration = iota // newest generation that a rank has seen
 	wordStop              // 1: stop after this step
 	wordCheckpoint        // 1: save after this step
-	wordSaving            // a rank that is still busy with the checkpoint before, + 1
-	wordNonFinite         // what of which rank is not finite: rank << 32 | stepper.odd
+	wordSaving            // 1 + a rank that is still writing the previous checkpoint
+	wordNonFinite         // the non-finite value, as rank << 32 | stepper.odd
 	wordHash              // of a part of the state
 	wordInverse           // its complement
 	wordWork              // longest work of a rank in this step, in nanoseconds
@@ -31,44 +30,43 @@ const (
 	words
 )
 
-// oddSum is wordNonFinite where what the ranks have is finite and its sum in float16 isn't,
-// which each of them finds out: the values of others are less.
+// oddSum is the value of wordNonFinite if every rank's gradients are finite but their float16 sum overflows. Every
+// rank detects that itself. All other values are smaller.
 const oddSum = math.MaxInt64
 
-// stepper runs the steps of a session: it owns what is needed for one step and nothing that
-// must survive it.
+// A stepper runs the steps of a session. It owns only per-step state.
 type stepper struct {
 	sums
-	route   route
-	limits  limits    // of the buckets
-	team    *team     // nil where each rank holds the whole model
-	hidden  inspector // the route, where the host doesn't see gradients
-	doing   *activity
-	st      *State
-	sees    Observer // the model, where it is one
-	sure    Sure     // the same
-	params  []Tensor
-	owned   [][]int // numbers of each bucket that belong to each rank, where the optimizer is sharded
-	sparse  *sparseRows
-	tables  *tableStep // nil without divided tables
-	feed    *feed
-	ahead   *prefetch // nil where Train is told how to read a row
-	word    word
-	ignored ignoredTargets
-	bill    bill
-	scaling scaling // of the gradients that are sent in this step
-	norm    float64 // of the averaged gradients, where it was computed
-	squares optim.Squares
-	failed  error // in the midst of a pass
-	odd     int64 // what of this rank is not finite: 0 nothing, 1 the loss, 2 + a parameter
-	first   bool  // in the first part of a step
-	last    bool  // in the last part of a step
-	ready   func(param int, grad []float32)
-	draws   Drawer // the model, where it is one
-	release func() // takes the buckets from the model
+	route         route
+	limits        bucketLimits // of the buckets
+	groups        *meshGroups  // nil where each rank holds the whole model
+	hidden        inspector    // the route, if gradients bypass the host
+	doing         *activity
+	st            *State
+	observer      Observer      // the model, if it implements the interface
+	finiteChecker FiniteChecker // the same
+	params        []Tensor
+	owned         [][]int // by bucket and rank: elements owned, with ShardOptimizer
+	sparse        *sparseRows
+	tables        *tableStep // nil without divided tables
+	feed          *feed
+	ahead         *prefetch // nil if Train is given a Row
+	word          controlVector
+	ignored       ignoredTargets
+	timings       stepTimings
+	scaling       scaling // of the gradients that are sent in this step
+	norm          float64 // of the averaged gradients, where it was computed
+	squares       optim.Squares
+	failed        error // error from a gradient callback
+	odd           int64 // this rank's non-finite value: 0 none, 1 the loss, 2 + a parameter index
+	first         bool  // in the first micro-batch
+	last          bool  // in the last micro-batch
+	ready         func(param int, grad []float32)
+	seeder        Seeder // the model, if it implements the interface
+	release       func() // unbinds the buckets from the model
 }
 
-func newStepper(c *collective.Comm, st *State, l limits, m memory, doing *activity) (*stepper, error) {
+func newStepper(c *collective.Comm, st *State, l bucketLimits, m allocator, doing *activity) (*stepper, error) {
 	f, err := newFeed(st.Model)
 	if err != nil {
 		return nil, err
@@ -82,13 +80,13 @@ func newStepper(c *collective.Comm, st *State, l limits, m memory, doing *activi
 	if err != nil {
 		return nil, err
 	}
-	carried := contents{params: params, order: st.Model.BackwardOrder(), sparse: sparseParams(st.Model), seen: seen}
+	carried := bucketContents{params: params, order: st.Model.BackwardOrder(), sparse: sparseParams(st.Model), seen: seen}
 	if st.Wire != kernels.Float32 && c.Size() > 1 {
 		carried.wire = st.Wire
 	}
 	binder, binds := st.Model.(GradientBinder)
 	binds = binds && st.Accumulate == 1
-	if st.scattered != nil { // its lender has the gradients, and the buckets only the loss
+	if st.fsdp != nil { // the fsdpRunner handles gradients, so the buckets hold only the loss
 		carried.sparse, binds = carried.order, false
 	}
 	if st.meets && binds {
@@ -100,26 +98,26 @@ func newStepper(c *collective.Comm, st *State, l limits, m memory, doing *activi
 	if err != nil {
 		return nil, err
 	}
-	x := &stepper{limits: l, doing: doing, st: st, sees: sees, params: params, sparse: rows, feed: f}
+	x := &stepper{limits: l, doing: doing, st: st, observer: sees, params: params, sparse: rows, feed: f}
 	x.sums = sums{comm: c, buckets: b, handles: make([]*collective.Handle, len(b.list))}
 	if x.route, err = x.findRoute(binds, carried.apart); err != nil {
 		return nil, errors.Join(err, b.free())
 	}
 	x.hidden, _ = x.route.(inspector)
 	if st.held != nil {
-		if err := st.held.equip(x); err != nil {
+		if err := st.held.initStepper(x); err != nil {
 			return nil, errors.Join(err, x.route.close(), b.free())
 		}
 	}
 	x.ready = x.gradient
-	x.bill.open(&doing.past)
+	x.timings.open(&doing.past)
 	x.release = func() {}
 	if binds {
 		x.release = b.bind(binder)
 	}
-	x.draws, _ = st.Model.(Drawer)
-	x.sure, _ = st.Model.(Sure)
-	if m, ok := st.Model.(Summer); ok {
+	x.seeder, _ = st.Model.(Seeder)
+	x.finiteChecker, _ = st.Model.(FiniteChecker)
+	if m, ok := st.Model.(AllReduceUser); ok {
 		release := x.release
 		m.SumBy(x.sum)
 		x.release = func() {
@@ -130,8 +128,7 @@ func newStepper(c *collective.Comm, st *State, l limits, m memory, doing *activi
 	return x, nil
 }
 
-// free gives back the buckets and ends reading ahead. Nothing else is under way any more. A
-// nil stepper has neither.
+// free releases the buckets and stops prefetching. No operation may be in flight. It does nothing on a nil stepper.
 func (x *stepper) free() error {
 	if x == nil {
 		return nil
@@ -141,11 +138,11 @@ func (x *stepper) free() error {
 	return errors.Join(x.route.close(), x.buckets.free())
 }
 
-// gradient takes a gradient out of the backward pass and sends its bucket on its way once
-// that is complete, while the pass goes on. The last bucket waits for the loss.
+// gradient receives a gradient from the backward pass, and starts reducing its bucket once that is complete. The
+// last bucket waits for the loss.
 func (x *stepper) gradient(param int, grad []float32) {
 	sparse := x.sparse.add(param, grad)
-	if here := sparse || x.hidden == nil; x.odd == 0 && here && !(x.sure != nil && x.sure.FiniteGradient()) && !kernels.Finite(grad) {
+	if here := sparse || x.hidden == nil; x.odd == 0 && here && !(x.finiteChecker != nil && x.finiteChecker.FiniteGradient()) && !kernels.Finite(grad) {
 		x.odd = int64(param) + 2
 	}
 	if x.buckets.of[param] < 0 {
@@ -160,18 +157,17 @@ func (x *stepper) gradient(param int, grad []float32) {
 	}
 }
 
-// sum adds up numbers over all ranks in the midst of a pass. Buckets under way are on other
-// lanes.
+// sum all-reduces values during a pass. Buckets in flight use other lanes.
 func (x *stepper) sum(numbers []float32) error {
-	x.bill.charge(&x.bill.compute)
+	x.timings.record(&x.timings.compute)
 	x.doing.set(waits)
 	err := x.comm.AllReduce(kernels.Of(numbers), kernels.Sum)
 	x.doing.set(works)
-	x.bill.charge(&x.bill.comm)
+	x.timings.record(&x.timings.comm)
 	return err
 }
 
-// observer is m as an Observer, if it is one that sees anything, and how many numbers.
+// observer returns m as an Observer and the number of its statistics, or nil if it has none.
 func observer(m Model) (Observer, int) {
 	o, ok := m.(Observer)
 	if !ok || len(o.Observed()) == 0 {
@@ -180,48 +176,47 @@ func observer(m Model) (Observer, int) {
 	return o, len(o.Observed())
 }
 
-// observe adds up what the model has seen of a part of a step.
+// observe accumulates the Observer statistics of a micro-batch.
 func (x *stepper) observe() {
-	if x.sees == nil {
+	if x.observer == nil {
 		return
 	}
-	for i, v := range x.sees.Observed() {
+	for i, v := range x.observer.Observed() {
 		x.buckets.seen[i] += v
 	}
 }
 
-// reduce runs the model over this rank's share and sums gradients and losses over all
-// ranks. The result lies in the buckets. w is this rank's control word; it returns the
-// world's.
-func (x *stepper) reduce(step Step, read Row, w word) (word, error) {
+// reduce runs the model on this rank's samples, and sums gradients and losses over all ranks into the buckets. It
+// takes this rank's control vector and returns the reduced one.
+func (x *stepper) reduce(step Step, read Row, w controlVector) (controlVector, error) {
 	x.norm, x.odd, x.scaling, x.ignored = 0, 0, x.st.scaling, ignoredTargets{}
-	x.bill.charge(&x.bill.other)
+	x.timings.record(&x.timings.other)
 	x.begin()
 	x.sparse.begin()
 	x.st.placement.scale(x.scaling)
-	if x.team != nil {
-		return x.team.reduce(x, step, read, w)
+	if x.groups != nil {
+		return x.groups.reduce(x, step, read, w)
 	}
 	if err := x.tables.begin(step, read); err != nil {
-		return word{}, err
+		return controlVector{}, err
 	}
 	loss, err := x.pass(step, read)
 	if err == nil {
 		err = x.judge(loss)
 	}
 	if err != nil {
-		return word{}, err // the session ends: closing its mesh ends the buckets under way
+		return controlVector{}, err // closing the session's mesh cancels the buckets in flight
 	}
 	return x.agree(w)
 }
 
-// pass runs the model over this rank's share, part by part. Buckets begin to travel in the last part.
+// pass runs the model on this rank's micro-batches. Buckets are reduced during the last one.
 func (x *stepper) pass(step Step, read Row) (loss float64, err error) {
 	if m, ok := x.st.Model.(batchSized); ok {
 		m.SetBatchSize(step.Weight)
 	}
-	if x.team != nil && x.team.pipeline != nil {
-		return x.team.pipeline.pass(x, step, read)
+	if x.groups != nil && x.groups.pipeline != nil {
+		return x.groups.pipeline.pass(x, step, read)
 	}
 	m, parts := x.st.Model, x.st.Accumulate
 	for part := range parts {
@@ -232,12 +227,12 @@ func (x *stepper) pass(step Step, read Row) (loss float64, err error) {
 		if err := x.fill(step, lo, hi, read); err != nil {
 			return 0, err
 		}
-		x.bill.charge(&x.bill.input)
-		if x.draws != nil {
-			x.draws.Draw(x.st.batches.Seed, step.Epoch, step.Samples[lo:hi])
+		x.timings.record(&x.timings.input)
+		if x.seeder != nil {
+			x.seeder.Draw(x.st.batches.Seed, step.Epoch, step.Samples[lo:hi])
 		}
 		l, err := m.Backward(x.ready)
-		x.bill.charge(&x.bill.compute)
+		x.timings.record(&x.timings.compute)
 		if err == nil {
 			err = x.failed
 		}
@@ -251,7 +246,7 @@ func (x *stepper) pass(step Step, read Row) (loss float64, err error) {
 	return loss, nil
 }
 
-// judge finds out whether this rank's gradients and its loss are finite.
+// judge checks whether this rank's gradients and loss are finite.
 func (x *stepper) judge(loss float64) error {
 	if x.hidden != nil {
 		param, err := x.hidden.inspect()
@@ -269,15 +264,14 @@ func (x *stepper) judge(loss float64) error {
 	return nil
 }
 
-// agree exchanges control words, and has the sums of the gradients where the optimizer takes them if all
-// ranks' are finite.
-func (x *stepper) agree(w word) (word, error) {
+// agree reduces the control vector. If all ranks' gradients are finite, it delivers their sums to the optimizer.
+func (x *stepper) agree(w controlVector) (controlVector, error) {
 	if x.odd != 0 {
 		w[wordNonFinite] = int64(x.comm.Rank())<<32 | x.odd
 	}
 	x.doing.set(waits)
-	x.bill.charge(&x.bill.compute)
-	w[wordWork] = x.bill.work()
+	x.timings.record(&x.timings.compute)
+	w[wordWork] = x.timings.work()
 	x.start(len(x.buckets.list) - 1)
 	x.word = w
 	x.markIgnored(&x.word)
@@ -285,7 +279,7 @@ func (x *stepper) agree(w word) (word, error) {
 	if err == nil {
 		err = x.comm.AllReduce(kernels.Of(x.word[:]), kernels.Max)
 	}
-	x.bill.settle(x.word[wordWork], w[wordWork])
+	x.timings.splitWait(x.word[wordWork], w[wordWork])
 	if err == nil {
 		err = x.ignored.sum(x.comm, &x.word)
 	}
@@ -299,12 +293,12 @@ func (x *stepper) agree(w word) (word, error) {
 	if err == nil {
 		err = late
 	}
-	x.bill.charge(&x.bill.comm)
+	x.timings.record(&x.timings.comm)
 	x.doing.set(works)
 	return x.word, err
 }
 
-// fill puts the samples from lo to hi of a step into the model.
+// fill writes samples [lo, hi) of a step into the model's inputs.
 func (x *stepper) fill(step Step, lo, hi int, read Row) error {
 	if x.tables != nil {
 		x.tables.fill(lo, hi)
@@ -320,15 +314,15 @@ func (x *stepper) fill(step Step, lo, hi int, read Row) error {
 	return err
 }
 
-// nonFinite says what was found.
-func (x *stepper) nonFinite(w word) *NonFiniteError {
+// nonFinite decodes the non-finite value that the control vector reports.
+func (x *stepper) nonFinite(w controlVector) *NonFiniteError {
 	odd := w[wordNonFinite]
 	if odd == oddSum {
 		return &NonFiniteError{Step: x.st.step + 1, What: fmt.Sprintf("the sum of gradients in %v", x.buckets.wire)}
 	}
 	e := &NonFiniteError{Step: x.st.step + 1, Rank: int(odd >> 32), What: "the loss"}
-	if param := odd&(1<<32-1) - 2; param >= 0 && x.team != nil {
-		e.What = "the gradient of " + x.team.catalogue[x.team.roster.posts[e.Rank].role].Tensors[param].Name
+	if param := odd&(1<<32-1) - 2; param >= 0 && x.groups != nil {
+		e.What = "the gradient of " + x.groups.catalogue[x.groups.assignment.byRank[e.Rank].role].Tensors[param].Name
 	} else if k := int(param) - len(x.params); k >= 0 && x.tables != nil {
 		e.What = "the gradient of " + x.tables.list[k].Name
 	} else if param >= 0 {
@@ -337,7 +331,7 @@ func (x *stepper) nonFinite(w word) *NonFiniteError {
 	return e
 }
 
-// report turns a step that was applied, or skipped, into what the launcher is told.
+// report prepares the launcher's report for a step that was applied or skipped.
 func (s *Session) report(step Step, loss float64, skipped bool) {
 	from := s.shares.from
 	_, _, done := s.shares.find(from, step.Number, s.replicas())
@@ -356,7 +350,7 @@ func (s *Session) report(step Step, loss float64, skipped bool) {
 		r.GradNorm = s.stepper.norm
 	}
 	r.Histograms = s.histograms()
-	s.timeLinks(&s.stepper.bill)
-	s.stepper.bill.close(&r)
+	s.timeLinks(&s.stepper.timings)
+	s.stepper.timings.close(&r)
 	s.hold(r)
 }

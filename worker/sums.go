@@ -8,21 +8,22 @@ import (
 	"github.com/gorun-ml/gorun/kernels/optim"
 )
 
-// sums adds up buckets over all ranks, by way of the hosts. Several are under way at once, each on a lane.
+// sums all-reduces buckets in host memory. Several run concurrently, on separate lanes.
 type sums struct {
 	comm    *collective.Comm
 	buckets *buckets
-	handles []*collective.Handle // of those under way, by bucket
-	late    bool                 // they begin after the backward pass: no core is free for it before
+	handles []*collective.Handle // operations in flight, by bucket
+	late    bool                 // start only after the backward pass, because no core is free earlier
 }
 
-// begin readies the buckets for a step.
+// begin resets the buckets for a new step.
 func (s *sums) begin() {
 	s.buckets.begin()
 	clear(s.handles)
 }
 
-// start has a bucket added up: now, or by wait if there is no core for it or nobody to add up with.
+// start begins a bucket's all-reduce. If no core is free or there is only one rank, it defers the all-reduce to
+// wait.
 func (s *sums) start(k int) {
 	b := &s.buckets.list[k]
 	if b.due = s.late || s.comm.Size() == 1; !b.due {
@@ -30,10 +31,11 @@ func (s *sums) start(k int) {
 	}
 }
 
-// lane is that of bucket k.
+// lane returns the lane for bucket k.
 func (s *sums) lane(k int) *collective.Lane { return s.comm.Lane(1 + k%(s.comm.Lanes()-1)) }
 
-// wait is for what was started, whatever becomes of it. Each sum is handed to arrived, if there is one.
+// wait completes all started all-reduces, even after an error. It passes each finished bucket to arrived, if not
+// nil.
 func (s *sums) wait(arrived func(b *bucket) error) (err error) {
 	for k, h := range s.handles {
 		var e error
@@ -58,7 +60,7 @@ func (s *sums) wait(arrived func(b *bucket) error) (err error) {
 	return err
 }
 
-// measure is a route's, where the host has the sums.
+// measure implements route.measure for sums in host memory.
 func (s *sums) measure(squares *optim.Squares) (norm float64) {
 	for i, g := range s.buckets.grads {
 		if s.buckets.of[i] >= 0 {
@@ -68,12 +70,11 @@ func (s *sums) measure(squares *optim.Squares) (norm float64) {
 	return 0
 }
 
-// errTooLarge is a sum that float16 can't hold, whatever its parts are multiplied by.
-var errTooLarge = errors.New("the sum of gradients is too large for what they are sent in")
+// errTooLarge means that a sum overflows float16 at every scale.
+var errTooLarge = errors.New("the sum of gradients is too large for the wire type")
 
-// fit waits until no sum is too large for float16. Where one was, all ranks halve what they multiply
-// gradients by, and send anew: nothing of the step is lost, and the gradients, which are finite, are small
-// enough in the end. Repack rounds a bucket once more.
+// fit retries until no sum overflows float16. After an overflow, all ranks halve the scale and send the gradients
+// again, so the step is not lost. repack converts a bucket again.
 func (s *sums) fit(by *scaling, repack func(b *bucket) error) error {
 	for !s.buckets.fit() {
 		if !by.lower() {

@@ -12,18 +12,18 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// syncStatus is what a rank says of itself when a generation starts.
+// syncStatus is a rank's status at the start of a generation.
 type syncStatus struct {
 	ready  bool
 	torn   bool
 	step   int
 	digest uint64 // of layout
 	at     position
-	after  aftermath
+	after  lastStepInfo
 }
 
-// newest is the rank whose state all others take: the lowest one that has gone furthest or,
-// where nobody has a state yet, that can begin one. behind says whether anybody needs it.
+// newest returns the rank whose state all ranks adopt: the lowest rank with the most steps or, if none has state,
+// the lowest that can initialize it. behind reports whether any rank needs that state.
 func newest(all []syncStatus) (rank int, behind bool) {
 	for r, s := range all {
 		best := all[rank]
@@ -37,11 +37,11 @@ func newest(all []syncStatus) (rank int, behind bool) {
 	return rank, behind
 }
 
-// synchronise brings all ranks to the newest state among them. first is called on the rank
-// that begins the trajectory where no rank holds one.
+// synchronise brings all ranks to the latest state among them. If no rank has any, first is called on the rank that
+// initializes it.
 //
-// A step is applied on all ranks or on none that failed before it, so survivors of a loss
-// differ by one step at most, and the newest of them has the whole of it.
+// A step is applied only after all ranks have contributed to it. So survivors of a failure differ by at most one
+// step, and the most advanced one has that step's complete result.
 func synchronise(c *collective.Comm, st *State, layout string, first func() error) error {
 	st.boundNodes() // brings them up to date, since they may be sent
 	all, err := gather(c, syncStatus{ready: st.ready, torn: st.torn, step: st.step, digest: digest(layout), at: st.position, after: st.after})
@@ -56,14 +56,14 @@ func synchronise(c *collective.Comm, st *State, layout string, first func() erro
 	if st.held != nil {
 		return st.held.join(c, st, all, from, first)
 	}
-	return st.joinAlike(c, all, from, first)
+	return st.joinReplicated(c, all, from, first)
 }
 
-// joinAlike gives all ranks what rank from has of the state that they hold alike. It is collective.
-func (st *State) joinAlike(c *collective.Comm, all []syncStatus, from int, first func() error) error {
+// joinReplicated sends the replicated state of rank from to all ranks. It is collective.
+func (st *State) joinReplicated(c *collective.Comm, all []syncStatus, from int, first func() error) error {
 	if st.ready && st.step == all[from].step {
-		// Ranks may have met different worlds in which no step was done. Who takes another's
-		// state has its position with the rest, or not at all.
+		// Ranks may have seen different generations without steps, so their positions can differ. A rank that is
+		// behind receives the position atomically with the state.
 		st.position = all[from].at
 		st.after.stage = agreedStage(all, st.step)
 	}
@@ -73,7 +73,7 @@ func (st *State) joinAlike(c *collective.Comm, all []syncStatus, from int, first
 	return nil
 }
 
-// catchUp gives the state of rank from to all who lack it. It is collective.
+// catchUp sends the state of rank from to the ranks that lack it. It is collective.
 func catchUp(c *collective.Comm, st *State, all []syncStatus, from int, first func() error) (err error) {
 	if c.Rank() == from && !st.ready {
 		if err := first(); err != nil {
@@ -86,7 +86,7 @@ func catchUp(c *collective.Comm, st *State, all []syncStatus, from int, first fu
 	group := takers(all, from)
 	root := slices.Index(group, c.Rank())
 	if root < 0 {
-		return nil // it has this state
+		return nil // this rank is up to date
 	}
 	root = slices.Index(group, from)
 	if len(group) < c.Size() {
@@ -101,12 +101,12 @@ func catchUp(c *collective.Comm, st *State, all []syncStatus, from int, first fu
 	return err
 }
 
-// errTorn ends a process that all others would begin from. They begin from the one that takes
-// its place.
+// errTorn ends a process whose partly overwritten state would be the source for all other ranks. Its replacement
+// becomes the source instead.
 var errTorn = errors.New("the job's state was lost with the ranks that had it, and there is no checkpoint")
 
-// takers are the ranks that take part when from's state goes to all who lack it, in order.
-// The others need not wait for them, nor use the memory's bandwidth.
+// takers returns from and the ranks that lack its state, in order. The other ranks skip the transfer, which saves
+// time and memory bandwidth.
 func takers(all []syncStatus, from int) (group []int) {
 	for r, s := range all {
 		if r == from || !s.ready || s.step != all[from].step {
@@ -116,11 +116,10 @@ func takers(all []syncStatus, from int) (group []int) {
 	return group
 }
 
-// stream gives root's state to all ranks of c. A rank keeps what it has until it has the whole
-// of the other: root may be lost meanwhile, and half a step is worth nothing. That holds for
-// initial values too, from which a rank begins anew where all that had a state are lost. Where
-// others have that state too, which is what spared says, they are given up at once: new memory
-// for as much again takes longer than all else in a recovery.
+// stream broadcasts root's state to all ranks of c. A rank keeps its old state until the new one is complete,
+// because root may be lost meanwhile. That includes initial values, which are needed if all ranks with state are
+// lost. If other ranks also have root's state (spared), initial values are overwritten in place, because allocating
+// a second copy would dominate recovery time.
 func stream(c *collective.Comm, st *State, root int, spared bool) error {
 	counts := st.counts()
 	if err := c.Broadcast(kernels.Of(counts), root); err != nil {
@@ -140,7 +139,7 @@ func stream(c *collective.Comm, st *State, root int, spared bool) error {
 	}
 	kept, err := st.kept.broadcast(c, root, int(counts[len(counts)-1]))
 	if err != nil {
-		return fmt.Errorf("what steps have kept: %w", err)
+		return fmt.Errorf("Session.Keep data: %w", err)
 	}
 	st.kept = kept
 	if apart {
@@ -152,13 +151,13 @@ func stream(c *collective.Comm, st *State, root int, spared bool) error {
 	return nil
 }
 
-// adopt takes over the counts of a state whose tensors this rank has received.
+// adopt sets the counters of a state whose tensors this rank has received.
 func (st *State) adopt(counts []int64) {
 	st.ready, st.torn = true, false
 	st.takeCounts(counts)
 }
 
-// takeCounts takes over what counts has returned on another rank.
+// takeCounts decodes the result of counts from another rank.
 func (st *State) takeCounts(counts []int64) {
 	st.step = int(counts[0])
 	k := &st.bad
@@ -169,10 +168,13 @@ func (st *State) takeCounts(counts []int64) {
 	st.lineage = textOf(counts[11+positionWords:])
 }
 
-// counts are what of a state isn't in its tensors.
+// counts encodes the parts of the state that are not tensors.
 func (st *State) counts() []int64 {
 	k := st.bad
-	return slices.Concat([]int64{int64(st.step), int64(k.row), int64(k.skipped), int64(k.returns), int64(k.bad), int64(st.scaling.exponent), int64(st.scaling.held)}, st.position.words(), st.after.words(), wordsOf(st.lineage), []int64{int64(len(st.kept))})
+	return slices.Concat(
+		[]int64{int64(st.step), int64(k.row), int64(k.skipped), int64(k.returns), int64(k.bad)},
+		[]int64{int64(st.scaling.exponent), int64(st.scaling.held)},
+		st.position.words(), st.after.words(), wordsOf(st.lineage), []int64{int64(len(st.kept))})
 }
 
 // nameWords is how many words hold the name of a run.
@@ -196,7 +198,7 @@ func textOf(words []int64) string {
 	return strings.TrimRight(string(text), "\x00")
 }
 
-// gather tells every rank every status.
+// gather all-gathers the ranks' statuses.
 func gather(c *collective.Comm, s syncStatus) ([]syncStatus, error) {
 	own := append([]int64{0, int64(s.step), int64(s.digest), int64(s.after.stage), 0}, s.at.words()...)
 	if s.after.led {
@@ -215,7 +217,10 @@ func gather(c *collective.Comm, s syncStatus) ([]syncStatus, error) {
 	all := make([]syncStatus, c.Size())
 	for r := range all {
 		f := flat[r*len(own):]
-		all[r] = syncStatus{ready: f[0] == 1, torn: f[0] == 2, step: int(f[1]), digest: uint64(f[2]), at: positionFrom(f[5:]), after: aftermath{stage: stage(f[3]), led: f[4] == 1}}
+		all[r] = syncStatus{
+			ready: f[0] == 1, torn: f[0] == 2, step: int(f[1]), digest: uint64(f[2]),
+			at: positionFrom(f[5:]), after: lastStepInfo{stage: stage(f[3]), led: f[4] == 1},
+		}
 	}
 	return all, nil
 }
@@ -249,7 +254,7 @@ func agree(c *collective.Comm, all []syncStatus, layout string) error {
 	for r, n := range counts {
 		layouts[r], joined = string(joined[:n]), joined[n:]
 	}
-	// Where only rank 0 is alone with its layout, it is the one to name.
+	// If rank 0 is the only one that differs, blame it.
 	odd, ref := other, 0
 	if c.Size() > 2 && layouts[c.Size()-1] != layouts[0] && layouts[1] == layouts[c.Size()-1] {
 		odd, ref = 0, 1
@@ -258,7 +263,7 @@ func agree(c *collective.Comm, all []syncStatus, layout string) error {
 	return disagreement{odd, fmt.Errorf("rank %d has %s, rank %d has %s: start all ranks with the same program and flags", odd, a, ref, b)}
 }
 
-// firstDifference is the first line in which two layouts differ.
+// firstDifference returns the first line in which two layouts differ.
 func firstDifference(a, b string) (string, string) {
 	x, y := strings.Split(a, "\n"), strings.Split(b, "\n")
 	for i := range max(len(x), len(y)) {
@@ -283,11 +288,10 @@ func orNothing(s string) string {
 	return s
 }
 
-// layout writes down all that ranks must have in common: a tensor a line, then the order of
-// the gradients.
+// layout describes everything that must match between ranks: one tensor per line, and then the gradient order.
 func (st *State) layout() string {
 	if st.roles != nil {
-		return st.roles.layout() // twins compare their tensors once they have a role
+		return st.roles.layout() // data-parallel peers compare their tensors once they have a role
 	}
 	var b strings.Builder
 	for _, t := range st.all {

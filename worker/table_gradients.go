@@ -5,8 +5,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
-// deliver sends the gradients to the holders of their rows, in the order in which those were asked for.
-// Each share has their sums then. It is collective.
+// deliver sends row gradients to the ranks that hold the rows, in request order, and sums them there. It is
+// collective.
 func (l *tableLookUp) deliver() error {
 	l.rows.begin()
 	for peer, parts := range l.holds {
@@ -28,7 +28,7 @@ func (l *tableLookUp) deliver() error {
 	return err
 }
 
-// sum adds up the gradients that have come, in the order of the ranks.
+// sum adds up the received gradients in rank order.
 func (l *tableLookUp) sum(in []float32) {
 	for c, share := range l.shares {
 		for k, r := range share.ranges {
@@ -54,7 +54,7 @@ func (l *tableLookUp) sum(in []float32) {
 	}
 }
 
-// number says which rows the sums are of. It leaves out sums of zeros, as a rowSum does: they are padding's.
+// number labels the sums with their row indices. Like a rowSum, it drops all-zero rows, which come from padding.
 func (r *rowRange) number(rows []int32) {
 	kept := r.sum.Packed[:0]
 	for place, row := range rows {
@@ -65,7 +65,7 @@ func (r *rowRange) number(rows []int32) {
 	r.sum.Packed = kept
 }
 
-// squares is the sum of the squares of the share's gradients.
+// squares returns the sum of squares of the shard's gradients.
 func (s *tableShare) squares(squares *optim.Squares) float64 {
 	*squares = optim.Squares{}
 	for _, r := range s.ranges {

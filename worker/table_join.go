@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// join brings the rows to the newest step, and to the ranks that hold them in this generation.
+// join brings the rows to the latest step and moves them to their holders for this generation.
 func (t *tables) join(c *collective.Comm, st *State, all []syncStatus, from int, first func() error) error {
 	has, err := t.survey(c, all[from].step)
 	if err != nil {
@@ -20,15 +20,16 @@ func (t *tables) join(c *collective.Comm, st *State, all []syncStatus, from int,
 	case !all[from].ready:
 		err = t.start(c, all, from)
 	case lacking < 0:
-		if err = st.joinAlike(c, all, from, first); err == nil {
+		if err = st.joinReplicated(c, all, from, first); err == nil {
 			err = t.catchUp(c)
 		}
 	case all[from].step == 0:
-		if err = st.joinAlike(c, all, from, first); err == nil {
+		if err = st.joinReplicated(c, all, from, first); err == nil {
 			err = t.renew(c, true)
 		}
 	default:
-		t.s.Log("warning: rows of %s were lost with the ranks that had them: all ranks go back from step %d to the newest checkpoint, or to the beginning without one", t.list[lacking].Name, all[from].step)
+		t.s.Log("warning: rows of %s were lost with the ranks that held them: "+
+			"all ranks roll back from step %d to the latest checkpoint, or to the beginning without one", t.list[lacking].Name, all[from].step)
 		err = t.goBack(c, all)
 	}
 	if err != nil {
@@ -44,12 +45,12 @@ func (t *tables) join(c *collective.Comm, st *State, all []syncStatus, from int,
 	return t.handOver(c, ranks)
 }
 
-// reaches reports whether the shares are of a step, or hold its gradients.
+// reaches reports whether the local shards are at step, or hold the gradients to reach it.
 func (t *tables) reaches(step int) bool {
 	return t.step == step || t.step+1 == step && t.summed == step
 }
 
-// survey tells all ranks which portions each has for a step, and the newest update. It is collective.
+// survey all-gathers the portions that each rank has for a step, and the latest update. It is collective.
 func (t *tables) survey(c *collective.Comm, step int) (has [][]portion, err error) {
 	var own []int64
 	for _, share := range t.shares {
@@ -86,8 +87,8 @@ func (t *tables) survey(c *collective.Comm, step int) (has [][]portion, err erro
 	return has, nil
 }
 
-// catchUp completes what other ranks have done before one was lost: a step, or keeping the best rows.
-// It is collective.
+// catchUp completes what other ranks did before a rank was lost: applying a step, or saving the best rows. It is
+// collective.
 func (t *tables) catchUp(c *collective.Comm) error {
 	st := t.st
 	if !t.reaches(st.step) {
@@ -109,7 +110,7 @@ func (t *tables) catchUp(c *collective.Comm) error {
 	return err
 }
 
-// goBack gives up the state of all ranks, because rows are lost, and starts anew. It is collective.
+// goBack discards the state on all ranks after rows were lost, and initializes it again. It is collective.
 func (t *tables) goBack(c *collective.Comm, all []syncStatus) error {
 	st := t.st
 	st.ready, st.torn = false, st.torn || st.ready
@@ -122,8 +123,8 @@ func (t *tables) goBack(c *collective.Comm, all []syncStatus) error {
 	return t.start(c, all, from)
 }
 
-// start fills the state from a checkpoint, or else with initial values: those of rank from, and the
-// tables' own. It is collective.
+// start loads the state from a checkpoint. Without one, it uses the initial values of rank from and of the tables.
+// It is collective.
 func (t *tables) start(c *collective.Comm, all []syncStatus, from int) error {
 	if err := t.renew(c, false); err != nil {
 		return err
@@ -131,14 +132,14 @@ func (t *tables) start(c *collective.Comm, all []syncStatus, from int) error {
 	resumed, err := t.s.resumeParts()
 	if err == nil && !resumed {
 		t.shares[0].initialise(t.list)
-		err = t.st.joinAlike(c, all, from, func() error { return nil })
+		err = t.st.joinReplicated(c, all, from, func() error { return nil })
 	}
 	return err
 }
 
-// renew has this rank hold one new share, with initial values or yet to be filled.
+// renew gives this rank one new shard, with initial values if initial is set.
 func (t *tables) renew(c *collective.Comm, initial bool) error {
-	const noStep = -2 // until join says which
+	const noStep = -2 // join sets the real step
 	t.shares, t.step, t.summed, t.last = nil, noStep, 0, tableUpdate{}
 	share, err := t.newShare(portion{c.Rank(), c.Size()})
 	if err != nil {
@@ -151,7 +152,8 @@ func (t *tables) renew(c *collective.Comm, initial bool) error {
 	return nil
 }
 
-// handOver deals the rows to some ranks. Every rank keeps what it had until all have what they get.
+// handOver redistributes the rows among the given ranks. Each rank keeps its old rows until all transfers are
+// complete.
 func (t *tables) handOver(c *collective.Comm, ranks []int) error {
 	has, err := t.survey(c, t.step)
 	if err != nil {
@@ -162,7 +164,7 @@ func (t *tables) handOver(c *collective.Comm, ranks []int) error {
 	for r, parts := range holds {
 		for _, part := range parts {
 			if p := (portion{part, len(ranks)}); !slices.Contains(has[r], p) {
-				more, _ := rowMoves(t.list, has, r, p) // join has seen to it that no row is lacking
+				more, _ := rowMoves(t.list, has, r, p) // join has ensured that no row is missing
 				moves[r] = append(moves[r], more...)
 			}
 		}
@@ -181,9 +183,9 @@ func (t *tables) handOver(c *collective.Comm, ranks []int) error {
 		}
 		next = append(next, share)
 	}
-	var m mail[byte]
+	var m allToAllBuffer[byte]
 	for round := range rounds {
-		t.s.p.doing.set(waits) // anew, because the job has moved
+		t.s.p.doing.set(waits) // reset the stall timer, since there was progress
 		if err := t.move(c, &m, moves, round, next); err != nil {
 			return fmt.Errorf("moving the rows of divided tables: %w", err)
 		}
@@ -197,8 +199,8 @@ func (t *tables) handOver(c *collective.Comm, ranks []int) error {
 	return nil
 }
 
-// move makes one of each rank's moves. What this rank gets goes into one of next.
-func (t *tables) move(c *collective.Comm, m *mail[byte], moves [][]rowMove, round int, next []*tableShare) error {
+// move performs one round of moves. This rank's incoming rows go into one of next.
+func (t *tables) move(c *collective.Comm, m *allToAllBuffer[byte], moves [][]rowMove, round int, next []*tableShare) error {
 	var into [][]byte
 	source, size := -1, 0
 	if mine := moves[c.Rank()]; round < len(mine) {
@@ -232,7 +234,7 @@ func (t *tables) move(c *collective.Comm, m *mail[byte], moves [][]rowMove, roun
 	return nil
 }
 
-// shareOf is the share of a portion, or nil.
+// shareOf returns the shard for a portion, or nil.
 func shareOf(shares []*tableShare, p portion) *tableShare {
 	if i := slices.IndexFunc(shares, func(s *tableShare) bool { return s.portion == p }); i >= 0 {
 		return shares[i]

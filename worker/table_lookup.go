@@ -9,40 +9,40 @@ import (
 
 // When an owner sends a row.
 const (
-	rowEarly byte = iota // during the step before, which doesn't change it
+	rowEarly byte = iota // during the previous step, which does not change it
 	rowLate              // when the step begins
 )
 
-// tableLookUp is the rows that the ranks need for one step, or for one batch of an evaluation. Each exchange
-// has all tables in it, and a rank asks for a row once, however often its samples have it.
+// A tableLookUp fetches the rows that the ranks need for one step or one evaluation batch. Each exchange covers all
+// tables, and a rank requests each distinct row once.
 type tableLookUp struct {
 	*tables
 	lane   *collective.Lane
 	asked  []askedRows    // by table
 	served [][]servedRows // by share, then by table
-	ids    mail[int32]
-	counts mail[int32]
-	whens  mail[byte]
-	rows   mail[float32]
+	ids    allToAllBuffer[int32]
+	counts allToAllBuffer[int32]
+	whens  allToAllBuffer[byte]
+	rows   allToAllBuffer[float32]
 }
 
-// askedRows is what this rank needs of a table.
+// askedRows holds the rows that this rank requests from a table.
 type askedRows struct {
 	set           rowSet
-	places        []int32   // in set, of each number of each part of the step
-	of            [][]int32 // places, by the part of the table that they are in
-	when          []byte    // by place, like the next two
+	places        []int32   // position in set of each index in each micro-batch
+	of            [][]int32 // positions in set, grouped by table shard
+	when          []byte    // by position in set, like the next two
 	values, grads []float32
 }
 
-// servedRows is what all ranks need of a range that is here. Its rows count from the range's first.
+// servedRows holds the rows that all ranks request from a local range. Indices are relative to the range.
 type servedRows struct {
 	set  rowSet
 	to   [][]int32 // places in set, by rank
 	when []byte    // by place
 }
 
-// newLookUp asks so many holders of each row: gradients go to all of them.
+// newLookUp returns a lookup that contacts the given number of holders per row. Gradients go to all of them.
 func (t *tables) newLookUp(lane *collective.Lane, holders int) *tableLookUp {
 	l := &tableLookUp{tables: t, lane: lane, asked: make([]askedRows, len(t.list)), served: make([][]servedRows, holders)}
 	for k := range l.asked {
@@ -54,7 +54,7 @@ func (t *tables) newLookUp(lane *collective.Lane, holders int) *tableLookUp {
 	return l
 }
 
-// forget has this rank ask for nothing.
+// forget clears this rank's requests.
 func (l *tableLookUp) forget() {
 	for k := range l.asked {
 		l.asked[k].set.reset(0)
@@ -62,7 +62,7 @@ func (l *tableLookUp) forget() {
 	}
 }
 
-// note adds the rows that the model's inputs look up, which are one of so many parts of a step.
+// note adds the rows that the model's inputs look up, for micro-batch part of parts.
 func (l *tableLookUp) note(part, parts int) error {
 	numbers, err := l.model.Numbers()
 	if err != nil {
@@ -76,7 +76,7 @@ func (l *tableLookUp) note(part, parts int) error {
 		}
 		for _, v := range numbers[k] {
 			if !(v >= 0 && v < float32(table.Rows)) || v != float32(int32(v)) {
-				return BadInput(fmt.Errorf("%s is asked for row %v, and has the rows 0 to %d: mend the data, or give the table more", table.Name, v, table.Rows-1))
+				return BadInput(fmt.Errorf("table %s has no row %v, only rows 0 to %d: fix the data, or enlarge the table", table.Name, v, table.Rows-1))
 			}
 			a.places = append(a.places, a.set.add(int32(v)))
 		}
@@ -84,7 +84,7 @@ func (l *tableLookUp) note(part, parts int) error {
 	return nil
 }
 
-// ask tells the holders of the rows who needs which. All are late at first. It is collective.
+// ask sends the row requests to the holders. All rows start as late. It is collective.
 func (l *tableLookUp) ask() error {
 	for k, table := range l.list {
 		a := &l.asked[k]
@@ -120,7 +120,7 @@ func (l *tableLookUp) ask() error {
 	return err
 }
 
-// count returns how many rows each rank wants of each range that is here. It is collective.
+// count returns the number of rows that each rank requests from each local range. It is collective.
 func (l *tableLookUp) count() ([]int32, error) {
 	l.counts.begin()
 	for _, parts := range l.holds {
@@ -134,7 +134,7 @@ func (l *tableLookUp) count() ([]int32, error) {
 	return l.counts.swap(l.lane)
 }
 
-// hear notes the rows that the ranks have asked this one for.
+// hear records the requests that this rank received.
 func (l *tableLookUp) hear(counts, ids []int32) {
 	each := len(l.served) * len(l.list)
 	for i := range each {
@@ -155,8 +155,7 @@ func (l *tableLookUp) hear(counts, ids []int32) {
 	}
 }
 
-// advise makes the rows early that the step before doesn't look up, and tells those who need them.
-// It is collective.
+// advise marks the rows that the previous step does not use as early, and informs the requesters. It is collective.
 func (l *tableLookUp) advise(before *tableLookUp) error {
 	for k := range l.list {
 		s := &l.served[0][k]
@@ -188,7 +187,8 @@ func (l *tableLookUp) advise(before *tableLookUp) error {
 	return err
 }
 
-// fetch has the owners send the early or the late rows, of the best weights or the trained. It is collective.
+// fetch transfers the early or the late rows from their owners, from the best or the current weights. It is
+// collective.
 func (l *tableLookUp) fetch(when byte, best bool) error {
 	l.rows.begin()
 	for peer, parts := range l.holds {
@@ -225,7 +225,7 @@ func (l *tableLookUp) fetch(when byte, best bool) error {
 	return err
 }
 
-// supply gives the model the rows of a part of the step.
+// supply gives the model the rows for a micro-batch.
 func (l *tableLookUp) supply(part int, ready func(table int, grad []float32)) {
 	for k, to := range l.model.Supply(ready) {
 		a, width := &l.asked[k], l.list[k].Width
@@ -236,7 +236,7 @@ func (l *tableLookUp) supply(part int, ready func(table int, grad []float32)) {
 	}
 }
 
-// add takes over the gradients of the rows that supply has given.
+// add accumulates the gradients of the rows that supply provided.
 func (l *tableLookUp) add(part, table int, grad []float32) {
 	a, width := &l.asked[table], l.list[table].Width
 	if part == 0 {
@@ -260,7 +260,7 @@ func allLate(when []byte, n int) []byte {
 	return when
 }
 
-// sumEvery adds up the first number of x and every stride-th after it.
+// sumEvery sums every stride-th element of x, starting with the first.
 func sumEvery(x []int32, stride int) (sum int) {
 	for i := 0; i < len(x); i += stride {
 		sum += int(x[i])

@@ -2,11 +2,11 @@ package worker
 
 import "slices"
 
-// movedNumbers is about how many numbers of a table one move has, beside their moments.
+// movedNumbers is the approximate number of table elements per move, not counting moments.
 const movedNumbers = 1 << 18
 
-// dealRows gives each of some ranks a part to own, and then one to keep a copy of, on another host where
-// that can be. A rank keeps the part that it has, whatever its number has become. Other ranks get nothing.
+// dealRows assigns each of ranks a shard to own, and a shard to back up, from another host if possible. A rank
+// keeps its current shard even if it was renumbered. Other ranks get nothing.
 func dealRows(ranks, hosts []int, has [][]portion, copies int) (holds [][]int) {
 	holds, owners := make([][]int, len(has)), slices.Repeat([]int{-1}, len(ranks))
 	for _, r := range ranks {
@@ -28,21 +28,21 @@ func dealRows(ranks, hosts []int, has [][]portion, copies int) (holds [][]int) {
 	for part, r := range owners {
 		theirs[part] = hosts[r]
 	}
-	for part, beside := range counterparts(theirs) {
+	for part, beside := range backupRanks(theirs) {
 		holds[owners[beside]] = append(holds[owners[beside]], part)
 	}
 	return holds
 }
 
-// rowMove is rows of a table that a rank lacks, and who has them.
+// A rowMove is a transfer of table rows to a rank that lacks them.
 type rowMove struct {
 	table, from, to int
 	source          int // the rank
 	out, in         portion
 }
 
-// rowMoves are those that fill a portion on a rank, which takes from itself what it can. Lacking is a
-// table of which nobody has some row of that portion, or -1.
+// rowMoves returns the moves that fill a portion on a rank, using the rank's own rows if possible. lacking is a
+// table with a row that no rank has, or -1.
 func rowMoves(list []Table, has [][]portion, rank int, in portion) (moves []rowMove, lacking int) {
 	for k, table := range list {
 		for at, end := in.of(table); at < end; {
@@ -57,7 +57,7 @@ func rowMoves(list []Table, has [][]portion, rank int, in portion) (moves []rowM
 	return moves, -1
 }
 
-// rowSource is the rows from at on of the first holder of that row, looking from a rank on.
+// rowSource returns a move for the rows starting at at, from the first holder found when searching from rank.
 func rowSource(table Table, has [][]portion, rank, at int) (rowMove, bool) {
 	for i := range has {
 		source := (rank + i) % len(has)

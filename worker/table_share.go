@@ -8,13 +8,13 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// portion is one of so many parts of the rows of each table.
+// A portion identifies shard part of parts of every table.
 type portion struct{ part, parts int }
 
-// of is which of a table's rows those are.
+// of returns the portion's row range in t.
 func (p portion) of(t Table) (from, to int) { return cut.Share(t.Rows, p.part, p.parts) }
 
-// partOf is the part that a row is in, where so many rows are so many parts.
+// partOf returns the shard that contains row, if rows rows are divided into parts shards.
 func partOf(row, rows, parts int) int {
 	each, longer := rows/parts, rows%parts
 	if row < longer*(each+1) {
@@ -23,26 +23,26 @@ func partOf(row, rows, parts int) int {
 	return (row - longer) / each
 }
 
-// tableShare is a portion of all tables in memory.
+// A tableShare holds one portion of all tables.
 type tableShare struct {
 	portion
 	ranges []*rowRange // by table
 }
 
-// rowRange is some rows of a table, with an optimizer of their own.
+// A rowRange is a range of a table's rows with its own optimizer.
 type rowRange struct {
 	cut           Cut
 	weights, best []float32
-	tensors       []Tensor // all that has a row for each: the weights, their moments, the best weights
-	optimizer     Lazy
-	counters      []Tensor // the rest of what that keeps, which is as in the state's optimizer
-	sum           Rows     // of a step's gradients; its numbers count from the range's first row
+	tensors       []Tensor // per-row tensors: weights, moments and best weights
+	optimizer     SparseOptimizer
+	counters      []Tensor // other optimizer state, equal to that of the state's optimizer
+	sum           Rows     // a step's gradients, with indices relative to the range
 
 	grads [1]Tensor // for StepRows
 	rows  [1]*Rows
 }
 
-// newShare has weights of zero, and moments as before the first step.
+// newShare returns a shard with zero weights and fresh optimizer state.
 func (t *tables) newShare(p portion) (*tableShare, error) {
 	share := &tableShare{portion: p}
 	for _, table := range t.list {
@@ -50,7 +50,7 @@ func (t *tables) newShare(p portion) (*tableShare, error) {
 		r := &rowRange{cut: Cut{Whole: []int{table.Rows, table.Width}, From: from, To: to}, sum: Rows{Width: table.Width}}
 		r.weights, r.rows[0] = make([]float32, (to-from)*table.Width), &r.sum
 		r.tensors = []Tensor{{table.Name, r.cut.Shape(), kernels.Of(r.weights)}}
-		r.optimizer = t.st.Optimizer.(Divisible).Another().(Lazy)
+		r.optimizer = t.st.Optimizer.(ShardableOptimizer).Another().(SparseOptimizer)
 		kept, err := r.optimizer.Init(r.tensors[:1:1])
 		if err != nil {
 			return nil, fmt.Errorf("optimizer: %w", err)
@@ -72,13 +72,14 @@ func (t *tables) newShare(p portion) (*tableShare, error) {
 	return share, nil
 }
 
-// count gives the share's optimizers the counters of the state's.
+// count copies the counters of the state's optimizer to the shard's optimizers.
 func (s *tableShare) count(st *State) error {
 	for _, r := range s.ranges {
 		for _, c := range r.counters {
 			i := slices.IndexFunc(st.optimizer, func(t Tensor) bool { return t.Name == c.Name && len(t.Data.Bytes) == len(c.Data.Bytes) })
 			if i < 0 {
-				return BadInput(fmt.Errorf("%T keeps %s, which is not in the shape of its table and can't be divided: take another optimizer, or an Embedding that is not Divided", st.Optimizer, c.Name))
+				return BadInput(fmt.Errorf("%T keeps %s, which is not in the shape of its table and can't be divided: "+
+					"use another optimizer, or an Embedding that is not Divided", st.Optimizer, c.Name))
 			}
 			copy(c.Data.Bytes, st.optimizer[i].Data.Bytes)
 		}
@@ -86,7 +87,7 @@ func (s *tableShare) count(st *State) error {
 	return nil
 }
 
-// initialise gives the weights the values that they have in the whole tables before the first step.
+// initialise sets the weights to their rows of the tables' initial values.
 func (s *tableShare) initialise(list []Table) {
 	for k, r := range s.ranges {
 		before, to := r.cut.From*list[k].Width, r.weights
@@ -110,7 +111,7 @@ func (s *tableShare) update(u tableUpdate) error {
 	return nil
 }
 
-// bytes is the memory of the table's rows from to to, in each of the range's tensors.
+// bytes returns the memory of table rows [from, to) in each of the range's tensors.
 func (r *rowRange) bytes(from, to int) (each [][]byte) {
 	for _, t := range r.tensors {
 		row := t.Data.Type.Bytes(r.sum.Width)

@@ -8,9 +8,10 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// tableStep is the tables' side of a session's steps. Where the sampler has Data, it looks up a step ahead:
+// A tableStep handles row-sharded tables during a session's steps. If the sampler has Data, it prefetches rows one
+// step ahead:
 //
-//	step t      late rows of t | pass                          | gradients | word | update
+//	step t      late rows of t | pass                          | gradients | control vector | update
 //	beside it                  | asks for t+1, gets early rows |
 //
 // A row is late if step t looks it up on any rank, because t may change it. So no row is ever stale.
@@ -20,9 +21,9 @@ type tableStep struct {
 	x         *stepper
 	now, next *tableLookUp
 	ahead     int   // the step that next is for, from 1; 0 for none
-	refused   error // why this rank has asked for nothing of that step
+	refused   error // why this rank requested no rows for that step
 	under     sync.WaitGroup
-	failed    error // of what was under way
+	failed    error // error from the background lookup
 
 	inputs  *rowBuffers // of this step
 	read    rowBuffers  // where the sampler has no Data
@@ -43,7 +44,7 @@ func newTableStep(t *tables, x *stepper) *tableStep {
 	return y
 }
 
-// begin fetches the rows of a step that aren't here yet, and starts on those of the next. It is collective.
+// begin fetches the step's remaining rows, and starts prefetching those of the next step. It is collective.
 func (y *tableStep) begin(step Step, read Row) (err error) {
 	if y == nil {
 		return nil
@@ -61,7 +62,7 @@ func (y *tableStep) begin(step Step, read Row) (err error) {
 	if err != nil {
 		return err
 	}
-	x.bill.charge(&x.bill.input)
+	x.timings.record(&x.timings.input)
 	x.doing.set(waits)
 	if !asked {
 		err = y.now.ask()
@@ -70,7 +71,7 @@ func (y *tableStep) begin(step Step, read Row) (err error) {
 		err = y.now.fetch(rowLate, false)
 	}
 	x.doing.set(works)
-	x.bill.charge(&x.bill.comm)
+	x.timings.record(&x.timings.comm)
 	if err != nil {
 		return fmt.Errorf("looking up rows of divided tables: %w", err)
 	}
@@ -80,8 +81,8 @@ func (y *tableStep) begin(step Step, read Row) (err error) {
 	return nil
 }
 
-// prepare notes the rows of the next step, and has them looked up beside the pass if a core is free for that.
-// What is wrong with its samples is said when that step begins.
+// prepare records the rows of the next step, and looks them up concurrently with the pass if a core is free. Errors
+// in its samples are reported when that step begins.
 func (y *tableStep) prepare(number int) {
 	inputs, err := y.x.ahead.peek(number)
 	if err == nil {
@@ -108,7 +109,7 @@ func (y *tableStep) lookAhead() error {
 	return y.next.fetch(rowEarly, false)
 }
 
-// load has all samples of the step in memory, so that its parts ask for their rows together.
+// load reads all samples of the step, so that its micro-batches can request their rows together.
 func (y *tableStep) load(step Step, read Row) (*rowBuffers, error) {
 	f, p := y.x.feed, &y.read
 	if y.x.ahead != nil {
@@ -130,7 +131,7 @@ func (y *tableStep) load(step Step, read Row) (*rowBuffers, error) {
 	return p, nil
 }
 
-// note has l learn the rows of all parts of a step.
+// note records the rows of all micro-batches of a step in l.
 func (y *tableStep) note(l *tableLookUp, inputs *rowBuffers) error {
 	rows, samples := y.model.Rows(), len(inputs.mine)
 	for part := range y.st.Accumulate {
@@ -142,7 +143,7 @@ func (y *tableStep) note(l *tableLookUp, inputs *rowBuffers) error {
 	return nil
 }
 
-// fill puts the next part of the step into the model: the samples from lo to hi, and their rows.
+// fill writes the next micro-batch into the model: samples [lo, hi) and their embedding rows.
 func (y *tableStep) fill(lo, hi int) {
 	y.part++
 	y.x.feed.take(y.inputs, lo, hi)
@@ -156,14 +157,14 @@ func (y *tableStep) gradient(table int, grad []float32) {
 	y.now.add(y.part, table, grad)
 }
 
-// join waits for what goes on beside the pass.
+// join waits for the background lookup.
 func (y *tableStep) join() {
 	if y != nil {
 		y.under.Wait()
 	}
 }
 
-// finish gives the holders of the rows their gradients. It comes before the control word, and is collective.
+// finish sends the row gradients to their holders. It precedes the control vector, and is collective.
 func (y *tableStep) finish() error {
 	if y == nil {
 		return nil
@@ -187,7 +188,7 @@ func (y *tableStep) finish() error {
 	return y.x.comm.AllReduce(kernels.Of(y.squares[:]), kernels.Sum)
 }
 
-// norm is that of the tables' gradients, where they are clipped.
+// norm returns the norm of the tables' gradients, if clipping is enabled.
 func (y *tableStep) norm() float64 {
 	if y == nil {
 		return 0
@@ -195,9 +196,9 @@ func (y *tableStep) norm() float64 {
 	return math.Sqrt(y.squares[0])
 }
 
-// sweep is Session.sums with the rows that each batch looks up. A rank with fewer batches than others goes on
-// serving its rows. It is collective.
-func (t *tables) sweep(w sweep) ([]float64, error) {
+// sweep wraps Session.sums to fetch the rows for each batch. A rank with fewer batches keeps serving its rows. It
+// is collective.
+func (t *tables) sweep(w evalPass) ([]float64, error) {
 	s, rows := t.s, t.model.Rows()
 	own, most, err := s.batches(w.samples, rows)
 	if err != nil {
@@ -229,7 +230,7 @@ func (t *tables) sweep(w sweep) ([]float64, error) {
 	return sums, err
 }
 
-// peek is rows for the step after the one that is computed, which keeps its own.
+// peek is like rows for the next step, without freeing the current step's buffers.
 func (a *prefetch) peek(t int) (*rowBuffers, error) {
 	a.mu.Lock()
 	for a.dealt <= t && a.ended == nil {

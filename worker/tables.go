@@ -9,79 +9,85 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// Tabled is a Model with tables that the ranks divide among them. It holds none of their rows: before each
-// pass the session asks which ones the inputs need, fetches them, and supplies them.
+// HasEmbeddingTables is a Model with embedding tables that are sharded by row across the ranks. The model holds
+// none of their rows. Before each pass, the session asks which rows the inputs need, fetches them, and supplies
+// them.
+type HasEmbeddingTables = Tabled
+
+// Tabled is the original name of [HasEmbeddingTables], which documents it.
 type Tabled interface {
 	Model
-	// DividedTables are those tables. They are not among Params.
+	// DividedTables returns the row-sharded tables. They are not included in Params.
 	DividedTables() []Table
-	// Numbers are the rows of each table that the inputs look up as they are now. A number may come more than once.
+	// Numbers returns, for each table, the row indices that the current inputs look up. An index may repeat.
 	Numbers() ([][]float32, error)
-	// Supply is where the next Backward, Forward or Score takes those rows from, one for each number.
-	// Backward calls ready with their gradients, in the same order.
+	// Supply returns, for each table, the buffer from which the next Backward, Forward or Score reads those rows,
+	// one per index. Backward calls ready with their gradients, in the same order.
 	Supply(ready func(table int, grad []float32)) [][]float32
 }
 
-// Table is a parameter of Rows × Width numbers that no rank holds whole.
+// A Table describes a row-sharded embedding table with Rows × Width elements.
 type Table struct {
 	Name        string
 	Rows, Width int
-	// Initial yields all initial values in order, some at a time, in memory that it may use again.
+	// Initial yields all initial values in order, in chunks. It may reuse a chunk's memory.
 	Initial iter.Seq[[]float32]
 }
 
-// dividedTables is what refusals call the tables.
+// dividedTables is the name for row-sharded tables in error messages.
 const dividedTables = "an Embedding that is Divided"
 
-// leastCopied is the number of ranks from which rows have a second copy unasked. Two would each hold everything.
+// leastCopied is the number of ranks from which rows get a backup by default. With two ranks, each would hold
+// everything.
 const leastCopied = 3
 
-// tables is the holding of a Tabled model. With n ranks each table is n ranges of rows, and a share is the
-// same range of all tables, with its moments. A rank owns one share, and may keep a copy of another:
+// tables is the partitioning for row-sharded embedding tables. With n ranks, each table is divided into n row
+// ranges. A shard is the same range of all tables, with its moments. A rank owns one shard and may back up another:
 //
-//	look-up     owners send the rows that a rank asks for
-//	gradients   go to both holders of a row, which add them up in the order of the ranks
-//	word        all ranks have their gradients, or none gets past it
-//	update      both holders apply them, to the same bits
+//	lookup           owners send the rows that a rank requests
+//	gradients        go to both holders of a row, which sum them in rank order
+//	control vector   no rank passes it until all have their gradients
+//	update           both holders apply them, with bit-identical results
 //
-// So if any rank has applied a step, every other one can do so alone, even in the next generation.
+// So if any rank has applied a step, every other rank can apply it locally, even in the next generation.
 type tables struct {
 	st    *State
-	model Tabled
+	model HasEmbeddingTables
 	list  []Table
 	s     *Session // the current one
 
-	shares []*tableShare // that are here: the own one and then the copy, but more while ranks change
-	holds  [][]int       // the parts of each rank, in that order
-	step   int           // that the shares are of
+	shares []*tableShare // local shards: the owned one, then the backup; more during a handover
+	holds  [][]int       // by rank: its shard numbers, in that order
+	step   int           // the step that the shards are at
 	summed int           // the step whose gradients they hold, from 1; 0 for none
-	last   tableUpdate   // the newest that any rank is known to have applied
+	last   tableUpdate   // the latest update that any rank is known to have applied
 }
 
-// tableUpdate is what a step, counted from 1, does with the sums of its gradients.
+// A tableUpdate holds the optimizer arguments for a step, counted from 1.
 type tableUpdate struct {
 	step         int
 	rate, factor float64
 }
 
-// prepareTables gives the state the holding for a model's divided tables, if it has any.
+// prepareTables sets up the partitioning for the model's row-sharded tables, if it has any.
 func (st *State) prepareTables() error {
-	m, ok := st.Model.(Tabled)
+	m, ok := st.Model.(HasEmbeddingTables)
 	if !ok || len(m.DividedTables()) == 0 {
 		return nil
 	}
 	t := &tables{st: st, model: m, list: m.DividedTables()}
-	_, lazy := st.Optimizer.(Lazy)
-	_, divisible := st.Optimizer.(Divisible)
+	_, lazy := st.Optimizer.(SparseOptimizer)
+	_, divisible := st.Optimizer.(ShardableOptimizer)
 	switch {
 	case st.divided():
-		return clash("Split or Stages", dividedTables)
+		return incompatible("Split or Stages", dividedTables)
 	case st.ShardParameters:
-		return clash("ShardParameters", dividedTables)
+		return incompatible("ShardParameters", dividedTables)
 	case st.Average != 0:
-		return clash("Average", dividedTables)
+		return incompatible("Average", dividedTables)
 	case !lazy || !divisible:
-		return BadInput(fmt.Errorf("the table %s is divided, which %T has no step for: take optimizer.SGD, Adam, AdamW, RMSProp or AdaGrad, or an Embedding that is not Divided", t.list[0].Name, st.Optimizer))
+		return BadInput(fmt.Errorf("the table %s is row-sharded, which %T does not support: "+
+			"use optimizer.SGD, Adam, AdamW, RMSProp or AdaGrad, or an Embedding that is not Divided", t.list[0].Name, st.Optimizer))
 	}
 	for _, table := range t.list {
 		if table.Rows < 1 || table.Rows > mostTableRows || table.Width < 1 {
@@ -89,10 +95,11 @@ func (st *State) prepareTables() error {
 		}
 	}
 	st.tables = t
-	return st.hold(t, dividedTables)
+	return st.setPartitioning(t, dividedTables)
 }
 
-// lanes is how many a session needs. Look-ups have one of their own, because they go on during a pass.
+// lanes returns the number of lanes that a session needs. Table lookups get their own, because they run during a
+// pass.
 func (st *State) lanes() int {
 	if st.tables != nil {
 		return lanes + 1
@@ -100,7 +107,7 @@ func (st *State) lanes() int {
 	return lanes
 }
 
-// copies is on how many of so many ranks a row is.
+// copies returns the number of ranks that hold each row in a job of the given size.
 func (t *tables) copies(ranks int) int { return rowCopies(ranks, t.st.SecondCopy) }
 
 func rowCopies(ranks int, secondCopy bool) int {
@@ -118,17 +125,17 @@ func (t *tables) layout() string {
 	return b.String()
 }
 
-func (t *tables) equip(x *stepper) error {
+func (t *tables) initStepper(x *stepper) error {
 	x.tables = newTableStep(t, x)
 	return nil
 }
 
-// apply is the step of the parameters that all ranks have.
+// apply updates the replicated parameters.
 func (t *tables) apply(x *stepper, rate, factor float64) error {
 	return update(t.st.Optimizer, rate, factor, x.params, x.buckets.grads)
 }
 
-// update is the tables' side of the step that the state is about to count. Nil tables have none.
+// update applies the current step to the tables. It does nothing on nil tables.
 func (t *tables) update(rate, factor float64) error {
 	if t == nil {
 		return nil
@@ -137,14 +144,14 @@ func (t *tables) update(rate, factor float64) error {
 	return t.advance()
 }
 
-// skip is update for a step that is left out.
+// skip counts a step without applying it.
 func (t *tables) skip() {
 	if t != nil {
 		t.step, t.summed = t.step+1, 0
 	}
 }
 
-// advance takes the shares through the step whose gradients they hold. One that no rank has applied was skipped.
+// advance applies the step whose gradients the shards hold. If no rank applied that step, it was skipped.
 func (t *tables) advance() error {
 	t.skip()
 	if t.last.step != t.step {
@@ -170,7 +177,7 @@ func (t *tables) keepBest() {
 	}
 }
 
-// parts is what all ranks have, and the share that this one owns.
+// parts returns the replicated tensors and this rank's own shard.
 func (t *tables) parts(st *State) ([]checkpoint.Part, error) {
 	parts := withCuts(st.all, nil, nil)
 	for _, r := range t.shares[0].ranges {
@@ -186,5 +193,5 @@ func (t *tables) has(name string) bool {
 	return t != nil && slices.ContainsFunc(t.list, func(table Table) bool { return table.Name == name })
 }
 
-// missing is nothing, because join goes back to a checkpoint by itself.
+// missing always returns "", because join rolls back to a checkpoint itself.
 func (t *tables) missing() string { return "" }

@@ -142,7 +142,7 @@ func (m *tally) account(st *State) (a account) {
 		}
 		n += tallySizes[i]
 		switch {
-		case st.scattered != nil: // which has an account of its own
+		case st.fsdp != nil: // which has an account of its own
 		case st.sharded == nil:
 			a.digest[i] = st.Optimizer.(*chronicle).entries[i]
 		case st.sharded.parts[i].optimizer != nil:

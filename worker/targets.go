@@ -11,8 +11,8 @@ import (
 //
 //	samples - ignored targets of all ranks / targets per sample
 //
-// The control word reports whether any rank has ignored a target. Only then are the counts added up, in an
-// all-reduce of their own: another element in a bucket would change the order in which its gradients are summed.
+// The control vector reports whether any rank ignored a target. Only then are the counts summed, in a separate
+// all-reduce, because an extra element in a bucket would change the order in which its gradients are summed.
 
 // targetIgnorer is a Model whose loss is a mean over the targets in one input, of which negative ones are ignored.
 // Backward weights each row by the fraction of its targets that count.
@@ -66,20 +66,20 @@ type ignoredTargets struct {
 // countIgnored adds the ignored targets of the micro-batch whose loss was just computed. Of the ranks that hold
 // one replica of a divided model, only one counts them.
 func (x *stepper) countIgnored(rows int) {
-	if x.team.scores() {
+	if x.groups.scores() {
 		x.ignored.count[0] += int64(x.feed.ignoredIn(0, rows))
 	}
 }
 
-// markIgnored notes in this rank's control word whether it has ignored any target.
-func (x *stepper) markIgnored(w *word) {
+// markIgnored notes in this rank's control vector whether it has ignored any target.
+func (x *stepper) markIgnored(w *controlVector) {
 	if x.ignored.count[0] > 0 {
 		w[wordTargets] = int64(x.feed.targets.width)
 	}
 }
 
-// sum adds up the counts of all ranks, if their control word says that there are any. It is collective.
-func (t *ignoredTargets) sum(world *collective.Comm, all *word) error {
+// sum adds up the counts of all ranks, if their control vector says that there are any. It is collective.
+func (t *ignoredTargets) sum(world *collective.Comm, all *controlVector) error {
 	if all[wordTargets] == 0 {
 		return nil
 	}

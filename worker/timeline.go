@@ -7,25 +7,25 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// timelineSpans is how many spans a rank remembers: those of about 200 steps.
+// timelineSpans is the number of spans that a rank keeps, enough for about 200 steps.
 const timelineSpans = 2048
 
-// timeline remembers when the newest steps and their parts were, for gorun trace. It takes the times
-// that the bill has read anyway. A nil timeline remembers nothing.
+// A timeline records the timing of recent steps for gorun trace. It reuses the clock readings of stepTimings. A nil
+// timeline records nothing.
 type timeline struct {
 	mu    sync.Mutex
 	added int
 	spans [timelineSpans]stretch
 }
 
-// stretch is a part of a step or, without a part's name, a whole step.
+// A stretch is a span within a step or, if part is empty, a whole step.
 type stretch struct {
 	part         string
 	step         int
 	begun, ended time.Time
 }
 
-// add remembers a stretch. It extends the last one where that is the same part and ends as this one begins.
+// add records a span, merging it with the previous one if they are adjacent and of the same kind.
 func (t *timeline) add(s stretch) {
 	if t == nil || !s.ended.After(s.begun) {
 		return
@@ -40,7 +40,7 @@ func (t *timeline) add(s stretch) {
 	t.mu.Unlock()
 }
 
-// since is all that is remembered, in seconds after began, and whether older spans were forgotten.
+// since returns the recorded spans in seconds since began, and reports whether older spans were dropped.
 func (t *timeline) since(began time.Time) (spans []control.FlightSpan, forgot bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -53,5 +53,5 @@ func (t *timeline) since(began time.Time) (spans []control.FlightSpan, forgot bo
 	return spans, first > 0
 }
 
-// secondsSince is the time from began to t, to the microsecond.
+// secondsSince returns the seconds from began to t, with microsecond precision.
 func secondsSince(began, t time.Time) float64 { return float64(t.Sub(began).Microseconds()) / 1e6 }

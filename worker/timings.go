@@ -6,37 +6,37 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// bill is where the wall time of a step went, on this rank. A step lasts from the end of one
-// call of Train to the end of the next, and every moment of it stands in one entry:
+// stepTimings breaks down the wall time of a step on this rank. A step lasts from the end of one Train call to the
+// end of the next. Every moment is counted in exactly one category:
 //
 //	other | input | compute | wait, comm | other | optimizer | save | other
-//	      Train                    ↑ word                           Train returns
+//	      Train                    ↑ control vector                  Train returns
 //
-// Of the time from the end of this rank's backward pass to the last sum, wait is how long
-// the slowest rank was still at its own, and comm the rest: what moved behind the backward
-// pass is in neither.
-type bill struct {
+// The time from the end of this rank's backward pass to the last all-reduce is divided in two. wait is the time
+// during which the slowest rank was still in its backward pass, and comm is the rest. Communication that overlapped
+// with the backward pass counts as neither.
+type stepTimings struct {
 	input, compute, wait, comm, optimizer, save, other time.Duration
 
-	opened time.Time // when its step began
-	at     time.Time // up to which it is written
-	freed  time.Time // when this rank last knew that all had arrived; zero before the first step
-	line   *timeline // is told of each entry
+	opened time.Time // start of the step
+	at     time.Time // time up to here is accounted for
+	synced time.Time // when all ranks last synchronized; zero before the first step
+	line   *timeline // receives every recorded interval
 }
 
-// open begins the first bill of a generation.
-func (b *bill) open(line *timeline) {
+// open starts timing the first step of a generation.
+func (b *stepTimings) open(line *timeline) {
 	b.at, b.line = time.Now(), line
 	b.opened = b.at
 }
 
-// charge enters the time since the last entry, and returns it.
-func (b *bill) charge(entry *time.Duration) time.Duration {
-	return b.enter(entry, time.Now())
+// record adds the time since the last call to entry, and returns that time.
+func (b *stepTimings) record(entry *time.Duration) time.Duration {
+	return b.recordUntil(entry, time.Now())
 }
 
-// enter is charge for the time up to a moment that has passed.
-func (b *bill) enter(entry *time.Duration, until time.Time) time.Duration {
+// recordUntil is like record, but for an interval that ended at until.
+func (b *stepTimings) recordUntil(entry *time.Duration, until time.Time) time.Duration {
 	d := until.Sub(b.at)
 	*entry += d
 	b.line.add(stretch{part: b.name(entry), begun: b.at, ended: until})
@@ -44,8 +44,8 @@ func (b *bill) enter(entry *time.Duration, until time.Time) time.Duration {
 	return d
 }
 
-// name is what people call an entry.
-func (b *bill) name(entry *time.Duration) string {
+// name returns the display name of a category.
+func (b *stepTimings) name(entry *time.Duration) string {
 	switch entry {
 	case &b.input:
 		return "input"
@@ -63,36 +63,35 @@ func (b *bill) name(entry *time.Duration) string {
 	return "other"
 }
 
-// work is how long this rank needed to the end of its backward pass, since all ranks were
-// last known to have arrived there: for the control word. The ranks know of that at the same
-// time but for a message's latency, so no clocks are compared.
-func (b *bill) work() int64 {
-	if b.freed.IsZero() {
+// work returns the time from the last synchronization to the end of this rank's backward pass, for the control
+// vector. All ranks synchronize at the same moment, up to message latency, so their clocks need not be compared.
+func (b *stepTimings) work() int64 {
+	if b.synced.IsZero() {
 		return 0
 	}
-	return int64(b.at.Sub(b.freed))
+	return int64(b.at.Sub(b.synced))
 }
 
-// settle splits what passed until the control word was there, for which all ranks must have
-// arrived. longest is the work of the slowest, mine this rank's. Where there is none to
-// compare, in the first step of a generation, all of it is waiting.
-func (b *bill) settle(longest, mine int64) {
-	b.freed = time.Now()
-	wait := b.freed.Sub(b.at)
+// splitWait divides the time spent waiting for the control vector into wait and comm. longest is the work time of
+// the slowest rank, and mine is this rank's. In the first step of a generation there are no work times, and all of
+// the time counts as wait.
+func (b *stepTimings) splitWait(longest, mine int64) {
+	b.synced = time.Now()
+	wait := b.synced.Sub(b.at)
 	if longest != 0 {
 		wait = min(time.Duration(longest-mine), wait)
 	}
-	b.enter(&b.wait, b.at.Add(wait))
-	b.enter(&b.comm, b.freed)
+	b.recordUntil(&b.wait, b.at.Add(wait))
+	b.recordUntil(&b.comm, b.synced)
 }
 
-// close fills a report in, and begins the next bill.
-func (b *bill) close(r *control.Report) {
-	b.charge(&b.other)
+// close writes the timings to r and starts timing the next step.
+func (b *stepTimings) close(r *control.Report) {
+	b.record(&b.other)
 	r.InputMS, r.ComputeMS, r.WaitMS, r.CommMS = ms(b.input), ms(b.compute), ms(b.wait), ms(b.comm)
 	r.OptimizerMS, r.SaveMS, r.OtherMS = ms(b.optimizer), ms(b.save), ms(b.other)
 	b.line.add(stretch{step: r.Step, begun: b.opened, ended: b.at})
-	*b = bill{opened: b.at, at: b.at, freed: b.freed, line: b.line}
+	*b = stepTimings{opened: b.at, at: b.at, synced: b.synced, line: b.line}
 }
 
 func ms(d time.Duration) float64 { return float64(d.Microseconds()) / 1e3 }

@@ -108,8 +108,8 @@ func TestBillOfAStraggler(t *testing.T) {
 		{"the first step", 0, 0, 7, 7, 0},
 	} {
 		seconds := func(n int) time.Duration { return time.Duration(n) * time.Second }
-		b := bill{at: now.Add(-seconds(x.waited))}
-		b.settle(int64(seconds(x.longest)), int64(seconds(x.mine)))
+		b := stepTimings{at: now.Add(-seconds(x.waited))}
+		b.splitWait(int64(seconds(x.longest)), int64(seconds(x.mine)))
 		if d := b.wait - seconds(x.wait); d.Abs() > time.Second {
 			t.Errorf("%s: wait %v, want %d s", x.name, b.wait, x.wait)
 		}

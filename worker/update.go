@@ -8,17 +8,17 @@ import (
 	"github.com/gorun-ml/gorun/kernels/optim"
 )
 
-// apply averages over the global batch of this many samples, clips, and hands the gradients to the optimizer.
-// Nothing can fail from here that would not fail on every rank, unless the optimizer is sharded.
+// apply averages the gradients over a global batch of weight samples, clips them, and runs the optimizer. Unless
+// the optimizer is sharded, any failure here occurs on all ranks.
 func (x *stepper) apply(weight int) (loss float64, err error) {
-	x.bill.charge(&x.bill.other)
-	defer x.bill.charge(&x.bill.optimizer)
+	x.timings.record(&x.timings.other)
+	defer x.timings.record(&x.timings.optimizer)
 	factor := 1 / x.ignored.divisor(weight)
 	loss = float64(*x.buckets.loss) * factor
 	factor *= x.clip(factor)
 	ranks := float64(x.comm.Size())
-	if x.team != nil {
-		ranks = float64(x.team.replicas)
+	if x.groups != nil {
+		ranks = float64(x.groups.replicas)
 	}
 	if at := x.st.position; at.World > 0 {
 		ranks = at.ranks(x.st.step, x.st.Ramp)
@@ -28,7 +28,7 @@ func (x *stepper) apply(weight int) (loss float64, err error) {
 		rate *= ranks
 	}
 	if rows := x.sparse.rows(); rows != nil && x.st.host == nil {
-		if err = x.st.Optimizer.(Lazy).StepRows(rate, factor, x.params, x.buckets.grads, rows); err != nil {
+		if err = x.st.Optimizer.(SparseOptimizer).StepRows(rate, factor, x.params, x.buckets.grads, rows); err != nil {
 			err = fmt.Errorf("optimizer: %w", err)
 		}
 	} else if x.st.held != nil {
@@ -42,8 +42,8 @@ func (x *stepper) apply(weight int) (loss float64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	if x.sees != nil {
-		x.sees.Absorb(x.buckets.seen, weight)
+	if x.observer != nil {
+		x.observer.Absorb(x.buckets.seen, weight)
 	}
 	x.st.step++
 	if x.buckets.wire == kernels.Float16 {
@@ -52,7 +52,7 @@ func (x *stepper) apply(weight int) (loss float64, err error) {
 	return loss, nil
 }
 
-// update has an optimizer take gradients that are still to be multiplied by factor.
+// update runs an optimizer step on gradients that must first be multiplied by factor.
 func update(o Optimizer, rate, factor float64, params, grads []Tensor) (err error) {
 	if f, ok := o.(Fused); ok {
 		err = f.StepScaled(rate, factor, params, grads)
@@ -68,22 +68,21 @@ func update(o Optimizer, rate, factor float64, params, grads []Tensor) (err erro
 	return err
 }
 
-// clip computes the norm of all gradients together, once factor has averaged them, and
-// returns what they are to be multiplied by beside it. Every rank has the same gradients,
-// so the norm too has the same bits everywhere.
+// clip computes the global norm of the gradients, averaged by factor, and returns the additional factor that clips
+// them. All ranks have the same gradients, so the norm is bit-identical everywhere.
 func (x *stepper) clip(factor float64) float64 {
 	if x.st.ClipNorm == 0 {
 		return 1
 	}
 	x.norm = x.length() * factor
-	const epsilon = 1e-6 // as torch.nn.utils.clip_grad_norm_ has it
+	const epsilon = 1e-6 // as in torch.nn.utils.clip_grad_norm_
 	return min(1, x.st.ClipNorm/(x.norm+epsilon))
 }
 
-// length is the norm of all gradients: of those that the host has, and of the others.
+// length returns the norm of all gradients, wherever they are stored.
 func (x *stepper) length() float64 {
-	if x.team != nil {
-		return x.team.length
+	if x.groups != nil {
+		return x.groups.length
 	}
 	x.squares = optim.Squares{}
 	elsewhere := math.Hypot(x.route.measure(&x.squares), x.tables.norm())
@@ -96,15 +95,15 @@ func (x *stepper) length() float64 {
 	return math.Hypot(x.squares.Norm(), elsewhere)
 }
 
-// skip leaves the gradients out, on all ranks: the step counts, and nothing else changes.
+// skip counts a step without applying its gradients.
 func (x *stepper) skip(weight int) (loss float64) {
-	x.bill.charge(&x.bill.other)
+	x.timings.record(&x.timings.other)
 	x.st.tables.skip()
 	x.st.step++
 	return float64(*x.buckets.loss) / x.ignored.divisor(weight)
 }
 
-// checkRate names a first learning rate that can't be meant, which else shows only in the steps after it.
+// checkRate reports an invalid initial learning rate, which would otherwise show only in later steps.
 func (s *Session) checkRate() error {
 	if s.st.step > 0 {
 		return nil
@@ -113,7 +112,7 @@ func (s *Session) checkRate() error {
 	case math.IsNaN(rate) || math.IsInf(rate, 0):
 		return BadInput(fmt.Errorf("the learning rate is %v: want a number above 0, such as 0.01", rate))
 	case rate < 0:
-		s.Log("warning: the learning rate is %v: below 0 the loss grows", rate)
+		s.Log("warning: the learning rate is %v: a negative rate increases the loss", rate)
 	}
 	return nil
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// prepareValidation makes the record, and returns its tensors.
+// prepareValidation creates the validation record and returns its tensors.
 func (st *State) prepareValidation() ([]Tensor, error) {
 	if !st.Validation.used() {
 		return nil, nil
@@ -18,7 +18,10 @@ func (st *State) prepareValidation() ([]Tensor, error) {
 	if err != nil {
 		return nil, BadInput(fmt.Errorf("worker.Validation: %w", err))
 	}
-	r := &record{Validation: &st.Validation, names: names, counts: make([]int64, recordCounts), last: make([]float64, len(names)), best: make([]float64, len(names))}
+	r := &record{
+		Validation: &st.Validation, names: names, counts: make([]int64, recordCounts),
+		last: make([]float64, len(names)), best: make([]float64, len(names)),
+	}
 	st.record = r
 	// The names keep a checkpoint from being resumed with other metrics, or another goal.
 	tensors := []Tensor{{"validation.by." + r.goal(), []int{recordCounts}, kernels.Of(r.counts)}}
@@ -30,8 +33,8 @@ func (st *State) prepareValidation() ([]Tensor, error) {
 	return tensors, nil
 }
 
-// Validated returns the metrics of the last validation or, where Evaluate uses the best weights, theirs.
-// It is empty before the first.
+// Validated returns the metrics of the last validation or, if Evaluate uses the best weights, the metrics of those.
+// It is empty before the first validation.
 func (s *Session) Validated() map[string]float64 {
 	if s.replay != nil {
 		return s.replay.validated()
@@ -50,7 +53,7 @@ func (s *Session) Validated() map[string]float64 {
 	return named
 }
 
-// scheduleValidation notes whether one is due after the step that was just applied.
+// scheduleValidation records whether a validation is due after the step just applied.
 func (s *Session) scheduleValidation() {
 	r, done := s.st.record, s.st.step
 	if r == nil {
@@ -62,11 +65,11 @@ func (s *Session) scheduleValidation() {
 	}
 }
 
-// validate does the validation that is pending. It is collective.
+// validate runs the pending validation. It is collective.
 func (s *Session) validate() error {
 	r := s.st.record
 	_, hasLoss := s.st.Model.(Scorer)
-	values, err := s.means(sweep{
+	values, err := s.means(evalPass{
 		samples: r.Data.Len(), read: r.Data.Row, weights: s.st.averaged(), losses: hasLoss, values: len(r.names), target: r.target,
 		add: func(sums weightedSums, of scored) {
 			for i, name := range r.names {
@@ -88,7 +91,7 @@ func (s *Session) validate() error {
 	return s.conclude(values)
 }
 
-// conclude changes the state by the results of a validation.
+// conclude updates the state with the results of a validation.
 func (s *Session) conclude(values []float64) error {
 	r := s.st.record
 	before := r.factor()
@@ -107,8 +110,8 @@ func (s *Session) conclude(values []float64) error {
 	return nil
 }
 
-// resumeValidation completes a validation that a lost rank or a stop has interrupted. It is collective.
-// Some ranks may have received its results and others not: then the others take them over.
+// resumeValidation completes a validation that a failure or a stop interrupted. If only some ranks received its
+// results, the others copy them. It is collective.
 func (s *Session) resumeValidation() error {
 	r := s.st.record
 	if r == nil {

@@ -14,35 +14,36 @@ import (
 // the mean over those that count, so a language model's perplexity is its exponential.
 const ValidationLoss = "val_loss"
 
-// Validation has Train evaluate the model after each epoch, on all ranks together. Its results are part
-// of the state, so a lost rank or a resume neither skips nor repeats one. The zero value validates nothing.
+// Validation makes Train evaluate the model periodically, on all ranks together. The results are part of the state,
+// so a failure or a resume neither skips nor repeats a validation. The zero value disables validation.
 type Validation struct {
 	Data    Data
-	Metrics Metrics // beside ValidationLoss, which a Scorer has
-	Every   int     // steps between validations, and after the last; 0 means after each epoch
+	Metrics Metrics // reported in addition to a Scorer's ValidationLoss
+	Every   int     // interval in steps; 0 means after each epoch. The last step is always validated.
 
 	// Target is the name of the input that Metrics get as their target. By default it is the last input.
 	// With more than two inputs it is the one that fits the model's output; set Target if several do.
 	Target string
 
-	// Maximize or Minimize names the metric that says which model is better. Without either, it is the
-	// lower ValidationLoss.
+	// Maximize or Minimize names the metric that determines the best model. The default is to minimize
+	// ValidationLoss.
 	Maximize, Minimize string
 	// KeepBest keeps the weights of the best validation. After the loop, Evaluate, Save and Trained use them.
 	KeepBest bool
-	// Patience ends training after so many validations in a row without a better model; 0 means never.
+	// Patience stops training after this many consecutive validations without improvement. 0 disables early
+	// stopping.
 	Patience int
 	Plateau  Plateau
 }
 
-// Plateau multiplies the learning rate by Factor after every Patience validations in a row without a better
-// model. The zero value leaves the rate alone.
+// Plateau multiplies the learning rate by Factor after every Patience consecutive validations without improvement.
+// The zero value disables it.
 type Plateau struct {
 	Patience int
 	Factor   float64 // 0 means 0.1
 }
 
-// names lists the metrics in the order of their values, and says what is wrong with v.
+// names validates v and returns the metric names in the order of their values.
 func (v *Validation) names(hasLoss bool) ([]string, error) {
 	names := slices.Sorted(maps.Keys(v.Metrics))
 	for _, name := range names {
@@ -70,34 +71,34 @@ func (v *Validation) names(hasLoss bool) ([]string, error) {
 	case v.Maximize != "" && v.Minimize != "":
 		return nil, errors.New("it has both Maximize and Minimize: choose one")
 	case v.compares() && !slices.Contains(names, v.goal()):
-		return nil, fmt.Errorf("there is no metric %q: have Maximize or Minimize name one of %s", v.goal(), strings.Join(names, ", "))
+		return nil, fmt.Errorf("there is no metric %q: set Maximize or Minimize to one of %s", v.goal(), strings.Join(names, ", "))
 	}
 	return names, nil
 }
 
 func (v *Validation) goal() string { return cmp.Or(v.Maximize, v.Minimize, ValidationLoss) }
 
-// compares says whether anything depends on which model is better.
+// compares reports whether any setting depends on which model is best.
 func (v *Validation) compares() bool {
 	return v.KeepBest || v.Patience != 0 || v.Plateau != Plateau{} || v.Maximize+v.Minimize != ""
 }
 
-// used says whether v is not the zero value.
+// used reports whether v is not the zero value.
 func (v *Validation) used() bool {
 	return v.Data != nil || v.Metrics != nil || v.Every != 0 || v.Target != "" || v.compares()
 }
 
-// record is what validations have found. Its slices are tensors of the state.
+// A record holds the validation results. Its slices are tensors of the state.
 type record struct {
 	*Validation
 	names      []string
 	counts     []int64
 	last, best []float64 // by name
-	since      int64     // the step after which training turned to other data, and patience starts again
+	since      int64     // the step after which training switched data, which resets patience
 	target     *int      // the position of the input that metrics get; nil until it is chosen
 }
 
-// The counts of a record. Steps count from 1, and 0 is none.
+// Indices into record.counts. Steps count from 1, and 0 means none.
 const (
 	dueStep = iota
 	doneStep
@@ -107,7 +108,7 @@ const (
 	recordCounts
 )
 
-// absorb takes in the validation that is due, and reports whether it is the best. NaN never is.
+// absorb records the results of the pending validation, and reports whether they are the best so far. NaN never is.
 func (r *record) absorb(values []float64) (better bool) {
 	c := r.counts
 	if c[doneStep] <= r.since {
@@ -135,23 +136,23 @@ func (r *record) absorb(values []float64) (better bool) {
 	return false
 }
 
-// peak tells people when the best validation was.
+// peak describes the best validation for log messages.
 func (r *record) peak() string {
 	if r.counts[bestStep] == 0 {
-		return r.goal() + " was never a number, so no model is best"
+		return r.goal() + " was always NaN, so no model is best"
 	}
 	return fmt.Sprintf("%s was best after step %d", r.goal(), r.counts[bestStep])
 }
 
-// pending says whether a validation is due and not done. Like the next two, it takes a nil record.
+// pending reports whether a validation is due and not done. Like the next two methods, it accepts a nil record.
 func (r *record) pending() bool { return r != nil && r.counts[doneStep] < r.counts[dueStep] }
 
-// exhausted says whether training has stopped early.
+// exhausted reports whether training has stopped early.
 func (r *record) exhausted() bool {
 	return r != nil && r.Patience > 0 && r.counts[doneStep] > r.since && r.counts[sinceBest] >= int64(r.Patience)
 }
 
-// factor is what plateaus have multiplied the learning rate by.
+// factor returns the learning rate multiplier that results from plateaus.
 func (r *record) factor() float64 {
 	if r == nil {
 		return 1

@@ -10,24 +10,25 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// Bounds on the program's own numbers.
+// Limits on custom metrics.
 const (
 	mostValues    = 64 // names
 	mostNameBytes = 64
 )
 
-// values are the program's own numbers, as far as this process has seen them.
+// values holds the custom metrics that this process has seen.
 type values struct {
 	latest map[string]float64
-	step   control.Values  // that go with the next report
-	odd    control.Values  // names that go with it, of values that were not finite
-	fresh  map[string]bool // names since the step at hand began: step may have older ones, of a body that came again
-	warned map[string]bool // by mistake
+	step   control.Values  // for the next report
+	odd    control.Values  // names with non-finite values, for the next report
+	fresh  map[string]bool // names reported in the current step; step may have older ones from a repeated loop body
+	warned map[string]bool // by kind of mistake
 }
 
-// Report adds a number of the program's own to the loop's step or, after the loop, to its last. It
-// appears in the metrics, at the end of an epoch and in the verdict. Only rank 0's count: Mean averages one
-// over the ranks first. A value that can't be reported is left out with a warning.
+// Report attaches a custom metric to the current step or, after the loop, to the last step. It appears in the
+// metrics, at the end of an epoch, and in the verdict (the JSON record of how the job ended). Only rank 0's calls
+// take effect, so use Mean to average a value over the ranks first. An invalid name or value is dropped with a
+// warning.
 func (s *Session) Report(name string, value float64) {
 	if s.rank == 0 && !s.past {
 		s.note(name, value)
@@ -36,7 +37,7 @@ func (s *Session) Report(name string, value float64) {
 
 func checkValueName(name string) error {
 	if name == "" || len(name) > mostNameBytes || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) {
-		return fmt.Errorf("%.80q is no name for a metric: want 1 to %d bytes of text in one line", name, mostNameBytes)
+		return fmt.Errorf("%.80q is not a valid metric name: want 1 to %d bytes of text in one line", name, mostNameBytes)
 	}
 	if name == "loss" {
 		return fmt.Errorf("%q is the training loss: give the metric another name", name)
@@ -86,7 +87,7 @@ func (s *Session) note(name string, value float64) {
 	v.latest[name], v.step[name], v.fresh[name] = value, value, true
 }
 
-// hold has rank 0 keep a step's report until the next step begins, because the program may add values to it.
+// hold delays rank 0's report until the next step begins, because the program may add metrics to it.
 func (s *Session) hold(r control.Report) {
 	s.p.phases.renumber(&r)
 	s.held = r
@@ -107,14 +108,14 @@ func (s *Session) release() {
 	if len(s.st.reported.odd) > 0 {
 		s.held.LeftOut, s.st.reported.odd = new(s.st.reported.odd), nil
 	}
-	s.p.job.Report(s.held) // a lost report costs a line of metrics, not the step
+	s.p.job.Report(s.held) // best effort
 	s.held = control.Report{}
 	if c, ok := s.p.job.(*control.Client); ok {
 		c.AwaitLease(s.ctx, s.gen.ID)
 	}
 }
 
-// finalValues is the last value of each name, and the metrics of the model that training has ended with.
+// finalValues returns the last value of each custom metric, and the validation metrics of the final model.
 func (s *Session) finalValues() *control.Values {
 	final := control.Values{}
 	for _, from := range []map[string]float64{s.st.reported.latest, s.Validated()} {

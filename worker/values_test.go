@@ -73,9 +73,9 @@ func TestWhatIsSaidOfNumbersThatCantBeMeant(t *testing.T) {
 	data := wavesData{newWaves(8, 5)}
 	never := Validation{Data: data, Maximize: "f1", Patience: 2, Metrics: Metrics{"f1": func(_, _ []float32) float64 { return math.NaN() }}}
 	for want, st := range map[string]*State{
-		"the learning rate is NaN: want":                      {Rate: Constant(math.NaN())},
-		"warning: the learning rate is -0.001":                {Rate: Constant(-0.001)},
-		"stopping early after step 2: f1 was never a number,": {Rate: Constant(0.01), Validation: never},
+		"the learning rate is NaN: want":                  {Rate: Constant(math.NaN())},
+		"warning: the learning rate is -0.001":            {Rate: Constant(-0.001)},
+		"stopping early after step 2: f1 was always NaN,": {Rate: Constant(0.01), Validation: never},
 	} {
 		st.Model, st.Optimizer = newRegression(5, 8, 1), &heavyBall{}
 		errs, c := RunCluster(t, 1, control.Checkpointing{}, func(r *Rank) error {

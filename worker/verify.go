@@ -9,19 +9,18 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// mostMends is how often one step is tried again because of ranks that differ.
-const mostMends = 3
+// maxRepairs is the number of attempts at one step if ranks differ.
+const maxRepairs = 3
 
-// stateVerifier finds ranks whose parameters or optimizer state have come to differ: bits that
-// flipped in memory, or a processor that miscalculates. In each step every rank hashes a part
-// of its state, another one each time, and the control word carries the hash:
+// A stateVerifier detects ranks whose parameters or optimizer state have diverged, for example through a bit flip
+// or a faulty CPU. In each step, every rank hashes a different slice of its state, and the control vector carries
+// the hash:
 //
 //	step     0      1      2      3   |  4 …
 //	state [ w1   |  w1 b1| w2    | velocity ]  with every = 4
 //
-// So the cost is the same in all steps, and after every steps all of it was compared. The
-// program's own tensors are not: they may be a rank's own until the program shares them.
-// Programs without a model have a sumVerifier instead.
+// So each step costs the same, and the whole state is compared once per every steps. State.Extra is not compared,
+// because it may legitimately differ between ranks. Programs without a model use a sumVerifier instead.
 type stateVerifier struct {
 	tensors []Tensor // parameters, then the optimizer's
 	at      *placement
@@ -29,7 +28,7 @@ type stateVerifier struct {
 	every   int
 }
 
-// newStateVerifier is nil where there is nothing to compare.
+// newStateVerifier returns nil if there is nothing to compare.
 func newStateVerifier(st *State, every, size int) *stateVerifier {
 	if every == 0 || size == 1 || st.roles != nil && size == st.roles.count() {
 		return nil
@@ -41,7 +40,7 @@ func newStateVerifier(st *State, every, size int) *stateVerifier {
 	return v
 }
 
-// hash is that of the part of the state whose turn it is in a step.
+// hash returns the hash of the slice of the state that is checked in step.
 func (v *stateVerifier) hash(step int) int64 {
 	part := step % v.every
 	lo, hi := v.bytes*part/v.every, v.bytes*(part+1)/v.every
@@ -60,26 +59,28 @@ func (v *stateVerifier) hash(step int) int64 {
 	return int64(sum)
 }
 
-// mark puts a step's hash into a rank's control word.
-func (v *stateVerifier) mark(w *word, step int) {
+// mark puts a step's hash into a rank's control vector.
+func (v *stateVerifier) mark(w *controlVector, step int) {
 	if v != nil {
 		h := v.hash(step)
 		w[wordHash], w[wordInverse] = h, ^h
 	}
 }
 
-// differs reports whether the hashes of all ranks, as the world's word has them, are not one:
-// the greatest complement is that of the least hash.
-func (v *stateVerifier) differs(w word) bool { return v != nil && w[wordHash] != ^w[wordInverse] }
-
-// split is a tensor that is not the same on all ranks.
-type split struct {
-	tensor int
-	groups [][]int // ranks that hold the same, the largest group first
+// differs reports whether the reduced control vector shows different hashes. The maximum complement is the
+// complement of the minimum hash.
+func (v *stateVerifier) differs(w controlVector) bool {
+	return v != nil && w[wordHash] != ^w[wordInverse]
 }
 
-// from is the rank whose tensor is right, if more than half of the ranks hold the same.
-func (s split) from() (rank int, ok bool) {
+// A mismatch is a tensor that differs between ranks.
+type mismatch struct {
+	tensor int
+	groups [][]int // ranks with equal values, largest group first
+}
+
+// from returns a rank of the largest group, and reports whether that group is a majority.
+func (s mismatch) from() (rank int, ok bool) {
 	n := 0
 	for _, g := range s.groups {
 		n += len(g)
@@ -87,13 +88,12 @@ func (s split) from() (rank int, ok bool) {
 	return s.groups[0][0], 2*len(s.groups[0]) > n
 }
 
-// odd are the ranks whose tensor is not that of the first group.
-func (s split) odd() []int { return slices.Concat(s.groups[1:]...) }
+// odd returns the ranks outside the largest group.
+func (s mismatch) odd() []int { return slices.Concat(s.groups[1:]...) }
 
-// compare finds the tensors that are not alike. sums has those of rank 0's tensors, then
-// those of rank 1's, and so on.
-func compare(sums []int64, size int) []split {
-	var splits []split
+// compare finds the tensors that differ. sums holds the checksums of rank 0's tensors, then rank 1's, and so on.
+func compare(sums []int64, size int) []mismatch {
+	var splits []mismatch
 	tensors := len(sums) / size
 	for t := range tensors {
 		var groups [][]int
@@ -110,17 +110,17 @@ func compare(sums []int64, size int) []split {
 		}
 		if len(groups) > 1 {
 			slices.SortStableFunc(groups, func(a, b []int) int { return len(b) - len(a) })
-			splits = append(splits, split{t, groups})
+			splits = append(splits, mismatch{t, groups})
 		}
 	}
 	return splits
 }
 
-// mend compares the state of all ranks, and gives those in the minority what the majority
-// holds. It is collective, and its cost is that of reading the state once.
-func (s *Session) mend() (mended bool, err error) {
+// repair compares the state of all ranks, and overwrites the minority's tensors with the majority's. It reads the
+// state once. It is collective.
+func (s *Session) repair() (mended bool, err error) {
 	v := s.verifier
-	if err := s.st.placement.back(); err != nil { // to be written
+	if err := s.st.placement.back(); err != nil { // repairs happen in host memory
 		return false, err
 	}
 	defer func() { // the step is done again
@@ -146,16 +146,16 @@ func (s *Session) mend() (mended bool, err error) {
 		return false, err
 	}
 	if len(splits) > 0 {
-		s.Log("warning: before step %d, %s: replaced by what the other ranks hold; if it happens again, test the memory there", s.st.step+1, s.difference(splits))
+		s.Log("warning: before step %d, %s: repaired from the other ranks; if this recurs, test that host's memory", s.st.step+1, s.difference(splits))
 	}
 	return len(splits) > 0, nil
 }
 
 // replaceMinority gives the ranks in the minority of each split the majority's tensor. It is collective.
-func (s *Session) replaceMinority(splits []split, tensors []Tensor) error {
+func (s *Session) replaceMinority(splits []mismatch, tensors []Tensor) error {
 	for _, x := range splits {
 		if slices.Contains(x.odd(), s.rank) {
-			s.st.ready, s.st.torn = false, true // should the rank that has it right be lost meanwhile
+			s.st.ready, s.st.torn = false, true // in case the source rank is lost during the copy
 		}
 	}
 	for _, x := range splits {
@@ -170,26 +170,27 @@ func (s *Session) replaceMinority(splits []split, tensors []Tensor) error {
 	return nil
 }
 
-// alike lists the groups of ranks that must hold the same: all ranks, or the twins of each role.
+// alike returns the groups of ranks that must have identical state: all ranks, or the data-parallel peers of each
+// role.
 func (s *Session) alike() (groups [][]int) {
-	if s.team == nil {
+	if s.groups == nil {
 		all := make([]int, s.size)
 		for r := range all {
 			all[r] = r
 		}
 		return [][]int{all}
 	}
-	for role := range s.team.count() {
-		groups = append(groups, s.team.roster.twins(role))
+	for role := range s.groups.count() {
+		groups = append(groups, s.groups.assignment.peers(role))
 	}
 	return groups
 }
 
-// splits tells all ranks which tensors differ between ranks that must hold the same. It is collective.
-func (s *Session) splits() (splits []split, err error) {
+// splits returns, on all ranks, the tensors that differ within such a group. It is collective.
+func (s *Session) splits() (splits []mismatch, err error) {
 	most := len(s.verifier.tensors)
-	if s.team != nil {
-		for _, d := range s.team.catalogue {
+	if s.groups != nil {
+		for _, d := range s.groups.catalogue {
 			most = max(most, len(d.Tensors))
 		}
 	}
@@ -217,16 +218,16 @@ func (s *Session) splits() (splits []split, err error) {
 	return splits, nil
 }
 
-// nameOf is the name of the tensor that differs.
-func (s *Session) nameOf(x split) string {
-	if t := s.team; t != nil {
-		return t.catalogue[t.roster.posts[x.groups[0][0]].role].Tensors[x.tensor].Name
+// nameOf returns the name of the tensor that differs.
+func (s *Session) nameOf(x mismatch) string {
+	if t := s.groups; t != nil {
+		return t.catalogue[t.assignment.byRank[x.groups[0][0]].role].Tensors[x.tensor].Name
 	}
 	return s.verifier.tensors[x.tensor].Name
 }
 
-// difference says which ranks held other bits, and where.
-func (s *Session) difference(splits []split) string {
+// difference describes which ranks and tensors differed.
+func (s *Session) difference(splits []mismatch) string {
 	var who []int
 	for _, x := range splits {
 		who = append(who, x.odd()...)
@@ -241,11 +242,11 @@ func (s *Session) difference(splits []split) string {
 	if more := len(splits) - 1; more > 0 {
 		what += fmt.Sprintf(" and %d more tensors", more)
 	}
-	return strings.Join(names, ", ") + " held other bits in " + what
+	return strings.Join(names, ", ") + " had different values in " + what
 }
 
-// undecided ends the job: nobody knows which rank is right.
-func (s *Session) undecided(x split) error {
+// undecided returns the fatal error for a mismatch without a majority.
+func (s *Session) undecided(x mismatch) error {
 	var groups []string
 	for _, g := range x.groups {
 		var ranks []string
@@ -254,6 +255,7 @@ func (s *Session) undecided(x split) error {
 		}
 		groups = append(groups, strings.Join(ranks, ", "))
 	}
-	return diverged{disagreement{x.odd()[0], fmt.Errorf("before step %d, %s is not the same on ranks %s, and no majority says which is right: test the memory of their hosts, and resume from a checkpoint",
+	return diverged{disagreement{x.odd()[0], fmt.Errorf("before step %d, %s differs between ranks %s, and there is no majority: "+
+		"test the memory of their hosts, and resume from a checkpoint",
 		s.st.step+1, s.nameOf(x), strings.Join(groups, " and "))}}
 }

@@ -63,7 +63,7 @@ func (s *Session) checkData(step Step, read Row) error {
 		s.st.data = nil
 		return nil
 	}
-	defer s.stepper.bill.charge(&s.stepper.bill.other)
+	defer s.stepper.timings.record(&s.stepper.timings.other)
 	if err := s.compareSettings(); err != nil {
 		return err
 	}

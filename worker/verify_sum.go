@@ -15,7 +15,7 @@ const fullChecks = 3
 
 // sumVerifier compares State.Extra and the kept data of a program that steps by Sum.
 //
-// Like stateVerifier it hashes another part of the state in each step, and the next step's control word
+// Like stateVerifier it hashes another part of the state in each step, and the next step's control vector
 // carries the hash. It hashes before and after apply, because only what apply writes must be the same
 // on all ranks: a program may use other tensors of Extra for values of its own.
 type sumVerifier struct {
@@ -66,15 +66,15 @@ func (v *sumVerifier) hashParts(hashes []int64, st *State, part, parts int) {
 	}
 }
 
-// mark puts the hash of the last step into a control word.
-func (v *sumVerifier) mark(w *word) {
+// mark puts the hash of the last step into a control vector.
+func (v *sumVerifier) mark(w *controlVector) {
 	if v != nil {
 		w[wordHash], w[wordInverse] = v.hash, ^v.hash
 	}
 }
 
-// watch calls apply, and hashes the state around it. all is the step's control word.
-func (v *sumVerifier) watch(st *State, all word, apply func() Progress) Progress {
+// watch calls apply, and hashes the state around it. all is the step's control vector.
+func (v *sumVerifier) watch(st *State, all controlVector, apply func() Progress) Progress {
 	if v == nil {
 		return apply()
 	}
@@ -152,7 +152,7 @@ func (s *Session) compareSums(mayContinue bool) error {
 
 // sumSplits returns the tensors that differ between ranks although they must not. It warns of those
 // that may differ, and ignores them from then on. It is collective.
-func (s *Session) sumSplits() (wrong []split, err error) {
+func (s *Session) sumSplits() (wrong []mismatch, err error) {
 	v := s.sumVerifier
 	own := append(slices.Clone(v.after), cpuKind())
 	for _, written := range v.written {
@@ -189,7 +189,7 @@ func (s *Session) sumSplits() (wrong []split, err error) {
 }
 
 // followsCPUs reports whether ranks with the same kind of CPU agree on a tensor.
-func followsCPUs(x split, cpus []int64) bool {
+func followsCPUs(x mismatch, cpus []int64) bool {
 	groupOf := map[int64]int{}
 	for group, ranks := range x.groups {
 		for _, rank := range ranks {
@@ -207,7 +207,7 @@ func cpuKind() int64 {
 	return int64(digest(fmt.Sprint(runtime.GOARCH, cpu.X86.HasFMA, cpu.X86.HasAVX2, cpu.X86.HasAVX512F)))
 }
 
-func (s *Session) describeSplit(x split) string {
+func (s *Session) describeSplit(x mismatch) string {
 	name := "the data of Session.Keep"
 	if x.tensor < len(s.st.all) {
 		name = s.st.all[x.tensor].Name

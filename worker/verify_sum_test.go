@@ -108,7 +108,7 @@ func TestDifferencesUnderSum(t *testing.T) {
 }
 
 func TestFollowsCPUs(t *testing.T) {
-	x := split{groups: [][]int{{0, 1}, {2}}}
+	x := mismatch{groups: [][]int{{0, 1}, {2}}}
 	for _, cpus := range [][]int64{{7, 7, 8}, {7, 7, 7}, {7, 8, 8}} {
 		if got, want := followsCPUs(x, cpus), slices.Equal(cpus, []int64{7, 7, 8}); got != want {
 			t.Errorf("CPUs %v explain the groups %v: %t, want %t", cpus, x.groups, got, want)

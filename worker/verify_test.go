@@ -56,16 +56,16 @@ func TestCompare(t *testing.T) {
 		name  string
 		size  int
 		sums  []int64 // of two tensors a rank
-		want  []split
+		want  []mismatch
 		right int // -1: nobody knows
 	}{
 		{"alike", 3, []int64{5, 6, 5, 6, 5, 6}, nil, 0},
-		{"one of three", 3, []int64{5, 6, 5, 7, 5, 6}, []split{{1, [][]int{{0, 2}, {1}}}}, 0},
-		{"rank 0", 3, []int64{4, 6, 5, 6, 5, 6}, []split{{0, [][]int{{1, 2}, {0}}}}, 1},
-		{"two of two", 2, []int64{5, 6, 5, 7}, []split{{1, [][]int{{0}, {1}}}}, -1},
-		{"two and two", 4, []int64{1, 0, 2, 0, 2, 0, 1, 0}, []split{{0, [][]int{{0, 3}, {1, 2}}}}, -1},
-		{"most, but not more than half", 4, []int64{1, 0, 2, 0, 2, 0, 3, 0}, []split{{0, [][]int{{1, 2}, {0}, {3}}}}, -1},
-		{"all", 3, []int64{1, 0, 2, 0, 3, 0}, []split{{0, [][]int{{0}, {1}, {2}}}}, -1},
+		{"one of three", 3, []int64{5, 6, 5, 7, 5, 6}, []mismatch{{1, [][]int{{0, 2}, {1}}}}, 0},
+		{"rank 0", 3, []int64{4, 6, 5, 6, 5, 6}, []mismatch{{0, [][]int{{1, 2}, {0}}}}, 1},
+		{"two of two", 2, []int64{5, 6, 5, 7}, []mismatch{{1, [][]int{{0}, {1}}}}, -1},
+		{"two and two", 4, []int64{1, 0, 2, 0, 2, 0, 1, 0}, []mismatch{{0, [][]int{{0, 3}, {1, 2}}}}, -1},
+		{"most, but not more than half", 4, []int64{1, 0, 2, 0, 2, 0, 3, 0}, []mismatch{{0, [][]int{{1, 2}, {0}, {3}}}}, -1},
+		{"all", 3, []int64{1, 0, 2, 0, 3, 0}, []mismatch{{0, [][]int{{0}, {1}, {2}}}}, -1},
 	} {
 		got := compare(x.sums, x.size)
 		if !reflect.DeepEqual(got, x.want) {
@@ -108,7 +108,7 @@ func TestFlippedBit(t *testing.T) {
 			if len(errs) > 0 {
 				t.Fatal(errors.Join(errs...))
 			}
-			said := fmt.Sprintf("warning: before step 18, rank %d (host h) held other bits in %s: replaced", x.rank, x.what)
+			said := fmt.Sprintf("warning: before step 18, rank %d (host h) had different values in %s: repaired", x.rank, x.what)
 			if len(c.said) != 1 || !strings.HasPrefix(c.said[0], said) {
 				t.Errorf("said %q, want %q", c.said, said)
 			}
@@ -135,7 +135,7 @@ func TestFlippedBitIsFound(t *testing.T) {
 	}
 	sameBits(t, weights, 4)
 	var step int
-	if len(c.said) != 1 || !strings.Contains(c.said[0], "rank 3 (host h) held other bits in w1") {
+	if len(c.said) != 1 || !strings.Contains(c.said[0], "rank 3 (host h) had different values in w1") {
 		t.Fatalf("said %q", c.said)
 	}
 	if _, err := fmt.Sscanf(c.said[0], "warning: before step %d,", &step); err != nil || step <= at || step > at+every {
@@ -156,7 +156,7 @@ func TestNoMajority(t *testing.T) {
 	}
 	for _, err := range errs {
 		kind, status := classify(err)
-		if kind != control.KindMismatch || status != control.StatusDisagree || !strings.Contains(err.Error(), "before step 10, w1 is not the same on ranks 0 and 1") {
+		if kind != control.KindMismatch || status != control.StatusDisagree || !strings.Contains(err.Error(), "before step 10, w1 differs between ranks 0 and 1") {
 			t.Errorf("%v (%s, %d)", err, kind, status)
 		}
 	}
@@ -179,7 +179,7 @@ func BenchmarkVerify(b *testing.B) {
 	b.Run("hash", func(b *testing.B) {
 		v := newStateVerifier(st, control.DefaultVerifyEvery, 2)
 		step := 0
-		var w word
+		var w controlVector
 		for b.Loop() {
 			v.mark(&w, step)
 			step++

@@ -8,17 +8,17 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// weights are other values for the model's tensors, in the same order: their average, or the best.
+// weights holds alternative values for the model's tensors, in the same order: the moving average, or the best.
 type weights []Tensor
 
-// prepareWeights makes room for the averaged and the best weights, and returns their tensors.
+// prepareWeights allocates the averaged and the best weights, and returns their tensors.
 func (st *State) prepareWeights() (tensors []Tensor, err error) {
 	if !(st.Average >= 0 && st.Average < 1) {
 		return nil, BadInput(fmt.Errorf("worker.State: Average is %v: want a decay below 1, such as 0.999", st.Average))
 	}
 	bound := st.boundNodes()
 	like := func(prefix string) (w weights) {
-		w = weights{} // also for a model of divided tables only
+		w = weights{} // non-nil even if the model has only row-sharded tables
 		for _, t := range st.model {
 			if slices.Contains(bound, t.Name) { // always has its current value
 				w = append(w, t)
@@ -38,11 +38,11 @@ func (st *State) prepareWeights() (tensors []Tensor, err error) {
 	return tensors, nil
 }
 
-// aligned is memory for numbers of any type.
+// aligned allocates memory that is aligned for any element type.
 func aligned(bytes int) []byte { return kernels.Of(make([]int64, (bytes+7)/8)).Bytes[:bytes] }
 
-// follow moves the average towards the weights after a step. Its bias is corrected as Adam's moments
-// are, so that the initial weights have no part in it.
+// follow updates the moving average after a step. It applies Adam-style bias correction, so that the initial
+// weights do not contribute.
 func (st *State) follow() error {
 	for _, second := range st.seconds() {
 		if second != nil {
@@ -68,19 +68,19 @@ func (st *State) follow() error {
 	return st.host.broken()
 }
 
-// averageShare is the part that the weights after a step have in the average.
+// averageShare returns the coefficient of the given step's weights in the average.
 func (st *State) averageShare(step int) float32 {
 	return float32((1 - st.Average) / (1 - math.Pow(st.Average, float64(step))))
 }
 
-// approach moves mean a share of the way to now.
+// approach moves mean toward now by the fraction share.
 func approach(mean, now []float32, share float32) {
 	for j, x := range now {
-		mean[j] += float32(share * (x - mean[j])) // rounded first, so that no processor fuses the two
+		mean[j] += float32(share * (x - mean[j])) // the conversion prevents a fused multiply-add
 	}
 }
 
-// averaged is the averaged weights, nil where there are none yet.
+// averaged returns the averaged weights, or nil if there are none yet.
 func (st *State) averaged() weights {
 	if st.step == 0 {
 		return nil
@@ -100,7 +100,7 @@ func (st *State) keepBest() error {
 	if from == nil {
 		from = st.model
 	}
-	st.scattered.keepBest(st)
+	st.fsdp.keepBest(st)
 	err := st.placement.look()
 	for i := st.host.shared(); i < len(from); i++ {
 		copy(st.best[i].Data.Bytes, from[i].Data.Bytes)
@@ -112,7 +112,7 @@ func (s *Session) usesBest() bool {
 	return s.loop > 0 && s.st.best != nil && s.st.record.counts[bestStep] > 0
 }
 
-// chosen is the weights that Evaluate, Save and Trained use; nil for those that are trained.
+// chosen returns the weights that Evaluate, Save and Trained use, or nil for the current weights.
 func (s *Session) chosen() weights {
 	if s.usesBest() {
 		return s.st.best

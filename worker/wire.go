@@ -4,8 +4,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// pack rounds a bucket's gradients, times factor, to what they are sent in. The gradients stay
-// where they are, multiplied.
+// pack multiplies a bucket's gradients by factor in place, and converts them to the wire type.
 func (b *bucket) pack(factor float32) {
 	if factor != 1 {
 		kernels.Scale32(b.data, factor)
@@ -13,7 +12,7 @@ func (b *bucket) pack(factor float32) {
 	kernels.Convert(b.wire, kernels.Of(b.data))
 }
 
-// unpack puts the sums in the gradients' place.
+// unpack converts the sums back to float32 and multiplies them by factor.
 func (b *bucket) unpack(factor float32) {
 	kernels.Convert(kernels.Of(b.data), b.wire)
 	if factor != 1 {
@@ -21,7 +20,7 @@ func (b *bucket) unpack(factor float32) {
 	}
 }
 
-// packed are the buckets that are sent in fewer bits than float32 has.
+// packed returns the buckets that are sent in lower precision.
 func (b *buckets) packed() []bucket {
 	if b.wire == 0 {
 		return nil
@@ -29,7 +28,7 @@ func (b *buckets) packed() []bucket {
 	return b.list[:len(b.list)-1]
 }
 
-// fit reports whether no sum was too large for float16. All ranks have the same sums.
+// fit reports whether no sum overflowed float16. The result is the same on all ranks.
 func (b *buckets) fit() bool {
 	for i := range b.packed() {
 		if w := b.list[i].wire; w.Type == kernels.Float16 && !kernels.FiniteF16(kernels.As[kernels.F16](w)) {

@@ -208,7 +208,7 @@ func TestBucketsOf16Bits(t *testing.T) {
 	for range 6 {
 		params = append(params, Tensor{Name: "p", Data: kernels.Of(make([]float32, 4))})
 	}
-	b, err := newBuckets(contents{params: params, order: []int{5, 4, 3, 2, 1, 0}, seen: 2, wire: kernels.BFloat16}, limits{first: 8, rest: 24}, &noMemory{left: 9})
+	b, err := newBuckets(bucketContents{params: params, order: []int{5, 4, 3, 2, 1, 0}, seen: 2, wire: kernels.BFloat16}, bucketLimits{first: 8, rest: 24}, &noMemory{left: 9})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,13 +7,13 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Adam is torch.optim.Adam (Kingma and Ba 2015): a weight decay is part of the gradient.
+// Adam matches torch.optim.Adam (Kingma and Ba 2015). Weight decay is added to the gradient.
 type Adam struct {
 	Beta1       float64 // 0 means 0.9
 	Beta2       float64 // 0 means 0.999
 	Epsilon     float64 // 0 means 1e-8
 	WeightDecay float64
-	// Exclude names parameters without weight decay; nil for none.
+	// Exclude selects parameters that get no weight decay. It may be nil.
 	Exclude func(p worker.Tensor) bool
 
 	memory
@@ -26,13 +26,14 @@ func (o *Adam) Init(params []worker.Tensor) ([]worker.Tensor, error) {
 
 func (o *Adam) init(name string, params []worker.Tensor, epsilon float64) ([]worker.Tensor, error) {
 	o.Beta1, o.Beta2, o.Epsilon = or(o.Beta1, 0.9), or(o.Beta2, 0.999), or(o.Epsilon, epsilon)
-	if err := within(name, bound{"Beta1", o.Beta1, 1}, bound{"Beta2", o.Beta2, 1}, bound{"Epsilon", o.Epsilon, 0}, bound{"WeightDecay", o.WeightDecay, 0}); err != nil {
+	if err := within(name, bound{"Beta1", o.Beta1, 1}, bound{"Beta2", o.Beta2, 1},
+		bound{"Epsilon", o.Epsilon, 0}, bound{"WeightDecay", o.WeightDecay, 0}); err != nil {
 		return nil, err
 	}
 	return o.create(name, params, o.Exclude, "first", "second")
 }
 
-// Another has the same settings, and is before its Init.
+// Another returns a new, uninitialized optimizer with the same settings.
 func (o *Adam) Another() worker.Optimizer {
 	c := *o
 	c.memory = o.another()
@@ -49,7 +50,7 @@ func (o *Adam) StepScaled(rate, factor float64, params, grads []worker.Tensor) e
 	return o.StepRows(rate, factor, params, grads, nil)
 }
 
-// StepRows updates params, of those with sparse gradients the rows that there are.
+// StepRows updates params, and only the given rows of those with sparse gradients.
 func (o *Adam) StepRows(rate, factor float64, params, grads []worker.Tensor, rows []*worker.Rows) error {
 	if err := o.begin(params, grads, rows); err != nil {
 		return err
@@ -62,8 +63,7 @@ func (o *Adam) StepRows(rate, factor float64, params, grads []worker.Tensor, row
 	return nil
 }
 
-// corrected are the averages' constants in the step under way: both begin at zero, and the
-// correction undoes that.
+// corrected returns the moment coefficients and bias corrections for the current step.
 func (o *Adam) corrected() optim.Moments {
 	t := o.steps[0]
 	return optim.Moments{
@@ -74,8 +74,8 @@ func (o *Adam) corrected() optim.Moments {
 	}
 }
 
-// AdamW is torch.optim.AdamW (Loshchilov and Hutter 2019): the weight decay shrinks
-// parameters beside the gradient. A WeightDecay of 0 means 0.01; Adam is AdamW without.
+// AdamW matches torch.optim.AdamW (Loshchilov and Hutter 2019), with decoupled weight decay. A WeightDecay of 0
+// means 0.01. For no weight decay, use Adam.
 type AdamW Adam
 
 // Init returns both moments of each parameter.
@@ -84,7 +84,7 @@ func (o *AdamW) Init(params []worker.Tensor) ([]worker.Tensor, error) {
 	return (*Adam)(o).init("optimizer.AdamW", params, 1e-8)
 }
 
-// Another has the same settings, and is before its Init.
+// Another returns a new, uninitialized optimizer with the same settings.
 func (o *AdamW) Another() worker.Optimizer {
 	c := *o
 	c.memory = o.another()
@@ -101,7 +101,7 @@ func (o *AdamW) StepScaled(rate, factor float64, params, grads []worker.Tensor) 
 	return o.StepRows(rate, factor, params, grads, nil)
 }
 
-// StepRows updates params, of those with sparse gradients the rows that there are.
+// StepRows updates params, and only the given rows of those with sparse gradients.
 func (o *AdamW) StepRows(rate, factor float64, params, grads []worker.Tensor, rows []*worker.Rows) error {
 	if err := o.begin(params, grads, rows); err != nil {
 		return err

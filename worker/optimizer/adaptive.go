@@ -7,10 +7,10 @@ import (
 
 // RMSProp is torch.optim.RMSprop without its momentum.
 type RMSProp struct {
-	Alpha       float64 // how much of the average of squares a step keeps; 0 means 0.99
+	Alpha       float64 // smoothing constant of the squared-gradient average; 0 means 0.99
 	Epsilon     float64 // 0 means 1e-8
 	WeightDecay float64
-	// Exclude names parameters without weight decay; nil for none.
+	// Exclude selects parameters that get no weight decay. It may be nil.
 	Exclude func(p worker.Tensor) bool
 
 	memory
@@ -26,7 +26,7 @@ func (o *RMSProp) Init(params []worker.Tensor) ([]worker.Tensor, error) {
 	return o.create(name, params, o.Exclude, "second")
 }
 
-// Another has the same settings, and is before its Init.
+// Another returns a new, uninitialized optimizer with the same settings.
 func (o *RMSProp) Another() worker.Optimizer {
 	c := *o
 	c.memory = o.another()
@@ -43,7 +43,7 @@ func (o *RMSProp) StepScaled(rate, factor float64, params, grads []worker.Tensor
 	return o.StepRows(rate, factor, params, grads, nil)
 }
 
-// StepRows updates params, of those with sparse gradients the rows that there are.
+// StepRows updates params, and only the given rows of those with sparse gradients.
 func (o *RMSProp) StepRows(rate, factor float64, params, grads []worker.Tensor, rows []*worker.Rows) error {
 	return o.adapt(optim.Adaptive{
 		Factor: float32(factor), Beta: float32(o.Alpha), Fresh: float32(1 - o.Alpha),
@@ -54,10 +54,10 @@ func (o *RMSProp) StepRows(rate, factor float64, params, grads []worker.Tensor, 
 // AdaGrad is torch.optim.Adagrad.
 type AdaGrad struct {
 	RateDecay   float64 // the rate is divided by 1 + RateDecay times the steps done
-	Initial     float64 // value of the sums of squares
+	Initial     float64 // initial value of the sums of squares
 	Epsilon     float64 // 0 means 1e-10
 	WeightDecay float64
-	// Exclude names parameters without weight decay; nil for none.
+	// Exclude selects parameters that get no weight decay. It may be nil.
 	Exclude func(p worker.Tensor) bool
 
 	memory
@@ -67,7 +67,8 @@ type AdaGrad struct {
 func (o *AdaGrad) Init(params []worker.Tensor) ([]worker.Tensor, error) {
 	const name = "optimizer.AdaGrad"
 	o.Epsilon = or(o.Epsilon, 1e-10)
-	if err := within(name, bound{"RateDecay", o.RateDecay, 0}, bound{"Initial", o.Initial, 0}, bound{"Epsilon", o.Epsilon, 0}, bound{"WeightDecay", o.WeightDecay, 0}); err != nil {
+	if err := within(name, bound{"RateDecay", o.RateDecay, 0}, bound{"Initial", o.Initial, 0},
+		bound{"Epsilon", o.Epsilon, 0}, bound{"WeightDecay", o.WeightDecay, 0}); err != nil {
 		return nil, err
 	}
 	state, err := o.create(name, params, o.Exclude, "second")
@@ -79,7 +80,7 @@ func (o *AdaGrad) Init(params []worker.Tensor) ([]worker.Tensor, error) {
 	return state, err
 }
 
-// Another has the same settings, and is before its Init.
+// Another returns a new, uninitialized optimizer with the same settings.
 func (o *AdaGrad) Another() worker.Optimizer {
 	c := *o
 	c.memory = o.another()
@@ -96,7 +97,7 @@ func (o *AdaGrad) StepScaled(rate, factor float64, params, grads []worker.Tensor
 	return o.StepRows(rate, factor, params, grads, nil)
 }
 
-// StepRows updates params, of those with sparse gradients the rows that there are.
+// StepRows updates params, and only the given rows of those with sparse gradients.
 func (o *AdaGrad) StepRows(rate, factor float64, params, grads []worker.Tensor, rows []*worker.Rows) error {
 	var done int64
 	if o.steps != nil {

@@ -1,18 +1,16 @@
-// Package optimizer holds the optimizers that a worker.State trains with: SGD, Adam, AdamW,
-// LAMB, LARS, RMSProp and AdaGrad. Their formulas are torch.optim's, or the papers' where
-// torch has none, and their zero values torch's defaults. The learning rate is the State's
-// schedule. Pruned has one of them make do with fewer weights.
+// Package optimizer provides optimizers for a worker.State: SGD, Adam, AdamW, LAMB, LARS, RMSProp and AdaGrad. They
+// follow torch.optim, or the original papers if PyTorch has no equivalent, and their zero values use PyTorch's
+// defaults. The learning rate comes from the State's schedule. Pruned adds magnitude pruning to any of them.
 //
-// What an optimizer keeps of earlier steps are tensors, so it travels to newcomers and into
-// checkpoints. A step passes once over the memory, allocates nothing, and gives the same
-// bits on every rank, whatever its processor.
+// Optimizer state is stored in tensors, so it is sent to new ranks and saved in checkpoints. A step makes one pass
+// over memory, allocates nothing, and gives bit-identical results on every CPU.
 //
-// Fields are set before training begins and left alone then; an optimizer belongs to one
+// Set an optimizer's fields before training and do not change them afterwards. An optimizer belongs to one
 // worker.State.
 package optimizer
 
 import "github.com/gorun-ml/gorun/worker"
 
-// Vectors reports whether p has fewer than two dimensions, as biases and the scales of
-// normalisations have. As an Exclude it is the usual choice.
+// Vectors reports whether p has fewer than two dimensions, like biases and normalization scales. It is the usual
+// choice for Exclude.
 func Vectors(p worker.Tensor) bool { return len(p.Shape) < 2 }

@@ -5,11 +5,11 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// LAMB is Adam for large batches (You et al. 2020, algorithm 2): each tensor moves by a
-// fixed share of its own norm. An Epsilon of 0 means 1e-6 here.
+// LAMB is a variant of Adam for large batches (You et al. 2020, algorithm 2). Each tensor's update is proportional
+// to its norm. An Epsilon of 0 means 1e-6.
 //
-// Excluded parameters have no weight decay and move as Adam's: biases and scales are too
-// short for a norm to mean much.
+// Excluded parameters get a plain Adam update without weight decay. Biases and scales are too small for their norm
+// to be meaningful.
 type LAMB Adam
 
 // Init returns both moments of each parameter.
@@ -17,10 +17,10 @@ func (o *LAMB) Init(params []worker.Tensor) ([]worker.Tensor, error) {
 	return (*Adam)(o).init("optimizer.LAMB", params, 1e-6)
 }
 
-// NeedsWholeTensors makes it a worker.Normed.
+// NeedsWholeTensors marks the optimizer as a worker.NormBasedOptimizer.
 func (o *LAMB) NeedsWholeTensors() {}
 
-// Another has the same settings, and is before its Init.
+// Another returns a new, uninitialized optimizer with the same settings.
 func (o *LAMB) Another() worker.Optimizer {
 	c := *o
 	c.memory = o.another()

@@ -5,13 +5,13 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// LARS is SGD with momentum for large batches (You, Gitman and Ginsburg 2017, algorithm 1):
-// each tensor has a rate of its own, in proportion to its norm over that of its gradient.
+// LARS is SGD with momentum for large batches (You, Gitman and Ginsburg 2017, algorithm 1). Each tensor's learning
+// rate is proportional to the ratio of its norm to its gradient's norm.
 //
-// Excluded parameters have no weight decay and move as SGD's.
+// Excluded parameters get a plain SGD update without weight decay.
 type LARS struct {
 	Momentum    float64 // 0 means 0.9
-	Trust       float64 // the share of its norm that a tensor moves by, times the rate; 0 means 0.001
+	Trust       float64 // trust coefficient; 0 means 0.001
 	WeightDecay float64
 	Exclude     func(p worker.Tensor) bool // nil for none
 
@@ -28,10 +28,10 @@ func (o *LARS) Init(params []worker.Tensor) ([]worker.Tensor, error) {
 	return o.create(name, params, o.Exclude, "momentum")
 }
 
-// NeedsWholeTensors makes it a worker.Normed.
+// NeedsWholeTensors marks the optimizer as a worker.NormBasedOptimizer.
 func (o *LARS) NeedsWholeTensors() {}
 
-// Another has the same settings, and is before its Init.
+// Another returns a new, uninitialized optimizer with the same settings.
 func (o *LARS) Another() worker.Optimizer {
 	c := *o
 	c.memory = o.another()

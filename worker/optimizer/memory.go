@@ -8,8 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// memory is what an optimizer keeps: moments, the number of steps, and which parameters
-// are excluded.
+// memory holds an optimizer's moments, its step count, and which parameters are excluded.
 type memory struct {
 	name     string // the optimizer's, for errors
 	sizes    []int  // of the parameters
@@ -44,14 +43,14 @@ func (m *memory) create(name string, params []worker.Tensor, exclude func(worker
 	return state, nil
 }
 
-// another is before its Init, on the same unit.
+// another returns uninitialized memory that uses the same unit.
 func (m *memory) another() memory { return memory{unit: m.unit} }
 
-// RunOn has updates run on u from now on. What Init returns is all that they keep, so the
-// next step may run elsewhere than the last.
+// RunOn makes later updates run on u. All state is in the tensors that Init returns, so the unit may change between
+// steps.
 func (m *memory) RunOn(u optim.Unit) { m.unit = u }
 
-// Relocate has the moments lie where move says from now on.
+// Relocate moves the moments to the memory that move returns.
 func (m *memory) Relocate(move func([]float32) []float32) error {
 	for _, moments := range m.moments {
 		for i, x := range moments {
@@ -61,10 +60,10 @@ func (m *memory) Relocate(move func([]float32) []float32) error {
 	return nil
 }
 
-// begin counts a step, after a look at what it is given.
+// begin validates a step's arguments and counts the step.
 func (m *memory) begin(params, grads []worker.Tensor, rows []*worker.Rows) error {
 	if m.steps == nil {
-		return fmt.Errorf("optimizer: a step before Init")
+		return fmt.Errorf("optimizer: Step called before Init")
 	}
 	if len(params) != len(m.sizes) || len(grads) != len(m.sizes) {
 		return fmt.Errorf("%s: a step with %d parameters and %d gradients after an Init with %d", m.name, len(params), len(grads), len(m.sizes))
@@ -97,7 +96,7 @@ func (m *memory) decay(param int, decay float64) float64 {
 
 func floats(t worker.Tensor) []float32 { return kernels.As[float32](t.Data) }
 
-// or is x, or what stands for a zero.
+// or returns x, or standard if x is zero.
 func or(x, standard float64) float64 {
 	if x == 0 {
 		return standard
@@ -112,7 +111,7 @@ type bound struct {
 	below float64 // exclusive; 0 for no limit
 }
 
-// within refuses numbers that make no optimizer.
+// within returns an error if a hyperparameter is out of range.
 func within(name string, bounds ...bound) error {
 	for _, b := range bounds {
 		if !(b.value >= 0) || b.below > 0 && !(b.value < b.below) {
@@ -126,8 +125,7 @@ func within(name string, bounds ...bound) error {
 	return nil
 }
 
-// power is base to a whole exponent. math.Pow may differ in the last bit between
-// processors.
+// power returns base to an integer power. math.Pow may differ in the last bit between CPUs.
 func power(base float64, exponent int64) float64 {
 	result := 1.0
 	for ; exponent > 0; exponent /= 2 {

@@ -9,31 +9,31 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Pruned has another optimizer train, and sets the smallest weights of each matrix to 0: few at
-// first, where there are many to choose from, and fewer and fewer more, so that the others learn to
-// do without them (Zhu and Gupta, To prune, or not to prune, 2017). Vectors are left whole. What is
-// 0 packs well; it is computed as before.
+// Pruned wraps an optimizer with gradual magnitude pruning (Zhu and Gupta, To prune, or not to prune, 2017). It
+// zeroes the smallest weights of each matrix, quickly at first and then more slowly, so that the remaining weights
+// can adapt. Vectors are not pruned. A pruned model compresses well, but does not run faster.
 type Pruned struct {
 	Optimizer  worker.Optimizer
-	Share      float64 // of a matrix's weights that are 0 in the end
-	Begin, End int     // steps, between which it is reached; the rest of them is for the others
+	Share      float64 // final fraction of each matrix's weights that are zero
+	Begin, End int     // steps between which sparsity grows; later steps train the remaining weights
 
 	steps []int64 // one number
 	was   [][]bool
 	sizes []float32
 }
 
-// rounds is in how many steps the share is reached.
+// rounds is the number of pruning rounds between Begin and End.
 const rounds = 20
 
-// Init returns the other optimizer's memory, and the number of steps.
+// Init returns the wrapped optimizer's state and a step counter.
 func (o *Pruned) Init(params []worker.Tensor) ([]worker.Tensor, error) {
 	const name = "optimizer.Pruned"
 	if err := within(name, bound{"Share", o.Share, 1}); err != nil {
 		return nil, err
 	}
 	if o.Optimizer == nil || o.Begin < 0 || o.End < o.Begin {
-		return nil, worker.BadInput(fmt.Errorf("%s: Begin is %d and End %d: want an Optimizer, and an End that is not before a Begin of 0 or more", name, o.Begin, o.End))
+		return nil, worker.BadInput(fmt.Errorf("%s: Begin is %d and End %d: want an Optimizer, and an End that is not before a Begin of 0 or more",
+			name, o.Begin, o.End))
 	}
 	state, err := o.Optimizer.Init(params)
 	if err != nil {
@@ -53,10 +53,10 @@ func (o *Pruned) Init(params []worker.Tensor) ([]worker.Tensor, error) {
 	return append(state, worker.Tensor{Name: "pruned.step", Shape: []int{1}, Data: kernels.Of(o.steps)}), nil
 }
 
-// Step is the other optimizer's, after which what was 0 is 0 again.
+// Step runs the wrapped optimizer, and then resets pruned weights to zero.
 func (o *Pruned) Step(rate float64, params, grads []worker.Tensor) error {
 	if o.steps == nil {
-		return fmt.Errorf("optimizer: a step before Init")
+		return fmt.Errorf("optimizer: Step called before Init")
 	}
 	step := int(o.steps[0])
 	o.steps[0]++
@@ -92,13 +92,13 @@ func (o *Pruned) Step(rate float64, params, grads []worker.Tensor) error {
 	return nil
 }
 
-// share is that of a step between Begin and End.
+// share returns the target sparsity for a step between Begin and End.
 func (o *Pruned) share(step int) float64 {
 	left := float64(o.End-step) / float64(max(o.End-o.Begin, 1))
 	return o.Share * (1 - left*left*left)
 }
 
-// prune sets a share of x to 0, the smallest.
+// prune zeroes the given fraction of x, smallest magnitudes first.
 func (o *Pruned) prune(x []float32, share float64) {
 	n := int(share * float64(len(x)))
 	if n == 0 {

@@ -5,7 +5,7 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// gradient is that of parameter i: of all of it, or of rows.
+// gradient returns the dense or sparse gradient of parameter i.
 func gradient(i int, grads []worker.Tensor, rows []*worker.Rows) optim.Gradient {
 	if lazy(i, rows) {
 		return optim.Gradient{Data: rows[i].Packed, Width: rows[i].Width}
@@ -13,5 +13,5 @@ func gradient(i int, grads []worker.Tensor, rows []*worker.Rows) optim.Gradient 
 	return optim.Gradient{Data: floats(grads[i])}
 }
 
-// lazy reports whether the gradient of parameter i is rows.
+// lazy reports whether the gradient of parameter i is sparse.
 func lazy(i int, rows []*worker.Rows) bool { return rows != nil && rows[i] != nil }

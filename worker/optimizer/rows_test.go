@@ -8,11 +8,11 @@ import (
 )
 
 // lazies are the optimizers that take rows.
-func lazies(t *testing.T) map[string]worker.Lazy {
+func lazies(t *testing.T) map[string]worker.SparseOptimizer {
 	t.Helper()
-	found := map[string]worker.Lazy{}
+	found := map[string]worker.SparseOptimizer{}
 	for name, o := range optimizers {
-		if l, ok := o.make().(worker.Lazy); ok {
+		if l, ok := o.make().(worker.SparseOptimizer); ok {
 			found[name] = l
 		}
 	}

@@ -11,7 +11,7 @@ type SGD struct {
 	Dampening   float64 // of what a gradient adds to the momentum
 	Nesterov    bool
 	WeightDecay float64
-	// Exclude names parameters without weight decay; nil for none.
+	// Exclude selects parameters that get no weight decay. It may be nil.
 	Exclude func(p worker.Tensor) bool
 
 	memory
@@ -29,7 +29,7 @@ func (o *SGD) Init(params []worker.Tensor) ([]worker.Tensor, error) {
 	return o.create(name, params, o.Exclude, "momentum")
 }
 
-// Another has the same settings, and is before its Init.
+// Another returns a new, uninitialized optimizer with the same settings.
 func (o *SGD) Another() worker.Optimizer {
 	c := *o
 	c.memory = o.another()
@@ -46,7 +46,7 @@ func (o *SGD) StepScaled(rate, factor float64, params, grads []worker.Tensor) er
 	return o.StepRows(rate, factor, params, grads, nil)
 }
 
-// StepRows updates params, of those with sparse gradients the rows that there are.
+// StepRows updates params, and only the given rows of those with sparse gradients.
 func (o *SGD) StepRows(rate, factor float64, params, grads []worker.Tensor, rows []*worker.Rows) error {
 	if err := o.begin(params, grads, rows); err != nil {
 		return err

@@ -104,7 +104,7 @@ func (p *process) closeDevice(st *State) error {
 func (p *process) placeState(st *State, onGPU bool) (err error) {
 	switch {
 	case onGPU && st.placement == nil:
-		st.placement, err = reside(p.gpu, st)
+		st.placement, err = newPlacement(p.gpu, st)
 	case !onGPU && st.placement != nil:
 		st.Optimizer.(DeviceOptimizer).RunOn(new(optim.Processor))
 		err = st.placement.close()

@@ -76,7 +76,7 @@ type scored struct {
 // means runs an evalPass and returns its values averaged over the samples of all ranks. A mean is NaN if there are
 // samples but their total weight is 0. It is collective.
 func (s *Session) means(w evalPass) (_ []float64, err error) {
-	if err := s.settleSoon(); err != nil {
+	if err := s.publishSoon(); err != nil {
 		return nil, err
 	}
 	if m := s.st.Model; m.Rows() == 0 {
@@ -86,7 +86,7 @@ func (s *Session) means(w evalPass) (_ []float64, err error) {
 		}
 	}
 	if w.weights != nil {
-		if err := s.st.placement.back(); err != nil {
+		if err := s.st.placement.moveToHost(); err != nil {
 			return nil, err
 		}
 		defer func() {
@@ -141,7 +141,7 @@ func (s *Session) sums(w evalPass) ([]float64, error) {
 	m := s.st.Model
 	f, err := newFeed(m)
 	if err == nil {
-		err = s.st.placement.lend()
+		err = s.st.placement.upload()
 	}
 	if err != nil {
 		return nil, err

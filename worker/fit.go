@@ -33,7 +33,7 @@ func (p *process) costs(mesh transport.Mesh, w topology.World, gen rendezvous.Ge
 		return probe.Usual(w), nil
 	}
 	names, order := hostsOf(w, gen.Members)
-	key := names + " over " + means(mesh, rank, w.Size())
+	key := names + " over " + transportName(mesh, rank, w.Size())
 	if p.network.Encrypt {
 		key += ", encrypted"
 	}

@@ -118,7 +118,7 @@ func (s *Session) prepareSave() (err error) {
 		return s.beginSaving()
 	}
 	if s.st.Foreign == nil {
-		return s.st.placement.look()
+		return s.st.placement.download()
 	}
 	var tensors []Tensor
 	if s.rank == 0 {

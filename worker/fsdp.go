@@ -169,8 +169,8 @@ func (o *fsdpState) start(c *collective.Comm, st *State, all []syncStatus, from 
 	return st.joinReplicated(c, all, from, func() error { return nil })
 }
 
-// moveIn allocates gradients for the local shards, and releases all other parameter memory.
-func (o *fsdpState) moveIn() {
+// keepLocalShards allocates gradients for the local shards, and releases all other parameter memory.
+func (o *fsdpState) keepLocalShards() {
 	for i, p := range o.params {
 		switch {
 		case o.sharded.parts[i].optimizer == nil:

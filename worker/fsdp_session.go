@@ -31,7 +31,7 @@ func (s *Session) activateFSDP() error {
 		s.st.torn = s.st.step > 0 || !o.resident
 		return err
 	}
-	o.moveIn()
+	o.keepLocalShards()
 	o.keepBest(s.st)
 	o.runner.groups = groupParams(o.sizes(), o.order, o.owner, s.limits().rest/4)
 	return nil

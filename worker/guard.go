@@ -80,7 +80,7 @@ func (s *Session) restoreCheckpoint(e *NonFiniteError) error {
 	k.returns++
 	k.bad = e.Step
 	// A checkpoint that all ranks have written can still be published.
-	if err := s.settleNow(); err != nil {
+	if err := s.publishNow(); err != nil {
 		return err
 	}
 	const none, unusable = -1, -2

@@ -72,7 +72,7 @@ func (s *Session) histograms() *control.Histograms {
 	all := make(control.Histograms, 0, n)
 	for i := range n {
 		t := params[i*len(params)/n]
-		s.st.placement.glance(t, 0, len(t.Data.Bytes))
+		s.st.placement.downloadRange(t, 0, len(t.Data.Bytes))
 		if h, ok := histogramOf(kernels.As[float32](t.Data)); ok {
 			h.Name = histogramName(t.Name)
 			all = append(all, h)

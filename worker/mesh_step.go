@@ -97,14 +97,14 @@ func (t *meshGroups) reduce(x *stepper, step Step, read Row, w controlVector) (c
 		loss, err := x.pass(step, read)
 		t.timings = nil
 		if err == nil {
-			err = x.judge(loss)
+			err = x.checkFinite(loss)
 		}
 		if err != nil {
 			return controlVector{}, err
 		}
 	}
-	if x.odd != 0 {
-		w[wordNonFinite] = int64(t.world.Rank())<<32 | x.odd
+	if x.nonFiniteCode != 0 {
+		w[wordNonFinite] = int64(t.world.Rank())<<32 | x.nonFiniteCode
 	}
 	x.doing.set(waits)
 	defer x.doing.set(works)
@@ -293,5 +293,5 @@ func (r *roles) rollForward(st *State) error {
 			st.Model.(Observer).Absorb(seen, st.after.weight)
 		}
 	}
-	return st.follow()
+	return st.updateAverage()
 }

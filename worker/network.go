@@ -184,9 +184,9 @@ func (s *Session) reportAlgorithm() {
 
 // Transport returns the transport that this rank uses: "shm", "tcp", "shm+tcp" if it uses both, or "none" for a
 // single rank.
-func (s *Session) Transport() string { return means(s.mesh, s.rank, s.size) }
+func (s *Session) Transport() string { return transportName(s.mesh, s.rank, s.size) }
 
-func means(mesh transport.Mesh, rank, size int) string {
+func transportName(mesh transport.Mesh, rank, size int) string {
 	switch n := len(sharing(mesh, rank)); {
 	case size == 1:
 		return "none"

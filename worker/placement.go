@@ -11,22 +11,22 @@ import (
 // placement tracks whether the parameters and optimizer state are on the host or on a GPU. During GPU training the
 // host's copy is stale:
 //
-//	host    ──leave──►  device   steps are computed there
-//	        ◄──back───           the host reads and writes: between loops over Steps, and to repair
-//	        ◄──look───           the host only reads: to save
+//	host    ──moveToDevice──►  device   steps are computed there
+//	        ◄──moveToHost────           the host reads and writes: between loops over Steps, and to repair
+//	        ◄───download─────           the host only reads: to save
 //
 // A nil placement means that they are always in host memory.
 type placement struct {
-	gpu     *device.GPU
-	tensors []Tensor // mirrored on the GPU
-	frozen  []Tensor // also mirrored, but uploaded only once
-	away    bool
-	barred  error // why peer access between the GPUs is unavailable, or nil
+	gpu           *device.GPU
+	tensors       []Tensor // mirrored on the GPU
+	frozen        []Tensor // also mirrored, but uploaded only once
+	onDevice      bool
+	peerAccessErr error // why peer access between the GPUs is unavailable, or nil
 }
 
-// reside allocates the trained state on the GPU. If the optimizer cannot run there, the parameters stay on the host
+// newPlacement allocates the trained state on the GPU. If the optimizer cannot run there, the parameters stay on the host
 // and the model uploads them in each step.
-func reside(gpu *device.GPU, st *State) (*placement, error) {
+func newPlacement(gpu *device.GPU, st *State) (*placement, error) {
 	o, ok := st.Optimizer.(DeviceOptimizer)
 	if !ok || st.held != nil {
 		return nil, nil
@@ -55,18 +55,18 @@ func reside(gpu *device.GPU, st *State) (*placement, error) {
 	return r, nil
 }
 
-// leave makes the device's copy authoritative.
-func (r *placement) leave() error {
-	err := r.lend()
+// moveToDevice makes the device's copy authoritative.
+func (r *placement) moveToDevice() error {
+	err := r.upload()
 	if r != nil && err == nil {
-		r.away = true
+		r.onDevice = true
 	}
 	return err
 }
 
-// lend uploads the host's copy for read-only use.
-func (r *placement) lend() error {
-	if r == nil || r.away {
+// upload uploads the host's copy for read-only use.
+func (r *placement) upload() error {
+	if r == nil || r.onDevice {
 		return nil
 	}
 	for _, t := range r.tensors {
@@ -77,9 +77,9 @@ func (r *placement) lend() error {
 	return nil
 }
 
-// look downloads the device's copy for read-only use.
-func (r *placement) look() error {
-	if r == nil || !r.away {
+// download downloads the device's copy for read-only use.
+func (r *placement) download() error {
+	if r == nil || !r.onDevice {
 		return nil
 	}
 	for _, t := range r.tensors {
@@ -90,9 +90,9 @@ func (r *placement) look() error {
 	return nil
 }
 
-// glance downloads bytes [lo, hi) of t. It ignores errors, because a failing device also fails the step.
-func (r *placement) glance(t Tensor, lo, hi int) {
-	if r == nil || !r.away || t.Data.Type != kernels.Float32 {
+// downloadRange downloads bytes [lo, hi) of t. It ignores errors, because a failing device also fails the step.
+func (r *placement) downloadRange(t Tensor, lo, hi int) {
+	if r == nil || !r.onDevice || t.Data.Type != kernels.Float32 {
 		return
 	}
 	if x := kernels.As[float32](t.Data)[lo/4 : (hi+3)/4]; r.gpu.Holds(x) {
@@ -100,11 +100,11 @@ func (r *placement) glance(t Tensor, lo, hi int) {
 	}
 }
 
-// back makes the host's copy authoritative.
-func (r *placement) back() error {
-	err := r.look()
+// moveToHost makes the host's copy authoritative.
+func (r *placement) moveToHost() error {
+	err := r.download()
 	if r != nil && err == nil {
-		r.away = false
+		r.onDevice = false
 	}
 	return err
 }

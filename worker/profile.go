@@ -10,8 +10,8 @@ import (
 // profiled is the number of operator kinds that are listed individually.
 const profiled = 20
 
-// tellProfile logs the operator timings of rank 0.
-func (s *Session) tellProfile() {
+// logProfile logs the operator timings of rank 0.
+func (s *Session) logProfile() {
 	m, ok := s.st.Model.(Profiler)
 	if !ok {
 		return

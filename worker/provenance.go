@@ -48,7 +48,7 @@ func (s *Session) Trained() []checkpoint.Tensor {
 	if w := s.chosen(); w != nil {
 		return stored(w)
 	}
-	if err := s.st.placement.look(); err != nil {
+	if err := s.st.placement.download(); err != nil {
 		s.fail(err)
 	}
 	return stored(s.st.model)

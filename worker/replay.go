@@ -72,7 +72,7 @@ func (s *Session) again(total int) (step Step, ok bool) {
 
 // moveOn records that the program has finished the code after the last step, if the current loop has more steps.
 func (s *Session) moveOn(total int) {
-	if _, again := s.again(total); !again && s.st.step < total && !s.st.record.exhausted() {
+	if _, again := s.again(total); !again && s.st.step < total && !s.st.record.stoppedEarly() {
 		s.st.after.stage = nextStep
 	}
 }

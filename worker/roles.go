@@ -149,8 +149,8 @@ func (st *State) without(those []Tensor) []Tensor {
 	})
 }
 
-// seconds returns this rank's backups of other roles. Entries may be nil.
-func (st *State) seconds() []*State {
+// backups returns this rank's backups of other roles. Entries may be nil.
+func (st *State) backups() []*State {
 	if st.roles == nil {
 		return nil
 	}

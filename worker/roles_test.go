@@ -96,8 +96,8 @@ func TestARoleIsKeptForANewcomer(t *testing.T) {
 			start()
 		}
 		join()
-		if st.step != 5 || m.params[rank][0] != 42 || slices.ContainsFunc(st.seconds(), func(o *State) bool { return o != nil }) {
-			t.Errorf("rank %d has %v after %d steps, and the copies %v: want 42 after 5, and none", rank, m.params[rank], st.step, st.seconds())
+		if st.step != 5 || m.params[rank][0] != 42 || slices.ContainsFunc(st.backups(), func(o *State) bool { return o != nil }) {
+			t.Errorf("rank %d has %v after %d steps, and the copies %v: want 42 after 5, and none", rank, m.params[rank], st.step, st.backups())
 		}
 		must(st.roles.closeGroups())
 	})

@@ -38,7 +38,7 @@ func (x *stepper) findRoute(bound, apart bool) (route, error) {
 	}
 	m := mirrored{gpu: p.gpu, buckets: x.buckets}
 	if apart {
-		if r, err := x.meet(m); r != nil || err != nil {
+		if r, err := x.enablePeerAccess(m); r != nil || err != nil {
 			return r, err
 		}
 	}

@@ -42,9 +42,9 @@ func (r *peerRoute) measure(*optim.Squares) float64 { return r.norm }
 
 func (r *peerRoute) close() error { return r.gpu.Part() }
 
-// mayMeet reports whether the GPUs may sum gradients by peer access. The rank layout must allow it, and no setting
+// mayUsePeerAccess reports whether the GPUs may sum gradients by peer access. The rank layout must allow it, and no setting
 // may require another route.
-func (s *Session) mayMeet() bool {
+func (s *Session) mayUsePeerAccess() bool {
 	return s.groups == nil && neighbours(world(s.gen)) && s.p.network.Transport != TransportTCP && s.p.network.Algorithm == "" &&
 		s.p.device.Kind != "" && s.p.device.Kind != control.DeviceCPU && (s.st.Wire == 0 || s.st.Wire == kernels.Float32)
 }
@@ -58,9 +58,9 @@ func neighbours(w topology.World) bool {
 
 var errOthers = errors.New("those of other ranks")
 
-// meet sets up peer access between the GPUs of each host. If that fails on any rank, it returns a nil route on all
+// enablePeerAccess sets up peer access between the GPUs of each host. If that fails on any rank, it returns a nil route on all
 // ranks and stores the reason in the placement. It is collective.
-func (x *stepper) meet(m mirrored) (route, error) {
+func (x *stepper) enablePeerAccess(m mirrored) (route, error) {
 	var arrays [][]byte
 	var gradients [][]float32
 	for i := range m.buckets.list[:len(m.buckets.list)-1] {
@@ -99,9 +99,9 @@ func (x *stepper) meet(m mirrored) (route, error) {
 	if all && err == nil {
 		return found, nil
 	}
-	x.st.placement.barred = failed
+	x.st.placement.peerAccessErr = failed
 	if failed == nil {
-		x.st.placement.barred = errOthers
+		x.st.placement.peerAccessErr = errOthers
 	}
 	return nil, errors.Join(err, found.close())
 }
@@ -116,8 +116,8 @@ func unanimous(c *collective.Comm, yes bool) (bool, error) {
 	return no[0] == 0 && err == nil, err
 }
 
-// tellRoute logs the gradient route in the first generation.
-func (s *Session) tellRoute() {
+// logRoute logs the gradient route in the first generation.
+func (s *Session) logRoute() {
 	if s.gen.ID > 1 || s.st.placement == nil {
 		return
 	}
@@ -127,7 +127,7 @@ func (s *Session) tellRoute() {
 	case *peerRoute:
 		s.Log("note: gradients are added up on the GPUs, without the host")
 	default:
-		if why := s.st.placement.barred; why != nil {
+		if why := s.st.placement.peerAccessErr; why != nil {
 			s.Log("note: gradients are added up by the host, as not all GPUs reach each other's memory: %v", why)
 		}
 	}

@@ -93,7 +93,7 @@ func (s *Session) saveFallback() (path string, lost error) {
 			_ = saver.Retain(s.ctx, s.try()) // at worst an older copy stays
 		}
 	}
-	_, lost = s.tell(0, true) // no rank exits before it is published
+	_, lost = s.broadcastBool(0, true) // no rank exits before it is published
 	return path, lost
 }
 
@@ -154,7 +154,7 @@ func (s *Session) writeLast(epoch int) error {
 	}
 	v.meta = s.meta(epoch)
 	if !under {
-		if done, err := s.tell(0, s.p.isSaved(v.meta)); done || err != nil {
+		if done, err := s.broadcastBool(0, s.p.isSaved(v.meta)); done || err != nil {
 			s.amend(err)
 			return err
 		}
@@ -183,14 +183,14 @@ func (s *Session) writeLast(epoch int) error {
 			s.p.durable(path, v.meta, began, false)
 		}
 	}
-	fenced, lost := s.tell(0, errors.Is(err, checkpoint.ErrFenced))
+	fenced, lost := s.broadcastBool(0, errors.Is(err, checkpoint.ErrFenced))
 	if fenced {
 		return errSuperseded
 	}
 	if lost != nil {
 		return lost
 	}
-	bad, lost := s.tell(0, err != nil)
+	bad, lost := s.broadcastBool(0, err != nil)
 	if lost != nil {
 		return lost
 	}
@@ -215,8 +215,8 @@ func (s *Session) amend(err error) {
 	}
 }
 
-// tell broadcasts a boolean from rank. It is collective.
-func (s *Session) tell(rank int, yes bool) (bool, error) {
+// broadcastBool broadcasts a boolean from rank. It is collective.
+func (s *Session) broadcastBool(rank int, yes bool) (bool, error) {
 	said := []int64{0}
 	if yes {
 		said[0] = 1

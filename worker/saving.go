@@ -42,8 +42,8 @@ type saving struct {
 	sums  []checkpoint.Sum // on rank 0: checksums of the latest checkpoint it began to publish
 	owed  bool             // a checkpoint is due
 	stale bool             // a foreign state has no snapshot of this step, so the checkpoint must wait
-	early bool             // settleSoon began publishing after the control vector reported no rank busy
-	tried int              // the step of the checkpoint that settleSoon has waited for; it does so only once
+	early bool             // publishSoon began publishing after the control vector reported no rank busy
+	tried int              // the step of the checkpoint that publishSoon has waited for; it does so only once
 	taken int              // number of background checkpoints
 	held  time.Duration    // total time for which they delayed steps
 }
@@ -207,7 +207,7 @@ func (s *Session) checkpoint(step Step, all controlVector) error {
 	start := time.Now()
 	defer func() { v.held += time.Since(start) }()
 	if v.open {
-		return s.settle() // and rank 0 is busy until it has published
+		return s.publishWritten() // and rank 0 is busy until it has published
 	}
 	if v.stale {
 		return nil
@@ -225,8 +225,8 @@ func (s *Session) try() checkpoint.Try {
 	return checkpoint.Try{Run: s.p.mark, Generation: s.gen.ID, Step: s.saving.meta.Step}
 }
 
-// settle makes rank 0 publish the checkpoint that all ranks have finished writing. It is collective.
-func (s *Session) settle() error {
+// publishWritten makes rank 0 publish the checkpoint that all ranks have finished writing. It is collective.
+func (s *Session) publishWritten() error {
 	v := &s.saving
 	sums, err := s.p.saver.Taken()
 	v.open = false
@@ -246,8 +246,8 @@ func (s *Session) settle() error {
 	return s.p.saver.Publish(v.meta, all, s.p.current(s.gen.ID), s.p.published(v.meta))
 }
 
-// settleNow waits for the checkpoint in progress and publishes it. It is collective.
-func (s *Session) settleNow() error {
+// publishNow waits for the checkpoint in progress and publishes it. It is collective.
+func (s *Session) publishNow() error {
 	if !s.saving.open {
 		return nil
 	}
@@ -257,13 +257,13 @@ func (s *Session) settleNow() error {
 	if err != nil {
 		return err
 	}
-	return s.settle()
+	return s.publishWritten()
 }
 
-// settleSoon settles a checkpoint that is being written, unless that takes longer than
+// publishSoon settles a checkpoint that is being written, unless that takes longer than
 // settleWithin. It comes before work without steps, during which the checkpoint would otherwise
 // stay unpublished. It is collective.
-func (s *Session) settleSoon() error {
+func (s *Session) publishSoon() error {
 	v := &s.saving
 	if !v.open || v.tried == v.meta.Step {
 		return nil
@@ -282,7 +282,7 @@ func (s *Session) settleSoon() error {
 		return err
 	}
 	v.early = true
-	return s.settle()
+	return s.publishWritten()
 }
 
 // exchange all-gathers the checksums of the written files. failed is the first rank whose write failed, or -1. It

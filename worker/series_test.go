@@ -142,10 +142,10 @@ func TestPatienceStartsAgainWithOtherData(t *testing.T) {
 	for step := int64(1); step <= 5; step++ {
 		r.counts[dueStep] = step
 		r.absorb([]float64{-float64(step)})
-		exhausted = append(exhausted, r.exhausted())
+		exhausted = append(exhausted, r.stoppedEarly())
 		if step == 3 {
 			r.since = step
-			exhausted = append(exhausted, r.exhausted())
+			exhausted = append(exhausted, r.stoppedEarly())
 		}
 	}
 	if want := []bool{false, false, true, false, false, true}; !slices.Equal(exhausted, want) {

@@ -38,7 +38,7 @@ func (s *Session) Steps(p Sampler) iter.Seq[Step] {
 			s.endLoop()
 			return
 		}
-		defer s.home()
+		defer s.returnToHost()
 		if err := s.resumeValidation(); err != nil {
 			s.fail(err)
 			return
@@ -54,7 +54,7 @@ func (s *Session) Steps(p Sampler) iter.Seq[Step] {
 			s.resumes = afterBody
 			s.completed()
 		}
-		for s.err == nil && s.st.step < total && !s.st.record.exhausted() {
+		for s.err == nil && s.st.step < total && !s.st.record.stoppedEarly() {
 			s.release()
 			before := s.st.step
 			if epoch, _, _ := s.shares.find(s.st.position, before, s.replicas()); s.beyond(epoch+1) || s.atMaxSteps() {
@@ -76,7 +76,7 @@ func (s *Session) Steps(p Sampler) iter.Seq[Step] {
 		}
 		s.leftLoop(p.Epochs, total)
 		s.saveLoop()
-		s.tellProfile()
+		s.logProfile()
 		s.endLoop()
 	}
 }
@@ -167,7 +167,7 @@ func (s *Session) prepareLoop(p Sampler) (err error) {
 		s.Log("note: %s", m.Notice())
 	}
 	s.verifier = newStateVerifier(s.st, s.p.guards.VerifyEvery, s.size)
-	s.st.meets = s.mayMeet()
+	s.st.peerAccess = s.mayUsePeerAccess()
 	if s.stepper, err = newStepper(s.dataParallel(), s.st, s.limits(), s.p.buckets, &s.p.doing); err != nil {
 		return err
 	}
@@ -186,7 +186,7 @@ func (s *Session) prepareLoop(p Sampler) (err error) {
 	}
 	// With shared memory the cores do the all-reduce, and they are all busy during the backward pass.
 	s.stepper.late = s.st.placement == nil && s.size >= s.p.cores && len(sharing(s.mesh, s.rank)) == s.size
-	s.tellRoute()
+	s.logRoute()
 	if p.Data != nil {
 		s.stepper.ahead = newPrefetch(s.ctx, s.shares, replica, replicas, s.st.step, s.stepper.feed)
 	}
@@ -194,10 +194,10 @@ func (s *Session) prepareLoop(p Sampler) (err error) {
 	return s.p.buckets.clear()
 }
 
-// home copies the trained state back to host memory after a loop over Steps.
-func (s *Session) home() {
+// returnToHost copies the trained state back to host memory after a loop over Steps.
+func (s *Session) returnToHost() {
 	s.limitProcs(false)
-	if err := s.st.placement.back(); err != nil {
+	if err := s.st.placement.moveToHost(); err != nil {
 		s.fail(err)
 	}
 }

@@ -47,7 +47,7 @@ func (s *Session) train(step Step, read []Row) (loss float64, err error) {
 		row = s.stepper.feed.guarded(row)
 	}
 	if err == nil {
-		err = s.st.placement.leave()
+		err = s.st.placement.moveToDevice()
 	}
 	if err != nil {
 		return 0, s.fail(err)
@@ -78,7 +78,7 @@ func (s *Session) train(step Step, read []Row) (loss float64, err error) {
 	s.p.at.Store(int64(s.jobStep()))
 	stop := all[wordStop] != 0
 	s.scheduleValidation()
-	if err = s.st.follow(); err == nil && !stop && s.st.record.pending() {
+	if err = s.st.updateAverage(); err == nil && !stop && s.st.record.pending() {
 		err = s.validate()
 	}
 	if err != nil {

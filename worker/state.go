@@ -85,46 +85,46 @@ type State struct {
 	// Foreign replaces Model, Optimizer and Extra if another framework does the training.
 	Foreign Foreign
 
-	step      int          // steps applied
-	ready     bool         // holds valid training state: from another rank, a checkpoint, or its own steps
-	source    int          // the rank with the newest state when the generation began
-	inherited bool         // that rank was ready
-	torn      bool         // partly overwritten, so unusable even as initial values
-	optimizer []Tensor     // optimizer state, unless it is sharded
-	held      partitioning // nil if all state is replicated
-	heldBy    string       // the State field that requested held
-	sharded   *sharded     // held, if it has this type
-	roles     *roles       // the same
-	least     int          // overrides sizing.LeastSharded in tests
-	host      *hostState   // held, if it has this type
-	tables    *tables      // the same
-	kept      kept
-	model     []Tensor     // parameters, then an Observer's buffers
-	all       []Tensor     // the model's, then the optimizer's, then Extra
-	batches   *Sampler     // the sampler that step refers to; nil before the first loop
-	batchesOf int          // the series that batches belongs to
-	world     int          // replicas in the last step
-	worlds    []stepRange  // the generations that trained this state
-	position  position     // used if the batch grows with the job
-	scales    bool         // Rate is that of one rank
-	lineage   string       // the run ID stored in checkpoints
-	after     lastStepInfo // of the last step
-	scores    []score      // of evaluations between loops over Steps
-	record    *record      // nil without a Validation
-	validated []Tensor     // the tensors of record
-	average   weights
-	best      weights
-	reported  values
-	bad       badSteps
-	scaling   scaling     // where Wire is float16
-	shares    *shares     // from the last session
-	noticed   bool        // the model's Notice was logged
-	data      *dataRecord // of the training data; nil if it was not checked
-	written   []bool      // of a sumVerifier, over all generations
-	placement *placement
-	fsdp      *fsdpState
-	copies    *[2]wholeCopy // on rank 0 of a partitioned model: the trained and the chosen weights
-	meets     bool          // GPUs may sum gradients by peer access; same on all ranks
+	step       int          // steps applied
+	ready      bool         // holds valid training state: from another rank, a checkpoint, or its own steps
+	source     int          // the rank with the newest state when the generation began
+	inherited  bool         // that rank was ready
+	torn       bool         // partly overwritten, so unusable even as initial values
+	optimizer  []Tensor     // optimizer state, unless it is sharded
+	held       partitioning // nil if all state is replicated
+	heldBy     string       // the State field that requested held
+	sharded    *sharded     // held, if it has this type
+	roles      *roles       // the same
+	least      int          // overrides sizing.LeastSharded in tests
+	host       *hostState   // held, if it has this type
+	tables     *tables      // the same
+	kept       kept
+	model      []Tensor     // parameters, then an Observer's buffers
+	all        []Tensor     // the model's, then the optimizer's, then Extra
+	batches    *Sampler     // the sampler that step refers to; nil before the first loop
+	batchesOf  int          // the series that batches belongs to
+	world      int          // replicas in the last step
+	worlds     []stepRange  // the generations that trained this state
+	position   position     // used if the batch grows with the job
+	scales     bool         // Rate is that of one rank
+	lineage    string       // the run ID stored in checkpoints
+	after      lastStepInfo // of the last step
+	scores     []score      // of evaluations between loops over Steps
+	record     *record      // nil without a Validation
+	validated  []Tensor     // the tensors of record
+	average    weights
+	best       weights
+	reported   values
+	bad        badSteps
+	scaling    scaling     // where Wire is float16
+	shares     *shares     // from the last session
+	noticed    bool        // the model's Notice was logged
+	data       *dataRecord // of the training data; nil if it was not checked
+	written    []bool      // of a sumVerifier, over all generations
+	placement  *placement
+	fsdp       *fsdpState
+	copies     *[2]wholeCopy // on rank 0 of a partitioned model: the trained and the chosen weights
+	peerAccess bool          // GPUs may sum gradients by peer access; same on all ranks
 }
 
 // defaultRamp is the default for State.Ramp.

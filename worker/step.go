@@ -21,7 +21,7 @@ const (
 	wordStop              // 1: stop after this step
 	wordCheckpoint        // 1: save after this step
 	wordSaving            // 1 + a rank that is still writing the previous checkpoint
-	wordNonFinite         // the non-finite value, as rank << 32 | stepper.odd
+	wordNonFinite         // the non-finite value, as rank << 32 | stepper.nonFiniteCode
 	wordHash              // of a part of the state
 	wordInverse           // its complement
 	wordWork              // longest work of a rank in this step, in nanoseconds
@@ -58,7 +58,7 @@ type stepper struct {
 	norm          float64 // of the averaged gradients, where it was computed
 	squares       optim.Squares
 	failed        error // error from a gradient callback
-	odd           int64 // this rank's non-finite value: 0 none, 1 the loss, 2 + a parameter index
+	nonFiniteCode int64 // this rank's non-finite value: 0 none, 1 the loss, 2 + a parameter index
 	first         bool  // in the first micro-batch
 	last          bool  // in the last micro-batch
 	ready         func(param int, grad []float32)
@@ -89,7 +89,7 @@ func newStepper(c *collective.Comm, st *State, l bucketLimits, m allocator, doin
 	if st.fsdp != nil { // the fsdpRunner handles gradients, so the buckets hold only the loss
 		carried.sparse, binds = carried.order, false
 	}
-	if st.meets && binds {
+	if st.peerAccess && binds {
 		if carried.apart, err = unanimous(c, st.placement != nil); err != nil {
 			return nil, err
 		}
@@ -142,8 +142,8 @@ func (x *stepper) free() error {
 // last bucket waits for the loss.
 func (x *stepper) gradient(param int, grad []float32) {
 	sparse := x.sparse.add(param, grad)
-	if here := sparse || x.hidden == nil; x.odd == 0 && here && !(x.finiteChecker != nil && x.finiteChecker.FiniteGradient()) && !kernels.Finite(grad) {
-		x.odd = int64(param) + 2
+	if here := sparse || x.hidden == nil; x.nonFiniteCode == 0 && here && !(x.finiteChecker != nil && x.finiteChecker.FiniteGradient()) && !kernels.Finite(grad) {
+		x.nonFiniteCode = int64(param) + 2
 	}
 	if x.buckets.of[param] < 0 {
 		return
@@ -189,7 +189,7 @@ func (x *stepper) observe() {
 // reduce runs the model on this rank's samples, and sums gradients and losses over all ranks into the buckets. It
 // takes this rank's control vector and returns the reduced one.
 func (x *stepper) reduce(step Step, read Row, w controlVector) (controlVector, error) {
-	x.norm, x.odd, x.scaling, x.ignored = 0, 0, x.st.scaling, ignoredTargets{}
+	x.norm, x.nonFiniteCode, x.scaling, x.ignored = 0, 0, x.st.scaling, ignoredTargets{}
 	x.timings.record(&x.timings.other)
 	x.begin()
 	x.sparse.begin()
@@ -202,7 +202,7 @@ func (x *stepper) reduce(step Step, read Row, w controlVector) (controlVector, e
 	}
 	loss, err := x.pass(step, read)
 	if err == nil {
-		err = x.judge(loss)
+		err = x.checkFinite(loss)
 	}
 	if err != nil {
 		return controlVector{}, err // closing the session's mesh cancels the buckets in flight
@@ -246,28 +246,28 @@ func (x *stepper) pass(step Step, read Row) (loss float64, err error) {
 	return loss, nil
 }
 
-// judge checks whether this rank's gradients and loss are finite.
-func (x *stepper) judge(loss float64) error {
+// checkFinite checks whether this rank's gradients and loss are finite.
+func (x *stepper) checkFinite(loss float64) error {
 	if x.hidden != nil {
 		param, err := x.hidden.inspect()
 		if err != nil {
 			return err
 		}
 		if param >= 0 {
-			x.odd = int64(param) + 2
+			x.nonFiniteCode = int64(param) + 2
 		}
 	}
 	*x.buckets.loss = float32(loss)
-	if x.odd == 0 && (math.IsNaN(loss) || math.IsInf(loss, 0)) {
-		x.odd = 1
+	if x.nonFiniteCode == 0 && (math.IsNaN(loss) || math.IsInf(loss, 0)) {
+		x.nonFiniteCode = 1
 	}
 	return nil
 }
 
 // agree reduces the control vector. If all ranks' gradients are finite, it delivers their sums to the optimizer.
 func (x *stepper) agree(w controlVector) (controlVector, error) {
-	if x.odd != 0 {
-		w[wordNonFinite] = int64(x.comm.Rank())<<32 | x.odd
+	if x.nonFiniteCode != 0 {
+		w[wordNonFinite] = int64(x.comm.Rank())<<32 | x.nonFiniteCode
 	}
 	x.doing.set(waits)
 	x.timings.record(&x.timings.compute)

@@ -151,8 +151,8 @@ func (y *tableStep) fill(lo, hi int) {
 }
 
 func (y *tableStep) gradient(table int, grad []float32) {
-	if y.x.odd == 0 && !kernels.Finite(grad) {
-		y.x.odd = int64(len(y.x.params)+table) + 2
+	if y.x.nonFiniteCode == 0 && !kernels.Finite(grad) {
+		y.x.nonFiniteCode = int64(len(y.x.params)+table) + 2
 	}
 	y.now.add(y.part, table, grad)
 }

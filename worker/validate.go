@@ -102,7 +102,7 @@ func (s *Session) conclude(values []float64) error {
 		return cmp.Or(s.st.keepBest(), s.st.host.broken())
 	}
 	switch {
-	case r.exhausted():
+	case r.stoppedEarly():
 		s.Log("stopping early after step %d: %s", s.st.step, r.peak())
 	case r.factor() != before:
 		s.Log("%s: the learning rate falls to %.3g of the schedule's", r.peak(), r.factor())

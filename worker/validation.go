@@ -147,8 +147,8 @@ func (r *record) peak() string {
 // pending reports whether a validation is due and not done. Like the next two methods, it accepts a nil record.
 func (r *record) pending() bool { return r != nil && r.counts[doneStep] < r.counts[dueStep] }
 
-// exhausted reports whether training has stopped early.
-func (r *record) exhausted() bool {
+// stoppedEarly reports whether training has stopped early.
+func (r *record) stoppedEarly() bool {
 	return r != nil && r.Patience > 0 && r.counts[doneStep] > r.since && r.counts[sinceBest] >= int64(r.Patience)
 }
 

@@ -144,8 +144,8 @@ func TestTheRecordOfValidations(t *testing.T) {
 		better, exhausted bool
 	}{{math.NaN(), 1, false, false}, {-2, 1, true, false}, {-2, 1, false, false}, {-1, 1, true, false}, {-3, 1, false, false}, {math.NaN(), 0.5, false, false}, {-1, 0.5, false, false}, {-1, 0.25, false, true}} {
 		r.counts[dueStep]++
-		if better := r.absorb([]float64{c.value}); better != c.better || r.factor() != c.factor || r.exhausted() != c.exhausted {
-			t.Errorf("validation %d: better %v, factor %v, exhausted %v, want %+v", i, better, r.factor(), r.exhausted(), c)
+		if better := r.absorb([]float64{c.value}); better != c.better || r.factor() != c.factor || r.stoppedEarly() != c.exhausted {
+			t.Errorf("validation %d: better %v, factor %v, exhausted %v, want %+v", i, better, r.factor(), r.stoppedEarly(), c)
 		}
 	}
 }
@@ -175,7 +175,7 @@ func TestTheAverageHasNoInitialWeights(t *testing.T) {
 	for _, w := range []float32{7, 14, 28} {
 		m.w2[0] = w
 		st.step++
-		err = errors.Join(err, st.follow())
+		err = errors.Join(err, st.updateAverage())
 	}
 	if got := kernels.As[float32](st.average[1].Data)[0]; err != nil || !approx.Equal(float64(got), 21, 1e-5) {
 		t.Errorf("average %v, %v: want (7 + 2·14 + 4·28) / 7 = 21", got, err)

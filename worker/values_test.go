@@ -36,7 +36,7 @@ func TestValuesGoWithTheStepBefore(t *testing.T) {
 	if len(errs) > 0 || len(got) != 3 || fmt.Sprint(got[:2]) != "[map[before:1 n:1] map[n:2]]" || len(got[2]) != mostValues-1 {
 		t.Errorf("reported %v; errors %v", got, errs)
 	}
-	for _, want := range []string{"not finite", "no name", "twice", "64 names"} {
+	for _, want := range []string{"not finite", "not a valid metric name", "twice", "64 names"} {
 		if strings.Count(fmt.Sprint(c.said), want) != 1 {
 			t.Errorf("said %q, want one warning with %q", c.said, want)
 		}

@@ -51,7 +51,7 @@ func (v *stateVerifier) hash(step int) int64 {
 		}
 		n := len(t.Data.Bytes)
 		if lo < n {
-			v.at.glance(t, max(lo, 0), min(hi, n))
+			v.at.downloadRange(t, max(lo, 0), min(hi, n))
 			sum = kernels.CRC32C(sum, t.Data.Bytes[max(lo, 0):min(hi, n)])
 		}
 		lo, hi = lo-n, hi-n
@@ -120,12 +120,12 @@ func compare(sums []int64, size int) []mismatch {
 // state once. It is collective.
 func (s *Session) repair() (mended bool, err error) {
 	v := s.verifier
-	if err := s.st.placement.back(); err != nil { // repairs happen in host memory
+	if err := s.st.placement.moveToHost(); err != nil { // repairs happen in host memory
 		return false, err
 	}
 	defer func() { // the step is done again
 		if err == nil {
-			err = s.st.placement.leave()
+			err = s.st.placement.moveToDevice()
 		}
 	}()
 	s.p.doing.set(waits)

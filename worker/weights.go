@@ -41,19 +41,19 @@ func (st *State) prepareWeights() (tensors []Tensor, err error) {
 // aligned allocates memory that is aligned for any element type.
 func aligned(bytes int) []byte { return kernels.Of(make([]int64, (bytes+7)/8)).Bytes[:bytes] }
 
-// follow updates the moving average after a step. It applies Adam-style bias correction, so that the initial
+// updateAverage updates the moving average after a step. It applies Adam-style bias correction, so that the initial
 // weights do not contribute.
-func (st *State) follow() error {
-	for _, second := range st.seconds() {
+func (st *State) updateAverage() error {
+	for _, second := range st.backups() {
 		if second != nil {
 			second.step = st.step
-			_ = second.follow() // only a GPU can fail
+			_ = second.updateAverage() // only a GPU can fail
 		}
 	}
 	if st.average == nil {
 		return st.host.broken()
 	}
-	if err := st.placement.look(); err != nil {
+	if err := st.placement.download(); err != nil {
 		return err
 	}
 	share := st.averageShare(st.step)
@@ -91,7 +91,7 @@ func (st *State) averaged() weights {
 // keepBest copies the weights that were validated.
 func (st *State) keepBest() error {
 	st.tables.keepBest()
-	for _, second := range st.seconds() {
+	for _, second := range st.backups() {
 		if second != nil {
 			_ = second.keepBest() // only a GPU can fail
 		}
@@ -101,7 +101,7 @@ func (st *State) keepBest() error {
 		from = st.model
 	}
 	st.fsdp.keepBest(st)
-	err := st.placement.look()
+	err := st.placement.download()
 	for i := st.host.shared(); i < len(from); i++ {
 		copy(st.best[i].Data.Bytes, from[i].Data.Bytes)
 	}

@@ -68,7 +68,7 @@ func TestAnElasticJobGoesOnWithoutAHost(t *testing.T) {
 	p.tell(HostLost{"h3", "it doesn't answer any more"}).want(
 		"note host h3 was lost: it doesn't answer any more: it had 2 ranks",
 		"commit 2: 0.1 1.1 2.1 3.1 6.1 7.1",
-		"note generation 2: ranks 4 (pid 4715 on h) and 5 (pid 4716 on h) died; going on with 6 ranks",
+		"note generation 2: ranks 4 (pid 4715 on h) and 5 (pid 4716 on h) died; continuing with 6 ranks",
 		"label 6.1 4", "label 7.1 5",
 	)
 	if v := p.job; v.restarts != 0 || v.NP != 6 {

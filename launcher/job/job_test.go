@@ -225,7 +225,7 @@ func TestStrandedRanksConnectAnew(t *testing.T) {
 	connect := func(generation int) []string {
 		return []string{
 			fmt.Sprintf("commit %d: 0.1 1.1 2.1", generation),
-			fmt.Sprintf("note generation %d: rank 0 (pid 4711 on h) lost connections to ranks that live; connecting anew", generation),
+			fmt.Sprintf("note generation %d: rank 0 (pid 4711 on h) lost connections to live ranks; reconnecting", generation),
 		}
 	}
 	strand(1, "0.1", "2.1") // the second has nothing to add

@@ -33,7 +33,7 @@ func TestAJobGrowsOnce(t *testing.T) {
 func TestAJobShrinksAndGrowsAgain(t *testing.T) {
 	p := started(t, nil)
 	p.tell(ResizeAsked{NP: 1, By: "ann"}).want("note gorun resize (ann): the job will have 1 rank instead of 3", "commit 2: 0.1",
-		"note generation 2: ranks 1 (pid 4712 on h) and 2 (pid 4713 on h) released, the limit is 1; going on with 1 rank")
+		"note generation 2: ranks 1 (pid 4712 on h) and 2 (pid 4713 on h) released, the limit is 1; continuing with 1 rank")
 	p.exit("1.1", well).want()
 	p.exit("2.1", Ending{Status: 1}).want() // however they end
 	p.tell(ResizeAsked{NP: 2, By: "ann"}).want("note gorun resize (ann): the job will have 2 ranks instead of 1", "start 1.2")

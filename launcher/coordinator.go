@@ -187,7 +187,9 @@ func (a JobAgent) coordinate(l agentConfig) error {
 }
 
 // spec sends a hello to the launcher, receives the job's spec and fetches the job's files.
-func (a JobAgent) spec(l agentConfig, secret [control.SecretBytes]byte, at coordinatorAddr, folder string, stored *storedJob) (spec coordinatorSpec, err error) {
+func (a JobAgent) spec(
+	l agentConfig, secret [control.SecretBytes]byte, at coordinatorAddr, folder string, stored *storedJob,
+) (spec coordinatorSpec, err error) {
 	ctx, cancel := context.WithTimeoutCause(context.Background(), specTimeout, errors.New("the launcher did not send the job's description"))
 	defer cancel()
 	c, err := control.Dial(ctx, control.Env{Job: l.Job, Broker: l.Broker, Member: "keeper " + l.agentName(), Host: l.Host}, secret)
@@ -322,7 +324,8 @@ func (k *coordinator) run(
 	if err := k.answerRoll(); err != nil {
 		return err
 	}
-	if err := hosts.Join(ctx, k.others(k.spec.Keepers.list(func(o coordinatorAddr) int { return o.Gossip }), hosts.Addr())...); err != nil && len(k.spec.Keepers) > 1 {
+	gossipAddrs := k.spec.Keepers.list(func(o coordinatorAddr) int { return o.Gossip })
+	if err := hosts.Join(ctx, k.others(gossipAddrs, hosts.Addr())...); err != nil && len(k.spec.Keepers) > 1 {
 		return err
 	}
 	entry, err := joblist.Enter(a.Runtime, joblist.Entry{

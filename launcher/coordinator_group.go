@@ -242,7 +242,9 @@ func (k *coordinator) isGone(name string) bool {
 // sees reports whether another replica is reachable. It checks broker routes too, because they recover from a
 // partition sooner than gossip.
 func (k *coordinator) sees() bool {
-	return k.routes() > 0 || slices.ContainsFunc(*k.present.Load(), func(o coordinatorAddr) bool { return o.Host != k.self && !k.isGone(coordinatorPrefix+o.Host) })
+	return k.routes() > 0 || slices.ContainsFunc(*k.present.Load(), func(o coordinatorAddr) bool {
+		return o.Host != k.self && !k.isGone(coordinatorPrefix+o.Host)
+	})
 }
 
 // brokers returns the broker addresses for a host's agents and ranks. A broker that is temporarily alone is listed

@@ -1,5 +1,5 @@
 // Command parallel measures models that are larger than one rank. Each part prints a table, and
-// keeps it as parallel-PART-DATE.csv.
+// keeps it as parallel-PART.csv.
 //
 //	parallel -part loss,memory -gorun bin/gorun -out benchmarks/results
 //
@@ -19,7 +19,6 @@ import (
 	"strings"
 	"syscall"
 	"text/tabwriter"
-	"time"
 
 	"github.com/gorun-ml/gorun/worker"
 )
@@ -107,7 +106,7 @@ func run() error {
 			err = show(rows)
 		}
 		if err == nil && *out != "" && !b.quick {
-			err = keep(filepath.Join(*out, fmt.Sprintf("parallel-%s-%s.csv", name, time.Now().Format(time.DateOnly))), rows)
+			err = keep(filepath.Join(*out, "parallel-"+name+".csv"), rows)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)

@@ -104,7 +104,7 @@ func (b *bench) run(ctx context.Context) error {
 			break
 		}
 	}
-	return errors.Join(append(failed, b.keep(time.Now()))...)
+	return errors.Join(append(failed, b.keep())...)
 }
 
 // measure gives a part a Python of its own, so that no other part runs beside Spark's Java.

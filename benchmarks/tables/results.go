@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/gorun-ml/gorun/internal/plot"
 )
@@ -45,7 +44,7 @@ func (b *bench) add(r row) {
 }
 
 // keep writes the lines and the plot. Those of only some parts get names of their own.
-func (b *bench) keep(now time.Time) error {
+func (b *bench) keep() error {
 	if len(b.rows) == 0 {
 		return nil
 	}
@@ -62,7 +61,7 @@ func (b *bench) keep(now time.Time) error {
 		fmt.Fprintln(&lines, r)
 	}
 	name := filepath.Join(b.results, "tables")
-	if err := os.WriteFile(name+now.Format("-2006-01-02")+suffix+".csv", []byte(lines.String()), 0o666); err != nil {
+	if err := os.WriteFile(name+suffix+".csv", []byte(lines.String()), 0o666); err != nil {
 		return err
 	}
 	all := charts(b.rows)

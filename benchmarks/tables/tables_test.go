@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/gorun-ml/gorun/internal/approx"
 )
@@ -42,10 +41,10 @@ func TestEveryPartIsKeptAndDrawn(t *testing.T) {
 			}
 		}
 	}
-	if err := b.keep(time.Date(2027, 1, 2, 0, 0, 0, 0, time.UTC)); err != nil {
+	if err := b.keep(); err != nil {
 		t.Fatal(err)
 	}
-	text, _ := os.ReadFile(filepath.Join(b.results, "tables-2027-01-02.csv"))
+	text, _ := os.ReadFile(filepath.Join(b.results, "tables.csv"))
 	if lines, err := csv.NewReader(strings.NewReader(string(text))).ReadAll(); err != nil || len(lines) != len(b.rows)+1 {
 		t.Errorf("%d lines for %d runs: %v", len(lines), len(b.rows), err)
 	}

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Has gorun, transformers and llama.cpp write text with GPT-2 in turns, on one processor, and prints a line
-# of CSV a measurement. PYTHON has torch and transformers, LLAMA is the folder of llama-batched-bench, and
-# ROUNDS may be set. Build llama.cpp for this processor: some packages of it have no AVX2, and are far slower.
+# Compares text generation with GPT-2 in gorun, transformers and llama.cpp, interleaved on one CPU core. Prints one
+# CSV line per measurement. PYTHON must have torch and transformers, LLAMA is the directory of llama-batched-bench,
+# and ROUNDS is optional. Build llama.cpp for this CPU: some packages lack AVX2 and are far slower.
 set -euo pipefail
-# A machine may hold OpenBLAS, which the others multiply with, to kernels of older processors.
+# These variables can restrict OpenBLAS, which the other engines use, to kernels for older CPUs.
 unset OPENBLAS_CORETYPE OPENBLAS_L2_SIZE
 export OMP_NUM_THREADS=1 OPENBLAS_NUM_THREADS=1 TRANSFORMERS_VERBOSITY=error HF_HUB_DISABLE_PROGRESS_BARS=1
 cd "$(dirname "$0")/../.."

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Has gorun's engine and ONNX Runtime compute the same models in turns, on one processor, and prints a
-# line of CSV a measurement. ROUNDS may be set; files to measure may be named. Needs node and npm, which
-# fetches ONNX Runtime.
+# Compares gorun's engine with ONNX Runtime on the same models, interleaved on one CPU core. Prints one CSV line
+# per measurement. Arguments are ONNX files to measure, and ROUNDS is optional. Needs node and npm, which fetches
+# ONNX Runtime.
 set -euo pipefail
 models=()
 for file; do models+=("$(realpath "$file")"); done

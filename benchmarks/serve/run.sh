@@ -1,10 +1,9 @@
 #!/usr/bin/env bash
-# Runs gorun serve beside FastAPI and torch, in turns, and prints a line of CSV a measurement.
-# ROUNDS and SECONDS_EACH may be set. Needs bin/serve and bin/gorun (make build bench) and, as
-# Debian's packages, python3-{fastapi,uvicorn,uvloop,httptools,torch} and libopenblas0-pthread:
-# INSTALL=1 installs them.
+# Compares gorun serve with FastAPI and torch, interleaved, and prints one CSV line per measurement. ROUNDS and
+# SECONDS_EACH are optional. Needs bin/serve and bin/gorun (make build bench), and Debian's
+# python3-{fastapi,uvicorn,uvloop,httptools,torch} and libopenblas0-pthread, which INSTALL=1 installs.
 set -euo pipefail
-# A machine may hold OpenBLAS, which torch multiplies with, to kernels of older processors.
+# These variables can restrict OpenBLAS, which torch uses, to kernels for older CPUs.
 unset OPENBLAS_CORETYPE OPENBLAS_L2_SIZE
 cd "$(dirname "$0")/../.."
 if [[ ${INSTALL:-} ]]; then

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Trains MODEL (resnet18) on 2 ranks with a checkpoint every EVERY steps, and prints how long one
-# holds training up: by what ranks do for it in a step, and by how much longer than the median
-# the steps after it take, in which it is written. Needs make build bench, and python3.
+# Trains MODEL (default resnet18) on 2 ranks with a checkpoint every EVERY steps. Prints a checkpoint's cost: the
+# time that ranks spend on it within a step, and the slowdown of the following steps while it is written. Needs
+# make build bench, and python3.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 model=${1:-resnet18} every=${EVERY:-15} steps=${STEPS:-90}

@@ -1,16 +1,16 @@
 #!/usr/bin/env bash
-# Runs bin/step and torch_step.py in turns, one thread a rank, and prints a table of their
-# median times: of one rank, and of RANKS that share this machine, torch's by
-# DistributedDataParallel over gloo. Each rank has BATCH samples a step. Arguments are the
-# models, all four if there are none; ROUNDS, BATCH, STEPS, RANKS (1 leaves them out), LINES, a
-# file for every line, and FLAGS for all programs, such as -bfloat16, may be set. Needs bin/step
-# and bin/gorun (make build bench) and a python3 that has torch, which PYTHON may name. With COMPILE=1
-# it takes turns with torch.compile too, and where make openblas was run, with that.
+# Compares the step time of bin/step and torch_step.py, interleaved, with one thread per rank. Prints a table of
+# medians for one rank and for RANKS ranks on this machine, where torch uses DistributedDataParallel over gloo.
+# Arguments are the models (default: all four).
+#
+# Optional variables: ROUNDS, STEPS, BATCH (samples per rank and step), RANKS (1 skips the multi-rank runs), LINES
+# (a file for the raw results), FLAGS (passed to all programs, such as -bfloat16), PYTHON (must have torch) and
+# COMPILE=1 (adds torch.compile). The OpenBLAS build is included if make openblas was run. Needs make build bench.
 set -euo pipefail
-# A machine may hold OpenBLAS, which torch multiplies with, to kernels of older processors.
+# These variables can restrict OpenBLAS, which torch uses, to kernels for older CPUs.
 unset OPENBLAS_CORETYPE OPENBLAS_L2_SIZE
 export OPENBLAS_NUM_THREADS=1 OMP_NUM_THREADS=1
-# glibc would have torch ask the system for every large tensor anew. gorun plans its memory once.
+# Keep glibc from returning torch's large tensors to the system in every step. gorun allocates its memory once.
 keep=(env MALLOC_MMAP_MAX_=0 MALLOC_TRIM_THRESHOLD_=4294967295)
 cd "$(dirname "$0")/../.."
 python=${PYTHON:-/usr/bin/python3}

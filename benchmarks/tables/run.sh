@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
-# Measures gorun's learners of tables beside their peers; its flags are those of main.go. Peers that
-# PYTHON lacks are installed below bin/. Needs Linux, dataset-fashion-mnist, a C++ compiler for hnswlib, and Java for Spark.
+# Compares gorun's tabular learners with other libraries. The flags are those of main.go. Libraries that PYTHON
+# lacks are installed into bin/. Needs Linux, dataset-fashion-mnist, a C++ compiler for hnswlib, and Java for
+# Spark.
 set -euo pipefail
-# A machine may hold OpenBLAS, which the others multiply with, to kernels of older processors.
+# These variables can restrict OpenBLAS, which the other libraries use, to kernels for older CPUs.
 unset OPENBLAS_CORETYPE OPENBLAS_L2_SIZE
 cd "$(dirname "$0")/../.."
 python=${PYTHON:-python3}
 
-# need MODULES ARGUMENTS... has pip install the arguments, unless Python has all of the modules.
+# need MODULES ARGUMENTS... runs pip install with the arguments, unless Python already has the modules.
 need() {
 	"$python" -c 'import importlib.util as u, sys; sys.exit(not all(map(u.find_spec, sys.argv[1].split())))' "$1" && return
 	PYTHONPATH=$(scripts/pip "$python" "${@:2}")${PYTHONPATH:+:$PYTHONPATH}

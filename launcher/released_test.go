@@ -37,7 +37,7 @@ func TestReleasedFields(t *testing.T) {
 		}
 	}
 	slices.Sort(now)
-	if path := os.Getenv("GORUN_FIELDS"); path != "" { // for a new release: CONTRIBUTING.md
+	if path := os.Getenv("GORUN_FIELDS"); path != "" { // for a new release: docs/design/development.md
 		if err := os.WriteFile(path, []byte(strings.Join(now, "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}

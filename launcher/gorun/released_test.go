@@ -34,7 +34,7 @@ func TestReleasedFlags(t *testing.T) {
 	}
 	visit((&command{}).root())
 	slices.Sort(now)
-	if path := os.Getenv("GORUN_FLAGS"); path != "" { // for a new release: CONTRIBUTING.md
+	if path := os.Getenv("GORUN_FLAGS"); path != "" { // for a new release: docs/design/development.md
 		if err := os.WriteFile(path, []byte(strings.Join(now, "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}

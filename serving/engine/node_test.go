@@ -59,7 +59,7 @@ func TestONNXNodes(t *testing.T) {
 	if file == "" {
 		dir := os.Getenv("OUTSIDE_TESTDATA")
 		if dir == "" {
-			t.Skip("OUTSIDE_TESTDATA does not name a folder with ONNX's node tests: see CONTRIBUTING.md")
+			t.Skip("OUTSIDE_TESTDATA does not name a folder with ONNX's node tests: see docs/design/development.md")
 		}
 		file = filepath.Join(dir, "onnx", "onnx-node-1.12.tar.zst")
 	}

@@ -136,7 +136,7 @@ func TestOperators(t *testing.T) {
 func TestONNXOperators(t *testing.T) {
 	dir := os.Getenv("OUTSIDE_TESTDATA")
 	if dir == "" {
-		t.Skip("OUTSIDE_TESTDATA does not name a folder with ONNX's node tests: see CONTRIBUTING.md")
+		t.Skip("OUTSIDE_TESTDATA does not name a folder with ONNX's node tests: see docs/design/development.md")
 	}
 	all := folders(t, filepath.Join(dir, "onnx", "onnx-node-1.12.tar.zst"))
 	answered := "\n" + string(must(os.ReadFile(served+"node-tests.txt")))

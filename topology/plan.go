@@ -9,6 +9,8 @@
 // [Pipeline] builds schedules for pipeline parallelism: 1F1B, GPipe, interleaved and zero-bubble.
 package topology
 
+import "strconv"
+
 // None means "no peer" in a [Step].
 const None = -1
 
@@ -68,7 +70,12 @@ const (
 )
 
 // String returns the name of the operation, such as "all-reduce".
-func (k Kind) String() string { return kindNames[k] }
+func (k Kind) String() string {
+	if int(k) >= len(kindNames) {
+		return "Kind(" + strconv.Itoa(int(k)) + ")"
+	}
+	return kindNames[k]
+}
 
 var kindNames = [...]string{
 	AllReduce: "all-reduce", ReduceScatter: "reduce-scatter", AllGather: "all-gather", Broadcast: "broadcast",

@@ -32,7 +32,7 @@ func TestVerifySaysWhatIsWrong(t *testing.T) {
 		want  string // empty: nothing
 	}{
 		{"nobody", Collective{}, nil, "there are no plans"},
-		{"no such operation", Collective{Kind: 99}, plansOf(1, nil), "unknown kind 99"},
+		{"no such operation", Collective{Kind: 99}, plansOf(1, nil), "Kind(99) over 1 ranks: unknown kind 99"},
 		{"no such root", Collective{Kind: Broadcast, Root: 2}, plansOf(1, nil, nil), "root 2 is not a rank: want 0 to 1"},
 		{"plan of another rank", Collective{}, []Plan{{Rank: 1, Size: 1, Chunks: 1}}, "rank 0: its plan is for rank 1"},
 		{"plan of another world", Collective{}, []Plan{{Size: 2, Chunks: 1}}, "for 2 ranks"},

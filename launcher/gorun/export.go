@@ -24,7 +24,7 @@ func exportCommand() *cobra.Command {
 		Long: `Add a checkpoint's model to a bundle, which gorun serve and other tools can load.
 Without a step, export uses the newest intact checkpoint of RUN, or of the latest
 run; gorun checkpoints lists them. The training program must have recorded its
-network in the checkpoint: see docs/guides/serving.md. Exporting the same
+network in the checkpoint: see docs/guides/bundles.md. Exporting the same
 checkpoint always produces the same bytes.`,
 		Example: "  gorun export ck -o out/mnist",
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -90,7 +90,7 @@ func (c *command) root() *cobra.Command {
 	f.StringVar(&o.Bind, "bind", launcher.DefaultBind, "listen on this `IP`")
 	f.StringVar(&o.Transport, "transport", "", "`TRANSPORT` between ranks on the same host: auto, shm or tcp")
 	f.StringVar(&o.Algorithm, "algorithm", "", "all-reduce algorithm `NAME`: auto, ring, tree, …")
-	f.BoolVar(&o.Encrypt, "encrypt", false, "encrypt traffic between ranks on different hosts")
+	f.BoolVar(&o.Encrypt, "encrypt", false, "encrypt TCP traffic between ranks")
 	f.BoolVar(&o.Deterministic, "deterministic", false, "disable auto-tuning that could change floating-point rounding")
 	f.StringVar(&o.Device, "device", "", "compute on `DEVICE`: auto, cpu, cuda or cuda:N")
 	f.BoolVar(&o.Profile, "profile", false, "report the time that each operator takes in a step")

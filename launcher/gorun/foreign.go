@@ -24,8 +24,7 @@ const (
 	bySSH        = "set the ssh command: --ssh 'ssh -p PORT -i FILE'"
 )
 
-// foreignFlags lists the flags of other launchers. A test checks that the table in docs/guides/launching.md matches
-// it.
+// foreignFlags lists the flags of other launchers. Its table in docs/reference/cli.md is generated from it.
 var foreignFlags = []foreignFlag{
 	{names: []string{"n", "num-proc", "ntasks", "num-processes"}, tools: "mpirun, horovodrun, srun, accelerate", values: 1, as: "np"},
 	{names: []string{"ppn", "npernode", "ntasks-per-node"}, tools: "mpirun, srun", values: 1, instead: "use -np N, the total number of ranks on all hosts"},

@@ -33,7 +33,7 @@ func (a Assessment) String() string {
 
 // Story returns the job's event log, ending with the verdict v.
 func (r Record) Story(v job.Verdict) []control.Event {
-	return r.endedWith(v.Status, cmp.Or(v.Line(), "every rank has ended with status 0"))
+	return r.endedWith(v.Status, cmp.Or(v.Line(), "every rank exited with status 0"))
 }
 
 // StorySoFar returns the event log of a job that lost its coordinators. The last event says what the job is waiting

@@ -2,13 +2,12 @@ package main
 
 import (
 	"fmt"
+	"regexp"
 	"runtime"
 	"runtime/debug"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/mod/module"
-	"golang.org/x/mod/semver"
 
 	"github.com/gorun-ml/gorun/internal/checksum"
 )
@@ -27,6 +26,9 @@ func versionCommand() *cobra.Command {
 // nextRelease is the version under development. CHANGELOG.md and python/hatch_build.py name it too.
 const nextRelease = "0.3.0"
 
+// pseudoVersion matches the end of the version that Go gives to an untagged commit: a time and the commit's hash.
+var pseudoVersion = regexp.MustCompile(`[-.]\d{14}-([0-9a-f]{12})$`)
+
 // version returns the line that gorun version prints.
 func version() string {
 	info, ok := debug.ReadBuildInfo()
@@ -40,8 +42,10 @@ func version() string {
 // release, followed by its commit if that is known.
 func buildName(info *debug.BuildInfo) string {
 	name, modified := strings.CutSuffix(info.Main.Version, "+dirty")
-	commit, _ := module.PseudoVersionRev(name) // empty unless name is a pseudo-version
-	if semver.IsValid(name) && commit == "" && !modified {
+	commit := ""
+	if m := pseudoVersion.FindStringSubmatch(name); m != nil {
+		commit = m[1]
+	} else if strings.HasPrefix(name, "v") && !modified {
 		return name
 	}
 	for _, s := range info.Settings {

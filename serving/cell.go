@@ -1,7 +1,7 @@
 package serving
 
-// Cell is the text of one cell of a request to the model of a table.
+// A Cell holds the text of one cell in a request to a tabular model.
 type Cell struct {
-	Row, Column int // from 0, in the model's input
+	Row, Column int // zero-based position in the model's input
 	Text        string
 }

@@ -9,14 +9,14 @@ import (
 	"strconv"
 )
 
-// Classes are the largest numbers of each row of t, at most so many, as Triton's classification
-// extension tells them: value:index:label, without the label where the index has none.
+// Classes returns the top classes of each row of t, limited to most per row. They are formatted as in Triton's
+// classification extension: value:index:label, or value:index if the index has no label.
 func Classes(t Tensor, most int, labels []string) (Tensor, error) {
 	return ClassesBy(t, t, most, labels)
 }
 
-// ClassesBy is Classes for a t that was rounded from exact. That gives the order, so that the first class
-// is the model's choice also where rounding has made a tie.
+// ClassesBy is like Classes for a tensor t that was rounded from exact. It sorts by exact, so the first class is
+// the model's prediction even if rounding produced a tie.
 func ClassesBy(t, exact Tensor, most int, labels []string) (Tensor, error) {
 	out := Tensor{Name: t.Name, Type: BYTES}
 	if t.Rows() == 0 || t.Type == BYTES || t.Type == BOOL {
@@ -31,7 +31,7 @@ func ClassesBy(t, exact Tensor, most int, labels []string) (Tensor, error) {
 		for i := range values {
 			v, ok := number(t.Type, exact.Data[at+i*size:])
 			if !ok {
-				return out, fmt.Errorf("output %s is %s, of which no classes can be told", t.Name, t.Type)
+				return out, fmt.Errorf("output %s has type %s, which does not support classification", t.Name, t.Type)
 			}
 			values[i], order[i] = v, i
 		}
@@ -52,7 +52,7 @@ func ClassesBy(t, exact Tensor, most int, labels []string) (Tensor, error) {
 	return out, nil
 }
 
-// number is the first element of data, if the type has a plain form.
+// number decodes the first element of data. It reports false unless t is an integer type, FP32 or FP64.
 func number(t Type, data []byte) (v float64, ok bool) {
 	order := binary.LittleEndian
 	switch t {

@@ -7,11 +7,11 @@ import (
 	"strconv"
 )
 
-// Strings are those of a tensor of BYTES.
+// Strings decodes the data of a BYTES tensor.
 func Strings(data []byte) (texts []string, err error) {
 	for len(data) > 0 {
 		if len(data) < 4 || uint64(len(data)-4) < uint64(binary.LittleEndian.Uint32(data)) {
-			return texts, errors.New("a string is cut off")
+			return texts, errors.New("a string is truncated")
 		}
 		end := 4 + int(binary.LittleEndian.Uint32(data))
 		texts, data = append(texts, string(data[4:end])), data[end:]
@@ -19,12 +19,12 @@ func Strings(data []byte) (texts []string, err error) {
 	return texts, nil
 }
 
-// AppendString adds a string to the data of a tensor of BYTES.
+// AppendString appends a length-prefixed string to the data of a BYTES tensor.
 func AppendString(data []byte, text string) []byte {
 	return append(binary.LittleEndian.AppendUint32(data, uint32(len(text))), text...)
 }
 
-// Count is how many elements of type t data has, or -1 where the last is cut off.
+// Count returns the number of elements of type t in data, or -1 if the last element is truncated.
 func (t Type) Count(data []byte) int {
 	if t == BYTES {
 		n := 0
@@ -43,7 +43,8 @@ func (t Type) Count(data []byte) int {
 	return len(data) / size
 }
 
-// Want says how much data so many elements are.
+// Want returns, for error messages, the expected size of the given number of elements: a byte count, or "N strings"
+// for BYTES.
 func (t Type) Want(elements int64) string {
 	if t == BYTES {
 		return fmt.Sprintf("%d strings", elements)

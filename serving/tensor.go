@@ -1,5 +1,5 @@
-// Package serving is what the ways of asking a trained model have in common: tensors as they
-// travel, and a model that answers.
+// Package serving defines the types that all of gorun's inference code shares. A [Tensor] holds the data of a
+// request or response, a [Spec] declares a model's input or output, and a [Model] computes predictions.
 package serving
 
 import (
@@ -8,10 +8,10 @@ import (
 	"slices"
 )
 
-// Type is a tensor's element type by its name in the Open Inference Protocol.
+// A Type is a tensor's element type, named as in the Open Inference Protocol.
 type Type string
 
-// The types that models and requests use.
+// The element types that models and requests use.
 const (
 	FP16   Type = "FP16"
 	BF16   Type = "BF16"
@@ -26,10 +26,11 @@ const (
 	UINT32 Type = "UINT32"
 	UINT64 Type = "UINT64"
 	BOOL   Type = "BOOL"
-	BYTES  Type = "BYTES" // strings, each after its length in 4 bytes
+	BYTES  Type = "BYTES" // strings, each prefixed with a 4-byte length
 )
 
-// Bytes is the size of an element; 0 for BYTES, which have any, and for a type that is not known here.
+// Bytes returns the size of one element. It returns 0 for BYTES, whose elements vary in size, and for unknown
+// types.
 func (t Type) Bytes() int {
 	switch t {
 	case FP64, INT64, UINT64:
@@ -44,7 +45,7 @@ func (t Type) Bytes() int {
 	return 0
 }
 
-// Tensor is named numbers, little-endian, row after row.
+// A Tensor is a named array whose data is little-endian and in row-major order.
 type Tensor struct {
 	Name  string
 	Type  Type
@@ -52,7 +53,7 @@ type Tensor struct {
 	Data  []byte
 }
 
-// Rows is the first dimension.
+// Rows returns the size of the first dimension, or 0 for a scalar.
 func (t *Tensor) Rows() int {
 	if len(t.Shape) == 0 {
 		return 0
@@ -60,23 +61,23 @@ func (t *Tensor) Rows() int {
 	return t.Shape[0]
 }
 
-// Spec declares an input or output of a model. A dimension of Open is any. The first one is open
-// where it is the rows of a batch; a model may also take exactly as many as it says.
+// A Spec declares an input or output of a model. A dimension equal to Open accepts any size. The first dimension is
+// Open if it is the batch dimension, but a model may also require a fixed size there.
 type Spec struct {
 	Name  string
 	Type  Type
 	Shape []int
-	// Columns are the names that the numbers of a row have in tables; nil where nobody has said.
+	// Columns holds the table column name of each element of a row, or nil if the names are unknown.
 	Columns []string
 }
 
-// Open is a dimension that the caller chooses.
+// Open marks a dynamic dimension, whose size the caller chooses.
 const Open = -1
 
-// Batched reports whether the first dimension is the rows of a batch, any number of them.
+// Batched reports whether the first dimension is a batch dimension of any size.
 func (s Spec) Batched() bool { return len(s.Shape) > 0 && s.Shape[0] == Open }
 
-// Row is the number of elements of a row; the dimensions beyond the first must be fixed.
+// Row returns the number of elements per row. All dimensions but the first must be fixed.
 func (s Spec) Row() int {
 	n := 1
 	for _, d := range s.Shape[1:] {
@@ -85,14 +86,14 @@ func (s Spec) Row() int {
 	return n
 }
 
-// Check says what about t doesn't fit s, in words for whoever has sent it.
+// Check returns an error, worded for the client, if t does not match s.
 func (s Spec) Check(t *Tensor) error {
 	if t.Type != s.Type {
 		return fmt.Errorf("input %s is %s, the model takes %s", s.Name, t.Type, s.Type)
 	}
 	fits, size := len(t.Shape) == len(s.Shape), 1
 	for i := 0; fits && i < len(s.Shape); i++ {
-		fits = t.Shape[i] > 0 && t.Shape[i] <= most/size && (s.Shape[i] == Open || s.Shape[i] == t.Shape[i])
+		fits = t.Shape[i] > 0 && t.Shape[i] <= maxElements/size && (s.Shape[i] == Open || s.Shape[i] == t.Shape[i])
 		size *= max(t.Shape[i], 1)
 	}
 	if !fits {
@@ -104,22 +105,22 @@ func (s Spec) Check(t *Tensor) error {
 	return nil
 }
 
-// most keeps the number of elements of a shape far from overflowing.
-const most = 1 << 40
+// maxElements limits the number of elements in a shape, to rule out integer overflow.
+const maxElements = 1 << 40
 
-// Model answers. It is safe for concurrent use unless it says otherwise.
+// A Model computes predictions. It is safe for concurrent use unless its documentation says otherwise.
 type Model interface {
 	Inputs() []Spec
 	Outputs() []Spec
-	// Run computes the outputs, in the order of Outputs, for inputs in the order of Inputs
-	// that have passed Check and have the same number of rows.
+	// Run computes the outputs, in the order of Outputs. The inputs must be in the order of Inputs, must have
+	// passed Check, and must all have the same number of rows.
 	Run(in []Tensor) ([]Tensor, error)
 }
 
-// Engine is a model that is ready to compute. One goroutine uses it.
+// An Engine is a loaded model that is ready for inference. It must be used by one goroutine at a time.
 type Engine interface {
 	Model
-	// Clone is the same model for another goroutine; they share the weights.
+	// Clone returns an engine for use by another goroutine. The two engines share the weights.
 	Clone() Engine
 }
 
@@ -162,16 +163,16 @@ func names(specs []Spec) string {
 	return s
 }
 
-// BadRequest is an error of whoever asked.
+// A BadRequest is an error caused by the client's request.
 type BadRequest struct{ Err error }
 
-// Error is the reason.
+// Error returns the message of the underlying error.
 func (e *BadRequest) Error() string { return e.Err.Error() }
 
-// Unwrap is the reason.
+// Unwrap returns the underlying error.
 func (e *BadRequest) Unwrap() error { return e.Err }
 
-// Part is the rows of t from one to before another, in t's memory.
+// Part returns rows [from, to) of t. The result shares t's memory.
 func (t *Tensor) Part(from, to int) Tensor {
 	part := Tensor{Name: t.Name, Type: t.Type, Shape: append([]int{to - from}, t.Shape[1:]...)}
 	if t.Type != BYTES {
@@ -179,11 +180,11 @@ func (t *Tensor) Part(from, to int) Tensor {
 		part.Data = t.Data[from*row : to*row]
 		return part
 	}
-	row := 1 // strings of one
+	row := 1 // strings per row
 	for _, d := range t.Shape[1:] {
 		row *= d
 	}
-	skip := func(data []byte, count int) []byte { // Check has found them whole
+	skip := func(data []byte, count int) []byte { // Check has verified that no string is truncated
 		for ; count > 0; count-- {
 			data = data[4+binary.LittleEndian.Uint32(data):]
 		}

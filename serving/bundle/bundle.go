@@ -1,22 +1,24 @@
-// Package bundle is a trained model as a folder that other tools read as it is: a Triton model
-// repository in which each version is an MLflow model too.
+// Package bundle stores a trained model as a versioned directory that other tools can read without conversion. A
+// bundle is a model in Triton's repository layout, and each of its versions is also an MLflow model.
 //
-//	digits/config.pbtxt            Triton, KServe
-//	digits/1/model.onnx            any ONNX Runtime
-//	digits/1/MLmodel …             MLflow, with what it needs beside it
-//	digits/1/model.safetensors     weights for training further
-//	digits/1/config.json           labels, as Hugging Face's tools read them
-//	digits/1/preprocessing.json    how raw data becomes input
-//	digits/1/metrics.json          what was measured
-//	digits/1/baseline.json         what it was asked then, and answered
-//	digits/1/provenance.json       where it comes from
+//	digits/config.pbtxt            for Triton and KServe
+//	digits/1/model.onnx            for any ONNX runtime
+//	digits/1/MLmodel …             for MLflow, with its supporting files
+//	digits/1/model.safetensors     weights, for further training
+//	digits/1/config.json           labels, in Hugging Face's format
+//	digits/1/preprocessing.json    how raw data is converted to model input
+//	digits/1/metrics.json          evaluation metrics
+//	digits/1/baseline.json         input and output distributions at export time
+//	digits/1/provenance.json       how the version was produced
 //	digits/README.md
-//	digits/sbom.cdx.json           what it is made of
-//	digits/SHA256SUMS              of all those, as sha256sum writes it
-//	digits/model.sig               who vouches for all the others, if somebody does
+//	digits/sbom.cdx.json           software bill of materials
+//	digits/SHA256SUMS              checksums of the files above, in sha256sum format
+//	digits/model.sig               optional signature over all other files
 //
-// Write, Drop and WriteSignature take the address of an object store too, and Fetch makes a folder of one.
-// The same model gives the same bytes: nothing in a bundle says when it was made.
+// Use [Write] to add a version, [Verify] to check a bundle, and [Load] to read a model. Write, Drop and
+// WriteSignature also accept an object store URL, and Fetch downloads such a bundle to a local directory.
+//
+// Bundles are reproducible: they contain no timestamps, so the same model produces the same bytes.
 package bundle
 
 import (
@@ -37,40 +39,41 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// Version is what goes into a version of a bundle.
+// A Version holds the contents of one version of a bundle.
 type Version struct {
 	Model      *onnx.Model
-	File       []byte // of the model, where another program has written it: it stays as it is
+	File       []byte // the ONNX file, if another program wrote it; stored unchanged
 	Weights    []checkpoint.Tensor
 	Metrics    map[string]float64
 	Provenance map[string]string
-	Baseline   []baseline.Distribution // nil where there were no samples
-	// Preprocessing is nil where the model takes and gives what it is about.
+	Baseline   []baseline.Distribution // nil if there were no samples
+	// Preprocessing is nil if the model's inputs and outputs need no conversion.
 	Preprocessing *Preprocessing
 }
 
-// nameForm is what Triton, MLflow and URLs all take; numberForm is how versions are called.
+// nameForm matches the model names that are valid in Triton, MLflow and URLs. numberForm matches version numbers.
 var (
 	nameForm   = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
 	numberForm = regexp.MustCompile(`^[0-9]+$`)
 )
 
-// ValidName says whether a model, and so its folder, can be called so.
+// ValidName reports whether name is valid for a model, and therefore for its directory.
 func ValidName(name string) bool { return nameForm.MatchString(name) && !numberForm.MatchString(name) }
 
-// CheckName says what is wrong with the name of a bundle's folder, if anything is.
+// CheckName returns an error if the name of a bundle's directory is not a valid model name.
 func CheckName(dir string) error {
 	dir, err := resolve(dir)
 	if err != nil {
 		return err
 	}
 	if !ValidName(Name(dir)) {
-		return fmt.Errorf("bundle %s: the folder's name is the model's and must be letters, digits, dots, _ and -, the first a letter or digit, and no number", dir)
+		return fmt.Errorf("bundle %s: the directory name is used as the model name, so it must consist of letters, digits, "+
+			"dots, _ and -, start with a letter or digit, and not be a number", dir)
 	}
 	return nil
 }
 
-// Versions are the numbers of the versions in dir, in order.
+// Versions returns the version numbers in dir in ascending order.
 func Versions(dir string) (numbers []int, err error) {
 	if store.IsAddress(dir) {
 		err = withStored(context.Background(), dir, func(s *stored) error {
@@ -92,10 +95,10 @@ func Versions(dir string) (numbers []int, err error) {
 	return numbers, nil
 }
 
-// ModelFile is the name of a version's model in its bundle.
+// ModelFile returns the path of a version's model, relative to the bundle.
 func ModelFile(number int) string { return path.Join(strconv.Itoa(number), "model.onnx") }
 
-// Load reads a version's model, of a bundle that Verify has passed.
+// Load reads a version's model. The bundle must have passed Verify.
 func Load(dir string, number int) (*onnx.Model, error) {
 	file, err := readModel(dir, number)
 	if err != nil {
@@ -108,12 +111,12 @@ func Load(dir string, number int) (*onnx.Model, error) {
 	return m, nil
 }
 
-// ReadExact is the file of a version's model if its digest is sum still, as Contents found it:
-// what is served is then what was verified, whoever writes to the folder meanwhile.
+// ReadExact returns a version's model file, provided that its digest still equals sum, as returned by Contents.
+// This ensures that the bytes served are the bytes verified, even if the directory was modified in between.
 func ReadExact(dir string, number int, sum string) ([]byte, error) {
 	file, err := readModel(dir, number)
 	if is := sha256.Sum256(file); err == nil && hex.EncodeToString(is[:]) != sum {
-		return nil, fmt.Errorf("bundle %s: %s was changed meanwhile: %w", dir, ModelFile(number), ErrDamaged)
+		return nil, fmt.Errorf("bundle %s: %s changed after verification: %w", dir, ModelFile(number), ErrDamaged)
 	}
 	return file, err
 }
@@ -126,7 +129,7 @@ func readModel(dir string, number int) ([]byte, error) {
 	return file, nil
 }
 
-// Name is the model's name: that of the folder.
+// Name returns the model's name, which is the base name of its directory.
 func Name(dir string) string {
 	if whole, err := filepath.Abs(dir); err == nil {
 		dir = whole

@@ -81,17 +81,17 @@ func TestAnOutputMayHaveNoShape(t *testing.T) {
 
 func TestWhatIsNotTheBundleThatWasWrittenIsNamed(t *testing.T) {
 	for want, breakIt := range map[string]func(dir string) error{
-		"1/model.onnx has another digest": func(dir string) error {
+		"1/model.onnx does not match its checksum": func(dir string) error {
 			path := filepath.Join(dir, "1", "model.onnx")
 			data, err := os.ReadFile(path)
 			data[len(data)/2] ^= 1
 			return errors.Join(err, os.WriteFile(path, data, 0o644))
 		},
-		"1/MLmodel is missing":         func(dir string) error { return os.Remove(filepath.Join(dir, "1", "MLmodel")) },
-		"1/new is not listed":          func(dir string) error { return os.WriteFile(filepath.Join(dir, "1", "new"), nil, 0o644) },
-		"1/.new is not listed":         func(dir string) error { return os.WriteFile(filepath.Join(dir, "1", ".new"), nil, 0o644) },
-		"1/README.md is no plain file": func(dir string) error { return os.Symlink("/etc/passwd", filepath.Join(dir, "1", "README.md")) },
-		`has the line "` + strings.Repeat("0", 64) + `  ../x"`: func(dir string) error {
+		"1/MLmodel is missing":              func(dir string) error { return os.Remove(filepath.Join(dir, "1", "MLmodel")) },
+		"1/new is not listed":               func(dir string) error { return os.WriteFile(filepath.Join(dir, "1", "new"), nil, 0o644) },
+		"1/.new is not listed":              func(dir string) error { return os.WriteFile(filepath.Join(dir, "1", ".new"), nil, 0o644) },
+		"1/README.md is not a regular file": func(dir string) error { return os.Symlink("/etc/passwd", filepath.Join(dir, "1", "README.md")) },
+		`has the invalid line "` + strings.Repeat("0", 64) + `  ../x"`: func(dir string) error {
 			return os.WriteFile(filepath.Join(dir, sums), []byte(strings.Repeat("0", 64)+"  ../x\n"), 0o644)
 		},
 	} {
@@ -120,7 +120,7 @@ func TestWhereNoBundleCanBe(t *testing.T) {
 	if _, err := Write(named, doubled()); err == nil || !strings.Contains(err.Error(), "other files") {
 		t.Errorf("into a folder with other files: %v", err)
 	}
-	if _, err := Write(filepath.Join(dir, "1"), doubled()); err == nil || !strings.Contains(err.Error(), "and no number") {
+	if _, err := Write(filepath.Join(dir, "1"), doubled()); err == nil || !strings.Contains(err.Error(), "and not be a number") {
 		t.Errorf("with a name that is none: %v", err)
 	}
 	if err := Verify(named); err == nil || !strings.Contains(err.Error(), "holds no bundle") {

@@ -10,8 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// CopyVersion adds a version of the bundle from to the bundle dir, and returns its number there.
-// Both are folders, and their models have the same name.
+// CopyVersion copies a version of the bundle from into the bundle dir and returns its new version number. Both
+// bundles must be local directories with the same model name.
 func CopyVersion(dir, from string, version int) (number int, err error) {
 	if err := Verify(from); err != nil {
 		return 0, err

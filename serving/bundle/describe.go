@@ -13,33 +13,33 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// Description is what is in a version of a bundle.
+// A Description summarizes one version of a bundle.
 type Description struct {
 	Model         string                  `json:"model"`
 	Version       int                     `json:"version"`
-	Bytes         int64                   `json:"bytes"`  // of the version's files
-	SHA256        string                  `json:"sha256"` // of model.onnx
+	Bytes         int64                   `json:"bytes"`  // total size of the version's files
+	SHA256        string                  `json:"sha256"` // digest of model.onnx
 	Parameters    int                     `json:"parameters"`
-	Trees         int                     `json:"trees,omitempty"` // of decisions
+	Trees         int                     `json:"trees,omitempty"` // number of decision trees
 	Inputs        []Port                  `json:"inputs"`
 	Outputs       []Port                  `json:"outputs"`
 	Metrics       map[string]float64      `json:"metrics"`
 	Provenance    map[string]string       `json:"provenance"`
 	Preprocessing *Preprocessing          `json:"preprocessing"`
-	Baseline      []baseline.Distribution `json:"baseline"` // of inputs and outputs; null where there were no samples
-	Modules       map[string]string       `json:"modules"`  // Go's, of the program that wrote it, with their versions
-	Signed        bool                    `json:"signed"`   // by somebody; the bundle, with all versions
+	Baseline      []baseline.Distribution `json:"baseline"` // input and output distributions; null without samples
+	Modules       map[string]string       `json:"modules"`  // Go module versions of the program that wrote the version
+	Signed        bool                    `json:"signed"`   // whether the bundle as a whole has a signature
 }
 
-// Port is an input or output of a model. The first dimension is the rows, and -1 as all that
-// are open.
+// A Port describes an input or output of a model. The first dimension is the batch dimension. Dynamic dimensions,
+// including that one, are -1.
 type Port struct {
 	Name  string `json:"name"`
 	Type  string `json:"type"`
 	Shape []int  `json:"shape"`
 }
 
-// String is the port as people read it: input float32[rows,784].
+// String formats the port for display, as in "input float32[rows,784]".
 func (p Port) String() string {
 	s := p.Name + " " + p.Type + "["
 	for i, d := range p.Shape {
@@ -58,7 +58,7 @@ func (p Port) String() string {
 	return s + "]"
 }
 
-// Describe reads a version of a bundle that Verify has passed.
+// Describe returns a summary of a version. The bundle must have passed Verify.
 func Describe(dir string, number int) (Description, error) {
 	d := Description{Model: Name(dir), Version: number}
 	m, err := Load(dir, number)
@@ -113,7 +113,7 @@ func Describe(dir string, number int) (Description, error) {
 	return d, nil
 }
 
-// Ports are what an engine takes or answers, which may be more than a model declares.
+// Ports converts an engine's input or output specs. An engine may accept or return more than the model declares.
 func Ports(specs []serving.Spec) []Port {
 	names := map[serving.Type]string{serving.FP16: "float16", serving.BF16: "bfloat16", serving.FP32: "float32", serving.FP64: "float64", serving.BYTES: "string"}
 	out := make([]Port, len(specs))

@@ -10,43 +10,43 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// Difference is what sets a version apart from another.
+// A Difference describes how two versions differ.
 type Difference struct {
 	From       Description `json:"from"`
 	To         Description `json:"to"`
-	Graph      bool        `json:"graph"`             // nodes, inputs or outputs are others
-	Weights    []Change    `json:"weights"`           // those that differ
-	Metrics    []Measure   `json:"metrics"`           // those that differ
-	Provenance []Fact      `json:"provenance"`        // those that differ
-	Modules    []Fact      `json:"modules"`           // Go's that wrote them, where versions differ
-	Columns    []Fact      `json:"columns,omitempty"` // of a table that one model lacks, or reads otherwise
+	Graph      bool        `json:"graph"`             // whether the nodes, inputs or outputs differ
+	Weights    []Change    `json:"weights"`           // tensors that differ
+	Metrics    []Measure   `json:"metrics"`           // metrics that differ
+	Provenance []Fact      `json:"provenance"`        // provenance entries that differ
+	Modules    []Fact      `json:"modules"`           // Go modules whose versions differ
+	Columns    []Fact      `json:"columns,omitempty"` // table columns that one model lacks or parses differently
 }
 
-// Change is a tensor that differs. Norms are L2; Why is set where the numbers can't be
-// compared: "added", "gone", or another shape or type.
+// A Change describes a tensor that differs between two versions. Norms are L2 norms. Why is set if the values
+// cannot be compared: it is "added" or "gone", or it describes a change of shape or type.
 type Change struct {
 	Name     string  `json:"name"`
 	Why      string  `json:"why,omitempty"`
-	Norm     float64 `json:"norm"`     // before
-	Distance float64 `json:"distance"` // of both
-	Most     float64 `json:"most"`     // that a number has changed by
+	Norm     float64 `json:"norm"`     // norm of the old tensor
+	Distance float64 `json:"distance"` // norm of the difference
+	Most     float64 `json:"most"`     // largest absolute change of an element
 }
 
-// Measure is a metric that differs; nil where it was not measured.
+// A Measure is a metric that differs between two versions. From or To is nil if that version lacks the metric.
 type Measure struct {
 	Name string   `json:"name"`
 	From *float64 `json:"from"`
 	To   *float64 `json:"to"`
 }
 
-// Fact is something noted of both that differs; empty where it is not there.
+// A Fact is a named string that differs between two versions. From or To is empty if that version lacks it.
 type Fact struct {
 	Name string `json:"name"`
 	From string `json:"from"`
 	To   string `json:"to"`
 }
 
-// Compare says what differs between two versions, of one bundle or of two.
+// Compare returns the differences between two versions, which may belong to different bundles.
 func Compare(from string, fromVersion int, to string, toVersion int) (d Difference, err error) {
 	if d.From, err = Describe(from, fromVersion); err != nil {
 		return d, err
@@ -84,7 +84,7 @@ func Compare(from string, fromVersion int, to string, toVersion int) (d Differen
 	return d, nil
 }
 
-// facts are those that differ, by name.
+// facts returns the entries that differ between the two maps, sorted by name.
 func facts(from, to map[string]string) (differ []Fact) {
 	for _, name := range union(from, to) {
 		if was, is := from[name], to[name]; was != is {
@@ -94,7 +94,7 @@ func facts(from, to map[string]string) (differ []Fact) {
 	return differ
 }
 
-// union is the keys of both, in order.
+// union returns the sorted keys of both maps.
 func union[V any](a, b map[string]V) []string {
 	return slices.Compact(slices.Sorted(func(yield func(string) bool) {
 		for _, m := range []map[string]V{a, b} {
@@ -107,7 +107,7 @@ func union[V any](a, b map[string]V) []string {
 	}))
 }
 
-// same reports whether two graphs differ in their weights alone.
+// same reports whether two graphs are identical apart from their weights.
 func same(a, b *onnx.Model) bool {
 	outline := func(m *onnx.Model) string {
 		return fmt.Sprintf("%v %v %v", m.Inputs, m.Outputs, m.Nodes)
@@ -115,7 +115,7 @@ func same(a, b *onnx.Model) bool {
 	return outline(a) == outline(b)
 }
 
-// changes lists the tensors that differ, those of b first.
+// changes lists the tensors that differ: first the tensors in b, then those that only a has.
 func changes(a, b []onnx.Tensor) (out []Change) {
 	before := make(map[string]onnx.Tensor)
 	for _, t := range a {

@@ -16,13 +16,13 @@ import (
 	"github.com/gorun-ml/gorun/internal/store"
 )
 
-// Fetch is the folder of a bundle that a path or an address names. One in an object store is copied
-// to this host's cache, to the same folder each time; only files that differ are downloaded.
+// Fetch returns the local directory of the bundle at a path or URL. A bundle in an object store is copied to this
+// host's cache, always to the same directory. Only files that differ from the cached copy are downloaded.
 func Fetch(ctx context.Context, address string) (dir string, err error) {
 	return fetch(ctx, address, true)
 }
 
-// Refresh brings the copy that Fetch has made up to date. It reads no file of a bundle that is as it was.
+// Refresh updates the cached copy that Fetch made. If the bundle is unchanged, Refresh does not reread its files.
 func Refresh(ctx context.Context, address string) error {
 	_, err := fetch(ctx, address, false)
 	return err
@@ -57,7 +57,7 @@ func fetch(ctx context.Context, address string, check bool) (dir string, err err
 	})
 }
 
-// resolve is dir as a path, or as an address of a store.
+// resolve normalizes dir to a local path or an object store URL.
 func resolve(dir string) (string, error) {
 	dir, err := mirror.Resolve(dir)
 	if err != nil {
@@ -66,7 +66,8 @@ func resolve(dir string) (string, error) {
 	return dir, nil
 }
 
-// copyTo gives dir the listed files and no others. Nothing changes there until all have come.
+// copyTo makes dir contain exactly the listed files. It does not modify the bundle in dir until all downloads have
+// finished.
 func (s *stored) copyTo(ctx context.Context, dir string) error {
 	if s.list == nil {
 		return &missingError{s.Address}
@@ -92,7 +93,7 @@ func (s *stored) copyTo(ctx context.Context, dir string) error {
 		if s.listed[name] == "" {
 			file := filepath.Join(dir, filepath.FromSlash(name))
 			err = errors.Join(err, os.Remove(file))
-			_ = os.Remove(filepath.Dir(file)) // with a version's last file
+			_ = os.Remove(filepath.Dir(file)) // succeeds once the version's directory is empty
 		}
 	}
 	for i, name := range lacking {
@@ -105,7 +106,7 @@ func (s *stored) copyTo(ctx context.Context, dir string) error {
 	return storeFailure(s.Address, err)
 }
 
-// download writes a listed file, from its place or from the copy that its writer has left.
+// download fetches a listed file from its final location or from the temporary copy that its writer uploaded.
 func (s *stored) download(ctx context.Context, name, file string) error {
 	for _, object := range []string{name, unfinished + s.listed[name]} {
 		err := s.Download(ctx, object, file)
@@ -118,10 +119,10 @@ func (s *stored) download(ctx context.Context, name, file string) error {
 			return err
 		}
 	}
-	return fmt.Errorf("%s is missing, or has another digest than %s says: %w", name, sums, ErrDamaged)
+	return fmt.Errorf("%s is missing or does not match its checksum in %s: %w", name, sums, ErrDamaged)
 }
 
-// copySignature gives dir the bundle's signature, or none.
+// copySignature copies the bundle's signature to dir, or removes the one in dir if the bundle is unsigned.
 func (s *stored) copySignature(ctx context.Context, dir string) error {
 	file := filepath.Join(dir, SignatureFile)
 	text, err := mirror.Read(ctx, s.Bucket, SignatureFile)
@@ -134,7 +135,7 @@ func (s *stored) copySignature(ctx context.Context, dir string) error {
 	return replace(file, text)
 }
 
-// ModelDigest is the SHA-256 of a version's model, in hexadecimal.
+// ModelDigest returns the hex-encoded SHA-256 of a version's model.
 func ModelDigest(dir string, number int) (sum string, err error) {
 	if !store.IsAddress(dir) {
 		return FileDigest(filepath.Join(dir, ModelFile(number)))
@@ -146,7 +147,7 @@ func ModelDigest(dir string, number int) (sum string, err error) {
 	return sum, err
 }
 
-// readFile is a small file of a bundle, in a folder or in a store.
+// readFile reads a small file from a bundle in a directory or an object store.
 func readFile(dir, name string) (text []byte, err error) {
 	if !store.IsAddress(dir) {
 		return os.ReadFile(filepath.Join(dir, filepath.FromSlash(name)))

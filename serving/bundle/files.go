@@ -77,7 +77,7 @@ func (v Version) write(dir, name string, number int) error {
 	if err := checkpoint.WriteModel(weights, v.Weights, map[string]string{"format": "pt", "model": name, "version": fmt.Sprint(number)}); err != nil {
 		return err
 	}
-	return os.Chmod(weights, 0o644) // as the others: servers run as somebody else
+	return os.Chmod(weights, 0o644) // like the other files, since servers run as a different user
 }
 
 func document(v any) ([]byte, error) {
@@ -85,8 +85,8 @@ func document(v any) ([]byte, error) {
 	return append(text, '\n'), err
 }
 
-// example is the least that the model takes, of zeros and empty texts, as MLflow 2.16 and newer read
-// it: an array by the name of each input.
+// example returns the smallest valid input, filled with zeros and empty strings. It uses the format of MLflow 2.16
+// and later: one array per input name.
 func example(m *onnx.Model) map[string]any {
 	inputs := make(map[string]any)
 	for _, v := range m.Inputs {
@@ -99,7 +99,7 @@ func example(m *onnx.Model) map[string]any {
 	return inputs
 }
 
-// filled is nested arrays of a value, with one where the size is open.
+// filled returns nested arrays of the given shape, filled with one value. Dynamic dimensions get size 1.
 func filled(shape []onnx.Dim, with any) any {
 	if len(shape) == 0 {
 		return with
@@ -115,14 +115,14 @@ func filled(shape []onnx.Dim, with any) any {
 	return list
 }
 
-// The libraries that run the model elsewhere; any newer ones do too.
+// The Python packages needed to run the model outside gorun. Newer versions also work.
 const (
 	requirements = "mlflow>=2.0\nnumpy>=1.22\nonnx>=1.12\nonnxruntime>=1.12\n"
 	pythonEnv    = "python: \"3.10\"\nbuild_dependencies:\n- pip\n- setuptools\n- wheel\ndependencies:\n- -r requirements.txt\n"
 	conda        = "name: mlflow-env\nchannels:\n- conda-forge\ndependencies:\n- python=3.10\n- pip\n- pip:\n  - -r requirements.txt\n"
 )
 
-// mlModel is MLflow's description: flavours and signature.
+// mlModel returns the MLmodel file, which lists the model's MLflow flavors and signature.
 func mlModel(m *onnx.Model) string {
 	signature := func(values []onnx.Value) string {
 		type spec struct {
@@ -137,7 +137,7 @@ func mlModel(m *onnx.Model) string {
 		columns := make([]column, 0, len(values))
 		for _, v := range values {
 			if v.Type == 0 {
-				continue // MLflow has no word for what is no tensor
+				continue // MLflow cannot describe non-tensor values
 			}
 			shape := make([]int, len(v.Shape))
 			for k, d := range v.Shape {
@@ -148,11 +148,11 @@ func mlModel(m *onnx.Model) string {
 			}
 			kind := v.Type.String()
 			if v.Type == onnx.String {
-				kind = "str" // which numpy calls it
+				kind = "str" // numpy's name for the type
 			}
 			columns = append(columns, column{v.Name, "tensor", spec{kind, shape}})
 		}
-		text, _ := json.Marshal(columns) // of strings and numbers, never fails
+		text, _ := json.Marshal(columns) // strings and numbers always marshal
 		return string(text)
 	}
 	return "flavors:\n" +
@@ -162,7 +162,7 @@ func mlModel(m *onnx.Model) string {
 		"signature:\n  inputs: '" + signature(m.Inputs) + "'\n  outputs: '" + signature(m.Outputs) + "'\n"
 }
 
-// kind is the type of an input or output. ONNX has sequences too, of maps for one.
+// kind returns the type name of an input or output. Besides tensors, ONNX has sequences, such as sequences of maps.
 func kind(v onnx.Value) string {
 	if v.Type == 0 {
 		return "sequence"
@@ -170,8 +170,8 @@ func kind(v onnx.Value) string {
 	return v.Type.String()
 }
 
-// ofRow is the shape of one row, as far as the model declares it.
-func ofRow(v onnx.Value) []onnx.Dim { return v.Shape[min(1, len(v.Shape)):] }
+// rowShape returns the declared shape of v without its batch dimension.
+func rowShape(v onnx.Value) []onnx.Dim { return v.Shape[min(1, len(v.Shape)):] }
 
 func readme(name string, m *onnx.Model) string {
 	var b strings.Builder
@@ -194,7 +194,7 @@ func readme(name string, m *onnx.Model) string {
 				rows = strconv.Itoa(v.Shape[0].Size)
 			}
 			fmt.Fprintf(&b, "It %s `%s`: %v, %s", side.what, v.Name, v.Type, rows)
-			for _, d := range ofRow(v) {
+			for _, d := range rowShape(v) {
 				if d.Name != "" {
 					b.WriteString(" × any number")
 				} else {

@@ -12,16 +12,15 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// Foreign is the version that a model makes which another program has written to an ONNX file, with
-// what lies in files beside that.
+// Foreign returns a Version for an ONNX file that another program wrote, including any external data files.
 func Foreign(path string) (Version, error) {
 	file, err := onnx.ReadWhole(path)
 	if err != nil {
 		return Version{}, err
 	}
-	for _, other := range others {
+	for _, other := range otherFormats {
 		if bytes.HasPrefix(file, []byte(other.begins)) {
-			return Version{}, fmt.Errorf("%s is %s: %s makes an ONNX model of it", path, other.kind, other.exporter)
+			return Version{}, fmt.Errorf("%s is %s: convert it to ONNX with %s", path, other.kind, other.exporter)
 		}
 	}
 	m, err := onnx.Parse(file)
@@ -34,20 +33,20 @@ func Foreign(path string) (Version, error) {
 	}}, nil
 }
 
-// others are files in which people keep models that aren't ONNX's, by how they begin.
-var others = []struct{ begins, kind, exporter string }{
+// otherFormats identifies common non-ONNX model formats by their leading bytes.
+var otherFormats = []struct{ begins, kind, exporter string }{
 	{"PK\x03\x04", "a zip archive, as PyTorch and Keras save models", "torch.onnx.export or tf2onnx"},
-	{"\x80\x02", "a pickle of Python", "skl2onnx or torch.onnx.export"},
-	{"\x80\x03", "a pickle of Python", "skl2onnx or torch.onnx.export"},
-	{"\x80\x04", "a pickle of Python", "skl2onnx or torch.onnx.export"},
-	{"\x80\x05", "a pickle of Python", "skl2onnx or torch.onnx.export"},
+	{"\x80\x02", "a Python pickle", "skl2onnx or torch.onnx.export"},
+	{"\x80\x03", "a Python pickle", "skl2onnx or torch.onnx.export"},
+	{"\x80\x04", "a Python pickle", "skl2onnx or torch.onnx.export"},
+	{"\x80\x05", "a Python pickle", "skl2onnx or torch.onnx.export"},
 	{"\x89HDF\r\n", "an HDF5 file, as Keras saves models", "tf2onnx"},
 	{"{", "JSON, as XGBoost saves models", "onnxmltools"},
-	{"tree\n", "a model of LightGBM", "onnxmltools"},
+	{"tree\n", "a LightGBM model", "onnxmltools"},
 }
 
-// Classes are the names by which a classifier's own nodes know its classes, as those of scikit-learn and
-// XGBoost do; nil where none does.
+// Classes returns the class labels stored in a classifier's nodes, as in models from scikit-learn and XGBoost. It
+// returns nil if no node has labels.
 func Classes(m *onnx.Model) (names []string) {
 	for _, n := range slices.Backward(m.Nodes) {
 		for _, a := range n.Attributes {

@@ -13,10 +13,10 @@ import (
 func TestOtherFilesAreNamed(t *testing.T) {
 	for text, want := range map[string]string{
 		"PK\x03\x04location/data.pkl": "a zip archive",
-		"PK\x03\x04model/data.pkl":    "a zip archive, as PyTorch and Keras save models: torch.onnx.export or tf2onnx makes",
-		"\x80\x04\x95\x00":            "a pickle of Python: skl2onnx or torch.onnx.export makes",
-		`{"learner":{}}`:              "JSON, as XGBoost saves models: onnxmltools makes",
-		"tree\nversion=v4\n":          "a model of LightGBM: onnxmltools makes",
+		"PK\x03\x04model/data.pkl":    "a zip archive, as PyTorch and Keras save models: convert it to ONNX with torch.onnx.export or tf2onnx",
+		"\x80\x04\x95\x00":            "a Python pickle: convert it to ONNX with skl2onnx or torch.onnx.export",
+		`{"learner":{}}`:              "JSON, as XGBoost saves models: convert it to ONNX with onnxmltools",
+		"tree\nversion=v4\n":          "a LightGBM model: convert it to ONNX with onnxmltools",
 		"ordinary text, which isn't":  "not an ONNX model",
 	} {
 		path := filepath.Join(t.TempDir(), "model.onnx")

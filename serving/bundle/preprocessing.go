@@ -5,45 +5,46 @@ import (
 	"strconv"
 )
 
-// Preprocessing is how raw data becomes a model's input, and what its answers stand for.
+// Preprocessing describes how raw data is converted to a model's input, and what the model's outputs mean.
 type Preprocessing struct {
-	// Divide is what raw numbers, such as pixels, are divided by. 0 leaves them as they are.
+	// Divide is the divisor for raw values such as pixels. Zero leaves the values unchanged.
 	Divide float32 `json:"divide,omitempty"`
-	// InModel says that the model does so itself, and takes raw numbers. Those that were written
-	// before it did have no such field.
+	// InModel indicates that the model performs the division itself and takes raw values. The field is absent from
+	// older bundles, whose models do not.
 	InModel bool `json:"in_model,omitempty"`
-	// Columns are the names that the numbers of a row have in tables, in their order.
+	// Columns holds the table column name of each element of a row, in order.
 	Columns []string `json:"columns,omitempty"`
-	// Table is how their cells become numbers, for a model that was learnt from a table.
+	// Table describes how cells are converted to numbers, for a model trained on tabular data.
 	Table *Table `json:"table,omitempty"`
-	// Tokens are what the numbers of a text stand for, from 0.
+	// Tokens is the vocabulary, indexed by token ID.
 	Tokens []string `json:"tokens,omitempty"`
-	// Hashing is how words become numbers, where that is done.
+	// Hashing describes how words are hashed to IDs, for a model that uses feature hashing.
 	Hashing *Hashing `json:"hashing,omitempty"`
-	// Tokenizer is how texts become the tokens of a pretrained model.
+	// Tokenizer describes how text is tokenized for a pretrained model.
 	Tokenizer *Tokenizer `json:"tokenizer,omitempty"`
-	// Labels are what a classifier's answers stand for, in their order.
+	// Labels holds a classifier's class names, in output order.
 	Labels []string `json:"labels,omitempty"`
 }
 
-// Tokenizer makes a row of each text. A long one loses its end, but keeps its special tokens.
+// A Tokenizer converts each text to one row of token IDs. Long texts are truncated but keep their special tokens.
 type Tokenizer struct {
-	Pad  int             `json:"pad"`  // follows a short text
+	Pad  int             `json:"pad"`  // token ID that pads short texts
 	File json.RawMessage `json:"file"` // Hugging Face's tokenizer.json
 }
 
-// Hashing numbers n-grams of words: 1 + hash % (Buckets-1), each once, and zeros after the last.
+// Hashing maps word n-grams to IDs, computed as 1 + hash % (Buckets-1). Each ID appears once per row, and the row
+// is padded with zeros.
 type Hashing struct {
 	Function string `json:"function"` // "fnv1a-64"
-	NGrams   []int  `json:"ngrams"`   // words in each, joined by a space
+	NGrams   []int  `json:"ngrams"`   // n-gram lengths; words are joined by a space
 	Buckets  int    `json:"buckets"`
-	Most     int    `json:"most"` // numbers of a text
+	Most     int    `json:"most"` // maximum number of IDs per text
 	Words    string `json:"words"`
 }
 
-// config is what Hugging Face's tools look for beside the weights: the labels' names. It names no
-// model_type, since theirs are of architectures that their library builds: its PreTrainedConfig
-// reads the labels, and its AutoConfig has nothing to build.
+// config returns the config.json that Hugging Face tools expect next to the weights, which holds the label names.
+// It omits model_type, which only identifies architectures that the transformers library implements.
+// PreTrainedConfig can therefore read the labels, but AutoConfig cannot build a model.
 func config(name string, p *Preprocessing) map[string]any {
 	c := map[string]any{"_name_or_path": name}
 	if p == nil || len(p.Labels) == 0 {

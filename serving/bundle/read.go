@@ -10,35 +10,36 @@ import (
 	"github.com/gorun-ml/gorun/serving/baseline"
 )
 
-// Revision is under what provenance has the commit of the program's source.
+// Revision is the provenance key for the source commit of the program that wrote a version.
 const Revision = "revision"
 
-// Provenance is where a version comes from.
+// Provenance returns the record of how a version was produced.
 func Provenance(dir string, number int) (p map[string]string, err error) {
 	err = read(dir, number, "provenance.json", &p)
 	return p, err
 }
 
-// Metrics is what was measured of a version.
+// Metrics returns a version's evaluation metrics.
 func Metrics(dir string, number int) (m map[string]float64, err error) {
 	err = read(dir, number, "metrics.json", &m)
 	return m, err
 }
 
-// Baseline is what a version was asked, and answered, when it was made; nil where nobody has measured.
+// Baseline returns the input and output distributions recorded when a version was created, or nil if there are
+// none.
 func Baseline(dir string, number int) (b []baseline.Distribution, err error) {
 	err = read(dir, number, "baseline.json", &b)
 	return b, err
 }
 
-// Prepared is how a version's input is made of raw data, and what its answers stand for; nil where
-// nobody has said.
+// Prepared returns a version's preprocessing description, or nil if it has none.
 func Prepared(dir string, number int) (p *Preprocessing, err error) {
 	err = read(dir, number, "preprocessing.json", &p)
 	return p, err
 }
 
-// read reads a document of a version, if it is there: bundles that other programs have made lack some.
+// read decodes one of a version's JSON files. A missing file is not an error, because bundles from other programs
+// lack some files.
 func read(dir string, number int, name string, to any) error {
 	name = strconv.Itoa(number) + "/" + name
 	text, err := readFile(dir, name)

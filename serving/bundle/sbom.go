@@ -14,68 +14,68 @@ import (
 	"strings"
 )
 
-// inventory is the file that lists what a bundle is made of, as CycloneDX 1.5: the bundle's
-// files, and for each version the Go modules of the program that wrote it. It has no serial
-// number and no time, so that the same bundle has the same.
+// inventory is the name of the software bill of materials (SBOM), in CycloneDX 1.5 format. It lists the bundle's
+// files and, for each version, the Go modules of the program that wrote it. It has no serial number or timestamp,
+// so that it is reproducible.
 const inventory = "sbom.cdx.json"
 
-// bom is as much of CycloneDX as is written.
+// bom is the subset of CycloneDX that this package writes.
 type bom struct {
-	Format     string `json:"bomFormat"`
-	Spec       string `json:"specVersion"`
-	Version    int    `json:"version"`
-	Metadata   about  `json:"metadata"`
-	Components []part `json:"components"`
-	Relations  []uses `json:"dependencies"`
+	Format     string       `json:"bomFormat"`
+	Spec       string       `json:"specVersion"`
+	Version    int          `json:"version"`
+	Metadata   bomMetadata  `json:"metadata"`
+	Components []component  `json:"components"`
+	Relations  []dependency `json:"dependencies"`
 }
 
-type about struct {
-	Component part `json:"component"`
+type bomMetadata struct {
+	Component component `json:"component"`
 }
 
-type part struct {
-	Type    string   `json:"type"`
-	Ref     string   `json:"bom-ref"`
-	Name    string   `json:"name"`
-	Version string   `json:"version,omitempty"`
-	Hashes  []hashed `json:"hashes,omitempty"`
-	PURL    string   `json:"purl,omitempty"`
+type component struct {
+	Type    string    `json:"type"`
+	Ref     string    `json:"bom-ref"`
+	Name    string    `json:"name"`
+	Version string    `json:"version,omitempty"`
+	Hashes  []bomHash `json:"hashes,omitempty"`
+	PURL    string    `json:"purl,omitempty"`
 }
 
-type hashed struct {
+type bomHash struct {
 	Algorithm string `json:"alg"`
 	Content   string `json:"content"`
 }
 
-type uses struct {
+type dependency struct {
 	Ref string   `json:"ref"`
 	On  []string `json:"dependsOn"`
 }
 
-// The references within an inventory, beside those of files and modules.
+// bomModel is the SBOM reference of the model itself. Versions, files and modules have their own references.
 const bomModel = "model"
 
 func bomVersion(number int) string { return "version-" + strconv.Itoa(number) }
 
-// bill is the inventory of a bundle with the files listed, whose newest version the program
-// wrote that is built of the modules. What was known of the others is in before, and of the
-// newest too where there are no modules.
-func bill(name string, listed map[string]string, newest int, modules []debug.Module, before bom) bom {
+// buildBOM returns the SBOM of a bundle with the listed files. modules are the Go modules of the program that wrote
+// the newest version. The modules of other versions are taken from before, as are those of the newest if modules is
+// empty.
+func buildBOM(name string, listed map[string]string, newest int, modules []debug.Module, before bom) bom {
 	b := bom{
 		Format: "CycloneDX", Spec: "1.5", Version: 1,
-		Metadata: about{part{Type: "machine-learning-model", Ref: bomModel, Name: name, Version: strconv.Itoa(newest)}},
+		Metadata: bomMetadata{component{Type: "machine-learning-model", Ref: bomModel, Name: name, Version: strconv.Itoa(newest)}},
 	}
-	parts, relations := make(map[string]part), map[string][]string{bomModel: nil}
+	parts, relations := make(map[string]component), map[string][]string{bomModel: nil}
 	for file, sum := range listed {
 		if file == inventory {
 			continue
 		}
-		p := part{Type: "file", Ref: "file:" + file, Name: file, Hashes: []hashed{{"SHA-256", sum}}}
+		p := component{Type: "file", Ref: "file:" + file, Name: file, Hashes: []bomHash{{"SHA-256", sum}}}
 		owner := bomModel
 		folder, _, nested := strings.Cut(file, "/")
 		if number, err := strconv.Atoi(folder); nested && err == nil {
 			owner = bomVersion(number)
-			parts[owner] = part{Type: "machine-learning-model", Ref: owner, Name: name, Version: folder}
+			parts[owner] = component{Type: "machine-learning-model", Ref: owner, Name: name, Version: folder}
 			if !slices.Contains(relations[bomModel], owner) {
 				relations[bomModel] = append(relations[bomModel], owner)
 			}
@@ -83,7 +83,7 @@ func bill(name string, listed map[string]string, newest int, modules []debug.Mod
 		parts[p.Ref] = p
 		relations[owner] = append(relations[owner], p.Ref)
 	}
-	use := func(version string, p part) {
+	use := func(version string, p component) {
 		if _, there := relations[version]; there {
 			parts[p.Ref] = p
 			relations[version] = append(relations[version], p.Ref)
@@ -104,21 +104,21 @@ func bill(name string, listed map[string]string, newest int, modules []debug.Mod
 	}
 	for _, ref := range slices.Sorted(maps.Keys(relations)) {
 		slices.Sort(relations[ref])
-		b.Relations = append(b.Relations, uses{ref, slices.Compact(relations[ref])})
+		b.Relations = append(b.Relations, dependency{ref, slices.Compact(relations[ref])})
 	}
 	return b
 }
 
-// modules are those that each version depends on, by the version's reference.
-func (b bom) modules() map[string][]part {
-	libraries := make(map[string]part)
+// modules returns the Go modules that each version depends on, keyed by the version's reference.
+func (b bom) modules() map[string][]component {
+	libraries := make(map[string]component)
 	for _, p := range b.Components {
 		if p.Type == "library" {
-			p.PURL = purl(p.Name, p.Version) // older programs wrote it otherwise
+			p.PURL = purl(p.Name, p.Version) // older releases formatted it differently
 			libraries[p.Ref] = p
 		}
 	}
-	of := make(map[string][]part)
+	of := make(map[string][]component)
 	for _, r := range b.Relations {
 		for _, ref := range r.On {
 			if p, ok := libraries[ref]; ok {
@@ -129,35 +129,36 @@ func (b bom) modules() map[string][]part {
 	return of
 }
 
-// module describes a module.
-func module(m debug.Module) part {
+// module returns the SBOM component for a Go module.
+func module(m debug.Module) component {
 	if r := m.Replace; r != nil {
 		m.Version = ""
-		if r.Version != "" { // else it is replaced by a folder
+		if r.Version != "" { // otherwise the replacement is a local directory
 			m.Path, m.Version = r.Path, r.Version
 		}
 	}
-	p := part{Type: "library", Name: m.Path, Version: m.Version}
+	p := component{Type: "library", Name: m.Path, Version: m.Version}
 	if p.Version == "(devel)" {
 		p.Version = ""
 	}
 	p.PURL = purl(p.Name, p.Version)
-	p.Ref = located(p.Name, p.Version)
+	p.Ref = moduleRef(p.Name, p.Version)
 	return p
 }
 
-// purl is a module's package URL, whose type has paths in lower case. Scanners look it up as it is.
-func purl(path, version string) string { return located(strings.ToLower(path), version) }
+// purl returns a module's package URL. The golang purl type requires lowercase paths, and scanners look the URL up
+// verbatim.
+func purl(path, version string) string { return moduleRef(strings.ToLower(path), version) }
 
-// located tells modules apart whose paths differ in their case alone.
-func located(path, version string) string {
+// moduleRef returns a module's SBOM reference. It preserves case, to distinguish paths that differ only in case.
+func moduleRef(path, version string) string {
 	if version != "" {
 		version = "@" + strings.ReplaceAll(version, "+", "%2B")
 	}
 	return "pkg:golang/" + path + version
 }
 
-// program is the modules that a program is built of, the standard library first.
+// program returns the modules that a program was built from, starting with the standard library.
 func program(info *debug.BuildInfo) []debug.Module {
 	modules := []debug.Module{{Path: "std", Version: strings.TrimPrefix(info.GoVersion, "go")}}
 	if info.Main.Path != "" {
@@ -169,7 +170,7 @@ func program(info *debug.BuildInfo) []debug.Module {
 	return modules
 }
 
-// readBOM is the bundle's inventory, which those that older programs wrote don't have.
+// readBOM reads the bundle's SBOM. It returns an empty one for older bundles that have none.
 func readBOM(dir string) (b bom, err error) {
 	path := filepath.Join(dir, inventory)
 	text, err := os.ReadFile(path)
@@ -185,8 +186,8 @@ func readBOM(dir string) (b bom, err error) {
 	return b, nil
 }
 
-// Modules are the Go modules that wrote a version, with theirs. There are none if the bundle
-// has no inventory.
+// Modules returns the Go modules of the program that wrote a version, as a map from module path to module version.
+// The map is empty if the bundle has no SBOM.
 func Modules(dir string, number int) (map[string]string, error) {
 	b, err := readBOM(dir)
 	if err != nil {

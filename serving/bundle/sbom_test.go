@@ -22,9 +22,9 @@ func TestWhatABundleIsMadeOf(t *testing.T) {
 		})
 	}
 	listed := map[string]string{"README.md": "aa", "1/model.onnx": "bb", inventory: "cc"}
-	first := bill("digits", listed, 1, program("v1.0.0"), bom{})
+	first := buildBOM("digits", listed, 1, program("v1.0.0"), bom{})
 	listed["2/model.onnx"] = "dd"
-	second := bill("digits", listed, 2, program("v1.1.0"), first)
+	second := buildBOM("digits", listed, 2, program("v1.1.0"), first)
 	var refs []string
 	for _, p := range second.Components {
 		refs = append(refs, p.Ref)
@@ -65,13 +65,13 @@ func TestPackageURLs(t *testing.T) {
 		{Path: "google.golang.org/genproto"},
 	}
 	listed := map[string]string{"1/model.onnx": "aa"}
-	b := bill("digits", listed, 1, modules, bom{})
+	b := buildBOM("digits", listed, 1, modules, bom{})
 	for i, p := range b.Components {
 		if p.Type == "library" {
 			b.Components[i].PURL = "pkg:golang/" + p.Name // as if an older program had written it
 		}
 	}
-	for _, b := range []bom{bill("digits", listed, 1, modules, bom{}), bill("digits", listed, 1, nil, b)} {
+	for _, b := range []bom{buildBOM("digits", listed, 1, modules, bom{}), buildBOM("digits", listed, 1, nil, b)} {
 		got := make(map[string]string)
 		for _, p := range b.Components {
 			if p.Type == "library" {

@@ -15,14 +15,14 @@ import (
 	"github.com/gorun-ml/gorun/internal/store"
 )
 
-// SignatureFile is the file that says who vouches for all the others. It is not listed in the list
-// of digests, which it covers.
+// SignatureFile is the name of the file that holds the signature over all other files. The signature covers
+// SHA256SUMS, so it is not listed there.
 const SignatureFile = "model.sig"
 
-// mostSignature bounds it: some 200 bytes a file.
-const mostSignature = 16 << 20
+// maxSignatureBytes limits the size of a signature, which needs about 200 bytes per file.
+const maxSignatureBytes = 16 << 20
 
-// Signature is the text of the bundle's signature, nil if nobody has signed it.
+// Signature returns the contents of the bundle's signature file, or nil if the bundle is unsigned.
 func Signature(dir string) ([]byte, error) {
 	path := filepath.Join(dir, SignatureFile)
 	info, err := os.Lstat(path)
@@ -32,16 +32,16 @@ func Signature(dir string) ([]byte, error) {
 	case err != nil:
 		return nil, fmt.Errorf("bundle %s: %w", dir, err)
 	case !info.Mode().IsRegular():
-		return nil, fmt.Errorf("bundle %s: %s is no plain file: %w", dir, SignatureFile, ErrDamaged)
+		return nil, fmt.Errorf("bundle %s: %s is not a regular file: %w", dir, SignatureFile, ErrDamaged)
 	}
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("bundle %s: %w", dir, err)
 	}
 	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, mostSignature+1))
-	if err == nil && len(text) > mostSignature {
-		err = fmt.Errorf("%s has more than %d bytes: %w", SignatureFile, mostSignature, ErrDamaged)
+	text, err := io.ReadAll(io.LimitReader(f, maxSignatureBytes+1))
+	if err == nil && len(text) > maxSignatureBytes {
+		err = fmt.Errorf("%s has more than %d bytes: %w", SignatureFile, maxSignatureBytes, ErrDamaged)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("bundle %s: %w", dir, err)
@@ -52,7 +52,7 @@ func Signature(dir string) ([]byte, error) {
 // WriteSignature replaces the bundle's signature.
 func WriteSignature(dir string, text []byte) error {
 	if store.IsAddress(dir) {
-		ctx := context.Background() // the store bounds each request
+		ctx := context.Background() // the store applies its own request timeouts
 		return withStored(ctx, dir, func(s *stored) error {
 			return storeFailure(dir, s.Put(ctx, SignatureFile, mirror.Body(text)))
 		})
@@ -68,7 +68,7 @@ func WriteSignature(dir string, text []byte) error {
 	return nil
 }
 
-// AddSignature adds the signature's digest to the contents of a bundle, if it has one.
+// AddSignature adds the digest of the bundle's signature file, if there is one, to contents.
 func AddSignature(dir string, contents map[string]string) error {
 	sum, err := FileDigest(filepath.Join(dir, SignatureFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -81,8 +81,8 @@ func AddSignature(dir string, contents map[string]string) error {
 	return nil
 }
 
-// State is another one after any change to a bundle or its signature that shows in the list of
-// digests, or in a file's size or time. It reads no file but that list.
+// State returns a fingerprint for detecting changes to a bundle or its signature. It covers SHA256SUMS and the size
+// and modification time of each file. SHA256SUMS is the only file that State reads.
 func State(dir string) (string, error) {
 	digest, err := Digest(dir)
 	if err != nil {

@@ -18,26 +18,28 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// stored is a bundle in an object store, whose objects are the files of its folder. Stores rename
-// nothing, so the list of digests says what belongs to it, and a conditional write replaces that:
+// stored is a bundle in an object store, with one object per file. Object stores cannot rename, so SHA256SUMS
+// defines which objects belong to the bundle, and a conditional write of that file commits an update. A writer
+// creates:
 //
-//	.new-version-3            only one writer can make it, and so has the number
-//	3/…                       nobody reads what is not listed
-//	.new-DIGEST …             copies of README.md and the others that are about all versions
-//	SHA256SUMS                if it is still the one that was read; from here on the version is there
+//	.new-version-3   reserves the version number; only one writer can create it
+//	3/…              ignored by readers until it is listed
+//	.new-DIGEST …    temporary copies of the bundle-wide files, such as README.md
+//	SHA256SUMS       replaced only if unchanged since it was read; this commits the version
+//	README.md …      readers use the temporary copies until these are written
 //	README.md …               until these are in their places, readers take the copies
 type stored struct {
 	*store.Bucket
-	list    []byte            // of digests; nil where there is no bundle yet
-	listed  map[string]string // what that says
-	version string            // of the list, in the store
+	list    []byte            // contents of SHA256SUMS; nil if the bundle does not exist yet
+	listed  map[string]string // digests from list, by file name
+	version string            // the store's version of the SHA256SUMS object
 }
 
-// claim begins the name of the object by which a writer has a version's number. It stays, because
-// a slow writer may not know that the number is taken.
+// claim is the name prefix of the object that reserves a version number. The object is never deleted, because a
+// slow writer might not know that the number is taken.
 const claim = unfinished + "version-"
 
-// openStored reads a bundle's list, if there is one. The caller closes it.
+// openStored opens a bundle and reads its SHA256SUMS, if there is one. The caller must close the result.
 func openStored(ctx context.Context, address string) (*stored, error) {
 	b, err := store.Open(address, mirror.Here().Lookup)
 	if err != nil {
@@ -60,7 +62,7 @@ func openStored(ctx context.Context, address string) (*stored, error) {
 	return s, nil
 }
 
-// withStored has do work with a bundle.
+// withStored opens a bundle, calls do, and closes the bundle.
 func withStored(ctx context.Context, address string, do func(*stored) error) error {
 	s, err := openStored(ctx, address)
 	if err != nil {
@@ -70,7 +72,7 @@ func withStored(ctx context.Context, address string, do func(*stored) error) err
 	return do(s)
 }
 
-// storeFailure is an error of a store, which ends a job as that of a disk does.
+// storeFailure wraps an object store error so that it fails a job in the same way as a disk error.
 func storeFailure(address string, err error) error {
 	if err == nil {
 		return nil
@@ -78,7 +80,7 @@ func storeFailure(address string, err error) error {
 	return &checkpoint.IOError{What: "bundle " + address, Err: err}
 }
 
-// versions are the listed ones, in order.
+// versions returns the version numbers listed in SHA256SUMS, in ascending order.
 func (s *stored) versions() (numbers []int) {
 	for name := range s.listed {
 		if n := VersionOf(name); n > 0 {
@@ -89,9 +91,9 @@ func (s *stored) versions() (numbers []int) {
 	return slices.Compact(numbers)
 }
 
-// survey lists the objects, and finds the highest number that a version has or had. It refuses a
-// prefix that holds something else.
-func (s *stored) survey(ctx context.Context) (all []store.Object, highest int, err error) {
+// scan lists the objects and finds the highest version number ever used. It returns an error if the prefix holds
+// something other than a bundle.
+func (s *stored) scan(ctx context.Context) (all []store.Object, highest int, err error) {
 	if all, err = s.List(ctx); err != nil {
 		return nil, 0, storeFailure(s.Address, err)
 	}
@@ -105,19 +107,19 @@ func (s *stored) survey(ctx context.Context) (all []store.Object, highest int, e
 		ours, others = ours || claimed || o.Name == sums, others || !strings.HasSuffix(o.Name, "/") && o.Name != probe
 	}
 	if others && !ours {
-		return nil, 0, fmt.Errorf("bundle %s: there are other objects and no %s: give a new prefix, or one that holds a bundle", s.Address, sums)
+		return nil, 0, fmt.Errorf("bundle %s: the prefix has other objects and no %s: use a new prefix or one that holds a bundle", s.Address, sums)
 	}
 	return all, highest, nil
 }
 
-// revise has edit work on a folder that stands for the bundle, and publishes the outcome. Where
-// another writer was faster it begins anew.
+// revise calls edit on a temporary directory that represents the bundle, and publishes the result. It retries if
+// another writer commits first.
 func revise(address string, edit func(ctx context.Context, s *stored, dir string, highest int) error) (err error) {
 	const tries = 20
-	ctx := context.Background() // the store bounds each request
+	ctx := context.Background() // the store applies its own request timeouts
 	for range tries {
 		err = withStored(ctx, address, func(s *stored) error {
-			before, highest, err := s.survey(ctx)
+			before, highest, err := s.scan(ctx)
 			if err != nil {
 				return err
 			}
@@ -142,7 +144,7 @@ func revise(address string, edit func(ctx context.Context, s *stored, dir string
 	return err
 }
 
-// writeStored is Write. It fetches none of the earlier versions.
+// writeStored implements Write for object stores. It does not download earlier versions.
 func writeStored(address string, v Version) (number int, err error) {
 	err = revise(address, func(ctx context.Context, s *stored, dir string, highest int) error {
 		var err error
@@ -166,7 +168,7 @@ func writeStored(address string, v Version) (number int, err error) {
 	return number, nil
 }
 
-// dropStored is Drop.
+// dropStored implements Drop for object stores.
 func dropStored(address string, number int) error {
 	return revise(address, func(ctx context.Context, s *stored, dir string, _ int) error {
 		if err := s.copyTo(ctx, dir); err != nil {
@@ -179,7 +181,8 @@ func dropStored(address string, number int) error {
 	})
 }
 
-// publish makes the bundle what the list in dir says. The store had the objects before.
+// publish updates the stored bundle to match the SHA256SUMS in dir. before lists the objects that existed before
+// the edit.
 func (s *stored) publish(ctx context.Context, dir string, before []store.Object) error {
 	list, err := os.ReadFile(filepath.Join(dir, sums))
 	if err != nil {
@@ -189,7 +192,7 @@ func (s *stored) publish(ctx context.Context, dir string, before []store.Object)
 	if err != nil {
 		return err
 	}
-	var general []string // files that are about all versions
+	var general []string // bundle-wide files
 	for _, name := range slices.Sorted(maps.Keys(listed)) {
 		object := name
 		if listed[name] == s.listed[name] {
@@ -207,7 +210,7 @@ func (s *stored) publish(ctx context.Context, dir string, before []store.Object)
 	for _, name := range general {
 		err = errors.Join(err, s.Upload(ctx, name, filepath.Join(dir, name)))
 	}
-	// Whoever has written unlisted versions is dead, or has read an older list and will begin anew.
+	// Unlisted versions can be deleted: their writer either died or read an older SHA256SUMS and will retry.
 	for _, o := range before {
 		if o.Name == SignatureFile || VersionOf(o.Name) > 0 && listed[o.Name] == "" {
 			err = errors.Join(err, s.Delete(ctx, o.Name))

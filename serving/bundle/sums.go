@@ -19,27 +19,27 @@ import (
 	"syscall"
 )
 
-// sums is the file that lists all others with their digests.
+// sums is the name of the file that lists the digests of all other files.
 const sums = "SHA256SUMS"
 
-// unfinished is how the names of files and folders begin that are being written.
+// unfinished is the name prefix of files and directories that are still being written.
 const unfinished = ".new-"
 
-// ErrDamaged is what Verify returns for a bundle that is not what was written.
-var ErrDamaged = errors.New("the bundle is not what was written")
+// ErrDamaged is returned by Verify if a bundle's contents differ from what was written.
+var ErrDamaged = errors.New("the bundle is damaged or was modified")
 
-// missingError is a folder without a list of digests.
+// missingError reports a directory that has no SHA256SUMS.
 type missingError struct{ dir string }
 
 func (e *missingError) Error() string {
 	_, config := os.Stat(filepath.Join(e.dir, "config.json"))
 	if _, model := os.Stat(filepath.Join(e.dir, "model.onnx")); config == nil && model != nil {
-		return e.dir + " holds no bundle, but a model for transformers: make a bundle of it with export.FromSession, as examples/sentiment does"
+		return e.dir + " holds a transformers model, not a bundle: create a bundle from it with export.FromSession, as examples/sentiment does"
 	}
-	return fmt.Sprintf("%s holds no bundle: %s is missing: make one with a program's --save, or gorun bundle add MODEL.onnx BUNDLE", e.dir, sums)
+	return fmt.Sprintf("%s holds no bundle: %s is missing: create one with a program's --save flag or with gorun bundle add MODEL.onnx BUNDLE", e.dir, sums)
 }
 
-// digests are those of the files below dir, by name.
+// digests returns the digests of all files under dir, by name.
 func digests(dir string) (map[string]string, error) {
 	files, err := list(dir)
 	if err != nil {
@@ -54,7 +54,7 @@ func digests(dir string) (map[string]string, error) {
 	return found, nil
 }
 
-// readSums is what the bundle's list says, and the list's own digest.
+// readSums returns the digests listed in SHA256SUMS and the digest of that file itself.
 func readSums(dir string) (listed map[string]string, digest string, err error) {
 	file, err := os.ReadFile(filepath.Join(dir, sums))
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
@@ -68,20 +68,20 @@ func readSums(dir string) (listed map[string]string, digest string, err error) {
 	return listed, hex.EncodeToString(own[:]), err
 }
 
-// parseSums is the digests of a list, by name.
+// parseSums parses a SHA256SUMS file into a map from file name to digest.
 func parseSums(dir string, file []byte) (map[string]string, error) {
 	listed := make(map[string]string)
 	for lines := bufio.NewScanner(bytes.NewReader(file)); lines.Scan(); {
 		sum, name, ok := strings.Cut(lines.Text(), "  ")
 		if !ok || len(sum) != 2*sha256.Size || !filepath.IsLocal(name) || name != filepath.ToSlash(filepath.Clean(name)) {
-			return nil, fmt.Errorf("bundle %s: %s has the line %q: %w", dir, sums, lines.Text(), ErrDamaged)
+			return nil, fmt.Errorf("bundle %s: %s has the invalid line %q: %w", dir, sums, lines.Text(), ErrDamaged)
 		}
 		listed[name] = sum
 	}
 	return listed, nil
 }
 
-// sumsOf is the text of the list.
+// sumsOf formats digests as a SHA256SUMS file.
 func sumsOf(listed map[string]string) []byte {
 	var out bytes.Buffer
 	for _, name := range slices.Sorted(maps.Keys(listed)) {
@@ -90,20 +90,20 @@ func sumsOf(listed map[string]string) []byte {
 	return out.Bytes()
 }
 
-// Verify checks that dir holds what was written and nothing else: each file with its digest.
+// Verify checks that dir contains exactly the files listed in SHA256SUMS and that their digests match.
 func Verify(dir string) error {
 	_, err := Contents(dir)
 	return err
 }
 
-// Contents verifies a bundle and returns the digest of every file, by name; the list's own is
-// among them, the signature's is not.
+// Contents verifies a bundle and returns the digest of every file, by name. The result includes SHA256SUMS but not
+// the signature.
 func Contents(dir string) (map[string]string, error) {
 	return contents(dir, func(_ string, err error) error { return err })
 }
 
-// Sound is what Contents returns, of all but the versions that are not what was written, and why those
-// aren't. An error is about the whole bundle.
+// Sound is like Contents but tolerates damaged versions. It returns the digests of the intact files and an error
+// for each damaged version. A non-nil err concerns the bundle as a whole.
 func Sound(dir string) (found map[string]string, damaged map[int]error, err error) {
 	damaged = make(map[int]error)
 	var first error
@@ -121,7 +121,7 @@ func Sound(dir string) (found map[string]string, damaged map[int]error, err erro
 	return found, damaged, err
 }
 
-// VersionOf is the version that a file of a bundle belongs to, 0 for none.
+// VersionOf returns the version that a bundle's file belongs to, or 0 for a bundle-wide file.
 func VersionOf(name string) int {
 	folder, _, inside := strings.Cut(name, "/")
 	number, err := strconv.Atoi(folder)
@@ -131,15 +131,14 @@ func VersionOf(name string) int {
 	return number
 }
 
-// contents has fault judge each file that is not what was written. It goes on unless that returns an
-// error.
+// contents verifies a bundle and calls fault for each damaged file. It stops if fault returns an error.
 func contents(dir string, fault func(name string, err error) error) (map[string]string, error) {
 	want, own, err := readSums(dir)
 	if err != nil {
 		return nil, err
 	}
 	files, err := list(dir)
-	if errors.As(err, new(*fs.PathError)) { // which says nothing of what was written
+	if errors.As(err, new(*fs.PathError)) { // an I/O error does not imply damage
 		return nil, fmt.Errorf("bundle %s: %w", dir, err)
 	}
 	if err != nil {
@@ -150,7 +149,7 @@ func contents(dir string, fault func(name string, err error) error) (map[string]
 		wrong[name] = true
 		return fault(name, fmt.Errorf("bundle %s: %s %s: %w", dir, name, how, ErrDamaged))
 	}
-	// What is there is looked at first, as that takes no time.
+	// Check for unlisted and missing files first, because that is cheap.
 	for _, name := range files {
 		if want[name] == "" {
 			if err := damaged(name, "is not listed in "+sums); err != nil {
@@ -172,12 +171,12 @@ func contents(dir string, fault func(name string, err error) error) (map[string]
 		}
 		sum, err := FileDigest(filepath.Join(dir, filepath.FromSlash(name)))
 		switch {
-		case errors.Is(err, fs.ErrNotExist): // gone since
+		case errors.Is(err, fs.ErrNotExist): // deleted since it was listed
 			err = damaged(name, "is missing")
 		case err != nil:
 			err = fmt.Errorf("bundle %s: %w", dir, err)
 		case want[name] != sum:
-			err = damaged(name, "has another digest than "+sums+" says")
+			err = damaged(name, "does not match its checksum in "+sums)
 		default:
 			found[name] = sum
 		}
@@ -188,9 +187,9 @@ func contents(dir string, fault func(name string, err error) error) (map[string]
 	return found, nil
 }
 
-// list is the files of a bundle but the list itself and the signature, in order. Versions that are being
-// written don't count. The folder may be a link, as current -> v7, but a link or a special file in
-// it is an error: it could lead elsewhere.
+// list returns the sorted names of a bundle's files, except SHA256SUMS, the signature, and versions that are still
+// being written. dir itself may be a symlink, as in current -> v7. A symlink or special file inside dir is an
+// error, because it could point outside the bundle.
 func list(dir string) ([]string, error) {
 	dir, err := filepath.EvalSymlinks(dir)
 	if err != nil {
@@ -211,7 +210,7 @@ func list(dir string) ([]string, error) {
 		case e.IsDir(), name == sums, strings.HasPrefix(e.Name(), unfinished):
 			return nil
 		case !e.Type().IsRegular():
-			return fmt.Errorf("%s is no plain file", name)
+			return fmt.Errorf("%s is not a regular file", name)
 		}
 		if name != SignatureFile {
 			files = append(files, filepath.ToSlash(name))
@@ -222,10 +221,10 @@ func list(dir string) ([]string, error) {
 	return files, err
 }
 
-// Digest identifies a bundle's contents.
+// Digest returns the digest of SHA256SUMS, which identifies the bundle's contents.
 func Digest(dir string) (string, error) { return FileDigest(filepath.Join(dir, sums)) }
 
-// FileDigest is the SHA-256 of a file, in hexadecimal.
+// FileDigest returns the hex-encoded SHA-256 of a file.
 func FileDigest(path string) (string, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -239,7 +238,7 @@ func FileDigest(path string) (string, error) {
 	return hex.EncodeToString(h.Sum(nil)), nil
 }
 
-// replace writes a file whole or not at all.
+// replace writes a file atomically.
 func replace(path string, data []byte) error {
 	f, err := os.CreateTemp(filepath.Dir(path), unfinished)
 	if err != nil {

@@ -10,49 +10,51 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// Table says how the cells of a row become the input of a model that was learnt from a table. The
-// input has a number for each of Preprocessing's Columns, and NaN for a missing value.
+// A Table describes how the cells of a row are converted to the input of a tabular model. The input has one value
+// for each of Preprocessing.Columns. Missing values are NaN.
 type Table struct {
-	// Target is the column whose value the model answers, if any.
+	// Target is the column that the model predicts, if any.
 	Target string `json:"target,omitempty"`
-	// Categories are the texts of the columns that hold no numbers. The model takes a text's index.
+	// Categories lists the values of each categorical column. The model takes a value's index in the list.
 	Categories map[string][]string `json:"categories,omitempty"`
-	// Kinds are what the numbers of some columns stand for. A "boolean" is 0 or 1, a "date" is the days
-	// since 1970, a "time" the seconds since then, in UTC, and a "clock" the seconds since midnight.
+	// Kinds gives the encoding of columns that are not plain numbers. A "boolean" is 0 or 1, a "date" is days since
+	// 1970, a "time" is seconds since 1970 in UTC, and a "clock" is seconds since midnight.
 	Kinds map[string]string `json:"kinds,omitempty"`
-	// Spellings say how training's files wrote the numbers or dates of some columns, the target too.
+	// Spellings records the number or date format that the training files used for some columns, including the
+	// target.
 	Spellings map[string]Spelling `json:"spellings,omitempty"`
-	// Infinite says that the model takes an infinite value as the largest float32.
+	// Infinite indicates that infinite values are passed to the model as the largest float32.
 	Infinite bool `json:"infinite,omitempty"`
-	// Numbered stands in place of Columns where their names only count them, as in a libsvm file.
+	// Numbered replaces Columns if the column names are just consecutive numbers, as in a libsvm file.
 	Numbered *Numbered `json:"numbered,omitempty"`
-	// Sparse says that a column which a row doesn't name is 0.
+	// Sparse indicates that a column omitted from a row is 0.
 	Sparse bool `json:"sparse,omitempty"`
-	// Complete says that the model has no answer where a value is missing.
+	// Complete indicates that the model does not accept missing values.
 	Complete bool `json:"complete,omitempty"`
 }
 
-// Spelling settles what a cell alone leaves open.
+// A Spelling is a column's number or date format. It resolves cells that would be ambiguous on their own.
 type Spelling struct {
 	// Decimal is "." if commas separate thousands, and "," if they are the decimal mark.
 	Decimal string `json:"decimal,omitempty"`
-	// Grouped says that points separate thousands, in a column with decimal commas.
+	// Grouped indicates that periods separate thousands, in a column with decimal commas.
 	Grouped bool `json:"grouped,omitempty"`
-	// Unit stands beside the numbers, and doesn't scale them: 12% is 12. Parquet's durations are in "s".
+	// Unit is the unit written next to the numbers. It does not scale them: 12% is 12. Parquet durations have the
+	// unit "s".
 	Unit string `json:"unit,omitempty"`
 	// Order is "dmy", "mdy" or "ymd". It applies to dates with dots only if Dots is set.
 	Order string `json:"date_order,omitempty"`
 	Dots  bool   `json:"dots,omitempty"`
 }
 
-// Numbered are columns whose names are a prefix and consecutive numbers.
+// Numbered describes columns whose names are a prefix followed by consecutive numbers.
 type Numbered struct {
 	Prefix string `json:"prefix,omitempty"`
 	From   int    `json:"from"`
 	Count  int    `json:"count"`
 }
 
-// Width is the number of columns.
+// Width returns the number of columns.
 func (p *Preprocessing) Width() int {
 	if p.Table != nil && p.Table.Numbered != nil {
 		return p.Table.Numbered.Count
@@ -60,7 +62,7 @@ func (p *Preprocessing) Width() int {
 	return len(p.Columns)
 }
 
-// Column is the name of a column, by its place from 0.
+// Column returns the name of the column at a zero-based index.
 func (p *Preprocessing) Column(at int) string {
 	if p.Table != nil && p.Table.Numbered != nil {
 		return p.Table.Numbered.Prefix + strconv.Itoa(p.Table.Numbered.From+at)
@@ -68,7 +70,7 @@ func (p *Preprocessing) Column(at int) string {
 	return p.Columns[at]
 }
 
-// kinds says what each column of a table's model holds, in words. Numbered columns are told as one.
+// kinds returns a short description of each column of a tabular model. Numbered columns share one entry.
 func (p *Preprocessing) kinds() map[string]string {
 	if p == nil || p.Table == nil {
 		return nil
@@ -89,7 +91,7 @@ func (p *Preprocessing) kinds() map[string]string {
 	return kinds
 }
 
-// columnChanges are the columns that only one model takes, or that hold something else for each.
+// columnChanges returns the columns that only one of the models takes, or whose type or categories differ.
 func columnChanges(from, to *Preprocessing) []Fact {
 	before, after := from.kinds(), to.kinds()
 	for name := range before {
@@ -101,7 +103,7 @@ func columnChanges(from, to *Preprocessing) []Fact {
 	return facts(before, after)
 }
 
-// only names the first of a column's categories that the other list lacks.
+// only describes the first category in list that other lacks. It returns "" if there is none.
 func only(list, other []string) string {
 	known := make(map[string]bool, len(other))
 	for _, category := range other {
@@ -113,7 +115,7 @@ func only(list, other []string) string {
 	return ""
 }
 
-// trees counts the decision trees of a model, which are attributes of its nodes and no parameters.
+// trees counts a model's decision trees, which are stored as node attributes and not as parameters.
 func trees(m *onnx.Model) (count int) {
 	for _, n := range m.Nodes {
 		if ids, ok := n.Attribute("nodes_treeids").([]int64); ok && strings.HasPrefix(n.Op, "ai.onnx.ml.TreeEnsemble") {

@@ -9,8 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// mostRows is the largest batch that Triton makes of what is waiting.
-const mostRows = 256
+// maxBatchRows is the largest batch that Triton's dynamic batcher may form.
+const maxBatchRows = 256
 
 var tritonTypes = map[onnx.Type]string{
 	onnx.Float32: "TYPE_FP32", onnx.Float16: "TYPE_FP16", onnx.Float64: "TYPE_FP64", onnx.BFloat16: "TYPE_BF16",
@@ -19,10 +19,9 @@ var tritonTypes = map[onnx.Type]string{
 	onnx.Bool: "TYPE_BOOL", onnx.String: "TYPE_STRING",
 }
 
-// tritonConfig is the text of a ModelConfig
-// (https://github.com/triton-inference-server/common, model_config.proto). Where all tensors have
-// any number of rows, max_batch_size stands for them and the shapes are those of one row. Of a
-// model that doesn't declare each shape nothing is said, and Triton finds out by itself.
+// tritonConfig returns a ModelConfig in text format (https://github.com/triton-inference-server/common,
+// model_config.proto). If all tensors have a dynamic batch dimension, it sets max_batch_size and gives the shapes
+// of one row. If the model leaves any shape undeclared, it omits the tensors and lets Triton infer them.
 func tritonConfig(name string, m *onnx.Model) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "name: %q\nbackend: \"onnxruntime\"\nversion_policy { all { } }\n", name)
@@ -32,13 +31,13 @@ func tritonConfig(name string, m *onnx.Model) string {
 	}
 	batched := !slices.ContainsFunc(all, func(v onnx.Value) bool { return v.Shape[0].Name == "" })
 	if batched {
-		fmt.Fprintf(&b, "max_batch_size: %d\ndynamic_batching { }\n", mostRows)
+		fmt.Fprintf(&b, "max_batch_size: %d\ndynamic_batching { }\n", maxBatchRows)
 	}
 	tensors := func(kind string, values []onnx.Value) {
 		for _, v := range values {
 			shape := v.Shape
 			if batched {
-				shape = ofRow(v)
+				shape = rowShape(v)
 			}
 			fmt.Fprintf(&b, "%s { name: %q data_type: %s %s }\n", kind, v.Name, tritonTypes[v.Type], tritonShape(shape))
 		}
@@ -48,8 +47,8 @@ func tritonConfig(name string, m *onnx.Model) string {
 	return b.String()
 }
 
-// tritonShape has -1 for what is open. Triton takes no shape without a dimension: one number a
-// row is a row of one there, and is reshaped for the model.
+// tritonShape formats a shape, with -1 for dynamic dimensions. Triton requires at least one dimension, so a scalar
+// per row is declared as [1] and reshaped for the model.
 func tritonShape(shape []onnx.Dim) string {
 	if len(shape) == 0 {
 		return "dims: [ 1 ] reshape { shape: [ ] }"

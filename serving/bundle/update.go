@@ -19,28 +19,27 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// update is a new state of a bundle, which is written to a folder inside of it while the bundle
-// is locked. When that folder is whole it is called ready, and its files are moved to their
-// places, the list of digests last:
+// An update stages a new state of a bundle in a temporary subdirectory while the bundle is locked. Once complete,
+// the subdirectory is renamed to .new-ready and its files are moved into place, SHA256SUMS last:
 //
 //	.new-123/3/…  .new-123/README.md  …  .new-123/SHA256SUMS
-//	.new-ready/3/…  …                    from here on whoever comes next finishes it
+//	.new-ready/3/…  …                    after a crash, the next writer finishes from here
 //	3/…  README.md  …  SHA256SUMS
 type update struct {
 	dir, temp string
-	listed    map[string]string // digests by name, of the new state
+	listed    map[string]string // digests of the new state, by file name
 	unlock    func()
-	step      func() // is called before each change that others see
+	step      func() // called before each externally visible change
 }
 
 const (
 	ready   = unfinished + "ready"
 	removed = unfinished + "removed"
-	probe   = unfinished + "probe" // what CheckWritable puts into an object store
-	dropped = "dropped-"           // begins the name of a file in an update, for a version that goes
+	probe   = unfinished + "probe" // the object that CheckWritable writes to an object store
+	dropped = "dropped-"           // name prefix of the marker file for a version to delete
 )
 
-// begin locks the bundle and finishes what writers that were killed had begun.
+// begin locks the bundle and recovers any update that a killed writer left behind.
 func begin(dir string, step func()) (*update, error) {
 	unlock, err := lock(dir)
 	if err != nil {
@@ -55,7 +54,7 @@ func begin(dir string, step func()) (*update, error) {
 }
 
 func (u *update) prepare() error {
-	if err := ours(u.dir); err != nil {
+	if err := checkBundleDir(u.dir); err != nil {
 		return err
 	}
 	if err := u.finish(); err != nil {
@@ -63,7 +62,7 @@ func (u *update) prepare() error {
 	}
 	var err error
 	u.listed, _, err = readSums(u.dir)
-	if errors.As(err, new(*missingError)) { // the folder is new, see ours
+	if errors.As(err, new(*missingError)) { // the directory is new; see checkBundleDir
 		u.listed, err = make(map[string]string), nil
 	}
 	if err != nil {
@@ -75,8 +74,8 @@ func (u *update) prepare() error {
 	return nil
 }
 
-// lock waits until no other process changes the bundle. Where the file system has no locks, as
-// some object stores that are mounted, there is nothing to wait for.
+// lock takes an exclusive lock on the bundle, waiting for other processes to release it. It returns immediately on
+// file systems without locks, such as some mounted object stores.
 func lock(dir string) (unlock func(), err error) {
 	f, err := os.Open(dir)
 	if err != nil {
@@ -87,46 +86,46 @@ func lock(dir string) (unlock func(), err error) {
 	return func() { f.Close() }, nil
 }
 
-// CheckFolder says why no bundle can be written to dir: it is a file, or holds something else.
+// CheckFolder returns an error if dir is a file or holds something other than a bundle.
 func CheckFolder(dir string) error {
 	dir, err := resolve(dir)
 	if err != nil {
 		return err
 	}
 	if store.IsAddress(dir) {
-		ctx := context.Background() // the store bounds each request
+		ctx := context.Background() // the store applies its own request timeouts
 		return withStored(ctx, dir, func(s *stored) error {
-			_, _, err := s.survey(ctx)
+			_, _, err := s.scan(ctx)
 			return err
 		})
 	}
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	return ours(dir)
+	return checkBundleDir(dir)
 }
 
-// CheckWritable returns an error unless a version can be added to the bundle dir. It is CheckName and
-// CheckFolder, and then tries to write there. It leaves nothing behind.
+// CheckWritable returns an error unless a version can be added to the bundle dir. It calls CheckName and
+// CheckFolder and then attempts a write. It leaves no files behind.
 func CheckWritable(dir string) error {
 	place, err := resolve(dir)
 	if err = cmp.Or(err, CheckName(dir), CheckFolder(dir)); err != nil {
 		return err
 	}
 	if store.IsAddress(place) {
-		ctx := context.Background() // the store bounds each request
+		ctx := context.Background() // the store applies its own request timeouts
 		err = withStored(ctx, place, func(s *stored) error { return s.Probe(ctx, probe) })
 	} else {
 		err = disk.Writable(place)
 	}
 	if err != nil {
-		return fmt.Errorf("bundle %s: %w: choose a folder that you can write to", dir, err)
+		return fmt.Errorf("bundle %s: %w: choose a directory that you can write to", dir, err)
 	}
 	return nil
 }
 
-// ours refuses a folder that holds something else.
-func ours(dir string) error {
+// checkBundleDir returns an error if dir holds something other than a bundle.
+func checkBundleDir(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return fmt.Errorf("bundle %s: %w", dir, err)
@@ -139,19 +138,19 @@ func ours(dir string) error {
 		others = others || !strings.HasPrefix(e.Name(), unfinished) && !strings.HasPrefix(e.Name(), disk.ProbePrefix)
 	}
 	if others {
-		return fmt.Errorf("bundle %s: the folder has other files and no %s: give a new folder, or one that holds a bundle", dir, sums)
+		return fmt.Errorf("bundle %s: the directory has other files and no %s: use a new directory or one that holds a bundle", dir, sums)
 	}
 	return nil
 }
 
-// end forgets an update that was not committed, and unlocks the bundle.
+// end discards the update if it was not committed, and unlocks the bundle.
 func (u *update) end(err *error) {
 	*err = errors.Join(*err, os.RemoveAll(u.temp))
 	u.unlock()
 }
 
-// commit describes the bundle anew, whose newest version has the model, and puts the update in
-// its place. If that version is new, modules are those of the program that has written it.
+// commit regenerates the bundle-wide files and moves the update into place. m is the model of the newest version.
+// If this update adds that version, modules lists the Go modules of the program that wrote it.
 func (u *update) commit(m *onnx.Model, newest int, modules []debug.Module) error {
 	if err := u.describe(m, newest, modules); err != nil {
 		return fmt.Errorf("bundle %s: %w", u.dir, err)
@@ -166,7 +165,7 @@ func (u *update) commit(m *onnx.Model, newest int, modules []debug.Module) error
 	return nil
 }
 
-// describe writes the files that are about all versions.
+// describe writes the bundle-wide files.
 func (u *update) describe(m *onnx.Model, newest int, modules []debug.Module) error {
 	before, err := readBOM(u.dir)
 	if err != nil {
@@ -181,15 +180,15 @@ func (u *update) describe(m *onnx.Model, newest int, modules []debug.Module) err
 	if err := errors.Join(add("config.pbtxt", []byte(tritonConfig(name, m))), add("README.md", []byte(readme(name, m)))); err != nil {
 		return err
 	}
-	inside, err := document(bill(name, u.listed, newest, modules, before))
+	inside, err := document(buildBOM(name, u.listed, newest, modules, before))
 	if err != nil {
 		return err
 	}
 	return errors.Join(add(inventory, inside), replace(filepath.Join(u.temp, sums), sumsOf(u.listed)))
 }
 
-// finish moves the files of an update that is ready to their places, those that are left if its
-// writer was killed, and removes what killed writers had not made ready.
+// finish moves the files of a ready update into place, resuming if its writer was killed midway. It also removes
+// incomplete updates that killed writers left behind.
 func (u *update) finish() error {
 	from := filepath.Join(u.dir, ready)
 	entries, err := os.ReadDir(from)
@@ -197,13 +196,13 @@ func (u *update) finish() error {
 		return err
 	}
 	if _, err := os.Stat(filepath.Join(from, sums)); err == nil {
-		// Who has signed the bundle has not signed this state of it.
-		if err := u.gone(os.Remove(filepath.Join(u.dir, SignatureFile))); err != nil {
+		// The old signature does not cover the new state.
+		if err := u.ignoreMissing(os.Remove(filepath.Join(u.dir, SignatureFile))); err != nil {
 			return err
 		}
 		for _, e := range entries {
 			if number, goes := strings.CutPrefix(e.Name(), dropped); goes {
-				err = u.gone(os.Rename(filepath.Join(u.dir, number), filepath.Join(u.dir, removed)))
+				err = u.ignoreMissing(os.Rename(filepath.Join(u.dir, number), filepath.Join(u.dir, removed)))
 			} else if e.Name() != sums {
 				err = os.Rename(filepath.Join(from, e.Name()), filepath.Join(u.dir, e.Name()))
 			}
@@ -230,8 +229,8 @@ func (u *update) finish() error {
 	return nil
 }
 
-// gone passes over what was removed by a writer that was killed then.
-func (u *update) gone(err error) error {
+// ignoreMissing drops a not-exist error, because a killed writer may already have removed the file.
+func (u *update) ignoreMissing(err error) error {
 	u.step()
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

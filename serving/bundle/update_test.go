@@ -146,7 +146,7 @@ func TestAVersionGoes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := Drop(dir, 1); err == nil || !strings.Contains(err.Error(), "remove the folder") {
+	if err := Drop(dir, 1); err == nil || !strings.Contains(err.Error(), "remove the directory") {
 		t.Errorf("the only version: %v", err)
 	}
 	if _, err := Write(dir, doubled()); err != nil {

@@ -16,9 +16,9 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// Write adds a version to the bundle dir, or makes one; the model is named after the folder.
-// It returns the version's number: one more than the highest. The version appears whole or
-// not at all, and of several writers each adds its own.
+// Write adds a version to the bundle dir, creating the bundle if needed. The model is named after the directory.
+// Write returns the new version number, which is one more than the highest. The version appears atomically, and
+// concurrent writers each add a separate version.
 func Write(dir string, v Version) (number int, err error) { return write(dir, v, func() {}) }
 
 func write(dir string, v Version, step func()) (number int, err error) {
@@ -34,7 +34,7 @@ func write(dir string, v Version, step func()) (number int, err error) {
 	return writeAfter(dir, v, 0, step)
 }
 
-// writeAfter adds a version to a folder, with a number above taken.
+// writeAfter adds a version with a number greater than taken to a local bundle.
 func writeAfter(dir string, v Version, taken int, step func()) (number int, err error) {
 	var modules []debug.Module
 	if info, ok := debug.ReadBuildInfo(); ok {
@@ -43,15 +43,18 @@ func writeAfter(dir string, v Version, taken int, step func()) (number int, err 
 	return addVersion(dir, v.Model, modules, v.write, taken, step)
 }
 
-// addVersion adds a version of model m, whose files fill writes. modules are those of the program that made it.
-func addVersion(dir string, m *onnx.Model, modules []debug.Module, fill func(folder, name string, number int) error, taken int, step func()) (number int, err error) {
+// addVersion adds a version of model m and calls fill to write its files. modules lists the Go modules of the
+// program that created the model.
+func addVersion(dir string, m *onnx.Model, modules []debug.Module, fill func(folder, name string, number int) error,
+	taken int, step func(),
+) (number int, err error) {
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			return 0, fmt.Errorf("bundle %s: %w", dir, err)
 		}
 		defer func() {
 			if err != nil {
-				os.Remove(dir) // if it is empty
+				os.Remove(dir) // succeeds only if dir is empty
 			}
 		}()
 	}
@@ -82,8 +85,8 @@ func addVersion(dir string, m *onnx.Model, modules []debug.Module, fill func(fol
 	return number, u.commit(m, number, modules)
 }
 
-// Drop takes a version out of the bundle dir. The newest of those that are left takes its
-// place, as the one that is served and described.
+// Drop removes a version from the bundle dir. The newest remaining version becomes the one that is served and that
+// the bundle-wide files describe.
 func Drop(dir string, number int) error {
 	dir, err := resolve(dir)
 	switch {
@@ -117,7 +120,7 @@ func drop(dir string, number int, step func()) (err error) {
 	case !there:
 		return fmt.Errorf("bundle %s has no version %d: it has %v", dir, number, numbers)
 	case newest == 0:
-		return fmt.Errorf("bundle %s has no version but %d: remove the folder", dir, number)
+		return fmt.Errorf("bundle %s has only version %d: remove the directory instead", dir, number)
 	}
 	prefix := strconv.Itoa(number) + "/"
 	for file := range u.listed {
@@ -135,7 +138,7 @@ func drop(dir string, number int, step func()) (err error) {
 	return u.commit(m, newest, nil)
 }
 
-// Finish puts in its place what a writer of the bundle dir had ready when it was killed.
+// Finish completes an update of the bundle dir that was fully staged when its writer was killed.
 func Finish(dir string) error {
 	u, err := begin(dir, func() {})
 	if err != nil {

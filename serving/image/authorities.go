@@ -7,13 +7,13 @@ import (
 	"golang.org/x/crypto/x509roots/fallback/bundle"
 )
 
-// authoritiesPath is the first place where Go programs look for certificates of authorities. They
-// also read whatever else is in that folder, so that a company can mount its own there.
+// authoritiesPath is the first place where Go programs look for CA certificates. They also read the other files in
+// that directory, so an organization can mount its own certificates there.
 const authoritiesPath = "etc/ssl/certs/ca-certificates.crt"
 
-// authorities is the certificates of those that Mozilla trusts, whatever this machine does: the
-// image is the same wherever it is made. As in Linux distributions, the few are among them that
-// browsers trust for older certificates only, which this form can't say.
+// authorities returns Mozilla's root certificates in PEM format. It ignores this machine's trust store, so that the
+// image is reproducible. As in Linux distributions, the result includes the few roots that browsers trust only for
+// older certificates, because PEM cannot express that constraint.
 func authorities() string {
 	var text strings.Builder
 	for root := range bundle.Roots() {

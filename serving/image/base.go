@@ -15,8 +15,8 @@ import (
 // dockerLayer is Docker's name for what OCI calls MediaTypeImageLayerGzip.
 const dockerLayer = "application/vnd.docker.image.rootfs.diff.tar.gzip"
 
-// adopt copies the layers of the image in another layout, and returns them with its configuration.
-func (l *layout) adopt(base string, platform ocispec.Platform) (config ocispec.Image, layers []ocispec.Descriptor, err error) {
+// copyBase copies the layers of the image in the OCI layout base, and returns them with the image's configuration.
+func (l *layout) copyBase(base string, platform ocispec.Platform) (config ocispec.Image, layers []ocispec.Descriptor, err error) {
 	var index ocispec.Index
 	var manifest ocispec.Manifest
 	if err := readJSON(filepath.Join(base, ocispec.ImageIndexFile), &index); err != nil {
@@ -49,7 +49,7 @@ func (l *layout) adopt(base string, platform ocispec.Platform) (config ocispec.I
 	return config, layers, nil
 }
 
-// copy makes a file a blob.
+// copy copies a file into the layout as a blob.
 func (l *layout) copy(file string, d digest.Digest) error {
 	from, err := os.Open(file)
 	if err != nil {
@@ -64,7 +64,7 @@ func (l *layout) copy(file string, d digest.Digest) error {
 	if err := errors.Join(err, to.Sync(), to.Close()); err != nil {
 		return err
 	}
-	return l.settle(to.Name(), d)
+	return l.storeBlob(to.Name(), d)
 }
 
 func readJSON(file string, v any) error {
@@ -73,7 +73,7 @@ func readJSON(file string, v any) error {
 		err = json.Unmarshal(data, v)
 	}
 	if err != nil {
-		return fmt.Errorf("the base is no image: %w", err)
+		return fmt.Errorf("the base is not a valid image: %w", err)
 	}
 	return nil
 }

@@ -12,15 +12,16 @@ import (
 	"strings"
 )
 
-// File is a file or folder in the working directory of an image that trains.
+// A File is a file or directory in the working directory of a training image.
 type File struct {
-	name string // there
-	path string // on this machine; "" for a folder
+	name string // path in the image, relative to the working directory
+	path string // path on this machine; "" for a directory
 	mode int64
 }
 
-// Collect finds what is in some files and folders. A path below the working directory keeps its
-// place there; any other goes by its last name. Links are followed, and git's folders left out.
+// Collect lists the given files and the contents of the given directories. A path under the working directory keeps
+// its relative location in the image, and any other path is stored under its base name. Collect follows symlinks
+// and skips .git directories.
 func Collect(paths []string) ([]File, error) {
 	all := map[string]File{}
 	for _, p := range paths {
@@ -31,7 +32,7 @@ func Collect(paths []string) ([]File, error) {
 				return nil, err
 			}
 			if name = filepath.Base(whole); p == "" || !filepath.IsLocal(name) {
-				return nil, fmt.Errorf("%q: want a file or folder that has a name", p)
+				return nil, fmt.Errorf("%q: want a file or directory that has a name", p)
 			}
 		}
 		name = filepath.ToSlash(name)
@@ -48,24 +49,25 @@ func Collect(paths []string) ([]File, error) {
 	return slices.SortedFunc(maps.Values(all), func(a, b File) int { return strings.Compare(a.name, b.name) }), nil
 }
 
-// collect adds a file, or a folder with all in it. above is the folders that it is in.
+// collect adds a file, or a directory and its contents. above lists the ancestor directories, for detecting symlink
+// loops.
 func collect(all map[string]File, name, file string, above []fs.FileInfo) error {
 	info, err := os.Stat(file)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("%s: no such file or folder", file)
+		return fmt.Errorf("%s: no such file or directory", file)
 	case err != nil:
 		return err
 	case strings.HasPrefix(path.Base(name), ".wh."):
-		return fmt.Errorf("%s: in an image such a name deletes a file: rename it", file)
+		return fmt.Errorf("%s: in an image, the prefix .wh. marks a deleted file: rename it", file)
 	case info.Mode().IsRegular() && info.Mode()&0o100 != 0:
 		return place(all, File{name, file, 0o755}, file)
 	case info.Mode().IsRegular():
 		return place(all, File{name, file, 0o644}, file)
 	case !info.IsDir():
-		return fmt.Errorf("%s: is neither a file nor a folder: move it away", file)
+		return fmt.Errorf("%s: is not a regular file or directory: move it elsewhere", file)
 	case slices.ContainsFunc(above, func(a fs.FileInfo) bool { return os.SameFile(a, info) }):
-		return fmt.Errorf("%s: is a link to a folder that it is in: remove it", file)
+		return fmt.Errorf("%s: is a link to one of its parent directories: remove it", file)
 	}
 	if err := place(all, File{name: name, mode: 0o755}, file); err != nil {
 		return err
@@ -79,16 +81,16 @@ func collect(all map[string]File, name, file string, above []fs.FileInfo) error 
 	return err
 }
 
-// place adds f, which comes from a path of this machine, unless another has its name.
+// place adds f, whose local path is from. It returns an error if a different file has the same name.
 func place(all map[string]File, f File, from string) error {
 	if other, taken := all[f.name]; taken && other != f {
-		return fmt.Errorf("%s: another file would be /%s/%s in the image too: rename one", from, workPath, f.name)
+		return fmt.Errorf("%s: another file also maps to /%s/%s in the image: rename one", from, workPath, f.name)
 	}
 	all[f.name] = f
 	return nil
 }
 
-// workFiles is the working directory. Folders come before what is in them, as Collect has sorted them.
+// workFiles returns the entries of the working directory. Collect has sorted each directory before its contents.
 func workFiles(files []File) []entry {
 	entries := []entry{{name: workPath + "/", mode: 0o1777}}
 	for _, f := range files {

@@ -1,14 +1,14 @@
-// Package image makes a container image that serves a bundle, without a container engine: this
-// program, which needs nothing else, and the bundle, each in a layer of its own.
+// Package image builds OCI container images without a container engine. [Write] builds an image that serves a
+// bundle. It has one layer for the statically linked gorun binary and one for the bundle:
 //
 //	/usr/local/bin/gorun    0755
-//	/etc/passwd             the user it runs as, 65532
-//	/etc/ssl/certs          whose certificates count, for issuers of tokens and collectors of traces
-//	/tmp                    for who mounts something there
+//	/etc/passwd             the user that the image runs as, 65532
+//	/etc/ssl/certs          CA certificates, for token issuers and trace collectors
+//	/tmp                    a mount point
 //	/models/digits/…        the bundle, 0644
 //
-// The same program and the same bundle give the same digest: there are no times in it. Training
-// is an image that trains, made in the same way.
+// Images contain no timestamps, so the same binary and bundle produce the same digest. [Training] builds a training
+// image in the same way.
 package image
 
 import (
@@ -26,7 +26,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/signature"
 )
 
-// Where things are in the image, and who runs there.
+// The paths, user and port of the image.
 const (
 	programPath = "usr/local/bin/gorun"
 	modelsPath  = "models"
@@ -36,20 +36,20 @@ const (
 	port        = "8080/tcp"
 )
 
-// Image is one that was written.
+// An Image describes an image that has been written.
 type Image struct {
-	Digest   string // of its manifest
-	Tag      string // the newest version of the model; latest for one that trains
-	Platform string // linux/amd64
-	Bytes    int64  // of its layers, compressed
+	Digest   string // manifest digest
+	Tag      string // the model's newest version, or "latest" for a training image
+	Platform string // for example, linux/amd64
+	Bytes    int64  // compressed size of the layers
 }
 
-// Write writes an image of the bundle in dir to the folder to, as an OCI layout. The bundle is
-// verified, and must be signed by one of those trusted, if there are any. The folder must not
-// exist, and appears whole.
+// Write writes a serving image for the bundle in dir to the directory to, as an OCI layout. It verifies the bundle,
+// which must be signed by one of the trusted keys if any are given. The output directory must not exist and is
+// created atomically.
 func Write(ctx context.Context, to, dir string, trusted signature.Keys, program string) (made Image, err error) {
 	if _, err := os.Lstat(to); err == nil {
-		return made, fmt.Errorf("%s exists: remove it, or name another folder", to)
+		return made, fmt.Errorf("%s exists: remove it, or choose another directory", to)
 	}
 	contents, err := signature.Verify(dir, trusted)
 	if err != nil {
@@ -103,7 +103,7 @@ func Write(ctx context.Context, to, dir string, trusted signature.Keys, program 
 	return made, err
 }
 
-// seal writes the manifest, completes what is known of the image, and moves the layout to its place.
+// seal writes the manifest, fills in made's digest and size, and moves the layout into place.
 func (l *layout) seal(made *Image, platform ocispec.Platform, config ocispec.Descriptor, layers []ocispec.Descriptor, labels map[string]string) error {
 	manifest, err := l.document(ocispec.MediaTypeImageManifest, ocispec.Manifest{
 		Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: ocispec.MediaTypeImageManifest,
@@ -121,7 +121,7 @@ func (l *layout) seal(made *Image, platform ocispec.Platform, config ocispec.Des
 	return l.finish(manifest)
 }
 
-// labelsOf is what the image says of itself.
+// labelsOf returns the image labels for a bundle.
 func labelsOf(dir string) (map[string]string, error) {
 	numbers, err := bundle.Versions(dir)
 	if err != nil {

@@ -207,9 +207,9 @@ func TestWhatNoImageIsMadeOf(t *testing.T) {
 		program string
 		trusted signature.Keys
 	}{
-		"README.md is no program for Linux (bad magic number":                          {program: text},
-		"gorun needs this machine's libraries: name a gorun for Linux":                 {program: program(t, elf.EM_X86_64, elf.PT_INTERP)},
-		"gorun is an ET_EXEC for EM_SPARCV9: name a gorun for Linux, built with CGO_E": {program: program(t, elf.EM_SPARCV9)},
+		"README.md is not a Linux executable (bad magic number":                                            {program: text},
+		"gorun is dynamically linked: use --gorun to specify a Linux gorun":                                {program: program(t, elf.EM_X86_64, elf.PT_INTERP)},
+		"gorun is an ET_EXEC for EM_SPARCV9: use --gorun to specify a Linux gorun binary built with CGO_E": {program: program(t, elf.EM_SPARCV9)},
 		"is not signed":   {trusted: trusted},
 		"holds no bundle": {dir: t.TempDir()},
 		"told to stop":    {ctx: stopped},
@@ -232,7 +232,7 @@ func TestWhatNoImageIsMadeOf(t *testing.T) {
 		}
 	}
 	there := t.TempDir()
-	if _, err := Write(t.Context(), there, dir, nil, gorun); err == nil || !strings.Contains(err.Error(), "exists: remove it, or name another folder") {
+	if _, err := Write(t.Context(), there, dir, nil, gorun); err == nil || !strings.Contains(err.Error(), "exists: remove it, or choose another directory") {
 		t.Errorf("to a folder that is there: %v", err)
 	}
 }
@@ -251,7 +251,7 @@ func TestABundleThatChangesMeanwhile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := l.layer(t.Context(), bundleFiles(dir, contents)); err == nil || !strings.Contains(err.Error(), "README.md was changed meanwhile: try again") {
+	if _, err := l.layer(t.Context(), bundleFiles(dir, contents)); err == nil || !strings.Contains(err.Error(), "README.md changed after verification: try again") {
 		t.Errorf("%v", err)
 	}
 }

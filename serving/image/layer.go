@@ -22,16 +22,16 @@ import (
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
 
-// entry is a file of a layer, or a folder if it has neither path nor text. All belong to root.
+// An entry is a file in a layer, or a directory if it has neither path nor text. All entries are owned by root.
 type entry struct {
 	name string
 	mode int64
-	path string // on this machine, or
+	path string // local file to copy; if empty, text is the content
 	text string
-	sum  string // of path, if it was verified
+	sum  string // expected SHA-256 of path, if it was verified
 }
 
-// programFiles is what any model needs.
+// programFiles returns the entries that every image needs.
 func programFiles(program string) []entry {
 	return []entry{
 		{name: "etc/", mode: 0o755},
@@ -47,7 +47,7 @@ func programFiles(program string) []entry {
 	}
 }
 
-// bundleFiles is a bundle whose files have these digests, with the folders they are in.
+// bundleFiles returns the entries for a bundle's files and directories. contents maps file names to digests.
 func bundleFiles(dir string, contents map[string]string) []entry {
 	root := path.Join(modelsPath, bundle.Name(dir))
 	all := map[string]entry{modelsPath + "/": {name: modelsPath + "/", mode: 0o755}}
@@ -65,21 +65,21 @@ func bundleFiles(dir string, contents map[string]string) []entry {
 	return entries
 }
 
-// packed is a layer that was written.
-type packed struct {
+// packedLayer is a layer that has been written.
+type packedLayer struct {
 	blob ocispec.Descriptor
-	diff digest.Digest // before it was compressed
+	diff digest.Digest // digest of the uncompressed layer
 }
 
 // layer writes entries as a blob.
-func (l *layout) layer(ctx context.Context, entries []entry) (p packed, err error) {
+func (l *layout) layer(ctx context.Context, entries []entry) (p packedLayer, err error) {
 	f, err := os.CreateTemp(l.blobs(), "layer-")
 	if err != nil {
 		return p, err
 	}
 	defer f.Close()
 	inside, outside := sha256.New(), sha256.New()
-	size := new(counted)
+	size := new(byteCounter)
 	zip := gzip.NewWriter(io.MultiWriter(f, outside, size))
 	out := tar.NewWriter(io.MultiWriter(zip, inside))
 	for _, e := range entries {
@@ -92,11 +92,11 @@ func (l *layout) layer(ctx context.Context, entries []entry) (p packed, err erro
 	}
 	p.diff = digest.NewDigest(digest.SHA256, inside)
 	p.blob = ocispec.Descriptor{MediaType: ocispec.MediaTypeImageLayerGzip, Digest: digest.NewDigest(digest.SHA256, outside), Size: int64(*size)}
-	return p, l.settle(f.Name(), p.blob.Digest)
+	return p, l.storeBlob(f.Name(), p.blob.Digest)
 }
 
-// write adds an entry to an archive. Its time is the beginning of all times, so that the same
-// files give the same bytes.
+// write adds the entry to a tar archive. Its modification time is the Unix epoch, so that the same files produce
+// the same bytes.
 func (e entry) write(ctx context.Context, out *tar.Writer) error {
 	h := &tar.Header{Name: e.name, Mode: e.mode, ModTime: time.Unix(0, 0), Typeflag: tar.TypeReg, Format: tar.FormatPAX}
 	if e.path == "" {
@@ -124,32 +124,32 @@ func (e entry) write(ctx context.Context, out *tar.Writer) error {
 		return err
 	}
 	sum := sha256.New()
-	if _, err := io.Copy(io.MultiWriter(out, sum), until{ctx, f}); err != nil {
+	if _, err := io.Copy(io.MultiWriter(out, sum), contextReader{ctx, f}); err != nil {
 		return fmt.Errorf("%s: %w", e.path, err)
 	}
 	if e.sum != "" && hex.EncodeToString(sum.Sum(nil)) != e.sum {
-		return fmt.Errorf("%s was changed meanwhile: try again", e.path)
+		return fmt.Errorf("%s changed after verification: try again", e.path)
 	}
 	return nil
 }
 
-// counted is the bytes that were written.
-type counted int64
+// byteCounter is a writer that counts bytes.
+type byteCounter int64
 
-// Write counts.
-func (c *counted) Write(p []byte) (int, error) {
-	*c += counted(len(p))
+// Write adds len(p) to the count.
+func (c *byteCounter) Write(p []byte) (int, error) {
+	*c += byteCounter(len(p))
 	return len(p), nil
 }
 
-// until reads as long as a context lasts.
-type until struct {
+// contextReader is a reader that fails once its context is done.
+type contextReader struct {
 	ctx context.Context
 	io.Reader
 }
 
-// Read reads.
-func (u until) Read(p []byte) (int, error) {
+// Read implements io.Reader.
+func (u contextReader) Read(p []byte) (int, error) {
 	if u.ctx.Err() != nil {
 		return 0, context.Cause(u.ctx)
 	}

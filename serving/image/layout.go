@@ -11,15 +11,15 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// layout is an OCI image layout that is being written, beside where it is to be.
+// layout is an OCI image layout that is being written to a temporary directory next to its destination.
 type layout struct {
 	to   string
 	temp string
 }
 
-// newLayout begins one.
+// newLayout creates the temporary directory for a layout.
 func newLayout(to string) (*layout, error) {
-	to = filepath.Clean(to) // shells end a folder's name with a slash
+	to = filepath.Clean(to) // shell completion adds a trailing slash
 	dir := filepath.Dir(to)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
@@ -37,18 +37,18 @@ func newLayout(to string) (*layout, error) {
 
 func (l *layout) blobs() string { return filepath.Join(l.temp, "blobs", "sha256") }
 
-// discard removes what was not finished.
+// discard removes the layout if it was not finished.
 func (l *layout) discard() error { return os.RemoveAll(l.temp) }
 
-// settle gives a file the name of its digest.
-func (l *layout) settle(file string, d digest.Digest) error {
+// storeBlob moves a file into the blob directory, named by its digest.
+func (l *layout) storeBlob(file string, d digest.Digest) error {
 	if err := os.Chmod(file, 0o644); err != nil {
 		return err
 	}
 	return os.Rename(file, filepath.Join(l.blobs(), d.Encoded()))
 }
 
-// document writes a blob of JSON.
+// document writes v as a JSON blob.
 func (l *layout) document(mediaType string, v any) (ocispec.Descriptor, error) {
 	data, err := json.Marshal(v)
 	if err != nil {
@@ -58,7 +58,7 @@ func (l *layout) document(mediaType string, v any) (ocispec.Descriptor, error) {
 	return d, write(filepath.Join(l.blobs(), d.Digest.Encoded()), data)
 }
 
-// finish names the manifest and moves the layout to its place.
+// finish writes the index for the manifest and moves the layout into place.
 func (l *layout) finish(manifest ocispec.Descriptor) error {
 	for name, v := range map[string]any{
 		ocispec.ImageLayoutFile: ocispec.ImageLayout{Version: ocispec.ImageLayoutVersion},
@@ -81,7 +81,7 @@ func (l *layout) finish(manifest ocispec.Descriptor) error {
 	return os.Rename(l.temp, l.to)
 }
 
-// write writes a file that is not there yet.
+// write creates a file, which must not exist.
 func write(path string, data []byte) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 	if err != nil {

@@ -12,33 +12,34 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// TrainingProgram is where an image that trains has its program.
+// TrainingProgram is the path of the program in a training image.
 const TrainingProgram = "/train"
 
-// workPath is the working directory of such an image.
+// workPath is the working directory of a training image.
 const workPath = "work"
 
-// Training is an image that trains. What changes seldom has a layer of its own, and is sent once:
+// Training describes a training image. Parts that rarely change have their own layers, so they are uploaded only
+// once:
 //
-//	/usr/local/bin/gorun, /etc, /tmp    as in an image that serves
-//	/work                               the working directory with the files; anybody may write there
+//	/usr/local/bin/gorun, /etc, /tmp    as in a serving image
+//	/work                               the world-writable working directory, with the files
 //	/train                              the program
 //
-// It names no user, because SageMaker's folders belong to root. It runs as any other user too.
+// The image sets no user, because SageMaker's directories are owned by root. It can also run as any other user.
 type Training struct {
-	Gorun   string // files of this machine,
-	Program string // for Linux on one architecture
-	Title   string // what people call the program
+	Gorun   string // local path of a Linux gorun binary
+	Program string // local path of the program, for the same architecture
+	Title   string // display name of the program
 	Files   []File
-	Base    string // an OCI layout with the image to build on; "" for none
-	GPU     bool   // NVIDIA's container runtime is to add the driver
+	Base    string // OCI layout of the base image; "" for none
+	GPU     bool   // whether NVIDIA's container runtime should add the driver
 }
 
-// Write writes the image to the folder to, as an OCI layout. The folder must not exist, and
-// appears whole. The same files give the same digest.
+// Write writes the image to the directory to, as an OCI layout. The directory must not exist and is created
+// atomically. The same files produce the same digest.
 func (t Training) Write(ctx context.Context, to string) (made Image, err error) {
 	if _, err := os.Lstat(to); err == nil {
-		return made, fmt.Errorf("%s exists: remove it, or name another folder", to)
+		return made, fmt.Errorf("%s exists: remove it, or choose another directory", to)
 	}
 	platform, err := t.platform()
 	if err != nil {
@@ -54,15 +55,15 @@ func (t Training) Write(ctx context.Context, to string) (made Image, err error) 
 	var layers []ocispec.Descriptor
 	system := programFiles(t.Gorun)
 	if t.Base != "" {
-		if config, layers, err = l.adopt(t.Base, platform); err != nil {
+		if config, layers, err = l.copyBase(t.Base, platform); err != nil {
 			return made, err
 		}
-		system = slices.DeleteFunc(system, func(e entry) bool { return e.name == passwdPath }) // it has its own users
+		system = slices.DeleteFunc(system, func(e entry) bool { return e.name == passwdPath }) // keep the base image's users
 	}
 	parts := []struct {
 		comment string
 		entries []entry
-		packed
+		packedLayer
 	}{
 		{comment: "gorun", entries: system},
 		{comment: "files", entries: workFiles(t.Files)},
@@ -71,7 +72,7 @@ func (t Training) Write(ctx context.Context, to string) (made Image, err error) 
 	packing, ctx := errgroup.WithContext(ctx)
 	for i := range parts {
 		packing.Go(func() (err error) {
-			parts[i].packed, err = l.layer(ctx, parts[i].entries)
+			parts[i].packedLayer, err = l.layer(ctx, parts[i].entries)
 			return err
 		})
 	}
@@ -96,7 +97,7 @@ func (t Training) Write(ctx context.Context, to string) (made Image, err error) 
 	return made, err
 }
 
-// platform is what gorun and the program both run on.
+// platform returns the platform that gorun and the program share.
 func (t Training) platform() (ocispec.Platform, error) {
 	platform, err := platformOf(t.Gorun)
 	if err != nil {
@@ -105,14 +106,14 @@ func (t Training) platform() (ocispec.Platform, error) {
 	arch, err := Architecture(t.Program, t.Base != "")
 	switch {
 	case err != nil:
-		return platform, fmt.Errorf("%w: name its Go source, build it for Linux with CGO_ENABLED=0, or add libraries with --base IMAGE", err)
+		return platform, fmt.Errorf("%w: pass its Go source, build it for Linux with CGO_ENABLED=0, or add libraries with --base IMAGE", err)
 	case arch != platform.Architecture:
-		return platform, fmt.Errorf("%s is for %s, and the image's gorun for %s: name one for %s with --gorun", t.Program, arch, platform.Architecture, arch)
+		return platform, fmt.Errorf("%s is for %s, but the image's gorun is for %s: pass a gorun for %s with --gorun", t.Program, arch, platform.Architecture, arch)
 	}
 	return platform, nil
 }
 
-// environment adds what gorun needs to that of the base.
+// environment adds the variables that gorun needs to the base image's environment.
 func (t Training) environment(base []string) []string {
 	env := slices.Clone(base)
 	wanted := []string{"PATH=/usr/local/bin", "HOME=/tmp"}

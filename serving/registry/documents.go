@@ -6,8 +6,8 @@ import (
 	"github.com/opencontainers/go-digest"
 )
 
-// mostCached bounds the bytes of a repository's cached documents.
-const mostCached = 4 * mostDocument
+// maxCachedBytes limits the total size of a repository's cached documents.
+const maxCachedBytes = 4 * maxDocumentBytes
 
 // documents caches manifests and small blobs by their verified digests. A follower reads the same
 // ones at every poll, and registries count each GET of a manifest against a pull limit. Tags are
@@ -28,7 +28,7 @@ func (c *documents) get(d digest.Digest) ([]byte, bool) {
 func (c *documents) add(d digest.Digest, text []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.texts == nil || c.bytes+len(text) > mostCached { // the few in use are soon back
+	if c.texts == nil || c.bytes+len(text) > maxCachedBytes { // the few documents in use are soon cached again
 		c.texts, c.bytes = map[digest.Digest][]byte{}, 0
 	}
 	c.texts[d] = text

@@ -2,5 +2,6 @@
 
 package registry
 
-// exchange would swap two folders at once; here they are renamed one after the other.
+// exchange reports false, because an atomic swap is implemented only on Linux. The caller falls back to two
+// renames.
 func exchange(_, _ string) bool { return false }

@@ -8,18 +8,17 @@ import (
 	"oras.land/oras-go/v2/content/oci"
 )
 
-// PullImage fetches a container image for Linux on an architecture into a new OCI layout. All
-// digests are compared.
+// PullImage downloads the Linux container image for an architecture into a new OCI layout. It verifies all digests.
 func PullImage(ctx context.Context, from *Repository, architecture, layout string) error {
 	store, err := oci.NewWithContext(ctx, layout)
 	if err != nil {
 		return err
 	}
-	ctx, watch := newWatch(ctx)
+	ctx, watch := newWatchdog(ctx)
 	defer watch.end()
 	options := oras.DefaultCopyOptions
 	options.WithTargetPlatform(&ocispec.Platform{OS: "linux", Architecture: architecture})
-	if _, err := oras.Copy(ctx, watched{from.remote, watch}, from.ref.Reference, store, "base", options); err != nil {
+	if _, err := oras.Copy(ctx, watchedTarget{from.remote, watch}, from.ref.Reference, store, "base", options); err != nil {
 		return from.explain(ctx, err)
 	}
 	return nil

@@ -18,7 +18,8 @@ func dockerStore() (credentials.Store, error) {
 	return store, nil
 }
 
-// dockerCredential reads docker's configuration, and runs its helper, whenever a registry asks for a login.
+// dockerCredential reads Docker's configuration and runs its credential helper each time a registry requires a
+// login.
 func dockerCredential(ctx context.Context, host string) (auth.Credential, error) {
 	store, err := dockerStore()
 	if err != nil {
@@ -36,8 +37,8 @@ func newLogin(client *http.Client) *login {
 	return l
 }
 
-// Do drops the cached login after a 403, which is ECR's answer to an expired password. oras does
-// that itself only after a 401.
+// Do sends a request. It drops the cached login after a 403, which is how ECR reports an expired password. oras
+// does that itself only after a 401.
 func (l *login) Do(r *http.Request) (*http.Response, error) {
 	client := l.current.Load()
 	resp, err := client.Do(r)

@@ -17,14 +17,14 @@ import (
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
 
-// artifact is a bundle as a registry holds it: blobs by their digest, the manifest among them.
+// An artifact is a bundle in registry form: a set of blobs keyed by digest, including the manifest.
 type artifact struct {
 	root  ocispec.Descriptor
-	texts map[digest.Digest][]byte // what is made for the registry
+	texts map[digest.Digest][]byte // generated blobs, such as the manifest and config
 	files map[digest.Digest]string // paths of the bundle's files
 }
 
-// pack describes a bundle whose files have these digests. The same bundle gives the same
+// pack builds the artifact for a bundle. contents maps file names to digests. The same bundle produces the same
 // manifest.
 func pack(dir string, contents map[string]string) (*artifact, error) {
 	numbers, err := bundle.Versions(dir)
@@ -73,7 +73,7 @@ func pack(dir string, contents map[string]string) (*artifact, error) {
 	return a, err
 }
 
-// add makes a blob of a document.
+// add adds v as a JSON blob.
 func (a *artifact) add(mediaType string, v any) (ocispec.Descriptor, error) {
 	text, err := json.Marshal(v)
 	d := ocispec.Descriptor{MediaType: mediaType, Digest: digest.FromBytes(text), Size: int64(len(text))}
@@ -81,7 +81,7 @@ func (a *artifact) add(mediaType string, v any) (ocispec.Descriptor, error) {
 	return d, err
 }
 
-// mediaType says what a file of a bundle is to a model.
+// mediaType returns the ModelPack media type of a bundle's file.
 func mediaType(name string) string {
 	switch path.Ext(name) {
 	case ".onnx", ".safetensors":
@@ -89,7 +89,7 @@ func mediaType(name string) string {
 	case ".md":
 		return modelspec.MediaTypeModelDocRaw
 	}
-	if path.Dir(name) == "." && name != "config.pbtxt" { // digests, inventory, signature
+	if path.Dir(name) == "." && name != "config.pbtxt" { // checksums, SBOM and signature
 		return modelspec.MediaTypeModelDocRaw
 	}
 	return modelspec.MediaTypeModelWeightConfigRaw

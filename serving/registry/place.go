@@ -10,8 +10,9 @@ import (
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
 
-// free says whether a bundle may be put to dir: there is nothing, or a bundle to replace.
-func free(dir string, replace bool) error {
+// checkDestination returns an error unless a bundle can be pulled to dir. Either dir does not exist, or it holds a
+// bundle and replace is set.
+func checkDestination(dir string, replace bool) error {
 	if err := location.CheckFile(dir); err != nil {
 		return fmt.Errorf("bundle %w", err)
 	}
@@ -26,15 +27,16 @@ func free(dir string, replace bool) error {
 		return err
 	}
 	if !replace {
-		return fmt.Errorf("%s exists: name another folder with -o, or replace what is there with --replace", dir)
+		return fmt.Errorf("%s exists: choose another directory with -o, or replace what is there with --replace", dir)
 	}
 	if _, err := bundle.Digest(dir); err != nil {
-		return fmt.Errorf("%s holds no bundle, and is not replaced: name another folder with -o", dir)
+		return fmt.Errorf("%s holds no bundle, so it is not replaced: choose another directory with -o", dir)
 	}
 	return nil
 }
 
-// place moves a bundle to dir, at once if it can. What was there is fresh or aside then.
+// place moves the bundle fresh to dir, atomically if possible. The previous contents of dir end up at fresh or
+// aside.
 func place(fresh, dir, aside string) error {
 	if exchange(fresh, dir) {
 		return nil
@@ -42,7 +44,7 @@ func place(fresh, dir, aside string) error {
 	return move(fresh, dir, aside)
 }
 
-// move moves a bundle to dir. What was there is moved aside, and back if that fails.
+// move renames dir to aside and then fresh to dir. If the second step fails, it restores dir.
 func move(fresh, dir, aside string) error {
 	err := os.Rename(dir, aside)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -36,7 +36,7 @@ func TestABundleTakesAnothersPlace(t *testing.T) {
 	if err := os.Mkdir(thesis, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := Pull(t.Context(), repo, thesis, true, nil); err == nil || !strings.Contains(err.Error(), "thesis holds no bundle, and is not replaced") {
+	if _, _, err := Pull(t.Context(), repo, thesis, true, nil); err == nil || !strings.Contains(err.Error(), "thesis holds no bundle, so it is not replaced") {
 		t.Errorf("in place of what is no bundle: %v", err)
 	}
 }

@@ -21,44 +21,45 @@ import (
 	"github.com/gorun-ml/gorun/serving/signature"
 )
 
-// mostDocument bounds a manifest or a config, which are read whole.
-const mostDocument = 4 << 20
+// maxDocumentBytes limits the size of a manifest or config, which is read into memory.
+const maxDocumentBytes = 4 << 20
 
-// ErrNoBundle is returned for what is in a registry and is no bundle of ours.
-var ErrNoBundle = errors.New("no bundle")
+// ErrNoBundle is returned for a registry artifact that is not a gorun bundle.
+var ErrNoBundle = errors.New("not a bundle")
 
-// Pull fetches a bundle to the folder dir, or to one called like its model if dir is empty, and
-// returns that folder and the manifest's digest. The folder appears whole, in place of another
-// bundle only with replace: every digest has been compared, and one of those trusted has signed
-// it, if there are any.
+// Pull downloads a bundle to dir, or to a directory named after the model if dir is empty. It returns the directory
+// and the manifest's digest. The directory appears only after every digest has been verified and, if trusted is not
+// empty, the signature has been checked against those keys. An existing bundle is overwritten only if replace is
+// set.
 func Pull(ctx context.Context, from *Repository, dir string, replace bool, trusted signature.Keys) (folder, digest string, err error) {
 	if dir != "" {
-		dir = filepath.Clean(dir) // shells end a folder's name with a slash
-		if err := free(dir, replace); err != nil {
+		dir = filepath.Clean(dir) // shell completion adds a trailing slash
+		if err := checkDestination(dir, replace); err != nil {
 			return "", "", err
 		}
 	}
-	ctx, watch := newWatch(ctx)
+	ctx, watch := newWatchdog(ctx)
 	defer watch.end()
 	root, manifest, err := from.manifest(ctx, watch)
 	if err != nil {
 		return "", "", err
 	}
 	if len(trusted) > 0 && !slices.ContainsFunc(manifest.Layers, signs) {
-		return "", "", fmt.Errorf("%v is not signed: gorun bundle sign, and push it again: %w", from, signature.ErrUntrusted)
+		return "", "", fmt.Errorf("%v is not signed: run gorun bundle sign and push it again: %w", from, signature.ErrUntrusted)
 	}
 	if dir == "" {
 		if dir, err = from.name(ctx, watch, manifest.Config); err != nil {
 			return "", "", err
 		}
-		if err := free(dir, replace); err != nil {
+		if err := checkDestination(dir, replace); err != nil {
 			return "", "", err
 		}
 	}
 	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
 		return "", "", err
 	}
-	// Beside it, so that it can be moved; a server that looks there passes over the name.
+	// Download next to dir, so that the result can be renamed. A server that watches the parent directory ignores
+	// this prefix.
 	temp, err := os.MkdirTemp(filepath.Dir(dir), ".new-")
 	if err != nil {
 		return "", "", err
@@ -80,8 +81,8 @@ func Pull(ctx context.Context, from *Repository, dir string, replace bool, trust
 	if err != nil {
 		return "", "", fmt.Errorf("%v: %w", from, err)
 	}
-	if len(contents) != len(manifest.Layers) { // one has a name that bundles pass over
-		return "", "", fmt.Errorf("%v: it has %d files, of which the bundle knows %d: %w", from, len(manifest.Layers), len(contents), ErrNoBundle)
+	if len(contents) != len(manifest.Layers) { // a layer has a name that bundles ignore
+		return "", "", fmt.Errorf("%v: it has %d files, but the bundle lists %d: %w", from, len(manifest.Layers), len(contents), ErrNoBundle)
 	}
 	return dir, root.Digest.String(), place(fresh, dir, filepath.Join(temp, "before"))
 }
@@ -91,8 +92,8 @@ func signs(layer ocispec.Descriptor) bool {
 	return layer.Annotations[modelspec.AnnotationFilepath] == bundle.SignatureFile
 }
 
-// manifest is the bundle's, with names that all lie inside of it.
-func (r *Repository) manifest(ctx context.Context, w *watch) (root ocispec.Descriptor, m ocispec.Manifest, err error) {
+// manifest fetches the bundle's manifest and checks that all file names stay inside the bundle.
+func (r *Repository) manifest(ctx context.Context, w *watchdog) (root ocispec.Descriptor, m ocispec.Manifest, err error) {
 	root, err = r.remote.Resolve(ctx, r.ref.Reference)
 	if err != nil {
 		return root, m, r.explain(ctx, err)
@@ -116,17 +117,17 @@ func (r *Repository) manifest(ctx context.Context, w *watch) (root ocispec.Descr
 		case !strings.HasSuffix(layer.MediaType, ".raw"):
 			return root, m, no("layer %.19s is of type %q: want raw files", layer.Digest, layer.MediaType)
 		case !filepath.IsLocal(filepath.FromSlash(name)) || name != path.Clean(name) || strings.Contains(name, `\`):
-			return root, m, no("a file is called %q, which leads out of the bundle", name)
+			return root, m, no("the file name %q points outside the bundle", name)
 		case seen[name]:
-			return root, m, no("%q is there twice", name)
+			return root, m, no("%q appears twice", name)
 		}
 		seen[name] = true
 	}
 	return root, m, nil
 }
 
-// name is what the model is called.
-func (r *Repository) name(ctx context.Context, w *watch, config ocispec.Descriptor) (string, error) {
+// name returns the model's name from its config.
+func (r *Repository) name(ctx context.Context, w *watchdog, config ocispec.Descriptor) (string, error) {
 	var model modelspec.Model
 	if err := r.document(ctx, w, config, &model); err != nil {
 		return "", err
@@ -134,13 +135,13 @@ func (r *Repository) name(ctx context.Context, w *watch, config ocispec.Descript
 	if name := model.Descriptor.Name; bundle.ValidName(name) {
 		return name, nil
 	}
-	return "", fmt.Errorf("%v: the model is called %.80q: name a folder with -o: %w", r, model.Descriptor.Name, ErrNoBundle)
+	return "", fmt.Errorf("%v: the model has the invalid name %.80q: choose a directory with -o: %w", r, model.Descriptor.Name, ErrNoBundle)
 }
 
-// document reads a blob of JSON.
-func (r *Repository) document(ctx context.Context, w *watch, d ocispec.Descriptor, to any) error {
-	if d.Size > mostDocument {
-		return fmt.Errorf("%v: %s has %d bytes, want %d at most: %w", r, d.MediaType, d.Size, mostDocument, ErrNoBundle)
+// document fetches and decodes a JSON blob.
+func (r *Repository) document(ctx context.Context, w *watchdog, d ocispec.Descriptor, to any) error {
+	if d.Size > maxDocumentBytes {
+		return fmt.Errorf("%v: %s has %d bytes, want %d at most: %w", r, d.MediaType, d.Size, maxDocumentBytes, ErrNoBundle)
 	}
 	text, known := r.seen.get(d.Digest)
 	if !known {
@@ -149,7 +150,7 @@ func (r *Repository) document(ctx context.Context, w *watch, d ocispec.Descripto
 			return r.explain(ctx, err)
 		}
 		defer blob.Close()
-		if text, err = content.ReadAll(moving{blob, w}, d); err != nil {
+		if text, err = content.ReadAll(watchedReader{blob, w}, d); err != nil {
 			return r.explain(ctx, fmt.Errorf("%s: %w", d.MediaType, err))
 		}
 		r.seen.add(d.Digest, text)
@@ -160,11 +161,11 @@ func (r *Repository) document(ctx context.Context, w *watch, d ocispec.Descripto
 	return nil
 }
 
-// tries is how often a layer is asked for whose transfer breaks off.
+// tries is the number of attempts to download a layer whose transfer is interrupted.
 const tries = 3
 
-// file writes a layer to its place in dir.
-func (r *Repository) file(ctx context.Context, w *watch, layer ocispec.Descriptor, dir string) error {
+// file downloads a layer to its path in dir.
+func (r *Repository) file(ctx context.Context, w *watchdog, layer ocispec.Descriptor, dir string) error {
 	name := layer.Annotations[modelspec.AnnotationFilepath]
 	to := filepath.Join(dir, filepath.FromSlash(name))
 	if err := os.MkdirAll(filepath.Dir(to), 0o755); err != nil {
@@ -178,7 +179,7 @@ func (r *Repository) file(ctx context.Context, w *watch, layer ocispec.Descripto
 	for try := 1; ; try++ {
 		err := r.copy(ctx, w, layer, f)
 		if err == nil {
-			w.rest()
+			w.pause()
 			defer w.moved()
 			return errors.Join(f.Sync(), f.Close())
 		}
@@ -194,14 +195,14 @@ func (r *Repository) file(ctx context.Context, w *watch, layer ocispec.Descripto
 	}
 }
 
-// copy fetches a blob once, and compares its digest.
-func (r *Repository) copy(ctx context.Context, w *watch, layer ocispec.Descriptor, to io.Writer) error {
+// copy makes one attempt to download a blob, and verifies its digest.
+func (r *Repository) copy(ctx context.Context, w *watchdog, layer ocispec.Descriptor, to io.Writer) error {
 	blob, err := r.remote.Fetch(ctx, layer)
 	if err != nil {
 		return err
 	}
 	defer blob.Close()
-	in := content.NewVerifyReader(moving{blob, w}, layer)
+	in := content.NewVerifyReader(watchedReader{blob, w}, layer)
 	if _, err := io.Copy(to, in); err != nil {
 		return err
 	}

@@ -17,11 +17,11 @@ import (
 	"github.com/gorun-ml/gorun/serving/signature"
 )
 
-// Push sends the bundle in dir, which is verified first, with its signature, and names it. It
-// returns the manifest's digest. What the registry has already is not sent.
+// Push verifies the bundle in dir, uploads it with its signature, and tags it. It returns the manifest's digest.
+// Blobs that the registry already has are skipped.
 func Push(ctx context.Context, dir string, trusted signature.Keys, to *Repository) (digest string, err error) {
 	if to.ref.ValidateReferenceAsDigest() == nil {
-		return "", fmt.Errorf("%v: what is pushed needs a tag: want HOST/NAME:TAG", to)
+		return "", fmt.Errorf("%v: pushing needs a tag: want HOST/NAME:TAG", to)
 	}
 	contents, err := signature.Verify(dir, trusted)
 	if err != nil {
@@ -34,43 +34,43 @@ func Push(ctx context.Context, dir string, trusted signature.Keys, to *Repositor
 	if err != nil {
 		return "", fmt.Errorf("bundle %s: %w", dir, err)
 	}
-	return to.take(ctx, a, to.ref.Reference)
+	return to.upload(ctx, a, to.ref.Reference)
 }
 
-// PushImage sends the only image of an OCI layout, and returns the digest of its manifest.
+// PushImage uploads the only image of an OCI layout and returns the digest of its manifest.
 func PushImage(ctx context.Context, layout, tag string, to *Repository) (digest string, err error) {
 	if to.ref.ValidateReferenceAsDigest() == nil {
-		return "", fmt.Errorf("%v: what is pushed needs a tag: want HOST/NAME:TAG", to)
+		return "", fmt.Errorf("%v: pushing needs a tag: want HOST/NAME:TAG", to)
 	}
 	store, err := oci.NewFromFS(ctx, os.DirFS(layout))
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", layout, err)
 	}
-	return to.take(ctx, store, tag)
+	return to.upload(ctx, store, tag)
 }
 
-// take copies what from calls name.
-func (r *Repository) take(ctx context.Context, from oras.ReadOnlyTarget, name string) (digest string, err error) {
-	ctx, watch := newWatch(ctx)
+// upload copies the artifact that name refers to in from to the repository.
+func (r *Repository) upload(ctx context.Context, from oras.ReadOnlyTarget, name string) (digest string, err error) {
+	ctx, watch := newWatchdog(ctx)
 	defer watch.end()
-	root, err := oras.Copy(ctx, watched{from, watch}, name, r.remote, r.ref.Reference, oras.DefaultCopyOptions)
+	root, err := oras.Copy(ctx, watchedTarget{from, watch}, name, r.remote, r.ref.Reference, oras.DefaultCopyOptions)
 	if err != nil {
 		return "", r.explain(ctx, err)
 	}
 	return root.Digest.String(), nil
 }
 
-// Resolve is what the artifact is called: anything.
+// Resolve returns the artifact's manifest for any reference.
 func (a *artifact) Resolve(context.Context, string) (ocispec.Descriptor, error) { return a.root, nil }
 
-// Exists says whether it is of the artifact.
+// Exists reports whether the artifact contains a blob.
 func (a *artifact) Exists(_ context.Context, d ocispec.Descriptor) (bool, error) {
 	_, text := a.texts[d.Digest]
 	_, file := a.files[d.Digest]
 	return text || file, nil
 }
 
-// Fetch opens a blob. The registry compares its digest.
+// Fetch opens a blob. The registry verifies its digest.
 func (a *artifact) Fetch(_ context.Context, d ocispec.Descriptor) (io.ReadCloser, error) {
 	if text, ok := a.texts[d.Digest]; ok {
 		return io.NopCloser(bytes.NewReader(text)), nil
@@ -82,20 +82,20 @@ func (a *artifact) Fetch(_ context.Context, d ocispec.Descriptor) (io.ReadCloser
 	return os.Open(file)
 }
 
-// watched tells a watch of all that is read.
-type watched struct {
+// watchedTarget reports every read from a target to a watchdog.
+type watchedTarget struct {
 	oras.ReadOnlyTarget
-	*watch
+	*watchdog
 }
 
 // Fetch opens a blob.
-func (w watched) Fetch(ctx context.Context, d ocispec.Descriptor) (io.ReadCloser, error) {
+func (w watchedTarget) Fetch(ctx context.Context, d ocispec.Descriptor) (io.ReadCloser, error) {
 	blob, err := w.ReadOnlyTarget.Fetch(ctx, d)
 	if err != nil {
 		return nil, err
 	}
-	return moving{blob, w.watch}, nil
+	return watchedReader{blob, w.watchdog}, nil
 }
 
-// errStalled is the cause of a transfer's end in which nothing has moved.
-var errStalled = errors.New("the registry has neither taken nor given a byte for a minute: try again")
+// errStalled is the cancellation cause of a transfer that has made no progress.
+var errStalled = errors.New("the registry transfer has made no progress for a minute: try again")

@@ -17,29 +17,29 @@ import (
 	"oras.land/oras-go/v2/registry/remote/errcode"
 )
 
-// ErrNotFound is in the error about a tag or a digest that the registry doesn't have.
+// ErrNotFound is wrapped by errors for a tag or digest that the registry does not have.
 var ErrNotFound = errdef.ErrNotFound
 
-// ErrNoReferrer is returned for what is in a registry and is not as Attach makes it.
+// ErrNoReferrer is returned for a registry artifact that does not have the form that Attach creates.
 var ErrNoReferrer = errors.New("no referrer of that type")
 
-// mostTags bounds the tags that are listed.
-const mostTags = 1 << 20
+// maxTags limits the number of tags that are listed.
+const maxTags = 1 << 20
 
-// At is another tag, or a digest, in the same repository.
+// At returns a Repository for another tag or digest in the same repository.
 func (r *Repository) At(reference string) *Repository {
 	other := *r
 	other.ref.Reference = reference
 	return &other
 }
 
-// Reference is the tag or the digest.
+// Reference returns the tag or digest.
 func (r *Repository) Reference() string { return r.ref.Reference }
 
-// Path is the repository's name without its registry, which a mirror shares.
+// Path returns the repository's name without the registry host. It is the same on a mirror.
 func (r *Repository) Path() string { return r.ref.Repository }
 
-// Digest is that of the manifest that the reference stands for now.
+// Digest returns the digest of the manifest that the reference currently points to.
 func (r *Repository) Digest(ctx context.Context) (string, error) {
 	d, err := r.remote.Resolve(ctx, r.ref.Reference)
 	if err != nil {
@@ -48,17 +48,17 @@ func (r *Repository) Digest(ctx context.Context) (string, error) {
 	return d.Digest.String(), nil
 }
 
-// Signed says whether the bundle has a signature. Only Pull finds out whose it is.
+// Signed reports whether the bundle has a signature. It does not verify the signature; Pull does.
 func (r *Repository) Signed(ctx context.Context) (bool, error) {
-	ctx, watch := newWatch(ctx)
+	ctx, watch := newWatchdog(ctx)
 	defer watch.end()
 	_, m, err := r.manifest(ctx, watch)
 	return slices.ContainsFunc(m.Layers, signs), err
 }
 
-// Tag makes or moves a tag, so that it stands for the same manifest as r.
+// Tag creates or moves a tag so that it points to the same manifest as r.
 func (r *Repository) Tag(ctx context.Context, tag string) error {
-	ctx, watch := newWatch(ctx)
+	ctx, watch := newWatchdog(ctx)
 	defer watch.end()
 	d, err := r.remote.Resolve(ctx, r.ref.Reference)
 	if err == nil {
@@ -70,16 +70,16 @@ func (r *Repository) Tag(ctx context.Context, tag string) error {
 	return nil
 }
 
-// Tags are those of the repository that begin with prefix.
+// Tags returns the repository's tags that begin with prefix.
 func (r *Repository) Tags(ctx context.Context, prefix string) (tags []string, err error) {
-	ctx, watch := newWatch(ctx)
+	ctx, watch := newWatchdog(ctx)
 	defer watch.end()
 	listed := 0
 	err = r.remote.Tags(ctx, "", func(page []string) error {
 		watch.moved()
 		listed += max(len(page), 1)
-		if listed > mostTags {
-			return fmt.Errorf("the repository has more than %d tags", mostTags)
+		if listed > maxTags {
+			return fmt.Errorf("the repository has more than %d tags", maxTags)
 		}
 		tags = append(tags, slices.DeleteFunc(page, func(tag string) bool { return !strings.HasPrefix(tag, prefix) })...)
 		return nil
@@ -94,16 +94,16 @@ func (r *Repository) Tags(ctx context.Context, prefix string) (tags []string, er
 	return tags, nil
 }
 
-// Attach keeps a document as a referrer of r's manifest, and under a tag. A registry without the
-// referrers API gets the index under the tag sha256-…, as the distribution specification has it.
+// Attach stores a document as a referrer of r's manifest, and tags it. On a registry without the referrers API, the
+// index is stored under the tag sha256-…, as the distribution specification requires.
 func (r *Repository) Attach(ctx context.Context, artifactType, mediaType string, document []byte, tag string) error {
-	ctx, watch := newWatch(ctx)
+	ctx, watch := newWatchdog(ctx)
 	defer watch.end()
 	subject, err := r.remote.Resolve(ctx, r.ref.Reference)
 	if err != nil {
 		return r.explain(ctx, err)
 	}
-	// Older registries take the config's type for the artifact's.
+	// Older registries use the config's media type as the artifact type.
 	config, layer := content.NewDescriptorFromBytes(artifactType, []byte("{}")), content.NewDescriptorFromBytes(mediaType, document)
 	a := &artifact{texts: map[digest.Digest][]byte{config.Digest: []byte("{}"), layer.Digest: document}}
 	root, err := a.add(ocispec.MediaTypeImageManifest, ocispec.Manifest{
@@ -128,9 +128,9 @@ func (r *Repository) Attach(ctx context.Context, artifactType, mediaType string,
 	return nil
 }
 
-// Attached reads the JSON document that Attach has kept under r's tag.
+// Attached decodes the JSON document that Attach stored under r's tag.
 func (r *Repository) Attached(ctx context.Context, artifactType string, document any) error {
-	ctx, watch := newWatch(ctx)
+	ctx, watch := newWatchdog(ctx)
 	defer watch.end()
 	root, err := r.remote.Resolve(ctx, r.ref.Reference)
 	if err != nil {
@@ -144,7 +144,7 @@ func (r *Repository) Attached(ctx context.Context, artifactType string, document
 		err = r.document(ctx, watch, m.Layers[0], document)
 	}
 	if errors.Is(err, ErrNoBundle) {
-		return fmt.Errorf("%v: it is too large, or no JSON: %w", r, ErrNoReferrer)
+		return fmt.Errorf("%v: it is too large or not JSON: %w", r, ErrNoReferrer)
 	}
 	return err
 }

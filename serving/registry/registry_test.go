@@ -175,7 +175,7 @@ func TestABundleGoesThereAndBack(t *testing.T) {
 	if folder, _, err := Pull(t.Context(), repo, "", false, trusted); err != nil || folder != "7digits-1.5" {
 		t.Errorf("%s, %v: want it called like the model", folder, err)
 	}
-	if _, _, err := Pull(t.Context(), repo, "", false, trusted); err == nil || !strings.Contains(err.Error(), "7digits-1.5 exists: name another folder with -o, or replace") {
+	if _, _, err := Pull(t.Context(), repo, "", false, trusted); err == nil || !strings.Contains(err.Error(), "7digits-1.5 exists: choose another directory with -o, or replace") {
 		t.Errorf("to a folder that is there: %v", err)
 	}
 }
@@ -304,19 +304,19 @@ func TestWhatIsNoBundle(t *testing.T) {
 		layer(m, name).Annotations = map[string]string{modelspec.AnnotationFilepath: to}
 	}
 	for want, change := range map[string]func(m *ocispec.Manifest){
-		`it is an artifact of type "application/x": want`:     func(m *ocispec.Manifest) { m.ArtifactType = "application/x" },
-		`a file is called "../README.md", which leads out of`: func(m *ocispec.Manifest) { rename(m, "README.md", "../README.md") },
-		`a file is called "/README.md", which leads out of`:   func(m *ocispec.Manifest) { rename(m, "README.md", "/README.md") },
-		`a file is called "1/../x", which leads out of`:       func(m *ocispec.Manifest) { rename(m, "README.md", "1/../x") },
-		`a file is called "", which leads out of`:             func(m *ocispec.Manifest) { layer(m, "README.md").Annotations = nil },
-		`"1/MLmodel" is there twice`:                          func(m *ocispec.Manifest) { rename(m, "README.md", "1/MLmodel") },
-		"README.md is missing: the bundle is not what":        func(m *ocispec.Manifest) { rename(m, "README.md", ".new-x") },
-		"it has 15 files, of which the bundle knows 14": func(m *ocispec.Manifest) {
+		`it is an artifact of type "application/x": want`: func(m *ocispec.Manifest) { m.ArtifactType = "application/x" },
+		`the file name "../README.md" points outside`:     func(m *ocispec.Manifest) { rename(m, "README.md", "../README.md") },
+		`the file name "/README.md" points outside`:       func(m *ocispec.Manifest) { rename(m, "README.md", "/README.md") },
+		`the file name "1/../x" points outside`:           func(m *ocispec.Manifest) { rename(m, "README.md", "1/../x") },
+		`the file name "" points outside`:                 func(m *ocispec.Manifest) { layer(m, "README.md").Annotations = nil },
+		`"1/MLmodel" appears twice`:                       func(m *ocispec.Manifest) { rename(m, "README.md", "1/MLmodel") },
+		"README.md is missing: the bundle is damaged":     func(m *ocispec.Manifest) { rename(m, "README.md", ".new-x") },
+		"it has 15 files, but the bundle lists 14": func(m *ocispec.Manifest) {
 			m.Layers = append(m.Layers, m.Layers[0])
 			m.Layers[14].Annotations = map[string]string{modelspec.AnnotationFilepath: ".new-x"}
 		},
-		`.tar+gzip": want raw files`:                           func(m *ocispec.Manifest) { layer(m, "README.md").MediaType = modelspec.MediaTypeModelDocGzip },
-		"1/x is not listed in SHA256SUMS: the bundle is not w": func(m *ocispec.Manifest) { rename(m, "README.md", "1/x") },
+		`.tar+gzip": want raw files`:                             func(m *ocispec.Manifest) { layer(m, "README.md").MediaType = modelspec.MediaTypeModelDocGzip },
+		"1/x is not listed in SHA256SUMS: the bundle is damaged": func(m *ocispec.Manifest) { rename(m, "README.md", "1/x") },
 	} {
 		a, err := pack(dir, contents)
 		if err != nil {
@@ -329,7 +329,7 @@ func TestWhatIsNoBundle(t *testing.T) {
 			t.Fatal(err)
 		}
 		repo := repository(t, host+"/digits:1")
-		if _, err := repo.take(t.Context(), a, "1"); err != nil {
+		if _, err := repo.upload(t.Context(), a, "1"); err != nil {
 			t.Fatal(err)
 		}
 		to := filepath.Join(t.TempDir(), "digits")
@@ -366,7 +366,7 @@ func TestWhoMayPush(t *testing.T) {
 	if _, _, err := Pull(t.Context(), repository(t, host+"/other:1"), filepath.Join(t.TempDir(), "x"), false, nil); err == nil || !strings.Contains(err.Error(), host+"/other:1: not found") {
 		t.Errorf("what isn't there: %v", err)
 	}
-	if _, err := Push(t.Context(), dir, nil, repository(t, host+"/digits@sha256:"+strings.Repeat("0", 64))); err == nil || !strings.Contains(err.Error(), "what is pushed needs a tag") {
+	if _, err := Push(t.Context(), dir, nil, repository(t, host+"/digits@sha256:"+strings.Repeat("0", 64))); err == nil || !strings.Contains(err.Error(), "pushing needs a tag") {
 		t.Errorf("to a digest: %v", err)
 	}
 }

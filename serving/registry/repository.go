@@ -1,5 +1,5 @@
-// Package registry carries bundles to OCI registries and back, as ModelPack artifacts: each
-// file a layer of its own, under its own digest, so that what versions share is sent once.
+// Package registry pushes bundles to OCI registries and pulls them back, as ModelPack artifacts. Each file is a
+// separate layer, so files that versions share are transferred only once. Start with [Open], [Push] and [Pull].
 //
 //	manifest   application/vnd.cncf.model.manifest.v1+json
 //	├ config   name, version, format
@@ -22,28 +22,28 @@ import (
 	"oras.land/oras-go/v2/registry/remote/retry"
 )
 
-// patience is how long a registry may take to answer, or a transfer not to move.
-const patience = time.Minute
+// stallTimeout limits how long a registry may take to respond, and how long a transfer may make no progress.
+const stallTimeout = time.Minute
 
-// Repository is a tag, or a digest, in a repository of a registry.
+// A Repository refers to a tag or digest in a registry's repository.
 type Repository struct {
 	remote *remote.Repository
 	ref    orasregistry.Reference
 	seen   *documents // shared with the repository's other tags
 }
 
-// Plain says when to speak HTTP without TLS.
+// Plain selects when to use HTTP without TLS.
 type Plain int
 
-// With whom.
+// The choices for Plain.
 const (
-	PlainLoopback Plain = iota // with registries on this machine
+	PlainLoopback Plain = iota // only for registries on this machine
 	PlainAlways
 	PlainNever
 )
 
-// Open names HOST/NAME:TAG or HOST/NAME@sha256:…; nothing is asked yet. Credentials are those
-// of docker's configuration ($DOCKER_CONFIG, ~/.docker), with its helpers.
+// Open parses a reference of the form HOST/NAME:TAG or HOST/NAME@sha256:…. It does not contact the registry.
+// Credentials come from Docker's configuration ($DOCKER_CONFIG or ~/.docker), including its credential helpers.
 func Open(reference string, plain Plain) (*Repository, error) {
 	ref, err := orasregistry.ParseReference(reference)
 	if err != nil || ref.Reference == "" {
@@ -52,7 +52,7 @@ func Open(reference string, plain Plain) (*Repository, error) {
 	return OpenAll(reference, plain)
 }
 
-// OpenAll is Open for HOST/NAME, which needs no tag.
+// OpenAll is like Open but accepts HOST/NAME without a tag.
 func OpenAll(reference string, plain Plain) (*Repository, error) {
 	ref, err := orasregistry.ParseReference(reference)
 	if err != nil {
@@ -66,17 +66,17 @@ func OpenAll(reference string, plain Plain) (*Repository, error) {
 		return nil, err
 	}
 	transport := http.DefaultTransport.(*http.Transport).Clone()
-	transport.ResponseHeaderTimeout = patience
+	transport.ResponseHeaderTimeout = stallTimeout
 	r.Client = newLogin(&http.Client{Transport: retry.NewTransport(transport)})
-	r.SkipReferrersGC = true // many registries let nobody delete a manifest
+	r.SkipReferrersGC = true // many registries do not allow deleting manifests
 	r.PlainHTTP = plain == PlainAlways || plain == PlainLoopback && loopback(ref.Host())
 	return &Repository{r, ref, new(documents)}, nil
 }
 
-// String is the reference.
+// String returns the full reference.
 func (r *Repository) String() string { return r.ref.String() }
 
-// loopback says whether a host, with or without a port, is this machine.
+// loopback reports whether a host, with or without a port, is this machine.
 func loopback(host string) bool {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
@@ -85,25 +85,26 @@ func loopback(host string) bool {
 	return host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
-// TransferError is why a registry could not be asked, or has refused.
+// A TransferError reports that a registry could not be reached or rejected a request.
 type TransferError struct{ Err error }
 
-// Error is why.
+// Error returns the message of the underlying error.
 func (e *TransferError) Error() string { return e.Err.Error() }
 
-// Unwrap is why.
+// Unwrap returns the underlying error.
 func (e *TransferError) Unwrap() error { return e.Err }
 
-// explain says what to do about a registry's refusal.
+// explain wraps a registry error in a TransferError and adds a remedy for authentication failures.
 func (r *Repository) explain(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
 	var refused *errcode.ErrorResponse
-	if errors.As(err, &refused) && (refused.StatusCode == http.StatusUnauthorized || refused.StatusCode == http.StatusForbidden) || errors.Is(err, auth.ErrBasicCredentialNotFound) {
-		err = fmt.Errorf("%w: docker login %s, or ask for access", err, r.ref.Registry)
+	if errors.As(err, &refused) && (refused.StatusCode == http.StatusUnauthorized || refused.StatusCode == http.StatusForbidden) ||
+		errors.Is(err, auth.ErrBasicCredentialNotFound) {
+		err = fmt.Errorf("%w: run docker login %s, or ask for access", err, r.ref.Registry)
 	}
-	if strings.HasPrefix(err.Error(), r.String()+": ") { // oras names what it has not found
+	if strings.HasPrefix(err.Error(), r.String()+": ") { // oras already includes the reference in not-found errors
 		return &TransferError{err}
 	}
 	return &TransferError{fmt.Errorf("%v: %w", r, err)}

@@ -7,7 +7,7 @@ import (
 	"fmt"
 )
 
-// Enclose puts an in-toto statement into a DSSE envelope. Without a key the envelope has no signature.
+// Enclose wraps an in-toto statement in a DSSE envelope. If key is nil, the envelope is unsigned.
 func Enclose(statement []byte, key *ecdsa.PrivateKey) ([]byte, error) {
 	out := envelope{statement, payloadType, []signature{}}
 	if key != nil {
@@ -27,22 +27,22 @@ func Enclose(statement []byte, key *ecdsa.PrivateKey) ([]byte, error) {
 	return json.Marshal(out)
 }
 
-// Enclosed is what a DSSE envelope holds.
+// Enclosed holds the contents of a DSSE envelope.
 type Enclosed struct {
 	Statement []byte
-	Signed    bool   // it has a signature, of whomever
-	Trusted   bool   // one of the given keys has signed the statement as it is
+	Signed    bool   // the envelope has a signature, by any key
+	Trusted   bool   // the signature is valid for one of the trusted keys
 	Key       string // that key's hint, or else the hint that the envelope claims
 }
 
-// Disclose reads an envelope that Enclose has made, and checks its signature against the keys.
+// Disclose decodes an envelope from Enclose and checks its signature against the trusted keys.
 func Disclose(text []byte, trusted Keys) (Enclosed, error) {
 	var in envelope
 	if err := json.Unmarshal(text, &in); err != nil {
-		return Enclosed{}, fmt.Errorf("no DSSE envelope: %w", err)
+		return Enclosed{}, fmt.Errorf("not a DSSE envelope: %w", err)
 	}
 	if in.PayloadType != payloadType || len(in.Signatures) > 1 {
-		return Enclosed{}, errors.New("no DSSE envelope of an in-toto statement with one signature at most")
+		return Enclosed{}, errors.New("not a DSSE envelope with an in-toto statement and at most one signature")
 	}
 	e := Enclosed{Statement: in.Payload, Signed: len(in.Signatures) == 1}
 	if !e.Signed {

@@ -9,13 +9,13 @@ import (
 	"fmt"
 )
 
-// What the file and the payload say they are.
+// The media types of the signature file and its payload.
 const (
 	bundleType  = "application/vnd.dev.sigstore.bundle.v0.3+json"
 	payloadType = "application/vnd.in-toto+json"
 )
 
-// sigstore is a sigstore bundle of an offline key: no certificate, no entry of a public log.
+// sigstore is a Sigstore bundle for an offline key, without a certificate or transparency log entry.
 type sigstore struct {
 	MediaType string   `json:"mediaType"`
 	Material  material `json:"verificationMaterial"`
@@ -29,7 +29,7 @@ type material struct {
 	Log []struct{} `json:"tlogEntries"`
 }
 
-// envelope is DSSE's. Bytes are base64 in JSON.
+// envelope is a DSSE envelope. Byte slices are base64 in JSON.
 type envelope struct {
 	Payload     []byte      `json:"payload"`
 	PayloadType string      `json:"payloadType"`
@@ -51,7 +51,7 @@ func seal(s statement, key *ecdsa.PrivateKey) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	sig, err := key.Sign(nil, digest(hash, payload), hash) // no randomness: RFC 6979
+	sig, err := key.Sign(nil, digest(hash, payload), hash) // deterministic, per RFC 6979
 	if err != nil {
 		return nil, err
 	}
@@ -64,14 +64,15 @@ func seal(s statement, key *ecdsa.PrivateKey) ([]byte, error) {
 	return append(text, '\n'), err
 }
 
-// open returns the digests that one of the keys has signed.
+// open verifies a signature against the trusted keys and returns the signed file digests.
 func open(text []byte, trusted Keys) (map[string]string, error) {
 	var in sigstore
 	if err := json.Unmarshal(text, &in); err != nil {
-		return nil, fmt.Errorf("no sigstore bundle: %w", err)
+		return nil, fmt.Errorf("not a sigstore bundle: %w", err)
 	}
 	if in.MediaType != bundleType || in.Envelope.PayloadType != payloadType || len(in.Envelope.Signatures) != 1 {
-		return nil, fmt.Errorf("a sigstore bundle of %q with %d signatures of %q: want %s with one of %s", in.MediaType, len(in.Envelope.Signatures), in.Envelope.PayloadType, bundleType, payloadType)
+		return nil, fmt.Errorf("a sigstore bundle of %q with %d signatures of %q: want %s with one of %s",
+			in.MediaType, len(in.Envelope.Signatures), in.Envelope.PayloadType, bundleType, payloadType)
 	}
 	for _, key := range trusted {
 		hash, err := hashOf(key)
@@ -85,13 +86,13 @@ func open(text []byte, trusted Keys) (map[string]string, error) {
 	hint := in.Material.PublicKey.Hint
 	for _, key := range trusted {
 		if own, err := Hint(key); err == nil && own == hint {
-			return nil, fmt.Errorf("it was altered since the key %.16s made it", hint)
+			return nil, fmt.Errorf("it was altered after the key %.16s signed it", hint)
 		}
 	}
-	return nil, fmt.Errorf("made by the key %.16q, not by a given one", hint)
+	return nil, fmt.Errorf("made by the key %.16q, not by one of the given keys", hint)
 }
 
-// digest is the hash of what is signed: DSSE's pre-authentication encoding of the payload.
+// digest returns the hash to sign, which covers the DSSE pre-authentication encoding of the payload.
 func digest(hash crypto.Hash, payload []byte) []byte {
 	h := hash.New()
 	fmt.Fprintf(h, "DSSEv1 %d %s %d ", len(payloadType), payloadType, len(payload))

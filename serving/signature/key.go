@@ -16,11 +16,11 @@ import (
 	"github.com/gorun-ml/gorun/internal/text/bom"
 )
 
-// Keys are public keys of which any one may have signed.
+// Keys is a set of trusted public keys. A signature from any one of them is accepted.
 type Keys []*ecdsa.PublicKey
 
-// WriteKeys makes a key pair on P-256: the private key in path.key, which only its owner may
-// read, the public one in path.pub. Neither file may exist.
+// WriteKeys generates a P-256 key pair. It writes the private key to path.key, readable only by its owner, and the
+// public key to path.pub. Neither file may already exist.
 func WriteKeys(path string) (err error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -47,7 +47,7 @@ func WriteKeys(path string) (err error) {
 func create(path string, mode os.FileMode, data []byte) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if errors.Is(err, os.ErrExist) {
-		return fmt.Errorf("%s exists: give another name", path)
+		return fmt.Errorf("%s exists: choose another name", path)
 	}
 	if err != nil {
 		return err
@@ -59,7 +59,7 @@ func create(path string, mode os.FileMode, data []byte) error {
 	return nil
 }
 
-// ReadPrivate reads an EC key as gorun bundle keygen and openssl write it: PEM, not encrypted.
+// ReadPrivate reads an unencrypted EC private key in PEM format, as written by gorun bundle keygen or openssl.
 func ReadPrivate(path string) (*ecdsa.PrivateKey, error) {
 	file, err := os.ReadFile(path)
 	if err != nil {
@@ -85,11 +85,10 @@ func ReadPrivate(path string) (*ecdsa.PrivateKey, error) {
 			return ec, nil
 		}
 	}
-	return nil, fmt.Errorf("%s holds no private EC key in PEM: gorun bundle keygen NAME makes one", path)
+	return nil, fmt.Errorf("%s holds no private EC key in PEM: create one with gorun bundle keygen NAME", path)
 }
 
-// ReadPublic reads the public keys in a file, PEM: one, or several while one takes the other's
-// place.
+// ReadPublic reads the public keys in a PEM file. The file may hold several keys, for key rotation.
 func ReadPublic(path string) (Keys, error) {
 	file, err := os.ReadFile(path)
 	if err != nil {
@@ -114,12 +113,12 @@ func ReadPublic(path string) (Keys, error) {
 		keys = append(keys, ec)
 	}
 	if len(keys) == 0 {
-		return nil, fmt.Errorf("%s holds no public key in PEM: give the .pub of gorun bundle keygen", path)
+		return nil, fmt.Errorf("%s holds no public key in PEM: use the .pub file from gorun bundle keygen", path)
 	}
 	return keys, nil
 }
 
-// Hint names a key: the SHA-256 of its PEM.
+// Hint returns a key's identifier, which is the SHA-256 of its PEM encoding.
 func Hint(key *ecdsa.PublicKey) (string, error) {
 	text, err := publicPEM(key)
 	if err != nil {
@@ -137,7 +136,7 @@ func publicPEM(key *ecdsa.PublicKey) ([]byte, error) {
 	return pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der}), nil
 }
 
-// hashOf is the hash that goes with a key's curve.
+// hashOf returns the hash function for a key's curve.
 func hashOf(key *ecdsa.PublicKey) (crypto.Hash, error) {
 	switch key.Curve {
 	case elliptic.P256():

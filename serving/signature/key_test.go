@@ -27,7 +27,7 @@ func TestKeysAreWrittenAndRead(t *testing.T) {
 	if err != nil || len(public) != 1 || !public[0].Equal(&private.PublicKey) {
 		t.Errorf("%v, %v: want the private key's", public, err)
 	}
-	if err := WriteKeys(path); err == nil || !strings.Contains(err.Error(), "release.key exists: give another name") {
+	if err := WriteKeys(path); err == nil || !strings.Contains(err.Error(), "release.key exists: choose another name") {
 		t.Errorf("over a key: %v", err)
 	}
 	if err := os.Remove(path + ".key"); err != nil {
@@ -86,7 +86,7 @@ func TestWhichKeysAreTaken(t *testing.T) {
 	if err := read(false, ofEd25519); err == nil || !strings.Contains(err.Error(), "ed25519.PublicKey: want an EC key") {
 		t.Errorf("a key on another curve: %v", err)
 	}
-	if err := read(true, "nothing"); err == nil || !strings.Contains(err.Error(), "a.pem holds no private EC key in PEM: gorun bundle keygen NAME makes one") {
+	if err := read(true, "nothing"); err == nil || !strings.Contains(err.Error(), "a.pem holds no private EC key in PEM: create one with gorun bundle keygen NAME") {
 		t.Errorf("no key: %v", err)
 	}
 }

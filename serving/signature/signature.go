@@ -1,12 +1,12 @@
-// Package signature says who vouches for a bundle: a signature with an offline key over the
-// names and digests of all its files, in the form that model signing tools write and check,
+// Package signature signs and verifies bundles with offline keys. A signature covers the names and digests of all
+// of a bundle's files, and uses the format of the model signing tools:
 //
-//	model.sig                    a sigstore bundle, JSON
-//	└ dsseEnvelope               signature of what follows, ECDSA
-//	  └ in-toto statement        subject: the model's name, a digest over all digests
+//	model.sig                    a Sigstore bundle, in JSON
+//	└ dsseEnvelope               ECDSA signature over the statement
+//	  └ in-toto statement        subject: the model's name and a digest of all file digests
 //	    └ predicate              https://model_signing/signature/v1.0: name and digest of each file
 //
-// The same key and the same bundle give the same signature (RFC 6979).
+// Signing is deterministic (RFC 6979): the same key and bundle produce the same signature.
 package signature
 
 import (
@@ -19,10 +19,10 @@ import (
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
 
-// ErrUntrusted is returned for a bundle that nobody of those trusted has signed as it is.
+// ErrUntrusted is returned if no trusted key has signed a bundle's current contents.
 var ErrUntrusted = errors.New("not trusted")
 
-// Sign verifies the bundle in dir and signs it, in place of what was signed before.
+// Sign verifies the bundle in dir and signs it, replacing any earlier signature.
 func Sign(dir string, key *ecdsa.PrivateKey) error {
 	contents, err := bundle.Contents(dir)
 	if err != nil {
@@ -35,9 +35,8 @@ func Sign(dir string, key *ecdsa.PrivateKey) error {
 	return bundle.WriteSignature(dir, text)
 }
 
-// Verify verifies the bundle in dir, and that one of the keys has signed it: all of its files,
-// as they are, and no others. It returns their digests by name. Without keys whoever has
-// written the bundle is trusted.
+// Verify checks the bundle in dir against its checksums, and checks that a trusted key has signed exactly its
+// current files. It returns the files' digests by name. If trusted is empty, no signature is required.
 func Verify(dir string, trusted Keys) (contents map[string]string, err error) {
 	if contents, err = bundle.Contents(dir); err != nil {
 		return nil, err
@@ -45,7 +44,7 @@ func Verify(dir string, trusted Keys) (contents map[string]string, err error) {
 	return contents, check(dir, trusted, contents, nil)
 }
 
-// VerifyEach verifies a bundle like Verify, but for the versions that are damaged: it says why they are.
+// VerifyEach is like Verify but tolerates damaged versions, and returns an error for each of them in damaged.
 func VerifyEach(dir string, trusted Keys) (contents map[string]string, damaged map[int]error, err error) {
 	if contents, damaged, err = bundle.Sound(dir); err != nil {
 		return nil, nil, err
@@ -53,8 +52,8 @@ func VerifyEach(dir string, trusted Keys) (contents map[string]string, damaged m
 	return contents, damaged, check(dir, trusted, contents, damaged)
 }
 
-// check checks that one of the keys, if there are any, has signed the contents, and the same list of
-// what is damaged.
+// check returns an error unless trusted is empty or one of its keys has signed contents. Files of damaged versions
+// are ignored on both sides.
 func check(dir string, trusted Keys, contents map[string]string, damaged map[int]error) error {
 	if len(trusted) == 0 {
 		return nil
@@ -64,7 +63,7 @@ func check(dir string, trusted Keys, contents map[string]string, damaged map[int
 		return err
 	}
 	if text == nil {
-		return fmt.Errorf("bundle %s is not signed: gorun bundle sign --key KEY %s: %w", dir, dir, ErrUntrusted)
+		return fmt.Errorf("bundle %s is not signed: run gorun bundle sign --key KEY %s: %w", dir, dir, ErrUntrusted)
 	}
 	signed, err := open(text, trusted)
 	if err == nil {
@@ -80,7 +79,7 @@ func check(dir string, trusted Keys, contents map[string]string, damaged map[int
 	return nil
 }
 
-// compare names the first file that is not as it was signed.
+// compare returns an error for the first file that differs from what was signed.
 func compare(signed, contents map[string]string) error {
 	files := maps.Clone(signed)
 	maps.Copy(files, contents)
@@ -91,7 +90,7 @@ func compare(signed, contents map[string]string) error {
 		case was == "":
 			return fmt.Errorf("%s is not signed", name)
 		case was != is:
-			return fmt.Errorf("%s has another digest than was signed", name)
+			return fmt.Errorf("%s does not match its signed digest", name)
 		}
 	}
 	return nil

@@ -59,7 +59,7 @@ func TestWhoHasSigned(t *testing.T) {
 	if err != nil || contents["1/model.onnx"] == "" || contents["SHA256SUMS"] == "" || contents["model.sig"] != "" {
 		t.Errorf("%v, %v", contents, err)
 	}
-	if _, err := Verify(dir, Keys{&other.PublicKey}); !errors.Is(err, ErrUntrusted) || !strings.Contains(err.Error(), "not by a given one") {
+	if _, err := Verify(dir, Keys{&other.PublicKey}); !errors.Is(err, ErrUntrusted) || !strings.Contains(err.Error(), "not by one of the given keys") {
 		t.Errorf("by a key that has not signed: %v", err)
 	}
 	if err := Sign(dir, other); err != nil {
@@ -69,7 +69,7 @@ func TestWhoHasSigned(t *testing.T) {
 		t.Errorf("signed anew, on P-384: %v", err)
 	}
 	add(t, dir)
-	if _, err := Verify(dir, Keys{&other.PublicKey}); !errors.Is(err, ErrUntrusted) || !strings.Contains(err.Error(), "is not signed: gorun bundle sign") {
+	if _, err := Verify(dir, Keys{&other.PublicKey}); !errors.Is(err, ErrUntrusted) || !strings.Contains(err.Error(), "is not signed: run gorun bundle sign") {
 		t.Errorf("after another version: %v", err)
 	}
 	if _, err := Verify(dir, nil); err != nil {
@@ -95,7 +95,7 @@ func TestTheSameBundleHasTheSameSignature(t *testing.T) {
 // them: only the signature can tell.
 func TestWhatWasNotSigned(t *testing.T) {
 	for want, change := range map[string]func(dir string) error{
-		"1/model.onnx has another digest than was signed": func(dir string) error {
+		"1/model.onnx does not match its signed digest": func(dir string) error {
 			path := filepath.Join(dir, "1", "model.onnx")
 			data, err := os.ReadFile(path)
 			data[len(data)/2] ^= 1
@@ -147,10 +147,10 @@ func TestSignaturesThatAreNone(t *testing.T) {
 		t.Fatal(err)
 	}
 	for want, forge := range map[string]func(s *sigstore, text *[]byte){
-		"no sigstore bundle":        func(_ *sigstore, text *[]byte) { *text = []byte("{") },
+		"not a sigstore bundle":     func(_ *sigstore, text *[]byte) { *text = []byte("{") },
 		"with 0 signatures":         func(s *sigstore, _ *[]byte) { s.Envelope.Signatures = nil },
 		`of "application/x": want`:  func(s *sigstore, _ *[]byte) { s.Envelope.PayloadType = "application/x" },
-		"it was altered since":      func(s *sigstore, _ *[]byte) { s.Envelope.Payload[100] ^= 1 },
+		"it was altered after":      func(s *sigstore, _ *[]byte) { s.Envelope.Payload[100] ^= 1 },
 		`made by the key "another"`: func(s *sigstore, _ *[]byte) { s.Envelope.Payload[100] ^= 1; s.Material.PublicKey.Hint = "another" },
 	} {
 		var s sigstore
@@ -181,14 +181,14 @@ func TestStatementsThatSayTooLittle(t *testing.T) {
 		t.Fatal(err)
 	}
 	for want, forge := range map[string]func(s *statement){
-		"https://in-toto.io/Statement/v1 with":         func(s *statement) { s.PredicateType = "https://model_signing/Digests/v0.1" },
-		`made resources by "shards"`:                   func(s *statement) { s.Predicate.Serialization.Method = "shards" },
-		"the digest of all files is not":               func(s *statement) { s.Predicate.Resources = s.Predicate.Resources[1:] },
-		`want each file once`:                          func(s *statement) { s.Predicate.Resources[1] = s.Predicate.Resources[0]; s.rooted() },
-		`"../elsewhere" was signed and is missing`:     func(s *statement) { s.name("../elsewhere") },
-		`sha1: want each file once, with its sha256`:   func(s *statement) { s.Predicate.Resources[0].Algorithm = "sha1" },
-		"README.md is not signed":                      func(s *statement) { s.without("README.md") },
-		"SHA256SUMS has another digest than was signe": func(s *statement) { s.digest("SHA256SUMS", strings.Repeat("0", 64)) },
+		"https://in-toto.io/Statement/v1 with":        func(s *statement) { s.PredicateType = "https://model_signing/Digests/v0.1" },
+		`serialization method "shards"`:               func(s *statement) { s.Predicate.Serialization.Method = "shards" },
+		"the subject digest does not match":           func(s *statement) { s.Predicate.Resources = s.Predicate.Resources[1:] },
+		`want each file once`:                         func(s *statement) { s.Predicate.Resources[1] = s.Predicate.Resources[0]; s.rooted() },
+		`"../elsewhere" was signed and is missing`:    func(s *statement) { s.name("../elsewhere") },
+		`sha1: want each file once, with its sha256`:  func(s *statement) { s.Predicate.Resources[0].Algorithm = "sha1" },
+		"README.md is not signed":                     func(s *statement) { s.without("README.md") },
+		"SHA256SUMS does not match its signed digest": func(s *statement) { s.digest("SHA256SUMS", strings.Repeat("0", 64)) },
 	} {
 		s := describe("digits", contents)
 		forge(&s)
@@ -243,7 +243,7 @@ func TestASignatureThatLeadsElsewhere(t *testing.T) {
 	if err := errors.Join(os.WriteFile(outside, text, 0o644), os.Remove(path), os.Symlink(outside, path)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Verify(dir, Keys{&key.PublicKey}); !errors.Is(err, bundle.ErrDamaged) || !strings.Contains(err.Error(), "model.sig is no plain file") {
+	if _, err := Verify(dir, Keys{&key.PublicKey}); !errors.Is(err, bundle.ErrDamaged) || !strings.Contains(err.Error(), "model.sig is not a regular file") {
 		t.Errorf("%v", err)
 	}
 }

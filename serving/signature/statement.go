@@ -9,13 +9,13 @@ import (
 	"slices"
 )
 
-// What the statement says it is.
+// The type URIs of the statement and its predicate.
 const (
 	statementType = "https://in-toto.io/Statement/v1"
 	predicateType = "https://model_signing/signature/v1.0"
 )
 
-// statement is in-toto's, with the predicate of model signing.
+// statement is an in-toto statement with the model signing predicate.
 type statement struct {
 	Type          string    `json:"_type"`
 	Subject       []subject `json:"subject"`
@@ -39,7 +39,7 @@ type resource struct {
 	Digest    string `json:"digest"`
 }
 
-// serialization says how files became resources.
+// serialization describes how files were mapped to resources.
 type serialization struct {
 	Method        string   `json:"method"`
 	HashType      string   `json:"hash_type"`
@@ -47,7 +47,7 @@ type serialization struct {
 	IgnorePaths   []string `json:"ignore_paths"`
 }
 
-// describe is the statement about a model whose files have these digests.
+// describe returns the statement for a model. contents maps file names to digests.
 func describe(name string, contents map[string]string) statement {
 	s := statement{Type: statementType, PredicateType: predicateType}
 	for _, file := range slices.Sorted(maps.Keys(contents)) {
@@ -58,18 +58,18 @@ func describe(name string, contents map[string]string) statement {
 	return s
 }
 
-// root is the digest over the digests of all files, in their order.
+// root returns the digest of all file digests, in order.
 func (s statement) root() string {
 	h := sha256.New()
 	for _, r := range s.Predicate.Resources {
-		sum, _ := hex.DecodeString(r.Digest) // one that is none matches no file
+		sum, _ := hex.DecodeString(r.Digest) // an invalid digest matches no file
 		h.Write(sum)
 	}
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-// parse reads the digests that a statement vouches for, by file. Which files the signer has
-// left out is not asked: all must be there.
+// parse returns the file digests in a statement, by name. It disregards the statement's ignore_paths, so every file
+// must be signed.
 func parse(payload []byte) (map[string]string, error) {
 	var s statement
 	if err := json.Unmarshal(payload, &s); err != nil {
@@ -79,10 +79,10 @@ func parse(payload []byte) (map[string]string, error) {
 		return nil, fmt.Errorf("statement of %q with %q: want %s with %s", s.Type, s.PredicateType, statementType, predicateType)
 	}
 	if m := s.Predicate.Serialization; m.Method != "files" {
-		return nil, fmt.Errorf("files were made resources by %q: want by files", m.Method)
+		return nil, fmt.Errorf("unsupported serialization method %q: want files", m.Method)
 	}
 	if len(s.Subject) != 1 || s.Subject[0].Digest["sha256"] != s.root() {
-		return nil, fmt.Errorf("the digest of all files is not that of its list")
+		return nil, fmt.Errorf("the subject digest does not match the listed files")
 	}
 	signed := make(map[string]string)
 	for _, r := range s.Predicate.Resources {
